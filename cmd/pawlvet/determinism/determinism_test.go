@@ -95,6 +95,11 @@ func TestCarriersAreNotCovered(t *testing.T) {
 		"sim/cli":           false,
 		"workloads":         false,
 		"maelstrom":         false,
+
+		"broker/internal/x":         true,
+		"broker/host/internal/x":    false,
+		"storage/internal/x":        false,
+		"storage/record/internal/x": true,
 	} {
 		if got := determinism.Covers(pkg); got != want {
 			t.Errorf("Covers(%q) = %t, want %t", pkg, got, want)

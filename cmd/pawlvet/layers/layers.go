@@ -30,7 +30,7 @@ func Check(pkgs []Package) []string {
 	for _, p := range pkgs {
 		name := Name(p.Path)
 		found[name] = true
-		line, ok := may[name]
+		line, ok := allowedImports(name)
 		if !ok {
 			findings = append(findings, fmt.Sprintf(
 				"%s: not on the map: add the line %q to cmd/pawlvet/layers/table.go, or put the code in a package that is there",
@@ -38,7 +38,7 @@ func Check(pkgs []Package) []string {
 		} else if line != anything {
 			allowed := strings.Fields(line)
 			for _, imp := range own(p.Imports) {
-				if !slices.Contains(allowed, imp) {
+				if !slices.Contains(allowed, imp) && !internalTo(imp, name) {
 					findings = append(findings, fmt.Sprintf(
 						"%s imports %s: an arrow that the map does not have; move what it needs down, take an interface where it is used, or (if the design changes) its line in cmd/pawlvet/layers/table.go",
 						name, imp))
@@ -69,7 +69,7 @@ func forbidden(name string, p Package) (findings []string) {
 		}
 	}
 	for _, room := range coreRooms {
-		if !within(name, room) || slices.Contains(hosts, name) {
+		if !within(name, room) || slices.ContainsFunc(hosts, func(host string) bool { return within(name, host) }) {
 			continue
 		}
 		for _, imp := range p.Imports {

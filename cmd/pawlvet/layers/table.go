@@ -4,7 +4,8 @@ package layers
 const anything = "*"
 
 // may is the map of the house: for each package, named by its path below the
-// module, the packages of ours that it may import.
+// module, the packages of ours that it may import. Internal packages need no
+// entry; see allowedImports.
 var may = map[string]string{
 	// storage: blocks, and knows no brokers, topics or clients.
 	"storage/assert":     "",

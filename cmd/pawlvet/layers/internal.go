@@ -1,0 +1,36 @@
+package layers
+
+import "strings"
+
+// allowedImports returns the table entry that applies to a package. A package
+// under X/internal with no entry of its own may import X and whatever X may.
+func allowedImports(name string) (line string, ok bool) {
+	if line, ok = may[name]; ok {
+		return line, true
+	}
+	parent, ok := internalParent(name)
+	if !ok {
+		return "", false
+	}
+	if line, _ = allowedImports(parent); line == anything {
+		return line, true
+	}
+	return line + " " + parent, true
+}
+
+// internalTo reports whether imp is under X/internal, has no table entry, and
+// importer is X or below X.
+func internalTo(imp, importer string) bool {
+	_, listed := may[imp]
+	parent, ok := internalParent(imp)
+	return !listed && ok && within(importer, parent)
+}
+
+// internalParent returns X for a package under X/internal.
+func internalParent(name string) (parent string, ok bool) {
+	i := strings.LastIndex(name+"/", "/internal/")
+	if i < 0 {
+		return "", false
+	}
+	return name[:i], true
+}
