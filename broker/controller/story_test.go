@@ -10,12 +10,13 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/scripttest"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // A story is told to one controller, which applies what it decides.
 func TestStories(t *testing.T) {
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+	scripttest.Walk(t, "testdata", func(t *testing.T, path string) {
 		rng := rand.New(rand.NewPCG(1, 2))
 		var m metadata.Image
 		cfg := DefaultConfig()

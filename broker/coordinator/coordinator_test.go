@@ -13,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/group"
+	"github.com/pawlbroker/pawl/broker/internal/scripttest"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
@@ -37,7 +38,7 @@ type story struct {
 }
 
 func TestStories(t *testing.T) {
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+	scripttest.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &story{t: t, calls: map[string]uint64{}}
 		s.c = New(DefaultConfig(), 1, rand.New(rand.NewPCG(1, 2)))
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {

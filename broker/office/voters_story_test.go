@@ -13,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/internal/scripttest"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -134,7 +135,7 @@ func (g *government) ask(at quorum.NodeID, conn uint64, body kmsg.Request) {
 func (g *government) directory(n quorum.NodeID) [16]byte { return g.seats[n-1].Directory() }
 
 func TestVoterStories(t *testing.T) {
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+	scripttest.Walk(t, "testdata", func(t *testing.T, path string) {
 		var g *government
 		conn := uint64(0)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {

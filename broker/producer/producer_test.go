@@ -10,13 +10,14 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"pgregory.net/rapid"
 
+	"github.com/pawlbroker/pawl/broker/internal/scripttest"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // TestStories runs the stories in testdata: each batch is checked and, if it is
 // new, added at the log end.
 func TestStories(t *testing.T) {
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+	scripttest.Walk(t, "testdata", func(t *testing.T, path string) {
 		var s State
 		var end record.Offset
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {

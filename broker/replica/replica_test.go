@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/scripttest"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -31,7 +32,7 @@ type story struct {
 // output is what it decided and the offsets afterwards. To accept new output,
 // run go test -rewrite and read the diff.
 func TestStories(t *testing.T) {
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+	scripttest.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &story{t: t, node: Node{Self: 1, Epoch: 11, MaxLag: 30 * time.Second, Retry: 100 * time.Millisecond}}
 		for id := range metadata.NodeID(4) {
 			s.node.Brokers = append(s.node.Brokers, Broker{ID: id + 1, Epoch: metadata.BrokerEpoch(id + 11), Active: true})

@@ -26,7 +26,7 @@ type story struct {
 const crashSeeds = 400
 
 func TestCrashStories(t *testing.T) {
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+	datadriven.Walk(t, "testdata/crash", func(t *testing.T, path string) {
 		var s story
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
