@@ -157,6 +157,10 @@ type loader struct {
 	values   map[string]setting
 	ignored  []string // what is Kafka's and means nothing here
 	warnings []string
+
+	// listenerSettings is every value given for listeners and advertised.listeners,
+	// including overridden ones.
+	listenerSettings []setting
 }
 
 func (l *loader) take(settings []setting) error {
@@ -187,6 +191,9 @@ func (l *loader) take(settings []setting) error {
 			}
 		}
 		l.values[s.key] = s
+		if s.key == "listeners" || s.key == "advertised.listeners" {
+			l.listenerSettings = append(l.listenerSettings, s)
+		}
 	}
 	return nil
 }
@@ -253,10 +260,6 @@ func (l *loader) serve() (s Serve, err error) {
 	if s.Broker, err = metadata.NewBrokerConfig(set); err != nil {
 		return Serve{}, err
 	}
-	if name := l.text("authorizer.class.name"); name != "" {
-		return Serve{}, fmt.Errorf("%s: %w: authorizer.class.name: every client may do everything; leave it out if that is meant",
-			l.values["authorizer.class.name"].from, ErrUnsupported)
-	}
 	if s.DataDir = l.text("log.dirs"); strings.Contains(s.DataDir, ",") {
 		return Serve{}, fmt.Errorf("%s: %w: log.dirs has more than one directory; name one", l.values["log.dirs"].from, ErrUnsupported)
 	}
@@ -269,7 +272,7 @@ func (l *loader) serve() (s Serve, err error) {
 	s.Controllers, _ = parseControllers(l.text("controller.quorum.voters"))
 	s.PeerListen, s.PeerAdvertise, s.HTTP = l.text("pawl.peer.listen"), l.text("pawl.peer.advertise"), l.text("pawl.http.listen")
 	s.NodeID, s.Rack, s.ClusterID = metadata.NodeID(l.int("node.id")), l.text("broker.rack"), l.text("cluster.id")
-	if err := s.checkCluster(); err != nil {
+	if err := cmp.Or(l.checkSecurity(), l.checkBootstrapServers(&s), l.checkRoles(&s), s.checkCluster()); err != nil {
 		return Serve{}, err
 	}
 	s.MemoryMax, s.CheckpointBytes = l.int("pawl.memory.max"), l.int("pawl.checkpoint.bytes")

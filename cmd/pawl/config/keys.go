@@ -53,7 +53,7 @@ func find(name string) (def *metadata.ConfigDef, known bool) {
 			}
 		}
 	}
-	return nil, slices.ContainsFunc(families, func(f string) bool { return strings.HasPrefix(name, f) })
+	return nil, name == interBrokerProtocol || slices.ContainsFunc(families, func(f string) bool { return strings.HasPrefix(name, f) })
 }
 
 // isHostKey reports whether the node knows nothing of a key.

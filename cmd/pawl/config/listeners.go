@@ -22,7 +22,7 @@ func (l *loader) listener(key string) (addr string, err error) {
 	if s, ok := l.values[key]; ok {
 		from = s.from
 	}
-	controllers := strings.FieldsFunc(l.text("controller.listener.names"), func(r rune) bool { return r == ',' || r == ' ' })
+	controllers := splitList(l.text("controller.listener.names"))
 	for _, one := range strings.Split(text, ",") {
 		name, at, ok := strings.Cut(strings.TrimSpace(one), "://")
 		if !ok {
@@ -45,12 +45,28 @@ func (l *loader) listener(key string) (addr string, err error) {
 	return addr, nil
 }
 
+// endpoint is one NAME://host:port of a listener list.
+type endpoint struct{ name, addr string }
+
+// endpoints splits a listener list without validating it.
+func endpoints(list string) (all []endpoint) {
+	for _, item := range splitList(list) {
+		name, addr, _ := strings.Cut(item, "://")
+		all = append(all, endpoint{name, addr})
+	}
+	return all
+}
+
+func splitList(list string) []string {
+	return strings.Fields(strings.ReplaceAll(list, ",", " "))
+}
+
 // protocol is what listener.security.protocol.map says of a listener, or its
 // own name.
 func (l *loader) protocol(listener string) string {
 	for _, pair := range strings.Split(l.text("listener.security.protocol.map"), ",") {
-		if name, protocol, ok := strings.Cut(strings.TrimSpace(pair), ":"); ok && strings.EqualFold(name, listener) {
-			return strings.ToUpper(protocol)
+		if name, protocol, ok := strings.Cut(pair, ":"); ok && strings.EqualFold(strings.TrimSpace(name), listener) {
+			return strings.ToUpper(strings.TrimSpace(protocol))
 		}
 	}
 	return strings.ToUpper(listener)

@@ -1,0 +1,103 @@
+package config
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+)
+
+// loadFields loads space-separated flags, KAFKA_ variables and lines of a file.
+func loadFields(t *testing.T, fields string) error {
+	t.Helper()
+	var lines, environ, args []string
+	for field := range strings.FieldsSeq(fields) {
+		switch {
+		case strings.HasPrefix(field, "--"):
+			args = append(args, field)
+		case strings.HasPrefix(field, "KAFKA_"):
+			environ = append(environ, field)
+		default:
+			lines = append(lines, field)
+		}
+	}
+	_, err := load(t, strings.Join(lines, "\n"), environ, args...)
+	return err
+}
+
+const (
+	combined  = "listeners=PLAINTEXT://:9092,CONTROLLER://:9093 controller.listener.names=CONTROLLER "
+	bootstrap = " controller.quorum.bootstrap.servers="
+)
+
+func TestDangerousConfigurationsAreRejected(t *testing.T) {
+	for _, c := range []struct{ fields, want string }{
+		{combined + bootstrap + "other.example:9093", "names other.example:9093"},
+		{combined + bootstrap + "localhost:9093,localhost:9193", "names localhost:9193"},
+		{combined + "--controllers=1@a.example:9093" + bootstrap + "b.example:9093", "separate cluster"},
+		{"--peer-listen=127.0.0.2:9093" + bootstrap + "127.0.0.1:9093", "separate cluster"},
+		{bootstrap + "localhost:9093", "set controller.quorum.voters"},
+		{"process.roles=controller", "also a broker"},
+		{"process.roles=broker", "node 1 would also be a controller"},
+		{"process.roles=broker --controllers=1@a:1,2@b:1,3@c:1", "node 1 would also be a controller"},
+
+		{combined + "listener.security.protocol.map=CONTROLLER:SSL", "CONTROLLER uses SSL"},
+		{"controller.listener.names=SASL_SSL", "uses SASL_SSL"},
+		{"inter.broker.listener.name=IN listener.security.protocol.map=in:sasl_plaintext", "IN uses SASL_PLAINTEXT"},
+		{"listeners=SASL_SSL://:9092 --listen=127.0.0.1:9092", "--listen would replace it"},
+		{"KAFKA_ADVERTISED_LISTENERS=SSL://a:9092 --advertise=a:9092", "--advertise would replace it"},
+		{"KAFKA_SECURITY_INTER_BROKER_PROTOCOL=SSL", "environment KAFKA_SECURITY_INTER_BROKER_PROTOCOL"},
+		{"allow.everyone.if.no.acl.found=false", "no ACLs"},
+		{"create.topic.policy.class.name=X", "would not be enforced"},
+		{"alter.config.policy.class.name=X", "would not be enforced"},
+		{"ssl.client.auth=required", "server.properties:1: not supported: ssl.client.auth"},
+		{"ssl.key.password=hunter2", "no TLS"},
+		{"sasl.enabled.mechanisms=PLAIN", "no SASL"},
+		{"listener.name.in.ssl.keystore.location=/k", "no TLS"},
+		{"listener.name.in.plain.sasl.jaas.config=hunter2", "no SASL"},
+	} {
+		err := loadFields(t, c.fields)
+		if !errors.Is(err, ErrUnsupported) || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: got %v, want an error with %q and no password", c.fields, err, c.want)
+		}
+	}
+	if err := loadFields(t, "process.roles=broker,witness"); !errors.Is(err, ErrValue) {
+		t.Errorf("unknown role: got %v", err)
+	}
+}
+
+func TestHarmlessConfigurationsAreAccepted(t *testing.T) {
+	for _, fields := range []string{
+		combined + "process.roles=controller,broker" + bootstrap + "localhost:9093",
+		combined + "--listen=127.0.0.1:1" + bootstrap + "127.0.0.1:9093",
+		combined + "advertised.listeners=PLAINTEXT://a.example:9092" + bootstrap + "a.example:9093",
+		"--controllers=1@a:1" + bootstrap + "a:1",
+		"--controllers=1@a:1,2@b:1,3@c:1" + bootstrap + "a:1,b:1,c:1",
+		"process.roles=broker --controllers=2@b:1 --peer-listen=a:1",
+		combined + "listener.security.protocol.map=CONTROLLER:PLAINTEXT,SSL:SSL",
+		"security.inter.broker.protocol=PLAINTEXT allow.everyone.if.no.acl.found=true authorizer.class.name=",
+		"ssl.client.auth=none ssl.keystore.location= ssl.keystore.type=JKS sasl.jaas.config=",
+		"listener.name.ssl.ssl.client.auth=NONE listener.name.ssl.max.connections=5",
+	} {
+		if err := loadFields(t, fields); err != nil {
+			t.Errorf("%s: %v", fields, err)
+		}
+	}
+}
+
+// No combination of other settings gets an SSL controller listener accepted.
+func FuzzSecureControllerListener(f *testing.F) {
+	f.Add("PLAINTEXT://:9092,C://:9093", "localhost:9093", "broker,controller")
+	f.Fuzz(func(t *testing.T, listeners, servers, roles string) {
+		var flags Flags
+		flags.Register(pflag.NewFlagSet("serve", pflag.ContinueOnError))
+		_, err := flags.Load([]string{
+			"KAFKA_LISTENERS=" + listeners, "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=" + servers, "KAFKA_PROCESS_ROLES=" + roles,
+			"KAFKA_CONTROLLER_LISTENER_NAMES=C", "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=C : SSL",
+		})
+		if err == nil {
+			t.Error("accepted")
+		}
+	})
+}
