@@ -76,6 +76,10 @@ type Controller struct {
 
 // Flags are the flags of pawl serve.
 type Flags struct {
+	// MemoryLimitBytes is the memory available to the process, or 0 if unlimited.
+	// Load lowers the default request memory budget to fit it.
+	MemoryLimitBytes int64
+
 	flags  *pflag.FlagSet
 	values map[string]*string // by flag
 	file   string
@@ -149,6 +153,7 @@ func (f *Flags) Load(environ []string) (Serve, error) {
 			}
 		}
 	}
+	l.fitMemoryDefaults(f.MemoryLimitBytes)
 	return l.serve()
 }
 
@@ -283,8 +288,8 @@ func (l *loader) serve() (s Serve, err error) {
 	s.NumPartitions, s.DefaultReplicationFactor = s.Broker.NumPartitions(), s.Broker.DefaultReplicationFactor()
 	s.AutoCreateTopics = s.Broker.AutoCreateTopics()
 	s.LogSegmentBytes, s.FetchMaxBytes = l.int("log.segment.bytes"), l.int("fetch.max.bytes")
-	if s.MemoryMax < int64(s.SocketRequestMaxBytes) {
-		return Serve{}, fmt.Errorf("%w: pawl.memory.max is %d, less than one request of socket.request.max.bytes (%d): raise the one or lower the other",
+	if s.MemoryMax/2 < int64(s.SocketRequestMaxBytes) {
+		return Serve{}, fmt.Errorf("%w: pawl.memory.max is %d, less than two requests of socket.request.max.bytes (%d): raise the one or lower the other",
 			ErrValue, s.MemoryMax, s.SocketRequestMaxBytes)
 	}
 	s.Warnings = append(l.warnings, s.doubts()...)

@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/config"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cgroup"
 )
 
 // Command is `pawl serve`.
@@ -41,6 +42,9 @@ Configuration has Kafka's names (docs/configuration.md). A flag wins over --set,
 			if err != nil {
 				return err
 			}
+			if flags.MemoryLimitBytes, err = cgroup.MemoryLimit(os.DirFS("/")); err != nil {
+				log.Warn("cannot read the cgroup memory limit; set GOMEMLIMIT and pawl.memory.max if there is one", slog.Any("err", err))
+			}
 			c, err := flags.Load(os.Environ())
 			if err != nil {
 				return cli.Usage("%v", err)
@@ -49,6 +53,7 @@ Configuration has Kafka's names (docs/configuration.md). A flag wins over --set,
 			if err != nil {
 				return cli.Usage("%v", err)
 			}
+			o.cgroupBytes = flags.MemoryLimitBytes
 			log.Info("starting", slog.String("version", cli.BuildVersion().String()))
 			for _, w := range c.Warnings {
 				log.Warn(w)

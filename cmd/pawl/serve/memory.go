@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"runtime/debug"
+	"runtime/metrics"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/standalone"
@@ -26,18 +27,31 @@ const (
 	idleAfter = 10 * time.Second
 )
 
-// limitMemory sets when memory is collected at all costs, unless the environment
-// does. Requests may take so many bytes.
-func limitMemory(requests int64) {
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(requests + memoryBeside)
+// softLimit returns the Go runtime's memory limit. It grows with the live heap, so
+// that a large broker does not collect continuously, but leaves a quarter of the
+// cgroup's limit to the page cache, socket buffers and the binary.
+func softLimit(requestBytes, cgroupBytes, liveBytes int64) int64 {
+	limit := max(requestBytes+memoryBeside, 2*liveBytes)
+	if cgroupBytes > 0 {
+		limit = min(limit, cgroupBytes/4*3)
 	}
+	return limit
+}
+
+// limitMemory applies softLimit, unless GOMEMLIMIT is set.
+func limitMemory(o options) {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		return
+	}
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	debug.SetMemoryLimit(softLimit(o.broker.TCP.RequestMemory, o.cgroupBytes, int64(live[0].Value.Uint64())))
 }
 
 // tuneMemory sets how eagerly memory is collected, unless the environment does,
 // and returns memory to the operating system whenever the broker has come to
 // rest, until ctx ends.
-func tuneMemory(ctx context.Context, b *standalone.Broker) {
+func tuneMemory(ctx context.Context, b *standalone.Broker, o options) {
 	collect := func(int) {}
 	if os.Getenv("GOGC") == "" {
 		collect = func(percent int) { debug.SetGCPercent(percent) }
@@ -53,6 +67,7 @@ func tuneMemory(ctx context.Context, b *standalone.Broker) {
 			return
 		case <-tick.C:
 		}
+		limitMemory(o)
 		now := b.Status()
 		want := gcPercent
 		if now.Disk.BytesWritten-last.Disk.BytesWritten >= busyBytes {

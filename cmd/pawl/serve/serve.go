@@ -19,13 +19,15 @@ import (
 type options struct {
 	broker standalone.Config
 	http   string // address of the HTTP side, or empty for none
+
+	cgroupBytes int64 // the cgroup memory limit, or 0 for none
 }
 
 // run serves until ctx ends, then stops in good order. It prints "ready" to out
 // once clients are answered.
 func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error {
 	begun := time.Now()
-	limitMemory(o.broker.TCP.RequestMemory)
+	limitMemory(o)
 	o.broker.TCP.MaxConnections = limitClients(o.broker.TCP.MaxConnections, openFiles(), log)
 	b, err := standalone.Start(o.broker, log)
 	if err != nil {
@@ -47,7 +49,7 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 	}
 	resting, stop := context.WithCancel(ctx)
 	defer stop()
-	go tuneMemory(resting, b)
+	go tuneMemory(resting, b, o)
 	select {
 	case <-b.Done():
 		return b.Wait()

@@ -1,0 +1,36 @@
+package config
+
+import (
+	"testing"
+
+	"github.com/spf13/pflag"
+)
+
+func TestMemoryDefaultsFitTheLimit(t *testing.T) {
+	for _, c := range []struct {
+		limitMiB              int64
+		env                   string
+		budgetMiB, requestMiB int64
+		warnings              int
+	}{
+		{0, "", 256, 100, 0},
+		{8192, "", 256, 100, 0},
+		{900, "", 225, 100, 1},
+		{256, "", 64, 32, 2},
+		{48, "", 32, 16, 3},
+		{256, "PAWL_MEMORY_MAX=200MiB", 200, 100, 1},
+		{256, "PAWL_SOCKET_REQUEST_MAX_BYTES=52428800", 100, 50, 1},
+		{256, "PAWL_SOCKET_REQUEST_MAX_BYTES=1048576", 64, 1, 1},
+	} {
+		f := Flags{MemoryLimitBytes: c.limitMiB << 20}
+		f.Register(pflag.NewFlagSet("serve", pflag.ContinueOnError))
+		got, err := f.Load([]string{c.env})
+		if err != nil {
+			t.Fatalf("%+v: %v", c, err)
+		}
+		described := got.Broker.Int("socket.request.max.bytes")
+		if got.MemoryMax != c.budgetMiB<<20 || described != c.requestMiB<<20 || int64(got.SocketRequestMaxBytes) != described || len(got.Warnings) != c.warnings {
+			t.Errorf("%+v: budget %d, request size %d (described as %d), warnings %q", c, got.MemoryMax, got.SocketRequestMaxBytes, described, got.Warnings)
+		}
+	}
+}

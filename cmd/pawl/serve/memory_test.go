@@ -1,0 +1,32 @@
+package serve
+
+import (
+	"runtime/debug"
+	"testing"
+)
+
+func TestSoftLimit(t *testing.T) {
+	for _, c := range []struct{ requestMiB, cgroupMiB, liveMiB, wantMiB int64 }{
+		{256, 0, 10, 768},
+		{256, 4000, 10, 768},
+		{100, 400, 10, 300},
+		{256, 0, 1000, 2000},
+		{256, 2000, 1000, 1500},
+	} {
+		if got := softLimit(c.requestMiB<<20, c.cgroupMiB<<20, c.liveMiB<<20); got != c.wantMiB<<20 {
+			t.Errorf("%+v: got %d MiB", c, got>>20)
+		}
+	}
+}
+
+func TestGOMEMLIMITOverridesTheCgroup(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	for value, want := range map[string]int64{"": 300 << 20, "1GiB": 1 << 30} {
+		t.Setenv("GOMEMLIMIT", value)
+		debug.SetMemoryLimit(1 << 30)
+		limitMemory(options{cgroupBytes: 400 << 20})
+		if got := debug.SetMemoryLimit(-1); got != want {
+			t.Errorf("GOMEMLIMIT=%s: the limit is %d, want %d", value, got, want)
+		}
+	}
+}
