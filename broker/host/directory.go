@@ -52,12 +52,18 @@ type Directory struct {
 // it, which comes before anything that a client is told. A clusterID that is
 // empty means the one in the directory; if there is none either it is fresh, and
 // if that is empty too a new one is drawn. An error matches vfs.ErrLocked if
-// another process has the directory and ErrDirectory if another node does.
+// another process has the directory and ErrDirectory if another node or Apache
+// Kafka does.
 func OpenDirectory(root string, node metadata.NodeID, clusterID, fresh string) (*Directory, error) {
 	return openDirectory(root, vfs.OS(root), node, clusterID, fresh)
 }
 
 func openDirectory(root string, fsys vfs.FS, node metadata.NodeID, clusterID, fresh string) (*Directory, error) {
+	if err := rejectKafkaDirectory(fsys); errors.Is(err, ErrDirectory) {
+		return nil, fmt.Errorf("%s: %w", root, err)
+	} else if err != nil {
+		return nil, unusable(root, err)
+	}
 	lock, err := vfs.Lock(root)
 	if err != nil {
 		return nil, unusable(root, err)

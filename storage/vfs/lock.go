@@ -33,6 +33,9 @@ func Lock(root string) (io.Closer, error) {
 		if !errors.Is(err, ErrLocked) || readErr != nil {
 			return nil, fmt.Errorf("lock %s: %w", name, err)
 		}
+		if len(held) == 0 { // pawl writes its pid there
+			return nil, fmt.Errorf("%w: %s is held by another program, possibly Apache Kafka", ErrLocked, name)
+		}
 		return nil, fmt.Errorf("%w: %s is held by process %s", ErrLocked, name, strings.TrimSpace(string(held)))
 	}
 	if err := writePid(f); err != nil {

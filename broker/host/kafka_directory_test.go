@@ -1,0 +1,51 @@
+package host
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+// directoryWith makes a directory with a meta.properties and the named files.
+func directoryWith(t *testing.T, names ...string) string {
+	t.Helper()
+	id := Identity{ClusterID: newID(), Node: 1, DirectoryID: newID()}
+	root, files := t.TempDir(), fstest.MapFS{metaName: {Data: []byte(id.String())}}
+	for _, name := range names {
+		files[name] = &fstest.MapFile{}
+	}
+	if err := os.CopyFS(root, files); err != nil {
+		t.Fatal(err)
+	}
+	return root
+}
+
+func TestKafkaDirectoryIsRejectedUntouched(t *testing.T) {
+	for _, name := range []string{
+		"bootstrap.checkpoint", ".kafka_cleanshutdown", "replication-offset-checkpoint",
+		"__cluster_metadata-0/00000000000000000000.log", "orders-12/partition.metadata",
+	} {
+		root := directoryWith(t, name)
+		if _, err := OpenDirectory(root, 1, "", ""); !errors.Is(err, ErrDirectory) || !strings.Contains(err.Error(), "Apache Kafka (found "+name) {
+			t.Errorf("%s: got %v", name, err)
+		}
+		if entries, err := os.ReadDir(root); err != nil || len(entries) != 2 {
+			t.Errorf("%s: the directory now holds %v, %v", name, entries, err)
+		}
+	}
+}
+
+func TestForeignFilesDoNotLockOutPawl(t *testing.T) {
+	for _, names := range [][]string{
+		{"lost+found/x", "backup-1/notes", "notes-2"},
+		{"bootstrap.checkpoint", "quorum/00000000000000000001.journal"},
+	} {
+		d, err := OpenDirectory(directoryWith(t, names...), 1, "", "")
+		if err != nil {
+			t.Fatalf("%q: %v", names, err)
+		}
+		d.Close()
+	}
+}

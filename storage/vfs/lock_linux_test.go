@@ -1,0 +1,30 @@
+package vfs
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestLockRespectsFcntlLocks(t *testing.T) {
+	root := t.TempDir()
+	f, err := os.Create(filepath.Join(root, lockName))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	// An open file description lock conflicts even within one process.
+	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Lock(root); !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), "Kafka") {
+		t.Errorf("got %v, want ErrLocked", err)
+	}
+	if data, err := os.ReadFile(f.Name()); err != nil || len(data) != 0 {
+		t.Errorf("the lock file now holds %q, %v", data, err)
+	}
+}
