@@ -134,6 +134,9 @@ type emptyCheck struct{}
 func (s *Shard) lookForEmpty() time.Duration { return max(s.cfg.RetentionCheck, time.Second) }
 
 func (emptyCheck) due(s *Shard, at Moment, out *Out) {
+	if s.postponed(emptyCheck{}, at) {
+		return
+	}
 	var ids []string
 	for id, g := range s.classic { //pawl:unordered sorted below
 		if g.state == classicEmpty && len(g.byID) == 0 && !s.hasOffsets(id) {
@@ -157,7 +160,7 @@ func (emptyCheck) due(s *Shard, at Moment, out *Out) {
 // emptiedAt tells the offsets of a group since when it is empty.
 func (s *Shard) emptiedAt(g *classic, at Moment) {
 	if g.since != record.NoTimestamp {
-		at.Wall = g.since
+		at.Wall, at.WallUnverified = g.since, false
 	}
 	s.emptied(g.id, at)
 }

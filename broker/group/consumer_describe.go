@@ -130,6 +130,9 @@ func (s *Shard) mayCommitOlder(group, member string, epoch int32, topic metadata
 type emptyConsumers struct{}
 
 func (emptyConsumers) due(s *Shard, at Moment, out *Out) {
+	if s.postponed(emptyConsumers{}, at) {
+		return
+	}
 	for _, id := range s.consumerIDs() {
 		if g := s.consumer[id]; !g.exists || g.hasMembers() || s.hasOffsets(id) {
 			continue

@@ -32,6 +32,8 @@ type modernWorld struct {
 	rng   *rand.Rand
 	asked uint64
 	waits map[uint64]func(kmsg.Response) // who wants the answer to a request
+
+	skew time.Duration // error of the wall clock, which is unverified unless this is zero
 }
 
 type modernFataler interface {
@@ -46,7 +48,7 @@ func newModernWorld(t modernFataler, cfg Config) *modernWorld {
 }
 
 func (w *modernWorld) at() Moment {
-	return Moment{Now: clock.Instant(w.now), Wall: record.Timestamp(1_000_000 + w.now.Milliseconds())}
+	return Moment{Now: clock.Instant(w.now), Wall: record.Timestamp(1_000_000 + (w.now + w.skew).Milliseconds()), WallUnverified: w.skew != 0}
 }
 
 func (w *modernWorld) replayed() *Shard {

@@ -37,14 +37,29 @@ const soon = time.Millisecond
 func (s *Shard) emptied(group string, at Moment) {
 	if o := s.offsets[group]; o != nil {
 		o.emptied = at.Wall
+		if at.WallUnverified {
+			o.emptied = never // set by the next expiry check
+		}
 	}
+}
+
+// unverifiedRetry is how long an expiry check waits when the wall time is unverified.
+const unverifiedRetry = time.Second
+
+// postponed reschedules an expiry check if the wall time is unverified, and reports
+// whether it did.
+func (s *Shard) postponed(check timer, at Moment) bool {
+	if at.WallUnverified {
+		s.timer.Add(at.Now.Add(unverifiedRetry), check)
+	}
+	return at.WallUnverified
 }
 
 // loadedOffsets begins the upkeep of the offsets of a log that was replayed.
 func (s *Shard) loadedOffsets(at Moment, out *Out) {
 	for id, o := range s.offsets { //pawl:unordered each by itself
 		if k := s.kindOf(id); o.emptied == 0 && !k.simple() && !k.hasMembers() {
-			o.emptied = at.Wall
+			s.emptied(id, at)
 		}
 	}
 	s.upkeep.all = true
@@ -109,7 +124,13 @@ func (s *Shard) orphan(name string, named bool, c *committed) bool {
 type expiryCheck struct{}
 
 func (expiryCheck) due(s *Shard, at Moment, out *Out) {
+	if s.postponed(expiryCheck{}, at) {
+		return
+	}
 	n, done := s.bury(out, func(id string, o *offsets, dead func(t *topicOffsets, c *committed) bool) {
+		if o.emptied == never {
+			o.emptied = at.Wall
+		}
 		s.expiries(id, o, func(t *topicOffsets, c *committed, expires record.Timestamp) bool {
 			return expires > at.Wall || dead(t, c)
 		})

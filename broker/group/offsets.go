@@ -15,7 +15,8 @@ type offsets struct {
 	topics []topicOffsets // by name and block
 
 	// emptied is when the group lost its last member, as far as the shard knows; 0
-	// before. It is soft: Sum does not count it.
+	// before, and never until there is a verified wall time to count from. It is soft: Sum
+	// does not count it.
 	emptied record.Timestamp
 
 	// unstable are partitions for which a transaction that is not over has committed an

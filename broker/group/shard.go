@@ -50,6 +50,9 @@ func (o *Out) reply(c wire.Caller, body wire.Body) {
 type Moment struct {
 	Now  clock.Instant
 	Wall record.Timestamp
+	// WallUnverified means that Wall is this node's own clock, not cluster time. Offsets
+	// and empty groups do not expire at such a moment. Sessions use Now and are unaffected.
+	WallUnverified bool
 }
 
 // Shard is the groups of one partition of __consumer_offsets.

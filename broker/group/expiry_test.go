@@ -1,0 +1,64 @@
+package group
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+func (w *modernWorld) advance(d time.Duration) { w.pass(d, func(*Out) {}) }
+
+// offsetRecord is a commit for partition 0 of topic t at the current time.
+func (w *modernWorld) offsetRecord(group string) Record {
+	topic, _ := w.image.Topic("t")
+	c := committed{topic: topic.ID, at: w.at().Wall, expires: record.NoTimestamp}
+	return Record{encodeOffsetKey(offsetOf{group, "t", 0}), encodeOffset(&c)}
+}
+
+func groupRecord(group string) Record {
+	return consumerOf{kind: groupKey, group: group}.record(groupValue{epoch: 1}.encode())
+}
+
+// newExpiryWorld has a topic t and retains offsets for an hour.
+func newExpiryWorld(t *testing.T) *modernWorld {
+	cfg := DefaultConfig()
+	cfg.Retention = time.Hour
+	w := newModernWorld(t, cfg)
+	w.topic("t", 2)
+	return w
+}
+
+func TestUnverifiedWallTimePostponesExpiry(t *testing.T) {
+	w := newExpiryWorld(t)
+	w.log = []Record{w.offsetRecord("simple"), groupRecord("consumer"), newClassic("classic").record()}
+	w.load(&Out{})
+	w.skew = 24 * time.Hour
+	w.advance(w.cfg.Retention + time.Minute)
+	if ids := w.shard.ids(); len(ids) != 3 {
+		t.Fatalf("groups with an unverified clock: %v, want all three", ids)
+	}
+	w.skew = 0
+	w.advance(unverifiedRetry)
+	if ids := w.shard.ids(); len(ids) != 0 {
+		t.Fatalf("groups with a verified clock: %v, want none", ids)
+	}
+}
+
+func TestRetentionDoesNotStartAtUnverifiedWallTime(t *testing.T) {
+	for _, skew := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
+		w := newExpiryWorld(t)
+		w.log = []Record{w.offsetRecord("g"), groupRecord("g")}
+		w.now, w.skew = 48*time.Hour, skew
+		w.load(&Out{})
+		w.skew = 0
+		w.advance(w.cfg.Retention - time.Second)
+		if !w.shard.hasOffsets("g") {
+			t.Errorf("skew %v: offsets expired early", skew)
+		}
+		w.advance(2 * w.cfg.RetentionCheck)
+		if w.shard.hasOffsets("g") {
+			t.Errorf("skew %v: offsets did not expire", skew)
+		}
+	}
+}
