@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"go/format"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -164,5 +165,16 @@ func TestABuildCanHaveAMutant(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(dir, "S01.json")); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestSweepContinuesPastARunThatDoesNotEnd(t *testing.T) {
+	for _, jobs := range []string{"1", "2"} {
+		var out bytes.Buffer
+		status := cli.Main([]string{"sweep", "--seeds", "4-6", "--keep-going", "--json", "--jobs", jobs,
+			"--faults", "none", "--duration", "10000h", "--cpu-limit", "1ms"}, &out, io.Discard)
+		if text := out.String(); status != 1 || strings.Count(text, `"check":"the run ends"`) != 3 || !strings.Contains(text, `"red_seeds":[4,5,6]`) {
+			t.Errorf("%s jobs: status %d: %s", jobs, status, text)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/metrics"
+	"sync"
 	"time"
 
 	"github.com/pawlbroker/pawl/sim"
@@ -19,15 +20,35 @@ const endless = 3 * time.Minute
 // simulate makes a run. If that does not end, because code of the node goes round in a loop,
 // it says where, and ends the process: nothing else can stop it.
 func simulate(p plan.Plan, o sim.Options) (sim.Result, error) {
+	return simulateWithin(endless, func() {}, p, o)
+}
+
+// simulateWithin is simulate with a limit on CPU time. It calls beforeExit if the run
+// exceeds the limit, and never returns in that case.
+func simulateWithin(limit time.Duration, beforeExit func(), p plan.Plan, o sim.Options) (sim.Result, error) {
 	done := make(chan struct{})
-	defer close(done)
-	go func() {
-		if overdue(endless, math.MaxUint64, done) {
+	var watchdog sync.WaitGroup
+	watchdog.Go(func() {
+		if overdue(limit, math.MaxUint64, done) {
 			tellWhere(os.Stderr, p.Seed)
+			beforeExit()
 			os.Exit(1)
 		}
-	}()
+	})
+	defer watchdog.Wait()
+	defer close(done)
 	return sim.Run(p, o)
+}
+
+// endlessCheck names the failure of a run that exceeded its CPU limit.
+const endlessCheck = "the run ends"
+
+// endlessReport is the report of a run that exceeded its CPU limit.
+func endlessReport(p plan.Plan, o *options, limit time.Duration) report {
+	rep := reportOf(&sim.Result{Plan: p, Verdict: sim.Stuck}, o, limit)
+	rep.CPUMS = limit.Milliseconds()
+	rep.Violation = &violation{endlessCheck, fmt.Sprintf("still running after %v of CPU time", limit), "?"}
+	return rep
 }
 
 // overdue waits until something is done, and reports whether it computes for too long first, or

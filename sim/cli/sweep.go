@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -48,6 +47,7 @@ type sweep struct {
 	once      bool
 	asJSON    bool
 	marks     bool
+	cpuLimit  time.Duration
 }
 
 func (s *sweep) flags(cmd *cobra.Command) {
@@ -55,6 +55,7 @@ func (s *sweep) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&s.seeds, "seeds", "1-100", "the seeds to run, FROM-TO")
 	f.BoolVar(&s.once, "once", false, "run each seed once, not twice with their hashes compared")
+	f.DurationVar(&s.cpuLimit, "cpu-limit", endless, "CPU time after which a run is abandoned and its seed is red")
 }
 
 func sweepCommand() *cobra.Command {
@@ -79,16 +80,19 @@ func sweepCommand() *cobra.Command {
 // errHash is a run that was not the same the second time.
 const hashCheck = "the same seed is the same run"
 
-// twice runs a seed twice and compares.
-func (s *sweep) twice(seed uint64) (rep report, err error) {
+// twice runs a seed twice and compares. If a run exceeds the CPU limit, abandon
+// receives its report and the process exits.
+func (s *sweep) twice(seed uint64, abandon func(report)) (rep report, err error) {
 	before := cpu()
 	defer func() { rep.CPUMS = (cpu() - before).Milliseconds() }()
 	cfg, err := s.config(seed)
 	if err != nil {
 		return report{}, err
 	}
+	p := plan.Of(seed, cfg)
+	beforeExit := func() { abandon(endlessReport(p, &s.options, s.cpuLimit)) }
 	start := time.Now()
-	r, err := simulate(plan.Of(seed, cfg), sim.Options{})
+	r, err := simulateWithin(s.cpuLimit, beforeExit, p, sim.Options{})
 	if err != nil {
 		return report{}, err
 	}
@@ -96,7 +100,7 @@ func (s *sweep) twice(seed uint64) (rep report, err error) {
 	if s.once {
 		return rep, nil
 	}
-	again, err := simulate(plan.Of(seed, cfg), sim.Options{})
+	again, err := simulateWithin(s.cpuLimit, beforeExit, p, sim.Options{})
 	if err != nil {
 		return report{}, err
 	}
@@ -119,14 +123,13 @@ func workCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			out := bufio.NewWriter(cmd.OutOrStdout())
-			enc := json.NewEncoder(out)
+			enc := json.NewEncoder(cmd.OutOrStdout())
 			for seed := r.from + first; seed <= r.to; seed += max(step, 1) {
-				rep, err := s.twice(seed)
+				rep, err := s.twice(seed, func(rep report) { _ = enc.Encode(rep) }) // the parent notices a missing report
 				if err != nil {
 					return err
 				}
-				if err := errors.Join(enc.Encode(rep), out.Flush()); err != nil {
+				if err := enc.Encode(rep); err != nil {
 					return err
 				}
 			}
@@ -145,22 +148,39 @@ type worker struct {
 	stop func()
 }
 
-// start starts worker i of n. One process simulates one run at a time.
-func (s *sweep) start(i, n int, r seeds, stderr io.Writer) (worker, error) {
-	if n == 1 {
+// start starts the worker for every n-th seed from the given index on. One process
+// simulates one run at a time. Only exiting stops a run that does not end, so a sweep
+// that must keep going always uses child processes, and replaces those that exit.
+func (s *sweep) start(index uint64, n int, r seeds, stderr io.Writer) (worker, error) {
+	if n == 1 && !s.keepGoing {
 		seed := r.from
-		return worker{func() (report, error) { seed++; return s.twice(seed - 1) }, func() {}}, nil
+		return worker{func() (report, error) { seed++; return s.twice(seed-1, func(report) {}) }, func() {}}, nil
 	}
-	args := []string{"work", "--seeds", s.seeds, "--first", strconv.Itoa(i), "--step", strconv.Itoa(n),
+	next, stop, err := spawn(s.workerArgs(index, n), stderr)
+	exited := false
+	return worker{func() (rep report, err error) {
+		if exited {
+			stop()
+			newNext, newStop, err := spawn(s.workerArgs(index, n), stderr)
+			if err != nil {
+				return rep, err
+			}
+			next, stop = newNext, newStop
+		}
+		index += uint64(n)
+		err = next(&rep)
+		exited = rep.Violation != nil && rep.Violation.Check == endlessCheck
+		return rep, err
+	}, func() { stop() }}, err
+}
+
+func (s *sweep) workerArgs(first uint64, step int) []string {
+	args := []string{"work", "--seeds", s.seeds, "--first", strconv.FormatUint(first, 10), "--step", strconv.Itoa(step), "--cpu-limit", s.cpuLimit.String(),
 		"--nodes", strconv.Itoa(s.nodes), "--workload", s.workload, "--duration", s.duration.String(), "--faults", s.faults, "--set", s.set}
 	if s.once {
 		args = append(args, "--once")
 	}
-	next, stop, err := spawn(args, stderr)
-	return worker{func() (rep report, err error) {
-		err = next(&rep)
-		return rep, err
-	}, stop}, err
+	return args
 }
 
 // spawn starts another process of this program, which prints JSON. next reads it.
@@ -200,18 +220,19 @@ func (s *sweep) run(stdout, stderr io.Writer) error {
 	if _, err := s.config(r.from); err != nil {
 		return err
 	}
+	if s.cpuLimit <= 0 {
+		return fmt.Errorf("%w: --cpu-limit %v: want a positive duration", errUsage, s.cpuLimit)
+	}
 	n := max(1, s.jobs)
 	if width := r.to - r.from + 1; uint64(n) > width {
 		n = int(width)
 	}
 	workers := make([]worker, n)
 	for i := range workers {
-		w, err := s.start(i, n, r, stderr)
-		if err != nil {
+		if workers[i], err = s.start(uint64(i), n, r, stderr); err != nil {
 			return err
 		}
-		defer w.stop()
-		workers[i] = w
+		defer workers[i].stop()
 	}
 	sum := summary{Faults: map[string]int64{}, Reached: map[string]int64{}}
 	var wanted [swarm.FaultKinds]bool
