@@ -25,3 +25,6 @@ func withoutSync(f vfs.File, err error) (vfs.File, error) {
 	}
 	return unsyncedFile{f}, nil
 }
+
+// Space forwards vfs.SpaceOf.
+func (u unsynced) Space() (vfs.Space, error) { return vfs.SpaceOf(u.FS) }

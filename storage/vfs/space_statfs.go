@@ -1,0 +1,28 @@
+//go:build linux || darwin || freebsd
+
+package vfs
+
+import (
+	"errors"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// Space measures the file system of the root directory. Blocks reserved for
+// the superuser do not count as free.
+func (s *osFS) Space() (Space, error) {
+	var st unix.Statfs_t
+	err := unix.Statfs(s.root, &st)
+	for err == unix.EINTR {
+		err = unix.Statfs(s.root, &st)
+	}
+	if err != nil {
+		return Space{}, &os.PathError{Op: "statfs", Path: s.root, Err: err}
+	}
+	if st.Blocks == 0 { // ramfs and some FUSE file systems
+		return Space{}, errors.ErrUnsupported
+	}
+	unit := blockBytes(&st)
+	return Space{Total: int64(st.Blocks) * unit, Free: max(int64(st.Bavail), 0) * unit}, nil
+}
