@@ -64,6 +64,8 @@ func (m *Image) apply(r Record) error {
 		return m.setPartition(r)
 	case *ConfigureTopic:
 		return m.setTopicConfig(r)
+	case *SetFeatureLevel:
+		return m.setFeatureLevel(r)
 	case *ProducerIDs:
 		if r.Next < m.nextProducerID {
 			return fmt.Errorf("ids below %d are given away already", m.nextProducerID)
@@ -97,6 +99,9 @@ func (m *Image) registerBroker(r *RegisterBroker) error {
 	}
 	if r.Epoch < 0 || r.Node < 0 {
 		return fmt.Errorf("epochs and ids are not negative")
+	}
+	if r.DiskFull && m.FeatureLevel() < LevelCleanup {
+		return fmt.Errorf("a full disk needs feature level %d", LevelCleanup)
 	}
 	if again {
 		m.remove(old)

@@ -57,6 +57,11 @@ func Decode(b []byte) ([]Record, error) {
 		case body.bad || len(body.b) > 0:
 			return nil, fmt.Errorf("%w: record at byte %d, of kind %d, does not fit its %d bytes", ErrMalformed, at, k, len(body.all))
 		}
+		if f, ok := r.(*SetFeatureLevel); ok { // the records after it may be of unknown kinds
+			if err := f.Level.CheckSupported(NewestLevel); err != nil {
+				return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
+			}
+		}
 		records = append(records, r)
 	}
 	return records, nil
@@ -67,10 +72,11 @@ func (d *decoder) record(k kind) Record {
 	switch k {
 	case kindRegisterBroker:
 		return d.registerBroker()
-	case kindRegisterPeer:
+	case kindRegisterPeer, kindRegisterFull:
 		r := d.registerBroker()
 		r.PeerHost, r.PeerPort, r.Directory = d.string(), d.int32(), d.id()
 		r.Fenced, r.InShutdown = d.bool(), d.bool()
+		r.DiskFull = k == kindRegisterFull
 		d.want(k, r)
 		return r
 	case kindBrokerChange:
@@ -99,6 +105,8 @@ func (d *decoder) record(k kind) Record {
 		return &DeletedTopic{d.id()}
 	case kindBrokerEpochs:
 		return &BrokerEpochs{BrokerEpoch(d.int64())}
+	case kindFeatureLevel:
+		return &SetFeatureLevel{FeatureLevel(d.int16())}
 	}
 	return nil
 }
@@ -186,6 +194,8 @@ func (r *ProducerIDs) encode(b []byte) []byte  { return binary.AppendVarint(b, i
 func (r *DeletedTopic) encode(b []byte) []byte { return append(b, r.ID[:]...) }
 func (r *BrokerEpochs) encode(b []byte) []byte { return binary.AppendVarint(b, int64(r.Next)) }
 
+func (r *SetFeatureLevel) encode(b []byte) []byte { return binary.AppendVarint(b, int64(r.Level)) }
+
 func appendBool(b []byte, v bool) []byte {
 	if v {
 		return append(b, 1)
@@ -271,6 +281,15 @@ func (d *decoder) int32() int32 {
 		return 0
 	}
 	return int32(v)
+}
+
+func (d *decoder) int16() int16 {
+	v := d.int64()
+	if v != int64(int16(v)) {
+		d.fail()
+		return 0
+	}
+	return int16(v)
 }
 
 func (d *decoder) bool() bool {

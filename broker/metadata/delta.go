@@ -15,12 +15,17 @@ type Delta struct {
 	// BrokerConfigs are the brokers, EveryBroker and OwnFile among them, that
 	// were configured, by id.
 	BrokerConfigs []NodeID
+	// FeatureLevel is the new level if it was raised, and otherwise zero.
+	FeatureLevel FeatureLevel
 }
 
 // difference is what records changed from m to next. It looks only at what they
 // name.
 func difference(m, next Image, records []Record) Delta {
 	var d Delta
+	if next.level != m.level {
+		d.FeatureLevel = next.level
+	}
 	seen := map[TopicID]bool{}
 	topic := func(id TopicID) {
 		if seen[id] {

@@ -74,7 +74,7 @@ var (
 	// ErrVoterNotFound says there is no such voter.
 	ErrVoterNotFound = errors.New("voter not found")
 	// ErrInvalidUpdateVersion says that a change of a partition was proposed on a
-	// state that is not the latest.
+	// state that is not the latest, or that a feature level cannot be set.
 	ErrInvalidUpdateVersion = errors.New("invalid update version")
 	// ErrIneligibleReplica says a replica cannot be in sync: its broker is fenced,
 	// stopping, or registered anew (KIP-841, KIP-903).
@@ -85,6 +85,8 @@ var (
 	// ErrMismatchedEndpoint says the question is one for controllers, and was
 	// put to a broker.
 	ErrMismatchedEndpoint = errors.New("mismatched endpoint type")
+	// ErrUnsupportedLevel says a node does not support the cluster's feature level.
+	ErrUnsupportedLevel = errors.New("unsupported feature level")
 
 	// ErrMalformed says bytes are not the encoding of records.
 	ErrMalformed = errors.New("malformed metadata records")

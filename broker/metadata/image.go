@@ -50,7 +50,8 @@ type Image struct {
 	deletions      uint64 // seq of the next tombstone
 	nextProducerID record.ProducerID
 	nextEpoch      BrokerEpoch
-	sum            uint64 // of the hashes of everything in it; see hash.go
+	level          FeatureLevel // zero until a record sets it
+	sum            uint64       // of the hashes of everything in it; see hash.go
 }
 
 type tombstone struct {
@@ -240,7 +241,10 @@ func (m Image) Deleted(id TopicID) bool {
 // Records returns records that make this image out of the zero Image, but for
 // its offset.
 func (m Image) Records() []Record {
-	records := make([]Record, 0, 2+m.BrokerCount()+m.TopicCount()+m.PartitionCount()+count(m.brokerConfigs)+count(m.deleted))
+	records := make([]Record, 0, 3+m.BrokerCount()+m.TopicCount()+m.PartitionCount()+count(m.brokerConfigs)+count(m.deleted))
+	if m.level != 0 {
+		records = append(records, &SetFeatureLevel{m.level})
+	}
 	for b := range m.Brokers() {
 		records = append(records, b)
 	}

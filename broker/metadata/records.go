@@ -58,6 +58,7 @@ type (
 		Directory   [16]byte // its data directory's; zero if it is not told
 		Fenced      bool     // may not lead, and is in no ISR
 		InShutdown  bool     // is handing over what it leads, to stop
+		DiskFull    bool     // has no space for produced records; needs LevelCleanup
 
 		at Offset // of the latest record about it, in an image; not written
 	}
@@ -141,6 +142,10 @@ type (
 	// BrokerEpochs says all broker epochs below Next are given away. It is
 	// written into snapshots only.
 	BrokerEpochs struct{ Next BrokerEpoch }
+
+	// SetFeatureLevel raises the cluster's feature level. It precedes every record
+	// that needs the level, in snapshots too. Kafka: FeatureLevelRecord.
+	SetFeatureLevel struct{ Level FeatureLevel }
 )
 
 // What a ConfigureBroker names instead of a broker.
@@ -171,9 +176,14 @@ const (
 	kindBrokerChange     kind = 11
 	kindReplicated       kind = 12 // a Partition that needs more fields than kind 5 has
 	kindConfigureBroker  kind = 13
+	kindFeatureLevel     kind = 14
+	kindRegisterFull     kind = 15 // a RegisterBroker with DiskFull set; the fields are those of kind 10
 )
 
 func (r *RegisterBroker) kind() kind {
+	if r.DiskFull {
+		return kindRegisterFull
+	}
 	if r.PeerHost == "" && r.PeerPort == 0 && r.Directory == [16]byte{} && !r.Fenced && !r.InShutdown {
 		return kindRegisterBroker
 	}
@@ -194,6 +204,7 @@ func (*ConfigureTopic) kind() kind   { return kindConfigureTopic }
 func (*ProducerIDs) kind() kind      { return kindProducerIDs }
 func (*DeletedTopic) kind() kind     { return kindDeletedTopic }
 func (*BrokerEpochs) kind() kind     { return kindBrokerEpochs }
+func (*SetFeatureLevel) kind() kind  { return kindFeatureLevel }
 
 func (r *RegisterBroker) String() string {
 	s := fmt.Sprintf("register broker=%d epoch=%d incarnation=%s host=%s port=%d rack=%q",
@@ -203,6 +214,9 @@ func (r *RegisterBroker) String() string {
 	}
 	if r.Directory != [16]byte{} {
 		s += fmt.Sprintf(" directory=%s", IncarnationID(r.Directory))
+	}
+	if r.DiskFull {
+		s += " disk_full"
 	}
 	return s + brokerState(r.Fenced, r.InShutdown)
 }
@@ -270,3 +284,6 @@ func (r *ConfigureBroker) String() string {
 func (r *ProducerIDs) String() string  { return fmt.Sprintf("producer ids next=%d", r.Next) }
 func (r *DeletedTopic) String() string { return fmt.Sprintf("deleted topic=%s", r.ID) }
 func (r *BrokerEpochs) String() string { return fmt.Sprintf("broker epochs next=%d", r.Next) }
+func (r *SetFeatureLevel) String() string {
+	return fmt.Sprintf("feature %s=%d", FeatureName, r.Level)
+}

@@ -1,0 +1,54 @@
+package metadata
+
+import (
+	"cmp"
+	"fmt"
+)
+
+// FeatureName is the name of pawl's only feature (KIP-584).
+const FeatureName = "pawl.version"
+
+// FeatureLevel selects the formats and behavior that the nodes of a cluster may
+// use. It is raised once every node supports the new level, and never lowered.
+type FeatureLevel int16
+
+const (
+	// LevelBase is the level of a cluster whose metadata log has no
+	// SetFeatureLevel record, and of a node that reports no supported level.
+	LevelBase FeatureLevel = 1
+	// LevelCleanup enables retention, compaction and the handling of full disks.
+	LevelCleanup FeatureLevel = 2
+)
+
+// NewestLevel is the highest level that this build supports. Its value grows
+// with every release that adds a level.
+const NewestLevel = LevelCleanup
+
+// FeatureLevel returns the cluster's finalized level.
+func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.level, LevelBase) }
+
+// NeverRestarted reports whether every broker process that ever registered is
+// still registered. Such a cluster cannot have been upgraded from another release.
+func (m Image) NeverRestarted() bool { return m.nextEpoch == BrokerEpoch(m.BrokerCount()) }
+
+// CheckSupported returns an ErrUnsupportedLevel if a node that supports levels
+// up to highest cannot run in a cluster at level l.
+func (l FeatureLevel) CheckSupported(highest FeatureLevel) error {
+	if l <= highest {
+		return nil
+	}
+	return fmt.Errorf("%w: the cluster is at %s %d and the node supports at most %d; run a newer release of pawl on it",
+		ErrUnsupportedLevel, FeatureName, l, highest)
+}
+
+func (m *Image) setFeatureLevel(r *SetFeatureLevel) error {
+	if r.Level <= m.FeatureLevel() {
+		return fmt.Errorf("the level is already %d", m.FeatureLevel())
+	}
+	if m.level != 0 {
+		m.remove(&SetFeatureLevel{m.level})
+	}
+	m.level = r.Level
+	m.add(r)
+	return nil
+}
