@@ -10,9 +10,10 @@ import (
 const minRequestMemoryBytes = 32 << 20
 
 // fitMemoryDefaults lowers the default request budget to a quarter of limitBytes,
-// and the default request size to what that budget admits. Explicit settings stay.
+// the default request size to what that budget admits, and the default compaction
+// buffer to an eighth of limitBytes. Explicit settings stay.
 func (l *loader) fitMemoryDefaults(limitBytes int64) {
-	const budgetKey, requestKey = "pawl.memory.max", "socket.request.max.bytes"
+	const budgetKey, requestKey, cleanerKey = "pawl.memory.max", "socket.request.max.bytes", "log.cleaner.dedupe.buffer.size"
 	if limitBytes <= 0 {
 		return
 	}
@@ -29,6 +30,9 @@ func (l *loader) fitMemoryDefaults(limitBytes int64) {
 		}
 		lower(budgetKey, budget)
 		lower(requestKey, budget/2)
+	}
+	if _, explicit := l.values[cleanerKey]; !explicit {
+		lower(cleanerKey, limitBytes/8)
 	}
 	if budget := l.int(budgetKey); budget > limitBytes/2 {
 		l.warnings = append(l.warnings, fmt.Sprintf("%s is %d, more than half of the memory limit of %d bytes: the process may be killed under load", budgetKey, budget, limitBytes))

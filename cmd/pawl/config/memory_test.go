@@ -15,12 +15,12 @@ func TestMemoryDefaultsFitTheLimit(t *testing.T) {
 	}{
 		{0, "", 256, 100, 0},
 		{8192, "", 256, 100, 0},
-		{900, "", 225, 100, 1},
-		{256, "", 64, 32, 2},
-		{48, "", 32, 16, 3},
-		{256, "PAWL_MEMORY_MAX=200MiB", 200, 100, 1},
-		{256, "PAWL_SOCKET_REQUEST_MAX_BYTES=52428800", 100, 50, 1},
-		{256, "PAWL_SOCKET_REQUEST_MAX_BYTES=1048576", 64, 1, 1},
+		{900, "", 225, 100, 2},
+		{256, "", 64, 32, 3},
+		{48, "", 32, 16, 4},
+		{256, "PAWL_MEMORY_MAX=200MiB", 200, 100, 2},
+		{256, "PAWL_SOCKET_REQUEST_MAX_BYTES=52428800", 100, 50, 2},
+		{256, "PAWL_SOCKET_REQUEST_MAX_BYTES=1048576", 64, 1, 2},
 	} {
 		f := Flags{MemoryLimitBytes: c.limitMiB << 20}
 		f.Register(pflag.NewFlagSet("serve", pflag.ContinueOnError))
@@ -31,6 +31,17 @@ func TestMemoryDefaultsFitTheLimit(t *testing.T) {
 		described := got.Broker.Int("socket.request.max.bytes")
 		if got.MemoryMax != c.budgetMiB<<20 || described != c.requestMiB<<20 || int64(got.SocketRequestMaxBytes) != described || len(got.Warnings) != c.warnings {
 			t.Errorf("%+v: budget %d, request size %d (described as %d), warnings %q", c, got.MemoryMax, got.SocketRequestMaxBytes, described, got.Warnings)
+		}
+	}
+}
+
+func TestCompactionBufferFitsTheLimit(t *testing.T) {
+	for env, want := range map[string]int64{"": 32 << 20, "PAWL_LOG_CLEANER_DEDUPE_BUFFER_SIZE=100MiB": 100 << 20} {
+		f := Flags{MemoryLimitBytes: 256 << 20}
+		f.Register(pflag.NewFlagSet("serve", pflag.ContinueOnError))
+		s, err := f.Load([]string{env})
+		if got := s.Broker.Int("log.cleaner.dedupe.buffer.size"); got != want || err != nil {
+			t.Errorf("%q: got %d, %v, want %d", env, got, err, want)
 		}
 	}
 }
