@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"strconv"
 	"strings"
@@ -21,19 +22,30 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// places are ports of this machine that were free a moment ago, as controllers.
+// places reserves n loopback ports, as controllers. They are below the range that
+// the kernel gives to outgoing connections, so that a broker can restart on them,
+// and UDP sockets with the same numbers keep other tests off them.
 func places(t *testing.T, n int) (list []wire.Peer) {
 	t.Helper()
-	for i := range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
+	for attempt := 0; len(list) < n; attempt++ {
+		if attempt == 100 {
+			t.Fatal("no free ports")
 		}
-		defer l.Close()
-		list = append(list, wire.Peer{ID: metadata.NodeID(i + 1), Host: "127.0.0.1", Port: int32(l.Addr().(*net.TCPAddr).Port)})
+		p := wire.Peer{ID: metadata.NodeID(len(list) + 1), Host: "127.0.0.1", Port: 20000 + rand.Int32N(10000)}
+		reservation, err := net.ListenPacket("udp", addressOf(p))
+		if err != nil {
+			continue
+		}
+		t.Cleanup(func() { reservation.Close() })
+		if l, err := net.Listen("tcp", addressOf(p)); err == nil {
+			l.Close()
+			list = append(list, p)
+		}
 	}
 	return list
 }
+
+func addressOf(p wire.Peer) string { return net.JoinHostPort(p.Host, strconv.Itoa(int(p.Port))) }
 
 // startAs starts the broker with the place i.
 func startAs(t *testing.T, i int, controllers []wire.Peer, dirs []string, listen string) *Broker {
@@ -52,7 +64,7 @@ func startAs(t *testing.T, i int, controllers []wire.Peer, dirs []string, listen
 func startAll(t *testing.T, controllers []wire.Peer, dirs []string) (brokers []*Broker) {
 	t.Helper()
 	for i := range controllers {
-		brokers = append(brokers, startAs(t, i, controllers, dirs, "127.0.0.1:0"))
+		brokers = append(brokers, startAs(t, i, controllers, dirs, addressOf(places(t, 1)[0])))
 	}
 	for _, b := range brokers {
 		<-b.Ready()

@@ -39,7 +39,7 @@ func (d *developed) fails(args ...string) string {
 // logged waits until the nodes' log has a text.
 func (d *developed) logged(text string) {
 	d.t.Helper()
-	for tick := time.NewTicker(20 * time.Millisecond); !strings.Contains(d.log.text(), text); <-tick.C {
+	for tick := time.NewTicker(pollInterval); !strings.Contains(d.log.text(), text); <-tick.C {
 		if d.ctx.Err() != nil {
 			d.t.Fatalf("no node ever says %q", text)
 		}
@@ -65,8 +65,9 @@ func TestQuorumLostIsToldByName(t *testing.T) { quorumLost(t, 3) }
 func TestQuorumOfFiveLostIsToldByName(t *testing.T) { quorumLost(t, 5) }
 
 func quorumLost(t *testing.T, nodes int) {
+	t.Parallel() // it mostly waits for timeouts
 	d := develop(t, nodes)
-	d.ok("", "topic", "create", "orders", "--partitions", "1", "--replication", "1")
+	d.change("topic", "create", "orders", "--partitions", "1", "--replication", "1")
 	left := nodes / 2
 	var dead []string
 	for n := left + 1; n <= nodes; n++ {
@@ -113,7 +114,7 @@ func TestDirectoryOfAnotherVersionIsRefused(t *testing.T) {
 	}
 	dir := t.TempDir()
 	first, said := serve(dir)
-	for tick := time.NewTicker(20 * time.Millisecond); !strings.Contains(said.text(), "ready\n"); <-tick.C {
+	for tick := time.NewTicker(pollInterval); !strings.Contains(said.text(), "ready\n"); <-tick.C {
 		if ctx.Err() != nil {
 			t.Fatalf("never ready: %s", said.text())
 		}
@@ -177,7 +178,7 @@ func serveOne(ctx context.Context, t *testing.T, http string, args ...string) *s
 // get asks the HTTP side, once it is there.
 func (s *served) get(ctx context.Context, t *testing.T, path string) (status int, body string) {
 	t.Helper()
-	for ctx.Err() == nil {
+	for tick := time.Tick(pollInterval); ctx.Err() == nil; <-tick {
 		resp, err := http.Get("http://" + s.http + path)
 		if err != nil {
 			continue
@@ -197,7 +198,7 @@ func (s *served) becomes(ctx context.Context, t *testing.T, path string, status 
 	t.Helper()
 	var got int
 	var body string
-	for ctx.Err() == nil {
+	for tick := time.Tick(pollInterval); ctx.Err() == nil; <-tick {
 		if got, body = s.get(ctx, t, path); got == status && strings.Contains(body, want) {
 			return
 		}
@@ -208,7 +209,7 @@ func (s *served) becomes(ctx context.Context, t *testing.T, path string, status 
 // says waits until it has said a text.
 func (s *served) says(ctx context.Context, t *testing.T, text string) {
 	t.Helper()
-	for tick := time.NewTicker(20 * time.Millisecond); !strings.Contains(s.said.text(), text); <-tick.C {
+	for tick := time.NewTicker(pollInterval); !strings.Contains(s.said.text(), text); <-tick.C {
 		if ctx.Err() != nil {
 			t.Fatalf("it never says %q, but: %s", text, s.said.text())
 		}
@@ -236,7 +237,7 @@ func TestTheSecondOfTwoNodesWithOneIDIsToldSo(t *testing.T) {
 	second.becomes(ctx, t, "/live", 200, "alive")
 	const line = `msg="another process is in the cluster under this node's id: stop it, or give this one a --node-id of its own"`
 	second.says(ctx, t, line+" node=2 held_by="+at(100, 1))
-	says(t, "the second", second.said.text(), "DUPLICATE_BROKER_REGISTRATION")
+	second.says(ctx, t, "DUPLICATE_BROKER_REGISTRATION")
 	second.says(ctx, t, "no quorum yet") // and meanwhile every controller has told it
 	if n := strings.Count(second.said.text(), line); n != 1 {
 		t.Errorf("it says so %d times", n)
@@ -277,7 +278,7 @@ func TestTwoNodesWithOneIDBeforeThereIsAQuorumDoNotFloodTheLog(t *testing.T) {
 	told := func() bool {
 		return slices.ContainsFunc(twins, func(n *served) bool { return strings.Contains(n.said.text(), "DUPLICATE_BROKER_REGISTRATION") })
 	}
-	for tick := time.NewTicker(20 * time.Millisecond); !told(); <-tick.C {
+	for tick := time.NewTicker(pollInterval); !told(); <-tick.C {
 		if ctx.Err() != nil {
 			t.Fatal("neither of them is told")
 		}
@@ -385,7 +386,8 @@ func TestMoreReplicasThanBrokersAreRefused(t *testing.T) {
 	}
 	d.died(3)
 	d.until("node-fenced", "cluster", "health")
+	d.converge()
 	says(t, "create", d.fails("topic", "create", "more", "--replication", "4"), "4, but there are 3 brokers; fenced: 3")
-	d.ok("", "topic", "create", "enough", "--replication", "3", "--partitions", "1") // it may come back
+	d.change("topic", "create", "enough", "--replication", "3", "--partitions", "1") // it may come back
 	d.until("under-replicated", "cluster", "health")
 }

@@ -47,7 +47,8 @@ func program(ctx context.Context, t testing.TB, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// freeBase finds a port such that those of a cluster of pawl dev are free.
+// freeBase finds a port such that those of a cluster of pawl dev are free. UDP
+// sockets with the same numbers keep other tests off them until this one ends.
 func freeBase(t testing.TB, nodes int) int {
 	t.Helper()
 	for range 100 {
@@ -55,7 +56,14 @@ func freeBase(t testing.TB, nodes int) int {
 		free := true
 		for i := range nodes {
 			for _, offset := range []int{0, 100, 200} {
-				l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+offset+i))
+				addr := fmt.Sprintf("127.0.0.1:%d", base+offset+i)
+				reservation, err := net.ListenPacket("udp", addr)
+				if err != nil {
+					free = false
+					continue
+				}
+				t.Cleanup(func() { reservation.Close() })
+				l, err := net.Listen("tcp", addr)
 				if free = free && err == nil; err == nil {
 					l.Close()
 				}
@@ -129,6 +137,7 @@ func develop(t testing.TB, nodes int) *developed {
 	if err != nil || len(d.Nodes) != nodes {
 		t.Fatalf("pawl dev says %q: %v", line, err)
 	}
+	d.converge()
 	return d
 }
 
@@ -152,16 +161,16 @@ func (d *developed) ok(in string, args ...string) string {
 	return out
 }
 
-// until runs a command line until its output has a text.
-func (d *developed) until(text string, args ...string) {
+// until runs a command line until its output has a text, and returns that output.
+func (d *developed) until(text string, args ...string) string {
 	d.t.Helper()
-	for last := ""; ; {
+	for last, tick := "", time.Tick(pollInterval); ; <-tick {
 		if d.ctx.Err() != nil {
 			d.t.Fatalf("pawl %s never says %q, but: %s", strings.Join(args, " "), text, last)
 		}
 		out, errs, _ := d.run("", args...)
 		if last = out + errs; strings.Contains(out, text) {
-			return
+			return out
 		}
 	}
 }
@@ -169,11 +178,7 @@ func (d *developed) until(text string, args ...string) {
 // died waits until pawl dev says that a node has.
 func (d *developed) died(node int) {
 	d.t.Helper()
-	for !strings.Contains(d.log.text(), fmt.Sprintf("node %d has died (node %d: signal: killed)", node, node)) {
-		if d.ctx.Err() != nil {
-			d.t.Fatal("pawl dev does not say that a node has died")
-		}
-	}
+	d.logged(fmt.Sprintf("node %d has died (node %d: signal: killed)", node, node))
 }
 
 // again starts a node with the command line that pawl dev gave for it.
@@ -221,32 +226,35 @@ func numbered(first, n int) string {
 // more are taken, while the node that led everything is dead and after it is back.
 func TestClusterOutlivesItsController(t *testing.T) {
 	d := develop(t, 3)
-	d.ok("", "topic", "create", "orders", "--partitions", "1", "--replication", "3")
+	d.change("topic", "create", "orders", "--partitions", "1", "--replication", "3")
 	d.ok(numbered(0, 500), "produce", "orders")
+	info := d.until("controller  node ", "cluster", "info")
 	var leader int
 	for _, n := range d.Nodes {
-		if strings.Contains(d.ok("", "cluster", "info"), fmt.Sprintf("controller  node %d,", n.Node)) {
+		if strings.Contains(info, fmt.Sprintf("controller  node %d,", n.Node)) {
 			leader = n.Node
 		}
 	}
 	if leader == 0 {
-		t.Fatalf("nobody is the controller: %s", d.ok("", "cluster", "info"))
+		t.Fatalf("nobody is the controller: %s", info)
 	}
-	d.ok("", "cluster", "move", "orders", "0", "--to", strings.Join(from(leader), ","))
-	d.ok("", "cluster", "leaders", "--rebalance")
+	d.change("cluster", "move", "orders", "0", "--to", strings.Join(from(leader), ","))
+	d.change("cluster", "leaders", "--rebalance")
 	if err := syscall.Kill(d.Nodes[leader-1].PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	d.died(leader) // before that its kernel would still take connections
 	d.ok(numbered(500, 500), "produce", "orders")
 	d.until("node-fenced", "cluster", "health")
+	d.converge()
 	if got := d.ok("", "consume", "orders", "--from", "start", "--count", "1000"); got != numbered(0, 1000) {
 		t.Errorf("consumed %d bytes, which are not what was produced", len(got))
 	}
 	back := d.again(leader)
 	d.until("healthy: 3 nodes, 1 partitions", "cluster", "health")
+	d.converge()
 	d.ok(numbered(1000, 100), "produce", "orders")
-	d.ok("", "cluster", "leaders", "--rebalance")
+	d.change("cluster", "leaders", "--rebalance")
 	if got := d.ok("", "consume", "orders", "--from", "start", "--count", "1100"); got != numbered(0, 1100) {
 		t.Errorf("consumed %d bytes, which are not what was produced", len(got))
 	}
@@ -285,11 +293,11 @@ func from(node int) []string {
 // emptied, votes no more and is forgotten, and nothing is lost.
 func TestNodeIsEmptiedAndLeaves(t *testing.T) {
 	d := develop(t, 4)
-	d.ok("", "topic", "create", "orders", "--partitions", "8", "--replication", "3")
+	d.change("topic", "create", "orders", "--partitions", "8", "--replication", "3")
 	d.ok(numbered(0, 1000), "produce", "orders", "--key", "k")
 	d.ok("", "cluster", "voters", "add", "4")
 	d.until(`"node":4,"role":"voter"`, "cluster", "voters", "--json")
-	d.ok("", "cluster", "drain", "3")
+	d.change("cluster", "drain", "3")
 	d.ok("", "cluster", "voters", "remove", "3")
 	d.until(`"node":3,"role":"observer"`, "cluster", "voters", "--json")
 	var nodes []struct {
@@ -307,8 +315,10 @@ func TestNodeIsEmptiedAndLeaves(t *testing.T) {
 	}
 	d.died(3)
 	d.until("node-fenced", "cluster", "health")
-	d.ok("", "cluster", "unregister", "3")
+	d.converge()
+	d.change("cluster", "unregister", "3")
 	d.until("healthy: 3 nodes, 8 partitions", "cluster", "health")
+	d.converge()
 	if got := d.ok("", "consume", "orders", "--from", "start", "--count", "1000"); got != numbered(0, 1000) {
 		t.Errorf("consumed %d bytes, which are not what was produced", len(got))
 	}
@@ -318,7 +328,7 @@ func TestNodeIsEmptiedAndLeaves(t *testing.T) {
 // comes back under its id, and has everything again.
 func TestNodeWithANewDiskIsFilledFromTheOthers(t *testing.T) {
 	d := develop(t, 3)
-	d.ok("", "topic", "create", "orders", "--partitions", "2", "--replication", "3")
+	d.change("topic", "create", "orders", "--partitions", "2", "--replication", "3")
 	d.ok(numbered(0, 1000), "produce", "orders", "--key", "k")
 	const lost = 2
 	if err := syscall.Kill(d.Nodes[lost-1].PID, syscall.SIGKILL); err != nil {
@@ -330,8 +340,9 @@ func TestNodeWithANewDiskIsFilledFromTheOthers(t *testing.T) {
 	}
 	back := d.again(lost)
 	d.until("healthy: 3 nodes, 2 partitions", "cluster", "health")
+	d.converge()
 	for partition := range 2 { // and what is nowhere else is read from the new disk
-		d.ok("", "cluster", "move", "orders", strconv.Itoa(partition), "--to", strconv.Itoa(lost))
+		d.change("cluster", "move", "orders", strconv.Itoa(partition), "--to", strconv.Itoa(lost))
 	}
 	if got := d.ok("", "consume", "orders", "--from", "start", "--count", "1000"); got != numbered(0, 1000) {
 		t.Errorf("consumed %d bytes, which are not what was produced", len(got))
@@ -347,7 +358,7 @@ func TestNodeWithANewDiskIsFilledFromTheOthers(t *testing.T) {
 func TestNodeThatMovesIsFoundAgain(t *testing.T) {
 	for _, empty := range []bool{false, true} {
 		d := develop(t, 3)
-		d.ok("", "topic", "create", "orders", "--partitions", "1", "--replication", "3")
+		d.change("topic", "create", "orders", "--partitions", "1", "--replication", "3")
 		d.ok(numbered(0, 100), "produce", "orders")
 		const moves = 3
 		var info struct {
@@ -378,7 +389,8 @@ func TestNodeThatMovesIsFoundAgain(t *testing.T) {
 			return append(args, "--cluster-id", info.ClusterID) // which is made of --controllers, and not known to an empty disk
 		})
 		d.until("healthy: 3 nodes, 1 partitions", "cluster", "health")
-		d.ok("", "cluster", "move", "orders", "0", "--to", strconv.Itoa(moves))
+		d.converge()
+		d.change("cluster", "move", "orders", "0", "--to", strconv.Itoa(moves))
 		if got := d.ok("", "consume", "orders", "--from", "start", "--count", "100"); got != numbered(0, 100) {
 			t.Errorf("consumed %d bytes, which are not what was produced", len(got))
 		}
@@ -409,7 +421,7 @@ func TestNodesOfOtherClustersAreTurnedAway(t *testing.T) {
 	}
 	for i := range logs {
 		for _, want := range []string{"node refused", "is of cluster"} {
-			for !strings.Contains(logs[i].text(), want) {
+			for tick := time.Tick(pollInterval); !strings.Contains(logs[i].text(), want); <-tick {
 				if ctx.Err() != nil {
 					t.Fatalf("node %d never says %q: %s", i+1, want, logs[i].text())
 				}

@@ -87,7 +87,7 @@ func (b *broker) start(t *testing.T) {
 		t.Fatalf("pawl serve is not ready: %v\n%s", b.cmd.Wait(), b.log.matching(""))
 	}
 	go io.Copy(io.Discard, out)
-	m := listener.FindStringSubmatch(b.log.matching("listener="))
+	m := listener.FindStringSubmatch(b.log.await("listener=", patience))
 	if m == nil {
 		t.Fatalf("no listener in:\n%s", b.log.matching(""))
 	}

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
 // TestAClusterLosesNothingAcknowledged has franz-go produce with acks=all, and
@@ -63,7 +65,7 @@ func newCluster(ctx context.Context, t *testing.T, size int) *cluster {
 	c, binary := &cluster{}, build(t)
 	var controllers []string
 	for i := range size {
-		p := newProxy(t, freeAddress(t))
+		p := newProxy(t, testcluster.FreeAddress(t))
 		controllers = append(controllers, fmt.Sprintf("%d@%s", i+1, p.listener.Addr()))
 		c.nodes = append(c.nodes, &node{proxy: p})
 	}

@@ -1,6 +1,7 @@
 package kill9
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
 // TestFailover has franz-go produce with acks=all, a record every 2 ms, while
@@ -184,30 +187,10 @@ func (s *stream) gaps() []time.Duration {
 	return slices.Clone(s.all)
 }
 
-// inSync waits until every replica of the topics is in sync.
+// inSync waits until every node reports all replicas of the topics in sync.
 func inSync(ctx context.Context, t *testing.T, seeds []string, topics ...string) {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.MetadataMinAge(50*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	for ctx.Err() == nil {
-		m, err := kadm.NewClient(client).Metadata(ctx, topics...)
-		if err != nil {
-			continue
-		}
-		missing := false
-		for _, topic := range m.Topics {
-			for _, p := range topic.Partitions {
-				missing = missing || len(p.ISR) < 3
-			}
-		}
-		if !missing {
-			return
-		}
-	}
-	t.Fatal("replicas do not come back")
+	testcluster.Await(t, func() error { return testcluster.InSync(ctx, seeds, topics...) })
 }
 
 // readAll is everything in the topic.
@@ -218,10 +201,11 @@ func readAll(ctx context.Context, t *testing.T, seeds []string) map[place]string
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	var ends kadm.ListedOffsets
+	testcluster.Await(t, func() error {
+		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, topic)
+		return cmp.Or(err, ends.Error())
+	})
 	var left int64
 	ends.Each(func(o kadm.ListedOffset) { left += o.Offset })
 	got := make(map[place]string)

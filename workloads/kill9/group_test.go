@@ -3,6 +3,7 @@ package kill9
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -59,8 +60,13 @@ func TestGroupsSurviveRollingKills(t *testing.T) {
 		}
 		inSync(ctx, t, c.addrs(), topic, "__consumer_offsets")
 	}
-	sent := s.stop()
+	// A member does not retry a failed commit; it commits again with its next
+	// records. The stream therefore runs until the groups have passed these.
+	s.mu.Lock()
+	sent := maps.Clone(s.sent)
+	s.mu.Unlock()
 	everyGroup()
+	s.stop()
 	for _, g := range groups {
 		g.stop()
 		again := 0

@@ -9,7 +9,6 @@ import (
 	"context"
 	"flag"
 	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,6 +25,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/workloads"
 	"github.com/pawlbroker/pawl/workloads/appendlog"
+	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 	"github.com/pawlbroker/pawl/workloads/kafkaclient"
 )
 
@@ -185,18 +185,8 @@ func build(t *testing.T) string {
 	return binary
 }
 
-// freeAddress is one where nobody listens.
-func freeAddress(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
-
 func newBroker(t *testing.T, binary string, args ...string) *broker {
-	b := &broker{t: t, binary: binary, dir: t.TempDir(), records: t.TempDir(), addr: freeAddress(t), args: args}
+	b := &broker{t: t, binary: binary, dir: t.TempDir(), records: t.TempDir(), addr: testcluster.FreeAddress(t), args: args}
 	t.Cleanup(func() {
 		b.kill()
 		b.replay()
@@ -280,4 +270,5 @@ func createTopic(ctx context.Context, t *testing.T, replicas int16, seeds ...str
 	if err != nil || res.Err != nil {
 		t.Fatal(err, res.Err)
 	}
+	inSync(ctx, t, seeds, topic)
 }

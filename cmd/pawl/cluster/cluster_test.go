@@ -31,6 +31,11 @@ func fake(t *testing.T) pawl {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
+	for partition := range int32(4) { // kfake places them at random
+		if err := c.MoveTopicPartition("orders", partition, partition); err != nil {
+			t.Fatal(err)
+		}
+	}
 	return pawl{t, c, strings.Join(c.ListenAddrs(), ",")}
 }
 

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"math"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -36,30 +35,41 @@ func (n *notice) Write(p []byte) (int, error) {
 	return n.Buffer.Write(p)
 }
 
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+// httpListener is a log handler that passes on the address of the HTTP listener.
+type httpListener struct {
+	slog.Handler
+	addr chan string
+}
+
+func (h httpListener) Handle(_ context.Context, r slog.Record) error {
+	for attr := range r.Attrs {
+		if r.Message == "HTTP side" && attr.Key == "listener" {
+			h.addr <- attr.Value.String()
+		}
 	}
-	defer l.Close()
-	return l.Addr().String()
+	return nil
 }
 
 func TestServeSaysReadyAndStopsWhenAsked(t *testing.T) {
-	o := options{broker: standalone.DefaultConfig(1), http: freePort(t)}
+	o := options{broker: standalone.DefaultConfig(1), http: "127.0.0.1:0"}
 	o.broker.DataDir, o.broker.Listen = t.TempDir(), "127.0.0.1:0"
 	ctx, stop := context.WithCancel(context.Background())
 	out := &notice{written: make(chan struct{})}
 	done := make(chan error, 1)
-	go func() { done <- run(ctx, o, out, quiet) }()
-	<-out.written
+	listener := httpListener{quiet.Handler(), make(chan string, 1)}
+	go func() { done <- run(ctx, o, out, slog.New(listener)) }()
+	select {
+	case <-out.written:
+	case err := <-done:
+		t.Fatalf("stopped before it was ready: %v", err)
+	}
+	addr := <-listener.addr
 	if out.String() != "ready\n" {
 		t.Errorf("printed %q", out.String())
 	}
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	for path, want := range map[string]string{"/ready": "ready\n", "/live": "alive\n", "/metrics": "pawl_storage_syncs_total"} {
-		resp, err := client.Get("http://" + o.http + path)
+		resp, err := client.Get("http://" + addr + path)
 		if err != nil {
 			t.Fatal(err)
 		}
