@@ -16,6 +16,18 @@ TIME     ?= 30s
 SEED     ?= 1
 KILLS    ?= 50
 
+# The release whose API, data directories and clusters must keep working.
+RELEASE ?= 11fe048
+
+# Build tags of the tests that `go test ./...` leaves out.
+TAGS = interop,soak,upgrade
+
+# Source files are found without git, so that a source archive works too.
+SOURCES = broker cmd linearizability maelstrom sim storage workloads
+
+# Lets builds and tests share their compiled packages.
+export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS))
+
 # Clocks beyond the bound that reads rest on: reads may be old then, and nothing else.
 BEYOND = clock-beyond,kill,isolate,partition,pause
 
@@ -24,31 +36,37 @@ define again
 { $(1); } || { status=$$?; printf '\nTo repeat this: %s\n' '$(1)' >&2; exit $$status; }
 endef
 
-.PHONY: help build run test check race sim exhaust determinism fuzz rapid maelstrom interop bench microbench zoo mutate playground kill9
+.PHONY: help build run test test-long apidiff check race sim exhaust determinism fuzz rapid maelstrom interop bench microbench zoo mutate playground kill9
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## all binaries, into ./bin
 	@mkdir -p bin
-	@$(call again,CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./cmd/...)
+	@$(call again,CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./cmd/pawl*)
 
 run: build ## a one-node cluster on 127.0.0.1:9092, data in ./pawl-data
 	./bin/pawl serve --listen 127.0.0.1:9092 --data-dir ./pawl-data
 
-test: check build ## all that a commit needs, and what CI runs (CI_SEEDS=1-200, CI_ZOO=some of the zoo, and forty machine-made mutants)
-	@$(call again,$(GO) test ./...)
+test: check build ## what every commit needs: static checks, all Go tests and a few simulation seeds
+	@$(call again,$(GO) test -timeout 30m ./...)
+	@.ci/seeds 1-20 0
+
+test-long: build apidiff ## the rest of CI: API compatibility, seeds (CI_SEEDS=1-200), mutants (CI_ZOO), Maelstrom
 	@.ci/seeds $(CI_SEEDS) 1
 	@.ci/seeds $(CI_SEEDS) 0
 	@$(call again,bin/pawlsim zoo --id $(CI_ZOO))
 	@$(call again,bin/pawlsim mutate --changes 40 --least 40)
 	@$(MAKE) --no-print-directory maelstrom TIME=10s
 
+apidiff: ## the exported Go API must be compatible with RELEASE (needs the git history)
+	.ci/with-release $(RELEASE) '$(GO) run ./cmd/pawlvet/internal/apicheck "$$RELEASE_SOURCE" .'
+
 check: ## gofmt, vet, staticcheck, pawlvet
-	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$unformatted" ]; then \
+	@unformatted=$$(gofmt -l $(SOURCES)); if [ -n "$$unformatted" ]; then \
 		printf 'not formatted:\n%s\nTo mend this: gofmt -w %s\n' "$$unformatted" "$$(echo $$unformatted)" >&2; exit 1; fi
-	@$(call again,$(GO) vet ./...)
-	@$(call again,$(GO) tool staticcheck ./...)
+	@$(call again,$(GO) vet -tags $(TAGS) ./...)
+	@$(call again,$(GO) tool staticcheck -tags $(TAGS) ./...)
 	@$(call again,$(GO) run ./cmd/pawlvet ./...)
 
 race: ## every test under the race detector, with the costly assertions
@@ -67,7 +85,7 @@ determinism: ## the same seeds in builds of six kinds, WebAssembly by Node.js am
 	@$(call again,.ci/determinism $(SEEDS))
 
 fuzz: ## every fuzz target in turn (FUZZTIME=20s each)
-	@for file in $$(git ls-files '*_test.go' | xargs grep -lE '^func Fuzz'); do \
+	@for file in $$(grep -rlE --include='*_test.go' '^func Fuzz' $(SOURCES) | sort); do \
 		for target in $$(sed -nE 's/^func (Fuzz[A-Za-z0-9_]*)\(.*/\1/p' $$file); do \
 			cmd="$(GO) test -run ^$$ -fuzz ^$$target\$$ -fuzztime $(FUZZTIME) ./$$(dirname $$file)"; \
 			echo "$$cmd"; $$cmd || { printf '\nTo repeat this: %s\n' "$$cmd" >&2; exit 1; }; \
@@ -75,7 +93,7 @@ fuzz: ## every fuzz target in turn (FUZZTIME=20s each)
 	done
 
 rapid: ## every property test, of CHECKS=20000 draws rather than 100
-	@for dir in $$(git ls-files '*_test.go' | xargs grep -l '"pgregory.net/rapid"' | xargs -n1 dirname | sort -u); do \
+	@for dir in $$(grep -rl --include='*_test.go' '"pgregory.net/rapid"' $(SOURCES) | xargs -n1 dirname | sort -u); do \
 		cmd="$(GO) test ./$$dir -timeout 60m -rapid.checks=$(CHECKS)"; \
 		echo "$$cmd"; $$cmd || { printf '\nTo repeat this: %s\n' "$$cmd" >&2; exit 1; }; \
 	done
