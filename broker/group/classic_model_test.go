@@ -69,8 +69,12 @@ func TestClassicGroupsConverge(t *testing.T) {
 			},
 			"tick":      func(*rapid.T) { m.tick(time.Second) },
 			"fail over": func(*rapid.T) { m.failOver() },
+			"compact":   func(t *rapid.T) { m.w.log = drawCompacted(t, m.w.log) },
 		})
+		checkCompaction(t, cfg, m.w.image, m.w.log)
 		m.converge()
+		checkCompaction(t, cfg, m.w.image, m.w.log)
+		checkEmpty(t, m.w.shard, m.w.log)
 	})
 }
 

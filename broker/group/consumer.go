@@ -34,6 +34,12 @@ type consumer struct {
 	targets map[string]assignor.Assignment // by member id
 	matches map[string]*matched            // by regular expression
 
+	hasEpoch, hasTarget bool // whether groupKey and targetEpochKey have a value
+
+	// loading is set until the end of the log. Members may meanwhile share a partition or an
+	// instance id, so owners and instances are unreliable until reindex.
+	loading bool
+
 	// What follows from that.
 	byID      map[string]*member
 	instances map[string]string    // member ids, by group.instance.id
@@ -77,6 +83,8 @@ type member struct {
 	state           memberState
 	assigned        holding
 	revoking        holding // what it has to give up
+
+	hasMetadata, hasCurrent bool // whether memberKey and currentKey have a value
 
 	sub *interest
 }

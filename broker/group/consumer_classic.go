@@ -185,6 +185,7 @@ func (o onlyClassics) due(s *Shard, at Moment, out *Out) {
 		return
 	}
 	g.log(out, slog.LevelInfo, "consumer group becomes a classic one", slog.Int("members", len(g.members)))
+	clear(g.sessions) // an expiry later in this Wake would write records after the tombstones
 	k.rebalances = g.rebalances
 	s.prepareRebalance(k, why{reason: "the last member of the consumer protocol left"}, at, out)
 	s.settle(k)

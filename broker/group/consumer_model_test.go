@@ -267,7 +267,7 @@ func TestConsumerMigrationModel(t *testing.T) { checkModern(t, true) }
 func checkModern(t *testing.T, mixed bool) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := DefaultConfig()
-		cfg.InitialDelay = 0
+		cfg.InitialDelay, cfg.Retention = 0, time.Minute
 		m := &modernMachine{w: newModernWorld(t, cfg), t: t, mixed: mixed}
 		m.w.topic("t", 3)
 		t.Repeat(map[string]func(*rapid.T){
@@ -319,6 +319,10 @@ func checkModern(t *testing.T, mixed bool) {
 					m.w.change(&metadata.RemoveTopic{ID: topic.ID})
 				}
 			},
+			"compact": func(t *rapid.T) {
+				m.w.checkLiveKeys()
+				m.w.log = drawCompacted(t, m.w.log)
+			},
 			"fail over": func(t *rapid.T) {
 				for _, c := range m.clients {
 					if c.classic != nil && c.classic.waits {
@@ -326,10 +330,18 @@ func checkModern(t *testing.T, mixed bool) {
 					}
 				}
 				clear(m.w.waits)
-				m.w.load(&Out{})
+				var out Out
+				if m.w.load(&out); len(out.Records) > 0 {
+					t.Fatalf("loading an intact log wrote %s", m.w.record(out.Records[0]))
+				}
 			},
 		})
+		m.w.checkCompaction(t)
 		m.calm(t)
+		m.w.checkCompaction(t)
+		m.w.checkLiveKeys()
+		m.w.checkDrains()
+		m.w.checkCompaction(t)
 	})
 }
 

@@ -90,9 +90,10 @@ func TestConsumerRecordsOfOtherKafkas(t *testing.T) {
 	}
 }
 
-// TestPartitionOfTwoMembersIsNotReplayed: no log may lead to two owners.
+// TestPartitionOfTwoMembersIsNotReplayed: a loaded shard rejects a second owner.
 func TestPartitionOfTwoMembersIsNotReplayed(t *testing.T) {
 	s := New(DefaultConfig(), nil, metadata.Image{})
+	s.Loaded(Moment{}, &Out{})
 	has := func(id string, partitions ...int32) Record {
 		m := member{assigned: holding{{metadata.TopicID{1}, partitions, make([]int32, len(partitions))}}}
 		return consumerOf{currentKey, "g", id}.record(m.encodeCurrent())

@@ -62,6 +62,15 @@ func (t *turn) matched(regex string, x *matched) {
 	}
 }
 
+// releaseRegex tombstones the expression of a member that this turn overwrites, unless it
+// still has a subscriber afterwards.
+func (t *turn) releaseRegex(displaced *member) {
+	regex := displaced.regex
+	if regex != "" && !slices.ContainsFunc(t.everybody(), func(m *member) bool { return m.regex == regex }) {
+		t.matched(regex, nil)
+	}
+}
+
 // matchesOf is what an expression matches as far as anybody has looked, or nil.
 func (t *turn) matchesOf(regex string) *matched {
 	if x, ok := t.matches[regex]; ok {

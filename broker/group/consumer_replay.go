@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// replay makes a group what a record says. Records of a log that was compacted may come in
-// another order than they were written: those of one key do not.
+// replay applies a record to the state of its own key only, so that the result depends on
+// nothing but the last record of each key. A group or member exists while any of its keys
+// has a value.
 func (k consumerOf) replay(s *Shard, value []byte) error {
 	g := s.consumer[k.group]
 	switch {
@@ -15,15 +16,16 @@ func (k consumerOf) replay(s *Shard, value []byte) error {
 		return nil // the hash says whether topics have changed
 	case value == nil && g == nil:
 		return nil
-	case value == nil && k.kind == groupKey:
-		delete(s.consumer, k.group)
-		return nil
 	case value == nil:
 		g.bury(k)
+		if !g.hasEpoch && !g.hasTarget && len(g.members)+len(g.targets)+len(g.matches) == 0 {
+			delete(s.consumer, k.group)
+		}
 		return nil
 	}
 	if g == nil {
 		g = newConsumer(k.group)
+		g.loading = !s.loaded
 	}
 	if err := g.learn(k, value); err != nil {
 		return err
@@ -33,26 +35,40 @@ func (k consumerOf) replay(s *Shard, value []byte) error {
 	return nil
 }
 
+// bury applies a tombstone: the state becomes what it would be had the key never been written.
 func (g *consumer) bury(k consumerOf) {
-	old := g.byID[k.name]
 	switch k.kind {
+	case groupKey:
+		g.epoch, g.hash, g.hasEpoch = 0, 0, false
 	case targetEpochKey:
-		g.target = 0
+		g.target, g.hasTarget = 0, false
 	case targetMemberKey:
 		delete(g.targets, k.name)
 	case regexKey:
 		delete(g.matches, k.name)
-	case currentKey:
-		if old != nil {
-			m := *old
-			m.epoch, m.previous, m.state, m.assigned, m.revoking = epochLeaves, epochLeaves, memberStable, nil, nil
-			g.put(old, &m)
-		}
-	case memberKey:
-		if old != nil {
-			g.put(old, nil)
+	case memberKey, currentKey:
+		if old := g.byID[k.name]; old != nil {
+			g.put(old, old.without(k.kind))
 		}
 	}
+}
+
+// without returns the member without its memberKey or currentKey record, or nil if it does
+// not have the other one.
+func (m *member) without(kind uint16) *member {
+	switch {
+	case kind == currentKey && m.hasMetadata:
+		rest := *m
+		rest.hasCurrent = false
+		rest.epoch, rest.previous, rest.state, rest.assigned, rest.revoking = 0, 0, memberStable, nil, nil
+		return &rest
+	case kind == memberKey && m.hasCurrent:
+		return &member{
+			id: m.id, rebalance: -1, hasCurrent: true,
+			epoch: m.epoch, previous: m.previous, state: m.state, assigned: m.assigned, revoking: m.revoking,
+		}
+	}
+	return nil
 }
 
 func (g *consumer) learn(k consumerOf, value []byte) (err error) {
@@ -60,12 +76,12 @@ func (g *consumer) learn(k consumerOf, value []byte) (err error) {
 	case groupKey:
 		var v groupValue
 		if v, err = decodeGroupValue(value); err == nil {
-			g.epoch, g.hash = v.epoch, v.hash
+			g.epoch, g.hash, g.hasEpoch = v.epoch, v.hash, true
 		}
 	case targetEpochKey:
 		var epoch int32
 		if epoch, err = decodeEpochValue(value); err == nil {
-			g.target = epoch
+			g.target, g.hasTarget = epoch, true
 		}
 	case targetMemberKey:
 		a, err := decodeTarget(value)
@@ -92,15 +108,16 @@ func (g *consumer) learnMember(k consumerOf, value []byte) (err error) {
 		*m = *old
 	}
 	if k.kind == memberKey {
-		err = m.decode(value)
+		m.hasMetadata, err = true, m.decode(value)
 	} else {
-		err = m.decodeCurrent(value)
+		m.hasCurrent, err = true, m.decodeCurrent(value)
 	}
 	switch {
 	case err != nil:
 		return err
 	case m.state < memberStable || m.state > memberUnreleased:
 		return fmt.Errorf("%w: a member in state %d", errUnknownKey, m.state)
+	case g.loading: // compaction may have removed the record that released a partition
 	case !g.mayHave(m.assigned, m.id) || !g.mayHave(m.revoking, m.id):
 		return fmt.Errorf("%w: a member of %s has a partition of another", errMalformed, g.id)
 	}

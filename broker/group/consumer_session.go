@@ -144,27 +144,6 @@ func (x *session) reason(at Moment) string {
 	return "a member did not ask for its assignment in time"
 }
 
-// loadedConsumer begins the sessions of the members of a log that was replayed.
-func (s *Shard) loadedConsumer(at Moment, out *Out) {
-	for _, id := range s.consumerIDs() {
-		g := s.consumer[id]
-		if !g.exists {
-			continue
-		}
-		for _, m := range g.members {
-			s.expectConsumer(g, m, at)
-		}
-		if len(g.members) == 0 {
-			s.emptied(g.id, at)
-		}
-		g.stale, g.rematch = true, true
-		if g.classics > 0 {
-			s.maybeDowngrade(g, at)
-		}
-	}
-	s.timer.Add(at.Now.Add(s.lookForEmpty()), emptyConsumers{})
-}
-
 // topicsChanged has groups look, at their members' next heartbeat, whether the topics that
 // they subscribe to are others than they were.
 func (s *Shard) topicsChanged(d metadata.Delta, at Moment, out *Out) {

@@ -151,6 +151,11 @@ func (t *turn) subscription() (bump bool, err error) {
 			}
 		}
 	}
+	if displaced := t.g.byID[t.m.id]; displaced != nil && displaced != t.before {
+		// A static member returned under the id of another member, which it overwrites.
+		bump = true
+		t.releaseRegex(displaced)
+	}
 	switch {
 	case t.before == nil:
 		t.reason, t.cause = "member joins", &t.m

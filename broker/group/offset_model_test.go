@@ -366,7 +366,14 @@ func (m *offsetMachine) nameOf(t kmsg.OffsetFetchResponseGroupTopic) string {
 // expires. The world checks that a replay makes the same shard of the log at every step.
 func TestOffsetsAreAMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		t.Repeat(rapid.StateMachineActions(newOffsetMachine(t)))
+		m := newOffsetMachine(t)
+		t.Repeat(rapid.StateMachineActions(m))
+		checkCompaction(t, m.cfg, m.image, m.history)
+		for _, name := range slices.Sorted(maps.Keys(m.ids)) {
+			m.setImage(&Out{}, m.deleted(name))
+		}
+		m.pass(time.Second, &Out{})
+		checkEmpty(t, m.shard, m.history)
 	})
 }
 

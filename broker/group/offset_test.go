@@ -29,6 +29,8 @@ type offsetWorld struct {
 	made   byte
 	groups map[string]*toldGroup
 	now    time.Duration // since both clocks' beginning
+
+	history []Record // the log without compaction
 }
 
 // offsetTester is a test or a rapid one.
@@ -84,24 +86,11 @@ func (w *offsetWorld) settle(out *Out) {
 	if got := w.replayed(w.log).sumOffsets(); got != want {
 		w.t.Fatalf("hash of the shard is %x, of its log %x", want, got)
 	}
-	w.log = compactOffsets(w.log)
+	w.history = append(w.history, out.Records...)
+	w.log = fullyCompacted(w.log)
 	if got := w.replayed(w.log).sumOffsets(); got != want {
 		w.t.Fatalf("hash of the shard is %x, of its compacted log %x", want, got)
 	}
-}
-
-// compactOffsets is the last record of each key, but for tombstones.
-func compactOffsets(log []Record) (kept []Record) {
-	last := map[string]int{}
-	for i, r := range log {
-		last[string(r.Key)] = i
-	}
-	for i, r := range log {
-		if last[string(r.Key)] == i && r.Value != nil {
-			kept = append(kept, r)
-		}
-	}
-	return kept
 }
 
 func (w *offsetWorld) setImage(out *Out, records ...metadata.Record) {

@@ -62,6 +62,8 @@ type Shard struct {
 	image metadata.Image
 	timer timers
 
+	loaded bool // Loaded has been called
+
 	classic  map[string]*classic  // classic groups, by id
 	consumer map[string]*consumer // groups of KIP-848, by id
 	offsets  map[string]*offsets  // what is committed, by group id
@@ -78,6 +80,8 @@ func New(cfg Config, rng *rand.Rand, image metadata.Image) *Shard {
 
 // Replay applies a record of the log. An error says that it is of no known form: it is
 // left out, as Kafka does with records of a newer version.
+//
+// The log may be compacted to any degree: only the last record of each key matters.
 func (s *Shard) Replay(r Record) error {
 	key, err := decodeKey(r.Key)
 	if err != nil {
@@ -87,8 +91,9 @@ func (s *Shard) Replay(r Record) error {
 }
 
 // Loaded begins the life of a shard whose log was replayed: its members have a session
-// from now on.
+// from now on. It must be called before Handle and Wake.
 func (s *Shard) Loaded(at Moment, out *Out) {
+	s.loaded = true
 	s.loadedClassic(at, out)
 	s.loadedConsumer(at, out)
 	s.loadedOffsets(at, out)

@@ -1,0 +1,83 @@
+package group
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+)
+
+// loadedConsumer completes the loading of KIP-848 groups and starts their members' sessions.
+func (s *Shard) loadedConsumer(at Moment, out *Out) {
+	for _, id := range s.consumerIDs() {
+		g := s.consumer[id]
+		conflicting := g.reindex()
+		if s.classic[id] != nil {
+			g.log(out, slog.LevelWarn, "removing duplicate of a group recorded as both classic and consumer")
+			if !g.hasMembers() {
+				s.forgetConsumer(id, out)
+				continue
+			}
+			out.Records = append(out.Records, Record{Key: encodeClassicKey(id)})
+		}
+		g.tombstoneUnused(out)
+		if len(conflicting) > 0 {
+			g.log(out, slog.LevelError, "fencing members that share a partition or instance id", slog.Int("members", len(conflicting)))
+			s.fence(g, conflicting, at, out)
+		}
+		for _, m := range g.members {
+			s.expectConsumer(g, m, at)
+		}
+		if !g.hasMembers() {
+			s.emptied(g.id, at)
+		}
+		g.stale, g.rematch = true, true
+		if g.classics > 0 {
+			s.maybeDowngrade(g, at)
+		}
+	}
+	s.timer.Add(at.Now.Add(s.lookForEmpty()), emptyConsumers{})
+}
+
+// reindex ends loading by rebuilding owners and instances from the members. It returns the
+// members that still share a partition or an instance id: none, unless the log lost records.
+func (g *consumer) reindex() (conflicting []*member) {
+	g.loading = false
+	g.owners, g.instances = map[partition]string{}, map[string]string{}
+	conflicts := map[string]bool{}
+	for _, m := range g.members {
+		m.assigned.merged(m.revoking).each(func(p partition) bool {
+			if other, ok := g.owners[p]; ok {
+				conflicts[other], conflicts[m.id] = true, true
+			}
+			g.owners[p] = m.id
+			return true
+		})
+		if m.instance != nil {
+			if other, ok := g.instances[*m.instance]; ok {
+				conflicts[other], conflicts[m.id] = true, true
+			}
+			g.instances[*m.instance] = m.id
+		}
+	}
+	for _, m := range g.members {
+		if conflicts[m.id] {
+			conflicting = append(conflicting, m)
+		}
+	}
+	return conflicting
+}
+
+// tombstoneUnused deletes the target assignments and regular expressions that belong to no
+// member. Older releases and partly committed decisions can leave them in the log.
+func (g *consumer) tombstoneUnused(out *Out) {
+	for _, id := range slices.Sorted(maps.Keys(g.targets)) {
+		if g.byID[id] == nil {
+			out.Records = append(out.Records, consumerOf{targetMemberKey, g.id, id}.tombstone())
+		}
+	}
+	for _, regex := range slices.Sorted(maps.Keys(g.matches)) {
+		if g.regexes[regex] == 0 {
+			out.Records = append(out.Records, consumerOf{regexKey, g.id, regex}.tombstone())
+		}
+	}
+}
