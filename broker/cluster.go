@@ -25,6 +25,7 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // cluster is the node's part in the cluster: the deciders that are about more
@@ -83,6 +84,12 @@ func (c *cluster) image() metadata.Image {
 		return metadata.Image{}
 	}
 	return c.office.Log().Image()
+}
+
+// ClusterTime returns the time by which data expires, or false if nothing may
+// expire now. See membership.Member.ClusterTime.
+func (n *Node) ClusterTime() (record.Timestamp, bool) {
+	return n.cluster.member.ClusterTime(n.env.Clock.Now())
 }
 
 func (c *cluster) nextWake() clock.Instant {
@@ -167,6 +174,7 @@ func (n *Node) actOffice() bool {
 		return true
 	}
 	log := c.office.Log()
+	c.member.ObserveWall(n.env.Clock.Wall(), now, &c.memberOut)
 	c.member.Lone(c.office.Lone(), now, &c.memberOut)
 	c.member.Image(log.Image(), log.Applied(), now, &c.memberOut)
 	c.forward.Applied(log.Applied(), &c.forwardOut)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
@@ -58,6 +59,13 @@ type Config struct {
 	// SnapshotEntries is how long the metadata log grows before it is replaced
 	// by a snapshot.
 	SnapshotEntries uint64
+	// MaxLevel is the highest feature level that this node supports. Zero means
+	// metadata.NewestLevel.
+	MaxLevel metadata.FeatureLevel
+	// BootstrapLevel is the level at which a new cluster starts if all its nodes
+	// support it. It should be the same on all voters. Zero means
+	// metadata.NewestLevel.
+	BootstrapLevel metadata.FeatureLevel
 }
 
 // DefaultConfig is for one node that is its own cluster.
@@ -83,6 +91,10 @@ func (c Config) Validate() error {
 		return fmt.Errorf("checkpoint bytes %d, want at least 1", c.CheckpointBytes)
 	case c.SnapshotEntries < 1:
 		return fmt.Errorf("snapshot entries %d, want at least 1", c.SnapshotEntries)
+	case c.MaxLevel < 0 || c.MaxLevel > metadata.NewestLevel:
+		return fmt.Errorf("highest feature level %d, want 0 to %d", c.MaxLevel, metadata.NewestLevel)
+	case c.BootstrapLevel < 0 || c.BootstrapLevel > metadata.NewestLevel:
+		return fmt.Errorf("bootstrap feature level %d, want 0 to %d", c.BootstrapLevel, metadata.NewestLevel)
 	case c.Membership.Lease > controller.LongestLease:
 		return fmt.Errorf("lease of %v, want at most %v, after which controllers give a broker's place to others", c.Membership.Lease, controller.LongestLease)
 	}
@@ -103,8 +115,11 @@ func (c Config) member(rng *rand.Rand) membership.Config {
 	m := c.Membership
 	m.Node, m.ClusterID, m.Incarnation = c.ID, c.ClusterID, incarnation(rng)
 	m.Host, m.Port, m.Rack, m.PeerHost, m.PeerPort = c.Host, c.Port, c.Rack, c.PeerHost, c.PeerPort
+	m.MaxLevel = c.maxLevel()
 	return m
 }
+
+func (c Config) maxLevel() metadata.FeatureLevel { return cmp.Or(c.MaxLevel, metadata.NewestLevel) }
 
 // office is the configuration of this node's seat in the quorum.
 func (c Config) office() office.Config {
@@ -112,6 +127,7 @@ func (c Config) office() office.Config {
 		Node: c.ID, Quorum: c.Quorum, Controller: controller.DefaultConfig(), SnapshotEntries: c.SnapshotEntries,
 		Controllers:  c.Controllers,
 		VoterTimeout: 5 * time.Second,
+		MaxLevel:     c.MaxLevel, BootstrapLevel: c.BootstrapLevel,
 	}
 	o.Controller.Node, o.Controller.ClusterID, o.Controller.Broker = c.ID, c.ClusterID, c.Broker
 	if len(c.Controllers) > 0 {

@@ -19,7 +19,7 @@ import (
 func (n *Node) request(r Request) {
 	switch body := r.Body.(type) {
 	case *kmsg.ApiVersionsRequest:
-		n.reply(r.Caller, wire.APIVersions(body.Version))
+		n.reply(r.Caller, n.apiVersions(body.Version))
 		return
 	case *wire.QuorumMessages:
 		if c := &n.cluster; c.office != nil && n.phase != closing { // else they are sent again, or to another process
@@ -133,6 +133,9 @@ func (n *Node) forwarded(a forward.Answer) {
 	case errors.Is(a.Err, metadata.ErrNotController):
 		c := &n.cluster
 		n.reply(who.request.Caller, c.office.Leaderless(who.request.Body, n.view(who.request), n.env.Clock.Now(), n.env.Clock.Wall()))
+	case errors.Is(a.Err, wire.ErrUnsupportedVersion):
+		old := fmt.Errorf("%w: the active controller, node %d, runs an older release of pawl", a.Err, n.Leader())
+		n.reply(who.request.Caller, controller.Refuse(who.request.Body, old))
 	case a.Err != nil:
 		lost := fmt.Errorf("%w: the active controller's answer is lost, so that it may have been done: %w", wire.ErrTimedOut, a.Err)
 		n.reply(who.request.Caller, controller.Refuse(who.request.Body, lost))

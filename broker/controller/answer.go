@@ -26,8 +26,8 @@ func (v *View) Answer(req kmsg.Request) (kmsg.Response, bool) {
 
 // ForController reports whether only the active controller can answer a
 // request, so that any other broker has to send it there (KIP-590): those of
-// Decide and ChangeVoters, and DescribeQuorum. Those that brokers send for
-// themselves are among them, which look for the controller on their own.
+// Decide and ChangeVoters, UpdateFeatures and DescribeQuorum. Those that brokers
+// send for themselves are among them, which look for the controller on their own.
 func ForController(req kmsg.Request) bool {
 	switch req.(type) {
 	case *kmsg.CreateTopicsRequest, *kmsg.DeleteTopicsRequest, *kmsg.CreatePartitionsRequest,
@@ -35,7 +35,7 @@ func ForController(req kmsg.Request) bool {
 		*kmsg.ElectLeadersRequest, *kmsg.AlterPartitionAssignmentsRequest,
 		*kmsg.BrokerRegistrationRequest, *kmsg.BrokerHeartbeatRequest, *kmsg.AlterPartitionRequest, *kmsg.AllocateProducerIDsRequest,
 		*kmsg.UnregisterBrokerRequest, *kmsg.AddRaftVoterRequest, *kmsg.RemoveRaftVoterRequest,
-		*kmsg.DescribeQuorumRequest:
+		*kmsg.DescribeQuorumRequest, *kmsg.UpdateFeaturesRequest:
 		return true
 	}
 	return false

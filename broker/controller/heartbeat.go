@@ -52,6 +52,8 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 		resp.ErrorCode = wire.Code(metadata.ErrInvalidRequest)
 	case len(damaged) > 0: // what else it wants it will say again
 		s.lose(b.Node, damaged)
+	case reportsDiskFull(m, req) != b.DiskFull && !req.WantShutdown && !req.WantFence:
+		s.setDiskFull(b, !b.DiskFull)
 	case b.Fenced && req.WantShutdown:
 		resp.ShouldShutdown = true
 	case b.Fenced && resp.IsCaughtUp && !req.WantFence:

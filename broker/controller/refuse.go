@@ -59,6 +59,8 @@ func Refuse(req kmsg.Request, err error) kmsg.Response {
 		RefuseVoters(resp, err)
 	case *kmsg.DescribeQuorumResponse:
 		resp.ErrorCode, resp.ErrorMessage = code, message
+	case *kmsg.UpdateFeaturesResponse:
+		resp.ErrorCode, resp.ErrorMessage = code, message
 	default:
 		return nil
 	}

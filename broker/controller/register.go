@@ -15,7 +15,8 @@ import (
 //
 // Behavior:
 //   - A broker of another cluster is INCONSISTENT_CLUSTER_ID, one that cannot be
-//     reached INVALID_REGISTRATION.
+//     reached INVALID_REGISTRATION, one that does not support the cluster's
+//     feature level UNSUPPORTED_VERSION.
 //   - A broker that is registered and not fenced may be alive; another process
 //     with its id is DUPLICATE_BROKER_REGISTRATION. Who asked tries again: the
 //     other is fenced soon if it is gone (see Sessions). There is no doubt about
@@ -70,6 +71,9 @@ func (c *Controller) registration(m metadata.Image, req *kmsg.BrokerRegistration
 	if req.ClusterID != c.cfg.ClusterID {
 		return r, fmt.Errorf("%w: broker %d is of cluster %s, this is %s", metadata.ErrInconsistentClusterID, r.Node, req.ClusterID, c.cfg.ClusterID)
 	}
+	if err := m.FeatureLevel().CheckSupported(wire.SupportedLevel(req)); err != nil {
+		return r, err
+	}
 	listening := false
 	for i := range req.Listeners {
 		l := &req.Listeners[i]
@@ -115,6 +119,7 @@ func (s *sequence) register(r *registration) (int64, error) {
 	case again && old.Incarnation == r.Incarnation:
 		b := r.RegisterBroker
 		b.Epoch, b.Fenced, b.InShutdown = old.Epoch, old.Fenced, old.InShutdown
+		b.DiskFull = old.DiskFull
 		if b.String() != old.String() {
 			s.records = append(s.records, &b)
 		}

@@ -331,7 +331,7 @@ func TestWhoAnswersWhat(t *testing.T) {
 		_, decides := c.Decide(v.Image, req, nil)
 		_, _, changes := v.ChangeVoters(req)
 		_, answers := v.Answer(req)
-		if want := decides || changes || key == int16(kmsg.DescribeQuorum); ForController(req) != want {
+		if want := decides || changes || key == int16(kmsg.DescribeQuorum) || key == int16(kmsg.UpdateFeatures); ForController(req) != want {
 			t.Errorf("%s: for the controller: %t, want %t", kmsg.NameForKey(key), !want, want)
 		}
 		if decides && answers {

@@ -27,6 +27,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Listener names of a registration.
@@ -55,6 +56,9 @@ type Config struct {
 	MaxDrift int
 	// ShutdownTimeout is how long a controlled shutdown waits for the controller.
 	ShutdownTimeout time.Duration
+	// MaxLevel is the highest feature level that this node supports. With zero the
+	// node reports none, which the controller takes for metadata.LevelBase.
+	MaxLevel metadata.FeatureLevel
 }
 
 // DefaultConfig has heartbeats twenty times as often as Kafka, so that a broker
@@ -146,11 +150,20 @@ type Member struct {
 	released  bool
 	recovered bool
 	lapse     lapse
+
+	brokers         int                   // registered in the image
+	level           metadata.FeatureLevel // of the image
+	upgradeNoticeAt clock.Instant
+	wall            guardedClock
+	clusterTime     reading // from the latest heartbeat response that had one
+	diskFull        bool
+	diskFullInImage bool
 }
 
 // New returns a member that waits for Recovered.
 func New(cfg Config) *Member {
-	return &Member{cfg: cfg, controller: metadata.NoNode, epoch: -1, previous: -1, nextAt: clock.Never, leaveBy: clock.Never, lapse: lapse{lookAt: clock.Never}}
+	return &Member{cfg: cfg, controller: metadata.NoNode, epoch: -1, previous: -1, nextAt: clock.Never, leaveBy: clock.Never,
+		lapse: lapse{lookAt: clock.Never}, upgradeNoticeAt: clock.Never}
 }
 
 // Recovered says what was found on disk; only then does the broker register.
@@ -171,6 +184,25 @@ func (m *Member) Damaged(logs []wire.DamagedLog, now clock.Instant, out *Out) {
 	m.Wake(now, out)
 }
 
+// DiskFull sets whether the node's disk is full, which every heartbeat reports.
+func (m *Member) DiskFull(full bool, now clock.Instant, out *Out) {
+	if full == m.diskFull {
+		return
+	}
+	m.diskFull, m.nextAt = full, min(m.nextAt, now)
+	m.Wake(now, out)
+}
+
+// singleNode reports whether this node is the only voter and the only broker.
+func (m *Member) singleNode() bool { return m.lone && m.brokers <= 1 }
+
+// needsHeartbeat reports whether heartbeats are due. A single node needs neither a
+// lease nor the controller's time, so it sends them only to report a change.
+func (m *Member) needsHeartbeat() bool {
+	diskChanged := m.diskFull != m.diskFullInImage && m.level >= metadata.LevelCleanup
+	return !m.singleNode() || m.leaving || len(m.losses) > 0 || diskChanged
+}
+
 // Epoch is the broker epoch of this process, or -1.
 func (m *Member) Epoch() metadata.BrokerEpoch { return m.epoch }
 
@@ -184,7 +216,9 @@ func (m *Member) Fenced() bool { return m.fenced }
 func (m *Member) Lease() clock.Instant { return m.lease }
 
 // NextWake is when Wake wants to be called.
-func (m *Member) NextWake() clock.Instant { return min(m.nextAt, m.leaveBy, m.lapse.lookAt) }
+func (m *Member) NextWake() clock.Instant {
+	return min(m.nextAt, m.leaveBy, m.lapse.lookAt, m.upgradeNoticeAt)
+}
 
 // Leader says who the active controller is.
 func (m *Member) Leader(node metadata.NodeID, now clock.Instant, out *Out) {
@@ -219,7 +253,12 @@ func (m *Member) Lone(lone bool, now clock.Instant, out *Out) {
 func (m *Member) Image(image metadata.Image, applied metadata.Offset, now clock.Instant, out *Out) {
 	if applied != m.applied || !m.looked {
 		m.applied, m.looked = applied, true
+		wasJoined := m.joined
 		m.look(image, now, out)
+		m.observeLevel(image, m.joined && !wasJoined, now, out)
+		if m.lone && m.nextAt == clock.Never && m.needsHeartbeat() {
+			m.nextAt = now
+		}
 		m.redeem(out)
 	}
 	m.Wake(now, out)
@@ -228,6 +267,7 @@ func (m *Member) Image(image metadata.Image, applied metadata.Offset, now clock.
 // look finds this node in the image.
 func (m *Member) look(image metadata.Image, now clock.Instant, out *Out) {
 	b, ok := image.Broker(m.cfg.Node)
+	m.brokers, m.diskFullInImage = image.BrokerCount(), ok && b.DiskFull
 	switch {
 	case ok && b.Incarnation == m.cfg.Incarnation:
 		m.epoch, m.fenced = b.Epoch, b.Fenced
@@ -283,6 +323,7 @@ func (m *Member) Wake(now clock.Instant, out *Out) {
 		m.release(out)
 	}
 	m.watch(now, out)
+	m.logPendingUpgrade(now, out)
 	if now < m.nextAt || !m.recovered {
 		return
 	}
@@ -293,9 +334,12 @@ func (m *Member) Wake(now clock.Instant, out *Out) {
 		if m.register == 0 {
 			m.sendRegistration(out)
 		}
-	case m.joined && (!m.lone || m.leaving || len(m.losses) > 0):
+	case m.joined && m.needsHeartbeat():
 		m.nextAt = now.Add(m.cfg.HeartbeatEvery)
-		m.sendHeartbeat(now, out)
+		// The only voter's heartbeats are never lost, but queue up while its disk is full.
+		if !m.lone || len(m.beats) < maxOpen {
+			m.sendHeartbeat(now, out)
+		}
 	}
 }
 
@@ -305,6 +349,11 @@ func (m *Member) sendRegistration(out *Out) {
 	req.BrokerID, req.ClusterID, req.IncarnationID = int32(m.cfg.Node), m.cfg.ClusterID, m.cfg.Incarnation
 	req.PreviousBrokerEpoch = int64(m.previous)
 	req.LogDirs = [][16]byte{m.cfg.Directory}
+	if m.cfg.MaxLevel != 0 {
+		req.Features = []kmsg.BrokerRegistrationRequestFeature{
+			{Name: metadata.FeatureName, MinSupportedVersion: int16(metadata.LevelBase), MaxSupportedVersion: int16(m.cfg.MaxLevel)},
+		}
+	}
 	if m.cfg.Rack != "" {
 		req.Rack = &m.cfg.Rack
 	}
@@ -332,6 +381,15 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	req.CurrentMetadataOffset, req.WantShutdown = int64(m.applied), m.leaving
 	if len(m.losses) > 0 {
 		wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, wire.EncodeDamaged(m.losses))
+	}
+	if m.cfg.MaxLevel != 0 {
+		wire.SetTag(&req.UnknownTags, wire.TagMaxLevel, int64(m.cfg.MaxLevel))
+	}
+	if wall, ok := m.wall.read(now); ok {
+		wire.SetTag(&req.UnknownTags, wire.TagTime, int64(wall))
+	}
+	if m.diskFull {
+		wire.SetTag(&req.UnknownTags, wire.TagDiskFull, 1)
 	}
 	m.beats = append(m.beats, open{m.call(req, out), now, m.known + len(m.losses)})
 }
@@ -374,6 +432,9 @@ func (m *Member) registered(resp *kmsg.BrokerRegistrationResponse, now clock.Ins
 	case wire.Code(metadata.ErrNotController):
 	case wire.Code(metadata.ErrInconsistentClusterID):
 		out.Err = fmt.Errorf("%w: this node's is %s", ErrOtherCluster, m.cfg.ClusterID)
+	case wire.Code(metadata.ErrUnsupportedLevel):
+		out.Err = fmt.Errorf("%w: the cluster's %s is above %d, the highest that this node supports; run a newer release of pawl on it",
+			metadata.ErrUnsupportedLevel, metadata.FeatureName, max(m.cfg.MaxLevel, metadata.LevelBase))
 	case wire.Code(metadata.ErrDuplicateBroker):
 		m.complain("another process is registered under this node's id; waiting for it to be gone", out)
 	default:
@@ -401,6 +462,9 @@ func (m *Member) answered(seq uint64, resp *kmsg.BrokerHeartbeatResponse, now cl
 		return
 	}
 	m.told = ""
+	if t, ok := wire.GetTag(&resp.UnknownTags, wire.TagTime); ok {
+		m.clusterTime = reading{record.Timestamp(t), now, true}
+	}
 	if told > m.known {
 		m.losses, m.known = m.losses[told-m.known:], told
 	}

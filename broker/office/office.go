@@ -42,6 +42,10 @@ type Config struct {
 	// whatever the request says. It is less than a call between nodes may take.
 	// Kafka: controller.quorum.request.timeout.ms.
 	VoterTimeout time.Duration
+	// MaxLevel is the highest feature level that this node supports, and
+	// BootstrapLevel the highest that it gives a new cluster. Zero means
+	// metadata.NewestLevel.
+	MaxLevel, BootstrapLevel metadata.FeatureLevel
 }
 
 // Out is what a call decided. The caller acts on it and resets it.
@@ -99,6 +103,10 @@ type Office struct {
 
 	leaderless leaderless
 	change     *voterChange // that is waited for, or nil
+
+	reports          reports
+	upgrades         []pendingUpgrade
+	nextRejectionLog clock.Instant
 }
 
 // New goes on with the metadata log that was saved.
@@ -126,6 +134,9 @@ func (o *Office) NextWake() clock.Instant {
 	if o.change != nil {
 		at = min(at, o.change.until)
 	}
+	for _, u := range o.upgrades {
+		at = min(at, u.decideAt)
+	}
 	if o.log.Quorum().Deciding() {
 		at = min(at, o.sessions.NextWake())
 	}
@@ -150,6 +161,7 @@ func (o *Office) Wake(now clock.Instant, out *Out) {
 	}
 	o.forget()
 	o.settle(now, out)
+	o.decideUpgrades(now, out)
 	o.expireChange(now, out)
 	o.expire(now, out)
 }
@@ -281,6 +293,13 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 	if t, ok := r.Body.(kmsg.TimeoutRequest); ok {
 		p.until = now.Add(max(time.Duration(t.Timeout())*time.Millisecond, leastPatience))
 	}
+	switch req := r.Body.(type) {
+	case *kmsg.UpdateFeaturesRequest:
+		o.beginUpgrade(p, now, out)
+		return
+	case *kmsg.BrokerRegistrationRequest:
+		o.logUnsupported(req, now, out)
+	}
 	if !ok {
 		view.Quorum = o.quorum(now, wall)
 		if p, ok = o.voters(p, view, now); !ok {
@@ -294,7 +313,11 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 		out.Replies = append(out.Replies, wire.Reply{Caller: caller, Response: notController(r)})
 		return
 	}
+	if o.reports.observe(r.Body, res.Response, now) {
+		batches = o.withBootstrapLevel(batches, now)
+	}
 	o.propose(batches, p, now, out)
+	o.decideUpgrades(now, out)
 }
 
 // quorum is what is known of those that keep the log.
@@ -357,6 +380,9 @@ func (o *Office) settle(now clock.Instant, out *Out) {
 		if got.Err != nil {
 			out.Err = got.Err
 		}
+		if err := o.log.Image().FeatureLevel().CheckSupported(o.maxLevel()); err != nil {
+			out.Deltas, out.Err = nil, err
+		}
 		if got.Leader != nil {
 			o.led(metadata.NodeID(got.Leader.Node), now, out)
 		}
@@ -395,6 +421,7 @@ func (o *Office) led(node metadata.NodeID, now clock.Instant, out *Out) {
 	}
 	o.lostChange(node, out)
 	o.gone = nil
+	o.reports = newReports(now)
 	if node != o.cfg.Node {
 		o.sessions.Deactivate()
 		o.hurry(now)
@@ -434,6 +461,9 @@ func (o *Office) kept(k metalog.Kept, now clock.Instant, out *Out) {
 		resp := p.response.(*kmsg.BrokerHeartbeatResponse)
 		wire.SetTag(&resp.UnknownTags, wire.TagReadIndex, int64(k.Offset))
 		o.sessions.Answered(req, resp, now)
+		if t, ok := o.reports.clusterTime(o.log.Image().BrokerCount(), o.Lone(), now); ok {
+			wire.SetTag(&resp.UnknownTags, wire.TagTime, int64(t))
+		}
 	}
 	out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: wire.Response{Body: p.response, Offset: k.Offset}})
 }

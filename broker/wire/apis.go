@@ -50,6 +50,7 @@ var apis = [...]Range{
 	{kmsg.ListPartitionReassignments, 0, 0, 0},
 	{kmsg.OffsetDelete, 0, 0, 0},
 	{kmsg.DescribeQuorum, 0, 0, 2},
+	{kmsg.UpdateFeatures, 0, 0, 2},
 	{kmsg.DescribeCluster, 0, 0, 2},
 	{kmsg.DescribeProducers, 0, 0, 0},
 	{kmsg.UnregisterBroker, 0, 0, 0},

@@ -129,6 +129,7 @@ var codes = [...]struct {
 	{codec.ErrTimestampType, 32},
 	{ErrUnsupportedVersion, codeUnsupportedVersion},
 	{ErrOldCommit, codeUnsupportedVersion},
+	{metadata.ErrUnsupportedLevel, codeUnsupportedVersion},
 	{metadata.ErrTopicExists, 36},
 	{metadata.ErrInvalidPartitions, 37},
 	{metadata.ErrInvalidReplicationFactor, 38},

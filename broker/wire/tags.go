@@ -24,6 +24,13 @@ const (
 	// TagExpiry of a group in the answer to an OffsetFetch of all that it committed is
 	// when the first of that expires if nothing happens, as a record's timestamp.
 	TagExpiry = FirstTag + 3
+	// TagMaxLevel of a heartbeat is the highest feature level that the broker supports.
+	TagMaxLevel = FirstTag + 4
+	// TagTime is the broker's wall clock in a heartbeat and the cluster time in its
+	// response, in milliseconds since 1970.
+	TagTime = FirstTag + 5
+	// TagDiskFull of a heartbeat is 1 while the broker's disk is full.
+	TagDiskFull = FirstTag + 6
 )
 
 // SetTag makes v the value of a tagged field.

@@ -29,7 +29,7 @@ var may = map[string]string{
 	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire",
 	"broker/quorum":         "storage/assert broker/clock",
 	"broker/metalog":        "storage/assert broker/clock broker/metadata broker/quorum",
-	"broker/membership":     "storage/assert broker/clock broker/metadata broker/wire",
+	"broker/membership":     "storage/assert storage/record broker/clock broker/metadata broker/wire",
 	"broker/office":         "storage/assert storage/record broker/clock broker/controller broker/metadata broker/metalog broker/quorum broker/wire",
 	"broker/group/assignor": "storage/assert broker/metadata",
 	"broker/group":          "storage/assert storage/record broker/clock broker/group/assignor broker/metadata broker/wire",

@@ -1,0 +1,94 @@
+package controller
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// UpdateFeatures
+//
+// Behavior:
+//   - The level is raised if every registered broker and every quorum member is
+//     running and supports it. Otherwise the error is INVALID_UPDATE_VERSION and
+//     its message names the nodes. Kafka trusts the registration of a stopped
+//     broker.
+//   - A downgrade or an unknown feature is INVALID_UPDATE_VERSION. Asking for the
+//     current level succeeds.
+//   - A feature named twice or an unknown upgrade type is INVALID_REQUEST.
+//   - The request succeeds or fails as a whole.
+//
+// Source: KIP-584, KIP-778.
+
+// The range of upgrade types in versions 1 and later.
+const upgradeTypeUpgrade, upgradeTypeUnsafeDowngrade = 1, 3
+
+// NodeSupport is the highest feature level that a node supports.
+type NodeSupport struct {
+	Node     metadata.NodeID
+	MaxLevel metadata.FeatureLevel // zero if the node has not reported
+}
+
+// UpdateFeatures decides a change of the feature level. nodes must list every
+// node that reads the metadata log.
+func (c *Controller) UpdateFeatures(m metadata.Image, req *kmsg.UpdateFeaturesRequest, nodes []NodeSupport) Result {
+	level, err := requestedLevel(req, m.FeatureLevel())
+	var records []metadata.Record
+	if err == nil && level > m.FeatureLevel() {
+		if err = checkSupport(level, nodes); err == nil && !req.ValidateOnly {
+			records = append(records, &metadata.SetFeatureLevel{Level: level})
+		}
+	}
+	return Result{Records: records, Response: updateFeaturesResponse(req, err)}
+}
+
+func requestedLevel(req *kmsg.UpdateFeaturesRequest, current metadata.FeatureLevel) (metadata.FeatureLevel, error) {
+	level := current
+	for i, u := range req.FeatureUpdates {
+		level = metadata.FeatureLevel(u.MaxVersionLevel)
+		switch {
+		case u.Feature != metadata.FeatureName:
+			return 0, fmt.Errorf("%w: unknown feature %.64q; the only feature is %s", metadata.ErrInvalidUpdateVersion, u.Feature, metadata.FeatureName)
+		case i > 0:
+			return 0, fmt.Errorf("%w: %s occurs more than once", metadata.ErrInvalidRequest, u.Feature)
+		case req.Version >= 1 && (u.UpgradeType < upgradeTypeUpgrade || u.UpgradeType > upgradeTypeUnsafeDowngrade):
+			return 0, fmt.Errorf("%w: unknown upgrade type %d", metadata.ErrInvalidRequest, u.UpgradeType)
+		case level < current:
+			return 0, fmt.Errorf("%w: %s cannot be downgraded from %d to %d", metadata.ErrInvalidUpdateVersion, u.Feature, current, level)
+		}
+	}
+	return level, nil
+}
+
+func checkSupport(level metadata.FeatureLevel, nodes []NodeSupport) error {
+	var blockers []string
+	for _, n := range nodes {
+		switch {
+		case n.MaxLevel == 0:
+			blockers = append(blockers, fmt.Sprintf("node %d is not sending heartbeats (start it, or remove it from the cluster)", n.Node))
+		case n.MaxLevel < level:
+			blockers = append(blockers, fmt.Sprintf("node %d supports at most level %d (restart it with a newer release)", n.Node, n.MaxLevel))
+		}
+	}
+	if len(blockers) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %s cannot be raised to %d: %s", metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, strings.Join(blockers, "; "))
+}
+
+// updateFeaturesResponse reports an error at the top level only, which clients
+// apply to every feature.
+func updateFeaturesResponse(req *kmsg.UpdateFeaturesRequest, err error) *kmsg.UpdateFeaturesResponse {
+	resp := kmsg.NewPtrUpdateFeaturesResponse()
+	resp.Version, resp.ErrorCode, resp.ErrorMessage = req.Version, wire.Code(err), wire.Message(err)
+	if err == nil && req.Version < 2 {
+		for _, u := range req.FeatureUpdates {
+			resp.Results = append(resp.Results, kmsg.UpdateFeaturesResponseResult{Feature: u.Feature})
+		}
+	}
+	return resp
+}

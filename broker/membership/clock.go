@@ -1,0 +1,89 @@
+package membership
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	// A wall clock has jumped if it differs from the monotonic clock by more than
+	// minJump plus the allowed drift, or by more than maxJump.
+	minJump, maxJump = time.Second, time.Minute
+	// jumpProbation is how long the wall clock must run steadily after a jump
+	// before it is trusted again.
+	jumpProbation = time.Hour
+	// clusterTimeTTL is how long the controller's time is extrapolated.
+	clusterTimeTTL = 5 * time.Second
+)
+
+// reading is a wall-clock time and the instant at which it was taken.
+type reading struct {
+	wall  record.Timestamp
+	taken clock.Instant
+	valid bool
+}
+
+// at extrapolates the reading with the monotonic clock.
+func (r reading) at(now clock.Instant) record.Timestamp {
+	return r.wall + record.Timestamp(now.Sub(r.taken).Milliseconds())
+}
+
+// predicts reports whether a later reading follows from r without a jump.
+func (r reading) predicts(later reading, driftPercent int) bool {
+	tolerance := min(minJump+later.taken.Sub(r.taken)/100*time.Duration(driftPercent), maxJump)
+	diff := int64(later.wall - r.at(later.taken))
+	return max(diff, -diff) <= tolerance.Milliseconds()
+}
+
+// guardedClock is the node's wall clock with forward jumps delayed by
+// jumpProbation. A backward jump takes effect at once, and so does its reversal.
+type guardedClock struct {
+	latest   reading
+	trusted  reading // equals latest, except during the probation after a jump
+	jumpedAt clock.Instant
+}
+
+// observe takes a reading and reports whether it is a forward jump.
+func (c *guardedClock) observe(r reading, driftPercent int) (jumpedForward bool) {
+	previous := c.latest
+	c.latest = r
+	switch {
+	case !previous.valid || c.trusted.predicts(r, driftPercent):
+		c.trusted = r
+	case !previous.predicts(r, driftPercent):
+		c.jumpedAt = r.taken
+		return r.wall > c.trusted.at(r.taken)
+	case r.taken.Sub(c.jumpedAt) >= jumpProbation:
+		c.trusted = r
+	}
+	return false
+}
+
+func (c *guardedClock) read(now clock.Instant) (record.Timestamp, bool) {
+	return min(c.latest.at(now), c.trusted.at(now)), c.latest.valid
+}
+
+// ObserveWall gives the member a reading of the node's wall clock.
+func (m *Member) ObserveWall(wall record.Timestamp, now clock.Instant, out *Out) {
+	if m.wall.observe(reading{wall, now, true}, m.cfg.MaxDrift) {
+		out.Lines = append(out.Lines, Line{slog.LevelWarn, "wall clock jumped forward; expiration ignores the jump for now",
+			[]slog.Attr{slog.Int64("jump_ms", int64(wall-m.wall.trusted.at(now))), slog.Duration("ignored_for", jumpProbation)}})
+	}
+}
+
+// ClusterTime returns the time by which data expires: the lower median of the
+// brokers' wall clocks, which one wrong clock cannot move forward. It advances
+// with the monotonic clock between heartbeats, and a heartbeat may correct it in
+// either direction. While it reports false, nothing may expire.
+func (m *Member) ClusterTime(now clock.Instant) (record.Timestamp, bool) {
+	switch t := m.clusterTime; {
+	case m.joined && m.singleNode():
+		return m.wall.read(now)
+	case t.valid && now.Sub(t.taken) <= clusterTimeTTL:
+		return t.at(now), true
+	}
+	return 0, false
+}

@@ -1,0 +1,43 @@
+package membership
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// bootstrapGrace is how long the first nodes of a new cluster wait for its level
+// to be set before they log a pending upgrade.
+const bootstrapGrace = 5 * time.Second
+
+// observeLevel tracks the cluster's feature level. justJoined is set if this is
+// the first image with the registration of this process.
+func (m *Member) observeLevel(image metadata.Image, justJoined bool, now clock.Instant, out *Out) {
+	previous := m.level
+	m.level = image.FeatureLevel()
+	if m.joined && !justJoined && m.level > previous {
+		out.Lines = append(out.Lines, Line{slog.LevelInfo, "feature level raised",
+			[]slog.Attr{slog.Int(metadata.FeatureName, int(m.level))}})
+	}
+	switch {
+	case m.level >= m.cfg.MaxLevel:
+		m.upgradeNoticeAt = clock.Never
+	case justJoined && image.NeverRestarted():
+		m.upgradeNoticeAt = now.Add(bootstrapGrace)
+	case justJoined:
+		m.upgradeNoticeAt = now
+	}
+}
+
+// logPendingUpgrade logs, once, that the cluster runs below this node's level.
+func (m *Member) logPendingUpgrade(now clock.Instant, out *Out) {
+	if now < m.upgradeNoticeAt {
+		return
+	}
+	m.upgradeNoticeAt = clock.Never
+	out.Lines = append(out.Lines, Line{slog.LevelWarn,
+		"upgrade pending: retention and compaction are off; once every node runs this release, see `pawl cluster upgrade --dry-run`",
+		[]slog.Attr{slog.Int(metadata.FeatureName, int(m.level)), slog.Int("supported", int(m.cfg.MaxLevel))}})
+}

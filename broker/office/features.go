@@ -1,0 +1,130 @@
+package office
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// upgradeWait is how long an UpdateFeatures request waits for heartbeats.
+const upgradeWait = reportTTL
+
+// rejectionLogEvery limits the warnings about nodes that are too old to register.
+const rejectionLogEvery = time.Minute
+
+// pendingUpgrade is an UpdateFeatures request that waits for a new heartbeat from
+// every node. An earlier heartbeat proves nothing: the node may have been
+// restarted with an older release since.
+type pendingUpgrade struct {
+	promise
+	received, decideAt clock.Instant
+}
+
+func (o *Office) maxLevel() metadata.FeatureLevel {
+	return cmp.Or(o.cfg.MaxLevel, metadata.NewestLevel)
+}
+
+// support lists the brokers of m and the members of the quorum by id, with the
+// levels that they have reported after since.
+func (o *Office) support(m metadata.Image, since clock.Instant) []controller.NodeSupport {
+	var nodes []metadata.NodeID
+	for b := range m.Brokers() {
+		nodes = append(nodes, b.Node)
+	}
+	for _, member := range o.log.Quorum().Members() {
+		nodes = append(nodes, metadata.NodeID(member.Node))
+	}
+	slices.Sort(nodes)
+	var list []controller.NodeSupport
+	for _, n := range slices.Compact(nodes) {
+		s := controller.NodeSupport{Node: n}
+		if n == o.cfg.Node {
+			s.MaxLevel = o.maxLevel()
+		} else if r := o.reports.byNode[n]; r.received > since {
+			s.MaxLevel = r.maxLevel
+		}
+		list = append(list, s)
+	}
+	return list
+}
+
+// beginUpgrade queues an UpdateFeatures request. It leaves at least half of the
+// request's timeout for the commit.
+func (o *Office) beginUpgrade(p promise, now clock.Instant, out *Out) {
+	o.upgrades = append(o.upgrades, pendingUpgrade{p, now, now.Add(min(upgradeWait, p.until.Sub(now)/2))})
+	o.decideUpgrades(now, out)
+}
+
+// decideUpgrades decides the queued requests that have nothing left to wait for.
+func (o *Office) decideUpgrades(now clock.Instant, out *Out) {
+	queued := o.upgrades
+	o.upgrades = nil
+	for _, u := range queued {
+		if !o.log.Quorum().Deciding() {
+			out.Replies = append(out.Replies, wire.Reply{Caller: u.caller, Response: notController(u.request)})
+			continue
+		}
+		m := o.log.Scratch()
+		nodes := o.support(m, u.received)
+		if now < u.decideAt && slices.ContainsFunc(nodes, func(s controller.NodeSupport) bool { return s.MaxLevel == 0 }) {
+			o.upgrades = append(o.upgrades, u)
+			continue
+		}
+		res := o.controller.UpdateFeatures(m, u.request.Body.(*kmsg.UpdateFeaturesRequest), nodes)
+		u.response = res.Response
+		o.propose(res.Batches(), u.promise, now, out)
+	}
+}
+
+// withBootstrapLevel adds the record that sets a new cluster's level to the
+// decision about a registration or heartbeat, once every node has reported. It
+// shares a batch with the registration, so that no crash separates the two.
+func (o *Office) withBootstrapLevel(batches [][]metadata.Record, now clock.Instant) [][]metadata.Record {
+	m := o.log.Scratch()
+	if m.FeatureLevel() != metadata.LevelBase || !o.log.Quorum().Deciding() || len(batches) > 1 {
+		return batches
+	}
+	records := slices.Concat(batches...)
+	if !isNewCluster(m, records) {
+		return batches
+	}
+	level := cmp.Or(o.cfg.BootstrapLevel, metadata.NewestLevel)
+	for _, s := range o.support(m, now.Add(-reportTTL)) {
+		level = min(level, s.MaxLevel)
+	}
+	if level <= metadata.LevelBase {
+		return batches
+	}
+	return [][]metadata.Record{append(records, &metadata.SetFeatureLevel{Level: level})}
+}
+
+// isNewCluster reports whether no broker has restarted, counting the records.
+func isNewCluster(m metadata.Image, records []metadata.Record) bool {
+	for _, r := range records {
+		if b, ok := r.(*metadata.RegisterBroker); ok {
+			if old, ok := m.Broker(b.Node); ok && old.Epoch != b.Epoch {
+				return false
+			}
+		}
+	}
+	return m.NeverRestarted()
+}
+
+// logUnsupported warns about the registration of a node that is too old. The
+// response has no message field, so this is where the operator finds the reason.
+func (o *Office) logUnsupported(req *kmsg.BrokerRegistrationRequest, now clock.Instant, out *Out) {
+	err := o.log.Scratch().FeatureLevel().CheckSupported(wire.SupportedLevel(req))
+	if err != nil && now >= o.nextRejectionLog {
+		o.nextRejectionLog = now.Add(rejectionLogEvery)
+		out.Lines = append(out.Lines, Line{slog.LevelWarn, "broker registration rejected",
+			[]slog.Attr{slog.Int("node", int(req.BrokerID)), slog.String("err", err.Error())}})
+	}
+}
