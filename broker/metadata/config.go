@@ -3,6 +3,7 @@ package metadata
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -118,25 +119,53 @@ func wantInteger(value string, bits int) error {
 	return nil
 }
 
-// millionths reads a decimal number without an exponent as millionths, which
-// are the same on every machine; further digits are dropped.
+// millionths parses a decimal number, with an optional exponent, into millionths.
+// Further digits are dropped and large values saturate. It avoids floating point
+// so that the result is the same on every machine.
 func millionths(value string) (n int64, ok bool) {
-	whole, fraction, _ := strings.Cut(strings.TrimPrefix(value, "-"), ".")
-	if whole == "" && fraction == "" || len(whole) > 12 {
+	mantissa, exponent, scaled := strings.Cut(strings.ToLower(strings.TrimPrefix(value, "-")), "e")
+	whole, fraction, _ := strings.Cut(mantissa, ".")
+	digits, length := whole+fraction, len(whole)+6
+	if digits == "" || strings.Trim(digits, "0123456789") != "" {
 		return 0, false
 	}
-	for _, c := range []byte(whole + fraction) {
-		if c < '0' || c > '9' {
+	if scaled {
+		shift, err := strconv.ParseInt(exponent, 10, 16)
+		if err != nil {
 			return 0, false
 		}
+		length += int(shift)
 	}
-	for _, c := range []byte(whole + (fraction + "000000")[:6]) {
-		n = n*10 + int64(c-'0')
+	for i := range length {
+		if n >= math.MaxInt64/10 {
+			n = math.MaxInt64
+			break
+		}
+		if n *= 10; i < len(digits) {
+			n += int64(digits[i] - '0')
+		}
 	}
 	if strings.HasPrefix(value, "-") {
 		n = -n
 	}
 	return n, true
+}
+
+// atLeastOne checks a decimal number.
+func atLeastOne(value string) error {
+	if n, _ := millionths(value); n < 1_000_000 {
+		return errors.New("want at least 1")
+	}
+	return nil
+}
+
+func unlimitedOrAtLeast(least int64) func(string) error {
+	return func(value string) error {
+		if n, _ := strconv.ParseInt(value, 10, 64); n != -1 && n < least {
+			return fmt.Errorf("want -1 or at least %d", least)
+		}
+		return nil
+	}
 }
 
 // atLeast is for integers of every size.

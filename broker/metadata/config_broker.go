@@ -105,6 +105,13 @@ func (b BrokerConfig) Int(name string) int64 {
 	return n
 }
 
+// Millionths is the value of a decimal configuration, multiplied by a million.
+func (b BrokerConfig) Millionths(name string) int64 {
+	n, ok := millionths(b.Text(name))
+	assert.That(ok, "metadata: a broker configuration is not a decimal number")
+	return n
+}
+
 // Given is the value that a broker was started with, if it was.
 func (b BrokerConfig) Given(name string) (value string, ok bool) { return find(b.set, name) }
 

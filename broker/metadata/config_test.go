@@ -116,7 +116,7 @@ func TestBadConfigsAreNamed(t *testing.T) {
 func TestTopicConfigsComeFromTheirTopicThenTheBroker(t *testing.T) {
 	b, err := NewBrokerConfig([]Config{
 		{"log.retention.hours", "2"}, {"log.segment.bytes", "4096"}, {"pawl.flush", "os"}, {"message.max.bytes", "7"},
-		{"message.max.bytes", "9"}, {"log.cleanup.policy", "compact, delete"}, {"num.partitions", "3"},
+		{"message.max.bytes", "9"}, {"log.cleanup.policy", "compact, delete"}, {"num.partitions", "3"}, {"num.io.threads", "8"},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -126,6 +126,8 @@ func TestTopicConfigsComeFromTheirTopicThenTheBroker(t *testing.T) {
 		SegmentBytes: 512, MaxMessageBytes: 9, MinInSyncReplicas: 1, TimestampType: LogAppendTime,
 		TimestampBeforeMax: 1<<63 - 1, TimestampAfterMax: 3_600_000, Compact: true, Delete: true,
 		CompressionType: "producer", RetentionBytes: -1, RetentionMillis: 7_200_000, PageCache: true,
+		SegmentMillis: 604800000, FileDeleteDelayMillis: 60000, FlushMessages: 1<<63 - 1, FlushMillis: 1<<63 - 1,
+		DeleteRetentionMillis: 86400000, MaxCompactionLagMillis: 1<<63 - 1, MinDirtyMillionths: 500000,
 	}
 	if got := topic.Config(b); got != want {
 		t.Errorf("got  %+v\nwant %+v", got, want)
@@ -141,7 +143,7 @@ func TestTopicConfigsComeFromTheirTopicThenTheBroker(t *testing.T) {
 			t.Errorf("synonyms %+v", v.Synonyms)
 		}
 	}
-	if got := strings.Join(b.Inert(), " "); got != "log.retention.hours" {
+	if got := strings.Join(b.Inert(), " "); got != "num.io.threads" {
 		t.Errorf("changes nothing: %s", got)
 	}
 }

@@ -29,14 +29,14 @@ var topicConfigs = []*ConfigDef{
 		Doc:   "How batches are stored. With producer they are kept as the producer compressed them."},
 	{Name: "compression.zstd.level", Type: IntConfig, Default: "3", Check: between(-131072, 22), Inherits: same("compression.zstd.level"), Inert: true,
 		Doc: "Level for zstd, -131072 to 22."},
-	{Name: "delete.retention.ms", Type: LongConfig, Default: "86400000", Check: atLeast(0), Inherits: same("log.cleaner.delete.retention.ms"), Inert: true,
-		Doc: "How long a compacted topic keeps the record that says a key was deleted, in milliseconds."},
-	{Name: "file.delete.delay.ms", Type: LongConfig, Default: "60000", Check: atLeast(0), Inherits: same("log.segment.delete.delay.ms"), Inert: true,
-		Doc: "How long a file that is no longer needed stays on disk, in milliseconds."},
-	{Name: "flush.messages", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: same("log.flush.interval.messages"), Inert: true,
-		Doc: "Number of records after which Kafka syncs. Here pawl.flush decides."},
-	{Name: "flush.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0), Inherits: same("log.flush.interval.ms"), Inert: true,
-		Doc: "Milliseconds after which Kafka syncs. Here pawl.flush decides."},
+	{Name: "delete.retention.ms", Type: LongConfig, Default: "86400000", Check: atLeast(0), Inherits: same("log.cleaner.delete.retention.ms"),
+		Doc: "How long a tombstone is kept after it was first compacted, in milliseconds."},
+	{Name: "file.delete.delay.ms", Type: LongConfig, Default: "60000", Check: atLeast(0), Inherits: same("log.segment.delete.delay.ms"),
+		Doc: "Longest time a deleted segment stays on disk, in milliseconds, up to a day. It is removed at once when space is low."},
+	{Name: "flush.messages", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: same("log.flush.interval.messages"),
+		Doc: "With pawl.flush=os, the number of records after which a partition is synced."},
+	{Name: "flush.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0), Inherits: same("log.flush.interval.ms"),
+		Doc: "With pawl.flush=os, the longest time before a record is synced, in milliseconds."},
 	{Name: "follower.replication.throttled.replicas", Type: ListConfig, Check: throttled, Inert: true,
 		Doc: "Replicas that fetch no faster than follower.replication.throttled.rate, as partition:broker, or * for all. Nothing is throttled."},
 	{Name: "index.interval.bytes", Type: IntConfig, Default: "4096", Check: atLeast(0), Inherits: same("log.index.interval.bytes"), Inert: true,
@@ -47,8 +47,8 @@ var topicConfigs = []*ConfigDef{
 		Doc: "Bytes kept on local disk when there is remote storage; -2 means retention.bytes."},
 	{Name: "local.retention.ms", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: same("log.local.retention.ms"), Inert: true,
 		Doc: "Milliseconds kept on local disk when there is remote storage; -2 means retention.ms."},
-	{Name: "max.compaction.lag.ms", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: same("log.cleaner.max.compaction.lag.ms"), Inert: true,
-		Doc: "Longest time a record stays out of reach of compaction, in milliseconds."},
+	{Name: "max.compaction.lag.ms", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: same("log.cleaner.max.compaction.lag.ms"),
+		Doc: "Age at which a record is compacted regardless of the dirty ratio, in milliseconds."},
 	{Name: "max.message.bytes", Type: IntConfig, Default: "1048588", Check: atLeast(0), Inherits: same("message.max.bytes"),
 		Doc: "Size of the largest record batch that is accepted, in bytes, as it arrives (after compression)."},
 	{Name: "message.timestamp.after.max.ms", Type: LongConfig, Default: "3600000", Check: atLeast(0), Inherits: same("log.message.timestamp.after.max.ms"),
@@ -57,10 +57,10 @@ var topicConfigs = []*ConfigDef{
 		Doc: "How far a record's timestamp may be behind the broker's clock, in milliseconds. Not checked with LogAppendTime."},
 	{Name: "message.timestamp.type", Type: StringConfig, Default: "CreateTime", Check: oneOf("CreateTime", "LogAppendTime"), Inherits: same("log.message.timestamp.type"),
 		Doc: "Whose time a record carries: the producer's (CreateTime) or the broker's (LogAppendTime)."},
-	{Name: "min.cleanable.dirty.ratio", Type: DoubleConfig, Default: "0.5", Check: ratio, Inherits: same("log.cleaner.min.cleanable.ratio"), Inert: true,
-		Doc: "Share of a log, 0 to 1, that must be new since the last compaction for the next one."},
-	{Name: "min.compaction.lag.ms", Type: LongConfig, Default: "0", Check: atLeast(0), Inherits: same("log.cleaner.min.compaction.lag.ms"), Inert: true,
-		Doc: "Shortest time a record stays out of reach of compaction, in milliseconds."},
+	{Name: "min.cleanable.dirty.ratio", Type: DoubleConfig, Default: "0.5", Check: ratio, Inherits: same("log.cleaner.min.cleanable.ratio"),
+		Doc: "Share of uncompacted bytes, 0 to 1, at which a log is compacted."},
+	{Name: "min.compaction.lag.ms", Type: LongConfig, Default: "0", Check: atLeast(0), Inherits: same("log.cleaner.min.compaction.lag.ms"),
+		Doc: "Minimum age of a record before it is compacted, in milliseconds."},
 	{Name: "min.insync.replicas", Type: IntConfig, Default: "1", Check: atLeast(1), Inherits: same("min.insync.replicas"),
 		Doc: "Number of replicas that must be in sync for a produce with acks=all to be taken."},
 	{Name: "pawl.flush", Type: StringConfig, Default: "fsync", Check: oneOf("fsync", "os"), Inherits: same("pawl.flush"),
@@ -69,21 +69,21 @@ var topicConfigs = []*ConfigDef{
 		Doc: "Whether a file of a log gets its space before it is written."},
 	{Name: "remote.storage.enable", Type: BooleanConfig, Default: "false", Check: noRemoteStorage, Inert: true,
 		Doc: "Whether old parts of the log go to remote storage. There is none, so only false will do."},
-	{Name: "retention.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1), Inherits: same("log.retention.bytes"), Inert: true,
-		Doc: "Size above which a partition drops its oldest records, in bytes; -1 for no limit."},
-	{Name: "retention.ms", Type: LongConfig, Default: "604800000", Check: atLeast(-1), Inert: true,
+	{Name: "retention.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1), Inherits: same("log.retention.bytes"),
+		Doc: "Size above which a partition deletes its oldest segments, in bytes; -1 for no limit."},
+	{Name: "retention.ms", Type: LongConfig, Default: "604800000", Check: atLeast(-1),
 		Inherits: []Synonym{{Name: "log.retention.ms"}, {Name: "log.retention.minutes", Scale: minute}, {Name: "log.retention.hours", Scale: hour}},
-		Doc:      "Age above which a partition drops records, in milliseconds; -1 for no limit."},
+		Doc:      "Age of its newest record at which a segment is deleted, in milliseconds; -1 for no limit."},
 	{Name: "segment.bytes", Type: IntConfig, Default: "1073741824", Check: atLeast(14), Inherits: same("log.segment.bytes"),
 		Doc: "Size at which a partition's log goes on in a new file, in bytes."},
 	{Name: "segment.index.bytes", Type: IntConfig, Default: "10485760", Check: atLeast(4), Inherits: same("log.index.size.max.bytes"), Inert: true,
 		Doc: "Largest size of the index of one file of a log, in bytes."},
-	{Name: "segment.jitter.ms", Type: LongConfig, Default: "0", Check: atLeast(0), Inert: true,
+	{Name: "segment.jitter.ms", Type: LongConfig, Default: "0", Check: atLeast(0),
 		Inherits: []Synonym{{Name: "log.roll.jitter.ms"}, {Name: "log.roll.jitter.hours", Scale: hour}},
-		Doc:      "Up to how much segment.ms is shortened at random, in milliseconds."},
-	{Name: "segment.ms", Type: LongConfig, Default: "604800000", Check: atLeast(1), Inert: true,
+		Doc:      "Maximum random amount subtracted from segment.ms, in milliseconds."},
+	{Name: "segment.ms", Type: LongConfig, Default: "604800000", Check: atLeast(1),
 		Inherits: []Synonym{{Name: "log.roll.ms"}, {Name: "log.roll.hours", Scale: hour}},
-		Doc:      "Time after which a partition's log goes on in a new file, in milliseconds."},
+		Doc:      "Time after which the log rolls to a new segment, in milliseconds."},
 	{Name: "unclean.leader.election.enable", Type: BooleanConfig, Default: "false", Inherits: same("unclean.leader.election.enable"),
 		Doc: "Whether a replica that is not in sync may lead when no other can, which loses records."},
 }
@@ -217,10 +217,27 @@ type TopicConfig struct {
 	RetentionMillis      int64  // -1 for no limit
 	PageCache            bool   // pawl.flush=os: written is what the operating system has
 	UncleanLeaderAllowed bool
+
+	SegmentMillis          int64
+	SegmentJitterMillis    int64
+	FileDeleteDelayMillis  int64
+	FlushMessages          int64
+	FlushMillis            int64
+	DeleteRetentionMillis  int64
+	MinCompactionLagMillis int64
+	MaxCompactionLagMillis int64
+	MinDirtyMillionths     int64 // min.cleanable.dirty.ratio
 }
 
-// Config is the topic's configuration on a broker.
-func (t *Topic) Config(b BrokerConfig) TopicConfig { return TypedTopicConfig(t.Configs, b) }
+// Config is the topic's configuration on a broker. An internal topic is always
+// compacted and never expires, even if it was created with other settings.
+func (t *Topic) Config(b BrokerConfig) TopicConfig {
+	c := TypedTopicConfig(t.Configs, b)
+	if IsInternal(t.Name) {
+		c.Compact, c.Delete = true, false
+	}
+	return c
+}
 
 // TypedTopicConfig is the configuration of a topic that has configs set.
 func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
@@ -238,7 +255,17 @@ func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
 		RetentionMillis:      long(configs, b, "retention.ms"),
 		PageCache:            text(configs, b, "pawl.flush") == "os",
 		UncleanLeaderAllowed: strings.EqualFold(text(configs, b, "unclean.leader.election.enable"), "true"),
+
+		SegmentMillis:          long(configs, b, "segment.ms"),
+		SegmentJitterMillis:    long(configs, b, "segment.jitter.ms"),
+		FileDeleteDelayMillis:  long(configs, b, "file.delete.delay.ms"),
+		FlushMessages:          long(configs, b, "flush.messages"),
+		FlushMillis:            long(configs, b, "flush.ms"),
+		DeleteRetentionMillis:  long(configs, b, "delete.retention.ms"),
+		MinCompactionLagMillis: long(configs, b, "min.compaction.lag.ms"),
+		MaxCompactionLagMillis: long(configs, b, "max.compaction.lag.ms"),
 	}
+	c.MinDirtyMillionths, _ = millionths(text(configs, b, "min.cleanable.dirty.ratio"))
 	if text(configs, b, "message.timestamp.type") == "LogAppendTime" {
 		c.TimestampType = LogAppendTime
 	}
