@@ -79,6 +79,8 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 		}
 		end = b.NextOffset()
 	}
+	n := st.next
+	n.compaction = n.compaction.Extended(w.Source, n.end, end, n.start == n.end)
 	st.durable = st.durable || !w.PageCache
 	for _, b := range w.Batches {
 		if w.AppendTime != record.NoTimestamp {
@@ -88,7 +90,7 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 			_, rest, err := record.Cut(b)
 			assert.That(err == nil && len(rest) == 0, "storage: append of what is not a batch")
 		}
-		s.stageBatch(st, b, w.SegmentBytes)
+		s.stageBatch(st, b, w)
 	}
 	return i, nil
 }
@@ -138,9 +140,9 @@ func (s *Store) stageOf(stages *[]stage, index *map[LogID]int, w *Write) (int, e
 	return len(all) - 1, nil
 }
 
-func (s *Store) stageBatch(st *stage, b record.Batch, segmentBytes int64) {
+func (s *Store) stageBatch(st *stage, b record.Batch, w *Write) {
 	n := st.next
-	if n.full(b, segmentBytes) {
+	if n.full(b, w.SegmentBytes) || n.aged(b, w) {
 		old, at := n.active, n.indexed
 		entries := n.roll(s.newSegment(n.log, n.end, n.generation))
 		st.sealed = append(st.sealed, sealing{old, at, entries})
@@ -148,7 +150,8 @@ func (s *Store) stageBatch(st *stage, b record.Batch, segmentBytes int64) {
 	if k := len(st.pieces); k == 0 || st.pieces[k-1].seg != n.active {
 		st.pieces = append(st.pieces, piece{seg: n.active, pos: n.size, from: len(st.batches), to: len(st.batches)})
 	}
-	n.add(b, s.cfg.IndexIntervalBytes)
+	n.add(b, n.active.interval)
+	n.times.stamp(w.Now)
 	st.batches = append(st.batches, b)
 	p := &st.pieces[len(st.pieces)-1]
 	p.to++
@@ -193,6 +196,7 @@ func (s *Store) writePiece(g *Group, st *stage, p piece) error {
 		return writeSegment(f, p.seg, body, p.pos)
 	}
 	g.large = append(g.large, f)
+	p.seg.neededUntil = s.lastBegun + 1
 	r := logRecord{kind: kindExtent, place: at, len: p.bytes, first: batches[0].BaseOffset(),
 		offset: batches[len(batches)-1].NextOffset(), headers: headersOf(batches)}
 	copy(g.draft.Add(extentSize), r.encode())

@@ -102,6 +102,12 @@ func describeRecord(b []byte) string {
 		return fmt.Sprintf("truncate %s end=%d generation=%d entries=%d", at, r.offset, r.next, r.entries)
 	case kindReset:
 		return fmt.Sprintf("reset log=%s start=%d generation=%d", r.log, r.offset, r.next)
+	case kindRoll:
+		return fmt.Sprintf("roll log=%s segment=%d.%d", r.log, r.base, r.generation)
+	case kindReplace:
+		return fmt.Sprintf("replace log=%s segment=%d.%d bytes=%d next=%d entries=%d max_timestamp=%d", r.log, r.base, r.generation, r.pos, r.offset, r.entries, r.maxTime)
+	case kindCompaction:
+		return fmt.Sprintf("compaction log=%s %s", r.log, r.compaction.describe())
 	case kindDelete:
 		return fmt.Sprintf("delete log=%s", r.log)
 	}
@@ -137,13 +143,31 @@ func dumpSegment(fsys vfs.FS, name string, w io.Writer) error {
 		if batch, rest, err = record.Cut(rest); err != nil {
 			return fmt.Errorf("%s at %d: %w", name, at, err)
 		}
-		if _, err := fmt.Fprintf(w, "pos=%d bytes=%d offsets=[%d,%d) epoch=%d attributes=%#x max_timestamp=%d producer=%d/%d sequence=%d\n",
+		if _, err := fmt.Fprintf(w, "pos=%d bytes=%d offsets=[%d,%d) epoch=%d attributes=%#x max_timestamp=%d producer=%d/%d sequence=%d%s\n",
 			at, len(batch), batch.BaseOffset(), batch.NextOffset(), batch.LeaderEpoch(), batch.Attributes(), batch.MaxTimestamp(),
-			batch.ProducerID(), batch.ProducerEpoch(), batch.BaseSequence()); err != nil {
+			batch.ProducerID(), batch.ProducerEpoch(), batch.BaseSequence(), describeCompacted(batch)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// describeCompacted says what compaction has done to a batch, if anything.
+func describeCompacted(b record.Batch) (text string) {
+	if b.IsGap() {
+		return " gap"
+	}
+	if b.Count() <= b.LastOffsetDelta() {
+		text = fmt.Sprintf(" records=%d", b.Count())
+	}
+	if b.DeleteHorizon() {
+		text += fmt.Sprintf(" delete_horizon=%d", b.BaseTimestamp())
+	}
+	return text
+}
+
+func (c Compaction) describe() string {
+	return fmt.Sprintf("clean=%d purged=%d reach=%d", c.Clean, c.Purged, c.Reach)
 }
 
 func dumpCheckpoint(fsys vfs.FS, w io.Writer) error {
@@ -160,6 +184,9 @@ func dumpCheckpoint(fsys vfs.FS, w io.Writer) error {
 	for _, l := range c.logs {
 		v := l.view
 		fmt.Fprintf(w, "log=%s offsets=[%d,%d) generation=%d epochs=%v snapshot=%d bytes at %d deleted=%d bytes", v.log, v.start, v.end, v.generation, v.epochs, len(l.snapshot), l.upTo, len(l.deleted))
+		if v.compaction != (Compaction{}) {
+			fmt.Fprintf(w, " %s", v.compaction.describe())
+		}
 		if v.damage != nil {
 			fmt.Fprintf(w, " damage=%q", v.damage)
 		}

@@ -16,6 +16,11 @@ const (
 	kindDelete   = 4
 	kindStart    = 5 // the log start moved up, and what is to be known of what was before it
 	kindReset    = 6 // everything is gone, and the log begins anew
+
+	// The following kinds occur only in an upgraded store.
+	kindRoll       = 7 // the active segment is sealed; the place is the next one
+	kindReplace    = 8 // a compacted segment replaces those in its range; the position is its size
+	kindCompaction = 9 // the log's compaction state
 )
 
 // place is where in which file bytes go.
@@ -52,6 +57,12 @@ type logRecord struct {
 	cut     bool
 	entries int64
 	last    indexEntry
+
+	// With offset and entries, these describe the segment of a kindReplace.
+	maxTime record.Timestamp
+	times   segmentTimes
+
+	compaction Compaction // kindCompaction
 }
 
 // Sizes of records in bytes. All integers are big endian.
@@ -62,6 +73,9 @@ const (
 	truncateSize = placeHead + 8 + 4 + 1 + 8 + entrySize
 	startSize    = logHead + 8 // and a snapshot
 	resetSize    = startSize + 4
+
+	replaceSize    = placeHead + 6*8 // next offset, index entries, four timestamps
+	compactionSize = logHead + 3*8
 )
 
 func putHead(b []byte, kind byte, id LogID) {
@@ -84,6 +98,10 @@ func (r logRecord) encode() []byte {
 		b := make([]byte, logHead)
 		putHead(b, r.kind, r.log)
 		return b
+	case kindCompaction:
+		b := make([]byte, logHead, compactionSize)
+		putHead(b, r.kind, r.log)
+		return r.compaction.appendTo(b)
 	case kindStart:
 		b := make([]byte, logHead, startSize+len(r.deleted))
 		putHead(b, r.kind, r.log)
@@ -100,6 +118,10 @@ func (r logRecord) encode() []byte {
 	switch r.kind {
 	case kindBatches:
 		return append(b, r.batches...)
+	case kindRoll:
+		return b
+	case kindReplace:
+		return r.times.appendTo(appendInts(b, int64(r.offset), r.entries, int64(r.maxTime)))
 	case kindExtent:
 		b = binary.BigEndian.AppendUint64(b, uint64(r.len))
 		b = binary.BigEndian.AppendUint64(b, uint64(r.first))
@@ -140,6 +162,9 @@ func decodeRecord(b []byte) (logRecord, error) {
 		r.offset = record.Offset(binary.BigEndian.Uint64(rest))
 		r.next = binary.BigEndian.Uint32(rest[8:])
 		return r, nil
+	case r.kind == kindCompaction && len(b) == compactionSize:
+		r.compaction = (&reader{b: rest}).compaction()
+		return r, nil
 	case len(b) < placeHead:
 		return logRecord{}, errRecord
 	}
@@ -159,6 +184,14 @@ func decodeRecord(b []byte) (logRecord, error) {
 		r.offset = record.Offset(binary.BigEndian.Uint64(rest[16:]))
 		r.headers = binary.BigEndian.Uint32(rest[24:])
 		if r.len > 0 && r.first < r.offset {
+			return r, nil
+		}
+	case r.kind == kindRoll && len(rest) == 0:
+		return r, nil
+	case r.kind == kindReplace && len(b) == replaceSize:
+		in := &reader{b: rest}
+		r.offset, r.entries, r.maxTime, r.times = record.Offset(in.u64()), in.u64(), record.Timestamp(in.u64()), in.times()
+		if r.base < r.offset && r.entries > 0 {
 			return r, nil
 		}
 	case r.kind == kindTruncate && len(b) == truncateSize:

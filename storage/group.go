@@ -190,6 +190,9 @@ func (g *Group) write() error {
 			size += int(st.bytes)
 		}
 		size += head * len(st.pieces)
+		if st.next.compaction != st.prev.compaction {
+			size += compactionSize + journal.RecordOverhead
+		}
 	}
 	if g.empty {
 		return nil
@@ -215,6 +218,10 @@ func (s *Store) writeStages(g *Group) error {
 			if err := s.writePiece(g, st, p); err != nil {
 				return err
 			}
+		}
+		if c := st.next.compaction; c != st.prev.compaction {
+			s.upgraded = true
+			copy(g.draft.Add(compactionSize), logRecord{kind: kindCompaction, place: place{log: st.next.log}, compaction: c}.encode())
 		}
 		for _, c := range st.sealed {
 			if err := s.writeIndex(c.seg, c.at, c.entries); err != nil {

@@ -250,7 +250,8 @@ func (r *replay) settleIndex(l *replayed, p part, m missing, there bool) error {
 // log stay, all of them, for as long as it does.
 func (r *replay) sweep(names []string, wanted map[string]bool) error {
 	for _, n := range names {
-		id, _, _, _, ok := parseSegmentName(n)
+		id, _, generation, _, ok := parseSegmentName(n)
+		r.s.lastCompacted = max(r.s.lastCompacted, generation)
 		if !ok || wanted[logsDir+"/"+n] {
 			continue
 		}
@@ -259,7 +260,7 @@ func (r *replay) sweep(names []string, wanted map[string]bool) error {
 			continue
 		}
 		if r.extents[logsDir+"/"+n] {
-			r.s.doomed = append(r.s.doomed, logsDir+"/"+n)
+			r.s.obsolete = append(r.s.obsolete, obsoleteFile{logsDir + "/" + n, 1})
 			continue
 		}
 		assert.Reached("storage: leftover file removed")

@@ -49,13 +49,18 @@ func (v View) AppendOutline(b []byte, before View) []byte {
 		b = binary.AppendUvarint(b, uint64(next.delta-t.delta))
 		b = binary.AppendUvarint(b, uint64(next.pos-t.pos))
 	}
-	return b
+	b = binary.AppendVarint(b, int64(s.maxTime-before.s.maxTime))
+	return binary.AppendVarint(b, int64(s.times.modified-before.s.times.modified))
 }
 
 // since is the batches that s has behind those of an earlier snapshot, if nothing
 // else has changed.
 func (s *snapshot) since(before *snapshot) []tailEntry {
 	if before == nil || s.active != before.active || s.start != before.start || len(s.epochs) != len(before.epochs) || s.damage != before.damage {
+		return nil
+	}
+	if s.compaction != before.compaction || s.times.first != before.times.first || s.times.horizon != before.times.horizon ||
+		len(s.segments) != len(before.segments) || len(s.segments) > 0 && &s.segments[0] != &before.segments[0] {
 		return nil
 	}
 	i := sort.Search(len(s.tail), func(i int) bool { return int64(s.tail[i].pos) >= before.size })
@@ -71,7 +76,22 @@ func (s *snapshot) appendWhole(b []byte) []byte {
 	num(int64(s.end))
 	num(int64(s.active.base))
 	num(s.size)
-	num(View{s}.Size() - s.size)
+	times := func(maxTime record.Timestamp, t segmentTimes) {
+		for _, at := range [...]record.Timestamp{maxTime, t.first, t.modified, t.horizon} {
+			num(int64(at))
+		}
+	}
+	times(s.maxTime, s.times)
+	num(int64(s.compaction.Clean))
+	num(int64(s.compaction.Purged))
+	num(int64(s.compaction.Reach))
+	num(int64(len(s.segments)))
+	for _, g := range s.segments {
+		num(int64(g.base))
+		num(int64(g.next))
+		num(g.size)
+		times(g.maxTime, g.times)
+	}
 	damaged := int64(0)
 	if s.damage != nil {
 		damaged = 1
@@ -155,16 +175,25 @@ func (r *outlineReader) grown(s snapshot, batches uint64) *snapshot {
 		s.end += record.Offset(r.uint())
 		s.size += int64(r.uint())
 	}
+	s.maxTime += r.time()
+	s.times.modified += r.time()
 	return &s
 }
+
+func (r *outlineReader) time() record.Timestamp { return record.Timestamp(r.int()) }
 
 func (r *outlineReader) whole(id LogID) *snapshot {
 	s := &snapshot{log: id, start: record.Offset(r.int()), end: record.Offset(r.int())}
 	s.active = &segment{log: id, base: record.Offset(r.int())}
 	s.active.file.Store(new(vfs.File))
 	s.size = r.int()
-	if sealed := r.int(); sealed != 0 {
-		s.segments = []*segment{{log: id, size: sealed}}
+	s.maxTime, s.times = r.time(), segmentTimes{r.time(), r.time(), r.time()}
+	s.compaction = Compaction{record.Offset(r.int()), record.Offset(r.int()), record.Offset(r.int())}
+	for range r.count(uint64(r.int())) {
+		s.segments = append(s.segments, &segment{
+			log: id, base: record.Offset(r.int()), next: record.Offset(r.int()), size: r.int(),
+			maxTime: r.time(), times: segmentTimes{r.time(), r.time(), r.time()},
+		})
 	}
 	if r.int() != 0 {
 		s.damage = &DamageError{What: "in another place"}

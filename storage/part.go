@@ -21,15 +21,16 @@ type part struct {
 	indexed int64 // entries in the index file
 	pending []indexEntry
 	run     run
+	times   segmentTimes
 }
 
 // part is the i-th segment; the active one comes last.
 func (s *snapshot) part(i int) part {
 	if i < len(s.segments) {
 		g := s.segments[i]
-		return part{seg: g, size: g.size, next: g.next, maxTime: g.maxTime, indexed: g.entries}
+		return part{seg: g, size: g.size, next: g.next, maxTime: g.maxTime, indexed: g.entries, times: g.times}
 	}
-	return part{s.active, s.size, s.end, s.maxTime, s.indexed, s.pending, s.run}
+	return part{s.active, s.size, s.end, s.maxTime, s.indexed, s.pending, s.run, s.times}
 }
 
 func (s *snapshot) parts() int { return len(s.segments) + 1 }
@@ -228,17 +229,30 @@ func (p part) verify(e indexEntry) error {
 
 // check reads a run and compares it with its entry.
 func (p part) check(e indexEntry) error {
+	buf := make([]byte, e.len)
+	if err := p.readFull(buf, e.pos); err != nil {
+		return err
+	}
+	return p.checkBytes(e, buf)
+}
+
+// readFull fills buf from the segment. A file that is too short is corrupt.
+func (p part) readFull(buf []byte, pos int64) error {
 	f, err := p.seg.open()
 	if err != nil {
 		return err
 	}
-	buf := make([]byte, e.len)
-	if n, err := f.ReadAt(buf, e.pos); int64(n) < e.len {
+	if n, err := f.ReadAt(buf, pos); n < len(buf) {
 		if err != io.EOF {
 			err = &ioError{err}
 		}
-		return p.damaged(e.pos, e.end(), fmt.Errorf("read %d of %d bytes: %w", n, e.len, err))
+		return p.damaged(pos, pos+int64(len(buf)), fmt.Errorf("read %d of %d bytes: %w", n, len(buf), err))
 	}
+	return nil
+}
+
+// checkBytes compares the bytes of a run with its entry.
+func (p part) checkBytes(e indexEntry, buf []byte) (err error) {
 	frames, next, count := uint32(0), e.first, uint32(0)
 	for rest := buf; len(rest) > 0; count++ {
 		at := e.end() - int64(len(rest))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"slices"
 
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/journal"
@@ -35,7 +36,8 @@ type replayed struct {
 	// missing batches: the log cannot be followed further than view.end, until
 	// a truncation takes it back to there.
 	hole    error
-	raised  logRecord // the last kindStart meanwhile
+	raised  logRecord       // the last kindStart meanwhile
+	skipped []record.Offset // bases of compacted segments that could not be applied meanwhile
 	indexes map[*segment]missing
 }
 
@@ -80,6 +82,7 @@ func (r *replay) misfit(what string) error {
 
 func (r *replay) apply(rec logRecord) error {
 	l := r.logs[rec.log]
+	r.s.upgraded = r.s.upgraded || rec.kind >= kindRoll
 	switch {
 	case rec.kind == kindDelete && l != nil:
 		r.s.graves[rec.log] = l.view.generation + 1
@@ -102,6 +105,11 @@ func (r *replay) apply(rec logRecord) error {
 		return nil
 	case rec.kind == kindTruncate:
 		return r.truncate(l, rec)
+	case rec.kind == kindReplace:
+		return r.replace(l, rec)
+	case rec.kind == kindCompaction:
+		l.view.compaction = rec.compaction
+		return nil
 	case l.hole != nil:
 		if rec.kind == kindStart {
 			l.raised = rec
@@ -115,7 +123,7 @@ func (r *replay) apply(rec logRecord) error {
 	return r.grow(l, rec)
 }
 
-// grow applies batches that were appended.
+// grow applies an append or a roll.
 func (r *replay) grow(l *replayed, rec logRecord) error {
 	v := l.view
 	if v.active.base != rec.base || v.active.generation != rec.generation {
@@ -129,7 +137,11 @@ func (r *replay) grow(l *replayed, rec logRecord) error {
 	if v.size != rec.pos {
 		return r.misfit(fmt.Sprintf("log %s: position %d at %d", rec.log, rec.pos, v.size))
 	}
+	if rec.kind == kindRoll {
+		return nil
+	}
 	if rec.kind == kindExtent {
+		v.active.neededUntil = 1
 		r.extents[v.active.name()] = true
 		return l.growExtent(rec)
 	}
@@ -208,11 +220,11 @@ func (l *replayed) addHeader(h record.Batch, size int64) {
 
 func (r *replay) truncate(l *replayed, rec logRecord) error {
 	if l.hole != nil {
-		if rec.offset > l.view.end {
+		if rec.offset > l.view.end || len(l.skipped) > 0 && rec.offset > slices.Min(l.skipped) {
 			l.pass(rec)
 			return nil
 		}
-		l.hole = nil
+		l.hole, l.skipped = nil, nil
 	}
 	v := l.view
 	if rec.offset > v.end {

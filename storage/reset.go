@@ -33,12 +33,7 @@ func (s *Store) Reset(id LogID, start record.Offset) (View, error) {
 		s.logs[id] = l
 		s.ids = nil
 	} else {
-		for i := range l.view.parts() {
-			p := l.view.part(i)
-			p.seg.gone.Store(true)
-			s.doom(p.seg)
-		}
-		s.doomSpared(id)
+		s.dropAll(l.view)
 	}
 	l.view = newSnapshot(s.newSegment(id, start, r.next))
 	l.snapshot, l.upTo, l.deleted = nil, start, nil
@@ -56,13 +51,18 @@ func (r *replay) reset(l *replayed, rec logRecord) {
 	}
 	l.view, l.snapshot, l.upTo, l.deleted = v, nil, rec.offset, nil
 	l.after, l.afterFrom, l.hole, l.raised = nil, rec.offset, nil, logRecord{}
+	l.skipped = nil
 	l.indexes = map[*segment]missing{}
 }
 
 // pass notes a record of a log that is out of service: nothing is done, but the
 // names of files that it speaks of are used.
 func (l *replayed) pass(rec logRecord) {
-	if g := max(rec.generation, rec.next); g > l.view.generation {
+	g := rec.next
+	if rec.generation < compactedGeneration {
+		g = max(g, rec.generation)
+	}
+	if g > l.view.generation {
 		v := *l.view
 		v.generation = g
 		l.view = &v

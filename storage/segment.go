@@ -17,9 +17,8 @@ import (
 // one, and is sealed once it is not. To cut a segment is to make a new one,
 // sealed, over the same file; the old one is gone from then on.
 //
-// A file is opened when it is first needed and closed when nobody refers to it
-// any more: a Region may hold it long after the log has dropped it, so nothing
-// here closes it.
+// A file is opened on first use. Its descriptor belongs to the vfs.Cache under the
+// store, which closes it on eviction or removal; a Region holds only a handle.
 type segment struct {
 	*volume
 	log        LogID
@@ -32,6 +31,10 @@ type segment struct {
 	next    record.Offset
 	entries int64 // in the index
 	maxTime record.Timestamp
+	times   segmentTimes
+
+	// neededUntil is the checkpoint that ends the journal's references to the file.
+	neededUntil checkpointNumber
 
 	file  atomic.Pointer[vfs.File]
 	index atomic.Pointer[vfs.File]
@@ -136,9 +139,9 @@ func (s *segment) lazily(p *atomic.Pointer[vfs.File], name func(*segment) string
 }
 
 // cutTo is the segment that holds the first size bytes of this one.
-func (s *segment) cutTo(size int64, next record.Offset, entries int64, maxTime record.Timestamp) *segment {
+func (s *segment) cutTo(size int64, next record.Offset, entries int64, maxTime record.Timestamp, times segmentTimes) *segment {
 	c := &segment{volume: s.volume, log: s.log, base: s.base, generation: s.generation, size: size, next: next,
-		entries: entries, maxTime: maxTime, untrusted: min(s.untrusted, size)}
+		entries: entries, maxTime: maxTime, times: times, neededUntil: s.neededUntil, untrusted: min(s.untrusted, size)}
 	c.file.Store(s.file.Load())
 	c.index.Store(s.index.Load())
 	s.mu.Lock()

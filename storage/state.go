@@ -19,6 +19,8 @@ type snapshot struct {
 	end    record.Offset
 	epochs []EpochStart // ascending in both
 
+	compaction Compaction
+
 	segments   []*segment // sealed
 	active     *segment   // has no file before its first byte
 	generation uint32     // of the next file
@@ -26,10 +28,11 @@ type snapshot struct {
 	// Of the active segment.
 	size    int64
 	maxTime record.Timestamp // greatest in the segment
-	indexed int64            // entries in the index file
-	pending []indexEntry     // entries that follow those
-	run     run              // batches that follow those
-	tail    []tailEntry      // the last batches, up to the end; perhaps none
+	times   segmentTimes
+	indexed int64        // entries in the index file
+	pending []indexEntry // entries that follow those
+	run     run          // batches that follow those
+	tail    []tailEntry  // the last batches, up to the end; perhaps none
 
 	damage *DamageError // not nil if the log must not be used
 	// unread says that this is because the disk did not give the log to this process.
@@ -66,6 +69,7 @@ func (s *snapshot) grow(b record.Batch, size, interval int64) {
 	s.size += size
 	s.end = b.NextOffset()
 	s.maxTime = max(s.maxTime, b.MaxTimestamp())
+	s.times.add(b)
 	if s.size-s.run.pos >= interval {
 		s.finishRun()
 	}
@@ -103,7 +107,7 @@ func (s *snapshot) roll(next *segment) []indexEntry {
 	s.finishRun()
 	missing := s.pending
 	a := s.active
-	a.size, a.next, a.maxTime = s.size, s.end, s.maxTime
+	a.size, a.next, a.maxTime, a.times = s.size, s.end, s.maxTime, s.times
 	a.entries = s.indexed + int64(len(missing))
 	if s.size > 0 {
 		s.segments = append(s.segments[:len(s.segments):len(s.segments)], a)
@@ -113,7 +117,7 @@ func (s *snapshot) roll(next *segment) []indexEntry {
 }
 
 func (s *snapshot) begin(active *segment) {
-	s.active = active
+	s.active, s.times = active, segmentTimes{}
 	s.size, s.maxTime, s.indexed, s.pending, s.run, s.tail = 0, record.NoTimestamp, 0, nil, run{}, nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"sync"
 
 	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/internal/cleaner"
 	"github.com/pawlbroker/pawl/storage/journal"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -32,10 +33,11 @@ type Log struct {
 
 // Store is all logs of a data directory and the quorum's journal.
 //
-// Begin, Commit, Truncate, Reset, Since, Delete, RaiseStart, BeginCheckpoint, Close and View
+// Begin, Commit, Truncate, Reset, Since, Delete, RaiseStart, Edit, Swap, Flush, Upgrade,
+// BeginCheckpoint, Close and View
 // belong to one goroutine at a time: the lane of logs. Groups that were begun may
 // be finished on others, in order; all but Begin want them finished before.
-// FinishCheckpoint and SaveQuorum may each run on another. Views are free.
+// FinishCheckpoint, Compact and SaveQuorum may each run on another. Views are free.
 type Store struct {
 	fs     vfs.FS
 	cfg    Config
@@ -48,12 +50,21 @@ type Store struct {
 	scratch  []byte
 	newNames bool             // files were created in logs since it was synced
 	dirty    []*segment       // written since the last checkpoint began
-	doomed   []string         // files dropped since then
+	obsolete []obsoleteFile   // files dropped since then
 	graves   map[LogID]uint32 // next generation of logs that were deleted
 	buried   map[LogID]uint32 // graves when the last checkpoint began
 
 	spared map[LogID][]string      // files that damaged logs had when the store was opened
 	unborn map[LogID]record.Offset // where logs begin whose first append found no space
+
+	upgraded        bool // checkpoints have the newest format
+	lastBegun       checkpointNumber
+	checkpointBytes int64 // size of the last checkpoint begun
+
+	// Owned by the caller of Compact, Swap and StopCompaction.
+	pass          *pass
+	cleaner       cleaner.Cleaner
+	lastCompacted uint32 // generation of the last segment written by compaction
 
 	quorum *journal.Journal // the lane of the quorum's
 
@@ -66,6 +77,8 @@ type Store struct {
 	begun     *capture // a checkpoint that is not finished
 	abandoned *capture // one that found no space
 	finished  bool     // the last checkpoint begun was finished
+
+	lastFinished checkpointNumber // guarded by mu
 }
 
 // View is the log as it is. A log that was never appended to, or was deleted,
@@ -77,6 +90,18 @@ func (s *Store) View(id LogID) (View, error) {
 	}
 	return View{l.view}, nil
 }
+
+// Flush makes every append durable that was acknowledged from the page cache.
+func (s *Store) Flush() error {
+	if err := s.usable(); err != nil {
+		return err
+	}
+	return s.fail(s.journal.Sync())
+}
+
+// Upgrade switches checkpoints to the newest format for good. Until it is called,
+// or compaction is used, the directory stays readable by the previous release.
+func (s *Store) Upgrade() { s.upgraded = true }
 
 // fail makes the store refuse everything from here on. After a failed write or
 // sync nothing is known about the files, and trying again proves nothing.

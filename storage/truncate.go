@@ -3,7 +3,6 @@ package storage
 import (
 	"fmt"
 	"hash/crc32"
-	"slices"
 
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/journal"
@@ -58,10 +57,7 @@ func (s *Store) Truncate(id LogID, end record.Offset) (View, error) {
 	}
 	assert.Reached("storage: log truncated")
 	after, dropped, cut := l.view.truncated(r)
-	for _, g := range dropped {
-		g.gone.Store(true)
-		s.doom(g)
-	}
+	s.drop(dropped)
 	if cut != nil {
 		cut.gone.Store(true)
 		kept := after.segments[len(after.segments)-1]
@@ -87,19 +83,6 @@ func (l *Log) begin(after *snapshot, deleted []byte) {
 	if l.upTo < after.start {
 		l.snapshot, l.upTo = deleted, after.start
 	}
-}
-
-// doom lets the next checkpoint remove a segment's files.
-func (s *Store) doom(g *segment) {
-	if g.file.Load() != nil || g.size > 0 {
-		s.doomed = append(s.doomed, g.name(), g.indexName())
-	}
-}
-
-// doomSpared does so with what was there of a damaged log when the store was opened.
-func (s *Store) doomSpared(id LogID) {
-	s.doomed = append(s.doomed, s.spared[id]...)
-	delete(s.spared, id)
 }
 
 // planTruncate finds where the log is to be cut.
@@ -205,13 +188,14 @@ func (s *snapshot) truncated(r logRecord) (after *snapshot, dropped []*segment, 
 	a.end, a.start = r.offset, min(s.start, r.offset)
 	a.generation = r.next
 	a.epochs = cutEpochs(s.epochs, r.offset)
+	a.compaction = s.compaction.truncated(r.offset)
 	a.segments = nil
 	for i := range s.parts() {
 		p := s.part(i)
 		switch {
 		case r.cut && p.seg.base == r.base && p.seg.generation == r.generation:
 			cut = p.seg
-			a.segments = append(a.segments, cut.cutTo(r.pos, r.offset, r.entries, r.last.maxTime))
+			a.segments = append(a.segments, cut.cutTo(r.pos, r.offset, r.entries, r.last.maxTime, p.times))
 		case p.size > 0 && p.next <= r.offset && p.next > a.start:
 			a.segments = append(a.segments, p.seg)
 		default:
@@ -223,88 +207,6 @@ func (s *snapshot) truncated(r logRecord) (after *snapshot, dropped []*segment, 
 	}
 	a.begin(&segment{volume: s.active.volume, log: s.log, base: r.offset, generation: r.next})
 	return &a, dropped, cut
-}
-
-// Delete drops a log, durably; one that is unknown is no error. Its files go with the next checkpoint, and its
-// bytes when nobody holds a Region of them.
-func (s *Store) Delete(id LogID) error {
-	if err := s.usable(); err != nil {
-		return err
-	}
-	delete(s.unborn, id)
-	l := s.logs[id]
-	if l == nil {
-		return nil
-	}
-	if err := s.journalOne(logRecord{kind: kindDelete, place: place{log: id}}); err != nil {
-		return s.unlessFull(err)
-	}
-	for i := range l.view.parts() {
-		p := l.view.part(i)
-		p.seg.gone.Store(true)
-		s.doom(p.seg)
-	}
-	s.doomSpared(id)
-	// The id may come back before the files are gone, and must not meet them.
-	s.graves[id] = l.view.generation + 1
-	delete(s.logs, id)
-	s.ids = nil
-	return nil
-}
-
-// RaiseStart moves the log start up to start, durably, and drops the segments
-// that are wholly below it, the active one too: nothing would ever drop it if
-// nobody appends. Kafka: DeleteRecords and retention. deleted is the
-// snapshot that belongs to the log as it was up to start: what is recovered, when it
-// is too late to read that.
-func (s *Store) RaiseStart(id LogID, start record.Offset, deleted []byte) (View, error) {
-	if err := s.usable(); err != nil {
-		return View{}, err
-	}
-	l := s.logs[id]
-	switch {
-	case l == nil:
-		return View{}, fmt.Errorf("raise the start of log %s: %w", id, ErrUnknownLog)
-	case l.view.damage != nil:
-		return View{}, l.view.damage
-	case start > l.view.end:
-		return View{}, fmt.Errorf("raise the start of log %s to %d at end %d: %w", id, start, l.view.end, ErrOutOfRange)
-	case start <= l.view.start:
-		return View{l.view}, nil
-	}
-	records := []logRecord{{kind: kindStart, place: place{log: id}, offset: start, deleted: deleted}}
-	after, dropped := l.view.raised(start)
-	if start == after.end && after.size > 0 {
-		anew := logRecord{kind: kindTruncate, place: place{log: id}, offset: start, next: after.generation + 1}
-		var active []*segment
-		after, active, _ = after.truncated(anew)
-		records, dropped = append(records, anew), slices.Concat(dropped, active)
-	}
-	if err := s.journalOne(records...); err != nil {
-		return View{}, s.unlessFull(err)
-	}
-	for _, g := range dropped {
-		g.gone.Store(true)
-		s.doom(g)
-	}
-	l.begin(after, deleted)
-	return View{after}, nil
-}
-
-// raised is the log after its start moved up.
-func (s *snapshot) raised(start record.Offset) (after *snapshot, dropped []*segment) {
-	if start <= s.start {
-		return s, nil
-	}
-	a := *s
-	a.start = start
-	n := 0
-	for n < len(s.segments) && s.segments[n].next <= a.start {
-		n++
-	}
-	dropped, a.segments = s.segments[:n], s.segments[n:]
-	a.epochs = raiseEpochs(s.epochs, a.start)
-	return &a, dropped
 }
 
 // headersOf is the checksum of batches' headers.

@@ -91,6 +91,13 @@ type Write struct {
 	// AppendTime replaces the records' timestamps, unless it is
 	// record.NoTimestamp. Kafka: message.timestamp.type=LogAppendTime.
 	AppendTime record.Timestamp
+	// SegmentMillis is the span of timestamps at which the log rolls, less up to
+	// JitterMillis; 0 means never. Kafka: segment.ms and segment.jitter.ms.
+	SegmentMillis, JitterMillis int64
+	// Now is the time of the append. It dates records that have no timestamp.
+	Now record.Timestamp
+	// Source is the compaction state of the log that the batches were copied from.
+	Source Compaction
 }
 
 // EpochStart is the first offset a leader epoch wrote.

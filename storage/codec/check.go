@@ -39,7 +39,7 @@ func Check(b record.Batch, maxBytes int) (record.Facts, error) {
 		return record.Facts{}, err
 	}
 	var facts record.Facts
-	err := withPayload(b, maxBytes, func(payload []byte) (err error) {
+	err := WithPayload(b, maxBytes, func(payload []byte) (err error) {
 		facts, err = record.Inspect(payload, b.Count(), b.BaseTimestamp())
 		return err
 	})
@@ -86,9 +86,9 @@ const keptBytes = 4 << 20
 
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// withPayload calls use with b's records, not compressed. They are gone when it
+// WithPayload calls use with b's decompressed records, which are valid until use
 // returns.
-func withPayload(b record.Batch, maxBytes int, use func([]byte) error) error {
+func WithPayload(b record.Batch, maxBytes int, use func([]byte) error) error {
 	if b.Codec() == None {
 		payload, err := decompress(None, nil, b.Payload(), maxBytes)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // Lane is a queue of jobs. Jobs of one lane run in the order they were
@@ -21,7 +22,7 @@ const (
 	Logs Lane = iota
 	// Quorum runs the metadata log's writes.
 	Quorum
-	// Background runs the slow half of checkpoints, and removals.
+	// Background runs the slow half of checkpoints, removals and compaction.
 	Background
 	// Reads runs lookups. Its results come in any order.
 	Reads
@@ -42,8 +43,9 @@ type Ticket uint64
 
 // The kinds of job there are.
 type (
-	// Recover opens the store and reads what is there. It is the first job.
-	Recover struct{}
+	// Recover opens the store and reads what is there. It is the first job. Now
+	// dates the segments whose append times were not recovered.
+	Recover struct{ Now record.Timestamp }
 
 	// Append writes batches to a log. They belong to the job until its result
 	// is seen.
@@ -184,12 +186,16 @@ func (j Close) String() string { return "close" }
 type Result struct {
 	Job       Job
 	Err       error
-	Early     bool                    // of an Append: another result follows
-	Recovered *storage.Recovered      // Recover
-	View      storage.View            // Append, Truncate, Reset, RaiseStart: the log afterwards
-	Snapshot  []byte                  // Truncate with Replay: what a checkpoint was given for the log
-	After     []storage.BatchInfo     // Truncate with Replay: batches behind what Snapshot covers
-	Region    storage.Region          // Read
-	Found     storage.TimestampOffset // Lookup; Offset is -1 if there is none
-	Records   []codec.Entry           // Load
+	Early     bool                       // of an Append: another result follows
+	Recovered *storage.Recovered         // Recover
+	View      storage.View               // Append, Truncate, Reset, RaiseStart, Roll, Swap: the log afterwards
+	Snapshot  []byte                     // Truncate with Replay: what a checkpoint was given for the log
+	After     []storage.BatchInfo        // Truncate with Replay: batches behind what Snapshot covers
+	Region    storage.Region             // Read
+	Found     storage.TimestampOffset    // Lookup; Offset is -1 if there is none
+	Records   []codec.Entry              // Load
+	Next      record.Offset              // Load: the offset after the last batch
+	Progress  storage.CompactionProgress // Compact
+	Space     vfs.Space                  // Space
+	Bytes     int64                      // BeginCheckpoint: the size of the checkpoint
 }

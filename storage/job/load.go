@@ -13,16 +13,16 @@ import (
 // run reads the records. That the region has disappeared is storage.ErrGone; anything
 // else that is wrong with it is a *storage.RegionError, which has a *storage.DamageError if
 // the bytes are not what was written: nobody has looked at them since. Markers are left out.
-func (j Load) run() ([]codec.Entry, error) {
+func (j Load) run() (out []codec.Entry, next record.Offset, err error) {
 	buf := make([]byte, j.Region.Len)
 	if n, err := j.Region.File.ReadAt(buf, j.Region.Pos); n < len(buf) {
 		if errors.Is(err, io.EOF) {
-			return nil, fmt.Errorf("load %s: %w", j.Region.Log, storage.ErrGone)
+			return nil, 0, fmt.Errorf("load %s: %w", j.Region.Log, storage.ErrGone)
 		}
-		return nil, &storage.RegionError{Region: j.Region, Err: err}
+		return nil, 0, &storage.RegionError{Region: j.Region, Err: err}
 	}
-	var out []codec.Entry
-	for next, rest := j.From, buf; len(rest) > 0; {
+	next = j.From
+	for rest := buf; len(rest) > 0; {
 		b, after, err := record.Cut(rest)
 		if err == nil && !holds(b, next, len(rest) == len(buf)) {
 			err = fmt.Errorf("offsets from %d to %d, want %d", b.BaseOffset(), b.NextOffset()-1, next)
@@ -32,16 +32,19 @@ func (j Load) run() ([]codec.Entry, error) {
 		}
 		if err != nil {
 			pos := j.Region.Pos + int64(len(buf)-len(rest))
-			return nil, &storage.RegionError{Region: j.Region, Err: &storage.DamageError{File: j.Region.File.Name(), Pos: pos, What: err.Error()}}
+			return nil, 0, &storage.RegionError{Region: j.Region, Err: &storage.DamageError{File: j.Region.File.Name(), Pos: pos, What: err.Error()}}
 		}
 		next, rest = b.NextOffset(), after
 	}
-	return out, nil
+	return out, next, nil
 }
 
 // holds says whether an offset is in a batch, and is its first unless others may come before.
 // Nothing else protects a batch's offsets.
 func holds(b record.Batch, offset record.Offset, within bool) bool {
+	if b.Count() == 0 && b.ProducerID() == record.NoProducer && !b.IsGap() {
+		return false
+	}
 	return b.BaseOffset() == offset || within && b.BaseOffset() < offset && offset < b.NextOffset()
 }
 

@@ -27,7 +27,7 @@ var errNoStore = errors.New("store is not open")
 const groupBytes = 32 << 20
 
 // Run does jobs of one lane, in order, and gives a result for each. Appends that
-// follow one another are one commit group. Different lanes may run at the same
+// follow one another are one commit group, and so are deletions and rolls. Different lanes may run at the same
 // time, and Reads beside Reads; but Recover runs alone, before all others.
 func Run(h *Holder, jobs []Job) []Result {
 	out := make([]Result, 0, len(jobs))
@@ -35,6 +35,10 @@ func Run(h *Holder, jobs []Job) []Result {
 		if n := appends(jobs); n > 0 {
 			out = commit(h, jobs[:n], out)
 			jobs = jobs[n:]
+			continue
+		}
+		if results := edit(h.store.Load(), jobs); len(results) > 0 {
+			out, jobs = append(out, results...), jobs[len(results):]
 			continue
 		}
 		out = append(out, runOne(h, jobs[0]))
@@ -154,19 +158,28 @@ func runOne(h *Holder, j Job) Result {
 	}
 	switch j := j.(type) {
 	case Recover:
-		r.Recovered, r.Err = h.open()
+		r.Recovered, r.Err = h.open(j.Now)
 	case Truncate:
 		if r.View, r.Err = st.Truncate(j.Log, j.End); r.Err == nil && j.Replay > 0 {
 			r.Snapshot, r.After, r.Err = st.Since(j.Log, j.Replay)
 		}
 	case Reset:
 		r.View, r.Err = st.Reset(j.Log, j.Start)
-	case RaiseStart:
-		r.View, r.Err = st.RaiseStart(j.Log, j.Start, j.Deleted)
-	case Delete:
-		r.Err = st.Delete(j.Log)
+	case Compact:
+		r.Progress, r.Err = st.Compact(j.Plan)
+	case Swap:
+		r.View, r.Err = st.Swap()
+	case StopCompaction:
+		r.Err = st.StopCompaction()
+	case Flush:
+		r.Err = st.Flush()
+	case Upgrade:
+		st.Upgrade()
+	case Space:
+		r.Space, r.Err = measure(h.fs)
 	case BeginCheckpoint:
 		r.Err = st.BeginCheckpoint(j.Snapshots)
+		r.Bytes = st.CheckpointBytes()
 	case FinishCheckpoint:
 		r.Err = st.FinishCheckpoint()
 	case Read:
@@ -174,7 +187,7 @@ func runOne(h *Holder, j Job) Result {
 	case Lookup:
 		r.Found, r.Err = j.run()
 	case Load:
-		r.Records, r.Err = j.run()
+		r.Records, r.Next, r.Err = j.run()
 	case SaveQuorum:
 		r.Err = st.SaveQuorum(j.Records, j.Replace)
 	case Close:
@@ -194,7 +207,7 @@ func (j Lookup) run() (storage.TimestampOffset, error) {
 
 // open recovers the store. A second Recover is refused: two stores in one
 // directory would write over each other.
-func (h *Holder) open() (*storage.Recovered, error) {
+func (h *Holder) open(now record.Timestamp) (*storage.Recovered, error) {
 	if h.store.Load() != nil {
 		return nil, errors.New("store is open already")
 	}
@@ -202,6 +215,7 @@ func (h *Holder) open() (*storage.Recovered, error) {
 	if err != nil {
 		return nil, err
 	}
+	st.Stamp(now)
 	h.store.Store(st)
 	return &recovered, nil
 }

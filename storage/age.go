@@ -1,0 +1,110 @@
+package storage
+
+import (
+	"hash/crc32"
+	"iter"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// segmentTimes are the times that rolling, retention and compaction need beside
+// the greatest timestamp. Zero means unknown, or none.
+type segmentTimes struct {
+	first    record.Timestamp // of the first batch, or when it was appended if it has none
+	modified record.Timestamp // when the last batch was appended
+	horizon  record.Timestamp // earliest delete horizon of a batch
+}
+
+// add accounts for an appended batch. The caller stamps the time if it knows it.
+func (t *segmentTimes) add(header record.Batch) {
+	if t.modified = 0; t.first == 0 {
+		t.first = max(header.MaxTimestamp(), 0)
+	}
+	if header.DeleteHorizon() && (t.horizon == 0 || header.BaseTimestamp() < t.horizon) {
+		t.horizon = header.BaseTimestamp()
+	}
+}
+
+// stamp replaces unknown times by now.
+func (t *segmentTimes) stamp(now record.Timestamp) {
+	if t.first == 0 {
+		t.first = now
+	}
+	if t.modified == 0 {
+		t.modified = now
+	}
+}
+
+// Stamp dates the segments whose append times were not recovered: the journal
+// and checkpoints before version 4 lack them. It must be called right after Open,
+// before any view is shared.
+func (s *Store) Stamp(now record.Timestamp) {
+	for _, l := range s.logs { //pawl:unordered each log by itself
+		for _, g := range l.view.segments {
+			g.times.stamp(now)
+		}
+		if l.view.size > 0 {
+			l.view.times.stamp(now)
+		}
+	}
+}
+
+// aged reports whether the active segment spans too much time to take b. The
+// jitter is a hash of the segment's name, so replicas tend to roll together.
+func (s *snapshot) aged(b record.Batch, w *Write) bool {
+	at := b.MaxTimestamp()
+	if at <= 0 {
+		at = w.Now
+	}
+	span, jitter := int64(at-s.times.first), min(w.JitterMillis, w.SegmentMillis)
+	if w.SegmentMillis <= 0 || s.size == 0 || b.Count() == 0 || span <= w.SegmentMillis-jitter {
+		return false
+	}
+	if jitter > 0 {
+		jitter = int64(crc32.Checksum([]byte(s.active.name()), castagnoli)) % jitter
+	}
+	return span > w.SegmentMillis-jitter
+}
+
+// SegmentInfo describes one segment of a log.
+type SegmentInfo struct {
+	Base, Next record.Offset
+	Bytes      int64
+	Active     bool
+	// First is the timestamp of the first batch and Newest the greatest timestamp.
+	// For records without timestamps they are the times of the appends.
+	First, Newest record.Timestamp
+	// DeleteHorizon is when the first tombstone expires, or 0 if none is due to.
+	DeleteHorizon record.Timestamp
+}
+
+// Segments lists the segments that are not empty, oldest first. It does no I/O.
+func (v View) Segments() iter.Seq[SegmentInfo] {
+	return func(yield func(SegmentInfo) bool) {
+		s := v.s
+		if s == nil {
+			return
+		}
+		for _, g := range s.segments {
+			if !yield(g.info()) {
+				return
+			}
+		}
+		if s.size > 0 {
+			yield(s.times.describe(SegmentInfo{Base: s.active.base, Next: s.end, Bytes: s.size, Active: true, Newest: s.maxTime}))
+		}
+	}
+}
+
+// info describes a sealed segment.
+func (s *segment) info() SegmentInfo {
+	return s.times.describe(SegmentInfo{Base: s.base, Next: s.next, Bytes: s.size, Newest: s.maxTime})
+}
+
+func (t segmentTimes) describe(info SegmentInfo) SegmentInfo {
+	if info.Newest < 0 {
+		info.Newest = t.modified
+	}
+	info.First, info.DeleteHorizon = min(t.first, info.Newest), t.horizon
+	return info
+}

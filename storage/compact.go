@@ -1,0 +1,295 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/internal/cleaner"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// A CompactionPlan describes one compaction pass over a log.
+type CompactionPlan struct {
+	View View
+	// Limit bounds the pass to the sealed segments that end at or below it. Their
+	// records must be committed.
+	Limit record.Offset
+	// PurgeLimit is the offset below which expired tombstones may be removed.
+	PurgeLimit record.Offset
+	Now        record.Timestamp
+	// DeleteRetentionMillis is how long tombstones stay after their first pass.
+	DeleteRetentionMillis int64
+	// KeepHeaders lists, in ascending order, the base offsets of batches whose
+	// header must stay because producer state is rebuilt from it.
+	KeepHeaders []record.Offset
+	// Small segments are merged up to about SegmentBytes, if the result spans at
+	// most MergeMillis.
+	SegmentBytes, MergeMillis int64
+	// MemoryBytes bounds the offset map. BufferBytes is the size of reads and writes.
+	MemoryBytes, BufferBytes int64
+}
+
+// CompactionProgress is the result of one step of a pass.
+type CompactionProgress struct {
+	ReadBytes, WrittenBytes int64
+	// Swap says that Store.Swap must be called before the next step.
+	Swap bool
+	// Done says that no step follows.
+	Done bool
+}
+
+// A pass is a compaction in progress. It works on an immutable view, so appends
+// and deletions go on beside it; Swap finds out whether its results still apply.
+type pass struct {
+	store    *Store
+	plan     CompactionPlan
+	cleaner  *cleaner.Cleaner
+	inputs   []*segment // sealed segments below the limit
+	next     int        // index of the input being read
+	scanner  segmentScanner
+	dirty    bool // some input has not been compacted before
+	indexing bool // the first phase
+	output   *segmentWriter
+	buffer   []byte // for the next output
+	ready    *swap  // waits for Store.Swap
+	progress CompactionProgress
+}
+
+const (
+	buffersPerStep = 8
+	// maxHorizonMillis keeps timestamp deltas far from overflowing.
+	maxHorizonMillis = 1 << 50
+)
+
+var errNoPass = errors.New("no compaction is in progress")
+
+// Compact does a bounded step of a compaction pass. A plan starts a new pass and
+// nil continues the current one. It may run beside everything except Swap,
+// StopCompaction and Close.
+//
+// An error ends the pass and leaves the log as the last Swap did. The store stays
+// usable after ErrNoSpace, ErrUnread and a *DamageError.
+func (s *Store) Compact(plan *CompactionPlan) (CompactionProgress, error) {
+	if err := s.usable(); err != nil {
+		return CompactionProgress{}, err
+	}
+	if plan != nil {
+		if err := s.abortPass(); err != nil {
+			return CompactionProgress{}, err
+		}
+		s.pass = s.newPass(*plan)
+	}
+	p := s.pass
+	if p == nil {
+		return CompactionProgress{}, errNoPass
+	}
+	assert.That(p.ready == nil, "storage: compaction continues before its swap")
+	err := p.step()
+	if err == nil {
+		return p.progress, nil
+	}
+	if !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrUnread) && !errors.As(err, new(*DamageError)) {
+		return p.progress, s.fail(err)
+	}
+	if failed := s.abortPass(); failed != nil {
+		err = failed
+	}
+	return p.progress, err
+}
+
+// StopCompaction abandons the current pass, if any, and releases its memory.
+func (s *Store) StopCompaction() error {
+	if err := s.usable(); err != nil {
+		return err
+	}
+	s.cleaner = cleaner.Cleaner{}
+	return s.abortPass()
+}
+
+func (s *Store) abortPass() error {
+	p := s.pass
+	if s.pass = nil; p == nil {
+		return nil
+	}
+	return s.fail(p.discardOutput())
+}
+
+func (s *Store) newPass(plan CompactionPlan) *pass {
+	plan.BufferBytes = min(max(plan.BufferBytes, 1), 64<<20)
+	p := &pass{store: s, plan: plan, cleaner: &s.cleaner, indexing: true}
+	v := plan.View.s
+	if v == nil {
+		return p
+	}
+	for _, g := range v.segments {
+		if g.next > plan.Limit {
+			break
+		}
+		if p.inputs = append(p.inputs, g); g.next <= v.compaction.Clean {
+			p.next++
+		}
+	}
+	if len(p.inputs) == 0 {
+		return p
+	}
+	limit := p.inputs[len(p.inputs)-1].next
+	dirty := min(max(v.compaction.Clean, p.inputs[0].base), limit)
+	p.dirty = dirty < limit
+	p.cleaner.Reset(cleaner.Options{
+		Dirty: dirty, Limit: limit, PurgeLimit: min(plan.PurgeLimit, dirty),
+		Now: plan.Now, Horizon: max(1, plan.Now+record.Timestamp(min(plan.DeleteRetentionMillis, maxHorizonMillis))),
+		KeepHeaders: plan.KeepHeaders, MaxBytes: plan.MemoryBytes, MaxBatchBytes: maxBatchBytes,
+	})
+	return p
+}
+
+func (p *pass) step() error {
+	p.progress = CompactionProgress{}
+	for p.ready == nil && p.progress.ReadBytes < buffersPerStep*p.plan.BufferBytes && (p.indexing || p.more()) {
+		var err error
+		if p.indexing {
+			err = p.index()
+		} else {
+			err = p.rewrite()
+		}
+		if errors.Is(err, ErrGone) {
+			// If the log start has passed this segment, the rest of the pass is still
+			// valid. After a truncation Swap rejects it.
+			assert.Reached("storage: segment deleted during compaction")
+			p.advance()
+			err = p.discardOutput()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	p.progress.Swap, p.progress.Done = p.ready != nil, !p.indexing && !p.more()
+	if p.output != nil && p.ready == nil {
+		// A backlog of dirty pages would delay the journal's syncs.
+		return p.output.syncWritten()
+	}
+	return nil
+}
+
+// more reports whether the current phase has input left.
+func (p *pass) more() bool { return p.next < len(p.inputs) && p.inputs[p.next].base < p.cleaner.End() }
+
+func (p *pass) advance() {
+	p.next++
+	p.scanner.close()
+}
+
+// read passes the next buffer of the current input to f, batch by batch.
+func (p *pass) read(f func(record.Batch) error) error {
+	if !p.scanner.isOpen() {
+		p.scanner.open(p.plan.View.s.part(p.next))
+	}
+	buf, err := p.scanner.read(p.plan.BufferBytes)
+	if err != nil {
+		return unreadable(err)
+	}
+	p.progress.ReadBytes += int64(len(buf))
+	for len(buf) > 0 && err == nil {
+		var b record.Batch
+		if b, buf, err = record.Peek(buf); err == nil {
+			err = f(b)
+		}
+	}
+	return err
+}
+
+// unreadable classifies an error in reading the input, which never affects the
+// rest of the store.
+func unreadable(err error) error {
+	if err == nil || errors.Is(err, ErrGone) || errors.As(err, new(*DamageError)) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrUnread, err)
+}
+
+// index does a part of the first phase.
+func (p *pass) index() error {
+	if !p.more() || p.cleaner.End() < p.inputs[len(p.inputs)-1].next {
+		p.indexing, p.next = false, 0
+		p.scanner.close()
+		return nil
+	}
+	err := p.read(func(b record.Batch) error { return unreadable(p.cleaner.Index(b)) })
+	if err == nil && p.scanner.done() {
+		p.advance()
+	}
+	return err
+}
+
+// rewrite does a part of the second phase.
+func (p *pass) rewrite() error {
+	in := p.inputs[p.next]
+	if p.output == nil {
+		expired := in.times.horizon != 0 && in.times.horizon <= p.plan.Now
+		if !p.dirty && !expired && in.size >= p.plan.SegmentBytes/2 {
+			p.advance()
+			return nil
+		}
+		p.output = p.store.newSegmentWriter(in, p.buffer, p.plan.BufferBytes, &p.progress.WrittenBytes)
+	}
+	err := p.read(func(b record.Batch) error {
+		kept, err := p.cleaner.Filter(b)
+		if err != nil {
+			return unreadable(err)
+		}
+		return p.output.add(b, kept)
+	})
+	if err != nil || !p.scanner.done() {
+		return err
+	}
+	p.output.consumed(in)
+	if p.advance(); p.more() && p.merges(p.inputs[p.next]) {
+		assert.Reached("storage: segments merged by compaction")
+		return nil
+	}
+	return p.finishOutput(in)
+}
+
+// merges reports whether the next input goes to the current output.
+func (p *pass) merges(in *segment) bool {
+	out := p.output.state
+	small := out.size < p.plan.SegmentBytes/2 || out.size+in.size <= p.plan.SegmentBytes
+	recent := out.times.first == 0 || int64(in.info().Newest-out.times.first) <= p.plan.MergeMillis
+	return small && recent && out.size+in.size <= math.MaxInt32 && in.next-out.start <= maxDelta
+}
+
+// finishOutput prepares the swap of the current output, whose last input is last.
+func (p *pass) finishOutput(last *segment) (err error) {
+	sw := &swap{last: last, generation: p.plan.View.s.generation}
+	sw.state = Compaction{Purged: p.cleaner.Purged(), Reach: p.cleaner.End()}
+	if !p.more() {
+		sw.state.Clean = p.cleaner.End()
+	}
+	if p.output.differsFrom(last) {
+		sw.segment, err = p.output.finish()
+	} else {
+		err = p.discardOutput()
+	}
+	if err == nil && (sw.segment != nil || !p.more()) {
+		p.ready = sw
+	}
+	return err
+}
+
+// discardOutput removes the files of an output that no log refers to.
+func (p *pass) discardOutput() error {
+	if w := p.takeOutput(); w != nil {
+		return w.remove()
+	}
+	return nil
+}
+
+func (p *pass) takeOutput() *segmentWriter {
+	w := p.output
+	if p.output = nil; w != nil {
+		p.buffer = w.buffer[:0]
+	}
+	return w
+}

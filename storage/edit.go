@@ -1,0 +1,172 @@
+package storage
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Edits collects changes to different logs and commits them with one sync, so
+// that the cost of a retention pass does not grow with the number of logs. No log
+// may occur twice, and nothing else may change the store before Commit.
+type Edits struct {
+	s       *Store
+	records []logRecord
+	results []Committed
+	apply   []func() View // by result; nil if there is nothing to change
+}
+
+// Edit starts a set of changes.
+func (s *Store) Edit() *Edits { return &Edits{s: s} }
+
+func (e *Edits) unchanged(v View, err error) {
+	e.results, e.apply = append(e.results, Committed{v, err}), append(e.apply, nil)
+}
+
+func (e *Edits) change(apply func() View, records ...logRecord) {
+	e.results, e.apply = append(e.results, Committed{}), append(e.apply, apply)
+	e.records = append(e.records, records...)
+}
+
+// Commit makes the changes durable and returns a result for each, in order. On
+// ErrNoSpace nothing has changed.
+func (e *Edits) Commit() []Committed {
+	failed := e.s.usable()
+	err := failed
+	if err == nil && len(e.records) > 0 {
+		err = e.s.unlessFull(e.s.journalOne(e.records...))
+	}
+	for i, apply := range e.apply {
+		switch {
+		case failed != nil || err != nil && apply != nil:
+			e.results[i] = Committed{Err: err}
+		case apply != nil:
+			e.results[i].View = apply()
+		}
+	}
+	return e.results
+}
+
+// log returns a log that can be changed. Otherwise it records the error.
+func (e *Edits) log(id LogID) *Log {
+	l := e.s.logs[id]
+	switch {
+	case l == nil:
+		e.unchanged(View{}, fmt.Errorf("log %s: %w", id, ErrUnknownLog))
+	case l.view.damage != nil:
+		e.unchanged(View{}, l.view.damage)
+	default:
+		return l
+	}
+	return nil
+}
+
+// Delete deletes a log; an unknown log is no error. Its files go with the next
+// checkpoint.
+func (e *Edits) Delete(id LogID) {
+	s := e.s
+	delete(s.unborn, id)
+	l := s.logs[id]
+	if l == nil {
+		e.unchanged(View{}, nil)
+		return
+	}
+	e.change(func() View {
+		s.dropAll(l.view)
+		// The id may come back before the files are gone, and must not reuse their names.
+		s.graves[id] = l.view.generation + 1
+		delete(s.logs, id)
+		s.ids = nil
+		return View{}
+	}, logRecord{kind: kindDelete, place: place{log: id}})
+}
+
+// RaiseStart advances the log start offset and drops the segments wholly below
+// it, including the active one. deleted is the snapshot of the log up to start,
+// which recovery needs once those batches cannot be read.
+func (e *Edits) RaiseStart(id LogID, start record.Offset, deleted []byte) {
+	l := e.log(id)
+	switch {
+	case l == nil:
+		return
+	case start > l.view.end:
+		e.unchanged(View{}, fmt.Errorf("raise the start of log %s to %d at end %d: %w", id, start, l.view.end, ErrOutOfRange))
+		return
+	case start <= l.view.start:
+		e.unchanged(View{l.view}, nil)
+		return
+	}
+	records := []logRecord{{kind: kindStart, place: place{log: id}, offset: start, deleted: deleted}}
+	after, dropped := l.view.raised(start)
+	if start == after.end && after.size > 0 {
+		restart := logRecord{kind: kindTruncate, place: place{log: id}, offset: start, next: after.generation + 1}
+		var active []*segment
+		after, active, _ = after.truncated(restart)
+		records, dropped = append(records, restart), slices.Concat(dropped, active)
+	}
+	e.change(func() View {
+		e.s.drop(dropped)
+		l.begin(after, deleted)
+		return View{after}
+	}, records...)
+}
+
+// Roll seals the active segment unless it is empty, so that it can be compacted.
+func (e *Edits) Roll(id LogID) {
+	s, l := e.s, e.log(id)
+	if l == nil {
+		return
+	}
+	if l.view.size == 0 || s.usable() != nil {
+		e.unchanged(View{l.view}, nil)
+		return
+	}
+	after := *l.view
+	after.finishRun()
+	// Entries beyond those that the log counts are harmless if the roll fails.
+	if err := s.writeIndex(after.active, after.indexed, after.pending); err != nil {
+		e.unchanged(View{}, s.unlessFull(err))
+		return
+	}
+	e.change(func() View {
+		assert.Reached("storage: idle segment rolled")
+		after.roll(s.newSegment(id, after.end, after.generation))
+		l.view, s.upgraded = &after, true
+		return View{l.view}
+	}, logRecord{kind: kindRoll, place: place{id, after.end, after.generation, 0}})
+}
+
+// Delete is Edits.Delete for a single log.
+func (s *Store) Delete(id LogID) error {
+	e := s.Edit()
+	e.Delete(id)
+	return e.Commit()[0].Err
+}
+
+// RaiseStart is Edits.RaiseStart for a single log.
+func (s *Store) RaiseStart(id LogID, start record.Offset, deleted []byte) (View, error) {
+	e := s.Edit()
+	e.RaiseStart(id, start, deleted)
+	result := e.Commit()[0]
+	return result.View, result.Err
+}
+
+// raised returns the log after its start offset has advanced.
+func (s *snapshot) raised(start record.Offset) (after *snapshot, dropped []*segment) {
+	if start <= s.start {
+		return s, nil
+	}
+	a := *s
+	a.start = start
+	n := 0
+	for n < len(s.segments) && s.segments[n].next <= a.start {
+		n++
+	}
+	if n > 0 { // a copy, so that the array does not keep the dropped segments alive
+		dropped, a.segments = s.segments[:n], append([]*segment(nil), s.segments[n:]...)
+	}
+	a.epochs = raiseEpochs(s.epochs, a.start)
+	return &a, dropped
+}

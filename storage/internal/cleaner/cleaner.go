@@ -1,0 +1,227 @@
+// Package cleaner decides which records log compaction keeps. It works on
+// batches in memory; package storage reads and writes the segments.
+//
+// A pass has two phases. Index is given the dirty part of the log and learns the
+// latest offset of each key, until its memory is full. Filter is then given the
+// log from its start and removes what those records supersede.
+//
+// Sources: KIP-58 (minimum lag), KIP-354 (maximum lag), KIP-534 (delete horizon).
+package cleaner
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Options describe one pass.
+type Options struct {
+	// [Dirty, Limit) is the part of the log that has not been compacted.
+	Dirty, Limit record.Offset
+	// PurgeLimit is the offset below which expired tombstones are removed. It is
+	// at most Dirty, so that a tombstone outlives the records it supersedes.
+	PurgeLimit record.Offset
+	// Now is compared with delete horizons. Horizon is given to tombstones that
+	// have none yet.
+	Now, Horizon record.Timestamp
+	// KeepHeaders lists, in ascending order, the base offsets of batches whose
+	// header must stay because producer state is rebuilt from it.
+	KeepHeaders []record.Offset
+	// MaxBytes bounds the memory of the pass.
+	MaxBytes int64
+	// MaxBatchBytes bounds the decompressed size of a batch.
+	MaxBatchBytes int
+}
+
+// A Cleaner runs one pass at a time and reuses its memory between passes.
+type Cleaner struct {
+	opts       Options
+	latest     offsetMap
+	end        record.Offset
+	purged     record.Offset
+	indexed    bool   // Index has seen a record
+	tombstones bool   // Index has seen a tombstone
+	pending    []slot // keys whose lookups are batched
+	verdicts   []verdict
+	rewriter   record.Rewriter
+}
+
+type verdict uint8
+
+const (
+	remove verdict = iota
+	keep
+	keepTombstone
+)
+
+const lookupBatch = 32
+
+var errFull = errors.New("offset map is full")
+
+// Reset starts a pass.
+func (c *Cleaner) Reset(opts Options) {
+	c.opts, c.end, c.purged, c.indexed, c.tombstones, c.pending = opts, opts.Limit, 0, false, false, c.pending[:0]
+	c.latest.reset(opts.Dirty, opts.Limit, opts.MaxBytes)
+}
+
+// End is the offset below which the pass compacts: Limit, unless the memory ran
+// out before.
+func (c *Cleaner) End() record.Offset { return c.end }
+
+// Purged is the offset after the last tombstone removed on expiry, or 0.
+func (c *Cleaner) Purged() record.Offset { return c.purged }
+
+// Index adds the keys of a dirty batch. Batches must come in log order.
+func (c *Cleaner) Index(b record.Batch) error {
+	if b.Control() || b.Count() == 0 || b.NextOffset() <= c.opts.Dirty || b.BaseOffset() >= c.end {
+		return nil
+	}
+	base := b.BaseOffset()
+	if !c.indexed { // skip leading gaps, which may be longer than the map covers
+		c.indexed, c.latest.base = true, max(base, c.opts.Dirty)
+	}
+	err := codec.WithPayload(b, c.opts.MaxBatchBytes, func(payload []byte) error {
+		return record.Walk(payload, b.Count(), func(r record.Record) error {
+			switch offset := base + record.Offset(r.OffsetDelta); {
+			case offset < c.latest.base:
+			case offset >= c.end || !c.latest.covers(offset):
+				c.end = min(c.end, offset)
+				return errFull
+			case r.Key == nil: // written before the topic was compacted
+				c.latest.setObsolete(offset)
+			default:
+				c.tombstones = c.tombstones || r.Value == nil
+				if c.pending = append(c.pending, c.latest.hash(r.Key, uint32(offset-c.latest.base)+1)); len(c.pending) == lookupBatch {
+					c.putPending()
+				}
+			}
+			return nil
+		})
+	})
+	c.putPending()
+	if err != nil && err != errFull {
+		return fmt.Errorf("batch at offset %d: %w", base, err)
+	}
+	return nil
+}
+
+func (c *Cleaner) putPending() {
+	c.latest.prefetch(c.pending)
+	for _, key := range c.pending {
+		if !c.latest.put(key) {
+			c.end = c.latest.base + record.Offset(key.at-1)
+			break
+		}
+	}
+	c.pending = c.pending[:0]
+}
+
+// Filter returns what remains of a batch: b itself, a smaller copy that is valid
+// until the next call, or nil. Control batches always remain.
+func (c *Cleaner) Filter(b record.Batch) (kept record.Batch, err error) {
+	switch {
+	case b.Control() || b.BaseOffset() >= c.end:
+		return b, nil
+	case b.Count() == 0:
+		return c.emptied(b)
+	case c.indexed && b.BaseOffset() >= c.latest.base && b.NextOffset() <= c.end:
+		// The bits often decide without decompressing.
+		switch n := c.latest.countObsolete(b.BaseOffset(), b.NextOffset()); {
+		case n == b.Count():
+			return c.emptied(b)
+		case n == 0 && !c.tombstones:
+			return b, nil
+		}
+	}
+	err = codec.WithPayload(b, c.opts.MaxBatchBytes, func(payload []byte) (err error) {
+		if err = c.classify(b, payload); err == nil {
+			kept, err = c.rewrite(b, payload)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("batch at offset %d: %w", b.BaseOffset(), err)
+	}
+	return kept, nil
+}
+
+// emptied returns what remains of a batch that has lost all its records.
+func (c *Cleaner) emptied(b record.Batch) (record.Batch, error) {
+	if _, ok := slices.BinarySearch(c.opts.KeepHeaders, b.BaseOffset()); !ok || b.ProducerID() == record.NoProducer {
+		return nil, nil
+	}
+	c.rewriter.Reset(b, record.NoTimestamp)
+	return c.rewriter.Finish(codec.Compress)
+}
+
+// classify sets the verdict on each record of b.
+func (c *Cleaner) classify(b record.Batch, payload []byte) error {
+	base := b.BaseOffset()
+	expired := b.DeleteHorizon() && b.BaseTimestamp() <= c.opts.Now && b.NextOffset() <= c.opts.PurgeLimit
+	c.verdicts = c.verdicts[:0]
+	defer c.lookUpPending()
+	return record.Walk(payload, b.Count(), func(r record.Record) error {
+		v := keep
+		if r.Value == nil {
+			v = keepTombstone
+		}
+		switch offset := base + record.Offset(r.OffsetDelta); {
+		case offset >= c.end:
+		case v == keepTombstone && expired:
+			v, c.purged = remove, offset+1
+		case !c.indexed:
+		case offset < c.latest.base:
+			c.pending = append(c.pending, c.latest.hash(r.Key, uint32(len(c.verdicts))))
+		case c.latest.covers(offset) && c.latest.isObsolete(offset):
+			v = remove
+		}
+		if c.verdicts = append(c.verdicts, v); len(c.pending) == lookupBatch {
+			c.lookUpPending()
+		}
+		return nil
+	})
+}
+
+// lookUpPending removes the clean records whose keys occur in the dirty part.
+// Here a pending slot holds the index of the record's verdict.
+func (c *Cleaner) lookUpPending() {
+	c.latest.prefetch(c.pending)
+	for _, key := range c.pending {
+		if c.latest.find(key).at != 0 {
+			c.verdicts[key.at] = remove
+		}
+	}
+	c.pending = c.pending[:0]
+}
+
+// rewrite applies the verdicts to b.
+func (c *Cleaner) rewrite(b record.Batch, payload []byte) (record.Batch, error) {
+	horizon := record.NoTimestamp
+	switch strongest := slices.Max(c.verdicts); {
+	case strongest == remove:
+		return c.emptied(b)
+	case strongest == keepTombstone && b.DeleteHorizon():
+		horizon = b.BaseTimestamp()
+	case strongest == keepTombstone && b.NextOffset() <= c.end:
+		horizon = c.opts.Horizon
+	}
+	if !slices.Contains(c.verdicts, remove) && b.DeleteHorizon() == (horizon != record.NoTimestamp) {
+		return b, nil
+	}
+	c.rewriter.Reset(b, horizon)
+	verdicts := c.verdicts
+	err := record.Walk(payload, b.Count(), func(r record.Record) error {
+		if verdicts[0] != remove {
+			c.rewriter.Add(&r)
+		}
+		verdicts = verdicts[1:]
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return c.rewriter.Finish(codec.Compress)
+}

@@ -1,0 +1,128 @@
+package cleaner
+
+import (
+	"hash/maphash"
+	"math/bits"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// An offsetMap maps keys to their latest offset within a range of the log, in
+// fixed memory. It also has a bit for each offset of the range that says whether
+// the record is obsolete, so that those records need no second lookup.
+//
+// Keys are identified by 96 bits of a randomly seeded hash. The seeds influence
+// only where an entry is stored, so results are deterministic.
+type offsetMap struct {
+	seeds    [2]maphash.Seed
+	slots    []slot // open addressing with linear probing
+	obsolete []uint64
+	base     record.Offset // of the range
+	keys     int
+	maxKeys  int
+	touched  uint32 // keeps prefetch from being optimised away
+}
+
+type slot struct {
+	high uint64
+	low  uint32
+	at   uint32 // offset - base + 1; 0 in an empty slot
+}
+
+const (
+	slotBytes = 16
+	minSlots  = 4
+	maxSlots  = 1 << 26 // 1 GiB
+)
+
+// reset empties the map for the range [base, limit). Seven eighths of maxBytes go
+// to the slots and a sixteenth to the bits; the rest is left for I/O buffers.
+func (m *offsetMap) reset(base, limit record.Offset, maxBytes int64) {
+	offsets := int64(limit - base)
+	slots := int(max(minSlots, min(2*offsets, maxBytes/8*7/slotBytes, maxSlots)))
+	words := int(min(offsets/64, maxBytes/16/8, maxSlots/4) + 1)
+	*m = offsetMap{
+		seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()},
+		slots: zeroed(m.slots, slots), obsolete: zeroed(m.obsolete, words),
+		base: base, maxKeys: slots - slots/7 - 1,
+	}
+}
+
+func zeroed[T any](s []T, n int) []T {
+	if cap(s) < n {
+		return make([]T, n)
+	}
+	clear(s[:n])
+	return s[:n]
+}
+
+// covers reports whether the map has a bit for offset.
+func (m *offsetMap) covers(offset record.Offset) bool {
+	return int64(offset-m.base)/64 < int64(len(m.obsolete))
+}
+
+func (m *offsetMap) hash(key []byte, at uint32) slot {
+	return slot{maphash.Bytes(m.seeds[0], key), uint32(maphash.Bytes(m.seeds[1], key)), at}
+}
+
+func (m *offsetMap) home(key slot) int {
+	i, _ := bits.Mul64(key.high, uint64(len(m.slots)))
+	return int(i)
+}
+
+// prefetch loads the slots of several keys, so that their cache misses overlap.
+func (m *offsetMap) prefetch(keys []slot) {
+	var sum uint32
+	for _, key := range keys {
+		i := m.home(key)
+		sum += m.slots[i].at + m.slots[min(i+4, len(m.slots)-1)].at
+	}
+	m.touched = sum
+}
+
+// find returns the slot of key, or the empty slot where it belongs.
+func (m *offsetMap) find(key slot) *slot {
+	for i := m.home(key); ; i++ {
+		if i == len(m.slots) {
+			i = 0
+		}
+		if s := &m.slots[i]; s.at == 0 || s.high == key.high && s.low == key.low {
+			return s
+		}
+	}
+}
+
+// put records the latest offset of a key. It returns false if the map is full.
+func (m *offsetMap) put(key slot) bool {
+	s := m.find(key)
+	switch {
+	case s.at != 0:
+		m.setObsolete(m.base + record.Offset(s.at-1))
+	case m.keys == m.maxKeys:
+		return false
+	default:
+		m.keys++
+	}
+	*s = key
+	return true
+}
+
+func (m *offsetMap) setObsolete(offset record.Offset) {
+	i := uint64(offset - m.base)
+	m.obsolete[i/64] |= 1 << (i % 64)
+}
+
+func (m *offsetMap) isObsolete(offset record.Offset) bool {
+	i := uint64(offset - m.base)
+	return m.obsolete[i/64]&(1<<(i%64)) != 0
+}
+
+// countObsolete counts the obsolete records in [from, to).
+func (m *offsetMap) countObsolete(from, to record.Offset) (n int32) {
+	for ; from < to && m.covers(from); from++ {
+		if m.isObsolete(from) {
+			n++
+		}
+	}
+	return n
+}

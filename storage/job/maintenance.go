@@ -1,0 +1,110 @@
+package job
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// Jobs that maintain the store. At most one Compact, Swap or StopCompaction may
+// be outstanding, and none when Close is submitted.
+type (
+	// Compact does one step of a compaction pass. Plan starts a pass; nil continues it.
+	Compact struct {
+		Log  storage.LogID
+		Plan *storage.CompactionPlan
+	}
+
+	// Swap installs the output of a Compact whose result asked for it.
+	Swap struct{ Log storage.LogID }
+
+	// StopCompaction abandons the current pass and releases the cleaner's memory.
+	StopCompaction struct{}
+
+	// Roll seals the active segment of a log.
+	Roll struct{ Log storage.LogID }
+
+	// Flush makes all earlier appends durable.
+	Flush struct{}
+
+	// Upgrade switches the store to the newest format.
+	Upgrade struct{}
+
+	// Space measures the disk. The result is zero if its size is unknown.
+	Space struct{}
+)
+
+// Lane implements Job.
+func (Compact) Lane() Lane        { return Background }
+func (Swap) Lane() Lane           { return Logs }
+func (StopCompaction) Lane() Lane { return Background }
+func (Roll) Lane() Lane           { return Logs }
+func (Flush) Lane() Lane          { return Logs }
+func (Upgrade) Lane() Lane        { return Logs }
+func (Space) Lane() Lane          { return Reads }
+
+func (j Compact) String() string {
+	if j.Plan == nil {
+		return fmt.Sprintf("compact log=%s", j.Log)
+	}
+	return fmt.Sprintf("compact log=%s limit=%d purge_limit=%d now=%d", j.Log, j.Plan.Limit, j.Plan.PurgeLimit, j.Plan.Now)
+}
+func (j Swap) String() string         { return fmt.Sprintf("swap log=%s", j.Log) }
+func (StopCompaction) String() string { return "stop compaction" }
+func (j Roll) String() string         { return fmt.Sprintf("roll log=%s", j.Log) }
+func (Flush) String() string          { return "flush" }
+func (Upgrade) String() string        { return "upgrade" }
+func (Space) String() string          { return "measure space" }
+
+func measure(fs vfs.FS) (vfs.Space, error) {
+	space, err := vfs.SpaceOf(fs)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return vfs.Space{}, nil
+	}
+	return space, err
+}
+
+// An editJob can share a sync with edits of other logs.
+type editJob interface {
+	logID() storage.LogID
+	addTo(*storage.Edits)
+}
+
+func (j RaiseStart) logID() storage.LogID { return j.Log }
+func (j Delete) logID() storage.LogID     { return j.Log }
+func (j Roll) logID() storage.LogID       { return j.Log }
+
+func (j RaiseStart) addTo(e *storage.Edits) { e.RaiseStart(j.Log, j.Start, j.Deleted) }
+func (j Delete) addTo(e *storage.Edits)     { e.Delete(j.Log) }
+func (j Roll) addTo(e *storage.Edits)       { e.Roll(j.Log) }
+
+// edit runs the leading jobs that are edits of different logs and returns their results.
+func edit(st *storage.Store, jobs []Job) []Result {
+	if _, ok := jobs[0].(editJob); !ok || st == nil {
+		return nil
+	}
+	edits, seen, bytes := st.Edit(), map[storage.LogID]bool{}, 0
+	for _, j := range jobs {
+		e, ok := j.(editJob)
+		if !ok || seen[e.logID()] || bytes >= groupBytes {
+			break
+		}
+		if raise, ok := j.(RaiseStart); ok {
+			bytes += len(raise.Deleted)
+		}
+		seen[e.logID()] = true
+		e.addTo(edits)
+	}
+	committed := edits.Commit()
+	results := make([]Result, len(committed))
+	for i, c := range committed {
+		results[i] = Result{Job: jobs[i], View: c.View, Err: c.Err}
+		if errors.Is(c.Err, storage.ErrNoSpace) && len(committed) > 1 {
+			// A single edit may still fit, and deleting is what frees a full disk.
+			results[i] = edit(st, jobs[i:i+1])[0]
+		}
+	}
+	return results
+}

@@ -1,0 +1,93 @@
+package record
+
+import (
+	"encoding/binary"
+	"math"
+)
+
+// Gap returns a batch without records that stands for the offsets [base, next),
+// which compaction has removed. Gap batches keep a log's offsets contiguous.
+// Clients skip them as they skip the empty batches that Kafka's cleaner leaves.
+//
+// The base sequence means nothing without a producer. It holds the low bits of
+// next, which puts the end of the gap under the protection of the CRC.
+func Gap(base, next Offset, epoch LeaderEpoch) Batch {
+	b := NewBuilder().Build(Options{})
+	b.Assign(base, epoch)
+	binary.BigEndian.PutUint32(b[lastOffsetDeltaAt:], uint32(next-base-1))
+	binary.BigEndian.PutUint32(b[baseSequenceAt:], uint32(next&math.MaxInt32))
+	b.seal()
+	return b
+}
+
+// IsGap reports whether b was made by Gap and still ends where it did then.
+func (b Batch) IsGap() bool {
+	return b.Count() == 0 && b.ProducerID() == NoProducer && b.BaseSequence() == Sequence(b.NextOffset()&math.MaxInt32)
+}
+
+// A Rewriter builds a copy of a batch with a subset of its records. The copy
+// keeps the offset range, leader epoch, producer and codec of the original.
+type Rewriter struct {
+	original  Batch
+	plain     []byte // room for the header, then the uncompressed records
+	packed    []byte
+	count     int32
+	base, max Timestamp
+	horizon   bool
+}
+
+// Reset starts a copy of b with the given delete horizon, or with none if that is
+// NoTimestamp.
+func (w *Rewriter) Reset(b Batch, horizon Timestamp) {
+	*w = Rewriter{
+		original: b, plain: append(w.plain[:0], b[:HeaderSize]...), packed: w.packed,
+		base: horizon, max: NoTimestamp, horizon: horizon != NoTimestamp,
+	}
+}
+
+// Add copies a record of the original batch.
+func (w *Rewriter) Add(r *Record) {
+	at := w.original.BaseTimestamp() + Timestamp(r.TimestampDelta)
+	if w.count == 0 && !w.horizon {
+		w.base = at
+	}
+	w.count++
+	w.max = max(w.max, at)
+	delta := int64(at - w.base)
+	size := 1 + VarintSize(delta) + VarintSize(int64(r.OffsetDelta)) + fieldSize(r.Key) + fieldSize(r.Value) +
+		VarintSize(int64(r.HeaderCount)) + len(r.RawHeaders)
+	p := append(AppendVarint(w.plain, int32(size)), byte(r.Attributes))
+	p = AppendVarint(AppendVarlong(p, delta), r.OffsetDelta)
+	p = appendField(appendField(p, r.Key), r.Value)
+	w.plain = append(AppendVarint(p, r.HeaderCount), r.RawHeaders...)
+}
+
+func fieldSize(f []byte) int { return VarintSize(int64(len(f))) + len(f) }
+
+// Finish returns the copy, which is valid until the next Reset.
+func (w *Rewriter) Finish(compress Compressor) (Batch, error) {
+	b, attributes := Batch(w.plain), w.original.Attributes()&^deleteHorizonBit
+	if w.horizon {
+		attributes |= deleteHorizonBit
+	}
+	switch {
+	case w.count == 0:
+		attributes &^= codecMask
+	case w.original.Codec() != 0:
+		var err error
+		if w.packed, err = compress(w.original.Codec(), append(w.packed[:0], b[:HeaderSize]...), b.Payload()); err != nil {
+			return nil, err
+		}
+		b = w.packed
+	}
+	if w.count > 0 && w.original.LogAppendTime() {
+		w.max = w.original.MaxTimestamp()
+	}
+	binary.BigEndian.PutUint32(b[batchLengthAt:], uint32(len(b)-lengthOverhead))
+	binary.BigEndian.PutUint16(b[attributesAt:], uint16(attributes))
+	binary.BigEndian.PutUint64(b[baseTimestampAt:], uint64(w.base))
+	binary.BigEndian.PutUint64(b[maxTimestampAt:], uint64(w.max))
+	binary.BigEndian.PutUint32(b[recordCountAt:], uint32(w.count))
+	b.seal()
+	return b, nil
+}

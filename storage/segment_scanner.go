@@ -1,0 +1,47 @@
+package storage
+
+import "slices"
+
+// A segmentScanner reads a segment from start to end in large pieces. It verifies
+// every byte, also those this process wrote: compaction computes new checksums,
+// which would otherwise hide corruption.
+type segmentScanner struct {
+	index *indexReader
+	next  int64 // index entry
+	runs  []indexEntry
+	buf   []byte
+}
+
+func (s *segmentScanner) open(p part)  { s.index, s.next = p.reader(), 0 }
+func (s *segmentScanner) close()       { s.index = nil }
+func (s *segmentScanner) isOpen() bool { return s.index != nil }
+func (s *segmentScanner) done() bool   { return s.next == s.index.total() }
+
+// read returns about maxBytes of whole batches, which are valid until the next call.
+func (s *segmentScanner) read(maxBytes int64) ([]byte, error) {
+	p := s.index.part
+	if p.seg.gone.Load() {
+		return nil, ErrGone
+	}
+	s.runs = s.runs[:0]
+	size := int64(0)
+	for ; !s.done() && size < maxBytes; s.next++ {
+		e, err := s.index.entry(s.next)
+		if err != nil {
+			return nil, p.unlessGone(err)
+		}
+		s.runs, size = append(s.runs, e), size+e.len
+	}
+	s.buf = slices.Grow(s.buf[:0], int(size))[:size]
+	if err := p.readFull(s.buf, s.runs[0].pos); err != nil {
+		return nil, p.unlessGone(err)
+	}
+	rest := s.buf
+	for _, e := range s.runs {
+		if err := p.checkBytes(e, rest[:e.len]); err != nil {
+			return nil, err
+		}
+		rest = rest[e.len:]
+	}
+	return s.buf, nil
+}

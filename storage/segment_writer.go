@@ -1,0 +1,154 @@
+package storage
+
+import (
+	"bytes"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// compactedGeneration marks the generations of segments written by compaction.
+// They are numbered per store, apart from the generations that count a log's
+// truncations, so an output has its final name from the start.
+const compactedGeneration = 1 << 31
+
+// A segmentWriter writes the output of compaction and its index. No log refers
+// to the files before Swap, so recovery removes them after a crash.
+type segmentWriter struct {
+	store       *Store
+	state       *snapshot // a log whose active segment is the output
+	buffer      []byte    // the end of the output, not written yet
+	bufferBytes int64
+	written     *int64 // counts bytes written
+	unsynced    bool
+
+	// The offsets [state.end, gapEnd) were removed and belong to gapEpoch.
+	gapEnd   record.Offset
+	gapEpoch record.LeaderEpoch
+
+	changed bool             // some batch differs from its input
+	newest  record.Timestamp // of the inputs
+}
+
+func (s *Store) newSegmentWriter(first *segment, buffer []byte, bufferBytes int64, written *int64) *segmentWriter {
+	s.lastCompacted = (s.lastCompacted + 1) | compactedGeneration
+	state := newSnapshot(s.newSegment(first.log, first.base, s.lastCompacted))
+	return &segmentWriter{store: s, state: state, buffer: buffer, bufferBytes: bufferBytes, written: written}
+}
+
+// add appends what remains of the batch in, which is nil if nothing does.
+func (w *segmentWriter) add(in, kept record.Batch) error {
+	// A gap never spans leader epochs, because followers derive them from batches.
+	if kept != nil || in.LeaderEpoch() != w.gapEpoch {
+		w.closeGap()
+	}
+	if kept == nil {
+		w.changed = w.changed || !in.IsGap() || w.gapEnd > w.state.end
+		w.gapEnd, w.gapEpoch = in.NextOffset(), in.LeaderEpoch()
+		return nil
+	}
+	w.changed = w.changed || !bytes.Equal(in[:record.HeaderSize], kept[:record.HeaderSize])
+	if w.append(kept); int64(len(w.buffer)) < w.bufferBytes {
+		return nil
+	}
+	return w.flush()
+}
+
+func (w *segmentWriter) closeGap() {
+	if w.gapEnd > w.state.end {
+		w.append(record.Gap(w.state.end, w.gapEnd, w.gapEpoch))
+	}
+}
+
+func (w *segmentWriter) append(b record.Batch) {
+	s := w.state
+	s.run.add(b, s.size)
+	s.grow(b, int64(len(b)), s.active.interval)
+	w.buffer = append(w.buffer, b...)
+}
+
+// consumed notes that all batches of an input were added.
+func (w *segmentWriter) consumed(in *segment) { w.newest = max(w.newest, in.info().Newest) }
+
+// differsFrom reports whether the output is anything but a copy of its last input.
+func (w *segmentWriter) differsFrom(last *segment) bool {
+	return w.changed || last.base != w.state.start || last.times.horizon != w.state.times.horizon
+}
+
+func (w *segmentWriter) flush() error {
+	s, g := w.state, w.state.active
+	if err := w.write(&g.file, g.name(), w.buffer, s.size-int64(len(w.buffer))); err != nil {
+		return err
+	}
+	if err := w.write(&g.index, g.indexName(), encodeEntries(s.pending), s.indexed*entrySize); err != nil {
+		return err
+	}
+	s.indexed += int64(len(s.pending))
+	w.buffer, s.pending, w.unsynced = w.buffer[:0], s.pending[:0], true
+	return nil
+}
+
+func (w *segmentWriter) write(file *atomic.Pointer[vfs.File], name string, b []byte, pos int64) error {
+	if len(b) == 0 {
+		return nil
+	}
+	if file.Load() == nil {
+		f, err := w.store.fs.Create(name)
+		if err != nil {
+			return fmt.Errorf("create %s: %w", name, err)
+		}
+		file.Store(&f)
+	}
+	if _, err := (*file.Load()).WriteAt(b, pos); err != nil {
+		return fmt.Errorf("write %s at %d: %w", name, pos, err)
+	}
+	*w.written += int64(len(b))
+	return nil
+}
+
+// syncWritten syncs the batches written so far.
+func (w *segmentWriter) syncWritten() error {
+	if !w.unsynced {
+		return nil
+	}
+	w.unsynced = false
+	g := w.state.active
+	if err := (*g.file.Load()).Sync(); err != nil {
+		return fmt.Errorf("sync %s: %w", g.name(), err)
+	}
+	return nil
+}
+
+// finish makes the output durable and returns it as a sealed segment.
+func (w *segmentWriter) finish() (*segment, error) {
+	s, g := w.state, w.state.active
+	w.closeGap()
+	s.finishRun()
+	if err := w.flush(); err != nil {
+		return nil, err
+	}
+	err := w.store.fs.SyncFiles([]vfs.File{*g.file.Load(), *g.index.Load()})
+	if err == nil {
+		err = w.store.fs.SyncDir(logsDir)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("sync %s: %w", g.name(), err)
+	}
+	s.times.stamp(w.newest)
+	g.size, g.next, g.entries, g.maxTime, g.times = s.size, s.end, s.indexed, s.maxTime, s.times
+	return g, nil
+}
+
+// remove closes and deletes the output's files.
+func (w *segmentWriter) remove() error {
+	g := w.state.active
+	if g.file.Load() == nil {
+		return nil
+	}
+	if err := w.store.removeAll([]string{g.name(), g.indexName()}); err != nil {
+		return err
+	}
+	return closeIdle(g)
+}

@@ -1,0 +1,100 @@
+package storage
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// A swap is a finished part of a compaction pass.
+type swap struct {
+	segment    *segment // replaces the segments in its range; nil if they are unchanged
+	last       *segment // the last input
+	generation uint32   // of the log when the pass began
+	state      Compaction
+}
+
+// Swap durably replaces segments by the output of the last compaction step, with
+// one journal group. The old files go with the next checkpoint.
+//
+// It returns ErrGone if the log was truncated, reset or deleted since the pass
+// began. After that or ErrNoSpace the log is unchanged and the pass has ended.
+func (s *Store) Swap() (View, error) {
+	if err := s.usable(); err != nil {
+		return View{}, err
+	}
+	p := s.pass
+	if p == nil || p.ready == nil {
+		return View{}, errNoPass
+	}
+	view, err := s.swap(p, p.ready)
+	if p.ready = nil; err != nil && s.usable() == nil {
+		if failed := s.abortPass(); failed != nil {
+			err = failed
+		}
+	}
+	return view, err
+}
+
+func (s *Store) swap(p *pass, sw *swap) (View, error) {
+	id := sw.last.log
+	l := s.logs[id]
+	if l == nil || l.view.generation != sw.generation {
+		assert.Reached("storage: compaction overtaken by a truncation")
+		return View{}, fmt.Errorf("compact log %s: %w", id, ErrGone)
+	}
+	if sw.last.gone.Load() { // the log start has passed the whole output
+		return View{l.view}, s.fail(p.discardOutput())
+	}
+	after := *l.view
+	after.compaction = after.compaction.merged(sw.state)
+	records := []logRecord{{kind: kindCompaction, place: place{log: id}, compaction: after.compaction}}
+	var dropped []*segment
+	if g := sw.segment; g != nil {
+		dropped = after.replace(g)
+		assert.That(len(dropped) > 0, "storage: compacted segment matches none of its log")
+		records = append(records, logRecord{
+			kind: kindReplace, place: place{id, g.base, g.generation, g.size},
+			offset: g.next, entries: g.entries, maxTime: g.maxTime, times: g.times,
+		})
+	}
+	// This sync also covers the superseding records of a log that is not synced on
+	// append, so a crash cannot lose both the old and the new value of a key.
+	if err := s.journalOne(records...); err != nil {
+		return View{}, s.unlessFull(err)
+	}
+	assert.Reached("storage: log compacted")
+	p.takeOutput()
+	s.drop(dropped)
+	l.view, s.upgraded = &after, true
+	return View{l.view}, nil
+}
+
+// replace puts g in the place of the sealed segments within its offset range and
+// returns them. It changes nothing and returns nil if the boundaries do not match.
+// g may begin before the first segment, if the log start has moved up meanwhile.
+func (s *snapshot) replace(g *segment) (dropped []*segment) {
+	from := slices.IndexFunc(s.segments, func(old *segment) bool { return old.next > g.base })
+	to := slices.IndexFunc(s.segments, func(old *segment) bool { return old.next == g.next }) + 1
+	if from < 0 || to <= from || s.segments[from].base < g.base {
+		return nil
+	}
+	dropped = s.segments[from:to]
+	s.segments = slices.Concat(s.segments[:from], []*segment{g}, s.segments[to:])
+	return dropped
+}
+
+// replace applies a kindReplace.
+func (r *replay) replace(l *replayed, rec logRecord) error {
+	g := r.s.newSegment(rec.log, rec.base, rec.generation)
+	g.size, g.untrusted, g.next, g.entries, g.maxTime, g.times = rec.pos, rec.pos, rec.offset, rec.entries, rec.maxTime, rec.times
+	switch {
+	case len(l.view.replace(g)) > 0:
+	case l.hole != nil:
+		l.skipped = append(l.skipped, rec.base)
+	default:
+		return r.misfit(fmt.Sprintf("log %s: no segments for offsets [%d,%d) to replace", rec.log, g.base, g.next))
+	}
+	return nil
+}
