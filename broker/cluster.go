@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -436,7 +435,7 @@ func (n *Node) follow(d metadata.Delta) {
 func (n *Node) configure() {
 	c := &n.cluster
 	c.broker, c.typedOf = n.cfg.Broker.On(c.image(), n.cfg.ID), nil
-	n.table.RememberProducers(time.Duration(c.broker.Int("producer.id.expiration.ms")) * time.Millisecond)
+	n.table.SetBrokerConfig(c.broker, n.moment())
 }
 
 func (n *Node) topic(t *metadata.Topic) partition.Topic {

@@ -20,7 +20,11 @@ import (
 // node's own partitions to the table, as a client's requests are.
 
 func (n *Node) groupMoment() group.Moment {
-	return group.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall()}
+	wall, ok := n.ClusterTime()
+	if !ok {
+		wall = n.env.Clock.Wall()
+	}
+	return group.Moment{Now: n.env.Clock.Now(), Wall: wall, WallUnverified: !ok}
 }
 
 // actCoordinator does what the coordinator decided, and reports whether it was anything.
@@ -84,7 +88,7 @@ func (n *Node) ownAnswer(seq uint64, resp any, err error) {
 		if len(r.Topics) > 0 {
 			p := &r.Topics[0].Partitions[0]
 			err = wire.ErrorOf(p.ErrorCode)
-			f = coordinator.Fetched{Start: p.LogStartOffset, Committed: p.HighWatermark, Region: p.Records}
+			f = coordinator.Fetched{Start: p.LogStartOffset, Committed: p.HighWatermark, Region: p.Records, Compaction: p.Compaction}
 			t, _ := n.cluster.image().Topic(metadata.ConsumerOffsets)
 			f.End = n.table.LogEnd(storage.LogID{Topic: t.ID, Partition: p.Partition})
 		} else if err == nil {
@@ -107,7 +111,7 @@ func (n *Node) loaded(res job.Result) {
 		n.table.ReadFailed(bad.Region.Log, bad, n.moment(), &n.out)
 	}
 	c := &n.cluster
-	c.coordinator.Loaded(res.Job.(job.Load).Ticket, res.Records, res.Err, n.groupMoment(), &c.coordinatorOut)
+	c.coordinator.LoadedThrough(res.Job.(job.Load).Ticket, res.Records, res.Next, res.Err, n.groupMoment(), &c.coordinatorOut)
 }
 
 // findCoordinator answers a FindCoordinator, after it has had the topic created.

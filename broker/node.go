@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/coordinator"
@@ -63,19 +62,6 @@ type Node struct {
 	deleteAt  clock.Instant   // when that is tried again
 }
 
-// checkpoint is when the journal is cut short.
-type checkpoint struct {
-	bytes   int64 // appended since the last one began
-	running bool
-	retryAt clock.Instant // after one that found no space
-	freeAt  clock.Instant // when files go that no log has any more, if there may be some
-	covers  []storage.LogID
-}
-
-// checkpointRetry is how long the node waits before it tries a checkpoint
-// again that found no space, in nanoseconds.
-const checkpointRetry = 1_000_000_000
-
 // New returns a node that has begun to recover. Its first job is submitted
 // before New returns.
 func New(cfg Config, env Env) *Node {
@@ -86,7 +72,7 @@ func New(cfg Config, env Env) *Node {
 	}
 	n.cluster.init(cfg, env)
 	n.checkpoint.retryAt, n.checkpoint.freeAt, n.deleteAt = clock.Never, clock.Never, clock.Never
-	env.Disk.Submit(job.Recover{})
+	env.Disk.Submit(job.Recover{Now: env.Clock.Wall()})
 	return n
 }
 
@@ -129,21 +115,18 @@ func (n *Node) wake() {
 	n.table.Wake(n.moment(), &n.out)
 	n.cluster.wake(n.groupMoment())
 	now := n.env.Clock.Now()
-	if now >= n.checkpoint.retryAt {
-		n.checkpoint.retryAt = clock.Never
-		n.checkpoint.bytes = n.cfg.CheckpointBytes
-	}
-	if now >= n.checkpoint.freeAt {
-		n.checkpoint.freeAt = clock.Never
-		n.checkpoint.bytes = n.cfg.CheckpointBytes
-	}
+	n.checkpoint.wake(now)
 	if now >= n.deleteAt {
 		n.deleteAgain()
 	}
 }
 
 func (n *Node) moment() partition.Moment {
-	return partition.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall()}
+	at := partition.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall()}
+	if now, ok := n.ClusterTime(); ok {
+		at.Cluster = now
+	}
+	return at
 }
 
 // act does what was decided. It is the only place where decisions become
@@ -154,7 +137,7 @@ func (n *Node) act() {
 	switch {
 	case n.phase == stopping:
 		n.finish()
-	case n.checkpoint.bytes >= n.cfg.CheckpointBytes && n.phase == serving:
+	case n.phase == serving && n.checkpointDue():
 		n.beginCheckpoint()
 	}
 }
@@ -164,14 +147,7 @@ func (n *Node) act() {
 func (n *Node) actPartitions() bool {
 	out := &n.out
 	busy := len(out.Jobs)+len(out.Replies)+len(out.Lines) > 0
-	for _, j := range out.Jobs {
-		if a, ok := j.(job.Append); ok {
-			for _, b := range a.Batches {
-				n.checkpoint.bytes += int64(len(b))
-			}
-		}
-		n.env.Disk.Submit(j)
-	}
+	n.submit(out.Jobs)
 	for _, l := range out.Lines {
 		n.env.Log.Log(l.Level, l.Text, l.Attrs...)
 	}
@@ -191,6 +167,34 @@ func (n *Node) actPartitions() bool {
 	return n.phase != closing && n.actReplication() || busy
 }
 
+// submit hands the table's jobs to the disk. A follower alternates appends and log
+// start changes; moving the latter behind the appends lets each kind share a sync.
+func (n *Node) submit(jobs []job.Job) {
+	var raises []job.Job
+	flush := func() {
+		for _, j := range raises {
+			n.env.Disk.Submit(j)
+		}
+		raises = raises[:0]
+	}
+	for _, j := range jobs {
+		switch a := j.(type) {
+		case job.RaiseStart:
+			raises = append(raises, j)
+			continue
+		case job.Append:
+			n.checkpoint.appends++
+			for _, b := range a.Batches {
+				n.checkpoint.bytes += int64(len(b))
+			}
+		default:
+			flush()
+		}
+		n.env.Disk.Submit(j)
+	}
+	flush()
+}
+
 // jobDone takes the result of a job. An error that leaves the disk in doubt
 // stops the node: a failed sync is never tried again.
 func (n *Node) jobDone(res job.Result) {
@@ -204,27 +208,38 @@ func (n *Node) jobDone(res job.Result) {
 	case job.Append:
 		n.noteSpace(res.Err)
 		n.table.Done(res, n.moment(), &n.out)
-	case job.Read, job.Lookup:
+	case job.Read, job.Lookup, job.Compact, job.StopCompaction, job.Roll:
 		n.table.Done(res, n.moment(), &n.out)
-	case job.Truncate, job.Reset, job.RaiseStart:
-		n.freeSpace()
+	case job.Space:
 		n.table.Done(res, n.moment(), &n.out)
+		n.cluster.member.DiskFull(n.table.Disk().Full, n.env.Clock.Now(), &n.cluster.memberOut)
+	case job.Truncate:
+		n.shrunk(j.Log, res)
+	case job.Reset:
+		n.shrunk(j.Log, res)
+	case job.RaiseStart:
+		n.shrunk(j.Log, res)
+	case job.Swap:
+		n.shrunk(j.Log, res)
 	case job.Delete:
 		if errors.Is(res.Err, storage.ErrNoSpace) {
 			n.noteSpace(res.Err)
 			n.deleteLater(j.Log)
 		}
-		n.freeSpace()
+		n.freeSpace(j.Log)
 	case job.Load:
 		n.loaded(res)
 	case job.SaveQuorum:
-		n.noteSpace(res.Err)
+		if res.Err != nil { // a success proves nothing: the quorum's journal is preallocated
+			n.noteSpace(res.Err)
+		}
 		n.saved(res.Err)
 	case job.BeginCheckpoint:
 		if res.Err != nil {
 			n.checkpointFailed()
 			return
 		}
+		n.checkpoint.lastSize = res.Bytes
 		n.env.Disk.Submit(job.FinishCheckpoint{})
 	case job.FinishCheckpoint:
 		if res.Err != nil {
@@ -240,17 +255,25 @@ func (n *Node) jobDone(res job.Result) {
 	}
 }
 
+// shrunk takes the result of a job that may have deleted segments of a log.
+func (n *Node) shrunk(id storage.LogID, res job.Result) {
+	n.freeSpace(id)
+	n.table.Done(res, n.moment(), &n.out)
+}
+
 // survivable reports whether the disk can be used further after a result's
 // error.
 func survivable(res job.Result) bool {
 	switch res.Job.(type) {
-	case job.Read, job.Lookup, job.Load:
+	case job.Read, job.Lookup, job.Load, job.Space:
 		return true
-	case job.Append, job.Truncate, job.Reset, job.RaiseStart:
+	case job.Append, job.Truncate, job.Reset, job.RaiseStart, job.Roll, job.Compact:
 		var damage *storage.DamageError
 		return errors.Is(res.Err, storage.ErrNoSpace) || errors.Is(res.Err, storage.ErrNotNext) || errors.Is(res.Err, storage.ErrUnread) || errors.As(res.Err, &damage)
 	case job.Delete:
 		return errors.Is(res.Err, storage.ErrUnknownLog) || errors.Is(res.Err, storage.ErrNoSpace)
+	case job.Swap:
+		return errors.Is(res.Err, storage.ErrGone) || errors.Is(res.Err, storage.ErrNoSpace)
 	case job.SaveQuorum, job.BeginCheckpoint, job.FinishCheckpoint, job.Close:
 		return errors.Is(res.Err, storage.ErrNoSpace)
 	}
@@ -280,28 +303,8 @@ func (n *Node) recover(rec *storage.Recovered) {
 	n.phase = joining
 	n.restore(rec)
 	if rec.Groups > 0 { // which may have deleted something
-		n.freeSpace()
+		n.freeSpace(storage.LogID{})
 	}
-}
-
-// beginCheckpoint starts a checkpoint, unless one is running.
-func (n *Node) beginCheckpoint() {
-	if n.checkpoint.running || n.checkpoint.retryAt != clock.Never {
-		return
-	}
-	n.checkpoint.running, n.checkpoint.bytes, n.checkpoint.freeAt = true, 0, clock.Never
-	n.env.Disk.Submit(job.BeginCheckpoint{Snapshots: n.snapshots()})
-}
-
-// freeSpace has a checkpoint begin in a while, however little is appended: what was deleted
-// takes up space until then. A full disk does not wait. Kafka: log.segment.delete.delay.ms.
-func (n *Node) freeSpace() {
-	const longest = int64(24 * time.Hour / time.Millisecond)
-	delay := time.Duration(min(n.cluster.broker.Int("log.segment.delete.delay.ms"), longest)) * time.Millisecond
-	if n.full {
-		delay = 0
-	}
-	n.checkpoint.freeAt = min(n.checkpoint.freeAt, n.env.Clock.Now().Add(delay))
 }
 
 // deleteAgain deletes the logs whose deletion found no space. This node may have a replica of one
@@ -325,26 +328,6 @@ func (n *Node) deleteLater(id storage.LogID) {
 	n.undeleted, n.deleteAt = append(n.undeleted, id), n.env.Clock.Now()+checkpointRetry
 }
 
-// snapshots takes the producer states for a checkpoint, and remembers of which
-// logs.
-func (n *Node) snapshots() []storage.Snapshot {
-	snaps := n.table.Snapshots()
-	n.checkpoint.covers = n.checkpoint.covers[:0]
-	for _, s := range snaps {
-		n.checkpoint.covers = append(n.checkpoint.covers, s.Log)
-	}
-	return snaps
-}
-
-// checkpointFailed tries again later. The journal only grows meanwhile.
-func (n *Node) checkpointFailed() {
-	assert.Reached("broker: no space for a checkpoint")
-	n.noteSpace(storage.ErrNoSpace)
-	n.checkpoint.running = false
-	n.checkpoint.retryAt = n.env.Clock.Now() + checkpointRetry
-	n.table.Touch(n.checkpoint.covers)
-}
-
 // shutdown begins a clean stop.
 func (n *Node) shutdown() {
 	switch n.phase {
@@ -360,7 +343,7 @@ func (n *Node) shutdown() {
 
 // finish ends a clean stop once nothing is in flight.
 func (n *Node) finish() {
-	if n.checkpoint.running || n.cluster.office.Busy() {
+	if n.checkpoint.running || n.cluster.office.Busy() || n.table.Compacting() {
 		return
 	}
 	n.phase = closing

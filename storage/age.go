@@ -96,6 +96,14 @@ func (v View) Segments() iter.Seq[SegmentInfo] {
 	}
 }
 
+// Files lists the names of the files that hold the log's Segments, in the same order.
+func (v View) Files() (names []string) {
+	for info := range v.Segments() {
+		names = append(names, v.s.find(info.Base).seg.name())
+	}
+	return names
+}
+
 // info describes a sealed segment.
 func (s *segment) info() SegmentInfo {
 	return s.times.describe(SegmentInfo{Base: s.base, Next: s.next, Bytes: s.size, Newest: s.maxTime})

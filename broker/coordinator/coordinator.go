@@ -104,6 +104,8 @@ func New(cfg Config, self metadata.NodeID, rng *rand.Rand) *Coordinator {
 
 // shard is one partition of __consumer_offsets, led by this node in one leader epoch.
 type shard struct {
+	compaction storage.Compaction // of the log when loading began
+
 	index          int32
 	epoch          record.LeaderEpoch
 	groups         *group.Shard // as far as it is loaded
@@ -230,6 +232,8 @@ type Fetched struct {
 	Committed record.Offset
 	End       record.Offset // of the log
 	Region    storage.Region
+	// Compaction is the state of the log that Region belongs to.
+	Compaction storage.Compaction
 }
 
 // Fetched takes the answer to a Fetch, or why there is none.
@@ -245,7 +249,14 @@ func (c *Coordinator) Fetched(seq uint64, f Fetched, err error, at group.Moment,
 	switch {
 	case err != nil:
 		c.tryLater(s, at)
+	case s.next > f.Start && s.compaction.MissesTombstones(f.Compaction, s.next):
+		assert.Reached("coordinator: load overtaken by compaction")
+		s.groups, s.next = group.New(c.cfg.Group, c.rng, c.image), 0
+		c.fetch(s, out)
 	case f.Region.Len > 0:
+		if s.next <= f.Start {
+			s.compaction = f.Compaction
+		}
 		out.Loads = append(out.Loads, job.Load{Ticket: job.Ticket(c.call(s)), Region: f.Region, From: s.next, MaxBytes: maxBatch})
 	default:
 		c.loaded(s, false, at, out)
@@ -255,9 +266,17 @@ func (c *Coordinator) Fetched(seq uint64, f Fetched, err error, at group.Moment,
 // maxBatch bounds the records of one batch, in bytes.
 const maxBatch = 128 << 20
 
-// Loaded takes records of a log. An error that matches storage.ErrGone passes; any other
-// one is the log's, and whoever calls sees to that.
+// Loaded is LoadedThrough for batches that end with their last record.
+//
+// Deprecated: Use LoadedThrough, which also handles compacted logs.
 func (c *Coordinator) Loaded(ticket job.Ticket, records []codec.Entry, err error, at group.Moment, out *Out) {
+	c.LoadedThrough(ticket, records, 0, err, at, out)
+}
+
+// LoadedThrough takes the result of a job.Load: the records of the batches below
+// next. storage.ErrGone is transient; the caller must report any other error to the
+// partition. The load is retried in both cases.
+func (c *Coordinator) LoadedThrough(ticket job.Ticket, records []codec.Entry, next record.Offset, err error, at group.Moment, out *Out) {
 	s := c.answered(uint64(ticket))
 	if s == nil {
 		return
@@ -279,6 +298,7 @@ func (c *Coordinator) Loaded(ticket job.Ticket, records []codec.Entry, err error
 		}
 		s.next = r.Offset + 1
 	}
+	s.next = max(s.next, next)
 	c.loaded(s, s.next > was, at, out)
 }
 

@@ -127,7 +127,7 @@ func Reports(self metadata.NodeID, epoch metadata.BrokerEpoch, progress []Progre
 func Brokers(m metadata.Image) []BrokerInfo {
 	list := make([]BrokerInfo, 0, m.BrokerCount())
 	for b := range m.Brokers() {
-		list = append(list, BrokerInfo{Node: b.Node, Epoch: b.Epoch, Active: b.Active(), Rack: b.Rack, Host: b.Host, Port: b.Port})
+		list = append(list, BrokerInfo{Node: b.Node, Epoch: b.Epoch, Active: b.Active(), Rack: b.Rack, Host: b.Host, Port: b.Port, DiskFull: b.DiskFull})
 	}
 	return list
 }

@@ -37,6 +37,8 @@ type BrokerInfo struct {
 	Rack   string // empty if it has none
 	Host   string // where clients are told to connect to
 	Port   int32
+	// DiskFull says that the broker has reached its disk reserve.
+	DiskFull bool
 }
 
 // SetImage says what the cluster's metadata is. The table looks up there what it
@@ -48,14 +50,21 @@ func (t *Table) SetImage(m metadata.Image) { t.image = m }
 // it has changed.
 func (t *Table) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, brokers []BrokerInfo, at Moment, out *Out) {
 	again := t.node.Self == self && t.node.Epoch != epoch
-	t.brokers = brokers
+	t.brokers, t.fullBrokers = brokers, 0
 	t.node.Self, t.node.Epoch, t.node.Brokers = self, epoch, make([]replica.Broker, len(brokers))
 	for i := range brokers {
 		b := &brokers[i]
-		t.node.Brokers[i] = replica.Broker{ID: b.Node, Epoch: b.Epoch, Active: b.Active}
+		t.node.Brokers[i] = replica.Broker{ID: b.Node, Epoch: b.Epoch, Active: b.Active, DiskFull: b.DiskFull}
+		if b.DiskFull {
+			t.fullBrokers++
+		}
 	}
-	// Only where a replica is missing can it matter who may be in sync.
-	for _, p := range slices.Clone(t.short) {
+	// A complete ISR is affected only by a full disk.
+	affected := slices.Clone(t.short)
+	if t.fullBrokers > 0 {
+		affected = t.sorted()
+	}
+	for _, p := range affected {
 		t.review(p, at, out)
 	}
 	if again {
@@ -109,8 +118,8 @@ func (t *Table) add(top Topic, id storage.LogID, rec *storage.RecoveredLog, at M
 	p := &Partition{index: id.Partition, topic: tp, shortAt: -1, reviewAt: clock.Never}
 	tp.partitions[id.Partition] = p
 	tp.open++
-	if t.expireAt == clock.Never {
-		t.expireAt = at.Now.Add(expireEvery)
+	if m := &t.maintenance; m.expireAt == clock.Never {
+		m.expireAt = at.Now.Add(m.expireEvery)
 	}
 	if rec == nil {
 		p.replica = *replica.New(0, 0, 0, nil)

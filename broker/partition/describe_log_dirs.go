@@ -9,7 +9,8 @@ package partition
 //   - Null topics ask for all replicas. Those that are not here are left out.
 //
 // Versions: 2 is flexible, 3 adds an error for the whole, 4 the size of the
-// volume (KIP-827), which is -1 if nobody knows.
+// volume (KIP-827), or -1 if it is unknown. The usable bytes exclude the reserve
+// and are 0 while the disk is full.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,7 +21,7 @@ import (
 // LogDir is a data directory.
 type LogDir struct {
 	Path          string
-	Total, Usable int64 // bytes of the volume, and how many of them are free; -1 if unknown
+	Total, Usable int64 // bytes of the volume, and how many of them are free; -1 for the table's measurement
 }
 
 // DescribeLogDirs answers a DescribeLogDirs request about the node's data
@@ -31,6 +32,9 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, dir LogDir, ou
 	resp.SetVersion(body.Version)
 	rd := kmsg.NewDescribeLogDirsResponseDir()
 	rd.Dir, rd.TotalBytes, rd.UsableBytes = dir.Path, dir.Total, dir.Usable
+	if dir.Total < 0 && t.disk.Total() > 0 {
+		rd.TotalBytes, rd.UsableBytes = t.disk.Total(), t.disk.Usable()
+	}
 	asked := map[string]map[int32]bool{}
 	for i := range body.Topics {
 		top := &body.Topics[i]

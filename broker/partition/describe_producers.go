@@ -4,8 +4,8 @@ package partition
 //
 // Behaviour:
 //   - Tells the producers that a partition's leader remembers (KIP-664): their
-//     last epoch and sequence number, and when they last wrote. A time that was
-//     recovered from disk is that of the recovery.
+//     last epoch and sequence number, and when they last wrote. A write that was
+//     replayed from the journal has the time of the recovery.
 //   - There are no transactions: no coordinator's epoch and no open transaction,
 //     which are -1.
 //   - A partition that is asked for twice is INVALID_REQUEST the second time.
@@ -62,6 +62,9 @@ func (p *Partition) active(at Moment) []kmsg.DescribeProducersResponseTopicParti
 		r := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
 		r.ProducerID, r.ProducerEpoch, r.LastSequence = int64(a.ID), int32(a.Epoch), int32(a.LastSequence)
 		r.LastTimestamp = int64(at.Wall) - int64(at.Now-a.Seen)/1_000_000 // milliseconds
+		if wall, ok := p.producers.LastWrite(a.ID); ok {
+			r.LastTimestamp = int64(wall)
+		}
 		r.CoordinatorEpoch, r.CurrentTxnStartOffset = -1, -1
 		list = append(list, r)
 	}

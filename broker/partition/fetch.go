@@ -90,6 +90,7 @@ type asker struct {
 	process metadata.BrokerEpoch
 	version int16
 	rack    string // of a client
+	own     bool   // the node's coordinator
 
 	minBytes int64 // that it waits for, over all partitions
 }
@@ -115,7 +116,7 @@ func (t *Table) Fetch(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	f := &fetch{
 		asker: asker{
 			peer: req.Peer, process: metadata.BrokerEpoch(body.ReplicaState.Epoch), version: body.Version, rack: body.Rack,
-			minBytes: min(int64(body.MinBytes), maxBytes),
+			minBytes: min(int64(body.MinBytes), maxBytes), own: req.Own,
 		},
 		caller:   c,
 		maxBytes: maxBytes,
@@ -406,8 +407,10 @@ func (t *Table) ConnClosed(conn uint64, out *Out) {
 	}
 }
 
-// Drain answers every fetch that waits for data, with what there is.
+// Drain answers every fetch that waits for data, with what there is, and stops
+// retention and compaction.
 func (t *Table) Drain(at Moment, out *Out) {
+	t.maintenance.stopped = true
 	for {
 		x, ok := t.deadlines.Due(clock.Never - 1)
 		if !ok {
@@ -445,7 +448,7 @@ func (b *answerBuilder) add(fp *fetchPart) {
 		LogStartOffset: fp.logStart, More: fp.more,
 	}
 	if records {
-		part.Records = fp.region
+		part.Records, part.Compaction = fp.region, fp.compaction
 		b.left -= fp.region.Len
 		b.some = true
 		b.count(fp.region.Len)

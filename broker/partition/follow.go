@@ -106,6 +106,8 @@ func (t *Table) Received(from metadata.NodeID, epoch record.LeaderEpoch, got *wi
 		t.startOver(p, got, out) // nothing that it has is known to be the leader's
 	case got.Diverging.Epoch != record.NoEpoch:
 		t.cut(p, got, at, out)
+	case p.missedTombstones(got):
+		t.recopy(p, got, out)
 	default:
 		p.replica.Agreed(got.HighWatermark, &ro)
 		t.extend(p, got, at, out)
@@ -148,7 +150,13 @@ func (t *Table) letGo(at Moment, out *Out) {
 // not believed.
 func (t *Table) extend(p *Partition, got *wire.FetchedPartition, at Moment, out *Out) {
 	bad := got.Bad
-	if len(got.Batches) > 0 {
+	if len(got.Batches) > 0 && !t.hasRoomToFollow(p) {
+		// It keeps fetching at intervals, because a new log start offset frees space.
+		assert.Reached("partition: follower with a full disk discards fetched batches")
+		p.replica.Pause(at.Now.Add(spaceRetry))
+		t.note(p)
+	} else if len(got.Batches) > 0 {
+		got.Batches = trimGap(got.Batches, p.replica.LogEnd())
 		if p.replica.Empty() && got.Batches[0].BaseOffset() < p.replica.LogEnd() {
 			t.beginBefore(p, got, out)
 			return
@@ -156,7 +164,7 @@ func (t *Table) extend(p *Partition, got *wire.FetchedPartition, at Moment, out 
 		if err := p.replica.Extend(got.Batches); err != nil {
 			bad = err
 		} else {
-			t.append(p, got.Batches, at, out)
+			t.append(p, got.Batches, got.Compaction, at, out)
 		}
 	}
 	if bad != nil {
@@ -168,8 +176,7 @@ func (t *Table) extend(p *Partition, got *wire.FetchedPartition, at Moment, out 
 	}
 }
 
-func (t *Table) append(p *Partition, batches []record.Batch, at Moment, out *Out) {
-	cfg := &p.topic.Config
+func (t *Table) append(p *Partition, batches []record.Batch, source storage.Compaction, at Moment, out *Out) {
 	bytes := int64(0)
 	for _, b := range batches {
 		p.producers.Add(producer.Of(b), at.Now)
@@ -179,9 +186,7 @@ func (t *Table) append(p *Partition, batches []record.Batch, at Moment, out *Out
 	t.Stats.ReplicatedBatches += int64(len(batches))
 	t.Stats.ReplicatedBytes += bytes
 	t.touch(p)
-	out.Jobs = append(out.Jobs, job.Append{Write: storage.Write{
-		Log: p.log(), Batches: batches, SegmentBytes: cfg.SegmentBytes, PageCache: cfg.PageCache, AppendTime: record.NoTimestamp,
-	}, Fetched: true})
+	out.Jobs = append(out.Jobs, job.Append{Write: t.newWrite(p, batches, source, at), Fetched: true})
 }
 
 // cut drops what the leader's log does not have.
@@ -204,6 +209,12 @@ func (t *Table) cut(p *Partition, got *wire.FetchedPartition, at Moment, out *Ou
 		slog.Int64("log_end", int64(p.replica.LogEnd())), slog.Int("epoch", int(p.replica.Epoch())))})
 	t.Stats.Truncations++
 	p.resetting = true
+	if p.spare && end < max(p.compaction().Reach, t.cleaner.reach(p)) {
+		// Compaction has removed older values in favour of records that are lost now.
+		assert.Reached("partition: truncation below compacted records")
+		out.Jobs = append(out.Jobs, job.Reset{Log: p.log(), Start: got.LogStart})
+		return
+	}
 	out.Jobs = append(out.Jobs, job.Truncate{Log: p.log(), End: end})
 }
 

@@ -30,6 +30,7 @@ type sight struct {
 	rest          int64 // what is left of the room, if the next batch is there and does not fit
 	highWatermark record.Offset
 	logStart      record.Offset
+	compaction    storage.Compaction // of the view that the records come from; zero for clients
 }
 
 // bytes is how many there are to be sent, as far as that is known. Room that a whole batch
@@ -90,6 +91,9 @@ func (t *Table) look(e *session.Entry, a *asker, max int64, at Moment, out *Out)
 	}
 	if v.blocked != nil || v.more != nil || e.Offset >= v.limit {
 		return v
+	}
+	if a.peer != wire.NoPeer || a.own {
+		v.compaction = p.view.Compaction()
 	}
 	most := min(int64(e.MaxBytes), max)
 	region, hot := p.view.Find(e.Offset, v.limit, most)

@@ -187,6 +187,10 @@ func (t *Table) produceOne(p *produce, entry *kmsg.ProduceResponseTopicPartition
 	if err != nil {
 		return err
 	}
+	if err := t.checkSpace(part, p.own); err != nil && base < 0 {
+		part.producers.Refused(info, at.Now)
+		return err
+	}
 	entry.LogStartOffset = int64(part.replica.LogStart())
 	ticket := t.promises.add(promise{p, entry, part})
 	p.tickets = append(p.tickets, ticket)
@@ -201,13 +205,10 @@ func (t *Table) produceOne(p *produce, entry *kmsg.ProduceResponseTopicPartition
 	assert.That(err == nil, "partition: a leader refuses a batch")
 	info.Base, info.Next = e.Batch.BaseOffset(), e.Batch.NextOffset()
 	part.producers.Add(info, at.Now)
-	w := storage.Write{
-		Log: part.log(), Batches: []record.Batch{e.Batch}, SegmentBytes: cfg.SegmentBytes,
-		PageCache: cfg.PageCache, AppendTime: record.NoTimestamp,
-	}
+	w := t.newWrite(part, []record.Batch{e.Batch}, storage.Compaction{}, at)
 	if cfg.TimestampType == metadata.LogAppendTime {
-		w.AppendTime = at.Wall
-		entry.LogAppendTime = int64(at.Wall)
+		w.AppendTime = w.Now
+		entry.LogAppendTime = int64(w.Now)
 	}
 	out.Jobs = append(out.Jobs, job.Append{Write: w, Early: part.replica.Followed()})
 	t.touch(part)
@@ -311,6 +312,7 @@ func (t *Table) appended(j job.Append, res job.Result, at Moment, out *Out) {
 			t.followed -= int64(len(b))
 		}
 	}
+	t.disk.Completed(diskCost(j.Batches), at.Now)
 	t.letGo(at, out)
 	p := t.partition(j.Log)
 	if t.left(j.Log) || p == nil {
@@ -330,6 +332,9 @@ func (t *Table) appended(j job.Append, res job.Result, at Moment, out *Out) {
 	t.moved(p, was, &ro, at, out)
 	if res.Err == nil {
 		return
+	}
+	if p.topic.Config.PageCache && !j.PageCache { // the flush that this append stood for is still due
+		t.maintenance.flushAt = at.Now
 	}
 	t.follow(p, at, out)
 	if errors.As(res.Err, new(*storage.DamageError)) {

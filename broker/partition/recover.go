@@ -60,6 +60,9 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 		p.producers = state
 		replay(&p.producers, rec.View, rec.After, p.replica.HighWatermark(), at.Now)
 	}
+	if err == nil && len(rec.After) > 0 {
+		t.touch(p) // so that the next start does not replay these producers as new
+	}
 	if rec.Damage != nil {
 		err = rec.Damage
 	}

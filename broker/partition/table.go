@@ -10,8 +10,8 @@
 // its followers is in lead.go, what a follower does in follow.go.
 //
 // Everything an event costs is in proportion to what it touches: no event looks
-// at all partitions, but for one in ten minutes that forgets old producers, and a
-// new registration of this node.
+// at all partitions, except the periodic checks of maintenance.go, a new
+// registration of this node and a disk that fills up.
 package partition
 
 import (
@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/diskspace"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/replica"
@@ -90,6 +91,9 @@ type Topic struct {
 type Moment struct {
 	Now  clock.Instant
 	Wall record.Timestamp
+	// Cluster is the wall time that the cluster agrees on, or 0 if it is unknown.
+	// Data expires by it, so that one wrong clock deletes nothing.
+	Cluster record.Timestamp
 }
 
 // Out is what a call decided.
@@ -135,6 +139,12 @@ type Stats struct {
 	ISRProposals       int64
 	StaleReports       int64 // of followers, that counted for nothing
 	Truncations        int64
+
+	RetentionDeletions  int64 // times that retention advanced a log start offset
+	Compactions         int64 // completed passes
+	CompactionFailures  int64
+	CleanerReadBytes    int64
+	CleanerWrittenBytes int64
 }
 
 // A Partition is one replica of one partition, and who waits for it.
@@ -143,9 +153,11 @@ type Partition struct {
 	replica   replica.Replica
 	producers producer.State
 	view      storage.View
-	damage    error         // why nothing may be served, or nil
-	begun     *begun        // what the log is to begin with that is being reset
-	watch     session.Watch // who fetches it
+	damage    error              // why nothing may be served, or nil
+	begun     *begun             // what the log is to begin with that is being reset
+	watch     session.Watch      // who fetches it
+	copied    storage.Compaction // of the log after the appends in flight; see compaction
+	unflushed int64              // records appended since flush.messages was last reached
 	// leaderStart is where the log of a leader that it followed began.
 	leaderStart record.Offset
 	reviewAt    clock.Instant // when it is in Table.reviews, or clock.Never
@@ -191,7 +203,6 @@ type Table struct {
 	lookups    map[job.Ticket]lookup
 	lastTicket job.Ticket
 	idle       time.Duration         // after which a producer is forgotten
-	expireAt   clock.Instant         // when old producers are forgotten next
 	followed   int64                 // bytes of appends in flight that leaders sent
 	held       []*Partition          // to be fetched again when those are fewer; some may be gone
 	leaving    map[storage.LogID]int // results to come of partitions that were dropped
@@ -208,6 +219,11 @@ type Table struct {
 	deletions deletions
 	former    former
 
+	maintenance maintenance
+	cleaner     logCleaner
+	disk        diskspace.Monitor
+	fullBrokers int // brokers whose disk is full
+
 	listing       []*listOffsets // wait for the lease
 	listDeadlines clock.Deadlines[*listOffsets]
 
@@ -219,7 +235,7 @@ const expireEvery = 10 * time.Minute
 
 // New returns an empty table. What must not be guessed is drawn from rng.
 func New(cfg Config, rng *rand.Rand) *Table {
-	return &Table{
+	t := &Table{
 		cfg:     cfg,
 		topics:  make(map[string]*topic),
 		ids:     make(map[metadata.TopicID]*topic),
@@ -232,8 +248,12 @@ func New(cfg Config, rng *rand.Rand) *Table {
 		fetches:  make(map[*session.Session]*fetch),
 		peers:    make(map[metadata.NodeID]*fetch),
 		conns:    make(map[uint64][]*fetch),
-		sweepAt:  clock.Never, expireAt: clock.Never,
+		sweepAt:  clock.Never,
+
+		maintenance: maintenance{expireEvery: expireEvery, retentionAt: clock.Never, expireAt: clock.Never, flushAt: clock.Never},
 	}
+	t.cleaner = logCleaner{table: t, wakeAt: clock.Never, scanAt: clock.Never}
+	return t
 }
 
 // Configure gives a topic another configuration. The image that it comes from is
@@ -242,6 +262,9 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 	tp := t.topics[name]
 	if tp == nil {
 		return
+	}
+	if old := &tp.Config; old.PageCache && (!cfg.PageCache || cfg.FlushMillis < old.FlushMillis || cfg.FlushMessages < old.FlushMessages) {
+		t.maintenance.flushAt = at.Now
 	}
 	tp.Config = cfg
 	for _, p := range tp.partitions {
@@ -276,12 +299,16 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 		t.truncated(j.Log, res, at, out)
 	case job.RaiseStart:
 		t.raised(j, res, at, out)
+	case job.Compact, job.Swap, job.StopCompaction, job.Roll:
+		t.cleaner.done(res, at, out)
+	case job.Space:
+		t.measured(res, at, out)
 	}
 }
 
 // NextWake is when the table wants to be woken, or clock.Never.
 func (t *Table) NextWake() clock.Instant {
-	return min(t.deadlines.Next(), t.sweepAt, t.expireAt, t.reviews.Next(), t.listDeadlines.Next(), t.deletions.next())
+	return min(t.deadlines.Next(), t.sweepAt, t.nextMaintenance(), t.reviews.Next(), t.listDeadlines.Next(), t.deletions.next())
 }
 
 // Wake does what is due.
@@ -303,13 +330,7 @@ func (t *Table) Wake(at Moment, out *Out) {
 	if at.Now >= t.sweepAt {
 		t.timeOut(at, out)
 	}
-	if at.Now >= t.expireAt {
-		t.expireAt = at.Now.Add(expireEvery)
-		before := at.Now - clock.Instant(t.idle)
-		for _, p := range t.sorted() {
-			p.producers.Expire(before)
-		}
-	}
+	t.maintain(at, out)
 }
 
 // RememberProducers says how long a producer that does not write is remembered. Kafka:
@@ -334,6 +355,7 @@ func (t *Table) Snapshots() []storage.Snapshot {
 			out = append(out, storage.Snapshot{Log: p.log(), Data: p.snapshot()})
 		}
 	}
+	clear(dirty[len(t.dirty):])
 	slices.SortFunc(out, func(a, b storage.Snapshot) int { //pawl:total-order by log, which is unique
 		if a.Log.Topic != b.Log.Topic {
 			return cmp.Compare(string(a.Log.Topic[:]), string(b.Log.Topic[:]))

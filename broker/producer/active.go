@@ -25,3 +25,25 @@ func (s *State) Active() []Active {
 	}
 	return list
 }
+
+// LastWrite returns when a producer last wrote, if that was before the restart and
+// the snapshot recorded it.
+func (s *State) LastWrite(id record.ProducerID) (record.Timestamp, bool) {
+	if e := s.producers[id]; e != nil && e.restored {
+		return e.lastWrite, true
+	}
+	return 0, false
+}
+
+// BaseOffsets lists, in ascending order, the batches that the state is made of.
+// Compaction keeps their headers, so that a new replica arrives at the same state.
+func (s *State) BaseOffsets() []record.Offset {
+	var offsets []record.Offset
+	for _, e := range s.producers { //pawl:unordered sorted below
+		for _, w := range e.batches {
+			offsets = append(offsets, w.base)
+		}
+	}
+	slices.Sort(offsets)
+	return offsets
+}

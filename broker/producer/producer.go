@@ -66,6 +66,9 @@ type entry struct {
 	batches []written
 	seen    clock.Instant // when it last wrote, or when it was recovered
 	trimmed bool          // older batches may be in the log
+
+	restored  bool             // lastWrite comes from a snapshot, and seen is too late
+	lastWrite record.Timestamp // wall time of the last write; 0 until Date is called
 }
 
 func (e *entry) last() *written { return &e.batches[len(e.batches)-1] }
@@ -157,7 +160,7 @@ func (s *State) Add(b Batch, now clock.Instant) {
 	if n := len(e.batches); n > 0 {
 		assert.That(e.batches[n-1].next <= b.Base, "producer: batch below one that was added before")
 	}
-	e.seen = now
+	e.seen, e.lastWrite, e.restored = now, 0, false
 	e.batches = append(e.batches, written{b.Epoch, b.First, b.Last, b.Base, b.Next})
 	e.trim(s.settled)
 }

@@ -17,6 +17,7 @@ var ErrSnapshot = errors.New("corrupt producer snapshot")
 
 const (
 	snapshotVersion = 1
+	datedVersion    = 2                 // has the time of the last write (8) before each producer; written after Date
 	writtenSize     = 2 + 4 + 4 + 8 + 8 // bytes of one encoded batch
 )
 
@@ -30,7 +31,12 @@ func (s *State) Snapshot() []byte { return s.SnapshotBelow(math.MaxInt64) }
 // end, which is settled: all that is known of what is about to be deleted.
 func (s *State) SnapshotBelow(end record.Offset) []byte {
 	var out []byte
-	be := binary.BigEndian
+	be, version := binary.BigEndian, byte(snapshotVersion)
+	for _, e := range s.producers { //pawl:unordered whether there is one
+		if e.lastWrite != 0 {
+			version = datedVersion
+		}
+	}
 	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
 		batches := s.producers[id].batches
 		for len(batches) > 0 && batches[len(batches)-1].next > end {
@@ -40,7 +46,10 @@ func (s *State) SnapshotBelow(end record.Offset) []byte {
 			continue
 		}
 		if out == nil {
-			out = []byte{snapshotVersion}
+			out = []byte{version}
+		}
+		if version == datedVersion {
+			out = be.AppendUint64(out, uint64(s.producers[id].lastWrite))
 		}
 		out = be.AppendUint64(out, uint64(id))
 		out = be.AppendUint32(out, uint32(len(batches)))
@@ -61,12 +70,16 @@ func Restore(snapshot []byte, now clock.Instant) (State, error) {
 	if len(snapshot) == 0 {
 		return s, nil
 	}
-	if snapshot[0] != snapshotVersion {
+	if snapshot[0] != snapshotVersion && snapshot[0] != datedVersion {
 		return s, fmt.Errorf("%w: version %d", ErrSnapshot, snapshot[0])
 	}
 	s.producers = make(map[record.ProducerID]*entry)
 	be := binary.BigEndian
 	for rest := snapshot[1:]; len(rest) > 0; {
+		var lastWrite record.Timestamp
+		if snapshot[0] == datedVersion && len(rest) >= 8 {
+			lastWrite, rest = record.Timestamp(be.Uint64(rest)), rest[8:]
+		}
 		if len(rest) < 12 {
 			return State{}, fmt.Errorf("%w: %d bytes left, a producer needs 12", ErrSnapshot, len(rest))
 		}
@@ -78,7 +91,7 @@ func Restore(snapshot []byte, now clock.Instant) (State, error) {
 		if s.producers[id] != nil {
 			return State{}, fmt.Errorf("%w: producer %d twice", ErrSnapshot, id)
 		}
-		e := &entry{seen: now, batches: make([]written, n), trimmed: n >= Window}
+		e := &entry{seen: now, batches: make([]written, n), trimmed: n >= Window, lastWrite: lastWrite, restored: lastWrite != 0}
 		for i := range e.batches {
 			e.batches[i] = written{
 				epoch: record.ProducerEpoch(be.Uint16(rest)),

@@ -218,6 +218,9 @@ func (c *coder) fetched(f *wire.Fetched) {
 		number(c, &p.LeaderEpoch)
 		list(c, &p.Batches, c.batch)
 		c.err(&p.Bad)
+		number(c, &p.Compaction.Clean)
+		number(c, &p.Compaction.Purged)
+		number(c, &p.Compaction.Reach)
 	})
 }
 
@@ -255,6 +258,21 @@ func (c *coder) result(r *job.Result) {
 		number(c, &r.Found.Epoch)
 	case job.Load:
 		list(c, &r.Records, c.entry)
+		number(c, &r.Next)
+	case job.Roll:
+		c.view(j.Log, &r.View)
+	case job.Swap:
+		c.view(j.Log, &r.View)
+	case job.Compact:
+		number(c, &r.Progress.ReadBytes)
+		number(c, &r.Progress.WrittenBytes)
+		c.flag(&r.Progress.Swap)
+		c.flag(&r.Progress.Done)
+	case job.Space:
+		number(c, &r.Space.Total)
+		number(c, &r.Space.Free)
+	case job.BeginCheckpoint:
+		number(c, &r.Bytes)
 	}
 }
 

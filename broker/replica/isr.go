@@ -87,13 +87,14 @@ func (r *Replica) registration(f *follower, n *Node) metadata.BrokerEpoch {
 	return b.Epoch
 }
 
-// lags reports whether an in-sync follower has been behind for too long.
+// lags reports whether an in-sync follower has been behind for too long, or has
+// a full disk.
 func (r *Replica) lags(f *follower, n *Node, now clock.Instant) bool {
-	return f.durable < r.written && now >= r.lagsAt(f, n)
+	return (f.durable < r.written || r.reign.excludes(f, n)) && now >= r.lagsAt(f, n)
 }
 
 func (r *Replica) lagsAt(f *follower, n *Node) clock.Instant {
-	if f.lost {
+	if f.lost || r.reign.excludes(f, n) {
 		return r.reign.since.Add(grace)
 	}
 	return max(max(f.caughtUp, r.reign.since).Add(n.MaxLag), r.reign.since.Add(grace))
@@ -109,6 +110,9 @@ func (r *Replica) lagsAt(f *follower, n *Node) clock.Instant {
 //
 // Source: KAFKA-7128.
 func (r *Replica) joins(f *follower, n *Node, now clock.Instant) bool {
+	if r.reign.excludes(f, n) {
+		return false
+	}
 	return !f.dismissed && f.logStart >= r.logStart && f.durable >= r.highWatermark && f.durable >= r.electedAt && n.active(f.node, f.epoch) &&
 		(f.durable >= r.written || now < f.caughtUp.Add(n.MaxLag))
 }
@@ -149,7 +153,7 @@ func (r *Replica) reignReviewAt(n *Node) clock.Instant {
 	at := clock.Never
 	for i := range g.followers {
 		f := &g.followers[i]
-		if f.inSync && f.durable < r.written && !g.asking {
+		if f.inSync && (f.durable < r.written || g.excludes(f, n)) && !g.asking {
 			at = min(at, max(r.lagsAt(f, n), g.retryAt))
 		}
 		if f.holds && !f.inSync && f.durable < r.written {

@@ -30,6 +30,8 @@ type Broker struct {
 	ID     metadata.NodeID
 	Epoch  metadata.BrokerEpoch
 	Active bool // may be in sync: neither fenced nor about to stop
+	// DiskFull says that the broker has reached its disk reserve.
+	DiskFull bool
 }
 
 // broker finds a broker that may be in sync under that registration.
@@ -236,6 +238,7 @@ func (r *Replica) Reported(p Report, n *Node, now clock.Instant, out *Out) bool 
 	}
 	f.durable, f.reportAt, f.endThen, f.logStart = max(f.durable, p.Durable), now, r.written, p.LogStart
 	f.holds = n.active(f.node, f.epoch) && (keepsUp || f.holds && now < f.caughtUp.Add(n.MaxLag))
+	f.holds = f.holds && !n.diskFull(f.node)
 	r.advance(out)
 	r.propose(n, now, out)
 	r.check()
@@ -270,7 +273,7 @@ func (r *Replica) Review(n *Node, now clock.Instant, out *Out) (resumed bool) {
 	}
 	for i := range r.reign.followers {
 		f := &r.reign.followers[i]
-		f.holds = f.holds && n.active(f.node, f.epoch) && (f.durable >= r.written || now < f.caughtUp.Add(n.MaxLag))
+		f.holds = f.holds && !n.diskFull(f.node) && n.active(f.node, f.epoch) && (f.durable >= r.written || now < f.caughtUp.Add(n.MaxLag))
 	}
 	r.advance(out)
 	r.propose(n, now, out)

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -91,6 +92,8 @@ type FetchedPartition struct {
 	LeaderEpoch record.LeaderEpoch
 	Batches     []record.Batch
 	Bad         error // what is behind Batches is damaged, or nil
+	// Compaction is the state of the leader's log that Batches belong to.
+	Compaction storage.Compaction
 }
 
 // Divergence says where a follower's log stops being the leader's: Epoch is the

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -83,7 +84,17 @@ func fetchedPartition(topic metadata.TopicID, p *kmsg.FetchResponseTopicPartitio
 		Leader:        metadata.NodeID(p.CurrentLeader.LeaderID),
 		LeaderEpoch:   record.LeaderEpoch(p.CurrentLeader.LeaderEpoch),
 	}
-	for rest := p.RecordBatches; len(rest) > 0; {
+	p.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag != tagCompaction {
+			return
+		}
+		r, c := kbin.Reader{Src: value}, &f.Compaction
+		c.Clean, c.Purged, c.Reach = record.Offset(r.Int64()), record.Offset(r.Int64()), record.Offset(r.Int64())
+		if !r.Ok() {
+			f.Bad = fmt.Errorf("%w: compaction state of %d bytes", ErrMalformed, len(value))
+		}
+	})
+	for rest := p.RecordBatches; len(rest) > 0 && f.Bad == nil; {
 		var b record.Batch
 		b, rest, f.Bad = record.Cut(rest)
 		if f.Bad != nil {

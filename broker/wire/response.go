@@ -124,7 +124,7 @@ func (f *Frame) appendFetch(r *FetchResponse) (regions int64) {
 				regions += n
 			}
 			if flexible {
-				p = appendMore(p, part.More)
+				p = appendPartitionTags(p, part)
 			}
 		}
 		if flexible {
@@ -170,9 +170,27 @@ const (
 	tagLeader        = 1
 	tagLeaderSize    = 4 + 4 + 1
 	tagNodes         = 0 // of the whole response
+
+	// tagCompaction is pawl's own and goes to followers only: three int64 offsets.
+	tagCompaction     = 10000
+	tagCompactionSize = 3 * 8
 )
 
-// appendMore adds the tags of one partition.
+// appendPartitionTags adds all tags of one partition.
+func appendPartitionTags(p []byte, part *FetchPartition) []byte {
+	count := len(p)
+	p = appendMore(p, part.More)
+	if c := part.Compaction; c != (storage.Compaction{}) {
+		p[count]++
+		p = append(binary.AppendUvarint(p, tagCompaction), tagCompactionSize)
+		for _, offset := range [...]record.Offset{c.Clean, c.Purged, c.Reach} {
+			p = binary.BigEndian.AppendUint64(p, uint64(offset))
+		}
+	}
+	return p
+}
+
+// appendMore adds Kafka's tags of one partition.
 //
 // Sources: KIP-595 (diverging epoch), KIP-951 (current leader).
 func appendMore(p []byte, m *FetchMore) []byte {

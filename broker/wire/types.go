@@ -110,6 +110,8 @@ type FetchPartition struct {
 	LogStartOffset   record.Offset
 	Records          storage.Region // whole batches; may be empty
 	More             *FetchMore     // what few answers say; usually nil
+	// Compaction is the state of the log that Records belong to. Clients are not told.
+	Compaction storage.Compaction
 }
 
 // FetchMore is what the answer for a partition says beside records.

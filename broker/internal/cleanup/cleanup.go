@@ -1,0 +1,113 @@
+// Package cleanup applies a topic's cleanup.policy to the segments of one log. It
+// decides what retention deletes and when compaction is due, by Kafka's rules.
+package cleanup
+
+import (
+	"iter"
+	"math/bits"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Log is the state of a replica that the policies depend on.
+type Log struct {
+	Config        *metadata.TopicConfig
+	Segments      iter.Seq[storage.SegmentInfo]
+	HighWatermark record.Offset
+	// Clean is the offset below which the log has been compacted.
+	Clean record.Offset
+	// Internal says that a coordinator replays the log whenever its leader changes.
+	Internal bool
+}
+
+// ExpiredBelow returns the offset below which retention deletes the log, or 0.
+// Only whole, committed segments expire, oldest first. now is 0 if the time is
+// unknown, which leaves retention by size.
+func (l Log) ExpiredBelow(now record.Timestamp) (start record.Offset) {
+	c := l.Config
+	if !c.Delete {
+		return 0
+	}
+	remaining := int64(0)
+	for s := range l.Segments {
+		remaining += s.Bytes
+	}
+	for s := range l.Segments {
+		remaining -= s.Bytes
+		bySize := c.RetentionBytes >= 0 && remaining >= c.RetentionBytes
+		byTime := c.RetentionMillis >= 0 && now > 0 && int64(now-s.Newest) > c.RetentionMillis
+		if s.Next > l.HighWatermark || !bySize && !byTime {
+			break
+		}
+		start = s.Next
+	}
+	return start
+}
+
+// minInternalRollBytes keeps the segments of a small internal log worth their syncs.
+const minInternalRollBytes = 256 << 10
+
+// RollDue reports whether the active segment must be sealed so that compaction
+// reaches it. An internal log also rolls once the active segment outgrows the
+// compacted part, which keeps its load time proportional to the live state.
+func (l Log) RollDue(now record.Timestamp) bool {
+	cleanBytes := int64(0)
+	for s := range l.Segments {
+		if s.Active {
+			return int64(now-s.First) > SegmentMillis(l.Config) || l.Internal && s.Bytes >= max(cleanBytes, minInternalRollBytes)
+		}
+		if s.Next <= l.Clean {
+			cleanBytes += s.Bytes
+		}
+	}
+	return false
+}
+
+// SegmentMillis is the longest time that a segment stays active (KIP-354).
+func SegmentMillis(c *metadata.TopicConfig) int64 {
+	if c.Compact {
+		return min(c.SegmentMillis, c.MaxCompactionLagMillis)
+	}
+	return c.SegmentMillis
+}
+
+// Work is the compaction that a log needs.
+type Work struct {
+	// Limit is the offset below which to compact, or 0 if nothing is due.
+	Limit record.Offset
+	// DirtyMillionths is the share of the cleanable bytes not compacted yet.
+	DirtyMillionths int64
+}
+
+// Compaction returns the compaction that is due. Tombstones may be removed below
+// purgeLimit. urgent disregards min.cleanable.dirty.ratio.
+func (l Log) Compaction(now record.Timestamp, purgeLimit record.Offset, urgent bool) Work {
+	c := l.Config
+	var total, dirty uint64
+	var cleanable, expired record.Offset
+	for s := range l.Segments {
+		young := s.Next > l.Clean && c.MinCompactionLagMillis > 0 && int64(now-s.Newest) < c.MinCompactionLagMillis
+		if s.Active || s.Next > l.HighWatermark || young {
+			break
+		}
+		cleanable, total = s.Next, total+uint64(s.Bytes)
+		if s.Next > l.Clean {
+			dirty += uint64(s.Bytes)
+			urgent = urgent || int64(now-s.First) > c.MaxCompactionLagMillis
+		}
+		if s.DeleteHorizon != 0 && s.DeleteHorizon <= now && s.Next <= purgeLimit {
+			expired = s.Next
+		}
+	}
+	if dirty > 0 {
+		high, low := bits.Mul64(dirty, 1_000_000)
+		if ratio, _ := bits.Div64(high, low, total); urgent || int64(ratio) > c.MinDirtyMillionths {
+			return Work{Limit: cleanable, DirtyMillionths: int64(ratio)}
+		}
+	}
+	// A pass for expired tombstones leaves the rest alone. Otherwise each would set
+	// new horizons and so schedule another.
+	return Work{Limit: expired}
+}

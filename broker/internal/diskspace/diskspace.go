@@ -1,0 +1,113 @@
+// Package diskspace tracks the free space of a node's disk, so that writes are
+// rejected while a reserve is left for metadata, offset commits and cleanup.
+//
+//	free space           consequence
+//	below 2 × reserve    low: retention and file removal do not wait for their timers
+//	below the reserve    full, until 1.25 × reserve is free: no client data is written
+//	below reserve / 2    nothing is appended or compacted
+package diskspace
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+)
+
+const (
+	measureEvery      = time.Second
+	maxDefaultReserve = 256 << 20
+)
+
+// A Monitor combines periodic measurements with the writes issued since. The
+// zero Monitor never measures and allows every write.
+type Monitor struct {
+	started     bool
+	configured  int64 // pawl.disk.reserve.bytes
+	total, free int64 // as last measured; total is 0 if unknown
+	full        bool
+
+	// Running totals of bytes: issued to the disk, completed, completed when the
+	// outstanding measurement began, and included in free.
+	issued, completed, measuring, measured int64
+
+	outstanding bool
+	measureAt   clock.Instant
+}
+
+// Configure sets the reserve, -1 for the default, and has the disk measured.
+func (m *Monitor) Configure(reserveBytes int64, now clock.Instant) {
+	m.started, m.configured, m.measureAt = true, reserveBytes, now
+}
+
+// Total is the size of the disk, or 0 if it is unknown.
+func (m *Monitor) Total() int64 { return m.total }
+
+// Free is the free space as last measured.
+func (m *Monitor) Free() int64 { return m.free }
+
+// Reserve is the free space that client data may not use.
+func (m *Monitor) Reserve() int64 {
+	if m.configured < 0 {
+		return min(m.total/10, maxDefaultReserve)
+	}
+	return min(m.configured, m.total)
+}
+
+// Usable is the space left for client data. It is 0 while the disk is full.
+func (m *Monitor) Usable() int64 {
+	if m.full {
+		return 0
+	}
+	return max(m.free-m.Reserve(), 0)
+}
+
+// Full reports whether the disk was measured to be full.
+func (m *Monitor) Full() bool { return m.full }
+
+// Low reports whether space should be reclaimed without delay.
+func (m *Monitor) Low() bool { return m.free/2 < m.Reserve() }
+
+// Allows reports whether a write may be issued. An essential one may use half of
+// the reserve.
+func (m *Monitor) Allows(essential bool) bool {
+	reserve, estimate := m.Reserve(), m.free-(m.issued-m.measured)
+	return reserve == 0 || essential && estimate > reserve/2 || !m.full && estimate > reserve
+}
+
+// Issued counts a write that was submitted.
+func (m *Monitor) Issued(bytes int64) { m.issued += bytes }
+
+// Completed counts a write that has ended. The closer the reserve is, the fewer
+// bytes lead to another measurement.
+func (m *Monitor) Completed(bytes int64, now clock.Instant) {
+	m.completed += bytes
+	if reserve := m.Reserve(); reserve > 0 && m.completed-m.measuring > max(m.free-reserve, reserve/16)/8 {
+		m.Remeasure(now)
+	}
+}
+
+// Remeasure asks for a measurement as soon as possible.
+func (m *Monitor) Remeasure(now clock.Instant) { m.measureAt = min(m.measureAt, now) }
+
+// NextMeasurement is when the disk is to be measured, or clock.Never.
+func (m *Monitor) NextMeasurement() clock.Instant {
+	if !m.started || m.outstanding {
+		return clock.Never
+	}
+	return m.measureAt
+}
+
+// Measuring notes that a measurement has begun.
+func (m *Monitor) Measuring(now clock.Instant) {
+	m.outstanding, m.measuring, m.measureAt = true, m.completed, now.Add(measureEvery)
+}
+
+// Measured takes the result of the measurement.
+func (m *Monitor) Measured(total, free int64) {
+	m.outstanding, m.measured, m.total, m.free = false, m.measuring, total, free
+	threshold := m.Reserve()
+	if m.full {
+		threshold += min(threshold, total-threshold) / 4
+	}
+	m.full = threshold > 0 && free <= threshold
+}

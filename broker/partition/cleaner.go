@@ -1,0 +1,261 @@
+package partition
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/cleanup"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// logCleaner schedules compaction. Every replica compacts its own log. The node
+// runs one pass at a time, as a series of bounded jobs, and throttles it by
+// delaying the next job.
+type logCleaner struct {
+	table *Table
+
+	enabled                                  bool
+	backoff                                  time.Duration
+	memoryBytes, bufferBytes, bytesPerSecond int64
+
+	wakeAt  clock.Instant
+	scanAt  clock.Instant // when all logs are next examined
+	queue   []*Partition  // logs that may be due, dirtiest first
+	rolling []*Partition  // logs with an outstanding job.Roll, in order
+	pass    *cleanerPass  // nil between passes
+	busy    bool          // a Compact, Swap or StopCompaction is outstanding
+	active  bool          // the store holds memory or files for compaction
+}
+
+// cleanerPass is the compaction of one log.
+type cleanerPass struct {
+	partition *Partition
+	config    metadata.TopicConfig // the pass is abandoned if it changes
+	limit     record.Offset
+	stepAt    clock.Instant // when the last step was submitted
+	done      bool          // no step follows
+}
+
+func (c *logCleaner) configure(b metadata.BrokerConfig, now clock.Instant) {
+	c.enabled = b.Bool("log.cleaner.enable") && b.Int("log.cleaner.threads") > 0
+	c.backoff = max(millis(b.Int("log.cleaner.backoff.ms")), minInterval)
+	c.memoryBytes, c.bufferBytes = b.Int("log.cleaner.dedupe.buffer.size"), b.Int("log.cleaner.io.buffer.size")
+	c.bytesPerSecond = b.Millionths("log.cleaner.io.max.bytes.per.second") / 1_000_000
+	c.scanAt = min(c.scanAt, now.Add(min(c.backoff, initialDelay)))
+	c.wakeAt = min(c.wakeAt, max(c.scanAt, now))
+}
+
+func (c *logCleaner) nextWake() clock.Instant {
+	if c.busy || len(c.rolling) > 0 {
+		return clock.Never
+	}
+	return c.wakeAt
+}
+
+// Compacting reports whether a compaction job is outstanding. The store must not
+// be closed before its result.
+func (t *Table) Compacting() bool { return t.cleaner.busy }
+
+// reach is the offset below which a pass in progress relies on the records of p.
+func (c *logCleaner) reach(p *Partition) record.Offset {
+	if c.pass == nil || c.pass.partition != p {
+		return 0
+	}
+	return c.pass.limit
+}
+
+// wake submits the next job, or sleeps until the next scan.
+func (c *logCleaner) wake(at Moment, out *Out) {
+	if c.continues() {
+		c.step(nil, at, out)
+		return
+	}
+	// Without the lease, cleanup.policy may be out of date.
+	if c.allowed() && (at.Cluster == 0 || !c.table.leased(at)) {
+		c.sleep(at.Now.Add(retryDelay), out)
+		return
+	}
+	if len(c.queue) == 0 && at.Now >= c.scanAt {
+		if c.scan(at, out); len(c.rolling) > 0 {
+			return
+		}
+	}
+	for len(c.queue) > 0 {
+		p := c.queue[0]
+		c.queue = c.queue[1:]
+		if limit := c.due(p, at).Limit; limit > 0 {
+			c.start(p, limit, at, out)
+			return
+		}
+	}
+	c.queue = nil
+	c.sleep(max(c.scanAt, at.Now), out)
+}
+
+func (c *logCleaner) sleep(until clock.Instant, out *Out) {
+	if c.wakeAt = until; c.active {
+		c.active = false
+		c.submit(job.StopCompaction{}, out)
+	}
+}
+
+func (c *logCleaner) submit(j job.Job, out *Out) {
+	c.busy = true
+	out.Jobs = append(out.Jobs, j)
+}
+
+// allowed reports whether the node may compact at all.
+func (c *logCleaner) allowed() bool {
+	t := c.table
+	return c.enabled && !t.maintenance.stopped && t.cleanupEnabled() && t.disk.Allows(true)
+}
+
+func (c *logCleaner) eligible(p *Partition) bool {
+	return p.topic.Config.Compact && p.damage == nil && !p.resetting && c.table.partition(p.log()) == p && c.allowed()
+}
+
+// continues reports whether there is a pass, after abandoning one that must not go on.
+func (c *logCleaner) continues() bool {
+	if s := c.pass; s != nil && (!c.eligible(s.partition) || s.config != s.partition.topic.Config) {
+		assert.Reached("partition: compaction abandoned")
+		c.pass = nil
+	}
+	return c.pass != nil
+}
+
+func (c *logCleaner) due(p *Partition, at Moment) cleanup.Work {
+	if !c.eligible(p) {
+		return cleanup.Work{}
+	}
+	return p.cleanupLog().Compaction(at.Cluster, c.purgeLimit(p), c.table.disk.Full())
+}
+
+// scan queues the logs that are due and rolls the active segments that are overdue.
+func (c *logCleaner) scan(at Moment, out *Out) {
+	c.scanAt = at.Now.Add(c.backoff)
+	dirtiness := map[*Partition]int64{}
+	for _, p := range c.table.sorted() {
+		roll := c.eligible(p) && p.cleanupLog().RollDue(at.Cluster)
+		if roll {
+			c.rolling = append(c.rolling, p)
+			out.Jobs = append(out.Jobs, job.Roll{Log: p.log()})
+		}
+		if work := c.due(p, at); roll || work.Limit > 0 {
+			c.queue, dirtiness[p] = append(c.queue, p), work.DirtyMillionths
+		}
+	}
+	slices.SortStableFunc(c.queue, func(a, b *Partition) int { return cmp.Compare(dirtiness[b], dirtiness[a]) })
+}
+
+// purgeLimit is the offset below which expired tombstones may be removed. A leader
+// keeps those that a live follower has yet to copy; otherwise a slow copy could be
+// forced to start over again and again.
+func (c *logCleaner) purgeLimit(p *Partition) record.Offset {
+	limit := p.replica.HighWatermark()
+	p.replica.Lags(func(l replica.Lag) {
+		if b := c.table.broker(l.Node); b != nil && b.Active && !b.DiskFull {
+			limit = min(limit, l.Durable)
+		}
+	})
+	return limit
+}
+
+func (c *logCleaner) start(p *Partition, limit record.Offset, at Moment, out *Out) {
+	cfg := p.topic.Config
+	plan := &storage.CompactionPlan{
+		View: p.view, Limit: limit, PurgeLimit: c.purgeLimit(p), Now: at.Cluster,
+		DeleteRetentionMillis: cfg.DeleteRetentionMillis,
+		KeepHeaders:           p.producers.BaseOffsets(),
+		SegmentBytes:          cfg.SegmentBytes, MergeMillis: math.MaxInt64,
+		MemoryBytes: c.memoryBytes, BufferBytes: c.bufferBytes,
+	}
+	if cfg.Delete && cfg.RetentionMillis >= 0 {
+		// Old records would never expire if they kept being merged with new ones.
+		plan.MergeMillis = min(cfg.SegmentMillis, cfg.RetentionMillis)
+	}
+	c.pass, c.active = &cleanerPass{partition: p, config: cfg, limit: limit}, true
+	c.step(plan, at, out)
+}
+
+func (c *logCleaner) step(plan *storage.CompactionPlan, at Moment, out *Out) {
+	c.pass.stepAt = at.Now
+	c.submit(job.Compact{Log: c.pass.partition.log(), Plan: plan}, out)
+}
+
+// done takes the result of one of the cleaner's jobs.
+func (c *logCleaner) done(res job.Result, at Moment, out *Out) {
+	c.busy, c.wakeAt = false, max(c.wakeAt, at.Now)
+	switch res.Job.(type) {
+	case job.Roll:
+		c.adopt(c.rolling[0], res)
+		c.rolling[0], c.rolling = nil, c.rolling[1:]
+		return
+	case job.StopCompaction:
+		return
+	case job.Swap:
+		c.adopt(c.pass.partition, res)
+	case job.Compact:
+		c.account(res.Progress, at)
+		c.pass.done = res.Progress.Done
+	}
+	switch {
+	case res.Err != nil:
+		c.fail(res.Err, at, out)
+	case !c.continues():
+	case res.Progress.Swap:
+		c.submit(job.Swap{Log: c.pass.partition.log()}, out)
+	case c.pass.done:
+		c.finish(out)
+	}
+}
+
+// adopt takes the view that a roll or a swap has left.
+func (c *logCleaner) adopt(p *Partition, res job.Result) {
+	if res.Err == nil && c.table.partition(p.log()) == p {
+		p.view = res.View
+	}
+}
+
+// account counts the I/O of a step and delays the next one to honour the throttle.
+func (c *logCleaner) account(progress storage.CompactionProgress, at Moment) {
+	t := c.table
+	t.Stats.CleanerReadBytes += progress.ReadBytes
+	t.Stats.CleanerWrittenBytes += progress.WrittenBytes
+	t.disk.Issued(progress.WrittenBytes)
+	t.disk.Completed(progress.WrittenBytes, at.Now)
+	micros := (progress.ReadBytes + progress.WrittenBytes) * 1_000_000 / c.bytesPerSecond
+	c.wakeAt = max(at.Now, c.pass.stepAt.Add(time.Duration(micros)*time.Microsecond))
+}
+
+func (c *logCleaner) finish(out *Out) {
+	p, clean := c.pass.partition, c.pass.partition.view.Compaction().Clean
+	if clean < c.pass.limit {
+		assert.Reached("partition: compaction needs another pass")
+		c.scanAt = min(c.scanAt, c.wakeAt)
+	}
+	c.pass = nil
+	c.table.Stats.Compactions++
+	out.Lines = append(out.Lines, Line{slog.LevelDebug, "log compacted",
+		append(p.attrs(), slog.Int64("offset", int64(clean)), slog.Int64("bytes", p.view.Size()))})
+}
+
+// fail ends the pass. The next scan tries the log again.
+func (c *logCleaner) fail(err error, at Moment, out *Out) {
+	t, p := c.table, c.pass.partition
+	if c.pass = nil; errors.Is(err, storage.ErrGone) || t.partition(p.log()) != p {
+		return
+	}
+	t.Stats.CompactionFailures++
+	out.Lines = append(out.Lines, Line{slog.LevelWarn, "compaction failed", append(p.attrs(), slog.String("err", err.Error()))})
+	t.spoilIfDamaged(p, err, at, out)
+}

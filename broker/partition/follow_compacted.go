@@ -1,0 +1,38 @@
+package partition
+
+// How a follower copies a compacted log.
+
+import (
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// missedTombstones reports whether appending what was fetched could resurrect a
+// deleted key. That needs a log that lacks committed records, so it never happens
+// to an in-sync replica.
+func (p *Partition) missedTombstones(got *wire.FetchedPartition) bool {
+	return !p.replica.Empty() && p.compaction().MissesTombstones(got.Compaction, p.replica.LogEnd())
+}
+
+// recopy discards the log so that it is fetched again from the leader's log start.
+func (t *Table) recopy(p *Partition, got *wire.FetchedPartition, out *Out) {
+	assert.Reached("partition: compacted log copied again")
+	out.Lines = append(out.Lines, Line{slog.LevelInfo, "copying the log again because the leader has removed tombstones that it lacks",
+		append(p.attrs(), slog.Int64("log_end", int64(p.replica.LogEnd())))})
+	t.Stats.Truncations++
+	t.reset(p, got.LogStart, out)
+}
+
+// trimGap shortens a leading gap batch that begins before the follower's log end.
+// The leader merged offsets that the follower has with offsets that it lacks.
+func trimGap(batches []record.Batch, end record.Offset) []record.Batch {
+	b := batches[0]
+	if !b.IsGap() || end <= b.BaseOffset() || end >= b.NextOffset() {
+		return batches
+	}
+	assert.Reached("partition: log ends within the leader's gap batch")
+	return append([]record.Batch{record.Gap(end, b.NextOffset(), b.LeaderEpoch())}, batches[1:]...)
+}

@@ -1,0 +1,46 @@
+package partition
+
+import (
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// enforceRetention deletes the expired segments of the partitions that this node
+// leads. Followers take the log start offset from their leader, so replicas agree
+// on it although their segments differ.
+func (t *Table) enforceRetention(at Moment, out *Out) {
+	m := &t.maintenance
+	m.retentionAt = at.Now.Add(m.retentionEvery)
+	if !t.cleanupEnabled() {
+		return
+	}
+	if !t.leased(at) { // the retention settings may be out of date
+		m.retentionAt = min(m.retentionAt, at.Now.Add(retryDelay))
+		return
+	}
+	jobs := len(out.Jobs)
+	for _, p := range t.sorted() {
+		if p.replica.Leads() {
+			t.raise(p, max(p.cleanupLog().ExpiredBelow(at.Cluster), p.followerStart()), out)
+		}
+	}
+	if n := len(out.Jobs) - jobs; n > 0 {
+		assert.Reached("partition: segments expired")
+		t.Stats.RetentionDeletions += int64(n)
+		out.Lines = append(out.Lines, Line{slog.LevelInfo, "deleting expired segments", []slog.Attr{slog.Int("partitions", n)}})
+	}
+}
+
+// followerStart is the highest log start offset of an in-sync follower. It exceeds
+// the leader's if a former leader deleted records just before the failover.
+func (p *Partition) followerStart() (start record.Offset) {
+	p.replica.Lags(func(l replica.Lag) {
+		if l.InSync {
+			start = max(start, l.LogStart)
+		}
+	})
+	return min(start, p.replica.HighWatermark())
+}
