@@ -202,14 +202,14 @@ func TestARemovedFileCanBeReadWhileItIsOpen(t *testing.T) {
 // The same random calls give the same answers on both.
 func TestSimdiskAnswersAsTheRealDiskDoes(t *testing.T) {
 	for seed := range uint64(20) {
-		disks := []vfs.FS{vfs.OS(t.TempDir()), simdisk.New()}
-		var said [2][]string
+		disks := []vfs.FS{vfs.OS(t.TempDir()), simdisk.New(), vfs.NewCache(simdisk.New(), 1)}
+		var said [3][]string
 		for i, fsys := range disks {
 			said[i] = chatter(fsys, rand.New(rand.NewPCG(seed, 0)))
 		}
 		for i := range said[0] {
-			if said[0][i] != said[1][i] {
-				t.Fatalf("seed %d step %d:\nos      %s\nsimdisk %s", seed, i, said[0][i], said[1][i])
+			if said[0][i] != said[1][i] || said[0][i] != said[2][i] {
+				t.Fatalf("seed %d step %d:\nos      %s\nsimdisk %s\ncache   %s", seed, i, said[0][i], said[1][i], said[2][i])
 			}
 		}
 	}

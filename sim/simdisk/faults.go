@@ -267,9 +267,13 @@ func (d *Disk) changeable(op, name string) error {
 
 // openable fails if no more files can be opened.
 func (d *Disk) openable(op, name string) error {
-	if !d.noFiles {
-		return nil
+	if d.noFiles {
+		return d.tooManyFiles(op, name)
 	}
+	return d.belowLimit(op, name)
+}
+
+func (d *Disk) tooManyFiles(op, name string) error {
 	d.hits[NoFiles]++
 	return pathError(op, name, failure{syscall.EMFILE, "too many open files"})
 }

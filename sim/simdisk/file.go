@@ -19,6 +19,8 @@ type file struct {
 
 func (d *Disk) handle(n *inode, name string) vfs.File {
 	n.handles++
+	d.open++
+	d.peakOpen = max(d.peakOpen, d.open)
 	return &file{d: d, n: n, name: name}
 }
 
@@ -184,6 +186,7 @@ func (f *file) Close() error {
 	}
 	f.closed = true
 	f.n.handles--
+	f.d.open--
 	f.d.release(f.n)
 	return nil
 }

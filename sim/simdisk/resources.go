@@ -17,3 +17,24 @@ func (d *Disk) Space() (vfs.Space, error) {
 	}
 	return vfs.Space{Total: d.capacity, Free: max(d.capacity-d.used, 0)}, nil
 }
+
+// SetMaxOpen limits the descriptors of this and later processes; 0 is no limit.
+// At the limit Create, Open, List and SyncDir fail with EMFILE.
+func (d *Disk) SetMaxOpen(n int) { d.maxOpen = n }
+
+// OpenFiles returns the number of descriptors that this process has open.
+func (d *Disk) OpenFiles() int { return d.open }
+
+// PeakOpenFiles returns the highest value of OpenFiles in this process.
+func (d *Disk) PeakOpenFiles() int { return d.peakOpen }
+
+// UnlinkedBytes returns the size of the files that were removed but are still
+// open. It is part of Used, and takes time proportional to the number of files.
+func (d *Disk) UnlinkedBytes() int64 { return d.used - d.root.bytes() }
+
+func (d *Disk) belowLimit(op, name string) error {
+	if d.maxOpen > 0 && d.open >= d.maxOpen {
+		return d.tooManyFiles(op, name)
+	}
+	return nil
+}

@@ -47,6 +47,11 @@
 // Of what was durable, bits can flip (FlipBit), and sectors turn out never to have
 // been written (LoseWrite) or to have what was meant for others (Stray).
 //
+// # Open files
+//
+// A removed file keeps its space until its last descriptor is closed or the
+// process ends (UnlinkedBytes). Descriptors can be limited (SetMaxOpen).
+//
 // # What is not here
 //
 // Reads of another place than asked, and versions of a sector between the last synced
@@ -97,6 +102,10 @@ type Disk struct {
 
 	capacity int64 // bytes; -1 means no limit
 	used     int64 // bytes of files that have a name or are open
+
+	open     int // descriptors of this process
+	peakOpen int
+	maxOpen  int // 0 means no limit
 
 	crashed bool
 	fuse    int64 // calls until the power goes, or -1
@@ -318,6 +327,9 @@ func (d *Disk) List(dir string) ([]string, error) {
 	case d.strike(NameError):
 		return nil, pathError("list", dir, ErrIO)
 	}
+	if err := d.belowLimit("list", dir); err != nil {
+		return nil, err
+	}
 	return n.sorted(), nil
 }
 
@@ -329,6 +341,9 @@ func (d *Disk) SyncDir(dir string) error {
 	n := d.find(dir)
 	if n == nil {
 		return notExist("sync", dir)
+	}
+	if err := d.belowLimit("sync", dir); err != nil {
+		return err
 	}
 	if err := d.syncable(dir); err != nil {
 		return err // the changes stay pending, and so may be lost
@@ -357,6 +372,21 @@ func (d *Disk) SyncFiles(files []vfs.File) error {
 		}
 	}
 	return first
+}
+
+// SyncNames implements vfs.NameSyncer. Unlike syncfs it syncs only the named
+// files, so that it cannot hide a missing sync.
+func (d *Disk) SyncNames(names []string) error {
+	if d.crashed {
+		return ErrCrashed
+	}
+	var files []vfs.File
+	for _, name := range names {
+		if n := d.find(name); n != nil && !n.dir {
+			files = append(files, &file{d: d, n: n, name: name})
+		}
+	}
+	return d.SyncFiles(files)
 }
 
 // Crash turns the power off and returns the disk that the machine finds when it
@@ -390,6 +420,7 @@ func (d *Disk) Wipe() *Disk { return d.next() }
 func (d *Disk) next() *Disk {
 	d.crashed = true
 	after := New()
+	after.maxOpen = d.maxOpen
 	after.capacity, after.stats, after.hits, after.drops, after.sum = d.capacity, d.stats, d.hits, d.drops, d.sum
 	return after
 }

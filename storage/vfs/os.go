@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -19,17 +19,13 @@ const lockName = ".lock"
 // it asks the kernel to write the whole file system at once.
 const maxParallelSyncs = 16
 
-// writtenAtOnce is of how many files SyncFiles lets the kernel write at a time,
-// when it has many: what others want to have synced meanwhile waits for few.
-const writtenAtOnce = 16
-
 // earlyWriteBack is how large a write must be, in bytes, for the kernel to be
 // told to start on it at once. The sync that follows has less left to do: 64
 // MiB in 1 MiB writes, synced every 8, took 148 ms instead of 169.
 const earlyWriteBack = 1 << 20
 
 // OS is the FS of the directory root, which must exist. Files it opens
-// implement OSFile.
+// implement OSFile. The FS is an io.Closer, to be closed after its files.
 func OS(root string) FS { return &osFS{root: root} }
 
 // OSFile is implemented by files that the kernel can send by itself.
@@ -38,6 +34,20 @@ type OSFile interface {
 	// OSFile is the file underneath. It must not be closed, and its shared
 	// position must not be used.
 	OSFile() *os.File
+}
+
+// WithOSFile calls use with the descriptor behind f, which stays open until use
+// returns. use must not wait for the network or call into f's FS. WithOSFile
+// returns errors.ErrUnsupported if f has no descriptor, and io.EOF if it is a
+// removed file of a Cache.
+func WithOSFile(f File, use func(*os.File) error) error {
+	switch f := f.(type) {
+	case OSFile:
+		return use(f.OSFile())
+	case *handle:
+		return f.withOSFile(use)
+	}
+	return errors.ErrUnsupported
 }
 
 // Counts is what an FS was asked to do since it was made.
@@ -60,11 +70,11 @@ type osFS struct {
 	// all later ones are told here. Nothing is known of the disk any more.
 	failed atomic.Pointer[error]
 
-	// whole is a handle on root, opened before the first write through this FS,
-	// so that syncfs reports every error since.
-	once  sync.Once
-	whole *os.File
+	mounts mounts
 }
+
+// Close releases the descriptors that the FS holds for itself.
+func (s *osFS) Close() error { return s.mounts.close() }
 
 // Counts implements Counted.
 func (s *osFS) Counts() Counts { return Counts{s.syncs.Load(), s.written.Load()} }
@@ -72,7 +82,9 @@ func (s *osFS) Counts() Counts { return Counts{s.syncs.Load(), s.written.Load()}
 func (s *osFS) path(name string) string { return filepath.Join(s.root, filepath.FromSlash(name)) }
 
 func (s *osFS) open(name string, flag int) (File, error) {
-	s.once.Do(func() { s.whole, _ = os.Open(s.root) })
+	if err := s.mounts.watch(s.root, path.Dir(name)); err != nil {
+		return nil, err
+	}
 	f, err := openFile(s.path(name), flag|os.O_RDWR, s.root)
 	if err != nil {
 		return nil, spaceError(err)
@@ -142,18 +154,8 @@ func (s *osFS) SyncDir(dir string) error {
 }
 
 func (s *osFS) SyncFiles(files []File) error {
-	if len(files) > maxParallelSyncs && s.whole != nil {
-		done := false
-		err := s.sync(func() (err error) {
-			for some := range slices.Chunk(files, writtenAtOnce) {
-				if err := writeBack(some); err != nil {
-					return err
-				}
-			}
-			done, err = syncWhole(s.whole)
-			return err
-		})
-		if done || err != nil {
+	if len(files) > maxParallelSyncs {
+		if done, err := s.syncTogether(files); done {
 			return err
 		}
 	}
@@ -172,24 +174,6 @@ func (s *osFS) SyncFiles(files []File) error {
 	}
 	wg.Wait()
 	return errors.Join(errs...)
-}
-
-// writeBack writes the files' bytes and waits for it. It makes nothing durable,
-// but an error is like one of a sync: it may have been told for the last time.
-func writeBack(files []File) error {
-	for _, f := range files {
-		if f, ok := f.(*osFile); ok {
-			startWriteBack(f.f, 0, 0)
-		}
-	}
-	for _, f := range files {
-		if f, ok := f.(*osFile); ok {
-			if err := waitWriteBack(f.f); err != nil {
-				return f.named(err)
-			}
-		}
-	}
-	return nil
 }
 
 type osFile struct {

@@ -46,12 +46,6 @@ func syncData(f *os.File) error {
 	return control(f, unix.Fdatasync)
 }
 
-// syncWhole writes everything on f's file system. The error is that of any file
-// since f was opened; kernels before 5.8 do not tell.
-func syncWhole(f *os.File) (done bool, err error) {
-	return true, control(f, unix.Syncfs)
-}
-
 // startWriteBack begins to write a range, n bytes or for 0 all, without waiting
 // for it. It promises nothing: what goes wrong is for the next sync to tell.
 func startWriteBack(f *os.File, off, n int64) {

@@ -14,11 +14,5 @@ func nameOf(f *os.File) string { return f.Name() }
 // syncData uses the strongest sync there is: on Darwin that is F_FULLFSYNC.
 func syncData(f *os.File) error { return f.Sync() }
 
-// syncWhole has no portable form.
-func syncWhole(*os.File) (done bool, err error) { return false, nil }
-
 // startWriteBack has no portable form.
 func startWriteBack(f *os.File, off, n int64) {}
-
-// waitWriteBack has nothing to wait for.
-func waitWriteBack(*os.File) error { return nil }

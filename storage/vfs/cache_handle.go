@@ -1,0 +1,95 @@
+package vfs
+
+import (
+	"io"
+	"io/fs"
+	"os"
+)
+
+// handle is a File of a Cache.
+type handle struct {
+	cache  *Cache
+	entry  *entry
+	closed bool // guarded by cache.mu
+}
+
+// use runs call with the descriptor pinned.
+func (h *handle) use(modifies bool, call func(File) error) error {
+	c, e := h.cache, h.entry
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := c.pin(h, true); err != nil {
+		return err
+	}
+	err := c.unlocked(func() error { return call(e.file) })
+	if modifies {
+		e.writes++
+	}
+	c.unpin(e)
+	return err
+}
+
+func (h *handle) Name() string {
+	h.cache.mu.Lock()
+	defer h.cache.mu.Unlock()
+	return h.entry.name
+}
+
+func (h *handle) ReadAt(p []byte, off int64) (n int, err error) {
+	err = h.use(false, func(f File) (err error) {
+		n, err = f.ReadAt(p, off)
+		return err
+	})
+	if err == errRemoved {
+		return 0, io.EOF
+	}
+	return n, err
+}
+
+func (h *handle) WriteAt(p []byte, off int64) (n int, err error) {
+	err = h.use(true, func(f File) (err error) {
+		n, err = f.WriteAt(p, off)
+		return err
+	})
+	return n, err
+}
+
+func (h *handle) Truncate(size int64) error {
+	return h.use(true, func(f File) error { return f.Truncate(size) })
+}
+
+func (h *handle) Size() (size int64, err error) {
+	err = h.use(false, func(f File) (err error) {
+		size, err = f.Size()
+		return err
+	})
+	if err == errRemoved {
+		return 0, nil
+	}
+	return size, err
+}
+
+func (h *handle) Sync() error { return h.cache.SyncFiles([]File{h}) }
+
+func (h *handle) withOSFile(call func(*os.File) error) error {
+	err := h.use(false, func(f File) error { return WithOSFile(f, call) })
+	if err == errRemoved {
+		return io.EOF
+	}
+	return err
+}
+
+// Close closes the descriptor if this is the file's last handle.
+func (h *handle) Close() error {
+	c, e := h.cache, h.entry
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if h.closed {
+		return &fs.PathError{Op: "close", Path: e.name, Err: fs.ErrClosed}
+	}
+	h.closed = true
+	if e.handles--; e.handles > 0 || e.dropped {
+		return nil
+	}
+	return c.drop(e)
+}

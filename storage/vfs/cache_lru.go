@@ -1,0 +1,185 @@
+package vfs
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"syscall"
+)
+
+// The methods in this file are called with Cache.mu held. They release it
+// while they wait or do I/O.
+
+// entry is the state that all handles of one file share.
+type entry struct {
+	name string
+	// file is the descriptor, or nil. It does not change while pins > 0.
+	file File
+	// prev and next link the entry into Cache.idle while it is open and unpinned.
+	prev, next *entry
+	// writes counts completed writes and truncations. synced is its value at the
+	// start of the last successful sync, and evicted at the last eviction.
+	writes, synced, evicted uint64
+
+	handles int32
+	pins    uint16 // small, because every segment file has an entry
+	closing bool   // the previous descriptor is being closed
+	dropped bool   // the file was removed, or its last handle closed
+}
+
+var (
+	errRemoved   = fmt.Errorf("file was removed: %w", fs.ErrNotExist)
+	errWouldWait = errors.New("no descriptor available")
+)
+
+// unlink takes e out of the idle ring, if it is there.
+func (e *entry) unlink() {
+	if e.next != nil {
+		e.prev.next, e.next.prev = e.next, e.prev
+		e.prev, e.next = nil, nil
+	}
+}
+
+// pin opens h's file if necessary and keeps it open until unpin. To avoid
+// deadlock, a caller that already holds a pin must not wait for other callers;
+// it gets errWouldWait instead.
+func (c *Cache) pin(h *handle, wait bool) error {
+	for e := h.entry; ; c.changed.Wait() {
+		switch {
+		case h.closed || c.closed:
+			return &fs.PathError{Op: "use", Path: e.name, Err: fs.ErrClosed}
+		case e.dropped:
+			return errRemoved
+		case e.file != nil && e.pins < math.MaxUint16:
+			e.unlink()
+			e.pins++
+			return nil
+		case e.file == nil && !e.closing && !c.locked[e.name]:
+			c.locked[e.name] = true
+			err := c.openFile(e, e.name, c.fs.Open, wait)
+			delete(c.locked, e.name)
+			c.changed.Broadcast()
+			return err
+		case !wait:
+			return errWouldWait
+		}
+	}
+}
+
+func (c *Cache) unpin(e *entry) {
+	if e.pins--; e.pins > 0 {
+		return
+	}
+	if e.dropped {
+		_ = c.closeFile(e, false) // no handle can use its contents
+		return
+	}
+	e.prev, e.next = c.idle.prev, &c.idle
+	e.prev.next, c.idle.prev = e, e
+	c.changed.Broadcast()
+}
+
+// openFile gives e a descriptor and pins it. The caller has locked name.
+func (c *Cache) openFile(e *entry, name string, open func(string) (File, error), wait bool) error {
+	var f File
+	err := c.takeSlot(wait, func() (err error) {
+		f, err = open(name)
+		return err
+	})
+	if err == nil {
+		e.file, e.pins = f, 1
+	}
+	return err
+}
+
+// takeSlot runs open, which needs one descriptor, and keeps the slot if it
+// succeeds. If the process or the system is out of descriptors, it gives up one
+// of its own and retries, until it has none left.
+func (c *Cache) takeSlot(wait bool, open func() error) error {
+	for !c.closed {
+		if c.slots < c.maxOpen {
+			c.slots++
+			closes := c.closes
+			err := c.unlocked(open)
+			if err == nil {
+				return nil
+			}
+			c.slots--
+			c.changed.Broadcast()
+			switch {
+			case !OutOfDescriptors(err):
+				return err
+			case c.closes != closes:
+				continue
+			case c.slots == 0:
+				return err
+			}
+		}
+		switch e := c.idle.next; {
+		case e != &c.idle:
+			c.evict(e)
+		case wait:
+			c.changed.Wait()
+		default:
+			return errWouldWait
+		}
+	}
+	return fs.ErrClosed
+}
+
+// OutOfDescriptors reports whether err is EMFILE or ENFILE. Any call on a File
+// of a Cache can fail that way, which says nothing about the state of the file.
+func OutOfDescriptors(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}
+
+// borrowSlot runs a call that opens and closes a descriptor of its own.
+func (c *Cache) borrowSlot(call func() error) error {
+	err := c.takeSlot(true, call)
+	if err == nil {
+		c.releaseSlot()
+	}
+	return err
+}
+
+func (c *Cache) releaseSlot() {
+	c.slots--
+	c.closes++
+	c.changed.Broadcast()
+}
+
+// evict closes an idle descriptor. See NameSyncer about unsynced writes.
+func (c *Cache) evict(e *entry) {
+	dirty := e.writes > e.synced
+	e.evicted = e.writes
+	syncFirst := dirty && c.byName == nil
+	if err := c.closeFile(e, syncFirst); err != nil && dirty && c.failed == nil {
+		c.failed = fmt.Errorf("write back %s: %w", e.name, err)
+	}
+	if syncFirst {
+		e.synced = e.writes
+	}
+}
+
+// closeFile closes the descriptor of an unpinned entry.
+func (c *Cache) closeFile(e *entry, syncFirst bool) error {
+	f := e.file
+	e.unlink()
+	e.file, e.closing = nil, true
+	err := c.unlocked(func() (err error) {
+		if syncFirst {
+			err = f.Sync()
+		}
+		return errors.Join(err, f.Close())
+	})
+	e.closing = false
+	c.releaseSlot()
+	return err
+}
+
+func (c *Cache) unlocked(call func() error) error {
+	c.mu.Unlock()
+	defer c.mu.Lock()
+	return call()
+}
