@@ -8,24 +8,27 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// sendFile sends n bytes of f from pos, out of the kernel's cache. It returns
-// io.ErrUnexpectedEOF if the file is shorter and os.ErrClosed if it is closed.
+// sendFile sends n bytes of f from pos, out of the page cache. It returns
+// io.ErrUnexpectedEOF if the file is shorter and io.EOF if it was removed.
 //
-// It names the position itself: io.Copy would use sendfile too, but from the
-// position of f, which every connection that reads the segment shares. And it
-// holds the file while it sends, since a closed file's descriptor may be
-// another file's the next moment.
-func sendFile(tcp *net.TCPConn, sock syscall.RawConn, f *os.File, pos, n int64) error {
-	file, err := f.SyscallConn()
-	if err != nil {
-		return err
-	}
+// It passes the position explicitly, because all connections share the
+// descriptor. It holds the descriptor only while the socket accepts bytes, so a
+// stalled client pins neither a descriptor nor the space of a deleted file.
+func sendFile(tcp *net.TCPConn, sock syscall.RawConn, f vfs.File, pos, n int64) error {
 	var failed error
-	err = sock.Write(func(to uintptr) (done bool) {
-		err := file.Control(func(from uintptr) {
-			done, failed = sendSome(int(to), int(from), &pos, &n)
+	err := sock.Write(func(to uintptr) (done bool) {
+		err := vfs.WithOSFile(f, func(file *os.File) error {
+			raw, err := file.SyscallConn()
+			if err != nil {
+				return err
+			}
+			return raw.Control(func(from uintptr) {
+				done, failed = sendSome(int(to), int(from), &pos, &n)
+			})
 		})
 		if err != nil {
 			done, failed = true, err

@@ -4,11 +4,12 @@ package tcp
 
 import (
 	"net"
-	"os"
 	"syscall"
+
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-func sendFile(tcp *net.TCPConn, _ syscall.RawConn, f *os.File, pos, n int64) error {
+func sendFile(tcp *net.TCPConn, _ syscall.RawConn, f vfs.File, pos, n int64) error {
 	return copyFile(tcp, f, pos, n)
 }
 

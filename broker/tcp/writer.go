@@ -150,8 +150,7 @@ func (w *writer) sendFrame() error {
 	for _, h := range f.Holes {
 		head := f.Bytes[at:h.At]
 		at = h.At
-		file, ok := h.Region.File.(vfs.OSFile)
-		if !ok || h.Region.Len < sendfileFrom {
+		if h.Region.Len < sendfileFrom || !hasDescriptor(h.Region.File) {
 			w.gathered = append(w.gathered, head...)
 			if err := w.copyRegion(h.Region); err != nil {
 				return err
@@ -166,7 +165,7 @@ func (w *writer) sendFrame() error {
 			return err
 		}
 		w.gathered = w.gathered[:0]
-		if err := w.sendRegion(file.OSFile(), h.Region); err != nil {
+		if err := w.sendRegion(h.Region); err != nil {
 			return err
 		}
 	}
@@ -178,6 +177,12 @@ func (w *writer) sendFrame() error {
 	return w.writePieces(tail, false)
 }
 
+// hasDescriptor reports whether sendFile can send f. If f cannot be opened,
+// copyRegion reports why.
+func hasDescriptor(f vfs.File) bool {
+	return vfs.WithOSFile(f, func(*os.File) error { return nil }) == nil
+}
+
 // copyRegion gathers a region's bytes, and writes them when they are many.
 func (w *writer) copyRegion(r storage.Region) error {
 	for r.Len > 0 {
@@ -187,6 +192,9 @@ func (w *writer) copyRegion(r storage.Region) error {
 		if got, err := r.File.ReadAt(w.gathered[from:], r.Pos); int64(got) < n {
 			if err == nil || errors.Is(err, io.EOF) {
 				return fmt.Errorf("read region at %d: %w", r.Pos, io.ErrUnexpectedEOF) // it was cut meanwhile
+			}
+			if vfs.OutOfDescriptors(err) { // the log is intact
+				return fmt.Errorf("read region at %d: %w", r.Pos, err)
 			}
 			return &storage.RegionError{Region: r, Err: err}
 		}
@@ -218,17 +226,17 @@ func (w *writer) writePieces(p []byte, more bool) error {
 }
 
 // sendRegion sends bytes of a file without reading them.
-func (w *writer) sendRegion(f *os.File, r storage.Region) error {
+func (w *writer) sendRegion(r storage.Region) error {
 	for r.Len > 0 {
 		piece := min(r.Len, pieceBytes)
 		if err := w.extend(); err != nil {
 			return err
 		}
-		switch err := sendFile(w.c.tcp, w.c.raw, f, r.Pos, piece); {
+		switch err := sendFile(w.c.tcp, w.c.raw, r.File, r.Pos, piece); {
 		case errors.Is(err, syscall.EIO): // the file's: sockets give others
 			return &storage.RegionError{Region: r, Err: err}
 		case err != nil:
-			return fmt.Errorf("send %s at %d: %w", f.Name(), r.Pos, err)
+			return fmt.Errorf("send %s at %d: %w", r.File.Name(), r.Pos, err)
 		}
 		r.Pos, r.Len = r.Pos+piece, r.Len-piece
 	}
