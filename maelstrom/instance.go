@@ -1,6 +1,7 @@
 package maelstrom
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -13,10 +14,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+// maxOpenFiles is half of the common limit of 1024 descriptors.
+const maxOpenFiles = 512
+
 // instance is a broker that runs in this process, without sockets.
 type instance struct {
 	host    *host.Host
 	dir     *host.Directory
+	files   *vfs.Cache
 	carrier *carrier // nil if the node is alone
 	nodes   requester
 }
@@ -37,13 +42,14 @@ func start(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *sl
 		dir.Close()
 		return nil, err
 	}
-	var files vfs.FS = dir.FS
+	cache := vfs.NewCache(dir.FS, maxOpenFiles)
+	var files vfs.FS = cache
 	if !cfg.Sync {
 		files = unsynced{files}
 	}
 	holder := job.NewHolder(files, storage.DefaultConfig())
 	own := newLink(c.self.name)
-	i := &instance{dir: dir, nodes: own}
+	i := &instance{dir: dir, files: cache, nodes: own}
 	hosted := host.Config{
 		Run:     func(jobs []job.Job) []job.Result { return job.Run(holder, jobs) },
 		Readers: 2, Network: own, Logger: logger,
@@ -83,6 +89,5 @@ func (i *instance) close() error {
 	if i.carrier != nil {
 		i.carrier.close()
 	}
-	i.dir.Close()
-	return err
+	return errors.Join(err, i.files.Close(), i.dir.Close())
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // Config of a broker. Start from DefaultConfig; the zero value is not valid.
@@ -41,6 +42,9 @@ type Config struct {
 	Version string
 	// Readers is how many goroutines look for records that are not in memory.
 	Readers int
+	// MaxOpenFiles is how many files of the data directory are open at most. Zero
+	// derives it from RLIMIT_NOFILE, leaving room for connections.
+	MaxOpenFiles int
 	// Record is where everything goes that the node is told, to be replayed elsewhere.
 	Record Record
 
@@ -72,6 +76,7 @@ func DefaultConfig(id metadata.NodeID) Config {
 // Broker is a running broker.
 type Broker struct {
 	dir      *host.Directory
+	files    *vfs.Cache
 	store    *job.Holder
 	server   *tcp.Server
 	host     *host.Host
@@ -98,14 +103,14 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Broker{dir: dir, stopped: make(chan struct{})}
+	b := &Broker{dir: dir, files: vfs.NewCache(dir.FS, cfg.maxOpenFiles(descriptorLimit())), stopped: make(chan struct{})}
 	if err := b.start(cfg, log); err != nil {
 		for _, l := range []*net.TCPListener{b.listener, b.peers.listener} {
 			if l != nil {
 				l.Close()
 			}
 		}
-		return nil, errors.Join(err, dir.Close())
+		return nil, errors.Join(err, b.files.Close(), dir.Close())
 	}
 	return b, nil
 }
@@ -136,7 +141,7 @@ func (b *Broker) start(cfg Config, log *slog.Logger) error {
 		attrs = append(attrs, cfg.Cluster.attr(b.peers.listener))
 	}
 	log.Info("starting", attrs...)
-	b.store = job.NewHolder(b.dir.FS, cfg.Storage)
+	b.store = job.NewHolder(b.files, cfg.Storage)
 	b.node = newWatched(cfg.Node.ID)
 	hosted := host.Config{
 		Run: func(jobs []job.Job) []job.Result { return job.Run(b.store, jobs) },
@@ -212,7 +217,7 @@ func (b *Broker) run(cfg Config, log *slog.Logger) {
 	if b.tape != nil {
 		b.err = errors.Join(b.err, b.tape.Close())
 	}
-	b.err = errors.Join(b.err, b.dir.Close())
+	b.err = errors.Join(b.err, b.files.Close(), b.dir.Close())
 }
 
 // advertised is what clients and nodes are told to connect to.

@@ -27,6 +27,7 @@ type Status struct {
 	Leaderless int // partitions
 	Moving     int // partitions
 	Disk       vfs.Counts
+	OpenFiles  int // descriptors held for the data directory
 }
 
 // Health is how the partitions of a node are.
@@ -40,6 +41,7 @@ type Health struct {
 // Status is what the node is doing, for operators.
 func (b *Broker) Status() Status {
 	s, _, _ := b.node.look()
+	s.OpenFiles = b.files.OpenFiles()
 	if c, ok := b.dir.FS.(vfs.Counted); ok {
 		s.Disk = c.Counts()
 	}

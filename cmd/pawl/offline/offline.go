@@ -26,6 +26,9 @@ const metaName = "meta.properties"
 // errFound is the negative result of a check; the findings are its text.
 var errFound = errors.New("the data directory is damaged")
 
+// maxOpenFiles is small because these commands read one segment at a time.
+const maxOpenFiles = 8
+
 // Check is `pawl check`.
 func Check(a *cli.App) *cobra.Command {
 	var dir string
@@ -46,7 +49,9 @@ is wrong is named by file and position, one line each, and the exit status is 1.
 				return fmt.Errorf("%w; stop the broker first", err)
 			}
 			defer lock.Close()
-			found, err := storage.Check(vfs.OS(dir))
+			files := vfs.NewCache(vfs.OS(dir), maxOpenFiles)
+			defer files.Close()
+			found, err := storage.Check(files)
 			if err != nil {
 				return fmt.Errorf("%s: %w", dir, err)
 			}
@@ -99,7 +104,9 @@ metadata log (quorum/*.journal). A file that is damaged is printed up to there.`
 				}
 				return err
 			}
-			return storage.Dump(vfs.OS(root), name, a.Out, describeQuorum)
+			files := vfs.NewCache(vfs.OS(root), maxOpenFiles)
+			defer files.Close()
+			return storage.Dump(files, name, a.Out, describeQuorum)
 		},
 	}
 }

@@ -1,0 +1,22 @@
+package standalone
+
+const (
+	// otherDescriptors is left for listeners, peers, the admin server and the runtime.
+	otherDescriptors = 48
+	// minCachedFiles keeps the I/O goroutines from waiting for each other.
+	minCachedFiles = 8
+	// maxCachedFiles bounds kernel memory when the limit is very high.
+	maxCachedFiles = 1 << 16
+	// assumedDescriptorLimit is used where the limit is unknown.
+	assumedDescriptorLimit = 1024
+)
+
+// maxOpenFiles sizes the descriptor cache of a process that may open limit
+// descriptors. Up to half of them are left for client connections.
+func (c *Config) maxOpenFiles(limit int) int {
+	if c.MaxOpenFiles > 0 {
+		return c.MaxOpenFiles
+	}
+	clients := min(c.TCP.MaxConnections, limit/2)
+	return min(max(limit-clients-otherDescriptors, minCachedFiles), maxCachedFiles)
+}

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package standalone
+
+func descriptorLimit() int { return assumedDescriptorLimit }
