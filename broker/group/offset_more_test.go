@@ -250,3 +250,29 @@ func TestRequestsAreAnsweredInTheirVersion(t *testing.T) {
 		}
 	}
 }
+
+// BenchmarkReplayOffsetCommit replays commits that overwrite existing offsets, as most
+// records of an uncompacted log do.
+func BenchmarkReplayOffsetCommit(b *testing.B) {
+	records := manyOffsets(10, 10, 100)
+	s := New(DefaultConfig(), nil, metadata.Image{})
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		if err := s.Replay(records[i%len(records)]); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+func TestReplayDoesNotRetainOffsetRecord(t *testing.T) {
+	s, r := New(DefaultConfig(), nil, metadata.Image{}), manyOffsets(1, 1, 1)[0]
+	if err := s.Replay(r); err != nil {
+		t.Fatal(err)
+	}
+	want := s.Sum()
+	clear(r.Key)
+	clear(r.Value)
+	if s.Sum() != want {
+		t.Error("the shard shares memory with the record")
+	}
+}

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"encoding/binary"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,6 +25,17 @@ const (
 func encodeOffsetKey(k offsetOf) []byte {
 	key := kmsg.OffsetCommitKey{Version: offsetKey, Group: k.group, Topic: k.topic, Partition: k.partition}
 	return key.AppendTo(make([]byte, 0, 2+2+len(k.group)+2+len(k.topic)+4))
+}
+
+func isOffsetKey(b []byte) bool { return len(b) >= 2 && binary.BigEndian.Uint16(b) <= offsetKey }
+
+// decodeOffsetKey returns a key whose strings share memory with b. Clone them to keep them.
+func decodeOffsetKey(b []byte) (offsetOf, error) {
+	var k kmsg.OffsetCommitKey
+	if err := k.UnsafeReadFrom(b); err != nil {
+		return offsetOf{}, fmt.Errorf("%w: %w", errMalformed, err)
+	}
+	return offsetOf{k.Group, k.Topic, k.Partition}, nil
 }
 
 func encodeOffset(c *committed) []byte {

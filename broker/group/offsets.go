@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -35,8 +36,10 @@ type topicOffsets struct {
 	partitions []committed // by index; not empty
 }
 
+const blockBits = 6
+
 // blockOf is the block of a partition.
-func blockOf(index int32) int32 { return index >> 6 }
+func blockOf(index int32) int32 { return index >> blockBits }
 
 // committed is the offset of one partition at which a group goes on.
 type committed struct {
@@ -78,13 +81,15 @@ func (s *Shard) putOffset(k offsetOf, c committed) {
 	o := s.offsets[k.group]
 	if o == nil {
 		o = &offsets{}
-		s.offsets[k.group] = o
+		s.offsets[strings.Clone(k.group)] = o
 	}
 	i, ok := o.find(k.topic, k.partition)
 	if !ok {
-		name := k.topic
-		if t, ok := s.image.Topic(name); ok {
+		var name string
+		if t, ok := s.image.Topic(k.topic); ok {
 			name = t.Name // one string for all groups
+		} else {
+			name = strings.Clone(k.topic)
 		}
 		o.topics = insert(o.topics, i, topicOffsets{name: name, block: blockOf(k.partition)})
 	}
@@ -134,12 +139,28 @@ func (o *offsets) find(topic string, index int32) (int, bool) {
 	if o == nil {
 		return 0, false
 	}
-	return slices.BinarySearchFunc(o.topics, blockOf(index), func(t topicOffsets, block int32) int {
-		return cmp.Or(cmp.Compare(t.name, topic), cmp.Compare(t.block, block))
-	})
+	// slices.BinarySearchFunc would copy every element that it compares.
+	low, high, block := 0, len(o.topics), blockOf(index)
+	for low < high {
+		mid := (low + high) / 2
+		t := &o.topics[mid]
+		switch order := strings.Compare(t.name, topic); {
+		case order == 0 && t.block == block:
+			return mid, true
+		case order < 0 || order == 0 && t.block < block:
+			low = mid + 1
+		default:
+			high = mid
+		}
+	}
+	return low, false
 }
 
 func (t *topicOffsets) find(index int32) (int, bool) {
+	// A block usually has no holes, and then the index gives the position.
+	if i := int(index - t.block<<blockBits); i < len(t.partitions) && t.partitions[i].index == index {
+		return i, true
+	}
 	return slices.BinarySearchFunc(t.partitions, index, func(c committed, index int32) int { return cmp.Compare(c.index, index) })
 }
 

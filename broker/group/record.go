@@ -37,11 +37,7 @@ func decodeKey(b []byte) (key, error) {
 	}
 	switch v := binary.BigEndian.Uint16(b); {
 	case v <= offsetKey:
-		k := kmsg.NewOffsetCommitKey()
-		if err := k.ReadFrom(b); err != nil {
-			return nil, fmt.Errorf("%w: %w", errMalformed, err)
-		}
-		return offsetOf{k.Group, k.Topic, k.Partition}, nil
+		return decodeOffsetKey(b)
 	case v == classicKey:
 		k := kmsg.NewGroupMetadataKey()
 		if err := k.ReadFrom(b); err != nil {

@@ -83,6 +83,13 @@ func New(cfg Config, rng *rand.Rand, image metadata.Image) *Shard {
 //
 // The log may be compacted to any degree: only the last record of each key matters.
 func (s *Shard) Replay(r Record) error {
+	if isOffsetKey(r.Key) { // most records: avoid allocating a key
+		k, err := decodeOffsetKey(r.Key)
+		if err != nil {
+			return err
+		}
+		return k.replay(s, r.Value)
+	}
 	key, err := decodeKey(r.Key)
 	if err != nil {
 		return err
