@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -133,14 +134,16 @@ func (emptyConsumers) due(s *Shard, at Moment, out *Out) {
 	if s.postponed(emptyConsumers{}, at) {
 		return
 	}
+	wait := s.lookForEmpty()
 	for _, id := range s.consumerIDs() {
 		if g := s.consumer[id]; !g.exists || g.hasMembers() || s.hasOffsets(id) {
 			continue
 		}
 		if len(out.Records) > muchAtOnce || batchBytes(out.Records) > s.cfg.MaxRecordBytes/2 {
-			break // the next time
+			wait = time.Second
+			break
 		}
 		s.forgetConsumer(id, out)
 	}
-	s.timer.Add(at.Now.Add(s.lookForEmpty()), emptyConsumers{})
+	s.timer.Add(at.Now.Add(wait), emptyConsumers{})
 }

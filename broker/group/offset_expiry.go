@@ -142,7 +142,9 @@ func (expiryCheck) due(s *Shard, at Moment, out *Out) {
 		}})
 	}
 	wait := max(s.cfg.RetentionCheck, soon)
-	if !done {
+	if done {
+		s.shrink()
+	} else {
 		wait = soon
 	}
 	s.timer.Add(at.Now.Add(wait), expiryCheck{})

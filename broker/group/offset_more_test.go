@@ -33,22 +33,23 @@ func manyOffsets(groups, topics, partitions int) []Record {
 	return records
 }
 
+func liveHeap() int64 {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
 // bytesEach is what an offset costs beyond its metadata.
 func bytesEach(tb testing.TB, records []Record) float64 {
-	heap := func() uint64 {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
-	before := heap()
+	before := liveHeap()
 	s := New(DefaultConfig(), nil, metadata.Image{})
 	for _, r := range records {
 		if err := s.Replay(r); err != nil {
 			tb.Fatal(err)
 		}
 	}
-	after := heap()
+	after := liveHeap()
 	runtime.KeepAlive(records)
 	if n := s.OffsetStats().Committed; n != len(records) {
 		tb.Fatalf("%d offsets, want %d", n, len(records))

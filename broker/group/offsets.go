@@ -115,9 +115,9 @@ func (s *Shard) removeOffset(k offsetOf) {
 		return
 	}
 	s.upkeep.stats.Committed--
-	t.partitions = slices.Delete(t.partitions, j, j+1)
+	t.partitions = deleteAt(t.partitions, j)
 	if len(t.partitions) == 0 {
-		o.topics = slices.Delete(o.topics, i, i+1)
+		o.topics = deleteAt(o.topics, i)
 	}
 	if len(o.topics) == 0 && len(o.unstable) == 0 {
 		delete(s.offsets, k.group)
