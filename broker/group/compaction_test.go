@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // compacted removes the records that remove selects among those that compaction may
@@ -45,7 +46,7 @@ func checkCompaction(t *rapid.T, cfg Config, image metadata.Image, log []Record)
 	load := func(log []Record) (*Shard, Out) {
 		s := New(cfg, nil, image)
 		for _, r := range log {
-			if err := s.Replay(r); err != nil {
+			if err := s.ReplayAt(r, record.Timestamp(hashBytes(r.Value)%1000)); err != nil {
 				t.Fatalf("replay of key %q: %v", r.Key, err)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // consumer is a group to whose members the coordinator gives partitions. Whenever members
@@ -35,6 +36,10 @@ type consumer struct {
 	matches map[string]*matched            // by regular expression
 
 	hasEpoch, hasTarget bool // whether groupKey and targetEpochKey have a value
+
+	// epochAt is the timestamp of the groupKey record that was loaded, if positive. The last
+	// member's departure writes that record.
+	epochAt record.Timestamp
 
 	// loading is set until the end of the log. Members may meanwhile share a partition or an
 	// instance id, so owners and instances are unreliable until reindex.

@@ -27,8 +27,8 @@ func (s *Shard) loadedConsumer(at Moment, out *Out) {
 		for _, m := range g.members {
 			s.expectConsumer(g, m, at)
 		}
-		if !g.hasMembers() {
-			s.emptied(g.id, at)
+		if !g.hasMembers() && g.epochAt > 0 { // otherwise loadedOffsets counts from now
+			s.emptied(id, Moment{Wall: g.epochAt})
 		}
 		g.stale, g.rematch = true, true
 		if g.classics > 0 {

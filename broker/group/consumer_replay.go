@@ -39,7 +39,7 @@ func (k consumerOf) replay(s *Shard, value []byte) error {
 func (g *consumer) bury(k consumerOf) {
 	switch k.kind {
 	case groupKey:
-		g.epoch, g.hash, g.hasEpoch = 0, 0, false
+		g.epoch, g.hash, g.epochAt, g.hasEpoch = 0, 0, 0, false
 	case targetEpochKey:
 		g.target, g.hasTarget = 0, false
 	case targetMemberKey:

@@ -62,3 +62,25 @@ func TestRetentionDoesNotStartAtUnverifiedWallTime(t *testing.T) {
 		}
 	}
 }
+
+func TestRetentionOfEmptyConsumerGroupSurvivesReload(t *testing.T) {
+	w := newExpiryWorld(t)
+	w.settle(&Out{Records: []Record{w.offsetRecord("g")}})
+	w.now += w.cfg.Retention
+	w.join("a", nil, "t")
+	w.leave("a", nil, epochLeaves)
+	left := w.at().Wall
+	for i, want := range []bool{true, true, false} {
+		w.shard = New(w.cfg, w.rng, w.image)
+		for _, r := range w.log {
+			if err := w.shard.ReplayAt(r, left); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.shard.Loaded(w.at(), &Out{})
+		w.advance(w.cfg.Retention / 3)
+		if got := w.shard.hasOffsets("g"); got != want {
+			t.Fatalf("after %d/3 of the retention: has offsets = %v, want %v", i+1, got, want)
+		}
+	}
+}

@@ -97,6 +97,20 @@ func (s *Shard) Replay(r Record) error {
 	return key.replay(s, r.Value)
 }
 
+// ReplayAt is Replay with the record's timestamp, for use while loading. The records of a
+// KIP-848 group do not say when it became empty, so with Replay the retention of its offsets
+// starts again at every load.
+func (s *Shard) ReplayAt(r Record, written record.Timestamp) error {
+	if err := s.Replay(r); err != nil || r.Value == nil || isOffsetKey(r.Key) {
+		return err
+	}
+	key, err := decodeKey(r.Key)
+	if k, ok := key.(consumerOf); ok && k.kind == groupKey {
+		s.consumer[k.group].epochAt = written
+	}
+	return err
+}
+
 // Loaded begins the life of a shard whose log was replayed: its members have a session
 // from now on. It must be called before Handle and Wake.
 func (s *Shard) Loaded(at Moment, out *Out) {
