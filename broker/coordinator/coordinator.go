@@ -291,7 +291,12 @@ func (c *Coordinator) LoadedThrough(ticket job.Ticket, records []codec.Entry, ne
 		if r.Offset < s.next {
 			continue // of the batch that holds the offset, but before it
 		}
-		if err := s.groups.Replay(group.Record{Key: r.Key, Value: r.Value}); err != nil {
+		// An upgrade alone must not expire offsets earlier than the previous release would.
+		written := record.NoTimestamp
+		if c.image.FeatureLevel() >= metadata.LevelCleanup {
+			written = r.Timestamp
+		}
+		if err := s.groups.ReplayAt(group.Record{Key: r.Key, Value: r.Value}, written); err != nil {
 			assert.Reached("coordinator: a record of no known form")
 			out.Lines = append(out.Lines, group.Line{Level: slog.LevelWarn, Text: "a record of consumer offsets is left out", Attrs: []slog.Attr{
 				slog.Int("partition", int(s.index)), slog.Int64("offset", int64(r.Offset)), slog.String("error", err.Error())}})
