@@ -156,6 +156,9 @@ func (d *draft) alterTopic(name string, ops []configOp, all bool) error {
 	if !found {
 		return fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, name)
 	}
+	if err := checkCleanupPolicy(name, was, is); err != nil {
+		return err
+	}
 	var records []metadata.Record
 	diff(was, is, func(c metadata.Config, unset bool) {
 		records = append(records, &metadata.ConfigureTopic{Topic: t.ID, Name: c.Name, Value: c.Value, Unset: unset})

@@ -29,7 +29,8 @@ import (
 //   - An ISR that is so already is granted too, and outdates what the leader asked
 //     for before and has no answer to: it may still be on its way.
 //   - If this ends a reassignment, and takes the leader out of the replicas, it
-//     is done and the answer is NEW_LEADER_ELECTED.
+//     is done and the answer is NEW_LEADER_ELECTED. The same holds if a leader
+//     with a full disk adds a replica that has space.
 //
 // Versions:
 //   - v2 names topics by id, and has INELIGIBLE_REPLICA, which was

@@ -116,14 +116,24 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, how electio
 }
 
 // elect returns who leads, or NoNode, and whether it may lack something that
-// was committed. It is not leaving, unless nobody else can.
+// was committed. It is not leaving, unless nobody else can. A broker with a full
+// disk leads only if no replica that is staying can.
 func (d *draft) elect(p, to *metadata.Partition, how election, leaving metadata.NodeID) (leader metadata.NodeID, wasUnclean bool) {
 	lacksNothing := func(n metadata.NodeID) bool {
 		return n != leaving && active(d.image, n) &&
 			(slices.Contains(to.ISR, n) || len(to.ISR) == 0 && slices.Contains(to.ELR, n))
 	}
-	if how == preferred && lacksNothing(to.Replicas[0]) {
+	hasSpace := func(n metadata.NodeID) bool { return lacksNothing(n) && !diskFull(d.image, n) }
+	if how == preferred && hasSpace(to.Replicas[0]) {
 		return to.Replicas[0], false
+	}
+	if hasSpace(p.Leader) {
+		return p.Leader, false
+	}
+	for _, n := range goal(to) {
+		if hasSpace(n) {
+			return n, false
+		}
 	}
 	if lacksNothing(p.Leader) {
 		return p.Leader, false
@@ -146,7 +156,7 @@ func (d *draft) elect(p, to *metadata.Partition, how election, leaving metadata.
 
 // electUnclean elects one that may lack something that was committed, if that is
 // wanted: the last leader if it lives (KAFKA-19522), since it lacks the least,
-// or else the first replica that does.
+// or else the first replica that does, preferably one whose disk is not full.
 func (d *draft) electUnclean(p, to *metadata.Partition, how election) (metadata.NodeID, bool) {
 	t, ok := d.image.TopicByID(p.Topic)
 	assert.That(ok, "controller: a partition of no topic")
@@ -160,6 +170,11 @@ func (d *draft) electUnclean(p, to *metadata.Partition, how election) (metadata.
 		}
 	}
 	if all {
+		for _, n := range to.Replicas {
+			if active(d.image, n) && !diskFull(d.image, n) {
+				return n, true
+			}
+		}
 		for _, n := range to.Replicas {
 			if active(d.image, n) {
 				return n, true

@@ -42,6 +42,9 @@ type Config struct {
 	// MaxBytes is how many bytes they may be, encoded. It must not be more than
 	// the quorum takes in one proposal.
 	MaxBytes int
+	// MinNodes is how many nodes the cluster is configured with. Internal topics
+	// are sized for them even if some have yet to register.
+	MinNodes int
 }
 
 // DefaultConfig has Kafka's defaults for topics.

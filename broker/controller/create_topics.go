@@ -19,7 +19,7 @@ import (
 //     keep the others from being created.
 //   - A name that occurs twice is refused, once, with INVALID_REQUEST.
 //   - -1 partitions or replicas means the broker's default (KIP-464), in every
-//     version.
+//     version. Internal topics have defaults of their own, for configs too.
 //   - With assignments, partitions and replicas must be -1, and the assignments
 //     must be of partitions 0 to n-1, all with equally many replicas, each a
 //     broker that is registered, and one of each partition's neither fenced nor
@@ -145,8 +145,12 @@ func (d *draft) createTopic(w topicWanted, rng *rand.Rand) (created, error) {
 	if w.nullConfig != "" {
 		return created{}, fmt.Errorf("%w: %s has no value", metadata.ErrInvalidConfig, w.nullConfig)
 	}
+	w = d.withInternalDefaults(w)
 	configs, err := metadata.ValidateTopicConfigs(w.configs, d.broker())
 	if err != nil {
+		return created{}, err
+	}
+	if err := checkCleanupPolicy(w.name, nil, configs); err != nil {
 		return created{}, err
 	}
 	partitions, err := d.place(w, rng)

@@ -14,9 +14,25 @@ func reportsDiskFull(m metadata.Image, req *kmsg.BrokerHeartbeatRequest) bool {
 	return full != 0 && m.FeatureLevel() >= metadata.LevelCleanup
 }
 
-// setDiskFull records that a broker's disk has filled up or has space again.
+// setDiskFull records that a broker's disk has filled up or has space again, and moves
+// leadership away from full brokers where that has become possible. A former leader
+// stays in the ISR, since it may serve reads until it learns of the change.
+//
+// The broker's record comes last: if only the first batches are committed, the next
+// heartbeat repeats the decision.
 func (s *sequence) setDiskFull(b *metadata.Broker, full bool) {
 	amended := *b
 	amended.DiskFull = full
+	s.suppose(&amended)
+	for p := range s.image.PartitionsOf(b.Node) {
+		if diskFull(s.image, p.Leader) {
+			s.alter(p, *p, online)
+		}
+	}
 	s.records = append(s.records, &amended)
+}
+
+func diskFull(m metadata.Image, n metadata.NodeID) bool {
+	b, ok := m.Broker(n)
+	return ok && b.DiskFull
 }

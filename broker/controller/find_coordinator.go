@@ -2,7 +2,6 @@ package controller
 
 import (
 	"fmt"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -88,23 +87,13 @@ func GroupTopic(cfg metadata.BrokerConfig, nodes int) *kmsg.CreateTopicsRequest 
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version = 7
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic = metadata.ConsumerOffsets
-	t.NumPartitions = int32(cfg.Int("offsets.topic.num.partitions"))
-	t.ReplicationFactor = int16(min(cfg.Int("offsets.topic.replication.factor"), int64(max(nodes, 1))))
-	for _, c := range [...][2]string{
-		{"cleanup.policy", "compact"},
-		{"compression.type", "producer"},
-		{"segment.bytes", strconv.FormatInt(cfg.Int("offsets.topic.segment.bytes"), 10)},
-		{"max.message.bytes", strconv.Itoa(groupTopicBatch)},
-	} {
+	w := internalTopic(metadata.ConsumerOffsets, cfg, nodes)
+	t.Topic, t.NumPartitions, t.ReplicationFactor = w.name, w.partitions, w.replicas
+	for _, c := range w.configs {
 		tc := kmsg.NewCreateTopicsRequestTopicConfig()
-		tc.Name, tc.Value = c[0], kmsg.StringPtr(c[1])
+		tc.Name, tc.Value = c.Name, kmsg.StringPtr(c.Value)
 		t.Configs = append(t.Configs, tc)
 	}
 	req.Topics = append(req.Topics, t)
 	return req
 }
-
-// groupTopicBatch is the largest batch of the topic, in bytes: all that one decision
-// about a group changes is one batch.
-const groupTopicBatch = 16 << 20

@@ -22,6 +22,7 @@ import (
 //     damaged log, so it does not have to wait for its lease, as one that lives does.
 //     If nobody else has everything it stays what it is: what it cannot read now it
 //     may read when it is started again.
+//   - A change of the disk-full state is recorded before the broker is unfenced.
 //   - A broker that wants to stop is first marked, so that it is given nothing
 //     more, and others lead what it leads; it stays in the ISRs, so that nothing
 //     is committed that it does not know while it may serve reads. Once it knows

@@ -26,14 +26,16 @@ func (s *adminStory) tellLifecycle(lines []string) (records []metadata.Record, o
 		}
 	}
 	switch s.d.Cmd {
-	case "start": // one broker a line: node process=1 [previous=3] [directory=1] [cluster=x] [port=1] [rack=r] [damaged=topic/0]...
+	case "start": // one broker a line: node process=1 [previous=3] [directory=1] [cluster=x] [port=1] [rack=r] [level=2] [damaged=topic/0]...
 		each(s.start)
-	case "heartbeat": // one broker a line: node [epoch=1] [offset=1] [fence] [stop] [damaged=topic/0]...; caught up if nothing is said
+	case "heartbeat": // one broker a line: node [epoch=1] [offset=1] [fence] [stop] [full] [damaged=topic/0]...; caught up if nothing is said
 		each(s.heartbeat)
 	case "fence": // all brokers that are silent, on one line
 		records = s.result(s.c.Fence(s.m, nodeList(strings.ReplaceAll(lines[0], " ", "/"))))
 	case "isr": // a leader asks for an ISR: topic index from=1 isr=1/2 [epochs=0/1] [leader-epoch=0] [epoch=0] [broker-epoch=0] [recovering]
 		each(s.askISR)
+	case "update-features": // one request a line: feature level [support=2/1/0, of nodes 1, 2, 3] [type=1] [twice] [validate-only]
+		each(s.updateFeatures)
 	case "rebalance":
 		res, more := s.c.Rebalance(s.m)
 		records = s.result(res)
@@ -96,6 +98,9 @@ func (s *adminStory) start(words []string) []metadata.Record {
 	}
 	if r, ok := o["rack"]; ok {
 		req.Rack = &r
+	}
+	if l, ok := o["level"]; ok {
+		req.Features = []kmsg.BrokerRegistrationRequestFeature{{Name: metadata.FeatureName, MinSupportedVersion: 1, MaxSupportedVersion: int16(number32[int32](l))}}
 	}
 	if o["port"] != "none" {
 		l := kmsg.NewBrokerRegistrationRequestListener()
@@ -161,6 +166,9 @@ func (s *adminStory) heartbeat(words []string) []metadata.Record {
 	}
 	_, req.WantFence = o["fence"]
 	_, req.WantShutdown = o["stop"]
+	if _, full := o["full"]; full {
+		wire.SetTag(&req.UnknownTags, wire.TagDiskFull, 1)
+	}
 	s.tagDamaged(words, &req.UnknownTags)
 	r := s.decide(req)
 	resp := r.Response.(*kmsg.BrokerHeartbeatResponse)
@@ -247,5 +255,29 @@ func (s *adminStory) allocateFor(words []string) []metadata.Record {
 	resp := r.Response.(*kmsg.AllocateProducerIDsResponse)
 	ids := ProducerIDsOf(resp)
 	s.say(resp.ErrorCode, nil, "broker %s next=%d left=%d", words[0], ids.next, ids.Left())
+	return r.Records
+}
+
+func (s *adminStory) updateFeatures(words []string) []metadata.Record {
+	o := options(words[2:])
+	update := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: words[0], MaxVersionLevel: int16(number32[int32](words[1])), UpgradeType: upgradeTypeUpgrade}
+	if t, ok := o["type"]; ok {
+		update.UpgradeType = int8(number32[int32](t))
+	}
+	req := &kmsg.UpdateFeaturesRequest{Version: 1, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{update}}
+	if s.v >= 0 {
+		req.Version = s.v
+	}
+	if _, ok := o["twice"]; ok {
+		req.FeatureUpdates = append(req.FeatureUpdates, update)
+	}
+	_, req.ValidateOnly = o["validate-only"]
+	var nodes []NodeSupport
+	for i, level := range nodeList(o["support"]) {
+		nodes = append(nodes, NodeSupport{metadata.NodeID(i + 1), metadata.FeatureLevel(level)})
+	}
+	r := s.c.UpdateFeatures(s.m, req, nodes)
+	resp := r.Response.(*kmsg.UpdateFeaturesResponse)
+	s.say(resp.ErrorCode, resp.ErrorMessage, "results=%d", len(resp.Results))
 	return r.Records
 }

@@ -49,6 +49,10 @@ func (d *draft) place(w topicWanted, rng *rand.Rand) ([][]metadata.NodeID, error
 // Brokers that are shutting down are given nothing. This is what Kafka's
 // StripedReplicaPlacer is for, which lets the brokers of small racks lead more.
 //
+// Brokers with a full disk are given nothing if enough others are unfenced.
+// Otherwise they follow only after the others of equally used racks, and may be
+// first replicas, so that leadership is balanced once they have space.
+//
 // The brokers take turns in an order that is drawn, in which racks alternate.
 type placer struct {
 	sites   []site
@@ -59,13 +63,15 @@ type placer struct {
 
 // site is a broker as a placer sees it.
 type site struct {
-	node    metadata.NodeID
-	rack    int // numbered from 0
-	fenced  bool
-	leads   int         // partitions of which it is the first replica
-	holds   int         // replicas it has
-	follows map[int]int // of those that a site leads, how many it has a replica of
-	seconds map[int]int // and of how many it has the second
+	node     metadata.NodeID
+	rack     int // numbered from 0
+	fenced   bool
+	full     bool        // its disk
+	excluded bool        // is given no replicas
+	leads    int         // partitions of which it is the first replica
+	holds    int         // replicas it has
+	follows  map[int]int // of those that a site leads, how many it has a replica of
+	seconds  map[int]int // and of how many it has the second
 }
 
 func newPlacer(m metadata.Image, rng *rand.Rand) *placer {
@@ -81,7 +87,7 @@ func newPlacer(m metadata.Image, rng *rand.Rand) *placer {
 		for r, brokers := range byRack {
 			if i < len(brokers) {
 				more = true
-				p.sites = append(p.sites, site{node: brokers[i].Node, rack: r, fenced: brokers[i].Fenced,
+				p.sites = append(p.sites, site{node: brokers[i].Node, rack: r, fenced: brokers[i].Fenced, full: brokers[i].DiskFull,
 					follows: map[int]int{}, seconds: map[int]int{}})
 			}
 		}
@@ -143,11 +149,23 @@ func (p *placer) place(partitions, replicas int) ([][]metadata.NodeID, error) {
 	if !slices.ContainsFunc(p.sites, func(s site) bool { return !s.fenced }) {
 		return nil, fmt.Errorf("%w: %d, but all of the %d brokers are fenced%s", metadata.ErrInvalidReplicationFactor, replicas, len(p.sites), p.missing())
 	}
+	p.excludeFull(replicas)
 	placed := make([][]metadata.NodeID, partitions)
 	for i := range placed {
 		placed[i] = p.next(replicas)
 	}
 	return placed, nil
+}
+
+// excludeFull excludes the brokers with a full disk if enough others are unfenced.
+func (p *placer) excludeFull(replicas int) {
+	usable := 0
+	for _, s := range p.sites {
+		usable += number(!s.full && !s.fenced)
+	}
+	for i := range p.sites {
+		p.sites[i].excluded = p.sites[i].full && usable >= replicas
+	}
 }
 
 // missing names the brokers that do not serve. Those that are fenced are counted
@@ -206,7 +224,7 @@ func (p *placer) take(s int) {
 func (p *placer) leader() int {
 	best := -1
 	for i := range p.sites {
-		if !p.sites[i].fenced && (best < 0 || p.sites[i].leads < p.sites[best].leads) {
+		if !p.sites[i].excluded && !p.sites[i].fenced && (best < 0 || p.sites[i].leads < p.sites[best].leads) {
 			best = i
 		}
 	}
@@ -219,7 +237,7 @@ func (p *placer) follower(chosen []int) int {
 	n, best := len(p.sites), -1
 	for turn := 1; turn < n; turn++ {
 		i := (chosen[0] + turn) % n
-		if !slices.Contains(chosen, i) && (best < 0 || p.better(i, best, chosen[0])) {
+		if !p.sites[i].excluded && !slices.Contains(chosen, i) && (best < 0 || p.better(i, best, chosen[0])) {
 			best = i
 		}
 	}
@@ -233,6 +251,7 @@ func (p *placer) better(a, b, leader int) bool {
 	return cmp.Or(
 		cmp.Compare(p.used[x.rack], p.used[y.rack]),
 		cmp.Compare(number(x.fenced), number(y.fenced)),
+		cmp.Compare(number(x.full), number(y.full)),
 		cmp.Compare(x.holds, y.holds),
 		cmp.Compare(x.follows[leader], y.follows[leader]),
 	) < 0
@@ -311,6 +330,9 @@ func (d *draft) newPartition(t *metadata.Topic, index int32, replicas []metadata
 		}
 	}
 	p := &metadata.Partition{Topic: t.ID, Index: index, Replicas: replicas, ISR: isr, Leader: isr[0]}
+	if i := slices.IndexFunc(isr, func(n metadata.NodeID) bool { return !diskFull(d.image, n) }); i > 0 {
+		p.Leader = isr[i]
+	}
 	if len(isr) < min(d.image.MinISR(t), len(replicas)) {
 		p.ELR = without(replicas, isr)
 	}

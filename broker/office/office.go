@@ -111,6 +111,7 @@ type Office struct {
 
 // New goes on with the metadata log that was saved.
 func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Office, error) {
+	cfg.Controller.MinNodes = max(cfg.Controller.MinNodes, len(cfg.Controllers))
 	o := &Office{
 		cfg: cfg, rand: rng,
 		controller: controller.New(cfg.Controller), sessions: controller.NewSessions(controller.NewSessionsConfig(cfg.Node, cfg.Controller.Broker)),
