@@ -27,7 +27,9 @@ type Caller struct {
 type Request struct {
 	Correlation int32
 	ClientID    string
-	ClientHost  string       // the client's address without its port, or empty if nobody knows
+	Listener    string       // see RequestContext
+	ClientHost  string       // see RequestContext
+	Principal   Principal    // see RequestContext
 	Body        kmsg.Request // version set; Body.Key() says what it is
 	Size        int64        // bytes of the frame, which Body's slices share
 	// Produce has the record batches of a Produce request, one element for each
