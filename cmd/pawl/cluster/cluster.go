@@ -18,6 +18,6 @@ func Command(a *cli.App) *cobra.Command {
 	}
 	cli.Within(cmd)
 	a.ClientFlags(cmd)
-	cmd.AddCommand(info(a), health(a), nodes(a), move(a), moves(a), drain(a), leaders(a), elect(a), voters(a), unregister(a))
+	cmd.AddCommand(info(a), health(a), nodes(a), move(a), moves(a), drain(a), leaders(a), elect(a), voters(a), unregister(a), upgrade(a))
 	return cmd
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
 // errUnwell is the negative result of cluster health.
@@ -37,16 +38,21 @@ const (
 	noController    = "no-controller"
 	noLeader        = "no-leader"
 	underMinISR     = "under-min-isr"
+	diskFull        = "disk-full"
 	voterSilent     = "voter-silent"
 	nodeFenced      = "node-fenced"
 	underReplicated = "under-replicated"
 )
 
+// upgradePending is the kind of a notice. Notices do not make a cluster unhealthy.
+const upgradePending = "upgrade-pending"
+
 func health(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "health", Short: "Tell what is wrong with a cluster", Args: cli.Positional(),
 		Long: `Tell what is wrong with a cluster, the worst first: partitions that nobody leads, or that have fewer replicas in sync than
-acks=all needs; voters that are silent; nodes that are fenced; replicas that lag. Exits with 1 if anything is.`,
+acks=all needs; full disks; voters that are silent; nodes that are fenced; replicas that lag. Exits with 1 if anything is.
+A pending upgrade is a notice and does not change the exit code.`,
 		Example: "  pawl cluster health --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			found := []problem{}
@@ -59,11 +65,19 @@ acks=all needs; voters that are silent; nodes that are fenced; replicas that lag
 				if err != nil {
 					return err
 				}
+				s.fullDisks = probe.FullDisks(ctx, client, s.unfenced())
+				notices := s.featureLevels(ctx, client).notices()
 				found = append(found, s.problems(least, time.Now())...)
 				return a.Print(struct {
 					Healthy  bool      `json:"healthy"`
 					Problems []problem `json:"problems"`
-				}{len(found) == 0, found}, func(w io.Writer) { printHealth(w, s, found) })
+					Notices  []problem `json:"notices"`
+				}{len(found) == 0, found, notices}, func(w io.Writer) {
+					printHealth(w, s, found)
+					for _, n := range notices {
+						fmt.Fprintln(w, "notice:", n.Text)
+					}
+				})
 			})
 			if err == nil && len(found) > 0 {
 				err = fmt.Errorf("%w: %d problems", errUnwell, len(found))
@@ -159,6 +173,9 @@ func (s *state) problems(least map[string]int, now time.Time) (found []problem) 
 		if p := &s.partitions[i]; p.Leader >= 0 && len(p.ISR) < min(least[p.Topic], s.want(p)) {
 			about(underMinISR, p, fmt.Sprintf("%d in sync (%s), acks=all needs %d: records are refused", len(p.ISR), list(p.ISR), least[p.Topic]))
 		}
+	}
+	for _, d := range s.fullDisks {
+		found = append(found, problem{Kind: diskFull, Node: &d.Node, Text: d.String()})
 	}
 	if s.quorum != nil {
 		for _, m := range s.quorum.voters {

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
 // state is what a cluster said of itself, piece by piece: it may have changed
@@ -27,7 +28,8 @@ type state struct {
 	partitions []kadm.PartitionDetail // by topic and number
 	topics     int
 	moving     kadm.ListPartitionReassignmentsResponses
-	quorum     *quorum // nil if nobody can say
+	quorum     *quorum          // nil if nobody can say
+	fullDisks  []probe.FullDisk // set by health only
 }
 
 // broker is a node as clients see it.
@@ -198,6 +200,17 @@ func (s *state) find(id int32) (broker, bool) {
 		return broker{}, false
 	}
 	return s.brokers[i], true
+}
+
+// unfenced returns the ids of the brokers that serve clients.
+func (s *state) unfenced() []int32 {
+	var ids []int32
+	for _, b := range s.brokers {
+		if !b.fenced {
+			ids = append(ids, b.id)
+		}
+	}
+	return ids
 }
 
 // role is what a node is to the metadata log.

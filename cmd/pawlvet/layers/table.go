@@ -95,7 +95,7 @@ var may = map[string]string{
 	// Programs.
 	"cmd/pawl":                anything,
 	"cmd/pawl/cli":            anything,
-	"cmd/pawl/cluster":        "cmd/pawl/cli",
+	"cmd/pawl/cluster":        "broker/metadata cmd/pawl/cli",
 	"cmd/pawl/config":         "broker/metadata",
 	"cmd/pawl/dev":            "cmd/pawl/cli",
 	"cmd/pawl/offline":        anything,

@@ -1,0 +1,251 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+)
+
+// cleanupPolicy is what retention and compaction may do to a topic.
+type cleanupPolicy struct {
+	RetentionMillis int64 `json:"retention_ms"`    // or unlimited
+	RetentionBytes  int64 `json:"retention_bytes"` // or unlimited
+	Compact         bool  `json:"compact"`
+}
+
+const unlimited = -1
+
+var keepEverything = cleanupPolicy{RetentionMillis: unlimited, RetentionBytes: unlimited}
+
+// cleanupEstimate is what would happen to a partition if cleanup started now. The
+// amounts are upper bounds, since retention deletes whole segments only.
+type cleanupEstimate struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	cleanupPolicy
+	Records        int64 `json:"records"`
+	Bytes          int64 `json:"bytes"`
+	ExpiredRecords int64 `json:"expired_records"` // before the first one within retention.ms
+	ExcessBytes    int64 `json:"excess_bytes"`    // above retention.bytes
+	// Unknown is set if the offsets could not be read; any record may be affected.
+	Unknown bool `json:"unknown,omitempty"`
+}
+
+type topicPartition struct {
+	topic     string
+	partition int32
+}
+
+// Timestamps with a special meaning in ListOffsets.
+const latestOffset, earliestOffset = -1, -2
+
+// estimateCleanup lists the partitions that may lose records once cleanup starts.
+func (s *state) estimateCleanup(ctx context.Context, client *kgo.Client, now time.Time) ([]cleanupEstimate, error) {
+	policies, err := s.cleanupPolicies(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	sizes, err := s.logSizes(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	starts := s.listOffsets(ctx, client, func(string) int64 { return earliestOffset })
+	ends := s.listOffsets(ctx, client, func(string) int64 { return latestOffset })
+	retained := s.listOffsets(ctx, client, func(topic string) int64 {
+		if millis := policies[topic].RetentionMillis; millis != unlimited && millis <= now.UnixMilli() {
+			return now.UnixMilli() - millis
+		}
+		return earliestOffset
+	})
+	estimates := []cleanupEstimate{}
+	for _, p := range s.partitions {
+		key := topicPartition{p.Topic, p.Partition}
+		e := cleanupEstimate{Topic: p.Topic, Partition: p.Partition, cleanupPolicy: policies[p.Topic], Bytes: sizes[key]}
+		if e.cleanupPolicy == keepEverything {
+			continue
+		}
+		start, hasStart := starts[key]
+		end, hasEnd := ends[key]
+		first, hasFirst := retained[key]
+		if first < 0 { // no record is recent enough
+			first = end
+		}
+		if e.Unknown = !hasStart || !hasEnd || !hasFirst; !e.Unknown {
+			e.Records, e.ExpiredRecords = end-start, max(first-start, 0)
+		}
+		if e.RetentionBytes != unlimited {
+			e.ExcessBytes = max(e.Bytes-e.RetentionBytes, 0)
+		}
+		if e.Unknown || e.ExpiredRecords > 0 || e.ExcessBytes > 0 || e.Compact && e.Records > 0 {
+			estimates = append(estimates, e)
+		}
+	}
+	return estimates, nil
+}
+
+// cleanupPolicies returns each topic's strictest policy on any broker. Brokers may
+// have different defaults, and leadership may move.
+func (s *state) cleanupPolicies(ctx context.Context, client *kgo.Client) (map[string]cleanupPolicy, error) {
+	policies := map[string]cleanupPolicy{}
+	var resources []kmsg.DescribeConfigsRequestResource
+	for _, p := range s.partitions {
+		if _, seen := policies[p.Topic]; seen {
+			continue
+		}
+		policy := keepEverything
+		if p.Topic == metadata.ConsumerOffsets { // compact-only, whatever its configuration
+			policy.Compact = true
+		} else {
+			resources = append(resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic,
+				ResourceName: p.Topic, ConfigNames: []string{"cleanup.policy", "retention.ms", "retention.bytes"}})
+		}
+		policies[p.Topic] = policy
+	}
+	request := func() kmsg.Request { return &kmsg.DescribeConfigsRequest{Resources: resources} }
+	for _, r := range probe.Each[*kmsg.DescribeConfigsResponse](ctx, client, s.unfenced(), request) {
+		if r.Err != nil {
+			return nil, fmt.Errorf("topic configs of node %d: %w", r.Node, r.Err)
+		}
+		for _, topic := range r.Response.Resources {
+			policy := policies[topic.ResourceName]
+			if err := policy.tighten(topic); err != nil {
+				return nil, fmt.Errorf("configs of topic %s on node %d: %w", topic.ResourceName, r.Node, err)
+			}
+			policies[topic.ResourceName] = policy
+		}
+	}
+	return policies, nil
+}
+
+// tighten makes the policy at least as strict as a described configuration.
+func (p *cleanupPolicy) tighten(topic kmsg.DescribeConfigsResponseResource) error {
+	if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
+		return err
+	}
+	values := map[string]string{}
+	for _, c := range topic.Configs {
+		if c.Value != nil {
+			values[c.Name] = strings.TrimSpace(*c.Value)
+		}
+	}
+	p.Compact = p.Compact || strings.Contains(values["cleanup.policy"], "compact")
+	if !strings.Contains(values["cleanup.policy"], "delete") {
+		return nil
+	}
+	for key, limit := range map[string]*int64{"retention.ms": &p.RetentionMillis, "retention.bytes": &p.RetentionBytes} {
+		n, err := strconv.ParseInt(values[key], 10, 64)
+		if err != nil {
+			return fmt.Errorf("%s: %w", key, err)
+		}
+		if n >= 0 && (*limit == unlimited || n < *limit) {
+			*limit = n
+		}
+	}
+	return nil
+}
+
+// logSizes returns the size of each partition's largest replica, in bytes.
+func (s *state) logSizes(ctx context.Context, client *kgo.Client) (map[topicPartition]int64, error) {
+	sizes := map[topicPartition]int64{}
+	request := func() kmsg.Request { return kmsg.NewPtrDescribeLogDirsRequest() }
+	for _, r := range probe.Each[*kmsg.DescribeLogDirsResponse](ctx, client, s.unfenced(), request) {
+		if r.Err == nil {
+			r.Err = kerr.ErrorForCode(r.Response.ErrorCode)
+		}
+		if r.Err != nil {
+			return nil, fmt.Errorf("log sizes of node %d: %w", r.Node, r.Err)
+		}
+		for _, dir := range r.Response.Dirs {
+			for _, t := range dir.Topics {
+				for _, p := range t.Partitions {
+					key := topicPartition{t.Topic, p.Partition}
+					sizes[key] = max(sizes[key], p.Size)
+				}
+			}
+		}
+	}
+	return sizes, nil
+}
+
+// listOffsets looks up a timestamp in every partition. The result lacks the
+// partitions that have no leader or return an error.
+func (s *state) listOffsets(ctx context.Context, client *kgo.Client, timestamp func(topic string) int64) map[topicPartition]int64 {
+	req := kmsg.NewPtrListOffsetsRequest()
+	for _, p := range s.partitions {
+		if p.Leader < 0 {
+			continue
+		}
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
+		}
+		part := kmsg.NewListOffsetsRequestTopicPartition()
+		part.Partition, part.Timestamp = p.Partition, timestamp(p.Topic)
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, part)
+	}
+	offsets := map[topicPartition]int64{}
+	for _, shard := range client.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			continue
+		}
+		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range t.Partitions {
+				if p.ErrorCode == 0 {
+					offsets[topicPartition{t.Topic, p.Partition}] = p.Offset
+				}
+			}
+		}
+	}
+	return offsets
+}
+
+func (e cleanupEstimate) effects() string {
+	var effects []string
+	if e.Unknown {
+		effects = append(effects, "unknown: the offsets could not be read")
+	}
+	if e.ExpiredRecords > 0 {
+		effects = append(effects, fmt.Sprintf("up to %d records expire (retention.ms=%d)", e.ExpiredRecords, e.RetentionMillis))
+	}
+	if e.ExcessBytes > 0 {
+		effects = append(effects, fmt.Sprintf("up to %d bytes expire (retention.bytes=%d)", e.ExcessBytes, e.RetentionBytes))
+	}
+	if e.Compact {
+		effects = append(effects, "compacted to the latest record of each key")
+	}
+	return strings.Join(effects, "; ")
+}
+
+func printCleanup(w io.Writer, estimates []cleanupEstimate) {
+	fmt.Fprintln(w)
+	if len(estimates) == 0 {
+		fmt.Fprintln(w, "No records would expire or be compacted now.")
+	} else {
+		cli.Row(w, "PARTITION", "RECORDS", "BYTES", "AFTER THE UPGRADE")
+	}
+	for _, e := range estimates {
+		records := strconv.FormatInt(e.Records, 10)
+		if e.Unknown {
+			records = "-"
+		}
+		cli.Row(w, name(e.Topic, e.Partition), records, e.Bytes, e.effects())
+	}
+	fmt.Fprintln(w)
+	if slices.ContainsFunc(estimates, func(e cleanupEstimate) bool { return e.Topic == metadata.ConsumerOffsets }) {
+		fmt.Fprintf(w, "%s is always compacted; groups keep their committed offsets.\n", metadata.ConsumerOffsets)
+	}
+	fmt.Fprintln(w, `Records go on expiring as they age. To keep all records of a topic, run this before the upgrade:
+  pawl topic config TOPIC --set cleanup.policy=delete --set retention.ms=-1 --set retention.bytes=-1`)
+}

@@ -1,0 +1,189 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+)
+
+// errBlocked is the negative result of cluster upgrade.
+var errBlocked = errors.New("the upgrade is blocked")
+
+// upgradeResult is the output of cluster upgrade.
+type upgradeResult struct {
+	Feature  string                `json:"feature"`
+	From     metadata.FeatureLevel `json:"from"`
+	To       metadata.FeatureLevel `json:"to"`
+	DryRun   bool                  `json:"dry_run"`
+	Upgraded bool                  `json:"upgraded"`
+	Blockers []blocker             `json:"blockers"`
+	Cleanup  []cleanupEstimate     `json:"cleanup,omitzero"` // in a dry run
+}
+
+// blocker is a reason why the level cannot be raised.
+type blocker struct {
+	Node *int32 `json:"node,omitempty"` // nil if Text is the controller's message
+	Text string `json:"text"`
+}
+
+func upgrade(a *cli.App) *cobra.Command {
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use: "upgrade", Short: "Raise the cluster's feature level after a rolling upgrade", Args: cli.Positional(),
+		Long: `Raise the cluster's feature level to the newest that this program supports. Every node must be running
+and support it. This cannot be undone: afterwards no node can return to an older release.
+
+Level 2 starts retention and compaction, which delete records. --dry-run lists the affected partitions
+and changes nothing. Exits with 1 if a node blocks the upgrade.`,
+		Example: `  pawl cluster upgrade --dry-run
+  pawl cluster upgrade`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r := &upgradeResult{Feature: metadata.FeatureName, DryRun: dryRun, Blockers: []blocker{}}
+			err := a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				if err := r.run(ctx, client, a.LimitMillis()); err != nil {
+					return err
+				}
+				return a.Print(r, r.print)
+			})
+			if err != nil || len(r.Blockers) == 0 {
+				return err
+			}
+			var reasons []string
+			for _, b := range r.Blockers {
+				reasons = append(reasons, b.Text)
+			}
+			return fmt.Errorf("%w: %s", errBlocked, strings.Join(reasons, "; "))
+		},
+	}
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check the nodes and list what would be deleted, without changing anything")
+	return cmd
+}
+
+func (r *upgradeResult) run(ctx context.Context, client *kgo.Client, timeoutMillis int32) error {
+	s, err := look(ctx, client)
+	if err != nil {
+		return err
+	}
+	levels := s.featureLevels(ctx, client)
+	r.From = max(levels.finalized, metadata.LevelBase)
+	r.To = max(r.From, metadata.NewestLevel)
+	if r.From == r.To {
+		return nil
+	}
+	// The controller checks the nodes too, but an old one does not know the request.
+	for _, b := range s.brokers {
+		switch level, responded := levels.supported[b.id]; {
+		case b.fenced:
+			r.Blockers = append(r.Blockers, blocker{&b.id, fmt.Sprintf("node %d is down (start it, or remove it with pawl cluster unregister)", b.id)})
+		case responded && level < r.To:
+			r.Blockers = append(r.Blockers, blocker{&b.id, fmt.Sprintf("node %d supports at most level %d (restart it with this release)", b.id, level)})
+		}
+	}
+	if len(r.Blockers) == 0 {
+		if err := r.updateFeatures(ctx, client, timeoutMillis); err != nil {
+			return err
+		}
+	}
+	if r.DryRun && r.From < metadata.LevelCleanup {
+		r.Cleanup, err = s.estimateCleanup(ctx, client, time.Now())
+	}
+	return err
+}
+
+func (r *upgradeResult) updateFeatures(ctx context.Context, client *kgo.Client, timeoutMillis int32) error {
+	const upgradeOnly = 1
+	req := kmsg.NewPtrUpdateFeaturesRequest()
+	req.TimeoutMillis, req.ValidateOnly = timeoutMillis, r.DryRun
+	req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: r.Feature, MaxVersionLevel: int16(r.To), UpgradeType: upgradeOnly}}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	switch err := kerr.ErrorForCode(resp.ErrorCode); {
+	case err == nil:
+		r.Upgraded = !r.DryRun
+	case resp.ErrorMessage == nil:
+		return err
+	case errors.Is(err, kerr.InvalidUpdateVersion):
+		r.Blockers = append(r.Blockers, blocker{Text: *resp.ErrorMessage})
+	default:
+		return fmt.Errorf("%w (%s)", err, *resp.ErrorMessage)
+	}
+	return nil
+}
+
+func (r *upgradeResult) print(w io.Writer) {
+	switch {
+	case r.From == r.To:
+		fmt.Fprintf(w, "%s is already %d\n", r.Feature, r.From)
+	case r.Upgraded:
+		fmt.Fprintf(w, "raised %s from %d to %d\n", r.Feature, r.From, r.To)
+	case len(r.Blockers) > 0:
+		fmt.Fprintf(w, "%s cannot be raised from %d to %d yet\n", r.Feature, r.From, r.To)
+	default:
+		fmt.Fprintf(w, "dry run: %s can be raised from %d to %d\n", r.Feature, r.From, r.To)
+	}
+	if r.Cleanup != nil {
+		printCleanup(w, r.Cleanup)
+	}
+}
+
+// featureLevels is what the brokers report in ApiVersions.
+type featureLevels struct {
+	finalized metadata.FeatureLevel           // zero if no broker reports one
+	supported map[int32]metadata.FeatureLevel // by broker, if it responded
+}
+
+func (s *state) featureLevels(ctx context.Context, client *kgo.Client) featureLevels {
+	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
+	defer cancel()
+	results := probe.Each[*kmsg.ApiVersionsResponse](ctx, client, s.unfenced(), func() kmsg.Request {
+		return &kmsg.ApiVersionsRequest{ClientSoftwareName: "pawl", ClientSoftwareVersion: "unknown"}
+	})
+	levels := featureLevels{supported: map[int32]metadata.FeatureLevel{}}
+	for _, r := range results {
+		if r.Err != nil || r.Response.ErrorCode != 0 {
+			continue
+		}
+		levels.supported[r.Node] = metadata.LevelBase
+		for _, f := range r.Response.SupportedFeatures {
+			if f.Name == metadata.FeatureName {
+				levels.supported[r.Node] = metadata.FeatureLevel(f.MaxVersion)
+			}
+		}
+		for _, f := range r.Response.FinalizedFeatures {
+			if f.Name == metadata.FeatureName {
+				levels.finalized = max(levels.finalized, metadata.FeatureLevel(f.MaxVersionLevel))
+			}
+		}
+	}
+	return levels
+}
+
+// notices returns a notice if a broker supports a higher level than the cluster's.
+func (l featureLevels) notices() []problem {
+	newest := l.finalized
+	for _, level := range l.supported {
+		newest = max(newest, level)
+	}
+	if l.finalized == 0 || newest == l.finalized {
+		return []problem{}
+	}
+	text := fmt.Sprintf("upgrade pending from %s %d to %d", metadata.FeatureName, l.finalized, newest)
+	if l.finalized < metadata.LevelCleanup {
+		text += ", so retention and compaction are off"
+	}
+	return []problem{{Kind: upgradePending, Text: text + ": see pawl cluster upgrade --dry-run"}}
+}

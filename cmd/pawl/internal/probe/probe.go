@@ -1,0 +1,74 @@
+// Package probe asks individual brokers about their own state.
+package probe
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Timeout limits a probe that only adds detail to a command's result, so that an
+// unresponsive broker does not hold the command up.
+const Timeout = 2 * time.Second
+
+// Result is one broker's response, or why there is none.
+type Result[R kmsg.Response] struct {
+	Node     int32
+	Response R
+	Err      error
+}
+
+// Each sends a request to each node concurrently and returns the results in the
+// order of nodes. R must be the request's response type.
+func Each[R kmsg.Response](ctx context.Context, client *kgo.Client, nodes []int32, newRequest func() kmsg.Request) []Result[R] {
+	results := make([]Result[R], len(nodes))
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		wg.Go(func() {
+			resp, err := client.Broker(int(node)).Request(ctx, newRequest())
+			results[i] = Result[R]{Node: node, Err: err}
+			if err == nil {
+				results[i].Response = resp.(R)
+			}
+		})
+	}
+	wg.Wait()
+	return results
+}
+
+// FullDisk is a data directory without space for produced records.
+type FullDisk struct {
+	Node int32
+	Dir  string
+}
+
+// String describes the problem and the remedies.
+func (d FullDisk) String() string {
+	return fmt.Sprintf("disk full on node %d (%s): add space, lower a topic's retention.ms or retention.bytes, "+
+		"or use pawl topic trim or pawl topic delete; writes resume without a restart", d.Node, d.Dir)
+}
+
+// FullDisks returns the full disks of those nodes that respond within Timeout.
+func FullDisks(ctx context.Context, client *kgo.Client, nodes []int32) []FullDisk {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	results := Each[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, func() kmsg.Request {
+		return &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}} // nil would list every partition
+	})
+	var full []FullDisk
+	for _, r := range results {
+		if r.Err != nil {
+			continue
+		}
+		for _, dir := range r.Response.Dirs {
+			if dir.ErrorCode == 0 && dir.UsableBytes == 0 { // -1 if unknown
+				full = append(full, FullDisk{r.Node, dir.Dir})
+			}
+		}
+	}
+	return full
+}
