@@ -138,8 +138,11 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 		return err
 	}
 	defer client.CloseAllowingRebalance()
-	p := &printer{app: a, client: client, topic: topic, flags: f, layout: layout, ends: remaining,
+	p := &printer{app: a, client: client, topic: topic, flags: f, layout: layout, ends: remaining, next: map[int32]int64{},
 		out: bufio.NewWriterSize(a.Out, 64<<10)}
+	for partition := range remaining {
+		p.next[partition] = starts[partition].EpochOffset().Offset
+	}
 	return p.run(ctx)
 }
 
@@ -206,6 +209,7 @@ type printer struct {
 	flags   consumeFlags
 	layout  format
 	ends    map[int32]int64 // partitions that have not reached their end
+	next    map[int32]int64 // the first offset of each that has not been consumed
 	out     *bufio.Writer
 	printed int64
 	line    []byte
@@ -217,7 +221,7 @@ func (p *printer) run(ctx context.Context) error {
 		if p.app.timeout.given {
 			poll, cancel = context.WithTimeout(ctx, p.app.timeout.Duration)
 		}
-		fetches := p.client.PollFetches(poll)
+		fetches := p.poll(ctx, poll)
 		cancel()
 		done, err := p.print(fetches)
 		if flushErr := p.out.Flush(); err == nil {
@@ -267,8 +271,9 @@ func (p *printer) print(fetches kgo.Fetches) (done bool, err error) {
 			if !ok {
 				continue
 			}
+			p.next[r.Partition] = r.Offset + 1
 			if r.Offset+1 >= end {
-				delete(p.ends, r.Partition)
+				p.finish(r.Partition)
 			}
 			if r.Offset >= end || r.Attrs.IsControl() {
 				continue

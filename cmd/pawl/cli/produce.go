@@ -16,7 +16,10 @@ import (
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
 type produceFlags struct {
@@ -143,8 +146,9 @@ type produced struct {
 	// between them.
 	Partitions map[int32]*span `json:"partitions"`
 
-	mu     sync.Mutex
-	failed error // the first
+	mu              sync.Mutex
+	failed          error // the first
+	failedPartition int32
 }
 
 type span struct {
@@ -157,7 +161,7 @@ func (p *produced) acknowledge(r *kgo.Record, err error) {
 	defer p.mu.Unlock()
 	if err != nil {
 		if p.failed == nil {
-			p.failed = err
+			p.failed, p.failedPartition = err, r.Partition
 		}
 		return
 	}
@@ -225,7 +229,8 @@ func (a *App) produceLines(ctx context.Context, topic string, in io.Reader, f pr
 	})
 	flushErr := client.Flush(ctx)
 	if err := result.err(); err != nil {
-		return fmt.Errorf("%s acknowledged before: %w", count(result.Records, "record"), a.explain(err, topic))
+		err = a.explainProduce(ctx, client, err, topic, result.failedPartition)
+		return fmt.Errorf("%s acknowledged before: %w", count(result.Records, "record"), err)
 	}
 	if err := errors.Join(readErr, flushErr); err != nil {
 		return err
@@ -234,6 +239,22 @@ func (a *App) produceLines(ctx context.Context, topic string, in io.Reader, f pr
 		fmt.Fprintf(w, "produced %s, %s, to topic %s\n",
 			count(result.Records, "record"), count(result.Bytes, "byte"), topic)
 	})
+}
+
+// explainProduce is explain for a record that failed. The client retries storage
+// errors until the record times out and drops the broker's message, so the in-sync
+// replicas are asked whether a disk is full.
+func (a *App) explainProduce(ctx context.Context, client *kgo.Client, err error, topic string, partition int32) error {
+	if errors.Is(err, kgo.ErrRecordTimeout) || errors.Is(err, kerr.KafkaStorageError) {
+		ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
+		defer cancel()
+		if detail, err := lookup(ctx, a.Admin(client), topic); err == nil {
+			if full := probe.FullDisks(ctx, client, detail.Partitions[partition].ISR); len(full) > 0 {
+				return fmt.Errorf("topic %s: partition %d: %v", topic, partition, full[0])
+			}
+		}
+	}
+	return a.explain(err, topic)
 }
 
 // eachLine calls f with every line, without its end, numbered from 1.

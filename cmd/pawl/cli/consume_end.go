@@ -1,0 +1,97 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// endCheckAfter is how long --until-end waits for a record before it checks
+	// whether any are left.
+	endCheckAfter = 500 * time.Millisecond
+	// endCheckBytes is the size of that check's fetches.
+	endCheckBytes = 64 << 10
+)
+
+// poll waits for records until wait, which derives from ctx, is done. With
+// --until-end it also returns once no records are left.
+func (p *printer) poll(ctx, wait context.Context) kgo.Fetches {
+	if !p.flags.untilEnd {
+		return p.client.PollFetches(wait)
+	}
+	for {
+		brief, cancel := context.WithTimeout(wait, endCheckAfter)
+		fetches := p.client.PollFetches(brief)
+		cancel()
+		if fetches.NumRecords() > 0 || len(fetches) > 0 && !errors.Is(fetches.Err0(), context.DeadlineExceeded) {
+			return fetches
+		}
+		p.finishEmptyTails(ctx)
+		if len(p.ends) == 0 || wait.Err() != nil {
+			return p.client.PollFetches(nil) //lint:ignore SA1012 a nil context returns what arrived during the check
+		}
+	}
+}
+
+// finish stops consuming a partition that has reached its end.
+func (p *printer) finish(partition int32) {
+	delete(p.ends, partition)
+	p.client.PauseFetchPartitions(map[string][]int32{p.topic: {partition}})
+}
+
+// finishEmptyTails finishes the partitions whose remaining offsets have lost their
+// records to compaction or retention. The consumer skips such offsets without
+// reporting its position. After an error the partition is left to the next call;
+// the consumer reports the errors that last.
+func (p *printer) finishEmptyTails(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, p.app.timeout.Duration)
+	defer cancel()
+	admin := p.app.Admin(p.client)
+	topic, err := lookup(ctx, admin, p.topic)
+	if err != nil {
+		return
+	}
+	starts, err := admin.ListStartOffsets(ctx, p.topic)
+	if err != nil {
+		return
+	}
+	for partition, end := range p.ends {
+		offset := max(p.next[partition], starts[p.topic][partition].Offset)
+		for offset < end {
+			next, err := p.skipEmpty(ctx, topic, partition, offset)
+			if err != nil || next <= offset {
+				return
+			}
+			offset = next
+		}
+		p.finish(partition)
+	}
+}
+
+// skipEmpty fetches once and returns the first offset, at or after the given one,
+// that may hold a record.
+func (p *printer) skipEmpty(ctx context.Context, topic kadm.TopicDetail, partition int32, offset int64) (int64, error) {
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.Partition, part.FetchOffset, part.PartitionMaxBytes = partition, offset, endCheckBytes
+	req := kmsg.NewPtrFetchRequest()
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic.Topic, TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	resp, err := req.RequestWith(ctx, p.client.Broker(int(topic.Partitions[partition].Leader)))
+	if err != nil {
+		return 0, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return 0, errors.Join(errors.New("the fetch response lacks the partition"), kerr.ErrorForCode(resp.ErrorCode))
+	}
+	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset, Topic: topic.Topic, Partition: partition},
+		&resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+	if len(fetched.Records) > 0 {
+		next = fetched.Records[0].Offset
+	}
+	return next, fetched.Err
+}
