@@ -1,0 +1,177 @@
+package testcluster
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Client returns a client that is closed when the test ends. By default it
+// produces uncompressed records to the partitions that they name.
+func (c *Cluster) Client(opts ...kgo.Opt) *kgo.Client {
+	c.t.Helper()
+	client, err := kgo.NewClient(append([]kgo.Opt{
+		kgo.WithContext(c.t.Context()), kgo.SeedBrokers(c.Addrs()...), kgo.MetadataMinAge(100 * time.Millisecond),
+		kgo.RetryBackoffFn(func(tries int) time.Duration { return time.Duration(min(tries, 10)) * 50 * time.Millisecond }),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
+	}, opts...)...)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(client.Close)
+	return client
+}
+
+// CreateTopic creates a topic with replicas on all nodes and waits until every
+// node knows it. Each config is key=value.
+func (c *Cluster) CreateTopic(name string, partitions int, configs ...string) {
+	c.t.Helper()
+	values := map[string]*string{}
+	for _, config := range configs {
+		key, value, _ := strings.Cut(config, "=")
+		values[key] = &value
+	}
+	admin := kadm.NewClient(c.Client())
+	defer admin.Close()
+	Await(c.t, func() error {
+		_, err := admin.CreateTopic(c.t.Context(), int32(partitions), int16(len(c.Nodes)), values, name)
+		if errors.Is(err, kerr.TopicAlreadyExists) { // an earlier attempt succeeded
+			return nil
+		}
+		return err
+	})
+	c.AwaitInSync(name)
+}
+
+// DeleteTopic deletes a topic.
+func (c *Cluster) DeleteTopic(name string) {
+	c.t.Helper()
+	admin := kadm.NewClient(c.Client())
+	defer admin.Close()
+	Await(c.t, func() error {
+		_, err := admin.DeleteTopic(c.t.Context(), name)
+		if errors.Is(err, kerr.UnknownTopicOrPartition) { // an earlier attempt succeeded
+			return nil
+		}
+		return err
+	})
+}
+
+// Log is what a consumer reads from a partition with offsets [Start, End).
+type Log struct {
+	Start, End int64
+	Records    []*kgo.Record
+	Bytes      int64     // of the fetched batches
+	ReadAt     time.Time // just after Start was listed
+}
+
+// Read returns the contents of each partition of a topic. It starts a partition
+// again if its leader changes or retention overtakes the read.
+func (c *Cluster) Read(topic string) (logs []Log) {
+	c.t.Helper()
+	client := c.Client()
+	defer client.Close()
+	admin := kadm.NewClient(client)
+	Await(c.t, func() error {
+		topics, topicsErr := admin.ListTopicsWithInternal(c.t.Context(), topic)
+		starts, startsErr := admin.ListStartOffsets(c.t.Context(), topic)
+		if err := cmp.Or(topicsErr, topics.Error(), startsErr, starts.Error()); err != nil {
+			return fmt.Errorf("read %s: %w", topic, err)
+		}
+		readAt := time.Now()
+		for _, p := range topics[topic].Partitions.Sorted()[len(logs):] {
+			log, err := c.readPartition(client, topics[topic].ID, p, starts[topic][p.Partition].Offset)
+			if err != nil {
+				return fmt.Errorf("read %s/%d: %w", topic, p.Partition, err)
+			}
+			log.ReadAt = readAt
+			logs = append(logs, log)
+		}
+		return nil
+	})
+	return logs
+}
+
+// readPartition uses plain Fetch requests, because a polling consumer cannot tell
+// that it has reached the end of a log whose last records were removed.
+func (c *Cluster) readPartition(client *kgo.Client, id kadm.TopicID, p kadm.PartitionDetail, start int64) (Log, error) {
+	log := Log{Start: start, End: start}
+	for {
+		want := kmsg.NewFetchRequestTopicPartition()
+		want.Partition, want.FetchOffset, want.PartitionMaxBytes = p.Partition, log.End, 4<<20
+		req := kmsg.NewPtrFetchRequest()
+		req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{want}}}
+		resp, err := req.RequestWith(c.t.Context(), client.Broker(int(p.Leader)))
+		if err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+		}
+		if err != nil {
+			return Log{}, err
+		}
+		opts := kgo.ProcessFetchPartitionOpts{Topic: p.Topic, Partition: p.Partition, Offset: log.End}
+		got, next := kgo.ProcessFetchPartition(opts, &resp.Topics[0].Partitions[0], decompressor, nil)
+		if got.Err != nil {
+			return Log{}, got.Err
+		}
+		log.Records, log.End = append(log.Records, got.Records...), next
+		log.Bytes += int64(len(resp.Topics[0].Partitions[0].RecordBatches))
+		if next >= got.HighWatermark {
+			return log, nil
+		}
+		if next == want.FetchOffset {
+			return Log{}, fmt.Errorf("no progress at offset %d, below the high watermark %d", next, got.HighWatermark)
+		}
+	}
+}
+
+var decompressor = kgo.DefaultDecompressor()
+
+// Produce sends one batch to the node with acks=all and returns the response,
+// without the retries and sequence numbering of a producer.
+func (c *Cluster) Produce(n *Node, topic string, partition int32, batch []byte) kmsg.ProduceResponseTopicPartition {
+	c.t.Helper()
+	client := c.Client(kgo.ProduceRequestTimeout(Timeout))
+	defer client.Close()
+	topics, err := kadm.NewClient(client).ListTopics(c.t.Context(), topic)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	req := kmsg.NewPtrProduceRequest()
+	req.Acks, req.TimeoutMillis = -1, int32(Timeout.Milliseconds())
+	req.Topics = []kmsg.ProduceRequestTopic{{
+		Topic: topic, TopicID: topics[topic].ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: batch}},
+	}}
+	resp, err := req.RequestWith(c.t.Context(), client.Broker(int(n.ID)))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return resp.Topics[0].Partitions[0]
+}
+
+// Leader returns the node that leads a partition, once there is one.
+func (c *Cluster) Leader(topic string, partition int32) *Node {
+	c.t.Helper()
+	return c.Nodes[c.AwaitPartition(topic, partition, func(kadm.PartitionDetail) bool { return true }).Leader-1]
+}
+
+// AwaitPartition waits until a partition has a leader and satisfies ok.
+func (c *Cluster) AwaitPartition(topic string, partition int32, ok func(kadm.PartitionDetail) bool) (p kadm.PartitionDetail) {
+	c.t.Helper()
+	admin := kadm.NewClient(c.Client())
+	defer admin.Close()
+	Await(c.t, func() error {
+		topics, err := admin.ListTopics(c.t.Context(), topic)
+		if p = topics[topic].Partitions[partition]; err == nil && (p.Leader < 1 || !ok(p)) {
+			err = fmt.Errorf("%s/%d has leader %d and ISR %v", topic, partition, p.Leader, p.ISR)
+		}
+		return err
+	})
+	return p
+}

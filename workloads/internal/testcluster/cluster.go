@@ -1,0 +1,125 @@
+// Package testcluster runs clusters of real pawl processes for tests.
+package testcluster
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Build compiles pawl from the source tree that contains dir and returns the path
+// of the binary.
+func Build(t testing.TB, dir string) string {
+	t.Helper()
+	binary := filepath.Join(t.TempDir(), "pawl")
+	cmd := exec.Command("go", "build", "-o", binary, "github.com/pawlbroker/pawl/cmd/pawl")
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build pawl in %s: %v\n%s", dir, err, out)
+	}
+	return binary
+}
+
+// Cluster is a set of nodes, all of them voters. Its methods fail the test on
+// errors that they do not return.
+type Cluster struct {
+	Nodes []*Node
+
+	t   testing.TB
+	cli string // the binary that Run uses
+}
+
+// New configures a cluster without starting it. Each setting is key=value. The
+// nodes are killed when the test ends.
+func New(t testing.TB, binary string, size int, settings ...string) *Cluster {
+	c := &Cluster{t: t, cli: binary}
+	var voters []string
+	for id := 1; id <= size; id++ {
+		c.Nodes = append(c.Nodes, newNode(t, int32(id), binary))
+		voters = append(voters, fmt.Sprintf("%d@%s", id, FreeAddress(t)))
+	}
+	for _, n := range c.Nodes {
+		n.Settings = []string{"offsets.topic.num.partitions=3", "group.initial.rebalance.delay.ms=0", "group.consumer.heartbeat.interval.ms=500"}
+		if size > 1 {
+			n.Settings = append(n.Settings, "controller.quorum.voters="+strings.Join(voters, ","), "min.insync.replicas=2")
+		}
+		n.Settings = append(n.Settings, settings...)
+	}
+	return c
+}
+
+// Start starts all nodes and waits until they serve.
+func (c *Cluster) Start() {
+	c.t.Helper()
+	for _, n := range c.Nodes {
+		n.launch()
+	}
+	for _, n := range c.Nodes {
+		n.awaitReady()
+	}
+}
+
+// StopAndCheck stops all nodes cleanly and runs `pawl check` on their directories.
+func (c *Cluster) StopAndCheck() {
+	c.t.Helper()
+	for _, n := range c.Nodes {
+		n.terminate()
+	}
+	for _, n := range c.Nodes {
+		n.awaitCleanExit()
+		c.MustRun("check", "--data-dir", n.Dir)
+	}
+}
+
+// Addrs returns the client addresses of all nodes.
+func (c *Cluster) Addrs() (addrs []string) {
+	for _, n := range c.Nodes {
+		addrs = append(addrs, n.Addr)
+	}
+	return addrs
+}
+
+// Run runs a pawl command against the cluster and returns its combined output.
+func (c *Cluster) Run(args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(c.t.Context(), Timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, c.cli, args...)
+	cmd.Env = append(cmd.Environ(), "PAWL_BROKERS="+strings.Join(c.Addrs(), ","))
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// MustRun is Run for a command that must succeed.
+func (c *Cluster) MustRun(args ...string) string {
+	c.t.Helper()
+	out, err := c.Run(args...)
+	if err != nil {
+		c.t.Fatalf("pawl %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return out
+}
+
+// AwaitOutput repeats a command until its output contains text.
+func (c *Cluster) AwaitOutput(text string, args ...string) {
+	c.t.Helper()
+	Await(c.t, func() error {
+		if out, err := c.Run(args...); !strings.Contains(out, text) {
+			return fmt.Errorf("pawl %s does not print %q: %v\n%s", strings.Join(args, " "), text, err, out)
+		}
+		return nil
+	})
+}
+
+// AwaitInSync waits for InSync on all nodes.
+func (c *Cluster) AwaitInSync(topics ...string) {
+	c.t.Helper()
+	Await(c.t, func() error {
+		for _, n := range c.Nodes {
+			n.mustBeRunning()
+		}
+		return InSync(c.t.Context(), c.Addrs(), topics...)
+	})
+}

@@ -1,0 +1,166 @@
+package testcluster
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// Node is one `pawl serve`, which keeps its address and directory across restarts.
+type Node struct {
+	ID   int32
+	Addr string
+	Dir  string
+
+	// These take effect at the next start.
+	Binary       string
+	Settings     []string // key=value; a later one overrides an earlier one
+	MaxOpenFiles int      // as in ulimit -n; 0 inherits the test's limit
+
+	t       testing.TB
+	logDir  string
+	starts  int
+	cmd     *exec.Cmd     // the latest process
+	exited  chan struct{} // closed when cmd has exited
+	livePID atomic.Int64
+}
+
+func newNode(t testing.TB, id int32, binary string) *Node {
+	n := &Node{ID: id, Addr: FreeAddress(t), Dir: t.TempDir(), Binary: binary, t: t, logDir: t.ArtifactDir()}
+	t.Cleanup(func() {
+		if n.cmd == nil {
+			return
+		}
+		n.cmd.Process.Kill() // fails if it has exited
+		<-n.exited
+		if log := n.Log(); t.Failed() {
+			t.Logf("end of the log of node %d (go test -artifacts keeps all logs):\n%s", id, log[max(0, len(log)-4000):])
+		}
+	})
+	return n
+}
+
+// Start starts the node and waits until it serves.
+func (n *Node) Start() {
+	n.t.Helper()
+	n.launch()
+	n.awaitReady()
+}
+
+// RunUntilExit starts a node that is expected to fail and returns its exit code.
+func (n *Node) RunUntilExit() int {
+	n.t.Helper()
+	n.launch()
+	return n.awaitExit()
+}
+
+// Stop shuts the node down cleanly.
+func (n *Node) Stop() {
+	n.t.Helper()
+	n.terminate()
+	n.awaitCleanExit()
+}
+
+// Kill ends the node with SIGKILL.
+func (n *Node) Kill() {
+	n.t.Helper()
+	n.signal(syscall.SIGKILL)
+	n.awaitExit()
+}
+
+// PID returns the process id, or 0 while the node is down. Unlike the other
+// methods it may be called from any goroutine.
+func (n *Node) PID() int { return int(n.livePID.Load()) }
+
+// Log returns the output of the latest process.
+func (n *Node) Log() string {
+	log, err := os.ReadFile(n.logPath())
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return string(log)
+}
+
+func (n *Node) logPath() string {
+	return filepath.Join(n.logDir, fmt.Sprintf("node%d-start%02d.log", n.ID, n.starts))
+}
+
+func (n *Node) launch() {
+	n.t.Helper()
+	args := []string{n.Binary, "serve", "--node-id", fmt.Sprint(n.ID), "--data-dir", n.Dir, "--listen", n.Addr, "--http="}
+	for _, setting := range n.Settings {
+		args = append(args, "--set", setting)
+	}
+	if n.MaxOpenFiles > 0 {
+		args = append([]string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, n.MaxOpenFiles), "sh"}, args...)
+	}
+	n.starts++
+	log, err := os.Create(n.logPath())
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	defer log.Close()
+	cmd, exited := exec.Command(args[0], args[1:]...), make(chan struct{})
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, processAttributes()
+	if err := cmd.Start(); err != nil {
+		n.t.Fatal(err)
+	}
+	n.cmd, n.exited = cmd, exited
+	n.livePID.Store(int64(cmd.Process.Pid))
+	go func() {
+		cmd.Wait() // the result is in cmd.ProcessState
+		n.livePID.Store(0)
+		close(exited)
+	}()
+}
+
+func (n *Node) awaitReady() {
+	n.t.Helper()
+	Await(n.t, func() error {
+		n.mustBeRunning()
+		if !strings.Contains(n.Log(), "\nready\n") {
+			return fmt.Errorf("node %d is not ready", n.ID)
+		}
+		return nil
+	})
+}
+
+func (n *Node) mustBeRunning() {
+	n.t.Helper()
+	if n.PID() == 0 {
+		n.t.Fatalf("node %d is not running: %v", n.ID, n.cmd.ProcessState)
+	}
+}
+
+func (n *Node) terminate() { n.signal(syscall.SIGTERM) }
+
+func (n *Node) signal(sig os.Signal) {
+	n.t.Helper()
+	n.mustBeRunning()
+	if err := n.cmd.Process.Signal(sig); err != nil {
+		n.t.Fatalf("node %d: %v", n.ID, err)
+	}
+}
+
+func (n *Node) awaitExit() int {
+	n.t.Helper()
+	select {
+	case <-n.exited:
+	case <-time.After(Timeout):
+		n.t.Fatalf("node %d does not exit", n.ID)
+	}
+	return n.cmd.ProcessState.ExitCode()
+}
+
+func (n *Node) awaitCleanExit() {
+	n.t.Helper()
+	if n.awaitExit() != 0 {
+		n.t.Fatalf("node %d did not stop cleanly: %v", n.ID, n.cmd.ProcessState)
+	}
+}
