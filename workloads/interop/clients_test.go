@@ -26,6 +26,34 @@ func build(t *testing.T, module string) (program string) {
 	return program
 }
 
+const kafkaJS = "kafkajs@2.2.4"
+
+var kafkaPythonVersions = []string{"2.0.2", "3.0.13"}
+
+// installKafkaPython returns the environment in which Python finds that version.
+func installKafkaPython(t *testing.T, version string) (env []string) {
+	t.Helper()
+	need(t, "python3", "it is a library for Python")
+	dir := t.TempDir()
+	command{args: []string{
+		"python3", "-m", "pip", "install", "--quiet", "--target", dir, "kafka-python==" + version, "lz4", "python-snappy", "zstandard",
+	}}.output(t)
+	return []string{"PYTHONPATH=" + dir}
+}
+
+// installNodeModule returns the environment in which the scripts find the module.
+func installNodeModule(t *testing.T, module string) (env []string) {
+	t.Helper()
+	need(t, "node", "it is a library for Node.js")
+	need(t, "npm", "the library is fetched with npm")
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "package.json"), []byte("{}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	command{dir: dir, args: []string{"npm", "install", "--prefix", dir, "--no-audit", "--no-fund", "--silent", module}}.output(t)
+	return []string{"MODULES=" + dir}
+}
+
 // TestGoClients of which pawl has no need itself.
 func TestGoClients(t *testing.T) {
 	program := build(t, "clients")
@@ -70,15 +98,9 @@ func TestLibrdkafka(t *testing.T) {
 // TestKafkaPython in its last version, and in the one that Debian has and that
 // guesses the broker's version from the ranges it names.
 func TestKafkaPython(t *testing.T) {
-	need(t, "python3", "it is a library for Python")
-	for _, version := range []string{"2.0.2", "3.0.13"} {
+	for _, version := range kafkaPythonVersions {
 		t.Run(version, func(t *testing.T) {
-			dir := t.TempDir()
-			command{args: []string{
-				"python3", "-m", "pip", "install", "--quiet", "--target", dir, "kafka-python==" + version, "lz4", "python-snappy", "zstandard",
-			}}.output(t)
-			addr := serve(t)
-			env := []string{"PYTHONPATH=" + dir}
+			env, addr := installKafkaPython(t, version), serve(t)
 			play(t, addr, command{env: env, args: []string{"python3", "testdata/kafka_python.py", addr, "python"}})
 			for _, strategy := range []string{"range", "roundrobin"} {
 				t.Run("group "+strategy, func(t *testing.T) {
@@ -93,17 +115,10 @@ func TestKafkaPython(t *testing.T) {
 
 // TestNodeClients: @platformatic/kafka 1.35 is the last that runs on Node.js 20.
 func TestNodeClients(t *testing.T) {
-	need(t, "node", "these are libraries for Node.js")
-	need(t, "npm", "the libraries come by it")
-	for script, module := range map[string]string{"kafkajs.mjs": "kafkajs@2.2.4", "platformatic.mjs": "@platformatic/kafka@1.35.0"} {
+	for script, module := range map[string]string{"kafkajs.mjs": kafkaJS, "platformatic.mjs": "@platformatic/kafka@1.35.0"} {
 		t.Run(module, func(t *testing.T) {
-			dir := t.TempDir()
-			if err := os.WriteFile(filepath.Join(dir, "package.json"), []byte("{}"), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			command{dir: dir, args: []string{"npm", "install", "--prefix", dir, "--no-audit", "--no-fund", "--silent", module}}.output(t)
 			addr := serve(t)
-			env, program := []string{"MODULES=" + dir}, filepath.Join("testdata", script)
+			env, program := installNodeModule(t, module), filepath.Join("testdata", script)
 			play(t, addr, command{env: env, args: []string{"node", program, addr, "node"}})
 			protocols := []string{"classic"}
 			if script == "platformatic.mjs" {

@@ -12,6 +12,7 @@
 //   - clients: sarama and kafka-go, a module of its own
 //   - librdkafka: confluent-kafka-go, a module of its own that needs cgo
 //   - testdata/*.py, testdata/*.mjs: Python and Node.js
+//   - testdata/java: Apache Kafka's own consumer, which needs a JDK and Maven
 //   - kcat, which the machine must have
 //
 // Such a program gets the broker's address and a name that begins its topics'
@@ -27,4 +28,9 @@
 //	got PARTITION OFFSET
 //
 // until its stdin ends; then it leaves.
+//
+// A reader is given ADDRESS TOPIC FROM LAST FETCH_BYTES. It prints the records of
+// partition 0 from offset FROM through LAST, with NULL as a tombstone's value:
+//
+//	OFFSET TIMESTAMP KEY VALUE
 package interop

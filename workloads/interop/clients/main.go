@@ -9,6 +9,13 @@ import (
 )
 
 func main() {
+	if len(os.Args) > 2 && os.Args[1] == "read" {
+		if err := read(os.Args[2], os.Args[3:]); err != nil {
+			fmt.Fprintf(os.Stderr, "%v: %v\n", os.Args[1:], err)
+			os.Exit(1)
+		}
+		return
+	}
 	if len(os.Args) > 2 && os.Args[1] == "member" {
 		if err := member(os.Args[2:]); err != nil {
 			fmt.Fprintf(os.Stderr, "%v: %v\n", os.Args[1:], err)
@@ -17,7 +24,8 @@ func main() {
 		return
 	}
 	if len(os.Args) != 4 {
-		fmt.Fprintln(os.Stderr, "usage: clients sarama|kafka-go ADDRESS PREFIX\n       clients member sarama|kafka-go ADDRESS TOPIC GROUP STRATEGY [VERSION]")
+		fmt.Fprintln(os.Stderr, "usage: clients sarama|kafka-go ADDRESS PREFIX\n       clients member sarama|kafka-go ADDRESS TOPIC GROUP STRATEGY [VERSION]\n"+
+			"       clients read sarama|kafka-go ADDRESS TOPIC FROM LAST FETCH_BYTES")
 		os.Exit(2)
 	}
 	run := map[string]func(addr, prefix string) error{"sarama": runSarama, "kafka-go": runKafkaGo}[os.Args[1]]

@@ -1,0 +1,74 @@
+//go:build interop
+
+package interop
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// TestCompactedTopic has each client read compacted logs, from removed offsets
+// too, with a normal fetch size and with one smaller than any batch.
+func TestCompactedTopic(t *testing.T) {
+	addr := serve(t, "--set", "log.cleaner.backoff.ms=100", "--set", "log.retention.check.interval.ms=100", "--set", "group.initial.rebalance.delay.ms=0")
+	all := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()}
+	logs := []compactedLog{writeCompactedLog(t, addr, "tombstones", false, all...), writeCompactedLog(t, addr, "purged", true, all...)}
+
+	t.Run("kcat", func(t *testing.T) {
+		needKcat(t)
+		const script = `exec kcat -C -e -Z -p 0 -f '%o %T %k %s\n' -X check.crcs=true -b "$1" -t "$2" -o "$3" -X max.partition.fetch.bytes="$5"`
+		readCompacted(t, addr, command{args: []string{"sh", "-c", script, "sh"}}, logs...)
+	})
+	t.Run("java", func(t *testing.T) {
+		readCompacted(t, addr, command{args: []string{"java", "-cp", buildJavaReader(t), "Read"}}, logs...)
+	})
+	for _, client := range []string{"sarama", "kafka-go"} {
+		t.Run(client, func(t *testing.T) {
+			readCompacted(t, addr, command{args: []string{build(t, "clients"), "read", client}}, logs...)
+		})
+	}
+	for _, version := range kafkaPythonVersions {
+		t.Run("kafka-python-"+version, func(t *testing.T) {
+			readCompacted(t, addr, command{env: installKafkaPython(t, version), args: []string{"python3", "testdata/read.py"}}, logs...)
+		})
+	}
+	t.Run("kafkajs", func(t *testing.T) {
+		gzip := writeCompactedLog(t, addr, "gzip", false, all[:2]...) // its only built-in codec
+		readCompacted(t, addr, command{env: installNodeModule(t, kafkaJS), args: []string{"node", "testdata/read.mjs"}}, gzip)
+	})
+}
+
+// readCompacted runs a reader, as the package doc defines it, on each log.
+func readCompacted(t *testing.T, addr string, reader command, logs ...compactedLog) {
+	for _, log := range logs {
+		for name, from := range log.starts {
+			for _, fetchBytes := range []string{"1048576", "1"} {
+				t.Run(fmt.Sprintf("%s/%s/%s", log.topic, name, fetchBytes), func(t *testing.T) {
+					c := reader
+					c.args = append(slices.Clone(c.args), addr, log.topic, fmt.Sprint(from), fmt.Sprint(log.lastOffset()), fetchBytes)
+					if got, want := c.output(t), listing(log.survivors, from); got != want {
+						t.Errorf("from offset %d it read\n%swant\n%s", from, tail(got), want)
+					}
+				})
+			}
+		}
+	}
+}
+
+// buildJavaReader fetches kafka-clients, compiles Read.java and returns the class path.
+func buildJavaReader(t *testing.T) string {
+	t.Helper()
+	need(t, "javac", "the Java client needs a JDK, version 11 or later")
+	need(t, "mvn", "kafka-clients is fetched with Maven")
+	dir := t.TempDir()
+	classPath := dir + string(filepath.ListSeparator) + filepath.Join(dir, "*")
+	command{dir: "testdata/java", args: []string{
+		"mvn", "--batch-mode", "--quiet", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies", "-DoutputDirectory=" + dir,
+	}}.output(t)
+	command{args: []string{"javac", "-cp", classPath, "-d", dir, "testdata/java/Read.java"}}.output(t)
+	return classPath
+}
