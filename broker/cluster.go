@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/coordinator"
 	"github.com/pawlbroker/pawl/broker/fetcher"
 	"github.com/pawlbroker/pawl/broker/forward"
@@ -45,10 +44,7 @@ type cluster struct {
 	altering partition.Alterations    // asked of the controller
 	known    membership.Acquaintances // nodes that may not be registered
 
-	ids     controller.ProducerIDs // that this node may give out
-	asking  bool                   // for more of them
-	waiting []Request              // for producer ids
-	opened  bool                   // the partitions of the image are open
+	opened bool // the partitions of the image are open
 
 	broker  metadata.BrokerConfig // this one's, with what was set in the cluster
 	typedOf *metadata.Topic       // which never changes; most partitions are of the topic of the one before
@@ -241,7 +237,7 @@ func (n *Node) actForward() bool {
 		n.call(byForward, call.To, call.Seq, call.Req)
 	}
 	for _, a := range out.Answers {
-		n.forwarded(a)
+		a.Asker.(onAnswer)(a)
 	}
 	return len(out.Calls)+len(out.Answers) > 0
 }
@@ -306,6 +302,7 @@ func (n *Node) call(by CallID, to metadata.NodeID, seq uint64, req kmsg.Request)
 // loop handles a request of this node to itself.
 func (n *Node) loop(by CallID, seq uint64, r wire.Request) {
 	r.Peer = n.cfg.ID
+	r.SetContext(wire.AttachedContext(r.Body)) // no effect on a forwarded request
 	n.request(Request{Caller: Caller{Conn: ownConn, Seq: uint64(CallID(seq)*callers + by)}, Request: r})
 }
 

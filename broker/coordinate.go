@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/coordinator"
 	"github.com/pawlbroker/pawl/broker/group"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -112,17 +111,4 @@ func (n *Node) loaded(res job.Result) {
 	}
 	c := &n.cluster
 	c.coordinator.LoadedThrough(res.Job.(job.Load).Ticket, res.Records, res.Next, res.Err, n.groupMoment(), &c.coordinatorOut)
-}
-
-// findCoordinator answers a FindCoordinator, after it has had the topic created.
-func (n *Node) findCoordinator(r Request, body *kmsg.FindCoordinatorRequest) {
-	view := n.view(r)
-	resp, create := view.FindCoordinator(body)
-	if create {
-		c := &n.cluster
-		c.forward.Ask(controller.GroupTopic(n.cfg.Broker, max(len(n.cfg.Controllers), c.image().BrokerCount())),
-			asker{request: r, coordinator: true}, n.env.Clock.Now(), &c.forwardOut)
-		return
-	}
-	n.reply(r.Caller, resp)
 }

@@ -53,7 +53,9 @@ type Node struct {
 	recovered map[storage.LogID]*storage.RecoveredLog // not opened yet
 	early     []Request                               // came before the node served
 
-	cluster cluster
+	cluster      cluster
+	producerIDs  producerIDAllocator
+	topicCreator topicCreator
 
 	checkpoint checkpoint
 	full       bool // the disk has no space: one line was written about it
@@ -71,6 +73,8 @@ func New(cfg Config, env Env) *Node {
 		recovered: make(map[storage.LogID]*storage.RecoveredLog),
 	}
 	n.cluster.init(cfg, env)
+	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.member.Epoch, call: n.callController, log: n.line}
+	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}
 	n.checkpoint.retryAt, n.checkpoint.freeAt, n.deleteAt = clock.Never, clock.Never, clock.Never
 	env.Disk.Submit(job.Recover{Now: env.Clock.Wall()})
 	return n

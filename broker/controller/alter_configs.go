@@ -37,6 +37,8 @@ import (
 //     on.
 //   - With validate-only all is decided and nothing recorded.
 
+func init() { handle((*Controller).AlterConfigs) }
+
 // AlterConfigs decides about the whole configuration of resources.
 func (c *Controller) AlterConfigs(m metadata.Image, req *kmsg.AlterConfigsRequest) Result {
 	resp := kmsg.NewPtrAlterConfigsResponse()
@@ -65,6 +67,8 @@ func (c *Controller) AlterConfigs(m metadata.Image, req *kmsg.AlterConfigsReques
 	}
 	return Result{Records: d.records, Response: resp}
 }
+
+func init() { handle((*Controller).IncrementalAlterConfigs) }
 
 // IncrementalAlterConfigs decides about changes of the configuration of
 // resources.

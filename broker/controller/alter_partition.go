@@ -39,6 +39,8 @@ import (
 //
 // Source: KIP-497.
 
+func init() { handle((*Controller).AlterPartition) }
+
 // AlterPartition decides about ISRs that leaders ask for.
 func (c *Controller) AlterPartition(m metadata.Image, req *kmsg.AlterPartitionRequest) Result {
 	resp := kmsg.NewPtrAlterPartitionResponse()

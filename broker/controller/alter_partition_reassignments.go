@@ -38,6 +38,8 @@ import (
 //   - v1 can forbid another number of replicas (KIP-860):
 //     INVALID_REPLICATION_FACTOR.
 
+func init() { handle((*Controller).AlterPartitionReassignments) }
+
 // AlterPartitionReassignments decides about other replicas for partitions.
 func (c *Controller) AlterPartitionReassignments(m metadata.Image, req *kmsg.AlterPartitionAssignmentsRequest) Result {
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()

@@ -21,11 +21,11 @@ package controller
 
 import (
 	"fmt"
-	"math/rand/v2"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
@@ -63,11 +63,20 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Controller decides. It remembers nothing between two decisions.
-type Controller struct{ cfg Config }
+// Controller makes decisions. It keeps no state between them.
+type Controller struct {
+	cfg Config
+	// Context is that of the request being handled, if any.
+	Context wire.RequestContext
+}
 
 // New returns a controller.
-func New(cfg Config) *Controller { return &Controller{cfg} }
+func New(cfg Config) *Controller { return &Controller{cfg: cfg} }
+
+// WithContext returns a controller for one request.
+func (c *Controller) WithContext(ctx wire.RequestContext) *Controller {
+	return &Controller{cfg: c.cfg, Context: ctx}
+}
 
 // Result is what was decided.
 type Result struct {
@@ -88,38 +97,6 @@ func (r Result) Batches() [][]metadata.Record {
 		return [][]metadata.Record{r.Records}
 	}
 	return nil
-}
-
-// Decide handles a request that only the active controller may. It reports
-// false for all other requests.
-func (c *Controller) Decide(m metadata.Image, req kmsg.Request, rng *rand.Rand) (Result, bool) {
-	switch req := req.(type) {
-	case *kmsg.CreateTopicsRequest:
-		return c.CreateTopics(m, req, rng), true
-	case *kmsg.DeleteTopicsRequest:
-		return c.DeleteTopics(m, req), true
-	case *kmsg.CreatePartitionsRequest:
-		return c.CreatePartitions(m, req, rng), true
-	case *kmsg.AlterConfigsRequest:
-		return c.AlterConfigs(m, req), true
-	case *kmsg.IncrementalAlterConfigsRequest:
-		return c.IncrementalAlterConfigs(m, req), true
-	case *kmsg.ElectLeadersRequest:
-		return c.ElectLeaders(m, req), true
-	case *kmsg.AlterPartitionAssignmentsRequest:
-		return c.AlterPartitionReassignments(m, req), true
-	case *kmsg.UnregisterBrokerRequest:
-		return c.UnregisterBroker(m, req), true
-	case *kmsg.BrokerRegistrationRequest:
-		return c.RegisterBroker(m, req), true
-	case *kmsg.BrokerHeartbeatRequest:
-		return c.Heartbeat(m, req), true
-	case *kmsg.AlterPartitionRequest:
-		return c.AlterPartition(m, req), true
-	case *kmsg.AllocateProducerIDsRequest:
-		return c.AllocateProducerIDs(m, req), true
-	}
-	return Result{}, false
 }
 
 // draft is a decision in the making: an image with its records applied.

@@ -28,6 +28,8 @@ import (
 //   - With validate-only all is decided and nothing recorded.
 //   - What would be too much at once is refused with POLICY_VIOLATION.
 
+func init() { handleWithRand((*Controller).CreatePartitions) }
+
 // CreatePartitions decides about more partitions for topics.
 func (c *Controller) CreatePartitions(m metadata.Image, req *kmsg.CreatePartitionsRequest, rng *rand.Rand) Result {
 	resp := kmsg.NewPtrCreatePartitionsResponse()

@@ -33,6 +33,8 @@ import (
 //   - v5 adds the topic's size and effective configuration to the response
 //     (KIP-525), v7 its id (KIP-516).
 
+func init() { handleWithRand((*Controller).CreateTopics) }
+
 // CreateTopics decides about new topics.
 func (c *Controller) CreateTopics(m metadata.Image, req *kmsg.CreateTopicsRequest, rng *rand.Rand) Result {
 	resp := kmsg.NewPtrCreateTopicsResponse()

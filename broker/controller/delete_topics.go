@@ -23,6 +23,8 @@ import (
 //     one of name and id is allowed, an unknown id is UNKNOWN_TOPIC_ID, and
 //     the response has both where they are known.
 
+func init() { handle((*Controller).DeleteTopics) }
+
 // DeleteTopics decides about topics to delete.
 func (c *Controller) DeleteTopics(m metadata.Image, req *kmsg.DeleteTopicsRequest) Result {
 	resp := kmsg.NewPtrDeleteTopicsResponse()

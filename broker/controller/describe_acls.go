@@ -15,6 +15,8 @@ import (
 //   - SECURITY_DISABLED: there is no authorizer. The API is served at all
 //     because kafka-python guesses a broker's age from it.
 
+func init() { handleView((*View).DescribeACLs) }
+
 // DescribeACLs answers a DescribeACLs request.
 func (v *View) DescribeACLs(req *kmsg.DescribeACLsRequest) *kmsg.DescribeACLsResponse {
 	resp := kmsg.NewPtrDescribeACLsResponse()

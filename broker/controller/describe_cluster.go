@@ -21,6 +21,8 @@ import (
 //   - v2 lists brokers that are fenced too, if asked to, and says which are
 //     (KIP-1073).
 
+func init() { handleView((*View).DescribeCluster) }
+
 // DescribeCluster answers a DescribeCluster request.
 func (v *View) DescribeCluster(req *kmsg.DescribeClusterRequest) *kmsg.DescribeClusterResponse {
 	resp := kmsg.NewPtrDescribeClusterResponse()

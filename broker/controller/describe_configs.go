@@ -29,6 +29,8 @@ import (
 //   - v1 adds source and synonyms (KIP-226), v3 type and documentation
 //     (KIP-569).
 
+func init() { handleView((*View).DescribeConfigs) }
+
 // DescribeConfigs answers a DescribeConfigs request.
 func (v *View) DescribeConfigs(req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
 	resp := kmsg.NewPtrDescribeConfigsResponse()

@@ -62,6 +62,8 @@ const ClusterMetadata = "__cluster_metadata"
 //   - v1 adds times (KIP-836), v2 directory ids, messages and the addresses of
 //     nodes (KIP-853).
 
+func init() { handleView((*View).DescribeQuorum) }
+
 // DescribeQuorum answers a DescribeQuorum request.
 func (v *View) DescribeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuorumResponse {
 	resp := kmsg.NewPtrDescribeQuorumResponse()

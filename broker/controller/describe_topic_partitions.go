@@ -25,6 +25,8 @@ import (
 //   - Eligible and last known leader replicas are told, and offline replicas as
 //     in Metadata.
 
+func init() { handleView((*View).DescribeTopicPartitions) }
+
 // DescribeTopicPartitions answers a DescribeTopicPartitions request.
 func (v *View) DescribeTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest) *kmsg.DescribeTopicPartitionsResponse {
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()

@@ -36,6 +36,8 @@ const (
 	uncleanElection   = 1
 )
 
+func init() { handle((*Controller).ElectLeaders) }
+
 // ElectLeaders decides about other leaders for partitions.
 func (c *Controller) ElectLeaders(m metadata.Image, req *kmsg.ElectLeadersRequest) Result {
 	resp := kmsg.NewPtrElectLeadersResponse()

@@ -35,6 +35,8 @@ import (
 // Source: KIP-631, KIP-841. Kafka takes a broker that wants to stop out of the
 // ISRs at once.
 
+func init() { handle((*Controller).Heartbeat) }
+
 // Heartbeat decides about a broker that lives.
 func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatRequest) Result {
 	resp := kmsg.NewPtrBrokerHeartbeatResponse()

@@ -18,6 +18,8 @@ import (
 //     included. A replica that was being added when something else was asked for,
 //     and has not gone yet, is removed, and no longer added.
 
+func init() { handleView((*View).ListPartitionReassignments) }
+
 // ListPartitionReassignments answers a ListPartitionReassignments request.
 func (v *View) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest) *kmsg.ListPartitionReassignmentsResponse {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()

@@ -39,6 +39,8 @@ func (c *Controller) allocate(m metadata.Image) ([]metadata.Record, ProducerIDs)
 //   - A broker that is not registered under that epoch is STALE_BROKER_EPOCH.
 //   - Every answer has ids that were in none before, also if it is never read.
 
+func init() { handle((*Controller).AllocateProducerIDs) }
+
 // AllocateProducerIDs decides about another block for a broker.
 func (c *Controller) AllocateProducerIDs(m metadata.Image, req *kmsg.AllocateProducerIDsRequest) Result {
 	resp := kmsg.NewPtrAllocateProducerIDsResponse()
@@ -66,6 +68,15 @@ func ProducerIDsOf(resp *kmsg.AllocateProducerIDsResponse) ProducerIDs {
 	return ProducerIDs{next, next + record.ProducerID(resp.ProducerIDLen)}
 }
 
+// Take removes one id from the block. It reports false if none is left.
+func (p *ProducerIDs) Take() (record.ProducerID, bool) {
+	if p.Left() <= 0 {
+		return -1, false
+	}
+	p.next++
+	return p.next - 1, true
+}
+
 // Left is how many ids are left.
 func (p *ProducerIDs) Left() int64 { return int64(p.end - p.next) }
 
@@ -88,11 +99,11 @@ func (p *ProducerIDs) InitProducerID(req *kmsg.InitProducerIDRequest) (kmsg.Resp
 		resp.ErrorCode = wire.Code(fmt.Errorf("%w: transactional id %q", metadata.ErrInvalidRequest, *req.TransactionalID))
 		return resp, true
 	}
-	if p.Left() <= 0 {
+	id, ok := p.Take()
+	if !ok {
 		return nil, false
 	}
-	resp.ProducerID, resp.ProducerEpoch = int64(p.next), 0
-	p.next++
+	resp.ProducerID, resp.ProducerEpoch = int64(id), 0
 	return resp, true
 }
 

@@ -53,13 +53,13 @@ func TestRefusalsNameEverythingThatWasAskedFor(t *testing.T) {
 			if resp == nil {
 				continue
 			}
-			if n := strings.Count(fmt.Sprintf("%+v ", resp), "ErrorCode:41 "); resp.GetVersion() != version || n != places {
-				t.Errorf("%s version %d: version %d, and the error is in %d places, want %d", kmsg.NameForKey(key), version, resp.GetVersion(), n, places)
-			}
 			again := resp.RequestKind().ResponseKind()
 			again.SetVersion(version)
 			if err := again.ReadFrom(resp.AppendTo(nil)); err != nil {
 				t.Errorf("%s version %d: %v", kmsg.NameForKey(key), version, err)
+			}
+			if n := strings.Count(fmt.Sprintf("%+v ", again), "ErrorCode:41 "); resp.GetVersion() != version || n != places {
+				t.Errorf("%s version %d: version %d, and the error is in %d places, want %d", kmsg.NameForKey(key), version, resp.GetVersion(), n, places)
 			}
 		}
 	}

@@ -51,6 +51,8 @@ type registration struct {
 	clean   bool // the process before ended cleanly
 }
 
+func init() { handle((*Controller).RegisterBroker) }
+
 // RegisterBroker decides about a broker that has started.
 func (c *Controller) RegisterBroker(m metadata.Image, req *kmsg.BrokerRegistrationRequest) Result {
 	resp := kmsg.NewPtrBrokerRegistrationResponse()

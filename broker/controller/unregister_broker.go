@@ -22,6 +22,8 @@ import (
 //     other replicas and one of those elected, unclean.
 //   - It stays among the replicas of its partitions, until they are reassigned.
 
+func init() { handle((*Controller).UnregisterBroker) }
+
 // UnregisterBroker decides about a broker that has left for good.
 func (c *Controller) UnregisterBroker(m metadata.Image, req *kmsg.UnregisterBrokerRequest) Result {
 	resp := kmsg.NewPtrUnregisterBrokerResponse()

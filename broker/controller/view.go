@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 // View is what a broker knows when it answers a question about the cluster.
@@ -18,6 +19,8 @@ type View struct {
 	// to connect to. With an empty Host it is told what the broker registered.
 	Host string
 	Port int32
+	// Context is that of the request being handled.
+	Context wire.RequestContext
 }
 
 // address is where clients reach a broker.

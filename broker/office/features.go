@@ -56,9 +56,11 @@ func (o *Office) support(m metadata.Image, since clock.Instant) []controller.Nod
 	return list
 }
 
+func init() { handlers.Register(kmsg.UpdateFeatures, (*Office).beginUpgrade) }
+
 // beginUpgrade queues an UpdateFeatures request. It leaves at least half of the
 // request's timeout for the commit.
-func (o *Office) beginUpgrade(p promise, now clock.Instant, out *Out) {
+func (o *Office) beginUpgrade(p promise, _ controller.View, now clock.Instant, out *Out) {
 	o.upgrades = append(o.upgrades, pendingUpgrade{p, now, now.Add(min(upgradeWait, p.until.Sub(now)/2))})
 	o.decideUpgrades(now, out)
 }
@@ -78,7 +80,7 @@ func (o *Office) decideUpgrades(now clock.Instant, out *Out) {
 			o.upgrades = append(o.upgrades, u)
 			continue
 		}
-		res := o.controller.UpdateFeatures(m, u.request.Body.(*kmsg.UpdateFeaturesRequest), nodes)
+		res := o.controller.WithContext(u.request.Context()).UpdateFeatures(m, u.request.Body.(*kmsg.UpdateFeaturesRequest), nodes)
 		u.response = res.Response
 		o.propose(res.Batches(), u.promise, now, out)
 	}

@@ -127,5 +127,5 @@ func (o *Office) Leaderless(req kmsg.Request, view controller.View, now clock.In
 		resp, _ := view.Answer(req)
 		return resp
 	}
-	return controller.Refuse(req, fmt.Errorf("%w: no active controller, so nothing was done; voters not heard of: %s", wire.ErrTimedOut, o.absent(now)))
+	return wire.ErrorResponse(req, fmt.Errorf("%w: no active controller, so nothing was done; voters not heard of: %s", wire.ErrTimedOut, o.absent(now)))
 }

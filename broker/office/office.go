@@ -211,7 +211,7 @@ func (o *Office) hurry(now clock.Instant) {
 
 // unknown is the answer to a client whose request may have been done, or may yet be.
 func unknown(r *wire.Request, why string) wire.Response {
-	return wire.Response{Body: controller.Refuse(r.Body, fmt.Errorf("%w: %s, so that it may have been done", wire.ErrTimedOut, why))}
+	return wire.Response{Body: wire.ErrorResponse(r.Body, fmt.Errorf("%w: %s, so that it may have been done", wire.ErrTimedOut, why))}
 }
 
 // forget has the nodes leave the quorum that have left the cluster.
@@ -277,48 +277,6 @@ func (o *Office) Busy() bool {
 		}
 	}
 	return q.Saving()
-}
-
-// Request decides about a request that only the active controller may decide
-// about (see controller.ForController), if this node is that; else it refuses
-// it, with NOT_CONTROLLER, and also what changes something while it hands over.
-// view is what the node knows.
-func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.View, now clock.Instant, wall record.Timestamp, out *Out) {
-	if !o.log.Leading() {
-		out.Replies = append(out.Replies, wire.Reply{Caller: caller, Response: notController(r)})
-		return
-	}
-	o.sessions.Heard(r.Body, now)
-	res, ok := o.controller.Decide(o.log.Scratch(), r.Body, o.rand)
-	p := promise{caller: caller, request: r, response: res.Response, until: clock.Never}
-	if t, ok := r.Body.(kmsg.TimeoutRequest); ok {
-		p.until = now.Add(max(time.Duration(t.Timeout())*time.Millisecond, leastPatience))
-	}
-	switch req := r.Body.(type) {
-	case *kmsg.UpdateFeaturesRequest:
-		o.beginUpgrade(p, now, out)
-		return
-	case *kmsg.BrokerRegistrationRequest:
-		o.logUnsupported(req, now, out)
-	}
-	if !ok {
-		view.Quorum = o.quorum(now, wall)
-		if p, ok = o.voters(p, view, now); !ok {
-			out.Replies = append(out.Replies, wire.Reply{Caller: caller, Response: wire.Response{Body: p.response}})
-			o.settle(now, out)
-			return
-		}
-	}
-	batches := res.Batches()
-	if len(batches) > 0 && !o.log.Quorum().Deciding() {
-		out.Replies = append(out.Replies, wire.Reply{Caller: caller, Response: notController(r)})
-		return
-	}
-	if o.reports.observe(r.Body, res.Response, now) {
-		batches = o.withBootstrapLevel(batches, now)
-	}
-	o.propose(batches, p, now, out)
-	o.decideUpgrades(now, out)
 }
 
 // quorum is what is known of those that keep the log.
@@ -498,5 +456,5 @@ func notController(r *wire.Request) wire.Response {
 	if r.Forwarded {
 		return wire.Response{Err: metadata.ErrNotController}
 	}
-	return wire.Response{Body: controller.Refuse(r.Body, metadata.ErrNotController)}
+	return wire.Response{Body: wire.ErrorResponse(r.Body, metadata.ErrNotController)}
 }

@@ -27,29 +27,31 @@ type voterChange struct {
 // errChanging says that the answer to an earlier change has not been given.
 var errChanging = fmt.Errorf("%w: another change of the voters is waited for", wire.ErrTimedOut)
 
-// voters decides about a request that is about the quorum itself. It reports false
-// if that is refused, for which there is nothing to wait.
-func (o *Office) voters(p promise, view controller.View, now clock.Instant) (promise, bool) {
-	if resp, ok := view.Answer(p.request.Body); ok {
-		p.response = resp
-		return p, true
-	}
+func init() {
+	handlers.Register(kmsg.AddRaftVoter, (*Office).changeVoters)
+	handlers.Register(kmsg.RemoveRaftVoter, (*Office).changeVoters)
+}
+
+// changeVoters begins a voter change, or rejects it at once.
+func (o *Office) changeVoters(p promise, view controller.View, now clock.Instant, out *Out) {
 	resp, change, _ := view.ChangeVoters(p.request.Body)
-	p.response = resp
+	if change != nil {
+		if err := o.beginChange(change); err != nil {
+			resp, change = wire.ErrorResponse(p.request.Body, err), nil
+		}
+	}
 	if change == nil {
-		return p, false
+		out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: wire.Response{Body: resp}})
+		o.settle(now, out)
+		return
 	}
-	if err := o.beginChange(change); err != nil {
-		controller.RefuseVoters(resp, err)
-		return p, false
-	}
-	patience := o.cfg.VoterTimeout
+	timeout := o.cfg.VoterTimeout
 	if change.Timeout > 0 {
-		patience = min(patience, change.Timeout)
+		timeout = min(timeout, change.Timeout)
 	}
-	o.change = &voterChange{VoterChange: *change, caller: p.caller, response: resp, until: now.Add(patience)}
+	o.change = &voterChange{VoterChange: *change, caller: p.caller, response: resp, until: now.Add(timeout)}
 	p.change = o.change
-	return p, true
+	o.commit(p, controller.Result{Response: resp}, now, out)
 }
 
 // beginChange has the quorum begin a change, or says in Kafka's words why it does

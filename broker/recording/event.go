@@ -97,19 +97,22 @@ func (c *coder) request(r *broker.Request) {
 
 // origin is where a request comes from, mostly from where the one before did.
 type origin struct {
-	clientID, clientHost string
-	peer                 metadata.NodeID
-	forwarded            bool
-	host                 string
-	port                 int32
+	clientID  string
+	context   wire.RequestContext
+	peer      metadata.NodeID
+	forwarded bool
+	host      string
+	port      int32
 }
 
 func (c *coder) origin(r *broker.Request) {
-	o := origin{r.ClientID, r.ClientHost, r.Peer, r.Forwarded, r.Host, r.Port}
+	o := origin{r.ClientID, r.Context(), r.Peer, r.Forwarded, r.Host, r.Port}
 	same := o == c.from
 	if c.flag(&same); !same {
 		c.text(&o.clientID)
-		c.text(&o.clientHost)
+		c.text(&o.context.Listener)
+		c.text(&o.context.ClientHost)
+		c.text((*string)(&o.context.Principal))
 		number(c, &o.peer)
 		c.flag(&o.forwarded)
 		c.text(&o.host)
@@ -117,7 +120,8 @@ func (c *coder) origin(r *broker.Request) {
 		c.from = o
 	}
 	if c.reading {
-		r.ClientID, r.ClientHost, r.Peer, r.Forwarded, r.Host, r.Port = c.from.clientID, c.from.clientHost, c.from.peer, c.from.forwarded, c.from.host, c.from.port
+		r.Listener, r.ClientHost, r.Principal = c.from.context.Listener, c.from.context.ClientHost, c.from.context.Principal
+		r.ClientID, r.Peer, r.Forwarded, r.Host, r.Port = c.from.clientID, c.from.peer, c.from.forwarded, c.from.host, c.from.port
 	}
 }
 

@@ -1,6 +1,11 @@
 package wire
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
 
 // Range is one API and the versions of it that pawl speaks.
 type Range struct {
@@ -9,82 +14,52 @@ type Range struct {
 	Min, Max   int16 // versions that are served, both inclusive; none if Min is above Max
 }
 
-// apis has every API that pawl serves, by key.
-//
-// Produce is advertised from 0 and served from 3: librdkafka before 2.11.1
-// takes a broker without version 0 to be one without gzip, snappy and lz4
-// (KAFKA-18659). A Produce below 3 is answered with UNSUPPORTED_VERSION.
-//
-// A range ends below the version whose meaning pawl lacks: Produce 12 adds
-// partitions to a transaction (KIP-890), Fetch 18 has the follower's high
-// watermark (KIP-1166).
-var apis = [...]Range{
-	{kmsg.Produce, 0, 3, 11},
-	{kmsg.Fetch, 4, 4, 17},
-	{kmsg.ListOffsets, 1, 1, 7},
-	{kmsg.Metadata, 0, 0, 13},
-	{kmsg.OffsetCommit, 2, 2, 10},
-	{kmsg.OffsetFetch, 1, 1, 10},
-	{kmsg.FindCoordinator, 0, 0, 5},
-	{kmsg.JoinGroup, 0, 0, 9},
-	{kmsg.Heartbeat, 0, 0, 4},
-	{kmsg.LeaveGroup, 0, 0, 5},
-	{kmsg.SyncGroup, 0, 0, 5},
-	{kmsg.DescribeGroups, 0, 0, 6},
-	{kmsg.ListGroups, 0, 0, 5},
-	{kmsg.ApiVersions, 0, 0, 4},
-	{kmsg.CreateTopics, 2, 2, 7},
-	{kmsg.DeleteTopics, 1, 1, 6},
-	{kmsg.DeleteRecords, 0, 0, 2},
-	{kmsg.InitProducerID, 0, 0, 4},
-	{kmsg.OffsetForLeaderEpoch, 2, 2, 4},
-	{kmsg.DescribeACLs, 1, 1, 3},
-	{kmsg.DescribeConfigs, 1, 1, 4},
-	{kmsg.AlterConfigs, 0, 0, 2},
-	{kmsg.DescribeLogDirs, 1, 1, 4},
-	{kmsg.CreatePartitions, 0, 0, 3},
-	{kmsg.DeleteGroups, 0, 0, 2},
-	{kmsg.ElectLeaders, 0, 0, 2},
-	{kmsg.IncrementalAlterConfigs, 0, 0, 1},
-	{kmsg.AlterPartitionAssignments, 0, 0, 1},
-	{kmsg.ListPartitionReassignments, 0, 0, 0},
-	{kmsg.OffsetDelete, 0, 0, 0},
-	{kmsg.DescribeQuorum, 0, 0, 2},
-	{kmsg.UpdateFeatures, 0, 0, 2},
-	{kmsg.DescribeCluster, 0, 0, 2},
-	{kmsg.DescribeProducers, 0, 0, 0},
-	{kmsg.UnregisterBroker, 0, 0, 0},
-	{kmsg.ConsumerGroupHeartbeat, 0, 0, 1},
-	{kmsg.ConsumerGroupDescribe, 0, 0, 1},
-	{kmsg.DescribeTopicPartitions, 0, 0, 0},
-	{kmsg.AddRaftVoter, 0, 0, 1},
-	{kmsg.RemoveRaftVoter, 0, 0, 0},
-}
-
-// APIs is every API that pawl serves, by key.
+// APIs returns the APIs served to clients at the newest feature level, in key order.
 func APIs() []Range {
-	all := apis
-	return all[:]
-}
-
-// Served returns the versions of the API that pawl speaks.
-func Served(key int16) (Range, bool) {
-	for _, r := range apis {
-		if r.Key.Int16() == key {
-			return r, true
+	var all []Range
+	for a := range api.All() {
+		if r, ok := Served(a.Key.Int16()); ok {
+			all = append(all, r)
 		}
 	}
-	return Range{}, false
+	return all
 }
 
-// APIVersions answers an ApiVersions request of the given version: every API
-// and its advertised range. Features are the caller's to add.
+// Served returns the versions of an API that clients may use at the newest feature level.
+func Served(key int16) (Range, bool) { return servedAt(api.Lookup(key), metadata.NewestLevel) }
+
+func servedAt(a *api.API, level metadata.FeatureLevel) (Range, bool) {
+	v, ok := a.ClientVersions(level)
+	if !ok {
+		return Range{}, false
+	}
+	return Range{a.Key, v.Advertised, v.Min, v.Max}, true
+}
+
+// ErrorResponse returns the response to a request that fails as a whole, or nil if
+// the API is not served or has no error codes.
+func ErrorResponse(req kmsg.Request, err error) kmsg.Response {
+	build := api.Lookup(req.Key()).Errors
+	if build == nil {
+		return nil
+	}
+	return build(req, api.Error{Code: Code(err), Message: Message(err)})
+}
+
+// APIVersions is APIVersionsAt for the newest feature level.
 func APIVersions(version int16) *kmsg.ApiVersionsResponse {
+	return APIVersionsAt(version, metadata.NewestLevel)
+}
+
+// APIVersionsAt returns an ApiVersions response with the APIs of a feature level. The
+// caller adds the features.
+func APIVersionsAt(version int16, level metadata.FeatureLevel) *kmsg.ApiVersionsResponse {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = version
-	resp.ApiKeys = make([]kmsg.ApiVersionsResponseApiKey, 0, len(apis))
-	for _, r := range apis {
-		resp.ApiKeys = append(resp.ApiKeys, advertise(r))
+	for a := range api.All() {
+		if r, ok := servedAt(a, level); ok {
+			resp.ApiKeys = append(resp.ApiKeys, advertise(r))
+		}
 	}
 	return resp
 }

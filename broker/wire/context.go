@@ -1,5 +1,7 @@
 package wire
 
+import "github.com/twmb/franz-go/pkg/kmsg"
+
 // Principal is an authenticated identity in Kafka's notation, such as "User:alice".
 type Principal string
 
@@ -34,4 +36,36 @@ func (r *Request) SetContext(c RequestContext) {
 	if !r.Forwarded && r.Context() == (RequestContext{}) {
 		r.Listener, r.ClientHost, r.Principal = c.Listener, c.ClientHost, c.Principal
 	}
+}
+
+// Attach adds the context to the tagged fields of a request that a broker sends on
+// behalf of a client. Older releases ignore them.
+func (c RequestContext) Attach(tags *kmsg.Tags) {
+	set := func(tag uint32, value string) {
+		if value != "" {
+			tags.Set(tag, []byte(value))
+		}
+	}
+	set(tagListener, c.Listener)
+	set(tagClientHost, c.ClientHost)
+	set(tagPrincipal, string(c.Principal))
+}
+
+// AttachedContext returns the context that a broker attached to a request. It must
+// not be used on a client's request, since any client can set the same fields.
+func AttachedContext(req kmsg.Request) RequestContext {
+	var tags *kmsg.Tags
+	switch req := req.(type) {
+	case *kmsg.EnvelopeRequest:
+		tags = &req.UnknownTags
+	case *kmsg.CreateTopicsRequest:
+		tags = &req.UnknownTags
+	default:
+		return RequestContext{}
+	}
+	get := func(tag uint32) string {
+		value, _ := GetTagBytes(tags, tag)
+		return string(value)
+	}
+	return RequestContext{Listener: get(tagListener), ClientHost: get(tagClientHost), Principal: Principal(get(tagPrincipal))}
 }

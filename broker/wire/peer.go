@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -37,11 +38,11 @@ type Link uint8
 const (
 	// LinkControl carries what keeps the cluster together: short, and never
 	// waiting for anything.
-	LinkControl Link = iota
+	LinkControl = Link(api.ControlLink)
 	// LinkFetch carries Fetch. Its answers may wait.
-	LinkFetch
+	LinkFetch = Link(api.FetchLink)
 	// LinkForward carries clients' requests to the active controller.
-	LinkForward
+	LinkForward = Link(api.ForwardLink)
 )
 
 // Links is how many links there are.
@@ -49,24 +50,18 @@ const Links = 3
 
 func (l Link) String() string { return [...]string{"control", "fetch", "forward"}[l] }
 
-// LinkOf returns the link that a request to another node goes over.
+// LinkOf returns the link that carries a request to another node.
 func LinkOf(req kmsg.Request) Link {
-	switch req.(type) {
-	case *kmsg.FetchRequest:
-		return LinkFetch
-	case *QuorumMessages, *Progress, *PeerHello, *kmsg.BrokerRegistrationRequest, *kmsg.BrokerHeartbeatRequest, *kmsg.AlterPartitionRequest:
-		return LinkControl
+	if p := api.Lookup(req.Key()).Peer; p != nil {
+		return Link(p.Link)
 	}
 	return LinkForward
 }
 
-// OneWay reports whether a request to another node has no answer.
+// OneWay reports whether a request to another node has no response.
 func OneWay(req kmsg.Request) bool {
-	switch req.(type) {
-	case *QuorumMessages, *Progress:
-		return true
-	}
-	return false
+	p := api.Lookup(req.Key()).Peer
+	return p != nil && p.OneWay
 }
 
 // Fetched is a leader's answer to a follower's Fetch, with its records cut into

@@ -1,38 +1,28 @@
 package wire
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
 
-// peerAPIs has every API that nodes serve each other, by key, and nobody else.
-// None is advertised: both sides are pawl, and say their version in a hello.
-//
-// An Envelope's content may be any request of a client (apis.go). CreateTopics
-// without one is of a broker itself, for a topic that is created because somebody
-// names it.
-var peerAPIs = [...]Range{
-	{kmsg.Fetch, 17, 17, 17},
-	{kmsg.CreateTopics, 7, 7, 7},
-	{kmsg.AlterPartition, 3, 3, 3},
-	{kmsg.Envelope, 0, 0, 0},
-	{kmsg.BrokerRegistration, 4, 4, 4},
-	{kmsg.BrokerHeartbeat, 1, 1, 1},
-	{kmsg.AllocateProducerIDs, 0, 0, 0},
-	{keyPeerHello, 0, 0, 0},
-	{keyQuorumMessages, 0, 0, 0},
-	{keyProgress, 0, 0, 0},
-}
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
 
-// ServedToPeers returns the versions of the API that nodes speak with each
-// other.
+// ServedToPeers returns the versions of an API that nodes send each other.
 func ServedToPeers(key int16) (Range, bool) {
-	for _, r := range peerAPIs {
-		if r.Key.Int16() == key {
-			return r, true
-		}
+	p := api.Lookup(key).Peer
+	if p == nil {
+		return Range{}, false
 	}
-	return Range{}, false
+	return Range{kmsg.Key(key), p.Version, p.Version, p.Version}, true
 }
 
-// newPeerRequest returns an empty request of an API of peerAPIs.
+// privateRequest is a request of one of pawl's own APIs, which kmsg does not know.
+type privateRequest interface {
+	name() string
+	sender() metadata.NodeID
+}
+
+// newPeerRequest returns an empty request of a Kafka API or a private one.
 func newPeerRequest(key kmsg.Key) kmsg.Request {
 	switch key {
 	case keyPeerHello:
@@ -45,15 +35,21 @@ func newPeerRequest(key kmsg.Key) kmsg.Request {
 	return kmsg.RequestForKey(key.Int16())
 }
 
-// nameOf is the API's name, for people.
+// nameOf returns the name of an API.
 func nameOf(key kmsg.Key) string {
-	switch key {
-	case keyPeerHello:
-		return "PeerHello"
-	case keyQuorumMessages:
-		return "QuorumMessages"
-	case keyProgress:
-		return "Progress"
+	if p, ok := newPeerRequest(key).(privateRequest); ok {
+		return p.name()
 	}
 	return key.Name()
+}
+
+// sender returns the node id in a request between nodes, if it has one.
+func sender(body kmsg.Request) (metadata.NodeID, bool) {
+	if p, ok := body.(privateRequest); ok {
+		return p.sender(), true
+	}
+	if id := api.Lookup(body.Key()).Peer.Sender; id != nil {
+		return metadata.NodeID(id(body)), true
+	}
+	return NoPeer, false
 }

@@ -84,34 +84,12 @@ func DecodePeer(frame []byte, peer metadata.NodeID, maxDecompressed int) (req Re
 	if from, said := sender(body); said && from != peer {
 		return req, nil, fmt.Errorf("%w: %s of node %d from node %d", ErrMalformed, nameOf(served.Key), from, peer)
 	}
+	req.SetContext(AttachedContext(body))
 	if e, ok := body.(*kmsg.EnvelopeRequest); ok {
 		return unwrapRequest(req, e, maxDecompressed)
 	}
 	req.Body = body
 	return req, nil, nil
-}
-
-// sender is who a request between nodes says it is from.
-func sender(body kmsg.Request) (from metadata.NodeID, said bool) {
-	switch b := body.(type) {
-	case *kmsg.FetchRequest:
-		return metadata.NodeID(b.ReplicaState.ID), true
-	case *kmsg.AlterPartitionRequest:
-		return metadata.NodeID(b.BrokerID), true
-	case *kmsg.BrokerRegistrationRequest:
-		return metadata.NodeID(b.BrokerID), true
-	case *kmsg.BrokerHeartbeatRequest:
-		return metadata.NodeID(b.BrokerID), true
-	case *kmsg.AllocateProducerIDsRequest:
-		return metadata.NodeID(b.BrokerID), true
-	case *PeerHello:
-		return b.Node, true
-	case *QuorumMessages:
-		return b.From, true
-	case *Progress:
-		return b.Node, true
-	}
-	return NoPeer, false
 }
 
 // tagOffset is the field of an Envelope's response with the position in the
@@ -124,6 +102,7 @@ const tagOffset = FirstTag
 func Envelope(r *Request) *kmsg.EnvelopeRequest {
 	e := kmsg.NewPtrEnvelopeRequest()
 	e.RequestData = appendRequest(nil, r.Correlation, r.ClientID, r.Body)
+	r.Context().Attach(&e.UnknownTags)
 	return e
 }
 

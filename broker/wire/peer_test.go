@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage"
@@ -89,8 +90,8 @@ func TestOneTableSaysWhatNodesSpeak(t *testing.T) {
 			t.Errorf("%T has the name %q", sent, want)
 		}
 	}
-	for _, r := range peerAPIs {
-		if !served[r.Key.Int16()] {
+	for r := range api.All() {
+		if r.Peer != nil && !served[r.Key.Int16()] {
 			t.Errorf("%s is served and not tested", nameOf(r.Key))
 		}
 	}

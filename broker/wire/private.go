@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -13,9 +14,9 @@ import (
 // The APIs that only pawl's nodes speak, with each other. They have one version,
 // 0, and are not advertised.
 const (
-	keyPeerHello      kmsg.Key = 30000
-	keyQuorumMessages kmsg.Key = 30001
-	keyProgress       kmsg.Key = 30002
+	keyPeerHello      = api.PeerHello
+	keyQuorumMessages = api.QuorumMessages
+	keyProgress       = api.Progress
 )
 
 type (
@@ -188,3 +189,11 @@ func bounded(r *kbin.Reader, n int32, size int) error {
 	}
 	return nil
 }
+
+func (*PeerHello) name() string      { return "PeerHello" }
+func (*QuorumMessages) name() string { return "QuorumMessages" }
+func (*Progress) name() string       { return "Progress" }
+
+func (p *PeerHello) sender() metadata.NodeID      { return p.Node }
+func (q *QuorumMessages) sender() metadata.NodeID { return q.From }
+func (p *Progress) sender() metadata.NodeID       { return p.Node }

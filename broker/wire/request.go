@@ -137,39 +137,23 @@ func refuse(body kmsg.Request, served Range) *Response {
 	switch b := body.(type) {
 	case *kmsg.ProduceRequest:
 		if b.Version < served.Min {
-			return refuseProduce(b)
+			return rejectOldProduce(b)
 		}
 	case *kmsg.ApiVersionsRequest:
 		if b.Version >= 3 && !(isSoftwareName(b.ClientSoftwareName) && isSoftwareName(b.ClientSoftwareVersion)) {
-			resp := kmsg.NewPtrApiVersionsResponse()
-			resp.Version = b.Version
-			resp.ErrorCode = Code(metadata.ErrInvalidRequest)
-			return &Response{Body: resp}
+			return &Response{Body: ErrorResponse(b, metadata.ErrInvalidRequest)}
 		}
 	}
 	return nil
 }
 
-// refuseProduce answers a Produce of a version with message formats that pawl
-// does not store. With acks=0 nobody listens, so the connection is closed.
-func refuseProduce(b *kmsg.ProduceRequest) *Response {
+// rejectOldProduce rejects a Produce version with message formats that pawl does not
+// store. With acks=0 there is no response, so the connection is closed.
+func rejectOldProduce(b *kmsg.ProduceRequest) *Response {
 	if b.Acks == 0 {
 		return &Response{Close: true}
 	}
-	resp := b.ResponseKind().(*kmsg.ProduceResponse)
-	for _, t := range b.Topics {
-		topic := kmsg.NewProduceResponseTopic()
-		topic.Topic = t.Topic
-		for _, p := range t.Partitions {
-			partition := kmsg.NewProduceResponseTopicPartition()
-			partition.Partition = p.Partition
-			partition.ErrorCode = codeUnsupportedVersion
-			partition.BaseOffset, partition.LogAppendTime = -1, -1
-			topic.Partitions = append(topic.Partitions, partition)
-		}
-		resp.Topics = append(resp.Topics, topic)
-	}
-	return &Response{Body: resp}
+	return &Response{Body: ErrorResponse(b, ErrUnsupportedVersion)}
 }
 
 // isSoftwareName reports whether s has only letters, digits, '-' and '.', and

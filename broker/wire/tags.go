@@ -31,6 +31,11 @@ const (
 	TagTime = FirstTag + 5
 	// TagDiskFull of a heartbeat is 1 while the broker's disk is full.
 	TagDiskFull = FirstTag + 6
+
+	// The RequestContext of an Envelope, or of a CreateTopics that auto-creates topics.
+	tagListener   = FirstTag + 7
+	tagClientHost = FirstTag + 8
+	tagPrincipal  = FirstTag + 9
 )
 
 // SetTag makes v the value of a tagged field.

@@ -1,0 +1,24 @@
+package broker
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/controller"
+)
+
+func init() { handle(handleFindCoordinator) }
+
+// handleFindCoordinator responds after it has created the coordinator's topic, if
+// that is missing.
+func handleFindCoordinator(n *Node, r *Request, req *kmsg.FindCoordinatorRequest) {
+	view := n.view(r)
+	resp, missing := view.FindCoordinator(req)
+	if !missing {
+		n.reply(r.Caller, resp)
+		return
+	}
+	n.topicCreator.createOffsetsTopic(view, func([]controller.Refusal) {
+		resp, _ := n.view(r).FindCoordinator(req)
+		n.reply(r.Caller, resp)
+	})
+}

@@ -1,0 +1,37 @@
+package broker
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/controller"
+)
+
+// topicCreator creates topics on first use. Kafka: AutoTopicCreationManager.
+type topicCreator struct {
+	call   controllerCall
+	voters int // configured; not all may have registered yet
+}
+
+// create creates topics with default settings and reports those that the controller
+// rejected. Without a response it reports none: the topics stay unknown, and the client
+// retries.
+func (t topicCreator) create(v *controller.View, names []string, done func([]controller.Refusal)) {
+	t.send(v, controller.AutoCreate(names), done)
+}
+
+// createOffsetsTopic creates __consumer_offsets. It sends explicit settings, since a
+// controller of an older release has no defaults for internal topics.
+func (t topicCreator) createOffsetsTopic(v *controller.View, done func([]controller.Refusal)) {
+	t.send(v, controller.GroupTopic(v.Config, max(t.voters, v.Image.BrokerCount())), done)
+}
+
+func (t topicCreator) send(v *controller.View, req *kmsg.CreateTopicsRequest, done func([]controller.Refusal)) {
+	v.Context.Attach(&req.UnknownTags)
+	t.call(req, func(resp kmsg.Response) {
+		var rejected []controller.Refusal
+		if created, ok := resp.(*kmsg.CreateTopicsResponse); ok {
+			rejected = controller.Refusals(created)
+		}
+		done(rejected)
+	})
+}

@@ -1,0 +1,65 @@
+package controller
+
+import (
+	"math/rand/v2"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+var (
+	handlers     api.Registry[func(*Controller, metadata.Image, kmsg.Request, *rand.Rand) Result]
+	viewHandlers api.Registry[func(*View, kmsg.Request) kmsg.Response]
+)
+
+// handle registers the handler of an API with the route api.Controller.
+func handle[R kmsg.Request](h func(*Controller, metadata.Image, R) Result) {
+	handleWithRand(func(c *Controller, m metadata.Image, req R, _ *rand.Rand) Result { return h(c, m, req) })
+}
+
+// handleWithRand is handle for a handler that draws random numbers.
+func handleWithRand[R kmsg.Request](h func(*Controller, metadata.Image, R, *rand.Rand) Result) {
+	handlers.Register(api.KeyOf[R](), func(c *Controller, m metadata.Image, req kmsg.Request, rng *rand.Rand) Result {
+		return h(c, m, req.(R), rng)
+	})
+}
+
+// handleView registers a read-only handler. With the route api.Image it runs on the
+// node that received the request, with api.Controller on the active controller.
+func handleView[R kmsg.Request, S kmsg.Response](h func(*View, R) S) {
+	viewHandlers.Register(api.KeyOf[R](), func(v *View, req kmsg.Request) kmsg.Response { return h(v, req.(R)) })
+}
+
+// Decide runs the handler of a request that may change the metadata. It reports false
+// if there is none.
+func (c *Controller) Decide(m metadata.Image, req kmsg.Request, rng *rand.Rand) (Result, bool) {
+	h, ok := handlers.Lookup(req)
+	if !ok {
+		return Result{}, false
+	}
+	return h(c, m, req, rng), true
+}
+
+// Answer runs the read-only handler of a request. It reports false if there is none.
+func (v *View) Answer(req kmsg.Request) (kmsg.Response, bool) {
+	h, ok := viewHandlers.Lookup(req)
+	if !ok {
+		return nil, false
+	}
+	return h(v, req), true
+}
+
+// ForController reports whether only the active controller can handle a request.
+func ForController(req kmsg.Request) bool { return api.RouteOf(req) == api.Controller }
+
+// Refuse is wire.ErrorResponse for requests to the controller. It returns nil for
+// other requests.
+func Refuse(req kmsg.Request, err error) kmsg.Response {
+	if !ForController(req) {
+		return nil
+	}
+	return wire.ErrorResponse(req, err)
+}

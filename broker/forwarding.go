@@ -1,0 +1,44 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/forward"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// onAnswer is the forward.Asker of every request to the active controller.
+type onAnswer func(forward.Answer)
+
+// controllerCall sends a request of this broker to the active controller, perhaps more
+// than once. It returns before done is called; the response is nil if there was none.
+type controllerCall func(req kmsg.Request, done func(kmsg.Response))
+
+// callController is the node's controllerCall.
+func (n *Node) callController(req kmsg.Request, done func(kmsg.Response)) {
+	c := &n.cluster
+	c.forward.Ask(req, onAnswer(func(a forward.Answer) { done(a.Response) }), n.env.Clock.Now(), &c.forwardOut)
+}
+
+// forward sends a client's request to the active controller and relays the response.
+func (n *Node) forward(r *Request) {
+	c := &n.cluster
+	relay := func(a forward.Answer) { n.reply(r.Caller, n.forwardedResponse(r, a)) }
+	c.forward.Request(&r.Request, onAnswer(relay), n.env.Clock.Now(), &c.forwardOut)
+}
+
+func (n *Node) forwardedResponse(r *Request, a forward.Answer) kmsg.Response {
+	switch {
+	case a.Err == nil:
+		return a.Response
+	case errors.Is(a.Err, metadata.ErrNotController):
+		return n.cluster.office.Leaderless(r.Body, *n.view(r), n.env.Clock.Now(), n.env.Clock.Wall())
+	case errors.Is(a.Err, wire.ErrUnsupportedVersion):
+		return wire.ErrorResponse(r.Body, fmt.Errorf("%w: the active controller, node %d, runs an older release of pawl", a.Err, n.Leader()))
+	}
+	return wire.ErrorResponse(r.Body, fmt.Errorf("%w: the active controller's answer is lost, so that it may have been done: %w", wire.ErrTimedOut, a.Err))
+}

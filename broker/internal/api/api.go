@@ -1,0 +1,155 @@
+// Package api describes every API that pawl serves: its versions, its route, its
+// error response and the ACL that it requires.
+//
+// To add an API, add a row to the table in table.go, and a file to the package that
+// the row's Route names. That file registers its handler in an init function.
+package api
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// API is one row of the table.
+type API struct {
+	Key kmsg.Key
+	// Client is the versions served to clients, or nil if only nodes use the API.
+	Client *Versions
+	// Gates withhold some of those versions below a feature level.
+	Gates []Gate
+	// Peer is how nodes send the API to each other, or nil if they do not.
+	Peer *Peer
+
+	Route Route
+	// RouteBy, if set, chooses the route from the request's content instead.
+	RouteBy func(kmsg.Request) Route
+	// AnyPhase is set if the API is also served while the node starts and stops.
+	AnyPhase bool
+
+	// Errors builds the response to a request that fails as a whole. It is nil for
+	// pawl's private APIs, which have no error codes.
+	Errors ErrorFunc
+	ACL    ACL
+}
+
+// Versions is an inclusive range of versions.
+type Versions struct {
+	Advertised int16 // the lowest version in ApiVersions; at most Min
+	Min, Max   int16
+}
+
+// Gate makes the versions from From on depend on a feature level.
+type Gate struct {
+	From  int16
+	Level metadata.FeatureLevel
+}
+
+// Peer describes an API on the connections between nodes. Versions are not
+// negotiated there: the sender must check the feature level before it uses an API
+// that an older release lacks.
+type Peer struct {
+	Version int16
+	Link    Link
+	OneWay  bool // there is no response
+	// Sender, if set, returns the node id in a request, which must match the
+	// connection's.
+	Sender func(kmsg.Request) int32
+}
+
+// Link is one of the connections between two nodes. See wire.Link.
+type Link uint8
+
+// The links.
+const (
+	ControlLink Link = iota
+	FetchLink
+	ForwardLink
+)
+
+// Route names the component that handles a request.
+type Route uint8
+
+const (
+	// NoRoute is the route of an API that is not in the table.
+	NoRoute Route = iota
+	// Connection requests are handled before they reach the node.
+	Connection
+	// Node handlers are in package broker and may use several components.
+	Node
+	// Image handlers are methods of controller.View. They read this node's metadata image.
+	Image
+	// Partition handlers are in package partition.
+	Partition
+	// Controller requests are forwarded to the active controller. Their handlers are in
+	// package controller, or in package office if they need the quorum.
+	Controller
+	// GroupCoordinator requests go to the coordinator of the groups that they name.
+	GroupCoordinator
+)
+
+// ACL is the main permission that Kafka requires for an API. Pawl has no authorizer,
+// so it is not enforced.
+type ACL struct {
+	Operation kmsg.ACLOperation
+	// Resource is ACLResourceTypeAny if the request names the resource type.
+	Resource kmsg.ACLResourceType
+	// Public is set instead if no permission is required.
+	Public bool
+}
+
+var byKey = func() map[int16]*API {
+	m := make(map[int16]*API, len(table))
+	for _, a := range table {
+		m[a.Key.Int16()] = a
+	}
+	return m
+}()
+
+// All returns the rows in key order. They must not be modified.
+func All() iter.Seq[*API] { return slices.Values(table) }
+
+// Lookup returns the row of a key. The row of an unknown key is empty.
+func Lookup(key int16) *API {
+	if a, ok := byKey[key]; ok {
+		return a
+	}
+	return &API{Key: kmsg.Key(key)}
+}
+
+// RouteOf returns the route of a request.
+func RouteOf(req kmsg.Request) Route { return Lookup(req.Key()).RouteOf(req) }
+
+// RouteOf returns the route of a request of this API.
+func (a *API) RouteOf(req kmsg.Request) Route {
+	if a.RouteBy != nil {
+		return a.RouteBy(req)
+	}
+	return a.Route
+}
+
+// ClientVersions returns the versions that clients may use at a feature level, or
+// false if there are none.
+func (a *API) ClientVersions(level metadata.FeatureLevel) (Versions, bool) {
+	if a.Client == nil {
+		return Versions{}, false
+	}
+	v := *a.Client
+	for v.Max >= v.Min && a.Withheld(v.Max, level) {
+		v.Max--
+	}
+	return v, v.Max >= v.Min
+}
+
+// Withheld reports whether a version requires a higher feature level.
+func (a *API) Withheld(version int16, level metadata.FeatureLevel) bool {
+	return slices.ContainsFunc(a.Gates, func(g Gate) bool { return version >= g.From && level < g.Level })
+}
+
+// AnyWithheld reports whether any version of any API requires a higher feature level.
+func AnyWithheld(level metadata.FeatureLevel) bool {
+	return slices.ContainsFunc(table, func(a *API) bool { return a.Client != nil && a.Withheld(a.Client.Max, level) })
+}

@@ -1,0 +1,94 @@
+package api
+
+import (
+	"cmp"
+	"reflect"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Error is a Kafka error code with its message.
+type Error struct {
+	Code    int16
+	Message *string
+}
+
+// ErrorFunc builds the response to a request that fails as a whole.
+//
+// Kafka's responses mirror their requests, and kmsg names the fields of both alike,
+// so a row only says where the error codes go. The table's test builds the response
+// for every version, which catches a wrong field name.
+type ErrorFunc func(kmsg.Request, Error) kmsg.Response
+
+// topLevel puts the error in the response's own ErrorCode. The fields named in
+// unknown are set to -1.
+func topLevel(unknown ...string) ErrorFunc { return perEntry("", unknown...) }
+
+// perEntry is topLevel, and also returns the error for each entry of the request's
+// nested lists, such as "Topics.Partitions". A list whose name differs in the
+// response is written "RequestName>ResponseName".
+func perEntry(path string, unknown ...string) ErrorFunc {
+	return func(req kmsg.Request, e Error) kmsg.Response {
+		resp := req.ResponseKind()
+		e.fill(reflect.ValueOf(req).Elem(), reflect.ValueOf(resp).Elem(), path, unknown)
+		return resp
+	}
+}
+
+// since replaces f by newer from a version on.
+func (f ErrorFunc) since(version int16, newer ErrorFunc) ErrorFunc {
+	return func(req kmsg.Request, e Error) kmsg.Response {
+		if req.GetVersion() >= version {
+			return newer(req, e)
+		}
+		return f(req, e)
+	}
+}
+
+// fill makes resp the failed counterpart of req, which is a request or one of its entries.
+func (e Error) fill(req, resp reflect.Value, path string, unknown []string) {
+	echo(req, resp)
+	assign(resp.FieldByName("ErrorCode"), reflect.ValueOf(e.Code))
+	assign(resp.FieldByName("ErrorMessage"), reflect.ValueOf(e.Message))
+	if path == "" {
+		for _, name := range unknown {
+			resp.FieldByName(name).SetInt(-1)
+		}
+		return
+	}
+	list, rest, _ := strings.Cut(path, ".")
+	reqName, respName, _ := strings.Cut(list, ">")
+	from, to := req.FieldByName(reqName), resp.FieldByName(cmp.Or(respName, reqName))
+	to.Grow(from.Len())
+	to.SetLen(from.Len())
+	for i := range from.Len() {
+		to.Index(i).Addr().Interface().(interface{ Default() }).Default()
+		e.fill(from.Index(i), to.Index(i), rest, unknown)
+	}
+}
+
+// echo copies the fields that identify a request or an entry. An entry that is a
+// plain name or number goes to the first such field of its type.
+func echo(req, resp reflect.Value) {
+	for i := range resp.NumField() {
+		switch name := resp.Type().Field(i).Name; name {
+		case "Topic", "TopicID", "Partition", "Group", "MemberID", "Key", "ResourceType", "ResourceName",
+			"TransactionalID", "ProducerID", "AllowReplicationFactorChange":
+			if req.Kind() == reflect.Struct {
+				assign(resp.Field(i), req.FieldByName(name))
+			} else if assign(resp.Field(i), req) || assign(resp.Field(i), req.Addr()) {
+				return
+			}
+		}
+	}
+}
+
+// assign sets a field if both sides exist and have the same type.
+func assign(field, value reflect.Value) bool {
+	ok := field.IsValid() && value.IsValid() && field.Type() == value.Type()
+	if ok {
+		field.Set(value)
+	}
+	return ok
+}

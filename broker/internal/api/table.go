@@ -1,0 +1,112 @@
+package api
+
+import "github.com/twmb/franz-go/pkg/kmsg"
+
+// The keys of pawl's private APIs. Package wire has their encodings.
+const (
+	PeerHello      kmsg.Key = 30000
+	QuorumMessages kmsg.Key = 30001
+	Progress       kmsg.Key = 30002
+)
+
+// table lists every API in key order. A version range ends below the first version
+// whose semantics pawl lacks.
+var table = []*API{
+	// Versions 0 to 2 are advertised and rejected: without version 0, librdkafka before
+	// 2.11.1 disables gzip, snappy and lz4 (KAFKA-18659). Version 12 adds partitions to
+	// a transaction (KIP-890).
+	{Key: kmsg.Produce, Client: &Versions{Advertised: 0, Min: 3, Max: 11}, Route: Partition, ACL: onTopic(write),
+		Errors: perEntry("Topics.Partitions", "BaseOffset", "LogAppendTime")},
+	// Version 18 carries the follower's high watermark (KIP-1166).
+	{Key: kmsg.Fetch, Client: versions(4, 17), Route: Partition, ACL: onTopic(read), Errors: perEntry("Topics.Partitions", "HighWatermark"),
+		Peer: &Peer{Version: 17, Link: FetchLink, Sender: sender(func(r *kmsg.FetchRequest) int32 { return r.ReplicaState.ID })}},
+	{Key: kmsg.ListOffsets, Client: versions(1, 7), Route: Partition, ACL: onTopic(describe), Errors: perEntry("Topics.Partitions")},
+	{Key: kmsg.Metadata, Client: versions(0, 13), Route: Node, ACL: onTopic(describe), Errors: perEntry("Topics")},
+	{Key: kmsg.OffsetCommit, Client: versions(2, 10), Route: GroupCoordinator, ACL: onGroup(read), Errors: perEntry("Topics.Partitions")},
+	{Key: kmsg.OffsetFetch, Client: versions(1, 10), Route: GroupCoordinator, ACL: onGroup(describe),
+		Errors: perEntry("Topics.Partitions", "Offset").since(2, topLevel()).since(8, perEntry("Groups"))},
+	{Key: kmsg.FindCoordinator, Client: versions(0, 5), Route: Node, ACL: onNamedResource(describe),
+		Errors: topLevel("NodeID", "Port").since(4, perEntry("CoordinatorKeys>Coordinators", "NodeID", "Port"))},
+	{Key: kmsg.JoinGroup, Client: versions(0, 9), Route: GroupCoordinator, ACL: onGroup(read), Errors: topLevel("Generation")},
+	{Key: kmsg.Heartbeat, Client: versions(0, 4), Route: GroupCoordinator, ACL: onGroup(read), Errors: topLevel()},
+	{Key: kmsg.LeaveGroup, Client: versions(0, 5), Route: GroupCoordinator, ACL: onGroup(read), Errors: topLevel()},
+	{Key: kmsg.SyncGroup, Client: versions(0, 5), Route: GroupCoordinator, ACL: onGroup(read), Errors: topLevel()},
+	{Key: kmsg.DescribeGroups, Client: versions(0, 6), Route: GroupCoordinator, ACL: onGroup(describe), Errors: perEntry("Groups")},
+	{Key: kmsg.ListGroups, Client: versions(0, 5), Route: GroupCoordinator, ACL: onGroup(describe), Errors: topLevel()},
+	{Key: kmsg.ApiVersions, Client: versions(0, 4), Route: Node, AnyPhase: true, ACL: ACL{Public: true}, Errors: topLevel()},
+	// Nodes send it without an Envelope to auto-create topics.
+	{Key: kmsg.CreateTopics, Client: versions(2, 7), Route: Controller, ACL: onTopic(create), Errors: perEntry("Topics"),
+		Peer: &Peer{Version: 7, Link: ForwardLink}},
+	{Key: kmsg.DeleteTopics, Client: versions(1, 6), Route: Controller, ACL: onTopic(remove),
+		Errors: perEntry("TopicNames>Topics").since(6, perEntry("Topics"))},
+	{Key: kmsg.DeleteRecords, Client: versions(0, 2), Route: Partition, ACL: onTopic(remove), Errors: perEntry("Topics.Partitions", "LowWatermark")},
+	{Key: kmsg.InitProducerID, Client: versions(0, 4), Route: Node, ACL: onCluster(idempotentWrite), Errors: topLevel("ProducerID", "ProducerEpoch")},
+	{Key: kmsg.OffsetForLeaderEpoch, Client: versions(2, 4), Route: Partition, ACL: onTopic(describe), Errors: perEntry("Topics.Partitions")},
+	{Key: kmsg.DescribeACLs, Client: versions(1, 3), Route: Image, ACL: onCluster(describe), Errors: topLevel()},
+	{Key: kmsg.DescribeConfigs, Client: versions(1, 4), Route: Image, ACL: onNamedResource(describeConfigs), Errors: perEntry("Resources")},
+	{Key: kmsg.AlterConfigs, Client: versions(0, 2), Route: Controller, ACL: onNamedResource(alterConfigs), Errors: perEntry("Resources")},
+	// Before version 3 a failure is an empty response.
+	{Key: kmsg.DescribeLogDirs, Client: versions(1, 4), Route: Node, ACL: onCluster(describe), Errors: topLevel()},
+	{Key: kmsg.CreatePartitions, Client: versions(0, 3), Route: Controller, ACL: onTopic(alter), Errors: perEntry("Topics")},
+	{Key: kmsg.DeleteGroups, Client: versions(0, 2), Route: GroupCoordinator, ACL: onGroup(remove), Errors: perEntry("Groups")},
+	{Key: kmsg.ElectLeaders, Client: versions(0, 2), Route: Controller, ACL: onCluster(alter), Errors: perEntry("Topics.Partitions")},
+	{Key: kmsg.IncrementalAlterConfigs, Client: versions(0, 1), Route: Controller, ACL: onNamedResource(alterConfigs), Errors: perEntry("Resources")},
+	{Key: kmsg.AlterPartitionAssignments, Client: versions(0, 1), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
+	{Key: kmsg.ListPartitionReassignments, Client: versions(0, 0), Route: Image, ACL: onCluster(describe), Errors: topLevel()},
+	{Key: kmsg.OffsetDelete, Client: versions(0, 0), Route: GroupCoordinator, ACL: onGroup(remove), Errors: topLevel()},
+	{Key: kmsg.DescribeQuorum, Client: versions(0, 2), Route: Controller, ACL: onCluster(describe), Errors: topLevel()},
+	{Key: kmsg.AlterPartition, Route: Controller, ACL: onCluster(clusterAction), Errors: topLevel(),
+		Peer: &Peer{Version: 3, Link: ControlLink, Sender: sender(func(r *kmsg.AlterPartitionRequest) int32 { return r.BrokerID })}},
+	{Key: kmsg.UpdateFeatures, Client: versions(0, 2), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
+	{Key: kmsg.Envelope, Route: Connection, ACL: onCluster(clusterAction), Errors: topLevel(), Peer: &Peer{Link: ForwardLink}},
+	{Key: kmsg.DescribeCluster, Client: versions(0, 2), Route: Image, ACL: ACL{Public: true}, Errors: topLevel()},
+	{Key: kmsg.DescribeProducers, Client: versions(0, 0), Route: Partition, ACL: onTopic(read), Errors: perEntry("Topics.Partitions")},
+	{Key: kmsg.BrokerRegistration, Route: Controller, ACL: onCluster(clusterAction), Errors: topLevel("BrokerEpoch"),
+		Peer: &Peer{Version: 4, Link: ControlLink, Sender: sender(func(r *kmsg.BrokerRegistrationRequest) int32 { return r.BrokerID })}},
+	{Key: kmsg.BrokerHeartbeat, Route: Controller, ACL: onCluster(clusterAction), Errors: topLevel(),
+		Peer: &Peer{Version: 1, Link: ControlLink, Sender: sender(func(r *kmsg.BrokerHeartbeatRequest) int32 { return r.BrokerID })}},
+	{Key: kmsg.UnregisterBroker, Client: versions(0, 0), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
+	{Key: kmsg.AllocateProducerIDs, Route: Controller, ACL: onCluster(clusterAction), Errors: topLevel("ProducerIDStart"),
+		Peer: &Peer{Link: ForwardLink, Sender: sender(func(r *kmsg.AllocateProducerIDsRequest) int32 { return r.BrokerID })}},
+	{Key: kmsg.ConsumerGroupHeartbeat, Client: versions(0, 1), Route: GroupCoordinator, ACL: onGroup(read), Errors: topLevel()},
+	{Key: kmsg.ConsumerGroupDescribe, Client: versions(0, 1), Route: GroupCoordinator, ACL: onGroup(describe), Errors: perEntry("Groups")},
+	{Key: kmsg.DescribeTopicPartitions, Client: versions(0, 0), Route: Image, ACL: onTopic(describe), Errors: perEntry("Topics")},
+	{Key: kmsg.AddRaftVoter, Client: versions(0, 1), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
+	{Key: kmsg.RemoveRaftVoter, Client: versions(0, 0), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
+
+	{Key: PeerHello, Route: Connection, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink}},
+	{Key: QuorumMessages, Route: Node, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
+	{Key: Progress, Route: Partition, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
+}
+
+func versions(lowest, highest int16) *Versions {
+	return &Versions{Advertised: lowest, Min: lowest, Max: highest}
+}
+
+func sender[R kmsg.Request](id func(R) int32) func(kmsg.Request) int32 {
+	return func(req kmsg.Request) int32 { return id(req.(R)) }
+}
+
+const (
+	read            = kmsg.ACLOperationRead
+	write           = kmsg.ACLOperationWrite
+	create          = kmsg.ACLOperationCreate
+	remove          = kmsg.ACLOperationDelete
+	alter           = kmsg.ACLOperationAlter
+	describe        = kmsg.ACLOperationDescribe
+	clusterAction   = kmsg.ACLOperationClusterAction
+	describeConfigs = kmsg.ACLOperationDescribeConfigs
+	alterConfigs    = kmsg.ACLOperationAlterConfigs
+	idempotentWrite = kmsg.ACLOperationIdempotentWrite
+)
+
+var (
+	onTopic         = on(kmsg.ACLResourceTypeTopic)
+	onGroup         = on(kmsg.ACLResourceTypeGroup)
+	onCluster       = on(kmsg.ACLResourceTypeCluster)
+	onNamedResource = on(kmsg.ACLResourceTypeAny)
+)
+
+func on(resource kmsg.ACLResourceType) func(kmsg.ACLOperation) ACL {
+	return func(op kmsg.ACLOperation) ACL { return ACL{Operation: op, Resource: resource} }
+}

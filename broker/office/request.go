@@ -1,0 +1,63 @@
+package office
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// handlers has the APIs that need the state of the quorum or of the heartbeats. All
+// other handlers are in package controller.
+var handlers api.Registry[func(o *Office, p promise, view controller.View, now clock.Instant, out *Out)]
+
+// Request handles a request with the route api.Controller. It is rejected with
+// NOT_CONTROLLER if this node is not the active controller, or if it would change the
+// metadata during a leadership transfer.
+func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.View, now clock.Instant, wall record.Timestamp, out *Out) {
+	if !o.log.Leading() {
+		out.Replies = append(out.Replies, wire.Reply{Caller: caller, Response: notController(r)})
+		return
+	}
+	o.sessions.Heard(r.Body, now)
+	p := promise{caller: caller, request: r, until: clock.Never}
+	if t, ok := r.Body.(kmsg.TimeoutRequest); ok {
+		p.until = now.Add(max(time.Duration(t.Timeout())*time.Millisecond, leastPatience))
+	}
+	if res, ok := o.controller.WithContext(r.Context()).Decide(o.log.Scratch(), r.Body, o.rand); ok {
+		o.commit(p, res, now, out)
+		return
+	}
+	view.Quorum = o.quorum(now, wall)
+	if resp, ok := view.Answer(r.Body); ok {
+		o.commit(p, controller.Result{Response: resp}, now, out)
+		return
+	}
+	h, ok := handlers.Lookup(r.Body)
+	assert.That(ok, "office: request without a handler")
+	h(o, p, view, now, out)
+}
+
+// commit proposes the records of a decision. The response waits until they commit.
+func (o *Office) commit(p promise, res controller.Result, now clock.Instant, out *Out) {
+	if req, ok := p.request.Body.(*kmsg.BrokerRegistrationRequest); ok {
+		o.logUnsupported(req, now, out)
+	}
+	batches := res.Batches()
+	if len(batches) > 0 && !o.log.Quorum().Deciding() {
+		out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: notController(p.request)})
+		return
+	}
+	if o.reports.observe(p.request.Body, res.Response, now) {
+		batches = o.withBootstrapLevel(batches, now)
+	}
+	p.response = res.Response
+	o.propose(batches, p, now, out)
+	o.decideUpgrades(now, out)
+}

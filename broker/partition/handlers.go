@@ -1,0 +1,34 @@
+package partition
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// handlers has the APIs with the route api.Partition. Any file may register one.
+var handlers api.Registry[func(*Table, wire.Caller, *wire.Request, Moment, *Out)]
+
+func init() {
+	handlers.Register(kmsg.Produce, (*Table).Produce)
+	handlers.Register(kmsg.Fetch, (*Table).Fetch)
+	handlers.Register(kmsg.ListOffsets, (*Table).ListOffsets)
+	handlers.Register(kmsg.DeleteRecords, (*Table).DeleteRecords)
+	handlers.Register(kmsg.DescribeProducers, (*Table).DescribeProducers)
+	handlers.Register(kmsg.OffsetForLeaderEpoch, func(t *Table, c wire.Caller, r *wire.Request, _ Moment, out *Out) {
+		t.OffsetForLeaderEpoch(c, r, out)
+	})
+	handlers.Register(api.Progress, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
+		t.Progress(r.Peer, r.Body.(*wire.Progress), at, out)
+	})
+}
+
+// Handle runs the handler of a request. It reports false if there is none.
+func (t *Table) Handle(c wire.Caller, r *wire.Request, at Moment, out *Out) bool {
+	h, ok := handlers.Lookup(r.Body)
+	if ok {
+		h(t, c, r, at, out)
+	}
+	return ok
+}

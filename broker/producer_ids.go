@@ -1,0 +1,44 @@
+package broker
+
+import (
+	"log/slog"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// producerIDAllocator holds this broker's block of producer ids and refills it from
+// the active controller, with at most one request in flight.
+type producerIDAllocator struct {
+	node  metadata.NodeID
+	epoch func() metadata.BrokerEpoch
+	call  controllerCall
+	log   func(slog.Level, string, ...slog.Attr)
+
+	block   controller.ProducerIDs
+	waiters []func(ok bool) // not empty exactly while a request is in flight
+}
+
+// refill requests a new block and calls done with whether one arrived. Earlier waiters
+// may have used it up by then.
+func (a *producerIDAllocator) refill(done func(ok bool)) {
+	if a.waiters = append(a.waiters, done); len(a.waiters) == 1 {
+		a.call(&kmsg.AllocateProducerIDsRequest{BrokerID: int32(a.node), BrokerEpoch: int64(a.epoch())}, a.refilled)
+	}
+}
+
+func (a *producerIDAllocator) refilled(resp kmsg.Response) {
+	if allocated, ok := resp.(*kmsg.AllocateProducerIDsResponse); ok {
+		a.block = controller.ProducerIDsOf(allocated)
+	}
+	waiters, ok := a.waiters, a.block.Left() > 0
+	a.waiters = nil
+	if !ok {
+		a.log(slog.LevelWarn, "no producer ids from the active controller")
+	}
+	for _, done := range waiters {
+		done(ok)
+	}
+}
