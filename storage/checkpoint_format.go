@@ -41,11 +41,17 @@ func (s *Store) encode() []byte {
 	for _, id := range s.sorted() {
 		l := s.logs[id]
 		if b = l.appendTo(b); s.upgraded {
-			b = l.view.compaction.appendTo(b)
-			for i := range l.view.parts() {
-				b = l.view.part(i).times.appendTo(b)
-			}
+			b = l.appendCleanupState(b)
 		}
+	}
+	return b
+}
+
+// appendCleanupState appends the fields that version 4 adds to a log.
+func (l *Log) appendCleanupState(b []byte) []byte {
+	b = l.view.compaction.appendTo(b)
+	for i := range l.view.parts() {
+		b = l.view.part(i).times.appendTo(b)
 	}
 	return b
 }

@@ -29,15 +29,21 @@ func FuzzCheckpoint(f *testing.F) {
 	l := someLog()
 	l.view.damage = &DamageError{File: "f", Pos: 1, What: "w"}
 	f.Add(l.appendTo(encodeCheckpointHead(4096, 7, 9, 1)))
+	newest := l.appendCleanupState(l.appendTo(encodeCheckpointHead(4096, 7, 9, 1)))
+	binary.BigEndian.PutUint32(newest, checkpointVersion)
+	f.Add(newest)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s := &Store{}
 		c, err := s.decode(b)
-		if err != nil {
+		if err != nil || binary.BigEndian.Uint32(b) < baseCheckpointVersion { // older versions are only read
 			return
 		}
 		again := encodeCheckpointHead(c.interval, c.seq, c.last, len(c.logs))
+		copy(again, b[:4]) // the version
 		for _, l := range c.logs {
-			again = l.appendTo(again)
+			if again = l.appendTo(again); s.upgraded {
+				again = l.appendCleanupState(again)
+			}
 		}
 		s2 := &Store{}
 		if c2, err := s2.decode(again); err != nil || len(c2.logs) != len(c.logs) || len(again) != len(b) {
@@ -67,6 +73,9 @@ func FuzzLogRecord(f *testing.F) {
 		{kind: kindStart, place: place{log: at.log}, offset: 2},
 		{kind: kindStart, place: place{log: at.log}, offset: 2, deleted: []byte("snapshot")},
 		{kind: kindReset, place: place{log: at.log}, offset: 2, next: 7},
+		{kind: kindRoll, place: at},
+		{kind: kindReplace, place: at, offset: 9, entries: 1, maxTime: 2, times: segmentTimes{3, 4, 5}},
+		{kind: kindCompaction, place: place{log: at.log}, compaction: Compaction{2, 1, 3}},
 	} {
 		f.Add(r.encode())
 	}

@@ -160,17 +160,18 @@ func TestANodeDecidesTheSameAgain(t *testing.T) {
 
 func TestAnotherDecisionIsNamed(t *testing.T) {
 	p := session(t, nil)
-	last := p[len(p)-3] // the produce to nowhere, which is refused
+	at := len(p) - 4 // the rejected produce, before the shutdown and its two jobs
+	last := p[at]
 	last[len(last)-1]++
 	o, err := p.replay()
-	if !errors.Is(err, ErrDiffers) || !strings.Contains(err.Error(), "decision 0 is another answer: answer conn=1 ") || o.Events != len(p)-4 {
+	if !errors.Is(err, ErrDiffers) || !strings.Contains(err.Error(), "decision 0 is another answer: answer conn=1 ") || o.Events != at-1 {
 		t.Errorf("after %d events of %d: %v", o.Events, len(p)-1, err)
 	}
 	last[len(last)-decisionSize] = byte(submits)
 	if _, err := p.replay(); err == nil || !strings.Contains(err.Error(), "decision 0 was job, is answer") {
 		t.Error(err)
 	}
-	p[len(p)-3] = last[:len(last)-decisionSize]
+	p[at] = last[:len(last)-decisionSize]
 	if _, err := p.replay(); err == nil || !strings.Contains(err.Error(), "decision 0 was nothing, is answer") {
 		t.Error(err)
 	}

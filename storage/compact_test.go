@@ -1,0 +1,101 @@
+package storage_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// halfCompactedLog has a clean part with expired tombstones, and a dirty part.
+func halfCompactedLog(t *testing.T) *keyedLog {
+	l := newKeyedLog(t, 1)
+	l.append(12)
+	l.must(l.pass())
+	l.append(8)
+	l.now += deleteRetentionMillis
+	return l
+}
+
+func TestCompactionSurvivesCrashAtEveryCall(t *testing.T) {
+	for call, crashed := int64(0), true; crashed; call++ {
+		for _, powerLoss := range []bool{false, true} {
+			l := halfCompactedLog(t)
+			l.disk.SetFuse(call, uint64(call))
+			err := errors.Join(l.roll(), l.pass(), l.checkpoint())
+			if crashed = errors.Is(err, simdisk.ErrCrashed); !crashed && (err != nil || call < 20) {
+				t.Fatalf("ended after %d calls: %v", call, err)
+			}
+			if !powerLoss {
+				l.disk = l.disk.Kill()
+				l.open()
+				l.check()
+			}
+			l.crash()
+			l.check()
+			l.checkConverges()
+		}
+	}
+}
+
+// Compaction computes new checksums, so it must not copy corrupt bytes.
+func TestCompactionDetectsCorruptInput(t *testing.T) {
+	for _, pos := range []int64{7, 15, 30, 70} { // base offset, leader epoch, header, records
+		l := halfCompactedLog(t)
+		before := l.view().Files()
+		l.disk.FlipBit(before[0], pos, 0)
+		if err := l.pass(); !errors.As(err, new(*storage.DamageError)) || !slices.Equal(l.view().Files(), before) {
+			t.Errorf("corruption at position %d: %v", pos, err)
+		}
+	}
+}
+
+func TestCorruptionOfCompactedSegmentIsDetected(t *testing.T) {
+	l := halfCompactedLog(t)
+	l.checkConverges()
+	name, size := l.view().Files()[0], slices.Collect(l.view().Segments())[0].Bytes
+	l.must(l.store.Close(nil))
+	for pos := range size {
+		l.disk.FlipBit(name, pos, 0)
+		if findings, err := storage.Check(l.disk); err != nil || len(findings) == 0 {
+			t.Fatalf("corruption at position %d is not reported: %v", pos, err)
+		}
+		l.disk.FlipBit(name, pos, 0)
+	}
+}
+
+func TestCompactionMergesSmallSegments(t *testing.T) {
+	l := newKeyedLog(t, 2)
+	l.append(200)
+	l.plan.SegmentBytes = 1 << 20
+	before := len(l.view().Files())
+	if l.checkConverges(); before < 20 || len(l.view().Files()) != 1 {
+		t.Errorf("%d segments became %d, want many and 1", before, len(l.view().Files()))
+	}
+}
+
+func TestLogRollsByTime(t *testing.T) {
+	for _, jitter := range []int64{0, 50} {
+		l := newKeyedLog(t, 1)
+		l.id.Partition++
+		for offset := range record.Offset(1000) {
+			b := record.NewBuilder().Append(1+record.Timestamp(offset), nil, nil).Build(record.Options{})
+			b.Assign(offset, 0)
+			l.must(l.store.Commit([]storage.Write{{
+				Log: l.id, Batches: []record.Batch{b}, SegmentBytes: 1 << 30, AppendTime: record.NoTimestamp, SegmentMillis: 100, JitterMillis: jitter,
+			}})[0].Err)
+		}
+		var spans []int64
+		for s := range l.view().Segments() {
+			if !s.Active {
+				spans = append(spans, int64(s.Newest-s.First))
+			}
+		}
+		if low, high := slices.Min(spans), slices.Max(spans); low < 100-jitter || high > 100 || (low < high) != (jitter > 0) {
+			t.Errorf("jitter %d: segments span %v ms", jitter, spans)
+		}
+	}
+}
