@@ -121,7 +121,7 @@ func (c *logCleaner) allowed() bool {
 }
 
 func (c *logCleaner) eligible(p *Partition) bool {
-	return p.topic.Config.Compact && p.damage == nil && !p.resetting && c.table.partition(p.log()) == p && c.allowed()
+	return p.topic.Config.Compact && p.offline == nil && !p.resetting && c.table.partition(p.log()) == p && c.allowed()
 }
 
 // continues reports whether there is a pass, after abandoning one that must not go on.
@@ -257,5 +257,5 @@ func (c *logCleaner) fail(err error, at Moment, out *Out) {
 	}
 	t.Stats.CompactionFailures++
 	out.Lines = append(out.Lines, Line{slog.LevelWarn, "compaction failed", append(p.attrs(), slog.String("err", err.Error()))})
-	t.spoilIfDamaged(p, err, at, out)
+	t.readFailed(p, err, at, out)
 }

@@ -35,18 +35,18 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, dir LogDir, ou
 	if dir.Total < 0 && t.disk.Total() > 0 {
 		rd.TotalBytes, rd.UsableBytes = t.disk.Total(), t.disk.Usable()
 	}
-	asked := map[string]map[int32]bool{}
+	requested := map[string]map[int32]bool{}
 	for i := range body.Topics {
 		top := &body.Topics[i]
-		if asked[top.Topic] == nil {
-			asked[top.Topic] = map[int32]bool{}
+		if requested[top.Topic] == nil {
+			requested[top.Topic] = map[int32]bool{}
 		}
 		for _, index := range top.Partitions {
-			asked[top.Topic][index] = true
+			requested[top.Topic][index] = true
 		}
 	}
 	t.Glances(func(g Glance) {
-		if body.Topics != nil && !asked[g.Topic][g.Log.Partition] {
+		if body.Topics != nil && !requested[g.Topic][g.Log.Partition] {
 			return
 		}
 		if n := len(rd.Topics); n == 0 || rd.Topics[n-1].Topic != g.Topic {

@@ -22,7 +22,7 @@ import (
 )
 
 // errAskedTwice is for partitions that a request names more than once.
-var errAskedTwice = fmt.Errorf("%w: the partition occurs more than once in the request", metadata.ErrInvalidRequest)
+var errDuplicatePartition = fmt.Errorf("%w: the partition occurs more than once in the request", metadata.ErrInvalidRequest)
 
 // DescribeProducers answers a DescribeProducers request.
 func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, out *Out) {
@@ -31,18 +31,18 @@ func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, o
 	resp.SetVersion(body.Version)
 	seen := map[*Partition]bool{}
 	for i := range body.Topics {
-		asked := &body.Topics[i]
+		requested := &body.Topics[i]
 		rt := kmsg.NewDescribeProducersResponseTopic()
-		rt.Topic = asked.Topic
-		for _, index := range asked.Partitions {
+		rt.Topic = requested.Topic
+		for _, index := range requested.Partitions {
 			rp := kmsg.NewDescribeProducersResponseTopicPartition()
 			rp.Partition = index
-			p, err := t.find(asked.Topic, index)
+			p, err := t.find(requested.Topic, index)
 			if err == nil {
 				err = p.replica.CheckLeader(record.NoEpoch)
 			}
 			if err == nil && seen[p] {
-				err = errAskedTwice
+				err = errDuplicatePartition
 			}
 			if err == nil {
 				seen[p] = true

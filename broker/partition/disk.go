@@ -1,12 +1,11 @@
 package partition
 
-// What the table does when disks fill up. Package diskspace has the thresholds.
-
 import (
 	"fmt"
 	"log/slog"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/internal/diskspace"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage"
@@ -14,6 +13,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
+
+// diskGuard keeps writes out of the disk reserve. Package diskspace has the thresholds.
+type diskGuard struct {
+	table *Table
+	diskspace.Monitor
+	fullBrokers int // brokers whose disk is full
+}
 
 // DiskStatus is the state of the node's disk as last measured.
 type DiskStatus struct {
@@ -47,14 +53,13 @@ func diskCost(batches []record.Batch) (bytes int64) {
 }
 
 // measured takes the result of a job.Space. After an error the last figures stand.
-func (t *Table) measured(res job.Result, at Moment, out *Out) {
-	d := &t.disk
+func (d *diskGuard) measured(res job.Result, at Moment, out *Out) {
 	wasFull := d.Full()
 	if res.Err != nil {
 		res.Space.Total, res.Space.Free = d.Total(), d.Free()
 	}
-	if d.Measured(res.Space.Total, res.Space.Free); d.Low() || t.fullBrokers > 0 {
-		t.maintenance.retentionAt = min(t.maintenance.retentionAt, at.Now.Add(time.Second))
+	if d.Measured(res.Space.Total, res.Space.Free); d.Low() || d.fullBrokers > 0 {
+		d.table.maintenance.retentionAt = min(d.table.maintenance.retentionAt, at.Now.Add(time.Second))
 	}
 	if d.Full() == wasFull {
 		return
@@ -67,15 +72,15 @@ func (t *Table) measured(res job.Result, at Moment, out *Out) {
 	out.Lines = append(out.Lines, Line{level, text, []slog.Attr{slog.Int64("free_bytes", d.Free()), slog.Int64("reserve_bytes", d.Reserve())}})
 }
 
-// checkSpace returns an error unless every in-sync replica has room for a produce.
+// checkProduce returns an error unless every in-sync replica has room for a produce.
 // The node's own writes, which are offset commits, may use part of the reserve.
-func (t *Table) checkSpace(p *Partition, own bool) error {
+func (d *diskGuard) checkProduce(p *Partition, own bool) error {
 	full := metadata.NoNode
-	if !t.disk.Allows(own) {
-		full = t.node.Self
-	} else if !own && t.fullBrokers > 0 {
+	if !d.Allows(own) {
+		full = d.table.node.Self
+	} else if !own && d.fullBrokers > 0 {
 		p.replica.Lags(func(l replica.Lag) {
-			if b := t.broker(l.Node); l.InSync && b != nil && b.DiskFull {
+			if b := d.table.broker(l.Node); l.InSync && b != nil && b.DiskFull {
 				full = l.Node
 			}
 		})
@@ -88,6 +93,6 @@ func (t *Table) checkSpace(p *Partition, own bool) error {
 
 // hasRoomToFollow reports whether fetched batches may be appended. An in-sync
 // follower uses part of the reserve, so that what its leader accepted can commit.
-func (t *Table) hasRoomToFollow(p *Partition) bool {
-	return t.disk.Allows(p.replica.InSync() || metadata.IsInternal(p.topic.Name))
+func (d *diskGuard) hasRoomToFollow(p *Partition) bool {
+	return d.Allows(p.replica.InSync() || metadata.IsInternal(p.topic.Name))
 }

@@ -1,5 +1,7 @@
 package partition
 
+// Read-only views for metrics and checkers.
+
 import (
 	"maps"
 	"slices"
@@ -12,8 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Glance is what costs next to nothing to know of a partition. It shares
-// memory with it, and is good until the next event.
+// Glance is the part of a partition's state that is cheap to read. It shares memory
+// with the partition and is valid until the next event.
 type Glance struct {
 	Topic         string
 	Log           storage.LogID
@@ -26,23 +28,23 @@ type Glance struct {
 	View          storage.View
 	Damage        error
 
-	Leader         metadata.NodeID // NoNode if nobody leads
+	Leader         metadata.NodeID // NoNode if there is no leader
 	PartitionEpoch metadata.PartitionEpoch
-	Leads          bool // this node does, and knows its log
-	Settled        bool // it knows what was committed before its time
-	InSync         bool // the metadata have this replica in sync
+	Leads          bool // this broker is the leader and no truncation is pending
+	Settled        bool // the high watermark covers all earlier leader epochs
+	InSync         bool // this replica is in the ISR
 }
 
-// Status is a partition as it is now, for checkers and operators.
+// Status is the full state of a partition.
 type Status struct {
 	Glance
 	Producers    int
-	ProducerHash uint64 // of what is on disk
-	Parked       int    // fetches that wait, for all partitions together
+	ProducerHash uint64 // of the synced batches
+	Parked       int    // pending fetches of the whole broker
 	Lags         []replica.Lag
 }
 
-// Glances tells f of the open partitions, by topic name and index.
+// Glances calls f for each open partition, ordered by topic name and index.
 func (t *Table) Glances(f func(Glance)) {
 	var room [8]string
 	names := room[:0]
@@ -63,35 +65,51 @@ func (p *Partition) glance() Glance {
 	return Glance{
 		Topic: p.topic.Name, Log: p.log(), LeaderEpoch: p.replica.Epoch(), LogStart: p.replica.LogStart(),
 		HighWatermark: p.replica.HighWatermark(), OnDisk: p.replica.OnDisk(), LogEnd: p.replica.LogEnd(),
-		Epochs: p.replica.Epochs(), View: p.view, Damage: p.damage,
+		Epochs: p.replica.Epochs(), View: p.view, Damage: p.offline,
 		Leader: p.replica.Leader(), PartitionEpoch: p.replica.PartitionEpoch(),
 		Leads: p.replica.Leads(), Settled: p.replica.Settled(), InSync: p.replica.InSync(),
 	}
 }
 
-// Wait is a client's fetch that waits for data.
+// LogEnd returns the log end offset of a local replica, or 0.
+func (t *Table) LogEnd(id storage.LogID) record.Offset {
+	if p := t.partition(id); p != nil {
+		return p.replica.LogEnd()
+	}
+	return 0
+}
+
+// OnDisk returns the synced end offset of a local replica, or 0.
+func (t *Table) OnDisk(id storage.LogID) record.Offset {
+	if p := t.partition(id); p != nil {
+		return p.replica.OnDisk()
+	}
+	return 0
+}
+
+// Wait is a consumer's delayed fetch.
 type Wait struct {
 	MinBytes, MaxBytes int64
-	Follower           bool // may answer it
+	Follower           bool // a follower may serve it
 	For                []Awaited
 }
 
 // Awaited is one partition that a fetch waits for.
 type Awaited struct {
 	session.Ask
-	Here   bool // it is on this node, and then it is as Glance says
+	Here   bool // the broker has a replica, which Glance describes
 	Glance Glance
 }
 
-// Waits tells f of the clients' fetches that wait, but for those that wait for the lease. Their
-// partitions are in the order of their turns.
+// Waits calls f for each consumer fetch that is delayed for data. Its partitions are
+// in the order in which they are served.
 func (t *Table) Waits(f func(Wait)) {
-	for _, conn := range slices.Sorted(maps.Keys(t.conns)) {
-		for _, g := range t.conns[conn] {
-			if g.peer != wire.NoPeer || g.state != waiting || g.starving {
+	for _, conn := range slices.Sorted(maps.Keys(t.fetches.byConn)) {
+		for _, g := range t.fetches.byConn[conn] {
+			if g.peer != wire.NoPeer || g.state != waiting || g.needsLease {
 				continue
 			}
-			w := Wait{MinBytes: g.minBytes, MaxBytes: g.maxBytes, Follower: g.rack != "" && g.version >= readReplica}
+			w := Wait{MinBytes: g.minBytes, MaxBytes: g.maxBytes, Follower: g.rack != "" && g.version >= readReplicaVersion}
 			for e := range g.session.Entries() {
 				a := Awaited{Ask: e.Ask}
 				if p, err := t.entryOf(e, g.version); err == nil {
@@ -108,25 +126,25 @@ func (t *Table) Waits(f func(Wait)) {
 func (t *Table) Status() []Status {
 	var out []Status
 	for _, p := range t.sorted() {
-		st := Status{Glance: p.glance(), Producers: p.producers.Len(), ProducerHash: p.producers.Hash(p.replica.OnDisk()), Parked: len(t.fetches)}
+		st := Status{Glance: p.glance(), Producers: p.producers.Len(), ProducerHash: p.producers.Hash(p.replica.OnDisk()), Parked: len(t.fetches.bySession)}
 		p.replica.Lags(func(l replica.Lag) { st.Lags = append(st.Lags, l) })
 		out = append(out, st)
 	}
 	return out
 }
 
-// Census counts the partitions of a node by what is the matter with them.
+// Census counts a broker's partitions by state.
 type Census struct {
 	Partitions      int
 	Leading         int
 	UnderReplicated int // led, with replicas that are not in sync
-	UnderMinISR     int // of those, such as take nothing with acks=all
+	UnderMinISR     int // led, and rejecting acks=all
 	Unsettled       int // led, and not served to consumers yet
 	Leaderless      int
 	Damaged         int
 }
 
-// Census looks at every partition. It is for those who look on.
+// Census visits every partition.
 func (t *Table) Census() (c Census) {
 	for _, p := range t.sorted() {
 		r := &p.replica
@@ -140,7 +158,7 @@ func (t *Table) Census() (c Census) {
 			{&c.UnderMinISR, r.UnderMinISR()},
 			{&c.Unsettled, r.Leading() && !r.Settled()},
 			{&c.Leaderless, r.Leader() == metadata.NoNode},
-			{&c.Damaged, p.damage != nil},
+			{&c.Damaged, p.offline != nil},
 		} {
 			if n.is {
 				*n.count++

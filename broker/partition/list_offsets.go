@@ -2,22 +2,18 @@ package partition
 
 // ListOffsets (key 2), versions 1 to 10.
 //
-// Behaviour:
-//   - Timestamp -1 is the end of what a consumer may read (high watermark, or
-//     last stable offset for read_committed), -2 the log start offset, -3 (from
-//     version 7) the first record that has the greatest timestamp, -4 (from
-//     version 8) the log start offset too: nothing is kept elsewhere. Hence
-//     nothing is found for -5 (from version 9).
-//   - Any other timestamp gives the first record at or after it, exactly, inside
-//     a compressed batch too; offset -1 if there is none.
-//   - Answers reflect every produce that was acknowledged before, whoever led
-//     then: the node must hold its lease, which is waited for, and a new leader
-//     must know all that was committed before its time. Until it does, only what
-//     is found below its high watermark is answered; else OFFSET_NOT_AVAILABLE
-//     (KIP-207), before version 5 LEADER_NOT_AVAILABLE.
+//   - Timestamp -1 returns the high watermark, or the last stable offset for
+//     read_committed. -2 and -4 return the log start offset, and -3 the first record
+//     with the greatest timestamp. -5 finds nothing, as there is no tiered storage.
+//   - Any other timestamp returns the first record at or after it, also inside a
+//     compressed batch, or offset -1.
+//   - Responses reflect every acknowledged produce. The request waits for the lease.
+//     Until a new leader's high watermark covers earlier epochs, results that depend
+//     on it are OFFSET_NOT_AVAILABLE (KIP-207), or LEADER_NOT_AVAILABLE before
+//     version 5.
 //
-// Versions: 2 adds the isolation level, 4 leader epochs (KIP-320), 6 is
-// flexible, 7 adds -3 (KIP-734), 8 -4 (KIP-405), 9 -5 (KIP-1005), 10 a time limit.
+// Versions: 2 adds the isolation level, 4 leader epochs (KIP-320), 7 timestamp -3
+// (KIP-734), 8 -4 (KIP-405), 9 -5 (KIP-1005), 10 a timeout.
 
 import (
 	"errors"
@@ -25,6 +21,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -32,7 +29,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// The timestamps that mean something else.
+// Sentinel timestamps.
 const (
 	latest        = -1
 	earliest      = -2
@@ -41,7 +38,19 @@ const (
 	latestTiered  = -5
 )
 
-// listOffsets is one ListOffsets request that is being answered.
+// leaseWait is how long a request waits for the lease, in nanoseconds. It spans many
+// renewals.
+const leaseWait = 1_000_000_000
+
+// listOffsetsHandler holds the pending ListOffsets requests.
+type listOffsetsHandler struct {
+	table         *Table
+	lookups       map[job.Ticket]lookup
+	awaitingLease []*listOffsets
+	deadlines     clock.Deadlines[*listOffsets]
+}
+
+// listOffsets is a pending ListOffsets request.
 type listOffsets struct {
 	caller  wire.Caller
 	body    *kmsg.ListOffsetsRequest
@@ -55,26 +64,30 @@ type lookup struct {
 	list  *listOffsets
 	part  *Partition
 	entry *kmsg.ListOffsetsResponseTopicPartition
-	// unsettled says that the leader did not know all that is committed: nothing
-	// found means nothing.
+	// unsettled says that the high watermark was uncertain, so a miss is inconclusive.
 	unsettled bool
 }
 
 // ListOffsets handles a ListOffsets request.
 func (t *Table) ListOffsets(c wire.Caller, req *wire.Request, at Moment, out *Out) {
+	t.offsets.handle(c, req, at, out)
+}
+
+// handle resolves the request now or once the lease is renewed.
+func (h *listOffsetsHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	l := &listOffsets{caller: c, body: req.Body.(*kmsg.ListOffsetsRequest)}
-	if t.leased(at) || !t.leadsAny(l.body) {
-		t.list(l, at, out)
+	if h.table.leased(at) || !h.table.leadsAny(l.body) {
+		h.resolve(l, at, out)
 	} else {
-		t.listLater(l, at)
+		h.awaitLease(l, at)
 	}
 }
 
-// leadsAny reports whether this node leads a partition that is asked for.
-func (t *Table) leadsAny(body *kmsg.ListOffsetsRequest) bool {
+// leadsAny reports whether this broker leads one of the requested partitions.
+func (c *catalog) leadsAny(body *kmsg.ListOffsetsRequest) bool {
 	for i := range body.Topics {
 		for j := range body.Topics[i].Partitions {
-			if p, err := t.find(body.Topics[i].Topic, body.Topics[i].Partitions[j].Partition); err == nil && p.replica.Leading() {
+			if p, err := c.find(body.Topics[i].Topic, body.Topics[i].Partitions[j].Partition); err == nil && p.replica.Leading() {
 				return true
 			}
 		}
@@ -82,15 +95,49 @@ func (t *Table) leadsAny(body *kmsg.ListOffsetsRequest) bool {
 	return false
 }
 
-// list answers a ListOffsets, perhaps with jobs.
-func (t *Table) list(l *listOffsets, at Moment, out *Out) {
+// awaitLease makes a ListOffsets wait for the lease.
+func (h *listOffsetsHandler) awaitLease(l *listOffsets, at Moment) {
+	h.awaitingLease = append(h.awaitingLease, l)
+	h.deadlines.Add(at.Now+leaseWait, l)
+}
+
+func (h *listOffsetsHandler) leaseRenewed(at Moment, out *Out) {
+	requests := h.awaitingLease
+	h.awaitingLease = nil
+	for _, l := range requests {
+		h.resolve(l, at, out)
+	}
+}
+
+// expire ends the wait of requests whose deadline has passed.
+func (h *listOffsetsHandler) expire(at Moment, out *Out) {
+	for {
+		l, ok := h.deadlines.Due(at.Now)
+		if !ok {
+			return
+		}
+		if l.started {
+			continue
+		}
+		h.resolve(l, at, out)
+		for i, m := range h.awaitingLease {
+			if m == l {
+				h.awaitingLease = append(h.awaitingLease[:i], h.awaitingLease[i+1:]...)
+				break
+			}
+		}
+	}
+}
+
+// resolve fills in the response, and submits jobs for lookups by timestamp.
+func (h *listOffsetsHandler) resolve(l *listOffsets, at Moment, out *Out) {
 	if l.started {
 		return
 	}
 	l.started, l.jobs = true, 1
 	l.resp.Default()
 	l.resp.SetVersion(l.body.Version)
-	leased := t.leased(at)
+	leased := h.table.leased(at)
 	for _, top := range l.body.Topics {
 		rt := kmsg.NewListOffsetsResponseTopic()
 		rt.Topic = top.Topic
@@ -99,7 +146,7 @@ func (t *Table) list(l *listOffsets, at Moment, out *Out) {
 			entry := &rt.Partitions[i]
 			entry.Default()
 			entry.Partition = top.Partitions[i].Partition
-			if err := t.listOne(l, entry, top.Topic, &top.Partitions[i], leased, out); err != nil {
+			if err := h.resolvePartition(l, entry, top.Topic, &top.Partitions[i], leased, out); err != nil {
 				entry.ErrorCode = wire.Code(l.known(err))
 			}
 		}
@@ -108,7 +155,7 @@ func (t *Table) list(l *listOffsets, at Moment, out *Out) {
 	l.done(out)
 }
 
-// known is an error that the client's version knows.
+// known maps err to one that the client's version knows.
 func (l *listOffsets) known(err error) error {
 	if l.body.Version < 5 && errors.Is(err, wire.ErrOffsetNotAvailable) {
 		return metadata.ErrLeaderNotAvailable
@@ -116,8 +163,8 @@ func (l *listOffsets) known(err error) error {
 	return err
 }
 
-func (t *Table) listOne(l *listOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string, ask *kmsg.ListOffsetsRequestTopicPartition, leased bool, out *Out) error {
-	p, err := t.find(name, ask.Partition)
+func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string, ask *kmsg.ListOffsetsRequestTopicPartition, leased bool, out *Out) error {
+	p, err := h.table.find(name, ask.Partition)
 	if err != nil {
 		return err
 	}
@@ -126,7 +173,7 @@ func (t *Table) listOne(l *listOffsets, entry *kmsg.ListOffsetsResponseTopicPart
 		return err
 	}
 	if !leased {
-		return errLeaseless
+		return errNoLease
 	}
 	end, version := r.HighWatermark(), l.body.Version
 	look := job.Lookup{View: p.view, Timestamp: record.Timestamp(ask.Timestamp), Limit: end}
@@ -157,23 +204,23 @@ func (t *Table) listOne(l *listOffsets, entry *kmsg.ListOffsetsResponseTopicPart
 		}
 		return nil // nothing to find: offset and timestamp stay -1
 	}
-	t.lastTicket++
-	look.Ticket = t.lastTicket
-	t.lookups[look.Ticket] = lookup{l, p, entry, !r.Settled()}
+	h.table.lastTicket++
+	look.Ticket = h.table.lastTicket
+	h.lookups[look.Ticket] = lookup{l, p, entry, !r.Settled()}
 	l.jobs++
 	out.Jobs = append(out.Jobs, look)
 	return nil
 }
 
 // lookupDone takes the result of a lookup.
-func (t *Table) lookupDone(j job.Lookup, res job.Result, at Moment, out *Out) {
-	l, ok := t.lookups[j.Ticket]
+func (h *listOffsetsHandler) lookupDone(j job.Lookup, res job.Result, at Moment, out *Out) {
+	l, ok := h.lookups[j.Ticket]
 	assert.That(ok, "partition: a lookup came back twice")
-	delete(t.lookups, j.Ticket)
+	delete(h.lookups, j.Ticket)
 	switch {
 	case res.Err != nil:
-		if t.partition(l.part.log()) == l.part {
-			t.spoilIfDamaged(l.part, res.Err, at, out)
+		if h.table.partition(l.part.log()) == l.part {
+			h.table.readFailed(l.part, res.Err, at, out)
 		}
 		l.entry.ErrorCode = wire.Code(res.Err)
 	case res.Found.Offset == job.NotFound && l.unsettled:
@@ -184,7 +231,7 @@ func (t *Table) lookupDone(j job.Lookup, res job.Result, at Moment, out *Out) {
 	l.list.done(out)
 }
 
-// done counts one thing that was waited for, and answers after the last.
+// done counts a finished lookup and responds after the last.
 func (l *listOffsets) done(out *Out) {
 	if l.jobs--; l.jobs == 0 {
 		out.reply(l.caller, wire.Response{Body: &l.resp})

@@ -1,8 +1,5 @@
 package partition
 
-// The settings and timers of the work that no request asks for: retention,
-// compaction, flushing, producer expiry and measuring the disk.
-
 import (
 	"time"
 
@@ -22,12 +19,21 @@ const (
 	minInterval = 10 * time.Millisecond
 )
 
-// maintenance holds the periodic timers. A timer that is off is clock.Never.
+// expireEvery is the default interval of producer expiry.
+const expireEvery = 10 * time.Minute
+
+// maintenance runs the periodic work: retention, compaction, flushing, producer
+// expiry and measuring the disk. A timer that is off is clock.Never.
 type maintenance struct {
+	table                          *Table
+	producerExpiration             time.Duration
 	retentionEvery, expireEvery    time.Duration
 	retentionAt, expireAt, flushAt clock.Instant
 	stopped                        bool // the node is shutting down
 }
+
+// RememberProducers sets producer.id.expiration.ms.
+func (t *Table) RememberProducers(long time.Duration) { t.maintenance.producerExpiration = long }
 
 // millis converts a setting, saturating far below the range of an Instant.
 func millis(n int64) time.Duration { return time.Duration(min(n, 1<<40)) * time.Millisecond }
@@ -45,25 +51,19 @@ func (t *Table) SetBrokerConfig(b metadata.BrokerConfig, at Moment) {
 	t.cleaner.configure(b, at.Now)
 }
 
-// cleanupEnabled reports whether the cluster's feature level allows retention,
-// compaction and the formats that they need.
-func (t *Table) cleanupEnabled() bool { return t.image.FeatureLevel() >= metadata.LevelCleanup }
-
-func (t *Table) nextMaintenance() clock.Instant {
-	m := &t.maintenance
+func (m *maintenance) nextWake() clock.Instant {
 	if m.stopped {
 		return clock.Never
 	}
-	return min(m.retentionAt, m.expireAt, m.flushAt, t.cleaner.nextWake(), t.disk.NextMeasurement())
+	return min(m.retentionAt, m.expireAt, m.flushAt, m.table.cleaner.nextWake(), m.table.disk.NextMeasurement())
 }
 
-func (t *Table) maintain(at Moment, out *Out) {
-	m := &t.maintenance
+func (m *maintenance) wake(at Moment, out *Out) {
 	if m.stopped {
 		return
 	}
-	if at.Now >= t.disk.NextMeasurement() {
-		t.disk.Measuring(at.Now)
+	if at.Now >= m.table.disk.NextMeasurement() {
+		m.table.disk.Measuring(at.Now)
 		out.Jobs = append(out.Jobs, job.Space{})
 	}
 	if at.Now >= m.flushAt {
@@ -71,13 +71,13 @@ func (t *Table) maintain(at Moment, out *Out) {
 		out.Jobs = append(out.Jobs, job.Flush{})
 	}
 	if at.Now >= m.expireAt {
-		t.expireProducers(at)
+		m.expireProducers(at)
 	}
 	if at.Now >= m.retentionAt {
-		t.enforceRetention(at, out)
+		m.enforceRetention(at, out)
 	}
-	if at.Now >= t.cleaner.nextWake() {
-		t.cleaner.wake(at, out)
+	if at.Now >= m.table.cleaner.nextWake() {
+		m.table.cleaner.wake(at, out)
 	}
 }
 
@@ -90,16 +90,16 @@ func (p *Partition) cleanupLog() cleanup.Log {
 }
 
 // expireProducers forgets the producers that have been idle for too long.
-func (t *Table) expireProducers(at Moment) {
-	t.maintenance.expireAt = at.Now.Add(t.maintenance.expireEvery)
-	for _, p := range t.sorted() {
+func (m *maintenance) expireProducers(at Moment) {
+	m.expireAt = at.Now.Add(m.expireEvery)
+	for _, p := range m.table.sorted() {
 		known := p.producers.Len()
-		p.producers.Expire(at.Now - clock.Instant(t.idle))
+		p.producers.Expire(at.Now - clock.Instant(m.producerExpiration))
 		if at.Cluster > 0 {
-			p.producers.ExpireRestored(at.Cluster, t.idle)
+			p.producers.ExpireRestored(at.Cluster, m.producerExpiration)
 		}
-		if t.dateProducers(p, at) || p.producers.Len() < known {
-			t.touch(p)
+		if m.dateProducers(p, at) || p.producers.Len() < known {
+			m.table.changed.add(p)
 		}
 	}
 }
@@ -107,11 +107,11 @@ func (t *Table) expireProducers(at Moment) {
 // DateProducers records when the producers in the next Snapshots last wrote, so
 // that a restart does not postpone their expiry.
 func (t *Table) DateProducers(at Moment) {
-	for _, p := range t.dirty {
-		t.dateProducers(p, at)
+	for _, p := range t.changed.partitions {
+		t.maintenance.dateProducers(p, at)
 	}
 }
 
-func (t *Table) dateProducers(p *Partition, at Moment) (changed bool) {
-	return at.Cluster > 0 && t.cleanupEnabled() && p.producers.Date(at.Now, at.appendTime())
+func (m *maintenance) dateProducers(p *Partition, at Moment) (changed bool) {
+	return at.Cluster > 0 && m.table.cleanupEnabled() && p.producers.Date(at.Now, at.appendTime())
 }

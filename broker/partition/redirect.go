@@ -1,5 +1,8 @@
 package partition
 
+// Errors about leadership name the current leader (KIP-951), which saves the
+// client a Metadata request.
+
 import (
 	"errors"
 	"slices"
@@ -13,67 +16,69 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Errors that mean that somebody else leads come with who that is (KIP-951), so
-// that a client need not ask for the metadata first.
-
-// misled reports whether err means that the client asks the wrong node.
-func misled(err error) bool {
+// wrongLeader reports whether err means that the client's leader is stale.
+func wrongLeader(err error) bool {
 	return errors.Is(err, replica.ErrNotLeader) || errors.Is(err, replica.ErrFencedEpoch)
 }
 
-// leaderOf is who leads a partition, as far as this node knows.
-func (t *Table) leaderOf(p *Partition, id metadata.TopicID, name string, index int32) (metadata.NodeID, record.LeaderEpoch) {
+// leaderOf returns a partition's leader as far as this broker knows.
+func (c *catalog) leaderOf(p *Partition, id metadata.TopicID, name string, index int32) (metadata.NodeID, record.LeaderEpoch) {
 	if p != nil {
 		return p.replica.Leader(), p.replica.Epoch()
 	}
 	if name != "" {
-		top, ok := t.image.Topic(name)
+		top, ok := c.image.Topic(name)
 		if !ok {
 			return metadata.NoNode, record.NoEpoch
 		}
 		id = top.ID
 	}
-	if q, ok := t.image.Partition(id, index); ok {
+	if q, ok := c.image.Partition(id, index); ok {
 		return q.Leader, q.LeaderEpoch
 	}
 	return metadata.NoNode, record.NoEpoch
 }
 
-// redirect says in a fetch's answer who leads, if that is what the client needs.
-func (t *Table) redirect(v *sight, err error, e *session.Entry, version int16) {
-	if version < leaderNamed || !misled(err) {
+// addLeader adds the current leader to a failed read.
+func (pr *partitionReader) addLeader(v *readResult, err error, e *session.Entry, version int16) {
+	if version < fetchLeaderVersion || !wrongLeader(err) {
 		return
 	}
-	leader, epoch := t.leaderOf(v.part, e.Topic().ID, e.Topic().Name, e.Index())
-	if leader == metadata.NoNode || leader == t.node.Self {
+	leader, epoch := pr.table.leaderOf(v.part, e.Topic().ID, e.Topic().Name, e.Index())
+	if leader == metadata.NoNode || leader == pr.table.node.Self {
 		return
 	}
 	v.more = &wire.FetchMore{Diverging: wire.Divergence{Epoch: record.NoEpoch}, Leader: leader, LeaderEpoch: epoch, ReadReplica: metadata.NoNode}
 }
 
-// nodesOf is where brokers are.
-func (t *Table) nodesOf(ids []metadata.NodeID) (nodes []wire.Node) {
+// nodesOf returns the addresses of brokers.
+func (c *catalog) nodesOf(ids []metadata.NodeID) (nodes []wire.Node) {
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
-		if b := t.broker(id); b != nil {
+		if b := c.broker(id); b != nil {
 			nodes = append(nodes, wire.Node{ID: id, Host: b.Host, Port: b.Port, Rack: b.Rack})
 		}
 	}
 	return nodes
 }
 
-// redirectProduce is redirect for an entry of a produce.
-func (t *Table) redirectProduce(p *produce, entry *kmsg.ProduceResponseTopicPartition, name string, err error) {
-	if p.resp.Version < leaderNamedProduce || !misled(err) {
+// produceLeaderVersion is the first version of Produce that returns the current
+// leader.
+const produceLeaderVersion = 10
+
+// addLeader adds the current leader to a failed partition of a produce.
+func (h *produceHandler) addLeader(w produceSlot, err error) {
+	t, resp := h.table, &w.request.resp
+	if resp.Version < produceLeaderVersion || !wrongLeader(err) {
 		return
 	}
-	part, _ := t.find(name, entry.Partition)
-	leader, epoch := t.leaderOf(part, metadata.TopicID{}, name, entry.Partition)
+	p, _ := t.find(w.topic, w.entry.Partition)
+	leader, epoch := t.leaderOf(p, metadata.TopicID{}, w.topic, w.entry.Partition)
 	if leader == metadata.NoNode || leader == t.node.Self {
 		return
 	}
-	entry.CurrentLeader.LeaderID, entry.CurrentLeader.LeaderEpoch = int32(leader), int32(epoch)
-	if slices.ContainsFunc(p.resp.Brokers, func(b kmsg.ProduceResponseBroker) bool { return b.NodeID == int32(leader) }) {
+	w.entry.CurrentLeader.LeaderID, w.entry.CurrentLeader.LeaderEpoch = int32(leader), int32(epoch)
+	if slices.ContainsFunc(resp.Brokers, func(b kmsg.ProduceResponseBroker) bool { return b.NodeID == int32(leader) }) {
 		return
 	}
 	if b := t.broker(leader); b != nil {
@@ -82,18 +87,6 @@ func (t *Table) redirectProduce(p *produce, entry *kmsg.ProduceResponseTopicPart
 		if b.Rack != "" {
 			n.Rack = kmsg.StringPtr(b.Rack)
 		}
-		p.resp.Brokers = append(p.resp.Brokers, n)
+		resp.Brokers = append(resp.Brokers, n)
 	}
-}
-
-// leaderNamedProduce is the first version of Produce that names who leads.
-const leaderNamedProduce = 10
-
-// broker is a registered broker, or nil.
-func (t *Table) broker(id metadata.NodeID) *BrokerInfo {
-	i, ok := slices.BinarySearchFunc(t.brokers, id, func(b BrokerInfo, id metadata.NodeID) int { return int(b.Node) - int(id) })
-	if !ok {
-		return nil
-	}
-	return &t.brokers[i]
 }

@@ -11,25 +11,24 @@ import (
 // enforceRetention deletes the expired segments of the partitions that this node
 // leads. Followers take the log start offset from their leader, so replicas agree
 // on it although their segments differ.
-func (t *Table) enforceRetention(at Moment, out *Out) {
-	m := &t.maintenance
+func (m *maintenance) enforceRetention(at Moment, out *Out) {
 	m.retentionAt = at.Now.Add(m.retentionEvery)
-	if !t.cleanupEnabled() {
+	if !m.table.cleanupEnabled() {
 		return
 	}
-	if !t.leased(at) { // the retention settings may be out of date
+	if !m.table.leased(at) { // the retention settings may be out of date
 		m.retentionAt = min(m.retentionAt, at.Now.Add(retryDelay))
 		return
 	}
 	jobs := len(out.Jobs)
-	for _, p := range t.sorted() {
+	for _, p := range m.table.sorted() {
 		if p.replica.Leads() {
-			t.raise(p, max(p.cleanupLog().ExpiredBelow(at.Cluster), p.followerStart()), out)
+			m.table.deletions.advanceStart(p, max(p.cleanupLog().ExpiredBelow(at.Cluster), p.followerStart()), out)
 		}
 	}
 	if n := len(out.Jobs) - jobs; n > 0 {
 		assert.Reached("partition: segments expired")
-		t.Stats.RetentionDeletions += int64(n)
+		m.table.Stats.RetentionDeletions += int64(n)
 		out.Lines = append(out.Lines, Line{slog.LevelInfo, "deleting expired segments", []slog.Attr{slog.Int("partitions", n)}})
 	}
 }

@@ -1,12 +1,147 @@
 package partition
 
-// What appends of leaders and followers have in common.
-
 import (
+	"errors"
+
 	"github.com/pawlbroker/pawl/broker/internal/cleanup"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/producer"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
+
+// partitionWriter submits appends and acknowledges them to their waiters.
+type partitionWriter struct {
+	table   *Table
+	waiters []waiter // by ticket
+	free    []replica.Ticket
+}
+
+// A waiter awaits an append: a partition of a Produce request, or a LocalAppend.
+type waiter struct {
+	slot    produceSlot
+	local   bool
+	localID uint64
+}
+
+func (w waiter) needsCommit() bool { return w.local || w.slot.request.acks == acksAll }
+
+func (pw *partitionWriter) register(w waiter) replica.Ticket {
+	if n := len(pw.free); n > 0 {
+		ticket := pw.free[n-1]
+		pw.free, pw.waiters[ticket] = pw.free[:n-1], w
+		return ticket
+	}
+	pw.waiters = append(pw.waiters, w)
+	return replica.Ticket(len(pw.waiters) - 1)
+}
+
+// append adds a validated batch to a leader's log. It returns the log append time,
+// or NoTimestamp if the topic keeps the producer's timestamps.
+func (pw *partitionWriter) append(p *Partition, b record.Batch, to waiter, at Moment, out *Out) record.Timestamp {
+	t := pw.table
+	_, err := p.replica.Produce(b, to.needsCommit(), pw.register(to))
+	assert.That(err == nil, "partition: append to a replica that is not the leader")
+	p.producers.Add(producer.Of(b), at.Now)
+	w := pw.newWrite(p, []record.Batch{b}, storage.Compaction{}, at)
+	if p.topic.Config.TimestampType == metadata.LogAppendTime {
+		w.AppendTime = w.Now
+	}
+	out.Jobs = append(out.Jobs, job.Append{Write: w, Early: p.replica.Followed()})
+	t.changed.add(p)
+	t.Stats.BatchesIn++
+	t.Stats.BytesIn += int64(len(b))
+	t.Stats.RecordsIn += int64(b.Count())
+	return w.AppendTime
+}
+
+// awaitOriginal acknowledges a duplicate together with the batch at [base, next).
+func (pw *partitionWriter) awaitOriginal(p *Partition, base, next record.Offset, to waiter, out *Out) {
+	pw.table.Stats.Duplicates++
+	var ro replica.Out
+	p.replica.Await(base, next, to.needsCommit(), pw.register(to), &ro)
+	pw.acknowledge(ro.Done, out)
+}
+
+// acknowledge passes the outcomes of appends to their waiters.
+func (pw *partitionWriter) acknowledge(done []replica.Done, out *Out) {
+	for _, d := range done {
+		w := pw.waiters[d.Ticket]
+		assert.That(w != waiter{}, "partition: append acknowledged twice")
+		pw.waiters[d.Ticket], pw.free = waiter{}, append(pw.free, d.Ticket)
+		if errors.Is(d.Err, replica.ErrUnderMinISR) {
+			d.Err = wire.ErrNotEnoughReplicasAfter
+		}
+		if w.local {
+			out.Appended = append(out.Appended, AppendResult{ID: w.localID, Base: d.Base, Err: d.Err})
+		} else {
+			pw.table.produces.acknowledged(w.slot, d.Base, d.Err, out)
+		}
+	}
+}
+
+// written takes the early result of an append, which followers may read before it is
+// synced.
+func (pw *partitionWriter) written(j job.Append, res job.Result, at Moment, out *Out) {
+	if pw.table.staleResults[j.Log] > 0 {
+		assert.Reached("partition: early result of a replica before this one")
+		return
+	}
+	p := pw.table.partition(j.Log)
+	was := p.observe()
+	p.advanceView(res.View)
+	p.replica.Show(j.Batches[len(j.Batches)-1].NextOffset())
+	pw.table.apply(p, was, &replica.Out{}, at, out)
+}
+
+// advanceView adopts the view of an append's result, unless an early result has given a newer
+// one.
+func (p *Partition) advanceView(v storage.View) {
+	if v.End() >= p.view.End() {
+		p.view = v
+	}
+}
+
+// synced takes the final result of an append.
+func (pw *partitionWriter) synced(j job.Append, res job.Result, at Moment, out *Out) {
+	if j.Fetched {
+		for _, b := range j.Batches {
+			pw.table.follower.pendingBytes -= int64(len(b))
+		}
+	}
+	pw.table.disk.Completed(diskCost(j.Batches), at.Now)
+	pw.table.follower.unthrottle(at, out)
+	p := pw.table.partition(j.Log)
+	if pw.table.discardStale(j.Log) || p == nil {
+		return // the partition was dropped, which failed its waiters
+	}
+	was := p.observe()
+	var ro replica.Out
+	switch {
+	case res.Err == nil:
+		p.advanceView(res.View)
+		p.replica.Written(at.Now, &ro)
+	case j.Fetched:
+		p.producers.Cut(p.replica.Rejected(res.Err, at.Now.Add(spaceRetry), &ro))
+	default:
+		p.producers.Rollback(p.replica.Rejected(res.Err, at.Now.Add(spaceRetry), &ro))
+	}
+	pw.table.apply(p, was, &ro, at, out)
+	if res.Err == nil {
+		return
+	}
+	if p.topic.Config.PageCache && !j.PageCache { // the flush that this append stood for is still due
+		pw.table.maintenance.flushAt = at.Now
+	}
+	pw.table.follower.updatePosition(p, at, out)
+	if errors.As(res.Err, new(*storage.DamageError)) {
+		pw.table.markOffline(p, res.Err, at, out)
+	}
+}
 
 // maxClockLagMillis is how far the node's clock may be behind the cluster time
 // and still be used to date records.
@@ -23,19 +158,19 @@ func (m Moment) appendTime() record.Timestamp {
 
 // newWrite prepares the append of batches that the replica has just accepted.
 // source is the compaction state of the log that they were copied from.
-func (t *Table) newWrite(p *Partition, batches []record.Batch, source storage.Compaction, at Moment) storage.Write {
+func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source storage.Compaction, at Moment) storage.Write {
 	cfg := &p.topic.Config
 	from, to := batches[0].BaseOffset(), p.replica.LogEnd()
 	if from == p.view.End() {
 		p.copied = p.view.Compaction()
 	}
 	p.copied = p.copied.Extended(source, from, to, from == p.replica.LogStart())
-	t.disk.Issued(diskCost(batches))
+	pw.table.disk.Issued(diskCost(batches))
 	w := storage.Write{
 		Log: p.log(), Batches: batches, SegmentBytes: cfg.SegmentBytes, Source: source,
-		PageCache: cfg.PageCache && t.deferFlush(p, int64(to-from), at), AppendTime: record.NoTimestamp, Now: at.appendTime(),
+		PageCache: cfg.PageCache && pw.deferFlush(p, int64(to-from), at), AppendTime: record.NoTimestamp, Now: at.appendTime(),
 	}
-	if t.cleanupEnabled() {
+	if pw.table.cleanupEnabled() {
 		w.SegmentMillis, w.JitterMillis = cleanup.SegmentMillis(cfg), cfg.SegmentJitterMillis
 	}
 	return w
@@ -52,7 +187,7 @@ func (p *Partition) compaction() storage.Compaction {
 
 // deferFlush reports whether flush.messages and flush.ms allow records to be
 // acknowledged from the page cache, and schedules their flush.
-func (t *Table) deferFlush(p *Partition, records int64, at Moment) bool {
+func (pw *partitionWriter) deferFlush(p *Partition, records int64, at Moment) bool {
 	cfg := &p.topic.Config
 	if cfg.FlushMessages == 0 { // a TopicConfig without flush settings
 		return true
@@ -62,6 +197,6 @@ func (t *Table) deferFlush(p *Partition, records int64, at Moment) bool {
 		return false
 	}
 	p.unflushed += records
-	t.maintenance.flushAt = min(t.maintenance.flushAt, at.Now.Add(millis(cfg.FlushMillis)))
+	pw.table.maintenance.flushAt = min(pw.table.maintenance.flushAt, at.Now.Add(millis(cfg.FlushMillis)))
 	return true
 }

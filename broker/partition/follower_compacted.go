@@ -1,7 +1,5 @@
 package partition
 
-// How a follower copies a compacted log.
-
 import (
 	"log/slog"
 
@@ -18,12 +16,12 @@ func (p *Partition) missedTombstones(got *wire.FetchedPartition) bool {
 }
 
 // recopy discards the log so that it is fetched again from the leader's log start.
-func (t *Table) recopy(p *Partition, got *wire.FetchedPartition, out *Out) {
+func (f *follower) recopy(p *Partition, got *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: compacted log copied again")
 	out.Lines = append(out.Lines, Line{slog.LevelInfo, "copying the log again because the leader has removed tombstones that it lacks",
 		append(p.attrs(), slog.Int64("log_end", int64(p.replica.LogEnd())))})
-	t.Stats.Truncations++
-	t.reset(p, got.LogStart, out)
+	f.table.Stats.Truncations++
+	f.reset(p, got.LogStart, out)
 }
 
 // trimGap shortens a leading gap batch that begins before the follower's log end.

@@ -1,7 +1,5 @@
 package partition
 
-// What a table decides about replicas, as requests to other nodes.
-
 import (
 	"log/slog"
 	"maps"
@@ -13,17 +11,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Alterations are the proposals of a table that the active controller was asked
-// about and has not answered.
-//
-// Source: KIP-497, KIP-903.
+// Alterations tracks the AlterPartition requests that await the controller's response
+// (KIP-497, KIP-903).
 type Alterations struct {
 	last uint64
 	open map[uint64][]ISRProposal
 }
 
-// Ask returns a request with proposals, and the number under which its answer is
-// to come.
+// Ask returns a request for the proposals and the number to pass to Altered.
 func (a *Alterations) Ask(self metadata.NodeID, epoch metadata.BrokerEpoch, proposals []ISRProposal) (uint64, *kmsg.AlterPartitionRequest) {
 	if a.open == nil {
 		a.open = make(map[uint64][]ISRProposal)
@@ -54,80 +49,46 @@ func (a *Alterations) Ask(self metadata.NodeID, epoch metadata.BrokerEpoch, prop
 	return a.last, req
 }
 
-// Altered takes the answer to a request, or why there is none, and tells the
-// table what became of each proposal.
+// Altered passes the outcome of each proposal in a request to the table.
 func (a *Alterations) Altered(t *Table, seq uint64, resp *kmsg.AlterPartitionResponse, err error, at Moment, out *Out) {
 	type place struct {
 		topic metadata.TopicID
 		index int32
 	}
-	answers := make(map[place]*kmsg.AlterPartitionResponseTopicPartition)
+	results := make(map[place]*kmsg.AlterPartitionResponseTopicPartition)
 	if resp != nil {
 		err = wire.ErrorOf(resp.ErrorCode)
 		for i := range resp.Topics {
 			for j := range resp.Topics[i].Partitions {
 				p := &resp.Topics[i].Partitions[j]
-				answers[place{resp.Topics[i].TopidID, p.Partition}] = p
+				results[place{resp.Topics[i].TopidID, p.Partition}] = p
 			}
 		}
 	}
-	var refused []ISRProposal
+	var rejected []ISRProposal
 	var reason error
 	for _, p := range a.open[seq] {
 		why := err
-		if answer := answers[place{p.Log.Topic, p.Log.Partition}]; why == nil && answer == nil {
+		if answer := results[place{p.Log.Topic, p.Log.Partition}]; why == nil && answer == nil {
 			why = wire.ErrUnknown
 		} else if why == nil {
 			why = wire.ErrorOf(answer.ErrorCode)
 		}
 		if t.ISRDecided(p, why, at, out) {
-			refused, reason = append(refused, p), why
+			rejected, reason = append(rejected, p), why
 		}
 	}
 	delete(a.open, seq)
-	if len(refused) > 0 { // there may be thousands, for one reason
+	if len(rejected) > 0 { // one message for what may be thousands of partitions
 		out.Lines = append(out.Lines, Line{slog.LevelWarn, "the controller refused ISRs",
-			append(t.partition(refused[0].Log).attrs(), slog.Int("partitions", len(refused)), slog.String("error", reason.Error()))})
+			append(t.partition(rejected[0].Log).attrs(), slog.Int("partitions", len(rejected)), slog.String("error", reason.Error()))})
 	}
 }
 
-// Moved says that the active controller is another: the one before, whose machine may
-// have lost power, is not waited for. What it was asked for it may have done.
+// Moved abandons the pending requests after a controller change. The former controller
+// may have applied them.
 func (a *Alterations) Moved(t *Table, at Moment, out *Out) {
 	for _, seq := range slices.Sorted(maps.Keys(a.open)) {
 		a.Altered(t, seq, nil, wire.ErrPeerGone, at, out)
 	}
-}
-
-// Report is what one leader is told.
-type Report struct {
-	To  metadata.NodeID
-	Req *wire.Progress
-}
-
-// Reports puts together what each leader is to be told.
-func Reports(self metadata.NodeID, epoch metadata.BrokerEpoch, progress []ProgressTo) []Report {
-	var reports []Report
-	of := make(map[metadata.NodeID]*wire.Progress)
-	for _, p := range progress {
-		req := of[p.To]
-		if req == nil {
-			req = &wire.Progress{Node: self, BrokerEpoch: epoch}
-			of[p.To] = req
-			reports = append(reports, Report{p.To, req})
-		}
-		req.Partitions = append(req.Partitions, wire.ProgressPartition{
-			Topic: p.Log.Topic, Index: p.Log.Partition, LeaderEpoch: p.LeaderEpoch, Durable: p.Durable, LogStart: p.LogStart,
-		})
-	}
-	return reports
-}
-
-// Brokers is what a table must know of the brokers of an image.
-func Brokers(m metadata.Image) []BrokerInfo {
-	list := make([]BrokerInfo, 0, m.BrokerCount())
-	for b := range m.Brokers() {
-		list = append(list, BrokerInfo{Node: b.Node, Epoch: b.Epoch, Active: b.Active(), Rack: b.Rack, Host: b.Host, Port: b.Port, DiskFull: b.DiskFull})
-	}
-	return list
 }

@@ -1,0 +1,51 @@
+package partition
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/session"
+)
+
+// Config configures a Table.
+type Config struct {
+	// FetchMaxBytes bounds the size of a fetch response. Kafka: fetch.max.bytes.
+	FetchMaxBytes int64
+	// FollowMaxBytes is roughly how many replicated bytes may wait for the disk
+	// before the broker stops fetching from leaders.
+	FollowMaxBytes int64
+	// MaxLag is how long a follower may lag before it is removed from the ISR.
+	// Kafka: replica.lag.time.max.ms.
+	MaxLag time.Duration
+	// Retry is the delay before an ISR proposal or a progress report is resent.
+	Retry time.Duration
+	// RackAware lets a consumer read from an in-sync follower in its rack. Kafka:
+	// replica.selector.class.
+	RackAware bool
+	// Sessions configures the fetch session cache.
+	Sessions session.Config
+}
+
+// DefaultConfig returns Kafka's defaults, except that RackAware is on. It has no
+// effect unless both brokers and consumers name their racks.
+func DefaultConfig() Config {
+	return Config{
+		FetchMaxBytes: 55 << 20, FollowMaxBytes: 64 << 20, MaxLag: 30 * time.Second, Retry: 200 * time.Millisecond,
+		RackAware: true, Sessions: session.DefaultConfig(),
+	}
+}
+
+// Validate returns an error that names the first field out of range.
+func (c Config) Validate() error {
+	switch {
+	case c.FetchMaxBytes < 1024:
+		return fmt.Errorf("fetch.max.bytes %d, want at least 1024", c.FetchMaxBytes)
+	case c.FollowMaxBytes < 1024:
+		return fmt.Errorf("bytes on their way to a follower's disk %d, want at least 1024", c.FollowMaxBytes)
+	case c.MaxLag < time.Second:
+		return fmt.Errorf("replica.lag.time.max.ms %v, want at least 1 s", c.MaxLag)
+	case c.Retry < time.Millisecond:
+		return fmt.Errorf("retry %v, want at least 1 ms", c.Retry)
+	}
+	return c.Sessions.Validate()
+}

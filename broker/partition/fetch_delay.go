@@ -1,0 +1,152 @@
+package partition
+
+// Delayed fetches and the events that complete them.
+
+import (
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// expiry refers to a fetch from the deadline queue. It is cleared on completion, so
+// that the queue does not retain the fetch's memory.
+type expiry struct{ fetch *fetch }
+
+// delay makes a fetch wait for changes to its partitions.
+func (h *fetchHandler) delay(f *fetch) {
+	clear(f.parts)
+	f.parts = f.parts[:0]
+	f.session.Wait(true)
+	if f.tracked {
+		return
+	}
+	h.track(f)
+	h.byConn[f.caller.Conn] = append(h.byConn[f.caller.Conn], f)
+	f.expiry = &expiry{f}
+	h.deadlines.Add(f.deadline, f.expiry)
+}
+
+// track indexes a fetch that cannot be completed at once.
+func (h *fetchHandler) track(f *fetch) {
+	f.tracked = true
+	h.bySession[f.session] = f
+	if f.peer != wire.NoPeer {
+		h.byPeer[f.peer] = f
+	}
+}
+
+// untrack removes a fetch from the indexes.
+func (h *fetchHandler) untrack(f *fetch) {
+	if !f.tracked {
+		return
+	}
+	f.tracked = false
+	if f.expiry != nil {
+		f.expiry.fetch = nil
+	}
+	delete(h.bySession, f.session)
+	if h.byPeer[f.peer] == f {
+		delete(h.byPeer, f.peer)
+	}
+	fs := h.byConn[f.caller.Conn]
+	for i, g := range fs {
+		if g != f {
+			continue
+		}
+		if len(fs) == 1 {
+			delete(h.byConn, f.caller.Conn)
+			return
+		}
+		h.byConn[f.caller.Conn] = append(fs[:i], fs[i+1:]...)
+		return
+	}
+}
+
+// notify re-examines the fetches that wait for a partition. If the change is only an
+// append, consumers are skipped.
+func (h *fetchHandler) notify(p *Partition, appended bool, at Moment, out *Out) {
+	if p.watch.Empty() {
+		return
+	}
+	woken := p.watch.News(appended, h.woken[:0])
+	for _, e := range woken {
+		s := e.Session()
+		if s == nil {
+			continue
+		}
+		f := h.bySession[s]
+		v := h.table.reader.read(e, &f.fetchParams, f.maxBytes, at, out)
+		f.found += v.bytes() - e.Found
+		e.Found = v.bytes()
+		if v.needsLease {
+			h.awaitLease(f)
+		}
+		if v.immediate || v.cold || f.found >= f.minBytes {
+			h.tryComplete(f, at, out)
+		} else if v.blocked == nil && !s.Full() && !v.reportable(e) {
+			s.Settle(e)
+		}
+	}
+	clear(woken)
+	h.woken = woken[:0]
+}
+
+// completeNow ends the delay of a fetch, which may be nil.
+func (h *fetchHandler) completeNow(f *fetch, at Moment, out *Out) {
+	if f != nil && f.state == waiting {
+		f.deadline = at.Now
+		h.tryComplete(f, at, out)
+	}
+}
+
+// expire completes the fetches whose deadline is at most due.
+func (h *fetchHandler) expire(due clock.Instant, at Moment, out *Out) {
+	for x, ok := h.deadlines.Due(due); ok; x, ok = h.deadlines.Due(due) {
+		h.completeNow(x.fetch, at, out)
+	}
+}
+
+// awaitLease notes that a fetch waits for the lease.
+func (h *fetchHandler) awaitLease(f *fetch) {
+	if f.needsLease {
+		return
+	}
+	if len(h.awaitingLease) >= h.pruneAt {
+		kept := h.awaitingLease[:0]
+		for _, g := range h.awaitingLease {
+			if g.state == waiting {
+				kept = append(kept, g)
+			}
+		}
+		clear(h.awaitingLease[len(kept):])
+		h.awaitingLease, h.pruneAt = kept, 2*len(kept)+8
+	}
+	f.needsLease = true
+	h.awaitingLease = append(h.awaitingLease, f)
+}
+
+func (h *fetchHandler) leaseRenewed(at Moment, out *Out) {
+	fetches := h.awaitingLease
+	h.awaitingLease = nil
+	for _, f := range fetches {
+		f.needsLease = false
+		h.tryComplete(f, at, out)
+	}
+}
+
+// ConnClosed cancels the delayed fetches of a connection.
+func (t *Table) ConnClosed(conn uint64, out *Out) { t.fetches.connClosed(conn, out) }
+
+// connClosed gives each fetch an empty reply, which releases its memory.
+func (h *fetchHandler) connClosed(conn uint64, out *Out) {
+	fs := h.byConn[conn]
+	delete(h.byConn, conn)
+	for _, f := range fs {
+		s := f.session
+		h.finish(f)
+		s.Wait(false)
+		if s.Full() { // the fetcher never received the session id
+			h.dropSession(s)
+		}
+		out.reply(f.caller, wire.Response{})
+	}
+}

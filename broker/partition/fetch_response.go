@@ -1,0 +1,106 @@
+package partition
+
+import (
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// respond sends the response. Only its first batch may exceed the size limits.
+func (h *fetchHandler) respond(f *fetch, out *Out) {
+	b := responseBuilder{t: h.table, f: f, left: f.maxBytes}
+	for i := range f.parts {
+		b.add(&f.parts[i])
+	}
+	s := f.session
+	h.finish(f)
+	resp := &wire.FetchResponse{Version: f.version, SessionID: s.ID(), Topics: b.topics, Nodes: h.table.nodesOf(b.leaders)}
+	if s.ID() == 0 {
+		h.dropSession(s)
+	}
+	out.reply(f.caller, wire.Response{Body: resp})
+}
+
+// reject fails a whole fetch.
+func (h *fetchHandler) reject(f *fetch, err error, out *Out) {
+	if f.state == completed {
+		return
+	}
+	h.finish(f)
+	out.reply(f.caller, wire.Response{Body: &wire.FetchResponse{Version: f.version, ErrorCode: wire.Code(err)}})
+}
+
+// finish marks a fetch as completed and releases it.
+func (h *fetchHandler) finish(f *fetch) {
+	f.state = completed
+	h.untrack(f)
+	f.session, f.parts = nil, nil
+}
+
+// responseBuilder groups the partitions of a response by topic.
+type responseBuilder struct {
+	t       *Table
+	f       *fetch
+	left    int64
+	some    bool
+	topics  []wire.FetchTopic
+	places  map[*session.Topic]int // in topics
+	leaders []metadata.NodeID
+}
+
+func (b *responseBuilder) add(fp *fetchPart) {
+	e := fp.entry
+	if e.Session() != b.f.session {
+		return // it was dropped from the session meanwhile
+	}
+	records := fp.region.Len > 0
+	if records && b.some && fp.region.Len > min(b.left, int64(e.MaxBytes)) {
+		records, fp.deferred = false, fp.region.Len
+	}
+	part := wire.FetchPartition{
+		Partition: e.Index(), ErrorCode: fp.code, HighWatermark: fp.highWatermark, LastStableOffset: fp.highWatermark,
+		LogStartOffset: fp.logStart, More: fp.more,
+	}
+	if records {
+		part.Records, part.Compaction = fp.region, fp.compaction
+		b.left -= fp.region.Len
+		b.some = true
+		b.count(fp.region.Len)
+	}
+	if fp.more != nil && fp.more.Leader != metadata.NoNode {
+		b.leaders = append(b.leaders, fp.more.Leader)
+	}
+	topic := b.topic(e.Topic())
+	topic.Partitions = append(topic.Partitions, part)
+	switch {
+	case fp.code != wire.CodeNone || fp.more != nil:
+		e.Fail()
+	default:
+		e.Tell(fp.highWatermark, fp.logStart, records)
+		// Records may have arrived during the read jobs, so the entry stays ready after those.
+		if !records && fp.deferred == 0 && e.Watched() && !b.f.read {
+			b.f.session.Settle(e)
+		}
+	}
+}
+
+func (b *responseBuilder) count(bytes int64) {
+	if b.f.peer == wire.NoPeer {
+		b.t.Stats.BytesOut += bytes
+	} else {
+		b.t.Stats.ReplicatedBytesOut += bytes
+	}
+}
+
+// topic returns the response's entry for a topic, adding it if necessary.
+func (b *responseBuilder) topic(of *session.Topic) *wire.FetchTopic {
+	if i, ok := b.places[of]; ok {
+		return &b.topics[i]
+	}
+	if b.places == nil {
+		b.places = make(map[*session.Topic]int, 1)
+	}
+	b.places[of] = len(b.topics)
+	b.topics = append(b.topics, wire.FetchTopic{Topic: of.Name, TopicID: of.ID})
+	return &b.topics[len(b.topics)-1]
+}

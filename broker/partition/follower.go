@@ -1,0 +1,173 @@
+package partition
+
+import (
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/producer"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// follower applies leaders' fetch responses and tells the fetcher where to continue.
+type follower struct {
+	table        *Table
+	pendingBytes int64        // fetched and not yet on disk
+	throttled    []*Partition // wait for pendingBytes to fall; some may have been dropped
+}
+
+// spaceRetry is how long a follower waits after a failed append before it fetches
+// again.
+const spaceRetry = time.Second
+
+// Follow tells the fetcher a partition's leader and fetch position. It replaces the
+// previous one, whose responses must no longer be passed to Received.
+type Follow struct {
+	Log              storage.LogID
+	Leader           metadata.NodeID // NoNode stops fetching
+	LeaderEpoch      record.LeaderEpoch
+	Offset           record.Offset      // log end offset
+	LastFetchedEpoch record.LeaderEpoch // of the record before Offset, or NoEpoch
+	LogStart         record.Offset
+	HighWatermark    record.Offset
+	Paused           bool // until the next Follow
+}
+
+// corruptLogOffset is the fetch offset of a follower whose log is corrupt. The leader
+// responds with OFFSET_OUT_OF_RANGE once the replica is in neither the ISR nor the
+// ELR. Until then the log is kept, since it may be the only copy of some records.
+const corruptLogOffset record.Offset = -1
+
+// updatePosition gives the fetcher the partition's current position.
+func (f *follower) updatePosition(p *Partition, at Moment, out *Out) {
+	r := &p.replica
+	if !r.Following() {
+		if p.fetched {
+			p.fetched = false
+			out.Follow = append(out.Follow, Follow{Log: p.log(), Leader: metadata.NoNode, LeaderEpoch: r.Epoch(), LastFetchedEpoch: record.NoEpoch})
+		}
+		return
+	}
+	p.fetched = true
+	pos := r.Position(at.Now)
+	if p.offline != nil {
+		pos.Offset, pos.Last = corruptLogOffset, record.NoEpoch
+	}
+	out.Follow = append(out.Follow, Follow{
+		Log: p.log(), Leader: r.Leader(), LeaderEpoch: r.Epoch(), Offset: pos.Offset, LastFetchedEpoch: pos.Last,
+		LogStart: pos.LogStart, HighWatermark: pos.HighWatermark, Paused: pos.Paused,
+	})
+}
+
+// Received takes a leader's response for the position of the last Follow.
+func (t *Table) Received(from metadata.NodeID, epoch record.LeaderEpoch, got *wire.FetchedPartition, at Moment, out *Out) {
+	t.follower.received(from, epoch, got, at, out)
+}
+
+// received appends, truncates or resets as the response requires.
+func (f *follower) received(from metadata.NodeID, epoch record.LeaderEpoch, got *wire.FetchedPartition, at Moment, out *Out) {
+	p := f.table.partition(storage.LogID{Topic: got.Topic, Partition: got.Index})
+	if p == nil || !p.replica.Fetches(from, epoch) {
+		assert.Reached("partition: answer to a fetch that is of no use")
+		return
+	}
+	was := p.observe()
+	var ro replica.Out
+	moves := true
+	switch {
+	case p.offline != nil:
+		moves = f.discardCorrupt(p, got, out)
+	case errors.Is(got.Err, storage.ErrOutOfRange) && got.LogStart > p.replica.LogEnd():
+		f.resetToLeaderStart(p, got, out)
+	case got.Err != nil:
+		moves = false
+	case got.Diverging.Epoch != record.NoEpoch && got.Diverging.End < got.LogStart:
+		f.resetToLeaderStart(p, got, out) // the logs have no verifiable part in common
+	case got.Diverging.Epoch != record.NoEpoch:
+		f.truncate(p, got, at, out)
+	case p.missedTombstones(got):
+		f.recopy(p, got, out)
+	default:
+		p.replica.Agreed(got.HighWatermark, &ro)
+		f.extend(p, got, at, out)
+		p.leaderStart = got.LogStart
+		f.table.deletions.followStart(p, out)
+		moves = len(got.Batches) > 0 || got.Bad != nil
+	}
+	f.table.apply(p, was, &ro, at, out)
+	switch {
+	case moves && f.pendingBytes > f.table.cfg.FollowMaxBytes:
+		f.throttle(p)
+	case moves:
+		f.updatePosition(p, at, out)
+	}
+}
+
+// throttle delays the partition's next fetch until the disk has caught up.
+func (f *follower) throttle(p *Partition) {
+	assert.Reached("partition: a follower waits for its disk")
+	f.throttled = append(f.throttled, p)
+}
+
+// unthrottle resumes the throttled partitions, oldest first, if the disk has caught
+// up.
+func (f *follower) unthrottle(at Moment, out *Out) {
+	if len(f.throttled) == 0 || f.pendingBytes > f.table.cfg.FollowMaxBytes/2 {
+		return
+	}
+	held := f.throttled
+	f.throttled = nil
+	for _, p := range held {
+		if f.table.partition(p.log()) == p {
+			f.updatePosition(p, at, out)
+		}
+	}
+}
+
+// extend validates fetched batches and appends them.
+func (f *follower) extend(p *Partition, got *wire.FetchedPartition, at Moment, out *Out) {
+	bad := got.Bad
+	if len(got.Batches) > 0 && !f.table.disk.hasRoomToFollow(p) {
+		// It keeps fetching at intervals, because a new log start offset frees space.
+		assert.Reached("partition: follower with a full disk discards fetched batches")
+		p.replica.Pause(at.Now.Add(spaceRetry))
+		f.table.isr.schedule(p)
+	} else if len(got.Batches) > 0 {
+		got.Batches = trimGap(got.Batches, p.replica.LogEnd())
+		if p.replica.Empty() && got.Batches[0].BaseOffset() < p.replica.LogEnd() {
+			f.resetToBatch(p, got, out)
+			return
+		}
+		if err := p.replica.Extend(got.Batches); err != nil {
+			bad = err
+		} else {
+			f.append(p, got.Batches, got.Compaction, at, out)
+		}
+	}
+	if bad != nil {
+		assert.Reached("partition: batches of a leader refused")
+		p.replica.Pause(at.Now.Add(spaceRetry))
+		f.table.isr.schedule(p)
+		out.Lines = append(out.Lines, Line{slog.LevelWarn, "batches from the leader are damaged, and fetched again",
+			append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.String("error", bad.Error()))})
+	}
+}
+
+func (f *follower) append(p *Partition, batches []record.Batch, source storage.Compaction, at Moment, out *Out) {
+	bytes := int64(0)
+	for _, b := range batches {
+		p.producers.Add(producer.Of(b), at.Now)
+		bytes += int64(len(b))
+	}
+	f.pendingBytes += bytes
+	f.table.Stats.ReplicatedBatches += int64(len(batches))
+	f.table.Stats.ReplicatedBytes += bytes
+	f.table.changed.add(p)
+	out.Jobs = append(out.Jobs, job.Append{Write: f.table.writer.newWrite(p, batches, source, at), Fetched: true})
+}

@@ -1,0 +1,52 @@
+package partition
+
+import (
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// ProgressTo is a follower's synced offset of one partition, for its leader.
+type ProgressTo struct {
+	To          metadata.NodeID
+	Log         storage.LogID
+	LeaderEpoch record.LeaderEpoch
+	Durable     record.Offset
+	LogStart    record.Offset
+}
+
+// reportProgress tells the leader the synced offset if it has not confirmed it.
+func (f *follower) reportProgress(p *Partition, at Moment, out *Out) {
+	if p.offline != nil {
+		return
+	}
+	if durable, ok := p.replica.Progress(&f.table.node, at.Now); ok {
+		out.Progress = append(out.Progress, ProgressTo{p.replica.Leader(), p.log(), p.replica.Epoch(), durable, p.replica.LogStart()})
+		f.table.isr.schedule(p) // the report may have to be resent
+	}
+}
+
+// Report is a progress message with its recipient.
+type Report struct {
+	To  metadata.NodeID
+	Req *wire.Progress
+}
+
+// Reports groups progress by leader.
+func Reports(self metadata.NodeID, epoch metadata.BrokerEpoch, progress []ProgressTo) []Report {
+	var reports []Report
+	of := make(map[metadata.NodeID]*wire.Progress)
+	for _, p := range progress {
+		req := of[p.To]
+		if req == nil {
+			req = &wire.Progress{Node: self, BrokerEpoch: epoch}
+			of[p.To] = req
+			reports = append(reports, Report{p.To, req})
+		}
+		req.Partitions = append(req.Partitions, wire.ProgressPartition{
+			Topic: p.Log.Topic, Index: p.Log.Partition, LeaderEpoch: p.LeaderEpoch, Durable: p.Durable, LogStart: p.LogStart,
+		})
+	}
+	return reports
+}

@@ -1,0 +1,151 @@
+package partition
+
+import (
+	"errors"
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/broker/producer"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// truncate removes the records that diverge from the leader's log.
+func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment, out *Out) {
+	d := got.Diverging
+	end, below, err := p.replica.Diverged(replica.Divergence{Epoch: d.Epoch, End: d.End})
+	if err != nil {
+		p.replica.Pause(at.Now.Add(spaceRetry))
+		f.table.isr.schedule(p)
+		out.Lines = append(out.Lines, Line{slog.LevelError, "the leader's word on where logs diverge makes no sense",
+			append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.String("error", err.Error()))})
+		return
+	}
+	level, text := slog.LevelInfo, "log is cut to where the leader's diverges"
+	if below {
+		assert.Reached("partition: committed records given up for an unclean leader")
+		level, text = slog.LevelWarn, "records that were committed are given up: their leader was elected though it was not in sync"
+	}
+	out.Lines = append(out.Lines, Line{level, text, append(p.attrs(), slog.Int64("offset", int64(end)),
+		slog.Int64("log_end", int64(p.replica.LogEnd())), slog.Int("epoch", int(p.replica.Epoch())))})
+	f.table.Stats.Truncations++
+	p.resetting = true
+	if p.expendable && end < max(p.compaction().Reach, f.table.cleaner.reach(p)) {
+		// Compaction has removed older values in favour of records that are lost now.
+		assert.Reached("partition: truncation below compacted records")
+		out.Jobs = append(out.Jobs, job.Reset{Log: p.log(), Start: got.LogStart})
+		return
+	}
+	out.Jobs = append(out.Jobs, job.Truncate{Log: p.log(), End: end})
+}
+
+// discardCorrupt resets a corrupt log once the leader allows it, and reports whether
+// it did.
+func (f *follower) discardCorrupt(p *Partition, got *wire.FetchedPartition, out *Out) bool {
+	if !errors.Is(got.Err, storage.ErrOutOfRange) || !p.expendable {
+		return false
+	}
+	assert.Reached("partition: damaged log given up")
+	out.Lines = append(out.Lines, Line{slog.LevelWarn, "damaged log is given up, to be fetched from the leader", p.attrs()})
+	f.reset(p, got.LogStart, out)
+	return true
+}
+
+// resetToBatch moves an empty log back to the base of the leader's first batch, which
+// contains the log start offset and cannot be split.
+func (f *follower) resetToBatch(p *Partition, got *wire.FetchedPartition, out *Out) {
+	assert.Reached("partition: log begins within a batch")
+	p.firstFetch = &firstFetch{*got, p.replica.Epoch()}
+	f.reset(p, got.Batches[0].BaseOffset(), out)
+}
+
+// firstFetch is a fetch response that waits for a reset, with its leader epoch.
+type firstFetch struct {
+	got   wire.FetchedPartition
+	epoch record.LeaderEpoch
+}
+
+// appendFirst appends the response that waited for a reset, unless it is stale.
+func (f *follower) appendFirst(b *firstFetch, p *Partition, ro *replica.Out, at Moment, out *Out) {
+	if r := &p.replica; b != nil && r.Following() && r.Epoch() == b.epoch && r.Empty() && r.LogEnd() == b.got.Batches[0].BaseOffset() {
+		r.Agreed(b.got.HighWatermark, ro)
+		f.extend(p, &b.got, at, out)
+	}
+}
+
+// resetToLeaderStart discards a log that has nothing in common with the leader's.
+func (f *follower) resetToLeaderStart(p *Partition, got *wire.FetchedPartition, out *Out) {
+	assert.Reached("partition: log given up that ends before the leader's")
+	out.Lines = append(out.Lines, Line{slog.LevelInfo, "log ends before the leader's begins, and starts over there",
+		append(p.attrs(), slog.Int64("offset", int64(got.LogStart)), slog.Int64("log_end", int64(p.replica.LogEnd())))})
+	f.table.Stats.Truncations++
+	f.reset(p, got.LogStart, out)
+}
+
+// reset empties the log and restarts it at start.
+func (f *follower) reset(p *Partition, start record.Offset, out *Out) {
+	p.replica.Reset()
+	p.resetting = true
+	out.Jobs = append(out.Jobs, job.Reset{Log: p.log(), Start: start})
+}
+
+// truncated takes the result of a truncation or a reset.
+func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *Out) {
+	p := f.table.partition(id)
+	if f.table.discardStale(id) || p == nil {
+		return
+	}
+	was := p.observe()
+	var ro replica.Out
+	firstFetch := p.firstFetch
+	p.firstFetch, p.resetting = nil, false
+	cut, isCut := res.Job.(job.Truncate)
+	if res.Err != nil && cut.Replay == 0 {
+		p.replica.TruncateFailed(at.Now.Add(spaceRetry), &ro)
+		p.replica.Raised(p.view.Start(), epochsOf(p.view)) // records may have been deleted meanwhile
+		f.table.apply(p, was, &ro, at, out)
+		f.updatePosition(p, at, out)
+		f.table.readFailed(p, res.Err, at, out)
+		return
+	}
+	if isCut && cut.Replay == 0 && !p.producers.Exact(res.View.End()) {
+		assert.Reached("partition: producers rebuilt from the log")
+		p.view, p.resetting = res.View, true
+		out.Jobs = append(out.Jobs, job.Truncate{Log: id, End: res.View.End(), Replay: producer.Window})
+		return
+	}
+	err := res.Err
+	switch {
+	case isCut && err == nil:
+		err = f.rollBackProducers(p, cut, res, at)
+	case !isCut:
+		p.offline, p.producers = nil, producer.State{}
+	}
+	p.view = res.View
+	p.replica.Truncated(res.View.Start(), res.View.End(), epochsOf(res.View), &ro)
+	f.table.changed.add(p)
+	f.appendFirst(firstFetch, p, &ro, at, out)
+	f.table.apply(p, was, &ro, at, out)
+	f.updatePosition(p, at, out)
+	if err != nil { // the producer state could not be rebuilt
+		f.table.markOffline(p, err, at, out)
+	}
+}
+
+// rollBackProducers makes the producer state match the truncated log.
+func (f *follower) rollBackProducers(p *Partition, j job.Truncate, res job.Result, at Moment) error {
+	if j.Replay == 0 {
+		p.producers.Cut(res.View.End())
+		return nil
+	}
+	state, _, err := restore(res.Snapshot, at.Now)
+	if err != nil {
+		return err
+	}
+	replay(&state, res.View, res.After, res.View.Start(), at.Now)
+	p.producers = state
+	return nil
+}

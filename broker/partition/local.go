@@ -1,0 +1,123 @@
+package partition
+
+import (
+	"cmp"
+
+	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// A LocalAppend is a batch that the broker itself writes to a partition it leads.
+type LocalAppend struct {
+	ID        uint64 // chosen by the caller
+	Topic     string
+	Partition int32
+	Batch     record.Batch
+}
+
+// AppendResult is the outcome of a LocalAppend.
+type AppendResult struct {
+	ID   uint64
+	Base record.Offset
+	Err  error // as for a produce with acks=all
+}
+
+// A LocalRead asks for committed batches of a partition that the broker leads.
+type LocalRead struct {
+	ID        uint64 // chosen by the caller
+	Topic     string
+	Partition int32
+	Epoch     record.LeaderEpoch
+	From      record.Offset
+	MaxBytes  int64
+}
+
+// ReadResult is the outcome of a LocalRead.
+type ReadResult struct {
+	ID                        uint64
+	Err                       error // as for a consumer's fetch
+	Start, HighWatermark, End record.Offset
+	Region                    storage.Region
+	Compaction                storage.Compaction
+}
+
+// localIO serves the broker's coordinators.
+type localIO struct {
+	table *Table
+	reads map[job.Ticket]pendingRead
+}
+
+type pendingRead struct {
+	partition *Partition
+	result    ReadResult
+}
+
+// AppendLocal appends a batch regardless of the topic's limits. Its result appears
+// in Out.Appended when it has been committed or has failed; there is no timeout.
+func (t *Table) AppendLocal(a LocalAppend, at Moment, out *Out) {
+	if err := t.local.append(a, at, out); err != nil {
+		out.Appended = append(out.Appended, AppendResult{ID: a.ID, Base: -1, Err: err})
+	}
+}
+
+// ReadLocal locates batches without waiting for new ones. Its result appears in
+// Out.Reads, at once or after a job.
+func (t *Table) ReadLocal(r LocalRead, at Moment, out *Out) { t.local.read(r, at, out) }
+
+func (l *localIO) append(a LocalAppend, at Moment, out *Out) error {
+	t := l.table
+	p, err := t.find(a.Topic, a.Partition)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(p.checkWritable(acksAll), t.disk.checkProduce(p, true)); err != nil {
+		return err
+	}
+	t.writer.append(p, a.Batch, waiter{local: true, localID: a.ID}, at, out)
+	return nil
+}
+
+func (l *localIO) read(r LocalRead, at Moment, out *Out) {
+	t := l.table
+	p, err := t.find(r.Topic, r.Partition)
+	if err != nil {
+		out.Reads = append(out.Reads, ReadResult{ID: r.ID, Err: err})
+		return
+	}
+	var v readResult
+	position := session.Entry{Ask: session.Ask{Offset: r.From, LeaderEpoch: r.Epoch, LastFetchedEpoch: record.NoEpoch}}
+	err = t.reader.checkConsumer(p, &position, &fetchParams{}, &v, at)
+	result := ReadResult{
+		ID: r.ID, Err: cmp.Or(err, v.blocked),
+		Start: p.replica.LogStart(), HighWatermark: p.replica.HighWatermark(), End: p.replica.LogEnd(),
+	}
+	found := true
+	if result.Err == nil && r.From < v.limit {
+		result.Compaction = p.view.Compaction()
+		result.Region, found = p.view.Find(r.From, v.limit, r.MaxBytes)
+	}
+	if found {
+		out.Reads = append(out.Reads, result)
+		return
+	}
+	t.lastTicket++
+	l.reads[t.lastTicket] = pendingRead{p, result}
+	out.Jobs = append(out.Jobs, job.Read{Ticket: t.lastTicket, View: p.view, From: r.From, Limit: v.limit, MaxBytes: r.MaxBytes})
+}
+
+// readDone takes the result of a read job and reports whether it was a local one.
+func (l *localIO) readDone(j job.Read, res job.Result, at Moment, out *Out) bool {
+	r, ok := l.reads[j.Ticket]
+	if !ok {
+		return false
+	}
+	delete(l.reads, j.Ticket)
+	if res.Err != nil && l.table.partition(r.partition.log()) == r.partition {
+		l.table.readFailed(r.partition, res.Err, at, out)
+	}
+	r.result.Region, r.result.Err = res.Region, res.Err
+	out.Reads = append(out.Reads, r.result)
+	return true
+}

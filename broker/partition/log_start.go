@@ -1,0 +1,93 @@
+package partition
+
+import (
+	"errors"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// deletions advances log start offsets for DeleteRecords, retention and followers.
+type deletions struct {
+	table   *Table
+	waiting []*deletion
+	checkAt clock.Instant // 0 if no request waits
+	raising map[*Partition]raising
+	full    []*Partition  // followers that had no space to advance their log start offset
+	retryAt clock.Instant // for those in full
+}
+
+// raising describes the outstanding RaiseStart jobs of a log.
+type raising struct {
+	to   record.Offset // of the last
+	jobs int           // results to come
+}
+
+// advanceStart submits a job that advances the log start offset, unless one has
+// already. A log that is being truncated is skipped; its leader repeats the offset.
+func (ds *deletions) advanceStart(p *Partition, start record.Offset, out *Out) {
+	r := ds.raising[p]
+	if start <= max(p.replica.LogStart(), r.to) || p.offline != nil || p.resetting {
+		return
+	}
+	if ds.raising == nil {
+		ds.raising = make(map[*Partition]raising)
+	}
+	ds.raising[p] = raising{start, r.jobs + 1}
+	out.Jobs = append(out.Jobs, job.RaiseStart{Log: p.log(), Start: start, Deleted: p.deletion(start)})
+}
+
+// followStart adopts the leader's log start offset, up to the follower's high
+// watermark.
+func (ds *deletions) followStart(p *Partition, out *Out) {
+	if r := &p.replica; r.Following() {
+		ds.advanceStart(p, min(p.leaderStart, r.HighWatermark()), out)
+	}
+}
+
+// startAdvanced takes the result of a RaiseStart job.
+func (ds *deletions) startAdvanced(j job.RaiseStart, res job.Result, at Moment, out *Out) {
+	p := ds.table.partition(j.Log)
+	if ds.table.discardStale(j.Log) || p == nil {
+		return
+	}
+	if r := ds.raising[p]; r.jobs > 1 {
+		ds.raising[p] = raising{r.to, r.jobs - 1}
+	} else {
+		delete(ds.raising, p)
+	}
+	if res.Err == nil {
+		p.view = res.View
+		if p.replica.Raised(res.View.Start(), epochsOf(res.View)) {
+			assert.Reached("partition: records deleted")
+			ds.table.fetches.notify(p, false, at, out)
+			ds.table.follower.updatePosition(p, at, out)
+		}
+	}
+	if errors.Is(res.Err, storage.ErrNoSpace) && p.replica.Following() {
+		// An idle leader would not repeat the offset.
+		ds.full = append(ds.full, p)
+		ds.retryAt = at.Now.Add(fullPause)
+	}
+	for _, d := range ds.waiting {
+		for i := range d.open {
+			if o := &d.open[i]; res.Err != nil && o.part == p && o.offset <= j.Start {
+				o.err = res.Err
+			}
+		}
+	}
+	ds.check(at, out)
+	if errors.As(res.Err, new(*storage.DamageError)) {
+		ds.table.markOffline(p, res.Err, at, out)
+	}
+}
+
+// forget removes a dropped partition and returns the number of its outstanding jobs.
+func (ds *deletions) forget(p *Partition) int {
+	n := ds.raising[p].jobs
+	delete(ds.raising, p)
+	return n
+}

@@ -1,0 +1,73 @@
+package partition
+
+import (
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Moment is the time of an event.
+type Moment struct {
+	Now  clock.Instant
+	Wall record.Timestamp
+	// Cluster is the wall time that the cluster agrees on, or 0 if it is unknown.
+	// Data expires by it, so that one wrong clock deletes nothing.
+	Cluster record.Timestamp
+}
+
+// Out collects the effects of a call.
+type Out struct {
+	Jobs    []job.Job
+	Replies []Reply
+	Lines   []Line
+
+	Appended []AppendResult // for the callers of AppendLocal
+	Reads    []ReadResult   // for the callers of ReadLocal
+
+	AlterISR []ISRProposal     // for the controller
+	Follow   []Follow          // for the fetcher; the last entry of a partition applies
+	Progress []ProgressTo      // for leaders
+	Damaged  []wire.DamagedLog // corrupt logs, which can neither lead nor be in sync
+}
+
+// Reply is a response with its recipient.
+type Reply = wire.Reply
+
+// Line is a log message.
+type Line struct {
+	Level slog.Level
+	Text  string
+	Attrs []slog.Attr
+}
+
+func (o *Out) reply(c wire.Caller, r wire.Response) {
+	o.Replies = append(o.Replies, Reply{Caller: c, Response: r})
+}
+
+// Stats holds counters that only grow.
+type Stats struct {
+	ProduceRequests int64
+	FetchRequests   int64
+	FetchLooks      int64 // partitions examined for fetches
+	BytesIn         int64 // accepted batches
+	BatchesIn       int64
+	RecordsIn       int64
+	Duplicates      int64
+	BytesOut        int64 // to consumers
+
+	ReplicatedBatches  int64 // from leaders
+	ReplicatedBytes    int64 // from leaders
+	ReplicatedBytesOut int64 // to followers
+	ISRProposals       int64
+	StaleReports       int64 // progress reports that were ignored
+	Truncations        int64
+
+	RetentionDeletions  int64 // times that retention advanced a log start offset
+	Compactions         int64 // completed passes
+	CompactionFailures  int64
+	CleanerReadBytes    int64
+	CleanerWrittenBytes int64
+}

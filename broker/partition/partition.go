@@ -1,0 +1,72 @@
+package partition
+
+import (
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/producer"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Topic describes a topic to the table.
+type Topic struct {
+	ID     metadata.TopicID
+	Name   string
+	Config metadata.TopicConfig
+}
+
+type topic struct {
+	Topic
+	partitions []*Partition // by index; nil where this node has no replica
+	open       int          // how many are not nil
+}
+
+// A Partition is this broker's replica of one partition.
+type Partition struct {
+	topic       *topic
+	replica     replica.Replica
+	producers   producer.State
+	view        storage.View
+	offline     error              // why the partition is not served, or nil
+	firstFetch  *firstFetch        // to be appended when the pending reset completes
+	watch       session.Watch      // the fetch session entries for this partition
+	copied      storage.Compaction // of the log after the appends in flight; see compaction
+	unflushed   int64              // records appended since flush.messages was last reached
+	leaderStart record.Offset      // log start offset last reported by a leader
+	reviewAt    clock.Instant      // deadline in isrManager.reviews, or clock.Never
+	index       int32
+	listIndex   int32 // position in isrManager.underReplicated, or -1
+	dirty       bool  // changed since the last checkpoint began
+	fetched     bool  // the fetcher is replicating it
+	expendable  bool  // neither leader nor in the ISR or ELR, so its log may be discarded
+	resetting   bool  // a truncation or reset is outstanding
+}
+
+// log returns the id of the partition's log.
+func (p *Partition) log() storage.LogID { return storage.LogID{Topic: p.topic.ID, Partition: p.index} }
+
+// attrs identifies the partition in a log message.
+func (p *Partition) attrs() []slog.Attr {
+	return []slog.Attr{slog.String("topic", p.topic.Name), slog.Int("partition", int(p.index))}
+}
+
+// observedState is the part of a replica's state that delayed fetches depend on.
+type observedState struct {
+	readable      record.Offset // by followers, which need not wait for the sync
+	logEnd        record.Offset
+	highWatermark record.Offset
+	epoch         record.LeaderEpoch
+	leads         bool
+	inSync        bool
+	settled       bool
+	state         metadata.PartitionEpoch // changes with the leader, the ISR and the ELR
+}
+
+func (p *Partition) observe() observedState {
+	r := &p.replica
+	return observedState{r.Shown(), r.LogEnd(), r.HighWatermark(), r.Epoch(), r.Leads(), r.InSync(), r.Settled(), r.PartitionEpoch()}
+}

@@ -1,0 +1,237 @@
+package partition
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// partitionReader decides what a consumer or a follower may read from a partition.
+type partitionReader struct{ table *Table }
+
+// readResult is the outcome of reading one partition for a fetch.
+type readResult struct {
+	part       *Partition // nil if the broker has no replica
+	code       int16      // Kafka error code
+	more       *wire.FetchMore
+	blocked    error // the fetch must wait, and fails with this error if it cannot
+	needsLease bool  // it is blocked by the lease
+	immediate  bool  // the response must not be delayed
+	cold       bool  // the records must be read by a job
+
+	limit         record.Offset // records below may be sent
+	region        storage.Region
+	deferred      int64 // bytes left for the next fetch because the response is full
+	rest          int64 // unused room, if the next batch exists and does not fit
+	highWatermark record.Offset
+	logStart      record.Offset
+	compaction    storage.Compaction // of the view that the records come from; zero for clients
+}
+
+// bytes is what the result counts towards min bytes. Room that the next batch does not
+// fit into counts too, because waiting would not fill it.
+func (v *readResult) bytes() int64 { return v.region.Len + v.deferred + v.rest }
+
+// reportable reports whether an incremental response includes the partition.
+func (v *readResult) reportable(e *session.Entry) bool {
+	return v.code != wire.CodeNone || v.more != nil || v.cold || v.region.Len > 0 || v.blocked == nil && e.News(v.highWatermark, v.logStart)
+}
+
+// fail turns the result into an error.
+func (v *readResult) fail(err error, version int16) {
+	if errors.Is(err, wire.ErrOffsetNotAvailable) && version < offsetNotAvailableVersion {
+		err = replica.ErrNotLeader
+	}
+	v.code, v.immediate, v.cold, v.region, v.blocked = wire.Code(err), true, false, storage.Region{}, nil
+	if errors.Is(err, storage.ErrOutOfRange) {
+		return // followers and librdkafka use the offsets
+	}
+	v.highWatermark, v.logStart = -1, -1
+}
+
+var errNoLease = fmt.Errorf("%w: the lease is over", replica.ErrNotLeader)
+
+const (
+	readReplicaVersion        = 11 // first version whose clients read from followers
+	offsetNotAvailableVersion = 11 // first version whose clients know the error
+	topicIDVersion            = 13 // first version that names topics by id
+	fetchLeaderVersion        = 16 // first version that returns the current leader
+)
+
+// read finds up to max bytes for an entry, but at least one batch.
+func (pr *partitionReader) read(e *session.Entry, a *fetchParams, max int64, at Moment, out *Out) (v readResult) {
+	pr.table.Stats.FetchLooks++
+	p, err := pr.table.entryOf(e, a.version)
+	if p == nil {
+		v.fail(err, a.version)
+		pr.addLeader(&v, err, e, a.version)
+		return v
+	}
+	if !e.Watched() && e.Session() != nil {
+		p.watch.Add(e)
+	}
+	v.part = p
+	v.highWatermark, v.logStart = p.replica.HighWatermark(), p.replica.LogStart()
+	if err == nil {
+		if a.peer != wire.NoPeer {
+			err = pr.checkFollower(p, e, a, &v, at, out)
+		} else {
+			err = pr.checkConsumer(p, e, a, &v, at)
+		}
+	}
+	if err != nil {
+		v.fail(err, a.version)
+		pr.addLeader(&v, err, e, a.version)
+		return v
+	}
+	if v.blocked != nil || v.more != nil || e.Offset >= v.limit {
+		return v
+	}
+	if a.peer != wire.NoPeer || a.own {
+		v.compaction = p.view.Compaction()
+	}
+	most := min(int64(e.MaxBytes), max)
+	region, hot := p.view.Find(e.Offset, v.limit, most)
+	v.region, v.cold = region, !hot
+	if region.Len > 0 && region.Len < min(most, a.minBytes) {
+		if all, _ := p.view.Find(e.Offset, v.limit, math.MaxInt64); all.Len > region.Len {
+			v.rest = most - region.Len
+		}
+	}
+	return v
+}
+
+// checkFollower validates a follower's position and sets its limit.
+func (pr *partitionReader) checkFollower(p *Partition, e *session.Entry, a *fetchParams, v *readResult, at Moment, out *Out) error {
+	r := &p.replica
+	if e.LeaderEpoch == record.NoEpoch {
+		return fmt.Errorf("%w: node %d fetches without one", replica.ErrFencedEpoch, a.peer)
+	}
+	if err := r.CheckLeader(e.LeaderEpoch); err != nil {
+		return err
+	}
+	if !r.Knows(a.peer, a.process, &pr.table.node) {
+		return fmt.Errorf("%w: node %d, registered as %d, has no replica", replica.ErrNotLeader, a.peer, a.process)
+	}
+	if e.Offset == corruptLogOffset {
+		var ro replica.Out
+		over := r.Lost(a.peer, a.process, &pr.table.node, at.Now, &ro)
+		if ro.Propose != nil {
+			pr.table.isr.propose(p, ro.Propose, out)
+		}
+		pr.table.isr.schedule(p)
+		if over {
+			return storage.ErrOutOfRange
+		}
+		v.blocked = wire.ErrOffsetNotAvailable
+		return nil
+	}
+	if v.checkDivergence(r, e); v.blocked != nil || v.more != nil {
+		return nil
+	}
+	if r.Forgot(e.LastFetchedEpoch) {
+		v.diverge(replica.Divergence{Epoch: e.LastFetchedEpoch})
+		return nil
+	}
+	if e.Offset < r.LogStart() {
+		return storage.ErrOutOfRange
+	}
+	v.limit = r.Shown()
+	v.immediate = e.Session().ID() != 0 && e.News(v.highWatermark, v.logStart)
+	return nil
+}
+
+// checkDivergence compares the fetcher's last epoch with the leader's log.
+func (v *readResult) checkDivergence(r *replica.Replica, e *session.Entry) {
+	switch j, d := r.Judge(e.Offset, e.LastFetchedEpoch); j {
+	case replica.Unsure:
+		v.blocked = wire.ErrOffsetNotAvailable
+	case replica.Diverges:
+		v.diverge(d)
+	}
+}
+
+// diverge tells the fetcher where its log diverges.
+func (v *readResult) diverge(d replica.Divergence) {
+	v.immediate = true
+	v.more = &wire.FetchMore{
+		Diverging: wire.Divergence{Epoch: d.Epoch, End: d.End}, Leader: metadata.NoNode, LeaderEpoch: record.NoEpoch, ReadReplica: metadata.NoNode,
+	}
+}
+
+// checkConsumer validates a consumer's position and sets its limit.
+func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, a *fetchParams, v *readResult, at Moment) error {
+	r := &p.replica
+	if err := r.CheckEpoch(e.LeaderEpoch); err != nil {
+		return err
+	}
+	v.limit = r.HighWatermark()
+	switch {
+	case !r.Leading() && !(r.Following() && r.InSync() && a.version >= readReplicaVersion && a.rack != ""):
+		// A consumer without a rack expects the leader, so its metadata is stale.
+		return replica.ErrNotLeader
+	case !pr.table.leased(at):
+		assert.Reached("partition: a consumer waits for the lease")
+		v.blocked, v.needsLease = errNoLease, true
+		return nil
+	case r.Following():
+		return checkFollowerRead(r, e, v)
+	case !r.Leads() || !r.Settled():
+		assert.Reached("partition: a consumer waits for a new leader to settle")
+		v.blocked = wire.ErrOffsetNotAvailable
+		return nil
+	}
+	if e.LastFetchedEpoch != record.NoEpoch {
+		if v.checkDivergence(r, e); v.blocked != nil || v.more != nil {
+			return nil
+		}
+	}
+	if e.Offset < r.LogStart() || e.Offset > r.LogEnd() {
+		return storage.ErrOutOfRange
+	}
+	if near := pr.preferredReplica(p, e.Offset, a); near != metadata.NoNode {
+		v.immediate = true
+		v.more = &wire.FetchMore{
+			Diverging: wire.Divergence{Epoch: record.NoEpoch}, Leader: metadata.NoNode, LeaderEpoch: record.NoEpoch, ReadReplica: near,
+		}
+	}
+	return nil
+}
+
+// checkFollowerRead validates a consumer's position on a follower. Only the leader can
+// tell that an offset is beyond the log end.
+func checkFollowerRead(r *replica.Replica, e *session.Entry, v *readResult) error {
+	if e.Offset < r.LogStart() {
+		return storage.ErrOutOfRange
+	}
+	if e.Offset > r.Shown() {
+		v.blocked = wire.ErrOffsetNotAvailable
+	}
+	return nil
+}
+
+// preferredReplica returns the most advanced in-sync follower in the consumer's rack,
+// or NoNode if there is none or the leader is in that rack (KIP-392).
+func (pr *partitionReader) preferredReplica(p *Partition, offset record.Offset, a *fetchParams) metadata.NodeID {
+	if a.rack == "" || a.version < readReplicaVersion || !pr.table.cfg.RackAware {
+		return metadata.NoNode
+	}
+	if b := pr.table.broker(pr.table.node.Self); b == nil || b.Rack == a.rack {
+		return metadata.NoNode
+	}
+	best, most := metadata.NoNode, offset
+	p.replica.Lags(func(l replica.Lag) {
+		if b := pr.table.broker(l.Node); l.InSync && l.Durable >= most && b != nil && b.Active && b.Rack == a.rack && (best == metadata.NoNode || l.Durable > most) {
+			best, most = l.Node, l.Durable
+		}
+	})
+	return best
+}

@@ -1,0 +1,99 @@
+package partition
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/producer"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// A partition's snapshot is a version (1 byte), the high watermark (8) and the
+// producer state. Version 1 is the producer state alone.
+const (
+	snapshotProducers = 1
+	snapshotVersion   = 2
+	snapshotHead      = 1 + 8
+)
+
+// changedSet lists the partitions that the next checkpoint needs a snapshot of.
+type changedSet struct{ partitions []*Partition }
+
+// add marks a partition as changed.
+func (s *changedSet) add(p *Partition) {
+	if !p.dirty {
+		p.dirty = true
+		s.partitions = append(s.partitions, p)
+	}
+}
+
+// Snapshots returns a snapshot of every partition that changed since the last call.
+// Each describes its log after all appends submitted so far.
+func (t *Table) Snapshots() []storage.Snapshot {
+	var out []storage.Snapshot
+	dirty := t.changed.partitions
+	t.changed.partitions = t.changed.partitions[:0]
+	for _, p := range dirty {
+		p.dirty = false
+		switch {
+		case t.partition(p.log()) != p:
+		case p.resetting: // its producer state is about to change
+			p.dirty = true
+			t.changed.partitions = append(t.changed.partitions, p)
+		default:
+			out = append(out, storage.Snapshot{Log: p.log(), Data: p.snapshot()})
+		}
+	}
+	clear(dirty[len(t.changed.partitions):])
+	slices.SortFunc(out, func(a, b storage.Snapshot) int { //pawl:total-order by log, which is unique
+		if a.Log.Topic != b.Log.Topic {
+			return cmp.Compare(string(a.Log.Topic[:]), string(b.Log.Topic[:]))
+		}
+		return cmp.Compare(a.Log.Partition, b.Log.Partition)
+	})
+	return out
+}
+
+// Touch includes logs in the next Snapshots, after their checkpoint has failed.
+func (t *Table) Touch(logs []storage.LogID) {
+	for _, id := range logs {
+		if p := t.partition(id); p != nil {
+			t.changed.add(p)
+		}
+	}
+}
+
+// snapshot encodes the partition's state at the log end.
+func (p *Partition) snapshot() []byte {
+	return encodeSnapshot(p.replica.HighWatermark(), p.producers.Snapshot())
+}
+
+// deletion encodes the state of the committed batches below start, which are about to
+// be deleted.
+func (p *Partition) deletion(start record.Offset) []byte {
+	return encodeSnapshot(start, p.producers.SnapshotBelow(start))
+}
+
+func encodeSnapshot(committed record.Offset, producers []byte) []byte {
+	out := make([]byte, 0, snapshotHead+len(producers))
+	out = append(out, snapshotVersion)
+	out = binary.BigEndian.AppendUint64(out, uint64(committed))
+	return append(out, producers...)
+}
+
+// restore is the inverse of snapshot.
+func restore(b []byte, now clock.Instant) (producer.State, record.Offset, error) {
+	switch {
+	case len(b) == 0 || b[0] == snapshotProducers:
+		state, err := producer.Restore(b, now)
+		return state, 0, err
+	case b[0] != snapshotVersion || len(b) < snapshotHead:
+		return producer.State{}, 0, fmt.Errorf("%w: version %d in %d bytes", producer.ErrSnapshot, b[0], len(b))
+	}
+	state, err := producer.Restore(b[snapshotHead:], now)
+	return state, record.Offset(binary.BigEndian.Uint64(b[1:])), err
+}
