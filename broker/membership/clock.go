@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"log/slog"
 	"time"
 
@@ -12,9 +13,8 @@ const (
 	// A wall clock has jumped if it differs from the monotonic clock by more than
 	// minJump plus the allowed drift, or by more than maxJump.
 	minJump, maxJump = time.Second, time.Minute
-	// jumpProbation is how long the wall clock must run steadily after a jump
-	// before it is trusted again.
-	jumpProbation = time.Hour
+	// defaultJumpProbation applies if Config.JumpProbation is zero.
+	defaultJumpProbation = time.Hour
 	// clusterTimeTTL is how long the controller's time is extrapolated.
 	clusterTimeTTL = 5 * time.Second
 )
@@ -39,7 +39,7 @@ func (r reading) predicts(later reading, driftPercent int) bool {
 }
 
 // guardedClock is the node's wall clock with forward jumps delayed by
-// jumpProbation. A backward jump takes effect at once, and so does its reversal.
+// a probation. A backward jump takes effect at once, and so does its reversal.
 type guardedClock struct {
 	latest   reading
 	trusted  reading // equals latest, except during the probation after a jump
@@ -47,7 +47,7 @@ type guardedClock struct {
 }
 
 // observe takes a reading and reports whether it is a forward jump.
-func (c *guardedClock) observe(r reading, driftPercent int) (jumpedForward bool) {
+func (c *guardedClock) observe(r reading, driftPercent int, probation time.Duration) (jumpedForward bool) {
 	previous := c.latest
 	c.latest = r
 	switch {
@@ -56,7 +56,7 @@ func (c *guardedClock) observe(r reading, driftPercent int) (jumpedForward bool)
 	case !previous.predicts(r, driftPercent):
 		c.jumpedAt = r.taken
 		return r.wall > c.trusted.at(r.taken)
-	case r.taken.Sub(c.jumpedAt) >= jumpProbation:
+	case r.taken.Sub(c.jumpedAt) >= probation:
 		c.trusted = r
 	}
 	return false
@@ -68,9 +68,10 @@ func (c *guardedClock) read(now clock.Instant) (record.Timestamp, bool) {
 
 // ObserveWall gives the member a reading of the node's wall clock.
 func (m *Member) ObserveWall(wall record.Timestamp, now clock.Instant, out *Out) {
-	if m.wall.observe(reading{wall, now, true}, m.cfg.MaxDrift) {
+	probation := cmp.Or(m.cfg.JumpProbation, defaultJumpProbation)
+	if m.wall.observe(reading{wall, now, true}, m.cfg.MaxDrift, probation) {
 		out.Lines = append(out.Lines, Line{slog.LevelWarn, "wall clock jumped forward; expiration ignores the jump for now",
-			[]slog.Attr{slog.Int64("jump_ms", int64(wall-m.wall.trusted.at(now))), slog.Duration("ignored_for", jumpProbation)}})
+			[]slog.Attr{slog.Int64("jump_ms", int64(wall-m.wall.trusted.at(now))), slog.Duration("ignored_for", probation)}})
 	}
 }
 

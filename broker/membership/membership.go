@@ -54,6 +54,9 @@ type Config struct {
 	Lease time.Duration
 	// MaxDrift is by how many percent two clocks may differ in speed.
 	MaxDrift int
+	// JumpProbation is how long the wall clock must run steadily after a forward
+	// jump before it is trusted again. Zero means an hour.
+	JumpProbation time.Duration
 	// ShutdownTimeout is how long a controlled shutdown waits for the controller.
 	ShutdownTimeout time.Duration
 	// MaxLevel is the highest feature level that this node supports. With zero the
