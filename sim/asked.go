@@ -32,11 +32,16 @@ func (w *World) inquire() {
 
 // connected is somebody's connections at the customers' host.
 func (w *World) connected(number int, patience time.Duration) *client.Cluster {
+	return w.connectFrom(w.customerHost(), number, patience)
+}
+
+// connectFrom returns new connections from a client host.
+func (w *World) connectFrom(host, number int, patience time.Duration) *client.Cluster {
 	var hosts []simnet.Host
 	for _, m := range w.machines {
 		hosts = append(hosts, m.host())
 	}
-	return client.NewCluster(w.k, w.net, number, clientHost(w.customerHost()), hosts, patience, w.breach)
+	return client.NewCluster(w.k, w.net, number, clientHost(host), hosts, patience, w.breach)
 }
 
 // customer returns one whose topic has a name that no other has had.

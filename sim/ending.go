@@ -59,6 +59,8 @@ func (w *World) healed() {
 		return
 	}
 	w.converged()
+	w.upgrade.finish()
+	w.cleanup.finish()
 	w.asked() // while members have partitions
 	w.sharedOut()
 	w.freed()

@@ -81,9 +81,9 @@ func (w *World) farewell(session time.Duration) {
 // pass lets the wall clocks go on by a time, and then all by another.
 func (w *World) pass(wall, all time.Duration) {
 	for _, m := range w.machines {
-		m.wallOffset += wall.Milliseconds()
+		w.clocks.step(m, wall.Milliseconds())
 	}
-	w.runUntil(all, func() bool { return false })
+	w.runUntil(clockSettles+all, func() bool { return false })
 }
 
 // state is what people are to be told of a group.

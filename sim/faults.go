@@ -257,7 +257,7 @@ func (f *faults) pick(p plan.Fault, rng *rand.Rand) *machine {
 	switch {
 	case p.On > 0:
 		return f.w.machines[p.On-1]
-	case p.Kind == swarm.Wipe, p.Kind.Destroys() && f.w.cfg.Ruin == 0:
+	case p.Kind == swarm.Wipe, p.Kind.Destroys() && f.w.cfg.Ruin == 0, p.Kind == swarm.WallStep && f.w.cfg.Cleanup.OneWrongClock > 0:
 		return f.w.machines[f.victim]
 	case p.Kind == swarm.Isolate:
 		return f.leader(m, f.w.k.Stream("leader", p.N))

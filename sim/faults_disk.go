@@ -29,8 +29,12 @@ func (f *faults) strikeDisk(kind swarm.Fault, m *machine, rng *rand.Rand) bool {
 		disk.FailName(1 + rng.Int64N(4))
 	case swarm.DiskFull:
 		m.wasFull = true
-		disk.SetCapacity(disk.Used() + rng.Int64N(4000))
-		f.last(f.until(kernel.Between(rng, 50*time.Millisecond, 600*time.Millisecond)), func() { m.disk.SetCapacity(-1) })
+		free, d := rng.Int64N(4000), kernel.Between(rng, 50*time.Millisecond, 600*time.Millisecond)
+		if reserve := w.cfg.Cleanup.ReserveBytes; reserve > 0 && rng.IntN(2) == 0 {
+			free, d = free+reserve, 6*d // writes reach the reserve, and the node has time to react
+		}
+		disk.SetCapacity(disk.Used() + free)
+		f.last(f.until(d), func() { m.disk.SetCapacity(-1) })
 	case swarm.ReadOnly:
 		disk.SetReadOnly(true)
 		f.last(f.until(kernel.Skewed(rng, 50*time.Millisecond, 3*time.Second)), func() { m.disk.SetReadOnly(false) })

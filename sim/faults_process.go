@@ -55,7 +55,7 @@ func (f *faults) strikeProcess(kind swarm.Fault, m *machine, rng *rand.Rand) boo
 		f.halt(kind, m, kernel.Skewed(rng, 200*time.Millisecond, 10*time.Second), f.throttle)
 	case swarm.WallStep:
 		w.count(happened[kind])
-		m.wallOffset += rng.Int64N(7_200_000) - 3_600_000
+		w.clocks.step(m, rng.Int64N(7_200_000)-3_600_000)
 	case swarm.Drift:
 		w.count(happened[kind])
 		m.drift(rng.Int64N(2*maxDrift+1) - maxDrift)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -30,6 +31,12 @@ func (w *World) laxTopic() client.NewTopic {
 	t := w.topic(laxName, laxPartitions)
 	if w.cfg.Lax == laxAboutDisk {
 		t.Configs["pawl.flush"] = "os"
+		if ms := w.cfg.Cleanup.FlushMillis; ms > 0 {
+			t.Configs["flush.ms"] = fmt.Sprint(ms)
+		}
+		if n := w.cfg.Cleanup.FlushMessages; n > 0 {
+			t.Configs["flush.messages"] = fmt.Sprint(n)
+		}
 		return t
 	}
 	t.Replication = int16(min(w.cfg.LaxReplicas, w.cfg.Nodes))
@@ -73,8 +80,8 @@ func (w *World) laxPartition(index int32) (*metadata.Partition, bool) {
 // isLax says whether a partition is one of the topic that anybody may lead: what a node
 // alone has may be lost.
 func (w *World) isLax(p *metadata.Partition) bool {
-	t, ok := w.check.Newest().Topic(laxName)
-	return ok && t.ID == p.Topic && w.cfg.Lax != laxAboutDisk
+	t, ok := w.check.Newest().TopicByID(p.Topic)
+	return ok && (t.Name == keyedUnclean || t.Name == laxName && w.cfg.Lax != laxAboutDisk)
 }
 
 // led has an operator see to it that what has no leader gets one.

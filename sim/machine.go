@@ -274,6 +274,7 @@ func (m *machine) boot() {
 	}
 	k := m.w.k
 	m.w.troubled(0)
+	m.w.clocks.believe(m)
 	m.life++
 	m.time = timepiece{world: k.Now(), ppm: m.ppm}
 	m.lanes = [job.Lanes]lane{}
@@ -283,7 +284,7 @@ func (m *machine) boot() {
 	m.excuses, m.drops, m.unsynced = m.struck(), m.disk.Drops(), 0
 	m.clean, m.cleanly = m.cleanly, false
 	m.disks = k.Stream("disk", uint64(m.id), m.life)
-	m.work = newRunner(m.disk, m.w.storageConfig())
+	m.work = newRunner(m.files(), m.w.storageConfig())
 	k.Trace.Event(m.who, "boot", m.life, 0, 0)
 	m.w.camera.Process(m.id, film.Recovering, "")
 	env := broker.Env{
@@ -309,7 +310,7 @@ func (m *machine) Now() clock.Instant { return m.time.now(m.w.k.Now()) }
 
 // drift changes how fast the clock is.
 func (m *machine) drift(ppm int64) {
-	m.ppm = ppm
+	m.ppm, m.w.clocks.drifted = ppm, true
 	m.time.set(m.w.k.Now(), ppm)
 	m.wakeAt = clock.Never
 	m.afterStep()

@@ -131,6 +131,7 @@ func (w *World) result() Result {
 		}
 	}
 	w.tallyGroup(r.Faults)
+	w.cleanup.tally(r.Faults)
 	if len(w.loads) > 0 {
 		r.History = w.history()
 		r.OK, r.Failed, r.Unknown = r.History.Count()

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,14 +25,14 @@ func (w *World) freed() {
 		return
 	}
 	left := ""
-	if !w.runUntil(settle+time.Duration(w.cfg.FreeMillis)*time.Millisecond, func() bool {
+	if !w.runUntil(settle+time.Duration(w.cfg.FreeMillis)*time.Millisecond, w.seldom(func() bool {
 		for _, m := range w.machines {
 			if left = w.litter(m); left != "" {
 				return false
 			}
 		}
 		return true
-	}) && !w.over() {
+	})) && !w.over() {
 		w.check.Violate("what is deleted takes up no space", "%s", left)
 	}
 }
@@ -51,7 +52,9 @@ func (w *World) tidied(m *machine) {
 	if left != "" {
 		w.check.Violate("a clean stop leaves no files that nothing needs", "%s", left)
 	}
-	if found, err := storage.Check(m.disk); !w.check.Rotten && (err != nil || len(found) > 0) {
+	files := m.files()
+	defer files.Close()
+	if found, err := storage.Check(files); !w.check.Rotten && (err != nil || len(found) > 0) {
 		w.check.Violate("who checks a data directory finds nothing wrong", "%s: %v %v", m.who, found, err)
 	}
 }
@@ -59,10 +62,17 @@ func (w *World) tidied(m *machine) {
 // litter names a file that a node has and nothing needs, as far as one can tell by names: of a
 // log that is not there, or wholly below where its log begins. It is empty if there is none.
 func (w *World) litter(m *machine) string {
+	if n := m.disk.UnlinkedBytes(); n > 0 {
+		return fmt.Sprintf("%s keeps %d bytes of deleted files open", m.who, n)
+	}
 	logs := map[string]storage.LogID{}
+	segments := map[string][]string{} // of the logs that may be compacted
 	for p := range w.check.Newest().PartitionsOf(m.nodeID()) {
 		id := storage.LogID{Topic: p.Topic, Partition: p.Index}
 		logs[id.String()] = id
+		if t, _ := w.check.Newest().TopicByID(p.Topic); modelled(t.Name) && m.node != nil && m.ready() {
+			segments[id.String()] = w.check.Host.View(m.id, id).Files()
+		}
 	}
 	before, named := "", ""
 	for _, f := range m.disk.Files() { // by name, and so by offset
@@ -85,6 +95,9 @@ func (w *World) litter(m *machine) string {
 		start, end, known := w.check.Extent(m.id, id)
 		if !known { // a damaged log keeps its files
 			continue
+		}
+		if live, ok := segments[log]; ok && f.Size > 0 && !slices.Contains(live, f.Name) {
+			return fmt.Sprintf("%s has %s, which compaction has replaced or abandoned", m.who, f.Name)
 		}
 		if start == end {
 			named = f.Name

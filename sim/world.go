@@ -90,6 +90,11 @@ type World struct {
 	known bool                                // it said no
 
 	technician technician
+	cleanup    *cleanup
+	upgrade    upgrade
+	clocks     wallClocks
+
+	brokerConfig metadata.BrokerConfig // the same on every node
 
 	counts  map[string]int64 // what happened, by name
 	reached map[string]int64
@@ -203,6 +208,8 @@ func newWorld(p plan.Plan) *World {
 		MinDelay: 20 * time.Microsecond, MaxDelay: time.Duration(cfg.NetMicros) * time.Microsecond, SplitPercent: int(cfg.SplitPercent),
 	})
 	w.technician.w, w.check.Heard, w.check.Peace = w, w.heard, w.peace
+	w.cleanup, w.upgrade.w, w.clocks.w = newCleanup(w), w, w
+	w.check.Host = w.cleanup.host()
 	for i := range int(cfg.Nodes) {
 		m := &machine{w: w, id: i, disk: simdisk.New()}
 		m.who = who(m.nodeID())
@@ -270,7 +277,7 @@ func (w *World) setUp() bool {
 			return false
 		}
 	}
-	topics := []client.NewTopic{topic}
+	topics := append([]client.NewTopic{topic}, w.cleanup.topics()...)
 	if w.lax() {
 		topics = append(topics, w.laxTopic())
 	}
@@ -372,6 +379,8 @@ func (w *World) loaded() {
 	w.hurry()
 	w.group()
 	w.inquire()
+	w.cleanup.start()
+	w.upgrade.start()
 	w.faults.begin(w)
 	since, lasts := w.k.Now(), time.Duration(w.cfg.DurationMillis)*time.Millisecond
 	for w.runUntil(since.Add(lasts).Sub(w.k.Now()), func() bool { return w.faults.visited() || w.faults.leaving != nil }) {
@@ -529,6 +538,9 @@ func (w *World) afterStep(m *machine, quiet bool) {
 		}
 	}
 	moved := w.check.Image(m.id, m.node.Image())
+	if moved {
+		w.upgrade.observe(m)
+	}
 	switch {
 	case w.steps%tableEvery == 0:
 		w.check.Table(m.id, m.node.Table())
@@ -544,6 +556,9 @@ func (w *World) afterStep(m *machine, quiet bool) {
 func (w *World) beforeEnd(m *machine) {
 	if m.node != nil {
 		w.check.Table(m.id, m.node.Table())
+	}
+	if peak := m.disk.PeakOpenFiles(); peak > m.maxOpenFiles() {
+		w.check.Violate("open files are bounded", "%s had %d files open, the limit is %d", m.who, peak, m.maxOpenFiles())
 	}
 	w.check.Ended(m.id)
 }
@@ -565,9 +580,11 @@ func (w *World) wall() record.Timestamp {
 func (w *World) nodeConfig(m *machine) broker.Config {
 	c := broker.DefaultConfig(m.nodeID(), clusterID)
 	set := append(w.groupConfigs(), metadata.Config{Name: "log.segment.delete.delay.ms", Value: fmt.Sprint(w.cfg.FreeMillis)})
+	set = append(set, w.cleanup.brokerConfigs()...)
 	if len(w.machines) > 1 {
 		c.Host, c.Port = m.who, clientPort
 		c.PeerHost, c.PeerPort = m.who, peerPort
+		c.Membership.JumpProbation = jumpProbation
 		c.Rack = client.Rack(m.id)
 		set = append(set, []metadata.Config{
 			{Name: "offsets.topic.num.partitions", Value: fmt.Sprint(offsetPartitions)},
@@ -586,6 +603,8 @@ func (w *World) nodeConfig(m *machine) broker.Config {
 	if c.Broker, err = metadata.NewBrokerConfig(set); err != nil {
 		panic(err) // the configuration was validated
 	}
+	w.brokerConfig = c.Broker
+	w.upgrade.configure(m, &c)
 	c.Partition.MaxLag = time.Duration(w.cfg.LagMillis) * time.Millisecond
 	c.CheckpointBytes, c.SnapshotEntries = w.cfg.CheckpointBytes, uint64(w.cfg.SnapshotEntries)
 	return c
@@ -598,7 +617,7 @@ const offsetPartitions = 2
 // the time.
 func (w *World) retentionMinutes() int {
 	if w.cfg.Faults[swarm.WallStep] > 0 {
-		return 7 * 24 * 60
+		return 3 * 24 * 60
 	}
 	return 10
 }

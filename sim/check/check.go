@@ -57,6 +57,10 @@ type Checker struct {
 	terms   map[quorum.Term]metadata.NodeID     // who has led the cluster
 	votes   map[quorum.Vote]uint64              // the candidate, by votes without one
 
+	modelled map[metadata.TopicID]bool // see Host.Modelled
+
+	// Host is needed to check retention and compaction.
+	Host Host
 	// Say, if not nil, is told of every change of a partition, in words.
 	Say func(string)
 	// Damage is what is damaged beyond repair, by partition; such a partition may
@@ -127,7 +131,7 @@ func identify(b record.Batch, base record.Offset) batch {
 func New(nodes int) *Checker {
 	c := &Checker{
 		parts: map[history.Partition]*log{}, ids: map[record.ProducerID]record.ProducerEpoch{},
-		truths: map[storage.LogID]*truth{}, names: map[history.Partition]storage.LogID{},
+		truths: map[storage.LogID]*truth{}, names: map[history.Partition]storage.LogID{}, modelled: map[metadata.TopicID]bool{},
 		lax: map[history.Partition]bool{}, loose: map[history.Partition]bool{}, offsets: map[metadata.TopicID]bool{}, hashes: map[metadata.Offset]uint64{}, terms: map[quorum.Term]metadata.NodeID{}, votes: map[quorum.Vote]uint64{}, Damage: map[history.Partition]string{},
 	}
 	for i := range nodes {
@@ -161,6 +165,9 @@ func (c *Checker) log(p history.Partition) *log {
 // Served is a batch that a client was served. It implements client.Watcher, as
 // do those after it, and those in deletion.go.
 func (c *Checker) Served(p history.Partition, b record.Batch) bool {
+	if c.Model(p) != nil {
+		return c.servedModelled(p, b)
+	}
 	base := b.BaseOffset()
 	if c.moved(p, base, identify(b, base)) {
 		return false

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/logmodel"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -25,6 +26,9 @@ type truth struct {
 	producers map[uint64]uint64 // hash of the producers' state, by the chain of the log it is of
 	groups    replays           // if it is a log of groups
 	state     *metadata.Partition
+
+	model       *logmodel.Log // see Checker.model
+	compactedAt record.Offset // the greatest log end at which a compaction pass began
 }
 
 // where is a batch's place in the history: a leader puts one batch at an offset.
@@ -59,10 +63,13 @@ func (c *Checker) matches(n *node, id storage.LogID, l *life, first int) {
 // derives looks at the producers' state of a replica: it is the same wherever the
 // log is, as far back as it was ever there.
 func (c *Checker) derives(n *node, l *life, id storage.LogID, end record.Offset, hash uint64) {
-	if len(l.cutting) > 0 || l.ghost.end() != end || end == 0 {
+	if len(l.cutting) > 0 || l.ghost.end() != end || end == 0 || c.Host.ProducersExpire {
 		return
 	}
 	t, chain := c.truth(id), l.ghost.chain()+uint64(l.ghost.origin)
+	if l.ghost.compacted && end < t.compactedAt {
+		return // compaction keeps the headers that the state at its own log end needs
+	}
 	if other, ok := t.producers[chain]; ok && other != hash {
 		c.Violate("replicas agree on producers", "%s on node %d at %d: %#x, was %#x elsewhere or before", l.name(id), n.id, end, hash, other)
 	}
@@ -87,6 +94,9 @@ func (c *Checker) committed(n *node, l *life, id storage.LogID, p history.Partit
 	i, ok := find(l.ghost.entries, t.highWatermark)
 	for ; ok && i < len(l.ghost.entries) && l.ghost.entries[i].id.next <= at; i++ {
 		t.committed = append(t.committed, l.ghost.entries[i])
+		if m := c.model(id); m != nil {
+			m.Commit(l.ghost.entries[i].epoch, l.ghost.entries[i].base)
+		}
 	}
 	t.highWatermark = at
 	t.rose(l.epoch)

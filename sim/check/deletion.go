@@ -15,6 +15,9 @@ func (c *Checker) Deleting(p history.Partition, below record.Offset) {
 	l := c.log(p)
 	l.all = l.all || below < 0
 	l.asked = max(l.asked, below)
+	if m := c.Model(p); m != nil {
+		m.Deletable = max(m.Deletable, below)
+	}
 }
 
 // Deleted says that a client was told that a log begins at start or later: so it
@@ -36,8 +39,12 @@ func (c *Checker) Begins(p history.Partition) record.Offset {
 	return c.log(p).start
 }
 
-// deletable is below what offset somebody has asked for the end of everything.
+// deletable is below what offset somebody has asked for the end of everything, or
+// retention has rightly expired it.
 func (c *Checker) deletable(p history.Partition) record.Offset {
+	if m := c.Model(p); m != nil {
+		return m.Deletable
+	}
 	l := c.log(p)
 	if t := c.truths[c.names[p]]; l.all && t != nil {
 		return max(l.asked, t.newest().highWatermark)

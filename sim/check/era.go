@@ -144,6 +144,7 @@ func (c *Checker) heirs(was, is *metadata.Partition) (nodes []metadata.NodeID) {
 // Applied looks at what has changed in the metadata of some node, change by change.
 func (c *Checker) Applied(d metadata.Delta) {
 	for _, t := range d.Created {
+		c.modelled[t.ID] = c.Host.Modelled != nil && c.Host.Modelled(t.Name)
 		if t.Name == metadata.ConsumerOffsets {
 			c.offsets[t.ID] = true
 		}

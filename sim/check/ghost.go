@@ -20,6 +20,10 @@ type ghost struct {
 	flying  []entry         // submitted, and not told of; without chains
 	doubt   []entry         // submitted, and told to be in doubt
 	raising []record.Offset // log starts that were submitted, and not told of or in doubt
+
+	// beforeOrigin is the chain before the batch that origin is within, if there is one.
+	beforeOrigin uint64
+	compacted    bool // the files lack records of some entries
 }
 
 // entry is one batch of a log.
@@ -65,8 +69,19 @@ func (g *ghost) chain() uint64 {
 	return g.base
 }
 
+// beginsWithin reports whether the log is empty and was reset to an offset within e.
+// Only a gap batch can be appended from there.
+func (g *ghost) beginsWithin(e entry) bool {
+	return g.compacted && len(g.entries) == 0 && e.base < g.origin && g.origin < e.id.next
+}
+
 // add puts an entry at the end, and reports whether it belongs there.
 func (g *ghost) add(e entry) bool {
+	if g.beginsWithin(e) {
+		g.base, e.chain = g.beforeOrigin, e.after(g.beforeOrigin)
+		g.entries = append(g.entries, e)
+		return true
+	}
 	if len(g.entries) == 0 && g.base == 0 {
 		g.start = e.base // where a log begins is where its first append does
 	}
@@ -197,7 +212,7 @@ func (g *ghost) recovered(start, end record.Offset) string {
 		}
 		// Of two at one offset the first was refused, before it was told.
 		i := len(flying) - 1
-		for i >= 0 && flying[i].base != at {
+		for i >= 0 && flying[i].base != at && !g.beginsWithin(flying[i]) {
 			i--
 		}
 		if i < 0 || !g.add(flying[i]) {

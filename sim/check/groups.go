@@ -60,9 +60,8 @@ func (c *Checker) group(n *node, g coordinator.Glance) {
 	}
 	more, chain, ok := l.toEnd()
 	if !ok || l.ghost.start > 0 || l.ghost.origin > 0 {
-		// A log that begins later, or with records that others replaced, comes to the
-		// same only as far as keys are concerned that are still there. Nobody deletes
-		// of these logs as yet.
+		// Compaction leaves the log start alone, and the entries hold the records it
+		// removed: a shard loaded from a compacted log must equal a replay of them all.
 		return
 	}
 	c.Replayed++

@@ -33,6 +33,8 @@ type node struct {
 	// cutShort says that the power has taken the end of some log, which the cluster does not
 	// know until a process serves.
 	cutShort bool
+	// full says that the running process last measured less free space than the reserve.
+	full bool
 }
 
 type loss uint8
@@ -77,6 +79,9 @@ type cutting struct {
 	epoch   record.LeaderEpoch
 	damaged bool // the log was, when it was asked for
 }
+
+// index is the node's position in Checker.nodes.
+func (n *node) index() int { return int(n.id) - 1 }
 
 func (n *node) life(id storage.LogID) *life {
 	l := n.lives[id]
@@ -240,9 +245,13 @@ func (c *Checker) bereft(n *node, id storage.LogID) bool {
 func (c *Checker) Submitted(node int, j job.Job) {
 	switch j := j.(type) {
 	case job.Append:
-		g := &c.nodes[node].life(j.Log).ghost
-		g.submitted(j.Batches, j.PageCache)
-		c.note(g, j)
+		c.appending(c.nodes[node], j)
+	case job.Compact:
+		c.compacting(c.nodes[node], j.Log, j)
+	case job.Swap:
+		c.compacting(c.nodes[node], j.Log, j)
+	case job.Roll, job.Upgrade:
+		c.requireLevel(c.nodes[node], j)
 	case job.Truncate:
 		l := c.nodes[node].life(j.Log)
 		l.cutting = append(l.cutting, cutting{j, l.epoch, l.damaged})
@@ -252,6 +261,7 @@ func (c *Checker) Submitted(node int, j job.Job) {
 	case job.RaiseStart:
 		l := c.nodes[node].life(j.Log)
 		l.ghost.raising = append(l.ghost.raising, j.Start)
+		c.expiring(c.nodes[node], j)
 	case job.Delete:
 		l := c.nodes[node].life(j.Log)
 		l.deleting, l.leads, l.found = true, false, ""
@@ -270,6 +280,8 @@ func (c *Checker) Done(node int, r job.Result) {
 	switch j := r.Job.(type) {
 	case job.Append:
 		l := n.life(j.Log)
+		var rewritten bool
+		j.Batches, rewritten = c.originals(n, j)
 		if r.Early {
 			l.ghost.show(j.Batches)
 			return
@@ -286,6 +298,21 @@ func (c *Checker) Done(node int, r job.Result) {
 			return
 		}
 		c.matches(n, j.Log, l, first)
+		if rewritten {
+			c.audit(n, j.Log, r.View)
+		}
+	case job.Space:
+		if r.Err == nil {
+			n.full = r.Space.Total > 0 && r.Space.Free < c.Host.ReserveBytes
+		}
+	case job.Flush:
+		if r.Err == nil {
+			n.flushed()
+		}
+	case job.Swap:
+		if r.Err == nil {
+			c.swapped(n, j.Log, r.View)
+		}
 	case job.Truncate:
 		epoch := n.life(j.Log).done(inDoubt)
 		if r.Err == nil {
@@ -307,6 +334,15 @@ func (c *Checker) Done(node int, r job.Result) {
 	case job.Delete:
 		if r.Err == nil {
 			n.life(j.Log).deleted()
+		}
+	}
+}
+
+// flushed records that a power loss can no longer take any completed append.
+func (n *node) flushed() {
+	for _, l := range n.lives { //pawl:unordered each by itself
+		for i := range l.ghost.entries {
+			l.ghost.entries[i].loose = false
 		}
 	}
 }
@@ -342,7 +378,7 @@ func (l *life) done(inDoubt bool) record.LeaderEpoch {
 // Ended says that a node's process is no more.
 func (c *Checker) Ended(node int) {
 	n := c.nodes[node]
-	n.image, n.seen = 0, n.seen[:0]
+	n.image, n.seen, n.full = 0, n.seen[:0], false
 	if n.lost == unserved {
 		n.lost = untold
 	}
@@ -429,11 +465,12 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, perhaps bool)
 		if l.View.Start() > was.ghost.start {
 			c.raised(n, l.ID, l.View.Start())
 		}
+		c.audit(n, l.ID, l.View)
 		hash, err := partition.Replayed(l)
 		switch {
 		case err != nil:
 			c.Violate("producer state can be replayed", "%s: %v", p, err)
-		case end == was.hashedAt && hash != was.producers && end > 0:
+		case end == was.hashedAt && hash != was.producers && end > 0 && !c.Host.ProducersExpire:
 			c.Violate("producer state is the same replayed as live", "%s at %d: %#x, was %#x", p, end, hash, was.producers)
 		}
 	}
@@ -453,12 +490,17 @@ func (c *Checker) reset(n *node, j job.Reset, epoch record.LeaderEpoch) {
 	if may := c.deletable(l.name(j.Log)); j.Start > may {
 		c.Violate("nothing is deleted unless somebody says so", "%s on node %d: begins anew at %d, what is below %d was to be deleted", l.name(j.Log), n.id, j.Start, may)
 	}
-	c.severed(n, j.Log, j.Start, epoch) // what is before is deleted where the leader is
+	if m := c.model(j.Log); m == nil || !m.MayNeedRecopy(l.ghost.end()) {
+		c.severed(n, j.Log, j.Start, epoch) // what is before is deleted where the leader is
+	}
 	c.log(l.name(j.Log)).rebuilt = true
 	l.ghost = ghost{start: j.Start, origin: j.Start}
 	t := c.truth(j.Log)
 	l.era = t.eraOf(epoch)
 	l.ghost.base = chainAt(t.eras[l.era].committed, 0, j.Start)
+	if i, _ := find(t.eras[l.era].committed, j.Start); i > 1 {
+		l.ghost.beforeOrigin = t.eras[l.era].committed[i-2].chain
+	}
 	l.highWatermark, l.committed, l.logStart, l.hashedAt = 0, 0, 0, -1
 	c.candidates(j.Log, l.name(j.Log))
 }

@@ -129,3 +129,13 @@ func (t *Turns) did(what fmt.Stringer) {
 		t.rota.Taken[len(t.rota.Taken)-1].What, t.idle = what, false
 	}
 }
+
+// Schedule calls a client of another package for its next turn: after a pause, or when
+// the plan says.
+func (t *Turns) Schedule(pause time.Duration, to kernel.Handler) { t.next(pause, to, 0) }
+
+// Begin starts a scheduled turn and returns its random stream.
+func (t *Turns) Begin() *rand.Rand { return t.begin() }
+
+// Describe records in the plan what the client does in the turn that it has just begun.
+func (t *Turns) Describe(what string) { t.did(doing(what)) }

@@ -51,6 +51,14 @@ func (c *Camera) Submit(i int, j job.Job) {
 		c.on(&f, j.Log, fmt.Sprintf("start to %d", j.Start))
 	case job.Delete:
 		c.on(&f, j.Log, "")
+	case job.Roll:
+		c.on(&f, j.Log, "")
+	case job.Swap:
+		c.on(&f, j.Log, "")
+	case job.Compact:
+		if c.on(&f, j.Log, ""); j.Plan != nil {
+			f.Text += fmt.Sprintf(" below %d", j.Plan.Limit)
+		}
 	case job.Load:
 		c.on(&f, j.Region.Log, "")
 		f.Bytes = int(j.Region.Len)

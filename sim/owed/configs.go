@@ -13,9 +13,9 @@ import (
 
 // configureTopic sets what a topic has, which each node says of it.
 func (c *Customer) configureTopic() {
-	c.configure(kmsg.ConfigResourceTypeTopic, c.Topic.Name, "retention.ms", func(value string) {
+	c.configure(kmsg.ConfigResourceTypeTopic, c.Topic.Name, "delete.retention.ms", func(value string) {
 		for _, n := range c.Nodes {
-			c.seeConfig(n, kmsg.ConfigResourceTypeTopic, c.Topic.Name, "retention.ms", value, kmsg.ConfigSourceDynamicTopicConfig)
+			c.seeConfig(n, kmsg.ConfigResourceTypeTopic, c.Topic.Name, "delete.retention.ms", value, kmsg.ConfigSourceDynamicTopicConfig)
 		}
 	})
 }
@@ -63,7 +63,7 @@ func (c *Customer) configure(kind kmsg.ConfigResourceType, name, key string, see
 
 // configureAll sets all of a topic's configuration at once, and then none (AlterConfigs).
 func (c *Customer) configureAll() {
-	all := map[string]string{"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": "0.25"}
+	all := map[string]string{"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": "0.25", "min.compaction.lag.ms": "31536000000"}
 	keys := slices.Sorted(maps.Keys(all))
 	for _, some := range [][]string{keys, nil} {
 		resource := kmsg.NewAlterConfigsRequestResource()

@@ -118,6 +118,9 @@ type Config struct {
 	// RestartPercent is how many of an idempotent producer's retries are restarts.
 	RestartPercent int64
 
+	// Cleanup configures retention, compaction, upgrades and resource limits.
+	Cleanup Cleanup
+
 	// Faults is how long it is between two faults of each kind, on average, in
 	// milliseconds; 0 is never.
 	Faults [FaultKinds]int64
@@ -306,6 +309,7 @@ func (c *Config) fields() []field {
 		{"split_percent", &c.SplitPercent, 0, 100},
 		{"restart_percent", &c.RestartPercent, 0, 100},
 	}
+	out = append(out, c.Cleanup.fields()...)
 	for f := range FaultKinds {
 		out = append(out, field{"every_ms." + f.String(), &c.Faults[f], 0, 1 << 40})
 	}
@@ -441,6 +445,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 		c.drawReplication(seed)
 	}
 	c.drawFlush(seed)
+	c.drawCleanup(seed)
 	return c
 }
 

@@ -1,0 +1,72 @@
+package keyed
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+)
+
+// Topic is one topic of the workload.
+type Topic struct {
+	Name string
+	// Policy is the initial cleanup.policy.
+	Policy string
+	// Unclean allows unclean elections, so that replicas truncate what they have
+	// compacted. The log start of such a topic never moves.
+	Unclean bool
+}
+
+// Partition is the topic's only partition.
+func (t Topic) Partition() history.Partition { return history.Partition{Topic: t.Name} }
+
+const (
+	policy    = "cleanup.policy"
+	unlimited = "9223372036854775807"
+)
+
+// settings lists the values that a topic's settings are drawn from. Times are short
+// enough for ordinary faults to keep a replica away for longer.
+var settings = []struct {
+	name   string
+	values []string
+}{
+	{policy, []string{"delete", "compact", "compact,delete"}},
+	{"segment.bytes", []string{"200", "600", "2000", "8000"}},
+	{"segment.ms", []string{"100", "700", "604800000"}},
+	{"segment.jitter.ms", []string{"0", "80"}},
+	{"retention.ms", []string{"-1", "50", "700", "3000"}},
+	{"retention.bytes", []string{"-1", "-1", "0", "1000", "5000"}},
+	{"delete.retention.ms", []string{"0", "100", "500", "2000"}},
+	{"min.compaction.lag.ms", []string{"0", "0", "100", "500"}},
+	{"max.compaction.lag.ms", []string{"500", "1500", unlimited}},
+	{"min.cleanable.dirty.ratio", []string{"0", "0.1", "0.5", "0.9"}},
+}
+
+// DrawConfigs draws the settings that the topic is created with.
+func (t Topic) DrawConfigs(rng *rand.Rand) map[string]string {
+	configs := map[string]string{}
+	for _, s := range settings {
+		configs[s.name] = s.values[rng.IntN(len(s.values))]
+	}
+	configs[policy] = t.Policy
+	if t.Unclean {
+		configs["unclean.leader.election.enable"], configs["min.insync.replicas"] = "true", "1"
+	}
+	return configs
+}
+
+// Alter returns a request that changes some of the topic's settings.
+func (t Topic) Alter(configs map[string]string) kmsg.Request {
+	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
+	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, t.Name
+	for _, name := range slices.Sorted(maps.Keys(configs)) {
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: kmsg.StringPtr(configs[name])})
+	}
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = append(req.Resources, resource)
+	return req
+}

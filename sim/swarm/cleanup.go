@@ -1,0 +1,82 @@
+package swarm
+
+import "github.com/pawlbroker/pawl/sim/kernel"
+
+// Cleanup configures retention, compaction and resource limits. A zero field turns
+// its workload off, or leaves the broker's default in place.
+type Cleanup struct {
+	// Topics is how many topics the keyed workload has. Policy selects the first one's
+	// cleanup.policy (delete, compact, both), and the others take the next in turn.
+	Topics, Policy int64
+	// Unclean adds a compacted topic that allows unclean elections: 0 or 1.
+	Unclean int64
+	// Keys is the number of keys per topic, less one.
+	Keys int64
+	// AlterMillis is the longest pause between two changes to these topics.
+	AlterMillis int64
+	// CheckMillis is the interval of retention, compaction and producer expiry.
+	CheckMillis int64
+	// DedupeBytes, BufferBytes and BytesPerSecond are the log cleaner's limits.
+	DedupeBytes, BufferBytes, BytesPerSecond int64
+	// OffsetsSegmentBytes is offsets.topic.segment.bytes.
+	OffsetsSegmentBytes int64
+	// ProducerExpiryMillis is producer.id.expiration.ms.
+	ProducerExpiryMillis int64
+	// FlushMillis and FlushMessages apply to the topic with pawl.flush=os.
+	FlushMillis, FlushMessages int64
+	// OneWrongClock confines wall-clock steps to one node: 0 or 1.
+	OneWrongClock int64
+	// Upgrade starts the cluster at the base feature level. With 1 an operator raises
+	// the level, with 2 it stays.
+	Upgrade int64
+	// OpenFiles bounds each node's descriptor cache.
+	OpenFiles int64
+	// ReserveBytes is pawl.disk.reserve.bytes. Zero means no reserve.
+	ReserveBytes int64
+}
+
+func (c *Cleanup) fields() []field {
+	return []field{
+		{"keyed_topics", &c.Topics, 0, 100},
+		{"keyed_policy", &c.Policy, 0, 2},
+		{"keyed_unclean", &c.Unclean, 0, 1},
+		{"keys", &c.Keys, 0, 1000},
+		{"alter_ms", &c.AlterMillis, 0, 1 << 30},
+		{"cleanup_ms", &c.CheckMillis, 0, 1 << 30},
+		{"dedupe_bytes", &c.DedupeBytes, 0, 1 << 30},
+		{"cleaner_buffer_bytes", &c.BufferBytes, 0, 1 << 30},
+		{"cleaner_bytes_per_s", &c.BytesPerSecond, 0, 1 << 40},
+		{"offsets_segment_bytes", &c.OffsetsSegmentBytes, 0, 1 << 30},
+		{"producer_expiry_ms", &c.ProducerExpiryMillis, 0, 1 << 30},
+		{"flush_ms", &c.FlushMillis, 0, 1 << 30},
+		{"flush_messages", &c.FlushMessages, 0, 1 << 30},
+		{"one_wrong_clock", &c.OneWrongClock, 0, 1},
+		{"upgrade", &c.Upgrade, 0, 2},
+		{"open_files", &c.OpenFiles, 0, 1 << 20},
+		{"reserve_bytes", &c.ReserveBytes, 0, 1 << 30},
+	}
+}
+
+func (c *Config) drawCleanup(seed uint64) {
+	rng := kernel.Stream(seed, "swarm cleanup")
+	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
+	c.Cleanup = Cleanup{
+		Topics: one(0, 0, 1, 1, 2, 3), Policy: one(0, 1, 1, 2), Unclean: one(0, 0, 0, 1), Keys: one(2, 15, 60, 300),
+		AlterMillis: one(0, 200, 1000), CheckMillis: one(50, 200, 700),
+		DedupeBytes: one(0, 150, 1000), BufferBytes: one(0, 32, 500), BytesPerSecond: one(0, 0, 200_000),
+		OffsetsSegmentBytes: one(0, 500, 4000), ProducerExpiryMillis: one(0, 0, 0, 0, 0, 0, 0, 0, 1000, 3000),
+		FlushMillis: one(0, 0, 5, 30), FlushMessages: one(0, 0, 0, 6),
+		OneWrongClock: one(0, 1, 1), Upgrade: one(0, 0, 0, 0, 0, 0, 0, 1, 1, 2),
+		OpenFiles: one(0, 1, 4, 32), ReserveBytes: one(0, 0, 256<<10),
+	}
+	if c.Lax == 3 { // their syncs would cover the topic that is not synced
+		c.Cleanup.Topics = 0
+	}
+	if c.Cleanup.Topics == 0 {
+		c.Cleanup.ProducerExpiryMillis = 0
+	}
+	if c.Cleanup.ProducerExpiryMillis > 0 { // these clients retry for longer, and allow no duplicates
+		c.Producers += c.Idempotent
+		c.Idempotent, c.Pipelines, c.Passers = 0, 0, 0
+	}
+}
