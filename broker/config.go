@@ -136,6 +136,10 @@ func (c Config) office() office.Config {
 	for _, p := range c.Controllers {
 		o.Quorum.Voters = append(o.Quorum.Voters, quorum.NodeID(p.ID))
 	}
+	const maxLogBytes = "metadata.log.max.record.bytes.between.snapshots"
+	if _, ok := c.Broker.Given(maxLogBytes); ok {
+		o.Quorum.MaxLogBytes = c.Broker.Int(maxLogBytes)
+	}
 	o.Quorum.Address = c.peerAddress()
 	return o
 }

@@ -173,6 +173,8 @@ var brokerConfigs = []*ConfigDef{
 		Doc: "Size of the largest record batch that is accepted, in bytes, as it arrives."},
 	{Name: "metadata.log.dir", Type: StringConfig, Null: true, ReadOnly: true, Inert: true,
 		Doc: "Where the metadata log is, if not in the data directory."},
+	{Name: "metadata.log.max.record.bytes.between.snapshots", Type: LongConfig, Default: "20971520", Check: atLeast(1), ReadOnly: true,
+		Doc: "Bytes of metadata records after which a snapshot replaces the metadata log. If not set, at most 1/64 of the disk."},
 	{Name: "min.insync.replicas", Type: IntConfig, Default: "1", Check: atLeast(1),
 		Doc: "Replicas that must be in sync for a produce with acks=all to be taken."},
 	{Name: "node.id", Type: IntConfig, Default: "1", Check: atLeast(0), ReadOnly: true,

@@ -72,6 +72,8 @@ type Log struct {
 
 	snapshotEvery uint64
 	snapshotAt    quorum.Index // of the last that was asked for
+	maxLogBytes   int64
+	logBytes      int64 // applied since the last snapshot
 }
 
 // pending is a proposal and who waits for it.
@@ -81,9 +83,9 @@ type pending struct {
 }
 
 // New goes on with the log that was saved, oldest record first. A snapshot is
-// made every so many entries.
+// made every snapshotEvery entries or cfg.MaxLogBytes, whichever comes first.
 func New(cfg quorum.Config, rng *rand.Rand, saved [][]byte, snapshotEvery uint64, out *Out) (*Log, error) {
-	l := &Log{self: metadata.NodeID(cfg.ID), reads: make(map[quorum.Ticket]Promise), snapshotEvery: snapshotEvery}
+	l := &Log{self: metadata.NodeID(cfg.ID), reads: make(map[quorum.Ticket]Promise), snapshotEvery: snapshotEvery, maxLogBytes: cfg.MaxLogBytes}
 	q, err := quorum.New(cfg, rng, saved, &l.out)
 	if err != nil {
 		return nil, err
@@ -237,14 +239,19 @@ func (l *Log) settle(out *Out) {
 	out.Warnings = append(out.Warnings, q.Warnings...)
 	if q.Restore != nil {
 		l.apply(metadata.Restore, q.Restore.Index, q.Restore.Data, out)
+		l.logBytes = 0
 	}
 	for _, e := range q.Committed {
+		l.logBytes += int64(len(e.Data))
 		if len(e.Data) > 0 {
 			l.apply(metadata.Apply, e.Index, e.Data, out)
 		}
 		if e.Ticket != 0 {
 			l.committed(e, out)
 		}
+	}
+	if l.image.FeatureLevel() >= metadata.LevelCleanup {
+		l.quorum.EnableSnapshotChunks()
 	}
 	l.lost(q.Lost, out)
 	l.lost(q.Unknown, out)
@@ -260,7 +267,9 @@ func (l *Log) settle(out *Out) {
 	if len(l.pending) == 0 {
 		l.scratch = l.image
 	}
-	l.snapshot()
+	if out.Err == nil { // otherwise the image lacks an entry
+		l.snapshot()
+	}
 	if l.out.Save != nil { // the snapshot's
 		l.settle(out)
 	}
@@ -317,10 +326,12 @@ func (l *Log) take(t quorum.Ticket) Promise {
 // long.
 func (l *Log) snapshot() {
 	applied := l.quorum.Applied()
-	if uint64(applied-max(l.quorum.Compacted(), l.snapshotAt)) < l.snapshotEvery {
+	tooLarge := l.maxLogBytes > 0 && l.logBytes >= l.maxLogBytes
+	if !tooLarge && uint64(applied-max(l.quorum.Compacted(), l.snapshotAt)) < l.snapshotEvery {
 		return
 	}
 	assert.Reached("broker: metadata snapshot")
+	l.logBytes = 0
 	l.snapshotAt = applied
 	l.quorum.Compact(applied, metadata.Encode(l.image.Records()), &l.out)
 }

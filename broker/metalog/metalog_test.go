@@ -115,3 +115,19 @@ func TestWhatCannotBeReadStopsTheNode(t *testing.T) {
 		t.Error("no error")
 	}
 }
+
+func TestLogIsBoundedInBytes(t *testing.T) {
+	const entries = 4
+	var saved [][]byte
+	for b := range byte(20) {
+		l := open(t, saved, 1000) // replayed entries count too
+		l.log.maxLogBytes = entries * int64(len(metadata.Encode(topic(1))))
+		l.log.Propose([][]metadata.Record{topic(b + 1)}, 1, &l.out)
+		l.sync()
+		q := l.log.Quorum()
+		if got, want := q.Compacted() == q.Applied(), (b+1)%entries == 0; got != want {
+			t.Fatalf("after %d entries: snapshot=%t, want %t", b+1, got, want)
+		}
+		saved = l.saved
+	}
+}

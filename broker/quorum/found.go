@@ -127,6 +127,10 @@ func (q *Quorum) takeWord(m Message, out *Out) {
 		q.takeRefuse(m, out)
 	case commitWord:
 		q.takeCommitted(m)
+	case chunkWord:
+		q.takeChunk(m, out)
+	case chunkAckWord:
+		q.takeChunkAck(m.word, out)
 	}
 }
 

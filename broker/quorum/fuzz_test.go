@@ -61,6 +61,10 @@ func examples(f testing.TB) []Message {
 	if len(list) < 10 {
 		f.Fatalf("only %d kinds of messages", len(list))
 	}
+	id := transferID{term: 2, index: 5, size: 9}
+	list = append(list,
+		Message{From: 1, word: &word{kind: chunkWord, id: raftID(1, 1), chunk: chunk{id: id, data: []byte("abc")}}},
+		Message{From: 1, word: &word{kind: chunkAckWord, id: raftID(1, 1), chunk: chunk{id: id, next: 3}}})
 	return append(list, Message{From: 1, To: 0, quorum: raftID(0, 1), word: &word{kind: refuseWord, id: raftID(0, 1), why: refusedTwin}})
 }
 

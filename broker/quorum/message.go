@@ -31,6 +31,7 @@ type word struct {
 	why     reason     // in a refuse
 	index   uint64     // in a committed
 	term    uint64     // of the entry at index
+	chunk   chunk      // in a snapshot chunk or its acknowledgement
 }
 
 const (
@@ -40,6 +41,9 @@ const (
 	joinWord    = 4 // "I want to follow", passed on to the leader
 	refuseWord  = 5 // "no"
 	commitWord  = 6 // "this entry is committed", to who wants to lead
+
+	chunkWord    = 7 // part of a snapshot; see transfer.go
+	chunkAckWord = 8
 )
 
 type reason byte
@@ -74,6 +78,10 @@ func (m Message) String() string {
 		return head + "found " + w.members.String()
 	case joinWord:
 		return head + fmt.Sprintf("join id=%s address=%q", showID(w.id), w.address)
+	case chunkWord:
+		return head + fmt.Sprintf("snapshot chunk %v bytes=%d", w.chunk, len(w.chunk.data))
+	case chunkAckWord:
+		return head + fmt.Sprintf("snapshot ack %v next=%d", w.chunk, w.chunk.next)
 	}
 	if w.kind == commitWord {
 		return head + fmt.Sprintf("committed index=%d term=%d", w.index, w.term)
@@ -109,6 +117,8 @@ func (m Message) Marshal() []byte {
 		b = append(b, byte(w.why))
 	case commitWord:
 		b = binary.AppendUvarint(binary.AppendUvarint(b, w.index), w.term)
+	case chunkWord, chunkAckWord:
+		b = w.chunk.appendTo(b)
 	}
 	return b
 }
@@ -204,10 +214,12 @@ func UnmarshalMessage(b []byte) (Message, error) {
 		}
 	case commitWord:
 		w.index, w.term = f.next(), f.next()
+	case chunkWord, chunkAckWord:
+		w.chunk = f.chunk(w.kind == chunkAckWord)
 	default:
 		f.fail()
 	}
-	sender := w.kind == helloWord || w.kind == foundWord || w.kind == commitWord
+	sender := w.kind != joinWord && w.kind != refuseWord
 	if f.bad || len(f.b) > 0 || !isRaftID(w.id) || m.quorum != 0 && !isRaftID(m.quorum) || m.From == m.To || sender && nodeOf(w.id) != m.From {
 		return Message{}, fmt.Errorf("quorum message of kind %d and %d bytes is malformed", b[0], len(b))
 	}

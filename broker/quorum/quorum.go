@@ -75,6 +75,13 @@ type Config struct {
 	RetryAfter time.Duration
 	// MaxProposalBytes is the size of the largest proposal.
 	MaxProposalBytes int
+	// MaxLogBytes is how many bytes of entries the caller applies before it calls
+	// Compact; zero is no limit. Kafka:
+	// metadata.log.max.record.bytes.between.snapshots.
+	MaxLogBytes int64
+	// SnapshotChunkBytes is how much of a snapshot one message carries after
+	// EnableSnapshotChunks; zero is no limit.
+	SnapshotChunkBytes int
 	// Log takes raft's own lines, for a developer. It may be nil.
 	Log func(line string) `json:"-"`
 }
@@ -85,6 +92,7 @@ func DefaultConfig(id NodeID) Config {
 	return Config{
 		ID: id, Voters: []NodeID{id}, Tick: 100 * time.Millisecond, ElectionTicks: 10,
 		RetryAfter: 100 * time.Millisecond, MaxProposalBytes: 8 << 20,
+		MaxLogBytes: 20 << 20, SnapshotChunkBytes: 256 << 10,
 	}
 }
 
@@ -101,6 +109,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("quorum: election after %d ticks, want at least 3", c.ElectionTicks)
 	case c.MaxProposalBytes < 1:
 		return fmt.Errorf("quorum: largest proposal %d bytes, want at least 1", c.MaxProposalBytes)
+	case c.MaxLogBytes < 0 || c.SnapshotChunkBytes < 0:
+		return fmt.Errorf("quorum: log limit %d and snapshot chunk size %d, want at least 0", c.MaxLogBytes, c.SnapshotChunkBytes)
 	case len(c.Address) > maxAddress:
 		return fmt.Errorf("quorum: address of %d bytes, want at most %d", len(c.Address), maxAddress)
 	}
@@ -142,6 +152,7 @@ type Quorum struct {
 	compact   *Snapshot   // to be saved next
 	compacted Index       // of the latest durable snapshot
 	inbox     inbox       // what came while a Save was outstanding
+	transfers transfers
 
 	applied     Index
 	appliedTerm Term
@@ -294,6 +305,7 @@ func (q *Quorum) Woken(now clock.Instant, out *Out) {
 			q.campaignInHaste()
 		}
 		if now >= q.nextTick {
+			q.tickTransfers()
 			q.tick(out)
 			if q.nextTick = q.nextTick.Add(q.cfg.Tick); q.nextTick <= now {
 				q.nextTick = now.Add(q.cfg.Tick)

@@ -253,10 +253,9 @@ func (q *Quorum) send(m *raftpb.Message, out *Out) {
 			q.voted()
 		}
 	case raftpb.MsgSnap:
-		// Nobody tells whether it arrives. If it does not, the follower refuses
-		// what comes next and is sent another.
-		q.node.ReportSnapshot(m.GetTo(), raft.SnapshotFinish)
 		m.Snapshot = forMember(m.GetSnapshot(), m.GetTo())
+		q.sendSnapshot(Message{From: q.cfg.ID, To: to, quorum: q.members.quorum, body: m}, out)
+		return
 	}
 	out.Messages = append(out.Messages, Message{From: q.cfg.ID, To: to, quorum: q.members.quorum, body: m})
 }

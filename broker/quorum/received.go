@@ -55,6 +55,8 @@ func (q *Quorum) put(m Message) {
 		if st := q.node.BasicStatus(); q.fromLeader(m.body) && m.body.GetTerm() == st.GetTerm() {
 			q.leaderHeard()
 		}
+	} else {
+		size = len(m.word.chunk.data)
 	}
 	if b := &q.inbox; len(b.messages) < maxInboxMessages && (b.bytes == 0 || b.bytes+size <= maxInboxBytes) {
 		b.messages = append(b.messages, m)

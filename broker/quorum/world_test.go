@@ -52,7 +52,10 @@ type plan struct {
 	reliable           bool // no message is lost, and nothing crashes
 	idle               bool // no client does anything
 	storm              bool // much goes wrong at once, and some nodes lose their disks again and again
+	chunks             bool // snapshots travel in chunks of testChunkBytes
 }
+
+const testChunkBytes = 256
 
 // actor is one node.
 type actor struct {
@@ -161,6 +164,7 @@ func (w *world) start(a *actor) {
 	if cfg.Voters = w.voters(); a.voters != nil {
 		cfg.Voters = a.voters
 	}
+	cfg.SnapshotChunkBytes = testChunkBytes
 	cfg.Address = fmt.Sprintf("host%d", a.id)
 	var out Out
 	q, err := New(cfg, rand.New(rand.NewPCG(w.rng.Uint64(), uint64(a.id))), a.disk, &out)
@@ -169,6 +173,9 @@ func (w *world) start(a *actor) {
 			w.t.Log(showRecord(r))
 		}
 		w.t.Fatalf("node %d: %v", a.id, err)
+	}
+	if w.plan.chunks {
+		q.EnableSnapshotChunks()
 	}
 	a.q = q
 	w.act(a, &out)
@@ -717,6 +724,7 @@ func TestWorlds(t *testing.T) {
 		{"learners", plan{voters: 3, others: 3, cramps: true}},
 		{"one voter and learners", plan{voters: 1, others: 2}},
 		{"operators", plan{voters: 3, others: 3, ops: true}},
+		{"snapshot chunks", plan{voters: 3, others: 2, wipes: true, cramps: true, chunks: true}},
 		{"everything", plan{voters: 4, others: 2, ops: true, wipes: true, cramps: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

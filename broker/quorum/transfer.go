@@ -1,0 +1,165 @@
+package quorum
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"math"
+	"slices"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// A large snapshot travels in chunks, so that it neither exceeds the frame limit
+// nor delays heartbeats. The leader splits the marshalled MsgSnap and keeps one
+// chunk in flight; the follower acknowledges each with the offset that it needs
+// next. After an election timeout without progress the leader reports a failure
+// to raft, which sends the snapshot again. If that is the same snapshot, the
+// first acknowledgement skips what the follower already has.
+
+// partialSnapshotTimeouts is how many election timeouts a follower keeps an
+// incomplete snapshot without receiving a chunk.
+const partialSnapshotTimeouts = 10
+
+// transferID identifies a marshalled MsgSnap.
+type transferID struct{ term, index, size, checksum uint64 }
+
+// chunk is the body of a chunkWord or a chunkAckWord.
+type chunk struct {
+	id     transferID
+	offset uint64
+	data   []byte // of a chunk
+	next   uint64 // of an acknowledgement: the bytes that the follower has
+}
+
+// outgoingSnapshot is the leader's side of a transfer.
+type outgoingSnapshot struct {
+	to        uint64
+	id        transferID
+	data      []byte
+	offset    uint64 // of the chunk in flight
+	idleTicks int
+}
+
+// incomingSnapshot is the follower's side. The zero value means none.
+type incomingSnapshot struct {
+	id        transferID
+	data      []byte
+	idleTicks int
+}
+
+type transfers struct {
+	enabled  bool
+	outgoing []*outgoingSnapshot // at most one per member
+	incoming incomingSnapshot
+}
+
+// EnableSnapshotChunks lets this node send chunks. Call it once every member
+// can read them.
+func (q *Quorum) EnableSnapshotChunks() { q.transfers.enabled = true }
+
+func (q *Quorum) sendSnapshot(m Message, out *Out) {
+	t, to, snapshot := &q.transfers, m.body.GetTo(), m.body.GetSnapshot()
+	t.outgoing = slices.DeleteFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == to })
+	if limit := q.cfg.SnapshotChunkBytes; !t.enabled || limit == 0 || len(snapshot.GetData()) <= limit {
+		// If it is lost, the follower rejects the next append and gets another.
+		q.node.ReportSnapshot(to, raft.SnapshotFinish)
+		out.Messages = append(out.Messages, m)
+		return
+	}
+	s := &outgoingSnapshot{to: to, data: m.Marshal()}
+	s.id = transferID{m.body.GetTerm(), snapshot.GetMetadata().GetIndex(), uint64(len(s.data)), uint64(crc32.ChecksumIEEE(s.data))}
+	t.outgoing = append(t.outgoing, s)
+	q.sendChunk(s, out)
+}
+
+func (q *Quorum) sendChunk(s *outgoingSnapshot, out *Out) {
+	data := s.data[s.offset:min(s.offset+uint64(q.cfg.SnapshotChunkBytes), s.id.size)]
+	q.say(nodeOf(s.to), &word{kind: chunkWord, id: q.id, chunk: chunk{id: s.id, offset: s.offset, data: data}}, out)
+}
+
+func (q *Quorum) takeChunk(m Message, out *Out) {
+	c, in := m.word.chunk, &q.transfers.incoming
+	if st := q.node.BasicStatus(); st.Lead != m.word.id || st.GetTerm() != c.id.term {
+		return
+	}
+	if c.id != in.id {
+		if c.id.term == in.id.term && c.id.index < in.id.index {
+			return // a late chunk of an older snapshot
+		}
+		*in = incomingSnapshot{id: c.id}
+	}
+	in.idleTicks = 0
+	if c.offset == uint64(len(in.data)) {
+		in.data = append(in.data, c.data...)
+	}
+	data := in.data
+	q.say(m.From, &word{kind: chunkAckWord, id: q.id, chunk: chunk{id: c.id, offset: c.offset, next: uint64(len(data))}}, out)
+	if uint64(len(data)) < c.id.size {
+		return
+	}
+	*in = incomingSnapshot{}
+	if uint64(crc32.ChecksumIEEE(data)) != c.id.checksum {
+		return
+	}
+	if whole, err := UnmarshalMessage(data); err == nil && whole.body.GetType() == raftpb.MsgSnap && whole.body.GetFrom() == m.word.id {
+		assert.Reached("quorum: snapshot received in chunks")
+		q.take(whole, out)
+	}
+}
+
+func (q *Quorum) takeChunkAck(w *word, out *Out) {
+	t, ack := &q.transfers, w.chunk
+	i := slices.IndexFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == w.id && s.id == ack.id && s.offset == ack.offset })
+	if i < 0 {
+		return
+	}
+	s := t.outgoing[i]
+	if s.offset, s.idleTicks = ack.next, 0; s.offset < s.id.size {
+		q.sendChunk(s, out)
+		return
+	}
+	t.outgoing = slices.Delete(t.outgoing, i, i+1)
+	q.node.ReportSnapshot(s.to, raft.SnapshotFinish)
+}
+
+// tickTransfers abandons stalled transfers.
+func (q *Quorum) tickTransfers() {
+	t := &q.transfers
+	if t.incoming.idleTicks++; t.incoming.idleTicks > partialSnapshotTimeouts*q.cfg.ElectionTicks {
+		t.incoming = incomingSnapshot{}
+	}
+	t.outgoing = slices.DeleteFunc(t.outgoing, func(s *outgoingSnapshot) bool {
+		if s.idleTicks++; s.idleTicks <= q.cfg.ElectionTicks {
+			return false
+		}
+		q.node.ReportSnapshot(s.to, raft.SnapshotFailure)
+		return true
+	})
+}
+
+func (c chunk) String() string {
+	return fmt.Sprintf("term=%d index=%d size=%d offset=%d", c.id.term, c.id.index, c.id.size, c.offset)
+}
+
+func (c chunk) appendTo(b []byte) []byte {
+	for _, v := range [...]uint64{c.id.term, c.id.index, c.id.size, c.id.checksum, c.offset, c.next, uint64(len(c.data))} {
+		b = binary.AppendUvarint(b, v)
+	}
+	return append(b, c.data...)
+}
+
+// chunk decodes a chunk. It copies the data, since messages outlive their frames.
+func (f *fields) chunk(ack bool) chunk {
+	c := chunk{id: transferID{f.next(), f.next(), f.next(), f.next()}, offset: f.next(), next: f.next()}
+	if c.id.size > math.MaxInt32 || c.offset >= c.id.size || c.next > c.id.size {
+		f.fail()
+	}
+	if c.data = slices.Clone(f.bytes(c.id.size - c.offset)); ack != (len(c.data) == 0) {
+		f.fail()
+	}
+	return c
+}
