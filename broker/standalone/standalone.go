@@ -103,7 +103,11 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Broker{dir: dir, files: vfs.NewCache(dir.FS, cfg.maxOpenFiles(descriptorLimit())), stopped: make(chan struct{})}
+	files, err := cfg.openFiles(dir.FS)
+	if err != nil {
+		return nil, errors.Join(err, dir.Close())
+	}
+	b := &Broker{dir: dir, files: files, stopped: make(chan struct{})}
 	if err := b.start(cfg, log); err != nil {
 		for _, l := range []*net.TCPListener{b.listener, b.peers.listener} {
 			if l != nil {

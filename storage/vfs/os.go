@@ -44,6 +44,8 @@ func WithOSFile(f File, use func(*os.File) error) error {
 	switch f := f.(type) {
 	case OSFile:
 		return use(f.OSFile())
+	case *budgetFile:
+		return WithOSFile(f.File, use)
 	case *handle:
 		return f.withOSFile(use)
 	}

@@ -1,0 +1,23 @@
+package standalone
+
+import (
+	"cmp"
+
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// openFiles puts pawl.disk.max.bytes and the descriptor cache on top of disk,
+// and scales the metadata log to the size of the disk.
+func (c *Config) openFiles(disk vfs.FS) (*vfs.Cache, error) {
+	if budget := c.Node.Broker.Int("pawl.disk.max.bytes"); budget >= 0 {
+		var err error
+		if disk, err = vfs.WithBudget(disk, budget); err != nil {
+			return nil, err
+		}
+	}
+	if space, err := vfs.SpaceOf(disk); err == nil {
+		share := space.Total / 64
+		c.Node.Quorum.MaxLogBytes = min(cmp.Or(c.Node.Quorum.MaxLogBytes, share), share)
+	}
+	return vfs.NewCache(disk, c.maxOpenFiles(descriptorLimit())), nil
+}
