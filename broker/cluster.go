@@ -10,10 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/coordinator"
 	"github.com/pawlbroker/pawl/broker/fetcher"
 	"github.com/pawlbroker/pawl/broker/forward"
-	"github.com/pawlbroker/pawl/broker/group"
 	"github.com/pawlbroker/pawl/broker/membership"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/office"
@@ -29,17 +27,16 @@ import (
 // cluster is the node's part in the cluster: the deciders that are about more
 // than one node, and what they decided last.
 type cluster struct {
-	office      *office.Office // nil while the node recovers
-	member      *membership.Member
-	forward     *forward.Table
-	fetcher     *fetcher.Fetcher
-	coordinator *coordinator.Coordinator
+	office       *office.Office // nil while the node recovers
+	member       *membership.Member
+	forward      *forward.Table
+	fetcher      *fetcher.Fetcher
+	coordinators coordinators
 
-	officeOut      office.Out
-	memberOut      membership.Out
-	forwardOut     forward.Out
-	fetcherOut     fetcher.Out
-	coordinatorOut coordinator.Out
+	officeOut  office.Out
+	memberOut  membership.Out
+	forwardOut forward.Out
+	fetcherOut fetcher.Out
 
 	altering partition.Alterations    // asked of the controller
 	known    membership.Acquaintances // nodes that may not be registered
@@ -68,7 +65,6 @@ func (c *cluster) init(cfg Config, env Env) {
 	c.member = membership.New(cfg.member(env.Rand))
 	c.forward = forward.New(forward.DefaultConfig())
 	c.fetcher = fetcher.New(cfg.fetcher())
-	c.coordinator = coordinator.New(cfg.coordinator(), cfg.ID, env.Rand)
 	c.known.Configured = cfg.Controllers
 	c.broker = cfg.Broker
 }
@@ -91,11 +87,10 @@ func (c *cluster) nextWake() clock.Instant {
 	if c.office == nil {
 		return clock.Never
 	}
-	return min(c.office.NextWake(), c.member.NextWake(), c.forward.NextWake(), c.fetcher.NextWake(), c.coordinator.NextWake())
+	return min(c.office.NextWake(), c.member.NextWake(), c.forward.NextWake(), c.fetcher.NextWake(), c.coordinators.nextWake())
 }
 
-func (c *cluster) wake(at group.Moment) {
-	now := at.Now
+func (c *cluster) wake(now clock.Instant) {
 	if c.office == nil {
 		return
 	}
@@ -103,7 +98,7 @@ func (c *cluster) wake(at group.Moment) {
 	c.member.Wake(now, &c.memberOut)
 	c.forward.Wake(now, &c.forwardOut)
 	c.fetcher.Wake(now, &c.fetcherOut)
-	c.coordinator.Wake(at, &c.coordinatorOut)
+	c.coordinators.wake()
 }
 
 // restore goes on with the metadata log that was saved.
@@ -140,7 +135,7 @@ func (n *Node) actCluster() bool {
 	if n.cluster.office == nil {
 		return false
 	}
-	a, b, c, d, e := n.actOffice(), n.actMember(), n.actForward(), n.actFetcher(), n.actCoordinator()
+	a, b, c, d, e := n.actOffice(), n.actMember(), n.actForward(), n.actFetcher(), n.cluster.coordinators.act()
 	return a || b || c || d || e
 }
 
@@ -207,7 +202,7 @@ func (n *Node) actMember() bool {
 	}
 	if out.Lease != nil {
 		n.table.Lease(*out.Lease, n.moment(), &n.out)
-		c.coordinator.Lease(*out.Lease, n.groupMoment(), &c.coordinatorOut)
+		c.coordinators.lease(*out.Lease)
 	}
 	if out.Joined {
 		n.joined()
@@ -343,7 +338,7 @@ func (n *Node) answered(by CallID, r PeerReply) {
 		resp, _ := r.Response.(*kmsg.AlterPartitionResponse)
 		c.altering.Altered(n.table, seq, resp, r.Err, n.moment(), &n.out)
 	case byCoordinator:
-		n.ownAnswer(seq, r.Response, r.Err)
+		c.coordinators.callDone(r)
 	}
 }
 
@@ -379,7 +374,7 @@ func (n *Node) joined() {
 			n.assign(p)
 		}
 		n.dropStrays()
-		c.coordinator.SetImage(c.image(), metadata.Delta{}, n.groupMoment(), &c.coordinatorOut)
+		c.coordinators.setImage(c.image(), metadata.Delta{})
 	}
 	if n.phase != joining {
 		return
@@ -425,7 +420,7 @@ func (n *Node) follow(d metadata.Delta) {
 	for t := range configured {
 		n.table.Configure(t.Name, n.topic(t).Config, at, &n.out)
 	}
-	c.coordinator.SetImage(c.image(), d, n.groupMoment(), &c.coordinatorOut)
+	c.coordinators.setImage(c.image(), d)
 }
 
 // configure takes over what is set for this broker in the cluster (KIP-226).

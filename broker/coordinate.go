@@ -2,113 +2,163 @@ package broker
 
 import (
 	"errors"
-	"math"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/coordinator"
-	"github.com/pawlbroker/pawl/broker/group"
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
-	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// What is here takes requests of groups to the coordinator, and what that asks of the
-// node's own partitions to the table, as a client's requests are.
+// coordinators connects the node's coordinators to its partitions, disk and peers.
+type coordinators struct {
+	node   *Node
+	list   []*hostedCoordinator
+	groups *coordinator.Coordinator // the public view of the group coordinator
+}
 
-func (n *Node) groupMoment() group.Moment {
+// hostedCoordinator is one coordinator and the work that it has asked for.
+type hostedCoordinator struct {
+	*coordination.Runtime
+	route api.Route
+	out   coordination.Out
+}
+
+func (cs *coordinators) init(n *Node) {
+	cs.node, cs.groups = n, coordinator.New(n.cfg.coordinator(), n.cfg.ID, n.env.Rand)
+	cs.list = []*hostedCoordinator{
+		{route: api.GroupCoordinator, Runtime: cs.groups.Runtime()},
+	}
+}
+
+// id makes a sequence number of the i-th coordinator unique on the node.
+func (cs *coordinators) id(i int, seq uint64) uint64 { return seq*uint64(len(cs.list)) + uint64(i) }
+
+// owner is the inverse of id.
+func (cs *coordinators) owner(id uint64) (c *hostedCoordinator, seq uint64) {
+	n := uint64(len(cs.list))
+	return cs.list[id%n], id / n
+}
+
+// byRoute returns the coordinator that serves a route, or nil.
+func (cs *coordinators) byRoute(route api.Route) *hostedCoordinator {
+	for _, c := range cs.list {
+		if c.route == route {
+			return c
+		}
+	}
+	return nil
+}
+
+func (cs *coordinators) moment() coordination.Moment {
+	n := cs.node
 	wall, ok := n.ClusterTime()
 	if !ok {
 		wall = n.env.Clock.Wall()
 	}
-	return group.Moment{Now: n.env.Clock.Now(), Wall: wall, WallUnverified: !ok}
+	return coordination.Moment{Now: n.env.Clock.Now(), Wall: wall, WallUnverified: !ok}
 }
 
-// actCoordinator does what the coordinator decided, and reports whether it was anything.
-func (n *Node) actCoordinator() bool {
-	c := &n.cluster
-	out := c.coordinatorOut
-	c.coordinatorOut = coordinator.Out{}
-	n.out.Replies = append(n.out.Replies, out.Replies...)
-	for _, l := range out.Lines {
-		n.line(l.Level, l.Text, l.Attrs...)
+// request reports whether a coordinator took the request.
+func (cs *coordinators) request(route api.Route, r *Request) bool {
+	c := cs.byRoute(route)
+	if c != nil {
+		c.Request(r.Caller, &r.Request, cs.moment(), &c.out)
 	}
-	for _, l := range out.Loads {
-		n.env.Disk.Submit(l)
+	return c != nil
+}
+
+func (cs *coordinators) setImage(image metadata.Image, d metadata.Delta) {
+	for _, c := range cs.list {
+		c.SetImage(image, d, cs.moment(), &c.out)
 	}
-	for _, f := range out.Fetches {
-		n.table.Fetch(ownCaller(byCoordinator, f.Seq), ownFetch(f), n.moment(), &n.out)
+}
+
+func (cs *coordinators) lease(until clock.Instant) {
+	for _, c := range cs.list {
+		c.Lease(until, cs.moment(), &c.out)
 	}
-	for _, a := range out.Appends {
-		n.table.Produce(ownCaller(byCoordinator, a.Seq), ownProduce(a), n.moment(), &n.out)
+}
+
+func (cs *coordinators) nextWake() clock.Instant {
+	next := clock.Never
+	for _, c := range cs.list {
+		next = min(next, c.NextWake())
 	}
-	return len(out.Replies)+len(out.Lines)+len(out.Loads)+len(out.Fetches)+len(out.Appends) > 0
+	return next
 }
 
-func ownCaller(by CallID, seq uint64) Caller {
-	return Caller{Conn: ownConn, Seq: uint64(CallID(seq)*callers + by)}
+func (cs *coordinators) wake() {
+	for _, c := range cs.list {
+		c.Wake(cs.moment(), &c.out)
+	}
 }
 
-// ownFetch asks for what is committed, at once and without a session.
-func ownFetch(f coordinator.Fetch) *wire.Request {
-	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.MaxBytes, req.SessionEpoch = 12, f.MaxBytes, -1
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.CurrentLeaderEpoch, p.FetchOffset, p.PartitionMaxBytes = f.Index, int32(f.Epoch), int64(f.From), f.MaxBytes
-	t := kmsg.NewFetchRequestTopic()
-	t.Topic, t.Partitions = metadata.ConsumerOffsets, []kmsg.FetchRequestTopicPartition{p}
-	req.Topics = []kmsg.FetchRequestTopic{t}
-	return &wire.Request{Body: req, Peer: wire.NoPeer, Own: true}
-}
-
-// ownProduce appends a batch, however long that takes.
-func ownProduce(a coordinator.Append) *wire.Request {
-	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks, req.TimeoutMillis = 11, -1, math.MaxInt32
-	p := kmsg.NewProduceRequestTopicPartition()
-	p.Partition = a.Index
-	t := kmsg.NewProduceRequestTopic()
-	t.Topic, t.Partitions = metadata.ConsumerOffsets, []kmsg.ProduceRequestTopicPartition{p}
-	req.Topics = []kmsg.ProduceRequestTopic{t}
-	entry := wire.ProduceEntry{Batch: a.Batch, Facts: record.Facts{NullKey: -1, MinTimestamp: record.NoTimestamp, MaxTimestamp: record.NoTimestamp}}
-	return &wire.Request{Body: req, Peer: wire.NoPeer, Own: true, Produce: []wire.ProduceEntry{entry}}
-}
-
-// ownAnswer takes the table's answer to the coordinator.
-func (n *Node) ownAnswer(seq uint64, resp any, err error) {
-	c, at := &n.cluster, n.groupMoment()
-	switch r := resp.(type) {
-	case *kmsg.ProduceResponse:
-		n.cluster.coordinator.Appended(seq, wire.ErrorOf(r.Topics[0].Partitions[0].ErrorCode), at, &c.coordinatorOut)
-	case *wire.FetchResponse:
-		f, err := coordinator.Fetched{}, wire.ErrorOf(r.ErrorCode)
-		if len(r.Topics) > 0 {
-			p := &r.Topics[0].Partitions[0]
-			err = wire.ErrorOf(p.ErrorCode)
-			f = coordinator.Fetched{Start: p.LogStartOffset, Committed: p.HighWatermark, Region: p.Records, Compaction: p.Compaction}
-			t, _ := n.cluster.image().Topic(metadata.ConsumerOffsets)
-			f.End = n.table.LogEnd(storage.LogID{Topic: t.ID, Partition: p.Partition})
-		} else if err == nil {
-			err = wire.ErrUnknown
+// act does the work that the coordinators have asked for, and reports whether there was any.
+func (cs *coordinators) act() (busy bool) {
+	n := cs.node
+	for i, c := range cs.list {
+		if c.out.Empty() {
+			continue
 		}
-		c.coordinator.Fetched(seq, f, err, at, &c.coordinatorOut)
-	default:
-		if err == nil {
-			err = wire.ErrUnknown
+		out := c.out
+		c.out, busy = coordination.Out{}, true
+		n.out.Replies = append(n.out.Replies, out.Replies...)
+		for _, l := range out.Lines {
+			n.line(l.Level, l.Text, l.Attrs...)
 		}
-		c.coordinator.Failed(seq, err, at, &c.coordinatorOut)
+		for _, l := range out.Loads {
+			l.Ticket = job.Ticket(cs.id(i, uint64(l.Ticket)))
+			n.env.Disk.Submit(l)
+		}
+		for _, r := range out.Reads {
+			read := partition.LocalRead{ID: cs.id(i, r.Seq), Topic: c.Topic(), Partition: r.Index, Epoch: r.Epoch, From: r.From, MaxBytes: int64(r.MaxBytes)}
+			n.table.ReadLocal(read, n.moment(), &n.out)
+		}
+		for _, a := range out.Appends {
+			n.table.AppendLocal(partition.LocalAppend{ID: cs.id(i, a.Seq), Topic: c.Topic(), Partition: a.Index, Batch: a.Batch}, n.moment(), &n.out)
+		}
+		for _, call := range out.Calls {
+			n.call(byCoordinator, call.To, cs.id(i, call.Seq), call.Request)
+		}
 	}
+	return busy
 }
 
-// loaded takes records of groups to the coordinator. What is wrong with a log is its
-// partition's matter.
-func (n *Node) loaded(res job.Result) {
+// takeResults drains the results of local reads and appends, and reports whether there
+// were any.
+func (cs *coordinators) takeResults(out *partition.Out) bool {
+	reads, appended := out.Reads, out.Appended
+	out.Reads, out.Appended = nil, nil
+	for _, r := range reads {
+		c, seq := cs.owner(r.ID)
+		res := coordination.ReadResult{Start: r.Start, Committed: r.HighWatermark, End: r.End, Region: r.Region, Compaction: r.Compaction}
+		c.ReadDone(seq, res, r.Err, cs.moment(), &c.out)
+	}
+	for _, a := range appended {
+		c, seq := cs.owner(a.ID)
+		c.AppendDone(seq, a.Err, cs.moment(), &c.out)
+	}
+	return len(reads)+len(appended) > 0
+}
+
+// loadDone takes the result of a job.Load. The partition learns of an unreadable log.
+func (cs *coordinators) loadDone(res job.Result) {
 	var bad *storage.RegionError
-	if errors.As(res.Err, &bad) {
+	if n := cs.node; errors.As(res.Err, &bad) {
 		n.table.ReadFailed(bad.Region.Log, bad, n.moment(), &n.out)
 	}
-	c := &n.cluster
-	c.coordinator.LoadedThrough(res.Job.(job.Load).Ticket, res.Records, res.Next, res.Err, n.groupMoment(), &c.coordinatorOut)
+	c, seq := cs.owner(uint64(res.Job.(job.Load).Ticket))
+	c.LoadDone(seq, res, cs.moment(), &c.out)
+}
+
+func (cs *coordinators) callDone(r PeerReply) {
+	c, seq := cs.owner(uint64(r.Call))
+	resp, _ := r.Response.(kmsg.Response)
+	c.CallDone(seq, resp, r.Err, cs.moment(), &c.out)
 }

@@ -73,6 +73,7 @@ func New(cfg Config, env Env) *Node {
 		recovered: make(map[storage.LogID]*storage.RecoveredLog),
 	}
 	n.cluster.init(cfg, env)
+	n.cluster.coordinators.init(n)
 	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.member.Epoch, call: n.callController, log: n.line}
 	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}
 	n.checkpoint.retryAt, n.checkpoint.freeAt, n.deleteAt = clock.Never, clock.Never, clock.Never
@@ -117,7 +118,7 @@ func (n *Node) wake() {
 		return
 	}
 	n.table.Wake(n.moment(), &n.out)
-	n.cluster.wake(n.groupMoment())
+	n.cluster.wake(n.env.Clock.Now())
 	now := n.env.Clock.Now()
 	n.checkpoint.wake(now)
 	if now >= n.deleteAt {
@@ -168,6 +169,7 @@ func (n *Node) actPartitions() bool {
 	}
 	clear(replies)
 	n.spare = replies[:0]
+	busy = n.cluster.coordinators.takeResults(out) || busy
 	return n.phase != closing && n.actReplication() || busy
 }
 
@@ -232,7 +234,7 @@ func (n *Node) jobDone(res job.Result) {
 		}
 		n.freeSpace(j.Log)
 	case job.Load:
-		n.loaded(res)
+		n.cluster.coordinators.loadDone(res)
 	case job.SaveQuorum:
 		if res.Err != nil { // a success proves nothing: the quorum's journal is preallocated
 			n.noteSpace(res.Err)
@@ -395,7 +397,7 @@ func (n *Node) Quorum() *quorum.Quorum {
 }
 
 // Coordinator is the node's coordinator of groups. It is for looking at, by checkers.
-func (n *Node) Coordinator() *coordinator.Coordinator { return n.cluster.coordinator }
+func (n *Node) Coordinator() *coordinator.Coordinator { return n.cluster.coordinators.groups }
 
 // Table is the node's partitions. It is for looking at, by checkers.
 func (n *Node) Table() *partition.Table { return n.table }

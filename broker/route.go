@@ -62,8 +62,8 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 		} else {
 			c.office.Request(r.Caller, &r.Request, *n.view(r), n.env.Clock.Now(), n.env.Clock.Wall(), &c.officeOut)
 		}
-	default: // a coordinator
-		c.coordinator.Request(r.Caller, &r.Request, n.groupMoment(), &c.coordinatorOut)
+	default:
+		return c.coordinators.request(route, r)
 	}
 	return true
 }

@@ -100,7 +100,9 @@ func (s *story) command(d *datadriven.TestData, out *Out) {
 	case "failed":
 		s.c.Failed(s.calls[d.CmdArgs[0].Key], errors.New("gone"), s.at(), out)
 	case "batches": // have room for so much
-		s.c.cfg.Group.MaxRecordBytes = int(num("bytes", 0))
+		cfg := DefaultConfig()
+		cfg.Group.MaxRecordBytes = int(num("bytes", 0))
+		s.c = New(cfg, 1, rand.New(rand.NewPCG(1, 2)))
 	case "delete":
 		req := kmsg.NewPtrDeleteGroupsRequest()
 		req.Groups = []string{s.group(d)}

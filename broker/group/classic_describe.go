@@ -6,10 +6,21 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-func (s *Shard) describeGroups(c wire.Caller, body *kmsg.DescribeGroupsRequest, at Moment, out *Out) {
+func init() {
+	register((*Shard).describeGroups, coordination.Routing[*kmsg.DescribeGroupsRequest, *kmsg.DescribeGroupsResponse]{
+		Key: func(r *kmsg.DescribeGroupsRequest) (string, error) { return r.Groups[0], nil },
+		Split: func(r *kmsg.DescribeGroupsRequest) []*kmsg.DescribeGroupsRequest {
+			return coordination.SplitBy(r, func(r *kmsg.DescribeGroupsRequest) *[]string { return &r.Groups })
+		},
+		Merge: func(whole, part *kmsg.DescribeGroupsResponse) { whole.Groups = append(whole.Groups, part.Groups...) },
+	})
+}
+
+func (s *Shard) describeGroups(c wire.Caller, _ *wire.Request, body *kmsg.DescribeGroupsRequest, at Moment, out *Out) {
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	resp.Version = body.Version
 	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(body.Groups))
@@ -53,7 +64,17 @@ func (g *classic) describe(d *kmsg.DescribeGroupsResponseGroup) {
 	}
 }
 
-func (s *Shard) deleteGroups(c wire.Caller, body *kmsg.DeleteGroupsRequest, at Moment, out *Out) {
+func init() {
+	register((*Shard).deleteGroups, coordination.Routing[*kmsg.DeleteGroupsRequest, *kmsg.DeleteGroupsResponse]{
+		Key: func(r *kmsg.DeleteGroupsRequest) (string, error) { return r.Groups[0], nil },
+		Split: func(r *kmsg.DeleteGroupsRequest) []*kmsg.DeleteGroupsRequest {
+			return coordination.SplitBy(r, func(r *kmsg.DeleteGroupsRequest) *[]string { return &r.Groups })
+		},
+		Merge: func(whole, part *kmsg.DeleteGroupsResponse) { whole.Groups = append(whole.Groups, part.Groups...) },
+	})
+}
+
+func (s *Shard) deleteGroups(c wire.Caller, _ *wire.Request, body *kmsg.DeleteGroupsRequest, at Moment, out *Out) {
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	resp.Version = body.Version
 	resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, len(body.Groups))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -17,6 +18,12 @@ type asks struct {
 	from         waiter
 	client, host string
 	at           Moment
+}
+
+func init() {
+	register((*Shard).joinGroup, coordination.Routing[*kmsg.JoinGroupRequest, *kmsg.JoinGroupResponse]{
+		Key: func(r *kmsg.JoinGroupRequest) (string, error) { return nonEmpty(r.Group) },
+	})
 }
 
 func (s *Shard) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRequest, at Moment, out *Out) {

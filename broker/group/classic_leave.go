@@ -5,10 +5,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-func (s *Shard) leaveGroup(c wire.Caller, body *kmsg.LeaveGroupRequest, at Moment, out *Out) {
+func init() {
+	register((*Shard).leaveGroup, coordination.Routing[*kmsg.LeaveGroupRequest, *kmsg.LeaveGroupResponse]{
+		Key: func(r *kmsg.LeaveGroupRequest) (string, error) { return nonEmpty(r.Group) },
+	})
+}
+
+func (s *Shard) leaveGroup(c wire.Caller, _ *wire.Request, body *kmsg.LeaveGroupRequest, at Moment, out *Out) {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Version = body.Version
 	g := s.classic[body.Group]

@@ -6,8 +6,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
+
+func init() {
+	register((*Shard).syncGroup, coordination.Routing[*kmsg.SyncGroupRequest, *kmsg.SyncGroupResponse]{
+		Key: func(r *kmsg.SyncGroupRequest) (string, error) { return nonEmpty(r.Group) },
+		// As in Kafka, the member rejoins.
+		MapError: replaceError(wire.ErrCoordinatorLoading, wire.ErrRebalanceInProgress),
+	})
+}
 
 func (s *Shard) syncGroup(c wire.Caller, r *wire.Request, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
 	w := waiter{c, body.Version, true}
@@ -136,7 +145,15 @@ func (m *classicMember) answerSync(err error, out *Out) bool {
 	return true
 }
 
-func (s *Shard) heartbeat(c wire.Caller, body *kmsg.HeartbeatRequest, at Moment, out *Out) {
+func init() {
+	register((*Shard).heartbeat, coordination.Routing[*kmsg.HeartbeatRequest, *kmsg.HeartbeatResponse]{
+		Key: func(r *kmsg.HeartbeatRequest) (string, error) { return nonEmpty(r.Group) },
+		// Kafka reports success while loading, although the member may have been removed.
+		MapError: replaceError(wire.ErrCoordinatorLoading, wire.ErrCoordinatorNotAvailable),
+	})
+}
+
+func (s *Shard) heartbeat(c wire.Caller, _ *wire.Request, body *kmsg.HeartbeatRequest, at Moment, out *Out) {
 	resp := kmsg.NewPtrHeartbeatResponse()
 	resp.Version, resp.ErrorCode = body.Version, wire.Code(s.beat(body, at))
 	out.reply(c, resp)

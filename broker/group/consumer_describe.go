@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -21,7 +22,19 @@ const (
 	describesConsumer = 1
 )
 
-func (s *Shard) consumerGroupDescribe(c wire.Caller, body *kmsg.ConsumerGroupDescribeRequest, at Moment, out *Out) {
+func init() {
+	register((*Shard).consumerGroupDescribe, coordination.Routing[*kmsg.ConsumerGroupDescribeRequest, *kmsg.ConsumerGroupDescribeResponse]{
+		Key: func(r *kmsg.ConsumerGroupDescribeRequest) (string, error) { return nonEmpty(r.Groups[0]) },
+		Split: func(r *kmsg.ConsumerGroupDescribeRequest) []*kmsg.ConsumerGroupDescribeRequest {
+			return coordination.SplitBy(r, func(r *kmsg.ConsumerGroupDescribeRequest) *[]string { return &r.Groups })
+		},
+		Merge: func(whole, part *kmsg.ConsumerGroupDescribeResponse) {
+			whole.Groups = append(whole.Groups, part.Groups...)
+		},
+	})
+}
+
+func (s *Shard) consumerGroupDescribe(c wire.Caller, _ *wire.Request, body *kmsg.ConsumerGroupDescribeRequest, at Moment, out *Out) {
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
 	resp.Version = body.Version
 	resp.Groups = make([]kmsg.ConsumerGroupDescribeResponseGroup, len(body.Groups))

@@ -9,9 +9,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/group/assignor"
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
+
+func init() {
+	register((*Shard).consumerGroupHeartbeat, coordination.Routing[*kmsg.ConsumerGroupHeartbeatRequest, *kmsg.ConsumerGroupHeartbeatResponse]{
+		Key: func(r *kmsg.ConsumerGroupHeartbeatRequest) (string, error) { return nonEmpty(r.Group) },
+	})
+}
 
 func (s *Shard) consumerGroupHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at Moment, out *Out) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()

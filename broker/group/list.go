@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
 )
 
 // Types of groups, by Kafka's names.
@@ -13,6 +15,18 @@ const (
 	typeClassic  = "classic"
 	typeConsumer = "consumer"
 )
+
+func init() {
+	register(nil, coordination.Routing[*kmsg.ListGroupsRequest, *kmsg.ListGroupsResponse]{All: listGroups})
+}
+
+func listGroups(shards []coordination.Shard, req *kmsg.ListGroupsRequest, _ coordination.Moment) *kmsg.ListGroupsResponse {
+	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
+	for _, s := range shards {
+		ShardOf(s).List(req.StatesFilter, req.TypesFilter, resp)
+	}
+	return resp
+}
 
 // List adds the shard's groups to an answer, by id: those of the given states and types,
 // or of all if none is given.

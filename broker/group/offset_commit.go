@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -37,10 +38,16 @@ func Batches(records []Record, most int) (batches [][]Record) {
 	return batches
 }
 
+func init() {
+	register((*Shard).offsetCommit, coordination.Routing[*kmsg.OffsetCommitRequest, *kmsg.OffsetCommitResponse]{
+		Key: func(r *kmsg.OffsetCommitRequest) (string, error) { return r.Group, nil },
+	})
+}
+
 // offsetCommit commits offsets of a group. Partitions that do not exist are refused one
 // by one, and so are those with too much metadata, and those that a member did not have yet
 // at the epoch that it says; whatever else is wrong refuses all.
-func (s *Shard) offsetCommit(c wire.Caller, body *kmsg.OffsetCommitRequest, at Moment, out *Out) {
+func (s *Shard) offsetCommit(c wire.Caller, _ *wire.Request, body *kmsg.OffsetCommitRequest, at Moment, out *Out) {
 	resp := body.ResponseKind().(*kmsg.OffsetCommitResponse)
 	records, err := s.commit(body, resp, at)
 	if err != nil {

@@ -3,15 +3,22 @@ package group
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
+
+func init() {
+	register((*Shard).offsetDelete, coordination.Routing[*kmsg.OffsetDeleteRequest, *kmsg.OffsetDeleteResponse]{
+		Key: func(r *kmsg.OffsetDeleteRequest) (string, error) { return nonEmpty(r.Group) },
+	})
+}
 
 // offsetDelete deletes what a group has committed of topics that none of its members
 // subscribes to.
 //
 // Source: KIP-496.
-func (s *Shard) offsetDelete(c wire.Caller, body *kmsg.OffsetDeleteRequest, at Moment, out *Out) {
+func (s *Shard) offsetDelete(c wire.Caller, _ *wire.Request, body *kmsg.OffsetDeleteRequest, at Moment, out *Out) {
 	resp := body.ResponseKind().(*kmsg.OffsetDeleteResponse)
 	k := s.kindOf(body.Group)
 	if err := mayDelete(k); err != nil {

@@ -5,13 +5,33 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+func init() {
+	register((*Shard).offsetFetch, coordination.Routing[*kmsg.OffsetFetchRequest, *kmsg.OffsetFetchResponse]{
+		Key: func(r *kmsg.OffsetFetchRequest) (string, error) {
+			if r.Version < 8 {
+				return r.Group, nil
+			}
+			return r.Groups[0].Group, nil
+		},
+		Split: func(r *kmsg.OffsetFetchRequest) []*kmsg.OffsetFetchRequest {
+			if r.Version < 8 {
+				return []*kmsg.OffsetFetchRequest{r}
+			}
+			return coordination.SplitBy(r, func(r *kmsg.OffsetFetchRequest) *[]kmsg.OffsetFetchRequestGroup { return &r.Groups })
+		},
+		Merge:    func(whole, part *kmsg.OffsetFetchResponse) { whole.Groups = append(whole.Groups, part.Groups...) },
+		MapError: replaceError(wire.ErrCoordinatorNotAvailable, wire.ErrNotCoordinator),
+	})
+}
+
 // offsetFetch says what groups have committed. That there is no such group is no error:
 // it has committed nothing.
-func (s *Shard) offsetFetch(c wire.Caller, body *kmsg.OffsetFetchRequest, at Moment, out *Out) {
+func (s *Shard) offsetFetch(c wire.Caller, _ *wire.Request, body *kmsg.OffsetFetchRequest, at Moment, out *Out) {
 	resp := body.ResponseKind().(*kmsg.OffsetFetchResponse)
 	if body.Version < 8 {
 		out.reply(c, s.fetchOne(body, resp, at))

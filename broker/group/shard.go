@@ -15,12 +15,9 @@ import (
 	"log/slog"
 	"math/rand/v2"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -118,36 +115,6 @@ func (s *Shard) Loaded(at Moment, out *Out) {
 	s.loadedClassic(at, out)
 	s.loadedConsumer(at, out)
 	s.loadedOffsets(at, out)
-}
-
-// Handle decides about a request for one group, or for several of them.
-func (s *Shard) Handle(c wire.Caller, r *wire.Request, at Moment, out *Out) {
-	switch body := r.Body.(type) {
-	case *kmsg.JoinGroupRequest:
-		s.joinGroup(c, r, body, at, out)
-	case *kmsg.SyncGroupRequest:
-		s.syncGroup(c, r, body, at, out)
-	case *kmsg.HeartbeatRequest:
-		s.heartbeat(c, body, at, out)
-	case *kmsg.LeaveGroupRequest:
-		s.leaveGroup(c, body, at, out)
-	case *kmsg.OffsetCommitRequest:
-		s.offsetCommit(c, body, at, out)
-	case *kmsg.OffsetFetchRequest:
-		s.offsetFetch(c, body, at, out)
-	case *kmsg.OffsetDeleteRequest:
-		s.offsetDelete(c, body, at, out)
-	case *kmsg.DescribeGroupsRequest:
-		s.describeGroups(c, body, at, out)
-	case *kmsg.DeleteGroupsRequest:
-		s.deleteGroups(c, body, at, out)
-	case *kmsg.ConsumerGroupHeartbeatRequest:
-		s.consumerGroupHeartbeat(c, r, body, at, out)
-	case *kmsg.ConsumerGroupDescribeRequest:
-		s.consumerGroupDescribe(c, body, at, out)
-	default:
-		assert.That(false, "group: a request for somebody else")
-	}
 }
 
 // SetImage tells the shard what the cluster is now: topics may have gone, come or grown.

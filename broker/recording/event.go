@@ -263,6 +263,7 @@ func (c *coder) result(r *job.Result) {
 	case job.Load:
 		list(c, &r.Records, c.entry)
 		number(c, &r.Next)
+		list(c, &r.TxnBatches, c.txnBatch)
 	case job.Roll:
 		c.view(j.Log, &r.View)
 	case job.Swap:
@@ -317,6 +318,14 @@ func (c *coder) batchInfo(b *storage.BatchInfo) {
 	number(c, &b.BaseSequence)
 	number(c, &b.MaxTimestamp)
 	number(c, &b.Attributes)
+}
+
+func (c *coder) txnBatch(b *job.TxnBatch) {
+	number(c, &b.Base)
+	number(c, &b.Next)
+	number(c, &b.ProducerID)
+	number(c, &b.ProducerEpoch)
+	c.flag(&b.Control)
 }
 
 func (c *coder) entry(e *codec.Entry) {

@@ -117,6 +117,7 @@ type (
 		Region   storage.Region
 		From     record.Offset
 		MaxBytes int
+		Markers  bool // include the records of control batches
 	}
 
 	// SaveQuorum appends records to the quorum's journal, durably. If Replace,
@@ -184,18 +185,19 @@ func (j Close) String() string { return "close" }
 // node has to stop: the append is not refused any more. Early results come in the
 // order of their jobs too, but may overtake the results of jobs before theirs.
 type Result struct {
-	Job       Job
-	Err       error
-	Early     bool                       // of an Append: another result follows
-	Recovered *storage.Recovered         // Recover
-	View      storage.View               // Append, Truncate, Reset, RaiseStart, Roll, Swap: the log afterwards
-	Snapshot  []byte                     // Truncate with Replay: what a checkpoint was given for the log
-	After     []storage.BatchInfo        // Truncate with Replay: batches behind what Snapshot covers
-	Region    storage.Region             // Read
-	Found     storage.TimestampOffset    // Lookup; Offset is -1 if there is none
-	Records   []codec.Entry              // Load
-	Next      record.Offset              // Load: the offset after the last batch
-	Progress  storage.CompactionProgress // Compact
-	Space     vfs.Space                  // Space
-	Bytes     int64                      // BeginCheckpoint: the size of the checkpoint
+	Job        Job
+	Err        error
+	Early      bool                       // of an Append: another result follows
+	Recovered  *storage.Recovered         // Recover
+	View       storage.View               // Append, Truncate, Reset, RaiseStart, Roll, Swap: the log afterwards
+	Snapshot   []byte                     // Truncate with Replay: what a checkpoint was given for the log
+	After      []storage.BatchInfo        // Truncate with Replay: batches behind what Snapshot covers
+	Region     storage.Region             // Read
+	Found      storage.TimestampOffset    // Lookup; Offset is -1 if there is none
+	Records    []codec.Entry              // Load
+	TxnBatches []TxnBatch                 // Load: the transactional batches, in order
+	Next       record.Offset              // Load: the offset after the last batch
+	Progress   storage.CompactionProgress // Compact
+	Space      vfs.Space                  // Space
+	Bytes      int64                      // BeginCheckpoint: the size of the checkpoint
 }

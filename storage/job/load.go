@@ -10,33 +10,43 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// run reads the records. That the region has disappeared is storage.ErrGone; anything
-// else that is wrong with it is a *storage.RegionError, which has a *storage.DamageError if
-// the bytes are not what was written: nobody has looked at them since. Markers are left out.
-func (j Load) run() (out []codec.Entry, next record.Offset, err error) {
+// TxnBatch attributes the loaded records with offsets in [Base, Next) to a transaction.
+type TxnBatch struct {
+	Base, Next    record.Offset
+	ProducerID    record.ProducerID
+	ProducerEpoch record.ProducerEpoch
+	Control       bool // the batch is a marker
+}
+
+// run reads the records. The error is storage.ErrGone if the region has disappeared, and
+// otherwise a *storage.RegionError, which wraps a *storage.DamageError for corruption.
+func (j Load) run() Result {
 	buf := make([]byte, j.Region.Len)
 	if n, err := j.Region.File.ReadAt(buf, j.Region.Pos); n < len(buf) {
 		if errors.Is(err, io.EOF) {
-			return nil, 0, fmt.Errorf("load %s: %w", j.Region.Log, storage.ErrGone)
+			return Result{Job: j, Err: fmt.Errorf("load %s: %w", j.Region.Log, storage.ErrGone)}
 		}
-		return nil, 0, &storage.RegionError{Region: j.Region, Err: err}
+		return Result{Job: j, Err: &storage.RegionError{Region: j.Region, Err: err}}
 	}
-	next = j.From
+	res := Result{Job: j, Next: j.From}
 	for rest := buf; len(rest) > 0; {
 		b, after, err := record.Cut(rest)
-		if err == nil && !holds(b, next, len(rest) == len(buf)) {
-			err = fmt.Errorf("offsets from %d to %d, want %d", b.BaseOffset(), b.NextOffset()-1, next)
+		if err == nil && !holds(b, res.Next, len(rest) == len(buf)) {
+			err = fmt.Errorf("offsets from %d to %d, want %d", b.BaseOffset(), b.NextOffset()-1, res.Next)
 		}
 		if err == nil {
-			out, err = j.records(out, b)
+			res.Records, err = j.records(res.Records, b)
 		}
 		if err != nil {
 			pos := j.Region.Pos + int64(len(buf)-len(rest))
-			return nil, 0, &storage.RegionError{Region: j.Region, Err: &storage.DamageError{File: j.Region.File.Name(), Pos: pos, What: err.Error()}}
+			return Result{Job: j, Err: &storage.RegionError{Region: j.Region, Err: &storage.DamageError{File: j.Region.File.Name(), Pos: pos, What: err.Error()}}}
 		}
-		next, rest = b.NextOffset(), after
+		if b.Transactional() {
+			res.TxnBatches = append(res.TxnBatches, TxnBatch{b.BaseOffset(), b.NextOffset(), b.ProducerID(), b.ProducerEpoch(), b.Control()})
+		}
+		res.Next, rest = b.NextOffset(), after
 	}
-	return out, next, nil
+	return res
 }
 
 // holds says whether an offset is in a batch, and is its first unless others may come before.
@@ -50,7 +60,7 @@ func holds(b record.Batch, offset record.Offset, within bool) bool {
 
 // records adds a batch's records to out.
 func (j Load) records(out []codec.Entry, b record.Batch) ([]codec.Entry, error) {
-	if b.Control() {
+	if b.Control() && !j.Markers {
 		return out, nil
 	}
 	for e, err := range codec.Records(b, j.MaxBytes) {

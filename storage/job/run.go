@@ -187,7 +187,7 @@ func runOne(h *Holder, j Job) Result {
 	case Lookup:
 		r.Found, r.Err = j.run()
 	case Load:
-		r.Records, r.Next, r.Err = j.run()
+		r = j.run()
 	case SaveQuorum:
 		r.Err = st.SaveQuorum(j.Records, j.Replace)
 	case Close:

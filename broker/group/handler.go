@@ -1,0 +1,58 @@
+package group
+
+import (
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// handler is the implementation of one API of the group coordinator.
+type handler struct {
+	route coordination.Route
+	serve func(*Shard, wire.Caller, *wire.Request, Moment, *Out)
+}
+
+// handlers is filled by the file of each API.
+var handlers api.Registry[handler]
+
+// register adds an API. serve is nil if the route has All.
+func register[Req kmsg.Request, Resp kmsg.Response](serve func(*Shard, wire.Caller, *wire.Request, Req, Moment, *Out), route coordination.Routing[Req, Resp]) {
+	handlers.Register(api.KeyOf[Req](), handler{&route, func(s *Shard, c wire.Caller, r *wire.Request, at Moment, out *Out) {
+		serve(s, c, r, r.Body.(Req), at, out)
+	}})
+}
+
+func handlerOf(req kmsg.Request) handler {
+	h, ok := handlers.Lookup(req)
+	assert.That(ok, "group: request has no handler")
+	return h
+}
+
+// Handle serves a request for groups of this shard.
+func (s *Shard) Handle(c wire.Caller, r *wire.Request, at Moment, out *Out) {
+	handlerOf(r.Body).serve(s, c, r, at, out)
+}
+
+// nonEmpty rejects the empty group id. As in Kafka, a few APIs allow it for old clients.
+func nonEmpty(id string) (string, error) {
+	if id == "" {
+		return "", wire.ErrInvalidGroupID
+	}
+	return id, nil
+}
+
+// replaceError returns a Routing.MapError. Consumers treat an error that they do not
+// expect from an API as fatal, even a retriable one.
+func replaceError(from, to error) func(error) error {
+	return func(err error) error {
+		if errors.Is(err, from) {
+			return to
+		}
+		return err
+	}
+}

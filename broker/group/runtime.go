@@ -1,0 +1,83 @@
+package group
+
+import (
+	"math/rand/v2"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Definition describes the group coordinator to the broker's coordinator runtime.
+func Definition(cfg Config, rng *rand.Rand) coordination.Definition {
+	return coordination.Definition{
+		Topic: metadata.ConsumerOffsets,
+		NewShard: func(_ int32, _ record.LeaderEpoch, image metadata.Image) coordination.Shard {
+			return &runtimeShard{groups: New(cfg, rng, image)}
+		},
+		Route: func(req kmsg.Request) coordination.Route { return handlerOf(req).route },
+	}
+}
+
+// ShardOf returns the groups of a shard that Definition created.
+func ShardOf(s coordination.Shard) *Shard { return s.(*runtimeShard).groups }
+
+// runtimeShard adapts a Shard to coordination.Shard.
+type runtimeShard struct {
+	groups *Shard
+	out    Out // empty between operations
+}
+
+func (r *runtimeShard) Replay(e coordination.Entry) error {
+	// Installing a release must not by itself make offsets expire earlier.
+	if s := r.groups; !s.loaded && s.image.FeatureLevel() >= metadata.LevelCleanup {
+		return s.ReplayAt(Record(e.Record), e.Timestamp)
+	}
+	return r.groups.Replay(Record(e.Record))
+}
+
+func (r *runtimeShard) Start(image metadata.Image, at coordination.Moment, fx *coordination.Effects) {
+	r.groups.SetImage(image, metadata.Delta{}, Moment(at), &r.out)
+	r.groups.Loaded(Moment(at), &r.out)
+	r.flush(fx)
+}
+
+func (r *runtimeShard) Handle(c wire.Caller, req *wire.Request, at coordination.Moment, fx *coordination.Effects) {
+	r.groups.Handle(c, req, Moment(at), &r.out)
+	r.flush(fx)
+}
+
+func (r *runtimeShard) SetImage(image metadata.Image, d metadata.Delta, at coordination.Moment, fx *coordination.Effects) {
+	r.groups.SetImage(image, d, Moment(at), &r.out)
+	r.flush(fx)
+}
+
+func (r *runtimeShard) NextWake() clock.Instant { return r.groups.NextWake() }
+
+func (r *runtimeShard) Wake(at coordination.Moment, fx *coordination.Effects) {
+	r.groups.Wake(Moment(at), &r.out)
+	r.flush(fx)
+}
+
+// flush moves the output of an operation to fx.
+func (r *runtimeShard) flush(fx *coordination.Effects) {
+	for _, batch := range Batches(r.out.Records, r.groups.cfg.MaxRecordBytes) {
+		fx.Writes = append(fx.Writes, coordination.Write{Records: runtimeRecords(batch)})
+	}
+	for _, l := range r.out.Lines {
+		fx.Lines = append(fx.Lines, coordination.Line(l))
+	}
+	fx.Replies, r.out = r.out.Replies, Out{}
+}
+
+func runtimeRecords(records []Record) []coordination.Record {
+	converted := make([]coordination.Record, len(records))
+	for i, r := range records {
+		converted[i] = coordination.Record(r)
+	}
+	return converted
+}

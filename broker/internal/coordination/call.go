@@ -1,0 +1,133 @@
+package coordination
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+const (
+	// maxBatchesInFlight is how many batchable requests of one API may be outstanding to
+	// one broker. Further calls queue, so batches form only under load and add no delay
+	// otherwise.
+	maxBatchesInFlight = 8
+	// maxCallsPerBatch bounds the size of a combined request.
+	maxCallsPerBatch = 256
+)
+
+var errBadResponse = errors.New("response does not match the request")
+
+// Batcher combines requests of one API, from any shards, to one broker.
+type Batcher interface {
+	// Combine returns one request that does the work of all.
+	Combine(requests []kmsg.Request) kmsg.Request
+	// Separate splits the response into one for each combined request, in order.
+	Separate(resp kmsg.Response) []kmsg.Response
+}
+
+// PeerCall asks for a request to be sent to a broker, which may be this one.
+type PeerCall struct {
+	Seq     uint64
+	To      metadata.NodeID
+	Request kmsg.Request
+}
+
+type shardCall struct {
+	Call
+	from *partition
+}
+
+type destination struct {
+	broker metadata.NodeID
+	apiKey int16
+}
+
+func (c Call) destination() destination { return destination{c.To, c.Request.Key()} }
+
+// callQueues tracks the shards' calls until their responses arrive.
+type callQueues struct {
+	lastSeq uint64
+	sent    map[uint64][]shardCall
+	queues  map[destination]*callQueue // only those with a request in flight
+}
+
+type callQueue struct {
+	inFlight int
+	waiting  []shardCall
+}
+
+func newCallQueues() callQueues {
+	return callQueues{sent: map[uint64][]shardCall{}, queues: map[destination]*callQueue{}}
+}
+
+func (cq *callQueues) add(c shardCall, out *Out) {
+	if c.Batcher != nil {
+		q := cq.queues[c.destination()]
+		if q == nil {
+			q = &callQueue{}
+			cq.queues[c.destination()] = q
+		}
+		if q.inFlight == maxBatchesInFlight {
+			q.waiting = append(q.waiting, c)
+			return
+		}
+		q.inFlight++
+	}
+	cq.send([]shardCall{c}, out)
+}
+
+func (cq *callQueues) send(batch []shardCall, out *Out) {
+	req := batch[0].Request
+	if len(batch) > 1 {
+		requests := make([]kmsg.Request, len(batch))
+		for i, c := range batch {
+			requests[i] = c.Request
+		}
+		req = batch[0].Batcher.Combine(requests)
+	}
+	cq.lastSeq++
+	cq.sent[cq.lastSeq] = batch
+	out.Calls = append(out.Calls, PeerCall{cq.lastSeq, batch[0].To, req})
+}
+
+// finish returns the calls of a completed request and sends the next batch in its place.
+func (cq *callQueues) finish(seq uint64, out *Out) []shardCall {
+	batch := cq.sent[seq]
+	delete(cq.sent, seq)
+	if len(batch) == 0 || batch[0].Batcher == nil {
+		return batch
+	}
+	q := cq.queues[batch[0].destination()]
+	q.waiting = slices.DeleteFunc(q.waiting, func(c shardCall) bool { return c.from.unloaded })
+	if n := min(len(q.waiting), maxCallsPerBatch); n > 0 {
+		cq.send(q.waiting[:n], out)
+		q.waiting = q.waiting[n:]
+	} else if q.inFlight--; q.inFlight == 0 {
+		delete(cq.queues, batch[0].destination())
+	}
+	return batch
+}
+
+// CallDone takes the result of a PeerCall.
+func (rt *Runtime) CallDone(seq uint64, resp kmsg.Response, err error, at Moment, out *Out) {
+	batch := rt.calls.finish(seq, out)
+	responses := []kmsg.Response{resp}
+	if resp != nil && len(batch) > 1 {
+		responses = batch[0].Batcher.Separate(resp)
+	}
+	if err == nil && (resp == nil || len(responses) != len(batch)) {
+		err = errBadResponse
+	}
+	if err != nil {
+		responses = make([]kmsg.Response, len(batch))
+	}
+	for i, c := range batch {
+		if !c.from.unloaded {
+			c.Done(responses[i], err, at, &rt.fx)
+			rt.apply(c.from, at, out)
+		}
+	}
+}

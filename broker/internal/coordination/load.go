@@ -1,0 +1,127 @@
+package coordination
+
+import (
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// maxBatchBytes bounds the decompressed records of a loaded batch.
+const maxBatchBytes = 128 << 20
+
+// loadState is the progress of a load, which alternates between a Read that locates a
+// region of the log and a job.Load that decodes it off the event loop.
+type loadState struct {
+	next           record.Offset      // the first offset not yet replayed
+	committed, end record.Offset      // of the log at the last read
+	compaction     storage.Compaction // of the log when the load began
+	retryAt        clock.Instant      // or clock.Never
+}
+
+// Read asks for the committed region of a local partition that begins with From.
+type Read struct {
+	Seq      uint64
+	Index    int32
+	Epoch    record.LeaderEpoch
+	From     record.Offset
+	MaxBytes int32
+}
+
+// ReadResult is the region found by a Read, and the state of its log.
+type ReadResult struct {
+	Start, Committed, End record.Offset
+	Region                storage.Region
+	Compaction            storage.Compaction
+}
+
+func (rt *Runtime) read(p *partition, out *Out) {
+	p.load.retryAt = clock.Never
+	out.Reads = append(out.Reads, Read{Seq: rt.track(p), Index: p.index, Epoch: p.epoch, From: p.load.next, MaxBytes: rt.cfg.LoadBytes})
+}
+
+func (rt *Runtime) readLater(p *partition, at Moment) {
+	p.load.retryAt = at.Now.Add(rt.cfg.Retry)
+	rt.schedule(p)
+}
+
+// ReadDone takes the result of a Read.
+func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, out *Out) {
+	p := rt.untrack(seq)
+	if p == nil {
+		return
+	}
+	l := &p.load
+	if err != nil && l.next < res.Start {
+		err, l.next = nil, res.Start // the head of the log was deleted
+	}
+	l.committed, l.end = res.Committed, res.End
+	switch {
+	case err != nil:
+		rt.readLater(p, at)
+	case l.next > res.Start && l.compaction.MissesTombstones(res.Compaction, l.next):
+		assert.Reached("coordinator: load overtaken by compaction")
+		rt.read(rt.lead(p.index, p.epoch), out)
+	case res.Region.Len > 0:
+		if l.next <= res.Start {
+			l.compaction = res.Compaction
+		}
+		out.Loads = append(out.Loads, job.Load{Ticket: job.Ticket(rt.track(p)), Region: res.Region, From: l.next, MaxBytes: maxBatchBytes, Markers: true})
+	default:
+		rt.continueLoad(p, false, at, out)
+	}
+}
+
+// LoadDone takes the result of a job.Load. storage.ErrGone is transient; the caller must
+// report any other error to the partition. The load is retried in both cases.
+func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
+	p := rt.untrack(seq)
+	if p == nil {
+		return
+	}
+	if res.Err != nil {
+		assert.Reached("coordinator: a log cannot be read")
+		rt.readLater(p, at)
+		return
+	}
+	from, batches := p.load.next, res.TxnBatches
+	for i := range res.Records {
+		r := &res.Records[i]
+		if r.Offset < from {
+			continue // the first batch may begin earlier
+		}
+		for len(batches) > 0 && batches[0].Next <= r.Offset {
+			batches = batches[1:]
+		}
+		e := Entry{Record: Record{r.Key, r.Value}, Offset: r.Offset, Timestamp: r.Timestamp}
+		if len(batches) > 0 && batches[0].Base <= r.Offset {
+			e.Txn = &Txn{batches[0].ProducerID, batches[0].ProducerEpoch, batches[0].Control}
+		}
+		if err := p.shard.Replay(e); err != nil {
+			assert.Reached("coordinator: a record of no known form")
+			rt.warn(p, out, "skipping unreadable coordinator record", err, slog.Int64("offset", int64(r.Offset)))
+		}
+		p.load.next = r.Offset + 1
+	}
+	p.load.next = max(p.load.next, res.Next)
+	rt.continueLoad(p, p.load.next > from, at, out)
+}
+
+// continueLoad reads on, waits for the high watermark to reach the log end, or starts
+// the shard.
+func (rt *Runtime) continueLoad(p *partition, advanced bool, at Moment, out *Out) {
+	switch l := &p.load; {
+	case l.next < l.committed && advanced:
+		rt.read(p, out)
+	case l.next < l.committed, l.committed < l.end:
+		rt.readLater(p, at)
+	default:
+		assert.Reached("coordinator: a shard is loaded")
+		p.active, p.end = true, l.next
+		p.shard.Start(rt.image, at, &rt.fx)
+		rt.apply(p, at, out)
+	}
+}

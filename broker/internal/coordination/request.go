@@ -1,0 +1,69 @@
+package coordination
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// pendingRequest is a request, or a part of a batched one, that has no response yet.
+type pendingRequest struct {
+	body  kmsg.Request
+	route Route
+	// The response goes to done if that is set, and otherwise to caller.
+	caller wire.Caller
+	done   func(kmsg.Response, *Out)
+}
+
+func (r pendingRequest) respond(resp kmsg.Response, out *Out) {
+	if r.done != nil {
+		r.done(resp, out)
+		return
+	}
+	out.Replies = append(out.Replies, wire.Reply{Caller: r.caller, Response: wire.Response{Body: resp}})
+}
+
+func (r pendingRequest) fail(err error, out *Out) { r.respond(r.route.ErrorResponse(r.body, err), out) }
+
+// handle passes a request to the shard of a partition. The caller that the shard sees is
+// only a key of partition.requests.
+func (rt *Runtime) handle(index int32, req pendingRequest, r *wire.Request, at Moment, out *Out) {
+	switch p := rt.led[index]; {
+	case p == nil:
+		req.fail(wire.ErrNotCoordinator, out)
+	case !p.active:
+		req.fail(wire.ErrCoordinatorLoading, out)
+	default:
+		rt.lastRequest++
+		p.requests[rt.lastRequest] = req
+		p.shard.Handle(wire.Caller{Seq: rt.lastRequest}, r, at, &rt.fx)
+		rt.apply(p, at, out)
+	}
+}
+
+func (p *partition) reply(r wire.Reply, out *Out) {
+	if req, ok := p.requests[r.Caller.Seq]; ok {
+		delete(p.requests, r.Caller.Seq)
+		req.respond(r.Response.Body.(kmsg.Response), out)
+	}
+}
+
+func (p *partition) fail(id uint64, err error, out *Out) {
+	if req, ok := p.requests[id]; ok {
+		delete(p.requests, id)
+		req.fail(err, out)
+	}
+}
+
+// failAll fails every pending request, connection by connection.
+func (p *partition) failAll(err error, out *Out) {
+	ids := slices.Sorted(maps.Keys(p.requests))
+	slices.SortStableFunc(ids, func(a, b uint64) int { return cmp.Compare(p.requests[a].caller.Conn, p.requests[b].caller.Conn) })
+	for _, id := range ids {
+		p.fail(id, err, out)
+	}
+}

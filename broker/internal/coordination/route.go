@@ -1,0 +1,119 @@
+package coordination
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// Routing describes how the requests of one API reach their shards. Exactly one of Key
+// and All is set.
+type Routing[Req kmsg.Request, Resp kmsg.Response] struct {
+	// Key returns the coordinator key, which is hashed to a partition as in Kafka, or
+	// the error with which to reject the request.
+	Key func(Req) (string, error)
+	// Split is for an API that batches keys. It returns one request for each key, and
+	// Merge adds their responses, in order, to an empty one.
+	Split func(Req) []Req
+	Merge func(whole, part Resp)
+	// All builds the response from all shards of this node, which it must not change.
+	// It waits neither for writes nor for the lease.
+	All func([]Shard, Req, Moment) Resp
+	// MapError, if set, replaces errors of the runtime that clients of the API do not expect.
+	MapError func(error) error
+}
+
+// Route is a *Routing of any API.
+type Route interface {
+	// ErrorResponse returns the response with which the runtime rejects req.
+	ErrorResponse(req kmsg.Request, err error) kmsg.Response
+
+	dispatch(rt *Runtime, caller wire.Caller, r *wire.Request, at Moment, out *Out)
+}
+
+// ErrorResponse implements Route.
+func (ro *Routing[Req, Resp]) ErrorResponse(req kmsg.Request, err error) kmsg.Response {
+	if ro.MapError != nil {
+		err = ro.MapError(err)
+	}
+	return wire.ErrorResponse(req, err)
+}
+
+// Request serves a request of one of the coordinator's APIs.
+func (rt *Runtime) Request(caller wire.Caller, r *wire.Request, at Moment, out *Out) {
+	rt.def.Route(r.Body).dispatch(rt, caller, r, at, out)
+}
+
+func (ro *Routing[Req, Resp]) dispatch(rt *Runtime, caller wire.Caller, r *wire.Request, at Moment, out *Out) {
+	req := pendingRequest{caller: caller, body: r.Body, route: ro}
+	if ro.All != nil {
+		ro.toAll(rt, req, at, out)
+		return
+	}
+	if ro.Split != nil {
+		if parts := ro.Split(r.Body.(Req)); len(parts) != 1 {
+			ro.toMany(rt, req, r, parts, at, out)
+			return
+		}
+	}
+	ro.toOne(rt, req, r, at, out)
+}
+
+func (ro *Routing[Req, Resp]) toOne(rt *Runtime, req pendingRequest, r *wire.Request, at Moment, out *Out) {
+	switch key, err := ro.Key(r.Body.(Req)); {
+	case err != nil:
+		req.fail(err, out)
+	case rt.partitionCount == 0:
+		req.fail(wire.ErrNotCoordinator, out)
+	default:
+		rt.handle(metadata.GroupPartition(key, rt.partitionCount), req, r, at, out)
+	}
+}
+
+func (ro *Routing[Req, Resp]) toMany(rt *Runtime, whole pendingRequest, r *wire.Request, parts []Req, at Moment, out *Out) {
+	responses, missing := make([]Resp, len(parts)), len(parts)
+	respondIfComplete := func(out *Out) {
+		if missing > 0 {
+			return
+		}
+		resp := whole.body.ResponseKind().(Resp)
+		for _, part := range responses {
+			ro.Merge(resp, part)
+		}
+		whole.respond(resp, out)
+	}
+	respondIfComplete(out) // a request without keys
+	for i, body := range parts {
+		part := *r
+		part.Body = body
+		ro.toOne(rt, pendingRequest{body: body, route: ro, done: func(resp kmsg.Response, out *Out) {
+			responses[i] = resp.(Resp)
+			missing--
+			respondIfComplete(out)
+		}}, &part, at, out)
+	}
+}
+
+func (ro *Routing[Req, Resp]) toAll(rt *Runtime, req pendingRequest, at Moment, out *Out) {
+	var shards []Shard
+	for p := range rt.partitions {
+		if !p.active {
+			req.fail(wire.ErrCoordinatorLoading, out)
+			return
+		}
+		shards = append(shards, p.shard)
+	}
+	req.respond(ro.All(shards, req.body.(Req), at), out)
+}
+
+// SplitBy returns a copy of req for each element of the list that keys selects.
+func SplitBy[Req, Key any](req *Req, keys func(*Req) *[]Key) []*Req {
+	all := *keys(req)
+	parts := make([]*Req, len(all))
+	for i := range all {
+		part := *req
+		*keys(&part), parts[i] = all[i:i+1:i+1], &part
+	}
+	return parts
+}

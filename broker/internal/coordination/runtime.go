@@ -1,0 +1,255 @@
+// Package coordination is the coordinator runtime. For each partition of an internal
+// topic that this node leads it loads a Shard from the log, routes requests to it, appends
+// its writes and defers its responses until they commit. It does not know what is
+// coordinated.
+//
+//   - A shard serves in the leader epoch in which it was loaded, and only once its whole
+//     log is committed and replayed. Until then requests get COORDINATOR_LOAD_IN_PROGRESS.
+//   - A write is replayed at once and appended with acks=all. Every response, also that of
+//     a read, waits for all earlier writes of its shard.
+//   - A response that waits for no write needs the broker's lease, so that a deposed
+//     coordinator serves no stale state.
+//   - If an append fails or its outcome is unknown, the shard is unloaded, its pending
+//     requests get NOT_COORDINATOR, and the log is loaded again. Nothing is rolled back.
+//   - A response that waits longer than Config.Timeout for a write becomes
+//     COORDINATOR_NOT_AVAILABLE. The write may still commit.
+package coordination
+
+import (
+	"iter"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Definition describes a kind of coordinator.
+type Definition struct {
+	// Topic is the internal topic that holds the state.
+	Topic string
+	// NewShard returns an empty shard for a partition of Topic.
+	NewShard func(index int32, epoch record.LeaderEpoch, image metadata.Image) Shard
+	// Route returns the route of a request that this coordinator serves.
+	Route func(kmsg.Request) Route
+}
+
+// Config holds the limits of a Runtime.
+type Config struct {
+	// Timeout bounds how long a response waits for a write or for the lease.
+	Timeout time.Duration
+	// LoadBytes is how much of a log is read at a time.
+	LoadBytes int32
+	// Retry is the pause before a load continues after a failure.
+	Retry time.Duration
+}
+
+// Out is the work that the node must do for the runtime. Each read, load, append and call
+// gets exactly one result, through ReadDone, LoadDone, AppendDone or CallDone.
+type Out struct {
+	Replies []wire.Reply
+	Lines   []Line
+	Reads   []Read
+	Loads   []job.Load
+	Appends []Append
+	Calls   []PeerCall
+}
+
+// Empty reports whether there is nothing to do.
+func (o *Out) Empty() bool {
+	return len(o.Replies)+len(o.Lines)+len(o.Reads)+len(o.Loads)+len(o.Appends)+len(o.Calls) == 0
+}
+
+// Runtime runs the shards of one coordinator on one node.
+type Runtime struct {
+	def  Definition
+	cfg  Config
+	self metadata.NodeID
+
+	image          metadata.Image
+	topic          metadata.TopicID
+	partitionCount int32 // 0 while the topic does not exist
+	led            map[int32]*partition
+
+	inFlight    map[uint64]*partition // reads, loads and appends, by sequence number
+	lastSeq     uint64
+	lastRequest uint64
+	calls       callQueues
+
+	lease clock.Instant
+	wake  clock.Instant // no later than any partition's next deadline
+	fx    Effects       // filled by the current operation, emptied by apply
+}
+
+// partition is a partition of the topic that this node leads, in one leader epoch.
+type partition struct {
+	index    int32
+	epoch    record.LeaderEpoch
+	shard    Shard
+	active   bool // loaded and started
+	unloaded bool // outstanding results are to be ignored
+	load     loadState
+
+	end      record.Offset   // of the log, whose only writer is the active shard
+	writes   []*pendingWrite // oldest first
+	held     []heldReply     // oldest first
+	requests map[uint64]pendingRequest
+}
+
+// New returns a runtime that leads no partition.
+func New(def Definition, cfg Config, self metadata.NodeID) *Runtime {
+	return &Runtime{
+		def: def, cfg: cfg, self: self, wake: clock.Never,
+		led: map[int32]*partition{}, inFlight: map[uint64]*partition{}, calls: newCallQueues(),
+	}
+}
+
+// Topic returns the name of the coordinator's topic.
+func (rt *Runtime) Topic() string { return rt.def.Topic }
+
+// SetImage loads and unloads shards as leadership changes, and passes the image on.
+func (rt *Runtime) SetImage(image metadata.Image, d metadata.Delta, at Moment, out *Out) {
+	rt.image = image
+	t, ok := image.Topic(rt.def.Topic)
+	if !ok || t.ID != rt.topic {
+		for p := range rt.partitions {
+			rt.unload(p, out)
+		}
+		rt.topic, rt.partitionCount = metadata.TopicID{}, 0
+	}
+	if !ok {
+		return
+	}
+	changed := slices.Values(d.Partitions)
+	if t.ID != rt.topic {
+		changed = image.Partitions(t.ID)
+	}
+	rt.topic, rt.partitionCount = t.ID, t.Partitions
+	for state := range changed {
+		if state.Topic == rt.topic {
+			rt.assign(state, out)
+		}
+	}
+	for p := range rt.partitions {
+		if p.active {
+			p.shard.SetImage(image, d, at, &rt.fx)
+			rt.apply(p, at, out)
+		}
+	}
+}
+
+// partitions yields the led partitions in order.
+func (rt *Runtime) partitions(yield func(*partition) bool) {
+	for _, index := range slices.Sorted(maps.Keys(rt.led)) {
+		if !yield(rt.led[index]) {
+			return
+		}
+	}
+}
+
+func (rt *Runtime) assign(state *metadata.Partition, out *Out) {
+	p := rt.led[state.Index]
+	if p != nil && (state.Leader != rt.self || state.LeaderEpoch != p.epoch) {
+		assert.Reached("coordinator: a shard has another leader")
+		rt.unload(p, out)
+		p = nil
+	}
+	if p == nil && state.Leader == rt.self {
+		rt.read(rt.lead(state.Index, state.LeaderEpoch), out)
+	}
+}
+
+// lead adds a partition whose shard has yet to be loaded.
+func (rt *Runtime) lead(index int32, epoch record.LeaderEpoch) *partition {
+	p := &partition{
+		index: index, epoch: epoch, shard: rt.def.NewShard(index, epoch, rt.image),
+		load: loadState{retryAt: clock.Never}, requests: map[uint64]pendingRequest{},
+	}
+	rt.led[index] = p
+	return p
+}
+
+func (rt *Runtime) unload(p *partition, out *Out) {
+	p.unloaded = true
+	delete(rt.led, p.index)
+	p.failAll(wire.ErrNotCoordinator, out)
+}
+
+// track returns the sequence number for a read, load or append of p.
+func (rt *Runtime) track(p *partition) uint64 {
+	rt.lastSeq++
+	rt.inFlight[rt.lastSeq] = p
+	return rt.lastSeq
+}
+
+// untrack returns the partition that a result is for, or nil if it was unloaded.
+func (rt *Runtime) untrack(seq uint64) *partition {
+	p := rt.inFlight[seq]
+	delete(rt.inFlight, seq)
+	if p == nil || p.unloaded {
+		return nil
+	}
+	return p
+}
+
+// NextWake returns when Wake is due, or clock.Never. It is cheap, and may be early.
+func (rt *Runtime) NextWake() clock.Instant { return rt.wake }
+
+// schedule makes the runtime wake by the partition's next deadline.
+func (rt *Runtime) schedule(p *partition) {
+	rt.wake = min(rt.wake, p.load.retryAt, p.nextTimeout())
+	if p.active {
+		rt.wake = min(rt.wake, p.shard.NextWake())
+	}
+}
+
+// Wake retries loads, times out responses and runs the shards' timers.
+func (rt *Runtime) Wake(at Moment, out *Out) {
+	if at.Now < rt.wake {
+		return
+	}
+	rt.wake = clock.Never
+	for p := range rt.partitions {
+		if p.load.retryAt <= at.Now {
+			rt.read(p, out)
+		}
+		p.timeOut(at.Now, out)
+		if p.active && p.shard.NextWake() <= at.Now {
+			p.shard.Wake(at, &rt.fx)
+			rt.apply(p, at, out)
+		}
+		rt.schedule(p)
+	}
+}
+
+// ActiveShard is a shard that serves requests. It includes uncommitted writes.
+type ActiveShard struct {
+	Log   storage.LogID
+	Epoch record.LeaderEpoch
+	Shard Shard
+}
+
+// Active returns the active shards in partition order, for metrics and checkers.
+func (rt *Runtime) Active() iter.Seq[ActiveShard] {
+	return func(yield func(ActiveShard) bool) {
+		for p := range rt.partitions {
+			if p.active && !yield(ActiveShard{storage.LogID{Topic: rt.topic, Partition: p.index}, p.epoch, p.shard}) {
+				return
+			}
+		}
+	}
+}
+
+func (rt *Runtime) warn(p *partition, out *Out, text string, err error, attrs ...slog.Attr) {
+	common := []slog.Attr{slog.String("topic", rt.def.Topic), slog.Int("partition", int(p.index)), slog.String("err", err.Error())}
+	out.Lines = append(out.Lines, Line{slog.LevelWarn, text, append(common, attrs...)})
+}

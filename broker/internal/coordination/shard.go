@@ -1,0 +1,117 @@
+package coordination
+
+import (
+	"log/slog"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Shard is the state machine of one partition of a coordinator's topic, for one leader
+// epoch. Only Replay changes durable state. The other methods decide, and describe the
+// result in an Effects, which they must not retain.
+//
+// A shard is unloaded without notice: the runtime fails its pending requests and runs
+// none of its callbacks afterwards.
+type Shard interface {
+	// Replay applies a record: first those of the log, which may be compacted, then the
+	// shard's own as soon as the operation that wrote them returns. A record of the log
+	// that causes an error is logged and skipped.
+	Replay(Entry) error
+	// Start is called once, when the whole log is committed and replayed, before any
+	// of the methods below.
+	Start(image metadata.Image, at Moment, fx *Effects)
+	// Handle serves a request. The shard replies to the caller exactly once, in this
+	// operation or a later one.
+	Handle(caller wire.Caller, r *wire.Request, at Moment, fx *Effects)
+	// SetImage reports a change of the cluster's metadata.
+	SetImage(image metadata.Image, d metadata.Delta, at Moment, fx *Effects)
+	// NextWake returns when Wake is due, or clock.Never.
+	NextWake() clock.Instant
+	// Wake runs the timers that are due.
+	Wake(at Moment, fx *Effects)
+}
+
+// Moment is the time of an event.
+type Moment struct {
+	Now  clock.Instant
+	Wall record.Timestamp
+	// WallUnverified means that Wall is this node's own clock, not cluster time.
+	// Nothing should expire by it.
+	WallUnverified bool
+}
+
+// Record is a record of the coordinator's topic. A nil Value is a tombstone.
+type Record struct{ Key, Value []byte }
+
+// Entry is a record with the attributes of its batch.
+type Entry struct {
+	Record
+	Offset    record.Offset
+	Timestamp record.Timestamp
+	// Txn is nil unless the batch is transactional.
+	Txn *Txn
+}
+
+// Txn identifies the transaction that a batch belongs to.
+type Txn struct {
+	ProducerID    record.ProducerID
+	ProducerEpoch record.ProducerEpoch
+	// Control means that the batch's record is the marker that ends the transaction.
+	Control bool
+}
+
+// Operation is a callback that runs like a method of the shard.
+type Operation func(at Moment, fx *Effects)
+
+// Effects is the result of one operation of a shard.
+type Effects struct {
+	Writes []Write
+	// Replies are sent once every write of the shard so far has committed.
+	Replies []wire.Reply
+	// Calls do not wait for writes. Make a call that depends on one from Write.Committed.
+	Calls []Call
+	// Then are run in order, each after the writes before it have been replayed.
+	Then  []Operation
+	Lines []Line
+}
+
+// Write is one batch, which is appended atomically.
+type Write struct {
+	Records []Record
+	// Txn makes the batch transactional, or a marker.
+	Txn *Txn
+	// Committed, if set, runs once this and all earlier writes have committed.
+	Committed Operation
+}
+
+// Call is a request to a broker, which may be this one. The runtime does not retry it.
+type Call struct {
+	To      metadata.NodeID
+	Request kmsg.Request
+	// Batcher, if set, lets the runtime combine the call with others of the same API.
+	Batcher Batcher
+	// Done receives either the response or an error.
+	Done func(resp kmsg.Response, err error, at Moment, fx *Effects)
+}
+
+// Line is a log line.
+type Line struct {
+	Level slog.Level
+	Text  string
+	Attrs []slog.Attr
+}
+
+// Reply adds a response.
+func (fx *Effects) Reply(caller wire.Caller, resp kmsg.Response) {
+	fx.Replies = append(fx.Replies, wire.Reply{Caller: caller, Response: wire.Response{Body: resp}})
+}
+
+// Log adds a log line.
+func (fx *Effects) Log(level slog.Level, text string, attrs ...slog.Attr) {
+	fx.Lines = append(fx.Lines, Line{level, text, attrs})
+}

@@ -1,0 +1,166 @@
+package coordination
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Append asks for a batch to be appended to a local partition with acks=all.
+type Append struct {
+	Seq   uint64
+	Index int32
+	Batch record.Batch
+}
+
+// pendingWrite is an append in flight and the responses deferred until it commits.
+type pendingWrite struct {
+	seq       uint64
+	deadline  clock.Instant
+	timedOut  bool // further responses fail at once
+	done      bool // committed, but an earlier write has no result yet
+	replies   []wire.Reply
+	committed Operation
+}
+
+// heldReply is a response that waits for the lease.
+type heldReply struct {
+	reply    wire.Reply
+	deadline clock.Instant
+}
+
+// apply carries out the effects of the operation that has just run on p's shard.
+func (rt *Runtime) apply(p *partition, at Moment, out *Out) {
+	fx := rt.fx
+	rt.fx = Effects{}
+	out.Lines = append(out.Lines, fx.Lines...)
+	for _, w := range fx.Writes {
+		rt.write(p, w, at, out)
+	}
+	for _, c := range fx.Calls {
+		rt.calls.add(shardCall{c, p}, out)
+	}
+	for _, r := range fx.Replies {
+		switch {
+		case len(p.writes) > 0:
+			p.deferReply(r, out)
+		case at.Now < rt.lease:
+			p.reply(r, out)
+		default:
+			assert.Reached("coordinator: an answer waits for the lease")
+			p.held = append(p.held, heldReply{r, at.Now.Add(rt.cfg.Timeout)})
+		}
+	}
+	for _, op := range fx.Then {
+		op(at, &rt.fx)
+		rt.apply(p, at, out)
+	}
+	rt.schedule(p)
+}
+
+func (rt *Runtime) write(p *partition, w Write, at Moment, out *Out) {
+	b := record.NewBuilder()
+	for _, r := range w.Records {
+		err := p.shard.Replay(Entry{Record: r, Offset: p.end, Timestamp: at.Wall, Txn: w.Txn})
+		assert.That(err == nil, "coordinator: shard cannot replay its own record")
+		b.Append(at.Wall, r.Key, r.Value)
+		p.end++
+	}
+	var options record.Options
+	if t := w.Txn; t != nil {
+		options.Producer = &record.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch, BaseSequence: record.NoSequence}
+		options.Transactional, options.Control = true, t.Control
+	}
+	seq := rt.track(p)
+	p.writes = append(p.writes, &pendingWrite{seq: seq, deadline: at.Now.Add(rt.cfg.Timeout), committed: w.Committed})
+	out.Appends = append(out.Appends, Append{Seq: seq, Index: p.index, Batch: b.Build(options)})
+}
+
+// deferReply makes a response wait for the last write.
+func (p *partition) deferReply(r wire.Reply, out *Out) {
+	if w := p.writes[len(p.writes)-1]; w.timedOut {
+		p.fail(r.Caller.Seq, wire.ErrCoordinatorNotAvailable, out)
+	} else {
+		w.replies = append(w.replies, r)
+	}
+}
+
+// AppendDone takes the result of an Append. After an error the batch may still commit.
+func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
+	p := rt.untrack(seq)
+	if p == nil {
+		return
+	}
+	if err != nil {
+		assert.Reached("coordinator: an append failed")
+		rt.warn(p, out, "coordinator append failed; reloading the partition", err)
+		rt.unload(p, out)
+		rt.readLater(rt.lead(p.index, p.epoch), at)
+		return
+	}
+	p.writes[slices.IndexFunc(p.writes, func(w *pendingWrite) bool { return w.seq == seq })].done = true
+	for len(p.writes) > 0 && p.writes[0].done {
+		w := p.writes[0]
+		p.writes[0], p.writes = nil, p.writes[1:]
+		for _, r := range w.replies {
+			p.reply(r, out)
+		}
+		if w.committed != nil {
+			w.committed(at, &rt.fx)
+			rt.apply(p, at, out)
+		}
+	}
+}
+
+// Failed reports that a Read or an Append failed, whichever seq belongs to.
+func (rt *Runtime) Failed(seq uint64, err error, at Moment, out *Out) {
+	if p := rt.inFlight[seq]; p != nil && p.active {
+		rt.AppendDone(seq, err, at, out)
+	} else {
+		rt.ReadDone(seq, ReadResult{}, err, at, out)
+	}
+}
+
+// Lease sets the end of the broker's lease and sends the responses that waited for it.
+func (rt *Runtime) Lease(until clock.Instant, at Moment, out *Out) {
+	if rt.lease = until; at.Now >= until {
+		return
+	}
+	for p := range rt.partitions {
+		for _, h := range p.held {
+			p.reply(h.reply, out)
+		}
+		p.held = nil
+	}
+}
+
+func (p *partition) nextTimeout() clock.Instant {
+	next := clock.Never
+	if i := slices.IndexFunc(p.writes, func(w *pendingWrite) bool { return !w.timedOut }); i >= 0 {
+		next = p.writes[i].deadline
+	}
+	if len(p.held) > 0 {
+		next = min(next, p.held[0].deadline)
+	}
+	return next
+}
+
+// timeOut fails the responses that have waited too long.
+func (p *partition) timeOut(now clock.Instant, out *Out) {
+	for _, w := range p.writes {
+		if w.deadline <= now && !w.timedOut {
+			assert.Reached("coordinator: an append takes too long")
+			for _, r := range w.replies {
+				p.fail(r.Caller.Seq, wire.ErrCoordinatorNotAvailable, out)
+			}
+			w.timedOut, w.replies = true, nil
+		}
+	}
+	for len(p.held) > 0 && p.held[0].deadline <= now {
+		p.fail(p.held[0].reply.Caller.Seq, wire.ErrNotCoordinator, out)
+		p.held = p.held[1:]
+	}
+}
