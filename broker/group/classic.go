@@ -151,9 +151,9 @@ func (s *Shard) loadedClassic(at Moment, out *Out) {
 			s.emptiedAt(g, at)
 		}
 		if g.unled {
-			s.prepareRebalance(g, why{reason: "the group was one of the consumer protocol"}, at, out)
+			s.prepareRebalance(g, why{reason: "group downgraded from the consumer protocol"}, at, out)
 		} else if len(g.members) > s.cfg.MaxSize {
-			s.prepareRebalance(g, why{reason: "more members than group.max.size"}, at, out)
+			s.prepareRebalance(g, why{reason: "group exceeds group.max.size"}, at, out)
 		}
 		g.unaware = g.leader != nil && g.leader.instance != nil
 		s.lookForGrowth(g, at, out)
@@ -230,7 +230,7 @@ func (g *classic) first() *classicMember {
 
 // forget takes m out of everything but members and leader.
 func (g *classic) forget(m *classicMember) {
-	assert.That(!m.join.waits && !m.sync.waits, "group: a member that goes waits for an answer")
+	assert.That(!m.join.waits && !m.sync.waits, "group: removed member has a pending request")
 	delete(g.byID, m.id)
 	if !m.pending {
 		g.support(m.protocols, -1)
@@ -282,11 +282,11 @@ func (g *classic) check() {
 	waiting, owing, statics := 0, 0, 0
 	supported := map[string]int{}
 	for _, m := range g.members {
-		assert.That(g.byID[m.id] == m && !m.pending && !m.gone && m.group == g, "group: a member that is none")
-		assert.That(!m.join.waits || g.state == classicPreparing, "group: a member waits in JoinGroup and nobody joins")
-		assert.That(!m.sync.waits || g.state == classicCompleting && !m.owes, "group: a member waits in SyncGroup for nothing")
+		assert.That(g.byID[m.id] == m && !m.pending && !m.gone && m.group == g, "group: member is missing from the index")
+		assert.That(!m.join.waits || g.state == classicPreparing, "group: pending JoinGroup outside a rebalance")
+		assert.That(!m.sync.waits || g.state == classicCompleting && !m.owes, "group: pending SyncGroup outside CompletingRebalance")
 		assert.That(m.join.waits && !m.fresh || m.sync.waits || m.armed <= m.deadline && m.armed != clock.Never,
-			"group: a member that does not wait never expires")
+			"group: idle member has no session deadline")
 		for _, p := range m.protocols {
 			supported[p.Name]++
 		}
@@ -298,18 +298,18 @@ func (g *classic) check() {
 		}
 		if m.instance != nil {
 			statics++
-			assert.That(g.instances[*m.instance] == m, "group: a static member that its instance id does not lead to")
+			assert.That(g.instances[*m.instance] == m, "group: static member is missing from the instance index")
 		}
 	}
 	assert.That(g.waiting == waiting && g.owing == owing && len(g.instances) == statics && maps.Equal(g.supported, supported),
-		"group: members counted wrong")
-	assert.That(g.owing == 0 || g.state == classicCompleting || g.state == classicStable, "group: a SyncGroup is owed too soon")
-	assert.That((g.leader == nil) == (len(g.members) == 0), "group: a leader of nobody, or nobody leads")
-	assert.That(g.leader == nil || g.byID[g.leader.id] == g.leader, "group: the leader is no member")
-	assert.That(g.state != classicEmpty || len(g.members) == 0, "group: members of an empty group")
-	assert.That(g.state != classicStable && g.state != classicCompleting || len(g.members) > 0, "group: a generation of nobody")
-	assert.That(g.state != classicPreparing && g.owing == 0 || g.deadline != clock.Never, "group: a state that lasts for ever")
-	assert.That(g.deadline == clock.Never || g.armed <= g.deadline, "group: a state that lasts too long")
+		"group: inconsistent member counts")
+	assert.That(g.owing == 0 || g.state == classicCompleting || g.state == classicStable, "group: SyncGroup expected before the join phase ended")
+	assert.That((g.leader == nil) == (len(g.members) == 0), "group: leader and member list are inconsistent")
+	assert.That(g.leader == nil || g.byID[g.leader.id] == g.leader, "group: the leader is not a member")
+	assert.That(g.state != classicEmpty || len(g.members) == 0, "group: empty group has members")
+	assert.That(g.state != classicStable && g.state != classicCompleting || len(g.members) > 0, "group: generation has no members")
+	assert.That(g.state != classicPreparing && g.owing == 0 || g.deadline != clock.Never, "group: rebalance has no deadline")
+	assert.That(g.deadline == clock.Never || g.armed <= g.deadline, "group: rebalance outlived its deadline")
 }
 
 // settle is called at the end of whatever changed a group: one that nobody is in, and that

@@ -38,7 +38,7 @@ func (s *Shard) lookForGrowth(g *classic, at Moment, out *Out) {
 // outgrown has a group rebalance if nobody has a partition that it subscribes to.
 func (s *Shard) outgrown(g *classic, at Moment, out *Out) {
 	if g.state == classicStable && g.leavesOut(s.image) {
-		s.prepareRebalance(g, why{reason: "a topic has grown"}, at, out)
+		s.prepareRebalance(g, why{reason: "partitions added to a subscribed topic"}, at, out)
 	}
 }
 

@@ -61,7 +61,7 @@ func (s *Shard) wellFormed(a asks) error {
 		return wire.ErrInvalidGroupID
 	}
 	if session := time.Duration(a.SessionTimeoutMillis) * time.Millisecond; session < s.cfg.MinSession || session > s.cfg.MaxSession {
-		return fmt.Errorf("%w: %v, may be %v to %v", wire.ErrInvalidSession, session, s.cfg.MinSession, s.cfg.MaxSession)
+		return fmt.Errorf("%w: %v is outside the allowed range %v to %v", wire.ErrInvalidSession, session, s.cfg.MinSession, s.cfg.MaxSession)
 	}
 	instance := ""
 	if a.InstanceID != nil {
@@ -162,7 +162,7 @@ func (s *Shard) joinFirst(g *classic, m *classicMember, a asks, out *Out) {
 		g.grew = true
 	}
 	a.wait(m, out)
-	s.rebalanceOrComplete(g, a.why("member joins", m), a.at, out)
+	s.rebalanceOrComplete(g, a.why("member joined", m), a.at, out)
 }
 
 // joinAgain is about a member that joins the next generation, or asks again what its
@@ -172,12 +172,12 @@ func (s *Shard) joinAgain(g *classic, m *classicMember, a asks, out *Out) {
 	reason := ""
 	switch {
 	case g.state == classicPreparing:
-		reason = "member joins again"
+		reason = "member rejoined"
 	case !same:
-		reason = "member has other protocols or another subscription"
+		reason = "member changed its protocols or subscription"
 	case g.state == classicStable && m == g.leader:
 		// It may want to give out what there is anew, which only it knows of.
-		reason = "leader joins again"
+		reason = "leader rejoined"
 	default:
 		g.join(m, a.from, false, out)
 		return

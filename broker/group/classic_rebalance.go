@@ -44,7 +44,7 @@ func cut(said *string) string {
 
 func (w why) attrs() (attrs []slog.Attr) {
 	if w.said != "" {
-		attrs = append(attrs, slog.String("said", w.said))
+		attrs = append(attrs, slog.String("client_reason", w.said))
 	}
 	if m := w.who; m != nil {
 		attrs = append(attrs, slog.String("member", m.id), slog.String("client", m.client), slog.String("host", m.host))
@@ -87,7 +87,7 @@ func (s *Shard) prepareRebalance(g *classic, w why, at Moment, out *Out) {
 			s.touch(m, at)
 		}
 	}
-	g.log(out, slog.LevelInfo, "group rebalances", append([]slog.Attr{
+	g.log(out, slog.LevelInfo, "rebalancing group", append([]slog.Attr{
 		slog.String("reason", w.reason), slog.String("state", g.state.String()), slog.Int("generation", int(g.generation)),
 	}, w.attrs()...)...)
 	g.keep(w, at)
@@ -112,7 +112,7 @@ func (s *Shard) completeJoin(g *classic, at Moment, out *Out) {
 	g.deadline = clock.Never
 	late := g.removeAll(func(m *classicMember) bool { return !m.join.waits && m.instance == nil })
 	if len(late) > 0 {
-		g.log(out, slog.LevelInfo, "members did not join in time", slog.Int("members", len(late)), slog.String("member", late[0].id))
+		g.log(out, slog.LevelInfo, "removing members that did not rejoin within the rebalance timeout", slog.Int("members", len(late)), slog.String("member", late[0].id))
 	}
 	if len(g.members) == 0 {
 		g.generation++
@@ -133,7 +133,7 @@ func (s *Shard) completeJoin(g *classic, at Moment, out *Out) {
 	g.protocol = g.choose()
 	g.learnTopics()
 	g.transition(classicCompleting, at)
-	g.log(out, slog.LevelInfo, "group has a new generation", slog.Int("generation", int(g.generation)),
+	g.log(out, slog.LevelInfo, "group generation started", slog.Int("generation", int(g.generation)),
 		slog.Int("members", len(g.members)), slog.String("protocol", g.protocol), slog.String("leader", g.leader.id))
 	for _, m := range g.members {
 		if m.join.waits {
@@ -166,10 +166,10 @@ func (g *classic) lead() bool {
 // expireSync takes those out who have not sent SyncGroup in time.
 func (s *Shard) expireSync(g *classic, at Moment, out *Out) {
 	late := g.removeAll(func(m *classicMember) bool { return m.owes })
-	assert.That(len(late) > 0, "group: members are waited for that have all sent SyncGroup")
-	w := why{reason: "members sent no SyncGroup in time"}
+	assert.That(len(late) > 0, "group: sync deadline without a pending member")
+	w := why{reason: "members timed out before SyncGroup"}
 	if len(late) == 1 {
-		w = why{reason: "member sent no SyncGroup in time", who: late[0]}
+		w = why{reason: "member timed out before SyncGroup", who: late[0]}
 	}
 	s.prepareRebalance(g, w, at, out)
 }

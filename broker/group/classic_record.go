@@ -158,7 +158,7 @@ func decodeClassic(id string, value []byte) (*classic, error) {
 			return nil, fmt.Errorf("%w: classic group: %w", errMalformed, wire.ErrInvalidName)
 		}
 		if g.byID[m.id] != nil || m.instance != nil && g.instances[*m.instance] != nil {
-			return nil, fmt.Errorf("%w: classic group with a member twice", errMalformed)
+			return nil, fmt.Errorf("%w: classic group has a duplicate member", errMalformed)
 		}
 		g.add(m)
 		if m.instance != nil {
@@ -195,7 +195,7 @@ func (g *classic) agrees(value []byte) {
 	assert.That(err == nil, "group: a classic group's own record is malformed")
 	assert.That(g.state == h.state && g.generation == h.generation && g.protocolType == h.protocolType && g.protocol == h.protocol,
 		"group: a classic group is not what its record says")
-	assert.That(len(g.members) == len(h.members), "group: other members than the record says")
+	assert.That(len(g.members) == len(h.members), "group: members differ from the record")
 	for i, m := range g.members {
 		n := h.members[i]
 		assert.That(m.id == n.id && (m == g.leader) == (n == h.leader) && bytes.Equal(m.assignment, n.assignment) &&

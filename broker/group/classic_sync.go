@@ -100,13 +100,13 @@ func (s *Shard) assign(g *classic, body *kmsg.SyncGroupRequest, at Moment, out *
 	}
 	r := g.record()
 	if r.bytesInBatch() > s.cfg.MaxRecordBytes {
-		g.log(out, slog.LevelError, "assignments of a group do not fit a record", slog.Int("bytes", len(r.Value)), slog.Int("max_bytes", s.cfg.MaxRecordBytes))
+		g.log(out, slog.LevelError, "group metadata exceeds the maximum record size", slog.Int("bytes", len(r.Value)), slog.Int("max_bytes", s.cfg.MaxRecordBytes))
 		for _, m := range g.members {
 			if m.answerSync(wire.ErrUnknown, out) {
 				s.touch(m, at)
 			}
 		}
-		s.prepareRebalance(g, why{reason: "assignments do not fit a record"}, at, out)
+		s.prepareRebalance(g, why{reason: "group metadata too large"}, at, out)
 		return
 	}
 	g.append(r, out)

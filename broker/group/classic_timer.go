@@ -43,14 +43,14 @@ func (m *classicMember) due(s *Shard, at Moment, out *Out) {
 	}
 	g := m.group
 	if m.pending {
-		g.log(out, slog.LevelDebug, "a member id expired that nobody joined with", slog.String("member", m.id))
+		g.log(out, slog.LevelDebug, "pending member id expired", slog.String("member", m.id))
 		g.remove(m)
 		if g.state == classicPreparing {
 			s.maybeComplete(g, at, out)
 		}
 	} else {
 		s.drop(m, out)
-		s.dropped(g, why{reason: "session of a member expired", who: m}, at, out)
+		s.dropped(g, why{reason: "member session expired", who: m}, at, out)
 	}
 	s.settle(g)
 }

@@ -304,8 +304,8 @@ func (g *consumer) check() {
 	for i, m := range g.members {
 		assert.That(g.byID[m.id] == m && (i == 0 || g.members[i-1].id < m.id), "group: members out of order")
 		assert.That(m.epoch <= g.target || m.epoch <= 0, "group: a member is ahead of the target assignment")
-		assert.That(m.state == memberUnrevoked || len(m.revoking) == 0, "group: a member has to give up partitions and does not know")
-		assert.That(m.sub != nil && g.subs[subscriptionKey(m.names, m.regex)] == m.sub, "group: a subscription of nobody")
+		assert.That(m.state == memberUnrevoked || len(m.revoking) == 0, "group: member state disagrees with its pending revocations")
+		assert.That(m.sub != nil && g.subs[subscriptionKey(m.names, m.regex)] == m.sub, "group: subscription has no members")
 		for _, h := range []holding{m.assigned, m.revoking} {
 			h.each(func(p partition) bool {
 				assert.That(owners[p] == "", "group: two members have one partition")
@@ -320,14 +320,14 @@ func (g *consumer) check() {
 			regexes++
 		}
 		if m.instance != nil {
-			assert.That(g.instances[*m.instance] == m.id, "group: a static member that its instance id does not lead to")
+			assert.That(g.instances[*m.instance] == m.id, "group: static member is missing from the instance index")
 		}
 	}
-	assert.That(maps.Equal(owners, g.owners), "group: owners of partitions that they do not have")
-	assert.That(len(g.byID) == len(g.members) && classics == g.classics, "group: members counted wrong")
+	assert.That(maps.Equal(owners, g.owners), "group: owner index has stale entries")
+	assert.That(len(g.byID) == len(g.members) && classics == g.classics, "group: inconsistent member counts")
 	assert.That(g.target <= g.epoch, "group: a target assignment ahead of its group")
 	for _, n := range g.regexes { //pawl:unordered a sum
 		regexes -= n
 	}
-	assert.That(regexes == 0, "group: expressions counted wrong")
+	assert.That(regexes == 0, "group: inconsistent regex counts")
 }

@@ -36,9 +36,9 @@ func (s *Shard) upgrade(k *classic, at Moment, out *Out) (*consumer, error) {
 	case !s.migrates("upgrade"):
 		return nil, refuse("online upgrades are disabled")
 	case k.protocolType != consumerType:
-		return nil, refuse("its members are no consumers")
+		return nil, refuse("its protocol type is not consumer")
 	case len(k.members) > s.cfg.ConsumerMaxSize:
-		return nil, refuse("it is too large")
+		return nil, refuse("its metadata is too large to upgrade")
 	}
 	g := newConsumer(k.id)
 	records := []Record{{Key: encodeClassicKey(k.id)}}
@@ -139,7 +139,7 @@ func (s *Shard) hasUpgraded(k *classic, g *consumer, at Moment, out *Out) {
 		k.rebalances = keep(k.rebalances, r)
 	}
 	g.rebalances = k.rebalances
-	g.log(out, slog.LevelInfo, "classic group becomes a consumer group", slog.Int("members", len(g.members)), slog.Int("generation", int(k.generation)))
+	g.log(out, slog.LevelInfo, "upgrading classic group to the consumer protocol", slog.Int("members", len(g.members)), slog.Int("generation", int(k.generation)))
 }
 
 // readSubscription is what a classic consumer subscribes to: the same in all its protocols.
@@ -181,10 +181,10 @@ func (o onlyClassics) due(s *Shard, at Moment, out *Out) {
 			s.dropClassic(g.id)
 		}
 		out.Records = out.Records[:from]
-		g.log(out, slog.LevelError, "consumer group cannot become a classic one")
+		g.log(out, slog.LevelError, "cannot downgrade consumer group to the classic protocol")
 		return
 	}
-	g.log(out, slog.LevelInfo, "consumer group becomes a classic one", slog.Int("members", len(g.members)))
+	g.log(out, slog.LevelInfo, "downgrading consumer group to the classic protocol", slog.Int("members", len(g.members)))
 	clear(g.sessions) // an expiry later in this Wake would write records after the tombstones
 	k.rebalances = g.rebalances
 	s.prepareRebalance(k, why{reason: "the last member of the consumer protocol left"}, at, out)
@@ -472,7 +472,7 @@ func (s *Shard) leaveConsumer(g *consumer, members []kmsg.LeaveGroupRequestMembe
 			continue
 		}
 		answers[i].MemberID = m.id
-		g.log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("said", cut(l.Reason)))
+		g.log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("client_reason", cut(l.Reason)))
 		gone = append(gone, m)
 		g.keep("member left", l.Reason, m, at)
 	}

@@ -119,7 +119,7 @@ func (s *Shard) mayCommitConsumer(group, member string, epoch int32, at Moment) 
 	case m.classic != nil:
 		return wire.ErrIllegalGeneration
 	}
-	return fmt.Errorf("%w: %d, the member is at %d", wire.ErrStaleMemberEpoch, epoch, m.epoch)
+	return fmt.Errorf("%w: got %d, current member epoch is %d", wire.ErrStaleMemberEpoch, epoch, m.epoch)
 }
 
 // mayCommitOlder reports whether a member may commit the offset of a partition although the

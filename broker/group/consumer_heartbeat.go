@@ -77,17 +77,17 @@ func (s *Shard) valid(r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest)
 	case body.MemberEpoch < epochStaticLeaves:
 		return invalid(fmt.Sprintf("member epoch %d is below -2", body.MemberEpoch))
 	case body.MemberEpoch == epochStaticLeaves && body.InstanceID == nil:
-		return invalid("a static member names its instance id")
+		return invalid("InstanceId is required for a static member")
 	case body.MemberEpoch != 0:
 	case body.RebalanceTimeoutMillis == -1:
-		return invalid("a member that joins names its rebalance timeout")
+		return invalid("RebalanceTimeoutMs is required when joining")
 	case body.Topics == nil || len(body.Topics) > 0:
-		return invalid("a member that joins has no partitions: TopicPartitions is to be empty")
+		return invalid("TopicPartitions must be empty when joining")
 	case body.SubscribedTopicNames == nil && body.SubscribedTopicRegex == nil:
-		return invalid("a member that joins subscribes: SubscribedTopicNames or SubscribedTopicRegex is needed")
+		return invalid("SubscribedTopicNames or SubscribedTopicRegex is required when joining")
 	}
 	if a := body.ServerAssignor; a != nil && !s.offers(*a) {
-		return fmt.Errorf("%w: %s; there are %s", wire.ErrUnsupportedAssignor, *a, strings.Join(s.cfg.ConsumerAssignors, ", "))
+		return fmt.Errorf("%w: %s; supported assignors: %s", wire.ErrUnsupportedAssignor, *a, strings.Join(s.cfg.ConsumerAssignors, ", "))
 	}
 	regex := ""
 	if body.SubscribedTopicRegex != nil {
@@ -133,7 +133,7 @@ func (s *Shard) consumerHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeart
 		if m := g.byID[t.m.id]; m != nil {
 			s.attend(g.session(m.id), s.sessionOf(m), at) // it is alive, and no better off if it is thrown out
 		}
-		g.log(out, slog.LevelError, "what changes in a group does not fit a batch", slog.Int("records", len(out.Records)), slog.Int("max_bytes", s.cfg.MaxRecordBytes))
+		g.log(out, slog.LevelError, "group update exceeds the maximum batch size", slog.Int("records", len(out.Records)), slog.Int("max_bytes", s.cfg.MaxRecordBytes))
 		return wire.ErrUnknown
 	}
 	t.rebalanced()
@@ -297,7 +297,7 @@ func (s *Shard) consumerLeave(body *kmsg.ConsumerGroupHeartbeatRequest, at Momen
 		}
 		out.Records = append(out.Records, consumerOf{currentKey, g.id, m.id}.record(away.encodeCurrent()))
 		s.expectConsumer(g, &away, at)
-		g.log(out, slog.LevelInfo, "static member left for a while", slog.String("member", m.id), slog.String("instance", m.instanceID()))
+		g.log(out, slog.LevelInfo, "static member left temporarily", slog.String("member", m.id), slog.String("instance", m.instanceID()))
 	default:
 		g.log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("client", m.client), slog.String("host", m.host))
 		g.keep("member left", nil, m, at)

@@ -13,7 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// TestConsumerRecordsAreKafkas: the bytes, worked out by hand from Kafka's schemas.
+// TestConsumerRecordsAreKafkas compares records with model-derived encodings of Kafka's schemas.
 func TestConsumerRecordsAreKafkas(t *testing.T) {
 	id := metadata.TopicID{15: 9}
 	instance := "i"

@@ -116,10 +116,10 @@ func (g *consumer) learnMember(k consumerOf, value []byte) (err error) {
 	case err != nil:
 		return err
 	case m.state < memberStable || m.state > memberUnreleased:
-		return fmt.Errorf("%w: a member in state %d", errUnknownKey, m.state)
+		return fmt.Errorf("%w: member state %d", errUnknownKey, m.state)
 	case g.loading: // compaction may have removed the record that released a partition
 	case !g.mayHave(m.assigned, m.id) || !g.mayHave(m.revoking, m.id):
-		return fmt.Errorf("%w: a member of %s has a partition of another", errMalformed, g.id)
+		return fmt.Errorf("%w: group %s assigns a partition to two members", errMalformed, g.id)
 	}
 	g.put(old, m)
 	return nil

@@ -135,13 +135,13 @@ func (s *Shard) expire(g *consumer, at Moment, out *Out) {
 func (x *session) reason(at Moment) string {
 	switch {
 	case at.Now >= x.until:
-		return "session of a member expired"
+		return "member session expired"
 	case at.Now >= x.revoke:
-		return "a member did not give up partitions in time"
+		return "member did not revoke partitions within the rebalance timeout"
 	case at.Now >= x.join:
-		return "a member did not join in time"
+		return "member did not rejoin within the rebalance timeout"
 	}
-	return "a member did not ask for its assignment in time"
+	return "member timed out before SyncGroup"
 }
 
 // topicsChanged has groups look, at their members' next heartbeat, whether the topics that

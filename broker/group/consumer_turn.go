@@ -158,13 +158,13 @@ func (t *turn) subscription() (bump bool, err error) {
 	}
 	switch {
 	case t.before == nil:
-		t.reason, t.cause = "member joins", &t.m
+		t.reason, t.cause = "member joined", &t.m
 	case bump:
-		t.reason, t.cause = "member subscribes to something else", &t.m
+		t.reason, t.cause = "member changed its subscription", &t.m
 	}
 	if t.rematch() {
 		bump = true
-		t.reason = cmp.Or(t.reason, "other topics match an expression")
+		t.reason = cmp.Or(t.reason, "topics matching a subscribed regex changed")
 	}
 	return bump, nil
 }
@@ -179,9 +179,9 @@ func (t *turn) bump(must bool) {
 		return
 	}
 	if must || t.epoch == t.target { // or else nobody has seen a target of the epoch yet
-		assert.That(t.epoch < 1<<31-1, "group: no epoch is left")
+		assert.That(t.epoch < 1<<31-1, "group: group epoch overflow")
 		t.epoch++
-		t.reason = cmp.Or(t.reason, "topics have come, gone or grown")
+		t.reason = cmp.Or(t.reason, "subscribed topic metadata changed")
 	}
 	t.add(consumerOf{kind: groupKey, group: t.g.id}.record(groupValue{t.epoch, hash}.encode()))
 }
@@ -231,7 +231,7 @@ func (t *turn) assign() {
 	}
 	t.target = t.epoch
 	t.add(consumerOf{kind: targetEpochKey, group: g.id}.record(encodeEpochValue(t.target)))
-	g.log(t.out, slog.LevelInfo, "group rebalances", slog.Int("epoch", int(t.epoch)), slog.Int("members", len(topics.members)),
+	g.log(t.out, slog.LevelInfo, "rebalancing group", slog.Int("epoch", int(t.epoch)), slog.Int("members", len(topics.members)),
 		slog.String("assignor", name), slog.String("member", t.m.id))
 }
 
@@ -290,7 +290,7 @@ func (t *turn) reconcile(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, told b
 		return true
 	})
 	if assert.Slow && t.m.state != memberStable {
-		assert.That(t.m.epoch >= had.epoch, "group: a member's epoch goes back")
+		assert.That(t.m.epoch >= had.epoch, "group: member epoch decreased")
 	}
 }
 

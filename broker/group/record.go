@@ -21,7 +21,7 @@ const (
 )
 
 var (
-	errUnknownKey = errors.New("record of an unknown kind")
+	errUnknownKey = errors.New("unknown record type or version")
 	errMalformed  = errors.New("malformed record")
 )
 

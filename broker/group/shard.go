@@ -1,14 +1,11 @@
-// Package group decides about consumer groups and their committed offsets: those of
-// one partition of __consumer_offsets, which are a Shard. It waits for nothing and
-// writes nothing: it fills an Out with the records that are to be appended and with
-// answers, and whoever runs it (package coordinator) keeps the answers back until the
-// records are committed.
+// Package group is the state machine of the group coordinator. A Shard holds the classic
+// groups, consumer groups (KIP-848) and committed offsets of one partition of
+// __consumer_offsets. It does no I/O: it fills an Out with records and responses, and the
+// coordinator runtime defers the responses until the records commit.
 //
-// What must survive is changed by Replay alone, from records: those of the log when
-// the shard is loaded, and its own as soon as they are decided. So a live shard is what
-// a replay of its log would make, which the simulator compares. What need not survive,
-// such as who is just joining, is changed as it happens and lost with the coordinator:
-// members come again.
+// Only replay changes durable state, so a live shard equals a replay of its log, which the
+// simulator checks. Transient state, such as pending joins and session deadlines, is lost
+// when the coordinator moves, and the members rejoin.
 package group
 
 import (

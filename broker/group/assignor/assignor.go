@@ -1,7 +1,5 @@
-// Package assignor says which member of a group is to have which partitions. It is
-// pure: the same group always gets the same answer.
-//
-// Sources: KIP-848. Racks play no role, as in Kafka since 4.0 (KIP-1101 gave up on them).
+// Package assignor implements the server-side partition assignors of KIP-848, uniform and
+// range. They are deterministic and ignore racks.
 package assignor
 
 import (
