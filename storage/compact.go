@@ -14,8 +14,9 @@ import (
 type CompactionPlan struct {
 	View View
 	// Limit bounds the pass to the sealed segments that end at or below it. Their
-	// records must be committed.
-	Limit record.Offset
+	// records must be below the last stable offset.
+	Limit   record.Offset
+	Aborted AbortIndex
 	// PurgeLimit is the offset below which expired tombstones may be removed.
 	PurgeLimit record.Offset
 	Now        record.Timestamp
@@ -182,7 +183,7 @@ func (p *pass) advance() {
 }
 
 // read passes the next buffer of the current input to f, batch by batch.
-func (p *pass) read(f func(record.Batch) error) error {
+func (p *pass) read(f func(b record.Batch, aborted bool) error) error {
 	if !p.scanner.isOpen() {
 		p.scanner.open(p.plan.View.s.part(p.next))
 	}
@@ -191,10 +192,18 @@ func (p *pass) read(f func(record.Batch) error) error {
 		return unreadable(err)
 	}
 	p.progress.ReadBytes += int64(len(buf))
+	var filter abortFilter
+	from, to, err := p.scanner.bounds()
+	if err == nil {
+		filter.upcoming, err = p.plan.View.Aborted(p.plan.Aborted, from, to)
+	}
+	if err != nil {
+		return unreadable(err)
+	}
 	for len(buf) > 0 && err == nil {
 		var b record.Batch
 		if b, buf, err = record.Peek(buf); err == nil {
-			err = f(b)
+			err = f(b, filter.aborted(b))
 		}
 	}
 	return err
@@ -216,7 +225,7 @@ func (p *pass) index() error {
 		p.scanner.close()
 		return nil
 	}
-	err := p.read(func(b record.Batch) error { return unreadable(p.cleaner.Index(b)) })
+	err := p.read(func(b record.Batch, aborted bool) error { return unreadable(p.cleaner.Index(b, aborted)) })
 	if err == nil && p.scanner.done() {
 		p.advance()
 	}
@@ -234,8 +243,8 @@ func (p *pass) rewrite() error {
 		}
 		p.output = p.store.newSegmentWriter(in, p.buffer, p.plan.BufferBytes, &p.progress.WrittenBytes)
 	}
-	err := p.read(func(b record.Batch) error {
-		kept, err := p.cleaner.Filter(b)
+	err := p.read(func(b record.Batch, aborted bool) error {
+		kept, err := p.cleaner.Filter(b, aborted)
 		if err != nil {
 			return unreadable(err)
 		}

@@ -9,9 +9,10 @@ import "github.com/pawlbroker/pawl/storage/record"
 // Invariant: Purged is at most Clean and at most the log end. Clean and Reach
 // exceed the log end while a follower is copying a compacted log.
 type Compaction struct {
-	// Clean is the offset below which no record supersedes a record of this log.
+	// Clean is the offset below which no record supersedes a record of this log,
+	// and no data batch is transactional.
 	Clean record.Offset
-	// Purged is the offset below which expired tombstones may have been removed.
+	// Purged is the offset below which expired tombstones and markers may be missing.
 	Purged record.Offset
 	// Reach is the offset below which records may have caused removals. Truncating
 	// below it loses keys whose older values are gone.

@@ -356,6 +356,15 @@ func (w *walker) batch() (record.Batch, error) {
 	return record.Batch(b), err
 }
 
+// marker is batch with a checksum test, because a transaction's outcome depends on it.
+func (w *walker) marker() (record.Batch, error) {
+	b, err := w.batch()
+	if err == nil {
+		_, _, err = record.Cut(b)
+	}
+	return b, err
+}
+
 func (w *walker) bytes(n int64) ([]byte, error) {
 	if off := w.pos - w.at; off >= 0 && off+n <= int64(len(w.buf)) {
 		return w.buf[off : off+n : off+n], nil

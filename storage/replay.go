@@ -191,6 +191,11 @@ func (l *replayed) growExtent(rec logRecord) error {
 			break
 		}
 		headers = crc32.Update(headers, castagnoli, h)
+		if h.Control() {
+			if h, err = w.marker(); err != nil {
+				break
+			}
+		}
 		l.addHeader(h, size)
 		w.pos += size
 	}

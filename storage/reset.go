@@ -1,9 +1,6 @@
 package storage
 
 import (
-	"errors"
-	"slices"
-
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -67,37 +64,4 @@ func (l *replayed) pass(rec logRecord) {
 		v.generation = g
 		l.view = &v
 	}
-}
-
-// Since is what a log's producer state can be made of: the last snapshot that
-// belongs to it, and of the batches behind the last few of each producer, in
-// order. It reads them, as far back as the log goes if there is no snapshot.
-func (s *Store) Since(id LogID, few int) (snapshot []byte, after []BatchInfo, err error) {
-	if err := s.usable(); err != nil {
-		return nil, nil, err
-	}
-	l := s.logs[id]
-	if l == nil {
-		return nil, nil, nil
-	}
-	last := map[record.ProducerID][]BatchInfo{}
-	err = View{l.view}.Batches(max(l.upTo, l.view.start), func(b BatchInfo) bool {
-		if b.ProducerID == record.NoProducer {
-			return true
-		}
-		bs := last[b.ProducerID]
-		if len(bs) == few {
-			bs = bs[:copy(bs, bs[1:])]
-		}
-		last[b.ProducerID] = append(bs, b)
-		return true
-	})
-	if err = unread(err); err != nil && !errors.As(err, new(*DamageError)) && !errors.Is(err, ErrUnread) {
-		return nil, nil, s.fail(err)
-	}
-	for _, bs := range last {
-		after = append(after, bs...)
-	}
-	slices.SortFunc(after, func(a, b BatchInfo) int { return cmp(int64(a.BaseOffset), int64(b.BaseOffset)) })
-	return l.snapshot, after, err
 }

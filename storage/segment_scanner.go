@@ -1,6 +1,10 @@
 package storage
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
 
 // A segmentScanner reads a segment from start to end in large pieces. It verifies
 // every byte, also those this process wrote: compaction computes new checksums,
@@ -16,6 +20,15 @@ func (s *segmentScanner) open(p part)  { s.index, s.next = p.reader(), 0 }
 func (s *segmentScanner) close()       { s.index = nil }
 func (s *segmentScanner) isOpen() bool { return s.index != nil }
 func (s *segmentScanner) done() bool   { return s.next == s.index.total() }
+
+// bounds returns the offset range of the last read.
+func (s *segmentScanner) bounds() (from, to record.Offset, err error) {
+	if s.done() {
+		return s.runs[0].first, s.index.next, nil
+	}
+	e, err := s.index.entry(s.next)
+	return s.runs[0].first, e.first, s.index.unlessGone(err)
+}
 
 // read returns about maxBytes of whole batches, which are valid until the next call.
 func (s *segmentScanner) read(maxBytes int64) ([]byte, error) {

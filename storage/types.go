@@ -126,7 +126,7 @@ type RecoveredLog struct {
 	Unread   bool         // because the disk did not give it: the next Open may find it whole
 }
 
-// BatchInfo is the part of a batch's header that producer state is made of.
+// BatchInfo is the part of a batch that producer state is made of.
 type BatchInfo struct {
 	BaseOffset    record.Offset
 	LastOffset    record.Offset
@@ -135,6 +135,10 @@ type BatchInfo struct {
 	BaseSequence  record.Sequence
 	MaxTimestamp  record.Timestamp
 	Attributes    int16
+
+	Transactional bool
+	IsMarker      bool
+	Marker        record.Marker
 }
 
 // Snapshot is opaque state that belongs to a log at its end, kept by the next

@@ -208,15 +208,17 @@ func (v View) Batches(from record.Offset, f func(BatchInfo) bool) error {
 }
 
 func infoOf(b record.Batch) BatchInfo {
+	m, isMarker := b.Marker()
 	return BatchInfo{
 		BaseOffset: b.BaseOffset(), LastOffset: b.LastOffset(),
 		ProducerID: b.ProducerID(), ProducerEpoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence(),
 		MaxTimestamp: b.MaxTimestamp(), Attributes: b.Attributes(),
+		Transactional: b.Transactional(), IsMarker: isMarker, Marker: m,
 	}
 }
 
 // each calls f with every batch from the one that holds from on, until it says
-// false. Batches are headers only unless whole, and good until f returns.
+// false. Data batches are headers only unless whole, and valid until f returns.
 func (s *snapshot) each(from record.Offset, whole bool, f func(record.Batch) (bool, error)) error {
 	if s.damage != nil {
 		return s.damage
@@ -255,7 +257,9 @@ func (p part) each(from record.Offset, whole bool, f func(record.Batch) (bool, e
 		}
 		for w.end = e.end(); w.pos < w.end; {
 			h, size, err := w.header()
-			if err == nil && whole && h.NextOffset() > from {
+			if err == nil && h.Control() {
+				h, err = w.marker()
+			} else if err == nil && whole && h.NextOffset() > from {
 				h, err = w.batch()
 			}
 			if err != nil {

@@ -59,9 +59,10 @@ type (
 	// result says what producer state can be made of, with so many batches of each
 	// producer; that may take a while.
 	Truncate struct {
-		Log    storage.LogID
-		End    record.Offset
-		Replay int
+		Log       storage.LogID
+		End       record.Offset
+		Replay    int
+		Committed record.Offset // the high watermark; see storage.Store.ProducerHistory
 	}
 
 	// Reset drops everything of a log, damage included, and lets it begin anew at
@@ -98,6 +99,9 @@ type (
 		From     record.Offset
 		Limit    record.Offset // exclusive
 		MaxBytes int64
+		// Consumer selects View.ReadForConsumer. Aborted is set for read_committed.
+		Consumer bool
+		Aborted  *storage.AbortIndex
 	}
 
 	// Lookup finds the first record, below Limit, whose timestamp is at least
@@ -193,6 +197,7 @@ type Result struct {
 	Snapshot   []byte                     // Truncate with Replay: what a checkpoint was given for the log
 	After      []storage.BatchInfo        // Truncate with Replay: batches behind what Snapshot covers
 	Region     storage.Region             // Read
+	Aborted    []storage.AbortedTxn       // Read
 	Found      storage.TimestampOffset    // Lookup; Offset is -1 if there is none
 	Records    []codec.Entry              // Load
 	TxnBatches []TxnBatch                 // Load: the transactional batches, in order

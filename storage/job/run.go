@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -161,7 +162,7 @@ func runOne(h *Holder, j Job) Result {
 		r.Recovered, r.Err = h.open(j.Now)
 	case Truncate:
 		if r.View, r.Err = st.Truncate(j.Log, j.End); r.Err == nil && j.Replay > 0 {
-			r.Snapshot, r.After, r.Err = st.Since(j.Log, j.Replay)
+			r.Snapshot, r.After, r.Err = st.ProducerHistory(j.Log, j.Replay, j.Committed)
 		}
 	case Reset:
 		r.View, r.Err = st.Reset(j.Log, j.Start)
@@ -183,7 +184,7 @@ func runOne(h *Holder, j Job) Result {
 	case FinishCheckpoint:
 		r.Err = st.FinishCheckpoint()
 	case Read:
-		r.Region, r.Err = j.View.Read(j.From, j.Limit, j.MaxBytes)
+		r.Region, r.Aborted, r.Err = j.run()
 	case Lookup:
 		r.Found, r.Err = j.run()
 	case Load:
@@ -196,6 +197,14 @@ func runOne(h *Holder, j Job) Result {
 		r.Err = fmt.Errorf("job %s: unknown kind", j)
 	}
 	return r
+}
+
+func (j Read) run() (storage.Region, []storage.AbortedTxn, error) {
+	if j.Consumer {
+		return j.View.ReadForConsumer(j.From, j.Limit, j.MaxBytes, *cmp.Or(j.Aborted, &storage.AbortIndex{}))
+	}
+	region, err := j.View.Read(j.From, j.Limit, j.MaxBytes)
+	return region, nil, err
 }
 
 func (j Lookup) run() (storage.TimestampOffset, error) {

@@ -5,6 +5,10 @@
 // latest offset of each key, until its memory is full. Filter is then given the
 // log from its start and removes what those records supersede.
 //
+// Compaction also applies the outcome of transactions: it removes aborted records and
+// clears the transactional flag of committed ones. Their markers then mean nothing to
+// a new reader, and expire like tombstones.
+//
 // Sources: KIP-58 (minimum lag), KIP-354 (maximum lag), KIP-534 (delete horizon).
 package cleaner
 
@@ -13,6 +17,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -47,6 +52,7 @@ type Cleaner struct {
 	pending    []slot // keys whose lookups are batched
 	verdicts   []verdict
 	rewriter   record.Rewriter
+	plain      record.Batch // copy of a transactional batch
 }
 
 type verdict uint8
@@ -75,8 +81,8 @@ func (c *Cleaner) End() record.Offset { return c.end }
 func (c *Cleaner) Purged() record.Offset { return c.purged }
 
 // Index adds the keys of a dirty batch. Batches must come in log order.
-func (c *Cleaner) Index(b record.Batch) error {
-	if b.Control() || b.Count() == 0 || b.NextOffset() <= c.opts.Dirty || b.BaseOffset() >= c.end {
+func (c *Cleaner) Index(b record.Batch, aborted bool) error {
+	if aborted || b.Control() || b.Count() == 0 || b.NextOffset() <= c.opts.Dirty || b.BaseOffset() >= c.end {
 		return nil
 	}
 	base := b.BaseOffset()
@@ -120,12 +126,20 @@ func (c *Cleaner) putPending() {
 }
 
 // Filter returns what remains of a batch: b itself, a smaller copy that is valid
-// until the next call, or nil. Control batches always remain.
-func (c *Cleaner) Filter(b record.Batch) (kept record.Batch, err error) {
+// until the next call, or nil.
+func (c *Cleaner) Filter(b record.Batch, aborted bool) (kept record.Batch, err error) {
 	switch {
-	case b.Control() || b.BaseOffset() >= c.end:
+	case b.BaseOffset() >= c.end:
 		return b, nil
-	case b.Count() == 0:
+	case b.Control():
+		return c.filterMarker(b)
+	case b.Transactional():
+		c.plain = append(c.plain[:0], b...)
+		c.plain.ClearTransactional()
+		b = c.plain
+	}
+	switch {
+	case aborted || b.Count() == 0:
 		return c.emptied(b)
 	case c.indexed && b.BaseOffset() >= c.latest.base && b.NextOffset() <= c.end:
 		// The bits often decide without decompressing.
@@ -148,6 +162,24 @@ func (c *Cleaner) Filter(b record.Batch) (kept record.Batch, err error) {
 	return kept, nil
 }
 
+// filterMarker treats a marker as a tombstone, unless it is part of producer state.
+func (c *Cleaner) filterMarker(b record.Batch) (record.Batch, error) {
+	v := keepTombstone
+	if _, needed := slices.BinarySearch(c.opts.KeepHeaders, b.BaseOffset()); needed {
+		v = keep
+	} else if c.expired(b) {
+		assert.Reached("storage: transaction marker removed by compaction")
+		v, c.purged = remove, b.NextOffset()
+	}
+	c.verdicts = append(c.verdicts[:0], v)
+	return c.rewrite(b, b.Payload())
+}
+
+// expired reports whether the tombstones of b may be removed.
+func (c *Cleaner) expired(b record.Batch) bool {
+	return b.DeleteHorizon() && b.BaseTimestamp() <= c.opts.Now && b.NextOffset() <= c.opts.PurgeLimit
+}
+
 // emptied returns what remains of a batch that has lost all its records.
 func (c *Cleaner) emptied(b record.Batch) (record.Batch, error) {
 	if _, ok := slices.BinarySearch(c.opts.KeepHeaders, b.BaseOffset()); !ok || b.ProducerID() == record.NoProducer {
@@ -160,7 +192,7 @@ func (c *Cleaner) emptied(b record.Batch) (record.Batch, error) {
 // classify sets the verdict on each record of b.
 func (c *Cleaner) classify(b record.Batch, payload []byte) error {
 	base := b.BaseOffset()
-	expired := b.DeleteHorizon() && b.BaseTimestamp() <= c.opts.Now && b.NextOffset() <= c.opts.PurgeLimit
+	expired := c.expired(b)
 	c.verdicts = c.verdicts[:0]
 	defer c.lookUpPending()
 	return record.Walk(payload, b.Count(), func(r record.Record) error {

@@ -1,0 +1,117 @@
+package storage
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// An AbortedTxn says that a producer's transactional batches from First up to its
+// marker were aborted.
+type AbortedTxn struct {
+	Producer      record.ProducerID
+	First, Marker record.Offset
+}
+
+func (a AbortedTxn) span() record.Offset { return a.Marker - a.First }
+
+// An AbortIndex lists the aborted transactions of a log in bounded memory. When it
+// is full it evicts the shortest ones, which a short scan of the log finds again.
+//
+// Entries are never changed in place, so a copy may be used on another goroutine.
+type AbortIndex struct {
+	Entries []AbortedTxn // ascending by Marker
+	// Every evicted transaction has its marker below ScanBelow, and at most ScanSpan
+	// offsets after its first batch.
+	ScanBelow, ScanSpan record.Offset
+}
+
+// from returns the entries whose markers are at or after offset.
+func (ix *AbortIndex) from(offset record.Offset) []AbortedTxn {
+	return ix.Entries[sort.Search(len(ix.Entries), func(i int) bool { return ix.Entries[i].Marker >= offset }):]
+}
+
+// Shrink drops the entries whose records are all below start. If more than
+// maxEntries remain, it keeps the newest and the longest quarter of that number.
+func (ix *AbortIndex) Shrink(start record.Offset, maxEntries int) {
+	if ix.Entries = ix.from(start); len(ix.Entries) == 0 {
+		ix.Entries = nil
+	}
+	if ix.ScanBelow <= start {
+		ix.ScanBelow, ix.ScanSpan = 0, 0
+	}
+	if len(ix.Entries) <= maxEntries {
+		return
+	}
+	quarter := maxEntries / 4
+	older, newest := slices.Clone(ix.Entries[:len(ix.Entries)-quarter]), ix.Entries[len(ix.Entries)-quarter:]
+	slices.SortStableFunc(older, func(a, b AbortedTxn) int { return compareOffsets(b.span(), a.span()) })
+	for _, a := range older[quarter:] {
+		ix.ScanBelow, ix.ScanSpan = max(ix.ScanBelow, a.Marker+1), max(ix.ScanSpan, a.span())
+	}
+	ix.Entries = slices.Concat(older[:quarter], newest)
+	slices.SortStableFunc(ix.Entries, byMarker)
+}
+
+func compareOffsets(a, b record.Offset) int { return int(min(max(a-b, -1), 1)) }
+func byMarker(a, b AbortedTxn) int          { return compareOffsets(a.Marker, b.Marker) }
+func byFirst(a, b AbortedTxn) int           { return compareOffsets(a.First, b.First) }
+
+// FindAborted is Aborted without I/O. It reports false if the list may be incomplete.
+func (v View) FindAborted(ix AbortIndex, from, to record.Offset) (list []AbortedTxn, complete bool) {
+	// The compacted part has no aborted records, and may have lost their markers.
+	if from = max(from, v.Compaction().Clean); from >= to {
+		return nil, true
+	}
+	for _, a := range ix.from(from) {
+		if a.First < to {
+			list = append(list, a)
+		}
+	}
+	slices.SortStableFunc(list, byFirst)
+	return list, from >= ix.ScanBelow
+}
+
+// Aborted lists, ascending by First, at least the aborted transactions that have
+// records in [from, to). That range must be below the last stable offset.
+func (v View) Aborted(ix AbortIndex, from, to record.Offset) ([]AbortedTxn, error) {
+	list, complete := v.FindAborted(ix, from, to)
+	if complete {
+		return list, nil
+	}
+	assert.Reached("storage: log scanned for aborted transactions")
+	open, end := map[record.ProducerID]record.Offset{}, min(to+ix.ScanSpan, ix.ScanBelow)
+	err := v.s.each(from, false, func(b record.Batch) (bool, error) {
+		first, isOpen := open[b.ProducerID()]
+		if m, ok := b.Marker(); ok {
+			if delete(open, b.ProducerID()); isOpen && !m.Commit {
+				list = append(list, AbortedTxn{b.ProducerID(), first, b.BaseOffset()})
+			}
+		} else if b.Transactional() && !isOpen && b.BaseOffset() < to {
+			open[b.ProducerID()] = b.BaseOffset()
+		}
+		return b.NextOffset() < end && (b.NextOffset() < to || len(open) > 0), nil
+	})
+	slices.SortStableFunc(list, byMarker)
+	list = slices.CompactFunc(list, func(a, b AbortedTxn) bool { return a.Marker == b.Marker })
+	slices.SortStableFunc(list, byFirst)
+	return list, err
+}
+
+// An abortFilter tells which of a series of ascending batches were aborted.
+type abortFilter struct {
+	upcoming []AbortedTxn                        // ascending by First
+	markers  map[record.ProducerID]record.Offset // of the transactions that have begun
+}
+
+func (f *abortFilter) aborted(b record.Batch) bool {
+	for ; len(f.upcoming) > 0 && f.upcoming[0].First <= b.LastOffset(); f.upcoming = f.upcoming[1:] {
+		if f.markers == nil {
+			f.markers = map[record.ProducerID]record.Offset{}
+		}
+		f.markers[f.upcoming[0].Producer] = f.upcoming[0].Marker
+	}
+	return b.Transactional() && b.BaseOffset() < f.markers[b.ProducerID()]
+}

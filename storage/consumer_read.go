@@ -1,0 +1,71 @@
+package storage
+
+import (
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// MayHaveGaps reports whether compaction may have left empty batches from offset on.
+func (v View) MayHaveGaps(offset record.Offset) bool { return offset < v.Compaction().Reach }
+
+// ReadForConsumer is Read with the aborted transactions of the region.
+//
+// Several clients fail on consecutive empty batches, or on a response without
+// records. So the region starts at the first batch with records and ends before
+// the second empty batch in a row. If no records are left it is the last batch,
+// which moves the consumer to the limit.
+func (v View) ReadForConsumer(from, limit record.Offset, maxBytes int64, ix AbortIndex) (r Region, aborted []AbortedTxn, err error) {
+	if v.MayHaveGaps(from) && from >= v.Start() {
+		if from, limit, err = v.s.avoidGaps(from, limit, maxBytes); err != nil {
+			return Region{}, nil, err
+		}
+	}
+	if r, err = v.Read(from, limit, maxBytes); r.Len == 0 || len(ix.from(from)) == 0 && from >= ix.ScanBelow {
+		return r, nil, err
+	}
+	p := v.s.find(from)
+	end, err := p.offsetAfter(r.Pos+r.Len, limit)
+	if err == nil {
+		aborted, err = v.Aborted(ix, from, end)
+	}
+	if err != nil {
+		return Region{}, nil, p.unlessGone(err)
+	}
+	return r, aborted, nil
+}
+
+// avoidGaps narrows the range of a read as ReadForConsumer describes.
+func (s *snapshot) avoidGaps(from, limit record.Offset, maxBytes int64) (record.Offset, record.Offset, error) {
+	begun, afterEmpty, segmentEnd := false, false, limit
+	err := s.each(from, false, func(b record.Batch) (bool, error) {
+		empty := b.Count() == 0
+		switch {
+		case b.NextOffset() > limit:
+			return false, nil
+		case !begun:
+			if from = max(from, b.BaseOffset()); empty {
+				assert.Reached("storage: empty batch skipped for a consumer")
+				return true, nil
+			}
+			begun, segmentEnd = true, s.find(from).next
+		case empty && afterEmpty:
+			limit = b.BaseOffset()
+			return false, nil
+		}
+		size, err := batchSize(b)
+		afterEmpty, maxBytes = empty, maxBytes-size
+		return maxBytes > 0 && b.NextOffset() < segmentEnd, err
+	})
+	return from, limit, err
+}
+
+// offsetAfter returns an offset, at most limit, that bounds the batches below pos.
+func (p part) offsetAfter(pos int64, limit record.Offset) (record.Offset, error) {
+	ix := p.reader()
+	before, err := ix.lastWithin(0, pos-1, p.next)
+	if err != nil || before+2 >= ix.total() {
+		return min(p.next, limit), err
+	}
+	e, err := ix.entry(before + 2)
+	return min(e.first, limit), err
+}

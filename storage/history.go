@@ -1,0 +1,102 @@
+package storage
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Since returns what a log's producer state can be rebuilt from: its last snapshot,
+// and of the later batches the last few of each producer, in order. Without a
+// snapshot it reads the whole log.
+func (s *Store) Since(id LogID, few int) (snapshot []byte, after []BatchInfo, err error) {
+	return s.since(id, history{window: few})
+}
+
+// ProducerHistory is Since, without the transactions that were committed below the
+// offset stable. The first batch after the snapshot is always included, because it
+// tells where the snapshot ends.
+func (s *Store) ProducerHistory(id LogID, few int, stable record.Offset) (snapshot []byte, after []BatchInfo, err error) {
+	return s.since(id, history{window: few, stable: stable, keepNext: true})
+}
+
+func (s *Store) since(id LogID, h history) ([]byte, []BatchInfo, error) {
+	l := s.logs[id]
+	if err := s.usable(); err != nil || l == nil {
+		return nil, nil, err
+	}
+	h.producers = map[record.ProducerID]*producerHistory{}
+	err := unread(View{l.view}.Batches(max(l.upTo, l.view.start), h.add))
+	if err != nil && !errors.As(err, new(*DamageError)) && !errors.Is(err, ErrUnread) {
+		return nil, nil, s.fail(err)
+	}
+	return l.snapshot, h.batches(), err
+}
+
+// A history condenses a log to the batches that give the same producer state.
+type history struct {
+	window    int
+	stable    record.Offset
+	keepNext  bool
+	kept      []BatchInfo // the bounds of the transactions that matter
+	producers map[record.ProducerID]*producerHistory
+}
+
+type producerHistory struct {
+	recent  []BatchInfo // the last data batches and the markers between and after them
+	earlier BatchInfo   // the last marker before those
+	data    int         // data batches in recent
+	open    *BatchInfo  // first batch of the open transaction
+	settled bool        // a marker has ended whatever was open before the first kept batch
+}
+
+func (h *history) add(b BatchInfo) bool {
+	if h.keepNext {
+		h.kept, h.keepNext = append(h.kept, b), false
+	}
+	if b.ProducerID == record.NoProducer {
+		return true
+	}
+	p := h.producers[b.ProducerID]
+	if p == nil {
+		p = &producerHistory{}
+		h.producers[b.ProducerID] = p
+	}
+	p.recent = append(p.recent, b)
+	if !b.IsMarker {
+		if b.Transactional && p.open == nil {
+			first := b
+			p.open = &first
+		}
+		for p.data++; p.data > h.window; p.recent = p.recent[1:] {
+			if dropped := p.recent[0]; dropped.IsMarker {
+				p.earlier = dropped
+			} else {
+				p.data--
+			}
+		}
+		return true
+	}
+	if !p.settled || !b.Marker.Commit || b.BaseOffset >= h.stable {
+		if h.kept = append(h.kept, b); p.open != nil {
+			h.kept = append(h.kept, *p.open)
+		}
+	}
+	p.open, p.settled = nil, true
+	return true
+}
+
+func (h *history) batches() []BatchInfo {
+	list := h.kept
+	for _, p := range h.producers { //pawl:unordered sorted below
+		if list = append(list, p.recent...); p.open != nil {
+			list = append(list, *p.open)
+		}
+		if p.earlier.IsMarker {
+			list = append(list, p.earlier)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b BatchInfo) int { return compareOffsets(a.BaseOffset, b.BaseOffset) })
+	return slices.Compact(list)
+}

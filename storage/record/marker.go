@@ -1,0 +1,56 @@
+package record
+
+import "encoding/binary"
+
+// A Marker ends a producer's transaction in one partition (KIP-98).
+type Marker struct {
+	Commit           bool
+	CoordinatorEpoch int32
+	// Decision orders the markers that a coordinator sends for one producer within
+	// its epoch, so that a delayed duplicate can be told from a new marker. It is 0 in
+	// an administrator's abort. It is stored as a record header, which clients ignore.
+	Decision Offset
+}
+
+const (
+	markerKeySize   = 4 // version and type
+	markerValueSize = 6 // version and coordinator epoch
+	decisionHeader  = "d"
+)
+
+// NewMarker returns the control batch of a marker.
+func NewMarker(id ProducerID, epoch ProducerEpoch, m Marker, at Timestamp) Batch {
+	var key [markerKeySize]byte
+	if m.Commit {
+		key[3] = 1
+	}
+	value := binary.BigEndian.AppendUint32(make([]byte, 2, markerValueSize), uint32(m.CoordinatorEpoch))
+	return NewBuilder().Append(at, key[:], value, Header{Key: decisionHeader, Value: AppendVarlong(nil, int64(m.Decision))}).
+		Build(Options{Producer: &Producer{ID: id, Epoch: epoch, BaseSequence: -1}, Transactional: true, Control: true})
+}
+
+// Marker decodes a transaction marker. It reports false for any other batch.
+func (b Batch) Marker() (m Marker, ok bool) {
+	if !b.Control() || b.Count() != 1 || b.Codec() != 0 {
+		return Marker{}, false
+	}
+	err := Walk(b.Payload(), 1, func(r Record) error {
+		if len(r.Key) != markerKeySize || len(r.Value) != markerValueSize || binary.BigEndian.Uint32(r.Key) > 1 {
+			return ErrInvalid
+		}
+		m = Marker{Commit: r.Key[3] == 1, CoordinatorEpoch: int32(binary.BigEndian.Uint32(r.Value[2:]))}
+		for key, value := range r.Headers() {
+			if decision, n := Varlong(value); string(key) == decisionHeader && n > 0 {
+				m.Decision = Offset(decision)
+			}
+		}
+		return nil
+	})
+	return m, err == nil
+}
+
+// ClearTransactional turns a batch of a finished transaction into a plain one.
+func (b Batch) ClearTransactional() {
+	binary.BigEndian.PutUint16(b[attributesAt:], uint16(b.Attributes()&^transactionalBit))
+	b.seal()
+}
