@@ -18,11 +18,13 @@ const (
 	LevelBase FeatureLevel = 1
 	// LevelCleanup enables retention, compaction and the handling of full disks.
 	LevelCleanup FeatureLevel = 2
+	// LevelTransactions enables transactions.
+	LevelTransactions FeatureLevel = 3
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelCleanup
+const NewestLevel = LevelTransactions
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.level, LevelBase) }

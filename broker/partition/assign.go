@@ -44,7 +44,11 @@ func Brokers(m metadata.Image) []BrokerInfo {
 }
 
 // SetImage sets the cluster metadata.
-func (t *Table) SetImage(m metadata.Image) { t.image = m }
+func (t *Table) SetImage(m metadata.Image) {
+	if t.image = m; t.produces.first.deleted == nil {
+		t.produces.first.restart(m)
+	}
+}
 
 // SetBrokers sets this broker's registration and the list of brokers, ascending by id.
 // It must be called before the first Assign and after every change.

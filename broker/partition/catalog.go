@@ -52,6 +52,14 @@ func (c *catalog) findByID(id metadata.TopicID, index int32) (*Partition, error)
 	return nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, top.Name, index)
 }
 
+// topicName returns the name of a topic, or "" if the id is unknown.
+func (c *catalog) topicName(id metadata.TopicID) string {
+	if top, ok := c.image.TopicByID(id); ok {
+		return top.Name
+	}
+	return ""
+}
+
 // entryOf is find for an entry of a fetch session.
 func (c *catalog) entryOf(e *session.Entry, version int16) (*Partition, error) {
 	if version >= topicIDVersion {

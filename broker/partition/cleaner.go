@@ -173,7 +173,7 @@ func (c *logCleaner) purgeLimit(p *Partition) record.Offset {
 func (c *logCleaner) start(p *Partition, limit record.Offset, at Moment, out *Out) {
 	cfg := p.topic.Config
 	plan := &storage.CompactionPlan{
-		View: p.view, Limit: limit, PurgeLimit: c.purgeLimit(p), Now: at.Cluster,
+		View: p.view, Limit: limit, Aborted: p.producers.Aborted(), PurgeLimit: c.purgeLimit(p), Now: at.Cluster,
 		DeleteRetentionMillis: cfg.DeleteRetentionMillis,
 		KeepHeaders:           p.producers.BaseOffsets(),
 		SegmentBytes:          cfg.SegmentBytes, MergeMillis: math.MaxInt64,

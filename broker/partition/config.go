@@ -24,7 +24,12 @@ type Config struct {
 	RackAware bool
 	// Sessions configures the fetch session cache.
 	Sessions session.Config
+	// AbortedIndexEntries bounds the aborted transactions that a partition keeps in
+	// memory; 0 means the default. Reads find the others in the log.
+	AbortedIndexEntries int
 }
+
+const defaultAbortedIndexEntries = 1024
 
 // DefaultConfig returns Kafka's defaults, except that RackAware is on. It has no
 // effect unless both brokers and consumers name their racks.
@@ -44,6 +49,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("bytes on their way to a follower's disk %d, want at least 1024", c.FollowMaxBytes)
 	case c.MaxLag < time.Second:
 		return fmt.Errorf("replica.lag.time.max.ms %v, want at least 1 s", c.MaxLag)
+	case c.AbortedIndexEntries < 0:
+		return fmt.Errorf("aborted index entries %d, want at least 0", c.AbortedIndexEntries)
 	case c.Retry < time.Millisecond:
 		return fmt.Errorf("retry %v, want at least 1 ms", c.Retry)
 	}

@@ -2,14 +2,10 @@ package partition
 
 // DescribeProducers (key 61), version 0.
 //
-// Behaviour:
-//   - Tells the producers that a partition's leader remembers (KIP-664): their
-//     last epoch and sequence number, and when they last wrote. A write that was
+//   - The leader lists the producers that it knows (KIP-664), with their epoch, last
+//     sequence, open transaction and time of the last write. A write that was
 //     replayed from the journal has the time of the recovery.
-//   - There are no transactions: no coordinator's epoch and no open transaction,
-//     which are -1.
-//   - A partition that is asked for twice is INVALID_REQUEST the second time.
-//   - Another node than the leader is NOT_LEADER_OR_FOLLOWER.
+//   - A repeated partition is INVALID_REQUEST.
 
 import (
 	"fmt"
@@ -21,7 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// errAskedTwice is for partitions that a request names more than once.
+// errDuplicatePartition is for partitions that a request names more than once.
 var errDuplicatePartition = fmt.Errorf("%w: the partition occurs more than once in the request", metadata.ErrInvalidRequest)
 
 // DescribeProducers answers a DescribeProducers request.
@@ -65,7 +61,8 @@ func (p *Partition) active(at Moment) []kmsg.DescribeProducersResponseTopicParti
 		if wall, ok := p.producers.LastWrite(a.ID); ok {
 			r.LastTimestamp = int64(wall)
 		}
-		r.CoordinatorEpoch, r.CurrentTxnStartOffset = -1, -1
+		status := p.producers.Status(a.ID)
+		r.CoordinatorEpoch, r.CurrentTxnStartOffset = status.CoordinatorEpoch, int64(status.First)
 		list = append(list, r)
 	}
 	return list

@@ -6,6 +6,7 @@
 //
 //	catalog             the open partitions, the cluster metadata and the lease
 //	produceHandler      Produce requests and their acknowledgements
+//	verifier            batches that wait for the transaction coordinator
 //	fetchHandler        Fetch requests, their sessions and their delays
 //	listOffsetsHandler  ListOffsets requests
 //	localIO             appends and reads of the broker's coordinators

@@ -10,6 +10,8 @@ package partition
 //   - Consumers read below the high watermark; an offset between it and the log end
 //     waits. Followers also read what the leader has not synced yet, so that their
 //     syncs overlap.
+//   - read_committed reads below the last stable offset, and lists the aborted
+//     transactions for the consumer to skip.
 //   - A leader serves consumers only with a lease and once its high watermark
 //     covers earlier epochs. Until then the fetch waits, and finally gets
 //     NOT_LEADER_OR_FOLLOWER or, from version 11, OFFSET_NOT_AVAILABLE.
@@ -88,8 +90,11 @@ type fetchParams struct {
 	rack    string // of a client
 	own     bool   // the node's coordinator
 
-	minBytes int64 // over all partitions
+	readCommitted bool
+	minBytes      int64 // over all partitions
 }
+
+func (a *fetchParams) consumer() bool { return a.peer == wire.NoPeer && !a.own }
 
 // fetchPart is one partition of a response.
 type fetchPart struct {
@@ -118,6 +123,7 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 		fetchParams: fetchParams{
 			peer: req.Peer, process: metadata.BrokerEpoch(body.ReplicaState.Epoch), version: body.Version, rack: body.Rack,
 			minBytes: min(int64(body.MinBytes), maxBytes), own: req.Own,
+			readCommitted: body.IsolationLevel == readCommitted && req.Peer == wire.NoPeer,
 		},
 		caller:   c,
 		maxBytes: maxBytes,
@@ -199,9 +205,14 @@ func (h *fetchHandler) tryComplete(f *fetch, at Moment, out *Out) {
 		h.table.lastTicket++
 		h.reads[h.table.lastTicket] = read{f, fp.part, i}
 		f.jobs++
+		var aborted *storage.AbortIndex
+		if f.readCommitted {
+			index := fp.part.producers.Aborted()
+			aborted = &index
+		}
 		out.Jobs = append(out.Jobs, job.Read{
 			Ticket: h.table.lastTicket, View: fp.part.view, From: fp.entry.Offset, Limit: fp.limit,
-			MaxBytes: min(int64(max(fp.entry.MaxBytes, 0)), max(budget, 0)),
+			MaxBytes: min(int64(max(fp.entry.MaxBytes, 0)), max(budget, 0)), Consumer: f.consumer(), Aborted: aborted,
 		})
 	}
 }
@@ -264,7 +275,7 @@ func (h *fetchHandler) readDone(j job.Read, res job.Result, at Moment, out *Out)
 	if fp := &f.parts[r.index]; res.Err != nil {
 		fp.fail(res.Err, f.version)
 	} else {
-		fp.region = res.Region
+		fp.region, fp.aborted = res.Region, res.Aborted
 	}
 	if f.jobs--; f.jobs == 0 {
 		h.respond(f, out)

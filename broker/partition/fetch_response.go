@@ -58,8 +58,11 @@ func (b *responseBuilder) add(fp *fetchPart) {
 		records, fp.deferred = false, fp.region.Len
 	}
 	part := wire.FetchPartition{
-		Partition: e.Index(), ErrorCode: fp.code, HighWatermark: fp.highWatermark, LastStableOffset: fp.highWatermark,
+		Partition: e.Index(), ErrorCode: fp.code, HighWatermark: fp.highWatermark, LastStableOffset: fp.lastStable,
 		LogStartOffset: fp.logStart, More: fp.more,
+	}
+	if b.f.readCommitted && fp.code == wire.CodeNone {
+		part.Aborted = &fp.aborted
 	}
 	if records {
 		part.Records, part.Compaction = fp.region, fp.compaction

@@ -160,7 +160,8 @@ func (f *follower) extend(p *Partition, got *wire.FetchedPartition, at Moment, o
 }
 
 func (f *follower) append(p *Partition, batches []record.Batch, source storage.Compaction, at Moment, out *Out) {
-	bytes := int64(0)
+	write, bytes := f.table.writer.newWrite(p, batches, source, at), int64(0)
+	p.producers.Compacted(p.copied.Clean)
 	for _, b := range batches {
 		p.producers.Add(producer.Of(b), at.Now)
 		bytes += int64(len(b))
@@ -169,5 +170,5 @@ func (f *follower) append(p *Partition, batches []record.Batch, source storage.C
 	f.table.Stats.ReplicatedBatches += int64(len(batches))
 	f.table.Stats.ReplicatedBytes += bytes
 	f.table.changed.add(p)
-	out.Jobs = append(out.Jobs, job.Append{Write: f.table.writer.newWrite(p, batches, source, at), Fetched: true})
+	out.Jobs = append(out.Jobs, job.Append{Write: write, Fetched: true})
 }

@@ -114,7 +114,7 @@ func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *O
 	if isCut && cut.Replay == 0 && !p.producers.Exact(res.View.End()) {
 		assert.Reached("partition: producers rebuilt from the log")
 		p.view, p.resetting = res.View, true
-		out.Jobs = append(out.Jobs, job.Truncate{Log: id, End: res.View.End(), Replay: producer.Window})
+		out.Jobs = append(out.Jobs, job.Truncate{Log: id, End: res.View.End(), Replay: producer.Window, Committed: min(p.replica.HighWatermark(), res.View.End())})
 		return
 	}
 	err := res.Err
@@ -127,6 +127,7 @@ func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *O
 	p.view = res.View
 	p.replica.Truncated(res.View.Start(), res.View.End(), epochsOf(res.View), &ro)
 	f.table.changed.add(p)
+	f.table.settle(p)
 	f.appendFirst(firstFetch, p, &ro, at, out)
 	f.table.apply(p, was, &ro, at, out)
 	f.updatePosition(p, at, out)
@@ -145,7 +146,7 @@ func (f *follower) rollBackProducers(p *Partition, j job.Truncate, res job.Resul
 	if err != nil {
 		return err
 	}
-	replay(&state, res.View, res.After, res.View.Start(), at.Now)
+	replay(&state, res.View, res.After, max(j.Committed, res.View.Start()), at.Now)
 	p.producers = state
 	return nil
 }

@@ -21,6 +21,7 @@ type Glance struct {
 	Log           storage.LogID
 	LeaderEpoch   record.LeaderEpoch
 	LogStart      record.Offset
+	LastStable    record.Offset
 	HighWatermark record.Offset
 	OnDisk        record.Offset // log end offset on disk
 	LogEnd        record.Offset
@@ -65,7 +66,7 @@ func (p *Partition) glance() Glance {
 	return Glance{
 		Topic: p.topic.Name, Log: p.log(), LeaderEpoch: p.replica.Epoch(), LogStart: p.replica.LogStart(),
 		HighWatermark: p.replica.HighWatermark(), OnDisk: p.replica.OnDisk(), LogEnd: p.replica.LogEnd(),
-		Epochs: p.replica.Epochs(), View: p.view, Damage: p.offline,
+		Epochs: p.replica.Epochs(), LastStable: p.lastStable(), View: p.view, Damage: p.offline,
 		Leader: p.replica.Leader(), PartitionEpoch: p.replica.PartitionEpoch(),
 		Leads: p.replica.Leads(), Settled: p.replica.Settled(), InSync: p.replica.InSync(),
 	}
@@ -91,6 +92,7 @@ func (t *Table) OnDisk(id storage.LogID) record.Offset {
 type Wait struct {
 	MinBytes, MaxBytes int64
 	Follower           bool // a follower may serve it
+	ReadCommitted      bool
 	For                []Awaited
 }
 
@@ -109,7 +111,7 @@ func (t *Table) Waits(f func(Wait)) {
 			if g.peer != wire.NoPeer || g.state != waiting || g.needsLease {
 				continue
 			}
-			w := Wait{MinBytes: g.minBytes, MaxBytes: g.maxBytes, Follower: g.rack != "" && g.version >= readReplicaVersion}
+			w := Wait{MinBytes: g.minBytes, MaxBytes: g.maxBytes, ReadCommitted: g.readCommitted, Follower: g.rack != "" && g.version >= readReplicaVersion}
 			for e := range g.session.Entries() {
 				a := Awaited{Ask: e.Ask}
 				if p, err := t.entryOf(e, g.version); err == nil {

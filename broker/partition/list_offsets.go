@@ -176,6 +176,9 @@ func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOf
 		return errNoLease
 	}
 	end, version := r.HighWatermark(), l.body.Version
+	if l.body.IsolationLevel == readCommitted {
+		end = p.lastStable()
+	}
 	look := job.Lookup{View: p.view, Timestamp: record.Timestamp(ask.Timestamp), Limit: end}
 	switch {
 	case ask.Timestamp == latest:

@@ -54,8 +54,9 @@ type pendingRead struct {
 	result    ReadResult
 }
 
-// AppendLocal appends a batch regardless of the topic's limits. Its result appears
-// in Out.Appended when it has been committed or has failed; there is no timeout.
+// AppendLocal appends a batch or a transaction marker regardless of the topic's
+// limits. Its result appears in Out.Appended when it has been committed or has
+// failed; there is no timeout.
 func (t *Table) AppendLocal(a LocalAppend, at Moment, out *Out) {
 	if err := t.local.append(a, at, out); err != nil {
 		out.Appended = append(out.Appended, AppendResult{ID: a.ID, Base: -1, Err: err})
@@ -66,16 +67,25 @@ func (t *Table) AppendLocal(a LocalAppend, at Moment, out *Out) {
 // Out.Reads, at once or after a job.
 func (t *Table) ReadLocal(r LocalRead, at Moment, out *Out) { t.local.read(r, at, out) }
 
+// writable returns a partition that accepts the broker's own appends.
+func (l *localIO) writable(topic string, index int32) (*Partition, error) {
+	p, err := l.table.find(topic, index)
+	if err != nil {
+		return nil, err
+	}
+	return p, cmp.Or(p.checkWritable(acksAll), l.table.disk.checkProduce(p, true))
+}
+
 func (l *localIO) append(a LocalAppend, at Moment, out *Out) error {
-	t := l.table
-	p, err := t.find(a.Topic, a.Partition)
+	p, err := l.writable(a.Topic, a.Partition)
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(p.checkWritable(acksAll), t.disk.checkProduce(p, true)); err != nil {
-		return err
+	to := waiter{local: true, localID: a.ID}
+	if a.Batch.Control() {
+		return l.table.writer.appendMarker(p, a.Batch, to, at, out)
 	}
-	t.writer.append(p, a.Batch, waiter{local: true, localID: a.ID}, at, out)
+	l.table.writer.append(p, a.Batch, to, at, out)
 	return nil
 }
 

@@ -30,6 +30,9 @@ type maintenance struct {
 	retentionEvery, expireEvery    time.Duration
 	retentionAt, expireAt, flushAt clock.Instant
 	stopped                        bool // the node is shutting down
+
+	unstable          map[*Partition]bool // partitions that may have an open transaction
+	oldestTransaction time.Duration
 }
 
 // RememberProducers sets producer.id.expiration.ms.
@@ -65,6 +68,8 @@ func (m *maintenance) wake(at Moment, out *Out) {
 	if at.Now >= m.table.disk.NextMeasurement() {
 		m.table.disk.Measuring(at.Now)
 		out.Jobs = append(out.Jobs, job.Space{})
+		m.measureTransactions(at.Now)
+		m.table.produces.first.expire(at.Now)
 	}
 	if at.Now >= m.flushAt {
 		m.flushAt = clock.Never
@@ -84,7 +89,7 @@ func (m *maintenance) wake(at Moment, out *Out) {
 // cleanupLog describes the partition to the cleanup policies.
 func (p *Partition) cleanupLog() cleanup.Log {
 	return cleanup.Log{
-		Config: &p.topic.Config, Segments: p.view.Segments(), HighWatermark: p.replica.HighWatermark(),
+		Config: &p.topic.Config, Segments: p.view.Segments(), HighWatermark: p.replica.HighWatermark(), LastStable: p.lastStable(),
 		Clean: p.view.Compaction().Clean, Internal: metadata.IsInternal(p.topic.Name),
 	}
 }

@@ -26,6 +26,7 @@ type Out struct {
 
 	Appended []AppendResult // for the callers of AppendLocal
 	Reads    []ReadResult   // for the callers of ReadLocal
+	Verify   []Verification // for transaction coordinators
 
 	AlterISR []ISRProposal     // for the controller
 	Follow   []Follow          // for the fetcher; the last entry of a partition applies

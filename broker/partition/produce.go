@@ -1,6 +1,6 @@
 package partition
 
-// Produce (key 0), versions 3 to 11.
+// Produce (key 0), versions 3 to 13.
 //
 //   - Each partition's batch is validated separately and stored whole or not at all.
 //   - acks=0 has no response, but holds its memory until the batch is stored. An
@@ -12,13 +12,17 @@ package partition
 //     offset, once that is acknowledged.
 //   - Sequence errors are fatal to a producer, so only a leader with a lease returns
 //     them. One without may have been replaced and returns NOT_LEADER_OR_FOLLOWER.
+//   - The first batch of a transaction waits for verification by the coordinator.
 //   - After REQUEST_TIMED_OUT the records may or may not be stored.
 //   - Internal topics reject clients with INVALID_TOPIC_EXCEPTION.
 //
 // Versions: 5 adds the log start offset, 8 record errors (KIP-467), 10 the current
-// leader (KIP-951).
+// leader (KIP-951), 11 TRANSACTION_ABORTABLE, 12 adds the partition to the
+// transaction (KIP-890), 13 topic ids.
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -41,24 +45,24 @@ const (
 
 // produceHandler holds the pending Produce requests.
 type produceHandler struct {
-	table         *Table
-	pending       []*produce // oldest first; completed ones stay until the next sweep
-	sweepAt       clock.Instant
-	deletedTopics recentNames
+	table   *Table
+	pending []*produce // oldest first; completed ones stay until the next sweep
+	sweepAt clock.Instant
+	first   firstSequences
 }
 
 // produce is a pending Produce request.
 type produce struct {
-	caller        wire.Caller
-	acks          acks
-	remaining     int // partitions without a result
-	failed        bool
-	inUse         bool // an append may still use the request's memory
-	completed     bool
-	own           bool // it comes from the broker itself
-	transactional bool
-	deadline      clock.Instant
-	resp          kmsg.ProduceResponse
+	caller          wire.Caller
+	acks            acks
+	remaining       int // partitions without a result
+	failed          bool
+	inUse           bool // an append may still use the request's memory
+	completed       bool
+	own             bool // it comes from the broker itself
+	transactionalID *string
+	deadline        clock.Instant
+	resp            kmsg.ProduceResponse
 
 	// These save allocations in the common case of one partition.
 	topic     [1]kmsg.ProduceResponseTopic
@@ -81,7 +85,7 @@ func (t *Table) Produce(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	body := req.Body.(*kmsg.ProduceRequest)
 	r := &produce{
-		caller: c, acks: acks(body.Acks), own: req.Own, transactional: body.TransactionID != nil,
+		caller: c, acks: acks(body.Acks), own: req.Own, transactionalID: body.TransactionID,
 		deadline:  at.Now.Add(millis(int64(max(body.TimeoutMillis, 0)))),
 		remaining: 1, // holds back the response until every partition was seen
 	}
@@ -91,18 +95,21 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 	batches := req.Produce
 	for _, top := range body.Topics {
 		rt := kmsg.NewProduceResponseTopic()
-		rt.Topic = top.Topic
+		rt.Topic, rt.TopicID = top.Topic, top.TopicID
+		if body.Version >= topicIDVersion {
+			rt.Topic = h.table.topicName(top.TopicID)
+		}
 		if len(body.Topics) == 1 && len(top.Partitions) == 1 {
 			rt.Partitions = r.partition[:1]
 		} else {
 			rt.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(top.Partitions))
 		}
 		for i := range top.Partitions {
-			slot := produceSlot{r, top.Topic, &rt.Partitions[i]}
+			slot := produceSlot{r, rt.Topic, &rt.Partitions[i]}
 			slot.entry.Default()
 			slot.entry.Partition, slot.entry.BaseOffset = top.Partitions[i].Partition, -1
 			r.remaining++
-			if err := h.append(slot, batches[i], at, out); err != nil {
+			if err := h.append(slot, top.TopicID, batches[i], at, out); err != nil {
 				h.reject(slot, batches[i], err)
 			}
 		}
@@ -117,26 +124,44 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 
 // append validates one partition's batch and appends it. Unless it returns an
 // error, acknowledged will be called for the slot.
-func (h *produceHandler) append(slot produceSlot, e wire.ProduceEntry, at Moment, out *Out) error {
+func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, e wire.ProduceEntry, at Moment, out *Out) (err error) {
 	t, r := h.table, slot.request
 	if r.acks < acksAll || r.acks > acksLeader {
 		return fmt.Errorf("%w: %d", wire.ErrInvalidRequiredAcks, r.acks)
 	}
-	p, err := t.find(slot.topic, slot.entry.Partition)
-	if p == nil {
-		return err
+	var p *Partition
+	if r.resp.Version >= topicIDVersion {
+		p, err = t.findByID(topicID, slot.entry.Partition)
+	} else {
+		p, err = t.find(slot.topic, slot.entry.Partition)
 	}
-	if metadata.IsInternal(slot.topic) && !r.own {
-		return errInternal
-	}
-	if err := p.validate(r, e, at); err != nil {
-		if e.Err == nil {
-			p.producers.Refused(producer.Of(e.Batch), at.Now)
+	switch {
+	case p == nil:
+		if e.Err == nil && !errors.Is(err, metadata.ErrInvalidTopic) {
+			h.first.rejectedEarly(cmp.Or(slot.topic, string(topicID[:])), slot.entry.Partition, producer.Of(e.Batch), at.Now)
 		}
 		return err
+	case metadata.IsInternal(slot.topic) && !r.own:
+		return errInternal
+	case e.Err != nil:
+		return cmp.Or(p.checkWritable(r.acks), e.Err)
 	}
-	info := producer.Of(e.Batch)
-	base, next, err := p.producers.Check(info, p.replica.LogEnd() == 0 && !h.deletedTopics.has(slot.topic))
+	h.first.adopt(p, e.Batch.ProducerID(), at.Now)
+	return h.appendTo(p, slot, e, false, at, out)
+}
+
+// appendTo is append for a well-formed batch and an open partition. verified says
+// that the batch may open a transaction.
+func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.ProduceEntry, verified bool, at Moment, out *Out) error {
+	t, r, info := h.table, slot.request, producer.Of(e.Batch)
+	if t.verifier.enqueue(p, queuedBatch{slot, e}) {
+		return nil
+	}
+	if err := h.validate(p, r, e, at); err != nil {
+		p.producers.Refused(info, at.Now)
+		return err
+	}
+	base, next, err := h.checkSequence(p, r, info)
 	if err != nil && !t.leased(at) {
 		assert.Reached("partition: a sequence refused by who may not lead any more")
 		return fmt.Errorf("%w, and %v", errNoLease, err)
@@ -152,6 +177,12 @@ func (h *produceHandler) append(slot produceSlot, e wire.ProduceEntry, at Moment
 	if err := t.disk.checkProduce(p, r.own); err != nil {
 		p.producers.Refused(info, at.Now)
 		return err
+	}
+	if info.Transactional && !verified {
+		if status := p.producers.Status(info.ID); !status.Open || status.Epoch != info.Epoch {
+			t.verifier.start(p, queuedBatch{slot, e}, out)
+			return nil
+		}
 	}
 	slot.entry.LogAppendTime = int64(t.writer.append(p, e.Batch, waiter{slot: slot}, at, out))
 	return nil

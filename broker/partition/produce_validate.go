@@ -1,10 +1,10 @@
 package partition
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -13,7 +13,7 @@ import (
 var (
 	errNullKey       = fmt.Errorf("%w: a compacted topic takes no record without a key", wire.ErrInvalidRecord)
 	errInternal      = fmt.Errorf("%w: only brokers write to it", metadata.ErrInvalidTopic)
-	errTransactional = fmt.Errorf("%w: the broker has no transactions", wire.ErrInvalidTxnState)
+	errTransactional = fmt.Errorf("%w: transactions need a higher feature level; run pawl cluster upgrade", wire.ErrInvalidTxnState)
 )
 
 // checkWritable returns an error unless the partition accepts appends now.
@@ -31,17 +31,31 @@ func (p *Partition) checkWritable(level acks) error {
 
 // validate makes the checks that do not depend on producer state. The broker's own
 // writes are exempt from the topic's limits.
-func (p *Partition) validate(r *produce, e wire.ProduceEntry, at Moment) error {
-	if err := cmp.Or(p.checkWritable(r.acks), e.Err); err != nil {
+func (h *produceHandler) validate(p *Partition, r *produce, e wire.ProduceEntry, at Moment) error {
+	if err := p.checkWritable(r.acks); err != nil {
 		return err
 	}
 	if err := checkTopicLimits(&p.topic.Config, e, at.Wall); err != nil && !r.own {
 		return err
 	}
-	if r.transactional || e.Batch.Transactional() {
+	switch {
+	case !e.Batch.Transactional():
+	case h.table.image.FeatureLevel() < metadata.LevelTransactions:
 		return errTransactional
+	case r.transactionalID == nil:
+		return wire.ErrNoTransactionalID
 	}
 	return nil
+}
+
+// checkSequence is producer.State.Check with the rules that depend on the request.
+// Under transaction version 2 every transaction starts at sequence 0.
+func (h *produceHandler) checkSequence(p *Partition, r *produce, b producer.Batch) (base, next record.Offset, err error) {
+	fresh := h.first.mustStartAtZero(p, b.ID) || b.Transactional && r.resp.Version >= implicitAddVersion
+	if base, next, err = p.producers.Check(b, fresh); err == nil && !b.Transactional && p.producers.Status(b.ID).Open {
+		err = fmt.Errorf("%w: non-transactional batch of producer %d during its transaction", wire.ErrInvalidTxnState, b.ID)
+	}
+	return base, next, err
 }
 
 // checkTopicLimits checks a batch against its topic's configuration.

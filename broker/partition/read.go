@@ -32,8 +32,10 @@ type readResult struct {
 	deferred      int64 // bytes left for the next fetch because the response is full
 	rest          int64 // unused room, if the next batch exists and does not fit
 	highWatermark record.Offset
+	lastStable    record.Offset
 	logStart      record.Offset
-	compaction    storage.Compaction // of the view that the records come from; zero for clients
+	aborted       []storage.AbortedTxn // in region
+	compaction    storage.Compaction   // of the view that the records come from; zero for clients
 }
 
 // bytes is what the result counts towards min bytes. Room that the next batch does not
@@ -54,7 +56,7 @@ func (v *readResult) fail(err error, version int16) {
 	if errors.Is(err, storage.ErrOutOfRange) {
 		return // followers and librdkafka use the offsets
 	}
-	v.highWatermark, v.logStart = -1, -1
+	v.highWatermark, v.lastStable, v.logStart = -1, -1, -1
 }
 
 var errNoLease = fmt.Errorf("%w: the lease is over", replica.ErrNotLeader)
@@ -79,7 +81,7 @@ func (pr *partitionReader) read(e *session.Entry, a *fetchParams, max int64, at 
 		p.watch.Add(e)
 	}
 	v.part = p
-	v.highWatermark, v.logStart = p.replica.HighWatermark(), p.replica.LogStart()
+	v.highWatermark, v.lastStable, v.logStart = p.replica.HighWatermark(), p.lastStable(), p.replica.LogStart()
 	if err == nil {
 		if a.peer != wire.NoPeer {
 			err = pr.checkFollower(p, e, a, &v, at, out)
@@ -92,15 +94,24 @@ func (pr *partitionReader) read(e *session.Entry, a *fetchParams, max int64, at 
 		pr.addLeader(&v, err, e, a.version)
 		return v
 	}
+	if a.readCommitted {
+		v.limit = v.lastStable
+	}
 	if v.blocked != nil || v.more != nil || e.Offset >= v.limit {
 		return v
 	}
-	if a.peer != wire.NoPeer || a.own {
+	if !a.consumer() {
 		v.compaction = p.view.Compaction()
 	}
 	most := min(int64(e.MaxBytes), max)
 	region, hot := p.view.Find(e.Offset, v.limit, most)
-	v.region, v.cold = region, !hot
+	if hot && a.readCommitted {
+		v.aborted, hot = p.view.FindAborted(p.producers.Aborted(), e.Offset, v.limit)
+	}
+	if v.cold = !hot || a.consumer() && p.view.MayHaveGaps(e.Offset); v.cold {
+		return v
+	}
+	v.region = region
 	if region.Len > 0 && region.Len < min(most, a.minBytes) {
 		if all, _ := p.view.Find(e.Offset, v.limit, math.MaxInt64); all.Len > region.Len {
 			v.rest = most - region.Len

@@ -16,6 +16,7 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 	if err == nil {
 		p.producers = state
 		replay(&p.producers, rec.View, rec.After, p.replica.HighWatermark(), at.Now)
+		t.settle(p)
 	}
 	if err == nil && len(rec.After) > 0 {
 		t.changed.add(p) // so that the next start does not replay these producers as new
@@ -36,6 +37,7 @@ func batchOf(b storage.BatchInfo) producer.Batch {
 	return producer.Batch{
 		ID: b.ProducerID, Epoch: b.ProducerEpoch, First: b.BaseSequence,
 		Last: b.BaseSequence.Add(int32(b.LastOffset - b.BaseOffset)), Base: b.BaseOffset, Next: b.LastOffset + 1,
+		Transactional: b.Transactional, IsMarker: b.IsMarker, Marker: b.Marker,
 	}
 }
 
@@ -47,6 +49,7 @@ func replay(s *producer.State, log storage.View, after []storage.BatchInfo, comm
 		end = after[0].BaseOffset
 	}
 	s.Cut(end)
+	s.Compacted(log.Compaction().Clean)
 	for _, b := range after {
 		s.Settled(min(b.BaseOffset, committed))
 		s.Add(batchOf(b), now)

@@ -18,6 +18,7 @@ type Table struct {
 	catalog
 
 	produces    produceHandler
+	verifier    verifier
 	fetches     fetchHandler
 	offsets     listOffsetsHandler
 	local       localIO
@@ -44,7 +45,8 @@ func New(cfg Config, rng *rand.Rand) *Table {
 		topics: map[string]*topic{}, ids: map[metadata.TopicID]*topic{},
 		node: replica.Node{Self: metadata.NoNode, MaxLag: cfg.MaxLag, Retry: cfg.Retry},
 	}
-	t.produces = produceHandler{table: t, sweepAt: clock.Never}
+	t.produces = produceHandler{table: t, sweepAt: clock.Never, first: firstSequences{early: map[earlyKey]earlyBatch{}}}
+	t.verifier = verifier{table: t, byID: map[uint64]*verification{}, byProducer: map[partitionProducer]*verification{}}
 	t.fetches = fetchHandler{
 		table: t, sessions: session.New(cfg.Sessions, rng), reads: map[job.Ticket]read{},
 		bySession: map[*session.Session]*fetch{}, byPeer: map[metadata.NodeID]*fetch{}, byConn: map[uint64][]*fetch{},
@@ -56,7 +58,10 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	t.deletions = deletions{table: t}
 	t.isr = isrManager{table: t}
 	t.follower = follower{table: t}
-	t.maintenance = maintenance{table: t, expireEvery: expireEvery, retentionAt: clock.Never, expireAt: clock.Never, flushAt: clock.Never}
+	t.maintenance = maintenance{
+		table: t, unstable: map[*Partition]bool{},
+		expireEvery: expireEvery, retentionAt: clock.Never, expireAt: clock.Never, flushAt: clock.Never,
+	}
 	t.cleaner = logCleaner{table: t, wakeAt: clock.Never, scanAt: clock.Never}
 	t.disk = diskGuard{table: t}
 	return t
@@ -156,7 +161,7 @@ func (t *Table) apply(p *Partition, was observedState, ro *replica.Out, at Momen
 		return
 	}
 	if is.highWatermark != was.highWatermark {
-		p.producers.Settled(is.highWatermark)
+		t.settle(p)
 		t.changed.add(p)
 		t.deletions.followStart(p, out)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Active is what is known of one producer, for those who look on.
+// Active describes one producer for DescribeProducers.
 type Active struct {
 	ID           record.ProducerID
 	Epoch        record.ProducerEpoch
@@ -21,7 +21,11 @@ func (s *State) Active() []Active {
 	list := make([]Active, 0, len(s.producers))
 	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
 		e := s.producers[id]
-		list = append(list, Active{id, e.last().epoch, e.last().last, e.seen})
+		a := Active{id, e.epoch(), -1, e.seen}
+		if last := e.last(); last.epoch == a.Epoch {
+			a.LastSequence = last.last
+		}
+		list = append(list, a)
 	}
 	return list
 }
@@ -42,6 +46,9 @@ func (s *State) BaseOffsets() []record.Offset {
 	for _, e := range s.producers { //pawl:unordered sorted below
 		for _, w := range e.batches {
 			offsets = append(offsets, w.base)
+		}
+		for _, m := range e.markers {
+			offsets = append(offsets, m.offset)
 		}
 	}
 	slices.Sort(offsets)

@@ -1,11 +1,19 @@
 package producer
 
 import (
+	"maps"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/storage/record"
 )
+
+// Expire forgets the producers that have not written since before, except those
+// with an open transaction.
+func (s *State) Expire(before clock.Instant) {
+	maps.DeleteFunc(s.producers, func(id record.ProducerID, e *entry) bool { return e.seen < before && s.openTransaction(id) == nil })
+	maps.DeleteFunc(s.refused, func(_ record.ProducerID, r refusal) bool { return r.seen < before })
+}
 
 // Date converts the times of the producers' last writes to wall time, given that
 // now is wall, so that snapshots carry them. It reports whether any was new.
@@ -23,7 +31,7 @@ func (s *State) Date(now clock.Instant, wall record.Timestamp) (changed bool) {
 // wrote since are left to Expire, which needs no wall clock.
 func (s *State) ExpireRestored(wall record.Timestamp, idle time.Duration) {
 	for id, e := range s.producers { //pawl:unordered each by itself
-		if e.restored && int64(wall-e.lastWrite) > idle.Milliseconds() {
+		if e.restored && int64(wall-e.lastWrite) > idle.Milliseconds() && s.openTransaction(id) == nil {
 			delete(s.producers, id)
 		}
 	}

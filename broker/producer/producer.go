@@ -1,15 +1,13 @@
-// Package producer decides for one partition which batches of idempotent
-// producers are new, which were written before, and which must not be written.
-// It is a pure state machine; everything it knows can be rebuilt from the batch
-// headers in the log.
+// Package producer tracks the idempotent and transactional producers of one
+// partition: their epochs and sequences, their open transactions and the aborted
+// ones. It is a pure state machine that can be rebuilt from the log's batch headers
+// and markers.
 //
-// Sources: KIP-98 (idempotence), KIP-360 (unknown producers), KAFKA-15591
-// (first sequence on a partition that was never written).
+// Sources: KIP-98 (idempotence and transactions), KIP-360 (unknown producers),
+// KAFKA-15591 (first sequence in a new partition).
 package producer
 
 import (
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -18,38 +16,34 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-var (
-	// ErrOutOfOrder says batches before this one are missing.
-	ErrOutOfOrder = errors.New("out of order sequence number")
-	// ErrFenced says a newer instance of the producer has written.
-	ErrFenced = errors.New("invalid producer epoch")
-)
-
-// Window is how many of a producer's last batches are remembered, so that a
-// retry of any of them is recognised. It is what a client may have in flight on
-// one connection with idempotence (max.in.flight.requests.per.connection).
+// Window is how many of a producer's last batches are remembered, so that their
+// retries are recognised. It is the limit of max.in.flight.requests.per.connection.
 const Window = 5
 
-// Batch is the part of a record batch's header that matters here.
+// Batch is what producer state needs to know of a record batch.
 type Batch struct {
 	ID    record.ProducerID
 	Epoch record.ProducerEpoch
-	First record.Sequence
+	First record.Sequence // -1 in a batch written by the broker
 	Last  record.Sequence
 	Base  record.Offset // of the first record
 	Next  record.Offset // one past the last record
+
+	Transactional bool
+	IsMarker      bool
+	Marker        record.Marker
 }
 
-// Of reads a batch's header. Base and Next mean nothing before the batch has
-// its offsets.
+// Of describes a batch. Base and Next are meaningless until offsets are assigned.
 func Of(b record.Batch) Batch {
+	m, isMarker := b.Marker()
 	return Batch{
 		ID: b.ProducerID(), Epoch: b.ProducerEpoch(), First: b.BaseSequence(), Last: b.LastSequence(),
-		Base: b.BaseOffset(), Next: b.NextOffset(),
+		Base: b.BaseOffset(), Next: b.NextOffset(), Transactional: b.Transactional(), IsMarker: isMarker, Marker: m,
 	}
 }
 
-// written is one batch that a producer wrote, or is writing.
+// written is a data batch in the log, or on its way there.
 type written struct {
 	epoch record.ProducerEpoch
 	first record.Sequence
@@ -60,10 +54,11 @@ type written struct {
 
 // entry is one producer.
 //
-// Invariant: batches ascends by base and is not empty; at most Window of them
-// are settled when one is added, those that may be taken back come on top.
+// Invariant: batches and markers ascend by offset, and are not both empty. They hold
+// the last Window committed batches, the last committed marker, and all later ones.
 type entry struct {
 	batches []written
+	markers []marker
 	seen    clock.Instant // when it last wrote, or when it was recovered
 	trimmed bool          // older batches may be in the log
 
@@ -71,79 +66,41 @@ type entry struct {
 	lastWrite record.Timestamp // wall time of the last write; 0 until Date is called
 }
 
-func (e *entry) last() *written { return &e.batches[len(e.batches)-1] }
-
-// refusal is the first batch of a producer of whose batches none was stored.
-type refusal struct {
-	epoch record.ProducerEpoch
-	first record.Sequence
-	seen  clock.Instant
+func (e *entry) last() written {
+	if e == nil || len(e.batches) == 0 {
+		return written{epoch: -1, first: -1, last: -1}
+	}
+	return e.batches[len(e.batches)-1]
 }
 
-// State is every producer of one partition.
+func (e *entry) epoch() record.ProducerEpoch { return max(e.last().epoch, e.lastMarker().epoch) }
+
+// below returns the batches and markers that end at or below end.
+func (e *entry) below(end record.Offset) ([]written, []marker) {
+	batches, markers := e.batches, e.markers
+	for len(batches) > 0 && batches[len(batches)-1].next > end {
+		batches = batches[:len(batches)-1]
+	}
+	for len(markers) > 0 && markers[len(markers)-1].offset >= end {
+		markers = markers[:len(markers)-1]
+	}
+	return batches, markers
+}
+
+// State is the producers of one partition.
 //
 // Invariant: no producer is in both maps.
 type State struct {
 	producers map[record.ProducerID]*entry
-	refused   map[record.ProducerID]refusal // in memory only: a new process has no request of an old connection
-	settled   record.Offset                 // batches below stay
+	refused   map[record.ProducerID]refusal // not persisted: requests do not outlive the process
+	txns      *transactions                 // nil until the first transactional batch
+	settled   record.Offset                 // the high watermark
 }
 
 // Len is how many producers are known.
 func (s *State) Len() int { return len(s.producers) }
 
-// Check says what to do with a batch: write it (both offsets are -1), or answer
-// as for the batch at [base, next), which it repeats. An error means that it
-// must not be written. fresh says that nothing was ever written to the
-// partition, nor to one of the same name before it: a producer it has never seen
-// must then start at sequence 0, or the batches it sent before, which were
-// refused, could never be written.
-//
-// A producer without state on a partition that was written may start anywhere:
-// its state may have expired, or its records may have been deleted. But one whose
-// first batch was taken back must send that again: the batches that it sent
-// behind it, before it knew, would be stored without it, and it never could be.
-func (s *State) Check(b Batch, fresh bool) (base, next record.Offset, err error) {
-	if b.ID == record.NoProducer {
-		return -1, -1, nil
-	}
-	e := s.producers[b.ID]
-	if e == nil {
-		if fresh && b.First != 0 {
-			return 0, 0, fmt.Errorf("%w: producer %d starts an empty partition at sequence %d", ErrOutOfOrder, b.ID, b.First)
-		}
-		if r, ok := s.refused[b.ID]; ok && r.epoch == b.Epoch && r.first != b.First {
-			assert.Reached("producer: batch behind one that was refused")
-			return 0, 0, fmt.Errorf("%w: producer %d was refused sequence %d, batch starts at %d", ErrOutOfOrder, b.ID, r.first, b.First)
-		}
-		return -1, -1, nil
-	}
-	last := e.last()
-	switch {
-	case b.Epoch < last.epoch:
-		return 0, 0, fmt.Errorf("%w: producer %d has epoch %d, batch has %d", ErrFenced, b.ID, last.epoch, b.Epoch)
-	case b.Epoch > last.epoch:
-		if b.First != 0 {
-			return 0, 0, fmt.Errorf("%w: producer %d starts epoch %d at sequence %d", ErrOutOfOrder, b.ID, b.Epoch, b.First)
-		}
-		return -1, -1, nil
-	}
-	for i := len(e.batches) - 1; i >= 0; i-- {
-		w := &e.batches[i]
-		if w.epoch == b.Epoch && w.first == b.First && w.last == b.Last {
-			assert.Reached("producer: duplicate batch")
-			return w.base, w.next, nil
-		}
-	}
-	if b.First != last.last.Add(1) {
-		return 0, 0, fmt.Errorf("%w: producer %d epoch %d is at sequence %d, batch starts at %d",
-			ErrOutOfOrder, b.ID, b.Epoch, last.last, b.First)
-	}
-	return -1, -1, nil
-}
-
-// Add takes a batch that Check let pass, or that a leader sent, and that has its
-// offsets. Until Settled reaches it, it may be taken back.
+// Add takes a batch that is being appended. It can be undone until it is settled.
 func (s *State) Add(b Batch, now clock.Instant) {
 	if b.ID == record.NoProducer {
 		return
@@ -157,28 +114,41 @@ func (s *State) Add(b Batch, now clock.Instant) {
 		s.producers[b.ID] = e
 		delete(s.refused, b.ID)
 	}
-	if n := len(e.batches); n > 0 {
-		assert.That(e.batches[n-1].next <= b.Base, "producer: batch below one that was added before")
-	}
+	assert.That(e.last().next <= b.Base, "producer: batch below one that was added before")
 	e.seen, e.lastWrite, e.restored = now, 0, false
-	e.batches = append(e.batches, written{b.Epoch, b.First, b.Last, b.Base, b.Next})
+	switch {
+	case b.IsMarker:
+		e.markers = append(e.markers, marker{b.Base, b.Marker.Decision, b.Marker.CoordinatorEpoch, b.Epoch})
+	case b.First < 0:
+		e.batches = append(e.batches, written{b.Epoch, -1, -1, b.Base, b.Next})
+	default:
+		e.batches = append(e.batches, written{b.Epoch, b.First, b.Last, b.Base, b.Next})
+	}
 	e.trim(s.settled)
+	if b.Transactional {
+		if s.txns == nil {
+			s.txns = &transactions{open: map[record.ProducerID]*transaction{}}
+		}
+		s.txns.add(b, now)
+	}
 }
 
-// Settled says everything below end is committed, so that no batch of it is ever
-// taken back.
-func (s *State) Settled(end record.Offset) { s.settled = max(s.settled, end) }
+// Settled says that everything below end is committed.
+func (s *State) Settled(end record.Offset) {
+	if s.settled = max(s.settled, end); s.txns != nil {
+		s.txns.settle(s.settled)
+	}
+}
 
-// Trim forgets what has left the window of every producer, at the cost of all of
-// them. Otherwise that is done when a producer writes.
+// Trim forgets what has left the window of every producer. Otherwise that happens
+// when a producer writes.
 func (s *State) Trim() {
 	for _, e := range s.producers { //pawl:unordered each by itself
 		e.trim(s.settled)
 	}
 }
 
-// trim forgets what has left the window. Batches that may be taken back are kept
-// besides those that would be left if they were.
+// trim forgets what no truncation above settled can bring back into the window.
 func (e *entry) trim(settled record.Offset) {
 	n := 0
 	for n < len(e.batches) && e.batches[n].next <= settled {
@@ -188,120 +158,56 @@ func (e *entry) trim(settled record.Offset) {
 		e.batches = e.batches[:copy(e.batches, e.batches[drop:])]
 		e.trimmed = true
 	}
+	for len(e.markers) > 1 && e.markers[1].offset < settled {
+		e.markers = slices.Delete(e.markers, 0, 1)
+	}
 }
 
-// Exact reports whether Cut at end leaves what the log up to there would give.
-// It does unless end is below what was settled: then batches that were forgotten
-// may be back in a window.
+// Exact reports whether Cut gives the state of the log up to end. If not, the state
+// must be rebuilt from the log.
 func (s *State) Exact(end record.Offset) bool {
 	for _, e := range s.producers { //pawl:unordered all are looked at
-		n := len(e.batches)
-		for n > 0 && e.batches[n-1].next > end {
-			n--
-		}
-		if n < len(e.batches) && e.trimmed && n < Window {
+		if kept, _ := e.below(end); len(kept) < len(e.batches) && e.trimmed && len(kept) < Window {
 			return false
 		}
 	}
-	return true
+	return s.txns == nil || end >= s.settled
 }
 
-// Cut takes back every batch that reaches past end: the log has been cut there,
-// because its leader has others. Whoever wrote them may go on as if they never
-// had been.
+// Cut undoes every batch that reaches past end, after a truncation.
 func (s *State) Cut(end record.Offset) {
 	s.settled = min(s.settled, end)
-	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
-		e := s.producers[id]
-		for n := len(e.batches); n > 0 && e.batches[n-1].next > end; n-- {
-			e.batches = e.batches[:n-1]
-		}
-		if len(e.batches) == 0 {
+	for id, e := range s.producers { //pawl:unordered each by itself
+		if e.batches, e.markers = e.below(end); len(e.batches)+len(e.markers) == 0 {
 			delete(s.producers, id)
 		}
 	}
-}
-
-// maxRefused is how many producers that never wrote are remembered because they
-// were refused.
-const maxRefused = 1000
-
-// Refused says that a batch was not written, for a reason that may be gone when
-// the batches come that its producer has sent behind it. Of a producer that wrote
-// before the sequences tell; of another the first refusal is remembered.
-func (s *State) Refused(b Batch, now clock.Instant) {
-	if b.ID == record.NoProducer || s.producers[b.ID] != nil {
-		return
-	}
-	if r, ok := s.refused[b.ID]; ok && r.epoch >= b.Epoch || !ok && len(s.refused) >= maxRefused {
-		return
-	}
-	if s.refused == nil {
-		s.refused = make(map[record.ProducerID]refusal)
-	}
-	s.refused[b.ID] = refusal{b.Epoch, b.First, now}
-}
-
-// Rollback takes back every batch that reaches past end: the disk refused them.
-func (s *State) Rollback(end record.Offset) {
-	s.settled = min(s.settled, end)
-	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
-		e := s.producers[id]
-		first := e.batches[0]
-		for n := len(e.batches); n > 0 && e.batches[n-1].next > end; n-- {
-			e.batches = e.batches[:n-1]
-		}
-		if len(e.batches) == 0 {
-			delete(s.producers, id)
-			if s.refused == nil {
-				s.refused = make(map[record.ProducerID]refusal)
-			}
-			s.refused[id] = refusal{first.epoch, first.first, e.seen}
-		}
+	if s.txns != nil {
+		s.txns.truncate(end)
 	}
 }
 
-// Expire forgets the producers that have not written since before.
-func (s *State) Expire(before clock.Instant) {
-	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
-		if s.producers[id].seen < before {
-			delete(s.producers, id)
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(s.refused)) {
-		if s.refused[id].seen < before {
-			delete(s.refused, id)
-		}
-	}
-}
-
-// Hash is a hash of everything that decides the future, so that a live state
-// can be compared with one rebuilt from the log. Batches that reach past end are
-// left out.
+// Hash digests the state of the log up to end, so that a live state can be compared
+// with one rebuilt from the log.
 func (s *State) Hash(end record.Offset) uint64 {
 	h := uint64(14695981039346656037)
-	mix := func(v int64) {
-		h ^= uint64(v)
-		h *= 1099511628211
-		h ^= h >> 29
+	mix := func(values ...int64) {
+		for _, v := range values {
+			h ^= uint64(v)
+			h *= 1099511628211
+			h ^= h >> 29
+		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
-		var keep []written
-		for _, w := range s.producers[id].batches {
-			if w.next <= end {
-				keep = append(keep, w)
-			}
+		batches, markers := s.producers[id].below(end)
+		if len(batches)+len(markers) > 0 {
+			mix(int64(id))
 		}
-		if len(keep) == 0 {
-			continue
+		for _, w := range batches[max(0, len(batches)-Window):] {
+			mix(int64(w.epoch), int64(w.first), int64(w.last), int64(w.base), int64(w.next))
 		}
-		mix(int64(id))
-		for _, w := range keep[max(0, len(keep)-Window):] {
-			mix(int64(w.epoch))
-			mix(int64(w.first))
-			mix(int64(w.last))
-			mix(int64(w.base))
-			mix(int64(w.next))
+		for _, m := range markers[max(0, len(markers)-1):] {
+			mix(int64(m.offset), int64(m.decision), int64(m.coordinatorEpoch), int64(m.epoch))
 		}
 	}
 	return h

@@ -1,108 +1,147 @@
 package producer
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kbin"
+
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// ErrSnapshot says bytes are not a snapshot of a State.
+// ErrSnapshot says that bytes are not a snapshot of a State.
 var ErrSnapshot = errors.New("corrupt producer snapshot")
 
+// A snapshot has the lowest version that can hold its state, so a new version
+// appears only once the feature level allows it. storage/FORMAT.md has the layout.
 const (
-	snapshotVersion = 1
-	datedVersion    = 2                 // has the time of the last write (8) before each producer; written after Date
-	writtenSize     = 2 + 4 + 4 + 8 + 8 // bytes of one encoded batch
+	snapshotVersion      = 1
+	datedVersion         = 2 // adds the time of each producer's last write
+	transactionalVersion = 3 // adds transactions and markers
 )
 
-// Snapshot encodes the state: version (1 byte), then for each producer, by id,
-// the id (8), the number of batches (4) and the batches. It is nil for an empty
-// state. Batches that are not settled are part of it: whoever restores it cuts it
-// to the log end that it belongs to.
-func (s *State) Snapshot() []byte { return s.SnapshotBelow(math.MaxInt64) }
+// Snapshot encodes the state, or returns nil if it is empty. It includes batches
+// that are not settled, so the restored state must be cut to its log.
+func (s *State) Snapshot() []byte { return s.encode(math.MaxInt64, s.Aborted()) }
 
-// SnapshotBelow is Snapshot of the state as it is without the batches that reach past
-// end, which is settled: all that is known of what is about to be deleted.
-func (s *State) SnapshotBelow(end record.Offset) []byte {
-	var out []byte
-	be, version := binary.BigEndian, byte(snapshotVersion)
+// SnapshotBelow encodes the state of the log up to end, which is settled and about
+// to be deleted.
+func (s *State) SnapshotBelow(end record.Offset) []byte { return s.encode(end, storage.AbortIndex{}) }
+
+func (s *State) version() byte {
+	if s.txns != nil {
+		return transactionalVersion
+	}
 	for _, e := range s.producers { //pawl:unordered whether there is one
 		if e.lastWrite != 0 {
-			version = datedVersion
+			return datedVersion
 		}
 	}
+	return snapshotVersion
+}
+
+func (s *State) encode(end record.Offset, aborted storage.AbortIndex) []byte {
+	version := s.version()
+	out := []byte{version}
+	if version >= transactionalVersion {
+		out = appendOffsets(out, aborted.ScanBelow, aborted.ScanSpan)
+		out = appendList(out, aborted.Entries, func(b []byte, a storage.AbortedTxn) []byte {
+			return appendOffsets(kbin.AppendInt64(b, int64(a.Producer)), a.First, a.Marker)
+		})
+		out = appendList(out, s.txns.below(end), func(b []byte, t *transaction) []byte {
+			return kbin.AppendBool(appendOffsets(kbin.AppendInt64(b, int64(t.producer)), t.first, t.next, t.marker), t.commit)
+		})
+	}
 	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
-		batches := s.producers[id].batches
-		for len(batches) > 0 && batches[len(batches)-1].next > end {
-			batches = batches[:len(batches)-1]
-		}
-		if len(batches) == 0 {
+		batches, markers := s.producers[id].below(end)
+		if len(batches)+len(markers) == 0 {
 			continue
 		}
-		if out == nil {
-			out = []byte{version}
+		if version >= datedVersion {
+			out = kbin.AppendInt64(out, int64(s.producers[id].lastWrite))
 		}
-		if version == datedVersion {
-			out = be.AppendUint64(out, uint64(s.producers[id].lastWrite))
+		out = appendList(kbin.AppendInt64(out, int64(id)), batches, func(b []byte, w written) []byte {
+			b = kbin.AppendInt32(kbin.AppendInt32(kbin.AppendInt16(b, int16(w.epoch)), int32(w.first)), int32(w.last))
+			return appendOffsets(b, w.base, w.next)
+		})
+		if version >= transactionalVersion {
+			out = appendList(out, markers, func(b []byte, m marker) []byte {
+				return kbin.AppendInt16(kbin.AppendInt32(appendOffsets(b, m.offset, m.decision), m.coordinatorEpoch), int16(m.epoch))
+			})
 		}
-		out = be.AppendUint64(out, uint64(id))
-		out = be.AppendUint32(out, uint32(len(batches)))
-		for _, w := range batches {
-			out = be.AppendUint16(out, uint16(w.epoch))
-			out = be.AppendUint32(out, uint32(w.first))
-			out = be.AppendUint32(out, uint32(w.last))
-			out = be.AppendUint64(out, uint64(w.base))
-			out = be.AppendUint64(out, uint64(w.next))
-		}
+	}
+	if len(out) == 1 {
+		return nil
 	}
 	return out
 }
 
-// Restore returns the state that a snapshot was taken of.
+func appendOffsets(b []byte, offsets ...record.Offset) []byte {
+	for _, o := range offsets {
+		b = kbin.AppendInt64(b, int64(o))
+	}
+	return b
+}
+
+func appendList[T any](b []byte, list []T, appendOne func([]byte, T) []byte) []byte {
+	b = kbin.AppendArrayLen(b, len(list))
+	for _, v := range list {
+		b = appendOne(b, v)
+	}
+	return b
+}
+
+func readList[T any](r *kbin.Reader, readOne func() T) (list []T) {
+	for n := r.Uint32(); n > 0 && r.Ok(); n-- {
+		list = append(list, readOne())
+	}
+	return list
+}
+
+// Restore decodes a snapshot.
 func Restore(snapshot []byte, now clock.Instant) (State, error) {
-	var s State
 	if len(snapshot) == 0 {
-		return s, nil
+		return State{}, nil
 	}
-	if snapshot[0] != snapshotVersion && snapshot[0] != datedVersion {
-		return s, fmt.Errorf("%w: version %d", ErrSnapshot, snapshot[0])
+	version, r := snapshot[0], &kbin.Reader{Src: snapshot[1:]}
+	if version < snapshotVersion || version > transactionalVersion {
+		return State{}, fmt.Errorf("%w: version %d", ErrSnapshot, version)
 	}
-	s.producers = make(map[record.ProducerID]*entry)
-	be := binary.BigEndian
-	for rest := snapshot[1:]; len(rest) > 0; {
-		var lastWrite record.Timestamp
-		if snapshot[0] == datedVersion && len(rest) >= 8 {
-			lastWrite, rest = record.Timestamp(be.Uint64(rest)), rest[8:]
+	s := State{producers: make(map[record.ProducerID]*entry)}
+	offset := func() record.Offset { return record.Offset(r.Int64()) }
+	if version >= transactionalVersion {
+		s.txns = &transactions{aborted: storage.AbortIndex{ScanBelow: offset(), ScanSpan: offset()}}
+		s.txns.aborted.Entries = readList(r, func() storage.AbortedTxn {
+			return storage.AbortedTxn{Producer: record.ProducerID(r.Int64()), First: offset(), Marker: offset()}
+		})
+		s.txns.reset(readList(r, func() *transaction {
+			return &transaction{record.ProducerID(r.Int64()), offset(), offset(), offset(), r.Bool(), now}
+		}))
+	}
+	for len(r.Src) > 0 {
+		e := &entry{seen: now}
+		if version >= datedVersion {
+			e.lastWrite = record.Timestamp(r.Int64())
 		}
-		if len(rest) < 12 {
-			return State{}, fmt.Errorf("%w: %d bytes left, a producer needs 12", ErrSnapshot, len(rest))
+		id := record.ProducerID(r.Int64())
+		e.batches = readList(r, func() written {
+			return written{record.ProducerEpoch(r.Int16()), record.Sequence(r.Int32()), record.Sequence(r.Int32()), offset(), offset()}
+		})
+		if version >= transactionalVersion {
+			e.markers = readList(r, func() marker { return marker{offset(), offset(), r.Int32(), record.ProducerEpoch(r.Int16())} })
 		}
-		id, n := record.ProducerID(be.Uint64(rest)), int64(be.Uint32(rest[8:]))
-		rest = rest[12:]
-		if n == 0 || n*writtenSize > int64(len(rest)) {
-			return State{}, fmt.Errorf("%w: producer %d with %d batches in %d bytes", ErrSnapshot, id, n, len(rest))
+		if len(e.batches)+len(e.markers) == 0 || s.producers[id] != nil {
+			return State{}, fmt.Errorf("%w: producer %d is empty or repeated", ErrSnapshot, id)
 		}
-		if s.producers[id] != nil {
-			return State{}, fmt.Errorf("%w: producer %d twice", ErrSnapshot, id)
-		}
-		e := &entry{seen: now, batches: make([]written, n), trimmed: n >= Window, lastWrite: lastWrite, restored: lastWrite != 0}
-		for i := range e.batches {
-			e.batches[i] = written{
-				epoch: record.ProducerEpoch(be.Uint16(rest)),
-				first: record.Sequence(be.Uint32(rest[2:])),
-				last:  record.Sequence(be.Uint32(rest[6:])),
-				base:  record.Offset(be.Uint64(rest[10:])),
-				next:  record.Offset(be.Uint64(rest[18:])),
-			}
-			rest = rest[writtenSize:]
-		}
-		s.producers[id] = e
+		e.trimmed, e.restored, s.producers[id] = len(e.batches) >= Window, e.lastWrite != 0, e
+	}
+	if !r.Ok() {
+		return State{}, fmt.Errorf("%w: truncated at %d bytes", ErrSnapshot, len(snapshot))
 	}
 	return s, nil
 }

@@ -174,7 +174,9 @@ func (c *coder) batch(b *record.Batch) {
 		}
 		*b = make(record.Batch, n)
 	}
-	c.fixed((*b)[:record.HeaderSize])
+	if c.fixed((*b)[:record.HeaderSize]); b.Control() { // the node reads transaction markers
+		c.fixed((*b)[record.HeaderSize:])
+	}
 }
 
 // asked are the errors that deciders know. Of any other its Kafka code is enough.

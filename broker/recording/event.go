@@ -256,6 +256,11 @@ func (c *coder) result(r *job.Result) {
 		delete(c.views, j.Log)
 	case job.Read:
 		c.region(&r.Region)
+		list(c, &r.Aborted, func(a *storage.AbortedTxn) {
+			number(c, &a.Producer)
+			number(c, &a.First)
+			number(c, &a.Marker)
+		})
 	case job.Lookup:
 		number(c, &r.Found.Offset)
 		number(c, &r.Found.Timestamp)
@@ -318,6 +323,12 @@ func (c *coder) batchInfo(b *storage.BatchInfo) {
 	number(c, &b.BaseSequence)
 	number(c, &b.MaxTimestamp)
 	number(c, &b.Attributes)
+	c.flag(&b.Transactional)
+	if c.flag(&b.IsMarker); b.IsMarker {
+		c.flag(&b.Marker.Commit)
+		number(c, &b.Marker.CoordinatorEpoch)
+		number(c, &b.Marker.Decision)
+	}
 }
 
 func (c *coder) txnBatch(b *job.TxnBatch) {

@@ -101,6 +101,9 @@ func (r *Request) Held() (cost, growth int64) {
 // produceFlexible is the first version of Produce with compact lengths and tags.
 const produceFlexible = 9
 
+// produceTopicID is the first version of Produce that names topics by id.
+const produceTopicID = 13
+
 // countProduce walks a Produce body and counts its topics and partitions. It
 // refuses one with too many for its length, before any memory is made for them.
 func countProduce(p []byte, version int16) (elements int, err error) {
@@ -117,7 +120,11 @@ func countProduce(p []byte, version int16) (elements int, err error) {
 		if elements > most || r.bad {
 			break
 		}
-		r.take(r.size(flexible, 2)) // name
+		if version >= produceTopicID {
+			r.take(16)
+		} else {
+			r.take(r.size(flexible, 2)) // name
+		}
 		partitions := r.size(flexible, 4)
 		elements += partitions
 		for range partitions {

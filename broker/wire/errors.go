@@ -46,6 +46,8 @@ var (
 	// ErrInvalidTxnState says a transactional request does not fit its
 	// transaction.
 	ErrInvalidTxnState = errors.New("invalid transaction state")
+	// ErrNoTransactionalID says that a request has a transactional batch and no transactional id.
+	ErrNoTransactionalID = errors.New("transactional batch without a transactional id")
 	// ErrUnknownProducer says nothing is known of a producer id.
 	ErrUnknownProducer = errors.New("unknown producer id")
 	// ErrFetchSessionNotFound says there is no such fetch session.
@@ -144,6 +146,8 @@ var codes = [...]struct {
 	{ErrDuplicateSequence, 46},
 	{producer.ErrFenced, 47},
 	{ErrInvalidTxnState, 48},
+	{producer.ErrCoordinatorFenced, 52},
+	{ErrNoTransactionalID, 53},
 	{metadata.ErrSecurityDisabled, 54},
 	{metadata.ErrNotAttempted, 55},
 	{ErrStorage, codeStorage},

@@ -86,9 +86,6 @@ const (
 // length it returns. Records are never null: librdkafka takes null for a
 // malformed message set.
 //
-// Aborted transactions are null, which is what Kafka answers a reader of
-// uncommitted data with.
-//
 // Sources: KIP-74 (one batch whatever its size), KIP-227 (sessions), KIP-392
 // (read replica), KIP-516 (topic ids).
 func (f *Frame) appendFetch(r *FetchResponse) (regions int64) {
@@ -148,11 +145,7 @@ func appendFetchPartition(p []byte, part *FetchPartition, v int16) []byte {
 	if v >= fetchLogStart {
 		p = be.AppendUint64(p, uint64(part.LogStartOffset))
 	}
-	if flexible {
-		p = append(p, nullCompactArray)
-	} else {
-		p = be.AppendUint32(p, nullArray)
-	}
+	p = appendAborted(p, part.Aborted, flexible)
 	if v >= fetchReadReplica {
 		replica := noReadReplica
 		if part.More != nil {
@@ -161,6 +154,23 @@ func appendFetchPartition(p []byte, part *FetchPartition, v int16) []byte {
 		p = be.AppendUint32(p, replica)
 	}
 	return appendLength(p, int(part.Records.Len), flexible)
+}
+
+// appendAborted adds the aborted transactions, which are null for read_uncommitted.
+func appendAborted(p []byte, list *[]storage.AbortedTxn, flexible bool) []byte {
+	switch {
+	case list == nil && flexible:
+		return append(p, nullCompactArray)
+	case list == nil:
+		return binary.BigEndian.AppendUint32(p, nullArray)
+	}
+	p = appendLength(p, len(*list), flexible)
+	for _, a := range *list {
+		if p = kbin.AppendInt64(kbin.AppendInt64(p, int64(a.Producer)), int64(a.First)); flexible {
+			p = append(p, 0) // no tags
+		}
+	}
+	return p
 }
 
 // Tags of a Fetch response, and their sizes in bytes with no tags of their own.

@@ -114,6 +114,8 @@ type FetchPartition struct {
 	More             *FetchMore     // what few answers say; usually nil
 	// Compaction is the state of the log that Records belong to. Clients are not told.
 	Compaction storage.Compaction
+	// Aborted lists the aborted transactions in Records. It is nil unless the fetch is read_committed.
+	Aborted *[]storage.AbortedTxn
 }
 
 // FetchMore is what the answer for a partition says beside records.

@@ -1,6 +1,10 @@
 package api
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
 
 // The keys of pawl's private APIs. Package wire has their encodings.
 const (
@@ -15,7 +19,8 @@ var table = []*API{
 	// Versions 0 to 2 are advertised and rejected: without version 0, librdkafka before
 	// 2.11.1 disables gzip, snappy and lz4 (KAFKA-18659). Version 12 adds partitions to
 	// a transaction (KIP-890).
-	{Key: kmsg.Produce, Client: &Versions{Advertised: 0, Min: 3, Max: 11}, Route: Partition, ACL: onTopic(write),
+	{Key: kmsg.Produce, Client: &Versions{Advertised: 0, Min: 3, Max: 13}, Route: Partition, ACL: onTopic(write),
+		Gates:  []Gate{{From: 12, Level: metadata.LevelTransactions}},
 		Errors: perEntry("Topics.Partitions", "BaseOffset", "LogAppendTime")},
 	// Version 18 carries the follower's high watermark (KIP-1166).
 	{Key: kmsg.Fetch, Client: versions(4, 17), Route: Partition, ACL: onTopic(read), Errors: perEntry("Topics.Partitions", "HighWatermark"),

@@ -16,6 +16,7 @@ type Log struct {
 	Config        *metadata.TopicConfig
 	Segments      iter.Seq[storage.SegmentInfo]
 	HighWatermark record.Offset
+	LastStable    record.Offset
 	// Clean is the offset below which the log has been compacted.
 	Clean record.Offset
 	// Internal says that a coordinator replays the log whenever its leader changes.
@@ -89,7 +90,7 @@ func (l Log) Compaction(now record.Timestamp, purgeLimit record.Offset, urgent b
 	var cleanable, expired record.Offset
 	for s := range l.Segments {
 		young := s.Next > l.Clean && c.MinCompactionLagMillis > 0 && int64(now-s.Newest) < c.MinCompactionLagMillis
-		if s.Active || s.Next > l.HighWatermark || young {
+		if s.Active || s.Next > l.LastStable || young {
 			break
 		}
 		cleanable, total = s.Next, total+uint64(s.Bytes)

@@ -18,7 +18,7 @@ func testLog() Log {
 			Delete: true, Compact: true, RetentionBytes: -1, RetentionMillis: -1,
 			SegmentMillis: math.MaxInt64, MaxCompactionLagMillis: math.MaxInt64, MinDirtyMillionths: 500_000,
 		},
-		HighWatermark: 40,
+		HighWatermark: 40, LastStable: 40,
 		Segments: slices.Values([]storage.SegmentInfo{
 			{Base: 0, Next: 10, Bytes: 100, First: 1, Newest: 100, DeleteHorizon: 2000},
 			{Base: 10, Next: 20, Bytes: 100, First: 101, Newest: 200},
@@ -57,7 +57,7 @@ func TestExpiredBelow(t *testing.T) {
 func TestCompactionLimit(t *testing.T) {
 	for _, c := range []policyCase{
 		{"all but the active segment", func(*Log) {}, 1000, 30},
-		{"uncommitted", func(l *Log) { l.HighWatermark = 29 }, 1000, 20},
+		{"open transaction", func(l *Log) { l.LastStable = 29 }, 1000, 20},
 		{"above the dirty ratio", func(l *Log) { l.Clean = 10 }, 1000, 30},
 		{"below the dirty ratio", func(l *Log) { l.Clean = 20 }, 1000, 0},
 		{"maximum lag", func(l *Log) { l.Clean, l.Config.MaxCompactionLagMillis = 20, 798 }, 1000, 30},

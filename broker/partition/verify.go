@@ -1,0 +1,138 @@
+package partition
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/pawlbroker/pawl/broker/producer"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	abortableVersion   = 11 // first Produce version that knows TRANSACTION_ABORTABLE
+	implicitAddVersion = 12 // first that adds the partition to the transaction
+)
+
+// A Verification asks the transaction coordinator whether a partition belongs to a
+// producer's ongoing transaction. Table.Verified must be called once for each.
+type Verification struct {
+	ID              uint64
+	TransactionalID string
+	Producer        record.ProducerID
+	Epoch           record.ProducerEpoch
+	Topic           string
+	Partition       int32
+	Add             bool // add the partition if it is missing (transaction version 2)
+}
+
+// verifier holds back the batch that would open a transaction until the coordinator
+// confirms that it will send a marker (KIP-890). A late batch would otherwise open a
+// transaction that never ends.
+type verifier struct {
+	table      *Table
+	lastID     uint64
+	byID       map[uint64]*verification
+	byProducer map[partitionProducer]*verification
+}
+
+type partitionProducer struct {
+	partition *Partition
+	producer  record.ProducerID
+}
+
+type verification struct {
+	key         partitionProducer
+	leaderEpoch record.LeaderEpoch
+	stale       bool          // a marker was appended, so the response may be about an ended transaction
+	queue       []queuedBatch // in the order received; the first is being verified
+}
+
+type queuedBatch struct {
+	slot produceSlot
+	wire.ProduceEntry
+}
+
+// start requests the verification of a batch.
+func (v *verifier) start(p *Partition, b queuedBatch, out *Out) {
+	v.lastID++
+	pending := &verification{key: partitionProducer{p, b.Batch.ProducerID()}, leaderEpoch: p.replica.Epoch(), queue: []queuedBatch{b}}
+	v.byID[v.lastID], v.byProducer[pending.key] = pending, pending
+	out.Verify = append(out.Verify, Verification{
+		ID: v.lastID, TransactionalID: *b.slot.request.transactionalID, Producer: b.Batch.ProducerID(), Epoch: b.Batch.ProducerEpoch(),
+		Topic: p.topic.Name, Partition: p.index, Add: b.slot.request.resp.Version >= implicitAddVersion,
+	})
+}
+
+// enqueue puts a batch behind its producer's pending verification, if there is one.
+func (v *verifier) enqueue(p *Partition, b queuedBatch) bool {
+	pending := v.byProducer[partitionProducer{p, b.Batch.ProducerID()}]
+	if pending != nil {
+		assert.Reached("partition: batch queued behind a verification")
+		pending.queue = append(pending.queue, b)
+	}
+	return pending != nil
+}
+
+// markerAppended invalidates the pending verification of a transaction that the
+// marker may have ended.
+func (v *verifier) markerAppended(p *Partition, id record.ProducerID) {
+	if pending := v.byProducer[partitionProducer{p, id}]; pending != nil {
+		pending.stale = true
+	}
+}
+
+// Verified takes the coordinator's response to a Verification, or the reason why
+// there is none.
+func (t *Table) Verified(id uint64, err error, at Moment, out *Out) {
+	t.verifier.finish(id, err, at, out)
+}
+
+func (v *verifier) finish(id uint64, result error, at Moment, out *Out) {
+	t, pending := v.table, v.byID[id]
+	assert.That(pending != nil, "partition: verification finished twice")
+	delete(v.byID, id)
+	delete(v.byProducer, pending.key)
+	p, epoch := pending.key.partition, pending.queue[0].Batch.ProducerEpoch()
+	valid := result == nil && !pending.stale && p.replica.Epoch() == pending.leaderEpoch
+	if result == nil && !valid {
+		assert.Reached("partition: verification overtaken by a marker or an election")
+	}
+	for _, b := range pending.queue {
+		r, covered := b.slot.request, b.Batch.ProducerEpoch() == epoch
+		var err error
+		if r.completed || covered && result != nil {
+			p.producers.Refused(producer.Of(b.Batch), at.Now)
+			err = verificationError(result, r.resp.Version)
+		} else {
+			err = t.produces.appendTo(p, b.slot, b.ProduceEntry, covered && valid, at, out)
+		}
+		if err != nil && !r.completed {
+			t.produces.reject(b.slot, b.ProduceEntry, err)
+			r.tryComplete(out)
+		}
+	}
+}
+
+// verificationError maps a coordinator's error to one that the Produce version knows.
+// As in Kafka, NOT_ENOUGH_REPLICAS stands for every error that is worth a retry.
+func verificationError(err error, version int16) error {
+	switch wire.Code(err) {
+	case kerr.ProducerFenced.Code:
+		return fmt.Errorf("%w: %v", producer.ErrFenced, err)
+	case kerr.InvalidProducerEpoch.Code, kerr.InvalidProducerIDMapping.Code, kerr.InvalidTxnState.Code, kerr.InvalidRequest.Code:
+		return err
+	case kerr.TransactionAbortable.Code:
+		if version >= abortableVersion {
+			return err
+		}
+		return fmt.Errorf("%w: the partition was not added to the transaction", wire.ErrInvalidTxnState)
+	case kerr.ConcurrentTransactions.Code:
+		if version >= implicitAddVersion {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: cannot verify that the partition is in the transaction: %v", wire.ErrNotEnoughReplicas, err)
+}

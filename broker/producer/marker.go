@@ -1,0 +1,65 @@
+package producer
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// ErrCoordinatorFenced says that a newer transaction coordinator has written a marker.
+var ErrCoordinatorFenced = errors.New("transaction coordinator fenced")
+
+// marker is a transaction marker in the log.
+type marker struct {
+	offset           record.Offset
+	decision         record.Offset
+	coordinatorEpoch int32
+	epoch            record.ProducerEpoch
+}
+
+func (e *entry) lastMarker() marker {
+	if e == nil || len(e.markers) == 0 {
+		return marker{offset: -1, coordinatorEpoch: -1, epoch: -1}
+	}
+	return e.markers[len(e.markers)-1]
+}
+
+// Status is the transactional state of a producer in one partition. Epochs and
+// offsets that are unknown are -1.
+type Status struct {
+	Epoch record.ProducerEpoch
+	// Open says that a transaction has batches and no marker. It begins at First.
+	Open  bool
+	First record.Offset
+	// LastMarker is the offset of the last marker, which the other fields describe.
+	LastMarker       record.Offset
+	CoordinatorEpoch int32
+	Decision         record.Offset
+}
+
+// Status describes a producer.
+func (s *State) Status(id record.ProducerID) Status {
+	e := s.producers[id]
+	m := e.lastMarker()
+	status := Status{Epoch: e.epoch(), First: -1, LastMarker: m.offset, CoordinatorEpoch: m.coordinatorEpoch, Decision: m.decision}
+	if t := s.openTransaction(id); t != nil {
+		status.Open, status.First = true, t.first
+	}
+	return status
+}
+
+// CheckMarker returns an error if a marker must not be written, and reports whether
+// it was written before. Writing it again could end the producer's next transaction.
+func (s *State) CheckMarker(b Batch) (duplicate bool, err error) {
+	status, m := s.Status(b.ID), b.Marker
+	switch {
+	case m.CoordinatorEpoch < status.CoordinatorEpoch:
+		return false, fmt.Errorf("%w: producer %d has coordinator epoch %d, marker has %d", ErrCoordinatorFenced, b.ID, status.CoordinatorEpoch, m.CoordinatorEpoch)
+	case m.CoordinatorEpoch == status.CoordinatorEpoch && m.Decision > 0 && m.Decision <= status.Decision:
+		return true, nil
+	case b.Epoch < status.Epoch:
+		return false, fmt.Errorf("%w: producer %d has epoch %d, marker has %d", ErrFenced, b.ID, status.Epoch, b.Epoch)
+	}
+	return false, nil
+}

@@ -1,0 +1,101 @@
+package producer
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+var (
+	// ErrOutOfOrder says that batches before this one are missing.
+	ErrOutOfOrder = errors.New("out of order sequence number")
+	// ErrFenced says that a newer instance of the producer has written.
+	ErrFenced = errors.New("invalid producer epoch")
+)
+
+// refusal is the first rejected batch of a producer that has none in the log.
+type refusal struct {
+	epoch record.ProducerEpoch
+	first record.Sequence
+	seen  clock.Instant
+}
+
+// maxRefused bounds the refusals of a partition.
+const maxRefused = 1000
+
+// Check validates a data batch's epoch and sequence. It returns the offsets
+// [base, next) of the original if the batch is a duplicate, and otherwise -1.
+//
+// An unknown producer may start at any sequence, because its state may have
+// expired, unless fresh says that it cannot have written before. Nor may it skip a
+// batch that was rejected: that batch could never be written afterwards.
+func (s *State) Check(b Batch, fresh bool) (base, next record.Offset, err error) {
+	if b.ID == record.NoProducer {
+		return -1, -1, nil
+	}
+	e := s.producers[b.ID]
+	if e == nil {
+		if fresh && b.First != 0 {
+			return 0, 0, fmt.Errorf("%w: producer %d starts an empty partition at sequence %d", ErrOutOfOrder, b.ID, b.First)
+		}
+		if r, ok := s.refused[b.ID]; ok && r.epoch == b.Epoch && r.first != b.First {
+			assert.Reached("producer: batch behind one that was refused")
+			return 0, 0, fmt.Errorf("%w: producer %d was refused sequence %d, batch starts at %d", ErrOutOfOrder, b.ID, r.first, b.First)
+		}
+		return -1, -1, nil
+	}
+	last := e.last()
+	switch {
+	case b.Epoch < e.epoch():
+		return 0, 0, fmt.Errorf("%w: producer %d has epoch %d, batch has %d", ErrFenced, b.ID, e.epoch(), b.Epoch)
+	case b.Epoch > last.epoch:
+		if b.First != 0 {
+			return 0, 0, fmt.Errorf("%w: producer %d starts epoch %d at sequence %d", ErrOutOfOrder, b.ID, b.Epoch, b.First)
+		}
+		return -1, -1, nil
+	}
+	for i := len(e.batches) - 1; i >= 0; i-- {
+		w := &e.batches[i]
+		if w.epoch == b.Epoch && w.first == b.First && w.last == b.Last {
+			assert.Reached("producer: duplicate batch")
+			return w.base, w.next, nil
+		}
+	}
+	if b.First != last.last.Add(1) {
+		return 0, 0, fmt.Errorf("%w: producer %d epoch %d is at sequence %d, batch starts at %d",
+			ErrOutOfOrder, b.ID, b.Epoch, last.last, b.First)
+	}
+	return -1, -1, nil
+}
+
+// Refused records that an unknown producer's batch was rejected, so that Check also
+// rejects the batches pipelined behind it. A known producer's sequence does that.
+func (s *State) Refused(b Batch, now clock.Instant) {
+	if b.ID == record.NoProducer || s.producers[b.ID] != nil {
+		return
+	}
+	if r, ok := s.refused[b.ID]; ok && r.epoch >= b.Epoch || !ok && len(s.refused) >= maxRefused {
+		return
+	}
+	s.refuse(b.ID, refusal{b.Epoch, b.First, now})
+}
+
+func (s *State) refuse(id record.ProducerID, r refusal) {
+	if s.refused == nil {
+		s.refused = make(map[record.ProducerID]refusal)
+	}
+	s.refused[id] = r
+}
+
+// Rollback is Cut for batches that the disk has rejected.
+func (s *State) Rollback(end record.Offset) {
+	for id, e := range s.producers { //pawl:unordered each by itself
+		if batches, markers := e.below(end); len(batches)+len(markers) == 0 && len(e.batches) > 0 {
+			s.refuse(id, refusal{e.batches[0].epoch, e.batches[0].first, e.seen})
+		}
+	}
+	s.Cut(end)
+}

@@ -1,0 +1,138 @@
+package producer
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// noMarker is the marker offset of an open transaction.
+const noMarker record.Offset = math.MaxInt64
+
+// A transaction is unstable from its first batch until its marker is committed.
+type transaction struct {
+	producer record.ProducerID
+	first    record.Offset
+	next     record.Offset // bounds its data batches
+	marker   record.Offset
+	commit   bool
+	began    clock.Instant // or when it was recovered
+}
+
+// transactions tracks the transactions of one partition.
+//
+// Invariant: each unstable transaction is either in open or in decided. The index
+// has only stable ones, so a truncation above the high watermark leaves it alone.
+type transactions struct {
+	unstable []*transaction // ascending by first
+	open     map[record.ProducerID]*transaction
+	decided  []*transaction // ascending by marker
+	aborted  storage.AbortIndex
+}
+
+func (ts *transactions) add(b Batch, now clock.Instant) {
+	switch t := ts.open[b.ID]; {
+	case b.IsMarker && t != nil:
+		t.marker, t.commit = b.Base, b.Marker.Commit
+		ts.decided = append(ts.decided, t)
+		delete(ts.open, b.ID)
+	case b.IsMarker:
+	case t != nil:
+		t.next = b.Next
+	default:
+		t = &transaction{producer: b.ID, first: b.Base, next: b.Next, marker: noMarker, began: now}
+		ts.unstable, ts.open[b.ID] = append(ts.unstable, t), t
+	}
+}
+
+// settle makes the transactions stable whose markers are below end.
+func (ts *transactions) settle(end record.Offset) {
+	for ; len(ts.decided) > 0 && ts.decided[0].marker < end; ts.decided = ts.decided[1:] {
+		t := ts.decided[0]
+		i := slices.Index(ts.unstable, t)
+		ts.unstable = slices.Delete(ts.unstable, i, i+1)
+		if !t.commit {
+			ts.aborted.Entries = append(ts.aborted.Entries, storage.AbortedTxn{Producer: t.producer, First: t.first, Marker: t.marker})
+		}
+	}
+}
+
+// below returns the unstable transactions as they were when the log ended at end.
+func (ts *transactions) below(end record.Offset) (list []*transaction) {
+	for _, t := range ts.unstable {
+		if t.first >= end {
+			break
+		}
+		c := *t
+		if c.next = min(c.next, end); c.marker >= end {
+			c.marker, c.commit = noMarker, false
+		}
+		list = append(list, &c)
+	}
+	return list
+}
+
+// reset replaces the unstable transactions.
+func (ts *transactions) reset(unstable []*transaction) {
+	ts.unstable, ts.open, ts.decided = unstable, map[record.ProducerID]*transaction{}, nil
+	for _, t := range unstable {
+		if t.marker == noMarker {
+			ts.open[t.producer] = t
+		} else {
+			ts.decided = append(ts.decided, t)
+		}
+	}
+	slices.SortStableFunc(ts.decided, func(a, b *transaction) int { return cmp.Compare(a.marker, b.marker) })
+}
+
+// truncate undoes the batches and markers from end on.
+func (ts *transactions) truncate(end record.Offset) {
+	if n := len(ts.decided); n > 0 && ts.decided[n-1].marker >= end {
+		assert.Reached("producer: transaction marker truncated")
+	}
+	ts.reset(ts.below(end))
+}
+
+func (s *State) openTransaction(id record.ProducerID) *transaction {
+	if s.txns == nil {
+		return nil
+	}
+	return s.txns.open[id]
+}
+
+// FirstUnstable returns the first offset of the oldest transaction without a
+// committed marker, and when this process learned of that transaction.
+func (s *State) FirstUnstable() (first record.Offset, began clock.Instant, ok bool) {
+	if s.txns == nil || len(s.txns.unstable) == 0 {
+		return 0, 0, false
+	}
+	return s.txns.unstable[0].first, s.txns.unstable[0].began, true
+}
+
+// Aborted returns the index of the stable aborted transactions.
+func (s *State) Aborted() storage.AbortIndex {
+	if s.txns == nil {
+		return storage.AbortIndex{}
+	}
+	return s.txns.aborted
+}
+
+// ShrinkAborted is storage.AbortIndex.Shrink for the partition's index.
+func (s *State) ShrinkAborted(start record.Offset, maxEntries int) {
+	if s.txns != nil {
+		s.txns.aborted.Shrink(start, maxEntries)
+	}
+}
+
+// Compacted forgets the transactions whose batches are all below clean. Compaction
+// has applied their outcome, and may have removed their markers.
+func (s *State) Compacted(clean record.Offset) {
+	if first, _, ok := s.FirstUnstable(); ok && first < clean {
+		s.txns.reset(slices.DeleteFunc(s.txns.unstable, func(t *transaction) bool { return t.next <= clean }))
+	}
+}
