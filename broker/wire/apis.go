@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/api"
@@ -71,7 +72,7 @@ func APIVersionsAt(version int16, level metadata.FeatureLevel) *kmsg.ApiVersions
 // Source: KIP-511.
 func unknownAPIVersions() *kmsg.ApiVersionsResponse {
 	resp := kmsg.NewPtrApiVersionsResponse()
-	resp.ErrorCode = codeUnsupportedVersion
+	resp.ErrorCode = kerr.UnsupportedVersion.Code
 	own, _ := Served(kmsg.ApiVersions.Int16())
 	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{advertise(own)}
 	return resp

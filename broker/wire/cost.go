@@ -49,7 +49,7 @@ func Cost(header []byte, size int) (int64, error) {
 	plain := int16(binary.BigEndian.Uint16(header)) != kmsg.Produce.Int16()
 	switch {
 	case plain && size > MaxPlainFrame:
-		return 0, fmt.Errorf("%w: %d, without records at most %d", ErrFrameSize, size, MaxPlainFrame)
+		return 0, fmt.Errorf("%w: %d bytes; requests other than Produce are limited to %d", ErrFrameSize, size, MaxPlainFrame)
 	case size > smallFrame:
 		return requestCost + int64(size), nil
 	case plain:
@@ -68,15 +68,15 @@ func Growth(frame []byte) (int64, error) {
 	if int16(binary.BigEndian.Uint16(frame)) != kmsg.Produce.Int16() {
 		return plainGrowth * int64(len(frame)), nil
 	}
-	r := reader{p: frame}
-	r.take(2)
-	version := r.int16()
-	r.take(4)
-	r.take(r.size(false, 2)) // client id
+	r := newReader(frame)
+	r.Span(2)
+	version := r.Int16()
+	r.Span(4)
+	r.Span(r.size(false, 2)) // client id
 	if version >= produceFlexible {
 		r.skipTags()
 	}
-	elements, err := countProduce(r.p, version)
+	elements, err := countProduce(r.Src, version)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
@@ -108,31 +108,31 @@ const produceTopicID = 13
 // refuses one with too many for its length, before any memory is made for them.
 func countProduce(p []byte, version int16) (elements int, err error) {
 	flexible := version >= produceFlexible
-	r := reader{p: p}
+	r := newReader(p)
 	if version >= 3 {
-		r.take(r.size(flexible, 2)) // transactional id
+		r.Span(r.size(flexible, 2)) // transactional id
 	}
-	r.take(2 + 4) // acks, timeout
+	r.Span(2 + 4) // acks, timeout
 	most := freeElements + len(p)/elementBytes
 	topics := r.size(flexible, 4)
 	elements = topics
 	for range topics {
-		if elements > most || r.bad {
+		if elements > most || !r.Ok() {
 			break
 		}
 		if version >= produceTopicID {
-			r.take(16)
+			r.Span(16)
 		} else {
-			r.take(r.size(flexible, 2)) // name
+			r.Span(r.size(flexible, 2)) // name
 		}
 		partitions := r.size(flexible, 4)
 		elements += partitions
 		for range partitions {
-			if elements > most || r.bad {
+			if elements > most || !r.Ok() {
 				break
 			}
-			r.take(4)
-			r.take(r.size(flexible, 4)) // records
+			r.Span(4)
+			r.Span(r.size(flexible, 4)) // records
 			if flexible {
 				r.skipTags()
 			}

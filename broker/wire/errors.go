@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"syscall"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/replica"
@@ -56,7 +58,7 @@ var (
 	ErrInvalidSessionEpoch = errors.New("invalid fetch session epoch")
 	// ErrSessionTopicID says a fetch session has topic ids and the request does
 	// not, or the other way round.
-	ErrSessionTopicID = errors.New("fetch session and request differ in whether they have topic ids")
+	ErrSessionTopicID = errors.New("inconsistent use of topic ids in the fetch session")
 	// ErrUnsupportedCompression says the codec is not allowed in that version.
 	ErrUnsupportedCompression = errors.New("unsupported compression type")
 	// ErrOffsetNotAvailable says a new leader's high watermark has not reached
@@ -70,7 +72,7 @@ var (
 	// ErrCoordinatorNotAvailable says that nobody coordinates the group now.
 	ErrCoordinatorNotAvailable = errors.New("coordinator not available")
 	// ErrNotCoordinator says that another node coordinates the group.
-	ErrNotCoordinator = errors.New("not the coordinator of the group")
+	ErrNotCoordinator = errors.New("not the coordinator")
 	// ErrInvalidGroupID says that a group cannot have that id.
 	ErrInvalidGroupID = errors.New("invalid group id")
 	// ErrResourceNotFound says a request names a resource that is not there.
@@ -84,122 +86,114 @@ var (
 // CodeNone is the code of success.
 const CodeNone int16 = 0
 
-const (
-	codeUnknown            int16 = -1
-	codeStorage            int16 = 56
-	codeUnsupportedVersion int16 = 35
-)
-
-// codes is the only place where an error becomes a number of Kafka's, or the
-// other way round. The first entry that the error matches counts, so what wraps
-// comes before what is wrapped. The first entry of a code is what the code means
-// when another broker says it.
+// codes maps errors to Kafka's error codes and back. The first match wins in both
+// directions, so an error comes before any that it wraps.
 var codes = [...]struct {
-	err  error
-	code int16
+	err   error
+	kafka *kerr.Error
 }{
-	{storage.ErrOutOfRange, 1},
-	{ErrInvalidRecord, 87},
-	{record.ErrInvalid, 87},
-	{record.ErrCorrupt, 2},
-	{metadata.ErrUnknownTopic, 3},
-	{ErrInvalidFetchSize, 4},
-	{metadata.ErrLeaderNotAvailable, 5},
-	{replica.ErrNotLeader, 6},
-	{metadata.ErrNotQuorumLeader, 6},
-	{storage.ErrGone, 6}, // the client asks again, who leads and then for the records
-	{ErrTimedOut, 7},
-	{metadata.ErrReplicaNotAvailable, 9},
-	{ErrMessageTooLarge, 10},
-	{codec.ErrTooLarge, 10},
-	{ErrMetadataTooLarge, 12},
-	{ErrCoordinatorLoading, 14},
-	{ErrCoordinatorNotAvailable, 15},
-	{ErrNotCoordinator, 16},
-	{metadata.ErrInvalidTopic, 17},
-	{ErrNotEnoughReplicas, 19},
-	{ErrNotEnoughReplicasAfter, 20},
-	{ErrInvalidRequiredAcks, 21},
-	{ErrIllegalGeneration, 22},
-	{ErrInconsistentProtocol, 23},
-	{ErrInvalidGroupID, 24},
-	{ErrUnknownMember, 25},
-	{ErrInvalidSession, 26},
-	{ErrRebalanceInProgress, 27},
-	{ErrCommitTooLarge, 28},
-	{ErrInvalidTimestamp, 32},
-	{codec.ErrTimestampType, 32},
-	{ErrUnsupportedVersion, codeUnsupportedVersion},
-	{ErrOldCommit, codeUnsupportedVersion},
-	{metadata.ErrUnsupportedLevel, codeUnsupportedVersion},
-	{metadata.ErrTopicExists, 36},
-	{metadata.ErrInvalidPartitions, 37},
-	{metadata.ErrInvalidReplicationFactor, 38},
-	{metadata.ErrInvalidReplicaAssignment, 39},
-	{metadata.ErrInvalidConfig, 40},
-	{metadata.ErrNotController, 41},
-	{metadata.ErrInvalidRequest, 42},
-	{ErrInvalidName, 42},
-	{ErrUnsupportedFormat, 43},
-	{metadata.ErrPolicyViolation, 44},
-	{producer.ErrOutOfOrder, 45},
-	{ErrDuplicateSequence, 46},
-	{producer.ErrFenced, 47},
-	{ErrInvalidTxnState, 48},
-	{producer.ErrCoordinatorFenced, 52},
-	{ErrNoTransactionalID, 53},
-	{metadata.ErrSecurityDisabled, 54},
-	{metadata.ErrNotAttempted, 55},
-	{ErrStorage, codeStorage},
-	{storage.ErrNoSpace, codeStorage},
-	{storage.ErrNotNext, codeStorage},
-	{storage.ErrUnknownLog, codeStorage},
-	{ErrUnknownProducer, 59},
-	{ErrNonEmptyGroup, 68},
-	{ErrGroupNotFound, 69},
-	{ErrFetchSessionNotFound, 70},
-	{ErrInvalidSessionEpoch, 71},
-	{metadata.ErrTopicDeletionDisabled, 73},
-	{replica.ErrFencedEpoch, 74},
-	{metadata.ErrFencedLeaderEpoch, 74},
-	{replica.ErrUnknownEpoch, 75},
-	{ErrUnsupportedCompression, 76},
-	{codec.ErrUnknownCodec, 76},
-	{metadata.ErrStaleBrokerEpoch, 77},
-	{ErrOffsetNotAvailable, 78},
-	{ErrMemberIDRequired, 79},
-	{metadata.ErrPreferredLeaderNotAvailable, 80},
-	{ErrGroupFull, 81},
-	{ErrFencedInstance, 82},
-	{metadata.ErrEligibleLeadersNotAvailable, 83},
-	{metadata.ErrElectionNotNeeded, 84},
-	{metadata.ErrNoReassignmentInProgress, 85},
-	{ErrSubscribed, 86},
-	{codec.ErrControl, 87},
-	{codec.ErrProducer, 87},
-	{record.ErrMagic, 87}, // what Kafka says of old formats in Produce 3 and later
-	{ErrUnstableOffset, 88},
-	{ErrResourceNotFound, 91},
-	{metadata.ErrInvalidUpdateVersion, 95},
-	{metadata.ErrUnknownTopicID, 100},
-	{metadata.ErrDuplicateBroker, 101},
-	{metadata.ErrBrokerNotRegistered, 102},
-	{ErrInconsistentTopicID, 103},
-	{metadata.ErrInconsistentClusterID, 104},
-	{ErrSessionTopicID, 106},
-	{metadata.ErrIneligibleReplica, 107},
-	{metadata.ErrNewLeaderElected, 108},
-	{ErrFencedMemberEpoch, 110},
-	{ErrUnreleasedInstance, 111},
-	{ErrUnsupportedAssignor, 112},
-	{ErrStaleMemberEpoch, 113},
-	{metadata.ErrMismatchedEndpoint, 114},
-	{metadata.ErrUnsupportedEndpoint, 115},
-	{metadata.ErrInvalidRegistration, 119},
-	{metadata.ErrDuplicateVoter, 126},
-	{metadata.ErrVoterNotFound, 127},
-	{ErrInvalidRegex, 128},
-	{ErrUnknown, codeUnknown},
+	{storage.ErrOutOfRange, kerr.OffsetOutOfRange},
+	{ErrInvalidRecord, kerr.InvalidRecord},
+	{record.ErrInvalid, kerr.InvalidRecord},
+	{record.ErrCorrupt, kerr.CorruptMessage},
+	{metadata.ErrUnknownTopic, kerr.UnknownTopicOrPartition},
+	{ErrInvalidFetchSize, kerr.InvalidFetchSize},
+	{metadata.ErrLeaderNotAvailable, kerr.LeaderNotAvailable},
+	{replica.ErrNotLeader, kerr.NotLeaderForPartition},
+	{metadata.ErrNotQuorumLeader, kerr.NotLeaderForPartition},
+	{storage.ErrGone, kerr.NotLeaderForPartition}, // the client refreshes its metadata and retries
+	{ErrTimedOut, kerr.RequestTimedOut},
+	{metadata.ErrReplicaNotAvailable, kerr.ReplicaNotAvailable},
+	{ErrMessageTooLarge, kerr.MessageTooLarge},
+	{codec.ErrTooLarge, kerr.MessageTooLarge},
+	{ErrMetadataTooLarge, kerr.OffsetMetadataTooLarge},
+	{ErrCoordinatorLoading, kerr.CoordinatorLoadInProgress},
+	{ErrCoordinatorNotAvailable, kerr.CoordinatorNotAvailable},
+	{ErrNotCoordinator, kerr.NotCoordinator},
+	{metadata.ErrInvalidTopic, kerr.InvalidTopicException},
+	{ErrNotEnoughReplicas, kerr.NotEnoughReplicas},
+	{ErrNotEnoughReplicasAfter, kerr.NotEnoughReplicasAfterAppend},
+	{ErrInvalidRequiredAcks, kerr.InvalidRequiredAcks},
+	{ErrIllegalGeneration, kerr.IllegalGeneration},
+	{ErrInconsistentProtocol, kerr.InconsistentGroupProtocol},
+	{ErrInvalidGroupID, kerr.InvalidGroupID},
+	{ErrUnknownMember, kerr.UnknownMemberID},
+	{ErrInvalidSession, kerr.InvalidSessionTimeout},
+	{ErrRebalanceInProgress, kerr.RebalanceInProgress},
+	{ErrCommitTooLarge, kerr.InvalidCommitOffsetSize},
+	{ErrInvalidTimestamp, kerr.InvalidTimestamp},
+	{codec.ErrTimestampType, kerr.InvalidTimestamp},
+	{ErrUnsupportedVersion, kerr.UnsupportedVersion},
+	{ErrOldCommit, kerr.UnsupportedVersion},
+	{metadata.ErrUnsupportedLevel, kerr.UnsupportedVersion},
+	{metadata.ErrTopicExists, kerr.TopicAlreadyExists},
+	{metadata.ErrInvalidPartitions, kerr.InvalidPartitions},
+	{metadata.ErrInvalidReplicationFactor, kerr.InvalidReplicationFactor},
+	{metadata.ErrInvalidReplicaAssignment, kerr.InvalidReplicaAssignment},
+	{metadata.ErrInvalidConfig, kerr.InvalidConfig},
+	{metadata.ErrNotController, kerr.NotController},
+	{metadata.ErrInvalidRequest, kerr.InvalidRequest},
+	{ErrInvalidName, kerr.InvalidRequest},
+	{ErrUnsupportedFormat, kerr.UnsupportedForMessageFormat},
+	{metadata.ErrPolicyViolation, kerr.PolicyViolation},
+	{producer.ErrOutOfOrder, kerr.OutOfOrderSequenceNumber},
+	{ErrDuplicateSequence, kerr.DuplicateSequenceNumber},
+	{producer.ErrFenced, kerr.InvalidProducerEpoch},
+	{ErrInvalidTxnState, kerr.InvalidTxnState},
+	{producer.ErrCoordinatorFenced, kerr.TransactionCoordinatorFenced},
+	{ErrNoTransactionalID, kerr.TransactionalIDAuthorizationFailed},
+	{metadata.ErrSecurityDisabled, kerr.SecurityDisabled},
+	{metadata.ErrNotAttempted, kerr.OperationNotAttempted},
+	{ErrStorage, kerr.KafkaStorageError},
+	{storage.ErrNoSpace, kerr.KafkaStorageError},
+	{storage.ErrNotNext, kerr.KafkaStorageError},
+	{storage.ErrUnknownLog, kerr.KafkaStorageError},
+	{ErrUnknownProducer, kerr.UnknownProducerID},
+	{ErrNonEmptyGroup, kerr.NonEmptyGroup},
+	{ErrGroupNotFound, kerr.GroupIDNotFound},
+	{ErrFetchSessionNotFound, kerr.FetchSessionIDNotFound},
+	{ErrInvalidSessionEpoch, kerr.InvalidFetchSessionEpoch},
+	{metadata.ErrTopicDeletionDisabled, kerr.TopicDeletionDisabled},
+	{replica.ErrFencedEpoch, kerr.FencedLeaderEpoch},
+	{metadata.ErrFencedLeaderEpoch, kerr.FencedLeaderEpoch},
+	{replica.ErrUnknownEpoch, kerr.UnknownLeaderEpoch},
+	{ErrUnsupportedCompression, kerr.UnsupportedCompressionType},
+	{codec.ErrUnknownCodec, kerr.UnsupportedCompressionType},
+	{metadata.ErrStaleBrokerEpoch, kerr.StaleBrokerEpoch},
+	{ErrOffsetNotAvailable, kerr.OffsetNotAvailable},
+	{ErrMemberIDRequired, kerr.MemberIDRequired},
+	{metadata.ErrPreferredLeaderNotAvailable, kerr.PreferredLeaderNotAvailable},
+	{ErrGroupFull, kerr.GroupMaxSizeReached},
+	{ErrFencedInstance, kerr.FencedInstanceID},
+	{metadata.ErrEligibleLeadersNotAvailable, kerr.EligibleLeadersNotAvailable},
+	{metadata.ErrElectionNotNeeded, kerr.ElectionNotNeeded},
+	{metadata.ErrNoReassignmentInProgress, kerr.NoReassignmentInProgress},
+	{ErrSubscribed, kerr.GroupSubscribedToTopic},
+	{codec.ErrControl, kerr.InvalidRecord},
+	{codec.ErrProducer, kerr.InvalidRecord},
+	{record.ErrMagic, kerr.InvalidRecord}, // what Kafka says of old formats in Produce 3 and later
+	{ErrUnstableOffset, kerr.UnstableOffsetCommit},
+	{ErrResourceNotFound, kerr.ResourceNotFound},
+	{metadata.ErrInvalidUpdateVersion, kerr.InvalidUpdateVersion},
+	{metadata.ErrUnknownTopicID, kerr.UnknownTopicID},
+	{metadata.ErrDuplicateBroker, kerr.DuplicateBrokerRegistration},
+	{metadata.ErrBrokerNotRegistered, kerr.BrokerIDNotRegistered},
+	{ErrInconsistentTopicID, kerr.InconsistentTopicID},
+	{metadata.ErrInconsistentClusterID, kerr.InconsistentClusterID},
+	{ErrSessionTopicID, kerr.FetchSessionTopicIDError},
+	{metadata.ErrIneligibleReplica, kerr.IneligibleReplica},
+	{metadata.ErrNewLeaderElected, kerr.NewLeaderElected},
+	{ErrFencedMemberEpoch, kerr.FencedMemberEpoch},
+	{ErrUnreleasedInstance, kerr.UnreleasedInstanceID},
+	{ErrUnsupportedAssignor, kerr.UnsupportedAssignor},
+	{ErrStaleMemberEpoch, kerr.StaleMemberEpoch},
+	{metadata.ErrMismatchedEndpoint, kerr.MismatchedEndpointType},
+	{metadata.ErrUnsupportedEndpoint, kerr.UnsupportedEndpointType},
+	{metadata.ErrInvalidRegistration, kerr.InvalidRegistration},
+	{metadata.ErrDuplicateVoter, kerr.DuplicateVoter},
+	{metadata.ErrVoterNotFound, kerr.VoterNotFound},
+	{ErrInvalidRegex, kerr.InvalidRegularExpression},
+	{ErrUnknown, kerr.UnknownServerError},
 }
 
 // Code is Kafka's number for err: 0 for nil, and UNKNOWN_SERVER_ERROR (-1) for
@@ -210,15 +204,15 @@ func Code(err error) int16 {
 	}
 	for i := range codes {
 		if errors.Is(err, codes[i].err) {
-			return codes[i].code
+			return codes[i].kafka.Code
 		}
 	}
 	var damage *storage.DamageError
 	var disk syscall.Errno
 	if errors.As(err, &damage) || errors.As(err, &disk) {
-		return codeStorage
+		return kerr.KafkaStorageError.Code
 	}
-	return codeUnknown
+	return kerr.UnknownServerError.Code
 }
 
 // ErrorOf is what a code of another broker means: nil for 0, and ErrUnknown,
@@ -228,7 +222,7 @@ func ErrorOf(code int16) error {
 		return nil
 	}
 	for i := range codes {
-		if codes[i].code == code {
+		if codes[i].kafka.Code == code {
 			return codes[i].err
 		}
 	}

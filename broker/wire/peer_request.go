@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -44,8 +45,8 @@ func appendRequest(p []byte, correlation int32, clientID string, req kmsg.Reques
 // error matches ErrMalformed.
 func DecodeHello(frame []byte) (hello *PeerHello, correlation int32, err error) {
 	h, r := readHeader(frame)
-	if r.bad || kmsg.Key(h.key) != keyPeerHello || h.version != 0 {
-		return nil, 0, fmt.Errorf("%w: api key %d version %d in place of a node's hello", ErrMalformed, h.key, h.version)
+	if !r.Ok() || kmsg.Key(h.key) != keyPeerHello || h.version != 0 {
+		return nil, 0, fmt.Errorf("%w: api key %d version %d instead of the peer handshake", ErrMalformed, h.key, h.version)
 	}
 	hello = &PeerHello{}
 	var req Request
@@ -67,12 +68,12 @@ func DecodeHello(frame []byte) (hello *PeerHello, correlation int32, err error) 
 func DecodePeer(frame []byte, peer metadata.NodeID, maxDecompressed int) (req Request, answer *Response, err error) {
 	h, r := readHeader(frame)
 	req = h.request(frame, peer)
-	if r.bad {
+	if !r.Ok() {
 		return req, nil, fmt.Errorf("%w: header of %d bytes", ErrMalformed, len(frame))
 	}
 	served, ok := ServedToPeers(h.key)
 	if !ok {
-		return req, nil, fmt.Errorf("%w: api key %d between nodes", ErrUnsupportedVersion, h.key)
+		return req, nil, fmt.Errorf("%w: api key %d on the peer listener", ErrUnsupportedVersion, h.key)
 	}
 	if h.version < served.Min || h.version > served.Max {
 		return req, nil, wrongVersion(served, h.version)
@@ -82,7 +83,7 @@ func DecodePeer(frame []byte, peer metadata.NodeID, maxDecompressed int) (req Re
 		return req, nil, err
 	}
 	if from, said := sender(body); said && from != peer {
-		return req, nil, fmt.Errorf("%w: %s of node %d from node %d", ErrMalformed, nameOf(served.Key), from, peer)
+		return req, nil, fmt.Errorf("%w: %s names node %d but was sent by node %d", ErrMalformed, nameOf(served.Key), from, peer)
 	}
 	req.SetContext(AttachedContext(body))
 	if e, ok := body.(*kmsg.EnvelopeRequest); ok {
@@ -135,7 +136,7 @@ func (f *Frame) AppendForwarded(correlation int32, resp Response) error {
 	if resp.Err == nil {
 		body, ok := resp.Body.(kmsg.Response)
 		if !ok {
-			e.ErrorCode = codeUnknown // nothing that is forwarded is answered with nothing, or with regions
+			e.ErrorCode = kerr.UnknownServerError.Code // nothing that is forwarded is answered with nothing, or with regions
 		} else {
 			e.ResponseData = appendResponse(nil, 0, body)
 		}

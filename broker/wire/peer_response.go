@@ -28,7 +28,7 @@ func Correlation(frame []byte) int32 { return int32(binary.BigEndian.Uint32(fram
 // kmsg.Response, or a *Fetched if req is a Fetch, whose records are checked. An
 // error matches ErrMalformed.
 func DecodeResponse(req kmsg.Request, frame []byte) (any, error) {
-	assert.That(!OneWay(req), "wire: a response to a request that has none")
+	assert.That(!OneWay(req), "wire: response to a one-way request")
 	resp := req.ResponseKind()
 	if err := readResponse(resp, frame); err != nil {
 		return nil, err
@@ -41,16 +41,16 @@ func DecodeResponse(req kmsg.Request, frame []byte) (any, error) {
 
 // readResponse reads a response whose version is set.
 func readResponse(resp kmsg.Response, frame []byte) error {
-	r := reader{p: frame}
-	r.int32()
+	r := newReader(frame)
+	r.Int32()
 	if flexibleHeader(resp) {
 		r.skipTags()
 	}
 	key := kmsg.Key(resp.Key())
-	if r.bad {
+	if !r.Ok() {
 		return fmt.Errorf("%w: response to %s: header", ErrMalformed, nameOf(key))
 	}
-	if err := resp.ReadFrom(r.p); err != nil {
+	if err := resp.ReadFrom(r.Src); err != nil {
 		return fmt.Errorf("%w: response to %s: %w", ErrMalformed, nameOf(key), err)
 	}
 	return nil

@@ -297,8 +297,8 @@ func TestFollowerReadsWhatALeaderSends(t *testing.T) {
 
 func TestEveryCodeIsReadAsAnErrorOfThatCode(t *testing.T) {
 	for i := range codes {
-		if got := Code(ErrorOf(codes[i].code)); got != codes[i].code {
-			t.Errorf("%v: code %d is read as one of code %d", codes[i].err, codes[i].code, got)
+		if got := Code(ErrorOf(codes[i].kafka.Code)); got != codes[i].kafka.Code {
+			t.Errorf("%v: code %d is read as one of code %d", codes[i].err, codes[i].kafka.Code, got)
 		}
 	}
 	if ErrorOf(0) != nil {

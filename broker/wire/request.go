@@ -1,10 +1,10 @@
 package wire
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -26,7 +26,7 @@ var ErrMalformed = errors.New("malformed request")
 func Decode(frame []byte, maxDecompressed int) (req Request, answer *Response, err error) {
 	h, r := readHeader(frame)
 	req = h.request(frame, NoPeer)
-	if r.bad {
+	if !r.Ok() {
 		return req, nil, fmt.Errorf("%w: header of %d bytes", ErrMalformed, len(frame))
 	}
 	served, ok := Served(h.key)
@@ -60,8 +60,8 @@ type header struct {
 }
 
 func readHeader(frame []byte) (header, reader) {
-	r := reader{p: frame}
-	return header{r.int16(), r.int16(), r.int32()}, r
+	r := newReader(frame)
+	return header{r.Int16(), r.Int16(), r.Int32()}, r
 }
 
 // request is what is known of the request once its header is.
@@ -70,7 +70,7 @@ func (h header) request(frame []byte, peer metadata.NodeID) Request {
 }
 
 func wrongVersion(served Range, version int16) error {
-	return fmt.Errorf("%w: %s version %d, served are %d to %d",
+	return fmt.Errorf("%w: %s version %d, supported versions are %d to %d",
 		ErrUnsupportedVersion, nameOf(served.Key), version, served.Min, served.Max)
 }
 
@@ -82,10 +82,10 @@ func readRequest(r *reader, body kmsg.Request, served Range, version int16, req 
 	if body.IsFlexible() {
 		r.skipTags()
 	}
-	if r.bad {
+	if !r.Ok() {
 		return fmt.Errorf("%w: %s version %d: header", ErrMalformed, nameOf(served.Key), version)
 	}
-	if err := read(body, r.p); err != nil {
+	if err := read(body, r.Src); err != nil {
 		return fmt.Errorf("%w: %s version %d: %w", ErrMalformed, nameOf(served.Key), version, err)
 	}
 	return nil
@@ -176,59 +176,23 @@ func isAlphanumeric(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
 }
 
-// reader takes values from the front of p. Once it has run past the end it is
-// bad and gives zeros.
-type reader struct {
-	p   []byte
-	bad bool
-}
+// reader extends kbin.Reader for walking a frame without decoding it.
+type reader struct{ kbin.Reader }
 
-func (r *reader) take(n int) []byte {
-	if n < 0 || n > len(r.p) {
-		r.p, r.bad = nil, true
-		return nil
-	}
-	v := r.p[:n]
-	r.p = r.p[n:]
-	return v
-}
-
-func (r *reader) int16() int16 {
-	if v := r.take(2); v != nil {
-		return int16(binary.BigEndian.Uint16(v))
-	}
-	return 0
-}
-
-func (r *reader) int32() int32 {
-	if v := r.take(4); v != nil {
-		return int32(binary.BigEndian.Uint32(v))
-	}
-	return 0
-}
-
-func (r *reader) uvarint() int {
-	v, n := binary.Uvarint(r.p)
-	if n <= 0 || n > 5 || v > 1<<32-1 {
-		r.p, r.bad = nil, true
-		return 0
-	}
-	r.p = r.p[n:]
-	return int(v)
-}
+func newReader(p []byte) reader { return reader{kbin.Reader{Src: p}} }
 
 func (r *reader) nullableString() string {
-	n := int(r.int16())
+	n := int(r.Int16())
 	if n < 0 {
 		return ""
 	}
-	return string(r.take(n))
+	return string(r.Span(n))
 }
 
 func (r *reader) skipTags() {
-	for n := r.uvarint(); n > 0 && !r.bad; n-- {
-		r.uvarint()
-		r.take(r.uvarint())
+	for n := r.Uvarint(); n > 0 && r.Ok(); n-- {
+		r.Uvarint()
+		r.Span(int(r.Uvarint()))
 	}
 }
 
@@ -238,11 +202,11 @@ func (r *reader) size(flexible bool, width int) int {
 	n := 0
 	switch {
 	case flexible:
-		n = r.uvarint() - 1
+		n = int(r.Uvarint()) - 1
 	case width == 2:
-		n = int(r.int16())
+		n = int(r.Int16())
 	default:
-		n = int(r.int32())
+		n = int(r.Int32())
 	}
 	return max(n, 0)
 }

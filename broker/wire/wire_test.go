@@ -379,8 +379,8 @@ func TestErrorsHaveOneCode(t *testing.T) {
 		}
 	}
 	for _, c := range codes {
-		if got := Code(c.err); got != c.code {
-			t.Errorf("%v: %d, the table says %d", c.err, got, c.code)
+		if got := Code(c.err); got != c.kafka.Code {
+			t.Errorf("%v: %d, the table says %d", c.err, got, c.kafka.Code)
 		}
 	}
 }

@@ -148,6 +148,7 @@ var (
 
 	coreDependencies = []string{
 		"github.com/twmb/franz-go/pkg/kbin", // for the requests of pawl's own
+		"github.com/twmb/franz-go/pkg/kerr",
 		"github.com/twmb/franz-go/pkg/kmsg",
 		"go.etcd.io/raft/v3",
 		"google.golang.org/protobuf/proto", // raft's messages
