@@ -489,7 +489,7 @@ func (n *Node) dropStrays() {
 			assert.Reached("broker: log of a deleted topic removed at start")
 			n.out.Jobs = append(n.out.Jobs, job.Delete{Log: id})
 		} else {
-			n.line(slog.LevelWarn, "log belongs to no known topic; it is kept and not served", slog.String("log", id.String()))
+			n.line(slog.LevelWarn, "keeping a stray log of an unknown topic; it is not served", slog.String("log", id.String()))
 		}
 	}
 	clear(n.recovered)

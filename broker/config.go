@@ -96,7 +96,7 @@ func (c Config) Validate() error {
 	case c.BootstrapLevel < 0 || c.BootstrapLevel > metadata.NewestLevel:
 		return fmt.Errorf("bootstrap feature level %d, want 0 to %d", c.BootstrapLevel, metadata.NewestLevel)
 	case c.Membership.Lease > controller.LongestLease:
-		return fmt.Errorf("lease of %v, want at most %v, after which controllers give a broker's place to others", c.Membership.Lease, controller.LongestLease)
+		return fmt.Errorf("lease of %v, want at most %v, after which the controller may fence the broker", c.Membership.Lease, controller.LongestLease)
 	}
 	if err := c.Partition.Validate(); err != nil {
 		return err

@@ -40,5 +40,5 @@ func (n *Node) forwardedResponse(r *Request, a forward.Answer) kmsg.Response {
 	case errors.Is(a.Err, wire.ErrUnsupportedVersion):
 		return wire.ErrorResponse(r.Body, fmt.Errorf("%w: the active controller, node %d, runs an older release of pawl", a.Err, n.Leader()))
 	}
-	return wire.ErrorResponse(r.Body, fmt.Errorf("%w: the active controller's answer is lost, so that it may have been done: %w", wire.ErrTimedOut, a.Err))
+	return wire.ErrorResponse(r.Body, fmt.Errorf("%w: no response from the active controller; the request may have been applied: %w", wire.ErrTimedOut, a.Err))
 }

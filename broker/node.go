@@ -1,11 +1,10 @@
-// Package broker is one node's mind: it takes one event at a time, decides,
-// and asks its Env for what must be done. It has no goroutines, no locks and
-// no loop; whoever hosts it owns the loop.
+// Package broker is the deterministic state machine of one node. A Node handles one
+// event at a time and requests I/O through its Env. It has no goroutines or locks; the
+// host owns the event loop.
 //
-// It is a switchboard: it routes events to deciders and what they decide to the
-// Env, or to each other. It knows no Kafka rules. The disk's side is in this
-// file, the cluster's in cluster.go, and which request goes where
-// in route.go.
+// The node dispatches events to its components (partitions, controller, membership,
+// coordinators) and passes their output to the Env or to each other. Requests are
+// dispatched in route.go, disk results in node.go and cluster events in cluster.go.
 package broker
 
 import (
@@ -83,7 +82,7 @@ func New(cfg Config, env Env) *Node {
 
 // Step handles one event. It returns without blocking.
 func (n *Node) Step(ev Event) {
-	assert.That(n.phase != stopped, "broker: an event after the end")
+	assert.That(n.phase != stopped, "broker: event after the node stopped")
 	switch ev := ev.(type) {
 	case Request:
 		n.request(ev)
@@ -255,7 +254,7 @@ func (n *Node) jobDone(res job.Result) {
 		n.checkpoint.running = false
 	case job.Close:
 		if res.Err != nil {
-			n.line(slog.LevelWarn, "no space for the clean mark; the next start replays the journal")
+			n.line(slog.LevelWarn, "no space for the clean-shutdown marker; the next start replays the journal")
 		}
 		n.stop(nil)
 	}
@@ -292,7 +291,7 @@ func (n *Node) noteSpace(err error) {
 	if full := errors.Is(err, storage.ErrNoSpace); full != n.full && (full || err == nil) {
 		n.full = full
 		if full {
-			n.line(slog.LevelError, "disk full: what is produced is refused until there is space")
+			n.line(slog.LevelError, "disk full; writes fail until space is freed")
 		} else {
 			n.line(slog.LevelInfo, "disk has space again")
 		}

@@ -36,7 +36,7 @@ func (a *producerIDAllocator) refilled(resp kmsg.Response) {
 	waiters, ok := a.waiters, a.block.Left() > 0
 	a.waiters = nil
 	if !ok {
-		a.log(slog.LevelWarn, "no producer ids from the active controller")
+		a.log(slog.LevelWarn, "failed to allocate producer ids from the active controller")
 	}
 	for _, done := range waiters {
 		done(ok)

@@ -31,7 +31,7 @@ func (n *Node) request(r Request) {
 	case fromClient && a.Withheld(r.Body.GetVersion(), n.Image().FeatureLevel()):
 		n.reject(&r) // like any other version that was not advertised
 	case !n.dispatch(a.RouteOf(r.Body), &r):
-		n.line(slog.LevelError, "request without a handler", slog.Int("key", int(r.Body.Key())))
+		n.line(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
 		n.reject(&r)
 	}
 }

@@ -1,5 +1,5 @@
-// Package clock has the broker's units of time. Time reaches the core only as
-// values of these types; nothing in the core can ask for it.
+// Package clock defines monotonic instants and deadline queues. The deterministic core
+// receives the time as a value and never reads a system clock.
 package clock
 
 import "time"

@@ -122,9 +122,9 @@ func (d *draft) alter(r resource, times int, ops []configOp, all bool) error {
 	for i, o := range ops {
 		switch {
 		case slices.ContainsFunc(ops[:i], func(p configOp) bool { return p.name == o.name }):
-			return fmt.Errorf("%w: %s is named twice", metadata.ErrInvalidRequest, o.name)
+			return fmt.Errorf("%w: duplicate config %s", metadata.ErrInvalidRequest, o.name)
 		case o.op < kmsg.IncrementalAlterConfigOpSet || o.op > kmsg.IncrementalAlterConfigOpSubtract:
-			return fmt.Errorf("%w: %s: there is no operation %d", metadata.ErrInvalidRequest, o.name, o.op)
+			return fmt.Errorf("%w: %s: unknown config operation %d", metadata.ErrInvalidRequest, o.name, o.op)
 		case o.value == nil && o.op != kmsg.IncrementalAlterConfigOpDelete:
 			return fmt.Errorf("%w: %s has no value", metadata.ErrInvalidRequest, o.name)
 		}
@@ -135,12 +135,12 @@ func (d *draft) alter(r resource, times int, ops []configOp, all bool) error {
 	case kmsg.ConfigResourceTypeBroker:
 		return d.alterBroker(r.name, ops, all)
 	}
-	return fmt.Errorf("%w: resources of type %d have no configuration that can be changed", metadata.ErrInvalidRequest, r.kind)
+	return fmt.Errorf("%w: configs of resource type %d cannot be altered", metadata.ErrInvalidRequest, r.kind)
 }
 
 func (d *draft) alterTopic(name string, ops []configOp, all bool) error {
 	if name == "" {
-		return fmt.Errorf("%w: there is no default for all topics but that of all brokers", metadata.ErrInvalidRequest)
+		return fmt.Errorf("%w: the topic name is empty; set defaults for topics in the cluster-wide broker config", metadata.ErrInvalidRequest)
 	}
 	if err := metadata.ValidateTopicName(name); err != nil {
 		return err
@@ -175,7 +175,7 @@ func (d *draft) alterBroker(name string, ops []configOp, all bool) error {
 	if name != "" {
 		n, err := strconv.ParseInt(name, 10, 32)
 		if err != nil || n < 0 {
-			return fmt.Errorf("%w: brokers are named by number, not %q", metadata.ErrInvalidRequest, name)
+			return fmt.Errorf("%w: broker id %q is not a number", metadata.ErrInvalidRequest, name)
 		}
 		node = metadata.NodeID(n)
 	}

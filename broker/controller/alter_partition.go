@@ -60,7 +60,7 @@ func (c *Controller) AlterPartition(m metadata.Image, req *kmsg.AlterPartitionRe
 			a := alteration{req: req, asked: &asked.Partitions[j]}
 			p, err := a.find(m, asked)
 			if err == nil && seen[p] {
-				err = fmt.Errorf("%w: the partition is in the request twice", metadata.ErrInvalidRequest)
+				err = fmt.Errorf("%w: duplicate partition in the request", metadata.ErrInvalidRequest)
 			}
 			if err == nil {
 				seen[p] = true
@@ -132,9 +132,9 @@ func (s *sequence) alterISR(p *metadata.Partition, a *alteration) (*metadata.Par
 	case q.Leader == p.Leader:
 		return q, nil
 	case a.req.Version < 2:
-		return nil, fmt.Errorf("%w: broker %d leads", metadata.ErrFencedLeaderEpoch, q.Leader)
+		return nil, fmt.Errorf("%w: the leader is broker %d", metadata.ErrFencedLeaderEpoch, q.Leader)
 	}
-	return nil, fmt.Errorf("%w: broker %d leads", metadata.ErrNewLeaderElected, q.Leader)
+	return nil, fmt.Errorf("%w: the leader is broker %d", metadata.ErrNewLeaderElected, q.Leader)
 }
 
 // recovering is Kafka's number for a leader that was elected uncleanly.
@@ -146,17 +146,17 @@ func (s *sequence) mayAlter(p *metadata.Partition, a *alteration) error {
 	isRecovering := a.asked.LeaderRecoveryState == recovering
 	switch {
 	case leaderEpoch > p.LeaderEpoch || epoch > p.Epoch:
-		return fmt.Errorf("%w: this node knows of leader epoch %d and partition epoch %d", metadata.ErrNotController, p.LeaderEpoch, p.Epoch)
+		return fmt.Errorf("%w: this controller has leader epoch %d and partition epoch %d", metadata.ErrNotController, p.LeaderEpoch, p.Epoch)
 	case leaderEpoch < p.LeaderEpoch:
-		return fmt.Errorf("%w: it is %d", metadata.ErrFencedLeaderEpoch, p.LeaderEpoch)
+		return fmt.Errorf("%w: the current epoch is %d", metadata.ErrFencedLeaderEpoch, p.LeaderEpoch)
 	case metadata.NodeID(a.req.BrokerID) != p.Leader:
-		return fmt.Errorf("%w: broker %d leads", metadata.ErrInvalidRequest, p.Leader)
+		return fmt.Errorf("%w: the leader is broker %d", metadata.ErrInvalidRequest, p.Leader)
 	case epoch < p.Epoch:
-		return fmt.Errorf("%w: it is %d", metadata.ErrInvalidUpdateVersion, p.Epoch)
+		return fmt.Errorf("%w: the current epoch is %d", metadata.ErrInvalidUpdateVersion, p.Epoch)
 	case !slices.Contains(isr, p.Leader):
 		return fmt.Errorf("%w: the leader is not in the ISR", metadata.ErrInvalidRequest)
 	case isRecovering && (len(isr) > 1 || !p.Recovering):
-		return fmt.Errorf("%w: the leader has others in sync, or has recovered before", metadata.ErrInvalidRequest)
+		return fmt.Errorf("%w: a recovering leader must be alone in the ISR and must not have recovered already", metadata.ErrInvalidRequest)
 	}
 	for i, n := range isr {
 		if !slices.Contains(p.Replicas, n) || slices.Contains(isr[:i], n) {

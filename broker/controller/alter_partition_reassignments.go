@@ -91,7 +91,7 @@ func (b *batch) reassign(name partitionName, replicas []int32, sameNumber bool) 
 			return err
 		}
 		if n := len(origin(p)); sameNumber && len(target) != n {
-			return fmt.Errorf("%w: %d, but the partition has %d and is to keep it", metadata.ErrInvalidReplicationFactor, len(target), n)
+			return fmt.Errorf("%w: %d, but the partition has %d replicas and the request does not allow a change", metadata.ErrInvalidReplicationFactor, len(target), n)
 		}
 	}
 	if q := b.change(p, b.reassigned(p, target), online); q != nil {

@@ -46,11 +46,11 @@ func (b *batch) find(name partitionName) (*metadata.Topic, *metadata.Partition, 
 // No two are about one partition.
 func (b *batch) add(r metadata.Record) error {
 	if n := len(b.records) + 1; n > b.cfg.MaxRecords {
-		return fmt.Errorf("%w: the request makes more than %d records", metadata.ErrPolicyViolation, b.cfg.MaxRecords)
+		return fmt.Errorf("%w: the request generates more than %d metadata records", metadata.ErrPolicyViolation, b.cfg.MaxRecords)
 	}
 	size := len(metadata.Encode([]metadata.Record{r}))
 	if n := b.bytes + size; n > b.cfg.MaxBytes {
-		return fmt.Errorf("%w: the request makes more than %d bytes of records", metadata.ErrPolicyViolation, b.cfg.MaxBytes)
+		return fmt.Errorf("%w: the request generates more than %d bytes of metadata records", metadata.ErrPolicyViolation, b.cfg.MaxBytes)
 	}
 	b.records = append(b.records, r)
 	b.bytes += size
@@ -61,7 +61,7 @@ func (b *batch) add(r metadata.Record) error {
 func (b *batch) done() []metadata.Record {
 	if len(b.records) > 0 {
 		err := b.draft.add(b.records...)
-		assert.That(err == nil, "controller: more was decided than there is room for")
+		assert.That(err == nil, "controller: decision exceeds the batch limit")
 	}
 	return b.draft.records
 }

@@ -87,7 +87,7 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, how electio
 	case wasUnclean:
 		to.ISR, to.ELR, to.Recovering = []metadata.NodeID{leader}, nil, true
 	case !slices.Contains(to.ISR, leader):
-		assert.That(len(to.ISR) == 0, "controller: elected past replicas in sync")
+		assert.That(len(to.ISR) == 0, "controller: election bypassed the ISR")
 		to.ISR, to.ELR = []metadata.NodeID{leader}, without(to.ELR, []metadata.NodeID{leader})
 	}
 	if len(to.ISR) >= d.image.EffectiveMinISR(&to) {
@@ -159,7 +159,7 @@ func (d *draft) elect(p, to *metadata.Partition, how election, leaving metadata.
 // or else the first replica that does, preferably one whose disk is not full.
 func (d *draft) electUnclean(p, to *metadata.Partition, how election) (metadata.NodeID, bool) {
 	t, ok := d.image.TopicByID(p.Topic)
-	assert.That(ok, "controller: a partition of no topic")
+	assert.That(ok, "controller: partition without a topic")
 	cfg := t.Config(d.broker())
 	all := how == unclean || how == online && cfg.UncleanLeaderAllowed
 	for _, n := range p.LastKnownELR {

@@ -1,20 +1,18 @@
-// Package controller decides about the cluster: which topics there are, where
-// their partitions are, who may use which producer ids. The active controller
-// is the leader of the quorum.
+// Package controller implements the controller's logic: topics, configs, replica
+// placement, leader election, broker registration and producer id blocks. Package
+// office runs it on the leader of the metadata quorum.
 //
-// It is event-sourced. A decision looks at an image and gives records and an
-// answer; it changes nothing. The records go to the metadata log, and once they
-// are committed the answer is true and may be sent. A controller that decides
-// again before that decides on an image with the records of its earlier
-// decisions applied, and its answer, even one without records, may be sent no
-// earlier than theirs.
+// The controller is event-sourced. A handler reads a metadata image and returns
+// records and a response; it changes no state. The response may be sent once the
+// records are committed. Later handlers see an image that includes uncommitted
+// records, so their responses, even those without records, must wait for them too.
 //
-// What is decided can always be applied: it is applied here first. And it is
-// bounded, so that no client makes the cluster write a batch that it cannot
-// read (KAFKA-14124, KAFKA-14996).
+// Records are applied to a scratch image before they are returned, so replay cannot
+// fail. Their size is bounded, so that no request produces a batch that the cluster
+// cannot read (KAFKA-14124, KAFKA-14996).
 //
-// The files of this package that answer a question about the cluster (Metadata,
-// DescribeConfigs, ...) run on every broker, from the image it has.
+// The methods of View are the read-only handlers, such as Metadata and
+// DescribeConfigs. Every broker runs them on its own image.
 //
 // Source: KIP-500, KIP-631.
 package controller
@@ -56,9 +54,9 @@ func DefaultConfig() Config {
 func (c Config) Validate() error {
 	switch {
 	case c.MaxRecords < 1:
-		return fmt.Errorf("controller: at most %d records a request, want at least 1", c.MaxRecords)
+		return fmt.Errorf("controller: MaxRecords is %d, want at least 1", c.MaxRecords)
 	case c.MaxBytes < 1024:
-		return fmt.Errorf("controller: at most %d bytes a request, want at least 1024", c.MaxBytes)
+		return fmt.Errorf("controller: MaxBytes is %d, want at least 1024", c.MaxBytes)
 	}
 	return nil
 }
@@ -113,14 +111,14 @@ func (c *Controller) draft(m metadata.Image) *draft { return &draft{cfg: &c.cfg,
 // once, none.
 func (d *draft) add(records ...metadata.Record) error {
 	if n := len(d.records) + len(records); n > d.cfg.MaxRecords {
-		return fmt.Errorf("%w: the request makes %d records, at most %d at once", metadata.ErrPolicyViolation, n, d.cfg.MaxRecords)
+		return fmt.Errorf("%w: the request generates %d metadata records; the limit is %d", metadata.ErrPolicyViolation, n, d.cfg.MaxRecords)
 	}
 	size := len(metadata.Encode(records))
 	if n := d.bytes + size; n > d.cfg.MaxBytes {
-		return fmt.Errorf("%w: the request makes %d bytes of records, at most %d at once", metadata.ErrPolicyViolation, n, d.cfg.MaxBytes)
+		return fmt.Errorf("%w: the request generates %d bytes of metadata records; the limit is %d", metadata.ErrPolicyViolation, n, d.cfg.MaxBytes)
 	}
 	next, _, err := metadata.Apply(d.image, d.image.Offset(), records)
-	assert.That(err == nil, "controller: decided what cannot be applied")
+	assert.That(err == nil, "controller: generated records do not apply to the image")
 	d.image = next
 	d.records = append(d.records, records...)
 	d.bytes += size

@@ -70,13 +70,13 @@ func (d *draft) createPartitions(asked *kmsg.CreatePartitionsRequestTopic, rng *
 	more := int(asked.Count) - int(t.Partitions)
 	switch {
 	case t.Name == metadata.ConsumerOffsets:
-		return fmt.Errorf("%w: groups are in the partitions of %s by how many there are", metadata.ErrInvalidPartitions, t.Name)
+		return fmt.Errorf("%w: the partition count of %s cannot change, because it determines each group's coordinator", metadata.ErrInvalidPartitions, t.Name)
 	case more <= 0:
 		return fmt.Errorf("%w: %d, but the topic has %d", metadata.ErrInvalidPartitions, asked.Count, t.Partitions)
 	case asked.Assignment != nil && len(asked.Assignment) != more:
 		return fmt.Errorf("%w: %d partitions to add, %d assignments", metadata.ErrInvalidReplicaAssignment, more, len(asked.Assignment))
 	case more > d.cfg.MaxRecords:
-		return fmt.Errorf("%w: %d partitions, at most %d at once are allowed", metadata.ErrPolicyViolation, more, d.cfg.MaxRecords)
+		return fmt.Errorf("%w: %d partitions; the limit per request is %d", metadata.ErrPolicyViolation, more, d.cfg.MaxRecords)
 	}
 	placed, err := d.placeMore(t, asked, more, rng)
 	if err != nil {
@@ -111,7 +111,7 @@ func (d *draft) placeMore(t *metadata.Topic, asked *kmsg.CreatePartitionsRequest
 			return nil, err
 		}
 		if n := len(placed[i]); n != replicas {
-			return nil, fmt.Errorf("%w: partition %d has %d replicas, the topic's others %d",
+			return nil, fmt.Errorf("%w: partition %d has %d replicas, but existing partitions have %d",
 				metadata.ErrInvalidReplicaAssignment, index, n, replicas)
 		}
 		if !d.anyActive(placed[i]) {

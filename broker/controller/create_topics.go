@@ -179,7 +179,7 @@ func (d *draft) nameIsFree(name string) error {
 		return fmt.Errorf("%w: %s", metadata.ErrTopicExists, name)
 	}
 	if other, ok := d.image.Collides(name); ok {
-		return fmt.Errorf("%w: %s and %s are the same where '.' and '_' cannot be told apart", metadata.ErrInvalidTopic, name, other)
+		return fmt.Errorf("%w: %s collides with %s, because '.' and '_' are equivalent in metric names", metadata.ErrInvalidTopic, name, other)
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func (c *Controller) topicToDelete(m metadata.Image, asked *kmsg.DeleteTopicsReq
 	case !c.cfg.Broker.DeleteTopics():
 		return nil, fmt.Errorf("%w: delete.topic.enable is false", metadata.ErrTopicDeletionDisabled)
 	case name != nil && byID:
-		return nil, fmt.Errorf("%w: a topic is named both %s and %s", metadata.ErrInvalidRequest, *name, id)
+		return nil, fmt.Errorf("%w: both a topic name and an id are given: %s and %s", metadata.ErrInvalidRequest, *name, id)
 	case name == nil && !byID:
 		return nil, fmt.Errorf("%w: a topic has neither name nor id", metadata.ErrInvalidRequest)
 	case byID:
@@ -79,7 +79,7 @@ func (c *Controller) topicToDelete(m metadata.Image, asked *kmsg.DeleteTopicsReq
 
 func (d *draft) deleteTopic(t *metadata.Topic, seen map[metadata.TopicID]bool) error {
 	if seen[t.ID] {
-		return fmt.Errorf("%w: %s is in the request twice", metadata.ErrInvalidRequest, t.Name)
+		return fmt.Errorf("%w: duplicate topic %s in the request", metadata.ErrInvalidRequest, t.Name)
 	}
 	seen[t.ID] = true
 	return d.add(&metadata.RemoveTopic{ID: t.ID})

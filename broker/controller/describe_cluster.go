@@ -31,9 +31,9 @@ func (v *View) DescribeCluster(req *kmsg.DescribeClusterRequest) *kmsg.DescribeC
 	resp.ControllerID = int32(metadata.NoNode)
 	resp.ClusterAuthorizedOperations = notAsked
 	if req.Version >= 1 && req.EndpointType != brokers {
-		err := fmt.Errorf("%w: %d, brokers answer for brokers, which is %d", metadata.ErrUnsupportedEndpoint, req.EndpointType, brokers)
+		err := fmt.Errorf("%w: %d, want %d (brokers)", metadata.ErrUnsupportedEndpoint, req.EndpointType, brokers)
 		if req.EndpointType == controllers {
-			err = fmt.Errorf("%w: this is a broker, which does not list controllers", metadata.ErrMismatchedEndpoint)
+			err = fmt.Errorf("%w: the request for controller endpoints was sent to a broker", metadata.ErrMismatchedEndpoint)
 		}
 		resp.EndpointType = req.EndpointType
 		resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)

@@ -64,7 +64,7 @@ func (v *View) configs(kind kmsg.ConfigResourceType, name string) ([]metadata.Co
 			return v.Config.On(v.Image, metadata.EveryBroker).DescribeEvery(), nil
 		}
 		if id, err := strconv.ParseInt(name, 10, 32); err != nil || metadata.NodeID(id) != v.Self {
-			return nil, fmt.Errorf("%w: this is broker %d, which does not know the configuration of %q", metadata.ErrInvalidRequest, v.Self, name)
+			return nil, fmt.Errorf("%w: broker %d cannot describe the configs of broker %q", metadata.ErrInvalidRequest, v.Self, name)
 		}
 		return v.Config.On(v.Image, v.Self).Describe(), nil
 	}

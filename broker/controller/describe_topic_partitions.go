@@ -87,7 +87,7 @@ func (v *View) namesFrom(req *kmsg.DescribeTopicPartitionsRequest) (names []stri
 	case c.Partition < 0:
 		return nil, 0, fmt.Errorf("%w: the cursor is at partition %d", metadata.ErrInvalidRequest, c.Partition)
 	case !found && !all:
-		return nil, 0, fmt.Errorf("%w: the cursor is at %q, which is not asked for", metadata.ErrInvalidRequest, c.Topic)
+		return nil, 0, fmt.Errorf("%w: the cursor is at %q, which is not among the requested topics", metadata.ErrInvalidRequest, c.Topic)
 	case found:
 		from = c.Partition
 	}

@@ -13,7 +13,7 @@ func (c *Controller) Due(m metadata.Image, s *Sessions, now clock.Instant) [][]m
 	var batches [][]metadata.Record
 	decide := func(r Result) {
 		next, _, err := metadata.Apply(m, m.Offset(), r.Records)
-		assert.That(err == nil, "controller: decided what cannot be applied")
+		assert.That(err == nil, "controller: generated records do not apply to the image")
 		m = next
 		batches = append(batches, r.Batches()...)
 	}

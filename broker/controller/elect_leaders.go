@@ -51,7 +51,7 @@ func (c *Controller) ElectLeaders(m metadata.Image, req *kmsg.ElectLeadersReques
 		elect = b.electAnyway
 	default:
 		resp.ErrorCode = wire.Code(metadata.ErrInvalidRequest)
-		err := fmt.Errorf("%w: there are no elections of type %d", metadata.ErrInvalidRequest, req.ElectionType)
+		err := fmt.Errorf("%w: unknown election type %d", metadata.ErrInvalidRequest, req.ElectionType)
 		elect = func(*metadata.Topic, *metadata.Partition) error { return err }
 	}
 	if req.Topics == nil {

@@ -63,18 +63,18 @@ func (v *View) coordinator(kind int8, key string) (*metadata.Broker, error) {
 	switch kind {
 	case groupKey:
 	case transactionKey:
-		return nil, fmt.Errorf("%w: this broker has no transactions", wire.ErrUnsupportedVersion)
+		return nil, fmt.Errorf("%w: transactions are not supported", wire.ErrUnsupportedVersion)
 	default:
-		return nil, fmt.Errorf("%w: coordinators of type %d", metadata.ErrInvalidRequest, kind)
+		return nil, fmt.Errorf("%w: unknown coordinator type %d", metadata.ErrInvalidRequest, kind)
 	}
 	t, ok := v.Image.Topic(metadata.ConsumerOffsets)
 	if !ok {
-		return nil, fmt.Errorf("%w: there is no topic %s yet", wire.ErrCoordinatorNotAvailable, metadata.ConsumerOffsets)
+		return nil, fmt.Errorf("%w: topic %s does not exist yet", wire.ErrCoordinatorNotAvailable, metadata.ConsumerOffsets)
 	}
 	index := metadata.GroupPartition(key, t.Partitions)
 	p, ok := v.Image.Partition(t.ID, index)
 	if !ok || v.leader(p) == metadata.NoNode {
-		return nil, fmt.Errorf("%w: nobody leads %s-%d", wire.ErrCoordinatorNotAvailable, metadata.ConsumerOffsets, index)
+		return nil, fmt.Errorf("%w: %s-%d has no leader", wire.ErrCoordinatorNotAvailable, metadata.ConsumerOffsets, index)
 	}
 	b, _ := v.Image.Broker(p.Leader)
 	return b, nil

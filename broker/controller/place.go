@@ -29,7 +29,7 @@ func (d *draft) place(w topicWanted, rng *rand.Rand) ([][]metadata.NodeID, error
 	case partitions <= 0:
 		return nil, fmt.Errorf("%w: %d, want at least 1, or -1 for the default", metadata.ErrInvalidPartitions, partitions)
 	case int(partitions) >= d.cfg.MaxRecords:
-		return nil, fmt.Errorf("%w: %d partitions, fewer than %d at once are allowed", metadata.ErrPolicyViolation, partitions, d.cfg.MaxRecords)
+		return nil, fmt.Errorf("%w: %d partitions; a request must create fewer than %d", metadata.ErrPolicyViolation, partitions, d.cfg.MaxRecords)
 	}
 	return newPlacer(d.image, rng).place(int(partitions), int(replicas))
 }
@@ -284,7 +284,7 @@ func (d *draft) placeByHand(w topicWanted) ([][]metadata.NodeID, error) {
 			return nil, err
 		}
 		if n := len(w.assignments[0].replicas); len(a.replicas) != n {
-			return nil, fmt.Errorf("%w: partition %d has %d replicas, another %d",
+			return nil, fmt.Errorf("%w: partition %d has %d replicas, but another partition has %d",
 				metadata.ErrInvalidReplicaAssignment, a.partition, len(a.replicas), n)
 		}
 		if !d.anyActive(a.replicas) {
@@ -302,10 +302,10 @@ func (d *draft) mayBeReplicas(partition int32, replicas []metadata.NodeID) error
 	}
 	for i, r := range replicas {
 		if slices.Contains(replicas[:i], r) {
-			return fmt.Errorf("%w: broker %d has partition %d twice", metadata.ErrInvalidReplicaAssignment, r, partition)
+			return fmt.Errorf("%w: broker %d occurs twice in the replicas of partition %d", metadata.ErrInvalidReplicaAssignment, r, partition)
 		}
 		if _, ok := d.image.Broker(r); !ok {
-			return fmt.Errorf("%w: there is no broker %d", metadata.ErrInvalidReplicaAssignment, r)
+			return fmt.Errorf("%w: broker %d is not registered", metadata.ErrInvalidReplicaAssignment, r)
 		}
 	}
 	return nil

@@ -108,7 +108,7 @@ func (v *View) addVoter(req *kmsg.AddRaftVoterRequest) (*VoterChange, error) {
 		}
 	}
 	if !follows {
-		return nil, fmt.Errorf("%w: node %d does not follow the metadata log with directory %s",
+		return nil, fmt.Errorf("%w: node %d is not an observer of the metadata quorum with directory id %s",
 			wire.ErrTimedOut, req.VoterID, metadata.TopicID(req.VoterDirectoryID))
 	}
 	return &VoterChange{
@@ -148,7 +148,7 @@ func (v *View) mayChangeVoters(cluster *string, node int32, directory [16]byte) 
 	case !v.Quorum.Leading:
 		return fmt.Errorf("%w: this is node %d", metadata.ErrNotQuorumLeader, v.Self)
 	case node < 0 || directory == [16]byte{}:
-		return fmt.Errorf("%w: a voter is named by its node's id and its directory id", metadata.ErrInvalidRequest)
+		return fmt.Errorf("%w: a voter id and a directory id are required", metadata.ErrInvalidRequest)
 	}
 	return nil
 }

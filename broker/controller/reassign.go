@@ -59,7 +59,7 @@ func released(m metadata.Image, p metadata.Partition) (metadata.Partition, bool)
 // committed.
 func tooFewWithout(m metadata.Image, p *metadata.Partition, gone, target []metadata.NodeID) bool {
 	t, ok := m.TopicByID(p.Topic)
-	assert.That(ok, "controller: a partition of no topic")
+	assert.That(ok, "controller: partition without a topic")
 	return len(without(slices.Concat(p.ISR, p.ELR), gone)) < min(m.MinISR(t), len(target))
 }
 

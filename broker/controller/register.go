@@ -71,7 +71,7 @@ func (c *Controller) RegisterBroker(m metadata.Image, req *kmsg.BrokerRegistrati
 func (c *Controller) registration(m metadata.Image, req *kmsg.BrokerRegistrationRequest) (registration, error) {
 	r := registration{RegisterBroker: metadata.RegisterBroker{Node: metadata.NodeID(req.BrokerID), Incarnation: req.IncarnationID}}
 	if req.ClusterID != c.cfg.ClusterID {
-		return r, fmt.Errorf("%w: broker %d is of cluster %s, this is %s", metadata.ErrInconsistentClusterID, r.Node, req.ClusterID, c.cfg.ClusterID)
+		return r, fmt.Errorf("%w: broker %d has cluster id %s, want %s", metadata.ErrInconsistentClusterID, r.Node, req.ClusterID, c.cfg.ClusterID)
 	}
 	if err := m.FeatureLevel().CheckSupported(wire.SupportedLevel(req)); err != nil {
 		return r, err
@@ -87,7 +87,7 @@ func (c *Controller) registration(m metadata.Image, req *kmsg.BrokerRegistration
 		}
 	}
 	if r.Node < 0 || !listening {
-		return r, fmt.Errorf("%w: broker %d names no listener for clients", metadata.ErrInvalidRegistration, r.Node)
+		return r, fmt.Errorf("%w: broker %d has no client listener", metadata.ErrInvalidRegistration, r.Node)
 	}
 	if req.Rack != nil {
 		r.Rack = strings.Clone(*req.Rack)
@@ -97,7 +97,7 @@ func (c *Controller) registration(m metadata.Image, req *kmsg.BrokerRegistration
 	}
 	var ok bool
 	if r.damaged, ok = damagedLogs(&req.UnknownTags); !ok {
-		return r, fmt.Errorf("%w: broker %d names damaged logs in a form that cannot be read", metadata.ErrInvalidRegistration, r.Node)
+		return r, fmt.Errorf("%w: broker %d sent a malformed list of corrupt logs", metadata.ErrInvalidRegistration, r.Node)
 	}
 	old, ok := m.Broker(r.Node)
 	r.clean = ok && req.PreviousBrokerEpoch == int64(old.Epoch)

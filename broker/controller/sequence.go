@@ -27,7 +27,7 @@ func (c *Controller) sequence(m metadata.Image) *sequence { return &sequence{dra
 // suppose has the image say what records will.
 func (s *sequence) suppose(records ...metadata.Record) {
 	next, _, err := metadata.Apply(s.image, s.image.Offset(), records)
-	assert.That(err == nil, "controller: supposed what cannot be")
+	assert.That(err == nil, "controller: tentative records do not apply to the image")
 	s.image = next
 }
 

@@ -42,7 +42,7 @@ func (s *sequence) unregister(node metadata.NodeID) error {
 	case !ok:
 		return fmt.Errorf("%w: %d", metadata.ErrBrokerNotRegistered, node)
 	case !broker.Fenced:
-		return fmt.Errorf("%w: broker %d lives; stop it first", metadata.ErrInvalidRequest, node)
+		return fmt.Errorf("%w: broker %d is still running; stop it first", metadata.ErrInvalidRequest, node)
 	}
 	gone := []metadata.NodeID{node}
 	for p := range s.image.PartitionsOf(node) {
@@ -50,7 +50,7 @@ func (s *sequence) unregister(node metadata.NodeID) error {
 		to.ISR, to.ELR = without(p.ISR, gone), without(p.ELR, gone)
 		if len(to.ISR)+len(to.ELR) == 0 && len(p.ISR)+len(p.ELR) > 0 {
 			t, _ := s.image.TopicByID(p.Topic)
-			return fmt.Errorf("%w: broker %d alone has all that was committed of %s-%d", metadata.ErrInvalidRequest, node, t.Name, p.Index)
+			return fmt.Errorf("%w: broker %d is the only replica with all committed records of %s-%d", metadata.ErrInvalidRequest, node, t.Name, p.Index)
 		}
 		s.alter(p, to, online, unfit{node, true})
 	}

@@ -1,12 +1,11 @@
-// Package forward takes requests to the active controller, whichever node that
-// is, and waits with the answers until this node's own image has what they say:
-// a client that asks one broker reads what it wrote.
+// Package forward sends requests to the active controller. It holds the response to a
+// client's request until the local metadata image includes its effects, so that a client
+// of one broker reads its own writes.
 //
-// A request goes to one controller at a time. When that answers that it is not
-// the controller, or has no connection, the next one that is known is asked. When
-// the connection breaks, nobody knows whether it handled the request, and asking
-// again might do it twice: whoever asked is told that there is no answer. What the
-// broker asks for itself may be done twice, so that a new controller is asked at once.
+// A request is retried after NOT_CONTROLLER, or if it could not be sent. If the
+// connection fails after it was sent, the outcome is unknown and a retry might apply it
+// twice, so the caller gets an error. The broker's own requests are safe to repeat and
+// are sent again as soon as the controller changes.
 //
 // Source: KIP-590.
 package forward

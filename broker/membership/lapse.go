@@ -35,8 +35,8 @@ func (m *Member) watch(now clock.Instant, out *Out) {
 	case m.Leased(now):
 		if l.told {
 			l.told = false
-			out.Lines = append(out.Lines, Line{slog.LevelInfo, "the lease is there again: consumers are answered",
-				[]slog.Attr{slog.Duration("after", now.Sub(l.since).Round(100*time.Millisecond))}})
+			out.Lines = append(out.Lines, Line{slog.LevelInfo, "lease renewed; serving consumers again",
+				[]slog.Attr{slog.Duration("elapsed", now.Sub(l.since).Round(100*time.Millisecond))}})
 		}
 		if m.lease != clock.Never {
 			l.lookAt = due
@@ -52,7 +52,7 @@ func (m *Member) watch(now clock.Instant, out *Out) {
 		if m.controller == metadata.NoNode {
 			controller = slog.String("controller", "none")
 		}
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "the lease is over: the active controller does not answer, others may lead in this node's place, and consumers wait",
+		out.Lines = append(out.Lines, Line{slog.LevelWarn, "lease expired: no heartbeat response from the active controller; consumers wait and leadership may move",
 			[]slog.Attr{controller, slog.Bool("fenced", m.fenced)}})
 	}
 }

@@ -1,19 +1,18 @@
-// Package membership is a broker's side of belonging to the cluster: it
-// registers with the active controller, tells it that it lives, and knows how
-// long it may believe that nobody has taken its place.
+// Package membership is the broker's side of its lifecycle: it registers with the active
+// controller, sends heartbeats and tracks the lease during which the broker cannot have
+// been fenced.
 //
-// The last is the lease. A broker's heartbeat that the controller answered shows
-// that the controller had not fenced it when the heartbeat was sent, so a lease
-// is counted from then. The controller fences nobody before the lease of its
-// last answer has run out, by a clock that may be slower or faster than the
-// broker's by MaxDrift. The answer says how far the metadata log was committed;
-// the lease is worth something only to a broker whose image has come that far:
-// otherwise it may not know yet that it was replaced by an earlier decision.
+// A heartbeat response proves that the broker was not fenced when it sent the request,
+// so the lease starts at that time. The controller does not fence a broker until the
+// last lease that it granted has expired, allowing for clock rates that differ by
+// MaxDrift. The response carries the committed offset of the metadata log. The lease is
+// valid only once the broker's image has reached that offset, because an earlier record
+// may have moved its leadership.
 //
-// A node that is the whole quorum needs no lease: nothing is decided without it.
+// A node that is the only voter needs no lease, since nothing commits without it.
 //
-// Sources: KIP-631 (registration, heartbeats), KIP-841 (fencing); Gray and
-// Cheriton, Leases (1989).
+// Sources: KIP-631 (registration, heartbeats), KIP-841 (fencing); Gray and Cheriton,
+// Leases (1989).
 package membership
 
 import (
@@ -416,7 +415,7 @@ func (m *Member) Answer(seq uint64, resp any, err error, now clock.Instant, out 
 		m.watch(now, out)
 		return
 	}
-	assert.That(err != nil, "membership: an answer to something else")
+	assert.That(err != nil, "membership: unexpected response type")
 	if seq == m.register {
 		m.retry(now)
 	}
@@ -434,14 +433,14 @@ func (m *Member) registered(resp *kmsg.BrokerRegistrationResponse, now clock.Ins
 		return // the image says so, sooner or later
 	case wire.Code(metadata.ErrNotController):
 	case wire.Code(metadata.ErrInconsistentClusterID):
-		out.Err = fmt.Errorf("%w: this node's is %s", ErrOtherCluster, m.cfg.ClusterID)
+		out.Err = fmt.Errorf("%w: this node's cluster id is %s", ErrOtherCluster, m.cfg.ClusterID)
 	case wire.Code(metadata.ErrUnsupportedLevel):
 		out.Err = fmt.Errorf("%w: the cluster's %s is above %d, the highest that this node supports; run a newer release of pawl on it",
 			metadata.ErrUnsupportedLevel, metadata.FeatureName, max(m.cfg.MaxLevel, metadata.LevelBase))
 	case wire.Code(metadata.ErrDuplicateBroker):
-		m.complain("another process is registered under this node's id; waiting for it to be gone", out)
+		m.complain("duplicate broker registration; waiting for the other process with this node id to stop", out)
 	default:
-		m.complain("registration refused", out, slog.Int("error_code", int(resp.ErrorCode)))
+		m.complain("broker registration rejected", out, slog.String("err", wire.ErrorOf(resp.ErrorCode).Error()))
 	}
 	m.retry(now)
 }
@@ -460,7 +459,7 @@ func (m *Member) answered(seq uint64, resp *kmsg.BrokerHeartbeatResponse, now cl
 	m.beats = m.beats[at+1:] // those before it are no use any more
 	if resp.ErrorCode != 0 {
 		if resp.ErrorCode != wire.Code(metadata.ErrNotController) {
-			m.complain("heartbeat refused", out, slog.Int("error_code", int(resp.ErrorCode)))
+			m.complain("broker heartbeat rejected", out, slog.String("err", wire.ErrorOf(resp.ErrorCode).Error()))
 		}
 		return
 	}

@@ -122,8 +122,8 @@ func (a *Acquaintances) moved(from, to wire.Peer, now clock.Instant) (stays bool
 		return true, nil
 	default:
 		m.said = true
-		return true, &Line{slog.LevelWarn, "two nodes have this id, and ask to join in turn: stop one, or give it a --node-id of its own", []slog.Attr{
-			slog.Int("node", int(to.ID)), slog.String("at", from.String()), slog.String("and_at", to.String()),
+		return true, &Line{slog.LevelWarn, "duplicate node id; stop one of the nodes or give it another --node-id", []slog.Attr{
+			slog.Int("node", int(to.ID)), slog.String("address", from.String()), slog.String("other_address", to.String()),
 		}}
 	}
 	return false, nil

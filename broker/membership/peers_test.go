@@ -71,7 +71,7 @@ func TestTwoNodesOfOneIDAreNotFollowedToAndFro(t *testing.T) {
 			}
 			if line != nil {
 				lines++
-				if got := fmt.Sprint(line.Attrs); got != "[node=5 at=5@b:2 and_at=5@a:1]" && got != "[node=5 at=5@a:1 and_at=5@b:2]" {
+				if got := fmt.Sprint(line.Attrs); got != "[node=5 address=5@b:2 other_address=5@a:1]" && got != "[node=5 address=5@a:1 other_address=5@b:2]" {
 					t.Errorf("line %s %v", line.Text, got)
 				}
 			}

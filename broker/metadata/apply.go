@@ -68,7 +68,7 @@ func (m *Image) apply(r Record) error {
 		return m.setFeatureLevel(r)
 	case *ProducerIDs:
 		if r.Next < m.nextProducerID {
-			return fmt.Errorf("ids below %d are given away already", m.nextProducerID)
+			return fmt.Errorf("ids below %d are already allocated", m.nextProducerID)
 		}
 		if m.nextProducerID > 0 {
 			m.remove(&ProducerIDs{m.nextProducerID})
@@ -84,7 +84,7 @@ func (m *Image) apply(r Record) error {
 		m.bury(r.ID)
 	case *BrokerEpochs:
 		if r.Next < m.nextEpoch {
-			return fmt.Errorf("epochs below %d are given away already", m.nextEpoch)
+			return fmt.Errorf("epochs below %d are already allocated", m.nextEpoch)
 		}
 		m.setNextEpoch(r.Next)
 	}
@@ -98,7 +98,7 @@ func (m *Image) registerBroker(r *RegisterBroker) error {
 		return fmt.Errorf("broker has epoch %d", old.Epoch)
 	}
 	if r.Epoch < 0 || r.Node < 0 {
-		return fmt.Errorf("epochs and ids are not negative")
+		return fmt.Errorf("epochs and ids must not be negative")
 	}
 	if r.DiskFull && m.FeatureLevel() < LevelCleanup {
 		return fmt.Errorf("a full disk needs feature level %d", LevelCleanup)
@@ -117,7 +117,7 @@ func (m *Image) registerBroker(r *RegisterBroker) error {
 func (m *Image) changeBroker(r *BrokerChange) error {
 	old, ok := m.Broker(r.Node)
 	if !ok || old.Epoch != r.Epoch {
-		return fmt.Errorf("there is no such registration")
+		return fmt.Errorf("unknown broker registration")
 	}
 	b := *old
 	b.Fenced, b.InShutdown, b.at = r.Fenced, r.InShutdown, m.offset
@@ -129,7 +129,7 @@ func (m *Image) changeBroker(r *BrokerChange) error {
 
 func (m *Image) configureBroker(r *ConfigureBroker) error {
 	if r.Node < OwnFile || r.Name == "" {
-		return fmt.Errorf("there is no such broker or no such configuration")
+		return fmt.Errorf("unknown broker or config")
 	}
 	old, found := m.brokerConfigs.Delete(brokerConfig{node: r.Node, name: r.Name})
 	if found {
@@ -175,7 +175,7 @@ func (m *Image) addTopic(r *AddTopic) error {
 		return fmt.Errorf("the id is zero or was used before")
 	}
 	if !slices.IsSortedFunc(r.Configs, compareConfig) || hasTwins(r.Configs) {
-		return fmt.Errorf("configurations are not in order")
+		return fmt.Errorf("configs are not sorted")
 	}
 	t := &Topic{ID: r.ID, Name: r.Name, Configs: r.Configs}
 	m.byName.ReplaceOrInsert(t)
@@ -230,7 +230,7 @@ func (m *Image) setPartition(r *Partition) error {
 	old, ok := m.Partition(r.Topic, r.Index)
 	switch {
 	case ok && (r.LeaderEpoch < old.LeaderEpoch || r.Epoch <= old.Epoch):
-		return fmt.Errorf("it has leader epoch %d and partition epoch %d", old.LeaderEpoch, old.Epoch)
+		return fmt.Errorf("the partition has leader epoch %d and partition epoch %d", old.LeaderEpoch, old.Epoch)
 	case ok:
 		m.index(old, r)
 		m.remove(old)
@@ -284,17 +284,17 @@ func (p *Partition) Reassigning() bool { return len(p.Adding)+len(p.Removing) > 
 func (p *Partition) valid() error {
 	switch {
 	case p.Index < 0 || p.LeaderEpoch < 0 || p.Epoch < 0:
-		return fmt.Errorf("indexes and epochs are not negative")
+		return fmt.Errorf("indexes and epochs must not be negative")
 	case len(p.Replicas) == 0:
-		return fmt.Errorf("it has no replicas")
+		return fmt.Errorf("the partition has no replicas")
 	case p.Leader != NoNode && !slices.Contains(p.ISR, p.Leader):
-		return fmt.Errorf("the leader is not in sync")
+		return fmt.Errorf("the leader is not in the ISR")
 	case p.Recovering && len(p.ISR) > 1:
-		return fmt.Errorf("others are in sync with a leader that has not recovered")
+		return fmt.Errorf("a recovering leader is not alone in the ISR")
 	}
 	for i, n := range p.Replicas {
 		if n < 0 || slices.Contains(p.Replicas[:i], n) {
-			return fmt.Errorf("replica %d is negative or named twice", n)
+			return fmt.Errorf("replica %d is negative or is listed twice", n)
 		}
 	}
 	for _, list := range [...]struct {
@@ -309,7 +309,7 @@ func (p *Partition) valid() error {
 	} {
 		for i, n := range list.nodes {
 			if !slices.Contains(p.Replicas, n) || slices.Contains(list.nodes[:i], n) || slices.Contains(list.apart, n) {
-				return fmt.Errorf("%s %d is not a replica or named twice", list.what, n)
+				return fmt.Errorf("%s %d is not a replica or is listed twice", list.what, n)
 			}
 		}
 	}

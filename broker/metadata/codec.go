@@ -40,7 +40,7 @@ func Decode(b []byte) ([]Record, error) {
 		return nil, fmt.Errorf("%w: empty", ErrMalformed)
 	}
 	if b[0] != codecVersion {
-		return nil, fmt.Errorf("%w: version %d, this is written for version %d", ErrMalformed, b[0], codecVersion)
+		return nil, fmt.Errorf("%w: version %d, this release reads version %d", ErrMalformed, b[0], codecVersion)
 	}
 	d := decoder{b: b[1:]}
 	var records []Record
@@ -51,11 +51,11 @@ func Decode(b []byte) ([]Record, error) {
 		r := body.record(k)
 		switch {
 		case d.bad:
-			return nil, fmt.Errorf("%w: record at byte %d is cut short", ErrMalformed, at)
+			return nil, fmt.Errorf("%w: record at byte %d is truncated", ErrMalformed, at)
 		case r == nil:
-			return nil, fmt.Errorf("%w: record at byte %d is of unknown kind %d", ErrMalformed, at, k)
+			return nil, fmt.Errorf("%w: record at byte %d has unknown type %d", ErrMalformed, at, k)
 		case body.bad || len(body.b) > 0:
-			return nil, fmt.Errorf("%w: record at byte %d, of kind %d, does not fit its %d bytes", ErrMalformed, at, k, len(body.all))
+			return nil, fmt.Errorf("%w: record at byte %d, of type %d, does not match its length of %d bytes", ErrMalformed, at, k, len(body.all))
 		}
 		if f, ok := r.(*SetFeatureLevel); ok { // the records after it may be of unknown kinds
 			if err := f.Level.CheckSupported(NewestLevel); err != nil {

@@ -52,14 +52,14 @@ func TestMalformedRecordsAreNamed(t *testing.T) {
 		want string
 	}{
 		{nil, "malformed metadata records: empty"},
-		{[]byte{2}, "malformed metadata records: version 2, this is written for version 1"},
-		{[]byte{1, 200, 0}, "malformed metadata records: record at byte 1 is of unknown kind 200"},
-		{[]byte{1, 2, 1, 2, 2, 5, 0}, "malformed metadata records: record at byte 4 is cut short"},
-		{[]byte{1, 2, 2, 2, 0}, "malformed metadata records: record at byte 1, of kind 2, does not fit its 2 bytes"},
-		{[]byte{1, 2, 2, 0x82, 0}, "malformed metadata records: record at byte 1, of kind 2, does not fit its 2 bytes"},
+		{[]byte{2}, "malformed metadata records: version 2, this release reads version 1"},
+		{[]byte{1, 200, 0}, "malformed metadata records: record at byte 1 has unknown type 200"},
+		{[]byte{1, 2, 1, 2, 2, 5, 0}, "malformed metadata records: record at byte 4 is truncated"},
+		{[]byte{1, 2, 2, 2, 0}, "malformed metadata records: record at byte 1, of type 2, does not match its length of 2 bytes"},
+		{[]byte{1, 2, 2, 0x82, 0}, "malformed metadata records: record at byte 1, of type 2, does not match its length of 2 bytes"},
 		// A broker and a partition that older kinds have room for, as newer kinds.
-		{append([]byte{1, 10, 41}, make([]byte, 41)...), "malformed metadata records: record at byte 1, of kind 10, does not fit its 41 bytes"},
-		{append([]byte{1, 12, 27}, make([]byte, 27)...), "malformed metadata records: record at byte 1, of kind 12, does not fit its 27 bytes"},
+		{append([]byte{1, 10, 41}, make([]byte, 41)...), "malformed metadata records: record at byte 1, of type 10, does not match its length of 41 bytes"},
+		{append([]byte{1, 12, 27}, make([]byte, 27)...), "malformed metadata records: record at byte 1, of type 12, does not match its length of 27 bytes"},
 	} {
 		if _, err := Decode(c.b); !errors.Is(err, ErrMalformed) || err.Error() != c.want {
 			t.Errorf("%v: %v, want %s", c.b, err, c.want)

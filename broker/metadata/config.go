@@ -206,7 +206,7 @@ func oneOf(values ...string) func(string) error {
 // withClassic is for the protocols of groups: the classic one cannot be left out, as in Kafka.
 func withClassic(value string) error {
 	if !slices.Contains(splitList(value), "classic") {
-		return errors.New("classic cannot be left out")
+		return errors.New("the list must include classic")
 	}
 	return someOf("classic", "consumer", "share", "streams")(value)
 }

@@ -26,7 +26,7 @@ func NewBrokerConfig(set []Config) (BrokerConfig, error) {
 	for _, c := range set {
 		d, ok := findConfig(brokerConfigs, c.Name)
 		if !ok {
-			return BrokerConfig{}, fmt.Errorf("%w: there is no configuration %q", ErrInvalidConfig, c.Name)
+			return BrokerConfig{}, fmt.Errorf("%w: unknown broker config %q", ErrInvalidConfig, c.Name)
 		}
 		if err := d.Validate(c.Value); err != nil {
 			return BrokerConfig{}, err

@@ -76,11 +76,11 @@ func ValidateDynamic(node NodeID, c Config) error {
 	d, ok := findConfig(brokerConfigs, c.Name)
 	switch {
 	case !ok:
-		return fmt.Errorf("%w: there is no configuration %q", ErrInvalidRequest, c.Name)
+		return fmt.Errorf("%w: unknown broker config %q", ErrInvalidRequest, c.Name)
 	case d.ReadOnly:
-		return fmt.Errorf("%w: %s cannot be changed while brokers run", ErrInvalidRequest, c.Name)
+		return fmt.Errorf("%w: %s cannot be updated dynamically", ErrInvalidRequest, c.Name)
 	case node != EveryBroker && c.Name == minISR:
-		return fmt.Errorf("%w: %s is the same for all brokers, and cannot be set for one", ErrInvalidConfig, c.Name)
+		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", ErrInvalidConfig, c.Name)
 	}
 	if err := d.Validate(c.Value); err != nil {
 		return fmt.Errorf("%w: %s", ErrInvalidRequest, strings.TrimPrefix(err.Error(), ErrInvalidConfig.Error()+": "))

@@ -97,9 +97,9 @@ func TestWhatMayBeSetWhileBrokersRun(t *testing.T) {
 		{1, Config{"message.max.bytes", "1"}, nil, ""},
 		{EveryBroker, Config{"message.max.bytes", "1"}, nil, ""},
 		{EveryBroker, Config{"min.insync.replicas", "2"}, nil, ""},
-		{1, Config{"min.insync.replicas", "2"}, ErrInvalidConfig, "the same for all brokers"},
-		{1, Config{"node.id", "2"}, ErrInvalidRequest, "node.id cannot be changed while brokers run"},
-		{EveryBroker, Config{"colour", "red"}, ErrInvalidRequest, `there is no configuration "colour"`},
+		{1, Config{"min.insync.replicas", "2"}, ErrInvalidConfig, "is cluster-wide"},
+		{1, Config{"node.id", "2"}, ErrInvalidRequest, "node.id cannot be updated dynamically"},
+		{EveryBroker, Config{"colour", "red"}, ErrInvalidRequest, `unknown broker config "colour"`},
 		{1, Config{"message.max.bytes", "x"}, ErrInvalidRequest, `invalid request: message.max.bytes is "x", want an integer`},
 	} {
 		err := ValidateDynamic(c.node, c.config)

@@ -11,11 +11,11 @@ import (
 func TestConfigTablesAreInOrderAndSound(t *testing.T) {
 	for what, table := range map[string][]*ConfigDef{"topic": TopicConfigs(), "broker": BrokerConfigs()} {
 		if !slices.IsSortedFunc(table, func(a, b *ConfigDef) int { return strings.Compare(a.Name, b.Name) }) {
-			t.Errorf("%s configurations are not in order", what)
+			t.Errorf("%s configs are not sorted", what)
 		}
 		for i, d := range table {
 			if i > 0 && table[i-1].Name == d.Name {
-				t.Errorf("%s is there twice", d.Name)
+				t.Errorf("%s is listed twice", d.Name)
 			}
 			if d.Doc == "" {
 				t.Errorf("%s has no documentation", d.Name)
@@ -75,7 +75,7 @@ func TestBadConfigsAreNamed(t *testing.T) {
 		config Config
 		want   string
 	}{
-		{Config{"no.such", "1"}, `there is no topic configuration "no.such"`},
+		{Config{"no.such", "1"}, `unknown topic config "no.such"`},
 		{Config{"segment.bytes", "13"}, `segment.bytes is "13", want at least 14`},
 		{Config{"segment.bytes", "2147483648"}, `segment.bytes is "2147483648", want an integer of 32 bits`},
 		{Config{"retention.ms", "x"}, `retention.ms is "x", want an integer of 64 bits`},
@@ -88,7 +88,7 @@ func TestBadConfigsAreNamed(t *testing.T) {
 		{Config{"compression.type", "brotli"}, `want one of uncompressed, zstd`},
 		{Config{"compression.gzip.level", "0"}, `want 1 to 9`},
 		{Config{"message.timestamp.type", "createtime"}, `want one of CreateTime, LogAppendTime`},
-		{Config{"remote.storage.enable", "true"}, `there is no remote storage`},
+		{Config{"remote.storage.enable", "true"}, `tiered storage is not supported`},
 		{Config{"min.compaction.lag.ms", "9223372036854775807"}, ""},
 		{Config{"max.compaction.lag.ms", "1"}, ""},
 		{Config{"leader.replication.throttled.replicas", "0:1, 1:2"}, ""},
@@ -108,7 +108,7 @@ func TestBadConfigsAreNamed(t *testing.T) {
 	if _, err := NewBrokerConfig([]Config{{"zookeeper.connect", "z"}}); !errors.Is(err, ErrInvalidConfig) || !strings.Contains(err.Error(), "zookeeper.connect") {
 		t.Errorf("unknown broker configuration: %v", err)
 	}
-	if _, err := NewBrokerConfig([]Config{{"group.coordinator.rebalance.protocols", "consumer"}}); !errors.Is(err, ErrInvalidConfig) || !strings.Contains(err.Error(), "classic cannot be left out") {
+	if _, err := NewBrokerConfig([]Config{{"group.coordinator.rebalance.protocols", "consumer"}}); !errors.Is(err, ErrInvalidConfig) || !strings.Contains(err.Error(), "the list must include classic") {
 		t.Errorf("groups without the classic protocol: %v", err)
 	}
 }

@@ -92,7 +92,7 @@ func same(name string) []Synonym { return []Synonym{{Name: name}} }
 
 func noRemoteStorage(value string) error {
 	if !strings.EqualFold(value, "false") {
-		return fmt.Errorf("there is no remote storage")
+		return fmt.Errorf("tiered storage is not supported")
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func ValidateTopicConfigs(configs []Config, b BrokerConfig) ([]Config, error) {
 	for _, c := range configs {
 		d, ok := findConfig(topicConfigs, c.Name)
 		if !ok {
-			return nil, fmt.Errorf("%w: there is no topic configuration %q", ErrInvalidConfig, c.Name)
+			return nil, fmt.Errorf("%w: unknown topic config %q", ErrInvalidConfig, c.Name)
 		}
 		if err := d.Validate(c.Value); err != nil {
 			return nil, err

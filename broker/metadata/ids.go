@@ -1,6 +1,6 @@
-// Package metadata is what the cluster knows about itself: brokers, topics,
-// partitions, configuration. An Image is that knowledge at one point of the
-// metadata log; Apply moves it on. Both are pure.
+// Package metadata defines the cluster's metadata (brokers, topics, partitions, configs
+// and the feature level) and the records that change it. An Image is the immutable
+// state at one offset of the metadata log; Apply returns the next one.
 package metadata
 
 import (

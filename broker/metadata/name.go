@@ -40,15 +40,15 @@ func GroupPartition(group string, partitions int32) int32 {
 func ValidateTopicName(name string) error {
 	switch {
 	case name == "":
-		return fmt.Errorf("%w: it is empty", ErrInvalidTopic)
+		return fmt.Errorf("%w: the name is empty", ErrInvalidTopic)
 	case name == "." || name == "..":
-		return fmt.Errorf("%w: it is %q", ErrInvalidTopic, name)
+		return fmt.Errorf("%w: %q is not allowed", ErrInvalidTopic, name)
 	case len(name) > MaxTopicName:
-		return fmt.Errorf("%w: it has %d characters, at most %d are allowed", ErrInvalidTopic, len(name), MaxTopicName)
+		return fmt.Errorf("%w: %d characters; the limit is %d", ErrInvalidTopic, len(name), MaxTopicName)
 	}
 	for i := range len(name) {
 		if !nameByte(name[i]) {
-			return fmt.Errorf("%w: %q has other characters than letters, digits, '.', '_' and '-'", ErrInvalidTopic, name)
+			return fmt.Errorf("%w: %q contains characters other than ASCII letters, digits, '.', '_' and '-'", ErrInvalidTopic, name)
 		}
 	}
 	return nil

@@ -57,16 +57,16 @@ func (o *Office) watch(now clock.Instant, out *Out) {
 	}
 	assert.Reached("office: an operator is told that nobody leads the quorum")
 	l.silent, l.saidAt = silent, now
-	text := "no active controller: nothing is decided until more than half of the voters reach each other"
+	text := "no active controller: metadata cannot change until a majority of the voters are connected"
 	switch {
 	case len(o.log.Quorum().Members()) > 0:
 	case o.founder():
-		text = "no quorum yet: it is founded once all controllers reach each other, or this node is let into theirs"
+		text = "no quorum yet: waiting for all controllers to connect and bootstrap it, or to join an existing one"
 	default:
-		text = "no quorum yet: this node waits for the controllers to let it in"
+		text = "no quorum yet: waiting for the controllers to add this node as an observer"
 	}
 	out.Lines = append(out.Lines, Line{slog.LevelWarn, text, []slog.Attr{
-		slog.Duration("for", round(now.Sub(l.since))), slog.String("not_heard_of", o.absent(now)),
+		slog.Duration("elapsed", round(now.Sub(l.since))), slog.String("unreachable_voters", o.absent(now)),
 	}})
 }
 
@@ -75,8 +75,8 @@ func (o *Office) found(node metadata.NodeID, now clock.Instant, out *Out) {
 	l := o.leaderless
 	o.leaderless = leaderless{}
 	if l.saidAt != 0 {
-		out.Lines = append(out.Lines, Line{slog.LevelInfo, "there is an active controller again", []slog.Attr{
-			slog.Int("node", int(node)), slog.Duration("after", round(now.Sub(l.since))),
+		out.Lines = append(out.Lines, Line{slog.LevelInfo, "active controller available again", []slog.Attr{
+			slog.Int("node", int(node)), slog.Duration("elapsed", round(now.Sub(l.since))),
 		}})
 	}
 }
@@ -98,7 +98,7 @@ func (o *Office) absent(now clock.Instant) string {
 		text = append(text, fmt.Sprintf("%s for %v", o.place(metadata.NodeID(a.Node)), round(now.Sub(a.Since))))
 	}
 	if len(text) == 0 {
-		return "nobody"
+		return "none"
 	}
 	return strings.Join(text, ", ")
 }
@@ -127,5 +127,5 @@ func (o *Office) Leaderless(req kmsg.Request, view controller.View, now clock.In
 		resp, _ := view.Answer(req)
 		return resp
 	}
-	return wire.ErrorResponse(req, fmt.Errorf("%w: no active controller, so nothing was done; voters not heard of: %s", wire.ErrTimedOut, o.absent(now)))
+	return wire.ErrorResponse(req, fmt.Errorf("%w: no active controller, so the request was not applied; unreachable voters: %s", wire.ErrTimedOut, o.absent(now)))
 }

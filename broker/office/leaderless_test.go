@@ -33,7 +33,7 @@ func TestWhoIsMissingIsSaidByName(t *testing.T) {
 		}
 		for _, l := range out.Lines {
 			said = append(said, now)
-			if l.Text != "no quorum yet: it is founded once all controllers reach each other, or this node is let into theirs" {
+			if l.Text != "no quorum yet: waiting for all controllers to connect and bootstrap it, or to join an existing one" {
 				t.Errorf("said: %s", l.Text)
 			}
 			if got := l.Attrs[1].Value.String(); len(said) == 2 && got != "2@b:2 for 1m3s, 3@c:3 for 1m3s" {

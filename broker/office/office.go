@@ -1,11 +1,10 @@
-// Package office is a node's seat in the cluster's government: its copy of the
-// metadata log and, while it is the active controller, the controller's
-// decisions and who waits for them.
+// Package office is the controller runtime, like Kafka's QuorumController. It holds the
+// node's copy of the metadata log and runs the controller while the node is the Raft
+// leader.
 //
-// What is decided is proposed to the log, and answered once it is committed. An
-// answer that changes nothing waits until a majority of the quorum has confirmed that
-// this node still leads: another may have decided otherwise. So does that to a heartbeat,
-// since it is a lease (see package membership).
+// A response waits until its records are committed. A response without records waits
+// until a majority has confirmed that this node is still the leader, so that it is not
+// stale. So does a heartbeat response, which grants a lease (see package membership).
 package office
 
 import (
@@ -185,7 +184,7 @@ func (o *Office) expire(now clock.Instant, out *Out) {
 			continue
 		}
 		assert.Reached("office: a request takes longer than it may")
-		resp := unknown(p.request, "no majority has confirmed it in time")
+		resp := unknown(p.request, "the metadata quorum did not commit in time")
 		if !o.log.Leading() {
 			resp = deposed(p)
 		}
@@ -211,7 +210,7 @@ func (o *Office) hurry(now clock.Instant) {
 
 // unknown is the answer to a client whose request may have been done, or may yet be.
 func unknown(r *wire.Request, why string) wire.Response {
-	return wire.Response{Body: wire.ErrorResponse(r.Body, fmt.Errorf("%w: %s, so that it may have been done", wire.ErrTimedOut, why))}
+	return wire.Response{Body: wire.ErrorResponse(r.Body, fmt.Errorf("%w: %s; the request may have been applied", wire.ErrTimedOut, why))}
 }
 
 // forget has the nodes leave the quorum that have left the cluster.
@@ -236,8 +235,8 @@ func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out
 	for _, b := range body.Messages {
 		m, err := quorum.UnmarshalMessage(b)
 		if err != nil {
-			out.Lines = append(out.Lines, Line{slog.LevelWarn, "quorum message refused",
-				[]slog.Attr{slog.Int("from", int(body.From)), slog.String("error", err.Error())}})
+			out.Lines = append(out.Lines, Line{slog.LevelWarn, "invalid raft message",
+				[]slog.Attr{slog.Int("peer", int(body.From)), slog.String("err", err.Error())}})
 			break
 		}
 		o.log.Received(m, now, &o.out)
@@ -393,7 +392,7 @@ func (o *Office) led(node metadata.NodeID, now clock.Instant, out *Out) {
 			o.sessions.Suspect(n, at)
 		}
 		clear(o.down)
-		out.Lines = append(out.Lines, Line{slog.LevelInfo, "active controller", []slog.Attr{slog.Int("node", int(node))}})
+		out.Lines = append(out.Lines, Line{slog.LevelInfo, "became the active controller", []slog.Attr{slog.Int("node", int(node))}})
 	}
 }
 

@@ -25,7 +25,7 @@ type voterChange struct {
 }
 
 // errChanging says that the answer to an earlier change has not been given.
-var errChanging = fmt.Errorf("%w: another change of the voters is waited for", wire.ErrTimedOut)
+var errChanging = fmt.Errorf("%w: another voter change is in progress", wire.ErrTimedOut)
 
 func init() {
 	handlers.Register(kmsg.AddRaftVoter, (*Office).changeVoters)
@@ -113,7 +113,7 @@ func (o *Office) lostChange(leader metadata.NodeID, out *Out) {
 
 // unknownChange says that whoever leads next may make a change, or not.
 func (o *Office) unknownChange(c *voterChange, out *Out) {
-	o.answerChange(c, fmt.Errorf("%w: node %d does not lead any more", metadata.ErrNotQuorumLeader, o.cfg.Node), out)
+	o.answerChange(c, fmt.Errorf("%w: node %d is no longer the leader", metadata.ErrNotQuorumLeader, o.cfg.Node), out)
 }
 
 // expireChange answers the change that is waited for when that takes too long. It
@@ -121,7 +121,7 @@ func (o *Office) unknownChange(c *voterChange, out *Out) {
 func (o *Office) expireChange(now clock.Instant, out *Out) {
 	if c := o.change; c != nil && now >= c.until {
 		assert.Reached("office: a change of voters takes too long")
-		o.answerChange(c, fmt.Errorf("%w: the change of the voters has begun, and is not made yet", wire.ErrTimedOut), out)
+		o.answerChange(c, fmt.Errorf("%w: the voter change is still in progress", wire.ErrTimedOut), out)
 		o.change = nil
 	}
 }

@@ -27,7 +27,7 @@ const (
 const Suffix = ".recording"
 
 // ErrDamaged says that a recording is not as it was written.
-var ErrDamaged = errors.New("damaged recording")
+var ErrDamaged = errors.New("corrupt recording")
 
 // errTorn says that a recording ends within a block, as that of a process that was
 // killed may.
@@ -62,7 +62,7 @@ func (f *blocks) next() ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case crc32.Checksum(head[:8], castagnoli) != binary.BigEndian.Uint32(head[8:]):
-		return nil, fmt.Errorf("%w: the head of the block at byte %d has another checksum", ErrDamaged, f.pos)
+		return nil, fmt.Errorf("%w: header checksum mismatch in the block at byte %d", ErrDamaged, f.pos)
 	}
 	size := int64(binary.BigEndian.Uint32(head[:]))
 	body, err := io.ReadAll(io.LimitReader(f.r, size))
@@ -72,7 +72,7 @@ func (f *blocks) next() ([]byte, error) {
 	case int64(len(body)) < size:
 		return nil, errTorn
 	case crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(head[4:]):
-		return nil, fmt.Errorf("%w: the block at byte %d has another checksum", ErrDamaged, f.pos)
+		return nil, fmt.Errorf("%w: checksum mismatch in the block at byte %d", ErrDamaged, f.pos)
 	}
 	f.end += blockHead + size
 	return codec.Decompress(codec.Snappy, body, maxBlock)

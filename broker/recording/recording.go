@@ -1,23 +1,21 @@
-// Package recording is the flight recorder. It writes down what a node is told and
-// what it decides, and has the node decide it all again, elsewhere and later.
+// Package recording is the flight recorder: it records a node's events and replays them
+// offline.
 //
-// A node is a function of its configuration, its seed and its events
-// (broker/DESIGN.md). So a recording has these, and of what the node does no more
-// than checksums: replayed, it does the same again, or the first step at which it
-// does not is named.
+// A node is a deterministic function of its configuration, seed and events
+// (broker/DESIGN.md). A recording holds these inputs and a checksum of each output.
+// Replay reproduces the outputs or reports the first step that diverges.
 //
-// # What is recorded
+// # Format
 //
-// A recording is items, one after the other. The first is the Head. An event is its
-// kind, how much later it came than the one before, by both clocks, and what is in
-// it; after it come the node's decisions, each a kind and a checksum. Of what the
-// disk tells of a log there is an outline (storage.View.AppendOutline), mostly two
-// numbers. Of record batches there are headers, which have length and checksum: a
-// node never looks further. What groups keep in __consumer_offsets is there whole, when a
-// coordinator reads it.
+// A recording is a sequence of items, starting with the Head. An event has a kind, the
+// monotonic and wall time since the previous event, and its content. The node's outputs
+// follow it, each as a kind and a checksum. A log view is stored as an outline
+// (storage.View.AppendOutline), usually two numbers. Only the headers of record batches
+// are stored, since the node reads nothing else. The exception is the records that a
+// coordinator loads from its internal topic, which are stored in full.
 //
-// At the start, now and then, and at the end, there is a checksum of the node's state. It says
-// nothing about the outputs, but finds what has gone wrong long before them.
+// A checksum of the node's state is written at the start, periodically and at the end.
+// It detects a divergence before that affects an output.
 package recording
 
 import (
@@ -63,7 +61,7 @@ const (
 
 func (k kind) String() string {
 	return [...]string{"nothing", "start", "request", "result", "wake", "closed connection", "reply", "node down", "failed read", "shutdown",
-		"job", "answer", "call", "other nodes", "line of the log", "stop", "state", "crash"}[min(k, crashes)]
+		"job", "response", "call", "peer list", "log line", "stop", "state", "crash"}[min(k, crashes)]
 }
 
 // Head is what a recording begins with.
@@ -133,7 +131,7 @@ func New(w io.Writer, cfg broker.Config, env broker.Env) *Recorder {
 		}
 	}
 	text, err := json.Marshal(h)
-	assert.That(err == nil, "recording: a configuration that is no JSON")
+	assert.That(err == nil, "recording: config cannot be encoded as JSON")
 	c := coder{}
 	c.bytes(&text)
 	w.Write(c.b)

@@ -150,7 +150,7 @@ func (p pages) replay() (Outcome, error) {
 func TestANodeDecidesTheSameAgain(t *testing.T) {
 	p := session(t, nil)
 	o, err := p.replay()
-	if err != nil || o.Events != len(p)-1 || o.States != 2 || o.End != "it stopped as it was asked to" {
+	if err != nil || o.Events != len(p)-1 || o.States != 2 || o.End != "the node shut down cleanly" {
 		t.Errorf("%+v, %v", o, err)
 	}
 	if bytes.Contains(bytes.Join(p, nil), []byte("private")) {
@@ -164,22 +164,22 @@ func TestAnotherDecisionIsNamed(t *testing.T) {
 	last := p[at]
 	last[len(last)-1]++
 	o, err := p.replay()
-	if !errors.Is(err, ErrDiffers) || !strings.Contains(err.Error(), "decision 0 is another answer: answer conn=1 ") || o.Events != at-1 {
+	if !errors.Is(err, ErrDiffers) || !strings.Contains(err.Error(), "decision 0 is a different response: response conn=1 ") || o.Events != at-1 {
 		t.Errorf("after %d events of %d: %v", o.Events, len(p)-1, err)
 	}
 	last[len(last)-decisionSize] = byte(submits)
-	if _, err := p.replay(); err == nil || !strings.Contains(err.Error(), "decision 0 was job, is answer") {
+	if _, err := p.replay(); err == nil || !strings.Contains(err.Error(), "decision 0 was job, is response") {
 		t.Error(err)
 	}
 	p[at] = last[:len(last)-decisionSize]
-	if _, err := p.replay(); err == nil || !strings.Contains(err.Error(), "decision 0 was nothing, is answer") {
+	if _, err := p.replay(); err == nil || !strings.Contains(err.Error(), "decision 0 was nothing, is response") {
 		t.Error(err)
 	}
 }
 
 func TestACrashIsTheSameAgain(t *testing.T) {
 	o, err := session(t, broker.Wake{}).replay()
-	if err != nil || o.End != "it crashed: assertion failed: broker: an event after the end" {
+	if err != nil || o.End != "the node crashed: assertion failed: broker: event after the node stopped" {
 		t.Errorf("%+v, %v", o, err)
 	}
 }
@@ -199,11 +199,11 @@ func (p pages) inTwo() (file []byte, second int) {
 func TestARecordingIsGoodUpToWhereItIsTorn(t *testing.T) {
 	p := session(t, nil)
 	file, second := p.inTwo()
-	torn := fmt.Sprintf("it was killed, or still runs; its last block, at byte %d, is torn", second)
+	torn := fmt.Sprintf("the node was killed or is still running; its last block, at byte %d, is torn", second)
 	for n, want := range map[int]Outcome{ //pawl:unordered each by itself
-		0:             {End: "it was killed, or still runs"},
-		second - 1:    {End: "it was killed, or still runs; its last block, at byte 0, is torn"},
-		second:        {End: "it was killed, or still runs", Events: len(p)/2 - 1},
+		0:             {End: "the node was killed or is still running"},
+		second - 1:    {End: "the node was killed or is still running; its last block, at byte 0, is torn"},
+		second:        {End: "the node was killed or is still running", Events: len(p)/2 - 1},
 		second + 3:    {End: torn, Events: len(p)/2 - 1},
 		second + 20:   {End: torn, Events: len(p)/2 - 1},
 		len(file) - 1: {End: torn, Events: len(p)/2 - 1},
@@ -224,7 +224,7 @@ func TestDamageIsSaidWithItsPlace(t *testing.T) {
 			block, events = second, len(p)/2-1
 		}
 		o, err := Replay(bytes.NewReader(file), nil)
-		if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), fmt.Sprintf("block at byte %d has", block)) || o.Events != events {
+		if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), fmt.Sprintf("block at byte %d", block)) || o.Events != events {
 			t.Fatalf("byte %d of %d is another: %d events, %v", at, len(file), o.Events, err)
 		}
 		file[at] ^= 0x10

@@ -25,7 +25,7 @@ import (
 var (
 	// ErrDiffers says that the node has decided otherwise than it did when it was
 	// recorded.
-	ErrDiffers = errors.New("the node decides otherwise")
+	ErrDiffers = errors.New("replay diverged")
 	// ErrMalformed says that something is no recording, or one of other code.
 	ErrMalformed = errors.New("malformed recording")
 )
@@ -47,7 +47,7 @@ type Outcome struct {
 func Replay(r io.Reader, tell func(h Head, at clock.Instant, text string)) (Outcome, error) {
 	p := &player{tell: tell}
 	p.c = coder{reading: true, views: map[storage.LogID]storage.View{}, jobs: &p.waiting}
-	p.End = "it was killed, or still runs"
+	p.End = "the node was killed or is still running"
 	for file := (blocks{r: r}); ; {
 		items, err := file.next()
 		switch {
@@ -83,7 +83,7 @@ func (p *player) play(items []byte, first bool) error {
 	p.c.b = items
 	if first {
 		if err := p.head(); err != nil {
-			return fmt.Errorf("%w: it has no head: %w", ErrMalformed, err)
+			return fmt.Errorf("%w: missing header: %w", ErrMalformed, err)
 		}
 	}
 	for len(p.c.b) > 0 {
@@ -128,7 +128,7 @@ func (p *player) step() error {
 	}
 	is, same := bytes.CutPrefix(p.again, event)
 	if !same {
-		return fmt.Errorf("%w: event %d is another when it is written again: %s", ErrMalformed, p.Events, ev)
+		return fmt.Errorf("%w: event %d differs when re-encoded: %s", ErrMalformed, p.Events, ev)
 	}
 	was := decisionsIn(p.c.b)
 	if !bytes.Equal(was, is) {
@@ -154,7 +154,7 @@ func (p *player) say(text string) {
 func (p *player) decide(ev broker.Event) {
 	defer func() {
 		if v := recover(); v != nil { //pawl:allow recover this is a host: it ends the replay
-			p.End = fmt.Sprintf("it crashed: %v", v)
+			p.End = fmt.Sprintf("the node crashed: %v", v)
 			text := p.End + "\n" + string(debug.Stack())
 			p.decided = append(p.decided, func() string { return text })
 		}
@@ -216,7 +216,7 @@ func (p *player) difference(was, is []byte) string {
 			text = ": " + p.decided[i]()
 		}
 		if k == l {
-			return fmt.Sprintf("decision %d is another %v%s", i, k, text)
+			return fmt.Sprintf("decision %d is a different %v%s", i, k, text)
 		}
 		return fmt.Sprintf("decision %d was %v, is %v%s", i, k, l, text)
 	}
@@ -243,18 +243,18 @@ func (p *player) Submit(j job.Job) {
 // Reply implements broker.Network.
 func (p *player) Reply(to broker.Caller, resp wire.Response) {
 	p.decided = append(p.decided, func() string {
-		return fmt.Sprintf("answer conn=%d seq=%d close=%t err=%v %s", to.Conn, int64(to.Seq), resp.Close, resp.Err, content(resp.Body))
+		return fmt.Sprintf("response conn=%d seq=%d close=%t err=%v %s", to.Conn, int64(to.Seq), resp.Close, resp.Err, content(resp.Body))
 	})
 }
 
 // SetPeers implements broker.Peers.
 func (p *player) SetPeers(peers []wire.Peer) {
-	p.decided = append(p.decided, func() string { return fmt.Sprintf("other nodes %v", peers) })
+	p.decided = append(p.decided, func() string { return fmt.Sprintf("peer list %v", peers) })
 }
 
 // Call implements broker.Peers.
 func (p *player) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
-	p.decided = append(p.decided, func() string { return fmt.Sprintf("call %d of node %d, key=%d %s", id, to, req.Key(), content(req)) })
+	p.decided = append(p.decided, func() string { return fmt.Sprintf("call %d to node %d, key=%d %s", id, to, req.Key(), content(req)) })
 }
 
 // Log implements broker.Logger.
@@ -263,9 +263,9 @@ func (p *player) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 }
 
 func (p *player) stop(reason error) {
-	p.End = "it stopped as it was asked to"
+	p.End = "the node shut down cleanly"
 	if reason != nil {
-		p.End = "it gave up: " + reason.Error()
+		p.End = "the node failed: " + reason.Error()
 	}
 	p.decided = append(p.decided, func() string { return fmt.Sprintf("stop: %v", reason) })
 }

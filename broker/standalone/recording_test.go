@@ -69,7 +69,7 @@ func TestARecordedBrokerDecidesTheSameAgain(t *testing.T) {
 		}
 		defer f.Close()
 		o, err := recording.Replay(bufio.NewReader(f), nil)
-		if err != nil || o.Events < 2*4*100 || o.States == 0 || o.End != "it stopped as it was asked to" {
+		if err != nil || o.Events < 2*4*100 || o.States == 0 || o.End != "the node shut down cleanly" {
 			t.Errorf("%s: %d events, %d states, %s: %v", name, o.Events, o.States, o.End, err)
 		}
 	}

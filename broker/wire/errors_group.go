@@ -26,15 +26,15 @@ var (
 	// given (KIP-394).
 	ErrMemberIDRequired = errors.New("member id required")
 	// ErrGroupFull says that the group has group.max.size members.
-	ErrGroupFull = errors.New("group has as many members as it may have")
+	ErrGroupFull = errors.New("group max size reached")
 	// ErrFencedInstance says that another member has the group.instance.id (KIP-345).
-	ErrFencedInstance = errors.New("instance id is another member's")
+	ErrFencedInstance = errors.New("fenced instance id")
 	// ErrFencedMemberEpoch says that a member is at another epoch than it thinks. It has to give
 	// up its partitions and join again.
 	ErrFencedMemberEpoch = errors.New("fenced member epoch")
 	// ErrUnreleasedInstance says that another member has the group.instance.id, and has not
 	// left.
-	ErrUnreleasedInstance = errors.New("instance id is still another member's")
+	ErrUnreleasedInstance = errors.New("unreleased instance id")
 	// ErrUnsupportedAssignor says that there is no assignor of that name.
 	ErrUnsupportedAssignor = errors.New("unsupported assignor")
 	// ErrStaleMemberEpoch says that a commit is of another member epoch.
@@ -43,15 +43,15 @@ var (
 	ErrInvalidRegex = errors.New("invalid regular expression")
 	// ErrMetadataTooLarge says that a commit's metadata is longer than
 	// offset.metadata.max.bytes.
-	ErrMetadataTooLarge = errors.New("metadata of an offset is too large")
+	ErrMetadataTooLarge = errors.New("offset metadata too large")
 	// ErrCommitTooLarge says that all of a commit does not fit one batch.
-	ErrCommitTooLarge = errors.New("commit is too large")
+	ErrCommitTooLarge = errors.New("offset commit too large")
 	// ErrUnstableOffset says that a transaction which is not over has committed an
 	// offset for the partition (KIP-447).
-	ErrUnstableOffset = errors.New("offset of a transaction that is not over")
+	ErrUnstableOffset = errors.New("unstable offset commit")
 	// ErrSubscribed says that a member of the group subscribes to the topic (KIP-496).
 	ErrSubscribed = errors.New("group is subscribed to the topic")
 	// ErrOldCommit says that a member of a group of KIP-848 commits in a version of
 	// before it.
-	ErrOldCommit = errors.New("commit of an old version in a group of the consumer protocol")
+	ErrOldCommit = errors.New("OffsetCommit version too old for the consumer group protocol")
 )

@@ -11,7 +11,7 @@ var (
 	ErrForeign = errors.New("not the Kafka protocol")
 	// ErrFrameSize says a frame's length is negative, too short for a request
 	// header or above the limit.
-	ErrFrameSize = errors.New("frame size")
+	ErrFrameSize = errors.New("invalid frame size")
 )
 
 // PrefixSize is the length in bytes of what precedes a frame: its length.

@@ -43,9 +43,9 @@ func (o *Order[T]) Expect(correlation int32, tag T) (seq uint64) {
 // zero Response is the one of a request that gets none.
 func (o *Order[T]) Answer(seq uint64, resp Response) {
 	i := seq - (o.next - uint64(o.len))
-	assert.That(i < uint64(o.len), "order: answer to a request that was answered or never made")
+	assert.That(i < uint64(o.len), "order: response to an unknown or completed request")
 	s := o.at(int(i))
-	assert.That(!s.answered, "order: second answer to one request")
+	assert.That(!s.answered, "order: duplicate response")
 	s.answered, s.resp = true, resp
 }
 

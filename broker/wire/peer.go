@@ -14,10 +14,10 @@ import (
 
 // ErrPeerGone says that a call to another node has no answer: the connection
 // could not be made, or it broke. The other node may have handled the request.
-var ErrPeerGone = errors.New("peer is gone")
+var ErrPeerGone = errors.New("peer disconnected")
 
 // ErrNotSent is ErrPeerGone of a call that never left, so that the other node knows nothing of it.
-var ErrNotSent = fmt.Errorf("%w: nothing was sent", ErrPeerGone)
+var ErrNotSent = fmt.Errorf("%w: the request was not sent", ErrPeerGone)
 
 // NoPeer is the peer of a request that a client sent.
 const NoPeer metadata.NodeID = -1

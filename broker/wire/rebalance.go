@@ -42,7 +42,7 @@ func RebalancesOf(tags *kmsg.Tags) (list []Rebalance, err error) {
 	tags.Each(func(tag uint32, b []byte) {
 		if tag == rebalancesTag {
 			if err = json.Unmarshal(b, &list); err != nil {
-				err = fmt.Errorf("rebalances of a group: %w", err)
+				err = fmt.Errorf("decode rebalance history: %w", err)
 			}
 		}
 	})

@@ -55,12 +55,12 @@ func (f *Frame) Append(correlation int32, body Body) error {
 		}
 		f.Bytes = b.AppendTo(f.Bytes)
 	default:
-		assert.That(false, "wire: a response that is neither kmsg's nor Fetch")
+		assert.That(false, "wire: unknown response type")
 	}
 	size := int64(len(f.Bytes)-start) + regions
 	if size-PrefixSize > math.MaxInt32 {
 		f.Bytes, f.Holes = f.Bytes[:start], f.Holes[:holes]
-		return fmt.Errorf("%w: response of %d", ErrFrameSize, size)
+		return fmt.Errorf("%w: response of %d bytes", ErrFrameSize, size)
 	}
 	binary.BigEndian.PutUint32(f.Bytes[start:], uint32(size-PrefixSize))
 	f.size += size

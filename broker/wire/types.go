@@ -1,10 +1,9 @@
-// Package wire turns bytes into requests and responses into bytes. It is pure:
-// the same code runs behind sockets, in the simulator and in tests.
+// Package wire decodes and encodes the Kafka protocol and pawl's private peer APIs. It
+// does no I/O, so the same code runs in production and in the simulator.
 //
-// Requests and responses are kmsg's; only the Fetch response is our own,
-// because it has holes for regions of files that are sent without being read.
-// All of Kafka's error codes are here, in one table (errors.go), and all the
-// versions that pawl speaks (apis.go).
+// Messages are kmsg's types, except for FetchResponse, which refers to file regions so
+// that they can be sent without copying. errors.go maps Go errors to Kafka's error
+// codes. The supported versions come from the table in broker/internal/api.
 package wire
 
 import (

@@ -78,19 +78,19 @@ func quorumLost(t *testing.T, nodes int) {
 		dead = append(dead, fmt.Sprint("node ", n))
 	}
 	d.Brokers = d.Brokers[:left]
-	d.logged("no active controller: nothing is decided until more than half of the voters reach each other")
+	d.logged("no active controller: metadata cannot change until a majority of the voters are connected")
 	for n := left + 1; n <= nodes; n++ {
 		d.logged(fmt.Sprintf("%d@127.0.0.1:%s for ", n, d.peerPort(n)))
 	}
-	d.until(fmt.Sprintf("%d of %d are silent and %d are needed", nodes-left, nodes, nodes/2+1), "cluster", "health")
-	says(t, "health", d.fails("cluster", "health"), append(dead, "no-controller", "at 127.0.0.1:", "heard of", "by the node that was asked")...)
-	says(t, "info", d.ok("", "cluster", "info"), "controller  none", fmt.Sprintf("(%d silent)", nodes-left), fmt.Sprintf("voter %d", nodes))
+	d.until(fmt.Sprintf("%d of %d voters are unreachable and %d are needed", nodes-left, nodes, nodes/2+1), "cluster", "health")
+	says(t, "health", d.fails("cluster", "health"), append(dead, "no-controller", "at 127.0.0.1:", "last seen", "by the queried node")...)
+	says(t, "info", d.ok("", "cluster", "info"), "controller  none", fmt.Sprintf("(%d unreachable)", nodes-left), fmt.Sprintf("voter %d", nodes))
 	says(t, "nodes", d.ok("", "cluster", "nodes"), "unknown")
 	says(t, "voters", d.ok("", "cluster", "voters"), "voter", "ago")
 	said := d.fails("topic", "create", "more", "--timeout", "12s")
-	says(t, "topic create", said, "REQUEST_TIMED_OUT", "no active controller, so nothing was done", fmt.Sprintf("%d@127.0.0.1:", nodes))
+	says(t, "topic create", said, "REQUEST_TIMED_OUT", "no active controller, so the request was not applied", fmt.Sprintf("%d@127.0.0.1:", nodes))
 	back := d.again(left + 1)
-	d.logged("there is an active controller again")
+	d.logged("active controller available again")
 	d.until(`"epoch":`, "cluster", "info", "--json")
 	back.Process.Signal(syscall.SIGTERM)
 	if err := back.Wait(); err != nil {
@@ -252,7 +252,7 @@ func TestTheSecondOfTwoNodesWithOneIDIsToldSo(t *testing.T) {
 	}
 	nodes[2].becomes(ctx, t, "/ready", 503, "no active controller is known")
 	nodes[2].becomes(ctx, t, "/live", 200, "alive")
-	nodes[2].says(ctx, t, "the lease is over")
+	nodes[2].says(ctx, t, "lease expired")
 	nodes[2].cmd.Process.Kill()
 	nodes[2].cmd.Wait()
 }
@@ -270,7 +270,7 @@ func TestTwoNodesWithOneIDBeforeThereIsAQuorumDoNotFloodTheLog(t *testing.T) {
 	for i := 3; i < 5; i++ {
 		twins = append(twins, serveOne(ctx, t, at(200, i), "--node-id", "5", "--listen", at(0, i), "--peer-listen", at(100, i), "--controllers", controllers))
 	}
-	first.says(ctx, t, `msg="two nodes have this id, and ask to join in turn: stop one, or give it a --node-id of its own" node=5`)
+	first.says(ctx, t, `msg="duplicate node id; stop one of the nodes or give it another --node-id" node=5`)
 	first.says(ctx, t, "no quorum yet")
 	if n := strings.Count(first.said.text(), `msg="node is connected" peer=5`); n > 4 {
 		t.Errorf("in seconds it made %d connections", n)
@@ -355,7 +355,7 @@ func TestAnAdvertisedAddressThatLeadsNowhereIsOneLine(t *testing.T) {
 // that there are, and whoever sets or looks at it is told.
 func TestMoreInSyncThanReplicasIsAllowedAndWarnedOf(t *testing.T) {
 	d := develop(t, 1)
-	const line = "warning: min.insync.replicas is 3, but partition 0 has 1 replica: acks=all needs all of them, and no record is taken while one is missing; set it to at most 1, or add replicas\n"
+	const line = "warning: min.insync.replicas is 3, but partition 0 has 1 replica: acks=all needs all of them, and is rejected while one is out of sync; set it to at most 1, or add replicas\n"
 	_, errs, err := d.run("", "topic", "create", "made", "--replication", "1", "--config", "min.insync.replicas=3")
 	if err != nil || !strings.Contains(errs, line) {
 		t.Errorf("create: %v: %s", err, errs)

@@ -281,7 +281,7 @@ func TestGroupIsExplained(t *testing.T) {
 		t.Errorf("consumed %q", got)
 	}
 	says(t, "describe", d.ok("", "group", "describe", "billing"), "group billing, classic, Empty, 0 members, coordinator 1, lag 2\n",
-		"committed offsets expire from ", "  0      member joined  pawl-", "  1      member left    pawl-")
+		"committed offsets start to expire at ", "  0                member joined  pawl-", "  1                member left    pawl-")
 }
 
 // from is the nodes 1 to 3, this one first.

@@ -1,6 +1,5 @@
-// Package cli holds the commands of pawl that are clients of a broker, and what
-// all commands share: results on stdout, everything else on stderr, errors of
-// one line, exit codes.
+// Package cli implements pawl's client commands and the conventions of all commands:
+// results on stdout, diagnostics on stderr, one-line errors and exit codes.
 package cli
 
 import (
@@ -44,7 +43,7 @@ func New(in io.Reader, out, err io.Writer, getenv func(string) string) *App {
 func (a *App) Root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "pawl",
-		Short: "A Kafka-compatible broker in which an acknowledged record never slips back",
+		Short: "A fault-tolerant Kafka-compatible broker",
 		Example: `  pawl serve
   pawl topic create orders --partitions 3
   echo hello | pawl produce orders
@@ -66,7 +65,7 @@ func Within(cmd *cobra.Command) {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return Usage("which command of %s?", cmd.CommandPath())
+			return Usage("missing subcommand of %s", cmd.CommandPath())
 		}
 		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
 			return Usage("unknown command %q: did you mean %s?", args[0], strings.Join(near, " or "))

@@ -182,10 +182,10 @@ func TestGroupsRememberWhatWasConsumed(t *testing.T) {
 	if got := p.ok("", "group", "list"); !strings.Contains(got, "billing") {
 		t.Errorf("list: %q", got)
 	}
-	if got := p.ok("", "group", "seek", "billing", "--topic", "orders", "--to", "1", "--dry-run"); !strings.Contains(got, "0          2       1\nnothing was moved") {
+	if got := p.ok("", "group", "seek", "billing", "--topic", "orders", "--to", "1", "--dry-run"); !strings.Contains(got, "0          2           1\ndry run") {
 		t.Errorf("seek, dry: %q", got)
 	}
-	if got := p.ok("", "group", "seek", "billing", "--topic", "orders", "--to", "1"); !strings.Contains(got, "0          2       1\n") {
+	if got := p.ok("", "group", "seek", "billing", "--topic", "orders", "--to", "1"); !strings.Contains(got, "0          2           1\n") {
 		t.Errorf("seek: %q", got)
 	}
 	if got := p.ok("", "consume", "orders", "--group", "billing", "--count", "2"); got != "b\nc\n" {
@@ -224,7 +224,7 @@ func TestTopicsAreCreatedChangedAndDeleted(t *testing.T) {
 	if last := d.Partitions[4]; last.Start != 1 || last.End != 2 || d.Config["retention.ms"] != "2000" {
 		t.Errorf("describe: %s", out)
 	}
-	p.refused(ExitFailure, "exists already", "topic", "create", "orders")
+	p.refused(ExitFailure, "already exists", "topic", "create", "orders")
 	p.ok("", "topic", "delete", "orders")
 	p.refused(ExitFailure, "pawl topic create orders", "topic", "describe", "orders")
 	p.refused(ExitFailure, "pawl topic create orders", "consume", "orders")
@@ -233,32 +233,32 @@ func TestTopicsAreCreatedChangedAndDeleted(t *testing.T) {
 func TestRequestsThatABrokerLacksAreSaidToBe(t *testing.T) {
 	p := pawl{t, nullBrokerOf(t)}
 	for _, line := range []string{"topic delete a", "topic config a --set k=v", "group list"} {
-		p.refused(ExitFailure, "not served by the broker", strings.Fields(line)...)
+		p.refused(ExitFailure, "not supported by the broker", strings.Fields(line)...)
 	}
 }
 
 func TestWrongUsageExitsWithTwo(t *testing.T) {
 	p := pawl{t, "127.0.0.1:1"}
 	for text, line := range map[string]string{
-		"which command":         "",
-		"did you mean topic":    "topik",
-		"did you mean create":   "topic creat",
-		"NAME is missing":       "topic create",
-		"unexpected argument":   "topic delete a b",
-		"--config x":            "topic create a --config x",
-		"unknown flag: --bogus": "produce t --bogus",
-		"--acks 2":              "produce t --acks 2",
-		"--compression rar":     "produce t --compression rar",
-		"exclude each other":    "produce t --key a --key-separator b",
-		"--from nowhere":        "consume t --from nowhere",
-		"--format %q":           "consume t --format %q",
-		"--group excludes":      "consume t --group g --partition 1",
-		"-X nonsense":           "topic list -X nonsense=1",
-		"--timeout -1s":         "topic list --timeout -1s",
-		"--driver car":          "bench produce --driver car",
-		"--topic and --to":      "group seek g",
-		"--partition and":       "topic trim t",
-		"unknown mode":          "null-broker --mode fast",
+		"missing subcommand":     "",
+		"did you mean topic":     "topik",
+		"did you mean create":    "topic creat",
+		"NAME is missing":        "topic create",
+		"unexpected argument":    "topic delete a b",
+		"--config x":             "topic create a --config x",
+		"unknown flag: --bogus":  "produce t --bogus",
+		"--acks 2":               "produce t --acks 2",
+		"--compression rar":      "produce t --compression rar",
+		"are mutually exclusive": "produce t --key a --key-separator b",
+		"--from nowhere":         "consume t --from nowhere",
+		"--format %q":            "consume t --format %q",
+		"--group excludes":       "consume t --group g --partition 1",
+		"-X nonsense":            "topic list -X nonsense=1",
+		"--timeout -1s":          "topic list --timeout -1s",
+		"--driver car":           "bench produce --driver car",
+		"--topic and --to":       "group seek g",
+		"--partition and":        "topic trim t",
+		"unknown mode":           "null-broker --mode fast",
 	} {
 		p.refused(ExitUsage, text, strings.Fields(line)...)
 	}

@@ -26,7 +26,7 @@ const (
 )
 
 // errNotServed says that a broker lacks an API, or the version it would take.
-var errNotServed = errors.New("this is not served by the broker")
+var errNotServed = errors.New("the request is not supported by the broker")
 
 // timeoutFlag knows whether it was given.
 type timeoutFlag struct {
@@ -38,11 +38,11 @@ type timeoutFlag struct {
 func (a *App) ClientFlags(cmd *cobra.Command) {
 	flags := cmd.PersistentFlags()
 	flags.StringSliceVar(&a.brokers, "brokers", nil,
-		"brokers to begin with, host:port,... (default "+defaultBroker+", or PAWL_BROKERS)")
+		"bootstrap brokers, host:port,... (default "+defaultBroker+", or PAWL_BROKERS)")
 	flags.DurationVar(&a.timeout.Duration, "timeout", defaultTimeout, "how long to wait for a broker")
-	flags.BoolVar(&a.json, "json", false, "print JSON, for programs")
+	flags.BoolVar(&a.json, "json", false, "print JSON")
 	flags.StringArrayVarP(&a.properties, "property", "X", nil,
-		"client property key=value, of: "+strings.Join(propertyNames, ", "))
+		"client property as key=value; keys: "+strings.Join(propertyNames, ", "))
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		a.timeout.given = cmd.Flags().Changed("timeout")
 		if a.timeout.Duration <= 0 {
@@ -164,21 +164,21 @@ func (a *App) explain(err error, topic string) error {
 	case err == nil || errors.As(err, &usageError{}):
 		return err
 	case errors.Is(err, kerr.UnknownTopicID):
-		return fmt.Errorf("topic %s: it was deleted meanwhile; what has its name by now is another: see pawl topic describe %s", topic, topic)
+		return fmt.Errorf("topic %s: deleted, and possibly re-created, during the command: see pawl topic describe %s", topic, topic)
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return fmt.Errorf("topic %s: unknown to the brokers at %s: create it with: pawl topic create %s", topic, where, topic)
 	case errors.Is(err, kerr.TopicAlreadyExists):
-		return fmt.Errorf("topic %s: exists already at %s: see it with: pawl topic describe %s", topic, where, topic)
+		return fmt.Errorf("topic %s: already exists at %s: see it with: pawl topic describe %s", topic, where, topic)
 	case Unserved(err):
-		return fmt.Errorf("%s%w at %s: use a broker of a later version", prefix(topic), errNotServed, where)
+		return fmt.Errorf("%s%w at %s: upgrade the broker", prefix(topic), errNotServed, where)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("no answer from %s within %v (%w): try again, or give a longer --timeout", where, a.timeout.Duration, err)
+		return fmt.Errorf("no response from %s within %v (%w): try again, or give a longer --timeout", where, a.timeout.Duration, err)
 	case errors.Is(err, kgo.ErrClientClosed), errors.Is(err, context.Canceled):
 		return fmt.Errorf("interrupted: %w", err)
 	case errors.As(err, &broker):
-		return fmt.Errorf("%sthe broker at %s answers %w: %s", prefix(topic), where, err, advice(broker))
+		return fmt.Errorf("%sthe broker at %s returned %w: %s", prefix(topic), where, err, advice(broker))
 	case errors.As(err, &dial) && dial.Op != "dial" && dial.Timeout():
-		return fmt.Errorf("no answer from %s (%w): try again, give a longer --timeout, or look at pawl cluster health", where, err)
+		return fmt.Errorf("no response from %s (%w): try again, give a longer --timeout, or look at pawl cluster health", where, err)
 	case errors.As(err, &dial), strings.Contains(err.Error(), "dial"):
 		return fmt.Errorf("no broker at %s (%w): start one with pawl serve, or name one with --brokers or PAWL_BROKERS", where, err)
 	}
@@ -203,7 +203,7 @@ func advice(err *kerr.Error) string {
 	if err.Retriable {
 		return "try again"
 	}
-	return "change what you ask for"
+	return "the error is not retriable"
 }
 
 // propertyNames are the security properties, as Kafka's C and Java clients

@@ -29,12 +29,12 @@ type consumeFlags struct {
 func (a *App) consume() *cobra.Command {
 	var f consumeFlags
 	cmd := &cobra.Command{
-		Use: "consume TOPIC", Short: "Print records", Args: Positional("TOPIC"),
-		Long: `Print records as they come, until interrupted, or until --count or --until-end is reached.
-With a --timeout given, going without a record for that long ends it too: with success if
-neither --count nor --until-end was asked for, with failure otherwise.
+		Use: "consume TOPIC", Short: "Consume and print records", Args: Positional("TOPIC"),
+		Long: `Print records as they arrive, until interrupted, or until --count or --until-end is reached.
+With --timeout, the command also ends when no record arrives for that long. That is a failure
+only if --count or --until-end is set.
 
-A format holds ` + formatHelp + `.`,
+Format verbs: ` + formatHelp + `.`,
 		Example: `  pawl consume orders --until-end
   pawl consume orders --partition 0 --from 1200 --count 10 --format '%o %k %v\n'
   pawl consume orders --from 15m --json
@@ -44,11 +44,11 @@ A format holds ` + formatHelp + `.`,
 	a.ClientFlags(cmd)
 	flags := cmd.Flags()
 	flags.Int32SliceVar(&f.partitions, "partition", nil, "only these partitions (default all)")
-	flags.StringVar(&f.from, "from", "start", "start, end, an offset, a time (2006-01-02T15:04:05Z, 2006-01-02), or how long ago (15m)")
-	flags.StringVar(&f.group, "group", "", "consume as a member of this group; --from counts where it has committed nothing")
-	flags.Int64Var(&f.count, "count", 0, "stop after so many records (default never)")
-	flags.BoolVar(&f.untilEnd, "until-end", false, "stop at what is the end when it begins")
-	flags.StringVar(&f.layout, "format", `%v\n`, "what to print for a record")
+	flags.StringVar(&f.from, "from", "start", "start, end, an offset, a time (2006-01-02T15:04:05Z, 2006-01-02), or an age (15m)")
+	flags.StringVar(&f.group, "group", "", "consume as a member of this group; --from applies to partitions without a committed offset")
+	flags.Int64Var(&f.count, "count", 0, "stop after this many records (default unlimited)")
+	flags.BoolVar(&f.untilEnd, "until-end", false, "stop at the end offsets as of the start of the command")
+	flags.StringVar(&f.layout, "format", `%v\n`, "output format of each record")
 	flags.StringVar(&f.isolation, "isolation", "read_committed", "read_committed or read_uncommitted")
 	return cmd
 }
@@ -80,7 +80,7 @@ func parseFrom(from string, now time.Time) (position, error) {
 			return atTime(t), nil
 		}
 	}
-	return position{}, Usage("--from %s: want start, end, an offset, a time such as 2006-01-02T15:04:05Z, or how long ago, such as 15m", from)
+	return position{}, Usage("--from %s: want start, end, an offset, a time such as 2006-01-02T15:04:05Z, or an age, such as 15m", from)
 }
 
 func atTime(t time.Time) position {
@@ -92,7 +92,7 @@ func (f consumeFlags) check() error {
 	case f.count < 0:
 		return Usage("--count %d: want 1 or more", f.count)
 	case f.group != "" && (len(f.partitions) > 0 || f.untilEnd):
-		return Usage("--group excludes --partition and --until-end: the group says who reads what")
+		return Usage("--group excludes --partition and --until-end, because the group assigns the partitions")
 	case f.isolation != "read_committed" && f.isolation != "read_uncommitted":
 		return Usage("--isolation %s: want read_committed or read_uncommitted", f.isolation)
 	}
@@ -241,7 +241,7 @@ func (p *printer) run(ctx context.Context) error {
 		case ctx.Err() != nil: // interrupted
 			return p.short("interrupted")
 		case poll.Err() != nil && fetches.NumRecords() == 0:
-			return p.short(fmt.Sprintf("nothing came for %v", p.app.timeout.Duration))
+			return p.short(fmt.Sprintf("no records for %v", p.app.timeout.Duration))
 		}
 	}
 }

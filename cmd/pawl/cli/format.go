@@ -51,7 +51,7 @@ func parseFormat(layout string) (format, error) {
 		default:
 			field, ok := fields[layout[i]]
 			if !ok {
-				return nil, Usage("--format %%%c: unknown; there are %s", layout[i], strings.ReplaceAll(formatHelp, "\n", " "))
+				return nil, Usage("--format %%%c: unknown verb; valid verbs: %s", layout[i], strings.ReplaceAll(formatHelp, "\n", " "))
 			}
 			flush()
 			f = append(f, field)

@@ -15,7 +15,7 @@ import (
 
 func (a *App) group() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "group", Short: "List, describe, move and delete consumer groups",
+		Use: "group", Short: "List, describe and delete consumer groups, and reset their offsets",
 		Example: `  pawl group list
   pawl group seek billing --topic orders --to start`,
 	}
@@ -27,7 +27,7 @@ func (a *App) group() *cobra.Command {
 
 func (a *App) groupList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the groups", Args: Positional(), Example: "  pawl group list",
+		Use: "list", Short: "List consumer groups", Args: Positional(), Example: "  pawl group list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
 				groups, err := admin.ListGroups(ctx)
@@ -58,15 +58,15 @@ func (a *App) groupSeek() *cobra.Command {
 	var topic, to string
 	var dry bool
 	cmd := &cobra.Command{
-		Use: "seek GROUP --topic T --to WHERE", Short: "Move the committed offsets of a group without members",
+		Use: "seek GROUP --topic T --to POSITION", Short: "Reset the committed offsets of an empty group",
 		Args: Positional("GROUP"), Example: "  pawl group seek billing --topic orders --to 2026-01-31T00:00:00Z --dry-run",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if topic == "" || to == "" {
-				return Usage("--topic and --to are needed")
+				return Usage("--topic and --to are required")
 			}
 			where, err := parseFrom(to, time.Now())
 			if err != nil {
-				return Usage("--to %s: want start, end, an offset, a time, or how long ago", to)
+				return Usage("--to %s: want start, end, an offset, a time, or an age", to)
 			}
 			return a.WithClient(cmd.Context(), topic, func(ctx context.Context, client *kgo.Client) error {
 				return a.seek(ctx, client, args[0], topic, where, dry)
@@ -74,8 +74,8 @@ func (a *App) groupSeek() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&topic, "topic", "", "the topic")
-	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, a time, or how long ago (15m)")
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "say what would be moved, and move nothing")
+	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, a time, or an age (15m)")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "print the new offsets without committing them")
 	return cmd
 }
 
@@ -121,12 +121,12 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group, topic string,
 		lines = append(lines, l)
 	}
 	return a.Print(lines, func(w io.Writer) {
-		Row(w, "PARTITION", "BEFORE", "OFFSET")
+		Row(w, "PARTITION", "OLD OFFSET", "NEW OFFSET")
 		for _, l := range lines {
 			Row(w, l.Partition, l.Before, l.Offset)
 		}
 		if dry {
-			Row(w, "nothing was moved: --dry-run")
+			Row(w, "dry run: no offsets were changed")
 		}
 	})
 }
@@ -157,7 +157,7 @@ func whereIn(ctx context.Context, admin *kadm.Client, topic string, where positi
 func (a *App) groupDelete() *cobra.Command {
 	var dry bool
 	cmd := &cobra.Command{
-		Use: "delete GROUP", Short: "Delete a group without members, and its committed offsets",
+		Use: "delete GROUP", Short: "Delete an empty group and its committed offsets",
 		Args: Positional("GROUP"), Example: "  pawl group delete billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
@@ -165,7 +165,7 @@ func (a *App) groupDelete() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "say what would be deleted, and delete nothing")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "print what would be deleted without deleting it")
 	return cmd
 }
 

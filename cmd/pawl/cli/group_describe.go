@@ -50,7 +50,7 @@ type describedCommit struct {
 
 func (a *App) groupDescribe() *cobra.Command {
 	return &cobra.Command{
-		Use: "describe GROUP", Short: "Show a group's members, committed offsets, lag, and why it was rebalanced",
+		Use: "describe GROUP", Short: "Show a group's members, committed offsets, lag and recent rebalances",
 		Args: Positional("GROUP"), Example: "  pawl group describe billing --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
@@ -67,7 +67,7 @@ func (a *App) groupDescribe() *cobra.Command {
 func (d *describedGroup) write(w io.Writer) {
 	fmt.Fprintf(w, "group %s, %s, %s, %d members, coordinator %d, lag %d\n", d.Group, d.Type, d.State, len(d.Members), d.Coordinator, d.Lag)
 	if d.Expires != nil {
-		fmt.Fprintf(w, "committed offsets expire from %s on, unless somebody joins or commits\n", d.Expires.Format(time.RFC3339))
+		fmt.Fprintf(w, "committed offsets start to expire at %s unless a member joins or commits\n", d.Expires.Format(time.RFC3339))
 	}
 	Row(w, "TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER")
 	for _, c := range d.Partitions {
@@ -82,7 +82,7 @@ func (d *describedGroup) write(w io.Writer) {
 	}
 	if len(d.Rebalances) > 0 {
 		Row(w)
-		Row(w, "REBALANCED", "AFTER", "WHY", "MEMBER", "CLIENT", "SAID")
+		Row(w, "REBALANCED", "FROM GENERATION", "REASON", "MEMBER", "CLIENT", "CLIENT REASON")
 	}
 	for _, r := range d.Rebalances {
 		Row(w, time.UnixMilli(r.At).UTC().Format(time.RFC3339), r.Generation, r.Reason, r.Member, r.Client, r.Said)

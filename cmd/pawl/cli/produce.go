@@ -34,8 +34,8 @@ type produceFlags struct {
 func (a *App) produce() *cobra.Command {
 	var f produceFlags
 	cmd := &cobra.Command{
-		Use: "produce TOPIC", Short: "Write lines as records", Args: Positional("TOPIC"),
-		Long: "Write lines as records: one line of the standard input, or of a file, is the value of one record.",
+		Use: "produce TOPIC", Short: "Produce lines as records", Args: Positional("TOPIC"),
+		Long: "Produce one record for each line of standard input or of a file.",
 		Example: `  echo '{"id":7}' | pawl produce orders --key 7
   pawl produce orders --file orders.txt --compression zstd --acks all`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,7 +48,7 @@ func (a *App) produce() *cobra.Command {
 			if f.file != "" && f.file != "-" {
 				file, err := os.Open(f.file)
 				if err != nil {
-					return fmt.Errorf("%w: name a file that can be read, or - for the standard input", err)
+					return fmt.Errorf("%w: give a readable file, or - for standard input", err)
 				}
 				defer file.Close()
 				in = file
@@ -59,8 +59,8 @@ func (a *App) produce() *cobra.Command {
 	a.ClientFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.key, "key", "", "key of every record (default none)")
-	flags.StringVar(&f.separator, "key-separator", "", "what separates key and value in each line")
-	flags.StringVar(&f.acks, "acks", "all", "who must have a record before it counts: 0, 1 or all")
+	flags.StringVar(&f.separator, "key-separator", "", "separator between key and value in each line")
+	flags.StringVar(&f.acks, "acks", "all", "required acknowledgements: 0, 1 or all")
 	flags.StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
 	flags.StringVar(&f.file, "file", "-", "read lines from this file; - is the standard input")
 	flags.Int32Var(&f.partition, "partition", -1, "write to this partition (default by key)")
@@ -93,7 +93,7 @@ func (f produceFlags) options(topic string) ([]kgo.Opt, error) {
 			strings.Join(slices.Sorted(maps.Keys(codecs)), ", "))
 	}
 	if f.keyed && f.separator != "" {
-		return nil, Usage("--key and --key-separator exclude each other")
+		return nil, Usage("--key and --key-separator are mutually exclusive")
 	}
 	acks, err := parseAcks(f.acks)
 	if err != nil {
@@ -230,7 +230,7 @@ func (a *App) produceLines(ctx context.Context, topic string, in io.Reader, f pr
 	flushErr := client.Flush(ctx)
 	if err := result.err(); err != nil {
 		err = a.explainProduce(ctx, client, err, topic, result.failedPartition)
-		return fmt.Errorf("%s acknowledged before: %w", count(result.Records, "record"), err)
+		return fmt.Errorf("%s acknowledged before the error: %w", count(result.Records, "record"), err)
 	}
 	if err := errors.Join(readErr, flushErr); err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 
 func (a *App) topic() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "topic", Short: "Create, list, describe, change and delete topics",
+		Use: "topic", Short: "Create, list, describe, alter and delete topics",
 		Example: `  pawl topic create orders --partitions 3
   pawl topic list`,
 	}
@@ -73,9 +73,9 @@ func (a *App) topicCreate() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().Int32Var(&partitions, "partitions", -1, "how many partitions (default the broker's num.partitions)")
-	cmd.Flags().Int16Var(&replication, "replication", -1, "replicas of each (default the broker's default.replication.factor)")
-	cmd.Flags().StringArrayVar(&configs, "config", nil, "configuration of the topic, key=value")
+	cmd.Flags().Int32Var(&partitions, "partitions", -1, "number of partitions (default the broker's num.partitions)")
+	cmd.Flags().Int16Var(&replication, "replication", -1, "replication factor (default the broker's default.replication.factor)")
+	cmd.Flags().StringArrayVar(&configs, "config", nil, "topic config as key=value")
 	return cmd
 }
 
@@ -105,7 +105,7 @@ func OfPartition(ctx context.Context, admin *kadm.Client, topic string, partitio
 		return err
 	}
 	if found, listErr := admin.ListTopics(ctx, topic); listErr == nil && len(found[topic].Partitions) > 0 {
-		return fmt.Errorf("there is no partition %d: it has %d", partition, len(found[topic].Partitions))
+		return fmt.Errorf("there is no partition %d: the topic has %d", partition, len(found[topic].Partitions))
 	}
 	return err
 }
@@ -125,7 +125,7 @@ func pairs(flag string, list []string) (map[string]string, error) {
 func (a *App) topicList() *cobra.Command {
 	var internal bool
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the topics", Args: Positional(),
+		Use: "list", Short: "List topics", Args: Positional(),
 		Example: "  pawl topic list --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
@@ -155,7 +155,7 @@ func (a *App) topicList() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&internal, "internal", false, "list the brokers' own topics too")
+	cmd.Flags().BoolVar(&internal, "internal", false, "include internal topics")
 	return cmd
 }
 
@@ -246,7 +246,7 @@ func describe(ctx context.Context, admin *kadm.Client, topic kadm.TopicDetail) d
 func tooManyInSync(least int, partitions []describedPartition) string {
 	for _, p := range partitions {
 		if n := len(p.Replicas); n < least {
-			return fmt.Sprintf("min.insync.replicas is %d, but partition %d has %s: acks=all needs all of them, and no record is taken while one is missing; set it to at most %d, or add replicas",
+			return fmt.Sprintf("min.insync.replicas is %d, but partition %d has %s: acks=all needs all of them, and is rejected while one is out of sync; set it to at most %d, or add replicas",
 				least, p.Partition, count(int64(n), "replica"), max(1, n-1))
 		}
 	}
@@ -296,12 +296,12 @@ func (a *App) topicDelete() *cobra.Command {
 
 func (a *App) topicAddPartitions() *cobra.Command {
 	return &cobra.Command{
-		Use: "add-partitions NAME N", Short: "Give a topic N more partitions",
+		Use: "add-partitions NAME N", Short: "Add N partitions to a topic",
 		Args: Positional("NAME", "N"), Example: "  pawl topic add-partitions orders 2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			add, err := strconv.Atoi(args[1])
 			if err != nil || add < 1 {
-				return Usage("N is %q, want how many partitions to add", args[1])
+				return Usage("N is %q, want the number of partitions to add", args[1])
 			}
 			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
 				responses, err := admin.CreatePartitions(ctx, add, args[0])
@@ -354,7 +354,7 @@ func (a *App) topicConfig() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringArrayVar(&set, "set", nil, "set key=value")
-	cmd.Flags().StringArrayVar(&unset, "unset", nil, "go back to the broker's default of a key")
+	cmd.Flags().StringArrayVar(&unset, "unset", nil, "reset a key to the broker's default")
 	return cmd
 }
 
@@ -394,7 +394,7 @@ func (a *App) showConfig(ctx context.Context, admin *kadm.Client, topic string) 
 	}
 	slices.SortFunc(lines, func(a, b line) int { return strings.Compare(a.Key, b.Key) })
 	return a.Print(lines, func(w io.Writer) {
-		Row(w, "KEY", "VALUE", "FROM")
+		Row(w, "KEY", "VALUE", "SOURCE")
 		for _, l := range lines {
 			Row(w, l.Key, l.Value, l.Source)
 		}
@@ -409,7 +409,7 @@ func (a *App) topicTrim() *cobra.Command {
 		Args: Positional("NAME"), Example: "  pawl topic trim orders --partition 0 --before 1000",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if partition < 0 || before < 0 {
-				return Usage("--partition and --before are needed, both 0 or more")
+				return Usage("--partition and --before are required and must not be negative")
 			}
 			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
 				offsets := kadm.Offsets{}
@@ -420,7 +420,7 @@ func (a *App) topicTrim() *cobra.Command {
 				}
 				r, ok := responses.Lookup(args[0], partition)
 				if !ok {
-					return errors.New("the broker says nothing of the partition")
+					return errors.New("the response lacks the partition")
 				}
 				if r.Err != nil {
 					return fmt.Errorf("partition %d before offset %d: %w", partition, before, r.Err)

@@ -54,13 +54,13 @@ func (v Version) String() string {
 
 func (a *App) version() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "version", Short: "Print what this binary was built from",
+		Use: "version", Short: "Print version and build information",
 		Example: "  pawl version --json", Args: Positional(),
 		RunE: func(*cobra.Command, []string) error {
 			v := BuildVersion()
 			return a.Print(v, func(w io.Writer) { fmt.Fprintln(w, v) })
 		},
 	}
-	cmd.Flags().BoolVar(&a.json, "json", false, "print JSON, for programs")
+	cmd.Flags().BoolVar(&a.json, "json", false, "print JSON")
 	return cmd
 }

@@ -1,5 +1,5 @@
-// Package cluster is `pawl cluster`: what those who operate a cluster ask of it
-// and do with it.
+// Package cluster implements `pawl cluster`: health checks, partition reassignment,
+// leader election, quorum membership and upgrades.
 package cluster
 
 import (
@@ -11,7 +11,7 @@ import (
 // Command is `pawl cluster`.
 func Command(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "cluster", Short: "See how a cluster is, and move what is in it",
+		Use: "cluster", Short: "Inspect and administer a cluster",
 		Example: `  pawl cluster health
   pawl cluster move orders 0 --to 1,2,3
   pawl cluster drain 3`,

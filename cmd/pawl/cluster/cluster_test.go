@@ -135,7 +135,7 @@ func TestPartitionsAreMoved(t *testing.T) {
 	}
 	p.ok("move", "orders", "1", "--to", "0", "--no-wait")
 	p.ok("moves")
-	p.refused(cli.ExitFailure, "nothing is to be cancelled", "move", "orders", "0", "--cancel")
+	p.refused(cli.ExitFailure, "nothing to cancel", "move", "orders", "0", "--cancel")
 	p.refused(cli.ExitFailure, "no such partition", "move", "orders", "9", "--to", "1")
 	p.refused(cli.ExitFailure, "pawl topic create nowhere", "move", "nowhere", "0", "--to", "1")
 	p.refused(cli.ExitFailure, "no such node", "drain", "7")
@@ -160,7 +160,7 @@ func TestLeadersAreElected(t *testing.T) {
 
 func TestVotersAreAddedAndRemoved(t *testing.T) {
 	p := fake(t)
-	p.refused(cli.ExitFailure, "does not tell who keeps the metadata log", "voters")
+	p.refused(cli.ExitFailure, "did not describe its metadata quorum", "voters")
 	var changed []string
 	p.fake.ControlKey(int16(kmsg.ApiVersions), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		p.fake.KeepControl()
@@ -224,8 +224,8 @@ func TestVotersAreAddedAndRemoved(t *testing.T) {
 		t.Errorf("%s", got)
 	}
 	p.refused(cli.ExitFailure, "in so many words", "voters", "remove", "0")
-	p.refused(cli.ExitFailure, "votes already", "voters", "add", "0")
-	p.refused(cli.ExitFailure, "does not vote", "voters", "remove", "2")
+	p.refused(cli.ExitFailure, "is already a voter", "voters", "add", "0")
+	p.refused(cli.ExitFailure, "is not a voter", "voters", "remove", "2")
 	p.refused(cli.ExitFailure, "no such node", "voters", "remove", "7")
 	if got := strings.Join(changed, " "); got != "add remove remove" {
 		t.Errorf("the brokers were asked to %s", got)
@@ -238,13 +238,13 @@ func TestVotersAreAddedAndRemoved(t *testing.T) {
 func TestWrongUsageExitsWithTwo(t *testing.T) {
 	p := pawl{t: t, brokers: "127.0.0.1:1"}
 	for line, text := range map[string]string{
-		"":                              "which command",
+		"":                              "missing subcommand",
 		"helth":                         "did you mean health",
 		"move orders":                   "PARTITION is missing",
 		"move orders x --to 1":          "want a number",
 		"move orders 0":                 "either --to or --cancel",
 		"move orders 0 --to 1 --cancel": "either --to or --cancel",
-		"move orders 0 --to one":        "want numbers of nodes",
+		"move orders 0 --to one":        "want node ids",
 		"move orders 0 --to 1,1":        "twice",
 		"drain":                         "NODE is missing",
 		"drain x":                       "want a number",

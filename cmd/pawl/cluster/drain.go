@@ -17,9 +17,9 @@ import (
 func drain(a *cli.App) *cobra.Command {
 	var dryRun, noWait bool
 	cmd := &cobra.Command{
-		Use: "drain NODE", Short: "Move every replica off a node", Args: cli.Positional("NODE"),
-		Long: `Move every replica off a node, so that it can be taken away. Each goes to the node that has the fewest, of a rack that has
-none of the partition's other replicas if there is one. Nothing is moved unless everything can be.`,
+		Use: "drain NODE", Short: "Reassign all replicas of a node to other nodes", Args: cli.Positional("NODE"),
+		Long: `Reassign all replicas of a node so that it can be decommissioned. Each goes to the node with the fewest replicas, preferably
+in a rack that the partition does not use yet. Nothing is reassigned unless every replica has a destination.`,
 		Example: `  pawl cluster drain 3 --dry-run
   pawl cluster drain 3`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -54,15 +54,15 @@ none of the partition's other replicas if there is one. Nothing is moved unless 
 			return carryOut(cmd.Context(), a, plan, noWait)
 		},
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print what would be moved, and move nothing")
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait until it is done")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the reassignments without starting them")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait for the reassignment to complete")
 	return cmd
 }
 
 // emptied says where the replicas of a node can go.
 func (s *state) emptied(node int32) (plan []placed, err error) {
 	if _, ok := s.find(node); !ok {
-		return nil, fmt.Errorf("node %d: there is no such node: see pawl cluster nodes", node)
+		return nil, fmt.Errorf("node %d: no such node: see pawl cluster nodes", node)
 	}
 	has := map[int32]int{} // how many replicas each node has, planned ones included
 	for i := range s.partitions {
@@ -89,7 +89,7 @@ func (s *state) emptied(node int32) (plan []placed, err error) {
 		plan = append(plan, placed{p.Topic, p.Partition, p.Replicas, to})
 	}
 	if len(stuck) > 0 {
-		return nil, fmt.Errorf("node %d cannot be drained: no other node can take %s%s: add a node, or lower the replication",
+		return nil, fmt.Errorf("node %d cannot be drained: no other node can take %s%s: add a node, or lower the replication factor",
 			node, stuck[0], andMore(len(stuck)-1))
 	}
 	return plan, nil

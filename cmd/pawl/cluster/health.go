@@ -49,9 +49,9 @@ const upgradePending = "upgrade-pending"
 
 func health(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "health", Short: "Tell what is wrong with a cluster", Args: cli.Positional(),
-		Long: `Tell what is wrong with a cluster, the worst first: partitions that nobody leads, or that have fewer replicas in sync than
-acks=all needs; full disks; voters that are silent; nodes that are fenced; replicas that lag. Exits with 1 if anything is.
+		Use: "health", Short: "Check the health of a cluster", Args: cli.Positional(),
+		Long: `List a cluster's problems, most severe first: no active controller, offline partitions, partitions under min ISR, full disks,
+unreachable voters, fenced brokers and under-replicated partitions. Exits with 1 if there are any.
 A pending upgrade is a notice and does not change the exit code.`,
 		Example: "  pawl cluster health --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -92,7 +92,7 @@ func printHealth(w io.Writer, s *state, found []problem) {
 		fmt.Fprintf(w, "healthy: %d nodes, %d partitions\n", len(s.brokers), len(s.partitions))
 		return
 	}
-	cli.Row(w, "PROBLEM", "WHERE", "WHAT")
+	cli.Row(w, "PROBLEM", "RESOURCE", "DETAIL")
 	for _, p := range found {
 		where := "cluster"
 		switch {
@@ -137,7 +137,7 @@ func (s *state) minISR(ctx context.Context, admin *kadm.Client) (map[string]int,
 
 // undecided is what it means that nobody leads the quorum.
 func (s *state) undecided(now time.Time) string {
-	text := "nobody decides: too few voters can reach each other"
+	text := "no active controller: the metadata quorum has no majority"
 	if s.quorum != nil {
 		var silent int
 		for _, m := range s.quorum.voters {
@@ -146,9 +146,9 @@ func (s *state) undecided(now time.Time) string {
 			}
 		}
 		n := len(s.quorum.voters)
-		text += fmt.Sprintf(", %d of %d are silent and %d are needed", silent, n, n/2+1)
+		text += fmt.Sprintf(", %d of %d voters are unreachable and %d are needed", silent, n, n/2+1)
 	}
-	return text + "; what else is said here may be out of date"
+	return text + "; the rest of this report may be stale"
 }
 
 // problems are what is wrong, the worst first. least is the topics'
@@ -162,16 +162,16 @@ func (s *state) problems(least map[string]int, now time.Time) (found []problem) 
 	}
 	for i := range s.partitions {
 		if p := &s.partitions[i]; p.Leader < 0 {
-			text := fmt.Sprintf("replicas %s, in sync were %s: start one of those", list(p.Replicas), list(p.ISR))
+			text := fmt.Sprintf("replicas %s, last ISR %s: start one of those", list(p.Replicas), list(p.ISR))
 			if len(p.ISR) == 0 {
-				text = fmt.Sprintf("replicas %s: start those that were in sync last", list(p.Replicas))
+				text = fmt.Sprintf("replicas %s: start the last members of the ISR", list(p.Replicas))
 			}
 			about(noLeader, p, text)
 		}
 	}
 	for i := range s.partitions {
 		if p := &s.partitions[i]; p.Leader >= 0 && len(p.ISR) < min(least[p.Topic], s.want(p)) {
-			about(underMinISR, p, fmt.Sprintf("%d in sync (%s), acks=all needs %d: records are refused", len(p.ISR), list(p.ISR), least[p.Topic]))
+			about(underMinISR, p, fmt.Sprintf("%d in sync (%s), acks=all needs %d: produce requests are rejected", len(p.ISR), list(p.ISR), least[p.Topic]))
 		}
 	}
 	for _, d := range s.fullDisks {
@@ -186,7 +186,7 @@ func (s *state) problems(least map[string]int, now time.Time) (found []problem) 
 	}
 	for _, b := range s.brokers {
 		if b.fenced {
-			found = append(found, problem{Kind: nodeFenced, Node: &b.id, Text: "it serves nobody: it is down, or cannot reach the controller"})
+			found = append(found, problem{Kind: nodeFenced, Node: &b.id, Text: "the broker is down or cannot reach the controller"})
 		}
 	}
 	for i := range s.partitions {

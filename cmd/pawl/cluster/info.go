@@ -31,7 +31,7 @@ type told struct {
 
 func info(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "info", Aliases: []string{"describe"}, Short: "Tell what a cluster is made of", Args: cli.Positional(),
+		Use: "info", Aliases: []string{"describe"}, Short: "Show a summary of the cluster", Args: cli.Positional(),
 		Example: "  pawl cluster info --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
@@ -46,7 +46,7 @@ func info(a *cli.App) *cobra.Command {
 					cli.Row(w, "controller", controllerText(t))
 					cli.Row(w, "nodes", fmt.Sprintf("%s (%d fenced)", list(t.Nodes), len(t.Fenced)))
 					if len(t.Voters) > 0 {
-						cli.Row(w, "voters", fmt.Sprintf("%s (%d silent)", list(t.Voters), len(t.SilentVoters)))
+						cli.Row(w, "voters", fmt.Sprintf("%s (%d unreachable)", list(t.Voters), len(t.SilentVoters)))
 						for _, m := range s.quorum.voters {
 							if text := s.quorum.silence(m, now); text != "" {
 								cli.Row(w, fmt.Sprintf("voter %d", m.id), text)
@@ -54,7 +54,7 @@ func info(a *cli.App) *cobra.Command {
 						}
 					}
 					cli.Row(w, "topics", t.Topics)
-					cli.Row(w, "partitions", fmt.Sprintf("%d (%d without leader, %d under-replicated, %d moving)", t.Partitions, t.Leaderless, t.UnderReplicated, t.Moving))
+					cli.Row(w, "partitions", fmt.Sprintf("%d (%d without leader, %d under-replicated, %d reassigning)", t.Partitions, t.Leaderless, t.UnderReplicated, t.Moving))
 				})
 			})
 		},
@@ -64,7 +64,7 @@ func info(a *cli.App) *cobra.Command {
 func controllerText(t told) string {
 	switch {
 	case t.Controller < 0:
-		return "none: nothing is decided, and what is said of nodes and partitions may be out of date"
+		return "none: metadata cannot change, and the node and partition counts may be stale"
 	case t.Epoch < 0:
 		return fmt.Sprintf("node %d", t.Controller)
 	}
@@ -123,7 +123,7 @@ type nodeLine struct {
 
 func nodes(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "nodes", Short: "List the nodes, and what is on each", Args: cli.Positional(),
+		Use: "nodes", Short: "List nodes with their leader and replica counts", Args: cli.Positional(),
 		Example: "  pawl cluster nodes",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
@@ -133,7 +133,7 @@ func nodes(a *cli.App) *cobra.Command {
 				}
 				lines := s.nodeLines()
 				return a.Print(lines, func(w io.Writer) {
-					cli.Row(w, "NODE", "ADDRESS", "RACK", "STATE", "ROLE", "LEADS", "REPLICAS", "IN SYNC")
+					cli.Row(w, "NODE", "ADDRESS", "RACK", "STATE", "ROLE", "LEADERS", "REPLICAS", "IN SYNC")
 					for _, l := range lines {
 						state := "serving"
 						switch {

@@ -27,9 +27,9 @@ type led struct {
 func leaders(a *cli.App) *cobra.Command {
 	var rebalance bool
 	cmd := &cobra.Command{
-		Use: "leaders", Short: "List the partitions whose leader is not the preferred one, or put that right", Args: cli.Positional(),
-		Long: `List the partitions that the first of their replicas does not lead, as is so after a node was away. With --rebalance it
-becomes the leader where it is in sync; else exits with 1.`,
+		Use: "leaders", Short: "List or rebalance partitions that are not led by their preferred replica", Args: cli.Positional(),
+		Long: `List partitions that are not led by their preferred (first) replica, as after a restart. --rebalance runs a preferred
+leader election for each, and exits with 1 if any fails, for example because the replica is not in the ISR.`,
 		Example: "  pawl cluster leaders --rebalance",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
@@ -48,13 +48,13 @@ becomes the leader where it is in sync; else exits with 1.`,
 					return err
 				}
 				if failed > 0 {
-					return fmt.Errorf("%d of %d partitions keep the leader they have: see the reasons above", failed, len(odd))
+					return fmt.Errorf("%d of %d leader elections failed: see the reasons above", failed, len(odd))
 				}
 				return nil
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&rebalance, "rebalance", false, "make the preferred replicas the leaders")
+	cmd.Flags().BoolVar(&rebalance, "rebalance", false, "run preferred leader elections")
 	return cmd
 }
 
@@ -114,9 +114,9 @@ func preferred(ctx context.Context, admin *kadm.Client, odd []led) (failed int, 
 func elect(a *cli.App) *cobra.Command {
 	var unclean bool
 	cmd := &cobra.Command{
-		Use: "elect TOPIC PARTITION", Short: "Have a leader elected for a partition", Args: cli.Positional("TOPIC", "PARTITION"),
-		Long: `Have the preferred leader of a partition elected. With --unclean, if no replica that has everything can lead, any that is
-alive becomes the leader: what only the others have is lost, acknowledged records included.`,
+		Use: "elect TOPIC PARTITION", Short: "Elect a leader for a partition", Args: cli.Positional("TOPIC", "PARTITION"),
+		Long: `Run a preferred leader election for a partition. With --unclean, any live replica is elected if no in-sync or eligible
+replica is available. Records that it lacks are lost, including acknowledged ones.`,
 		Example: `  pawl cluster elect orders 0
   pawl cluster elect orders 0 --unclean`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -151,6 +151,6 @@ alive becomes the leader: what only the others have is lost, acknowledged record
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&unclean, "unclean", false, "lose records rather than have no leader")
+	cmd.Flags().BoolVar(&unclean, "unclean", false, "run an unclean leader election, which may lose acknowledged records")
 	return cmd
 }

@@ -35,10 +35,10 @@ func move(a *cli.App) *cobra.Command {
 	var to string
 	var cancel, noWait bool
 	cmd := &cobra.Command{
-		Use: "move TOPIC PARTITION --to NODES", Aliases: []string{"reassign"}, Short: "Put the replicas of a partition on other nodes",
-		Long: `Put the replicas of a partition on other nodes, the first of which is its preferred leader. The new ones are filled before
-the old ones go, and nothing is out of reach meanwhile. Waits until it is done; if that is interrupted the move goes on, and
-pawl cluster moves shows it.`,
+		Use: "move TOPIC PARTITION --to NODES", Aliases: []string{"reassign"}, Short: "Reassign the replicas of a partition",
+		Long: `Reassign a partition to the given nodes; the first is the preferred leader. New replicas catch up before old ones are
+removed, so the partition stays available. The command waits for completion. If it is interrupted, the reassignment
+continues; see pawl cluster moves.`,
 		Args: cli.Positional("TOPIC", "PARTITION"),
 		Example: `  pawl cluster move orders 0 --to 2,3,1
   pawl cluster move orders 0 --cancel`,
@@ -61,9 +61,9 @@ pawl cluster moves shows it.`,
 			return carryOut(cmd.Context(), a, []placed{m}, noWait)
 		},
 	}
-	cmd.Flags().StringVar(&to, "to", "", "the nodes, such as 1,2,3")
-	cmd.Flags().BoolVar(&cancel, "cancel", false, "end a move that is under way, and stay where it was")
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait until it is done")
+	cmd.Flags().StringVar(&to, "to", "", "target node ids, such as 1,2,3")
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel the reassignment and keep the original replicas")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait for the reassignment to complete")
 	return cmd
 }
 
@@ -72,10 +72,10 @@ func numbers(text string) (ids []int32, err error) {
 	for _, one := range strings.Split(text, ",") {
 		n, err := strconv.ParseInt(strings.TrimSpace(one), 10, 32)
 		if err != nil || n < 0 {
-			return nil, cli.Usage("--to %s: want numbers of nodes, such as 1,2,3", text)
+			return nil, cli.Usage("--to %s: want node ids, such as 1,2,3", text)
 		}
 		if slices.Contains(ids, int32(n)) {
-			return nil, cli.Usage("--to %s: node %d is there twice", text, n)
+			return nil, cli.Usage("--to %s: node %d is listed twice", text, n)
 		}
 		ids = append(ids, int32(n))
 	}
@@ -90,7 +90,7 @@ func carryOut(ctx context.Context, a *cli.App, moves []placed, noWait bool) erro
 	}
 	if !noWait {
 		if err := await(ctx, a, moves); err != nil {
-			return fmt.Errorf("%w; the move goes on by itself, see it with: pawl cluster moves", err)
+			return fmt.Errorf("%w; the reassignment continues: see pawl cluster moves", err)
 		}
 	}
 	result := finished{moves, !noWait}
@@ -130,7 +130,7 @@ func ask(ctx context.Context, admin *kadm.Client, moves []placed) error {
 		m := &moves[i]
 		p, ok := now[m.Topic].Partitions[m.Partition]
 		if !ok {
-			return fmt.Errorf("%s: there is no such partition: the topic has %d", name(m.Topic, m.Partition), len(now[m.Topic].Partitions))
+			return fmt.Errorf("%s: no such partition: the topic has %d", name(m.Topic, m.Partition), len(now[m.Topic].Partitions))
 		}
 		m.From = p.Replicas
 		req.Assign(m.Topic, m.Partition, m.To)
@@ -158,7 +158,7 @@ func await(ctx context.Context, a *cli.App, moves []placed) error {
 	return a.Watch(ctx, topicOf(moves), func(ctx context.Context, admin *kadm.Client) (bool, error) {
 		under, err := admin.ListPartitionReassignments(ctx, set)
 		left := len(under.Sorted())
-		a.Progress(fmt.Sprintf("%d of %d partitions moved", len(moves)-left, len(moves)))
+		a.Progress(fmt.Sprintf("%d of %d partitions reassigned", len(moves)-left, len(moves)))
 		return left == 0, err
 	})
 }
@@ -173,7 +173,7 @@ func cancelMove(ctx context.Context, a *cli.App, topic string, partition int32) 
 		}
 		r := answers[topic][partition]
 		if errors.Is(r.Err, kerr.NoReassignmentInProgress) {
-			return fmt.Errorf("%s: nothing is to be cancelled: %w", name(topic, partition), r.Err)
+			return fmt.Errorf("%s: nothing to cancel: %w", name(topic, partition), r.Err)
 		}
 		if r.Err != nil {
 			return cli.Because(r.Err, r.ErrMessage)
@@ -182,7 +182,7 @@ func cancelMove(ctx context.Context, a *cli.App, topic string, partition int32) 
 			Topic     string `json:"topic"`
 			Partition int32  `json:"partition"`
 			Done      string `json:"done"`
-		}{topic, partition, "cancelled"}, func(w io.Writer) { fmt.Fprintf(w, "cancelled the move of %s\n", name(topic, partition)) })
+		}{topic, partition, "cancelled"}, func(w io.Writer) { fmt.Fprintf(w, "cancelled the reassignment of %s\n", name(topic, partition)) })
 	})
 }
 
@@ -197,7 +197,7 @@ type movesLine struct {
 
 func moves(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "moves", Short: "List the partitions that are being moved", Args: cli.Positional(), Example: "  pawl cluster moves",
+		Use: "moves", Short: "List partition reassignments in progress", Args: cli.Positional(), Example: "  pawl cluster moves",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				s, err := look(ctx, client)

@@ -102,22 +102,22 @@ func (s *state) leaderless() bool { return s.quorum != nil && s.quorum.leader < 
 // silence is what to say of a voter that was not heard of for long; empty of one
 // that was.
 func (q *quorum) silence(m member, now time.Time) string {
-	where := "it"
+	where := "the voter"
 	if m.addr != "" {
-		where = "it, at " + m.addr + ","
+		where = "the voter at " + m.addr
 	}
 	by := "the leader of the metadata quorum"
 	if q.leader < 0 {
-		by = "the node that was asked"
+		by = "the queried node"
 	}
 	ago := now.Sub(time.UnixMilli(m.fetched))
 	switch {
 	case m.leader:
 		return ""
 	case m.fetched < 0:
-		return fmt.Sprintf("%s has not been heard of by %s", where, by)
+		return fmt.Sprintf("%s has not contacted %s", where, by)
 	case ago > silentAfter:
-		return fmt.Sprintf("%s was last heard of %v ago by %s", where, ago.Round(time.Second), by)
+		return fmt.Sprintf("%s was last seen %v ago by %s", where, ago.Round(time.Second), by)
 	}
 	return ""
 }
@@ -165,7 +165,7 @@ func lookQuorum(ctx context.Context, client *kgo.Client) (*quorum, error) {
 		return nil, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, errors.New("the broker does not say who keeps the metadata log")
+		return nil, errors.New("the broker did not describe the metadata quorum")
 	}
 	p := &resp.Topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(p.ErrorCode); err != nil {

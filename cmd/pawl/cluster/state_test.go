@@ -45,11 +45,11 @@ func TestProblemsAreToldTheWorstFirst(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s %s: %s", p.Kind, where, p.Text))
 	}
 	want := []string{
-		"no-leader a/2: replicas 2, in sync were 2: start one of those",
-		"under-min-isr b/0: 1 in sync (1), acks=all needs 2: records are refused",
-		"voter-silent node 2: it, at h:9, was last heard of 12s ago by the leader of the metadata quorum",
-		"voter-silent node 4: it has not been heard of by the leader of the metadata quorum",
-		"node-fenced node 2: it serves nobody: it is down, or cannot reach the controller",
+		"no-leader a/2: replicas 2, last ISR 2: start one of those",
+		"under-min-isr b/0: 1 in sync (1), acks=all needs 2: produce requests are rejected",
+		"voter-silent node 2: the voter at h:9 was last seen 12s ago by the leader of the metadata quorum",
+		"voter-silent node 4: the voter has not contacted the leader of the metadata quorum",
+		"node-fenced node 2: the broker is down or cannot reach the controller",
 		"under-replicated a/1: not in sync: 2",
 		"under-replicated b/0: not in sync: 2,3",
 	}
@@ -62,7 +62,7 @@ func TestProblemsAreToldTheWorstFirst(t *testing.T) {
 	}
 	s = &state{controller: 2, quorum: &quorum{leader: -1, voters: []member{{id: 1, fetched: -1}}}}
 	if found := s.problems(nil, now); len(found) != 2 || found[0].Kind != noController || found[1].Kind != voterSilent ||
-		!strings.Contains(found[0].Text, "1 of 1 are silent and 1 are needed") || found[1].Text != "it has not been heard of by the node that was asked" {
+		!strings.Contains(found[0].Text, "1 of 1 voters are unreachable and 1 are needed") || found[1].Text != "the voter has not contacted the queried node" {
 		t.Errorf("%+v", found)
 	}
 }

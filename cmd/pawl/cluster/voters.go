@@ -19,7 +19,7 @@ import (
 )
 
 // errNoQuorum says nobody can tell about the metadata quorum.
-var errNoQuorum = errors.New("this cluster does not tell who keeps the metadata log")
+var errNoQuorum = errors.New("this cluster did not describe its metadata quorum")
 
 // memberLine is one node in cluster voters.
 type memberLine struct {
@@ -34,7 +34,7 @@ type memberLine struct {
 
 func voters(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "voters", Short: "List the nodes that keep the metadata log, and change which of them vote", Args: cli.Positional(),
+		Use: "voters", Short: "List, add and remove voters of the metadata quorum", Args: cli.Positional(),
 		Example: `  pawl cluster voters
   pawl cluster voters add 4
   pawl cluster voters remove 2`,
@@ -46,7 +46,7 @@ func voters(a *cli.App) *cobra.Command {
 				}
 				lines := q.lines(time.Now())
 				return a.Print(lines, func(w io.Writer) {
-					cli.Row(w, "NODE", "ROLE", "LOG END", "LAG", "HEARD OF", "ADDRESS", "DIRECTORY")
+					cli.Row(w, "NODE", "ROLE", "LOG END", "LAG", "LAST SEEN", "ADDRESS", "DIRECTORY")
 					for _, l := range lines {
 						heard := "-"
 						if l.HeardMs >= 0 {
@@ -110,11 +110,11 @@ func (q *quorum) lines(now time.Time) []memberLine {
 
 func addVoter(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "add NODE", Short: "Have a node vote that follows the metadata log", Args: cli.Positional("NODE"),
+		Use: "add NODE", Short: "Promote an observer to a voter of the metadata quorum", Args: cli.Positional("NODE"),
 		Example: "  pawl cluster voters add 4",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return changeVoters(cmd.Context(), a, args[0], "added", func(ctx context.Context, client *kgo.Client, q *quorum, node int32) error {
-				m, err := pick(q.observers, node, q.voters, "votes already")
+				m, err := pick(q.observers, node, q.voters, "is already a voter")
 				if err != nil {
 					return err
 				}
@@ -137,11 +137,11 @@ func addVoter(a *cli.App) *cobra.Command {
 
 func removeVoter(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "remove NODE", Short: "Have a node vote no more; it follows the metadata log from then on", Args: cli.Positional("NODE"),
+		Use: "remove NODE", Short: "Remove a voter from the metadata quorum; it becomes an observer", Args: cli.Positional("NODE"),
 		Example: "  pawl cluster voters remove 2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return changeVoters(cmd.Context(), a, args[0], "removed", func(ctx context.Context, client *kgo.Client, q *quorum, node int32) error {
-				m, no := pick(q.voters, node, q.observers, "does not vote")
+				m, no := pick(q.voters, node, q.observers, "is not a voter")
 				if no != nil { // it may be about to
 					var err error
 					if m, err = pick(q.observers, node, nil, ""); err != nil {
@@ -172,7 +172,7 @@ func pick(of []member, node int32, others []member, otherwise string) (member, e
 	if slices.ContainsFunc(others, is) {
 		return member{}, fmt.Errorf("node %d %s: see pawl cluster voters", node, otherwise)
 	}
-	return member{}, fmt.Errorf("node %d: no such node keeps the metadata log: see pawl cluster voters", node)
+	return member{}, fmt.Errorf("node %d: no such node in the metadata quorum: see pawl cluster voters", node)
 }
 
 // worded is an error code with the broker's own words.
@@ -214,8 +214,8 @@ func printDone(a *cli.App, node int32, done, where string) error {
 
 func unregister(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "unregister NODE", Short: "Forget a node that is gone for good", Args: cli.Positional("NODE"),
-		Long:    `Forget a node that is gone for good. Drain it first; one that still runs registers itself again.`,
+		Use: "unregister NODE", Short: "Unregister a decommissioned broker", Args: cli.Positional("NODE"),
+		Long:    `Unregister a decommissioned broker. Drain and stop it first. If it is started again, it registers again.`,
 		Example: "  pawl cluster unregister 3",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n, err := strconv.ParseInt(args[0], 10, 32)
