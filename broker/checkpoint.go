@@ -5,28 +5,16 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// checkpoint is the schedule of checkpoints, which shorten the journal and remove
-// the files of deleted segments.
-type checkpoint struct {
-	bytes, appends int64 // since the last one began
-	lastSize       int64
-	forced         bool // one is due however little was appended
-	running        bool
-	upgraded       bool          // the store was told to use the newest format
-	retryAt        clock.Instant // after one that found no space
-	freeAt         clock.Instant // when deleted segments must be removed
-	covers         []storage.LogID
-}
-
 const (
-	// checkpointRetry is the pause after a checkpoint or a deletion that found no
-	// space, in nanoseconds.
-	checkpointRetry = 1_000_000_000
+	// noSpaceRetry is the pause after a checkpoint or a deletion that found no space.
+	noSpaceRetry = time.Second
 	// journalShare keeps a journal file below this fraction of a small disk.
 	journalShare = 32
 	// journalPadding is the most that an append takes in the journal beyond its bytes.
@@ -34,7 +22,38 @@ const (
 	maxDeleteDelay = 24 * time.Hour
 )
 
-func (c *checkpoint) wake(now clock.Instant) {
+// checkpointer schedules and runs checkpoints, which shorten the journal and remove
+// the files of deleted segments. At most one runs at a time.
+type checkpointer struct {
+	disk          Disk
+	table         *partition.Table
+	intervalBytes int64 // Config.CheckpointBytes
+
+	bytes, appends int64 // since the last checkpoint began
+	lastSize       int64
+	forced         bool // one is due however little was appended
+	running        bool
+	upgraded       bool            // the store was told to use the newest format
+	retryAt        clock.Instant   // after one that found no space
+	freeAt         clock.Instant   // when deleted segments must be removed
+	covers         []storage.LogID // logs whose producer state is in the running one
+}
+
+func newCheckpointer(disk Disk, table *partition.Table, intervalBytes int64) checkpointer {
+	return checkpointer{disk: disk, table: table, intervalBytes: intervalBytes, retryAt: clock.Never, freeAt: clock.Never}
+}
+
+// appended counts an append toward the next checkpoint.
+func (c *checkpointer) appended(batches []record.Batch) {
+	c.appends++
+	for _, b := range batches {
+		c.bytes += int64(len(b))
+	}
+}
+
+func (c *checkpointer) nextWake() clock.Instant { return min(c.retryAt, c.freeAt) }
+
+func (c *checkpointer) wake(now clock.Instant) {
 	if now >= c.retryAt {
 		c.retryAt, c.forced = clock.Never, true
 	}
@@ -43,48 +62,45 @@ func (c *checkpoint) wake(now clock.Instant) {
 	}
 }
 
-// checkpointDue reports whether a checkpoint should begin. Appends trigger one only
+// due reports whether a checkpoint should begin. Appends trigger one only
 // once they outweigh the last checkpoint, which bounds write amplification.
-func (n *Node) checkpointDue() bool {
-	c := &n.checkpoint
+func (c *checkpointer) due() bool {
 	if c.running || c.retryAt != clock.Never {
 		return false
 	}
-	disk, journal := n.table.Disk(), c.bytes+c.appends*journalPadding
+	disk, journal := c.table.Disk(), c.bytes+c.appends*journalPadding
 	return c.forced || disk.Low && c.freeAt != clock.Never ||
-		c.bytes >= max(n.cfg.CheckpointBytes, c.lastSize) ||
+		c.bytes >= max(c.intervalBytes, c.lastSize) ||
 		disk.TotalBytes > 0 && journal > max(disk.TotalBytes/journalShare, c.lastSize)
 }
 
-func (n *Node) beginCheckpoint() {
-	c := &n.checkpoint
+func (c *checkpointer) begin(level metadata.FeatureLevel, at partition.Moment) {
 	c.running, c.forced, c.bytes, c.appends, c.freeAt = true, false, 0, 0, clock.Never
-	n.env.Disk.Submit(job.BeginCheckpoint{Snapshots: n.snapshots()})
+	c.disk.Submit(job.BeginCheckpoint{Snapshots: c.snapshots(level, at)})
 }
 
-// freeSpace schedules the checkpoint that removes a log's deleted segments. A full
+// segmentsDeleted schedules the checkpoint that removes a log's deleted segments. A full
 // disk does not wait. Kafka: file.delete.delay.ms.
-func (n *Node) freeSpace(id storage.LogID) {
-	delay, ok := n.table.FileDeleteDelay(id)
+func (c *checkpointer) segmentsDeleted(id storage.LogID, defaults metadata.BrokerConfig, diskFull bool, now clock.Instant) {
+	delay, ok := c.table.FileDeleteDelay(id)
 	if !ok {
-		delay = time.Duration(min(n.cluster.broker.Int("log.segment.delete.delay.ms"), maxDeleteDelay.Milliseconds())) * time.Millisecond
+		delay = time.Duration(min(defaults.Int("log.segment.delete.delay.ms"), maxDeleteDelay.Milliseconds())) * time.Millisecond
 	}
-	if n.full {
+	if diskFull {
 		delay = 0
 	}
-	n.checkpoint.freeAt = min(n.checkpoint.freeAt, n.env.Clock.Now().Add(min(delay, maxDeleteDelay)))
+	c.freeAt = min(c.freeAt, now.Add(min(delay, maxDeleteDelay)))
 }
 
 // snapshots takes the producer states for a checkpoint and remembers their logs.
 // Once the feature level allows it, it first switches the store's format.
-func (n *Node) snapshots() []storage.Snapshot {
-	c := &n.checkpoint
-	if !c.upgraded && n.cluster.image().FeatureLevel() >= metadata.LevelCleanup {
+func (c *checkpointer) snapshots(level metadata.FeatureLevel, at partition.Moment) []storage.Snapshot {
+	if !c.upgraded && level >= metadata.LevelCleanup {
 		c.upgraded = true
-		n.env.Disk.Submit(job.Upgrade{})
+		c.disk.Submit(job.Upgrade{})
 	}
-	n.table.DateProducers(n.moment())
-	snaps := n.table.Snapshots()
+	c.table.DateProducers(at)
+	snaps := c.table.Snapshots()
 	c.covers = c.covers[:0]
 	for _, s := range snaps {
 		c.covers = append(c.covers, s.Log)
@@ -92,11 +108,23 @@ func (n *Node) snapshots() []storage.Snapshot {
 	return snaps
 }
 
-// checkpointFailed schedules a retry. The journal keeps growing meanwhile.
-func (n *Node) checkpointFailed() {
-	assert.Reached("broker: no space for a checkpoint")
-	n.noteSpace(storage.ErrNoSpace)
-	n.checkpoint.running = false
-	n.checkpoint.retryAt = n.env.Clock.Now() + checkpointRetry
-	n.table.Touch(n.checkpoint.covers)
+// done takes the result of either job of a checkpoint. After an error it schedules a
+// retry; the journal keeps growing meanwhile.
+func (c *checkpointer) done(res job.Result, now clock.Instant) {
+	switch _, begun := res.Job.(job.BeginCheckpoint); {
+	case res.Err != nil:
+		assert.Reached("broker: no space for a checkpoint")
+		c.running, c.retryAt = false, now.Add(noSpaceRetry)
+		c.table.Touch(c.covers)
+	case begun:
+		c.lastSize = res.Bytes
+		c.disk.Submit(job.FinishCheckpoint{})
+	default:
+		c.running = false
+	}
+}
+
+// closeStore writes the last checkpoint and the clean-shutdown marker.
+func (c *checkpointer) closeStore(level metadata.FeatureLevel, at partition.Moment) {
+	c.disk.Submit(job.Close{Snapshots: c.snapshots(level, at)})
 }

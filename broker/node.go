@@ -55,12 +55,10 @@ type Node struct {
 	cluster      cluster
 	producerIDs  producerIDAllocator
 	topicCreator topicCreator
+	checkpoints  checkpointer
+	deletes      deleteRetrier
 
-	checkpoint checkpoint
-	full       bool // the disk has no space: one line was written about it
-
-	undeleted []storage.LogID // logs whose deletion found no space
-	deleteAt  clock.Instant   // when that is tried again
+	full bool // the last write found no space
 }
 
 // New returns a node that has begun to recover. Its first job is submitted
@@ -75,7 +73,8 @@ func New(cfg Config, env Env) *Node {
 	n.cluster.coordinators.init(n)
 	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.member.Epoch, call: n.callController, log: n.line}
 	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}
-	n.checkpoint.retryAt, n.checkpoint.freeAt, n.deleteAt = clock.Never, clock.Never, clock.Never
+	n.checkpoints = newCheckpointer(env.Disk, n.table, cfg.CheckpointBytes)
+	n.deletes = deleteRetrier{disk: env.Disk, table: n.table}
 	env.Disk.Submit(job.Recover{Now: env.Clock.Wall()})
 	return n
 }
@@ -109,7 +108,7 @@ func (n *Node) NextWake() clock.Instant {
 	if n.phase == closing {
 		return clock.Never
 	}
-	return min(n.table.NextWake(), n.cluster.nextWake(), n.checkpoint.retryAt, n.checkpoint.freeAt, n.deleteAt)
+	return min(n.table.NextWake(), n.cluster.nextWake(), n.checkpoints.nextWake(), n.deletes.nextWake())
 }
 
 func (n *Node) wake() {
@@ -119,10 +118,8 @@ func (n *Node) wake() {
 	n.table.Wake(n.moment(), &n.out)
 	n.cluster.wake(n.env.Clock.Now())
 	now := n.env.Clock.Now()
-	n.checkpoint.wake(now)
-	if now >= n.deleteAt {
-		n.deleteAgain()
-	}
+	n.checkpoints.wake(now)
+	n.deletes.wake(now)
 }
 
 func (n *Node) moment() partition.Moment {
@@ -141,8 +138,8 @@ func (n *Node) act() {
 	switch {
 	case n.phase == stopping:
 		n.finish()
-	case n.phase == serving && n.checkpointDue():
-		n.beginCheckpoint()
+	case n.phase == serving && n.checkpoints.due():
+		n.checkpoints.begin(n.Image().FeatureLevel(), n.moment())
 	}
 }
 
@@ -188,10 +185,7 @@ func (n *Node) submit(jobs []job.Job) {
 			raises = append(raises, j)
 			continue
 		case job.Append:
-			n.checkpoint.appends++
-			for _, b := range a.Batches {
-				n.checkpoint.bytes += int64(len(b))
-			}
+			n.checkpoints.appended(a.Batches)
 		default:
 			flush()
 		}
@@ -229,7 +223,7 @@ func (n *Node) jobDone(res job.Result) {
 	case job.Delete:
 		if errors.Is(res.Err, storage.ErrNoSpace) {
 			n.noteSpace(res.Err)
-			n.deleteLater(j.Log)
+			n.deletes.add(j.Log, n.env.Clock.Now())
 		}
 		n.freeSpace(j.Log)
 	case job.Load:
@@ -239,19 +233,11 @@ func (n *Node) jobDone(res job.Result) {
 			n.noteSpace(res.Err)
 		}
 		n.saved(res.Err)
-	case job.BeginCheckpoint:
+	case job.BeginCheckpoint, job.FinishCheckpoint:
 		if res.Err != nil {
-			n.checkpointFailed()
-			return
+			n.noteSpace(res.Err)
 		}
-		n.checkpoint.lastSize = res.Bytes
-		n.env.Disk.Submit(job.FinishCheckpoint{})
-	case job.FinishCheckpoint:
-		if res.Err != nil {
-			n.checkpointFailed()
-			return
-		}
-		n.checkpoint.running = false
+		n.checkpoints.done(res, n.env.Clock.Now())
 	case job.Close:
 		if res.Err != nil {
 			n.line(slog.LevelWarn, "no space for the clean-shutdown marker; the next start replays the journal")
@@ -264,6 +250,10 @@ func (n *Node) jobDone(res job.Result) {
 func (n *Node) shrunk(id storage.LogID, res job.Result) {
 	n.freeSpace(id)
 	n.table.Done(res, n.moment(), &n.out)
+}
+
+func (n *Node) freeSpace(id storage.LogID) {
+	n.checkpoints.segmentsDeleted(id, n.cluster.broker, n.full, n.env.Clock.Now())
 }
 
 // survivable reports whether the disk can be used further after a result's
@@ -312,27 +302,6 @@ func (n *Node) recover(rec *storage.Recovered) {
 	}
 }
 
-// deleteAgain deletes the logs whose deletion found no space. This node may have a replica of one
-// again by now: it cannot begin where the old log is, unless it has given that up itself.
-func (n *Node) deleteAgain() {
-	assert.Reached("broker: a deletion that found no space is tried again")
-	ids := n.undeleted
-	n.undeleted, n.deleteAt = nil, clock.Never
-	for _, id := range ids {
-		switch {
-		case n.table.OnDisk(id) > 0:
-		case n.table.LogEnd(id) > 0: // it is about to find out
-			n.deleteLater(id)
-		default:
-			n.env.Disk.Submit(job.Delete{Log: id})
-		}
-	}
-}
-
-func (n *Node) deleteLater(id storage.LogID) {
-	n.undeleted, n.deleteAt = append(n.undeleted, id), n.env.Clock.Now()+checkpointRetry
-}
-
 // shutdown begins a clean stop.
 func (n *Node) shutdown() {
 	switch n.phase {
@@ -348,11 +317,11 @@ func (n *Node) shutdown() {
 
 // finish ends a clean stop once nothing is in flight.
 func (n *Node) finish() {
-	if n.checkpoint.running || n.cluster.office.Busy() || n.table.Compacting() {
+	if n.checkpoints.running || n.cluster.office.Busy() || n.table.Compacting() {
 		return
 	}
 	n.phase = closing
-	n.env.Disk.Submit(job.Close{Snapshots: n.snapshots()})
+	n.checkpoints.closeStore(n.Image().FeatureLevel(), n.moment())
 }
 
 // stop ends the node.

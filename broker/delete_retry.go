@@ -1,0 +1,48 @@
+package broker
+
+import (
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// deleteRetrier retries the log deletions that failed for lack of journal space.
+type deleteRetrier struct {
+	disk    Disk
+	table   *partition.Table
+	pending []storage.LogID
+	retryAt clock.Instant // valid while pending is not empty
+}
+
+func (d *deleteRetrier) add(id storage.LogID, now clock.Instant) {
+	d.pending, d.retryAt = append(d.pending, id), now.Add(noSpaceRetry)
+}
+
+func (d *deleteRetrier) nextWake() clock.Instant {
+	if len(d.pending) == 0 {
+		return clock.Never
+	}
+	return d.retryAt
+}
+
+// wake retries the deletions if they are due. A partition may have been assigned to
+// this node again meanwhile, and the new replica's records must not be deleted.
+func (d *deleteRetrier) wake(now clock.Instant) {
+	if now < d.nextWake() {
+		return
+	}
+	assert.Reached("broker: a deletion that found no space is tried again")
+	ids := d.pending
+	d.pending = nil
+	for _, id := range ids {
+		switch {
+		case d.table.OnDisk(id) > 0: // the new replica has replaced the old log
+		case d.table.LogEnd(id) > 0: // its first append is in flight
+			d.add(id, now)
+		default:
+			d.disk.Submit(job.Delete{Log: id})
+		}
+	}
+}
