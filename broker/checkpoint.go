@@ -33,14 +33,24 @@ type checkpointer struct {
 	lastSize       int64
 	forced         bool // one is due however little was appended
 	running        bool
-	upgraded       bool            // the store was told to use the newest format
-	retryAt        clock.Instant   // after one that found no space
-	freeAt         clock.Instant   // when deleted segments must be removed
-	covers         []storage.LogID // logs whose producer state is in the running one
+	level          metadata.FeatureLevel // zero until the node has opened its partitions
+	upgraded       bool                  // the store was told to use the newest format
+	retryAt        clock.Instant         // after one that found no space
+	freeAt         clock.Instant         // when deleted segments must be removed
+	covers         []storage.LogID       // logs whose producer state is in the running one
 }
 
 func newCheckpointer(disk Disk, table *partition.Table, intervalBytes int64) checkpointer {
 	return checkpointer{disk: disk, table: table, intervalBytes: intervalBytes, retryAt: clock.Never, freeAt: clock.Never}
+}
+
+// observeLevel forces a checkpoint when the feature level is raised. An older release
+// then rejects the data directory by its format version, with a clear error.
+func (c *checkpointer) observeLevel(level metadata.FeatureLevel) {
+	if c.level != 0 && level > c.level {
+		c.forced = true
+	}
+	c.level = level
 }
 
 // appended counts an append toward the next checkpoint.

@@ -370,6 +370,7 @@ func (n *Node) joined() {
 		c.opened = true
 		n.configure()
 		n.table.SetImage(c.image())
+		n.checkpoints.observeLevel(c.image().FeatureLevel())
 		for p := range c.image().PartitionsOf(n.cfg.ID) {
 			n.assign(p)
 		}
@@ -401,6 +402,7 @@ func (n *Node) follow(d metadata.Delta) {
 		n.configure()
 	}
 	n.table.SetImage(c.image())
+	n.checkpoints.observeLevel(c.image().FeatureLevel())
 	if len(d.Brokers) > 0 {
 		n.tellBrokers()
 	}
