@@ -1,5 +1,4 @@
-// Package admin is the HTTP side of a broker: metrics, health and profiles, for
-// those who operate it.
+// Package admin serves a broker's metrics, health checks and profiles over HTTP.
 package admin
 
 import (
@@ -66,9 +65,9 @@ func gauge(name, help string, value func(standalone.Status) int64) metric {
 }
 
 var metrics = []metric{
-	counter("pawl_produce_requests_total", "Produce requests taken. Kafka: TotalProduceRequestsPerSec.",
+	counter("pawl_produce_requests_total", "Produce requests received. Kafka: TotalProduceRequestsPerSec.",
 		func(s standalone.Status) int64 { return s.Stats.ProduceRequests }),
-	counter("pawl_fetch_requests_total", "Fetch requests taken. Kafka: TotalFetchRequestsPerSec.",
+	counter("pawl_fetch_requests_total", "Fetch requests received. Kafka: TotalFetchRequestsPerSec.",
 		func(s standalone.Status) int64 { return s.Stats.FetchRequests }),
 	counter("pawl_produced_records_total", "Records accepted. Kafka: MessagesInPerSec.",
 		func(s standalone.Status) int64 { return s.Stats.RecordsIn }),
@@ -76,13 +75,13 @@ var metrics = []metric{
 		func(s standalone.Status) int64 { return s.Stats.BatchesIn }),
 	counter("pawl_produced_bytes_total", "Bytes of record batches accepted. Kafka: BytesInPerSec.",
 		func(s standalone.Status) int64 { return s.Stats.BytesIn }),
-	counter("pawl_fetched_bytes_total", "Bytes of record batches sent. Kafka: BytesOutPerSec.",
+	counter("pawl_fetched_bytes_total", "Bytes of record batches sent to consumers. Kafka: BytesOutPerSec.",
 		func(s standalone.Status) int64 { return s.Stats.BytesOut }),
-	counter("pawl_duplicate_batches_total", "Batches of idempotent producers that were there already.",
+	counter("pawl_duplicate_batches_total", "Duplicate batches from idempotent producers.",
 		func(s standalone.Status) int64 { return s.Stats.Duplicates }),
 	counter("pawl_storage_syncs_total", "Syncs of files, directories and file systems.",
 		func(s standalone.Status) int64 { return s.Disk.Syncs }),
-	counter("pawl_storage_written_bytes_total", "Bytes written to files, the journal's included.",
+	counter("pawl_storage_written_bytes_total", "Bytes written to files, including the journal.",
 		func(s standalone.Status) int64 { return s.Disk.BytesWritten }),
 	gauge("pawl_topics", "Topics of the cluster. Kafka: GlobalTopicCount.",
 		func(s standalone.Status) int64 { return int64(s.Topics) }),
@@ -90,24 +89,46 @@ var metrics = []metric{
 		func(s standalone.Status) int64 { return int64(s.Partitions) }),
 	gauge("pawl_brokers", "Brokers of the cluster.",
 		func(s standalone.Status) int64 { return int64(s.Brokers) }),
-	gauge("pawl_leaderless_partitions", "Partitions of the cluster that nobody leads. Kafka: OfflinePartitionsCount.",
+	gauge("pawl_leaderless_partitions", "Partitions of the cluster without a leader. Kafka: OfflinePartitionsCount.",
 		func(s standalone.Status) int64 { return int64(s.Leaderless) }),
 	gauge("pawl_moving_partitions", "Partitions of the cluster that are being reassigned. Kafka: ReassigningPartitions.",
 		func(s standalone.Status) int64 { return int64(s.Moving) }),
 	gauge("pawl_active_controller", "Whether this node is the active controller, 1 or 0. Kafka: ActiveControllerCount.",
 		func(s standalone.Status) int64 { return flag(s.Controller) }),
-	gauge("pawl_fenced", "Whether the controller has given this node's place to others, 1 or 0.",
+	gauge("pawl_fenced", "Whether the controller has fenced this node, 1 or 0.",
 		func(s standalone.Status) int64 { return flag(s.Fenced) }),
-	counter("pawl_replicated_bytes_total", "Bytes of record batches taken from leaders. Kafka: ReplicationBytesInPerSec.",
+	counter("pawl_replicated_bytes_total", "Bytes of record batches fetched from leaders. Kafka: ReplicationBytesInPerSec.",
 		func(s standalone.Status) int64 { return s.Stats.ReplicatedBytes }),
-	counter("pawl_replicated_batches_total", "Record batches taken from leaders.",
+	counter("pawl_replicated_batches_total", "Record batches fetched from leaders.",
 		func(s standalone.Status) int64 { return s.Stats.ReplicatedBatches }),
 	counter("pawl_replicated_sent_bytes_total", "Bytes of record batches sent to followers. Kafka: ReplicationBytesOutPerSec.",
 		func(s standalone.Status) int64 { return s.Stats.ReplicatedBytesOut }),
-	counter("pawl_isr_proposals_total", "Changes of in-sync replicas that this node asked for as a leader. Kafka: IsrShrinksPerSec and IsrExpandsPerSec.",
+	counter("pawl_isr_proposals_total", "ISR changes that this node requested as leader. Kafka: IsrShrinksPerSec and IsrExpandsPerSec.",
 		func(s standalone.Status) int64 { return s.Stats.ISRProposals }),
-	counter("pawl_truncations_total", "Times that a replica of this node was cut back to what its leader has.",
+	counter("pawl_truncations_total", "Truncations of follower logs on this node.",
 		func(s standalone.Status) int64 { return s.Stats.Truncations }),
+	counter("pawl_retention_deletions_total", "Times that retention advanced a log start offset.",
+		func(s standalone.Status) int64 { return s.Stats.RetentionDeletions }),
+	counter("pawl_compactions_total", "Completed compaction passes.",
+		func(s standalone.Status) int64 { return s.Stats.Compactions }),
+	counter("pawl_compaction_failures_total", "Failed compaction passes.",
+		func(s standalone.Status) int64 { return s.Stats.CompactionFailures }),
+	counter("pawl_cleaner_read_bytes_total", "Bytes read by compaction.",
+		func(s standalone.Status) int64 { return s.Stats.CleanerReadBytes }),
+	counter("pawl_cleaner_written_bytes_total", "Bytes written by compaction.",
+		func(s standalone.Status) int64 { return s.Stats.CleanerWrittenBytes }),
+	gauge("pawl_disk_size_bytes", "Size of the data volume, or pawl.disk.max.bytes if that is less.",
+		func(s standalone.Status) int64 { return s.Space.TotalBytes }),
+	gauge("pawl_disk_free_bytes", "Free space of the data volume, including the reserve.",
+		func(s standalone.Status) int64 { return s.Space.FreeBytes }),
+	gauge("pawl_disk_full", "1 if produce requests are rejected because the disk reserve is reached.",
+		func(s standalone.Status) int64 { return flag(s.Space.Full) }),
+	gauge("pawl_storage_open_files", "File descriptors held for the data directory.",
+		func(s standalone.Status) int64 { return int64(s.OpenFiles) }),
+	gauge("pawl_feature_level", "The finalized pawl.version of the cluster.",
+		func(s standalone.Status) int64 { return int64(s.FeatureLevel) }),
+	gauge("pawl_oldest_open_transaction_seconds", "Age of the oldest open transaction in a replica on this node. A restart resets it.",
+		func(s standalone.Status) int64 { return int64(s.OldestTransaction.Seconds()) }),
 }
 
 func flag(b bool) int64 {
@@ -128,7 +149,7 @@ var health = []struct {
 		func(h standalone.Health) int { return h.Leads }},
 	{prometheus.NewDesc("pawl_under_replicated_partitions", "Partitions that this node leads with replicas that are not in sync. Kafka: UnderReplicatedPartitions.", nil, nil),
 		func(h standalone.Health) int { return h.UnderReplicated }},
-	{prometheus.NewDesc("pawl_under_min_isr_partitions", "Partitions that this node leads with fewer replicas in sync than acks=all needs. Kafka: UnderMinIsrPartitionCount.", nil, nil),
+	{prometheus.NewDesc("pawl_under_min_isr_partitions", "Partitions that this node leads with fewer in-sync replicas than min.insync.replicas. Kafka: UnderMinIsrPartitionCount.", nil, nil),
 		func(h standalone.Health) int { return h.UnderMinISR }},
 }
 

@@ -37,9 +37,9 @@ var (
 	committedDesc = prometheus.NewDesc("kafka_consumergroup_current_offset",
 		"Committed offset of a group that this node coordinates.", []string{"consumergroup", "topic", "partition"}, nil)
 	lagDesc = prometheus.NewDesc("kafka_consumergroup_lag",
-		"How far the log goes beyond the committed offset.", []string{"consumergroup", "topic", "partition"}, nil)
+		"Records between the committed offset and the end of the log.", []string{"consumergroup", "topic", "partition"}, nil)
 	expiryDesc = prometheus.NewDesc("pawl_consumergroup_expiry_timestamp_seconds",
-		"When the first committed offset of a group expires, unless somebody joins or commits.", []string{"consumergroup"}, nil)
+		"When the first committed offset of a group expires, unless a member joins or commits.", []string{"consumergroup"}, nil)
 )
 
 // Describe implements prometheus.Collector.

@@ -3,6 +3,7 @@ package standalone
 import (
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/host"
@@ -28,6 +29,10 @@ type Status struct {
 	Moving     int // partitions
 	Disk       vfs.Counts
 	OpenFiles  int // descriptors held for the data directory
+
+	Space             partition.DiskStatus
+	FeatureLevel      metadata.FeatureLevel
+	OldestTransaction time.Duration // age of the oldest open transaction in a local replica
 }
 
 // Health is how the partitions of a node are.
@@ -192,6 +197,7 @@ func (w *watched) Step(ev broker.Event) {
 		Phase: phase, Ready: ok, Stats: w.Node.Stats(), Brokers: image.BrokerCount(), Topics: image.TopicCount(),
 		Partitions: image.PartitionCount(), Leaderless: image.LeaderlessCount(), Moving: image.ReassigningCount(),
 		Fenced: w.last.Fenced, Leader: w.Node.Leader(), Leased: w.Node.Leased(),
+		Space: w.Node.Table().Disk(), FeatureLevel: image.FeatureLevel(), OldestTransaction: w.Node.Table().OldestTransaction(),
 	}
 	q := w.Node.Quorum()
 	now.Controller = q != nil && q.Leading()
