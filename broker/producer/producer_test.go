@@ -267,6 +267,9 @@ func FuzzRestore(f *testing.F) {
 	var s State
 	s.Add(Batch{ID: 7, First: 0, Last: 4, Base: 0, Next: 5}, 0)
 	f.Add(s.Snapshot())
+	s.Date(0, 1)
+	f.Add(s.Snapshot())
+	f.Add(twoTransactions().Snapshot())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s, err := Restore(data, 0)
 		if err != nil {

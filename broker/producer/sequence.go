@@ -26,6 +26,9 @@ type refusal struct {
 // maxRefused bounds the refusals of a partition.
 const maxRefused = 1000
 
+// follows reports whether sequence a comes after b. Sequences wrap at 2^31.
+func follows(a, b record.Sequence) bool { return (a-b)<<1 > 0 }
+
 // Check validates a data batch's epoch and sequence. It returns the offsets
 // [base, next) of the original if the batch is a duplicate, and otherwise -1.
 //
@@ -41,7 +44,7 @@ func (s *State) Check(b Batch, fresh bool) (base, next record.Offset, err error)
 		if fresh && b.First != 0 {
 			return 0, 0, fmt.Errorf("%w: producer %d starts an empty partition at sequence %d", ErrOutOfOrder, b.ID, b.First)
 		}
-		if r, ok := s.refused[b.ID]; ok && r.epoch == b.Epoch && r.first != b.First {
+		if r, ok := s.refused[b.ID]; ok && r.epoch == b.Epoch && follows(b.First, r.first) {
 			assert.Reached("producer: batch behind one that was refused")
 			return 0, 0, fmt.Errorf("%w: producer %d was refused sequence %d, batch starts at %d", ErrOutOfOrder, b.ID, r.first, b.First)
 		}
@@ -77,7 +80,8 @@ func (s *State) Refused(b Batch, now clock.Instant) {
 	if b.ID == record.NoProducer || s.producers[b.ID] != nil {
 		return
 	}
-	if r, ok := s.refused[b.ID]; ok && r.epoch >= b.Epoch || !ok && len(s.refused) >= maxRefused {
+	r, ok := s.refused[b.ID]
+	if ok && (r.epoch > b.Epoch || r.epoch == b.Epoch && !follows(r.first, b.First)) || !ok && len(s.refused) >= maxRefused {
 		return
 	}
 	s.refuse(b.ID, refusal{b.Epoch, b.First, now})
