@@ -27,10 +27,16 @@ func (d *deleteRetrier) nextWake() clock.Instant {
 	return d.retryAt
 }
 
-// wake retries the deletions if they are due. A partition may have been assigned to
-// this node again meanwhile, and the new replica's records must not be deleted.
 func (d *deleteRetrier) wake(now clock.Instant) {
-	if now < d.nextWake() {
+	if now >= d.nextWake() {
+		d.retry(now)
+	}
+}
+
+// retry submits the pending deletions. A partition may have been assigned to
+// this node again meanwhile, and the new replica's records must not be deleted.
+func (d *deleteRetrier) retry(now clock.Instant) {
+	if len(d.pending) == 0 {
 		return
 	}
 	assert.Reached("broker: a deletion that found no space is tried again")

@@ -320,6 +320,7 @@ func (n *Node) finish() {
 	if n.checkpoints.running || n.cluster.office.Busy() || n.table.Compacting() {
 		return
 	}
+	n.deletes.retry(n.env.Clock.Now())
 	n.phase = closing
 	n.checkpoints.closeStore(n.Image().FeatureLevel(), n.moment())
 }
