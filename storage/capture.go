@@ -192,6 +192,6 @@ func (s *Store) Close(snapshots []Snapshot) error {
 		}
 	}
 	err := errors.Join(s.journal.Close(), s.quorum.Close())
-	s.fail(errors.New("store was closed"))
+	s.fail(errors.New("store closed"))
 	return err
 }

@@ -67,7 +67,7 @@ func (c *checker) run() error {
 				return err
 			}
 			if len(names) > 0 {
-				return c.note(&DamageError{File: checkpointName, What: "missing, but there are files in " + dir})
+				return c.note(&DamageError{File: checkpointName, What: "missing, but data files exist in " + dir})
 			}
 		}
 		return nil // formatted, and never started
@@ -127,7 +127,7 @@ func (c *checker) part(p part, m missing) error {
 		return fmt.Errorf("size of %s: %w", g.name(), err)
 	}
 	if size < g.untrusted {
-		return &DamageError{File: g.name(), Pos: size, What: fmt.Sprintf("segment ends here, %d bytes were durable", g.untrusted)}
+		return &DamageError{File: g.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", g.untrusted)}
 	}
 	entries, err := c.index(g, m.onFile)
 	if err != nil {

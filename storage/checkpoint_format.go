@@ -66,7 +66,7 @@ func encodeCheckpointHead(interval int64, seq journal.Seq, last uint64, logs int
 
 func (l *Log) appendTo(b []byte) []byte {
 	v := l.view
-	assert.That(!v.unread, "storage: a checkpoint of a log that was not read")
+	assert.That(!v.unread, "storage: checkpoint of an unloaded log")
 	u64 := func(n int64) { b = binary.BigEndian.AppendUint64(b, uint64(n)) }
 	u32 := func(n uint32) { b = binary.BigEndian.AppendUint32(b, n) }
 	bytes := func(p []byte) { u32(uint32(len(p))); b = append(b, p...) }
@@ -155,7 +155,7 @@ func (s *Store) decode(b []byte) (captured, error) {
 	r := &reader{b: b}
 	version := r.u32()
 	if version < 1 || version > checkpointVersion {
-		return captured{}, fmt.Errorf("%w: version %d, this pawl reads 1 to %d: start the one that wrote it", errCheckpoint, version, checkpointVersion)
+		return captured{}, fmt.Errorf("%w: version %d, but this release reads 1 to %d; use the release that wrote it", errCheckpoint, version, checkpointVersion)
 	}
 	c := captured{interval: r.u64(), seq: journal.Seq(r.u64()), last: uint64(r.u64())}
 	s.volume, s.upgraded = &volume{s.fs, c.interval}, version > baseCheckpointVersion

@@ -67,7 +67,7 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 		end = w.Batches[0].BaseOffset()
 		if at, ok := s.unborn[w.Log]; ok && at != end {
 			assert.Reached("storage: append behind one that found no space, to a log without a beginning")
-			return 0, fmt.Errorf("append offset %d to log %s, which begins at %d: %w", end, w.Log, at, ErrNotNext)
+			return 0, fmt.Errorf("append offset %d to log %s with start offset %d: %w", end, w.Log, at, ErrNotNext)
 		}
 		st.next = newSnapshot(s.newSegment(w.Log, end, s.graves[w.Log]))
 		st.log.upTo = end
@@ -75,7 +75,7 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 	for _, b := range w.Batches {
 		if b.BaseOffset() != end {
 			assert.Reached("storage: append does not continue its log")
-			return 0, fmt.Errorf("append offset %d to log %s at %d: %w", b.BaseOffset(), w.Log, end, ErrNotNext)
+			return 0, fmt.Errorf("append offset %d to log %s with end offset %d: %w", b.BaseOffset(), w.Log, end, ErrNotNext)
 		}
 		end = b.NextOffset()
 	}
@@ -88,7 +88,7 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 		}
 		if assert.Slow {
 			_, rest, err := record.Cut(b)
-			assert.That(err == nil && len(rest) == 0, "storage: append of what is not a batch")
+			assert.That(err == nil && len(rest) == 0, "storage: append of a malformed batch")
 		}
 		s.stageBatch(st, b, w)
 	}
@@ -267,7 +267,7 @@ func (s *Store) cutBack(g *segment, size, entries int64) error {
 			}
 			g.file.Store(nil)
 		} else if err := (*f).Truncate(size); err != nil {
-			return fmt.Errorf("cut %s: %w", g.name(), err)
+			return fmt.Errorf("truncate %s: %w", g.name(), err)
 		}
 	}
 	f := g.index.Load()
@@ -280,7 +280,7 @@ func (s *Store) cutBack(g *segment, size, entries int64) error {
 		}
 		g.index.Store(nil)
 	} else if err := (*f).Truncate(entries * entrySize); err != nil {
-		return fmt.Errorf("cut %s: %w", g.indexName(), err)
+		return fmt.Errorf("truncate %s: %w", g.indexName(), err)
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func ParseConfig(text string) (Config, error) {
 	c := DefaultConfig()
 	for _, word := range strings.Fields(text) {
 		name, value, _ := strings.Cut(word, "=")
-		err := errors.New("no such field")
+		err := errors.New("unknown field")
 		for _, f := range c.fields() {
 			if f.name == name {
 				*f.value, err = strconv.ParseInt(value, 10, 64)

@@ -37,7 +37,7 @@ func Dump(fsys vfs.FS, name string, w io.Writer, quorum func([]byte) string) err
 		}
 		return dumpJournal(fsys, name, w, describe)
 	}
-	return fmt.Errorf("%s: not a file of the store", name)
+	return fmt.Errorf("%s: not a pawl data file", name)
 }
 
 func readAll(fsys vfs.FS, name string) ([]byte, error) {

@@ -92,7 +92,7 @@ func (e *Edits) RaiseStart(id LogID, start record.Offset, deleted []byte) {
 	case l == nil:
 		return
 	case start > l.view.end:
-		e.unchanged(View{}, fmt.Errorf("raise the start of log %s to %d at end %d: %w", id, start, l.view.end, ErrOutOfRange))
+		e.unchanged(View{}, fmt.Errorf("advance start offset of log %s to %d (end offset %d): %w", id, start, l.view.end, ErrOutOfRange))
 		return
 	case start <= l.view.start:
 		e.unchanged(View{l.view}, nil)

@@ -99,7 +99,7 @@ func (f *flights) behind(g *Group) *Group {
 func (f *flights) land(g *Group) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	assert.That(len(f.groups) > 0 && f.groups[0] == g, "storage: groups finished out of order")
+	assert.That(len(f.groups) > 0 && f.groups[0] == g, "storage: commit groups finished out of order")
 	f.groups = slices.Delete(f.groups, 0, 1)
 	const spares = 16
 	if len(f.spare) < spares {
@@ -294,12 +294,12 @@ func (g *Group) finish() error {
 		return nil
 	}
 	if g.undone {
-		assert.That(!g.early, "storage: what was shown is taken back")
-		return fmt.Errorf("a commit group before this one: %w", ErrNoSpace)
+		assert.That(!g.early, "storage: rollback of an append already visible to followers")
+		return fmt.Errorf("an earlier commit group failed: %w", ErrNoSpace)
 	}
 	err := s.journal.Append(&g.draft)
 	if errors.Is(err, ErrNoSpace) && s.flights.early() {
-		return s.fail(fmt.Errorf("a commit group that was shown: %w", notSpace(err)))
+		return s.fail(fmt.Errorf("commit group already visible to followers failed: %w", notSpace(err)))
 	}
 	if errors.Is(err, ErrNoSpace) {
 		assert.Reached("storage: commit group found no space")

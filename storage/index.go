@@ -49,7 +49,7 @@ func (e indexEntry) appendTo(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b[at:], castagnoli))
 }
 
-var errEntry = errors.New("index entry is damaged")
+var errEntry = errors.New("corrupt index entry")
 
 func decodeEntry(b []byte) (indexEntry, error) {
 	if len(b) < entrySize || crc32.Checksum(b[:entryCRCAt], castagnoli) != binary.BigEndian.Uint32(b[entryCRCAt:]) {

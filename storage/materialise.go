@@ -108,7 +108,7 @@ func (r *replay) put(l *replayed, p part, rec logRecord, sizes map[*segment]int6
 		}
 	}
 	if size < rec.pos {
-		l.setDamage(&DamageError{File: p.seg.name(), Pos: size, What: fmt.Sprintf("segment ends here, %d bytes were durable", rec.pos)})
+		l.setDamage(&DamageError{File: p.seg.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", rec.pos)})
 		return nil
 	}
 	f, err := p.seg.open()
@@ -167,12 +167,12 @@ func (r *replay) settlePart(l *replayed, i int, present map[string]bool) error {
 		return fmt.Errorf("size of %s: %w", g.name(), err)
 	}
 	if size < p.size {
-		return &DamageError{File: g.name(), Pos: size, What: fmt.Sprintf("segment ends here, %d bytes were durable", p.size)}
+		return &DamageError{File: g.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", p.size)}
 	}
 	if size > p.size {
 		assert.Reached("storage: segment cut to what was durable")
 		if err := f.Truncate(p.size); err != nil {
-			return fmt.Errorf("cut %s: %w", g.name(), err)
+			return fmt.Errorf("truncate %s: %w", g.name(), err)
 		}
 		r.s.markDirty(g)
 	}
@@ -223,7 +223,7 @@ func (r *replay) settleIndex(l *replayed, p part, m missing, there bool) error {
 		short = size < m.onFile*entrySize
 		if size > m.onFile*entrySize {
 			if err := f.Truncate(m.onFile * entrySize); err != nil {
-				return fmt.Errorf("cut %s: %w", g.indexName(), err)
+				return fmt.Errorf("truncate %s: %w", g.indexName(), err)
 			}
 			r.s.markDirty(g)
 		}

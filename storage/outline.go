@@ -24,7 +24,7 @@ const (
 	outlineGrown
 )
 
-var errOutline = errors.New("malformed outline of a log")
+var errOutline = errors.New("malformed log outline")
 
 // AppendOutline adds v's outline to b. before is the view of the log whose outline
 // came last, or the zero View.
@@ -196,7 +196,7 @@ func (r *outlineReader) whole(id LogID) *snapshot {
 		})
 	}
 	if r.int() != 0 {
-		s.damage = &DamageError{What: "in another place"}
+		s.damage = &DamageError{What: "corrupt when the log outline was recorded"}
 	}
 	for range r.count(uint64(r.int())) {
 		s.epochs = append(s.epochs, EpochStart{record.LeaderEpoch(r.int()), record.Offset(r.int())})

@@ -160,7 +160,7 @@ func (p part) scan(end int64) ([]indexEntry, error) {
 	}
 	s.finishRun()
 	if int64(len(s.pending)) != p.indexed {
-		return nil, p.damaged(0, end, fmt.Errorf("batches give %d index entries, there were %d", len(s.pending), p.indexed))
+		return nil, p.damaged(0, end, fmt.Errorf("rebuilt index has %d entries, want %d", len(s.pending), p.indexed))
 	}
 	p.seg.setIntact(0, end)
 	return s.pending, nil
@@ -267,7 +267,7 @@ func (p part) checkBytes(e indexEntry, buf []byte) (err error) {
 		frames = crc32.Update(frames, castagnoli, b.Frame())
 	}
 	if count != e.batches || frames != e.frames {
-		return p.damaged(e.pos, e.end(), fmt.Errorf("%d batches with frame checksum %#08x, index says %d with %#08x",
+		return p.damaged(e.pos, e.end(), fmt.Errorf("%d batches with frame checksum %#08x, index has %d with %#08x",
 			count, frames, e.batches, e.frames))
 	}
 	return nil

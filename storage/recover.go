@@ -89,14 +89,14 @@ func firstStart(fsys vfs.FS, cfg Config) ([]byte, error) {
 		return nil, fmt.Errorf("list the data directory: %w", err)
 	}
 	if slices.Contains(names, cleanName) {
-		return nil, &DamageError{File: checkpointName, What: "missing, but there is a clean mark"}
+		return nil, &DamageError{File: checkpointName, What: "missing, but a clean-shutdown marker exists"}
 	}
 	used, err := usedDirectory(fsys)
 	if err != nil {
 		return nil, err
 	}
 	if used != "" {
-		return nil, &DamageError{File: checkpointName, What: "missing, but there are files in " + used}
+		return nil, &DamageError{File: checkpointName, What: "missing, but data files exist in " + used}
 	}
 	if err := makeDirectories(fsys); err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func laterStart(fsys vfs.FS) (mark cleanMark, clean bool, err error) {
 		return mark, false, err
 	}
 	if err := fsys.Remove(checkpointName + checkpoint.Suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return mark, false, fmt.Errorf("remove half-written checkpoint: %w", err)
+		return mark, false, fmt.Errorf("remove incomplete checkpoint: %w", err)
 	}
 	// A crash in the first start may have left the checkpoint and not all of the
 	// directories. Once there is a file in one of them they are all durable, and
@@ -149,7 +149,7 @@ func usedDirectory(fsys vfs.FS) (string, error) {
 func makeDirectories(fsys vfs.FS) error {
 	for _, dir := range []string{logsDir, journalDir, quorumDir} {
 		if err := fsys.Mkdir(dir); err != nil {
-			return fmt.Errorf("make %s: %w", dir, err)
+			return fmt.Errorf("create %s: %w", dir, err)
 		}
 	}
 	return nil

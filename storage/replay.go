@@ -135,7 +135,7 @@ func (r *replay) grow(l *replayed, rec logRecord) error {
 		l.indexes[old] = missing{onFile, entries}
 	}
 	if v.size != rec.pos {
-		return r.misfit(fmt.Sprintf("log %s: position %d at %d", rec.log, rec.pos, v.size))
+		return r.misfit(fmt.Sprintf("log %s: write at position %d, want %d", rec.log, rec.pos, v.size))
 	}
 	if rec.kind == kindRoll {
 		return nil
@@ -187,7 +187,7 @@ func (l *replayed) growExtent(rec logRecord) error {
 			break
 		}
 		if next := h.NextOffset(); next > rec.offset {
-			err = fmt.Errorf("batch up to offset %d, journal says %d", next, rec.offset)
+			err = fmt.Errorf("batch ends at offset %d, journal has %d", next, rec.offset)
 			break
 		}
 		headers = crc32.Update(headers, castagnoli, h)
@@ -201,7 +201,7 @@ func (l *replayed) growExtent(rec logRecord) error {
 	}
 	v.active.untrusted, v.tail = w.pos, nil
 	if err == nil && (headers != rec.headers || v.end != rec.offset) {
-		err = fmt.Errorf("header checksum %#08x up to offset %d, journal says %#08x up to %d", headers, v.end, rec.headers, rec.offset)
+		err = fmt.Errorf("header checksum %#08x up to offset %d, journal has %#08x up to %d", headers, v.end, rec.headers, rec.offset)
 	}
 	switch {
 	case err == nil:
@@ -237,7 +237,7 @@ func (r *replay) truncate(l *replayed, rec logRecord) error {
 	}
 	after, _, cut := v.truncated(rec)
 	if (cut != nil) != rec.cut {
-		return r.misfit(fmt.Sprintf("log %s: no segment %d.%d to cut", rec.log, rec.base, rec.generation))
+		return r.misfit(fmt.Sprintf("log %s: no segment %d.%d to truncate", rec.log, rec.base, rec.generation))
 	}
 	if cut != nil {
 		m, sealed := l.indexes[cut]
@@ -252,7 +252,7 @@ func (r *replay) truncate(l *replayed, rec logRecord) error {
 		case k <= int64(len(m.entries)):
 			m.entries = append(m.entries[:k:k], rec.last)
 		default:
-			return r.misfit(fmt.Sprintf("log %s: index is short", rec.log))
+			return r.misfit(fmt.Sprintf("log %s: index is truncated", rec.log))
 		}
 		l.indexes[after.segments[len(after.segments)-1]] = m
 	}

@@ -131,7 +131,7 @@ func (s *Store) usable() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed != nil {
-		return fmt.Errorf("store is closed after: %w", s.failed)
+		return fmt.Errorf("store closed after an error: %w", s.failed)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (s *Store) swap(p *pass, sw *swap) (View, error) {
 	var dropped []*segment
 	if g := sw.segment; g != nil {
 		dropped = after.replace(g)
-		assert.That(len(dropped) > 0, "storage: compacted segment matches none of its log")
+		assert.That(len(dropped) > 0, "storage: compacted segment matches no segment of its log")
 		records = append(records, logRecord{
 			kind: kindReplace, place: place{id, g.base, g.generation, g.size},
 			offset: g.next, entries: g.entries, maxTime: g.maxTime, times: g.times,

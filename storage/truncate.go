@@ -165,7 +165,7 @@ func (s *Store) cutFiles(kept *segment, r logRecord) error {
 		return err
 	}
 	if err := f.Truncate(kept.size); err != nil {
-		return fmt.Errorf("cut %s: %w", kept.name(), err)
+		return fmt.Errorf("truncate %s: %w", kept.name(), err)
 	}
 	if err := s.writeIndex(kept, kept.entries-1, []indexEntry{r.last}); err != nil {
 		return err
@@ -175,7 +175,7 @@ func (s *Store) cutFiles(kept *segment, r logRecord) error {
 		return err
 	}
 	if err := ix.Truncate(kept.entries * entrySize); err != nil {
-		return fmt.Errorf("cut %s: %w", kept.indexName(), err)
+		return fmt.Errorf("truncate %s: %w", kept.indexName(), err)
 	}
 	s.markDirty(kept)
 	return nil
@@ -203,7 +203,7 @@ func (s *snapshot) truncated(r logRecord) (after *snapshot, dropped []*segment, 
 		}
 	}
 	if p := s.part(len(s.segments)); len(a.segments) > 0 && a.segments[len(a.segments)-1] == p.seg {
-		assert.That(false, "storage: truncation keeps the whole log")
+		assert.That(false, "storage: truncation removes nothing")
 	}
 	a.begin(&segment{volume: s.active.volume, log: s.log, base: r.offset, generation: r.next})
 	return &a, dropped, cut

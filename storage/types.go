@@ -18,10 +18,10 @@ var (
 	ErrNoSpace = vfs.ErrNoSpace
 	// ErrNotNext says an append does not continue its log, because an append
 	// before it found no space. Nothing was appended.
-	ErrNotNext = errors.New("append does not continue the log")
+	ErrNotNext = errors.New("append is not at the log end offset")
 	// ErrGone says that what a view shows was truncated or deleted since it was
 	// taken. A newer view has an answer.
-	ErrGone = errors.New("truncated or deleted since the view was taken")
+	ErrGone = errors.New("log was truncated or deleted during the read")
 	// ErrUnread says that the disk did not give what of a log it takes to change it. Nothing
 	// was changed.
 	ErrUnread = errors.New("log cannot be read")

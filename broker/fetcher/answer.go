@@ -13,7 +13,7 @@ import (
 )
 
 // errAnswer says a leader's answer cannot be one to what it was asked.
-var errAnswer = errors.New("answer to another question")
+var errAnswer = errors.New("fetch response does not match the request")
 
 // lost takes in that a call has no answer.
 func (l *leader) lost(f *Fetcher, err error, now clock.Instant, out *Out) {
@@ -34,8 +34,8 @@ func (l *leader) complain(err error, out *Out) {
 		return
 	}
 	l.silent = true
-	out.Lines = append(out.Lines, Line{slog.LevelWarn, "leader cannot be fetched from", []slog.Attr{
-		slog.Int("leader", int(l.node)), slog.Int("partitions", l.followed), slog.String("error", err.Error())}})
+	out.Lines = append(out.Lines, Line{slog.LevelWarn, "cannot fetch from leader", []slog.Attr{
+		slog.Int("leader", int(l.node)), slog.Int("partitions", l.followed), slog.String("err", err.Error())}})
 }
 
 // answered takes in an answer.
@@ -56,7 +56,7 @@ func (l *leader) answered(f *Fetcher, seq uint64, resp *wire.Fetched, now clock.
 		return
 	}
 	if l.silent {
-		out.Lines = append(out.Lines, Line{slog.LevelInfo, "leader can be fetched from again", []slog.Attr{slog.Int("leader", int(l.node))}})
+		out.Lines = append(out.Lines, Line{slog.LevelInfo, "resumed fetching from leader", []slog.Attr{slog.Int("leader", int(l.node))}})
 	}
 	l.failures, l.retryAt, l.silent = 0, 0, false
 	switch {
@@ -101,15 +101,15 @@ func (l *leader) verify(seq uint64, resp *wire.Fetched) error {
 		log := storage.LogID{Topic: p.Topic, Partition: p.Index}
 		k := l.links[log]
 		if k == nil || !k.inTold {
-			return fmt.Errorf("%w: partition %v, which was not asked for", errAnswer, log)
+			return fmt.Errorf("%w: partition %v was not requested", errAnswer, log)
 		}
 		if k.answered == seq {
-			return fmt.Errorf("%w: partition %v twice", errAnswer, log)
+			return fmt.Errorf("%w: duplicate partition %v", errAnswer, log)
 		}
 		k.answered = seq
 	}
 	if l.full && len(resp.Partitions) != l.named {
-		return fmt.Errorf("%w: %d partitions, asked for %d", errAnswer, len(resp.Partitions), l.named)
+		return fmt.Errorf("%w: %d partitions, requested %d", errAnswer, len(resp.Partitions), l.named)
 	}
 	return nil
 }

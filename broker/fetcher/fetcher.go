@@ -1,25 +1,23 @@
-// Package fetcher is the follower's side of replication: it keeps Fetch requests
-// going to the leaders of the partitions that this node follows. Each leader has
-// one fetch session and at most one Fetch that waits there. What it costs to
-// follow thousands of idle partitions is nothing, and of others as much as there
-// is news of them.
+// Package fetcher sends a follower's Fetch requests. It keeps one fetch session
+// and at most one long-polling Fetch per leader. Its cost is proportional to
+// the partitions that change, so idle partitions are free.
 //
-// Where a partition is to be fetched from comes as a Follow, whenever it changes;
-// what was fetched goes out as Received. A partition of which something was
-// received that changes its log is not fetched again before the next Follow.
+// The caller passes a Follow whenever a partition's fetch position changes, and
+// gets fetched data as Received. After a response that changes a partition's
+// log, the partition is not fetched until the next Follow.
 //
-// A Fetch waits at the leader for up to Config.MaxWait. A partition that is to be
-// fetched meanwhile does not wait so long: if the Fetch has not come back after
-// Config.NudgeAfter, the leader is sent an empty Fetch without a session. A leader
-// ends the wait of a node's Fetch when another one comes from that node, and so
-// answers both. It is sent again after each Config.MaxBackoff.
+// A Fetch waits at the leader for up to Config.MaxWait. If another partition
+// becomes fetchable meanwhile and no response arrives within Config.NudgeAfter,
+// the fetcher sends an empty sessionless Fetch, repeated every
+// Config.MaxBackoff. A leader completes a node's delayed Fetch when another
+// arrives from that node.
 //
-// A Fetch without an answer may have been handled or not, so the session begins
-// anew. Leaders that do not answer, and partitions that the leader has an error
-// for, are tried again after a time that doubles.
+// A Fetch without a response may or may not have been processed, so the session
+// is reset. Unresponsive leaders and failed partitions are retried with
+// exponential backoff.
 //
-// Sources: KIP-227 (sessions), KIP-595 (divergence is found by fetching), KIP-903
-// (the broker epoch in each Fetch).
+// Sources: KIP-227 (sessions), KIP-595 (divergence detection in Fetch), KIP-903
+// (broker epoch in Fetch).
 package fetcher
 
 import (
@@ -83,7 +81,7 @@ func (c Config) Validate() error {
 	case c.MinBackoff <= 0 || c.MaxBackoff < c.MinBackoff:
 		return fmt.Errorf("replica.fetch.backoff.ms %v, want at least %v, which must be positive", c.MaxBackoff, c.MinBackoff)
 	case c.NudgeAfter < 0:
-		return fmt.Errorf("nudge after %v, want at least 0", c.NudgeAfter)
+		return fmt.Errorf("fetch wake-up delay %v, want at least 0", c.NudgeAfter)
 	}
 	return nil
 }

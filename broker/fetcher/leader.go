@@ -65,7 +65,7 @@ func (l *leader) leave(k *link) {
 
 // drop forgets a link that is gone.
 func (l *leader) drop(k *link) {
-	assert.That(k.gone && l.links[k.log] == k, "fetcher: a link dropped that is in use")
+	assert.That(k.gone && l.links[k.log] == k, "fetcher: dropped a partition that is in use")
 	delete(l.links, k.log)
 	l.order.remove(k)
 }

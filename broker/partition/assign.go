@@ -113,7 +113,7 @@ func (t *Table) open(top Topic, id storage.LogID, rec *storage.RecoveredLog, at 
 		tp = &topic{Topic: top}
 		t.topics[top.Name], t.ids[top.ID] = tp, tp
 	}
-	assert.That(tp.ID == top.ID, "partition: a topic's name is in use")
+	assert.That(tp.ID == top.ID, "partition: duplicate topic name")
 	if n := int(id.Partition) + 1 - len(tp.partitions); n > 0 {
 		tp.partitions = append(tp.partitions, make([]*Partition, n)...)
 	}

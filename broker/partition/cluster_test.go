@@ -521,7 +521,7 @@ func (c *cluster) sayProgress(n *member, d *datadriven.TestData) {
 	}
 }
 
-// decide answers a node's first proposal.
+// decide handles a node's first proposal.
 func (c *cluster) decide(n *member, d *datadriven.TestData, out *Out) {
 	if len(n.proposals) == 0 {
 		fmt.Fprintf(&c.sb, "nothing was proposed\n")

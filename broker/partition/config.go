@@ -46,13 +46,13 @@ func (c Config) Validate() error {
 	case c.FetchMaxBytes < 1024:
 		return fmt.Errorf("fetch.max.bytes %d, want at least 1024", c.FetchMaxBytes)
 	case c.FollowMaxBytes < 1024:
-		return fmt.Errorf("bytes on their way to a follower's disk %d, want at least 1024", c.FollowMaxBytes)
+		return fmt.Errorf("follower in-flight append limit %d bytes, want at least 1024", c.FollowMaxBytes)
 	case c.MaxLag < time.Second:
 		return fmt.Errorf("replica.lag.time.max.ms %v, want at least 1 s", c.MaxLag)
 	case c.AbortedIndexEntries < 0:
 		return fmt.Errorf("aborted index entries %d, want at least 0", c.AbortedIndexEntries)
 	case c.Retry < time.Millisecond:
-		return fmt.Errorf("retry %v, want at least 1 ms", c.Retry)
+		return fmt.Errorf("retry interval %v, want at least 1 ms", c.Retry)
 	}
 	return c.Sessions.Validate()
 }

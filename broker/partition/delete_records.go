@@ -111,9 +111,9 @@ func (ds *deletions) validate(name string, requested *kmsg.DeleteRecordsRequestT
 	case err != nil:
 		return nil, 0, err
 	case metadata.IsInternal(name):
-		return nil, 0, fmt.Errorf("%w: brokers write %s", metadata.ErrInvalidTopic, name)
+		return nil, 0, fmt.Errorf("%w: %s is an internal topic", metadata.ErrInvalidTopic, name)
 	case !p.topic.Config.Delete:
-		return nil, 0, fmt.Errorf("%w: cleanup.policy of %s has no delete", metadata.ErrPolicyViolation, name)
+		return nil, 0, fmt.Errorf("%w: cleanup.policy of %s does not include delete", metadata.ErrPolicyViolation, name)
 	}
 	offset, committed := record.Offset(requested.Offset), p.replica.HighWatermark()
 	switch all := offset == toHighWatermark; {
@@ -174,7 +174,7 @@ func (ds *deletions) tryComplete(d *deletion, at Moment, out *Out) bool {
 		entry := &d.resp.Topics[o.topic].Partitions[o.index]
 		err := o.err
 		if ds.table.partition(o.part.log()) != o.part || !o.part.replica.Leads() {
-			err = fmt.Errorf("%w: not any more", replica.ErrNotLeader)
+			err = fmt.Errorf("%w: leadership changed", replica.ErrNotLeader)
 		}
 		switch low := ds.lowWatermark(o.part); {
 		case err != nil:

@@ -5,8 +5,8 @@ package partition
 // Behaviour:
 //   - Tells the size, in bytes, of the logs of this node's replicas, and how far
 //     their ends are behind the high watermark. There is one data directory, and
-//     no replica is on its way to another.
-//   - Null topics ask for all replicas. Those that are not here are left out.
+//     there are no future replicas.
+//   - A null topic list requests all replicas. Unknown partitions are omitted.
 //
 // Versions: 2 is flexible, 3 adds an error for the whole, 4 the size of the
 // volume (KIP-827), or -1 if it is unknown. The usable bytes exclude the reserve
@@ -24,7 +24,7 @@ type LogDir struct {
 	Total, Usable int64 // bytes of the volume, and how many of them are free; -1 for the table's measurement
 }
 
-// DescribeLogDirs answers a DescribeLogDirs request about the node's data
+// DescribeLogDirs handles a DescribeLogDirs request about the node's data
 // directory.
 func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, dir LogDir, out *Out) {
 	body := req.Body.(*kmsg.DescribeLogDirsRequest)

@@ -20,7 +20,7 @@ import (
 // errDuplicatePartition is for partitions that a request names more than once.
 var errDuplicatePartition = fmt.Errorf("%w: the partition occurs more than once in the request", metadata.ErrInvalidRequest)
 
-// DescribeProducers answers a DescribeProducers request.
+// DescribeProducers handles a DescribeProducers request.
 func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	body := req.Body.(*kmsg.DescribeProducersRequest)
 	resp := kmsg.NewPtrDescribeProducersResponse()

@@ -263,7 +263,7 @@ func (h *fetchHandler) collect(f *fetch, late bool, at Moment, out *Out) (found 
 // readDone takes the result of a read.
 func (h *fetchHandler) readDone(j job.Read, res job.Result, at Moment, out *Out) {
 	r, ok := h.reads[j.Ticket]
-	assert.That(ok, "partition: a read came back twice")
+	assert.That(ok, "partition: read completed twice")
 	delete(h.reads, j.Ticket)
 	if res.Err != nil && h.table.partition(r.part.log()) == r.part {
 		h.table.readFailed(r.part, res.Err, at, out)

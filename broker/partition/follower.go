@@ -154,8 +154,8 @@ func (f *follower) extend(p *Partition, got *wire.FetchedPartition, at Moment, o
 		assert.Reached("partition: batches of a leader refused")
 		p.replica.Pause(at.Now.Add(spaceRetry))
 		f.table.isr.schedule(p)
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "batches from the leader are damaged, and fetched again",
-			append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.String("error", bad.Error()))})
+		out.Lines = append(out.Lines, Line{slog.LevelWarn, "received corrupt batches from the leader; refetching",
+			append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.String("err", bad.Error()))})
 	}
 }
 

@@ -18,7 +18,7 @@ func (p *Partition) missedTombstones(got *wire.FetchedPartition) bool {
 // recopy discards the log so that it is fetched again from the leader's log start.
 func (f *follower) recopy(p *Partition, got *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: compacted log copied again")
-	out.Lines = append(out.Lines, Line{slog.LevelInfo, "copying the log again because the leader has removed tombstones that it lacks",
+	out.Lines = append(out.Lines, Line{slog.LevelInfo, "refetching the whole log because the leader has purged tombstones that this replica missed",
 		append(p.attrs(), slog.Int64("log_end", int64(p.replica.LogEnd())))})
 	f.table.Stats.Truncations++
 	f.reset(p, got.LogStart, out)

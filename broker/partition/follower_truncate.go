@@ -20,14 +20,14 @@ func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment,
 	if err != nil {
 		p.replica.Pause(at.Now.Add(spaceRetry))
 		f.table.isr.schedule(p)
-		out.Lines = append(out.Lines, Line{slog.LevelError, "the leader's word on where logs diverge makes no sense",
-			append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.String("error", err.Error()))})
+		out.Lines = append(out.Lines, Line{slog.LevelError, "leader sent an invalid diverging epoch",
+			append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.String("err", err.Error()))})
 		return
 	}
-	level, text := slog.LevelInfo, "log is cut to where the leader's diverges"
+	level, text := slog.LevelInfo, "truncating log that diverges from the leader"
 	if below {
 		assert.Reached("partition: committed records given up for an unclean leader")
-		level, text = slog.LevelWarn, "records that were committed are given up: their leader was elected though it was not in sync"
+		level, text = slog.LevelWarn, "truncating committed records after unclean leader election"
 	}
 	out.Lines = append(out.Lines, Line{level, text, append(p.attrs(), slog.Int64("offset", int64(end)),
 		slog.Int64("log_end", int64(p.replica.LogEnd())), slog.Int("epoch", int(p.replica.Epoch())))})
@@ -49,7 +49,7 @@ func (f *follower) discardCorrupt(p *Partition, got *wire.FetchedPartition, out 
 		return false
 	}
 	assert.Reached("partition: damaged log given up")
-	out.Lines = append(out.Lines, Line{slog.LevelWarn, "damaged log is given up, to be fetched from the leader", p.attrs()})
+	out.Lines = append(out.Lines, Line{slog.LevelWarn, "discarding corrupt log to refetch it from the leader", p.attrs()})
 	f.reset(p, got.LogStart, out)
 	return true
 }
@@ -79,7 +79,7 @@ func (f *follower) appendFirst(b *firstFetch, p *Partition, ro *replica.Out, at 
 // resetToLeaderStart discards a log that has nothing in common with the leader's.
 func (f *follower) resetToLeaderStart(p *Partition, got *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: log given up that ends before the leader's")
-	out.Lines = append(out.Lines, Line{slog.LevelInfo, "log ends before the leader's begins, and starts over there",
+	out.Lines = append(out.Lines, Line{slog.LevelInfo, "log end offset is below the leader's log start offset; truncating fully",
 		append(p.attrs(), slog.Int64("offset", int64(got.LogStart)), slog.Int64("log_end", int64(p.replica.LogEnd())))})
 	f.table.Stats.Truncations++
 	f.reset(p, got.LogStart, out)

@@ -218,7 +218,7 @@ func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOf
 // lookupDone takes the result of a lookup.
 func (h *listOffsetsHandler) lookupDone(j job.Lookup, res job.Result, at Moment, out *Out) {
 	l, ok := h.lookups[j.Ticket]
-	assert.That(ok, "partition: a lookup came back twice")
+	assert.That(ok, "partition: offset lookup completed twice")
 	delete(h.lookups, j.Ticket)
 	switch {
 	case res.Err != nil:

@@ -30,7 +30,7 @@ func (t *Table) readFailed(p *Partition, err error, at Moment, out *Out) {
 	if errors.Is(err, storage.ErrOutOfRange) || errors.Is(err, storage.ErrGone) || errors.Is(err, storage.ErrNoSpace) {
 		return
 	}
-	out.Lines = append(out.Lines, Line{slog.LevelError, "read failed", append(p.attrs(), slog.String("error", err.Error()))})
+	out.Lines = append(out.Lines, Line{slog.LevelError, "read failed", append(p.attrs(), slog.String("err", err.Error()))})
 }
 
 // reportOffline tells the controller that the log is corrupt. Assign repeats the
@@ -49,12 +49,12 @@ func (t *Table) markOffline(p *Partition, err error, at Moment, out *Out) {
 	assert.Reached("partition: damaged")
 	p.offline = err
 	p.replica.Doubt()
-	attrs := append(p.attrs(), slog.String("error", err.Error()))
+	attrs := append(p.attrs(), slog.String("err", err.Error()))
 	var d *storage.DamageError
 	if errors.As(err, &d) {
 		attrs = append(attrs, slog.String("file", d.File), slog.Int64("position", d.Pos))
 	}
-	out.Lines = append(out.Lines, Line{slog.LevelError, "partition is damaged and not served", attrs})
+	out.Lines = append(out.Lines, Line{slog.LevelError, "partition is offline because its log is corrupt", attrs})
 	p.reportOffline(out)
 	t.fetches.notify(p, false, at, out)
 	t.follower.updatePosition(p, at, out)

@@ -3,8 +3,8 @@ package partition
 // OffsetForLeaderEpoch (key 23), versions 2 to 4.
 //
 // Behaviour:
-//   - Answers the largest leader epoch at most the asked one, and the offset
-//     where it ends (KIP-279); both are -1 for one to come. Consumers use it to
+//   - Returns the largest leader epoch up to the requested one, and the offset
+//     where it ends (KIP-279); both are -1 for a future epoch. Consumers use it to
 //     find out that the log was truncated under them (KIP-320).
 //
 // Versions: 3 adds the replica id, 4 is flexible.
@@ -16,7 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// OffsetForLeaderEpoch answers an OffsetForLeaderEpoch request.
+// OffsetForLeaderEpoch handles an OffsetForLeaderEpoch request.
 func (t *Table) OffsetForLeaderEpoch(c wire.Caller, req *wire.Request, out *Out) {
 	body := req.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()

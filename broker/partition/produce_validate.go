@@ -11,8 +11,8 @@ import (
 )
 
 var (
-	errNullKey       = fmt.Errorf("%w: a compacted topic takes no record without a key", wire.ErrInvalidRecord)
-	errInternal      = fmt.Errorf("%w: only brokers write to it", metadata.ErrInvalidTopic)
+	errNullKey       = fmt.Errorf("%w: a compacted topic requires a key on every record", wire.ErrInvalidRecord)
+	errInternal      = fmt.Errorf("%w: clients cannot produce to an internal topic", metadata.ErrInvalidTopic)
 	errTransactional = fmt.Errorf("%w: transactions need a higher feature level; run pawl cluster upgrade", wire.ErrInvalidTxnState)
 )
 

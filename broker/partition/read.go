@@ -59,7 +59,7 @@ func (v *readResult) fail(err error, version int16) {
 	v.highWatermark, v.lastStable, v.logStart = -1, -1, -1
 }
 
-var errNoLease = fmt.Errorf("%w: the lease is over", replica.ErrNotLeader)
+var errNoLease = fmt.Errorf("%w: lease expired", replica.ErrNotLeader)
 
 const (
 	readReplicaVersion        = 11 // first version whose clients read from followers
@@ -124,13 +124,13 @@ func (pr *partitionReader) read(e *session.Entry, a *fetchParams, max int64, at 
 func (pr *partitionReader) checkFollower(p *Partition, e *session.Entry, a *fetchParams, v *readResult, at Moment, out *Out) error {
 	r := &p.replica
 	if e.LeaderEpoch == record.NoEpoch {
-		return fmt.Errorf("%w: node %d fetches without one", replica.ErrFencedEpoch, a.peer)
+		return fmt.Errorf("%w: fetch from node %d has no leader epoch", replica.ErrFencedEpoch, a.peer)
 	}
 	if err := r.CheckLeader(e.LeaderEpoch); err != nil {
 		return err
 	}
 	if !r.Knows(a.peer, a.process, &pr.table.node) {
-		return fmt.Errorf("%w: node %d, registered as %d, has no replica", replica.ErrNotLeader, a.peer, a.process)
+		return fmt.Errorf("%w: node %d with broker epoch %d is not a replica", replica.ErrNotLeader, a.peer, a.process)
 	}
 	if e.Offset == corruptLogOffset {
 		var ro replica.Out

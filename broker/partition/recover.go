@@ -42,7 +42,7 @@ func batchOf(b storage.BatchInfo) producer.Batch {
 }
 
 // replay brings a restored state up to the log end. The snapshot may include appends
-// that later failed or were truncated, so it is first cut to the log.
+// that later failed or were truncated, so it is first truncated to the log end.
 func replay(s *producer.State, log storage.View, after []storage.BatchInfo, committed record.Offset, now clock.Instant) {
 	end := log.End()
 	if len(after) > 0 {

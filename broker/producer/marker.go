@@ -7,7 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// ErrCoordinatorFenced says that a newer transaction coordinator has written a marker.
+// ErrCoordinatorFenced means that a newer transaction coordinator has written a marker.
 var ErrCoordinatorFenced = errors.New("transaction coordinator fenced")
 
 // marker is a transaction marker in the log.

@@ -43,7 +43,7 @@ func Of(b record.Batch) Batch {
 	}
 }
 
-// written is a data batch in the log, or on its way there.
+// written is a data batch that is in the log or in flight.
 type written struct {
 	epoch record.ProducerEpoch
 	first record.Sequence
@@ -114,7 +114,7 @@ func (s *State) Add(b Batch, now clock.Instant) {
 		s.producers[b.ID] = e
 		delete(s.refused, b.ID)
 	}
-	assert.That(e.last().next <= b.Base, "producer: batch below one that was added before")
+	assert.That(e.last().next <= b.Base, "producer: batches added out of offset order")
 	e.seen, e.lastWrite, e.restored = now, 0, false
 	switch {
 	case b.IsMarker:
@@ -133,7 +133,7 @@ func (s *State) Add(b Batch, now clock.Instant) {
 	}
 }
 
-// Settled says that everything below end is committed.
+// Settled records that everything below end is committed.
 func (s *State) Settled(end record.Offset) {
 	if s.settled = max(s.settled, end); s.txns != nil {
 		s.txns.settle(s.settled)

@@ -10,9 +10,9 @@ import (
 )
 
 var (
-	// ErrOutOfOrder says that batches before this one are missing.
+	// ErrOutOfOrder means that batches before this one are missing.
 	ErrOutOfOrder = errors.New("out of order sequence number")
-	// ErrFenced says that a newer instance of the producer has written.
+	// ErrFenced means that a newer instance of the producer has written.
 	ErrFenced = errors.New("invalid producer epoch")
 )
 
@@ -46,7 +46,7 @@ func (s *State) Check(b Batch, fresh bool) (base, next record.Offset, err error)
 		}
 		if r, ok := s.refused[b.ID]; ok && r.epoch == b.Epoch && follows(b.First, r.first) {
 			assert.Reached("producer: batch behind one that was refused")
-			return 0, 0, fmt.Errorf("%w: producer %d was refused sequence %d, batch starts at %d", ErrOutOfOrder, b.ID, r.first, b.First)
+			return 0, 0, fmt.Errorf("%w: producer %d must first retry rejected sequence %d, batch starts at %d", ErrOutOfOrder, b.ID, r.first, b.First)
 		}
 		return -1, -1, nil
 	}

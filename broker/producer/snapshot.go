@@ -14,7 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// ErrSnapshot says that bytes are not a snapshot of a State.
+// ErrSnapshot means that bytes are not a snapshot of a State.
 var ErrSnapshot = errors.New("corrupt producer snapshot")
 
 // A snapshot has the lowest version that can hold its state, so a new version
@@ -26,7 +26,7 @@ const (
 )
 
 // Snapshot encodes the state, or returns nil if it is empty. It includes batches
-// that are not settled, so the restored state must be cut to its log.
+// that are not settled, so the restored state must be truncated to the log end.
 func (s *State) Snapshot() []byte { return s.encode(math.MaxInt64, s.Aborted()) }
 
 // SnapshotBelow encodes the state of the log up to end, which is settled and about

@@ -52,7 +52,7 @@ func (r *Replica) noteEpoch(b record.Batch) {
 // Rejected. An error means that they do not continue the log, and nothing was
 // taken.
 func (r *Replica) Extend(batches []record.Batch) error {
-	assert.That(r.role == following && !r.busy && len(batches) > 0, "replica: batches for a replica that does not fetch")
+	assert.That(r.role == following && !r.busy && len(batches) > 0, "replica: fetched batches for a replica that is not fetching")
 	end, epoch := r.logEnd, r.lastEpoch()
 	for _, b := range batches {
 		switch e := b.LeaderEpoch(); {
@@ -88,13 +88,13 @@ func (r *Replica) Show(next record.Offset) {
 		found = f.next == next
 		r.shown = max(r.shown, f.next)
 	}
-	assert.That(found, "replica: an append is shown that is not in flight, or will be refused")
+	assert.That(found, "replica: append visible to followers is not in flight or will be rejected")
 	r.check()
 }
 
 // Written says the oldest append in flight is on disk.
 func (r *Replica) Written(now clock.Instant, out *Out) {
-	assert.That(len(r.flights) > 0 && !r.flights[0].doomed, "replica: an append was written that was not in flight")
+	assert.That(len(r.flights) > 0 && !r.flights[0].doomed, "replica: synced append was not in flight")
 	if r.reign != nil {
 		r.reign.outrun(r.written, now)
 	}
@@ -111,13 +111,13 @@ func (r *Replica) Written(now clock.Instant, out *Out) {
 // whatever was derived from records at or above it must be forgotten. A follower
 // does not fetch again before retryAt.
 func (r *Replica) Rejected(err error, retryAt clock.Instant, out *Out) record.Offset {
-	assert.That(len(r.flights) > 0, "replica: an append was refused that was not in flight")
+	assert.That(len(r.flights) > 0, "replica: rejected append was not in flight")
 	if !r.flights[0].doomed {
 		assert.Reached("replica: append refused")
 		for i := range r.flights {
 			r.flights[i].doomed = true
 		}
-		assert.That(r.shown == r.written, "replica: an append was refused that was shown")
+		assert.That(r.shown == r.written, "replica: rejected append was already visible to followers")
 		r.cutTo(r.written)
 		r.fail(r.logEnd, err, out)
 		r.Pause(retryAt)

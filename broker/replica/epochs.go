@@ -99,7 +99,7 @@ const (
 // It does not say that the leader has the offset: that may be below the log
 // start.
 func (r *Replica) Judge(offset record.Offset, last record.LeaderEpoch) (Judgement, Divergence) {
-	assert.That(r.Leads(), "replica: a follower's log is judged by a replica that does not lead")
+	assert.That(r.Leads(), "replica: divergence check on a replica that is not the leader")
 	if offset > r.shown && offset <= r.logEnd {
 		return Unsure, Divergence{}
 	}
@@ -121,13 +121,13 @@ func (r *Replica) Judge(offset record.Offset, last record.LeaderEpoch) (Judgemen
 // appended meanwhile. below says that what is cut was committed once: a leader
 // was elected that had not been in sync. An error means that d makes no sense.
 func (r *Replica) Diverged(d Divergence) (end record.Offset, below bool, err error) {
-	assert.That(r.role == following && !r.busy, "replica: divergence from a leader that is not followed")
+	assert.That(r.role == following && !r.busy, "replica: diverging epoch on a replica that is not following")
 	_, end = r.endOf(d.Epoch, r.logEnd)
 	if end = min(end, d.End); end >= r.logEnd || d.End < 0 {
-		return 0, false, fmt.Errorf("leader's epoch %d ends at %d, which leaves nothing to cut at log end %d, epoch %d", d.Epoch, d.End, r.logEnd, r.lastEpoch())
+		return 0, false, fmt.Errorf("leader's epoch %d ends at offset %d, which leaves nothing to truncate at log end offset %d, epoch %d", d.Epoch, d.End, r.logEnd, r.lastEpoch())
 	}
 	below = end < r.highWatermark
-	assert.That(!below || !r.certain, "replica: cuts what is committed")
+	assert.That(!below || !r.certain, "replica: truncation of committed records")
 	r.busy, r.pursuit.matched = true, false
 	return end, below, nil
 }
@@ -135,7 +135,7 @@ func (r *Replica) Diverged(d Divergence) (end record.Offset, below bool, err err
 // Truncated says that the log was cut, or reset: it is [start, end) now, with
 // these epochs, which become the replica's.
 func (r *Replica) Truncated(start, end record.Offset, epochs []EpochStart, out *Out) {
-	assert.That(r.busy && len(r.flights) == 0, "replica: a log was cut that should not have been")
+	assert.That(r.busy && len(r.flights) == 0, "replica: unexpected truncation completed")
 	r.busy = false
 	r.logStart, r.logEnd, r.shown, r.written, r.epochs = start, end, end, end, epochs
 	r.highWatermark = max(start, min(r.highWatermark, end))
@@ -147,7 +147,7 @@ func (r *Replica) Truncated(start, end record.Offset, epochs []EpochStart, out *
 // TruncateFailed says that the disk had no space for it. Nothing was cut; a
 // follower asks its leader again at retryAt.
 func (r *Replica) TruncateFailed(retryAt clock.Instant, out *Out) {
-	assert.That(r.busy, "replica: a cut failed that was not on its way")
+	assert.That(r.busy, "replica: failed truncation was not in flight")
 	r.busy = false
 	r.Pause(retryAt)
 	r.advance(out)
@@ -158,7 +158,7 @@ func (r *Replica) TruncateFailed(retryAt clock.Instant, out *Out) {
 // is above the log, or the log is damaged. That must be done now, and be
 // reported by Truncated or TruncateFailed.
 func (r *Replica) Reset() {
-	assert.That(r.Resettable(), "replica: a log is reset that is in use")
+	assert.That(r.Resettable(), "replica: reset of a log that is in use")
 	r.busy, r.pursuit.matched = true, false
 }
 

@@ -32,7 +32,7 @@ func (r *Replica) Await(base, next record.Offset, committed bool, ticket Ticket,
 
 // promise puts a promise into the queue.
 func (r *Replica) promise(base, next record.Offset, committed bool, ticket Ticket) {
-	assert.That(next-base <= math.MaxInt32, "replica: a batch of more records than one can have")
+	assert.That(next-base <= math.MaxInt32, "replica: batch has too many records")
 	i := len(r.waiting)
 	for i > 0 && r.waiting[i-1].next() > next {
 		i--

@@ -16,7 +16,7 @@ func (r *Replica) Raised(start record.Offset, epochs []EpochStart) bool {
 	if start <= r.logStart || r.busy {
 		return false
 	}
-	assert.That(start <= r.highWatermark, "replica: records deleted that are not committed")
+	assert.That(start <= r.highWatermark, "replica: deletion of uncommitted records")
 	r.logStart = start
 	// Epochs of appends in flight are not on disk, and so not among these; one may
 	// begin at start.

@@ -251,7 +251,7 @@ func (r *Replica) Reported(p Report, n *Node, now clock.Instant, out *Out) bool 
 // leader has asked for.
 func (r *Replica) Lost(node metadata.NodeID, process metadata.BrokerEpoch, n *Node, now clock.Instant, out *Out) bool {
 	f, ok := r.reign.follower(node)
-	assert.That(ok, "replica: a log was lost by a node without one")
+	assert.That(ok, "replica: lost log reported by a node that is not a follower")
 	f.epoch, f.durable, f.lost, f.holds, f.endThen, f.caughtUp, f.logStart = process, -1, true, false, -1, longAgo, 0
 	r.propose(n, now, out)
 	r.check()
@@ -319,14 +319,14 @@ func (r *Replica) checkReign() {
 	if r.reign == nil {
 		return
 	}
-	assert.That(r.role == leading, "replica: a reign without a leader")
+	assert.That(r.role == leading, "replica: leader state does not match the role")
 	members := 1
 	for i := range r.reign.followers {
 		f := &r.reign.followers[i]
-		assert.That(f.durable <= r.shown, "replica: a follower has more than its leader")
+		assert.That(f.durable <= r.shown, "replica: follower is ahead of the leader")
 		if f.inSync {
 			members++
 		}
 	}
-	assert.That(members == r.reign.isr, "replica: the ISR is not what it is said to be")
+	assert.That(members == r.reign.isr, "replica: follower state does not match the ISR")
 }

@@ -1,16 +1,14 @@
-// Package replica decides for one replica of one partition: which offsets
-// records get, what is on disk, what counts as committed, who is in sync, and
-// what a follower must drop to agree with its leader. It is a pure state
-// machine. It does no I/O, has no clock and calls nobody: every method takes
-// plain values and leaves what must be done in an Out.
+// Package replica is the replication state machine of one partition replica. It
+// assigns offsets, tracks the synced offset, the high watermark and the ISR,
+// and decides where a follower truncates. It does no I/O and reads no clock:
+// methods take values and add the resulting actions to an Out.
 //
-// What the replica of a leader does is in reign.go and isr.go, that of a
-// follower in follower.go, and how both find out where logs diverge in
-// epochs.go.
+// Leader state is in reign.go and isr.go, follower state in follower.go, and
+// divergence detection in epochs.go.
 //
 // Sources: KIP-101, KIP-279, KIP-320 and KIP-595 (leader epochs and
-// truncation), KIP-497 and KIP-903 (changes of the ISR), KIP-966 (a high
-// watermark that stands still below the minimum), KIP-98 (acks of duplicates).
+// truncation), KIP-497 and KIP-903 (ISR changes), KIP-966 (the high watermark
+// does not advance below min ISR), KIP-98 (acknowledging duplicates).
 package replica
 
 import (
@@ -267,9 +265,9 @@ func (r *Replica) ReviewAt(n *Node) clock.Instant {
 
 func (r *Replica) check() {
 	assert.That(r.logStart <= r.highWatermark, "replica: high watermark below log start")
-	assert.That(r.highWatermark <= r.written, "replica: high watermark above what is on disk")
-	assert.That(r.written <= r.shown, "replica: more on disk than followers may have")
-	assert.That(r.shown <= r.logEnd, "replica: followers may have more than was assigned")
+	assert.That(r.highWatermark <= r.written, "replica: high watermark above the synced offset")
+	assert.That(r.written <= r.shown, "replica: synced offset above the offset visible to followers")
+	assert.That(r.shown <= r.logEnd, "replica: offset visible to followers above the log end offset")
 	if !assert.Slow {
 		return
 	}
@@ -283,12 +281,12 @@ func (r *Replica) check() {
 	assert.That(at == r.logEnd, "replica: appends in flight do not reach the log end")
 	local := 0
 	for i, w := range r.waiting {
-		assert.That(i == 0 || r.waiting[i-1].next() <= w.next(), "replica: promises out of order")
+		assert.That(i == 0 || r.waiting[i-1].next() <= w.next(), "replica: pending produces out of order")
 		if w.local {
 			local++
 		}
 	}
-	assert.That(local == r.local, "replica: promises miscounted")
+	assert.That(local == r.local, "replica: pending produces miscounted")
 	for i := 1; i < len(r.epochs); i++ {
 		assert.That(r.epochs[i-1].Epoch < r.epochs[i].Epoch && r.epochs[i-1].Start <= r.epochs[i].Start, "replica: epochs out of order")
 	}

@@ -241,11 +241,11 @@ func TestWhatIsShownIsNotRefused(t *testing.T) {
 		f(r, &out)
 	}
 	refused := errors.New("disk full")
-	fails("replica: an append was refused that was shown", func(r *Replica, out *Out) {
+	fails("replica: rejected append was already visible to followers", func(r *Replica, out *Out) {
 		r.Show(1)
 		r.Rejected(refused, 0, out)
 	})
-	fails("replica: an append is shown that is not in flight, or will be refused", func(r *Replica, out *Out) {
+	fails("replica: append visible to followers is not in flight or will be rejected", func(r *Replica, out *Out) {
 		r.Rejected(refused, 0, out)
 		r.Show(2)
 	})

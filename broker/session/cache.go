@@ -45,9 +45,9 @@ func (c Config) Validate() error {
 	case c.Slots < 0:
 		return fmt.Errorf("max.incremental.fetch.session.cache.slots %d, want at least 0", c.Slots)
 	case c.Weight < 0:
-		return fmt.Errorf("weight of fetch sessions %d, want at least 0", c.Weight)
+		return fmt.Errorf("fetch session cache capacity %d, want at least 0", c.Weight)
 	case c.EvictAfter < 0:
-		return fmt.Errorf("eviction of fetch sessions after %v, want at least 0", c.EvictAfter)
+		return fmt.Errorf("fetch session eviction time %v, want at least 0", c.EvictAfter)
 	}
 	return nil
 }
@@ -200,7 +200,7 @@ func (c *Cache) next(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Ins
 	for c.weight > c.cfg.Weight {
 		if !c.evict(rank{peer != noPeer, s.size, 0}, now, out) {
 			c.end(s, out)
-			return nil, fmt.Errorf("%w: it has become too large", wire.ErrFetchSessionNotFound)
+			return nil, fmt.Errorf("%w: session exceeds the cache capacity", wire.ErrFetchSessionNotFound)
 		}
 	}
 	if s.isolation != req.IsolationLevel || s.rack != req.Rack {
@@ -304,7 +304,7 @@ func (c *Cache) Close(s *Session, out *Out) {
 
 // end takes a session out of the cache.
 func (c *Cache) end(s *Session, out *Out) {
-	assert.That(c.sessions[s.id] == s, "session: one ended that is not in the cache")
+	assert.That(c.sessions[s.id] == s, "session: closed session is not in the cache")
 	c.stats.Sessions--
 	c.stats.Partitions -= s.size
 	c.weight -= s.held

@@ -86,7 +86,7 @@ func (e *Entry) News(highWatermark, logStart record.Offset) bool {
 // an error. An entry with records goes to the end of the queue, to be looked at
 // again when all others had their turn.
 func (e *Entry) Tell(highWatermark, logStart record.Offset, records bool) {
-	assert.That(e.ready, "session: an answer has an entry that was not ready")
+	assert.That(e.ready, "session: response includes an entry that is not ready")
 	e.told.highWatermark, e.told.logStart = highWatermark, logStart
 	if records {
 		e.session.ready.remove(e)
@@ -118,7 +118,7 @@ func (w *Watch) Empty() bool { return w.first == nil }
 
 // Add makes w tell e its news.
 func (w *Watch) Add(e *Entry) {
-	assert.That(e.watch == nil && e.session != nil, "session: an entry that cannot be watched")
+	assert.That(e.watch == nil && e.session != nil, "session: entry is already watched or has no session")
 	e.watch, e.before, e.after = w, w.last, nil
 	if w.last == nil {
 		w.first = e

@@ -1,18 +1,16 @@
-// Package session keeps the incremental fetch sessions (KIP-227) of the clients
-// and followers that fetch from this node. A fetcher names its partitions once;
-// from then on its requests name what changed, and the answers only what is new.
+// Package session caches the incremental fetch sessions of consumers and
+// followers. After the first full request, requests and responses list only the
+// partitions that changed.
 //
-// What Kafka leaves at O(partitions) per fetch is O(changed) here: a Session has
-// a queue of the entries that may have something to tell, and an Entry gets into
-// it when its fetcher asks for something else or when its partition, through a
-// Watch, says that it changed. An idle partition costs nothing, however many
-// fetches pass. The queue is also what makes fetches fair: an entry whose records
-// were sent goes behind those that wait for their turn.
+// A fetch costs O(changed partitions), where Kafka's costs O(partitions). Each
+// Session has a ready queue. An Entry joins it when its fetch parameters change
+// or when its partition signals a change through a Watch. The queue also
+// provides fairness: an entry that returned records moves to the back.
 //
-// A fetch without a session has a Session as well, which is in no cache and ends
-// with the fetch, so that there is one way to wait for data.
+// A sessionless fetch uses a temporary, uncached Session, so that all fetches
+// wait for data in the same way.
 //
-// Sources: KIP-227, KIP-516 (sessions of topic ids).
+// Sources: KIP-227 (sessions), KIP-516 (topic ids).
 package session
 
 import (
@@ -111,7 +109,7 @@ func (s *Session) Entries() iter.Seq[*Entry] {
 
 // Settle takes an entry out of the queue: what it has to tell was told.
 func (s *Session) Settle(e *Entry) {
-	assert.That(e.session == s && e.ready, "session: an entry settled that was not ready")
+	assert.That(e.session == s && e.ready, "session: settled entry was not ready")
 	s.ready.remove(e)
 	s.settled.push(e)
 	e.ready = false

@@ -37,7 +37,7 @@ func TestAHuntGoesOnWhereTheLastWasCutShort(t *testing.T) {
 
 func TestAMutantThatOnlyAnAssertionSeesIsNotSeenFromOutside(t *testing.T) {
 	h := hunt{fates: []fate{{Mutant: mutate.Mutant{File: "broker/replica/isr.go"}}}}
-	h.note(&probe{Mutant: 1, Seed: 1, Assertion: "replica: high watermark above what is on disk"})
+	h.note(&probe{Mutant: 1, Seed: 1, Assertion: "replica: high watermark above the synced offset"})
 	h.note(&probe{Mutant: 1, Seed: 2, Check: "no panic"})
 	var sum tally
 	if sum.count(&h.fates[0], true); sum != (tally{all: 1, reached: 1, tried: 1, inside: 1}) {

@@ -13,7 +13,7 @@ func TestAFailureThatNamesNoPartitionIsShownWhereItCameAbout(t *testing.T) {
 	c.film.Jobs = []Job{{Partitions: []int{c.Partition("log-2")}}}
 	for told, want := range map[Cause]string{1: "log-1", -1: "log-2", 0: f.Partitions[0]} {
 		c.last = told
-		if c.End("violation", "assertion", "producer: batch below one that was added before"); f.Partitions[f.Verdict.Partition] != want {
+		if c.End("violation", "assertion", "producer: batches added out of offset order"); f.Partitions[f.Verdict.Partition] != want {
 			t.Errorf("told %d: %+v", told, f.Verdict)
 		}
 	}

@@ -1,7 +1,7 @@
-// Package assert checks what can only be false if pawl is wrong. A failed
-// check stops the node: a broker that no longer understands its own state must
-// not acknowledge anything. Bad input, a full disk and a dead peer are not for
-// assert; they are errors.
+// Package assert checks internal invariants. A failed assertion stops the node,
+// because a broker with inconsistent state must not acknowledge writes. Invalid
+// input, a full disk and an unreachable peer are errors, not assertion
+// failures.
 package assert
 
 // A Failure is what a failed check panics with.

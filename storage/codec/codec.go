@@ -1,11 +1,10 @@
-// Package codec compresses and decompresses record batches, and makes the
-// checks of a produced batch that need to see its records.
+// Package codec compresses and decompresses record batches, and validates the
+// records inside a produced batch.
 //
-// Decompression is bounded: whatever the input, it holds no more than about
-// twice maxBytes, and that only while a buffer grows, beside what a decoder
-// always has (an lz4 frame with blocks of 4 MiB needs one of them). What an input
-// says of its size is believed up to 64 times the input; beyond, memory is taken
-// as the output comes.
+// Decompression uses at most about twice maxBytes, and that only while a buffer
+// grows, plus the decoder's own memory (one block of up to 4 MiB for lz4). A
+// declared decompressed size is preallocated up to 64 times the input size;
+// beyond that the buffer grows with the output.
 package codec
 
 import (

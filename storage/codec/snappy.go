@@ -54,12 +54,12 @@ func eachChunk[T any](src []byte, sum T, step func(T, []byte) (T, error)) (T, er
 			continue
 		}
 		if len(src) < 4 {
-			return sum, corrupt(Snappy, "chunk length cut short")
+			return sum, corrupt(Snappy, "truncated chunk length")
 		}
 		n := binary.BigEndian.Uint32(src)
 		src = src[4:]
 		if uint64(n) > uint64(len(src)) {
-			return sum, corrupt(Snappy, "chunk longer than what is left")
+			return sum, corrupt(Snappy, "chunk length exceeds the remaining input")
 		}
 		var err error
 		if sum, err = step(sum, src[:n]); err != nil {
@@ -77,7 +77,7 @@ func blockSize(block []byte, maxBytes int) (int, error) {
 	case err != nil:
 		return 0, corrupt(Snappy, err)
 	case n > snappyRatio*len(block):
-		return 0, corrupt(Snappy, "block cannot become as long as it says")
+		return 0, corrupt(Snappy, "declared decompressed length is impossible for the block size")
 	case n > maxBytes:
 		return 0, tooLarge(maxBytes)
 	}

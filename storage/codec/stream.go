@@ -37,7 +37,7 @@ func (w *writer[E]) finish(errs ...error) []byte {
 }
 
 func mustWrite(err error) {
-	assert.That(err == nil, "codec: an encoder failed on memory, or was given a bad option")
+	assert.That(err == nil, "codec: in-memory encoder failed or has an invalid option")
 }
 
 const (

@@ -1,6 +1,6 @@
-// Package job is the contract between the event loop and the disk: plain
-// values in, plain values out. The loop builds a Job, a host runs it somewhere
-// else, and the Result comes back as an event.
+// Package job defines the interface between the event loop and the disk. The
+// loop builds a Job, the host runs it off the loop, and the Result returns as
+// an event. Both are plain values.
 package job
 
 import (

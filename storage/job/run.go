@@ -218,7 +218,7 @@ func (j Lookup) run() (storage.TimestampOffset, error) {
 // directory would write over each other.
 func (h *Holder) open(now record.Timestamp) (*storage.Recovered, error) {
 	if h.store.Load() != nil {
-		return nil, errors.New("store is open already")
+		return nil, errors.New("store is already open")
 	}
 	st, recovered, err := storage.Open(h.fs, h.cfg)
 	if err != nil {

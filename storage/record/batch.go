@@ -54,7 +54,7 @@ var (
 	// ErrCorrupt says the bytes are not a whole, intact record batch.
 	ErrCorrupt = errors.New("corrupt record batch")
 	// ErrShort says the buffer ends inside a batch that may be good.
-	ErrShort = fmt.Errorf("%w: cut short", ErrCorrupt)
+	ErrShort = fmt.Errorf("%w: truncated", ErrCorrupt)
 	// ErrMagic says the batch is of a format that pawl does not store.
 	ErrMagic = errors.New("unsupported message format")
 )
@@ -207,7 +207,7 @@ func Cut(buf []byte) (b Batch, rest []byte, err error) {
 		return nil, buf, fmt.Errorf("%w: magic %d", ErrMagic, m)
 	}
 	if got := crc32.Checksum(b[attributesAt:], castagnoli); got != b.CRC() {
-		return nil, buf, fmt.Errorf("%w: crc %#08x, header says %#08x", ErrCorrupt, got, b.CRC())
+		return nil, buf, fmt.Errorf("%w: crc %#08x, header has %#08x", ErrCorrupt, got, b.CRC())
 	}
 	if b.LastOffsetDelta() < 0 {
 		return nil, buf, fmt.Errorf("%w: last offset delta %d", ErrCorrupt, b.LastOffsetDelta())

@@ -118,7 +118,7 @@ func next(p []byte, r *Record) (rest []byte, flaw string) {
 	}
 	size, n := signed32(u, n)
 	if n == 0 || size < 0 || int(size) > len(p)-n {
-		return nil, "length too big or does not fit what is left"
+		return nil, "length is too large or exceeds the remaining bytes"
 	}
 	p, rest = p[n:n+int(size)], p[n+int(size):]
 	if len(p) == 0 {
@@ -130,22 +130,22 @@ func next(p []byte, r *Record) (rest []byte, flaw string) {
 		u, n = longUvarint(p)
 	}
 	if r.TimestampDelta, n = signed64(u, n); n == 0 {
-		return nil, "timestamp delta cut short or too big"
+		return nil, "timestamp delta is truncated or too large"
 	}
 	p = p[n:]
 	if u, n = oneByte(p); n == 0 {
 		u, n = longUvarint(p)
 	}
 	if r.OffsetDelta, n = signed32(u, n); n == 0 {
-		return nil, "offset delta cut short or too big"
+		return nil, "offset delta is truncated or too large"
 	}
 	p = p[n:]
 	if r.Key, n = field(p); n == 0 {
-		return nil, "key does not fit the record"
+		return nil, "key exceeds the record length"
 	}
 	p = p[n:]
 	if r.Value, n = field(p); n == 0 {
-		return nil, "value does not fit the record"
+		return nil, "value exceeds the record length"
 	}
 	p = p[n:]
 	if len(p) == 1 && p[0] == 0 {
@@ -153,7 +153,7 @@ func next(p []byte, r *Record) (rest []byte, flaw string) {
 		return rest, ""
 	}
 	if r.HeaderCount, n = Varint(p); n == 0 || r.HeaderCount < 0 {
-		return nil, "header count cut short, negative or too big"
+		return nil, "header count is truncated, negative or too large"
 	}
 	r.RawHeaders = p[n:]
 	return rest, headerFlaw(r.RawHeaders, r.HeaderCount)
@@ -163,16 +163,16 @@ func headerFlaw(p []byte, count int32) string {
 	for range count {
 		key, n := field(p)
 		if n == 0 || key == nil {
-			return "header key null or does not fit the record"
+			return "header key is null or exceeds the record length"
 		}
 		p = p[n:]
 		if _, n = field(p); n == 0 {
-			return "header value does not fit the record"
+			return "header value exceeds the record length"
 		}
 		p = p[n:]
 	}
 	if len(p) > 0 {
-		return "bytes after the last header"
+		return "trailing bytes after the last header"
 	}
 	return ""
 }
