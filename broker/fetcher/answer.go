@@ -131,8 +131,7 @@ func (k *link) answer(f *Fetcher, p *wire.FetchedPartition, now clock.Instant, o
 		f.retries.Add(k.retryAt, k)
 	case moved:
 		k.failures, k.held = 0, true
-		k.leader.order.remove(k)
-		k.leader.order.push(k)
+		k.leader.order.MoveToBack(&k.position)
 	default:
 		k.failures = 0
 	}

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/list"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -23,8 +24,8 @@ const (
 type leader struct {
 	node     metadata.NodeID
 	links    map[storage.LogID]*link
-	order    order
-	dirty    []*link // oldest first
+	order    list.List[link] // the order of partitions in a full Fetch
+	dirty    []*link         // oldest first
 	active   int
 	followed int
 
@@ -48,7 +49,7 @@ func (l *leader) follow(log storage.LogID) *link {
 	case k == nil:
 		k = &link{leader: l, log: log}
 		l.links[log] = k
-		l.order.push(k)
+		l.order.PushBack(k, &k.position)
 	case !k.gone:
 		return k
 	}
@@ -67,7 +68,7 @@ func (l *leader) leave(k *link) {
 func (l *leader) drop(k *link) {
 	assert.That(k.gone && l.links[k.log] == k, "fetcher: dropped a partition that is in use")
 	delete(l.links, k.log)
-	l.order.remove(k)
+	l.order.Remove(&k.position)
 }
 
 // done reports whether nothing is followed and nothing is to be cleaned up.
@@ -147,8 +148,8 @@ func (l *leader) closed() {
 
 // nameAll names every partition that is to be fetched.
 func (l *leader) nameAll(n *naming) {
-	for k := l.order.first; k != nil; {
-		next := k.next
+	for k := l.order.Front(); k != nil; {
+		next := k.position.Next()
 		k.dirty, k.missed, k.inTold = false, false, k.active()
 		switch {
 		case k.gone:

@@ -2,6 +2,7 @@ package fetcher
 
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/list"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -45,7 +46,7 @@ type link struct {
 	dirty    bool
 	answered uint64 // by which answer last
 
-	prev, next *link // in the leader's order
+	position list.Link[link] // in the leader's order
 }
 
 // active reports whether the partition is to be fetched.
@@ -80,32 +81,4 @@ func (k *link) changed(f *Fetcher, now clock.Instant) {
 	if k.active() && l.inFlight != 0 && l.nudgeAt == 0 {
 		l.nudgeAt = now.Add(f.cfg.NudgeAfter)
 	}
-}
-
-// order is a leader's links, in the order in which a full Fetch names them. The
-// zero value is empty.
-type order struct{ first, last *link }
-
-func (o *order) push(k *link) {
-	k.prev, k.next = o.last, nil
-	if o.last == nil {
-		o.first = k
-	} else {
-		o.last.next = k
-	}
-	o.last = k
-}
-
-func (o *order) remove(k *link) {
-	if k.prev == nil {
-		o.first = k.next
-	} else {
-		k.prev.next = k.next
-	}
-	if k.next == nil {
-		o.last = k.prev
-	} else {
-		k.next.prev = k.prev
-	}
-	k.prev, k.next = nil, nil
 }

@@ -457,7 +457,7 @@ func (w *world) agree() error {
 // check panics unless what is counted is what there is.
 func (l *leader) check() {
 	n, followed, active := 0, 0, 0
-	for k := l.order.first; k != nil; k = k.next {
+	for k := l.order.Front(); k != nil; k = k.position.Next() {
 		n++
 		if !k.gone {
 			followed++

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/list"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -85,8 +86,7 @@ type Cache struct {
 	rng      *rand.Rand
 	sessions map[int32]*Session
 	weight   int
-	oldest   *Session
-	newest   *Session
+	lru      list.List[Session]      // least recently used first
 	byAny    *btree.BTreeG[*Session] // that any session may evict
 	byPeers  *btree.BTreeG[*Session] // that privileged sessions may evict
 	stats    Stats
@@ -171,7 +171,7 @@ func (c *Cache) create(s *Session, req *kmsg.FetchRequest, now clock.Instant) {
 	}
 	s.epoch, s.created, s.topics = firstEpoch, now, make(map[topicKey]*Topic)
 	c.sessions[s.id] = s
-	c.link(s)
+	c.lru.PushBack(s, &s.lruLink)
 	c.stats.Sessions++
 	c.update(s, req)
 	c.use(s, now)
@@ -309,7 +309,7 @@ func (c *Cache) end(s *Session, out *Out) {
 	c.stats.Partitions -= s.size
 	c.weight -= s.held
 	c.unrank(s)
-	c.unlink(s)
+	c.lru.Remove(&s.lruLink)
 	delete(c.sessions, s.id)
 	s.end()
 	out.Ended = append(out.Ended, s)

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"github.com/pawlbroker/pawl/broker/internal/list"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -54,15 +55,14 @@ type Entry struct {
 	// entry while the fetch waits.
 	Found int64
 
-	session    *Session // nil once it is out of it
-	topic      *Topic
-	prev, next *Entry // in the session's ready or settled
-	watch      *Watch
-	before     *Entry // in watch
-	after      *Entry
-	told       told
-	index      int32
-	ready      bool
+	session   *Session // nil once it is out of it
+	topic     *Topic
+	queueLink list.Link[Entry] // in the session's ready or settled
+	watch     *Watch
+	watchLink list.Link[Entry]
+	told      told
+	index     int32
+	ready     bool
 }
 
 // Topic is the topic of the partition.
@@ -89,8 +89,7 @@ func (e *Entry) Tell(highWatermark, logStart record.Offset, records bool) {
 	assert.That(e.ready, "session: response includes an entry that is not ready")
 	e.told.highWatermark, e.told.logStart = highWatermark, logStart
 	if records {
-		e.session.ready.remove(e)
-		e.session.ready.push(e)
+		e.session.ready.MoveToBack(&e.queueLink)
 	}
 }
 
@@ -111,46 +110,30 @@ func (e *Entry) ask(a Ask) {
 
 // Watch is the entries that are about one partition, which holds it. The zero
 // value is empty.
-type Watch struct{ first, last *Entry }
+type Watch struct{ entries list.List[Entry] }
 
 // Empty reports whether nobody fetches the partition.
-func (w *Watch) Empty() bool { return w.first == nil }
+func (w *Watch) Empty() bool { return w.entries.Front() == nil }
 
 // Add makes w tell e its news.
 func (w *Watch) Add(e *Entry) {
 	assert.That(e.watch == nil && e.session != nil, "session: entry is already watched or has no session")
-	e.watch, e.before, e.after = w, w.last, nil
-	if w.last == nil {
-		w.first = e
-	} else {
-		w.last.after = e
-	}
-	w.last = e
+	e.watch = w
+	w.entries.PushBack(e, &e.watchLink)
 }
 
 func (e *Entry) unwatch() {
-	w := e.watch
-	if w == nil {
-		return
+	if e.watch != nil {
+		e.watch.entries.Remove(&e.watchLink)
+		e.watch = nil
 	}
-	if e.before == nil {
-		w.first = e.after
-	} else {
-		e.before.after = e.after
-	}
-	if e.after == nil {
-		w.last = e.before
-	} else {
-		e.after.before = e.before
-	}
-	e.watch, e.before, e.after = nil, nil, nil
 }
 
 // News says that the partition changed: its entries get into their sessions'
 // queues, and those whose fetch waits are appended to woken. What was appended to
 // the log and is not committed is news for followers only.
 func (w *Watch) News(followersOnly bool, woken []*Entry) []*Entry {
-	for e := w.first; e != nil; e = e.after {
+	for e := w.entries.Front(); e != nil; e = e.watchLink.Next() {
 		s := e.session
 		if followersOnly && s.peer == noPeer {
 			continue
@@ -165,7 +148,7 @@ func (w *Watch) News(followersOnly bool, woken []*Entry) []*Entry {
 
 // Clear lets go of all entries: the partition is none any more.
 func (w *Watch) Clear() {
-	for w.first != nil {
-		w.first.unwatch()
+	for w.entries.Front() != nil {
+		w.entries.Front().unwatch()
 	}
 }

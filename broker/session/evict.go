@@ -47,7 +47,7 @@ func (c *Cache) admit(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.In
 // evict ends one session for another one's sake. It reports whether there was
 // one.
 func (c *Cache) evict(r rank, now clock.Instant, out *Out) bool {
-	victim := c.oldest
+	victim := c.lru.Front()
 	if victim == nil {
 		return false
 	}
@@ -69,8 +69,7 @@ func (c *Cache) evict(r rank, now clock.Instant, out *Out) bool {
 
 // use says that a session is used now.
 func (c *Cache) use(s *Session, now clock.Instant) {
-	c.unlink(s)
-	c.link(s)
+	c.lru.MoveToBack(&s.lruLink)
 	s.used = now
 	if r := (rank{s.peer != noPeer, s.size, s.id}); r != s.rank {
 		c.unrank(s)
@@ -96,30 +95,4 @@ func (c *Cache) unrank(s *Session) {
 		c.byPeers.Delete(s)
 	}
 	s.anyMay, s.peersMay = false, false
-}
-
-// link makes a session the newest.
-func (c *Cache) link(s *Session) {
-	s.older, s.newer = c.newest, nil
-	if c.newest == nil {
-		c.oldest = s
-	} else {
-		c.newest.newer = s
-	}
-	c.newest = s
-}
-
-// unlink takes a session out of the list by age.
-func (c *Cache) unlink(s *Session) {
-	if s.older == nil {
-		c.oldest = s.newer
-	} else {
-		s.older.newer = s.newer
-	}
-	if s.newer == nil {
-		c.newest = s.older
-	} else {
-		s.newer.older = s.older
-	}
-	s.older, s.newer = nil, nil
 }

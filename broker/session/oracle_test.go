@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/list"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -323,16 +324,16 @@ func (m *machine) Check(t *rapid.T) {
 // check panics unless the session's lists are what they ought to be.
 func (s *Session) check() {
 	n, room := 0, int64(0)
-	for _, l := range []*list{&s.ready, &s.settled} {
+	for _, l := range []*list.List[Entry]{&s.ready, &s.settled} {
 		var last *Entry
-		for e := l.first; e != nil; e = e.next {
-			assert.That(e.session == s && e.prev == last && e.ready == (l == &s.ready), "session: an entry is not where it is")
+		for e := l.Front(); e != nil; e = e.queueLink.Next() {
+			assert.That(e.session == s && e.ready == (l == &s.ready), "session: an entry is not where it is")
 			assert.That(s.topics == nil || e.topic.entries[e.index] == e, "session: an entry that is not found")
 			last = e
 			n++
 			room += e.room()
 		}
-		assert.That(l.last == last, "session: a list ends elsewhere")
+		assert.That(l.Back() == last, "session: a list ends elsewhere")
 	}
 	assert.That(n == s.size && room == s.room, "session: size is not the size")
 }

@@ -17,6 +17,7 @@ import (
 	"iter"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/list"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
@@ -47,8 +48,8 @@ type Session struct {
 	rack      string
 
 	topics  map[topicKey]*Topic
-	ready   list // may have something to tell, in the order of their turns
-	settled list // have not
+	ready   list.List[Entry] // may have something to tell, in the order of their turns
+	settled list.List[Entry] // have not
 	size    int
 	room    int64 // that the entries have for records, together
 	names   int   // weight of the topics
@@ -59,8 +60,7 @@ type Session struct {
 	rank     rank // under which it is evicted, as of used
 	anyMay   bool // it is in the cache's byAny
 	peersMay bool // and in byPeers
-	older    *Session
-	newer    *Session
+	lruLink  list.Link[Session]
 }
 
 // ID is the session's id; 0 if it is in no cache, or not any more.
@@ -83,9 +83,9 @@ func (s *Session) Wait(waits bool) { s.waits = waits }
 // their turns. Settle and Tell may be called on the way, of the present entry.
 func (s *Session) Ready() iter.Seq[*Entry] {
 	return func(yield func(*Entry) bool) {
-		last := s.ready.last
-		for e := s.ready.first; e != nil; {
-			next := e.next
+		last := s.ready.Back()
+		for e := s.ready.Front(); e != nil; {
+			next := e.queueLink.Next()
 			if !yield(e) || e == last {
 				return
 			}
@@ -97,8 +97,8 @@ func (s *Session) Ready() iter.Seq[*Entry] {
 // Entries goes over all entries, the ready ones first. It is for looking at them.
 func (s *Session) Entries() iter.Seq[*Entry] {
 	return func(yield func(*Entry) bool) {
-		for _, l := range []*list{&s.ready, &s.settled} {
-			for e := l.first; e != nil; e = e.next {
+		for _, l := range []*list.List[Entry]{&s.ready, &s.settled} {
+			for e := l.Front(); e != nil; e = e.queueLink.Next() {
 				if !yield(e) {
 					return
 				}
@@ -110,8 +110,8 @@ func (s *Session) Entries() iter.Seq[*Entry] {
 // Settle takes an entry out of the queue: what it has to tell was told.
 func (s *Session) Settle(e *Entry) {
 	assert.That(e.session == s && e.ready, "session: settled entry was not ready")
-	s.ready.remove(e)
-	s.settled.push(e)
+	s.ready.Remove(&e.queueLink)
+	s.settled.PushBack(e, &e.queueLink)
 	e.ready = false
 }
 
@@ -120,15 +120,15 @@ func (s *Session) wake(e *Entry) {
 	if e.ready {
 		return
 	}
-	s.settled.remove(e)
-	s.ready.push(e)
+	s.settled.Remove(&e.queueLink)
+	s.ready.PushBack(e, &e.queueLink)
 	e.ready = true
 }
 
 // wakeAll puts every entry into the queue.
 func (s *Session) wakeAll() {
-	for s.settled.first != nil {
-		s.wake(s.settled.first)
+	for s.settled.Front() != nil {
+		s.wake(s.settled.Front())
 	}
 }
 
@@ -136,7 +136,7 @@ func (s *Session) wakeAll() {
 func (s *Session) add(e *Entry, topic *Topic, index int32, ask Ask) {
 	*e = Entry{session: s, topic: topic, index: index, Ask: ask, ready: true}
 	e.told.nothing()
-	s.ready.push(e)
+	s.ready.PushBack(e, &e.queueLink)
 	s.size++
 	s.room += ask.room()
 }
@@ -144,9 +144,9 @@ func (s *Session) add(e *Entry, topic *Topic, index int32, ask Ask) {
 // remove takes an entry out of the session.
 func (s *Session) remove(e *Entry) {
 	if e.ready {
-		s.ready.remove(e)
+		s.ready.Remove(&e.queueLink)
 	} else {
-		s.settled.remove(e)
+		s.settled.Remove(&e.queueLink)
 	}
 	e.unwatch()
 	e.session = nil
@@ -156,37 +156,10 @@ func (s *Session) remove(e *Entry) {
 
 // end makes a session one that is in no cache, and empties it.
 func (s *Session) end() {
-	for _, l := range []*list{&s.ready, &s.settled} {
-		for l.first != nil {
-			s.remove(l.first)
+	for _, l := range []*list.List[Entry]{&s.ready, &s.settled} {
+		for l.Front() != nil {
+			s.remove(l.Front())
 		}
 	}
 	s.id, s.topics, s.waits = 0, nil, false
-}
-
-// list is a queue of entries. The zero value is empty.
-type list struct{ first, last *Entry }
-
-func (l *list) push(e *Entry) {
-	e.prev, e.next = l.last, nil
-	if l.last == nil {
-		l.first = e
-	} else {
-		l.last.next = e
-	}
-	l.last = e
-}
-
-func (l *list) remove(e *Entry) {
-	if e.prev == nil {
-		l.first = e.next
-	} else {
-		e.prev.next = e.next
-	}
-	if e.next == nil {
-		l.last = e.prev
-	} else {
-		e.next.prev = e.prev
-	}
-	e.prev, e.next = nil, nil
 }
