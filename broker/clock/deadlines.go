@@ -1,10 +1,13 @@
 package clock
 
-// Deadlines is a heap of things that are due. The zero value is empty. Things
-// due at one instant come out in the order they went in.
+// arity is the number of children of a heap node. Four halves the depth of a binary heap.
+const arity = 4
+
+// Deadlines is a priority queue of values by due time. Values due at the same
+// instant leave in insertion order. The zero value is empty.
 //
-// There is no removal: whoever finds that a thing which came out no longer
-// matters ignores it. That is cheaper than keeping positions.
+// There is no removal: callers ignore stale values, which is cheaper than
+// tracking their positions.
 type Deadlines[T any] struct {
 	heap []due[T]
 	seq  uint64
@@ -16,9 +19,9 @@ type due[T any] struct {
 	what T
 }
 
-func (d due[T]) before(e due[T]) bool { return d.at < e.at || d.at == e.at && d.seq < e.seq }
+func (d *due[T]) before(e *due[T]) bool { return d.at < e.at || d.at == e.at && d.seq < e.seq }
 
-// Next is when the first thing is due, or Never.
+// Next returns the earliest due time, or Never.
 func (d *Deadlines[T]) Next() Instant {
 	if len(d.heap) == 0 {
 		return Never
@@ -26,7 +29,7 @@ func (d *Deadlines[T]) Next() Instant {
 	return d.heap[0].at
 }
 
-// Len is how many things are in the heap.
+// Len returns the number of values.
 func (d *Deadlines[T]) Len() int { return len(d.heap) }
 
 // Add makes what due at the given instant. It costs O(log n).
@@ -34,37 +37,41 @@ func (d *Deadlines[T]) Add(at Instant, what T) {
 	d.seq++
 	d.heap = append(d.heap, due[T]{at, d.seq, what})
 	i := len(d.heap) - 1
+	moved := d.heap[i]
 	for i > 0 {
-		parent := (i - 1) / 2
-		if !d.heap[i].before(d.heap[parent]) {
+		parent := (i - 1) / arity
+		if !moved.before(&d.heap[parent]) {
 			break
 		}
-		d.heap[i], d.heap[parent] = d.heap[parent], d.heap[i]
+		d.heap[i] = d.heap[parent]
 		i = parent
 	}
+	d.heap[i] = moved
 }
 
-// Due takes out the first thing that is due at now, if there is one.
+// Due removes and returns the earliest value if it is due at now.
 func (d *Deadlines[T]) Due(now Instant) (what T, ok bool) {
 	if d.Next() > now || len(d.heap) == 0 {
 		return what, false
 	}
 	what = d.heap[0].what
-	last := len(d.heap) - 1
-	d.heap[0] = d.heap[last]
-	d.heap[last] = due[T]{}
-	d.heap = d.heap[:last]
-	for i := 0; ; {
-		least := i
-		for child := 2*i + 1; child <= 2*i+2 && child < last; child++ {
-			if d.heap[child].before(d.heap[least]) {
-				least = child
+	heap, last := d.heap, len(d.heap)-1
+	moved := &heap[last]
+	i := 0
+	for child := 1; child < last; child = arity*i + 1 {
+		for c, end := child+1, min(child+arity, last); c < end; c++ {
+			if heap[c].before(&heap[child]) {
+				child = c
 			}
 		}
-		if least == i {
-			return what, true
+		if !heap[child].before(moved) {
+			break
 		}
-		d.heap[i], d.heap[least] = d.heap[least], d.heap[i]
-		i = least
+		heap[i] = heap[child]
+		i = child
 	}
+	heap[i] = *moved
+	*moved = due[T]{}
+	d.heap = heap[:last]
+	return what, true
 }

@@ -24,24 +24,16 @@ type Kernel struct {
 	Trace Trace
 
 	now    clock.Instant
-	seq    uint64
-	heap   []happening
+	queue  clock.Deadlines[event]
 	events int64
 	seed   uint64
 }
 
-// happening is due at a time; ties go in the order they were scheduled. Plain
-// fields in place of a closure: the queue is a good part of an event's cost.
-type happening struct {
-	at   clock.Instant
-	seq  uint64
+// event is a scheduled call of a Handler. Plain fields avoid allocating a closure.
+type event struct {
 	to   Handler
 	arg  uint64
 	what What
-}
-
-func (h *happening) before(g *happening) bool {
-	return h.at < g.at || h.at == g.at && h.seq < g.seq
 }
 
 // New returns a kernel at instant 0.
@@ -67,35 +59,18 @@ func (k *Kernel) After(d time.Duration, to Handler, what What, arg uint64) {
 
 // At makes something happen at an instant; not before the present.
 func (k *Kernel) At(at clock.Instant, to Handler, what What, arg uint64) {
-	k.seq++
-	k.heap = append(k.heap, happening{max(at, k.now), k.seq, to, arg, what})
-	i := len(k.heap) - 1
-	moved := k.heap[i]
-	for i > 0 {
-		parent := (i - 1) / 4
-		if !moved.before(&k.heap[parent]) {
-			break
-		}
-		k.heap[i] = k.heap[parent]
-		i = parent
-	}
-	k.heap[i] = moved
+	k.queue.Add(max(at, k.now), event{to, arg, what})
 }
 
-// Next is when the next thing happens, or clock.Never.
-func (k *Kernel) Next() clock.Instant {
-	if len(k.heap) == 0 {
-		return clock.Never
-	}
-	return k.heap[0].at
-}
+// Next returns the time of the next event, or clock.Never.
+func (k *Kernel) Next() clock.Instant { return k.queue.Next() }
 
 // Step lets the next thing happen. There must be one.
 func (k *Kernel) Step() {
-	h := k.pop()
-	k.now = h.at
+	k.now = k.queue.Next()
+	e, _ := k.queue.Due(k.now)
 	k.events++
-	h.to.Happen(h.what, h.arg)
+	e.to.Happen(e.what, e.arg)
 }
 
 // Run lets everything happen that is due up to an instant, and makes it now.
@@ -104,34 +79,4 @@ func (k *Kernel) Run(until clock.Instant) {
 		k.Step()
 	}
 	k.now = max(k.now, until)
-}
-
-func (k *Kernel) pop() happening {
-	first := k.heap[0]
-	n := len(k.heap) - 1
-	moved := k.heap[n]
-	k.heap[n] = happening{}
-	k.heap = k.heap[:n]
-	if n == 0 {
-		return first
-	}
-	i := 0
-	for {
-		child := 4*i + 1
-		if child >= n {
-			break
-		}
-		for c, end := child+1, min(child+4, n); c < end; c++ {
-			if k.heap[c].before(&k.heap[child]) {
-				child = c
-			}
-		}
-		if !k.heap[child].before(&moved) {
-			break
-		}
-		k.heap[i] = k.heap[child]
-		i = child
-	}
-	k.heap[i] = moved
-	return first
 }
