@@ -23,7 +23,7 @@ func (r *Registry[H]) Register(key kmsg.Key, handler H) {
 }
 
 // Lookup returns the handler of a request.
-func (r *Registry[H]) Lookup(req kmsg.Request) (H, bool) {
+func (r Registry[H]) Lookup(req kmsg.Request) (H, bool) {
 	h, ok := r.byKey[req.Key()]
 	return h, ok
 }
