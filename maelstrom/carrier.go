@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/maelstrom/mesh"
 )
@@ -37,22 +39,24 @@ const (
 type carrier struct {
 	self   wire.PeerHello
 	others []member
+	start  time.Time // instant zero
 	log    *slog.Logger
 	post   func(...broker.Event)
 	local  *link // the connection of this node's own clients
 
-	mu      sync.Mutex
-	dialAt  time.Time // connections are made from then on
-	mesh    *mesh.Mesh
-	links   []*peerLink // to other brokers
-	remotes map[metadata.NodeID]*remote
-	doors   map[uint64]*door // connections that others opened
-	last    uint64           // the last of them
-	answers []answer         // to be sent by the sender
-	some    sync.Cond        // there are answers, or it is over
-	over    bool
-	stop    chan struct{}
-	workers sync.WaitGroup
+	mu       sync.Mutex
+	dialAt   time.Time // connections are made from then on
+	mesh     *mesh.Mesh
+	links    []*peerLink // to other brokers
+	remotes  map[metadata.NodeID]*remote
+	server   *transport.Server
+	conns    map[uint64]*serverConn // inbound
+	last     uint64                 // the newest connection id
+	writable []*serverConn          // for writeResponses
+	some     sync.Cond              // writable or over has changed
+	over     bool
+	stop     chan struct{}
+	workers  sync.WaitGroup
 }
 
 // localConn is the local link's connection; those of others come after it.
@@ -63,7 +67,8 @@ const localConn = 1
 func newCarrier(c cluster, clusterID string, local *link, send func(to string, f mesh.Frame), log *slog.Logger) *carrier {
 	r := &carrier{
 		self: wire.PeerHello{ClusterID: clusterID, Node: c.self.id, Version: "maelstrom"}, others: c.others(), log: log, local: local,
-		remotes: map[metadata.NodeID]*remote{}, doors: map[uint64]*door{}, last: localConn, stop: make(chan struct{}),
+		remotes: map[metadata.NodeID]*remote{},
+		server:  newServer(), conns: map[uint64]*serverConn{}, start: time.Now(), last: localConn, stop: make(chan struct{}),
 	}
 	r.some.L = &r.mu
 	rand.Read(r.self.Incarnation[:]) // never fails
@@ -77,7 +82,7 @@ func newCarrier(c cluster, clusterID string, local *link, send func(to string, f
 // Open implements host.Peers. The carrier works from then on, until it is closed.
 func (r *carrier) Open(post func(...broker.Event)) {
 	r.post, r.dialAt = post, time.Now().Add(silentStart)
-	r.workers.Go(r.sendAnswers)
+	r.workers.Go(r.writeResponses)
 	r.workers.Go(func() {
 		ticker := time.NewTicker(carrierTick)
 		defer ticker.Stop()
@@ -91,6 +96,8 @@ func (r *carrier) Open(post func(...broker.Event)) {
 		}
 	})
 }
+
+func (r *carrier) now() clock.Instant { return clock.Instant(time.Since(r.start)) }
 
 // receive takes a message between nodes.
 func (r *carrier) receive(from string, f mesh.Frame) {
@@ -109,6 +116,11 @@ func (r *carrier) tick(now time.Time) {
 		return
 	}
 	r.mesh.Tick(now)
+	for _, s := range r.conns {
+		if err := s.state.Expire(r.now()); err != nil {
+			s.Closed(err)
+		}
+	}
 	if now.Before(r.dialAt) {
 		return
 	}

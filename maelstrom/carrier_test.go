@@ -13,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/maelstrom/mesh"
 )
@@ -134,7 +135,7 @@ func (r *carrier) cut(to metadata.NodeID, kind wire.Link) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if l := r.find(to, kind); l != nil && l.conn != nil {
-		l.broken("cut")
+		l.Closed(transport.ErrClosed)
 	}
 }
 

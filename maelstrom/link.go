@@ -12,6 +12,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -89,6 +90,7 @@ func (l *link) request(ctx context.Context, _ metadata.NodeID, req kmsg.Request)
 	case refusal != nil:
 		return decodeResponse(req, int32(seq), *refusal)
 	}
+	decoded.SetContext(wire.RequestContext{Listener: "PLAINTEXT", ClientHost: l.name})
 	l.post(broker.Request{Caller: wire.Caller{Conn: localConn, Seq: seq}, Request: decoded, Host: l.name, Port: clientPort})
 	select {
 	case resp := <-answered:
@@ -118,7 +120,11 @@ func decodeResponse(req kmsg.Request, correlation int32, resp wire.Response) (km
 	if resp.Body == nil {
 		return nil, fmt.Errorf("%w: the connection was closed", errNoAnswer)
 	}
-	frame, err := encode(answer{correlation: correlation, response: resp})
+	var f wire.Frame
+	if err := f.Append(correlation, resp.Body); err != nil {
+		return nil, fmt.Errorf("%w: %w", errNoAnswer, err)
+	}
+	frame, err := transport.Flatten(&f)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoAnswer, err)
 	}

@@ -12,6 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/mesh"
 )
 
+// maxFrame is the largest response from another node, in bytes.
+const maxFrame = 64 << 20
+
 // remote asks another node's broker as a client does.
 type remote struct {
 	c  *carrier
@@ -103,7 +106,7 @@ func (m *remote) down() {
 		m.conn.Close()
 	}
 	m.conn, m.open, m.in = nil, false, nil
-	m.dialAt = time.Now().Add(minBackoff)
+	m.dialAt = time.Now().Add(carrierTick)
 	for correlation, answer := range m.waiting {
 		delete(m.waiting, correlation)
 		close(answer)

@@ -1,16 +1,17 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
-	"io"
-	"math"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -18,289 +19,301 @@ import (
 )
 
 const (
-	maxFrame        = 8 << 20
-	maxDecompressed = 16 << 20
-
 	clientPort = 9092
 	peerPort   = 9093
 )
 
-// door is the node's end of the connections to it, from clients or from other
-// nodes: bytes to requests, and responses, in the order of their requests, to
-// bytes. It has the part of broker/tcp.
-type door struct {
+// server connects a process's transport.Server to the simulated network.
+type server struct {
 	m     *machine
-	port  simnet.Port
-	conns map[simnet.ConnID]*nodeConn
+	state *transport.Server
+	conns map[simnet.ConnID]*serverConn
+	timer clock.Instant // of the next whatServerTimer
+
+	// open has the requests that the node must reply to, even on closed
+	// connections. clientRequests counts those of clients.
+	open           map[broker.Caller]openRequest
+	clientRequests int
 }
 
-type nodeConn struct {
-	split    *wire.Splitter
-	order    wire.Order[asked]
-	flushing bool
-	peer     metadata.NodeID // who has said hello, or wire.NoPeer
+type serverConn struct {
+	*transport.Conn
+	id        simnet.ConnID
+	client    bool
+	scheduled bool // a whatServe is pending
+	eof       bool // the other side has closed; its requests are still read
 }
 
-// asked is what is remembered of a request until it is answered.
-type asked struct {
-	frame     []byte
-	forwarded bool
+type openRequest struct {
+	client bool
+	due    clock.Instant // by the node's clock
 }
 
-// open is a request without an answer.
-type open struct {
-	port simnet.Port
-	due  clock.Instant
-}
-
-// due is when a request that has come is answered at the latest, by the node's clock. None but Fetch
-// says how long it waits, and a node answers nobody before it serves.
-func (m *machine) due(req kmsg.Request) clock.Instant {
-	if r, ok := req.(*kmsg.FetchRequest); ok && m.ready() {
-		return m.Now().Add(time.Duration(r.MaxWaitMillis) * time.Millisecond)
+func newServer(m *machine) *server {
+	cfg, drawn := transport.DefaultConfig(), m.w.cfg.Admission
+	cfg.RequestMemory = cmp.Or(drawn.MemoryBytes, cfg.RequestMemory)
+	cfg.InFlight = cmp.Or(int(drawn.InFlight), cfg.InFlight)
+	cfg.FrameTimeout = cmp.Or(time.Duration(drawn.FrameMillis)*time.Millisecond, cfg.FrameTimeout)
+	return &server{
+		m: m, state: transport.NewServer(cfg), timer: clock.Never,
+		conns: map[simnet.ConnID]*serverConn{}, open: map[broker.Caller]openRequest{},
 	}
-	return clock.Never
+}
+
+// listener is one port of a server.
+type listener struct {
+	s        *server
+	endpoint transport.Endpoint
+}
+
+func (s *server) listen(port simnet.Port) {
+	l := &listener{s, transport.Endpoint{Host: s.m.who, Port: clientPort, RemoteHost: "client"}}
+	if port == simnet.PeerPort {
+		self := s.m.hello()
+		l.endpoint = transport.Endpoint{Self: &self, Host: s.m.who, Port: peerPort, RemoteHost: "peer"}
+	}
+	s.m.w.net.Listen(s.m.host(), port, l)
 }
 
 // Opened implements simnet.Peer.
-func (d *door) Opened(c simnet.ConnID) { d.m.arrive(arrival{to: d, conn: c, kind: opened}) }
+func (l *listener) Opened(c simnet.ConnID) { l.s.m.arrive(arrival{to: l, conn: c, kind: opened}) }
 
 // Received implements simnet.Peer.
-func (d *door) Received(c simnet.ConnID, p []byte) {
-	d.m.arrive(arrival{to: d, conn: c, kind: received, data: p})
+func (l *listener) Received(c simnet.ConnID, p []byte) {
+	l.s.m.arrive(arrival{to: l, conn: c, kind: received, data: p})
 }
 
 // Closed implements simnet.Peer.
-func (d *door) Closed(c simnet.ConnID, why simnet.Reason) {
-	d.m.arrive(arrival{to: d, conn: c, kind: closed, why: why})
+func (l *listener) Closed(c simnet.ConnID, why simnet.Reason) {
+	l.s.m.arrive(arrival{to: l, conn: c, kind: closed, why: why})
 }
 
-func (d *door) handle(a arrival) {
-	switch a.kind {
-	case opened:
-		if d.conns == nil {
-			d.conns = map[simnet.ConnID]*nodeConn{}
-		}
-		d.conns[a.conn] = &nodeConn{split: wire.NewSplitter(maxFrame), peer: wire.NoPeer}
-	case received:
-		if c := d.conns[a.conn]; c != nil {
-			c.split.Feed(a.data)
-			d.requests(a.conn, c)
-		}
-	case closed:
-		d.gone(a.conn)
-	}
-}
-
-// gone forgets a connection and tells the node.
-func (d *door) gone(id simnet.ConnID) {
-	if d.conns[id] == nil {
-		return
-	}
-	delete(d.conns, id)
-	d.m.step(broker.ConnClosed{Conn: uint64(id)})
-}
-
-// drop ends a connection.
-func (d *door) drop(id simnet.ConnID) {
-	d.m.w.net.Close(id, simnet.Acceptor)
-	d.gone(id)
-}
-
-// requests hands every whole request to the node.
-func (d *door) requests(id simnet.ConnID, c *nodeConn) {
-	life := d.m.life
-	for d.m.life == life && d.conns[id] == c {
-		frame, err := c.split.Next()
-		if err == nil && frame == nil {
-			return
-		}
-		if d.port == simnet.PeerPort && c.peer == wire.NoPeer && err == nil {
-			d.greet(id, c, frame)
-			continue
-		}
-		var req wire.Request
-		var answer *wire.Response
-		if err == nil {
-			d.m.guard(func() {
-				if c.peer == wire.NoPeer {
-					req, answer, err = wire.Decode(frame, maxDecompressed)
-				} else {
-					req, answer, err = wire.DecodePeer(frame, c.peer, maxDecompressed)
-				}
-			})
-		}
-		if d.m.node == nil {
-			return
-		}
-		if err != nil {
-			d.m.w.check.Violate("requests can be decoded", "%v", err)
-			d.drop(id)
-			return
-		}
-		caller := broker.Caller{Conn: uint64(id), Seq: math.MaxUint64}
-		if answer != nil || !wire.OneWay(req.Body) {
-			caller.Seq = c.order.Expect(req.Correlation, asked{frame, req.Forwarded})
-			d.m.open[caller] = open{d.port, d.m.due(req.Body)}
-		}
-		if answer != nil {
-			d.m.Reply(caller, *answer)
-			continue
-		}
-		port := int32(clientPort)
-		if c.peer != wire.NoPeer {
-			port = peerPort
-		}
-		d.m.step(broker.Request{Caller: caller, Request: req, Host: d.m.who, Port: port})
-	}
-}
-
-// greet answers another node's hello, which is the first frame of a connection.
-func (d *door) greet(id simnet.ConnID, c *nodeConn, frame []byte) {
-	hello, correlation, err := wire.DecodeHello(frame)
-	if err != nil {
-		d.m.w.check.Violate("requests can be decoded", "%v", err)
-		d.drop(id)
-		return
-	}
-	answer := &wire.PeerHelloResponse{PeerHello: d.m.hello()}
+func (l *listener) handle(a arrival) {
+	s := l.s
+	c := s.conns[a.conn]
 	switch {
-	case hello.ClusterID != clusterID:
-		answer.Refused = "another cluster"
-	case hello.Node == d.m.nodeID():
-		answer.Refused = "this is the node itself"
-	}
-	var f wire.Frame
-	d.m.guard(func() { err = f.Append(correlation, answer) })
-	if d.m.node == nil || err != nil {
-		return
-	}
-	d.m.w.net.Send(id, simnet.Acceptor, f.Bytes)
-	if answer.Refused != "" {
-		d.drop(id)
-		return
-	}
-	c.peer = hello.Node
-}
-
-// Reply implements broker.Network. What is replied is sent later: the node goes
-// on meanwhile, and files may be changed under a region.
-func (m *machine) Reply(to broker.Caller, r wire.Response) {
-	o, ok := m.open[to]
-	if !ok {
-		m.w.check.Violate("each request is answered once", "an answer to %v, who waits for none", to)
-		return
-	}
-	// It may have slept, or have had to read; and a clock that was set is rounded.
-	if now := m.Now().Add(-time.Microsecond); now > max(o.due, m.time.now(max(m.pausedUntil, m.readUntil))) {
-		m.w.check.Violate("a fetch waits no longer than it is to", "%s answers %v late", m.who, now.Sub(o.due))
-	}
-	delete(m.open, to)
-	id := simnet.ConnID(to.Conn)
-	d := &m.front
-	c := d.conns[id]
-	if c == nil {
-		d = &m.back
-		if c = d.conns[id]; c == nil {
+	case a.kind == opened:
+		conn, err := s.state.Accept(uint64(a.conn), l.endpoint)
+		if err != nil {
+			s.m.w.net.Close(a.conn, simnet.Acceptor)
 			return
 		}
+		c = &serverConn{Conn: conn, id: a.conn, client: l.endpoint.Self == nil}
+		s.conns[a.conn] = c
+	case c == nil:
+		return
+	case a.kind == received:
+		c.Feed(a.data)
+	case a.why == simnet.PeerClosed:
+		c.eof = true
+	default:
+		s.close(c)
 	}
-	m.spoke = m.spoke || d == &m.front
-	c.order.Answer(to.Seq, r)
-	m.w.camera.Reply(to)
-	if !c.flushing {
-		c.flushing = true
-		what := whatFlush
-		if d == &m.back {
-			what = whatFlushPeer
-		}
-		m.after(kernel.Skewed(m.disks, 0, 2*time.Millisecond), what, to.Conn)
-	}
+	s.read(c)
 }
 
-// flush sends the responses whose turn it is.
-func (d *door) flush(conn uint64) {
-	id := simnet.ConnID(conn)
-	c := d.conns[id]
-	if c == nil {
-		return
-	}
-	c.flushing = false
-	for c.order.Ready() {
-		ready, _ := c.order.Pop()
-		if ready.Response.Body != nil || ready.Tag.forwarded {
-			p, err := d.encode(ready)
-			switch {
-			case d.m.disk.Crashed():
-				d.m.powerOff()
-				return
-			case d.m.node == nil:
-				return
-			case err != nil:
-				d.m.w.count("region could not be read")
-				d.m.w.k.Trace.Say(d.m.who, err.Error())
-				if e := (*storage.RegionError)(nil); errors.As(err, &e) {
-					d.m.w.check.ReadErrors = true
-					d.m.step(broker.ReadFailed{RegionError: e})
-				}
-				d.drop(id)
-				return
+// alive reports whether both the process and the connection still exist.
+func (s *server) alive(c *serverConn) bool {
+	return s.m.server == s && s.m.node != nil && s.conns[c.id] == c
+}
+
+// read gives the node every request that has arrived and is admitted.
+func (s *server) read(c *serverConn) {
+	m := s.m
+	for s.alive(c) {
+		var req broker.Request
+		var ok bool
+		var err error
+		m.guard(func() { ok, err = c.Next(m.w.k.Now(), &req) })
+		switch {
+		case err != nil:
+			m.w.check.Violate("requests can be decoded", "%v", err)
+			s.close(c)
+		case ok:
+			s.dispatch(c, req)
+		case c.eof && c.Need() == transport.NeedInput:
+			s.close(c)
+		default:
+			if c.Writable() {
+				s.schedule(c)
 			}
-			d.m.w.net.Send(id, simnet.Acceptor, p)
-		}
-		if !ready.Response.InUse && c.peer == wire.NoPeer {
-			spoil(ready.Tag.frame)
-		}
-		if ready.Response.Close {
-			d.drop(id)
+			s.resume()
+			s.arm(c)
 			return
 		}
 	}
 }
 
-// spoil overwrites a frame that broker/tcp would use for another request.
-// Whoever still reads it stores or sends what no client wrote.
-func spoil(frame []byte) {
-	for i := range frame {
-		frame[i] = 0xdb
+func (s *server) dispatch(c *serverConn, req broker.Request) {
+	if !wire.OneWay(req.Body) {
+		// Only Fetch says how long it waits, and a node replies only once it is ready.
+		due := clock.Never
+		if f, ok := req.Body.(*kmsg.FetchRequest); ok && s.m.ready() {
+			due = s.m.Now().Add(time.Duration(f.MaxWaitMillis) * time.Millisecond)
+		}
+		if s.open[req.Caller] = (openRequest{c.client, due}); c.client {
+			s.clientRequests++
+		}
+	}
+	s.m.step(req)
+}
+
+// Reply implements broker.Network. The response is sent later, so files may
+// change under its regions.
+func (s *server) Reply(to broker.Caller, r wire.Response) {
+	m := s.m
+	o, ok := s.open[to]
+	if !ok {
+		m.w.check.Violate("each request is answered once", "response to %v, which is not pending", to)
+		return
+	}
+	// Pauses and disk reads excuse a delay, and a clock that was set is rounded.
+	if now := m.Now().Add(-time.Microsecond); now > max(o.due, m.time.now(max(m.pausedUntil, m.readUntil))) {
+		m.w.check.Violate("a fetch waits no longer than it is to", "%s responds %v late", m.who, now.Sub(o.due))
+	}
+	if delete(s.open, to); o.client {
+		s.clientRequests--
+	}
+	writable := s.state.Reply(to, r)
+	if c := s.conns[simnet.ConnID(to.Conn)]; c != nil {
+		m.spoke = m.spoke || c.client
+		if m.w.camera.Reply(to); writable {
+			s.schedule(c)
+		}
+	}
+	s.resume()
+}
+
+func (s *server) schedule(c *serverConn) {
+	if c != nil && !c.scheduled {
+		c.scheduled = true
+		s.m.after(kernel.Skewed(s.m.disks, 0, 2*time.Millisecond), whatServe, uint64(c.id))
 	}
 }
 
-// encode makes the bytes of one response, reading regions as sendfile would.
-func (d *door) encode(r wire.Ready[asked]) (p []byte, err error) {
+func (s *server) resume() {
+	for id, ok := s.state.Resumed(); ok; id, ok = s.state.Resumed() {
+		s.schedule(s.conns[simnet.ConnID(id)])
+	}
+}
+
+// serve sends a connection's responses and continues to read it.
+func (s *server) serve(id simnet.ConnID) {
+	c := s.conns[id]
+	if c == nil {
+		return
+	}
+	c.scheduled = false
+	if c.Writable() {
+		responses, sent := c.Take(nil), true
+		for i := 0; i < len(responses) && sent; i++ {
+			sent = s.send(c, &responses[i])
+		}
+		var last bool
+		if s.m.guard(func() { last = c.Sent(responses) }); last || !sent {
+			s.close(c)
+		}
+	}
+	if s.read(c); c.client {
+		s.checkLeaks()
+	}
+}
+
+func (s *server) send(c *serverConn, r *transport.Response) bool {
+	m := s.m
 	var f wire.Frame
-	d.m.guard(func() {
-		if r.Tag.forwarded {
-			err = f.AppendForwarded(r.Correlation, r.Response)
-		} else {
-			err = f.Append(r.Correlation, r.Response.Body)
+	var p []byte
+	var err error
+	m.guard(func() {
+		if err = r.AppendTo(&f); err == nil {
+			p, err = transport.Flatten(&f)
 		}
 	})
-	if err != nil || d.m.node == nil {
-		return nil, err
+	if len(f.Holes) > 0 && m.disk.Drops() > m.drops {
+		m.w.check.Dropped = true // the node is about to learn of it and stop
+		m.w.count("region sent after a failed sync")
 	}
-	if len(f.Holes) == 0 {
-		return f.Bytes, nil
+	switch {
+	case m.disk.Crashed():
+		m.powerOff()
+	case m.node == nil:
+	case err != nil:
+		m.w.count("region could not be read")
+		m.w.k.Trace.Say(m.who, err.Error())
+		if e := (*storage.RegionError)(nil); errors.As(err, &e) {
+			m.w.check.ReadErrors = true
+			m.step(broker.ReadFailed{RegionError: e})
+		}
+	default:
+		m.w.net.Send(c.id, simnet.Acceptor, p)
+		// Poison what broker/tcp would reuse, so that a late reader is caught.
+		frame := r.Reusable()
+		for i := range frame {
+			frame[i] = 0xdb
+		}
+		return true
 	}
-	if d.m.disk.Drops() > d.m.drops {
-		d.m.w.check.Dropped = true // the node is about to hear of it, and to stop
-		d.m.w.count("region sent after a failed sync")
+	return false
+}
+
+func (s *server) close(c *serverConn) {
+	if !s.alive(c) {
+		return
 	}
-	p = make([]byte, 0, f.Size())
-	at := 0
-	for _, h := range f.Holes {
-		p = append(p, f.Bytes[at:h.At]...)
-		at = h.At
-		start := len(p)
-		p = p[:start+int(h.Region.Len)]
-		n, err := h.Region.File.ReadAt(p[start:], h.Region.Pos)
-		switch {
-		case int64(n) == h.Region.Len:
-		case err == nil || errors.Is(err, io.EOF): // it was cut meanwhile
-			return nil, io.ErrUnexpectedEOF
+	s.m.w.net.Close(c.id, simnet.Acceptor)
+	delete(s.conns, c.id)
+	s.m.guard(func() { c.Close() })
+	s.resume()
+	s.m.step(broker.ConnClosed{Conn: uint64(c.id)})
+	s.checkLeaks()
+}
+
+func (s *server) arm(c *serverConn) {
+	if at := c.Deadline(s.m.w.k.Now()); at < s.timer {
+		s.timer = at
+		s.m.after(max(at.Sub(s.m.w.k.Now()), 0), whatServerTimer, 0)
+	}
+}
+
+// expire closes the connections that have timed out.
+func (s *server) expire() {
+	now := s.m.w.k.Now()
+	if now < s.timer {
+		return
+	}
+	s.timer = clock.Never
+	for _, id := range slices.Sorted(maps.Keys(s.conns)) {
+		switch c := s.conns[id]; {
+		case c == nil || !s.alive(c):
+		case c.Expire(now) != nil:
+			s.m.w.count("connection timed out")
+			s.close(c)
 		default:
-			return nil, &storage.RegionError{Region: h.Region, Err: err}
+			s.arm(c)
 		}
 	}
-	return append(p, f.Bytes[at:]...), nil
+}
+
+// busy reports whether a client request is pending or awaits admission.
+func (s *server) busy() bool {
+	return s.clientRequests > 0 || s.anyClient(func(c *serverConn) bool { return c.Need() == transport.NeedResume })
+}
+
+// checkLeaks verifies that a server without client requests holds nothing.
+func (s *server) checkLeaks() {
+	if s.clientRequests > 0 || s.anyClient(func(c *serverConn) bool { return !c.Idle() }) {
+		return
+	}
+	if u := s.state.Usage(); u.MemoryBytes != 0 || u.Draining != 0 {
+		s.m.w.check.Violate("request memory is released", "%s is idle but holds %d bytes and %d closed connections", s.m.who, u.MemoryBytes, u.Draining)
+	}
+}
+
+func (s *server) anyClient(match func(*serverConn) bool) bool {
+	for _, c := range s.conns { //pawl:unordered whether there is one
+		if c.client && match(c) {
+			return true
+		}
+	}
+	return false
 }

@@ -55,15 +55,8 @@ func (l *lane) full() bool {
 			heavy++
 		}
 	}
-	return len(l.flights) == maxFlights || heavy > maxHeavy
+	return len(l.flights) == job.MaxFlights || heavy > job.MaxLargeFlights
 }
-
-// maxFlights is how many may be on their way at once, and maxHeavy how many large ones
-// the lane does not wait for.
-const (
-	maxFlights = 32
-	maxHeavy   = 4
-)
 
 // Submit implements broker.Disk.
 func (m *machine) Submit(j job.Job) {

@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
@@ -25,20 +23,5 @@ func (m *machine) busy() bool {
 			return true
 		}
 	}
-	for _, o := range m.open { //pawl:unordered whether there is one
-		if o.port == simnet.ClientPort { // its connection may be gone
-			return true
-		}
-	}
-	if m.peers == nil {
-		return false
-	}
-	for _, l := range m.peers.links {
-		for _, c := range l.flying {
-			if _, follows := c.req.(*kmsg.FetchRequest); !follows {
-				return true
-			}
-		}
-	}
-	return false
+	return m.server.busy() || m.peers != nil && m.peers.busy()
 }

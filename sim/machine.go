@@ -69,13 +69,11 @@ type machine struct {
 	served   bool // the node had been serving when it was, and could say so on its disk
 	stopped  bool // Env.Stop was called
 	reason   error
-	clean    bool                   // the process before it stopped as asked
-	excuses  int64                  // disk faults that had struck when the process began
-	drops    int64                  // what disk.Drops said then
-	unsynced clock.Instant          // when a sync of its disk failed first; 0 is never
-	front    door                   // to clients
-	back     door                   // to other nodes
-	open     map[broker.Caller]open // requests without an answer, though their connection may be gone
+	clean    bool          // the process before it stopped as asked
+	excuses  int64         // disk faults that had struck when the process began
+	drops    int64         // what disk.Drops said then
+	unsynced clock.Instant // when a sync of its disk failed first; 0 is never
+	server   *server
 	peers    *peers
 	spoke    bool        // the step that goes on, or the last, has answered a client
 	held     []arrival   // while the process is paused
@@ -118,10 +116,9 @@ const (
 	whatLookup
 	whatLookupDone
 	whatWake
-	whatFlush
-	whatFlushPeer
+	whatServe
+	whatServerTimer
 	whatResume
-	whatPeerLink
 	whatPeerTimer
 	whatPeerEvents
 )
@@ -169,14 +166,12 @@ func (m *machine) Happen(what kernel.What, arg uint64) {
 			m.wakeAt = clock.Never
 			m.wake()
 		}
-	case whatFlush:
-		m.front.flush(n)
-	case whatFlushPeer:
-		m.back.flush(n)
-	case whatPeerLink:
-		m.peers.links[n].dial()
+	case whatServe:
+		m.server.serve(simnet.ConnID(n))
+	case whatServerTimer:
+		m.server.expire()
 	case whatPeerTimer:
-		m.peers.timeout(n)
+		m.peers.links[n].expire()
 	case whatPeerEvents:
 		m.peers.events()
 	}
@@ -287,19 +282,18 @@ func (m *machine) boot() {
 	m.work = newRunner(m.files(), m.w.storageConfig())
 	k.Trace.Event(m.who, "boot", m.life, 0, 0)
 	m.w.camera.Process(m.id, film.Recovering, "")
+	m.server = newServer(m)
 	env := broker.Env{
-		Clock: m, Disk: m, Network: m, Log: m, Applied: m.w.check.Applied,
+		Clock: m, Disk: m, Network: m.server, Log: m, Applied: m.w.check.Applied,
 		Rand: k.Stream("node", uint64(m.id), m.life),
 		Stop: func(reason error) { m.stopped, m.reason = true, reason },
 	}
-	m.front, m.back = door{m: m, port: simnet.ClientPort}, door{m: m, port: simnet.PeerPort}
-	m.open = map[broker.Caller]open{}
-	m.w.net.Listen(m.host(), simnet.ClientPort, &m.front)
+	m.server.listen(simnet.ClientPort)
 	if len(m.w.machines) > 1 {
 		m.time.local = clock.Instant(k.Stream("clock", uint64(m.id), m.life).Int64N(int64(time.Hour)))
 		m.peers = &peers{m: m, rng: k.Stream("peers", uint64(m.id), m.life)}
 		env.Peers = m.peers
-		m.w.net.Listen(m.host(), simnet.PeerPort, &m.back)
+		m.server.listen(simnet.PeerPort)
 	}
 	m.guard(func() { m.node = m.w.mind(m, env) })
 	m.afterStep()
@@ -534,7 +528,7 @@ func (m *machine) end(why string) {
 	m.w.beforeEnd(m)
 	m.w.camera.Process(m.id, film.Down, why)
 	m.node, m.work, m.peers = nil, runner{}, nil
-	m.front, m.back, m.held, m.late = door{m: m}, door{m: m}, nil, nil
+	m.server, m.held, m.late = nil, nil, nil
 	m.pausedUntil = 0
 	m.life++
 }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -13,74 +14,38 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-const (
-	// callTimeout is how long a call may be without an answer, beside what a Fetch
-	// may wait. Then its link is broken.
-	callTimeout = 10 * time.Second
-	// dialTimeout is how long a connection and its hello may take.
-	dialTimeout = 2 * time.Second
-	minBackoff  = 20 * time.Millisecond
-	maxBackoff  = 500 * time.Millisecond
-	// maxQueue is how many one-way messages wait for a connection.
-	maxQueue = 64
-)
-
-// peers calls other nodes. It has the part of broker/tcp that dials.
+// peers connects a process's transport.Links to the simulated network.
 type peers struct {
-	m     *machine
-	rng   *rand.Rand
-	links []*peerLink // by node, then link
-
-	tell    []broker.Event // later
-	telling bool
+	m       *machine
+	rng     *rand.Rand
+	links   []*peerLink
+	pending []broker.Event // for the next whatPeerEvents
 }
 
-// peerLink is one link to one node.
 type peerLink struct {
-	p    *peers
-	id   int // in links; what timers say
-	to   metadata.NodeID
-	kind wire.Link
-	dead bool // hung up for good
-
-	state       linkState
-	conn        simnet.ConnID
-	in          []byte
-	correlation int32
-	queue       []kmsg.Request // one-way, while there is no connection
-	flying      []call         // oldest first; the hello too
-	timer       bool           // one is set for the oldest call
-	backoff     time.Duration
-}
-
-type linkState uint8
-
-const (
-	linkDown linkState = iota // until its backoff is over
-	linkDialing
-	linkGreeting
-	linkReady
-)
-
-type call struct {
-	id          broker.CallID
-	req         kmsg.Request
-	correlation int32
-	until       clock.Instant
+	*transport.Link
+	p       *peers
+	id      int // index in links
+	to      metadata.NodeID
+	kind    wire.Link
+	removed bool
+	conn    simnet.ConnID // 0 while disconnected
+	timer   clock.Instant // of the next whatPeerTimer
 }
 
 // SetPeers implements broker.Peers.
 func (p *peers) SetPeers(list []wire.Peer) {
 	for _, l := range p.links {
-		if !l.dead && !slices.ContainsFunc(list, func(n wire.Peer) bool { return n.ID == l.to }) {
-			l.end()
-			l.dead = true
+		if !l.removed && !slices.ContainsFunc(list, func(n wire.Peer) bool { return n.ID == l.to }) {
+			l.disconnect(transport.ErrClosed, false)
+			l.removed = true
 		}
 	}
 	for _, n := range list {
@@ -89,9 +54,10 @@ func (p *peers) SetPeers(list []wire.Peer) {
 		}
 		if p.find(n.ID, 0) == nil {
 			for kind := range wire.Link(wire.Links) {
-				l := &peerLink{p: p, id: len(p.links), to: n.ID, kind: kind, backoff: minBackoff}
+				l := &peerLink{p: p, id: len(p.links), to: n.ID, kind: kind, timer: clock.Never}
+				l.Link = transport.NewLink(transport.DefaultLinkConfig(), p.m.hello(), n, kind, p.rng)
 				p.links = append(p.links, l)
-				p.m.after(0, whatPeerLink, uint64(l.id))
+				l.arm()
 			}
 		}
 	}
@@ -99,7 +65,7 @@ func (p *peers) SetPeers(list []wire.Peer) {
 
 func (p *peers) find(to metadata.NodeID, kind wire.Link) *peerLink {
 	for _, l := range p.links {
-		if l.to == to && l.kind == kind && !l.dead {
+		if l.to == to && l.kind == kind && !l.removed {
 			return l
 		}
 	}
@@ -115,135 +81,88 @@ func (p *peers) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
 			}
 		}
 	}
-	l, oneWay := p.find(to, wire.LinkOf(req)), wire.OneWay(req)
-	switch {
-	case l != nil && l.state == linkReady:
-		l.send(call{id: id, req: req})
-	case oneWay && l == nil:
-	case oneWay:
-		if len(l.queue) == maxQueue {
-			l.queue = append(l.queue[:0], l.queue[1:]...)
+	if l := p.find(to, wire.LinkOf(req)); l != nil {
+		if failed := l.Call(id, req, p.m.w.k.Now()); failed != nil {
+			p.post(failed)
 		}
-		l.queue = append(l.queue, req)
-	default:
-		p.later(broker.PeerReply{From: to, Call: id, Err: fmt.Errorf("%w to node %d", wire.ErrNotSent, to)})
+		l.write()
+	} else if !wire.OneWay(req) {
+		p.post(broker.PeerReply{From: to, Call: id, Err: wire.ErrNotSent})
 	}
 }
 
-// later tells the node of something after the event that it handles now.
-func (p *peers) later(ev broker.Event) {
-	p.tell = append(p.tell, ev)
-	if !p.telling {
-		p.telling = true
+// busy reports whether a call other than a follower's Fetch is outstanding.
+func (p *peers) busy() bool {
+	return slices.ContainsFunc(p.links, func(l *peerLink) bool { return l.InFlight() > 0 && (l.kind != wire.LinkFetch || !l.Up()) })
+}
+
+// post gives the node an event after its current step.
+func (p *peers) post(ev broker.Event) {
+	if p.pending = append(p.pending, ev); len(p.pending) == 1 {
 		p.m.after(kernel.Between(p.rng, 0, 200*time.Microsecond), whatPeerEvents, 0)
 	}
 }
 
 func (p *peers) events() {
-	p.telling = false
-	tell, life := p.tell, p.m.life
-	p.tell = nil
-	for _, ev := range tell {
-		if p.m.life == life {
+	pending := p.pending
+	p.pending = nil
+	for _, ev := range pending {
+		if p.m.peers == p {
 			p.m.step(ev)
 		}
 	}
 }
 
-// dial makes a connection, when the backoff is over.
-func (l *peerLink) dial() {
-	if l.dead || l.state != linkDown {
-		return
+func (l *peerLink) arm() {
+	now := l.p.m.w.k.Now()
+	if at := max(l.Deadline(), now); at < l.timer {
+		l.timer = at
+		l.p.m.after(at.Sub(now), whatPeerTimer, uint64(l.id))
 	}
-	w := l.p.m.w
-	l.state, l.in = linkDialing, nil
-	l.conn = w.net.Dial(l.p.m.host(), hostOf(l.to), simnet.PeerPort, l)
-	l.watch(w.k.Now().Add(dialTimeout))
 }
 
-// timeout finds the link whose timer a connection's is.
-func (p *peers) timeout(conn uint64) {
-	for _, l := range p.links {
-		if l.conn == simnet.ConnID(conn) {
-			l.tooLate()
+func (l *peerLink) expire() {
+	m := l.p.m
+	if l.removed || m.w.k.Now() < l.timer {
+		return
+	}
+	l.timer = clock.Never
+	if dial, err := l.Expire(m.w.k.Now()); err != nil {
+		l.disconnect(err, false)
+	} else if dial {
+		l.conn = m.w.net.Dial(m.host(), hostOf(l.to), simnet.PeerPort, l)
+	}
+	l.arm()
+}
+
+func (l *peerLink) write() {
+	m := l.p.m
+	for _, r := range l.Take(nil) {
+		var frame []byte
+		if m.guard(func() { frame = r.AppendTo(nil) }); m.node == nil {
 			return
 		}
-	}
-}
-
-// tooLate gives up what has taken too long.
-func (l *peerLink) tooLate() {
-	l.timer = false
-	now := l.p.m.w.k.Now()
-	switch {
-	case l.state == linkDialing:
-		l.broken("no connection in time")
-	case len(l.flying) > 0 && l.flying[0].until <= now:
-		l.broken("no answer in time")
-	case len(l.flying) > 0:
-		l.watch(l.flying[0].until)
-	}
-}
-
-// watch sets the timer of a connection, unless it is set.
-func (l *peerLink) watch(at clock.Instant) {
-	if !l.timer {
-		l.timer = true
-		l.p.m.w.k.At(at, l.p.m, whatPeerTimer, uint64(l.conn)<<32|l.p.m.life)
-	}
-}
-
-// send sends a request.
-func (l *peerLink) send(c call) {
-	m := l.p.m
-	l.correlation++
-	c.correlation = l.correlation
-	var frame []byte
-	m.guard(func() { frame = wire.AppendRequest(nil, c.correlation, m.who, c.req) })
-	if m.node == nil {
-		return
-	}
-	if side, d := m.w.faults.late.sent(c.req); d > 0 {
-		m.w.count(happened[swarm.Late])
-		m.w.troubled(d)
-		m.w.net.Hold(l.conn, side, d)
-	}
-	m.w.net.Send(l.conn, simnet.Dialer, frame)
-	if wire.OneWay(c.req) {
-		return
-	}
-	c.until = m.w.k.Now().Add(callTimeout)
-	switch req := c.req.(type) {
-	case *kmsg.FetchRequest:
-		c.until = c.until.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
-	case *wire.PeerHello:
-		c.until = m.w.k.Now().Add(dialTimeout)
-	}
-	l.flying = append(l.flying, c)
-	l.watch(c.until)
-}
-
-// end closes the connection and fails what was sent on it.
-func (l *peerLink) end() {
-	l.p.m.w.net.Close(l.conn, simnet.Dialer)
-	l.state, l.conn, l.in, l.timer = linkDown, 0, nil, false
-	for _, c := range l.flying {
-		if _, hello := c.req.(*wire.PeerHello); !hello {
-			l.p.later(broker.PeerReply{From: l.to, Call: c.id, Err: fmt.Errorf("%w: the connection broke", wire.ErrPeerGone)})
+		if side, d := m.w.faults.late.sent(r.Body); d > 0 {
+			m.w.count(happened[swarm.Late])
+			m.w.troubled(d)
+			m.w.net.Hold(l.conn, side, d)
 		}
+		m.w.net.Send(l.conn, simnet.Dialer, frame)
 	}
-	l.flying, l.queue = nil, nil
+	l.arm()
 }
 
-// broken ends the connection and makes another in a while.
-func (l *peerLink) broken(why string) {
-	if t := &l.p.m.w.k.Trace; t.Wanted() {
-		t.Say(l.p.m.who, fmt.Sprintf("%s link to node %d: %s", l.kind, l.to, why))
+func (l *peerLink) disconnect(cause error, reset bool) {
+	m := l.p.m
+	if t := &m.w.k.Trace; t.Wanted() {
+		t.Say(m.who, fmt.Sprintf("%s link to node %d: %v", l.kind, l.to, cause))
 	}
-	l.end()
-	wait := kernel.Between(l.p.rng, l.backoff/2, l.backoff)
-	l.backoff = min(2*l.backoff, maxBackoff)
-	l.p.m.after(wait, whatPeerLink, uint64(l.id))
+	m.w.net.Close(l.conn, simnet.Dialer)
+	l.conn = 0
+	for _, ev := range l.Disconnect(m.w.k.Now(), cause, reset) {
+		l.p.post(ev)
+	}
+	l.arm()
 }
 
 // Opened implements simnet.Peer.
@@ -263,70 +182,37 @@ func (l *peerLink) handle(a arrival) {
 	switch {
 	case a.conn != l.conn:
 	case a.kind == opened:
-		l.state = linkGreeting
-		hello := l.p.m.hello()
-		l.send(call{req: &hello})
+		l.Connected(l.p.m.w.k.Now())
+		l.write()
 	case a.kind == received:
-		l.in = append(l.in, a.data...)
-		l.responses()
+		l.Feed(a.data)
+		l.read()
 	default:
-		// Only one link says that nobody listens: all of them hear it.
-		down := a.why != simnet.PeerClosed && (a.why != simnet.Refused || l.kind == wire.LinkControl)
-		l.broken(string(a.why))
-		if down {
-			l.p.later(broker.PeerDown{Peer: l.to})
-		}
+		l.disconnect(errors.New(string(a.why)), a.why != simnet.PeerClosed)
 	}
 }
 
-// responses takes every whole response.
-func (l *peerLink) responses() {
-	m, life, conn := l.p.m, l.p.m.life, l.conn
-	for m.life == life && l.conn == conn && len(l.in) >= wire.PrefixSize {
-		size, err := wire.ResponseSize(l.in, maxFrame)
-		if err == nil && len(l.in) < wire.PrefixSize+size {
-			return
-		}
-		var resp any
-		if err == nil {
-			frame := slices.Clone(l.in[wire.PrefixSize : wire.PrefixSize+size])
-			l.in = append(l.in[:0], l.in[wire.PrefixSize+size:]...)
-			if len(l.flying) == 0 || wire.Correlation(frame) != l.flying[0].correlation {
-				err = fmt.Errorf("%w: a response to nothing", wire.ErrMalformed)
-			} else {
-				m.guard(func() { resp, err = wire.DecodeResponse(l.flying[0].req, frame) })
-			}
-		}
-		if m.node == nil {
-			return
-		}
-		if err != nil {
+// read gives the node every response that has arrived.
+func (l *peerLink) read() {
+	for m := l.p.m; m.peers == l.p && m.node != nil && l.conn != 0; {
+		var reply broker.Event
+		var correlation int32
+		var err error
+		m.guard(func() { reply, correlation, err = l.Next(m.w.k.Now()) })
+		switch {
+		case errors.Is(err, transport.ErrHandshake):
+			m.w.check.Violate("nodes know each other", "%s: %v", m.who, err)
+			l.disconnect(err, false)
+		case err != nil:
 			m.w.check.Violate("responses can be decoded", "%v", err)
-			l.broken(err.Error())
+			l.disconnect(err, false)
+		case reply == nil:
+			l.write()
 			return
+		default:
+			m.w.camera.Hear(l.conn, correlation)
+			m.step(reply)
 		}
-		c := l.flying[0]
-		l.flying = l.flying[1:]
-		if hello, ok := resp.(*wire.PeerHelloResponse); ok {
-			l.greeted(hello)
-			continue
-		}
-		m.w.camera.Hear(l.conn, c.correlation)
-		m.step(broker.PeerReply{From: l.to, Call: c.id, Response: resp})
-	}
-}
-
-// greeted begins to use a connection.
-func (l *peerLink) greeted(r *wire.PeerHelloResponse) {
-	if r.Refused != "" || r.Node != l.to || r.ClusterID != clusterID {
-		l.p.m.w.check.Violate("nodes know each other", "node %d refuses node %d: %s", r.Node, l.p.m.nodeID(), r.Refused)
-		return
-	}
-	l.state, l.backoff = linkReady, minBackoff
-	queue := l.queue
-	l.queue = nil
-	for _, req := range queue {
-		l.send(call{req: req})
 	}
 }
 

@@ -34,7 +34,7 @@ func (p *plane) Finish() []job.Result { <-p.may; return p.results(false) }
 // TestEarlyResultsComeBeforeTheSync has as many groups as may overlap begin before the
 // first is finished.
 func TestEarlyResultsComeBeforeTheSync(t *testing.T) {
-	const n = maxFlights + 6
+	const n = job.MaxFlights + 6
 	may := make(chan struct{}, n)
 	cfg := config(t)
 	cfg.Begin = func(jobs []job.Job) (Flight, []job.Job) {
@@ -57,10 +57,10 @@ func TestEarlyResultsComeBeforeTheSync(t *testing.T) {
 			}
 			order = append(order, fmt.Sprint("early ", end))
 			switch early++; {
-			case early < maxFlights:
+			case early < job.MaxFlights:
 				no.env.Disk.Submit(job.Truncate{End: end + 1})
-			case early == maxFlights:
-				for i := range record.Offset(n - maxFlights) {
+			case early == job.MaxFlights:
+				for i := range record.Offset(n - job.MaxFlights) {
 					no.env.Disk.Submit(job.Truncate{End: end + 1 + i})
 				}
 				for range n {
@@ -84,8 +84,8 @@ func TestEarlyResultsComeBeforeTheSync(t *testing.T) {
 // TestWhatQueuesUpWhileAllAreOnTheirWayIsOneGroup has the lane wait with one job while
 // others come.
 func TestWhatQueuesUpWhileAllAreOnTheirWayIsOneGroup(t *testing.T) {
-	t.Run("small", func(t *testing.T) { whatQueuesUpIsOneGroup(t, false, maxFlights) })
-	t.Run("large", func(t *testing.T) { whatQueuesUpIsOneGroup(t, true, maxHeavy+1) })
+	t.Run("small", func(t *testing.T) { whatQueuesUpIsOneGroup(t, false, job.MaxFlights) })
+	t.Run("large", func(t *testing.T) { whatQueuesUpIsOneGroup(t, true, job.MaxLargeFlights+1) })
 }
 
 func whatQueuesUpIsOneGroup(t *testing.T, large bool, most int) {

@@ -113,14 +113,6 @@ func (h *Host) report(results []job.Result) {
 	h.inbox.post(events)
 }
 
-// maxFlights is how many commit groups may be on their way at once, and maxHeavy how
-// many that are large. What comes while one is being synced goes with the next sync
-// only if it has begun by then; so there must be room for many small ones.
-const (
-	maxFlights = 32
-	maxHeavy   = 4
-)
-
 // runLogs runs the lane of logs. Commit groups overlap, if Begin lets them: while
 // one is being synced, the next is written, and what is early is told of. They are
 // finished in order, and nothing else runs before they are.
@@ -128,7 +120,7 @@ func (h *Host) runLogs(l *lane) {
 	defer h.recoverCrash("lane of logs")
 	var flying sync.WaitGroup
 	defer flying.Wait()
-	slots, heavy := make(chan struct{}, maxFlights), make(chan struct{}, maxHeavy)
+	slots, heavy := make(chan struct{}, job.MaxFlights), make(chan struct{}, job.MaxLargeFlights)
 	landed := make(chan struct{}) // closed when the newest flight has landed
 	close(landed)
 	var jobs []job.Job

@@ -3,50 +3,15 @@ package peer
 import (
 	"errors"
 	"fmt"
-	"time"
+
+	"github.com/pawlbroker/pawl/broker/transport"
 )
 
-// Config is how a node keeps its links to others.
-type Config struct {
-	// DialTimeout is how long a connection may take to be made.
-	DialTimeout time.Duration
-	// CallTimeout is how long a call may be without an answer, on top of what a
-	// Fetch asks to wait. Then the link is broken. Kafka: request.timeout.ms.
-	CallTimeout time.Duration
-	// MinBackoff and MaxBackoff are how long a link waits before it is made again
-	// once that failed, at first and at most. Kafka: reconnect.backoff.ms and
-	// reconnect.backoff.max.ms.
-	MinBackoff, MaxBackoff time.Duration
-	// RefusedBackoff is how long it waits after the other node would not have it.
-	RefusedBackoff time.Duration
-	// TwinBackoff is how long it waits before it asks again whether another process
-	// has this node's id: longer than one that died counts as heard.
-	TwinBackoff time.Duration
-	// MaxOpen is how many calls of one link may be without an answer; more fail
-	// at once.
-	MaxOpen int
-	// MaxQueued is how many bytes of requests may wait to be written to one link.
-	// Above it calls fail at once, and one-way requests make room by dropping the
-	// oldest.
-	MaxQueued int
-	// MaxResponse is the longest response, in bytes.
-	MaxResponse int
-}
+// Config has the limits and timeouts; see [transport.LinkConfig] for the fields.
+type Config transport.LinkConfig
 
-// DefaultConfig suits nodes of one data center.
-func DefaultConfig() Config {
-	return Config{
-		DialTimeout:    2 * time.Second,
-		CallTimeout:    10 * time.Second,
-		MinBackoff:     20 * time.Millisecond,
-		MaxBackoff:     500 * time.Millisecond,
-		RefusedBackoff: 5 * time.Second,
-		TwinBackoff:    4 * time.Second,
-		MaxOpen:        8 << 10,
-		MaxQueued:      64 << 20,
-		MaxResponse:    256 << 20,
-	}
-}
+// DefaultConfig returns the production defaults.
+func DefaultConfig() Config { return Config(transport.DefaultLinkConfig()) }
 
 // ErrConfig says a configuration cannot work.
 var ErrConfig = errors.New("peer configuration")

@@ -1,10 +1,8 @@
-// Package peer carries a node's requests to other nodes, and their answers back:
-// it is the Env's Peers. What other nodes ask of this one is broker/tcp's.
+// Package peer implements broker.Peers over TCP. Inbound connections are in
+// package tcp.
 //
-// To every other node there are several links (wire.Link), each a connection of
-// its own that is made again and again for as long as the node is named. A link
-// has a goroutine that dials and then reads, and while it is connected one that
-// encodes and writes. Whatever happens to a link, a call has exactly one answer.
+// It keeps one transport.Link per peer and wire.Link. A link has a goroutine
+// that dials, reads and decodes, and while connected one that encodes and writes.
 package peer
 
 import (
@@ -17,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -24,11 +23,12 @@ import (
 
 // Carrier is a node's links to other nodes.
 type Carrier struct {
-	cfg  Config
-	self wire.PeerHello
-	log  *slog.Logger
-	post func(...broker.Event)
-	twin twin
+	cfg       Config
+	self      wire.PeerHello
+	log       *slog.Logger
+	post      func(...broker.Event)
+	start     time.Time // instant zero
+	duplicate duplicate
 
 	mu    sync.Mutex
 	peers map[metadata.NodeID]*links
@@ -50,7 +50,7 @@ func New(cfg Config, self wire.PeerHello, log *slog.Logger) (*Carrier, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Carrier{cfg: cfg, self: self, log: log, peers: map[metadata.NodeID]*links{}}, nil
+	return &Carrier{cfg: cfg, self: self, log: log, start: time.Now(), peers: map[metadata.NodeID]*links{}}, nil
 }
 
 // Open says where answers go. It comes before anything else; post must not block.
@@ -134,15 +134,4 @@ func (c *Carrier) Close() {
 	c.workers.Wait()
 }
 
-// gone is the answer to a call that has none.
-func gone(from metadata.NodeID, id broker.CallID) broker.PeerReply {
-	return broker.PeerReply{From: from, Call: id, Err: wire.ErrPeerGone}
-}
-
-// timeoutOf is how long a call may be without an answer.
-func (c *Carrier) timeoutOf(req kmsg.Request) time.Duration {
-	if f, ok := req.(*kmsg.FetchRequest); ok {
-		return c.cfg.CallTimeout + time.Duration(max(f.MaxWaitMillis, 0))*time.Millisecond
-	}
-	return c.cfg.CallTimeout
-}
+func (c *Carrier) now() clock.Instant { return clock.Instant(time.Since(c.start)) }

@@ -158,10 +158,10 @@ func TestStrangersAreToldWhyTheyAreRefused(t *testing.T) {
 		hello wire.PeerHello
 		why   string
 	}{
-		"another cluster": {wire.PeerHello{ClusterID: "other", Node: 2}, `node 2 is of cluster "other", node 1 of cluster "cluster"`},
+		"another cluster": {wire.PeerHello{ClusterID: "other", Node: 2}, `node 2 has "other", node 1 has "cluster"`},
 		"own id":          {wire.PeerHello{ClusterID: "cluster", Node: 1}, "both sides are node 1"},
-		"itself":          {wire.PeerHello{ClusterID: "cluster", Node: 1, Incarnation: itself}, "node 1 called itself: it listens where --controllers has another node"},
-		"no id":           {wire.PeerHello{ClusterID: "cluster", Node: -1}, "no node has the id -1"},
+		"itself":          {wire.PeerHello{ClusterID: "cluster", Node: 1, Incarnation: itself}, "node 1 connected to itself"},
+		"no id":           {wire.PeerHello{ClusterID: "cluster", Node: -1}, "invalid node id -1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := openPeers(t, DefaultConfig(), echo)
@@ -171,7 +171,7 @@ func TestStrangersAreToldWhyTheyAreRefused(t *testing.T) {
 				t.Errorf("refused: %q", got.Refused)
 			}
 			d.Close()
-			if !d.log.has("node refused") {
+			if !d.log.has("rejected peer connection") {
 				t.Errorf("the log lacks a line: %s", d.log.String())
 			}
 		})
@@ -194,7 +194,7 @@ func TestWhatIsNoNodeIsShownTheDoor(t *testing.T) {
 			c.Conn.(*net.TCPConn).CloseWrite()
 			c.cut()
 			d.Close()
-			if !d.log.has(x.logged) || !d.log.has("where nodes listen") {
+			if !d.log.has(x.logged) || !d.log.has("on the peer listener") {
 				t.Errorf("the log lacks %q: %s", x.logged, d.log.String())
 			}
 		})
@@ -216,7 +216,7 @@ func TestNodesThatSendNonsenseAreCutOff(t *testing.T) {
 			c.send([]byte(x.send))
 			c.cut()
 			d.Close()
-			if !d.log.has(x.logged) || !d.log.has("node sent a request that cannot be read") {
+			if !d.log.has(x.logged) || !d.log.has("closing peer connection after an invalid request") {
 				t.Errorf("the log lacks %q: %s", x.logged, d.log.String())
 			}
 		})
@@ -282,7 +282,7 @@ func TestNodeThatFloodsIsCutOff(t *testing.T) {
 	d := openPeers(t, DefaultConfig(), func(broker.Env, broker.Event) {}) // answers nothing
 	c := d.greet()
 	var stream []byte
-	for i := range int32(peerInFlight + 1) {
+	for i := range int32(16<<10 + 1) {
 		stream = append(stream, said(i, heartbeat(0))...)
 	}
 	c.send(stream)

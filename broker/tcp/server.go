@@ -1,16 +1,14 @@
-// Package tcp is a node's door, for clients and on another listener for other
-// nodes: it listens, reads and checks requests, and sends responses, regions of
-// files straight from the kernel's cache. What a node asks of others is
-// broker/peer's.
+// Package tcp serves a node's client and peer listeners. It moves bytes between
+// sockets and the state machines of package transport, and sends log regions
+// with sendfile. Outbound connections are in package peer.
 //
-// A connection has two goroutines. The reader takes memory from the budget,
-// reads a request, decodes and checks it, and posts it; it stops while the
-// connection has too many requests open, so TCP holds the client back. The
-// writer sends what has been answered, in order, as much at once as there is.
-// Neither knows what a request means.
+// A connection has a reader goroutine, which also decodes, and a writer
+// goroutine. While a request awaits admission the reader stops, so TCP applies
+// backpressure to the client.
 package tcp
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"log/slog"
@@ -21,56 +19,50 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 // ErrClosed says the server was shut down or closed.
 var ErrClosed = errors.New("server closed")
 
-// Server is the connections of one node. It is the node's Network.
+// Server is the inbound connections of one node. It is the node's Network.
 type Server struct {
-	cfg        Config
-	log        *slog.Logger
-	complaints complaints
-	post       func(...broker.Event)
-	small      *budget // what small requests take before they are read, wire.Cost
-	frames     *budget // what other requests take before they are read, wire.Cost
-	growth     *budget // and before they are decoded, wire.Growth; always taken after those
-	pool       framePool
-	decoders   chan struct{} // one for each processor: bounds what decompression takes
-	closing    atomic.Bool   // no client's request is read any more
-	ended      atomic.Bool   // nor another node's
-	workers    sync.WaitGroup
+	cfg      Config
+	log      *slog.Logger
+	limited  limitedLog
+	start    time.Time // instant zero
+	post     func(...broker.Event)
+	pool     framePool
+	decoders chan struct{} // one slot per processor; bounds decompression memory
+	closing  atomic.Bool   // client requests are no longer read
+	ended    atomic.Bool   // nor are peer requests
+	workers  sync.WaitGroup
 
+	// mu is never held during I/O, decoding or copying.
 	mu        sync.Mutex
-	listeners map[net.Listener]*atomic.Bool // and what ends each: closing or ended
-	conns     map[uint64]*conn              // the open ones, and those closed whose Produces the node still holds
-	open      int                           // of conns, clients' ones
-	peers     int                           // of conns, other nodes'
+	state     *transport.Server
+	listeners map[net.Listener]*atomic.Bool // with closing or ended
+	conns     map[uint64]*conn              // open connections
 	lastConn  uint64
-	met       int       // how many other nodes' connections were let in
-	changed   sync.Cond // open or listeners became fewer
+	changed   sync.Cond // a connection or listener was closed
 
-	replies []reply // since the last Flush; the loop's
-	touched []*conn // likewise
+	// These fields belong to the event loop.
+	replies  []reply // since the last Flush
+	writable []*conn
 }
 
-// smallCost is the most that a small request costs. Small requests have a budget
-// of their own, so that a few big ones which are announced and do not arrive
-// hold back nobody but other big ones.
-const smallCost = 256 << 10 // bytes
+func (s *Server) now() clock.Instant { return clock.Instant(time.Since(s.start)) }
 
-// held is what a request has taken of the budgets.
-type held struct{ small, frame, growth int64 }
-
-func (h *held) add(o held) {
-	h.small, h.frame, h.growth = h.small+o.small, h.frame+o.frame, h.growth+o.growth
-}
-
-func (s *Server) give(h held) {
-	s.small.give(h.small)
-	s.frames.give(h.frame)
-	s.growth.give(h.growth)
+// unlock wakes the readers that may continue, and releases mu.
+func (s *Server) unlock() {
+	for id, ok := s.state.Resumed(); ok; id, ok = s.state.Resumed() {
+		if c := s.conns[id]; c != nil {
+			c.resumed.Signal()
+		}
+	}
+	s.mu.Unlock()
 }
 
 type reply struct {
@@ -84,10 +76,8 @@ func New(cfg Config, log *slog.Logger) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg, log: log, complaints: complaints{log: log},
-		frames:    newBudget(cfg.RequestMemory - cfg.RequestMemory/2),
-		growth:    newBudget(cfg.RequestMemory/2 - cfg.RequestMemory/8),
-		small:     newBudget(cfg.RequestMemory / 8),
+		cfg: cfg, log: log, limited: limitedLog{log: log}, start: time.Now(),
+		state:     transport.NewServer(transport.Config(cfg)),
 		decoders:  make(chan struct{}, runtime.GOMAXPROCS(0)),
 		listeners: map[net.Listener]*atomic.Bool{},
 		conns:     map[uint64]*conn{},
@@ -140,10 +130,13 @@ func (s *Server) serve(l *net.TCPListener, post func(...broker.Event), end *atom
 		case errors.Is(err, net.ErrClosed):
 			return err
 		case err != nil: // too many open files, or the client is gone already
-			s.complaints.about("accept failed", slog.Any("err", err))
+			s.limited.warn("accept failed", slog.Any("err", err))
 			time.Sleep(acceptPause)
 		default:
-			s.admit(c, end, self)
+			if err := s.accept(c, end, self); err != nil {
+				c.Close()
+				s.limited.warn("rejected connection", slog.Any("address", c.RemoteAddr()), slog.Any("err", err))
+			}
 		}
 	}
 }
@@ -151,95 +144,63 @@ func (s *Server) serve(l *net.TCPListener, post func(...broker.Event), end *atom
 // acceptPause is how long to wait until there may be file descriptors again.
 const acceptPause = 10 * time.Millisecond
 
-// maxPeers is how many connections there may be on the listener for nodes: a
-// node has wire.Links of them.
-const maxPeers = 1024
-
-func (s *Server) admit(tcp *net.TCPConn, end *atomic.Bool, self *wire.PeerHello) {
+func (s *Server) accept(tcp *net.TCPConn, end *atomic.Bool, self *wire.PeerHello) (err error) {
+	c := &conn{s: s, tcp: tcp, end: end, isPeer: self != nil, in: bufio.NewReaderSize(tcp, readBufferBytes), armed: clock.Never}
+	c.writable.L, c.resumed.L = &s.mu, &s.mu
+	if c.raw, err = tcp.SyscallConn(); err != nil {
+		return err
+	}
+	e := transport.Endpoint{Self: self, Alloc: s.pool.get}
+	if addr, ok := tcp.LocalAddr().(*net.TCPAddr); ok {
+		e.Host, e.Port = addr.IP.String(), int32(addr.Port)
+	}
+	if addr, ok := tcp.RemoteAddr().(*net.TCPAddr); ok {
+		e.RemoteHost = addr.IP.String()
+	}
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	if end.Load() {
-		s.mu.Unlock()
-		tcp.Close()
-		return
-	}
-	count, most := &s.open, s.cfg.MaxConnections
-	if self != nil {
-		count, most = &s.peers, maxPeers
-	}
-	if *count >= most {
-		s.mu.Unlock()
-		tcp.Close()
-		s.complaints.about("connection refused: too many", slog.Int("max_connections", most))
-		return
+		return ErrClosed
 	}
 	s.lastConn++
-	c, err := newConn(s, s.lastConn, tcp, end, self)
-	if err != nil {
-		s.mu.Unlock()
-		tcp.Close()
-		return
+	c.id = s.lastConn
+	if c.state, err = s.state.Accept(c.id, e); err != nil {
+		return err
 	}
 	s.conns[c.id] = c
-	*count++
 	s.workers.Add(2)
-	s.mu.Unlock()
 	go c.read()
 	go c.write()
+	return nil
 }
 
-// Reply takes the answer to a request. Only the loop calls it and Flush.
+// Reply takes the response to a request. Only the event loop calls it and Flush.
 func (s *Server) Reply(to wire.Caller, resp wire.Response) {
 	s.replies = append(s.replies, reply{to, resp})
 }
 
-// Flush hands the answers to their connections: each is locked and woken once,
-// however many are its.
+// Flush hands the responses to their connections and wakes each writer once.
 func (s *Server) Flush() {
 	if len(s.replies) == 0 {
 		return
 	}
-	s.mu.Lock()
-	for _, r := range s.replies {
-		c := s.conns[r.caller.Conn]
-		if c == nil {
-			continue
-		}
-		if len(c.replies) == 0 {
-			s.touched = append(s.touched, c)
-		}
-		c.replies = append(c.replies, r)
+	s.deliver()
+	for _, c := range s.writable {
+		c.writable.Signal()
 	}
-	s.mu.Unlock()
-	for _, c := range s.touched {
-		c.answer(c.replies)
-		clear(c.replies)
-		c.replies = c.replies[:0]
-	}
-	clear(s.touched)
+	clear(s.writable)
 	clear(s.replies)
-	s.touched, s.replies = s.touched[:0], s.replies[:0]
+	s.writable, s.replies = s.writable[:0], s.replies[:0]
 }
 
-// closed takes note that a connection is.
-func (s *Server) closed(c *conn, stuck bool) {
+func (s *Server) deliver() {
 	s.mu.Lock()
-	if c.self == nil {
-		s.open--
-	} else {
-		s.peers--
+	defer s.unlock()
+	for _, r := range s.replies {
+		if s.state.Reply(r.caller, r.resp) {
+			s.writable = append(s.writable, s.conns[r.caller.Conn])
+		}
 	}
-	if !stuck {
-		delete(s.conns, c.id)
-	}
-	s.mu.Unlock()
-	s.changed.Broadcast()
-}
-
-// forget drops a closed connection whose last Produce was answered.
-func (s *Server) forget(c *conn) {
-	s.mu.Lock()
-	delete(s.conns, c.id)
-	s.mu.Unlock()
 }
 
 // Shutdown stops listening to clients and reading from them, lets what was read
@@ -254,10 +215,10 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	})
 	defer stop()
 	s.mu.Lock()
-	for s.open > 0 && ctx.Err() == nil {
+	for s.state.Usage().Clients > 0 && ctx.Err() == nil {
 		s.changed.Wait()
 	}
-	left := s.open
+	left := s.state.Usage().Clients
 	s.mu.Unlock()
 	for _, c := range s.stopReading(&s.closing) {
 		c.close()

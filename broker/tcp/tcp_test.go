@@ -111,7 +111,11 @@ func open(t testing.TB, cfg Config, on func(broker.Env, broker.Event)) *door {
 }
 
 // taken is how much memory requests have.
-func (d *door) taken() int64 { return d.small.taken() + d.frames.taken() + d.growth.taken() }
+func (d *door) taken() int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state.Usage().MemoryBytes
+}
 
 // client is one connection to a door.
 type client struct {
@@ -299,7 +303,7 @@ func TestHalfARequestIsNotWaitedForForEver(t *testing.T) {
 		c.send(whole[:n])
 		c.cut()
 		d.Close()
-		if !d.log.has("did not finish a request") {
+		if !d.log.has("incomplete request") {
 			t.Errorf("%d bytes: %s", n, d.log.String())
 		}
 	}

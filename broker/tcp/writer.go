@@ -3,13 +3,13 @@ package tcp
 import (
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"syscall"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -25,110 +25,65 @@ const (
 	gatherBytes = 256 << 10
 	// keptBytes is the biggest buffer that waits for the next responses.
 	keptBytes = 64 << 10
-	// writeAtMost bounds how many responses are popped at once.
-	writeAtMost = 64
 )
 
 // write is the writer goroutine.
 func (c *conn) write() {
 	defer c.s.workers.Done()
+	defer c.close()
 	w := writer{c: c}
-	for {
-		ready, ok := c.popReady(w.ready[:0])
-		if !ok {
-			return
+	for responses := c.take(nil); len(responses) > 0; responses = c.take(responses) {
+		err := w.send(responses)
+		c.s.mu.Lock()
+		last := c.state.Sent(responses)
+		c.s.unlock()
+		if c.end.Load() {
+			c.resumed.Signal() // for drain
 		}
-		has, last, err := w.send(ready)
-		clear(ready)
-		w.ready = ready
-		c.s.give(has)
-		c.mu.Lock()
-		c.writing = false
-		c.room.Signal()
-		c.mu.Unlock()
 		if err != nil {
-			c.s.log.Debug("response not sent", slog.String("client", c.tcp.RemoteAddr().String()), slog.Any("err", err))
+			c.s.log.Debug("failed to send response", slog.String("address", c.tcp.RemoteAddr().String()), slog.Any("err", err))
 			if e := (*storage.RegionError)(nil); errors.As(err, &e) {
 				c.s.post(broker.ReadFailed{RegionError: e})
 			}
 		}
 		if err != nil || last {
-			c.close()
 			return
 		}
 	}
 }
 
-// popReady waits for responses whose turn it is and appends them to ready. It
-// reports false once the connection is closed.
-func (c *conn) popReady(ready []wire.Ready[request]) ([]wire.Ready[request], bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for !c.order.Ready() && !c.closed {
-		c.some.Wait()
+// take waits for responses to send. It returns none once the connection is closed.
+func (c *conn) take(spare []transport.Response) []transport.Response {
+	c.s.mu.Lock()
+	defer c.s.mu.Unlock()
+	for !c.state.Writable() && !c.closed {
+		c.writable.Wait()
 	}
-	if c.closed {
-		return nil, false
-	}
-	for len(ready) < writeAtMost {
-		r, ok := c.order.Pop()
-		if !ok {
-			break
-		}
-		ready = append(ready, r)
-	}
-	c.writing = true
-	return ready, true
+	return c.state.Take(spare)
 }
 
 // writer sends the responses of one connection.
 type writer struct {
 	c        *conn
-	ready    []wire.Ready[request]
 	frame    wire.Frame
 	gathered []byte    // to be written next
-	deadline time.Time // of writes, as set
+	deadline time.Time // the socket's write deadline
 }
 
-// send sends responses. has is what their requests held; last says the
-// connection is to be closed after them.
-func (w *writer) send(ready []wire.Ready[request]) (has held, last bool, err error) {
-	for i := range ready {
-		r := &ready[i]
-		has.add(r.Tag.held)
-		if err != nil || last {
-			continue
-		}
-		switch {
-		case r.Tag.forwarded:
-			err = w.frame.AppendForwarded(r.Correlation, r.Response)
-		case r.Response.Body != nil:
-			err = w.frame.Append(r.Correlation, r.Response.Body)
-		}
-		last = r.Response.Close
-		if err == nil && len(w.frame.Bytes) >= gatherBytes {
+func (w *writer) send(responses []transport.Response) error {
+	for i := range responses {
+		err := responses[i].AppendTo(&w.frame)
+		if err == nil && (len(w.frame.Bytes) >= gatherBytes || i == len(responses)-1) {
 			err = w.flush()
 		}
-	}
-	if err == nil {
-		err = w.flush()
-	}
-	for i := range ready {
-		// What a response has of its request, such as a topic's name, is sent by now.
-		if err == nil {
-			w.c.s.pool.put(spent(&ready[i]))
+		if err != nil {
+			return err
 		}
 	}
-	return has, last, err
-}
-
-// spent is the frame of a request whose response was sent, unless somebody may
-// read it yet.
-func spent(r *wire.Ready[request]) []byte {
-	if r.Response.InUse {
-		return nil
+	for i := range responses {
+		w.c.s.pool.put(responses[i].Reusable())
 	}
-	return r.Tag.frame
+	return nil
 }
 
 // flush sends the frame and empties it.
@@ -186,19 +141,13 @@ func hasDescriptor(f vfs.File) bool {
 // copyRegion gathers a region's bytes, and writes them when they are many.
 func (w *writer) copyRegion(r storage.Region) error {
 	for r.Len > 0 {
-		n := min(r.Len, gatherBytes)
-		from := len(w.gathered)
-		w.gathered = append(w.gathered, make([]byte, n)...)
-		if got, err := r.File.ReadAt(w.gathered[from:], r.Pos); int64(got) < n {
-			if err == nil || errors.Is(err, io.EOF) {
-				return fmt.Errorf("read region at %d: %w", r.Pos, io.ErrUnexpectedEOF) // it was cut meanwhile
-			}
-			if vfs.OutOfDescriptors(err) { // the log is intact
-				return fmt.Errorf("read region at %d: %w", r.Pos, err)
-			}
-			return &storage.RegionError{Region: r, Err: err}
+		piece := r
+		piece.Len = min(r.Len, gatherBytes)
+		var err error
+		if w.gathered, err = transport.AppendRegion(w.gathered, piece); err != nil {
+			return err
 		}
-		r.Pos, r.Len = r.Pos+n, r.Len-n
+		r.Pos, r.Len = r.Pos+piece.Len, r.Len-piece.Len
 		if len(w.gathered) >= gatherBytes {
 			if err := w.writePieces(w.gathered, true); err != nil {
 				return err

@@ -235,7 +235,7 @@ func TestTheSecondOfTwoNodesWithOneIDIsToldSo(t *testing.T) {
 	second := serveOne(ctx, t, at(200, 3), "--node-id", "2", "--listen", at(0, 3), "--peer-listen", at(100, 3), "--controllers", controllers)
 	second.becomes(ctx, t, "/ready", 503, "another process is in the cluster under this node's id, at "+at(100, 1))
 	second.becomes(ctx, t, "/live", 200, "alive")
-	const line = `msg="another process is in the cluster under this node's id: stop it, or give this one a --node-id of its own"`
+	const line = `msg="duplicate node id: stop the other process, or give this one a unique --node-id"`
 	second.says(ctx, t, line+" node=2 held_by="+at(100, 1))
 	second.says(ctx, t, "DUPLICATE_BROKER_REGISTRATION")
 	second.says(ctx, t, "no quorum yet") // and meanwhile every controller has told it
@@ -272,7 +272,7 @@ func TestTwoNodesWithOneIDBeforeThereIsAQuorumDoNotFloodTheLog(t *testing.T) {
 	}
 	first.says(ctx, t, `msg="duplicate node id; stop one of the nodes or give it another --node-id" node=5`)
 	first.says(ctx, t, "no quorum yet")
-	if n := strings.Count(first.said.text(), `msg="node is connected" peer=5`); n > 4 {
+	if n := strings.Count(first.said.text(), `msg="connected to peer" peer=5`); n > 4 {
 		t.Errorf("in seconds it made %d connections", n)
 	}
 	told := func() bool {

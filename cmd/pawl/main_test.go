@@ -420,7 +420,7 @@ func TestNodesOfOtherClustersAreTurnedAway(t *testing.T) {
 		running = append(running, cmd)
 	}
 	for i := range logs {
-		for _, want := range []string{"node refused", "is of cluster"} {
+		for _, want := range []string{"peer handshake failed", "inconsistent cluster id"} {
 			for tick := time.Tick(pollInterval); !strings.Contains(logs[i].text(), want); <-tick {
 				if ctx.Err() != nil {
 					t.Fatalf("node %d never says %q: %s", i+1, want, logs[i].text())

@@ -110,6 +110,9 @@ type Config struct {
 	// the image it comes to.
 	SnapshotEntries int64
 
+	// Admission limits client requests.
+	Admission Admission
+
 	// NetMicros and DiskMicros are the longest usual delay of a packet, and of a
 	// job that waits for its turn.
 	NetMicros, DiskMicros int64
@@ -304,6 +307,9 @@ func (c *Config) fields() []field {
 		{"checkpoint_bytes", &c.CheckpointBytes, 1, 1 << 40},
 		{"free_ms", &c.FreeMillis, 0, 1 << 30},
 		{"snapshot_entries", &c.SnapshotEntries, 1, 1 << 40},
+		{"request_memory_bytes", &c.Admission.MemoryBytes, 0, 1 << 40},
+		{"in_flight", &c.Admission.InFlight, 0, 1 << 20},
+		{"frame_ms", &c.Admission.FrameMillis, 0, 1 << 30},
 		{"net_us", &c.NetMicros, 1, 1 << 40},
 		{"disk_us", &c.DiskMicros, 1, 1 << 40},
 		{"split_percent", &c.SplitPercent, 0, 100},
@@ -430,6 +436,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	c.OperateOffsets, c.Fleeting = []int64{0, 2, 5}[forget.IntN(3)], min(1, forget.Int64N(3))
 	c.drawCluster(seed, int64(nodes))
 	c.drawMembers(seed)
+	c.Admission = drawAdmission(seed)
 	if duration == 0 {
 		c.DurationMillis = 2000
 		if c.Nodes > 1 {

@@ -40,8 +40,9 @@ var may = map[string]string{
 	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire",
 	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record",
 	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/job storage/record storage/vfs",
-	"broker/tcp":        "broker broker/metadata broker/wire storage storage/assert storage/record storage/vfs",
-	"broker/peer":       "broker broker/metadata broker/wire storage/assert",
+	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs",
+	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs",
+	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert",
 	"broker/standalone": "broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs",
 	"broker/admin":      "broker/metadata broker/partition broker/standalone broker/wire storage",
 
@@ -72,7 +73,7 @@ var may = map[string]string{
 	"sim/report":  "broker/clock sim/film",
 	"sim/client":  "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/tenure storage/assert storage/codec storage/record workloads",
 	"sim/check":   "broker broker/coordinator broker/group broker/metadata broker/partition broker/quorum linearizability/history sim/digest storage storage/codec storage/job storage/record",
-	"sim":         "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/wire linearizability linearizability/anomaly linearizability/history sim/check sim/client sim/digest sim/film sim/kernel sim/owed sim/plan sim/simdisk sim/simnet sim/swarm sim/tenure storage storage/assert storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets",
+	"sim":         "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/check sim/client sim/digest sim/film sim/kernel sim/owed sim/plan sim/simdisk sim/simnet sim/swarm sim/tenure storage storage/assert storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets",
 	"sim/tenure":  "broker/clock",
 	"sim/owed":    "broker/metadata linearizability/history sim/client sim/kernel storage/record",
 	"sim/zoo":     "",
@@ -90,7 +91,7 @@ var may = map[string]string{
 	"maelstrom/checker":  "linearizability/anomaly linearizability/history",
 	"maelstrom/harness":  "maelstrom/checker maelstrom/protocol",
 	"maelstrom/mesh":     "",
-	"maelstrom":          "broker broker/host broker/metadata broker/wire maelstrom/mesh maelstrom/protocol storage storage/job storage/record storage/vfs",
+	"maelstrom":          "broker broker/clock broker/host broker/metadata broker/transport broker/wire maelstrom/mesh maelstrom/protocol storage storage/job storage/record storage/vfs",
 
 	// Programs.
 	"cmd/pawl":                anything,

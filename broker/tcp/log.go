@@ -6,12 +6,11 @@ import (
 	"time"
 )
 
-// complaintEvery is how often a complaint of one kind is logged.
-const complaintEvery = time.Second
+const logInterval = time.Second
 
-// complaints logs what clients do wrong: one line a second for each kind, with
-// the number of those that were left out, so that no client can fill a disk.
-type complaints struct {
+// limitedLog writes each message at most once per logInterval, with the number
+// of lines suppressed, so that clients cannot flood the log.
+type limitedLog struct {
 	log *slog.Logger
 
 	mu    sync.Mutex
@@ -23,7 +22,7 @@ type kind struct {
 	more int // not logged since
 }
 
-func (c *complaints) about(msg string, attrs ...any) {
+func (c *limitedLog) warn(msg string, attrs ...any) {
 	c.mu.Lock()
 	k := c.kinds[msg]
 	if k == nil {
@@ -34,7 +33,7 @@ func (c *complaints) about(msg string, attrs ...any) {
 		c.kinds[msg] = k
 	}
 	now := time.Now()
-	if now.Sub(k.last) < complaintEvery {
+	if now.Sub(k.last) < logInterval {
 		k.more++
 		c.mu.Unlock()
 		return
@@ -43,7 +42,7 @@ func (c *complaints) about(msg string, attrs ...any) {
 	k.last, k.more = now, 0
 	c.mu.Unlock()
 	if more > 0 {
-		attrs = append(attrs, slog.Int("more_since_last", more))
+		attrs = append(attrs, slog.Int("suppressed", more))
 	}
 	c.log.Warn(msg, attrs...)
 }

@@ -50,7 +50,7 @@ func TestAProcessIsToldThatAnotherHasItsID(t *testing.T) {
 		runtime.Gosched()
 	}
 	second.Close()
-	if n := second.log.count("another process is in the cluster under this node's id"); n != 1 {
+	if n := second.log.count("duplicate node id"); n != 1 {
 		t.Errorf("%d lines, want 1: %s", n, second.log.String())
 	}
 }

@@ -1,0 +1,149 @@
+package peer
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"runtime/debug"
+	"strconv"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/transport"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+const (
+	readBufferBytes = 32 << 10
+	// writeBatchBytes is how much is gathered for one write.
+	writeBatchBytes = 256 << 10
+	// keptBytes is the largest write buffer that is kept for reuse.
+	keptBytes = 64 << 10
+)
+
+// connect dials and serves one connection until it fails or ctx ends. It calls
+// onUp after the handshake.
+func (l *link) connect(ctx context.Context, onUp func()) error {
+	d := net.Dialer{Timeout: l.c.cfg.DialTimeout, KeepAliveConfig: keepAlive, ControlContext: tune}
+	conn, err := d.DialContext(ctx, "tcp", net.JoinHostPort(l.to.Host, strconv.Itoa(int(l.to.Port))))
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	l.mu.Lock()
+	l.conn, l.armed = conn.(*net.TCPConn), clock.Never
+	l.state.Connected(l.c.now())
+	l.armDeadline()
+	l.mu.Unlock()
+
+	written := make(chan error, 1)
+	go func() {
+		err := l.write(conn)
+		conn.Close()
+		written <- err
+	}()
+	err = l.read(bufio.NewReaderSize(conn, readBufferBytes), onUp)
+	conn.Close()
+	l.mu.Lock()
+	l.conn = nil
+	l.mu.Unlock()
+	l.writable.Signal()
+	if writeErr := <-written; writeErr != nil && errors.Is(err, net.ErrClosed) {
+		return writeErr
+	}
+	return err
+}
+
+func (l *link) read(in *bufio.Reader, onUp func()) (err error) {
+	for err == nil {
+		switch l.state.Need() {
+		case transport.NeedInput:
+			err = l.fill(in)
+		case transport.NeedDecode:
+			err = l.decode()
+		default:
+			err = l.step(onUp)
+		}
+	}
+	return err
+}
+
+func (l *link) fill(in *bufio.Reader) error {
+	n, err := in.Read(l.state.Buffer())
+	switch {
+	case err == nil:
+		return l.state.Filled(n)
+	case !errors.Is(err, os.ErrDeadlineExceeded):
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.armed = clock.Never
+	l.conn.SetReadDeadline(time.Time{})
+	l.armDeadline()
+	_, err = l.state.Expire(l.c.now())
+	return err
+}
+
+func (l *link) decode() (err error) {
+	defer func() {
+		if v := recover(); v != nil { // a peer must not be able to stop this node
+			l.c.log.Error("decoder panicked", slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
+			err = fmt.Errorf("%w: panic", wire.ErrMalformed)
+		}
+	}()
+	return l.state.Decode()
+}
+
+func (l *link) step(onUp func()) error {
+	l.mu.Lock()
+	wasUp := l.state.Up()
+	reply, err := l.state.Step(l.c.now())
+	isUp := l.state.Up()
+	l.armDeadline()
+	l.mu.Unlock()
+	if reply != nil {
+		l.c.post(reply)
+	} else if isUp && !wasUp {
+		l.writable.Signal()
+		onUp()
+	}
+	return err
+}
+
+// take waits for requests to write. It returns none once the reader has ended.
+func (l *link) take(requests []transport.Request) []transport.Request {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for ; l.conn != nil; l.writable.Wait() {
+		if requests = l.state.Take(requests); len(requests) > 0 {
+			return requests
+		}
+	}
+	return nil
+}
+
+func (l *link) write(conn net.Conn) error {
+	var buf []byte
+	for requests := l.take(nil); requests != nil; requests = l.take(requests) {
+		for i, r := range requests {
+			if buf = r.AppendTo(buf); len(buf) < writeBatchBytes && i < len(requests)-1 {
+				continue
+			}
+			if err := conn.SetWriteDeadline(time.Now().Add(l.c.cfg.CallTimeout)); err != nil {
+				return err
+			}
+			if _, err := conn.Write(buf); err != nil {
+				return err
+			}
+			if buf = buf[:0]; cap(buf) > keptBytes {
+				buf = nil
+			}
+		}
+	}
+	return nil
+}

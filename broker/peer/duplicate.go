@@ -1,0 +1,69 @@
+package peer
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// duplicate tracks another process that uses this node's id.
+type duplicate struct {
+	mu       sync.Mutex
+	address  string // empty if there is none
+	reporter metadata.NodeID
+	loggedAt time.Time
+}
+
+// watchDuplicate repeats the handshake every TwinBackoff for as long as the peer
+// reports a duplicate. The first report does not count: it is usually about this
+// node's previous process.
+func (l *link) watchDuplicate(ctx context.Context) (stop func()) {
+	address := l.state.Duplicate()
+	if address == "" {
+		l.c.duplicate.set(l, "")
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for address != "" && ctx.Err() == nil {
+			sleep(ctx, l.c.cfg.TwinBackoff)
+			probe := newLink(l.c, l.to, l.kind)
+			_ = probe.connect(ctx, func() { // a failed probe is repeated
+				address = probe.state.Duplicate()
+				l.c.duplicate.set(l, address)
+				probe.conn.Close()
+			})
+		}
+	})
+	return func() {
+		cancel()
+		watcher.Wait()
+	}
+}
+
+// set records what the peer of l reported. Only the reporter can retract.
+func (d *duplicate) set(l *link, address string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if address != "" || d.reporter == l.to.ID {
+		d.address, d.reporter = address, l.to.ID
+	}
+	if address == "" || time.Since(d.loggedAt) < logRepeatInterval {
+		return
+	}
+	d.loggedAt = time.Now()
+	l.c.log.Error("duplicate node id: stop the other process, or give this one a unique --node-id",
+		slog.Int("node", int(l.c.self.Node)), slog.String("held_by", address), slog.Int("peer", int(l.to.ID)), slog.String("err", "DUPLICATE_BROKER_REGISTRATION"))
+}
+
+// Twin returns the address of another process that uses this node's id, as last
+// reported by a peer, or "".
+func (c *Carrier) Twin() string {
+	c.duplicate.mu.Lock()
+	defer c.duplicate.mu.Unlock()
+	return c.duplicate.address
+}

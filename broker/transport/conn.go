@@ -1,0 +1,272 @@
+package transport
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// phase selects how a connection's frames are handled. Frames of a handshake
+// phase are small, share one deadline, and never reach the node or its
+// recording. Authentication such as SASL is another handshake phase: it sets
+// context.Principal and moves on to phaseClient.
+type phase uint8
+
+const (
+	phaseHello phase = iota // expects a peer's hello
+	phaseClient
+	phasePeer
+)
+
+func (p phase) handshake() bool { return p < phaseClient }
+
+// Conn is one inbound connection. After any error the host calls Close.
+type Conn struct {
+	server   *Server
+	id       uint64
+	endpoint Endpoint
+
+	// These fields belong to the reader.
+	input
+	phase    phase
+	peer     metadata.NodeID
+	context  wire.RequestContext
+	cost     int64 // memory to acquire before the frame is read, then decoded
+	decoded  bool
+	request  broker.Request
+	response *wire.Response // if decoding has already rejected the request
+	deadline clock.Instant  // zero until the reader waits
+	rejected error          // why the handshake failed
+
+	// These fields are shared.
+	reserved  charge // by the request being read
+	queued    bool   // in a pool
+	throttled bool   // by Config.InFlight
+	pending   pendingRequests
+	sending   int  // responses between Take and Sent
+	finished  bool // the last response was taken
+	closed    bool
+	lastHeard clock.Instant
+}
+
+// Peer returns the node at the other end, or wire.NoPeer.
+func (c *Conn) Peer() metadata.NodeID { return c.peer }
+
+// IsProduce reports whether the frame to be decoded is a Produce request, which
+// may take Config.MaxDecompressed bytes to validate.
+func (c *Conn) IsProduce() bool {
+	return kmsg.Key(binary.BigEndian.Uint16(c.header[wire.PrefixSize:])) == kmsg.Produce
+}
+
+// Filled reports that n bytes were read into Buffer.
+func (c *Conn) Filled(n int) (err error) {
+	if c.received == 0 && n > 0 {
+		c.restartTimer()
+	}
+	c.received += n
+	switch {
+	case n == 0 || c.received < wire.PrefixSize:
+	case c.received <= headerSize:
+		return c.checkHeader()
+	case c.complete():
+		c.need = NeedDecode
+		if c.phase == phaseClient {
+			if c.cost, err = wire.Growth(c.frame); c.cost > 0 {
+				c.need = NeedStep
+			}
+		}
+	}
+	return err
+}
+
+func (c *Conn) checkHeader() (err error) {
+	limit := c.server.cfg.MaxRequestBytes
+	if c.phase.handshake() {
+		limit = wire.MaxHelloFrame
+	}
+	if c.pending.total == 0 {
+		if err := wire.Hello(c.header[:]); err != nil {
+			return err
+		}
+	}
+	if c.size, err = wire.FrameSize(c.header[:], limit); err != nil || c.received < headerSize {
+		return err
+	}
+	c.restartTimer()
+	if c.phase == phaseClient {
+		c.need = NeedStep
+		c.cost, err = wire.Cost(c.header[wire.PrefixSize:], c.size)
+	}
+	return err
+}
+
+// Decode decodes and validates the frame.
+func (c *Conn) Decode() (err error) {
+	r, limit := &c.request.Request, c.server.cfg.MaxDecompressed
+	switch c.phase {
+	case phaseHello:
+		r.Body, r.Correlation, err = wire.DecodeHello(c.frame)
+	case phaseClient:
+		*r, c.response, err = wire.Decode(c.frame, limit)
+	case phasePeer:
+		*r, c.response, err = wire.DecodePeer(c.frame, c.peer, limit)
+	}
+	r.SetContext(c.context)
+	c.need, c.decoded = NeedStep, true
+	return err
+}
+
+// Step admits or dispatches the current frame, and reports whether it has set
+// *out to a request for the node. The connection may become Writable.
+func (c *Conn) Step(now clock.Instant, out *broker.Request) (ok bool, err error) {
+	switch {
+	case c.closed:
+		return false, cmp.Or(c.rejected, ErrClosed)
+	case c.rejected != nil:
+		return false, nil
+	case !c.decoded:
+		c.need = c.admit()
+		return false, nil
+	case c.phase == phaseHello:
+		c.acceptHello(now)
+	default:
+		ok, err = c.dispatch(out)
+	}
+	c.lastHeard, c.decoded, c.request, c.response = now, false, broker.Request{}, nil
+	c.restartTimer()
+	if c.nextFrame(); c.rejected != nil {
+		c.need = NeedResume // until the host has sent the reason and closed
+	}
+	return ok, err
+}
+
+func (c *Conn) admit() Need {
+	a := &c.server.admission
+	switch {
+	case c.complete():
+		if a.acquire(c, decodePool, c.cost) {
+			return NeedDecode
+		}
+	case c.pending.len() >= c.server.cfg.InFlight:
+		assert.Reached("transport: connection at its in-flight limit")
+		c.throttled = true
+	case a.acquire(c, a.poolFor(c.cost), c.cost):
+		return NeedInput
+	}
+	return NeedResume
+}
+
+func (c *Conn) dispatch(out *broker.Request) (ok bool, err error) {
+	r := &c.request
+	r.Caller, r.Host, r.Port = wire.Caller{Conn: c.id, Seq: math.MaxUint64}, c.endpoint.Host, c.endpoint.Port
+	if c.response != nil || !wire.OneWay(r.Body) {
+		p := pendingRequest{correlation: r.Correlation, forwarded: r.Forwarded}
+		if c.phase == phaseClient {
+			cost, growth := r.Held()
+			if p.held = c.server.admission.settle(c, cost, growth); c.IsProduce() {
+				p.produce = c.frame
+			}
+		} else if c.pending.len() >= maxPeerInFlight {
+			// Waiting could deadlock: pending requests may depend on later ones.
+			return false, fmt.Errorf("%w: too many requests in flight", ErrLimit)
+		}
+		r.Caller.Seq = c.pending.add(p, c.endpoint.Unordered)
+	}
+	if c.response != nil {
+		c.pending.complete(r.Caller.Seq, *c.response)
+		return false, nil
+	}
+	*out = *r
+	return true, nil
+}
+
+// Next processes the bytes given to Feed, and reports whether it has set *out to
+// a request. Otherwise the connection needs input or waits to be resumed.
+func (c *Conn) Next(now clock.Instant, out *broker.Request) (ok bool, err error) {
+	for !ok && err == nil {
+		switch c.need {
+		case NeedInput:
+			if len(c.backlog) == 0 {
+				return false, nil
+			}
+			err = c.Filled(c.consume())
+		case NeedDecode:
+			err = c.Decode()
+		default:
+			if ok, err = c.Step(now, out); c.need == NeedResume {
+				return false, err
+			}
+		}
+	}
+	return ok, err
+}
+
+func (c *Conn) restartTimer() {
+	if !c.phase.handshake() {
+		c.deadline = 0
+	}
+}
+
+// Deadline returns when to call Expire, or clock.Never. The host calls it
+// whenever it starts to wait for input; a timeout runs from the first such call.
+func (c *Conn) Deadline(now clock.Instant) clock.Instant {
+	switch cfg := &c.server.cfg; {
+	case c.need != NeedInput, c.phase == phasePeer && c.received == 0:
+		return clock.Never
+	case c.deadline != 0:
+	case c.phase == phaseClient && c.received == 0:
+		c.deadline = after(now, cfg.IdleTimeout)
+	default:
+		c.deadline = after(after(now, cfg.FrameTimeout), time.Duration(int64(c.size)/cfg.MinBytesPerSecond)*time.Second)
+	}
+	return c.deadline
+}
+
+// after is now plus d, or clock.Never if that overflows.
+func after(now clock.Instant, d time.Duration) clock.Instant {
+	return now.Add(min(d, clock.Never.Sub(now)))
+}
+
+// Expire returns ErrIdle or ErrTimeout if the connection has timed out.
+func (c *Conn) Expire(now clock.Instant) error {
+	switch {
+	case now < c.Deadline(now):
+		return nil
+	case c.received > 0 || c.phase.handshake():
+		return fmt.Errorf("%w after %d bytes of a request", ErrTimeout, c.received)
+	case c.Idle():
+		return ErrIdle
+	}
+	c.restartTimer()
+	return nil
+}
+
+// Close releases the connection's resources, and reports whether it was open.
+// Produce requests keep their memory until the node replies, since their batches
+// may be on the way to the disk. The host tells the node with broker.ConnClosed.
+func (c *Conn) Close() bool {
+	if c.closed {
+		return false
+	}
+	s := c.server
+	if c.closed = true; c.endpoint.Self == nil {
+		s.clients--
+	} else {
+		s.peers--
+		s.known.remove(c)
+	}
+	s.admission.cancel(c)
+	s.admission.release(c.pending.abandon())
+	s.forgetIfDrained(c)
+	return true
+}

@@ -1,0 +1,81 @@
+package transport
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// livePeerWindow is how long after its last request a process counts as live.
+// It is much longer than the heartbeat interval.
+const livePeerWindow = 3 * time.Second
+
+// acceptHello responds to the first frame on the peer listener.
+func (c *Conn) acceptHello(now clock.Instant) {
+	hello, reply := c.request.Body.(*wire.PeerHello), *c.endpoint.Self
+	if reply.Refused = checkHello(c.endpoint.Self, hello); reply.Refused != "" {
+		c.rejected = fmt.Errorf("%w: %s", ErrHandshake, reply.Refused)
+	} else {
+		reply.Twin = c.server.known.add(c, hello, now)
+		c.phase, c.peer = phasePeer, hello.Node
+	}
+	seq := c.pending.add(pendingRequest{correlation: c.request.Correlation}, false)
+	c.pending.complete(seq, wire.Response{Body: &wire.PeerHelloResponse{PeerHello: reply}, Close: c.rejected != nil})
+}
+
+// checkHello returns the reason to reject a peer, if there is one.
+func checkHello(self, hello *wire.PeerHello) string {
+	switch {
+	case hello.ClusterID != self.ClusterID:
+		return fmt.Sprintf("inconsistent cluster id: node %d has %q, node %d has %q; start all nodes with the same --controllers or --cluster-id",
+			hello.Node, hello.ClusterID, self.Node, self.ClusterID)
+	case hello.Node == self.Node && hello.Incarnation == self.Incarnation:
+		return fmt.Sprintf("node %d connected to itself: --controllers lists its address for another node", self.Node)
+	case hello.Node == self.Node:
+		return fmt.Sprintf("both sides are node %d: every node needs a unique --node-id", self.Node)
+	case hello.Node < 0:
+		return fmt.Sprintf("invalid node id %d", hello.Node)
+	}
+	return ""
+}
+
+// checkHelloResponse verifies that a link has reached the intended peer.
+func checkHelloResponse(self *wire.PeerHello, to wire.Peer, r *wire.PeerHelloResponse) error {
+	switch {
+	case r.Refused != "":
+		return fmt.Errorf("%w: %s", ErrHandshake, r.Refused)
+	case r.ClusterID != self.ClusterID:
+		return fmt.Errorf("%w: inconsistent cluster id: %s has %q, not %q", ErrHandshake, to, r.ClusterID, self.ClusterID)
+	case r.Node != to.ID:
+		return fmt.Errorf("%w: %s:%d is node %d, not %d", ErrHandshake, to.Host, to.Port, r.Node, to.ID)
+	}
+	return nil
+}
+
+// knownPeers has the open peer connections in the order of their handshakes.
+type knownPeers []knownPeer
+
+type knownPeer struct {
+	conn  *Conn
+	hello *wire.PeerHello
+}
+
+// add returns the address of another live process with the same node id, if
+// any. Both stay connected: the controller decides which one is registered.
+func (k *knownPeers) add(c *Conn, hello *wire.PeerHello, now clock.Instant) (duplicate string) {
+	*k = append(*k, knownPeer{c, hello})
+	for _, p := range *k {
+		if p.hello.Node == hello.Node && p.hello.Incarnation != hello.Incarnation && now.Sub(p.conn.lastHeard) < livePeerWindow {
+			return cmp.Or(p.hello.Address, p.conn.endpoint.RemoteHost)
+		}
+	}
+	return ""
+}
+
+func (k *knownPeers) remove(c *Conn) {
+	*k = slices.DeleteFunc(*k, func(p knownPeer) bool { return p.conn == c })
+}

@@ -1,0 +1,88 @@
+package transport
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// Need is what the reader of a Conn or Link must do next.
+type Need uint8
+
+const (
+	// NeedInput asks the reader to read into Buffer and call Filled.
+	NeedInput Need = iota
+	// NeedStep asks it to call Step.
+	NeedStep
+	// NeedDecode asks it to call Decode.
+	NeedDecode
+	// NeedResume asks it to call Step once Server.Resumed has returned the Conn.
+	NeedResume
+)
+
+const (
+	// headerSize covers the length and the first four bytes of a frame: the API
+	// key and version of a request, or the correlation id of a response.
+	headerSize = wire.PrefixSize + 4
+	// eagerBytes is the most that is allocated for a frame before it arrives,
+	// unless admission control has accounted for it.
+	eagerBytes = 16 << 20
+)
+
+// input assembles one frame at a time. It belongs to the reader.
+type input struct {
+	need     Need
+	header   [headerSize]byte
+	received int    // bytes of the current frame, including its length
+	size     int    // of the frame, once its length has arrived
+	frame    []byte // without the length; may be shorter than size while it arrives
+	alloc    func(size int) []byte
+	backlog  []byte // fed but not yet consumed
+}
+
+// Need returns what the reader must do next.
+func (in *input) Need() Need { return in.need }
+
+// Feed adds received bytes for Next. They must not change afterwards.
+func (in *input) Feed(p []byte) {
+	if len(in.backlog) == 0 {
+		in.backlog = slices.Clip(p)
+	} else {
+		in.backlog = append(in.backlog, p...)
+	}
+}
+
+// Buffer returns the space for the next bytes. It is not empty under NeedInput.
+func (in *input) Buffer() []byte {
+	if in.received < headerSize {
+		return in.header[in.received:]
+	}
+	if in.frame == nil {
+		if in.alloc != nil {
+			in.frame = in.alloc(in.size)
+		} else {
+			in.frame = make([]byte, min(in.size, eagerBytes))
+		}
+		copy(in.frame, in.header[wire.PrefixSize:])
+	}
+	have := in.received - wire.PrefixSize
+	if have == len(in.frame) {
+		in.frame = append(in.frame, make([]byte, min(in.size-have, have))...)
+	}
+	return in.frame[have:]
+}
+
+func (in *input) complete() bool {
+	return in.received >= headerSize && in.received == wire.PrefixSize+in.size
+}
+
+// consume moves bytes from the backlog to the frame.
+func (in *input) consume() int {
+	n := copy(in.Buffer(), in.backlog)
+	if in.backlog = in.backlog[n:]; len(in.backlog) == 0 {
+		in.backlog = nil
+	}
+	return n
+}
+
+func (in *input) nextFrame() { in.need, in.received, in.size, in.frame = NeedInput, 0, 0, nil }

@@ -1,0 +1,181 @@
+package transport
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// stableAfter is how long a connection must last to reset the backoff.
+const stableAfter = time.Second
+
+type linkState uint8
+
+const (
+	linkDown linkState = iota
+	linkDialing
+	linkHandshake
+	linkUp
+)
+
+// Link is an outbound connection to a peer that is reopened when it fails.
+// Every call gets exactly one broker.PeerReply. After any error, and before it
+// discards the link, the host closes the connection and calls Disconnect.
+type Link struct {
+	cfg  LinkConfig
+	self wire.PeerHello
+	to   wire.Peer
+	kind wire.Link
+	rand *rand.Rand
+
+	// These fields belong to the reader.
+	input
+	current  call // whose response is being read
+	response any  // once decoded
+
+	// These fields are shared. Only the reader changes state.
+	state       linkState
+	deadline    clock.Instant // of the backoff or the dial
+	upSince     clock.Instant
+	backoff     time.Duration // after the next failure
+	helloDue    bool
+	onDemand    bool // calls wait for the first connection attempt
+	queue       sendQueue
+	calls       []call // awaiting a response, oldest first
+	correlation int32
+	duplicate   string
+}
+
+type call struct {
+	Request
+	id       broker.CallID
+	deadline clock.Instant
+}
+
+// NewLink returns a link that is due to dial: at once for the wire.Links kinds
+// that every cluster uses, otherwise on the first Call. rng supplies jitter.
+func NewLink(cfg LinkConfig, self wire.PeerHello, to wire.Peer, kind wire.Link, rng *rand.Rand) *Link {
+	l := &Link{cfg: cfg, self: self, to: to, kind: kind, rand: rng}
+	if kind >= wire.Links {
+		l.onDemand, l.deadline = true, clock.Never
+	}
+	return l
+}
+
+// Up reports whether the handshake is complete.
+func (l *Link) Up() bool { return l.state == linkUp }
+
+// InFlight returns the number of requests that await a response.
+func (l *Link) InFlight() int { return len(l.calls) }
+
+// Duplicate returns the address of another process with this node's id, if the
+// peer reported one in the last handshake.
+func (l *Link) Duplicate() string { return l.duplicate }
+
+// Call queues a request. If the link is down or full, it returns the failure
+// for the node instead. One-way requests wait for a connection and may be lost.
+func (l *Link) Call(id broker.CallID, body kmsg.Request, now clock.Instant) (failed broker.Event) {
+	r := Request{Body: body, correlation: l.correlation + 1, size: estimateSize(body)}
+	if l.onDemand && l.state == linkDown {
+		l.deadline = now
+	}
+	usable := l.Up() || l.onDemand
+	if !wire.OneWay(body) {
+		if !usable || len(l.calls) >= l.cfg.MaxOpen || l.queue.bytes > 0 && l.queue.bytes+r.size > l.cfg.MaxQueued {
+			return broker.PeerReply{From: l.to.ID, Call: id, Err: wire.ErrNotSent}
+		}
+		if f, ok := body.(*kmsg.FetchRequest); ok {
+			now = now.Add(time.Duration(max(f.MaxWaitMillis, 0)) * time.Millisecond)
+		}
+		l.calls = append(l.calls, call{r, id, after(now, l.cfg.CallTimeout)})
+	}
+	l.correlation++
+	l.queue.push(r, l.cfg.MaxQueued)
+	if !usable {
+		l.queue.keepForReconnect()
+	}
+	return nil
+}
+
+// Take returns the requests to write, reusing spare.
+func (l *Link) Take(spare []Request) []Request {
+	clear(spare)
+	taken := spare[:0]
+	switch {
+	case l.helloDue:
+		l.helloDue, taken = false, append(taken, l.calls[0].Request)
+	case l.Up():
+		taken, l.queue = l.queue.requests, sendQueue{requests: taken}
+	}
+	return taken
+}
+
+// Deadline returns when to call Expire, or clock.Never.
+func (l *Link) Deadline() clock.Instant {
+	switch {
+	case l.state <= linkDialing:
+		return l.deadline
+	case len(l.calls) > 0:
+		return l.calls[0].deadline
+	}
+	return clock.Never
+}
+
+// Expire reports whether the host is to dial now, or returns ErrTimeout.
+func (l *Link) Expire(now clock.Instant) (dial bool, err error) {
+	switch {
+	case now < l.Deadline():
+		return false, nil
+	case l.state == linkDown:
+		l.state, l.deadline = linkDialing, after(now, l.cfg.DialTimeout)
+		return true, nil
+	case l.Up():
+		return false, fmt.Errorf("%s request %w", kmsg.NameForKey(l.calls[0].Body.Key()), ErrTimeout)
+	}
+	return false, fmt.Errorf("connection attempt %w", ErrTimeout)
+}
+
+// Connected starts the handshake after a successful dial.
+func (l *Link) Connected(now clock.Instant) {
+	l.state, l.helloDue = linkHandshake, true
+	l.calls = slices.Insert(l.calls, 0, call{Request: Request{Body: &l.self}, deadline: after(now, l.cfg.DialTimeout)})
+}
+
+// Disconnect fails the outstanding calls, schedules the next dial and returns
+// the events for the node. reset means that the peer's machine refused or reset
+// the connection, so that its process has probably ended.
+func (l *Link) Disconnect(now clock.Instant, cause error, reset bool) (events []broker.Event) {
+	err := wire.ErrNotSent
+	switch l.state {
+	case linkHandshake:
+		l.calls = l.calls[1:]
+	case linkUp:
+		if err = wire.ErrPeerGone; now.Sub(l.upSince) >= stableAfter {
+			l.backoff = 0
+		}
+	}
+	for _, c := range l.calls {
+		events = append(events, broker.PeerReply{From: l.to.ID, Call: c.id, Err: err})
+	}
+	// A dead peer refuses every dial; one link reporting it is enough.
+	if reset && (l.Up() || l.kind == wire.LinkControl) {
+		events = append(events, broker.PeerDown{Peer: l.to.ID})
+	}
+	delay := l.backoff
+	l.backoff = min(max(2*l.backoff, l.cfg.MinBackoff), l.cfg.MaxBackoff)
+	if errors.Is(cause, ErrHandshake) {
+		delay = l.cfg.RefusedBackoff
+	}
+	l.state, l.deadline = linkDown, after(now, delay/2+time.Duration(l.rand.Int64N(int64(delay/2)+1)))
+	l.input, l.current, l.response, l.calls, l.helloDue, l.onDemand = input{}, call{}, nil, nil, false, false
+	l.queue.keepForReconnect()
+	return events
+}

@@ -1,0 +1,79 @@
+package transport
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// maxQueuedWhileDown is small because one-way requests soon become stale.
+const maxQueuedWhileDown = 64
+
+// Request is a request to a peer that is due to be written.
+type Request struct {
+	Body        kmsg.Request
+	correlation int32
+	size        int
+}
+
+// AppendTo appends the request's frame to p.
+func (r Request) AppendTo(p []byte) []byte {
+	return wire.AppendRequest(p, r.correlation, "pawl", r.Body)
+}
+
+func (r Request) oneWay() bool { return wire.OneWay(r.Body) }
+
+// sendQueue has the unwritten requests of a link, oldest first.
+type sendQueue struct {
+	requests []Request
+	bytes    int
+}
+
+// push drops the oldest one-way requests as needed to stay within maxBytes.
+func (q *sendQueue) push(r Request, maxBytes int) {
+	for q.bytes+r.size > maxBytes {
+		i := slices.IndexFunc(q.requests, Request.oneWay)
+		if i < 0 {
+			break
+		}
+		q.bytes -= q.requests[i].size
+		q.requests = slices.Delete(q.requests, i, i+1)
+	}
+	q.requests = append(q.requests, r)
+	q.bytes += r.size
+}
+
+// keepForReconnect keeps only the newest one-way requests.
+func (q *sendQueue) keepForReconnect() {
+	q.requests = slices.DeleteFunc(q.requests, func(r Request) bool { return !r.oneWay() })
+	q.requests, q.bytes = slices.Delete(q.requests, 0, max(len(q.requests)-maxQueuedWhileDown, 0)), 0
+	for _, r := range q.requests {
+		q.bytes += r.size
+	}
+}
+
+// estimateSize approximates the encoded size of a request.
+func estimateSize(req kmsg.Request) int {
+	const plain = 256
+	switch r := req.(type) {
+	case *kmsg.EnvelopeRequest:
+		return plain + len(r.RequestData)
+	case *wire.QuorumMessages:
+		n := plain
+		for _, m := range r.Messages {
+			n += len(m)
+		}
+		return n
+	case *wire.Progress:
+		return plain + 32*len(r.Partitions)
+	case *kmsg.FetchRequest:
+		n := plain
+		for i := range r.Topics {
+			n += 32 + 48*len(r.Topics[i].Partitions)
+		}
+		return n
+	}
+	return plain
+}

@@ -1,0 +1,99 @@
+package transport
+
+import (
+	"fmt"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// progressBytes is how much of a large response must arrive per CallTimeout.
+const progressBytes = 1 << 20
+
+// Filled reports that n bytes were read into Buffer.
+func (l *Link) Filled(n int) (err error) {
+	before := l.received
+	l.received += n
+	switch {
+	case n == 0 || l.received < wire.PrefixSize:
+	case l.received <= headerSize:
+		limit := l.cfg.MaxResponse
+		if !l.Up() {
+			limit = wire.MaxHelloFrame
+		}
+		if l.size, err = wire.ResponseSize(l.header[:], limit); l.received == headerSize {
+			l.need = NeedStep
+		}
+	case l.complete():
+		l.need = NeedDecode
+	case l.received/progressBytes > before/progressBytes:
+		l.need = NeedStep
+	}
+	return l.invalid(err)
+}
+
+// Decode decodes and validates the frame.
+func (l *Link) Decode() (err error) {
+	l.response, err = wire.DecodeResponse(l.current.Body, l.frame)
+	l.need = NeedStep
+	return l.invalid(err)
+}
+
+// invalid turns a decoding error during the handshake into ErrHandshake.
+func (l *Link) invalid(err error) error {
+	if err != nil && !l.Up() {
+		return fmt.Errorf("%w: %s is not a pawl peer listener: %w", ErrHandshake, l.to, err)
+	}
+	return err
+}
+
+// Step matches the current frame with its call, and returns the reply for the
+// node once it is decoded. After the handshake Take may have requests.
+func (l *Link) Step(now clock.Instant) (reply broker.Event, err error) {
+	if l.response == nil {
+		return nil, l.invalid(l.match(now))
+	}
+	if l.Up() {
+		reply = broker.PeerReply{From: l.to.ID, Call: l.current.id, Response: l.response}
+	} else {
+		hello := l.response.(*wire.PeerHelloResponse)
+		if err := checkHelloResponse(&l.self, l.to, hello); err != nil {
+			return nil, err
+		}
+		l.state, l.upSince, l.duplicate, l.helloDue = linkUp, now, hello.Twin, false
+	}
+	l.calls[0], l.calls = call{}, l.calls[1:]
+	l.current.Body, l.response = nil, nil
+	l.nextFrame()
+	return reply, nil
+}
+
+func (l *Link) match(now clock.Instant) error {
+	switch id := wire.Correlation(l.header[wire.PrefixSize:]); {
+	case len(l.calls) == 0 || l.calls[0].correlation != id:
+		return fmt.Errorf("%w: response with unexpected correlation id %d", wire.ErrMalformed, id)
+	case l.complete():
+		return fmt.Errorf("%w: empty response", wire.ErrMalformed)
+	case l.Up():
+		l.calls[0].deadline = after(now, l.cfg.CallTimeout)
+	}
+	l.current, l.need = l.calls[0], NeedInput
+	return nil
+}
+
+// Next processes the bytes given to Feed and returns the next reply with its
+// correlation id, or nil if the link needs input.
+func (l *Link) Next(now clock.Instant) (reply broker.Event, correlation int32, err error) {
+	for reply == nil && err == nil && (l.need != NeedInput || len(l.backlog) > 0) {
+		switch l.need {
+		case NeedInput:
+			err = l.Filled(l.consume())
+		case NeedDecode:
+			err = l.Decode()
+		default:
+			reply, err = l.Step(now)
+		}
+	}
+	return reply, l.current.correlation, err
+}

@@ -1,0 +1,75 @@
+package transport
+
+import "github.com/pawlbroker/pawl/broker/wire"
+
+// pendingRequest is what is kept of a request until its response is sent.
+type pendingRequest struct {
+	held        charge
+	produce     []byte // the frame, if it is a Produce
+	correlation int32
+	forwarded   bool
+}
+
+// pendingRequests has the requests of a connection whose responses were not taken.
+type pendingRequests struct {
+	total   uint64 // requests ever added; only the reader changes it
+	ordered wire.Order[pendingRequest]
+	// unordered has, by sequence, the incomplete requests of an unordered or
+	// closed connection. They join ordered when they complete.
+	unordered map[uint64]pendingRequest
+}
+
+func (p *pendingRequests) len() int { return p.ordered.Len() + len(p.unordered) }
+
+func (p *pendingRequests) add(r pendingRequest, unordered bool) (seq uint64) {
+	p.total++
+	if !unordered {
+		return p.ordered.Expect(r.correlation, r)
+	}
+	p.put(p.total, r)
+	return p.total
+}
+
+func (p *pendingRequests) put(seq uint64, r pendingRequest) {
+	if p.unordered == nil {
+		p.unordered = map[uint64]pendingRequest{}
+	}
+	p.unordered[seq] = r
+}
+
+func (p *pendingRequests) remove(seq uint64) pendingRequest {
+	r := p.unordered[seq]
+	delete(p.unordered, seq)
+	return r
+}
+
+func (p *pendingRequests) complete(seq uint64, resp wire.Response) {
+	if _, ok := p.unordered[seq]; ok {
+		r := p.remove(seq)
+		seq = p.ordered.Expect(r.correlation, r)
+	}
+	p.ordered.Answer(seq, resp)
+}
+
+// abandon drops all but the incomplete produces, and returns the memory freed.
+func (p *pendingRequests) abandon() (freed charge) {
+	free := func(r pendingRequest) {
+		for id, bytes := range r.held {
+			freed[id] += bytes
+		}
+	}
+	for seq, r := range p.unordered { //pawl:unordered only sums
+		if r.produce == nil {
+			free(p.remove(seq))
+		}
+	}
+	p.ordered.All(func(seq uint64, r pendingRequest, completed bool) {
+		if completed || r.produce == nil {
+			free(r)
+		} else {
+			p.put(seq, r)
+		}
+	})
+	p.ordered = wire.Order[pendingRequest]{}
+	return freed
+}

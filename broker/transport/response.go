@@ -1,0 +1,110 @@
+package transport
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// maxTake bounds the responses that one Take returns.
+const maxTake = 64
+
+// Response is a response that is due to be sent.
+type Response struct {
+	request  pendingRequest
+	response wire.Response
+}
+
+// AppendTo encodes the response. It adds nothing for a request that gets none.
+func (r *Response) AppendTo(f *wire.Frame) error {
+	switch {
+	case r.request.forwarded:
+		return f.AppendForwarded(r.request.correlation, r.response)
+	case r.response.Body != nil:
+		return f.Append(r.request.correlation, r.response.Body)
+	}
+	return nil
+}
+
+// Reusable returns the request's frame if the host may overwrite it once the
+// response is sent, and otherwise nil.
+func (r *Response) Reusable() []byte {
+	if r.response.InUse {
+		return nil
+	}
+	return r.request.produce
+}
+
+// InFlight returns the number of requests whose responses were not yet sent.
+func (c *Conn) InFlight() int { return c.pending.len() + c.sending }
+
+// Idle reports whether no request is arriving or in flight. Only the reader may call it.
+func (c *Conn) Idle() bool { return c.received == 0 && c.InFlight() == 0 }
+
+// Writable reports whether Take would return a response.
+func (c *Conn) Writable() bool { return !c.finished && c.pending.ordered.Ready() }
+
+// Take returns responses to send, reusing spare. The host passes them to Sent.
+func (c *Conn) Take(spare []Response) []Response {
+	taken := spare[:0]
+	for c.Writable() && len(taken) < maxTake {
+		r, _ := c.pending.ordered.Pop()
+		taken, c.finished = append(taken, Response{r.Tag, r.Response}), r.Response.Close
+	}
+	c.sending += len(taken)
+	return taken
+}
+
+// Sent releases responses that were sent or could not be, even after Close. It
+// reports whether they were the last, so that the connection is to be closed.
+func (c *Conn) Sent(responses []Response) (last bool) {
+	a := &c.server.admission
+	for i := range responses {
+		a.release(responses[i].request.held)
+	}
+	c.sending -= len(responses)
+	clear(responses)
+	if c.throttled {
+		c.throttled, a.resumed = false, append(a.resumed, c)
+	}
+	return c.finished && c.sending == 0
+}
+
+// AppendRegion appends the bytes of a region to p. The error is a
+// *storage.RegionError, for broker.ReadFailed, only if the disk failed: not if
+// the log was truncated or deleted meanwhile, or descriptors ran out.
+func AppendRegion(p []byte, r storage.Region) ([]byte, error) {
+	from := len(p)
+	p = append(p, make([]byte, r.Len)...)
+	n, err := r.File.ReadAt(p[from:], r.Pos)
+	switch {
+	case int64(n) == r.Len:
+		return p, nil
+	case err == nil || errors.Is(err, io.EOF):
+		err = io.ErrUnexpectedEOF
+	case !vfs.OutOfDescriptors(err):
+		return nil, &storage.RegionError{Region: r, Err: err}
+	}
+	return nil, fmt.Errorf("read region at %d: %w", r.Pos, err)
+}
+
+// Flatten returns the bytes of f with its regions read in, for hosts without
+// sendfile. It fails like AppendRegion.
+func Flatten(f *wire.Frame) (p []byte, err error) {
+	if len(f.Holes) == 0 {
+		return f.Bytes, nil
+	}
+	p = make([]byte, 0, f.Size())
+	at := 0
+	for _, h := range f.Holes {
+		if p, err = AppendRegion(append(p, f.Bytes[at:h.At]...), h.Region); err != nil {
+			return nil, err
+		}
+		at = h.At
+	}
+	return append(p, f.Bytes[at:]...), nil
+}

@@ -1,0 +1,121 @@
+package transport
+
+import (
+	"fmt"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// Peers bypass admission control, so that clients cannot stall replication or
+// the quorum. These limits exceed what a working cluster needs.
+const (
+	maxPeerConns    = 1024
+	maxPeerInFlight = 16 << 10
+)
+
+// Endpoint describes an accepted connection.
+type Endpoint struct {
+	// Self is this node's identity on the peer listener, and nil for clients.
+	Self *wire.PeerHello
+	// Host and Port are the local address.
+	Host string
+	Port int32
+	// RemoteHost is the other side's address, without its port.
+	RemoteHost string
+	// Unordered sends responses as they complete. Kafka clients cannot use it.
+	Unordered bool
+	// Alloc, if set, allocates client request frames. See Response.Reusable.
+	Alloc func(size int) []byte
+}
+
+// Server is the inbound connections of one node and the memory that they share.
+type Server struct {
+	cfg       Config
+	admission admission
+	// conns has the open connections, and closed ones with pending produces.
+	conns          map[uint64]*Conn
+	clients, peers int // open connections
+	known          knownPeers
+}
+
+// NewServer returns a server without connections.
+func NewServer(cfg Config) *Server {
+	return &Server{cfg: cfg, admission: newAdmission(cfg.RequestMemory), conns: map[uint64]*Conn{}}
+}
+
+// Accept adds a connection with an id that was never used, or returns ErrLimit.
+func (s *Server) Accept(id uint64, e Endpoint) (*Conn, error) {
+	assert.That(s.conns[id] == nil, "transport: connection id reused")
+	c := &Conn{server: s, id: id, endpoint: e, peer: wire.NoPeer}
+	if e.Self == nil {
+		if s.clients >= s.cfg.MaxConnections {
+			return nil, fmt.Errorf("%w: max.connections is %d", ErrLimit, s.cfg.MaxConnections)
+		}
+		s.clients++
+		c.phase, c.alloc = phaseClient, e.Alloc
+		c.context = wire.RequestContext{Listener: "PLAINTEXT", ClientHost: e.RemoteHost}
+	} else {
+		if s.peers >= maxPeerConns {
+			return nil, fmt.Errorf("%w: %d peer connections", ErrLimit, maxPeerConns)
+		}
+		s.peers++
+		c.phase = phaseHello
+		c.context = wire.RequestContext{Listener: "CONTROLLER", ClientHost: e.RemoteHost}
+	}
+	s.conns[id] = c
+	return c, nil
+}
+
+// Reply takes the node's response to a request, even if its connection is
+// closed. It reports whether the connection has thereby become Writable.
+func (s *Server) Reply(to wire.Caller, resp wire.Response) bool {
+	c := s.conns[to.Conn]
+	switch {
+	case c == nil:
+		return false
+	case c.closed:
+		s.admission.release(c.pending.remove(to.Seq).held)
+		s.forgetIfDrained(c)
+		return false
+	}
+	before := c.Writable()
+	c.pending.complete(to.Seq, resp)
+	return !before && c.Writable()
+}
+
+func (s *Server) forgetIfDrained(c *Conn) {
+	if c.pending.len() == 0 {
+		delete(s.conns, c.id)
+	}
+}
+
+// Resumed returns the id of a connection that no longer has to wait. The host
+// drains it after Reply, Step, Next, Sent and Close.
+func (s *Server) Resumed() (id uint64, ok bool) {
+	a := &s.admission
+	if len(a.resumed) == 0 {
+		return 0, false
+	}
+	id = a.resumed[0].id
+	a.resumed[0], a.resumed = nil, a.resumed[1:]
+	return id, true
+}
+
+// Usage is what a Server holds.
+type Usage struct {
+	// Clients counts open client connections, and Draining closed ones whose
+	// produce requests the node has yet to complete.
+	Clients, Draining int
+	// MemoryBytes is the part of Config.RequestMemory in use.
+	MemoryBytes int64
+}
+
+// Usage returns what the server holds now.
+func (s *Server) Usage() Usage {
+	u := Usage{Clients: s.clients, Draining: len(s.conns) - s.clients - s.peers}
+	for i := range s.admission.pools {
+		u.MemoryBytes += s.admission.pools[i].used
+	}
+	return u
+}

@@ -1,0 +1,24 @@
+package swarm
+
+import "github.com/pawlbroker/pawl/sim/kernel"
+
+// Admission limits the client requests of every node. Zero selects the
+// production default.
+type Admission struct {
+	// MemoryBytes is the memory that all requests share.
+	MemoryBytes int64
+	// InFlight is how many requests of one connection may await a response.
+	InFlight int64
+	// FrameMillis is how long a started request may take to arrive.
+	FrameMillis int64
+}
+
+func drawAdmission(seed uint64) Admission {
+	rng := kernel.Stream(seed, "swarm admission")
+	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
+	a := Admission{MemoryBytes: one(0, 0, 128<<10, 256<<10), InFlight: one(0, 0, 2, 4)}
+	if a.MemoryBytes > 0 {
+		a.FrameMillis = one(500, 2000) // an abandoned request holds its memory that long
+	}
+	return a
+}
