@@ -64,7 +64,7 @@ func newCluster(self string, names []string) (cluster, error) {
 		}
 	}
 	if c.self.name == "" {
-		return cluster{}, fmt.Errorf("node %q is none of %q", self, names)
+		return cluster{}, fmt.Errorf("node %q is not among %q", self, names)
 	}
 	slices.SortFunc(c.nodes, func(a, b member) int { return cmp.Compare(a.id, b.id) })
 	return c, nil

@@ -130,7 +130,7 @@ func try[R kmsg.Response](ctx context.Context, s *service, to metadata.NodeID, r
 	}
 	resp, ok := answer.(R)
 	if !ok {
-		return resp, fmt.Errorf("%w: a response of another kind", errUnknown)
+		return resp, fmt.Errorf("%w: unexpected response type", errUnknown)
 	}
 	return resp, nil
 }

@@ -21,7 +21,7 @@ var (
 	errNotSent = errors.New("not sent")
 	// errNoAnswer says that a request was sent and its answer did not come in
 	// time: whatever it asked for may have happened, or may yet.
-	errNoAnswer = errors.New("no answer from the node")
+	errNoAnswer = errors.New("no response from the node")
 )
 
 // link is a client's connection to the node of this process. Requests and

@@ -144,7 +144,7 @@ func (s *service) produceTo(ctx context.Context, leader metadata.NodeID, topic s
 		return 0, fmt.Errorf("produce to %s on node %d: %w", topic, leader, err)
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, fmt.Errorf("%w: a produce response of another shape", errUnknown)
+		return 0, fmt.Errorf("%w: unexpected partitions in a produce response", errUnknown)
 	}
 	p := resp.Topics[0].Partitions[0]
 	if err := verdict(p.ErrorCode); err != nil {

@@ -63,7 +63,7 @@ func (s *service) readSome(ctx context.Context, unread map[string]*reading, foun
 	for topic, leader := range leaders {
 		led[leader] = append(led[leader], topic)
 	}
-	err = fmt.Errorf("%w: nobody leads %d topics", errUnavailable, len(unread)-len(leaders))
+	err = fmt.Errorf("%w: %d topics have no leader", errUnavailable, len(unread)-len(leaders))
 	var fetches sync.WaitGroup
 	var mu sync.Mutex // over progress and err; the topics of each fetch are its own
 	var ended []string
@@ -111,7 +111,7 @@ func (s *service) fetch(ctx context.Context, leader metadata.NodeID, topics []st
 	}
 	for _, t := range resp.Topics {
 		if !slices.Contains(topics, t.Topic) || len(t.Partitions) != 1 {
-			return false, nil, fmt.Errorf("%w: a fetch response of another shape: topic %q", errUnavailable, t.Topic)
+			return false, nil, fmt.Errorf("%w: unexpected fetch response for topic %q", errUnavailable, t.Topic)
 		}
 		more, end, failed := unread[t.Topic].take(t.Partitions[0])
 		advanced = advanced || more

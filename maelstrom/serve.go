@@ -1,11 +1,9 @@
-// Package maelstrom runs a node under Maelstrom's kafka workload: JSON lines on
-// standard input and output instead of sockets, the same broker behind them.
+// Package maelstrom runs a broker under Maelstrom's kafka workload, with JSON
+// lines on standard input and output in place of sockets.
 //
-// Every node is a broker. One is a cluster of its own; several are one cluster,
-// whose brokers talk to each other over Maelstrom's network (package mesh) and so
-// feel its latency and its partitions. What clients ask of any node it asks of
-// the broker that leads. Package harness runs nodes as Maelstrom does, without a
-// JVM.
+// The nodes form one cluster over Maelstrom's network (package mesh), so they are
+// subject to its latency and partitions. Each node forwards its clients' requests
+// to the partition leader. Package harness runs nodes without a JVM.
 package maelstrom
 
 import (
@@ -135,21 +133,21 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 		var m jepsen.Message
 		var h protocol.Header
 		if err := json.Unmarshal(line, &m); err != nil {
-			return fmt.Errorf("a line that is not a message: %w", err)
+			return fmt.Errorf("malformed message: %w", err)
 		}
 		if err := json.Unmarshal(m.Body, &h); err != nil {
-			return fmt.Errorf("a message without a body: %w", err)
+			return fmt.Errorf("malformed message body: %w", err)
 		}
 		alive := s.alive()
 		do := handlers[h.Type]
 		switch {
 		case alive == nil && h.Type != protocol.Init, h.InReplyTo > 0:
 		case alive != nil && h.Type == protocol.Init:
-			s.refuse(m, protocol.Abort, errors.New("the node has been told who it is"))
+			s.refuse(m, protocol.Abort, errors.New("the node is already initialized"))
 		case h.Type == mesh.Type:
 			var f mesh.Frame
 			if err := json.Unmarshal(m.Body, &f); err != nil {
-				s.logger.Error("message of a node", slog.String("node", m.Src), slog.Any("error", err))
+				s.logger.Error("invalid peer message", slog.String("address", m.Src), slog.Any("err", err))
 				continue
 			}
 			alive.broker.receive(m.Src, f)
@@ -196,7 +194,7 @@ func (s *server) send(from string) func(to string, f mesh.Frame) {
 			err = s.out.put(jepsen.Message{Src: from, Dest: to, Body: body}, time.Time{})
 		}
 		if err != nil {
-			s.logger.Error("send", slog.String("to", to), slog.Any("error", err))
+			s.logger.Error("failed to send peer message", slog.String("address", to), slog.Any("err", err))
 		}
 	}
 }
@@ -214,7 +212,7 @@ func (s *server) reply(m jepsen.Message, deadline time.Time, answer any) {
 		err = s.out.put(jepsen.Message{Src: m.Dest, Dest: m.Src, Body: body}, deadline)
 	}
 	if err != nil {
-		s.logger.Error("reply", slog.String("to", m.Src), slog.Any("error", err))
+		s.logger.Error("failed to send response", slog.String("address", m.Src), slog.Any("err", err))
 	}
 }
 

@@ -36,7 +36,7 @@ func (s *service) leader(ctx context.Context, topic string) (metadata.NodeID, er
 	}
 	leader, ok := leaders[topic]
 	if !ok {
-		return metadata.NoNode, fmt.Errorf("%w: nobody leads %s", errUnavailable, topic)
+		return metadata.NoNode, fmt.Errorf("%w: %s has no leader", errUnavailable, topic)
 	}
 	return leader, nil
 }
@@ -57,7 +57,7 @@ func (s *service) metadata(ctx context.Context, topics []string) (leaders map[st
 	for _, t := range resp.Topics {
 		switch err := kerr.ErrorForCode(t.ErrorCode); {
 		case t.Topic == nil || !slices.Contains(topics, *t.Topic):
-			return nil, nil, fmt.Errorf("%w: metadata of what was not asked", errUnavailable)
+			return nil, nil, fmt.Errorf("%w: metadata for a topic that was not requested", errUnavailable)
 		case err == kerr.UnknownTopicOrPartition:
 			missing = append(missing, *t.Topic)
 		case err == nil && len(t.Partitions) == 1 && t.Partitions[0].Leader >= 0:

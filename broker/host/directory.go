@@ -21,7 +21,7 @@ import (
 
 // ErrDirectory says a data directory belongs to another node or cluster, or
 // cannot be understood.
-var ErrDirectory = errors.New("data directory is not this node's")
+var ErrDirectory = errors.New("data directory does not belong to this node")
 
 // metaName is the file that says whose a data directory is. Its name and form
 // are Kafka's.
@@ -86,21 +86,21 @@ func unusable(root string, err error) error {
 	cure := ""
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
-		return fmt.Errorf("%w; stop that, or name another directory with --data-dir", err)
+		return fmt.Errorf("%w; stop that process, or choose another directory with --data-dir", err)
 	case errors.Is(err, vfs.ErrNoSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		cure = "its file system is full: make room there"
+		cure = "its file system is full: free some space"
 	case errors.Is(err, syscall.EROFS):
-		cure = "its file system is read-only: mount it for writing"
+		cure = "its file system is read-only: remount it read-write"
 	case errors.Is(err, fs.ErrPermission):
-		cure = fmt.Sprintf("this process, of user %d, may not write there: give it the directory", os.Getuid())
+		cure = fmt.Sprintf("user %d has no write permission: change its owner or mode", os.Getuid())
 	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.EISDIR):
-		cure = "what is there is no directory of pawl's: move it away"
+		cure = "the path is not a pawl data directory: move it away"
 	case errors.Is(err, fs.ErrNotExist):
-		cure = "it cannot be made there"
+		cure = "it cannot be created: check the path"
 	default:
 		return err
 	}
-	return fmt.Errorf("data directory %s cannot be used: %w; %s, or name another with --data-dir", root, err, cure)
+	return fmt.Errorf("data directory %s cannot be used: %w; %s, or choose another with --data-dir", root, err, cure)
 }
 
 // Close gives the directory up.
@@ -146,7 +146,7 @@ func parseIdentity(text []byte) (Identity, error) {
 		}
 	}
 	if v := values["version"]; v != metaVersion {
-		return Identity{}, fmt.Errorf("%w: %s has version %q, this pawl reads %s: start the one that wrote it", ErrDirectory, metaName, v, metaVersion)
+		return Identity{}, fmt.Errorf("%w: %s has unsupported version %q, want %s: run the release that wrote it", ErrDirectory, metaName, v, metaVersion)
 	}
 	node, err := strconv.ParseInt(values["node.id"], 10, 32)
 	if err != nil || values["cluster.id"] == "" || values["directory.id"] == "" {

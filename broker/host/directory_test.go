@@ -145,11 +145,11 @@ func (r refusing) Create(name string) (vfs.File, error) {
 // can still tell what it was.
 func TestADirectoryThatCannotBeUsedIsNamedWithTheCure(t *testing.T) {
 	for errno, cure := range map[syscall.Errno]string{
-		syscall.ENOSPC: "its file system is full: make room there, or name another with --data-dir",
-		syscall.EDQUOT: "its file system is full: make room there, or name another with --data-dir",
-		syscall.EROFS:  "its file system is read-only: mount it for writing, or name another with --data-dir",
-		syscall.EACCES: "may not write there: give it the directory, or name another with --data-dir",
-		syscall.EPERM:  "may not write there: give it the directory, or name another with --data-dir",
+		syscall.ENOSPC: "its file system is full: free some space, or choose another with --data-dir",
+		syscall.EDQUOT: "its file system is full: free some space, or choose another with --data-dir",
+		syscall.EROFS:  "its file system is read-only: remount it read-write, or choose another with --data-dir",
+		syscall.EACCES: "has no write permission: change its owner or mode, or choose another with --data-dir",
+		syscall.EPERM:  "has no write permission: change its owner or mode, or choose another with --data-dir",
 	} {
 		root := t.TempDir()
 		_, err := openDirectory(root, refusing{vfs.OS(root), errno}, 1, "", "")

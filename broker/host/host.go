@@ -1,9 +1,8 @@
-// Package host runs a node for real. It owns the event loop, the lanes of disk
-// work, the clock and the data directory; sockets are broker/tcp's.
+// Package host runs a node in real time. It owns the event loop, the disk I/O
+// queues, the clock and the data directory. Sockets are in packages tcp and peer.
 //
-// One goroutine, the loop, steps the node. Everything else posts events into
-// its inbox and never waits for it. What a run of Steps asked for is handed on
-// at its end: jobs to their lanes, answers to the network.
+// One goroutine steps the node; the others post events without blocking. After
+// each batch of steps, the loop submits the jobs and flushes the responses.
 package host
 
 import (

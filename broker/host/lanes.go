@@ -84,7 +84,7 @@ func (l *lane) takeMore(jobs []job.Job) []job.Job {
 // runAll runs a lane whose jobs are one sequence: what has queued up while
 // others ran is one group.
 func (h *Host) runAll(l *lane) {
-	defer h.recoverCrash("lane")
+	defer h.recoverCrash("I/O queue")
 	var jobs []job.Job
 	for {
 		jobs = l.takeAll(jobs)
@@ -117,7 +117,7 @@ func (h *Host) report(results []job.Result) {
 // one is being synced, the next is written, and what is early is told of. They are
 // finished in order, and nothing else runs before they are.
 func (h *Host) runLogs(l *lane) {
-	defer h.recoverCrash("lane of logs")
+	defer h.recoverCrash("log I/O queue")
 	var flying sync.WaitGroup
 	defer flying.Wait()
 	slots, heavy := make(chan struct{}, job.MaxFlights), make(chan struct{}, job.MaxLargeFlights)
@@ -172,7 +172,7 @@ func (h *Host) runLogs(l *lane) {
 
 // runOne runs jobs that do not depend on each other.
 func (h *Host) runOne(l *lane) {
-	defer h.recoverCrash("lane")
+	defer h.recoverCrash("I/O queue")
 	for {
 		j, ok := l.takeOne()
 		if !ok {

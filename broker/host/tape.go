@@ -47,8 +47,8 @@ type old struct {
 }
 
 var (
-	errSlow = errors.New("the disk does not keep up")
-	errRoom = errors.New("it has as many bytes as it may")
+	errSlow = errors.New("recording buffer overflowed: the disk is too slow")
+	errRoom = errors.New("recording reached pawl.record.max.bytes")
 )
 
 // NewTape begins a recording in dir, which is made if it is not there. What node has
@@ -57,9 +57,9 @@ var (
 func NewTape(dir string, node metadata.NodeID, limit int64, log *slog.Logger) (*Tape, error) {
 	file, others, err := newRecording(dir, fmt.Sprintf("node-%d-", node))
 	if err != nil {
-		return nil, fmt.Errorf("recordings cannot go to %s: %w", dir, err)
+		return nil, fmt.Errorf("cannot write recordings to %s: %w", dir, err)
 	}
-	log.Info("recording what the node is told", slog.String("file", file.Name()))
+	log.Info("recording node events", slog.String("file", file.Name()))
 	return newTape(file, limit, log, others...), nil
 }
 
@@ -122,7 +122,7 @@ func (t *Tape) nudge() {
 // end takes no more items, and forgets those there are. The caller holds mu.
 func (t *Tape) end(why error) {
 	t.closed, t.items = true, nil
-	t.log.Warn("recording ends; the node goes on", slog.Any("why", why), slog.String("file", t.file.Name()))
+	t.log.Warn("recording stopped; the broker continues", slog.Any("err", why), slog.String("file", t.file.Name()))
 }
 
 // Close ends the recording when all that was written is in the file.

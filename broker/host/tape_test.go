@@ -59,7 +59,7 @@ func TestRecordingsOfEarlierProcessesMakeRoom(t *testing.T) {
 	if err != nil || !bytes.Equal(got, recording.AppendBlock(nil, p)) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
-	if files, log = taped(t, dir, 900, p); len(files) != 1 || !strings.Contains(log, "recording ends") {
+	if files, log = taped(t, dir, 900, p); len(files) != 1 || !strings.Contains(log, "recording stopped") {
 		t.Errorf("%v, %s", files, log)
 	}
 }
@@ -90,7 +90,7 @@ func TestATapeDoesNotWaitForTheDisk(t *testing.T) {
 	}
 	<-read
 	r.Close()
-	if c := strings.Count(log.String(), "recording ends"); c != 1 {
+	if c := strings.Count(log.String(), "recording stopped"); c != 1 {
 		t.Errorf("said %d times:\n%s", c, &log)
 	}
 }

@@ -1,10 +1,8 @@
-// Package metalog is a node's copy of the metadata log: the quorum's entries,
-// the image that they come to, and, on the active controller, what was proposed
-// and is not committed yet.
+// Package metalog applies the metadata log to the metadata image, takes
+// snapshots, and tracks the active controller's uncommitted proposals.
 //
-// The active controller decides on Scratch, the image with everything it
-// proposed applied. Whoever waits for a proposal gives a Promise and is told
-// exactly once what became of it.
+// The controller decides on Scratch, the image with its proposals applied. A
+// caller that waits for a commit passes a Promise, which is completed exactly once.
 //
 // Source: KIP-500, KIP-630 (snapshots), KIP-631.
 package metalog
@@ -193,7 +191,7 @@ func (l *Log) Propose(batches [][]metadata.Record, p Promise, out *Out) {
 			continue
 		}
 		scratch, _, err := metadata.Apply(l.scratch, l.scratch.Offset()+1, records)
-		assert.That(err == nil, "metalog: the controller decided what cannot be applied")
+		assert.That(err == nil, "metalog: the controller's records cannot be applied")
 		ticket, err := l.quorum.Propose(metadata.Encode(records), &l.out)
 		if err != nil {
 			out.Broken = append(out.Broken, p)
@@ -208,7 +206,7 @@ func (l *Log) Propose(batches [][]metadata.Record, p Promise, out *Out) {
 	case last >= 0:
 		l.pending[last].promises = append(l.pending[last].promises, p)
 	default:
-		assert.That(!proposed, "metalog: a proposal that nobody waits for")
+		assert.That(!proposed, "metalog: proposal is not pending")
 		out.Kept = append(out.Kept, Kept{p, l.Applied()})
 	}
 	l.settle(out)
@@ -317,7 +315,7 @@ func (l *Log) lost(tickets []quorum.Ticket, out *Out) {
 
 func (l *Log) take(t quorum.Ticket) Promise {
 	p, ok := l.reads[t]
-	assert.That(ok, "metalog: a read that nobody waits for")
+	assert.That(ok, "metalog: read is not pending")
 	delete(l.reads, t)
 	return p
 }

@@ -14,7 +14,7 @@ type Config transport.LinkConfig
 func DefaultConfig() Config { return Config(transport.DefaultLinkConfig()) }
 
 // ErrConfig says a configuration cannot work.
-var ErrConfig = errors.New("peer configuration")
+var ErrConfig = errors.New("invalid peer configuration")
 
 // Validate returns ErrConfig if links could not work like that.
 func (c Config) Validate() error {

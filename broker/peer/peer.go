@@ -73,7 +73,7 @@ func (c *Carrier) SetPeers(peers []wire.Peer) {
 		}
 	}
 	for _, p := range peers {
-		assert.That(p.ID != c.self.Node, "peer: a node is no peer of its own")
+		assert.That(p.ID != c.self.Node, "peer: node listed as its own peer")
 		if c.peers[p.ID] == nil {
 			c.peers[p.ID] = c.connect(p)
 		}

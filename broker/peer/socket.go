@@ -30,7 +30,7 @@ func Listen(addr string) (*net.TCPListener, error) {
 	}}
 	l, err := cfg.Listen(context.Background(), "tcp", addr)
 	if err != nil {
-		return nil, fmt.Errorf("listen for nodes on %s: %w", addr, err)
+		return nil, fmt.Errorf("listen for peers on %s: %w", addr, err)
 	}
 	return l.(*net.TCPListener), nil
 }

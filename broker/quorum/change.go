@@ -20,15 +20,15 @@ import (
 var (
 	// ErrChanging says that another change of the members is under way. It is
 	// over soon.
-	ErrChanging = errors.New("another change of the quorum is under way")
+	ErrChanging = errors.New("another quorum membership change is in progress")
 	// ErrNoMember says that a node does not follow the quorum.
-	ErrNoMember = errors.New("the node is no member of the quorum")
+	ErrNoMember = errors.New("the node is not a member of the quorum")
 	// ErrVotes says that a node votes already.
-	ErrVotes = errors.New("the node is a voter already")
+	ErrVotes = errors.New("the node is already a voter")
 	// ErrNoVoter says that a node does not vote.
-	ErrNoVoter = errors.New("the node is no voter")
+	ErrNoVoter = errors.New("the node is not a voter")
 	// ErrThere says that a node was heard a moment ago.
-	ErrThere = errors.New("the node is there")
+	ErrThere = errors.New("the node is still active")
 	// ErrTooFew says that without the node the quorum could not go on: those
 	// that would be left are not there, or it is the last.
 	ErrTooFew = errors.New("too few voters would be left")
@@ -76,7 +76,7 @@ func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
 	case len(votes) == 0:
 		return 0, fmt.Errorf("%w: node %d", ErrNoVoter, node)
 	case len(votes) > 1:
-		return 0, fmt.Errorf("%w: node %d has a new disk", ErrChanging, node)
+		return 0, fmt.Errorf("%w: node %d has a new data directory", ErrChanging, node)
 	case !q.enoughWithout(votes[0].id):
 		return 0, fmt.Errorf("%w: node %d", ErrTooFew, node)
 	case votes[0].id == q.id: // the next leader does it
@@ -115,7 +115,7 @@ func (q *Quorum) proposeChange(c change, out *Out) (Ticket, error) {
 	q.lastTicket++
 	ticket := q.lastTicket
 	if !q.step(c, ticket) {
-		return 0, fmt.Errorf("%w: the leader hands over", ErrChanging)
+		return 0, fmt.Errorf("%w: leadership transfer in progress", ErrChanging)
 	}
 	q.run(out)
 	return ticket, nil

@@ -142,7 +142,7 @@ const (
 
 // errNoChange says that a change does not fit the membership. Every node comes
 // to the same judgement about an entry.
-var errNoChange = errors.New("not a change of this membership")
+var errNoChange = errors.New("invalid membership change")
 
 // apply returns the membership after c, by raft's rules and some more: of one
 // voter more or less, and never of none.
@@ -153,7 +153,7 @@ func (ms membership) apply(c change) (membership, error) {
 	case c.what == addLearner && at < 0:
 		ms.members = append(ms.members, member{c.id, false})
 	case at < 0:
-		return membership{}, fmt.Errorf("%w: %#x is no member", errNoChange, c.id)
+		return membership{}, fmt.Errorf("%w: %#x is not a member", errNoChange, c.id)
 	case c.what == addLearner && m.voter:
 		ms.members[at].voter = false
 	case c.what == addLearner: // known to itself from the snapshot that it was sent
@@ -207,7 +207,7 @@ func decodeChange(b []byte) (change, *raftpb.ConfChangeV2, error) {
 		c.wish = wishKind(cc.GetContext()[0])
 	}
 	if c.what < makeVoter || c.what > addLearner || !isRaftID(c.id) || c.wish > wishNoVote {
-		return change{}, nil, fmt.Errorf("a change of kind %d about %#x", c.what, c.id)
+		return change{}, nil, fmt.Errorf("invalid change of kind %d for %#x", c.what, c.id)
 	}
 	return c, cc, nil
 }
@@ -216,9 +216,9 @@ func (c change) String() string {
 	s := fmt.Sprintf("%v %s", c.what, showID(c.id))
 	switch c.wish {
 	case wishVote:
-		s += " who shall vote"
+		s += " desired=voter"
 	case wishNoVote:
-		s += " who shall not vote"
+		s += " desired=observer"
 	}
 	return s
 }

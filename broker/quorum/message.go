@@ -86,7 +86,7 @@ func (m Message) String() string {
 	if w.kind == commitWord {
 		return head + fmt.Sprintf("committed index=%d term=%d", w.index, w.term)
 	}
-	return head + fmt.Sprintf("refuse id=%s why=%d", showID(w.id), w.why)
+	return head + fmt.Sprintf("reject id=%s reason=%d", showID(w.id), w.why)
 }
 
 // Marshal returns the message as bytes, the same in every run.
@@ -173,13 +173,13 @@ func typeOf(b []byte) raftpb.MessageType {
 // says, give an error.
 func UnmarshalMessage(b []byte) (Message, error) {
 	if len(b) == 0 {
-		return Message{}, fmt.Errorf("quorum message: it is empty")
+		return Message{}, fmt.Errorf("empty quorum message")
 	}
 	f := fields{b: b[1:]}
 	if b[0] == raftMessage {
 		m := Message{quorum: f.next(), body: new(raftpb.Message)}
 		if f.bad || m.quorum != 0 && !isRaftID(m.quorum) {
-			return Message{}, fmt.Errorf("quorum message: of %d bytes, of no quorum", len(b))
+			return Message{}, fmt.Errorf("quorum message of %d bytes has an invalid quorum id", len(b))
 		}
 		if err := proto.Unmarshal(f.b, m.body); err != nil {
 			return Message{}, fmt.Errorf("quorum message: %w", err)

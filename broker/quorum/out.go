@@ -87,12 +87,12 @@ type Warning struct {
 }
 
 const (
-	warnTwin       = "two nodes have this id: one that asks to join is refused as long as the other is there"
-	warnTwinSelf   = "another node has this node's id, and is a member; this one is not let in"
-	warnTwinOther  = "another node that has this node's id asks to join, and is refused"
-	warnQuorum     = "the node belongs to another quorum, so nothing it says is believed; its data directory is of another cluster, or of a foundation that failed"
-	warnConfigured = "the node is configured with other controllers than this one"
-	warnFull       = "the quorum has too many members to let the node in"
+	warnTwin       = "duplicate node id: rejecting a join request while the existing member is active"
+	warnTwinSelf   = "duplicate node id: cannot join the quorum while another member has this id"
+	warnTwinOther  = "duplicate node id: rejecting a join request that uses this node's id"
+	warnQuorum     = "ignoring a node of another quorum: its data directory is from another cluster or a failed bootstrap"
+	warnConfigured = "peer has a different controller.quorum.voters"
+	warnFull       = "cannot add the node: the quorum has reached its member limit"
 )
 
 // warn tells the operator, once in a reign.

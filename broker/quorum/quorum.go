@@ -1,33 +1,28 @@
-// Package quorum keeps the metadata log: one sequence of entries on which a
-// majority of the voters agrees, whatever stops or loses messages. It is etcd's
-// raft behind one door, and a pure state machine: time, what the disk did and
-// what peers say come in as calls; what to save, to send and to apply goes out
-// in an Out.
+// Package quorum replicates the metadata log with etcd's raft. It is a pure state
+// machine: time, disk results and messages come in as calls, and the records to
+// save, messages to send and entries to apply go out in an Out.
 //
-// Four promises are made on top of raft's:
+// It adds four guarantees to raft's:
 //
-//   - nothing is sent or handed out before what it rests on is durable; there is
-//     at most one Save outstanding, and what comes meanwhile goes into the next;
-//   - a node is told that it leads once it was handed the first entry of its own
-//     term, and with it everything its predecessors committed;
-//   - a voter that has lost its disk is not taken for the one it was (ids.go),
-//     and the voters found one quorum and never two (found.go);
-//   - two runs with equal inputs and equal random numbers are equal. Raft draws
-//     its election timeouts from crypto/rand, so it is never asked for one: the
-//     timer is here, and raft is told to campaign.
+//   - Nothing is sent or applied before the state it depends on is durable. At
+//     most one Save is outstanding; later changes go into the next.
+//   - A node is reported as leader only after it has applied the first entry of
+//     its term, and with it all earlier commits.
+//   - A voter that has lost its disk gets a new identity (ids.go), and the voters
+//     bootstrap exactly one quorum (found.go).
+//   - It is deterministic. Raft draws election timeouts from crypto/rand, so this
+//     package runs the timer and tells raft when to campaign.
 //
-// Every node is a member. The configured controllers vote; all others are raft's
-// learners, which are sent the log and not counted. The leader takes in whoever
-// asks to join, makes voters of configured controllers as they catch up, and
-// changes one thing at a time (change.go).
+// Every node is a member. The configured controllers vote; the others are raft
+// learners (Kafka's observers). The leader adds nodes that ask to join, promotes
+// configured controllers once they have caught up, and makes one membership
+// change at a time (change.go).
 //
-// A node that is the only voter founds its quorum and wins at its first Woken,
-// with one Save, and never steps down; as long as it is the only member it needs
-// no further wakes.
+// A sole voter bootstraps and wins on its first Woken, with one Save, and never
+// steps down. While it is the only member it needs no timer.
 //
-// Source: Ongaro's Raft; election timing and pre-vote after section 9.6 of his
-// thesis, membership after chapter 4, reads after 6.4. What a change of voters
-// means to an operator is KIP-853's.
+// Source: Ongaro's thesis, sections 9.6 (pre-vote), 4 (membership) and 6.4
+// (reads); KIP-853 for voter changes.
 package quorum
 
 import (
@@ -50,7 +45,7 @@ var (
 	// ErrTooLarge says a proposal is larger than the quorum takes.
 	ErrTooLarge = errors.New("proposal too large for the quorum")
 	// ErrDamaged says saved records are not what a quorum saved.
-	ErrDamaged = errors.New("damaged quorum records")
+	ErrDamaged = errors.New("corrupt metadata log")
 	// ErrOtherNode says the records were saved by a node with another id.
 	ErrOtherNode = errors.New("the data belongs to another node")
 )
@@ -104,7 +99,7 @@ func (c Config) Validate() error {
 	case len(c.Voters) == 0 || len(c.Voters) > maxConfigured:
 		return fmt.Errorf("quorum: %d voters, want 1 to %d", len(c.Voters), maxConfigured)
 	case c.Tick <= 0 || c.RetryAfter <= 0:
-		return fmt.Errorf("quorum: tick %v and retry %v, want more than nothing", c.Tick, c.RetryAfter)
+		return fmt.Errorf("quorum: tick %v and retry %v must be positive", c.Tick, c.RetryAfter)
 	case c.ElectionTicks < 3:
 		return fmt.Errorf("quorum: election after %d ticks, want at least 3", c.ElectionTicks)
 	case c.MaxProposalBytes < 1:
@@ -352,7 +347,7 @@ func (q *Quorum) Propose(data []byte, out *Out) (Ticket, error) {
 
 // Saved says that the outstanding Save is durable.
 func (q *Quorum) Saved(out *Out) {
-	assert.That(q.saving != nil, "quorum: nothing was to be saved")
+	assert.That(q.saving != nil, "quorum: no save is outstanding")
 	s := q.saving
 	q.saving, q.retryAt, q.named = nil, clock.Never, true
 	switch {
@@ -375,7 +370,7 @@ func (q *Quorum) Saved(out *Out) {
 // SaveFailed says that nothing of the outstanding Save was written, for lack of
 // space. The same Save will be asked for again.
 func (q *Quorum) SaveFailed(now clock.Instant) {
-	assert.That(q.saving != nil, "quorum: nothing was to be saved")
+	assert.That(q.saving != nil, "quorum: no save is outstanding")
 	q.retryAt = now.Add(q.cfg.RetryAfter)
 }
 
@@ -383,7 +378,7 @@ func (q *Quorum) SaveFailed(now clock.Instant) {
 // for data that they come to. It takes effect when it is durable; a later call
 // may take its place.
 func (q *Quorum) Compact(index Index, data []byte, out *Out) {
-	assert.That(index <= q.applied, "quorum: snapshot of what was not handed out")
+	assert.That(index <= q.applied, "quorum: snapshot beyond the applied index")
 	if index <= q.compacted {
 		return
 	}

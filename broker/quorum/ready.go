@@ -215,7 +215,7 @@ func (q *Quorum) restore(s *raftpb.Snapshot, out *Out) {
 // commit hands out one entry. The proposals of one term are committed in order,
 // and none of a term after an entry of a later one.
 func (q *Quorum) commit(e *raftpb.Entry, out *Out) {
-	assert.That(Index(e.GetIndex()) == q.applied+1, "quorum: a gap in what is committed")
+	assert.That(Index(e.GetIndex()) == q.applied+1, "quorum: gap in committed entries")
 	first := q.appliedTerm != Term(e.GetTerm())
 	q.applied, q.appliedTerm = Index(e.GetIndex()), Term(e.GetTerm())
 	entry := Entry{Index: q.applied, Term: q.appliedTerm}
@@ -230,12 +230,12 @@ func (q *Quorum) commit(e *raftpb.Entry, out *Out) {
 	if isChange {
 		q.change(e)
 	} else {
-		assert.That(e.GetType() == raftpb.EntryNormal, "quorum: an entry of another kind")
+		assert.That(e.GetType() == raftpb.EntryNormal, "quorum: unexpected entry type")
 		entry.Data = e.GetData()
 	}
 	// The entry that a leader begins its term with is nobody's.
 	if ours && (isChange || len(entry.Data) > 0 || !first) {
-		assert.That(q.pending[0].change == isChange, "quorum: raft refused a change of the membership")
+		assert.That(q.pending[0].change == isChange, "quorum: raft rejected a membership change")
 		entry.Ticket = q.pending[0].ticket
 		q.pending = q.pending[1:]
 	}

@@ -148,7 +148,7 @@ func replay(records [][]byte) (past, error) {
 	var p past
 	for i, r := range records {
 		if i == 0 && len(r) > 0 && r[0] == kindSnapshotV1 {
-			return past{}, fmt.Errorf("%w: version 1 of its format, want version %d", ErrOldFormat, formatVersion)
+			return past{}, fmt.Errorf("%w: format version 1, want version %d", ErrOldFormat, formatVersion)
 		}
 		if err := p.add(r, i); err != nil {
 			if errors.Is(err, ErrOldFormat) {
@@ -171,13 +171,13 @@ func (p *past) last() (index, term uint64) {
 
 func (p *past) add(r []byte, at int) error {
 	if len(r) == 0 {
-		return fmt.Errorf("it is empty")
+		return fmt.Errorf("empty record")
 	}
 	switch kind := r[0]; {
 	case (kind == kindIdentity) != (at == 0):
-		return fmt.Errorf("it is of kind %d, and the first and no other is an identity", kind)
+		return fmt.Errorf("unexpected kind %d: the identity must be the first record only", kind)
 	case kind == kindSnapshot && at != 1:
-		return fmt.Errorf("it is a snapshot, which only the second can be")
+		return fmt.Errorf("a snapshot must be the second record")
 	}
 	f := fields{b: r[1:]}
 	switch r[0] {
@@ -196,7 +196,7 @@ func (p *past) add(r []byte, at int) error {
 	case kindIdentity:
 		version := f.next()
 		if !f.bad && version != formatVersion {
-			return fmt.Errorf("%w: version %d of its format, want version %d", ErrOldFormat, version, formatVersion)
+			return fmt.Errorf("%w: format version %d, want version %d", ErrOldFormat, version, formatVersion)
 		}
 		if p.id = f.next(); f.bad || len(f.b) > 0 || !isRaftID(p.id) {
 			return fmt.Errorf("an identity of %d bytes is malformed", len(r))
@@ -212,7 +212,7 @@ func (p *past) add(r []byte, at int) error {
 		p.hard = hardState{term: s.term, commit: s.index}
 		return nil
 	}
-	return fmt.Errorf("it is of unknown kind %d", r[0])
+	return fmt.Errorf("unknown record kind %d", r[0])
 }
 
 func (p *past) addHardState(h hardState) error {
@@ -224,7 +224,7 @@ func (p *past) addHardState(h hardState) error {
 	case h.term == old.term && old.vote != 0 && h.vote != old.vote:
 		return fmt.Errorf("two votes in term %d: %#x and %#x", h.term, old.vote, h.vote)
 	case h.vote != 0 && !isRaftID(h.vote):
-		return fmt.Errorf("a vote for %#x", h.vote)
+		return fmt.Errorf("vote for invalid id %#x", h.vote)
 	case h.commit > last:
 		return fmt.Errorf("committed up to %d, but the log ends at %d", h.commit, last)
 	case h.term < lastTerm || h.term == 0 || h.term > maxTerm:
@@ -238,11 +238,11 @@ func (p *past) addEntry(kind byte, term, index uint64, data []byte) error {
 	last, _ := p.last()
 	switch {
 	case !p.founded():
-		return fmt.Errorf("entry %d of a node in no quorum", index)
+		return fmt.Errorf("entry %d precedes the bootstrap snapshot", index)
 	case index <= p.snapshot.index || index > last+1:
-		return fmt.Errorf("entry %d does not fit (%d, %d]", index, p.snapshot.index, last)
+		return fmt.Errorf("entry %d is outside (%d, %d]", index, p.snapshot.index, last)
 	case index <= p.hard.commit:
-		return fmt.Errorf("entry %d takes the place of one that is committed", index)
+		return fmt.Errorf("entry %d overwrites a committed entry", index)
 	}
 	p.entries = p.entries[:index-p.snapshot.index-1]
 	if _, before := p.last(); term < before || term > p.hard.term || term == 0 {

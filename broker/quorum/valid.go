@@ -12,7 +12,7 @@ import (
 // it is never told, whoever says it: a bad peer may be ignored, and must not end
 // this process.
 
-var errNotSaid = errors.New("no node says this")
+var errNotSaid = errors.New("invalid raft message")
 
 // validBody checks what can be seen from the message alone.
 func validBody(m *raftpb.Message) error {
@@ -24,7 +24,7 @@ func validBody(m *raftpb.Message) error {
 	case m.GetIndex() > maxIndex || m.GetCommit() > maxIndex || m.GetRejectHint() > maxIndex:
 		return fmt.Errorf("%w: index %d, committed %d, hint %d", errNotSaid, m.GetIndex(), m.GetCommit(), m.GetRejectHint())
 	case len(m.GetResponses()) > 0 || m.GetVote() != 0:
-		return fmt.Errorf("%w: it is for a disk", errNotSaid)
+		return fmt.Errorf("%w: local storage message", errNotSaid)
 	case len(m.GetEntries()) > 0 && m.GetType() != raftpb.MsgApp || m.GetSnapshot() != nil && m.GetType() != raftpb.MsgSnap:
 		return fmt.Errorf("%w: %d entries", errNotSaid, len(m.GetEntries()))
 	}
@@ -50,7 +50,7 @@ func validBody(m *raftpb.Message) error {
 	case raftpb.MsgAppResp, raftpb.MsgVoteResp, raftpb.MsgPreVoteResp, raftpb.MsgPreVote, raftpb.MsgTimeoutNow:
 		return nil
 	}
-	return fmt.Errorf("%w: it is not for between nodes", errNotSaid)
+	return fmt.Errorf("%w: local message type", errNotSaid)
 }
 
 // handedOver is what raft adds to a candidacy that the leader wants.
@@ -66,7 +66,7 @@ func validEntries(m *raftpb.Message) error {
 	for _, e := range m.GetEntries() {
 		index++
 		if e.GetIndex() != index || e.GetTerm() < term || e.GetTerm() > m.GetTerm() {
-			return fmt.Errorf("%w: entry %d of term %d where %d is due", errNotSaid, e.GetIndex(), e.GetTerm(), index)
+			return fmt.Errorf("%w: entry %d of term %d, want index %d", errNotSaid, e.GetIndex(), e.GetTerm(), index)
 		}
 		term = e.GetTerm()
 		switch e.GetType() {

@@ -71,7 +71,7 @@ func (c *Cluster) listen(self metadata.NodeID) (*net.TCPListener, error) {
 	at := c.Listen
 	if at == "" {
 		if !named {
-			return nil, fmt.Errorf("node %d is none of the controllers, so it must be told where other nodes connect: set --peer-listen", self)
+			return nil, fmt.Errorf("node %d is not in --controllers and has no peer listener: set --peer-listen", self)
 		}
 		at = net.JoinHostPort(own.Host, strconv.Itoa(int(own.Port)))
 	}
@@ -88,7 +88,7 @@ func (c *Cluster) listen(self metadata.NodeID) (*net.TCPListener, error) {
 	}
 	if c.Host, c.Port, err = reachable(at, l.Addr()); err != nil {
 		l.Close()
-		return nil, fmt.Errorf("other nodes cannot be told to connect to %s: %w; set --peer-advertise", at, err)
+		return nil, fmt.Errorf("cannot advertise %s to peers: %w; set --peer-advertise", at, err)
 	}
 	return l, nil
 }
@@ -101,7 +101,7 @@ func reachable(asked string, got net.Addr) (host string, port int32, err error) 
 		return "", 0, err
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		return "", 0, fmt.Errorf("it is every address of this machine and none that others know")
+		return "", 0, fmt.Errorf("a wildcard address is not routable")
 	}
 	return host, int32(got.(*net.TCPAddr).Port), nil
 }

@@ -21,13 +21,13 @@ const reachTime = 3 * time.Second
 func checkReach(ctx context.Context, log *slog.Logger, advertised map[string]string, controllers []wire.Peer) {
 	limited, cancel := context.WithTimeout(ctx, reachTime)
 	defer cancel()
-	for _, what := range []string{"clients", "nodes"} {
+	for _, what := range []string{"clients", "peers"} {
 		addr, told := advertised[what]
 		if !told {
 			continue
 		}
 		if err := reach(limited, addr, controllers); err != nil && ctx.Err() == nil {
-			log.Warn("advertised address may not be reached", slog.String("by", what), slog.String("address", addr), slog.Any("err", err))
+			log.Warn("advertised address may be unreachable", slog.String("listener", what), slog.String("address", addr), slog.Any("err", err))
 		}
 	}
 }
@@ -36,7 +36,7 @@ func reach(ctx context.Context, addr string, controllers []wire.Peer) error {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
-		return fmt.Errorf("it cannot from here: %w", err)
+		return fmt.Errorf("cannot connect from this host: %w", err)
 	}
 	defer conn.Close()
 	if !conn.RemoteAddr().(*net.TCPAddr).IP.IsLoopback() {
@@ -44,7 +44,7 @@ func reach(ctx context.Context, addr string, controllers []wire.Peer) error {
 	}
 	for _, p := range controllers {
 		if !onThisMachine(ctx, p.Host) {
-			return fmt.Errorf("it is this machine's own name for itself, and the controller at %s is on another", net.JoinHostPort(p.Host, strconv.Itoa(int(p.Port))))
+			return fmt.Errorf("it is a loopback address, but the controller at %s is on another host", net.JoinHostPort(p.Host, strconv.Itoa(int(p.Port))))
 		}
 	}
 	return nil

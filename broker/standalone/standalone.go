@@ -1,7 +1,6 @@
-// Package standalone puts the parts of a real broker together: a data
-// directory, its store, a node, the host that runs it and the sockets in front.
-// `pawl serve` is this and a command line; tests that want a real broker use it
-// as it is.
+// Package standalone assembles a complete broker, alone or in a cluster: data
+// directory, storage, node, event loop and listeners. `pawl serve` and the
+// integration tests both use it.
 package standalone
 
 import (
@@ -178,7 +177,7 @@ func (b *Broker) start(cfg Config, log *slog.Logger) error {
 func (b *Broker) startPeers(cfg *Config, log *slog.Logger) (err error) {
 	if cfg.Node.Port == 0 { // the other brokers' clients did not come here
 		if cfg.Node.Host, cfg.Node.Port, err = reachable(cfg.Listen, b.listener.Addr()); err != nil {
-			return fmt.Errorf("clients of other brokers cannot be told to connect to %s: %w; set --advertise", cfg.Listen, err)
+			return fmt.Errorf("cannot advertise %s to clients: %w; set --advertise", cfg.Listen, err)
 		}
 	}
 	if b.peers.listener, err = cfg.Cluster.listen(cfg.Node.ID); err != nil {
@@ -199,14 +198,14 @@ func (b *Broker) run(cfg Config, log *slog.Logger) {
 	serve := func(what string, listen func() error) {
 		served.Go(func() {
 			if err := listen(); !errors.Is(err, tcp.ErrClosed) {
-				log.Error("listener failed", slog.String("of", what), slog.Any("error", err))
+				log.Error("listener failed", slog.String("listener", what), slog.Any("err", err))
 			}
 		})
 	}
 	serve("clients", func() error { return b.server.Serve(b.listener, b.host.Post) })
 	ctx, cancel := context.WithCancel(context.Background())
 	if b.peers.carrier != nil {
-		serve("nodes", func() error { return b.server.ServePeers(b.peers.listener, b.peers.self, b.host.Post) })
+		serve("peers", func() error { return b.server.ServePeers(b.peers.listener, b.peers.self, b.host.Post) })
 	}
 	if advertised := cfg.advertised(); len(advertised) > 0 {
 		served.Go(func() { checkReach(ctx, log, advertised, cfg.Cluster.Controllers) })
@@ -231,7 +230,7 @@ func (c *Config) advertised() map[string]string {
 		told["clients"] = net.JoinHostPort(c.Node.Host, strconv.Itoa(int(c.Node.Port)))
 	}
 	if c.Node.PeerPort != 0 {
-		told["nodes"] = net.JoinHostPort(c.Node.PeerHost, strconv.Itoa(int(c.Node.PeerPort)))
+		told["peers"] = net.JoinHostPort(c.Node.PeerHost, strconv.Itoa(int(c.Node.PeerPort)))
 	}
 	return told
 }

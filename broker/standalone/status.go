@@ -64,18 +64,18 @@ func (b *Broker) NotReady() string {
 }
 
 func notReady(s Status, twin string) string {
-	leaderless := "no active controller is known: more than half of the voters must reach each other"
+	leaderless := "no active controller is known: a majority of the voters must be connected"
 	switch {
 	case s.Ready && s.Leader == metadata.NoNode:
 		return leaderless
 	case s.Ready && s.Fenced:
-		return "fenced: the controller does not hear from this node"
+		return "fenced: the controller is not receiving this broker's heartbeats"
 	case s.Ready && !s.Leased:
-		return fmt.Sprintf("the lease is over: the active controller, node %d, does not answer", s.Leader)
+		return fmt.Sprintf("lease expired: the active controller, node %d, is not responding", s.Leader)
 	case s.Ready:
 		return ""
 	case s.Phase == "joining" && twin != "":
-		return "joining: another process is in the cluster under this node's id, at " + twin
+		return "joining: duplicate node id, also used by the process at " + twin
 	case s.Phase == "joining" && s.Leader == metadata.NoNode:
 		return "joining: " + leaderless
 	case s.Phase == "joining":
@@ -127,7 +127,7 @@ func unsafe(self metadata.NodeID, status Status, image metadata.Image, voters []
 		}
 	}
 	if votes && len(voters) > 1 && others < len(voters)/2+1 {
-		reasons = append(reasons, fmt.Sprintf("without this node %d of %d voters would be left, which decide nothing", others, len(voters)))
+		reasons = append(reasons, fmt.Sprintf("without this node %d of %d voters would be left, which is not a majority", others, len(voters)))
 	}
 	for p := range image.PartitionsOf(self) {
 		if len(reasons) >= limit {
@@ -154,7 +154,7 @@ func needed(self metadata.NodeID, image metadata.Image, p *metadata.Partition) s
 	possible := len(p.Replicas) - len(p.Adding) - 1 // at the best of times
 	if least := min(image.EffectiveMinISR(p), possible); counts && left < least {
 		t, _ := image.TopicByID(p.Topic)
-		return fmt.Sprintf("%s/%d would have %d replicas in sync, and needs %d", t.Name, p.Index, left, least)
+		return fmt.Sprintf("%s/%d would have %d in-sync replicas, below min.insync.replicas=%d", t.Name, p.Index, left, least)
 	}
 	return ""
 }

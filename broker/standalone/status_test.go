@@ -42,9 +42,9 @@ func TestWhatStandsAgainstARestart(t *testing.T) {
 	}{
 		"nothing": {serving, clusterOf(t, nil, nodes(1, 2, 3), nodes(2, 3)), nodes(1, 2, 3), nil},
 		"a partition with just enough": {serving, clusterOf(t, nil, nodes(1, 2, 3), nodes(2, 1)), nodes(1, 2, 3),
-			[]string{"t/1 would have 1 replicas in sync, and needs 2"}},
+			[]string{"t/1 would have 1 in-sync replicas, below min.insync.replicas=2"}},
 		"a voter that is down": {serving, clusterOf(t, nodes(3), nodes(2, 3)), nodes(1, 2, 3),
-			[]string{"without this node 1 of 3 voters would be left, which decide nothing"}},
+			[]string{"without this node 1 of 3 voters would be left, which is not a majority"}},
 		"a voter that is down, and this is none":  {serving, clusterOf(t, nodes(3), nodes(2, 3)), nodes(2, 3, 4), nil},
 		"the only voter, for which no wait helps": {serving, clusterOf(t, nil, nodes(2, 3)), nodes(1), nil},
 		"it does not serve": {Status{Phase: "joining"}, clusterOf(t, nil, nodes(2, 3)), nodes(1, 2, 3),
@@ -61,7 +61,7 @@ func TestWhatStandsAgainstARestart(t *testing.T) {
 }
 
 func TestWhyANodeIsNotReady(t *testing.T) {
-	const leaderless = "no active controller is known: more than half of the voters must reach each other"
+	const leaderless = "no active controller is known: a majority of the voters must be connected"
 	serving := Status{Phase: "serving", Ready: true, Leader: 2, Leased: true}
 	with := func(change func(*Status)) Status {
 		s := serving
@@ -74,11 +74,11 @@ func TestWhyANodeIsNotReady(t *testing.T) {
 	}{
 		{serving, "", ""},
 		{with(func(s *Status) { s.Leader = metadata.NoNode }), "", leaderless},
-		{with(func(s *Status) { s.Fenced = true }), "", "fenced: the controller does not hear from this node"},
-		{with(func(s *Status) { s.Leased = false }), "", "the lease is over: the active controller, node 2, does not answer"},
+		{with(func(s *Status) { s.Fenced = true }), "", "fenced: the controller is not receiving this broker's heartbeats"},
+		{with(func(s *Status) { s.Leased = false }), "", "lease expired: the active controller, node 2, is not responding"},
 		{Status{Phase: "joining", Leader: metadata.NoNode}, "", "joining: " + leaderless},
 		{Status{Phase: "joining", Leader: 2}, "", "joining: the active controller, node 2, has not registered this node yet"},
-		{Status{Phase: "joining", Leader: metadata.NoNode}, "h:1", "joining: another process is in the cluster under this node's id, at h:1"},
+		{Status{Phase: "joining", Leader: metadata.NoNode}, "h:1", "joining: duplicate node id, also used by the process at h:1"},
 		{Status{Phase: "recovering", Leader: metadata.NoNode}, "", "recovering"},
 		{Status{Phase: "stopping", Leader: 2}, "", "stopping"},
 		{Status{}, "", "starting"},

@@ -14,7 +14,7 @@ type Config transport.Config
 func DefaultConfig() Config { return Config(transport.DefaultConfig()) }
 
 // ErrConfig says a configuration cannot work.
-var ErrConfig = errors.New("tcp configuration")
+var ErrConfig = errors.New("invalid listener configuration")
 
 // Validate returns ErrConfig if the server could not work like that.
 func (c Config) Validate() error {

@@ -141,7 +141,7 @@ func TestDirectoryOfAnotherVersionIsRefused(t *testing.T) {
 		if cmd.Wait(); cmd.ProcessState.ExitCode() != 1 {
 			t.Errorf("%s: exit status %d", file, cmd.ProcessState.ExitCode())
 		}
-		says(t, file, said.text(), file, `version "2"`, "this pawl reads", "start the one that wrote it")
+		says(t, file, said.text(), file, `version "2"`, "unsupported", "run the release that wrote it")
 		if is, err := os.ReadFile(name); err != nil || !bytes.Equal(is, newer) {
 			t.Errorf("%s was changed, or: %v", file, err)
 		}
@@ -233,7 +233,7 @@ func TestTheSecondOfTwoNodesWithOneIDIsToldSo(t *testing.T) {
 		n.becomes(ctx, t, "/ready", 200, "ready")
 	}
 	second := serveOne(ctx, t, at(200, 3), "--node-id", "2", "--listen", at(0, 3), "--peer-listen", at(100, 3), "--controllers", controllers)
-	second.becomes(ctx, t, "/ready", 503, "another process is in the cluster under this node's id, at "+at(100, 1))
+	second.becomes(ctx, t, "/ready", 503, "duplicate node id, also used by the process at "+at(100, 1))
 	second.becomes(ctx, t, "/live", 200, "alive")
 	const line = `msg="duplicate node id: stop the other process, or give this one a unique --node-id"`
 	second.says(ctx, t, line+" node=2 held_by="+at(100, 1))
@@ -310,11 +310,11 @@ func TestADataDirectoryThatCannotBeUsedIsOneLine(t *testing.T) {
 	holder.says(ctx, t, "ready\n")
 	held := holder.cmd.Args[3]
 	for _, x := range []struct{ dir, why, cure string }{
-		{at("file"), "not a directory", "move it away, or name another with --data-dir"},
-		{at("file/below"), "not a directory", "move it away, or name another with --data-dir"},
-		{at("meta"), "is a directory", "move it away, or name another with --data-dir"},
-		{at("lock"), "is a directory", "move it away, or name another with --data-dir"},
-		{held, fmt.Sprintf("is held by process %d", holder.cmd.Process.Pid), "stop that, or name another directory with --data-dir"},
+		{at("file"), "not a directory", "move it away, or choose another with --data-dir"},
+		{at("file/below"), "not a directory", "move it away, or choose another with --data-dir"},
+		{at("meta"), "is a directory", "move it away, or choose another with --data-dir"},
+		{at("lock"), "is a directory", "move it away, or choose another with --data-dir"},
+		{held, fmt.Sprintf("is held by process %d", holder.cmd.Process.Pid), "stop that process, or choose another directory with --data-dir"},
 	} {
 		cmd := program(ctx, t, "serve", "--data-dir", x.dir, "--listen", "127.0.0.1:0", "--http", "")
 		out, _ := cmd.CombinedOutput()
@@ -340,13 +340,13 @@ func TestAnAdvertisedAddressThatLeadsNowhereIsOneLine(t *testing.T) {
 	nowhere := fmt.Sprintf("127.0.0.1:%d", freeBase(t, 1))
 	s := serveOne(ctx, t, "", "--listen", "127.0.0.1:0", "--advertise", nowhere)
 	s.says(ctx, t, "ready\n")
-	s.says(ctx, t, `msg="advertised address may not be reached" by=clients address=`+nowhere)
+	s.says(ctx, t, `msg="advertised address may be unreachable" listener=clients address=`+nowhere)
 	s.says(ctx, t, "connection refused")
 	s.cmd.Process.Signal(syscall.SIGTERM)
 	if err := s.cmd.Wait(); err != nil {
 		t.Error(err)
 	}
-	if n := strings.Count(s.said.text(), "advertised address may not be reached"); n != 1 {
+	if n := strings.Count(s.said.text(), "advertised address may be unreachable"); n != 1 {
 		t.Errorf("it says so %d times", n)
 	}
 }

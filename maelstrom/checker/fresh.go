@@ -108,12 +108,12 @@ func (j *judge) commits() {
 				j.found(CommitLost, "list %d key %s: %d, but %d was committed before", i, key, got, want)
 			}
 			if limit := most[key].before(l.Ended + 1); got > limit {
-				j.found(CommitMadeUp, "list %d key %s: %d, but nobody has committed more than %d", i, key, got, limit)
+				j.found(CommitMadeUp, "list %d key %s: %d, but the highest commit is %d", i, key, got, limit)
 			}
 		}
 		for _, key := range slices.Sorted(maps.Keys(l.Offsets)) {
 			if !slices.Contains(l.Keys, key) {
-				j.found(CommitMadeUp, "list %d: key %s was not asked", i, key)
+				j.found(CommitMadeUp, "list %d: key %s was not requested", i, key)
 			}
 		}
 	}

@@ -1,9 +1,7 @@
-// Package checker judges what clients of the kafka workload saw: by Jepsen's
-// definitions, which are linearizability/anomaly's, as Maelstrom sets them up
-// (one operation a transaction, assign rather than subscribe, crashing clients),
-// and by two demands that it does not make: committed offsets and recency.
-//
-// It knows nothing of brokers.
+// Package checker checks client histories of the kafka workload. It applies
+// Jepsen's anomalies (linearizability/anomaly) as Maelstrom configures them: one
+// operation per transaction, assign rather than subscribe, crashing clients. It
+// also checks committed offsets and recency. It does not depend on the broker.
 package checker
 
 import "time"

@@ -62,9 +62,9 @@ func (c *client) call(request any, header *protocol.Header, want string, answer 
 			}
 			return c.decode(h, m.Body, want, answer)
 		case <-timer.C:
-			return fmt.Errorf("%w: no answer", errUnknown)
+			return fmt.Errorf("%w: no response", errUnknown)
 		case <-c.run.stop:
-			return fmt.Errorf("%w: the run ends", errUnknown)
+			return fmt.Errorf("%w: the run has ended", errUnknown)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func (c *client) malformed(body []byte, err error) error {
 	c.run.mu.Lock()
 	defer c.run.mu.Unlock()
 	c.run.malformed = append(c.run.malformed, fmt.Sprintf("%s: %v", body, err))
-	return fmt.Errorf("%w: malformed answer: %v", errUnknown, err)
+	return fmt.Errorf("%w: malformed response: %v", errUnknown, err)
 }
 
 func outcome(err error) checker.Outcome {

@@ -1,15 +1,12 @@
-// Package harness runs nodes of Maelstrom's kafka workload as Maelstrom does,
-// without a JVM: it starts them, carries their messages, makes the network and
-// the nodes fail, drives the workload, and judges what its clients saw.
+// Package harness runs Maelstrom's kafka workload without a JVM: it starts nodes,
+// routes their messages, injects faults, drives clients and checks the history.
 //
-// Faults between nodes: latency, partitions, also such that a node is heard and
-// hears nothing, or the other way round. Faults of nodes: kill -9 and a restart with their
-// data kept, of one or of all at once; SIGSTOP and SIGCONT; death. Not modelled:
-// power cuts (a killed process keeps its page cache), lost or duplicated messages
-// outside partitions, Maelstrom's services (lin-kv and its like), clocks.
+// Network faults are latency and partitions, including one-way ones. Node faults
+// are kill -9 and restart of one or all nodes, SIGSTOP and SIGCONT, and permanent
+// failure. Not modelled: power loss, message loss or duplication outside
+// partitions, Maelstrom's services such as lin-kv, and clock faults.
 //
-// Draws come from the seed, but the nodes run in real time: a seed gives the
-// same faults and the same load, not the same run.
+// Nodes run in real time, so a seed fixes the faults and the load but not the run.
 package harness
 
 import (
@@ -95,7 +92,7 @@ func (r Result) String() string {
 		fmt.Fprintf(&b, "\nmuted: %s", m)
 	}
 	if len(r.Malformed) > 0 {
-		fmt.Fprintf(&b, "\nmalformed answers: %d, first %s", len(r.Malformed), r.Malformed[0])
+		fmt.Fprintf(&b, "\nmalformed responses: %d, first %s", len(r.Malformed), r.Malformed[0])
 	}
 	return b.String()
 }

@@ -15,7 +15,7 @@ import (
 
 // ErrNodeExited says that a node ended that nobody had killed: the run has no
 // verdict.
-var ErrNodeExited = errors.New("node exited by itself")
+var ErrNodeExited = errors.New("node exited unexpectedly")
 
 // network carries messages between clients and nodes, as Maelstrom's does.
 // Messages between nodes take time and can be cut off; those to and from a
@@ -298,7 +298,7 @@ func (n *network) partition(r *rand.Rand) string {
 	names := append([]string(nil), n.names...)
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	size := 1 // one node alone
-	what := "one alone"
+	what := "one node isolated"
 	if r.IntN(2) == 0 {
 		size, what = (len(names)-1)/2, "minority and majority"
 	}

@@ -1,14 +1,11 @@
-// Package mesh makes connections between nodes of messages that may be late,
-// overtake each other or get lost, as Maelstrom's are.
+// Package mesh builds ordered connections from messages that may be delayed,
+// reordered or lost, as Maelstrom's are.
 //
-// What is sent over a connection arrives in order and whole, or the connection
-// breaks, and both ends hear of it: at once if a message is missing for too long,
-// or if the other process is another one, and after a while of silence. Nothing
-// is sent again; whoever needs a connection opens another, which is never taken
-// for the one before.
+// Bytes arrive in order, or the connection fails at both ends: when a message is
+// missing for too long, the peer has restarted, or it times out. Nothing is
+// retransmitted; the caller opens a new connection, which has a new identity.
 //
-// It is a function of its inputs: it knows no time but what it is told, starts no
-// goroutines, and is not safe for concurrent use.
+// A Mesh reads no clock, starts no goroutines and is not safe for concurrent use.
 package mesh
 
 import (
@@ -50,13 +47,13 @@ type Frame struct {
 
 var (
 	// ErrReset says the other node's process is not the one that it was.
-	ErrReset = errors.New("connection reset: the other process is another one")
+	ErrReset = errors.New("connection reset: the peer restarted")
 	// ErrClosed says the other end closed the connection.
-	ErrClosed = errors.New("connection closed by the other end")
+	ErrClosed = errors.New("connection closed by the peer")
 	// ErrGap says something that was sent has not arrived.
-	ErrGap = errors.New("a message is missing")
+	ErrGap = errors.New("message lost")
 	// ErrSilent says nothing arrives.
-	ErrSilent = errors.New("the other end is silent")
+	ErrSilent = errors.New("peer timed out")
 )
 
 // Config is when a connection breaks.

@@ -1,8 +1,8 @@
-// Package protocol is what a Maelstrom node and its clients say to each other
-// in the kafka workload: one JSON object a line, {"src","dest","body"}.
+// Package protocol defines the messages of Maelstrom's kafka workload: one JSON
+// object per line, {"src","dest","body"}.
 //
-// Answers are closed: a field that the workload does not know makes an
-// operation's outcome unknown, so these types have none.
+// Responses have no extra fields, because an unknown field makes Maelstrom treat
+// the operation's outcome as unknown.
 package protocol
 
 import (

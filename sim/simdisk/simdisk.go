@@ -1,65 +1,49 @@
-// Package simdisk is a disk in memory that forgets what was not synced, and
-// that breaks in the ways disks break, when told to.
+// Package simdisk is an in-memory file system with crash semantics and fault
+// injection. A Disk is not safe for concurrent use.
 //
-// # What a crash leaves
+// # Crashes
 //
-// A running system sees every write at once: that is the page cache. What a
-// power cut leaves of it is chosen by Crash, from everything the rules below
-// allow.
+// A running system sees every write at once, as through a page cache. Crash
+// chooses among the states that the following rules allow.
 //
-// Bytes live in sectors of 512. A sector that was written and not synced since
-// is kept or lost on its own, whatever became of its neighbours and of earlier
-// and later writes: the drive and the kernel reorder freely. Lost means that it
-// has what it had at the last sync, or zeros if it was never part of the synced
-// file. A sector is never half old and half new, except that what several
-// writes appended to it may be kept up to the end of any of them, with zeros
-// after. The size of the file is one it had since the last sync, or a sector
-// boundary it grew past; it is kept or lost apart from the bytes. So a file can
-// come back longer than the bytes in it, with zeros, and shorter, but never
-// with bytes that nobody wrote.
+// Each unsynced 512-byte sector is kept or lost independently. A lost sector has
+// its last synced contents, or zeros if it was never synced. Sectors are atomic,
+// except that appends to one may survive up to the end of any write, followed by
+// zeros. The file size is chosen separately: any size since the last sync, or a
+// sector boundary that the file grew past. So a file may come back shorter or
+// padded with zeros, but never with bytes that were not written.
 //
-// A name is an entry in a directory, and becomes durable only when that
-// directory is synced: syncing a new file does not keep its name. Of the
-// changes to one name since, a crash keeps the first few, or none, or all, and
-// each name goes its own way. A rename changes two names, both or neither.
-// Syncing a directory also makes durable the earlier changes that those in it
-// build on.
+// A directory entry is durable only after its directory is synced. For each name
+// independently, a crash keeps a prefix of the unsynced changes. A rename is
+// atomic. Syncing a directory also persists the earlier changes it depends on.
 //
-// # What can be made to fail
+// # Faults
 //
-// Every call can be the one at which the power goes (SetFuse). A write that is
-// struck leaves a prefix of itself in the page cache.
+// Power can fail at any call (SetFuse). An interrupted write leaves a prefix in
+// the page cache.
 //
-// A sync that fails (FailSync) has written some of the sectors and marks the
-// others clean, as Linux does: what the running system reads is unchanged (or
-// old, if the fault says that the pages are dropped), the next sync has nothing
-// to do and succeeds, and the crash after it shows the old sectors. That stays
-// so until a sector is written again.
+// A failed sync (FailSync) writes some sectors and marks the rest clean, as Linux
+// does. Reads are unaffected unless the fault drops the pages, the next sync
+// succeeds, and a later crash reveals the old sectors unless they were rewritten.
 //
-// Reads and writes can fail with EIO, once (FailRead, FailWrite), or for a
-// sector until it is rewritten (BreakSector). The disk can be full
-// (SetCapacity, FillAt): the write that does not fit leaves what fits; or that is
-// only found when it is synced (FillSync). Calls that are about names can fail once
-// (FailName), everything that changes something until the next power cut or until
-// it is repaired (SetReadOnly), and opening anything (SetNoFiles) for the life of a
-// process.
+// Reads and writes can fail with EIO once (FailRead, FailWrite), or for one sector
+// until it is rewritten (BreakSector). A full disk causes a short write
+// (SetCapacity, FillAt) or a failed sync (FillSync). Directory operations can fail
+// once (FailName), all changes until a repair or power loss (SetReadOnly), and
+// all opens for the life of a process (SetNoFiles).
 //
-// Of what was durable, bits can flip (FlipBit), and sectors turn out never to have
-// been written (LoseWrite) or to have what was meant for others (Stray).
+// Durable data can suffer bit flips (FlipBit), lost writes (LoseWrite) and
+// misdirected writes (Stray).
 //
 // # Open files
 //
 // A removed file keeps its space until its last descriptor is closed or the
 // process ends (UnlinkedBytes). Descriptors can be limited (SetMaxOpen).
 //
-// # What is not here
+// # Not modelled
 //
-// Reads of another place than asked, and versions of a sector between the last synced
-// and the newest, other than by appending; nor does a lost write bring back what was
-// there before it. No metadata is corrupted: the file system underneath is assumed to
-// have a working journal.
-//
-// A Disk is for one goroutine.
+// Misdirected reads, intermediate versions of an overwritten sector, lost writes
+// that restore older contents, and corruption of file system metadata.
 package simdisk
 
 import (

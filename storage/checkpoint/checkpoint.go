@@ -1,6 +1,5 @@
-// Package checkpoint keeps small files that are replaced as a whole: after a
-// crash one holds what it held before or what was to replace it, and nothing
-// else. Its contents are checksummed.
+// Package checkpoint replaces small checksummed files atomically: after a crash
+// a file has either its old or its new contents.
 package checkpoint
 
 import (
@@ -99,7 +98,7 @@ func encode(payload []byte) []byte {
 // Decode checks a file's bytes and returns its contents.
 func Decode(b []byte) ([]byte, error) {
 	if n := len(magic) - 1; len(b) >= headerSize && string(b[:n]) == magic[:n] && b[n] != magic[n] {
-		return nil, fmt.Errorf("version %q of its format, this pawl reads %q: start the one that wrote it", b[n:n+1], magic[n:])
+		return nil, fmt.Errorf("unsupported format version %q, want %q: run the release that wrote it", b[n:n+1], magic[n:])
 	}
 	if len(b) < headerSize || string(b[:len(magic)]) != magic {
 		return nil, errors.New("no checkpoint header")

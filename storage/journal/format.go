@@ -44,7 +44,7 @@ const flagReset = 1 // the records take the place of everything before
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // errBad says that bytes are no group. What that means is for the caller.
-var errBad = errors.New("not a whole group")
+var errBad = errors.New("incomplete journal group")
 
 // Seq numbers a journal's files, from 1.
 type Seq uint64
@@ -93,9 +93,9 @@ func decodeFileHeader(b []byte) (seq Seq, first uint64, ok bool) {
 // headerFault is what is wrong with a file's header.
 func headerFault(b []byte) string {
 	if n := len(fileMagic) - 1; len(b) >= sectorSize && string(b[:n]) == fileMagic[:n] && b[n] != fileMagic[n] {
-		return fmt.Sprintf("version %q of its format, this pawl reads %q: start the one that wrote it", b[n:n+1], fileMagic[n:])
+		return fmt.Sprintf("unsupported format version %q, want %q: run the release that wrote it", b[n:n+1], fileMagic[n:])
 	}
-	return "journal file header is damaged"
+	return "journal file header is corrupt"
 }
 
 // startsGroup reports whether a sector looks like the start of a group of seq.

@@ -1,13 +1,12 @@
-// Package journal is a checksummed, rotated, append-only file of groups. A
-// group is some records that become durable together.
+// Package journal is a checksummed write-ahead log in rotated files. Its unit is
+// the group: records that become durable together.
 //
-// A file is written ahead with zeros, and recycled when nothing needs it, so
-// that the sync of a small group overwrites blocks that are there already: it
-// costs the disk one write and no change of the file's size or map.
+// Files are preallocated with zeros and recycled, so that syncing a small group
+// overwrites existing blocks and changes no file system metadata.
 //
-// Torn or damaged? A group that cannot be read was being written when the power
-// went, unless something says that it had been synced: a later group, the next
-// file, or the caller. Then it is damage, which is reported and never cut off.
+// An unreadable group is treated as a torn write, unless a later group, the next
+// file or the caller proves that it was synced. Then it is corruption, which is
+// reported and never truncated.
 package journal
 
 import (

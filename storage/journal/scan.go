@@ -303,7 +303,7 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 	if end.Torn {
 		assert.Reached("journal: torn tail cut")
 		if err := j.file.Truncate(j.pos); err != nil {
-			return nil, fmt.Errorf("cut %s: %w", name(dir, j.seq), err)
+			return nil, fmt.Errorf("truncate %s: %w", name(dir, j.seq), err)
 		}
 		j.size = j.pos
 	}

@@ -1,5 +1,6 @@
-// Package vfs is the small part of a file system that storage needs, so that
-// the same storage code runs on a disk and on the simulator's disk.
+// Package vfs is the file system interface of storage, implemented by the
+// operating system and by the simulator. It also provides a descriptor cache and
+// a disk budget.
 package vfs
 
 import (

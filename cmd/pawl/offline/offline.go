@@ -1,5 +1,5 @@
-// Package offline has the commands that read a data directory and no broker:
-// `pawl check` and `pawl dump`.
+// Package offline implements `pawl check` and `pawl dump`, which read a data
+// directory without a broker.
 package offline
 
 import (
@@ -24,7 +24,7 @@ import (
 const metaName = "meta.properties"
 
 // errFound is the negative result of a check; the findings are its text.
-var errFound = errors.New("the data directory is damaged")
+var errFound = errors.New("the data directory is corrupt")
 
 // maxOpenFiles is small because these commands read one segment at a time.
 const maxOpenFiles = 8
@@ -36,13 +36,13 @@ func Check(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check",
 		Short: "Verify every byte of a stopped broker's data directory",
-		Long: `Verify every checksum, index and invariant of the data directory of a broker that is not running. Nothing is changed. What
-is wrong is named by file and position, one line each, and the exit status is 1.`,
+		Long: `Verify every checksum, index and invariant in the data directory of a stopped broker, without changing it. Each
+corruption is reported on one line with its file and position, and the exit status is 1.`,
 		Example: "  pawl check --data-dir /var/lib/pawl",
 		Args:    cli.Positional(),
 		RunE: func(*cobra.Command, []string) error {
 			if _, err := os.Stat(filepath.Join(dir, metaName)); err != nil {
-				return fmt.Errorf("%s: no data directory: %w", dir, reason(err))
+				return fmt.Errorf("%s: not a data directory: %w", dir, reason(err))
 			}
 			lock, err := vfs.Lock(dir)
 			if err != nil {
@@ -69,13 +69,13 @@ is wrong is named by file and position, one line each, and the exit status is 1.
 				}
 			}
 			if err == nil && len(found) > 0 {
-				err = fmt.Errorf("%s: %w in %d places", dir, errFound, len(found))
+				err = fmt.Errorf("%s: %w (findings: %d)", dir, errFound, len(found))
 			}
 			return err
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "./pawl-data", "the data directory")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, for programs")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
@@ -83,9 +83,12 @@ is wrong is named by file and position, one line each, and the exit status is 1.
 func Dump(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "dump PATH",
-		Short: "Print a file of a data directory, decoded",
-		Long: `Print any file that a broker writes: segments (.log), their indexes (.index), journals, the checkpoint, the clean mark, the
-metadata log (quorum/*.journal). A file that is damaged is printed up to there.`,
+		Short: "Decode and print a file of a data directory",
+		Long: `Decode a log segment (.log), an index (.index), a journal, the checkpoint, the clean-shutdown marker or the metadata
+log (quorum/*.journal). A corrupt file is printed up to the corruption.
+
+In a compacted segment, "gap" marks a range of removed offsets, "records" is how many records of a batch remain, and
+"delete_horizon" is the time after which its tombstones may be removed.`,
 		Example: "  pawl dump pawl-data/checkpoint\n  pawl dump pawl-data/quorum/00000000000000000001.journal",
 		Args:    cli.Positional("PATH"),
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -81,7 +81,7 @@ func TestCheckNamesFileAndPosition(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, errs, code := run(t, "check", "--data-dir", dir)
-	if code != cli.ExitFailure || !strings.HasPrefix(out, "logs/"+filepath.Base(logs[0])+" at ") || !strings.Contains(errs, "1 places") {
+	if code != cli.ExitFailure || !strings.HasPrefix(out, "logs/"+filepath.Base(logs[0])+" at ") || !strings.Contains(errs, "findings: 1") {
 		t.Fatalf("damaged directory: exit %d, %q, %q", code, out, errs)
 	}
 	if out, _, code := run(t, "check", "--json", "--data-dir", dir); code != cli.ExitFailure || !strings.HasPrefix(out, `{"ok":false,"findings":[{"File":"logs/`) {
