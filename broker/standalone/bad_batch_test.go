@@ -13,27 +13,27 @@ import (
 
 // Kafka's error codes that are expected here, by Kafka's names.
 const (
-	offsetOutOfRange        = 1
-	corruptMessage          = 2
-	unknownTopicOrPartition = 3
-	messageTooLarge         = 10
-	invalidTopic            = 17
-	invalidRequiredAcks     = 21
-	invalidTimestamp        = 32
-	unsupportedVersion      = 35
-	topicAlreadyExists      = 36
-	invalidPartitions       = 37
-	invalidConfig           = 40
-	invalidRequest          = 42
-	invalidTxnState         = 48
-	securityDisabled        = 54
-	fetchSessionNotFound    = 70
-	unknownLeaderEpoch      = 75
-	unsupportedCompression  = 76
-	invalidRecord           = 87
-	unknownTopicID          = 100
-	outOfOrderSequence      = 45
-	invalidProducerEpoch    = 47
+	offsetOutOfRange         = 1
+	corruptMessage           = 2
+	unknownTopicOrPartition  = 3
+	messageTooLarge          = 10
+	invalidTopic             = 17
+	invalidRequiredAcks      = 21
+	invalidTimestamp         = 32
+	unsupportedVersion       = 35
+	topicAlreadyExists       = 36
+	invalidPartitions        = 37
+	invalidConfig            = 40
+	invalidRequest           = 42
+	txnIDAuthorizationFailed = 53
+	securityDisabled         = 54
+	fetchSessionNotFound     = 70
+	unknownLeaderEpoch       = 75
+	unsupportedCompression   = 76
+	invalidRecord            = 87
+	unknownTopicID           = 100
+	outOfOrderSequence       = 45
+	invalidProducerEpoch     = 47
 )
 
 // messageSet is one record in a format from before record batches.
@@ -104,7 +104,7 @@ func TestBadBatchIsRefusedAndNothingIsStored(t *testing.T) {
 		{"control batch", "t", with(two(), attributesAt, int16(0x20)), invalidRecord},
 		{"delete horizon", "t", with(two(), attributesAt, int16(0x40)), invalidRecord},
 		{"transactional without a producer", "t", with(two(), attributesAt, int16(0x10)), invalidRecord},
-		{"transactional", "t", with(producer(7, 0, 0), attributesAt, int16(0x10)), invalidTxnState},
+		{"transactional without a transactional id", "t", with(producer(7, 0, 0), attributesAt, int16(0x10)), txnIDAuthorizationFailed},
 		{"producer id -2", "t", producer(-2, 0, 0), invalidRecord},
 		{"producer without an epoch", "t", producer(7, -1, 0), invalidRecord},
 		{"producer without a sequence", "t", producer(7, 0, -1), invalidRecord},

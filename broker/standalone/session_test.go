@@ -90,6 +90,7 @@ func TestConsumerWithASession(t *testing.T) {
 	write("u", 3, "the other topic")
 	read("the other topic")
 	// franz-go does not take a new topic for the old one unless it is told to.
+	writer.PurgeTopicsFromProducing("t")
 	reader.PurgeTopicsFromConsuming("t")
 	reader.AddConsumeTopics("t")
 	write("t", 5, "in the new topic")
