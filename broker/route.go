@@ -16,6 +16,7 @@ var handlers api.Registry[func(*Node, *Request)]
 
 // handle registers the handler of an API with the route api.Node.
 func handle[R kmsg.Request](h func(*Node, *Request, R)) {
+	//pawl:allow global only init functions register handlers
 	handlers.Register(api.KeyOf[R](), func(n *Node, r *Request) { h(n, r, r.Body.(R)) })
 }
 

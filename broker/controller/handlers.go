@@ -22,6 +22,7 @@ func handle[R kmsg.Request](h func(*Controller, metadata.Image, R) Result) {
 
 // handleWithRand is handle for a handler that draws random numbers.
 func handleWithRand[R kmsg.Request](h func(*Controller, metadata.Image, R, *rand.Rand) Result) {
+	//pawl:allow global only init functions register handlers
 	handlers.Register(api.KeyOf[R](), func(c *Controller, m metadata.Image, req kmsg.Request, rng *rand.Rand) Result {
 		return h(c, m, req.(R), rng)
 	})
@@ -30,6 +31,7 @@ func handleWithRand[R kmsg.Request](h func(*Controller, metadata.Image, R, *rand
 // handleView registers a read-only handler. With the route api.Image it runs on the
 // node that received the request, with api.Controller on the active controller.
 func handleView[R kmsg.Request, S kmsg.Response](h func(*View, R) S) {
+	//pawl:allow global only init functions register handlers
 	viewHandlers.Register(api.KeyOf[R](), func(v *View, req kmsg.Request) kmsg.Response { return h(v, req.(R)) })
 }
 

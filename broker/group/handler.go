@@ -22,6 +22,7 @@ var handlers api.Registry[handler]
 
 // register adds an API. serve is nil if the route has All.
 func register[Req kmsg.Request, Resp kmsg.Response](serve func(*Shard, wire.Caller, *wire.Request, Req, Moment, *Out), route coordination.Routing[Req, Resp]) {
+	//pawl:allow global only init functions register handlers
 	handlers.Register(api.KeyOf[Req](), handler{&route, func(s *Shard, c wire.Caller, r *wire.Request, at Moment, out *Out) {
 		serve(s, c, r, r.Body.(Req), at, out)
 	}})
