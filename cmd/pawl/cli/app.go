@@ -56,7 +56,7 @@ func (a *App) Root() *cobra.Command {
 	root.SetErr(a.Err)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return Usage("%v", err) })
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(a.topic(), a.produce(), a.consume(), a.group(), a.bench(), a.version(), a.nullBroker())
+	root.AddCommand(a.topic(), a.produce(), a.consume(), a.group(), txnCommand(a), a.bench(), a.version(), a.nullBroker())
 	return root
 }
 

@@ -34,6 +34,9 @@ func (a *App) consume() *cobra.Command {
 With --timeout, the command also ends when no record arrives for that long. That is a failure
 only if --count or --until-end is set.
 
+With read_committed, the default, aborted records are skipped, and a partition ends where its
+oldest open transaction begins. read_uncommitted prints aborted and uncommitted records too.
+
 Format verbs: ` + formatHelp + `.`,
 		Example: `  pawl consume orders --until-end
   pawl consume orders --partition 0 --from 1200 --count 10 --format '%o %k %v\n'
@@ -87,6 +90,8 @@ func atTime(t time.Time) position {
 	return position{kgo.NewOffset().AfterMilli(t.UnixMilli()), t.UnixMilli(), false}
 }
 
+func (f consumeFlags) readCommitted() bool { return f.isolation == "read_committed" }
+
 func (f consumeFlags) check() error {
 	switch {
 	case f.count < 0:
@@ -112,7 +117,7 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 		return err
 	}
 	opts := []kgo.Opt{kgo.FetchMaxWait(500 * time.Millisecond)}
-	if f.isolation == "read_committed" {
+	if f.readCommitted() {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
 	remaining, starts, err := a.assign(ctx, topic, f, from)
@@ -168,14 +173,14 @@ func (a *App) assign(ctx context.Context, topic string, f consumeFlags, from pos
 		if f.group != "" || !f.untilEnd && from.millis < 0 {
 			return nil
 		}
-		ends, err = bounds(ctx, admin, topic, from, starts)
+		ends, err = bounds(ctx, admin, topic, from, f.readCommitted(), starts)
 		return err
 	})
 	return ends, starts, err
 }
 
 // bounds turns starts into offsets, and drops those at or after the end.
-func bounds(ctx context.Context, admin *kadm.Client, topic string, from position, starts map[int32]kgo.Offset) (ends map[int32]int64, err error) {
+func bounds(ctx context.Context, admin *kadm.Client, topic string, from position, readCommitted bool, starts map[int32]kgo.Offset) (ends map[int32]int64, err error) {
 	first, err := admin.ListStartOffsets(ctx, topic)
 	if from.millis >= 0 && err == nil {
 		first, err = admin.ListOffsetsAfterMilli(ctx, from.millis, topic)
@@ -183,7 +188,11 @@ func bounds(ctx context.Context, admin *kadm.Client, topic string, from position
 	if err = errors.Join(err, first.Error()); err != nil {
 		return nil, err
 	}
-	last, err := admin.ListEndOffsets(ctx, topic)
+	listEnds := admin.ListEndOffsets
+	if readCommitted {
+		listEnds = admin.ListCommittedOffsets // the last stable offsets
+	}
+	last, err := listEnds(ctx, topic)
 	if err = errors.Join(err, last.Error()); err != nil {
 		return nil, err
 	}

@@ -45,10 +45,10 @@ func (p *printer) finish(partition int32) {
 	p.client.PauseFetchPartitions(map[string][]int32{p.topic: {partition}})
 }
 
-// finishEmptyTails finishes the partitions whose remaining offsets have lost their
-// records to compaction or retention. The consumer skips such offsets without
-// reporting its position. After an error the partition is left to the next call;
-// the consumer reports the errors that last.
+// finishEmptyTails finishes the partitions whose remaining offsets are aborted or
+// have lost their records to compaction or retention. The consumer skips such offsets
+// without reporting its position. After an error the partition is left to the next
+// call; the consumer reports the errors that last.
 func (p *printer) finishEmptyTails(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, p.app.timeout.Duration)
 	defer cancel()
@@ -81,6 +81,10 @@ func (p *printer) skipEmpty(ctx context.Context, topic kadm.TopicDetail, partiti
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = partition, offset, endCheckBytes
 	req := kmsg.NewPtrFetchRequest()
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic.Topic, TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	opts := kgo.ProcessFetchPartitionOpts{Offset: offset, Topic: topic.Topic, Partition: partition}
+	if p.flags.readCommitted() {
+		req.IsolationLevel, opts.IsolationLevel = 1, kgo.ReadCommitted()
+	}
 	resp, err := req.RequestWith(ctx, p.client.Broker(int(topic.Partitions[partition].Leader)))
 	if err != nil {
 		return 0, err
@@ -88,8 +92,7 @@ func (p *printer) skipEmpty(ctx context.Context, topic kadm.TopicDetail, partiti
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return 0, errors.Join(errors.New("the fetch response lacks the partition"), kerr.ErrorForCode(resp.ErrorCode))
 	}
-	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset, Topic: topic.Topic, Partition: partition},
-		&resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+	fetched, next := kgo.ProcessFetchPartition(opts, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
 	if len(fetched.Records) > 0 {
 		next = fetched.Records[0].Offset
 	}

@@ -1,0 +1,151 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+var txnStates = []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence", "CompleteCommit", "CompleteAbort"}
+
+func txnCommand(a *App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "txn", Short: "List, describe and abort transactions",
+		Example: `  pawl txn list --state Ongoing
+  pawl txn find-hanging`,
+	}
+	Within(cmd)
+	a.ClientFlags(cmd)
+	cmd.AddCommand(txnList(a), txnDescribe(a), txnFindHanging(a), txnAbort(a))
+	return cmd
+}
+
+type listedTxn struct {
+	ID          string `json:"transactional_id"`
+	State       string `json:"state"`
+	ProducerID  int64  `json:"producer_id"`
+	Coordinator int32  `json:"coordinator"`
+}
+
+func txnList(a *App) *cobra.Command {
+	var states []string
+	cmd := &cobra.Command{
+		Use: "list", Short: "List the transactional ids", Args: Positional(), Example: "  pawl txn list --state Ongoing",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			for i, state := range states {
+				known := slices.IndexFunc(txnStates, func(s string) bool { return strings.EqualFold(s, state) })
+				if known < 0 {
+					return Usage("--state %s: want one of %s", state, strings.Join(txnStates, ", "))
+				}
+				states[i] = txnStates[known]
+			}
+			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
+				listed, err := admin.ListTransactions(ctx, nil, states)
+				if err != nil {
+					return err
+				}
+				txns := []listedTxn{}
+				for _, txn := range listed.Sorted() {
+					txns = append(txns, listedTxn{txn.TxnID, txn.State, txn.ProducerID, txn.Coordinator})
+				}
+				return a.Print(txns, func(w io.Writer) {
+					Row(w, "TRANSACTIONAL-ID", "STATE", "PRODUCER-ID", "COORDINATOR")
+					for _, txn := range txns {
+						Row(w, printable(txn.ID), txn.State, txn.ProducerID, txn.Coordinator)
+					}
+				})
+			})
+		},
+	}
+	cmd.Flags().StringSliceVar(&states, "state", nil, "only ids in these states: "+strings.Join(txnStates, ", "))
+	return cmd
+}
+
+type describedTxn struct {
+	listedTxn
+	ProducerEpoch int16            `json:"producer_epoch"`
+	TimeoutMillis int32            `json:"timeout_ms"`
+	StartMillis   int64            `json:"start_timestamp_ms"` // -1 if no transaction has started
+	Partitions    []topicPartition `json:"partitions"`
+}
+
+type topicPartition struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+}
+
+func (p topicPartition) String() string { return fmt.Sprintf("%s/%d", p.Topic, p.Partition) }
+
+func txnDescribe(a *App) *cobra.Command {
+	return &cobra.Command{
+		Use: "describe ID", Short: "Show the producer and the transaction of a transactional id",
+		Args: Positional("ID"), Example: "  pawl txn describe billing-1",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
+				txn, err := describeTxn(ctx, admin, args[0])
+				if err != nil {
+					return err
+				}
+				return a.Print(txn, txn.write)
+			})
+		},
+	}
+}
+
+func describeTxn(ctx context.Context, admin *kadm.Client, id string) (describedTxn, error) {
+	if id == "" {
+		return describedTxn{}, Usage("the transactional id is empty")
+	}
+	described, err := admin.DescribeTransactions(ctx, id)
+	if err != nil {
+		return describedTxn{}, err
+	}
+	d, ok := described[id]
+	if !ok || errors.Is(d.Err, kerr.TransactionalIDNotFound) {
+		return describedTxn{}, fmt.Errorf("transactional id %q does not exist: see pawl txn list", id)
+	}
+	txn := describedTxn{listedTxn{id, d.State, d.ProducerID, d.Coordinator}, d.ProducerEpoch, d.TimeoutMillis, d.StartTimestamp, []topicPartition{}}
+	for _, topic := range d.Topics.Sorted() {
+		for _, p := range topic.Partitions {
+			txn.Partitions = append(txn.Partitions, topicPartition{topic.Topic, p})
+		}
+	}
+	return txn, d.Err
+}
+
+func (txn describedTxn) write(w io.Writer) {
+	Row(w, "transactional id", printable(txn.ID))
+	Row(w, "state", txn.State)
+	Row(w, "coordinator", txn.Coordinator)
+	Row(w, "producer id", txn.ProducerID)
+	Row(w, "producer epoch", txn.ProducerEpoch)
+	Row(w, "timeout", time.Duration(txn.TimeoutMillis)*time.Millisecond)
+	Row(w, "started", timestampText(txn.StartMillis))
+	for _, p := range txn.Partitions {
+		Row(w, "partition", p)
+	}
+}
+
+func timestampText(millis int64) string {
+	if millis < 0 {
+		return "-"
+	}
+	return time.UnixMilli(millis).UTC().Format(time.RFC3339)
+}
+
+// printable quotes a client-chosen name if it could disturb a table or a terminal.
+func printable(name string) string {
+	if quoted := strconv.Quote(name); quoted != `"`+name+`"` {
+		return quoted
+	}
+	return name
+}

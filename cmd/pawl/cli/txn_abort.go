@@ -1,0 +1,176 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/hanging"
+)
+
+type hangingTxn struct {
+	topicPartition
+	StartOffset     int64 `json:"start_offset"`
+	ProducerID      int64 `json:"producer_id"`
+	ProducerEpoch   int16 `json:"producer_epoch"`
+	LastWriteMillis int64 `json:"last_timestamp_ms"`
+}
+
+func newHangingTxn(p kadm.DescribedProducer) hangingTxn {
+	return hangingTxn{topicPartition{p.Topic, p.Partition}, p.CurrentTxnStartOffset, p.ProducerID, p.ProducerEpoch, p.LastTimestamp}
+}
+
+func txnFindHanging(a *App) *cobra.Command {
+	var topic string
+	cmd := &cobra.Command{
+		Use: "find-hanging", Short: "Find open transactions that no coordinator will end", Args: Positional(),
+		Long: `Find transactions that are open on a partition although no coordinator tracks them. They never
+time out, and block read_committed consumers and compaction. Exits with 1 if there is one.`,
+		Example: "  pawl txn find-hanging --topic orders",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithClient(cmd.Context(), topic, func(ctx context.Context, client *kgo.Client) error {
+				return printHanging(ctx, a, client, topic)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&topic, "topic", "", "only this topic (default all, including internal ones)")
+	return cmd
+}
+
+func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string) error {
+	var names []string
+	if topic != "" {
+		names = []string{topic}
+	}
+	topics, err := a.Admin(client).ListTopicsWithInternal(ctx, names...)
+	if err = errors.Join(err, topics.Error()); err != nil {
+		return err
+	}
+	found, err := hanging.Find(ctx, client, topics.TopicsSet())
+	if err != nil {
+		return err
+	}
+	txns := []hangingTxn{}
+	for _, p := range found {
+		txns = append(txns, newHangingTxn(p))
+	}
+	err = a.Print(txns, func(w io.Writer) {
+		if len(txns) == 0 {
+			Row(w, "no hanging transactions")
+			return
+		}
+		Row(w, "TOPIC", "PARTITION", "START-OFFSET", "PRODUCER-ID", "EPOCH", "LAST-WRITE")
+		for _, txn := range txns {
+			Row(w, txn.Topic, txn.Partition, txn.StartOffset, txn.ProducerID, txn.ProducerEpoch, timestampText(txn.LastWriteMillis))
+		}
+	})
+	if err != nil || len(txns) == 0 {
+		return err
+	}
+	return fmt.Errorf("%s: abort the first with: pawl txn abort --topic %s --partition %d --start-offset %d",
+		count(int64(len(txns)), "hanging transaction"), txns[0].Topic, txns[0].Partition, txns[0].StartOffset)
+}
+
+func txnAbort(a *App) *cobra.Command {
+	var where topicPartition
+	var start int64
+	cmd := &cobra.Command{
+		Use: "abort {ID | --topic T --partition P --start-offset O}", Short: "Abort an open or a hanging transaction",
+		Long: `With a transactional id, fence its producer, which aborts its open transaction on all partitions.
+
+With a position from pawl txn find-hanging, write an abort marker to that partition. This is rejected
+if a coordinator tracks the transaction, because its other partitions could still commit.`,
+		Example: `  pawl txn abort billing-1
+  pawl txn abort --topic orders --partition 0 --start-offset 1200`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			byID := len(args) == 1 && !slices.ContainsFunc([]string{"topic", "partition", "start-offset"}, cmd.Flags().Changed)
+			byPosition := len(args) == 0 && where.Topic != "" && where.Partition >= 0 && start >= 0
+			if !byID && !byPosition {
+				return Usage("give either one transactional id, or --topic, --partition and --start-offset")
+			}
+			return a.WithClient(cmd.Context(), where.Topic, func(ctx context.Context, client *kgo.Client) error {
+				if byID {
+					return abortOngoing(ctx, a, client, args[0])
+				}
+				return abortHanging(ctx, a, client, where, start)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&where.Topic, "topic", "", "the topic of a hanging transaction")
+	cmd.Flags().Int32Var(&where.Partition, "partition", -1, "its partition")
+	cmd.Flags().Int64Var(&start, "start-offset", -1, "its first offset")
+	return cmd
+}
+
+func abortOngoing(ctx context.Context, a *App, client *kgo.Client, id string) error {
+	txn, err := describeTxn(ctx, a.Admin(client), id)
+	if err != nil {
+		return err
+	}
+	if txn.State != "Ongoing" {
+		return fmt.Errorf("transactional id %q has no open transaction: its state is %s", id, txn.State)
+	}
+	if err := fenceProducer(ctx, client, txn); err != nil {
+		return err
+	}
+	if txn, err = describeTxn(ctx, a.Admin(client), id); err != nil {
+		return err
+	}
+	return a.Print(txn, func(w io.Writer) {
+		fmt.Fprintf(w, "fenced the producer of %s and aborted its uncommitted records\n", printable(id))
+	})
+}
+
+// fenceProducer starts a new producer epoch and waits until the markers are written.
+func fenceProducer(ctx context.Context, client *kgo.Client, txn describedTxn) error {
+	req := kmsg.NewPtrInitProducerIDRequest()
+	req.TransactionalID, req.TransactionTimeoutMillis = &txn.ID, txn.TimeoutMillis
+	for {
+		resp, err := req.RequestWith(ctx, client)
+		if err != nil {
+			return err
+		}
+		if resp.ErrorCode != kerr.ConcurrentTransactions.Code {
+			return kerr.ErrorForCode(resp.ErrorCode)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(watchFirst):
+		}
+	}
+}
+
+func abortHanging(ctx context.Context, a *App, client *kgo.Client, where topicPartition, start int64) error {
+	topic, err := lookup(ctx, a.Admin(client), where.Topic)
+	if err != nil {
+		return err
+	}
+	if _, ok := topic.Partitions[where.Partition]; !ok {
+		return Usage("--partition %d: topic %s has %d partitions", where.Partition, where.Topic, len(topic.Partitions))
+	}
+	found, err := hanging.Find(ctx, client, kadm.TopicsSet{where.Topic: {where.Partition: {}}})
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(found, func(p kadm.DescribedProducer) bool { return p.CurrentTxnStartOffset == start })
+	if i < 0 {
+		return fmt.Errorf("no hanging transaction starts at offset %d of partition %d: see pawl txn find-hanging, "+
+			"or abort an ongoing transaction by its transactional id", start, where.Partition)
+	}
+	if err := hanging.Abort(ctx, client, found[i]); err != nil {
+		return err
+	}
+	return a.Print(newHangingTxn(found[i]), func(w io.Writer) {
+		fmt.Fprintf(w, "aborted the transaction of producer %d at offset %d of %v\n", found[i].ProducerID, start, where)
+	})
+}

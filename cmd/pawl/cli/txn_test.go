@@ -1,0 +1,176 @@
+package cli
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// openTxn writes a value to "orders" in a transaction that it leaves open.
+func (p pawl) openTxn(id, value string) *kgo.Client {
+	p.t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(p.brokers), kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.t.Cleanup(client.Close)
+	if err := client.BeginTransaction(); err != nil {
+		p.t.Fatal(err)
+	}
+	if err := client.ProduceSync(p.t.Context(), &kgo.Record{Topic: "orders", Value: []byte(value)}).FirstErr(); err != nil {
+		p.t.Fatal(err)
+	}
+	return client
+}
+
+func (p pawl) endTxn(client *kgo.Client, how kgo.TransactionEndTry) {
+	p.t.Helper()
+	if err := client.EndTransaction(p.t.Context(), how); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func (p pawl) wantOrders(want string, flags ...string) {
+	p.t.Helper()
+	if got := p.ok("", append([]string{"consume", "orders", "--until-end", "--timeout", "1m", "--format", "%v "}, flags...)...); got != want {
+		p.t.Errorf("consume %v printed %q, want %q", flags, got, want)
+	}
+}
+
+func decodeOutput[T any](p pawl, args ...string) (value T) {
+	p.t.Helper()
+	if err := json.Unmarshal([]byte(p.ok("", append(args, "--json")...)), &value); err != nil {
+		p.t.Fatal(err)
+	}
+	return value
+}
+
+func TestConsumeEndsOnMarkersAndOpenTransactions(t *testing.T) {
+	p := cluster(t)
+	p.ok("", "topic", "create", "orders", "--partitions", "1")
+	first := p.openTxn("a", "committed")
+	p.wantOrders("")
+	p.endTxn(first, kgo.TryCommit)
+	p.wantOrders("committed ")
+
+	// The last stable record is aborted, and its marker is above the last stable offset.
+	aborted, open := p.openTxn("b", "aborted"), p.openTxn("c", "open")
+	p.endTxn(aborted, kgo.TryAbort)
+	p.wantOrders("committed ")
+	p.wantOrders("committed aborted open ", "--isolation", "read_uncommitted")
+	p.endTxn(open, kgo.TryCommit)
+	p.wantOrders("committed open ")
+}
+
+func TestTxnListDescribeAbort(t *testing.T) {
+	p := cluster(t)
+	p.ok("", "topic", "create", "orders", "--partitions", "1")
+	p.endTxn(p.openTxn("done\x1b[2J", "committed"), kgo.TryCommit)
+	producer := p.openTxn("billing", "open")
+
+	if out := p.ok("", "txn", "list"); !strings.Contains(out, `"done\x1b[2J"`) || !strings.Contains(out, "\nbilling ") {
+		t.Errorf("list printed %q", out)
+	}
+	listed := decodeOutput[[]listedTxn](p, "txn", "list", "--state", "ongoing")
+	txn := decodeOutput[describedTxn](p, "txn", "describe", "billing")
+	if !slices.Equal(listed, []listedTxn{txn.listedTxn}) || txn.TimeoutMillis != 600_000 || !slices.Equal(txn.Partitions, []topicPartition{{"orders", 0}}) {
+		t.Errorf("listed %+v, described %+v", listed, txn)
+	}
+	if out := p.ok("", "txn", "find-hanging", "--json"); out != "[]\n" {
+		t.Errorf("find-hanging printed %q", out)
+	}
+	p.refused(ExitFailure, "no hanging transaction", "txn", "abort", "--topic", "orders", "--partition", "0", "--start-offset", "2")
+
+	p.ok("", "txn", "abort", "billing")
+	if err := producer.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
+		t.Error("the fenced producer committed")
+	}
+	p.ok("later\n", "produce", "orders")
+	p.wantOrders("committed later ")
+	p.refused(ExitFailure, "no open transaction", "txn", "abort", "billing")
+}
+
+func TestTxnRejectsBadArguments(t *testing.T) {
+	p := cluster(t)
+	p.ok("", "topic", "create", "orders", "--partitions", "1")
+	p.refused(ExitUsage, "want one of Empty", "txn", "list", "--state", "open")
+	p.refused(ExitUsage, "is empty", "txn", "describe", "")
+	p.refused(ExitUsage, "either", "txn", "abort")
+	p.refused(ExitUsage, "either", "txn", "abort", "billing", "--partition", "0")
+	p.refused(ExitUsage, "either", "txn", "abort", "--topic", "orders", "--partition", "0")
+	p.refused(ExitUsage, "has 1 partitions", "txn", "abort", "--topic", "orders", "--partition", "1", "--start-offset", "0")
+	p.refused(ExitUsage, "--producers 0", "bench", "txn", "--producers", "0")
+	p.refused(ExitFailure, "does not exist", "txn", "describe", "missing")
+	p.refused(ExitFailure, "does not exist", "txn", "abort", "missing")
+	p.refused(ExitFailure, "topic missing", "txn", "find-hanging", "--topic", "missing")
+}
+
+// untrackedProducer reports an open transaction of a producer that no coordinator knows.
+func untrackedProducer(req kmsg.Request, start int64) kmsg.Response {
+	return &kmsg.DescribeProducersResponse{Version: req.GetVersion(), Topics: []kmsg.DescribeProducersResponseTopic{{
+		Topic: "orders", Partitions: []kmsg.DescribeProducersResponseTopicPartition{{
+			ActiveProducers: []kmsg.DescribeProducersResponseTopicPartitionActiveProducer{
+				{ProducerID: 7, ProducerEpoch: 3, CoordinatorEpoch: 5, CurrentTxnStartOffset: start},
+			},
+		}},
+	}}}
+}
+
+func TestTxnAbortsHangingTransaction(t *testing.T) {
+	var marker atomic.Pointer[kmsg.WriteTxnMarkersRequestMarker]
+	p := scripted(t, func(req kmsg.Request) kmsg.Response {
+		switch req := req.(type) {
+		case *kmsg.DescribeProducersRequest:
+			return untrackedProducer(req, 12)
+		case *kmsg.WriteTxnMarkersRequest:
+			marker.Store(&req.Markers[0])
+		}
+		return nil
+	})
+	code, out, advice := p.run("", "txn", "find-hanging", "--json")
+	const abort = "txn abort --topic orders --partition 0 --start-offset 12"
+	if code != ExitFailure || !strings.Contains(out, `"start_offset":12,"producer_id":7`) || !strings.Contains(advice, abort) {
+		t.Fatalf("exit %d: %s%s", code, out, advice)
+	}
+	p.ok("", strings.Fields(abort)...)
+	if m := marker.Load(); m == nil || m.Committed || m.ProducerID != 7 || m.ProducerEpoch != 3 || m.CoordinatorEpoch != 5 {
+		t.Errorf("wrote the marker %+v", m)
+	}
+}
+
+func TestTransactionThatEndsMeanwhileIsNotHanging(t *testing.T) {
+	var start atomic.Int64
+	p := scripted(t, func(req kmsg.Request) kmsg.Response {
+		if _, ok := req.(*kmsg.DescribeProducersRequest); ok {
+			return untrackedProducer(req, start.Add(2))
+		}
+		return nil
+	})
+	if out := p.ok("", "txn", "find-hanging"); out != "no hanging transactions\n" {
+		t.Errorf("printed %q", out)
+	}
+}
+
+func TestTxnAbortNeedsEveryCoordinator(t *testing.T) {
+	p := scripted(t, func(req kmsg.Request) kmsg.Response {
+		switch req := req.(type) {
+		case *kmsg.DescribeProducersRequest:
+			return untrackedProducer(req, 12)
+		case *kmsg.MetadataRequest:
+			if len(req.Topics) == 1 && *req.Topics[0].Topic == "__transaction_state" {
+				return &kmsg.MetadataResponse{Version: req.Version, Topics: []kmsg.MetadataResponseTopic{{
+					Topic: req.Topics[0].Topic, Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: -1, ErrorCode: kerr.LeaderNotAvailable.Code}},
+				}}}
+			}
+		}
+		return nil
+	})
+	p.refused(ExitFailure, "offline or moving", "txn", "abort", "--topic", "orders", "--partition", "0", "--start-offset", "12")
+}
