@@ -26,6 +26,7 @@ func (a *App) bench() *cobra.Command {
 		a.benchOne("produce", "Measure producing", []string{"produce"}),
 		a.benchOne("consume", "Measure consuming a topic that holds records", []string{"consume"}),
 		a.benchOne("both", "Measure producing, then consuming", []string{"produce", "consume"}),
+		benchTxn(a),
 		a.benchTable(),
 	)
 	return cmd
