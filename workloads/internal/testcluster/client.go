@@ -74,7 +74,45 @@ type Log struct {
 
 // Read returns the contents of each partition of a topic. It starts a partition
 // again if its leader changes or retention overtakes the read.
-func (c *Cluster) Read(topic string) (logs []Log) {
+func (c *Cluster) Read(topic string) []Log {
+	c.t.Helper()
+	return c.read(topic, false)
+}
+
+// ReadCommitted is Read up to the last stable offsets, without aborted records.
+func (c *Cluster) ReadCommitted(topic string) []Log {
+	c.t.Helper()
+	return c.read(topic, true)
+}
+
+// Values returns the values of the records, partition by partition.
+func Values(logs ...Log) (values []string) {
+	for _, log := range logs {
+		for _, r := range log.Records {
+			values = append(values, string(r.Value))
+		}
+	}
+	return values
+}
+
+// AwaitStable waits until every transaction that has written to the topic has
+// ended, and returns the committed records.
+func (c *Cluster) AwaitStable(topic string) (committed []Log) {
+	c.t.Helper()
+	written := c.Read(topic)
+	Await(c.t, func() error {
+		committed = c.ReadCommitted(topic)
+		for p, log := range committed {
+			if log.End < written[p].End {
+				return fmt.Errorf("%s/%d: the last stable offset is %d, want %d", topic, p, log.End, written[p].End)
+			}
+		}
+		return nil
+	})
+	return committed
+}
+
+func (c *Cluster) read(topic string, committed bool) (logs []Log) {
 	c.t.Helper()
 	client := c.Client()
 	defer client.Close()
@@ -87,7 +125,7 @@ func (c *Cluster) Read(topic string) (logs []Log) {
 		}
 		readAt := time.Now()
 		for _, p := range topics[topic].Partitions.Sorted()[len(logs):] {
-			log, err := c.readPartition(client, topics[topic].ID, p, starts[topic][p.Partition].Offset)
+			log, err := c.readPartition(client, topics[topic].ID, p, starts[topic][p.Partition].Offset, committed)
 			if err != nil {
 				return fmt.Errorf("read %s/%d: %w", topic, p.Partition, err)
 			}
@@ -101,13 +139,17 @@ func (c *Cluster) Read(topic string) (logs []Log) {
 
 // readPartition uses plain Fetch requests, because a polling consumer cannot tell
 // that it has reached the end of a log whose last records were removed.
-func (c *Cluster) readPartition(client *kgo.Client, id kadm.TopicID, p kadm.PartitionDetail, start int64) (Log, error) {
+func (c *Cluster) readPartition(client *kgo.Client, id kadm.TopicID, p kadm.PartitionDetail, start int64, committed bool) (Log, error) {
 	log := Log{Start: start, End: start}
 	for {
 		want := kmsg.NewFetchRequestTopicPartition()
 		want.Partition, want.FetchOffset, want.PartitionMaxBytes = p.Partition, log.End, 4<<20
 		req := kmsg.NewPtrFetchRequest()
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{want}}}
+		opts := kgo.ProcessFetchPartitionOpts{Topic: p.Topic, Partition: p.Partition, Offset: log.End}
+		if committed {
+			req.IsolationLevel, opts.IsolationLevel = 1, kgo.ReadCommitted()
+		}
 		resp, err := req.RequestWith(c.t.Context(), client.Broker(int(p.Leader)))
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
@@ -115,14 +157,13 @@ func (c *Cluster) readPartition(client *kgo.Client, id kadm.TopicID, p kadm.Part
 		if err != nil {
 			return Log{}, err
 		}
-		opts := kgo.ProcessFetchPartitionOpts{Topic: p.Topic, Partition: p.Partition, Offset: log.End}
 		got, next := kgo.ProcessFetchPartition(opts, &resp.Topics[0].Partitions[0], decompressor, nil)
 		if got.Err != nil {
 			return Log{}, got.Err
 		}
 		log.Records, log.End = append(log.Records, got.Records...), next
 		log.Bytes += int64(len(resp.Topics[0].Partitions[0].RecordBatches))
-		if next >= got.HighWatermark {
+		if next >= got.HighWatermark || committed && next >= got.LastStableOffset {
 			return log, nil
 		}
 		if next == want.FetchOffset {
