@@ -15,6 +15,7 @@ COUNT    ?= 6
 TIME     ?= 30s
 SEED     ?= 1
 KILLS    ?= 50
+SOAK     ?=
 
 # The release whose API, data directories and clusters must keep working.
 RELEASE ?= 11fe048
@@ -36,7 +37,7 @@ define again
 { $(1); } || { status=$$?; printf '\nTo repeat this: %s\n' '$(1)' >&2; exit $$status; }
 endef
 
-.PHONY: help build run test test-long apidiff check race sim exhaust determinism fuzz rapid maelstrom interop bench microbench zoo mutate playground kill9
+.PHONY: help build run test test-long apidiff check race sim exhaust determinism fuzz rapid maelstrom interop bench microbench zoo mutate playground kill9 upgrade fixtures soak
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -52,7 +53,7 @@ test: check build ## what every commit needs: static checks, all Go tests and a 
 	@$(call again,$(GO) test -timeout 30m ./...)
 	@.ci/seeds 1-20 0
 
-test-long: build apidiff ## the rest of CI: API compatibility, seeds (CI_SEEDS=1-200), mutants (CI_ZOO), Maelstrom
+test-long: build apidiff upgrade ## the rest of CI: API compatibility, rolling upgrade, seeds (CI_SEEDS=1-200), mutants (CI_ZOO), Maelstrom
 	@.ci/seeds $(CI_SEEDS) 1
 	@.ci/seeds $(CI_SEEDS) 0
 	@$(call again,bin/pawlsim zoo --id $(CI_ZOO))
@@ -128,3 +129,12 @@ playground: build ## a web page with a simulated cluster to break, into docs/pla
 kill9: ## kill -9 real brokers under load, and under groups, KILLS=50 times; nothing acknowledged may be lost, no committed offset step back
 	@$(call again,$(GO) test -count=1 -timeout 30m -v ./workloads/kill9 -args -kills $(KILLS) -seed $(SEED))
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
+
+upgrade: ## upgrade a three-node cluster of RELEASE node by node under load (needs the git history)
+	.ci/with-release $(RELEASE) '$(GO) test -count=1 -v -timeout 30m -tags upgrade -run ^TestRollingUpgrade ./workloads/internal/upgrade'
+
+fixtures: ## write the data directories of RELEASE that the tests open (once per release)
+	.ci/with-release $(RELEASE) '$(GO) test -count=1 -tags upgrade -run ^TestWriteFixtures ./workloads/internal/upgrade -fixtures $(RELEASE)'
+
+soak: ## three nodes on small disks under load, topic churn and kill -9; Linux only (SOAK="-partitions 1000 -budget-mib 128 -rounds 20 -round 15s")
+	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak ./workloads/internal/soak $(SOAK))
