@@ -2,15 +2,18 @@ package serve
 
 import "log/slog"
 
-// limitClients is how many clients may be connected if most are allowed and the
-// process may open so many files. Clients get half of those at most: each log
-// has one open, and a broker that gets none for the next gives up.
-func limitClients(most int, files uint64, log *slog.Logger) int {
-	if files/2 >= uint64(most) {
-		return most
+// minBrokerDescriptors is what package standalone needs besides client connections:
+// its smallest descriptor cache, and its allowance for listeners and peers.
+const minBrokerDescriptors = 56
+
+// limitClients caps max.connections at half of the open file limit, and lower if
+// the broker would be left with too few. The descriptor cache takes what remains.
+func limitClients(configured int, files uint64, log *slog.Logger) int {
+	allowed := max(min(files/2, files-min(files, minBrokerDescriptors)), 1)
+	if allowed >= uint64(configured) {
+		return configured
 	}
-	half := max(int(files/2), 1)
-	log.Warn("fewer clients than max.connections may connect: half of the files that may be open are for logs (ulimit -n)",
-		slog.Int("clients", half), slog.Int("max_connections", most), slog.Uint64("files", files))
-	return half
+	log.Warn("lowering max.connections to fit the open file limit; raise ulimit -n to allow more",
+		slog.Uint64("clients", allowed), slog.Int("max_connections", configured), slog.Uint64("files", files))
+	return int(allowed)
 }

@@ -44,7 +44,7 @@ func New(t testing.TB, binary string, size int, settings ...string) *Cluster {
 	for _, n := range c.Nodes {
 		n.Settings = []string{"offsets.topic.num.partitions=3", "group.initial.rebalance.delay.ms=0", "group.consumer.heartbeat.interval.ms=500"}
 		if size > 1 {
-			n.Settings = append(n.Settings, "controller.quorum.voters="+strings.Join(voters, ","), "min.insync.replicas=2")
+			n.Settings = append(n.Settings, "controller.quorum.voters="+strings.Join(voters, ","), "default.replication.factor=3", "min.insync.replicas=2")
 		}
 		n.Settings = append(n.Settings, settings...)
 	}
