@@ -1,9 +1,9 @@
-// Package config reads the configuration of pawl serve: flags, --set,
-// environment, a server.properties file and defaults, the earlier before the
-// later. Keys have Kafka's names; our own begin with "pawl.".
+// Package config loads the configuration of pawl serve. In order of precedence the
+// sources are flags, --set, the environment, a server.properties file and defaults.
+// Keys have Kafka's names; those specific to pawl begin with "pawl.".
 //
-// The node's table of keys (broker/metadata) says what values are good; the
-// keys that only the process around the node reads are added here.
+// Package metadata defines and validates the keys that the broker core reads. This
+// package adds those that only the surrounding process needs.
 package config
 
 import (
@@ -23,11 +23,11 @@ import (
 )
 
 var (
-	// ErrUnknown says nobody knows a key, Kafka neither.
+	// ErrUnknown reports an unknown key.
 	ErrUnknown = errors.New("unknown configuration")
-	// ErrValue says a key may not have its value.
-	ErrValue = errors.New("bad configuration")
-	// ErrUnsupported says that to ignore a setting would promise what is not kept.
+	// ErrValue reports an invalid value.
+	ErrValue = errors.New("invalid configuration")
+	// ErrUnsupported reports a setting that pawl can neither honour nor safely ignore.
 	ErrUnsupported = errors.New("not supported")
 )
 
@@ -89,16 +89,16 @@ type Flags struct {
 // flagKeys says which key each flag sets.
 var flagKeys = []struct{ flag, key, prefix, usage string }{
 	{"data-dir", "log.dirs", "", "the data directory"},
-	{"listen", "listeners", "PLAINTEXT://", "where clients connect, host:port"},
-	{"advertise", "advertised.listeners", "PLAINTEXT://", "what clients are told to connect to, host:port (default the address they came by)"},
-	{"node-id", "node.id", "", "the node's number in the cluster"},
-	{"rack", "broker.rack", "", "where the node stands"},
-	{"controllers", "controller.quorum.voters", "", "the nodes that vote on the metadata log, id@host:port,..., the same for every node (default this node alone)"},
-	{"peer-listen", "pawl.peer.listen", "", "where other nodes connect, host:port (default the place --controllers has for this node)"},
-	{"peer-advertise", "pawl.peer.advertise", "", "what other nodes are told to connect to, host:port (default that place, or --peer-listen)"},
-	{"cluster-id", "cluster.id", "", "the cluster's id (default the data directory's, else made of --controllers)"},
-	{"record", "pawl.record.dir", "", "where to record what the node is told, for pawlsim replay; empty for nowhere"},
-	{"http", "pawl.http.listen", "", "where metrics, health and the console are served, host:port; empty for nowhere"},
+	{"listen", "listeners", "PLAINTEXT://", "client listener, host:port"},
+	{"advertise", "advertised.listeners", "PLAINTEXT://", "address published to clients, host:port (default the address that the client connected to)"},
+	{"node-id", "node.id", "", "node id, unique in the cluster"},
+	{"rack", "broker.rack", "", "rack of the node, for replica placement"},
+	{"controllers", "controller.quorum.voters", "", "voters of the metadata quorum, id@host:port,..., the same on every node (default a single-node cluster)"},
+	{"peer-listen", "pawl.peer.listen", "", "listener for other nodes, host:port (default this node's entry in --controllers)"},
+	{"peer-advertise", "pawl.peer.advertise", "", "address published to other nodes, host:port (default this node's entry in --controllers, else --peer-listen)"},
+	{"cluster-id", "cluster.id", "", "cluster id (default the id in the data directory, else derived from --controllers)"},
+	{"record", "pawl.record.dir", "", "directory for the flight recorder, for pawlsim replay (default no recording)"},
+	{"http", "pawl.http.listen", "", "HTTP listener for metrics and health checks, host:port; empty disables it"},
 }
 
 // Register adds the flags to a set.
@@ -110,7 +110,7 @@ func (f *Flags) Register(flags *pflag.FlagSet) {
 		f.values[k.flag] = flags.String(k.flag, strings.TrimPrefix(def.Default, k.prefix), k.usage)
 	}
 	flags.StringVar(&f.file, "config", "", "a server.properties file")
-	flags.StringArrayVar(&f.set, "set", nil, "set key=value, with the names of server.properties")
+	flags.StringArrayVar(&f.set, "set", nil, "set a server.properties key, key=value; may be repeated")
 }
 
 // Load reads everything. environ is as os.Environ has it.
@@ -119,7 +119,7 @@ func (f *Flags) Load(environ []string) (Serve, error) {
 	if f.file != "" {
 		file, err := os.Open(f.file)
 		if err != nil {
-			return Serve{}, fmt.Errorf("--config: %w: name a server.properties file that can be read", err)
+			return Serve{}, fmt.Errorf("--config: %w: want a readable server.properties file", err)
 		}
 		settings, err := parseProperties(file, f.file)
 		file.Close()
@@ -231,7 +231,7 @@ func (l *loader) takeEnvironment(environ []string) error {
 		}
 		_, known := find(s.key)
 		if _, alias := aliases[s.key]; !known && !alias && !ours {
-			l.warnings = append(l.warnings, fmt.Sprintf("the environment variable %s names no configuration, and is ignored", name))
+			l.warnings = append(l.warnings, fmt.Sprintf("ignoring environment variable %s: no such configuration key", name))
 			continue
 		}
 		if err := l.take([]setting{s}); err != nil {
@@ -266,7 +266,7 @@ func (l *loader) serve() (s Serve, err error) {
 		return Serve{}, err
 	}
 	if s.DataDir = l.text("log.dirs"); strings.Contains(s.DataDir, ",") {
-		return Serve{}, fmt.Errorf("%s: %w: log.dirs has more than one directory; name one", l.values["log.dirs"].from, ErrUnsupported)
+		return Serve{}, fmt.Errorf("%s: %w: log.dirs has more than one directory; set only one", l.values["log.dirs"].from, ErrUnsupported)
 	}
 	if s.Listen, err = l.listener("listeners"); err != nil {
 		return Serve{}, err
@@ -289,12 +289,12 @@ func (l *loader) serve() (s Serve, err error) {
 	s.AutoCreateTopics = s.Broker.AutoCreateTopics()
 	s.LogSegmentBytes, s.FetchMaxBytes = l.int("log.segment.bytes"), l.int("fetch.max.bytes")
 	if s.MemoryMax/2 < int64(s.SocketRequestMaxBytes) {
-		return Serve{}, fmt.Errorf("%w: pawl.memory.max is %d, less than two requests of socket.request.max.bytes (%d): raise the one or lower the other",
+		return Serve{}, fmt.Errorf("%w: pawl.memory.max is %d, but must be at least twice socket.request.max.bytes (%d)",
 			ErrValue, s.MemoryMax, s.SocketRequestMaxBytes)
 	}
 	s.Warnings = append(l.warnings, s.doubts()...)
 	if ignored := slices.Compact(slices.Sorted(slices.Values(l.ignored))); len(ignored) > 0 {
-		s.Warnings = append(s.Warnings, "these settings are Kafka's and change nothing here: "+strings.Join(ignored, ", "))
+		s.Warnings = append(s.Warnings, "ignoring Kafka settings that have no effect in pawl: "+strings.Join(ignored, ", "))
 	}
 	return s, nil
 }

@@ -14,23 +14,23 @@ import (
 // node's table, this line is what holds.
 var hostKeys = []*metadata.ConfigDef{
 	{Name: "cluster.id", Type: metadata.StringConfig, Check: clusterID,
-		Doc: "The cluster's id, 22 characters of URL-safe base64. Empty takes the one in the data directory; if that is fresh, one is made of controller.quorum.voters, so that all nodes agree on it, or drawn for a node that is alone."},
+		Doc: "Cluster id, 22 characters of URL-safe base64. Defaults to the id in the data directory. A new cluster derives it from controller.quorum.voters; a single node generates it."},
 	{Name: "controller.quorum.voters", Type: metadata.ListConfig, Check: func(s string) error { _, err := parseControllers(s); return err },
-		Doc: "The nodes that vote on the metadata log, as id@host:port, the port being the one where nodes listen for each other. Every node is told the same ones; three or five are usual. A node that is not named follows them. Empty: this node alone."},
+		Doc: "Voters of the metadata quorum, as id@host:port with the port of the peer listener. Use the same list, usually three or five nodes, on every node. Unlisted nodes are observers. Empty means a single-node cluster."},
 	{Name: "pawl.checkpoint.bytes", Type: metadata.LongConfig, Default: "67108864", Check: positive,
-		Doc: "Bytes appended between two checkpoints, and so about how much is replayed after a crash. May be given as 64MiB."},
+		Doc: "Bytes appended between checkpoints, which is roughly how much is replayed after a crash."},
 	{Name: "pawl.http.listen", Type: metadata.StringConfig, Default: "127.0.0.1:9644", Check: hostPort,
-		Doc: "Where metrics, health and the console are served, host:port. Empty: nowhere."},
+		Doc: "Address of the HTTP server for metrics, health checks and profiles, as host:port. Empty disables it."},
 	{Name: "pawl.memory.max", Type: metadata.LongConfig, Default: "268435456", Check: positive,
-		Doc: "Most bytes that the requests under way may take together. May be given as 256MiB."},
+		Doc: "Maximum memory held by in-flight requests, in bytes. It must be at least twice socket.request.max.bytes."},
 	{Name: "pawl.peer.advertise", Type: metadata.StringConfig, Check: place,
-		Doc: "What the other nodes are told to connect to, host:port. Empty: the place controller.quorum.voters names for this node, else pawl.peer.listen."},
+		Doc: "Address published to other nodes, as host:port. Defaults to this node's entry in controller.quorum.voters, else to pawl.peer.listen."},
 	{Name: "pawl.peer.listen", Type: metadata.StringConfig, Check: hostPort,
-		Doc: "Where the other nodes connect, host:port. Empty: the place controller.quorum.voters names for this node, if it names others too. Nobody but the nodes of the cluster should be able to connect there: they trust each other."},
+		Doc: "Listener for other nodes, as host:port. Defaults to this node's entry in controller.quorum.voters, if that lists other nodes too. It is not authenticated, so only the cluster's nodes should be able to reach it."},
 	{Name: "pawl.record.dir", Type: metadata.StringConfig,
-		Doc: "Where the flight recorder writes everything that the node is told, for `pawlsim replay --bundle`. There are no records in it, but names of topics, groups and clients, and committed offsets. Empty: nothing is recorded."},
+		Doc: "Directory where the flight recorder writes the node's input events, for `pawlsim replay --bundle`. Recordings hold topic, group and client names and committed offsets, but no record data. Empty disables recording."},
 	{Name: "pawl.record.max.bytes", Type: metadata.LongConfig, Default: "1073741824", Check: positive,
-		Doc: "Most bytes that the recordings of the node may take. Those of earlier processes make room, oldest first; that of the running one ends when there is no more. May be given as 1GiB."},
+		Doc: "Maximum total size of the recordings, in bytes. Those of earlier runs are deleted first, oldest first; then recording stops."},
 }
 
 // aliases are old names of keys.

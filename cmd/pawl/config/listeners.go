@@ -35,10 +35,10 @@ func (l *loader) listener(key string) (addr string, err error) {
 			continue // Kafka's controllers have their own; here pawl.peer.listen does that
 		}
 		if protocol := l.protocol(name); protocol != "PLAINTEXT" {
-			return "", fmt.Errorf("%s: %w: %s: the listener %s speaks %s; only PLAINTEXT is served", from, ErrUnsupported, key, name, protocol)
+			return "", fmt.Errorf("%s: %w: %s: listener %s uses %s; only PLAINTEXT is supported", from, ErrUnsupported, key, name, protocol)
 		}
 		if addr != "" {
-			return "", fmt.Errorf("%s: %w: %s has more than one listener for clients; name one", from, ErrUnsupported, key)
+			return "", fmt.Errorf("%s: %w: %s has more than one client listener; set only one", from, ErrUnsupported, key)
 		}
 		addr = at
 	}
@@ -107,7 +107,7 @@ func splitPlace(addr string) (host string, port int32, err error) {
 	}
 	n, err := strconv.ParseUint(text, 10, 16)
 	if ip := net.ParseIP(host); err != nil || n == 0 || host == "" || ip != nil && ip.IsUnspecified() {
-		return "", 0, fmt.Errorf("%q, want a host and a port that others can connect to", addr)
+		return "", 0, fmt.Errorf("%q, want a routable host:port", addr)
 	}
 	return host, int32(n), nil
 }
@@ -129,16 +129,16 @@ func parseControllers(text string) (controllers []Controller, err error) {
 		}
 		for _, c := range controllers {
 			if c.ID == metadata.NodeID(n) {
-				return nil, fmt.Errorf("node %d is named twice", n)
+				return nil, fmt.Errorf("node %d is listed twice", n)
 			}
 			if c.Host == host && c.Port == port {
-				return nil, fmt.Errorf("nodes %d and %d are named at one place, %s", c.ID, n, addr)
+				return nil, fmt.Errorf("nodes %d and %d have the same address, %s", c.ID, n, addr)
 			}
 		}
 		controllers = append(controllers, Controller{metadata.NodeID(n), host, port})
 	}
 	if len(controllers) > maxControllers {
-		return nil, fmt.Errorf("%d controllers, want at most %d: what is decided must be on the disks of most of them", len(controllers), maxControllers)
+		return nil, fmt.Errorf("%d controllers, want at most %d: every metadata change waits for a majority of them", len(controllers), maxControllers)
 	}
 	return controllers, nil
 }
@@ -164,16 +164,16 @@ func (s *Serve) checkCluster() error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: node %d is none of the controllers, so it must be told where other nodes connect: set --peer-listen", ErrValue, s.NodeID)
+	return fmt.Errorf("%w: node %d is not in controller.quorum.voters, so it has no peer listener: set --peer-listen", ErrValue, s.NodeID)
 }
 
 // doubts are lines about what works and is hardly meant.
 func (s *Serve) doubts() (lines []string) {
 	if n := len(s.Controllers); n > 0 && n%2 == 0 {
-		lines = append(lines, fmt.Sprintf("%d controllers survive the loss of no more of them than %d do: name an odd number", n, n-1))
+		lines = append(lines, fmt.Sprintf("%d controllers tolerate no more failures than %d: use an odd number", n, n-1))
 	}
 	if least := s.Broker.Int("min.insync.replicas"); least > int64(s.DefaultReplicationFactor) && least > 1 {
-		lines = append(lines, fmt.Sprintf("min.insync.replicas is %d and default.replication.factor %d: a topic with fewer replicas than the former needs all of them in sync for acks=all",
+		lines = append(lines, fmt.Sprintf("min.insync.replicas (%d) exceeds default.replication.factor (%d): for such topics acks=all needs every replica in the ISR",
 			least, s.DefaultReplicationFactor))
 	}
 	return lines

@@ -1,84 +1,57 @@
 package config
 
 import (
+	_ "embed"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// Markdown is docs/configuration.md: every key there is, from the tables that
-// the program itself reads.
+//go:embed page.md.tmpl
+var page string
+
+// Markdown generates docs/configuration.md from the tables of keys.
 func Markdown() string {
-	var out strings.Builder
-	out.WriteString(`# Configuration
-
-` + "`pawl serve`" + ` takes its configuration from five places; the earlier counts before the later:
-
-1. flags, such as ` + "`--listen 127.0.0.1:9092`" + `;
-2. ` + "`--set key=value`" + `;
-3. the environment: ` + "`PAWL_FOO_BAR`" + ` or ` + "`KAFKA_FOO_BAR`" + ` sets ` + "`foo.bar`" + ` (a double underscore is an underscore, a triple
-   one a dash; ` + "`PAWL_MEMORY_MAX`" + ` sets ` + "`pawl.memory.max`" + `), ` + "`PAWL_`" + ` before ` + "`KAFKA_`" + `;
-4. a ` + "`server.properties`" + ` file, named by ` + "`--config`" + `;
-5. the defaults below.
-
-Names, types and defaults are Kafka's; those that begin with ` + "`pawl.`" + ` are our own. An unknown key is an error. Bytes may be given
-as ` + "`64MiB`" + ` where the type is long.
-
-This page is made from the tables in the program: change those, then run
-` + "`go test ./cmd/pawl/config -rewrite`" + `.
-
-## What has a meaning here
-
-| key | flag | type | default | meaning |
-|---|---|---|---|---|
-`)
 	flags := map[string]string{}
 	for _, k := range flagKeys {
-		flags[k.key] = "`--" + k.flag + "`"
+		flags[k.key] = code("--" + k.flag)
 	}
-	var inert []*metadata.ConfigDef
+	var broker, topic, ignoredBroker, ignoredTopic, aliased, prefixes []string
 	for _, d := range all() {
+		switch {
+		case aliases[d.Name] != "", missingProtection(d.Name) != "": // these have their own sections
+		case d.Inert:
+			ignoredBroker = append(ignoredBroker, row(d, typeName(d.Type)))
+		default:
+			broker = append(broker, row(d, flags[d.Name], typeName(d.Type), code(d.Default)))
+		}
+	}
+	for _, d := range metadata.TopicConfigs() {
 		if d.Inert {
-			inert = append(inert, d)
-			continue
+			ignoredTopic = append(ignoredTopic, row(d, typeName(d.Type)))
+		} else {
+			topic = append(topic, row(d, typeName(d.Type), code(d.Default)))
 		}
-		fmt.Fprintf(&out, "| `%s` | %s | %s | %s | %s |\n", d.Name, flags[d.Name], typeName(d.Type), defaultOf(d), d.Doc)
 	}
-	out.WriteString(`
-## What is accepted and changes nothing
-
-Kafka has these, and files that set them need not be changed: one warning lists them. Their values are checked.
-
-| key | type | Kafka's meaning, or why there is none here |
-|---|---|---|
-`)
-	for _, d := range inert {
-		if d.Name == "authorizer.class.name" {
-			continue // refused
-		}
-		if to, ok := aliases[d.Name]; ok {
-			fmt.Fprintf(&out, "| `%s` | %s | The same as `%s`. |\n", d.Name, typeName(d.Type), to)
-			continue
-		}
-		fmt.Fprintf(&out, "| `%s` | %s | %s |\n", d.Name, typeName(d.Type), d.Doc)
+	for _, alias := range slices.Sorted(maps.Keys(aliases)) {
+		aliased = append(aliased, fmt.Sprintf("`%s` is an alias of `%s`.", alias, aliases[alias]))
 	}
-	out.WriteString("\nSo are all keys that begin with ")
-	for i, f := range families {
-		if i > 0 {
-			out.WriteString(", ")
-		}
-		out.WriteString("`" + f + "`")
+	for _, prefix := range families {
+		prefixes = append(prefixes, code(prefix))
 	}
-	out.WriteString(`.
+	return strings.NewReplacer(
+		"{broker}", strings.Join(broker, "\n"), "{ignored broker}", strings.Join(ignoredBroker, "\n"),
+		"{topic}", strings.Join(topic, "\n"), "{ignored topic}", strings.Join(ignoredTopic, "\n"),
+		"{aliases}", strings.Join(aliased, " "), "{prefixes}", strings.Join(prefixes, ", "),
+	).Replace(page)
+}
 
-## What is refused
-
-To ignore these would promise what is not kept: a listener that speaks anything but ` + "`PLAINTEXT`" + `, an ` + "`authorizer.class.name`" + `,
-more than one directory in ` + "`log.dirs`" + `, more than one listener for clients.
-`)
-	return out.String()
+// row is a table row with cells between the key's name and its description.
+func row(d *metadata.ConfigDef, cells ...string) string {
+	return fmt.Sprintf("| `%s` | %s | %s |", d.Name, strings.Join(cells, " | "), d.Doc)
 }
 
 // all returns every key once, by name.
@@ -102,9 +75,9 @@ func typeName(t metadata.ConfigType) string {
 	return names[t]
 }
 
-func defaultOf(d *metadata.ConfigDef) string {
-	if d.Default == "" {
+func code(text string) string {
+	if text == "" {
 		return ""
 	}
-	return "`" + d.Default + "`"
+	return "`" + text + "`"
 }
