@@ -45,7 +45,7 @@ type Config struct {
 }
 
 // ErrConfig says a load makes no sense.
-var ErrConfig = errors.New("bad load")
+var ErrConfig = errors.New("invalid load configuration")
 
 // maxTopic keeps the topic's length in one byte of a compact string.
 const maxTopic = 126

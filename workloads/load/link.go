@@ -31,7 +31,7 @@ const (
 )
 
 // ErrAnswer says an answer is not one to the question.
-var ErrAnswer = errors.New("unexpected answer")
+var ErrAnswer = errors.New("unexpected response")
 
 var formatter = kmsg.NewRequestFormatter(kmsg.FormatterClientID("pawl-load"))
 

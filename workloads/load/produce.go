@@ -23,7 +23,7 @@ func Produce(ctx context.Context, cfg Config) (Result, error) {
 		return Result{}, err
 	}
 	if cfg.Acks == 0 {
-		return Result{}, fmt.Errorf("%w: acks=0 has no answers to measure", ErrConfig)
+		return Result{}, fmt.Errorf("%w: acks=0 has no responses to measure", ErrConfig)
 	}
 	batch := encodeBatch(cfg.Records, cfg.RecordSize, time.Now().UnixMilli())
 	return run(ctx, cfg, func(l *link, conn int, partitions []int32) driver {

@@ -1,13 +1,11 @@
-// Package load puts load on a broker that speaks Kafka and measures what comes
-// back.
+// Package load generates load on a Kafka-protocol broker and measures throughput
+// and latency.
 //
-// It has two kinds of drivers. Produce and Fetch send raw frames that were
-// encoded once, so that the client costs next to nothing and the broker is the
-// limit. The others go through franz-go and show what a user sees; there the
-// client takes most of the processor.
+// Produce and Fetch send pre-encoded frames, so that the broker is the bottleneck.
+// The other drivers use franz-go and show what an application gets; there the
+// client uses most of the CPU.
 //
-// Its yardstick is in package nullbroker, and package contest runs the two
-// side by side.
+// Package nullbroker provides a baseline, and package contest compares pawl with it.
 package load
 
 import (

@@ -16,16 +16,16 @@ import (
 
 func (a *App) bench() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "bench", Short: "Measure a broker, or pawl beside the null broker",
+		Use: "bench", Short: "Benchmark a cluster, or run the benchmark suite",
 		Example: `  pawl bench produce --record-size 100 --duration 10s
   pawl bench both --driver raw --connections 4 --partitions 8
   pawl bench table`,
 	}
 	Within(cmd)
 	cmd.AddCommand(
-		a.benchOne("produce", "Measure producing", []string{"produce"}),
-		a.benchOne("consume", "Measure consuming a topic that holds records", []string{"consume"}),
-		a.benchOne("both", "Measure producing, then consuming", []string{"produce", "consume"}),
+		a.benchOne("produce", "Benchmark producing", []string{"produce"}),
+		a.benchOne("consume", "Benchmark consuming an existing topic", []string{"consume"}),
+		a.benchOne("both", "Benchmark producing, then consuming", []string{"produce", "consume"}),
 		benchTxn(a),
 		a.benchTable(),
 	)
@@ -54,8 +54,8 @@ func (a *App) benchOne(name, short string, parts []string) *cobra.Command {
 		Use: name, Short: short, Args: Positional(),
 		Long: short + `.
 
-The driver franz shows what a user of franz-go sees; raw sends batches that were
-encoded once, so that the broker is the limit.`,
+The franz driver measures through the franz-go client. The raw driver sends
+pre-encoded batches, so that the broker is the bottleneck.`,
 		Example: "  pawl bench " + name + " --record-size 100 --records 1000000 --partitions 8",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
@@ -75,18 +75,18 @@ encoded once, so that the broker is the limit.`,
 	a.ClientFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.driver, "driver", "franz", "franz or raw")
-	flags.StringVar(&f.Topic, "topic", "pawl-bench", "the topic; created if there is none")
-	flags.IntVar(&f.Partitions, "partitions", 1, "partitions of the topic")
-	flags.IntVar(&f.Replication, "replication", 1, "replicas of the topic")
-	flags.IntVar(&f.RecordSize, "record-size", 100, "bytes of a record's value")
-	flags.Int64Var(&f.Count, "records", 0, "how many records (default as many as fit the duration)")
-	flags.DurationVar(&f.Duration, "duration", 5*time.Second, "how long to measure")
-	flags.DurationVar(&f.Warmup, "warmup", time.Second, "how long to run before measuring; not with --records")
+	flags.StringVar(&f.Topic, "topic", "pawl-bench", "topic; created if it does not exist")
+	flags.IntVar(&f.Partitions, "partitions", 1, "partition count of the topic")
+	flags.IntVar(&f.Replication, "replication", 1, "replication factor of the topic")
+	flags.IntVar(&f.RecordSize, "record-size", 100, "size of each record's value, in bytes")
+	flags.Int64Var(&f.Count, "records", 0, "number of records (default run for --duration)")
+	flags.DurationVar(&f.Duration, "duration", 5*time.Second, "measurement time")
+	flags.DurationVar(&f.Warmup, "warmup", time.Second, "warm-up time; ignored with --records")
 	flags.StringVar(&f.acks, "acks", "all", "0, 1 or all")
 	flags.IntVar(&f.Connections, "connections", 4, "raw: connections")
-	flags.IntVar(&f.Depth, "depth", 1, "raw: requests under way on each connection")
-	flags.IntVar(&f.Records, "batch", 1000, "raw: records in a batch")
-	flags.DurationVar(&f.every, "one-at-a-time", 0, "franz: produce one record this often, to measure latency")
+	flags.IntVar(&f.Depth, "depth", 1, "raw: in-flight requests per connection")
+	flags.IntVar(&f.Records, "batch", 1000, "raw: records per batch")
+	flags.DurationVar(&f.every, "one-at-a-time", 0, "franz: produce one record at this interval, to measure latency")
 	return cmd
 }
 
@@ -132,7 +132,7 @@ func latencyText(l load.Latency, value time.Duration) string {
 func (a *App) benchTopic(ctx context.Context, f benchFlags) error {
 	if f.driver == "raw" {
 		if len(a.properties) > 0 {
-			return Usage("-X needs --driver franz: raw speaks plain TCP")
+			return Usage("-X needs --driver franz: the raw driver supports only PLAINTEXT")
 		}
 		ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 		defer cancel()

@@ -9,7 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load/nullbroker"
 )
 
-// nullBroker serves the yardstick of pawl bench, in a process of its own.
+// nullBroker serves the baseline of pawl bench, in a process of its own.
 func (a *App) nullBroker() *cobra.Command {
 	var listen, mode, web string
 	var cfg nullbroker.Config
@@ -21,7 +21,7 @@ func (a *App) nullBroker() *cobra.Command {
 				return Usage("--mode: %v", err)
 			}
 			if len(cfg.Cluster) > 0 && (cfg.Self < 0 || cfg.Self >= len(cfg.Cluster)) {
-				return Usage("--self %d: there are %d in --cluster", cfg.Self, len(cfg.Cluster))
+				return Usage("--self %d: --cluster lists %d brokers", cfg.Self, len(cfg.Cluster))
 			}
 			b, err := nullbroker.Start(listen, cfg)
 			if err != nil {
@@ -39,12 +39,12 @@ func (a *App) nullBroker() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&listen, "listen", "127.0.0.1:9192", "where to listen, host:port")
-	flags.StringVar(&mode, "mode", string(nullbroker.Fsync), fmt.Sprintf("how much to do: %v", nullbroker.Modes))
-	flags.StringVar(&cfg.Dir, "dir", "", "where the files go; it must exist")
-	flags.IntVar(&cfg.Partitions, "partitions", 1, "partitions of a topic created by being used")
-	flags.StringSliceVar(&cfg.Cluster, "cluster", nil, "where all brokers of a cluster listen; each copies to all others what it takes")
-	flags.IntVar(&cfg.Self, "self", 0, "which of them this one is, from 0 on")
+	flags.StringVar(&listen, "listen", "127.0.0.1:9192", "client listener, host:port")
+	flags.StringVar(&mode, "mode", string(nullbroker.Fsync), fmt.Sprintf("work done per request: %v", nullbroker.Modes))
+	flags.StringVar(&cfg.Dir, "dir", "", "data directory; it must exist")
+	flags.IntVar(&cfg.Partitions, "partitions", 1, "partition count of auto-created topics")
+	flags.StringSliceVar(&cfg.Cluster, "cluster", nil, "addresses of all brokers; each replicates its writes to the others")
+	flags.IntVar(&cfg.Self, "self", 0, "index of this broker in --cluster, from 0")
 	flags.StringVar(&web, "http", "", "serve /metrics here, host:port")
 	return cmd
 }

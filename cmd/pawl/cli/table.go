@@ -16,19 +16,23 @@ import (
 )
 
 // errMissed is the negative result of bench table.
-var errMissed = errors.New("not every goal was met: see the lines marked missed or unknown")
+var errMissed = errors.New("not every target was met: see the lines marked missed or unknown")
 
 func (a *App) benchTable() *cobra.Command {
 	cfg := contest.DefaultConfig("")
 	var goals, options []string
 	cmd := &cobra.Command{
-		Use: "table", Short: "Measure pawl beside the null broker, goal by goal", Args: Positional(),
-		Long: `Measure pawl beside the null broker, goal by goal: both in processes of their own, in turn,
-medians of several rounds. It takes about five minutes. Exits with 1 if a goal was missed.
+		Use: "table", Short: "Run the benchmark suite and compare pawl with the null broker", Args: Positional(),
+		Long: `Run the benchmark suite against pawl and the null broker, a minimal server that shows the machine's limit.
+They run in alternating rounds and the medians are compared. The suite takes about ten minutes.
+Exits with 1 if a target is missed.
 
-The directory should be on the disk that matters: on a tmpfs a sync costs nothing.`,
+Put --dir on the disk that you want to measure: on tmpfs, fsync costs nothing.
+
+Benchmarks:
+  ` + strings.Join(benchmarkNames(), "\n  "),
 		Example: `  pawl bench table --dir /var/tmp
-  pawl bench table --goal P1,P3 --rounds 7 --json`,
+  pawl bench table --goal produce,fetch --rounds 7 --json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cfg.Rounds < 1 {
 				return Usage("--rounds %d: want 1 or more", cfg.Rounds)
@@ -45,14 +49,14 @@ The directory should be on the disk that matters: on a tmpfs a sync costs nothin
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringSliceVar(&goals, "goal", nil, "only these goals, such as P1,P3 (default all)")
-	flags.IntVar(&cfg.Rounds, "rounds", cfg.Rounds, "how often each is run; the median counts")
-	flags.DurationVar(&cfg.Duration, "duration", cfg.Duration, "how long each run is measured")
-	flags.DurationVar(&cfg.Warmup, "warmup", cfg.Warmup, "how long each run warms up")
-	flags.IntVar(&cfg.IdlePartitions, "idle-partitions", cfg.IdlePartitions, "how many partitions P9 has")
-	flags.StringVar(&cfg.Dir, "dir", os.TempDir(), "where data directories are made, and removed again")
-	flags.StringArrayVar(&options, "serve-arg", nil, "further argument for pawl serve, such as --set=key=value")
-	flags.BoolVar(&a.json, "json", false, "print JSON, for programs")
+	flags.StringSliceVar(&goals, "goal", nil, "benchmarks to run, such as produce,fetch (default all)")
+	flags.IntVar(&cfg.Rounds, "rounds", cfg.Rounds, "runs per benchmark; the median is reported")
+	flags.DurationVar(&cfg.Duration, "duration", cfg.Duration, "measurement time of each run")
+	flags.DurationVar(&cfg.Warmup, "warmup", cfg.Warmup, "warm-up time of each run")
+	flags.IntVar(&cfg.IdlePartitions, "idle-partitions", cfg.IdlePartitions, "partition count of the idle benchmark")
+	flags.StringVar(&cfg.Dir, "dir", os.TempDir(), "parent of the temporary data directories")
+	flags.StringArrayVar(&options, "serve-arg", nil, "extra argument for pawl serve, such as --set=key=value")
+	flags.BoolVar(&a.json, "json", false, "print JSON")
 	return cmd
 }
 
@@ -60,7 +64,7 @@ The directory should be on the disk that matters: on a tmpfs a sync costs nothin
 func contestants(options []string) (contest.Systems, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return contest.Systems{}, fmt.Errorf("find this program: %w", err)
+		return contest.Systems{}, fmt.Errorf("locate the pawl executable: %w", err)
 	}
 	return contest.Systems{
 		Pawl: func(nodes int) contest.System {
@@ -104,14 +108,26 @@ func clusterOf(places []contest.Place) string {
 	return strings.Join(all, ",")
 }
 
+func benchmarkNames() (names []string) {
+	placeholders := contest.Systems{
+		Pawl: func(int) contest.System { return contest.System{} },
+		Null: func(string, int) contest.System { return contest.System{} },
+	}
+	for _, g := range contest.Goals(placeholders) {
+		names = append(names, g.Name)
+	}
+	return names
+}
+
+// chosen selects benchmarks by name or by id.
 func chosen(all []contest.Goal, ids []string) (goals []contest.Goal, err error) {
 	if len(ids) == 0 {
 		return all, nil
 	}
 	for _, id := range ids {
-		i := slices.IndexFunc(all, func(g contest.Goal) bool { return strings.EqualFold(g.ID, id) })
+		i := slices.IndexFunc(all, func(g contest.Goal) bool { return strings.EqualFold(g.Name, id) || strings.EqualFold(g.ID, id) })
 		if i < 0 {
-			return nil, Usage("--goal %s: there is no such goal", id)
+			return nil, Usage("--goal %s: unknown benchmark; want one of %s", id, strings.Join(benchmarkNames(), ", "))
 		}
 		goals = append(goals, all[i])
 	}

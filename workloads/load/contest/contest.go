@@ -1,9 +1,10 @@
-// Package contest runs brokers beside each other under the same load: each in
-// a process of its own, in turn (A B A B), medians of several rounds. Speeds on
-// a shared machine mean little; their ratios in one run mean something.
+// Package contest benchmarks pawl against the null broker. Each system runs in its
+// own process under the same load, in alternating rounds, and the medians are
+// compared. Most targets are ratios, because absolute speeds on a shared machine vary.
 package contest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -61,9 +62,10 @@ type Bound struct {
 	Limit   float64
 }
 
-// Goal is one contest.
+// Goal is one benchmark with its targets.
 type Goal struct {
-	ID      string
+	ID      string // stable key in JSON output
+	Name    string // shown to users; defaults to ID
 	Load    string
 	Entries []Entry
 	Bounds  []Bound
@@ -117,6 +119,7 @@ type Verdict struct {
 // Outcome is the result of one goal.
 type Outcome struct {
 	Goal     string    `json:"goal"`
+	Name     string    `json:"name"`
 	Load     string    `json:"load"`
 	Lines    []Line    `json:"lines"`
 	Verdicts []Verdict `json:"verdicts"`
@@ -124,8 +127,9 @@ type Outcome struct {
 	columns []Metric
 }
 
-// Run holds one contest.
+// Run runs one benchmark.
 func Run(ctx context.Context, g Goal, cfg Config) (Outcome, error) {
+	name := cmp.Or(g.Name, g.ID)
 	samples := make([][]Sample, len(g.Entries))
 	if g.Once {
 		cfg.Rounds = 1
@@ -133,16 +137,16 @@ func Run(ctx context.Context, g Goal, cfg Config) (Outcome, error) {
 	for round := range cfg.Rounds {
 		for i, e := range g.Entries {
 			if cfg.Progress != nil {
-				cfg.Progress(fmt.Sprintf("%s %s, round %d of %d", g.ID, e.Name, round+1, cfg.Rounds))
+				cfg.Progress(fmt.Sprintf("%s %s, round %d of %d", name, e.Name, round+1, cfg.Rounds))
 			}
 			s, err := e.once(ctx, cfg)
 			if err != nil {
-				return Outcome{}, fmt.Errorf("%s: %s: %w", g.ID, e.Name, err)
+				return Outcome{}, fmt.Errorf("%s: %s: %w", name, e.Name, err)
 			}
 			samples[i] = append(samples[i], s)
 		}
 	}
-	o := Outcome{Goal: g.ID, Load: g.Load, columns: g.Columns}
+	o := Outcome{Goal: g.ID, Name: name, Load: g.Load, columns: g.Columns}
 	medians := map[string]Sample{}
 	for i, e := range g.Entries {
 		m := median(samples[i])

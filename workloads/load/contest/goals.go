@@ -9,7 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
-// Systems are the contestants.
+// Systems are the brokers being compared.
 type Systems struct {
 	Pawl func(nodes int) System
 	Null func(mode string, nodes int) System // the null broker in a mode
@@ -17,13 +17,13 @@ type Systems struct {
 
 const topic = "bench"
 
-// Goals are the contests there are, of P1 to P9. P2-3 is P2 in a cluster.
+// Goals returns all benchmarks.
 func Goals(s Systems) []Goal {
 	pawl, fsync := s.Pawl(1), s.Null("fsync", 1)
 	pawl3, fsync3 := s.Pawl(3), s.Null("fsync", 3)
 	return []Goal{
 		{
-			ID: "P1", Load: "produce, raw, 1000 x 1 KiB, 4 connections, 8 partitions, acks=all",
+			ID: "P1", Name: "produce", Load: "produce, raw, 1000 x 1 KiB, 4 connections, 8 partitions, acks=all",
 			Entries: []Entry{{"pawl", pawl, big}, {"null-fsync", fsync, big}},
 			Bounds: []Bound{
 				{Throughput, "pawl", "null-fsync", true, 0.9},
@@ -31,15 +31,15 @@ func Goals(s Systems) []Goal {
 			},
 			Columns: []Metric{Throughput, Requests, P50, P99, CPUPerM, PeakMemory, Syncs},
 		},
-		partitionsGoal("P2", pawl, fsync),
+		partitionsGoal("P2", "partition-scaling", pawl, fsync),
 		{
-			ID: "P3", Load: "produce, raw, 1 x 100 B, 64 connections x 4, 8 partitions, acks=all",
+			ID: "P3", Name: "small-produce", Load: "produce, raw, 1 x 100 B, 64 connections x 4, 8 partitions, acks=all",
 			Entries: []Entry{{"pawl", pawl, small}, {"null-fsync", fsync, small}},
 			Bounds:  []Bound{{Requests, "pawl", "null-fsync", true, 0.9}},
 			Columns: []Metric{Requests, P50, P99, CPUPerM, PeakMemory, Syncs, SyncsPerReq},
 		},
 		{
-			ID: "P4", Load: "fetch from the page cache, raw, 1 KiB records, 4 connections, 8 partitions",
+			ID: "P4", Name: "fetch", Load: "fetch from the page cache, raw, 1 KiB records, 4 connections, 8 partitions",
 			Entries: []Entry{{"pawl", pawl, fetch}, {"null-sendfile", s.Null("sendfile", 1), fetch}},
 			Bounds: []Bound{
 				{Throughput, "pawl", "null-sendfile", true, 0.9},
@@ -48,7 +48,7 @@ func Goals(s Systems) []Goal {
 			Columns: []Metric{Throughput, Requests, P50, P99, CPUPerGB, PeakMemory},
 		},
 		{
-			ID: "P5", Load: "latency, franz-go, 1 record of 100 B every 2 ms, acks=all",
+			ID: "P5", Name: "latency", Load: "latency, franz-go, 1 record of 100 B every 2 ms, acks=all",
 			Entries: []Entry{{"pawl", pawl, latency}, {"null-fsync", fsync, latency}},
 			Bounds: []Bound{
 				{P50, "pawl", "null-fsync", false, 1.2},
@@ -57,26 +57,26 @@ func Goals(s Systems) []Goal {
 			Columns: []Metric{P50, P99, Records, CPUPerM, PeakMemory},
 		},
 		{
-			ID: "P6", Load: "produce, raw, 1000 x 1 KiB, 4 connections to each of 3 nodes, 9 partitions of 3 replicas, acks=all",
+			ID: "P6", Name: "replicated", Load: "produce, raw, 1000 x 1 KiB, 4 connections to each of 3 nodes, 9 partitions of 3 replicas, acks=all",
 			Entries: []Entry{{"pawl", pawl3, replicated}, {"null-r3-fsync", fsync3, replicated}},
 			Bounds:  []Bound{{Throughput, "pawl", "null-r3-fsync", true, 0.8}},
 			Columns: []Metric{Throughput, Requests, P50, P99, CPUPerM, PeakMemory, Syncs},
 		},
 		{
-			ID: "P6-franz", Load: "produce, franz-go, 100 B records, 3 nodes, 9 partitions of 3 replicas, acks=all",
+			ID: "P6-franz", Name: "replicated-franz", Load: "produce, franz-go, 100 B records, 3 nodes, 9 partitions of 3 replicas, acks=all",
 			Entries: []Entry{{"pawl", pawl3, replicatedFranz}, {"null-r3-fsync", fsync3, replicatedFranz}},
 			Bounds:  []Bound{{Records, "pawl", "null-r3-fsync", true, 0.8}},
 			Columns: []Metric{Throughput, Records, P50, P99, CPUPerM, PeakMemory, Syncs},
 		},
-		partitionsGoal("P2-3", pawl3, fsync3),
+		partitionsGoal("P2-3", "replicated-partition-scaling", pawl3, fsync3),
 		{
-			ID: "P8", Load: "start on an empty directory, to the first acknowledged produce",
+			ID: "P8", Name: "startup", Load: "start on an empty directory, to the first acknowledged produce",
 			Entries: []Entry{{"pawl", pawl, start}, {"null-fsync", fsync, start}},
 			Bounds:  []Bound{{StartTime, "pawl", "", false, 25}},
 			Columns: []Metric{StartTime, PeakMemory},
 		},
 		{
-			ID: "P9", Load: "nothing",
+			ID: "P9", Name: "idle", Load: "no traffic, without topics and then with idle partitions",
 			Entries: []Entry{{"pawl", pawl, idle}},
 			Bounds: []Bound{
 				{IdleMemory, "pawl", "", false, 25},
@@ -86,7 +86,7 @@ func Goals(s Systems) []Goal {
 			Columns: []Metric{IdleMemory, PerPartition, IdleCPU},
 		},
 		{
-			ID: "P14", Load: "a hundred topics of 3 replicas on 3 nodes, one of which is killed", Once: true,
+			ID: "P14", Name: "many-partitions", Load: "a hundred topics of 3 replicas on 3 nodes, one of which is killed", Once: true,
 			Entries: []Entry{{"pawl", pawl3, many}},
 			Bounds:  []Bound{{CreateGrowth, "pawl", "", false, 2}},
 			Columns: []Metric{Partitions, CreateTime, CreateGrowth, ListTime, FailoverTime, PerReplica, PeakMemory},
@@ -94,10 +94,10 @@ func Goals(s Systems) []Goal {
 	}
 }
 
-// partitionsGoal is P2: the number of partitions does not matter.
-func partitionsGoal(id string, pawl, fsync System) Goal {
+// partitionsGoal checks that throughput is independent of the partition count.
+func partitionsGoal(id, name string, pawl, fsync System) Goal {
 	g := Goal{
-		ID: id, Load: "produce, raw, 16 x 1 KiB, 64 connections, acks=all, over more and more partitions",
+		ID: id, Name: name, Load: "produce, raw, 16 x 1 KiB, 64 connections, acks=all, 1 to 1000 partitions",
 		Bounds: []Bound{
 			{Throughput, "pawl 1000", "pawl 1", true, 0.8},
 			{Syncs, "pawl 1000", "pawl 1", false, 1.1},

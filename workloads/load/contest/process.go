@@ -141,7 +141,7 @@ func (p *Process) complaint(err error) error {
 	for _, n := range p.nodes {
 		n.cmd.Wait() // so that nothing is written to said any more
 		lines := strings.Split(strings.TrimSpace(n.said.String()), "\n")
-		err = fmt.Errorf("%w (it said last: %s)", err, lines[len(lines)-1])
+		err = fmt.Errorf("%w (last output: %s)", err, lines[len(lines)-1])
 	}
 	return err
 }

@@ -1,14 +1,15 @@
 package contest
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"text/tabwriter"
 )
 
-// Write prints an outcome for people.
+// Write prints an outcome as a table.
 func (o Outcome) Write(out io.Writer) error {
-	fmt.Fprintf(out, "%s  %s\n", o.Goal, o.Load)
+	fmt.Fprintf(out, "%s: %s\n", cmp.Or(o.Name, o.Goal), o.Load)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprint(w, "\t")
 	for _, metric := range o.columns {

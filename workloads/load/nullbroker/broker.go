@@ -1,13 +1,12 @@
-// Package nullbroker is the yardstick: the least program that speaks enough
-// Kafka for a load generator, in modes that add one cost at a time. It keeps no
-// promise of a broker (no replication, no epochs, no recovery, no retention) and
-// shows what the machine and the protocol allow.
+// Package nullbroker is the benchmark baseline: a minimal Kafka-protocol server
+// whose modes add one cost at a time. It has no ISR, leader epochs, recovery or
+// retention, and shows what the machine and the protocol allow.
 //
-// Several can form a cluster in which whoever takes a produce copies it to all
-// others and waits for them.
+// In a cluster, the broker that receives a produce copies it to all others and
+// waits for their responses.
 //
-// It speaks ApiVersions, Metadata, Produce, Fetch, ListOffsets, CreateTopics and
-// InitProducerId, which is what package load and franz-go ask for.
+// It implements what package load and franz-go need: ApiVersions, Metadata, Produce,
+// Fetch, ListOffsets, CreateTopics and InitProducerId.
 package nullbroker
 
 import (
