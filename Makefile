@@ -29,7 +29,7 @@ SOURCES = broker cmd linearizability maelstrom sim storage workloads
 # Lets builds and tests share their compiled packages.
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS))
 
-# Clocks beyond the bound that reads rest on: reads may be old then, and nothing else.
+# Clock drift beyond the lease bound: reads may be stale, but all other guarantees hold.
 BEYOND = clock-beyond,kill,isolate,partition,pause
 
 # again COMMAND: runs it and, if it fails, says how to run it alone.
@@ -42,11 +42,11 @@ endef
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-build: ## all binaries, into ./bin
+build: ## build all binaries into ./bin
 	@mkdir -p bin
 	@$(call again,CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./cmd/pawl*)
 
-run: build ## a one-node cluster on 127.0.0.1:9092, data in ./pawl-data
+run: build ## run a single node on 127.0.0.1:9092 with data in ./pawl-data
 	./bin/pawl serve --listen 127.0.0.1:9092 --data-dir ./pawl-data
 
 test: check build ## what every commit needs: static checks, all Go tests and a few simulation seeds
@@ -65,24 +65,24 @@ apidiff: ## the exported Go API must be compatible with RELEASE (needs the git h
 
 check: ## gofmt, vet, staticcheck, pawlvet
 	@unformatted=$$(gofmt -l $(SOURCES)); if [ -n "$$unformatted" ]; then \
-		printf 'not formatted:\n%s\nTo mend this: gofmt -w %s\n' "$$unformatted" "$$(echo $$unformatted)" >&2; exit 1; fi
+		printf 'not formatted:\n%s\nTo fix this: gofmt -w %s\n' "$$unformatted" "$$(echo $$unformatted)" >&2; exit 1; fi
 	@$(call again,$(GO) vet -tags $(TAGS) ./...)
 	@$(call again,$(GO) tool staticcheck -tags $(TAGS) ./...)
 	@$(call again,$(GO) run ./cmd/pawlvet ./...)
 
-race: ## every test under the race detector, with the costly assertions
+race: ## all tests with the race detector and the expensive assertions
 	@$(call again,CGO_ENABLED=1 $(GO) test -race ./...)
 
-sim: build ## simulation seeds, of one node and of clusters; from 1,000 on every fault must strike and every mark be reached (SEEDS=1-1000)
+sim: build ## simulate single nodes and clusters; 1,000 or more seeds must hit every fault and coverage point (SEEDS=1-1000)
 	@$(call again,bin/pawlsim sweep --seeds $(SEEDS))
 	@$(call again,bin/pawlsim sweep --require-marks --nodes 0 --seeds $(SEEDS))
 	@$(call again,bin/pawlsim sweep --once --nodes 0 --faults $(BEYOND) --seeds $(SEEDS))
 
-exhaust: build ## one short run with something failing at each call in turn, then with a second power cut at each call of each recovery (an hour or less)
+exhaust: build ## inject a fault at each call of a short run, then a second power failure at each call of recovery (up to an hour)
 	@$(call again,bin/pawlsim exhaust --states 20 --pairs 10)
 	@$(call again,bin/pawlsim exhaust --faults power --states 1 --twice)
 
-determinism: ## the same seeds in builds of six kinds, WebAssembly by Node.js among them (SEEDS=1-1000)
+determinism: ## compare trace hashes across six builds, including WebAssembly under Node.js (SEEDS=1-1000)
 	@$(call again,.ci/determinism $(SEEDS))
 
 fuzz: ## every fuzz target in turn (FUZZTIME=20s each)
@@ -93,40 +93,40 @@ fuzz: ## every fuzz target in turn (FUZZTIME=20s each)
 		done; \
 	done
 
-rapid: ## every property test, of CHECKS=20000 draws rather than 100
+rapid: ## all property tests with more cases than the default 100 (CHECKS=20000)
 	@for dir in $$(grep -rl --include='*_test.go' '"pgregory.net/rapid"' $(SOURCES) | xargs -n1 dirname | sort -u); do \
 		cmd="$(GO) test ./$$dir -timeout 60m -rapid.checks=$(CHECKS)"; \
 		echo "$$cmd"; $$cmd || { printf '\nTo repeat this: %s\n' "$$cmd" >&2; exit 1; }; \
 	done
 
-maelstrom: build ## the node under Maelstrom (MAELSTROM=path of its launcher), or else under the harness (TIME=30s SEED=1)
+maelstrom: build ## run under Maelstrom (MAELSTROM=path to its launcher), or else the built-in harness (TIME=30s SEED=1)
 ifdef MAELSTROM
 	@$(call again,MAELSTROM=$(MAELSTROM) maelstrom/run.sh bin/pawlmaelstrom)
 else
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run "^(TestNodeUnderFaults|TestClusterInVirtualTime)$$" ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 endif
 
-interop: ## clients that others wrote, against a real broker
+interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/interop)
 
-bench: build ## pawl beside the null broker, goal by goal (about ten minutes), then the Go benchmarks
+bench: build ## the benchmark suite (about ten minutes), then the Go benchmarks
 	@$(call again,bin/pawl bench table)
 	@$(call again,$(MAKE) --no-print-directory microbench)
 
-microbench: ## Go benchmarks, COUNT=5 times, into bin/bench.txt for benchstat
+microbench: ## Go benchmarks, written to bin/bench.txt for benchstat (COUNT=6)
 	@mkdir -p bin
 	@$(call again,$(GO) test -run ^$$ -bench . -benchmem -count $(COUNT) ./broker/... ./storage/... ./sim/... | tee bin/bench.txt)
 
-zoo: build ## the published bugs put back: each must be found, and not much later than it was once
+zoo: build ## apply each known-bug mutant; the simulator must kill it within its seed budget
 	@$(call again,bin/pawlsim zoo)
 
-mutate: build ## the deciders changed in thousands of places: which changes does no run notice (an hour or more; it goes on where it was stopped)
+mutate: build ## mutation testing of the core state machines (an hour or more; resumes if interrupted)
 	@$(call again,bin/pawlsim mutate)
 
-playground: build ## a web page with a simulated cluster to break, into docs/playground, for any web server
+playground: build ## build the browser playground, a static site, into docs/playground
 	@$(call again,.ci/playground docs/playground)
 
-kill9: ## kill -9 real brokers under load, and under groups, KILLS=50 times; nothing acknowledged may be lost, no committed offset step back
+kill9: ## kill -9 real brokers under load; no acknowledged record or committed offset may be lost (KILLS=50)
 	@$(call again,$(GO) test -count=1 -timeout 30m -v ./workloads/kill9 -args -kills $(KILLS) -seed $(SEED))
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 

@@ -1,14 +1,13 @@
-// Package workloads is what clients do to a cluster and what they remember of
-// it, whatever carries the requests: a Workload draws operations and is told
-// how they ended; a host (the simulator's client, or kafkaclient over TCP)
-// sends them. Nothing here blocks, reads a clock or draws from any randomness
-// but what it is handed, so that one seed is one run.
+// Package workloads generates client operations and records their history,
+// independently of the transport. A host (the simulator's client, or kafkaclient
+// over TCP) executes them. Workloads never block, read a clock or use randomness
+// of their own, so a seed determines a run.
 //
-// A host gives each client its turn: Next, then, when the operation has ended
-// or the host gives it up, Done, then Next again. A client whose Next said no
-// is asked again later. When the run is to end the host heals its faults, calls
-// Finish, and goes on until Finished: the workload then reads what is there, so
-// that the judge knows how every doubtful operation ended.
+// For each client the host calls Next, and Done once the operation has completed or
+// was abandoned. If Next returns no operation, the host tries again later. To end a
+// run the host heals its faults, calls Finish and continues until Finished. The
+// workload then reads the final state, which tells the checker the outcome of each
+// indeterminate operation.
 package workloads
 
 import (

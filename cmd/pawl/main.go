@@ -1,4 +1,4 @@
-// Command pawl is the broker and its client.
+// Command pawl runs a Kafka-protocol broker and provides client and admin tools.
 package main
 
 import (

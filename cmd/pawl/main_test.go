@@ -178,7 +178,7 @@ func (d *developed) until(text string, args ...string) string {
 // died waits until pawl dev says that a node has.
 func (d *developed) died(node int) {
 	d.t.Helper()
-	d.logged(fmt.Sprintf("node %d has died (node %d: signal: killed)", node, node))
+	d.logged(fmt.Sprintf("node %d exited (node %d: signal: killed)", node, node))
 }
 
 // again starts a node with the command line that pawl dev gave for it.
@@ -190,7 +190,7 @@ func (d *developed) again(node int) *exec.Cmd {
 // start is again with a command line that is changed.
 func (d *developed) start(node int, change func(args []string) []string) *exec.Cmd {
 	d.t.Helper()
-	_, line, ok := strings.Cut(d.log.text(), fmt.Sprintf("node %d has died", node))
+	_, line, ok := strings.Cut(d.log.text(), fmt.Sprintf("node %d exited", node))
 	if ok {
 		_, line, ok = strings.Cut(line, "start it with: pawl ")
 	}

@@ -1,5 +1,5 @@
-// Command pawlvet (go run ./cmd/pawlvet ./...) checks the house rules that go
-// vet does not know, and lists what has grown large. It exits with 1 if there
+// Command pawlvet (go run ./cmd/pawlvet ./...) checks the project's determinism and
+// import rules, and lists the largest files and functions. It exits with 1 if there
 // is a finding, and with 2 if it cannot load a package.
 package main
 

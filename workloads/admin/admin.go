@@ -1,6 +1,6 @@
-// Package admin is the workload of topics: clients create and delete topics, all
-// of few names, and set and get a configuration that tells one state of a topic
-// from every other. At the end every name is looked at once more.
+// Package admin is the topic administration workload. Clients create and delete
+// topics from a small set of names, and write and read a config whose value
+// identifies each change. Every topic is read once more at the end.
 package admin
 
 import (
@@ -39,7 +39,7 @@ func (c Config) Validate() error {
 	seen := make(map[string]bool)
 	for _, name := range c.Topics {
 		if seen[name] {
-			return fmt.Errorf("%w: topic %s twice", ErrConfig, name)
+			return fmt.Errorf("%w: duplicate topic %s", ErrConfig, name)
 		}
 		seen[name] = true
 	}
@@ -49,7 +49,7 @@ func (c Config) Validate() error {
 	case c.Clients < 1, c.OperationsPerClient < 0:
 		return fmt.Errorf("%w: %d clients of %d operations", ErrConfig, c.Clients, c.OperationsPerClient)
 	case c.CreatePerMille < 0, c.DeletePerMille < 0, c.SetPerMille < 0, c.CreatePerMille+c.DeletePerMille+c.SetPerMille > 1000:
-		return fmt.Errorf("%w: %d creations, %d deletions and %d changes in a thousand", ErrConfig, c.CreatePerMille, c.DeletePerMille, c.SetPerMille)
+		return fmt.Errorf("%w: %d creations, %d deletions and %d changes per thousand", ErrConfig, c.CreatePerMille, c.DeletePerMille, c.SetPerMille)
 	}
 	return nil
 }

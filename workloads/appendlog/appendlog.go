@@ -1,7 +1,7 @@
-// Package appendlog is the workload of a log: producers, idempotent and not,
-// append unique values to partitions; readers follow each partition, sometimes
-// go back, sometimes ask for its end; deleters delete what is at its front, and ask
-// for its start. At the end every partition is read from the start.
+// Package appendlog is the produce and consume workload. Producers, idempotent or
+// not, append unique values. Consumers follow each partition, seek back and list
+// its end offset. Other clients delete records and list the log start offset. Every
+// partition is read in full at the end.
 package appendlog
 
 import (
@@ -74,7 +74,7 @@ func (c Config) Validate() error {
 	seen := make(map[history.Partition]bool)
 	for _, p := range c.Partitions {
 		if seen[p] {
-			return fmt.Errorf("%w: partition %s twice", ErrConfig, p)
+			return fmt.Errorf("%w: duplicate partition %s", ErrConfig, p)
 		}
 		seen[p] = true
 	}
@@ -82,7 +82,7 @@ func (c Config) Validate() error {
 	case len(c.Partitions) == 0:
 		return fmt.Errorf("%w: no partitions", ErrConfig)
 	case c.Producers < 0, c.IdempotentProducers < 0, c.Readers < 0, c.Deleters < 0, c.OperationsPerClient < 0:
-		return fmt.Errorf("%w: a count below zero", ErrConfig)
+		return fmt.Errorf("%w: negative count", ErrConfig)
 	case c.clients() == 0:
 		return fmt.Errorf("%w: no clients", ErrConfig)
 	case c.MaxBatch < 1:
@@ -90,9 +90,9 @@ func (c Config) Validate() error {
 	case c.MinSize < workloads.MinPayload || c.MaxSize < c.MinSize:
 		return fmt.Errorf("%w: sizes %d to %d, want at least %d", ErrConfig, c.MinSize, c.MaxSize, workloads.MinPayload)
 	case c.SeekPerMille < 0, c.ListEndPerMille < 0, c.SeekPerMille+c.ListEndPerMille > 1000:
-		return fmt.Errorf("%w: seeks %d and list ends %d in a thousand", ErrConfig, c.SeekPerMille, c.ListEndPerMille)
+		return fmt.Errorf("%w: SeekPerMille %d, ListEndPerMille %d", ErrConfig, c.SeekPerMille, c.ListEndPerMille)
 	case c.DeletePerMille < 0, c.DeleteAllPerMille < 0, c.DeletePerMille+c.DeleteAllPerMille > 1000:
-		return fmt.Errorf("%w: deletions %d and of all %d in a thousand", ErrConfig, c.DeletePerMille, c.DeleteAllPerMille)
+		return fmt.Errorf("%w: DeletePerMille %d, DeleteAllPerMille %d", ErrConfig, c.DeletePerMille, c.DeleteAllPerMille)
 	case c.ReadMaxBytes < 1:
 		return fmt.Errorf("%w: read of %d bytes", ErrConfig, c.ReadMaxBytes)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// errAnswer says that an answer does not fit its request.
-var errAnswer = errors.New("answer does not fit the request")
+// errAnswer says that an response does not match its request.
+var errAnswer = errors.New("response does not match the request")
 
 // requester sends single requests to whoever leads a partition.
 type requester struct {
@@ -133,7 +133,7 @@ func (q *requester) read(ctx context.Context, op workloads.Read) (workloads.Resu
 		return workloads.Result{}, fmt.Errorf("fetch %s: %w", op.Partition, err)
 	}
 	if len(fetched.Topics) != 1 || len(fetched.Topics[0].Partitions) != 1 {
-		return workloads.Result{}, fmt.Errorf("fetch %s: %w: not one partition", op.Partition, errAnswer)
+		return workloads.Result{}, fmt.Errorf("fetch %s: %w: want exactly one partition", op.Partition, errAnswer)
 	}
 	return parseFetch(op, &fetched.Topics[0].Partitions[0])
 }
@@ -187,7 +187,7 @@ func (q *requester) list(ctx context.Context, p history.Partition, timestamp int
 	}
 	listed := resp.(*kmsg.ListOffsetsResponse)
 	if len(listed.Topics) != 1 || len(listed.Topics[0].Partitions) != 1 {
-		return 0, fmt.Errorf("list offsets of %s: %w: not one partition", p, errAnswer)
+		return 0, fmt.Errorf("list offsets of %s: %w: want exactly one partition", p, errAnswer)
 	}
 	answer := listed.Topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
@@ -215,7 +215,7 @@ func (q *requester) commit(ctx context.Context, op workloads.Commit) error {
 		return fmt.Errorf("commit %s: %w", op.Partition, err)
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return fmt.Errorf("commit %s: %w: not one partition", op.Partition, errAnswer)
+		return fmt.Errorf("commit %s: %w: want exactly one partition", op.Partition, errAnswer)
 	}
 	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 }
@@ -238,7 +238,7 @@ func (q *requester) fetchCommitted(ctx context.Context, op workloads.FetchCommit
 		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w", op.Partition, err)
 	}
 	if len(resp.Groups) != 1 {
-		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w: not one group", op.Partition, errAnswer)
+		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w: want exactly one group", op.Partition, errAnswer)
 	}
 	if resp.ErrorCode != 0 { // where versions below 8 have the group's
 		resp.Groups[0].ErrorCode = resp.ErrorCode
@@ -255,7 +255,7 @@ func parseCommitted(op workloads.FetchCommitted, g *kmsg.OffsetFetchResponseGrou
 	case err != nil:
 		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w", op.Partition, err)
 	case len(g.Topics) != 1 || len(g.Topics[0].Partitions) != 1:
-		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w: not one partition", op.Partition, errAnswer)
+		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w: want exactly one partition", op.Partition, errAnswer)
 	}
 	answer := g.Topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {

@@ -1,12 +1,10 @@
-// Package kafkaclient carries a workload's operations to a real cluster, over
-// TCP, by franz-go: any cluster that speaks Kafka's protocol.
+// Package kafkaclient runs a workload against any Kafka-protocol cluster, using
+// franz-go.
 //
-// Appends go through franz-go's producers, idempotent or not. A producer that
-// is not idempotent sends once; one whose answer does not come in time is
-// closed, and its successor is a new producer. Reads, list-ends and commits are
-// single requests to the leader or coordinator, so that each claim in a history
-// was made during its operation; a consumer that fetches ahead could not say
-// so.
+// Appends use franz-go's producers. A non-idempotent producer never retries, and a
+// producer that times out is replaced by a new one. Reads, offset lookups and
+// commits are single requests to the leader or coordinator, so that each result was
+// observed within its operation. A prefetching consumer could not guarantee that.
 package kafkaclient
 
 import (

@@ -1,6 +1,6 @@
-// Package kill9 kills a real broker under load with SIGKILL, again and again,
-// and judges what its clients saw: nothing acknowledged may be lost, moved or
-// doubled, and no committed offset may step back.
+// Package kill9 repeatedly kills real brokers under load with SIGKILL and checks the
+// client history: no acknowledged record may be lost, reordered or duplicated, and
+// no committed offset may regress.
 package kill9
 
 import (

@@ -1,6 +1,6 @@
-// Package offsets is the workload of committed offsets: clients commit
-// positions of groups, each with a token of its own in the commit's metadata,
-// fetch them and delete them. At the end every position is fetched once more.
+// Package offsets is the committed offsets workload. Clients commit, fetch and
+// delete group offsets; each commit has a unique token in its metadata. Every
+// offset is fetched once more at the end.
 package offsets
 
 import (
@@ -53,7 +53,7 @@ func (c Config) Validate() error {
 	case c.Clients < 1, c.OperationsPerClient < 0:
 		return fmt.Errorf("%w: %d clients of %d operations", ErrConfig, c.Clients, c.OperationsPerClient)
 	case c.CommitPerMille < 0, c.DeletePerMille < 0, c.CommitPerMille+c.DeletePerMille > 1000:
-		return fmt.Errorf("%w: %d commits and %d deletions in a thousand turns", ErrConfig, c.CommitPerMille, c.DeletePerMille)
+		return fmt.Errorf("%w: %d commits and %d deletions per thousand operations", ErrConfig, c.CommitPerMille, c.DeletePerMille)
 	case c.MaxOffset < 0:
 		return fmt.Errorf("%w: max offset %d", ErrConfig, c.MaxOffset)
 	}

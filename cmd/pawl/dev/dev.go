@@ -30,12 +30,11 @@ func Command(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a cluster on this machine",
-		Long: fmt.Sprintf(`Run a cluster of real brokers on this machine, each a process of its own, until ctrl-C stops them all. What they log comes
-with the number of the node before it. A node that dies is reported and left dead, so that one can see what a cluster does
-without it.
+		Long: fmt.Sprintf(`Run a local cluster, one process per broker, until Ctrl-C. Each log line is prefixed with its node id. A node that
+exits is reported and not restarted, so that you can watch the cluster fail over.
 
-Node n listens for clients at the port of --listen plus n-1, for nodes %d above that, and for metrics and health %d above.
-Topics have up to three replicas. The data stays in --data-dir, and the cluster goes on with it the next time.`, peerPorts, httpPorts),
+Node n listens for clients on the port of --listen plus n-1. Its peer port is %d higher and its HTTP port %d higher.
+Topics have up to three replicas. Data is kept in --data-dir and reused by the next run.`, peerPorts, httpPorts),
 		Example: `  pawl dev
   pawl dev --nodes 5 --listen 127.0.0.1:19092 --data-dir /tmp/five
   pawl dev --set auto.create.topics.enable=false`,
@@ -47,18 +46,18 @@ Topics have up to three replicas. The data stays in --data-dir, and the cluster 
 			}
 			self, err := os.Executable()
 			if err != nil {
-				return fmt.Errorf("find this program: %w", err)
+				return fmt.Errorf("locate the pawl executable: %w", err)
 			}
 			c := &cluster{program: self, nodes: nodes, set: set, log: &prefixed{w: a.Err}, out: a.Out, json: asJSON}
 			return c.run(cmd.Context())
 		},
 	}
 	flags := cmd.Flags()
-	flags.IntVar(&count, "nodes", 3, "how many nodes")
-	flags.StringVar(&listen, "listen", "127.0.0.1:9092", "where clients connect to the first node, host:port")
-	flags.StringVar(&dataDir, "data-dir", "./pawl-dev", "where each node has a directory")
-	flags.StringArrayVar(&set, "set", nil, "set key=value for every node, with the names of server.properties")
-	flags.BoolVar(&asJSON, "json", false, "print where the nodes are as JSON, for programs")
+	flags.IntVar(&count, "nodes", 3, "number of nodes")
+	flags.StringVar(&listen, "listen", "127.0.0.1:9092", "client listener of the first node, host:port")
+	flags.StringVar(&dataDir, "data-dir", "./pawl-dev", "parent of the nodes' data directories")
+	flags.StringArrayVar(&set, "set", nil, "set a server.properties key on every node, key=value; may be repeated")
+	flags.BoolVar(&asJSON, "json", false, "print the nodes' addresses as JSON")
 	return cmd
 }
 
@@ -130,7 +129,7 @@ func (c *cluster) stop(err error) {
 func (c *cluster) killLate() {
 	for i, p := range c.running {
 		if c.stopping {
-			c.log.say("node %d does not stop: killed", i+1)
+			c.log.say("node %d did not shut down in time; killing it", i+1)
 			p.kill()
 		}
 	}
@@ -143,9 +142,9 @@ func (c *cluster) died(d death) {
 		c.failed = errors.Join(c.failed, d.err)
 		return
 	}
-	c.log.say("node %d has died (%v), and pawl dev leaves it dead; start it with: %s", d.node+1, d.why(), c.commandLine(d.node))
+	c.log.say("node %d exited (%v) and will not be restarted; start it with: %s", d.node+1, d.why(), c.commandLine(d.node))
 	if len(c.running) == 0 {
-		c.failed = errors.New("every node has died: the reasons are above")
+		c.failed = errors.New("all nodes have exited; see the log above")
 		return
 	}
 	c.tell() // if the others waited for it

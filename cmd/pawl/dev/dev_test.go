@@ -125,11 +125,11 @@ func TestNodesThatDieAreReportedAndTheOthersServe(t *testing.T) {
 		if strings.Contains(out, "127.0.0.1:9093") || !strings.Contains(out, "127.0.0.1:9094") {
 			t.Errorf("%s: %s", how, out)
 		}
-		if want := "dev    | node 2 has died (node 2: exit status 3), and pawl dev leaves it dead; start it with: pawl serve --node-id 2 "; !strings.Contains(log, want) {
+		if want := "dev    | node 2 exited (node 2: exit status 3) and will not be restarted; start it with: pawl serve --node-id 2 "; !strings.Contains(log, want) {
 			t.Errorf("%s: the log lacks %q:\n%s", how, want, log)
 		}
 	}
-	if out, log, err := run(t, "early 1,early 2,quits 3", false); err == nil || out != "" || !strings.Contains(log, "node 3 has died (it stopped in good order)") {
+	if out, log, err := run(t, "early 1,early 2,quits 3", false); err == nil || out != "" || !strings.Contains(log, "node 3 exited (clean shutdown)") {
 		t.Errorf("%v\n%s%s", err, out, log)
 	}
 }

@@ -1,5 +1,5 @@
-// Package dev is `pawl dev`: a cluster on one machine, of real processes, for
-// those who develop against one.
+// Package dev implements `pawl dev`, which runs a local multi-process cluster for
+// application development.
 package dev
 
 import (

@@ -23,12 +23,12 @@ type process struct {
 // death is the end of a process.
 type death struct {
 	node int
-	err  error // nil if it stopped in good order
+	err  error // nil if clean shutdown
 }
 
 func (d death) why() string {
 	if d.err == nil {
-		return "it stopped in good order"
+		return "clean shutdown"
 	}
 	return d.err.Error()
 }

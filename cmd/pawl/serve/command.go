@@ -27,11 +27,11 @@ func Command(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a broker",
-		Long: `Run a broker in the foreground. It formats its data directory at the first start, prints "ready" when it serves, and
-stops in good order on SIGTERM.
+		Long: `Run a broker in the foreground. It formats its data directory on first start, prints "ready" once it accepts requests, and
+shuts down cleanly on SIGTERM.
 
-Configuration has Kafka's names (docs/configuration.md). A flag wins over --set, that over the environment
-(PAWL_FOO_BAR or KAFKA_FOO_BAR for foo.bar), that over the file, that over the default.`,
+Configuration keys have Kafka's names (docs/configuration.md). In order of precedence: flags, --set, the environment
+(PAWL_FOO_BAR or KAFKA_FOO_BAR for foo.bar), the --config file, defaults.`,
 		Example: `  pawl serve
   pawl serve --data-dir /var/lib/pawl --listen 0.0.0.0:9092 --advertise broker1.example.com:9092
   pawl serve --config server.properties --set num.partitions=8
@@ -62,7 +62,7 @@ Configuration has Kafka's names (docs/configuration.md). A flag wins over --set,
 		},
 	}
 	flags.Register(cmd.Flags())
-	cmd.Flags().StringVar(&format, "log", "text", "format of the log: text or json")
+	cmd.Flags().StringVar(&format, "log", "text", "log format: text or json")
 	return cmd
 }
 
@@ -114,7 +114,7 @@ func advertised(flag, addr string) (host string, port int32, err error) {
 	}
 	n, err := strconv.ParseUint(text, 10, 16)
 	if err != nil || n == 0 || host == "" {
-		return "", 0, fmt.Errorf("%s %s: want a host and a port that others can connect to", flag, addr)
+		return "", 0, fmt.Errorf("%s %s: want a routable host:port", flag, addr)
 	}
 	return host, int32(n), nil
 }

@@ -1,4 +1,4 @@
-// Package serve is `pawl serve`: a broker in the foreground.
+// Package serve implements `pawl serve`, which runs a broker in the foreground.
 package serve
 
 import (
@@ -18,7 +18,7 @@ import (
 // options is what `pawl serve` was asked to do.
 type options struct {
 	broker standalone.Config
-	http   string // address of the HTTP side, or empty for none
+	http   string // address of the HTTP server, or empty for none
 
 	cgroupBytes int64 // the cgroup memory limit, or 0 for none
 }
@@ -69,9 +69,9 @@ func serveHTTP(addr string, b *standalone.Broker, log *slog.Logger) (*http.Serve
 	side := &http.Server{Handler: admin.Handler(b), ReadHeaderTimeout: 10 * time.Second}
 	go func() {
 		if err := side.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			log.Error("HTTP side failed", slog.Any("error", err))
+			log.Error("HTTP server failed", slog.Any("err", err))
 		}
 	}()
-	log.Info("HTTP side", slog.String("listener", l.Addr().String()))
+	log.Info("HTTP server listening", slog.String("listener", l.Addr().String()))
 	return side, nil
 }

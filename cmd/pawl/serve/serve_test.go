@@ -43,7 +43,7 @@ type httpListener struct {
 
 func (h httpListener) Handle(_ context.Context, r slog.Record) error {
 	for attr := range r.Attrs {
-		if r.Message == "HTTP side" && attr.Key == "listener" {
+		if r.Message == "HTTP server listening" && attr.Key == "listener" {
 			h.addr <- attr.Value.String()
 		}
 	}
@@ -107,7 +107,7 @@ func TestClientsLeaveFilesToLogs(t *testing.T) {
 		most  int
 		files uint64
 		want  int
-	}{{10_000, 20_000, 10_000}, {10_000, 1024, 512}, {100, 1024, 100}, {10_000, 1, 1}, {10_000, math.MaxUint64, 10_000}} {
+	}{{10_000, 20_000, 10_000}, {10_000, 1024, 512}, {100, 1024, 100}, {10_000, 80, 24}, {10_000, 1, 1}, {10_000, math.MaxUint64, 10_000}} {
 		var said bytes.Buffer
 		got := limitClients(c.most, c.files, slog.New(slog.NewTextHandler(&said, nil)))
 		if got != c.want || (said.Len() > 0) != (got < c.most) {
@@ -126,10 +126,10 @@ func TestCommandLineThatMakesNoSense(t *testing.T) {
 		"--log xml":                      "xml",
 		"--config /nonexistent":          "/nonexistent",
 		"--controllers 2@127.0.0.1:9093": "--peer-listen",
-		"--controllers 1@:9093":          "others can connect",
+		"--controllers 1@:9093":          "routable host:port",
 		"--controllers 1@a:1,1@b:1":      "twice",
-		"--controllers 1@a:1,2@a:1":      "one place",
-		"--peer-advertise 0.0.0.0:1":     "others can connect",
+		"--controllers 1@a:1,2@a:1":      "same address",
+		"--peer-advertise 0.0.0.0:1":     "routable host:port",
 		"--cluster-id mine":              "22 characters",
 		"surplus":                        "surplus",
 	} {

@@ -27,14 +27,14 @@ var bans = map[string]ban{
 	"sync":          {"sync", "one loop owns all state; nothing else may see it", nil},
 	"sync/atomic":   {"sync", "one loop owns all state; counters are plain integers in Stats", nil},
 	"context":       {"sync", "cancellation is an event; deadlines are clock.Instants", nil},
-	"os":            {"os", "ask Env, or do it in a host", nil},
-	"io/ioutil":     {"os", "ask Env, or do it in a host", nil},
-	"net":           {"os", "ask Env.Network, or do it in a host", nil},
-	"syscall":       {"os", "ask Env, or do it in a carrier (its error numbers are fine)", []string{"Errno"}},
+	"os":            {"os", "use Env, or do it in a host", nil},
+	"io/ioutil":     {"os", "use Env, or do it in a host", nil},
+	"net":           {"os", "use Env.Network, or do it in a host", nil},
+	"syscall":       {"os", "use Env, or do it in the I/O layer (its error numbers are fine)", []string{"Errno"}},
 	"flag":          {"os", "configuration is a struct passed to New", nil},
 	"log":           {"os", "use Env.Log", nil},
 	"expvar":        {"os", "counters are plain integers in Stats", nil},
-	"plugin":        {"os", "ask Env, or do it in a host", nil},
+	"plugin":        {"os", "use Env, or do it in a host", nil},
 	"path/filepath": {"os", "names are slash-separated; use path", nil},
 	"runtime":       {"runtime", "nothing may depend on the machine, the scheduler or the collector", nil},
 	"unsafe":        {"unsafe", "addresses differ in every run", nil},
@@ -45,7 +45,7 @@ var bans = map[string]ban{
 	"log/slog": {"os", "lines go to Env.Log as a level, a constant message and attributes", []string{
 		"Attr", "Level", "LevelDebug", "LevelInfo", "LevelWarn", "LevelError", "Value",
 		"Int", "Int64", "Uint64", "String", "Any", "Bool", "Duration", "Group", "GroupAttrs"}},
-	"golang.org/x/sys":                              {"os", "ask Env, or do it in a carrier", nil},
+	"golang.org/x/sys":                              {"os", "use Env, or do it in the I/O layer", nil},
 	"golang.org/x/sync":                             {"sync", "one loop owns all state", nil},
 	"github.com/google/uuid":                        {"rand", "draw an id from the stream Env.Rand", nil},
 	"google.golang.org/protobuf/encoding":           {"protobuf", "its text varies with the binary on purpose; print the fields, or use raft.DescribeMessage", []string{}},
@@ -110,7 +110,7 @@ func (c *checker) use(id *ast.Ident) {
 		}
 	case "reflect":
 		if name == "Select" {
-			c.report(id, "channel", "channel: answers arrive as events, through Step")
+			c.report(id, "channel", "channel: results arrive as events, through Step")
 		}
 	}
 }

@@ -3,7 +3,7 @@
 // operating system, map order, addresses, floating point, and state that
 // outlives a run.
 //
-// Each finding names the rule and its cure. A line that is safe for a reason
+// Each finding names the rule and the fix. A line that is safe for a reason
 // the analyzer cannot see says so, at its end or on the line before:
 //
 //	//pawl:unordered <reason>      map order that nobody can observe
@@ -78,11 +78,11 @@ func (c *checker) node(n ast.Node, stack []ast.Node) {
 	case *ast.GoStmt:
 		c.report(n, "goroutine", "goroutine: the scheduler decides its order; submit a job to Env.Disk, or do it in the host")
 	case *ast.SelectStmt, *ast.SendStmt, *ast.ChanType:
-		c.report(n, "channel", "channel: answers arrive as events, through Step")
+		c.report(n, "channel", "channel: results arrive as events, through Step")
 	case *ast.UnaryExpr:
 		switch n.Op {
 		case token.ARROW:
-			c.report(n, "channel", "channel: answers arrive as events, through Step")
+			c.report(n, "channel", "channel: results arrive as events, through Step")
 		case token.AND:
 			c.written(n.X, stack)
 		}
@@ -151,15 +151,15 @@ func (c *checker) files() {
 			continue
 		}
 		if hostNamed(c.pass.Fset.Position(f.Package).Filename) {
-			c.report(f.Name, "build", "file for one platform: the core is the same everywhere; move it to a carrier")
+			c.report(f.Name, "build", "file for one platform: the core is the same everywhere; move it to the I/O layer")
 		}
 		for _, g := range f.Comments {
 			for _, line := range g.List {
 				switch {
 				case strings.HasPrefix(line.Text, "//go:build"):
-					c.report(f.Name, "build", "build constraint: the core is the same everywhere; move it to a carrier")
+					c.report(f.Name, "build", "build constraint: the core is the same everywhere; move it to the I/O layer")
 				case strings.HasPrefix(line.Text, "//go:linkname"):
-					c.report(line, "runtime", "linkname reaches into the runtime: ask Env")
+					c.report(line, "runtime", "linkname reaches into the runtime: use Env")
 				}
 			}
 		}
@@ -167,7 +167,7 @@ func (c *checker) files() {
 	for _, name := range c.pass.IgnoredFiles {
 		if last := len(c.pass.Files) - 1; last >= 0 && !strings.HasSuffix(name, "_test.go") {
 			c.report(c.pass.Files[last].Name, "build",
-				"%s is left out on this platform: the core is the same everywhere; move it to a carrier", filepath.Base(name))
+				"%s is left out on this platform: the core is the same everywhere; move it to the I/O layer", filepath.Base(name))
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"go/types"
 )
 
-const mapCure = "map order differs in every run: range over slices.Sorted(maps.Keys(m)), or say //pawl:unordered and why nobody can see it"
+const mapCure = "map order differs in every run: range over slices.Sorted(maps.Keys(m)), or add //pawl:unordered and why the order is unobservable"
 
 // rangeOver reports a loop in map order.
 func (c *checker) rangeOver(n *ast.RangeStmt) {
@@ -41,12 +41,12 @@ func (c *checker) ordered(n *ast.CallExpr, f *types.Func, stack []ast.Node) {
 			c.report(n, "unordered", "maps.%s: %s", f.Name(), mapCure)
 		}
 	case "(reflect.Value).MapRange", "(reflect.Value).MapKeys":
-		c.report(n, "unordered", "reflect's %s: map order differs in every run; sort by a key, or say //pawl:unordered and why", f.Name())
+		c.report(n, "unordered", "reflect's %s: map order differs in every run; sort by a key, or add //pawl:unordered and why", f.Name())
 	case "sort.Slice", "sort.Sort":
-		c.report(n, "total-order", "%s may order equal elements differently in another version of Go: use %s, or say //pawl:total-order and why none are equal",
+		c.report(n, "total-order", "%s may order equal elements differently in another version of Go: use %s, or add //pawl:total-order and why none are equal",
 			f.FullName(), map[string]string{"Slice": "sort.SliceStable", "Sort": "sort.Stable"}[f.Name()])
 	case "slices.SortFunc", "slices.SortedFunc":
-		c.report(n, "total-order", "%s may order equal elements differently in another version of Go: use slices.%s, or say //pawl:total-order and why none are equal",
+		c.report(n, "total-order", "%s may order equal elements differently in another version of Go: use slices.%s, or add //pawl:total-order and why none are equal",
 			f.FullName(), map[string]string{"SortFunc": "SortStableFunc", "SortedFunc": "SortedStableFunc"}[f.Name()])
 	}
 }

@@ -20,7 +20,7 @@ func (c *checker) written(e ast.Expr, stack []ast.Node) {
 	if v == nil || inInit(stack) {
 		return
 	}
-	c.report(e, "global", "package-level variable %s is written: it would carry state from one run into the next; hang it from the node", v.Name())
+	c.report(e, "global", "package-level variable %s is written: it would carry state from one run into the next; make it a field of the node", v.Name())
 }
 
 // pointerReceiver reports a method that can change a package-level variable.

@@ -1,6 +1,5 @@
-// Package layers keeps the import graph one-way. The table (table.go) is the
-// map of the house: a package may import what its line names, and nothing else
-// of ours.
+// Package layers enforces the module's import rules. A package may import only the
+// packages that its entry in table.go lists.
 package layers
 
 import (
@@ -33,14 +32,14 @@ func Check(pkgs []Package) []string {
 		line, ok := allowedImports(name)
 		if !ok {
 			findings = append(findings, fmt.Sprintf(
-				"%s: not on the map: add the line %q to cmd/pawlvet/layers/table.go, or put the code in a package that is there",
+				"%s: not in the import table: add the line %q to cmd/pawlvet/layers/table.go, or put the code in a listed package",
 				name, name+": "+strings.Join(own(p.Imports), " ")))
 		} else if line != anything {
 			allowed := strings.Fields(line)
 			for _, imp := range own(p.Imports) {
 				if !slices.Contains(allowed, imp) && !internalTo(imp, name) {
 					findings = append(findings, fmt.Sprintf(
-						"%s imports %s: an arrow that the map does not have; move what it needs down, take an interface where it is used, or (if the design changes) its line in cmd/pawlvet/layers/table.go",
+						"%s imports %s: not allowed by the import table; move the shared code to a lower layer, use an interface, or (if the design changes) edit cmd/pawlvet/layers/table.go",
 						name, imp))
 				}
 			}
@@ -59,12 +58,12 @@ func forbidden(name string, p Package) (findings []string) {
 		}
 		for _, imp := range own(p.Imports) {
 			if within(imp, n.target) {
-				findings = append(findings, fmt.Sprintf("%s imports %s: never: %s", name, imp, n.why))
+				findings = append(findings, fmt.Sprintf("%s imports %s: forbidden: %s", name, imp, n.why))
 			}
 		}
 		for _, imp := range own(p.TestImports) {
 			if n.tests && within(imp, n.target) {
-				findings = append(findings, fmt.Sprintf("a test of %s imports %s: never: %s", name, imp, n.why))
+				findings = append(findings, fmt.Sprintf("a test of %s imports %s: forbidden: %s", name, imp, n.why))
 			}
 		}
 	}
@@ -90,7 +89,7 @@ func unused(found map[string]bool) (findings []string) {
 	}
 	for name := range may {
 		if !found[name] {
-			findings = append(findings, fmt.Sprintf("%s: on the map, but not in the module: remove its line from cmd/pawlvet/layers/table.go", name))
+			findings = append(findings, fmt.Sprintf("%s: in the import table, but not in the module: remove its line from cmd/pawlvet/layers/table.go", name))
 		}
 	}
 	slices.Sort(findings)

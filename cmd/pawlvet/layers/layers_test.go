@@ -89,16 +89,16 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 		pkg  Package
 		want string
 	}{
-		{"a decider that knows its host", pkg("broker/replica", "broker/host"), "broker/replica imports broker/host: an arrow"},
-		{"a decider that knows its neighbour", pkg("broker/replica", "broker/partition"), "broker/replica imports broker/partition: an arrow"},
-		{"quorum that knows Kafka", pkg("broker/quorum", "broker/metadata"), "broker/quorum imports broker/metadata: an arrow"},
-		{"storage that knows brokers", pkg("storage", "broker/metadata"), "storage imports broker/metadata: never"},
-		{"a storage test that knows brokers", test, "a test of storage imports broker/metadata: never"},
-		{"a simulator with sockets", pkg("sim/simnet", "broker/tcp"), "sim/simnet imports broker/tcp: never"},
-		{"a simulator with real time", pkg("sim", "broker/host"), "sim imports broker/host: never"},
-		{"a judge who knows the accused", judge, "a test of linearizability/porcupinemodels imports storage/record: never"},
-		{"a core that knows the simulator", pkg("broker", "sim"), "broker imports sim: never"},
-		{"a package that nobody placed", pkg("broker/util", "storage"), `broker/util: not on the map: add the line "broker/util: storage"`},
+		{"a decider that knows its host", pkg("broker/replica", "broker/host"), "broker/replica imports broker/host: not allowed"},
+		{"a decider that knows its neighbour", pkg("broker/replica", "broker/partition"), "broker/replica imports broker/partition: not allowed"},
+		{"quorum that knows Kafka", pkg("broker/quorum", "broker/metadata"), "broker/quorum imports broker/metadata: not allowed"},
+		{"storage that knows brokers", pkg("storage", "broker/metadata"), "storage imports broker/metadata: forbidden"},
+		{"a storage test that knows brokers", test, "a test of storage imports broker/metadata: forbidden"},
+		{"a simulator with sockets", pkg("sim/simnet", "broker/tcp"), "sim/simnet imports broker/tcp: forbidden"},
+		{"a simulator with real time", pkg("sim", "broker/host"), "sim imports broker/host: forbidden"},
+		{"a judge who knows the accused", judge, "a test of linearizability/porcupinemodels imports storage/record: forbidden"},
+		{"a core that knows the simulator", pkg("broker", "sim"), "broker imports sim: forbidden"},
+		{"a package that nobody placed", pkg("broker/util", "storage"), `broker/util: not in the import table: add the line "broker/util: storage"`},
 		{"a dependency the core may not have", pkg("broker/wire", "github.com/spf13/cobra"), "not a dependency of the core"},
 	} {
 		findings := strings.Join(Check([]Package{c.pkg}), "\n")
@@ -123,7 +123,7 @@ func TestAllowedArrowsAreNotReported(t *testing.T) {
 func TestAWholeModuleShowsStaleLines(t *testing.T) {
 	findings := Check([]Package{pkg("broker"), pkg("storage"), pkg("sim")})
 	if !slices.ContainsFunc(findings, func(f string) bool {
-		return strings.HasPrefix(f, "storage/record: on the map, but not in the module")
+		return strings.HasPrefix(f, "storage/record: in the import table, but not in the module")
 	}) {
 		t.Errorf("a line without a package was not found in %q", findings)
 	}

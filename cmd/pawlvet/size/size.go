@@ -1,5 +1,4 @@
-// Package size finds the largest files and functions, so that nobody is
-// surprised by them. It is advice: nothing is forbidden.
+// Package size reports the largest files and functions. It enforces no limit.
 package size
 
 import (

@@ -1,5 +1,5 @@
-// Command clients shows what sarama and kafka-go can do with a broker. See
-// package interop for what it is given and what it prints.
+// Command clients tests sarama and kafka-go against a broker. Package interop
+// describes its arguments and output.
 package main
 
 import (

@@ -1,6 +1,5 @@
-// Command librdkafka shows what confluent-kafka-go, and with it librdkafka of
-// the version that it carries, can do with a broker. See package interop for
-// what it is given and what it prints. It needs cgo.
+// Command librdkafka tests confluent-kafka-go and its bundled librdkafka against a
+// broker. Package interop describes its arguments and output. It needs cgo.
 package main
 
 import (

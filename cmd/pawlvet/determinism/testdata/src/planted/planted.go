@@ -76,11 +76,11 @@ func Plant09Goroutine(a, b func()) {
 }
 
 // 10: and which case of a select.
-func Plant10Select(a, b chan int) int { // want `channel: answers arrive as events`
-	select { // want `channel: answers arrive as events`
-	case v := <-a: // want `channel: answers arrive as events`
+func Plant10Select(a, b chan int) int { // want `channel: results arrive as events`
+	select { // want `channel: results arrive as events`
+	case v := <-a: // want `channel: results arrive as events`
 		return v
-	case v := <-b: // want `channel: answers arrive as events`
+	case v := <-b: // want `channel: results arrive as events`
 		return v
 	}
 }
