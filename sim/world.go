@@ -604,6 +604,12 @@ func (w *World) nodeConfig(m *machine) broker.Config {
 		panic(err) // the configuration was validated
 	}
 	w.brokerConfig = c.Broker
+	if n := w.cfg.Cleanup.SnapshotBytes; n > 0 {
+		c.Quorum.MaxLogBytes = n
+	}
+	if n := w.cfg.Cleanup.ChunkBytes; n > 0 {
+		c.Quorum.SnapshotChunkBytes = int(n)
+	}
 	w.upgrade.configure(m, &c)
 	c.Partition.MaxLag = time.Duration(w.cfg.LagMillis) * time.Millisecond
 	c.CheckpointBytes, c.SnapshotEntries = w.cfg.CheckpointBytes, uint64(w.cfg.SnapshotEntries)

@@ -33,6 +33,9 @@ type Cleanup struct {
 	OpenFiles int64
 	// ReserveBytes is pawl.disk.reserve.bytes. Zero means no reserve.
 	ReserveBytes int64
+	// SnapshotBytes bounds the metadata log, and ChunkBytes the parts in which its
+	// snapshots are sent.
+	SnapshotBytes, ChunkBytes int64
 }
 
 func (c *Cleanup) fields() []field {
@@ -54,6 +57,8 @@ func (c *Cleanup) fields() []field {
 		{"upgrade", &c.Upgrade, 0, 2},
 		{"open_files", &c.OpenFiles, 0, 1 << 20},
 		{"reserve_bytes", &c.ReserveBytes, 0, 1 << 30},
+		{"snapshot_bytes", &c.SnapshotBytes, 0, 1 << 40},
+		{"snapshot_chunk_bytes", &c.ChunkBytes, 0, 1 << 20},
 	}
 }
 
@@ -68,6 +73,7 @@ func (c *Config) drawCleanup(seed uint64) {
 		FlushMillis: one(0, 0, 5, 30), FlushMessages: one(0, 0, 0, 6),
 		OneWrongClock: one(0, 1, 1), Upgrade: one(0, 0, 0, 0, 0, 0, 0, 1, 1, 2),
 		OpenFiles: one(0, 1, 4, 32), ReserveBytes: one(0, 0, 256<<10),
+		SnapshotBytes: one(0, 0, 500, 5000), ChunkBytes: one(0, 256, 1024),
 	}
 	if c.Lax == 3 { // their syncs would cover the topic that is not synced
 		c.Cleanup.Topics = 0
