@@ -33,7 +33,7 @@ type cleanup struct {
 func newCleanup(w *World) *cleanup {
 	c, cfg := &cleanup{w: w}, w.cfg.Cleanup
 	c.load = keyed.Workload{
-		Kernel: w.k, Watcher: w.check, Found: c.found, Wall: w.wall,
+		Kernel: w.k, Watcher: w.check, Found: c.found, Skipped: c.skipped, Wall: w.wall,
 		Keys: int(cfg.Keys) + 1, Replication: int(w.cfg.Replication), Reassign: w.cfg.Operators > 0,
 		Timeout: time.Duration(w.cfg.PatienceMillis) * time.Millisecond / 2,
 	}
@@ -111,6 +111,10 @@ func (c *cleanup) found(p history.Partition, target record.Timestamp, known reco
 	}
 }
 
+func (c *cleanup) skipped(p history.Partition, from, to record.Offset) {
+	c.report(p, c.w.check.Model(p).VerifySkipped(from, to))
+}
+
 func (c *cleanup) report(p history.Partition, f *logmodel.Failure) {
 	if f != nil {
 		c.w.check.Violate(f.Check, "%s; %s as served", f.Text, p)
@@ -142,11 +146,11 @@ func modelled(topic string) bool {
 func (c *cleanup) host() check.Host {
 	w := c.w
 	return check.Host{
-		Modelled:        modelled,
-		ProducersExpire: w.cfg.Cleanup.ProducerExpiryMillis > 0,
-		ReserveBytes:    w.cfg.Cleanup.ReserveBytes,
-		Clock:           w.clocks.bounds,
-		Level:           func(node int) metadata.FeatureLevel { return w.machines[node].node.Image().FeatureLevel() },
+		Modelled:             modelled,
+		ProducerExpiryMillis: w.cfg.Cleanup.ProducerExpiryMillis,
+		ReserveBytes:         w.cfg.Cleanup.ReserveBytes,
+		Clock:                w.clocks.bounds,
+		Level:                func(node int) metadata.FeatureLevel { return w.machines[node].node.Image().FeatureLevel() },
 		TopicConfig: func(node int, id metadata.TopicID) (config metadata.TopicConfig) {
 			if t, ok := w.machines[node].node.Image().TopicByID(id); ok {
 				config = t.Config(w.brokerConfig)

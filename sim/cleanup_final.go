@@ -108,7 +108,7 @@ func (c *cleanup) scan(t keyed.Topic) {
 	// Another leader may have other records, and other segments for retention by size.
 	began := epoch()
 	interrupted := func() bool { return w.over() || epoch() != began }
-	model, read := w.check.Model(p), logmodel.Replica{Start: c.lookup(p, client.Earliest).Offset}
+	model, read := w.check.Model(p), logmodel.Replica{Fetched: true, Start: c.lookup(p, client.Earliest).Offset}
 	for at, end := read.Start, c.lookup(p, client.Latest).Offset; at < end; {
 		resp, ok := w.requestUntil(interrupted, &p, t.Fetch(at, 1<<20)).(*kmsg.FetchResponse)
 		if !ok || interrupted() {

@@ -290,7 +290,8 @@ func (c *Checker) Issued(id record.ProducerID, epoch record.ProducerEpoch) {
 // numbers its batches as it should.
 func (c *Checker) Refused(p history.Partition, what string) {
 	c.Refusals++
-	if c.Damage[p] == "" {
+	// Once a producer has expired, a delayed retry can set its sequence back.
+	if c.Damage[p] == "" && c.Host.ProducerExpiryMillis == 0 {
 		c.Violate("a producer in order is not refused", "%s: %s", p, what)
 	}
 }
@@ -332,7 +333,7 @@ func (c *Checker) idempotent(p history.Partition, l *log) {
 		id := producer{b.producer, b.epoch}
 		want, known := next[id]
 		forgotten := known && c.Forgotten(p, last[id]-1)
-		if !forgotten && (b.sequence < want || whole && b.sequence != want) {
+		if !forgotten && (b.sequence < want || whole && b.sequence != want) && !(known && c.producerMayHaveExpired(p, last[id]-1, base)) {
 			c.Violate("sequences are stored once, in order", "%s offset %d: producer %d epoch %d sequence %d, want %d (known %t)", p, base, id.id, id.epoch, b.sequence, want, known)
 		}
 		next[id], last[id] = b.sequence.Add(b.count), b.next

@@ -25,9 +25,9 @@ type Host struct {
 	Modelled func(topic string) bool
 	// ReserveBytes is pawl.disk.reserve.bytes.
 	ReserveBytes int64
-	// ProducersExpire says that producer ids can expire within the run. Each replica
+	// ProducerExpiryMillis is set if producer ids can expire within the run. Each replica
 	// expires them by its own clock, so their producer states are not comparable.
-	ProducersExpire bool
+	ProducerExpiryMillis int64
 	// Clock bounds the time by which a correct node expires data.
 	Clock logmodel.Clock
 	// Level is the feature level as a running node knows it now.
@@ -53,6 +53,13 @@ func (c *Checker) model(id storage.LogID) *logmodel.Log {
 	}
 	t.model.Diverged = len(t.eras) > 1
 	return t.model
+}
+
+// producerMayHaveExpired reports whether a producer's batches at two offsets were appended
+// far enough apart, by a fast clock, for the leader to have forgotten it in between.
+func (c *Checker) producerMayHaveExpired(p history.Partition, earlier, later record.Offset) bool {
+	m, expiry := c.Model(p), c.Host.ProducerExpiryMillis
+	return m != nil && expiry > 0 && m.MillisBetween(earlier, later) >= expiry*9/10
 }
 
 // report records a failure of the model's checks, if there is one.

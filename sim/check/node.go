@@ -470,7 +470,7 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, perhaps bool)
 		switch {
 		case err != nil:
 			c.Violate("producer state can be replayed", "%s: %v", p, err)
-		case end == was.hashedAt && hash != was.producers && end > 0 && !c.Host.ProducersExpire:
+		case end == was.hashedAt && hash != was.producers && end > 0 && c.Host.ProducerExpiryMillis == 0:
 			c.Violate("producer state is the same replayed as live", "%s at %d: %#x, was %#x", p, end, hash, was.producers)
 		}
 	}

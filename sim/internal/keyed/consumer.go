@@ -92,12 +92,15 @@ func (t Topic) Fetch(from record.Offset, maxBytes int32) kmsg.Request {
 func (w *Workload) Consume(t Topic, from record.Offset, data []byte) (batches []record.Batch) {
 	for len(data) > 0 {
 		b, rest, err := record.Cut(data)
-		if err == nil && (b.BaseOffset() > from || b.NextOffset() <= from || !w.Watcher.Served(t.Partition(), b)) {
+		if err == nil && (len(batches) > 0 && b.BaseOffset() > from || b.NextOffset() <= from || !w.Watcher.Served(t.Partition(), b)) {
 			err = fmt.Errorf("unexpected batch [%d, %d)", b.BaseOffset(), b.NextOffset())
 		}
 		if err != nil {
 			w.Watcher.Spoiled(t.Partition(), from, err.Error())
 			break
+		}
+		if b.BaseOffset() > from {
+			w.Skipped(t.Partition(), from, b.BaseOffset())
 		}
 		batches, data, from = append(batches, b), rest, b.NextOffset()
 	}

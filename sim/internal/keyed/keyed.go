@@ -23,7 +23,9 @@ type Workload struct {
 	// Found receives the result of a timestamp lookup that was sent when clients
 	// knew of the offsets below known.
 	Found func(p history.Partition, target record.Timestamp, known record.Offset, f logmodel.Found)
-	Wall  func() record.Timestamp
+	// Skipped receives the offsets between a fetch offset and the first batch returned.
+	Skipped func(p history.Partition, from, to record.Offset)
+	Wall    func() record.Timestamp
 
 	Topics      []Topic
 	Keys        int  // distinct keys of a topic

@@ -81,10 +81,11 @@ type Record struct {
 	codec.Entry
 
 	epoch       record.LeaderEpoch
-	commitIndex int              // position in Log.committed, from 1; 0 if uncommitted
-	committedAt record.Timestamp // by the earliest clock
-	horizon     record.Timestamp // earliest delete horizon on any replica; 0 if none
-	removed     bool             // by compaction, on some replica
+	appendedAt  [2]record.Timestamp // by the earliest and the latest clock
+	commitIndex int                 // position in Log.committed, from 1; 0 if uncommitted
+	committedAt record.Timestamp    // by the earliest clock
+	horizon     record.Timestamp    // earliest delete horizon on any replica; 0 if none
+	removed     bool                // by compaction, on some replica
 }
 
 // New returns the model of an empty partition.
@@ -98,12 +99,13 @@ func New(clock Clock) *Log {
 // Append records a batch that a leader submits to its disk. It replaces an earlier
 // one at the same position, which the disk must have rejected.
 func (l *Log) Append(b record.Batch) *Failure {
+	earliest, latest := l.clock()
 	original := &Batch{Bytes: slices.Clone(b), Records: make([]Record, 0, b.Count())}
 	for e, err := range codec.Records(original.Bytes, math.MaxInt32) {
 		if err != nil {
 			return fail(CheckUnchanged, "a leader appends a malformed batch: offset %d: %v", b.BaseOffset(), err)
 		}
-		original.Records = append(original.Records, Record{Entry: e, epoch: b.LeaderEpoch()})
+		original.Records = append(original.Records, Record{Entry: e, epoch: b.LeaderEpoch(), appendedAt: [2]record.Timestamp{earliest, latest}})
 		l.contents[content(e)] = true
 	}
 	at := position{b.LeaderEpoch(), b.BaseOffset()}
@@ -130,6 +132,20 @@ func (l *Log) Commit(epoch record.LeaderEpoch, base record.Offset) {
 			l.latest[string(r.Key)] = r
 		}
 	}
+}
+
+// MillisBetween bounds from above the time between the appends of two committed records.
+func (l *Log) MillisBetween(earlier, later record.Offset) int64 {
+	var from, to record.Timestamp
+	for _, r := range l.committed {
+		switch r.Offset {
+		case earlier:
+			from = r.appendedAt[0]
+		case later:
+			to = r.appendedAt[1]
+		}
+	}
+	return int64(to - from)
 }
 
 // Misplaced reports whether every record of b was produced to the partition, at

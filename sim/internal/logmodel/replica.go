@@ -13,6 +13,8 @@ import (
 type Replica struct {
 	Start   record.Offset
 	Batches []*Stored
+	// Fetched says that this is a scan, which may lack empty batches.
+	Fetched bool
 }
 
 // records yields the records from the log start on.
@@ -57,7 +59,7 @@ func (c *Replica) duplicate(limit record.Offset) string {
 func (l *Log) Audit(c *Replica, clean record.Offset) *Failure {
 	for i := 1; i < len(c.Batches); i++ {
 		// A consumer may see a gap batch grow over offsets that it has passed.
-		if end, base := c.Batches[i-1].next, c.Batches[i].base; end < base || end > base && len(c.Batches[i].present) > 0 {
+		if end, base := c.Batches[i-1].next, c.Batches[i].base; end < base && !c.Fetched || end > base && len(c.Batches[i].present) > 0 {
 			return fail(CheckUnchanged, "offsets are not contiguous: a batch ends at %d, the next begins at %d", end, base)
 		}
 	}
@@ -81,4 +83,14 @@ func (l *Log) Audit(c *Replica, clean record.Offset) *Failure {
 func (l *Log) MayNeedRecopy(end record.Offset) bool {
 	missed := func(r *Record) bool { return r.Value == nil && r.Offset >= end }
 	return len(l.passes) > 0 && (l.Diverged || slices.ContainsFunc(l.committed, missed))
+}
+
+// VerifySkipped checks that a fetch response has left out no record in [from, to).
+func (l *Log) VerifySkipped(from, to record.Offset) *Failure {
+	for _, r := range l.committed {
+		if r.Offset >= max(from, l.Deletable) && r.Offset < to && !l.mayBeCompacted(r) && !l.Diverged {
+			return fail(CheckLatest, "a fetch skips a record: %q at offset %d, within [%d, %d)", r.Key, r.Offset, from, to)
+		}
+	}
+	return nil
 }
