@@ -277,10 +277,11 @@ func (w *World) setUp() bool {
 			return false
 		}
 	}
-	topics := append([]client.NewTopic{topic}, w.cleanup.topics()...)
+	topics := []client.NewTopic{topic}
 	if w.lax() {
 		topics = append(topics, w.laxTopic())
 	}
+	topics = append(topics, w.cleanup.topics()...)
 	for _, t := range topics {
 		client.CreateTopic(w.k, w.clusters[0], t, func() { w.created++ })
 	}
@@ -379,8 +380,8 @@ func (w *World) loaded() {
 	w.hurry()
 	w.group()
 	w.inquire()
-	w.cleanup.start()
 	w.upgrade.start()
+	w.cleanup.start()
 	w.faults.begin(w)
 	since, lasts := w.k.Now(), time.Duration(w.cfg.DurationMillis)*time.Millisecond
 	for w.runUntil(since.Add(lasts).Sub(w.k.Now()), func() bool { return w.faults.visited() || w.faults.leaving != nil }) {
