@@ -56,6 +56,7 @@ func (w *World) again() {
 func weigh(v any) map[string]int {
 	s := scales{counts: map[string]int{}, seen: map[visit]bool{}}
 	s.put("", reflect.ValueOf(v))
+	delete(s.counts, "partition.firstSequences.deleted") // cleared at 1,000 names
 	return s.counts
 }
 
