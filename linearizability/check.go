@@ -1,11 +1,10 @@
-// Package linearizability judges histories: whether what clients saw of logs
-// and committed offsets could have come from one machine that does one thing
-// at a time. It knows nothing of how the broker works.
+// Package linearizability checks that a history of client operations on logs
+// and committed offsets is linearizable. It is independent of the broker.
 //
-// Everything is judged by the exact checks in anomaly, in nearly linear time.
-// Bounded windows of the same history are judged a second time by Porcupine
-// (package model), so that a mistake in one judge shows as a disagreement. The
-// verdict is a function of the history and the options alone: no clock decides.
+// Package anomaly checks the whole history exactly, in nearly linear time.
+// Porcupine (package model) also checks bounded windows of it, so that a bug in
+// either checker shows as a disagreement. The verdict depends only on the
+// history and the options, never on a timeout.
 package linearizability
 
 import (
@@ -66,16 +65,16 @@ type Verdict struct {
 // String is the verdict for people, a line for each thing to know.
 func (v *Verdict) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %d findings; porcupine judged %d operations in %d windows, left out %d\n",
+	fmt.Fprintf(&b, "%s: %d findings; porcupine checked %d operations in %d windows, skipped %d\n",
 		v.Status, len(v.Findings), v.Searched, v.Windows, v.Left)
 	for _, f := range v.Findings {
 		fmt.Fprintf(&b, "  %s\n", f)
 	}
 	for _, d := range v.Disagreements {
-		fmt.Fprintf(&b, "  the judges disagree: %s\n", d)
+		fmt.Fprintf(&b, "  checkers disagree: %s\n", d)
 	}
 	for _, u := range v.Unjudged {
-		fmt.Fprintf(&b, "  not judged: %s\n", u)
+		fmt.Fprintf(&b, "  not checked: %s\n", u)
 	}
 	return b.String()
 }
@@ -167,7 +166,7 @@ func topics(h *history.History) []string {
 // no direct check of that: Porcupine alone finds fault.
 func (v *Verdict) checkTopic(name string, h *history.History, opt Options) {
 	if opt.Search.Operations == 0 {
-		v.Unjudged = append(v.Unjudged, fmt.Sprintf("topic %s: there is no search", name))
+		v.Unjudged = append(v.Unjudged, fmt.Sprintf("topic %s: search is disabled", name))
 		return
 	}
 	var ops []*history.Operation
@@ -184,10 +183,10 @@ func (v *Verdict) checkTopic(name string, h *history.History, opt Options) {
 		accused := model.Accused(ops, w)
 		v.Findings = append(v.Findings, anomaly.Finding{
 			Kind: anomaly.TopicOrder, Partition: history.Partition{Topic: name}, Operations: []int{accused.ID},
-			Text: fmt.Sprintf("no order explains the answers up to %s", accused),
+			Text: fmt.Sprintf("no linearization exists up to %s", accused),
 		})
 	case model.Unknown:
-		v.Unjudged = append(v.Unjudged, fmt.Sprintf("topic %s: the search was cut short", name))
+		v.Unjudged = append(v.Unjudged, fmt.Sprintf("topic %s: search reached its limit", name))
 	}
 }
 
@@ -211,7 +210,7 @@ func (v *Verdict) checkLog(p history.Partition, part *partition, final *history.
 	found := anomaly.Log(p, part.log, final, opt.Options)
 	v.Findings = append(v.Findings, found...)
 	if final == nil {
-		v.Unjudged = append(v.Unjudged, fmt.Sprintf("%s: its final log was not read, so what is lost is not known", p))
+		v.Unjudged = append(v.Unjudged, fmt.Sprintf("%s: the final log was not read, so lost writes cannot be detected", p))
 		return
 	}
 	if opt.Search.Operations == 0 {
@@ -227,7 +226,7 @@ func (v *Verdict) checkLog(p history.Partition, part *partition, final *history.
 	windows, err := model.Log(p, part.log, final, opt.Atomic, opt.Search)
 	if err != nil {
 		if !guilty {
-			v.Disagreements = append(v.Disagreements, fmt.Sprintf("%s: the direct check finds nothing, the model: %v", p, err))
+			v.Disagreements = append(v.Disagreements, fmt.Sprintf("%s: the exact check passes, but the model reports: %v", p, err))
 		}
 		return
 	}
@@ -285,7 +284,7 @@ func (v *Verdict) checkCommitted(group string, p history.Partition, ops []*histo
 func (v *Verdict) checkForgotten(group string, p history.Partition, ops []*history.Operation, deletions []history.Time, opt Options) {
 	name := fmt.Sprintf("%s group %s", p, group)
 	if opt.Search.Operations == 0 {
-		v.Unjudged = append(v.Unjudged, name+": there is no search")
+		v.Unjudged = append(v.Unjudged, name+": search is disabled")
 		return
 	}
 	w := model.Forgotten(group, p, ops, deletions, opt.Search)
@@ -296,10 +295,10 @@ func (v *Verdict) checkForgotten(group string, p history.Partition, ops []*histo
 		accused := model.AccusedFetch(ops, w)
 		v.Findings = append(v.Findings, anomaly.Finding{
 			Kind: anomaly.CommitOrder, Partition: p, Group: group, Operations: []int{accused.ID},
-			Text: fmt.Sprintf("no order of commits and deletions explains the answers up to %s", accused),
+			Text: fmt.Sprintf("no linearization of commits and deletions exists up to %s", accused),
 		})
 	case model.Unknown:
-		v.Unjudged = append(v.Unjudged, name+": the search was cut short")
+		v.Unjudged = append(v.Unjudged, name+": search reached its limit")
 	}
 }
 
@@ -351,7 +350,7 @@ func repeated(ops []*history.Operation, kind history.Kind) string {
 			owner, again := owners[value]
 			switch {
 			case value == 0:
-				return fmt.Sprintf("operation #%d has no value of its own", o.ID)
+				return fmt.Sprintf("operation #%d has no unique value", o.ID)
 			case again:
 				return fmt.Sprintf("operations #%d and #%d both have value %#x", owner, o.ID, uint64(value))
 			}

@@ -1,5 +1,5 @@
-// Command pawlsim simulates pawl: one seed is one run, and the same seed is the
-// same run.
+// Command pawlsim runs a pawl cluster in a deterministic simulation with fault
+// injection. A seed always reproduces the same run.
 package main
 
 import (

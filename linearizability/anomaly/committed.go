@@ -86,14 +86,14 @@ func (c *registerCheck) place(o *history.Operation, k *cluster) {
 		f.Kind, f.Text = CommitMismatch, fmt.Sprintf("offset %d without a commit's token", o.Committed)
 	case k.write.Outcome == history.Failed:
 		f.Kind, f.Operations = AbortedRead, append(f.Operations, k.write.ID)
-		f.Text = fmt.Sprintf("token %#x is that of a commit that failed", uint64(o.Token))
+		f.Text = fmt.Sprintf("token %#x belongs to a failed commit", uint64(o.Token))
 	case k.write.Committed != o.Committed:
 		f.Kind, f.Operations = CommitMismatch, append(f.Operations, k.write.ID)
 		f.Offsets = append(f.Offsets, k.write.Committed)
 		f.Text = fmt.Sprintf("offset %d with the token of the commit of %d", o.Committed, k.write.Committed)
 	case o.Return < k.write.Call:
 		f.Kind, f.Operations = FutureRead, append(f.Operations, k.write.ID)
-		f.Text = fmt.Sprintf("fetched by %d, and committed only from %d on", o.Return, k.write.Call)
+		f.Text = fmt.Sprintf("fetch returned at %d, but the commit began at %d", o.Return, k.write.Call)
 	default:
 		k.add(o)
 		return

@@ -1,17 +1,15 @@
-// Package anomaly checks histories in (nearly) linear time, without search.
-// What it finds it names: the kind of anomaly, the operations and the offsets.
+// Package anomaly checks histories in nearly linear time, without search. A
+// finding names the kind of anomaly, the operations and the offsets.
 //
-//   - Log judges one partition's appends, reads and list-ends against its final
-//     log. The order check in it is exact: together with the other checks it
-//     accepts a history if and only if the history is linearizable.
-//   - Committed judges a group's committed offset as a register with unique
-//     values, by zones (Gibbons and Korach, "Testing Shared Memories", 1997),
-//     exactly as well.
+//   - Log checks one partition's appends, reads and end-offset queries against
+//     its final log. It accepts a history if and only if it is linearizable.
+//   - Committed checks a group's committed offset as a register with unique
+//     values, using zones (Gibbons and Korach, "Testing Shared Memories",
+//     1997). It is also exact.
 //   - Kafka applies the definitions of Jepsen's Kafka workload to sends and
-//     polls that know nothing of when the log was read last. It is what a
-//     Maelstrom harness needs.
+//     polls without a final log, as Maelstrom requires.
 //
-// Kinds that Jepsen has keep Jepsen's names.
+// Anomalies that Jepsen defines keep Jepsen's names.
 package anomaly
 
 import (

@@ -168,10 +168,10 @@ func (c *kafkaCheck) checkKey(k *kafkaKey) {
 		w, ok := k.writers[v]
 		switch {
 		case !ok:
-			f.Kind, f.Text = Unwritten, fmt.Sprintf("%d was polled, and sent by nobody", v)
+			f.Kind, f.Text = Unwritten, fmt.Sprintf("%d was polled but never sent", v)
 		case c.ops[w].Outcome == history.Failed:
 			f.Kind, f.Operations = AbortedRead, append(f.Operations, w)
-			f.Text = fmt.Sprintf("%d was polled, and its send failed", v)
+			f.Text = fmt.Sprintf("%d was polled, but its send failed", v)
 		default:
 			continue
 		}

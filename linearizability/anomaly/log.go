@@ -189,7 +189,7 @@ func (c *logCheck) checkFinal() {
 	}
 	if n := len(c.final.Records); n > 0 && (c.final.Records[0].Offset < c.final.Start || c.final.Records[n-1].Offset >= c.final.End) {
 		c.add(Finding{Kind: ReadPastEnd, Offsets: []history.Offset{c.final.Records[0].Offset, c.final.Records[n-1].Offset},
-			Text: fmt.Sprintf("the final log holds %d to %d, and says it is [%d, %d)",
+			Text: fmt.Sprintf("the final log holds %d to %d, but reports the range [%d, %d)",
 				c.final.Records[0].Offset, c.final.Records[n-1].Offset, c.final.Start, c.final.End)})
 	}
 	if c.opt.Dense {
@@ -205,7 +205,7 @@ func (c *logCheck) checkFinal() {
 func (c *logCheck) checkDense(next, found history.Offset) {
 	if found > next {
 		c.add(Finding{Kind: Gap, Offsets: []history.Offset{next, found},
-			Text: fmt.Sprintf("nothing at [%d, %d) of the final log", next, found)})
+			Text: fmt.Sprintf("gap at [%d, %d) in the final log", next, found)})
 	}
 }
 
@@ -219,10 +219,10 @@ func (c *logCheck) checkWriter(r history.Record, reader *history.Operation) {
 	w, ok := c.writers[r.Value]
 	switch {
 	case !ok:
-		f.Kind, f.Text = Unwritten, fmt.Sprintf("%#x at %d was appended by nobody", uint64(r.Value), r.Offset)
+		f.Kind, f.Text = Unwritten, fmt.Sprintf("%#x at %d was never appended", uint64(r.Value), r.Offset)
 	case w.op.Outcome == history.Failed:
 		f.Kind, f.Operations = AbortedRead, append(f.Operations, w.op.ID)
-		f.Text = fmt.Sprintf("%#x at %d is visible, and its append failed", uint64(r.Value), r.Offset)
+		f.Text = fmt.Sprintf("%#x at %d is visible, but its append failed", uint64(r.Value), r.Offset)
 	default:
 		return
 	}
@@ -253,7 +253,7 @@ func (c *logCheck) checkPromise(o *history.Operation, want history.Record) {
 	i, elsewhere := c.placed[want.Value]
 	if elsewhere {
 		f.Kind, f.Offsets = InconsistentOffsets, append(f.Offsets, c.slots[i].Offset)
-		f.Text = fmt.Sprintf("%#x was acknowledged at %d and is at %d", uint64(want.Value), want.Offset, c.slots[i].Offset)
+		f.Text = fmt.Sprintf("%#x was acknowledged at %d but is at %d", uint64(want.Value), want.Offset, c.slots[i].Offset)
 		c.add(f)
 		return
 	}
@@ -261,14 +261,14 @@ func (c *logCheck) checkPromise(o *history.Operation, want history.Record) {
 		g := f
 		g.Kind, g.Values = InconsistentOffsets, []history.Value{want.Value, there}
 		g.Operations = append([]int{o.ID}, c.writerOf(there)...)
-		g.Text = fmt.Sprintf("%#x was acknowledged at %d, where %#x is", uint64(want.Value), want.Offset, uint64(there))
+		g.Text = fmt.Sprintf("%#x was acknowledged at %d, which holds %#x", uint64(want.Value), want.Offset, uint64(there))
 		c.add(g)
 	}
 	f.Kind = Unseen
 	if want.Offset < c.final.End {
 		f.Kind = LostWrite
 	}
-	f.Text = fmt.Sprintf("%#x was acknowledged at %d and is nowhere in the final log [%d, %d)", uint64(want.Value), want.Offset, c.final.Start, c.final.End)
+	f.Text = fmt.Sprintf("%#x was acknowledged at %d but is missing from the final log [%d, %d)", uint64(want.Value), want.Offset, c.final.Start, c.final.End)
 	c.add(f)
 }
 
@@ -281,7 +281,7 @@ func (c *logCheck) checkReads() {
 		}
 		if c.final != nil && o.End > c.final.End {
 			c.add(Finding{Kind: EndWentBack, Operations: []int{o.ID}, Offsets: []history.Offset{o.End, c.final.End},
-				Text: fmt.Sprintf("the end was %d, and the final log ends at %d", o.End, c.final.End)})
+				Text: fmt.Sprintf("end offset was %d, but the final log ends at %d", o.End, c.final.End)})
 		}
 		if o.Kind == history.Read && len(o.Records) > 0 {
 			c.checkRead(o)
@@ -305,7 +305,7 @@ func (c *logCheck) checkRead(o *history.Operation) {
 			next++
 			c.add(Finding{Kind: InconsistentOffsets, Offsets: []history.Offset{r.Offset}, Values: []history.Value{r.Value, there},
 				Operations: append([]int{o.ID}, c.writerOf(r.Value)...),
-				Text:       fmt.Sprintf("%#x was read at %d, where %#x is", uint64(r.Value), r.Offset, uint64(there))})
+				Text:       fmt.Sprintf("%#x was read at %d, which holds %#x", uint64(r.Value), r.Offset, uint64(there))})
 		default:
 			c.add(Finding{Kind: LostWrite, Offsets: []history.Offset{r.Offset}, Values: []history.Value{r.Value},
 				Operations: append([]int{o.ID}, c.writerOf(r.Value)...),
@@ -317,7 +317,7 @@ func (c *logCheck) checkRead(o *history.Operation) {
 	}
 	if last := o.Records[len(o.Records)-1].Offset; o.End != history.NoOffset && last >= o.End {
 		c.add(Finding{Kind: ReadPastEnd, Operations: []int{o.ID}, Offsets: []history.Offset{last, o.End},
-			Text: fmt.Sprintf("offset %d was read, and the end was %d", last, o.End)})
+			Text: fmt.Sprintf("offset %d was read, but the end offset was %d", last, o.End)})
 	}
 }
 
@@ -333,7 +333,7 @@ func (c *logCheck) checkStep(o *history.Operation, i, next int) bool {
 	}
 	if at <= previous {
 		c.add(Finding{Kind: back, Operations: []int{o.ID}, Offsets: []history.Offset{previous, at},
-			Text: fmt.Sprintf("a read from %d got %d where an offset past %d was due", o.From, at, previous)})
+			Text: fmt.Sprintf("a read from %d returned %d, want an offset above %d", o.From, at, previous)})
 		return false
 	}
 	// Below the start of the final log records may have been removed by the
@@ -341,7 +341,7 @@ func (c *logCheck) checkStep(o *history.Operation, i, next int) bool {
 	if next < len(c.slots) && c.slots[next].Offset < at && (c.final == nil || c.slots[next].Offset >= c.final.Start) {
 		c.add(Finding{Kind: skip, Operations: []int{o.ID}, Offsets: []history.Offset{c.slots[next].Offset, at},
 			Values: []history.Value{c.slots[next].Value},
-			Text:   fmt.Sprintf("a read from %d got %d and not %d before it", o.From, at, c.slots[next].Offset)})
+			Text:   fmt.Sprintf("a read from %d returned %d but skipped %d", o.From, at, c.slots[next].Offset)})
 	}
 	return true
 }

@@ -136,11 +136,11 @@ func (c *logCheck) addOrder(low, up bound, lowSlot, k int) {
 		Operations: []int{low.op.ID, up.op.ID},
 		Offsets:    []history.Offset{c.slots[lowSlot].Offset, c.slots[k].Offset},
 	}
-	proof := fmt.Sprintf("operation #%d had shown by %d that offset %d is there", up.op.ID, up.at, c.slots[k].Offset)
+	proof := fmt.Sprintf("operation #%d had shown by time %d that offset %d exists", up.op.ID, up.at, c.slots[k].Offset)
 	switch {
 	case low.op.Kind != history.Append:
 		f.Kind = StaleRead
-		f.Text = fmt.Sprintf("called at %d, told that offset %d is not there, but %s", low.at, c.slots[lowSlot].Offset, proof)
+		f.Text = fmt.Sprintf("an operation called at time %d did not see offset %d, but %s", low.at, c.slots[lowSlot].Offset, proof)
 	case up.op.Kind != history.Append:
 		f.Kind, f.Operations = FutureRead, []int{up.op.ID, low.op.ID}
 		f.Text = fmt.Sprintf("the append of offset %d was called only at %d, but %s", c.slots[lowSlot].Offset, low.at, proof)
@@ -193,7 +193,7 @@ func (c *logCheck) checkTorn() {
 		}
 		if i := c.slot(o.End); i < len(c.slots) && first[i] != i {
 			c.add(Finding{Kind: TornAppend, Operations: append([]int{o.ID}, c.writerOf(c.slots[i].Value)...), Offsets: []history.Offset{o.End},
-				Text: fmt.Sprintf("the end was %d, inside the batch at %d", o.End, c.slots[first[i]].Offset)})
+				Text: fmt.Sprintf("end offset %d is inside the batch at %d", o.End, c.slots[first[i]].Offset)})
 		}
 	}
 }
@@ -222,5 +222,5 @@ func (c *logCheck) checkWhole(o *history.Operation) {
 		return // the log's start may have been moved into the batch
 	}
 	c.add(Finding{Kind: TornAppend, Operations: []int{o.ID}, Offsets: []history.Offset{c.slots[lowest].Offset}, Values: o.Values,
-		Text: fmt.Sprintf("%d of the batch's %d records are together in the log", together, len(o.Values))})
+		Text: fmt.Sprintf("only %d of the batch's %d records are contiguous in the log", together, len(o.Values))})
 }

@@ -92,7 +92,7 @@ func (c *logCheck) checkStart() {
 		}
 		if o.Kind == history.DeleteRecords && o.Start < o.From {
 			c.add(Finding{Kind: DeletedRead, Operations: []int{o.ID}, Offsets: []history.Offset{o.Start, o.From},
-				Text: fmt.Sprintf("what is below %d was deleted, and the log begins at %d", o.From, o.Start)})
+				Text: fmt.Sprintf("records below %d were deleted, but the log start offset is %d", o.From, o.Start)})
 		}
 	}
 	if c.final != nil {
@@ -110,11 +110,11 @@ func (c *logCheck) checkBegins(o *history.Operation, start history.Offset, floor
 	switch {
 	case floor.op != nil && start < floor.to:
 		f.Kind, f.Operations, f.Offsets = DeletedRead, append(f.Operations, floor.op.ID), append(f.Offsets, floor.to)
-		f.Text = fmt.Sprintf("the log begins at %d, and was said at %d to begin at %d", start, floor.op.Return, floor.to)
+		f.Text = fmt.Sprintf("log start offset is %d, but at time %d it was %d", start, floor.op.Return, floor.to)
 	case start > ceiling.to:
-		f.Kind, f.Text = StartAhead, fmt.Sprintf("the log begins at %d, and nobody had deleted more than what is below %d", start, ceiling.to)
+		f.Kind, f.Text = StartAhead, fmt.Sprintf("log start offset is %d, but only records below %d were deleted", start, ceiling.to)
 	case c.final != nil && start > c.final.End:
-		f.Kind, f.Text = EndWentBack, fmt.Sprintf("the log began at %d, and the final log ends at %d", start, c.final.End)
+		f.Kind, f.Text = EndWentBack, fmt.Sprintf("log start offset was %d, but the final log ends at %d", start, c.final.End)
 	default:
 		return
 	}
@@ -126,14 +126,14 @@ func (c *logCheck) checkReadStart(o *history.Operation, floor, ceiling step) {
 	f := Finding{Operations: []int{o.ID}, Offsets: []history.Offset{o.From}}
 	switch {
 	case o.OutOfRange && o.From >= ceiling.to:
-		f.Kind, f.Text = StartAhead, fmt.Sprintf("%d is out of range, and nobody had deleted more than what is below %d", o.From, ceiling.to)
+		f.Kind, f.Text = StartAhead, fmt.Sprintf("offset %d is out of range, but only records below %d were deleted", o.From, ceiling.to)
 	case o.OutOfRange:
 		return
 	case floor.op != nil && o.From < floor.to:
 		f.Kind, f.Operations, f.Offsets = DeletedRead, append(f.Operations, floor.op.ID), append(f.Offsets, floor.to)
-		f.Text = fmt.Sprintf("a read from %d was answered, and the log was said at %d to begin at %d", o.From, floor.op.Return, floor.to)
+		f.Text = fmt.Sprintf("a read from %d succeeded, but at time %d the log start offset was %d", o.From, floor.op.Return, floor.to)
 	case o.Start > o.From:
-		f.Kind, f.Text = DeletedRead, fmt.Sprintf("a read from %d was answered, of a log that begins at %d", o.From, o.Start)
+		f.Kind, f.Text = DeletedRead, fmt.Sprintf("a read from %d succeeded below the log start offset %d", o.From, o.Start)
 	default:
 		return
 	}

@@ -1,11 +1,9 @@
-// Package history is what clients remember of a run: every operation they
-// called, when, and what came of it, plus each partition's log as it was read
-// when everything had ended. It is all that the judges in linearizability get
-// to see, so nothing here knows the broker.
+// Package history records client operations with their call times, return times
+// and outcomes, and each partition's final log. It is the only input of the
+// linearizability checkers and is independent of the broker.
 //
-// A history is kept as JSON lines (see Encoder), one operation or one final
-// log a line, so that it can be written while the run goes on and read back
-// without holding two copies.
+// A history is stored as JSON lines (see Encoder), one operation or final log
+// per line, so that it can be written and read as a stream.
 package history
 
 import (
@@ -215,7 +213,7 @@ func (o *Operation) String() string {
 			s += fmt.Sprintf(" end %d", o.End)
 		}
 	case CreateTopic, DeleteTopic, SetConfig, GetConfig:
-		s = fmt.Sprintf("#%d client %d %s %s token %#x there %t via %d", o.ID, o.Client, o.Kind, o.Partition.Topic, uint64(o.Token), o.There, o.Via)
+		s = fmt.Sprintf("#%d client %d %s %s token %#x exists %t via %d", o.ID, o.Client, o.Kind, o.Partition.Topic, uint64(o.Token), o.There, o.Via)
 	case Commit:
 		s += fmt.Sprintf(" group %s offset %d token %#x", o.Group, o.Committed, uint64(o.Token))
 	case DeleteCommitted:

@@ -189,7 +189,7 @@ func parseName(names []string, name string) (uint8, error) {
 			return uint8(i), nil
 		}
 	}
-	return 0, fmt.Errorf("%w: %q is none of %s", ErrMalformed, name, strings.Join(names, ", "))
+	return 0, fmt.Errorf("%w: %q is not one of %s", ErrMalformed, name, strings.Join(names, ", "))
 }
 
 func intern(names map[string]string, s string) string {

@@ -43,7 +43,7 @@ func fadingModel(deletions []history.Time) porcupine.Model {
 		return ok, fading{next.(register), now.faded, now.since}
 	}
 	m.DescribeState = func(state any) string {
-		return fmt.Sprintf("committed %d, faded %d times", state.(fading).offset, state.(fading).faded)
+		return fmt.Sprintf("committed %d, cleared by %d topic deletions", state.(fading).offset, state.(fading).faded)
 	}
 	describe := m.DescribeOperation
 	m.DescribeOperation = func(input, _ any) string { return describe(input.(look).register, nil) }

@@ -75,7 +75,7 @@ func Log(p history.Partition, ops []*history.Operation, final *history.Log, atom
 	r := &resolver{final: final, place: make(map[history.Value]int, len(final.Records))}
 	for i, rec := range final.Records {
 		if i > 0 && rec.Offset <= final.Records[i-1].Offset {
-			return nil, fmt.Errorf("%w: offset %d after %d in it", ErrContradiction, rec.Offset, final.Records[i-1].Offset)
+			return nil, fmt.Errorf("%w: offset %d follows %d", ErrContradiction, rec.Offset, final.Records[i-1].Offset)
 		}
 		r.place[rec.Value] = i
 	}

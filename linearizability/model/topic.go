@@ -45,7 +45,7 @@ func topicModel() porcupine.Model {
 		},
 		DescribeOperation: func(input, _ any) string {
 			c := input.(change)
-			return fmt.Sprintf("%s %#x there=%t", c.kind, uint64(c.token), c.there)
+			return fmt.Sprintf("%s %#x exists=%t", c.kind, uint64(c.token), c.there)
 		},
 		DescribeState:             func(state any) string { return fmt.Sprintf("token %#x", uint64(state.(topic))) },
 		DescribeOperationMetadata: func(m any) string { return fmt.Sprint(m) },

@@ -1,15 +1,13 @@
-// Package model has the sequential specifications that Porcupine searches: a
-// partition's log and a committed offset. They judge bounded windows of a
-// history, independently of the checks in anomaly, so that the checkers check
-// each other.
+// Package model provides Porcupine's sequential specifications of a partition
+// log and a committed offset. They check bounded windows of a history
+// independently of package anomaly.
 //
-// What makes the search short enough is to resolve before it begins what the
-// final log tells: which offset each append got, and which appends of unknown
-// outcome never happened. A log's state is then its length alone. What makes it
-// bounded is that a window has at most Limits.Operations operations, at most
-// Limits.Concurrency of which that only look overlap at any time: the others
-// are left out, which never makes a legal history illegal. No clock has a part
-// in a verdict; a search that goes beyond Limits.Steps is Unknown.
+// To keep the search short, the final log first resolves each append's offset
+// and which indeterminate appends took effect. A log's state is then only its
+// length. A window has at most Limits.Operations operations, with at most
+// Limits.Concurrency overlapping reads. Other reads are dropped, which cannot
+// make a legal history illegal. A search that exceeds Limits.Steps is Unknown;
+// there is no timeout.
 //
 // Source: Athalye, Porcupine; after Wing and Gong 1993 and Lowe 2017.
 package model

@@ -1,4 +1,4 @@
-// Package cli is the command line of the simulator.
+// Package cli implements the pawlsim commands.
 package cli
 
 import (
@@ -15,7 +15,7 @@ import (
 
 var (
 	// errUsage is a command line that makes no sense: status 2.
-	errUsage = errors.New("wrong usage")
+	errUsage = errors.New("invalid usage")
 	// errRed says that a run was not ok; everything has been said: status 1.
 	errRed = errors.New("red")
 )
@@ -78,11 +78,11 @@ type options struct {
 
 func (o *options) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.IntVar(&o.nodes, "nodes", 1, "nodes in the cluster, to 7; 0 is for the seed to say")
-	f.StringVar(&o.workload, "workload", "all", "what clients do: all, or names from: appendlog")
+	f.IntVar(&o.nodes, "nodes", 1, "number of nodes, up to 7; 0 lets the seed choose")
+	f.StringVar(&o.workload, "workload", "all", "client workload: all or appendlog")
 	f.DurationVar(&o.duration, "duration", 0, "simulated time with load and faults; 0 is 2s, or 10s with more than one node")
-	f.StringVar(&o.faults, "faults", "all", "all, none, or names separated by commas")
-	f.StringVar(&o.set, "set", "", "name=value words that replace what the seed has drawn")
+	f.StringVar(&o.faults, "faults", "all", "faults to allow: all, none, or comma-separated names")
+	f.StringVar(&o.set, "set", "", "space-separated name=value pairs that override the seed's settings")
 }
 
 // config is the run of a seed.
@@ -91,7 +91,7 @@ func (o *options) config(seed uint64) (swarm.Config, error) {
 	case o.nodes < 0 || o.nodes > swarm.MostNodes:
 		return swarm.Config{}, fmt.Errorf("%w: --nodes %d: want 0 to %d", errUsage, o.nodes, swarm.MostNodes)
 	case o.workload != "all" && o.workload != "appendlog":
-		return swarm.Config{}, fmt.Errorf("%w: --workload %q: there is appendlog", errUsage, o.workload)
+		return swarm.Config{}, fmt.Errorf("%w: --workload %q: want all or appendlog", errUsage, o.workload)
 	case o.duration != 0 && o.duration < time.Millisecond:
 		return swarm.Config{}, fmt.Errorf("%w: --duration %v: want at least 1ms", errUsage, o.duration)
 	}

@@ -73,5 +73,5 @@ func overdue(limit time.Duration, most uint64, done <-chan struct{}) bool {
 func tellWhere(w io.Writer, seed uint64) {
 	stacks := make([]byte, 1<<20)
 	stacks = stacks[:runtime.Stack(stacks, true)]
-	fmt.Fprintf(w, "pawlsim: seed %d does not end. This is where it is:\n\n%s\n", seed, stacks)
+	fmt.Fprintf(w, "pawlsim: seed %d does not terminate. Stack trace:\n\n%s\n", seed, stacks)
 }

@@ -33,14 +33,14 @@ type exhaust struct {
 func (e *exhaust) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	e.options.flags(cmd)
-	f.Uint64Var(&e.seed, "seed", 1, "where everything random comes from")
-	f.IntVar(&e.operations, "operations", 200, "how many clients begin, at most")
-	f.Uint64Var(&e.states, "states", 4, "how many of the states to try that a power cut may leave a disk in")
-	f.IntVar(&e.pairs, "pairs", 1, "after each message that is lost, lose so many of those that follow, each in a run of its own")
-	f.Uint64Var(&e.every, "every", 1, "try only every so many-th call")
-	f.BoolVar(&e.twice, "twice", false, "after each power cut, try another at each call until the node serves again")
+	f.Uint64Var(&e.seed, "seed", 1, "random seed")
+	f.IntVar(&e.operations, "operations", 200, "maximum number of client operations")
+	f.Uint64Var(&e.states, "states", 4, "number of disk states to try after each power cut")
+	f.IntVar(&e.pairs, "pairs", 1, "number of later packets to pair with each lost packet, one run per pair")
+	f.Uint64Var(&e.every, "every", 1, "try only every Nth call")
+	f.BoolVar(&e.twice, "twice", false, "after each power cut, try a second one at each call during recovery")
 	f.Lookup("faults").Usage = "all, or names from: power, sync-error, sync-full, read-error, write-error, disk-full, reset"
-	f.Lookup("duration").Usage = "simulated time with load, at most"
+	f.Lookup("duration").Usage = "maximum simulated time under load"
 	_ = f.Set("duration", "100ms")
 	_ = f.Set("nodes", "3")
 	f.Lookup("duration").DefValue, f.Lookup("nodes").DefValue = "100ms", "3"
@@ -50,24 +50,24 @@ func exhaustCommand() *cobra.Command {
 	var e exhaust
 	cmd := &cobra.Command{
 		Use:   "exhaust",
-		Short: "Run a seed once for each call at which something can fail",
-		Long: "Run a seed once for each call of each node's file system, with the power going, an error\n" +
-			"or a full disk there, and once for each packet, which is lost with its connection.\n" +
-			"Everything else is the same in all runs. It stops at the first that is red.\n\n" +
-			"Not all is tried that there is. A power cut may leave a disk in many states: --states of\n" +
-			"them are drawn for each call, and a run ends early if another had the same cut and found\n" +
-			"the same disk. Of the packets that come after a lost one, --pairs are lost too, each in\n" +
-			"a run of its own: a half of them between the same two ends, where the first loss is made\n" +
-			"good, the others anywhere. It is said how many pairs there are.",
+		Short: "Inject a fault at every file system call and packet of one run",
+		Long: "Repeat one run with a power cut, an I/O error or a full disk at each file system call\n" +
+			"of each node, and with a connection reset at each packet. The runs are otherwise\n" +
+			"identical. The command stops at the first failure.\n\n" +
+			"Crash states and packet pairs are sampled. --states sets how many disk states are\n" +
+			"drawn for each power cut; a run that repeats a known state ends early. --pairs sets\n" +
+			"how many later packets are paired with each lost one: half between the same two\n" +
+			"hosts, where the retry happens, and half anywhere. The summary gives the total\n" +
+			"number of pairs.",
 		Example: "  pawlsim exhaust --seed 7 --faults power --states 20\n" +
-			"  pawlsim exhaust --out red.plan || pawlsim shrink --bundle red.plan",
+			"  pawlsim exhaust --out failed.plan || pawlsim shrink --bundle failed.plan",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return e.run(cmd.OutOrStdout(), cmd.ErrOrStderr()) },
 	}
 	e.flags(cmd)
 	f := cmd.Flags()
-	f.IntVar(&e.jobs, "jobs", runtime.GOMAXPROCS(0), "how many processes share the work")
-	f.StringVar(&e.out, "out", "", "write the first red run to this file, for replay and shrink")
+	f.IntVar(&e.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
+	f.StringVar(&e.out, "out", "", "write the first failing run to this file, for replay and shrink")
 	f.BoolVar(&e.asJSON, "json", false, "print one JSON object")
 	return cmd
 }
@@ -140,7 +140,7 @@ func (e *exhaust) say(sum *exhausted, stdout io.Writer) error {
 	case red != nil:
 		fmt.Fprintf(stdout, "%s: %s\n  %s", red.Verdict, red.Violation.Text, red.Line)
 	default:
-		fmt.Fprintf(stdout, "seed %d, %d operations: none red of", sum.Seed, sum.Turns)
+		fmt.Fprintf(stdout, "seed %d, %d operations: no failure in", sum.Seed, sum.Turns)
 		sep := " "
 		for kind := range swarm.FaultKinds {
 			if n := sum.Runs[kind.String()]; n > 0 {
@@ -149,7 +149,7 @@ func (e *exhaust) say(sum *exhausted, stdout io.Writer) error {
 			}
 		}
 		if sum.Known > 0 {
-			fmt.Fprintf(stdout, "; %d became the same as others", sum.Known)
+			fmt.Fprintf(stdout, "; %d duplicate states", sum.Known)
 		}
 		if sum.Pairs > 0 {
 			fmt.Fprintf(stdout, "; %d of %d %s", sum.Runs[pairs], sum.Pairs, pairs)

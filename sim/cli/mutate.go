@@ -39,30 +39,30 @@ func mutateCommand() *cobra.Command {
 	var m mutateFlags
 	cmd := &cobra.Command{
 		Use:   "mutate",
-		Short: "Change the code by rule, in thousands of places, and list the changes that no run notices",
-		Long: "Change the code by rule, in thousands of places, and list the changes that no run\n" +
-			"notices. It needs the source and the Go toolchain. What it has found it keeps, and\n" +
-			"goes on from there if the code is the same.",
+		Short: "Run mutation testing and list the surviving mutants",
+		Long: "Generate small changes to the broker and list those that no run detects. Requires\n" +
+			"the source tree and the Go toolchain. Results are cached, so an interrupted run\n" +
+			"resumes if the code has not changed.",
 		Example: "  pawlsim mutate --time 10m --packages broker/replica,broker/producer",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return m.run(cmd.OutOrStdout(), cmd.ErrOrStderr()) },
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&m.packages, "packages", mutate.Packages(), "where to change it")
-	f.IntVar(&m.seeds, "seeds", 5, "how many seeds to try each change with")
-	f.DurationVar(&m.limit, "time", 0, "try no other change after so long; 0 is no limit")
-	f.IntVar(&m.changes, "changes", 0, "how many changes to try, of those that a run gets to; 0 is all")
-	f.IntVar(&m.least, "least", 0, "make the status 1 if less than so many percent are noticed")
-	f.IntVar(&m.jobs, "jobs", runtime.GOMAXPROCS(0), "how many processes share the work")
-	f.StringVar(&m.root, "root", ".", "the directory of the module")
-	f.StringVar(&m.dir, "dir", "bin/mutate", "where to keep what was found")
+	f.StringSliceVar(&m.packages, "packages", mutate.Packages(), "packages to mutate")
+	f.IntVar(&m.seeds, "seeds", 5, "number of seeds to try per mutant")
+	f.DurationVar(&m.limit, "time", 0, "start no new mutant after this time; 0 is no limit")
+	f.IntVar(&m.changes, "changes", 0, "number of reached mutants to try; 0 is all")
+	f.IntVar(&m.least, "least", 0, "exit with status 1 if the mutation score is below this percentage")
+	f.IntVar(&m.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
+	f.StringVar(&m.root, "root", ".", "module root directory")
+	f.StringVar(&m.dir, "dir", "bin/mutate", "directory for cached results")
 	return cmd
 }
 
 func (m *mutateFlags) run(stdout, stderr io.Writer) error {
 	for _, p := range m.packages {
 		if !slices.Contains(mutate.Packages(), p) {
-			return fmt.Errorf("%w: --packages %s: there are %s", errUsage, p, strings.Join(mutate.Packages(), ", "))
+			return fmt.Errorf("%w: --packages %s: want some of %s", errUsage, p, strings.Join(mutate.Packages(), ", "))
 		}
 	}
 	h := hunt{mutateFlags: *m, start: time.Now(), progress: newProgress(stderr)}
@@ -78,7 +78,7 @@ func (m *mutateFlags) run(stdout, stderr io.Writer) error {
 		return err
 	}
 	if score := h.print(stdout); score < m.least {
-		fmt.Fprintf(stderr, "pawlsim: of these changes %d%% were noticed, want %d%%\n", score, m.least)
+		fmt.Fprintf(stderr, "pawlsim: mutation score is %d%%, want %d%%\n", score, m.least)
 		return errRed
 	}
 	return nil
@@ -337,7 +337,7 @@ func (h *hunt) print(w io.Writer) int {
 		}
 	}
 	h.printUnreached(w)
-	fmt.Fprintf(w, "%-22s %8s %8s %8s %8s %8s %8s %8s\n", "", "changes", "reached", "tried", "outside", "inside", "alive", "score")
+	fmt.Fprintf(w, "%-22s %8s %8s %8s %8s %8s %8s %8s\n", "", "mutants", "reached", "tried", "checker", "assert", "survived", "score")
 	for _, name := range slices.Sorted(maps.Keys(of)) {
 		t := of[name]
 		fmt.Fprintf(w, "%-22s %8d %8d %8d %8d %8d %8d %7d%%\n", name, t.all, t.reached, t.tried, t.outside, t.inside, t.alive, t.score())
@@ -355,7 +355,7 @@ func (h *hunt) printUnreached(w io.Writer) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(changes)) {
 		if !reached[name] {
-			fmt.Fprintf(w, "%s: no run gets here; %d changes\n", name, changes[name])
+			fmt.Fprintf(w, "%s: not reached by any run; %d mutants\n", name, changes[name])
 		}
 	}
 }

@@ -30,7 +30,7 @@ func recordings(bundle string) ([]string, error) {
 	}
 	names, err := filepath.Glob(filepath.Join(bundle, "*"+recording.Suffix)) // sorted: by node, then by time
 	if err == nil && len(names) == 0 {
-		err = fmt.Errorf("--bundle %s: there is no *%s in it", bundle, recording.Suffix)
+		err = fmt.Errorf("--bundle %s: no *%s file found", bundle, recording.Suffix)
 	}
 	return names, err
 }
@@ -53,17 +53,17 @@ func (t *traced) replay(names []string, stdout io.Writer) error {
 		if err := trace.Flush(); err != nil {
 			return err
 		}
-		fmt.Fprintf(stdout, "%s: node %d, %v: the same again are %d events, %d decisions and %d checksums of the state, the last %08x\n",
+		fmt.Fprintf(stdout, "%s: node %d, %v: replay matches %d events, %d decisions and %d state checksums, the last %08x\n",
 			name, o.Config.ID, time.Duration(o.Last-o.Now), o.Events, o.Decisions, o.States, o.State)
 		if code := recording.Code(); o.Code != code && o.Code != "" {
-			fmt.Fprintf(stdout, "  recorded by other code, which may decide otherwise: %s; this is %s\n", o.Code, code)
+			fmt.Fprintf(stdout, "  recorded by a different build, so the replay may diverge: %s; this is %s\n", o.Code, code)
 		}
 		if err != nil {
-			fmt.Fprintf(stdout, "  no further: %v\n", err)
+			fmt.Fprintf(stdout, "  replay stopped: %v\n", err)
 			result = errRed
 			continue
 		}
-		fmt.Fprintf(stdout, "  that is all: %s\n", o.End)
+		fmt.Fprintf(stdout, "  recording ends: %s\n", o.End)
 	}
 	return result
 }

@@ -43,9 +43,9 @@ func TestReplayHasARealNodeDecideAgain(t *testing.T) {
 		status int
 		want   []string
 	}{
-		{"whole", whole, 0, []string{"n3       start\n", "n3       wake\n", "node 3, 0s: the same again are 2 events, ", "\n  that is all: the node was killed or is still running\n"}},
-		{"torn", whole[:len(whole)-1], 0, []string{"the same again are 1 events, ", "\n  that is all: the node was killed or is still running; its last block, at byte ", " is torn\n"}},
-		{"damaged", damaged, 1, []string{"the same again are 1 events, ", "\n  no further: corrupt recording: checksum mismatch in the block at byte "}},
+		{"whole", whole, 0, []string{"n3       start\n", "n3       wake\n", "node 3, 0s: replay matches 2 events, ", "\n  recording ends: the node was killed or is still running\n"}},
+		{"torn", whole[:len(whole)-1], 0, []string{"replay matches 1 events, ", "\n  recording ends: the node was killed or is still running; its last block, at byte ", " is torn\n"}},
+		{"damaged", damaged, 1, []string{"replay matches 1 events, ", "\n  replay stopped: corrupt recording: checksum mismatch in the block at byte "}},
 	} {
 		if err := os.WriteFile(filepath.Join(dir, "node-3"+recording.Suffix), c.file, 0o600); err != nil {
 			t.Fatal(err)
@@ -60,7 +60,7 @@ func TestReplayHasARealNodeDecideAgain(t *testing.T) {
 			}
 		}
 	}
-	if status, _, errs := pawlsim("replay", "--bundle", t.TempDir()); status == 0 || !strings.Contains(errs, "there is no *.recording in it") {
+	if status, _, errs := pawlsim("replay", "--bundle", t.TempDir()); status == 0 || !strings.Contains(errs, "no *.recording file found") {
 		t.Errorf("an empty directory: status %d: %s", status, errs)
 	}
 }

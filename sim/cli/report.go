@@ -18,10 +18,10 @@ func reportCommand() *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use:   "report",
-		Short: "Run a seed and tell its story, as a picture or as text",
-		Long: "Run a seed and tell its story. With --out it is a page for a browser, which needs\n" +
-			"nothing else: nodes over time, messages, faults, leaders, logs, disks and clients, and\n" +
-			"what led to a violation. Without, it is text.",
+		Short: "Run a seed and show its timeline as text or HTML",
+		Long: "Run a seed and print its timeline. With --out, write a self-contained HTML page that\n" +
+			"shows nodes, messages, faults, leaders, logs, disks and clients over time, and the\n" +
+			"events that caused a violation.",
 		Example: "  pawlsim report --seed 42 --nodes 3 --out run.html",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -45,6 +45,6 @@ func reportCommand() *cobra.Command {
 	}
 	o.flags(cmd)
 	from.flags(cmd)
-	cmd.Flags().StringVar(&out, "out", "", "write a page for a browser to this file")
+	cmd.Flags().StringVar(&out, "out", "", "write an HTML report to this file")
 	return cmd
 }

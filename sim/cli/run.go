@@ -64,7 +64,7 @@ func (r *report) explain(w io.Writer) {
 	if r.Violation != nil {
 		fmt.Fprintf(w, " at %s\n  check: %s\n  found: %s", r.Violation.At, r.Violation.Check, r.Violation.Text)
 	}
-	fmt.Fprintf(w, "\n  hash %s, %d ms simulated, %d events, operations: %d ok, %d failed, %d unknown\n  again: %s\n",
+	fmt.Fprintf(w, "\n  hash %s, %d ms simulated, %d events, operations: %d ok, %d failed, %d unknown\n  reproduce: %s\n",
 		r.TraceHash, r.SimulatedMS, r.Events, r.Ops.OK, r.Ops.Failed, r.Ops.Unknown, r.Repro)
 }
 
@@ -76,7 +76,7 @@ func runCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "run",
-		Short:   "Run one seed and judge it",
+		Short:   "Run and check one seed",
 		Example: "  pawlsim run --seed 42 --duration 10s --faults power,sync-error --json",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -99,7 +99,7 @@ func runCommand() *cobra.Command {
 	}
 	o.flags(cmd)
 	f := cmd.Flags()
-	f.Uint64Var(&seed, "seed", 1, "where everything random comes from")
+	f.Uint64Var(&seed, "seed", 1, "random seed")
 	trace.flags(cmd, "")
 	f.StringVar(&hist, "history", "", "write the clients' operations to this file, as JSON lines")
 	f.BoolVar(&asJSON, "json", false, "print one JSON object")
@@ -129,8 +129,8 @@ type traced struct {
 
 func (t *traced) flags(cmd *cobra.Command, file string) {
 	f := cmd.Flags()
-	f.StringVar(&t.file, "trace", file, "write everything that happens to this file; - is the output")
-	f.StringSliceVar(&t.only, "only", nil, "leave all out of the trace but these: n1 a node, c0 a client, net, image, fault, world")
+	f.StringVar(&t.file, "trace", file, "write the event trace to this file; - is standard output")
+	f.StringSliceVar(&t.only, "only", nil, "trace only these sources: a node (n1), a client (c0), net, image, fault, world")
 }
 
 // run runs a plan with its trace in the file, if it has a name.
@@ -154,7 +154,7 @@ func (t *traced) run(p plan.Plan, stdout io.Writer) (sim.Result, error) {
 
 func writeHistory(r *sim.Result, name string) error {
 	if r.History == nil {
-		return fmt.Errorf("--history: the run ended before there was one")
+		return fmt.Errorf("--history: the run ended before a history was recorded")
 	}
 	f, err := os.Create(name)
 	if err != nil {
@@ -174,13 +174,13 @@ func replayCommand() *cobra.Command {
 	var trace traced
 	cmd := &cobra.Command{
 		Use:   "replay",
-		Short: "Run a seed again and show everything that happens",
-		Long: "Run a seed again and show everything that happens. With --bundle, a file that\n" +
-			"run --json has written, or with --hash, it fails if the run is not the same.\n" +
-			"What shrink has written is a bundle too.\n\n" +
-			"So is what pawl serve --record has written, a directory or one file of it: then\n" +
-			"the real node decides everything again that it has decided.",
-		Example: "  pawlsim run --seed 42 --json > red.json; pawlsim replay --bundle red.json\n" +
+		Short: "Replay a seed, plan or recording and print its trace",
+		Long: "Replay a run and print its event trace. --bundle takes the output of run --json or\n" +
+			"a plan from shrink. With --hash, or a bundle that contains a trace hash, the\n" +
+			"command fails if the run differs.\n\n" +
+			"--bundle also takes a directory or file written by pawl serve --record. The recorded\n" +
+			"events are replayed and the node's decisions compared with the recorded ones.",
+		Example: "  pawlsim run --seed 42 --json > failed.json; pawlsim replay --bundle failed.json\n" +
 			"  pawl serve --record rec; pawlsim replay --bundle rec --trace ''",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -206,7 +206,7 @@ func replayCommand() *cobra.Command {
 				rep.Repro = "pawlsim replay --bundle " + from.bundle
 			}
 			if want != "" && want != rep.TraceHash {
-				return fmt.Errorf("seed %d: trace hash is %s, was %s: another version of the code, or not deterministic", p.Seed, rep.TraceHash, want)
+				return fmt.Errorf("seed %d: trace hash is %s, was %s: the code has changed or is not deterministic", p.Seed, rep.TraceHash, want)
 			}
 			return finish(cmd.OutOrStdout(), rep, false)
 		},
@@ -214,7 +214,7 @@ func replayCommand() *cobra.Command {
 	o.flags(cmd)
 	from.flags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&want, "hash", "", "the trace hash that the run must have")
+	f.StringVar(&want, "hash", "", "expected trace hash")
 	trace.flags(cmd, "-")
 	return cmd
 }
@@ -227,8 +227,8 @@ type source struct {
 
 func (s *source) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.Uint64Var(&s.seed, "seed", 1, "where everything random comes from")
-	f.StringVar(&s.bundle, "bundle", "", "a file that run --json or shrink has written")
+	f.Uint64Var(&s.seed, "seed", 1, "random seed")
+	f.StringVar(&s.bundle, "bundle", "", "file written by run --json or shrink")
 }
 
 // plan returns the run, and its trace hash if that is known.

@@ -51,10 +51,10 @@ func shrinkCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "shrink",
-		Short: "Find a small run that fails as a seed does",
-		Long: "Find a small run that fails as a seed does, and write it down, decision by decision.\n" +
-			"replay --bundle runs it again. If the name of the file ends in _test.go, it is a\n" +
-			"test for the directory sim.",
+		Short: "Minimize a failing run",
+		Long: "Minimize a failing run and write it as a plan with one decision per line, which\n" +
+			"replay --bundle can run. If the file name ends in _test.go, the output is a\n" +
+			"regression test for package sim.",
 		Example: "  pawlsim shrink --seed 42 --nodes 3 --out 42.plan; pawlsim replay --bundle 42.plan",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -86,8 +86,8 @@ func shrinkCommand() *cobra.Command {
 	o.flags(cmd)
 	from.flags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&out, "out", "", "write the run to this file, and not to the output")
-	f.IntVar(&runs, "runs", 1000, "how many smaller ones to try; 0 writes the run down as it is")
+	f.StringVar(&out, "out", "", "write the plan to this file instead of standard output")
+	f.IntVar(&runs, "runs", 1000, "maximum number of candidate runs; 0 writes the plan without shrinking")
 	f.BoolVar(&asJSON, "json", false, "print one JSON object")
 	return cmd
 }

@@ -54,15 +54,15 @@ func (s *sweep) flags(cmd *cobra.Command) {
 	s.options.flags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&s.seeds, "seeds", "1-100", "the seeds to run, FROM-TO")
-	f.BoolVar(&s.once, "once", false, "run each seed once, not twice with their hashes compared")
-	f.DurationVar(&s.cpuLimit, "cpu-limit", endless, "CPU time after which a run is abandoned and its seed is red")
+	f.BoolVar(&s.once, "once", false, "run each seed once and skip the determinism check")
+	f.DurationVar(&s.cpuLimit, "cpu-limit", endless, "CPU time after which a run is aborted and its seed fails")
 }
 
 func sweepCommand() *cobra.Command {
 	var s sweep
 	cmd := &cobra.Command{
 		Use:   "sweep",
-		Short: "Run many seeds, each twice, and stop at the first that is red",
+		Short: "Run a range of seeds, each twice, until one fails",
 		Example: "  pawlsim sweep --seeds 1-1000\n" +
 			"  pawlsim sweep --seeds 1-100 --duration 10s --keep-going --json",
 		Args: noArgs,
@@ -70,10 +70,10 @@ func sweepCommand() *cobra.Command {
 	}
 	s.flags(cmd)
 	f := cmd.Flags()
-	f.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "how many processes share the work")
-	f.BoolVar(&s.keepGoing, "keep-going", false, "do not stop at the first red seed")
+	f.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
+	f.BoolVar(&s.keepGoing, "keep-going", false, "continue after a failing seed")
 	f.BoolVar(&s.asJSON, "json", false, "print one JSON object for each seed, and a summary")
-	f.BoolVar(&s.marks, "require-marks", false, fmt.Sprintf("be red if a fault that a run had never struck in %d seeds, or a mark of sim/marks.txt was never reached in %d", seedsForFaults, seedsForMarks))
+	f.BoolVar(&s.marks, "require-marks", false, fmt.Sprintf("fail if an enabled fault never took effect (from %d seeds) or a coverage point in sim/marks.txt was never reached (from %d seeds)", seedsForFaults, seedsForMarks))
 	return cmd
 }
 
@@ -250,7 +250,7 @@ func (s *sweep) run(stdout, stderr io.Writer) error {
 				return err
 			}
 		}
-		progress.show("%d of %d seeds, %d red", seed-r.from+1, r.to-r.from+1, sum.Red)
+		progress.show("%d of %d seeds, %d failed", seed-r.from+1, r.to-r.from+1, sum.Red)
 		if s.asJSON {
 			if err := enc.Encode(rep); err != nil {
 				return err
@@ -338,34 +338,34 @@ func (s *summary) missing(wanted [swarm.FaultKinds]bool) []string {
 	var out []string
 	for kind := range swarm.FaultKinds {
 		if s.Seeds >= seedsForFaults && wanted[kind] && s.Faults[sim.Happened(kind)] == 0 {
-			out = append(out, fmt.Sprintf("fault %s never struck: no %q", kind, sim.Happened(kind)))
+			out = append(out, fmt.Sprintf("fault %s never took effect: no %q", kind, sim.Happened(kind)))
 		}
 		for _, mark := range sim.Strikes(kind) {
 			if s.Seeds >= seedsForMarks && wanted[kind] && s.Reached[mark] == 0 {
-				out = append(out, "never struck: "+mark)
+				out = append(out, "never injected: "+mark)
 			}
 		}
 	}
 	for _, m := range sim.Marks() {
 		switch n := s.Reached[m.Name]; {
 		case m.Beyond != "" && n > 0:
-			out = append(out, fmt.Sprintf("mark %q was reached, and sim/marks.txt says that it cannot be", m.Name))
+			out = append(out, fmt.Sprintf("coverage point %q was reached, but sim/marks.txt lists it as unreachable", m.Name))
 		case m.Beyond == "" && m.Rare == "" && n == 0 && s.Seeds >= seedsForMarks:
-			out = append(out, fmt.Sprintf("mark %q was never reached", m.Name))
+			out = append(out, fmt.Sprintf("coverage point %q was never reached", m.Name))
 		}
 	}
 	return out
 }
 
 func (s *summary) print(w io.Writer) {
-	fmt.Fprintf(w, "%d seeds, %d red; %.1f s simulated, %d events, operations: %d ok, %d failed, %d unknown; %.1f s\n",
+	fmt.Fprintf(w, "%d seeds, %d failed; %.1f s simulated, %d events, operations: %d ok, %d failed, %d unknown; %.1f s\n",
 		s.Seeds, s.Red, float64(s.SimulatedMS)/1000, s.Events, s.Ops.OK, s.Ops.Failed, s.Ops.Unknown, float64(s.WallMS)/1000)
 	simulated, cpu, all := float64(s.SimulatedMS), float64(max(s.CPUMS, 1)), float64(s.Ops.OK+s.Ops.Failed+s.Ops.Unknown)
-	fmt.Fprintf(w, "in a second of CPU: %.0f s simulated with %.0f operations a second, %.1f seeds\n", simulated/cpu, 1000*all/max(simulated, 1), 1000*float64(s.Seeds)/cpu)
+	fmt.Fprintf(w, "per CPU second: %.0f s simulated at %.0f operations/s, %.1f seeds\n", simulated/cpu, 1000*all/max(simulated, 1), 1000*float64(s.Seeds)/cpu)
 	for _, part := range []struct {
 		title string
 		m     map[string]int64
-	}{{"what happened", s.Faults}, {"what was reached", s.Reached}} {
+	}{{"fault effects and events", s.Faults}, {"coverage points", s.Reached}} {
 		fmt.Fprintf(w, "%s:\n", part.title)
 		for _, name := range slices.Sorted(maps.Keys(part.m)) {
 			fmt.Fprintf(w, "  %8d  %s\n", part.m[name], name)

@@ -71,7 +71,7 @@ func (e *exhaust) kinds() ([]swarm.Fault, error) {
 	}
 	for _, f := range kinds {
 		if !f.AtCalls() {
-			return nil, fmt.Errorf("%w: --faults: %s does not strike at a call", errUsage, f)
+			return nil, fmt.Errorf("%w: --faults: %s cannot be injected at a call", errUsage, f)
 		}
 	}
 	return kinds, err
@@ -107,7 +107,7 @@ func (e *exhaust) scenario() (sim.Result, error) {
 		r, err = sim.Run(p, sim.Options{})
 	}
 	if err == nil && r.Verdict != sim.OK {
-		err = fmt.Errorf("seed %d is red without a fault", e.seed)
+		err = fmt.Errorf("seed %d fails without a fault", e.seed)
 	}
 	return r, err
 }

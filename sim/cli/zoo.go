@@ -62,24 +62,24 @@ func zooCommand() *cobra.Command {
 	var z zooFlags
 	cmd := &cobra.Command{
 		Use:   "zoo",
-		Short: "Put published bugs in, one by one, and see whether they are found",
-		Long: "Put published bugs in, one by one, and see whether they are found. It needs the\n" +
-			"source and the Go toolchain. A mutant that survives, or that no longer applies,\n" +
-			"makes the status 1. So does one that is seen by nothing but an assertion, or by\n" +
-			"checks that its file does not name, or not in three times as many seeds, and 20, as\n" +
-			"sim/zoo/pace.txt says, or 20 times if that is more than 5. And so do ten or more that\n" +
-			"take three times as many on average.",
+		Short: "Check that the simulator detects known bugs",
+		Long: "Apply each mutant in sim/zoo and run seeds until a checker kills it. Requires the\n" +
+			"source tree and the Go toolchain. The exit status is 1 if a mutant no longer applies\n" +
+			"or is not killed by a checker that its file names; assertions do not count.\n\n" +
+			"A mutant with a baseline of N seeds in sim/zoo/pace.txt gets 3N+20 seeds, or 20N+20 if\n" +
+			"N is above 5. Ten or more mutants also fail together if they need three times\n" +
+			"their baseline on average.",
 		Example: "  pawlsim zoo --id S01,S02 --seeds 500",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return z.run(cmd.OutOrStdout()) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&z.ids, "id", "", "only these, separated by commas")
-	f.IntVar(&z.seeds, "seeds", 500, "how many seeds to try")
-	f.StringVar(&z.root, "root", ".", "the directory of the module")
-	f.StringVar(&z.overlay, "overlay", "", "run nothing, but write to this directory what go build -overlay takes for each, as S01.json")
-	f.BoolVar(&z.save, "save", false, "see each three times in --seeds, and write down how many it takes")
-	f.IntVar(&z.shrink, "shrink", 0, "how many smaller runs to try that show the same")
+	f.StringVar(&z.ids, "id", "", "comma-separated mutant ids to run")
+	f.IntVar(&z.seeds, "seeds", 500, "maximum number of seeds per mutant")
+	f.StringVar(&z.root, "root", ".", "module root directory")
+	f.StringVar(&z.overlay, "overlay", "", "write a go build -overlay file per mutant (S01.json) to this directory, without running")
+	f.BoolVar(&z.save, "save", false, "kill each mutant three times within --seeds and save the mean as its baseline")
+	f.IntVar(&z.shrink, "shrink", 0, "shrink each failing run with up to this many attempts")
 	f.BoolVar(&z.asJSON, "json", false, "print one JSON object for each mutant")
 	return cmd
 }
@@ -148,7 +148,7 @@ func (z *zooFlags) run(stdout io.Writer) error {
 		}
 	}
 	if !z.asJSON {
-		fmt.Fprintf(stdout, "%d of %d killed, in %.1f times as many seeds as were written down, on average\n", len(mutants)-bad, len(mutants), all.mean())
+		fmt.Fprintf(stdout, "%d of %d killed, in %.1f times the baseline number of seeds on average\n", len(mutants)-bad, len(mutants), all.mean())
 	}
 	if z.save {
 		if err := zoo.SavePace(filepath.Join(root, "sim", "zoo"), pace); err != nil {
@@ -238,7 +238,7 @@ func (k *kill) compare(m zoo.Mutant, sound string) {
 	out, err := sweepOf(sound, m, fmt.Sprintf("%d-%[1]d", k.By.Seed)).Output()
 	if err != nil {
 		k.Killed = false
-		k.Error = fmt.Sprintf("seed %d is not green without it: %v: %.300s", k.By.Seed, err, out)
+		k.Error = fmt.Sprintf("seed %d also fails without the mutant: %v: %.300s", k.By.Seed, err, out)
 	}
 }
 
@@ -315,7 +315,7 @@ func (k *kill) print(w io.Writer, asJSON bool) error {
 	case k.First == nil:
 		fmt.Fprintf(w, "%-6s SURVIVED  %s: %d seeds in %d ms\n", k.ID, k.Title, k.Seeds, k.WallMS)
 	case k.By == nil:
-		fmt.Fprintf(w, "%-6s NOT SEEN  %s: %s; by no check that was meant to in %d seeds\n", k.ID, k.Title, k.First, k.Seeds)
+		fmt.Fprintf(w, "%-6s MISSED    %s: %s; no expected checker in %d seeds\n", k.ID, k.Title, k.First, k.Seeds)
 	case k.Deaf:
 		fmt.Fprintf(w, "%-6s killed    %s: %s; without assertions: %s\n", k.ID, k.Title, k.First, k.By)
 	case *k.First != *k.By:

@@ -1,5 +1,5 @@
-// Package digest sums up a run: two runs that did the same things in the same
-// order have the same digest. It is fast, not secure.
+// Package digest computes the trace hash of a run. Runs with the same events in
+// the same order have the same hash. It is fast and not cryptographic.
 package digest
 
 import (

@@ -1,7 +1,6 @@
-// Package film has a run of the simulator as data: what became of each node and
-// replica and when, what was said to whom and whether it arrived, what the disks did,
-// what went wrong, and what clients saw of it all. A Camera fills a Film while the run
-// goes on; package report makes a picture and a text of it.
+// Package film records the timeline of a simulated run: node and replica
+// states, messages, disk jobs, faults and client operations. A Camera appends
+// to a Film during the run, and package report renders it.
 package film
 
 import (

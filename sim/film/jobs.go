@@ -46,9 +46,9 @@ func (c *Camera) Submit(i int, j job.Job) {
 	case job.Truncate:
 		c.on(&f, j.Log, fmt.Sprintf("to %d", j.End))
 	case job.Reset:
-		c.on(&f, j.Log, fmt.Sprintf("to begin at %d", j.Start))
+		c.on(&f, j.Log, fmt.Sprintf("to start offset %d", j.Start))
 	case job.RaiseStart:
-		c.on(&f, j.Log, fmt.Sprintf("start to %d", j.Start))
+		c.on(&f, j.Log, fmt.Sprintf("start offset to %d", j.Start))
 	case job.Delete:
 		c.on(&f, j.Log, "")
 	case job.Roll:
@@ -108,7 +108,7 @@ func (c *Camera) done(n *node, r *job.Result) Cause {
 func (c *Camera) abandon(n *node) {
 	for _, o := range n.jobs {
 		f := &c.film.Jobs[o.job]
-		f.Until, f.Error = c.k.Now(), "the process ended"
+		f.Until, f.Error = c.k.Now(), "process exited"
 	}
 	n.jobs = nil
 }

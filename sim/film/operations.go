@@ -119,11 +119,11 @@ func (c *Camera) tell(o *Operation, h *history.Operation) {
 	case history.Commit:
 		asked = fmt.Sprintf("commit %d of %s for group %s", h.Committed, on, h.Group)
 	case history.FetchCommitted:
-		asked, told = fmt.Sprintf("committed of %s for group %s", on, h.Group), fmt.Sprint(h.Committed)
+		asked, told = fmt.Sprintf("fetch offset of %s for group %s", on, h.Group), fmt.Sprint(h.Committed)
 	case history.DeleteCommitted:
-		asked = fmt.Sprintf("forget %s for group %s", on, h.Group)
+		asked = fmt.Sprintf("delete offset of %s for group %s", on, h.Group)
 	default:
-		asked, told = h.Kind.String()+" "+on, fmt.Sprintf("token %d, there %t", h.Token, h.There)
+		asked, told = h.Kind.String()+" "+on, fmt.Sprintf("token %d, exists %t", h.Token, h.There)
 	}
 	o.Text = asked
 	switch {

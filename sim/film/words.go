@@ -66,9 +66,9 @@ func readResponse(to kmsg.Request, frame []byte) kmsg.Response {
 // stands for none, and so does the greatest.
 var said = map[string]string{
 	"Group": "group %s", "MemberID": "member %s", "Generation": "generation %d", "MemberEpoch": "member epoch %d",
-	"FetchOffset": "from %d", "Offset": "at %d", "BaseOffset": "at %d", "HighWatermark": "committed to %d", "Durable": "on disk to %d",
-	"Leader": "led by n%d", "LeaderID": "led by n%d", "LeaderEpoch": "in epoch %d", "EndOffset": "differs from %d on",
-	"CurrentMetadataOffset": "metadata to %d", "IsFenced": "fenced", "WantShutdown": "wants to stop", "Refused": "refused: %s",
+	"FetchOffset": "from %d", "Offset": "at %d", "BaseOffset": "at %d", "HighWatermark": "high watermark %d", "Durable": "synced to %d",
+	"Leader": "leader n%d", "LeaderID": "leader n%d", "LeaderEpoch": "in epoch %d", "EndOffset": "diverges at %d",
+	"CurrentMetadataOffset": "metadata offset %d", "IsFenced": "fenced", "WantShutdown": "shutting down", "Refused": "rejected: %s",
 }
 
 // speech is what a request or a response says, in words.
@@ -154,7 +154,7 @@ func (s *speech) number(name string, n int64) {
 	case name == "ErrorCode" && n != 0:
 		s.say("(%v)", wire.ErrorOf(int16(n)))
 	case name == "Timestamp" && s.byTime:
-		s.say("%s", map[int64]string{-1: "latest", -2: "earliest", -3: "greatest timestamp"}[n])
+		s.say("%s", map[int64]string{-1: "latest", -2: "earliest", -3: "max timestamp"}[n])
 	case strings.HasPrefix(name, "Leader") && n == 0 && name != "LeaderEpoch": // beside an error
 	case said[name] != "" && n >= 0 && n < math.MaxInt64:
 		s.say(said[name], n)
@@ -178,14 +178,14 @@ func (s *speech) list(name string, v reflect.Value) {
 				s.partition(index)
 			}
 		case name == "ISR" && len(list) > 0:
-			s.say("in sync %v", list)
+			s.say("ISR %v", list)
 		}
 	case []kmsg.AlterPartitionRequestTopicPartitionNewEpochISR:
 		var isr []int32
 		for _, r := range list {
 			isr = append(isr, r.BrokerID)
 		}
-		s.say("in sync %v", isr)
+		s.say("ISR %v", isr)
 	default:
 		for i := range v.Len() {
 			s.read(name, v.Index(i))

@@ -1,7 +1,7 @@
-// Package kernel has what every part of a simulation shares: virtual time, the
-// queue of what will happen, the random streams and the trace. One goroutine
-// runs a simulation; the same seed gives the same run, to the bit, on every
-// machine. So there are no floats here, and no draw depends on another.
+// Package kernel provides a simulation's virtual time, event queue, random
+// streams and trace. A simulation runs on one goroutine, and a seed gives an
+// identical run on every machine. The package therefore uses no floating point,
+// and its random streams are independent of each other.
 package kernel
 
 import (

@@ -214,7 +214,7 @@ func (f *finder) condition(e ast.Expr) {
 	if b, ok := ast.Unparen(e).(*ast.BinaryExpr); ok && logical(b.Op) || !f.boolean(e) {
 		return
 	}
-	n := f.mutant(e, "%s is the other way round", f.quote(e))
+	n := f.mutant(e, "%s negated", f.quote(e))
 	f.wrap(e.Pos(), e.End(), "((", ") != lever.On("+n+"))")
 }
 
@@ -271,7 +271,7 @@ func (f *finder) bound(b *ast.BinaryExpr) {
 		return
 	}
 	form := bounds[b.Op]
-	n := f.mutant(b, "%s has %s", f.quote(b), form.other)
+	n := f.mutant(b, "%s uses %s", f.quote(b), form.other)
 	f.mutant(b, "%s has its bound %s", f.quote(b), form.off)
 	f.wrap(b.Pos(), b.End(), "lever."+form.name+"("+n+", ", ")")
 	f.wrap(b.OpPos, b.OpPos+token.Pos(len(b.Op.String())), ", /*", "*/")
@@ -339,7 +339,7 @@ func (f *finder) call(c *ast.CallExpr) {
 	switch name := f.builtin(c); {
 	case (name == "min" || name == "max") && len(c.Args) == 2 && f.pkg.TypesInfo.Types[c].Value == nil:
 		other := map[string]string{"min": "max", "max": "min"}[name]
-		n := f.mutant(c, "%s is the %s", f.quote(c), other)
+		n := f.mutant(c, "%s replaced by %s", f.quote(c), other)
 		f.wrap(c.Pos(), c.Lparen+1, "lever."+strings.ToUpper(name[:1])+name[1:]+"("+n+", /*", "*/")
 	case name == "" && !t.IsType():
 		for i := 1; i < len(c.Args); i++ {

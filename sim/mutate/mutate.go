@@ -1,13 +1,12 @@
-// Package mutate makes mutants of the code by rule: comparisons that are one off,
-// conditions the other way round, statements that are missing. It says where they are
-// and what they change, and puts all of them into the code at once, each behind a
-// number (see lever), so that one program can run thousands.
+// Package mutate generates mutants by rule: off-by-one comparisons, negated
+// conditions, deleted statements and others. All mutants are compiled into one
+// binary and selected by number at run time (see package lever).
 //
-// The code that ships is not touched: what is rewritten goes to the Go toolchain's
-// -overlay.
+// Rewritten files are passed to the toolchain's -overlay flag, so the source
+// tree is not modified.
 //
-// Sources: DeMillo, Lipton and Sayward, Hints on Test Data Selection (1978); Untch,
-// Offutt and Harrold, Mutation Analysis Using Mutant Schemata (1993).
+// Sources: DeMillo, Lipton and Sayward, Hints on Test Data Selection (1978);
+// Untch, Offutt and Harrold, Mutation Analysis Using Mutant Schemata (1993).
 package mutate
 
 import (
@@ -135,7 +134,7 @@ func Rewrite(root, dir string, pkgs []string) ([]Mutant, string, error) {
 		}
 	}
 	if len(all) >= lever.Most {
-		return nil, "", fmt.Errorf("%d mutants, and lever.Most is %d", len(all), lever.Most)
+		return nil, "", fmt.Errorf("%d mutants exceed lever.Most (%d)", len(all), lever.Most)
 	}
 	number(all)
 	if err := o.silence(root); err != nil {
@@ -161,7 +160,7 @@ func number(all []Mutant) {
 	}
 }
 
-var errAssert = errors.New("storage/assert is not as it was: cannot silence it")
+var errAssert = errors.New("cannot disable assertions: storage/assert has changed")
 
 // silence makes assertions that fail tell the lever, and nobody else.
 func (o *overlay) silence(root string) error {

@@ -99,18 +99,18 @@ func (c *Customer) seeConfig(n metadata.NodeID, kind kmsg.ConfigResourceType, na
 	if value != "" {
 		is = from(&value, source)
 	}
-	want(c, fmt.Sprintf("%s of %v %q is what it was set to", key, kind, name), c.node(n), req, func(r *kmsg.DescribeConfigsResponse) error {
+	want(c, fmt.Sprintf("%s of %v %q has the configured value", key, kind, name), c.node(n), req, func(r *kmsg.DescribeConfigsResponse) error {
 		got := ""
 		for _, config := range r.Resources[0].Configs {
 			if twice := repeated(config.ConfigSynonyms); twice != "" {
-				return fmt.Errorf("%s is told twice", twice)
+				return fmt.Errorf("%s is listed twice", twice)
 			}
 			if config.Source == kmsg.ConfigSourceDefaultConfig || config.Source == kmsg.ConfigSourceStaticBrokerConfig {
 				continue
 			}
 			got = from(config.Value, config.Source)
 			if s := config.ConfigSynonyms; len(s) > 0 && from(s[0].Value, s[0].Source) != got {
-				return fmt.Errorf("it is %s, and the first that it could be %s", got, from(s[0].Value, s[0].Source))
+				return fmt.Errorf("value is %s, but its first synonym is %s", got, from(s[0].Value, s[0].Source))
 			}
 		}
 		return same(r.Resources[0].ErrorCode, got, is)

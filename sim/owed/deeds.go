@@ -61,7 +61,7 @@ func (c *Customer) grow() {
 func (c *Customer) seeProducer() {
 	req := kmsg.NewPtrDescribeProducersRequest()
 	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: c.Topic.Name, Partitions: []int32{0}}}
-	want(c, "who has written to "+c.part(0).String(), c.leader(c.part(0)), req, func(r *kmsg.DescribeProducersResponse) error {
+	want(c, "describe the producers of "+c.part(0).String(), c.leader(c.part(0)), req, func(r *kmsg.DescribeProducersResponse) error {
 		got := r.Topics[0].Partitions[0]
 		if got.ErrorCode != 0 {
 			return code(got.ErrorCode)
@@ -133,7 +133,7 @@ func (c *Customer) reassign(i int, to []int32) {
 	if to == nil {
 		done = append(done, kerr.NoReassignmentInProgress)
 	}
-	want(c, fmt.Sprintf("move a partition to %v", to), c.anybody, req, func(r *kmsg.AlterPartitionAssignmentsResponse) error {
+	want(c, fmt.Sprintf("reassign a partition to %v", to), c.anybody, req, func(r *kmsg.AlterPartitionAssignmentsResponse) error {
 		if r.ErrorCode != 0 {
 			return code(r.ErrorCode)
 		}
@@ -146,7 +146,7 @@ func (c *Customer) seeMoving(i int, how string) {
 	list := kmsg.NewPtrListPartitionReassignmentsRequest()
 	list.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{{Topic: c.Topic.Name, Partitions: []int32{int32(i)}}}
 	for _, n := range c.Nodes {
-		want(c, "a move is told of until it ends", c.node(n), list, func(r *kmsg.ListPartitionReassignmentsResponse) error {
+		want(c, "list a reassignment until it completes", c.node(n), list, func(r *kmsg.ListPartitionReassignmentsResponse) error {
 			got := ""
 			for _, t := range r.Topics {
 				for _, p := range t.Partitions {
@@ -171,7 +171,7 @@ func (c *Customer) elect() {
 		return code(r.Topics[0].Partitions[0].ErrorCode, kerr.ElectionNotNeeded)
 	})
 	c.SeePlaced()
-	c.refused("to elect who leads", c.anybody, req, kerr.ElectionNotNeeded)
+	c.refused("electing the current leader", c.anybody, req, kerr.ElectionNotNeeded)
 }
 
 // Commit commits where the group is in each partition, and asks for it.
@@ -199,7 +199,7 @@ func (c *Customer) Commit() {
 // seeCommitted waits until the group is where it is said to be in a partition.
 func (c *Customer) seeCommitted(i int32, offset int64) {
 	req := client.FetchOffset(c.group(), c.part(int(i)))
-	want(c, "the offset that was committed", c.coordinator, req, func(r *kmsg.OffsetFetchResponse) error {
+	want(c, "fetch a committed offset", c.coordinator, req, func(r *kmsg.OffsetFetchResponse) error {
 		got, _, failed, ok := client.CommittedIn(r)
 		if failed == 0 && (!ok || got != offset) {
 			return notYet(got, offset)
@@ -215,7 +215,7 @@ func (c *Customer) seeAllCommitted() {
 	group := kmsg.NewOffsetFetchRequestGroup()
 	group.Group, group.MemberEpoch = c.group(), -1
 	req.Groups = append(req.Groups, group)
-	want(c, "all offsets that were committed", c.coordinator, req, func(r *kmsg.OffsetFetchResponse) error {
+	want(c, "fetch all committed offsets", c.coordinator, req, func(r *kmsg.OffsetFetchResponse) error {
 		failed, got := r.ErrorCode, []int64(nil)
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
@@ -255,7 +255,7 @@ func (c *Customer) forgetGroup() {
 	want(c, "delete a group", c.coordinator, end, func(r *kmsg.DeleteGroupsResponse) error {
 		return code(r.Groups[0].ErrorCode, kerr.GroupIDNotFound)
 	})
-	c.refused("to delete a group that is gone", c.coordinator, end, kerr.GroupIDNotFound)
+	c.refused("deleting a deleted group", c.coordinator, end, kerr.GroupIDNotFound)
 	c.seeGroup(false)
 }
 

@@ -23,7 +23,7 @@ type Truth struct {
 // Describe asks each node for what people ask for, and holds the answers against the truth.
 func (c *Customer) Describe(t Truth) {
 	for _, n := range c.Nodes {
-		want(c, "DescribeCluster is true", c.node(n), kmsg.NewPtrDescribeClusterRequest(), func(r *kmsg.DescribeClusterResponse) error {
+		want(c, "DescribeCluster is accurate", c.node(n), kmsg.NewPtrDescribeClusterRequest(), func(r *kmsg.DescribeClusterResponse) error {
 			var got, is []string
 			for _, b := range r.Brokers {
 				got = append(got, endpoint(b.NodeID, b.Host, b.Port, b.Rack))
@@ -33,12 +33,12 @@ func (c *Customer) Describe(t Truth) {
 			}
 			return same(r.ErrorCode, fmt.Sprint(got, r.ControllerID), fmt.Sprint(is, t.Controller()))
 		})
-		want(c, "DescribeLogDirs is true", c.node(n), kmsg.NewPtrDescribeLogDirsRequest(), func(r *kmsg.DescribeLogDirsResponse) error {
+		want(c, "DescribeLogDirs is accurate", c.node(n), kmsg.NewPtrDescribeLogDirsRequest(), func(r *kmsg.DescribeLogDirsResponse) error {
 			return same(r.ErrorCode, logs(r), t.Logs(n))
 		})
 		c.pages(n, t)
 	}
-	want(c, "DescribeQuorum is true", c.anybody, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
+	want(c, "DescribeQuorum is accurate", c.anybody, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
 		p, err := quorum(r)
 		if err != nil {
 			return err
@@ -54,14 +54,14 @@ func (c *Customer) Describe(t Truth) {
 			}
 		}
 		if r.Version >= 1 && !recent(members) {
-			return notYet(members, "times that are not long ago")
+			return notYet(members, "recent timestamps")
 		}
 		listening := c.Nodes
 		if len(listening) == 1 {
 			listening = nil // there is nobody to listen for
 		}
 		if r.Version >= 2 && !reachable(r.Nodes, listening) {
-			return notYet(r.Nodes, "where each node is")
+			return notYet(r.Nodes, "an endpoint for each node")
 		}
 		return same(0, fmt.Sprint(p.LeaderID, voters), fmt.Sprint(t.Controller(), t.Voters()))
 	})
@@ -101,7 +101,7 @@ func (c *Customer) ElectAll(t Truth) {
 		for t := range m.Topics() {
 			for p := range m.Partitions(t.ID) {
 				if p.Leader != p.Replicas[0] && slices.Contains(p.ISR, p.Replicas[0]) {
-					return notYet(p, "its first replica as leader")
+					return notYet(p, "the preferred leader")
 				}
 			}
 		}
@@ -115,7 +115,7 @@ func (c *Customer) pages(n metadata.NodeID, t Truth) {
 	limit := 1 + c.Kernel.Stream("pages", uint64(n)).IntN(7)
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.ResponsePartitionLimit = int32(limit)
-	want(c, "DescribeTopicPartitions is true", c.node(n), req, func(r *kmsg.DescribeTopicPartitionsResponse) error {
+	want(c, "DescribeTopicPartitions is accurate", c.node(n), req, func(r *kmsg.DescribeTopicPartitionsResponse) error {
 		before := len(got)
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
@@ -170,10 +170,10 @@ func (c *Customer) Unregister(gone metadata.NodeID) {
 	c.seeFenced(gone, true)
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = int32(gone)
-	want(c, "unregister a broker that is gone", c.anybody, req, func(r *kmsg.UnregisterBrokerResponse) error {
+	want(c, "unregister a stopped broker", c.anybody, req, func(r *kmsg.UnregisterBrokerResponse) error {
 		return code(r.ErrorCode, kerr.BrokerIDNotRegistered)
 	})
-	c.refused("to unregister it again", c.anybody, req, kerr.BrokerIDNotRegistered)
+	c.refused("unregistering a broker twice", c.anybody, req, kerr.BrokerIDNotRegistered)
 	c.seeFenced(gone, false)
 }
 
@@ -183,7 +183,7 @@ func (c *Customer) seeFenced(gone metadata.NodeID, registered bool) {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		req.IncludeFencedBrokers = asked
 		for _, n := range c.Nodes {
-			want(c, fmt.Sprintf("of fenced brokers: %t, and node %d is registered: %t", asked, gone, registered), c.node(n), req, func(r *kmsg.DescribeClusterResponse) error {
+			want(c, fmt.Sprintf("include fenced brokers: %t, node %d registered: %t", asked, gone, registered), c.node(n), req, func(r *kmsg.DescribeClusterResponse) error {
 				is := registered && asked && r.Version >= 2
 				got := slices.ContainsFunc(r.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == int32(gone) })
 				return same(r.ErrorCode, got, is)

@@ -51,7 +51,7 @@ func (q *Inquirer) Happen(kernel.What, uint64) {
 		q.Cluster.AskNode(rng.IntN(q.Cluster.Nodes()), requests[rng.IntN(len(requests))], func(resp kmsg.Response, err error) {
 			q.asking = false
 			if wrong := nonsense(resp, q.Cluster.Nodes()); err == nil && wrong != "" {
-				q.Broken(kmsg.Key(resp.Key()).Name() + " makes no sense: " + wrong)
+				q.Broken(kmsg.Key(resp.Key()).Name() + " is inconsistent: " + wrong)
 			}
 		})
 	}
@@ -73,7 +73,7 @@ func nonsense(resp kmsg.Response, nodes int) string {
 			for _, p := range t.Partitions {
 				other := func(n int32) bool { return !slices.Contains(p.Replicas, n) }
 				if p.LeaderID >= 0 && other(p.LeaderID) || slices.ContainsFunc(p.ISR, other) || slices.ContainsFunc(p.EligibleLeaderReplicas, other) {
-					return fmt.Sprintf("%s-%d on %v, in sync %v, eligible %v, led by %d", *t.Topic, p.Partition, p.Replicas, p.ISR, p.EligibleLeaderReplicas, p.LeaderID)
+					return fmt.Sprintf("%s-%d has replicas %v, ISR %v, ELR %v, leader %d", *t.Topic, p.Partition, p.Replicas, p.ISR, p.EligibleLeaderReplicas, p.LeaderID)
 				}
 			}
 		}
@@ -90,13 +90,13 @@ func nonsense(resp kmsg.Response, nodes int) string {
 	case *kmsg.ListPartitionReassignmentsResponse:
 		for _, t := range r.Topics {
 			if len(t.Partitions) == 0 {
-				return fmt.Sprintf("nothing of %q moves", t.Topic)
+				return fmt.Sprintf("topic %q is listed without a reassignment", t.Topic)
 			}
 			for _, p := range t.Partitions {
 				some := slices.Concat(p.AddingReplicas, p.RemovingReplicas)
 				other := func(n int32) bool { return !slices.Contains(p.Replicas, n) }
 				if t.Topic == "" || len(some) == 0 || slices.ContainsFunc(some, other) {
-					return fmt.Sprintf("%q-%d moves on %v: adds %v, removes %v", t.Topic, p.Partition, p.Replicas, p.AddingReplicas, p.RemovingReplicas)
+					return fmt.Sprintf("%q-%d is reassigning on %v: adding %v, removing %v", t.Topic, p.Partition, p.Replicas, p.AddingReplicas, p.RemovingReplicas)
 				}
 			}
 		}
@@ -116,7 +116,7 @@ func nonsense(resp kmsg.Response, nodes int) string {
 			}
 		}
 		if p.ErrorCode == 0 && len(p.CurrentVoters) == 0 {
-			return "nobody votes"
+			return "no voters"
 		}
 	}
 	return ""

@@ -1,6 +1,6 @@
-// Package owed asks a cluster for one of everything while nothing is in the way. Each must
-// be done in bounded time, and be seen to be done afterwards; and who describes the cluster
-// to people must say what is true.
+// Package owed checks the liveness of a healed cluster. It calls each API and
+// requires that the request completes in bounded time, that its effect is
+// visible afterwards, and that the describe APIs are accurate.
 package owed
 
 import (
@@ -65,7 +65,7 @@ func (c *Customer) limit() time.Duration {
 }
 
 // errNotYet is for what is right, and not to be seen yet.
-var errNotYet = errors.New("not yet")
+var errNotYet = errors.New("condition not met")
 
 // way is how a request gets to who can answer it.
 type way func(kmsg.Request, client.Answer)

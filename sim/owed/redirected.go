@@ -28,7 +28,7 @@ func (c *Customer) seeRedirected() {
 		if n == metadata.NodeID(leader) {
 			continue
 		}
-		want(c, fmt.Sprintf("node %d says who takes appends", n), c.node(n), c.produce(p, c.ends[0]), func(r *kmsg.ProduceResponse) error {
+		want(c, fmt.Sprintf("node %d returns the current leader in Produce", n), c.node(n), c.produce(p, c.ends[0]), func(r *kmsg.ProduceResponse) error {
 			got := &r.Topics[0].Partitions[0]
 			var at []string
 			for _, b := range r.Brokers {
@@ -36,7 +36,7 @@ func (c *Customer) seeRedirected() {
 			}
 			return c.redirected(got.ErrorCode, r.Version >= produceNames, got.CurrentLeader.LeaderID, got.CurrentLeader.LeaderEpoch, at)
 		})
-		want(c, fmt.Sprintf("node %d says who serves reads", n), c.node(n), c.fetch(p, 0), func(r *kmsg.FetchResponse) error {
+		want(c, fmt.Sprintf("node %d returns the current leader in Fetch", n), c.node(n), c.fetch(p, 0), func(r *kmsg.FetchResponse) error {
 			if len(r.Topics) == 0 {
 				return code(r.ErrorCode)
 			}
@@ -54,7 +54,7 @@ func (c *Customer) seeRedirected() {
 func (c *Customer) redirected(failed int16, names bool, leader, epoch int32, at []string) error {
 	switch is := []string{c.address(metadata.NodeID(c.placed[0][0]))}; {
 	case failed == 0:
-		return errors.New("it serves a partition that it does not lead")
+		return errors.New("the node serves a partition that it does not lead")
 	case failed != kerr.NotLeaderForPartition.Code || !names:
 		return code(failed, kerr.NotLeaderForPartition)
 	case leader != c.placed[0][0] || epoch != c.epochs[0] || !slices.Equal(at, is):

@@ -18,10 +18,10 @@ var offsets = history.Partition{Topic: metadata.ConsumerOffsets}
 
 // refused asks for what makes no sense, and sees that it is refused for the right reason.
 func (c *Customer) refused(what string, to way, req kmsg.Request, why *kerr.Error) {
-	want(c, what+" is refused", to, req, func(r kmsg.Response) error {
+	want(c, what+" is rejected", to, req, func(r kmsg.Response) error {
 		switch codes := client.Errors(r); {
 		case len(codes) == 0:
-			return errors.New("it was granted")
+			return errors.New("the request succeeded")
 		case codes[0] != why.Code:
 			return fmt.Errorf("%w, want %s", kerr.ErrorForCode(codes[0]), why.Message)
 		}
@@ -41,26 +41,26 @@ func (c *Customer) seeRefused() {
 		req  kmsg.Request
 		why  *kerr.Error
 	}{
-		{"a topic that is there", c.anybody, c.Topic.Request(), kerr.TopicAlreadyExists},
-		{"a topic whose name is another's but for a dot", c.anybody, twin.Request(), kerr.InvalidTopicException},
-		{"to add no partition", c.anybody, &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
+		{"creating an existing topic", c.anybody, c.Topic.Request(), kerr.TopicAlreadyExists},
+		{"creating a topic with a colliding name", c.anybody, twin.Request(), kerr.InvalidTopicException},
+		{"adding zero partitions", c.anybody, &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
 			Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: behind.Index}}}, kerr.InvalidPartitions},
-		{"to append behind the last partition", c.leader(first), c.produce(behind, 0), kerr.UnknownTopicOrPartition},
-		{"to read behind the last partition", c.leader(first), c.fetch(behind, 0), kerr.UnknownTopicOrPartition},
-		{"to look behind the last partition", c.leader(first), client.ListOffset(behind, client.Latest, -1), kerr.UnknownTopicOrPartition},
-		{"to elect behind the last partition", c.anybody, &kmsg.ElectLeadersRequest{TimeoutMillis: 1000,
+		{"producing to an unknown partition", c.leader(first), c.produce(behind, 0), kerr.UnknownTopicOrPartition},
+		{"fetching from an unknown partition", c.leader(first), c.fetch(behind, 0), kerr.UnknownTopicOrPartition},
+		{"listing offsets of an unknown partition", c.leader(first), client.ListOffset(behind, client.Latest, -1), kerr.UnknownTopicOrPartition},
+		{"electing a leader of an unknown partition", c.anybody, &kmsg.ElectLeadersRequest{TimeoutMillis: 1000,
 			Topics: []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{behind.Index}}}}, kerr.UnknownTopicOrPartition},
-		{"to read behind the end", c.leader(first), c.fetch(first, c.ends[0]+1), kerr.OffsetOutOfRange},
-		{"to delete behind the end", c.leader(first), deletion(first, c.ends[0]+1), kerr.OffsetOutOfRange},
-		{"a batch after one that is missing", c.leader(first), c.produce(first, c.ends[0]+1), kerr.OutOfOrderSequenceNumber},
-		{"to cancel no move", c.anybody, &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 1000,
+		{"fetching beyond the log end", c.leader(first), c.fetch(first, c.ends[0]+1), kerr.OffsetOutOfRange},
+		{"deleting beyond the log end", c.leader(first), deletion(first, c.ends[0]+1), kerr.OffsetOutOfRange},
+		{"a batch with a sequence gap", c.leader(first), c.produce(first, c.ends[0]+1), kerr.OutOfOrderSequenceNumber},
+		{"cancelling a nonexistent reassignment", c.anybody, &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 1000,
 			Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{}}}}},
 			kerr.NoReassignmentInProgress},
-		{"a member that is none", c.coordinator, &kmsg.LeaveGroupRequest{Group: c.group(), MemberID: "nobody",
+		{"an unknown member", c.coordinator, &kmsg.LeaveGroupRequest{Group: c.group(), MemberID: "nobody",
 			Members: []kmsg.LeaveGroupRequestMember{{MemberID: "nobody"}}}, kerr.UnknownMemberID},
-		{"to append to what brokers write", c.leader(offsets), c.produce(offsets, 0), kerr.InvalidTopicException},
-		{"to delete of what brokers write", c.leader(offsets), deletion(offsets, 0), kerr.InvalidTopicException},
-		{"to spread groups over more partitions", c.anybody, &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
+		{"producing to an internal topic", c.leader(offsets), c.produce(offsets, 0), kerr.InvalidTopicException},
+		{"deleting records of an internal topic", c.leader(offsets), deletion(offsets, 0), kerr.InvalidTopicException},
+		{"adding partitions to the offsets topic", c.anybody, &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
 			Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: metadata.ConsumerOffsets, Count: 100}}}, kerr.InvalidPartitions},
 	} {
 		c.refused(x.what, x.to, x.req, x.why)

@@ -17,13 +17,13 @@ func (c *Customer) Spread() {
 	nodes := int32(len(c.Nodes))
 	req := c.Topic.Request()
 	req.TimeoutMillis, req.Topics[0].NumPartitions = 1000, nodes
-	want(c, "create a topic for brokers to place", c.anybody, req, func(r *kmsg.CreateTopicsResponse) error {
+	want(c, "create a topic with automatic assignment", c.anybody, req, func(r *kmsg.CreateTopicsResponse) error {
 		return code(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
 	})
 	grow := kmsg.NewPtrCreatePartitionsRequest()
 	grow.TimeoutMillis = 1000
 	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: c.Topic.Name, Count: 2 * nodes}}
-	want(c, "add partitions for brokers to place", c.anybody, grow, func(r *kmsg.CreatePartitionsResponse) error {
+	want(c, "add partitions with automatic assignment", c.anybody, grow, func(r *kmsg.CreatePartitionsResponse) error {
 		return code(r.Topics[0].ErrorCode, kerr.InvalidPartitions)
 	})
 	look := kmsg.NewPtrDescribeTopicPartitionsRequest()

@@ -35,7 +35,7 @@ func (c *Customer) Open() {
 		a.Partition, a.Replicas = i, c.place()
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment, a)
 	}
-	want(c, "create a topic with replicas placed by hand", c.anybody, req, func(r *kmsg.CreateTopicsResponse) error {
+	want(c, "create a topic with a manual assignment", c.anybody, req, func(r *kmsg.CreateTopicsResponse) error {
 		return code(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
 	})
 	c.SeePlaced()
@@ -52,7 +52,7 @@ func (c *Customer) Touch() {
 	asked.Topic = kmsg.StringPtr(c.Topic.Name)
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation, req.Topics = true, append(req.Topics, asked)
-	want(c, "a topic that is asked for is created", c.anybody, req, func(r *kmsg.MetadataResponse) error {
+	want(c, "auto-create a topic", c.anybody, req, func(r *kmsg.MetadataResponse) error {
 		t := &r.Topics[0]
 		for i := range t.Partitions {
 			if p := &t.Partitions[i]; p.ErrorCode != 0 || p.Leader < 0 {
@@ -70,7 +70,7 @@ func (c *Customer) SeePlaced() {
 	req.ResponsePartitionLimit = 100
 	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: c.Topic.Name}}
 	for _, n := range c.Nodes {
-		want(c, "replicas are where they were put", c.node(n), req, func(r *kmsg.DescribeTopicPartitionsResponse) error {
+		want(c, "replicas match the assignment", c.node(n), req, func(r *kmsg.DescribeTopicPartitionsResponse) error {
 			got := r.Topics[0].Partitions
 			if len(got) != len(c.placed) {
 				return notYet(len(got), len(c.placed))
@@ -98,12 +98,12 @@ func (c *Customer) Close() {
 	want(c, "delete a topic", c.anybody, req, func(r *kmsg.DeleteTopicsResponse) error {
 		return code(r.Topics[0].ErrorCode, kerr.UnknownTopicOrPartition)
 	})
-	c.refused("to delete a topic that is gone", c.anybody, req, kerr.UnknownTopicOrPartition)
+	c.refused("deleting a deleted topic", c.anybody, req, kerr.UnknownTopicOrPartition)
 	look := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	look.ResponsePartitionLimit = 1
 	look.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: name}}
 	for _, n := range c.Nodes {
-		want(c, "a topic that was deleted is gone", c.node(n), look, func(r *kmsg.DescribeTopicPartitionsResponse) error {
+		want(c, "a deleted topic is unknown", c.node(n), look, func(r *kmsg.DescribeTopicPartitionsResponse) error {
 			if got := r.Topics[0].ErrorCode; got != kerr.UnknownTopicOrPartition.Code {
 				return notYet(got, kerr.UnknownTopicOrPartition.Code)
 			}

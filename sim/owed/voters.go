@@ -28,25 +28,25 @@ func (c *Customer) Revote() {
 	remove.VoterID, remove.VoterDirectoryID = v.node, v.directory
 	other := *remove
 	other.ClusterID = kmsg.StringPtr("another")
-	c.refused("to remove a voter of another cluster", c.anybody, &other, kerr.InconsistentClusterID)
-	want(c, "a node votes no more", c.anybody, remove, func(r *kmsg.RemoveRaftVoterResponse) error {
+	c.refused("removing a voter of another cluster", c.anybody, &other, kerr.InconsistentClusterID)
+	want(c, "remove a voter", c.anybody, remove, func(r *kmsg.RemoveRaftVoterResponse) error {
 		return code(r.ErrorCode, kerr.VoterNotFound)
 	})
 	c.seeVoters(slices.Delete(slices.Clone(voters), i, i+1))
-	c.refused("to remove who does not vote", c.anybody, remove, kerr.VoterNotFound)
+	c.refused("removing a non-voter", c.anybody, remove, kerr.VoterNotFound)
 	add := kmsg.NewPtrAddRaftVoterRequest()
 	add.TimeoutMillis, add.VoterID, add.VoterDirectoryID = 1000, v.node, v.directory
-	want(c, "a node votes", c.anybody, add, func(r *kmsg.AddRaftVoterResponse) error {
+	want(c, "add a voter", c.anybody, add, func(r *kmsg.AddRaftVoterResponse) error {
 		return code(r.ErrorCode, kerr.DuplicateVoter)
 	})
 	c.seeVoters(voters)
-	c.refused("to add who votes", c.anybody, add, kerr.DuplicateVoter)
+	c.refused("adding a duplicate voter", c.anybody, add, kerr.DuplicateVoter)
 }
 
 // voters is who votes, or nobody if no connection has a version that tells directories.
 func (c *Customer) voters() (list []voter) {
 	for _, n := range c.Nodes {
-		want(c, "who votes", c.node(n), client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
+		want(c, "describe the voters", c.node(n), client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
 			p, err := quorum(r)
 			for _, v := range p.CurrentVoters {
 				if r.Version >= 2 {
@@ -68,14 +68,14 @@ func (c *Customer) seeVoters(voters []voter) {
 	for _, v := range voters {
 		is = append(is, v.node)
 	}
-	want(c, "those vote who are to", c.anybody, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
+	want(c, "the voter set is as requested", c.anybody, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
 		p, err := quorum(r)
 		var got []int32
 		for _, v := range p.CurrentVoters {
 			got = append(got, v.ReplicaID)
 		}
 		if err == nil && !slices.Equal(got, is) {
-			return fmt.Errorf("%v vote, and %v are to", got, is)
+			return fmt.Errorf("voters are %v, want %v", got, is)
 		}
 		return err
 	})

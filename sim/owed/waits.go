@@ -51,7 +51,7 @@ func (c *Customer) seeWaits() {
 			case len(got.RecordBatches) != int(there):
 				return notYet(len(got.RecordBatches), there)
 			case waits != (took > wait*4/5): // by any clock
-				return notYet(took, fmt.Sprintf("to wait is %v", waits))
+				return notYet(took, fmt.Sprintf("delayed=%v", waits))
 			}
 			return nil
 		})

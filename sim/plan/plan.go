@@ -1,9 +1,9 @@
-// Package plan is one run of the simulator, decision by decision: what it is like, which
-// faults strike when, and which clients do something when. It prints as text and parses
-// from it, so a run can be kept, made smaller and repeated.
+// Package plan represents a run as a configuration and a list of decisions:
+// when each fault is injected and when each client acts. Plans have a text
+// form, so a run can be saved, shrunk and replayed.
 //
-// A decision is named by what it means, as "the third kill", and has random numbers of
-// its own: one can be left out and all others stay what they are.
+// Each decision has a stable name, such as "the third kill", and its own random
+// stream. Removing one leaves the others unchanged.
 package plan
 
 import (
@@ -66,7 +66,7 @@ func (p *Plan) Validate() error {
 			return fmt.Errorf("%w: %s at call %d", ErrPlan, f.Kind, f.Call)
 		}
 		if f.On < 0 || f.On > p.Config.Nodes {
-			return fmt.Errorf("%w: %s strikes n%d, there are %d nodes", ErrPlan, f.Kind, f.On, p.Config.Nodes)
+			return fmt.Errorf("%w: %s targets n%d, but there are %d nodes", ErrPlan, f.Kind, f.On, p.Config.Nodes)
 		}
 	}
 	return p.Config.Validate()

@@ -112,7 +112,7 @@ func (p *Plan) line(words []string, decisions *int) (err error) {
 		t, err = parseTurn(rest)
 		p.Turns = append(p.Turns, t)
 	default:
-		err = fmt.Errorf("no decision is called %q", words[0])
+		err = fmt.Errorf("unknown decision %q", words[0])
 	}
 	return err
 }
@@ -124,7 +124,7 @@ func parseFault(words []string) (f Fault, err error) {
 	}
 	kinds, err := swarm.ParseFaults(words[0])
 	if err != nil || len(kinds) != 1 {
-		return f, fmt.Errorf("%q is no fault", words[0])
+		return f, fmt.Errorf("unknown fault %q", words[0])
 	}
 	f.Kind = kinds[0]
 	if f.N, err = strconv.ParseUint(words[1], 10, 64); err != nil {

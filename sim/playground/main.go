@@ -1,9 +1,10 @@
 //go:build js && wasm
 
-// Playground is the simulator in a browser: a run whose time is let pass by a page, and in
-// which its visitor does what faults do. It runs in a worker; its one argument is a plan.
+// Command playground runs the simulator in a browser's web worker. The page
+// advances time and injects faults. The only argument is a plan.
 //
-// The page is sent strings of JSON, and answers each with a wish.
+// The worker posts timeline updates as JSON, and the page replies to each with
+// the next time limit and the faults to inject.
 package main
 
 import (

@@ -8,20 +8,20 @@ const NEVER = 2 ** 40;
 
 // FAULTS are what a visitor can do to a node, and for how long, in seconds.
 const FAULTS = [
-  { kind: "kill", name: "kill", lasts: 4, title: "kill -9: the process ends at once, and is started again after 4 s" },
-  { kind: "power", name: "cut power", lasts: 4, title: "what was not synced to disk is gone; power is back after 4 s" },
-  { kind: "pause", name: "pause", lasts: 4, title: "the process does not run for 4 s, and does not know" },
-  { kind: "isolate", name: "cut off", lasts: 4, title: "the network between this node and the others is silent for 4 s, in one direction or both" },
-  { kind: "disk-full", name: "fill disk", lasts: 4, title: "there is no room on the disk for 4 s" },
-  { kind: "bit-rot", name: "rot", title: "a bit on the disk flips, and is found when it is read; only one node has a bad disk" },
+  { kind: "kill", name: "kill", lasts: 4, title: "kill -9: the process restarts after 4 s" },
+  { kind: "power", name: "cut power", lasts: 4, title: "unsynced writes may be lost; power returns after 4 s" },
+  { kind: "pause", name: "pause", lasts: 4, title: "freeze the process for 4 s" },
+  { kind: "isolate", name: "isolate", lasts: 4, title: "partition this node from the others for 4 s, in one direction or both" },
+  { kind: "disk-full", name: "fill disk", lasts: 4, title: "the disk is full for 4 s" },
+  { kind: "bit-rot", name: "flip bit", title: "corrupt one bit on disk, detected on the next read; limited to one node" },
 ];
 
 // BUGS are mutants of sim/zoo that can be watched, and what brings them out.
 const BUGS = {
-  S01: { title: "acknowledge before the sync", hint: "Cut the power of a node." },
-  R01: { title: "a follower cuts its log to its own high watermark", hint: "Kill the node that leads." },
-  R24: { title: "what is not committed is visible", hint: "Cut off a node that follows." },
-  T05: { title: "a batch that was refused counts as stored", hint: "Fill the disk of the node that leads, and wait." },
+  S01: { title: "acknowledgement before fsync", hint: "Cut the power of a node." },
+  R01: { title: "follower truncates to its own high watermark", hint: "Kill the leader." },
+  R24: { title: "uncommitted records are visible", hint: "Isolate a follower." },
+  T05: { title: "rejected batch counts as stored", hint: "Fill the disk of the leader, and wait." },
 };
 
 // CLUSTER is what a run is like. sim/swarm says what each name means.
@@ -58,7 +58,7 @@ class Play {
     this.happened = []; // lines, the newest first
     this.last = 0; // when time passed last
     worker.onmessage = ({ data }) => this.hear(JSON.parse(data));
-    worker.onerror = (e) => this.say(`it does not run: ${e.message}`);
+    worker.onerror = (e) => this.say(`simulator failed: ${e.message}`);
     this.offer();
     requestAnimationFrame((now) => this.pass(now));
   }
@@ -79,16 +79,16 @@ class Play {
       return b;
     });
     this.hold = element("button", { className: "strong", onclick: () => this.run(!this.runs) }, "stop time");
-    this.finish = element("button", { title: "let the minute that a run has pass, then the cluster heal, and judge what clients saw" }, "end and judge");
+    this.finish = element("button", { title: "finish the one-minute run, heal the cluster and check the client history" }, "finish and check");
     this.finish.onclick = () => {
       this.speed = 30;
       this.run(true);
-      this.say("we shall see…");
+      this.say("checking…");
     };
-    const broker = element("select", { title: "bugs that others have had, put into pawl" }, element("option", { value: "" }, bug ? "take the bug out" : "put a bug in…"), ...Object.entries(BUGS).map(([id, { title }]) => element("option", { value: id }, title)));
+    const broker = element("select", { title: "run a build of pawl with a known bug" }, element("option", { value: "" }, bug ? "no bug" : "inject a bug…"), ...Object.entries(BUGS).map(([id, { title }]) => element("option", { value: id }, title)));
     broker.value = bug;
     broker.onchange = () => begin(seed, broker.value);
-    if (bug) document.getElementById("hint").textContent = `These have a bug: ${BUGS[bug].title}. ${BUGS[bug].hint}`;
+    if (bug) document.getElementById("hint").textContent = `Injected bug: ${BUGS[bug].title}. ${BUGS[bug].hint}`;
     document.getElementById("time").append(broker, this.hold, element("span", { className: "speeds" }, ...speeds), this.finish);
     this.nodes = [1, 2, 3].map((node) => {
       const state = element("span");
@@ -111,7 +111,7 @@ class Play {
 
   run(on) {
     this.runs = on && !this.film.verdict;
-    this.hold.textContent = this.runs ? "stop time" : "go on";
+    this.hold.textContent = this.runs ? "stop time" : "resume";
   }
 
   // pass lets as much time pass as has in the real world, for every picture.
@@ -139,7 +139,7 @@ class Play {
     if (first) {
       page.show(whole.partitions.indexOf("log-0"));
       page.choose(null);
-      this.say("so far none is.");
+      this.say("no violation so far.");
     }
     this.stand();
     if (plan) {
@@ -162,7 +162,7 @@ class Play {
     if (lines.length === 0) return;
     this.happened.unshift(...lines.map(([at, text]) => ({ at, text })));
     this.happened.splice(14);
-    page.tell([{ title: "What happens", lines: this.happened }]);
+    page.tell([{ title: "Events", lines: this.happened }]);
   }
 
   // stand says how each node is.
@@ -174,7 +174,7 @@ class Play {
     this.nodes.forEach(({ card, state, buttons }, i) => {
       const is = film.lives.last(i)?.state ?? "down";
       const r = film.replicas.last(replicaKey(i, partition));
-      const does = [leader === i ? `leads ${film.partitions[partition]}` : "follows", controller === i && "controller"].filter(Boolean).join(", ");
+      const does = [leader === i ? `leader of ${film.partitions[partition]}` : "follower", controller === i && "controller"].filter(Boolean).join(", ");
       state.textContent = is === "serving" ? `${does} · ${r?.highWatermark ?? 0} records committed` : is;
       card.className = `node ${is === "serving" ? "" : "down"} ${leader === i ? "leads" : ""}`;
       buttons.forEach((b, f) => {
@@ -188,23 +188,23 @@ class Play {
     const { page, film } = this;
     const v = film.verdict;
     const name = `pawl-${seed}.plan`;
-    const copy = element("button", { className: "strong" }, "copy the run");
+    const copy = element("button", { className: "strong" }, "copy plan");
     copy.onclick = async () => {
       await navigator.clipboard.writeText(plan);
       copy.textContent = "copied";
     };
-    const save = element("a", { href: URL.createObjectURL(new Blob([plan])), download: name }, `save it as ${name}`);
+    const save = element("a", { href: URL.createObjectURL(new Blob([plan])), download: name }, `save as ${name}`);
     const program = bug ? `pawlsim zoo --id ${bug} --overlay /tmp && go run -overlay /tmp/${bug}.json ./cmd/pawlsim` : "pawlsim";
     const again = element("code", {}, `${program} replay --bundle ${name} --trace '' --hash ${hash}`);
     const end = document.getElementById("end");
-    const title = element("b", { className: v.check ? "red" : "" }, v.check ? `Caught. This promise is broken: ${v.check}` : "All is well: nothing that was acknowledged is lost, moved or changed");
+    const title = element("b", { className: v.check ? "red" : "" }, v.check ? `Invariant violated: ${v.check}` : "Passed: no acknowledged record was lost, moved or changed");
     end.replaceChildren(title, element("p", {}, v.text ?? ""), copy, save, again);
     end.hidden = false;
     this.run(false);
-    this.hold.textContent = "another run";
+    this.hold.textContent = "next seed";
     this.hold.onclick = () => begin(Number(seed) + 1, bug);
     this.finish.disabled = true;
-    this.say(v.check ? "one is." : "none is.");
+    this.say(v.check ? "violation found." : "no violation.");
     page.tell(story);
     page.begin();
   }

@@ -18,5 +18,5 @@ async function run({ program, plan }) {
   let status;
   go.exit = (code) => { status = code; };
   await go.run(instance);
-  if (status !== 0) throw new Error("the browser's console says why");
+  if (status !== 0) throw new Error("see the browser console");
 }

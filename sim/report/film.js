@@ -107,8 +107,8 @@ class Film {
   says(m) {
     const names = (hosts) => (hosts ?? []).map((h) => this.hosts[h]).join(" ") || "nobody";
     if (!m.replicas?.length) return "deleted";
-    const leader = m.leader < 0 ? "nobody leads" : `${this.hosts[m.leader]} leads`;
-    return `${leader}, epoch ${m.epoch} · in sync: ${names(m.isr)}`;
+    const leader = m.leader < 0 ? "no leader" : `leader ${this.hosts[m.leader]}`;
+    return `${leader}, epoch ${m.epoch} · ISR: ${names(m.isr)}`;
   }
 
   // state is what a node's process does at a time.

@@ -1,3 +1,5 @@
+// Package report renders the timeline of a run (package film) as text or as a
+// self-contained HTML page.
 package report
 
 import (

@@ -209,7 +209,7 @@ class NodeLane {
         }
         f.fill(f.colours.leader, 1, x, y, width, this.bar);
         if (this.partitions.length > 1) f.small(f.film.partitions[partition], x + 4, y + 8, width - 6, f.colours.paper);
-        else f.text(`leads, epoch ${role.epoch}`, x + 5, y + 10, width - 8, f.colours.paper);
+        else f.text(`leader, epoch ${role.epoch}`, x + 5, y + 10, width - 8, f.colours.paper);
       });
     });
   }
@@ -239,7 +239,7 @@ class NodeLane {
     if (at === null) return [name, ""];
     const role = f.film.roles.at(replicaKey(this.host, f.picture.partition), at);
     const state = f.film.state(this.host, at);
-    return [name, state !== "serving" || !role ? state : role.leads ? "leads" : "follows"];
+    return [name, state !== "serving" || !role ? state : role.leads ? "leader" : "follower"];
   }
 
   hit(f, x, y) {

@@ -2,12 +2,12 @@
 
 // LEGEND has the colours that are not named where they are used.
 const LEGEND = {
-  leader: "leads the partition",
-  follower: "follows it; in a log: what is committed",
-  durable: "what is durable",
-  pending: "written, and not durable; an operation of which nobody knows",
-  fault: "a fault while it lasts",
-  metadata: "the active controller",
+  leader: "partition leader",
+  follower: "follower; in a log: committed records",
+  durable: "synced to disk",
+  pending: "not yet synced; operation with unknown outcome",
+  fault: "active fault",
+  metadata: "active controller",
   bad: "lost, failed or wrong",
 };
 
@@ -35,7 +35,7 @@ class Page {
   add(part) {
     this.film.add(part);
     if (part.hosts?.length || part.partitions?.length) this.offer();
-    this.head.textContent = `seed ${this.film.seed}: ${this.film.verdict?.verdict ?? "it runs"}`;
+    this.head.textContent = `seed ${this.film.seed}: ${this.film.verdict?.verdict ?? "running"}`;
     this.picture.draw();
   }
 
@@ -79,13 +79,13 @@ class Page {
   offer() {
     const { picture, film } = this;
     const options = film.partitions.map((name, i) => element("option", { value: i }, name));
-    this.partitions = element("select", { title: "whose leader, log and messages are shown" }, ...options, element("option", { value: -1 }, "all partitions"));
+    this.partitions = element("select", { title: "partition to show" }, ...options, element("option", { value: -1 }, "all partitions"));
     this.partitions.value = picture.all ? -1 : picture.partition;
     this.partitions.onchange = () => this.show(Number(this.partitions.value));
     const families = FAMILIES.map((name) => choice(picture.families.has(name), [swatch(name), name], (on) => toggle(picture.families, name, on)));
     const whole = element("button", { title: "key 0" }, "whole run");
     whole.onclick = () => picture.go(0, film.end * 1.02);
-    const save = element("button", { title: "save the picture as SVG" }, "SVG");
+    const save = element("button", { title: "save the timeline as SVG" }, "SVG");
     save.onclick = () => {
       const href = URL.createObjectURL(new Blob([picture.svg()], { type: "image/svg+xml" }));
       element("a", { href, download: `pawl-${film.seed}.svg` }).click();
@@ -206,7 +206,7 @@ function beginning(times) {
   return times.findLast((at, i) => i === 0 || at - times[i - 1] > whole / 2);
 }
 
-const HELP = "Click on anything to see what it is and what led to it. Drag to move; wheel, + and − to zoom; 0 for the whole run. A dashed message is late, one with a cross is lost.";
+const HELP = "Click an event for its details and causes. Drag to pan, scroll or press + and − to zoom, and press 0 for the whole run. Dashed messages are delayed; a cross marks a lost one.";
 
 const KEYS = {
   ArrowLeft: (page) => page.picture.pan(-120),
@@ -221,11 +221,11 @@ const KEYS = {
 
 // brief is a thing in one line.
 function brief(film, x) {
-  const host = (i) => film.hosts[i] ?? "the world";
+  const host = (i) => film.hosts[i] ?? "simulator";
   const text = x.text ? ` ${x.text}` : "";
   switch (x.type) {
     case "message":
-      return `${host(x.from)} → ${host(x.to)} ${x.kind}${x.answers ? " answer" : ""}${x.fate === "arrived" ? "" : ` (${x.fate ?? "on its way"})`}:${text}`;
+      return `${host(x.from)} → ${host(x.to)} ${x.kind}${x.answers ? " response" : ""}${x.fate === "arrived" ? "" : ` (${x.fate ?? "in flight"})`}:${text}`;
     case "job":
       return `${host(x.node)} disk: ${x.kind}${text}${x.error ? ` (${x.error})` : ""}`;
     case "fault":
@@ -233,7 +233,7 @@ function brief(film, x) {
     case "operation":
       return `client ${x.client}:${text}`;
     case "replica":
-      return `${host(x.node)} ${x.leads ? "leads" : "follows"} ${film.partitions[x.partition]}, epoch ${x.epoch}: committed ${x.highWatermark ?? 0}, log end ${x.logEnd}`;
+      return `${host(x.node)} ${x.leads ? "leads" : "follows"} ${film.partitions[x.partition]}, epoch ${x.epoch}: high watermark ${x.highWatermark ?? 0}, log end ${x.logEnd}`;
     case "metadata":
       return `${film.partitions[x.partition]}: ${film.says(x)}`;
     case "life":
@@ -256,37 +256,37 @@ function words(film, x) {
   const lasted = x.until > x.at ? duration(x.until - x.at) : undefined;
   switch (x.type) {
     case "message":
-      rows.push([x.fate ?? "on its way", lasted && `after ${lasted}`], ["says", x.text], ["about", partitions], ["size", `${x.bytes} bytes`]);
-      if (x.answers) rows.push(["answers", film.messages.all[x.answers - 1]]);
+      rows.push([x.fate ?? "in flight", lasted && `after ${lasted}`], ["content", x.text], ["partitions", partitions], ["size", `${x.bytes} bytes`]);
+      if (x.answers) rows.push(["request", film.messages.all[x.answers - 1]]);
       break;
     case "job":
-      rows.push(["took", lasted], ["does", x.text], ["size", x.bytes && `${x.bytes} bytes`], ["error", x.error]);
+      rows.push(["duration", lasted], ["action", x.text], ["size", x.bytes && `${x.bytes} bytes`], ["error", x.error]);
       break;
     case "fault":
-      rows.push(["lasts", lasted], ["strikes", names(x.hosts)], ["does", x.text]);
+      rows.push(["duration", lasted], ["targets", names(x.hosts)], ["action", x.text]);
       break;
     case "operation":
-      rows.push(["took", lasted ?? "for ever"], ["outcome", x.outcome], ["asks", x.text], ["place", place(x)]);
-      for (const m of x.messages ?? []) rows.push(["by", film.messages.all[m]]);
+      rows.push(["duration", lasted ?? "never completed"], ["outcome", x.outcome], ["operation", x.text], ["linearization", place(x)]);
+      for (const m of x.messages ?? []) rows.push(["message", film.messages.all[m]]);
       break;
     case "replica":
-      rows.push(["epoch", x.epoch], ["log start", x.logStart ?? 0], ["committed", x.highWatermark ?? 0], ["on disk", x.onDisk ?? 0], ["log end", x.logEnd], ["damage", x.damage]);
+      rows.push(["epoch", x.epoch], ["log start", x.logStart ?? 0], ["high watermark", x.highWatermark ?? 0], ["synced", x.onDisk ?? 0], ["log end", x.logEnd], ["corruption", x.damage]);
       break;
     case "verdict":
       rows.push(["found", x.text]);
-      for (const o of x.operations ?? []) rows.push(["accused", film.operations.all[o]]);
+      for (const o of x.operations ?? []) rows.push(["operation", film.operations.all[o]]);
       break;
     default:
       rows.push(["", x.text]);
   }
   const cause = film.cause(x.cause);
-  if (cause) rows.push(["because of", cause]);
+  if (cause) rows.push(["cause", cause]);
   return [brief(film, { ...x, text: "", error: "" }).replace(/:\s*$/, ""), rows];
 }
 
 function place(o) {
-  if (o.place > 0) return `number ${o.place} in the order of the judge, at ${time(o.point)}`;
-  return o.place < 0 ? "none: no order of the operations has one for it" : undefined;
+  if (o.place > 0) return `position ${o.place}, at ${time(o.point)}`;
+  return o.place < 0 ? "not linearizable" : undefined;
 }
 
 // duration is how long something takes, in the unit that fits.
@@ -297,7 +297,7 @@ function duration(ns) {
 
 function legend() {
   const rows = Object.entries(LEGEND).flatMap(([name, text]) => [swatch(name), element("span", {}, text)]);
-  return element("details", { open: true }, element("summary", { className: "faint" }, "colours"), element("div", { className: "legend" }, ...rows));
+  return element("details", { open: true }, element("summary", { className: "faint" }, "legend"), element("div", { className: "legend" }, ...rows));
 }
 
 function swatch(name) {

@@ -72,21 +72,21 @@ func TestTheTextTellsWhatWentWrongAndWhatLedToIt(t *testing.T) {
   check: what is committed is not cut off
   found: log-0 on node 2: cut at 0
 
-Faults then
+Active faults
     0.007500  fault kill 0: n1
 
-What became of log-0
-    0.001000  n1 serves
-    0.002000  n2 serves
-    0.003000  n1 leads, epoch 4, in sync: n1 n2
+History of log-0
+    0.001000  n1 is serving
+    0.002000  n2 is serving
+    0.003000  leader n1, epoch 4, ISR: n1 n2
     0.007500  fault kill 0: n1
 
-What Porcupine says
-    0.009000  an order explains 1 of 1 operations on log-0
+Linearizability (Porcupine)
+    0.009000  linearized 1 of 1 operations on log-0
 
-What led to it
+Causal chain
     0.006000  n2 → n1  Fetch  log-0 from 2
-    0.007000  n1 → n2  Fetch answer  log-0 committed to 0
+    0.007000  n1 → n2  Fetch response  log-0 committed to 0
     0.008000  n2 disk  truncate log-0 to 0
 `
 	if text.String() != want {

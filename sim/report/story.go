@@ -86,7 +86,7 @@ func (t *teller) fault(f film.Fault) Line {
 
 // faults are those at work when it went wrong.
 func (t *teller) faults() Chapter {
-	c := Chapter{Title: "Faults then"}
+	c := Chapter{Title: "Active faults"}
 	at := t.Verdict.At
 	for _, f := range t.Faults {
 		if f.At <= at && max(f.Until, f.At.Add(recent)) >= at && t.strikes(f) {
@@ -113,7 +113,7 @@ func (t *teller) history() Chapter {
 	state := map[int]film.State{}
 	for _, l := range t.Lives {
 		was := state[l.Node]
-		text := map[film.State]string{film.Down: l.Text, film.Serving: "serves", film.Paused: "is paused"}[l.State]
+		text := map[film.State]string{film.Down: l.Text, film.Serving: "is serving", film.Paused: "is paused"}[l.State]
 		if text == "" || was == l.State || !t.nodes[l.Node] {
 			continue // what it comes to is told
 		}
@@ -126,7 +126,7 @@ func (t *teller) history() Chapter {
 			continue
 		}
 		if was := ends[r.Node]; r.LogEnd < was {
-			say(r.At, "%s has its log to %d only, and had it to %d", t.Hosts[r.Node], r.LogEnd, was)
+			say(r.At, "%s log end offset fell to %d from %d", t.Hosts[r.Node], r.LogEnd, was)
 		}
 		ends[r.Node] = r.LogEnd
 	}
@@ -137,9 +137,9 @@ func (t *teller) history() Chapter {
 	}
 	lines = slices.DeleteFunc(lines, func(l Line) bool { return l.At > t.Verdict.At })
 	slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(a.At, b.At) })
-	c := Chapter{Title: "What became of " + t.Partitions[t.partition], Lines: lines}
+	c := Chapter{Title: "History of " + t.Partitions[t.partition], Lines: lines}
 	if n := len(lines) - mostEvents; n > 0 {
-		c.Title += fmt.Sprintf(", after %d things before", n)
+		c.Title += fmt.Sprintf(" (%d earlier events omitted)", n)
 		c.Lines = lines[n:]
 	}
 	return c
@@ -147,19 +147,19 @@ func (t *teller) history() Chapter {
 
 func (t *teller) says(m film.Metadata) string {
 	if len(m.Replicas) == 0 {
-		return "it is deleted"
+		return "partition deleted"
 	}
-	leader := "nobody"
+	leader := "none"
 	if m.Leader >= 0 {
 		leader = t.Hosts[m.Leader]
 	}
-	return fmt.Sprintf("%s leads, epoch %d, in sync: %s", leader, m.Epoch, cmp.Or(t.names(m.ISR), "nobody"))
+	return fmt.Sprintf("leader %s, epoch %d, ISR: %s", leader, m.Epoch, cmp.Or(t.names(m.ISR), "none"))
 }
 
 // order is what the judge makes of what clients were told: the order in which it would have
 // the operations take effect, as far as there is one.
 func (t *teller) order() Chapter {
-	c := Chapter{Title: "What Porcupine says"}
+	c := Chapter{Title: "Linearizability (Porcupine)"}
 	say := func(at clock.Instant, format string, args ...any) {
 		c.Lines = append(c.Lines, Line{at, fmt.Sprintf(format, args...)})
 	}
@@ -172,9 +172,9 @@ func (t *teller) order() Chapter {
 			}
 		}
 		if whole == 0 {
-			say(t.Verdict.At, "nothing: it has judged no operation on %s", t.Partitions[t.partition])
+			say(t.Verdict.At, "no operation on %s was checked", t.Partitions[t.partition])
 		} else {
-			say(t.Verdict.At, "an order explains %d of %d operations on %s", ordered, whole, t.Partitions[t.partition])
+			say(t.Verdict.At, "linearized %d of %d operations on %s", ordered, whole, t.Partitions[t.partition])
 		}
 		return c
 	}
@@ -190,14 +190,14 @@ func (t *teller) order() Chapter {
 		for _, o := range before[max(0, len(before)-mostOrdered):] {
 			say(o.Point, "%d. client %d  %s", o.Place, o.Client, o.Text)
 		}
-		say(a.Until, "and nowhere: client %d  %s", a.Client, a.Text)
+		say(a.Until, "not linearizable: client %d  %s", a.Client, a.Text)
 	}
 	return c
 }
 
 // reasons is what led to the verdict.
 func (t *teller) reasons() Chapter {
-	c := Chapter{Title: "What led to it"}
+	c := Chapter{Title: "Causal chain"}
 	for _, thing := range t.Past(mostReasons) {
 		c.Lines = append(c.Lines, Line{At: thing.When(), Text: t.thing(thing)})
 	}
@@ -219,10 +219,10 @@ func (t *teller) thing(thing film.Thing) string {
 	case *film.Message:
 		what := x.Kind
 		if x.Answers > 0 {
-			what += " answer"
+			what += " response"
 		}
 		if x.Fate != film.Arrived {
-			what += fmt.Sprintf(" (%s)", cmp.Or(x.Fate, "on its way"))
+			what += fmt.Sprintf(" (%s)", cmp.Or(x.Fate, "in flight"))
 		}
 		return strings.TrimSpace(fmt.Sprintf("%s → %s  %s  %s", t.Hosts[x.From], t.Hosts[x.To], what, t.relevant(x.Text)))
 	case *film.Job:
@@ -232,7 +232,7 @@ func (t *teller) thing(thing film.Thing) string {
 		if x.Leads {
 			role = "leads"
 		}
-		return fmt.Sprintf("%s %s %s, epoch %d: committed %d, on disk %d, log end %d", t.Hosts[x.Node], role, t.Partitions[x.Partition], x.Epoch, x.HighWatermark, x.OnDisk, x.LogEnd)
+		return fmt.Sprintf("%s %s %s, epoch %d: high watermark %d, synced %d, log end %d", t.Hosts[x.Node], role, t.Partitions[x.Partition], x.Epoch, x.HighWatermark, x.OnDisk, x.LogEnd)
 	case *film.Operation:
 		return fmt.Sprintf("client %d  %s", x.Client, x.Text)
 	}

@@ -1,8 +1,8 @@
-// Package shrink makes a run that fails small. It leaves out decisions, and makes what
-// stays plainer, as long as the run fails as it did.
+// Package shrink minimizes a failing run by removing and simplifying decisions
+// for as long as the same check fails.
 //
-// Source: Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input",
-// IEEE TSE 2002.
+// Source: Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing
+// Input", IEEE TSE 2002.
 package shrink
 
 import (

@@ -1,28 +1,23 @@
-// Package simnet is the network between hosts: connections that carry bytes in
-// order, late, in pieces, or not at all.
+// Package simnet simulates TCP connections between hosts.
 //
 // # Fault model
 //
-// A connection is what TCP gives: bytes arrive in order, once, unchanged, or
-// the connection is over. Nothing is duplicated or reordered within one. Every
-// send may be cut into pieces that arrive apart, each after a delay of its own.
+// Bytes arrive in order, once and unchanged, or the connection ends. A send may
+// be split into segments with separate delays.
 //
-// The way from one host to another can be silent (Mute): what is sent waits, as
-// TCP would send it again, and arrives when the way is open again, unless the
-// connection was given up by then. One silent way is a half-open link, two are a
-// cut; a partition is many cuts.
+// Each direction of a link can be blocked (Mute). Data then waits, as with TCP
+// retransmission, and arrives when the link heals unless the connection has
+// been closed. Half-open links and network partitions are built from this.
 //
-// A way can also let through only what fits in a small packet (Swallow): TCP sends a
-// large one again and again, and what is behind it on the connection waits. Or it takes
-// only so many bytes a second (Narrow).
+// A direction can drop large packets (Swallow), which stalls the data behind
+// them, or have limited bandwidth (Narrow).
 //
-// A connection can be reset: both ends hear of it, each after a delay, and what
-// was on its way is lost. So a request may have been carried out and its
-// response lost; LoseNextResponse makes sure of that.
+// A reset discards data in flight and reaches each end after a delay. A request
+// may thus take effect while its response is lost; LoseNextResponse forces
+// that.
 //
-// A process that dies resets its connections. A machine that loses power says
-// nothing: what is sent to it waits, and once it is back it does not know the
-// connection.
+// A process exit resets its connections. A power cut is silent: data sent to
+// the machine waits, and after the reboot the connection is unknown.
 package simnet
 
 import (

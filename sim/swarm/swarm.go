@@ -1,7 +1,6 @@
-// Package swarm draws what a run is like: its load, its sizes, its speeds and
-// its faults. Every seed has a different subset of faults and different sizes,
-// because a run in which everything happens hides what needs something to be
-// absent.
+// Package swarm derives a run's configuration from its seed: workloads, sizes,
+// latencies and faults. Each seed enables a different subset, because some bugs
+// appear only when a feature or fault is absent.
 //
 // Source: Groce et al., "Swarm Testing", ISSTA 2012.
 package swarm
@@ -347,11 +346,11 @@ func (c *Config) Set(text string) error {
 		name, value, _ := strings.Cut(word, "=")
 		i := slices.IndexFunc(c.fields(), func(f field) bool { return f.name == name })
 		if i < 0 {
-			return fmt.Errorf("%w: no field %q", ErrConfig, name)
+			return fmt.Errorf("%w: unknown setting %q", ErrConfig, name)
 		}
 		v, err := strconv.ParseInt(value, 10, 64)
 		if err != nil {
-			return fmt.Errorf("%w: %s: %q is no number", ErrConfig, name, value)
+			return fmt.Errorf("%w: %s: %q is not a number", ErrConfig, name, value)
 		}
 		*c.fields()[i].value = v
 	}
@@ -381,7 +380,7 @@ func (c Config) Validate() error {
 	case c.Producers+c.Idempotent+c.Readers == 0:
 		return fmt.Errorf("%w: no clients", ErrConfig)
 	case c.Voters > c.Nodes || c.Replication > c.Nodes || c.MinISR > c.Replication:
-		return fmt.Errorf("%w: %d nodes, %d voters, %d replicas, %d in sync", ErrConfig, c.Nodes, c.Voters, c.Replication, c.MinISR)
+		return fmt.Errorf("%w: %d nodes, %d voters, %d replicas, min ISR %d", ErrConfig, c.Nodes, c.Voters, c.Replication, c.MinISR)
 	}
 	return nil
 }
@@ -587,7 +586,7 @@ func ParseFaults(text string) ([]Fault, error) {
 	for name := range strings.SplitSeq(text, ",") {
 		i := slices.Index(faultNames[:], name)
 		if i < 0 {
-			return nil, fmt.Errorf("%w: no fault %q; there are %s", ErrConfig, name, strings.Join(faultNames[:], ", "))
+			return nil, fmt.Errorf("%w: unknown fault %q; want one of %s", ErrConfig, name, strings.Join(faultNames[:], ", "))
 		}
 		out = append(out, Fault(i))
 	}

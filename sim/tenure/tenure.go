@@ -1,24 +1,24 @@
-// Package tenure judges what the members of a consumer group believe that they have,
-// and what they commit. It hears of it from the members, and knows nothing of the
-// coordinator.
+// Package tenure checks partition ownership in consumer groups. It uses only
+// what the members observe, not the coordinator's state.
 //
-// What is judged:
-//   - Nobody is told that it has a partition as long as somebody else is certain to have
-//     it. A member is certain from when it is told until the coordinator may have taken it
-//     out, which is a session or a rebalance timeout after it was asked for the last time
-//     and said that the member has it, by the fastest clock that there may be; or until the
-//     member gives it up, leaves, or is started anew.
-//   - In one generation, or at one member epoch, a partition is given to one member only.
-//     A static member is the same one under every member id. Once nobody is certain to
-//     have anything, the group may be forgotten, and its generations counted anew.
-//   - A member id's generation never goes back.
-//   - Who is certain to be a member is not told that it is none.
-//   - Once another member id of an instance was told that it has something, the one before
-//     is not any more.
-//   - Once the next owner was told that it has a partition, no commit is accepted any more that
-//     the earlier one begins.
+// A member definitely owns a partition from its assignment until it revokes the
+// partition, leaves or restarts, or until the coordinator could have expired
+// it: one session or rebalance timeout, on the fastest allowed clock, after the
+// last request that confirmed the assignment.
 //
-// Sources: ZOO GRP-EXC; KIP-345 (static members), KIP-848 (revocation before assignment).
+// The rules are:
+//   - A partition is not assigned while another member definitely owns it.
+//   - A partition has one owner per generation or member epoch. A static member
+//     counts once across its member ids. When no definite owner remains, the
+//     group may be deleted and its generations restart.
+//   - A member id's generation never decreases.
+//   - A member whose session cannot have expired is not evicted.
+//   - Once a static instance's new member id has an assignment, the old id gets
+//     none.
+//   - Once a partition's next owner has its assignment, new commits by the
+//     previous owner are rejected.
+//
+// Sources: KIP-345 (static members), KIP-848 (revocation before assignment).
 package tenure
 
 import (
@@ -126,7 +126,7 @@ func (j *Judge) Holds(m Member, t Told, partitions []int32) {
 		j.forget(m.Group)
 	}
 	if was := j.members[member{m.Group, m.ID}]; t.Generation < was.Generation {
-		j.Violate("generations go forward", "%s: %s was in generation %d and is told of %d", m.Group, m.ID, was.Generation, t.Generation)
+		j.Violate("generations go forward", "%s: %s went back from generation %d to %d", m.Group, m.ID, was.Generation, t.Generation)
 	}
 	j.members[member{m.Group, m.ID}] = t
 	if m.Twin {
@@ -141,7 +141,7 @@ func (j *Judge) Holds(m Member, t Told, partitions []int32) {
 		if !m.Mixed {
 			g := grant{part{m.Group, index}, t.Generation}
 			if other, ok := j.given[g]; ok && other != m.who() {
-				j.Violate("a generation has one owner of a partition", "%s: partition %d is given to %s and to %s in generation %d", m.Group, index, other, m.who(), t.Generation)
+				j.Violate("a generation has one owner of a partition", "%s: partition %d is assigned to both %s and %s in generation %d", m.Group, index, other, m.who(), t.Generation)
 			}
 			j.given[g] = m.who()
 		}
@@ -156,7 +156,7 @@ func (j *Judge) Holds(m Member, t Told, partitions []int32) {
 		}
 		for _, c := range ts.claims {
 			if c.who != m.who() && c.until > t.Heard && !j.Loose() {
-				j.Violate("a partition has one owner", "%s: partition %d is given to %s in generation %d, and %s has it until %v at least", m.Group, index, m.ID, t.Generation, c.id, time.Duration(c.until))
+				j.Violate("a partition has one owner", "%s: partition %d is assigned to %s in generation %d, but %s owns it until at least %v", m.Group, index, m.ID, t.Generation, c.id, time.Duration(c.until))
 			}
 		}
 		ts.set(claim{m.who(), m.ID, until})
@@ -192,7 +192,7 @@ func (j *Judge) forget(group string) {
 // it was told what it has.
 func (j *Judge) Expelled(m Member, t Told, heard clock.Instant, what string) {
 	if !m.Twin && heard < t.until() && !j.Loose() {
-		j.Violate("who is heard of in time stays a member", "%s: %s, in generation %d until %v at least, is told %s", m.Group, m.ID, t.Generation, time.Duration(t.until()), what)
+		j.Violate("who is heard of in time stays a member", "%s: %s, a member of generation %d until at least %v, received %s", m.Group, m.ID, t.Generation, time.Duration(t.until()), what)
 	}
 }
 
@@ -240,7 +240,7 @@ func (j *Judge) one(m Member, t Told) {
 	}
 	for _, p := range all {
 		if p.asked > mine.heard && t.Asked > p.heard {
-			j.Violate("an instance is one member", "%s: %s is told what it has, as generation %d, after %s is %s", m.Group, m.ID, t.Generation, p.id, m.who())
+			j.Violate("an instance is one member", "%s: %s received an assignment in generation %d after %s became %s", m.Group, m.ID, t.Generation, p.id, m.who())
 		}
 	}
 	if !known {
@@ -272,6 +272,6 @@ func (j *Judge) Commits(m Member, t Told, index int32, sent clock.Instant) {
 	next := j.of(m, index).last
 	later := next.told.Asked > t.Heard || !m.Mixed && next.told.Generation > t.Generation
 	if next.id != m.ID && later && next.told.Heard < sent {
-		j.Violate("the owner before commits no more", "%s: partition %d: a commit of %s in generation %d is accepted after %s was told that it has it in generation %d", m.Group, index, m.ID, t.Generation, next.id, next.told.Generation)
+		j.Violate("the owner before commits no more", "%s: partition %d: a commit by %s in generation %d was accepted after the partition was assigned to %s in generation %d", m.Group, index, m.ID, t.Generation, next.id, next.told.Generation)
 	}
 }

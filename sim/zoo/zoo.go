@@ -1,22 +1,22 @@
-// Package zoo keeps published bugs of other brokers as mutants of this one, and
-// finds out whether the simulator sees them. A mutant is a text file:
+// Package zoo loads and applies curated mutants, which reproduce known bugs to
+// test that the simulator detects them. A mutant is a text file:
 //
 //	id: S01
-//	title: acknowledge before the sync
+//	title: acknowledgement before fsync
 //	source: KAFKA-1211
-//	mechanism: the write is acknowledged when it is in the page cache
+//	mechanism: a write is acknowledged while it is only in the page cache
 //	faults: power
 //	checker: linearizable
 //	file: storage/commit.go
 //	--- old
-//	the lines as they are, found exactly once
+//	the original lines, which must occur exactly once
 //	--- new
-//	the lines that take their place
+//	their replacement
 //	---
 //
-// It may have several checkers, any of which is to see it, several file blocks,
-// and "blind:" lines with checks that are not to look. It is applied with the Go toolchain's
-// -overlay, so that the code that ships has no switches.
+// It may have several file blocks, several checkers (any one may kill it), and
+// "blind:" lines that disable checkers. Mutants are applied with the
+// toolchain's -overlay flag, so production code has no switches for them.
 package zoo
 
 import (
@@ -174,7 +174,7 @@ func (m Mutant) Overlay(root, dir string) (string, error) {
 			text = string(b)
 		}
 		if n := strings.Count(text, e.Old); n != 1 {
-			return "", fmt.Errorf("%w %s: its lines are in %s %d times, want once", ErrMutant, m.ID, e.File, n)
+			return "", fmt.Errorf("%w %s: the old lines occur in %s %d times, want once", ErrMutant, m.ID, e.File, n)
 		}
 		changed[path] = strings.Replace(text, e.Old, e.New, 1)
 	}
@@ -227,7 +227,7 @@ func Pace(dir string) (map[string]int, error) {
 // SavePace writes down how many seeds it takes to see each mutant.
 func SavePace(dir string, seeds map[string]int) error {
 	var b strings.Builder
-	b.WriteString("# How many seeds it takes to see each mutant. `pawlsim zoo --save` writes this.\n")
+	b.WriteString("# Mean number of seeds to kill each mutant. Written by `pawlsim zoo --save`.\n")
 	for _, id := range slices.Sorted(maps.Keys(seeds)) {
 		fmt.Fprintln(&b, id, seeds[id])
 	}

@@ -1,9 +1,9 @@
-// Package lever switches mutants on. Only code that sim/mutate has rewritten asks it:
-// there, every place where the code may be wrong is numbered, and is as it was written
-// unless its number is set.
+// Package lever selects the active mutant in code that package mutate has
+// rewritten. Each mutation site has a number and keeps its original behaviour
+// unless that number is set.
 //
-// Where an answer makes no difference nobody asks for it. So a mutant that no run has
-// asked about is one that no run can tell from the code.
+// A site is queried only when its mutation would change the result, so a run
+// that never queries a mutant cannot kill it.
 package lever
 
 import "cmp"
