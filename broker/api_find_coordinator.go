@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 func init() { handle(handleFindCoordinator) }
@@ -17,8 +18,13 @@ func handleFindCoordinator(n *Node, r *Request, req *kmsg.FindCoordinatorRequest
 		n.reply(r.Caller, resp)
 		return
 	}
-	n.topicCreator.createOffsetsTopic(view, func([]controller.Refusal) {
+	respond := func([]controller.Refusal) {
 		resp, _ := n.view(r).FindCoordinator(req)
 		n.reply(r.Caller, resp)
-	})
+	}
+	if topics := view.CoordinatorTopics(req.CoordinatorType); topics[0] == metadata.ConsumerOffsets {
+		n.topicCreator.createOffsetsTopic(view, respond)
+	} else {
+		n.topicCreator.create(view, topics, respond)
+	}
 }

@@ -4,14 +4,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 func init() { handle(handleInitProducerID) }
 
 // handleInitProducerID gives an idempotent producer an id from this broker's block.
+// A transactional request goes to the coordinator, which draws from the same block.
 func handleInitProducerID(n *Node, r *Request, req *kmsg.InitProducerIDRequest) {
-	if resp, ok := n.producerIDs.block.InitProducerID(req); ok {
-		n.reply(r.Caller, resp)
+	if req.TransactionalID == nil || n.Image().FeatureLevel() < metadata.LevelTransactions {
+		if resp, ok := n.producerIDs.block.InitProducerID(req); ok {
+			n.reply(r.Caller, resp)
+			return
+		}
+	} else if n.producerIDs.block.Left() > 0 {
+		n.dispatch(api.TransactionCoordinator, r)
 		return
 	}
 	n.producerIDs.refill(func(ok bool) {

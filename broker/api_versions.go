@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/internal/transaction"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -25,10 +26,17 @@ func handleAPIVersions(n *Node, r *Request, req *kmsg.ApiVersionsRequest) {
 		{Name: metadata.FeatureName, MinVersion: int16(metadata.LevelBase), MaxVersion: int16(n.cfg.maxLevel())},
 	}
 	if n.cluster.member.Joined() {
-		resp.FinalizedFeaturesEpoch = int64(level) // the only feature, and it only grows
+		resp.FinalizedFeaturesEpoch = int64(level) // it only grows, and determines every feature
 		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
 			{Name: metadata.FeatureName, MinVersionLevel: int16(level), MaxVersionLevel: int16(level)},
 		}
+	}
+	// Clients choose the transaction protocol by Kafka's feature, which follows pawl's.
+	if n.cluster.member.Joined() && level >= metadata.LevelTransactions {
+		resp.SupportedFeatures = append(resp.SupportedFeatures,
+			kmsg.ApiVersionsResponseSupportedFeature{Name: transaction.FeatureName, MinVersion: transaction.Version, MaxVersion: transaction.Version})
+		resp.FinalizedFeatures = append(resp.FinalizedFeatures,
+			kmsg.ApiVersionsResponseFinalizedFeature{Name: transaction.FeatureName, MinVersionLevel: transaction.Version, MaxVersionLevel: transaction.Version})
 	}
 	n.reply(r.Caller, resp)
 }

@@ -32,6 +32,7 @@ type cluster struct {
 	forward      *forward.Table
 	fetcher      *fetcher.Fetcher
 	coordinators coordinators
+	transactions transactions
 
 	officeOut  office.Out
 	memberOut  membership.Out
@@ -87,7 +88,7 @@ func (c *cluster) nextWake() clock.Instant {
 	if c.office == nil {
 		return clock.Never
 	}
-	return min(c.office.NextWake(), c.member.NextWake(), c.forward.NextWake(), c.fetcher.NextWake(), c.coordinators.nextWake())
+	return min(c.office.NextWake(), c.member.NextWake(), c.forward.NextWake(), c.fetcher.NextWake(), c.coordinators.nextWake(), c.transactions.nextWake())
 }
 
 func (c *cluster) wake(now clock.Instant) {
@@ -99,6 +100,7 @@ func (c *cluster) wake(now clock.Instant) {
 	c.forward.Wake(now, &c.forwardOut)
 	c.fetcher.Wake(now, &c.fetcherOut)
 	c.coordinators.wake()
+	c.transactions.wake(now)
 }
 
 // restore goes on with the metadata log that was saved.
@@ -136,7 +138,7 @@ func (n *Node) actCluster() bool {
 		return false
 	}
 	a, b, c, d, e := n.actOffice(), n.actMember(), n.actForward(), n.actFetcher(), n.cluster.coordinators.act()
-	return a || b || c || d || e
+	return n.cluster.transactions.act() || a || b || c || d || e
 }
 
 func (n *Node) actOffice() bool {

@@ -13,12 +13,15 @@ import (
 	"github.com/pawlbroker/pawl/broker/coordinator"
 	"github.com/pawlbroker/pawl/broker/fetcher"
 	"github.com/pawlbroker/pawl/broker/group"
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
+	"github.com/pawlbroker/pawl/broker/internal/transaction"
 	"github.com/pawlbroker/pawl/broker/membership"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/office"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Config of a node. Start from DefaultConfig; the zero value is not valid.
@@ -66,6 +69,9 @@ type Config struct {
 	// support it. It should be the same on all voters. Zero means
 	// metadata.NewestLevel.
 	BootstrapLevel metadata.FeatureLevel
+	// MaxProducerEpoch is the epoch after which a transactional id gets a new producer id.
+	// Zero means Kafka's 32766. Tests lower it.
+	MaxProducerEpoch record.ProducerEpoch
 }
 
 // DefaultConfig is for one node that is its own cluster.
@@ -95,6 +101,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("highest feature level %d, want 0 to %d", c.MaxLevel, metadata.NewestLevel)
 	case c.BootstrapLevel < 0 || c.BootstrapLevel > metadata.NewestLevel:
 		return fmt.Errorf("bootstrap feature level %d, want 0 to %d", c.BootstrapLevel, metadata.NewestLevel)
+	case c.MaxProducerEpoch < 0 || c.MaxProducerEpoch > transaction.MaxEpoch:
+		return fmt.Errorf("maximum producer epoch %d, want 0 to %d", c.MaxProducerEpoch, transaction.MaxEpoch)
 	case c.Membership.Lease > controller.LongestLease:
 		return fmt.Errorf("lease of %v, want at most %v, after which the controller may fence the broker", c.Membership.Lease, controller.LongestLease)
 	}
@@ -178,6 +186,21 @@ func (c Config) coordinator() coordinator.Config {
 		RetentionCheck: millis("offsets.retention.check.interval.ms"), MaxRecordBytes: 16 << 20,
 	}
 	return cfg
+}
+
+func (c Config) transactions() transaction.Config {
+	millis := func(name string) time.Duration { return time.Duration(c.Broker.Int(name)) * time.Millisecond }
+	return transaction.Config{
+		MaxTimeout:   millis("transaction.max.timeout.ms"),
+		TimeoutCheck: millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
+		IDExpiration: millis("transactional.id.expiration.ms"),
+		ExpiryCheck:  millis("transaction.remove.expired.transaction.cleanup.interval.ms"),
+		MaxEpoch:     cmp.Or(c.MaxProducerEpoch, transaction.MaxEpoch),
+	}
+}
+
+func (c Config) transactionRuntime() coordination.Config {
+	return coordination.Config{Timeout: 5 * time.Second, LoadBytes: int32(c.Broker.Int("transaction.state.log.load.buffer.size")), Retry: 100 * time.Millisecond}
 }
 
 // peerAddress is where other nodes reach this one, or empty.

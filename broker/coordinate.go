@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // coordinators connects the node's coordinators to its partitions, disk and peers.
@@ -20,6 +21,9 @@ type coordinators struct {
 	node   *Node
 	list   []*hostedCoordinator
 	groups *coordinator.Coordinator // the public view of the group coordinator
+
+	appends    map[uint64]func(error) // in flight, by id
+	lastAppend uint64
 }
 
 // hostedCoordinator is one coordinator and the work that it has asked for.
@@ -31,8 +35,10 @@ type hostedCoordinator struct {
 
 func (cs *coordinators) init(n *Node) {
 	cs.node, cs.groups = n, coordinator.New(n.cfg.coordinator(), n.cfg.ID, n.env.Rand)
+	cs.appends = map[uint64]func(error){}
 	cs.list = []*hostedCoordinator{
 		{route: api.GroupCoordinator, Runtime: cs.groups.Runtime()},
+		{route: api.TransactionCoordinator, Runtime: coordination.New(n.cluster.transactions.coordinator.Definition(), n.cfg.transactionRuntime(), n.cfg.ID)},
 	}
 }
 
@@ -49,6 +55,16 @@ func (cs *coordinators) owner(id uint64) (c *hostedCoordinator, seq uint64) {
 func (cs *coordinators) byRoute(route api.Route) *hostedCoordinator {
 	for _, c := range cs.list {
 		if c.route == route {
+			return c
+		}
+	}
+	return nil
+}
+
+// byTopic returns the coordinator that keeps its state in a topic, or nil.
+func (cs *coordinators) byTopic(topic string) *hostedCoordinator {
+	for _, c := range cs.list {
+		if c.Topic() == topic {
 			return c
 		}
 	}
@@ -106,6 +122,7 @@ func (cs *coordinators) act() (busy bool) {
 		if c.out.Empty() {
 			continue
 		}
+		cs.flushAppends(c)
 		out := c.out
 		c.out, busy = coordination.Out{}, true
 		n.out.Replies = append(n.out.Replies, out.Replies...)
@@ -120,14 +137,28 @@ func (cs *coordinators) act() (busy bool) {
 			read := partition.LocalRead{ID: cs.id(i, r.Seq), Topic: c.Topic(), Partition: r.Index, Epoch: r.Epoch, From: r.From, MaxBytes: int64(r.MaxBytes)}
 			n.table.ReadLocal(read, n.moment(), &n.out)
 		}
-		for _, a := range out.Appends {
-			n.table.AppendLocal(partition.LocalAppend{ID: cs.id(i, a.Seq), Topic: c.Topic(), Partition: a.Index, Batch: a.Batch}, n.moment(), &n.out)
-		}
 		for _, call := range out.Calls {
 			n.call(byCoordinator, call.To, cs.id(i, call.Seq), call.Request)
 		}
 	}
 	return busy
+}
+
+// flushAppends brings a coordinator's partitions up to date with its shards.
+func (cs *coordinators) flushAppends(c *hostedCoordinator) {
+	for _, a := range c.out.Appends {
+		seq := a.Seq
+		cs.append(c.Topic(), a.Index, a.Batch, func(err error) { c.AppendDone(seq, err, cs.moment(), &c.out) })
+	}
+	c.out.Appends = nil
+}
+
+// append appends to a local partition. takeResults calls done with the outcome.
+func (cs *coordinators) append(topic string, index int32, b record.Batch, done func(error)) {
+	n := cs.node
+	cs.lastAppend++
+	cs.appends[cs.lastAppend] = done
+	n.table.AppendLocal(partition.LocalAppend{ID: cs.lastAppend, Topic: topic, Partition: index, Batch: b}, n.moment(), &n.out)
 }
 
 // takeResults drains the results of local reads and appends, and reports whether there
@@ -141,8 +172,9 @@ func (cs *coordinators) takeResults(out *partition.Out) bool {
 		c.ReadDone(seq, res, r.Err, cs.moment(), &c.out)
 	}
 	for _, a := range appended {
-		c, seq := cs.owner(a.ID)
-		c.AppendDone(seq, a.Err, cs.moment(), &c.out)
+		done := cs.appends[a.ID]
+		delete(cs.appends, a.ID)
+		done(a.Err)
 	}
 	return len(reads)+len(appended) > 0
 }

@@ -70,6 +70,7 @@ func New(cfg Config, env Env) *Node {
 		recovered: make(map[storage.LogID]*storage.RecoveredLog),
 	}
 	n.cluster.init(cfg, env)
+	n.cluster.transactions.init(n)
 	n.cluster.coordinators.init(n)
 	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.member.Epoch, call: n.callController, log: n.line}
 	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}

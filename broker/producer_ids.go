@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // producerIDAllocator holds this broker's block of producer ids and refills it from
@@ -19,6 +20,15 @@ type producerIDAllocator struct {
 
 	block   controller.ProducerIDs
 	waiters []func(ok bool) // not empty exactly while a request is in flight
+}
+
+// take returns an id. If none is left it reports false and requests a new block.
+func (a *producerIDAllocator) take() (record.ProducerID, bool) {
+	id, ok := a.block.Take()
+	if !ok && len(a.waiters) == 0 {
+		a.refill(func(bool) {})
+	}
+	return id, ok
 }
 
 // refill requests a new block and calls done with whether one arrived. Earlier waiters

@@ -18,7 +18,7 @@ import (
 
 // kindClient is the kind of connection over which a node asks another what a
 // client asked of it. The kinds below are those of the links between brokers.
-const kindClient = int(wire.Links)
+const kindClient = int(wire.LinkCount)
 
 const (
 	// carrierTick is how often the carrier looks at the time.

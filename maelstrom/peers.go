@@ -37,7 +37,7 @@ func (r *carrier) SetPeers(list []wire.Peer) {
 		return gone
 	})
 	for _, p := range list {
-		for kind := range wire.Link(wire.Links) {
+		for kind := range wire.Link(wire.LinkCount) {
 			if r.find(p.ID, kind) == nil {
 				state := transport.NewLink(transport.DefaultLinkConfig(), r.self, p, kind, rand.New(rand.NewPCG(rand.Uint64(), 0)))
 				r.links = append(r.links, &peerLink{c: r, to: p, kind: kind, state: state})

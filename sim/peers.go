@@ -53,7 +53,7 @@ func (p *peers) SetPeers(list []wire.Peer) {
 			p.m.w.check.Violate("nodes know where others are", "%s is to be called", n)
 		}
 		if p.find(n.ID, 0) == nil {
-			for kind := range wire.Link(wire.Links) {
+			for kind := range wire.Link(wire.LinkCount) {
 				l := &peerLink{p: p, id: len(p.links), to: n.ID, kind: kind, timer: clock.Never}
 				l.Link = transport.NewLink(transport.DefaultLinkConfig(), p.m.hello(), n, kind, p.rng)
 				p.links = append(p.links, l)

@@ -12,11 +12,11 @@ import (
 // FindCoordinator
 //
 // Behavior:
-//   - The coordinator of a group is who leads its partition of __consumer_offsets, which
-//     is created when somebody asks for a coordinator for the first time.
-//   - While that cannot be had or nobody leads: COORDINATOR_NOT_AVAILABLE.
-//   - Of transactions, which there are none of: UNSUPPORTED_VERSION, an error that does
-//     not pass. Of anything else: INVALID_REQUEST.
+//   - The coordinator of a group or transactional id is the leader of its partition of
+//     __consumer_offsets or __transaction_state. The first request creates the topic.
+//   - Without the topic or a leader: COORDINATOR_NOT_AVAILABLE.
+//   - A transactional id below metadata.LevelTransactions: UNSUPPORTED_VERSION.
+//   - Any other key type: INVALID_REQUEST.
 //
 // Versions:
 //   - v4 takes many keys (KIP-699).
@@ -27,12 +27,26 @@ const (
 	transactionKey = 1
 )
 
-// FindCoordinator answers a FindCoordinator request. create says that the topic that
-// decides is not there, and is to be created first.
+// CoordinatorTopics returns the topics that the coordinators of a key type need, their
+// own first. It returns none if the cluster has no such coordinators.
+func (v *View) CoordinatorTopics(keyType int8) []string {
+	switch {
+	case keyType == groupKey:
+		return []string{metadata.ConsumerOffsets}
+	case keyType == transactionKey && v.Image.FeatureLevel() >= metadata.LevelTransactions:
+		// A producer sends AddOffsetsToTxn before it looks for the group's coordinator.
+		return []string{metadata.TransactionState, metadata.ConsumerOffsets}
+	}
+	return nil
+}
+
+// FindCoordinator serves a FindCoordinator request. create means that one of the
+// CoordinatorTopics is missing.
 func (v *View) FindCoordinator(req *kmsg.FindCoordinatorRequest) (resp *kmsg.FindCoordinatorResponse, create bool) {
 	resp = req.ResponseKind().(*kmsg.FindCoordinatorResponse)
-	if _, ok := v.Image.Topic(metadata.ConsumerOffsets); !ok && req.CoordinatorType == groupKey {
-		create = true
+	for _, name := range v.CoordinatorTopics(req.CoordinatorType) {
+		_, exists := v.Image.Topic(name)
+		create = create || !exists
 	}
 	if req.Version < 4 {
 		b, err := v.coordinator(req.CoordinatorType, req.CoordinatorKey)
@@ -60,21 +74,22 @@ func (v *View) placeOf(b *metadata.Broker) (node int32, host string, port int32)
 }
 
 func (v *View) coordinator(kind int8, key string) (*metadata.Broker, error) {
-	switch kind {
-	case groupKey:
-	case transactionKey:
-		return nil, fmt.Errorf("%w: transactions are not supported", wire.ErrUnsupportedVersion)
+	topics := v.CoordinatorTopics(kind)
+	switch {
+	case len(topics) > 0:
+	case kind == transactionKey:
+		return nil, fmt.Errorf("%w: transactions need %s %d; run pawl cluster upgrade", wire.ErrUnsupportedVersion, metadata.FeatureName, metadata.LevelTransactions)
 	default:
 		return nil, fmt.Errorf("%w: unknown coordinator type %d", metadata.ErrInvalidRequest, kind)
 	}
-	t, ok := v.Image.Topic(metadata.ConsumerOffsets)
+	t, ok := v.Image.Topic(topics[0])
 	if !ok {
-		return nil, fmt.Errorf("%w: topic %s does not exist yet", wire.ErrCoordinatorNotAvailable, metadata.ConsumerOffsets)
+		return nil, fmt.Errorf("%w: topic %s does not exist yet", wire.ErrCoordinatorNotAvailable, topics[0])
 	}
 	index := metadata.GroupPartition(key, t.Partitions)
 	p, ok := v.Image.Partition(t.ID, index)
 	if !ok || v.leader(p) == metadata.NoNode {
-		return nil, fmt.Errorf("%w: %s-%d has no leader", wire.ErrCoordinatorNotAvailable, metadata.ConsumerOffsets, index)
+		return nil, fmt.Errorf("%w: %s-%d has no leader", wire.ErrCoordinatorNotAvailable, topics[0], index)
 	}
 	b, _ := v.Image.Broker(p.Leader)
 	return b, nil

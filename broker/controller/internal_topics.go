@@ -8,13 +8,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-const (
-	// groupTopicBatch is the largest batch of __consumer_offsets, in bytes. All
-	// records of one decision about a group are one batch.
-	groupTopicBatch = 16 << 20
-	// transactionSegmentBytes is Kafka's default transaction.state.log.segment.bytes.
-	transactionSegmentBytes = 100 << 20
-)
+// groupTopicBatch is the largest batch of __consumer_offsets, in bytes. All
+// records of one decision about a group are one batch.
+const groupTopicBatch = 16 << 20
 
 // internalTopic returns the settings of an internal topic. The replication factor
 // is limited to the number of nodes.
@@ -33,7 +29,7 @@ func internalTopic(name string, cfg metadata.BrokerConfig, nodes int) topicWante
 		set("max.message.bytes", strconv.Itoa(groupTopicBatch))
 	case metadata.TransactionState:
 		size("transaction.state.log.num.partitions", "transaction.state.log.replication.factor")
-		set("segment.bytes", strconv.Itoa(transactionSegmentBytes))
+		set("segment.bytes", cfg.Text("transaction.state.log.segment.bytes"))
 		set("min.insync.replicas", cfg.Text("transaction.state.log.min.isr"))
 		set("unclean.leader.election.enable", "false")
 	}
@@ -61,11 +57,11 @@ func (d *draft) withInternalDefaults(w topicWanted) topicWanted {
 	return w
 }
 
-// checkCleanupPolicy rejects a change that leaves __consumer_offsets with a policy
+// checkCleanupPolicy rejects a change that leaves an internal topic with a policy
 // other than compact. An unchanged policy passes, so that the other settings of a
 // topic created without one can still be altered.
 func checkCleanupPolicy(topic string, before, after []metadata.Config) error {
-	if topic != metadata.ConsumerOffsets {
+	if !metadata.IsInternal(topic) {
 		return nil
 	}
 	policy := func(configs []metadata.Config) (string, bool) {
@@ -79,5 +75,5 @@ func checkCleanupPolicy(topic string, before, after []metadata.Config) error {
 	if was == is && wasSet == isSet || slices.Equal(parts(is), []string{"compact"}) {
 		return nil
 	}
-	return fmt.Errorf("%w: cleanup.policy of %s must be compact, or committed offsets would be deleted", metadata.ErrInvalidConfig, topic)
+	return fmt.Errorf("%w: cleanup.policy of %s must be compact, or coordinator state would be deleted", metadata.ErrInvalidConfig, topic)
 }

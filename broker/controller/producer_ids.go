@@ -86,8 +86,8 @@ func (p *ProducerIDs) Left() int64 { return int64(p.end - p.next) }
 //   - A producer without a transactional id is given a producer id that nobody
 //     was given before, with epoch 0; what it says of an id it had is not
 //     looked at (KIP-360 lets it raise the epoch by itself).
-//   - A transactional id is refused with INVALID_REQUEST: there is no
-//     transaction coordinator, and none is named to clients that look for one.
+//   - A transactional id gets INVALID_REQUEST. From metadata.LevelTransactions on,
+//     the broker sends such requests to the transaction coordinator instead.
 //   - While the active controller gives no ids, COORDINATOR_LOAD_IN_PROGRESS,
 //     as Kafka has it: every client asks again.
 

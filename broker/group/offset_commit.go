@@ -49,7 +49,8 @@ func init() {
 // at the epoch that it says; whatever else is wrong refuses all.
 func (s *Shard) offsetCommit(c wire.Caller, _ *wire.Request, body *kmsg.OffsetCommitRequest, at Moment, out *Out) {
 	resp := body.ResponseKind().(*kmsg.OffsetCommitResponse)
-	records, err := s.commit(body, resp, at)
+	refusal := s.kindOf(body.Group).mayCommit(body.Version, body.MemberID, body.InstanceID, body.Generation, at)
+	records, err := s.commit(body, resp, refusal, at)
 	if err != nil {
 		for i := range resp.Topics {
 			for j := range resp.Topics[i].Partitions {
@@ -62,14 +63,13 @@ func (s *Shard) offsetCommit(c wire.Caller, _ *wire.Request, body *kmsg.OffsetCo
 	out.reply(c, resp)
 }
 
-// commit fills in the answer to a commit, and returns the records of it. An error
-// refuses all of it.
-func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, at Moment) ([]Record, error) {
+// commit fills in the response and returns the records. refusal is the result of validating
+// the member. An error rejects the whole request.
+func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, refusal error, at Moment) ([]Record, error) {
 	fillCommit(body, resp)
 	if !fitsKey(body.Group) {
 		return nil, wire.ErrInvalidGroupID
 	}
-	refusal := s.kindOf(body.Group).mayCommit(body.Version, body.MemberID, body.InstanceID, body.Generation, at)
 	stale := errors.Is(refusal, wire.ErrStaleMemberEpoch) // which will do for some partitions
 	var records []Record
 	known, size := false, batchOverhead

@@ -265,7 +265,7 @@ func (s *offsetStory) command(out *Out) {
 		s.settle(out)
 	case "transaction": // transaction g a-0: one is open
 		topic, index := s.partition(s.d.CmdArgs[1].Key)
-		s.shard.offsets[s.d.CmdArgs[0].Key].unstable = map[topicPartition]struct{}{{topic, index}: {}}
+		s.shard.offsets[s.d.CmdArgs[0].Key].unstable = map[topicPartition][]pendingOffset{{topic, index}: {}}
 	case "record": // record g a-0 version=1 offset=5 [expires=7]: somebody wrote it
 		s.record(out)
 	case "pass": // pass 10m

@@ -20,11 +20,8 @@ type offsets struct {
 	// does not count it.
 	emptied record.Timestamp
 
-	// unstable are partitions for which a transaction that is not over has committed an
-	// offset.
-	//
-	// Source: KIP-447.
-	unstable map[topicPartition]struct{}
+	// unstable holds the offsets of open transactions, in log order (KIP-447).
+	unstable map[topicPartition][]pendingOffset
 }
 
 // topicOffsets are what is committed of one topic's name, or of a block of its
@@ -65,6 +62,7 @@ func (c *committed) of(t *metadata.Topic) bool {
 
 func (k offsetOf) replay(s *Shard, value []byte) error {
 	if value == nil {
+		s.removePending(k)
 		s.removeOffset(k)
 		return nil
 	}
@@ -74,15 +72,24 @@ func (k offsetOf) replay(s *Shard, value []byte) error {
 	}
 	c.index = k.partition
 	s.putOffset(k, c)
+	if len(s.pending) > 0 {
+		supersede(s.offsets[k.group].unstable[topicPartition{k.topic, k.partition}])
+	}
 	return nil
 }
 
-func (s *Shard) putOffset(k offsetOf, c committed) {
-	o := s.offsets[k.group]
+// offsetsOf returns a group's offsets, and adds them if there are none.
+func (s *Shard) offsetsOf(group string) *offsets {
+	o := s.offsets[group]
 	if o == nil {
 		o = &offsets{}
-		s.offsets[strings.Clone(k.group)] = o
+		s.offsets[strings.Clone(group)] = o
 	}
+	return o
+}
+
+func (s *Shard) putOffset(k offsetOf, c committed) {
+	o := s.offsetsOf(k.group)
 	i, ok := o.find(k.topic, k.partition)
 	if !ok {
 		var name string
@@ -200,14 +207,19 @@ func (s *Shard) forgetOffsets(group string, out *Out) {
 			out.Records = append(out.Records, Record{Key: encodeOffsetKey(offsetOf{group, t.name, t.partitions[j].index})})
 		}
 	}
+	for _, tp := range o.unstablePartitions() {
+		if o.get(tp.topic, tp.index) == nil {
+			out.Records = append(out.Records, Record{Key: encodeOffsetKey(offsetOf{group, tp.topic, tp.index})})
+		}
+	}
 }
 
 // sumOffsets is a hash of all that is committed.
 func (s *Shard) sumOffsets() uint64 {
 	h := fnv(14695981039346656037)
 	for _, id := range slices.Sorted(maps.Keys(s.offsets)) {
-		if o := s.offsets[id]; len(o.topics) > 0 {
-			h = o.sum(h.str(id))
+		if o := s.offsets[id]; len(o.topics)+len(o.unstable) > 0 {
+			h = o.sumPending(o.sum(h.str(id)))
 		}
 	}
 	return uint64(h)

@@ -33,6 +33,9 @@ type runtimeShard struct {
 }
 
 func (r *runtimeShard) Replay(e coordination.Entry) error {
+	if e.Txn != nil {
+		return r.groups.ReplayTransactional(e.Txn.ProducerID, e.Txn.Control, Record(e.Record))
+	}
 	// Installing a release must not by itself make offsets expire earlier.
 	if s := r.groups; !s.loaded && s.image.FeatureLevel() >= metadata.LevelCleanup {
 		return s.ReplayAt(Record(e.Record), e.Timestamp)
@@ -67,6 +70,10 @@ func (r *runtimeShard) Wake(at coordination.Moment, fx *coordination.Effects) {
 func (r *runtimeShard) flush(fx *coordination.Effects) {
 	for _, batch := range Batches(r.out.Records, r.groups.cfg.MaxRecordBytes) {
 		fx.Writes = append(fx.Writes, coordination.Write{Records: runtimeRecords(batch)})
+	}
+	for _, b := range r.out.Transactional {
+		txn := &coordination.Txn{ProducerID: b.ProducerID, ProducerEpoch: b.ProducerEpoch}
+		fx.Writes = append(fx.Writes, coordination.Write{Records: runtimeRecords(b.Records), Txn: txn})
 	}
 	for _, l := range r.out.Lines {
 		fx.Lines = append(fx.Lines, coordination.Line(l))

@@ -27,6 +27,8 @@ type Out struct {
 	Records []Record
 	Replies []wire.Reply
 	Lines   []Line
+	// Transactional batches follow Records, and are replayed by ReplayTransactional.
+	Transactional []TxnRecords
 }
 
 // Line is one line for the operator.
@@ -62,12 +64,16 @@ type Shard struct {
 	consumer map[string]*consumer // groups of KIP-848, by id
 	offsets  map[string]*offsets  // what is committed, by group id
 	upkeep   upkeep               // of offsets
+
+	// pending lists the keys that each open transaction has written.
+	pending map[record.ProducerID][]offsetOf
 }
 
 // New returns a shard without groups.
 func New(cfg Config, rng *rand.Rand, image metadata.Image) *Shard {
 	return &Shard{
 		cfg: cfg, rng: rng, image: image,
+		pending: map[record.ProducerID][]offsetOf{},
 		classic: map[string]*classic{}, consumer: map[string]*consumer{}, offsets: map[string]*offsets{},
 	}
 }

@@ -40,7 +40,7 @@ type Carrier struct {
 // links are the links to one node.
 type links struct {
 	peer   wire.Peer
-	links  [wire.Links]*link
+	links  [wire.LinkCount]*link
 	hangUp context.CancelFunc
 }
 

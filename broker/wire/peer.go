@@ -43,12 +43,21 @@ const (
 	LinkFetch = Link(api.FetchLink)
 	// LinkForward carries clients' requests to the active controller.
 	LinkForward = Link(api.ForwardLink)
+	// LinkTransaction carries verifications, whose responses may wait for markers.
+	LinkTransaction = Link(api.TransactionLink)
+	// LinkMarker carries transaction markers, whose responses wait for replication.
+	LinkMarker = Link(api.MarkerLink)
 )
 
-// Links is how many links there are.
+// Links is the number of links that are always connected.
 const Links = 3
 
-func (l Link) String() string { return [...]string{"control", "fetch", "forward"}[l] }
+// LinkCount is the number of all links. Those from Links on connect on first use.
+const LinkCount = 5
+
+func (l Link) String() string {
+	return [...]string{"control", "fetch", "forward", "transaction", "marker"}[l]
+}
 
 // LinkOf returns the link that carries a request to another node.
 func LinkOf(req kmsg.Request) Link {

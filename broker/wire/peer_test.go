@@ -34,6 +34,7 @@ func said() []kmsg.Request {
 	create.Version, create.TimeoutMillis = 7, 5
 	return []kmsg.Request{
 		fetch, alter, registration, heartbeat, ids, create,
+		&kmsg.AddPartitionsToTxnRequest{Version: 5}, &kmsg.WriteTxnMarkersRequest{Version: 2},
 		&PeerHello{ClusterID: "c", Node: 2, Incarnation: metadata.IncarnationID{1}, Version: "v", Address: "a:1", Refused: "r", Twin: "t:2"},
 		&QuorumMessages{From: 2, Messages: [][]byte{{1}, {}, {2, 3}}},
 		&Progress{Node: 2, BrokerEpoch: 4, Partitions: []ProgressPartition{{metadata.TopicID{7}, 1, 2, 3, 1}, {}}},
@@ -53,7 +54,7 @@ func TestWhatNodesSayToEachOtherIsReadAsItWasMeant(t *testing.T) {
 			t.Errorf("%T: got %+v", sent, got)
 		}
 		_, named := sender(sent)
-		if _, clients := sent.(*kmsg.CreateTopicsRequest); clients == named {
+		if anonymous := LinkOf(sent) >= Links || sent.Key() == kmsg.CreateTopics.Int16(); anonymous == named {
 			t.Errorf("%T says who sent it: %t", sent, named)
 		}
 		// A client that says it is a node is a client.
@@ -114,6 +115,10 @@ func TestLinksKeepBulkAwayFromControl(t *testing.T) {
 			want = LinkFetch
 		case *kmsg.AllocateProducerIDsRequest, *kmsg.CreateTopicsRequest:
 			want = LinkForward
+		case *kmsg.AddPartitionsToTxnRequest:
+			want = LinkTransaction
+		case *kmsg.WriteTxnMarkersRequest:
+			want = LinkMarker
 		}
 		if got := LinkOf(sent); got != want {
 			t.Errorf("%T goes over link %v, want %v", sent, got, want)

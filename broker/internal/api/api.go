@@ -68,6 +68,8 @@ const (
 	ControlLink Link = iota
 	FetchLink
 	ForwardLink
+	TransactionLink
+	MarkerLink
 )
 
 // Route names the component that handles a request.
@@ -89,6 +91,8 @@ const (
 	Controller
 	// GroupCoordinator requests go to the coordinator of the groups that they name.
 	GroupCoordinator
+	// TransactionCoordinator handlers are in package transaction.
+	TransactionCoordinator
 )
 
 // ACL is the main permission that Kafka requires for an API. Pawl has no authorizer,

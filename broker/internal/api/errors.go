@@ -36,6 +36,15 @@ func perEntry(path string, unknown ...string) ErrorFunc {
 	}
 }
 
+// entriesOnly leaves the response's own ErrorCode at zero.
+func (f ErrorFunc) entriesOnly() ErrorFunc {
+	return func(req kmsg.Request, e Error) kmsg.Response {
+		resp := f(req, e)
+		reflect.ValueOf(resp).Elem().FieldByName("ErrorCode").SetInt(0)
+		return resp
+	}
+}
+
 // since replaces f by newer from a version on.
 func (f ErrorFunc) since(version int16, newer ErrorFunc) ErrorFunc {
 	return func(req kmsg.Request, e Error) kmsg.Response {

@@ -45,8 +45,21 @@ var table = []*API{
 	{Key: kmsg.DeleteTopics, Client: versions(1, 6), Route: Controller, ACL: onTopic(remove),
 		Errors: perEntry("TopicNames>Topics").since(6, perEntry("Topics"))},
 	{Key: kmsg.DeleteRecords, Client: versions(0, 2), Route: Partition, ACL: onTopic(remove), Errors: perEntry("Topics.Partitions", "LowWatermark")},
-	{Key: kmsg.InitProducerID, Client: versions(0, 4), Route: Node, ACL: onCluster(idempotentWrite), Errors: topLevel("ProducerID", "ProducerEpoch")},
+	{Key: kmsg.InitProducerID, Client: versions(0, 5), Gates: transactionsFrom(5), Route: Node, ACL: onCluster(idempotentWrite),
+		Errors: topLevel("ProducerID", "ProducerEpoch")},
 	{Key: kmsg.OffsetForLeaderEpoch, Client: versions(2, 4), Route: Partition, ACL: onTopic(describe), Errors: perEntry("Topics.Partitions")},
+	{Key: kmsg.AddPartitionsToTxn, Client: versions(0, 5), Gates: transactionsFrom(0), Route: TransactionCoordinator, ACL: onTransactionalID(write),
+		Errors: perEntry("Topics.Partitions").since(4, perEntry("Transactions.Topics.Partitions").entriesOnly()),
+		Peer:   &Peer{Version: 5, Link: TransactionLink}},
+	{Key: kmsg.AddOffsetsToTxn, Client: versions(0, 4), Gates: transactionsFrom(0), Route: TransactionCoordinator, ACL: onTransactionalID(write),
+		Errors: topLevel()},
+	{Key: kmsg.EndTxn, Client: versions(0, 5), Gates: transactionsFrom(0), Route: TransactionCoordinator, ACL: onTransactionalID(write),
+		Errors: topLevel("ProducerID", "ProducerEpoch")},
+	{Key: kmsg.WriteTxnMarkers, Client: versions(1, 2), Gates: transactionsFrom(0), Route: Node, ACL: onCluster(alter),
+		Errors: perEntry("Markers.Topics.Partitions"), Peer: &Peer{Version: 2, Link: MarkerLink}},
+	// The node verifies the transaction and passes it to the group coordinator. Version 6 has topic ids.
+	{Key: kmsg.TxnOffsetCommit, Client: versions(0, 5), Gates: transactionsFrom(0), Route: Node, ACL: onTransactionalID(write),
+		Errors: perEntry("Topics.Partitions")},
 	{Key: kmsg.DescribeACLs, Client: versions(1, 3), Route: Image, ACL: onCluster(describe), Errors: topLevel()},
 	{Key: kmsg.DescribeConfigs, Client: versions(1, 4), Route: Image, ACL: onNamedResource(describeConfigs), Errors: perEntry("Resources")},
 	{Key: kmsg.AlterConfigs, Client: versions(0, 2), Route: Controller, ACL: onNamedResource(alterConfigs), Errors: perEntry("Resources")},
@@ -71,6 +84,10 @@ var table = []*API{
 	{Key: kmsg.BrokerHeartbeat, Route: Controller, ACL: onCluster(clusterAction), Errors: topLevel(),
 		Peer: &Peer{Version: 1, Link: ControlLink, Sender: sender(func(r *kmsg.BrokerHeartbeatRequest) int32 { return r.BrokerID })}},
 	{Key: kmsg.UnregisterBroker, Client: versions(0, 0), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
+	{Key: kmsg.DescribeTransactions, Client: versions(0, 0), Gates: transactionsFrom(0), Route: TransactionCoordinator, ACL: onTransactionalID(describe),
+		Errors: perEntry("TransactionalIDs>TransactionStates")},
+	{Key: kmsg.ListTransactions, Client: versions(0, 2), Gates: transactionsFrom(0), Route: TransactionCoordinator, ACL: onTransactionalID(describe),
+		Errors: topLevel()},
 	{Key: kmsg.AllocateProducerIDs, Route: Controller, ACL: onCluster(clusterAction), Errors: topLevel("ProducerIDStart"),
 		Peer: &Peer{Link: ForwardLink, Sender: sender(func(r *kmsg.AllocateProducerIDsRequest) int32 { return r.BrokerID })}},
 	{Key: kmsg.ConsumerGroupHeartbeat, Client: versions(0, 1), Route: GroupCoordinator, ACL: onGroup(read), Errors: topLevel()},
@@ -86,6 +103,10 @@ var table = []*API{
 
 func versions(lowest, highest int16) *Versions {
 	return &Versions{Advertised: lowest, Min: lowest, Max: highest}
+}
+
+func transactionsFrom(version int16) []Gate {
+	return []Gate{{From: version, Level: metadata.LevelTransactions}}
 }
 
 func sender[R kmsg.Request](id func(R) int32) func(kmsg.Request) int32 {
@@ -106,10 +127,11 @@ const (
 )
 
 var (
-	onTopic         = on(kmsg.ACLResourceTypeTopic)
-	onGroup         = on(kmsg.ACLResourceTypeGroup)
-	onCluster       = on(kmsg.ACLResourceTypeCluster)
-	onNamedResource = on(kmsg.ACLResourceTypeAny)
+	onTopic           = on(kmsg.ACLResourceTypeTopic)
+	onGroup           = on(kmsg.ACLResourceTypeGroup)
+	onCluster         = on(kmsg.ACLResourceTypeCluster)
+	onTransactionalID = on(kmsg.ACLResourceTypeTransactionalId)
+	onNamedResource   = on(kmsg.ACLResourceTypeAny)
 )
 
 func on(resource kmsg.ACLResourceType) func(kmsg.ACLOperation) ACL {

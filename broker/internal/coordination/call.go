@@ -37,7 +37,7 @@ type PeerCall struct {
 
 type shardCall struct {
 	Call
-	from *partition
+	from *partition // nil for Runtime.Call
 }
 
 type destination struct {
@@ -101,7 +101,7 @@ func (cq *callQueues) finish(seq uint64, out *Out) []shardCall {
 		return batch
 	}
 	q := cq.queues[batch[0].destination()]
-	q.waiting = slices.DeleteFunc(q.waiting, func(c shardCall) bool { return c.from.unloaded })
+	q.waiting = slices.DeleteFunc(q.waiting, func(c shardCall) bool { return c.from != nil && c.from.unloaded })
 	if n := min(len(q.waiting), maxCallsPerBatch); n > 0 {
 		cq.send(q.waiting[:n], out)
 		q.waiting = q.waiting[n:]
@@ -109,6 +109,16 @@ func (cq *callQueues) finish(seq uint64, out *Out) []shardCall {
 		delete(cq.queues, batch[0].destination())
 	}
 	return batch
+}
+
+// Call makes a call that belongs to no shard. Its Done gets no Effects.
+func (rt *Runtime) Call(c Call, out *Out) { rt.call(c, nil, out) }
+
+func (rt *Runtime) call(c Call, from *partition, out *Out) {
+	if c.To == rt.self {
+		c.Batcher = nil // queueing would save nothing
+	}
+	rt.calls.add(shardCall{c, from}, out)
 }
 
 // CallDone takes the result of a PeerCall.
@@ -125,7 +135,9 @@ func (rt *Runtime) CallDone(seq uint64, resp kmsg.Response, err error, at Moment
 		responses = make([]kmsg.Response, len(batch))
 	}
 	for i, c := range batch {
-		if !c.from.unloaded {
+		if c.from == nil {
+			c.Done(responses[i], err, at, nil)
+		} else if !c.from.unloaded {
 			c.Done(responses[i], err, at, &rt.fx)
 			rt.apply(c.from, at, out)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -29,20 +30,29 @@ func (r pendingRequest) respond(resp kmsg.Response, out *Out) {
 
 func (r pendingRequest) fail(err error, out *Out) { r.respond(r.route.ErrorResponse(r.body, err), out) }
 
-// handle passes a request to the shard of a partition. The caller that the shard sees is
-// only a key of partition.requests.
-func (rt *Runtime) handle(index int32, req pendingRequest, r *wire.Request, at Moment, out *Out) {
-	switch p := rt.led[index]; {
+func (rt *Runtime) locate(key string) (*partition, error) {
+	switch p := rt.led[metadata.GroupPartition(key, max(rt.partitionCount, 1))]; {
 	case p == nil:
-		req.fail(wire.ErrNotCoordinator, out)
+		return nil, wire.ErrNotCoordinator
 	case !p.active:
-		req.fail(wire.ErrCoordinatorLoading, out)
+		return nil, wire.ErrCoordinatorLoading
 	default:
-		rt.lastRequest++
-		p.requests[rt.lastRequest] = req
-		p.shard.Handle(wire.Caller{Seq: rt.lastRequest}, r, at, &rt.fx)
-		rt.apply(p, at, out)
+		return p, nil
 	}
+}
+
+// handle passes a request to the shard of its key. The caller that the shard sees is
+// only a key of partition.requests.
+func (rt *Runtime) handle(key string, req pendingRequest, r *wire.Request, at Moment, out *Out) {
+	p, err := rt.locate(key)
+	if err != nil {
+		req.fail(err, out)
+		return
+	}
+	rt.lastRequest++
+	p.requests[rt.lastRequest] = req
+	p.shard.Handle(wire.Caller{Seq: rt.lastRequest}, r, at, &rt.fx)
+	rt.apply(p, at, out)
 }
 
 func (p *partition) reply(r wire.Reply, out *Out) {

@@ -3,7 +3,6 @@ package coordination
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -61,13 +60,10 @@ func (ro *Routing[Req, Resp]) dispatch(rt *Runtime, caller wire.Caller, r *wire.
 }
 
 func (ro *Routing[Req, Resp]) toOne(rt *Runtime, req pendingRequest, r *wire.Request, at Moment, out *Out) {
-	switch key, err := ro.Key(r.Body.(Req)); {
-	case err != nil:
+	if key, err := ro.Key(r.Body.(Req)); err != nil {
 		req.fail(err, out)
-	case rt.partitionCount == 0:
-		req.fail(wire.ErrNotCoordinator, out)
-	default:
-		rt.handle(metadata.GroupPartition(key, rt.partitionCount), req, r, at, out)
+	} else {
+		rt.handle(key, req, r, at, out)
 	}
 }
 

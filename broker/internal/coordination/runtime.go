@@ -7,8 +7,8 @@
 //     log is committed and replayed. Until then requests get COORDINATOR_LOAD_IN_PROGRESS.
 //   - A write is replayed at once and appended with acks=all. Every response, also that of
 //     a read, waits for all earlier writes of its shard.
-//   - A response that waits for no write needs the broker's lease, so that a deposed
-//     coordinator serves no stale state.
+//   - A response also needs the broker's lease, or the commit of a write that began no
+//     earlier than the response, so that a deposed coordinator serves no stale state.
 //   - If an append fails or its outcome is unknown, the shard is unloaded, its pending
 //     requests get NOT_COORDINATOR, and the log is loaded again. Nothing is rolled back.
 //   - A response that waits longer than Config.Timeout for a write becomes
@@ -26,6 +26,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -182,6 +183,11 @@ func (rt *Runtime) unload(p *partition, out *Out) {
 	p.unloaded = true
 	delete(rt.led, p.index)
 	p.failAll(wire.ErrNotCoordinator, out)
+	for _, w := range p.writes {
+		if w.result != nil {
+			w.result(replica.ErrNotLeader)
+		}
+	}
 }
 
 // track returns the sequence number for a read, load or append of p.
@@ -242,11 +248,24 @@ type ActiveShard struct {
 func (rt *Runtime) Active() iter.Seq[ActiveShard] {
 	return func(yield func(ActiveShard) bool) {
 		for p := range rt.partitions {
-			if p.active && !yield(ActiveShard{storage.LogID{Topic: rt.topic, Partition: p.index}, p.epoch, p.shard}) {
+			if p.active && !yield(rt.describe(p)) {
 				return
 			}
 		}
 	}
+}
+
+// Locate returns the active shard of a key, or the error that its requests would get.
+func (rt *Runtime) Locate(key string) (ActiveShard, error) {
+	p, err := rt.locate(key)
+	if err != nil {
+		return ActiveShard{}, err
+	}
+	return rt.describe(p), nil
+}
+
+func (rt *Runtime) describe(p *partition) ActiveShard {
+	return ActiveShard{storage.LogID{Topic: rt.topic, Partition: p.index}, p.epoch, p.shard}
 }
 
 func (rt *Runtime) warn(p *partition, out *Out, text string, err error, attrs ...slog.Attr) {

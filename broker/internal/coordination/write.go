@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -24,6 +25,7 @@ type pendingWrite struct {
 	done      bool // committed, but an earlier write has no result yet
 	replies   []wire.Reply
 	committed Operation
+	result    func(error) // of AppendMarker
 }
 
 // heldReply is a response that waits for the lease.
@@ -34,6 +36,13 @@ type heldReply struct {
 
 // apply carries out the effects of the operation that has just run on p's shard.
 func (rt *Runtime) apply(p *partition, at Moment, out *Out) {
+	rt.applySince(p.end, p, at, out)
+	rt.schedule(p)
+}
+
+// applySince is apply for an event that began at the given log end. Only a write after
+// that proves leadership: an earlier one may have been replicated before an election.
+func (rt *Runtime) applySince(end record.Offset, p *partition, at Moment, out *Out) {
 	fx := rt.fx
 	rt.fx = Effects{}
 	out.Lines = append(out.Lines, fx.Lines...)
@@ -41,47 +50,76 @@ func (rt *Runtime) apply(p *partition, at Moment, out *Out) {
 		rt.write(p, w, at, out)
 	}
 	for _, c := range fx.Calls {
-		rt.calls.add(shardCall{c, p}, out)
+		rt.call(c, p, out)
 	}
 	for _, r := range fx.Replies {
-		switch {
-		case len(p.writes) > 0:
-			p.deferReply(r, out)
-		case at.Now < rt.lease:
-			p.reply(r, out)
-		default:
+		if at.Now < rt.lease || p.end > end {
+			p.replyAfterWrites(r, out)
+		} else {
 			assert.Reached("coordinator: an answer waits for the lease")
 			p.held = append(p.held, heldReply{r, at.Now.Add(rt.cfg.Timeout)})
 		}
 	}
 	for _, op := range fx.Then {
 		op(at, &rt.fx)
-		rt.apply(p, at, out)
+		rt.applySince(end, p, at, out)
 	}
-	rt.schedule(p)
 }
 
 func (rt *Runtime) write(p *partition, w Write, at Moment, out *Out) {
 	b := record.NewBuilder()
 	for _, r := range w.Records {
-		err := p.shard.Replay(Entry{Record: r, Offset: p.end, Timestamp: at.Wall, Txn: w.Txn})
-		assert.That(err == nil, "coordinator: shard cannot replay its own record")
+		p.replayOwn(r, w.Txn, at)
 		b.Append(at.Wall, r.Key, r.Value)
-		p.end++
 	}
 	var options record.Options
 	if t := w.Txn; t != nil {
 		options.Producer = &record.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch, BaseSequence: record.NoSequence}
 		options.Transactional, options.Control = true, t.Control
 	}
-	seq := rt.track(p)
-	p.writes = append(p.writes, &pendingWrite{seq: seq, deadline: at.Now.Add(rt.cfg.Timeout), committed: w.Committed})
-	out.Appends = append(out.Appends, Append{Seq: seq, Index: p.index, Batch: b.Build(options)})
+	rt.append(p, b.Build(options), at, out).committed = w.Committed
 }
 
-// deferReply makes a response wait for the last write.
-func (p *partition) deferReply(r wire.Reply, out *Out) {
-	if w := p.writes[len(p.writes)-1]; w.timedOut {
+// AppendMarker replays a transaction marker on a partition's shard and appends it. It
+// calls done once: when the marker has committed, or with NOT_LEADER_OR_FOLLOWER if the
+// shard is not active or is unloaded first.
+func (rt *Runtime) AppendMarker(index int32, marker record.Batch, done func(error), at Moment, out *Out) {
+	p := rt.led[index]
+	if p == nil || !p.active {
+		done(replica.ErrNotLeader)
+		return
+	}
+	err := record.Walk(marker.Payload(), marker.Count(), func(r record.Record) error {
+		p.replayOwn(Record{r.Key, r.Value}, &Txn{marker.ProducerID(), marker.ProducerEpoch(), true}, at)
+		return nil
+	})
+	assert.That(err == nil, "coordinator: malformed marker")
+	rt.append(p, marker, at, out).result = done
+	rt.schedule(p)
+}
+
+func (p *partition) replayOwn(r Record, txn *Txn, at Moment) {
+	err := p.shard.Replay(Entry{Record: r, Offset: p.end, Timestamp: at.Wall, Txn: txn})
+	assert.That(err == nil, "coordinator: shard cannot replay its own record")
+	p.end++
+}
+
+// append starts an append. Its commit also releases the responses that lacked the lease.
+func (rt *Runtime) append(p *partition, b record.Batch, at Moment, out *Out) *pendingWrite {
+	w := &pendingWrite{seq: rt.track(p), deadline: at.Now.Add(rt.cfg.Timeout)}
+	for _, h := range p.held {
+		w.replies = append(w.replies, h.reply)
+	}
+	p.writes, p.held = append(p.writes, w), nil
+	out.Appends = append(out.Appends, Append{Seq: w.seq, Index: p.index, Batch: b})
+	return w
+}
+
+// replyAfterWrites sends a response once the writes so far have committed.
+func (p *partition) replyAfterWrites(r wire.Reply, out *Out) {
+	if len(p.writes) == 0 {
+		p.reply(r, out)
+	} else if w := p.writes[len(p.writes)-1]; w.timedOut {
 		p.fail(r.Caller.Seq, wire.ErrCoordinatorNotAvailable, out)
 	} else {
 		w.replies = append(w.replies, r)
@@ -108,6 +146,9 @@ func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
 		for _, r := range w.replies {
 			p.reply(r, out)
 		}
+		if w.result != nil {
+			w.result(nil)
+		}
 		if w.committed != nil {
 			w.committed(at, &rt.fx)
 			rt.apply(p, at, out)
@@ -131,7 +172,7 @@ func (rt *Runtime) Lease(until clock.Instant, at Moment, out *Out) {
 	}
 	for p := range rt.partitions {
 		for _, h := range p.held {
-			p.reply(h.reply, out)
+			p.replyAfterWrites(h.reply, out)
 		}
 		p.held = nil
 	}

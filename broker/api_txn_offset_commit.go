@@ -1,0 +1,82 @@
+package broker
+
+import (
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/internal/transaction"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/producer"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+func init() { handle(handleTxnOffsetCommit) }
+
+// handleTxnOffsetCommit passes the request to the group coordinator once a marker is
+// certain to follow in the group's partition of __consumer_offsets (KIP-890). From
+// version 5 on it adds that partition to the transaction.
+func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest) {
+	cs := &n.cluster.coordinators
+	groups := cs.byRoute(api.GroupCoordinator)
+	fail := func(err error) { n.reply(r.Caller, wire.ErrorResponse(req, txnOffsetCommitError(err, req.Version))) }
+	shard, err := groups.Locate(req.Group)
+	if err != nil {
+		fail(err)
+		return
+	}
+	p := transaction.Partition{Topic: groups.Topic(), Index: shard.Log.Partition}
+	owner := transaction.Producer{ID: record.ProducerID(req.ProducerID), Epoch: record.ProducerEpoch(req.ProducerEpoch)}
+	before := n.table.ProducerStatus(p.Topic, p.Index, owner.ID)
+	verified := func(err error) {
+		now := n.table.ProducerStatus(p.Topic, p.Index, owner.ID)
+		switch current, _ := groups.Locate(req.Group); {
+		case err != nil:
+			fail(groupVerificationError(err))
+		case current != shard || now.LastMarker != before.LastMarker || n.phase >= stopping:
+			assert.Reached("broker: offset verification overtaken by a marker or a reload")
+			n.request(*r)
+		default:
+			cs.request(api.GroupCoordinator, r)
+		}
+	}
+	switch {
+	case owner.ID < 0:
+		fail(wire.ErrProducerIDMapping)
+	case owner.Epoch < max(before.Epoch, 0):
+		fail(producer.ErrFenced)
+	case before.Open && before.Epoch == owner.Epoch:
+		verified(nil)
+	default:
+		claim := transaction.Claim{TransactionalID: req.TransactionalID, Producer: owner, Add: req.Version >= 5}
+		n.cluster.transactions.verify(transaction.Verification{Claim: claim, Partition: p, Done: verified})
+	}
+}
+
+// groupVerificationError maps a transaction coordinator's error to the group
+// coordinator's. A client retries COORDINATOR_LOAD_IN_PROGRESS at the same broker.
+func groupVerificationError(err error) error {
+	if errors.Is(err, wire.ErrProducerFenced) {
+		return producer.ErrFenced
+	}
+	for _, final := range []error{wire.ErrProducerIDMapping, wire.ErrTransactionAbortable, metadata.ErrInvalidRequest} {
+		if errors.Is(err, final) {
+			return err
+		}
+	}
+	return wire.ErrCoordinatorLoading
+}
+
+// txnOffsetCommitError replaces errors that clients of a version do not know.
+func txnOffsetCommitError(err error, version int16) error {
+	switch {
+	case version < 2 && errors.Is(err, wire.ErrCoordinatorLoading):
+		return wire.ErrCoordinatorNotAvailable
+	case version < 4 && errors.Is(err, wire.ErrTransactionAbortable):
+		return wire.ErrInvalidTxnState
+	}
+	return err
+}

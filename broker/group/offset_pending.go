@@ -1,0 +1,125 @@
+package group
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// TxnRecords are offset commits that form one transactional batch.
+type TxnRecords struct {
+	ProducerID    record.ProducerID
+	ProducerEpoch record.ProducerEpoch
+	Records       []Record
+}
+
+// pendingOffset is an offset commit of an open transaction.
+type pendingOffset struct {
+	committed
+	producer record.ProducerID
+	// superseded means that a later record of the key has taken effect. Compaction
+	// keeps that record, so this one must lose even if its marker comes last.
+	superseded bool
+}
+
+func supersede(pending []pendingOffset) {
+	for i := range pending {
+		pending[i].superseded = true
+	}
+}
+
+// ReplayTransactional applies a record of a transactional batch: an offset commit, or
+// with control set, the marker that ends the producer's transaction.
+func (s *Shard) ReplayTransactional(id record.ProducerID, control bool, r Record) error {
+	if control {
+		var key kmsg.ControlRecordKey
+		if key.ReadFrom(r.Key) != nil || key.Type != kmsg.ControlRecordKeyTypeCommit && key.Type != kmsg.ControlRecordKeyTypeAbort {
+			return fmt.Errorf("%w: control record is not a transaction marker", errUnknownKey)
+		}
+		s.endTransaction(id, key.Type == kmsg.ControlRecordKeyTypeCommit)
+		return nil
+	}
+	if !isOffsetKey(r.Key) {
+		return fmt.Errorf("%w: transactional record is not an offset commit", errUnknownKey)
+	}
+	k, keyErr := decodeOffsetKey(slices.Clone(r.Key))
+	c, valueErr := decodeOffset(r.Value)
+	if err := cmp.Or(keyErr, valueErr); err != nil {
+		return err
+	}
+	c.index = k.partition
+	o, tp := s.offsetsOf(k.group), topicPartition{k.topic, k.partition}
+	if o.unstable == nil {
+		o.unstable = map[topicPartition][]pendingOffset{}
+	}
+	if i := o.pendingOf(tp, id); i >= 0 {
+		o.unstable[tp] = slices.Delete(o.unstable[tp], i, i+1)
+	} else {
+		s.pending[id] = append(s.pending[id], k)
+	}
+	o.unstable[tp] = append(o.unstable[tp], pendingOffset{committed: c, producer: id})
+	return nil
+}
+
+// pendingOf returns the position of a producer's pending offset, or -1.
+func (o *offsets) pendingOf(tp topicPartition, id record.ProducerID) int {
+	if o == nil {
+		return -1
+	}
+	return slices.IndexFunc(o.unstable[tp], func(p pendingOffset) bool { return p.producer == id })
+}
+
+func (s *Shard) endTransaction(id record.ProducerID, commit bool) {
+	for _, k := range s.pending[id] {
+		o, tp := s.offsets[k.group], topicPartition{k.topic, k.partition}
+		i := o.pendingOf(tp, id)
+		if i < 0 {
+			continue // deleted by a tombstone
+		}
+		pending := o.unstable[tp]
+		if commit && !pending[i].superseded {
+			s.putOffset(k, pending[i].committed)
+			supersede(pending[:i])
+		}
+		if o.unstable[tp] = slices.Delete(pending, i, i+1); len(pending) == 1 {
+			s.removePending(k)
+		}
+	}
+	delete(s.pending, id)
+}
+
+// removePending drops all pending offsets of a key.
+func (s *Shard) removePending(k offsetOf) {
+	o := s.offsets[k.group]
+	if o == nil {
+		return
+	}
+	if delete(o.unstable, topicPartition{k.topic, k.partition}); len(o.unstable) == 0 {
+		if o.unstable = nil; len(o.topics) == 0 {
+			delete(s.offsets, k.group)
+		}
+	}
+}
+
+// unstablePartitions returns the partitions with pending offsets, in order.
+func (o *offsets) unstablePartitions() []topicPartition {
+	//pawl:total-order keys of one map differ
+	return slices.SortedFunc(maps.Keys(o.unstable), func(a, b topicPartition) int {
+		return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.index, b.index))
+	})
+}
+
+func (o *offsets) sumPending(h fnv) fnv {
+	for _, tp := range o.unstablePartitions() {
+		for _, p := range o.unstable[tp] {
+			h = h.str(tp.topic).num(int64(tp.index)).num(int64(p.producer)).num(int64(p.offset))
+		}
+	}
+	return h
+}

@@ -1,0 +1,77 @@
+package group
+
+import (
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+func init() {
+	register((*Shard).txnOffsetCommit, coordination.Routing[*kmsg.TxnOffsetCommitRequest, *kmsg.TxnOffsetCommitResponse]{
+		Key: func(r *kmsg.TxnOffsetCommitRequest) (string, error) { return nonEmpty(r.Group) },
+	})
+}
+
+// txnOffsetCommit writes offsets that stay pending until the transaction's marker. The
+// caller has verified the transaction.
+func (s *Shard) txnOffsetCommit(c wire.Caller, _ *wire.Request, req *kmsg.TxnOffsetCommitRequest, at Moment, out *Out) {
+	plain, result := plainCommit(req), &kmsg.OffsetCommitResponse{}
+	records, err := s.commit(plain, result, s.mayCommitInTransaction(plain, at), at)
+	resp := &kmsg.TxnOffsetCommitResponse{Version: req.Version}
+	for _, t := range result.Topics {
+		rt := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			if errors.Is(wire.ErrorOf(p.ErrorCode), wire.ErrStaleMemberEpoch) {
+				err = wire.ErrIllegalGeneration // the only form that producers know
+			}
+			rt.Partitions = append(rt.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition(p))
+		}
+		resp.Topics = append(resp.Topics, rt)
+	}
+	if err != nil {
+		out.reply(c, wire.ErrorResponse(req, err))
+		return
+	}
+	if len(records) > 0 {
+		out.Transactional = append(out.Transactional, TxnRecords{record.ProducerID(req.ProducerID), record.ProducerEpoch(req.ProducerEpoch), records})
+	}
+	out.reply(c, resp)
+}
+
+// plainCommit returns the OffsetCommit with the same member and offsets.
+func plainCommit(req *kmsg.TxnOffsetCommitRequest) *kmsg.OffsetCommitRequest {
+	plain := &kmsg.OffsetCommitRequest{Version: 8, Group: req.Group, Generation: req.Generation, MemberID: req.MemberID, InstanceID: req.InstanceID}
+	for _, t := range req.Topics {
+		pt := kmsg.OffsetCommitRequestTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			pt.Partitions = append(pt.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata})
+		}
+		plain.Topics = append(plain.Topics, pt)
+	}
+	return plain
+}
+
+// mayCommitInTransaction fences by generation or member epoch (KIP-447). Unlike a plain
+// commit, it passes without a member and during a rebalance, and is no heartbeat.
+func (s *Shard) mayCommitInTransaction(req *kmsg.OffsetCommitRequest, at Moment) error {
+	g := s.classic[req.Group]
+	switch {
+	case req.Generation < 0 && req.MemberID == "" && req.InstanceID == nil:
+		return nil
+	case s.consumer[req.Group] != nil:
+		return s.mayCommitConsumer(req.Group, req.MemberID, req.Generation, at)
+	case g == nil || g.state == classicEmpty:
+		return s.kindOf(req.Group).mayCommit(req.Version, req.MemberID, req.InstanceID, req.Generation, at)
+	}
+	if _, err := g.validate(req.MemberID, req.InstanceID); err != nil {
+		return err
+	}
+	if req.Generation != g.generation {
+		return wire.ErrIllegalGeneration
+	}
+	return nil
+}

@@ -1,0 +1,78 @@
+package transaction
+
+import (
+	"errors"
+	"reflect"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+func TestVerifier(t *testing.T) {
+	h, got := newHarness(t), map[string][]string{}
+	h.request(initRequest("x", noProducer, 5, 1000), func(kmsg.Response) {})
+	var v Verifier
+	for i, id := range []string{"x", "x", "unknown", "", "slow"} {
+		v.Add(Verification{Claim{id, Producer{ID: 1}, true}, Partition{"t", int32(i % 2)}, func(err error) {
+			got[id] = append(got[id], codeName(wire.Code(err)))
+		}})
+	}
+	calls := v.Flush(h.image, 0)
+	if len(calls) != 3 {
+		t.Fatalf("%d calls, want one for each valid id", len(calls))
+	}
+	batcher := calls[0].Batcher
+	h.request(batcher.Combine([]kmsg.Request{calls[0].Request, calls[1].Request}), func(resp kmsg.Response) {
+		for i, part := range batcher.Separate(resp) {
+			calls[i].Done(part, nil, h.at, nil)
+		}
+	})
+	h.settle()
+	v.Wake(v.NextWake())
+	calls[2].Done(nil, wire.ErrPeerGone, h.at, nil) // too late
+	want := map[string][]string{"x": {"ok", "ok"}, "unknown": {"INVALID_PRODUCER_ID_MAPPING"}, "": {"INVALID_REQUEST"}, "slow": {"REQUEST_TIMED_OUT"}}
+	if !reflect.DeepEqual(got, want) || v.NextWake() != clock.Never {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestMarkerWriterReportsSlowPartitionsSeparately(t *testing.T) {
+	h := newHarness(t)
+	h.commitOne("x")
+	var appends []func(error)
+	var responses []kmsg.Response
+	w := MarkerWriter{Append: func(_ Partition, b record.Batch, done func(error)) {
+		if m, _ := b.Marker(); m != (record.Marker{Commit: true, Decision: 3}) {
+			t.Errorf("marker %+v", m)
+		}
+		appends = append(appends, done)
+	}}
+	w.Write(h.calls[0].Request.(*kmsg.WriteTxnMarkersRequest), false, h.image, h.at, func(r kmsg.Response) { responses = append(responses, r) })
+	appends[0](nil)
+	w.Wake(w.NextWake())
+	appends[1](nil)
+	if r := markerResults(responses[0], nil); len(responses) != 1 || r.of(Partition{"t", 0}) != nil || !errors.Is(r.of(Partition{"t", 1}), wire.ErrTimedOut) {
+		t.Errorf("%d responses, the first with %v", len(responses), r)
+	}
+}
+
+func TestBrokersMustAgreeOnTheTopicID(t *testing.T) {
+	h := newHarness(t)
+	h.commitOne("x")
+	marker, add := h.calls[0].Request, h.addRequest(Claim{"x", Producer{1, 1}, true}, 5, 0)
+	recreated := metadata.TopicID{9}
+	h.apply(&metadata.RemoveTopic{ID: dataTopic}, &metadata.AddTopic{ID: recreated, Name: "t"}, h.leader(recreated, 0, 2))
+	var got [2]results
+	h.request(add, func(r kmsg.Response) { got[0] = verifyResults(r, nil) })
+	new(MarkerWriter).Write(marker.(*kmsg.WriteTxnMarkersRequest), false, h.image, h.at, func(r kmsg.Response) { got[1] = markerResults(r, nil) })
+	for _, r := range got {
+		if err := r.of(Partition{"t", 0}); !errors.Is(err, metadata.ErrUnknownTopic) {
+			t.Errorf("got %v, want an unknown topic", err)
+		}
+	}
+}

@@ -1,0 +1,130 @@
+package transaction
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	empty          = kmsg.TransactionStateEmpty
+	ongoing        = kmsg.TransactionStateOngoing
+	prepareCommit  = kmsg.TransactionStatePrepareCommit
+	prepareAbort   = kmsg.TransactionStatePrepareAbort
+	completeCommit = kmsg.TransactionStateCompleteCommit
+	completeAbort  = kmsg.TransactionStateCompleteAbort
+)
+
+const (
+	noEpoch record.ProducerEpoch = -1
+	// classicVersion stands for transaction versions 0 and 1, which have one protocol.
+	classicVersion = 0
+)
+
+// Producer is a producer id with an epoch.
+type Producer struct {
+	ID    record.ProducerID
+	Epoch record.ProducerEpoch
+}
+
+var noProducer = Producer{record.NoProducer, noEpoch}
+
+func producerOf(id int64, epoch int16) Producer {
+	return Producer{record.ProducerID(id), record.ProducerEpoch(epoch)}
+}
+
+// Partition names a partition, as transactions do.
+type Partition struct {
+	Topic string
+	Index int32
+}
+
+func comparePartitions(a, b Partition) int {
+	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
+}
+
+// sortedSet sorts partitions in place and removes duplicates.
+func sortedSet(partitions []Partition) []Partition {
+	slices.SortFunc(partitions, comparePartitions) //pawl:total-order equal elements are identical
+	return slices.Compact(partitions)
+}
+
+// byTopic yields each run of partitions of one topic.
+func byTopic(partitions []Partition) iter.Seq2[string, []int32] {
+	return func(yield func(string, []int32) bool) {
+		var indexes []int32
+		for i, p := range partitions {
+			if indexes = append(indexes, p.Index); i+1 < len(partitions) && partitions[i+1].Topic == p.Topic {
+				continue
+			}
+			if !yield(p.Topic, indexes) {
+				return
+			}
+			indexes = nil
+		}
+	}
+}
+
+// state is the durable state of a transactional id: the value of its last record.
+type state struct {
+	status kmsg.TransactionState
+	// version is the transaction version of the last transition.
+	version       int16
+	timeoutMillis int32
+	// current is the producer that owns the id. In a Prepare state it is what the
+	// markers carry.
+	current Producer
+	// previous is what current replaced, if its holder may retry the request that
+	// replaced it or recover from a timeout. It is noProducer once a new instance has
+	// taken over.
+	previous Producer
+	// nextID, in a Prepare state, replaces a producer id whose epochs are exhausted.
+	nextID           record.ProducerID
+	partitions       []Partition // a sorted set, never changed in place
+	started, updated record.Timestamp
+}
+
+func (st state) prepared() bool { return st.status == prepareCommit || st.status == prepareAbort }
+
+// idle reports whether no transaction is in progress.
+func (st state) idle() bool { return st.status != ongoing && !st.prepared() }
+
+func (st state) includes(p Partition) bool {
+	_, ok := slices.BinarySearchFunc(st.partitions, p, comparePartitions)
+	return ok
+}
+
+// settled returns the state after any outstanding markers. Nothing can prevent that
+// transition, so requests are validated against it.
+func (st state) settled() state {
+	switch st.status {
+	case prepareCommit:
+		st.status = completeCommit
+	case prepareAbort:
+		st.status = completeAbort
+	default:
+		return st
+	}
+	if st.nextID != record.NoProducer {
+		st.current = Producer{ID: st.nextID}
+	}
+	st.nextID, st.partitions = record.NoProducer, nil
+	return st
+}
+
+// checkOwner returns an error unless p is the current producer.
+func (st state) checkOwner(p Producer) error {
+	switch {
+	case p.ID != st.current.ID:
+		return wire.ErrProducerIDMapping
+	case p.Epoch != st.current.Epoch:
+		return wire.ErrProducerFenced
+	}
+	return nil
+}

@@ -1,0 +1,95 @@
+package broker
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/internal/transaction"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// transactions connects the node's partitions to transaction coordinators: it sends their
+// verifications and appends the markers that arrive.
+type transactions struct {
+	node        *Node
+	coordinator transaction.Coordinator
+	verifier    transaction.Verifier
+	markers     transaction.MarkerWriter
+}
+
+func (t *transactions) init(n *Node) {
+	t.node, t.markers.Append = n, t.appendMarker
+	t.coordinator = transaction.Coordinator{Config: n.cfg.transactions(), NewProducerID: n.producerIDs.take}
+}
+
+func (t *transactions) nextWake() clock.Instant {
+	return min(t.verifier.NextWake(), t.markers.NextWake())
+}
+
+func (t *transactions) wake(now clock.Instant) {
+	t.verifier.Wake(now)
+	t.markers.Wake(now)
+}
+
+// act sends the outstanding verifications, and reports whether there were any.
+func (t *transactions) act() bool {
+	n := t.node
+	wanted := n.out.Verify
+	if len(wanted) == 0 && !t.verifier.Queued() {
+		return false
+	}
+	n.out.Verify = nil
+	for _, v := range wanted {
+		t.verify(transaction.Verification{
+			Claim:     transaction.Claim{TransactionalID: v.TransactionalID, Producer: transaction.Producer{ID: v.Producer, Epoch: v.Epoch}, Add: v.Add},
+			Partition: transaction.Partition{Topic: v.Topic, Index: v.Partition},
+			Done:      func(err error) { n.table.Verified(v.ID, err, n.moment(), &n.out) },
+		})
+	}
+	c := n.cluster.coordinators.byRoute(api.TransactionCoordinator)
+	for _, call := range t.verifier.Flush(n.Image(), n.env.Clock.Now()) {
+		c.Call(call, &c.out)
+	}
+	return true
+}
+
+func (t *transactions) verify(v transaction.Verification) {
+	if v.Add || t.node.cluster.broker.Bool("transaction.partition.verification.enable") {
+		t.verifier.Add(v)
+	} else {
+		v.Done(nil)
+	}
+}
+
+// appendMarker appends a marker to a partition. A coordinator's shard is the only writer
+// of its partition, and must see exactly the markers that are written.
+func (t *transactions) appendMarker(p transaction.Partition, marker record.Batch, done func(error)) {
+	cs := &t.node.cluster.coordinators
+	if c := cs.byTopic(p.Topic); c != nil {
+		cs.flushAppends(c)
+		if duplicate, err := t.node.table.CheckMarker(p.Topic, p.Index, marker); err != nil {
+			done(err)
+			return
+		} else if !duplicate {
+			c.AppendMarker(p.Index, marker, done, cs.moment(), &c.out)
+			cs.flushAppends(c)
+			return
+		}
+	}
+	cs.append(p.Topic, p.Index, marker, done)
+}
+
+// TransactionStats counts what a node's transaction coordinator has done.
+type TransactionStats transaction.Stats
+
+// TransactionStats returns the counters since the node started.
+func (n *Node) TransactionStats() TransactionStats {
+	return TransactionStats(n.cluster.transactions.coordinator.Stats)
+}
+
+// Transactions describes the transactional ids that this node coordinates, including
+// changes that have not committed. It is for checkers.
+func (n *Node) Transactions() []kmsg.DescribeTransactionsResponseTransactionState {
+	return transaction.DescribeAll(n.cluster.coordinators.byRoute(api.TransactionCoordinator).Runtime)
+}
