@@ -183,7 +183,7 @@ class NodeLane {
       }
       f.fill(f.colours.ink, 0.1, x, top, width, height);
       if (life.state === "recovering") {
-        f.text("recovers", x + 5, top + height / 2 + 4, width - 10, f.colours.faint);
+        f.text("recovering", x + 5, top + height / 2 + 4, width - 10, f.colours.faint);
         return;
       }
       this.roles(f, Math.max(life.at, f.from), Math.min(until, f.until));

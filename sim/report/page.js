@@ -243,7 +243,7 @@ function brief(film, x) {
     case "line":
       return `${host(x.host)}:${text}`;
     default:
-      return x.check ?? x.verdict;
+      return x.check ? `Violated: ${x.check}` : x.verdict;
   }
 }
 

@@ -285,11 +285,12 @@ class Picture {
     const v = this.film.verdict;
     if (!v?.check || v.at < f.from || v.at > f.until) return;
     const x = f.x(v.at);
-    const width = this.measure(f.g, v.check) + 14;
+    const label = `Violated: ${v.check}`;
+    const width = this.measure(f.g, label) + 14;
     const left = Math.max(f.left, Math.min(x - 1, f.right - width));
     f.fill(f.colours.bad, 1, x - 1, 4, 2, f.height);
     f.fill(f.colours.bad, 1, left, 4, width, 17);
-    f.text(v.check, left + 7, 16, width, f.colours.paper);
+    f.text(label, left + 7, 16, width, f.colours.paper);
     for (const lane of this.lanes) {
       if (lane.thick && v.hosts?.includes(lane.host)) f.fill(f.colours.bad, 1, x - 6, lane.y + lane.line - 6, 12, 12);
     }
