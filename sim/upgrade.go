@@ -65,7 +65,7 @@ func (u *upgrade) configure(m *machine, c *broker.Config) {
 func (u *upgrade) start() {
 	if w := u.w; w.cfg.Cleanup.Upgrade == raiseLevel {
 		u.turns, w.others = w.rota.Of("upgrade"), append(w.others, u)
-		u.turns.Schedule(kernel.Between(w.k.Stream("upgrade begins"), 0, time.Duration(w.cfg.DurationMillis)*time.Millisecond/2), u)
+		u.turns.Schedule(kernel.Between(w.k.Stream("upgrade begins"), 0, time.Duration(w.cfg.DurationMillis)*time.Millisecond/2), u, 0)
 	}
 }
 
@@ -88,7 +88,7 @@ func (u *upgrade) Happen(kernel.What, uint64) {
 		u.turns.Describe("restart " + w.machines[i].who)
 		w.troubled(0)
 		w.machines[i].shutdown()
-		u.turns.Schedule(pause, u)
+		u.turns.Schedule(pause, u, 0)
 		return
 	}
 	u.turns.Describe("raise the feature level")
@@ -98,7 +98,7 @@ func (u *upgrade) Happen(kernel.What, uint64) {
 			w.check.Violate(checkLevelMonotonic, "UpdateFeatures succeeded, and the level is unchanged")
 		}
 		u.busy = false
-		u.turns.Schedule(pause, u)
+		u.turns.Schedule(pause, u, 0)
 	})
 }
 

@@ -73,7 +73,7 @@ var may = map[string]string{
 	"sim/report":  "broker/clock sim/film",
 	"sim/client":  "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/tenure storage/assert storage/codec storage/record workloads",
 	"sim/check":   "broker broker/coordinator broker/group broker/metadata broker/partition broker/quorum linearizability/history sim/digest storage storage/codec storage/job storage/record",
-	"sim":         "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/check sim/client sim/digest sim/film sim/kernel sim/owed sim/plan sim/simdisk sim/simnet sim/swarm sim/tenure storage storage/assert storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets",
+	"sim":         "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/check sim/client sim/digest sim/film sim/kernel sim/owed sim/plan sim/simdisk sim/simnet sim/swarm sim/tenure storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets",
 	"sim/tenure":  "broker/clock",
 	"sim/owed":    "broker/metadata linearizability/history sim/client sim/kernel storage/record",
 	"sim/zoo":     "",

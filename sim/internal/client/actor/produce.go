@@ -1,0 +1,151 @@
+package actor
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/workloads"
+)
+
+// build makes the batch of an append.
+func (a *Actor) build(op workloads.Append) record.Batch {
+	b := record.NewBuilder()
+	now := a.cfg.Wall()
+	for _, v := range op.Values {
+		b.Append(now, workloads.RecordKey(v), workloads.AppendPayload(nil, v, op.Size))
+	}
+	var o record.Options
+	if op.Idempotent {
+		p := a.producer
+		p.BaseSequence = a.sequences[op.Partition]
+		o.Producer = &p
+	}
+	return a.cfg.Seal(b, o, a.rng)
+}
+
+// append makes one attempt. A producer without idempotence has only one.
+func (a *Actor) append(op workloads.Append) {
+	if op.Idempotent && !a.issued {
+		a.initProducer()
+		return
+	}
+	if a.batch == nil {
+		a.batch = a.build(op)
+	}
+	req := kmsg.NewPtrProduceRequest()
+	req.Acks = int16(op.Acks)
+	req.TimeoutMillis = int32(a.cluster.Timeout / time.Millisecond / 2)
+	part := kmsg.NewProduceRequestTopicPartition()
+	part.Partition = op.Partition.Index
+	part.Records = a.batch
+	topic := kmsg.NewProduceRequestTopic()
+	topic.Topic = op.Partition.Topic
+	topic.Partitions = append(topic.Partitions, part)
+	req.Topics = append(req.Topics, topic)
+	batch := a.batch
+	a.cluster.AskLeader(op.Partition, nil, req, func(resp kmsg.Response, err error) {
+		switch {
+		case a.op == nil: // abandoned
+		case errors.Is(err, kafka.ErrNotSent) && !op.Idempotent:
+			a.finish(workloads.Result{Outcome: history.Failed, Note: err.Error()})
+		case err != nil:
+			a.inDoubt(op, err.Error())
+		case resp == nil:
+			a.k.After(0, a, whatSent, 0)
+		default:
+			a.produced(op, batch, resp.(*kmsg.ProduceResponse))
+		}
+	})
+}
+
+// inDoubt handles an attempt whose outcome is unknown.
+func (a *Actor) inDoubt(op workloads.Append, note string) {
+	if !op.Idempotent {
+		a.finish(workloads.Result{Outcome: history.Unknown, Note: note})
+		return
+	}
+	if a.rng.IntN(100) < a.cfg.RestartPercent {
+		// A restarted producer has no state.
+		a.issued = false
+		clear(a.sequences)
+		a.finish(workloads.Result{Outcome: history.Unknown, Note: "producer restarted: " + note})
+		return
+	}
+	a.retry()
+}
+
+func (a *Actor) produced(op workloads.Append, batch record.Batch, resp *kmsg.ProduceResponse) {
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != op.Partition.Index {
+		a.cluster.Violate("Produce response does not match the requested partitions")
+		a.inDoubt(op, "wrong partitions")
+		return
+	}
+	p := resp.Topics[0].Partitions[0]
+	a.noteError(op.Partition, p.ErrorCode)
+	if (p.ErrorCode == kafka.CodeNotEnough || p.ErrorCode == kafka.CodeNotEnoughAfter) && op.Acks != workloads.AcksAll {
+		a.cluster.Violate(fmt.Sprintf("Produce with acks=%d fails with NOT_ENOUGH_REPLICAS", op.Acks))
+	}
+	switch p.ErrorCode {
+	case 0:
+		if op.Idempotent {
+			a.sequences[op.Partition] = a.sequences[op.Partition].Add(int32(len(op.Values)))
+		}
+		if op.Acks == workloads.AcksAll {
+			a.watch.Acked(op.Partition, record.Offset(p.BaseOffset), batch)
+		}
+		a.finish(workloads.Result{Outcome: history.OK, Base: history.Offset(p.BaseOffset)})
+	case kafka.CodeOutOfOrder, kafka.CodeUnknownProducer, kafka.CodeDuplicate:
+		a.watch.Refused(op.Partition, kafka.CodeName(p.ErrorCode))
+		a.issued = false
+		clear(a.sequences)
+		a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(p.ErrorCode)})
+	case kafka.CodeUnknownServer, kafka.CodeTimedOut, kafka.CodeNotEnoughAfter, kafka.CodeNotLeader: // a former leader may have appended it
+		a.inDoubt(op, kafka.CodeName(p.ErrorCode))
+	case kafka.CodeStorage, kafka.CodeUnknownTopic, kafka.CodeNotEnough, kafka.CodeLeaderNotAvailable, kafka.CodeFencedEpoch, kafka.CodeUnknownEpoch, kafka.CodeUnknownTopicID, kafka.CodeBrokerNotAvailable:
+		if op.Idempotent {
+			a.retry()
+			return
+		}
+		a.failed(kafka.CodeName(p.ErrorCode))
+	default:
+		if op.Idempotent { // an earlier attempt may have succeeded
+			a.issued = false
+			clear(a.sequences)
+			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(p.ErrorCode)})
+			return
+		}
+		a.failed(kafka.CodeName(p.ErrorCode))
+	}
+}
+
+// initProducer gets a producer id and continues the append.
+func (a *Actor) initProducer() {
+	req := kmsg.NewPtrInitProducerIDRequest()
+	req.TransactionTimeoutMillis = 60_000
+	req.ProducerID, req.ProducerEpoch = -1, -1
+	a.cluster.Ask(req, func(resp kmsg.Response, err error) {
+		if a.op == nil {
+			return
+		}
+		if err != nil {
+			a.retry()
+			return
+		}
+		r := resp.(*kmsg.InitProducerIDResponse)
+		if r.ErrorCode != 0 {
+			a.retry()
+			return
+		}
+		a.producer = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
+		a.issued = true
+		clear(a.sequences)
+		a.watch.Issued(a.producer.ID, a.producer.Epoch)
+		a.try()
+	})
+}

@@ -1,0 +1,86 @@
+package kafka
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// AnswerMark returns the coverage point of an error code in an API's response.
+func AnswerMark(api kmsg.Key, code int16) string {
+	return "answer: " + api.Name() + " " + CodeName(code)
+}
+
+// expected lists the errors that the Java consumer handles. Any other is fatal to it, even a
+// retriable one.
+//
+// Source: FetchCollector, AbstractCoordinator, ConsumerCoordinator and, of Kafka 4,
+// AbstractHeartbeatRequestManager.
+var expected = map[kmsg.Key][]*kerr.Error{
+	kmsg.Fetch: {kerr.OffsetOutOfRange, kerr.UnknownTopicOrPartition, kerr.NotLeaderForPartition, kerr.ReplicaNotAvailable,
+		kerr.KafkaStorageError, kerr.FetchSessionIDNotFound, kerr.InvalidFetchSessionEpoch, kerr.FencedLeaderEpoch,
+		kerr.UnknownLeaderEpoch, kerr.OffsetNotAvailable, kerr.UnknownTopicID, kerr.InconsistentTopicID, kerr.FetchSessionTopicIDError},
+	kmsg.JoinGroup: {kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.InconsistentGroupProtocol,
+		kerr.UnknownMemberID, kerr.RebalanceInProgress, kerr.MemberIDRequired, kerr.FencedInstanceID},
+	kmsg.SyncGroup: {kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.IllegalGeneration, kerr.UnknownMemberID,
+		kerr.RebalanceInProgress, kerr.FencedInstanceID},
+	kmsg.Heartbeat: {kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.IllegalGeneration, kerr.UnknownMemberID,
+		kerr.RebalanceInProgress, kerr.FencedInstanceID},
+	kmsg.OffsetFetch: {kerr.CoordinatorLoadInProgress, kerr.NotCoordinator, kerr.UnknownMemberID, kerr.StaleMemberEpoch,
+		kerr.UnknownTopicID},
+	kmsg.ConsumerGroupHeartbeat: {kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.UnknownMemberID,
+		kerr.FencedMemberEpoch, kerr.UnreleasedInstanceID, kerr.FencedInstanceID, kerr.GroupIDNotFound}, // the last only for a member that leaves
+}
+
+// checkResponse checks a response against its request and counts its errors.
+// UNKNOWN_SERVER_ERROR and unexpected codes are violations, because clients do not retry them.
+func (s *Session) checkResponse(p *pending, resp kmsg.Response) {
+	switch r := resp.(type) {
+	case *kmsg.FetchResponse:
+		s.checkFetch(p, p.req.(*kmsg.FetchRequest), r)
+	case *kmsg.ListOffsetsResponse:
+		s.checkListOffsets(p, p.req.(*kmsg.ListOffsetsRequest), r)
+	case *kmsg.OffsetForLeaderEpochResponse:
+		s.checkEpochEnd(p, p.req.(*kmsg.OffsetForLeaderEpochRequest), r)
+	default:
+		s.checkItems(p.req, resp)
+	}
+	api := kmsg.Key(resp.Key())
+	eachError(reflect.ValueOf(resp).Elem(), func(code int16) {
+		usual, some := expected[api]
+		if code == CodeUnknownServer || some && !slices.ContainsFunc(usual, func(e *kerr.Error) bool { return e.Code == code }) {
+			s.violate(api.Name() + ": " + CodeName(code))
+		}
+		assert.Reached(AnswerMark(api, code))
+	})
+}
+
+// Errors returns the non-zero error codes of a response, in order.
+func Errors(resp kmsg.Response) (codes []int16) {
+	eachError(reflect.ValueOf(resp).Elem(), func(code int16) { codes = append(codes, code) })
+	return codes
+}
+
+// eachError calls f for every ErrorCode that is not zero, however deep.
+func eachError(v reflect.Value, f func(code int16)) {
+	t := v.Type()
+	for i := range t.NumField() {
+		switch field := v.Field(i); field.Kind() {
+		case reflect.Int16:
+			if field.Int() != 0 && t.Field(i).Name == "ErrorCode" {
+				f(int16(field.Int()))
+			}
+		case reflect.Slice:
+			if field.Type().Elem().Kind() != reflect.Struct {
+				continue
+			}
+			for j := range field.Len() {
+				eachError(field.Index(j), f)
+			}
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package kafka
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Config is common to the clients of a run.
+type Config struct {
+	Think          time.Duration // longest pause between two operations
+	MaxWait        time.Duration // longest a fetch may wait at the node
+	RestartPercent int           // percentage of retries at which an idempotent producer restarts with a new id
+	CompressedIn10 int           // how many of 10 batches are compressed
+	Topic          NewTopic      // template for created topics
+	Wall           func() record.Timestamp
+}
+
+// Seal builds the batch, and sometimes compresses it.
+func (c *Config) Seal(b *record.Builder, o record.Options, rng *rand.Rand) record.Batch {
+	if rng.IntN(10) < c.CompressedIn10 {
+		batch, err := b.Compressed(o, codec.LZ4+int8(rng.IntN(2)), codec.Compress) // or zstd: snappy's bytes depend on the processor
+		if err == nil {
+			return batch
+		}
+	}
+	return b.Build(o)
+}
+
+// Rack returns the rack of a node, numbered from 0.
+func Rack(node int) string { return fmt.Sprintf("r%d", node%3) }

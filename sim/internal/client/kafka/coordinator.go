@@ -1,0 +1,101 @@
+package kafka
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/workloads"
+)
+
+// AskCoordinator sends a request to a group's coordinator, which it looks up if necessary.
+func (c *Cluster) AskCoordinator(group string, req kmsg.Request, answer Answer) {
+	if node, ok := c.coordinators[group]; ok {
+		c.AskNode(node, req, func(resp kmsg.Response, err error) {
+			if err != nil {
+				c.Uncoordinated(group)
+			}
+			answer(resp, err)
+		})
+		return
+	}
+	find := kmsg.NewPtrFindCoordinatorRequest()
+	find.CoordinatorKey, find.CoordinatorKeys = group, []string{group}
+	c.Ask(find, func(resp kmsg.Response, err error) {
+		if err == nil {
+			err = c.found(group, resp.(*kmsg.FindCoordinatorResponse))
+		} else {
+			err = fmt.Errorf("%w: no coordinator: %w", ErrNotSent, err)
+		}
+		if err != nil {
+			answer(nil, err)
+			return
+		}
+		c.AskCoordinator(group, req, answer)
+	})
+}
+
+// Uncoordinated invalidates the cached coordinator of a group.
+func (c *Cluster) Uncoordinated(group string) { delete(c.coordinators, group) }
+
+// found caches the result of FindCoordinator.
+func (c *Cluster) found(group string, r *kmsg.FindCoordinatorResponse) error {
+	id, code := r.NodeID, r.ErrorCode
+	if r.Version >= 4 {
+		if len(r.Coordinators) != 1 || r.Coordinators[0].Key != group {
+			c.Violate("FindCoordinator response does not match the requested groups")
+			return ErrNotSent
+		}
+		id, code = r.Coordinators[0].NodeID, r.Coordinators[0].ErrorCode
+	}
+	switch {
+	case code != 0:
+		return fmt.Errorf("%w: no coordinator: %s", ErrNotSent, CodeName(code))
+	case id < 1 || int(id) > len(c.sessions):
+		c.Violate(fmt.Sprintf("FindCoordinator names node %d", id))
+		return ErrNotSent
+	}
+	c.coordinators[group] = int(id) - 1
+	return nil
+}
+
+// Coordinator returns the cached coordinator of a group, or -1.
+func (c *Cluster) Coordinator(group string) int {
+	if node, ok := c.coordinators[group]; ok {
+		return node
+	}
+	return -1
+}
+
+// DeletionCode returns the error code in a response to DeleteCommitted.
+func (c *Cluster) DeletionCode(resp kmsg.Response) (code int16) {
+	switch r := resp.(type) {
+	case *kmsg.DeleteGroupsResponse:
+		if len(r.Groups) == 1 {
+			return r.Groups[0].ErrorCode
+		}
+	case *kmsg.OffsetDeleteResponse:
+		if r.ErrorCode != 0 {
+			return r.ErrorCode
+		}
+		if len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
+			return r.Topics[0].Partitions[0].ErrorCode
+		}
+	}
+	c.Violate("deletion response does not match the request")
+	return CodeUnknownServer
+}
+
+// DeleteGroup deletes a group. code is -1 if there was no response.
+func (c *Cluster) DeleteGroup(group string, done func(code int16)) {
+	c.AskCoordinator(group, DeleteCommitted(workloads.DeleteCommitted{Group: group, Whole: true}), func(resp kmsg.Response, err error) {
+		code := int16(-1)
+		if err == nil {
+			code = c.DeletionCode(resp)
+		}
+		if code != 0 {
+			c.Uncoordinated(group)
+		}
+		done(code)
+	})
+}

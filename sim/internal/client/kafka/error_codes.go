@@ -1,0 +1,71 @@
+package kafka
+
+import (
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Classify reports whether a partition error is retriable, and whether the leader may have
+// changed.
+func Classify(code int16) (again, moved bool) {
+	switch code {
+	case CodeUnknownTopic, CodeLeaderNotAvailable, CodeNotLeader, CodeFencedEpoch, CodeUnknownEpoch, CodeUnknownTopicID:
+		return true, true
+	case CodeStorage, CodeNotEnough, CodeOffsetNotAvailable, CodeBrokerNotAvailable:
+		return true, false
+	}
+	return false, false
+}
+
+// Error codes of any coordinator.
+const (
+	CodeCoordinatorLoading      = 14
+	CodeCoordinatorNotAvailable = 15
+	CodeNotCoordinator          = 16
+)
+
+// Error codes of the group coordinator.
+const (
+	CodeIllegalGeneration  = 22
+	CodeUnknownMember      = 25
+	CodeRebalance          = 27
+	CodeGroupNotFound      = 69
+	CodeMemberIDRequired   = 79
+	CodeFencedInstance     = 82
+	CodeFencedMemberEpoch  = 110
+	CodeUnreleasedInstance = 111
+	CodeStaleMemberEpoch   = 113
+)
+
+// The error codes that clients distinguish.
+const (
+	CodeUnknownServer      = -1
+	CodeOutOfRange         = 1
+	CodeUnknownTopic       = 3
+	CodeLeaderNotAvailable = 5
+	CodeNotLeader          = 6
+	CodeTimedOut           = 7
+	CodeBrokerNotAvailable = 8
+	CodeNotEnough          = 19
+	CodeNotEnoughAfter     = 20
+	CodeTopicExists        = 36
+	CodeInvalidRequest     = 42
+	CodeOutOfOrder         = 45
+	CodeDuplicate          = 46
+	CodeStorage            = 56
+	CodeUnknownProducer    = 59
+	CodeSessionNotFound    = 70
+	CodeFencedEpoch        = 74
+	CodeUnknownEpoch       = 75
+	CodeOffsetNotAvailable = 78
+	CodeUnknownTopicID     = 100
+)
+
+// CodeName returns Kafka's name of an error code.
+func CodeName(code int16) string {
+	if err, ok := kerr.ErrorForCode(code).(*kerr.Error); ok {
+		return err.Message
+	}
+	return strconv.Itoa(int(code))
+}

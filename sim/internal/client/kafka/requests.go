@@ -1,0 +1,111 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/workloads"
+)
+
+// LogStart returns the log start offset of a Fetch response, if its version has one.
+func LogStart(version int16, at int64) history.Offset {
+	const told = 5
+	if version < told {
+		return history.NoOffset
+	}
+	return history.Offset(at)
+}
+
+// FetchOffset returns the request for a group's committed offset of a partition.
+func FetchOffset(of string, p history.Partition) *kmsg.OffsetFetchRequest {
+	part := []int32{p.Index}
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.Group = of
+	req.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: p.Topic, Partitions: part}}
+	group := kmsg.NewOffsetFetchRequestGroup()
+	group.Group, group.MemberEpoch = of, -1
+	group.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: p.Topic, Partitions: part}}
+	req.Groups = append(req.Groups, group)
+	return req
+}
+
+// CommittedIn decodes a response to FetchOffset. ok is false if it is not about one partition.
+func CommittedIn(r *kmsg.OffsetFetchResponse) (at int64, text string, code int16, ok bool) {
+	value := func(s *string) string {
+		if s == nil {
+			return ""
+		}
+		return *s
+	}
+	if r.Version < 8 {
+		if r.ErrorCode != 0 {
+			return 0, "", r.ErrorCode, true
+		}
+		if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
+			return 0, "", 0, false
+		}
+		p := &r.Topics[0].Partitions[0]
+		return p.Offset, value(p.Metadata), p.ErrorCode, true
+	}
+	if len(r.Groups) != 1 {
+		return 0, "", 0, false
+	}
+	g := &r.Groups[0]
+	if g.ErrorCode != 0 {
+		return 0, "", g.ErrorCode, true
+	}
+	if len(g.Topics) != 1 || len(g.Topics[0].Partitions) != 1 {
+		return 0, "", 0, false
+	}
+	p := &g.Topics[0].Partitions[0]
+	return p.Offset, value(p.Metadata), p.ErrorCode, true
+}
+
+// DeleteCommitted returns the request that deletes an offset or a group.
+func DeleteCommitted(op workloads.DeleteCommitted) kmsg.Request {
+	if op.Whole {
+		req := kmsg.NewPtrDeleteGroupsRequest()
+		req.Groups = []string{op.Group}
+		return req
+	}
+	req := kmsg.NewPtrOffsetDeleteRequest()
+	req.Group = op.Group
+	part := kmsg.NewOffsetDeleteRequestTopicPartition()
+	part.Partition = op.Partition.Index
+	topic := kmsg.NewOffsetDeleteRequestTopic()
+	topic.Topic = op.Partition.Topic
+	topic.Partitions = append(topic.Partitions, part)
+	req.Topics = append(req.Topics, topic)
+	return req
+}
+
+// The special timestamps of ListOffsets: the log end, the log start, and the first record with
+// the greatest timestamp.
+const (
+	Latest   = -1
+	Earliest = -2
+	Greatest = -3
+)
+
+// ListOffset returns a ListOffsets request for one partition. epoch may be -1.
+func ListOffset(p history.Partition, at record.Timestamp, epoch int32) *kmsg.ListOffsetsRequest {
+	part := kmsg.NewListOffsetsRequestTopicPartition()
+	part.Partition, part.Timestamp, part.CurrentLeaderEpoch = p.Index, int64(at), epoch
+	topic := kmsg.NewListOffsetsRequestTopic()
+	topic.Topic, topic.Partitions = p.Topic, append(topic.Partitions, part)
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.ReplicaID, req.Topics = -1, append(req.Topics, topic)
+	return req
+}
+
+// DescribeQuorum returns the request that describes the metadata quorum.
+func DescribeQuorum() kmsg.Request {
+	part := kmsg.NewDescribeQuorumRequestTopicPartition()
+	topic := kmsg.NewDescribeQuorumRequestTopic()
+	topic.Topic = "__cluster_metadata"
+	topic.Partitions = append(topic.Partitions, part)
+	req := kmsg.NewPtrDescribeQuorumRequest()
+	req.Topics = append(req.Topics, topic)
+	return req
+}

@@ -1,0 +1,359 @@
+package kafka
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"runtime/debug" //pawl:allow runtime the stack of a panic, for the trace's text only
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/simnet"
+)
+
+var (
+	// ErrNotSent means that the request was not sent and has no effect.
+	ErrNotSent = errors.New("not sent")
+	// ErrNoAnswer means that the connection closed or timed out after the request was sent.
+	ErrNoAnswer = errors.New("no answer")
+	// ErrProtocol means that the node violated the protocol.
+	ErrProtocol = errors.New("protocol violation")
+)
+
+// Answer receives a response or one of the errors above. With acks=0 both are nil once the
+// request is sent.
+type Answer func(resp kmsg.Response, err error)
+
+// Session is a connection to one node that reconnects on demand. Clients that share one have
+// their requests pipelined.
+type Session struct {
+	k        *kernel.Kernel
+	net      *simnet.Net
+	rng      *rand.Rand
+	name     string
+	from, to simnet.Host
+	timeout  time.Duration
+	format   *kmsg.RequestFormatter
+	violate  func(what string) // reports a protocol violation
+
+	state       state
+	conn        simnet.ConnID
+	versions    map[int16]versions // by API
+	drawn       map[int16]int16    // the versions in use on this connection
+	correlation int32
+	waiting     []*pending // not sent yet
+	inFlight    []*pending // sent, oldest first
+	requests    map[uint64]*pending
+	lastRequest uint64
+	in          []byte
+	epochs      epochs // of this connection
+	failFast    bool   // queued requests fail with the connection
+	earlyFetch  int32  // the latest correlation id when a Fetch last returned early, or 0
+}
+
+type state uint8
+
+const (
+	down    state = iota
+	pausing       // before it dials again
+	dialing
+	greeting // waiting for ApiVersions
+	ready
+)
+
+// maxFrame is the largest response that a client accepts, in bytes.
+const maxFrame = 64 << 20
+
+type versions struct{ min, max int16 }
+
+type pending struct {
+	id           uint64
+	req          kmsg.Request
+	answer       Answer
+	correlation  int32
+	sent         clock.Instant
+	silent       bool          // has no response
+	stale        func() bool   // reports that it must not be sent any more; may be nil
+	fetchSession *fetchSession // of a Fetch; may be nil
+	topic        string        // of the fetch session
+}
+
+const (
+	whatTimeout kernel.What = iota
+	whatRedial
+)
+
+// NewSession returns a session that has not connected. timeout bounds the wait for a
+// connection or a response, and violate reports protocol violations.
+func NewSession(k *kernel.Kernel, net *simnet.Net, client int, from, to simnet.Host, timeout time.Duration, violate func(string)) *Session {
+	return &Session{
+		k: k, net: net, rng: k.Stream("session", uint64(client), uint64(to)), name: fmt.Sprintf("c%d", client),
+		from: from, to: to, timeout: timeout, violate: violate,
+		format:   kmsg.NewRequestFormatter(kmsg.FormatterClientID(fmt.Sprintf("sim-%d", client))),
+		requests: map[uint64]*pending{},
+	}
+}
+
+// Ask sends a request in a version that both ends support. The callback is never called from
+// within Ask.
+func (s *Session) Ask(req kmsg.Request, answer Answer) { s.AskUnless(nil, req, answer) }
+
+// AskUnless is Ask for a request that is dropped if stale returns true before it is sent.
+func (s *Session) AskUnless(stale func() bool, req kmsg.Request, answer Answer) {
+	p := &pending{req: req, answer: answer, stale: stale}
+	if r, ok := req.(*kmsg.ProduceRequest); ok {
+		p.silent = r.Acks == 0
+	}
+	s.enqueue(p)
+}
+
+// enqueue queues a request until the connection is ready.
+func (s *Session) enqueue(p *pending) {
+	s.lastRequest++
+	p.id = s.lastRequest
+	s.requests[p.id] = p
+	s.waiting = append(s.waiting, p)
+	s.k.After(s.timeout, s, whatTimeout, p.id)
+	switch s.state {
+	case down:
+		s.dial()
+	case ready:
+		s.k.After(0, s, whatRedial, 0)
+	}
+}
+
+func (s *Session) dial() {
+	s.state = dialing
+	s.in, s.epochs, s.earlyFetch = nil, epochs{}, 0
+	s.conn = s.net.Dial(s.from, s.to, simnet.ClientPort, s)
+}
+
+// Happen implements kernel.Handler.
+func (s *Session) Happen(what kernel.What, arg uint64) {
+	switch what {
+	case whatRedial:
+		switch s.state {
+		case pausing:
+			s.state = down
+			if len(s.waiting) > 0 {
+				s.dial()
+			}
+		case ready:
+			s.flush()
+		}
+	case whatTimeout:
+		p := s.requests[arg]
+		if p == nil {
+			return
+		}
+		s.k.Trace.Event(s.name, "timeout", uint64(p.req.Key()), p.id, 0)
+		for i, w := range s.waiting {
+			if w == p {
+				s.waiting = append(s.waiting[:i:i], s.waiting[i+1:]...)
+				if s.state == dialing || s.state == greeting {
+					s.net.Close(s.conn, simnet.Dialer)
+					s.lost()
+				}
+				s.finish(p, nil, ErrNotSent)
+				return
+			}
+		}
+		s.net.Close(s.conn, simnet.Dialer)
+		s.lost()
+	}
+}
+
+func (s *Session) finish(p *pending, resp kmsg.Response, err error) {
+	delete(s.requests, p.id)
+	if resp != nil {
+		s.checkResponse(p, resp)
+	}
+	s.deliver(p, resp, err)
+}
+
+// deliver calls the request's callback. A callback panics if the response lacks an expected
+// element.
+func (s *Session) deliver(p *pending, resp kmsg.Response, err error) {
+	defer func() {
+		if v := recover(); v != nil { //pawl:allow recover the run goes on to its end, which this is
+			if s.k.Trace.Wanted() {
+				s.k.Trace.Say(s.name, string(debug.Stack()))
+			}
+			s.violate(fmt.Sprintf("malformed %s response: %v", kmsg.NameForKey(p.req.Key()), v))
+		}
+	}()
+	p.answer(resp, err)
+}
+
+// lost fails the requests in flight on a closed connection, and with failFast the queued ones.
+func (s *Session) lost() {
+	flying, waiting := s.inFlight, s.waiting
+	s.inFlight = nil
+	if s.failFast {
+		s.waiting = nil
+	}
+	s.state = pausing
+	s.conn = 0
+	s.k.After(kernel.Between(s.rng, 5*time.Millisecond, 100*time.Millisecond), s, whatRedial, 0)
+	for _, p := range flying {
+		if s.requests[p.id] == p {
+			s.finish(p, nil, ErrNoAnswer)
+		}
+	}
+	if !s.failFast {
+		return
+	}
+	for _, p := range waiting {
+		if s.requests[p.id] == p {
+			s.finish(p, nil, ErrNotSent)
+		}
+	}
+}
+
+// Opened implements simnet.Peer.
+func (s *Session) Opened(c simnet.ConnID) {
+	if c != s.conn {
+		return
+	}
+	s.state = greeting
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.Version = int16(s.rng.IntN(5))
+	req.ClientSoftwareName, req.ClientSoftwareVersion = "sim", "1.0"
+	s.lastRequest++
+	p := &pending{id: s.lastRequest, req: req, answer: s.greeted}
+	s.requests[p.id] = p
+	s.k.After(s.timeout, s, whatTimeout, p.id)
+	s.send(p)
+}
+
+func (s *Session) greeted(resp kmsg.Response, err error) {
+	if err != nil {
+		return
+	}
+	r := resp.(*kmsg.ApiVersionsResponse)
+	if r.ErrorCode != 0 || len(r.ApiKeys) == 0 {
+		s.abort(fmt.Sprintf("ApiVersions %d: error %d and %d keys", r.Version, r.ErrorCode, len(r.ApiKeys)))
+		return
+	}
+	s.versions, s.drawn = make(map[int16]versions, len(r.ApiKeys)), map[int16]int16{}
+	for _, k := range r.ApiKeys {
+		s.versions[k.ApiKey] = versions{k.MinVersion, k.MaxVersion}
+	}
+	s.state = ready
+	s.flush()
+}
+
+func (s *Session) flush() {
+	waiting := s.waiting
+	s.waiting = nil
+	for _, p := range waiting {
+		if p.stale != nil && p.stale() {
+			s.finish(p, nil, ErrNotSent)
+			continue
+		}
+		if s.pickVersion(p.req); p.fetchSession != nil && p.fetchSession.epoch > 0 {
+			p.req.SetVersion(p.fetchSession.version) // a session uses either names or ids
+		}
+		s.send(p)
+	}
+}
+
+func (s *Session) send(p *pending) {
+	s.correlation++
+	p.correlation, p.sent = s.correlation, s.k.Now()
+	frame := s.format.AppendRequest(nil, p.req, p.correlation)
+	s.k.Trace.Event(s.name, "ask", uint64(p.req.Key()), uint64(p.req.GetVersion()), uint64(p.correlation))
+	if p.silent {
+		s.net.Send(s.conn, simnet.Dialer, frame)
+		s.finish(p, nil, nil)
+		return
+	}
+	s.inFlight = append(s.inFlight, p)
+	s.net.Send(s.conn, simnet.Dialer, frame)
+}
+
+// Received implements simnet.Peer.
+func (s *Session) Received(c simnet.ConnID, data []byte) {
+	if c != s.conn {
+		return
+	}
+	if len(s.in) > 0 {
+		s.in = append(s.in, data...)
+		if data = s.in; len(data) < 4 {
+			return
+		}
+		if size := int(binary.BigEndian.Uint32(data)); size <= maxFrame && len(data) < 4+size {
+			return
+		}
+		s.in = nil // responses point into it
+	}
+	for {
+		size := 0
+		if len(data) >= 4 {
+			if size = int(binary.BigEndian.Uint32(data)); size < 4 || size > maxFrame {
+				s.abort(fmt.Sprintf("frame of %d bytes", size))
+				return
+			}
+		}
+		if len(data) < 4+size || size == 0 {
+			s.in = append(s.in, data...)
+			return
+		}
+		frame := data[4 : 4+size : 4+size]
+		data = data[4+size:]
+		if !s.take(frame) {
+			return
+		}
+	}
+}
+
+// take handles one response, and reports whether the connection is still open.
+func (s *Session) take(frame []byte) bool {
+	if len(s.inFlight) == 0 {
+		s.abort("response without a request")
+		return false
+	}
+	p := s.inFlight[0]
+	if got := int32(binary.BigEndian.Uint32(frame)); got != p.correlation {
+		s.abort(fmt.Sprintf("response %d, want %d", got, p.correlation))
+		return false
+	}
+	body := frame[4:]
+	resp := p.req.ResponseKind()
+	if resp.IsFlexible() && resp.Key() != kmsg.ApiVersions.Int16() {
+		if len(body) == 0 || body[0] != 0 {
+			s.abort("response header without tags")
+			return false
+		}
+		body = body[1:]
+	}
+	if err := resp.ReadFrom(body); err != nil {
+		s.abort(fmt.Sprintf("%s %d: %v", kmsg.Key(resp.Key()).Name(), resp.GetVersion(), err))
+		return false
+	}
+	s.inFlight = s.inFlight[1:]
+	s.k.Trace.Event(s.name, "answer", uint64(resp.Key()), uint64(p.correlation), uint64(len(frame)))
+	conn := s.conn
+	s.finish(p, resp, nil)
+	return s.conn == conn
+}
+
+// abort reports a protocol violation and closes the connection.
+func (s *Session) abort(what string) {
+	s.violate(what)
+	s.net.Close(s.conn, simnet.Dialer)
+	s.lost()
+}
+
+// Closed implements simnet.Peer.
+func (s *Session) Closed(c simnet.ConnID, why simnet.Reason) {
+	if c != s.conn {
+		return
+	}
+	s.k.Trace.Event(s.name, string(why), uint64(c), 0, 0)
+	s.lost()
+}

@@ -1,0 +1,122 @@
+package kafka
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// pickVersion draws a supported version once per connection and API, preferring the newest.
+func (s *Session) pickVersion(req kmsg.Request) {
+	v, ok := s.versions[req.Key()]
+	if !ok {
+		s.abort(fmt.Sprintf("api key %d is not served", req.Key()))
+		v = versions{0, req.MaxVersion()}
+	}
+	lo, hi := max(v.min, minVersion(req)), min(v.max, req.MaxVersion(), maxVersion(req))
+	if hi < lo {
+		s.abort(fmt.Sprintf("api key %d: versions %d to %d", req.Key(), v.min, v.max))
+		hi = lo
+	}
+	drawn, ok := s.drawn[req.Key()]
+	if !ok {
+		drawn = hi
+		if s.rng.IntN(2) == 0 {
+			drawn = lo + int16(s.rng.IntN(int(hi-lo)+1))
+		}
+		s.drawn[req.Key()] = drawn
+	}
+	req.SetVersion(min(max(drawn, lo), hi))
+}
+
+// minVersion returns the first version that can express the request.
+func minVersion(req kmsg.Request) int16 {
+	switch r := req.(type) {
+	case *kmsg.ProduceRequest:
+		for _, t := range r.Topics {
+			for _, p := range t.Partitions {
+				if record.Batch(p.Records).Codec() == codec.Zstd {
+					return 7
+				}
+			}
+		}
+		return 3
+	case *kmsg.FetchRequest:
+		return 4
+	case *kmsg.ListOffsetsRequest:
+		for _, t := range r.Topics {
+			for _, p := range t.Partitions {
+				if p.Timestamp == Greatest {
+					return 7
+				}
+			}
+		}
+		return 1
+	case *kmsg.MetadataRequest:
+		if !r.AllowAutoTopicCreation {
+			return 4
+		}
+		return 1
+	case *kmsg.JoinGroupRequest:
+		if r.InstanceID != nil {
+			return 5
+		}
+	case *kmsg.SyncGroupRequest:
+		if r.InstanceID != nil {
+			return 3
+		}
+	case *kmsg.HeartbeatRequest:
+		if r.InstanceID != nil {
+			return 3
+		}
+	case *kmsg.OffsetCommitRequest:
+		switch {
+		case r.InstanceID != nil:
+			return 7
+		case r.MemberID != "":
+			return 1 // the first with generations
+		}
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		if r.SubscribedTopicRegex != nil {
+			return 1
+		}
+	case *kmsg.ElectLeadersRequest:
+		return int16(min(r.ElectionType, 1)) // the first with election types
+	}
+	return 0
+}
+
+// topicIDs is the first version of Fetch and Produce that names topics by id, and
+// offsetTopicIDs that of OffsetCommit and OffsetFetch.
+const (
+	topicIDs       = 13
+	offsetTopicIDs = 10
+)
+
+// maxVersion returns the last version that does not need a topic id that the request lacks.
+func maxVersion(req kmsg.Request) int16 {
+	named, ids := false, int16(topicIDs)
+	switch r := req.(type) {
+	case *kmsg.FetchRequest:
+		named = slices.ContainsFunc(r.Topics, func(t kmsg.FetchRequestTopic) bool { return t.TopicID == [16]byte{} })
+	case *kmsg.ProduceRequest:
+		named = slices.ContainsFunc(r.Topics, func(t kmsg.ProduceRequestTopic) bool { return t.TopicID == [16]byte{} })
+	case *kmsg.OffsetCommitRequest:
+		ids = offsetTopicIDs
+		named = slices.ContainsFunc(r.Topics, func(t kmsg.OffsetCommitRequestTopic) bool { return t.TopicID == [16]byte{} })
+	case *kmsg.OffsetFetchRequest:
+		ids = offsetTopicIDs
+		for _, g := range r.Groups {
+			named = named || slices.ContainsFunc(g.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) bool { return t.TopicID == [16]byte{} })
+		}
+	}
+	if named {
+		return ids - 1
+	}
+	return math.MaxInt16
+}

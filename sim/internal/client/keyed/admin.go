@@ -1,0 +1,64 @@
+package keyed
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// StartAdmin starts a client that changes settings and policies, deletes records
+// and reassigns partitions.
+func (w *Workload) StartAdmin(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *Client {
+	return w.start(cluster, turns, maxPause, func(c *Client) {
+		switch t, dice := w.pick(c.rng), c.rng.IntN(10); {
+		case dice < 2 && w.Reassign:
+			c.reassign(t)
+		case dice == 2 && !t.Unclean:
+			c.deleteRecords(t)
+		case dice < 5 && !t.Unclean:
+			c.alter(t, 0)
+		default:
+			c.alter(t, 1+c.rng.IntN(len(settings)-1))
+		}
+	})
+}
+
+func (c *Client) alter(t Topic, setting int) {
+	s := settings[setting]
+	value := s.values[c.rng.IntN(len(s.values))]
+	c.ask(fmt.Sprintf("set %s=%s on %s", s.name, value, t.Name), t.Alter(map[string]string{s.name: value}), ignore)
+}
+
+func (c *Client) reassign(t Topic) {
+	part := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
+	for _, i := range c.rng.Perm(c.cluster.Nodes())[:c.Replication] {
+		part.Replicas = append(part.Replicas, int32(i+1))
+	}
+	topic := kmsg.NewAlterPartitionAssignmentsRequestTopic()
+	topic.Topic, topic.Partitions = t.Name, append(topic.Partitions, part)
+	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	req.TimeoutMillis, req.Topics = int32(c.Timeout.Milliseconds()), append(req.Topics, topic)
+	c.ask(fmt.Sprintf("reassign %s to %v", t.Name, part.Replicas), req, ignore)
+}
+
+// deleteRecords moves the log start to any offset, also into a compacted batch.
+func (c *Client) deleteRecords(t Topic) {
+	p := t.Partition()
+	part := kmsg.NewDeleteRecordsRequestTopicPartition()
+	part.Offset = c.rng.Int64N(int64(c.Watcher.Known(p)) + 1)
+	topic := kmsg.NewDeleteRecordsRequestTopic()
+	topic.Topic, topic.Partitions = t.Name, append(topic.Partitions, part)
+	req := kmsg.NewPtrDeleteRecordsRequest()
+	req.TimeoutMillis, req.Topics = int32(c.Timeout.Milliseconds()), append(req.Topics, topic)
+	c.Watcher.Deleting(p, record.Offset(part.Offset))
+	c.askLeader("delete records of", p, req, func(resp kmsg.Response) {
+		if got := resp.(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0]; got.ErrorCode == 0 {
+			c.Watcher.Deleted(p, record.Offset(got.LowWatermark))
+		}
+	})
+}

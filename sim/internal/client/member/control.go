@@ -1,0 +1,129 @@
+package member
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+)
+
+// Calm makes the member behave correctly from now on. With end, its process ends for good.
+func (m *Member) Calm(end bool) {
+	m.wellBehaved = true
+	if end {
+		m.die()
+		m.ended = true
+	}
+}
+
+// Has returns the member's generation and assignment, and whether it has finished rebalancing.
+func (m *Member) Has() (generation int32, owned []int32, settled bool) {
+	return m.generation, m.owned, m.ended || m.state == memberStable && len(m.revoking) == 0
+}
+
+// Ended reports whether the member is gone for good.
+func (m *Member) Ended() bool { return m.ended }
+
+// Describe formats the member's state.
+func (m *Member) Describe() string {
+	return fmt.Sprintf("member %d %q instance=%q consumer=%t state=%d generation=%d owned=%v revoking=%v ended=%t", m.number, m.identity.ID, m.cfg.Instance, m.cfg.Consumer, m.state, m.generation, m.owned, m.revoking, m.ended)
+}
+
+// Dawdles reports whether the member is stalled before SyncGroup.
+func (m *Member) Dawdles() bool { return !m.ended && m.state == memberStalled }
+
+// Wake makes a stalled member send SyncGroup.
+func (m *Member) Wake() {
+	m.request++
+	m.state = memberSyncing
+	m.later(0)
+}
+
+// Again makes a dynamic member leave and rejoin, and reports whether it does.
+func (m *Member) Again() bool {
+	if m.ended || m.cfg.Instance != "" || m.state != memberStable {
+		return false
+	}
+	m.leave()
+	m.die()
+	m.later(0)
+	return true
+}
+
+// Back restarts a member after End.
+func (m *Member) Back() {
+	m.ended = false
+	m.later(0)
+}
+
+// Restart restarts a static member, and reports whether it does.
+func (m *Member) Restart() bool {
+	if m.ended || m.cfg.Instance == "" || m.state != memberStable {
+		return false
+	}
+	m.drop(m.owned)
+	if m.cfg.Consumer {
+		m.leaveConsumer(leavesForAWhile)
+	}
+	m.die()
+	m.later(0)
+	return true
+}
+
+// Simplify removes the pattern from the subscription, and reports whether there was one.
+func (m *Member) Simplify() bool {
+	if m.ended || m.subscription.regex == "" {
+		return false
+	}
+	m.subscription, m.full = Subscribe("", m.subscription.names...), true
+	return true
+}
+
+// Hush stops fetches and commits.
+func (m *Member) Hush() { m.quiet = true }
+
+// End makes the member leave for good. A classic static member stops without LeaveGroup.
+func (m *Member) End() {
+	if m.ended {
+		return
+	}
+	if m.cfg.Instance == "" || m.cfg.Consumer {
+		m.leave()
+	}
+	m.die()
+	m.ended = true
+}
+
+// ID returns the member id.
+func (m *Member) ID() string { return m.identity.ID }
+
+// Coordinator returns the cached coordinator, or -1.
+func (m *Member) Coordinator() int {
+	return m.fast.Coordinator(m.cfg.Group)
+}
+
+// Says returns the metadata that the member has sent, formatted by kafka.DescribeMetadata.
+func (m *Member) Says() string {
+	return kafka.DescribeMetadata(m.instance(), m.rack, &m.subscription.regex, slices.Sorted(slices.Values(m.subscription.names)))
+}
+
+// Assignor returns the preferred assignor under KIP-848, or "".
+func (m *Member) Assignor() string { return m.assignor }
+
+// Wants returns the subscription.
+func (m *Member) Wants() Subscription { return m.subscription }
+
+// Committed returns a partition's committed offset, if the member is certain of it.
+func (m *Member) Committed(partition int32) (offset int64, ok bool) {
+	offset, ok = m.committed[partition]
+	return offset, ok
+}
+
+// Instance returns the group instance id, or "".
+func (m *Member) Instance() string { return m.cfg.Instance }
+
+// Static reports whether the member has an instance id.
+func (m *Member) Static() bool { return m.cfg.Instance != "" }
+
+// Twin reports whether another process has the same instance id.
+func (m *Member) Twin() bool { return m.cfg.Twin }

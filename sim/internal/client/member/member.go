@@ -1,0 +1,388 @@
+// Package member is a simulated member of a consumer group, in either group protocol.
+package member
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/tenure"
+)
+
+// Member is a consumer in a group. It joins, reads and commits. Until Calm it also stalls
+// beyond its session timeout, crashes, leaves and returns.
+//
+// One membership request is in flight at a time, beside commits and fetches.
+type Member struct {
+	k       *kernel.Kernel
+	fast    *kafka.Cluster // for requests that return at once
+	slow    *kafka.Cluster // for JoinGroup and SyncGroup
+	turns   *schedule.Turns
+	rng     *rand.Rand // of this turn
+	cfg     MemberConfig
+	checker *tenure.Judge
+
+	number        int
+	incarnation   int
+	identity      tenure.Member
+	state         memberState
+	generation    int32
+	confirmed     tenure.Told // the response that last confirmed owned; zero if it must rejoin
+	owned         []int32     // sorted, numbered by the Catalogue
+	revoking      []int32     // of owned, under KIP-848
+	revokeAt      clock.Instant
+	revocations   int           // counts revocations
+	lost          int           // requests without a response since the last confirmation
+	unanswered    clock.Instant // when the first heartbeat since the last response was sent
+	rebalanceFrom clock.Instant // the earliest time at which its rebalance timeout can have started
+	full          bool          // the next heartbeat sends every field
+	protocol      *string       // of the generation
+	plan          []kmsg.SyncGroupRequestGroupAssignment
+	leads         bool // it is the leader of this classic generation
+	planned       int  // the number of partitions in plan
+	positions     map[int32]int64
+	fetcher       *kafka.Fetcher  // if it keeps fetch sessions
+	committed     map[int32]int64 // acknowledged commits of this process
+	subscription  Subscription
+	rack          *string // or nil
+	assignor      string  // its preference under KIP-848, or empty
+
+	request     uint64 // identifies the request in flight; other responses are ignored
+	wellBehaved bool
+	quiet       bool // neither reads nor commits
+	ended       bool
+
+	// Done counts its actions by name.
+	Done map[string]int64
+}
+
+// MemberConfig configures a Member.
+type MemberConfig struct {
+	Group, Topic string
+	Partitions   func() int       // current size of the topic
+	Catalogue    *kafka.Catalogue // Topic is its first topic
+	Choices      []Subscription   // subscriptions to draw from under KIP-848; only Topic if empty
+	Instance     string           // of a static member, or empty
+	Consumer     bool             // KIP-848
+	Cooperative  bool             // classic protocol only
+	Twin         bool             // another process has the same instance id
+	Mixed        bool             // the group has members of both protocols
+	Session      time.Duration
+	Rebalance    time.Duration
+}
+
+type memberState uint8
+
+const (
+	memberDown memberState = iota // no process runs
+	memberJoining
+	memberSyncing
+	memberStalled      // never sends SyncGroup, as if its assignor hung
+	memberNotRejoining // keeps its partitions and does not rejoin, as if processing hung
+	memberStable
+)
+
+// String describes the member's next action.
+func (s memberState) String() string {
+	return [...]string{"start", "join the group", "sync the group", "stall before SyncGroup", "ignore the rebalance", "heartbeat"}[s]
+}
+
+// New starts a member. It must be the only user of fast and slow.
+func New(k *kernel.Kernel, fast, slow *kafka.Cluster, turns *schedule.Turns, number int, cfg MemberConfig, checker *tenure.Judge) *Member {
+	m := &Member{k: k, fast: fast, slow: slow, turns: turns, rng: turns.Random(), cfg: cfg, checker: checker, number: number,
+		Done: map[string]int64{}, subscription: Subscribe("", cfg.Topic)}
+	fast.Fickle()
+	slow.Fickle()
+	if fast.Nodes() > 1 {
+		fast.Learn(history.Partition{Topic: cfg.Topic})
+	}
+	if rng := k.Stream("member says", uint64(number)); cfg.Instance != "" { // the next process of the instance inherits these
+		m.rack, m.assignor = &m.cfg.Instance, anyAssignor(rng)
+	} else if rng.IntN(2) == 0 {
+		m.rack, m.assignor = &fast.Name, anyAssignor(rng)
+	}
+	m.later(kernel.Between(m.rng, 0, cfg.Session))
+	return m
+}
+
+func anyAssignor(rng *rand.Rand) string { return [...]string{"uniform", "range"}[rng.IntN(2)] }
+
+func (m *Member) count(what string) {
+	m.Done[what]++
+	m.k.Trace.Event(m.fast.Name, what, uint64(m.number), uint64(m.generation), uint64(len(m.owned)))
+}
+
+func (m *Member) later(d time.Duration) { m.turns.Schedule(d, m, m.request) }
+
+// soon schedules the next turn after a heartbeat interval.
+func (m *Member) soon() { m.later(kernel.Between(m.rng, m.cfg.Session/10, m.cfg.Session/5)) }
+
+// retry schedules the next turn after a backoff.
+func (m *Member) retry() { m.later(kernel.Between(m.rng, 5*time.Millisecond, m.cfg.Session/10)) }
+
+// Happen implements kernel.Handler.
+func (m *Member) Happen(_ kernel.What, arg uint64) {
+	if arg != m.request || m.ended {
+		return
+	}
+	m.rng = m.turns.Begin()
+	m.turns.Record(m.state)
+	switch m.state {
+	case memberDown:
+		m.begin()
+	case memberJoining:
+		m.join()
+	case memberSyncing:
+		m.sync()
+	default:
+		if !m.wellBehaved && m.state == memberStable && m.misbehave() {
+			return
+		}
+		m.beat()
+	}
+}
+
+// begin starts a process.
+func (m *Member) begin() {
+	m.identity = tenure.Member{Group: m.cfg.Group, Instance: m.cfg.Instance, Twin: m.cfg.Twin, Mixed: m.cfg.Mixed}
+	m.newID()
+	m.unanswered, m.rebalanceFrom, m.confirmed = m.k.Now(), m.k.Now(), tenure.Told{}
+	m.owned, m.revoking, m.positions, m.committed, m.generation = nil, nil, map[int32]int64{}, map[int32]int64{}, -1
+	m.choose()
+	m.state = memberJoining
+	if m.k.Stream("member fetches", uint64(m.number)).IntN(3) > 0 {
+		m.fetcher = kafka.NewFetcher(m.fast, m.cfg.Topic)
+	}
+	m.join()
+}
+
+// newID generates a member id under KIP-848. Classic members get theirs from the coordinator.
+func (m *Member) newID() {
+	m.incarnation++
+	if m.cfg.Consumer {
+		m.identity.ID = fmt.Sprintf("%08x-0000-4000-8000-%012x", m.number, m.incarnation)
+	}
+}
+
+func (m *Member) join() {
+	if m.cfg.Instance != "" {
+		m.checker.Replaces(m.identity)
+	}
+	if m.cfg.Consumer {
+		m.generation, m.full = 0, true
+		m.heartbeatConsumer()
+		return
+	}
+	m.joinClassic()
+}
+
+func (m *Member) beat() {
+	if m.state == memberStable && m.rng.IntN(3) == 0 && !m.quiet {
+		m.read()
+	}
+	if m.state == memberStable && m.rng.IntN(2) == 0 && !m.quiet {
+		m.commit()
+	}
+	if m.cfg.Consumer {
+		m.heartbeatConsumer()
+		return
+	}
+	m.heartbeatClassic()
+}
+
+// misbehave sometimes stalls, crashes, leaves or resubscribes, and reports whether the turn is
+// over.
+func (m *Member) misbehave() bool {
+	switch dice := m.rng.IntN(50); {
+	case dice == 0:
+		m.count("member stalls")
+		m.later(kernel.Between(m.rng, m.cfg.Session/2, 2*m.cfg.Session))
+	case dice == 1:
+		m.count("member dies")
+		m.die()
+		m.later(kernel.Between(m.rng, 0, 3*m.cfg.Session/2))
+	case dice == 2 && (m.cfg.Instance == "" || m.cfg.Consumer):
+		m.count("member leaves")
+		m.leave()
+		m.die()
+		m.later(kernel.Between(m.rng, 0, m.cfg.Session))
+	case dice < 5 && len(m.cfg.Choices) > 0:
+		m.count("member subscribes to something else")
+		m.choose()
+		m.full = true
+		return false
+	default:
+		return false
+	}
+	return true
+}
+
+// choose draws a subscription.
+func (m *Member) choose() {
+	if n := len(m.cfg.Choices); n > 0 {
+		m.subscription = m.cfg.Choices[m.rng.IntN(n)]
+	}
+}
+
+// die ends the process without telling the coordinator.
+func (m *Member) die() {
+	m.request++
+	m.state, m.owned, m.revoking, m.plan = memberDown, nil, nil, nil
+}
+
+// lose resets a member that was removed from the group.
+func (m *Member) lose() {
+	m.drop(m.owned)
+	m.checker.Leaves(m.identity)
+	m.state, m.revoking, m.plan, m.generation, m.confirmed = memberJoining, nil, nil, -1, tenure.Told{}
+	if m.cfg.Consumer && m.cfg.Instance != "" {
+		m.newID() // another process may have used the instance id meanwhile
+	}
+}
+
+func (m *Member) drop(partitions []int32) {
+	if len(partitions) == 0 {
+		return
+	}
+	m.revocations++
+	m.checker.Drops(m.identity, partitions)
+	gone := slices.Clone(partitions)
+	for _, p := range gone {
+		delete(m.committed, p) // the next owner may commit
+	}
+	m.owned = slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(gone, p) })
+}
+
+// lasts returns how long membership is guaranteed after a request was sent.
+func (m *Member) lasts(asked clock.Instant) time.Duration {
+	return min(m.cfg.Session, m.rebalanceFrom.Add(m.cfg.Rebalance).Sub(asked))
+}
+
+// holds reports a confirmed assignment to the checker.
+func (m *Member) holds(asked clock.Instant, of []int32) {
+	m.confirmed = tenure.Told{Generation: m.generation, Asked: asked, Heard: m.k.Now(), Lasts: m.lasts(asked)}
+	m.lost = 0
+	m.checker.Holds(m.identity, m.confirmed, of)
+}
+
+// ask sends a membership request. answer is not called if the process has ended.
+func (m *Member) ask(c *kafka.Cluster, req kmsg.Request, answer func(resp kmsg.Response, err error)) {
+	m.request++
+	asking := m.request
+	c.AskCoordinator(m.cfg.Group, req, func(resp kmsg.Response, err error) {
+		if asking == m.request && !m.ended {
+			if err != nil && !errors.Is(err, kafka.ErrNotSent) {
+				m.lost++
+			}
+			answer(resp, err)
+		}
+	})
+}
+
+// expelled has the checker verify a removal from the group. It is justified after two lost
+// responses, of which the first may have demanded a revocation. A group that changes its
+// protocol continues with the latest generation.
+func (m *Member) expelled(code int16) {
+	if m.lost < 2 && (code != kafka.CodeIllegalGeneration || m.generation == m.confirmed.Generation && !m.cfg.Mixed) {
+		m.checker.Expelled(m.identity, m.confirmed, m.k.Now(), kafka.CodeName(code))
+	}
+}
+
+// handleError reacts to an error code, and reports whether it is one.
+func (m *Member) handleError(code int16) bool {
+	switch code {
+	case 0:
+		return false
+	case kafka.CodeUnknownMember, kafka.CodeFencedMemberEpoch, kafka.CodeFencedInstance, kafka.CodeGroupNotFound:
+		m.expelled(code)
+		m.count("member is told that it is none")
+		m.lose()
+		if !m.cfg.Consumer {
+			m.identity.ID = ""
+		}
+		if code == kafka.CodeFencedInstance && !m.wellBehaved { // the process ends
+			m.die()
+			m.later(kernel.Between(m.rng, m.cfg.Session/2, 2*m.cfg.Session))
+			return true
+		}
+	case kafka.CodeIllegalGeneration:
+		m.expelled(code)
+		m.state = memberJoining
+	case kafka.CodeRebalance:
+		if !m.cfg.Consumer {
+			m.state = memberJoining
+		}
+	default:
+		m.lost++ // the request may have taken effect
+		m.uncoordinated(code)
+	}
+	m.retry()
+	return true
+}
+
+func (m *Member) uncoordinated(code int16) {
+	if code == kafka.CodeNotCoordinator || code == kafka.CodeCoordinatorNotAvailable {
+		m.fast.Uncoordinated(m.cfg.Group)
+		m.slow.Uncoordinated(m.cfg.Group)
+	}
+}
+
+func (m *Member) instance() *string {
+	if m.cfg.Instance == "" {
+		return nil
+	}
+	return &m.cfg.Instance
+}
+
+// commit commits the partitions that the member believes it owns.
+func (m *Member) commit() {
+	owned := kafka.OfFirstTopic(m.owned)
+	if len(owned) == 0 {
+		return
+	}
+	topic := kmsg.NewOffsetCommitRequestTopic()
+	topic.Topic = m.cfg.Topic
+	for _, p := range owned {
+		part := kmsg.NewOffsetCommitRequestTopicPartition()
+		part.Partition, part.Offset = p, m.positions[p]
+		topic.Partitions = append(topic.Partitions, part)
+	}
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group, req.Generation, req.MemberID, req.InstanceID = m.cfg.Group, m.confirmed.Generation, m.identity.ID, m.instance()
+	req.Topics = append(req.Topics, topic)
+	who, told, sent, committed, gaveUp := m.identity, m.confirmed, m.k.Now(), m.committed, m.revocations
+	m.fast.AskCoordinator(m.cfg.Group, req, func(resp kmsg.Response, err error) {
+		r, ok := resp.(*kmsg.OffsetCommitResponse)
+		for _, asked := range topic.Partitions {
+			delete(committed, asked.Partition) // unknown unless it is accepted
+		}
+		if !ok || err != nil || len(r.Topics) != 1 {
+			return
+		}
+		for _, p := range r.Topics[0].Partitions {
+			if p.ErrorCode != 0 {
+				m.checker.Refused++
+				m.uncoordinated(p.ErrorCode)
+				if p.ErrorCode == kafka.CodeStaleMemberEpoch && gaveUp == m.revocations {
+					m.checker.Violate("who has a partition may commit it", "commit of %s rejected for partition %d, which it has owned since epoch %d at least", who.ID, p.Partition, told.Generation)
+				}
+				continue
+			}
+			m.checker.Commits(who, told, p.Partition, sent)
+			for _, asked := range topic.Partitions {
+				if asked.Partition == p.Partition {
+					committed[p.Partition] = asked.Offset
+				}
+			}
+		}
+	})
+}

@@ -1,0 +1,234 @@
+// Package ops has the simulated administrators, which change topics, replicas and voters.
+package ops
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// Operator reassigns and adds partitions, elects leaders and changes voters. It does not wait
+// for a reassignment to complete.
+type Operator struct {
+	k       *kernel.Kernel
+	cluster *kafka.Cluster
+	cfg     OperatorConfig
+	turns   *schedule.Turns
+	rng     *rand.Rand // of this turn
+	retired bool
+	busy    bool
+
+	// Done counts the accepted changes by kind.
+	Done map[string]int64
+}
+
+// OperatorConfig configures an Operator.
+type OperatorConfig struct {
+	Every       time.Duration // longest pause between two changes
+	Topic       string
+	Partitions  int
+	Grown       func() int // current number of partitions
+	Most        int        // maximum number of partitions
+	Replication int        // replicas of a partition
+	Offsets     int        // how many of ten changes are to __consumer_offsets
+	OffsetParts int        // partitions of __consumer_offsets
+	Voters      int        // target number of voters; 0 leaves them alone
+	Hasty       bool       // other clients change the voters too
+}
+
+// NewOperator starts an operator.
+func NewOperator(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, cfg OperatorConfig) *Operator {
+	o := &Operator{k: k, cluster: c, cfg: cfg, turns: turns, rng: turns.Random(), Done: map[string]int64{}}
+	o.scheduleTurn()
+	return o
+}
+
+// Retire makes the client begin no more operations.
+func (o *Operator) Retire() { o.retired = true }
+
+// Idle reports whether no request is in flight.
+func (o *Operator) Idle() bool { return !o.busy }
+
+func (o *Operator) scheduleTurn() { o.turns.Schedule(kernel.Between(o.rng, 0, o.cfg.Every), o, 0) }
+
+// Happen implements kernel.Handler.
+func (o *Operator) Happen(kernel.What, uint64) {
+	if o.retired {
+		return
+	}
+	o.rng = o.turns.Begin()
+	switch dice := o.rng.IntN(10); {
+	case (dice == 1 || dice == 5) && o.cfg.Grown() < o.cfg.Most:
+		o.grow()
+	case dice < 5:
+		o.reassign(dice == 0)
+	case dice < 7 || o.cfg.Voters == 0:
+		o.elect()
+	default:
+		o.changeVoters()
+	}
+}
+
+// ask requests a change. codeOf extracts the error code of the response.
+func (o *Operator) ask(what string, req kmsg.Request, codeOf func(kmsg.Response) int16) {
+	o.busy = true
+	o.k.Trace.Event(o.cluster.Name, what, 0, 0, 0)
+	o.cluster.Ask(req, func(resp kmsg.Response, err error) {
+		o.busy = false
+		o.scheduleTurn()
+		if err != nil {
+			return
+		}
+		code := codeOf(resp)
+		_, removal := req.(*kmsg.RemoveRaftVoterRequest)
+		switch {
+		case code == 0:
+			o.Done[what]++
+		case removal && (o.cfg.Hasty || o.cfg.Voters == 1): // it may be the last voter by now, which cannot be removed
+		case code == kafka.CodeInvalidRequest:
+			o.cluster.Violate("operator: " + what + ": " + kafka.CodeName(code))
+		}
+		if o.k.Trace.Wanted() {
+			o.k.Trace.Say(o.cluster.Name, fmt.Sprintf("%s: %s", what, kafka.CodeName(code)))
+		}
+	})
+}
+
+// drawTopic returns a topic and its number of partitions.
+func (o *Operator) drawTopic() (topic string, partitions int) {
+	if o.rng.IntN(10) < o.cfg.Offsets {
+		return metadata.ConsumerOffsets, o.cfg.OffsetParts
+	}
+	return o.cfg.Topic, o.cfg.Partitions
+}
+
+// reassign starts or cancels a reassignment.
+func (o *Operator) reassign(cancel bool) {
+	name, partitions := o.drawTopic()
+	o.turns.Describe("reassign a partition of " + name)
+	part := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
+	part.Partition = int32(o.rng.IntN(partitions))
+	what := "move cancelled"
+	if !cancel {
+		what = "partition moved"
+		for _, i := range o.rng.Perm(o.cluster.Nodes())[:o.cfg.Replication] {
+			part.Replicas = append(part.Replicas, int32(i+1))
+		}
+	}
+	topic := kmsg.NewAlterPartitionAssignmentsRequestTopic()
+	topic.Topic = name
+	topic.Partitions = append(topic.Partitions, part)
+	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	req.TimeoutMillis = 5000
+	req.Topics = append(req.Topics, topic)
+	o.ask(what, req, func(resp kmsg.Response) int16 {
+		r := resp.(*kmsg.AlterPartitionAssignmentsResponse)
+		if r.ErrorCode != 0 || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
+			return r.ErrorCode
+		}
+		return r.Topics[0].Partitions[0].ErrorCode
+	})
+}
+
+// grow adds a partition.
+func (o *Operator) grow() {
+	o.turns.Describe("add a partition to " + o.cfg.Topic)
+	topic := kmsg.NewCreatePartitionsRequestTopic()
+	topic.Topic, topic.Count = o.cfg.Topic, int32(o.cfg.Grown()+1)
+	req := kmsg.NewPtrCreatePartitionsRequest()
+	req.TimeoutMillis = 5000
+	req.Topics = append(req.Topics, topic)
+	o.ask("partition added", req, func(resp kmsg.Response) int16 {
+		r := resp.(*kmsg.CreatePartitionsResponse)
+		if len(r.Topics) != 1 {
+			return kafka.CodeUnknownServer
+		}
+		return r.Topics[0].ErrorCode
+	})
+}
+
+// elect requests a preferred leader election.
+func (o *Operator) elect() {
+	name, partitions := o.drawTopic()
+	o.turns.Describe("elect a preferred leader in " + name)
+	topic := kmsg.NewElectLeadersRequestTopic()
+	topic.Topic = name
+	topic.Partitions = []int32{int32(o.rng.IntN(partitions))}
+	req := kmsg.NewPtrElectLeadersRequest()
+	req.TimeoutMillis = 5000
+	req.Topics = append(req.Topics, topic)
+	o.ask("leader elected", req, func(resp kmsg.Response) int16 {
+		r := resp.(*kmsg.ElectLeadersResponse)
+		if r.ErrorCode != 0 || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
+			return r.ErrorCode
+		}
+		return r.Topics[0].Partitions[0].ErrorCode
+	})
+}
+
+// changeVoters describes the quorum, and then adds or removes a voter.
+func (o *Operator) changeVoters() {
+	o.busy = true
+	o.turns.Describe("change the voters")
+	o.cluster.Ask(kafka.DescribeQuorum(), func(resp kmsg.Response, err error) {
+		o.busy = false
+		voters, observers, ok := quorumOf(resp)
+		if !ok || o.retired {
+			o.scheduleTurn()
+			return
+		}
+		o.changeQuorum(voters, observers)
+	})
+}
+
+// quorumOf decodes a DescribeQuorum response, if it has directory ids.
+func quorumOf(resp kmsg.Response) (voters, observers []kmsg.DescribeQuorumResponseTopicPartitionReplicaState, ok bool) {
+	r, ok := resp.(*kmsg.DescribeQuorumResponse)
+	if !ok || r.Version < 2 || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 || r.Topics[0].Partitions[0].ErrorCode != 0 {
+		return nil, nil, false
+	}
+	p := &r.Topics[0].Partitions[0]
+	return p.CurrentVoters, p.Observers, true
+}
+
+// voterCode returns the error code of a voter change.
+func voterCode(resp kmsg.Response) int16 {
+	switch r := resp.(type) {
+	case *kmsg.AddRaftVoterResponse:
+		return r.ErrorCode
+	case *kmsg.RemoveRaftVoterResponse:
+		return r.ErrorCode
+	}
+	return kafka.CodeUnknownServer
+}
+
+func (o *Operator) changeQuorum(voters, observers []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) {
+	nodes := map[int32]bool{}
+	for _, v := range voters {
+		nodes[v.ReplicaID] = true
+	}
+	observers = slices.DeleteFunc(observers, func(r kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool { return nodes[r.ReplicaID] })
+	switch {
+	case len(nodes) > o.cfg.Voters:
+		v := voters[o.rng.IntN(len(voters))]
+		req := kmsg.NewPtrRemoveRaftVoterRequest()
+		req.VoterID, req.VoterDirectoryID = v.ReplicaID, v.ReplicaDirectoryID
+		o.ask("voter removed", req, voterCode)
+	case len(observers) > 0:
+		v := observers[o.rng.IntN(len(observers))]
+		req := kmsg.NewPtrAddRaftVoterRequest()
+		req.TimeoutMillis = 5000
+		req.VoterID, req.VoterDirectoryID = v.ReplicaID, v.ReplicaDirectoryID
+		o.ask("voter added", req, voterCode)
+	default:
+		o.scheduleTurn()
+	}
+}

@@ -1,0 +1,135 @@
+// Package schedule decides when clients act, and records it so that a run can be shrunk.
+package schedule
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/plan"
+)
+
+// Rota schedules the turns at which clients act under load: after their pauses, or exactly as
+// a decided plan says.
+type Rota struct {
+	k          *kernel.Kernel
+	since, end clock.Instant // of the load
+	plan       *plan.Plan
+
+	// Taken lists the turns at which a client acted. It also has each client's last turn, since
+	// these determine the order of the clients after the load.
+	Taken []plan.Turn
+}
+
+// NewRota returns the schedule of a load that begins now.
+func NewRota(k *kernel.Kernel, p *plan.Plan) *Rota {
+	load := time.Duration(p.Config.DurationMillis) * time.Millisecond
+	return &Rota{k: k, since: k.Now(), end: k.Now().Add(load), plan: p}
+}
+
+// Of returns the turns of a client.
+func (r *Rota) Of(who string) *Turns {
+	t := &Turns{rota: r, client: who}
+	for _, turn := range r.plan.Turns {
+		if turn.Client == who {
+			t.left = append(t.left, turn)
+		}
+	}
+	return t
+}
+
+// Turn is the kernel event of a turn. A client numbers its other events from Turn+1.
+const Turn kernel.What = 0
+
+// action is the description of a turn.
+type action string
+
+func (d action) String() string { return string(d) }
+
+// Turns are the turns of one client. Each has its own random stream, so removing one from a
+// plan does not change the others.
+type Turns struct {
+	rota   *Rota
+	client string
+	left   []plan.Turn   // planned and not taken yet
+	n      uint64        // number of the current turn, from 1
+	at     time.Duration // its planned time
+	idle   bool          // the client did nothing in the last turn
+	over   bool          // the load has ended, and n has restarted
+}
+
+// Schedule calls the client for its next turn: after a pause, or when the plan says.
+func (t *Turns) Schedule(pause time.Duration, to kernel.Handler, arg uint64) {
+	r := t.rota
+	at := r.k.Now().Add(pause)
+	if r.k.Now() <= r.end {
+		switch {
+		case len(t.left) > 0:
+			at = r.since.Add(t.left[0].At)
+		case r.plan.Decided:
+			at = clock.Never
+		}
+		at = min(at, r.end+1)
+	}
+	r.k.At(at, to, Turn, arg)
+}
+
+// Begin starts a turn and returns its random stream.
+func (t *Turns) Begin() *rand.Rand {
+	t.n, t.at = t.n+1, t.rota.k.Now().Sub(t.rota.since)
+	switch load := t.rota.k.Now() <= t.rota.end; {
+	case !load && !t.over:
+		t.over, t.n = true, 1
+	case load && len(t.left) > 0:
+		t.n, t.at = t.left[0].N, t.left[0].At
+		t.left = t.left[1:]
+	}
+	if !t.over {
+		t.take()
+	}
+	return t.Random()
+}
+
+// take records the current turn. It replaces the previous one if that was idle.
+func (t *Turns) take() {
+	taken := &t.rota.Taken
+	for i := len(*taken) - 1; t.idle; i-- {
+		if (*taken)[i].Client == t.client {
+			*taken, t.idle = slices.Delete(*taken, i, i+1), false
+		}
+	}
+	*taken, t.idle = append(*taken, plan.Turn{Client: t.client, N: t.n, At: t.at}), true
+}
+
+// Random returns the random stream of the current turn.
+func (t *Turns) Random() *rand.Rand {
+	phase := loaded
+	if t.over {
+		phase = unloaded
+	}
+	return t.rota.k.Stream(t.client, phase, t.n)
+}
+
+// Between returns the random stream of a client's n-th action outside its turns.
+func (t *Turns) Between(n uint64) *rand.Rand { return t.rota.k.Stream(t.client, between, n) }
+
+// The purposes of a client's random streams.
+const (
+	loaded uint64 = iota
+	unloaded
+	between
+)
+
+// Record notes what the client does in its turn. It must be called before any other client's
+// turn begins.
+func (t *Turns) Record(what fmt.Stringer) {
+	if !t.over {
+		t.rota.Taken[len(t.rota.Taken)-1].What, t.idle = what, false
+	}
+}
+
+// Describe is Record for a string.
+func (t *Turns) Describe(what string) { t.Record(action(what)) }
