@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/recording"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -22,21 +23,13 @@ func TestRecordedNodesDecideTheSameAgain(t *testing.T) {
 	for seed := range uint64(10) {
 		w := newWorld(plan.Of(seed, swarm.Draw(seed, int(1+seed%4), time.Second, all)))
 		var recordings []*bytes.Buffer
-		w.mind = func(m *machine, env broker.Env) mind {
+		w.cluster.NewNode = func(cfg broker.Config, env broker.Env) cluster.Node {
 			b := &bytes.Buffer{}
 			recordings = append(recordings, b)
-			return recording.New(b, w.nodeConfig(m), env)
+			return recording.New(b, cfg, env)
 		}
-		for _, m := range w.machines {
-			m.boot()
-		}
-		if w.setUp() {
-			w.loaded()
-			w.healed()
-		}
-		w.judge()
-		if v := w.check.First(); v != nil {
-			t.Fatalf("seed %d: %s: %s", seed, v.Check, v.Text)
+		if r, err := w.run(Options{}); err != nil || r.Verdict != OK {
+			t.Fatal(r.Explain(), err)
 		}
 		for i, b := range recordings {
 			o, err := recording.Replay(bytes.NewReader(recording.AppendBlock(nil, b.Bytes())), nil)

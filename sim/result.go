@@ -5,154 +5,96 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/linearizability"
-	"github.com/pawlbroker/pawl/linearizability/anomaly"
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/check"
-	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/sim/internal/fault"
+	"github.com/pawlbroker/pawl/sim/plan"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// Verdicts of a run.
+// The verdicts of a run.
 const (
 	OK        = "ok"
 	Violation = "violation"
-	Stuck     = "stuck" // faults have ended and not everything did, in bounded time
+	Stuck     = "stuck" // the cluster did not recover in bounded time after the faults
 )
 
-// judge holds the whole run against what is promised.
-func (w *World) judge() {
-	if w.check.First() != nil || len(w.loads) == 0 {
-		return
-	}
-	w.check.Finish()
-	h := w.judged()
-	v := linearizability.Check(h, linearizability.DefaultOptions())
-	w.camera.Judged(h, v)
-	for _, f := range v.Findings {
-		if w.check.Beyond && (f.Kind == anomaly.StaleRead || f.Kind == anomaly.DeletedRead) {
-			continue // what clocks beyond the bound may lead to
-		}
-		if f.Kind == anomaly.Duplicate && w.check.Forgotten(f.Partition, record.Offset(f.Offsets[0])) {
-			continue
-		}
-		w.check.Violate("linearizable", "%s", f)
-	}
-	if w.check.Beyond {
-		return
-	}
-	for _, d := range v.Disagreements {
-		w.check.Violate("the judges agree", "%s", d)
-	}
+// Result is the outcome of a run.
+type Result struct {
+	// Plan holds every decision of the run, and repeats it.
+	Plan      plan.Plan
+	Verdict   string // OK, Violation or Stuck
+	Violation *check.Violation
+	At        clock.Instant // when the violation was detected
+	Hash      uint64        // of the trace
+	Simulated time.Duration
+	Events    int64
+	// OK, Failed and Unknown count the operations of History by outcome.
+	OK      int
+	Failed  int
+	Unknown int
+	// Faults counts the effects of faults and other notable events.
+	Faults map[string]int64
+	// Reached counts coverage points.
+	Reached    map[string]int64
+	History    *history.History
+	Recoveries int64
+	// Calls counts, by node and fault, the calls under load at which a plan can inject it.
+	Calls [][swarm.FaultKinds]int64
+	// Cuts lists the power cuts in order.
+	Cuts []Cut
+	// Followed has an entry for each packet under load after the first that the plan
+	// dropped, which says whether it was between the same hosts.
+	Followed []bool
+	// Known says that Options.Cut ended the run.
+	Known bool
 }
 
-// judged is the history without the partitions that the node has named as
-// damaged: of those it is only promised that nothing false is served, which was
-// checked when it was.
-func (w *World) judged() *history.History {
-	all := w.history()
-	if len(w.check.Damage) == 0 {
-		return all
-	}
-	h := &history.History{}
-	for _, o := range all.Operations {
-		if w.check.Damage[o.Partition] == "" && (o.Group == "" || !w.groupsDamaged()) {
-			h.Add(o)
-		}
-	}
-	for _, l := range all.Final {
-		if w.check.Damage[l.Partition] == "" {
-			h.Final = append(h.Final, l)
-		}
-	}
-	return h
+// Cut describes a power cut and the recovery from it.
+type Cut struct {
+	On    int64         // node id
+	At    time.Duration // since the load began
+	Calls int64         // file-system calls until the node served again, or 0
 }
 
-// groupsDamaged says whether what is committed of groups was, on some partition.
-func (w *World) groupsDamaged() bool {
-	for p := range w.check.Damage { //pawl:unordered whether there is one
-		if p.Topic == metadata.ConsumerOffsets {
-			return true
-		}
-	}
-	return false
-}
+// Happened returns the key in Result.Faults that counts the effects of a fault.
+func Happened(kind swarm.Fault) string { return fault.Counter(kind) }
 
-// history is what all clients remember.
-func (w *World) history() *history.History {
-	h := &history.History{Final: w.loads[0].History().Final}
-	first := 0
-	for _, load := range w.loads {
-		for _, o := range load.History().Operations {
-			o.Client += history.Client(first)
-			h.Add(o)
-		}
-		first += load.Clients()
-	}
-	return h
-}
+// Strikes returns the keys in Result.Reached of a fault, one for each role of its target.
+func Strikes(kind swarm.Fault) []string { return fault.CoveragePoints(kind) }
 
 func (w *World) result() Result {
+	c, k := w.cluster, w.cluster.Kernel
 	r := Result{
-		Plan: w.plan, Verdict: OK, Hash: uint64(w.k.Trace.Sum()),
-		Simulated: time.Duration(w.k.Now()), Events: w.k.Events(), At: w.k.Now(), Reached: w.reached,
-		Recoveries: w.counts["recovery"],
+		Plan: w.plan, Verdict: OK, Hash: uint64(k.Trace.Sum()), Simulated: time.Duration(k.Now()), Events: k.Events(), At: k.Now(),
+		Faults: c.Counts, Reached: c.Reached, Recoveries: c.Counts["recovery"],
+		Calls: w.faults.Calls, Followed: c.Net.Followed(), Known: c.Aborted,
 	}
-	r.Plan.Decided, r.Plan.Faults, r.Calls, r.Cuts = true, w.faults.struck, w.faults.calls, w.cuts
-	r.Followed, r.Known = w.net.Followed(), w.known
-	if w.rota != nil {
-		r.Plan.Turns = w.rota.Taken
+	r.Plan.Decided, r.Plan.Faults = true, w.faults.Injected
+	for _, cut := range c.PowerCuts {
+		r.Cuts = append(r.Cuts, Cut(cut))
 	}
-	r.Faults = w.faultsSeen()
-	if w.check.Replayed > 0 {
-		r.Faults["groups held against a replay"] = w.check.Replayed
+	w.faults.AddCounts(r.Faults)
+	if c.Check.Replayed > 0 {
+		r.Faults["groups held against a replay"] = c.Check.Replayed
 	}
-	if w.tail != nil {
-		r.Faults["record sought by its time"] = w.tail.Sought
-	}
-	if w.passer != nil {
-		r.Faults["topic deleted"] = w.passer.Passed
-		r.Faults["topic created again"] = w.passer.Again
-	}
-	if w.gambler != nil {
-		r.Faults["unclean election"] = w.check.Unclean
-		r.Faults["operator: unclean election"] = w.gambler.Forced
-		r.Faults["log cut short by the power"] = w.check.Shortened
-		r.Faults["committed records lost with the power"] = w.check.Forgone
-	}
-	for _, h := range w.hasty {
-		for what, n := range h.Done { //pawl:unordered summed up in a map
-			r.Faults["operator: "+what] += n
-		}
-	}
-	if w.operator != nil {
-		for what, n := range w.operator.Done { //pawl:unordered copied into a map
-			r.Faults["operator: "+what] = n
-		}
-	}
-	w.tallyGroup(r.Faults)
-	w.cleanup.tally(r.Faults)
-	if len(w.loads) > 0 {
-		r.History = w.history()
+	if w.load.Started() {
+		w.load.AddCounts(r.Faults)
+		r.Plan.Turns, r.History = w.load.Turns(), w.load.History()
 		r.OK, r.Failed, r.Unknown = r.History.Count()
 	}
-	switch v := w.check.First(); {
+	switch v := c.Check.First(); {
 	case v != nil:
 		r.Verdict, r.Violation = Violation, v
-	case w.stuck != "":
-		w.describe()
-		r.Verdict = Stuck
-		r.Violation = &check.Violation{Check: "everything ends", Text: w.stuck}
+	case c.Stuck != "" && !c.Aborted:
+		c.TraceState()
+		r.Verdict, r.Violation = Stuck, &check.Violation{Check: "everything ends", Text: c.Stuck}
 	}
 	return r
 }
 
-func (w *World) faultsSeen() map[string]int64 {
-	w.faults.w = w
-	return w.faults.tally()
-}
-
-// Explain says in a few lines what came of a run.
+// Explain summarizes the result in a few lines.
 func (r *Result) Explain() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %s", r.Plan.Seed, r.Verdict)

@@ -1,0 +1,142 @@
+// Package cluster is the simulated cluster: machines with a disk and clocks each, the
+// broker processes on them, and the network between them. It takes the place of the
+// production host, and knows nothing of fault schedules, workloads or scenarios.
+package cluster
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/check"
+	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+const (
+	// MainTopic is the topic that every run has.
+	MainTopic = "log"
+	// HealLimit bounds the simulated time for anything to complete without faults.
+	HealLimit = 60 * time.Second
+	// SettleTime bounds how long a message stays in flight after faults have ended.
+	SettleTime = 3 * time.Second
+)
+
+// Cluster holds the machines of one run and the state that its other parts share.
+type Cluster struct {
+	Config   swarm.Config
+	Kernel   *kernel.Kernel
+	Net      *simnet.Net
+	Machines []*Machine
+	Clocks   WallClocks
+	// Check is the model of what the nodes must hold. It keeps the first violation.
+	Check *check.Checker
+	// Camera records the timeline. It may be nil, which most of its methods accept.
+	Camera *film.Camera
+
+	// The fields of this block are set before Boot.
+
+	// NewNode creates the state machine of a process.
+	NewNode func(broker.Config, broker.Env) Node
+	// Settings are added to every node's broker configuration.
+	Settings  []metadata.Config
+	Observers []Observer
+	// LossyTopics may lose committed records in unclean elections.
+	LossyTopics map[string]bool
+	// CleanupTopics are subject to retention or compaction. Others must keep every record.
+	CleanupTopics map[string]bool
+	// BeforePeerSend is called before a node sends a request to another.
+	BeforePeerSend func(simnet.ConnID, kmsg.Request)
+	// OnPowerCut, if set, gets a digest of the disk and reports whether the run continues.
+	OnPowerCut func(event int64, disk uint64) bool
+
+	// LoadStart is when clients and faults began.
+	LoadStart clock.Instant
+	// FaultsActive says that faults can occur now, and FaultsEnded that none will again.
+	FaultsActive, FaultsEnded bool
+	// Stuck describes a liveness failure, if there was one.
+	Stuck string
+	// Aborted says that OnPowerCut ended the run.
+	Aborted bool
+	// Counts and Reached count events and coverage points by name.
+	Counts, Reached map[string]int64
+	PowerCuts       []PowerCut
+
+	brokerConfig  metadata.BrokerConfig // the same on every node
+	steps         int64                 // of all nodes
+	lastCopyWiped bool                  // a replaced disk held the only copy of a partition
+}
+
+// PowerCut describes a power cut and the recovery from it.
+type PowerCut struct {
+	On    int64         // node id
+	At    time.Duration // since LoadStart
+	Calls int64         // file-system calls until the node served again, or 0
+}
+
+// New returns a cluster whose machines are not started.
+func New(seed uint64, cfg swarm.Config) *Cluster {
+	c := &Cluster{
+		Config: cfg, Kernel: kernel.New(seed), Check: check.New(int(cfg.Nodes)),
+		NewNode:        func(cfg broker.Config, env broker.Env) Node { return broker.New(cfg, env) },
+		BeforePeerSend: func(simnet.ConnID, kmsg.Request) {},
+		LossyTopics:    map[string]bool{}, CleanupTopics: map[string]bool{metadata.ConsumerOffsets: true},
+		Counts: map[string]int64{}, Reached: map[string]int64{},
+	}
+	c.Net = simnet.New(c.Kernel, simnet.Config{
+		MinDelay: 20 * time.Microsecond, MaxDelay: time.Duration(cfg.NetMicros) * time.Microsecond, SplitPercent: int(cfg.SplitPercent),
+	})
+	c.Clocks.cluster, c.Check.Host = c, checkerHost(c)
+	for i := range int(cfg.Nodes) {
+		c.Machines = append(c.Machines, &Machine{cluster: c, Index: i, Name: nodeName(metadata.NodeID(i + 1)), Disk: simdisk.New()})
+	}
+	return c
+}
+
+// Boot starts a process on every machine.
+func (c *Cluster) Boot() {
+	for _, m := range c.Machines {
+		m.boot()
+	}
+}
+
+// Machine returns the machine of a node.
+func (c *Cluster) Machine(node metadata.NodeID) *Machine { return c.Machines[node-1] }
+
+// NodeIDs lists all nodes.
+func (c *Cluster) NodeIDs() (ids []metadata.NodeID) {
+	for _, m := range c.Machines {
+		ids = append(ids, m.NodeID())
+	}
+	return ids
+}
+
+// Count records that an event has happened.
+func (c *Cluster) Count(event string) { c.Counts[event]++ }
+
+// Disturb records that every node may be unreachable or slow for a while.
+func (c *Cluster) Disturb(d time.Duration) {
+	for _, m := range c.Machines {
+		m.DisturbedUntil = max(m.DisturbedUntil, c.Kernel.Now().Add(d))
+	}
+}
+
+// ClientHost returns the network address of the i-th client host.
+func ClientHost(i int) simnet.Host { return simnet.Host(swarm.MostNodes + i) }
+
+// TimelineRow returns a host's index in the timeline, where clients follow the nodes.
+func (c *Cluster) TimelineRow(h simnet.Host) int {
+	if h < swarm.MostNodes {
+		return int(h)
+	}
+	return len(c.Machines) + int(h-ClientHost(0))
+}
+
+// Millis converts a setting of the run to a duration.
+func Millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }

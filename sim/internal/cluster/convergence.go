@@ -1,0 +1,68 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/sim/simnet"
+)
+
+// AwaitConvergence waits until all nodes agree on the metadata, the quorum and every log.
+func (c *Cluster) AwaitConvergence() {
+	if c.DataLost() || c.Failed() {
+		return
+	}
+	difference := ""
+	if !c.RunUntil(HealLimit, func() bool {
+		if !c.AllServing() {
+			difference = "a node is fenced or not ready"
+		} else if difference = c.Check.Apart(); difference == "" {
+			difference = c.quorumDifference()
+		}
+		return difference == ""
+	}) && !c.Ended() && !c.LastCopyCorrupt() {
+		c.Stuck = "the nodes do not converge: " + difference
+	}
+}
+
+// maxEntriesPerStep bounds what one step adds to the metadata log.
+const maxEntriesPerStep = 50
+
+// quorumDifference describes how the quorum differs from its steady state, or returns "".
+func (c *Cluster) quorumDifference() string {
+	members := c.Machines[0].Node.Quorum().Members()
+	if c.Config.Operators == 0 && c.Config.Hasty == 0 && int64(len(c.Machines[0].Voters())) != c.Config.Voters {
+		return fmt.Sprintf("the quorum is %v, want %d voters", members, c.Config.Voters)
+	}
+	for _, m := range c.Machines {
+		q := m.Node.Quorum()
+		if !m.Node.Leased() {
+			return m.Name + " has no lease"
+		}
+		if entries := int64(q.Applied() - q.Compacted()); entries > 3*c.Config.SnapshotEntries+maxEntriesPerStep {
+			return fmt.Sprintf("%s keeps %d entries of the metadata log", m.Name, entries)
+		}
+		if own := q.Members(); !slices.Equal(own, members) {
+			return fmt.Sprintf("the quorum is %v on n1 and %v on %s", members, own, m.Name)
+		}
+		self := func(x quorum.Member) bool { return metadata.NodeID(x.Node) == m.NodeID() }
+		if i := slices.IndexFunc(members, self); i < 0 || members[i].Incarnation != q.Incarnation() || slices.ContainsFunc(members[i+1:], self) {
+			return fmt.Sprintf("the quorum is %v, but %s is incarnation %d", members, m.Name, q.Incarnation())
+		}
+	}
+	return ""
+}
+
+// Quiescent reports whether no client request is in flight or being processed, including
+// those that their clients have given up.
+func (c *Cluster) Quiescent() bool {
+	return !slices.ContainsFunc(c.Machines, func(m *Machine) bool { return !m.Serving() || m.busy() }) && !c.Net.Carries(simnet.ClientPort)
+}
+
+// busy reports whether the node has disk work, client requests, or outstanding peer calls
+// other than replica fetches.
+func (m *Machine) busy() bool {
+	return m.io.busy() || m.server.busy() || m.peers != nil && m.peers.busy()
+}

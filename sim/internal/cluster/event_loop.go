@@ -1,0 +1,238 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"runtime/debug" //pawl:allow runtime the stack of a panic, for the trace's text only
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// The timers of a machine. The low half of a timer's argument is the machine's
+// Generation, and the high half is a parameter.
+const (
+	whatBoot kernel.What = iota
+	whatRunQueue
+	whatSync
+	whatFinish
+	whatResults
+	whatRead
+	whatReadDone
+	whatWake
+	whatServe
+	whatServerTimer
+	whatResume
+	whatPeerTimer
+	whatPeerEvents
+)
+
+type timer struct {
+	what kernel.What
+	arg  uint64
+}
+
+func (m *Machine) after(d time.Duration, what kernel.What, n uint64) {
+	m.cluster.Kernel.After(d, m, what, n<<32|m.Generation)
+}
+
+// Happen implements kernel.Handler.
+func (m *Machine) Happen(what kernel.What, arg uint64) {
+	switch generation := arg & (1<<32 - 1); {
+	case generation != m.Generation:
+	case what == whatBoot:
+		m.boot()
+	case what == whatResume:
+		m.resume()
+	case m.Node == nil:
+	case m.Paused():
+		m.heldTimers = append(m.heldTimers, timer{what, arg})
+	default:
+		m.fire(what, arg>>32)
+	}
+}
+
+func (m *Machine) fire(what kernel.What, n uint64) {
+	switch what {
+	case whatRunQueue:
+		m.io.runQueue(job.Lane(n))
+	case whatSync:
+		m.io.syncCommit(n)
+	case whatFinish:
+		m.io.finishCommit()
+	case whatResults:
+		m.io.deliver(job.Lane(n))
+	case whatRead:
+		m.io.runRead()
+	case whatReadDone:
+		m.io.deliverRead(n)
+	case whatWake:
+		if m.wakeAt <= m.cluster.Kernel.Now() {
+			m.wake()
+		}
+	case whatServe:
+		m.server.serve(simnet.ConnID(n))
+	case whatServerTimer:
+		m.server.expire()
+	case whatPeerTimer:
+		m.peers.links[n].expire()
+	case whatPeerEvents:
+		m.peers.events()
+	}
+}
+
+// arrival is a network event for a process.
+type arrival struct {
+	to   interface{ handle(arrival) }
+	conn simnet.ConnID
+	kind arrivalKind
+	why  simnet.Reason
+	data []byte
+}
+
+type arrivalKind uint8
+
+const (
+	opened arrivalKind = iota
+	received
+	closed
+)
+
+// arrive handles a network event, or holds it while the process is paused.
+func (m *Machine) arrive(a arrival) {
+	if m.Paused() || len(m.heldArrivals) > 0 {
+		m.heldArrivals = append(m.heldArrivals, a)
+		return
+	}
+	a.to.handle(a)
+}
+
+// Paused reports whether the process is paused.
+func (m *Machine) Paused() bool { return m.PausedUntil > m.cluster.Kernel.Now() }
+
+// Pause keeps the process from running until an instant. Its clocks go on.
+func (m *Machine) Pause(until clock.Instant) {
+	m.PausedAt, m.PausedUntil = m.cluster.Kernel.Now(), until
+	m.cluster.Camera.Process(m.Index, film.Paused, "")
+	m.after(until.Sub(m.PausedAt), whatResume, 0)
+}
+
+// resume handles what a pause held back. Half of the time the node's timers fire before
+// it reads its connections.
+func (m *Machine) resume() {
+	if m.Paused() {
+		return
+	}
+	k := m.cluster.Kernel
+	for _, t := range m.heldTimers {
+		k.After(0, m, t.what, t.arg)
+	}
+	m.heldTimers = nil
+	if m.Node != nil && m.wakeAt <= k.Now() && k.Stream("resume", uint64(m.Index), uint64(k.Now())).IntN(2) == 0 {
+		m.wake()
+	}
+	held := m.heldArrivals
+	m.heldArrivals = nil
+	for _, a := range held {
+		if m.Node == nil {
+			return
+		}
+		a.to.handle(a)
+	}
+}
+
+// maxWakes bounds how often a node may ask to be woken at one instant.
+const maxWakes = 1000
+
+func (m *Machine) wake() {
+	m.wakeAt = clock.Never
+	if now := m.cluster.Kernel.Now(); now != m.lastWake {
+		m.lastWake, m.wakes = now, 0
+	}
+	if m.wakes++; m.wakes > maxWakes {
+		m.cluster.Check.Violate("nodes do not spin", "%s asked for an immediate wake-up %d times in a row", m.Name, m.wakes)
+		return
+	}
+	m.step(broker.Wake{})
+}
+
+// step gives the node an event and checks it afterwards.
+func (m *Machine) step(ev broker.Event) {
+	if m.Node == nil {
+		return
+	}
+	c := m.cluster
+	traceEvent(&c.Kernel.Trace, m.Name, ev)
+	if done, ok := ev.(broker.JobDone); ok {
+		if _, ok := done.Job.(job.Close); ok && done.Err != nil {
+			m.canStopCleanly = false // it stops without the clean-shutdown marker
+		}
+		c.Check.Done(m.Index, done.Result)
+	}
+	c.Camera.Step(m.Index, ev)
+	m.repliedToClient = false
+	m.guard(func() { m.Node.Step(ev) })
+	if m.Node != nil {
+		c.Camera.Stepped(m.Index, m.Node)
+	}
+	m.afterStep()
+	c.inspect(m, ev)
+}
+
+// syncFailureLimit bounds how long a node keeps running after a failed sync.
+const syncFailureLimit = time.Second
+
+// afterStep ends the process if the node has stopped, and otherwise sets its timer.
+func (m *Machine) afterStep() {
+	if m.Node == nil {
+		return
+	}
+	if m.exiting {
+		m.exit(m.exitReason)
+		return
+	}
+	c := m.cluster
+	if m.syncFailedAt > 0 && c.Kernel.Now().Sub(max(m.syncFailedAt, m.DiskHungUntil, m.DiskSlowUntil, m.PausedUntil)) > syncFailureLimit {
+		c.Check.Violate("a node whose sync failed stops", "%s is still running after %v", m.Name, syncFailureLimit)
+	}
+	if m.Serving() {
+		m.failedStarts = 0
+		if m.recoveringFrom > 0 {
+			c.PowerCuts[m.recoveringFrom-1].Calls = m.Disk.Stats().Calls - m.callsAtPowerCut
+			m.recoveringFrom = 0
+		}
+	}
+	if at := m.Node.NextWake(); at != clock.Never {
+		if due := max(m.clock.due(at), c.Kernel.Now()); due < m.wakeAt {
+			m.wakeAt = due
+			c.Kernel.At(due, m, whatWake, m.Generation)
+		}
+	}
+}
+
+// guard runs production code. A panic becomes a violation and ends the process.
+func (m *Machine) guard(f func()) {
+	defer func() {
+		v := recover() //pawl:allow recover this is the host: it ends the run
+		if v == nil {
+			return
+		}
+		name, text := "no panic", fmt.Sprint(v)
+		var failure *assert.Failure
+		if err, ok := v.(error); ok && errors.As(err, &failure) {
+			name, text = "assertion", failure.What
+		}
+		if t := &m.cluster.Kernel.Trace; t.Wanted() {
+			t.Say(m.Name, text+"\n"+string(debug.Stack()))
+		}
+		m.cluster.Check.Violate(name, "%s", text)
+		m.Node = nil
+	}()
+	f()
+}

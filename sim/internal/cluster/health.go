@@ -1,0 +1,167 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+// AllServing reports whether every node is ready, registered and unfenced.
+func (c *Cluster) AllServing() bool {
+	for _, m := range c.Machines {
+		if !m.Serving() {
+			return false
+		}
+		if b, ok := c.Check.Newest().Broker(m.NodeID()); !ok || b.Fenced {
+			return false
+		}
+	}
+	return true
+}
+
+// Controller returns the machine that leads the quorum in the highest term, or nil.
+func (c *Cluster) Controller() (leader *Machine) {
+	var term quorum.Term
+	for _, m := range c.Machines {
+		if m.Node == nil {
+			continue
+		}
+		if q := m.Node.Quorum(); q != nil && q.Leading() && q.Leader().Term > term {
+			leader, term = m, q.Leader().Term
+		}
+	}
+	return leader
+}
+
+// Voters lists the voters as the machine's running node knows them.
+func (m *Machine) Voters() (voters []metadata.NodeID) {
+	for _, v := range m.Node.Quorum().Members() {
+		if v.Voter {
+			voters = append(voters, metadata.NodeID(v.Node))
+		}
+	}
+	return voters
+}
+
+// QuorumSurvives reports whether a majority of the voters remains without some nodes.
+func (c *Cluster) QuorumSurvives(without ...metadata.NodeID) bool {
+	controller := c.Controller()
+	if controller == nil {
+		return false
+	}
+	voters, left := controller.Voters(), 0
+	for _, node := range voters {
+		if c.Machine(node).votes() && !slices.Contains(without, node) {
+			left++
+		}
+	}
+	return 2*left > len(voters)
+}
+
+// votes reports whether the node is a voter and the only member with its id. After a
+// disk replacement the previous incarnation keeps the vote for a while.
+func (m *Machine) votes() bool {
+	n := 0
+	for _, v := range m.Node.Quorum().Members() {
+		switch {
+		case metadata.NodeID(v.Node) != m.NodeID():
+		case !v.Voter:
+			return false
+		default:
+			n++
+		}
+	}
+	return n == 1
+}
+
+// LivenessWaived reports whether progress can no longer be required: the run has failed,
+// or faults have destroyed more than the cluster can repair.
+func (c *Cluster) LivenessWaived() bool {
+	return c.Failed() || c.AnyDead() || c.DataLost() || c.LastCopyCorrupt()
+}
+
+// DataLost reports whether faults may have destroyed every copy of some data.
+func (c *Cluster) DataLost() bool {
+	return c.lastCopyWiped || c.Check.Gone || c.Config.Ruin > 0 && c.Check.Rotten ||
+		c.Config.Replication == 1 && slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.Corrupted || m.wiped })
+}
+
+// AnyDead reports whether some node can no longer be started.
+func (c *Cluster) AnyDead() bool {
+	return slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.dead })
+}
+
+// AnyCorrupted reports whether some disk holds injected corruption.
+func (c *Cluster) AnyCorrupted() bool {
+	return slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.Corrupted })
+}
+
+// LastCopyCorrupt reports whether a corrupted disk holds the last copy of a partition.
+func (c *Cluster) LastCopyCorrupt() bool {
+	return slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.Corrupted && m.HoldsLastCopy() })
+}
+
+// OffsetsCorrupt reports whether a partition of __consumer_offsets is beyond repair.
+func (c *Cluster) OffsetsCorrupt() bool {
+	for p := range c.Check.Damage { //pawl:unordered any match gives the same result
+		if p.Topic == metadata.ConsumerOffsets {
+			return true
+		}
+	}
+	return false
+}
+
+// HoldsLastCopy reports whether no other node has all committed records of one of this
+// node's partitions. Lossy topics do not count, nor do replicas that are offline
+// although the metadata does not say so yet.
+func (m *Machine) HoldsLastCopy() bool {
+	c := m.cluster
+	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {
+		if t, ok := c.Check.Newest().TopicByID(p.Topic); ok && c.LossyTopics[t.Name] {
+			continue
+		}
+		intact := func(n metadata.NodeID) bool {
+			return n != m.NodeID() && !c.Machine(n).logOffline(storage.LogID{Topic: p.Topic, Partition: p.Index})
+		}
+		if !slices.ContainsFunc(p.ISR, intact) && !slices.ContainsFunc(p.ELR, intact) {
+			return true
+		}
+	}
+	return false
+}
+
+func (m *Machine) logOffline(id storage.LogID) bool {
+	return m.Node != nil && slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool { return s.Log == id && s.Damage != nil })
+}
+
+// TraceState writes the metadata and the state of every replica to the trace.
+func (c *Cluster) TraceState() {
+	t, image := &c.Kernel.Trace, c.Check.Newest()
+	if !t.Wanted() {
+		return
+	}
+	for b := range image.Brokers() {
+		t.Text("image", b)
+	}
+	for topic := range image.Topics() {
+		for p := range image.Partitions(topic.ID) {
+			t.Say("image", fmt.Sprintf("%s: %v", topic.Name, p))
+		}
+	}
+	for _, m := range c.Machines {
+		if m.Node == nil {
+			t.Say(m.Name, "is not running")
+			continue
+		}
+		missing, _ := m.Node.Ready()
+		t.Say(m.Name, fmt.Sprintf("is %s; metadata offset %d", missing, m.Node.Image().Offset()))
+		for _, s := range m.Node.Table().Status() {
+			t.Say(m.Name, fmt.Sprintf("%s-%d leads=%t settled=%t in_sync=%t leader=%d epoch=%d start=%d hw=%d disk=%d end=%d corruption=%v lags=%v",
+				s.Topic, s.Log.Partition, s.Leads, s.Settled, s.InSync, s.Leader, s.LeaderEpoch, s.LogStart, s.HighWatermark, s.OnDisk, s.LogEnd, s.Damage, s.Lags))
+		}
+	}
+}

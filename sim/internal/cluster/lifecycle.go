@@ -1,0 +1,250 @@
+package cluster
+
+import (
+	"errors"
+	"io/fs"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+const (
+	// DiskReplaced counts the corrupted disks that were replaced.
+	DiskReplaced = "operator replaced a disk"
+	// maxFailedStarts is how often a node is started on a corrupted disk in vain.
+	maxFailedStarts = 8
+	// shutdownLimit bounds a controlled shutdown when other nodes can take over.
+	shutdownLimit = 3 * time.Second
+)
+
+// stream returns the random stream of the current generation for a purpose.
+func (m *Machine) stream(purpose string) *rand.Rand {
+	return m.cluster.Kernel.Stream(purpose, uint64(m.Index), m.Generation)
+}
+
+// boot starts a process.
+func (m *Machine) boot() {
+	if m.Node != nil || m.dead || m.HeldDown {
+		return
+	}
+	c := m.cluster
+	c.Disturb(0)
+	c.Clocks.trust(m)
+	m.Generation++
+	m.process = process{
+		clock: monotonicClock{world: c.Kernel.Now(), ppm: m.driftPPM}, wakeAt: clock.Never, delays: m.stream("disk"),
+		afterCleanStop: m.stoppedCleanly, errorsAtBoot: m.diskErrors(), dropsAtBoot: m.Disk.Drops(),
+	}
+	m.Stopping, m.stoppedCleanly = false, false
+	m.io, m.server = newDiskIO(m), newServer(m)
+	c.Kernel.Trace.Event(m.Name, "boot", m.Generation, 0, 0)
+	c.Camera.Process(m.Index, film.Recovering, "")
+	env := broker.Env{
+		Clock: m, Disk: m.io, Network: m.server, Log: m, Applied: c.Check.Applied, Rand: m.stream("node"),
+		Stop: func(reason error) { m.exiting, m.exitReason = true, reason },
+	}
+	m.server.listen(simnet.ClientPort)
+	if len(c.Machines) > 1 {
+		m.clock.local = clock.Instant(m.stream("clock").Int64N(int64(time.Hour)))
+		m.peers = &peers{m: m, rng: m.stream("peers")}
+		env.Peers = m.peers
+		m.server.listen(simnet.PeerPort)
+	}
+	m.guard(func() { m.Node = c.NewNode(c.nodeConfig(m), env) })
+	m.afterStep()
+}
+
+// diskErrors counts the injected errors that justify a node's exit.
+func (m *Machine) diskErrors() (n int64) {
+	for _, f := range []simdisk.Fault{
+		simdisk.ReadError, simdisk.WriteError, simdisk.SyncError, simdisk.BrokenSector, simdisk.NameError, simdisk.ReadOnly, simdisk.NoFiles, simdisk.FullSync,
+	} {
+		n += m.Disk.Hits(f)
+	}
+	return n
+}
+
+// checkExit checks that a request or an injected fault explains why the node stopped.
+func (m *Machine) checkExit(reason error) {
+	var pathErr *fs.PathError
+	switch c := m.cluster; {
+	case reason == nil && m.Stopping:
+		c.Count("clean stop")
+	case reason == nil:
+		c.Check.Violate("a node stops only when asked", "%s stopped without an error or a request", m.Name)
+	case errors.As(reason, new(*storage.DamageError)):
+		c.Count("stopped over damage")
+		if !m.Corrupted {
+			c.Check.Violate("nothing is damaged unless something damages it", "stopped: %v", reason)
+		}
+	case errors.As(reason, &pathErr) && pathErr.Op == "read" && strings.HasPrefix(pathErr.Path, "logs/"):
+		c.Check.Violate("what the disk does not give of a log costs that log alone", "%s stopped: %v", m.Name, reason)
+	case errors.Is(reason, storage.ErrNoSpace) && !strings.HasPrefix(reason.Error(), "disk: recover"):
+		c.Check.Violate("a full disk ends no node that serves", "%s stopped: %v", m.Name, reason)
+	case m.diskErrors() > m.errorsAtBoot, m.Corrupted, errors.Is(reason, storage.ErrNoSpace) && m.DiskWasFull:
+		c.Count("stopped over a disk error")
+	default:
+		c.Check.Violate("a node stops only over a disk fault", "stopped: %v", reason)
+	}
+}
+
+// exit ends a process whose node has stopped.
+func (m *Machine) exit(reason error) {
+	c, why := m.cluster, "stopped on request"
+	m.checkExit(reason)
+	m.stoppedCleanly = reason == nil && m.canStopCleanly
+	if reason != nil {
+		m.failedStarts++
+		why = "stopped: " + reason.Error()
+	}
+	c.Kernel.Trace.Say(m.Name, why)
+	m.endProcess(why)
+	c.Net.Exit(m.Host())
+	// After a disk error either the machine reboots, or only the process restarts and
+	// reads unsynced data from the page cache.
+	if reason != nil && m.stream("exit").IntN(2) == 0 {
+		m.crashDisk()
+	} else {
+		m.Disk = m.Disk.Kill()
+	}
+	switch {
+	case m.failedStarts < maxFailedStarts || !m.Corrupted:
+		m.scheduleBoot()
+	case len(c.Machines) > 1 && c.Config.Ruin == 0:
+		c.Count(DiskReplaced)
+		c.lastCopyWiped = c.lastCopyWiped || m.HoldsLastCopy()
+		m.ReplaceDisk()
+	default:
+		m.dead = true
+		c.Kernel.Trace.Say(m.Name, "cannot be started any more")
+	}
+}
+
+// endProcess checks the process a last time and discards it.
+func (m *Machine) endProcess(why string) {
+	c := m.cluster
+	if m.Node != nil {
+		c.Check.Table(m.Index, m.Node.Table())
+	}
+	for _, o := range c.Observers {
+		o.Exiting(m)
+	}
+	c.Check.Ended(m.Index)
+	c.Camera.Process(m.Index, film.Down, why)
+	m.Node, m.io, m.server, m.peers = nil, nil, nil, nil
+	m.heldArrivals, m.heldTimers, m.PausedUntil = nil, nil, 0
+	m.Generation++
+}
+
+func (m *Machine) scheduleBoot() {
+	m.after(max(m.MinDowntime, kernel.Skewed(m.stream("reboot"), 5*time.Millisecond, 400*time.Millisecond)), whatBoot, 0)
+	m.MinDowntime = 0
+}
+
+// crashDisk discards a random part of what is not synced.
+func (m *Machine) crashDisk() {
+	m.cluster.Check.Unsynced(m.Index)
+	m.Disk = m.Disk.Crash(m.cluster.Kernel.Stream("crash", uint64(m.Index), m.Generation+m.CrashVariant<<32))
+}
+
+// PowerOff cuts the power. The machine boots again after a while.
+func (m *Machine) PowerOff() {
+	if m.Node == nil && !m.Disk.Crashed() {
+		return
+	}
+	c := m.cluster
+	c.Count("power cut")
+	c.Kernel.Trace.Event(m.Name, "power off", 0, 0, 0)
+	m.endProcess("power cut")
+	c.Net.PowerOff(m.Host())
+	m.crashDisk()
+	c.PowerCuts = append(c.PowerCuts, PowerCut{On: int64(m.NodeID()), At: c.Kernel.Now().Sub(c.LoadStart)})
+	m.recoveringFrom, m.callsAtPowerCut = len(c.PowerCuts), m.Disk.Stats().Calls
+	c.Aborted = c.Aborted || c.OnPowerCut != nil && !c.OnPowerCut(c.Kernel.Events(), uint64(m.Disk.Image()))
+	m.scheduleBoot()
+}
+
+// Kill ends the process and keeps the page cache. Another starts after a while.
+func (m *Machine) Kill() {
+	if m.Node == nil {
+		return
+	}
+	c := m.cluster
+	c.Count("kill")
+	c.Kernel.Trace.Event(m.Name, "kill", 0, 0, 0)
+	m.endProcess("killed")
+	c.Net.Exit(m.Host())
+	m.Disk = m.Disk.Kill()
+	m.scheduleBoot()
+}
+
+// ReplaceDisk ends the process, if any. Another starts on an empty disk after a while.
+func (m *Machine) ReplaceDisk() {
+	c := m.cluster
+	c.Kernel.Trace.Event(m.Name, "disk replaced", 0, 0, 0)
+	m.endProcess("disk replaced")
+	c.Net.Exit(m.Host())
+	m.Disk = m.Disk.Wipe()
+	m.stoppedCleanly, m.storeClosing, m.failedStarts = false, false, 0
+	m.wiped, m.Corrupted = true, false
+	c.Check.Wiped(m.Index)
+	m.scheduleBoot()
+}
+
+// Shutdown asks the process to stop. Another starts a while after it has.
+func (m *Machine) Shutdown() {
+	if m.Node == nil || m.Stopping || m.Paused() {
+		return
+	}
+	m.cluster.Count("restart")
+	m.Stopping, m.canStopCleanly = true, m.Serving()
+	m.cluster.Camera.Process(m.Index, film.Stopping, "")
+	m.step(broker.Shutdown{})
+}
+
+// Release boots a machine that was held down.
+func (m *Machine) Release() {
+	if m.HeldDown {
+		m.HeldDown = false
+		m.boot()
+	}
+}
+
+// RestartCleanly shuts the node down and waits until it serves again. Faults must be off.
+func (m *Machine) RestartCleanly() {
+	const leftover = "storage: leftover file removed" // a coverage point of recovery
+	c := m.cluster
+	if c.Failed() || c.AnyDead() {
+		return
+	}
+	m.Shutdown()
+	limit := shutdownLimit
+	if c.DataLost() || c.LastCopyCorrupt() {
+		limit = HealLimit // no replica may be able to take over
+	}
+	if !c.RunUntil(limit, func() bool { return !m.Stopping || m.Node == nil }) {
+		c.Stuck = m.Name + " did not shut down"
+		return
+	}
+	for _, o := range c.Observers {
+		o.StoppedCleanly(m)
+	}
+	leftovers, next := c.Reached[leftover], m.Generation+1
+	if !c.RunUntil(HealLimit, func() bool { return m.dead || m.Serving() }) && !c.Ended() {
+		c.Stuck = m.Name + " did not start after a clean shutdown"
+	}
+	if c.Reached[leftover] > leftovers && m.Generation == next { // a failed start may leave files
+		c.Check.Violate("a clean stop leaves no files that nothing needs", "%s removed some when it started", m.Name)
+	}
+	if m.Node != nil {
+		c.Check.Table(m.Index, m.Node.Table())
+	}
+}

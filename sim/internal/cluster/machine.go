@@ -1,0 +1,152 @@
+package cluster
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/coordinator"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Node is the state machine of a process: a *broker.Node, or a wrapper around one.
+type Node interface {
+	Step(broker.Event)
+	NextWake() clock.Instant
+	Ready() (missing string, ok bool)
+	Table() *partition.Table
+	Image() metadata.Image
+	Leased() bool
+	Quorum() *quorum.Quorum
+	Coordinator() *coordinator.Coordinator
+}
+
+// Machine is the computer of one node. It outlives the processes that run on it.
+type Machine struct {
+	Index int    // in Cluster.Machines
+	Name  string // in traces, and as a host name
+	// Disk is replaced by another value whenever a process ends.
+	Disk *simdisk.Disk
+	// Node is nil while no process runs.
+	Node Node
+	// Generation increases when a process starts or ends, which cancels its events.
+	Generation uint64
+	// Stopping says that the latest process was asked to shut down.
+	Stopping bool
+
+	// The state of injected faults.
+
+	PausedAt, PausedUntil        clock.Instant
+	DiskSlowUntil, DiskHungUntil clock.Instant
+	DisturbedUntil               clock.Instant // the node may be unreachable or slow until then
+	MinDowntime                  time.Duration // after the next exit
+	CrashVariant                 uint64        // selects what a power cut leaves on the disk
+	DiskWasFull                  bool
+	Corrupted                    bool // durable bytes were changed or made unreadable
+	HeldDown                     bool // no process starts until Release
+
+	cluster          *Cluster
+	driftPPM         int64
+	wallOffsetMillis int64
+	readUntil        clock.Instant // when the latest read completes
+	stoppedCleanly   bool          // the last process did, and no other has started
+	storeClosing     bool          // Close was attempted since the store was last opened
+	failedStarts     int           // consecutive processes that failed without serving
+	dead             bool          // no process can be started any more
+	wiped            bool          // the disk was replaced at some time
+	recoveringFrom   int           // position in Cluster.PowerCuts, from 1, or 0
+	callsAtPowerCut  int64
+
+	process
+}
+
+// process is the state of a machine's latest process.
+type process struct {
+	clock  monotonicClock
+	io     *diskIO
+	delays *rand.Rand
+	server *server
+	peers  *peers
+
+	wakeAt          clock.Instant
+	lastWake        clock.Instant
+	wakes           int       // at the instant lastWake
+	repliedToClient bool      // in the latest step
+	heldArrivals    []arrival // while paused
+	heldTimers      []timer   // while paused
+
+	afterCleanStop bool          // the previous process stopped cleanly
+	canStopCleanly bool          // it was serving when asked to stop, and Close has not failed
+	exiting        bool          // Env.Stop was called
+	exitReason     error         // the argument of Env.Stop
+	errorsAtBoot   int64         // of diskErrors
+	dropsAtBoot    int64         // of Disk.Drops
+	syncFailedAt   clock.Instant // of the first failed sync, or 0
+}
+
+// NodeID returns the node's id. Ids start at 1.
+func (m *Machine) NodeID() metadata.NodeID { return metadata.NodeID(m.Index + 1) }
+
+// Host returns the machine's network address.
+func (m *Machine) Host() simnet.Host { return hostOf(m.NodeID()) }
+
+func hostOf(node metadata.NodeID) simnet.Host { return simnet.Host(node - 1) }
+
+func nodeName(node metadata.NodeID) string { return fmt.Sprintf("n%d", node) }
+
+// Serving reports whether a process runs and is ready.
+func (m *Machine) Serving() bool {
+	if m.Node == nil {
+		return false
+	}
+	_, ok := m.Node.Ready()
+	return ok
+}
+
+// View returns the running node's view of a log.
+func (m *Machine) View(id storage.LogID) (view storage.View) {
+	m.Node.Table().Glances(func(g partition.Glance) {
+		if g.Log == id {
+			view = g.View
+		}
+	})
+	return view
+}
+
+// Now implements broker.Clock.
+func (m *Machine) Now() clock.Instant { return m.clock.now(m.cluster.Kernel.Now()) }
+
+// Wall implements broker.Clock.
+func (m *Machine) Wall() record.Timestamp {
+	return m.cluster.Clocks.Now() + record.Timestamp(m.wallOffsetMillis)
+}
+
+// SetDrift sets the error in the monotonic clock's rate, in millionths.
+func (m *Machine) SetDrift(ppm int64) {
+	m.driftPPM, m.cluster.Clocks.drifted = ppm, true
+	m.clock.set(m.cluster.Kernel.Now(), ppm)
+	m.wakeAt = clock.Never
+	m.afterStep()
+}
+
+// Heal ends the faults of the machine's disk, clocks and process. Corruption stays.
+func (m *Machine) Heal() {
+	m.Disk.Calm()
+	m.Disk.SetCapacity(-1)
+	m.DiskSlowUntil, m.DiskHungUntil, m.wallOffsetMillis = 0, 0, 0
+	if m.driftPPM != 0 {
+		m.SetDrift(0)
+	}
+	if m.Paused() {
+		m.PausedUntil = m.cluster.Kernel.Now()
+		m.after(0, whatResume, 0)
+	}
+}

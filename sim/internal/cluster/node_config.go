@@ -1,0 +1,95 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/swarm"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+const (
+	clusterID = "c2ltdWxhdGVkLWNsdXN0ZQ" // 22 characters of URL-safe base64
+	// OffsetsPartitions is the size of __consumer_offsets with more than one node.
+	OffsetsPartitions = 2
+	// defaultOpenFiles is more than a run needs.
+	defaultOpenFiles = 1 << 16
+)
+
+// Setting returns a broker setting with a numeric value.
+func Setting(name string, value int64) metadata.Config {
+	return metadata.Config{Name: name, Value: fmt.Sprint(value)}
+}
+
+// OffsetsRetention is how long committed offsets are kept: longer than a run, even by
+// wall clocks that jump.
+func (c *Cluster) OffsetsRetention() time.Duration {
+	if c.Config.Faults[swarm.WallStep] > 0 {
+		return 3 * 24 * time.Hour
+	}
+	return 10 * time.Minute
+}
+
+// nodeConfig returns the configuration of a process that starts.
+func (c *Cluster) nodeConfig(m *Machine) broker.Config {
+	run, cfg := &c.Config, broker.DefaultConfig(m.NodeID(), clusterID)
+	settings := append(slices.Clone(c.Settings),
+		Setting("log.segment.delete.delay.ms", run.FreeMillis),
+		Setting("pawl.disk.reserve.bytes", run.Cleanup.ReserveBytes))
+	if len(c.Machines) > 1 {
+		cfg.Host, cfg.Port = m.Name, clientPort
+		cfg.PeerHost, cfg.PeerPort = m.Name, peerPort
+		cfg.Rack = kafka.Rack(m.Index)
+		cfg.Membership.JumpProbation = jumpProbation
+		settings = append(settings,
+			Setting("offsets.topic.num.partitions", OffsetsPartitions),
+			Setting("offsets.retention.check.interval.ms", run.ExpiryMillis),
+			Setting("offsets.retention.minutes", int64(c.OffsetsRetention()/time.Minute)),
+			Setting("offsets.topic.replication.factor", run.Replication),
+			Setting("min.insync.replicas", run.MinISR),
+			Setting("broker.session.timeout.ms", run.SessionMillis),
+			Setting("leader.imbalance.check.interval.seconds", run.RebalanceSeconds))
+		for _, v := range c.Machines[:run.Voters] {
+			cfg.Controllers = append(cfg.Controllers, wire.Peer{ID: v.NodeID(), Host: v.Name, Port: peerPort})
+		}
+	}
+	var err error
+	if cfg.Broker, err = metadata.NewBrokerConfig(settings); err != nil {
+		panic(err) // the run's configuration was validated
+	}
+	c.brokerConfig = cfg.Broker
+	cfg.Quorum.MaxLogBytes = cmp.Or(run.Cleanup.SnapshotBytes, cfg.Quorum.MaxLogBytes)
+	cfg.Quorum.SnapshotChunkBytes = cmp.Or(int(run.Cleanup.ChunkBytes), cfg.Quorum.SnapshotChunkBytes)
+	cfg.Partition.MaxLag = Millis(run.LagMillis)
+	cfg.CheckpointBytes, cfg.SnapshotEntries = run.CheckpointBytes, uint64(run.SnapshotEntries)
+	for _, o := range c.Observers {
+		o.Starting(m, &cfg)
+	}
+	return cfg
+}
+
+func storageConfig(run *swarm.Config) storage.Config {
+	cfg := storage.DefaultConfig()
+	cfg.LargeAppend, cfg.JournalFileBytes = run.LargeAppend, run.JournalFileBytes
+	cfg.JournalGrowBytes, cfg.IndexIntervalBytes = run.JournalGrowBytes, run.IndexIntervalBytes
+	return cfg
+}
+
+// MaxOpenFiles is the size of each node's descriptor cache.
+func (c *Cluster) MaxOpenFiles() int {
+	return cmp.Or(int(c.Config.Cleanup.OpenFiles), defaultOpenFiles)
+}
+
+// NewFileSystem returns the file system of a new process. The disk allows one descriptor
+// more than the cache may use, so that an excess shows in PeakOpenFiles.
+func (m *Machine) NewFileSystem() *vfs.Cache {
+	m.Disk.SetMaxOpen(m.cluster.MaxOpenFiles() + 1)
+	return vfs.NewCache(m.Disk, m.cluster.MaxOpenFiles())
+}

@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/check"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// An Observer is told what happens to the nodes. Implementations embed NopObserver.
+type Observer interface {
+	// Starting may change the configuration of a process that is about to start.
+	Starting(*Machine, *broker.Config)
+	// Stepped is called after a node has handled an event, if it is still running.
+	Stepped(*Machine, broker.Event)
+	// ImageChanged is called after a step that advanced the node's metadata.
+	ImageChanged(*Machine)
+	// Exiting is called before a process ends for any reason.
+	Exiting(*Machine)
+	// StoppedCleanly is called between the two halves of Machine.RestartCleanly.
+	StoppedCleanly(*Machine)
+}
+
+// NopObserver ignores every notification.
+type NopObserver struct{}
+
+func (NopObserver) Starting(*Machine, *broker.Config) {}
+func (NopObserver) Stepped(*Machine, broker.Event)    {}
+func (NopObserver) ImageChanged(*Machine)             {}
+func (NopObserver) Exiting(*Machine)                  {}
+func (NopObserver) StoppedCleanly(*Machine)           {}
+
+// fullCheckEvery is the number of steps between the costly checks, such as that of
+// producer state.
+const fullCheckEvery = 64
+
+// inspect shows a node to the observers and the model after a step.
+func (c *Cluster) inspect(m *Machine, ev broker.Event) {
+	if c.steps++; m.Node == nil {
+		return
+	}
+	for _, o := range c.Observers {
+		o.Stepped(m, ev)
+	}
+	if m.Serving() {
+		c.Check.Serves(m.Index)
+	}
+	if q := m.Node.Quorum(); q != nil && q.Leading() {
+		c.Check.Leading(m.Index, q.Leader().Term)
+	}
+	imageChanged := c.Check.Image(m.Index, m.Node.Image())
+	if imageChanged {
+		for _, o := range c.Observers {
+			o.ImageChanged(m)
+		}
+	}
+	full := c.steps%fullCheckEvery == 0
+	switch {
+	case full:
+		c.Check.Table(m.Index, m.Node.Table())
+	case imageChanged || m.repliedToClient || !controlPlane(ev):
+		c.Check.Step(m.Index, m.Node.Table())
+	default:
+		return
+	}
+	c.Check.Groups(m.Index, m.Node.Coordinator(), full)
+}
+
+// controlPlane reports whether an event affects partitions only through the metadata.
+func controlPlane(ev broker.Event) bool {
+	switch ev := ev.(type) {
+	case broker.Request:
+		switch ev.Body.(type) {
+		case *wire.QuorumMessages, *kmsg.BrokerHeartbeatRequest, *kmsg.BrokerRegistrationRequest, *kmsg.AlterPartitionRequest:
+			return true
+		}
+	case broker.JobDone:
+		_, ok := ev.Job.(job.SaveQuorum)
+		return ok
+	}
+	return false
+}
+
+// checkerHost gives the model access to the machines.
+func checkerHost(c *Cluster) check.Host {
+	return check.Host{
+		Modelled:             func(topic string) bool { return c.CleanupTopics[topic] },
+		ProducerExpiryMillis: c.Config.Cleanup.ProducerExpiryMillis,
+		ReserveBytes:         c.Config.Cleanup.ReserveBytes,
+		Clock:                c.Clocks.bounds,
+		Level:                func(node int) metadata.FeatureLevel { return c.Machines[node].Node.Image().FeatureLevel() },
+		View:                 func(node int, id storage.LogID) storage.View { return c.Machines[node].View(id) },
+		TopicConfig: func(node int, id metadata.TopicID) (config metadata.TopicConfig) {
+			if t, ok := c.Machines[node].Node.Image().TopicByID(id); ok {
+				config = t.Config(c.brokerConfig)
+			}
+			return config
+		},
+		ReadFile: func(node int, name string) []byte {
+			data, _ := c.Machines[node].Disk.Peek(name)
+			return data
+		},
+	}
+}

@@ -1,0 +1,319 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/transport"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+const (
+	clientPort = 9092
+	peerPort   = 9093
+)
+
+// server connects a process's transport.Server to the simulated network.
+type server struct {
+	m     *Machine
+	state *transport.Server
+	conns map[simnet.ConnID]*serverConn
+	timer clock.Instant // of the next whatServerTimer
+
+	// open has the requests that the node must reply to, even on closed
+	// connections. clientRequests counts those of clients.
+	open           map[broker.Caller]openRequest
+	clientRequests int
+}
+
+type serverConn struct {
+	*transport.Conn
+	id        simnet.ConnID
+	client    bool
+	scheduled bool // a whatServe is pending
+	eof       bool // the other side has closed; its requests are still read
+}
+
+type openRequest struct {
+	client bool
+	due    clock.Instant // by the node's clock
+}
+
+func newServer(m *Machine) *server {
+	cfg, drawn := transport.DefaultConfig(), m.cluster.Config.Admission
+	cfg.RequestMemory = cmp.Or(drawn.MemoryBytes, cfg.RequestMemory)
+	cfg.InFlight = cmp.Or(int(drawn.InFlight), cfg.InFlight)
+	cfg.FrameTimeout = cmp.Or(time.Duration(drawn.FrameMillis)*time.Millisecond, cfg.FrameTimeout)
+	return &server{
+		m: m, state: transport.NewServer(cfg), timer: clock.Never,
+		conns: map[simnet.ConnID]*serverConn{}, open: map[broker.Caller]openRequest{},
+	}
+}
+
+// listener is one port of a server.
+type listener struct {
+	s        *server
+	endpoint transport.Endpoint
+}
+
+func (s *server) listen(port simnet.Port) {
+	l := &listener{s, transport.Endpoint{Host: s.m.Name, Port: clientPort, RemoteHost: "client"}}
+	if port == simnet.PeerPort {
+		self := s.m.hello()
+		l.endpoint = transport.Endpoint{Self: &self, Host: s.m.Name, Port: peerPort, RemoteHost: "peer"}
+	}
+	s.m.cluster.Net.Listen(s.m.Host(), port, l)
+}
+
+// Opened implements simnet.Peer.
+func (l *listener) Opened(c simnet.ConnID) { l.s.m.arrive(arrival{to: l, conn: c, kind: opened}) }
+
+// Received implements simnet.Peer.
+func (l *listener) Received(c simnet.ConnID, p []byte) {
+	l.s.m.arrive(arrival{to: l, conn: c, kind: received, data: p})
+}
+
+// Closed implements simnet.Peer.
+func (l *listener) Closed(c simnet.ConnID, why simnet.Reason) {
+	l.s.m.arrive(arrival{to: l, conn: c, kind: closed, why: why})
+}
+
+func (l *listener) handle(a arrival) {
+	s := l.s
+	c := s.conns[a.conn]
+	switch {
+	case a.kind == opened:
+		conn, err := s.state.Accept(uint64(a.conn), l.endpoint)
+		if err != nil {
+			s.m.cluster.Net.Close(a.conn, simnet.Acceptor)
+			return
+		}
+		c = &serverConn{Conn: conn, id: a.conn, client: l.endpoint.Self == nil}
+		s.conns[a.conn] = c
+	case c == nil:
+		return
+	case a.kind == received:
+		c.Feed(a.data)
+	case a.why == simnet.PeerClosed:
+		c.eof = true
+	default:
+		s.close(c)
+	}
+	s.read(c)
+}
+
+// alive reports whether both the process and the connection still exist.
+func (s *server) alive(c *serverConn) bool {
+	return s.m.server == s && s.m.Node != nil && s.conns[c.id] == c
+}
+
+// read gives the node every request that has arrived and is admitted.
+func (s *server) read(c *serverConn) {
+	m := s.m
+	for s.alive(c) {
+		var req broker.Request
+		var ok bool
+		var err error
+		m.guard(func() { ok, err = c.Next(m.cluster.Kernel.Now(), &req) })
+		switch {
+		case err != nil:
+			m.cluster.Check.Violate("requests can be decoded", "%v", err)
+			s.close(c)
+		case ok:
+			s.dispatch(c, req)
+		case c.eof && c.Need() == transport.NeedInput:
+			s.close(c)
+		default:
+			if c.Writable() {
+				s.schedule(c)
+			}
+			s.resume()
+			s.arm(c)
+			return
+		}
+	}
+}
+
+func (s *server) dispatch(c *serverConn, req broker.Request) {
+	if !wire.OneWay(req.Body) {
+		// Only Fetch says how long it waits, and a node replies only once it is ready.
+		due := clock.Never
+		if f, ok := req.Body.(*kmsg.FetchRequest); ok && s.m.Serving() {
+			due = s.m.Now().Add(time.Duration(f.MaxWaitMillis) * time.Millisecond)
+		}
+		if s.open[req.Caller] = (openRequest{c.client, due}); c.client {
+			s.clientRequests++
+		}
+	}
+	s.m.step(req)
+}
+
+// Reply implements broker.Network. The response is sent later, so files may
+// change under its regions.
+func (s *server) Reply(to broker.Caller, r wire.Response) {
+	m := s.m
+	o, ok := s.open[to]
+	if !ok {
+		m.cluster.Check.Violate("each request is answered once", "response to %v, which is not pending", to)
+		return
+	}
+	// Pauses and disk reads excuse a delay, and a clock that was set is rounded.
+	if now := m.Now().Add(-time.Microsecond); now > max(o.due, m.clock.now(max(m.PausedUntil, m.readUntil))) {
+		m.cluster.Check.Violate("a fetch waits no longer than it is to", "%s responds %v late", m.Name, now.Sub(o.due))
+	}
+	if delete(s.open, to); o.client {
+		s.clientRequests--
+	}
+	writable := s.state.Reply(to, r)
+	if c := s.conns[simnet.ConnID(to.Conn)]; c != nil {
+		m.repliedToClient = m.repliedToClient || c.client
+		if m.cluster.Camera.Reply(to); writable {
+			s.schedule(c)
+		}
+	}
+	s.resume()
+}
+
+func (s *server) schedule(c *serverConn) {
+	if c != nil && !c.scheduled {
+		c.scheduled = true
+		s.m.after(kernel.Skewed(s.m.delays, 0, 2*time.Millisecond), whatServe, uint64(c.id))
+	}
+}
+
+func (s *server) resume() {
+	for id, ok := s.state.Resumed(); ok; id, ok = s.state.Resumed() {
+		s.schedule(s.conns[simnet.ConnID(id)])
+	}
+}
+
+// serve sends a connection's responses and continues to read it.
+func (s *server) serve(id simnet.ConnID) {
+	c := s.conns[id]
+	if c == nil {
+		return
+	}
+	c.scheduled = false
+	if c.Writable() {
+		responses, sent := c.Take(nil), true
+		for i := 0; i < len(responses) && sent; i++ {
+			sent = s.send(c, &responses[i])
+		}
+		var last bool
+		if s.m.guard(func() { last = c.Sent(responses) }); last || !sent {
+			s.close(c)
+		}
+	}
+	if s.read(c); c.client {
+		s.checkLeaks()
+	}
+}
+
+func (s *server) send(c *serverConn, r *transport.Response) bool {
+	m := s.m
+	var f wire.Frame
+	var p []byte
+	var err error
+	m.guard(func() {
+		if err = r.AppendTo(&f); err == nil {
+			p, err = transport.Flatten(&f)
+		}
+	})
+	if len(f.Holes) > 0 && m.Disk.Drops() > m.dropsAtBoot {
+		m.cluster.Check.Dropped = true // the node is about to learn of it and stop
+		m.cluster.Count("region sent after a failed sync")
+	}
+	switch {
+	case m.Disk.Crashed():
+		m.PowerOff()
+	case m.Node == nil:
+	case err != nil:
+		m.cluster.Count("region could not be read")
+		m.cluster.Kernel.Trace.Say(m.Name, err.Error())
+		if e := (*storage.RegionError)(nil); errors.As(err, &e) {
+			m.cluster.Check.ReadErrors = true
+			m.step(broker.ReadFailed{RegionError: e})
+		}
+	default:
+		m.cluster.Net.Send(c.id, simnet.Acceptor, p)
+		// Poison what broker/tcp would reuse, so that a late reader is caught.
+		frame := r.Reusable()
+		for i := range frame {
+			frame[i] = 0xdb
+		}
+		return true
+	}
+	return false
+}
+
+func (s *server) close(c *serverConn) {
+	if !s.alive(c) {
+		return
+	}
+	s.m.cluster.Net.Close(c.id, simnet.Acceptor)
+	delete(s.conns, c.id)
+	s.m.guard(func() { c.Close() })
+	s.resume()
+	s.m.step(broker.ConnClosed{Conn: uint64(c.id)})
+	s.checkLeaks()
+}
+
+func (s *server) arm(c *serverConn) {
+	if at := c.Deadline(s.m.cluster.Kernel.Now()); at < s.timer {
+		s.timer = at
+		s.m.after(max(at.Sub(s.m.cluster.Kernel.Now()), 0), whatServerTimer, 0)
+	}
+}
+
+// expire closes the connections that have timed out.
+func (s *server) expire() {
+	now := s.m.cluster.Kernel.Now()
+	if now < s.timer {
+		return
+	}
+	s.timer = clock.Never
+	for _, id := range slices.Sorted(maps.Keys(s.conns)) {
+		switch c := s.conns[id]; {
+		case c == nil || !s.alive(c):
+		case c.Expire(now) != nil:
+			s.m.cluster.Count("connection timed out")
+			s.close(c)
+		default:
+			s.arm(c)
+		}
+	}
+}
+
+// busy reports whether a client request is pending or awaits admission.
+func (s *server) busy() bool {
+	return s.clientRequests > 0 || s.anyClient(func(c *serverConn) bool { return c.Need() == transport.NeedResume })
+}
+
+// checkLeaks verifies that a server without client requests holds nothing.
+func (s *server) checkLeaks() {
+	if s.clientRequests > 0 || s.anyClient(func(c *serverConn) bool { return !c.Idle() }) {
+		return
+	}
+	if u := s.state.Usage(); u.MemoryBytes != 0 || u.Draining != 0 {
+		s.m.cluster.Check.Violate("request memory is released", "%s is idle but holds %d bytes and %d closed connections", s.m.Name, u.MemoryBytes, u.Draining)
+	}
+}
+
+func (s *server) anyClient(match func(*serverConn) bool) bool {
+	for _, c := range s.conns { //pawl:unordered whether there is one
+		if c.client && match(c) {
+			return true
+		}
+	}
+	return false
+}

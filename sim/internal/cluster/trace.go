@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// Log implements broker.Logger.
+func (m *Machine) Log(level slog.Level, msg string, attrs ...slog.Attr) {
+	c := m.cluster
+	if msg == "request without a handler" {
+		c.Check.Violate("every request has a handler", "%v", attrs)
+	}
+	if !c.Kernel.Trace.Wanted() && c.Camera == nil {
+		return
+	}
+	var b strings.Builder
+	b.WriteString(msg)
+	for _, a := range attrs {
+		fmt.Fprintf(&b, " %s=%s", a.Key, a.Value)
+	}
+	c.Kernel.Trace.Say(m.Name, fmt.Sprintf("log %s %s", level, b.String()))
+	c.Camera.Log(m.Index, level.String(), b.String())
+}
+
+// traceEvent adds a node's event to the trace and its hash.
+func traceEvent(t *kernel.Trace, node string, ev broker.Event) {
+	failed := uint64(0)
+	switch ev := ev.(type) {
+	case broker.Request:
+		t.Event(node, "request", ev.Caller.Conn, ev.Caller.Seq, uint64(ev.Body.Key())<<16|uint64(ev.Body.GetVersion()))
+	case broker.PeerReply:
+		if ev.Err != nil {
+			failed = 1
+		}
+		t.Event(node, "reply", uint64(ev.From), uint64(ev.Call), failed)
+	case broker.PeerDown:
+		t.Event(node, "peer down", uint64(ev.Peer), 0, 0)
+	case broker.JobDone:
+		if ev.Err != nil {
+			failed = 1
+			t.Word(uint64(len(ev.Err.Error())))
+		}
+		what := "done"
+		if ev.Early {
+			what = "shown"
+		}
+		t.Event(node, what, uint64(ev.Job.Lane()), uint64(ev.View.End())<<1|failed, uint64(ev.Region.Pos)^uint64(ev.Region.Len)<<32)
+	case broker.Wake:
+		t.Event(node, "wake", 0, 0, 0)
+	case broker.ConnClosed:
+		t.Event(node, "conn closed", ev.Conn, 0, 0)
+	case broker.Shutdown:
+		t.Event(node, "shutdown", 0, 0, 0)
+	}
+	if t.Wanted() {
+		t.Text(node, ev)
+	}
+}

@@ -1,0 +1,68 @@
+package cluster
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// Ended reports whether the run has a violation or was aborted. Time then stands still.
+func (c *Cluster) Ended() bool { return c.Aborted || c.Check.First() != nil }
+
+// Failed reports whether the run has ended or is stuck.
+func (c *Cluster) Failed() bool { return c.Ended() || c.Stuck != "" }
+
+// RunUntil processes events until done returns true, and reports whether that happened
+// within the limit. It must not be called from an event.
+func (c *Cluster) RunUntil(limit time.Duration, done func() bool) bool {
+	end := c.Kernel.Now().Add(limit)
+	for !c.Ended() {
+		if done() {
+			return true
+		}
+		if c.Kernel.Next() > end {
+			c.Kernel.Run(end)
+			return false
+		}
+		c.Kernel.Step()
+	}
+	return false
+}
+
+// RunFor processes events for a time.
+func (c *Cluster) RunFor(d time.Duration) { c.RunUntil(d, c.Ended) }
+
+// Poll runs until pending returns "" or liveness is waived, and then returns "". After
+// the limit it returns what is still pending.
+func (c *Cluster) Poll(limit time.Duration, pending func() string) string {
+	for deadline := c.Kernel.Now().Add(limit); !c.LivenessWaived(); c.RunFor(100 * time.Millisecond) {
+		if what := pending(); what == "" || c.Kernel.Now() > deadline {
+			return what
+		}
+	}
+	return ""
+}
+
+// Sampled wraps a costly condition so that RunUntil evaluates it every 10 ms rather
+// than after every event.
+func (c *Cluster) Sampled(condition func() bool) func() bool {
+	next := c.Kernel.Now()
+	return func() bool {
+		if c.Kernel.Now() < next {
+			return false
+		}
+		next = c.Kernel.Now().Add(10 * time.Millisecond)
+		c.TickAt(next)
+		return condition()
+	}
+}
+
+// TickAt makes RunUntil evaluate its condition at an instant. Otherwise it would do so
+// at the next event, whose time differs between a run and the replay of its plan.
+func (c *Cluster) TickAt(at clock.Instant) { c.Kernel.At(at, tick{}, 0, 0) }
+
+type tick struct{}
+
+// Happen implements kernel.Handler.
+func (tick) Happen(kernel.What, uint64) {}

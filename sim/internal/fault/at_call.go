@@ -1,0 +1,39 @@
+package fault
+
+import "github.com/pawlbroker/pawl/sim/swarm"
+
+// injectAtCall arms a fault for the file-system call or packet that its plan names.
+func injectAtCall(f *occurrence) {
+	switch p, disk := f.planned(), f.m.Disk; p.Kind {
+	case swarm.Power:
+		disk.SetFuse(p.Call-1, f.rng.Uint64())
+		f.m.CrashVariant = uint64(p.Call)<<16 + p.N
+	case swarm.SyncError:
+		disk.FailSync(p.Call, f.rng.Uint64(), f.rng.IntN(2) == 0)
+	case swarm.SyncFull:
+		disk.FillSync(p.Call, f.rng.Uint64())
+	case swarm.DiskFull:
+		f.m.DiskWasFull = true
+		disk.FillAt(p.Call)
+	case swarm.ReadError:
+		disk.FailRead(p.Call)
+	case swarm.WriteError:
+		disk.FailWrite(p.Call, f.rng.Uint64())
+	case swarm.Reset:
+		f.c.Net.ResetAt(p.Call)
+	}
+}
+
+// addCalls adds the calls so far to Calls, or subtracts them.
+func (in *Injector) addCalls(sign int64) {
+	for i, m := range in.c.Machines {
+		calls, stats := &in.Calls[i], m.Disk.Stats()
+		calls[swarm.Power] += sign * stats.Calls
+		calls[swarm.SyncError] += sign * stats.Syncs
+		calls[swarm.SyncFull] += sign * stats.Syncs
+		calls[swarm.ReadError] += sign * stats.Reads
+		calls[swarm.WriteError] += sign * stats.Writes
+		calls[swarm.DiskFull] += sign * stats.Writes
+	}
+	in.Calls[0][swarm.Reset] += sign * in.c.Net.Delivered() // packets are counted for the whole network
+}

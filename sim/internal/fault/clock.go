@@ -1,0 +1,40 @@
+package fault
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// frozenPPM is the drift of a clock that stands still.
+const frozenPPM = -1_000_000
+
+func stepWallClock(f *occurrence) {
+	const hourMillis = 3_600_000
+	f.count()
+	f.c.Clocks.Step(f.m, f.rng.Int64N(2*hourMillis)-hourMillis)
+}
+
+func drift(f *occurrence) {
+	f.count()
+	f.m.SetDrift(f.rng.Int64N(2*cluster.MaxDriftPPM+1) - cluster.MaxDriftPPM)
+}
+
+// driftBeyondBound breaks the assumption of leases, so reads may be stale afterwards.
+func driftBeyondBound(f *occurrence) {
+	f.count()
+	f.c.Check.Beyond = true
+	f.m.SetDrift([]int64{frozenPPM, -900_000, -500_000, 500_000, 4_000_000}[f.rng.IntN(5)])
+}
+
+// suspend is a pause during which the monotonic clock stands still.
+func suspend(f *occurrence) {
+	if !running(f.m) {
+		return
+	}
+	f.c.Check.Beyond = true
+	pauseFor(f, kernel.Skewed(f.rng, time.Millisecond, 14*time.Second))
+	f.m.SetDrift(frozenPPM)
+	f.undoAt(f.m.PausedUntil, func() { f.m.SetDrift(0) })
+}

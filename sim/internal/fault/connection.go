@@ -1,0 +1,47 @@
+package fault
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/simnet"
+)
+
+// anyConnection draws one of the connections to a port of the target.
+func anyConnection(f *occurrence, port simnet.Port) (simnet.ConnID, bool) {
+	open := f.c.Net.Open(f.m.Host(), port)
+	if len(open) == 0 {
+		return 0, false
+	}
+	return open[f.rng.IntN(len(open))], true
+}
+
+func resetClientConnection(f *occurrence) {
+	if conn, ok := anyConnection(f, simnet.ClientPort); ok {
+		f.c.Net.Reset(conn)
+	}
+}
+
+func resetPeerConnection(f *occurrence) {
+	if conn, ok := anyConnection(f, simnet.PeerPort); ok {
+		f.count()
+		f.c.Net.Reset(conn)
+	}
+}
+
+func resetAllConnections(f *occurrence) {
+	f.count()
+	f.c.Net.ResetAll(f.m.Host())
+}
+
+func loseResponse(f *occurrence) {
+	if conn, ok := anyConnection(f, simnet.ClientPort); ok {
+		f.c.Net.LoseNextResponse(conn)
+	}
+}
+
+func refuseConnections(f *occurrence) {
+	f.count()
+	f.c.Net.Refuse(f.m.Host())
+	f.undoAt(f.until(kernel.Skewed(f.rng, 100*time.Millisecond, 5*time.Second)), func() { f.c.Net.Accept(f.m.Host()) })
+}

@@ -1,0 +1,61 @@
+package fault
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// corrupt destroys durable bytes of a random file.
+func corrupt(f *occurrence) {
+	disk, rng, files := f.m.Disk, f.rng, f.m.Disk.Files()
+	if len(files) == 0 {
+		return
+	}
+	file := files[rng.IntN(len(files))]
+	if i := slices.IndexFunc(files, func(f simdisk.FileInfo) bool { return f.Name == "clean" }); i >= 0 && rng.IntN(2) == 0 {
+		file = files[i] // the clean-shutdown marker exists only between two processes
+	}
+	if file.Synced == 0 {
+		return
+	}
+	pos := rng.Int64N(file.Synced)
+	if strings.HasSuffix(file.Name, ".journal") && !disk.Followed(file.Name, pos) {
+		return // in a journal's last group, corruption looks like a torn write
+	}
+	kind, done := f.planned().Kind, false
+	switch kind {
+	case swarm.BitRot:
+		done = disk.FlipBit(file.Name, pos, uint(rng.IntN(8)))
+	case swarm.BadSector:
+		done = disk.BreakSector(file.Name, pos)
+	case swarm.LostWrite:
+		done = disk.LoseWrite(file.Name, pos)
+	case swarm.StrayWrite:
+		// The source is another type of file, because a whole batch of another log at the
+		// same offset cannot be detected.
+		if source := files[rng.IntN(len(files))]; source.Synced > 0 && path.Ext(source.Name) != path.Ext(file.Name) {
+			done = disk.Stray(file.Name, pos, source.Name, rng.Int64N(source.Synced))
+		}
+	}
+	if !done {
+		return
+	}
+	f.m.Corrupted, f.c.Check.Rotten = true, true
+	if kind == swarm.BadSector {
+		f.count()
+	} else {
+		f.c.Check.Changed = append(f.c.Check.Changed, file.Name)
+	}
+	f.c.Kernel.Trace.Say("fault", kind.String()+" in "+file.Name)
+}
+
+func wipe(f *occurrence) {
+	if !f.m.HoldsLastCopy() {
+		f.count()
+		f.m.ReplaceDisk()
+	}
+}

@@ -1,0 +1,42 @@
+package fault
+
+import (
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// The roles that a fault's target can have.
+const (
+	notServing = "a node that does not serve"
+	controller = "the controller"
+	leader     = "a leader"
+	follower   = "a follower"
+)
+
+func coveragePoint(f swarm.Fault, role string) string { return "fault: " + f.String() + " at " + role }
+
+// CoveragePoints returns a fault's coverage points, one for each role of its target.
+func CoveragePoints(f swarm.Fault) (points []string) {
+	if kinds[f].clusterWide {
+		return nil
+	}
+	for _, role := range []string{notServing, controller, leader, follower} {
+		points = append(points, coveragePoint(f, role))
+	}
+	return points
+}
+
+func roleOf(c *cluster.Cluster, m *cluster.Machine) string {
+	if !m.Serving() {
+		return notServing
+	}
+	if c.Controller() == m {
+		return controller
+	}
+	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {
+		if p.Leader == m.NodeID() {
+			return leader
+		}
+	}
+	return follower
+}

@@ -1,0 +1,64 @@
+package fault
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/simnet"
+)
+
+const messageDelayed = "net: message late"
+
+// messageDelayer delays one message between nodes. It draws the message's type first, so
+// that rare types are delayed as often as common ones.
+type messageDelayer struct {
+	c      *cluster.Cluster
+	types  []int         // seen so far
+	target int           // the type whose next message is delayed
+	delay  time.Duration // 0 if none is
+	side   simnet.Side   // selects the request or its response
+}
+
+func delayMessage(f *occurrence) {
+	if d, delay := &f.delayer, f.duration(peerFaultDuration(f)); len(d.types) > 0 {
+		d.target, d.delay, d.side = d.types[f.rng.IntN(len(d.types))], delay, simnet.Side(f.rng.IntN(2))
+	}
+}
+
+func (d *messageDelayer) beforeSend(conn simnet.ConnID, req kmsg.Request) {
+	t := messageType(req)
+	if !slices.Contains(d.types, t) {
+		d.types = append(d.types, t)
+	}
+	if d.delay == 0 || t != d.target {
+		return
+	}
+	if wire.OneWay(req) {
+		d.side = simnet.Dialer
+	}
+	d.c.Count(messageDelayed)
+	d.c.Disturb(d.delay)
+	d.c.Net.Hold(conn, d.side, d.delay)
+	d.delay = 0
+}
+
+// messageType combines the API key with the Raft message type or the forwarded API key.
+func messageType(req kmsg.Request) int {
+	t := int(req.Key()) << 16
+	switch r := req.(type) {
+	case *wire.QuorumMessages:
+		if len(r.Messages) > 0 {
+			t += quorum.SortOf(r.Messages[0])
+		}
+	case *kmsg.EnvelopeRequest:
+		if len(r.RequestData) > 1 {
+			t += int(r.RequestData[1])
+		}
+	}
+	return t
+}

@@ -1,0 +1,49 @@
+package fault
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+func failSync(f *occurrence) {
+	f.m.Disk.FailSync(1+f.rng.Int64N(4), f.rng.Uint64(), f.rng.IntN(2) == 0)
+}
+
+func fillAtSync(f *occurrence) { f.m.Disk.FillSync(1+f.rng.Int64N(4), f.rng.Uint64()) }
+
+func failRead(f *occurrence) { f.m.Disk.FailRead(1 + f.rng.Int64N(10)) }
+
+func failWrite(f *occurrence) { f.m.Disk.FailWrite(1+f.rng.Int64N(10), f.rng.Uint64()) }
+
+func failDirectoryCall(f *occurrence) { f.m.Disk.FailName(1 + f.rng.Int64N(4)) }
+
+func fillDisk(f *occurrence) {
+	free, d := f.rng.Int64N(4000), kernel.Between(f.rng, 50*time.Millisecond, 600*time.Millisecond)
+	if reserve := f.c.Config.Cleanup.ReserveBytes; reserve > 0 && f.rng.IntN(2) == 0 {
+		free, d = free+reserve, 6*d // writes reach the reserve, and the node has time to react
+	}
+	f.m.DiskWasFull = true
+	f.m.Disk.SetCapacity(f.m.Disk.Used() + free)
+	f.undoAt(f.until(d), func() { f.m.Disk.SetCapacity(-1) })
+}
+
+func remountReadOnly(f *occurrence) {
+	f.m.Disk.SetReadOnly(true)
+	f.undoAt(f.until(kernel.Skewed(f.rng, 50*time.Millisecond, 3*time.Second)), func() { f.m.Disk.SetReadOnly(false) })
+}
+
+func exhaustDescriptors(f *occurrence) {
+	f.m.Disk.SetNoFiles(true)
+	f.undoAt(f.until(kernel.Skewed(f.rng, 50*time.Millisecond, 3*time.Second)), func() { f.m.Disk.SetNoFiles(false) })
+}
+
+func slowDisk(f *occurrence) {
+	f.count()
+	f.m.DiskSlowUntil = f.until(kernel.Between(f.rng, 50*time.Millisecond, 500*time.Millisecond))
+}
+
+func hangDisk(f *occurrence) {
+	f.count()
+	f.m.DiskHungUntil = f.until(kernel.Skewed(f.rng, 100*time.Millisecond, 12*time.Second))
+}

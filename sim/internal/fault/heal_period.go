@@ -1,0 +1,75 @@
+package fault
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+const healPollInterval = 10 * time.Millisecond
+
+// healPeriod is a pause in the faults while the load continues. It lasts until every node
+// serves and the operations begun before it have ended, which must happen in bounded time.
+type healPeriod struct {
+	fault     *occurrence // that began the latest period
+	since     clock.Instant
+	skipped   []swarm.Fault // were due during the period
+	outage    bool          // the fault's target is taken down afterwards
+	outageDue bool
+}
+
+func healForAWhile(f *occurrence) {
+	f.count()
+	f.healing.begin(f, false)
+}
+
+func healBeforeOutage(f *occurrence) { f.healing.begin(f, true) }
+
+func (h *healPeriod) begin(f *occurrence, outage bool) {
+	f.heal()
+	f.StartRepairs()
+	h.fault, h.since, h.outage = f, f.c.Kernel.Now(), outage
+	f.c.Kernel.After(max(healPollInterval, f.planned().For), h, 0, 0)
+}
+
+// Happen implements kernel.Handler. It ends the period once the cluster has recovered.
+func (h *healPeriod) Happen(kernel.What, uint64) {
+	f, c := h.fault, h.fault.c
+	serving := len(c.Machines) == 1 && c.Machines[0].Serving() || c.AllServing()
+	switch lasted := c.Kernel.Now().Sub(h.since); {
+	case c.FaultsEnded:
+	case c.DataLost() || c.LastCopyCorrupt() || c.AnyDead() || serving && f.clients.CompletedSince(h.since):
+		f.planned().For = lasted
+		if h.outageDue = h.outage; !h.outage {
+			h.end()
+		}
+	case lasted >= cluster.HealLimit:
+		c.Check.Violate("everything ends", "during a heal period: %s", f.clients.DescribePending())
+	default:
+		c.Kernel.After(healPollInterval, h, 0, 0)
+	}
+}
+
+func (h *healPeriod) end() {
+	h.fault.c.FaultsActive = true
+	for _, kind := range h.skipped {
+		h.fault.schedule(kind)
+	}
+	h.skipped = nil
+}
+
+// OutageDue reports whether a heal period is waiting for RunOutage. The scenario blocks,
+// so an event cannot run it.
+func (in *Injector) OutageDue() bool { return in.healing.outageDue }
+
+// RunOutage runs the scenario in which one node is down, and then resumes the faults.
+func (in *Injector) RunOutage(scenario func(*cluster.Machine, *rand.Rand)) {
+	h := &in.healing
+	h.outageDue = false
+	scenario(h.fault.m, in.c.Kernel.Stream("away", h.fault.planned().N))
+	h.end()
+}

@@ -1,0 +1,84 @@
+package fault
+
+import "github.com/pawlbroker/pawl/sim/swarm"
+
+// kind is the implementation of a swarm.Fault.
+type kind struct {
+	inject func(*occurrence)
+	// counter is the name under which the fault's effect is counted.
+	counter string
+	// clusterWide says that the fault has no single target.
+	clusterWide bool
+	// disturbs says which nodes may be unreachable or slow while the fault lasts.
+	disturbs scope
+}
+
+type scope uint8
+
+const (
+	allNodes scope = iota
+	targetNode
+	noNode
+)
+
+// kinds registers every fault.
+var kinds = [...]kind{
+	swarm.Kill:      {inject: kill, counter: "kill"},
+	swarm.KillAgain: {inject: killWhileStarting, counter: "kill soon after a kill"},
+	swarm.KillAll:   {inject: killAll, counter: "kill everywhere", clusterWide: true},
+	swarm.Power:     {inject: cutPower, counter: "power cut"},
+	swarm.Blackout:  {inject: blackout, counter: "power cut everywhere", clusterWide: true},
+	swarm.Restart:   {inject: restart, counter: "restart"},
+	swarm.Rolling:   {inject: restartRolling, counter: "rolling restart", clusterWide: true},
+	swarm.Pause:     {inject: pause, counter: "pause", disturbs: targetNode},
+	swarm.LongPause: {inject: pauseLong, counter: "pause longer than a session", disturbs: targetNode},
+	swarm.Throttle:  {inject: throttle, counter: "process throttled", disturbs: targetNode},
+
+	swarm.WallStep: {inject: stepWallClock, counter: "wall clock step"},
+	swarm.Drift:    {inject: drift, counter: "clock drifts"},
+	swarm.Beyond:   {inject: driftBeyondBound, counter: "clock beyond the bound"},
+	swarm.Suspend:  {inject: suspend, counter: "machine suspended"},
+
+	swarm.SyncError:  {inject: failSync, counter: "disk: sync error"},
+	swarm.SyncFull:   {inject: fillAtSync, counter: "disk: full at a sync"},
+	swarm.ReadError:  {inject: failRead, counter: "disk: read error"},
+	swarm.WriteError: {inject: failWrite, counter: "disk: write error"},
+	swarm.NameError:  {inject: failDirectoryCall, counter: "disk: name error"},
+	swarm.DiskFull:   {inject: fillDisk, counter: "disk: no space"},
+	swarm.ReadOnly:   {inject: remountReadOnly, counter: "disk: read-only"},
+	swarm.NoFiles:    {inject: exhaustDescriptors, counter: "disk: too many files"},
+	swarm.SlowDisk:   {inject: slowDisk, counter: "slow disk"},
+	swarm.HungDisk:   {inject: hangDisk, counter: "disk hangs"},
+
+	swarm.BitRot:     {inject: corrupt, counter: "disk: bit flip"},
+	swarm.BadSector:  {inject: corrupt, counter: "broken sector"},
+	swarm.LostWrite:  {inject: corrupt, counter: "disk: lost write"},
+	swarm.StrayWrite: {inject: corrupt, counter: "disk: stray write"},
+	swarm.Wipe:       {inject: wipe, counter: "disk wiped"},
+
+	swarm.Reset:     {inject: resetClientConnection, counter: "net: connection reset"},
+	swarm.PeerReset: {inject: resetPeerConnection, counter: "connection between nodes reset"},
+	swarm.ResetAll:  {inject: resetAllConnections, counter: "net: all connections of a node reset"},
+	swarm.LostReply: {inject: loseResponse, counter: "net: lost response"},
+	swarm.Refuse:    {inject: refuseConnections, counter: "net: node refuses connections"},
+	swarm.Late:      {inject: delayMessage, counter: messageDelayed, clusterWide: true},
+
+	swarm.HalfOpen:   {inject: onClientLink(blockEitherWay), counter: "net: half-open link"},
+	swarm.Cut:        {inject: onClientLink(blockBothWays), counter: "net: cut link"},
+	swarm.SlowLink:   {inject: onClientLink(addLatency), counter: "net: slow link"},
+	swarm.OneWay:     {inject: onPeerLink(blockOneWay), counter: "node deaf to another"},
+	swarm.SlowPeer:   {inject: onPeerLink(addLatency), counter: "slow link between nodes"},
+	swarm.BlackHole:  {inject: onAnyLink(dropLargePackets), counter: "net: large packets swallowed"},
+	swarm.NarrowLink: {inject: onAnyLink(limitBandwidth), counter: "net: narrow link"},
+	swarm.Flap:       {inject: onAnyLink(flap), counter: "net: link comes and goes"},
+
+	swarm.Isolate:   {inject: isolate, counter: "leader isolated"},
+	swarm.Partition: {inject: split, counter: "nodes in two parts", clusterWide: true},
+	swarm.Bridge:    {inject: bridge, counter: "nodes with a bridge", clusterWide: true},
+
+	swarm.Respite: {inject: healForAWhile, counter: "respite", clusterWide: true, disturbs: noNode},
+	swarm.Absence: {inject: healBeforeOutage, counter: "one node away, and nothing else wrong", disturbs: noNode},
+}
+
+// Counter returns the name under which a fault's effect is counted.
+func Counter(f swarm.Fault) string { return kinds[f].counter }

@@ -1,0 +1,147 @@
+package fault
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/simnet"
+)
+
+// link is one direction between two hosts.
+type link struct{ from, to simnet.Host }
+
+func (l link) reverse() link { return link{l.to, l.from} }
+
+// A linkFault degrades a link for a drawn duration.
+type linkFault func(f *occurrence, l link, d time.Duration)
+
+func onClientLink(inject linkFault) func(*occurrence) {
+	return func(f *occurrence) {
+		f.count()
+		inject(f, clientLink(f), kernel.Skewed(f.rng, 10*time.Millisecond, 2*time.Second))
+	}
+}
+
+func onPeerLink(inject linkFault) func(*occurrence) {
+	return func(f *occurrence) {
+		d := peerFaultDuration(f)
+		if l, ok := peerLink(f); ok {
+			f.count()
+			inject(f, l, d)
+		}
+	}
+}
+
+func onAnyLink(inject linkFault) func(*occurrence) {
+	return func(f *occurrence) {
+		l := clientLink(f)
+		if peer, ok := peerLink(f); ok && f.rng.IntN(3) > 0 {
+			l = peer
+		}
+		f.count()
+		inject(f, l, kernel.Skewed(f.rng, 100*time.Millisecond, 10*time.Second))
+	}
+}
+
+// clientLink draws a link from one of the shared client hosts to the target.
+func clientLink(f *occurrence) link {
+	return link{cluster.ClientHost(f.rng.IntN(int(f.c.Config.Sessions))), f.m.Host()}
+}
+
+// peerLink draws a link from the target to another node, if there is one.
+func peerLink(f *occurrence) (link, bool) {
+	n := len(f.c.Machines)
+	if n == 1 {
+		return link{}, false
+	}
+	return link{f.m.Host(), f.c.Machines[(f.m.Index+1+f.rng.IntN(n-1))%n].Host()}, true
+}
+
+func peerFaultDuration(f *occurrence) time.Duration {
+	return kernel.Skewed(f.rng, 100*time.Millisecond, 15*time.Second)
+}
+
+func blockOneWay(f *occurrence, l link, d time.Duration) { block(f, d, l) }
+
+func blockBothWays(f *occurrence, l link, d time.Duration) { block(f, d, l, l.reverse()) }
+
+func blockEitherWay(f *occurrence, l link, d time.Duration) {
+	if f.rng.IntN(2) == 0 {
+		l = l.reverse()
+	}
+	block(f, d, l)
+}
+
+func addLatency(f *occurrence, l link, d time.Duration) {
+	extra := kernel.Between(f.rng, 5*time.Millisecond, 600*time.Millisecond)
+	degrade(f, d, fmt.Sprintf("%v slower", extra.Round(time.Millisecond)), []link{l, l.reverse()},
+		func(from, to simnet.Host) { f.c.Net.Slow(from, to, extra) },
+		func(from, to simnet.Host) { f.c.Net.Slow(from, to, -extra) })
+}
+
+func limitBandwidth(f *occurrence, l link, d time.Duration) {
+	perKB := kernel.Skewed(f.rng, time.Millisecond, 300*time.Millisecond)
+	degrade(f, d, fmt.Sprintf("limited to 1,000 bytes per %v", perKB.Round(time.Millisecond)), []link{l, l.reverse()},
+		func(from, to simnet.Host) { f.c.Net.Narrow(from, to, perKB) },
+		func(from, to simnet.Host) { f.c.Net.Narrow(from, to, -perKB) })
+}
+
+func dropLargePackets(f *occurrence, l link, d time.Duration) {
+	degrade(f, d, "dropping large packets", []link{l}, f.c.Net.Swallow, f.c.Net.Spit)
+}
+
+func flap(f *occurrence, l link, d time.Duration) {
+	until, blocked := f.until(d), false
+	showLinks(f.c, "flapping", []link{l, l.reverse()})
+	toggle := func() {
+		change := f.c.Net.Unmute
+		if blocked = !blocked; blocked {
+			change = f.c.Net.Mute
+		}
+		change(l.from, l.to)
+		change(l.to, l.from)
+	}
+	f.repeat(until, func() time.Duration {
+		toggle()
+		return kernel.Skewed(f.rng, 5*time.Millisecond, 400*time.Millisecond)
+	})
+	f.undoAt(until, func() {
+		if blocked {
+			toggle()
+		}
+	})
+}
+
+// block holds back everything that is sent on the links until the fault ends.
+func block(f *occurrence, d time.Duration, links ...link) {
+	degrade(f, d, "blocked", links, f.c.Net.Mute, f.c.Net.Unmute)
+}
+
+func degrade(f *occurrence, d time.Duration, state string, links []link, apply, undo func(from, to simnet.Host)) {
+	for _, l := range links {
+		apply(l.from, l.to)
+	}
+	f.undoAt(f.until(d), func() {
+		for _, l := range links {
+			undo(l.from, l.to)
+		}
+	})
+	showLinks(f.c, state, links)
+}
+
+// showLinks adds the affected links to the timeline.
+func showLinks(c *cluster.Cluster, state string, links []link) {
+	if c.Camera == nil {
+		return
+	}
+	var names []string
+	for _, l := range links {
+		from, to := c.TimelineRow(l.from), c.TimelineRow(l.to)
+		c.Camera.Strikes(from, to)
+		names = append(names, c.Camera.Host(from)+"→"+c.Camera.Host(to))
+	}
+	c.Camera.Says(strings.Join(names, " ") + " " + state)
+}

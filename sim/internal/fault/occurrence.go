@@ -1,0 +1,70 @@
+package fault
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/plan"
+)
+
+// occurrence is one fault that is being injected.
+type occurrence struct {
+	*Injector
+	m       *cluster.Machine // the target
+	rng     *rand.Rand       // the only source of the fault's random choices
+	index   int              // in Injected
+	counter string
+}
+
+// planned returns the fault's entry in the plan.
+func (f *occurrence) planned() *plan.Fault { return &f.Injected[f.index] }
+
+// count records that the fault has had its effect. The disk, the network and the machine
+// count the effects that they produce themselves.
+func (f *occurrence) count() { f.c.Count(f.counter) }
+
+// duration returns how long the fault lasts: as drawn, unless the plan says otherwise.
+func (f *occurrence) duration(drawn time.Duration) time.Duration {
+	p := f.planned()
+	p.For = cmp.Or(p.For, drawn)
+	return p.For
+}
+
+// until is like duration, but returns the fault's end and shows it in the timeline.
+func (f *occurrence) until(drawn time.Duration) clock.Instant {
+	end := f.c.Kernel.Now().Add(f.duration(drawn))
+	f.c.Camera.Lasts(end)
+	return end
+}
+
+// undoAt calls undo at an instant, unless the cluster is healed before. Machine.Heal or
+// simnet.Net.Heal must therefore undo the fault as well.
+func (f *occurrence) undoAt(at clock.Instant, undo func()) {
+	f.repairs = append(f.repairs, repair{at, undo})
+	f.after(at.Sub(f.c.Kernel.Now()), func() {
+		pending := f.repairs[:0]
+		for _, r := range f.repairs {
+			if r.at > at {
+				pending = append(pending, r)
+			} else {
+				r.undo()
+			}
+		}
+		f.repairs = pending
+	})
+}
+
+// repeat calls step now and after each delay that it returns, until an instant or until
+// the cluster is healed.
+func (f *occurrence) repeat(until clock.Instant, step func() time.Duration) {
+	if heals := f.heals; f.c.Kernel.Now() <= until {
+		f.after(step(), func() {
+			if f.heals == heals {
+				f.repeat(until, step)
+			}
+		})
+	}
+}

@@ -1,0 +1,106 @@
+package fault
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+func kill(f *occurrence) {
+	f.m.MinDowntime = f.planned().For
+	f.m.Kill()
+}
+
+// killWhileStarting kills a process, and then its successors before they serve.
+func killWhileStarting(f *occurrence) {
+	f.m.Kill()
+	f.repeat(f.until(kernel.Between(f.rng, 300*time.Millisecond, 3*time.Second)), func() time.Duration {
+		if f.m.Node != nil && !f.m.Serving() {
+			f.count()
+			f.m.Kill()
+		}
+		return kernel.Skewed(f.rng, time.Millisecond, 200*time.Millisecond)
+	})
+}
+
+func killAll(f *occurrence) {
+	f.count()
+	for _, m := range f.c.Machines {
+		m.Kill()
+	}
+}
+
+// cutPower cuts the power between two jobs, or at one of the next file-system calls.
+func cutPower(f *occurrence) {
+	f.m.MinDowntime = f.planned().For
+	if f.rng.IntN(4) == 0 {
+		f.m.PowerOff()
+	} else {
+		f.m.Disk.SetFuse(f.rng.Int64N(40), f.rng.Uint64())
+	}
+}
+
+func blackout(f *occurrence) {
+	f.count()
+	for _, m := range f.c.Machines {
+		m.PowerOff()
+	}
+}
+
+func restart(f *occurrence) { f.m.Shutdown() }
+
+// rollingRestart is the state of the one rolling restart that can be in progress.
+type rollingRestart struct {
+	active bool
+	next   int    // machine
+	stream uint64 // identifies its random streams
+}
+
+func restartRolling(f *occurrence) {
+	if !f.rolling.active {
+		f.count()
+		f.rolling = rollingRestart{active: true, stream: f.rng.Uint64()}
+		restartNext(f.Injector)
+	}
+}
+
+// restartNext does not wait for the previous node to be back.
+func restartNext(in *Injector) {
+	r := &in.rolling
+	if r.active = r.active && r.next < len(in.c.Machines); !r.active {
+		return
+	}
+	in.c.Machines[r.next].Shutdown()
+	r.next++
+	rng := in.c.Kernel.Stream("rolling", r.stream, uint64(r.next))
+	in.after(kernel.Between(rng, 300*time.Millisecond, 3*time.Second), func() { restartNext(in) })
+}
+
+func running(m *cluster.Machine) bool { return m.Node != nil && !m.Paused() }
+
+func pause(f *occurrence) { pauseFor(f, kernel.Skewed(f.rng, time.Millisecond, 3*time.Second)) }
+
+func pauseLong(f *occurrence) { pauseFor(f, kernel.Between(f.rng, 9*time.Second, 14*time.Second)) }
+
+func pauseFor(f *occurrence, d time.Duration) {
+	if running(f.m) {
+		f.count()
+		f.m.Pause(f.until(d))
+	}
+}
+
+// throttle lets a process run for a fifth of the time, as a CPU quota does.
+func throttle(f *occurrence) {
+	const period = 100 * time.Millisecond // the default of Linux's cpu.max
+	if !running(f.m) {
+		return
+	}
+	f.count()
+	f.repeat(f.until(kernel.Skewed(f.rng, 200*time.Millisecond, 10*time.Second)), func() time.Duration {
+		if running(f.m) {
+			f.m.Pause(f.c.Kernel.Now().Add(period * 4 / 5))
+		}
+		return period
+	})
+}

@@ -1,0 +1,69 @@
+package fault
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+const repairInterval = time.Second
+
+// technician makes the repairs that need an operator, whenever faults are off. It replaces
+// a corrupted disk once other nodes have its data, and restarts a node whose log went
+// offline after a read error and cannot be copied again.
+type technician struct {
+	c       *cluster.Cluster
+	clients Clients
+	started bool
+}
+
+// StartRepairs makes the repairs that need an operator, now and from now on.
+func (in *Injector) StartRepairs() {
+	t := &in.technician
+	if t.repair(); !t.started {
+		t.started = true
+		t.c.Kernel.After(repairInterval, t, 0, 0)
+	}
+}
+
+// Happen implements kernel.Handler.
+func (t *technician) Happen(kernel.What, uint64) {
+	if !t.c.FaultsActive {
+		t.repair()
+	}
+	t.c.Kernel.After(repairInterval, t, 0, 0)
+}
+
+func (t *technician) repair() {
+	c := t.c
+	if c.Ended() {
+		return
+	}
+	// A node with a new disk cannot vote at first, so the quorum needs all the others.
+	anyDown := slices.ContainsFunc(c.Machines, func(m *cluster.Machine) bool { return m.HeldDown })
+	for _, m := range c.Machines {
+		switch {
+		case m.Stopping:
+		case m.Corrupted && len(c.Machines) > 1 && !c.DataLost() && !m.HoldsLastCopy() && !anyDown:
+			c.Count(cluster.DiskReplaced)
+			m.ReplaceDisk()
+		case m.Node != nil && !m.Corrupted && t.needsRestart(m):
+			c.Count("started again after a read error")
+			m.Kill()
+		}
+	}
+	t.clients.Repair()
+}
+
+// needsRestart reports whether a node has an offline log with no other in-sync replica.
+func (t *technician) needsRestart(m *cluster.Machine) bool {
+	other := func(n metadata.NodeID) bool { return n != m.NodeID() }
+	return slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool {
+		p, ok := t.c.Check.Newest().Partition(s.Log.Topic, s.Log.Partition)
+		return s.Damage != nil && !(ok && slices.ContainsFunc(p.ISR, other))
+	})
+}

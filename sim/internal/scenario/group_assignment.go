@@ -1,0 +1,174 @@
+package scenario
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/member"
+	"github.com/pawlbroker/pawl/sim/internal/workload"
+)
+
+func owned(m *member.Member) []int32 {
+	_, partitions, _ := m.Has()
+	return partitions
+}
+
+// snapshot lists each member's index, generation, number of partitions and partitions.
+func (g group) snapshot() (state []int32) {
+	for i, m := range g.Members {
+		generation, partitions, settled := m.Has()
+		if !settled {
+			generation = -1
+		}
+		if !m.Ended() {
+			state = append(append(state, int32(i), generation, int32(len(partitions))), partitions...)
+		}
+	}
+	return state
+}
+
+// assignmentProblem says why the members' assignment is not complete, exclusive and
+// balanced, or returns "".
+func (g group) assignmentProblem() string {
+	owners, previous := map[int32]int{}, int32(-1)
+	for i, m := range g.Members {
+		generation, partitions, settled := m.Has()
+		switch {
+		case m.Ended():
+			continue
+		case !settled:
+			return "not in the group: " + m.Describe()
+		case g.Config.MemberKind == workload.ClassicProtocol && previous >= 0 && generation != previous:
+			return fmt.Sprintf("members are in generations %d and %d", previous, generation)
+		}
+		previous = generation
+		for _, p := range partitions {
+			if other, twice := owners[p]; twice {
+				return fmt.Sprintf("members %d and %d both own partition %d", other, i, p)
+			}
+			owners[p] = i
+		}
+	}
+	existing, balancedOverall, balancedByTopic := 0, true, true
+	for t := range g.Check.Newest().Topics() {
+		shares, problem := g.shares(t, owners)
+		if problem != "" {
+			return problem
+		}
+		for i, share := range shares {
+			existing += max(share, 0)
+			for j, other := range shares {
+				if share > 0 && other >= 0 {
+					balancedOverall = balancedOverall && len(owned(g.Members[i])) <= len(owned(g.Members[j]))+1
+					balancedByTopic = balancedByTopic && share <= other+1
+				}
+			}
+		}
+	}
+	switch {
+	case existing < len(owners):
+		return "a member owns partitions that do not exist"
+	case g.Config.MemberKind == workload.ConsumerProtocol && !balancedOverall && !balancedByTopic: // otherwise a client assigns
+		return "a member owns two partitions more than another that could take one"
+	}
+	return ""
+}
+
+// shares counts the partitions of a topic by member, with -1 for one that does not subscribe.
+func (g group) shares(t *metadata.Topic, owners map[int32]int) (shares []int, problem string) {
+	shares = make([]int, len(g.Members))
+	for i, m := range g.Members {
+		if m.Ended() || !m.Wants().To(t.Name) {
+			shares[i] = -1
+		}
+	}
+	subscribed := slices.Contains(shares, 0)
+	for p := range t.Partitions {
+		switch owner, ok := owners[g.Catalogue.Number(t.ID, p)]; {
+		case ok && shares[owner] < 0:
+			return nil, fmt.Sprintf("member %d owns %s-%d without subscribing to it", owner, t.Name, p)
+		case ok:
+			shares[owner]++
+		case subscribed:
+			return nil, fmt.Sprintf("%s-%d has no owner", t.Name, p)
+		}
+	}
+	return shares, ""
+}
+
+// assignor is the one that most members of a KIP-848 group ask for, or the default. It is
+// "" for other groups.
+func (g group) assignor() string {
+	if g.Config.MemberKind != workload.ConsumerProtocol {
+		return ""
+	}
+	votes := map[string]int{}
+	for _, m := range g.Members {
+		if !m.Ended() {
+			votes[m.Assignor()]++
+		}
+	}
+	if votes["range"] > votes["uniform"] {
+		return "range"
+	}
+	return "uniform"
+}
+
+// checkRangeAssignment checks the result of the range assignor, if the group prefers it.
+// A member must have joined since the preference changed.
+func (g group) checkRangeAssignment() bool {
+	if g.assignor() != "range" {
+		return true
+	}
+	for t := range g.Check.Newest().Topics() {
+		subscribers := slices.DeleteFunc(slices.Clone(g.Members), func(m *member.Member) bool { return m.Ended() || !m.Wants().To(t.Name) })
+		slices.SortStableFunc(subscribers, func(a, b *member.Member) int {
+			if a.Static() != b.Static() { // static members come first
+				return cmp.Compare(b.Instance(), a.Instance())
+			}
+			return cmp.Or(cmp.Compare(a.Instance(), b.Instance()), cmp.Compare(a.ID(), b.ID()))
+		})
+		p := int32(0)
+		for i, m := range subscribers {
+			share := int(t.Partitions) / len(subscribers)
+			if i < int(t.Partitions)%len(subscribers) {
+				share++
+			}
+			for range share {
+				if !slices.Contains(owned(m), g.Catalogue.Number(t.ID, p)) {
+					g.violate("partitions are shared out as most members want it", "%s is member %d of %d by range but does not own %s-%d", m.ID(), i+1, len(subscribers), t.Name, p)
+					return false
+				}
+				p++
+			}
+		}
+	}
+	return true
+}
+
+// sticky reports whether a rebalance must move as few partitions as possible. That holds
+// for the uniform assignor with equal subscriptions.
+func (g group) sticky() bool { return g.TopicsRequested == 0 && g.assignor() == "uniform" }
+
+func (g group) assignmentsExcept(excluded []*member.Member) (assignments [][]int32) {
+	for _, m := range g.Members {
+		if !slices.Contains(excluded, m) {
+			assignments = append(assignments, owned(m))
+		}
+	}
+	return assignments
+}
+
+// checkSticky checks that what members own while another is present, they also own while
+// it is absent.
+func (g group) checkSticky(present, absent [][]int32) bool {
+	for i := range present {
+		if slices.ContainsFunc(present[i], func(p int32) bool { return !slices.Contains(absent[i], p) }) {
+			g.violate("no more partitions change hands than must", "the other members own %v with one more member and %v without it", present, absent)
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,190 @@
+package scenario
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/member"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/workload"
+)
+
+// group scripts the consumer group once its members have stopped misbehaving. Its steps
+// report whether the scenario can continue.
+type group struct {
+	*env
+	*workload.Group
+	session time.Duration
+	// rebalanceLimit bounds a rebalance in which every member takes part.
+	rebalanceLimit time.Duration
+}
+
+func newGroup(e *env) group {
+	session := cluster.Millis(e.Config.MemberSessionMillis)
+	return group{env: e, Group: e.Group, session: session, rebalanceLimit: cluster.SettleTime + 10*session}
+}
+
+// groupLifecycle checks that the group stabilizes after each kind of change, rebalances
+// only when it must, and is removed in the end.
+func groupLifecycle(e *env) {
+	if e.Group == nil || e.Failed() || e.DataLost() || e.OffsetsCorrupt() {
+		return
+	}
+	g := newGroup(e)
+	if !g.awaitStable(cluster.HealLimit) || !g.changeSubscriptions() || !g.shrinkAndGrow() || !g.rejoinOne() {
+		return
+	}
+	// Patterns may be matched again for another ten seconds, which is a valid rebalance.
+	if g.TopicsRequested > 0 || g.staysStable() && g.survivesRestarts() {
+		g.remove()
+	}
+}
+
+// awaitStable waits until the assignment is valid and has not changed for two sessions.
+func (g group) awaitStable(limit time.Duration) bool {
+	var last []int32
+	problem, since, lastImage := "no member has reported", clock.Instant(0), metadata.Offset(0)
+	if g.RunUntil(limit, g.Sampled(func() bool {
+		g.ResumeStalled()
+		now, image := g.snapshot(), g.Check.Newest().Offset()
+		if changed := !slices.Equal(now, last); changed || image != lastImage {
+			previous := problem
+			if problem = g.assignmentProblem(); changed || problem != previous {
+				since = g.Kernel.Now()
+			}
+			last, lastImage = now, image
+		}
+		return problem == "" && g.TopicsCreated == g.TopicsRequested && g.Kernel.Now().Sub(since) >= 2*g.session
+	})) {
+		return true
+	}
+	if !g.Ended() && !g.LastCopyCorrupt() {
+		g.violate("a group comes to rest", "not stable after %v: %s", limit, cmp.Or(problem, "it keeps rebalancing"))
+	}
+	return false
+}
+
+// changeSubscriptions adds a topic, and then has a member drop its pattern.
+func (g group) changeSubscriptions() bool {
+	if g.TopicsRequested == 0 {
+		return true
+	}
+	g.AddTopic()
+	return g.awaitStable(cluster.HealLimit) && (!slices.ContainsFunc(g.Members, (*member.Member).Simplify) || g.awaitStable(g.rebalanceLimit))
+}
+
+// shrinkAndGrow has some members leave, and return after the rebalance.
+func (g group) shrinkAndGrow() bool {
+	most := 1
+	if g.Kernel.Stream("some leave").IntN(3) == 0 {
+		most += len(g.Members) / 2
+	}
+	var left []*member.Member
+	for _, m := range g.Members[1:] {
+		if len(left) < most && !m.Ended() && !m.Static() {
+			m.End()
+			left = append(left, m)
+		}
+	}
+	if len(left) == 0 {
+		return true
+	}
+	g.Count("some leave a group at rest, and come back")
+	before := g.assignmentsExcept(left)
+	if !g.awaitStable(g.rebalanceLimit) {
+		return false
+	}
+	during, sticky := g.assignmentsExcept(left), g.sticky()
+	for _, m := range left {
+		m.Back()
+	}
+	if !g.awaitStable(g.rebalanceLimit) || !g.checkRangeAssignment() {
+		return false
+	}
+	if len(left) > 1 || !sticky || !g.sticky() { // another assignor may have run in between
+		return true
+	}
+	return g.checkSticky(before, during) && g.checkSticky(g.assignmentsExcept(left), during)
+}
+
+// rejoinOne has a member leave and join at once. The rebalance must not wait for its timeout.
+func (g group) rejoinOne() bool {
+	if !slices.ContainsFunc(g.Members, (*member.Member).Again) {
+		return true
+	}
+	g.Count("member: joins again once all is done")
+	return g.awaitStable(g.rebalanceLimit)
+}
+
+// staysStable checks that nothing changes while the coordinator stays the same.
+func (g group) staysStable() bool {
+	before, coordinators := g.snapshot(), g.coordinators()
+	changed := g.RunUntil(2*g.session, g.Sampled(func() bool {
+		return !slices.Equal(g.snapshot(), before) || !slices.Equal(g.coordinators(), coordinators)
+	}))
+	if changed && slices.Equal(g.coordinators(), coordinators) {
+		g.violate("a group at rest stays as it is", "the assignment changed from %v to %v", before, g.snapshot())
+	}
+	return !changed && !g.Ended()
+}
+
+// survivesRestarts checks that restarting a static member or the coordinator causes no rebalance.
+func (g group) survivesRestarts() bool {
+	rng := g.Kernel.Stream("unmoved")
+	restartStatic := func() bool { return slices.ContainsFunc(g.Members, (*member.Member).Restart) }
+	return (rng.IntN(3) == 0 || g.unaffectedBy("a static member is started anew", restartStatic)) &&
+		(rng.IntN(3) > 0 || g.unaffectedBy("a coordinator stops and hands over", g.restartCoordinator))
+}
+
+// restartCoordinator reports whether it restarted the coordinator within a session.
+func (g group) restartCoordinator() bool {
+	node := g.Members[0].Coordinator()
+	if node < 0 || !g.QuorumSurvives(g.Machines[node].NodeID()) {
+		return false
+	}
+	since := g.Kernel.Now()
+	g.Machines[node].RestartCleanly()
+	if g.Kernel.Now().Sub(since) >= g.session {
+		g.awaitStable(g.rebalanceLimit)
+		return false
+	}
+	return g.Stuck == ""
+}
+
+// unaffectedBy checks that the assignment is the same after an action, if that reports true.
+func (g group) unaffectedBy(name string, action func() bool) bool {
+	before := g.snapshot()
+	if !action() {
+		return !g.Failed()
+	}
+	g.Count("at rest: " + name)
+	if !g.awaitStable(g.rebalanceLimit) {
+		return false
+	}
+	if after := g.snapshot(); !slices.Equal(after, before) {
+		g.violate("what is nothing to a group at rest changes nothing", "%s: the assignment changed from %v to %v", name, before, after)
+		return false
+	}
+	return true
+}
+
+// violate reports a violation and traces the state of the members.
+func (g group) violate(check, format string, args ...any) {
+	g.Check.Violate(check, format, args...)
+	for _, m := range g.Members {
+		g.Kernel.Trace.Say("world", m.Describe())
+	}
+}
+
+// coordinators lists the leader and leader epoch of each partition of __consumer_offsets.
+func (g group) coordinators() (leaders []int64) {
+	if t, ok := g.Check.Newest().Topic(metadata.ConsumerOffsets); ok {
+		for p := range g.Check.Newest().Partitions(t.ID) {
+			leaders = append(leaders, int64(p.Leader), int64(p.LeaderEpoch))
+		}
+	}
+	return leaders
+}

@@ -1,0 +1,180 @@
+package scenario
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/workload"
+)
+
+// adminLimit bounds the time until the admin APIs reflect the state of a group.
+const adminLimit = cluster.SettleTime
+
+// remove checks what the admin APIs report of a stable group, and has its members leave.
+// Its offsets must stay until they expire or the group is deleted.
+func (g group) remove() {
+	for _, m := range g.Members {
+		m.Hush()
+	}
+	if !g.awaitStable(cluster.HealLimit) { // commits in flight complete meanwhile
+		return
+	}
+	stable := g.stableDescription()
+	if !g.awaitDescription("a stable group", adminLimit, stable) || !g.delete("with members", kerr.NonEmptyGroup.Code) {
+		return
+	}
+	expires := len(g.Machines) > 1 && g.Config.ExpiryMillis <= 1000
+	if expires && g.TopicsRequested == 0 { // otherwise the topic may have no subscriber
+		if g.skipTime(2 * g.OffsetsRetention()); !g.awaitDescription("a group with old commits", adminLimit, stable) {
+			return
+		}
+	}
+	for _, m := range g.Members {
+		m.End()
+	}
+	g.Count("everybody leaves a group")
+	leaveLimit := adminLimit + 3*g.session // some members only time out
+	isEmpty := func(what string, limit time.Duration) bool {
+		// A group without offsets may be removed at any time.
+		return len(stable.offsets) == 0 || g.awaitDescription(what, limit, description{state: "Empty", offsets: stable.offsets})
+	}
+	if !isEmpty("an empty group", leaveLimit) {
+		return
+	}
+	if !expires {
+		if g.delete("without members", 0) {
+			g.awaitDescription("a deleted group", adminLimit, description{state: kafka.Dead})
+		}
+		return
+	}
+	if g.skipTime(g.OffsetsRetention() / 2); !isEmpty("an empty group within retention", adminLimit) {
+		return
+	}
+	// A new coordinator may count the retention from its load.
+	for before := []int64(nil); !slices.Equal(before, g.coordinators()) && !g.Ended(); {
+		before = g.coordinators()
+		g.describeUntil(leaveLimit, func(got kafka.Census) bool { return len(got.Members) == 0 })
+		g.skipTime(g.OffsetsRetention())
+	}
+	g.awaitDescription("an expired group", leaveLimit+3*time.Second, description{state: kafka.Dead})
+}
+
+// skipTime steps all wall clocks forward and waits for two expiry checks.
+func (g group) skipTime(d time.Duration) {
+	for _, m := range g.Machines {
+		g.Clocks.Step(m, d.Milliseconds())
+	}
+	g.RunFor(cluster.ClockSettleTime + 2*cluster.Millis(g.Config.ExpiryMillis))
+}
+
+// description is what the admin APIs must report of a group.
+type description struct {
+	state    string
+	members  map[string]kafka.Portrait
+	offsets  map[int32]int64 // a live group may have more
+	assignor string          // "" allows any
+}
+
+func (g group) stableDescription() description {
+	want := description{"Stable", map[string]kafka.Portrait{}, map[int32]int64{}, g.assignor()}
+	for _, m := range g.Members {
+		if m.Ended() {
+			continue
+		}
+		want.members[m.ID()] = kafka.Portrait{Has: owned(m), Says: m.Says()}
+		for _, p := range owned(m) {
+			if offset, ok := m.Committed(p); ok {
+				want.offsets[p] = offset
+			}
+		}
+	}
+	return want
+}
+
+func sameMember(got, want kafka.Portrait) bool {
+	return slices.Equal(got.Has, want.Has) && (got.Says == "" || got.Says == want.Says)
+}
+
+// difference says how a reported description differs, or returns "".
+func (want description) difference(got kafka.Census) string {
+	switch dead := want.state == kafka.Dead; {
+	case got.State != want.state:
+		return fmt.Sprintf("state %s, want %s", got.State, want.state)
+	case got.Listed == dead || !dead && got.As != "" && got.As != want.state:
+		return fmt.Sprintf("ListGroups has it: %t, in state %q, want %s", got.Listed, got.As, want.state)
+	case !maps.EqualFunc(got.Members, want.members, sameMember):
+		return fmt.Sprintf("members %v, want %v", got.Members, want.members)
+	case got.Moving != "":
+		return got.Moving
+	case got.Assignor != "" && want.assignor != "" && got.Assignor != want.assignor:
+		return fmt.Sprintf("assignor %s, want %s", got.Assignor, want.assignor)
+	case dead && len(got.Offsets) > 0:
+		return fmt.Sprintf("committed offsets %v, want none", got.Offsets)
+	}
+	for _, p := range slices.Sorted(maps.Keys(want.offsets)) {
+		if offset, ok := got.Offsets[p]; !ok || offset != want.offsets[p] {
+			return fmt.Sprintf("committed offsets %v, want %v", got.Offsets, want.offsets)
+		}
+	}
+	return ""
+}
+
+func (g group) awaitDescription(what string, limit time.Duration, want description) bool {
+	difference := "no response"
+	ok := g.describeUntil(limit, func(got kafka.Census) bool {
+		difference = want.difference(got)
+		return difference == ""
+	})
+	if !ok && !g.Ended() && !g.LastCopyCorrupt() {
+		g.Check.Violate("people are told what is true of a group", "%s: %s", what, difference)
+	}
+	return ok
+}
+
+func (g group) describeUntil(limit time.Duration, accept func(kafka.Census) bool) bool {
+	return g.retry(limit, func(result func(bool)) {
+		g.Shared[0].Inspect(workload.GroupID, cluster.MainTopic, g.MainPartitions(), g.Catalogue, func(got kafka.Census, ok bool) {
+			result(ok && accept(got))
+		})
+	})
+}
+
+// delete sends DeleteGroups until it returns the wanted error code.
+func (g group) delete(what string, want int16) bool {
+	got, responseLost := int16(0), false
+	ok := g.retry(adminLimit, func(result func(bool)) {
+		g.Shared[0].DeleteGroup(workload.GroupID, func(code int16) {
+			if responseLost && code == kerr.GroupIDNotFound.Code {
+				code = 0 // an earlier attempt succeeded
+			}
+			got, responseLost = code, responseLost || code < 0
+			result(code == want)
+		})
+	})
+	if !ok && !g.Ended() && !g.LastCopyCorrupt() {
+		g.Check.Violate("a group can be deleted if nobody is in it", "%s: error code %d, want %d", what, got, want)
+	}
+	return ok
+}
+
+// retry repeats an asynchronous attempt, and reports whether one succeeded within the limit.
+func (e *env) retry(limit time.Duration, attempt func(result func(ok bool))) bool {
+	done, next := false, e.Kernel.Now()
+	return e.RunUntil(limit, func() bool {
+		if e.Kernel.Now() >= next && !done {
+			next = clock.Never
+			attempt(func(ok bool) {
+				done, next = ok, e.Kernel.Now().Add(50*time.Millisecond)
+				e.TickAt(next)
+			})
+		}
+		return done
+	})
+}

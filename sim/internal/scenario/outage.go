@@ -1,0 +1,175 @@
+package scenario
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/fault"
+	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// failoverLimit bounds the time until other nodes lead in place of a process that has ended.
+const failoverLimit = 1500 * time.Millisecond
+
+// outage is a way in which a node is down.
+type outage int
+
+const (
+	killed outage = iota
+	stopped
+	unreachable
+	outages
+)
+
+// takeDown keeps a node down until the returned function is called.
+func takeDown(e *env, m *cluster.Machine, how outage) (restore func()) {
+	switch how {
+	case killed:
+		m.HeldDown = true
+		m.Kill()
+		return m.Release
+	case stopped:
+		m.HeldDown = true
+		m.Shutdown()
+		return m.Release
+	}
+	eachLink := func(change func(from, to simnet.Host)) {
+		for other := range cluster.ClientHost(e.ClientHosts()) {
+			if other != m.Host() {
+				change(m.Host(), other)
+				change(other, m.Host())
+			}
+		}
+	}
+	eachLink(e.Net.Mute)
+	m.DisturbedUntil = clock.Never
+	return func() {
+		m.DisturbedUntil = e.Kernel.Now()
+		eachLink(e.Net.Unmute)
+	}
+}
+
+// without returns a copy of nodes that lacks one.
+func without(nodes []metadata.NodeID, node metadata.NodeID) []metadata.NodeID {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n metadata.NodeID) bool { return n == node })
+}
+
+// oneNodeDown checks that the cluster is fully available while one node is down.
+func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
+	if e.LivenessWaived() || !tolerates(e, m.NodeID()) {
+		return
+	}
+	e.Count(fault.Counter(swarm.Absence))
+	probe := e.newProbe()
+	probe.Open()
+	probe.Write()
+	how, since := outage(rng.IntN(int(outages))), e.Kernel.Now()
+	restore := takeDown(e, m, how)
+	awaitFailover(e, m, how)
+	probe.Nodes = without(probe.Nodes, m.NodeID())
+	probe.Write()
+	probe.DeleteRecords()
+	probe.Commit()
+
+	other := e.newProbe()
+	other.Nodes = probe.Nodes
+	other.Topic.Replication = min(other.Topic.Replication, int16(len(probe.Nodes)))
+	other.Open()
+	other.MoveInVain(m.NodeID())
+	other.Close()
+
+	// A member may have to time out both JoinGroup and FindCoordinator on that node.
+	limit, assignment := cluster.HealLimit+3*cluster.Millis(e.Config.MemberRebalanceMillis), ""
+	if !e.RunUntil(limit, func() bool {
+		if assignment = ""; e.Group != nil && e.FaultsEnded && !e.OffsetsCorrupt() {
+			e.Group.ResumeStalled()
+			assignment = newGroup(e).assignmentProblem()
+		}
+		return e.CompletedSince(since) && assignment == ""
+	}) && !e.LivenessWaived() {
+		e.Check.Violate("everything ends", "while only %s is down: %s; %s", m.Name, e.DescribePending(), assignment)
+	}
+	if e.FaultsEnded && m.Node == nil && e.Lossy == nil && !e.LivenessWaived() {
+		e.RunUntil(cluster.HealLimit, func() bool { b, ok := e.Check.Newest().Broker(m.NodeID()); return ok && b.Fenced })
+		probe.Unregister(m.NodeID())
+	}
+	restore()
+	if e.awaitServing(m.Name + " did not rejoin the cluster") {
+		probe.Nodes = e.NodeIDs()
+		probe.Close()
+	}
+}
+
+// tolerates reports whether enough voters and in-sync replicas remain without a node, and
+// neither an operator nor a disk replacement is about to change that.
+func tolerates(e *env, node metadata.NodeID) bool {
+	changing := !e.FaultsEnded && e.HasOperators() || e.AnyCorrupted()
+	if e.Config.Replication <= e.Config.MinISR || changing || !e.AllServing() || !e.QuorumSurvives(node) {
+		return false
+	}
+	image := e.Check.Newest()
+	for p := range image.PartitionsOf(node) {
+		if len(without(p.ISR, node)) < image.EffectiveMinISR(p) {
+			return false
+		}
+	}
+	return true
+}
+
+// awaitFailover waits until a node that is down leads nothing. Closed connections reveal
+// an ended process at once. An unreachable node is replaced when its session expires,
+// and a new controller starts that session again.
+func awaitFailover(e *env, m *cluster.Machine, how outage) {
+	limit := failoverLimit
+	if how == unreachable {
+		limit = 2*failoverLimit + cluster.Millis(e.Config.SessionMillis)
+	}
+	if !e.RunUntil(limit, func() bool {
+		if controller := e.Controller(); controller == nil || controller == m {
+			return false
+		}
+		for p := range e.Check.Newest().PartitionsOf(m.NodeID()) {
+			if p.Leader == m.NodeID() {
+				return false
+			}
+		}
+		return true
+	}) && !e.LivenessWaived() {
+		e.Check.Violate("others lead soon", "%s is down and still leads after %s", m.Name, limit)
+	}
+}
+
+// majorityDown checks that a node without a quorum responds within each request's timeout.
+func majorityDown(e *env, rng *rand.Rand) {
+	if e.LivenessWaived() || !e.AllServing() {
+		return
+	}
+	voters := e.Machines[0].Voters()
+	if len(voters) < 2 {
+		return
+	}
+	e.Count("a majority is away")
+	probe := e.newProbe()
+	probe.Open()
+	probe.Write()
+	rng.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
+	how, up := []outage{killed, unreachable}[rng.IntN(2)], e.NodeIDs()
+	var restores []func()
+	for _, node := range voters[:(len(voters)+1)/2] {
+		restores, up = append(restores, takeDown(e, e.Machine(node), how)), without(up, node)
+	}
+	probe.Cluster = e.ConnectProbe(cluster.HealLimit) // the client must not time out first
+	probe.Alone(up[rng.IntN(len(up))])
+	for _, restore := range restores {
+		restore()
+	}
+	if e.awaitServing("the cluster did not recover after a majority was down") {
+		probe.Cluster = e.Probe
+		probe.Close()
+	}
+}

@@ -1,0 +1,122 @@
+package scenario
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/owed"
+	"github.com/pawlbroker/pawl/sim/simnet"
+)
+
+// probeAvailability runs a random subset of the scenarios that use a probe client. Running
+// all of them every time would dominate the cost of a run.
+func probeAvailability(e *env) {
+	if e.LivenessWaived() {
+		return
+	}
+	if e.AnyCorrupted() { // the disk is about to be replaced, which moves leaders
+		e.RunUntil(cluster.HealLimit, func() bool { return !e.AnyCorrupted() })
+		e.AwaitConvergence()
+	}
+	rng := e.Kernel.Stream("asked")
+	m := e.Machines[rng.IntN(len(e.Machines))]
+	if controller := e.Controller(); controller != nil && rng.IntN(2) == 0 {
+		m = controller
+	}
+	if rng.IntN(2) == 0 {
+		exerciseAPIs(e, rng)
+	}
+	if rng.IntN(3) == 0 {
+		oneNodeDown(e, m, rng)
+	}
+	if rng.IntN(4) == 0 {
+		majorityDown(e, rng)
+	}
+	if rng.IntN(4) == 0 {
+		findLeaks(e)
+	}
+}
+
+// exerciseAPIs checks that requests take effect and that the describe APIs are accurate.
+func exerciseAPIs(e *env, rng *rand.Rand) {
+	probe := e.newProbe()
+	probe.Open()
+	probe.Deeds()
+	resetPeerConnections(e, probe)
+	fillFollowerDisk(e, probe)
+	probe.Close()
+	e.newProbe().Touch()
+	switch other := e.newProbe(); rng.IntN(4) {
+	case 0:
+		e.AwaitConvergence() // placement skips fenced brokers
+		other.Spread()
+	case 1:
+		other.Scatter()
+	case 2:
+		other.Revote()
+	}
+	if e.AwaitConvergence(); !e.LivenessWaived() {
+		probe.ElectAll(actualState(e))
+		probe.Describe(actualState(e))
+	}
+}
+
+// resetPeerConnections checks that replication resumes on new connections.
+func resetPeerConnections(e *env, probe *owed.Customer) {
+	for _, m := range e.Machines {
+		for _, id := range e.Net.Open(m.Host(), simnet.PeerPort) {
+			e.Net.Reset(id)
+		}
+	}
+	probe.Write()
+	probe.SeePlaced()
+}
+
+// fillFollowerDisk checks that a follower resumes after a briefly full disk, without
+// having to leave the ISR first.
+func fillFollowerDisk(e *env, probe *owed.Customer) {
+	const duration = 300 * time.Millisecond
+	if e.LivenessWaived() {
+		return
+	}
+	m, until := e.Machines[min(1, len(e.Machines)-1)], e.Kernel.Now().Add(duration)
+	m.DiskWasFull = true
+	m.Disk.SetCapacity(m.Disk.Used())
+	e.Disturb(duration)
+	probe.Wait = func(limit time.Duration, done func() bool) bool {
+		return e.RunUntil(limit, func() bool {
+			if e.Kernel.Now() >= until {
+				m.Disk.SetCapacity(-1)
+			}
+			return done()
+		})
+	}
+	probe.Write()
+	m.Disk.SetCapacity(-1)
+	probe.Wait = e.RunUntil
+	e.awaitServing(m.Name + " did not recover from a full disk") // it may have to fetch metadata again
+}
+
+// actualState is what the describe APIs must report.
+func actualState(e *env) owed.Truth {
+	return owed.Truth{
+		Image:  e.Check.Newest,
+		Voters: e.Machines[0].Voters,
+		Controller: func() metadata.NodeID {
+			if m := e.Controller(); m != nil {
+				return m.NodeID()
+			}
+			return metadata.NoNode
+		},
+		Logs: func(n metadata.NodeID) (logs []string) {
+			e.Machine(n).Node.Table().Glances(func(g partition.Glance) {
+				logs = append(logs, fmt.Sprintf("%s-%d %d", g.Topic, g.Log.Partition, g.View.Size()))
+			})
+			return logs
+		},
+	}
+}

@@ -1,0 +1,70 @@
+package scenario
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/pawlbroker/pawl/sim/internal/checker"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// maxDeleteDelayMillis is the longest file deletion delay that scenarios wait for.
+const maxDeleteDelayMillis = 1000
+
+// reclaimSpace checks that obsolete files are removed although nothing is appended.
+func reclaimSpace(e *env) {
+	if e.LivenessWaived() || e.Config.FreeMillis > maxDeleteDelayMillis {
+		return
+	}
+	obsolete := ""
+	if !e.RunUntil(cluster.SettleTime+cluster.Millis(e.Config.FreeMillis), e.Sampled(func() bool {
+		for _, m := range e.Machines {
+			if obsolete = checker.ObsoleteFile(e.Cluster, m); obsolete != "" {
+				return false
+			}
+		}
+		return true
+	})) && !e.LivenessWaived() {
+		e.Check.Violate("what is deleted takes up no space", "%s", obsolete)
+	}
+}
+
+// findLeaks repeatedly creates, uses and deletes a topic and a group. No collection of a
+// node may grow in every round after the first ones, which fill pools and caches.
+func findLeaks(e *env) {
+	const warmUp, measured = 3, 5
+	// Some memory is held until the checkpoint that deletes the files.
+	if e.LivenessWaived() || len(e.Machines) == 1 || !e.AllServing() || e.Config.FreeMillis > maxDeleteDelayMillis {
+		return
+	}
+	e.Count("the same again and again")
+	sizes := make([]map[string]int, len(e.Machines))
+	growth := make([]map[string]int, len(e.Machines)) // consecutive rounds
+	for round := range warmUp + measured {
+		probe := e.newProbe()
+		probe.Open()
+		probe.Write()
+		probe.Share()
+		probe.Close()
+		e.RunFor(cluster.SettleTime) // request timeouts expire
+		if e.LivenessWaived() {
+			return
+		}
+		for i, m := range e.Machines {
+			now, grown := checker.Footprint(m.Node), map[string]int{}
+			for field, n := range now { //pawl:unordered the fields are independent
+				if round >= warmUp && n > sizes[i][field] {
+					grown[field] = growth[i][field] + 1
+				}
+			}
+			sizes[i], growth[i] = now, grown
+		}
+	}
+	for i, m := range e.Machines {
+		for _, field := range slices.Sorted(maps.Keys(growth[i])) {
+			if growth[i][field] == measured {
+				e.Check.Violate("a node does not hold more each time", "%s: %s has grown to %d elements", m.Name, field, sizes[i][field])
+			}
+		}
+	}
+}

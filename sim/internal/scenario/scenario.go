@@ -1,0 +1,123 @@
+// Package scenario drives a run through its phases: setup, load with faults, and the
+// scripted scenarios that check liveness afterwards. Scenarios are sequential code that
+// advances the simulation whenever it waits.
+package scenario
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/fault"
+	"github.com/pawlbroker/pawl/sim/internal/workload"
+	"github.com/pawlbroker/pawl/sim/owed"
+	"github.com/pawlbroker/pawl/sim/plan"
+)
+
+// afterFaults lists the scenarios in the order in which they run, once the load has
+// drained and the nodes have converged. Each must leave the cluster healthy.
+var afterFaults = []func(*env){
+	(*env).Verify,
+	probeAvailability, // while group members own partitions
+	groupLifecycle,
+	reclaimSpace,
+	restartAll,
+}
+
+// env is what scenarios act on.
+type env struct {
+	*workload.Set
+	probes int // created so far
+}
+
+// Run runs a plan. visit, if not nil, is called before each event under load and may
+// request faults. If the run ends under load, Run shortens the plan to that point.
+func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(next clock.Instant) []plan.Fault) {
+	e := &env{Set: load}
+	if !setUp(e) {
+		return
+	}
+	if runLoad(e, p, faults, visit); e.Ended() {
+		return
+	}
+	limit := e.DrainLimit()
+	faults.StartRepairs()
+	if uncleanFailover(e); e.Failed() || !e.Drain(limit) {
+		return
+	}
+	e.AwaitConvergence()
+	for _, run := range afterFaults {
+		run(e)
+	}
+}
+
+// setUp boots the cluster and creates the topics, and reports whether that succeeded.
+func setUp(e *env) bool {
+	e.Boot()
+	if len(e.Machines) > 1 && !e.RunUntil(cluster.HealLimit, e.AllServing) {
+		e.Stuck = "the cluster did not form in time"
+		return false
+	}
+	topics, created := e.Topics(), 0
+	for _, t := range topics {
+		kafka.CreateTopic(e.Kernel, e.Shared[0], t, func() { created++ })
+	}
+	lacksTopic := func(m *cluster.Machine) bool {
+		return m.Node == nil || slices.ContainsFunc(topics, func(t kafka.NewTopic) bool {
+			_, ok := m.Node.Image().Topic(t.Name)
+			return !ok
+		})
+	}
+	if !e.RunUntil(cluster.HealLimit, func() bool { return created == len(topics) && !slices.ContainsFunc(e.Machines, lacksTopic) }) {
+		e.Stuck = "the topics were not created in time"
+		return false
+	}
+	return true
+}
+
+func runLoad(e *env, p *plan.Plan, faults *fault.Injector, visit func(clock.Instant) []plan.Fault) {
+	e.Start(p)
+	faults.Start(p)
+	end := e.LoadStart.Add(cluster.Millis(e.Config.DurationMillis))
+	outageDue := func() bool {
+		if visit != nil {
+			faults.Request(visit(e.Kernel.Next()))
+		}
+		return faults.OutageDue()
+	}
+	for e.RunUntil(end.Sub(e.Kernel.Now()), outageDue) {
+		faults.RunOutage(func(m *cluster.Machine, rng *rand.Rand) { oneNodeDown(e, m, rng) })
+	}
+	if e.Ended() {
+		p.Config.DurationMillis = e.Kernel.Now().Sub(e.LoadStart).Milliseconds() + 1
+	}
+	faults.Stop()
+}
+
+func restartAll(e *env) {
+	for _, m := range e.Machines {
+		m.RestartCleanly()
+	}
+	e.AwaitConvergence()
+}
+
+// newProbe returns a probe client with a topic and a group of its own.
+func (e *env) newProbe() *owed.Customer {
+	e.probes++
+	return &owed.Customer{
+		Kernel: e.Kernel, Cluster: e.Probe, Wait: e.RunUntil, Violate: e.Check.Violate, Watch: e.Check, Limit: cluster.HealLimit,
+		Topic: e.NewTopic(fmt.Sprintf("owed.%d", e.probes), 2), Nodes: e.NodeIDs(), Wall: e.Clocks.Now(),
+	}
+}
+
+// awaitServing waits until every node serves. It returns false if the run is stuck.
+func (e *env) awaitServing(failure string) bool {
+	if !e.RunUntil(cluster.HealLimit, e.AllServing) && !e.LivenessWaived() {
+		e.Stuck = failure
+		return false
+	}
+	return true
+}

@@ -1,0 +1,66 @@
+package scenario
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/workload"
+)
+
+// uncleanFailover lets one replica of the lossy topic fall behind and then takes all the
+// others down. The partition must become writable without them. It needs the load.
+func uncleanFailover(e *env) {
+	const index = 0
+	if !e.LossyTopics[workload.LossyTopic] || e.Ended() || e.DataLost() || e.HasOperators() {
+		return
+	}
+	if !e.RunUntil(cluster.HealLimit, func() bool {
+		p, ok := e.LossyPartition(index)
+		return ok && p.Leader != metadata.NoNode && e.AllServing()
+	}) {
+		if !e.Ended() && !e.LastCopyCorrupt() {
+			e.Stuck = "a node did not rejoin, or a partition that allows unclean elections has no leader"
+		}
+		return
+	}
+	p, _ := e.LossyPartition(index)
+	lagging := without(p.Replicas, p.Leader)[0]
+	others := without(p.Replicas, lagging)
+	if !e.QuorumSurvives(lagging) || !e.QuorumSurvives(others...) {
+		return
+	}
+	e.Count("last replicas in sync gone")
+	e.Lossy.Restrict(index)
+	restoreLagging := takeDown(e, e.Machine(lagging), killed)
+	if awaitWrites(e, index, "while one replica is down", lagging) {
+		for _, node := range others {
+			takeDown(e, e.Machine(node), killed)
+		}
+		restoreLagging()
+		awaitWrites(e, index, "while the last in-sync replicas are down", others...)
+	}
+	for _, node := range p.Replicas {
+		e.Machine(node).Release()
+	}
+	e.Lossy.Restrict(-1)
+}
+
+// awaitWrites waits until the nodes have left the ISR and later batches are acknowledged.
+func awaitWrites(e *env, index int32, when string, down ...metadata.NodeID) bool {
+	before := int64(-1)
+	written := e.RunUntil(cluster.HealLimit, func() bool {
+		p, ok := e.LossyPartition(index)
+		if !ok || slices.ContainsFunc(p.ISR, func(n metadata.NodeID) bool { return slices.Contains(down, n) }) {
+			return false
+		}
+		if before < 0 {
+			before = e.Lossy.Acked[index]
+		}
+		return e.Lossy.Acked[index] > before+1
+	})
+	if !written {
+		e.Stuck = "no produce request succeeds " + when
+	}
+	return written
+}

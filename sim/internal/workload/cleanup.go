@@ -1,0 +1,137 @@
+package workload
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+	"github.com/pawlbroker/pawl/sim/internal/logmodel"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	keyedPrefix  = "keyed-"
+	keyedUnclean = keyedPrefix + "unclean"
+)
+
+// cleanupWorkload writes keyed topics that expire or are compacted.
+type cleanupWorkload struct {
+	s    *Set
+	load keyed.Workload
+}
+
+func cleanup(s *Set) hooks {
+	c, cfg := &cleanupWorkload{s: s}, s.Config.Cleanup
+	c.load = keyed.Workload{
+		Kernel: s.Kernel, Watcher: s.Check, Found: c.found, Skipped: c.skipped, Wall: s.Clocks.Now,
+		Keys: int(cfg.Keys) + 1, Replication: int(s.Config.Replication), Reassign: s.Config.Operators > 0,
+		Timeout: s.timeout() / 2,
+	}
+	for i := range cfg.Topics {
+		policy := []string{"delete", "compact", "compact,delete"}[(cfg.Policy+i)%3]
+		c.load.Topics = append(c.load.Topics, keyed.Topic{Name: fmt.Sprint(keyedPrefix, i), Policy: policy})
+	}
+	if cfg.Topics > 0 && cfg.Unclean > 0 && s.Config.Replication > 1 {
+		t := keyed.Topic{Name: keyedUnclean, Policy: "compact", Unclean: true}
+		c.load.Topics = append(c.load.Topics, t)
+		s.LossyTopics[t.Name] = true
+		s.Check.Lax(t.Partition())
+	}
+	for _, t := range c.load.Topics {
+		s.CleanupTopics[t.Name] = true
+	}
+	return hooks{settings: c.brokerConfigs(), topics: c.topics(), start: c.start, verify: c.finish, count: c.tally}
+}
+
+// brokerConfigs returns the broker settings of the run.
+func (c *cleanupWorkload) brokerConfigs() []metadata.Config {
+	cfg := c.s.Config.Cleanup
+	set := []metadata.Config{
+		{Name: "log.retention.ms", Value: "-1"}, // scenarios move the clocks by days
+	}
+	add := func(name string, value, least int64) {
+		if value > 0 {
+			set = append(set, metadata.Config{Name: name, Value: fmt.Sprint(max(value, least))})
+		}
+	}
+	add("log.retention.check.interval.ms", cfg.CheckMillis, 1)
+	add("log.cleaner.backoff.ms", cfg.CheckMillis, 1)
+	add("log.cleaner.delete.retention.ms", cfg.CheckMillis, 1) // for __consumer_offsets
+	add("log.cleaner.dedupe.buffer.size", cfg.DedupeBytes, 1)
+	add("log.cleaner.io.buffer.size", cfg.BufferBytes, 1)
+	add("log.cleaner.io.max.bytes.per.second", cfg.BytesPerSecond, 1)
+	add("offsets.topic.segment.bytes", cfg.OffsetsSegmentBytes, 14)
+	if cfg.ProducerExpiryMillis > 0 {
+		add("producer.id.expiration.ms", cfg.ProducerExpiryMillis, 1000)
+		add("producer.id.expiration.check.interval.ms", cfg.CheckMillis, 1)
+	} else {
+		add("producer.id.expiration.ms", math.MaxInt32, 1)
+	}
+	return set
+}
+
+// topics returns the topics to create.
+func (c *cleanupWorkload) topics() (list []kafka.NewTopic) {
+	for _, t := range c.load.Topics {
+		topic := c.s.NewTopic(t.Name, 1)
+		maps.Copy(topic.Configs, t.DrawConfigs(c.s.Kernel.Stream(t.Name)))
+		list = append(list, topic)
+	}
+	return list
+}
+
+// start starts the clients. Each has its own connections, so that no other client's
+// parked fetch delays it.
+func (c *cleanupWorkload) start() {
+	if len(c.load.Topics) == 0 {
+		return
+	}
+	const pause = 50 * time.Millisecond
+	s := c.s
+	connect := func(i int) *kafka.Cluster { return s.connect(i%len(s.Shared), keyedConnections+i, 2*c.load.Timeout) }
+	s.background = append(s.background,
+		c.load.StartProducer(connect(0), s.schedule.Of("keyed-producer"), pause, false),
+		c.load.StartProducer(connect(1), s.schedule.Of("keyed-idempotent"), pause, true),
+		c.load.StartConsumer(connect(2), s.schedule.Of("keyed-consumer"), 2*pause))
+	if every := time.Duration(s.Config.Cleanup.AlterMillis) * time.Millisecond; every > 0 {
+		s.background = append(s.background, c.load.StartAdmin(connect(3), s.schedule.Of("keyed-admin"), every))
+	}
+}
+
+func (c *cleanupWorkload) found(p history.Partition, target record.Timestamp, known record.Offset, f logmodel.Found) {
+	if checker := c.s.Check; !checker.Rotten && !checker.Beyond {
+		c.report(p, checker.Model(p).VerifyLookup(target, known, f))
+	}
+}
+
+func (c *cleanupWorkload) skipped(p history.Partition, from, to record.Offset) {
+	c.report(p, c.s.Check.Model(p).VerifySkipped(from, to))
+}
+
+func (c *cleanupWorkload) report(p history.Partition, f *logmodel.Failure) {
+	if f != nil {
+		c.s.Check.Violate(f.Check, "%s; %s as served", f.Text, p)
+	}
+}
+
+// tally adds what retention and compaction have removed to the counts of a run.
+func (c *cleanupWorkload) tally(counts map[string]int64) {
+	for t := range c.s.Check.Newest().Topics() {
+		prefix := "cleanup: "
+		if t.Name == metadata.ConsumerOffsets {
+			prefix = "cleanup of offsets: "
+		}
+		for i := range t.Partitions {
+			if m := c.s.Check.Model(history.Partition{Topic: t.Name, Index: i}); m != nil {
+				counts[prefix+"superseded record removed"] += m.Superseded
+				counts[prefix+"tombstone purged"] += m.Purged
+				counts["cleanup: offset expired"] += m.Expired
+			}
+		}
+	}
+}

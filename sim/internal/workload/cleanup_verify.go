@@ -1,0 +1,140 @@
+package workload
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/logmodel"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const checkCleanupEnds = "retention and compaction catch up"
+
+// finish checks, once faults and load have ended, that cleanup completes on every
+// replica and that consumers are served the result.
+func (c *cleanupWorkload) finish() {
+	s := c.s
+	if s.LivenessWaived() || s.Config.Cleanup.CheckMillis == 0 || s.Check.Newest().FeatureLevel() < metadata.LevelCleanup {
+		return
+	}
+	if !s.Clocks.Reliable() { // a delete horizon may be hours away
+		c.pending() // still audits every replica
+		return
+	}
+	c.await()
+	for _, t := range c.load.Topics {
+		s.request(nil, t.Alter(map[string]string{"max.compaction.lag.ms": "500"}))
+	}
+	s.AwaitConvergence()
+	c.await()
+	for _, t := range c.load.Topics {
+		if !s.LivenessWaived() && !s.Check.Rotten && !t.Unclean {
+			c.scan(t)
+		}
+	}
+}
+
+// await waits until no cleanup is pending. A small dedupe buffer can take many passes,
+// so the time limit applies to each advance of a clean offset.
+func (c *cleanupWorkload) await() {
+	s := c.s
+	for {
+		before := c.cleaned()
+		what := s.Poll(cluster.HealLimit, c.pending)
+		if what == "" {
+			return
+		}
+		if c.cleaned() <= before {
+			s.Check.Violate(checkCleanupEnds, "%s", what)
+		}
+	}
+}
+
+// replicas calls f for every running replica of a partition that has a model.
+func (c *cleanupWorkload) replicas(f func(name history.Partition, p *metadata.Partition, m *cluster.Machine, id storage.LogID)) {
+	image := c.s.Check.Newest()
+	for t := range image.Topics() {
+		for p := range image.Partitions(t.ID) {
+			for _, node := range p.Replicas {
+				if m := c.s.Machines[node-1]; c.s.CleanupTopics[t.Name] && m.Node != nil && p.Leader != metadata.NoNode {
+					f(history.Partition{Topic: t.Name, Index: p.Index}, p, m, storage.LogID{Topic: t.ID, Partition: p.Index})
+				}
+			}
+		}
+	}
+}
+
+// cleaned sums the clean offsets of the workload's replicas.
+func (c *cleanupWorkload) cleaned() (sum record.Offset) {
+	c.replicas(func(name history.Partition, _ *metadata.Partition, m *cluster.Machine, id storage.LogID) {
+		if name.Topic != metadata.ConsumerOffsets { // which keeps growing
+			sum += m.View(id).Compaction().Clean
+		}
+	})
+	return sum
+}
+
+// pending audits every replica, and describes cleanup that one has yet to do.
+func (c *cleanupWorkload) pending() (what string) {
+	checker := c.s.Check
+	c.replicas(func(name history.Partition, p *metadata.Partition, m *cluster.Machine, id storage.LogID) {
+		start, _, _ := checker.Extent(m.Index, id)
+		if leaders, _, _ := checker.Extent(int(p.Leader)-1, id); start != leaders {
+			what = fmt.Sprintf("replicas disagree on the log start: %s begins at %d on %s, at %d on its leader", name, start, m.Name, leaders)
+		}
+		if left := checker.PendingCleanup(m.Index, id, p.Leader == m.NodeID()); left != "" {
+			what = fmt.Sprintf("%s; %s on %s", left, name, m.Name)
+		}
+	})
+	return what
+}
+
+// scan reads a topic that no longer changes, and compares timestamp lookups with what
+// it has read.
+func (c *cleanupWorkload) scan(t keyed.Topic) {
+	s, p := c.s, t.Partition()
+	epoch := func() record.LeaderEpoch {
+		topic, _ := s.Check.Newest().Topic(t.Name)
+		part, _ := s.Check.Newest().Partition(topic.ID, 0)
+		return part.LeaderEpoch
+	}
+	// Another leader may have other records, and other segments for retention by size.
+	began := epoch()
+	interrupted := func() bool { return s.LivenessWaived() || epoch() != began }
+	model, read := s.Check.Model(p), logmodel.Replica{Fetched: true, Start: c.lookup(p, kafka.Earliest).Offset}
+	for at, end := read.Start, c.lookup(p, kafka.Latest).Offset; at < end; {
+		resp, ok := s.requestUntil(interrupted, &p, t.Fetch(at, 1<<20)).(*kmsg.FetchResponse)
+		if !ok || interrupted() {
+			return
+		}
+		for _, b := range c.load.Consume(t, at, resp.Topics[0].Partitions[0].RecordBatches) {
+			stored, _ := model.Verify(b) // Consume has checked it
+			read.Batches, at = append(read.Batches, stored), b.NextOffset()
+		}
+	}
+	c.report(p, model.Audit(&read, 0))
+	rng := s.Kernel.Stream("scan " + t.Name)
+	loadBegan := cluster.WallTime(s.LoadStart)
+	for _, target := range []record.Timestamp{kafka.Greatest, 0, loadBegan + record.Timestamp(rng.Int64N(s.Config.DurationMillis))} {
+		if got, want := c.lookup(p, target), read.Lookup(target); got != want && !interrupted() {
+			s.Check.Violate(logmodel.CheckLookup, "a lookup differs: %s, target %d gives %+v, want %+v", p, target, got, want)
+		}
+	}
+	s.Count("cleanup: final scan")
+}
+
+func (c *cleanupWorkload) lookup(p history.Partition, target record.Timestamp) logmodel.Found {
+	resp, ok := c.s.request(&p, kafka.ListOffset(p, target, -1)).(*kmsg.ListOffsetsResponse)
+	if !ok {
+		return logmodel.Found{}
+	}
+	got := resp.Topics[0].Partitions[0]
+	return logmodel.Found{Offset: record.Offset(got.Offset), Timestamp: record.Timestamp(got.Timestamp)}
+}

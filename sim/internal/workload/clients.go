@@ -1,0 +1,125 @@
+package workload
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/actor"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/workloads"
+)
+
+// The first numbers of dedicated connections. A number names the client in traces and
+// selects its random streams, so it must be unique.
+const (
+	memberConnections = 1000
+	probeConnections  = 2000
+	keyedConnections  = 3000
+)
+
+// maxSearchedOperations bounds the operations of a client whose history is checked by search.
+const maxSearchedOperations = 100
+
+// backgroundClient is a client whose operations are not part of the history.
+type backgroundClient interface {
+	// Retire makes the client begin no more operations.
+	Retire()
+	// Idle reports whether everything that it has begun is complete.
+	Idle() bool
+}
+
+// ClientHosts is the number of client hosts: the shared ones, one for each voter-churn
+// client and group member, and that of the probes. Link faults affect the shared ones.
+func (s *Set) ClientHosts() int { return s.probeHost() + 1 }
+
+func (s *Set) probeHost() int { return int(s.Config.Sessions + s.Config.Hasty + s.Config.Members) }
+
+// timeout is how long ordinary clients wait for a response.
+func (s *Set) timeout() time.Duration { return cluster.Millis(s.Config.PatienceMillis) }
+
+// connect returns new connections from a client host to every node.
+func (s *Set) connect(host, number int, timeout time.Duration) *kafka.Cluster {
+	var nodes []simnet.Host
+	for _, m := range s.Machines {
+		nodes = append(nodes, m.Host())
+	}
+	return kafka.NewCluster(s.Kernel, s.Net, number, cluster.ClientHost(host), nodes, timeout, s.protocolViolation)
+}
+
+// ConnectProbe returns connections like Probe with another timeout.
+func (s *Set) ConnectProbe(timeout time.Duration) *kafka.Cluster {
+	return s.connect(s.probeHost(), probeConnections+1, timeout)
+}
+
+func (s *Set) protocolViolation(what string) { s.Check.Violate("the protocol is kept", "%s", what) }
+
+// newClient returns an id and shared connections for a new client.
+func (s *Set) newClient() (history.Client, *kafka.Cluster) {
+	id := s.clients
+	s.clients++
+	return history.Client(id), s.Shared[id%len(s.Shared)]
+}
+
+func (s *Set) clientConfig() kafka.Config {
+	return kafka.Config{
+		Think: time.Duration(s.Config.ThinkMicros) * time.Microsecond, MaxWait: 500 * time.Millisecond,
+		RestartPercent: int(s.Config.RestartPercent), CompressedIn10: int(s.Config.Compressed),
+		Wall: s.Clocks.Now, Topic: s.NewTopic("", 1),
+	}
+}
+
+// NewTopic describes a topic with the run's replication and segment size.
+func (s *Set) NewTopic(name string, partitions int) kafka.NewTopic {
+	t := kafka.NewTopic{
+		Name: name, Partitions: int32(partitions), Replication: int16(s.Config.Replication),
+		Configs: map[string]string{"segment.bytes": fmt.Sprint(s.Config.SegmentBytes)},
+	}
+	if len(s.Machines) > 1 {
+		t.Configs["min.insync.replicas"] = fmt.Sprint(s.Config.MinISR)
+	}
+	return t
+}
+
+// numbered returns the names of n clients of a kind.
+func numbered(kind string, n int64) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprintf("%s-%d", kind, i))
+	}
+	return names
+}
+
+// must unwraps a result that cannot fail for a validated configuration.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// startRecorded starts the named clients of a workload whose history is checked.
+func (s *Set) startRecorded(load workloads.Workload, names []string) {
+	s.recorded = append(s.recorded, load)
+	load = s.Camera.Watch(load, s.clients, func(id int) int { return s.TimelineRow(cluster.ClientHost(id % len(s.Shared))) })
+	for i, name := range names {
+		_, conns := s.newClient()
+		s.actors = append(s.actors, actor.New(s.Kernel, conns, s.schedule.Of(name), history.Client(i), load, s.Check, s.clientConfig()))
+	}
+}
+
+// History merges the operations of all recorded workloads.
+func (s *Set) History() *history.History {
+	h, firstClient := &history.History{}, 0
+	for _, load := range s.recorded {
+		own := load.History()
+		for _, o := range own.Operations {
+			o.Client += history.Client(firstClient)
+			h.Add(o)
+		}
+		h.Final = append(h.Final, own.Final...)
+		firstClient += load.Clients()
+	}
+	return h
+}

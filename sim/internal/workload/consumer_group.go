@@ -1,0 +1,149 @@
+package workload
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/member"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/tenure"
+)
+
+// GroupID is the id of the consumer group.
+const GroupID = "members"
+
+// Values of swarm.Config.MemberKind.
+const (
+	ClassicProtocol  = 0
+	ConsumerProtocol = 1 // KIP-848
+	MixedProtocols   = 2
+)
+
+// Group is a consumer group whose members stall, crash, leave and return.
+type Group struct {
+	Members []*member.Member
+	// Catalogue numbers the partitions that members can own.
+	Catalogue *kafka.Catalogue
+	// TopicsRequested and TopicsCreated count the calls of AddTopic, and their completions.
+	TopicsRequested, TopicsCreated int
+
+	set       *Set
+	ownership *tenure.Judge
+}
+
+func consumerGroup(s *Set) hooks {
+	run := &s.Config
+	if run.Members == 0 {
+		return hooks{}
+	}
+	s.Group = &Group{set: s}
+	return hooks{
+		settings: []metadata.Config{
+			cluster.Setting("group.min.session.timeout.ms", 1),
+			cluster.Setting("group.initial.rebalance.delay.ms", run.MemberDelayMillis),
+			cluster.Setting("group.consumer.session.timeout.ms", run.MemberSessionMillis),
+			cluster.Setting("group.consumer.heartbeat.interval.ms", max(run.MemberSessionMillis/6, 1)),
+		},
+		start: s.Group.start,
+		count: s.Group.count,
+	}
+}
+
+// start starts the members. Some are static, and two of those may share an instance id.
+func (g *Group) start() {
+	s, run := g.set, &g.set.Config
+	g.ownership = tenure.New(func(check, format string, args ...any) {
+		if !s.OffsetsCorrupt() {
+			s.Check.Violate(check, format, args...)
+		}
+	}, func() bool { return s.Check.Beyond })
+	first, _ := s.Check.Newest().Topic(cluster.MainTopic)
+	g.Catalogue = kafka.NewCatalogue(first.ID, func(id [16]byte) string {
+		if t, ok := s.Check.Newest().TopicByID(id); ok {
+			return t.Name
+		}
+		return ""
+	})
+	rng, choices := s.Kernel.Stream("members"), g.subscriptions()
+	cooperative, statics, duplicates := rng.IntN(2) == 0, rng.IntN(3), rng.IntN(2) == 0
+	for i, name := range numbered("member", run.Members) {
+		cfg := member.MemberConfig{
+			Group: GroupID, Topic: cluster.MainTopic, Partitions: s.MainPartitions, Catalogue: g.Catalogue, Choices: choices, Cooperative: cooperative,
+			Consumer: run.MemberKind == ConsumerProtocol || run.MemberKind == MixedProtocols && rng.IntN(2) == 0,
+			Mixed:    run.MemberKind == MixedProtocols,
+			Session:  cluster.Millis(run.MemberSessionMillis), Rebalance: cluster.Millis(run.MemberRebalanceMillis),
+		}
+		switch {
+		case statics > 0 && duplicates && i < 2:
+			cfg.Instance, cfg.Twin = "twin", true
+		case statics > 0 && i <= statics:
+			cfg.Instance = fmt.Sprintf("static-%d", i)
+		}
+		host := int(run.Sessions+run.Hasty) + i
+		fast := s.connect(host, memberConnections+2*i, cfg.Session)
+		slow := s.connect(host, memberConnections+2*i+1, cfg.Rebalance+2*time.Second)
+		g.Members = append(g.Members, member.New(s.Kernel, fast, slow, s.schedule.Of(name), i, cfg, g.ownership))
+	}
+}
+
+// subscriptions creates extra topics and returns what KIP-848 members choose from. The
+// patterns also match topics of other workloads, and "choice-" must match none.
+func (g *Group) subscriptions() []member.Subscription {
+	const main = cluster.MainTopic
+	run := &g.set.Config
+	if run.MemberKind != ConsumerProtocol || run.MemberTopics == 0 {
+		return nil
+	}
+	for range run.MemberTopics {
+		g.AddTopic()
+	}
+	return []member.Subscription{
+		member.Subscribe("", main), member.Subscribe("", main, "choice-0"), member.Subscribe("", "choice-1", "choice-0"),
+		member.Subscribe("choice-.*"), member.Subscribe(".*-[01]", main), member.Subscribe("choice-", main), member.Subscribe("log|choice-[12]"),
+	}
+}
+
+// AddTopic creates another topic that members may subscribe to. The first may be large.
+func (g *Group) AddTopic() {
+	s, partitions := g.set, 1+3*g.TopicsRequested%5
+	if g.TopicsRequested == 0 && s.Kernel.Stream("large topic").IntN(3) == 0 {
+		partitions = 50
+	}
+	kafka.CreateTopic(s.Kernel, s.Shared[0], s.NewTopic(fmt.Sprint("choice-", g.TopicsRequested), partitions), func() { g.TopicsCreated++ })
+	g.TopicsRequested++
+}
+
+// stopMisbehaving also ends the second of two processes with one instance id.
+func (g *Group) stopMisbehaving() {
+	duplicate := false
+	for _, m := range g.Members {
+		m.Calm(duplicate && m.Twin())
+		duplicate = duplicate || m.Twin()
+	}
+}
+
+// ResumeStalled makes stalled members send SyncGroup once no other member is waiting for
+// them. A coordinator that has loaded their generation would never time them out.
+func (g *Group) ResumeStalled() {
+	for _, m := range g.Members {
+		if _, _, settled := m.Has(); !settled && !m.Dawdles() {
+			return
+		}
+	}
+	for _, m := range g.Members {
+		if m.Dawdles() {
+			m.Wake()
+		}
+	}
+}
+
+func (g *Group) count(counts map[string]int64) {
+	for _, m := range g.Members {
+		addCounts(counts, "", m.Done)
+	}
+	counts["member: partition given"] = g.ownership.Given
+	counts["member: commit accepted"] = g.ownership.Committed
+	counts["member: commit refused"] = g.ownership.Refused
+}

@@ -1,0 +1,124 @@
+package workload
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/internal/client/actor"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/workloads"
+)
+
+// dataLostLimit replaces cluster.HealLimit when operations may never complete.
+const dataLostLimit = 3 * time.Second
+
+// DrainLimit is the time that clients get to complete their operations after the faults.
+func (s *Set) DrainLimit() time.Duration {
+	if s.DataLost() {
+		return dataLostLimit
+	}
+	return cluster.HealLimit
+}
+
+// Drain stops the load, waits for the outstanding operations and reads every partition to
+// its end. It reports whether all of that completed. Group members keep running.
+func (s *Set) Drain(limit time.Duration) bool {
+	s.pauseActors(true)
+	for _, c := range s.background {
+		c.Retire()
+	}
+	if s.Group != nil {
+		s.Group.stopMisbehaving()
+	}
+	done := s.RunUntil(limit, func() bool { return s.idle() || s.AnyDead() })
+	if done && !s.AnyDead() {
+		// A request that its client has given up must not commit during the final reads.
+		if !s.RunUntil(limit, s.Quiescent) && !s.LivenessWaived() {
+			s.Stuck = "nodes still have requests in progress after all clients are idle"
+			return false
+		}
+		s.AwaitConvergence()
+		done = s.finalReads(limit)
+	}
+	if s.Ended() {
+		return false
+	}
+	for _, a := range s.actors {
+		a.Retire()
+	}
+	s.Tail.Retire()
+	if done && !s.AnyDead() {
+		return true
+	}
+	if !s.DataLost() && !s.LastCopyCorrupt() && s.Stuck == "" {
+		s.Stuck = s.DescribePending()
+	}
+	for _, a := range s.actors {
+		a.GiveUp()
+	}
+	return false
+}
+
+// finalReads runs the last phase of the recorded workloads. The limit starts again
+// whenever the tail consumer has advanced.
+func (s *Set) finalReads(limit time.Duration) bool {
+	for _, load := range s.recorded {
+		load.Finish()
+	}
+	s.pauseActors(false)
+	s.Tail.Steady()
+	s.Tail.Forget()
+	done := func() bool {
+		finished := !slices.ContainsFunc(s.recorded, func(load workloads.Workload) bool { return !load.Finished() })
+		return finished && s.idle() && s.Tail.Done(int(s.Config.Partitions)) && s.Tail.Lasts() || s.AnyDead()
+	}
+	for before := s.Tail.Read(); !s.RunUntil(limit, done); before = s.Tail.Read() {
+		if s.Ended() || s.Tail.Read() == before {
+			return false
+		}
+	}
+	return true
+}
+
+func (s *Set) pauseActors(paused bool) {
+	for _, a := range s.actors {
+		a.Rest(paused)
+	}
+}
+
+func (s *Set) idle() bool {
+	return s.CompletedSince(clock.Never) && !slices.ContainsFunc(s.background, func(c backgroundClient) bool { return !c.Idle() })
+}
+
+// CompletedSince reports whether every recorded operation begun before an instant has ended.
+func (s *Set) CompletedSince(at clock.Instant) bool {
+	return !slices.ContainsFunc(s.actors, func(a *actor.Actor) bool {
+		_, busy := a.Busy()
+		return busy && a.Began() < at
+	})
+}
+
+// DescribePending says what the clients are waiting for.
+func (s *Set) DescribePending() string {
+	nodes := "every node is serving"
+	for _, m := range s.Machines {
+		if m.Node == nil {
+			nodes = m.Name + " is not running"
+		} else if missing, ok := m.Node.Ready(); !ok {
+			nodes = m.Name + " is " + missing
+		}
+	}
+	for i, a := range s.actors {
+		if op, busy := a.Busy(); busy {
+			return fmt.Sprintf("%s; client %d is waiting for %s", nodes, i, op)
+		}
+	}
+	for _, c := range s.background {
+		if !c.Idle() {
+			return fmt.Sprintf("%s; a %T has not finished", nodes, c)
+		}
+	}
+	return nodes + "; the final reads did not complete"
+}

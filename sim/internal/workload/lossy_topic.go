@@ -1,0 +1,95 @@
+package workload
+
+import (
+	"fmt"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/producer"
+)
+
+const (
+	// LossyTopic is the topic that trades durability for availability or speed.
+	LossyTopic      = "lax"
+	lossyPartitions = 2
+)
+
+// Values of swarm.Config.Lax.
+const (
+	uncleanByConfig  = 1
+	uncleanByCommand = 2
+	unsynced         = 3
+)
+
+// lossyTopic writes and reads a topic that has unclean elections or is not synced.
+func lossyTopic(s *Set) hooks {
+	mode := s.Config.Lax
+	if mode == 0 || mode != unsynced && len(s.Machines) == 1 {
+		return hooks{}
+	}
+	s.LossyTopics[LossyTopic] = mode != unsynced
+	return hooks{
+		topics: []kafka.NewTopic{newLossyTopic(s)},
+		start:  func() { startLossyClient(s) },
+		repair: func() {
+			for i := range int32(lossyPartitions) {
+				if p, ok := s.LossyPartition(i); ok && p.Leader == metadata.NoNode && mode == uncleanByCommand {
+					s.Lossy.Elect(i)
+				}
+			}
+		},
+		count: func(counts map[string]int64) {
+			counts["unclean election"] = s.Check.Unclean
+			counts["operator: unclean election"] = s.Lossy.Forced
+			counts["log cut short by the power"] = s.Check.Shortened
+			counts["committed records lost with the power"] = s.Check.Forgone
+		},
+	}
+}
+
+func newLossyTopic(s *Set) kafka.NewTopic {
+	run, t := &s.Config, s.NewTopic(LossyTopic, lossyPartitions)
+	if run.Lax == unsynced {
+		t.Configs["pawl.flush"] = "os"
+		if run.Cleanup.FlushMillis > 0 {
+			t.Configs["flush.ms"] = fmt.Sprint(run.Cleanup.FlushMillis)
+		}
+		if run.Cleanup.FlushMessages > 0 {
+			t.Configs["flush.messages"] = fmt.Sprint(run.Cleanup.FlushMessages)
+		}
+		return t
+	}
+	t.Replication = int16(min(run.LaxReplicas, run.Nodes))
+	t.Configs["min.insync.replicas"] = "1"
+	if run.Lax == uncleanByConfig {
+		t.Configs["unclean.leader.election.enable"] = "true"
+	}
+	return t
+}
+
+func startLossyClient(s *Set) {
+	cfg := s.clientConfig()
+	for i := range int32(lossyPartitions) {
+		switch p := (history.Partition{Topic: LossyTopic, Index: i}); s.Config.Lax {
+		case uncleanByConfig:
+			s.Check.Lax(p)
+		case unsynced:
+			s.Check.Loose(p)
+			cfg.Think = 0
+		}
+	}
+	id, conns := s.newClient()
+	topic := producer.LossyTopic{Name: LossyTopic, Partitions: lossyPartitions, Force: s.Config.Lax == uncleanByCommand, Forcing: s.Check.Lax}
+	s.Lossy = producer.NewLossy(s.Kernel, conns, s.schedule.Of("gambler"), id, topic, s.Check, cfg)
+	s.background = append(s.background, s.Lossy)
+}
+
+// LossyPartition returns a partition of LossyTopic from the newest metadata.
+func (s *Set) LossyPartition(index int32) (*metadata.Partition, bool) {
+	t, ok := s.Check.Newest().Topic(LossyTopic)
+	if !ok {
+		return nil, false
+	}
+	return s.Check.Newest().Partition(t.ID, index)
+}

@@ -1,0 +1,20 @@
+package workload
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/owed"
+)
+
+// monitor calls the describe APIs during the faults, in a third of the runs.
+func monitor(s *Set) hooks {
+	if s.Kernel.Stream("inquire").IntN(3) != 0 {
+		return hooks{}
+	}
+	return hooks{start: func() {
+		m := &owed.Inquirer{Kernel: s.Kernel, Cluster: s.Probe, Every: time.Second, Topic: cluster.MainTopic, Broken: s.protocolViolation}
+		s.background = append(s.background, m)
+		m.Begin()
+	}}
+}

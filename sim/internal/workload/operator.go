@@ -1,0 +1,34 @@
+package workload
+
+import (
+	"github.com/pawlbroker/pawl/sim/internal/client/ops"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// operator reassigns and adds partitions, elects leaders and changes voters.
+func operator(s *Set) hooks {
+	run := &s.Config
+	if run.Operators == 0 {
+		return hooks{}
+	}
+	cfg := ops.OperatorConfig{
+		Every: cluster.Millis(run.OperateMillis), Topic: cluster.MainTopic, Replication: int(run.Replication),
+		Partitions: s.initialPartitions(), Grown: s.MainPartitions, Most: s.initialPartitions() + int(run.Growth),
+		Offsets: int(run.OperateOffsets), OffsetParts: cluster.OffsetsPartitions, Hasty: run.Hasty > 0,
+	}
+	if run.Voters >= 3 || !run.Destroys() { // a quorum of two does not survive the loss of a disk
+		cfg.Voters = int(run.Voters)
+	}
+	var o *ops.Operator
+	return hooks{
+		start: func() {
+			_, conns := s.newClient()
+			o = ops.NewOperator(s.Kernel, conns, s.schedule.Of("operator"), cfg)
+			s.background = append(s.background, o)
+		},
+		count: func(counts map[string]int64) { addCounts(counts, "operator: ", o.Done) },
+	}
+}
+
+// HasOperators reports whether clients change replicas or voters while there is load.
+func (s *Set) HasOperators() bool { return s.Config.Operators > 0 || s.Config.Hasty > 0 }

@@ -1,0 +1,54 @@
+package workload
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// Blocking requests for the verify hooks.
+
+// requestOnce sends a request to the leader of p, or to any node if p is nil.
+func (s *Set) requestOnce(p *history.Partition, req kmsg.Request) (resp kmsg.Response, err error) {
+	done, err := false, kafka.ErrNoAnswer
+	handle := func(r kmsg.Response, e error) { resp, err, done = r, e, true }
+	if p == nil {
+		s.Probe.Ask(req, handle)
+	} else {
+		s.Probe.AskLeader(*p, nil, req, handle)
+	}
+	s.RunUntil(cluster.HealLimit, func() bool { return done })
+	if p != nil && err == nil && len(kafka.Errors(resp)) > 0 {
+		s.Probe.Moved(*p)
+	}
+	return resp, err
+}
+
+// request retries until a response has no error. It returns nil if the run is over.
+func (s *Set) request(p *history.Partition, req kmsg.Request) kmsg.Response {
+	return s.requestUntil(s.LivenessWaived, p, req)
+}
+
+// requestUntil is request with a further reason to give up.
+func (s *Set) requestUntil(giveUp func() bool, p *history.Partition, req kmsg.Request) (success kmsg.Response) {
+	failure := s.Poll(cluster.HealLimit, func() string {
+		switch resp, err := s.requestOnce(p, req); {
+		case giveUp():
+		case err != nil:
+			return err.Error()
+		case len(kafka.Errors(resp)) > 0:
+			return fmt.Sprint("error codes ", kafka.Errors(resp))
+		default:
+			success = resp
+		}
+		return ""
+	})
+	if failure != "" {
+		s.Stuck = fmt.Sprintf("%s keeps failing: %s", kmsg.NameForKey(req.Key()), failure)
+	}
+	return success
+}

@@ -1,0 +1,22 @@
+package workload
+
+import "github.com/pawlbroker/pawl/sim/internal/client/ops"
+
+// topicChurn creates, fills, reads and deletes a topic over and over under one name.
+func topicChurn(s *Set) hooks {
+	if s.Config.Passers == 0 {
+		return hooks{}
+	}
+	var churn *ops.TopicChurn
+	return hooks{
+		start: func() {
+			id, conns := s.newClient()
+			churn = ops.NewTopicChurn(s.Kernel, conns, s.schedule.Of("passer"), id, s.NewTopic("", 1), s.Check, s.clientConfig(),
+				func(what string) { s.Check.Violate("a new topic has nothing of an old one", "%s", what) })
+			s.background = append(s.background, churn)
+		},
+		count: func(counts map[string]int64) {
+			counts["topic deleted"], counts["topic created again"] = churn.Passed, churn.Again
+		},
+	}
+}

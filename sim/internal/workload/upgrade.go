@@ -1,0 +1,175 @@
+package workload
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// Values of swarm.Cleanup.Upgrade.
+const (
+	noUpgrade  = 0 // the cluster starts at the newest level
+	raiseLevel = 1
+)
+
+const (
+	checkLevelSupported = "the feature level is supported by every registered node"
+	checkLevelMonotonic = "the feature level only rises, and only on request"
+)
+
+// upgrader is an operator who takes a cluster from the base feature level to the newest
+// while faults go on, and the checker of that level. An old release is simulated by a
+// node that supports only the base level.
+type upgrader struct {
+	cluster.NopObserver
+	s     *Set
+	turns *schedule.Turns
+
+	old       [swarm.MostNodes]bool  // the node's latest process is the old release
+	oldEpochs []metadata.BrokerEpoch // registrations of old processes
+	raisedAt  metadata.Offset        // of the first image seen above the base level, or 0
+	rolling   bool                   // the operator has begun to deploy the new release
+	requested bool
+
+	busy, retired bool
+}
+
+func upgrade(s *Set) hooks {
+	u := &upgrader{s: s}
+	s.Observers = append(s.Observers, u)
+	return hooks{start: u.start, verify: u.finish}
+}
+
+// Starting chooses the release of a process that starts. Until the level is raised a
+// node may go back to the old one, even while UpdateFeatures is in flight.
+func (u *upgrader) Starting(m *cluster.Machine, c *broker.Config) {
+	s := u.s
+	u.old[m.Index] = false
+	if s.Config.Cleanup.Upgrade == noUpgrade {
+		return
+	}
+	c.BootstrapLevel = metadata.LevelBase
+	oldPercent := 70
+	switch {
+	case u.raisedAt > 0, s.FaultsEnded, s.Config.Faults == [swarm.FaultKinds]int64{}: // a run without faults has no restarts
+		oldPercent = 0
+	case u.rolling:
+		oldPercent = 15
+	}
+	if kernel.Percent(s.Kernel.Stream("release", uint64(m.Index), m.Generation), oldPercent) {
+		u.old[m.Index], c.MaxLevel = true, metadata.LevelBase
+		s.Count("upgrade: old release started")
+	}
+}
+
+func (u *upgrader) start() {
+	if s := u.s; s.Config.Cleanup.Upgrade == raiseLevel {
+		u.turns, s.background = s.schedule.Of("upgrade"), append(s.background, u)
+		u.turns.Schedule(kernel.Between(s.Kernel.Stream("upgrade begins"), 0, time.Duration(s.Config.DurationMillis)*time.Millisecond/2), u, 0)
+	}
+}
+
+// Retire implements backgroundClient.
+func (u *upgrader) Retire() { u.retired = true }
+
+// Idle implements backgroundClient.
+func (u *upgrader) Idle() bool { return !u.busy }
+
+// Happen is a turn of the operator, who does not wait for the rollout to end before
+// asking for the new level.
+func (u *upgrader) Happen(kernel.What, uint64) {
+	if u.retired || u.raisedAt > 0 {
+		return
+	}
+	s, rng := u.s, u.turns.Begin()
+	u.rolling = true
+	pause := kernel.Between(rng, 0, 400*time.Millisecond)
+	if i := slices.Index(u.old[:], true); i >= 0 && s.FaultsActive && rng.IntN(3) > 0 {
+		u.turns.Describe("restart " + s.Machines[i].Name)
+		s.Disturb(0)
+		s.Machines[i].Shutdown()
+		u.turns.Schedule(pause, u, 0)
+		return
+	}
+	u.turns.Describe("raise the feature level")
+	u.busy = true
+	s.Probe.Ask(u.request(metadata.NewestLevel), func(resp kmsg.Response, err error) {
+		if err == nil && len(kafka.Errors(resp)) == 0 && u.raisedAt == 0 {
+			s.Check.Violate(checkLevelMonotonic, "UpdateFeatures succeeded, and the level is unchanged")
+		}
+		u.busy = false
+		u.turns.Schedule(pause, u, 0)
+	})
+}
+
+func (u *upgrader) request(level metadata.FeatureLevel) kmsg.Request {
+	u.requested = true
+	update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
+	update.Feature, update.MaxVersionLevel, update.UpgradeType = metadata.FeatureName, int16(level), 1
+	if level < metadata.NewestLevel {
+		update.AllowDowngrade, update.UpgradeType = true, 3 // unsafe downgrade
+	}
+	req := kmsg.NewPtrUpdateFeaturesRequest()
+	req.TimeoutMillis, req.FeatureUpdates = 1000, append(req.FeatureUpdates, update)
+	return req
+}
+
+// ImageChanged checks the level in a node's new metadata image.
+func (u *upgrader) ImageChanged(m *cluster.Machine) {
+	s, image := u.s, m.Node.Image()
+	if b, ok := image.Broker(m.NodeID()); ok && u.old[m.Index] && m.Serving() && !slices.Contains(u.oldEpochs, b.Epoch) {
+		u.oldEpochs = append(u.oldEpochs, b.Epoch)
+	}
+	if image.FeatureLevel() == metadata.LevelBase {
+		if u.raisedAt > 0 && image.Offset() >= u.raisedAt {
+			s.Check.Violate(checkLevelMonotonic, "the level went back: %s at metadata offset %d", m.Name, image.Offset())
+		}
+		return
+	}
+	if s.Config.Cleanup.Upgrade != noUpgrade && !u.requested {
+		s.Check.Violate(checkLevelMonotonic, "the level rose without UpdateFeatures: %s", m.Name)
+	}
+	if u.raisedAt == 0 {
+		if u.raisedAt = image.Offset(); s.FaultsActive {
+			s.Count("upgrade: level raised under load")
+		}
+	}
+	for b := range image.Brokers() {
+		if slices.Contains(u.oldEpochs, b.Epoch) {
+			s.Check.Violate(checkLevelSupported, "the level is raised beside an old release: node %d, epoch %d", b.Node, b.Epoch)
+		}
+	}
+}
+
+// finish completes the upgrade once faults have ended, and then asks for a downgrade.
+func (u *upgrader) finish() {
+	s := u.s
+	if s.Config.Cleanup.Upgrade == noUpgrade && u.raisedAt == 0 && !s.LivenessWaived() {
+		s.Check.Violate(checkLevelMonotonic, "a new cluster did not start at the newest level")
+	}
+	if s.Config.Cleanup.Upgrade != raiseLevel {
+		return
+	}
+	for _, m := range s.Machines {
+		if u.old[m.Index] && !s.LivenessWaived() {
+			m.RestartCleanly()
+			s.AwaitConvergence()
+		}
+	}
+	if s.request(nil, u.request(metadata.NewestLevel)) == nil {
+		return
+	}
+	if resp, err := s.requestOnce(nil, u.request(metadata.LevelBase)); err == nil && len(kafka.Errors(resp)) == 0 {
+		s.Check.Violate(checkLevelMonotonic, "a downgrade was accepted")
+	}
+	s.AwaitConvergence()
+}

@@ -1,0 +1,144 @@
+// Package workload puts clients on a simulated cluster. Each workload has a file and a
+// line in the registry; the clients themselves are under sim/internal/client.
+package workload
+
+import (
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/actor"
+	"github.com/pawlbroker/pawl/sim/internal/client/consumer"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/producer"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/owed"
+	"github.com/pawlbroker/pawl/sim/plan"
+	"github.com/pawlbroker/pawl/workloads"
+)
+
+// hooks is what a workload adds to a run. Every field is optional, and a workload that
+// the run does not have returns the zero value.
+type hooks struct {
+	// settings are added to every broker's configuration.
+	settings []metadata.Config
+	// topics are created before the load begins.
+	topics []kafka.NewTopic
+	// start starts the clients.
+	start func()
+	// repair is called every second while faults are off.
+	repair func()
+	// verify is called once the faults and the load have ended and the nodes have
+	// converged. It may block, for example in Set.request.
+	verify func()
+	// count adds what the clients have done to the run's counters.
+	count func(counts map[string]int64)
+}
+
+// registry lists the workloads in the order in which their hooks are called. Add new ones
+// at the end, because the order determines the clients' ids in saved plans.
+var registry = []func(*Set) hooks{
+	appendLog,
+	pipelinedProducers,
+	tailConsumer,
+	topicChurn,
+	operator,
+	topicAdmins,
+	lossyTopic,
+	offsetCommits,
+	voterChurn,
+	consumerGroup,
+	monitor,
+	upgrade,
+	cleanup,
+}
+
+// Set is the workloads of one run.
+type Set struct {
+	*cluster.Cluster
+
+	// The clients that scenarios direct. Lossy and Group are nil if the run has none.
+	Tail  *consumer.Tail
+	Lossy *producer.Lossy
+	Group *Group
+	// Shared holds the connections that most clients share, one set per client host.
+	Shared []*kafka.Cluster
+	// Probe holds the connections of checks and scenarios.
+	Probe *kafka.Cluster
+
+	hooks      []hooks
+	schedule   *schedule.Rota
+	clients    int                  // ids issued by newClient
+	recorded   []workloads.Workload // their operations form the history
+	actors     []*actor.Actor       // the clients of recorded
+	background []backgroundClient
+}
+
+// New configures a cluster that has not booted for the workloads of its run.
+func New(c *cluster.Cluster) *Set {
+	s := &Set{Cluster: c}
+	for i := range int(c.Config.Sessions) {
+		s.Shared = append(s.Shared, s.connect(i, i, s.timeout()))
+	}
+	s.Probe = s.connect(s.probeHost(), probeConnections, owed.Patience)
+	for _, newWorkload := range registry {
+		h := newWorkload(s)
+		s.hooks, c.Settings = append(s.hooks, h), append(c.Settings, h.settings...)
+	}
+	return s
+}
+
+// Topics returns the topics that must exist before Start.
+func (s *Set) Topics() (topics []kafka.NewTopic) {
+	for _, h := range s.hooks {
+		topics = append(topics, h.topics...)
+	}
+	return topics
+}
+
+// Start starts the clients.
+func (s *Set) Start(p *plan.Plan) {
+	s.schedule = schedule.NewRota(s.Kernel, p)
+	for _, h := range s.hooks {
+		if h.start != nil {
+			h.start()
+		}
+	}
+}
+
+// Started reports whether Start was called.
+func (s *Set) Started() bool { return s.schedule != nil }
+
+// Turns returns the turns that the clients have taken, as a plan needs them.
+func (s *Set) Turns() []plan.Turn { return s.schedule.Taken }
+
+// Repair takes the operator actions that the workloads' topics need to be available.
+func (s *Set) Repair() {
+	for _, h := range s.hooks {
+		if h.repair != nil {
+			h.repair()
+		}
+	}
+}
+
+// Verify runs the final checks of the workloads.
+func (s *Set) Verify() {
+	for _, h := range s.hooks {
+		if h.verify != nil {
+			h.verify()
+		}
+	}
+}
+
+// AddCounts adds what the clients have done to counts.
+func (s *Set) AddCounts(counts map[string]int64) {
+	for _, h := range s.hooks {
+		if h.count != nil {
+			h.count(counts)
+		}
+	}
+}
+
+func addCounts(counts map[string]int64, prefix string, more map[string]int64) {
+	for name, n := range more { //pawl:unordered summed into a map
+		counts[prefix+name] += n
+	}
+}

@@ -1,0 +1,112 @@
+// Package sim runs a cluster with its disks, network and clients on one goroutine. The
+// same seed and configuration always give the same run. The node, storage and the wire
+// codec are production code; their environment is simulated and fails as FAULTS.md says.
+//
+// This package assembles a run from those under internal, which import only upwards here:
+//
+//	client/...  simulated Kafka clients, one package per role
+//	cluster     machines, processes, disk I/O and connections
+//	fault       fault injection and repair
+//	checker     checks that observe the cluster
+//	workload    the clients and topics of a run
+//	scenario    the phases of a run, and scripted liveness checks
+package sim
+
+import (
+	"cmp"
+	"io"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/check"
+	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/checker"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/fault"
+	"github.com/pawlbroker/pawl/sim/internal/scenario"
+	"github.com/pawlbroker/pawl/sim/internal/workload"
+	"github.com/pawlbroker/pawl/sim/plan"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// Options select how a run is observed. Only faults that Visit requests change the run.
+type Options struct {
+	// Trace, if not nil, gets a line for every event. Only restricts it to some sources:
+	// nodes (n1), clients (c0), net, image (the metadata), fault and world.
+	Trace io.Writer
+	Only  []string
+	// Film, if not nil, receives the timeline of the run.
+	Film *film.Film
+	// Visit, if not nil, is called before each event under load, with the event's time. It
+	// may block. The faults that it returns are injected next and added to the result's plan.
+	Visit func(next clock.Instant) []plan.Fault
+	// Cut, if not nil, is called at each power cut with the event's number and a digest of
+	// the disk, and reports whether the run continues. Two runs that were equal until then
+	// and have the same digest stay equal.
+	Cut func(event int64, left uint64) bool
+}
+
+// World is the parts of one run.
+type World struct {
+	plan     plan.Plan
+	cluster  *cluster.Cluster
+	load     *workload.Set
+	faults   *fault.Injector
+	checkers []checker.Checker
+}
+
+// Run executes a plan. A process can have only one run at a time, because coverage
+// points are counted globally.
+func Run(p plan.Plan, o Options) (Result, error) { return newWorld(p).run(o) }
+
+func newWorld(p plan.Plan) *World {
+	cfg := p.Config
+	for _, f := range p.Faults {
+		cfg.Faults[f.Kind] = max(cfg.Faults[f.Kind], 1) // a planned fault is enabled at any rate
+	}
+	c := cluster.New(p.Seed, cfg)
+	load := workload.New(c)
+	return &World{plan: p, cluster: c, load: load, faults: fault.NewInjector(c, load), checkers: checker.Attach(c)}
+}
+
+func (w *World) run(o Options) (Result, error) {
+	c := w.cluster
+	w.observe(o)
+	assert.CountReached(func(point string) {
+		c.Reached[point]++
+		c.Camera.Reached(point)
+	})
+	defer assert.CountReached(nil)
+
+	scenario.Run(&w.plan, w.load, w.faults, o.Visit)
+	if w.load.Started() && !c.Ended() {
+		c.Check.Finish()
+		operations := w.load.History()
+		for _, each := range w.checkers {
+			each.Finish(operations)
+		}
+	}
+	r := w.result()
+	if c.Camera != nil {
+		v := cmp.Or(r.Violation, &check.Violation{})
+		c.Camera.End(r.Verdict, v.Check, v.Text, v.About...)
+	}
+	return r, c.Kernel.Trace.Flush()
+}
+
+func (w *World) observe(o Options) {
+	c := w.cluster
+	c.OnPowerCut = o.Cut
+	if o.Trace != nil {
+		c.Kernel.Trace.Print(o.Trace)
+		c.Kernel.Trace.Only(o.Only)
+		c.Check.Say = func(what string) { c.Kernel.Trace.Say("image", what) }
+	}
+	if o.Film != nil {
+		c.Camera = film.New(o.Film, c.Kernel, film.Config{
+			Nodes: len(c.Machines), Clients: w.load.ClientHosts(), Host: c.TimelineRow,
+			MaxDelay: time.Duration(c.Config.NetMicros) * time.Microsecond,
+		})
+		c.Net.Watch = c.Camera
+	}
+}
