@@ -200,7 +200,10 @@ func (c Config) transactions() transaction.Config {
 }
 
 func (c Config) transactionRuntime() coordination.Config {
-	return coordination.Config{Timeout: 5 * time.Second, LoadBytes: int32(c.Broker.Int("transaction.state.log.load.buffer.size")), Retry: 100 * time.Millisecond}
+	return coordination.Config{
+		Timeout: 5 * time.Second, LoadBytes: int32(c.Broker.Int("transaction.state.log.load.buffer.size")),
+		Retry: 100 * time.Millisecond, MaxReloadDelay: 2 * time.Second,
+	}
 }
 
 // peerAddress is where other nodes reach this one, or empty.

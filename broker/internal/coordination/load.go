@@ -2,6 +2,7 @@ package coordination
 
 import (
 	"log/slog"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/storage"
@@ -20,6 +21,7 @@ type loadState struct {
 	committed, end record.Offset      // of the log at the last read
 	compaction     storage.Compaction // of the log when the load began
 	retryAt        clock.Instant      // or clock.Never
+	delay          time.Duration      // before this load; 0 once an append has committed
 }
 
 // Read asks for the committed region of a local partition that begins with From.
@@ -46,6 +48,15 @@ func (rt *Runtime) read(p *partition, out *Out) {
 func (rt *Runtime) readLater(p *partition, at Moment) {
 	p.load.retryAt = at.Now.Add(rt.cfg.Retry)
 	rt.schedule(p)
+}
+
+// reload replaces a shard whose append has failed.
+func (rt *Runtime) reload(p *partition, at Moment, out *Out) {
+	rt.unload(p, out)
+	next := rt.lead(p.index, p.epoch)
+	next.load.delay = max(rt.cfg.Retry, min(2*p.load.delay, rt.cfg.MaxReloadDelay))
+	next.load.retryAt = at.Now.Add(next.load.delay)
+	rt.schedule(next)
 }
 
 // ReadDone takes the result of a Read.

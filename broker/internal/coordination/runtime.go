@@ -52,6 +52,9 @@ type Config struct {
 	LoadBytes int32
 	// Retry is the pause before a load continues after a failure.
 	Retry time.Duration
+	// MaxReloadDelay, if above Retry, lets the pause before a reload double with each
+	// consecutive failed append. It is for shards that write as soon as they start.
+	MaxReloadDelay time.Duration
 }
 
 // Out is the work that the node must do for the runtime. Each read, load, append and call

@@ -59,7 +59,7 @@ func TestScripts(t *testing.T) {
 				return &toyShard{records: map[string][]string{}}
 			},
 			Route: func(kmsg.Request) Route { return toyRoute },
-		}, Config{Timeout: 5 * time.Second, LoadBytes: 1, Retry: 100 * time.Millisecond}, 1)
+		}, Config{Timeout: 5 * time.Second, LoadBytes: 1, Retry: 100 * time.Millisecond, MaxReloadDelay: time.Second}, 1)
 		s.run(job.Recover{})
 		s.apply(&metadata.AddTopic{ID: toyTopic, Name: "toy"}, s.leader(0, 2), s.leader(1, 2))
 		datadriven.RunTest(t, path, func(_ *testing.T, d *datadriven.TestData) string {

@@ -135,10 +135,10 @@ func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
 	if err != nil {
 		assert.Reached("coordinator: an append failed")
 		rt.warn(p, out, "coordinator append failed; reloading the partition", err)
-		rt.unload(p, out)
-		rt.readLater(rt.lead(p.index, p.epoch), at)
+		rt.reload(p, at, out)
 		return
 	}
+	p.load.delay = 0
 	p.writes[slices.IndexFunc(p.writes, func(w *pendingWrite) bool { return w.seq == seq })].done = true
 	for len(p.writes) > 0 && p.writes[0].done {
 		w := p.writes[0]

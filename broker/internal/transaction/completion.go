@@ -166,15 +166,14 @@ func (c *completion) finishIfWritten(at moment, fx *effects) {
 		return
 	}
 	s, st := c.shard, c.shard.ids[c.id].settled()
+	counter := &s.Stats.Aborted
 	if st.status == completeCommit {
-		s.Stats.Committed++
-	} else {
-		s.Stats.Aborted++
+		counter = &s.Stats.Committed
 	}
 	if delete(s.completions, c.id); len(s.completions) == 0 {
 		s.completionsAt = clock.Never
 	}
-	write(c.id, st, nil, at, fx)
+	write(c.id, st, func(moment, *effects) { *counter++ }, at, fx)
 	c.release(fx)
 }
 

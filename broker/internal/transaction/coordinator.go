@@ -43,7 +43,7 @@ const (
 
 // Stats counts what a node's coordinator has done since the node started.
 type Stats struct {
-	Committed, Aborted int64 // transactions whose markers are all written
+	Committed, Aborted int64 // transactions whose Complete record has committed
 	TimedOut           int64 // aborts begun because of transaction.timeout.ms
 	Fenced             int64 // aborts begun by InitProducerId
 	ExpiredIDs         int64

@@ -29,6 +29,7 @@ func TestMarkersAreBatchedPerBroker(t *testing.T) {
 	for ; len(h.calls) > 0; requests++ {
 		h.respond(0, nil)
 	}
+	h.settle()
 	if done := h.coordinator.Stats.Committed; done != 100 || requests > 10 {
 		t.Errorf("%d transactions completed with %d requests", done, requests)
 	}
