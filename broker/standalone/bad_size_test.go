@@ -72,14 +72,14 @@ func TestOnePartitionThousandsOfTimes(t *testing.T) {
 	}
 }
 
-// TestTransactionalIDIsRefused: there are no transactions.
-func TestTransactionalIDIsRefused(t *testing.T) {
+func TestTransactionalIDMustBeValidAndHaveACoordinator(t *testing.T) {
+	const notCoordinator = 16
 	w := dial(t, serve(t))
 	for version := range int16(5) {
-		for _, id := range []string{"", "x"} {
+		for id, want := range map[string]int16{"": invalidRequest, "x": notCoordinator} {
 			req := kmsg.NewPtrInitProducerIDRequest()
 			req.Version, req.TransactionalID = version, &id
-			if resp := ask[*kmsg.InitProducerIDResponse](w, req); resp.ErrorCode != invalidRequest {
+			if resp := ask[*kmsg.InitProducerIDResponse](w, req); resp.ErrorCode != want {
 				t.Errorf("version %d, %q: error %d", version, id, resp.ErrorCode)
 			}
 		}
