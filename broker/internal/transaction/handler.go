@@ -32,6 +32,7 @@ var handlers api.Registry[handler]
 
 // register adds an API. serve is nil if the route has All.
 func register[Req kmsg.Request, Resp kmsg.Response](serve func(*shard, *wire.Request, Req, moment, *effects) (Resp, error), route coordination.Routing[Req, Resp]) {
+	//pawl:allow global only init functions register handlers
 	handlers.Register(api.KeyOf[Req](), handler{&route, func(s *shard, r *wire.Request, at moment, fx *effects) (kmsg.Response, error) {
 		return serve(s, r, r.Body.(Req), at, fx)
 	}})
