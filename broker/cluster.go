@@ -91,11 +91,14 @@ func (c *cluster) nextWake() clock.Instant {
 	return min(c.office.NextWake(), c.member.NextWake(), c.forward.NextWake(), c.fetcher.NextWake(), c.coordinators.nextWake(), c.transactions.nextWake())
 }
 
-func (c *cluster) wake(now clock.Instant) {
+func (c *cluster) wake(now clock.Instant, diskStalled bool) {
 	if c.office == nil {
 		return
 	}
 	c.office.Wake(now, &c.officeOut)
+	if c.member.DiskStalled(diskStalled, &c.memberOut) {
+		c.office.Resign(now, &c.officeOut) // a controller never fences its own broker
+	}
 	c.member.Wake(now, &c.memberOut)
 	c.forward.Wake(now, &c.forwardOut)
 	c.fetcher.Wake(now, &c.fetcherOut)
@@ -266,7 +269,10 @@ func (n *Node) actReplication() bool {
 	for _, r := range partition.Reports(n.cfg.ID, c.member.Epoch(), out.Progress) {
 		n.send(r.To, r.Req)
 	}
-	out.Follow, out.Progress = out.Follow[:0], out.Progress[:0]
+	for _, check := range out.Checks {
+		n.send(check.To, check.Req)
+	}
+	out.Follow, out.Progress, out.Checks = out.Follow[:0], out.Progress[:0], nil
 	if len(out.Damaged) > 0 {
 		busy = true
 		c.member.Damaged(out.Damaged, n.env.Clock.Now(), &c.memberOut)

@@ -137,6 +137,9 @@ func (cs *coordinators) act() (busy bool) {
 			read := partition.LocalRead{ID: cs.id(i, r.Seq), Topic: c.Topic(), Partition: r.Index, Epoch: r.Epoch, From: r.From, MaxBytes: int64(r.MaxBytes)}
 			n.table.ReadLocal(read, n.moment(), &n.out)
 		}
+		for _, index := range out.Confirm {
+			n.table.Confirm(c.Topic(), index, n.moment(), &n.out)
+		}
 		for _, call := range out.Calls {
 			n.call(byCoordinator, call.To, cs.id(i, call.Seq), call.Request)
 		}
@@ -166,6 +169,15 @@ func (cs *coordinators) append(topic string, index int32, b record.Batch, done f
 func (cs *coordinators) takeResults(out *partition.Out) bool {
 	reads, appended := out.Reads, out.Appended
 	out.Reads, out.Appended = nil, nil
+	confirmed := out.Confirmed
+	out.Confirmed = nil
+	for _, got := range confirmed {
+		for _, c := range cs.list {
+			if c.Topic() == got.Topic {
+				c.Confirmed(got.Partition, got.AsOf, &c.out)
+			}
+		}
+	}
 	for _, r := range reads {
 		c, seq := cs.owner(r.ID)
 		res := coordination.ReadResult{Start: r.Start, Committed: r.HighWatermark, End: r.End, Region: r.Region, Compaction: r.Compaction}
@@ -176,7 +188,7 @@ func (cs *coordinators) takeResults(out *partition.Out) bool {
 		delete(cs.appends, a.ID)
 		done(a.Err)
 	}
-	return len(reads)+len(appended) > 0
+	return len(confirmed)+len(reads)+len(appended) > 0
 }
 
 // loadDone takes the result of a job.Load. The partition learns of an unreadable log.

@@ -57,6 +57,7 @@ type Node struct {
 	topicCreator topicCreator
 	checkpoints  checkpointer
 	deletes      deleteRetrier
+	watchdog     *diskWatchdog
 
 	full bool // the last write found no space
 }
@@ -64,8 +65,12 @@ type Node struct {
 // New returns a node that has begun to recover. Its first job is submitted
 // before New returns.
 func New(cfg Config, env Env) *Node {
+	cfg = cfg.withTiming()
+	watchdog := &diskWatchdog{Disk: env.Disk, now: env.Clock.Now}
+	watchdog.detector.Min, watchdog.detector.Max = 2*cfg.millis("pawl.session.min.timeout.ms"), cfg.millis("broker.session.timeout.ms")
+	env.Disk = watchdog
 	n := &Node{
-		cfg: cfg, env: env,
+		cfg: cfg, env: env, watchdog: watchdog,
 		table:     partition.New(cfg.Partition, env.Rand),
 		recovered: make(map[storage.LogID]*storage.RecoveredLog),
 	}
@@ -87,6 +92,7 @@ func (n *Node) Step(ev Event) {
 	case Request:
 		n.request(ev)
 	case JobDone:
+		n.watchdog.done(ev.Result)
 		n.jobDone(ev.Result)
 	case Wake:
 		n.wake()
@@ -117,7 +123,7 @@ func (n *Node) wake() {
 		return
 	}
 	n.table.Wake(n.moment(), &n.out)
-	n.cluster.wake(n.env.Clock.Now())
+	n.cluster.wake(n.env.Clock.Now(), n.watchdog.stalled())
 	now := n.env.Clock.Now()
 	n.checkpoints.wake(now)
 	n.deletes.wake(now)
@@ -342,6 +348,10 @@ func (n *Node) Ready() (missing string, ok bool) { return n.phase.String(), n.ph
 // Leased reports whether the node may answer consumers: nobody can have taken its
 // place.
 func (n *Node) Leased() bool { return n.cluster.member.Leased(n.env.Clock.Now()) }
+
+// Connected reports whether the active controller has recently confirmed the node's
+// metadata. Over a slow link it does so too late for a lease.
+func (n *Node) Connected() bool { return n.table.MetadataRecent(n.env.Clock.Now()) }
 
 // Leader is the active controller as far as the node knows, or metadata.NoNode.
 func (n *Node) Leader() metadata.NodeID {

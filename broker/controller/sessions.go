@@ -16,9 +16,11 @@ import (
 type SessionsConfig struct {
 	// Node is the controller's own, whose broker lives because this runs.
 	Node metadata.NodeID
-	// Timeout is after how much silence a broker is fenced. Kafka:
+	// Timeout is the longest silence before a broker is fenced. Kafka:
 	// broker.session.timeout.ms.
 	Timeout time.Duration
+	// MinTimeout is the shortest, for a broker with regular heartbeats. Zero means Timeout.
+	MinTimeout time.Duration
 	// Grace is how long after an answer to a broker's heartbeat no lease can be
 	// valid that it gave, by the controller's clock: the lease and the drift of
 	// two clocks.
@@ -35,7 +37,8 @@ const LongestLease = 500 * time.Millisecond
 // NewSessionsConfig is how long a controller with that configuration waits.
 func NewSessionsConfig(node metadata.NodeID, b metadata.BrokerConfig) SessionsConfig {
 	c := SessionsConfig{Node: node, Grace: LongestLease * 11 / 10,
-		Timeout: time.Duration(b.Int("broker.session.timeout.ms")) * time.Millisecond}
+		MinTimeout: time.Duration(max(b.Int("pawl.session.min.timeout.ms"), 3*b.Int("broker.heartbeat.interval.ms"))) * time.Millisecond,
+		Timeout:    time.Duration(b.Int("broker.session.timeout.ms")) * time.Millisecond}
 	if b.Bool("auto.leader.rebalance.enable") {
 		c.RebalanceEvery = time.Duration(b.Int("leader.imbalance.check.interval.seconds")) * time.Second
 	}
@@ -45,20 +48,19 @@ func NewSessionsConfig(node metadata.NodeID, b metadata.BrokerConfig) SessionsCo
 // rebalanceAgain is when to go on if not all leaders changed at once.
 const rebalanceAgain = time.Second
 
-// Sessions is what the active controller knows about brokers and writes down
-// nowhere: who was heard and answered when. A controller that has just become
-// active counts everybody as heard and as answered at that moment.
+// Sessions is the active controller's volatile record of heartbeats and leases. A new
+// controller assumes that it has just granted every broker a lease.
 //
-// A broker is to be fenced when it was silent for the timeout. It is to be
-// fenced sooner if its process has probably ended (Suspect): once no lease of
-// its can be valid any more, unless it is heard from again.
+// A broker is fenced after a silence that its heartbeat history does not explain, or
+// if its process has probably ended (Suspect), but never before its lease has expired.
 //
-// It also says when it is time for what the controller does by itself.
+// Sessions also holds the timers of the controller's periodic work.
 type Sessions struct {
-	cfg    SessionsConfig
-	active bool
-	since  clock.Instant // it became active
-	of     map[metadata.NodeID]*session
+	cfg     SessionsConfig
+	active  bool
+	since   clock.Instant // it became active
+	of      map[metadata.NodeID]*session
+	history map[metadata.NodeID]*heartbeats // outlives a fencing, so that a false one is not repeated
 
 	adoptAt     clock.Instant // what has to be done once
 	rebalanceAt clock.Instant
@@ -72,6 +74,7 @@ type session struct {
 	heard    clock.Instant
 	answered clock.Instant
 	suspect  bool
+	expires  clock.Instant // unless a heartbeat arrives
 	// open are the heartbeats that were heard and may be answered with a lease,
 	// oldest first. Those that were heard before the broker was to be fenced may
 	// not.
@@ -79,7 +82,7 @@ type session struct {
 }
 
 // maxOpen is how many heartbeats of a broker may wait for their answers.
-const maxOpen = 32
+const maxOpen = 64
 
 type partitionID struct {
 	topic metadata.TopicID
@@ -99,7 +102,8 @@ func NewSessions(cfg SessionsConfig) *Sessions { return &Sessions{cfg: cfg} }
 // with that image.
 func (s *Sessions) Activate(m metadata.Image, now clock.Instant) {
 	*s = Sessions{cfg: s.cfg, active: true, since: now, of: make(map[metadata.NodeID]*session),
-		adoptAt: now, rebalanceAt: clock.Never, handoverAt: now.Add(s.cfg.Grace), handovers: make(map[partitionID]handedOver)}
+		adoptAt: now, rebalanceAt: clock.Never, handoverAt: now.Add(s.cfg.Grace), handovers: make(map[partitionID]handedOver),
+		history: make(map[metadata.NodeID]*heartbeats)}
 	if s.cfg.RebalanceEvery > 0 {
 		s.rebalanceAt = now.Add(s.cfg.RebalanceEvery)
 	}
@@ -117,6 +121,10 @@ func (s *Sessions) track(m metadata.Image, now clock.Instant) {
 			s.session(b.Node, b.Epoch, now)
 		}
 	}
+	maps.DeleteFunc(s.history, func(n metadata.NodeID, _ *heartbeats) bool {
+		_, registered := m.Broker(n)
+		return !registered
+	})
 	maps.DeleteFunc(s.of, func(n metadata.NodeID, _ *session) bool {
 		b, ok := m.Broker(n)
 		return !ok || b.Fenced
@@ -130,9 +138,10 @@ func (s *Sessions) session(n metadata.NodeID, epoch metadata.BrokerEpoch, now cl
 	switch {
 	case o == nil:
 		o = &session{epoch: epoch, heard: now, answered: s.since}
+		o.expires = now.Add(s.initialTimeout())
 		s.of[n] = o
 	case o.epoch < epoch:
-		*o = session{epoch: epoch, heard: now, answered: o.answered}
+		*o = session{epoch: epoch, heard: now, answered: o.answered, expires: now.Add(s.initialTimeout())}
 	}
 	return o
 }
@@ -153,7 +162,7 @@ func (s *Sessions) Heard(req kmsg.Request, now clock.Instant) {
 		if o.epoch != epoch {
 			return // of a process before
 		}
-		o.heard, o.suspect = now, false
+		o.heard, o.suspect, o.expires = now, false, now.Add(s.observe(n, epoch, now))
 		if len(o.open) == maxOpen {
 			o.open = slices.Delete(o.open, 0, 1)
 		}
@@ -194,7 +203,7 @@ const Hearing = 500 * time.Millisecond
 // Source: KAFKA-15019.
 func (s *Sessions) Overslept(now clock.Instant) {
 	for _, o := range s.of { //pawl:unordered each by itself
-		o.heard = max(o.heard, now.Add(Hearing-s.cfg.Timeout))
+		o.expires = max(o.expires, now.Add(Hearing))
 	}
 }
 
@@ -228,7 +237,7 @@ func (s *Sessions) Expired(m metadata.Image, now clock.Instant) []metadata.NodeI
 
 // due is when a broker is to be fenced, if nothing happens.
 func (s *Sessions) due(o *session) clock.Instant {
-	at := o.heard.Add(s.cfg.Timeout)
+	at := o.expires
 	if o.suspect {
 		at = min(at, o.answered.Add(s.cfg.Grace))
 	}

@@ -49,7 +49,36 @@ func wantExpired(t *testing.T, s *Sessions, m metadata.Image, now clock.Instant,
 	}
 }
 
-func newSessions() *Sessions { return NewSessions(NewSessionsConfig(0, metadata.BrokerConfig{})) }
+// newSessions has a fixed timeout.
+func newSessions() *Sessions {
+	cfg := NewSessionsConfig(0, metadata.BrokerConfig{})
+	cfg.MinTimeout = cfg.Timeout
+	return NewSessions(cfg)
+}
+
+func TestTimeoutFollowsHeartbeatHistory(t *testing.T) {
+	s, m := NewSessions(NewSessionsConfig(0, metadata.BrokerConfig{})), someBrokers(t, 3)
+	s.Activate(m, 0)
+	for at := 0; at <= 30_000; at += 100 {
+		if s.Heard(beat(1, 1), ms(at)); at%1000 == 0 {
+			s.Heard(beat(2, 2), ms(at))
+		}
+		wantExpired(t, s, m, ms(at))
+	}
+	wantExpired(t, s, m, ms(31_199))
+	wantExpired(t, s, m, ms(31_200), 1)
+	wantExpired(t, s, m, ms(34_000), 2)
+}
+
+func TestSilentFormerControllerIsFencedWhenItsLeaseEnds(t *testing.T) {
+	for election, fencedAt := range map[int]int{10: 2550, 1500: 5000} { //pawl:unordered each by itself
+		s, m := NewSessions(NewSessionsConfig(0, metadata.BrokerConfig{})), someBrokers(t, 3)
+		s.Activate(m, ms(2000))
+		s.Replaced(1, 0, time.Duration(ms(election)))
+		wantExpired(t, s, m, ms(fencedAt-1))
+		wantExpired(t, s, m, ms(fencedAt), 1)
+	}
+}
 
 func TestSilentBrokersAreFencedAfterTheSessionTimeout(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 3)

@@ -35,7 +35,7 @@ func (m *Member) watch(now clock.Instant, out *Out) {
 	case m.Leased(now):
 		if l.told {
 			l.told = false
-			out.Lines = append(out.Lines, Line{slog.LevelInfo, "lease renewed; serving consumers again",
+			out.Lines = append(out.Lines, Line{slog.LevelInfo, "lease renewed",
 				[]slog.Attr{slog.Duration("elapsed", now.Sub(l.since).Round(100*time.Millisecond))}})
 		}
 		if m.lease != clock.Never {
@@ -52,7 +52,7 @@ func (m *Member) watch(now clock.Instant, out *Out) {
 		if m.controller == metadata.NoNode {
 			controller = slog.String("controller", "none")
 		}
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "lease expired: no heartbeat response from the active controller; consumers wait and leadership may move",
+		out.Lines = append(out.Lines, Line{slog.LevelWarn, "lease expired: the active controller responds slowly or not at all; reads need an extra round trip",
 			[]slog.Attr{controller, slog.Bool("fenced", m.fenced)}})
 	}
 }

@@ -21,7 +21,7 @@ func told(out *Out) (lines []string) {
 // TestALapseOfTheLeaseIsToldOnceAndItsEndToo: not the short ones of every election,
 // and not each of many.
 func TestALapseOfTheLeaseIsToldOnceAndItsEndToo(t *testing.T) {
-	const over = "lease expired: no heartbeat response from the active controller; consumers wait and leadership may move"
+	const over = "lease expired: the active controller responds slowly or not at all; reads need an extra round trip"
 	m, beatCall := joinedMember(t)
 	var out Out
 	m.Answer(beatCall.Seq, beat(10), nil, 0, &out) // the lease is over at 450 ms
@@ -47,7 +47,7 @@ func TestALapseOfTheLeaseIsToldOnceAndItsEndToo(t *testing.T) {
 	m.Leader(3, 31_850*ms, &out)
 	seq = out.Calls[0].Seq
 	m.Answer(seq, beat(10), nil, 31_850*ms, &out)
-	expect("a lease again", "lease renewed; serving consumers again[elapsed=30s]") // until 32.3 s
+	expect("a lease again", "lease renewed[elapsed=30s]") // until 32.3 s
 	m.Wake(40_000*ms, &out)
 	seq = out.Calls[0].Seq
 	expect("another lapse in the same minute")

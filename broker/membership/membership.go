@@ -9,6 +9,9 @@
 // valid only once the broker's image has reached that offset, because an earlier record
 // may have moved its leadership.
 //
+// A lease that has expired by then is still of use: it covers the reads that arrived
+// before its end.
+//
 // A node that is the only voter needs no lease, since nothing commits without it.
 //
 // Sources: KIP-631 (registration, heartbeats), KIP-841 (fencing); Gray and Cheriton,
@@ -108,7 +111,7 @@ type Line struct {
 const electing = time.Second
 
 // maxOpen is how many heartbeats may be without an answer at once.
-const maxOpen = 16
+const maxOpen = 64
 
 // open is a heartbeat without an answer yet.
 type open struct {
@@ -160,6 +163,7 @@ type Member struct {
 	clusterTime     reading // from the latest heartbeat response that had one
 	diskFull        bool
 	diskFullInImage bool
+	stalled         bool // see DiskStalled
 }
 
 // New returns a member that waits for Recovered.
@@ -339,7 +343,7 @@ func (m *Member) Wake(now clock.Instant, out *Out) {
 	case m.joined && m.needsHeartbeat():
 		m.nextAt = now.Add(m.cfg.HeartbeatEvery)
 		// The only voter's heartbeats are never lost, but queue up while its disk is full.
-		if !m.lone || len(m.beats) < maxOpen {
+		if !m.stalled && (!m.lone || len(m.beats) < maxOpen) {
 			m.sendHeartbeat(now, out)
 		}
 	}

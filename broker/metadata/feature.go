@@ -20,11 +20,13 @@ const (
 	LevelCleanup FeatureLevel = 2
 	// LevelTransactions enables transactions.
 	LevelTransactions FeatureLevel = 3
+	// LevelAvailability enables reads without a controller quorum, and scaling out.
+	LevelAvailability FeatureLevel = 4
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelTransactions
+const NewestLevel = LevelAvailability
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.level, LevelBase) }

@@ -100,12 +100,20 @@ type Office struct {
 	lateAt   clock.Instant // not after the first of the promises is late
 	woken    clock.Instant // last; the active controller of several brokers is woken at every tick of the quorum
 
+	previous   formerLeader
 	leaderless leaderless
 	change     *voterChange // that is waited for, or nil
 
 	reports          reports
 	upgrades         []pendingUpgrade
 	nextRejectionLog clock.Instant
+}
+
+// formerLeader is the last other node that this one knew as the active controller.
+type formerLeader struct {
+	node   metadata.NodeID
+	heard  clock.Instant // its last quorum message; 0 if there is no such node
+	lostAt clock.Instant // when the last election began
 }
 
 // New goes on with the metadata log that was saved.
@@ -240,6 +248,9 @@ func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out
 			break
 		}
 		o.log.Received(m, now, &o.out)
+	}
+	if body.From == o.log.Leader() || body.From == o.previous.node {
+		o.previous.node, o.previous.heard = body.From, now
 	}
 	o.settle(now, out)
 }
@@ -376,6 +387,8 @@ func (o *Office) led(node metadata.NodeID, now clock.Instant, out *Out) {
 	out.Leader = &node
 	if node != metadata.NoNode {
 		o.found(node, now, out)
+	} else {
+		o.previous.lostAt = now
 	}
 	o.lostChange(node, out)
 	o.gone = nil
@@ -385,6 +398,9 @@ func (o *Office) led(node metadata.NodeID, now clock.Instant, out *Out) {
 		o.hurry(now)
 	} else {
 		o.sessions.Activate(o.log.Image(), now)
+		if p := o.previous; p.heard > 0 && p.heard < p.lostAt {
+			o.sessions.Replaced(p.node, p.heard, now.Sub(p.lostAt))
+		}
 		for _, m := range o.log.Quorum().Members() { // the leader before may not have come to it
 			o.gone = append(o.gone, metadata.NodeID(m.Node))
 		}

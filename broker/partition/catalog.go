@@ -52,6 +52,14 @@ func (c *catalog) findByID(id metadata.TopicID, index int32) (*Partition, error)
 	return nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, top.Name, index)
 }
 
+// led returns a partition that this broker leads, or nil.
+func (c *catalog) led(name string, index int32) *Partition {
+	if p, err := c.find(name, index); err == nil && p.replica.Leading() {
+		return p
+	}
+	return nil
+}
+
 // topicName returns the name of a topic, or "" if the id is unknown.
 func (c *catalog) topicName(id metadata.TopicID) string {
 	if top, ok := c.image.TopicByID(id); ok {
@@ -101,7 +109,7 @@ func (c *catalog) broker(id metadata.NodeID) *BrokerInfo {
 	return &c.brokers[i]
 }
 
-// leased reports whether consumers may be served.
+// leased reports whether a read that arrives now needs no confirmation.
 func (c *catalog) leased(at Moment) bool { return at.Now < c.lease }
 
 // cleanupEnabled reports whether the cluster's feature level allows retention,

@@ -80,8 +80,8 @@ func (c *logCleaner) wake(at Moment, out *Out) {
 		c.step(nil, at, out)
 		return
 	}
-	// Without the lease, cleanup.policy may be out of date.
-	if c.allowed() && (at.Cluster == 0 || !c.table.leased(at)) {
+	// Without the controller, cleanup.policy may be out of date.
+	if c.allowed() && (at.Cluster == 0 || !c.table.MetadataRecent(at.Now)) {
 		c.sleep(at.Now.Add(retryDelay), out)
 		return
 	}

@@ -48,6 +48,7 @@ type member struct {
 	queue     []job.Job
 	flights   []*job.Flight
 	progress  []ProgressTo
+	checks    []Check
 	proposals []ISRProposal
 	rec       *storage.RecoveredLog
 }
@@ -127,6 +128,10 @@ func (c *cluster) act(n *member, out *Out) {
 	for _, p := range out.Progress {
 		say("has %d on disk, for %d", p.Durable, p.To)
 		n.progress = append(n.progress, p)
+	}
+	for _, check := range out.Checks {
+		say("leader check to %d, reply=%t", check.To, check.Req.Reply)
+		n.checks = append(n.checks, check)
 	}
 	for _, d := range out.Damaged {
 		say("damaged: partition %d, of epoch %d", d.Index, d.Epoch)
@@ -360,6 +365,8 @@ func (c *cluster) command(d *datadriven.TestData) {
 		}
 		req.Topics = append(req.Topics, rt)
 		n.table.DeleteRecords(c.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, c.at, &out)
+	case "upgrade", "deliver-checks":
+		c.confirmCommand(n, d)
 	case "lease":
 		n.table.Lease(c.at.Now+clock.Instant(c.num(d, "ms", 0))*1_000_000, c.at, &out)
 	default:

@@ -24,6 +24,9 @@ type Config struct {
 	RackAware bool
 	// Sessions configures the fetch session cache.
 	Sessions session.Config
+	// ConfirmTimeout is how long a read without a lease waits for the confirmation of
+	// its leader; 0 means the default.
+	ConfirmTimeout time.Duration
 	// AbortedIndexEntries bounds the aborted transactions that a partition keeps in
 	// memory; 0 means the default. Reads find the others in the log.
 	AbortedIndexEntries int
@@ -36,7 +39,7 @@ const defaultAbortedIndexEntries = 1024
 func DefaultConfig() Config {
 	return Config{
 		FetchMaxBytes: 55 << 20, FollowMaxBytes: 64 << 20, MaxLag: 30 * time.Second, Retry: 200 * time.Millisecond,
-		RackAware: true, Sessions: session.DefaultConfig(),
+		ConfirmTimeout: defaultConfirmTimeout, RackAware: true, Sessions: session.DefaultConfig(),
 	}
 }
 

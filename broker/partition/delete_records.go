@@ -8,7 +8,7 @@ package partition
 //     future leader has the records.
 //   - An offset above the high watermark or below -1 is OFFSET_OUT_OF_RANGE. While
 //     the high watermark is uncertain, a new leader returns OFFSET_NOT_AVAILABLE
-//     and one without a lease NOT_LEADER_OR_FOLLOWER.
+//     and an unconfirmed one NOT_LEADER_OR_FOLLOWER.
 //   - A topic without delete in cleanup.policy is POLICY_VIOLATION, an internal one
 //     INVALID_TOPIC_EXCEPTION, and a repeated partition INVALID_REQUEST.
 //   - After the request's timeout, at most a minute, the result is
@@ -63,15 +63,23 @@ type deletionPart struct {
 
 // DeleteRecords handles a DeleteRecords request.
 func (t *Table) DeleteRecords(c wire.Caller, req *wire.Request, at Moment, out *Out) {
-	t.deletions.handle(c, req, at, out)
+	body := req.Body.(*kmsg.DeleteRecordsRequest)
+	var partitions []*Partition // whose result depends on the high watermark being current
+	for _, top := range body.Topics {
+		for _, r := range top.Partitions {
+			if p := t.led(top.Topic, r.Partition); p != nil && (r.Offset == toHighWatermark || r.Offset > int64(p.replica.HighWatermark())) {
+				partitions = append(partitions, p)
+			}
+		}
+	}
+	t.confirmer.await(partitions, at, out, func(now Moment, out *Out) { t.deletions.handle(c, body, at.Now, now, out) })
 }
 
 // handle starts the deletions and responds if nothing has to wait.
-func (ds *deletions) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
-	body := req.Body.(*kmsg.DeleteRecordsRequest)
+func (ds *deletions) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest, arrived clock.Instant, at Moment, out *Out) {
 	d := &deletion{caller: c, resp: kmsg.NewPtrDeleteRecordsResponse()}
 	d.resp.SetVersion(body.Version)
-	d.deadline = at.Now.Add(min(time.Duration(max(body.TimeoutMillis, 0))*time.Millisecond, deletionWait))
+	d.deadline = arrived.Add(min(time.Duration(max(body.TimeoutMillis, 0))*time.Millisecond, deletionWait))
 	seen := map[*Partition]bool{}
 	for i := range body.Topics {
 		rt := kmsg.NewDeleteRecordsResponseTopic()
@@ -80,7 +88,7 @@ func (ds *deletions) handle(c wire.Caller, req *wire.Request, at Moment, out *Ou
 			requested := &body.Topics[i].Partitions[j]
 			rp := kmsg.NewDeleteRecordsResponseTopicPartition()
 			rp.Partition, rp.LowWatermark = requested.Partition, -1
-			p, offset, err := ds.validate(rt.Topic, requested, at)
+			p, offset, err := ds.validate(rt.Topic, requested, arrived)
 			if err == nil && seen[p] {
 				err = errDuplicatePartition
 			}
@@ -102,7 +110,7 @@ func (ds *deletions) handle(c wire.Caller, req *wire.Request, at Moment, out *Ou
 }
 
 // validate returns the partition and its new log start offset.
-func (ds *deletions) validate(name string, requested *kmsg.DeleteRecordsRequestTopicPartition, at Moment) (*Partition, record.Offset, error) {
+func (ds *deletions) validate(name string, requested *kmsg.DeleteRecordsRequestTopicPartition, arrived clock.Instant) (*Partition, record.Offset, error) {
 	p, err := ds.table.find(name, requested.Partition)
 	if err == nil {
 		err = p.replica.CheckLeader(record.NoEpoch)
@@ -117,7 +125,7 @@ func (ds *deletions) validate(name string, requested *kmsg.DeleteRecordsRequestT
 	}
 	offset, committed := record.Offset(requested.Offset), p.replica.HighWatermark()
 	switch all := offset == toHighWatermark; {
-	case (all || offset > committed) && !ds.table.leased(at):
+	case (all || offset > committed) && !ds.table.confirmer.current(p, arrived):
 		return nil, 0, errNoLease
 	case (all || offset > committed) && !p.replica.Settled():
 		return nil, 0, wire.ErrOffsetNotAvailable

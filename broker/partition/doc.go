@@ -9,6 +9,7 @@
 //	verifier            batches that wait for the transaction coordinator
 //	fetchHandler        Fetch requests, their sessions and their delays
 //	listOffsetsHandler  ListOffsets requests
+//	confirmer           reads that arrive without a lease
 //	localIO             appends and reads of the broker's coordinators
 //	partitionReader     what a fetcher may read from one partition
 //	partitionWriter     append jobs and their results

@@ -12,7 +12,7 @@ package partition
 //     syncs overlap.
 //   - read_committed reads below the last stable offset, and lists the aborted
 //     transactions for the consumer to skip.
-//   - A leader serves consumers only with a lease and once its high watermark
+//   - A leader serves consumers once it is confirmed and its high watermark
 //     covers earlier epochs. Until then the fetch waits, and finally gets
 //     NOT_LEADER_OR_FOLLOWER or, from version 11, OFFSET_NOT_AVAILABLE.
 //   - An in-sync follower serves consumers that name their rack (KIP-392). Its high
@@ -61,7 +61,7 @@ type fetchState uint8
 
 const (
 	waiting   fetchState = iota // for data
-	reading                     // for jobs
+	reading                     // for jobs, or for the confirmer
 	completed                   // the response was sent
 )
 
@@ -90,6 +90,7 @@ type fetchParams struct {
 	rack    string // of a client
 	own     bool   // the node's coordinator
 
+	arrived       clock.Instant
 	readCommitted bool
 	minBytes      int64 // over all partitions
 }
@@ -122,7 +123,7 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 	f := &fetch{
 		fetchParams: fetchParams{
 			peer: req.Peer, process: metadata.BrokerEpoch(body.ReplicaState.Epoch), version: body.Version, rack: body.Rack,
-			minBytes: min(int64(body.MinBytes), maxBytes), own: req.Own,
+			minBytes: min(int64(body.MinBytes), maxBytes), own: req.Own, arrived: at.Now,
 			readCommitted: body.IsolationLevel == readCommitted && req.Peer == wire.NoPeer,
 		},
 		caller:   c,
@@ -146,6 +147,10 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 		h.reject(before, wire.ErrInvalidSessionEpoch, out)
 	}
 	f.session, f.minBytes = s, min(f.minBytes, s.Room())
+	if f.peer == wire.NoPeer && !h.table.leased(at) {
+		h.confirm(f, at, out)
+		return
+	}
 	h.tryComplete(f, at, out)
 }
 
@@ -170,13 +175,6 @@ func (h *fetchHandler) tryComplete(f *fetch, at Moment, out *Out) {
 		return
 	}
 	late := at.Now >= f.deadline
-	if late && f.peer == wire.NoPeer && !f.session.Full() && !h.table.leased(at) {
-		// Idle entries are not examined, and their partitions may have a new leader. Ending
-		// the session makes the client send them again.
-		h.dropSession(f.session)
-		h.reject(f, wire.ErrFetchSessionNotFound, out)
-		return
-	}
 	found, cold, immediate, blocked := h.collect(f, late, at, out)
 	if !immediate && cold == 0 && found < f.minBytes && !late && f.session.Size() > 0 {
 		h.delay(f)

@@ -3,6 +3,8 @@ package partition
 // Delayed fetches and the events that complete them.
 
 import (
+	"slices"
+
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -149,4 +151,30 @@ func (h *fetchHandler) connClosed(conn uint64, out *Out) {
 		}
 		out.reply(f.caller, wire.Response{})
 	}
+}
+
+// confirm holds a consumer's fetch, beyond its max wait if necessary, until its
+// partitions are confirmed.
+func (h *fetchHandler) confirm(f *fetch, at Moment, out *Out) {
+	var partitions []*Partition
+	for e := range f.session.Entries() {
+		if p, _ := h.table.entryOf(e, f.version); p != nil && (p.replica.Leading() || f.rack != "") {
+			partitions = append(partitions, p)
+		}
+	}
+	f.state = reading
+	h.track(f)
+	h.table.confirmer.await(slices.Clone(partitions), at, out, func(at Moment, out *Out) {
+		if f.state == completed {
+			return
+		}
+		for _, p := range partitions {
+			if !h.table.confirmer.current(p, f.arrived) {
+				h.notify(p, false, at, out) // an idle entry would be omitted, as if it had no new records
+			}
+		}
+		h.untrack(f)
+		f.state = waiting
+		h.tryComplete(f, at, out)
+	})
 }

@@ -7,7 +7,7 @@ package partition
 //     with the greatest timestamp. -5 finds nothing, as there is no tiered storage.
 //   - Any other timestamp returns the first record at or after it, also inside a
 //     compressed batch, or offset -1.
-//   - Responses reflect every acknowledged produce. The request waits for the lease.
+//   - Responses reflect every acknowledged produce. The leader is confirmed first.
 //     Until a new leader's high watermark covers earlier epochs, results that depend
 //     on it are OFFSET_NOT_AVAILABLE (KIP-207), or LEADER_NOT_AVAILABLE before
 //     version 5.
@@ -38,23 +38,17 @@ const (
 	latestTiered  = -5
 )
 
-// leaseWait is how long a request waits for the lease, in nanoseconds. It spans many
-// renewals.
-const leaseWait = 1_000_000_000
-
 // listOffsetsHandler holds the pending ListOffsets requests.
 type listOffsetsHandler struct {
-	table         *Table
-	lookups       map[job.Ticket]lookup
-	awaitingLease []*listOffsets
-	deadlines     clock.Deadlines[*listOffsets]
+	table   *Table
+	lookups map[job.Ticket]lookup
 }
 
 // listOffsets is a pending ListOffsets request.
 type listOffsets struct {
 	caller  wire.Caller
 	body    *kmsg.ListOffsetsRequest
-	started bool
+	arrived clock.Instant
 	jobs    int
 	resp    kmsg.ListOffsetsResponse
 }
@@ -73,71 +67,22 @@ func (t *Table) ListOffsets(c wire.Caller, req *wire.Request, at Moment, out *Ou
 	t.offsets.handle(c, req, at, out)
 }
 
-// handle resolves the request now or once the lease is renewed.
+// handle resolves the request once its partitions are confirmed.
 func (h *listOffsetsHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
-	l := &listOffsets{caller: c, body: req.Body.(*kmsg.ListOffsetsRequest)}
-	if h.table.leased(at) || !h.table.leadsAny(l.body) {
-		h.resolve(l, at, out)
-	} else {
-		h.awaitLease(l, at)
-	}
-}
-
-// leadsAny reports whether this broker leads one of the requested partitions.
-func (c *catalog) leadsAny(body *kmsg.ListOffsetsRequest) bool {
-	for i := range body.Topics {
-		for j := range body.Topics[i].Partitions {
-			if p, err := c.find(body.Topics[i].Topic, body.Topics[i].Partitions[j].Partition); err == nil && p.replica.Leading() {
-				return true
-			}
+	l := &listOffsets{caller: c, body: req.Body.(*kmsg.ListOffsetsRequest), arrived: at.Now, jobs: 1}
+	var partitions []*Partition
+	for _, top := range l.body.Topics {
+		for i := range top.Partitions {
+			partitions = append(partitions, h.table.led(top.Topic, top.Partitions[i].Partition))
 		}
 	}
-	return false
-}
-
-// awaitLease makes a ListOffsets wait for the lease.
-func (h *listOffsetsHandler) awaitLease(l *listOffsets, at Moment) {
-	h.awaitingLease = append(h.awaitingLease, l)
-	h.deadlines.Add(at.Now+leaseWait, l)
-}
-
-func (h *listOffsetsHandler) leaseRenewed(at Moment, out *Out) {
-	requests := h.awaitingLease
-	h.awaitingLease = nil
-	for _, l := range requests {
-		h.resolve(l, at, out)
-	}
-}
-
-// expire ends the wait of requests whose deadline has passed.
-func (h *listOffsetsHandler) expire(at Moment, out *Out) {
-	for {
-		l, ok := h.deadlines.Due(at.Now)
-		if !ok {
-			return
-		}
-		if l.started {
-			continue
-		}
-		h.resolve(l, at, out)
-		for i, m := range h.awaitingLease {
-			if m == l {
-				h.awaitingLease = append(h.awaitingLease[:i], h.awaitingLease[i+1:]...)
-				break
-			}
-		}
-	}
+	h.table.confirmer.await(partitions, at, out, func(_ Moment, out *Out) { h.resolve(l, out) })
 }
 
 // resolve fills in the response, and submits jobs for lookups by timestamp.
-func (h *listOffsetsHandler) resolve(l *listOffsets, at Moment, out *Out) {
-	if l.started {
-		return
-	}
-	l.started, l.jobs = true, 1
+func (h *listOffsetsHandler) resolve(l *listOffsets, out *Out) {
 	l.resp.Default()
 	l.resp.SetVersion(l.body.Version)
-	leased := h.table.leased(at)
 	for _, top := range l.body.Topics {
 		rt := kmsg.NewListOffsetsResponseTopic()
 		rt.Topic = top.Topic
@@ -146,7 +91,7 @@ func (h *listOffsetsHandler) resolve(l *listOffsets, at Moment, out *Out) {
 			entry := &rt.Partitions[i]
 			entry.Default()
 			entry.Partition = top.Partitions[i].Partition
-			if err := h.resolvePartition(l, entry, top.Topic, &top.Partitions[i], leased, out); err != nil {
+			if err := h.resolvePartition(l, entry, top.Topic, &top.Partitions[i], out); err != nil {
 				entry.ErrorCode = wire.Code(l.known(err))
 			}
 		}
@@ -163,7 +108,7 @@ func (l *listOffsets) known(err error) error {
 	return err
 }
 
-func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string, ask *kmsg.ListOffsetsRequestTopicPartition, leased bool, out *Out) error {
+func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string, ask *kmsg.ListOffsetsRequestTopicPartition, out *Out) error {
 	p, err := h.table.find(name, ask.Partition)
 	if err != nil {
 		return err
@@ -172,7 +117,7 @@ func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOf
 	if err := r.CheckLeader(record.LeaderEpoch(ask.CurrentLeaderEpoch)); err != nil {
 		return err
 	}
-	if !leased {
+	if !h.table.confirmer.current(p, l.arrived) {
 		return errNoLease
 	}
 	end, version := r.HighWatermark(), l.body.Version

@@ -64,7 +64,7 @@ func (t *Table) AppendLocal(a LocalAppend, at Moment, out *Out) {
 }
 
 // ReadLocal locates batches without waiting for new ones. Its result appears in
-// Out.Reads, at once or after a job.
+// Out.Reads, at once or after a job. It may be stale; see Confirm.
 func (t *Table) ReadLocal(r LocalRead, at Moment, out *Out) { t.local.read(r, at, out) }
 
 // writable returns a partition that accepts the broker's own appends.
@@ -98,7 +98,7 @@ func (l *localIO) read(r LocalRead, at Moment, out *Out) {
 	}
 	var v readResult
 	position := session.Entry{Ask: session.Ask{Offset: r.From, LeaderEpoch: r.Epoch, LastFetchedEpoch: record.NoEpoch}}
-	err = t.reader.checkConsumer(p, &position, &fetchParams{}, &v, at)
+	err = t.reader.checkConsumer(p, &position, &fetchParams{arrived: -1}, &v, at) // needs no lease
 	result := ReadResult{
 		ID: r.ID, Err: cmp.Or(err, v.blocked),
 		Start: p.replica.LogStart(), HighWatermark: p.replica.HighWatermark(), End: p.replica.LogEnd(),

@@ -24,13 +24,15 @@ type Out struct {
 	Replies []Reply
 	Lines   []Line
 
-	Appended []AppendResult // for the callers of AppendLocal
-	Reads    []ReadResult   // for the callers of ReadLocal
-	Verify   []Verification // for transaction coordinators
+	Appended  []AppendResult // for the callers of AppendLocal
+	Reads     []ReadResult   // for the callers of ReadLocal
+	Verify    []Verification // for transaction coordinators
+	Confirmed []Confirmation // for the callers of Confirm
 
 	AlterISR []ISRProposal     // for the controller
 	Follow   []Follow          // for the fetcher; the last entry of a partition applies
 	Progress []ProgressTo      // for leaders
+	Checks   []Check           // for other replicas
 	Damaged  []wire.DamagedLog // corrupt logs, which can neither lead nor be in sync
 }
 

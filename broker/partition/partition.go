@@ -33,6 +33,7 @@ type Partition struct {
 	view        storage.View
 	offline     error              // why the partition is not served, or nil
 	firstFetch  *firstFetch        // to be appended when the pending reset completes
+	checks      *leadership        // nil until a read arrives without a lease
 	watch       session.Watch      // the fetch session entries for this partition
 	copied      storage.Compaction // of the log after the appends in flight; see compaction
 	unflushed   int64              // records appended since flush.messages was last reached

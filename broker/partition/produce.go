@@ -10,8 +10,8 @@ package partition
 //     NOT_ENOUGH_REPLICAS, or NOT_ENOUGH_REPLICAS_AFTER_APPEND if already appended.
 //   - A duplicate of one of a producer's last five batches gets the original's
 //     offset, once that is acknowledged.
-//   - Sequence errors are fatal to a producer, so only a leader with a lease returns
-//     them. One without may have been replaced and returns NOT_LEADER_OR_FOLLOWER.
+//   - Sequence errors are fatal to a producer, so only a confirmed leader returns
+//     them. Any other may have been replaced and returns NOT_LEADER_OR_FOLLOWER.
 //   - The first batch of a transaction waits for verification by the coordinator.
 //   - After REQUEST_TIMED_OUT the records may or may not be stored.
 //   - Internal topics reject clients with INVALID_TOPIC_EXCEPTION.
@@ -164,7 +164,8 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.Produce
 	base, next, err := h.checkSequence(p, r, info)
 	if err != nil && !t.leased(at) {
 		assert.Reached("partition: a sequence refused by who may not lead any more")
-		return fmt.Errorf("%w, and %v", errNoLease, err)
+		h.rejectOnceConfirmed(p, slot, err, at, out)
+		return nil
 	}
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -30,6 +31,18 @@ func (h *produceHandler) acknowledged(slot produceSlot, base record.Offset, err 
 		r.remaining--
 	}
 	r.tryComplete(out)
+}
+
+// rejectOnceConfirmed returns a sequence error if the broker proves to be the leader.
+// Otherwise another leader may have the batches that are missing here.
+func (h *produceHandler) rejectOnceConfirmed(p *Partition, slot produceSlot, err error, at Moment, out *Out) {
+	epoch := p.replica.Epoch()
+	h.table.confirmer.await([]*Partition{p}, at, out, func(_ Moment, out *Out) {
+		if p.replica.CheckLeader(epoch) != nil || !h.table.confirmer.current(p, at.Now) {
+			err = fmt.Errorf("%w, and %v", errNoLease, err)
+		}
+		h.acknowledged(slot, -1, err, out)
+	})
 }
 
 // reject sets an error as a partition's result.

@@ -189,7 +189,7 @@ func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, a *fetc
 	case !r.Leading() && !(r.Following() && r.InSync() && a.version >= readReplicaVersion && a.rack != ""):
 		// A consumer without a rack expects the leader, so its metadata is stale.
 		return replica.ErrNotLeader
-	case !pr.table.leased(at):
+	case !pr.table.confirmer.current(p, a.arrived):
 		assert.Reached("partition: a consumer waits for the lease")
 		v.blocked, v.needsLease = errNoLease, true
 		return nil

@@ -16,7 +16,7 @@ func (m *maintenance) enforceRetention(at Moment, out *Out) {
 	if !m.table.cleanupEnabled() {
 		return
 	}
-	if !m.table.leased(at) { // the retention settings may be out of date
+	if !m.table.MetadataRecent(at.Now) { // the retention settings may be out of date
 		m.retentionAt = min(m.retentionAt, at.Now.Add(retryDelay))
 		return
 	}

@@ -21,6 +21,7 @@ type Table struct {
 	verifier    verifier
 	fetches     fetchHandler
 	offsets     listOffsetsHandler
+	confirmer   confirmer
 	local       localIO
 	reader      partitionReader
 	writer      partitionWriter
@@ -52,6 +53,7 @@ func New(cfg Config, rng *rand.Rand) *Table {
 		bySession: map[*session.Session]*fetch{}, byPeer: map[metadata.NodeID]*fetch{}, byConn: map[uint64][]*fetch{},
 	}
 	t.offsets = listOffsetsHandler{table: t, lookups: map[job.Ticket]lookup{}}
+	t.confirmer = confirmer{table: t, checkAt: clock.Never}
 	t.local = localIO{table: t, reads: map[job.Ticket]pendingRead{}}
 	t.reader = partitionReader{table: t}
 	t.writer = partitionWriter{table: t}
@@ -113,13 +115,15 @@ func (t *Table) discardStale(id storage.LogID) bool {
 
 // NextWake returns when Wake must be called, or clock.Never.
 func (t *Table) NextWake() clock.Instant {
-	return min(t.fetches.deadlines.Next(), t.produces.sweepAt, t.maintenance.nextWake(), t.isr.reviews.Next(), t.offsets.deadlines.Next(), t.deletions.next())
+	return min(t.fetches.deadlines.Next(), t.produces.sweepAt, t.maintenance.nextWake(), t.isr.reviews.Next(), t.confirmer.nextWake(), t.deletions.next())
 }
 
 // Wake runs the timers that are due.
 func (t *Table) Wake(at Moment, out *Out) {
 	t.fetches.expire(at.Now, at, out)
-	t.offsets.expire(at, out)
+	if at.Now >= t.confirmer.nextWake() {
+		t.confirmer.wake(at, out)
+	}
 	t.isr.reviewDue(at, out)
 	if at.Now >= t.deletions.next() {
 		t.deletions.check(at, out)
@@ -133,15 +137,15 @@ func (t *Table) Wake(at Moment, out *Out) {
 // Lease sets the time until which no other broker can take over this one's
 // partitions, so that it may serve consumers. clock.Never means no limit.
 func (t *Table) Lease(until clock.Instant, at Moment, out *Out) {
-	if t.lease = until; t.leased(at) {
-		t.fetches.leaseRenewed(at, out)
-		t.offsets.leaseRenewed(at, out)
-	}
+	t.lease = until
+	t.confirmer.update(at, out)
+	t.fetches.leaseRenewed(at, out)
 }
 
 // Drain completes all delayed fetches and stops retention and compaction.
 func (t *Table) Drain(at Moment, out *Out) {
 	t.maintenance.stopped = true
+	t.confirmer.advance(clock.Never, at, out)
 	t.fetches.expire(clock.Never-1, at, out)
 }
 

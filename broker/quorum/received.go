@@ -95,6 +95,9 @@ func (q *Quorum) take(m Message, out *Out) {
 	if q.fromLeader(m.body) {
 		q.leaderHeard()
 	}
+	if m.body.GetType() == raftpb.MsgPreVoteResp && !m.body.GetReject() {
+		q.election.elapsed = 0 // on a slow link the vote needs a timeout of its own
+	}
 	if t := m.body.GetType(); t == raftpb.MsgPreVote || t == raftpb.MsgVote {
 		q.tellCommitted(m, out)
 	}

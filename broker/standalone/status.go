@@ -31,6 +31,7 @@ type Status struct {
 	OpenFiles  int // descriptors held for the data directory
 
 	Space             partition.DiskStatus
+	Connected         bool // the controller responds, if too slowly for a lease
 	FeatureLevel      metadata.FeatureLevel
 	OldestTransaction time.Duration // age of the oldest open transaction in a local replica
 }
@@ -70,7 +71,7 @@ func notReady(s Status, twin string) string {
 		return leaderless
 	case s.Ready && s.Fenced:
 		return "fenced: the controller is not receiving this broker's heartbeats"
-	case s.Ready && !s.Leased:
+	case s.Ready && !s.Leased && !s.Connected:
 		return fmt.Sprintf("lease expired: the active controller, node %d, is not responding", s.Leader)
 	case s.Ready:
 		return ""
@@ -196,7 +197,7 @@ func (w *watched) Step(ev broker.Event) {
 	now := Status{
 		Phase: phase, Ready: ok, Stats: w.Node.Stats(), Brokers: image.BrokerCount(), Topics: image.TopicCount(),
 		Partitions: image.PartitionCount(), Leaderless: image.LeaderlessCount(), Moving: image.ReassigningCount(),
-		Fenced: w.last.Fenced, Leader: w.Node.Leader(), Leased: w.Node.Leased(),
+		Fenced: w.last.Fenced, Leader: w.Node.Leader(), Leased: w.Node.Leased(), Connected: w.Node.Connected(),
 		Space: w.Node.Table().Disk(), FeatureLevel: image.FeatureLevel(), OldestTransaction: w.Node.Table().OldestTransaction(),
 	}
 	q := w.Node.Quorum()

@@ -31,6 +31,8 @@ func newPeerRequest(key kmsg.Key) kmsg.Request {
 		return &QuorumMessages{}
 	case keyProgress:
 		return &Progress{}
+	case api.LeaderCheck:
+		return &LeaderCheck{}
 	}
 	return kmsg.RequestForKey(key.Int16())
 }

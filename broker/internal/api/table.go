@@ -11,6 +11,7 @@ const (
 	PeerHello      kmsg.Key = 30000
 	QuorumMessages kmsg.Key = 30001
 	Progress       kmsg.Key = 30002
+	LeaderCheck    kmsg.Key = 30003
 )
 
 // table lists every API in key order. A version range ends below the first version
@@ -99,6 +100,7 @@ var table = []*API{
 	{Key: PeerHello, Route: Connection, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink}},
 	{Key: QuorumMessages, Route: Node, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
 	{Key: Progress, Route: Partition, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
+	{Key: LeaderCheck, Route: Partition, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
 }
 
 func versions(lowest, highest int16) *Versions {

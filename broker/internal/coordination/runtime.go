@@ -66,11 +66,13 @@ type Out struct {
 	Loads   []job.Load
 	Appends []Append
 	Calls   []PeerCall
+	// Confirm lists partitions for which Confirmed should be called, if possible.
+	Confirm []int32
 }
 
 // Empty reports whether there is nothing to do.
 func (o *Out) Empty() bool {
-	return len(o.Replies)+len(o.Lines)+len(o.Reads)+len(o.Loads)+len(o.Appends)+len(o.Calls) == 0
+	return len(o.Replies)+len(o.Lines)+len(o.Reads)+len(o.Loads)+len(o.Appends)+len(o.Calls)+len(o.Confirm) == 0
 }
 
 // Runtime runs the shards of one coordinator on one node.

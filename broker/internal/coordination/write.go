@@ -28,9 +28,10 @@ type pendingWrite struct {
 	result    func(error) // of AppendMarker
 }
 
-// heldReply is a response that waits for the lease.
+// heldReply is a response that waits for a lease or a confirmation of leadership.
 type heldReply struct {
 	reply    wire.Reply
+	decided  clock.Instant
 	deadline clock.Instant
 }
 
@@ -57,7 +58,8 @@ func (rt *Runtime) applySince(end record.Offset, p *partition, at Moment, out *O
 			p.replyAfterWrites(r, out)
 		} else {
 			assert.Reached("coordinator: an answer waits for the lease")
-			p.held = append(p.held, heldReply{r, at.Now.Add(rt.cfg.Timeout)})
+			p.held = append(p.held, heldReply{r, at.Now, at.Now.Add(rt.cfg.Timeout)})
+			out.Confirm = append(out.Confirm, p.index)
 		}
 	}
 	for _, op := range fx.Then {
@@ -167,14 +169,16 @@ func (rt *Runtime) Failed(seq uint64, err error, at Moment, out *Out) {
 
 // Lease sets the end of the broker's lease and sends the responses that waited for it.
 func (rt *Runtime) Lease(until clock.Instant, at Moment, out *Out) {
-	if rt.lease = until; at.Now >= until {
-		return
-	}
+	rt.lease = until
 	for p := range rt.partitions {
-		for _, h := range p.held {
-			p.replyAfterWrites(h.reply, out)
-		}
-		p.held = nil
+		rt.Confirmed(p.index, until-1, out)
+	}
+}
+
+// Confirmed says that this node led a partition at some time after asOf.
+func (rt *Runtime) Confirmed(index int32, asOf clock.Instant, out *Out) {
+	for p := rt.led[index]; p != nil && len(p.held) > 0 && p.held[0].decided <= asOf; p.held = p.held[1:] {
+		p.replyAfterWrites(p.held[0].reply, out)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -150,6 +151,9 @@ func (s *server) dispatch(c *serverConn, req broker.Request) {
 		due := clock.Never
 		if f, ok := req.Body.(*kmsg.FetchRequest); ok && s.m.Serving() {
 			due = s.m.Now().Add(time.Duration(f.MaxWaitMillis) * time.Millisecond)
+			if c.client && !s.m.Node.Leased() { // the leader must be confirmed first
+				due = max(due, s.m.Now().Add(partition.DefaultConfig().ConfirmTimeout))
+			}
 		}
 		if s.open[req.Caller] = (openRequest{c.client, due}); c.client {
 			s.clientRequests++

@@ -1,0 +1,44 @@
+package controller
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/accrual"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// heartbeats is the heartbeat history of one broker process.
+type heartbeats struct {
+	epoch    metadata.BrokerEpoch
+	last     clock.Instant
+	detector accrual.Detector
+}
+
+func (s *Sessions) minTimeout() time.Duration { return cmp.Or(s.cfg.MinTimeout, s.cfg.Timeout) }
+
+// initialTimeout applies until a broker has a history. It allows for the round trips
+// that the broker needs to learn of a new controller or of its own registration.
+func (s *Sessions) initialTimeout() time.Duration { return min(4*s.minTimeout(), s.cfg.Timeout) }
+
+// observe records a heartbeat and returns how long to wait for the next.
+func (s *Sessions) observe(n metadata.NodeID, epoch metadata.BrokerEpoch, now clock.Instant) time.Duration {
+	h := s.history[n]
+	if h == nil || h.epoch != epoch {
+		s.history[n] = &heartbeats{epoch, now, accrual.Detector{Min: s.minTimeout(), Max: s.cfg.Timeout}}
+		return s.initialTimeout()
+	}
+	h.detector.Observe(now.Sub(h.last))
+	h.last = now
+	return h.detector.Timeout()
+}
+
+// Replaced says that this controller was elected because a node fell silent at that
+// time, so that the node's timeout does not start again. The duration of the election
+// tells how long a live node may need to respond.
+func (s *Sessions) Replaced(n metadata.NodeID, silentSince clock.Instant, election time.Duration) {
+	if o := s.of[n]; o != nil {
+		o.expires = min(o.expires, max(silentSince.Add(s.minTimeout()), s.since.Add(2*election)))
+	}
+}

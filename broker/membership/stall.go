@@ -1,0 +1,23 @@
+package membership
+
+import (
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// DiskStalled sets whether the node's disk has stopped completing writes, and reports
+// whether heartbeats are suspended for that. The controller then fences the node like
+// any other silent one. The only voter is exempt, because it is the controller.
+func (m *Member) DiskStalled(stalled bool, out *Out) bool {
+	if stalled = stalled && m.joined && !m.lone; stalled == m.stalled {
+		return stalled
+	}
+	line := Line{Level: slog.LevelInfo, Text: "disk completes writes again; resuming heartbeats"}
+	if m.stalled = stalled; stalled {
+		assert.Reached("membership: heartbeats suspended by a stalled disk")
+		line = Line{Level: slog.LevelWarn, Text: "disk stalled; suspending heartbeats so that leadership moves to other brokers"}
+	}
+	out.Lines = append(out.Lines, line)
+	return stalled
+}

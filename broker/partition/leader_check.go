@@ -1,0 +1,84 @@
+package partition
+
+import (
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// Check is a LeaderCheck with its recipient.
+type Check struct {
+	To  metadata.NodeID
+	Req *wire.LeaderCheck
+}
+
+func init() {
+	handlers.Register(api.LeaderCheck, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
+		if check := r.Body.(*wire.LeaderCheck); check.Reply {
+			t.confirmer.takeReply(check, at, out)
+		} else {
+			t.confirmer.reply(check, out)
+		}
+	})
+}
+
+// sendChecks asks the replicas about the partitions that requests wait for.
+func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
+	self, checks, seen := &c.table.node, map[metadata.NodeID]*wire.LeaderCheck{}, map[*Partition]bool{}
+	c.checkAt = now.Add(checkRetry)
+	for _, b := range c.waiting {
+		due := b.arrived + 1
+		if b.checked != 0 {
+			due = b.checked.Add(checkRetry)
+		}
+		if now < due {
+			c.checkAt = min(c.checkAt, max(due, now.Add(checkDelay)))
+			continue
+		}
+		b.checked = now
+		for _, p := range b.partitions {
+			if seen[p] || !c.checkable(p) {
+				continue
+			}
+			seen[p] = true
+			p.electable(func(node metadata.NodeID) {
+				if checks[node] == nil {
+					checks[node] = &wire.LeaderCheck{Node: self.Self, BrokerEpoch: self.Epoch, SentAt: int64(now)}
+					out.Checks = append(out.Checks, Check{node, checks[node]})
+				}
+				checks[node].Partitions = append(checks[node].Partitions, wire.LeaderCheckPartition{Log: p.log(), LeaderEpoch: p.replica.Epoch()})
+			})
+		}
+	}
+}
+
+// reply confirms the partitions that have no newer leader epoch here. A broker opens
+// its partitions only once its metadata covers all that its earlier processes knew.
+func (c *confirmer) reply(check *wire.LeaderCheck, out *Out) {
+	reply := &wire.LeaderCheck{Node: c.table.node.Self, Reply: true, BrokerEpoch: check.BrokerEpoch, SentAt: check.SentAt}
+	for _, asked := range check.Partitions {
+		if p := c.table.partition(asked.Log); p != nil && p.replica.Epoch() <= asked.LeaderEpoch {
+			reply.Partitions = append(reply.Partitions, asked)
+		}
+	}
+	if len(reply.Partitions) > 0 {
+		out.Checks = append(out.Checks, Check{check.Node, reply})
+	}
+}
+
+func (c *confirmer) takeReply(reply *wire.LeaderCheck, at Moment, out *Out) {
+	if reply.BrokerEpoch != c.table.node.Epoch {
+		return
+	}
+	for _, got := range reply.Partitions {
+		if p := c.table.partition(got.Log); p != nil && p.replica.Epoch() == got.LeaderEpoch {
+			assert.Reached("partition: leadership confirmed by a replica")
+			confirmed := p.leadership().confirmed
+			confirmed[reply.Node] = max(confirmed[reply.Node], clock.Instant(reply.SentAt))
+		}
+	}
+	c.update(at, out)
+	c.table.fetches.leaseRenewed(at, out)
+}
