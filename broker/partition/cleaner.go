@@ -28,13 +28,14 @@ type logCleaner struct {
 	backoff                                  time.Duration
 	memoryBytes, bufferBytes, bytesPerSecond int64
 
-	wakeAt  clock.Instant
-	scanAt  clock.Instant // when all logs are next examined
-	queue   []*Partition  // logs that may be due, dirtiest first
-	rolling []*Partition  // logs with an outstanding job.Roll, in order
-	pass    *cleanerPass  // nil between passes
-	busy    bool          // a Compact, Swap or StopCompaction is outstanding
-	active  bool          // the store holds memory or files for compaction
+	wakeAt     clock.Instant
+	scanAt     clock.Instant // when all logs are next examined
+	queue      []*Partition  // logs that may be due
+	progressed bool          // a user's log has had its turn since the last scan
+	rolling    []*Partition  // logs with an outstanding job.Roll, in order
+	pass       *cleanerPass  // nil between passes
+	busy       bool          // a Compact, Swap or StopCompaction is outstanding
+	active     bool          // the store holds memory or files for compaction
 }
 
 // cleanerPass is the compaction of one log.
@@ -85,14 +86,14 @@ func (c *logCleaner) wake(at Moment, out *Out) {
 		c.sleep(at.Now.Add(retryDelay), out)
 		return
 	}
-	if len(c.queue) == 0 && at.Now >= c.scanAt {
+	if (len(c.queue) == 0 || c.progressed) && at.Now >= c.scanAt {
 		if c.scan(at, out); len(c.rolling) > 0 {
 			return
 		}
 	}
 	for len(c.queue) > 0 {
 		p := c.queue[0]
-		c.queue = c.queue[1:]
+		c.queue, c.progressed = c.queue[1:], c.progressed || !metadata.IsInternal(p.topic.Name)
 		if limit := c.due(p, at).Limit; limit > 0 {
 			c.start(p, limit, at, out)
 			return
@@ -141,20 +142,35 @@ func (c *logCleaner) due(p *Partition, at Moment) cleanup.Work {
 }
 
 // scan queues the logs that are due and rolls the active segments that are overdue.
+//
+// Internal logs come first, because failover time depends on their size. Then come the
+// logs left from the last scan, so that none starves, and then the dirtiest. When space
+// is low, the most dirty bytes come first instead.
 func (c *logCleaner) scan(at Moment, out *Out) {
-	c.scanAt = at.Now.Add(c.backoff)
-	dirtiness := map[*Partition]int64{}
+	priority := map[*Partition]int64{}
+	for i, p := range c.queue {
+		priority[p] = math.MaxInt64 - 1 - int64(i)
+	}
+	c.queue, c.scanAt, c.progressed = nil, at.Now.Add(c.backoff), false
 	for _, p := range c.table.sorted() {
 		roll := c.eligible(p) && p.cleanupLog().RollDue(at.Cluster)
 		if roll {
 			c.rolling = append(c.rolling, p)
 			out.Jobs = append(out.Jobs, job.Roll{Log: p.log()})
 		}
-		if work := c.due(p, at); roll || work.Limit > 0 {
-			c.queue, dirtiness[p] = append(c.queue, p), work.DirtyMillionths
+		switch work := c.due(p, at); {
+		case !roll && work.Limit == 0:
+			continue
+		case metadata.IsInternal(p.topic.Name):
+			priority[p] = math.MaxInt64
+		case c.table.disk.Low():
+			priority[p] = work.DirtyBytes
+		default:
+			priority[p] = max(priority[p], work.DirtyMillionths)
 		}
+		c.queue = append(c.queue, p)
 	}
-	slices.SortStableFunc(c.queue, func(a, b *Partition) int { return cmp.Compare(dirtiness[b], dirtiness[a]) })
+	slices.SortStableFunc(c.queue, func(a, b *Partition) int { return cmp.Compare(priority[b], priority[a]) })
 }
 
 // purgeLimit is the offset below which expired tombstones may be removed. A leader

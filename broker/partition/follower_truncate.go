@@ -79,7 +79,7 @@ func (f *follower) appendFirst(b *firstFetch, p *Partition, ro *replica.Out, at 
 // resetToLeaderStart discards a log that has nothing in common with the leader's.
 func (f *follower) resetToLeaderStart(p *Partition, got *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: log given up that ends before the leader's")
-	out.Lines = append(out.Lines, Line{slog.LevelInfo, "log end offset is below the leader's log start offset; truncating fully",
+	out.Lines = append(out.Lines, Line{slog.LevelInfo, "log does not overlap the leader's; truncating fully",
 		append(p.attrs(), slog.Int64("offset", int64(got.LogStart)), slog.Int64("log_end", int64(p.replica.LogEnd())))})
 	f.table.Stats.Truncations++
 	f.reset(p, got.LogStart, out)

@@ -80,6 +80,7 @@ type Work struct {
 	Limit record.Offset
 	// DirtyMillionths is the share of the cleanable bytes not compacted yet.
 	DirtyMillionths int64
+	DirtyBytes      int64
 }
 
 // Compaction returns the compaction that is due. Tombstones may be removed below
@@ -105,7 +106,7 @@ func (l Log) Compaction(now record.Timestamp, purgeLimit record.Offset, urgent b
 	if dirty > 0 {
 		high, low := bits.Mul64(dirty, 1_000_000)
 		if ratio, _ := bits.Div64(high, low, total); urgent || int64(ratio) > c.MinDirtyMillionths {
-			return Work{Limit: cleanable, DirtyMillionths: int64(ratio)}
+			return Work{Limit: cleanable, DirtyMillionths: int64(ratio), DirtyBytes: int64(dirty)}
 		}
 	}
 	// A pass for expired tombstones leaves the rest alone. Otherwise each would set
