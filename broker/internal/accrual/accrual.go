@@ -2,8 +2,8 @@
 // a broker's heartbeats: the more irregular it has been, the longer a silence must
 // last before it counts as a failure.
 //
-// Sources: Hayashibara et al., The φ Accrual Failure Detector (2004), for the idea;
-// Jacobson, Congestion Avoidance and Control (1988), for the integer estimator.
+// It estimates the mean and the mean deviation in integers, as TCP's retransmission
+// timer does, instead of computing a probability.
 package accrual
 
 import "time"
