@@ -4,7 +4,6 @@ package interop
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -24,7 +23,7 @@ func TestCompactedTopic(t *testing.T) {
 		readCompacted(t, addr, command{args: []string{"sh", "-c", script, "sh"}}, logs...)
 	})
 	t.Run("java", func(t *testing.T) {
-		readCompacted(t, addr, command{args: []string{"java", "-cp", buildJavaReader(t), "Read"}}, logs...)
+		readCompacted(t, addr, command{args: java(buildJavaClients(t), "Read")}, logs...)
 	})
 	for _, client := range []string{"sarama", "kafka-go"} {
 		t.Run(client, func(t *testing.T) {
@@ -57,18 +56,4 @@ func readCompacted(t *testing.T, addr string, reader command, logs ...compactedL
 			}
 		}
 	}
-}
-
-// buildJavaReader fetches kafka-clients, compiles Read.java and returns the class path.
-func buildJavaReader(t *testing.T) string {
-	t.Helper()
-	need(t, "javac", "the Java client needs a JDK, version 11 or later")
-	need(t, "mvn", "kafka-clients is fetched with Maven")
-	dir := t.TempDir()
-	classPath := dir + string(filepath.ListSeparator) + filepath.Join(dir, "*")
-	command{dir: "testdata/java", args: []string{
-		"mvn", "--batch-mode", "--quiet", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies", "-DoutputDirectory=" + dir,
-	}}.output(t)
-	command{args: []string{"javac", "-cp", classPath, "-d", dir, "testdata/java/Read.java"}}.output(t)
-	return classPath
 }

@@ -9,7 +9,8 @@
 //   - clients: sarama and kafka-go, a module of its own
 //   - librdkafka: confluent-kafka-go, a module of its own that needs cgo
 //   - testdata/*.py, testdata/*.mjs: Python and Node.js
-//   - testdata/java: Apache Kafka's own consumer, which needs a JDK and Maven
+//   - testdata/java: Apache Kafka's own client, which needs a JDK and Maven
+//   - testdata/kafka, ../examples: Kafka's tools and the stream processors, likewise
 //   - kcat, which the machine must have
 //
 // Each program takes the broker's address and a topic name prefix. It prints a line
@@ -27,4 +28,13 @@
 // partition 0 from offset FROM through LAST, with NULL as a tombstone's value:
 //
 //	OFFSET TIMESTAMP KEY VALUE
+//
+// A driver is given ADDRESSES TOPIC. It reads commands from stdin and replies to
+// each with one line, "ok [RESULT]" or "error MESSAGE":
+//
+//	init [ID]              create an idempotent producer, transactional if ID is given
+//	begin, commit, abort   control the transaction
+//	send VALUE             write to partitions 0 and 1, and wait for the acks
+//	offset N               add partition 0's offset to the transaction, for the group TOPIC
+//	read LAST              return the committed values of partition 0, through LAST
 package interop

@@ -9,6 +9,11 @@ import (
 )
 
 func main() {
+	if len(os.Args) == 4 && os.Args[1] == "driver" {
+		d := driver{brokers: strings.Split(os.Args[2], ","), topic: os.Args[3]}
+		d.run()
+		return
+	}
 	if len(os.Args) > 2 && os.Args[1] == "read" {
 		if err := read(os.Args[2], os.Args[3:]); err != nil {
 			fmt.Fprintf(os.Stderr, "%v: %v\n", os.Args[1:], err)
@@ -25,7 +30,7 @@ func main() {
 	}
 	if len(os.Args) != 4 {
 		fmt.Fprintln(os.Stderr, "usage: clients sarama|kafka-go ADDRESS PREFIX\n       clients member sarama|kafka-go ADDRESS TOPIC GROUP STRATEGY [VERSION]\n"+
-			"       clients read sarama|kafka-go ADDRESS TOPIC FROM LAST FETCH_BYTES")
+			"       clients read sarama|kafka-go ADDRESS TOPIC FROM LAST FETCH_BYTES\n       clients driver ADDRESSES TOPIC")
 		os.Exit(2)
 	}
 	run := map[string]func(addr, prefix string) error{"sarama": runSarama, "kafka-go": runKafkaGo}[os.Args[1]]

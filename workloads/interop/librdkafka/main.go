@@ -15,6 +15,11 @@ import (
 )
 
 func main() {
+	if len(os.Args) == 4 && os.Args[1] == "driver" {
+		d := driver{brokers: os.Args[2], topic: os.Args[3]}
+		d.run()
+		return
+	}
 	if len(os.Args) >= 5 && os.Args[1] == "member" {
 		if err := member(os.Args[2], os.Args[3], os.Args[4], os.Args[5:]); err != nil {
 			fmt.Fprintf(os.Stderr, "librdkafka: %v\n", err)
@@ -23,7 +28,7 @@ func main() {
 		return
 	}
 	if len(os.Args) != 3 {
-		fmt.Fprintln(os.Stderr, "usage: librdkafka ADDRESS PREFIX\n       librdkafka member ADDRESS TOPIC GROUP [KEY=VALUE...]")
+		fmt.Fprintln(os.Stderr, "usage: librdkafka ADDRESS PREFIX\n       librdkafka member ADDRESS TOPIC GROUP [KEY=VALUE...]\n       librdkafka driver ADDRESSES TOPIC")
 		os.Exit(2)
 	}
 	if err := run(os.Args[1], os.Args[2]); err != nil {

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/IBM/sarama"
+)
+
+// driver is sarama's driver, as package interop defines it.
+type driver struct {
+	brokers  []string
+	topic    string
+	producer sarama.SyncProducer
+}
+
+// run executes the commands on stdin.
+func (d *driver) run() {
+	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
+		verb, arg, _ := strings.Cut(in.Text(), " ")
+		if result, err := d.execute(verb, arg); err != nil {
+			fmt.Printf("error %q\n", err)
+		} else {
+			fmt.Println("ok", result)
+		}
+	}
+}
+
+func (d *driver) execute(verb, arg string) (result string, err error) {
+	switch verb {
+	case "init":
+		cfg := saramaConfig(sarama.V4_1_0_0, "none")
+		cfg.Producer.Idempotent, cfg.Net.MaxOpenRequests = true, 1
+		cfg.Producer.Transaction.ID, cfg.Producer.Transaction.Timeout = arg, 10*time.Minute
+		cfg.Producer.Retry.Max, cfg.Producer.Transaction.Retry.Max, cfg.Metadata.Retry.Max = 300, 300, 300
+		d.producer, err = sarama.NewSyncProducer(d.brokers, cfg)
+	case "begin":
+		err = d.producer.BeginTxn()
+	case "commit":
+		err = d.producer.CommitTxn()
+	case "abort":
+		err = d.producer.AbortTxn()
+	case "send":
+		for p := int32(0); p < 2 && err == nil; p++ {
+			_, _, err = d.producer.SendMessage(&sarama.ProducerMessage{Topic: d.topic, Partition: p, Value: sarama.StringEncoder(arg)})
+		}
+	case "offset":
+		err = d.sendOffset(arg)
+	case "read":
+		return d.read(arg)
+	default:
+		err = fmt.Errorf("unknown command %s", verb)
+	}
+	return "", err
+}
+
+func (d *driver) sendOffset(text string) error {
+	offset, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return err
+	}
+	return d.producer.AddOffsetsToTxn(map[string][]*sarama.PartitionOffsetMetadata{d.topic: {{Offset: offset}}}, d.topic)
+}
+
+func (d *driver) read(last string) (string, error) {
+	cfg := saramaConfig(sarama.V4_1_0_0, "none")
+	cfg.Consumer.IsolationLevel = sarama.ReadCommitted
+	consumer, err := sarama.NewConsumer(d.brokers, cfg)
+	if err != nil {
+		return "", err
+	}
+	defer consumer.Close()
+	partition, err := consumer.ConsumePartition(d.topic, 0, 0)
+	if err != nil {
+		return "", err
+	}
+	defer partition.Close()
+	var values []string
+	for !slices.Contains(values, last) {
+		select {
+		case m := <-partition.Messages():
+			values = append(values, string(m.Value))
+		case err := <-partition.Errors():
+			return "", err
+		}
+	}
+	return strings.Join(values, " "), nil
+}
