@@ -39,7 +39,7 @@ func (d *deleteRetrier) retry(now clock.Instant) {
 	if len(d.pending) == 0 {
 		return
 	}
-	assert.Reached("broker: a deletion that found no space is tried again")
+	assert.Reached("broker: log deletion retried on a full disk")
 	ids := d.pending
 	d.pending = nil
 	for _, id := range ids {

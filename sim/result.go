@@ -89,7 +89,7 @@ func (w *World) result() Result {
 		r.Verdict, r.Violation = Violation, v
 	case c.Stuck != "" && !c.Aborted:
 		c.TraceState()
-		r.Verdict, r.Violation = Stuck, &check.Violation{Check: "everything ends", Text: c.Stuck}
+		r.Verdict, r.Violation = Stuck, &check.Violation{Check: "operations complete", Text: c.Stuck}
 	}
 	return r
 }

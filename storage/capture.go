@@ -130,7 +130,7 @@ func (s *Store) FinishCheckpoint() error {
 		s.lastFinished = c.number
 	}
 	if errors.Is(err, ErrNoSpace) {
-		assert.Reached("storage: checkpoint given up for want of space")
+		assert.Reached("storage: checkpoint abandoned on a full disk")
 		s.abandoned = c
 	}
 	s.mu.Unlock()

@@ -66,7 +66,7 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 	if st.isNew && len(st.batches) == 0 { // a log begins wherever its first append does
 		end = w.Batches[0].BaseOffset()
 		if at, ok := s.unborn[w.Log]; ok && at != end {
-			assert.Reached("storage: append behind one that found no space, to a log without a beginning")
+			assert.Reached("storage: append to a new log behind one that hit a full disk")
 			return 0, fmt.Errorf("append offset %d to log %s with start offset %d: %w", end, w.Log, at, ErrNotNext)
 		}
 		st.next = newSnapshot(s.newSegment(w.Log, end, s.graves[w.Log]))
@@ -74,7 +74,7 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 	}
 	for _, b := range w.Batches {
 		if b.BaseOffset() != end {
-			assert.Reached("storage: append does not continue its log")
+			assert.Reached("storage: append not at the log end")
 			return 0, fmt.Errorf("append offset %d to log %s with end offset %d: %w", b.BaseOffset(), w.Log, end, ErrNotNext)
 		}
 		end = b.NextOffset()

@@ -351,7 +351,7 @@ func (s *Store) takeBack(oldest *Group) error {
 			continue
 		}
 		if g != oldest {
-			assert.Reached("storage: commit group taken back with the one before it")
+			assert.Reached("storage: commit group rolled back with its predecessor")
 		}
 		for i := range g.stages {
 			st := &g.stages[i]

@@ -170,7 +170,7 @@ func (r *replay) settlePart(l *replayed, i int, present map[string]bool) error {
 		return &DamageError{File: g.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", p.size)}
 	}
 	if size > p.size {
-		assert.Reached("storage: segment cut to what was durable")
+		assert.Reached("storage: segment truncated to its durable size")
 		if err := f.Truncate(p.size); err != nil {
 			return fmt.Errorf("truncate %s: %w", g.name(), err)
 		}
@@ -231,7 +231,7 @@ func (r *replay) settleIndex(l *replayed, p part, m missing, there bool) error {
 	if !short {
 		return r.s.writeIndex(g, m.onFile, m.entries)
 	}
-	assert.Reached("storage: index made anew at recovery")
+	assert.Reached("storage: index rebuilt at recovery")
 	entries, err := p.scan(p.indexedEnd())
 	if err != nil {
 		return err

@@ -111,7 +111,7 @@ func (r *indexReader) load(i int64) (indexEntry, error) {
 // Entries depend on nothing but the batches and the interval, so these are the
 // ones that were lost.
 func (r *indexReader) rebuild() error {
-	assert.Reached("storage: damaged index rebuilt for a read")
+	assert.Reached("storage: corrupt index rebuilt for a read")
 	r.rebuilt = r.seg.rebuiltIndex()
 	if int64(len(r.rebuilt)) >= r.indexed {
 		return nil
@@ -175,7 +175,7 @@ func (p part) damaged(pos, end int64, cause error) error {
 	if isDiskError(cause) {
 		return cause
 	}
-	assert.Reached("storage: damage found by a read")
+	assert.Reached("storage: corruption found by a read")
 	err := &DamageError{File: p.seg.name(), Pos: pos, What: cause.Error()}
 	p.seg.setBroken(pos, end, err)
 	return err
@@ -222,7 +222,7 @@ func (p part) verify(e indexEntry) error {
 	if err := p.check(e); err != nil {
 		return err
 	}
-	assert.Reached("storage: bytes of an earlier process checked")
+	assert.Reached("storage: data of an earlier process verified")
 	p.seg.setIntact(e.pos, e.end())
 	return nil
 }

@@ -164,7 +164,7 @@ func takeClean(fsys vfs.FS) (mark cleanMark, clean bool, err error) {
 	case err == nil:
 		mark, clean = decodeClean(b)
 	default:
-		assert.Reached("storage: clean mark that cannot be read ignored")
+		assert.Reached("storage: unreadable clean-shutdown marker ignored")
 	}
 	if err := fsys.Remove(cleanName); err != nil {
 		return mark, false, fmt.Errorf("remove %s: %w", cleanName, err)
@@ -225,9 +225,9 @@ func (l *replayed) setDamage(err error) {
 	}
 	unread := isDiskError(err)
 	if unread {
-		assert.Reached("storage: log that the disk does not give at recovery")
+		assert.Reached("storage: log unreadable at recovery")
 	} else {
-		assert.Reached("storage: log damaged at recovery")
+		assert.Reached("storage: log corrupt at recovery")
 	}
 	var d *DamageError
 	if !errors.As(err, &d) {

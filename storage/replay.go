@@ -208,7 +208,7 @@ func (l *replayed) growExtent(rec logRecord) error {
 	case isDiskError(err):
 		l.hole = err
 	default:
-		assert.Reached("storage: extent without its bytes")
+		assert.Reached("storage: extent data missing")
 		l.hole = &DamageError{File: v.active.name(), Pos: w.pos, What: err.Error()}
 	}
 	return nil

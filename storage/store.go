@@ -112,7 +112,7 @@ func (s *Store) fail(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed == nil {
-		assert.Reached("storage: store failed for good")
+		assert.Reached("storage: store failed permanently")
 		s.failed = err
 	}
 	return err

@@ -96,7 +96,7 @@ func (s *sequence) lose(n metadata.NodeID, logs []wire.DamagedLog) {
 		if !ok || seen[l] || l.Epoch != p.Epoch || len(without(p.ISR, self))+len(without(p.ELR, self)) == 0 {
 			continue
 		}
-		assert.Reached("controller: a broker that lives has lost a log")
+		assert.Reached("controller: live broker reports a lost log")
 		seen[l] = true
 		to := *p
 		to.ISR, to.ELR = without(p.ISR, self), without(p.ELR, self)

@@ -185,7 +185,7 @@ func (s *Sessions) Answered(req *kmsg.BrokerHeartbeatRequest, resp *kmsg.BrokerH
 	}
 	i := slices.Index(o.open, req)
 	if i < 0 {
-		assert.Reached("controller: heartbeat answered after its broker was fenced")
+		assert.Reached("controller: heartbeat response after its broker was fenced")
 		resp.IsFenced = true
 		return
 	}

@@ -76,7 +76,7 @@ func (l *leader) answered(f *Fetcher, seq uint64, resp *wire.Fetched, now clock.
 
 // refused takes in an answer that says that the request does not fit a session.
 func (l *leader) refused(f *Fetcher, code int16, now clock.Instant, out *Out) {
-	assert.Reached("fetcher: session refused")
+	assert.Reached("fetcher: session rejected")
 	f.Stats.Failures++
 	if code == wire.Code(wire.ErrFetchSessionNotFound) {
 		l.sessionID = 0

@@ -125,7 +125,7 @@ func (l *leader) fetch(f *Fetcher, out *Out) {
 // power there is no answer, and it takes something new to be sent to hear so. Hence it is
 // called back until it comes.
 func (l *leader) nudge(f *Fetcher, now clock.Instant, out *Out) {
-	assert.Reached("fetcher: a fetch that waits is called back")
+	assert.Reached("fetcher: delayed fetch interrupted")
 	l.nudgeAt = now.Add(f.cfg.MaxBackoff)
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionEpoch = finalEpoch

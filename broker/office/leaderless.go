@@ -55,7 +55,7 @@ func (o *Office) watch(now clock.Instant, out *Out) {
 	if l.saidAt != 0 && silent == l.silent && now.Sub(l.saidAt) < leaderlessRepeat {
 		return
 	}
-	assert.Reached("office: an operator is told that nobody leads the quorum")
+	assert.Reached("office: quorum request fails without a leader")
 	l.silent, l.saidAt = silent, now
 	text := "no active controller: metadata cannot change until a majority of the voters are connected"
 	switch {

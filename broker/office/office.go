@@ -191,7 +191,7 @@ func (o *Office) expire(now clock.Instant, out *Out) {
 			o.lateAt = min(o.lateAt, p.until)
 			continue
 		}
-		assert.Reached("office: a request takes longer than it may")
+		assert.Reached("office: request timed out")
 		resp := unknown(p.request, "the metadata quorum did not commit in time")
 		if !o.log.Leading() {
 			resp = deposed(p)

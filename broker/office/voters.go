@@ -91,7 +91,7 @@ func (o *Office) agreed(c *voterChange, out *Out) {
 func (o *Office) madeChange(out *Out) {
 	if c := o.change; c != nil && c.Made(o.members()) {
 		if c.Node == o.cfg.Node && !c.Add {
-			assert.Reached("office: a leader that handed over is no voter any more")
+			assert.Reached("office: former leader removed as voter after transfer")
 		}
 		o.answerChange(c, nil, out)
 		o.change = nil
@@ -120,7 +120,7 @@ func (o *Office) unknownChange(c *voterChange, out *Out) {
 // may be made all the same.
 func (o *Office) expireChange(now clock.Instant, out *Out) {
 	if c := o.change; c != nil && now >= c.until {
-		assert.Reached("office: a change of voters takes too long")
+		assert.Reached("office: voter change timed out")
 		o.answerChange(c, fmt.Errorf("%w: the voter change is still in progress", wire.ErrTimedOut), out)
 		o.change = nil
 	}

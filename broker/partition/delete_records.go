@@ -190,7 +190,7 @@ func (ds *deletions) tryComplete(d *deletion, at Moment, out *Out) bool {
 			entry.LowWatermark = int64(low)
 			return true
 		case late:
-			assert.Reached("partition: records not deleted in time")
+			assert.Reached("partition: DeleteRecords timed out")
 			err = wire.ErrTimedOut
 		default:
 			return false

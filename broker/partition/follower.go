@@ -74,7 +74,7 @@ func (t *Table) Received(from metadata.NodeID, epoch record.LeaderEpoch, got *wi
 func (f *follower) received(from metadata.NodeID, epoch record.LeaderEpoch, got *wire.FetchedPartition, at Moment, out *Out) {
 	p := f.table.partition(storage.LogID{Topic: got.Topic, Partition: got.Index})
 	if p == nil || !p.replica.Fetches(from, epoch) {
-		assert.Reached("partition: answer to a fetch that is of no use")
+		assert.Reached("partition: stale fetch response")
 		return
 	}
 	was := p.observe()
@@ -151,7 +151,7 @@ func (f *follower) extend(p *Partition, got *wire.FetchedPartition, at Moment, o
 		}
 	}
 	if bad != nil {
-		assert.Reached("partition: batches of a leader refused")
+		assert.Reached("partition: fetched batches rejected")
 		p.replica.Pause(at.Now.Add(spaceRetry))
 		f.table.isr.schedule(p)
 		out.Lines = append(out.Lines, Line{slog.LevelWarn, "received corrupt batches from the leader; refetching",

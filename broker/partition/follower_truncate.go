@@ -26,7 +26,7 @@ func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment,
 	}
 	level, text := slog.LevelInfo, "truncating log that diverges from the leader"
 	if below {
-		assert.Reached("partition: committed records given up for an unclean leader")
+		assert.Reached("partition: committed records truncated after unclean election")
 		level, text = slog.LevelWarn, "truncating committed records after unclean leader election"
 	}
 	out.Lines = append(out.Lines, Line{level, text, append(p.attrs(), slog.Int64("offset", int64(end)),
@@ -48,7 +48,7 @@ func (f *follower) discardCorrupt(p *Partition, got *wire.FetchedPartition, out 
 	if !errors.Is(got.Err, storage.ErrOutOfRange) || !p.expendable {
 		return false
 	}
-	assert.Reached("partition: damaged log given up")
+	assert.Reached("partition: corrupt log discarded")
 	out.Lines = append(out.Lines, Line{slog.LevelWarn, "discarding corrupt log to refetch it from the leader", p.attrs()})
 	f.reset(p, got.LogStart, out)
 	return true
@@ -78,7 +78,7 @@ func (f *follower) appendFirst(b *firstFetch, p *Partition, ro *replica.Out, at 
 
 // resetToLeaderStart discards a log that has nothing in common with the leader's.
 func (f *follower) resetToLeaderStart(p *Partition, got *wire.FetchedPartition, out *Out) {
-	assert.Reached("partition: log given up that ends before the leader's")
+	assert.Reached("partition: log reset to the leader's log start")
 	out.Lines = append(out.Lines, Line{slog.LevelInfo, "log does not overlap the leader's; truncating fully",
 		append(p.attrs(), slog.Int64("offset", int64(got.LogStart)), slog.Int64("log_end", int64(p.replica.LogEnd())))})
 	f.table.Stats.Truncations++

@@ -46,7 +46,7 @@ func (t *Table) markOffline(p *Partition, err error, at Moment, out *Out) {
 	if p.offline != nil {
 		return
 	}
-	assert.Reached("partition: damaged")
+	assert.Reached("partition: log corrupt")
 	p.offline = err
 	p.replica.Doubt()
 	attrs := append(p.attrs(), slog.String("err", err.Error()))

@@ -163,7 +163,7 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.Produce
 	}
 	base, next, err := h.checkSequence(p, r, info)
 	if err != nil && !t.leased(at) {
-		assert.Reached("partition: a sequence refused by who may not lead any more")
+		assert.Reached("partition: sequence rejected without a lease")
 		h.rejectOnceConfirmed(p, slot, err, at, out)
 		return nil
 	}

@@ -196,7 +196,7 @@ func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, a *fetc
 	case r.Following():
 		return checkFollowerRead(r, e, v)
 	case !r.Leads() || !r.Settled():
-		assert.Reached("partition: a consumer waits for a new leader to settle")
+		assert.Reached("partition: consumer waits for a new leader's high watermark")
 		v.blocked = wire.ErrOffsetNotAvailable
 		return nil
 	}

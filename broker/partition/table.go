@@ -109,7 +109,7 @@ func (t *Table) discardStale(id storage.LogID) bool {
 	default:
 		t.staleResults[id] = n - 1
 	}
-	assert.Reached("partition: result of a job of a replica before this one")
+	assert.Reached("partition: job result for a removed replica")
 	return true
 }
 

@@ -88,7 +88,7 @@ func (pw *partitionWriter) acknowledge(done []replica.Done, out *Out) {
 // synced.
 func (pw *partitionWriter) written(j job.Append, res job.Result, at Moment, out *Out) {
 	if pw.table.staleResults[j.Log] > 0 {
-		assert.Reached("partition: early result of a replica before this one")
+		assert.Reached("partition: early append result for a removed replica")
 		return
 	}
 	p := pw.table.partition(j.Log)

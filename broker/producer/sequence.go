@@ -45,7 +45,7 @@ func (s *State) Check(b Batch, fresh bool) (base, next record.Offset, err error)
 			return 0, 0, fmt.Errorf("%w: producer %d starts an empty partition at sequence %d", ErrOutOfOrder, b.ID, b.First)
 		}
 		if r, ok := s.refused[b.ID]; ok && r.epoch == b.Epoch && follows(b.First, r.first) {
-			assert.Reached("producer: batch behind one that was refused")
+			assert.Reached("producer: batch pipelined behind a rejected one")
 			return 0, 0, fmt.Errorf("%w: producer %d must first retry rejected sequence %d, batch starts at %d", ErrOutOfOrder, b.ID, r.first, b.First)
 		}
 		return -1, -1, nil

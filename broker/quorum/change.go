@@ -184,7 +184,7 @@ func (q *Quorum) dropOld(*Out) (change, bool) {
 		vote, wished := q.members.wished(nodeOf(m.id))
 		switch h := q.hearing(newest.id); {
 		case oldThere && !newThere && !newest.voter:
-			assert.Reached("quorum: who joined long ago is gone")
+			assert.Reached("quorum: stale joiner removed")
 			return change{what: dropMember, id: newest.id}, true
 		case m.id == q.id || !newThere || h == nil || h.at == never:
 			continue
@@ -194,7 +194,7 @@ func (q *Quorum) dropOld(*Out) (change, bool) {
 			}
 			c.wish = wishVote
 		}
-		assert.Reached("quorum: an old incarnation is gone")
+		assert.Reached("quorum: old incarnation removed")
 		return c, true
 	}
 	return change{}, false
@@ -283,7 +283,7 @@ func (q *Quorum) refuseTwin(id, other uint64, out *Out) {
 		return
 	}
 	if h := q.hearing(other); other == q.id || h != nil && h.at > q.twins[at].at {
-		assert.Reached("quorum: two nodes with one id")
+		assert.Reached("quorum: duplicate node id")
 		q.warn(nodeOf(id), warnTwin, out)
 		q.refuse(id, refusedTwin, out)
 	}

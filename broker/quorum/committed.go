@@ -41,7 +41,7 @@ func (q *Quorum) takeCommitted(m Message) {
 		return // it is asked again
 	}
 	// There is no way to tell raft but to begin anew, which loses only a candidacy.
-	assert.Reached("quorum: what is committed heard from no leader")
+	assert.Reached("quorum: commit index learned from a non-leader")
 	q.hard.commit = w.index
 	check(q.startRaft(&q.members))
 }

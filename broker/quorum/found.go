@@ -233,7 +233,7 @@ func (q *Quorum) mayLeave(m Message) bool {
 
 // leave makes this node one that belongs to no quorum.
 func (q *Quorum) leave(out *Out) {
-	assert.Reached("quorum: a foundation that failed is left")
+	assert.Reached("quorum: failed bootstrap abandoned")
 	q.left = false
 	q.written = hardState{}
 	q.ask(&saving{save: &Save{Replace: true, Records: [][]byte{encodeIdentity(q.id)}}, left: true}, out)

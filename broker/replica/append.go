@@ -113,7 +113,7 @@ func (r *Replica) Written(now clock.Instant, out *Out) {
 func (r *Replica) Rejected(err error, retryAt clock.Instant, out *Out) record.Offset {
 	assert.That(len(r.flights) > 0, "replica: rejected append was not in flight")
 	if !r.flights[0].doomed {
-		assert.Reached("replica: append refused")
+		assert.Reached("replica: append rejected")
 		for i := range r.flights {
 			r.flights[i].doomed = true
 		}

@@ -129,7 +129,7 @@ func (r *Replica) Decided(p *Proposal, d Decision, n *Node, now clock.Instant, o
 		// Another proposal of the same state that was not answered may still come
 		// to be accepted. So a refusal makes sure of nothing if there was one; then
 		// the ISR as it is is proposed, to outdate it.
-		assert.Reached("replica: the controller refused an ISR")
+		assert.Reached("replica: ISR change rejected")
 		for i := range g.followers {
 			g.followers[i].added = g.followers[i].added && g.unsure
 		}
@@ -137,7 +137,7 @@ func (r *Replica) Decided(p *Proposal, d Decision, n *Node, now clock.Instant, o
 	case Outdated:
 		g.unsure, g.retryAt = true, now.Add(4*n.Retry)
 	case Unanswered:
-		assert.Reached("replica: the controller did not answer")
+		assert.Reached("replica: no response to an ISR change")
 		g.unsure, g.retryAt = true, now.Add(n.Retry)
 	}
 	r.decided(n, now, out)

@@ -140,7 +140,7 @@ func (r *Replica) decided(n *Node, now clock.Instant, out *Out) {
 		waiting := len(r.waiting)
 		r.breakCommitted(ErrUnderMinISR, out)
 		if waiting > len(r.waiting) {
-			assert.Reached("replica: too few in-sync replicas for what was appended")
+			assert.Reached("replica: ISR below the minimum after append")
 		}
 	}
 	r.advance(out)
@@ -224,7 +224,7 @@ func (r *Replica) Reported(p Report, n *Node, now clock.Instant, out *Out) bool 
 		}
 	}
 	if p.Durable > r.written {
-		assert.Reached("replica: a follower's disk is ahead of its leader's")
+		assert.Reached("replica: follower synced ahead of its leader")
 	}
 	f.lost, f.dismissed = false, false
 	keepsUp := true

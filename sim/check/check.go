@@ -1,9 +1,7 @@
-// Package check says what must be true of every run, whatever its faults. It
-// looks on from outside: at what clients are told and served, at what a node
-// shows of itself, and at what it finds on disk when it starts.
-//
-// What is true of operations in time is linearizability's to judge; here is
-// what is true at once.
+// Package check verifies the safety invariants that hold after every event of a
+// simulated run. It observes client responses, node state, disk jobs and the
+// results of recovery. Properties of the operation history are checked by
+// package linearizability.
 package check
 
 import (
@@ -213,7 +211,7 @@ func (c *Checker) known(how string, p history.Partition, base record.Offset, b b
 	i, ok := find(e.committed, base)
 	switch {
 	case !ok:
-		c.Violate("what clients know is committed", "%s: %s [%d, %d), committed is what is below %d", p, how, base, b.next, e.highWatermark)
+		c.Violate("clients see only committed records", "%s: %s [%d, %d), but the committed offset is %d", p, how, base, b.next, e.highWatermark)
 	case e.committed[i].id != b:
 		c.Violate("one batch per offset", "%s offset %d: committed is %+v, %s %+v", p, base, e.committed[i].id, how, b)
 	}
@@ -238,7 +236,7 @@ func (c *Checker) agree(how string, p history.Partition, base record.Offset, b b
 // Spoiled is what a client got that was no batch.
 func (c *Checker) Spoiled(p history.Partition, at record.Offset, what string) {
 	if !c.Rotten && !c.Dropped {
-		c.Violate("only what was written is served", "%s at %d: %s", p, at, what)
+		c.Violate("only produced records are served", "%s at %d: %s", p, at, what)
 	}
 }
 
@@ -248,7 +246,7 @@ func (c *Checker) Spoiled(p history.Partition, at record.Offset, what string) {
 func (c *Checker) OutOfRange(p history.Partition, at record.Offset) {
 	l := c.log(p)
 	if known := l.acked; at <= known && at >= c.deletable(p) && c.Damage[p] == "" {
-		c.Violate("an offset that was served is in range", "%s: %d is out of range, clients know of %d and have deleted what is below %d at most", p, at, known, c.deletable(p))
+		c.Violate("an offset that was served is in range", "%s: %d is out of range, but clients saw offset %d and deleted only below %d", p, at, known, c.deletable(p))
 	}
 }
 
@@ -259,7 +257,7 @@ func (c *Checker) Known(p history.Partition) record.Offset { return c.log(p).ack
 // offset.
 func (c *Checker) Ends(p history.Partition, known, end record.Offset) {
 	if end < known && !c.Beyond && !c.Gone && c.Damage[p] == "" {
-		c.Violate("an answer is not older than its question", "%s ends at %d, clients knew of what is below %d", p, end, known)
+		c.Violate("no stale reads", "%s ends at %d, but clients already saw end offset %d", p, end, known)
 	}
 }
 
@@ -274,7 +272,7 @@ func (c *Checker) Severed(p history.Partition, at record.Offset) {
 // Missed is a record that was not found by its time.
 func (c *Checker) Missed(p history.Partition, what string) {
 	if !c.Rotten && !c.Beyond && c.Damage[p] == "" {
-		c.Violate("records are found by their times", "%s: %s", p, what)
+		c.Violate("timestamp lookups are correct", "%s: %s", p, what)
 	}
 }
 
@@ -292,7 +290,7 @@ func (c *Checker) Refused(p history.Partition, what string) {
 	c.Refusals++
 	// Once a producer has expired, a delayed retry can set its sequence back.
 	if c.Damage[p] == "" && c.Host.ProducerExpiryMillis == 0 {
-		c.Violate("a producer in order is not refused", "%s: %s", p, what)
+		c.Violate("in-order sequences are accepted", "%s: %s", p, what)
 	}
 }
 

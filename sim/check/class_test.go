@@ -9,7 +9,7 @@ import (
 func TestAClassHasNoParticulars(t *testing.T) {
 	for _, c := range [][3]string{
 		{"linearizable", "stale-read log-0 group g: fetched offset 7", "linearizable: stale-read group g"},
-		{"everything ends", "log-1 is not read; node 2 is down", "everything ends: is not read"},
+		{"operations complete", "log-1 is not read; node 2 is down", "operations complete: is not read"},
 		{"assertion", "replica: on disk before it was written", "assertion: replica: on disk before it was written"},
 	} {
 		if got := (&check.Violation{Check: c[0], Text: c[1]}).Class(); got != c[2] {

@@ -54,7 +54,7 @@ func (c *Checker) matches(n *node, id storage.LogID, l *life, first int) {
 	for _, e := range l.ghost.entries[min(first, len(l.ghost.entries)):] {
 		at := where{e.epoch, e.base}
 		if chain, ok := t.chains[at]; ok && chain != e.chain && n.lost == whole {
-			c.Violate("logs match", "%s on node %d: offset %d of epoch %d is another batch than on another node, or has others before it", l.name(id), n.id, e.base, e.epoch)
+			c.Violate("logs match", "%s on node %d: the log up to offset %d of epoch %d differs from another replica's", l.name(id), n.id, e.base, e.epoch)
 		}
 		t.chains[at] = e.chain
 	}
@@ -82,7 +82,7 @@ func (c *Checker) committed(n *node, l *life, id storage.LogID, p history.Partit
 	t, at := c.truth(id).eras[l.era], l.highWatermark
 	known := min(at, t.highWatermark)
 	if !l.holds(t, known) {
-		c.Violate("replicas agree on what is committed", "%s on node %d: not what was committed below %d", p, n.id, known)
+		c.Violate("replicas agree on committed records", "%s on node %d: the log differs from the committed records below %d", p, n.id, known)
 		return
 	}
 	if at >= t.highWatermark {
@@ -101,7 +101,7 @@ func (c *Checker) committed(n *node, l *life, id storage.LogID, p history.Partit
 	t.highWatermark = at
 	t.rose(l.epoch)
 	if !ok || len(t.committed) == 0 || t.committed[len(t.committed)-1].id.next != at {
-		c.Violate("what is committed is durable", "%s on node %d: high watermark %d, durable is what is below %d", p, n.id, at, l.ghost.end())
+		c.Violate("committed records are durable", "%s on node %d: high watermark %d exceeds the synced offset %d", p, n.id, at, l.ghost.end())
 		return
 	}
 	c.candidates(id, p)
@@ -121,7 +121,7 @@ func (c *Checker) leads(n *node, l *life, id storage.LogID, p history.Partition)
 	}
 	l.enters(t, l.epoch, l.ghost.end(), false)
 	if at := t.eras[i].before(l.epoch); !l.holds(t.eras[i], at) {
-		c.Violate("leaders have everything committed", "%s: node %d leads epoch %d with what is below %d, committed was what is below %d", p, n.id, l.epoch, l.ghost.end(), at)
+		c.Violate("leaders have all committed records", "%s: node %d leads epoch %d with log end %d, below the committed offset %d", p, n.id, l.epoch, l.ghost.end(), at)
 	}
 }
 
@@ -155,7 +155,7 @@ func (c *Checker) candidates(id storage.LogID, p history.Partition) {
 		for _, member := range list {
 			n := c.nodes[member-1]
 			if n.lost == whole && !(n.cutShort && n.life(id).short) && !n.life(id).holds(t, t.highWatermark) {
-				c.Violate("candidates have everything committed", "%s: node %d may be elected with what is below %d, committed is what is below %d; %v",
+				c.Violate("ISR and ELR have all committed records", "%s: node %d is electable with log end %d, below the committed offset %d; %v",
 					p, member, n.life(id).ghost.end(), t.highWatermark, part)
 			}
 		}
@@ -189,7 +189,7 @@ func (c *Checker) severed(n *node, id storage.LogID, end record.Offset, epoch re
 			continue
 		}
 		if i, ok := find(t.committed, e.base); ok && t.committed[i].chain == e.chain && n.lost == whole && !l.damaged {
-			c.Violate("what is committed is not cut off", "%s on node %d: cut at %d in epoch %d, committed is what is below %d", l.name(id), n.id, end, epoch, committed)
+			c.Violate("committed records are not truncated", "%s on node %d: truncated to %d in epoch %d, below the committed offset %d", l.name(id), n.id, end, epoch, committed)
 			break
 		}
 	}
@@ -207,7 +207,7 @@ func (c *Checker) Image(node int, m metadata.Image) (moved bool) {
 	case at == n.image:
 		return false
 	case at < n.image:
-		c.Violate("metadata do not go back", "node %d: from offset %d to %d", n.id, n.image, at)
+		c.Violate("metadata offset is monotonic", "node %d: from offset %d to %d", n.id, n.image, at)
 	}
 	n.image = at
 	if hash, ok := c.hashes[at]; ok && hash != m.Hash() {
@@ -253,7 +253,7 @@ func (c *Checker) fenced(before, m metadata.Image) {
 	for b := range m.Brokers() {
 		old, ok := before.Broker(b.Node)
 		if ok && b.Fenced && old.Active() && old.Epoch == b.Epoch && !b.InShutdown && c.Heard != nil && c.Heard(b.Node) {
-			c.Violate("nobody is fenced who is heard", "node %d at offset %d", b.Node, m.Offset())
+			c.Violate("live brokers are not fenced", "node %d at offset %d", b.Node, m.Offset())
 		}
 	}
 }
@@ -272,7 +272,7 @@ func (c *Checker) Leading(node int, term quorum.Term) {
 func (c *Checker) Voted(v quorum.Vote) {
 	has := quorum.Vote{Voter: v.Voter, Term: v.Term}
 	if other, ok := c.votes[has]; ok && other != v.Candidate {
-		c.Violate("nobody votes twice", "%x votes for %x in term %d, after %x", v.Voter, v.Candidate, v.Term, other)
+		c.Violate("one vote per term", "%x votes for %x in term %d, after %x", v.Voter, v.Candidate, v.Term, other)
 	}
 	c.votes[has] = v.Candidate
 }
@@ -287,20 +287,20 @@ func (c *Checker) wellFormed(m metadata.Image, name history.Partition, p *metada
 	}
 	switch {
 	case slices.ContainsFunc(p.ISR, out(p.Replicas)), slices.ContainsFunc(p.ELR, out(p.Replicas)):
-		c.Violate("who is in sync is a replica", "%s: %v", name, p)
+		c.Violate("ISR members are replicas", "%s: %v", name, p)
 	case slices.ContainsFunc(p.ISR, in(p.ELR)):
-		c.Violate("nobody is both in sync and eligible", "%s: %v", name, p)
+		c.Violate("ISR and ELR are disjoint", "%s: %v", name, p)
 	case p.Leader != metadata.NoNode && !slices.Contains(p.ISR, p.Leader):
 		c.Violate("leaders are in sync", "%s: %v", name, p)
 	case len(p.ISR) >= m.EffectiveMinISR(p) && len(p.ELR) > 0:
-		c.Violate("nobody is eligible beside enough in sync", "%s: %v, want %d in sync", name, p, m.EffectiveMinISR(p))
+		c.Violate("ELR is empty at min ISR", "%s: %v, want %d in sync", name, p, m.EffectiveMinISR(p))
 	}
 	if c.lone() {
 		return
 	}
 	for _, n := range p.ISR {
 		if b, ok := m.Broker(n); !ok || b.Fenced {
-			c.Violate("who is in sync is not fenced", "%s: node %d; %v", name, n, p)
+			c.Violate("ISR members are not fenced", "%s: node %d; %v", name, n, p)
 		}
 	}
 }
@@ -309,16 +309,16 @@ func (c *Checker) wellFormed(m metadata.Image, name history.Partition, p *metada
 func (c *Checker) follows(name history.Partition, old, p *metadata.Partition) {
 	switch {
 	case p.LeaderEpoch < old.LeaderEpoch || p.Epoch < old.Epoch:
-		c.Violate("a partition's epochs do not go back", "%s: from %v to %v", name, old, p)
+		c.Violate("partition epochs are monotonic", "%s: from %v to %v", name, old, p)
 	case p.LeaderEpoch == old.LeaderEpoch && p.Leader != old.Leader:
-		c.Violate("another leader has another epoch", "%s: from %v to %v", name, old, p)
+		c.Violate("a leader change bumps the epoch", "%s: from %v to %v", name, old, p)
 	}
 	// Of several changes that a node applied at once only the last is seen here. A
 	// replica that is added and removed was given up: nothing ends when it goes. One
 	// that was added and is gone was taken back.
 	for _, n := range p.Replicas {
 		if is := func(list []metadata.NodeID) bool { return slices.Contains(list, n) }; p.Epoch == old.Epoch+1 && !is(old.Replicas) && !is(p.Adding) && !is(p.ISR) {
-			c.Violate("a replica that comes is added, or in sync", "%s: from %v to %v", name, old, p)
+			c.Violate("a new replica is being added or in the ISR", "%s: from %v to %v", name, old, p)
 		}
 	}
 	moves, ended := false, p.Epoch == old.Epoch+1 && len(p.Adding)+len(p.Removing) == 0
@@ -329,7 +329,7 @@ func (c *Checker) follows(name history.Partition, old, p *metadata.Partition) {
 	}
 	moved := moves && ended
 	if moved && !slices.Equal(slices.Sorted(slices.Values(p.Replicas)), slices.Sorted(slices.Values(p.ISR))) {
-		c.Violate("a move ends with all its targets", "%s: from %v to %v", name, old, p)
+		c.Violate("reassignment waits for all target replicas", "%s: from %v to %v", name, old, p)
 	}
 }
 
@@ -340,7 +340,7 @@ func (c *Checker) keepsUp(name history.Partition, old, p *metadata.Partition) {
 	}
 	for _, n := range old.ISR {
 		if b, ok := c.newest.Broker(n); ok && b.Active() && slices.Contains(p.Replicas, n) && !slices.Contains(p.ISR, n) {
-			c.Violate("who can keep up stays in sync", "%s: node %d does not, from %v to %v", name, n, old, p)
+			c.Violate("healthy replicas stay in the ISR", "%s: node %d was removed, from %v to %v", name, n, old, p)
 		}
 	}
 }
@@ -379,7 +379,7 @@ func (c *Checker) Apart() string {
 			for _, r := range p.Replicas {
 				l := c.nodes[r-1].life(id)
 				if l.ghost.end() != truth.highWatermark || !l.holds(truth, truth.highWatermark) || l.highWatermark != truth.highWatermark {
-					return fmt.Sprintf("%s on node %d: log end %d, high watermark %d, committed is what is below %d", name, r, l.ghost.end(), l.highWatermark, truth.highWatermark)
+					return fmt.Sprintf("%s on node %d: log end %d, high watermark %d, committed offset %d", name, r, l.ghost.end(), l.highWatermark, truth.highWatermark)
 				}
 			}
 		}

@@ -26,7 +26,7 @@ func (c *Checker) Deleted(p history.Partition, start record.Offset) {
 	l := c.log(p)
 	l.start = max(l.start, start)
 	if may := c.deletable(p); start > may {
-		c.Violate("nothing is deleted unless somebody says so", "%s: begins at %d, what is below %d was to be deleted", p, start, may)
+		c.Violate("no unrequested deletion", "%s: log start is %d, but deletion was requested only below %d", p, start, may)
 	}
 	c.heirsBegin(c.names[p], p)
 }
@@ -63,7 +63,7 @@ func (c *Checker) heirsBegin(id storage.LogID, p history.Partition) {
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		n := c.nodes[member-1]
 		if l := n.life(id); n.lost == whole && !l.damaged && l.ghost.start < start && c.Damage[p] == "" {
-			c.Violate("what was deleted stays deleted", "%s: node %d may be elected with a log that begins at %d, clients were told that it begins at %d; %v",
+			c.Violate("deleted records stay deleted", "%s: node %d is electable with log start %d, but clients saw log start %d; %v",
 				p, member, l.ghost.start, start, part)
 		}
 	}
@@ -79,10 +79,10 @@ func (c *Checker) Extent(node int, id storage.LogID) (start, end record.Offset, 
 func (c *Checker) raised(n *node, id storage.LogID, to record.Offset) {
 	l, t := n.life(id), c.truth(id).newest()
 	if to > t.highWatermark && n.lost == whole {
-		c.Violate("only what is committed is deleted", "%s on node %d: begins at %d, committed is what is below %d", l.name(id), n.id, to, t.highWatermark)
+		c.Violate("only committed records are deleted", "%s on node %d: log start %d exceeds the committed offset %d", l.name(id), n.id, to, t.highWatermark)
 	}
 	if may := c.deletable(l.name(id)); to > may {
-		c.Violate("nothing is deleted unless somebody says so", "%s on node %d: begins at %d, what is below %d was to be deleted", l.name(id), n.id, to, may)
+		c.Violate("no unrequested deletion", "%s on node %d: log start is %d, but deletion was requested only below %d", l.name(id), n.id, to, may)
 	}
 	l.ghost.raise(to)
 }

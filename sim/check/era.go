@@ -96,7 +96,7 @@ func (c *Checker) begin(t *truth, i int, l *life, p history.Partition) {
 		return
 	}
 	if c.Forgone++; !l.short || len(e.heirs) > 0 {
-		c.Violate("only the power takes what is not synced, and only from all who have it", "%s: node %d leads epoch %d with what is below %d, committed was what is below %d; cut short by the power: %t; who else could lead: %v",
+		c.Violate("unsynced records survive while a replica has them", "%s: node %d leads epoch %d with log end %d, below the committed offset %d; tail lost in a power cut: %t; other candidates: %v",
 			p, e.elected, e.since, e.highWatermark, lost, l.short, e.heirs)
 	}
 }
@@ -166,7 +166,7 @@ func (c *Checker) Applied(d metadata.Delta) {
 			name.Topic = topic.Name
 		}
 		if !c.lax[name] && !c.loose[name] {
-			c.Violate("nobody leads without everything unless somebody says so", "%s: from %v to %v", name, was, p)
+			c.Violate("no unrequested unclean election", "%s: from %v to %v", name, was, p)
 		}
 	}
 }

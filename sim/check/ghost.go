@@ -216,7 +216,7 @@ func (g *ghost) recovered(start, end record.Offset) string {
 			i--
 		}
 		if i < 0 || !g.add(flying[i]) {
-			return fmt.Sprintf("nobody wrote what is at %d", at)
+			return fmt.Sprintf("offset %d was never written", at)
 		}
 	}
 	if g.end() != end && len(g.entries) > 0 {

@@ -31,7 +31,7 @@ func (c *Checker) note(g *ghost, j job.Append) {
 	for i, b := range j.Batches {
 		for r, err := range codec.Records(slices.Clone(b), math.MaxInt32) {
 			if err != nil {
-				c.Violate("records of groups can be read", "offset %d of partition %d: %v", b.BaseOffset(), j.Log.Partition, err)
+				c.Violate("group records can be decoded", "offset %d of partition %d: %v", b.BaseOffset(), j.Log.Partition, err)
 				return
 			}
 			flying[i].groups = append(flying[i].groups, group.Record{Key: r.Key, Value: r.Value})
@@ -72,7 +72,7 @@ func (c *Checker) group(n *node, g coordinator.Glance) {
 		t.groups.sums[chain] = want
 	}
 	if got := g.Groups.Sum(); got != want {
-		c.Violate("groups are what their log says", "%s on node %d in epoch %d at %d: %#x, a replay comes to %#x",
+		c.Violate("group state matches its log", "%s on node %d in epoch %d at %d: %#x, but replay gives %#x",
 			l.name(g.Log), n.id, g.Epoch, l.logEnd, got, want)
 	}
 }

@@ -143,7 +143,7 @@ func (c *Checker) glance(n *node, g partition.Glance) {
 	}
 	switch {
 	case g.Damage == nil && was.found != "":
-		c.Violate("damage that was found is not served", "%s on node %d: %s", p, n.id, was.found)
+		c.Violate("corrupt logs are not served", "%s on node %d: %s", p, n.id, was.found)
 	case g.Damage != nil:
 		was.damaged = true
 		c.damaged(n, p, g.Damage.Error())
@@ -154,14 +154,14 @@ func (c *Checker) glance(n *node, g partition.Glance) {
 	case len(was.cutting) == 0 && (g.View.Start() != g.LogStart || g.View.End() < g.OnDisk): // a view is of a whole commit group
 		c.Violate("the node and its store agree", "%s: log start %d, on disk %d, in the store %d to %d", p, g.LogStart, g.OnDisk, g.View.Start(), g.View.End())
 	case g.HighWatermark < was.highWatermark:
-		c.Violate("high watermark does not go back", "%s on node %d: from %d to %d", p, n.id, was.highWatermark, g.HighWatermark)
+		c.Violate("high watermark is monotonic", "%s on node %d: from %d to %d", p, n.id, was.highWatermark, g.HighWatermark)
 	case g.LogStart < was.logStart:
-		c.Violate("log start does not go back", "%s: from %d to %d", p, was.logStart, g.LogStart)
+		c.Violate("log start offset is monotonic", "%s: from %d to %d", p, was.logStart, g.LogStart)
 	case g.LeaderEpoch < was.epoch:
-		c.Violate("leader epoch does not go back", "%s: from %d to %d", p, was.epoch, g.LeaderEpoch)
+		c.Violate("leader epoch is monotonic", "%s: from %d to %d", p, was.epoch, g.LeaderEpoch)
 	}
 	if acked := c.log(p).acked; c.lone() && !c.loose[p] && g.HighWatermark < acked {
-		c.Violate("what clients know is committed", "%s: high watermark is %d, clients know of %d", p, g.HighWatermark, acked)
+		c.Violate("clients see only committed records", "%s: high watermark is %d, clients know of %d", p, g.HighWatermark, acked)
 	}
 	for i := 1; i < len(g.Epochs); i++ {
 		if a, b := g.Epochs[i-1], g.Epochs[i]; a.Epoch >= b.Epoch || a.Start >= b.Start {
@@ -207,7 +207,7 @@ func (c *Checker) damaged(n *node, p history.Partition, what string) {
 		return
 	}
 	if !c.Rotten {
-		c.Violate("nothing is damaged unless something damages it", "%s: %s", p, what)
+		c.Violate("no spurious corruption", "%s: %s", p, what)
 	}
 	if c.lone() {
 		c.Damage[p] = what
@@ -288,13 +288,13 @@ func (c *Checker) Done(node int, r job.Result) {
 		}
 		if r.Err != nil {
 			if l.ghost.refused(j.Batches, inDoubt) && !inDoubt {
-				c.Violate("what is shown is not refused", "%s on node %d: %v", l.topic, n.id, j)
+				c.Violate("appends visible to followers are not rejected", "%s on node %d: %v", l.topic, n.id, j)
 			}
 			return
 		}
 		first := len(l.ghost.entries)
 		if !l.ghost.written(j.Batches) {
-			c.Violate("appends follow one another", "%s on node %d: %v, its log ends at %d", l.topic, n.id, j, l.ghost.end())
+			c.Violate("appends are contiguous", "%s on node %d: %v, its log ends at %d", l.topic, n.id, j, l.ghost.end())
 			return
 		}
 		c.matches(n, j.Log, l, first)
@@ -430,7 +430,7 @@ func (c *Checker) Serves(node int) {
 func (c *Checker) Recovered(node int, r *storage.Recovered, clean, perhaps bool) {
 	n := c.nodes[node]
 	if r.Clean && !clean && !perhaps {
-		c.Violate("a crash is not taken for a clean stop", "the store says it was closed")
+		c.Violate("unclean shutdown is detected", "the store reports a clean shutdown")
 	}
 	clean = clean && !n.waited // for a log that the disk did not give: then nothing is written down at the end
 	n.waited = slices.ContainsFunc(r.Logs, func(l storage.RecoveredLog) bool { return l.Unread })
@@ -450,16 +450,16 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, perhaps bool)
 			continue
 		}
 		if acked := c.log(p).acked; c.lone() && !c.loose[p] && end < acked {
-			c.Violate("what was acknowledged is there after a crash", "%s: log end is %d, acknowledged is %d", p, end, acked)
+			c.Violate("acknowledged records survive a crash", "%s: log end is %d, acknowledged is %d", p, end, acked)
 		}
 		c.cutLate(n, l.ID, l.View.Start(), end)
 		c.shorten(n, was, end)
 		if end < was.committed {
-			c.Violate("what was committed is there after a crash", "%s: log end is %d, high watermark was %d", p, end, was.committed)
+			c.Violate("committed records survive a crash", "%s: log end is %d, high watermark was %d", p, end, was.committed)
 		}
 		first := len(was.ghost.entries)
 		if what := was.ghost.recovered(l.View.Start(), end); what != "" {
-			c.Violate("what was written is there after a crash", "%s on node %d: %s", p, n.id, what)
+			c.Violate("synced records survive a crash", "%s on node %d: %s", p, n.id, what)
 		}
 		c.matches(n, l.ID, was, first)
 		if l.View.Start() > was.ghost.start {
@@ -471,13 +471,13 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, perhaps bool)
 		case err != nil:
 			c.Violate("producer state can be replayed", "%s: %v", p, err)
 		case end == was.hashedAt && hash != was.producers && end > 0 && c.Host.ProducerExpiryMillis == 0:
-			c.Violate("producer state is the same replayed as live", "%s at %d: %#x, was %#x", p, end, hash, was.producers)
+			c.Violate("replayed producer state matches live state", "%s at %d: %#x, was %#x", p, end, hash, was.producers)
 		}
 	}
 	c.missing(n, r)
 	n.unsynced, n.abrupt = false, !r.Clean
 	if clean && !r.Clean && !c.Rotten {
-		c.Violate("a clean stop is known at the next start", "the store says it was not")
+		c.Violate("clean shutdown is detected", "the store reports an unclean shutdown")
 	}
 	if clean && r.Groups > 0 && !c.Rotten {
 		c.Violate("a clean start replays nothing", "%d groups of %d bytes", r.Groups, r.Bytes)
@@ -488,7 +488,7 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, perhaps bool)
 func (c *Checker) reset(n *node, j job.Reset, epoch record.LeaderEpoch) {
 	l := n.life(j.Log)
 	if may := c.deletable(l.name(j.Log)); j.Start > may {
-		c.Violate("nothing is deleted unless somebody says so", "%s on node %d: begins anew at %d, what is below %d was to be deleted", l.name(j.Log), n.id, j.Start, may)
+		c.Violate("no unrequested deletion", "%s on node %d: reset to %d, but deletion was requested only below %d", l.name(j.Log), n.id, j.Start, may)
 	}
 	if m := c.model(j.Log); m == nil || !m.MayNeedRecopy(l.ghost.end()) {
 		c.severed(n, j.Log, j.Start, epoch) // what is before is deleted where the leader is
@@ -548,7 +548,7 @@ func (c *Checker) missing(n *node, r *storage.Recovered) {
 		}
 		c.shorten(n, l, 0)
 		if len(l.ghost.entries)+int(l.ghost.start) > 0 && !l.deleting && n.lost == whole && !c.Rotten {
-			c.Violate("what was written is there after a crash", "%s on node %d is gone; its end was %d", l.name(id), n.id, l.ghost.end())
+			c.Violate("synced records survive a crash", "%s on node %d is gone; its end was %d", l.name(id), n.id, l.ghost.end())
 		}
 		l.cutting = nil // nor is what was to be done with it any more
 		l.deleted()
@@ -560,7 +560,7 @@ func (c *Checker) missing(n *node, r *storage.Recovered) {
 	for _, p := range slices.SortedFunc(maps.Keys(c.parts), history.Partition.Compare) { //pawl:total-order keys of a map are unique
 		there := slices.ContainsFunc(r.Logs, func(l storage.RecoveredLog) bool { return l.ID.Partition == p.Index && n.life(l.ID).topic == p.Topic })
 		if acked := c.parts[p].acked; acked > 0 && !there && !c.loose[p] && c.Damage[p] == "" {
-			c.Violate("what was acknowledged is there after a crash", "%s is gone; acknowledged was %d", p, acked)
+			c.Violate("acknowledged records survive a crash", "%s is gone; acknowledged was %d", p, acked)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func (c *Checker) waits(n *node, t *partition.Table) {
 				continue
 			}
 			if !hot {
-				c.Violate("a fetch waits for what is not there", "%s-%d on node %d has to be read from %d", g.Topic, g.Log.Partition, n.id, a.Offset)
+				c.Violate("fetch waits only for missing data", "%s-%d on node %d has to be read from %d", g.Topic, g.Log.Partition, n.id, a.Offset)
 				return
 			}
 			all, _ := g.View.Find(a.Offset, g.HighWatermark, math.MaxInt64)
@@ -38,7 +38,7 @@ func (c *Checker) waits(n *node, t *partition.Table) {
 			given, more = given+r.Len, more || r.Len == all.Len
 		}
 		if given >= w.MinBytes || !more {
-			c.Violate("a fetch waits for what is not there", "%d bytes are; wanted are %d to %d of %d partitions", given, w.MinBytes, w.MaxBytes, len(w.For))
+			c.Violate("fetch waits only for missing data", "%d bytes are available; the fetch wants %d to %d from %d partitions", given, w.MinBytes, w.MaxBytes, len(w.For))
 		}
 	})
 }

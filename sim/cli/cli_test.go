@@ -99,7 +99,7 @@ func TestAFailureIsShrunkAndRunAgain(t *testing.T) {
 		t.Fatalf("status %d: %s%s", status, out, errs)
 	}
 	status, out, _ = pawlsim("replay", "--bundle", file, "--trace", os.DevNull)
-	if status != 1 || !strings.Contains(out, "everything ends") || !strings.Contains(out, "replay --bundle "+file) {
+	if status != 1 || !strings.Contains(out, "operations complete") || !strings.Contains(out, "replay --bundle "+file) {
 		t.Errorf("status %d: %s", status, out)
 	}
 	if status, _, errs := pawlsim("shrink", "--bundle", file, "--runs", "0", "--out", test); status != 0 {

@@ -28,7 +28,7 @@ func whole(seeds int) (s summary, wanted [swarm.FaultKinds]bool) {
 }
 
 func TestWhatNeverHappenedIsMissedOnceThereAreSeedsEnough(t *testing.T) {
-	const mark, power, strike = "journal: torn tail cut", "power cut", "fault: power at the controller"
+	const mark, power, strike = "journal: torn tail truncated", "power cut", "fault: power at the controller"
 	for _, c := range []struct {
 		seeds         int
 		faults, marks bool // missed

@@ -78,7 +78,7 @@ func sweepCommand() *cobra.Command {
 }
 
 // errHash is a run that was not the same the second time.
-const hashCheck = "the same seed is the same run"
+const hashCheck = "runs are deterministic"
 
 // twice runs a seed twice and compares. If a run exceeds the CPU limit, abandon
 // receives its report and the process exits.

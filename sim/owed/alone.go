@@ -62,5 +62,5 @@ func (c *Customer) inTime(n metadata.NodeID, req kmsg.Request) {
 		return
 	}
 	c.stopped = true
-	c.Violate("who cannot do it says so in time", "%s: no response from node %d after %v (%v)", kmsg.NameForKey(req.Key()), n, limit, failed)
+	c.Violate("requests time out without a quorum", "%s: no response from node %d after %v (%v)", kmsg.NameForKey(req.Key()), n, limit, failed)
 }

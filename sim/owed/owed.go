@@ -117,7 +117,7 @@ func want[R kmsg.Response](c *Customer, what string, to way, req kmsg.Request, j
 		return
 	}
 	c.stopped = true
-	c.Violate("what is asked for is done", "%s: %v", what, err)
+	c.Violate("requests succeed on a healthy cluster", "%s: %v", what, err)
 }
 
 // forget finds out anew who leads what.

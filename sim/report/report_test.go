@@ -30,7 +30,7 @@ var lost = film.Film{
 		{Host: 2, Kind: "append", Partition: 1, At: 4e6, Until: 6e6, Outcome: "ok", Text: "append 2 to log-0 → at 0", Messages: []int{0}, Order: 1, Place: 1, Point: 4e6},
 	},
 	Verdict: film.Verdict{
-		Verdict: "violation", At: 9e6, Check: "what is committed is not cut off",
+		Verdict: "violation", At: 9e6, Check: "committed records are not truncated",
 		Text: "log-0 on node 2: cut at 0", Partition: 1, Hosts: []int{1}, Cause: -1,
 	},
 }
@@ -69,7 +69,7 @@ func TestTheTextTellsWhatWentWrongAndWhatLedToIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = `seed 9: violation after 0.009000 s
-  check: what is committed is not cut off
+  check: committed records are not truncated
   found: log-0 on node 2: cut at 0
 
 Active faults

@@ -126,7 +126,7 @@ func (j *Judge) Holds(m Member, t Told, partitions []int32) {
 		j.forget(m.Group)
 	}
 	if was := j.members[member{m.Group, m.ID}]; t.Generation < was.Generation {
-		j.Violate("generations go forward", "%s: %s went back from generation %d to %d", m.Group, m.ID, was.Generation, t.Generation)
+		j.Violate("generations are monotonic", "%s: %s went back from generation %d to %d", m.Group, m.ID, was.Generation, t.Generation)
 	}
 	j.members[member{m.Group, m.ID}] = t
 	if m.Twin {
@@ -192,7 +192,7 @@ func (j *Judge) forget(group string) {
 // it was told what it has.
 func (j *Judge) Expelled(m Member, t Told, heard clock.Instant, what string) {
 	if !m.Twin && heard < t.until() && !j.Loose() {
-		j.Violate("who is heard of in time stays a member", "%s: %s, a member of generation %d until at least %v, received %s", m.Group, m.ID, t.Generation, time.Duration(t.until()), what)
+		j.Violate("live members are not evicted", "%s: %s, a member of generation %d until at least %v, received %s", m.Group, m.ID, t.Generation, time.Duration(t.until()), what)
 	}
 }
 
@@ -240,7 +240,7 @@ func (j *Judge) one(m Member, t Told) {
 	}
 	for _, p := range all {
 		if p.asked > mine.heard && t.Asked > p.heard {
-			j.Violate("an instance is one member", "%s: %s received an assignment in generation %d after %s became %s", m.Group, m.ID, t.Generation, p.id, m.who())
+			j.Violate("one member per static instance", "%s: %s received an assignment in generation %d after %s became %s", m.Group, m.ID, t.Generation, p.id, m.who())
 		}
 	}
 	if !known {
@@ -272,6 +272,6 @@ func (j *Judge) Commits(m Member, t Told, index int32, sent clock.Instant) {
 	next := j.of(m, index).last
 	later := next.told.Asked > t.Heard || !m.Mixed && next.told.Generation > t.Generation
 	if next.id != m.ID && later && next.told.Heard < sent {
-		j.Violate("the owner before commits no more", "%s: partition %d: a commit by %s in generation %d was accepted after the partition was assigned to %s in generation %d", m.Group, index, m.ID, t.Generation, next.id, next.told.Generation)
+		j.Violate("former owners cannot commit", "%s: partition %d: a commit by %s in generation %d was accepted after the partition was assigned to %s in generation %d", m.Group, index, m.ID, t.Generation, next.id, next.told.Generation)
 	}
 }

@@ -83,7 +83,7 @@ func TestWhatIsNotAsItShouldBeIsFound(t *testing.T) {
 			h.holds(s1, 1, 1, 0)
 			h.holds(s2, 1, 3, 0)
 			h.holds(s1, 1, 5, 0)
-		}, []string{"an instance is one member"}},
+		}, []string{"one member per static instance"}},
 		"an instance under the id that it had, asked before": {func(h *hearing) {
 			h.holds(s1, 1, 1, 0)
 			h.holds(s2, 1, 3, 0)
@@ -97,7 +97,7 @@ func TestWhatIsNotAsItShouldBeIsFound(t *testing.T) {
 		"back to an older generation": {func(h *hearing) {
 			h.holds(a, 3, 1, 0)
 			h.holds(a, 2, 2, 0)
-		}, []string{"generations go forward"}},
+		}, []string{"generations are monotonic"}},
 		"back to an older generation, of a group that was forgotten": {func(h *hearing) {
 			h.holds(a, 3, 1, 0)
 			h.Commits(a, told(3, 1), 0, second(2))
@@ -108,12 +108,12 @@ func TestWhatIsNotAsItShouldBeIsFound(t *testing.T) {
 		"back to an older generation in another protocol": {func(h *hearing) {
 			h.holds(mixed, 3, 1, 0)
 			h.holds(mixed, 2, 2, 0)
-		}, []string{"generations go forward"}},
+		}, []string{"generations are monotonic"}},
 		"back to an older generation, after everybody gave up what they had": {func(h *hearing) {
 			h.holds(a, 3, 1, 0)
 			h.Drops(a, []int32{0})
 			h.holds(a, 2, 5, 0)
-		}, []string{"generations go forward"}},
+		}, []string{"generations are monotonic"}},
 		"thrown out in time": {func(h *hearing) {
 			h.holds(a, 3, 1, 0)
 			h.Expelled(a, told(3, 1), second(10), "so")
@@ -121,12 +121,12 @@ func TestWhatIsNotAsItShouldBeIsFound(t *testing.T) {
 		"thrown out too soon": {func(h *hearing) {
 			h.holds(a, 3, 1, 0)
 			h.Expelled(a, told(3, 1), second(8), "so")
-		}, []string{"who is heard of in time stays a member"}},
+		}, []string{"live members are not evicted"}},
 		"a commit of the owner before": {func(h *hearing) {
 			h.holds(a, 1, 1, 0)
 			h.holds(b, 2, 20, 0)
 			h.Commits(a, told(1, 1), 0, second(21))
-		}, []string{"the owner before commits no more"}},
+		}, []string{"former owners cannot commit"}},
 		"a commit of the owner before, sent when nobody knew of the next": {func(h *hearing) {
 			h.holds(a, 1, 1, 0)
 			h.holds(b, 2, 20, 0)

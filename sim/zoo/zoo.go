@@ -85,9 +85,9 @@ func Parse(name, text string) (Mutant, error) {
 		case !ok || into == nil && key != "checker" && key != "blind":
 			return m, fmt.Errorf("%w: %s:%d: %q", ErrMutant, name, i+1, line)
 		case key == "checker":
-			m.Checkers = append(m.Checkers, value)
+			m.Checkers = append(m.Checkers, cmp.Or(renamedCheckers[value], value))
 		case key == "blind":
-			m.Blind = append(m.Blind, value)
+			m.Blind = append(m.Blind, cmp.Or(renamedCheckers[value], value))
 		default:
 			*into = value
 		}

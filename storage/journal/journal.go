@@ -138,7 +138,7 @@ func (j *Journal) measure() { j.room.Store(max(0, min(j.size, j.cfg.FileBytes)-j
 // cutBack drops what a group that found no space left behind. The caller is
 // going to promise that nothing of it exists, so the cut must survive a crash.
 func (j *Journal) cutBack(cause error) error {
-	assert.Reached("journal: group cut back for want of space")
+	assert.Reached("journal: commit group rolled back on a full disk")
 	if err := j.file.Truncate(j.pos); err != nil {
 		return j.fail(err)
 	}
@@ -163,7 +163,7 @@ func (j *Journal) writeAhead() error {
 	case !errors.Is(err, vfs.ErrNoSpace):
 		return j.fail(err)
 	}
-	assert.Reached("journal: no space to write ahead")
+	assert.Reached("journal: no space to preallocate")
 	j.full = true
 	if j.size, err = j.file.Size(); err != nil {
 		return j.fail(err)

@@ -285,7 +285,7 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 	}
 	j := &Journal{fs: fsys, dir: dir, cfg: cfg, old: end.old}
 	if end.stillborn != 0 {
-		assert.Reached("journal: half-made file removed")
+		assert.Reached("journal: incomplete file removed")
 		if err := fsys.Remove(name(dir, end.stillborn)); err != nil {
 			return nil, fmt.Errorf("remove %s: %w", name(dir, end.stillborn), err)
 		}
@@ -301,7 +301,7 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 	}
 	j.seq, j.pos, j.size, j.next = end.Seq, end.Pos, end.Size, end.Next
 	if end.Torn {
-		assert.Reached("journal: torn tail cut")
+		assert.Reached("journal: torn tail truncated")
 		if err := j.file.Truncate(j.pos); err != nil {
 			return nil, fmt.Errorf("truncate %s: %w", name(dir, j.seq), err)
 		}
@@ -311,7 +311,7 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 		// This can be read, but perhaps only from the page cache of a process that
 		// died between its write and its sync, or whose sync failed. Writing it
 		// again makes the sync mean something.
-		assert.Reached("journal: unsynced tail written again")
+		assert.Reached("journal: unsynced tail rewritten")
 		if _, err := j.file.WriteAt(end.tail, end.Suspect); err != nil {
 			return nil, fmt.Errorf("rewrite %s: %w", name(dir, j.seq), err)
 		}

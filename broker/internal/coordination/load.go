@@ -94,7 +94,7 @@ func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 		return
 	}
 	if res.Err != nil {
-		assert.Reached("coordinator: a log cannot be read")
+		assert.Reached("coordinator: log read failed")
 		rt.readLater(p, at)
 		return
 	}
@@ -112,7 +112,7 @@ func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 			e.Txn = &Txn{batches[0].ProducerID, batches[0].ProducerEpoch, batches[0].Control}
 		}
 		if err := p.shard.Replay(e); err != nil {
-			assert.Reached("coordinator: a record of no known form")
+			assert.Reached("coordinator: unknown record type")
 			rt.warn(p, out, "skipping unreadable coordinator record", err, slog.Int64("offset", int64(r.Offset)))
 		}
 		p.load.next = r.Offset + 1
@@ -130,7 +130,7 @@ func (rt *Runtime) continueLoad(p *partition, advanced bool, at Moment, out *Out
 	case l.next < l.committed, l.committed < l.end:
 		rt.readLater(p, at)
 	default:
-		assert.Reached("coordinator: a shard is loaded")
+		assert.Reached("coordinator: shard loaded")
 		p.active, p.end = true, l.next
 		p.shard.Start(rt.image, at, &rt.fx)
 		rt.apply(p, at, out)

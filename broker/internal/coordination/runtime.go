@@ -165,7 +165,7 @@ func (rt *Runtime) partitions(yield func(*partition) bool) {
 func (rt *Runtime) assign(state *metadata.Partition, out *Out) {
 	p := rt.led[state.Index]
 	if p != nil && (state.Leader != rt.self || state.LeaderEpoch != p.epoch) {
-		assert.Reached("coordinator: a shard has another leader")
+		assert.Reached("coordinator: shard leadership lost")
 		rt.unload(p, out)
 		p = nil
 	}

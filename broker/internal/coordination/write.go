@@ -57,7 +57,7 @@ func (rt *Runtime) applySince(end record.Offset, p *partition, at Moment, out *O
 		if at.Now < rt.lease || p.end > end {
 			p.replyAfterWrites(r, out)
 		} else {
-			assert.Reached("coordinator: an answer waits for the lease")
+			assert.Reached("coordinator: response waits for the lease")
 			p.held = append(p.held, heldReply{r, at.Now, at.Now.Add(rt.cfg.Timeout)})
 			out.Confirm = append(out.Confirm, p.index)
 		}
@@ -135,7 +135,7 @@ func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
 		return
 	}
 	if err != nil {
-		assert.Reached("coordinator: an append failed")
+		assert.Reached("coordinator: append failed")
 		rt.warn(p, out, "coordinator append failed; reloading the partition", err)
 		rt.reload(p, at, out)
 		return
@@ -197,7 +197,7 @@ func (p *partition) nextTimeout() clock.Instant {
 func (p *partition) timeOut(now clock.Instant, out *Out) {
 	for _, w := range p.writes {
 		if w.deadline <= now && !w.timedOut {
-			assert.Reached("coordinator: an append takes too long")
+			assert.Reached("coordinator: append timed out")
 			for _, r := range w.replies {
 				p.fail(r.Caller.Seq, wire.ErrCoordinatorNotAvailable, out)
 			}

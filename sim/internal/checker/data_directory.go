@@ -28,12 +28,12 @@ func (c dataDirectory) StoppedCleanly(m *cluster.Machine) {
 		obsolete = fmt.Sprintf("%s has %d journals", m.Name, journals)
 	}
 	if obsolete != "" {
-		c.Check.Violate("a clean stop leaves no files that nothing needs", "%s", obsolete)
+		c.Check.Violate("clean shutdown leaves no orphaned files", "%s", obsolete)
 	}
 	files := m.NewFileSystem()
 	defer files.Close()
 	if found, err := storage.Check(files); !c.Check.Rotten && (err != nil || len(found) > 0) {
-		c.Check.Violate("who checks a data directory finds nothing wrong", "%s: %v %v", m.Name, found, err)
+		c.Check.Violate("data directories pass pawl check", "%s: %v %v", m.Name, found, err)
 	}
 }
 

@@ -24,7 +24,7 @@ func (c linearizable) Finish(all *history.History) {
 	}
 	if !c.Check.Beyond {
 		for _, d := range verdict.Disagreements {
-			c.Check.Violate("the judges agree", "%s", d)
+			c.Check.Violate("linearizability checkers agree", "%s", d)
 		}
 	}
 }

@@ -83,16 +83,16 @@ func (m *Machine) checkExit(reason error) {
 	case errors.As(reason, new(*storage.DamageError)):
 		c.Count("stopped over damage")
 		if !m.Corrupted {
-			c.Check.Violate("nothing is damaged unless something damages it", "stopped: %v", reason)
+			c.Check.Violate("no spurious corruption", "stopped: %v", reason)
 		}
 	case errors.As(reason, &pathErr) && pathErr.Op == "read" && strings.HasPrefix(pathErr.Path, "logs/"):
-		c.Check.Violate("what the disk does not give of a log costs that log alone", "%s stopped: %v", m.Name, reason)
+		c.Check.Violate("a read error affects only its log", "%s stopped: %v", m.Name, reason)
 	case errors.Is(reason, storage.ErrNoSpace) && !strings.HasPrefix(reason.Error(), "disk: recover"):
-		c.Check.Violate("a full disk ends no node that serves", "%s stopped: %v", m.Name, reason)
+		c.Check.Violate("a serving node survives a full disk", "%s stopped: %v", m.Name, reason)
 	case m.diskErrors() > m.errorsAtBoot, m.Corrupted, errors.Is(reason, storage.ErrNoSpace) && m.DiskWasFull:
 		c.Count("stopped over a disk error")
 	default:
-		c.Check.Violate("a node stops only over a disk fault", "stopped: %v", reason)
+		c.Check.Violate("no crash without a disk fault", "stopped: %v", reason)
 	}
 }
 
@@ -242,7 +242,7 @@ func (m *Machine) RestartCleanly() {
 		c.Stuck = m.Name + " did not start after a clean shutdown"
 	}
 	if c.Reached[leftover] > leftovers && m.Generation == next { // a failed start may leave files
-		c.Check.Violate("a clean stop leaves no files that nothing needs", "%s removed some when it started", m.Name)
+		c.Check.Violate("clean shutdown leaves no orphaned files", "%s removed some when it started", m.Name)
 	}
 	if m.Node != nil {
 		c.Check.Table(m.Index, m.Node.Table())

@@ -49,7 +49,7 @@ func (p *peers) SetPeers(list []wire.Peer) {
 	}
 	for _, n := range list {
 		if n.Host != nodeName(n.ID) || n.Port != peerPort {
-			p.m.cluster.Check.Violate("nodes know where others are", "wrong peer address %s", n)
+			p.m.cluster.Check.Violate("peer addresses are known", "wrong peer address %s", n)
 		}
 		if p.find(n.ID, 0) == nil {
 			for kind := range wire.Link(wire.LinkCount) {
@@ -196,7 +196,7 @@ func (l *peerLink) read() {
 		m.guard(func() { reply, correlation, err = l.Next(m.cluster.Kernel.Now()) })
 		switch {
 		case errors.Is(err, transport.ErrHandshake):
-			m.cluster.Check.Violate("nodes know each other", "%s: %v", m.Name, err)
+			m.cluster.Check.Violate("peer handshakes succeed", "%s: %v", m.Name, err)
 			l.disconnect(err, false)
 		case err != nil:
 			m.cluster.Check.Violate("responses can be decoded", "%v", err)

@@ -168,12 +168,12 @@ func (s *server) Reply(to broker.Caller, r wire.Response) {
 	m := s.m
 	o, ok := s.open[to]
 	if !ok {
-		m.cluster.Check.Violate("each request is answered once", "response to %v, which is not pending", to)
+		m.cluster.Check.Violate("one response per request", "response to %v, which is not pending", to)
 		return
 	}
 	// Pauses and disk reads excuse a delay, and a clock that was set is rounded.
 	if now := m.Now().Add(-time.Microsecond); now > max(o.due, m.clock.now(max(m.PausedUntil, m.readUntil))) {
-		m.cluster.Check.Violate("a fetch waits no longer than it is to", "%s responds %v late", m.Name, now.Sub(o.due))
+		m.cluster.Check.Violate("fetch respects max wait", "%s responds %v late", m.Name, now.Sub(o.due))
 	}
 	if delete(s.open, to); o.client {
 		s.clientRequests--

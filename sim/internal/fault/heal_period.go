@@ -48,7 +48,7 @@ func (h *healPeriod) Happen(kernel.What, uint64) {
 			h.end()
 		}
 	case lasted >= cluster.HealLimit:
-		c.Check.Violate("everything ends", "during a heal period: %s", f.clients.DescribePending())
+		c.Check.Violate("operations complete", "during a heal period: %s", f.clients.DescribePending())
 	default:
 		c.Kernel.After(healPollInterval, h, 0, 0)
 	}

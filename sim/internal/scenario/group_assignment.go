@@ -138,7 +138,7 @@ func (g group) checkRangeAssignment() bool {
 			}
 			for range share {
 				if !slices.Contains(owned(m), g.Catalogue.Number(t.ID, p)) {
-					g.violate("partitions are shared out as most members want it", "%s is member %d of %d by range but does not own %s-%d", m.ID(), i+1, len(subscribers), t.Name, p)
+					g.violate("the preferred assignor is used", "%s is member %d of %d by range but does not own %s-%d", m.ID(), i+1, len(subscribers), t.Name, p)
 					return false
 				}
 				p++
@@ -166,7 +166,7 @@ func (g group) assignmentsExcept(excluded []*member.Member) (assignments [][]int
 func (g group) checkSticky(present, absent [][]int32) bool {
 	for i := range present {
 		if slices.ContainsFunc(present[i], func(p int32) bool { return !slices.Contains(absent[i], p) }) {
-			g.violate("no more partitions change hands than must", "the other members own %v with one more member and %v without it", present, absent)
+			g.violate("assignments are sticky", "the other members own %v with one more member and %v without it", present, absent)
 			return false
 		}
 	}

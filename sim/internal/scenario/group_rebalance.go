@@ -62,7 +62,7 @@ func (g group) awaitStable(limit time.Duration) bool {
 		return true
 	}
 	if !g.Ended() && !g.LastCopyCorrupt() {
-		g.violate("a group comes to rest", "not stable after %v: %s", limit, cmp.Or(problem, "it keeps rebalancing"))
+		g.violate("groups stabilize", "not stable after %v: %s", limit, cmp.Or(problem, "it keeps rebalancing"))
 	}
 	return false
 }
@@ -126,7 +126,7 @@ func (g group) staysStable() bool {
 		return !slices.Equal(g.snapshot(), before) || !slices.Equal(g.coordinators(), coordinators)
 	}))
 	if changed && slices.Equal(g.coordinators(), coordinators) {
-		g.violate("a group at rest stays as it is", "the assignment changed from %v to %v", before, g.snapshot())
+		g.violate("a stable group does not rebalance", "the assignment changed from %v to %v", before, g.snapshot())
 	}
 	return !changed && !g.Ended()
 }
@@ -165,7 +165,7 @@ func (g group) unaffectedBy(name string, action func() bool) bool {
 		return false
 	}
 	if after := g.snapshot(); !slices.Equal(after, before) {
-		g.violate("what is nothing to a group at rest changes nothing", "%s: the assignment changed from %v to %v", name, before, after)
+		g.violate("restarts do not rebalance a stable group", "%s: the assignment changed from %v to %v", name, before, after)
 		return false
 	}
 	return true

@@ -133,7 +133,7 @@ func (g group) awaitDescription(what string, limit time.Duration, want descripti
 		return difference == ""
 	})
 	if !ok && !g.Ended() && !g.LastCopyCorrupt() {
-		g.Check.Violate("people are told what is true of a group", "%s: %s", what, difference)
+		g.Check.Violate("group descriptions are accurate", "%s: %s", what, difference)
 	}
 	return ok
 }
@@ -159,7 +159,7 @@ func (g group) delete(what string, want int16) bool {
 		})
 	})
 	if !ok && !g.Ended() && !g.LastCopyCorrupt() {
-		g.Check.Violate("a group can be deleted if nobody is in it", "%s: error code %d, want %d", what, got, want)
+		g.Check.Violate("only empty groups can be deleted", "%s: error code %d, want %d", what, got, want)
 	}
 	return ok
 }

@@ -92,7 +92,7 @@ func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
 		}
 		return e.CompletedSince(since) && assignment == ""
 	}) && !e.LivenessWaived() {
-		e.Check.Violate("everything ends", "while only %s is down: %s; %s", m.Name, e.DescribePending(), assignment)
+		e.Check.Violate("operations complete", "while only %s is down: %s; %s", m.Name, e.DescribePending(), assignment)
 	}
 	if e.FaultsEnded && m.Node == nil && e.Lossy == nil && !e.LivenessWaived() {
 		e.RunUntil(cluster.HealLimit, func() bool { b, ok := e.Check.Newest().Broker(m.NodeID()); return ok && b.Fenced })
@@ -140,7 +140,7 @@ func awaitFailover(e *env, m *cluster.Machine, how outage) {
 		}
 		return true
 	}) && !e.LivenessWaived() {
-		e.Check.Violate("others lead soon", "%s is down and still leads after %s", m.Name, limit)
+		e.Check.Violate("failover is timely", "%s is down and still leads after %s", m.Name, limit)
 	}
 }
 

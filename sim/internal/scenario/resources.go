@@ -25,7 +25,7 @@ func reclaimSpace(e *env) {
 		}
 		return true
 	})) && !e.LivenessWaived() {
-		e.Check.Violate("what is deleted takes up no space", "%s", obsolete)
+		e.Check.Violate("deletion frees disk space", "%s", obsolete)
 	}
 }
 
@@ -63,7 +63,7 @@ func findLeaks(e *env) {
 	for i, m := range e.Machines {
 		for _, field := range slices.Sorted(maps.Keys(growth[i])) {
 			if growth[i][field] == measured {
-				e.Check.Violate("a node does not hold more each time", "%s: %s has grown to %d elements", m.Name, field, sizes[i][field])
+				e.Check.Violate("no memory leak", "%s: %s has grown to %d elements", m.Name, field, sizes[i][field])
 			}
 		}
 	}

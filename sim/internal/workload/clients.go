@@ -54,7 +54,7 @@ func (s *Set) ConnectProbe(timeout time.Duration) *kafka.Cluster {
 	return s.connect(s.probeHost(), probeConnections+1, timeout)
 }
 
-func (s *Set) protocolViolation(what string) { s.Check.Violate("the protocol is kept", "%s", what) }
+func (s *Set) protocolViolation(what string) { s.Check.Violate("protocol conformance", "%s", what) }
 
 // newClient returns an id and shared connections for a new client.
 func (s *Set) newClient() (history.Client, *kafka.Cluster) {

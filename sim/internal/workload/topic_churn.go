@@ -12,7 +12,7 @@ func topicChurn(s *Set) hooks {
 		start: func() {
 			id, conns := s.newClient()
 			churn = ops.NewTopicChurn(s.Kernel, conns, s.schedule.Of("passer"), id, s.NewTopic("", 1), s.Check, s.clientConfig(),
-				func(what string) { s.Check.Violate("a new topic has nothing of an old one", "%s", what) })
+				func(what string) { s.Check.Violate("a re-created topic starts empty", "%s", what) })
 			s.background = append(s.background, churn)
 		},
 		count: func(counts map[string]int64) {

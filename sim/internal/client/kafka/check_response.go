@@ -12,7 +12,7 @@ import (
 
 // AnswerMark returns the coverage point of an error code in an API's response.
 func AnswerMark(api kmsg.Key, code int16) string {
-	return "answer: " + api.Name() + " " + CodeName(code)
+	return "response: " + api.Name() + " " + CodeName(code)
 }
 
 // expected lists the errors that the Java consumer handles. Any other is fatal to it, even a

@@ -19,7 +19,7 @@ var (
 	// ErrNotSent means that the request was not sent and has no effect.
 	ErrNotSent = errors.New("not sent")
 	// ErrNoAnswer means that the connection closed or timed out after the request was sent.
-	ErrNoAnswer = errors.New("no answer")
+	ErrNoAnswer = errors.New("no response")
 	// ErrProtocol means that the node violated the protocol.
 	ErrProtocol = errors.New("protocol violation")
 )

@@ -373,7 +373,7 @@ func (m *Member) commit() {
 				m.checker.Refused++
 				m.uncoordinated(p.ErrorCode)
 				if p.ErrorCode == kafka.CodeStaleMemberEpoch && gaveUp == m.revocations {
-					m.checker.Violate("who has a partition may commit it", "commit of %s rejected for partition %d, which it has owned since epoch %d at least", who.ID, p.Partition, told.Generation)
+					m.checker.Violate("a partition's owner can commit", "commit of %s rejected for partition %d, which it has owned since epoch %d at least", who.ID, p.Partition, told.Generation)
 				}
 				continue
 			}
