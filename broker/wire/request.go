@@ -126,7 +126,12 @@ func ReadBody(key, version int16, p []byte) (kmsg.Request, error) {
 		return nil, fmt.Errorf("%w: api key %d", ErrMalformed, key)
 	}
 	body.SetVersion(version)
-	if err := read(body, p); err != nil {
+	decode := read
+	if key == kmsg.Produce.Int16() {
+		// A decoded Produce has had its batches moved out, so it would fail countProduce.
+		decode = kmsg.Request.ReadFrom
+	}
+	if err := decode(body, p); err != nil {
 		return nil, fmt.Errorf("%w: %s version %d: %w", ErrMalformed, nameOf(kmsg.Key(key)), version, err)
 	}
 	return body, nil
