@@ -14,16 +14,16 @@ import (
 // Invariants: segments are ascending and touch, active.base is the last one's
 // next; none is wholly below start; start <= end; pending and run continue the active segment's index.
 type snapshot struct {
-	log    LogID
-	start  record.Offset
-	end    record.Offset
-	epochs []EpochStart // ascending in both
+	log        LogID
+	generation uint32 // of the next file
+	start      record.Offset
+	end        record.Offset
+	epochs     []EpochStart // ascending in both
 
 	compaction Compaction
 
-	segments   []*segment // sealed
-	active     *segment   // has no file before its first byte
-	generation uint32     // of the next file
+	segments []*segment // sealed
+	active   *segment   // has no file before its first byte
 
 	// Of the active segment.
 	size    int64

@@ -49,10 +49,11 @@ type leadership struct {
 }
 
 func (p *Partition) leadership() *leadership {
-	if p.checks == nil || p.checks.epoch != p.replica.Epoch() {
-		p.checks = &leadership{epoch: p.replica.Epoch(), confirmed: map[metadata.NodeID]clock.Instant{}, failed: -1}
+	x := p.extra()
+	if x.checks == nil || x.checks.epoch != p.replica.Epoch() {
+		x.checks = &leadership{epoch: p.replica.Epoch(), confirmed: map[metadata.NodeID]clock.Instant{}, failed: -1}
 	}
-	return p.checks
+	return x.checks
 }
 
 // electable calls f for each other replica that could become the next leader.

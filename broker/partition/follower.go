@@ -161,7 +161,7 @@ func (f *follower) extend(p *Partition, got *wire.FetchedPartition, at Moment, o
 
 func (f *follower) append(p *Partition, batches []record.Batch, source storage.Compaction, at Moment, out *Out) {
 	write, bytes := f.table.writer.newWrite(p, batches, source, at), int64(0)
-	p.producers.Compacted(p.copied.Clean)
+	p.producers.Compacted(p.compaction().Clean)
 	for _, b := range batches {
 		p.producers.Add(producer.Of(b), at.Now)
 		bytes += int64(len(b))

@@ -58,7 +58,7 @@ func (f *follower) discardCorrupt(p *Partition, got *wire.FetchedPartition, out 
 // contains the log start offset and cannot be split.
 func (f *follower) resetToBatch(p *Partition, got *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: log begins within a batch")
-	p.firstFetch = &firstFetch{*got, p.replica.Epoch()}
+	p.extra().firstFetch = &firstFetch{*got, p.replica.Epoch()}
 	f.reset(p, got.Batches[0].BaseOffset(), out)
 }
 
@@ -100,8 +100,8 @@ func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *O
 	}
 	was := p.observe()
 	var ro replica.Out
-	firstFetch := p.firstFetch
-	p.firstFetch, p.resetting = nil, false
+	firstFetch := p.extra().firstFetch
+	p.extra().firstFetch, p.resetting = nil, false
 	cut, isCut := res.Job.(job.Truncate)
 	if res.Err != nil && cut.Replay == 0 {
 		p.replica.TruncateFailed(at.Now.Add(spaceRetry), &ro)

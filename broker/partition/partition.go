@@ -31,20 +31,32 @@ type Partition struct {
 	replica     replica.Replica
 	producers   producer.State
 	view        storage.View
-	offline     error              // why the partition is not served, or nil
-	firstFetch  *firstFetch        // to be appended when the pending reset completes
-	checks      *leadership        // nil until a read arrives without a lease
-	watch       session.Watch      // the fetch session entries for this partition
-	copied      storage.Compaction // of the log after the appends in flight; see compaction
-	unflushed   int64              // records appended since flush.messages was last reached
-	leaderStart record.Offset      // log start offset last reported by a leader
-	reviewAt    clock.Instant      // deadline in isrManager.reviews, or clock.Never
+	offline     error         // why the partition is not served, or nil
+	rare        *rareState    // nil in most partitions
+	watch       session.Watch // the fetch session entries for this partition
+	leaderStart record.Offset // log start offset last reported by a leader
+	reviewAt    clock.Instant // deadline in isrManager.reviews, or clock.Never
 	index       int32
 	listIndex   int32 // position in isrManager.underReplicated, or -1
 	dirty       bool  // changed since the last checkpoint began
 	fetched     bool  // the fetcher is replicating it
 	expendable  bool  // neither leader nor in the ISR or ELR, so its log may be discarded
 	resetting   bool  // a truncation or reset is outstanding
+}
+
+// rareState is allocated on first use, which keeps an idle partition small.
+type rareState struct {
+	firstFetch *firstFetch        // to be appended when the pending reset completes
+	checks     *leadership        // nil until a read arrives without a lease
+	copied     storage.Compaction // of the log after the appends in flight; see compaction
+	unflushed  int64              // records appended since flush.messages was last reached
+}
+
+func (p *Partition) extra() *rareState {
+	if p.rare == nil {
+		p.rare = &rareState{}
+	}
+	return p.rare
 }
 
 // log returns the id of the partition's log.

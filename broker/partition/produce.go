@@ -24,6 +24,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -46,7 +47,7 @@ const (
 // produceHandler holds the pending Produce requests.
 type produceHandler struct {
 	table   *Table
-	pending []*produce // oldest first; completed ones stay until the next sweep
+	pending []*produce // oldest first; completed ones may stay until the next sweep
 	sweepAt clock.Instant
 	first   firstSequences
 }
@@ -117,6 +118,9 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 	}
 	r.remaining--
 	if r.tryComplete(out); !r.completed {
+		for n := len(h.pending); n > 0 && h.pending[n-1].completed; n-- {
+			h.pending = slices.Delete(h.pending, n-1, n)
+		}
 		h.pending = append(h.pending, r)
 		h.sweepAt = min(h.sweepAt, at.Now.Add(sweepEvery))
 	}

@@ -161,10 +161,13 @@ func (m Moment) appendTime() record.Timestamp {
 func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source storage.Compaction, at Moment) storage.Write {
 	cfg := &p.topic.Config
 	from, to := batches[0].BaseOffset(), p.replica.LogEnd()
-	if from == p.view.End() {
-		p.copied = p.view.Compaction()
+	state := p.view.Compaction()
+	if from != p.view.End() && p.rare != nil {
+		state = p.rare.copied
 	}
-	p.copied = p.copied.Extended(source, from, to, from == p.replica.LogStart())
+	if state = state.Extended(source, from, to, from == p.replica.LogStart()); p.rare != nil || state != (storage.Compaction{}) {
+		p.extra().copied = state
+	}
 	pw.table.disk.Issued(diskCost(batches))
 	w := storage.Write{
 		Log: p.log(), Batches: batches, SegmentBytes: cfg.SegmentBytes, Source: source,
@@ -179,10 +182,11 @@ func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source
 // compaction is the log's compaction state once the appends in flight are done.
 func (p *Partition) compaction() storage.Compaction {
 	state := p.view.Compaction()
-	if p.view.End() == p.replica.LogEnd() {
+	if p.view.End() == p.replica.LogEnd() || p.rare == nil {
 		return state
 	}
-	return storage.Compaction{Clean: p.copied.Clean, Purged: max(state.Purged, p.copied.Purged), Reach: max(state.Reach, p.copied.Reach)}
+	copied := p.rare.copied
+	return storage.Compaction{Clean: copied.Clean, Purged: max(state.Purged, copied.Purged), Reach: max(state.Reach, copied.Reach)}
 }
 
 // deferFlush reports whether flush.messages and flush.ms allow records to be
@@ -192,11 +196,11 @@ func (pw *partitionWriter) deferFlush(p *Partition, records int64, at Moment) bo
 	if cfg.FlushMessages == 0 { // a TopicConfig without flush settings
 		return true
 	}
-	if records >= cfg.FlushMessages-p.unflushed || cfg.FlushMillis == 0 {
-		p.unflushed = 0
+	if records >= cfg.FlushMessages-p.extra().unflushed || cfg.FlushMillis == 0 {
+		p.extra().unflushed = 0
 		return false
 	}
-	p.unflushed += records
+	p.extra().unflushed += records
 	pw.table.maintenance.flushAt = min(pw.table.maintenance.flushAt, at.Now.Add(millis(cfg.FlushMillis)))
 	return true
 }
