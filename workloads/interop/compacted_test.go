@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+const normalFetchBytes = "1048576"
+
 // TestCompactedTopic has each client read compacted logs, from removed offsets
 // too, with a normal fetch size and with one smaller than any batch.
 func TestCompactedTopic(t *testing.T) {
@@ -25,11 +27,16 @@ func TestCompactedTopic(t *testing.T) {
 	t.Run("java", func(t *testing.T) {
 		readCompacted(t, addr, command{args: java(buildJavaClients(t), "Read")}, logs...)
 	})
-	for _, client := range []string{"sarama", "kafka-go"} {
-		t.Run(client, func(t *testing.T) {
-			readCompacted(t, addr, command{args: []string{build(t, "clients"), "read", client}}, logs...)
-		})
-	}
+	t.Run("sarama", func(t *testing.T) {
+		readCompacted(t, addr, command{args: []string{build(t, "clients"), "read", "sarama"}}, logs...)
+	})
+	t.Run("kafka-go", func(t *testing.T) {
+		reader := command{args: []string{build(t, "clients"), "read", "kafka-go"}}
+		readCompacted(t, addr, reader, writeCompactedLog(t, addr, "uncompressed", false, all[0], all[0]))
+		// kafka-go does not advance past a compressed batch that has lost its last records
+		// if that batch ends the response. Kafka's cleaner leaves such batches too.
+		readWithFetchSizes(t, addr, reader, logs, normalFetchBytes)
+	})
 	for _, version := range kafkaPythonVersions {
 		t.Run("kafka-python-"+version, func(t *testing.T) {
 			readCompacted(t, addr, command{env: installKafkaPython(t, version), args: []string{"python3", "testdata/read.py"}}, logs...)
@@ -43,9 +50,13 @@ func TestCompactedTopic(t *testing.T) {
 
 // readCompacted runs a reader, as the package doc defines it, on each log.
 func readCompacted(t *testing.T, addr string, reader command, logs ...compactedLog) {
+	readWithFetchSizes(t, addr, reader, logs, normalFetchBytes, "1")
+}
+
+func readWithFetchSizes(t *testing.T, addr string, reader command, logs []compactedLog, sizes ...string) {
 	for _, log := range logs {
 		for name, from := range log.starts {
-			for _, fetchBytes := range []string{"1048576", "1"} {
+			for _, fetchBytes := range sizes {
 				t.Run(fmt.Sprintf("%s/%s/%s", log.topic, name, fetchBytes), func(t *testing.T) {
 					c := reader
 					c.args = append(slices.Clone(c.args), addr, log.topic, fmt.Sprint(from), fmt.Sprint(log.lastOffset()), fetchBytes)
