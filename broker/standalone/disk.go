@@ -6,8 +6,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+const minJournalFileBytes = 256 << 10
+
 // openFiles puts pawl.disk.max.bytes and the descriptor cache on top of disk,
-// and scales the metadata log to the size of the disk.
+// and scales the metadata log and the journal to the size of the disk.
 func (c *Config) openFiles(disk vfs.FS) (*vfs.Cache, error) {
 	if budget := c.Node.Broker.Int("pawl.disk.max.bytes"); budget >= 0 {
 		var err error
@@ -18,6 +20,8 @@ func (c *Config) openFiles(disk vfs.FS) (*vfs.Cache, error) {
 	if space, err := vfs.SpaceOf(disk); err == nil {
 		share := space.Total / 64
 		c.Node.Quorum.MaxLogBytes = min(cmp.Or(c.Node.Quorum.MaxLogBytes, share), share)
+		// Up to three journal files are kept for reuse, however little data is left.
+		c.Storage.JournalFileBytes = min(c.Storage.JournalFileBytes, max(space.Total/32, minJournalFileBytes))
 	}
 	return vfs.NewCache(disk, c.maxOpenFiles(descriptorLimit())), nil
 }

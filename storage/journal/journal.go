@@ -247,6 +247,9 @@ func (j *Journal) reuse(spare, seq Seq, first uint64) (vfs.File, int64, error) {
 		return nil, 0, err
 	}
 	size, err := file.Size()
+	if err == nil && size > j.cfg.FileBytes { // an oversized group must not hold its space for ever
+		size, err = j.cfg.FileBytes, file.Truncate(j.cfg.FileBytes)
+	}
 	if err != nil {
 		return nil, 0, err
 	}

@@ -225,6 +225,23 @@ func TestFilesAreRecycled(t *testing.T) {
 	}
 }
 
+func TestOversizedFileShrinksOnReuse(t *testing.T) {
+	d := newDisk(t)
+	j, _ := open(t, d, small, From{})
+	must(t, j.put(string(make([]byte, 4*small.FileBytes))))
+	must(t, j.Rotate())
+	must(t, j.Recycle(j.Seq()))
+	must(t, j.Rotate())
+	must(t, j.put("after"))
+	must(t, j.Sync())
+	if size, err := j.file.Size(); err != nil || size != small.FileBytes {
+		t.Fatalf("the reused file has %d bytes, want %d: %v", size, small.FileBytes, err)
+	}
+	if _, got := open(t, d.Kill(), small, From{Seq: j.Seq(), Durable: j.Last()}); !slices.Equal(got, []string{"after"}) {
+		t.Fatalf("replayed %q", got)
+	}
+}
+
 func TestFullDiskLeavesTheJournalUsable(t *testing.T) {
 	for free := int64(0); free < 4096; free += 100 {
 		d := newDisk(t)

@@ -97,10 +97,10 @@ func TestRoomIsWhatIsThere(t *testing.T) {
 	if j.Room() != 0 {
 		t.Errorf("room for %d bytes in a file that is longer than files are", j.Room())
 	}
-	for j.file != nil { // until that one is used again, in which a group does not go beyond what is a file's
+	for j.file != nil { // until that file is reused, truncated to FileBytes
 		must(j.Rotate())
 		must(j.Recycle(j.Seq()))
-		if size, err := j.file.Size(); err != nil || size > small.FileBytes {
+		if size, err := j.file.Size(); err != nil || size >= small.FileBytes {
 			break
 		}
 	}
