@@ -3,6 +3,7 @@ package traffic
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -42,14 +43,18 @@ func NewProducer(t testing.TB, c *testcluster.Cluster, topic Topic) *Producer {
 }
 
 // Start produces in the background, no faster than the given rate.
-func (p *Producer) Start(bytesPerSecond int64) {
+func (p *Producer) Start(bytesPerSecond int64) { p.StartLimited(bytesPerSecond, math.MaxInt64) }
+
+// StartLimited is Start, but sends no more once it has sent limitBytes.
+func (p *Producer) StartLimited(bytesPerSecond, limitBytes int64) {
 	ctx, cancel := context.WithCancel(p.t.Context())
 	p.stop = cancel
 	const ticksPerSecond = 10
 	p.running.Go(func() {
 		for tick, credit := time.Tick(time.Second/ticksPerSecond), int64(0); ctx.Err() == nil; <-tick {
-			for credit += bytesPerSecond / ticksPerSecond; credit > 0 && ctx.Err() == nil; {
-				credit -= p.send()
+			for credit += bytesPerSecond / ticksPerSecond; credit > 0 && limitBytes > 0 && ctx.Err() == nil; {
+				size := p.send()
+				credit, limitBytes = credit-size, limitBytes-size
 			}
 		}
 	})
