@@ -1,0 +1,103 @@
+// Package balance plans replica placement. The same input always gives the same plan.
+//
+// A plan is built in four steps, none of which undoes an earlier one:
+//
+//  1. Required changes: drain nodes, change replication factors, spread over racks.
+//  2. Even out the number of replicas per node.
+//  3. Even out bytes by swapping replicas.
+//  4. Even out preferred leaders, which copies no data.
+//
+// Redirecting a replica that is copied anyway costs nothing, so steps 2 and 3 try that
+// before they copy another.
+package balance
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// The reasons for which a plan is impossible.
+var (
+	ErrNodes   = errors.New("too few nodes")
+	ErrRacks   = errors.New("too few racks")
+	ErrSpace   = errors.New("not enough free space")
+	ErrOffline = errors.New("partition is offline")
+)
+
+// State says what a plan may do with a node.
+type State uint8
+
+const (
+	// Eligible nodes give and take replicas.
+	Eligible State = iota
+	// Cordoned nodes keep their replicas and take none.
+	Cordoned
+	// Down is like Cordoned. In addition the node's partitions get only required
+	// changes, since a reassignment cannot complete while a replica is down.
+	Down
+	// Draining nodes lose all their replicas.
+	Draining
+)
+
+// Node is a broker. Nodes without a rack count as one rack.
+type Node struct {
+	ID        metadata.NodeID
+	Rack      string
+	State     State
+	FreeBytes int64
+}
+
+// Partition is the current placement of a partition.
+type Partition struct {
+	Topic    string
+	Index    int32
+	Replicas []metadata.NodeID // the preferred leader first; each is among the nodes
+	Factor   int               // the number of replicas wanted, at least 1
+	Bytes    int64             // of one replica
+	Offline  bool              // there is no leader to copy from
+}
+
+// Options select the goals of a plan.
+type Options struct {
+	// Even allows moves whose only purpose is balance.
+	Even bool
+	// FewerRacks allows a drain to leave a partition in fewer racks.
+	FewerRacks bool
+	// BestEffort skips partitions whose required changes are impossible.
+	BestEffort bool
+}
+
+// maxSteps bounds the replicas that each balancing step examines, because the planner
+// runs on the controller's event loop. A plan that reaches it is valid but less even.
+const maxSteps = 4_000_000
+
+// Plan returns the new replicas of each partition, in the order of partitions.
+func Plan(nodes []Node, partitions []Partition, opts Options) ([][]metadata.NodeID, error) {
+	c := newCluster(nodes, partitions)
+	if err := c.placeRequired(opts); err != nil {
+		return nil, err
+	}
+	c.level(replicaCount{c, false})
+	if opts.Even {
+		c.level(replicaCount{c, true})
+	}
+	c.evenBytes(opts.Even)
+	for _, p := range c.partitions {
+		p.restoreOrder()
+		p.replicas[0].leaders++
+	}
+	c.level(leaderCount{c, false})
+	if opts.Even {
+		c.level(leaderCount{c, true})
+	}
+	targets := make([][]metadata.NodeID, len(partitions))
+	for i, p := range c.partitions {
+		targets[i] = slices.Grow(targets[i], len(p.replicas))
+		for _, n := range p.replicas {
+			targets[i] = append(targets[i], n.ID)
+		}
+	}
+	return targets, nil
+}

@@ -1,0 +1,221 @@
+package balance
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+const plenty = 1 << 60
+
+type placement = [][]metadata.NodeID
+
+// layout returns nodes in equal racks, with partitions placed at random on the first
+// used of them. With several racks a partition has one replica in each.
+func layout(rng *rand.Rand, size, used, racks, count, factor int, maxBytes int64) (nodes []Node, partitions []Partition) {
+	for i := range size {
+		nodes = append(nodes, Node{ID: metadata.NodeID(i), Rack: fmt.Sprint(i % racks), FreeBytes: plenty})
+	}
+	for i := range count {
+		p := Partition{Topic: fmt.Sprint("t", i/12), Index: int32(i % 12), Factor: factor, Bytes: rng.Int64N(maxBytes)}
+		for _, n := range rng.Perm(used) {
+			sameRack := func(r metadata.NodeID) bool { return racks > 1 && int(r)%racks == n%racks }
+			if len(p.Replicas) < factor && !slices.ContainsFunc(p.Replicas, sameRack) {
+				p.Replicas = append(p.Replicas, metadata.NodeID(n))
+			}
+		}
+		partitions = append(partitions, p)
+	}
+	return nodes, partitions
+}
+
+// lowerBound is the fewest copies that even out the replica counts within each rack.
+// The fullest nodes keep the remainder, and every other shortfall takes a copy.
+func lowerBound(nodes []Node, partitions []Partition, racks int) (copies int) {
+	held := make([]int, len(nodes))
+	for _, p := range partitions {
+		for _, n := range p.Replicas {
+			held[n]++
+		}
+	}
+	for rack := range racks {
+		var counts []int
+		total := 0
+		for i := rack; i < len(nodes); i += racks {
+			if total += held[i]; nodes[i].State == Eligible {
+				counts = append(counts, held[i])
+			}
+		}
+		slices.Sort(counts)
+		slices.Reverse(counts)
+		for i, has := range counts {
+			copies += max(0, total/len(counts)+rank(i < total%len(counts))-has)
+		}
+	}
+	return copies
+}
+
+type totals struct {
+	copies                             int
+	replicas, leaders, bytes, received []int64 // by node
+}
+
+func sum(size int, partitions []Partition, targets placement) totals {
+	s := totals{0, make([]int64, size), make([]int64, size), make([]int64, size), make([]int64, size)}
+	for i, p := range partitions {
+		s.leaders[targets[i][0]]++
+		for _, n := range targets[i] {
+			s.replicas[n]++
+			s.bytes[n] += p.Bytes
+			if !slices.Contains(p.Replicas, n) {
+				s.copies++
+				s.received[n] += p.Bytes
+			}
+		}
+	}
+	return s
+}
+
+func spread(values []int64) int64 { return slices.Max(values) - slices.Min(values) }
+
+func TestResizingIsEvenAndNearTheLowerBound(t *testing.T) {
+	copies, least := 0, 0
+	for seed := range uint64(500) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		racks, factor, before, after := 1, 1+rng.IntN(3), 3+rng.IntN(8), 3+rng.IntN(8)
+		if seed%2 == 0 {
+			racks, factor, before, after = 3, 3, 3+3*rng.IntN(4), 3+3*rng.IntN(4)
+		}
+		maxBytes := int64(1 << 18) // the bound does not cover moves that only bytes require
+		if after >= 2*before {
+			maxBytes = 1 << 32
+		}
+		nodes, partitions := layout(rng, max(before, after), before, racks, 40+rng.IntN(160), factor, maxBytes)
+		for i := after; i < before; i++ {
+			nodes[i].State = Draining
+		}
+		targets, err := Plan(nodes, partitions, Options{Even: true})
+		if err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+		got, bound := sum(len(nodes), partitions, targets), lowerBound(nodes, partitions, racks)
+		if got.copies < bound || 10*got.copies > 12*bound || spread(got.replicas[:after]) > 1 || spread(got.leaders[:after]) > 1 {
+			t.Errorf("seed %d, %d to %d nodes: lower bound %d, got %+v", seed, before, after, bound, got)
+		}
+		copies, least = copies+got.copies, least+bound
+		for i := range partitions {
+			partitions[i].Replicas = targets[i]
+		}
+		if again, _ := Plan(nodes, partitions, Options{Even: true}); !reflect.DeepEqual(again, targets) {
+			t.Errorf("seed %d: a second plan changes the placement", seed)
+		}
+	}
+	t.Logf("%d copies, lower bound %d", copies, least)
+}
+
+func TestPlansRespectConstraints(t *testing.T) {
+	planned := 0
+	for seed := range uint64(3000) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		size := 3 + rng.IntN(7)
+		nodes, partitions := layout(rng, size, 3+rng.IntN(size-2), 1, rng.IntN(30), 1+rng.IntN(3), 1<<30)
+		for i := range nodes {
+			nodes[i].Rack, nodes[i].State, nodes[i].FreeBytes = fmt.Sprint(rng.IntN(3)), State(max(0, rng.IntN(10)-6)), rng.Int64N(8<<30)
+		}
+		for i := range partitions {
+			if rng.IntN(8) == 0 {
+				partitions[i].Factor = 1 + rng.IntN(4)
+			}
+		}
+		opts := Options{Even: seed%2 == 0, BestEffort: seed%3 == 0}
+		targets, err := Plan(nodes, partitions, opts)
+		if err != nil && !opts.BestEffort {
+			continue
+		}
+		planned++
+		if again, _ := Plan(nodes, partitions, opts); err != nil || !reflect.DeepEqual(again, targets) {
+			t.Fatalf("seed %d: error %v, or two plans differ", seed, err)
+		}
+		for i, p := range partitions {
+			if problem := checkTarget(nodes, p, targets[i], opts); problem != "" {
+				t.Fatalf("seed %d: %+v to %v: %s", seed, p, targets[i], problem)
+			}
+		}
+		for n, bytes := range sum(size, partitions, targets).received {
+			if bytes > nodes[n].FreeBytes || bytes > 0 && nodes[n].State != Eligible {
+				t.Fatalf("seed %d: %+v receives %d bytes", seed, nodes[n], bytes)
+			}
+		}
+	}
+	if planned < 1500 {
+		t.Errorf("only %d plans were possible", planned)
+	}
+}
+
+func checkTarget(nodes []Node, p Partition, target []metadata.NodeID, opts Options) string {
+	draining := func(n metadata.NodeID) bool { return nodes[n].State == Draining }
+	racks := func(ids []metadata.NodeID) int {
+		seen := map[string]bool{}
+		for _, n := range ids {
+			seen[nodes[n].Rack] = true
+		}
+		return len(seen)
+	}
+	unchanged := slices.Equal(target, p.Replicas)
+	switch distinct := len(slices.Compact(slices.Sorted(slices.Values(target)))); {
+	case distinct != len(target):
+		return "duplicate replica"
+	case distinct != p.Factor && !(opts.BestEffort && distinct == len(p.Replicas)):
+		return "wrong replication factor"
+	case slices.ContainsFunc(target, draining) && !(opts.BestEffort && unchanged):
+		return "replica on a draining node"
+	case p.Factor >= len(p.Replicas) && racks(target) < racks(p.Replicas):
+		return "fewer racks"
+	case !opts.Even && !unchanged && p.Factor == len(p.Replicas) && !slices.ContainsFunc(p.Replicas, draining):
+		return "needless move"
+	}
+	return ""
+}
+
+func TestBytesAreEvenedOutWhenCountsAreEqual(t *testing.T) {
+	nodes, partitions := layout(rand.New(rand.NewPCG(1, 1)), 4, 4, 1, 32, 1, 1)
+	for i := range partitions {
+		partitions[i].Replicas[0], partitions[i].Bytes = metadata.NodeID(i%4), int64(rank(i%4 == 0))<<30
+	}
+	targets, err := Plan(nodes, partitions, Options{Even: true})
+	if got := sum(4, partitions, targets); err != nil || spread(got.bytes) != 0 || spread(got.replicas) != 0 || got.copies != 12 {
+		t.Errorf("got %+v, %v; want six swaps", got, err)
+	}
+}
+
+func TestImpossiblePlansNameTheReason(t *testing.T) {
+	for want, spare := range map[error]Node{
+		ErrNodes:   {ID: 2, Rack: "b", State: Cordoned, FreeBytes: plenty},
+		ErrRacks:   {ID: 2, Rack: "a", FreeBytes: plenty},
+		ErrSpace:   {ID: 2, Rack: "b", FreeBytes: 150},
+		ErrOffline: {ID: 2, Rack: "b", FreeBytes: plenty},
+	} {
+		p := Partition{Topic: "t", Replicas: []metadata.NodeID{0, 1}, Factor: 2, Bytes: 100, Offline: want == ErrOffline}
+		if _, err := Plan([]Node{{Rack: "a"}, {ID: 1, Rack: "b", State: Draining}, spare}, []Partition{p, p}, Options{}); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
+
+func BenchmarkDoubleTheCluster(b *testing.B) {
+	for _, count := range []int{10_000, 100_000} {
+		b.Run(fmt.Sprint(count), func(b *testing.B) {
+			nodes, partitions := layout(rand.New(rand.NewPCG(1, 1)), 12, 6, 3, count, 3, 1<<30)
+			var targets placement
+			for b.Loop() {
+				targets, _ = Plan(nodes, partitions, Options{Even: true})
+			}
+			b.ReportMetric(float64(sum(12, partitions, targets).copies), "copies")
+		})
+	}
+}

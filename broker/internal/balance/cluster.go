@@ -1,0 +1,152 @@
+package balance
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// cluster is the placement while it is being planned.
+type cluster struct {
+	eligible   []*node
+	partitions []*partition
+	steps      int // left for the current balancing step
+}
+
+type node struct {
+	Node
+	rack     int
+	replicas int
+	leaders  int
+	bytes    int64
+	byTopic  []int32      // replicas
+	held     []*partition // every partition that it has or had
+	cursor   int          // where the next scan of held begins
+}
+
+type partition struct {
+	*Partition
+	topic    int
+	original []*node
+	replicas []*node
+	pinned   bool // it is not moved for balance
+}
+
+func newCluster(nodes []Node, partitions []Partition) *cluster {
+	c, topics, racks := &cluster{}, map[string]int{}, map[string]int{}
+	for i := range partitions {
+		c.partitions = append(c.partitions, &partition{Partition: &partitions[i], topic: intern(topics, partitions[i].Topic)})
+	}
+	byID := make(map[metadata.NodeID]*node, len(nodes))
+	for _, given := range nodes {
+		n := &node{Node: given, rack: intern(racks, given.Rack), byTopic: make([]int32, len(topics))}
+		if byID[n.ID] = n; n.State == Eligible {
+			c.eligible = append(c.eligible, n)
+		}
+	}
+	for _, p := range c.partitions {
+		p.original, p.replicas = make([]*node, len(p.Replicas)), make([]*node, 0, len(p.Replicas))
+		for i, id := range p.Replicas {
+			p.original[i] = byID[id]
+			p.add(byID[id])
+		}
+	}
+	return c
+}
+
+// intern numbers names from 0.
+func intern(numbers map[string]int, name string) int {
+	if _, ok := numbers[name]; !ok {
+		numbers[name] = len(numbers)
+	}
+	return numbers[name]
+}
+
+// scan visits the movable partitions of a node. It resumes where the last scan stopped.
+func (c *cluster) scan(n *node) iter.Seq[*partition] {
+	return func(yield func(*partition) bool) {
+		for range n.held {
+			c.steps--
+			n.cursor = (n.cursor + 1) % len(n.held)
+			if p := n.held[n.cursor]; !p.pinned && p.on(n) && !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+func (p *partition) String() string { return fmt.Sprintf("%s/%d", p.Topic, p.Index) }
+
+func (p *partition) on(n *node) bool { return slices.Contains(p.replicas, n) }
+
+// copies is 1 if a replica on n has to be copied there, and otherwise 0.
+func (p *partition) copies(n *node) int { return rank(!slices.Contains(p.original, n)) }
+
+// cost is how many copies a move adds to the plan: -1, 0 or 1.
+func (p *partition) cost(from, to *node) int { return p.copies(to) - p.copies(from) }
+
+func (p *partition) add(n *node) {
+	p.replicas, n.held = append(p.replicas, n), append(n.held, p)
+	p.account(n, 1)
+}
+
+func (p *partition) remove(n *node) {
+	p.replicas = slices.DeleteFunc(p.replicas, func(r *node) bool { return r == n })
+	p.account(n, -1)
+}
+
+func (p *partition) move(from, to *node) {
+	p.remove(from)
+	p.add(to)
+}
+
+// account updates a node's totals. An original replica that leaves frees no space for
+// the plan, because moves complete in any order.
+func (p *partition) account(n *node, sign int) {
+	n.replicas += sign
+	n.byTopic[p.topic] += int32(sign)
+	n.bytes += int64(sign) * p.Bytes
+	n.FreeBytes -= int64(sign*p.copies(n)) * p.Bytes
+}
+
+func (p *partition) fits(n *node) bool { return p.Bytes < n.FreeBytes || p.copies(n) == 0 }
+
+// inRack counts the replicas in a node's rack.
+func (p *partition) inRack(n *node) (count int) {
+	for _, r := range p.replicas {
+		count += rank(r.rack == n.rack)
+	}
+	return count
+}
+
+// canMove reports whether a move fits and keeps the racks at least as evenly used.
+func (p *partition) canMove(from, to *node) bool {
+	return !p.on(to) && p.fits(to) && (from.rack == to.rack || p.inRack(to) < p.inRack(from))
+}
+
+// restoreOrder puts each new replica in the position of one that left.
+func (p *partition) restoreOrder() {
+	if slices.Equal(p.replicas, p.original) {
+		return
+	}
+	added := slices.DeleteFunc(slices.Clone(p.replicas), func(n *node) bool { return p.copies(n) == 0 })
+	var ordered []*node
+	for _, n := range p.original {
+		if p.on(n) {
+			ordered = append(ordered, n)
+		} else if len(added) > 0 {
+			ordered, added = append(ordered, added[0]), added[1:]
+		}
+	}
+	p.replicas = append(ordered, added...)
+}
+
+// rank orders false before true.
+func rank(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,123 @@
+package balance
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// placeRequired makes the changes that do not depend on balance. The largest partitions
+// go first, while there is the most space.
+func (c *cluster) placeRequired(opts Options) error {
+	var changing []*partition
+	for _, p := range c.partitions {
+		if len(p.replicas) != p.Factor || p.uses(Draining) {
+			changing = append(changing, p)
+		}
+	}
+	slices.SortStableFunc(changing, func(a, b *partition) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	for _, p := range changing {
+		if err := c.resize(p, opts); err != nil {
+			if !opts.BestEffort {
+				return err
+			}
+			p.revert()
+		}
+	}
+	for _, p := range c.partitions {
+		p.pinned = p.Offline || p.uses(Down) || p.uses(Draining)
+		if opts.Even && !p.pinned {
+			c.spreadOverRacks(p)
+		}
+	}
+	return nil
+}
+
+// resize gives a partition its number of replicas, none on a draining node.
+func (c *cluster) resize(p *partition, opts Options) error {
+	if p.Offline {
+		return fmt.Errorf("%w: %v has no leader to copy from; start one of its replicas", ErrOffline, p)
+	}
+	for _, n := range p.original {
+		if n.State == Draining {
+			p.remove(n)
+		}
+	}
+	for len(p.replicas) > p.Factor {
+		p.remove(p.leastUseful())
+	}
+	for len(p.replicas) < p.Factor {
+		switch to := c.destination(p); {
+		case to != nil:
+			p.add(to)
+		case slices.ContainsFunc(c.eligible, func(n *node) bool { return !p.on(n) }):
+			return fmt.Errorf("%w: no node has room for the %d bytes of %v; add a node or free some space", ErrSpace, p.Bytes, p)
+		default:
+			return fmt.Errorf("%w: %v needs %d replicas and only %d nodes can hold one; add, start or uncordon a node, or lower the replication factor",
+				ErrNodes, p, p.Factor, len(p.replicas))
+		}
+	}
+	before, after := countRacks(p.original), countRacks(p.replicas)
+	if after < before && p.Factor >= len(p.original) && !opts.FewerRacks {
+		return fmt.Errorf("%w: %v would span %d racks instead of %d; add a node with free space in another rack, or allow fewer racks", ErrRacks, p, after, before)
+	}
+	return nil
+}
+
+// destination returns the best node for another replica, or nil.
+func (c *cluster) destination(p *partition) (best *node) {
+	for _, n := range c.eligible {
+		if p.on(n) || !p.fits(n) {
+			continue
+		}
+		if best == nil || cmp.Or(p.inRack(n)-p.inRack(best), n.replicas-best.replicas, cmp.Compare(n.bytes, best.bytes)) < 0 {
+			best = n
+		}
+	}
+	return best
+}
+
+// leastUseful returns the replica to drop when there are too many.
+func (p *partition) leastUseful() *node {
+	leader := p.original[0]
+	return slices.MaxFunc(p.replicas, func(a, b *node) int {
+		return cmp.Or(cmp.Compare(a.State, b.State), p.inRack(a)-p.inRack(b), rank(a != leader)-rank(b != leader), a.replicas-b.replicas)
+	})
+}
+
+// spreadOverRacks moves replicas from crowded racks to less used ones.
+func (c *cluster) spreadOverRacks(p *partition) {
+	for {
+		from := slices.MaxFunc(p.replicas, func(a, b *node) int {
+			return cmp.Or(cmp.Compare(b.State, a.State), p.inRack(a)-p.inRack(b), a.replicas-b.replicas)
+		})
+		if from.State != Eligible || p.inRack(from) == 1 {
+			return
+		}
+		to := c.destination(p)
+		if to == nil || p.inRack(to)+1 >= p.inRack(from) {
+			return
+		}
+		p.move(from, to)
+	}
+}
+
+func (p *partition) revert() {
+	for len(p.replicas) > 0 {
+		p.remove(p.replicas[0])
+	}
+	for _, n := range p.original {
+		p.add(n)
+	}
+}
+
+func (p *partition) uses(s State) bool {
+	return slices.ContainsFunc(p.replicas, func(n *node) bool { return n.State == s })
+}
+
+func countRacks(nodes []*node) (racks int) {
+	for i, n := range nodes {
+		racks += rank(!slices.ContainsFunc(nodes[:i], func(o *node) bool { return o.rack == n.rack }))
+	}
+	return racks
+}
