@@ -22,7 +22,7 @@ func (t topicCreator) create(v *controller.View, names []string, done func([]con
 // createOffsetsTopic creates __consumer_offsets. It sends explicit settings, since a
 // controller of an older release has no defaults for internal topics.
 func (t topicCreator) createOffsetsTopic(v *controller.View, done func([]controller.Refusal)) {
-	t.send(v, controller.GroupTopic(v.Config, max(t.voters, v.Image.BrokerCount())), done)
+	t.send(v, controller.GroupTopic(v.Config, v.Image.PlacementNodes(t.voters)), done)
 }
 
 func (t topicCreator) send(v *controller.View, req *kmsg.CreateTopicsRequest, done func([]controller.Refusal)) {

@@ -55,6 +55,7 @@ const (
 	byForward
 	byFetcher
 	byTable
+	byOffice
 	byCoordinator
 	callers
 )
@@ -180,7 +181,10 @@ func (n *Node) actOffice() bool {
 		n.introduce()
 	}
 	n.out.Replies = append(n.out.Replies, out.Replies...)
-	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Deltas)+len(out.Replies)+len(out.Lines) > 0
+	for _, call := range out.Calls {
+		n.call(byOffice, call.To, call.Seq, call.Req)
+	}
+	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Calls)+len(out.Deltas)+len(out.Replies)+len(out.Lines) > 0
 }
 
 // sendQuorum sends messages of the quorum, those to one node together.
@@ -342,6 +346,8 @@ func (n *Node) answered(by CallID, r PeerReply) {
 	case byFetcher:
 		fetched, _ := r.Response.(*wire.Fetched)
 		c.fetcher.Answer(r.From, seq, fetched, r.Err, now, &c.fetcherOut)
+	case byOffice:
+		c.office.Answer(seq, r.Response)
 	case byTable:
 		resp, _ := r.Response.(*kmsg.AlterPartitionResponse)
 		c.altering.Altered(n.table, seq, resp, r.Err, n.moment(), &n.out)

@@ -155,6 +155,7 @@ func (n *resident) start() {
 	}
 	cfg.Host, cfg.Port = "client", int32(n.id)
 	cfg.PeerHost, cfg.PeerPort = "peer", int32(n.id)
+	cfg.Fetcher.PartitionMaxBytes = 1 // one batch per fetch, so that catching up takes several
 	var err error
 	if cfg.Broker, err = metadata.NewBrokerConfig([]metadata.Config{{Name: "min.insync.replicas", Value: "2"}, {Name: "default.replication.factor", Value: "3"}}); err != nil {
 		n.t.Fatal(err)

@@ -44,8 +44,10 @@ type Config struct {
 	PeerPort int32
 	// Controllers are the nodes that the quorum's voters are, and where they
 	// listen for nodes. Empty if the node is alone. Kafka:
-	// controller.quorum.bootstrap.servers.
+	// controller.quorum.voters.
 	Controllers []wire.Peer
+	// Role restricts the node to being a broker or a controller. Kafka: process.roles.
+	Role metadata.Role
 	// Membership has how often the node says that it lives.
 	Membership membership.Config
 	// Fetcher is how the node follows other nodes' partitions.
@@ -123,7 +125,7 @@ func (c Config) member(rng *rand.Rand) membership.Config {
 	m := c.Membership
 	m.Node, m.ClusterID, m.Incarnation = c.ID, c.ClusterID, incarnation(rng)
 	m.Host, m.Port, m.Rack, m.PeerHost, m.PeerPort = c.Host, c.Port, c.Rack, c.PeerHost, c.PeerPort
-	m.MaxLevel = c.maxLevel()
+	m.MaxLevel, m.Role = c.maxLevel(), c.Role
 	return m
 }
 
@@ -138,7 +140,7 @@ func (c Config) office() office.Config {
 		MaxLevel:     c.MaxLevel, BootstrapLevel: c.BootstrapLevel,
 	}
 	o.Controller.Node, o.Controller.ClusterID, o.Controller.Broker = c.ID, c.ClusterID, c.Broker
-	if len(c.Controllers) > 0 {
+	if len(c.Controllers) > 0 || c.Quorum.JoinOnly {
 		o.Quorum.Voters = nil
 	}
 	for _, p := range c.Controllers {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -179,7 +180,8 @@ func (d *draft) alterBroker(name string, ops []configOp, all bool) error {
 		}
 		node = metadata.NodeID(n)
 	}
-	was := d.image.BrokerConfigs(node)
+	// Only a registration changes the role.
+	was := slices.DeleteFunc(d.image.BrokerConfigs(node), func(c metadata.Config) bool { return c.Name == metadata.RoleConfig })
 	is, err := changed(was, ops, all, metadata.BrokerConfigs())
 	if err != nil {
 		return err
@@ -187,7 +189,7 @@ func (d *draft) alterBroker(name string, ops []configOp, all bool) error {
 	var records []metadata.Record
 	diff(was, is, func(c metadata.Config, unset bool) {
 		if !unset && err == nil {
-			err = metadata.ValidateDynamic(node, c)
+			err = cmp.Or(metadata.ValidateDynamic(node, c), checkPlacementConfig(d.image, node, c.Name))
 		}
 		records = append(records, &metadata.ConfigureBroker{Node: node, Name: c.Name, Value: c.Value, Unset: unset})
 	})

@@ -19,7 +19,8 @@ import (
 //     INVALID_REPLICA_ASSIGNMENT. They may be more or fewer than before. They may
 //     be fenced; then the reassignment waits for them.
 //   - The reassignment is done as soon as all replicas that stay are in sync,
-//     which may be at once. It is not throttled.
+//     which may be at once.
+//   - It replaces the partition's planned move, if there is one.
 //   - Another reassignment takes the place of one that is under way: replicas
 //     that it was bringing in, and that are not wanted any more, are given up. They
 //     go at once unless they are in sync: then after a moment, in which they could
@@ -87,11 +88,16 @@ func (b *batch) reassign(name partitionName, replicas []int32, sameNumber bool) 
 	case replicas == nil:
 		target = origin(p)
 	default:
-		if err := b.mayBeReplicas(p.Index, target); err != nil {
+		if err := b.mayBeReplicas(p.Index, target, p.Replicas...); err != nil {
 			return err
 		}
 		if n := len(origin(p)); sameNumber && len(target) != n {
 			return fmt.Errorf("%w: %d, but the partition has %d replicas and the request does not allow a change", metadata.ErrInvalidReplicationFactor, len(target), n)
+		}
+	}
+	if _, planned := b.image.PlannedMove(p.Topic, p.Index); planned {
+		if err := b.add(unplanned(p)); err != nil {
+			return err
 		}
 	}
 	if q := b.change(p, b.reassigned(p, target), online); q != nil {
@@ -104,12 +110,12 @@ func (b *batch) reassign(name partitionName, replicas []int32, sameNumber bool) 
 // change to make something of. Of those that were being brought in and are not
 // wanted any more, the ones that may have led a moment ago stay for now; and also
 // those that have everything that was committed, if without them too few did.
-func (b *batch) reassigned(p *metadata.Partition, target []metadata.NodeID) metadata.Partition {
+func (d *draft) reassigned(p *metadata.Partition, target []metadata.NodeID) metadata.Partition {
 	q, before := *p, origin(p)
 	adding, removing := without(target, before), without(before, target)
 	gone := without(p.Replicas, slices.Concat(target, removing))
-	kept := slices.DeleteFunc(ordered(gone, p.ISR), func(n metadata.NodeID) bool { return !b.lives(n) })
-	if tooFewWithout(b.image, p, gone, target) {
+	kept := slices.DeleteFunc(ordered(gone, p.ISR), func(n metadata.NodeID) bool { return !d.lives(n) })
+	if tooFewWithout(d.image, p, gone, target) {
 		kept = ordered(gone, slices.Concat(p.ISR, p.ELR))
 	}
 	gone = without(gone, kept)

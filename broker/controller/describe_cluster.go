@@ -45,7 +45,7 @@ func (v *View) DescribeCluster(req *kmsg.DescribeClusterRequest) *kmsg.DescribeC
 		resp.ClusterAuthorizedOperations = clusterOperations
 	}
 	for b := range v.Image.Brokers() {
-		if b.Fenced && !(req.Version >= 2 && req.IncludeFencedBrokers) {
+		if b.Fenced && !(req.Version >= 2 && req.IncludeFencedBrokers) || v.Image.DedicatedController(b.Node) {
 			continue
 		}
 		cb := kmsg.NewDescribeClusterResponseBroker()
@@ -53,6 +53,9 @@ func (v *View) DescribeCluster(req *kmsg.DescribeClusterRequest) *kmsg.DescribeC
 		cb.Host, cb.Port = v.address(b)
 		cb.Rack = rack(b)
 		cb.IsFenced = b.Fenced
+		if v.Image.Cordoned(b.Node) {
+			wire.SetTag(&cb.UnknownTags, wire.TagCordoned, 1)
+		}
 		resp.Brokers = append(resp.Brokers, cb)
 	}
 	return resp

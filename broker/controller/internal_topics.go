@@ -42,7 +42,7 @@ func (d *draft) withInternalDefaults(w topicWanted) topicWanted {
 	if !metadata.IsInternal(w.name) {
 		return w
 	}
-	defaults := internalTopic(w.name, d.broker(), max(d.cfg.MinNodes, d.image.BrokerCount()))
+	defaults := internalTopic(w.name, d.broker(), d.image.PlacementNodes(d.cfg.MinNodes))
 	if len(w.assignments) == 0 && w.partitions == -1 {
 		w.partitions = defaults.partitions
 	}

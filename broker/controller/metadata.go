@@ -46,7 +46,7 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, refused []Refusal) (resp *kms
 		resp.AuthorizedOperations = clusterOperations
 	}
 	for b := range v.Image.Brokers() {
-		if b.Fenced {
+		if b.Fenced || v.Image.DedicatedController(b.Node) {
 			continue
 		}
 		mb := kmsg.NewMetadataResponseBroker()

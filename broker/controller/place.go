@@ -55,10 +55,11 @@ func (d *draft) place(w topicWanted, rng *rand.Rand) ([][]metadata.NodeID, error
 //
 // The brokers take turns in an order that is drawn, in which racks alternate.
 type placer struct {
-	sites   []site
-	leaving []metadata.NodeID // brokers that are given nothing
-	racks   int
-	used    []int // replicas of the partition that is being placed, by rack
+	sites    []site
+	leaving  []metadata.NodeID // brokers that are given nothing
+	cordoned []metadata.NodeID // likewise
+	racks    int
+	used     []int // replicas of the partition that is being placed, by rack
 }
 
 // site is a broker as a placer sees it.
@@ -80,6 +81,8 @@ func newPlacer(m metadata.Image, rng *rand.Rand) *placer {
 	for b := range m.Brokers() {
 		if b.InShutdown {
 			p.leaving = append(p.leaving, b.Node)
+		} else if m.Cordoned(b.Node) {
+			p.cordoned = append(p.cordoned, b.Node)
 		}
 	}
 	for i, more := 0, true; more; i++ {
@@ -100,7 +103,7 @@ func newPlacer(m metadata.Image, rng *rand.Rand) *placer {
 func racks(m metadata.Image, rng *rand.Rand) [][]*metadata.Broker {
 	var brokers []*metadata.Broker
 	for b := range m.Brokers() {
-		if !b.InShutdown {
+		if !b.InShutdown && m.AcceptsReplicas(b.Node) {
 			brokers = append(brokers, b)
 		}
 	}
@@ -181,7 +184,7 @@ func (p *placer) missing() (text string) {
 	for _, x := range []struct {
 		nodes []metadata.NodeID
 		what  string
-	}{{fenced, "fenced"}, {p.leaving, "shutting down, and not counted"}} {
+	}{{fenced, "fenced"}, {p.leaving, "shutting down, and not counted"}, {p.cordoned, "cordoned, and not counted"}} {
 		if len(x.nodes) > 0 {
 			text += fmt.Sprintf("; %s: %s", x.what, strings.Trim(fmt.Sprint(x.nodes), "[]"))
 		}
@@ -295,8 +298,9 @@ func (d *draft) placeByHand(w topicWanted) ([][]metadata.NodeID, error) {
 	return placed, nil
 }
 
-// mayBeReplicas checks replicas that somebody named for a partition.
-func (d *draft) mayBeReplicas(partition int32, replicas []metadata.NodeID) error {
+// mayBeReplicas checks replicas that a request names for a partition. Its current
+// replicas may stay on nodes that accept no new ones.
+func (d *draft) mayBeReplicas(partition int32, replicas []metadata.NodeID, current ...metadata.NodeID) error {
 	if len(replicas) == 0 {
 		return fmt.Errorf("%w: partition %d has no replicas", metadata.ErrInvalidReplicaAssignment, partition)
 	}
@@ -306,6 +310,9 @@ func (d *draft) mayBeReplicas(partition int32, replicas []metadata.NodeID) error
 		}
 		if _, ok := d.image.Broker(r); !ok {
 			return fmt.Errorf("%w: broker %d is not registered", metadata.ErrInvalidReplicaAssignment, r)
+		}
+		if err := checkAcceptsReplicas(d.image, r); err != nil && !slices.Contains(current, r) {
+			return err
 		}
 	}
 	return nil

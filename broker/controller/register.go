@@ -64,6 +64,8 @@ func (c *Controller) RegisterBroker(m metadata.Image, req *kmsg.BrokerRegistrati
 	}
 	if err != nil {
 		resp.ErrorCode, resp.BrokerEpoch = wire.Code(err), -1
+	} else {
+		recordRole(s, req)
 	}
 	return s.result(resp)
 }

@@ -55,5 +55,6 @@ func (s *sequence) unregister(node metadata.NodeID) error {
 		s.alter(p, to, online, unfit{node, true})
 	}
 	s.records = append(s.records, &metadata.UnregisterBroker{Node: node})
+	forgetPlacement(s, node)
 	return nil
 }

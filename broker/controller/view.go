@@ -42,8 +42,15 @@ func (v *View) alive(n metadata.NodeID) bool {
 // sends on what is for the controller, as any broker does (KIP-590).
 func (v *View) controller() int32 {
 	for _, n := range [...]metadata.NodeID{v.Controller, v.Self} {
-		if v.alive(n) {
+		if v.alive(n) && !v.Image.DedicatedController(n) {
 			return int32(n)
+		}
+	}
+	if v.Image.DedicatedController(v.Self) {
+		for b := range v.Image.Brokers() {
+			if !b.Fenced && !v.Image.DedicatedController(b.Node) {
+				return int32(b.Node)
+			}
 		}
 	}
 	return int32(metadata.NoNode)

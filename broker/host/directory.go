@@ -11,6 +11,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -56,6 +57,12 @@ type Directory struct {
 // Kafka does.
 func OpenDirectory(root string, node metadata.NodeID, clusterID, fresh string) (*Directory, error) {
 	return openDirectory(root, vfs.OS(root), node, clusterID, fresh)
+}
+
+// Formatted reports whether root is a data directory that has been used before.
+func Formatted(root string) bool {
+	_, err := os.Stat(filepath.Join(root, metaName))
+	return err == nil
 }
 
 func openDirectory(root string, fsys vfs.FS, node metadata.NodeID, clusterID, fresh string) (*Directory, error) {

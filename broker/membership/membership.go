@@ -48,6 +48,7 @@ type Config struct {
 	Port        int32
 	PeerHost    string
 	PeerPort    int32
+	Role        metadata.Role
 	// HeartbeatEvery is how often the controller is told that this broker
 	// lives. Kafka: broker.heartbeat.interval.ms, which is 2 s there.
 	HeartbeatEvery time.Duration
@@ -359,6 +360,9 @@ func (m *Member) sendRegistration(out *Out) {
 		req.Features = []kmsg.BrokerRegistrationRequestFeature{
 			{Name: metadata.FeatureName, MinSupportedVersion: int16(metadata.LevelBase), MaxSupportedVersion: int16(m.cfg.MaxLevel)},
 		}
+	}
+	if m.cfg.Role != "" {
+		wire.SetTagBytes(&req.UnknownTags, wire.TagRole, []byte(m.cfg.Role))
 	}
 	if m.cfg.Rack != "" {
 		req.Rack = &m.cfg.Rack

@@ -31,6 +31,7 @@ func (m Image) clone() Image {
 	m.hosted = cloneTree(m.hosted, byReplica)
 	m.leaderless = cloneTree(m.leaderless, byPartition)
 	m.reassigning = cloneTree(m.reassigning, byPartition)
+	m.plan = cloneTree(m.plan, byMove)
 	m.brokers = cloneTree(m.brokers, byNode)
 	m.brokerConfigs = cloneTree(m.brokerConfigs, byNodeAndName)
 	m.deleted = cloneTree(m.deleted, bySeq)
@@ -64,6 +65,8 @@ func (m *Image) apply(r Record) error {
 		return m.setPartition(r)
 	case *ConfigureTopic:
 		return m.setTopicConfig(r)
+	case *PlannedMove:
+		return m.planMove(r)
 	case *SetFeatureLevel:
 		return m.setFeatureLevel(r)
 	case *ProducerIDs:
@@ -196,6 +199,7 @@ func (m *Image) removeTopic(r *RemoveTopic) error {
 	for i := range t.Partitions {
 		p, _ := m.partitions.Delete(&Partition{Topic: t.ID, Index: i})
 		m.index(p, nil)
+		m.unplan(t.ID, i)
 		m.remove(p)
 	}
 	m.bury(t.ID)

@@ -105,6 +105,8 @@ func (d *decoder) record(k kind) Record {
 		return &DeletedTopic{d.id()}
 	case kindBrokerEpochs:
 		return &BrokerEpochs{BrokerEpoch(d.int64())}
+	case kindPlannedMove:
+		return &PlannedMove{d.id(), d.int32(), d.nodes()}
 	case kindFeatureLevel:
 		return &SetFeatureLevel{FeatureLevel(d.int16())}
 	}

@@ -37,11 +37,11 @@ var topicConfigs = []*ConfigDef{
 		Doc: "With pawl.flush=os, the number of records after which a partition is synced."},
 	{Name: "flush.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0), Inherits: same("log.flush.interval.ms"),
 		Doc: "With pawl.flush=os, the longest time before a record is synced, in milliseconds."},
-	{Name: "follower.replication.throttled.replicas", Type: ListConfig, Check: throttled, Inert: true,
+	{Name: "follower.replication.throttled.replicas", Type: ListConfig, Check: throttled,
 		Doc: "Replicas throttled on the follower, as partition:broker, or * for all. pawl does not throttle replication."},
 	{Name: "index.interval.bytes", Type: IntConfig, Default: "4096", Check: atLeast(0), Inherits: same("log.index.interval.bytes"), Inert: true,
 		Doc: "Log bytes between index entries. pawl uses log.index.interval.bytes for all topics."},
-	{Name: "leader.replication.throttled.replicas", Type: ListConfig, Check: throttled, Inert: true,
+	{Name: "leader.replication.throttled.replicas", Type: ListConfig, Check: throttled,
 		Doc: "Replicas throttled on the leader, as partition:broker, or * for all. pawl does not throttle replication."},
 	{Name: "local.retention.bytes", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: same("log.local.retention.bytes"), Inert: true,
 		Doc: "Local retention size with tiered storage, in bytes; -2 means retention.bytes."},
@@ -227,6 +227,9 @@ type TopicConfig struct {
 	MinCompactionLagMillis int64
 	MaxCompactionLagMillis int64
 	MinDirtyMillionths     int64 // min.cleanable.dirty.ratio
+
+	LeaderThrottledReplicas   string // partition:broker pairs, or "*"
+	FollowerThrottledReplicas string
 }
 
 // Config is the topic's configuration on a broker. An internal topic is always
@@ -264,6 +267,9 @@ func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
 		DeleteRetentionMillis:  long(configs, b, "delete.retention.ms"),
 		MinCompactionLagMillis: long(configs, b, "min.compaction.lag.ms"),
 		MaxCompactionLagMillis: long(configs, b, "max.compaction.lag.ms"),
+
+		LeaderThrottledReplicas:   text(configs, b, "leader.replication.throttled.replicas"),
+		FollowerThrottledReplicas: text(configs, b, "follower.replication.throttled.replicas"),
 	}
 	c.MinDirtyMillionths, _ = millionths(text(configs, b, "min.cleanable.dirty.ratio"))
 	if text(configs, b, "message.timestamp.type") == "LogAppendTime" {

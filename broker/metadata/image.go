@@ -43,6 +43,7 @@ type Image struct {
 	hosted         *btree.BTreeG[replica]    // each partition under each of its replicas
 	leaderless     *btree.BTreeG[*Partition] // of partitions
 	reassigning    *btree.BTreeG[*Partition] // of partitions
+	plan           *btree.BTreeG[*PlannedMove]
 	brokers        *btree.BTreeG[*Broker]
 	brokerConfigs  *btree.BTreeG[brokerConfig]
 	deleted        *btree.BTreeG[tombstone] // by seq: the order of deletion
@@ -253,6 +254,9 @@ func (m Image) Records() []Record {
 		for p := range m.Partitions(t.ID) {
 			records = append(records, p)
 		}
+	}
+	for move := range m.PlannedMoves() {
+		records = append(records, move)
 	}
 	for c := range all(m.brokerConfigs) {
 		records = append(records, &ConfigureBroker{Node: c.node, Name: c.name, Value: c.value})

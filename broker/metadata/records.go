@@ -27,8 +27,8 @@ type IncarnationID [16]byte
 // String is Kafka's form: 22 characters of URL-safe base64.
 func (id IncarnationID) String() string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
-// Record is one change of the cluster. Exactly the types of this file are
-// records. Records never change once they are made.
+// Record is one change of the cluster. The types of this file and PlannedMove are
+// the records. Records never change once they are made.
 //
 // They are modelled on KRaft's (KIP-631), but a Partition record always tells
 // all of a partition, and a topic's configuration at creation is in its Topic
@@ -178,6 +178,7 @@ const (
 	kindConfigureBroker  kind = 13
 	kindFeatureLevel     kind = 14
 	kindRegisterFull     kind = 15 // a RegisterBroker with DiskFull set; the fields are those of kind 10
+	kindPlannedMove      kind = 16
 )
 
 func (r *RegisterBroker) kind() kind {

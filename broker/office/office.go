@@ -56,6 +56,8 @@ type Out struct {
 	// Deltas are how the image moved, oldest first. They come before Replies.
 	Deltas  []metadata.Delta
 	Replies []wire.Reply
+	// Calls are requests to brokers.
+	Calls []Call
 	// Leader is set when another node, or none, became the active controller.
 	Leader *metadata.NodeID
 	Lines  []Line
@@ -101,6 +103,7 @@ type Office struct {
 	woken    clock.Instant // last; the active controller of several brokers is woken at every tick of the quorum
 
 	previous   formerLeader
+	balancer   balancer
 	leaderless leaderless
 	change     *voterChange // that is waited for, or nil
 
@@ -128,7 +131,7 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Office, error) 
 	if err != nil {
 		return nil, err
 	}
-	o.log = log
+	o.log, o.balancer.office = log, o
 	o.settle(0, out)
 	return o, nil
 }
@@ -138,7 +141,7 @@ func (o *Office) Log() *metalog.Log { return o.log }
 
 // NextWake is when Wake wants to be called.
 func (o *Office) NextWake() clock.Instant {
-	at := min(o.log.NextWake(), o.lateAt)
+	at := min(o.log.NextWake(), o.lateAt, o.balancer.nextWake())
 	if o.change != nil {
 		at = min(at, o.change.until)
 	}
@@ -170,6 +173,7 @@ func (o *Office) Wake(now clock.Instant, out *Out) {
 	o.forget()
 	o.settle(now, out)
 	o.decideUpgrades(now, out)
+	o.balancer.wake(now, out)
 	o.expireChange(now, out)
 	o.expire(now, out)
 }
@@ -240,6 +244,9 @@ func (o *Office) Resign(now clock.Instant, out *Out) {
 
 // Received takes what another node's quorum says.
 func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out) {
+	if len(body.Messages) == 0 { // the host has found a bootstrap server
+		o.log.Quorum().AddContact(quorum.NodeID(body.From))
+	}
 	for _, b := range body.Messages {
 		m, err := quorum.UnmarshalMessage(b)
 		if err != nil {
@@ -393,6 +400,7 @@ func (o *Office) led(node metadata.NodeID, now clock.Instant, out *Out) {
 	o.lostChange(node, out)
 	o.gone = nil
 	o.reports = newReports(now)
+	o.balancer.reset(now)
 	if node != o.cfg.Node {
 		o.sessions.Deactivate()
 		o.hurry(now)

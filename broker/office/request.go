@@ -30,6 +30,9 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 	if t, ok := r.Body.(kmsg.TimeoutRequest); ok {
 		p.until = now.Add(max(time.Duration(t.Timeout())*time.Millisecond, leastPatience))
 	}
+	if o.balancer.request(p, now, out) {
+		return
+	}
 	if res, ok := o.controller.WithContext(r.Context()).Decide(o.log.Scratch(), r.Body, o.rand); ok {
 		o.commit(p, res, now, out)
 		return

@@ -60,6 +60,9 @@ func (o *Office) beginChange(c *controller.VoterChange) error {
 	if o.change != nil {
 		return errChanging
 	}
+	if c.Add && o.log.Image().Role(c.Node) == metadata.BrokerRole {
+		return fmt.Errorf("%w: node %d has process.roles=broker and cannot vote", metadata.ErrInvalidRequest, c.Node)
+	}
 	ask := o.log.RemoveVoter
 	if c.Add {
 		ask = o.log.AddVoter

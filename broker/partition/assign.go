@@ -111,6 +111,7 @@ func (t *Table) open(top Topic, id storage.LogID, rec *storage.RecoveredLog, at 
 	tp := t.topics[top.Name]
 	if tp == nil {
 		tp = &topic{Topic: top}
+		tp.readThrottles(t.node.Self)
 		t.topics[top.Name], t.ids[top.ID] = tp, tp
 	}
 	assert.That(tp.ID == top.ID, "partition: duplicate topic name")
@@ -141,6 +142,8 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 		t.maintenance.flushAt = at.Now
 	}
 	tp.Config = cfg
+	tp.readThrottles(t.node.Self)
+	t.throttles.wake(true, at, out)
 	for _, p := range tp.partitions {
 		if p == nil || !p.replica.Leading() {
 			continue

@@ -68,7 +68,7 @@ func (b *responseBuilder) add(fp *fetchPart) {
 		part.Records, part.Compaction = fp.region, fp.compaction
 		b.left -= fp.region.Len
 		b.some = true
-		b.count(fp.region.Len)
+		b.count(fp.part, fp.region.Len)
 	}
 	if fp.more != nil && fp.more.Leader != metadata.NoNode {
 		b.leaders = append(b.leaders, fp.more.Leader)
@@ -87,11 +87,12 @@ func (b *responseBuilder) add(fp *fetchPart) {
 	}
 }
 
-func (b *responseBuilder) count(bytes int64) {
+func (b *responseBuilder) count(p *Partition, bytes int64) {
 	if b.f.peer == wire.NoPeer {
 		b.t.Stats.BytesOut += bytes
 	} else {
 		b.t.Stats.ReplicatedBytesOut += bytes
+		b.t.throttles.sent(p, b.f.peer, bytes)
 	}
 }
 

@@ -95,16 +95,26 @@ func (f *follower) received(from metadata.NodeID, epoch record.LeaderEpoch, got 
 		f.recopy(p, got, out)
 	default:
 		p.replica.Agreed(got.HighWatermark, &ro)
+		f.table.throttles.received(p, got, at.Now)
 		f.extend(p, got, at, out)
 		p.leaderStart = got.LogStart
 		f.table.deletions.followStart(p, out)
 		moves = len(got.Batches) > 0 || got.Bad != nil
 	}
 	f.table.apply(p, was, &ro, at, out)
+	if moves {
+		f.resume(p, at, out)
+	}
+}
+
+// resume lets a partition fetch again, once the rate limits and the disk allow it.
+func (f *follower) resume(p *Partition, at Moment, out *Out) {
 	switch {
-	case moves && f.pendingBytes > f.table.cfg.FollowMaxBytes:
+	case f.table.throttles.delaysFetch(p):
+		assert.Reached("partition: follower is throttled")
+	case f.pendingBytes > f.table.cfg.FollowMaxBytes:
 		f.throttle(p)
-	case moves:
+	default:
 		f.updatePosition(p, at, out)
 	}
 }

@@ -52,6 +52,7 @@ func (t *Table) SetBrokerConfig(b metadata.BrokerConfig, at Moment) {
 	m.retentionAt = min(m.retentionAt, at.Now.Add(min(m.retentionEvery, initialDelay)))
 	t.disk.Configure(b.Int("pawl.disk.reserve.bytes"), at.Now)
 	t.cleaner.configure(b, at.Now)
+	t.throttles.configure(b, at.Now)
 }
 
 func (m *maintenance) nextWake() clock.Instant {

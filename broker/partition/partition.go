@@ -23,6 +23,8 @@ type topic struct {
 	Topic
 	partitions []*Partition // by index; nil where this node has no replica
 	open       int          // how many are not nil
+
+	leaderThrottled, followerThrottled throttledSet
 }
 
 // A Partition is this broker's replica of one partition.
@@ -50,6 +52,7 @@ type rareState struct {
 	checks     *leadership        // nil until a read arrives without a lease
 	copied     storage.Compaction // of the log after the appends in flight; see compaction
 	unflushed  int64              // records appended since flush.messages was last reached
+	backlogEnd record.Offset      // the leader's high watermark when a planned copy began
 }
 
 func (p *Partition) extra() *rareState {

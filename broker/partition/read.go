@@ -100,6 +100,9 @@ func (pr *partitionReader) read(e *session.Entry, a *fetchParams, max int64, at 
 	if v.blocked != nil || v.more != nil || e.Offset >= v.limit {
 		return v
 	}
+	if a.peer != wire.NoPeer && pr.table.throttles.delaysSend(p, a.peer, at.Now) {
+		return v
+	}
 	if !a.consumer() {
 		v.compaction = p.view.Compaction()
 	}

@@ -28,6 +28,7 @@ type Table struct {
 	deletions   deletions
 	isr         isrManager
 	follower    follower
+	throttles   throttles
 	maintenance maintenance
 	cleaner     logCleaner
 	disk        diskGuard
@@ -60,6 +61,7 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	t.deletions = deletions{table: t}
 	t.isr = isrManager{table: t}
 	t.follower = follower{table: t}
+	t.throttles = throttles{table: t}
 	t.maintenance = maintenance{
 		table: t, unstable: map[*Partition]bool{},
 		expireEvery: expireEvery, retentionAt: clock.Never, expireAt: clock.Never, flushAt: clock.Never,
@@ -115,7 +117,8 @@ func (t *Table) discardStale(id storage.LogID) bool {
 
 // NextWake returns when Wake must be called, or clock.Never.
 func (t *Table) NextWake() clock.Instant {
-	return min(t.fetches.deadlines.Next(), t.produces.sweepAt, t.maintenance.nextWake(), t.isr.reviews.Next(), t.confirmer.nextWake(), t.deletions.next())
+	return min(t.fetches.deadlines.Next(), t.produces.sweepAt, t.maintenance.nextWake(), t.isr.reviews.Next(), t.throttles.nextWake(),
+		t.confirmer.nextWake(), t.deletions.next())
 }
 
 // Wake runs the timers that are due.
@@ -125,6 +128,7 @@ func (t *Table) Wake(at Moment, out *Out) {
 		t.confirmer.wake(at, out)
 	}
 	t.isr.reviewDue(at, out)
+	t.throttles.wake(false, at, out)
 	if at.Now >= t.deletions.next() {
 		t.deletions.check(at, out)
 	}

@@ -96,9 +96,16 @@ func (q *Quorum) hello(to NodeID, out *Out) {
 	}
 }
 
+// AddContact names a node that a JoinOnly node may ask to join.
+func (q *Quorum) AddContact(n NodeID) {
+	if q.cfg.JoinOnly && len(q.contacts) < maxConfigured && !slices.Contains(q.contacts, n) {
+		q.contacts = append(q.contacts, n)
+	}
+}
+
 // join asks everybody who might know the leader.
 func (q *Quorum) join(out *Out) {
-	to := slices.Clone(q.configured)
+	to := slices.Concat(q.configured, q.contacts)
 	for _, id := range q.members.ids(true) {
 		to = append(to, nodeOf(id))
 	}
@@ -180,6 +187,9 @@ func (q *Quorum) mayFound() {
 // that was heard last, so that what is left of a dead one's words does not bind
 // this node.
 func (q *Quorum) takeFound(w *word) {
+	if q.cfg.JoinOnly {
+		return
+	}
 	ms := w.members
 	if q.founded() || q.found != nil || !ms.voter(q.id) || nodeOf(ms.quorum) != q.configured[0] {
 		return

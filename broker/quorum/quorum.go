@@ -56,6 +56,9 @@ type Config struct {
 	// Voters are the configured controllers: they found the quorum, and vote
 	// once they have caught up if they join later. ID need not be among them.
 	Voters []NodeID
+	// JoinOnly is set in place of Voters. The node never bootstraps a quorum, and
+	// asks the nodes given to AddContact to join theirs.
+	JoinOnly bool
 	// Address is where other nodes reach this one. It is not looked at; the
 	// leader's Out has it when this node joins.
 	Address string
@@ -96,7 +99,9 @@ func (c Config) Validate() error {
 	switch {
 	case c.ID < 0:
 		return fmt.Errorf("quorum: id %d, want at least 0", c.ID)
-	case len(c.Voters) == 0 || len(c.Voters) > maxConfigured:
+	case c.JoinOnly && len(c.Voters) > 0:
+		return errors.New("quorum: a node that only joins has no configured voters")
+	case len(c.Voters) == 0 && !c.JoinOnly || len(c.Voters) > maxConfigured:
 		return fmt.Errorf("quorum: %d voters, want 1 to %d", len(c.Voters), maxConfigured)
 	case c.Tick <= 0 || c.RetryAfter <= 0:
 		return fmt.Errorf("quorum: tick %v and retry %v must be positive", c.Tick, c.RetryAfter)
@@ -128,6 +133,7 @@ func (c Config) electionTimeout() time.Duration { return time.Duration(c.Electio
 type Quorum struct {
 	cfg        Config
 	configured []NodeID // cfg.Voters, ascending
+	contacts   []NodeID // see AddContact
 	rand       *rand.Rand
 	id         uint64
 	node       *raft.RawNode

@@ -21,6 +21,10 @@ type Cluster struct {
 	// Controllers are the nodes that vote in the metadata quorum; every node is
 	// told the same ones. Kafka: controller.quorum.voters.
 	Controllers []wire.Peer
+	// BootstrapServers, set in place of Controllers, are peer listeners of an existing
+	// cluster to join. They need Listen, and Config.Discover before the first start.
+	// Kafka: controller.quorum.bootstrap.servers.
+	BootstrapServers []string
 	// Listen is where other nodes connect. Empty is the place that Controllers
 	// has for this node.
 	Listen string
@@ -35,7 +39,7 @@ type Cluster struct {
 func (c *Cluster) alone(self metadata.NodeID) bool {
 	switch len(c.Controllers) {
 	case 0:
-		return c.Listen == ""
+		return c.Listen == "" && len(c.BootstrapServers) == 0
 	case 1:
 		return c.Controllers[0].ID == self && c.Listen == ""
 	}

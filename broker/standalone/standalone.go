@@ -98,6 +98,9 @@ type peers struct {
 // Start makes a broker and returns once it accepts connections. They are
 // answered once it is ready.
 func Start(cfg Config, log *slog.Logger) (*Broker, error) {
+	if cfg.needsDiscovery() {
+		return nil, errors.New("the cluster id of the bootstrap servers is unknown: call Config.Discover first")
+	}
 	dir, err := host.OpenDirectory(cfg.DataDir, cfg.Node.ID, cfg.ClusterID, cfg.Cluster.clusterID())
 	if err != nil {
 		return nil, err
@@ -120,6 +123,7 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 
 func (b *Broker) start(cfg Config, log *slog.Logger) error {
 	cfg.Node.ClusterID, cfg.Node.DataDir = b.dir.ClusterID, cfg.DataDir
+	cfg.Node.Quorum.JoinOnly = len(cfg.Cluster.BootstrapServers) > 0
 	if err := errors.Join(cfg.Node.Validate(), cfg.Storage.Validate()); err != nil {
 		return err
 	}
@@ -206,6 +210,9 @@ func (b *Broker) run(cfg Config, log *slog.Logger) {
 	ctx, cancel := context.WithCancel(context.Background())
 	if b.peers.carrier != nil {
 		serve("peers", func() error { return b.server.ServePeers(b.peers.listener, b.peers.self, b.host.Post) })
+	}
+	if servers := cfg.Cluster.BootstrapServers; len(servers) > 0 {
+		served.Go(func() { b.introduceBootstrapServers(ctx, servers, log) })
 	}
 	if advertised := cfg.advertised(); len(advertised) > 0 {
 		served.Go(func() { checkReach(ctx, log, advertised, cfg.Cluster.Controllers) })

@@ -19,6 +19,9 @@ func (c *Conn) acceptHello(now clock.Instant) {
 	hello, reply := c.request.Body.(*wire.PeerHello), *c.endpoint.Self
 	if reply.Refused = checkHello(c.endpoint.Self, hello); reply.Refused != "" {
 		c.rejected = fmt.Errorf("%w: %s", ErrHandshake, reply.Refused)
+		if hello.ClusterID == "" && hello.Node == wire.NoPeer {
+			c.rejected = ErrClosed // a joining node only asked for this one's identity
+		}
 	} else {
 		reply.Twin = c.server.known.add(c, hello, now)
 		c.phase, c.peer = phasePeer, hello.Node

@@ -33,7 +33,7 @@ func said() []kmsg.Request {
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Version, create.TimeoutMillis = 7, 5
 	return []kmsg.Request{
-		fetch, alter, registration, heartbeat, ids, create,
+		fetch, alter, registration, heartbeat, ids, create, &kmsg.DescribeLogDirsRequest{Version: 4},
 		&kmsg.AddPartitionsToTxnRequest{Version: 5}, &kmsg.WriteTxnMarkersRequest{Version: 2},
 		&PeerHello{ClusterID: "c", Node: 2, Incarnation: metadata.IncarnationID{1}, Version: "v", Address: "a:1", Refused: "r", Twin: "t:2"},
 		&QuorumMessages{From: 2, Messages: [][]byte{{1}, {}, {2, 3}}},
@@ -55,7 +55,7 @@ func TestWhatNodesSayToEachOtherIsReadAsItWasMeant(t *testing.T) {
 			t.Errorf("%T: got %+v", sent, got)
 		}
 		_, named := sender(sent)
-		if anonymous := LinkOf(sent) >= Links || sent.Key() == kmsg.CreateTopics.Int16(); anonymous == named {
+		if anonymous := LinkOf(sent) >= Links || sent.Key() == kmsg.CreateTopics.Int16() || sent.Key() == kmsg.DescribeLogDirs.Int16(); anonymous == named {
 			t.Errorf("%T says who sent it: %t", sent, named)
 		}
 		// A client that says it is a node is a client.
@@ -114,7 +114,7 @@ func TestLinksKeepBulkAwayFromControl(t *testing.T) {
 		switch sent.(type) {
 		case *kmsg.FetchRequest:
 			want = LinkFetch
-		case *kmsg.AllocateProducerIDsRequest, *kmsg.CreateTopicsRequest:
+		case *kmsg.AllocateProducerIDsRequest, *kmsg.CreateTopicsRequest, *kmsg.DescribeLogDirsRequest:
 			want = LinkForward
 		case *kmsg.AddPartitionsToTxnRequest:
 			want = LinkTransaction

@@ -32,6 +32,13 @@ const (
 	// TagDiskFull of a heartbeat is 1 while the broker's disk is full.
 	TagDiskFull = FirstTag + 6
 
+	// TagRole of a registration is the node's metadata.Role, if it has one.
+	TagRole = FirstTag + 20
+	// TagCordoned of a broker in a DescribeCluster response is 1 if it is cordoned.
+	TagCordoned = FirstTag + 21
+	// tagBalance carries a BalanceRequest or a BalancePlan.
+	tagBalance = FirstTag + 22
+
 	// The RequestContext of an Envelope, or of a CreateTopics that auto-creates topics.
 	tagListener   = FirstTag + 7
 	tagClientHost = FirstTag + 8

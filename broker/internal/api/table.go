@@ -64,8 +64,10 @@ var table = []*API{
 	{Key: kmsg.DescribeACLs, Client: versions(1, 3), Route: Image, ACL: onCluster(describe), Errors: topLevel()},
 	{Key: kmsg.DescribeConfigs, Client: versions(1, 4), Route: Image, ACL: onNamedResource(describeConfigs), Errors: perEntry("Resources")},
 	{Key: kmsg.AlterConfigs, Client: versions(0, 2), Route: Controller, ACL: onNamedResource(alterConfigs), Errors: perEntry("Resources")},
-	// Before version 3 a failure is an empty response.
-	{Key: kmsg.DescribeLogDirs, Client: versions(1, 4), Route: Node, ACL: onCluster(describe), Errors: topLevel()},
+	// Before version 3 a failure is an empty response. From LevelAvailability the controller
+	// sends it to plan replica moves.
+	{Key: kmsg.DescribeLogDirs, Client: versions(1, 4), Route: Node, ACL: onCluster(describe), Errors: topLevel(),
+		Peer: &Peer{Version: 4, Link: ForwardLink}},
 	{Key: kmsg.CreatePartitions, Client: versions(0, 3), Route: Controller, ACL: onTopic(alter), Errors: perEntry("Topics")},
 	{Key: kmsg.DeleteGroups, Client: versions(0, 2), Route: GroupCoordinator, ACL: onGroup(remove), Errors: perEntry("Groups")},
 	{Key: kmsg.ElectLeaders, Client: versions(0, 2), Route: Controller, ACL: onCluster(alter), Errors: perEntry("Topics.Partitions")},

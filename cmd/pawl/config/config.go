@@ -46,6 +46,9 @@ type Serve struct {
 	PeerAdvertise string       // pawl.peer.advertise; empty: that place, or PeerListen
 	Controllers   []Controller // controller.quorum.voters; empty: this node alone
 
+	BootstrapServers []string      // controller.quorum.bootstrap.servers, if the node joins through them
+	Role             metadata.Role // process.roles, as far as it applies
+
 	MemoryMax             int64         // pawl.memory.max, in bytes
 	CheckpointBytes       int64         // pawl.checkpoint.bytes
 	RecordMaxBytes        int64         // pawl.record.max.bytes
@@ -277,9 +280,10 @@ func (l *loader) serve() (s Serve, err error) {
 	s.Controllers, _ = parseControllers(l.text("controller.quorum.voters"))
 	s.PeerListen, s.PeerAdvertise, s.HTTP = l.text("pawl.peer.listen"), l.text("pawl.peer.advertise"), l.text("pawl.http.listen")
 	s.NodeID, s.Rack, s.ClusterID = metadata.NodeID(l.int("node.id")), l.text("broker.rack"), l.text("cluster.id")
-	if err := cmp.Or(l.checkSecurity(), l.checkBootstrapServers(&s), l.checkRoles(&s), s.checkCluster()); err != nil {
+	if err := cmp.Or(l.checkSecurity(), l.readRole(&s), l.readBootstrapServers(&s), l.checkCordon(), s.checkCluster()); err != nil {
 		return Serve{}, err
 	}
+	l.dropUnusableRole(&s)
 	s.MemoryMax, s.CheckpointBytes = l.int("pawl.memory.max"), l.int("pawl.checkpoint.bytes")
 	s.RecordDir, s.RecordMaxBytes = l.text("pawl.record.dir"), l.int("pawl.record.max.bytes")
 	s.MaxConnections, s.ConnectionsMaxIdle = int(l.int("max.connections")), l.millis("connections.max.idle.ms")

@@ -115,7 +115,7 @@ offsets.topic.replication.factor=1
 	if want := []Controller{{4, "localhost", 9093}}; !reflect.DeepEqual(got.Controllers, want) {
 		t.Errorf("got %v, want %v", got.Controllers, want)
 	}
-	if len(got.Warnings) != 1 || !strings.Contains(got.Warnings[0], "num.network.threads, process.roles, ssl.cipher.suites") {
+	if len(got.Warnings) != 1 || !strings.Contains(got.Warnings[0], "num.network.threads, ssl.cipher.suites") {
 		t.Errorf("warnings: %q", got.Warnings)
 	}
 }

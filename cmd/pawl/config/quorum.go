@@ -1,48 +1,88 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pawlbroker/pawl/broker/host"
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// checkRoles rejects a process.roles that differs from what the node would do:
-// every node is a broker, and the voters are controllers too.
-func (l *loader) checkRoles(s *Serve) error {
-	const key = "process.roles"
-	roles, from := splitList(l.text(key)), l.values[key].from
+// readRole reads process.roles.
+func (l *loader) readRole(s *Serve) error {
+	const key = metadata.RoleConfig
+	roles := slices.Compact(slices.Sorted(slices.Values(splitList(l.text(key)))))
 	for _, role := range roles {
 		if role != "broker" && role != "controller" {
-			return fmt.Errorf("%s: %w: %s: unknown role %q; want broker or broker,controller", from, ErrValue, key, role)
+			return fmt.Errorf("%s: %w: %s: unknown role %q; want broker, controller or both", l.values[key].from, ErrValue, key, role)
 		}
 	}
-	voter := len(s.Controllers) == 0 || slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID })
-	switch {
-	case len(roles) == 0:
-	case !slices.Contains(roles, "broker"):
-		return fmt.Errorf("%s: %w: %s=controller: every pawl node is also a broker and is assigned replicas; set broker,controller", from, ErrUnsupported, key)
-	case voter && !slices.Contains(roles, "controller"):
-		return fmt.Errorf("%s: %w: %s=broker: node %d would also be a controller; list only other nodes in controller.quorum.voters, or set broker,controller",
-			from, ErrUnsupported, key, s.NodeID)
+	if len(roles) == 1 {
+		s.Role = metadata.Role(roles[0])
+	}
+	if listeners := endpoints(l.text("listeners")); s.Role == metadata.ControllerRole && s.Listen == "" && len(listeners) > 0 {
+		// Kafka's dedicated controllers have only a controller listener.
+		s.Listen, s.PeerListen = "127.0.0.1:0", cmp.Or(s.PeerListen, listeners[0].addr)
+		if advertised := endpoints(l.text("advertised.listeners")); s.Advertise == "" && len(advertised) > 0 {
+			s.PeerAdvertise = cmp.Or(s.PeerAdvertise, advertised[0].addr)
+		}
 	}
 	return nil
 }
 
-// checkBootstrapServers rejects a configuration that relies on Kafka's quorum
-// discovery (KIP-853). Ignoring it would make each node a separate cluster.
-func (l *loader) checkBootstrapServers(s *Serve) error {
+// dropUnusableRole lets a node whose role contradicts its quorum settings run with both
+// roles, as it does in releases that ignore process.roles.
+func (l *loader) dropUnusableRole(s *Serve) {
+	voter := len(s.Controllers)+len(s.BootstrapServers) == 0 || slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID })
+	switch {
+	case s.Role == metadata.BrokerRole && voter:
+		l.warnings = append(l.warnings, "process.roles=broker does not apply to a voter, so this node is also a controller; list only other nodes in controller.quorum.voters")
+	case s.Role == metadata.ControllerRole && len(s.Controllers) < 2 && s.PeerListen == "":
+		l.warnings = append(l.warnings, "process.roles=controller does not apply to a node that no broker can join, so it is also a broker; set --peer-listen")
+	default:
+		return
+	}
+	s.Role = ""
+}
+
+// readBootstrapServers reads Kafka's quorum discovery setting (KIP-853). Voters on other
+// nodes take precedence, and a list of only this node describes a single voter. A new
+// node that could not join is rejected, because it would form a separate cluster.
+func (l *loader) readBootstrapServers(s *Serve) error {
 	const key = "controller.quorum.bootstrap.servers"
-	if slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.ID != s.NodeID }) {
+	others := slices.DeleteFunc(splitList(l.text(key)), func(server string) bool { return l.isOwnAddress(s, server) })
+	if len(others) == 0 || slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.ID != s.NodeID }) {
 		return nil
 	}
-	for _, server := range splitList(l.text(key)) {
-		if !l.isOwnAddress(s, server) {
-			return fmt.Errorf("%s: %w: %s names %s, which is not a listener of this node: pawl does not discover a quorum and would start a separate cluster; set controller.quorum.voters=id@host:port,... on every node",
-				l.values[key].from, ErrUnsupported, key, server)
-		}
+	var remedy string
+	switch {
+	case slices.ContainsFunc(others, func(server string) bool { return place(server) != nil }):
+		remedy = "write each server as host:port"
+	case len(s.Controllers) > 0:
+		remedy = "remove controller.quorum.voters"
+	case s.PeerListen == "":
+		remedy = "set --peer-listen"
+	default:
+		s.BootstrapServers = others
+		return nil
+	}
+	if host.Formatted(s.DataDir) {
+		l.warnings = append(l.warnings, key+" is ignored and the node stays in the cluster of its data directory; to use it, "+remedy)
+		return nil
+	}
+	return fmt.Errorf("%s: %w: %s names %s, but this node would start a separate cluster; to join, %s",
+		l.values[key].from, ErrUnsupported, key, strings.Join(others, ","), remedy)
+}
+
+// checkCordon rejects a static cordon, which the controller would not know of.
+func (l *loader) checkCordon() error {
+	if s, ok := l.values[metadata.CordonConfig]; ok {
+		return fmt.Errorf("%s: %w: %s can only be set dynamically; use pawl cluster cordon", s.from, ErrUnsupported, s.key)
 	}
 	return nil
 }

@@ -74,7 +74,7 @@ func optionsOf(c config.Serve) (o options, err error) {
 		return o, err
 	}
 	b.Record = standalone.Record{Dir: c.RecordDir, MaxBytes: c.RecordMaxBytes}
-	b.Cluster.Listen = c.PeerListen
+	b.Cluster.Listen, b.Cluster.BootstrapServers, b.Node.Role = c.PeerListen, c.BootstrapServers, c.Role
 	if b.Cluster.Host, b.Cluster.Port, err = advertised("--peer-advertise", c.PeerAdvertise); err != nil {
 		return o, err
 	}

@@ -29,6 +29,11 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 	begun := time.Now()
 	limitMemory(o)
 	o.broker.TCP.MaxConnections = limitClients(o.broker.TCP.MaxConnections, openFiles(), log)
+	if err := o.broker.Discover(ctx, log); errors.Is(err, context.Canceled) {
+		return nil
+	} else if err != nil {
+		return err
+	}
 	b, err := standalone.Start(o.broker, log)
 	if err != nil {
 		return err

@@ -96,8 +96,8 @@ var may = map[string]string{
 	// Programs.
 	"cmd/pawl":                anything,
 	"cmd/pawl/cli":            anything,
-	"cmd/pawl/cluster":        "broker/metadata cmd/pawl/cli",
-	"cmd/pawl/config":         "broker/metadata",
+	"cmd/pawl/cluster":        "broker/metadata broker/wire cmd/pawl/cli",
+	"cmd/pawl/config":         "broker/host broker/metadata",
 	"cmd/pawl/dev":            "cmd/pawl/cli",
 	"cmd/pawl/offline":        anything,
 	"cmd/pawl/serve":          anything,

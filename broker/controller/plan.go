@@ -1,0 +1,154 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/balance"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// planning is the planner's input. It describes the cluster as it will be once all
+// reassignments and planned moves are done, so that a new plan extends the current one
+// and a repeated request changes nothing.
+type planning struct {
+	*sequence
+	nodes      []balance.Node
+	nodeIndex  map[metadata.NodeID]int
+	partitions []balance.Partition
+	current    []*metadata.Partition // parallel to partitions
+}
+
+func newPlanning(s *sequence, usage balance.Usage) *planning {
+	pl, m := &planning{sequence: s, nodeIndex: map[metadata.NodeID]int{}}, s.image
+	for b := range m.Brokers() {
+		n := pl.node(b.Node)
+		disk, reported := usage[b.Node]
+		n.Rack, n.FreeBytes = b.Rack, disk.FreeBytes
+		switch {
+		case !b.Active() || !reported:
+			n.State = balance.Down
+		case !m.AcceptsReplicas(b.Node):
+			n.State = balance.Cordoned
+		}
+	}
+	for t := range m.Topics() {
+		for p := range m.Partitions(t.ID) {
+			target, size := plannedReplicas(m, p), usage.Bytes(t.Name, p.Index, p.Replicas...)
+			for _, id := range target {
+				if n := pl.node(id); !slices.Contains(p.ISR, id) {
+					n.FreeBytes -= max(0, size-usage.Bytes(t.Name, p.Index, id))
+				}
+			}
+			pl.current = append(pl.current, p)
+			pl.partitions = append(pl.partitions, balance.Partition{
+				Topic: t.Name, Index: p.Index, Replicas: target, Factor: len(target), Bytes: size, Offline: p.Leader == metadata.NoNode,
+			})
+		}
+	}
+	return pl
+}
+
+// node returns a node's entry, adding it if necessary. An unregistered node is down.
+func (pl *planning) node(id metadata.NodeID) *balance.Node {
+	if _, ok := pl.nodeIndex[id]; !ok {
+		n := balance.Node{ID: id}
+		if _, registered := pl.image.Broker(id); !registered {
+			n.State = balance.Down
+		}
+		pl.nodeIndex[id], pl.nodes = len(pl.nodes), append(pl.nodes, n)
+	}
+	return &pl.nodes[pl.nodeIndex[id]]
+}
+
+// plannedReplicas returns the replicas that a partition will end up with.
+func plannedReplicas(m metadata.Image, p *metadata.Partition) []metadata.NodeID {
+	if move, ok := m.PlannedMove(p.Topic, p.Index); ok {
+		return move.Replicas
+	}
+	return goal(p)
+}
+
+// plan runs the planner and records its moves. With elect, a partition that only needs
+// its preferred leader back becomes a move too.
+func (pl *planning) plan(opts balance.Options, elect bool) error {
+	targets, err := balance.Plan(pl.nodes, pl.partitions, opts)
+	if err != nil {
+		return fmt.Errorf("%w: %w", metadata.ErrInvalidReplicaAssignment, err)
+	}
+	for i, target := range targets {
+		p := pl.current[i]
+		displaced := elect && !p.Reassigning() && p.Leader != target[0] && slices.Contains(p.ISR, target[0]) && !diskFull(pl.image, target[0])
+		if displaced || !slices.Equal(target, pl.partitions[i].Replicas) {
+			pl.records = append(pl.records, &metadata.PlannedMove{Topic: p.Topic, Index: p.Index, Replicas: target})
+		}
+	}
+	return nil
+}
+
+// drain cordons nodes and plans to move their replicas away.
+func (pl *planning) drain(req *wire.BalanceRequest) error {
+	for _, id := range req.Nodes {
+		if _, ok := pl.nodeIndex[id]; !ok {
+			return fmt.Errorf("%w: node %d: no such node", metadata.ErrBrokerNotRegistered, id)
+		}
+		pl.node(id).State = balance.Draining
+		if pl.image.AcceptsReplicas(id) {
+			pl.records = append(pl.records, &metadata.ConfigureBroker{Node: id, Name: metadata.CordonConfig, Value: "*"})
+		}
+	}
+	return pl.plan(balance.Options{FewerRacks: req.FewerRacks}, false)
+}
+
+// setFactor plans to change a topic's replication factor.
+func (pl *planning) setFactor(topic string, factor int) error {
+	t, ok := pl.image.Topic(topic)
+	if !ok {
+		return fmt.Errorf("%w: %.249s", metadata.ErrUnknownTopic, topic)
+	}
+	least, why := pl.image.MinISR(t), "its min.insync.replicas"
+	if metadata.IsInternal(topic) {
+		least, why = internalFactor(pl.image, pl.broker(), topic), "the factor that it would grow back to"
+	}
+	for i := range pl.partitions {
+		if p := &pl.partitions[i]; p.Topic == topic {
+			if factor < min(least, p.Factor) {
+				return fmt.Errorf("%w: %d for %s is below %s, %d", metadata.ErrInvalidReplicationFactor, factor, topic, why, least)
+			}
+			p.Factor = factor
+		}
+	}
+	return pl.plan(balance.Options{}, false)
+}
+
+// Balance handles the BalanceRequest that req carries. A rejected request has no records.
+func (c *Controller) Balance(m metadata.Image, req kmsg.Request, r *wire.BalanceRequest, usage balance.Usage) Result {
+	s := c.sequence(m)
+	var err error
+	switch r.Action {
+	case wire.BalanceEven:
+		err = newPlanning(s, usage).plan(balance.Options{Even: true}, true)
+	case wire.BalanceDrain:
+		err = newPlanning(s, usage).drain(r)
+	case wire.BalanceReplicas:
+		err = newPlanning(s, usage).setFactor(r.Topic, int(r.Factor))
+	case wire.BalanceCancel:
+		cancelPlan(s)
+	case wire.BalanceStatus:
+	default:
+		err = fmt.Errorf("%w: unknown rebalance action %.32q", metadata.ErrInvalidRequest, r.Action)
+	}
+	if err != nil {
+		return Result{Response: wire.ErrorResponse(req, err)}
+	}
+	if r.Action != wire.BalanceCancel {
+		s.suppose(s.records...)
+	}
+	if r.DryRun {
+		s.records = nil
+	}
+	return s.result(describePlan(s.image, usage).Response(req))
+}

@@ -1,0 +1,64 @@
+package controller
+
+import (
+	"fmt"
+
+	"github.com/pawlbroker/pawl/broker/internal/balance"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// describePlan lists the unfinished moves by topic name, and their effect on each broker.
+func describePlan(m metadata.Image, usage balance.Usage) wire.BalancePlan {
+	plan := wire.BalancePlan{Moves: []wire.BalanceMove{}, Nodes: []wire.BalanceNode{}}
+	before, after := loads{}, loads{}
+	for t := range m.Topics() {
+		for p := range m.Partitions(t.ID) {
+			from, to, size := origin(p), plannedReplicas(m, p), usage.Bytes(t.Name, p.Index, p.Replicas...)
+			leader := p.Leader
+			before.add(from, leader, size)
+			if move, ok := m.PlannedMove(p.Topic, p.Index); ok {
+				added := without(to, from)
+				described := wire.BalanceMove{
+					Topic: t.Name, Partition: p.Index, From: nodes(from), To: nodes(to), Copies: len(added),
+					Started: started(p, move), Blocked: blocker(m, p, to),
+				}
+				for _, n := range without(added, p.ISR) {
+					described.BytesLeft += max(0, size-usage.Bytes(t.Name, p.Index, n))
+				}
+				plan.Moves, leader = append(plan.Moves, described), to[0]
+			}
+			after.add(to, leader, size)
+		}
+	}
+	for b := range m.Brokers() {
+		if !m.DedicatedController(b.Node) {
+			plan.Nodes = append(plan.Nodes, wire.BalanceNode{Node: int32(b.Node), Before: before[b.Node], After: after[b.Node]})
+		}
+	}
+	return plan
+}
+
+// blocker returns why a move cannot finish at present, or "".
+func blocker(m metadata.Image, p *metadata.Partition, target []metadata.NodeID) string {
+	if p.Leader == metadata.NoNode {
+		return "no leader"
+	}
+	for _, n := range without(target, p.ISR) {
+		switch {
+		case !active(m, n):
+			return fmt.Sprintf("node %d is down", n)
+		case diskFull(m, n):
+			return fmt.Sprintf("disk full on node %d", n)
+		}
+	}
+	return ""
+}
+
+type loads map[metadata.NodeID]wire.BalanceLoad
+
+func (l loads) add(replicas []metadata.NodeID, leader metadata.NodeID, size int64) {
+	for _, n := range replicas {
+		l[n] = wire.BalanceLoad{Replicas: l[n].Replicas + 1, Leaders: l[n].Leaders + number(n == leader), Bytes: l[n].Bytes + size}
+	}
+}

@@ -1,0 +1,69 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// AdvancePlan starts planned moves as reassignments and retires the finished ones. It
+// depends on the image alone, so a new controller resumes where the last one stopped.
+//
+// It starts at most maxDisruptive moves that change a leader epoch, and returns how many.
+func (c *Controller) AdvancePlan(m metadata.Image, maxDisruptive int) (res Result, disruptive int) {
+	s := c.sequence(m)
+	limit := int(s.broker().Int("pawl.rebalance.concurrent.copies"))
+	copying := map[metadata.NodeID]int{}
+	for p := range m.Reassigning() {
+		for _, n := range without(p.Adding, p.ISR) {
+			copying[n] += number(p.Leader != metadata.NoNode)
+		}
+	}
+	excluded := func(n metadata.NodeID) bool { return !m.AcceptsReplicas(n) }
+	busy := func(n metadata.NodeID) bool { return copying[n] >= limit || !active(m, n) || diskFull(m, n) }
+	for move := range m.PlannedMoves() {
+		p, _ := m.Partition(move.Topic, move.Index)
+		added := without(move.Replicas, p.Replicas)
+		disrupts := move.Replicas[0] != p.Leader || len(without(p.Replicas, move.Replicas)) > 0
+		switch {
+		case len(s.records) >= rebalanceAtOnce:
+			return s.result(nil), disruptive
+		case started(p, move) && p.Reassigning():
+		case started(p, move):
+			assert.Reached("controller: planned move completed")
+			s.alter(p, *p, preferred)
+			s.records = append(s.records, unplanned(p))
+		case slices.ContainsFunc(added, excluded):
+			s.records = append(s.records, unplanned(p))
+		case disrupts && disruptive >= maxDisruptive:
+		case p.Leader != metadata.NoNode && !slices.ContainsFunc(added, busy):
+			s.alter(p, s.reassigned(p, move.Replicas), online)
+			disruptive += number(disrupts)
+			for _, n := range added {
+				copying[n]++
+			}
+		}
+	}
+	return s.result(nil), disruptive
+}
+
+// cancelPlan removes all planned moves and reverts the reassignments that they started.
+func cancelPlan(s *sequence) {
+	for move := range s.image.PlannedMoves() {
+		p, _ := s.image.Partition(move.Topic, move.Index)
+		if p.Reassigning() {
+			s.alter(p, s.reassigned(p, origin(p)), online)
+		}
+		s.records = append(s.records, unplanned(p))
+	}
+}
+
+func started(p *metadata.Partition, move *metadata.PlannedMove) bool {
+	return slices.Equal(goal(p), move.Replicas)
+}
+
+// unplanned returns the record that removes a partition from the plan.
+func unplanned(p *metadata.Partition) metadata.Record {
+	return &metadata.PlannedMove{Topic: p.Topic, Index: p.Index}
+}

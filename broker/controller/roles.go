@@ -1,0 +1,60 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// recordRole makes the role in a registration the first record of its decision, so
+// that a dedicated controller is never registered as a plain node.
+func recordRole(s *sequence, req *kmsg.BrokerRegistrationRequest) {
+	tag, _ := wire.GetTagBytes(&req.UnknownTags, wire.TagRole)
+	node, role := metadata.NodeID(req.BrokerID), metadata.Role(tag)
+	if role != metadata.BrokerRole && role != metadata.ControllerRole {
+		role = ""
+	}
+	if role != s.image.Role(node) {
+		record := &metadata.ConfigureBroker{Node: node, Name: metadata.RoleConfig, Value: string(role), Unset: role == ""}
+		s.records = slices.Insert(s.records, 0, metadata.Record(record))
+	}
+}
+
+// forgetPlacement removes the role and the cordon of a node that leaves the cluster.
+func forgetPlacement(s *sequence, node metadata.NodeID) {
+	for _, name := range [...]string{metadata.CordonConfig, metadata.RoleConfig} {
+		if _, ok := s.image.BrokerConfig(node, name); ok {
+			s.records = append(s.records, &metadata.ConfigureBroker{Node: node, Name: name, Unset: true})
+		}
+	}
+}
+
+// checkAcceptsReplicas rejects a new replica on a cordoned node or a dedicated controller.
+func checkAcceptsReplicas(m metadata.Image, node metadata.NodeID) error {
+	switch {
+	case m.DedicatedController(node):
+		return fmt.Errorf("%w: node %d is a dedicated controller", metadata.ErrInvalidReplicaAssignment, node)
+	case m.Cordoned(node):
+		return fmt.Errorf("%w: broker %d is cordoned; see pawl cluster uncordon", metadata.ErrInvalidReplicaAssignment, node)
+	}
+	return nil
+}
+
+// checkPlacementConfig rejects a dynamic placement config that would have no effect.
+func checkPlacementConfig(m metadata.Image, node metadata.NodeID, name string) error {
+	cordon, rebalance := name == metadata.CordonConfig, strings.HasPrefix(name, "pawl.rebalance.")
+	switch {
+	case (cordon || rebalance) && m.FeatureLevel() < metadata.LevelAvailability:
+		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", metadata.ErrInvalidConfig, name, metadata.FeatureName, metadata.LevelAvailability)
+	case cordon && node == metadata.EveryBroker:
+		return fmt.Errorf("%w: %s must be set per broker", metadata.ErrInvalidConfig, name)
+	case rebalance && node != metadata.EveryBroker:
+		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", metadata.ErrInvalidConfig, name)
+	}
+	return nil
+}

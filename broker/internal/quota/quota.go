@@ -1,0 +1,70 @@
+// Package quota limits byte rates.
+package quota
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+)
+
+const (
+	// unlimited is the rate, in bytes per second, from which nothing is limited. With
+	// maxIdleMillis it keeps the arithmetic within 64 bits.
+	unlimited     = 1 << 36
+	maxIdleMillis = 1 << 24
+	// burstMillis is how much unused rate a bucket saves up.
+	burstMillis = 100
+)
+
+// Bucket is a token bucket that may go into debt, since the size of a fetch is known
+// only afterwards. The zero Bucket has no limit.
+type Bucket struct {
+	limited  bool
+	rate     int64 // bytes per second
+	balance  int64 // thousandths of a byte
+	refilled clock.Instant
+}
+
+// SetRate sets the limit in bytes per second. Debt is repaid at the new rate.
+func (b *Bucket) SetRate(rate int64, now clock.Instant) {
+	b.Refill(now)
+	if rate >= unlimited {
+		*b = Bucket{}
+		return
+	}
+	b.limited, b.rate, b.balance = true, rate, min(b.balance, rate*burstMillis)
+}
+
+// Refill credits the time that has passed.
+func (b *Bucket) Refill(now clock.Instant) {
+	elapsed := now.Sub(b.refilled).Truncate(time.Millisecond)
+	b.refilled = b.refilled.Add(elapsed)
+	b.balance = min(b.balance+b.rate*min(elapsed.Milliseconds(), maxIdleMillis), b.rate*burstMillis)
+}
+
+// Charge counts bytes of traffic that waits while the bucket is exceeded.
+func (b *Bucket) Charge(bytes int64) {
+	if b.limited {
+		b.balance -= 1000 * bytes
+	}
+}
+
+// ChargeExempt counts bytes of traffic that never waits. It runs up at most a second
+// of debt, which would otherwise grow without bound.
+func (b *Bucket) ChargeExempt(bytes int64) {
+	b.balance = min(b.balance, max(b.balance-1000*bytes, -1000*b.rate))
+}
+
+// Exceeded reports whether the bucket is in debt.
+func (b *Bucket) Exceeded() bool { return b.balance < 0 }
+
+// ReadyAt returns when to check again whether the debt is repaid, or clock.Never.
+func (b *Bucket) ReadyAt() clock.Instant {
+	switch {
+	case !b.Exceeded():
+		return b.refilled
+	case b.rate == 0:
+		return clock.Never
+	}
+	return b.refilled.Add(time.Duration(min((b.rate-1-b.balance)/b.rate, maxIdleMillis)) * time.Millisecond)
+}

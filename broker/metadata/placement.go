@@ -1,0 +1,74 @@
+package metadata
+
+import (
+	"errors"
+	"strings"
+)
+
+// The per-broker configs that restrict replica placement. As configs they outlive a
+// registration, and every release can read their records.
+const (
+	// CordonConfig is "*" for a broker that takes no new replicas (KIP-1066).
+	CordonConfig = "cordoned.log.dirs"
+	// RoleConfig is the Role that a node last registered with.
+	RoleConfig = "process.roles"
+)
+
+// Role restricts what a node does. The zero Role is both broker and controller.
+type Role string
+
+const (
+	// BrokerRole never votes in the metadata quorum.
+	BrokerRole Role = "broker"
+	// ControllerRole holds no replicas.
+	ControllerRole Role = "controller"
+)
+
+// Role returns the role that a node registered with.
+func (m Image) Role(node NodeID) Role {
+	value, _ := m.BrokerConfig(node, RoleConfig)
+	return Role(value)
+}
+
+// DedicatedController reports whether a node is hidden from clients and from placement.
+// A node with ControllerRole that has replicas remains a broker until it is drained.
+func (m Image) DedicatedController(node NodeID) bool {
+	if m.Role(node) != ControllerRole {
+		return false
+	}
+	for range m.PartitionsOf(node) {
+		return false
+	}
+	return true
+}
+
+// Cordoned reports whether a broker is cordoned.
+func (m Image) Cordoned(node NodeID) bool {
+	value, _ := m.BrokerConfig(node, CordonConfig)
+	return strings.TrimSpace(value) == "*"
+}
+
+// AcceptsReplicas reports whether a node is registered and may be assigned new replicas.
+func (m Image) AcceptsReplicas(node NodeID) bool {
+	_, registered := m.Broker(node)
+	return registered && !m.Cordoned(node) && !m.DedicatedController(node)
+}
+
+// PlacementNodes counts the nodes that accept replicas, in a cluster that will have at
+// least minNodes once all have registered.
+func (m Image) PlacementNodes(minNodes int) int {
+	nodes := max(minNodes, m.BrokerCount())
+	for b := range m.Brokers() {
+		if !m.AcceptsReplicas(b.Node) {
+			nodes--
+		}
+	}
+	return nodes
+}
+
+func allOrNoDirs(value string) error {
+	if value != "" && value != "*" {
+		return errors.New("want * or nothing, since a broker has one log directory")
+	}
+	return nil
+}

@@ -1,0 +1,67 @@
+package metadata
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"iter"
+)
+
+// PlannedMove is a record that sets the replicas which the controller is to give a
+// partition, or with no replicas removes the partition from the plan. The controller
+// starts planned moves a few at a time. It needs LevelAvailability.
+type PlannedMove struct {
+	Topic    TopicID
+	Index    int32
+	Replicas []NodeID // the preferred leader first
+}
+
+func (*PlannedMove) kind() kind { return kindPlannedMove }
+
+func (r *PlannedMove) encode(b []byte) []byte {
+	return appendNodes(binary.AppendVarint(append(b, r.Topic[:]...), int64(r.Index)), r.Replicas)
+}
+
+func (r *PlannedMove) String() string {
+	return fmt.Sprintf("plan topic=%s index=%d replicas=%v", r.Topic, r.Index, r.Replicas)
+}
+
+// PlannedMove returns the unfinished move of a partition.
+func (m Image) PlannedMove(id TopicID, index int32) (*PlannedMove, bool) {
+	return get(m.plan, &PlannedMove{Topic: id, Index: index})
+}
+
+// PlannedMoves iterates over the unfinished moves by topic id and index.
+func (m Image) PlannedMoves() iter.Seq[*PlannedMove] { return all(m.plan) }
+
+// PlannedMoveCount returns the number of unfinished moves.
+func (m Image) PlannedMoveCount() int { return count(m.plan) }
+
+func byMove(a, b *PlannedMove) bool {
+	return cmp.Or(compareID(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index)) < 0
+}
+
+func (m *Image) planMove(r *PlannedMove) error {
+	if m.FeatureLevel() < LevelAvailability {
+		return fmt.Errorf("a planned move needs feature level %d", LevelAvailability)
+	}
+	if _, ok := m.Partition(r.Topic, r.Index); !ok {
+		return ErrUnknownTopic
+	}
+	m.unplan(r.Topic, r.Index)
+	if len(r.Replicas) == 0 {
+		return nil
+	}
+	if err := (&Partition{Replicas: r.Replicas, Leader: NoNode}).valid(); err != nil {
+		return err
+	}
+	m.plan.ReplaceOrInsert(r)
+	m.add(r)
+	return nil
+}
+
+func (m *Image) unplan(id TopicID, index int32) {
+	if old, ok := m.plan.Delete(&PlannedMove{Topic: id, Index: index}); ok {
+		m.remove(old)
+	}
+}

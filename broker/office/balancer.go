@@ -1,0 +1,182 @@
+package office
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+const (
+	// advanceEvery is the shortest time between two passes over the plan.
+	advanceEvery = 100 * time.Millisecond
+	// slowestPace is the longest time between the starts of two moves.
+	slowestPace = 500 * time.Millisecond
+	// growEvery is the time between attempts to grow the internal topics.
+	growEvery = 5 * time.Second
+)
+
+// balancer decides when the active controller plans and executes replica moves. The
+// plan is in the metadata log; a failover loses only the timers here.
+type balancer struct {
+	office   *Office
+	survey   survey
+	requests []balanceRequest // wait for the survey
+	auto     bool             // so does automatic planning
+
+	advanced    uint64 // hash of the image at the last pass over the plan
+	advancedAt  clock.Instant
+	pausedUntil clock.Instant // no disruptive move starts before; 0 once a pass has seen it end
+	autoEvery   time.Duration // 0 if there is nothing to plan automatically
+	autoAt      clock.Instant // when automatic planning last began
+	fencedSince map[metadata.NodeID]clock.Instant
+}
+
+type balanceRequest struct {
+	promise
+	body *wire.BalanceRequest
+}
+
+// reset restarts the timers when the active controller changes.
+func (b *balancer) reset(now clock.Instant) {
+	b.advanced, b.auto, b.autoEvery, b.autoAt, b.fencedSince = 0, false, 0, now, nil
+}
+
+func (b *balancer) supported() bool {
+	return b.office.log.Image().FeatureLevel() >= metadata.LevelAvailability
+}
+
+func (b *balancer) active() bool { return b.supported() && b.office.log.Quorum().Deciding() }
+
+// request takes a request if it carries a BalanceRequest.
+func (b *balancer) request(p promise, now clock.Instant, out *Out) bool {
+	switch body, err := wire.BalanceRequestOf(p.request.Body); {
+	case err != nil:
+		b.office.commit(p, controller.Result{Response: wire.ErrorResponse(p.request.Body, err)}, now, out)
+	case body == nil || !b.supported():
+		return false
+	default:
+		b.requests = append(b.requests, balanceRequest{p, body})
+		b.survey.start(b.office.log.Image(), now, out)
+	}
+	return true
+}
+
+func (b *balancer) nextWake() clock.Instant {
+	if !b.active() {
+		return b.survey.doneAt()
+	}
+	return min(b.survey.doneAt(), b.nextAdvance(), b.nextAuto())
+}
+
+func (b *balancer) nextAdvance() clock.Instant {
+	if b.office.log.Scratch().Hash() == b.advanced {
+		return cmp.Or(b.pausedUntil, clock.Never)
+	}
+	return b.advancedAt.Add(advanceEvery)
+}
+
+func (b *balancer) nextAuto() clock.Instant {
+	if b.autoEvery == 0 {
+		return clock.Never
+	}
+	return b.autoAt.Add(b.autoEvery)
+}
+
+func (b *balancer) wake(now clock.Instant, out *Out) {
+	if now >= b.survey.doneAt() {
+		b.plan(now, out)
+	}
+	if b.active() && now >= b.nextAdvance() {
+		b.advance(now, out)
+	}
+	if b.active() && now >= b.nextAuto() {
+		b.auto, b.autoAt = true, now
+		b.survey.start(b.office.log.Image(), now, out)
+	}
+}
+
+// advance reacts to a changed image.
+func (b *balancer) advance(now clock.Instant, out *Out) {
+	o := b.office
+	m := o.log.Scratch()
+	b.advanced, b.advancedAt, b.autoEvery = m.Hash(), now, 0
+	if cfg := b.config(); cfg.Bool("pawl.rebalance.continuous") {
+		b.autoEvery = time.Duration(cfg.Int("pawl.rebalance.interval.ms")) * time.Millisecond
+	}
+	if o.controller.InternalTopicsCanGrow(m) {
+		b.autoEvery = min(cmp.Or(b.autoEvery, growEvery), growEvery)
+	}
+	b.trackFenced(m, now)
+	pace, allowed := b.pace(m), 0
+	if now >= b.pausedUntil {
+		b.pausedUntil, allowed = 0, max(1, int(advanceEvery/pace))
+	}
+	res, started := o.controller.AdvancePlan(m, allowed)
+	if started > 0 {
+		b.pausedUntil = now.Add(time.Duration(started) * pace)
+	}
+	if len(res.Records) > 0 {
+		o.propose(res.Batches(), promise{}, now, out)
+	}
+}
+
+// pace returns the time between the starts of two moves. A new leader epoch stalls its
+// partition briefly, so the pace bounds the share of requests that a plan delays.
+func (b *balancer) pace(m metadata.Image) time.Duration {
+	per100Seconds := b.config().Int("pawl.rebalance.percent.per.second") * int64(max(m.PartitionCount(), 1))
+	return min(100*time.Second/time.Duration(per100Seconds), slowestPace)
+}
+
+func (b *balancer) trackFenced(m metadata.Image, now clock.Instant) {
+	since := map[metadata.NodeID]clock.Instant{}
+	for broker := range m.Brokers() {
+		if broker.Fenced {
+			since[broker.Node] = cmp.Or(b.fencedSince[broker.Node], now)
+		}
+	}
+	b.fencedSince = since
+}
+
+// plan serves everything that waited for the survey.
+func (b *balancer) plan(now clock.Instant, out *Out) {
+	o, usage, requests, auto := b.office, b.survey.take(), b.requests, b.auto
+	b.requests, b.auto = nil, false
+	for _, r := range requests {
+		if !b.active() {
+			out.Replies = append(out.Replies, wire.Reply{Caller: r.caller, Response: notController(r.request)})
+			continue
+		}
+		res := o.controller.WithContext(r.request.Context()).Balance(o.log.Scratch(), r.request.Body, r.body, usage)
+		o.commit(r.promise, res, now, out)
+	}
+	if !auto || !b.active() {
+		return
+	}
+	dead := b.deadNodes(now)
+	if res := o.controller.AutoBalance(o.log.Scratch(), usage, b.config().Bool("pawl.rebalance.continuous"), dead); len(res.Records) > 0 {
+		assert.Reached("office: automatic replica moves planned")
+		out.Lines = append(out.Lines, Line{slog.LevelInfo, "planned automatic replica moves",
+			[]slog.Attr{slog.Int("partitions", len(res.Records)), slog.String("dead_nodes", fmt.Sprint(dead))}})
+		o.propose(res.Batches(), promise{}, now, out)
+	}
+}
+
+// deadNodes returns the brokers that have been fenced for too long.
+func (b *balancer) deadNodes(now clock.Instant) []metadata.NodeID {
+	b.trackFenced(b.office.log.Scratch(), now)
+	timeout := time.Duration(b.config().Int("pawl.rebalance.dead.node.timeout.ms")) * time.Millisecond
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.fencedSince)), func(n metadata.NodeID) bool { return now.Sub(b.fencedSince[n]) < timeout })
+}
+
+func (b *balancer) config() metadata.BrokerConfig {
+	return b.office.cfg.Controller.Broker.On(b.office.log.Scratch(), metadata.EveryBroker)
+}

@@ -1,0 +1,74 @@
+package office
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/balance"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// surveyTimeout is how long a survey waits. A broker that has not responded by then is
+// planned for as if it were down.
+const surveyTimeout = 3 * time.Second
+
+// Call is a request of the active controller to a broker. Its result goes to Answer.
+type Call struct {
+	To  metadata.NodeID
+	Seq uint64
+	Req kmsg.Request
+}
+
+// survey collects the brokers' disk usage for one round of planning. Sizes are fetched
+// on demand, so that an idle cluster does not pay for them.
+type survey struct {
+	usage    balance.Usage              // nil unless a survey is running
+	pending  map[uint64]metadata.NodeID // by Call.Seq
+	deadline clock.Instant
+	lastSeq  uint64
+}
+
+// start begins a survey unless one is running.
+func (s *survey) start(m metadata.Image, now clock.Instant, out *Out) {
+	if s.usage != nil {
+		return
+	}
+	s.usage, s.pending, s.deadline = balance.Usage{}, map[uint64]metadata.NodeID{}, now.Add(surveyTimeout)
+	for b := range m.Brokers() {
+		if !b.Fenced {
+			s.lastSeq++
+			s.pending[s.lastSeq] = b.Node
+			out.Calls = append(out.Calls, Call{b.Node, s.lastSeq, &kmsg.DescribeLogDirsRequest{Version: 4}})
+		}
+	}
+}
+
+// doneAt is when the result can be taken, or clock.Never.
+func (s *survey) doneAt() clock.Instant {
+	switch {
+	case s.usage == nil:
+		return clock.Never
+	case len(s.pending) == 0:
+		return 0
+	}
+	return s.deadline
+}
+
+// take ends the survey and returns its result.
+func (s *survey) take() balance.Usage {
+	usage := s.usage
+	s.usage, s.pending = nil, nil
+	return usage
+}
+
+// Answer takes the response to a Call, or nil if the call failed.
+func (o *Office) Answer(seq uint64, resp any) {
+	s := &o.balancer.survey
+	node, awaited := s.pending[seq]
+	delete(s.pending, seq)
+	if r, ok := resp.(*kmsg.DescribeLogDirsResponse); awaited && ok && len(r.Dirs) == 1 {
+		s.usage[node] = balance.DiskOf(&r.Dirs[0])
+	}
+}

@@ -1,0 +1,180 @@
+package partition
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/quota"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// throttles limits the replication traffic of replicas that are catching up (KIP-73).
+// The traffic of a listed replica that is in sync counts, but is never delayed.
+type throttles struct {
+	table     *Table
+	leader    throttle
+	follower  throttle
+	rebalance throttle // for the copies of planned moves, on the follower
+}
+
+// throttle is a rate limit and the partitions that wait for it, oldest first.
+type throttle struct {
+	quota.Bucket
+	waiting []*Partition // some may have been dropped
+	listed  map[*Partition]bool
+}
+
+// delays makes a partition wait if the limit is exceeded.
+func (t *throttle) delays(p *Partition) bool {
+	if t.Exceeded() && !t.listed[p] {
+		if t.listed == nil {
+			t.listed = map[*Partition]bool{}
+		}
+		t.listed[p], t.waiting = true, append(t.waiting, p)
+	}
+	return t.Exceeded()
+}
+
+func (t *throttle) charge(bytes int64, inSync bool) {
+	if inSync {
+		t.ChargeExempt(bytes)
+	} else {
+		t.Charge(bytes)
+	}
+}
+
+func (t *throttle) nextWake() clock.Instant {
+	if len(t.waiting) == 0 {
+		return clock.Never
+	}
+	return t.ReadyAt()
+}
+
+// release returns the waiting partitions if the limit allows it or force is set.
+func (t *throttle) release(now clock.Instant, force bool) (released []*Partition) {
+	if t.Refill(now); force || !t.Exceeded() {
+		released, t.waiting, t.listed = t.waiting, nil, nil
+	}
+	return released
+}
+
+func (t *throttles) configure(b metadata.BrokerConfig, now clock.Instant) {
+	t.leader.SetRate(b.Int("leader.replication.throttled.rate"), now)
+	t.follower.SetRate(b.Int("follower.replication.throttled.rate"), now)
+	t.rebalance.SetRate(b.Int("pawl.rebalance.rate"), now)
+}
+
+func (t *throttles) nextWake() clock.Instant {
+	return min(t.leader.nextWake(), t.follower.nextWake(), t.rebalance.nextWake())
+}
+
+// wake re-examines the partitions whose wait is over, or with force all that wait.
+func (t *throttles) wake(force bool, at Moment, out *Out) {
+	for _, p := range t.leader.release(at.Now, force) {
+		t.table.fetches.notify(p, true, at, out)
+	}
+	for _, p := range slices.Concat(t.follower.release(at.Now, force), t.rebalance.release(at.Now, force)) {
+		if t.table.partition(p.log()) == p {
+			t.table.follower.resume(p, at, out)
+		}
+	}
+}
+
+// delaysSend reports whether the leader must withhold records from a follower.
+func (t *throttles) delaysSend(p *Partition, to metadata.NodeID, now clock.Instant) bool {
+	if !p.topic.leaderThrottled.has(p.index) {
+		return false
+	}
+	if t.leader.Refill(now); mayLead(p, to) || !t.leader.delays(p) {
+		return false
+	}
+	assert.Reached("partition: leader throttles a follower")
+	return true
+}
+
+// sent counts records that went to a follower.
+func (t *throttles) sent(p *Partition, to metadata.NodeID, bytes int64) {
+	if p.topic.leaderThrottled.has(p.index) {
+		t.leader.charge(bytes, mayLead(p, to))
+	}
+}
+
+// mayLead reports whether a follower is in the ISR or ELR, so that commits may wait for it.
+func mayLead(p *Partition, node metadata.NodeID) (may bool) {
+	p.replica.Lags(func(l replica.Lag) { may = may || l.Node == node && l.MayLead })
+	return may
+}
+
+// received counts records that came from the leader, before they are appended.
+func (t *throttles) received(p *Partition, got *wire.FetchedPartition, now clock.Instant) {
+	var bytes int64
+	for _, b := range got.Batches {
+		bytes += int64(len(b))
+	}
+	if p.topic.followerThrottled.has(p.index) {
+		t.follower.Refill(now)
+		t.follower.charge(bytes, !p.expendable)
+	}
+	if t.plannedCopy(p) && p.extra().backlogEnd == 0 {
+		p.rare.backlogEnd = got.HighWatermark
+	}
+	if t.copiesBacklog(p) {
+		t.rebalance.Refill(now)
+		t.rebalance.Charge(bytes)
+	}
+}
+
+// delaysFetch reports whether a follower must wait before its next fetch.
+func (t *throttles) delaysFetch(p *Partition) bool {
+	return p.expendable && p.topic.followerThrottled.has(p.index) && t.follower.delays(p) || t.copiesBacklog(p) && t.rebalance.delays(p)
+}
+
+// copiesBacklog reports whether a replica is copying records that predate its planned
+// move. Later records are not limited, so the move ends however fast producers write.
+func (t *throttles) copiesBacklog(p *Partition) bool {
+	return p.rare != nil && p.replica.LogEnd() < p.rare.backlogEnd && t.plannedCopy(p)
+}
+
+// plannedCopy reports whether a planned move is adding this replica.
+func (t *throttles) plannedCopy(p *Partition) bool {
+	if !p.expendable {
+		return false
+	}
+	_, planned := t.table.image.PlannedMove(p.topic.ID, p.index)
+	current, _ := t.table.image.Partition(p.topic.ID, p.index)
+	return planned && slices.Contains(current.Adding, t.table.node.Self)
+}
+
+// throttledSet is the partitions of a topic that are throttled on this broker.
+type throttledSet struct {
+	all     bool
+	indexes map[int32]bool
+}
+
+func (s throttledSet) has(index int32) bool { return s.all || s.indexes[index] }
+
+// parseThrottled reads a validated list of partition:broker pairs, or "*".
+func parseThrottled(list string, self metadata.NodeID) throttledSet {
+	if list == "" || list == "*" {
+		return throttledSet{all: list == "*"}
+	}
+	s := throttledSet{indexes: map[int32]bool{}}
+	for pair := range strings.SplitSeq(list, ",") {
+		partition, broker, _ := strings.Cut(strings.TrimSpace(pair), ":")
+		index, _ := strconv.Atoi(partition)
+		if node, _ := strconv.Atoi(broker); node == int(self) {
+			s.indexes[int32(index)] = true
+		}
+	}
+	return s
+}
+
+func (tp *topic) readThrottles(self metadata.NodeID) {
+	tp.leaderThrottled = parseThrottled(tp.Config.LeaderThrottledReplicas, self)
+	tp.followerThrottled = parseThrottled(tp.Config.FollowerThrottledReplicas, self)
+}

@@ -1,0 +1,153 @@
+package standalone
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/host"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+const (
+	probeTimeout    = 3 * time.Second
+	minProbeBackoff = 50 * time.Millisecond
+	maxProbeBackoff = 2 * time.Second
+	probeWarnEvery  = 30 * time.Second
+)
+
+// needsDiscovery reports whether only the bootstrap servers can tell the cluster id.
+func (c *Config) needsDiscovery() bool {
+	return len(c.Cluster.BootstrapServers) > 0 && c.ClusterID == "" && !host.Formatted(c.DataDir)
+}
+
+// Discover sets the ClusterID of a new node to that of its bootstrap servers. It waits
+// until one of them responds or ctx ends, and does nothing for other nodes.
+func (c *Config) Discover(ctx context.Context, log *slog.Logger) error {
+	if !c.needsDiscovery() {
+		return nil
+	}
+	for found := range probeRounds(ctx, c.Cluster.BootstrapServers, log) {
+		for _, server := range found {
+			switch first := found[0]; {
+			case server.ClusterID != first.ClusterID:
+				return fmt.Errorf("controller.quorum.bootstrap.servers names two clusters: %s is in %s and %s is in %s",
+					first.Address, first.ClusterID, server.Address, server.ClusterID)
+			case server.Node == c.Node.ID:
+				return fmt.Errorf("the bootstrap server %s is node %d too: every node needs a unique --node-id", server.Address, server.Node)
+			}
+		}
+		c.ClusterID = found[0].ClusterID
+		return nil
+	}
+	return ctx.Err()
+}
+
+// introduceBootstrapServers tells the node the ids and addresses of its bootstrap
+// servers until it serves. Each arrives as an empty batch of quorum messages.
+func (b *Broker) introduceBootstrapServers(ctx context.Context, servers []string, log *slog.Logger) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	self, warned := b.peers.self, false
+	go func() {
+		select {
+		case <-b.Ready():
+			time.AfterFunc(probeTimeout, cancel) // lets the first round report another cluster
+		case <-ctx.Done():
+		}
+	}()
+	for found := range probeRounds(ctx, servers, log) {
+		for _, server := range found {
+			switch {
+			case server.ClusterID != self.ClusterID && !warned:
+				warned = true
+				log.Warn("bootstrap server belongs to another cluster; only a node with an empty data directory can join it",
+					slog.String("address", server.Address), slog.String("cluster", server.ClusterID))
+			case server.ClusterID == self.ClusterID && server.Node != self.Node:
+				b.host.Post(broker.Request{Request: wire.Request{Peer: server.Node, Body: &wire.QuorumMessages{From: server.Node, Address: server.Address}}})
+			}
+		}
+	}
+}
+
+// probeRounds probes all servers repeatedly, with backoff, until ctx ends. It yields the
+// responses of each round that had any.
+func probeRounds(ctx context.Context, servers []string, log *slog.Logger) iter.Seq[[]*wire.PeerHello] {
+	return func(yield func([]*wire.PeerHello) bool) {
+		var warnedAt time.Time
+		for backoff := minProbeBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxProbeBackoff) {
+			found, errs := make([]*wire.PeerHello, len(servers)), make([]error, len(servers))
+			var probes sync.WaitGroup
+			for i, addr := range servers {
+				probes.Go(func() { found[i], errs[i] = probe(ctx, addr) })
+			}
+			probes.Wait()
+			found = slices.DeleteFunc(found, func(h *wire.PeerHello) bool { return h == nil })
+			if ctx.Err() != nil || len(found) > 0 && !yield(found) {
+				return
+			}
+			if len(found) == 0 && time.Since(warnedAt) > probeWarnEvery {
+				warnedAt = time.Now()
+				log.Warn("no bootstrap server responds; retrying (a new cluster needs controller.quorum.voters)", slog.Any("err", errors.Join(errs...)))
+			}
+			select {
+			case <-ctx.Done():
+			case <-time.After(backoff):
+			}
+		}
+	}
+}
+
+// probe returns the identity of the node at a peer listener. Every release rejects a
+// handshake without a cluster id, and identifies itself in the rejection.
+func probe(ctx context.Context, addr string) (*wire.PeerHello, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { conn.Close() })
+	hello, err := exchangeHello(conn)
+	if err != nil {
+		return nil, fmt.Errorf("%s does not respond as a pawl peer listener: %w", addr, err)
+	}
+	return hello, nil
+}
+
+func exchangeHello(conn io.ReadWriter) (*wire.PeerHello, error) {
+	req, prefix := &wire.PeerHello{Node: metadata.NoNode}, make([]byte, wire.PrefixSize)
+	if _, err := conn.Write(wire.AppendRequest(nil, 0, "pawl-discovery", req)); err != nil {
+		return nil, err
+	}
+	if _, err := io.ReadFull(conn, prefix); err != nil {
+		return nil, err
+	}
+	size, err := wire.ResponseSize(prefix, wire.MaxHelloFrame)
+	if err != nil {
+		return nil, err
+	}
+	frame := make([]byte, size)
+	if _, err := io.ReadFull(conn, frame); err != nil {
+		return nil, err
+	}
+	resp, err := wire.DecodeResponse(req, frame)
+	if err != nil {
+		return nil, err
+	}
+	hello := &resp.(*wire.PeerHelloResponse).PeerHello
+	if hello.Node < 0 || hello.ClusterID == "" || strings.ContainsAny(hello.ClusterID, "\r\n") {
+		return nil, fmt.Errorf("%w: invalid node or cluster id", wire.ErrMalformed)
+	}
+	return hello, nil
+}
