@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/cluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/dev"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 	"github.com/pawlbroker/pawl/cmd/pawl/offline"
 	"github.com/pawlbroker/pawl/cmd/pawl/serve"
 )
@@ -22,5 +23,7 @@ func main() {
 	app := cli.New(os.Stdin, os.Stdout, os.Stderr, os.Getenv)
 	root := app.Root()
 	root.AddCommand(serve.Command(app), dev.Command(app), cluster.Command(app), offline.Check(app), offline.Dump(app))
+	topic, _, _ := root.Find([]string{"topic"}) // Root has it
+	topic.AddCommand(rebalance.ReplicasCommand(app))
 	os.Exit(app.Execute(ctx, root, os.Args[1:]))
 }

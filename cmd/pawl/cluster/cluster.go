@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 )
 
 // Command is `pawl cluster`.
@@ -14,10 +15,12 @@ func Command(a *cli.App) *cobra.Command {
 		Use: "cluster", Short: "Inspect and administer a cluster",
 		Example: `  pawl cluster health
   pawl cluster move orders 0 --to 1,2,3
+  pawl cluster rebalance --wait
   pawl cluster drain 3`,
 	}
 	cli.Within(cmd)
 	a.ClientFlags(cmd)
 	cmd.AddCommand(info(a), health(a), nodes(a), move(a), moves(a), drain(a), leaders(a), elect(a), voters(a), unregister(a), upgrade(a))
+	cmd.AddCommand(rebalance.Command(a), cordon(a), uncordon(a))
 	return cmd
 }

@@ -3,130 +3,115 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 )
 
 func drain(a *cli.App) *cobra.Command {
-	var dryRun, noWait bool
+	req := wire.BalanceRequest{Action: wire.BalanceDrain}
+	var noWait bool
 	cmd := &cobra.Command{
-		Use: "drain NODE", Short: "Reassign all replicas of a node to other nodes", Args: cli.Positional("NODE"),
-		Long: `Reassign all replicas of a node so that it can be decommissioned. Each goes to the node with the fewest replicas, preferably
-in a rack that the partition does not use yet. Nothing is reassigned unless every replica has a destination.`,
+		Use: "drain NODE...", Short: "Cordon nodes and move all their replicas to other nodes",
+		Long: `Move all replicas off the nodes so that they can be decommissioned. The nodes are cordoned: they get no new replicas until
+pawl cluster uncordon. Nothing changes unless every replica has a destination with free space that keeps its partition in as
+many racks. Before pawl cluster upgrade, it drains one node at a time without these checks or the cordon.`,
 		Example: `  pawl cluster drain 3 --dry-run
-  pawl cluster drain 3`,
+  pawl cluster drain 4 5 6`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			n, err := strconv.ParseInt(args[0], 10, 32)
-			if err != nil || n < 0 {
-				return cli.Usage("NODE %s: want a number", args[0])
+			if len(args) == 0 {
+				return cli.Usage("NODE is missing")
 			}
-			var plan []placed
-			err = a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				s, err := look(ctx, client)
+			for _, arg := range args {
+				node, err := parseNode(arg)
 				if err != nil {
 					return err
 				}
-				plan, err = s.emptied(int32(n))
-				return err
-			})
-			switch {
-			case err != nil:
-				return err
-			case len(plan) == 0 || dryRun:
-				return a.Print(finished{append([]placed{}, plan...), len(plan) == 0}, func(w io.Writer) {
-					if len(plan) == 0 {
-						fmt.Fprintf(w, "node %d has no replicas\n", n)
-						return
-					}
-					cli.Row(w, "PARTITION", "FROM", "TO")
-					for _, m := range plan {
-						cli.Row(w, name(m.Topic, m.Partition), list(m.From), list(m.To))
-					}
-				})
+				req.Nodes = append(req.Nodes, metadata.NodeID(node))
 			}
-			return carryOut(cmd.Context(), a, plan, noWait)
+			err := rebalance.Run(cmd.Context(), a, req, !noWait)
+			if errors.Is(err, rebalance.ErrUnsupported) && len(req.Nodes) == 1 {
+				return drainByReassignment(cmd.Context(), a, int32(req.Nodes[0]), req.DryRun, noWait)
+			}
+			return err
 		},
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the reassignments without starting them")
+	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "print the reassignments without starting them")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait for the reassignment to complete")
+	cmd.Flags().BoolVar(&req.FewerRacks, "allow-fewer-racks", false, "drain even if partitions end up in fewer racks")
 	return cmd
 }
 
-// emptied says where the replicas of a node can go.
-func (s *state) emptied(node int32) (plan []placed, err error) {
-	if _, ok := s.find(node); !ok {
-		return nil, fmt.Errorf("node %d: no such node: see pawl cluster nodes", node)
-	}
-	has := map[int32]int{} // how many replicas each node has, planned ones included
-	for i := range s.partitions {
-		for _, r := range s.partitions[i].Replicas {
-			has[r]++
-		}
-	}
-	var stuck []string
-	for i := range s.partitions {
-		p := &s.partitions[i]
-		at := slices.Index(p.Replicas, node)
-		if at < 0 || slices.Contains(s.moving[p.Topic][p.Partition].RemovingReplicas, node) {
-			continue
-		}
-		target, ok := s.successor(p.Replicas, node, has)
-		if !ok {
-			stuck = append(stuck, name(p.Topic, p.Partition))
-			continue
-		}
-		has[node]--
-		has[target]++
-		to := slices.Clone(p.Replicas)
-		to[at] = target
-		plan = append(plan, placed{p.Topic, p.Partition, p.Replicas, to})
-	}
-	if len(stuck) > 0 {
-		return nil, fmt.Errorf("node %d cannot be drained: no other node can take %s%s: add a node, or lower the replication factor",
-			node, stuck[0], andMore(len(stuck)-1))
-	}
-	return plan, nil
+func cordon(a *cli.App) *cobra.Command {
+	return cordonCommand(a, "cordon", "Stop assigning new replicas to a node", true)
 }
 
-func andMore(n int) string {
-	if n == 0 {
-		return ""
-	}
-	return fmt.Sprintf(" and %d more", n)
+func uncordon(a *cli.App) *cobra.Command {
+	return cordonCommand(a, "uncordon", "Let a cordoned or drained node take replicas again", false)
 }
 
-// successor is the node to take a replica from another: one that serves and has
-// none, of a new rack if possible, with the fewest replicas.
-func (s *state) successor(replicas []int32, from int32, has map[int32]int) (int32, bool) {
-	racks := map[string]bool{}
-	for _, r := range replicas {
-		if b, ok := s.find(r); ok && r != from && b.rack != "" {
-			racks[b.rack] = true
+func cordonCommand(a *cli.App, verb, short string, cordoned bool) *cobra.Command {
+	return &cobra.Command{
+		Use: verb + " NODE", Short: short, Args: cli.Positional("NODE"), Example: "  pawl cluster " + verb + " 3",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			node, err := parseNode(args[0])
+			if err != nil {
+				return err
+			}
+			if err := setCordon(cmd.Context(), a, node, cordoned); err != nil {
+				return err
+			}
+			return a.Print(struct {
+				Node int32  `json:"node"`
+				Done string `json:"done"`
+			}{node, verb + "ed"}, func(w io.Writer) { fmt.Fprintf(w, "%sed node %d\n", verb, node) })
+		},
+	}
+}
+
+// setCordon sends the change to the controller. The client would route it to the node
+// itself, which may be down.
+func setCordon(ctx context.Context, a *cli.App, node int32, cordoned bool) error {
+	change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: metadata.CordonConfig, Op: kmsg.IncrementalAlterConfigOpDelete}
+	if cordoned {
+		change.Op, change.Value = kmsg.IncrementalAlterConfigOpSet, kmsg.StringPtr("*")
+	}
+	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(node), Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{change},
+	}}}
+	return a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
+		var s state
+		if err := s.describe(ctx, client); err != nil {
+			return err
 		}
-	}
-	var free []broker
-	for _, b := range s.brokers {
-		if !b.fenced && !slices.Contains(replicas, b.id) {
-			free = append(free, b)
+		resp, err := req.RequestWith(ctx, client.Broker(int(s.controller)))
+		if err != nil {
+			return err
 		}
-	}
-	if len(free) == 0 {
-		return -1, false
-	}
-	crowded := func(b broker) int {
-		if racks[b.rack] {
-			return 1
+		for _, r := range resp.Resources {
+			if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
+				return cli.Because(err, *cmp.Or(r.ErrorMessage, new(string)))
+			}
 		}
-		return 0
+		return nil
+	})
+}
+
+func parseNode(arg string) (int32, error) {
+	n, err := strconv.ParseInt(arg, 10, 32)
+	if err != nil || n < 0 {
+		return 0, cli.Usage("NODE %s: want a number", arg)
 	}
-	return slices.MinFunc(free, func(x, y broker) int {
-		return cmp.Or(cmp.Compare(crowded(x), crowded(y)), cmp.Compare(has[x.id], has[y.id]), cmp.Compare(x.id, y.id))
-	}).id, true
+	return int32(n), nil
 }

@@ -115,6 +115,7 @@ type nodeLine struct {
 	Address  string `json:"address"`
 	Rack     string `json:"rack"`
 	Fenced   bool   `json:"fenced"`
+	Cordoned bool   `json:"cordoned"`
 	Role     string `json:"role"`
 	Leads    int    `json:"leads"`
 	Replicas int    `json:"replicas"`
@@ -142,6 +143,9 @@ func nodes(a *cli.App) *cobra.Command {
 						case s.leaderless():
 							state = "unknown" // nobody would fence it
 						}
+						if l.Cordoned {
+							state += ",cordoned"
+						}
 						cli.Row(w, l.Node, l.Address, orDash(l.Rack), state, l.Role, l.Leads, l.Replicas, l.InSync)
 					}
 				})
@@ -160,7 +164,7 @@ func orDash(s string) string {
 func (s *state) nodeLines() []nodeLine {
 	lines := make([]nodeLine, 0, len(s.brokers))
 	for _, b := range s.brokers {
-		l := nodeLine{Node: b.id, Address: b.addr, Rack: b.rack, Fenced: b.fenced, Role: s.role(b.id)}
+		l := nodeLine{Node: b.id, Address: b.addr, Rack: b.rack, Fenced: b.fenced, Cordoned: b.cordoned, Role: s.role(b.id)}
 		for i := range s.partitions {
 			p := &s.partitions[i]
 			if p.Leader == b.id {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
@@ -34,10 +35,11 @@ type state struct {
 
 // broker is a node as clients see it.
 type broker struct {
-	id     int32
-	addr   string
-	rack   string
-	fenced bool // it serves nobody at the moment
+	id       int32
+	addr     string
+	rack     string
+	fenced   bool // it serves nobody at the moment
+	cordoned bool
 }
 
 // quorum is the nodes that keep the metadata log.
@@ -87,8 +89,8 @@ func look(ctx context.Context, client *kgo.Client) (*state, error) {
 	if s.quorum, err = lookQuorum(ctx, client); err != nil {
 		return nil, err
 	}
-	if s.leaderless() {
-		s.controller = -1 // any broker may be named that takes what is for the controller
+	if s.quorum != nil {
+		s.controller = s.quorum.leader // DescribeCluster may name any broker that forwards to it
 	}
 	if s.moving, err = admin.ListPartitionReassignments(ctx, all); err != nil {
 		return nil, err
@@ -135,6 +137,7 @@ func (s *state) describe(ctx context.Context, client *kgo.Client) error {
 	s.id, s.controller = resp.ClusterID, resp.ControllerID
 	for _, b := range resp.Brokers {
 		one := broker{id: b.NodeID, addr: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), fenced: b.IsFenced}
+		_, one.cordoned = wire.GetTag(&b.UnknownTags, wire.TagCordoned)
 		if b.Rack != nil {
 			one.rack = *b.Rack
 		}

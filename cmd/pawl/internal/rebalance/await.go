@@ -1,0 +1,71 @@
+package rebalance
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+)
+
+const (
+	firstPoll, slowestPoll = 100 * time.Millisecond, time.Second
+	// outageLimit is how long polls may fail, as they do during a controller failover.
+	outageLimit = time.Minute
+	// staleLimit is how far a broker's metadata may lag behind the controller's.
+	staleLimit = 5 * time.Second
+)
+
+// await shows progress until the plan is empty, and then verifies the moves.
+func await(ctx context.Context, a *cli.App, moves []wire.BalanceMove) error {
+	defer a.Progress("")
+	lastResponse := time.Now()
+	for pause := firstPoll; ; pause = min(pause*5/4, slowestPoll) {
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause):
+		}
+		switch status, err := call(ctx, a, wire.BalanceRequest{Action: wire.BalanceStatus}); {
+		case err == nil && len(status.Moves) == 0:
+			return verify(ctx, a, moves)
+		case err == nil:
+			lastResponse = time.Now()
+			a.Progress(progress(len(moves), status.Moves))
+		case ctx.Err() != nil || time.Since(lastResponse) > outageLimit:
+			return fmt.Errorf("%w; the moves continue: see pawl cluster rebalance --status", err)
+		}
+	}
+}
+
+func progress(total int, left []wire.BalanceMove) string {
+	text := fmt.Sprintf("%d of %d partitions left, %s to copy", len(left), max(total, len(left)), mebibytes(bytesLeft(left)))
+	if i := slices.IndexFunc(left, func(m wire.BalanceMove) bool { return m.Blocked != "" }); i >= 0 {
+		text += fmt.Sprintf("; %s is blocked: %s", name(left[i]), left[i].Blocked)
+	}
+	return text
+}
+
+// verify fails if a move has left the plan without taking effect, so that a cancelled
+// drain does not pass for a finished one. A later plan may have chosen other nodes.
+func verify(ctx context.Context, a *cli.App, moves []wire.BalanceMove) error {
+	begun := time.Now()
+	return a.Watch(ctx, "", func(ctx context.Context, admin *kadm.Client) (bool, error) {
+		topics, err := admin.ListTopicsWithInternal(ctx)
+		if err != nil {
+			return false, err
+		}
+		i := slices.IndexFunc(moves, func(m wire.BalanceMove) bool {
+			p, exists := topics[m.Topic].Partitions[m.Partition]
+			shouldHaveLeft := func(n int32) bool { return slices.Contains(m.From, n) && !slices.Contains(m.To, n) }
+			return exists && (len(p.Replicas) != len(m.To) || slices.ContainsFunc(p.Replicas, shouldHaveLeft))
+		})
+		if i >= 0 && time.Since(begun) > staleLimit {
+			return false, fmt.Errorf("the move of %s to %s was cancelled or replaced: run the command again", name(moves[i]), list(moves[i].To))
+		}
+		return i < 0, nil
+	})
+}

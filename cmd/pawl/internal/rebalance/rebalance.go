@@ -1,0 +1,108 @@
+// Package rebalance is the client of the controller's replica planner.
+package rebalance
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+)
+
+// ErrUnsupported is returned by a cluster whose controller does not plan moves.
+var ErrUnsupported = fmt.Errorf("planned moves need a cluster at %s %d: see pawl cluster upgrade", metadata.FeatureName, metadata.LevelAvailability)
+
+// Result is the output of the commands that plan moves.
+type Result struct {
+	wire.BalancePlan
+	Done bool `json:"done"` // no move is left
+}
+
+// Run sends a request, optionally waits for its moves, and prints them.
+func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) error {
+	plan, err := call(ctx, a, req)
+	if err != nil {
+		return err
+	}
+	result, outcome := Result{plan, len(plan.Moves) == 0}, "in progress; see pawl cluster rebalance --status"
+	switch {
+	case result.Done:
+	case req.DryRun:
+		outcome = "dry run, nothing was changed"
+	case req.Action == wire.BalanceCancel:
+		result.Done, outcome = true, "cancelled"
+	case wait:
+		if err := await(ctx, a, plan.Moves); err != nil {
+			return err
+		}
+		result.Done, outcome = true, "done"
+	}
+	return a.Print(result, func(w io.Writer) { printPlan(w, plan, outcome) })
+}
+
+func call(ctx context.Context, a *cli.App, r wire.BalanceRequest) (plan wire.BalancePlan, err error) {
+	err = a.WithClient(ctx, r.Topic, func(ctx context.Context, client *kgo.Client) error {
+		req := r.Request()
+		req.TimeoutMillis = a.LimitMillis()
+		resp, err := req.RequestWith(ctx, client)
+		if err != nil {
+			return err
+		}
+		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+			return cli.Because(err, *cmp.Or(resp.ErrorMessage, new(string)))
+		}
+		got, err := wire.BalancePlanOf(resp)
+		if got == nil {
+			return cmp.Or(err, ErrUnsupported)
+		}
+		plan = *got
+		return nil
+	})
+	return plan, err
+}
+
+func printPlan(w io.Writer, plan wire.BalancePlan, outcome string) {
+	if len(plan.Moves) == 0 {
+		fmt.Fprintln(w, "nothing to move")
+		return
+	}
+	cli.Row(w, "PARTITION", "FROM", "TO", "TO COPY", "NOTE")
+	copies := 0
+	for _, m := range plan.Moves {
+		note := "-"
+		if m.Started {
+			note = "started"
+		}
+		copies += m.Copies
+		cli.Row(w, name(m), list(m.From), list(m.To), mebibytes(m.BytesLeft), cmp.Or(m.Blocked, note))
+	}
+	fmt.Fprintln(w)
+	cli.Row(w, "NODE", "REPLICAS", "LEADERS", "SIZE")
+	change := func(before, after any) string { return fmt.Sprintf("%v -> %v", before, after) }
+	for _, n := range plan.Nodes {
+		cli.Row(w, n.Node, change(n.Before.Replicas, n.After.Replicas), change(n.Before.Leaders, n.After.Leaders),
+			change(mebibytes(n.Before.Bytes), mebibytes(n.After.Bytes)))
+	}
+	fmt.Fprintf(w, "\n%d partitions, %d replicas to copy, %s: %s\n", len(plan.Moves), copies, mebibytes(bytesLeft(plan.Moves)), outcome)
+}
+
+func bytesLeft(moves []wire.BalanceMove) (total int64) {
+	for _, m := range moves {
+		total += m.BytesLeft
+	}
+	return total
+}
+
+func name(m wire.BalanceMove) string { return fmt.Sprintf("%s/%d", m.Topic, m.Partition) }
+func mebibytes(n int64) string       { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
+
+func list(nodes []int32) string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(nodes), "[]"), " ", ",")
+}
