@@ -122,6 +122,8 @@ type Config struct {
 
 	// Cleanup configures retention, compaction, upgrades and resource limits.
 	Cleanup Cleanup
+	// Scaling configures rebalancing and quorum discovery.
+	Scaling Scaling
 
 	// Faults is how long it is between two faults of each kind, on average, in
 	// milliseconds; 0 is never.
@@ -315,6 +317,7 @@ func (c *Config) fields() []field {
 		{"restart_percent", &c.RestartPercent, 0, 100},
 	}
 	out = append(out, c.Cleanup.fields()...)
+	out = append(out, c.Scaling.fields()...)
 	for f := range FaultKinds {
 		out = append(out, field{"every_ms." + f.String(), &c.Faults[f], 0, 1 << 40})
 	}
@@ -452,6 +455,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	}
 	c.drawFlush(seed)
 	c.drawCleanup(seed)
+	c.Scaling = drawScaling(seed)
 	return c
 }
 

@@ -30,6 +30,7 @@ func Attach(c *cluster.Cluster) []Checker {
 		newReachability(b),
 		handover{b},
 		openFiles{b},
+		&placement{base: b},
 		dataDirectory{b},
 		linearizable{b},
 	}

@@ -162,6 +162,13 @@ func (m *Machine) wake() {
 	m.step(broker.Wake{})
 }
 
+// Offer gives the node an event unless its process is paused or down.
+func (m *Machine) Offer(ev broker.Event) {
+	if !m.Paused() {
+		m.step(ev)
+	}
+}
+
 // step gives the node an event and checks it afterwards.
 func (m *Machine) step(ev broker.Event) {
 	if m.Node == nil {

@@ -49,6 +49,8 @@ var registry = []func(*Set) hooks{
 	monitor,
 	upgrade,
 	cleanup,
+	rebalance,
+	discovery,
 }
 
 // Set is the workloads of one run.
