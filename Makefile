@@ -21,7 +21,7 @@ SOAK     ?=
 RELEASE ?= 11fe048
 
 # Build tags of the tests that `go test ./...` leaves out.
-TAGS = interop,soak,upgrade
+TAGS = interop,scale,soak,upgrade
 
 # Source files are found without git, so that a source archive works too.
 SOURCES = broker cmd linearizability maelstrom sim storage workloads
@@ -37,7 +37,7 @@ define again
 { $(1); } || { status=$$?; printf '\nTo repeat this: %s\n' '$(1)' >&2; exit $$status; }
 endef
 
-.PHONY: help build run test test-long apidiff check race sim exhaust determinism fuzz rapid maelstrom interop bench microbench zoo mutate playground kill9 upgrade fixtures soak
+.PHONY: help build run test test-long apidiff check race sim exhaust determinism fuzz rapid maelstrom interop bench microbench zoo mutate playground kill9 upgrade fixtures soak scale
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -135,6 +135,9 @@ upgrade: ## upgrade a three-node cluster of RELEASE node by node under load (nee
 
 fixtures: ## write the data directories of RELEASE that the tests open (once per release)
 	.ci/with-release $(RELEASE) '$(GO) test -count=1 -tags upgrade -run ^TestWriteFixtures ./workloads/internal/upgrade -fixtures $(RELEASE)'
+
+scale: ## three nodes grown to six and back under load: moves against the minimum, and produce p99
+	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags scale ./workloads/internal/scale $(SCALE))
 
 soak: ## three nodes on small disks under load, topic churn and kill -9; Linux only (SOAK="-partitions 1000 -budget-mib 128 -rounds 20 -round 15s")
 	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak ./workloads/internal/soak $(SOAK))

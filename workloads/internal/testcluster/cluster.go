@@ -23,7 +23,7 @@ func Build(t testing.TB, dir string) string {
 	return binary
 }
 
-// Cluster is a set of nodes, all of them voters. Its methods fail the test on
+// Cluster is a set of nodes. Those of New are voters. Its methods fail the test on
 // errors that they do not return.
 type Cluster struct {
 	Nodes []*Node
@@ -39,7 +39,7 @@ func New(t testing.TB, binary string, size int, settings ...string) *Cluster {
 	var voters []string
 	for id := 1; id <= size; id++ {
 		c.Nodes = append(c.Nodes, newNode(t, int32(id), binary))
-		voters = append(voters, fmt.Sprintf("%d@%s", id, FreeAddress(t)))
+		voters = append(voters, fmt.Sprintf("%d@%s", id, c.Nodes[id-1].PeerAddr))
 	}
 	for _, n := range c.Nodes {
 		n.Settings = []string{"offsets.topic.num.partitions=3", "group.initial.rebalance.delay.ms=0", "group.consumer.heartbeat.interval.ms=500"}
@@ -49,6 +49,20 @@ func New(t testing.TB, binary string, size int, settings ...string) *Cluster {
 		n.Settings = append(n.Settings, settings...)
 	}
 	return c
+}
+
+// Join starts a node that knows the cluster only through the peer addresses of seeds.
+func (c *Cluster) Join(seeds []*Node, settings ...string) *Node {
+	c.t.Helper()
+	var servers []string
+	for _, seed := range seeds {
+		servers = append(servers, seed.PeerAddr)
+	}
+	n := newNode(c.t, int32(len(c.Nodes)+1), c.cli)
+	n.Settings = append([]string{"pawl.peer.listen=" + n.PeerAddr, "controller.quorum.bootstrap.servers=" + strings.Join(servers, ",")}, settings...)
+	c.Nodes = append(c.Nodes, n)
+	n.Start()
+	return n
 }
 
 // Start starts all nodes and waits until they serve.

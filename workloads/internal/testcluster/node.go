@@ -14,9 +14,10 @@ import (
 
 // Node is one `pawl serve`, which keeps its address and directory across restarts.
 type Node struct {
-	ID   int32
-	Addr string
-	Dir  string
+	ID       int32
+	Addr     string
+	PeerAddr string
+	Dir      string
 
 	// These take effect at the next start.
 	Binary       string
@@ -32,7 +33,7 @@ type Node struct {
 }
 
 func newNode(t testing.TB, id int32, binary string) *Node {
-	n := &Node{ID: id, Addr: FreeAddress(t), Dir: t.TempDir(), Binary: binary, t: t, logDir: t.ArtifactDir()}
+	n := &Node{ID: id, Addr: FreeAddress(t), PeerAddr: FreeAddress(t), Dir: t.TempDir(), Binary: binary, t: t, logDir: t.ArtifactDir()}
 	t.Cleanup(func() {
 		if n.cmd == nil {
 			return

@@ -1,0 +1,2 @@
+// Package scale tests growing and shrinking a cluster of real processes under load.
+package scale
