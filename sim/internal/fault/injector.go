@@ -146,7 +146,7 @@ func (in *Injector) injectNext(p plan.Fault) {
 }
 
 func (in *Injector) inject(p plan.Fault) {
-	c, kind := in.c, &kinds[p.Kind]
+	c, kind := in.c, kinds[p.Kind]
 	f := &occurrence{Injector: in, index: len(in.Injected), counter: kind.counter, rng: in.stream(p.Kind, p.N)}
 	f.rng.Uint64() // schedule has used the first number
 	f.m = in.target(p, f.rng)

@@ -45,7 +45,9 @@ func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(ne
 	}
 	limit := e.DrainLimit()
 	faults.StartRepairs()
-	if uncleanFailover(e); e.Failed() || !e.Drain(limit) {
+	uncleanFailover(e)
+	uncleanCompactedFailover(e)
+	if e.Failed() || !e.Drain(limit) {
 		return
 	}
 	e.AwaitConvergence()

@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	keyedPrefix  = "keyed-"
-	keyedUnclean = keyedPrefix + "unclean"
+	keyedPrefix = "keyed-"
+	// UncleanCompactedTopic is a compacted topic of two replicas that allows unclean elections.
+	UncleanCompactedTopic = keyedPrefix + "unclean"
 )
 
 // cleanupWorkload writes keyed topics that expire or are compacted.
@@ -37,7 +38,7 @@ func cleanup(s *Set) hooks {
 		c.load.Topics = append(c.load.Topics, keyed.Topic{Name: fmt.Sprint(keyedPrefix, i), Policy: policy})
 	}
 	if cfg.Topics > 0 && cfg.Unclean > 0 && s.Config.Replication > 1 {
-		t := keyed.Topic{Name: keyedUnclean, Policy: "compact", Unclean: true}
+		t := keyed.Topic{Name: UncleanCompactedTopic, Policy: "compact", Unclean: true}
 		c.load.Topics = append(c.load.Topics, t)
 		s.LossyTopics[t.Name] = true
 		s.Check.Lax(t.Partition())
@@ -79,6 +80,9 @@ func (c *cleanupWorkload) brokerConfigs() []metadata.Config {
 func (c *cleanupWorkload) topics() (list []kafka.NewTopic) {
 	for _, t := range c.load.Topics {
 		topic := c.s.NewTopic(t.Name, 1)
+		if t.Unclean {
+			topic.Replication = 2
+		}
 		maps.Copy(topic.Configs, t.DrawConfigs(c.s.Kernel.Stream(t.Name)))
 		list = append(list, topic)
 	}

@@ -1,0 +1,48 @@
+package scenario
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/workload"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+// uncleanCompactedFailover elects a replica that lacks records which the old leader has
+// compacted. When that one returns, it must truncate below its clean offset, and the model
+// checks the result. The scenario needs the load.
+func uncleanCompactedFailover(e *env) {
+	const compactionLimit = 3 * time.Second
+	topic, ok := e.Check.Newest().Topic(workload.UncleanCompactedTopic)
+	if !ok || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() {
+		return
+	}
+	id := storage.LogID{Topic: topic.ID}
+	state := func() *metadata.Partition {
+		p, _ := e.Check.Newest().Partition(id.Topic, id.Partition)
+		return p
+	}
+	if !e.RunUntil(cluster.HealLimit, func() bool { return e.AllServing() && state().Leader != metadata.NoNode }) {
+		return // AwaitConvergence reports it
+	}
+	leader, lagging := e.Machine(state().Leader), e.Machine(without(state().Replicas, state().Leader)[0])
+	if !e.QuorumSurvives(leader.NodeID()) || !e.QuorumSurvives(lagging.NodeID()) {
+		return
+	}
+	end := leader.View(id).End()
+	restoreLagging := takeDown(e, lagging, killed)
+	// The topic's drawn settings may not call for compaction so soon.
+	if !e.RunUntil(compactionLimit, e.Sampled(func() bool { return leader.Serving() && leader.View(id).Compaction().Clean > end })) {
+		restoreLagging()
+		return
+	}
+	e.Count("cleanup: unclean election after compaction")
+	restoreLeader := takeDown(e, leader, killed)
+	restoreLagging()
+	if !e.RunUntil(cluster.HealLimit, func() bool { return state().Leader == lagging.NodeID() }) && !e.LivenessWaived() {
+		e.Stuck = "a compacted partition that allows unclean elections has no leader"
+	}
+	restoreLeader()
+	e.RunFor(time.Second) // new records take the truncated offsets
+}
