@@ -1,6 +1,8 @@
 // Package client exports the simulator's Kafka clients. They run in simulated time and send
-// real frames over the simulated network. The implementations and their documentation are
-// under sim/internal/client, one package per role.
+// real frames over the simulated network.
+//
+// The package only forwards to sim/internal/client, which has the full documentation. It uses
+// defined types because apidiff takes an alias of a moved type for an incompatible change.
 package client
 
 import (
@@ -9,54 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/internal/client/actor"
-	"github.com/pawlbroker/pawl/sim/internal/client/consumer"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
-	"github.com/pawlbroker/pawl/sim/internal/client/member"
-	"github.com/pawlbroker/pawl/sim/internal/client/ops"
-	"github.com/pawlbroker/pawl/sim/internal/client/producer"
-	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/kernel"
-	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/simnet"
-	"github.com/pawlbroker/pawl/sim/tenure"
 	"github.com/pawlbroker/pawl/storage/record"
-	"github.com/pawlbroker/pawl/workloads"
-)
-
-// Connections and routing.
-type (
-	Answer   = kafka.Answer
-	Cluster  = kafka.Cluster
-	Config   = kafka.Config
-	NewTopic = kafka.NewTopic
-	Session  = kafka.Session
-	Watcher  = kafka.Watcher
-)
-
-// The schedule of the clients' turns.
-type (
-	Rota  = schedule.Rota
-	Turns = schedule.Turns
-)
-
-// Producers, consumers and operators.
-type (
-	Actor          = actor.Actor
-	Operator       = ops.Operator
-	OperatorConfig = ops.OperatorConfig
-	Pipeline       = producer.Pipeline
-	Tail           = consumer.Tail
-)
-
-// Consumer groups.
-type (
-	Catalogue    = kafka.Catalogue
-	Census       = kafka.Census
-	Member       = member.Member
-	MemberConfig = member.MemberConfig
-	Portrait     = kafka.Portrait
-	Subscription = member.Subscription
 )
 
 // The special timestamps of ListOffsets.
@@ -76,94 +34,191 @@ var (
 	ErrProtocol = kafka.ErrProtocol
 )
 
-// AnswerMark returns the coverage point of an error code in an API's response.
-func AnswerMark(api kmsg.Key, code int16) string {
-	return kafka.AnswerMark(api, code)
+// Session is a connection to one node that reconnects on demand.
+type Session kafka.Session
+
+// NewSession returns a session that has not connected.
+func NewSession(k *kernel.Kernel, net *simnet.Net, client int, from, to simnet.Host, patience time.Duration, broken func(string)) *Session {
+	return (*Session)(kafka.NewSession(k, net, client, from, to, patience, broken))
 }
 
-// CommittedIn decodes a response to FetchOffset. ok is false if it is not about one partition.
-func CommittedIn(r *kmsg.OffsetFetchResponse) (at int64, text string, code int16, ok bool) {
-	return kafka.CommittedIn(r)
+// Ask sends a request in a version that both ends support.
+func (s *Session) Ask(req kmsg.Request, answer Answer) {
+	(*kafka.Session)(s).Ask(req, kafka.Answer(answer))
 }
+
+// AskUnless is Ask for a request that is dropped if stale returns true before it is sent.
+func (s *Session) AskUnless(stale func() bool, req kmsg.Request, answer Answer) {
+	(*kafka.Session)(s).AskUnless(stale, req, kafka.Answer(answer))
+}
+
+// Happen implements kernel.Handler.
+func (s *Session) Happen(what kernel.What, arg uint64) { (*kafka.Session)(s).Happen(what, arg) }
+
+// Opened implements simnet.Peer.
+func (s *Session) Opened(c simnet.ConnID) { (*kafka.Session)(s).Opened(c) }
+
+// Received implements simnet.Peer.
+func (s *Session) Received(c simnet.ConnID, data []byte) { (*kafka.Session)(s).Received(c, data) }
+
+// Closed implements simnet.Peer.
+func (s *Session) Closed(c simnet.ConnID, why simnet.Reason) { (*kafka.Session)(s).Closed(c, why) }
+
+// Cluster is a client's metadata cache and its connections, one per node, opened on demand.
+type Cluster kafka.Cluster
+
+// NewCluster returns a client that knows only the nodes' addresses.
+func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host, nodes []simnet.Host, patience time.Duration, broken func(string)) *Cluster {
+	return (*Cluster)(kafka.NewCluster(k, net, client, from, nodes, patience, broken))
+}
+
+// Inspect describes a group and fetches its offsets for the first partitions of a topic.
+func (c *Cluster) Inspect(group, topic string, partitions int, catalogue *Catalogue, done func(found Census, ok bool)) {
+	(*kafka.Cluster)(c).Inspect(group, topic, partitions, (*kafka.Catalogue)(catalogue), func(d kafka.GroupDescription, ok bool) { done(newCensus(d), ok) })
+}
+
+// Nodes returns the number of nodes.
+func (c *Cluster) Nodes() int { return (*kafka.Cluster)(c).Nodes() }
+
+// Fickle makes requests fail as soon as a connection attempt does, as in the Java consumer, so
+// that the caller can try another node.
+func (c *Cluster) Fickle() { (*kafka.Cluster)(c).FailFast() }
+
+// Ask sends a request to any node.
+func (c *Cluster) Ask(req kmsg.Request, answer Answer) {
+	(*kafka.Cluster)(c).Ask(req, kafka.Answer(answer))
+}
+
+// AskNode sends a request to one node, numbered from 0.
+func (c *Cluster) AskNode(node int, req kmsg.Request, answer Answer) {
+	(*kafka.Cluster)(c).AskNode(node, req, kafka.Answer(answer))
+}
+
+// AskLeader sends a request to a partition's leader.
+func (c *Cluster) AskLeader(p history.Partition, stale func() bool, req kmsg.Request, answer Answer) {
+	(*kafka.Cluster)(c).AskLeader(p, stale, req, kafka.Answer(answer))
+}
+
+// Leader returns the cached leader of a partition, or -1.
+func (c *Cluster) Leader(p history.Partition) int { return (*kafka.Cluster)(c).Leader(p) }
+
+// Epoch returns the epoch of the cached leader, or -1.
+func (c *Cluster) Epoch(p history.Partition) int32 { return (*kafka.Cluster)(c).Epoch(p) }
+
+// Moved invalidates the cached leader of a partition and the id of its topic.
+func (c *Cluster) Moved(p history.Partition) { (*kafka.Cluster)(c).Moved(p) }
+
+// Learn starts a lookup of a partition's leader.
+func (c *Cluster) Learn(p history.Partition) { (*kafka.Cluster)(c).Learn(p) }
+
+// Happen implements kernel.Handler.
+func (c *Cluster) Happen(what kernel.What, arg uint64) { (*kafka.Cluster)(c).Happen(what, arg) }
+
+// AskCoordinator sends a request to a group's coordinator, which it looks up if necessary.
+func (c *Cluster) AskCoordinator(group string, req kmsg.Request, answer Answer) {
+	(*kafka.Cluster)(c).AskCoordinator(group, req, kafka.Answer(answer))
+}
+
+// Uncoordinated invalidates the cached coordinator of a group.
+func (c *Cluster) Uncoordinated(group string) { (*kafka.Cluster)(c).ForgetCoordinator(group) }
+
+// DeleteGroup deletes a group.
+func (c *Cluster) DeleteGroup(group string, done func(code int16)) {
+	(*kafka.Cluster)(c).DeleteGroup(group, done)
+}
+
+// Answer receives a response or one of the errors above.
+type Answer kafka.Answer
+
+// NewTopic describes a topic to create.
+type NewTopic kafka.NewTopic
+
+// Request returns the request that creates the topic.
+func (t *NewTopic) Request() *kmsg.CreateTopicsRequest { return (*kafka.NewTopic)(t).Request() }
+
+// Watcher checks what clients observe beyond the results of their operations.
+type Watcher kafka.Watcher
+
+// Catalogue numbers the partitions of all topics that members can own.
+type Catalogue kafka.Catalogue
+
+// NewCatalogue returns a catalogue with its first topic.
+func NewCatalogue(first [16]byte, name func(id [16]byte) string) *Catalogue {
+	return (*Catalogue)(kafka.NewCatalogue(first, name))
+}
+
+// Number returns the number of a partition.
+func (c *Catalogue) Number(topic [16]byte, index int32) int32 {
+	return (*kafka.Catalogue)(c).Number(topic, index)
+}
+
+// Portrait is the description of a member.
+type Portrait kafka.MemberDescription
 
 // CreateTopic retries until the topic exists, and then calls done.
 func CreateTopic(k *kernel.Kernel, cluster *Cluster, topic NewTopic, done func()) {
-	kafka.CreateTopic(k, cluster, topic, done)
+	kafka.CreateTopic(k, (*kafka.Cluster)(cluster), kafka.NewTopic(topic), done)
 }
 
-// DescribeQuorum returns the request that describes the metadata quorum.
-func DescribeQuorum() kmsg.Request {
-	return kafka.DescribeQuorum()
-}
+// AnswerMark returns the coverage point of an error code in an API's response.
+func AnswerMark(api kmsg.Key, code int16) string { return kafka.AnswerMark(api, code) }
 
 // Errors returns the non-zero error codes of a response, in order.
-func Errors(resp kmsg.Response) (codes []int16) {
-	return kafka.Errors(resp)
-}
+func Errors(resp kmsg.Response) (codes []int16) { return kafka.Errors(resp) }
 
 // FetchOffset returns the request for a group's committed offset of a partition.
 func FetchOffset(of string, p history.Partition) *kmsg.OffsetFetchRequest {
 	return kafka.FetchOffset(of, p)
 }
 
-// ListOffset returns a ListOffsets request for one partition. epoch may be -1.
+// CommittedIn decodes a response to FetchOffset.
+func CommittedIn(r *kmsg.OffsetFetchResponse) (at int64, text string, code int16, ok bool) {
+	return kafka.CommittedIn(r)
+}
+
+// ListOffset returns a ListOffsets request for one partition.
 func ListOffset(p history.Partition, at record.Timestamp, epoch int32) *kmsg.ListOffsetsRequest {
 	return kafka.ListOffset(p, at, epoch)
 }
 
-// NewActor starts the client that has the given id in a workload.
-func NewActor(k *kernel.Kernel, c *Cluster, turns *Turns, id history.Client, load workloads.Workload, watch Watcher, cfg Config) *Actor {
-	return actor.New(k, c, turns, id, load, watch, cfg)
-}
-
-// NewCatalogue returns a catalogue with its first topic. name resolves topic ids.
-func NewCatalogue(first [16]byte, name func(id [16]byte) string) *Catalogue {
-	return kafka.NewCatalogue(first, name)
-}
-
-// NewCluster returns a client that knows only the nodes' addresses. timeout bounds the wait
-// for a connection, a response or a leader.
-func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host, nodes []simnet.Host, timeout time.Duration, violate func(string)) *Cluster {
-	return kafka.NewCluster(k, net, client, from, nodes, timeout, violate)
-}
-
-// NewMember starts a member. It must be the only user of fast and slow.
-func NewMember(k *kernel.Kernel, fast, slow *Cluster, turns *Turns, number int, cfg MemberConfig, checker *tenure.Judge) *Member {
-	return member.New(k, fast, slow, turns, number, cfg, checker)
-}
-
-// NewOperator starts an operator.
-func NewOperator(k *kernel.Kernel, c *Cluster, turns *Turns, cfg OperatorConfig) *Operator {
-	return ops.NewOperator(k, c, turns, cfg)
-}
-
-// NewPipeline starts a producer to one partition. id makes its values unique.
-func NewPipeline(k *kernel.Kernel, c *Cluster, turns *Turns, id history.Client, part history.Partition, watch Watcher, cfg Config) *Pipeline {
-	return producer.NewPipeline(k, c, turns, id, part, watch, cfg)
-}
-
-// NewRota returns the schedule of a load that begins now.
-func NewRota(k *kernel.Kernel, p *plan.Plan) *Rota {
-	return schedule.NewRota(k, p)
-}
-
-// NewSession returns a session that has not connected. timeout bounds the wait for a
-// connection or a response, and violate reports protocol violations.
-func NewSession(k *kernel.Kernel, net *simnet.Net, client int, from, to simnet.Host, timeout time.Duration, violate func(string)) *Session {
-	return kafka.NewSession(k, net, client, from, to, timeout, violate)
-}
-
-// NewTail starts a consumer.
-func NewTail(k *kernel.Kernel, c *Cluster, turns *Turns, topic string, partitions int, watch Watcher, cfg Config) *Tail {
-	return consumer.NewTail(k, c, turns, topic, partitions, watch, cfg)
-}
+// DescribeQuorum returns the request that describes the metadata quorum.
+func DescribeQuorum() kmsg.Request { return kafka.DescribeQuorum() }
 
 // Rack returns the rack of a node, numbered from 0.
-func Rack(node int) string {
-	return kafka.Rack(node)
+func Rack(node int) string { return kafka.Rack(node) }
+
+// Config is common to the clients of a run.
+type Config struct {
+	Think          time.Duration // longest pause between two operations
+	MaxWait        time.Duration // longest a fetch may wait at the node
+	RestartPercent int           // percentage of retries at which an idempotent producer restarts with a new id
+	CompressedIn10 int           // how many of 10 batches are compressed
+	Topic          NewTopic      // template for created topics
+	Wall           func() record.Timestamp
 }
 
-// Subscribe returns a subscription. regex may be empty.
-func Subscribe(regex string, names ...string) Subscription {
-	return member.Subscribe(regex, names...)
+func (c Config) internal() kafka.Config {
+	return kafka.Config{
+		Think: c.Think, MaxWait: c.MaxWait, RestartPercent: c.RestartPercent, CompressedIn10: c.CompressedIn10,
+		Topic: kafka.NewTopic(c.Topic), Wall: c.Wall,
+	}
+}
+
+// Census is the description of a group, combined from the admin APIs.
+type Census struct {
+	State    string              // Dead if the group does not exist
+	Members  map[string]Portrait // by id
+	Listed   bool                // in ListGroups
+	As       string              // the state in ListGroups, if its version has one
+	Offsets  map[int32]int64     // committed, of the first topic
+	Assignor string              // KIP-848 only
+	Moving   string              // describes a KIP-848 member that has not reconciled, if any
+}
+
+func newCensus(d kafka.GroupDescription) Census {
+	members := map[string]Portrait{}
+	for id, m := range d.Members { //pawl:unordered copied into a map
+		members[id] = Portrait(m)
+	}
+	return Census{State: d.State, Members: members, Listed: d.Listed, As: d.As, Offsets: d.Offsets, Assignor: d.Assignor, Moving: d.Moving}
 }

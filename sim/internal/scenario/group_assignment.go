@@ -11,14 +11,14 @@ import (
 )
 
 func owned(m *member.Member) []int32 {
-	_, partitions, _ := m.Has()
+	_, partitions, _ := m.Assignment()
 	return partitions
 }
 
 // snapshot lists each member's index, generation, number of partitions and partitions.
 func (g group) snapshot() (state []int32) {
 	for i, m := range g.Members {
-		generation, partitions, settled := m.Has()
+		generation, partitions, settled := m.Assignment()
 		if !settled {
 			generation = -1
 		}
@@ -34,7 +34,7 @@ func (g group) snapshot() (state []int32) {
 func (g group) assignmentProblem() string {
 	owners, previous := map[int32]int{}, int32(-1)
 	for i, m := range g.Members {
-		generation, partitions, settled := m.Has()
+		generation, partitions, settled := m.Assignment()
 		switch {
 		case m.Ended():
 			continue
@@ -80,7 +80,7 @@ func (g group) assignmentProblem() string {
 func (g group) shares(t *metadata.Topic, owners map[int32]int) (shares []int, problem string) {
 	shares = make([]int, len(g.Members))
 	for i, m := range g.Members {
-		if m.Ended() || !m.Wants().To(t.Name) {
+		if m.Ended() || !m.Subscription().To(t.Name) {
 			shares[i] = -1
 		}
 	}
@@ -123,7 +123,7 @@ func (g group) checkRangeAssignment() bool {
 		return true
 	}
 	for t := range g.Check.Newest().Topics() {
-		subscribers := slices.DeleteFunc(slices.Clone(g.Members), func(m *member.Member) bool { return m.Ended() || !m.Wants().To(t.Name) })
+		subscribers := slices.DeleteFunc(slices.Clone(g.Members), func(m *member.Member) bool { return m.Ended() || !m.Subscription().To(t.Name) })
 		slices.SortStableFunc(subscribers, func(a, b *member.Member) int {
 			if a.Static() != b.Static() { // static members come first
 				return cmp.Compare(b.Instance(), a.Instance())

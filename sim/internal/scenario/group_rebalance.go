@@ -73,7 +73,7 @@ func (g group) changeSubscriptions() bool {
 		return true
 	}
 	g.AddTopic()
-	return g.awaitStable(cluster.HealLimit) && (!slices.ContainsFunc(g.Members, (*member.Member).Simplify) || g.awaitStable(g.rebalanceLimit))
+	return g.awaitStable(cluster.HealLimit) && (!slices.ContainsFunc(g.Members, (*member.Member).DropPattern) || g.awaitStable(g.rebalanceLimit))
 }
 
 // shrinkAndGrow has some members leave, and return after the rebalance.
@@ -99,7 +99,7 @@ func (g group) shrinkAndGrow() bool {
 	}
 	during, sticky := g.assignmentsExcept(left), g.sticky()
 	for _, m := range left {
-		m.Back()
+		m.Revive()
 	}
 	if !g.awaitStable(g.rebalanceLimit) || !g.checkRangeAssignment() {
 		return false
@@ -112,7 +112,7 @@ func (g group) shrinkAndGrow() bool {
 
 // rejoinOne has a member leave and join at once. The rebalance must not wait for its timeout.
 func (g group) rejoinOne() bool {
-	if !slices.ContainsFunc(g.Members, (*member.Member).Again) {
+	if !slices.ContainsFunc(g.Members, (*member.Member).Rejoin) {
 		return true
 	}
 	g.Count("member: joins again once all is done")

@@ -21,7 +21,7 @@ const adminLimit = cluster.SettleTime
 // Its offsets must stay until they expire or the group is deleted.
 func (g group) remove() {
 	for _, m := range g.Members {
-		m.Hush()
+		m.StopConsuming()
 	}
 	if !g.awaitStable(cluster.HealLimit) { // commits in flight complete meanwhile
 		return
@@ -60,7 +60,7 @@ func (g group) remove() {
 	// A new coordinator may count the retention from its load.
 	for before := []int64(nil); !slices.Equal(before, g.coordinators()) && !g.Ended(); {
 		before = g.coordinators()
-		g.describeUntil(leaveLimit, func(got kafka.Census) bool { return len(got.Members) == 0 })
+		g.describeUntil(leaveLimit, func(got kafka.GroupDescription) bool { return len(got.Members) == 0 })
 		g.skipTime(g.OffsetsRetention())
 	}
 	g.awaitDescription("an expired group", leaveLimit+3*time.Second, description{state: kafka.Dead})
@@ -77,18 +77,18 @@ func (g group) skipTime(d time.Duration) {
 // description is what the admin APIs must report of a group.
 type description struct {
 	state    string
-	members  map[string]kafka.Portrait
+	members  map[string]kafka.MemberDescription
 	offsets  map[int32]int64 // a live group may have more
 	assignor string          // "" allows any
 }
 
 func (g group) stableDescription() description {
-	want := description{"Stable", map[string]kafka.Portrait{}, map[int32]int64{}, g.assignor()}
+	want := description{"Stable", map[string]kafka.MemberDescription{}, map[int32]int64{}, g.assignor()}
 	for _, m := range g.Members {
 		if m.Ended() {
 			continue
 		}
-		want.members[m.ID()] = kafka.Portrait{Has: owned(m), Says: m.Says()}
+		want.members[m.ID()] = kafka.MemberDescription{Has: owned(m), Says: m.Metadata()}
 		for _, p := range owned(m) {
 			if offset, ok := m.Committed(p); ok {
 				want.offsets[p] = offset
@@ -98,12 +98,12 @@ func (g group) stableDescription() description {
 	return want
 }
 
-func sameMember(got, want kafka.Portrait) bool {
+func sameMember(got, want kafka.MemberDescription) bool {
 	return slices.Equal(got.Has, want.Has) && (got.Says == "" || got.Says == want.Says)
 }
 
 // difference says how a reported description differs, or returns "".
-func (want description) difference(got kafka.Census) string {
+func (want description) difference(got kafka.GroupDescription) string {
 	switch dead := want.state == kafka.Dead; {
 	case got.State != want.state:
 		return fmt.Sprintf("state %s, want %s", got.State, want.state)
@@ -128,7 +128,7 @@ func (want description) difference(got kafka.Census) string {
 
 func (g group) awaitDescription(what string, limit time.Duration, want description) bool {
 	difference := "no response"
-	ok := g.describeUntil(limit, func(got kafka.Census) bool {
+	ok := g.describeUntil(limit, func(got kafka.GroupDescription) bool {
 		difference = want.difference(got)
 		return difference == ""
 	})
@@ -138,9 +138,9 @@ func (g group) awaitDescription(what string, limit time.Duration, want descripti
 	return ok
 }
 
-func (g group) describeUntil(limit time.Duration, accept func(kafka.Census) bool) bool {
+func (g group) describeUntil(limit time.Duration, accept func(kafka.GroupDescription) bool) bool {
 	return g.retry(limit, func(result func(bool)) {
-		g.Shared[0].Inspect(workload.GroupID, cluster.MainTopic, g.MainPartitions(), g.Catalogue, func(got kafka.Census, ok bool) {
+		g.Shared[0].Inspect(workload.GroupID, cluster.MainTopic, g.MainPartitions(), g.Catalogue, func(got kafka.GroupDescription, ok bool) {
 			result(ok && accept(got))
 		})
 	})

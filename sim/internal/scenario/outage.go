@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -163,13 +164,13 @@ func majorityDown(e *env, rng *rand.Rand) {
 	for _, node := range voters[:(len(voters)+1)/2] {
 		restores, up = append(restores, takeDown(e, e.Machine(node), how)), without(up, node)
 	}
-	probe.Cluster = e.ConnectProbe(cluster.HealLimit) // the client must not time out first
+	probe.Cluster = (*client.Cluster)(e.ConnectProbe(cluster.HealLimit)) // the client must not time out first
 	probe.Alone(up[rng.IntN(len(up))])
 	for _, restore := range restores {
 		restore()
 	}
 	if e.awaitServing("the cluster did not recover after a majority was down") {
-		probe.Cluster = e.Probe
+		probe.Cluster = (*client.Cluster)(e.Probe)
 		probe.Close()
 	}
 }

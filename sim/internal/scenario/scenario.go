@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
@@ -110,8 +111,8 @@ func restartAll(e *env) {
 func (e *env) newProbe() *owed.Customer {
 	e.probes++
 	return &owed.Customer{
-		Kernel: e.Kernel, Cluster: e.Probe, Wait: e.RunUntil, Violate: e.Check.Violate, Watch: e.Check, Limit: cluster.HealLimit,
-		Topic: e.NewTopic(fmt.Sprintf("owed.%d", e.probes), 2), Nodes: e.NodeIDs(), Wall: e.Clocks.Now(),
+		Kernel: e.Kernel, Cluster: (*client.Cluster)(e.Probe), Wait: e.RunUntil, Violate: e.Check.Violate, Watch: e.Check, Limit: cluster.HealLimit,
+		Topic: client.NewTopic(e.NewTopic(fmt.Sprintf("owed.%d", e.probes), 2)), Nodes: e.NodeIDs(), Wall: e.Clocks.Now(),
 	}
 }
 

@@ -69,7 +69,7 @@ func (g *Group) start() {
 	rng, choices := s.Kernel.Stream("members"), g.subscriptions()
 	cooperative, statics, duplicates := rng.IntN(2) == 0, rng.IntN(3), rng.IntN(2) == 0
 	for i, name := range numbered("member", run.Members) {
-		cfg := member.MemberConfig{
+		cfg := member.Config{
 			Group: GroupID, Topic: cluster.MainTopic, Partitions: s.MainPartitions, Catalogue: g.Catalogue, Choices: choices, Cooperative: cooperative,
 			Consumer: run.MemberKind == ConsumerProtocol || run.MemberKind == MixedProtocols && rng.IntN(2) == 0,
 			Mixed:    run.MemberKind == MixedProtocols,
@@ -119,8 +119,8 @@ func (g *Group) AddTopic() {
 func (g *Group) stopMisbehaving() {
 	duplicate := false
 	for _, m := range g.Members {
-		m.Calm(duplicate && m.Twin())
-		duplicate = duplicate || m.Twin()
+		m.StopMisbehaving(duplicate && m.SharesInstance())
+		duplicate = duplicate || m.SharesInstance()
 	}
 }
 
@@ -128,13 +128,13 @@ func (g *Group) stopMisbehaving() {
 // them. A coordinator that has loaded their generation would never time them out.
 func (g *Group) ResumeStalled() {
 	for _, m := range g.Members {
-		if _, _, settled := m.Has(); !settled && !m.Dawdles() {
+		if _, _, settled := m.Assignment(); !settled && !m.Stalled() {
 			return
 		}
 	}
 	for _, m := range g.Members {
-		if m.Dawdles() {
-			m.Wake()
+		if m.Stalled() {
+			m.Resume()
 		}
 	}
 }

@@ -68,11 +68,11 @@ func (s *Set) finalReads(limit time.Duration) bool {
 		load.Finish()
 	}
 	s.pauseActors(false)
-	s.Tail.Steady()
-	s.Tail.Forget()
+	s.Tail.StopRewinding()
+	s.Tail.ForgetEnds()
 	done := func() bool {
 		finished := !slices.ContainsFunc(s.recorded, func(load workloads.Workload) bool { return !load.Finished() })
-		return finished && s.idle() && s.Tail.Done(int(s.Config.Partitions)) && s.Tail.Lasts() || s.AnyDead()
+		return finished && s.idle() && s.Tail.Done(int(s.Config.Partitions)) && s.Tail.SessionsEstablished() || s.AnyDead()
 	}
 	for before := s.Tail.Read(); !s.RunUntil(limit, done); before = s.Tail.Read() {
 		if s.Ended() || s.Tail.Read() == before {
@@ -84,7 +84,7 @@ func (s *Set) finalReads(limit time.Duration) bool {
 
 func (s *Set) pauseActors(paused bool) {
 	for _, a := range s.actors {
-		a.Rest(paused)
+		a.SetPaused(paused)
 	}
 }
 

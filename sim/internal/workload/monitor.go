@@ -3,6 +3,7 @@ package workload
 import (
 	"time"
 
+	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/owed"
 )
@@ -13,7 +14,7 @@ func monitor(s *Set) hooks {
 		return hooks{}
 	}
 	return hooks{start: func() {
-		m := &owed.Inquirer{Kernel: s.Kernel, Cluster: s.Probe, Every: time.Second, Topic: cluster.MainTopic, Broken: s.protocolViolation}
+		m := &owed.Inquirer{Kernel: s.Kernel, Cluster: (*client.Cluster)(s.Probe), Every: time.Second, Topic: cluster.MainTopic, Broken: s.protocolViolation}
 		s.background = append(s.background, m)
 		m.Begin()
 	}}

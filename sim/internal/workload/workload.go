@@ -67,7 +67,7 @@ type Set struct {
 	Probe *kafka.Cluster
 
 	hooks      []hooks
-	schedule   *schedule.Rota
+	schedule   *schedule.Schedule
 	clients    int                  // ids issued by newClient
 	recorded   []workloads.Workload // their operations form the history
 	actors     []*actor.Actor       // the clients of recorded
@@ -98,7 +98,7 @@ func (s *Set) Topics() (topics []kafka.NewTopic) {
 
 // Start starts the clients.
 func (s *Set) Start(p *plan.Plan) {
-	s.schedule = schedule.NewRota(s.Kernel, p)
+	s.schedule = schedule.New(s.Kernel, p)
 	for _, h := range s.hooks {
 		if h.start != nil {
 			h.start()

@@ -63,8 +63,8 @@ func (a *Actor) Began() clock.Instant { return clock.Instant(a.call) }
 // Retire makes the actor take no further turn.
 func (a *Actor) Retire() { a.retired = true }
 
-// Rest pauses or resumes the start of new operations.
-func (a *Actor) Rest(resting bool) { a.paused = resting }
+// SetPaused pauses or resumes the start of new operations.
+func (a *Actor) SetPaused(resting bool) { a.paused = resting }
 
 // GiveUp ends the operation in progress as unknown.
 func (a *Actor) GiveUp() {

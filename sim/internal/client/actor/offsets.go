@@ -14,7 +14,7 @@ import (
 func (a *Actor) noteGroupError(group, topic string, code int16) {
 	switch code {
 	case kafka.CodeNotCoordinator, kafka.CodeCoordinatorNotAvailable:
-		a.cluster.Uncoordinated(group)
+		a.cluster.ForgetCoordinator(group)
 	case kafka.CodeUnknownTopicID: // the topic may have been recreated
 		a.cluster.ForgetTopicID(topic)
 	}

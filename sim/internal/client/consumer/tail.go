@@ -53,20 +53,20 @@ func NewTail(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, topic st
 		begins: make([]record.Offset, partitions), knows: make([]record.Offset, partitions), lost: make([]bool, partitions),
 		last: make([]lastRead, partitions), fetcher: kafka.NewFetcher(c, topic)}
 	t.isolation = int8(t.rng.IntN(2))
-	t.Forget()
+	t.ForgetEnds()
 	turns.Schedule(cfg.Think, t, 0)
 	return t
 }
 
-// Forget discards the known high watermarks, so that Done needs new ones.
-func (t *Tail) Forget() {
+// ForgetEnds discards the known high watermarks, so that Done needs new ones.
+func (t *Tail) ForgetEnds() {
 	for i := range t.ends {
 		t.ends[i] = -1
 	}
 }
 
-// Steady stops the consumer from rewinding.
-func (t *Tail) Steady() { t.steady = true }
+// StopRewinding stops the consumer from rewinding.
+func (t *Tail) StopRewinding() { t.steady = true }
 
 // Retire makes the consumer send no more requests.
 func (t *Tail) Retire() { t.retired = true }
@@ -76,8 +76,8 @@ func (t *Tail) Done(partition int) bool {
 	return t.ends[partition] >= 0 && t.next[partition] >= t.ends[partition]
 }
 
-// Lasts reports whether the fetch sessions with all leaders are established.
-func (t *Tail) Lasts() bool {
+// SessionsEstablished reports whether the fetch sessions with all leaders are established.
+func (t *Tail) SessionsEstablished() bool {
 	for i := range t.next {
 		if leader := t.cluster.Leader(t.part(i)); leader < 0 || !t.fetcher.Established(leader) {
 			return false

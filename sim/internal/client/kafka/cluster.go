@@ -71,9 +71,9 @@ func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host,
 // Nodes returns the number of nodes.
 func (c *Cluster) Nodes() int { return len(c.sessions) }
 
-// Fickle makes requests fail as soon as a connection attempt does, as in the Java consumer, so
+// FailFast makes requests fail as soon as a connection attempt does, as in the Java consumer, so
 // that the caller can try another node.
-func (c *Cluster) Fickle() {
+func (c *Cluster) FailFast() {
 	for _, s := range c.sessions {
 		s.failFast = true
 	}

@@ -13,7 +13,7 @@ func (c *Cluster) AskCoordinator(group string, req kmsg.Request, answer Answer) 
 	if node, ok := c.coordinators[group]; ok {
 		c.AskNode(node, req, func(resp kmsg.Response, err error) {
 			if err != nil {
-				c.Uncoordinated(group)
+				c.ForgetCoordinator(group)
 			}
 			answer(resp, err)
 		})
@@ -35,8 +35,8 @@ func (c *Cluster) AskCoordinator(group string, req kmsg.Request, answer Answer) 
 	})
 }
 
-// Uncoordinated invalidates the cached coordinator of a group.
-func (c *Cluster) Uncoordinated(group string) { delete(c.coordinators, group) }
+// ForgetCoordinator invalidates the cached coordinator of a group.
+func (c *Cluster) ForgetCoordinator(group string) { delete(c.coordinators, group) }
 
 // found caches the result of FindCoordinator.
 func (c *Cluster) found(group string, r *kmsg.FindCoordinatorResponse) error {
@@ -94,7 +94,7 @@ func (c *Cluster) DeleteGroup(group string, done func(code int16)) {
 			code = c.DeletionCode(resp)
 		}
 		if code != 0 {
-			c.Uncoordinated(group)
+			c.ForgetCoordinator(group)
 		}
 		done(code)
 	})

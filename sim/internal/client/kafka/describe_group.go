@@ -9,19 +9,19 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// Census is the description of a group, combined from the admin APIs.
-type Census struct {
-	State    string              // Dead if the group does not exist
-	Members  map[string]Portrait // by id
-	Listed   bool                // in ListGroups
-	As       string              // the state in ListGroups, if its version has one
-	Offsets  map[int32]int64     // committed, of the first topic
-	Assignor string              // KIP-848 only
-	Moving   string              // describes a KIP-848 member that has not reconciled, if any
+// GroupDescription is the description of a group, combined from the admin APIs.
+type GroupDescription struct {
+	State    string                       // Dead if the group does not exist
+	Members  map[string]MemberDescription // by id
+	Listed   bool                         // in ListGroups
+	As       string                       // the state in ListGroups, if its version has one
+	Offsets  map[int32]int64              // committed, of the first topic
+	Assignor string                       // KIP-848 only
+	Moving   string                       // describes a KIP-848 member that has not reconciled, if any
 }
 
-// Portrait is the description of a member.
-type Portrait struct {
+// MemberDescription is the description of a member.
+type MemberDescription struct {
 	Has  []int32 // its assignment, numbered by the Catalogue
 	Says string  // see DescribeMetadata; empty for the classic protocol
 }
@@ -47,15 +47,15 @@ type inspector struct {
 	group     string
 	topic     string
 	parts     int
-	found     Census
-	done      func(found Census, ok bool)
+	found     GroupDescription
+	done      func(found GroupDescription, ok bool)
 }
 
 // Inspect describes a group and fetches its offsets for the first partitions of a topic. ok is
 // false if a request failed.
-func (c *Cluster) Inspect(group, topic string, partitions int, catalogue *Catalogue, done func(found Census, ok bool)) {
+func (c *Cluster) Inspect(group, topic string, partitions int, catalogue *Catalogue, done func(found GroupDescription, ok bool)) {
 	i := &inspector{c: c, catalogue: catalogue, group: group, topic: topic, parts: partitions, done: done,
-		found: Census{State: Dead, Members: map[string]Portrait{}, Offsets: map[int32]int64{}}}
+		found: GroupDescription{State: Dead, Members: map[string]MemberDescription{}, Offsets: map[int32]int64{}}}
 	i.describe()
 }
 
@@ -64,7 +64,7 @@ func (c *Cluster) Inspect(group, topic string, partitions int, catalogue *Catalo
 func (i *inspector) ask(req kmsg.Request, next func(resp kmsg.Response) (code int16)) {
 	i.c.AskCoordinator(i.group, req, func(resp kmsg.Response, err error) {
 		if err != nil || next(resp) != 0 {
-			i.c.Uncoordinated(i.group)
+			i.c.ForgetCoordinator(i.group)
 			i.done(i.found, false)
 		}
 	})
@@ -89,7 +89,7 @@ func (i *inspector) describe() {
 			if !slices.Equal(has, target) || m.MemberEpoch != g.Epoch || g.AssignmentEpoch != g.Epoch {
 				i.found.Moving = fmt.Sprintf("%s is at epoch %d of %d, owns %v, and its target is %v at epoch %d", m.MemberID, m.MemberEpoch, g.Epoch, has, target, g.AssignmentEpoch)
 			}
-			i.found.Members[m.MemberID] = Portrait{has, DescribeMetadata(m.InstanceID, m.RackID, m.SubscribedTopicRegex, m.SubscribedTopics)}
+			i.found.Members[m.MemberID] = MemberDescription{has, DescribeMetadata(m.InstanceID, m.RackID, m.SubscribedTopicRegex, m.SubscribedTopics)}
 		}
 		i.list()
 		return 0
@@ -115,7 +115,7 @@ func (i *inspector) describeClassic() {
 				has = append(has, t.Partitions...)
 			}
 			slices.Sort(has)
-			i.found.Members[m.MemberID] = Portrait{Has: has}
+			i.found.Members[m.MemberID] = MemberDescription{Has: has}
 		}
 		i.list()
 		return 0

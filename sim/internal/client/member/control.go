@@ -7,8 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
-// Calm makes the member behave correctly from now on. With end, its process ends for good.
-func (m *Member) Calm(end bool) {
+// StopMisbehaving makes the member behave correctly from now on. With end, its process ends for good.
+func (m *Member) StopMisbehaving(end bool) {
 	m.wellBehaved = true
 	if end {
 		m.die()
@@ -16,8 +16,8 @@ func (m *Member) Calm(end bool) {
 	}
 }
 
-// Has returns the member's generation and assignment, and whether it has finished rebalancing.
-func (m *Member) Has() (generation int32, owned []int32, settled bool) {
+// Assignment returns the member's generation and assignment, and whether it has finished rebalancing.
+func (m *Member) Assignment() (generation int32, owned []int32, settled bool) {
 	return m.generation, m.owned, m.ended || m.state == memberStable && len(m.revoking) == 0
 }
 
@@ -29,18 +29,18 @@ func (m *Member) Describe() string {
 	return fmt.Sprintf("member %d %q instance=%q consumer=%t state=%d generation=%d owned=%v revoking=%v ended=%t", m.number, m.identity.ID, m.cfg.Instance, m.cfg.Consumer, m.state, m.generation, m.owned, m.revoking, m.ended)
 }
 
-// Dawdles reports whether the member is stalled before SyncGroup.
-func (m *Member) Dawdles() bool { return !m.ended && m.state == memberStalled }
+// Stalled reports whether the member is stalled before SyncGroup.
+func (m *Member) Stalled() bool { return !m.ended && m.state == memberStalled }
 
-// Wake makes a stalled member send SyncGroup.
-func (m *Member) Wake() {
+// Resume makes a stalled member send SyncGroup.
+func (m *Member) Resume() {
 	m.request++
 	m.state = memberSyncing
 	m.later(0)
 }
 
-// Again makes a dynamic member leave and rejoin, and reports whether it does.
-func (m *Member) Again() bool {
+// Rejoin makes a dynamic member leave and rejoin, and reports whether it does.
+func (m *Member) Rejoin() bool {
 	if m.ended || m.cfg.Instance != "" || m.state != memberStable {
 		return false
 	}
@@ -50,8 +50,8 @@ func (m *Member) Again() bool {
 	return true
 }
 
-// Back restarts a member after End.
-func (m *Member) Back() {
+// Revive restarts a member after End.
+func (m *Member) Revive() {
 	m.ended = false
 	m.later(0)
 }
@@ -70,8 +70,8 @@ func (m *Member) Restart() bool {
 	return true
 }
 
-// Simplify removes the pattern from the subscription, and reports whether there was one.
-func (m *Member) Simplify() bool {
+// DropPattern removes the pattern from the subscription, and reports whether there was one.
+func (m *Member) DropPattern() bool {
 	if m.ended || m.subscription.regex == "" {
 		return false
 	}
@@ -79,8 +79,8 @@ func (m *Member) Simplify() bool {
 	return true
 }
 
-// Hush stops fetches and commits.
-func (m *Member) Hush() { m.quiet = true }
+// StopConsuming stops fetches and commits.
+func (m *Member) StopConsuming() { m.quiet = true }
 
 // End makes the member leave for good. A classic static member stops without LeaveGroup.
 func (m *Member) End() {
@@ -102,16 +102,16 @@ func (m *Member) Coordinator() int {
 	return m.fast.Coordinator(m.cfg.Group)
 }
 
-// Says returns the metadata that the member has sent, formatted by kafka.DescribeMetadata.
-func (m *Member) Says() string {
+// Metadata returns the metadata that the member has sent, formatted by kafka.DescribeMetadata.
+func (m *Member) Metadata() string {
 	return kafka.DescribeMetadata(m.instance(), m.rack, &m.subscription.regex, slices.Sorted(slices.Values(m.subscription.names)))
 }
 
 // Assignor returns the preferred assignor under KIP-848, or "".
 func (m *Member) Assignor() string { return m.assignor }
 
-// Wants returns the subscription.
-func (m *Member) Wants() Subscription { return m.subscription }
+// Subscription returns the subscription.
+func (m *Member) Subscription() Subscription { return m.subscription }
 
 // Committed returns a partition's committed offset, if the member is certain of it.
 func (m *Member) Committed(partition int32) (offset int64, ok bool) {
@@ -125,5 +125,5 @@ func (m *Member) Instance() string { return m.cfg.Instance }
 // Static reports whether the member has an instance id.
 func (m *Member) Static() bool { return m.cfg.Instance != "" }
 
-// Twin reports whether another process has the same instance id.
-func (m *Member) Twin() bool { return m.cfg.Twin }
+// SharesInstance reports whether another process has the same instance id.
+func (m *Member) SharesInstance() bool { return m.cfg.Twin }

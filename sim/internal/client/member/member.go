@@ -18,7 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/tenure"
 )
 
-// Member is a consumer in a group. It joins, reads and commits. Until Calm it also stalls
+// Member is a consumer in a group. It joins, reads and commits. Until StopMisbehaving it also stalls
 // beyond its session timeout, crashes, leaves and returns.
 //
 // One membership request is in flight at a time, beside commits and fetches.
@@ -28,7 +28,7 @@ type Member struct {
 	slow    *kafka.Cluster // for JoinGroup and SyncGroup
 	turns   *schedule.Turns
 	rng     *rand.Rand // of this turn
-	cfg     MemberConfig
+	cfg     Config
 	checker *tenure.Judge
 
 	number        int
@@ -65,8 +65,8 @@ type Member struct {
 	Done map[string]int64
 }
 
-// MemberConfig configures a Member.
-type MemberConfig struct {
+// Config configures a Member.
+type Config struct {
 	Group, Topic string
 	Partitions   func() int       // current size of the topic
 	Catalogue    *kafka.Catalogue // Topic is its first topic
@@ -97,11 +97,11 @@ func (s memberState) String() string {
 }
 
 // New starts a member. It must be the only user of fast and slow.
-func New(k *kernel.Kernel, fast, slow *kafka.Cluster, turns *schedule.Turns, number int, cfg MemberConfig, checker *tenure.Judge) *Member {
+func New(k *kernel.Kernel, fast, slow *kafka.Cluster, turns *schedule.Turns, number int, cfg Config, checker *tenure.Judge) *Member {
 	m := &Member{k: k, fast: fast, slow: slow, turns: turns, rng: turns.Random(), cfg: cfg, checker: checker, number: number,
 		Done: map[string]int64{}, subscription: Subscribe("", cfg.Topic)}
-	fast.Fickle()
-	slow.Fickle()
+	fast.FailFast()
+	slow.FailFast()
 	if fast.Nodes() > 1 {
 		fast.Learn(history.Partition{Topic: cfg.Topic})
 	}
@@ -331,8 +331,8 @@ func (m *Member) handleError(code int16) bool {
 
 func (m *Member) uncoordinated(code int16) {
 	if code == kafka.CodeNotCoordinator || code == kafka.CodeCoordinatorNotAvailable {
-		m.fast.Uncoordinated(m.cfg.Group)
-		m.slow.Uncoordinated(m.cfg.Group)
+		m.fast.ForgetCoordinator(m.cfg.Group)
+		m.slow.ForgetCoordinator(m.cfg.Group)
 	}
 }
 

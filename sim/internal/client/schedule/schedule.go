@@ -12,9 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
-// Rota schedules the turns at which clients act under load: after their pauses, or exactly as
+// Schedule schedules the turns at which clients act under load: after their pauses, or exactly as
 // a decided plan says.
-type Rota struct {
+type Schedule struct {
 	k          *kernel.Kernel
 	since, end clock.Instant // of the load
 	plan       *plan.Plan
@@ -24,15 +24,15 @@ type Rota struct {
 	Taken []plan.Turn
 }
 
-// NewRota returns the schedule of a load that begins now.
-func NewRota(k *kernel.Kernel, p *plan.Plan) *Rota {
+// New returns the schedule of a load that begins now.
+func New(k *kernel.Kernel, p *plan.Plan) *Schedule {
 	load := time.Duration(p.Config.DurationMillis) * time.Millisecond
-	return &Rota{k: k, since: k.Now(), end: k.Now().Add(load), plan: p}
+	return &Schedule{k: k, since: k.Now(), end: k.Now().Add(load), plan: p}
 }
 
 // Of returns the turns of a client.
-func (r *Rota) Of(who string) *Turns {
-	t := &Turns{rota: r, client: who}
+func (r *Schedule) Of(who string) *Turns {
+	t := &Turns{schedule: r, client: who}
 	for _, turn := range r.plan.Turns {
 		if turn.Client == who {
 			t.left = append(t.left, turn)
@@ -52,18 +52,18 @@ func (d action) String() string { return string(d) }
 // Turns are the turns of one client. Each has its own random stream, so removing one from a
 // plan does not change the others.
 type Turns struct {
-	rota   *Rota
-	client string
-	left   []plan.Turn   // planned and not taken yet
-	n      uint64        // number of the current turn, from 1
-	at     time.Duration // its planned time
-	idle   bool          // the client did nothing in the last turn
-	over   bool          // the load has ended, and n has restarted
+	schedule *Schedule
+	client   string
+	left     []plan.Turn   // planned and not taken yet
+	n        uint64        // number of the current turn, from 1
+	at       time.Duration // its planned time
+	idle     bool          // the client did nothing in the last turn
+	over     bool          // the load has ended, and n has restarted
 }
 
 // Schedule calls the client for its next turn: after a pause, or when the plan says.
 func (t *Turns) Schedule(pause time.Duration, to kernel.Handler, arg uint64) {
-	r := t.rota
+	r := t.schedule
 	at := r.k.Now().Add(pause)
 	if r.k.Now() <= r.end {
 		switch {
@@ -79,8 +79,8 @@ func (t *Turns) Schedule(pause time.Duration, to kernel.Handler, arg uint64) {
 
 // Begin starts a turn and returns its random stream.
 func (t *Turns) Begin() *rand.Rand {
-	t.n, t.at = t.n+1, t.rota.k.Now().Sub(t.rota.since)
-	switch load := t.rota.k.Now() <= t.rota.end; {
+	t.n, t.at = t.n+1, t.schedule.k.Now().Sub(t.schedule.since)
+	switch load := t.schedule.k.Now() <= t.schedule.end; {
 	case !load && !t.over:
 		t.over, t.n = true, 1
 	case load && len(t.left) > 0:
@@ -95,7 +95,7 @@ func (t *Turns) Begin() *rand.Rand {
 
 // take records the current turn. It replaces the previous one if that was idle.
 func (t *Turns) take() {
-	taken := &t.rota.Taken
+	taken := &t.schedule.Taken
 	for i := len(*taken) - 1; t.idle; i-- {
 		if (*taken)[i].Client == t.client {
 			*taken, t.idle = slices.Delete(*taken, i, i+1), false
@@ -110,11 +110,11 @@ func (t *Turns) Random() *rand.Rand {
 	if t.over {
 		phase = unloaded
 	}
-	return t.rota.k.Stream(t.client, phase, t.n)
+	return t.schedule.k.Stream(t.client, phase, t.n)
 }
 
 // Between returns the random stream of a client's n-th action outside its turns.
-func (t *Turns) Between(n uint64) *rand.Rand { return t.rota.k.Stream(t.client, between, n) }
+func (t *Turns) Between(n uint64) *rand.Rand { return t.schedule.k.Stream(t.client, between, n) }
 
 // The purposes of a client's random streams.
 const (
@@ -127,7 +127,7 @@ const (
 // turn begins.
 func (t *Turns) Record(what fmt.Stringer) {
 	if !t.over {
-		t.rota.Taken[len(t.rota.Taken)-1].What, t.idle = what, false
+		t.schedule.Taken[len(t.schedule.Taken)-1].What, t.idle = what, false
 	}
 }
 

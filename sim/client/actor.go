@@ -1,0 +1,37 @@
+package client
+
+import (
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/actor"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/workloads"
+)
+
+// Actor executes the operations of a workload, one at a time.
+type Actor actor.Actor
+
+// NewActor starts the client that has the given id in a workload.
+func NewActor(k *kernel.Kernel, c *Cluster, turns *Turns, id history.Client, load workloads.Workload, watch Watcher, cfg Config) *Actor {
+	return (*Actor)(actor.New(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), id, load, watch, cfg.internal()))
+}
+
+// Busy returns the operation in progress, if any.
+func (a *Actor) Busy() (workloads.Op, bool) { return (*actor.Actor)(a).Busy() }
+
+// Began returns when the operation in progress began.
+func (a *Actor) Began() clock.Instant { return (*actor.Actor)(a).Began() }
+
+// Retire makes the actor take no further turn.
+func (a *Actor) Retire() { (*actor.Actor)(a).Retire() }
+
+// Rest pauses or resumes the start of new operations.
+func (a *Actor) Rest(resting bool) { (*actor.Actor)(a).SetPaused(resting) }
+
+// GiveUp ends the operation in progress as unknown.
+func (a *Actor) GiveUp() { (*actor.Actor)(a).GiveUp() }
+
+// Happen implements kernel.Handler.
+func (a *Actor) Happen(what kernel.What, arg uint64) { (*actor.Actor)(a).Happen(what, arg) }

@@ -1,0 +1,37 @@
+package client
+
+import (
+	"github.com/pawlbroker/pawl/sim/internal/client/consumer"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// Tail consumes all partitions of a topic with one fetch at a time, and sometimes rewinds.
+type Tail consumer.Tail
+
+// NewTail starts a consumer.
+func NewTail(k *kernel.Kernel, c *Cluster, turns *Turns, topic string, partitions int, watch Watcher, cfg Config) *Tail {
+	return (*Tail)(consumer.NewTail(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), topic, partitions, watch, cfg.internal()))
+}
+
+// Forget discards the known high watermarks, so that Done needs new ones.
+func (t *Tail) Forget() { (*consumer.Tail)(t).ForgetEnds() }
+
+// Steady stops the consumer from rewinding.
+func (t *Tail) Steady() { (*consumer.Tail)(t).StopRewinding() }
+
+// Retire makes the consumer send no more requests.
+func (t *Tail) Retire() { (*consumer.Tail)(t).Retire() }
+
+// Done reports whether a partition is read to its end.
+func (t *Tail) Done(partition int) bool { return (*consumer.Tail)(t).Done(partition) }
+
+// Lasts reports whether the fetch sessions with all leaders are established.
+func (t *Tail) Lasts() bool { return (*consumer.Tail)(t).SessionsEstablished() }
+
+// Read returns the sum of the positions.
+func (t *Tail) Read() (n int64) { return (*consumer.Tail)(t).Read() }
+
+// Happen implements kernel.Handler.
+func (t *Tail) Happen(what kernel.What, arg uint64) { (*consumer.Tail)(t).Happen(what, arg) }

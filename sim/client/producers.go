@@ -1,0 +1,52 @@
+package client
+
+import (
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/producer"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// Pipeline is an idempotent producer with several batches in flight.
+type Pipeline producer.Pipeline
+
+// NewPipeline starts a producer to one partition.
+func NewPipeline(k *kernel.Kernel, c *Cluster, turns *Turns, id history.Client, part history.Partition, watch Watcher, cfg Config) *Pipeline {
+	return (*Pipeline)(producer.NewPipeline(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), id, part, watch, cfg.internal()))
+}
+
+// Retire makes the producer create no more batches.
+func (p *Pipeline) Retire() { (*producer.Pipeline)(p).Retire() }
+
+// Idle reports whether every batch is acknowledged.
+func (p *Pipeline) Idle() bool { return (*producer.Pipeline)(p).Idle() }
+
+// Happen implements kernel.Handler.
+func (p *Pipeline) Happen(what kernel.What, arg uint64) { (*producer.Pipeline)(p).Happen(what, arg) }
+
+// Gambler writes and reads a topic that may lose acknowledged records.
+type Gambler producer.Lossy
+
+// NewGambler starts a client.
+func NewGambler(k *kernel.Kernel, c *Cluster, turns *Turns, id history.Client, lax LaxTopic, watch Watcher, cfg Config) *Gambler {
+	return (*Gambler)(producer.NewLossy(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), id, producer.LossyTopic(lax), watch, cfg.internal()))
+}
+
+// Retire makes the client begin no more operations.
+func (g *Gambler) Retire() { (*producer.Lossy)(g).Retire() }
+
+// Idle reports whether no request is in flight.
+func (g *Gambler) Idle() bool { return (*producer.Lossy)(g).Idle() }
+
+// Insist makes the client use one partition, or all if index is negative.
+func (g *Gambler) Insist(index int32) { (*producer.Lossy)(g).Restrict(index) }
+
+// Happen implements kernel.Handler.
+func (g *Gambler) Happen(what kernel.What, arg uint64) { (*producer.Lossy)(g).Happen(what, arg) }
+
+// Elect requests an unclean election.
+func (g *Gambler) Elect(index int32) { (*producer.Lossy)(g).Elect(index) }
+
+// LaxTopic describes the topic of a Gambler.
+type LaxTopic producer.LossyTopic
