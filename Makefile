@@ -17,6 +17,8 @@ SEED     ?= 1
 KILLS    ?= 50
 SOAK     ?=
 
+BENCH_TXN ?= --warmup 4s --duration 3s
+
 # The release whose API, data directories and clusters must keep working.
 RELEASE ?= 11fe048
 
@@ -37,7 +39,7 @@ define again
 { $(1); } || { status=$$?; printf '\nTo repeat this: %s\n' '$(1)' >&2; exit $$status; }
 endef
 
-.PHONY: help build run test test-long apidiff check race sim exhaust determinism fuzz rapid maelstrom interop bench microbench zoo mutate playground kill9 upgrade fixtures soak scale
+.PHONY: help build run test test-long apidiff check race sim exhaust determinism fuzz rapid maelstrom interop bench bench-txn microbench zoo mutate playground kill9 upgrade fixtures soak scale
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -113,6 +115,9 @@ bench: build ## the benchmark suite (about ten minutes), then the Go benchmarks
 	@$(call again,bin/pawl bench table)
 	@$(call again,$(MAKE) --no-print-directory microbench)
 
+bench-txn: ## transactions of pawl beside Apache Kafka (needs a JDK and Maven; BENCH_TXN holds flags for pawl bench txn)
+	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop -run TestTransactionSpeed ./workloads/interop -bench-txn "$(BENCH_TXN)")
+
 microbench: ## Go benchmarks, written to bin/bench.txt for benchstat (COUNT=6)
 	@mkdir -p bin
 	@$(call again,$(GO) test -run ^$$ -bench . -benchmem -count $(COUNT) ./broker/... ./storage/... ./sim/... | tee bin/bench.txt)
@@ -127,7 +132,7 @@ playground: build ## build the browser playground, a static site, into docs/play
 	@$(call again,.ci/playground docs/playground)
 
 kill9: ## kill -9 real brokers under load; no acknowledged record or committed offset may be lost (KILLS=50)
-	@$(call again,$(GO) test -count=1 -timeout 30m -v ./workloads/kill9 -args -kills $(KILLS) -seed $(SEED))
+	@$(call again,$(GO) test -count=1 -timeout 30m -v ./workloads/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -seed $(SEED))
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 
 upgrade: ## upgrade a three-node cluster of RELEASE node by node under load (needs the git history)

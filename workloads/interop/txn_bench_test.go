@@ -1,0 +1,139 @@
+//go:build interop
+
+package interop
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+)
+
+var benchTxnFlags = flag.String("bench-txn", "", "flags for pawl bench txn; TestTransactionSpeed runs only if this is set")
+
+// TestTransactionSpeed prints the figures of one pawl node beside those of one
+// Apache Kafka node that also syncs every write. Each broker runs alone.
+func TestTransactionSpeed(t *testing.T) {
+	if *benchTxnFlags == "" {
+		t.Skip("a benchmark: run make bench-txn")
+	}
+	var pawl, kafka map[string]float64
+	t.Run("pawl", func(t *testing.T) {
+		web := testcluster.FreeAddress(t)
+		pawl = measureTransactions(t, serve(t, "--http", web), func() float64 {
+			var profile string
+			for range 2 { // the second collection empties the buffer pools
+				var err error
+				if profile, err = httpRequest(http.MethodGet, "http://"+web+"/debug/pprof/heap?gc=1&debug=1", ""); err != nil {
+					t.Fatal(err)
+				}
+			}
+			return findNumber(t, `HeapAlloc = (\d+)`, profile)
+		})
+	})
+	t.Run("kafka", func(t *testing.T) {
+		addr, pid := startKafka(t)
+		kafka = measureTransactions(t, addr, func() float64 {
+			return findNumber(t, `Total +\d+ +(\d+)`, command{args: []string{"jcmd", fmt.Sprint(pid), "GC.class_histogram"}}.output(t))
+		})
+	})
+	fmt.Printf("%-36s %14s %14s %11s\n", "", "pawl", "Kafka", "pawl/Kafka")
+	for _, name := range slices.Sorted(maps.Keys(pawl)) {
+		fmt.Printf("%-36s %14.2f %14.2f %11.2f\n", name, pawl[name], kafka[name], pawl[name]/kafka[name])
+	}
+}
+
+func measureTransactions(t *testing.T, addr string, liveHeapBytes func() float64) (figures map[string]float64) {
+	const warmupIDs, idleIDs = 500, 5000
+	createTransactionalIDs(t, addr, 0, warmupIDs)
+	before := liveHeapBytes()
+	createTransactionalIDs(t, addr, warmupIDs, warmupIDs+idleIDs)
+	figures = map[string]float64{"heap_bytes_per_idle_id": (liveHeapBytes() - before) / idleIDs}
+
+	args := append([]string{binary, "bench", "txn", "--json", "--brokers", addr}, strings.Fields(*benchTxnFlags)...)
+	if err := json.Unmarshal([]byte(command{args: args, most: 10 * patience}.output(t)), &figures); err != nil {
+		t.Fatal(err)
+	}
+	figures["transactional_to_idempotent"] = figures["transactional_mb_per_second"] / figures["idempotent_mb_per_second"]
+	return figures
+}
+
+// createTransactionalIDs initializes the 36-byte ids numbered [from, to).
+func createTransactionalIDs(t *testing.T, addr string, from, to int) {
+	const connections = 16
+	var wg sync.WaitGroup
+	for worker := range connections {
+		client := franz(t, addr)
+		wg.Go(func() {
+			defer client.Close()
+			for i := from + worker; i < to; i += connections {
+				req := kmsg.NewPtrInitProducerIDRequest()
+				req.TransactionalID, req.TransactionTimeoutMillis = new(fmt.Sprintf("%036d", i)), 60_000
+				resp, err := req.RequestWith(t.Context(), client)
+				if err == nil {
+					err = kerr.ErrorForCode(resp.ErrorCode)
+				}
+				if err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+}
+
+const kafkaProperties = `process.roles=broker,controller
+node.id=1
+listeners=PLAINTEXT://%[1]s,CONTROLLER://%[2]s
+controller.listener.names=CONTROLLER
+controller.quorum.voters=1@%[2]s
+log.dirs=%[3]s
+log.flush.interval.messages=1
+offsets.topic.replication.factor=1
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
+`
+
+// startKafka runs Apache Kafka with the heap and collector of its start script.
+func startKafka(t *testing.T) (addr string, pid int) {
+	jars, config := fetchJars(t, "testdata/kafka"), filepath.Join(t.TempDir(), "server.properties")
+	addr = testcluster.FreeAddress(t)
+	if err := os.WriteFile(config, fmt.Appendf(nil, kafkaProperties, addr, testcluster.FreeAddress(t), t.TempDir()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	command{args: java(jars, "kafka.tools.StorageTool", "format", "--cluster-id", "cGF3bC1iZW5jaC1rYWZrYQ", "--config", config)}.output(t)
+	kafka := startProcess(t, exec.Command("java", "-cp", jars, "-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
+		"-XX:InitiatingHeapOccupancyPercent=35", "kafka.Kafka", config))
+	client := franz(t, addr)
+	kafka.await(func() error { return client.Ping(t.Context()) })
+	return addr, kafka.cmd.Process.Pid
+}
+
+func findNumber(t *testing.T, pattern, text string) float64 {
+	t.Helper()
+	match := regexp.MustCompile(pattern).FindStringSubmatch(text)
+	if match == nil {
+		t.Fatalf("no match for %s in:\n%s", pattern, tail(text))
+	}
+	number, err := strconv.ParseFloat(match[1], 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return number
+}
