@@ -132,7 +132,7 @@ func TestKadm(t *testing.T) {
 }
 
 // ownTests are those of franz-go's own tests of kgo that need a broker. It has
-// others: of transactions and of share groups, which pawl has not, of SASL and
+// others: of transactions (below), of share groups, which pawl has not, of SASL and
 // OAUTHBEARER, and a few hundred that need none.
 var ownTests = []string{
 	"TestPing", "TestMaxVersions", "TestClient_Produce", "TestClient_ProduceLargeMessages", "TestIssue769", "TestIssue831",
@@ -150,7 +150,17 @@ var ownTests = []string{
 // replicates, and once more with connections that die. Each group passes 5,000
 // records on, of 500,000 that kgo's authors use: two slow cores do those in the
 // time that the machine of a test has, and 24 members come and go all the same.
-func TestFranzOwnTests(t *testing.T) {
+func TestFranzOwnTests(t *testing.T) { runFranzTests(t, ownTests) }
+
+// TestFranzOwnTransactionTests does the same with kgo's chain of transactional groups.
+func TestFranzOwnTransactionTests(t *testing.T) {
+	runFranzTests(t, []string{
+		"TestTxnEtl/range", "TestTxnEtl/cooperative-sticky", "TestTxnEtl/cooperative-sticky/static",
+		"TestTxnEtl/range/848", "TestTxnEtl/sticky/848", "TestTxnEtl/sticky/848/static",
+	})
+}
+
+func runFranzTests(t *testing.T, tests []string) {
 	dir := t.TempDir()
 	module := strings.TrimSpace(command{args: []string{"go", "list", "-m", "-f", "{{.Dir}}", "github.com/twmb/franz-go"}}.output(t))
 	if err := os.CopyFS(dir, os.DirFS(module)); err != nil {
@@ -160,9 +170,9 @@ func TestFranzOwnTests(t *testing.T) {
 	// __consumer_offsets, to which it subscribes as well, for some of them.
 	mend(t, filepath.Join(dir, "pkg", "kgo", "consumer_test.go"), "len(ft.Records()) > 0 {\n\t\t\t\tseen[", "len(ft.Records()) > 0 && slices.Contains(want, ft.Topic) {\n\t\t\t\tseen[")
 	suite := filepath.Join(dir, "kgo.test")
-	command{dir: filepath.Join(dir, "pkg", "kgo"), args: []string{"go", "test", "-c", "-o", suite, "."}}.output(t)
+	command{dir: filepath.Join(dir, "pkg", "kgo"), args: []string{"go", "test", "-c", "-o", suite, "."}, most: 10 * time.Minute}.output(t)
 	var names []string // without subtests
-	for _, test := range ownTests {
+	for _, test := range tests {
 		name, _, _ := strings.Cut(test, "/")
 		names = append(names, name)
 	}
@@ -188,7 +198,7 @@ func TestFranzOwnTests(t *testing.T) {
 			for _, m := range passed.FindAllStringSubmatch(out, -1) {
 				found[m[1]] = true
 			}
-			for _, test := range ownTests {
+			for _, test := range tests {
 				if !found[test] {
 					t.Errorf("%s did not pass", test)
 				}
