@@ -7,8 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
-
-	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+	"time"
 )
 
 // process is a program that runs until it is killed or the test ends.
@@ -51,15 +50,18 @@ func (p *process) kill() {
 	<-p.exited
 }
 
-// await is testcluster.Await for a condition that needs the process to run.
+// await polls condition until it returns nil, and fails the test if the process ends.
 func (p *process) await(condition func() error) {
 	p.t.Helper()
-	testcluster.Await(p.t, func() error {
+	const limit = 10 * time.Minute // Spark takes minutes to start on a busy machine
+	timeout := time.After(limit)
+	for err := condition(); err != nil; err = condition() {
 		select {
+		case <-time.After(250 * time.Millisecond):
 		case <-p.exited:
-			p.t.Fatalf("%s ended: %v", p.cmd.Path, p.cmd.ProcessState)
-		default:
+			p.t.Fatalf("%s ended (%v): %v", p.cmd.Path, p.cmd.ProcessState, err)
+		case <-timeout:
+			p.t.Fatalf("after %v: %v", limit, err)
 		}
-		return condition()
-	})
+	}
 }
