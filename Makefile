@@ -17,7 +17,7 @@ SEED     ?= 1
 KILLS    ?= 50
 SOAK     ?=
 
-BENCH_TXN ?= --warmup 4s --duration 3s
+BENCH_TXN ?= --warmup 3s --duration 3s
 
 # The release whose API, data directories and clusters must keep working.
 RELEASE ?= 11fe048
