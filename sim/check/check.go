@@ -116,12 +116,13 @@ type batch struct {
 	sequence record.Sequence
 	crc      uint32
 	count    int32
+	control  bool // a transaction marker
 }
 
 func identify(b record.Batch, base record.Offset) batch {
 	return batch{
 		next: base + record.Offset(b.LastOffsetDelta()) + 1, producer: b.ProducerID(), epoch: b.ProducerEpoch(),
-		sequence: b.BaseSequence(), crc: b.CRC(), count: b.Count(),
+		sequence: b.BaseSequence(), crc: b.CRC(), count: b.Count(), control: b.Control(),
 	}
 }
 
@@ -325,7 +326,7 @@ func (c *Checker) idempotent(p history.Partition, l *log) {
 		}
 		whole = whole && base == end
 		end = b.next
-		if b.producer == record.NoProducer {
+		if b.producer == record.NoProducer || b.control {
 			continue
 		}
 		id := producer{b.producer, b.epoch}

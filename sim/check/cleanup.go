@@ -23,6 +23,8 @@ const checkLevel = "nothing expires before the upgrade"
 type Host struct {
 	// Modelled reports whether a topic is subject to retention or compaction.
 	Modelled func(topic string) bool
+	// Replicated, if set, gets each batch of a modelled topic that a high watermark passes.
+	Replicated func(history.Partition, *logmodel.Batch)
 	// ReserveBytes is pawl.disk.reserve.bytes.
 	ReserveBytes int64
 	// ProducerExpiryMillis is set if producer ids can expire within the run. Each replica
@@ -98,10 +100,13 @@ func (c *Checker) originals(n *node, j job.Append) (batches []record.Batch, rewr
 	return batches, rewritten
 }
 
+// isData reports whether a batch is not a transaction marker.
+func isData(b record.Batch) bool { return !b.Control() }
+
 // appending records an append that a node has submitted.
 func (c *Checker) appending(n *node, j job.Append) {
 	l := n.life(j.Log)
-	if n.full && !j.Fetched && l.topic != "" && !metadata.IsInternal(l.topic) {
+	if n.full && !j.Fetched && l.topic != "" && !metadata.IsInternal(l.topic) && slices.ContainsFunc(j.Batches, isData) {
 		c.Violate("produce requests leave the disk reserve alone", "a full disk takes client data: %s on node %d", l.name(j.Log), n.id)
 	}
 	if m := c.model(j.Log); m != nil && !j.Fetched {

@@ -95,7 +95,9 @@ func (c *Checker) committed(n *node, l *life, id storage.LogID, p history.Partit
 	for ; ok && i < len(l.ghost.entries) && l.ghost.entries[i].id.next <= at; i++ {
 		t.committed = append(t.committed, l.ghost.entries[i])
 		if m := c.model(id); m != nil {
-			m.Commit(l.ghost.entries[i].epoch, l.ghost.entries[i].base)
+			if b := m.Commit(l.ghost.entries[i].epoch, l.ghost.entries[i].base); b != nil && c.Host.Replicated != nil {
+				c.Host.Replicated(p, b)
+			}
 		}
 	}
 	t.highWatermark = at

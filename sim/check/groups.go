@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // replays are what logs of __consumer_offsets come to: the hash of a shard of groups
@@ -110,7 +111,12 @@ func (r *replays) replay(log []entry, chain uint64) uint64 {
 	}
 	for _, e := range log[i:] {
 		for _, rec := range e.groups {
-			_ = r.shard.Replay(rec) // what it does not know, a coordinator leaves out, too
+			// A coordinator also skips the records that it cannot decode.
+			if e.id.producer == record.NoProducer {
+				_ = r.shard.Replay(rec)
+			} else {
+				_ = r.shard.ReplayTransactional(e.id.producer, e.id.control, rec)
+			}
 		}
 	}
 	r.at = chain

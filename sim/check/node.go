@@ -117,7 +117,7 @@ func (c *Checker) Step(node int, t *partition.Table) {
 // the log's ends.
 func same(a, b *partition.Glance) bool {
 	return a.Log == b.Log && a.LeaderEpoch == b.LeaderEpoch && a.LogStart == b.LogStart && a.HighWatermark == b.HighWatermark &&
-		a.OnDisk == b.OnDisk && a.LogEnd == b.LogEnd && a.View == b.View && a.Damage == b.Damage && a.Leads == b.Leads
+		a.LastStable == b.LastStable && a.OnDisk == b.OnDisk && a.LogEnd == b.LogEnd && a.View == b.View && a.Damage == b.Damage && a.Leads == b.Leads
 }
 
 // Table does too, and at what costs more.
@@ -179,6 +179,7 @@ func (c *Checker) glance(n *node, g partition.Glance) {
 		c.leads(n, was, g.Log, p)
 	}
 	c.rises(n, was, g, p, same)
+	c.lastStable(n, g)
 }
 
 // rises takes note of a high watermark. same says that the leader epoch is the one of

@@ -17,13 +17,17 @@ func (c *Checker) waits(n *node, t *partition.Table) {
 				c.Violate("a fetch does not wait with an error", "node %d does not lead one of %d partitions", n.id, len(w.For))
 				return
 			}
-			if a.Offset >= g.HighWatermark || g.Leader == n.id && !g.Settled {
+			end := g.HighWatermark
+			if w.ReadCommitted {
+				end = g.LastStable
+			}
+			if a.Offset >= end || g.Leader == n.id && !g.Settled {
 				more = true
 				continue
 			}
 			most := min(int64(a.MaxBytes), w.MaxBytes-given)
-			r, hot := g.View.Find(a.Offset, g.HighWatermark, most)
-			if !hot && (g.HighWatermark < g.LogEnd || n.life(g.Log).wasCut) { // a segment ended meanwhile, or the log was cut
+			r, hot := g.View.Find(a.Offset, end, most)
+			if !hot && (end < g.LogEnd || n.life(g.Log).wasCut) { // a segment ended meanwhile, or the log was cut
 				more = true
 				continue
 			}
@@ -31,7 +35,7 @@ func (c *Checker) waits(n *node, t *partition.Table) {
 				c.Violate("fetch waits only for missing data", "%s-%d on node %d has to be read from %d", g.Topic, g.Log.Partition, n.id, a.Offset)
 				return
 			}
-			all, _ := g.View.Find(a.Offset, g.HighWatermark, math.MaxInt64)
+			all, _ := g.View.Find(a.Offset, end, math.MaxInt64)
 			if given > 0 && r.Len > most {
 				r.Len = 0
 			}

@@ -124,6 +124,8 @@ type Config struct {
 	Cleanup Cleanup
 	// Scaling configures rebalancing and quorum discovery.
 	Scaling Scaling
+	// Transactions configures the transaction workloads.
+	Transactions Transactions
 
 	// Faults is how long it is between two faults of each kind, on average, in
 	// milliseconds; 0 is never.
@@ -318,6 +320,7 @@ func (c *Config) fields() []field {
 	}
 	out = append(out, c.Cleanup.fields()...)
 	out = append(out, c.Scaling.fields()...)
+	out = append(out, c.Transactions.fields()...)
 	for f := range FaultKinds {
 		out = append(out, field{"every_ms." + f.String(), &c.Faults[f], 0, 1 << 40})
 	}
@@ -456,6 +459,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	c.drawFlush(seed)
 	c.drawCleanup(seed)
 	c.Scaling = drawScaling(seed)
+	c.drawTransactions(seed)
 	return c
 }
 

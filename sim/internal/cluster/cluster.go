@@ -86,7 +86,7 @@ func New(seed uint64, cfg swarm.Config) *Cluster {
 		Config: cfg, Kernel: kernel.New(seed), Check: check.New(int(cfg.Nodes)),
 		NewNode:        func(cfg broker.Config, env broker.Env) Node { return broker.New(cfg, env) },
 		BeforePeerSend: func(simnet.ConnID, kmsg.Request) {},
-		LossyTopics:    map[string]bool{}, CleanupTopics: map[string]bool{metadata.ConsumerOffsets: true},
+		LossyTopics:    map[string]bool{}, CleanupTopics: map[string]bool{metadata.ConsumerOffsets: true, metadata.TransactionState: true},
 		Counts: map[string]int64{}, Reached: map[string]int64{},
 	}
 	c.Net = simnet.New(c.Kernel, simnet.Config{

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/coordinator"
@@ -27,6 +29,7 @@ type Node interface {
 	Leased() bool
 	Quorum() *quorum.Quorum
 	Coordinator() *coordinator.Coordinator
+	Transactions() []kmsg.DescribeTransactionsResponseTransactionState
 }
 
 // Machine is the computer of one node. It outlives the processes that run on it.

@@ -74,7 +74,7 @@ func (l *Log) Verify(b record.Batch) (*Stored, *Failure) {
 		s.Originals, at = append(s.Originals, original), original.Bytes.NextOffset()
 	}
 	s.Rewritten = b.CRC() != s.Originals[0].Bytes.CRC()
-	if f := s.match(b); f != nil {
+	if f := s.match(b, l.Deletable); f != nil {
 		return nil, f
 	}
 	if f := l.checkRemovals(s); f != nil {
@@ -88,7 +88,7 @@ func (l *Log) Verify(b record.Batch) (*Stored, *Failure) {
 }
 
 // match compares b with its original and fills in s.present.
-func (s *Stored) match(b record.Batch) *Failure {
+func (s *Stored) match(b record.Batch, deletable record.Offset) *Failure {
 	if b.Count() == 0 && b.ProducerID() == record.NoProducer {
 		if !b.IsGap() {
 			return fail(CheckUnchanged, "a gap batch has moved: [%d, %d)", s.base, s.next)
@@ -108,6 +108,9 @@ func (s *Stored) match(b record.Batch) *Failure {
 		r := &original.Records[e.Offset-s.base]
 		if content(e) != content(r.Entry) {
 			return fail(CheckUnchanged, "a record differs: offset %d has key %q and timestamp %d, had %q and %d", e.Offset, e.Key, e.Timestamp, r.Key, r.Timestamp)
+		}
+		if r.State != Visible && !b.Transactional() && r.Offset >= deletable {
+			return fail(CheckOutcome, "an open or aborted record is no longer transactional: offset %d", r.Offset)
 		}
 		s.present, next, greatest = append(s.present, r), e.Offset+1, max(greatest, e.Timestamp)
 	}
@@ -143,7 +146,9 @@ func (l *Log) checkRemoval(r *Record) *Failure {
 		return fail(CheckCommitted, "a record was removed before it was committed: offset %d", r.Offset)
 	case p.lagMillis > 0 && int64(now-r.Timestamp) < p.lagMillis:
 		return fail(CheckLag, "a young record is gone: offset %d is %d ms old, the lag is %d ms", r.Offset, now-r.Timestamp, p.lagMillis)
-	case r.Key == nil:
+	case r.State == Open:
+		return fail(CheckOutcome, "a record of an open transaction is gone: offset %d", r.Offset)
+	case r.Key == nil, r.State == Aborted, r.State == Marker:
 	case l.superseded(r):
 		l.Superseded++
 	case r.Value != nil:

@@ -24,6 +24,7 @@ const (
 	CheckResurrection = "a deleted key stays deleted"
 	CheckClean        = "the clean part of a log has no duplicates"
 	CheckRetention    = "nothing expires early"
+	CheckOutcome      = "compaction preserves transaction outcomes"
 	CheckLookup       = "timestamp lookups agree with a scan"
 )
 
@@ -57,9 +58,10 @@ type Log struct {
 
 	clock     Clock
 	originals map[position]*Batch
-	contents  map[digest.Digest]bool // of every record
-	committed []*Record              // in commit order
-	latest    map[string]*Record     // committed, by key
+	contents  map[digest.Digest]bool          // of every record
+	committed []*Record                       // in commit order
+	latest    map[string]*Record              // visible, by key
+	open      map[record.ProducerID][]*Record // committed, and not followed by a marker
 	verified  map[version]*Stored
 	passes    []pass
 }
@@ -79,6 +81,8 @@ type Batch struct {
 // Record is one record of a Batch.
 type Record struct {
 	codec.Entry
+	// State is set when the record is committed.
+	State State
 
 	epoch       record.LeaderEpoch
 	appendedAt  [2]record.Timestamp // by the earliest and the latest clock
@@ -92,7 +96,7 @@ type Record struct {
 func New(clock Clock) *Log {
 	return &Log{
 		clock: clock, originals: map[position]*Batch{}, contents: map[digest.Digest]bool{},
-		latest: map[string]*Record{}, verified: map[version]*Stored{},
+		latest: map[string]*Record{}, verified: map[version]*Stored{}, open: map[record.ProducerID][]*Record{},
 	}
 }
 
@@ -114,11 +118,11 @@ func (l *Log) Append(b record.Batch) *Failure {
 	return nil
 }
 
-// Commit records that a high watermark has passed a batch.
-func (l *Log) Commit(epoch record.LeaderEpoch, base record.Offset) {
+// Commit records that a high watermark has passed a batch, and returns the batch if that is new.
+func (l *Log) Commit(epoch record.LeaderEpoch, base record.Offset) (committed *Batch) {
 	b := l.originals[position{epoch, base}]
 	if b == nil {
-		return // Verify has failed for it
+		return nil // Verify has failed for it
 	}
 	now, _ := l.clock()
 	for i := range b.Records {
@@ -128,10 +132,10 @@ func (l *Log) Commit(epoch record.LeaderEpoch, base record.Offset) {
 		}
 		l.committed = append(l.committed, r)
 		r.commitIndex, r.committedAt = len(l.committed), now
-		if last := l.latest[string(r.Key)]; r.Key != nil && (last == nil || last.Offset < r.Offset) {
-			l.latest[string(r.Key)] = r
-		}
+		l.track(b.Bytes, r)
+		committed = b
 	}
+	return committed
 }
 
 // MillisBetween bounds from above the time between the appends of two committed records.
@@ -180,7 +184,7 @@ func content(e codec.Entry) digest.Digest {
 	return d
 }
 
-// superseded reports whether a later record with r's key is committed.
+// superseded reports whether a later record with r's key is visible.
 func (l *Log) superseded(r *Record) bool {
 	last := l.latest[string(r.Key)]
 	return r.Key != nil && last != nil && last.Offset > r.Offset
@@ -188,5 +192,5 @@ func (l *Log) superseded(r *Record) bool {
 
 // mayBeCompacted reports whether some replica may have compacted r away.
 func (l *Log) mayBeCompacted(r *Record) bool {
-	return r.removed || l.Unobserved && len(l.passes) > 0 && (r.Key == nil || r.Value == nil || l.superseded(r))
+	return r.removed || l.Unobserved && len(l.passes) > 0 && (r.State == Aborted || r.State == Marker || r.Key == nil || r.Value == nil || l.superseded(r))
 }

@@ -43,7 +43,7 @@ func (c *Replica) duplicate(limit record.Offset) string {
 		if r.Offset >= limit {
 			break
 		}
-		if r.Key == nil {
+		if r.Key == nil || r.State == Marker {
 			continue
 		}
 		if before, ok := seen[string(r.Key)]; ok {
@@ -64,7 +64,7 @@ func (l *Log) Audit(c *Replica, clean record.Offset) *Failure {
 		}
 	}
 	for r := range c.records() {
-		if r.Value == nil || r.Offset < l.Deletable || l.Diverged || !l.superseded(r) {
+		if r.Value == nil || r.State != Visible || r.Offset < l.Deletable || l.Diverged || !l.superseded(r) {
 			continue
 		}
 		if last := l.latest[string(r.Key)]; last.removed && c.lacks(last) {
@@ -78,10 +78,10 @@ func (l *Log) Audit(c *Replica, clean record.Offset) *Failure {
 }
 
 // MayNeedRecopy reports whether a replica whose log ends at end has a reason to discard
-// it: it lacks a tombstone that may be purged, or it compacted a history that an
+// it: it lacks a tombstone or marker that may be purged, or it compacted a history that an
 // unclean election has replaced.
 func (l *Log) MayNeedRecopy(end record.Offset) bool {
-	missed := func(r *Record) bool { return r.Value == nil && r.Offset >= end }
+	missed := func(r *Record) bool { return (r.Value == nil || r.State == Marker) && r.Offset >= end }
 	return len(l.passes) > 0 && (l.Diverged || slices.ContainsFunc(l.committed, missed))
 }
 

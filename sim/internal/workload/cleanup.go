@@ -28,11 +28,7 @@ type cleanupWorkload struct {
 
 func cleanup(s *Set) hooks {
 	c, cfg := &cleanupWorkload{s: s}, s.Config.Cleanup
-	c.load = keyed.Workload{
-		Kernel: s.Kernel, Watcher: s.Check, Found: c.found, Skipped: c.skipped, Wall: s.Clocks.Now,
-		Keys: int(cfg.Keys) + 1, Replication: int(s.Config.Replication), Reassign: s.Config.Operators > 0,
-		Timeout: s.timeout() / 2,
-	}
+	c.load = c.newLoad()
 	for i := range cfg.Topics {
 		policy := []string{"delete", "compact", "compact,delete"}[(cfg.Policy+i)%3]
 		c.load.Topics = append(c.load.Topics, keyed.Topic{Name: fmt.Sprint(keyedPrefix, i), Policy: policy})
@@ -47,6 +43,16 @@ func cleanup(s *Set) hooks {
 		s.CleanupTopics[t.Name] = true
 	}
 	return hooks{settings: c.brokerConfigs(), topics: c.topics(), start: c.start, verify: c.finish, count: c.tally}
+}
+
+// newLoad returns a keyed workload without topics.
+func (c *cleanupWorkload) newLoad() keyed.Workload {
+	s := c.s
+	return keyed.Workload{
+		Kernel: s.Kernel, Watcher: s.Check, Found: c.found, Skipped: c.skipped, Wall: s.Clocks.Now,
+		Keys: int(s.Config.Cleanup.Keys) + 1, Replication: int(s.Config.Replication), Reassign: s.Config.Operators > 0,
+		Timeout: s.timeout() / 2,
+	}
 }
 
 // brokerConfigs returns the broker settings of the run.

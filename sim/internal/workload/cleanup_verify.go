@@ -74,7 +74,7 @@ func (c *cleanupWorkload) replicas(f func(name history.Partition, p *metadata.Pa
 // cleaned sums the clean offsets of the workload's replicas.
 func (c *cleanupWorkload) cleaned() (sum record.Offset) {
 	c.replicas(func(name history.Partition, _ *metadata.Partition, m *cluster.Machine, id storage.LogID) {
-		if name.Topic != metadata.ConsumerOffsets { // which keeps growing
+		if !metadata.IsInternal(name.Topic) { // those keep growing
 			sum += m.View(id).Compaction().Clean
 		}
 	})
@@ -114,7 +114,7 @@ func (c *cleanupWorkload) scan(t keyed.Topic) {
 		if !ok || interrupted() {
 			return
 		}
-		for _, b := range c.load.Consume(t, at, resp.Topics[0].Partitions[0].RecordBatches) {
+		for _, b := range c.load.Consume(p, at, resp.Topics[0].Partitions[0].RecordBatches) {
 			stored, _ := model.Verify(b) // Consume has checked it
 			read.Batches, at = append(read.Batches, stored), b.NextOffset()
 		}

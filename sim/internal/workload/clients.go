@@ -18,6 +18,7 @@ const (
 	memberConnections = 1000
 	probeConnections  = 2000
 	keyedConnections  = 3000
+	txnConnections    = 4000
 )
 
 // maxSearchedOperations bounds the operations of a client whose history is checked by search.

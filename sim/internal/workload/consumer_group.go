@@ -39,15 +39,17 @@ func consumerGroup(s *Set) hooks {
 		return hooks{}
 	}
 	s.Group = &Group{set: s}
-	return hooks{
-		settings: []metadata.Config{
-			cluster.Setting("group.min.session.timeout.ms", 1),
-			cluster.Setting("group.initial.rebalance.delay.ms", run.MemberDelayMillis),
-			cluster.Setting("group.consumer.session.timeout.ms", run.MemberSessionMillis),
-			cluster.Setting("group.consumer.heartbeat.interval.ms", max(run.MemberSessionMillis/6, 1)),
-		},
-		start: s.Group.start,
-		count: s.Group.count,
+	return hooks{settings: s.groupSettings(), start: s.Group.start, count: s.Group.count}
+}
+
+// groupSettings returns the broker settings that group members need.
+func (s *Set) groupSettings() []metadata.Config {
+	run := &s.Config
+	return []metadata.Config{
+		cluster.Setting("group.min.session.timeout.ms", 1),
+		cluster.Setting("group.initial.rebalance.delay.ms", run.MemberDelayMillis),
+		cluster.Setting("group.consumer.session.timeout.ms", run.MemberSessionMillis),
+		cluster.Setting("group.consumer.heartbeat.interval.ms", max(run.MemberSessionMillis/6, 1)),
 	}
 }
 

@@ -22,6 +22,8 @@ type hooks struct {
 	settings []metadata.Config
 	// topics are created before the load begins.
 	topics []kafka.NewTopic
+	// prepare is called when the topics exist, before the load and the faults. It may block.
+	prepare func()
 	// start starts the clients.
 	start func()
 	// repair is called every second while faults are off.
@@ -48,6 +50,7 @@ var registry = []func(*Set) hooks{
 	consumerGroup,
 	monitor,
 	upgrade,
+	transactions, // takes no ids; cleanup verifies its topics too
 	cleanup,
 	rebalance,
 	discovery,
@@ -98,6 +101,11 @@ func (s *Set) Topics() (topics []kafka.NewTopic) {
 
 // Start starts the clients.
 func (s *Set) Start(p *plan.Plan) {
+	for _, h := range s.hooks {
+		if h.prepare != nil {
+			h.prepare()
+		}
+	}
 	s.schedule = schedule.New(s.Kernel, p)
 	for _, h := range s.hooks {
 		if h.start != nil {

@@ -104,7 +104,7 @@ func (a *fetchExchange) problem() string {
 		}
 	}
 	for i := range a.asked {
-		if got := a.of(a.asked[i].Partition); !some && got != nil && got.ErrorCode == 0 && got.PreferredReadReplica < 0 && a.asked[i].FetchOffset < got.HighWatermark {
+		if got := a.of(a.asked[i].Partition); !some && got != nil && got.ErrorCode == 0 && got.PreferredReadReplica < 0 && a.asked[i].FetchOffset < a.visibleEnd(got) {
 			return noProgress
 		}
 	}
@@ -112,6 +112,14 @@ func (a *fetchExchange) problem() string {
 		return fmt.Sprintf("omits a requested item; %s has %v", a.topic, seen)
 	}
 	return ""
+}
+
+// visibleEnd returns the offset up to which the request's isolation level may read.
+func (a *fetchExchange) visibleEnd(got *kmsg.FetchResponseTopicPartition) int64 {
+	if a.req.IsolationLevel == ReadCommitted {
+		return got.LastStableOffset
+	}
+	return got.HighWatermark
 }
 
 // bytes returns the size of all records.

@@ -31,7 +31,7 @@ var expected = map[kmsg.Key][]*kerr.Error{
 	kmsg.Heartbeat: {kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.IllegalGeneration, kerr.UnknownMemberID,
 		kerr.RebalanceInProgress, kerr.FencedInstanceID},
 	kmsg.OffsetFetch: {kerr.CoordinatorLoadInProgress, kerr.NotCoordinator, kerr.UnknownMemberID, kerr.StaleMemberEpoch,
-		kerr.UnknownTopicID},
+		kerr.UnknownTopicID, kerr.UnstableOffsetCommit},
 	kmsg.ConsumerGroupHeartbeat: {kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.UnknownMemberID,
 		kerr.FencedMemberEpoch, kerr.UnreleasedInstanceID, kerr.FencedInstanceID, kerr.GroupIDNotFound}, // the last only for a member that leaves
 }

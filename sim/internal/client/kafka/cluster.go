@@ -30,7 +30,7 @@ type Cluster struct {
 	waiting  []*routed           // for a leader lookup, oldest first
 	asking   bool                // a Metadata request is scheduled or in flight
 
-	coordinators map[string]int // cached nodes, by group
+	coordinators map[CoordinatorKey]int // cached nodes
 }
 
 // cachedLeader is the last known leader of a partition.
@@ -59,7 +59,7 @@ const (
 func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host, nodes []simnet.Host, timeout time.Duration, violate func(string)) *Cluster {
 	c := &Cluster{
 		k: k, rng: k.Stream("cluster", uint64(client)), Name: fmt.Sprintf("c%d", client), Timeout: timeout, Violate: violate,
-		leaders: map[history.Partition]cachedLeader{}, ids: map[string][16]byte{}, coordinators: map[string]int{},
+		leaders: map[history.Partition]cachedLeader{}, ids: map[string][16]byte{}, coordinators: map[CoordinatorKey]int{},
 	}
 	for _, node := range nodes {
 		c.sessions = append(c.sessions, NewSession(k, net, client, from, node, timeout, violate))
@@ -266,7 +266,7 @@ func (c *Cluster) learn(r *kmsg.MetadataResponse) {
 		if t.ErrorCode != 0 || t.Topic == nil {
 			continue
 		}
-		if r.Version > 0 && t.IsInternal != (*t.Topic == metadata.ConsumerOffsets) {
+		if r.Version > 0 && t.IsInternal != (*t.Topic == metadata.ConsumerOffsets || *t.Topic == metadata.TransactionState) {
 			c.Violate(fmt.Sprintf("Metadata has %s as internal: %v", *t.Topic, t.IsInternal))
 		}
 		for _, p := range t.Partitions {

@@ -8,22 +8,36 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
+// TransactionCoordinator is the key type of a transactional id. That of a group is zero.
+const TransactionCoordinator = 1
+
+// CoordinatorKey names a group or a transactional id.
+type CoordinatorKey struct {
+	Type int8
+	Name string
+}
+
 // AskCoordinator sends a request to a group's coordinator, which it looks up if necessary.
 func (c *Cluster) AskCoordinator(group string, req kmsg.Request, answer Answer) {
-	if node, ok := c.coordinators[group]; ok {
+	c.AskCoordinatorOf(CoordinatorKey{Name: group}, req, answer)
+}
+
+// AskCoordinatorOf is AskCoordinator for any type of key.
+func (c *Cluster) AskCoordinatorOf(key CoordinatorKey, req kmsg.Request, answer Answer) {
+	if node, ok := c.coordinators[key]; ok {
 		c.AskNode(node, req, func(resp kmsg.Response, err error) {
 			if err != nil {
-				c.ForgetCoordinator(group)
+				c.ForgetCoordinatorOf(key)
 			}
 			answer(resp, err)
 		})
 		return
 	}
 	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.CoordinatorKey, find.CoordinatorKeys = group, []string{group}
+	find.CoordinatorKey, find.CoordinatorKeys, find.CoordinatorType = key.Name, []string{key.Name}, key.Type
 	c.Ask(find, func(resp kmsg.Response, err error) {
 		if err == nil {
-			err = c.found(group, resp.(*kmsg.FindCoordinatorResponse))
+			err = c.found(key, resp.(*kmsg.FindCoordinatorResponse))
 		} else {
 			err = fmt.Errorf("%w: no coordinator: %w", ErrNotSent, err)
 		}
@@ -31,18 +45,21 @@ func (c *Cluster) AskCoordinator(group string, req kmsg.Request, answer Answer) 
 			answer(nil, err)
 			return
 		}
-		c.AskCoordinator(group, req, answer)
+		c.AskCoordinatorOf(key, req, answer)
 	})
 }
 
 // ForgetCoordinator invalidates the cached coordinator of a group.
-func (c *Cluster) ForgetCoordinator(group string) { delete(c.coordinators, group) }
+func (c *Cluster) ForgetCoordinator(group string) { c.ForgetCoordinatorOf(CoordinatorKey{Name: group}) }
+
+// ForgetCoordinatorOf invalidates a cached coordinator.
+func (c *Cluster) ForgetCoordinatorOf(key CoordinatorKey) { delete(c.coordinators, key) }
 
 // found caches the result of FindCoordinator.
-func (c *Cluster) found(group string, r *kmsg.FindCoordinatorResponse) error {
+func (c *Cluster) found(key CoordinatorKey, r *kmsg.FindCoordinatorResponse) error {
 	id, code := r.NodeID, r.ErrorCode
 	if r.Version >= 4 {
-		if len(r.Coordinators) != 1 || r.Coordinators[0].Key != group {
+		if len(r.Coordinators) != 1 || r.Coordinators[0].Key != key.Name {
 			c.Violate("FindCoordinator response does not match the requested groups")
 			return ErrNotSent
 		}
@@ -55,13 +72,13 @@ func (c *Cluster) found(group string, r *kmsg.FindCoordinatorResponse) error {
 		c.Violate(fmt.Sprintf("FindCoordinator names node %d", id))
 		return ErrNotSent
 	}
-	c.coordinators[group] = int(id) - 1
+	c.coordinators[key] = int(id) - 1
 	return nil
 }
 
 // Coordinator returns the cached coordinator of a group, or -1.
 func (c *Cluster) Coordinator(group string) int {
-	if node, ok := c.coordinators[group]; ok {
+	if node, ok := c.coordinators[CoordinatorKey{Name: group}]; ok {
 		return node
 	}
 	return -1

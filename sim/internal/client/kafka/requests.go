@@ -8,6 +8,9 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
+// ReadCommitted is the isolation level that hides open and aborted transactions.
+const ReadCommitted = 1
+
 // LogStart returns the log start offset of a Fetch response, if its version has one.
 func LogStart(version int16, at int64) history.Offset {
 	const told = 5

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime/debug" //pawl:allow runtime the stack of a panic, for the trace's text only
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -43,6 +44,7 @@ type Session struct {
 	state       state
 	conn        simnet.ConnID
 	versions    map[int16]versions // by API
+	required    map[int16]versions // see Cluster.Require
 	drawn       map[int16]int16    // the versions in use on this connection
 	correlation int32
 	waiting     []*pending // not sent yet
@@ -94,7 +96,7 @@ func NewSession(k *kernel.Kernel, net *simnet.Net, client int, from, to simnet.H
 		k: k, net: net, rng: k.Stream("session", uint64(client), uint64(to)), name: fmt.Sprintf("c%d", client),
 		from: from, to: to, timeout: timeout, violate: violate,
 		format:   kmsg.NewRequestFormatter(kmsg.FormatterClientID(fmt.Sprintf("sim-%d", client))),
-		requests: map[uint64]*pending{},
+		requests: map[uint64]*pending{}, required: map[int16]versions{},
 	}
 }
 
@@ -249,6 +251,11 @@ func (s *Session) greeted(resp kmsg.Response, err error) {
 
 func (s *Session) flush() {
 	waiting := s.waiting
+	if slices.ContainsFunc(waiting, s.unsupported) {
+		s.net.Close(s.conn, simnet.Dialer)
+		s.lost()
+		return
+	}
 	s.waiting = nil
 	for _, p := range waiting {
 		if p.stale != nil && p.stale() {

@@ -11,12 +11,29 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// Require confines an API to a range of versions. While a node offers none of them, as
+// before an upgrade, a request makes the client reconnect until it times out.
+func (c *Cluster) Require(api kmsg.Key, first, last int16) {
+	for _, s := range c.sessions {
+		s.required[api.Int16()] = versions{first, last}
+	}
+}
+
+func (s *Session) unsupported(p *pending) bool {
+	want, required := s.required[p.req.Key()]
+	got, offered := s.versions[p.req.Key()]
+	return required && (!offered || got.max < want.min)
+}
+
 // pickVersion draws a supported version once per connection and API, preferring the newest.
 func (s *Session) pickVersion(req kmsg.Request) {
 	v, ok := s.versions[req.Key()]
 	if !ok {
 		s.abort(fmt.Sprintf("api key %d is not served", req.Key()))
 		v = versions{0, req.MaxVersion()}
+	}
+	if want, ok := s.required[req.Key()]; ok {
+		v = versions{max(v.min, want.min), min(v.max, want.max)}
 	}
 	lo, hi := max(v.min, minVersion(req)), min(v.max, req.MaxVersion(), maxVersion(req))
 	if hi < lo {
@@ -56,7 +73,18 @@ func minVersion(req kmsg.Request) int16 {
 				}
 			}
 		}
+		if r.IsolationLevel == ReadCommitted {
+			return 2
+		}
 		return 1
+	case *kmsg.FindCoordinatorRequest:
+		if r.CoordinatorType == TransactionCoordinator {
+			return 1
+		}
+	case *kmsg.OffsetFetchRequest:
+		if r.RequireStable {
+			return 7
+		}
 	case *kmsg.MetadataRequest:
 		if !r.AllowAutoTopicCreation {
 			return 4

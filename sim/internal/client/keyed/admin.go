@@ -2,10 +2,12 @@ package keyed
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -17,7 +19,8 @@ func (w *Workload) StartAdmin(cluster *kafka.Cluster, turns *schedule.Turns, max
 	return w.start(cluster, turns, maxPause, func(c *Client) {
 		switch t, dice := w.pick(c.rng), c.rng.IntN(10); {
 		case dice < 2 && w.Reassign:
-			c.reassign(t)
+			what, req := w.DrawReassignment(t.Partition(), c.cluster.Nodes(), c.rng)
+			c.ask(what, req, ignore)
 		case dice == 2 && !t.Unclean:
 			c.deleteRecords(t)
 		case dice < 5 && !t.Unclean:
@@ -34,16 +37,17 @@ func (c *Client) alter(t Topic, setting int) {
 	c.ask(fmt.Sprintf("set %s=%s on %s", s.name, value, t.Name), t.Alter(map[string]string{s.name: value}), ignore)
 }
 
-func (c *Client) reassign(t Topic) {
-	part := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-	for _, i := range c.rng.Perm(c.cluster.Nodes())[:c.Replication] {
+// DrawReassignment describes and returns a request that moves a partition to random nodes.
+func (w *Workload) DrawReassignment(p history.Partition, nodes int, rng *rand.Rand) (string, kmsg.Request) {
+	part := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: p.Index}
+	for _, i := range rng.Perm(nodes)[:w.Replication] {
 		part.Replicas = append(part.Replicas, int32(i+1))
 	}
 	topic := kmsg.NewAlterPartitionAssignmentsRequestTopic()
-	topic.Topic, topic.Partitions = t.Name, append(topic.Partitions, part)
+	topic.Topic, topic.Partitions = p.Topic, append(topic.Partitions, part)
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	req.TimeoutMillis, req.Topics = int32(c.Timeout.Milliseconds()), append(req.Topics, topic)
-	c.ask(fmt.Sprintf("reassign %s to %v", t.Name, part.Replicas), req, ignore)
+	req.TimeoutMillis, req.Topics = int32(w.Timeout.Milliseconds()), append(req.Topics, topic)
+	return fmt.Sprintf("reassign %s to %v", p, part.Replicas), req
 }
 
 // deleteRecords moves the log start to any offset, also into a compacted batch.

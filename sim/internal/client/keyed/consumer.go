@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/logmodel"
@@ -71,7 +72,7 @@ func (positions consumer) fetch(c *Client, t Topic) {
 			}
 			delete(positions, t)
 		}
-		for _, b := range c.Consume(t, from, got.RecordBatches) {
+		for _, b := range c.Consume(p, from, got.RecordBatches) {
 			positions[t] = b.NextOffset()
 		}
 	})
@@ -90,18 +91,18 @@ func (t Topic) Fetch(from record.Offset, maxBytes int32) kmsg.Request {
 
 // Consume reports the batches of a fetch response to the Watcher, and returns those
 // before the first corrupt one.
-func (w *Workload) Consume(t Topic, from record.Offset, data []byte) (batches []record.Batch) {
+func (w *Workload) Consume(p history.Partition, from record.Offset, data []byte) (batches []record.Batch) {
 	for len(data) > 0 {
 		b, rest, err := record.Cut(data)
-		if err == nil && (len(batches) > 0 && b.BaseOffset() > from || b.NextOffset() <= from || !w.Watcher.Served(t.Partition(), b)) {
+		if err == nil && (len(batches) > 0 && b.BaseOffset() > from || b.NextOffset() <= from || !w.Watcher.Served(p, b)) {
 			err = fmt.Errorf("unexpected batch [%d, %d)", b.BaseOffset(), b.NextOffset())
 		}
 		if err != nil {
-			w.Watcher.Spoiled(t.Partition(), from, err.Error())
+			w.Watcher.Spoiled(p, from, err.Error())
 			break
 		}
 		if b.BaseOffset() > from {
-			w.Skipped(t.Partition(), from, b.BaseOffset())
+			w.Skipped(p, from, b.BaseOffset())
 		}
 		batches, data, from = append(batches, b), rest, b.NextOffset()
 	}

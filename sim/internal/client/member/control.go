@@ -87,7 +87,7 @@ func (m *Member) End() {
 	if m.ended {
 		return
 	}
-	if m.cfg.Instance == "" || m.cfg.Consumer {
+	if m.state != memberDown && (m.cfg.Instance == "" || m.cfg.Consumer) {
 		m.leave()
 	}
 	m.die()

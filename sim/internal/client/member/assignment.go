@@ -1,0 +1,24 @@
+package member
+
+// Assignment is what a member believes it owns, with the identity that fences its commits.
+type Assignment struct {
+	MemberID   string
+	Generation int32
+	Partitions []int32
+
+	revocations int
+}
+
+// Confirmed returns the last confirmed assignment. It is empty while the member rejoins.
+func (m *Member) Confirmed() Assignment {
+	if m.state != memberStable && m.state != memberNotRejoining {
+		return Assignment{}
+	}
+	return Assignment{m.identity.ID, m.confirmed.Generation, m.owned, m.revocations}
+}
+
+// ReleasedWithinEpoch reports whether the member may have released a partition of a without
+// getting a new generation, which only groups of the KIP-848 protocol allow.
+func (m *Member) ReleasedWithinEpoch(a Assignment) bool {
+	return (m.cfg.Consumer || m.cfg.Mixed) && m.revocations != a.revocations
+}

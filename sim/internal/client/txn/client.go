@@ -1,0 +1,175 @@
+// Package txn holds the transactional clients: writers of multi-partition transactions,
+// consume-transform-produce processors, read_committed consumers and an administrator.
+// They report to a txnmodel.Ledger.
+package txn
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/txnmodel"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// Group is the consumer group of the processors.
+const Group = "processors"
+
+// Workload is what the clients share.
+type Workload struct {
+	// Workload has the topics that expire or are compacted.
+	keyed.Workload
+	Ledger *txnmodel.Ledger
+	// Processors read Inputs and write Outputs. Writers write to both.
+	Inputs, Outputs []history.Partition
+	// Scratch is deleted and created again while transactions include it.
+	Scratch kafka.NewTopic
+	// Connect returns new connections, and Turns the turns of a client.
+	Connect func() *kafka.Cluster
+	Turns   func(name string) *schedule.Turns
+	Count   func(event string)
+	// StaleReads reports whether clocks were too wrong for leases to hold.
+	StaleReads func() bool
+
+	TransactionTimeout time.Duration
+	LatePercent        int
+}
+
+// Partitions lists the inputs and the outputs.
+func (w *Workload) Partitions() []history.Partition { return slices.Concat(w.Inputs, w.Outputs) }
+
+// Client runs one operation, such as a transaction, per turn. The turn ends when no
+// request or timer of the operation is outstanding.
+type Client struct {
+	*Workload
+	conns    *kafka.Cluster
+	turns    *schedule.Turns
+	rng      *rand.Rand // of the current turn
+	act      func()
+	maxPause time.Duration
+
+	outstanding int  // requests and timers of the turn
+	late        int  // late requests, which outlive their turn
+	inDoubt     bool // a request without a response may still arrive
+	retired     bool
+}
+
+func (w *Workload) newClient(name string, maxPause time.Duration) *Client {
+	c := &Client{Workload: w, conns: w.Connect(), turns: w.Turns(name), maxPause: maxPause}
+	c.turns.Schedule(kernel.Between(c.turns.Random(), 0, maxPause), c, 0)
+	return c
+}
+
+// Retire stops the client. It leaves its transaction to time out.
+func (c *Client) Retire() { c.retired = true }
+
+// Retired reports whether the client has stopped.
+func (c *Client) Retired() bool { return c.retired }
+
+// Idle reports whether nothing is in flight.
+func (c *Client) Idle() bool { return c.outstanding+c.late == 0 }
+
+// Happen implements kernel.Handler.
+func (c *Client) Happen(kernel.What, uint64) {
+	if !c.retired {
+		c.rng, c.outstanding = c.turns.Begin(), 1
+		c.resume(c.act)
+	}
+}
+
+// resume continues the operation after an outstanding request or timer.
+func (c *Client) resume(next func()) {
+	if !c.retired {
+		next()
+	}
+	if c.outstanding--; c.outstanding == 0 {
+		c.turns.Schedule(kernel.Between(c.rng, 0, c.maxPause), c, 0)
+	}
+}
+
+type timer func()
+
+// Happen implements kernel.Handler.
+func (t timer) Happen(kernel.What, uint64) { t() }
+
+// sleep calls next after a random time.
+func (c *Client) sleep(atMost time.Duration, next func()) {
+	c.outstanding++
+	c.Kernel.After(kernel.Between(c.rng, 0, atMost), timer(func() { c.resume(next) }), 0, 0)
+}
+
+func pick[T any](rng *rand.Rand, list []T) T { return list[rng.IntN(len(list))] }
+
+// A request sends a new copy of one message whenever it is called.
+type request func(*kafka.Cluster, kafka.Answer)
+
+// noResponse takes the place of an error code.
+const noResponse = -2
+
+func errorCode(resp kmsg.Response) int16 {
+	if resp == nil {
+		return noResponse
+	}
+	return append(kafka.Errors(resp), 0)[0]
+}
+
+func retriable(code int16) bool {
+	return code == noResponse || code == kerr.ConcurrentTransactions.Code || code == kerr.OperationNotAttempted.Code || kerr.IsRetriable(kerr.ErrorForCode(code))
+}
+
+// maxAttempts is low, so that clients also give up requests that may yet succeed.
+const maxAttempts = 6
+
+// call sends a request until it has a final result or the attempts are used up.
+func (c *Client) call(send request, attempts int, done func(resp kmsg.Response, code int16)) {
+	c.outstanding++
+	send(c.conns, func(resp kmsg.Response, err error) {
+		c.inDoubt = c.inDoubt || err != nil && !errors.Is(err, kafka.ErrNotSent)
+		c.resume(func() {
+			if code := errorCode(resp); attempts > 1 && retriable(code) {
+				c.sleep(400*time.Millisecond/time.Duration(attempts), func() { c.call(send, attempts-1, done) })
+			} else {
+				done(resp, code)
+			}
+		})
+	})
+}
+
+func ignore(kmsg.Response, int16) {}
+
+// message is a pointer to a request struct. Routes take the struct by value, because a
+// connection sets the version of the copy that it sends.
+type message[T any] interface {
+	*T
+	kmsg.Request
+}
+
+func toLeader[T any, P message[T]](p history.Partition, req T) request {
+	return func(conns *kafka.Cluster, answer kafka.Answer) {
+		conns.AskLeader(p, nil, P(new(req)), func(resp kmsg.Response, err error) {
+			if retriable(errorCode(resp)) {
+				conns.Moved(p)
+			}
+			answer(resp, err)
+		})
+	}
+}
+
+func toCoordinator[T any, P message[T]](key kafka.CoordinatorKey, req T) request {
+	return func(conns *kafka.Cluster, answer kafka.Answer) {
+		conns.AskCoordinatorOf(key, P(new(req)), func(resp kmsg.Response, err error) {
+			if code := errorCode(resp); code == kafka.CodeNotCoordinator || code == kafka.CodeCoordinatorNotAvailable {
+				conns.ForgetCoordinatorOf(key)
+			}
+			answer(resp, err)
+		})
+	}
+}

@@ -1,0 +1,136 @@
+package txn
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// leader takes the place of a node's number.
+const leader = -1
+
+// StartConsumer starts a read_committed consumer of leaders and followers. It seeks to any
+// offset, also into a transaction, and favours the end of the log. It also watches the
+// offsets of the processors.
+func (w *Workload) StartConsumer(maxPause time.Duration) *Client {
+	c := w.newClient("txn-consumer", maxPause)
+	c.act = func() {
+		p, node := pick(c.rng, w.Partitions()), leader
+		c.turns.Describe("read committed records of " + p.String())
+		if c.rng.IntN(2) == 0 {
+			node = c.rng.IntN(c.conns.Nodes())
+		}
+		if slices.Contains(w.Inputs, p) && c.rng.IntN(3) == 0 {
+			c.fetchStableOffset(p, func(record.Offset) {})
+		}
+		if c.rng.IntN(5) == 0 {
+			c.listOffset(p, kafka.Latest, func(record.Offset) {})
+			return
+		}
+		from := max(0, w.Ledger.LastStable(p)-record.Offset(c.rng.IntN(1<<c.rng.IntN(9))))
+		c.fetch(p, node, from, 64<<c.rng.IntN(8), func([]record.Offset, record.Offset) {})
+	}
+	return c
+}
+
+// Scan starts a consumer that reads every partition to its last stable offset, and then retires.
+func (w *Workload) Scan() *Client {
+	c, left := w.newClient("txn-scanner", 10*time.Millisecond), w.Partitions()
+	var read func(from, end record.Offset)
+	read = func(from, end record.Offset) {
+		if from >= end {
+			left = left[1:]
+			c.retired = len(left) == 0
+			return
+		}
+		c.fetch(left[0], leader, from, 1<<20, func(_ []record.Offset, next record.Offset) {
+			if next > from {
+				read(next, end)
+			}
+		})
+	}
+	c.act = func() {
+		c.listOffset(left[0], kafka.Latest, func(end record.Offset) {
+			c.listOffset(left[0], kafka.Earliest, func(start record.Offset) { read(start, end) })
+		})
+	}
+	return c
+}
+
+func (c *Client) listOffset(p history.Partition, target record.Timestamp, next func(record.Offset)) {
+	req, atLeast := kafka.ListOffset(p, target, -1), c.Ledger.LastStable(p)
+	req.IsolationLevel = kafka.ReadCommitted
+	c.call(toLeader(p, *req), 1, func(resp kmsg.Response, code int16) {
+		if code != 0 {
+			return
+		}
+		offset := record.Offset(resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset)
+		if target == kafka.Latest && !c.StaleReads() {
+			c.Ledger.ReadLastStable(p, offset, atLeast)
+		}
+		next(offset)
+	})
+}
+
+// fetch reads once with read_committed. If that succeeds, done gets the offsets of the
+// delivered batches and the next position.
+func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxBytes int32, done func(delivered []record.Offset, next record.Offset)) {
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.Index, int64(from), maxBytes
+	req := kmsg.NewFetchRequest()
+	req.ReplicaID, req.MaxBytes, req.SessionEpoch, req.IsolationLevel = -1, 1<<20, -1, kafka.ReadCommitted
+	req.MinBytes, req.MaxWaitMillis = 1, int32(min(c.Timeout.Milliseconds(), 50))
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	send := toLeader(p, req)
+	if node != leader {
+		req.Rack = kafka.Rack(node)
+		send = func(conns *kafka.Cluster, answer kafka.Answer) { conns.AskNode(node, &req, answer) }
+	}
+	c.call(send, 1, func(resp kmsg.Response, code int16) {
+		if code != 0 {
+			return
+		}
+		got := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+		if known := c.conns.Leader(p); node != leader && known >= 0 && known != node && len(got.RecordBatches) > 0 {
+			c.Count("read from a follower")
+		}
+		delivered, next := c.deliver(p, from, got)
+		c.Ledger.ReadLastStable(p, record.Offset(got.LastStableOffset), -1)
+		done(delivered, next)
+	})
+}
+
+// deliver discards aborted batches as consumers do (KIP-98): a listed transaction covers
+// its producer's transactional batches from its first offset to the next abort marker.
+func (c *Client) deliver(p history.Partition, from record.Offset, got *kmsg.FetchResponseTopicPartition) (delivered []record.Offset, next record.Offset) {
+	upcoming, aborting := got.AbortedTransactions, map[record.ProducerID]bool{}
+	if !slices.IsSortedFunc(upcoming, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
+		return cmp.Compare(a.FirstOffset, b.FirstOffset)
+	}) {
+		c.conns.Violate("Fetch lists aborted transactions out of order")
+	}
+	next = from
+	for _, b := range c.Consume(p, from, got.RecordBatches) {
+		for next = b.NextOffset(); len(upcoming) > 0 && upcoming[0].FirstOffset < int64(next); upcoming = upcoming[1:] {
+			aborting[record.ProducerID(upcoming[0].ProducerID)] = true
+		}
+		if marker, ok := b.Marker(); ok && !marker.Commit {
+			delete(aborting, b.ProducerID())
+		}
+		if b.Control() || b.Count() == 0 {
+			continue
+		}
+		dropped := b.Transactional() && aborting[b.ProducerID()]
+		c.Ledger.Read(p, b.BaseOffset(), dropped)
+		for offset := max(from, b.BaseOffset()); offset < next && !dropped; offset++ {
+			delivered = append(delivered, offset)
+		}
+	}
+	return delivered, next
+}

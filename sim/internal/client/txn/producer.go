@@ -1,0 +1,136 @@
+package txn
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/txnmodel"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// ProducerConfig identifies a transactional producer.
+type ProducerConfig struct {
+	Name, TransactionalID string
+	// Version2 selects transaction version 2 (KIP-890) instead of the classic protocol.
+	Version2 bool
+}
+
+// producer holds a transactional id across transactions.
+type producer struct {
+	*Client
+	ProducerConfig
+	lateConns *kafka.Cluster
+	timeout   time.Duration
+	// wellBehaved turns off stalls, crashes, voluntary aborts and late requests.
+	wellBehaved bool
+
+	grant     *txnmodel.Grant // nil in a new process
+	mustBump  bool            // the epoch is unusable after an error (KIP-360)
+	sequences map[history.Partition]record.Sequence
+	commits   int
+}
+
+func (w *Workload) newProducer(cfg ProducerConfig, maxPause time.Duration) *producer {
+	p := &producer{Client: w.newClient(cfg.Name, maxPause), ProducerConfig: cfg, lateConns: w.Connect(), timeout: w.TransactionTimeout}
+	for _, conns := range []*kafka.Cluster{p.conns, p.lateConns} {
+		conns.Require(kmsg.InitProducerID, 3, 5)
+		if cfg.Version2 {
+			conns.Require(kmsg.Produce, 12, 13)
+			conns.Require(kmsg.TxnOffsetCommit, 5, 5)
+			conns.Require(kmsg.EndTxn, 5, 5)
+		} else {
+			conns.Require(kmsg.AddPartitionsToTxn, 0, 3)
+			conns.Require(kmsg.AddOffsetsToTxn, 0, 4)
+			conns.Require(kmsg.Produce, 3, 11)
+			conns.Require(kmsg.TxnOffsetCommit, 3, 4)
+			conns.Require(kmsg.EndTxn, 0, 4)
+		}
+	}
+	return p
+}
+
+func (p *producer) coordinator() kafka.CoordinatorKey {
+	return kafka.CoordinatorKey{Type: kafka.TransactionCoordinator, Name: p.TransactionalID}
+}
+
+func (p *producer) misbehaves(percent int) bool {
+	return !p.wellBehaved && kernel.Percent(p.rng, percent)
+}
+
+// finalErrors are the errors that are not retriable and that a correct producer can get.
+var finalErrors = []*kerr.Error{
+	kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping, kerr.InvalidTxnState, kerr.TransactionAbortable,
+	kerr.OutOfOrderSequenceNumber, kerr.UnknownMemberID, kerr.IllegalGeneration,
+	kerr.InvalidTimestamp, // from a leader whose wall clock is behind
+}
+
+// send is call for a request that may be duplicated, or be given up and arrive late.
+func (p *producer) send(r request, done func(resp kmsg.Response, code int16)) {
+	if p.misbehaves(p.LatePercent) {
+		if p.sendLate(r); p.rng.IntN(6) == 0 {
+			p.sleep(0, func() { done(nil, noResponse) })
+			return
+		}
+	}
+	p.call(r, maxAttempts, func(resp kmsg.Response, code int16) {
+		if code != 0 && !retriable(code) && !slices.Contains(finalErrors, kerr.TypedErrorForCode(code)) {
+			p.conns.Violate(fmt.Sprintf("%s: %s to a transactional producer", kmsg.NameForKey(resp.Key()), kafka.CodeName(code)))
+		}
+		done(resp, code)
+	})
+}
+
+func (p *producer) sendLate(r request) {
+	p.Count("late request")
+	p.late, p.inDoubt = p.late+1, true
+	p.Kernel.After(kernel.Between(p.rng, 0, time.Millisecond<<p.rng.IntN(10)), timer(func() {
+		r(p.lateConns, func(kmsg.Response, error) { p.late-- })
+	}), 0, 0)
+}
+
+// prepare calls next once the producer has a usable epoch. A classic producer must leave an
+// epoch in which a request is in doubt, unless it is careless and gives up atomicity.
+func (p *producer) prepare(careless bool, next func()) {
+	ambiguous := p.inDoubt && !p.Version2
+	if p.grant != nil && !p.mustBump && (careless || !ambiguous) {
+		p.grant.Ambiguous = p.grant.Ambiguous || ambiguous
+		next()
+		return
+	}
+	req, known := kmsg.NewInitProducerIDRequest(), p.Ledger.Grants()
+	req.TransactionalID, req.TransactionTimeoutMillis = new(p.TransactionalID), int32(p.timeout.Milliseconds())
+	if p.mustBump = true; p.grant != nil {
+		req.ProducerID, req.ProducerEpoch = int64(p.grant.ID), int16(p.grant.Epoch)
+	}
+	p.send(toCoordinator(p.coordinator(), req), func(resp kmsg.Response, code int16) {
+		if code == 0 {
+			r := resp.(*kmsg.InitProducerIDResponse)
+			p.granted(r.ProducerID, r.ProducerEpoch, known)
+			next()
+		} else if !retriable(code) {
+			p.Count("producer fenced")
+			p.crash()
+		}
+	})
+}
+
+func (p *producer) granted(id int64, epoch int16, fences int) {
+	grant, newID := p.Ledger.Granted(p.TransactionalID, txnmodel.Producer{ID: record.ProducerID(id), Epoch: record.ProducerEpoch(epoch)}, fences)
+	if newID {
+		p.Watcher.Issued(grant.ID, grant.Epoch)
+	}
+	p.grant, p.mustBump, p.inDoubt, p.sequences = grant, false, false, map[history.Partition]record.Sequence{}
+}
+
+// crash ends the process. The next one may start after the transactional id has expired.
+func (p *producer) crash() {
+	p.grant = nil
+	p.sleep(60*time.Millisecond<<p.rng.IntN(6), func() {})
+}

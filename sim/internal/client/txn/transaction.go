@@ -1,0 +1,142 @@
+package txn
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/member"
+	"github.com/pawlbroker/pawl/sim/internal/txnmodel"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// slowdown lengthens a producer's pauses with each commit. It thus uses short periods of
+// availability, and runs with long ones stay cheap.
+const slowdown = 10 * time.Millisecond
+
+// transaction is a producer's transaction in progress.
+type transaction struct {
+	*producer
+	model   *txnmodel.Transaction
+	steps   []func() // each sends requests in parallel
+	waiting int      // requests of the current step
+	failed  bool
+}
+
+func (p *producer) begin() *transaction {
+	return &transaction{producer: p, model: p.Ledger.Begin(p.grant)}
+}
+
+// run performs the steps and ends the transaction. It aborts after a failure. Between steps
+// the process may crash, or stall and continue as a zombie.
+func (t *transaction) run(steps ...func()) {
+	switch t.steps = steps; {
+	case t.misbehaves(1):
+		t.crash()
+	case t.misbehaves(2):
+		t.sleep(min(2*t.timeout, 1500*time.Millisecond), func() { t.run(steps...) })
+	case t.failed || len(steps) == 0:
+		t.end(!t.failed && !t.misbehaves(25))
+	default:
+		if steps[0](); t.waiting == 0 {
+			t.run(steps[1:]...)
+		}
+	}
+}
+
+// do sends a request of the current step.
+func (t *transaction) do(r request, done func(kmsg.Response, int16)) {
+	t.waiting++
+	t.send(r, func(resp kmsg.Response, code int16) {
+		t.failed = t.failed || code != 0
+		done(resp, code)
+		if t.waiting--; t.waiting == 0 {
+			t.run(t.steps[1:]...)
+		}
+	})
+}
+
+func (t *transaction) addRequest(partitions ...history.Partition) request {
+	req := kmsg.AddPartitionsToTxnRequest{TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch)}
+	for _, p := range partitions {
+		req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: p.Topic, Partitions: []int32{p.Index}})
+	}
+	return toCoordinator(t.coordinator(), req)
+}
+
+func (t *transaction) addPartitions(partitions ...history.Partition) {
+	if !t.Version2 {
+		t.do(t.addRequest(partitions...), ignore)
+	}
+}
+
+func (t *transaction) addOffsets() {
+	if !t.Version2 {
+		t.do(toCoordinator(t.coordinator(), kmsg.AddOffsetsToTxnRequest{
+			TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch), Group: Group,
+		}), ignore)
+	}
+}
+
+// produce sends a batch of keyed records and tombstones.
+func (t *transaction) produce(p history.Partition, records int) *txnmodel.Write {
+	b, sequence := record.NewBuilder(), t.sequences[p]
+	for range records {
+		var value []byte
+		if t.rng.IntN(5) > 0 {
+			value = strconv.AppendUint(nil, t.rng.Uint64(), 36)
+		}
+		b.Append(t.Wall(), strconv.AppendInt(nil, int64(t.rng.IntN(t.Keys)), 36), value)
+	}
+	batch := b.Build(record.Options{Producer: &record.Producer{ID: t.model.ID, Epoch: t.model.Epoch, BaseSequence: sequence}, Transactional: true})
+	t.sequences[p] = sequence.Add(batch.Count())
+	t.do(toLeader(p, kmsg.ProduceRequest{
+		TransactionID: new(t.TransactionalID), Acks: -1, TimeoutMillis: int32(t.Timeout.Milliseconds()),
+		Topics: []kmsg.ProduceRequestTopic{{Topic: p.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p.Index, Records: batch}}}},
+	}), func(resp kmsg.Response, code int16) {
+		switch t.mustBump = t.mustBump || code != 0; {
+		case code == 0:
+			t.Watcher.Acked(p, record.Offset(resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset), batch)
+		case code == kafka.CodeOutOfOrder && p.Topic == t.Inputs[0].Topic: // elsewhere retention may erase a producer
+			t.Watcher.Refused(p, kafka.CodeName(code))
+		}
+	})
+	return t.Ledger.Producing(t.model, p, sequence)
+}
+
+func (t *transaction) commitOffset(as member.Assignment, p history.Partition, offset record.Offset, done func(kmsg.Response, int16)) {
+	part := kmsg.TxnOffsetCommitRequestTopicPartition{Partition: p.Index, Offset: int64(offset), LeaderEpoch: -1, Metadata: new(t.Ledger.CommittingOffset(t.model, p, offset))}
+	t.do(toCoordinator(kafka.CoordinatorKey{Name: Group}, kmsg.TxnOffsetCommitRequest{
+		TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch),
+		Group: Group, Generation: as.Generation, MemberID: as.MemberID,
+		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: p.Topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{part}}},
+	}), done)
+}
+
+func (t *transaction) end(commit bool) {
+	if commit {
+		t.Ledger.Committing(t.model)
+	}
+	req := kmsg.EndTxnRequest{TransactionalID: t.TransactionalID, ProducerID: int64(t.model.ID), ProducerEpoch: int16(t.model.Epoch), Commit: commit}
+	t.send(toCoordinator(t.coordinator(), req), func(resp kmsg.Response, code int16) {
+		switch {
+		case code != 0:
+			t.Count("outcome unknown")
+			t.mustBump = true
+			return
+		case commit:
+			t.Count("committed")
+			t.Ledger.Committed(t.model)
+			t.commits++
+			t.maxPause += slowdown
+		default:
+			t.Count("aborted")
+		}
+		if r := resp.(*kmsg.EndTxnResponse); t.Version2 {
+			t.granted(r.ProducerID, r.ProducerEpoch, 0)
+		}
+	})
+}

@@ -1,0 +1,101 @@
+package workload
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/txn"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/txnmodel"
+	"github.com/pawlbroker/pawl/sim/owed"
+)
+
+// verify checks that abandoned transactions end without a client's help, that every id can
+// commit again, and that consumers and processors have exactly the committed records.
+func (w *txnWorkload) verify() {
+	s, cfg := w.s, w.s.Config.Transactions
+	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelTransactions {
+		return
+	}
+	w.load.Timeout = owed.Patience / 2
+	w.await(txnmodel.CheckEnds, w.openTransaction)
+	w.runWithoutFaults()
+	var writers []*txn.Client
+	for i, id := range w.ids {
+		writers = append(writers, w.load.CommitOnce(w.producer("final-"+id, id, i)))
+	}
+	for i, c := range writers {
+		w.awaitClient(txnmodel.CheckIDsAvailable, "no transaction commits: "+w.ids[i], c)
+	}
+	w.await(txnmodel.CheckEnds, w.openTransaction)
+	if cfg.Processors > 0 {
+		w.awaitClient(txnmodel.CheckOffsets, "the offsets do not become stable", w.load.AuditOutputs())
+	}
+	if !s.Check.Rotten {
+		w.awaitClient(txnmodel.CheckLastStable, "a consumer does not reach the end", w.load.Scan())
+	}
+	if cfg.ExpiryMillis > 0 && s.Clocks.Reliable() {
+		w.await(txnmodel.CheckIDsExpire, func() string { return w.findID(func(string) bool { return true }) })
+	}
+	s.AwaitConvergence()
+}
+
+// runWithoutFaults continues the work with new clients. Many runs are unavailable for most
+// of the load, and late requests and zombies need a cluster that responds.
+func (w *txnWorkload) runWithoutFaults() {
+	clients := w.startClients()
+	w.s.RunFor(min(time.Second, cluster.Millis(w.s.Config.DurationMillis)))
+	for _, c := range clients {
+		c.Retire()
+	}
+	w.s.RunUntil(cluster.HealLimit, func() bool { return !slices.ContainsFunc(clients, func(c backgroundClient) bool { return !c.Idle() }) })
+}
+
+func (w *txnWorkload) await(check string, pending func() string) {
+	if what := w.s.Poll(cluster.HealLimit, pending); what != "" {
+		w.violate(check, "%s", what)
+	}
+}
+
+func (w *txnWorkload) awaitClient(check, failure string, c *txn.Client) {
+	w.await(check, func() string {
+		if c.Retired() {
+			return ""
+		}
+		return failure
+	})
+	c.Retire()
+}
+
+// openTransaction describes a transaction that a log or a coordinator has not ended, or returns "".
+func (w *txnWorkload) openTransaction() string {
+	for t := range w.s.Check.Newest().Topics() {
+		for i := range t.Partitions {
+			p := history.Partition{Topic: t.Name, Index: i}
+			if log := w.s.Check.Model(p); log != nil && log.LastStable(0) < log.End() {
+				return fmt.Sprintf("a transaction hangs: %s offset %d has no marker", p, log.LastStable(0))
+			}
+		}
+	}
+	return w.findID(func(state string) bool {
+		return state == "Ongoing" || state == "PrepareCommit" || state == "PrepareAbort"
+	})
+}
+
+// findID describes a transactional id in a matching state, or returns "".
+func (w *txnWorkload) findID(match func(state string) bool) string {
+	for _, m := range w.s.Machines {
+		if m.Node == nil {
+			continue
+		}
+		for _, t := range m.Node.Transactions() {
+			if match(t.State) {
+				return fmt.Sprintf("an id remains in state %s: %s on %s", t.State, t.TransactionalID, m.Name)
+			}
+		}
+	}
+	return ""
+}
