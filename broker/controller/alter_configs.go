@@ -180,7 +180,7 @@ func (d *draft) alterBroker(name string, ops []configOp, all bool) error {
 		}
 		node = metadata.NodeID(n)
 	}
-	// Only a registration changes the role.
+	// Only the node itself changes its role.
 	was := slices.DeleteFunc(d.image.BrokerConfigs(node), func(c metadata.Config) bool { return c.Name == metadata.RoleConfig })
 	is, err := changed(was, ops, all, metadata.BrokerConfigs())
 	if err != nil {

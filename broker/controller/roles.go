@@ -11,11 +11,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// recordRole makes the role in a registration the first record of its decision, so
-// that a dedicated controller is never registered as a plain node.
-func recordRole(s *sequence, req *kmsg.BrokerRegistrationRequest) {
-	tag, _ := wire.GetTagBytes(&req.UnknownTags, wire.TagRole)
-	node, role := metadata.NodeID(req.BrokerID), metadata.Role(tag)
+// recordRole makes a changed role the first record of a decision, so that a dedicated
+// controller is never registered as a plain node. Heartbeats repeat the role, because a
+// controller of an older release may have handled the registration.
+func recordRole(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
+	tag, _ := wire.GetTagBytes(tags, wire.TagRole)
+	role := metadata.Role(tag)
 	if role != metadata.BrokerRole && role != metadata.ControllerRole {
 		role = ""
 	}

@@ -398,6 +398,9 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	if wall, ok := m.wall.read(now); ok {
 		wire.SetTag(&req.UnknownTags, wire.TagTime, int64(wall))
 	}
+	if m.cfg.Role != "" {
+		wire.SetTagBytes(&req.UnknownTags, wire.TagRole, []byte(m.cfg.Role))
+	}
 	if m.diskFull {
 		wire.SetTag(&req.UnknownTags, wire.TagDiskFull, 1)
 	}

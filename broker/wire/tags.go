@@ -32,7 +32,7 @@ const (
 	// TagDiskFull of a heartbeat is 1 while the broker's disk is full.
 	TagDiskFull = FirstTag + 6
 
-	// TagRole of a registration is the node's metadata.Role, if it has one.
+	// TagRole of a registration or a heartbeat is the node's metadata.Role, if it has one.
 	TagRole = FirstTag + 20
 	// TagCordoned of a broker in a DescribeCluster response is 1 if it is cordoned.
 	TagCordoned = FirstTag + 21
