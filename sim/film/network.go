@@ -107,6 +107,9 @@ func (c *Camera) Lost(id simnet.ConnID, from simnet.Side) {
 
 // asked is the message with which a request came to a node.
 func (c *Camera) asked(r broker.Request) Cause {
+	if q, ok := r.Body.(*wire.QuorumMessages); ok && len(q.Messages) == 0 {
+		return 0 // the host introduces a bootstrap server, without a connection
+	}
 	n := c.conns[simnet.ConnID(r.Caller.Conn)]
 	i := slices.IndexFunc(n.questions, func(q question) bool { return q.correlation == r.Correlation })
 	if i < 0 {

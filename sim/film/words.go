@@ -26,6 +26,8 @@ func private(key int16) (kmsg.Request, string) {
 		return &wire.QuorumMessages{}, "QuorumMessages"
 	case (*wire.Progress)(nil).Key():
 		return &wire.Progress{}, "Progress"
+	case (*wire.LeaderCheck)(nil).Key():
+		return &wire.LeaderCheck{}, "LeaderCheck"
 	}
 	return nil, ""
 }
