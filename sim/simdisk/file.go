@@ -139,6 +139,10 @@ func (f *file) Truncate(size int64) error {
 	return nil
 }
 
+// WriteBack implements vfs.WriteBacker. It makes nothing durable, so it cannot hide a
+// missing sync.
+func (f *file) WriteBack() error { return nil }
+
 func (f *file) Sync() error {
 	if err := f.call("sync"); err != nil {
 		return err

@@ -358,21 +358,6 @@ func (d *Disk) SyncFiles(files []vfs.File) error {
 	return first
 }
 
-// SyncNames implements vfs.NameSyncer. Unlike syncfs it syncs only the named
-// files, so that it cannot hide a missing sync.
-func (d *Disk) SyncNames(names []string) error {
-	if d.crashed {
-		return ErrCrashed
-	}
-	var files []vfs.File
-	for _, name := range names {
-		if n := d.find(name); n != nil && !n.dir {
-			files = append(files, &file{d: d, n: n, name: name})
-		}
-	}
-	return d.SyncFiles(files)
-}
-
 // Crash turns the power off and returns the disk that the machine finds when it
 // is back. What was not synced is kept or lost by rng, within the rules. d and
 // its files only return ErrCrashed from then on.

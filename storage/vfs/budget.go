@@ -145,13 +145,6 @@ func (b *budgetFS) SyncFiles(files []File) error {
 	return b.FS.SyncFiles(inner)
 }
 
-func (b *budgetFS) SyncNames(names []string) error {
-	if s, ok := b.FS.(NameSyncer); ok {
-		return s.SyncNames(names)
-	}
-	return errors.ErrUnsupported
-}
-
 func (b *budgetFS) Close() error {
 	if c, ok := b.FS.(io.Closer); ok {
 		return c.Close()
@@ -232,6 +225,8 @@ func (f *budgetFile) Truncate(size int64) error {
 	}
 	return err
 }
+
+func (f *budgetFile) WriteBack() error { return writeBack(f.File) }
 
 func (f *budgetFile) Close() error {
 	err := f.File.Close()

@@ -24,7 +24,6 @@ import (
 // A Cache is safe for concurrent use, and deterministic in a single goroutine.
 type Cache struct {
 	fs      FS
-	byName  NameSyncer // nil if fs cannot sync closed files
 	maxOpen int
 
 	// mu guards the fields below and all entries. It is not held during I/O.
@@ -57,9 +56,6 @@ func NewCache(fs FS, maxOpen int) *Cache {
 	c := &Cache{fs: fs, maxOpen: maxOpen, entries: map[string]*entry{}, dirs: map[string]int{}, locked: map[string]bool{}}
 	c.changed.L = &c.mu
 	c.idle.prev, c.idle.next = &c.idle, &c.idle
-	if s, ok := fs.(NameSyncer); ok && !errors.Is(s.SyncNames(nil), errors.ErrUnsupported) {
-		c.byName = s
-	}
 	return c
 }
 

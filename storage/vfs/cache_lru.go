@@ -18,9 +18,9 @@ type entry struct {
 	file File
 	// prev and next link the entry into Cache.idle while it is open and unpinned.
 	prev, next *entry
-	// writes counts completed writes and truncations. synced is its value at the
-	// start of the last successful sync, and evicted at the last eviction.
-	writes, synced, evicted uint64
+	// writes counts completed writes and truncations. clean is its value at the
+	// start of the last successful sync, or at the last eviction.
+	writes, clean uint64
 
 	handles int32
 	pins    uint16 // small, because every segment file has an entry
@@ -149,27 +149,23 @@ func (c *Cache) releaseSlot() {
 	c.changed.Broadcast()
 }
 
-// evict closes an idle descriptor. See NameSyncer about unsynced writes.
+// evict closes an idle descriptor. See WriteBacker about unsynced writes.
 func (c *Cache) evict(e *entry) {
-	dirty := e.writes > e.synced
-	e.evicted = e.writes
-	syncFirst := dirty && c.byName == nil
-	if err := c.closeFile(e, syncFirst); err != nil && dirty && c.failed == nil {
+	dirty := e.writes > e.clean
+	e.clean = e.writes
+	if err := c.closeFile(e, dirty); err != nil && dirty && c.failed == nil {
 		c.failed = fmt.Errorf("write back %s: %w", e.name, err)
-	}
-	if syncFirst {
-		e.synced = e.writes
 	}
 }
 
 // closeFile closes the descriptor of an unpinned entry.
-func (c *Cache) closeFile(e *entry, syncFirst bool) error {
+func (c *Cache) closeFile(e *entry, dirty bool) error {
 	f := e.file
 	e.unlink()
 	e.file, e.closing = nil, true
 	err := c.unlocked(func() (err error) {
-		if syncFirst {
-			err = f.Sync()
+		if dirty {
+			err = writeBack(f)
 		}
 		return errors.Join(err, f.Close())
 	})

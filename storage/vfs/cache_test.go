@@ -38,8 +38,19 @@ func newFile(t fataler, fsys vfs.FS, name, content string) vfs.File {
 	return f
 }
 
-// plainFS hides the optional methods of an FS.
-type plainFS struct{ vfs.FS }
+// wrappedFS wraps the files that it creates.
+type wrappedFS struct {
+	vfs.FS
+	wrap func(vfs.File) vfs.File
+}
+
+func (w wrappedFS) Create(name string) (vfs.File, error) {
+	f, err := w.FS.Create(name)
+	return w.wrap(f), err
+}
+
+// plainFile hides the optional methods of a File.
+func plainFile(f vfs.File) vfs.File { return struct{ vfs.File }{f} }
 
 func TestCacheMatchesModel(t *testing.T) {
 	type inode struct {
@@ -56,7 +67,7 @@ func TestCacheMatchesModel(t *testing.T) {
 		disk.SetMaxOpen(rapid.IntRange(0, 3).Draw(t, "process limit"))
 		var under vfs.FS = disk
 		if rapid.Bool().Draw(t, "plain") {
-			under = plainFS{disk}
+			under = wrappedFS{disk, plainFile}
 		}
 		c := vfs.NewCache(under, maxOpen)
 		named := map[string]*inode{"a": {}}
@@ -148,16 +159,18 @@ func TestCacheMatchesModel(t *testing.T) {
 	})
 }
 
-// lossyDisk has lost a background write. Like Linux after it dropped the inode,
-// it reports that only per file system.
-type lossyDisk struct{ *simdisk.Disk }
+// lossyFile has lost a background write. Like Linux after it dropped the inode, it
+// does not report that once it is reopened.
+type lossyFile struct{ vfs.File }
 
-func (lossyDisk) SyncNames([]string) error { return simdisk.ErrIO }
+func lossy(f vfs.File) vfs.File { return lossyFile{f} }
+
+func (lossyFile) WriteBack() error { return simdisk.ErrIO }
 
 func TestCacheReportsWriteBackErrorOfEvictedFile(t *testing.T) {
 	failing := simdisk.New()
 	failing.FailSync(1, 0, false)
-	for name, under := range map[string]vfs.FS{"sync by name": lossyDisk{simdisk.New()}, "sync on eviction": plainFS{failing}} {
+	for name, under := range map[string]vfs.FS{"write back": wrappedFS{simdisk.New(), lossy}, "sync on eviction": wrappedFS{failing, plainFile}} {
 		t.Run(name, func(t *testing.T) {
 			c := vfs.NewCache(under, 1)
 			a := newFile(t, c, "a", "x")
@@ -170,29 +183,16 @@ func TestCacheReportsWriteBackErrorOfEvictedFile(t *testing.T) {
 	}
 }
 
-func TestCacheSyncsCleanlyEvictedFileByDescriptor(t *testing.T) {
-	c := vfs.NewCache(lossyDisk{simdisk.New()}, 1)
-	a := newFile(t, c, "a", "x")
-	wantErr(t, a.Sync(), nil)
-	newFile(t, c, "b", "x")
-	wantErr(t, a.Truncate(0), nil)
-	wantErr(t, a.Sync(), nil)
-}
-
-func TestCacheSyncsManyFilesOnce(t *testing.T) {
-	disk := vfs.OS(t.TempDir())
-	if s, ok := disk.(vfs.NameSyncer); !ok || s.SyncNames(nil) != nil {
-		t.Skip("needs the syncfs of Linux 5.8")
-	}
-	c := vfs.NewCache(disk, 100)
-	defer c.Close()
+func TestCacheEvictsWithoutSyncing(t *testing.T) {
+	disk := simdisk.New()
+	c := vfs.NewCache(disk, 8)
 	var files []vfs.File
-	for i := range 1000 {
+	for i := range 100 {
 		files = append(files, newFile(t, c, fmt.Sprint(i), "x"))
 	}
 	wantErr(t, c.SyncFiles(files), nil)
-	if n := disk.(vfs.Counted).Counts().Syncs; n != 1 {
-		t.Errorf("%d syncs, want 1", n)
+	if n := disk.Stats().Syncs; n != 100 {
+		t.Errorf("%d syncs, want one for each of 100 files", n)
 	}
 }
 
@@ -237,7 +237,7 @@ func TestCacheClosesRemovedFileOnceUnpinned(t *testing.T) {
 // others' handles, which must show their own content or none.
 func TestCacheConcurrentReplacement(t *testing.T) {
 	for _, maxOpen := range []int{1, 8} {
-		c := vfs.NewCache(plainFS{vfs.OS(t.TempDir())}, maxOpen)
+		c := vfs.NewCache(vfs.OS(t.TempDir()), maxOpen)
 		type version struct {
 			file    vfs.File
 			content string
@@ -277,7 +277,9 @@ func TestCacheConcurrentReplacement(t *testing.T) {
 
 func BenchmarkCacheWrite(b *testing.B) {
 	run := func(name string, fsys vfs.FS) {
-		defer fsys.(io.Closer).Close()
+		if c, ok := fsys.(io.Closer); ok {
+			defer c.Close()
+		}
 		files := make([]vfs.File, 200)
 		for i := range files {
 			files[i] = newFile(b, fsys, fmt.Sprint(i), "")

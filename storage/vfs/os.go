@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -15,8 +15,8 @@ import (
 // lockName is the file that Lock locks. List does not show it.
 const lockName = ".lock"
 
-// maxParallelSyncs is up to how many files SyncFiles syncs one by one; for more
-// it asks the kernel to write the whole file system at once.
+// maxParallelSyncs is how many files SyncFiles writes or syncs at a time, so that a
+// concurrent sync does not queue behind all of them.
 const maxParallelSyncs = 16
 
 // earlyWriteBack is how large a write must be, in bytes, for the kernel to be
@@ -25,7 +25,7 @@ const maxParallelSyncs = 16
 const earlyWriteBack = 1 << 20
 
 // OS is the FS of the directory root, which must exist. Files it opens
-// implement OSFile. The FS is an io.Closer, to be closed after its files.
+// implement OSFile.
 func OS(root string) FS { return &osFS{root: root} }
 
 // OSFile is implemented by files that the kernel can send by itself.
@@ -54,7 +54,7 @@ func WithOSFile(f File, use func(*os.File) error) error {
 
 // Counts is what an FS was asked to do since it was made.
 type Counts struct {
-	Syncs        int64 // of files, directories and whole file systems
+	Syncs        int64 // of files and directories
 	BytesWritten int64
 }
 
@@ -71,12 +71,7 @@ type osFS struct {
 	// tells each open file of a failed write once, whichever sync asks first; so
 	// all later ones are told here. Nothing is known of the disk any more.
 	failed atomic.Pointer[error]
-
-	mounts mounts
 }
-
-// Close releases the descriptors that the FS holds for itself.
-func (s *osFS) Close() error { return s.mounts.close() }
 
 // Counts implements Counted.
 func (s *osFS) Counts() Counts { return Counts{s.syncs.Load(), s.written.Load()} }
@@ -84,9 +79,6 @@ func (s *osFS) Counts() Counts { return Counts{s.syncs.Load(), s.written.Load()}
 func (s *osFS) path(name string) string { return filepath.Join(s.root, filepath.FromSlash(name)) }
 
 func (s *osFS) open(name string, flag int) (File, error) {
-	if err := s.mounts.watch(s.root, path.Dir(name)); err != nil {
-		return nil, err
-	}
 	f, err := openFile(s.path(name), flag|os.O_RDWR, s.root)
 	if err != nil {
 		return nil, spaceError(err)
@@ -155,27 +147,47 @@ func (s *osFS) SyncDir(dir string) error {
 	return f.Close()
 }
 
+// SyncFiles avoids syncfs, which also waits for other programs' data and reports their
+// errors. Many files are written back first, so that the first sync commits the metadata
+// of all and the others only flush the device.
 func (s *osFS) SyncFiles(files []File) error {
-	if len(files) > maxParallelSyncs {
-		if done, err := s.syncTogether(files); done {
-			return err
-		}
-	}
 	if len(files) == 1 {
 		return files[0].Sync()
 	}
-	errs := make([]error, len(files))
-	slots := make(chan struct{}, maxParallelSyncs)
+	if len(files) > maxParallelSyncs {
+		if err := writeBackAll(files); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+	}
+	errs := make([]error, min(len(files), maxParallelSyncs))
 	var wg sync.WaitGroup
-	for i, f := range files {
-		slots <- struct{}{}
+	for w := range errs {
 		wg.Go(func() {
-			errs[i] = f.Sync()
-			<-slots
+			for i := w; i < len(files) && errs[w] == nil; i += len(errs) {
+				errs[w] = files[i].Sync()
+			}
 		})
 	}
 	wg.Wait()
 	return errors.Join(errs...)
+}
+
+func writeBackAll(files []File) error {
+	for chunk := range slices.Chunk(files, maxParallelSyncs) {
+		for _, f := range chunk {
+			o, ok := f.(*osFile)
+			if !ok {
+				return errors.ErrUnsupported
+			}
+			startWriteBack(o.f, 0, 0)
+		}
+		for _, f := range chunk {
+			if err := f.(*osFile).WriteBack(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 type osFile struct {
@@ -202,6 +214,17 @@ func (o *osFile) sync(data func(*os.File) error) error {
 	o.syncing.Lock()
 	defer o.syncing.Unlock()
 	return o.fs.sync(func() error { return o.named(data(o.f)) })
+}
+
+// WriteBack implements WriteBacker.
+func (o *osFile) WriteBack() error {
+	o.syncing.Lock()
+	defer o.syncing.Unlock()
+	err := o.named(writePages(o.f))
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		o.fs.failed.CompareAndSwap(nil, &err)
+	}
+	return err
 }
 
 // named puts a file's name into an error, in the place of its directory's.

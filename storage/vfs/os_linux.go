@@ -54,10 +54,15 @@ func startWriteBack(f *os.File, off, n int64) {
 	})
 }
 
-// waitWriteBack waits for what startWriteBack began on a whole file.
-func waitWriteBack(f *os.File) error {
+// writePages writes a file's dirty pages and waits for them. On stacked and network file
+// systems sync_file_range may do nothing, so it is trusted only on known ones.
+func writePages(f *os.File) error {
 	return control(f, func(fd int) error {
-		return unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE)
+		var fs unix.Statfs_t
+		if unix.Fstatfs(fd, &fs) != nil || fs.Type != unix.EXT4_SUPER_MAGIC && fs.Type != unix.XFS_SUPER_MAGIC {
+			return unix.ENOTSUP
+		}
+		return unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
 	})
 }
 

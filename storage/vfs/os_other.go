@@ -2,7 +2,10 @@
 
 package vfs
 
-import "os"
+import (
+	"errors"
+	"os"
+)
 
 // openFile opens a file; dir is for systems that can tell a file's name.
 func openFile(path string, flag int, _ string) (*os.File, error) {
@@ -16,3 +19,7 @@ func syncData(f *os.File) error { return f.Sync() }
 
 // startWriteBack has no portable form.
 func startWriteBack(f *os.File, off, n int64) {}
+
+func writePages(*os.File) error { return errors.ErrUnsupported }
+
+func readDirect(*os.File, []byte, int64) (int, error) { return 0, errors.ErrUnsupported }

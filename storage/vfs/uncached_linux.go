@@ -1,0 +1,46 @@
+package vfs
+
+import (
+	"errors"
+	"io"
+	"os"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+)
+
+// directAlignment is a multiple of the usual logical block sizes.
+const directAlignment = 4096
+
+// readDirect is ReadAt with O_DIRECT. The kernel first writes the range's dirty pages.
+func readDirect(f *os.File, p []byte, off int64) (int, error) {
+	var direct int
+	if control(f, func(fd int) (err error) {
+		direct, err = unix.Open("/proc/self/fd/"+strconv.Itoa(fd), unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
+		return err
+	}) != nil {
+		return 0, errors.ErrUnsupported
+	}
+	defer unix.Close(direct)
+	skip := int(off % directAlignment)
+	size := (skip + len(p) + directAlignment - 1) / directAlignment * directAlignment
+	aligned, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
+	if err != nil {
+		return 0, errors.ErrUnsupported
+	}
+	defer unix.Munmap(aligned)
+	for got := 0; got < skip+len(p); {
+		switch n, err := unix.Pread(direct, aligned[got:], off-int64(skip)+int64(got)); {
+		case err == unix.EINTR:
+		case err == unix.EINVAL: // larger blocks, or a short read
+			return 0, errors.ErrUnsupported
+		case err != nil:
+			return 0, &os.PathError{Op: "read", Path: nameOf(f), Err: err}
+		case n == 0:
+			return copy(p, aligned[min(skip, got):got]), io.EOF
+		default:
+			got += n
+		}
+	}
+	return copy(p, aligned[skip:]), nil
+}

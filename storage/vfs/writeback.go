@@ -1,0 +1,26 @@
+package vfs
+
+import "errors"
+
+// WriteBacker is implemented by a File that can be closed safely without a sync.
+//
+// Closing a file with unwritten pages and syncing it after a reopen is not safe. The
+// kernel records a failed background write in the inode, and may drop the inode and the
+// error once no descriptor refers to it; fsync then succeeds although data was lost.
+// A Cache therefore writes a file back before evicting it, or else syncs it, which also
+// costs a journal commit and a device flush. If that fails, every later sync fails.
+type WriteBacker interface {
+	// WriteBack waits until the device has accepted all earlier writes. It makes nothing
+	// durable. Any error but errors.ErrUnsupported counts as a failed sync.
+	WriteBack() error
+}
+
+// writeBack surfaces the errors of f's earlier writes as cheaply as f allows.
+func writeBack(f File) error {
+	if w, ok := f.(WriteBacker); ok {
+		if err := w.WriteBack(); !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+	}
+	return f.Sync()
+}
