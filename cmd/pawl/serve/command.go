@@ -38,10 +38,12 @@ Configuration keys have Kafka's names (docs/configuration.md). In order of prece
   pawl serve --node-id 2 --listen 10.0.0.2:9092 --controllers 1@10.0.0.1:9093,2@10.0.0.2:9093,3@10.0.0.3:9093`,
 		Args: cli.Positional(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			log, err := logger(a.Err, format)
+			out, err := newOutput(a.Out, a.Err, format)
 			if err != nil {
 				return err
 			}
+			defer out.flush()
+			log := out.log
 			if flags.MemoryLimitBytes, err = cgroup.MemoryLimit(os.DirFS("/")); err != nil {
 				log.Warn("cannot read the cgroup memory limit; set GOMEMLIMIT and pawl.memory.max if there is one", slog.Any("err", err))
 			}
@@ -58,7 +60,7 @@ Configuration keys have Kafka's names (docs/configuration.md). In order of prece
 			for _, w := range c.Warnings {
 				log.Warn(w)
 			}
-			return run(cmd.Context(), o, a.Out, log)
+			return run(cmd.Context(), o, out.stdout, log)
 		},
 	}
 	flags.Register(cmd.Flags())
