@@ -72,7 +72,9 @@ func newCarrier(c cluster, clusterID string, local *link, send func(to string, f
 	}
 	r.some.L = &r.mu
 	rand.Read(r.self.Incarnation[:]) // never fails
-	r.mesh = mesh.New(mesh.DefaultConfig(), hex.EncodeToString(r.self.Incarnation[:]), send, r.accept)
+	cfg := mesh.DefaultConfig()
+	cfg.OpenTime, cfg.SilentTime, cfg.GapTime = cfg.OpenTime+c.slack, cfg.SilentTime+c.slack, cfg.GapTime+c.slack
+	r.mesh = mesh.New(cfg, hex.EncodeToString(r.self.Incarnation[:]), send, r.accept)
 	for _, m := range r.others {
 		r.remotes[m.id] = &remote{c: r, to: m, waiting: map[int32]chan []byte{}}
 	}

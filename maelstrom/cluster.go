@@ -17,7 +17,8 @@ import (
 // cluster is who there is, as init tells every node alike.
 type cluster struct {
 	self  member
-	nodes []member // by id
+	nodes []member      // by id
+	slack time.Duration // added to timeouts on a slow network
 }
 
 // member is one node: Maelstrom's name for it, and the broker's.
@@ -44,6 +45,8 @@ const (
 	// leaveTime is how long a node waits for others to lead in its place when its
 	// input ends, which is how tests end it.
 	leaveTime = time.Second
+	// slackPerLatency covers all but one in 150,000 exponentially distributed delays.
+	slackPerLatency = 12
 )
 
 // newCluster takes the names of init: a letter and a number each.
@@ -104,19 +107,20 @@ func (c cluster) voters() []member {
 func (c cluster) broker(clusterID string) (broker.Config, error) {
 	cfg := broker.DefaultConfig(c.self.id, clusterID)
 	replicas := min(3, len(c.nodes))
+	silence := silentBroker + c.slack
 	var err error
 	cfg.Broker, err = metadata.NewBrokerConfig([]metadata.Config{
 		{Name: "default.replication.factor", Value: strconv.Itoa(replicas)},
 		{Name: "min.insync.replicas", Value: strconv.Itoa(replicas/2 + 1)},
-		{Name: "broker.session.timeout.ms", Value: strconv.FormatInt(silentBroker.Milliseconds(), 10)},
-		{Name: "replica.lag.time.max.ms", Value: strconv.FormatInt(silentBroker.Milliseconds(), 10)},
+		{Name: "broker.session.timeout.ms", Value: strconv.FormatInt(silence.Milliseconds(), 10)},
+		{Name: "replica.lag.time.max.ms", Value: strconv.FormatInt(silence.Milliseconds(), 10)},
 		{Name: "group.initial.rebalance.delay.ms", Value: "0"}, // a group has one member
 	})
 	if err != nil || c.alone() {
 		return cfg, err
 	}
-	cfg.Partition.MaxLag = silentBroker
-	cfg.Quorum.ElectionTicks = electionTicks
+	cfg.Partition.MaxLag = silence
+	cfg.Quorum.ElectionTicks = electionTicks + int(c.slack/2/cfg.Quorum.Tick)
 	cfg.Membership.ShutdownTimeout = leaveTime
 	cfg.Host, cfg.Port = c.self.name, clientPort
 	cfg.PeerHost, cfg.PeerPort = c.self.name, peerPort

@@ -22,7 +22,8 @@ import (
 type inside struct {
 	harness.Config
 	acks    int16
-	forgets []string // nodes whose every life begins with an empty disk
+	expects time.Duration // the latency that the nodes are configured for
+	forgets []string      // nodes whose every life begins with an empty disk
 }
 
 // cut is a run of nodes that lose sight of each other again and again.
@@ -42,7 +43,7 @@ func (c inside) run(t *testing.T) (result harness.Result, dir string) {
 		if slices.Contains(c.forgets, name) {
 			at = filepath.Join(dir, fmt.Sprint("life", lives.Add(1)))
 		}
-		err := serve(Config{Dir: at}, c.acks, in, out, slog.New(slog.DiscardHandler))
+		err := serve(Config{Dir: at, Latency: c.expects}, c.acks, in, out, slog.New(slog.DiscardHandler))
 		if err != nil && !errors.Is(err, io.ErrClosedPipe) { // which is how it is killed
 			t.Errorf("%s: %v", name, err)
 		}
@@ -97,6 +98,25 @@ func TestCheckerSeesWhatAClusterLoses(t *testing.T) {
 				c.Seed++
 			}
 			t.Errorf("lost writes found: %t, lost commits: %t", writes, commits)
+		})
+	}
+}
+
+// Latency is exponentially distributed, and most round trips outlast the lease. At 300 ms,
+// operations during startup or topic creation exceed the client timeout of 5 s.
+func TestSlowNetworkInVirtualTime(t *testing.T) {
+	const ms = time.Millisecond
+	for _, x := range []struct {
+		latency, expects time.Duration
+		availability     float64
+	}{{100 * ms, 0, 0.75}, {300 * ms, 300 * ms, 0.5}} {
+		t.Run(x.latency.String(), func(t *testing.T) {
+			c := cut(3)
+			c.Latency, c.expects, c.TimeLimit = x.latency, x.expects, max(c.TimeLimit, 90*time.Second)
+			c.Availability, c.FinalTime = x.availability, time.Minute
+			if result, _ := c.run(t); !result.Valid() {
+				t.Error("not valid")
+			}
 		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Config of a node under Maelstrom.
@@ -15,10 +16,12 @@ type Config struct {
 	// Sync is whether what is acknowledged has been synced to the disk. Maelstrom
 	// never cuts the power, so that nothing it does can tell.
 	Sync bool
+	// Latency is the network's mean one-way delay, for which timeouts are extended.
+	Latency time.Duration
 }
 
 // ErrUsage says an argument is not one.
-var ErrUsage = errors.New("usage: pawlmaelstrom [dir=PATH] [sync=true|false]")
+var ErrUsage = errors.New("usage: pawlmaelstrom [dir=PATH] [sync=true|false] [latency=DURATION]")
 
 // ParseConfig reads arguments of the form name=value. dir is what Dir is if no
 // argument says.
@@ -35,6 +38,12 @@ func ParseConfig(args []string, dir string) (Config, error) {
 				return Config{}, fmt.Errorf("%w: sync is true or false, not %q", ErrUsage, value)
 			}
 			cfg.Sync = sync
+		case "latency":
+			latency, err := time.ParseDuration(value)
+			if err != nil || latency < 0 || latency > time.Second {
+				return Config{}, fmt.Errorf("%w: latency is a duration of at most 1s, such as 300ms, not %q", ErrUsage, value)
+			}
+			cfg.Latency = latency
 		default:
 			return Config{}, fmt.Errorf("%w: unknown argument %q", ErrUsage, arg)
 		}

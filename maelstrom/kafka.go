@@ -39,6 +39,8 @@ type service struct {
 	nodes     requester
 	self      metadata.NodeID
 	acks      int16
+	slack     time.Duration // see cluster.slack
+	tryTime   time.Duration
 	producers producers
 	group     string   // of this node's clients
 	groups    []string // of all nodes'
@@ -46,7 +48,7 @@ type service struct {
 }
 
 func newService(nodes requester, c cluster, acks int16) *service {
-	s := &service{nodes: nodes, self: c.self.id, acks: acks, group: groupOf(c.self.name), progress: progress{turn: make(chan struct{}, 1)}}
+	s := &service{nodes: nodes, self: c.self.id, acks: acks, slack: c.slack, tryTime: tryTime + c.slack, group: groupOf(c.self.name), progress: progress{turn: make(chan struct{}, 1)}}
 	for _, m := range c.nodes {
 		s.groups = append(s.groups, groupOf(m.name))
 	}
@@ -119,7 +121,7 @@ func wait(ctx context.Context) bool {
 // try asks a node once. The response is of the type that req has. An error matches
 // errUnavailable if the node was not asked, or else errUnknown.
 func try[R kmsg.Response](ctx context.Context, s *service, to metadata.NodeID, req kmsg.Request) (resp R, err error) {
-	ctx, cancel := context.WithTimeout(ctx, tryTime)
+	ctx, cancel := context.WithTimeout(ctx, s.tryTime)
 	defer cancel()
 	answer, err := s.nodes.request(ctx, to, req)
 	switch {

@@ -342,6 +342,8 @@ func TestArgumentsSayWhereAndHow(t *testing.T) {
 		{nil, "", Config{Sync: true}, nil},
 		{nil, "/data", Config{Dir: "/data", Sync: true}, nil},
 		{[]string{"dir=/mine", "sync=false"}, "/data", Config{Dir: "/mine"}, nil},
+		{[]string{"latency=1s"}, "", Config{Sync: true, Latency: time.Second}, nil},
+		{[]string{"latency=300"}, "", Config{}, ErrUsage},
 		{[]string{"sync=maybe"}, "", Config{}, ErrUsage},
 		{[]string{"--dir", "x"}, "", Config{}, ErrUsage},
 	} {

@@ -154,7 +154,7 @@ func decodeAnswer(req kmsg.Request, correlation int32, frame []byte) (kmsg.Respo
 // names: later ones have ids (KIP-516, KIP-848), which this client does not learn.
 func lastWithNames(req kmsg.Request) int16 {
 	switch req.(type) {
-	case *kmsg.FetchRequest:
+	case *kmsg.ProduceRequest, *kmsg.FetchRequest:
 		return 12
 	case *kmsg.OffsetCommitRequest, *kmsg.OffsetFetchRequest:
 		return 9

@@ -71,6 +71,13 @@ func (s *service) commitOnce(ctx context.Context, offsets map[string]int64) erro
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	// Giving up with the client would force another join, which on a slow network takes
+	// longer than the next client waits.
+	if deadline, ok := ctx.Deadline(); ok && s.slack > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(2*s.slack))
+		defer cancel()
+	}
 	if p.seat == nil {
 		seat, err := s.join(ctx)
 		if err != nil {
@@ -129,7 +136,7 @@ func (s *service) join(ctx context.Context) (*seat, error) {
 	as := &seat{coordinator: coordinators[s.group]}
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Group, req.InstanceID, req.ProtocolType = s.group, &s.group, "maelstrom"
-	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = int32((30 * time.Minute).Milliseconds()), int32(tryTime.Milliseconds())
+	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = int32((30 * time.Minute).Milliseconds()), int32(s.tryTime.Milliseconds())
 	protocol := kmsg.NewJoinGroupRequestProtocol()
 	protocol.Name = "alone"
 	req.Protocols = append(req.Protocols, protocol)

@@ -132,7 +132,7 @@ func (s *service) produceOnce(ctx context.Context, topic string, batch record.Ba
 func (s *service) produceTo(ctx context.Context, leader metadata.NodeID, topic string, batch record.Batch) (int64, error) {
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks = s.acks
-	req.TimeoutMillis = int32(tryTime.Milliseconds())
+	req.TimeoutMillis = int32(s.tryTime.Milliseconds())
 	partition := kmsg.NewProduceRequestTopicPartition()
 	partition.Records = batch
 	t := kmsg.NewProduceRequestTopic()

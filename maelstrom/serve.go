@@ -167,6 +167,7 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 // they are one by one, and none can serve before most can.
 func (s *server) init(jepsen.Message) error {
 	c, err := newCluster(s.node.ID(), s.node.NodeIDs())
+	c.slack = slackPerLatency * s.cfg.Latency
 	var broker *instance
 	if err == nil {
 		broker, err = start(s.cfg, c, s.send(c.self.name), s.logger)

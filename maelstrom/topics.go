@@ -71,7 +71,7 @@ func (s *service) metadata(ctx context.Context, topics []string) (leaders map[st
 // errUnavailable or errRefused.
 func (s *service) create(ctx context.Context, topics []string) error {
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = int32(tryTime.Milliseconds())
+	req.TimeoutMillis = int32(s.tryTime.Milliseconds())
 	for _, topic := range topics {
 		t := kmsg.NewCreateTopicsRequestTopic()
 		t.Topic, t.NumPartitions, t.ReplicationFactor = topic, 1, -1

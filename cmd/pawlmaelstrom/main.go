@@ -1,7 +1,7 @@
 // Command pawlmaelstrom is a pawl node for Maelstrom's kafka workload: JSON
 // lines on standard input and output, text on standard error.
 //
-//	pawlmaelstrom [dir=PATH] [sync=true|false]
+//	pawlmaelstrom [dir=PATH] [sync=true|false] [latency=DURATION]
 //
 // Several nodes are one cluster, which replicates to three of them.
 //
@@ -24,6 +24,7 @@ const help = `A pawl node for Maelstrom's kafka workload. It takes no flags, onl
 
   dir=PATH          where its data goes; or PAWL_DIR (default: a fresh temporary folder)
   sync=true|false   false skips fsync (default: true)
+  latency=DURATION  mean network latency to allow for in timeouts (default: 0)
 
 Example:
   maelstrom test -w kafka --bin bin/pawlmaelstrom --node-count 3 --concurrency 2n --time-limit 20 --nemesis partition --availability 0.9
