@@ -57,6 +57,14 @@ type Network interface {
 	Reply(Caller, wire.Response)
 }
 
+// Releaser is a Network that limits the memory of requests.
+type Releaser interface {
+	// Release says that the node has stored the batches of a Produce, and keeps no
+	// reference to its bytes while it waits for followers. It is called at most once,
+	// and before Reply.
+	Release(Caller)
+}
+
 // Peers carries requests to other nodes. What they ask in return comes as
 // Request events with a Peer, and is answered through the Network.
 type Peers interface {

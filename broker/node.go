@@ -159,6 +159,12 @@ func (n *Node) actPartitions() bool {
 	for _, l := range out.Lines {
 		n.env.Log.Log(l.Level, l.Text, l.Attrs...)
 	}
+	for _, c := range out.Released {
+		if r, ok := n.env.Network.(Releaser); ok && c.Conn != ownConn {
+			r.Release(c)
+		}
+	}
+	out.Released = out.Released[:0]
 	replies := out.Replies
 	clear(out.Jobs)
 	clear(out.Lines)
@@ -214,7 +220,7 @@ func (n *Node) jobDone(res job.Result) {
 	case job.Append:
 		n.noteSpace(res.Err)
 		n.table.Done(res, n.moment(), &n.out)
-	case job.Read, job.Lookup, job.Compact, job.StopCompaction, job.Roll:
+	case job.Read, job.Lookup, job.Scrub, job.Compact, job.StopCompaction, job.Roll:
 		n.table.Done(res, n.moment(), &n.out)
 	case job.Space:
 		n.table.Done(res, n.moment(), &n.out)
@@ -267,7 +273,7 @@ func (n *Node) freeSpace(id storage.LogID) {
 // error.
 func survivable(res job.Result) bool {
 	switch res.Job.(type) {
-	case job.Read, job.Lookup, job.Load, job.Space:
+	case job.Read, job.Lookup, job.Load, job.Space, job.Scrub:
 		return true
 	case job.Append, job.Truncate, job.Reset, job.RaiseStart, job.Roll, job.Compact:
 		var damage *storage.DamageError

@@ -42,6 +42,7 @@ type indexReader struct {
 	first   int64        // entry at the start of block
 	rebuilt []indexEntry // in place of the file's entries, which are damaged, or
 	unread  error        // why the disk does not give them
+	strict  bool         // a corrupt index is an error, and is not rebuilt
 }
 
 const blockEntries = 102 // 4080 bytes
@@ -66,6 +67,9 @@ func (r *indexReader) entry(i int64) (indexEntry, error) {
 	}
 	if r.rebuilt == nil {
 		e, err := r.load(i)
+		if r.strict {
+			return e, err
+		}
 		if err == nil {
 			return e, nil
 		}

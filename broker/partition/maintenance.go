@@ -22,7 +22,7 @@ const (
 // expireEvery is the default interval of producer expiry.
 const expireEvery = 10 * time.Minute
 
-// maintenance runs the periodic work: retention, compaction, flushing, producer
+// maintenance runs the periodic work: retention, compaction, scrubbing, flushing, producer
 // expiry and measuring the disk. A timer that is off is clock.Never.
 type maintenance struct {
 	table                          *Table
@@ -53,13 +53,14 @@ func (t *Table) SetBrokerConfig(b metadata.BrokerConfig, at Moment) {
 	t.disk.Configure(b.Int("pawl.disk.reserve.bytes"), at.Now)
 	t.cleaner.configure(b, at.Now)
 	t.throttles.configure(b, at.Now)
+	t.scrubber.configure(b, at.Now)
 }
 
 func (m *maintenance) nextWake() clock.Instant {
 	if m.stopped {
 		return clock.Never
 	}
-	return min(m.retentionAt, m.expireAt, m.flushAt, m.table.cleaner.nextWake(), m.table.disk.NextMeasurement())
+	return min(m.retentionAt, m.expireAt, m.flushAt, m.table.cleaner.nextWake(), m.table.scrubber.nextWake(), m.table.disk.NextMeasurement())
 }
 
 func (m *maintenance) wake(at Moment, out *Out) {
@@ -81,6 +82,9 @@ func (m *maintenance) wake(at Moment, out *Out) {
 	}
 	if at.Now >= m.retentionAt {
 		m.enforceRetention(at, out)
+	}
+	if at.Now >= m.table.scrubber.nextWake() {
+		m.table.scrubber.wake(at, out)
 	}
 	if at.Now >= m.table.cleaner.nextWake() {
 		m.table.cleaner.wake(at, out)

@@ -23,6 +23,9 @@ type Out struct {
 	Jobs    []job.Job
 	Replies []Reply
 	Lines   []Line
+	// Released has the pending Produce requests whose bytes are no longer needed. It
+	// takes effect before Replies.
+	Released []wire.Caller
 
 	Appended  []AppendResult // for the callers of AppendLocal
 	Reads     []ReadResult   // for the callers of ReadLocal
@@ -73,4 +76,10 @@ type Stats struct {
 	CompactionFailures  int64
 	CleanerReadBytes    int64
 	CleanerWrittenBytes int64
+
+	ScrubPasses      int64 // completed passes over all logs
+	ScrubbedBytes    int64
+	ScrubCorruptions int64 // steps that found corrupt or unreadable bytes
+	ScrubRepairs     int64 // of those, the ones that took a log offline to copy it again
+	ScrubFailures    int64 // steps skipped after another error
 }

@@ -25,6 +25,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -57,6 +58,7 @@ type produce struct {
 	caller          wire.Caller
 	acks            acks
 	remaining       int // partitions without a result
+	pins            int // appends and verifications that use the request's bytes
 	failed          bool
 	inUse           bool // an append may still use the request's memory
 	completed       bool
@@ -86,9 +88,13 @@ func (t *Table) Produce(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	body := req.Body.(*kmsg.ProduceRequest)
 	r := &produce{
-		caller: c, acks: acks(body.Acks), own: req.Own, transactionalID: body.TransactionID,
+		caller: c, acks: acks(body.Acks), own: req.Own, pins: 1,
 		deadline:  at.Now.Add(millis(int64(max(body.TimeoutMillis, 0)))),
 		remaining: 1, // holds back the response until every partition was seen
+	}
+	defer r.unpin(out)
+	if body.TransactionID != nil { // decoded strings share the request's bytes
+		r.transactionalID = new(strings.Clone(*body.TransactionID))
 	}
 	r.resp.Default()
 	r.resp.SetVersion(body.Version)
@@ -96,7 +102,7 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 	batches := req.Produce
 	for _, top := range body.Topics {
 		rt := kmsg.NewProduceResponseTopic()
-		rt.Topic, rt.TopicID = top.Topic, top.TopicID
+		rt.Topic, rt.TopicID = strings.Clone(top.Topic), top.TopicID
 		if body.Version >= topicIDVersion {
 			rt.Topic = h.table.topicName(top.TopicID)
 		}

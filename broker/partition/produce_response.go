@@ -73,6 +73,14 @@ func (p *produce) tryComplete(out *Out) {
 	out.reply(p.caller, wire.Response{Body: &p.resp, InUse: p.inUse})
 }
 
+// unpin ends one use of the request's bytes. After the last the host can free them, so
+// that a stalled follower holds up no other client.
+func (p *produce) unpin(out *Out) {
+	if p.pins--; p.pins == 0 && !p.completed {
+		out.Released = append(out.Released, p.caller)
+	}
+}
+
 // expire fails the requests whose deadline has passed and forgets completed ones.
 func (h *produceHandler) expire(at Moment, out *Out) {
 	for _, r := range h.pending {

@@ -31,6 +31,7 @@ type Table struct {
 	throttles   throttles
 	maintenance maintenance
 	cleaner     logCleaner
+	scrubber    scrubber
 	disk        diskGuard
 	changed     changedSet
 
@@ -67,6 +68,7 @@ func New(cfg Config, rng *rand.Rand) *Table {
 		expireEvery: expireEvery, retentionAt: clock.Never, expireAt: clock.Never, flushAt: clock.Never,
 	}
 	t.cleaner = logCleaner{table: t, wakeAt: clock.Never, scanAt: clock.Never}
+	t.scrubber = scrubber{table: t}
 	t.disk = diskGuard{table: t}
 	return t
 }
@@ -80,6 +82,7 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 			return
 		}
 		t.writer.synced(j, res, at, out)
+		t.writer.unpinRequest(j, out)
 	case job.Read:
 		if !t.local.readDone(j, res, at, out) {
 			t.fetches.readDone(j, res, at, out)
@@ -94,6 +97,8 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 		t.deletions.startAdvanced(j, res, at, out)
 	case job.Compact, job.Swap, job.StopCompaction, job.Roll:
 		t.cleaner.done(res, at, out)
+	case job.Scrub:
+		t.scrubber.done(j, res, at, out)
 	case job.Space:
 		t.disk.measured(res, at, out)
 	}

@@ -57,6 +57,7 @@ type queuedBatch struct {
 
 // start requests the verification of a batch.
 func (v *verifier) start(p *Partition, b queuedBatch, out *Out) {
+	b.slot.request.pins++
 	v.lastID++
 	pending := &verification{key: partitionProducer{p, b.Batch.ProducerID()}, leaderEpoch: p.replica.Epoch(), queue: []queuedBatch{b}}
 	v.byID[v.lastID], v.byProducer[pending.key] = pending, pending
@@ -72,6 +73,7 @@ func (v *verifier) enqueue(p *Partition, b queuedBatch) bool {
 	if pending != nil {
 		assert.Reached("partition: batch queued behind a verification")
 		pending.queue = append(pending.queue, b)
+		b.slot.request.pins++
 	}
 	return pending != nil
 }
@@ -113,6 +115,7 @@ func (v *verifier) finish(id uint64, result error, at Moment, out *Out) {
 			t.produces.reject(b.slot, b.ProduceEntry, err)
 			r.tryComplete(out)
 		}
+		r.unpin(out)
 	}
 }
 

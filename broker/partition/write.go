@@ -19,6 +19,8 @@ type partitionWriter struct {
 	table   *Table
 	waiters []waiter // by ticket
 	free    []replica.Ticket
+	// pinned has the request of each outstanding leader append, in order; nil for a local one.
+	pinned []*produce
 }
 
 // A waiter awaits an append: a partition of a Produce request, or a LocalAppend.
@@ -53,10 +55,27 @@ func (pw *partitionWriter) append(p *Partition, b record.Batch, to waiter, at Mo
 	}
 	out.Jobs = append(out.Jobs, job.Append{Write: w, Early: p.replica.Followed()})
 	t.changed.add(p)
+	if pw.pinned = append(pw.pinned, to.slot.request); !to.local {
+		to.slot.request.pins++
+	}
 	t.Stats.BatchesIn++
 	t.Stats.BytesIn += int64(len(b))
 	t.Stats.RecordsIn += int64(b.Count())
 	return w.AppendTime
+}
+
+// unpinRequest notes that storage no longer uses the batch of a completed append.
+func (pw *partitionWriter) unpinRequest(j job.Append, out *Out) {
+	if j.Fetched {
+		return
+	}
+	r := pw.pinned[0]
+	if pw.pinned[0], pw.pinned = nil, pw.pinned[1:]; r != nil {
+		r.unpin(out)
+	}
+	if len(pw.pinned) == 0 {
+		pw.pinned = nil // frees the array of a burst
+	}
 }
 
 // awaitOriginal acknowledges a duplicate together with the batch at [base, next).

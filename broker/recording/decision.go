@@ -65,6 +65,13 @@ func (c *coder) snapshot(s *storage.Snapshot) {
 	c.bytes(&s.Data)
 }
 
+// Release implements broker.Releaser. It affects only the host, so it is not recorded.
+func (e ears) Release(c broker.Caller) {
+	if r, ok := e.r.env.Network.(broker.Releaser); ok {
+		r.Release(c)
+	}
+}
+
 // Reply implements broker.Network.
 func (e ears) Reply(to broker.Caller, resp wire.Response) {
 	c := e.sum()

@@ -278,6 +278,9 @@ func (c *coder) result(r *job.Result) {
 		number(c, &r.Progress.WrittenBytes)
 		c.flag(&r.Progress.Swap)
 		c.flag(&r.Progress.Done)
+	case job.Scrub:
+		number(c, &r.Next)
+		number(c, &r.Bytes)
 	case job.Space:
 		number(c, &r.Space.Total)
 		number(c, &r.Space.Free)

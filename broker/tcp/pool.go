@@ -14,8 +14,9 @@ const (
 // framePool keeps the frames of large Produces. A frame that is used again is in
 // the processor's cache, and needs neither zeroing nor collecting.
 //
-// Only a frame that nobody reads any more may be put into it: its response has
-// been sent, and does not say that it is in use. The zero framePool is empty.
+// Only a frame that nobody reads any more may be put into it: the node has released
+// it, or its response was sent and does not say that it is in use.
+// The zero framePool is empty.
 type framePool struct{ pool sync.Pool }
 
 func (p *framePool) get(size int) []byte {

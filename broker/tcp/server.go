@@ -49,7 +49,8 @@ type Server struct {
 	changed   sync.Cond // a connection or listener was closed
 
 	// These fields belong to the event loop.
-	replies  []reply // since the last Flush
+	released []wire.Caller // since the last Flush
+	replies  []reply       // since the last Flush
 	writable []*conn
 }
 
@@ -179,9 +180,12 @@ func (s *Server) Reply(to wire.Caller, resp wire.Response) {
 	s.replies = append(s.replies, reply{to, resp})
 }
 
+// Release implements broker.Releaser. Only the event loop calls it.
+func (s *Server) Release(c wire.Caller) { s.released = append(s.released, c) }
+
 // Flush hands the responses to their connections and wakes each writer once.
 func (s *Server) Flush() {
-	if len(s.replies) == 0 {
+	if len(s.replies)+len(s.released) == 0 {
 		return
 	}
 	s.deliver()
@@ -196,6 +200,10 @@ func (s *Server) Flush() {
 func (s *Server) deliver() {
 	s.mu.Lock()
 	defer s.unlock()
+	for _, c := range s.released {
+		s.pool.put(s.state.Release(c))
+	}
+	s.released = s.released[:0]
 	for _, r := range s.replies {
 		if s.state.Reply(r.caller, r.resp) {
 			s.writable = append(s.writable, s.conns[r.caller.Conn])

@@ -7,16 +7,19 @@ import (
 )
 
 // poolID names a part of Config.RequestMemory. A request takes its wire.Cost
-// from smallPool or framePool before it is read, and its wire.Growth from
+// from one of the first three before it is read, and its wire.Growth from
 // decodePool before it is decoded. The fixed order prevents deadlock. Small
-// requests have their own pool so that large ones that never arrive cannot
-// block them.
+// requests have their own pools so that large ones that never arrive cannot
+// block them, and produces cannot block the others. Nothing waits for waitPool;
+// see park.
 type poolID uint8
 
 const (
 	smallPool poolID = iota
+	smallProducePool
 	framePool
 	decodePool
+	waitPool
 	poolCount
 )
 
@@ -43,15 +46,21 @@ type admission struct {
 
 func newAdmission(bytes int64) admission {
 	return admission{pools: [poolCount]pool{
-		smallPool:  {size: max(bytes/8, 1)},
-		framePool:  {size: bytes - bytes/2},
-		decodePool: {size: max(bytes/2-bytes/8, 1)},
+		smallPool:        {size: max(bytes/8, 1)},
+		smallProducePool: {size: max(bytes/16, 1)},
+		framePool:        {size: bytes - bytes/2},
+		decodePool:       {size: max(bytes/4, 1)},
+		waitPool:         {size: max(bytes/16, 1)},
 	}}
 }
 
-func (a *admission) poolFor(cost int64) poolID {
-	if cost <= min(maxSmallCost, a.pools[smallPool].size/4) {
-		return smallPool
+func (a *admission) poolFor(cost int64, produce bool) poolID {
+	small := smallPool
+	if produce {
+		small = smallProducePool
+	}
+	if cost <= min(maxSmallCost, a.pools[small].size/4) {
+		return small
 	}
 	return framePool
 }
@@ -92,7 +101,7 @@ func (a *admission) release(held charge) {
 // settle takes over c's reservation for a decoded request, and releases what
 // exceeds its actual needs.
 func (a *admission) settle(c *Conn, cost, growth int64) charge {
-	held, surplus := charge{cost, cost, growth}, c.reserved
+	held, surplus := charge{smallPool: cost, smallProducePool: cost, framePool: cost, decodePool: growth}, c.reserved
 	for id := range held {
 		held[id] = min(held[id], surplus[id])
 		surplus[id] -= held[id]

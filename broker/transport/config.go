@@ -14,9 +14,11 @@ type Config struct {
 	// response. Further requests are not read.
 	InFlight int
 	// RequestMemory is how many bytes all client requests may hold, from before
-	// the body is read until the response is sent: one half for frames, three
-	// eighths for their decoded form, one eighth for small requests. It excludes
-	// connection buffers and one MaxDecompressed per processor.
+	// the body is read until the response is sent: one half for frames, a quarter
+	// for their decoded form, an eighth for small requests, and a sixteenth each for
+	// small produces and for requests that wait for followers. The last part can be
+	// exceeded by the requests already admitted and one more per connection. It
+	// excludes connection buffers and one MaxDecompressed per processor.
 	RequestMemory int64
 	// IdleTimeout is how long a client connection may be unused. Kafka:
 	// connections.max.idle.ms.

@@ -51,7 +51,7 @@ type Conn struct {
 	// These fields are shared.
 	reserved  charge // by the request being read
 	queued    bool   // in a pool
-	throttled bool   // by Config.InFlight
+	throttled bool   // by inFlightLimit
 	pending   pendingRequests
 	sending   int  // responses between Take and Sent
 	finished  bool // the last response was taken
@@ -157,10 +157,10 @@ func (c *Conn) admit() Need {
 		if a.acquire(c, decodePool, c.cost) {
 			return NeedDecode
 		}
-	case c.pending.len() >= c.server.cfg.InFlight:
+	case !c.queued && c.reserved == charge{} && c.pending.len() >= c.server.inFlightLimit():
 		assert.Reached("transport: connection at its in-flight limit")
 		c.throttled = true
-	case a.acquire(c, a.poolFor(c.cost), c.cost):
+	case a.acquire(c, a.poolFor(c.cost, c.IsProduce()), c.cost):
 		return NeedInput
 	}
 	return NeedResume
@@ -173,8 +173,9 @@ func (c *Conn) dispatch(out *broker.Request) (ok bool, err error) {
 		p := pendingRequest{correlation: r.Correlation, forwarded: r.Forwarded}
 		if c.phase == phaseClient {
 			cost, growth := r.Held()
+			p.stateBytes = cost + growth
 			if p.held = c.server.admission.settle(c, cost, growth); c.IsProduce() {
-				p.produce = c.frame
+				p.isProduce, p.produce, p.stateBytes = true, c.frame, p.stateBytes-r.Size
 			}
 		} else if c.pending.len() >= maxPeerInFlight {
 			// Waiting could deadlock: pending requests may depend on later ones.

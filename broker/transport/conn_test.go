@@ -106,13 +106,20 @@ func TestAdmission(t *testing.T) {
 			"reply":  func(t *rapid.T) { reply(pick.Draw(t, "request")) },
 			"write":  func(t *rapid.T) { write(pick.Draw(t, "conn")) },
 			"resume": resume,
+			"release": func(t *rapid.T) {
+				if i := pick.Draw(t, "request"); i < len(atNode) && atNode[i].Produce != nil {
+					s.Release(atNode[i].Caller)
+				}
+			},
 			"close": func(t *rapid.T) {
 				if c := all[pick.Draw(t, "conn")]; !c.Idle() {
 					c.Close()
 				}
 			},
 			"": func(t *rapid.T) {
-				if s.Usage().MemoryBytes > cfg.RequestMemory || slices.ContainsFunc(all[:], func(c *Conn) bool { return c.InFlight() > cfg.InFlight }) {
+				wait := s.admission.pools[waitPool]
+				overdraft := max(wait.used-wait.size, 0)
+				if s.Usage().MemoryBytes-overdraft > cfg.RequestMemory || overdraft > conns*int64(cfg.InFlight)*1500 || slices.ContainsFunc(all[:], func(c *Conn) bool { return c.InFlight() > cfg.InFlight }) {
 					t.Fatalf("limit exceeded: %+v", s.Usage())
 				}
 			},
@@ -136,7 +143,7 @@ func TestAdmission(t *testing.T) {
 
 func TestMemoryIsGrantedInOrder(t *testing.T) {
 	cfg := DefaultConfig()
-	cfg.RequestMemory = 200_000
+	cfg.RequestMemory = 220_000
 	s := NewServer(cfg)
 	var conns []*Conn
 	for i, x := range []struct{ size, admitted int }{{60_000, 1}, {80_000, 0}, {10_000, 0}, {10, 1}} {

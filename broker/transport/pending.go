@@ -5,8 +5,11 @@ import "github.com/pawlbroker/pawl/broker/wire"
 // pendingRequest is what is kept of a request until its response is sent.
 type pendingRequest struct {
 	held        charge
-	produce     []byte // the frame, if it is a Produce
+	produce     []byte // the frame, if it is a Produce and not parked
+	stateBytes  int64  // the memory needed without that frame
+	isProduce   bool
 	correlation int32
+	complete    bool
 	forwarded   bool
 }
 
@@ -14,6 +17,8 @@ type pendingRequest struct {
 type pendingRequests struct {
 	total   uint64 // requests ever added; only the reader changes it
 	ordered wire.Order[pendingRequest]
+	// firstIncomplete is the sequence in ordered below which all requests are complete.
+	firstIncomplete uint64
 	// unordered has, by sequence, the incomplete requests of an unordered or
 	// closed connection. They join ordered when they complete.
 	unordered map[uint64]pendingRequest
@@ -49,7 +54,25 @@ func (p *pendingRequests) complete(seq uint64, resp wire.Response) {
 		seq = p.ordered.Expect(r.correlation, r)
 	}
 	p.ordered.Answer(seq, resp)
+	p.ordered.Tag(seq).complete = true
+	for r := p.ordered.Tag(p.firstIncomplete); r != nil && r.complete; r = p.ordered.Tag(p.firstIncomplete) {
+		p.firstIncomplete++
+	}
 }
+
+// update changes a request that is incomplete, or on an ordered connection.
+func (p *pendingRequests) update(seq uint64, change func(*pendingRequest)) {
+	if r, ok := p.unordered[seq]; ok {
+		change(&r)
+		p.unordered[seq] = r
+	} else if r := p.ordered.Tag(seq); r != nil {
+		change(r)
+	}
+}
+
+// blocked reports whether a complete request of an ordered connection waits behind an
+// incomplete one.
+func (p *pendingRequests) blocked(seq uint64) bool { return seq >= p.firstIncomplete }
 
 // abandon drops all but the incomplete produces, and returns the memory freed.
 func (p *pendingRequests) abandon() (freed charge) {
@@ -59,12 +82,12 @@ func (p *pendingRequests) abandon() (freed charge) {
 		}
 	}
 	for seq, r := range p.unordered { //pawl:unordered only sums
-		if r.produce == nil {
+		if !r.isProduce {
 			free(p.remove(seq))
 		}
 	}
 	p.ordered.All(func(seq uint64, r pendingRequest, completed bool) {
-		if completed || r.produce == nil {
+		if completed || !r.isProduce {
 			free(r)
 		} else {
 			p.put(seq, r)

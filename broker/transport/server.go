@@ -81,6 +81,9 @@ func (s *Server) Reply(to wire.Caller, resp wire.Response) bool {
 	}
 	before := c.Writable()
 	c.pending.complete(to.Seq, resp)
+	if !resp.InUse && !c.endpoint.Unordered && c.pending.blocked(to.Seq) {
+		s.admission.park(c.pending.ordered.Tag(to.Seq))
+	}
 	return !before && c.Writable()
 }
 
@@ -91,7 +94,7 @@ func (s *Server) forgetIfDrained(c *Conn) {
 }
 
 // Resumed returns the id of a connection that no longer has to wait. The host
-// drains it after Reply, Step, Next, Sent and Close.
+// drains it after Reply, Release, Step, Next, Sent and Close.
 func (s *Server) Resumed() (id uint64, ok bool) {
 	a := &s.admission
 	if len(a.resumed) == 0 {

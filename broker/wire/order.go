@@ -49,6 +49,15 @@ func (o *Order[T]) Answer(seq uint64, resp Response) {
 	s.answered, s.resp = true, resp
 }
 
+// Tag returns the tag of a request whose response was not popped, or nil. It is valid
+// until the next call.
+func (o *Order[T]) Tag(seq uint64) *T {
+	if i := seq - (o.next - uint64(o.len)); i < uint64(o.len) {
+		return &o.at(int(i)).tag
+	}
+	return nil
+}
+
 // Pop takes out the oldest request's response, if it was answered.
 func (o *Order[T]) Pop() (Ready[T], bool) {
 	if !o.Ready() {

@@ -273,7 +273,11 @@ func (c *Checker) Submitted(node int, j job.Job) {
 // Done looks at the result of a job that a node is about to hear of.
 func (c *Checker) Done(node int, r job.Result) {
 	n := c.nodes[node]
-	n.finds(r)
+	if _, scrub := r.Job.(job.Scrub); !scrub { // a scrub may leave a corrupt log in service
+		n.finds(r)
+	} else if errors.As(r.Err, new(*storage.DamageError)) && !c.Rotten && !c.Dropped {
+		c.Violate("the scrub reports only real corruption", "node %d: %v", n.id, r.Err)
+	}
 	if r.Err != nil {
 		n.seen = n.seen[:0] // it may have had to change what it shows
 	}

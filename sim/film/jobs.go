@@ -53,6 +53,8 @@ func (c *Camera) Submit(i int, j job.Job) {
 		c.on(&f, j.Log, "")
 	case job.Roll:
 		c.on(&f, j.Log, "")
+	case job.Scrub:
+		c.on(&f, j.Log, fmt.Sprintf("from %d", j.From))
 	case job.Swap:
 		c.on(&f, j.Log, "")
 	case job.Compact:

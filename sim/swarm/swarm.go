@@ -111,6 +111,8 @@ type Config struct {
 
 	// Admission limits client requests.
 	Admission Admission
+	// Scrub configures the background scrub.
+	Scrub Scrub
 
 	// NetMicros and DiskMicros are the longest usual delay of a packet, and of a
 	// job that waits for its turn.
@@ -313,6 +315,8 @@ func (c *Config) fields() []field {
 		{"request_memory_bytes", &c.Admission.MemoryBytes, 0, 1 << 40},
 		{"in_flight", &c.Admission.InFlight, 0, 1 << 20},
 		{"frame_ms", &c.Admission.FrameMillis, 0, 1 << 30},
+		{"scrub_rate", &c.Scrub.BytesPerSecond, 0, 1 << 40},
+		{"scrub_ms", &c.Scrub.IntervalMillis, 0, 60_000},
 		{"net_us", &c.NetMicros, 1, 1 << 40},
 		{"disk_us", &c.DiskMicros, 1, 1 << 40},
 		{"split_percent", &c.SplitPercent, 0, 100},
@@ -442,6 +446,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	c.drawCluster(seed, int64(nodes))
 	c.drawMembers(seed)
 	c.Admission = drawAdmission(seed)
+	c.Scrub = drawScrub(seed)
 	if duration == 0 {
 		c.DurationMillis = 2000
 		if c.Nodes > 1 {

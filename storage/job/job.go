@@ -201,8 +201,8 @@ type Result struct {
 	Found      storage.TimestampOffset    // Lookup; Offset is -1 if there is none
 	Records    []codec.Entry              // Load
 	TxnBatches []TxnBatch                 // Load: the transactional batches, in order
-	Next       record.Offset              // Load: the offset after the last batch
+	Next       record.Offset              // Load, Scrub: the offset after the last batch
 	Progress   storage.CompactionProgress // Compact
 	Space      vfs.Space                  // Space
-	Bytes      int64                      // BeginCheckpoint: the size of the checkpoint
+	Bytes      int64                      // BeginCheckpoint: the size of the checkpoint; Scrub: bytes read
 }

@@ -185,6 +185,8 @@ func runOne(h *Holder, j Job) Result {
 		r.Err = st.FinishCheckpoint()
 	case Read:
 		r.Region, r.Aborted, r.Err = j.run()
+	case Scrub:
+		r.Next, r.Bytes, r.Err = j.View.Scrub(j.From, j.MaxBytes)
 	case Lookup:
 		r.Found, r.Err = j.run()
 	case Load:

@@ -42,6 +42,8 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	run, cfg := &c.Config, broker.DefaultConfig(m.NodeID(), clusterID)
 	settings := append(slices.Clone(c.Settings),
 		Setting("log.segment.delete.delay.ms", run.FreeMillis),
+		Setting("pawl.scrub.bytes.per.second", run.Scrub.BytesPerSecond),
+		Setting("pawl.scrub.interval.ms", cmp.Or(run.Scrub.IntervalMillis, 1000)),
 		Setting("pawl.disk.reserve.bytes", run.Cleanup.ReserveBytes))
 	if len(c.Machines) > 1 {
 		cfg.Host, cfg.Port = m.Name, clientPort

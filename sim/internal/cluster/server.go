@@ -188,6 +188,17 @@ func (s *server) Reply(to broker.Caller, r wire.Response) {
 	s.resume()
 }
 
+// Release implements broker.Releaser. The frame is overwritten, as it may be in
+// production, so that the checkers see any further use.
+func (s *server) Release(c broker.Caller) {
+	if _, ok := s.open[c]; !ok {
+		s.m.cluster.Check.Violate("only pending requests are released", "%v", c)
+		return
+	}
+	clear(s.state.Release(c))
+	s.resume()
+}
+
 func (s *server) schedule(c *serverConn) {
 	if c != nil && !c.scheduled {
 		c.scheduled = true

@@ -26,6 +26,7 @@ var afterFaults = []func(*env){
 	groupLifecycle,
 	reclaimSpace,
 	restartAll,
+	silentCorruption,
 }
 
 // env is what scenarios act on.

@@ -1,0 +1,113 @@
+package partition
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const scrubRate = 50_000
+
+// scrubTest is a leader whose log has several segments.
+type scrubTest struct {
+	*cluster
+	*member
+	p *Partition
+}
+
+func newScrubTest(t *testing.T) scrubTest {
+	c := newCluster(t)
+	c.do("assign leader=1 isr=1")
+	s := scrubTest{c, c.nodes[1], c.nodes[1].table.partition(clusterLog)}
+	s.p.topic.Config.SegmentBytes, s.p.topic.Config.MinInSyncReplicas = 30_000, 2
+	for range 20 {
+		var out Out
+		c.produce(s.member, 1, record.NewBuilder().Append(1, nil, make([]byte, 5000)).Build(record.Options{}), &out)
+		c.done(s.member, job.Run(s.jobs, out.Jobs))
+	}
+	job.Run(s.jobs, []job.Job{job.BeginCheckpoint{}, job.FinishCheckpoint{}})
+	s.setRate(scrubRate)
+	return s
+}
+
+func (s scrubTest) setRate(rate int) {
+	b, err := metadata.NewBrokerConfig([]metadata.Config{{Name: "pawl.scrub.bytes.per.second", Value: fmt.Sprint(rate)}})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.table.scrubber.configure(b, s.at.Now)
+}
+
+func (s scrubTest) setISR(isr ...metadata.NodeID) {
+	m, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+		&metadata.AddTopic{ID: clusterTopic.ID, Name: "t"},
+		&metadata.Partition{Topic: clusterTopic.ID, Replicas: []metadata.NodeID{1, 2, 3}, ISR: isr, Leader: 1},
+	})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.table.SetImage(m)
+}
+
+func (s scrubTest) scrubFor(d time.Duration) Stats {
+	end := s.at.Now.Add(d)
+	for s.table.scrubber.nextWake() <= end {
+		var out Out
+		s.at.Now = s.table.scrubber.nextWake()
+		s.table.scrubber.wake(s.at, &out)
+		for _, res := range job.Run(s.jobs, out.Jobs) {
+			s.table.Done(res, s.at, &out)
+		}
+	}
+	s.at.Now = end
+	return s.table.Stats
+}
+
+func TestScrubReadsEachByteOnceAtItsRate(t *testing.T) {
+	s := newScrubTest(t)
+	if n := s.scrubFor(firstScrubDelay + time.Second).ScrubbedBytes; n < scrubRate || n > scrubRate*5/4 {
+		t.Errorf("%d bytes in the first second", n)
+	}
+	if s.setRate(0); s.table.scrubber.nextWake() != clock.Never {
+		t.Error("a rate of 0 does not stop the scrub")
+	}
+	s.setRate(scrubRate)
+	if got := s.scrubFor(time.Hour); got.ScrubbedBytes != s.p.view.Size() || got.ScrubPasses != 1 || got.ScrubCorruptions != 0 {
+		t.Errorf("log of %d bytes: %+v", s.p.view.Size(), got)
+	}
+}
+
+func TestScrubRepairsOnlyWhenTheReplicaCanBeSpared(t *testing.T) {
+	for name, corrupt := range map[string]func(s scrubTest, file string) bool{
+		"record":       func(s scrubTest, file string) bool { return s.disk.FlipBit(file, 1000, 0) },
+		"leader epoch": func(s scrubTest, file string) bool { return s.disk.FlipBit(file, 15, 0) },
+		"bad sector":   func(s scrubTest, file string) bool { return s.disk.BreakSector(file, 1000) },
+		"index": func(s scrubTest, file string) bool {
+			return s.disk.FlipBit(strings.TrimSuffix(file, "log")+"index", 3, 0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScrubTest(t)
+			if !corrupt(s, s.p.view.Files()[0]) {
+				t.Fatal("nothing was corrupted")
+			}
+			for _, isr := range [][]metadata.NodeID{{1}, {1, 2}} {
+				s.setISR(isr...)
+				got := s.scrubFor(time.Hour)
+				if _, err := s.p.view.Read(1, 20, 1<<20); err != nil || s.p.offline != nil || got.ScrubCorruptions != 1 || got.ScrubPasses != 1 {
+					t.Fatalf("ISR %v: read %v, offline %v, %+v", isr, err, s.p.offline, got)
+				}
+			}
+			s.setISR(1, 2, 3)
+			if got := s.scrubFor(repairRetry); s.p.offline == nil || got.ScrubRepairs != 1 {
+				t.Errorf("offline %v, %+v", s.p.offline, got)
+			}
+		})
+	}
+}

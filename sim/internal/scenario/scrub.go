@@ -1,0 +1,82 @@
+package scenario
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/transport"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// scrubLimit bounds two scrub passes of a simulated node.
+const scrubLimit = 10 * time.Minute
+
+// silentCorruption flips a bit in a verified batch that no client reads any more. The
+// scrub must find it. A replicated log must get its bytes back, and a sole replica must
+// stay in service.
+func silentCorruption(e *env) {
+	if e.Config.Scrub.BytesPerSecond == 0 || e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() {
+		return
+	}
+	rng := e.Kernel.Stream("silent corruption")
+	m := e.Machines[rng.IntN(len(e.Machines))]
+	var logs []partition.Glance
+	table := m.Node.Table()
+	table.Glances(func(g partition.Glance) {
+		if g.Topic == cluster.MainTopic && g.Damage == nil && g.LogStart < g.HighWatermark {
+			logs = append(logs, g)
+		}
+	})
+	if len(logs) == 0 {
+		return
+	}
+	g := logs[rng.IntN(len(logs))]
+	offset := g.LogStart + record.Offset(rng.Int64N(int64(g.HighWatermark-g.LogStart)))
+	region, original := storedBatch(g.View, offset)
+	if original == nil {
+		return
+	}
+	pos, before := region.Pos+rng.Int64N(region.Len), table.Stats
+	if !m.Disk.FlipBit(region.File.Name(), pos, 0) {
+		return
+	}
+	e.Count("silent corruption")
+	defer func(rotten bool) { e.Check.Rotten = rotten }(e.Check.Rotten)
+	e.Check.Rotten = true
+
+	found := func() bool { return table.Stats.ScrubCorruptions > before.ScrubCorruptions }
+	e.RunUntil(scrubLimit, func() bool { return found() || table.Stats.ScrubPasses >= before.ScrubPasses+2 })
+	switch state, _ := e.Check.Newest().Partition(g.Log.Topic, g.Log.Partition); {
+	case e.Failed():
+	case !found():
+		e.Check.Violate("the scrub finds corruption", "%s: %s at %d", m.Name, region.File.Name(), pos)
+	case len(state.Replicas) == 1:
+		table.Glances(func(now partition.Glance) {
+			if now.Log == g.Log && now.Damage != nil {
+				e.Check.Violate("the scrub leaves a sole replica in service", "%s: %v", m.Name, now.Damage)
+			}
+		})
+		m.Disk.FlipBit(region.File.Name(), pos, 0)
+	default:
+		if !e.RunUntil(scrubLimit, e.Sampled(func() bool {
+			_, now := storedBatch(m.View(g.Log), offset)
+			return bytes.Equal(now, original)
+		})) && !e.Failed() {
+			e.Check.Violate("the scrub repairs a replica", "%s: %s at %d", m.Name, region.File.Name(), pos)
+		}
+		e.AwaitConvergence()
+	}
+}
+
+// storedBatch returns the batch that holds an offset, or no bytes if it cannot be read.
+func storedBatch(v storage.View, offset record.Offset) (storage.Region, []byte) {
+	r, err := v.Read(offset, v.End(), 1)
+	if err != nil || r.Len == 0 {
+		return r, nil
+	}
+	batch, _ := transport.AppendRegion(nil, r)
+	return r, batch
+}

@@ -1,0 +1,77 @@
+package storage
+
+import (
+	"errors"
+	"io/fs"
+
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// Scrub verifies about maxBytes of one segment and their index entries, starting with the
+// run that holds from. It reads from the device, whether or not the bytes were verified
+// before, and its findings do not affect other reads.
+//
+// next is where to continue, also after an error. Errors are those of Read.
+func (v View) Scrub(from record.Offset, maxBytes int64) (next record.Offset, readBytes int64, err error) {
+	if from = max(from, v.Start()); from >= v.End() {
+		return from, 0, nil
+	}
+	if v.s.damage != nil {
+		return v.End(), 0, v.s.damage
+	}
+	p := v.s.find(from)
+	next, readBytes, err = p.scrub(from, max(maxBytes, 1))
+	switch {
+	case errors.Is(err, errEntry):
+		err = &DamageError{File: p.seg.indexName(), What: err.Error()}
+	case errors.Is(err, fs.ErrNotExist):
+		err = &DamageError{File: p.seg.name(), What: err.Error()}
+	}
+	if next <= from { // the index is unusable
+		next = p.next
+	}
+	return next, readBytes, p.unlessGone(err)
+}
+
+func (p part) scrub(from record.Offset, maxBytes int64) (next record.Offset, readBytes int64, err error) {
+	// The search makes many small reads, so it uses the page cache.
+	search, err := p.detachedReader(func(f vfs.File) vfs.File { return f })
+	if err != nil {
+		return from, 0, err
+	}
+	var s segmentScanner
+	if s.next, _, err = search.locate(from); err != nil {
+		return from, 0, err
+	}
+	if s.index, err = p.detachedReader(vfs.Uncached); err != nil {
+		return from, 0, err
+	}
+	if _, err = s.read(maxBytes); len(s.buf) == 0 {
+		return from, 0, err
+	}
+	_, next, indexErr := s.bounds()
+	if err == nil {
+		err = indexErr
+	}
+	return next, int64(len(s.buf)), err
+}
+
+// detachedReader returns a strict reader of a copy of the segment, which has its own
+// findings and reads through wrap.
+func (p part) detachedReader(wrap func(vfs.File) vfs.File) (*indexReader, error) {
+	g := p.seg
+	p.seg = &segment{volume: g.volume, log: g.log, generation: g.generation, base: g.base}
+	file, err := g.open()
+	if err != nil {
+		return nil, err
+	}
+	p.seg.file.Store(new(wrap(file)))
+	if p.indexed > 0 {
+		if file, err = g.openIndex(); err != nil {
+			return nil, err
+		}
+		p.seg.index.Store(new(wrap(file)))
+	}
+	return &indexReader{part: p, strict: true}, nil
+}
