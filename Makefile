@@ -16,6 +16,7 @@ TIME     ?= 30s
 SEED     ?= 1
 KILLS    ?= 50
 SOAK     ?=
+AVAIL    ?=
 
 BENCH_TXN ?= --warmup 3s --duration 3s
 
@@ -23,7 +24,7 @@ BENCH_TXN ?= --warmup 3s --duration 3s
 RELEASE ?= 11fe048
 
 # Build tags of the tests that `go test ./...` leaves out.
-TAGS = interop,scale,soak,upgrade
+TAGS = availability,interop,scale,soak,upgrade
 
 # Source files are found without git, so that a source archive works too.
 SOURCES = broker cmd linearizability maelstrom sim storage workloads
@@ -39,7 +40,7 @@ define again
 { $(1); } || { status=$$?; printf '\nTo repeat this: %s\n' '$(1)' >&2; exit $$status; }
 endef
 
-.PHONY: help build run test test-long apidiff check race sim exhaust determinism fuzz rapid maelstrom interop bench bench-txn microbench zoo mutate playground kill9 upgrade fixtures soak scale
+.PHONY: help build run test test-long apidiff check race sim exhaust determinism fuzz rapid maelstrom interop bench bench-txn microbench zoo mutate playground kill9 upgrade fixtures soak scale availability
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -105,7 +106,7 @@ maelstrom: build ## run under Maelstrom (MAELSTROM=path to its launcher), or els
 ifdef MAELSTROM
 	@$(call again,MAELSTROM=$(MAELSTROM) maelstrom/run.sh bin/pawlmaelstrom)
 else
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -run "^(TestNodeUnderFaults|TestClusterInVirtualTime)$$" ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
+	@$(call again,$(GO) test -count=1 -v -timeout 1h -run "^(TestNodeUnderFaults|TestClusterInVirtualTime|TestSlowNetworkInVirtualTime)$$" ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 endif
 
 interop: ## test third-party Kafka clients against a real broker
@@ -146,3 +147,6 @@ scale: ## three nodes grown to six and back under load: moves against the minimu
 
 soak: ## three nodes on small disks under load, topic churn and kill -9; Linux only (SOAK="-partitions 1000 -budget-mib 128 -rounds 20 -round 15s")
 	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak ./workloads/internal/soak $(SOAK))
+
+availability: build ## real processes with slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
+	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags availability ./workloads/internal/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))

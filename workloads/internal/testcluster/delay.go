@@ -1,0 +1,87 @@
+package testcluster
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// PeerDelay is the latency of all links between nodes.
+type PeerDelay struct{ oneWay atomic.Int64 }
+
+// SetRoundTrip changes the latency of the bytes sent from now on.
+func (d *PeerDelay) SetRoundTrip(rtt time.Duration) { d.oneWay.Store(int64(rtt / 2)) }
+
+// DelayPeers puts a proxy in front of each node's peer listener. It must be called
+// before Start.
+func (c *Cluster) DelayPeers() *PeerDelay {
+	var (
+		delay   PeerDelay
+		voters  []string
+		running sync.WaitGroup
+	)
+	c.t.Cleanup(running.Wait)
+	for _, n := range c.Nodes {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		c.t.Cleanup(func() { l.Close() })
+		target := FreeAddress(c.t)
+		voters = append(voters, fmt.Sprintf("%d@%s", n.ID, l.Addr()))
+		n.Settings = append(n.Settings, "pawl.peer.listen="+target)
+		running.Go(func() {
+			for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+				running.Go(func() { delay.proxy(c.t.Context(), conn, target) })
+			}
+		})
+	}
+	for _, n := range c.Nodes {
+		n.Settings = append(n.Settings, "controller.quorum.voters="+strings.Join(voters, ","))
+	}
+	return &delay
+}
+
+func (d *PeerDelay) proxy(ctx context.Context, in net.Conn, target string) {
+	out, err := net.Dial("tcp", target)
+	if err != nil {
+		in.Close()
+		return
+	}
+	defer context.AfterFunc(ctx, func() { in.Close(); out.Close() })()
+	var reverse sync.WaitGroup
+	reverse.Go(func() { d.copy(in, out) })
+	d.copy(out, in)
+	reverse.Wait()
+}
+
+// copy forwards src to dst until src ends, and closes dst.
+func (d *PeerDelay) copy(dst, src net.Conn) {
+	type chunk struct {
+		data []byte
+		due  time.Time
+	}
+	inFlight := make(chan chunk, 1024)
+	go func() {
+		defer close(inFlight)
+		for buf := make([]byte, 32<<10); ; {
+			n, err := src.Read(buf)
+			if err != nil {
+				return
+			}
+			inFlight <- chunk{bytes.Clone(buf[:n]), time.Now().Add(time.Duration(d.oneWay.Load()))}
+		}
+	}()
+	for c := range inFlight {
+		time.Sleep(time.Until(c.due))
+		if _, err := dst.Write(c.data); err != nil {
+			src.Close()
+		}
+	}
+	dst.Close()
+}
