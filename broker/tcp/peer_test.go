@@ -181,7 +181,7 @@ func TestStrangersAreToldWhyTheyAreRefused(t *testing.T) {
 func TestWhatIsNoNodeIsShownTheDoor(t *testing.T) {
 	hello := said(9, &wire.PeerHello{ClusterID: "cluster", Node: 2})
 	for _, x := range []struct{ name, send, logged string }{
-		{"a client", string(framed(1, metadataRequest())), "in place of a node's hello"},
+		{"a client", string(framed(1, metadataRequest())), "instead of the peer handshake"},
 		{"TLS", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", "TLS handshake"},
 		{"HTTP", "GET / HTTP/1.1\r\n\r\n", "HTTP request"},
 		{"a long hello", "\x00\x01\x00\x00" + string(hello[4:]), "frame size: 65536"},
@@ -205,8 +205,8 @@ func TestNodesThatSendNonsenseAreCutOff(t *testing.T) {
 	other := heartbeat(0)
 	other.BrokerID = 3
 	for _, x := range []struct{ name, send, logged string }{
-		{"a client's request", string(said(1, metadataRequest())), "api key 3 between nodes"},
-		{"another node's request", string(said(1, other)), "of node 3 from node 2"},
+		{"a client's request", string(said(1, metadataRequest())), "api key 3 on the peer listener"},
+		{"another node's request", string(said(1, other)), "names node 3 but was sent"},
 		{"too long", "\x7f\xff\xff\xff", "frame size: 2147483647"},
 		{"cut", "\x00\x00\x00\x0a" + string(said(1, heartbeat(0))[4:14]), "malformed request"},
 	} {
