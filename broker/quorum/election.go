@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -43,11 +44,26 @@ func (q *Quorum) tick(out *Out) {
 	q.node.TickQuiesced()
 	e.elapsed++
 	e.quiet++
+	if e.quiet == q.cfg.ElectionTicks && q.isSuccessor() {
+		e.patience = e.quiet + 1 // the other voters' ticks may lag by one
+	}
 	if q.votes() && (e.elapsed >= e.patience || q.lone()) {
 		e.elapsed, e.patience = 0, q.drawPatience()
 		check(q.node.Campaign())
 	}
 	q.greet(out)
+}
+
+// isSuccessor reports whether this node is the last voter other than the leader. It
+// campaigns as soon as the others may vote, since a random delay lengthens the outage.
+func (q *Quorum) isSuccessor() bool {
+	leader := q.node.BasicStatus().Lead
+	for _, id := range slices.Backward(q.members.ids(true)) {
+		if id != leader {
+			return id == q.id && leader != raft.None
+		}
+	}
+	return false
 }
 
 // Suspect says that a node's process is known to be dead: not that it is silent,

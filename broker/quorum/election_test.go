@@ -191,3 +191,19 @@ func TestSnapshotsAreForThoseFarBehind(t *testing.T) {
 		}
 	}
 }
+
+func TestSilentLeaderIsReplacedAfterOneTimeout(t *testing.T) {
+	var took []time.Duration
+	for seed := range uint64(50) {
+		w := newWorld(t, seed, plan{voters: 3, reliable: true, idle: true}, io.Discard)
+		w.settle0()
+		w.commit("before")
+		l, at := w.leader(), w.now
+		l.q, l.save = nil, nil
+		w.until("another leads", func() bool { return w.leader() != nil })
+		took = append(took, w.now.Sub(at))
+	}
+	if slices.Sort(took); took[len(took)/2] > 1200*time.Millisecond {
+		t.Errorf("elections took %v", took)
+	}
+}
