@@ -46,6 +46,7 @@ type Link struct {
 	deadline    clock.Instant // of the backoff or the dial
 	upSince     clock.Instant
 	backoff     time.Duration // after the next failure
+	flapBackoff time.Duration // after the next connection that does not last
 	helloDue    bool
 	onDemand    bool // calls wait for the first connection attempt
 	queue       sendQueue
@@ -159,8 +160,11 @@ func (l *Link) Disconnect(now clock.Instant, cause error, reset bool) (events []
 		l.calls = l.calls[1:]
 	case linkUp:
 		if err = wire.ErrPeerGone; now.Sub(l.upSince) >= stableAfter {
-			l.backoff = 0
+			l.flapBackoff = 0
 		}
+		// Dials that failed before this connection do not count: the controller fences a
+		// broker that is slow to reconnect.
+		l.backoff, l.flapBackoff = l.flapBackoff, l.doubled(l.flapBackoff)
 	}
 	for _, c := range l.calls {
 		events = append(events, broker.PeerReply{From: l.to.ID, Call: c.id, Err: err})
@@ -170,7 +174,7 @@ func (l *Link) Disconnect(now clock.Instant, cause error, reset bool) (events []
 		events = append(events, broker.PeerDown{Peer: l.to.ID})
 	}
 	delay := l.backoff
-	l.backoff = min(max(2*l.backoff, l.cfg.MinBackoff), l.cfg.MaxBackoff)
+	l.backoff = l.doubled(l.backoff)
 	if errors.Is(cause, ErrHandshake) {
 		delay = l.cfg.RefusedBackoff
 	}
@@ -178,4 +182,8 @@ func (l *Link) Disconnect(now clock.Instant, cause error, reset bool) (events []
 	l.input, l.current, l.response, l.calls, l.helloDue, l.onDemand = input{}, call{}, nil, nil, false, false
 	l.queue.keepForReconnect()
 	return events
+}
+
+func (l *Link) doubled(backoff time.Duration) time.Duration {
+	return min(max(2*backoff, l.cfg.MinBackoff), l.cfg.MaxBackoff)
 }

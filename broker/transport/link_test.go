@@ -85,6 +85,20 @@ func TestLinkTimeoutAndBackoff(t *testing.T) {
 	}
 }
 
+func TestLinkForgetsFailedDialsOnceConnected(t *testing.T) {
+	l := newLink(wire.LinkControl)
+	for range 10 {
+		l.Disconnect(0, ErrClosed, true)
+	}
+	for _, millis := range []time.Duration{0, 20, 40, 80} { // connections that do not last still back off
+		l.deadline = 0
+		connect(t, l).Disconnect(0, ErrClosed, true)
+		if got, most := l.Deadline().Sub(0), millis*time.Millisecond; got < most/2 || got > most {
+			t.Errorf("backoff %v, want %v to %v", got, most/2, most)
+		}
+	}
+}
+
 // Every call gets exactly one reply, whatever the peer sends.
 func FuzzLink(f *testing.F) {
 	var valid wire.Frame
