@@ -186,11 +186,19 @@ func (c *logCleaner) purgeLimit(p *Partition) record.Offset {
 	return limit
 }
 
+// tombstoneMillis is how far beyond the cluster time a delete horizon lies. That time
+// trails by the delay of the heartbeats, which must not shorten the retention. The
+// correction is bounded, because the local clock may be wrong.
+func tombstoneMillis(retentionMillis int64, at Moment) int64 {
+	const maxLagMillis = 30_000
+	return retentionMillis + min(max(int64(at.Wall-at.Cluster), 0), maxLagMillis, math.MaxInt64-retentionMillis)
+}
+
 func (c *logCleaner) start(p *Partition, limit record.Offset, at Moment, out *Out) {
 	cfg := p.topic.Config
 	plan := &storage.CompactionPlan{
 		View: p.view, Limit: limit, Aborted: p.producers.Aborted(), PurgeLimit: c.purgeLimit(p), Now: at.Cluster,
-		DeleteRetentionMillis: cfg.DeleteRetentionMillis,
+		DeleteRetentionMillis: tombstoneMillis(cfg.DeleteRetentionMillis, at),
 		KeepHeaders:           p.producers.BaseOffsets(),
 		SegmentBytes:          cfg.SegmentBytes, MergeMillis: math.MaxInt64,
 		MemoryBytes: c.memoryBytes, BufferBytes: c.bufferBytes,

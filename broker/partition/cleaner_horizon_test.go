@@ -1,0 +1,22 @@
+package partition
+
+import (
+	"math"
+	"testing"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+func TestLaggingClusterTimeDoesNotShortenTombstoneRetention(t *testing.T) {
+	const cluster = 1_780_000_000_000
+	for _, c := range []struct{ retention, lag, want int64 }{
+		{1000, 145, 1145},
+		{1000, -500, 1000},
+		{1000, 86_400_000, 31_000},
+		{math.MaxInt64, 145, math.MaxInt64},
+	} {
+		if got := tombstoneMillis(c.retention, Moment{Cluster: cluster, Wall: cluster + record.Timestamp(c.lag)}); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
