@@ -56,6 +56,11 @@ type zooFlags struct {
 	shrink  int
 	save    bool
 	asJSON  bool
+
+	swarm      time.Duration // CPU budget per mutant
+	set        string
+	sample     int
+	sampleSeed uint64
 }
 
 func zooCommand() *cobra.Command {
@@ -68,8 +73,10 @@ func zooCommand() *cobra.Command {
 			"or is not killed by a checker that its file names; assertions do not count.\n\n" +
 			"A mutant with a baseline of N seeds in sim/zoo/pace.txt gets 3N+20 seeds, or 20N+20 if\n" +
 			"N is above 5. Ten or more mutants also fail together if they need three times\n" +
-			"their baseline on average.",
-		Example: "  pawlsim zoo --id S01,S02 --seeds 500",
+			"their baseline on average.\n\n" +
+			"With --swarm, each mutant's own faults, settings and checkers are ignored. Any failure\n" +
+			"of the default swarm counts as a kill, and survivors do not affect the exit status.",
+		Example: "  pawlsim zoo --id S01,S02 --seeds 500\n  pawlsim zoo --swarm 60s --sample 20",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return z.run(cmd.OutOrStdout()) },
 	}
@@ -80,11 +87,31 @@ func zooCommand() *cobra.Command {
 	f.StringVar(&z.overlay, "overlay", "", "write a go build -overlay file per mutant (S01.json) to this directory, without running")
 	f.BoolVar(&z.save, "save", false, "kill each mutant three times within --seeds and save the mean as its baseline")
 	f.IntVar(&z.shrink, "shrink", 0, "shrink each failing run with up to this many attempts")
+	f.DurationVar(&z.swarm, "swarm", 0, "run the default swarm for this much CPU time per mutant")
+	f.StringVar(&z.set, "set", "", "with --swarm, name=value pairs that override every seed's settings")
+	f.IntVar(&z.sample, "sample", 0, "run a random sample of this many mutants")
+	f.Uint64Var(&z.sampleSeed, "sample-seed", 1, "random seed of --sample")
 	f.BoolVar(&z.asJSON, "json", false, "print one JSON object for each mutant")
 	return cmd
 }
 
+func (z *zooFlags) validate() error {
+	switch {
+	case z.swarm < 0 || z.sample < 0:
+		return fmt.Errorf("%w: --swarm and --sample must not be negative", errUsage)
+	case z.swarm > 0 && (z.save || z.shrink > 0):
+		return fmt.Errorf("%w: --swarm excludes --save and --shrink", errUsage)
+	case z.swarm == 0 && z.set != "":
+		return fmt.Errorf("%w: --set needs --swarm", errUsage)
+	}
+	_, err := (&options{workload: "all", faults: "all", set: z.set}).config(1)
+	return err
+}
+
 func (z *zooFlags) run(stdout io.Writer) error {
+	if err := z.validate(); err != nil {
+		return err
+	}
 	root, err := filepath.Abs(z.root)
 	if err != nil {
 		return err
@@ -99,6 +126,9 @@ func (z *zooFlags) run(stdout io.Writer) error {
 		if len(mutants) != len(ids) {
 			return fmt.Errorf("%w: --id %s: %d of them are in the zoo", errUsage, z.ids, len(mutants))
 		}
+	}
+	if z.sample > 0 {
+		mutants = sampleOf(mutants, z.sample, z.sampleSeed)
 	}
 	if z.overlay != "" {
 		if err := os.MkdirAll(z.overlay, 0o755); err != nil {
@@ -120,6 +150,14 @@ func (z *zooFlags) run(stdout io.Writer) error {
 	if err := build(root, sound); err != nil {
 		return err
 	}
+	if z.swarm > 0 {
+		return z.runSwarm(stdout, mutants, root, dir, sound)
+	}
+	return z.runDirected(stdout, mutants, root, dir, sound)
+}
+
+// runDirected runs each mutant with its own faults and settings.
+func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir, sound string) error {
 	pace, err := zoo.Pace(filepath.Join(root, "sim", "zoo"))
 	if err != nil {
 		return err
@@ -204,7 +242,7 @@ func (z *zooFlags) hunt(m zoo.Mutant, root, dir string, most int) kill {
 
 // build builds the simulator.
 func build(root, binary string, flags ...string) error {
-	cmd := exec.Command("go", append(append([]string{"build"}, flags...), "-o", binary, "./cmd/pawlsim")...)
+	cmd := exec.Command("go", append(append([]string{"build", "-ldflags=-s -w"}, flags...), "-o", binary, "./cmd/pawlsim")...)
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build: %w: %s", err, out)

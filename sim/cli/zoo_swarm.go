@@ -1,0 +1,113 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/zoo"
+)
+
+// sampleOf draws n mutants. A mutant's rank depends only on the seed and its id, so the
+// sample changes little when the zoo grows.
+func sampleOf(mutants []zoo.Mutant, n int, seed uint64) []zoo.Mutant {
+	rank := func(m zoo.Mutant) uint64 { return kernel.Stream(seed, m.ID).Uint64() }
+	ranked := slices.SortedFunc(slices.Values(mutants), func(a, b zoo.Mutant) int { return cmp.Compare(rank(a), rank(b)) })
+	return ranked[:min(n, len(ranked))]
+}
+
+// swarmResult is the outcome of the default swarm for one mutant.
+type swarmResult struct {
+	ID     string `json:"id"`
+	Title  string `json:"title"`
+	Killed bool   `json:"killed"`
+	Check  string `json:"check,omitempty"`
+	Seeds  uint64 `json:"seeds"` // run; the last one killed the mutant
+	CPUMS  int64  `json:"cpu_ms"`
+}
+
+func (r swarmResult) String() string {
+	if r.Killed {
+		return fmt.Sprintf("%-6s killed    %s: seed %d, after %.1f CPU seconds, by %q", r.ID, r.Title, r.Seeds, float64(r.CPUMS)/1000, r.Check)
+	}
+	return fmt.Sprintf("%-6s SURVIVED  %s: %d seeds", r.ID, r.Title, r.Seeds)
+}
+
+// consume reads reports until the budget is spent, or a seed fails that passes without
+// the mutant.
+func (r *swarmResult) consume(reports io.Reader, budget time.Duration, passesUnmutated func(seed uint64) bool) error {
+	for dec := json.NewDecoder(reports); ; {
+		var rep report
+		if err := dec.Decode(&rep); err != nil {
+			return fmt.Errorf("%s: seed %d: %w", r.ID, r.Seeds+1, err)
+		}
+		if r.CPUMS+rep.CPUMS >= budget.Milliseconds() {
+			return nil
+		}
+		r.Seeds, r.CPUMS = rep.Seed, r.CPUMS+rep.CPUMS
+		if rep.Violation != nil && passesUnmutated(rep.Seed) {
+			r.Killed, r.Check = true, rep.Violation.Check
+			return nil
+		}
+	}
+}
+
+// runSwarm measures how many mutants the default swarm kills. Survivors are not an error.
+func (z *zooFlags) runSwarm(stdout io.Writer, mutants []zoo.Mutant, root, dir, sound string) error {
+	killed := 0
+	for _, m := range mutants {
+		r, err := z.swarmAgainst(m, root, dir, sound)
+		if err != nil {
+			return err
+		}
+		if r.Killed {
+			killed++
+		}
+		if !z.asJSON {
+			fmt.Fprintln(stdout, r)
+		} else if err := json.NewEncoder(stdout).Encode(r); err != nil {
+			return err
+		}
+	}
+	if !z.asJSON {
+		fmt.Fprintf(stdout, "%d of %d killed by the default swarm within %v of CPU time each\n", killed, len(mutants), z.swarm)
+	}
+	return nil
+}
+
+func (z *zooFlags) swarmAgainst(m zoo.Mutant, root, dir, sound string) (swarmResult, error) {
+	r, binary := swarmResult{ID: m.ID, Title: m.Title}, filepath.Join(dir, m.ID+".exe")
+	m.Blind = nil
+	overlay, err := m.Overlay(root, dir)
+	if err != nil {
+		return r, err
+	}
+	if err := build(root, binary, "-overlay", overlay); err != nil {
+		return r, fmt.Errorf("%s: %w", m.ID, err)
+	}
+	defer os.Remove(binary)
+	worker := exec.Command(binary, "work", "--once", "--nodes", "0", "--seeds", "1-1000000000", "--cpu-limit", z.swarm.String(), "--set", z.set)
+	reports, err := worker.StdoutPipe()
+	if err != nil {
+		return r, err
+	}
+	if err := worker.Start(); err != nil {
+		return r, err
+	}
+	err = r.consume(reports, z.swarm, func(seed uint64) bool {
+		return exec.Command(sound, "run", "--nodes", "0", "--seed", fmt.Sprint(seed), "--set", z.set).Run() == nil
+	})
+	_ = worker.Process.Kill() // it may have exited
+	if exit := worker.Wait(); err != nil {
+		return r, errors.Join(err, exit)
+	}
+	return r, nil
+}
