@@ -11,7 +11,9 @@ import (
 
 // exhaust ends a run whose power cut has left what another has, see sim.Options.Cut.
 func TestWhatFollowsAPowerCutDependsOnWhatItLeft(t *testing.T) {
-	base, err := sim.Run(plan.Of(1, swarm.Draw(1, 3, 30*time.Millisecond, nil)), sim.Options{})
+	cfg := swarm.Draw(1, 3, 30*time.Millisecond, nil)
+	cfg.Search.SkipPercent = 100
+	base, err := sim.Run(plan.Of(1, cfg), sim.Options{})
 	if err != nil || base.Verdict != sim.OK {
 		t.Fatal(base.Explain(), err)
 	}

@@ -23,13 +23,14 @@ const (
 // Result is the outcome of a run.
 type Result struct {
 	// Plan holds every decision of the run, and repeats it.
-	Plan      plan.Plan
-	Verdict   string // OK, Violation or Stuck
-	Violation *check.Violation
-	At        clock.Instant // when the violation was detected
-	Hash      uint64        // of the trace
-	Simulated time.Duration
-	Events    int64
+	Plan         plan.Plan
+	Verdict      string // OK, Violation or Stuck
+	Violation    *check.Violation
+	At           clock.Instant // when the violation was detected
+	Hash         uint64        // of the trace
+	Simulated    time.Duration
+	AfterHealing time.Duration // the part of Simulated that followed the load
+	Events       int64
 	// OK, Failed and Unknown count the operations of History by outcome.
 	OK      int
 	Failed  int
@@ -70,6 +71,9 @@ func (w *World) result() Result {
 		Plan: w.plan, Verdict: OK, Hash: uint64(k.Trace.Sum()), Simulated: time.Duration(k.Now()), Events: k.Events(), At: k.Now(),
 		Faults: c.Counts, Reached: c.Reached, Recoveries: c.Counts["recovery"],
 		Calls: w.faults.Calls, Followed: c.Net.Followed(), Known: c.Aborted,
+	}
+	if c.FaultsEnded {
+		r.AfterHealing = k.Now().Sub(c.LoadEnd)
 	}
 	r.Plan.Decided, r.Plan.Faults = true, w.faults.Injected
 	for _, cut := range c.PowerCuts {

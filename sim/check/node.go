@@ -105,7 +105,9 @@ func (c *Checker) Step(node int, t *partition.Table) {
 		if i == len(n.seen) {
 			n.seen = append(n.seen, partition.Glance{})
 		}
-		if c.lone() || !same(&n.seen[i], &g) { // what clients know has to be there at every moment
+		// A single node must always have what clients know of. They know nothing of its many
+		// empty internal partitions.
+		if c.lone() && (g.LogEnd > 0 || !metadata.IsInternal(g.Topic)) || !same(&n.seen[i], &g) {
 			n.seen[i] = g
 			c.glance(n, g)
 		}

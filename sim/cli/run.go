@@ -24,6 +24,7 @@ type report struct {
 	TraceHash   string           `json:"trace_hash"`
 	Config      string           `json:"config"`
 	SimulatedMS int64            `json:"simulated_ms"`
+	HealedMS    int64            `json:"healed_ms"` // simulated after the load
 	WallMS      int64            `json:"wall_ms"`
 	CPUMS       int64            `json:"cpu_ms,omitempty"` // in a sweep, with the second run
 	Events      int64            `json:"events"`
@@ -48,7 +49,7 @@ type ops struct {
 func reportOf(r *sim.Result, o *options, wall time.Duration) report {
 	out := report{
 		Seed: r.Plan.Seed, Verdict: r.Verdict, TraceHash: fmt.Sprintf("%016x", r.Hash), Config: r.Plan.Config.String(),
-		SimulatedMS: r.Simulated.Milliseconds(), WallMS: wall.Milliseconds(), Events: r.Events,
+		SimulatedMS: r.Simulated.Milliseconds(), HealedMS: r.AfterHealing.Milliseconds(), WallMS: wall.Milliseconds(), Events: r.Events,
 		Ops: ops{r.OK, r.Failed, r.Unknown}, Faults: r.Faults, Reached: r.Reached,
 		Repro: fmt.Sprintf("pawlsim run --seed %d%s", r.Plan.Seed, o.args()),
 	}

@@ -44,7 +44,11 @@ func (c *Customer) configureBrokers() {
 
 // configure sets a configuration, calls see with its value, and takes it back.
 func (c *Customer) configure(kind kmsg.ConfigResourceType, name, key string, see func(value string)) {
-	for _, value := range []string{"77", ""} {
+	c.configureAs(kind, name, key, "77", see)
+}
+
+func (c *Customer) configureAs(kind kmsg.ConfigResourceType, name, key, to string, see func(value string)) {
+	for _, value := range []string{to, ""} {
 		config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 		config.Name, config.Value = key, &value
 		if value == "" {

@@ -4,6 +4,7 @@
 package owed
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -117,7 +118,7 @@ func want[R kmsg.Response](c *Customer, what string, to way, req kmsg.Request, j
 		return
 	}
 	c.stopped = true
-	c.Violate("requests succeed on a healthy cluster", "%s: %v", what, err)
+	c.Violate("requests succeed on a healthy cluster", "%s: %v", what, cmp.Or(err, client.ErrNoAnswer))
 }
 
 // forget finds out anew who leads what.

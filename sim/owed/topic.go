@@ -118,13 +118,17 @@ const records = 3
 // Write appends a batch to each partition, with acks=all, and reads the last back.
 func (c *Customer) Write() {
 	for i := range c.placed {
-		want(c, "append to "+c.part(i).String(), c.leader(c.part(i)), c.produce(c.part(i), c.ends[i]), func(r *kmsg.ProduceResponse) error {
-			return code(r.Topics[0].Partitions[0].ErrorCode)
-		})
+		c.appendTo(i)
 		c.read(i)
 		c.ends[i] += records
 		c.SeeOffset(c.part(i), client.Latest, c.ends[i])
 	}
+}
+
+func (c *Customer) appendTo(i int) {
+	want(c, "append to "+c.part(i).String(), c.leader(c.part(i)), c.produce(c.part(i), c.ends[i]), func(r *kmsg.ProduceResponse) error {
+		return code(r.Topics[0].Partitions[0].ErrorCode)
+	})
 }
 
 // produce asks for the batch of a partition that begins at an offset.

@@ -109,6 +109,11 @@ type Config struct {
 	// the image it comes to.
 	SnapshotEntries int64
 
+	// Search paces the faults and selects scenarios.
+	Search Search
+	// Timing configures leases and failure detection.
+	Timing Timing
+
 	// Admission limits client requests.
 	Admission Admission
 	// Scrub configures the background scrub.
@@ -328,7 +333,7 @@ func (c *Config) fields() []field {
 	for f := range FaultKinds {
 		out = append(out, field{"every_ms." + f.String(), &c.Faults[f], 0, 1 << 40})
 	}
-	return out
+	return append(out, c.searchFields()...)
 }
 
 // String is the configuration as words; what is as in Plain is left out.
@@ -352,9 +357,10 @@ func (c Config) String() string {
 
 // Set changes what text names, as String prints it.
 func (c *Config) Set(text string) error {
+	fields := c.fields()
 	for _, word := range strings.Fields(text) {
 		name, value, _ := strings.Cut(word, "=")
-		i := slices.IndexFunc(c.fields(), func(f field) bool { return f.name == name })
+		i := slices.IndexFunc(fields, func(f field) bool { return f.name == name })
 		if i < 0 {
 			return fmt.Errorf("%w: unknown setting %q", ErrConfig, name)
 		}
@@ -362,7 +368,7 @@ func (c *Config) Set(text string) error {
 		if err != nil {
 			return fmt.Errorf("%w: %s: %q is not a number", ErrConfig, name, value)
 		}
-		*c.fields()[i].value = v
+		*fields[i].value = v
 	}
 	return c.Validate()
 }
@@ -465,6 +471,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	c.drawCleanup(seed)
 	c.Scaling = drawScaling(seed)
 	c.drawTransactions(seed)
+	c.drawSearch(seed)
 	return c
 }
 

@@ -56,8 +56,10 @@ type Cluster struct {
 	// OnPowerCut, if set, gets a digest of the disk and reports whether the run continues.
 	OnPowerCut func(event int64, disk uint64) bool
 
-	// LoadStart is when clients and faults began.
-	LoadStart clock.Instant
+	// LoadStart is when clients and faults began, and LoadEnd when the faults ended.
+	LoadStart, LoadEnd clock.Instant
+	// SyncDelay is added on every disk to each commit and each batch of other writes.
+	SyncDelay time.Duration
 	// FaultsActive says that faults can occur now, and FaultsEnded that none will again.
 	FaultsActive, FaultsEnded bool
 	// Stuck describes a liveness failure, if there was one.

@@ -38,7 +38,7 @@ func (c *Cluster) quorumDifference() string {
 	}
 	for _, m := range c.Machines {
 		q := m.Node.Quorum()
-		if !m.Node.Leased() {
+		if shortLease := c.Config.Timing.LeaseMillis != 0; !m.Node.Leased() && (!shortLease || !m.Node.Connected()) {
 			return m.Name + " has no lease"
 		}
 		if entries := int64(q.Applied() - q.Compacted()); entries > 3*c.Config.SnapshotEntries+maxEntriesPerStep {

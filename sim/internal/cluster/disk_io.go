@@ -132,7 +132,7 @@ func (d *diskIO) runQueue(lane job.Lane) {
 			d.m.cluster.Count("append shown early")
 			d.complete(lane, completion{early, true})
 		}
-		d.m.after(d.delay(), whatSync, d.lastID)
+		d.m.after(d.delay()+d.m.cluster.SyncDelay, whatSync, d.lastID)
 		jobs = rest
 	}
 	switch {
@@ -228,7 +228,11 @@ func failedSyncs(disk *simdisk.Disk) int64 {
 func (d *diskIO) complete(lane job.Lane, done completion) {
 	q, k := &d.queues[lane], d.m.cluster.Kernel
 	q.completions = append(q.completions, done)
-	q.lastDelivery = max(q.lastDelivery, k.Now().Add(d.delay()))
+	delay := d.delay()
+	if !done.ofCommit {
+		delay += d.m.cluster.SyncDelay
+	}
+	q.lastDelivery = max(q.lastDelivery, k.Now().Add(delay))
 	d.m.after(q.lastDelivery.Sub(k.Now()), whatResults, uint64(lane))
 }
 

@@ -27,6 +27,7 @@ type Node interface {
 	Table() *partition.Table
 	Image() metadata.Image
 	Leased() bool
+	Connected() bool
 	Quorum() *quorum.Quorum
 	Coordinator() *coordinator.Coordinator
 	Transactions() []kmsg.DescribeTransactionsResponseTransactionState

@@ -58,6 +58,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 			Setting("min.insync.replicas", run.MinISR),
 			Setting("broker.session.timeout.ms", run.SessionMillis),
 			Setting("leader.imbalance.check.interval.seconds", run.RebalanceSeconds))
+		settings = append(settings, timingSettings(run.Timing)...)
 		for _, v := range c.Machines[:run.Voters] {
 			cfg.Controllers = append(cfg.Controllers, wire.Peer{ID: v.NodeID(), Host: v.Name, Port: peerPort})
 		}
@@ -75,6 +76,20 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 		o.Starting(m, &cfg)
 	}
 	return cfg
+}
+
+func timingSettings(t swarm.Timing) (settings []metadata.Config) {
+	add := func(name string, value, least int64) {
+		if value != 0 {
+			settings = append(settings, Setting(name, max(value, least)))
+		}
+	}
+	add("pawl.lease.ms", t.LeaseMillis, 0)
+	add("broker.heartbeat.interval.ms", t.HeartbeatMillis, 1)
+	add("pawl.session.min.timeout.ms", t.MinSessionMillis, 1)
+	add("pawl.read.confirm.timeout.ms", t.ConfirmMillis, 100)
+	add("controller.quorum.election.timeout.ms", t.ElectionMillis, 1)
+	return settings
 }
 
 func storageConfig(run *swarm.Config) storage.Config {

@@ -95,8 +95,9 @@ func checkerHost(c *Cluster) check.Host {
 		Level:                func(node int) metadata.FeatureLevel { return c.Machines[node].Node.Image().FeatureLevel() },
 		View:                 func(node int, id storage.LogID) storage.View { return c.Machines[node].View(id) },
 		TopicConfig: func(node int, id metadata.TopicID) (config metadata.TopicConfig) {
-			if t, ok := c.Machines[node].Node.Image().TopicByID(id); ok {
-				config = t.Config(c.brokerConfig)
+			m := c.Machines[node]
+			if t, ok := m.Node.Image().TopicByID(id); ok {
+				config = t.Config(c.brokerConfig.On(m.Node.Image(), m.NodeID()))
 			}
 			return config
 		},

@@ -16,10 +16,12 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// Clients is what a heal period needs of the workloads.
+// Clients is what the injector needs of the workloads.
 type Clients interface {
 	// CompletedSince reports whether every operation begun before an instant has ended.
 	CompletedSince(clock.Instant) bool
+	// Appends counts the acknowledged appends of the recorded workloads.
+	Appends() int64
 	// DescribePending says what the clients are waiting for.
 	DescribePending() string
 	// Repair takes the operator actions that the workloads' topics need to be available.
@@ -43,6 +45,7 @@ type Injector struct {
 	repairs   []repair
 	heals     int // calls of heal, each of which cancels the repeating faults
 
+	pacer      pacer
 	rolling    rollingRestart
 	delayer    messageDelayer
 	healing    healPeriod
@@ -94,6 +97,8 @@ func (in *Injector) Start(p *plan.Plan) {
 		}
 		return
 	}
+	in.pacer.start(in)
+	aimAtTransitions(in)
 	for kind := range swarm.FaultKinds {
 		in.schedule(kind)
 	}
@@ -101,7 +106,7 @@ func (in *Injector) Start(p *plan.Plan) {
 
 // Stop ends all faults for the rest of the run.
 func (in *Injector) Stop() {
-	in.c.FaultsEnded = true
+	in.c.FaultsEnded, in.c.LoadEnd = true, in.c.Kernel.Now()
 	in.addCalls(1)
 	in.heal()
 }
@@ -133,8 +138,10 @@ func (in *Injector) schedule(kind swarm.Fault) {
 			in.healing.skipped = append(in.healing.skipped, kind)
 			return
 		}
-		in.injectNext(plan.Fault{Kind: kind})
-		in.schedule(kind)
+		if !in.pacer.hold(kind) {
+			in.injectNext(plan.Fault{Kind: kind})
+			in.schedule(kind)
+		}
 	}), 0, 0)
 }
 
@@ -200,6 +207,7 @@ func (in *Injector) heal() {
 	c.Net.Heal()
 	in.repairs, in.rolling.active, in.delayer.delay = nil, false, 0
 	in.heals++
+	in.pacer.endsAt = c.Kernel.Now()
 	c.Kernel.Trace.Event("world", "healed", 0, 0, 0)
 	c.Camera.Calm()
 }

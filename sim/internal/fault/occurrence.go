@@ -29,6 +29,9 @@ func (f *occurrence) count() { f.c.Count(f.counter) }
 // duration returns how long the fault lasts: as drawn, unless the plan says otherwise.
 func (f *occurrence) duration(drawn time.Duration) time.Duration {
 	p := f.planned()
+	if limit := cluster.Millis(f.c.Config.Search.MaxFaultMillis); limit > 0 && drawn > limit {
+		drawn = limit - drawn%(limit/2)
+	}
 	p.For = cmp.Or(p.For, drawn)
 	return p.For
 }

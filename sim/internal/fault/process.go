@@ -81,7 +81,13 @@ func running(m *cluster.Machine) bool { return m.Node != nil && !m.Paused() }
 
 func pause(f *occurrence) { pauseFor(f, kernel.Skewed(f.rng, time.Millisecond, 3*time.Second)) }
 
-func pauseLong(f *occurrence) { pauseFor(f, kernel.Between(f.rng, 9*time.Second, 14*time.Second)) }
+// pauseLong outlasts the longest session timeout, or the usual one if faults are capped.
+func pauseLong(f *occurrence) {
+	if p := f.planned(); p.For == 0 && f.c.Config.Search.MaxFaultMillis > 0 {
+		p.For = kernel.Between(f.rng, 1500*time.Millisecond, 3500*time.Millisecond)
+	}
+	pauseFor(f, kernel.Between(f.rng, 9*time.Second, 14*time.Second))
+}
 
 func pauseFor(f *occurrence, d time.Duration) {
 	if running(f.m) {

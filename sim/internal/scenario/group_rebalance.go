@@ -34,7 +34,14 @@ func groupLifecycle(e *env) {
 		return
 	}
 	g := newGroup(e)
-	if !g.awaitStable(cluster.HealLimit) || !g.changeSubscriptions() || !g.shrinkAndGrow() || !g.rejoinOne() {
+	if !g.awaitStable(cluster.HealLimit) {
+		return
+	}
+	if e.skips("group changes") {
+		g.stopCommits() // later scenarios need idle logs
+		return
+	}
+	if !g.changeSubscriptions() || !g.shrinkAndGrow() || !g.rejoinOne() {
 		return
 	}
 	// Patterns may be matched again for another ten seconds, which is a valid rebalance.

@@ -20,9 +20,7 @@ const adminLimit = cluster.SettleTime
 // remove checks what the admin APIs report of a stable group, and has its members leave.
 // Its offsets must stay until they expire or the group is deleted.
 func (g group) remove() {
-	for _, m := range g.Members {
-		m.StopConsuming()
-	}
+	g.stopCommits()
 	if !g.awaitStable(cluster.HealLimit) { // commits in flight complete meanwhile
 		return
 	}
@@ -64,6 +62,12 @@ func (g group) remove() {
 		g.skipTime(g.OffsetsRetention())
 	}
 	g.awaitDescription("an expired group", leaveLimit+3*time.Second, description{state: kafka.Dead})
+}
+
+func (g group) stopCommits() {
+	for _, m := range g.Members {
+		m.StopConsuming()
+	}
 }
 
 // skipTime steps all wall clocks forward and waits for two expiry checks.

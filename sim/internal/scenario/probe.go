@@ -30,13 +30,13 @@ func probeAvailability(e *env) {
 	if rng.IntN(2) == 0 {
 		exerciseAPIs(e, rng)
 	}
-	if rng.IntN(3) == 0 {
+	if rng.IntN(3) == 0 && !e.skips("one node down") {
 		oneNodeDown(e, m, rng)
 	}
-	if rng.IntN(4) == 0 {
+	if rng.IntN(4) == 0 && !e.skips("majority down") {
 		majorityDown(e, rng)
 	}
-	if rng.IntN(4) == 0 {
+	if rng.IntN(4) == 0 && !e.skips("leaks") {
 		findLeaks(e)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
+	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/owed"
 	"github.com/pawlbroker/pawl/sim/plan"
 )
@@ -40,6 +41,10 @@ type env struct {
 func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(next clock.Instant) []plan.Fault) {
 	e := &env{Set: load}
 	if !setUp(e) {
+		return
+	}
+	boundedLatency(e)
+	if tryIntrusiveSettings(e); e.Failed() {
 		return
 	}
 	if runLoad(e, p, faults, visit); e.Ended() {
@@ -99,6 +104,11 @@ func runLoad(e *env, p *plan.Plan, faults *fault.Injector, visit func(clock.Inst
 		p.Config.DurationMillis = e.Kernel.Now().Sub(e.LoadStart).Milliseconds() + 1
 	}
 	faults.Stop()
+}
+
+// skips reports whether this run leaves out a long scenario.
+func (e *env) skips(scenario string) bool {
+	return kernel.Percent(e.Kernel.Stream("skip "+scenario), int(e.Config.Search.SkipPercent))
 }
 
 func restartAll(e *env) {

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -66,7 +67,7 @@ func (s *Set) newClient() (history.Client, *kafka.Cluster) {
 
 func (s *Set) clientConfig() kafka.Config {
 	return kafka.Config{
-		Think: time.Duration(s.Config.ThinkMicros) * time.Microsecond, MaxWait: 500 * time.Millisecond,
+		Think: time.Duration(s.Config.ThinkMicros) * time.Microsecond, MaxWait: cluster.Millis(cmp.Or(s.Config.Search.FetchWaitMillis, 500)),
 		RestartPercent: int(s.Config.RestartPercent), CompressedIn10: int(s.Config.Compressed),
 		Wall: s.Clocks.Now, Topic: s.NewTopic("", 1),
 	}
@@ -108,6 +109,14 @@ func (s *Set) startRecorded(load workloads.Workload, names []string) {
 		_, conns := s.newClient()
 		s.actors = append(s.actors, actor.New(s.Kernel, conns, s.schedule.Of(name), history.Client(i), load, s.Check, s.clientConfig()))
 	}
+}
+
+// Appends counts the acknowledged appends of the recorded workloads.
+func (s *Set) Appends() (n int64) {
+	for _, a := range s.actors {
+		n += a.Appends()
+	}
+	return n
 }
 
 // History merges the operations of all recorded workloads.

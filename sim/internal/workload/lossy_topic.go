@@ -29,6 +29,14 @@ func lossyTopic(s *Set) hooks {
 		return hooks{}
 	}
 	s.LossyTopics[LossyTopic] = mode != unsynced
+	for i := range int32(lossyPartitions) {
+		switch p := (history.Partition{Topic: LossyTopic, Index: i}); mode {
+		case uncleanByConfig:
+			s.Check.Lax(p)
+		case unsynced:
+			s.Check.Loose(p)
+		}
+	}
 	return hooks{
 		topics: []kafka.NewTopic{newLossyTopic(s)},
 		start:  func() { startLossyClient(s) },
@@ -70,14 +78,8 @@ func newLossyTopic(s *Set) kafka.NewTopic {
 
 func startLossyClient(s *Set) {
 	cfg := s.clientConfig()
-	for i := range int32(lossyPartitions) {
-		switch p := (history.Partition{Topic: LossyTopic, Index: i}); s.Config.Lax {
-		case uncleanByConfig:
-			s.Check.Lax(p)
-		case unsynced:
-			s.Check.Loose(p)
-			cfg.Think = 0
-		}
+	if s.Config.Lax == unsynced {
+		cfg.Think = 0
 	}
 	id, conns := s.newClient()
 	topic := producer.LossyTopic{Name: LossyTopic, Partitions: lossyPartitions, Force: s.Config.Lax == uncleanByCommand, Forcing: s.Check.Lax}

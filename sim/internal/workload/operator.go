@@ -30,5 +30,7 @@ func operator(s *Set) hooks {
 	}
 }
 
-// HasOperators reports whether clients change replicas or voters while there is load.
-func (s *Set) HasOperators() bool { return s.Config.Operators > 0 || s.Config.Hasty > 0 }
+// HasOperators reports whether clients change replicas, voters or min ISR while there is load.
+func (s *Set) HasOperators() bool {
+	return s.Config.Operators > 0 || s.Config.Hasty > 0 || s.Config.Search.ReconfigureMillis > 0
+}

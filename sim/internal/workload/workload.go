@@ -38,6 +38,7 @@ type hooks struct {
 // registry lists the workloads in the order in which their hooks are called. Add new ones
 // at the end, because the order determines the clients' ids in saved plans.
 var registry = []func(*Set) hooks{
+	reconfigure, // takes no id, and restores the settings before the others verify
 	appendLog,
 	pipelinedProducers,
 	tailConsumer,

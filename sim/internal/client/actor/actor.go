@@ -31,7 +31,7 @@ type Actor struct {
 	call    history.Time
 	retired bool
 	paused  bool
-	done    int64
+	appends int64 // acknowledged
 
 	producer  record.Producer
 	issued    bool
@@ -59,6 +59,9 @@ func (a *Actor) Busy() (workloads.Op, bool) { return a.op, a.op != nil }
 
 // Began returns when the operation in progress began.
 func (a *Actor) Began() clock.Instant { return clock.Instant(a.call) }
+
+// Appends counts the acknowledged appends.
+func (a *Actor) Appends() int64 { return a.appends }
 
 // Retire makes the actor take no further turn.
 func (a *Actor) Retire() { a.retired = true }
@@ -156,7 +159,9 @@ func (a *Actor) finish(r workloads.Result) {
 		return
 	}
 	a.op = nil
-	a.done++
+	if _, ok := op.(workloads.Append); ok && r.Outcome == history.OK {
+		a.appends++
+	}
 	ret := history.Time(a.k.Now())
 	if r.Outcome == history.Unknown {
 		ret = history.Never

@@ -79,6 +79,9 @@ func (c *Cluster) FailFast() {
 	}
 }
 
+// Prefer selects the node, numbered from 0, that the next Ask or lookup uses.
+func (c *Cluster) Prefer(node int) { c.home = node }
+
 // Ask sends a request to any node. The callback is never called from within Ask.
 func (c *Cluster) Ask(req kmsg.Request, answer Answer) {
 	home := c.home

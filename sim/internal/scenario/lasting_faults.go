@@ -1,0 +1,177 @@
+package scenario
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/simnet"
+)
+
+// The default timeouts, as documented. They are repeated so that a change is noticed.
+const (
+	heartbeatInterval = 100 * time.Millisecond
+	silenceTimeout    = 1200 * time.Millisecond
+	stallTimeout      = 2400 * time.Millisecond
+	confirmTimeout    = 3 * time.Second
+	electionTimeout   = 2 * time.Second // the longest that a voter draws
+)
+
+// conditions is indexed by swarm.Search.Condition, less one. A function returns without
+// opening the probe if the cluster is not meant to tolerate its condition.
+var conditions = []struct {
+	name string
+	run  func(*latencyProbe)
+}{
+	{"sparse traffic", sparseTraffic},
+	{"600 ms round trips", slowLinks},
+	{"300 ms syncs", slowSyncs},
+	{"a paused node", pausedNode},
+	{"an unplugged node", unpluggedNode},
+	{"a hung disk", hungDisk},
+	{"a leader cut off from the controller", deposedLeader},
+	{"no controller quorum", lostQuorum},
+}
+
+// boundedLatency checks that operations are timely while one condition lasts. It runs
+// before the load, whose faults lengthen the adaptive timeouts.
+func boundedLatency(e *env) {
+	if e.Config.Search.Condition == 0 {
+		return
+	}
+	if e.AwaitConvergence(); e.Failed() {
+		return
+	}
+	condition := conditions[e.Config.Search.Condition-1]
+	p := &latencyProbe{env: e, rng: e.Kernel.Stream("latency"), condition: condition.name, healthy: e.NodeIDs(), commits: true}
+	p.rng.Shuffle(len(p.healthy), func(i, j int) { p.healthy[i], p.healthy[j] = p.healthy[j], p.healthy[i] })
+	if condition.run(p); p.client == nil {
+		p.condition = conditions[0].name
+		sparseTraffic(p)
+	}
+	p.close()
+}
+
+func sparseTraffic(p *latencyProbe) {
+	p.open(p.healthy)
+	p.measure(2 * time.Second)
+}
+
+func slowLinks(p *latencyProbe) {
+	const roundTrip = 600 * time.Millisecond
+	slow := func(d time.Duration) {
+		for _, from := range p.Machines {
+			for _, to := range without(p.NodeIDs(), from.NodeID()) {
+				p.Net.Slow(from.Host(), p.Machine(to).Host(), d)
+			}
+		}
+	}
+	p.open(p.healthy)
+	slow(roundTrip / 2)
+	p.extra = 3 * roundTrip
+	p.measure(5 * time.Second)
+	slow(-roundTrip / 2)
+	p.watch(roundTrip, p.Ended)
+}
+
+func slowSyncs(p *latencyProbe) {
+	const sync = 300 * time.Millisecond
+	p.open(p.healthy)
+	p.SyncDelay, p.extra = sync, 6*sync // leader and follower may each wait for a checkpoint
+	p.measure(4 * time.Second)
+	p.SyncDelay = 0
+	p.watch(sync, p.Ended)
+}
+
+func pausedNode(p *latencyProbe) {
+	failOver(p, p.healthy, silenceTimeout, func(m *cluster.Machine) func() {
+		m.Pause(p.Kernel.Now().Add(time.Hour))
+		return m.Heal
+	})
+}
+
+func unpluggedNode(p *latencyProbe) {
+	failOver(p, p.healthy, silenceTimeout, func(m *cluster.Machine) func() { return takeDown(p.env, m, unreachable) })
+}
+
+func hungDisk(p *latencyProbe) {
+	failOver(p, p.healthy, stallTimeout+silenceTimeout, func(m *cluster.Machine) func() {
+		m.DiskHungUntil = p.Kernel.Now().Add(time.Hour)
+		return func() {
+			m.Heal()
+			m.Kill() // jobs that have begun stay hung
+		}
+	})
+}
+
+// deposedLeader has a leader lose its partition without learning of it, while it still
+// reaches its clients and followers.
+func deposedLeader(p *latencyProbe) {
+	controller := p.Controller()
+	failOver(p, without(p.healthy, controller.NodeID()), silenceTimeout, func(m *cluster.Machine) func() {
+		bothWays := func(change func(from, to simnet.Host)) {
+			change(m.Host(), controller.Host())
+			change(controller.Host(), m.Host())
+		}
+		bothWays(p.Net.Mute)
+		return func() {
+			p.extra = confirmTimeout
+			p.client.Violate = func(_, format string, args ...any) {
+				p.Check.Violate("a former leader rejects reads", format, args...)
+			}
+			p.client.CheckFormerLeader(m.NodeID())
+			bothWays(p.Net.Unmute)
+		}
+	})
+}
+
+// failOver injects a fault into the first of the replicas, which must be fenced soon after
+// the detection time. Latency must then return to normal.
+func failOver(p *latencyProbe, replicas []metadata.NodeID, detection time.Duration, inject func(*cluster.Machine) (end func())) {
+	const slack = 500 * time.Millisecond
+	if len(replicas) < 2 || !p.QuorumSurvives(replicas[0]) {
+		return
+	}
+	p.open(replicas)
+	p.measure(slack) // the controller needs a heartbeat history
+	m, limit := p.Machine(replicas[0]), detection+slack+p.limit()
+	if m == p.Controller() {
+		limit += 3 * electionTimeout // votes may split
+	}
+	p.healthy, p.commits = without(p.healthy, m.NodeID()), p.Config.Replication > p.Config.MinISR
+	end := inject(m)
+	m.DisturbedUntil = clock.Never
+	p.client.BeginWrite()
+	if !p.watch(limit, func() bool { return p.fenced(m.NodeID()) }) {
+		p.Check.Violate("failover is timely", "with %s, %s is not fenced after %v", p.condition, m.Name, limit)
+	}
+	p.watch(slack, p.Ended)
+	p.client.Cluster, p.extra = p.connect(), slack
+	p.operate()
+	p.extra = 0
+	p.measure(time.Second)
+	end()
+	m.DisturbedUntil = p.Kernel.Now()
+}
+
+// lostQuorum checks a partition on the nodes that remain without a majority of the voters.
+func lostQuorum(p *latencyProbe) {
+	voters := p.Controller().Voters()
+	down := voters[:(len(voters)+1)/2]
+	if len(down) == len(p.Machines) || p.Check.Newest().FeatureLevel() < metadata.LevelAvailability {
+		return
+	}
+	p.healthy = slices.DeleteFunc(p.healthy, func(n metadata.NodeID) bool { return slices.Contains(down, n) })
+	p.open(p.healthy)
+	how := unreachable
+	if len(voters) == 1 { // it would remain a quorum, and fence the others
+		how = killed
+	}
+	for _, n := range down {
+		defer takeDown(p.env, p.Machine(n), how)()
+	}
+	p.commits = false
+	p.measure(confirmTimeout + time.Second)
+}

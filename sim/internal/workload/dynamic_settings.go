@@ -1,0 +1,105 @@
+package workload
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/swarm"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// settingNames are the names of a dynamic setting on brokers and, if it has one, on topics.
+type settingNames struct{ broker, topic string }
+
+// SettingKey is the name of a setting on one type of resource.
+type SettingKey struct {
+	Resource kmsg.ConfigResourceType
+	Name     string
+}
+
+// Keys lists the ways to change the setting.
+func (n settingNames) Keys() []SettingKey {
+	keys := []SettingKey{{kmsg.ConfigResourceTypeBroker, n.broker}}
+	if n.topic != "" {
+		keys = append(keys, SettingKey{kmsg.ConfigResourceTypeTopic, n.topic})
+	}
+	return keys
+}
+
+// liveSetting is changed under load and faults, to values under which every check holds.
+type liveSetting struct {
+	settingNames
+	values []string
+}
+
+func live(broker, topic string, values ...any) liveSetting {
+	s := liveSetting{settingNames: settingNames{broker, topic}}
+	for _, v := range values {
+		s.values = append(s.values, fmt.Sprint(v))
+	}
+	return s
+}
+
+const (
+	minISR       = "min.insync.replicas"
+	dedupeBuffer = "log.cleaner.dedupe.buffer.size"
+)
+
+// liveSettings begins with min.insync.replicas. Short retention is left to the keyed topics,
+// and throttles and cordons to the rebalancer.
+func liveSettings(run *swarm.Config) []liveSetting {
+	const huge = int64(1) << 50
+	return []liveSetting{
+		live(minISR, minISR, run.MinISR, run.Replication),
+		live("default.replication.factor", "", 1, run.Replication),
+		live("log.cleaner.backoff.ms", "", 50, 500),
+		live(dedupeBuffer, "", 150, 100_000),
+		live("log.cleaner.delete.retention.ms", "delete.retention.ms", 50, 1000),
+		live("log.cleaner.io.buffer.size", "", 32, 10_000),
+		live("log.cleaner.io.max.bytes.per.second", "", 200_000, huge),
+		live("log.cleaner.max.compaction.lag.ms", "max.compaction.lag.ms", 500, huge),
+		live("log.cleaner.min.cleanable.ratio", "min.cleanable.dirty.ratio", "0", "0.9"),
+		live("log.cleaner.min.compaction.lag.ms", "min.compaction.lag.ms", 0, 300),
+		live("log.cleaner.threads", "", 0, 2),
+		live("log.flush.interval.messages", "flush.messages", 1, 10),
+		live("log.flush.interval.ms", "flush.ms", 0, 100),
+		live("log.index.interval.bytes", "", 1, 2000),
+		live("log.retention.bytes", "retention.bytes", -1, huge),
+		live("log.retention.ms", "retention.ms", -1, huge),
+		live("log.roll.jitter.ms", "segment.jitter.ms", 0, 200),
+		live("log.roll.ms", "segment.ms", 300, huge),
+		live("log.segment.bytes", "segment.bytes", 1000, 1<<20),
+		live("log.segment.delete.delay.ms", "file.delete.delay.ms", 0, run.FreeMillis),
+		live("num.partitions", "", 1, 3),
+		live("pawl.disk.reserve.bytes", "", run.Cleanup.ReserveBytes, run.Cleanup.ReserveBytes+2000),
+		live("pawl.rebalance.percent.per.second", "", 50, 1000),
+		live("pawl.scrub.bytes.per.second", "", 0, 1<<20),
+		live("pawl.scrub.interval.ms", "", 1000, 5000),
+		live("producer.id.expiration.ms", "", math.MaxInt32-1, math.MaxInt32),
+	}
+}
+
+// IntrusiveSetting is a dynamic setting that rejects, changes or endangers records.
+type IntrusiveSetting struct {
+	settingNames
+	Value string
+	// Rejection, if not nil, is the resulting error for a batch without keys whose
+	// timestamps are off by Skew.
+	Rejection *kerr.Error
+	Skew      record.Timestamp
+}
+
+// IntrusiveSettings are changed before the load, while only a probe client produces.
+var IntrusiveSettings = []IntrusiveSetting{
+	{settingNames{"log.cleanup.policy", "cleanup.policy"}, "compact", kerr.InvalidRecord, 0},
+	{settingNames{"log.message.timestamp.after.max.ms", "message.timestamp.after.max.ms"}, "1000", kerr.InvalidTimestamp, 60_000},
+	{settingNames{"log.message.timestamp.before.max.ms", "message.timestamp.before.max.ms"}, "1000", kerr.InvalidTimestamp, -60_000},
+	{settingNames{"log.message.timestamp.type", "message.timestamp.type"}, "LogAppendTime", nil, 0},
+	{settingNames{"message.max.bytes", "max.message.bytes"}, "70", kerr.MessageTooLarge, 0},
+	{settingNames{"pawl.flush", "pawl.flush"}, "os", nil, 0},
+	{settingNames{"transaction.partition.verification.enable", ""}, "false", nil, 0},
+	{settingNames{"unclean.leader.election.enable", "unclean.leader.election.enable"}, "true", nil, 0},
+}

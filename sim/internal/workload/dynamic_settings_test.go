@@ -1,0 +1,63 @@
+package workload
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// rebalancerSettings collects the settings in the rebalancer's requests.
+func rebalancerSettings() map[SettingKey][]string {
+	c := &cluster.Cluster{FaultsActive: true}
+	c.Config.Scaling.Continuous = 1
+	r, rng, keys := rebalancer{s: &Set{Cluster: c}}, kernel.Stream(1, "test"), map[SettingKey][]string{}
+	for range 200 {
+		_, req := r.draw(rng)
+		if alter, ok := req.(*kmsg.IncrementalAlterConfigsRequest); ok {
+			for _, resource := range alter.Resources {
+				for _, config := range resource.Configs {
+					keys[SettingKey{resource.ResourceType, config.Name}] = nil
+				}
+			}
+		}
+	}
+	return keys
+}
+
+func TestEveryDynamicSettingIsChanged(t *testing.T) {
+	run, values := swarm.Base(), rebalancerSettings()
+	for _, s := range liveSettings(&run) {
+		for _, key := range s.Keys() {
+			values[key] = s.values
+		}
+	}
+	for _, s := range IntrusiveSettings {
+		for _, key := range s.Keys() {
+			values[key] = []string{s.Value}
+		}
+	}
+	check := func(resource kmsg.ConfigResourceType, defs []*metadata.ConfigDef) {
+		for _, def := range defs {
+			key := SettingKey{resource, def.Name}
+			if _, changed := values[key]; !def.ReadOnly && !def.Inert && !changed {
+				t.Errorf("no run changes %v: add it to dynamic_settings.go", key)
+			}
+			for _, value := range values[key] {
+				if err := def.Validate(value); err != nil || def.ReadOnly {
+					t.Errorf("%v cannot be set to %q: %v", key, value, err)
+				}
+			}
+			delete(values, key)
+		}
+	}
+	check(kmsg.ConfigResourceTypeBroker, metadata.BrokerConfigs())
+	check(kmsg.ConfigResourceTypeTopic, metadata.TopicConfigs())
+	if len(values) > 0 {
+		t.Errorf("unknown settings: %v", values)
+	}
+}

@@ -1,0 +1,110 @@
+package workload
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+const reconfigureConnections = 9000
+
+// reconfigurer changes the live settings of one broker, all brokers or the main topic.
+type reconfigurer struct {
+	s             *Set
+	conns         *kafka.Cluster
+	turns         *schedule.Turns
+	settings      []liveSetting
+	changed       []settingTarget
+	busy, retired bool
+}
+
+// settingTarget is a setting of one resource.
+type settingTarget struct {
+	SettingKey
+	resourceName string
+}
+
+func reconfigure(s *Set) hooks {
+	if s.Config.Search.ReconfigureMillis == 0 {
+		return hooks{}
+	}
+	r := &reconfigurer{s: s, settings: liveSettings(&s.Config)}
+	return hooks{verify: r.restore, start: func() {
+		r.conns, r.turns = s.connect(0, reconfigureConnections, s.timeout()), s.schedule.Of("reconfigurer")
+		r.turns.Schedule(cluster.Millis(s.Config.Search.ReconfigureMillis), r, 0)
+		s.background = append(s.background, r)
+	}}
+}
+
+func (r *reconfigurer) Retire()    { r.retired = true }
+func (r *reconfigurer) Idle() bool { return !r.busy }
+
+// Happen implements kernel.Handler.
+func (r *reconfigurer) Happen(kernel.What, uint64) {
+	if r.retired {
+		return
+	}
+	rng, setting := r.turns.Begin(), r.settings[0]
+	if rng.IntN(4) > 0 { // the first interacts most with faults
+		setting = r.settings[rng.IntN(len(r.settings))]
+	}
+	keys := setting.Keys()
+	target, value := settingTarget{SettingKey: keys[rng.IntN(len(keys))]}, setting.values[rng.IntN(len(setting.values))]
+	switch {
+	case target.Resource == kmsg.ConfigResourceTypeTopic:
+		target.resourceName = cluster.MainTopic
+	case target.Name != minISR && rng.IntN(2) == 0:
+		target.resourceName = fmt.Sprint(1 + rng.IntN(len(r.s.Machines)))
+	}
+	if !slices.Contains(r.changed, target) {
+		r.changed = append(r.changed, target)
+	}
+	r.turns.Describe(fmt.Sprintf("set %s=%s on %v %q", target.Name, value, target.Resource, target.resourceName))
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	target.addTo(req, value)
+	r.busy = true
+	r.conns.Ask(req, func(resp kmsg.Response, err error) {
+		if r.busy = false; err == nil && len(kafka.Errors(resp)) == 0 {
+			r.s.Count("live setting changed")
+		}
+		r.turns.Schedule(kernel.Between(rng, 0, cluster.Millis(r.s.Config.Search.ReconfigureMillis)), r, 0)
+	})
+}
+
+// restore returns to the settings that the final checks assume.
+func (r *reconfigurer) restore() {
+	if len(r.changed) == 0 {
+		return
+	}
+	req, initial := kmsg.NewPtrIncrementalAlterConfigsRequest(), r.s.NewTopic(cluster.MainTopic, 1).Configs
+	// A cleaner that was off has a backlog, which takes minutes with a tiny buffer.
+	buffer := settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTypeBroker, dedupeBuffer}}
+	buffer.addTo(req, "100000")
+	for _, target := range r.changed {
+		if target != buffer {
+			target.addTo(req, initial[target.Name])
+		}
+	}
+	r.s.request(nil, req)
+	r.s.AwaitConvergence()
+}
+
+// addTo adds a change to a request. An empty value deletes the setting.
+func (t settingTarget) addTo(req *kmsg.IncrementalAlterConfigsRequest, value string) {
+	i := slices.IndexFunc(req.Resources, func(r kmsg.IncrementalAlterConfigsRequestResource) bool { return r.ResourceName == t.resourceName })
+	if i < 0 {
+		i = len(req.Resources)
+		req.Resources = append(req.Resources, kmsg.IncrementalAlterConfigsRequestResource{ResourceType: t.Resource, ResourceName: t.resourceName})
+	}
+	change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: t.Name, Value: &value}
+	if value == "" {
+		change.Op, change.Value = kmsg.IncrementalAlterConfigOpDelete, nil
+	}
+	req.Resources[i].Configs = append(req.Resources[i].Configs, change)
+}

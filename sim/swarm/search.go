@@ -1,0 +1,89 @@
+package swarm
+
+import "github.com/pawlbroker/pawl/sim/kernel"
+
+// Search configures where a run spends its time. A zero field is off.
+type Search struct {
+	// Burst is the most disruptive faults that are injected before clients must have made
+	// progress again. Faults that fall due meanwhile wait.
+	Burst int64
+	// MaxFaultMillis caps the drawn duration of a fault.
+	MaxFaultMillis int64
+	// AimPercent is the share of transitions, such as elections, that attract a fault.
+	AimPercent int64
+	// FetchWaitMillis replaces 500 ms as the longest time for which a client's fetch may
+	// wait, and so block a shared connection.
+	FetchWaitMillis int64
+	// SkipPercent is the probability with which each long scenario after healing is left out.
+	SkipPercent int64
+	// Condition selects the lasting condition under which latency is checked before the
+	// load. README.md lists the values.
+	Condition int64
+	// ReconfigureMillis is the longest pause between two changes of dynamic settings.
+	ReconfigureMillis int64
+}
+
+// Timing holds the brokers' timing settings. A zero field leaves the default in place.
+type Timing struct {
+	LeaseMillis      int64 // pawl.lease.ms; -1 sets it to 0
+	HeartbeatMillis  int64 // broker.heartbeat.interval.ms
+	MinSessionMillis int64 // pawl.session.min.timeout.ms
+	ConfirmMillis    int64 // pawl.read.confirm.timeout.ms
+	ElectionMillis   int64 // controller.quorum.election.timeout.ms
+}
+
+const (
+	// conditions is the highest value of Search.Condition.
+	conditions = 8
+	// manyFaults is the number of enabled faults from which a cluster needs pacing.
+	manyFaults = 6
+)
+
+func (c *Config) searchFields() []field {
+	s, t := &c.Search, &c.Timing
+	return []field{
+		{"burst", &s.Burst, 0, 1000},
+		{"max_fault_ms", &s.MaxFaultMillis, 0, 1 << 30},
+		{"aim_percent", &s.AimPercent, 0, 100},
+		{"fetch_wait_ms", &s.FetchWaitMillis, 0, 500},
+		{"skip_percent", &s.SkipPercent, 0, 100},
+		{"condition", &s.Condition, 0, conditions},
+		{"reconfigure_ms", &s.ReconfigureMillis, 0, 1 << 30},
+		{"lease_ms", &t.LeaseMillis, -1, 500},
+		{"heartbeat_ms", &t.HeartbeatMillis, 0, 2000},
+		{"min_session_ms", &t.MinSessionMillis, 0, 1 << 30},
+		{"confirm_ms", &t.ConfirmMillis, 0, 3000},
+		{"election_ms", &t.ElectionMillis, 0, 1 << 30},
+	}
+}
+
+// drawSearch must follow the other draws. It leaves single nodes alone, which recover in
+// milliseconds, and runs that were narrowed to a few faults.
+func (c *Config) drawSearch(seed uint64) {
+	enabled := int64(0)
+	for _, every := range c.Faults {
+		enabled += min(every, 1)
+	}
+	if c.Nodes == 1 || enabled < manyFaults {
+		return
+	}
+	rng := kernel.Stream(seed, "swarm search")
+	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
+	c.Search = Search{
+		Burst: one(0, 1, 2, 2, 3, 5), MaxFaultMillis: one(0, 700, 2000, 2000, 3500), AimPercent: one(0, 20, 60),
+		FetchWaitMillis: one(0, 20, 20, 60), SkipPercent: 70, ReconfigureMillis: one(0, 0, 0, 200),
+	}
+	c.Timing = Timing{
+		LeaseMillis: one(0, 0, 0, 0, -1, 150), HeartbeatMillis: one(0, 0, 0, 250), MinSessionMillis: one(0, 0, 600, 9000),
+		ConfirmMillis: one(0, 0, 1000), ElectionMillis: one(0, 0, 500),
+	}
+	if c.Search.FetchWaitMillis > 0 || c.Search.Burst > 0 { // otherwise a few runs would take most of the CPU time
+		c.ThinkMicros = max(c.ThinkMicros, 20_000)
+	}
+	// The latency bounds are those of the default timeouts, and the probe retries batches.
+	if rng.IntN(4) == 0 && c.Cleanup.ProducerExpiryMillis == 0 {
+		c.Search.Condition = 1 + rng.Int64N(conditions)
+		c.Timing = Timing{LeaseMillis: c.Timing.LeaseMillis}
+		c.SessionMillis, c.LagMillis = Plain().SessionMillis, max(c.LagMillis, 5000)
+	}
+}
