@@ -59,6 +59,7 @@ func (c *Customer) grow() {
 
 // seeProducer waits until the leader of a partition tells of the only one who has written to it.
 func (c *Customer) seeProducer() {
+	c.renewProducer()
 	req := kmsg.NewPtrDescribeProducersRequest()
 	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: c.Topic.Name, Partitions: []int32{0}}}
 	want(c, "describe the producers of "+c.part(0).String(), c.leader(c.part(0)), req, func(r *kmsg.DescribeProducersResponse) error {

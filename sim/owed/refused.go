@@ -35,6 +35,8 @@ func (c *Customer) seeRefused() {
 	twin.Name = strings.ReplaceAll(twin.Name, ".", "_")
 	first, behind := c.part(0), c.part(len(c.placed))
 	topic := c.Topic.Name
+	c.renewProducer()
+	c.refused("a batch with a sequence gap", c.leader(first), c.produce(first, c.ends[0]+1), kerr.OutOfOrderSequenceNumber)
 	for _, x := range []struct {
 		what string
 		to   way
@@ -52,7 +54,6 @@ func (c *Customer) seeRefused() {
 			Topics: []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{behind.Index}}}}, kerr.UnknownTopicOrPartition},
 		{"fetching beyond the log end", c.leader(first), c.fetch(first, c.ends[0]+1), kerr.OffsetOutOfRange},
 		{"deleting beyond the log end", c.leader(first), deletion(first, c.ends[0]+1), kerr.OffsetOutOfRange},
-		{"a batch with a sequence gap", c.leader(first), c.produce(first, c.ends[0]+1), kerr.OutOfOrderSequenceNumber},
 		{"cancelling a nonexistent reassignment", c.anybody, &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 1000,
 			Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{}}}}},
 			kerr.NoReassignmentInProgress},

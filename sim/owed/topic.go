@@ -125,6 +125,12 @@ func (c *Customer) Write() {
 	}
 }
 
+// renewProducer appends to the first partition, where the producer may have expired.
+func (c *Customer) renewProducer() {
+	c.appendTo(0)
+	c.ends[0] += records
+}
+
 func (c *Customer) appendTo(i int) {
 	want(c, "append to "+c.part(i).String(), c.leader(c.part(i)), c.produce(c.part(i), c.ends[i]), func(r *kmsg.ProduceResponse) error {
 		return code(r.Topics[0].Partitions[0].ErrorCode)
