@@ -5,7 +5,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/internal/api"
-	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 func init() { handle(handleInitProducerID) }
@@ -13,7 +12,7 @@ func init() { handle(handleInitProducerID) }
 // handleInitProducerID gives an idempotent producer an id from this broker's block.
 // A transactional request goes to the coordinator, which draws from the same block.
 func handleInitProducerID(n *Node, r *Request, req *kmsg.InitProducerIDRequest) {
-	if req.TransactionalID == nil || n.Image().FeatureLevel() < metadata.LevelTransactions {
+	if req.TransactionalID == nil {
 		if resp, ok := n.producerIDs.block.InitProducerID(req); ok {
 			n.reply(r.Caller, resp)
 			return

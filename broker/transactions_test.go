@@ -226,3 +226,10 @@ func TestTransactionsNeedTheFeatureLevel(t *testing.T) {
 		}
 	}
 }
+
+// Another broker may name this one as the coordinator before it has learned of the upgrade.
+func TestInitProducerIDIsRetriableBelowTheFeatureLevel(t *testing.T) {
+	h := newCoordinatorHost(t, simdisk.New(), metadata.LevelCleanup)
+	req := &kmsg.InitProducerIDRequest{Version: 2, TransactionalID: kmsg.StringPtr("x"), TransactionTimeoutMillis: 1000}
+	h.wantCode(h.call(req).(*kmsg.InitProducerIDResponse).ErrorCode, kerr.NotCoordinator)
+}
