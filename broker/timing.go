@@ -2,6 +2,9 @@ package broker
 
 import "time"
 
+// minHeartbeatInterval keeps the bounded list of pending heartbeats longer than a slow response.
+const minHeartbeatInterval = 50 * time.Millisecond
+
 // maxHeartbeatInterval keeps the metadata recent enough for retention and compaction.
 const maxHeartbeatInterval = 2 * time.Second
 
@@ -16,7 +19,7 @@ func (c Config) withTiming() Config {
 	given("pawl.lease.ms", &c.Membership.Lease)
 	given("pawl.read.confirm.timeout.ms", &c.Partition.ConfirmTimeout)
 	given("broker.heartbeat.interval.ms", &c.Membership.HeartbeatEvery)
-	c.Membership.HeartbeatEvery = min(c.Membership.HeartbeatEvery, maxHeartbeatInterval, max(c.millis("broker.session.timeout.ms")/3, 100*time.Millisecond))
+	c.Membership.HeartbeatEvery = min(max(c.Membership.HeartbeatEvery, minHeartbeatInterval), maxHeartbeatInterval, max(c.millis("broker.session.timeout.ms")/3, 100*time.Millisecond))
 	var election time.Duration
 	if given("controller.quorum.election.timeout.ms", &election); election > 0 {
 		c.Quorum.ElectionTicks = max(3, int(election/c.Quorum.Tick))

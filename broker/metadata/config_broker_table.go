@@ -16,7 +16,7 @@ var brokerConfigs = []*ConfigDef{
 	{Name: "background.threads", Type: IntConfig, Default: "10", Check: atLeast(1), Inert: true,
 		Doc: "Size of Kafka's background thread pool."},
 	{Name: "broker.heartbeat.interval.ms", Type: IntConfig, Default: "100", Check: atLeast(1), ReadOnly: true,
-		Doc: "Time between heartbeats to the controller, in milliseconds; at most 2000 and a third of the session timeout are used. Above pawl.lease.ms most reads need an extra round trip."},
+		Doc: "Time between heartbeats to the controller, in milliseconds. It is kept between 50 and 2000, and within a third of the session timeout. Above pawl.lease.ms most reads need an extra round trip."},
 	{Name: "broker.id", Type: IntConfig, Default: "1", Check: atLeast(0), ReadOnly: true, Inert: true,
 		Doc: "Alias of node.id."},
 	{Name: "broker.rack", Type: StringConfig, Null: true, ReadOnly: true,

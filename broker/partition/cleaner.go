@@ -3,6 +3,7 @@ package partition
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math"
 	"slices"
@@ -45,6 +46,9 @@ type cleanerPass struct {
 	limit     record.Offset
 	stepAt    clock.Instant // when the last step was submitted
 	done      bool          // no step follows
+
+	freeBytes   int64 // on the disk when the pass began
+	outputBytes int64 // written since the last swap
 }
 
 func (c *logCleaner) configure(b metadata.BrokerConfig, now clock.Instant) {
@@ -77,12 +81,15 @@ func (c *logCleaner) reach(p *Partition) record.Offset {
 
 // wake submits the next job, or sleeps until the next scan.
 func (c *logCleaner) wake(at Moment, out *Out) {
-	if c.continues() {
+	// Without the controller, cleanup.policy may be out of date.
+	switch running, stale := c.continues(at, out), at.Cluster == 0 || !c.table.MetadataRecent(at.Now); {
+	case running && stale:
+		c.wakeAt = at.Now.Add(retryDelay)
+		return
+	case running:
 		c.step(nil, at, out)
 		return
-	}
-	// Without the controller, cleanup.policy may be out of date.
-	if c.allowed() && (at.Cluster == 0 || !c.table.MetadataRecent(at.Now)) {
+	case stale && c.allowed():
 		c.sleep(at.Now.Add(retryDelay), out)
 		return
 	}
@@ -126,7 +133,10 @@ func (c *logCleaner) eligible(p *Partition) bool {
 }
 
 // continues reports whether there is a pass, after abandoning one that must not go on.
-func (c *logCleaner) continues() bool {
+func (c *logCleaner) continues(at Moment, out *Out) bool {
+	if disk := &c.table.disk; c.pass != nil && !disk.Allows(true) && c.pass.outputBytes > c.pass.freeBytes/3 {
+		c.outOfSpace(at, out)
+	}
 	if s := c.pass; s != nil && (!c.eligible(s.partition) || s.config != s.partition.topic.Config) {
 		assert.Reached("partition: compaction abandoned")
 		c.pass = nil
@@ -134,8 +144,19 @@ func (c *logCleaner) continues() bool {
 	return c.pass != nil
 }
 
+// spaceBackoff is how long a log whose output did not fit waits, unless space is freed.
+const spaceBackoff = time.Hour
+
+// outOfSpace ends a pass whose output has filled the disk. Repeating it at every scan
+// would keep rejecting producers.
+func (c *logCleaner) outOfSpace(at Moment, out *Out) {
+	s, x := c.pass, c.pass.partition.extra()
+	x.compactAfter, x.compactFreeBytes = at.Now.Add(spaceBackoff), s.freeBytes+s.outputBytes/4
+	c.fail(fmt.Errorf("the compacted segment needs over %d bytes; add space or lower segment.bytes: %w", s.outputBytes, storage.ErrNoSpace), at, out)
+}
+
 func (c *logCleaner) due(p *Partition, at Moment) cleanup.Work {
-	if !c.eligible(p) {
+	if x := p.rare; !c.eligible(p) || x != nil && at.Now < x.compactAfter && c.table.disk.Free() < x.compactFreeBytes {
 		return cleanup.Work{}
 	}
 	return p.cleanupLog().Compaction(at.Cluster, c.purgeLimit(p), c.table.disk.Full())
@@ -207,7 +228,7 @@ func (c *logCleaner) start(p *Partition, limit record.Offset, at Moment, out *Ou
 		// Old records would never expire if they kept being merged with new ones.
 		plan.MergeMillis = min(cfg.SegmentMillis, cfg.RetentionMillis)
 	}
-	c.pass, c.active = &cleanerPass{partition: p, config: cfg, limit: limit}, true
+	c.pass, c.active = &cleanerPass{partition: p, config: cfg, limit: limit, freeBytes: c.table.disk.Free()}, true
 	c.step(plan, at, out)
 }
 
@@ -228,6 +249,7 @@ func (c *logCleaner) done(res job.Result, at Moment, out *Out) {
 		return
 	case job.Swap:
 		c.adopt(c.pass.partition, res)
+		c.pass.outputBytes = 0
 	case job.Compact:
 		c.account(res.Progress, at)
 		c.pass.done = res.Progress.Done
@@ -235,7 +257,7 @@ func (c *logCleaner) done(res job.Result, at Moment, out *Out) {
 	switch {
 	case res.Err != nil:
 		c.fail(res.Err, at, out)
-	case !c.continues():
+	case !c.continues(at, out):
 	case res.Progress.Swap:
 		c.submit(job.Swap{Log: c.pass.partition.log()}, out)
 	case c.pass.done:
@@ -255,6 +277,7 @@ func (c *logCleaner) account(progress storage.CompactionProgress, at Moment) {
 	t := c.table
 	t.Stats.CleanerReadBytes += progress.ReadBytes
 	t.Stats.CleanerWrittenBytes += progress.WrittenBytes
+	c.pass.outputBytes += progress.WrittenBytes
 	t.disk.Issued(progress.WrittenBytes)
 	t.disk.Completed(progress.WrittenBytes, at.Now)
 	micros := (progress.ReadBytes + progress.WrittenBytes) * 1_000_000 / c.bytesPerSecond

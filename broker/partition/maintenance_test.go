@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/pawlbroker/pawl/storage/record"
@@ -28,5 +29,36 @@ func TestFlushSettingsBoundUnsyncedRecords(t *testing.T) {
 	}
 	if s.wait(500); s.flushes != 3 {
 		t.Errorf("%d flushes after flush.ms, want 3", s.flushes)
+	}
+}
+
+func TestCompactionThatDoesNotFitWaitsForSpace(t *testing.T) {
+	s := newSingle(t, "cleanup.policy=compact", "segment.ms=1000")
+	s.partition().topic.Config.SegmentBytes = 1 << 20
+	for i := range 1000 {
+		s.produce(fmt.Sprint(i), record.Options{})
+	}
+	s.table.disk.Configure(10_000, s.at.Now)
+	s.disk.SetCapacity(s.disk.Used() + 40_000)
+	for range 5 {
+		s.wait(2000)
+	}
+	if got := s.table.Stats; got.CompactionFailures != 1 || got.Compactions != 0 || s.table.Disk().Full {
+		t.Fatalf("%+v on %+v", got, s.table.Disk())
+	}
+	s.disk.SetCapacity(s.disk.Used() + 200_000)
+	s.wait(2000)
+	if s.wait(2000); s.table.Stats.Compactions != 1 {
+		t.Errorf("with space: %+v", s.table.Stats)
+	}
+}
+
+func TestClockJumpDoesNotHoldUpRetention(t *testing.T) {
+	s := newSingle(t, "retention.ms=1000")
+	s.at.Wall += 1e10
+	s.must(s.mark(1, 0, record.Marker{Decision: 1}))
+	s.at.Wall -= 1e10
+	if s.wait(2000); s.partition().view.Start() != 1 {
+		t.Error("the marker has not expired")
 	}
 }

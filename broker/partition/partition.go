@@ -53,6 +53,10 @@ type rareState struct {
 	copied     storage.Compaction // of the log after the appends in flight; see compaction
 	unflushed  int64              // records appended since flush.messages was last reached
 	backlogEnd record.Offset      // the leader's high watermark when a planned copy began
+
+	// After compaction ran out of space, it waits for this time or this much free space.
+	compactAfter     clock.Instant
+	compactFreeBytes int64
 }
 
 func (p *Partition) extra() *rareState {

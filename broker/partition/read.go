@@ -211,7 +211,8 @@ func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, a *fetc
 	if e.Offset < r.LogStart() || e.Offset > r.LogEnd() {
 		return storage.ErrOutOfRange
 	}
-	if near := pr.preferredReplica(p, e.Offset, a); near != metadata.NoNode {
+	// Without a controller the follower has no lease, and would send the consumer back.
+	if near := pr.preferredReplica(p, e.Offset, a); near != metadata.NoNode && pr.table.MetadataRecent(at.Now) {
 		v.immediate = true
 		v.more = &wire.FetchMore{
 			Diverging: wire.Divergence{Epoch: record.NoEpoch}, Leader: metadata.NoNode, LeaderEpoch: record.NoEpoch, ReadReplica: near,

@@ -162,14 +162,16 @@ func (pw *partitionWriter) synced(j job.Append, res job.Result, at Moment, out *
 	}
 }
 
-// maxClockLagMillis is how far the node's clock may be behind the cluster time
-// and still be used to date records.
-const maxClockLagMillis = 1000
+// The node's clock dates records while it is this close to the cluster time. Records
+// dated too early expire early, and one dated too late holds up retention.
+const (
+	maxClockLagMillis  = 1000
+	maxClockLeadMillis = 60 * 60 * 1000
+)
 
-// appendTime is the time given to what is appended now. A clock that has jumped
-// back is not used, because the records would expire early.
+// appendTime is the time given to what is appended now.
 func (m Moment) appendTime() record.Timestamp {
-	if m.Wall < m.Cluster-maxClockLagMillis {
+	if m.Wall < m.Cluster-maxClockLagMillis || m.Cluster > 0 && m.Wall > m.Cluster+maxClockLeadMillis {
 		return m.Cluster
 	}
 	return m.Wall

@@ -52,11 +52,11 @@ func (ts *transactions) add(b Batch, now clock.Instant) {
 
 // settle makes the transactions stable whose markers are below end.
 func (ts *transactions) settle(end record.Offset) {
+	if len(ts.decided) > 0 && ts.decided[0].marker < end {
+		ts.unstable = slices.DeleteFunc(ts.unstable, func(t *transaction) bool { return t.marker < end })
+	}
 	for ; len(ts.decided) > 0 && ts.decided[0].marker < end; ts.decided = ts.decided[1:] {
-		t := ts.decided[0]
-		i := slices.Index(ts.unstable, t)
-		ts.unstable = slices.Delete(ts.unstable, i, i+1)
-		if !t.commit {
+		if t := ts.decided[0]; !t.commit {
 			ts.aborted.Entries = append(ts.aborted.Entries, storage.AbortedTxn{Producer: t.producer, First: t.first, Marker: t.marker})
 		}
 	}
