@@ -79,7 +79,7 @@ var may = map[string]string{
 	"sim/zoo":     "",
 	"sim/shrink":  "sim/plan sim/swarm",
 	"sim/mutate":  "sim/mutate/lever",
-	"sim/cli":     "broker/clock broker/recording sim sim/film sim/mutate sim/mutate/lever sim/plan sim/report sim/shrink sim/swarm sim/zoo",
+	"sim/cli":     "broker/clock broker/recording sim sim/film sim/kernel sim/mutate sim/mutate/lever sim/plan sim/report sim/shrink sim/swarm sim/zoo",
 
 	"sim/mutate/lever": "",
 
