@@ -86,4 +86,8 @@ func (c *Config) drawSearch(seed uint64) {
 		c.Timing = Timing{LeaseMillis: c.Timing.LeaseMillis}
 		c.SessionMillis, c.LagMillis = Plain().SessionMillis, max(c.LagMillis, 5000)
 	}
+	// Before the upgrade, a read without a lease waits for the next heartbeat.
+	if c.Cleanup.Upgrade != 0 && c.Timing.LeaseMillis != 0 {
+		c.PatienceMillis = max(c.PatienceMillis, 2*c.Timing.HeartbeatMillis)
+	}
 }
