@@ -37,6 +37,7 @@ type logCleaner struct {
 	pass       *cleanerPass  // nil between passes
 	busy       bool          // a Compact, Swap or StopCompaction is outstanding
 	active     bool          // the store holds memory or files for compaction
+	unreadable []*Partition  // logs that had a read error at startup
 }
 
 // cleanerPass is the compaction of one log.
@@ -125,7 +126,19 @@ func (c *logCleaner) submit(j job.Job, out *Out) {
 // allowed reports whether the node may compact at all.
 func (c *logCleaner) allowed() bool {
 	t := c.table
-	return c.enabled && !t.maintenance.stopped && t.cleanupEnabled() && t.disk.Allows(true)
+	return c.enabled && !t.maintenance.stopped && t.cleanupEnabled() && t.disk.Allows(true) && !c.filesPinned()
+}
+
+// filesPinned reports whether a log is still unreadable. Until it is reset or deleted the
+// store removes no file, so compaction would only use more space.
+func (c *logCleaner) filesPinned() bool {
+	for len(c.unreadable) > 0 {
+		if p := c.unreadable[0]; p.offline != nil && c.table.partition(p.log()) == p {
+			return true
+		}
+		c.unreadable = c.unreadable[1:]
+	}
+	return false
 }
 
 func (c *logCleaner) eligible(p *Partition) bool {

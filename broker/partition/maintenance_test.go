@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -60,5 +61,21 @@ func TestClockJumpDoesNotHoldUpRetention(t *testing.T) {
 	s.at.Wall -= 1e10
 	if s.wait(2000); s.partition().view.Start() != 1 {
 		t.Error("the marker has not expired")
+	}
+}
+
+func TestReadErrorAtStartupSuspendsCompaction(t *testing.T) {
+	for _, readError := range []bool{false, true} {
+		s := newSingle(t)
+		s.produce("key", record.Options{})
+		rec := s.start()
+		rec.Damage, rec.Unread = &storage.DamageError{}, readError
+		s.assign(rec)
+		if got := s.table.cleaner.allowed(); got == readError {
+			t.Errorf("read error: %t, compaction allowed: %t", readError, got)
+		}
+		if s.partition().offline = nil; !s.table.cleaner.allowed() {
+			t.Error("compaction does not resume after the repair")
+		}
 	}
 }

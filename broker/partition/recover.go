@@ -21,6 +21,9 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 	if err == nil && len(rec.After) > 0 {
 		t.changed.add(p) // so that the next start does not replay these producers as new
 	}
+	if rec.Unread {
+		t.cleaner.unreadable = append(t.cleaner.unreadable, p)
+	}
 	if rec.Damage != nil {
 		err = rec.Damage
 	}
