@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -83,7 +84,18 @@ func quorumLost(t *testing.T, nodes int) {
 		d.logged(fmt.Sprintf("%d@127.0.0.1:%s for ", n, d.peerPort(n)))
 	}
 	d.until(fmt.Sprintf("%d of %d voters are unreachable and %d are needed", nodes-left, nodes, nodes/2+1), "cluster", "health")
-	says(t, "health", d.fails("cluster", "health"), append(dead, "no-controller", "at 127.0.0.1:", "last seen", "by the queried node")...)
+	health := d.fails("cluster", "health")
+	says(t, "health", health, append(dead, "no-controller")...)
+	// Followers do not contact each other, so only a sole survivor must have seen a dead voter.
+	if left == 1 {
+		says(t, "health", health, "last seen")
+	}
+	for n := left + 1; n <= nodes; n++ {
+		line := regexp.MustCompile(`at 127\.0\.0\.1:` + d.peerPort(n) + ` (was last seen \S+ ago by|has not contacted) the queried node`)
+		if !line.MatchString(health) {
+			t.Errorf("health does not match %q: %s", line, health)
+		}
+	}
 	says(t, "info", d.ok("", "cluster", "info"), "controller  none", fmt.Sprintf("(%d unreachable)", nodes-left), fmt.Sprintf("voter %d", nodes))
 	says(t, "nodes", d.ok("", "cluster", "nodes"), "unknown")
 	says(t, "voters", d.ok("", "cluster", "voters"), "voter", "ago")
