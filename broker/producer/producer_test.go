@@ -129,7 +129,7 @@ func (m *stateMachine) want(b Batch) (record.Offset, error) {
 		if len(m.log) == 0 && b.First != 0 {
 			return 0, ErrOutOfOrder
 		}
-		if r, ok := m.refused[b.ID]; ok && r.Epoch == b.Epoch && r.First != b.First {
+		if r, ok := m.refused[b.ID]; ok && r.Epoch == b.Epoch && b.First > r.First {
 			return 0, ErrOutOfOrder
 		}
 		return -1, nil
