@@ -115,8 +115,8 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, how electio
 	return &to
 }
 
-// elect returns who leads, or NoNode, and whether it may lack something that
-// was committed. It is not leaving, unless nobody else can. A broker with a full
+// elect returns the new leader, or NoNode, and whether it may lack committed
+// records. It picks the leaving broker only as a last resort. A broker with a full
 // disk leads only if no replica that is staying can.
 func (d *draft) elect(p, to *metadata.Partition, how election, leaving metadata.NodeID) (leader metadata.NodeID, wasUnclean bool) {
 	lacksNothing := func(n metadata.NodeID) bool {

@@ -14,7 +14,7 @@ const (
 // framePool keeps the frames of large Produces. A frame that is used again is in
 // the processor's cache, and needs neither zeroing nor collecting.
 //
-// Only a frame that nobody reads any more may be put into it: the node has released
+// Only a frame that is no longer read may be put into it: the node has released
 // it, or its response was sent and does not say that it is in use.
 // The zero framePool is empty.
 type framePool struct{ pool sync.Pool }

@@ -39,8 +39,8 @@ func (c *Checker) Begins(p history.Partition) record.Offset {
 	return c.log(p).start
 }
 
-// deletable is below what offset somebody has asked for the end of everything, or
-// retention has rightly expired it.
+// deletable is the offset below which a client has requested deletion, or
+// retention has expired the records.
 func (c *Checker) deletable(p history.Partition) record.Offset {
 	if m := c.Model(p); m != nil {
 		return m.Deletable

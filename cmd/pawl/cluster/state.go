@@ -29,7 +29,7 @@ type state struct {
 	partitions []kadm.PartitionDetail // by topic and number
 	topics     int
 	moving     kadm.ListPartitionReassignmentsResponses
-	quorum     *quorum          // nil if nobody can say
+	quorum     *quorum          // nil if the broker does not serve DescribeQuorum
 	fullDisks  []probe.FullDisk // set by health only
 }
 
@@ -38,7 +38,7 @@ type broker struct {
 	id       int32
 	addr     string
 	rack     string
-	fenced   bool // it serves nobody at the moment
+	fenced   bool // it serves no clients
 	cordoned bool
 }
 

@@ -89,8 +89,8 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 		pkg  Package
 		want string
 	}{
-		{"a decider that knows its host", pkg("broker/replica", "broker/host"), "broker/replica imports broker/host: not allowed"},
-		{"a decider that knows its neighbour", pkg("broker/replica", "broker/partition"), "broker/replica imports broker/partition: not allowed"},
+		{"a state machine that imports its host", pkg("broker/replica", "broker/host"), "broker/replica imports broker/host: not allowed"},
+		{"a state machine that imports its neighbour", pkg("broker/replica", "broker/partition"), "broker/replica imports broker/partition: not allowed"},
 		{"quorum that knows Kafka", pkg("broker/quorum", "broker/metadata"), "broker/quorum imports broker/metadata: not allowed"},
 		{"storage that knows brokers", pkg("storage", "broker/metadata"), "storage imports broker/metadata: forbidden"},
 		{"a storage test that knows brokers", test, "a test of storage imports broker/metadata: forbidden"},
@@ -98,7 +98,7 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 		{"a simulator with real time", pkg("sim", "broker/host"), "sim imports broker/host: forbidden"},
 		{"a judge who knows the accused", judge, "a test of linearizability/porcupinemodels imports storage/record: forbidden"},
 		{"a core that knows the simulator", pkg("broker", "sim"), "broker imports sim: forbidden"},
-		{"a package that nobody placed", pkg("broker/util", "storage"), `broker/util: not in the import table: add the line "broker/util: storage"`},
+		{"a package missing from the table", pkg("broker/util", "storage"), `broker/util: not in the import table: add the line "broker/util: storage"`},
 		{"a dependency the core may not have", pkg("broker/wire", "github.com/spf13/cobra"), "not a dependency of the core"},
 	} {
 		findings := strings.Join(Check([]Package{c.pkg}), "\n")
