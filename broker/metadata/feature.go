@@ -24,11 +24,13 @@ const (
 	LevelAvailability FeatureLevel = 4
 	// LevelOperations enables ACLs, SCRAM credentials, quotas and cluster-wide alerts.
 	LevelOperations FeatureLevel = 5
+	// LevelCompatibility enables the remaining configuration resources and API versions of Kafka 4.4.
+	LevelCompatibility FeatureLevel = 6
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelOperations
+const NewestLevel = LevelCompatibility
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.level, LevelBase) }
