@@ -131,6 +131,12 @@ endif
 interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/interop)
 
+.PHONY: conformance
+REQUESTS ?= 100000
+
+conformance: ## compare responses with Apache Kafka's (needs a JDK and Maven; REQUESTS=100000 SEED=1; CONFORMANCE holds test flags)
+	@$(call again,$(GO) -C workloads/interop test -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
+
 console-check: ## ESLint and type checks of the console's JavaScript (needs Node.js 20 and npm)
 	@$(call again,cd broker/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
 

@@ -19,9 +19,17 @@ var ErrClosed = errors.New("connection closed")
 const responseTimeout = time.Minute
 
 // RoundTrip sends a request exactly as given, without a client's version
-// negotiation, routing or retries, and returns the response.
+// negotiation, routing or retries, and returns the response. For a Produce request
+// with acks=0 that leaves the connection open, it returns an empty response.
 func RoundTrip(conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
-	frame, err := exchange(conn, kmsg.NewRequestFormatter(kmsg.FormatterClientID("conformance")).AppendRequest(nil, req, 1))
+	formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID("conformance"))
+	request := formatter.AppendRequest(nil, req, 1)
+	produce, ok := req.(*kmsg.ProduceRequest)
+	oneWay := ok && produce.Acks == 0
+	if oneWay { // the response to a second request shows that the first was handled
+		request = append(request, formatter.AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1)...)
+	}
+	frame, err := exchange(conn, request)
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
 		return nil, ErrClosed
 	} else if err != nil {
@@ -30,6 +38,9 @@ func RoundTrip(conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
 	resp, r := req.ResponseKind(), kbin.Reader{Src: frame}
 	if id := r.Int32(); id != 1 {
 		return nil, fmt.Errorf("correlation id %d, want 1", id)
+	}
+	if oneWay {
+		return resp, nil
 	}
 	if resp.IsFlexible() && resp.Key() != kmsg.ApiVersions.Int16() {
 		kmsg.SkipTags(&r)

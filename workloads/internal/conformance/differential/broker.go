@@ -1,0 +1,142 @@
+package differential
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/workloads/internal/conformance"
+)
+
+// Listeners of both brokers. On Plaintext the client is a super user.
+const (
+	Plaintext = "PLAINTEXT"
+	SASL      = "SASL"
+)
+
+// Broker maps the names of a broker's listeners to their addresses.
+type Broker map[string]string
+
+// client is a connection that is opened on demand, also after the broker has closed it.
+type client struct {
+	addr string
+	conn net.Conn
+}
+
+// send returns a nil response if the broker closes the connection.
+func (c *client) send(req kmsg.Request) (resp kmsg.Response, err error) {
+	if c.conn == nil {
+		if c.conn, err = net.Dial("tcp", c.addr); err != nil {
+			return nil, err
+		}
+	}
+	if resp, err = conformance.RoundTrip(c.conn, req); err == nil {
+		return resp, nil
+	}
+	c.close()
+	if errors.Is(err, conformance.ErrClosed) {
+		return nil, nil
+	}
+	return nil, err
+}
+
+func (c *client) close() {
+	if c.conn != nil {
+		c.conn.Close()
+		c.conn = nil
+	}
+}
+
+// poll repeats a request until its response satisfies done.
+func (c *client) poll(req kmsg.Request, done func(kmsg.Response) bool) error {
+	const limit = 30 * time.Second
+	for start, pause := time.Now(), 200*time.Microsecond; ; pause = min(2*pause, 100*time.Millisecond) {
+		resp, err := c.send(req)
+		if err != nil || resp != nil && done(resp) {
+			return err
+		}
+		if time.Since(start) > limit {
+			return fmt.Errorf("after %v, the response to %s is still %s", limit, describe(req), Format(resp))
+		}
+		time.Sleep(pause)
+	}
+}
+
+// metadataBarrier waits until Kafka's broker has applied the changes that its controller has
+// acknowledged. It writes a counter to the metadata log, as a quota, and reads it back.
+type metadataBarrier struct {
+	clientID string
+
+	mu     sync.Mutex
+	client client
+	// started and finished count the writes. started is guarded by startedMu.
+	startedMu         sync.Mutex
+	started, finished int
+}
+
+// wait needs two writes, because a broker serves an image before its replicas and
+// coordinators have applied it. Concurrent callers share the writes.
+func (b *metadataBarrier) wait() error {
+	b.startedMu.Lock()
+	target := b.started + 2
+	b.startedMu.Unlock()
+	for {
+		if done, err := b.advance(target); done || err != nil {
+			return err
+		}
+	}
+}
+
+func (b *metadataBarrier) advance(target int) (done bool, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.finished >= target {
+		return true, nil
+	}
+	b.startedMu.Lock()
+	b.started++
+	b.startedMu.Unlock()
+	b.finished++
+	value := float64(b.finished)
+	resp, err := b.client.send(&kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
+		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: &b.clientID}},
+		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: "producer_byte_rate", Value: value}},
+	}}})
+	if err != nil || !succeeded(resp) {
+		return false, fmt.Errorf("writing the metadata barrier: %s: %v", Format(resp), err)
+	}
+	read := &kmsg.DescribeClientQuotasRequest{Components: []kmsg.DescribeClientQuotasRequestComponent{{EntityType: "client-id", Match: &b.clientID}}}
+	return b.finished >= target, b.client.poll(read, func(resp kmsg.Response) bool {
+		entries := resp.(*kmsg.DescribeClientQuotasResponse).Entries
+		return len(entries) == 1 && entries[0].Values[0].Value == value
+	})
+}
+
+// changesMetadata has the APIs after which a sequence waits for the barrier.
+var changesMetadata = map[kmsg.Key]bool{
+	kmsg.CreateTopics: true, kmsg.DeleteTopics: true, kmsg.CreatePartitions: true, kmsg.AlterConfigs: true, kmsg.IncrementalAlterConfigs: true,
+	kmsg.CreateACLs: true, kmsg.DeleteACLs: true, kmsg.AlterClientQuotas: true, kmsg.AlterUserSCRAMCredentials: true, kmsg.UpdateFeatures: true,
+}
+
+// loadCoordinators makes a broker create its internal topics, and waits until it has loaded them.
+func loadCoordinators(c *client) error {
+	const name = "warm-up"
+	for _, req := range []kmsg.Request{
+		&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: name},
+		&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: name, CoordinatorType: 1},
+		&kmsg.OffsetFetchRequest{Version: 7, Group: name},
+		&kmsg.InitProducerIDRequest{ProducerID: -1, ProducerEpoch: -1},
+	} {
+		if err := c.poll(req, succeeded); err != nil {
+			return err
+		}
+	}
+	return c.poll(&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{name}}, func(resp kmsg.Response) bool {
+		return resp.(*kmsg.DescribeTransactionsResponse).TransactionStates[0].ErrorCode == kerr.TransactionalIDNotFound.Code
+	})
+}

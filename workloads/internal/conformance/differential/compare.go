@@ -1,0 +1,157 @@
+package differential
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// keyFields identify an array element. Its key consists of those that it has.
+var keyFields = strings.Fields(`Topic Partition Group GroupID TransactionalID ResourceType ResourceName ResourcePatternType Name Key
+	User Mechanism ApiKey NodeID Feature Principal Operation PermissionType Entity Type`)
+
+// symbolKeyFields identify an element that has no other key.
+var symbolKeyFields = []string{"TopicID", "MemberID", "ProducerID"}
+
+// comparison finds the differences between two responses to one request.
+type comparison struct {
+	fields  map[string]Field
+	symbols symbols
+	// isForeign reports whether a key names something of another sequence.
+	isForeign   func(key string) bool
+	differences []Difference
+}
+
+func (c *comparison) responses(api string, kafka, pawl kmsg.Response) {
+	switch {
+	case kafka != nil && pawl != nil:
+		c.values(api, nil, reflect.ValueOf(kafka), reflect.ValueOf(pawl))
+	case kafka != nil:
+		c.report(api, nil, Responded, Closed)
+	case pawl != nil:
+		c.report(api, nil, Closed, Responded)
+	}
+}
+
+func (c *comparison) report(path string, keys []string, kafka, pawl string) {
+	c.differences = append(c.differences, Difference{Field: path, Keys: slices.Clone(keys), Kafka: kafka, Pawl: pawl})
+}
+
+func (c *comparison) values(path string, keys []string, kafka, pawl reflect.Value) {
+	name := path[strings.LastIndexByte(path, '.')+1:]
+	differ := func() { c.report(path, keys, format(name, kafka), format(name, pawl)) }
+	symbol := cmp.Or(c.fields[path].Symbol, symbolFields[name])
+	switch kind := kafka.Kind(); {
+	case !kafka.IsValid() || !pawl.IsValid() || kafka.Type() != pawl.Type():
+		if kafka.IsValid() || pawl.IsValid() {
+			differ()
+		}
+	case kind == reflect.Pointer || kind == reflect.Interface:
+		c.values(path, keys, kafka.Elem(), pawl.Elem())
+	case kind == reflect.Struct && kafka.Type() != tagsType:
+		c.structs(path, keys, kafka, pawl)
+	case kind == reflect.Slice && kafka.Type().Elem().Kind() != reflect.Uint8:
+		if kafka.Len()+pawl.Len() == 0 && kafka.IsNil() != pawl.IsNil() {
+			differ()
+		}
+		c.arrays(path, keys, kafka, pawl)
+	case symbol != "":
+		if !c.symbols.pair(symbol, kafka.Interface(), pawl.Interface()) {
+			differ()
+		}
+	case kafka.Comparable() && kafka.Equal(pawl):
+	case format(name, kafka) != format(name, pawl):
+		differ()
+	}
+}
+
+func (c *comparison) structs(path string, keys []string, kafka, pawl reflect.Value) {
+	if code := kafka.FieldByName("ErrorCode"); code.IsValid() && !code.Equal(pawl.FieldByName("ErrorCode")) {
+		c.values(path+".ErrorCode", keys, code, pawl.FieldByName("ErrorCode"))
+		return // the other fields follow from the error
+	}
+	for i := range kafka.NumField() {
+		field := kafka.Type().Field(i)
+		if !field.IsExported() || strings.HasSuffix(field.Name, "ErrorMessage") {
+			continue
+		}
+		path, k, p := path+"."+field.Name, kafka.Field(i), pawl.Field(i)
+		if convert := c.fields[path].Convert; convert != nil {
+			k, p = reflect.ValueOf(convert(k.Interface())), reflect.ValueOf(convert(p.Interface()))
+		}
+		c.values(path, keys, k, p)
+	}
+}
+
+type element struct {
+	key   string
+	value reflect.Value
+}
+
+func (c *comparison) arrays(path string, keys []string, kafka, pawl reflect.Value) {
+	unmatched := c.elements(path, pawl, c.symbols.toKafka, c.symbols.toKafka)
+	for _, k := range c.elements(path, kafka, c.symbols.toPawl, nil) {
+		i := slices.IndexFunc(unmatched, func(p element) bool { return p.key == k.key })
+		if i < 0 {
+			c.report(path, append(keys, k.key), format("", k.value), Absent)
+			continue
+		}
+		c.values(path, append(keys, k.key), k.value, unmatched[i].value)
+		unmatched = slices.Delete(unmatched, i, i+1)
+	}
+	for _, p := range unmatched {
+		c.report(path, append(keys, p.key), Absent, format("", p.value))
+	}
+}
+
+// elements returns the array's elements with their keys, which use Kafka's symbol values.
+// paired has the paired values of this side, and translation is nil for Kafka's side.
+func (c *comparison) elements(path string, array reflect.Value, paired, translation map[symbolValue]any) (elements []element) {
+	for i := range array.Len() {
+		e := element{value: array.Index(i)}
+		switch {
+		case c.fields[path].Ordered:
+			e.key = fmt.Sprint("#", i)
+		case e.value.Kind() == reflect.Struct:
+			e.key = cmp.Or(namedKey(e.value), symbolKey(e.value, paired, translation))
+		default:
+			e.key = plain(e.value)
+		}
+		if !c.isForeign(e.key) {
+			elements = append(elements, e)
+		}
+	}
+	return elements
+}
+
+func namedKey(v reflect.Value) string {
+	var parts []string
+	for i := range v.NumField() {
+		if slices.Contains(keyFields, v.Type().Field(i).Name) {
+			if text := plain(v.Field(i)); text != "" && text != "null" {
+				parts = append(parts, text)
+			}
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+func symbolKey(v reflect.Value, paired, translation map[symbolValue]any) string {
+	for _, name := range symbolKeyFields {
+		field := v.FieldByName(name)
+		if !field.IsValid() {
+			continue
+		}
+		value := symbolValue{name, field.Interface()}
+		if kafka, ok := translation[value]; ok {
+			return plain(reflect.ValueOf(kafka))
+		} else if _, ok := paired[value]; ok {
+			return plain(field)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,172 @@
+package differential
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"text/tabwriter"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Report is the result of a run.
+type Report struct {
+	served map[kmsg.Key]kmsg.ApiVersionsResponseApiKey
+	suites []suiteTotals
+
+	mu          sync.Mutex
+	apis        map[kmsg.Key]*apiTotals
+	ruleHits    map[string]int
+	unexplained map[string]*finding // by field and kind of values
+	errors      []string
+}
+
+type suiteTotals struct {
+	name                string
+	sequences, requests int64
+	elapsed             time.Duration
+}
+
+type apiTotals struct {
+	requests, successes int
+	versions            map[int16]bool
+}
+
+// finding groups similar differences. Its example is the one with the shortest request.
+type finding struct {
+	count    int
+	versions map[int16]bool
+	sequence string
+	request  string
+	example  Difference
+}
+
+func newReport(served []kmsg.ApiVersionsResponseApiKey, rules []Rule) *Report {
+	r := &Report{
+		served: map[kmsg.Key]kmsg.ApiVersionsResponseApiKey{}, apis: map[kmsg.Key]*apiTotals{},
+		ruleHits: map[string]int{}, unexplained: map[string]*finding{},
+	}
+	for _, api := range served {
+		r.served[kmsg.Key(api.ApiKey)] = api
+	}
+	for _, rule := range rules {
+		r.ruleHits[rule.Name] = 0
+	}
+	return r
+}
+
+func (r *Report) addRequest(req kmsg.Request, succeeded bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	key := kmsg.Key(req.Key())
+	if r.apis[key] == nil {
+		r.apis[key] = &apiTotals{versions: map[int16]bool{}}
+	}
+	api := r.apis[key]
+	api.requests++
+	api.versions[req.GetVersion()] = true
+	if succeeded {
+		api.successes++
+	}
+}
+
+func (r *Report) addKnown(rule string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ruleHits[rule]++
+}
+
+// variableText matches the parts of a value that differ between instances of one difference.
+var variableText = regexp.MustCompile(`^\{.*|"[^"]+"|[0-9a-f]{32}|[1-9][0-9]*`)
+
+func (r *Report) addUnexplained(sequence string, d Difference) {
+	kind := d.Field + " " + variableText.ReplaceAllString(d.Kafka, "*") + " " + variableText.ReplaceAllString(d.Pawl, "*")
+	request := describe(d.Request)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.unexplained[kind] == nil {
+		r.unexplained[kind] = &finding{versions: map[int16]bool{}}
+	}
+	f := r.unexplained[kind]
+	f.count++
+	f.versions[d.Request.GetVersion()] = true
+	if f.request == "" || len(request) < len(f.request) {
+		f.sequence, f.request, f.example = sequence, request, d
+	}
+}
+
+func (r *Report) addError(message string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.errors = append(r.errors, message)
+}
+
+func (r *Report) errorCount() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.errors)
+}
+
+// Failures describes the unexplained differences and the sequences that could not finish.
+func (r *Report) Failures() []string {
+	failures := slices.Clone(r.errors)
+	for _, kind := range slices.Sorted(maps.Keys(r.unexplained)) {
+		f := r.unexplained[kind]
+		d := f.example
+		failures = append(failures, fmt.Sprintf("%s %.100q: Kafka %.300s, pawl %.300s\n%d times in versions %v, as in sequence %s\nrequest %.1500s\nKafka   %.700s\npawl    %.700s",
+			d.Field, d.Keys, d.Kafka, d.Pawl, f.count, slices.Sorted(maps.Keys(f.versions)), f.sequence, f.request, Format(d.KafkaResponse), Format(d.PawlResponse)))
+	}
+	return failures
+}
+
+// Gaps describes what a full run must not leave: advertised versions that were never compared,
+// and rules that explained nothing.
+func (r *Report) Gaps() (gaps []string) {
+	for _, key := range slices.Sorted(maps.Keys(r.served)) {
+		var missing []int16
+		for version := r.served[key].MinVersion; version <= r.served[key].MaxVersion; version++ {
+			if r.apis[key] == nil || !r.apis[key].versions[version] {
+				missing = append(missing, version)
+			}
+		}
+		if missing != nil {
+			gaps = append(gaps, fmt.Sprintf("%s was never compared in versions %v", key.Name(), missing))
+		}
+	}
+	for _, rule := range slices.Sorted(maps.Keys(r.ruleHits)) {
+		if r.ruleHits[rule] == 0 {
+			gaps = append(gaps, fmt.Sprintf("rule %s explained no difference", rule))
+		}
+	}
+	return gaps
+}
+
+// String returns the totals by suite, API and rule.
+func (r *Report) String() string {
+	var text strings.Builder
+	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "suite\tsequences\trequests\ttime")
+	for _, s := range r.suites {
+		fmt.Fprintf(w, "%s\t%d\t%d\t%v\n", s.name, s.sequences, s.requests, s.elapsed.Round(time.Second))
+	}
+	fmt.Fprintln(w, "\nAPI\tversions\trequests\twith a success")
+	total := 0
+	for _, key := range slices.Sorted(maps.Keys(r.apis)) {
+		api := r.apis[key]
+		total += api.requests
+		fmt.Fprintf(w, "%s\t%d\t%d\t%d%%\n", key.Name(), len(api.versions), api.requests, 100*api.successes/api.requests)
+	}
+	fmt.Fprintln(w, "\nknown difference\tfields")
+	for _, rule := range slices.Sorted(maps.Keys(r.ruleHits)) {
+		if hits := r.ruleHits[rule]; hits > 0 {
+			fmt.Fprintf(w, "%s\t%d\n", rule, hits)
+		}
+	}
+	fmt.Fprintf(w, "\n%d requests compared, %d kinds of unexplained difference\n", total, len(r.unexplained))
+	w.Flush()
+	return text.String()
+}

@@ -1,0 +1,143 @@
+package differential
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Config describes a run.
+type Config struct {
+	Kafka, Pawl Broker
+	Suites      []Suite
+	// Only selects suites by name, or one sequence as "suite/seed". Empty selects all.
+	Only []string
+	// Requests is how many requests the selected suites compare together, at least.
+	Requests int
+	Seed     uint64
+	// Trace receives every request and response, if it is set.
+	Trace io.Writer
+}
+
+const (
+	concurrentSequences = 8
+	seedsPerRun         = 1_000_000
+	// maxErrors ends a run in which sequences keep failing, as when a broker has stopped.
+	maxErrors = 10
+)
+
+type run struct {
+	Config
+	id        string // distinguishes the names of runs that share a Kafka
+	sequences atomic.Int64
+	rules     []Rule
+	fields    map[string]Field
+	barrier   *metadataBarrier
+	report    *Report
+}
+
+// Run runs the suites one after another.
+func Run(config Config) (*Report, error) {
+	r := &run{Config: config, id: fmt.Sprintf("cf%06x", rand.N(1<<24)), fields: map[string]Field{}}
+	for _, suite := range r.Suites {
+		r.rules = append(r.rules, suite.Rules...)
+		maps.Copy(r.fields, suite.Fields)
+	}
+	r.barrier = &metadataBarrier{clientID: r.id + "-0-barrier", client: client{addr: r.Kafka[Plaintext]}}
+	defer r.barrier.client.close()
+	if err := r.prepare(); err != nil {
+		return nil, err
+	}
+	selected, weight := r.Suites, 0
+	if len(r.Only) > 0 {
+		selected = nil
+	}
+	for _, only := range r.Only {
+		name, seedText, single := strings.Cut(only, "/")
+		i := slices.IndexFunc(r.Suites, func(s Suite) bool { return s.Name == name })
+		seed, err := strconv.ParseUint(seedText, 10, 64)
+		switch {
+		case i < 0 || single && err != nil:
+			return nil, fmt.Errorf("%q is not a suite or suite/seed", only)
+		case single:
+			r.sequence(r.Suites[i], seed)
+		default:
+			selected = append(selected, r.Suites[i])
+		}
+	}
+	for _, suite := range selected {
+		weight += suite.Weight
+	}
+	for _, suite := range selected {
+		r.suite(suite, (r.Requests*suite.Weight+weight-1)/weight)
+	}
+	return r.report, nil
+}
+
+func (r *run) prepare() error {
+	pawl := &client{addr: r.Pawl[Plaintext]}
+	defer pawl.close()
+	for _, c := range []*client{&r.barrier.client, pawl} {
+		if err := loadCoordinators(c); err != nil {
+			return fmt.Errorf("%s: %w", c.addr, err)
+		}
+	}
+	resp, err := pawl.send(kmsg.NewPtrApiVersionsRequest())
+	if !succeeded(resp) {
+		return fmt.Errorf("pawl's ApiVersions: %s: %v", Format(resp), err)
+	}
+	r.report = newReport(resp.(*kmsg.ApiVersionsResponse).ApiKeys, r.rules)
+	return nil
+}
+
+func (r *run) suite(suite Suite, requests int) {
+	workers := concurrentSequences
+	if suite.Serial || r.Trace != nil {
+		workers = 1
+	}
+	var started, compared atomic.Int64
+	var wg sync.WaitGroup
+	start := time.Now()
+	for range workers {
+		wg.Go(func() {
+			for compared.Load() < int64(requests) && r.report.errorCount() < maxErrors {
+				compared.Add(int64(r.sequence(suite, r.Seed*seedsPerRun+uint64(started.Add(1)))))
+			}
+		})
+	}
+	wg.Wait()
+	r.report.suites = append(r.report.suites, suiteTotals{suite.Name, started.Load(), compared.Load(), time.Since(start)})
+}
+
+// sequence runs one sequence and returns the number of requests that it compared.
+func (r *run) sequence(suite Suite, seed uint64) int {
+	s := &Sequence{
+		Rand: rand.New(rand.NewPCG(seed, 0)), run: r, symbols: newSymbols(),
+		id: fmt.Sprint(suite.Name, "/", seed), prefix: fmt.Sprintf("%s-%06d-", r.id, r.sequences.Add(1)),
+	}
+	s.Cleanup(s.deleteTopics)
+	s.Connect(Plaintext)
+	runToExit(func() { suite.Run(s) })
+	s.Connect(Plaintext)
+	for _, cleanup := range slices.Backward(s.cleanups) {
+		runToExit(cleanup)
+	}
+	s.disconnect()
+	return s.compared
+}
+
+// runToExit calls f, which may call runtime.Goexit.
+func runToExit(f func()) {
+	var wg sync.WaitGroup
+	wg.Go(f)
+	wg.Wait()
+}

@@ -1,0 +1,234 @@
+package differential
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Sequence is one seeded series of requests, with a connection to each broker. Its methods
+// must be called from the goroutine that runs the suite. They end the sequence, by
+// runtime.Goexit, once the brokers' states may differ.
+type Sequence struct {
+	*rand.Rand
+	run         *run
+	id          string // suite/seed
+	prefix      string
+	kafka, pawl *client
+	symbols     symbols
+	compared    int
+	cleanups    []func()
+}
+
+// scopedName matches the prefix that [Sequence.Name] adds.
+var scopedName = regexp.MustCompile(`cf[0-9a-f]{6}-[0-9]+-`)
+
+// Name returns a name that no other sequence uses. Array elements that have the name of another
+// sequence are not compared, and topics with this sequence's names are deleted when it ends.
+func (s *Sequence) Name(suffix string) string { return s.prefix + suffix }
+
+func (s *Sequence) isForeign(key string) bool {
+	return !strings.Contains(key, s.prefix) && strings.Contains(key, "cf") && scopedName.MatchString(key)
+}
+
+// Cleanup registers a function to run when the sequence ends, however it ends.
+func (s *Sequence) Cleanup(f func()) { s.cleanups = append(s.cleanups, f) }
+
+// Stop ends the sequence without a failure.
+func (s *Sequence) Stop() { runtime.Goexit() }
+
+// Fatalf fails the run and ends the sequence.
+func (s *Sequence) Fatalf(format string, args ...any) {
+	s.run.report.addError(fmt.Sprintf("sequence %s: %s", s.id, fmt.Sprintf(format, args...)))
+	s.Stop()
+}
+
+func (s *Sequence) check(err error) {
+	if err != nil {
+		s.Fatalf("%v", err)
+	}
+}
+
+// Connect replaces the connections by new ones to the named listener.
+func (s *Sequence) Connect(listener string) {
+	s.disconnect()
+	s.kafka, s.pawl = &client{addr: s.run.Kafka[listener]}, &client{addr: s.run.Pawl[listener]}
+}
+
+func (s *Sequence) disconnect() {
+	if s.kafka != nil {
+		s.kafka.close()
+		s.pawl.close()
+	}
+}
+
+// Send sends a request to both brokers, compares the responses and returns Kafka's. The
+// response is empty if Kafka closed the connection. Metadata changes are visible on return.
+func (s *Sequence) Send(req kmsg.Request) kmsg.Response { return s.SendEach(req, req) }
+
+// SendEach is like Send for a request that has broker-chosen values inside byte arrays, such
+// as the producer id of a record batch. The caller translates those with [ForPawl].
+func (s *Sequence) SendEach(kafka, pawl kmsg.Request) kmsg.Response {
+	return s.start(s.kafka, s.pawl, kafka, pawl).Wait()
+}
+
+// Start sends a request that may block, on connections of its own. The caller uses
+// [Sequence.Await] to learn that the brokers have received it.
+func (s *Sequence) Start(req kmsg.Request) *Call {
+	kafka, pawl := &client{addr: s.kafka.addr}, &client{addr: s.pawl.addr}
+	call := s.start(kafka, pawl, req, req)
+	s.Cleanup(func() {
+		go func() { // a blocked request must not delay the next sequence
+			call.kafka.wait()
+			call.pawl.wait()
+			kafka.close()
+			pawl.close()
+		}()
+	})
+	return call
+}
+
+// Await repeats a request on each broker until its response satisfies done. It compares nothing.
+func (s *Sequence) Await(req kmsg.Request, done func(kmsg.Response) bool) {
+	if err := s.kafka.poll(req, done); err != nil {
+		s.Fatalf("Kafka: %v", err)
+	}
+	if err := s.pawl.poll(s.translated(req), done); err != nil {
+		s.Fatalf("pawl: %v", err)
+	}
+}
+
+// SendUncompared sends a request to both brokers and returns the responses, which are nil for
+// a closed connection. It is for cleaning up, and for looking at a broker's state.
+func (s *Sequence) SendUncompared(req kmsg.Request) (kafka, pawl kmsg.Response) {
+	return s.start(s.kafka, s.pawl, req, req).responses()
+}
+
+// AwaitMetadata waits until Kafka's broker has applied all committed metadata changes.
+func (s *Sequence) AwaitMetadata() { s.check(s.run.barrier.wait()) }
+
+// ForPawl returns pawl's counterpart of a value that Kafka chose, such as a "ProducerID".
+// An unpaired value is its own counterpart.
+func ForPawl[T comparable](s *Sequence, symbol string, kafka T) T {
+	if pawl, ok := s.symbols.toPawl[symbolValue{symbol, kafka}]; ok {
+		return pawl.(T)
+	}
+	return kafka
+}
+
+// decoded returns a copy of the request without the fields that its version lacks.
+func decoded(req kmsg.Request) kmsg.Request {
+	clone := kmsg.RequestForKey(req.Key())
+	clone.SetVersion(req.GetVersion())
+	if err := clone.ReadFrom(req.AppendTo(nil)); err != nil {
+		panic(fmt.Sprintf("%s cannot be decoded: %v", describe(req), err))
+	}
+	return clone
+}
+
+func (s *Sequence) translated(req kmsg.Request) kmsg.Request {
+	req = decoded(req)
+	s.symbols.translate(reflect.ValueOf(req), "")
+	return req
+}
+
+func describe(req kmsg.Request) string { return kmsg.NameForKey(req.Key()) + " " + Format(req) }
+
+// Call is a request that was sent to both brokers.
+type Call struct {
+	s           *Sequence
+	req         kmsg.Request
+	kafka, pawl *future
+}
+
+type future struct {
+	done chan struct{}
+	resp kmsg.Response
+	err  error
+}
+
+func sendAsync(c *client, req kmsg.Request) *future {
+	f := &future{done: make(chan struct{})}
+	go func() {
+		defer close(f.done)
+		f.resp, f.err = c.send(req)
+	}()
+	return f
+}
+
+func (f *future) wait() { <-f.done }
+
+func (s *Sequence) start(kafka, pawl *client, kafkaReq, pawlReq kmsg.Request) *Call {
+	req := decoded(kafkaReq)
+	return &Call{s, req, sendAsync(kafka, req), sendAsync(pawl, s.translated(pawlReq))}
+}
+
+func (c *Call) responses() (kafka, pawl kmsg.Response) {
+	c.kafka.wait()
+	c.pawl.wait()
+	if c.kafka.err != nil || c.pawl.err != nil {
+		c.s.Fatalf("%s: Kafka: %v, pawl: %v", describe(c.req), c.kafka.err, c.pawl.err)
+	}
+	kafka, pawl = c.kafka.resp, c.pawl.resp
+	if trace := c.s.run.Trace; trace != nil {
+		fmt.Fprintf(trace, "%s\n   Kafka %s\n   pawl  %s\n", describe(c.req), Format(kafka), Format(pawl))
+	}
+	if changesMetadata[kmsg.Key(c.req.Key())] && succeeded(kafka) {
+		c.s.AwaitMetadata()
+	}
+	return kafka, pawl
+}
+
+// Wait compares the responses and returns Kafka's, as [Sequence.Send] does.
+func (c *Call) Wait() kmsg.Response {
+	s := c.s
+	kafka, pawl := c.responses()
+	comparison := comparison{fields: s.run.fields, symbols: s.symbols, isForeign: s.isForeign}
+	comparison.responses(kmsg.NameForKey(c.req.Key()), kafka, pawl)
+	s.compared++
+	s.run.report.addRequest(c.req, succeeded(kafka))
+	diverged := false
+	for _, d := range comparison.differences {
+		d.Request, d.KafkaResponse, d.PawlResponse = c.req, kafka, pawl
+		if i := slices.IndexFunc(s.run.rules, func(r Rule) bool { return r.matches(d) }); i >= 0 {
+			s.run.report.addKnown(s.run.rules[i].Name)
+			diverged = diverged || s.run.rules[i].Diverges
+		} else {
+			s.run.report.addUnexplained(s.id, d)
+			diverged = diverged || d.diverges()
+		}
+	}
+	if diverged {
+		s.Stop()
+	}
+	if kafka == nil {
+		return c.req.ResponseKind()
+	}
+	return kafka
+}
+
+// deleteTopics deletes the sequence's topics from each broker.
+func (s *Sequence) deleteTopics() {
+	for _, c := range []*client{s.kafka, s.pawl} {
+		resp, err := c.send(&kmsg.MetadataRequest{Version: 1})
+		if resp == nil {
+			s.Fatalf("listing topics: %v", err)
+		}
+		req := &kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: 60_000}
+		for _, topic := range resp.(*kmsg.MetadataResponse).Topics {
+			if strings.Contains(*topic.Topic, s.prefix) {
+				req.TopicNames = append(req.TopicNames, *topic.Topic)
+			}
+		}
+		if len(req.TopicNames) > 0 {
+			_, err = c.send(req)
+			s.check(err)
+		}
+	}
+}

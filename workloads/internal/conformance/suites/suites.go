@@ -1,0 +1,39 @@
+// Package suites has the request generators and known differences of `make conformance`.
+// Each file registers one suite. docs/compatibility.md has a table row for each rule.
+package suites
+
+import "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+
+// All has the registered suites.
+var All []differential.Suite
+
+func register(suite differential.Suite) { All = append(All, suite) }
+
+// nodeID is the id of the only node of each cluster.
+const nodeID = 1
+
+// The user that the SASL listener accepts with PLAIN.
+const (
+	plainUser     = "plain"
+	plainPassword = "plain-password"
+)
+
+// Settings configure both brokers.
+var Settings = []string{
+	"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT", "inter.broker.listener.name=PLAINTEXT",
+	"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
+	"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", "connection.failed.authentication.delay.ms=0",
+	"listener.name.sasl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_" + plainUser + `="` + plainPassword + `";`,
+	"listener.name.sasl.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
+	"listener.name.sasl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
+	"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0",
+}
+
+// KafkaSettings remove delays that would make Kafka's responses depend on timing.
+var KafkaSettings = []string{
+	"controller.quorum.append.linger.ms=0", "group.coordinator.append.linger.ms=0",
+	"group.consumer.assignment.interval.ms=0", "group.consumer.assignor.offload.enable=false",
+}
+
+// KafkaFeatures disable the features that pawl lacks.
+var KafkaFeatures = []string{"share.version=0", "streams.version=0"}
