@@ -20,11 +20,6 @@ const lockName = ".lock"
 // concurrent sync does not queue behind all of them.
 const maxParallelSyncs = 16
 
-// earlyWriteBack is how large a write must be, in bytes, for the kernel to be
-// told to start on it at once. The sync that follows has less left to do: 64
-// MiB in 1 MiB writes, synced every 8, took 148 ms instead of 169.
-const earlyWriteBack = 1 << 20
-
 // OS is the FS of the directory root, which must exist. Files it opens
 // implement OSFile.
 func OS(root string) FS { return &osFS{root: root} }
@@ -193,7 +188,7 @@ func writeBackAll(files []File) error {
 			if !ok {
 				return errors.ErrUnsupported
 			}
-			startWriteBack(o.f, 0, 0)
+			startWriteBack(o.f)
 		}
 		for _, f := range chunk {
 			if err := f.(*osFile).WriteBack(); err != nil {
@@ -208,7 +203,8 @@ type osFile struct {
 	fs *osFS
 	f  *os.File
 
-	syncing sync.Mutex // one sync runs at a time; see osFS.failed
+	syncing sync.Mutex    // one sync runs at a time; see osFS.failed
+	begun   atomic.Uint64 // counts syncs; changed under syncing
 }
 
 func (o *osFile) OSFile() *os.File { return o.f }
@@ -224,9 +220,18 @@ func (o *osFile) ReadAt(p []byte, off int64) (int, error) {
 
 func (o *osFile) Sync() error { return o.sync(syncData) }
 
+// sync lets the callers that wait for a running sync share the next one.
 func (o *osFile) sync(data func(*os.File) error) error {
-	o.syncing.Lock()
+	before := o.begun.Load()
+	if !o.syncing.TryLock() {
+		startWriteBack(o.f) // keeps the device busy meanwhile
+		o.syncing.Lock()
+	}
 	defer o.syncing.Unlock()
+	if o.begun.Load() != before && o.fs.failed.Load() == nil {
+		return nil
+	}
+	o.begun.Add(1)
 	return o.fs.sync(func() error { return o.named(data(o.f)) })
 }
 
@@ -252,9 +257,6 @@ func (o *osFile) named(err error) error {
 func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := o.f.WriteAt(p, off)
 	o.fs.written.Add(int64(n))
-	if err == nil && n >= earlyWriteBack {
-		startWriteBack(o.f, off, int64(n))
-	}
 	return n, spaceError(o.named(err))
 }
 

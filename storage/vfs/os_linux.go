@@ -46,11 +46,11 @@ func syncData(f *os.File) error {
 	return control(f, unix.Fdatasync)
 }
 
-// startWriteBack begins to write a range, n bytes or for 0 all, without waiting
-// for it. It promises nothing: what goes wrong is for the next sync to tell.
-func startWriteBack(f *os.File, off, n int64) {
+// startWriteBack begins to write a file's dirty pages without waiting for them. The next
+// sync reports any error.
+func startWriteBack(f *os.File) {
 	_ = control(f, func(fd int) error {
-		return unix.SyncFileRange(fd, off, n, unix.SYNC_FILE_RANGE_WRITE)
+		return unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE)
 	})
 }
 

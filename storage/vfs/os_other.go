@@ -18,7 +18,7 @@ func nameOf(f *os.File) string { return f.Name() }
 func syncData(f *os.File) error { return f.Sync() }
 
 // startWriteBack has no portable form.
-func startWriteBack(f *os.File, off, n int64) {}
+func startWriteBack(*os.File) {}
 
 func writePages(*os.File) error { return errors.ErrUnsupported }
 

@@ -1,0 +1,52 @@
+package vfs
+
+import (
+	"errors"
+	"runtime"
+	"sync"
+	"sync/atomic"
+)
+
+// concurrent is implemented by an FS that gains from calls on several goroutines.
+type concurrent interface{ concurrency() int }
+
+func (*osFS) concurrency() int       { return runtime.GOMAXPROCS(0) }
+func (c *Cache) concurrency() int    { return concurrencyOf(c.fs) }
+func (b *budgetFS) concurrency() int { return concurrencyOf(b.FS) }
+
+func concurrencyOf(fsys FS) int {
+	if c, ok := fsys.(concurrent); ok {
+		return c.concurrency()
+	}
+	return 1
+}
+
+// ForEach calls do for 0 to n-1, on at most maxWorkers goroutines. The calls must use
+// different files of fsys. They are made in order on the caller's goroutine unless fsys is
+// the operating system's, so a simulation stays deterministic.
+//
+// A worker stops at its first error. ForEach returns one that is not ErrNoSpace if there is
+// one, because only that error leaves the files usable.
+func ForEach(fsys FS, n, maxWorkers int, do func(i int) error) error {
+	var next atomic.Int64
+	work := func() (err error) {
+		for i := next.Add(1); err == nil && i <= int64(n); i = next.Add(1) {
+			err = do(int(i - 1))
+		}
+		return err
+	}
+	errs := make([]error, max(min(n, maxWorkers, concurrencyOf(fsys)), 1))
+	var others sync.WaitGroup
+	for w := 1; w < len(errs); w++ {
+		others.Go(func() { errs[w] = work() })
+	}
+	errs[0] = work()
+	others.Wait()
+	var worst error
+	for _, err := range errs {
+		if err != nil && (worst == nil || errors.Is(worst, ErrNoSpace)) {
+			worst = err
+		}
+	}
+	return worst
+}
