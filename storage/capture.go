@@ -77,6 +77,7 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	if s.finished {
 		maps.DeleteFunc(s.graves, func(id LogID, g uint32) bool { return s.buried[id] == g })
 	}
+	maps.DeleteFunc(s.unsynced, func(_ LogID, until checkpointNumber) bool { return until <= s.lastFinished })
 	s.finished, s.buried = false, maps.Clone(s.graves)
 	c.inherit(s.begun)
 	c.inherit(s.abandoned)

@@ -90,7 +90,9 @@ func (c *checker) run() error {
 }
 
 func (c *checker) log(l *replayed) error {
-	if l.hole != nil {
+	if l.tailLost {
+		l.raise(l.raised)
+	} else if l.hole != nil {
 		return c.note(l.hole)
 	}
 	if l.view.damage != nil {

@@ -22,10 +22,12 @@ type stage struct {
 	next    *snapshot
 	isNew   bool
 	durable bool // some write of the log must be durable
+	journal bool // some write of the log does not have SkipJournal
 	bytes   int64
 	batches []record.Batch
 	pieces  []piece
 	sealed  []sealing
+	earlier []*segment // have unsynced extents, and are synced with the group
 }
 
 // A piece is consecutive batches of a stage that go to one segment.
@@ -34,6 +36,8 @@ type piece struct {
 	pos      int64
 	from, to int // in batches
 	bytes    int64
+	file     vfs.File
+	copy     []byte // its place in the journal's group, unless it is an extent
 }
 
 // A sealing is a segment that the group fills, with the entries that its index
@@ -82,6 +86,7 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 	n := st.next
 	n.compaction = n.compaction.Extended(w.Source, n.end, end, n.start == n.end)
 	st.durable = st.durable || !w.PageCache
+	st.journal = st.journal || !w.SkipJournal
 	for _, b := range w.Batches {
 		if w.AppendTime != record.NoTimestamp {
 			b.SetLogAppendTime(w.AppendTime)
@@ -159,70 +164,12 @@ func (s *Store) stageBatch(st *stage, b record.Batch, w *Write) {
 	st.bytes += int64(len(b))
 }
 
-func (st *stage) large(threshold int64) bool { return st.durable && st.bytes >= threshold }
-
 // notSpace hides that there was no space, where that cannot be survived.
 func notSpace(err error) error {
 	if errors.Is(err, ErrNoSpace) {
 		return errors.New(err.Error())
 	}
 	return err
-}
-
-// writePiece writes a piece to its segment and adds its record to the group. A
-// small piece is copied into the group, and written to the segment from there.
-func (s *Store) writePiece(g *Group, st *stage, p piece) error {
-	if p.pos == 0 && p.seg.file.Load() == nil {
-		f, err := s.create(p.seg.name())
-		if err != nil {
-			return err
-		}
-		p.seg.file.Store(f)
-	}
-	f, err := p.seg.open()
-	if err != nil {
-		return err
-	}
-	s.markDirty(p.seg)
-	at := place{st.next.log, p.seg.base, p.seg.generation, p.pos}
-	batches := st.batches[p.from:p.to]
-	if !st.large(s.cfg.LargeAppend) {
-		rec := g.draft.Add(placeHead + int(p.bytes))
-		putPlace(rec, kindBatches, at)
-		body := rec[placeHead:]
-		for n := 0; len(batches) > 0; batches = batches[1:] {
-			n += copy(body[n:], batches[0])
-		}
-		return writeSegment(f, p.seg, body, p.pos)
-	}
-	g.large = append(g.large, f)
-	p.seg.neededUntil = s.lastBegun + 1
-	r := logRecord{kind: kindExtent, place: at, len: p.bytes, first: batches[0].BaseOffset(),
-		offset: batches[len(batches)-1].NextOffset(), headers: headersOf(batches)}
-	copy(g.draft.Add(extentSize), r.encode())
-	return s.writeLarge(f, p, batches)
-}
-
-// writeLarge writes batches, small ones together.
-func (s *Store) writeLarge(f vfs.File, p piece, batches []record.Batch) error {
-	const together = 256 << 10 // bytes
-	pos := p.pos
-	for len(batches) > 0 {
-		chunk, n := []byte(batches[0]), 1
-		if len(chunk) < together && len(batches) > 1 {
-			s.scratch = append(s.scratch[:0], chunk...)
-			for ; n < len(batches) && len(s.scratch)+len(batches[n]) <= together; n++ {
-				s.scratch = append(s.scratch, batches[n]...)
-			}
-			chunk = s.scratch
-		}
-		if err := writeSegment(f, p.seg, chunk, pos); err != nil {
-			return err
-		}
-		pos += int64(len(chunk))
-		batches = batches[n:]
-	}
-	return nil
 }
 
 func writeSegment(f vfs.File, g *segment, b []byte, pos int64) error {

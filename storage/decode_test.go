@@ -67,6 +67,8 @@ func FuzzLogRecord(f *testing.F) {
 	for _, r := range []logRecord{
 		{kind: kindBatches, place: at, batches: []byte("x")},
 		{kind: kindExtent, place: at, len: 9, first: 1, offset: 2, headers: 3},
+		{kind: kindUnsynced, place: at, len: 9, first: 1, offset: 2, headers: 3},
+		{kind: kindSynced, place: place{log: at.log}, offset: 2},
 		{kind: kindTruncate, place: at, offset: 2, next: 1, cut: true, entries: 1, last: last},
 		{kind: kindTruncate, place: place{log: at.log}, offset: 2, next: 1},
 		{kind: kindDelete, place: place{log: at.log}},

@@ -95,6 +95,10 @@ func describeRecord(b []byte) string {
 		return fmt.Sprintf("batches %s bytes=%d first=%d", at, len(r.batches), first.BaseOffset())
 	case kindExtent:
 		return fmt.Sprintf("extent %s bytes=%d offsets=[%d,%d) headers=%#08x", at, r.len, r.first, r.offset, r.headers)
+	case kindUnsynced:
+		return fmt.Sprintf("unsynced %s bytes=%d offsets=[%d,%d) headers=%#08x", at, r.len, r.first, r.offset, r.headers)
+	case kindSynced:
+		return fmt.Sprintf("synced log=%s offset=%d", r.log, r.offset)
 	case kindTruncate:
 		if !r.cut {
 			return fmt.Sprintf("truncate log=%s end=%d generation=%d", r.log, r.offset, r.next)

@@ -16,6 +16,7 @@ type Edits struct {
 	records []logRecord
 	results []Committed
 	apply   []func() View // by result; nil if there is nothing to change
+	syncs   segmentSyncs  // must precede the records
 }
 
 // Edit starts a set of changes.
@@ -36,7 +37,7 @@ func (e *Edits) Commit() []Committed {
 	failed := e.s.usable()
 	err := failed
 	if err == nil && len(e.records) > 0 {
-		err = e.s.unlessFull(e.s.journalOne(e.records...))
+		err = e.s.unlessFull(e.s.journalAfter(&e.syncs, e.records...))
 	}
 	for i, apply := range e.apply {
 		switch {
@@ -98,6 +99,7 @@ func (e *Edits) RaiseStart(id LogID, start record.Offset, deleted []byte) {
 		e.unchanged(View{l.view}, nil)
 		return
 	}
+	e.syncs.add(e.s, l.view, start) // otherwise the log could be recovered with its end below start
 	records := []logRecord{{kind: kindStart, place: place{log: id}, offset: start, deleted: deleted}}
 	after, dropped := l.view.raised(start)
 	if start == after.end && after.size > 0 {

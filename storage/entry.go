@@ -21,6 +21,10 @@ const (
 	kindRoll       = 7 // the active segment is sealed; the place is the next one
 	kindReplace    = 8 // a compacted segment replaces those in its range; the position is its size
 	kindCompaction = 9 // the log's compaction state
+
+	// The following kinds occur only after a Write with SkipJournal.
+	kindUnsynced = 10 // like kindExtent, but the segment was not synced
+	kindSynced   = 11 // the segments that begin below the offset were synced
 )
 
 // place is where in which file bytes go.
@@ -39,11 +43,12 @@ type logRecord struct {
 
 	batches []byte // kindBatches
 
-	len     int64         // kindExtent: bytes
-	first   record.Offset // kindExtent
-	headers uint32        // kindExtent: CRC-32C of the batches' headers
+	// These fields describe an extent, which is a kindExtent or a kindUnsynced.
+	len     int64 // bytes
+	first   record.Offset
+	headers uint32 // CRC-32C of the batches' headers
 
-	// offset is the log end after a kindExtent and a kindTruncate, the log start
+	// offset is the log end after an extent and a kindTruncate, the log start
 	// after a kindStart, and both after a kindReset.
 	offset record.Offset
 
@@ -64,6 +69,8 @@ type logRecord struct {
 
 	compaction Compaction // kindCompaction
 }
+
+func (r logRecord) isExtent() bool { return r.kind == kindExtent || r.kind == kindUnsynced }
 
 // Sizes of records in bytes. All integers are big endian.
 const (
@@ -102,7 +109,7 @@ func (r logRecord) encode() []byte {
 		b := make([]byte, logHead, compactionSize)
 		putHead(b, r.kind, r.log)
 		return r.compaction.appendTo(b)
-	case kindStart:
+	case kindStart, kindSynced:
 		b := make([]byte, logHead, startSize+len(r.deleted))
 		putHead(b, r.kind, r.log)
 		b = binary.BigEndian.AppendUint64(b, uint64(r.offset))
@@ -122,7 +129,7 @@ func (r logRecord) encode() []byte {
 		return b
 	case kindReplace:
 		return r.times.appendTo(appendInts(b, int64(r.offset), r.entries, int64(r.maxTime)))
-	case kindExtent:
+	case kindExtent, kindUnsynced:
 		b = binary.BigEndian.AppendUint64(b, uint64(r.len))
 		b = binary.BigEndian.AppendUint64(b, uint64(r.first))
 		b = binary.BigEndian.AppendUint64(b, uint64(r.offset))
@@ -152,7 +159,7 @@ func decodeRecord(b []byte) (logRecord, error) {
 	switch {
 	case r.kind == kindDelete && len(rest) == 0:
 		return r, nil
-	case r.kind == kindStart && len(b) >= startSize:
+	case r.kind == kindStart && len(b) >= startSize, r.kind == kindSynced && len(b) == startSize:
 		r.offset = record.Offset(binary.BigEndian.Uint64(rest))
 		if len(b) > startSize {
 			r.deleted = slices.Clone(b[startSize:])
@@ -178,7 +185,7 @@ func decodeRecord(b []byte) (logRecord, error) {
 	case r.kind == kindBatches && len(rest) > 0:
 		r.batches = rest
 		return r, nil
-	case r.kind == kindExtent && len(b) == extentSize:
+	case r.isExtent() && len(b) == extentSize:
 		r.len = int64(binary.BigEndian.Uint64(rest))
 		r.first = record.Offset(binary.BigEndian.Uint64(rest[8:]))
 		r.offset = record.Offset(binary.BigEndian.Uint64(rest[16:]))

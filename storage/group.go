@@ -136,6 +136,7 @@ func (s *Store) Begin(writes []Write) *Group {
 	for i := range g.stages {
 		if st := &g.stages[i]; len(st.pieces) > 0 {
 			st.log.view = st.next
+			s.trackUnsynced(st)
 			if st.isNew {
 				s.logs[st.next.log] = st.log
 				s.ids = nil
@@ -176,72 +177,6 @@ func (g *Group) refuse(err error) {
 	}
 }
 
-// write writes the stages to their segments and drafts the journal's group.
-func (g *Group) write() error {
-	size := 0
-	g.empty = true
-	for i := range g.stages {
-		st := &g.stages[i]
-		g.empty = g.empty && len(st.pieces) == 0
-		head := placeHead + journal.RecordOverhead
-		if st.large(g.s.cfg.LargeAppend) {
-			head = extentSize + journal.RecordOverhead
-		} else {
-			size += int(st.bytes)
-		}
-		size += head * len(st.pieces)
-		if st.next.compaction != st.prev.compaction {
-			size += compactionSize + journal.RecordOverhead
-		}
-	}
-	if g.empty {
-		return nil
-	}
-	g.draft.Begin(size)
-	err := g.s.writeStages(g)
-	if err == nil {
-		return nil
-	}
-	if errors.Is(err, ErrNoSpace) {
-		assert.Reached("storage: commit group found no space")
-		if undo := g.s.undo(g.stages); undo != nil {
-			return g.s.fail(undo)
-		}
-	}
-	return g.s.unlessFull(err)
-}
-
-func (s *Store) writeStages(g *Group) error {
-	for i := range g.stages {
-		st := &g.stages[i]
-		for _, p := range st.pieces {
-			if err := s.writePiece(g, st, p); err != nil {
-				return err
-			}
-		}
-		if c := st.next.compaction; c != st.prev.compaction {
-			s.upgraded = true
-			copy(g.draft.Add(compactionSize), logRecord{kind: kindCompaction, place: place{log: st.next.log}, compaction: c}.encode())
-		}
-		for _, c := range st.sealed {
-			if err := s.writeIndex(c.seg, c.at, c.entries); err != nil {
-				return err
-			}
-		}
-		if n := st.next; len(n.pending) >= flushEntries {
-			if err := s.writeIndex(n.active, n.indexed, n.pending); err != nil {
-				return err
-			}
-			n.indexed += int64(len(n.pending))
-			n.pending = nil
-		}
-	}
-	if len(g.large) > 0 && s.newNames {
-		g.names, s.newNames = true, false
-	}
-	return nil
-}
-
 // Large reports whether SyncSegments has something to do.
 func (g *Group) Large() bool { return len(g.large) > 0 && !g.empty }
 
@@ -274,7 +209,7 @@ func (g *Group) Finish() []Committed {
 		clear(st.batches)
 		clear(st.pieces)
 		clear(st.sealed)
-		st.log, st.prev, st.next = nil, nil, nil
+		st.log, st.prev, st.next, st.earlier = nil, nil, nil, nil
 	}
 	clear(g.large)
 	s.flights.land(g)

@@ -24,6 +24,16 @@ type modelLog struct {
 	batches []record.Batch
 	epochs  []storage.EpochStart
 	deleted string // the snapshot of what is below start
+	// unsynced is how many offsets at the end a crash may take from this log alone.
+	unsynced record.Offset
+}
+
+// cut returns the log without the batches from end on.
+func (l modelLog) cut(end record.Offset) modelLog {
+	l.batches = slices.DeleteFunc(slices.Clone(l.batches), func(b record.Batch) bool { return b.NextOffset() > end })
+	l.epochs = slices.DeleteFunc(slices.Clone(l.epochs), func(e storage.EpochStart) bool { return e.Start >= end })
+	l.end = end
+	return l
 }
 
 // model is every log, and the quorum's records. A model never changes: each
@@ -44,6 +54,25 @@ func (m model) with(id storage.LogID, l *modelLog) model {
 	return next
 }
 
+// synced returns the model after all its logs were synced.
+func (m model) synced() model {
+	for id, l := range m.logs {
+		l.unsynced = 0
+		m = m.with(id, &l)
+	}
+	return m
+}
+
+// afterLosses cuts the logs that were recovered without some of their unsynced batches.
+func (m model) afterLosses(rec storage.Recovered) (_ model, lost bool) {
+	for _, r := range rec.Logs {
+		if l := m.logs[r.ID]; r.View.End() < l.end && r.View.End() >= l.end-l.unsynced {
+			m, lost = m.with(r.ID, new(l.cut(r.View.End()))), true
+		}
+	}
+	return m.synced(), lost
+}
+
 // machine runs a Store against the model. A crash may strike inside any
 // operation; afterwards the store must be one of the models since the last
 // durable one, or the one that the interrupted operation makes.
@@ -58,6 +87,8 @@ type machine struct {
 	outlines map[storage.LogID]outlined
 	isLast   bool // the model recovered was the last possible one
 	rng      *rand.Rand
+
+	pageCachePercent, skipJournalPercent int // of writes
 
 	alternatives []model // what the logs may be if the operation is struck, beside next
 }
@@ -82,6 +113,8 @@ func newMachine(t *rapid.T) *machine {
 	m.cfg.JournalFileBytes = rapid.Int64Range(2048, 8192).Draw(t, "journal file")
 	m.cfg.JournalGrowBytes = rapid.SampledFrom([]int64{0, 1024, 4096}).Draw(t, "grow")
 	m.cfg.IndexIntervalBytes = rapid.SampledFrom([]int64{1, 150, 300, 4096}).Draw(t, "interval")
+	m.pageCachePercent = rapid.SampledFrom([]int{20, 90}).Draw(t, "page cache")
+	m.skipJournalPercent = rapid.SampledFrom([]int{0, 80, 100}).Draw(t, "skip journal")
 	m.rng = rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 	m.open(t)
 	return m
@@ -103,7 +136,7 @@ func (m *machine) makeBatch(t *rapid.T, base record.Offset, epoch record.LeaderE
 
 func (m *machine) makeWrite(t *rapid.T, l *modelLog, id storage.LogID) storage.Write {
 	w := storage.Write{Log: id, SegmentBytes: rapid.Int64Range(200, 3000).Draw(t, "segment"),
-		PageCache: rapid.IntRange(0, 4).Draw(t, "page cache?") == 0, AppendTime: record.NoTimestamp}
+		PageCache: m.rng.IntN(100) < m.pageCachePercent, SkipJournal: m.rng.IntN(100) < m.skipJournalPercent, AppendTime: record.NoTimestamp}
 	if rapid.IntRange(0, 3).Draw(t, "append time?") == 0 {
 		w.AppendTime = record.Timestamp(rapid.IntRange(0, 50).Draw(t, "append time"))
 	}
@@ -116,6 +149,9 @@ func (m *machine) makeWrite(t *rapid.T, l *modelLog, id storage.LogID) storage.W
 	}
 	for range rapid.IntRange(1, 4).Draw(t, "batches") {
 		b := m.makeBatch(t, l.end, epoch)
+		if l.unsynced += b.NextOffset() - l.end; !w.PageCache || !w.SkipJournal {
+			l.unsynced = 0
+		}
 		l.end = b.NextOffset()
 		w.Batches = append(w.Batches, b)
 		after := slices.Clone(b)
@@ -287,6 +323,7 @@ func (m *machine) Truncate(t *rapid.T) {
 			cut.epochs = append(cut.epochs, e)
 		}
 	}
+	cut.unsynced = max(l.unsynced-(l.end-cut.end), 0)
 	m.do(t, m.now().with(id, &cut), end < l.end, func() error {
 		v, err := m.store.Truncate(id, end)
 		if err == nil && v.End() != cut.end {
@@ -303,7 +340,7 @@ func (m *machine) RaiseStart(t *rapid.T) {
 		t.Skip("no such log")
 	}
 	start := l.start + record.Offset(rapid.IntRange(0, int(l.end-l.start)).Draw(t, "start"))
-	raised := modelLog{start: start, end: l.end, deleted: l.deleted}
+	raised := modelLog{start: start, end: l.end, deleted: l.deleted, unsynced: min(l.unsynced, l.end-start)}
 	if start > l.start {
 		m.unique++
 		raised.deleted = fmt.Sprintf("%d %d", start, m.unique)
@@ -380,6 +417,10 @@ func (m *machine) FinishCheckpoint(t *rapid.T) {
 	m.do(t, m.now(), false, func() error { return m.store.FinishCheckpoint() })
 }
 
+func (m *machine) Flush(t *rapid.T) {
+	m.do(t, m.now().synced(), true, m.store.Flush)
+}
+
 func (m *machine) SaveQuorum(t *rapid.T) {
 	next := m.now()
 	var records [][]byte
@@ -435,7 +476,7 @@ func (m *machine) Reopen(t *rapid.T) {
 		if err == nil {
 			m.disk.Calm()
 			m.disk.SetCapacity(-1)
-			m.disk, m.held, m.possible = m.disk.Kill(), nil, m.possible[len(m.possible)-1:]
+			m.disk, m.held, m.possible = m.disk.Kill(), nil, []model{m.now().synced()}
 			m.open(t)
 		}
 		return err
@@ -474,9 +515,10 @@ func (m *machine) open(t *rapid.T) (crashes int) {
 	m.store = st
 	var why []string
 	for i, alt := range slices.Backward(m.possible) {
+		alt, lost := alt.afterLosses(rec)
 		diff := compare(t, alt, rec)
 		if diff == "" {
-			m.isLast = i == len(m.possible)-1
+			m.isLast = i == len(m.possible)-1 && !lost
 			m.possible = []model{alt}
 			return crashes
 		}

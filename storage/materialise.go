@@ -23,7 +23,9 @@ func (r *replay) materialise(from journal.From) error {
 	}
 	present := set(names)
 	for _, id := range r.s.sorted() {
-		if l := r.logs[id]; l.hole != nil {
+		if l := r.logs[id]; l.tailLost {
+			l.raise(l.raised)
+		} else if l.hole != nil {
 			l.setDamage(l.hole)
 		}
 	}

@@ -332,9 +332,14 @@ type walker struct {
 	end  int64 // nothing from here on is looked at
 	buf  []byte
 	at   int64 // position of buf
+
+	chunk int64 // bytes read at once, if more than walkChunk
 }
 
-const walkChunk = 4 << 10 // bytes read at once, at least
+const (
+	walkChunk   = 4 << 10   // bytes read at once, at least
+	streamChunk = 256 << 10 // the same for a caller that reads whole batches
+)
 
 // header returns the next batch's header alone, as a Batch whose records are
 // missing, and its size. It checks that the batch ends in bounds.
@@ -360,8 +365,8 @@ func (w *walker) batch() (record.Batch, error) {
 	return record.Batch(b), err
 }
 
-// marker is batch with a checksum test, because a transaction's outcome depends on it.
-func (w *walker) marker() (record.Batch, error) {
+// verified is batch with a checksum test.
+func (w *walker) verified() (record.Batch, error) {
 	b, err := w.batch()
 	if err == nil {
 		_, _, err = record.Cut(b)
@@ -373,7 +378,7 @@ func (w *walker) bytes(n int64) ([]byte, error) {
 	if off := w.pos - w.at; off >= 0 && off+n <= int64(len(w.buf)) {
 		return w.buf[off : off+n : off+n], nil
 	}
-	want := min(max(n, walkChunk), w.end-w.pos)
+	want := min(max(n, walkChunk, w.chunk), w.end-w.pos)
 	if want < n {
 		return nil, fmt.Errorf("%w: %d bytes left", record.ErrCorrupt, want)
 	}

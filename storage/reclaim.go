@@ -12,6 +12,13 @@ type obsoleteFile struct {
 // A checkpointNumber counts the checkpoints begun by this process, from 1.
 type checkpointNumber uint64
 
+// durableCheckpoint returns the last checkpoint that was finished.
+func (s *Store) durableCheckpoint() checkpointNumber {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lastFinished
+}
+
 // drop marks segments as gone and schedules the removal of their files.
 func (s *Store) drop(segments []*segment) {
 	for _, g := range segments {
@@ -36,9 +43,7 @@ func (s *Store) dropAll(v *snapshot) {
 // reclaim removes obsolete files when no checkpoint can be made. It keeps those
 // that replay would read for a log that still exists.
 func (s *Store) reclaim(files []obsoleteFile) (kept []obsoleteFile, err error) {
-	s.mu.Lock()
-	durable := s.lastFinished
-	s.mu.Unlock()
+	durable := s.durableCheckpoint()
 	for _, f := range files {
 		if id, _, _, _, ok := parseSegmentName(base(f.name)); !ok || s.logs[id] != nil && f.neededUntil > durable {
 			kept = append(kept, f)

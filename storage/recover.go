@@ -33,7 +33,8 @@ func (c Config) quorum() journal.Config {
 // the next Open tries to read it again. Opening again after a crash in the middle
 // comes to the same.
 func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
-	s := &Store{fs: fsys, cfg: cfg, logs: map[LogID]*Log{}, graves: map[LogID]uint32{}, spared: map[LogID][]string{}}
+	s := &Store{fs: fsys, cfg: cfg, logs: map[LogID]*Log{}, graves: map[LogID]uint32{}, spared: map[LogID][]string{},
+		unsynced: map[LogID]checkpointNumber{}}
 	s.newNames = true // a process that was killed may have left some
 	var out Recovered
 	payload, err := checkpoint.Read(fsys, checkpointName)
@@ -58,6 +59,9 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 		return nil, out, err
 	}
 	if err := r.materialise(from); err != nil {
+		return nil, out, err
+	}
+	if err := r.settleUnsynced(); err != nil {
 		return nil, out, err
 	}
 	s.quorum, err = journal.Open(fsys, quorumDir, s.cfg.quorum(), journal.From{Durable: mark.quorum, Exact: out.Clean}, func(g journal.Group) error {

@@ -39,6 +39,13 @@ type replayed struct {
 	raised  logRecord       // the last kindStart meanwhile
 	skipped []record.Offset // bases of compacted segments that could not be applied meanwhile
 	indexes map[*segment]missing
+
+	// tailLost says that the hole is in an unsynced extent, which begins at lostFrom.
+	// Unless a later record proves a sync, the log ends there and is not corrupt.
+	tailLost bool
+	lostFrom record.Offset
+	// unsyncedFrom has the position from which each segment is not known to be synced.
+	unsyncedFrom map[segmentKey]int64
 }
 
 // missing are entries that a sealed segment's index file may lack.
@@ -92,14 +99,17 @@ func (r *replay) apply(rec logRecord) error {
 	case rec.kind == kindReset:
 		r.reset(l, rec)
 		return nil
-	case l == nil && (rec.kind == kindBatches || rec.kind == kindExtent) && rec.pos == 0:
+	case l == nil && (rec.kind == kindBatches || rec.isExtent()) && rec.pos == 0:
 		v := newSnapshot(r.s.newSegment(rec.log, rec.base, rec.generation))
 		l = &replayed{Log: &Log{view: v, upTo: rec.base}, afterFrom: rec.base, indexes: map[*segment]missing{}}
 		r.logs[rec.log], r.s.logs[rec.log] = l, l.Log
 	case l == nil:
 		return r.misfit("log " + rec.log.String() + " is unknown")
 	}
+	l.noteSynced(rec)
 	switch {
+	case rec.kind == kindSynced:
+		return nil
 	case l.view.damage != nil:
 		l.pass(rec)
 		return nil
@@ -140,7 +150,7 @@ func (r *replay) grow(l *replayed, rec logRecord) error {
 	if rec.kind == kindRoll {
 		return nil
 	}
-	if rec.kind == kindExtent {
+	if rec.isExtent() {
 		v.active.neededUntil = 1
 		r.extents[v.active.name()] = true
 		return l.growExtent(rec)
@@ -163,46 +173,25 @@ func (l *replayed) add(b record.Batch) {
 	l.after = append(l.after, infoOf(b))
 }
 
-// growExtent reads the headers of batches that went to their segment alone. They
-// were synced before the journal said so; if they are not there, a later
-// truncation must have taken them. An error of the disk says nothing about that: the
-// log cannot be followed further by this process.
+// growExtent adds batches that went to their segment alone. If a synced extent is not
+// there, a later truncation must have taken it; an unsynced one may also have been lost
+// with the page cache. A disk error proves neither: this process cannot follow the log
+// further.
 func (l *replayed) growExtent(rec logRecord) error {
 	v := l.view
-	end := rec.pos + rec.len
-	headers := uint32(0)
 	f, err := v.active.open()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err // of this process, perhaps: it may not have more files open
 	}
-	w := walker{file: f, name: v.active.name(), pos: rec.pos, end: end}
-	for err == nil && w.pos < end {
-		var h record.Batch
-		var size int64
-		if h, size, err = w.header(); err != nil {
-			break
-		}
-		if h.BaseOffset() != v.end || h.LastOffsetDelta() < 0 {
-			err = fmt.Errorf("base offset %d, want %d", h.BaseOffset(), v.end)
-			break
-		}
-		if next := h.NextOffset(); next > rec.offset {
-			err = fmt.Errorf("batch ends at offset %d, journal has %d", next, rec.offset)
-			break
-		}
-		headers = crc32.Update(headers, castagnoli, h)
-		if h.Control() {
-			if h, err = w.marker(); err != nil {
-				break
-			}
-		}
-		l.addHeader(h, size)
-		w.pos += size
+	w := walker{file: f, name: v.active.name(), pos: rec.pos, end: rec.pos + rec.len}
+	if rec.kind == kindUnsynced {
+		l.noteUnsynced(rec)
+		w.chunk = streamChunk
+	}
+	if err == nil {
+		err = l.addExtent(rec, &w)
 	}
 	v.active.untrusted, v.tail = w.pos, nil
-	if err == nil && (headers != rec.headers || v.end != rec.offset) {
-		err = fmt.Errorf("header checksum %#08x up to offset %d, journal has %#08x up to %d", headers, v.end, rec.headers, rec.offset)
-	}
 	switch {
 	case err == nil:
 	case isDiskError(err):
@@ -210,6 +199,36 @@ func (l *replayed) growExtent(rec logRecord) error {
 	default:
 		assert.Reached("storage: extent data missing")
 		l.hole = &DamageError{File: v.active.name(), Pos: w.pos, What: err.Error()}
+		l.tailLost, l.lostFrom = rec.kind == kindUnsynced, rec.first
+	}
+	return nil
+}
+
+// addExtent adds an extent's batches up to the first one that is invalid. It reads only
+// the headers of a synced extent, whose other bytes are verified when they are first read.
+func (l *replayed) addExtent(rec logRecord, w *walker) error {
+	v, headers := l.view, uint32(0)
+	for w.pos < w.end {
+		h, size, err := w.header()
+		switch {
+		case err != nil:
+			return err
+		case h.BaseOffset() != v.end || h.LastOffsetDelta() < 0:
+			return fmt.Errorf("base offset %d, want %d", h.BaseOffset(), v.end)
+		case h.NextOffset() > rec.offset:
+			return fmt.Errorf("batch ends at offset %d, journal has %d", h.NextOffset(), rec.offset)
+		}
+		headers = crc32.Update(headers, castagnoli, h)
+		if h.Control() || rec.kind == kindUnsynced {
+			if h, err = w.verified(); err != nil {
+				return err
+			}
+		}
+		l.addHeader(h, size)
+		w.pos += size
+	}
+	if headers != rec.headers || v.end != rec.offset {
+		return fmt.Errorf("header checksum %#08x up to offset %d, journal has %#08x up to %d", headers, v.end, rec.headers, rec.offset)
 	}
 	return nil
 }
@@ -229,7 +248,7 @@ func (r *replay) truncate(l *replayed, rec logRecord) error {
 			l.pass(rec)
 			return nil
 		}
-		l.hole, l.skipped = nil, nil
+		l.hole, l.skipped, l.tailLost = nil, nil, false
 	}
 	v := l.view
 	if rec.offset > v.end {
@@ -257,16 +276,19 @@ func (r *replay) truncate(l *replayed, rec logRecord) error {
 		l.indexes[after.segments[len(after.segments)-1]] = m
 	}
 	l.view = after
-	for n := len(l.after); n > 0 && l.after[n-1].LastOffset >= after.end; n-- {
+	l.trimAfter()
+	l.forgetSnapshot()
+	l.raise(l.raised)
+	l.raised = logRecord{}
+	return nil
+}
+
+// trimAfter drops the batches beyond the log end from l.after.
+func (l *replayed) trimAfter() {
+	for n := len(l.after); n > 0 && l.after[n-1].LastOffset >= l.view.end; n-- {
 		l.after = l.after[:n-1]
 	}
-	l.afterFrom = min(l.afterFrom, after.end)
-	l.forgetSnapshot()
-	if l.raised.offset > 0 {
-		l.raise(l.raised)
-		l.raised = logRecord{}
-	}
-	return nil
+	l.afterFrom = min(l.afterFrom, l.view.end)
 }
 
 // raise applies a kindStart.

@@ -48,7 +48,7 @@ func (r *replay) reset(l *replayed, rec logRecord) {
 	}
 	l.view, l.snapshot, l.upTo, l.deleted = v, nil, rec.offset, nil
 	l.after, l.afterFrom, l.hole, l.raised = nil, rec.offset, nil, logRecord{}
-	l.skipped = nil
+	l.skipped, l.tailLost, l.unsyncedFrom = nil, false, nil
 	l.indexes = map[*segment]missing{}
 }
 

@@ -48,6 +48,10 @@ type segment struct {
 
 	gone  atomic.Bool // truncated, deleted or below the log start: anything may be missing
 	dirty bool        // waits for the next checkpoint to sync it; the lane's
+
+	// unsynced says that the file has batches without a durable copy, unless the
+	// checkpoint neededUntil is finished.
+	unsynced bool
 }
 
 // volume is what all segments of a store share.
@@ -141,7 +145,7 @@ func (s *segment) lazily(p *atomic.Pointer[vfs.File], name func(*segment) string
 // cutTo is the segment that holds the first size bytes of this one.
 func (s *segment) cutTo(size int64, next record.Offset, entries int64, maxTime record.Timestamp, times segmentTimes) *segment {
 	c := &segment{volume: s.volume, log: s.log, base: s.base, generation: s.generation, size: size, next: next,
-		entries: entries, maxTime: maxTime, times: times, neededUntil: s.neededUntil, untrusted: min(s.untrusted, size)}
+		entries: entries, maxTime: maxTime, times: times, neededUntil: s.neededUntil, unsynced: s.unsynced, untrusted: min(s.untrusted, size)}
 	c.file.Store(s.file.Load())
 	c.index.Store(s.index.Load())
 	s.mu.Lock()

@@ -46,8 +46,7 @@ type Store struct {
 	// The lane of logs'.
 	journal  *journal.Journal
 	logs     map[LogID]*Log
-	ids      []LogID // of logs, sorted; nil when out of date
-	scratch  []byte
+	ids      []LogID          // of logs, sorted; nil when out of date
 	newNames bool             // files were created in logs since it was synced
 	dirty    []*segment       // written since the last checkpoint began
 	obsolete []obsoleteFile   // files dropped since then
@@ -56,6 +55,10 @@ type Store struct {
 
 	spared map[LogID][]string      // files that damaged logs had when the store was opened
 	unborn map[LogID]record.Offset // where logs begin whose first append found no space
+
+	// unsynced has the logs that may have unsynced segments, each with the checkpoint
+	// that syncs the last of them.
+	unsynced map[LogID]checkpointNumber
 
 	upgraded        bool // checkpoints have the newest format
 	lastBegun       checkpointNumber
@@ -89,14 +92,6 @@ func (s *Store) View(id LogID) (View, error) {
 		return View{}, fmt.Errorf("log %s: %w", id, ErrUnknownLog)
 	}
 	return View{l.view}, nil
-}
-
-// Flush makes every append durable that was acknowledged from the page cache.
-func (s *Store) Flush() error {
-	if err := s.usable(); err != nil {
-		return err
-	}
-	return s.fail(s.journal.Sync())
 }
 
 // Upgrade switches checkpoints to the newest format for good. Until it is called,
@@ -139,14 +134,18 @@ func (s *Store) usable() error {
 // sorted lists the logs by id.
 func (s *Store) sorted() []LogID {
 	if s.ids == nil {
-		s.ids = slices.SortedFunc(maps.Keys(s.logs), func(a, b LogID) int {
-			if a.Less(b) {
-				return -1
-			}
-			return 1
-		})
+		s.ids = sortedIDs(s.logs)
 	}
 	return s.ids
+}
+
+func sortedIDs[V any](byID map[LogID]V) []LogID {
+	return slices.SortedFunc(maps.Keys(byID), func(a, b LogID) int {
+		if a.Less(b) {
+			return -1
+		}
+		return 1
+	})
 }
 
 // newSegment is a file that does not exist yet.

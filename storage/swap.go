@@ -59,9 +59,11 @@ func (s *Store) swap(p *pass, sw *swap) (View, error) {
 			offset: g.next, entries: g.entries, maxTime: g.maxTime, times: g.times,
 		})
 	}
-	// This sync also covers the superseding records of a log that is not synced on
+	// These syncs also cover the superseding records of a log that is not synced on
 	// append, so a crash cannot lose both the old and the new value of a key.
-	if err := s.journalOne(records...); err != nil {
+	var syncs segmentSyncs
+	syncs.add(s, l.view, l.view.end)
+	if err := s.journalAfter(&syncs, records...); err != nil {
 		return View{}, s.unlessFull(err)
 	}
 	assert.Reached("storage: log compacted")

@@ -45,29 +45,33 @@ func (s *Store) Truncate(id LogID, end record.Offset) (View, error) {
 	if err != nil {
 		return View{}, unread(err)
 	}
-	if r.cut {
-		// What the index will need is written before the truncation is decided, so
-		// that a full disk cannot stop it half way.
-		if err := s.prepareCut(l.view, r); err != nil {
-			return View{}, s.unlessFull(err)
-		}
+	if err := s.prepareCut(l.view, r); err != nil {
+		return View{}, s.unlessFull(err)
 	}
 	if err := s.journalOne(r); err != nil {
 		return View{}, s.unlessFull(err)
 	}
 	assert.Reached("storage: log truncated")
+	if err := s.applyTruncate(l, r); err != nil {
+		return View{}, s.fail(err)
+	}
+	return View{l.view}, nil
+}
+
+// applyTruncate carries out a truncation that is in the journal.
+func (s *Store) applyTruncate(l *Log, r logRecord) error {
 	after, dropped, cut := l.view.truncated(r)
 	s.drop(dropped)
 	if cut != nil {
 		cut.gone.Store(true)
 		kept := after.segments[len(after.segments)-1]
 		if err := s.cutFiles(kept, r); err != nil {
-			return View{}, s.fail(err)
+			return err
 		}
 	}
 	l.view = after
 	l.forgetSnapshot()
-	return View{after}, nil
+	return nil
 }
 
 // forgetSnapshot drops a snapshot of what was truncated.
@@ -85,7 +89,8 @@ func (l *Log) begin(after *snapshot, deleted []byte) {
 	}
 }
 
-// planTruncate finds where the log is to be cut.
+// planTruncate finds where the log is to be cut. At the log end that only seals the
+// active segment.
 func (s *snapshot) planTruncate(end record.Offset) (logRecord, error) {
 	r := logRecord{kind: kindTruncate, place: place{log: s.log}, offset: end, next: s.generation + 1}
 	if end <= s.start {
@@ -121,7 +126,7 @@ func (s *snapshot) planTruncate(end record.Offset) (logRecord, error) {
 	}
 	w := walker{file: f, name: p.seg.name(), pos: e.pos, end: e.end()}
 	kept, maxTime := run{}, last.maxTime
-	for {
+	for w.pos < p.size {
 		h, size, err := w.header()
 		if err != nil {
 			return r, p.damaged(w.pos, e.end(), err)
@@ -148,9 +153,10 @@ func (s *snapshot) planTruncate(end record.Offset) (logRecord, error) {
 }
 
 // prepareCut makes sure that the index file has an entry, perhaps another one,
-// wherever the cut segment will need one.
+// wherever the cut segment will need one. It precedes the journal record, so that a
+// full disk cannot stop a truncation half way.
 func (s *Store) prepareCut(v *snapshot, r logRecord) error {
-	if r.base != v.active.base || r.entries <= v.indexed {
+	if !r.cut || r.base != v.active.base || r.entries <= v.indexed {
 		return nil
 	}
 	n := r.entries - v.indexed - 1

@@ -88,6 +88,10 @@ type Write struct {
 	// PageCache acknowledges once the bytes are in the page cache, as Kafka
 	// does. Otherwise the write is durable when Commit returns.
 	PageCache bool
+	// SkipJournal lets a PageCache write go to its segment without a copy in the
+	// journal. Syncs of other logs then do not cover it, and older releases cannot
+	// read the journal.
+	SkipJournal bool
 	// AppendTime replaces the records' timestamps, unless it is
 	// record.NoTimestamp. Kafka: message.timestamp.type=LogAppendTime.
 	AppendTime record.Timestamp

@@ -258,7 +258,7 @@ func (p part) each(from record.Offset, whole bool, f func(record.Batch) (bool, e
 		for w.end = e.end(); w.pos < w.end; {
 			h, size, err := w.header()
 			if err == nil && h.Control() {
-				h, err = w.marker()
+				h, err = w.verified()
 			} else if err == nil && whole && h.NextOffset() > from {
 				h, err = w.batch()
 			}

@@ -24,7 +24,8 @@ const (
 	LevelAvailability FeatureLevel = 4
 	// LevelOperations enables ACLs, SCRAM credentials, quotas and cluster-wide alerts.
 	LevelOperations FeatureLevel = 5
-	// LevelCompatibility enables the remaining configuration resources and API versions of Kafka 4.4.
+	// LevelCompatibility enables the remaining configuration resources and API versions of
+	// Kafka 4.4, and unsynced appends without a copy in the journal.
 	LevelCompatibility FeatureLevel = 6
 )
 

@@ -197,6 +197,7 @@ func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source
 		Log: p.log(), Batches: batches, SegmentBytes: cfg.SegmentBytes, Source: source,
 		PageCache: cfg.PageCache && pw.deferFlush(p, int64(to-from), at), AppendTime: record.NoTimestamp, Now: at.appendTime(),
 	}
+	w.SkipJournal = w.PageCache && pw.table.image.FeatureLevel() >= metadata.LevelCompatibility
 	if pw.table.cleanupEnabled() {
 		w.SegmentMillis, w.JitterMillis = cleanup.SegmentMillis(cfg), cfg.SegmentJitterMillis
 	}

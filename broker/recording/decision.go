@@ -41,6 +41,7 @@ func (c *coder) job(j job.Job) {
 		number(c, &j.SegmentBytes)
 		number(c, &j.AppendTime)
 		c.flag(&j.PageCache)
+		c.flag(&j.SkipJournal)
 		c.flag(&j.Fetched)
 		c.flag(&j.Early)
 		return

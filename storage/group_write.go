@@ -1,0 +1,206 @@
+package storage
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+const (
+	// workerBytes is the least work for which another goroutine writes segments.
+	workerBytes = 512 << 10
+	// writeCallBytes is the cost of a write call, as bytes copied in the same time.
+	writeCallBytes = 16 << 10
+	// joinBytes is the size up to which batches are joined for one write.
+	joinBytes = 256 << 10
+)
+
+var joinBuffers = sync.Pool{New: func() any { return new([joinBytes]byte) }}
+
+// kind returns the journal record for the stage's pieces.
+func (st *stage) kind(largeBytes int64) byte {
+	switch {
+	case !st.durable && !st.journal:
+		return kindUnsynced
+	case st.durable && st.bytes >= largeBytes:
+		return kindExtent
+	}
+	return kindBatches
+}
+
+// journalBytes is the size of the stage's journal records.
+func (st *stage) journalBytes(largeBytes int64) (n int) {
+	if st.kind(largeBytes) == kindBatches {
+		n = int(st.bytes) + len(st.pieces)*(placeHead+journal.RecordOverhead)
+	} else {
+		n = len(st.pieces) * (extentSize + journal.RecordOverhead)
+	}
+	if st.next.compaction != st.prev.compaction {
+		n += compactionSize + journal.RecordOverhead
+	}
+	return n
+}
+
+// write writes the stages to their segments and drafts the journal's group.
+func (g *Group) write() error {
+	size := 0
+	g.empty = true
+	for i := range g.stages {
+		g.empty = g.empty && len(g.stages[i].pieces) == 0
+		size += g.stages[i].journalBytes(g.s.cfg.LargeAppend)
+	}
+	if g.empty {
+		return nil
+	}
+	g.draft.Begin(size) // exact, so the slices that Add returns stay valid
+	err := g.s.writeStages(g)
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, ErrNoSpace) {
+		assert.Reached("storage: commit group found no space")
+		if undo := g.s.undo(g.stages); undo != nil {
+			return g.s.fail(undo)
+		}
+	}
+	return g.s.unlessFull(err)
+}
+
+// writeStages does the bookkeeping in order, and copies the batches of different logs
+// in parallel.
+func (s *Store) writeStages(g *Group) error {
+	work := int64(0)
+	for i := range g.stages {
+		if err := s.draftStage(g, &g.stages[i]); err != nil {
+			return err
+		}
+		work += g.stages[i].bytes + writeCallBytes
+	}
+	if err := vfs.ForEach(s.fs, len(g.stages), int(work/workerBytes), g.writeStage); err != nil {
+		return err
+	}
+	for i := range g.stages {
+		if err := s.indexStage(&g.stages[i]); err != nil {
+			return err
+		}
+	}
+	if len(g.large) > 0 && s.newNames {
+		g.names, s.newNames = true, false
+	}
+	return nil
+}
+
+// draftStage opens a stage's files and adds its records to the journal's group.
+func (s *Store) draftStage(g *Group, st *stage) error {
+	kind := st.kind(s.cfg.LargeAppend)
+	if kind != kindUnsynced && len(st.pieces) > 0 {
+		st.earlier = s.unsyncedSegments(st.prev, st.prev.end)
+		files, err := filesOf(st.earlier)
+		if err != nil {
+			return err
+		}
+		g.large = append(g.large, files...)
+	}
+	for i := range st.pieces {
+		p := &st.pieces[i]
+		if err := s.openPiece(p); err != nil {
+			return err
+		}
+		at := place{st.next.log, p.seg.base, p.seg.generation, p.pos}
+		if kind == kindBatches {
+			rec := g.draft.Add(placeHead + int(p.bytes))
+			putPlace(rec, kindBatches, at)
+			p.copy = rec[placeHead:]
+			continue
+		}
+		if kind == kindExtent {
+			g.large = append(g.large, p.file)
+		}
+		p.seg.neededUntil = s.lastBegun + 1
+		batches := st.batches[p.from:p.to]
+		r := logRecord{kind: kind, place: at, len: p.bytes, first: batches[0].BaseOffset(),
+			offset: batches[len(batches)-1].NextOffset(), headers: headersOf(batches)}
+		copy(g.draft.Add(extentSize), r.encode())
+	}
+	if c := st.next.compaction; c != st.prev.compaction {
+		s.upgraded = true
+		copy(g.draft.Add(compactionSize), logRecord{kind: kindCompaction, place: place{log: st.next.log}, compaction: c}.encode())
+	}
+	return nil
+}
+
+// openPiece opens or creates the file of a piece, which the next checkpoint will sync.
+func (s *Store) openPiece(p *piece) (err error) {
+	if p.pos == 0 && p.seg.file.Load() == nil {
+		f, err := s.create(p.seg.name())
+		if err != nil {
+			return err
+		}
+		p.seg.file.Store(f)
+	}
+	if p.file, err = p.seg.open(); err == nil {
+		s.markDirty(p.seg)
+	}
+	return err
+}
+
+// writeStage copies the batches of one stage. It may run beside those of other stages.
+func (g *Group) writeStage(i int) error {
+	st := &g.stages[i]
+	for _, p := range st.pieces {
+		if err := p.write(st.batches[p.from:p.to]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *piece) write(batches []record.Batch) error {
+	if p.copy != nil {
+		join(p.copy[:0], batches)
+		return writeSegment(p.file, p.seg, p.copy, p.pos)
+	}
+	buf := joinBuffers.Get().(*[joinBytes]byte)
+	defer joinBuffers.Put(buf)
+	for pos := p.pos; len(batches) > 0; {
+		chunk, n := []byte(batches[0]), 1
+		if len(batches) > 1 && len(chunk)+len(batches[1]) <= joinBytes {
+			chunk, n = join(buf[:0], batches)
+		}
+		if err := writeSegment(p.file, p.seg, chunk, pos); err != nil {
+			return err
+		}
+		pos, batches = pos+int64(len(chunk)), batches[n:]
+	}
+	return nil
+}
+
+// join appends the first n batches to buf: as many as its capacity holds.
+func join(buf []byte, batches []record.Batch) (joined []byte, n int) {
+	for ; n < len(batches) && len(batches[n]) <= cap(buf)-len(buf); n++ {
+		buf = append(buf, batches[n]...)
+	}
+	return buf, n
+}
+
+// indexStage completes the indexes of sealed segments, and extends the active one's
+// when that is worth a write.
+func (s *Store) indexStage(st *stage) error {
+	for _, c := range st.sealed {
+		if err := s.writeIndex(c.seg, c.at, c.entries); err != nil {
+			return err
+		}
+	}
+	if n := st.next; len(n.pending) >= flushEntries {
+		if err := s.writeIndex(n.active, n.indexed, n.pending); err != nil {
+			return err
+		}
+		n.indexed += int64(len(n.pending))
+		n.pending = nil
+	}
+	return nil
+}

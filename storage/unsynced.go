@@ -1,0 +1,227 @@
+package storage
+
+// A Write with SkipJournal leaves an unsynced extent: the journal says where the batches
+// are, but holds no copy of them. A power failure may lose them although their record is
+// durable. Recovery therefore verifies unsynced extents, and ends a log at the first one
+// that is invalid. Whatever must outlive a crash syncs the log's earlier extents first.
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// unsyncedSegments returns the unsynced segments of a log that begin below end.
+func (s *Store) unsyncedSegments(v *snapshot, end record.Offset) (segments []*segment) {
+	if _, ok := s.unsynced[v.log]; !ok {
+		return nil
+	}
+	durable := s.durableCheckpoint()
+	for i := range v.parts() {
+		if p := v.part(i); p.seg.unsynced && p.seg.neededUntil > durable && p.seg.base < end && p.size > 0 {
+			segments = append(segments, p.seg)
+		}
+	}
+	return segments
+}
+
+// segmentSyncs collects unsynced segments, and the records that prove their sync.
+type segmentSyncs struct {
+	segments []*segment
+	records  []logRecord
+}
+
+// add collects the segments that hold a log's batches below end.
+func (y *segmentSyncs) add(s *Store, v *snapshot, end record.Offset) {
+	if segments := s.unsyncedSegments(v, end); len(segments) > 0 {
+		y.segments = append(y.segments, segments...)
+		y.records = append(y.records, logRecord{kind: kindSynced, place: place{log: v.log}, offset: end})
+	}
+}
+
+// journalAfter syncs segments, and then is journalOne.
+func (s *Store) journalAfter(y *segmentSyncs, records ...logRecord) error {
+	if len(y.segments) == 0 {
+		return s.journalOne(records...)
+	}
+	assert.Reached("storage: unsynced extents synced on demand")
+	files, err := filesOf(y.segments)
+	if err == nil {
+		err = s.fs.SyncFiles(files)
+	}
+	if err == nil && s.newNames {
+		err, s.newNames = s.fs.SyncDir(logsDir), false
+	}
+	if err != nil {
+		return fmt.Errorf("sync %d segments: %w", len(y.segments), err)
+	}
+	if err := s.journalOne(append(y.records, records...)...); err != nil {
+		return err // the segments stay marked, so that a retry has the records again
+	}
+	for _, g := range y.segments {
+		g.unsynced = false
+	}
+	return nil
+}
+
+func filesOf(segments []*segment) ([]vfs.File, error) {
+	files := make([]vfs.File, len(segments))
+	for i, g := range segments {
+		var err error
+		if files[i], err = g.open(); err != nil {
+			return nil, err
+		}
+	}
+	return files, nil
+}
+
+// Flush makes every append durable that was acknowledged from the page cache.
+func (s *Store) Flush() error {
+	if err := s.usable(); err != nil {
+		return err
+	}
+	return s.fail(s.flush())
+}
+
+func (s *Store) flush() error {
+	var syncs segmentSyncs
+	for _, id := range sortedIDs(s.unsynced) {
+		if l := s.logs[id]; l != nil {
+			syncs.add(s, l.view, l.view.end)
+		}
+	}
+	if len(syncs.segments) > 0 {
+		// Without space for the records the segments are synced all the same.
+		if err := s.journalAfter(&syncs); !errors.Is(err, ErrNoSpace) {
+			clear(s.unsynced)
+			return err
+		}
+	}
+	return s.journal.Sync()
+}
+
+// noteUnsynced remembers an unsynced extent during replay.
+func (l *replayed) noteUnsynced(rec logRecord) {
+	if l.unsyncedFrom == nil {
+		l.unsyncedFrom = map[segmentKey]int64{}
+	}
+	key := segmentKey{rec.log, int64(rec.base), rec.generation}
+	if _, ok := l.unsyncedFrom[key]; !ok {
+		l.unsyncedFrom[key] = rec.pos
+	}
+}
+
+// noteSynced takes what a record proves about the log's earlier unsynced extents.
+func (l *replayed) noteSynced(rec logRecord) {
+	switch rec.kind {
+	case kindBatches, kindExtent:
+		l.tailLost, l.unsyncedFrom = false, nil
+	case kindSynced:
+		l.tailLost = l.tailLost && rec.offset <= l.lostFrom
+		maps.DeleteFunc(l.unsyncedFrom, func(k segmentKey, _ int64) bool { return k.base < int64(rec.offset) })
+	}
+}
+
+// settleUnsynced truncates the logs that lost unsynced extents, and syncs the extents
+// that survived. Everything that Open returns is then durable.
+func (r *replay) settleUnsynced() error {
+	var truncations []logRecord
+	for _, id := range r.s.sorted() {
+		l := r.logs[id]
+		if l.view.damage != nil {
+			continue
+		}
+		rec, err := r.settleExtents(l)
+		switch {
+		case errors.As(err, new(*DamageError)) || isDiskError(err):
+			l.setDamage(err)
+		case err != nil:
+			return err
+		case l.tailLost:
+			truncations = append(truncations, rec)
+		}
+	}
+	if len(truncations) > 0 {
+		assert.Reached("storage: unsynced extent lost")
+		if err := r.s.journalOne(truncations...); err != nil {
+			return err
+		}
+	}
+	for _, rec := range truncations {
+		l := r.logs[rec.log]
+		if err := r.s.applyTruncate(l.Log, rec); err != nil {
+			return err
+		}
+		l.trimAfter()
+	}
+	if len(r.s.unsynced) == 0 {
+		return nil
+	}
+	return r.s.flush()
+}
+
+// settleExtents writes a log's unsynced extents again, because a failed sync may have left
+// pages that the kernel takes for clean. It returns the truncation of a lost tail.
+func (r *replay) settleExtents(l *replayed) (truncation logRecord, err error) {
+	for i := 0; i < l.view.parts() && len(l.unsyncedFrom) > 0; i++ {
+		p := l.view.part(i)
+		from, ok := l.unsyncedFrom[segmentKey{p.seg.log, int64(p.seg.base), p.seg.generation}]
+		if !ok || from >= p.size {
+			continue
+		}
+		if err := r.s.rewriteFrom(p, from); err != nil {
+			return truncation, err
+		}
+		r.s.markDirty(p.seg)
+		r.s.markUnsynced(p.seg)
+	}
+	if !l.tailLost {
+		return truncation, nil
+	}
+	if truncation, err = l.view.planTruncate(l.lostFrom); err != nil {
+		return truncation, err
+	}
+	return truncation, r.s.prepareCut(l.view, truncation)
+}
+
+// rewriteFrom overwrites a segment with its own bytes from pos on.
+func (s *Store) rewriteFrom(p part, pos int64) error {
+	f, err := p.seg.open()
+	if err != nil {
+		return err
+	}
+	buf := make([]byte, min(p.size-pos, streamChunk))
+	for ; pos < p.size; pos += int64(len(buf)) {
+		buf = buf[:min(p.size-pos, streamChunk)]
+		if err := p.readFull(buf, pos); err != nil {
+			return err
+		}
+		if err := writeSegment(f, p.seg, buf, pos); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// trackUnsynced updates the marks of segments for a stage that was written.
+func (s *Store) trackUnsynced(st *stage) {
+	if st.kind(s.cfg.LargeAppend) == kindUnsynced {
+		for _, p := range st.pieces {
+			s.markUnsynced(p.seg)
+		}
+		return
+	}
+	for _, g := range st.earlier {
+		g.unsynced = false
+	}
+	delete(s.unsynced, st.next.log)
+}
+
+func (s *Store) markUnsynced(g *segment) {
+	g.unsynced, g.neededUntil = true, s.lastBegun+1
+	s.unsynced[g.log] = g.neededUntil
+}

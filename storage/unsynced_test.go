@@ -1,0 +1,97 @@
+package storage_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+func unsyncedWrite(base record.Offset, valueBytes int) storage.Write {
+	b := record.NewBuilder().Append(7, nil, make([]byte, valueBytes)).Build(record.Options{})
+	b.Assign(base, 0)
+	return storage.Write{Log: ids()[0], Batches: []record.Batch{b}, SegmentBytes: 1 << 30, AppendTime: record.NoTimestamp, PageCache: true, SkipJournal: true}
+}
+
+func firstSegment(t *testing.T, disk *simdisk.Disk) string {
+	t.Helper()
+	names, err := disk.List("logs")
+	must(t, err)
+	for _, name := range names {
+		if strings.HasSuffix(name, ".log") {
+			return "logs/" + name
+		}
+	}
+	t.Fatal("no segment")
+	return ""
+}
+
+func TestSkipJournalWritesOnce(t *testing.T) {
+	disk, cfg := simdisk.New(), storage.DefaultConfig()
+	store, _, err := storage.Open(disk, cfg)
+	must(t, err)
+	const valueBytes = 4 << 20
+	before := disk.Used()
+	must(t, store.Commit([]storage.Write{unsyncedWrite(0, valueBytes)})[0].Err)
+	if grown := disk.Used() - before; grown > valueBytes+2*cfg.JournalGrowBytes {
+		t.Errorf("a value of %d bytes took %d", valueBytes, grown)
+	}
+}
+
+// An invalid unsynced extent ends its log, unless it is known to have been synced.
+func TestInvalidUnsyncedExtent(t *testing.T) {
+	for _, tc := range []struct {
+		name    string
+		then    func(*storage.Store) error
+		corrupt bool
+	}{
+		{"nothing", func(*storage.Store) error { return nil }, false},
+		{"sync of another log", func(s *storage.Store) error {
+			w := unsyncedWrite(0, 10)
+			w.Log, w.PageCache = ids()[1], false
+			return s.Commit([]storage.Write{w})[0].Err
+		}, false},
+		{"flush", (*storage.Store).Flush, true},
+		{"synced append", func(s *storage.Store) error {
+			w := unsyncedWrite(3, 10)
+			w.PageCache = false
+			return s.Commit([]storage.Write{w})[0].Err
+		}, true},
+		{"higher log start", func(s *storage.Store) error {
+			_, err := s.RaiseStart(ids()[0], 2, nil)
+			return err
+		}, true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			disk := simdisk.New()
+			store, _, err := storage.Open(disk, storage.DefaultConfig())
+			must(t, err)
+			for base := range record.Offset(3) {
+				must(t, store.Commit([]storage.Write{unsyncedWrite(base, 1000)})[0].Err)
+			}
+			must(t, tc.then(store))
+			disk = disk.Kill()
+			f, err := disk.Open(firstSegment(t, disk))
+			must(t, err)
+			_, err = f.WriteAt([]byte{1}, 1500) // in the second batch
+			must(t, err)
+
+			findings, err := storage.Check(disk)
+			must(t, err)
+			for range 2 { // the second start replays the truncation
+				_, recovered, err := storage.Open(disk, storage.DefaultConfig())
+				must(t, err)
+				log := recovered.Logs[0]
+				if (log.Damage != nil) != tc.corrupt || (len(findings) > 0) != tc.corrupt {
+					t.Fatalf("corruption %v, findings %v; want corrupt=%v", log.Damage, findings, tc.corrupt)
+				}
+				if !tc.corrupt && log.View.End() != 1 {
+					t.Fatalf("the log ends at %d, want 1", log.View.End())
+				}
+				disk = disk.Kill()
+			}
+		})
+	}
+}
