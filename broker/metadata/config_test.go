@@ -54,7 +54,7 @@ func TestKafkasTopicConfigsAreAccepted(t *testing.T) {
 		min.cleanable.dirty.ratio cleanup.policy unclean.leader.election.enable min.insync.replicas compression.type
 		compression.gzip.level compression.lz4.level compression.zstd.level preallocate message.timestamp.type
 		message.timestamp.before.max.ms message.timestamp.after.max.ms pawl.flush
-		leader.replication.throttled.replicas follower.replication.throttled.replicas`)
+		leader.replication.throttled.replicas follower.replication.throttled.replicas max.decompressed.message.bytes`)
 	for _, name := range names {
 		d, ok := findConfig(topicConfigs, name)
 		if !ok {

@@ -13,6 +13,8 @@ const (
 	maxLong = "9223372036854775807"
 	hour    = 3_600_000 // in milliseconds
 	minute  = 60_000
+
+	unlimitedRecordBytes = 2147483639 // the default of max.decompressed.message.bytes
 )
 
 // topicConfigs is every configuration a topic may have, by name. Names, types
@@ -20,15 +22,15 @@ const (
 var topicConfigs = []*ConfigDef{
 	{Name: "cleanup.policy", Type: ListConfig, Default: "delete", Check: someOf("delete", "compact"), Inherits: same("log.cleanup.policy"),
 		Doc: "delete removes old segments by age and size; compact keeps the latest record of each key and rejects records without a key. Both may be listed."},
-	{Name: "compression.gzip.level", Type: IntConfig, Default: "-1", Check: gzipLevel, Inherits: same("compression.gzip.level"), Inert: true,
-		Doc: "gzip compression level, 1 to 9, or -1 for the codec's default."},
-	{Name: "compression.lz4.level", Type: IntConfig, Default: "9", Check: between(1, 17), Inherits: same("compression.lz4.level"), Inert: true,
-		Doc: "lz4 compression level, 1 to 17."},
-	{Name: "compression.type", Type: StringConfig, Default: "producer", Inherits: same("compression.type"), Inert: true,
+	{Name: "compression.gzip.level", Type: IntConfig, Default: "-1", Check: gzipLevel, Inherits: same("compression.gzip.level"),
+		Doc: "Level for compression.type=gzip: 1 to 9, or -1 for the codec's default."},
+	{Name: "compression.lz4.level", Type: IntConfig, Default: "9", Check: between(1, 17), Inherits: same("compression.lz4.level"),
+		Doc: "Level for compression.type=lz4: 1 to 17. As in Kafka, 9 selects the fast compressor and any other level the high-compression one."},
+	{Name: "compression.type", Type: StringConfig, Default: "producer", Inherits: same("compression.type"),
 		Check: oneOf("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"),
-		Doc:   "Codec of stored batches. pawl always keeps the producer's codec."},
-	{Name: "compression.zstd.level", Type: IntConfig, Default: "3", Check: between(-131072, 22), Inherits: same("compression.zstd.level"), Inert: true,
-		Doc: "zstd compression level, -131072 to 22."},
+		Doc:   "Codec of stored batches. The leader recompresses batches that arrive in another codec; producer stores them as they arrive."},
+	{Name: "compression.zstd.level", Type: IntConfig, Default: "3", Check: between(-131072, 22), Inherits: same("compression.zstd.level"),
+		Doc: "Level for compression.type=zstd: -131072 to 22. The encoder has four settings: below 3, 3 to 5, 6 to 9, and 10 or more."},
 	{Name: "delete.retention.ms", Type: LongConfig, Default: "86400000", Check: atLeast(0), Inherits: same("log.cleaner.delete.retention.ms"),
 		Doc: "How long a tombstone is kept after it was first compacted, in milliseconds."},
 	{Name: "file.delete.delay.ms", Type: LongConfig, Default: "60000", Check: atLeast(0), Inherits: same("log.segment.delete.delay.ms"),
@@ -49,8 +51,10 @@ var topicConfigs = []*ConfigDef{
 		Doc: "Local retention time with tiered storage, in milliseconds; -2 means retention.ms."},
 	{Name: "max.compaction.lag.ms", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: same("log.cleaner.max.compaction.lag.ms"),
 		Doc: "Age at which a record is compacted regardless of the dirty ratio, in milliseconds."},
+	{Name: "max.decompressed.message.bytes", Type: IntConfig, Default: "2147483639", Check: between(1, unlimitedRecordBytes), Inherits: same("max.decompressed.message.bytes"),
+		Doc: "Maximum size of one record in a compressed batch that is produced, in bytes after decompression. Stored records are not affected."},
 	{Name: "max.message.bytes", Type: IntConfig, Default: "1048588", Check: atLeast(0), Inherits: same("message.max.bytes"),
-		Doc: "Maximum size of a record batch after compression, in bytes."},
+		Doc: "Maximum size of a record batch as it is produced and as it is stored, in bytes."},
 	{Name: "message.timestamp.after.max.ms", Type: LongConfig, Default: "3600000", Check: atLeast(0), Inherits: same("log.message.timestamp.after.max.ms"),
 		Doc: "How far a record's timestamp may be ahead of the broker's clock, in milliseconds. Not checked with LogAppendTime."},
 	{Name: "message.timestamp.before.max.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0), Inherits: same("log.message.timestamp.before.max.ms"),
@@ -230,6 +234,9 @@ type TopicConfig struct {
 
 	LeaderThrottledReplicas   string // partition:broker pairs, or "*"
 	FollowerThrottledReplicas string
+
+	CompressionLevel            int32 // of the codec in CompressionType; 0 if it has no levels
+	MaxDecompressedMessageBytes int32 // 0 for no limit
 }
 
 // Config is the topic's configuration on a broker. An internal topic is always
@@ -270,6 +277,13 @@ func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
 
 		LeaderThrottledReplicas:   text(configs, b, "leader.replication.throttled.replicas"),
 		FollowerThrottledReplicas: text(configs, b, "follower.replication.throttled.replicas"),
+	}
+	switch c.CompressionType {
+	case "gzip", "lz4", "zstd":
+		c.CompressionLevel = int32(long(configs, b, "compression."+c.CompressionType+".level"))
+	}
+	if limit := long(configs, b, "max.decompressed.message.bytes"); limit < unlimitedRecordBytes {
+		c.MaxDecompressedMessageBytes = int32(limit)
 	}
 	c.MinDirtyMillionths, _ = millionths(text(configs, b, "min.cleanable.dirty.ratio"))
 	if text(configs, b, "message.timestamp.type") == "LogAppendTime" {
