@@ -1,9 +1,9 @@
 package storage
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"sort"
 
@@ -214,32 +214,6 @@ func unread(err error) error {
 	return err
 }
 
-// verify checks a run, if that was not done since the process started.
-func (p part) verify(e indexEntry) error {
-	intact, broken := p.seg.verdict(e)
-	if broken != nil {
-		return broken
-	}
-	if intact {
-		return nil
-	}
-	if err := p.check(e); err != nil {
-		return err
-	}
-	assert.Reached("storage: data of an earlier process verified")
-	p.seg.setIntact(e.pos, e.end())
-	return nil
-}
-
-// check reads a run and compares it with its entry.
-func (p part) check(e indexEntry) error {
-	buf := make([]byte, e.len)
-	if err := p.readFull(buf, e.pos); err != nil {
-		return err
-	}
-	return p.checkBytes(e, buf)
-}
-
 // readFull fills buf from the segment. A file that is too short is corrupt.
 func (p part) readFull(buf []byte, pos int64) error {
 	f, err := p.seg.open()
@@ -255,40 +229,36 @@ func (p part) readFull(buf []byte, pos int64) error {
 	return nil
 }
 
-// checkBytes compares the bytes of a run with its entry.
-func (p part) checkBytes(e indexEntry, buf []byte) (err error) {
-	frames, next, count := uint32(0), e.first, uint32(0)
-	for rest := buf; len(rest) > 0; count++ {
-		at := e.end() - int64(len(rest))
-		var b record.Batch
-		if b, rest, err = record.Cut(rest); err != nil {
-			return p.damaged(at, e.end(), err)
-		}
-		if b.BaseOffset() != next {
-			return p.damaged(at, e.end(), fmt.Errorf("base offset %d, want %d", b.BaseOffset(), next))
-		}
-		next = b.NextOffset()
-		frames = crc32.Update(frames, castagnoli, b.Frame())
+// searchNear is sort.Search over [0, n), starting at a guess. A good guess keeps the
+// search within one block of the index.
+func searchNear(n, guess int64, f func(int64) bool) int64 {
+	if n == 0 {
+		return 0
 	}
-	if count != e.batches || frames != e.frames {
-		return p.damaged(e.pos, e.end(), fmt.Errorf("%d batches with frame checksum %#08x, index has %d with %#08x",
-			count, frames, e.batches, e.frames))
+	low, high := int64(0), n // f is false below low, and true from high on
+	for i, step := min(max(guess, 0), n-1), int64(1); low <= i && i < high; step *= 2 {
+		if f(i) {
+			high, i = i, i-step
+		} else {
+			low, i = i+1, i+step
+		}
 	}
-	return nil
+	return low + int64(sort.Search(int(high-low), func(k int) bool { return f(low + int64(k)) }))
 }
 
 // locate finds the entry of the run that holds offset, which is in the part.
 func (r *indexReader) locate(offset record.Offset) (int64, indexEntry, error) {
 	var err error
 	n := r.total()
-	i := int64(sort.Search(int(n), func(i int) bool {
+	guess := n * int64(offset-r.seg.base) / max(int64(r.next-r.seg.base), 1)
+	i := searchNear(n, guess, func(i int64) bool {
 		if err != nil {
 			return true
 		}
 		var e indexEntry
-		e, err = r.entry(int64(i))
+		e, err = r.entry(i)
 		return err != nil || e.first > offset
-	})) - 1
+	}) - 1
 	if err != nil {
 		return 0, indexEntry{}, err
 	}
@@ -304,24 +274,24 @@ func (r *indexReader) locate(offset record.Offset) (int64, indexEntry, error) {
 func (r *indexReader) lastWithin(i, end int64, limit record.Offset) (int64, error) {
 	var err error
 	n := r.total()
-	k := sort.Search(int(n-i), func(k int) bool {
+	k := searchNear(n-i, 0, func(k int64) bool {
 		if err != nil {
 			return true
 		}
 		var e indexEntry
-		if e, err = r.entry(i + int64(k)); err != nil || e.end() > end {
+		if e, err = r.entry(i + k); err != nil || e.end() > end {
 			return true
 		}
 		next := r.next
-		if i+int64(k)+1 < n {
-			if e, err = r.entry(i + int64(k) + 1); err != nil {
+		if i+k+1 < n {
+			if e, err = r.entry(i + k + 1); err != nil {
 				return true
 			}
 			next = e.first
 		}
 		return next > limit
 	})
-	return i + int64(k) - 1, err
+	return i + k - 1, err
 }
 
 // A walker steps through the batches of a file by their headers.
@@ -396,9 +366,9 @@ func (w *walker) bytes(n int64) ([]byte, error) {
 
 // batchSize is the length a header claims.
 func batchSize(h []byte) (int64, error) {
-	_, _, err := record.Peek(h)
-	if err != nil && !errors.Is(err, record.ErrShort) {
-		return 0, err
+	size := int64(int32(binary.BigEndian.Uint32(h[8:]))) + 12
+	if size < record.HeaderSize {
+		return 0, fmt.Errorf("%w: length %d", record.ErrCorrupt, size-12)
 	}
-	return int64(uint32(h[8])<<24|uint32(h[9])<<16|uint32(h[10])<<8|uint32(h[11])) + 12, nil
+	return size, nil
 }

@@ -140,22 +140,20 @@ func (p part) read(from, limit record.Offset, maxBytes int64) (Region, error) {
 	if err != nil {
 		return Region{}, err
 	}
-	for i < last {
-		i++
-		if e, err = ix.entry(i); err != nil {
+	if last >= i { // whole runs, up to and including this one
+		if e, err = ix.verifyThrough(i, e, last); err != nil {
 			return Region{}, err
 		}
-		if err := p.verify(e); err != nil {
-			return Region{}, err
-		}
-	}
-	if i == last { // whole runs, up to and including this one
+		i = last
 		r.Len = e.end() - r.Pos
 		if i++; i == ix.total() {
 			return r, nil
 		}
 		if e, err = ix.entry(i); err != nil {
 			return Region{}, err
+		}
+		if e.batches == 1 { // it does not fit
+			return r, nil
 		}
 		w.pos, w.end = e.pos, e.end()
 	}

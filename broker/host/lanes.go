@@ -26,10 +26,8 @@ func (l *lane) add(jobs []job.Job) {
 	l.mu.Lock()
 	l.jobs = append(l.jobs, jobs...)
 	l.mu.Unlock()
-	if len(jobs) == 1 {
+	for range jobs {
 		l.some.Signal()
-	} else {
-		l.some.Broadcast()
 	}
 }
 

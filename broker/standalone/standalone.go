@@ -73,7 +73,7 @@ func DefaultConfig(id metadata.NodeID) Config {
 	return Config{
 		DataDir: "pawl-data",
 		Listen:  "127.0.0.1:9092",
-		Readers: 4,
+		Readers: 16,
 		Node:    broker.DefaultConfig(id, ""),
 		TCP:     tcp.DefaultConfig(),
 		Peer:    peer.DefaultConfig(),

@@ -1,0 +1,123 @@
+package storage
+
+import (
+	"fmt"
+	"hash/crc32"
+	"sync"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// verifyBytes is the most that is read at once to verify runs, unless one run is longer.
+const verifyBytes = 1<<20 + 64<<10
+
+var verifyBuffers = sync.Pool{New: func() any { return new([verifyBytes]byte) }}
+
+// verify checks a run, if that was not done since the process started.
+func (p part) verify(e indexEntry) error {
+	intact, broken := p.seg.verdict(e)
+	if broken != nil {
+		return broken
+	}
+	if intact {
+		return nil
+	}
+	return p.verifyRuns([]indexEntry{e})
+}
+
+// verifyThrough verifies the runs after first, which is entry i, up to and including
+// entry last. It returns that entry.
+func (r *indexReader) verifyThrough(i int64, first indexEntry, last int64) (indexEntry, error) {
+	e, err := r.entry(last)
+	if err != nil {
+		return e, err
+	}
+	if intact, _ := r.seg.verdict(indexEntry{pos: first.pos, len: e.end() - first.pos}); intact {
+		return e, nil
+	}
+	return e, r.verifyRange(i+1, last+1)
+}
+
+// verifyRange is verify for the entries [from, to), with few reads.
+func (r *indexReader) verifyRange(from, to int64) error {
+	var runs []indexEntry // consecutive and not verified
+	for i := from; i < to; i++ {
+		e, err := r.entry(i)
+		if err != nil {
+			return err
+		}
+		if e.pos >= r.seg.untrusted {
+			break
+		}
+		intact, broken := r.seg.verdict(e)
+		if n := len(runs); n > 0 && (intact || broken != nil || e.pos != runs[n-1].end() || e.end()-runs[0].pos > verifyBytes) {
+			if err := r.verifyRuns(runs); err != nil {
+				return err
+			}
+			runs = runs[:0]
+		}
+		if broken != nil {
+			return broken
+		}
+		if !intact {
+			runs = append(runs, e)
+		}
+	}
+	if len(runs) == 0 {
+		return nil
+	}
+	return r.verifyRuns(runs)
+}
+
+// verifyRuns checks consecutive runs, and remembers that they are intact.
+func (p part) verifyRuns(runs []indexEntry) error {
+	if err := p.check(runs...); err != nil {
+		return err
+	}
+	assert.Reached("storage: data of an earlier process verified")
+	p.seg.setIntact(runs[0].pos, runs[len(runs)-1].end())
+	return nil
+}
+
+// check reads consecutive runs and compares them with their entries.
+func (p part) check(runs ...indexEntry) error {
+	pooled := verifyBuffers.Get().(*[verifyBytes]byte)
+	defer verifyBuffers.Put(pooled)
+	from, to := runs[0].pos, runs[len(runs)-1].end()
+	buf := pooled[:min(to-from, verifyBytes)]
+	if to-from > verifyBytes {
+		buf = make([]byte, to-from)
+	}
+	if err := p.readFull(buf, from); err != nil {
+		return err
+	}
+	for _, e := range runs {
+		if err := p.checkBytes(e, buf[e.pos-from:e.end()-from]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkBytes compares the bytes of a run with its entry.
+func (p part) checkBytes(e indexEntry, buf []byte) (err error) {
+	frames, next, count := uint32(0), e.first, uint32(0)
+	for rest := buf; len(rest) > 0; count++ {
+		at := e.end() - int64(len(rest))
+		var b record.Batch
+		if b, rest, err = record.Cut(rest); err != nil {
+			return p.damaged(at, e.end(), err)
+		}
+		if b.BaseOffset() != next {
+			return p.damaged(at, e.end(), fmt.Errorf("base offset %d, want %d", b.BaseOffset(), next))
+		}
+		next = b.NextOffset()
+		frames = crc32.Update(frames, castagnoli, b.Frame())
+	}
+	if count != e.batches || frames != e.frames {
+		return p.damaged(e.pos, e.end(), fmt.Errorf("%d batches with frame checksum %#08x, index has %d with %#08x",
+			count, frames, e.batches, e.frames))
+	}
+	return nil
+}
