@@ -1,36 +1,51 @@
 package tcp
 
-import "sync"
-
-const (
-	// pooledFrom is how long a frame must be to be worth keeping, and pooledTo
-	// how long it may be, in bytes.
-	pooledFrom = 64 << 10
-	pooledTo   = 2 << 20
-	// pooledStep is what capacities are rounded up to, so that frames fit others.
-	pooledStep = 128 << 10
+import (
+	"math/bits"
+	"sync"
 )
 
-// framePool keeps the frames of large Produces. A frame that is used again is in
-// the processor's cache, and needs neither zeroing nor collecting.
+// Frames of more than 2^minPooledShift and at most 2^maxPooledShift bytes are reused.
+const (
+	minPooledShift = 12
+	maxPooledShift = 23
+	// classesPerDoubling limits the unused capacity of a frame to an eighth of its size.
+	classesPerDoubling = 8
+)
+
+// framePool keeps the frames of Produce requests by size class. A reused frame needs
+// neither zeroing nor collecting.
 //
 // Only a frame that is no longer read may be put into it: the node has released
 // it, or its response was sent and does not say that it is in use.
 // The zero framePool is empty.
-type framePool struct{ pool sync.Pool }
+type framePool struct {
+	classes [(maxPooledShift - minPooledShift) * classesPerDoubling]sync.Pool
+}
+
+// classOf returns the pool and the capacity for a frame, or nil if it is not reused.
+func (p *framePool) classOf(size int) (class *sync.Pool, capacity int) {
+	if size <= 1<<minPooledShift || size > 1<<maxPooledShift {
+		return nil, size
+	}
+	shift := bits.Len(uint(size-1)) - 1 // size is in (2^shift, 2^(shift+1)]
+	step := 1 << shift / classesPerDoubling
+	steps := (size - 1) / step
+	return &p.classes[(shift-minPooledShift-1)*classesPerDoubling+steps], (steps + 1) * step
+}
 
 func (p *framePool) get(size int) []byte {
-	if size < pooledFrom || size > pooledTo {
-		return make([]byte, size)
+	class, capacity := p.classOf(size)
+	if class != nil {
+		if f, ok := class.Get().(*[]byte); ok {
+			return (*f)[:size]
+		}
 	}
-	if f, ok := p.pool.Get().(*[]byte); ok && cap(*f) >= size {
-		return (*f)[:size]
-	}
-	return make([]byte, size, (size+pooledStep-1)/pooledStep*pooledStep)
+	return make([]byte, size, capacity)
 }
 
 func (p *framePool) put(frame []byte) {
-	if cap(frame) >= pooledFrom && cap(frame) <= pooledTo {
-		p.pool.Put(&frame)
+	if class, capacity := p.classOf(cap(frame)); class != nil && capacity == cap(frame) {
+		class.Put(new(frame))
 	}
 }

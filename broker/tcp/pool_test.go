@@ -2,23 +2,22 @@ package tcp
 
 import (
 	"testing"
+
+	"pgregory.net/rapid"
 )
 
-func TestPooledFramesFitOthers(t *testing.T) {
+func TestPooledFramesFit(t *testing.T) {
 	var p framePool
-	for _, size := range []int{0, 1, pooledFrom - 1, pooledFrom, 1<<20 + 61, pooledTo, pooledTo + 1} {
-		f := p.get(size)
-		if len(f) != size {
-			t.Errorf("asked for %d bytes, got %d", size, len(f))
-		}
-		p.put(f)
-		if g := p.get(size); len(g) != size {
-			t.Errorf("asked again for %d bytes, got %d", size, len(g))
-		}
-	}
 	p.put(nil) // a request without a frame to keep
-	p.put(make([]byte, pooledFrom))
-	if f := p.get(pooledFrom + pooledStep); len(f) != pooledFrom+pooledStep {
-		t.Errorf("a frame that is too short was given out: %d bytes", len(f))
-	}
+	rapid.Check(t, func(t *rapid.T) {
+		size := 1<<rapid.IntRange(0, maxPooledShift).Draw(t, "shift")*rapid.IntRange(8, 16).Draw(t, "eighths")/8 + rapid.IntRange(-1, 1).Draw(t, "delta")
+		p.put(make([]byte, size))
+		for _, want := range []int{size + 1, size} {
+			f := p.get(want)
+			if len(f) != want || cap(f) > want+want/classesPerDoubling {
+				t.Fatalf("asked for %d bytes, got %d with capacity %d", want, len(f), cap(f))
+			}
+			p.put(f)
+		}
+	})
 }
