@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// busyGCPercent lets garbage grow to four times what is in use while much is
-	// written. Most garbage are then the frames of produce requests, large and
-	// short-lived: collecting them less often is a third of the CPU of a produce of
-	// 1 MiB. Else small garbage would lie between what stays, and hold its pages.
-	busyGCPercent, gcPercent = 400, 100
-	// busyBytes is how much is written in memoryEvery when that is much.
+	// ballastBytes is the size of an unused allocation that a busy broker keeps. Go collects
+	// whenever the heap has doubled, which for a small heap is hundreds of times a second.
+	// The ballast adds a fixed amount of room; a higher GOGC would multiply the memory of the
+	// requests in flight.
+	ballastBytes = 32 << 20
+	// busyBytes is how much a busy broker allocates in memoryEvery, at least.
 	busyBytes = 4 << 20
 	// memoryBeside is what a broker may use beside its requests before it collects
 	// more often, in bytes.
@@ -43,23 +43,37 @@ func limitMemory(o options) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(live)
-	debug.SetMemoryLimit(softLimit(o.broker.TCP.RequestMemory, o.cgroupBytes, int64(live[0].Value.Uint64())))
+	debug.SetMemoryLimit(softLimit(o.broker.TCP.RequestMemory, o.cgroupBytes, int64(runtimeBytes("/gc/heap/live:bytes"))))
 }
 
-// tuneMemory sets how eagerly memory is collected, unless the environment does,
-// and returns memory to the operating system whenever the broker has come to
-// rest, until ctx ends.
-func tuneMemory(ctx context.Context, b *standalone.Broker, o options) {
-	collect := func(int) {}
-	if os.Getenv("GOGC") == "" {
-		collect = func(percent int) { debug.SetGCPercent(percent) }
+// A ballast is kept from when the broker is busy until it has not been for idleAfter.
+type ballast struct {
+	memory    []byte
+	allocated uint64 // by the process, at the last update
+	calm      time.Duration
+}
+
+// update is called every memoryEvery with the bytes that the process has allocated.
+func (b *ballast) update(allocated uint64) {
+	busy := allocated >= b.allocated+busyBytes
+	b.allocated, b.calm = allocated, b.calm+memoryEvery
+	switch {
+	case busy && b.memory == nil:
+		b.memory, b.allocated, b.calm = make([]byte, ballastBytes), allocated+ballastBytes, 0
+	case busy:
+		b.calm = 0
+	case b.calm >= idleAfter:
+		b.memory = nil
 	}
-	percent := gcPercent
-	collect(percent)
+}
+
+// tuneMemory paces the garbage collector, unless the environment does, and returns
+// memory to the operating system whenever the broker becomes idle, until ctx ends.
+func tuneMemory(ctx context.Context, b *standalone.Broker, o options) {
 	tick := time.NewTicker(memoryEvery)
 	defer tick.Stop()
+	useBallast := os.Getenv("GOGC") == "" && (o.cgroupBytes == 0 || o.cgroupBytes >= 8*ballastBytes)
+	weight := &ballast{allocated: runtimeBytes("/gc/heap/allocs:bytes")}
 	last, rest := b.Status(), time.Duration(0)
 	for {
 		select {
@@ -68,22 +82,24 @@ func tuneMemory(ctx context.Context, b *standalone.Broker, o options) {
 		case <-tick.C:
 		}
 		limitMemory(o)
+		if useBallast {
+			weight.update(runtimeBytes("/gc/heap/allocs:bytes"))
+		}
 		now := b.Status()
-		want := gcPercent
-		if now.Disk.BytesWritten-last.Disk.BytesWritten >= busyBytes {
-			want = busyGCPercent
-		}
-		if want != percent {
-			percent = want
-			collect(percent)
-		}
 		if worked(last, now) {
 			rest = 0
 		} else if rest += memoryEvery; rest == idleAfter {
+			weight.memory = nil
 			debug.FreeOSMemory()
 		}
 		last = now
 	}
+}
+
+func runtimeBytes(metric string) uint64 {
+	sample := []metrics.Sample{{Name: metric}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
 }
 
 // worked reports whether the broker did more between two statuses than it does while idle.

@@ -33,6 +33,23 @@ func TestGOMEMLIMITOverridesTheCgroup(t *testing.T) {
 	}
 }
 
+func TestBallastFollowsAllocation(t *testing.T) {
+	var b ballast
+	if b.update(busyBytes - 1); b.memory != nil {
+		t.Fatal("a quiet broker has a ballast")
+	}
+	b.update(2 * busyBytes)
+	for range idleAfter / memoryEvery {
+		if b.memory == nil {
+			t.Fatal("no ballast shortly after the broker was busy")
+		}
+		b.update(2*busyBytes + ballastBytes)
+	}
+	if b.memory != nil {
+		t.Fatal("the ballast outlasts the load")
+	}
+}
+
 func TestBackgroundWorkCountsAsIdle(t *testing.T) {
 	var before, after standalone.Status
 	after.Disk.BytesWritten, after.Stats.FetchRequests, after.Stats.ScrubbedBytes = 100, 2, 1<<20
