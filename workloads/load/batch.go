@@ -1,10 +1,12 @@
 package load
 
 import (
+	"bytes"
 	"encoding/binary"
 	"hash/crc32"
 	"math/rand/v2"
 
+	"github.com/pierrec/lz4/v4"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -19,23 +21,58 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// codecLZ4 is the compression type in a batch's attributes.
+const codecLZ4 = 3
+
 // encodeBatch returns a batch of records whose values are the same random
 // bytes in every run.
 func encodeBatch(records, size int, millis int64) []byte {
-	var seed [32]byte
-	source := rand.NewChaCha8(seed)
-	var payload []byte
+	source := rand.NewChaCha8([32]byte{})
+	payload := encodeRecords(records, size, func(value []byte) { source.Read(value) })
+	return sealBatch(payload, records, 0, millis)
+}
+
+// encodeLZ4Batch returns a compressed batch. Its values are drawn from a small
+// vocabulary, so that they shrink to about half.
+func encodeLZ4Batch(records, size int, millis int64) ([]byte, error) {
+	const words, wordBytes = 256, 8
+	vocabulary, source := randomBytes(words*wordBytes), rand.New(rand.NewPCG(0, 0))
+	payload := encodeRecords(records, size, func(value []byte) {
+		for len(value) > 0 {
+			value = value[copy(value, vocabulary[source.IntN(words)*wordBytes:][:wordBytes]):]
+		}
+	})
+	var compressed bytes.Buffer
+	w := lz4.NewWriter(&compressed)
+	if err := w.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false)); err != nil { // as the Java producer does
+		return nil, err
+	}
+	if _, err := w.Write(payload); err != nil {
+		return nil, err
+	}
+	if err := w.Close(); err != nil {
+		return nil, err
+	}
+	return sealBatch(compressed.Bytes(), records, codecLZ4, millis), nil
+}
+
+func encodeRecords(records, size int, fill func(value []byte)) (payload []byte) {
 	for i := range records {
 		value := make([]byte, size)
-		source.Read(value)
+		fill(value)
 		r := kmsg.Record{OffsetDelta: int32(i), Value: value}
 		// Length is the first field and counts what follows it; a first encoding
 		// with a length of one byte tells how much that is.
 		r.Length = int32(len(r.AppendTo(nil)) - 1)
 		payload = r.AppendTo(payload)
 	}
+	return payload
+}
+
+// sealBatch puts a header with a CRC before the encoded records.
+func sealBatch(payload []byte, records int, attributes int16, millis int64) []byte {
 	batch := kmsg.RecordBatch{
-		PartitionLeaderEpoch: -1, Magic: 2,
+		PartitionLeaderEpoch: -1, Magic: 2, Attributes: attributes,
 		Length:          int32(batchHeader - batchLengthAt - 4 + len(payload)),
 		LastOffsetDelta: int32(records - 1),
 		FirstTimestamp:  millis, MaxTimestamp: millis,

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -33,6 +34,10 @@ type Config struct {
 	// franz-go makes its own batches of records of RecordSize. Defaults 1000 and
 	// 1024.
 	Records, RecordSize int
+	// Keyed gives each record of FranzProduce a different 8-byte key.
+	Keyed bool
+	// LZ4 makes Produce send compressible values in LZ4 batches.
+	LZ4 bool
 	// Acks is how many replicas must have a record: 0, 1, or -1 for all in sync.
 	Acks int16
 	// FetchBytes is the most that one fetch may return of a partition; default 1
@@ -46,6 +51,12 @@ type Config struct {
 	// that many requests (records, for franz-go), all measured.
 	Warmup, Duration time.Duration
 	Count            int64
+	// Drain measures from the first request to the last response, without a warm-up,
+	// so that the result counts every acknowledged record.
+	Drain bool
+	// Once makes Fetch read each partition exactly once, on a connection of its own,
+	// instead of running for a duration or a count.
+	Once bool
 
 	// Begin and End, if set, are called at both ends of what is measured, so that
 	// the caller can read the server's clocks there.
@@ -73,6 +84,9 @@ func (c Config) withDefaults() (Config, error) {
 	if c.FetchBytes <= 0 {
 		c.FetchBytes = 1 << 20
 	}
+	if c.Once {
+		c.Connections, c.Depth, c.Count = c.Partitions, 1, math.MaxInt64
+	}
 	if c.Begin == nil {
 		c.Begin = func() {}
 	}
@@ -94,11 +108,15 @@ func (c Config) withDefaults() (Config, error) {
 type window struct {
 	begin, end time.Time // zero: without bound
 	count      int64     // requests, if not bounded by time
+	drain      bool      // responses after end are measured too
 }
 
 func (c Config) window() window {
 	if c.Count > 0 {
 		return window{count: c.Count}
+	}
+	if c.Drain {
+		return window{end: time.Now().Add(c.Duration), drain: true}
 	}
 	begin := time.Now().Add(c.Warmup)
 	return window{begin: begin, end: begin.Add(c.Duration)}
@@ -106,7 +124,7 @@ func (c Config) window() window {
 
 // has reports whether an answer at t is measured.
 func (w window) has(t time.Time) bool {
-	return w.end.IsZero() || !t.Before(w.begin) && t.Before(w.end)
+	return w.end.IsZero() || w.drain || !t.Before(w.begin) && t.Before(w.end)
 }
 
 // over reports whether nothing more is to be sent at t.
@@ -115,7 +133,7 @@ func (w window) over(t time.Time) bool { return !w.end.IsZero() && !t.Before(w.e
 // attend calls begin and end at their times, then waits for the workers. done
 // is closed when they are finished, which ends the wait early.
 func (w window) attend(begin, end func(), done <-chan struct{}) time.Duration {
-	if w.end.IsZero() {
+	if w.end.IsZero() || w.drain {
 		begin()
 		start := time.Now()
 		<-done

@@ -32,7 +32,7 @@ func Fetch(ctx context.Context, cfg Config) (Result, error) {
 type fetcher struct {
 	link                  *link
 	topic                 string
-	verify                bool
+	verify, once          bool
 	frame                 []byte
 	partitionAt, offsetAt int
 	cursors               []cursor
@@ -43,6 +43,7 @@ type fetcher struct {
 type cursor struct {
 	partition int32
 	offset    int64
+	wrapped   bool // it has reached the high watermark
 }
 
 func fetchRequest(cfg Config, partition int32, offset int64) *kmsg.FetchRequest {
@@ -66,7 +67,7 @@ func fetchRequest(cfg Config, partition int32, offset int64) *kmsg.FetchRequest 
 func newFetcher(l *link, cfg Config, partitions []int32, conn int) *fetcher {
 	frame := formatter.AppendRequest(nil, fetchRequest(cfg, 0, 0), 0)
 	f := &fetcher{
-		link: l, topic: cfg.Topic, verify: cfg.Verify, frame: frame,
+		link: l, topic: cfg.Topic, verify: cfg.Verify, once: cfg.Once, frame: frame,
 		partitionAt: firstDifference(frame, formatter.AppendRequest(nil, fetchRequest(cfg, -1, 0), 0)),
 		offsetAt:    firstDifference(frame, formatter.AppendRequest(nil, fetchRequest(cfg, 0, -1), 0)),
 	}
@@ -78,6 +79,9 @@ func newFetcher(l *link, cfg Config, partitions []int32, conn int) *fetcher {
 
 func (f *fetcher) send(buf []byte) ([]byte, error) {
 	c := f.cursors[f.sent%len(f.cursors)]
+	if f.once && c.wrapped {
+		return buf, errFinished
+	}
 	f.sent++
 	binary.BigEndian.PutUint32(f.frame[correlationAt:], uint32(f.sent))
 	binary.BigEndian.PutUint32(f.frame[f.partitionAt:], uint32(c.partition))
@@ -114,7 +118,7 @@ func (f *fetcher) receive() (records, bytes int64, err error) {
 		c.offset = next
 	}
 	if c.offset >= highWatermark {
-		c.offset = 0
+		c.offset, c.wrapped = 0, true
 	}
 	return records, bytes, nil
 }

@@ -2,6 +2,7 @@ package load
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -70,7 +71,11 @@ func FranzProduce(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, er
 				break
 			}
 			sent++
-			client.Produce(ctx, &kgo.Record{Value: value}, func(r *kgo.Record, err error) {
+			record := &kgo.Record{Value: value}
+			if cfg.Keyed {
+				record.Key = binary.BigEndian.AppendUint64(nil, uint64(sent))
+			}
+			client.Produce(ctx, record, func(r *kgo.Record, err error) {
 				tally.add(win, now, int64(len(r.Value)), err)
 			})
 		}
@@ -246,7 +251,7 @@ func (t *tally) result(ctx context.Context, elapsed time.Duration, what string) 
 	}, nil
 }
 
-// partitions.
+// length sums the offset ranges of a topic's partitions.
 func length(ctx context.Context, client *kgo.Client, topic string) (total int64, err error) {
 	admin := kadm.NewClient(client)
 	starts, err := admin.ListStartOffsets(ctx, topic)

@@ -26,6 +26,11 @@ func Produce(ctx context.Context, cfg Config) (Result, error) {
 		return Result{}, fmt.Errorf("%w: acks=0 has no responses to measure", ErrConfig)
 	}
 	batch := encodeBatch(cfg.Records, cfg.RecordSize, time.Now().UnixMilli())
+	if cfg.LZ4 {
+		if batch, err = encodeLZ4Batch(cfg.Records, cfg.RecordSize, time.Now().UnixMilli()); err != nil {
+			return Result{}, err
+		}
+	}
 	return run(ctx, cfg, func(l *link, conn int, partitions []int32) driver {
 		return newProducer(l, cfg, batch, newTurn(partitions, conn, cfg.Connections))
 	})

@@ -20,6 +20,9 @@ type driver interface {
 	receive() (records, bytes int64, err error)
 }
 
+// errFinished is returned by a driver's send when it has no more requests.
+var errFinished = errors.New("no more requests")
+
 // worker keeps Depth requests under way on one connection.
 type worker struct {
 	link  *link
@@ -42,7 +45,9 @@ func (w *worker) run(win window) error {
 		buf = buf[:0]
 		for ; sent-done < w.depth && !win.over(now) && (win.count == 0 || w.left > 0); sent++ {
 			var err error
-			if buf, err = w.drive.send(buf); err != nil {
+			if buf, err = w.drive.send(buf); err == errFinished {
+				break
+			} else if err != nil {
 				return err
 			}
 			sentAt[sent%w.depth] = now
@@ -85,7 +90,13 @@ func run(ctx context.Context, cfg Config, drivers func(l *link, conn int, partit
 	}
 	var brokers []broker
 	for addr, partitions := range led {
-		brokers = append(brokers, broker{addr, partitions})
+		size := len(partitions)
+		if cfg.Once {
+			size = 1
+		}
+		for share := range slices.Chunk(partitions, size) {
+			brokers = append(brokers, broker{addr, share})
+		}
 	}
 	slices.SortFunc(brokers, func(a, b broker) int { return cmp.Compare(a.addr, b.addr) })
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pawlbroker/pawl/workloads/internal/procstat"
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
@@ -166,53 +167,19 @@ func sum[T int64 | float64 | time.Duration](p *Process, of func(*node) (T, error
 }
 
 // cpu is the processor time that the system has taken.
-func (p *Process) cpu() (time.Duration, error) { return sum(p, (*node).cpu) }
+func (p *Process) cpu() (time.Duration, error) {
+	return sum(p, func(n *node) (time.Duration, error) { return procstat.CPU(n.cmd.Process.Pid) })
+}
 
 // memory is what a line of /proc/PID/status says, in bytes: VmRSS for what is
 // resident, VmHWM for the most that ever was.
 func (p *Process) memory(line string) (int64, error) {
-	return sum(p, func(n *node) (int64, error) { return n.memory(line) })
+	return sum(p, func(n *node) (int64, error) { return procstat.MemoryBytes(n.cmd.Process.Pid, line) })
 }
 
 // syncs is how many times the system has synced a file, as its metrics say.
 func (p *Process) syncs(ctx context.Context) (float64, error) {
 	return sum(p, func(n *node) (float64, error) { return n.syncs(ctx) })
-}
-
-// clockTick is the unit of /proc/PID/stat. Linux tells user space 100 a second
-// on every machine.
-const clockTick = time.Second / 100
-
-func (n *node) cpu() (time.Duration, error) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.cmd.Process.Pid))
-	if err != nil {
-		return 0, err
-	}
-	// The second field is a name in brackets that may hold anything.
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) < 13 {
-		return 0, fmt.Errorf("/proc/PID/stat: %q", stat)
-	}
-	user, err := strconv.ParseInt(fields[11], 10, 64)
-	if err != nil {
-		return 0, err
-	}
-	system, err := strconv.ParseInt(fields[12], 10, 64)
-	return time.Duration(user+system) * clockTick, err
-}
-
-func (n *node) memory(line string) (int64, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
-	if err != nil {
-		return 0, err
-	}
-	for _, l := range strings.Split(string(status), "\n") {
-		if rest, ok := strings.CutPrefix(l, line+":"); ok {
-			kib, err := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-			return kib << 10, err
-		}
-	}
-	return 0, fmt.Errorf("/proc/PID/status: no %s", line)
 }
 
 func (n *node) syncs(ctx context.Context) (float64, error) {

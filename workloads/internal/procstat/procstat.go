@@ -1,0 +1,66 @@
+// Package procstat reads the resource use of a process from Linux's /proc. On other
+// systems its functions return errors.
+package procstat
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// clockTick is the unit of /proc/PID/stat on every Linux machine.
+const clockTick = time.Second / 100
+
+// CPU returns the user and system time of a process.
+func CPU(pid int) (time.Duration, error) {
+	stat, err := os.ReadFile(path(pid, "stat"))
+	if err != nil {
+		return 0, err
+	}
+	// The second field is a name in brackets that may hold anything.
+	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+	if len(fields) < 13 {
+		return 0, fmt.Errorf("%s: too few fields in %q", path(pid, "stat"), stat)
+	}
+	user, err := strconv.ParseInt(fields[11], 10, 64)
+	if err != nil {
+		return 0, err
+	}
+	system, err := strconv.ParseInt(fields[12], 10, 64)
+	return time.Duration(user+system) * clockTick, err
+}
+
+// MemoryBytes returns a field of /proc/PID/status, such as VmRSS or its peak, VmHWM.
+func MemoryBytes(pid int, name string) (int64, error) {
+	kib, err := Field(path(pid, "status"), name+":")
+	return kib << 10, err
+}
+
+// ResetPeakMemory sets VmHWM to the current resident size.
+func ResetPeakMemory(pid int) error { return os.WriteFile(path(pid, "clear_refs"), []byte("5"), 0) }
+
+// ReadBytes returns how much a process has caused to be read from storage.
+func ReadBytes(pid int) (int64, error) { return Field(path(pid, "io"), "read_bytes:") }
+
+// WrittenBytes returns how much a process has caused to be written to storage. A
+// page counts when it becomes dirty, so the result does not depend on writeback.
+func WrittenBytes(pid int) (int64, error) { return Field(path(pid, "io"), "write_bytes:") }
+
+// Field returns the number after a label in a file such as /proc/meminfo.
+func Field(file, label string) (int64, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return 0, err
+	}
+	for line := range strings.Lines(string(text)) {
+		if fields := strings.Fields(line); len(fields) > 1 && fields[0] == label {
+			return strconv.ParseInt(fields[1], 10, 64)
+		}
+	}
+	return 0, fmt.Errorf("%s has no field %q", file, label)
+}
+
+func path(pid int, file string) string { return fmt.Sprintf("/proc/%d/%s", pid, file) }
