@@ -18,8 +18,8 @@ KILLS    ?= 50
 SOAK     ?=
 AVAIL    ?=
 
+BENCH     ?=
 BENCH_TXN ?= --warmup 3s --duration 3s
-BENCH_TLS ?= --warmup 4s --duration 4s
 
 # The release whose API, data directories and clusters must keep working.
 RELEASE ?= 11fe048
@@ -41,7 +41,7 @@ define again
 { $(1); } || { status=$$?; printf '\nTo repeat this: %s\n' '$(1)' >&2; exit $$status; }
 endef
 
-.PHONY: help build run test test-long apidiff check race sim exhaust determinism fuzz rapid maelstrom interop console-check monitoring bench bench-txn bench-tls microbench zoo mutate playground kill9 upgrade fixtures soak scale availability
+.PHONY: help build run test test-long apidiff check race sim exhaust determinism fuzz rapid maelstrom interop console-check monitoring bench bench-plot bench-txn bench-tls microbench zoo mutate playground kill9 upgrade fixtures soak scale availability
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -146,15 +146,31 @@ monitoring: console-check ## metrics, alerts and the console against Prometheus,
 	dirs=$$(printf './%s\n' $$files | xargs -n1 dirname | sort -u); \
 	set -x; $(GO) test -count=1 -timeout 30m -tags monitoring -run "^($$tests)\$$" $$dirs
 
-bench: build ## the benchmark suite (about ten minutes), then the Go benchmarks
-	@$(call again,bin/pawl bench table)
-	@$(call again,$(MAKE) --no-print-directory microbench)
+bench: bin/bench $(if $(KAFKA),bin/kafka) $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl beside the null broker, Apache Kafka (KAFKA=1; needs a JDK and Maven) and a commit (BASELINE=); Linux only; BENCH holds flags
+	bin/bench --out bin/bench.jsonl $(if $(KAFKA),--kafka 'bin/kafka/*') $(if $(BASELINE),--baseline bin/pawl-$(BASELINE)) $(BENCH)
+
+bench-plot: ## draw the latencies of the last make bench into bin/latency.svg
+	$(GO) -C workloads/internal/bench/plot run . -o $(CURDIR)/bin/latency.svg $(CURDIR)/bin/bench.jsonl
+
+bin/bench: build
+	$(GO) build -o $@ ./workloads/internal/bench
+
+bin/kafka: workloads/interop/testdata/kafka/pom.xml
+	rm -rf $@ $@.partial
+	mvn --batch-mode --quiet --file $< org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=$(CURDIR)/$@.partial
+	mv $@.partial $@
+
+ifdef BASELINE
+.PHONY: bin/pawl-$(BASELINE)
+bin/pawl-$(BASELINE):
+	.ci/with-release $(BASELINE) 'CGO_ENABLED=0 $(GO) -C "$$RELEASE_SOURCE" build -o $(CURDIR)/$@ ./cmd/pawl'
+endif
 
 bench-txn: ## transactions of pawl beside Apache Kafka (needs a JDK and Maven; BENCH_TXN holds flags for pawl bench txn)
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop -run TestTransactionSpeed ./workloads/interop -bench-txn "$(BENCH_TXN)")
 
-bench-tls: ## produce and fetch over TLS beside Apache Kafka (needs a JDK, Maven and about 20 GB of disk; BENCH_TLS holds flags for pawl bench both)
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop -run TestTLSSpeed ./workloads/interop -bench-tls "$(BENCH_TLS)")
+bench-tls: ## the TLS rows of make bench, with their plaintext counterparts, beside Apache Kafka
+	@$(MAKE) --no-print-directory bench KAFKA=1 BENCH="--rows 'raw-1m,fetch-1m,tls-*' --modes synced $(BENCH)"
 
 microbench: ## Go benchmarks, written to bin/bench.txt for benchstat (COUNT=6)
 	@mkdir -p bin

@@ -68,6 +68,7 @@ var may = map[string]string{
 	"workloads/load":            "",
 	"workloads/load/contest":    "workloads/load",
 	"workloads/load/nullbroker": "",
+	"workloads/internal/bench":  "workloads/load",
 
 	// The simulator: a host without real time, sockets or files.
 	"sim/digest":  "",

@@ -1,0 +1,167 @@
+//go:build linux
+
+// Package cluster runs pawl, Apache Kafka or the null broker on loopback for a
+// benchmark, and meters its processes.
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/pawlbroker/pawl/workloads/internal/procstat"
+)
+
+// Launcher prepares node i of a cluster and returns its command line.
+type Launcher func(ctx context.Context, nodes []*Node, i int) ([]string, error)
+
+// Node is one process of a cluster.
+type Node struct {
+	Addr    string // plaintext client listener
+	TLSAddr string // TLS client listener, if the launcher configures one
+	// HTTPAddr serves pawl's metrics and profiles.
+	HTTPAddr string
+
+	peerAddr string
+	dir      string // holds the data directory, the configuration and the output
+	process  *os.Process
+	exited   chan struct{}
+}
+
+func (n *Node) dataDir() string    { return filepath.Join(n.dir, "data") }
+func (n *Node) outputPath() string { return filepath.Join(n.dir, "output") }
+
+// Cluster is a set of running nodes.
+type Cluster struct {
+	Nodes []*Node
+	// Dir holds the files of all nodes.
+	Dir string
+}
+
+// Start launches the nodes in a new directory below parent. It does not wait until
+// they serve.
+func Start(ctx context.Context, launcher Launcher, size int, parent string) (*Cluster, error) {
+	addrs, err := freeAddresses(4 * size)
+	if err != nil {
+		return nil, err
+	}
+	c := &Cluster{}
+	if c.Dir, err = os.MkdirTemp(parent, "cluster-"); err != nil {
+		return nil, err
+	}
+	for i := range size {
+		a := addrs[4*i:]
+		c.Nodes = append(c.Nodes, &Node{Addr: a[0], TLSAddr: a[1], HTTPAddr: a[2], peerAddr: a[3], dir: filepath.Join(c.Dir, fmt.Sprint(i+1))})
+	}
+	for i := range size {
+		if err := c.launch(ctx, launcher, i); err != nil {
+			return nil, errors.Join(fmt.Errorf("start node %d: %w", i+1, err), c.Stop())
+		}
+	}
+	return c, nil
+}
+
+func (c *Cluster) launch(ctx context.Context, launcher Launcher, i int) error {
+	n := c.Nodes[i]
+	if err := os.MkdirAll(n.dataDir(), 0o700); err != nil {
+		return err
+	}
+	args, err := launcher(ctx, c.Nodes, i)
+	if err != nil {
+		return err
+	}
+	output, err := os.Create(n.outputPath())
+	if err != nil {
+		return err
+	}
+	defer output.Close()
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Stdout, cmd.Stderr = output, output
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	n.process, n.exited = cmd.Process, make(chan struct{})
+	go func() {
+		cmd.Wait() // Err reports the exit
+		close(n.exited)
+	}()
+	return nil
+}
+
+// freeAddresses picks ports below the kernel's range for outgoing connections, which
+// could otherwise take one before a slow JVM binds it.
+func freeAddresses(n int) (addrs []string, err error) {
+	for range 100 * n {
+		var l net.Listener
+		if l, err = net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", 10000+rand.IntN(10000))); err != nil {
+			continue
+		}
+		defer l.Close()
+		if addrs = append(addrs, l.Addr().String()); len(addrs) == n {
+			return addrs, nil
+		}
+	}
+	return nil, fmt.Errorf("find %d free ports: %w", n, err)
+}
+
+// Err reports a node that has exited, with the end of its output.
+func (c *Cluster) Err() error {
+	for i, n := range c.Nodes {
+		select {
+		case <-n.exited:
+			output, err := os.ReadFile(n.outputPath())
+			return errors.Join(fmt.Errorf("node %d exited: %s", i+1, output[max(0, len(output)-500):]), err)
+		default:
+		}
+	}
+	return nil
+}
+
+// Stop kills the nodes and removes their files.
+func (c *Cluster) Stop() error {
+	for _, n := range c.Nodes {
+		if n.process != nil {
+			n.process.Kill() // fails if it has exited
+			<-n.exited
+		}
+	}
+	return os.RemoveAll(c.Dir)
+}
+
+// Usage is the resource use of a cluster, summed over its nodes.
+type Usage struct {
+	CPU                     time.Duration
+	ReadBytes, WrittenBytes int64
+	PeakMemoryBytes         int64 // since ResetPeakMemory
+}
+
+// Usage returns the totals since the nodes started.
+func (c *Cluster) Usage() (u Usage, err error) {
+	for _, n := range c.Nodes {
+		cpu, cpuErr := procstat.CPU(n.process.Pid)
+		read, readErr := procstat.ReadBytes(n.process.Pid)
+		written, writtenErr := procstat.WrittenBytes(n.process.Pid)
+		peak, peakErr := procstat.MemoryBytes(n.process.Pid, "VmHWM")
+		if err := errors.Join(cpuErr, readErr, writtenErr, peakErr); err != nil {
+			return Usage{}, err
+		}
+		u = Usage{u.CPU + cpu, u.ReadBytes + read, u.WrittenBytes + written, u.PeakMemoryBytes + peak}
+	}
+	return u, nil
+}
+
+// ResetPeakMemory starts a new period for Usage.PeakMemoryBytes.
+func (c *Cluster) ResetPeakMemory() (err error) {
+	for _, n := range c.Nodes {
+		err = errors.Join(err, procstat.ResetPeakMemory(n.process.Pid))
+	}
+	return err
+}

@@ -1,0 +1,96 @@
+//go:build linux
+
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// productionJVM has the heap and performance options of kafka-server-start.sh.
+var productionJVM = []string{
+	"-Xms1G", "-Xmx1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
+	"-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15", "-Djava.awt.headless=true",
+}
+
+// Config is what a cluster of pawl or Kafka gets beyond the common settings.
+type Config struct {
+	// KeyStore is a PEM file with a key and its certificate. It enables Node.TLSAddr.
+	KeyStore string
+	Settings []string // key=value
+}
+
+// write stores the configuration of node i, which pawl and Kafka both accept, and
+// returns its path.
+func (c Config) write(nodes []*Node, i int, defaults ...string) (string, error) {
+	n := nodes[i]
+	var voters []string
+	for j, voter := range nodes {
+		voters = append(voters, fmt.Sprintf("%d@%s", j+1, voter.peerAddr))
+	}
+	listeners := "PLAINTEXT://" + n.Addr
+	if c.KeyStore != "" {
+		listeners += ",SSL://" + n.TLSAddr
+		defaults = append(defaults, "ssl.keystore.type=PEM", "ssl.keystore.location="+c.KeyStore, "ssl.cipher.suites=TLS_AES_128_GCM_SHA256")
+	}
+	replicas, minISR := fmt.Sprint(len(nodes)), fmt.Sprint(len(nodes)/2+1)
+	lines := slices.Concat([]string{
+		"process.roles=broker,controller", fmt.Sprint("node.id=", i+1), "log.dirs=" + n.dataDir(),
+		"listeners=" + listeners + ",CONTROLLER://" + n.peerAddr, "advertised.listeners=" + listeners,
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
+		"controller.listener.names=CONTROLLER", "controller.quorum.voters=" + strings.Join(voters, ","),
+		"min.insync.replicas=" + minISR, "transaction.state.log.min.isr=" + minISR,
+		"offsets.topic.replication.factor=" + replicas, "transaction.state.log.replication.factor=" + replicas,
+		"auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0",
+		// Retention and topic deletion must take effect within a run.
+		"log.retention.check.interval.ms=1000", "log.segment.delete.delay.ms=100",
+	}, defaults, c.Settings)
+	path := filepath.Join(n.dir, "server.properties")
+	return path, os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600)
+}
+
+// Pawl launches a pawl binary.
+func Pawl(binary string, config Config) Launcher {
+	return func(_ context.Context, nodes []*Node, i int) ([]string, error) {
+		path, err := config.write(nodes, i)
+		return []string{binary, "serve", "--config", path, "--http", nodes[i].HTTPAddr}, err
+	}
+}
+
+// Kafka launches Apache Kafka in combined mode.
+func Kafka(classPath string, config Config) Launcher {
+	return func(ctx context.Context, nodes []*Node, i int) ([]string, error) {
+		path, err := config.write(nodes, i,
+			"log.initial.task.delay.ms=0",
+			// Like pawl, let the kernel size the socket buffers. The defaults slow Kafka down.
+			"socket.send.buffer.bytes=-1", "socket.receive.buffer.bytes=-1", "replica.socket.receive.buffer.bytes=-1")
+		if err != nil {
+			return nil, err
+		}
+		format := exec.CommandContext(ctx, "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classPath,
+			"kafka.tools.StorageTool", "format", "--cluster-id", "cGF3bC1iZW5jaC1rYWZrYQ", "--config", path)
+		if output, err := format.CombinedOutput(); err != nil {
+			return nil, fmt.Errorf("format Kafka's storage: %w: %s", err, output)
+		}
+		return slices.Concat([]string{"java"}, productionJVM, []string{"-cp", classPath, "kafka.Kafka", path}), nil
+	}
+}
+
+// Null launches the null broker of a pawl binary in one of its modes.
+func Null(binary, mode string) Launcher {
+	return func(_ context.Context, nodes []*Node, i int) ([]string, error) {
+		args := []string{binary, "null-broker", "--mode", mode, "--dir", nodes[i].dataDir(), "--listen", nodes[i].Addr}
+		if len(nodes) > 1 {
+			args = append(args, "--self", fmt.Sprint(i))
+			for _, n := range nodes {
+				args = append(args, "--cluster", n.Addr)
+			}
+		}
+		return args, nil
+	}
+}

@@ -1,0 +1,175 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pawlbroker/pawl/workloads/internal/bench/cluster"
+	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
+	"github.com/pawlbroker/pawl/workloads/load"
+)
+
+type deploymentKey struct {
+	system results.System
+	nodes  int
+	// nullMode distinguishes null brokers, which have no durability setting per topic.
+	nullMode string
+}
+
+// deployment is the running cluster of one system.
+type deployment struct {
+	*cluster.Cluster
+	deploymentKey
+	suite *suite
+
+	topics     []*topic // the first belongs to the current row
+	topicCount int      // of all that were created, for unique names
+	lastRow    string
+}
+
+// deployment returns the contender's cluster, which it starts if necessary.
+func (s *suite) deployment(ctx context.Context, r row, c results.Contender) (*deployment, error) {
+	key := deploymentKey{system: c.System, nodes: r.Nodes}
+	if c.System == results.Null {
+		if key.nullMode = "sendfile"; c.Synced {
+			key.nullMode = "fsync"
+		}
+	}
+	if s.deployments[key] == nil && s.startErrors[key] == nil {
+		if err := s.start(ctx, key); err != nil {
+			s.startErrors[key] = fmt.Errorf("start %s: %w", key.system, err)
+		}
+	}
+	return s.deployments[key], s.startErrors[key]
+}
+
+func (s *suite) launcher(key deploymentKey) cluster.Launcher {
+	switch key.system {
+	case results.Pawl:
+		return cluster.Pawl(s.pawl, cluster.Config{KeyStore: s.keyStore, Settings: s.pawlSettings})
+	case results.Baseline:
+		return cluster.Pawl(s.baseline, cluster.Config{KeyStore: s.keyStore})
+	case results.Kafka:
+		return cluster.Kafka(s.kafkaClassPath, cluster.Config{KeyStore: s.keyStore, Settings: s.kafkaSettings})
+	}
+	return cluster.Null(s.pawl, key.nullMode)
+}
+
+func (s *suite) start(ctx context.Context, key deploymentKey) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout+s.jvmWarmup)
+	defer cancel()
+	c, err := cluster.Start(ctx, s.launcher(key), key.nodes, s.workDir)
+	if err != nil {
+		return err
+	}
+	d := &deployment{Cluster: c, deploymentKey: key, suite: s}
+	err = d.awaitReady(ctx)
+	if err == nil && key.system == results.Kafka && s.jvmWarmup > 0 {
+		s.logf("warming up Kafka for %v", s.jvmWarmup)
+		err = d.warmUp(ctx)
+	}
+	if err != nil {
+		return errors.Join(err, d.stop())
+	}
+	s.deployments[key] = d
+	return nil
+}
+
+// awaitReady waits until every node knows all others, or one has exited.
+func (d *deployment) awaitReady(ctx context.Context) error {
+	for _, n := range d.Nodes {
+		if err := await(ctx, func() error {
+			if d.Err() != nil {
+				return nil
+			}
+			attempt, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			return load.Reach(attempt, n.Addr, d.nodes)
+		}); err != nil {
+			return err
+		}
+	}
+	return d.Err()
+}
+
+// warmUp makes the JVM compile the request path, with many small produces and fetches
+// in both durability modes.
+func (d *deployment) warmUp(ctx context.Context) error {
+	const step = 500 * time.Millisecond
+	r := newRow("warm-up", "", nil)
+	for end, synced := time.Now().Add(d.suite.jvmWarmup), false; time.Now().Before(end); synced = !synced {
+		t, err := d.prepare(ctx, r, synced)
+		if err != nil {
+			return err
+		}
+		cfg := t.rawConfig(smallLoad)
+		cfg.Duration = step
+		_, produceErr := load.Produce(ctx, cfg)
+		cfg.Connections, cfg.Depth, cfg.FetchBytes = 8, 1, 16<<10
+		_, fetchErr := load.Fetch(ctx, cfg)
+		_, _, liveErr := t.offerLoad(ctx, 2*step)
+		if err := errors.Join(produceErr, fetchErr, liveErr); err != nil {
+			return fmt.Errorf("warm up: %w", err)
+		}
+	}
+	return d.deleteTopics(ctx)
+}
+
+// prepare returns the row's topic with the given durability.
+func (d *deployment) prepare(ctx context.Context, r row, synced bool) (*topic, error) {
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	if len(d.topics) == 0 {
+		t, err := d.createTopic(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		if r.fill != nil {
+			if err := r.fill(ctx, t); err != nil {
+				return nil, fmt.Errorf("fill the topic: %w", err)
+			}
+		}
+	}
+	return d.topics[0], d.topics[0].setDurability(ctx, synced)
+}
+
+// release deletes a deployment's topics. If it cannot, it stops the cluster, and the
+// next cell starts a new one. The null broker cannot delete topics.
+func (s *suite) release(ctx context.Context, d *deployment) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	if d.system != results.Null {
+		err := d.Err()
+		if err == nil {
+			err = d.deleteTopics(ctx)
+		}
+		if err == nil {
+			return
+		}
+		s.logf("stopping %s: %v", d.system, err)
+	}
+	delete(s.deployments, d.deploymentKey)
+	if err := d.stop(); err != nil {
+		s.logf("stop %s: %v", d.system, err)
+	}
+}
+
+func (d *deployment) stop() error {
+	for _, t := range d.topics {
+		t.client.Close()
+	}
+	return d.Stop()
+}
+
+func (s *suite) stopAll() (err error) {
+	for _, d := range s.deployments {
+		err = errors.Join(err, d.stop())
+	}
+	clear(s.deployments)
+	return err
+}

@@ -1,0 +1,118 @@
+//go:build linux
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/workloads/internal/bench/disk"
+	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
+	"github.com/pawlbroker/pawl/workloads/load"
+)
+
+// fill writes --data-mib / divisor and reads it back, checking every CRC and offset.
+func fill(batchRecords int, divisor int64) func(context.Context, *topic) error {
+	return func(ctx context.Context, t *topic) error {
+		l := rawLoad{records: batchRecords, recordBytes: recordBytes, connections: 4, depth: max(256/batchRecords, 1)}
+		if err := t.write(ctx, l, t.options.dataMiB<<20/divisor); err != nil {
+			return err
+		}
+		_, err := t.readAll(ctx, true)
+		return err
+	}
+}
+
+// readAll fetches the topic once, with a connection for each partition.
+func (t *topic) readAll(ctx context.Context, verifyBatches bool) (load.Result, error) {
+	cfg := t.config()
+	cfg.Once, cfg.Verify = true, verifyBatches
+	r, err := load.Fetch(ctx, cfg)
+	if err == nil && r.Records != t.records {
+		err = fmt.Errorf("fetched %d records of %d", r.Records, t.records)
+	}
+	return r, err
+}
+
+// cachedFetch does not check CRCs, which would make the client the bottleneck.
+func cachedFetch(ctx context.Context, t *topic) (results.Sample, error) {
+	if _, err := t.readAll(ctx, false); err != nil {
+		return nil, err
+	}
+	cfg := t.config()
+	cfg.Connections = t.partitions
+	s, _, err := t.meter(ctx, reading, func() (load.Result, error) { return load.Fetch(ctx, cfg) })
+	return s, err
+}
+
+func coldFetch(ctx context.Context, t *topic) (results.Sample, error) {
+	if err := disk.Evict(t.deployment.Dir); err != nil {
+		return nil, err
+	}
+	s, _, err := t.meter(ctx, reading, func() (load.Result, error) { return t.readAll(ctx, true) })
+	return s, err
+}
+
+// consumerGroups measures from the start of ten new groups until each has read the
+// topic and committed its offsets.
+func consumerGroups(ctx context.Context, t *topic) (results.Sample, error) {
+	const groups = 10
+	// The first group of a cluster creates the offsets topic.
+	if _, err := t.consumeAsGroup(ctx); err != nil {
+		return nil, err
+	}
+	s, _, err := t.meter(ctx, reading, func() (load.Result, error) {
+		return concurrently(groups, func(int) (load.Result, error) { return t.consumeAsGroup(ctx) })
+	})
+	return s, err
+}
+
+func (t *topic) consumeAsGroup(ctx context.Context) (r load.Result, err error) {
+	client, err := t.connect(kgo.ConsumerGroup(rand.Text()), kgo.ConsumeTopics(t.name))
+	if err != nil {
+		return r, err
+	}
+	defer client.Close()
+	next := make([]int64, t.partitions)
+	for r.Records < t.records {
+		fetches := client.PollFetches(ctx)
+		// The client joins again while a new cluster's coordinator is loading.
+		if err := fetches.Err(); err != nil && !kerr.IsRetriable(err) {
+			return r, err
+		}
+		for record := range fetches.RecordsAll() {
+			if record.Offset != next[record.Partition] {
+				return r, fmt.Errorf("partition %d: got offset %d, want %d", record.Partition, record.Offset, next[record.Partition])
+			}
+			next[record.Partition]++
+			r.Records++
+			r.Bytes += int64(len(record.Value))
+		}
+	}
+	return r, client.CommitUncommittedOffsets(ctx)
+}
+
+// concurrently runs n loads and adds them up over the time until the last has ended.
+func concurrently(n int, run func(i int) (load.Result, error)) (total load.Result, err error) {
+	var group sync.WaitGroup
+	parts, errs := make([]load.Result, n), make([]error, n)
+	start := time.Now()
+	for i := range n {
+		group.Go(func() { parts[i], errs[i] = run(i) })
+	}
+	group.Wait()
+	total.Elapsed = time.Since(start)
+	for _, r := range parts {
+		total.Requests += r.Requests
+		total.Records += r.Records
+		total.Bytes += r.Bytes
+	}
+	return total, cmp.Or(errs...)
+}

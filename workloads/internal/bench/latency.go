@@ -1,0 +1,209 @@
+//go:build linux
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sys/unix"
+
+	"github.com/pawlbroker/pawl/workloads/internal/bench/disk"
+	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
+	"github.com/pawlbroker/pawl/workloads/load"
+)
+
+// leadIn is how long a fixed-rate load runs before its latencies count.
+const leadIn = 200 * time.Millisecond
+
+// schedule says when each record of a fixed-rate load is due. The records of one
+// millisecond are due together.
+type schedule struct {
+	start time.Time
+	rate  int // records per second
+}
+
+func (s schedule) due(record int) time.Time {
+	return s.start.Add(time.Duration(int64(record)*1000/int64(s.rate)) * time.Millisecond)
+}
+
+func (s schedule) recordsIn(d time.Duration) int { return int(d.Seconds() * float64(s.rate)) }
+
+// send calls produce for each record when it is due, or at once if it is late.
+func (s schedule) send(ctx context.Context, records int, produce func(record int)) {
+	for i := 0; i < records && ctx.Err() == nil; i++ {
+		// An idle Go program rounds time.Sleep up to a millisecond.
+		for wait := time.Until(s.due(i)); wait > 0; wait = time.Until(s.due(i)) {
+			unix.Nanosleep(new(unix.NsecToTimespec(int64(wait))), nil) // the loop handles EINTR
+		}
+		produce(i)
+	}
+}
+
+// offerLoad produces at --rate and consumes concurrently. It returns the sorted times
+// from when each record was due until the consumer had it. A stall therefore counts
+// against every record that it delays, even one that could not be sent meanwhile.
+func (t *topic) offerLoad(ctx context.Context, duration time.Duration) (latencies []time.Duration, r load.Result, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	producer, consumer, err := t.connectPair(ctx)
+	if err != nil {
+		return nil, r, err
+	}
+	defer producer.Close()
+	defer consumer.Close()
+
+	s := schedule{time.Now(), t.options.rate}
+	skipped := s.recordsIn(leadIn)
+	total := skipped + max(s.recordsIn(duration), 1)
+	value := make([]byte, recordBytes)
+	rand.Read(value)
+	flushed := make(chan error, 1)
+	go func() {
+		s.send(ctx, total, func(i int) {
+			record := &kgo.Record{Partition: int32(i % t.partitions), Key: binary.BigEndian.AppendUint64(nil, uint64(i)), Value: value}
+			producer.Produce(ctx, record, func(_ *kgo.Record, err error) {
+				if err != nil {
+					cancel(err)
+				}
+			})
+		})
+		flushed <- producer.Flush(ctx)
+	}()
+	seen := make([]bool, total)
+	for received := 0; received < total && ctx.Err() == nil; {
+		fetches := consumer.PollFetches(ctx)
+		now := time.Now()
+		if err := fetches.Err(); err != nil {
+			cancel(err)
+		}
+		for record := range fetches.RecordsAll() {
+			i := total
+			if len(record.Key) == 8 {
+				i = int(binary.BigEndian.Uint64(record.Key))
+			}
+			if i < 0 || i >= total || seen[i] || !slices.Equal(record.Value, value) {
+				cancel(fmt.Errorf("partition %d offset %d: duplicate or altered record", record.Partition, record.Offset))
+				break
+			}
+			seen[i] = true
+			received++
+			if i >= skipped {
+				latencies = append(latencies, now.Sub(s.due(i)))
+			}
+		}
+	}
+	flushErr := <-flushed
+	r = load.Result{Elapsed: time.Since(s.start), Records: int64(total), Bytes: int64(total) * recordBytes}
+	slices.Sort(latencies)
+	return latencies, r, cmp.Or(context.Cause(ctx), flushErr)
+}
+
+// connectPair returns a producer, and a consumer at the end of the topic, after a
+// record has passed from one to the other through every partition.
+func (t *topic) connectPair(ctx context.Context) (producer, consumer *kgo.Client, err error) {
+	if producer, err = t.connect(kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.ManualPartitioner())); err != nil {
+		return nil, nil, err
+	}
+	probes := make([]*kgo.Record, t.partitions)
+	for p := range probes {
+		probes[p] = &kgo.Record{Partition: int32(p)}
+	}
+	if err = producer.ProduceSync(ctx, probes...).FirstErr(); err == nil {
+		t.records += int64(len(probes))
+		offsets := map[int32]kgo.Offset{}
+		for _, probe := range probes {
+			offsets[probe.Partition] = kgo.NewOffset().At(probe.Offset)
+		}
+		// Partitions that miss the consumer's first fetch wait until it returns.
+		consumer, err = t.connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.name: offsets}), kgo.FetchMaxWait(100*time.Millisecond))
+	}
+	for received := 0; err == nil && received < len(probes); {
+		fetches := consumer.PollFetches(ctx)
+		received += fetches.NumRecords()
+		if err = fetches.Err(); err != nil {
+			consumer.Close()
+		}
+	}
+	if err != nil {
+		producer.Close()
+		return nil, nil, err
+	}
+	return producer, consumer, nil
+}
+
+// percentile returns, in milliseconds, the smallest of the sorted latencies that p
+// percent do not exceed.
+func percentile(sorted []time.Duration, p float64) float64 {
+	perMille := int(math.Round(p * 10))
+	return milliseconds(sorted[max((len(sorted)*perMille+999)/1000, 1)-1])
+}
+
+func endToEndLatency(ctx context.Context, t *topic) (results.Sample, error) {
+	var latencies []time.Duration
+	s, _, err := t.produce(ctx, func() (r load.Result, err error) {
+		latencies, r, err = t.offerLoad(ctx, t.options.latencyDuration)
+		return r, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range results.Percentiles {
+		s[results.Percentile(p)] = percentile(latencies, p)
+	}
+	return s, nil
+}
+
+// catchUp measures the latency of a second topic, first alone and then while t is
+// evicted and read repeatedly.
+func catchUp(ctx context.Context, t *topic) (results.Sample, error) {
+	d := t.deployment
+	if len(d.topics) == 1 {
+		if _, err := d.createTopic(ctx, newRow("live", "", nil)); err != nil {
+			return nil, err
+		}
+	}
+	live := d.topics[1]
+	if err := live.setDurability(ctx, t.synced); err != nil {
+		return nil, err
+	}
+	files, err := t.files(ctx)
+	if err != nil {
+		return nil, err
+	}
+	alone, _, err := live.offerLoad(ctx, t.options.latencyDuration)
+	if err != nil {
+		return nil, err
+	}
+	var beside []time.Duration
+	liveDone := make(chan error, 1)
+	go func() {
+		var err error
+		beside, _, err = live.offerLoad(ctx, t.options.latencyDuration)
+		liveDone <- err
+	}()
+	s, _, err := t.meter(ctx, reading, func() (total load.Result, err error) {
+		for done := false; !done && err == nil; done = len(liveDone) > 0 {
+			for _, file := range files {
+				err = cmp.Or(err, disk.Evict(file))
+			}
+			r, readErr := t.readAll(ctx, true)
+			total.Elapsed, total.Records, total.Bytes = total.Elapsed+r.Elapsed, total.Records+r.Records, total.Bytes+r.Bytes
+			err = cmp.Or(err, readErr)
+		}
+		return total, err
+	})
+	if err := cmp.Or(err, <-liveDone); err != nil {
+		return nil, err
+	}
+	delete(s, results.CPUSecondsPerGB) // it includes the live traffic
+	s[results.P50], s[results.P99], s[results.P99Alone] = percentile(beside, 50), percentile(beside, 99), percentile(alone, 99)
+	return s, nil
+}

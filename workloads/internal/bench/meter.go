@@ -1,0 +1,90 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
+	"github.com/pawlbroker/pawl/workloads/load"
+)
+
+// direction says whether a load's payload goes to the brokers or comes from them.
+type direction int
+
+const (
+	writing direction = iota
+	reading
+)
+
+// meter runs a load, and returns its throughput and what it cost the brokers.
+func (t *topic) meter(ctx context.Context, dir direction, run func() (load.Result, error)) (results.Sample, load.Result, error) {
+	d := t.deployment
+	resetErr := d.ResetPeakMemory()
+	profiled := make(chan error, 1)
+	go func() { profiled <- t.saveProfile(ctx) }()
+	before, beforeErr := d.Usage()
+	r, runErr := run()
+	after, afterErr := d.Usage()
+	if err := errors.Join(runErr, resetErr, beforeErr, afterErr, <-profiled); err != nil {
+		return nil, r, err
+	}
+	if r.Bytes == 0 {
+		return nil, r, errors.New("no records were transferred")
+	}
+	payload := float64(r.Bytes)
+	s := results.Sample{
+		results.MBPerSecond: r.MBPerSecond(), results.RecordsPerSecond: r.RecordsPerSecond(),
+		results.CPUSecondsPerGB: (after.CPU - before.CPU).Seconds() / payload * 1e9,
+		results.PeakMiB:         float64(after.PeakMemoryBytes) / (1 << 20),
+	}
+	if dir == reading {
+		s[results.ReadPerByte] = float64(after.ReadBytes-before.ReadBytes) / payload
+	} else {
+		s[results.WrittenPerByte] = float64(after.WrittenBytes-before.WrittenBytes) / payload / float64(d.nodes)
+	}
+	return s, r, nil
+}
+
+// produce meters a load that writes, and verifies what was acknowledged.
+func (t *topic) produce(ctx context.Context, run func() (load.Result, error)) (results.Sample, load.Result, error) {
+	s, r, err := t.meter(ctx, writing, run)
+	if err != nil {
+		return nil, r, err
+	}
+	return s, r, t.verify(ctx, r.Records)
+}
+
+// saveProfile records a CPU profile of the first node for the length of a burst.
+func (t *topic) saveProfile(ctx context.Context) error {
+	if t.profile == "" {
+		return nil
+	}
+	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", t.deployment.Nodes[0].HTTPAddr, max(t.options.duration/time.Second, 1))
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("GET %s: %s", url, response.Status)
+	}
+	profile, err := io.ReadAll(response.Body)
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.MkdirAll(filepath.Dir(t.profile), 0o777), os.WriteFile(t.profile, profile, 0o666))
+}
+
+func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }

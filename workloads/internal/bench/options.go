@@ -1,0 +1,178 @@
+//go:build linux
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
+	"github.com/pawlbroker/pawl/workloads/internal/procstat"
+)
+
+// presets give values to the flags that the user does not set.
+var presets = map[string]map[string]string{
+	"short": {},
+	"full": {
+		"modes": "synced,unsynced,defaults", "rounds": "5", "slow-rounds": "3", "duration": "4s", "latency-duration": "15s",
+		"sustained-duration": "60s", "jvm-warmup": "60s", "data-mib": "2048", "timeout": "15m",
+	},
+}
+
+type options struct {
+	pawl, baseline, kafkaClassPath string
+	pawlSettings, kafkaSettings    []string
+	dir, out, profileDir           string
+
+	preset                           string
+	rowNames, modeNames, systemNames []string
+
+	rounds, slowRounds                           int
+	duration, latencyDuration, sustainedDuration time.Duration
+	jvmWarmup, timeout                           time.Duration
+	dataMiB, retentionMiB                        int64
+	rate                                         int
+	measureDisk                                  bool
+
+	// Set by resolve.
+	rows    []row
+	systems []results.System
+}
+
+func (o *options) register(f *pflag.FlagSet) {
+	f.StringVar(&o.pawl, "pawl", "bin/pawl", "pawl binary, which also has the null broker")
+	f.StringVar(&o.baseline, "baseline", "", "another pawl binary to run in the same turns")
+	f.StringVar(&o.kafkaClassPath, "kafka", "", "class path of Apache Kafka and its tools")
+	f.StringArrayVar(&o.pawlSettings, "pawl-set", nil, "key=value for pawl, but not for the baseline")
+	f.StringArrayVar(&o.kafkaSettings, "kafka-set", nil, "key=value for Kafka")
+	f.StringVar(&o.dir, "dir", "/var/tmp", "parent of the data directories, on the disk to measure")
+	f.StringVar(&o.out, "out", "bench.jsonl", "result file, which is overwritten")
+	f.StringVar(&o.profileDir, "profile-dir", "", "directory for a CPU profile of pawl's first node in each cell; profiling slows pawl")
+	f.StringVar(&o.preset, "preset", "short", "short, or full: all modes, with more and longer rounds")
+	f.StringSliceVar(&o.rowNames, "rows", []string{"*"}, "rows by name or pattern; a leading - excludes, as in '*,-*-r3'")
+	f.StringSliceVar(&o.modeNames, "modes", nil, "modes of the rows that write: synced, unsynced, defaults (default each row's own)")
+	f.StringSliceVar(&o.systemNames, "systems", nil, "pawl, baseline, kafka, null (default all that are available)")
+	f.IntVar(&o.rounds, "rounds", 3, "rounds of each row; the median is reported")
+	f.IntVar(&o.slowRounds, "slow-rounds", 1, "rounds of the sustained rows and of those with Kafka's tools")
+	f.DurationVar(&o.duration, "duration", time.Second, "length of a burst")
+	f.DurationVar(&o.latencyDuration, "latency-duration", 1500*time.Millisecond, "length of a latency measurement")
+	f.DurationVar(&o.sustainedDuration, "sustained-duration", 8*time.Second, "length of a sustained measurement, after the retention size is written")
+	f.DurationVar(&o.jvmWarmup, "jvm-warmup", 20*time.Second, "load on a new Kafka cluster before the first row; 0 also omits the warm-up round of each row")
+	f.DurationVar(&o.timeout, "timeout", 3*time.Minute, "limit for one cell, with its preparation")
+	f.Int64Var(&o.dataMiB, "data-mib", 512, "size of the topics that are read, and of the disk measurement")
+	f.Int64Var(&o.retentionMiB, "retention-mib", 0, "retention size of a sustained row, over all replicas (default the kernel's limit on dirty pages)")
+	f.IntVar(&o.rate, "rate", 5000, "records per second offered by the latency rows")
+	f.BoolVar(&o.measureDisk, "disk", true, "measure the disk's limits first")
+}
+
+// resolve applies the preset, validates the flags, and selects the rows and systems.
+func (o *options) resolve(f *pflag.FlagSet) error {
+	preset, ok := presets[o.preset]
+	if !ok {
+		return fmt.Errorf("--preset %s: want short or full", o.preset)
+	}
+	for name, value := range preset {
+		if !f.Changed(name) {
+			if err := f.Lookup(name).Value.Set(value); err != nil {
+				return err
+			}
+		}
+	}
+	if min(o.rounds, o.slowRounds, o.rate) < 1 || min(o.duration, o.latencyDuration, o.sustainedDuration, o.timeout) <= 0 {
+		return errors.New("rounds, durations, --timeout and --rate must be positive")
+	}
+	if o.dataMiB < 8 || o.retentionMiB < 0 {
+		return errors.New("--data-mib must be at least 8, and --retention-mib must not be negative")
+	}
+	if o.retentionMiB == 0 {
+		// With less, an unsynced broker could delete data that never reached the disk.
+		pages, err := procstat.Field("/proc/vmstat", "nr_dirty_threshold")
+		if err != nil {
+			return fmt.Errorf("set --retention-mib: %w", err)
+		}
+		o.retentionMiB = pages * int64(os.Getpagesize()) >> 20
+	}
+	if err := o.selectSystems(); err != nil {
+		return err
+	}
+	return o.selectRows()
+}
+
+// program returns the executable that runs a system.
+func (o *options) program(s results.System) string {
+	switch s {
+	case results.Baseline:
+		return o.baseline
+	case results.Kafka:
+		return "java"
+	}
+	return o.pawl
+}
+
+func (o *options) selectSystems() error {
+	available := map[results.System]bool{
+		results.Pawl: true, results.Null: true, results.Baseline: o.baseline != "", results.Kafka: o.kafkaClassPath != "",
+	}
+	for _, name := range o.systemNames {
+		if ok, known := available[results.System(name)]; !known {
+			return fmt.Errorf("--systems %s: want one of %v", name, results.Systems)
+		} else if !ok {
+			return fmt.Errorf("--systems %s needs --%[1]s", name)
+		}
+	}
+	for _, s := range results.Systems {
+		if available[s] && (len(o.systemNames) == 0 || slices.Contains(o.systemNames, string(s))) {
+			if _, err := exec.LookPath(o.program(s)); err != nil {
+				return fmt.Errorf("system %s: %w", s, err)
+			}
+			o.systems = append(o.systems, s)
+		}
+	}
+	return nil
+}
+
+func (o *options) selectRows() error {
+	var modes []results.Mode
+	for _, name := range o.modeNames {
+		if !slices.Contains(results.Modes, results.Mode(name)) {
+			return fmt.Errorf("--modes %s: want one of %v", name, results.Modes)
+		}
+		modes = append(modes, results.Mode(name))
+	}
+	all, selected := allRows(), map[string]bool{}
+	for _, name := range o.rowNames {
+		pattern, exclude := strings.CutPrefix(name, "-")
+		found := false
+		for _, r := range all {
+			if matches, _ := path.Match(pattern, r.Name); matches { // a malformed pattern matches nothing
+				selected[r.Name], found = !exclude, true
+				if r.needsJava && pattern == r.Name && !exclude && o.kafkaClassPath == "" {
+					return fmt.Errorf("--rows %s needs --kafka", name)
+				}
+			}
+		}
+		if !found {
+			return fmt.Errorf("--rows %s matches no row; see bench list", name)
+		}
+	}
+	for _, r := range all {
+		if modes != nil && !r.readOnly {
+			r.Modes = modes
+		}
+		if selected[r.Name] && (!r.needsJava || o.kafkaClassPath != "") && len(r.contenders(o.systems)) > 0 {
+			o.rows = append(o.rows, r)
+		}
+	}
+	if len(o.rows) == 0 {
+		return errors.New("--rows and --systems select nothing")
+	}
+	return nil
+}

@@ -1,0 +1,113 @@
+//go:build linux
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
+	"github.com/pawlbroker/pawl/workloads/load"
+)
+
+// rawLoad is a load of pre-encoded produce requests with one batch each.
+type rawLoad struct {
+	records, recordBytes int
+	connections, depth   int
+	lz4                  bool
+}
+
+var (
+	bulkLoad  = rawLoad{records: largeBatch, recordBytes: recordBytes, connections: 4, depth: 1}
+	lz4Load   = rawLoad{records: largeBatch, recordBytes: recordBytes, connections: 4, depth: 1, lz4: true}
+	smallLoad = rawLoad{records: 1, recordBytes: smallRecordBytes, connections: 64, depth: 4}
+)
+
+// bufferedRecords gives franz-go the 32 MiB buffer of the Java producer.
+const bufferedRecords = 32 << 20 / recordBytes
+
+func (t *topic) rawConfig(l rawLoad) load.Config {
+	cfg := t.config()
+	cfg.Records, cfg.RecordSize, cfg.Depth, cfg.LZ4 = l.records, l.recordBytes, l.depth, l.lz4
+	// Every node gets the same number of connections.
+	nodes := t.deployment.nodes
+	cfg.Connections = (l.connections + nodes - 1) / nodes * nodes
+	return cfg
+}
+
+func rawProduce(l rawLoad) driver {
+	return func(ctx context.Context, t *topic) (results.Sample, error) {
+		s, _, err := t.produce(ctx, func() (load.Result, error) { return load.Produce(ctx, t.rawConfig(l)) })
+		return s, err
+	}
+}
+
+func franzProduce(batchBytes int32, keyed bool) driver {
+	return func(ctx context.Context, t *topic) (results.Sample, error) {
+		cfg := t.config()
+		cfg.Keyed = keyed
+		s, _, err := t.produce(ctx, func() (load.Result, error) {
+			return load.FranzProduce(ctx, cfg, kgo.ProducerBatchCompression(kgo.NoCompression()),
+				kgo.ProducerBatchMaxBytes(batchBytes), kgo.MaxBufferedRecords(bufferedRecords))
+		})
+		return s, err
+	}
+}
+
+func singleProduce(ctx context.Context, t *topic) (results.Sample, error) {
+	cfg := t.config()
+	cfg.RecordSize = smallRecordBytes
+	s, _, err := t.produce(ctx, func() (load.Result, error) {
+		return load.FranzLatency(ctx, cfg, time.Nanosecond, kgo.ProducerBatchCompression(kgo.NoCompression()))
+	})
+	return s, err
+}
+
+// write produces about totalBytes without measuring.
+func (t *topic) write(ctx context.Context, l rawLoad, totalBytes int64) error {
+	cfg := t.rawConfig(l)
+	cfg.Count = max(totalBytes/int64(l.records*l.recordBytes), 1)
+	r, err := load.Produce(ctx, cfg)
+	t.records += r.Records
+	return err
+}
+
+// sustainedProduce first writes the retention size, so that the page cache no longer
+// absorbs the load and segments are being deleted, and measures from then on.
+func sustainedProduce(ctx context.Context, t *topic) (results.Sample, error) {
+	const minSegmentBytes, maxSegmentBytes = 1 << 20, 1 << 30
+	replicaBytes := t.options.retentionMiB << 20 / int64(t.deployment.nodes)
+	partitionBytes := replicaBytes / int64(t.partitions)
+	// A partition holds up to one segment more than retention.bytes.
+	segmentBytes := min(max(partitionBytes/4, minSegmentBytes), maxSegmentBytes)
+	if err := errors.Join(
+		t.configure(ctx, t.name, "segment.bytes", fmt.Sprint(segmentBytes)),
+		t.configure(ctx, t.name, "retention.bytes", fmt.Sprint(max(partitionBytes-segmentBytes, 1))),
+	); err != nil {
+		return nil, err
+	}
+	if err := t.write(ctx, bulkLoad, replicaBytes); err != nil {
+		return nil, err
+	}
+	cfg := t.rawConfig(bulkLoad)
+	cfg.Duration = t.options.sustainedDuration
+	s, r, err := t.produce(ctx, func() (load.Result, error) { return load.Produce(ctx, cfg) })
+	if err != nil {
+		return nil, err
+	}
+	s[results.AckP99] = milliseconds(r.Latency.P99)
+	return s, await(ctx, func() error {
+		starts, err := t.admin.ListStartOffsets(ctx, t.name)
+		for _, start := range starts[t.name] {
+			if start.Err == nil && start.Offset > 0 {
+				return nil
+			}
+		}
+		return cmp.Or(err, errors.New("retention has deleted nothing"))
+	})
+}

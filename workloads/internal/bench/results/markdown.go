@@ -1,0 +1,163 @@
+package results
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+var labels = map[Metric]string{
+	MBPerSecond: "MB/s", RecordsPerSecond: "records/s", TransactionsPerSecond: "transactions/s",
+	P50: "p50", P99: "p99", P999: "p99.9", P99Alone: "p99 without catch-up", MeanRoundTrip: "mean",
+}
+
+// Markdown returns the tables of all results.
+func (s *Set) Markdown() string {
+	var b strings.Builder
+	for _, run := range s.Runs {
+		fmt.Fprintf(&b, "`%s`, %s, on %s.\n\n", run.Command, run.Started.Format(time.DateOnly), run.Machine)
+	}
+	for _, t := range []*table{
+		s.diskTable(),
+		s.comparison("Throughput", true, func(r Row) []Metric { return []Metric{r.Throughput} }),
+		s.comparison("End-to-end latency, ms", false, func(Row) []Metric { return []Metric{P50, P99, P999, P99Alone, MeanRoundTrip} }),
+		s.relativeTable("Throughput / throughput on one partition", func(r Row, c Contender) string {
+			return ratio(s.Figure(r.Name, c, r.Throughput), s.Figure(r.Reference, c, r.Throughput))
+		}),
+		s.relativeTable("Live p99 during catch-up / without it", func(r Row, c Contender) string {
+			return ratio(s.Figure(r.Name, c, P99), s.Figure(r.Name, c, P99Alone))
+		}),
+		s.costTable("Broker CPU, seconds per GB", CPUSecondsPerGB),
+		s.costTable("Peak resident memory of all nodes, MiB", PeakMiB),
+		s.costTable("Bytes written per payload byte and replica", WrittenPerByte),
+		s.costTable("Acknowledgement p99 under saturation, ms", AckP99),
+		s.relativeTable("Bytes read from disk per fetched byte", func(r Row, c Contender) string {
+			return s.Figure(r.Name, c, ReadPerByte).String()
+		}),
+		s.failureTable(),
+		s.rowTable(),
+	} {
+		b.WriteString(t.String())
+	}
+	return b.String()
+}
+
+// modes returns the row's modes in a fixed order.
+func (r Row) modes() []Mode {
+	return slices.DeleteFunc(slices.Clone(Modes), func(m Mode) bool { return !slices.Contains(r.Modes, m) })
+}
+
+func (s *Set) costTable(title string, m Metric) *table {
+	return s.comparison(title, false, func(Row) []Metric { return []Metric{m} })
+}
+
+// comparison has a line for each row, mode and metric that was measured.
+func (s *Set) comparison(title string, isThroughput bool, metrics func(Row) []Metric) *table {
+	t := &table{title: title, header: []string{
+		"row", "mode", "figure", "pawl", "baseline", "Kafka", "null",
+		"pawl / Kafka", "baseline / Kafka", "pawl / baseline", "pawl / null", "pawl / disk", "spread",
+	}}
+	for _, row := range s.Rows {
+		for _, mode := range row.modes() {
+			for _, m := range metrics(row) {
+				figure := func(system System) Figure { return s.Figure(row.Name, mode.Contender(system), m) }
+				pawl, baseline, kafka, null := figure(Pawl), figure(Baseline), figure(Kafka), figure(Null)
+				measured := pawl.Rounds+baseline.Rounds+kafka.Rounds+null.Rounds > 0
+				failed := isThroughput && m != "" && (pawl.Failed || kafka.Failed)
+				if !measured && !failed {
+					continue
+				}
+				var ofDisk, spread string
+				if isThroughput {
+					ofDisk = ratio(pawl, s.diskLimit(row, mode))
+				}
+				if max(pawl.Rounds, kafka.Rounds) > 1 {
+					spread = fmt.Sprintf("±%.0f %%", 100*max(pawl.Spread, kafka.Spread))
+				}
+				t.add(row.Name, string(mode), labels[m], pawl.String(), baseline.String(), kafka.String(), null.String(),
+					verdict(pawl, kafka, isThroughput), ratio(baseline, kafka), ratio(pawl, baseline), ratio(pawl, null), ofDisk, spread)
+			}
+		}
+	}
+	return t
+}
+
+// verdict is pawl's ratio to Kafka, marked if pawl is worse.
+func verdict(pawl, kafka Figure, higherIsBetter bool) string {
+	text := ratio(pawl, kafka)
+	worse := text != "" && text != "1.00" && (pawl.Median < kafka.Median) == higherIsBetter
+	if worse || pawl.Failed && kafka.Rounds > 0 {
+		return "**" + strings.TrimSpace(text+" loses") + "**"
+	}
+	return text
+}
+
+// diskLimit is the best rate of the disk in the last run, per replica for writes.
+// It does not bind unsynced writes.
+func (s *Set) diskLimit(row Row, mode Mode) (f Figure) {
+	for _, run := range s.Runs {
+		rates, copies := run.DiskRead, 1
+		if row.DiskLimit == WriteLimit {
+			rates, copies = run.DiskWrite, row.Nodes
+		}
+		if len(rates) > 0 && copies > 0 && (row.DiskLimit == ReadLimit || row.DiskLimit == WriteLimit && mode != Unsynced) {
+			f = Figure{Median: slices.Max(slices.Collect(maps.Values(rates))) / float64(copies), Rounds: 1}
+		}
+	}
+	return f
+}
+
+// relativeTable has one value for each system.
+func (s *Set) relativeTable(title string, value func(Row, Contender) string) *table {
+	t := &table{title: title, header: []string{"row", "mode", "pawl", "baseline", "Kafka", "null"}}
+	for _, row := range s.Rows {
+		for _, mode := range row.modes() {
+			var values []string
+			for _, system := range Systems {
+				values = append(values, value(row, mode.Contender(system)))
+			}
+			if slices.ContainsFunc(values, func(v string) bool { return v != "" && v != "failed" }) {
+				t.add(append([]string{row.Name, string(mode)}, values...)...)
+			}
+		}
+	}
+	return t
+}
+
+func (s *Set) diskTable() *table {
+	t := &table{title: "Disk, MB/s", header: []string{"method", "write", "cold read"}}
+	for _, run := range s.Runs {
+		if len(run.DiskWrite) > 0 {
+			t.lines = nil
+		}
+		for _, method := range slices.Sorted(maps.Keys(run.DiskWrite)) {
+			t.add(method, fmt.Sprintf("%.0f", run.DiskWrite[method]), fmt.Sprintf("%.0f", run.DiskRead[method]))
+		}
+	}
+	return t
+}
+
+func (s *Set) failureTable() *table {
+	t := &table{title: "Failed cells", header: []string{"row", "system", "round", "error"}}
+	for _, cell := range s.Failures() {
+		t.add(cell.Row, cell.Contender.String(), fmt.Sprint(cell.Round), cell.Error)
+	}
+	return t
+}
+
+func (s *Set) rowTable() *table {
+	t := &table{title: "Rows", header: []string{"row", "nodes", "rounds", "workload"}}
+	for _, row := range s.Rows {
+		rounds := 0
+		for key, cells := range s.series {
+			if key.row == row.Name {
+				rounds = max(rounds, len(cells))
+			}
+		}
+		t.add(row.Name, fmt.Sprint(row.Nodes), fmt.Sprint(rounds), cmp.Or(row.Description, "-"))
+	}
+	return t
+}

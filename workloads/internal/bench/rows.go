@@ -1,0 +1,141 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
+)
+
+const (
+	recordBytes      = 1024
+	smallRecordBytes = 100
+	// Records in a batch of about 1 MB and of about 16 KiB.
+	largeBatch, smallBatch = 1000, 16
+)
+
+// A driver measures one cell.
+type driver func(ctx context.Context, t *topic) (results.Sample, error)
+
+// row is a workload and how to run it.
+type row struct {
+	results.Row
+	partitions int
+	// fill, if set, writes the data that every round reads.
+	fill  func(ctx context.Context, t *topic) error
+	drive driver
+
+	readOnly  bool // durability does not affect it, so it has one mode
+	withNull  bool
+	slow      bool // it has --slow-rounds and no warm-up round
+	needsJava bool
+	tls       bool
+}
+
+// keepsTopic reports whether all rounds share a topic, because it is slow to prepare.
+func (r row) keepsTopic() bool { return r.fill != nil || r.partitions >= 256 }
+
+// contenders returns the configurations that the row's modes compare.
+func (r row) contenders(systems []results.System) (all []results.Contender) {
+	for _, mode := range r.Modes {
+		for _, system := range systems {
+			if c := mode.Contender(system); !slices.Contains(all, c) && (system != results.Null || r.withNull) {
+				all = append(all, c)
+			}
+		}
+	}
+	return all
+}
+
+// option changes a row from the default: one node, 8 partitions, defaults mode, MB/s.
+type option func(*row)
+
+func allModes(r *row)      { r.Modes = results.Modes }
+func syncedMode(r *row)    { r.Modes = []results.Mode{results.Synced} }
+func withNull(r *row)      { r.withNull = true }
+func slow(r *row)          { r.slow = true }
+func javaTool(r *row)      { r.slow, r.needsJava = true, true }
+func overTLS(r *row)       { r.tls = true }
+func writeBound(r *row)    { r.DiskLimit = results.WriteLimit }
+func readBound(r *row)     { r.DiskLimit = results.ReadLimit }
+func noThroughput(r *row)  { r.Throughput = "" }
+func inRecords(r *row)     { r.Throughput = results.RecordsPerSecond }
+func inTransaction(r *row) { r.Throughput = results.TransactionsPerSecond }
+
+func partitions(n int) option { return func(r *row) { r.partitions = n } }
+
+// filled gives the topic --data-mib / divisor in batches of so many records.
+func filled(batchRecords int, divisor int64) option {
+	return func(r *row) { r.fill = fill(batchRecords, divisor) }
+}
+
+func readOnly(r *row) { r.readOnly = true }
+
+func newRow(name, description string, drive driver, options ...option) row {
+	r := row{partitions: 8, drive: drive, Row: results.Row{
+		Name: name, Description: description, Nodes: 1, Modes: []results.Mode{results.Defaults}, Throughput: results.MBPerSecond,
+	}}
+	for _, apply := range options {
+		apply(&r)
+	}
+	return r
+}
+
+// replicated returns the row on three nodes with three replicas.
+func (r row) replicated() row {
+	r.Name, r.Nodes, r.withNull = r.Name+"-r3", 3, false
+	if r.Reference != "" {
+		r.Reference += "-r3"
+	}
+	return r
+}
+
+func partitionsRow(n int) row {
+	r := newRow(fmt.Sprint("partitions-", n), fmt.Sprintf("raw produce, 16 KiB batches, 64 connections, num.partitions=%d", n),
+		rawProduce(rawLoad{records: smallBatch, recordBytes: recordBytes, connections: 64, depth: 1}), partitions(n), writeBound)
+	if n > 1 {
+		r.Reference = "partitions-1"
+	}
+	return r
+}
+
+// allRows returns the rows in the order in which they run. Rows with the same number
+// of nodes are adjacent, because they share clusters. Those with many partitions come
+// last, so that the memory and the freed inodes that they leave affect no other.
+func allRows() []row {
+	var (
+		bulk      = newRow("bulk", "franz-go, 1 KiB records, 8 partitions", franzProduce(1_000_000, false), allModes, writeBound)
+		keyed16k  = newRow("keyed-16k", "franz-go, 1 KiB records keyed over 256 partitions, 16 KiB batches", franzProduce(16<<10, true), allModes, writeBound, partitions(256))
+		keyed1m   = newRow("keyed-1m", "franz-go, 1 KiB records keyed over 256 partitions, batches of up to 1 MB", franzProduce(1_000_000, true), allModes, writeBound, partitions(256))
+		single    = newRow("single", "franz-go, one record of 100 B at a time", singleProduce, allModes, inRecords, partitions(1))
+		latency   = newRow("latency", "franz-go producer and consumer, 1 KiB records at a fixed rate", endToEndLatency, allModes, noThroughput)
+		sustained = newRow("sustained", "raw produce, 1 MB batches, with retention deleting segments", sustainedProduce, slow, writeBound)
+	)
+	return []row{
+		bulk, single,
+		newRow("raw-1m", "raw produce, 1 MB batches, 4 connections", rawProduce(bulkLoad), allModes, withNull, writeBound),
+		newRow("raw-lz4", "raw produce, LZ4 batches of 1 MB before compression, 4 connections", rawProduce(lz4Load), allModes),
+		newRow("raw-small", "raw produce, one record of 100 B per request, 64 connections with 4 requests each", rawProduce(smallLoad), allModes, withNull, inRecords),
+		latency,
+		newRow("fetch-16k", "raw fetch from the page cache, 16 KiB batches, 4 partitions", cachedFetch, readOnly, withNull, partitions(4), filled(smallBatch, 2)),
+		newRow("fetch-1m", "raw fetch from the page cache, 1 MB batches, 4 partitions", cachedFetch, readOnly, withNull, partitions(4), filled(largeBatch, 2)),
+		newRow("cold-16k", "raw fetch of evicted data, 16 KiB batches, 4 partitions", coldFetch, readOnly, readBound, partitions(4), filled(smallBatch, 1)),
+		newRow("cold-1m", "raw fetch of evicted data, 1 MB batches, 4 partitions", coldFetch, readOnly, readBound, partitions(4), filled(largeBatch, 1)),
+		newRow("catch-up", "the reader of cold-16k beside the traffic of latency", catchUp, readBound, partitions(4), filled(smallBatch, 1)),
+		newRow("groups", "ten franz-go consumer groups, each reading one topic of 8 partitions", consumerGroups, readOnly, filled(smallBatch, 8)),
+		newRow("tls-produce", "raw-1m over TLS", rawProduce(bulkLoad), overTLS, syncedMode, writeBound),
+		newRow("tls-fetch", "fetch-1m over TLS", cachedFetch, overTLS, readOnly, partitions(4), filled(largeBatch, 4)),
+		newRow("txn-small", "franz-go, 16 producers, transactions of two 100 B records", smallTransactions, syncedMode, inTransaction, partitions(2)),
+		newRow("txn-bulk", "franz-go, one producer, 1 KiB records, a commit every 100 ms", bulkTransactions, syncedMode, writeBound),
+		newRow("java-produce", "kafka-producer-perf-test, 1 KiB records, 8 partitions", producerPerf, javaTool),
+		newRow("java-consume", "kafka-consumer-perf-test, 1 KiB records, 8 partitions", consumerPerf, javaTool, readOnly, filled(smallBatch, 1)),
+		newRow("java-latency", "kafka-e2e-latency, one record of 1 KiB at a time", javaLatency, javaTool, noThroughput, partitions(1)),
+		sustained, keyed16k, keyed1m, partitionsRow(1), partitionsRow(1000), partitionsRow(10000),
+
+		bulk.replicated(), single.replicated(), latency.replicated(), sustained.replicated(), keyed16k.replicated(), keyed1m.replicated(),
+		partitionsRow(1).replicated(), partitionsRow(1000).replicated(),
+	}
+}

@@ -1,0 +1,257 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/workloads/internal/bench/cluster"
+	"github.com/pawlbroker/pawl/workloads/internal/bench/disk"
+	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
+	"github.com/pawlbroker/pawl/workloads/internal/procstat"
+)
+
+// suite runs the selected rows.
+type suite struct {
+	*options
+	workDir  string
+	entries  *json.Encoder
+	progress io.Writer
+	started  time.Time
+
+	keyStore  string // empty without TLS rows
+	clientTLS *tls.Config
+
+	// deployments stay up from row to row. Only one has load at a time.
+	deployments map[deploymentKey]*deployment
+	// startErrors keep a system that cannot start from costing a timeout in every row.
+	startErrors map[deploymentKey]error
+}
+
+// run writes the results to o.out. A failed cell is a result and not an error.
+func run(ctx context.Context, o *options, progress io.Writer) (err error) {
+	s := &suite{options: o, progress: progress, started: time.Now(), deployments: map[deploymentKey]*deployment{}, startErrors: map[deploymentKey]error{}}
+	if s.workDir, err = os.MkdirTemp(o.dir, "pawl-bench-"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.stopAll(), os.RemoveAll(s.workDir)) }()
+	out, err := os.Create(o.out)
+	if err != nil {
+		return err
+	}
+	defer out.Close()
+	s.entries = json.NewEncoder(out)
+	if slices.ContainsFunc(o.rows, func(r row) bool { return r.tls }) {
+		s.keyStore = filepath.Join(s.workDir, "node.pem")
+		if s.clientTLS, err = cluster.WriteKeyStore(s.keyStore); err != nil {
+			return err
+		}
+	}
+	header := results.Run{Started: s.started, Command: strings.Join(append([]string{"bench"}, os.Args[1:]...), " "), Machine: describeMachine()}
+	if o.measureDisk {
+		if header.DiskWrite, header.DiskRead, err = disk.Limits(ctx, s.workDir, o.dataMiB<<20); err != nil {
+			return err
+		}
+		s.logf("disk, MB/s: write %.0f, cold read %.0f", values(header.DiskWrite), values(header.DiskRead))
+	}
+	if err := s.entries.Encode(results.Entry{Run: &header}); err != nil {
+		return err
+	}
+	for i, r := range o.rows {
+		isLast := i+1 == len(o.rows) || o.rows[i+1].Nodes != r.Nodes
+		if err := s.runRow(ctx, r); err != nil {
+			return err
+		}
+		if isLast {
+			if err := s.stopAll(); err != nil {
+				return err
+			}
+		}
+		for _, d := range s.deployments {
+			s.release(ctx, d)
+		}
+	}
+	return nil
+}
+
+// runRow alternates the contenders, and starts each round with a different one.
+func (s *suite) runRow(ctx context.Context, r row) error {
+	if err := s.entries.Encode(results.Entry{Row: &r.Row}); err != nil {
+		return err
+	}
+	contenders, failed := r.contenders(s.systems), map[results.Contender]bool{}
+	rounds := s.rounds
+	if r.slow {
+		rounds = s.slowRounds
+	}
+	for round := range rounds {
+		for i := range contenders {
+			c := contenders[(i+round)%len(contenders)]
+			if failed[c] {
+				continue
+			}
+			start := time.Now()
+			sample, err := s.runCell(ctx, r, c, round+1)
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			cell := results.Cell{Row: r.Name, Contender: c, Round: round + 1, Sample: sample, Seconds: time.Since(start).Seconds()}
+			if err != nil {
+				failed[c], cell.Sample, cell.Error = true, nil, err.Error()
+			}
+			s.logf("%-18s %-17s round %d: %s", r.Name, c, cell.Round, summarize(r, cell))
+			if err := s.entries.Encode(results.Entry{Cell: &cell}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (s *suite) runCell(ctx context.Context, r row, c results.Contender, round int) (results.Sample, error) {
+	d, err := s.deployment(ctx, r, c)
+	if err != nil {
+		return nil, err
+	}
+	rehearse := c.System == results.Kafka && s.jvmWarmup > 0 && !r.slow && d.lastRow != r.Name
+	d.lastRow = r.Name
+	if rehearse {
+		// The JVM compiles what is new in this row.
+		if _, err := s.measure(ctx, d, r, c, ""); err != nil {
+			return nil, fmt.Errorf("warm-up round: %w", err)
+		}
+	}
+	profile := ""
+	if s.profileDir != "" && c.System == results.Pawl {
+		profile = filepath.Join(s.profileDir, fmt.Sprintf("%s-%s-%d.pprof", r.Name, strings.ReplaceAll(c.String(), " ", "-"), round))
+	}
+	return s.measure(ctx, d, r, c, profile)
+}
+
+// measure prepares the row's topic, drives it once, and removes what the next cell
+// does not need.
+func (s *suite) measure(parent context.Context, d *deployment, r row, c results.Contender, profile string) (sample results.Sample, err error) {
+	ctx, cancel := context.WithTimeout(parent, s.timeout)
+	defer cancel()
+	defer func() {
+		if err != nil && ctx.Err() != nil {
+			err = fmt.Errorf("timed out after %v: %w", s.timeout, err)
+		}
+		if err != nil {
+			err = errors.Join(err, d.Err())
+		}
+		if err != nil || !r.keepsTopic() {
+			s.release(parent, d)
+		}
+	}()
+	t, err := d.prepare(ctx, r, c.Synced)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.settle(ctx); err != nil {
+		return nil, err
+	}
+	t.profile = profile
+	return r.drive(ctx, t)
+}
+
+// settle writes all dirty pages and waits until the brokers are idle, so that a cell
+// does not pay for writeback, deletes or compilation that another has left.
+func (s *suite) settle(ctx context.Context) error {
+	const (
+		interval = 100 * time.Millisecond
+		idleCPU  = interval / 5
+		maxWait  = 2 * time.Second // a cluster with many partitions is never idle
+	)
+	cpu := func() (total time.Duration) {
+		for _, d := range s.deployments {
+			usage, _ := d.Usage() // a dead cluster is idle, and fails its own next cell
+			total += usage.CPU
+		}
+		return total
+	}
+	if err := disk.Sync(s.workDir); err != nil {
+		return err
+	}
+	runtime.GC()
+	for range maxWait / interval {
+		before := cpu()
+		if err := sleep(ctx, interval); err != nil {
+			return err
+		}
+		if cpu()-before <= idleCPU {
+			break
+		}
+	}
+	return disk.Sync(s.workDir)
+}
+
+func (s *suite) logf(format string, args ...any) {
+	elapsed := int(time.Since(s.started).Seconds())
+	fmt.Fprintf(s.progress, "%3d:%02d %s\n", elapsed/60, elapsed%60, fmt.Sprintf(format, args...))
+}
+
+func summarize(r row, cell results.Cell) string {
+	if cell.Error != "" {
+		return "failed: " + cell.Error
+	}
+	var parts []string
+	for _, m := range []results.Metric{r.Throughput, results.P50, results.P99, results.MeanRoundTrip, results.CPUSecondsPerGB, results.PeakMiB, results.WrittenPerByte} {
+		if v, ok := cell.Sample[m]; ok {
+			parts = append(parts, fmt.Sprintf("%s=%s", m, results.Figure{Median: v, Rounds: 1}))
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+func values(m map[string]float64) (all []float64) {
+	for _, v := range m {
+		all = append(all, v)
+	}
+	slices.Sort(all)
+	return all
+}
+
+// describeMachine leaves out what /proc does not have.
+func describeMachine() string {
+	text := fmt.Sprint(runtime.NumCPU(), " cores")
+	cpuinfo, _ := os.ReadFile("/proc/cpuinfo")
+	if model := regexp.MustCompile(`model name\s*: (.*)`).FindSubmatch(cpuinfo); model != nil {
+		text += fmt.Sprintf(" (%s)", model[1])
+	}
+	if kib, err := procstat.Field("/proc/meminfo", "MemTotal:"); err == nil {
+		text += fmt.Sprintf(" with %.0f GiB of memory", float64(kib)/(1<<20))
+	}
+	return text
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}
+
+// await repeats try until it succeeds or ctx ends.
+func await(ctx context.Context, try func() error) error {
+	for {
+		err := try()
+		if err == nil || sleep(ctx, 20*time.Millisecond) != nil {
+			return err
+		}
+	}
+}

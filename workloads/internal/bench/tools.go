@@ -1,0 +1,89 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
+	"github.com/pawlbroker/pawl/workloads/load"
+)
+
+// The summary lines of Kafka's tools.
+var (
+	// Records and records per second. Only the last line has percentiles.
+	producerSummary = regexp.MustCompile(`(\d+) records sent, ([\d.]+) records/sec.*99\.9th`)
+	// Records, and milliseconds of fetching, which excludes joining the group.
+	consumerSummary = regexp.MustCompile(`(?m), (\d+), [\d.]+, -?\d+, (\d+), [\d.]+, [\d.]+$`)
+	// The tool rounds its percentiles down to whole milliseconds, so only the mean is used.
+	latencySummary = regexp.MustCompile(`Avg latency: ([\d.]+) ms`)
+)
+
+// runTool runs one of Kafka's tools against the topic, and returns the numbers that
+// summary captures in its output.
+func (t *topic) runTool(ctx context.Context, class string, records int64, summary *regexp.Regexp, args ...string) ([]float64, error) {
+	cmd := exec.CommandContext(ctx, "java", slices.Concat([]string{
+		"-Xmx512M", "-Duser.language=en", "-Duser.country=US", "-cp", t.options.kafkaClassPath, "org.apache.kafka.tools." + class,
+		"--bootstrap-server", t.deployment.Nodes[0].Addr, "--topic", t.name, "--num-records", fmt.Sprint(records),
+	}, args)...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	output, err := cmd.CombinedOutput()
+	match := summary.FindSubmatch(output)
+	if err != nil || match == nil {
+		return nil, fmt.Errorf("%s failed (%v): %s", class, cmd.ProcessState, output[max(0, len(output)-500):])
+	}
+	numbers := make([]float64, len(match)-1)
+	for i := range numbers {
+		if numbers[i], err = strconv.ParseFloat(string(match[i+1]), 64); err != nil {
+			return nil, err
+		}
+	}
+	return numbers, nil
+}
+
+func toolResult(records, seconds float64) load.Result {
+	return load.Result{Records: int64(records), Bytes: int64(records) * recordBytes, Elapsed: time.Duration(seconds * float64(time.Second))}
+}
+
+func producerPerf(ctx context.Context, t *topic) (results.Sample, error) {
+	s, _, err := t.produce(ctx, func() (load.Result, error) {
+		n, err := t.runTool(ctx, "ProducerPerformance", t.options.dataMiB<<20/2/recordBytes, producerSummary,
+			"--record-size", fmt.Sprint(recordBytes), "--throughput", "-1")
+		if err != nil {
+			return load.Result{}, err
+		}
+		return toolResult(n[0], n[0]/n[1]), nil
+	})
+	return s, err
+}
+
+func consumerPerf(ctx context.Context, t *topic) (results.Sample, error) {
+	s, _, err := t.meter(ctx, reading, func() (load.Result, error) {
+		n, err := t.runTool(ctx, "ConsumerPerformance", t.records, consumerSummary, "--timeout", fmt.Sprint(t.options.timeout.Milliseconds()))
+		if err != nil {
+			return load.Result{}, err
+		}
+		if int64(n[0]) != t.records {
+			return load.Result{}, fmt.Errorf("consumed %.0f records of %d", n[0], t.records)
+		}
+		return toolResult(n[0], n[1]/1000), nil
+	})
+	return s, err
+}
+
+// javaLatency sends one record for each millisecond of --latency-duration.
+func javaLatency(ctx context.Context, t *topic) (results.Sample, error) {
+	records := max(t.options.latencyDuration.Milliseconds(), 1)
+	n, err := t.runTool(ctx, "EndToEndLatency", records, latencySummary, "--producer-acks", "all", "--record-size", fmt.Sprint(recordBytes))
+	if err != nil {
+		return nil, err
+	}
+	return results.Sample{results.MeanRoundTrip: n[0]}, t.verify(ctx, records)
+}

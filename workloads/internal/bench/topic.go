@@ -1,0 +1,242 @@
+//go:build linux
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/workloads/internal/bench/disk"
+	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
+	"github.com/pawlbroker/pawl/workloads/load"
+)
+
+// topic is what a driver runs against.
+type topic struct {
+	deployment *deployment
+	options    *options
+	name       string
+	partitions int
+	tls        bool
+	synced     bool
+	profile    string // file for a CPU profile of the next measurement, if any
+
+	client *kgo.Client
+	admin  *kadm.Client
+	// records is how many have been acknowledged.
+	records int64
+}
+
+// createTopic returns once every partition has acknowledged a record, so that leaders,
+// followers and files are in place before a measurement.
+func (d *deployment) createTopic(ctx context.Context, r row) (t *topic, err error) {
+	d.topicCount++
+	t = &topic{deployment: d, options: d.suite.options, name: fmt.Sprintf("bench%06d", d.topicCount), partitions: r.partitions}
+	if t.client, err = t.connect(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.RequestTimeoutOverhead(time.Minute)); err != nil {
+		return nil, err
+	}
+	t.admin = kadm.NewClient(t.client)
+	d.topics = append(d.topics, t)
+	if err := load.CreateTopic(ctx, t.config()); err != nil {
+		return nil, err
+	}
+	// Kafka names a partition's leader before the leader has opened the log.
+	if err := await(ctx, func() error { _, err := t.endOffsets(ctx); return err }); err != nil {
+		return nil, fmt.Errorf("wait for the leaders: %w", err)
+	}
+	records := make([]*kgo.Record, t.partitions)
+	for p := range records {
+		records[p] = &kgo.Record{Partition: int32(p)}
+	}
+	if err := t.client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return nil, fmt.Errorf("write the first records: %w", err)
+	}
+	t.records, t.tls = int64(t.partitions), r.tls
+	return t, nil
+}
+
+// connect returns a franz-go client on the plaintext listener.
+func (t *topic) connect(opts ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append([]kgo.Opt{
+		kgo.SeedBrokers(t.deployment.Nodes[0].Addr), kgo.DefaultProduceTopic(t.name), kgo.DisableClientMetrics(),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(50 * time.Millisecond),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
+	}, opts...)...)
+}
+
+// config is the part of a load that all drivers share.
+func (t *topic) config() load.Config {
+	node := t.deployment.Nodes[0]
+	cfg := load.Config{
+		Brokers: []string{node.Addr}, Topic: t.name, Partitions: t.partitions, Replication: t.deployment.nodes,
+		Acks: -1, RecordSize: recordBytes, Duration: t.options.duration, Drain: true,
+	}
+	if t.tls {
+		cfg.Brokers, cfg.TLS = []string{node.TLSAddr}, t.deployment.suite.clientTLS
+	}
+	return cfg
+}
+
+func (t *topic) setDurability(ctx context.Context, synced bool) error {
+	t.synced = synced
+	return t.applyDurability(ctx, t.name)
+}
+
+// applyDurability gives the named topic the durability of t.
+func (t *topic) applyDurability(ctx context.Context, name string) error {
+	key, value := "pawl.flush", "os"
+	switch system := t.deployment.system; {
+	case system == results.Null:
+		return nil
+	case system == results.Kafka && t.synced:
+		key, value = "flush.messages", "1"
+	case system == results.Kafka:
+		key, value = "flush.messages", fmt.Sprint(math.MaxInt64)
+	case t.synced:
+		value = "fsync"
+	}
+	return t.configure(ctx, name, key, value)
+}
+
+// configure sets a topic's configuration and waits until a broker reports it.
+func (t *topic) configure(ctx context.Context, name, key, value string) error {
+	isSet := func() error {
+		configs, err := t.admin.DescribeTopicConfigs(ctx, name)
+		if err != nil {
+			return err
+		}
+		for _, resource := range configs {
+			for _, c := range resource.Configs {
+				if c.Key == key && c.MaybeValue() == value {
+					return nil
+				}
+			}
+		}
+		return fmt.Errorf("topic %s does not have %s=%s", name, key, value)
+	}
+	if isSet() == nil {
+		return nil
+	}
+	responses, err := t.admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: key, Value: &value}}, name)
+	for _, r := range responses {
+		err = cmp.Or(err, r.Err)
+	}
+	if err != nil {
+		return fmt.Errorf("set %s=%s on topic %s: %w", key, value, name, err)
+	}
+	return await(ctx, isSet)
+}
+
+func (t *topic) endOffsets(ctx context.Context) (map[int32]kadm.ListedOffset, error) {
+	ends, err := t.admin.ListEndOffsets(ctx, t.name)
+	if err = cmp.Or(err, ends.Error()); err == nil && len(ends[t.name]) != t.partitions {
+		err = fmt.Errorf("%d end offsets for %d partitions", len(ends[t.name]), t.partitions)
+	}
+	return ends[t.name], err
+}
+
+// verify adds newly acknowledged records to the count, and checks that the end offsets
+// account for exactly that many. It also reads the last record of a few partitions,
+// for which the client checks the CRC.
+func (t *topic) verify(ctx context.Context, acknowledged int64) error {
+	const partitionsToRead = 4
+	t.records += acknowledged
+	ends, err := t.endOffsets(ctx)
+	if err != nil {
+		return err
+	}
+	var stored int64
+	last := map[int32]kgo.Offset{}
+	for p, end := range ends {
+		if stored += end.Offset; len(last) < partitionsToRead {
+			last[p] = kgo.NewOffset().At(end.Offset - 1)
+		}
+	}
+	if stored != t.records {
+		return fmt.Errorf("%d records were acknowledged, but the end offsets add up to %d", t.records, stored)
+	}
+	unread := map[int32]bool{}
+	for p := range last {
+		unread[p] = true
+	}
+	consumer, err := t.connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.name: last}), kgo.FetchMaxWait(10*time.Millisecond))
+	if err != nil {
+		return err
+	}
+	defer consumer.Close()
+	for len(unread) > 0 {
+		fetches := consumer.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			return fmt.Errorf("read the last records: %w", err)
+		}
+		for r := range fetches.RecordsAll() {
+			delete(unread, r.Partition)
+		}
+	}
+	return nil
+}
+
+// ownsPath returns a test for the topic's files. Kafka's paths have the topic's name,
+// and pawl's have its id.
+func (t *topic) ownsPath(ctx context.Context) (func(path string) bool, error) {
+	details, err := t.admin.ListTopics(ctx, t.name)
+	if err = cmp.Or(err, details.Error()); err != nil {
+		return nil, err
+	}
+	id := details[t.name].ID
+	encodedID := hex.EncodeToString(id[:])
+	return func(path string) bool { return strings.Contains(path, t.name) || strings.Contains(path, encodedID) }, nil
+}
+
+// files returns the paths of a topic that holds data.
+func (t *topic) files(ctx context.Context) (paths []string, err error) {
+	owns, err := t.ownsPath(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = disk.Walk(t.deployment.Dir, func(path string) error {
+		if owns(path) {
+			paths = append(paths, path)
+		}
+		return nil
+	})
+	if err == nil && len(paths) == 0 {
+		err = fmt.Errorf("found no files of topic %s", t.name)
+	}
+	return paths, err
+}
+
+// deleteTopics returns once the files of the topics are gone.
+func (d *deployment) deleteTopics(ctx context.Context) error {
+	for len(d.topics) > 0 {
+		t := d.topics[0]
+		owns, err := t.ownsPath(ctx)
+		if err != nil {
+			return err
+		}
+		if _, err := t.admin.DeleteTopic(ctx, t.name); err != nil {
+			return fmt.Errorf("delete topic %s: %w", t.name, err)
+		}
+		if err := await(ctx, func() error {
+			return disk.Walk(d.Dir, func(path string) error {
+				if owns(path) {
+					return fmt.Errorf("%s remains after its topic was deleted", path)
+				}
+				return nil
+			})
+		}); err != nil {
+			return err
+		}
+		t.client.Close()
+		d.topics = d.topics[1:]
+	}
+	return nil
+}
