@@ -25,8 +25,8 @@ import (
 type Config struct {
 	// FileBytes is when a file is full. A larger group has a file to itself.
 	FileBytes int64
-	// GrowBytes is how much a file grows at a time; a quarter of it is always
-	// there, zeroed, ahead of the next group. Zero writes nothing ahead.
+	// GrowBytes is how much a file grows at a time; a quarter of it is zeroed
+	// ahead of any group that is not larger. Zero writes nothing ahead.
 	GrowBytes int64
 	// Spares is how many files that are not needed are kept for reuse.
 	Spares int
@@ -122,7 +122,7 @@ func (j *Journal) append(d *Draft, flags uint32) error {
 	j.next++
 	j.pos += int64(len(d.buf))
 	j.size = max(j.size, j.pos)
-	err := j.writeAhead()
+	err := j.writeAhead(int64(len(d.buf)))
 	j.measure()
 	return err
 }
@@ -150,8 +150,10 @@ func (j *Journal) cutBack(cause error) error {
 	return fmt.Errorf("append to %s: %w", name(j.dir, j.seq), cause)
 }
 
-func (j *Journal) writeAhead() error {
-	if j.full || j.size-j.pos >= j.cfg.GrowBytes/4 || j.size >= j.cfg.FileBytes || j.cfg.GrowBytes == 0 {
+// writeAhead preallocates after a group, unless another of its size would grow the file
+// all the same.
+func (j *Journal) writeAhead(groupBytes int64) error {
+	if j.full || j.size-j.pos >= j.cfg.GrowBytes/4 || j.size >= j.cfg.FileBytes || groupBytes > j.cfg.GrowBytes {
 		return nil
 	}
 	to := min((j.size/j.cfg.GrowBytes+1)*j.cfg.GrowBytes, j.cfg.FileBytes)
