@@ -9,7 +9,6 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
-	"github.com/pawlbroker/pawl/storage/record"
 )
 
 const (
@@ -20,6 +19,16 @@ const (
 	// journalPadding is the most that an append takes in the journal beyond its bytes.
 	journalPadding = 512
 	maxDeleteDelay = 24 * time.Hour
+
+	// maxStretch is the most by which the interval grows when checkpoints are expensive,
+	// or replay is cheap.
+	maxStretch = 8
+	// A checkpoint of this many changed logs, or of this size, is worth one interval.
+	logsPerInterval            = 64
+	checkpointBytesPerInterval = 8 << 20
+	// largeBatchBytes is the size from which a synced batch is not copied to the journal,
+	// so that replay reads only its header.
+	largeBatchBytes = 128 << 10
 )
 
 // checkpointer schedules and runs checkpoints, which shorten the journal and remove
@@ -30,6 +39,7 @@ type checkpointer struct {
 	intervalBytes int64 // Config.CheckpointBytes
 
 	bytes, appends int64 // since the last checkpoint began
+	replayBytes    int64 // bytes, weighted by their cost in a replay
 	lastSize       int64
 	forced         bool // one is due however little was appended
 	running        bool
@@ -54,11 +64,22 @@ func (c *checkpointer) observeLevel(level metadata.FeatureLevel) {
 }
 
 // appended counts an append toward the next checkpoint.
-func (c *checkpointer) appended(batches []record.Batch) {
+func (c *checkpointer) appended(w *storage.Write) {
 	c.appends++
-	for _, b := range batches {
-		c.bytes += int64(len(b))
+	for _, b := range w.Batches {
+		n := int64(len(b))
+		if c.bytes += n; n >= largeBatchBytes && !w.PageCache {
+			n /= maxStretch
+		}
+		c.replayBytes += n
 	}
+}
+
+// intervalOver reports whether enough was appended for a checkpoint of changedLogs logs,
+// each of which costs a sync.
+func (c *checkpointer) intervalOver(changedLogs int) bool {
+	stretch := max(int64(changedLogs/logsPerInterval), c.lastSize/checkpointBytesPerInterval, 1)
+	return c.bytes >= c.lastSize && (c.replayBytes/stretch >= c.intervalBytes || c.bytes/maxStretch >= c.intervalBytes)
 }
 
 func (c *checkpointer) nextWake() clock.Instant { return min(c.retryAt, c.freeAt) }
@@ -80,12 +101,13 @@ func (c *checkpointer) due() bool {
 	}
 	disk, journal := c.table.Disk(), c.bytes+c.appends*journalPadding
 	return c.forced || disk.Low && c.freeAt != clock.Never ||
-		c.bytes >= max(c.intervalBytes, c.lastSize) ||
+		c.intervalOver(c.table.ChangedLogs()) ||
 		disk.TotalBytes > 0 && journal > max(disk.TotalBytes/journalShare, c.lastSize)
 }
 
 func (c *checkpointer) begin(level metadata.FeatureLevel, at partition.Moment) {
-	c.running, c.forced, c.bytes, c.appends, c.freeAt = true, false, 0, 0, clock.Never
+	c.running, c.forced, c.freeAt = true, false, clock.Never
+	c.bytes, c.appends, c.replayBytes = 0, 0, 0
 	c.disk.Submit(job.BeginCheckpoint{Snapshots: c.snapshots(level, at)})
 }
 

@@ -212,7 +212,7 @@ func (n *Node) submit(jobs []job.Job) {
 			raises = append(raises, j)
 			continue
 		case job.Append:
-			n.checkpoints.appended(a.Batches)
+			n.checkpoints.appended(&a.Write)
 		default:
 			flush()
 		}

@@ -58,6 +58,9 @@ func (t *Table) Snapshots() []storage.Snapshot {
 	return out
 }
 
+// ChangedLogs returns about how many snapshots the next call of Snapshots takes.
+func (t *Table) ChangedLogs() int { return len(t.changed.partitions) }
+
 // Touch includes logs in the next Snapshots, after their checkpoint has failed.
 func (t *Table) Touch(logs []storage.LogID) {
 	for _, id := range logs {
