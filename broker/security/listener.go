@@ -85,6 +85,9 @@ type Listener struct {
 	// These limits apply to connections that have not authenticated.
 	Timeout                   time.Duration
 	MaxPending, MaxFrameBytes int
+	// CheckPeer is set on a peer listener that authenticates. It rejects a principal that
+	// is not a node's. See also Options.DeniesByDefault.
+	CheckPeer func(principal string) error
 	// MaxConnections and ConnectionsPerSecond are zero if the listener has no own limit.
 	MaxConnections, ConnectionsPerSecond int
 

@@ -21,6 +21,9 @@ type Options struct {
 	Clustered  bool     // the node has a peer listener
 	SCRAM      SCRAMStore
 	Log        *slog.Logger
+	// DeniesByDefault is set if a principal without ACLs has no permissions. Only then may
+	// principals other than those of nodes authenticate on the peer listener, as clients.
+	DeniesByDefault bool
 }
 
 // Node is the security configuration of one node. It is safe for concurrent use.

@@ -41,7 +41,12 @@ func peerListenerOf(controller, interBroker string, inUse map[string]Protocol) (
 func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *Peer, err error) {
 	l, mode := newListener(s, protocol), strings.ToLower(s.get("pawl.peer.security.mode"))
 	p = &Peer{Listener: l, dialPlaintext: mode == "accept", principals: splitList(s.get("pawl.peer.principals"), ";")}
-	l.admit, l.AllowPlaintext = p.admit, mode != "require"
+	if l.AllowPlaintext = mode != "require"; protocol != Plaintext {
+		l.CheckPeer = p.admit
+	}
+	if !o.DeniesByDefault {
+		l.admit = p.admit
+	}
 	l.MaxConnections, l.ConnectionsPerSecond = 0, 0 // as in Kafka, client limits must not stall replication
 	for _, key := range []string{"pawl.peer.principals", "pawl.peer.security.mode"} {
 		if protocol == Plaintext && s.props[key] != "" {

@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -150,6 +151,9 @@ func sendHello(conn io.ReadWriter, req *wire.PeerHello) (*wire.PeerHello, error)
 		return nil, err
 	}
 	hello := &resp.(*wire.PeerHelloResponse).PeerHello
+	if hello.Node == wire.NoPeer && hello.Refused != "" {
+		return nil, fmt.Errorf("%w: %q", transport.ErrHandshake, hello.Refused)
+	}
 	if hello.Node < 0 || hello.ClusterID == "" || strings.ContainsAny(hello.ClusterID, "\r\n") {
 		return nil, fmt.Errorf("%w: invalid node or cluster id", wire.ErrMalformed)
 	}

@@ -10,6 +10,7 @@ import (
 
 func (c *Config) loadSecurity(store security.SCRAMStore, log *slog.Logger) (*security.Node, error) {
 	o := security.Options{Properties: c.Security, Clustered: !c.Cluster.alone(c.Node.ID), SCRAM: store, Log: log}
+	o.DeniesByDefault = c.Node.Broker.Text("authorizer.class.name") != "" && !c.Node.Broker.Bool("allow.everyone.if.no.acl.found")
 	for _, l := range c.clientListeners() {
 		o.Listeners = append(o.Listeners, strings.ToUpper(l.Name))
 	}

@@ -103,6 +103,7 @@ func (c *conn) secure(host string) error {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
 	c.state.Secure(principal, host, sasl)
+	c.state.RestrictPeers(cfg.CheckPeer)
 	c.noteEstablished()
 	return nil
 }

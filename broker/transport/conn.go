@@ -38,19 +38,21 @@ type Conn struct {
 
 	// These fields belong to the reader.
 	input
-	phase    phase
-	peer     metadata.NodeID
-	context  wire.RequestContext
-	cost     int64 // memory to acquire before the frame is read, then decoded
-	decoded  bool
-	request  broker.Request
-	response *wire.Response // if decoding has already rejected the request
-	deadline clock.Instant  // zero until the reader waits
-	rejected error          // why the handshake failed
-	sasl     saslSession
-	unmuteAt clock.Instant // nonzero while the reader waits for it
+	phase     phase
+	peer      metadata.NodeID
+	context   wire.RequestContext
+	cost      int64 // memory to acquire before the frame is read, then decoded
+	decoded   bool
+	request   broker.Request
+	response  *wire.Response // if decoding has already rejected the request
+	deadline  clock.Instant  // zero until the reader waits
+	rejected  error          // why the handshake failed
+	sasl      saslSession
+	unmuteAt  clock.Instant                // nonzero while the reader waits for it
+	checkPeer func(principal string) error // nil if any principal may be a peer
 
 	// These fields are shared.
+	controller controllerClient
 	reserved   charge // by the request being read
 	queued     bool   // in a pool
 	throttled  bool   // by inFlightLimit
@@ -112,10 +114,15 @@ func (c *Conn) checkHeader() (err error) {
 	if c.size, err = sizeOf(c.header[:], limit); err != nil || c.received < headerSize {
 		return err
 	}
+	if c.endpoint.Self != nil && c.phase != phasePeer {
+		if err := c.checkPeerListenerKey(); err != nil {
+			return err
+		}
+	}
 	c.restartTimer()
 	switch c.phase {
 	case phaseSASL:
-		err = c.sasl.admit(c.key(), c.endpoint.Self == nil)
+		err = c.sasl.admit(c.key())
 	case phaseClient:
 		c.need = NeedStep
 		c.cost, err = wire.Cost(c.header[wire.PrefixSize:], c.size)
@@ -147,6 +154,8 @@ func (c *Conn) Step(now clock.Instant, out *broker.Request) (ok bool, err error)
 		return false, cmp.Or(c.rejected, ErrClosed)
 	case c.rejected != nil && !c.decoded:
 		return false, nil
+	case c.controller.detected && !c.controller.counted && c.phase == phaseClient:
+		return false, c.countControllerClient()
 	case !c.decoded:
 		c.need = c.admit(now)
 		return false, nil
@@ -291,6 +300,9 @@ func (c *Conn) Close() bool {
 	} else {
 		s.peers--
 		s.known.remove(c)
+		if c.controller.counted {
+			s.controllerClients--
+		}
 	}
 	s.admission.cancel(c)
 	s.admission.release(c.pending.abandon())

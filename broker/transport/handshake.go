@@ -21,6 +21,9 @@ const InternalClient metadata.NodeID = -2
 
 // acceptHello responds to the first frame on the peer listener.
 func (c *Conn) acceptHello(now clock.Instant) {
+	if c.rejectNonPeer() {
+		return
+	}
 	hello, reply := c.request.Body.(*wire.PeerHello), *c.endpoint.Self
 	if reply.Refused = checkHello(c.endpoint.Self, hello); reply.Refused != "" {
 		c.rejected = fmt.Errorf("%w: %s", ErrHandshake, reply.Refused)
@@ -33,6 +36,10 @@ func (c *Conn) acceptHello(now clock.Instant) {
 		reply.Twin = c.server.known.add(c, hello, now)
 		c.phase, c.peer = phasePeer, hello.Node
 	}
+	c.respondToHello(reply)
+}
+
+func (c *Conn) respondToHello(reply wire.PeerHello) {
 	seq := c.pending.add(pendingRequest{correlation: c.request.Correlation}, false)
 	c.pending.complete(seq, wire.Response{Body: &wire.PeerHelloResponse{PeerHello: reply}, Close: c.rejected != nil})
 }

@@ -65,13 +65,13 @@ func rawTokenSize(prefix []byte, limit int) (int, error) {
 }
 
 // admit checks the header of a frame that arrives during authentication.
-func (s *saslSession) admit(key kmsg.Key, fromClient bool) error {
+func (s *saslSession) admit(key kmsg.Key) error {
 	switch s.frames++; {
 	case s.frames > maxSASLFrames:
 		return fmt.Errorf("%w: more than %d requests", ErrAuthentication, maxSASLFrames)
 	case s.raw, key == kmsg.SASLHandshake:
 	case key == kmsg.SASLAuthenticate && s.exchange != nil:
-	case key == kmsg.ApiVersions && s.exchange == nil && fromClient:
+	case key == kmsg.ApiVersions && s.exchange == nil:
 	default:
 		return fmt.Errorf("%w: %s request (key %d) before SASL authentication", ErrAuthentication, key.Name(), key)
 	}
@@ -177,7 +177,7 @@ func (c *Conn) advanceSASL(now clock.Instant) {
 	case c.phase == phaseClient && s.exchange != nil:
 		c.phase, c.deadline = phaseSASL, 0
 	case c.phase != phaseSASL || s.exchange != nil || s.granted.Principal == wire.Anonymous:
-	case c.endpoint.Self != nil:
+	case c.endpoint.Self != nil && !c.controller.detected:
 		c.phase, c.context.Principal = phaseHello, s.granted.Principal
 	default:
 		c.phase, c.context.Principal, s.expires = phaseClient, s.granted.Principal, 0

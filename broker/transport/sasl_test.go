@@ -37,6 +37,8 @@ func saslFrame(step string) []byte {
 		req = &kmsg.SASLAuthenticateRequest{Version: 2, SASLAuthBytes: []byte(arg)}
 	case "versions":
 		req = &kmsg.ApiVersionsRequest{}
+	case "cluster":
+		req = &kmsg.DescribeClusterRequest{}
 	case "hello":
 		req = &node2
 	case "internal":
@@ -107,7 +109,15 @@ func TestSASLConversations(t *testing.T) {
 		{nil, testSASL, login + "v1:B auth:secret", "0 0 0 58 closed"},
 		{nil, testSASL, login + "internal:c", "0 0 closed"},
 		{&node1, testSASL, "hello", "closed"},
-		{&node1, testSASL, "versions", "closed"},
+		{&node1, testSASL, "versions cluster", "User:ANONYMOUS closed"},
+		{&node1, testSASL, "versions " + login + "cluster metadata", "User:ANONYMOUS 0 0 User:a closed"},
+		{&node1, testSASL, "versions " + login + "cluster 2m cluster", "User:ANONYMOUS 0 0 User:a closed"},
+		{&node1, testSASL, "versions " + login + "hello", "User:ANONYMOUS 0 0 closed"},
+		{&node1, testSASL, "versions " + login + "internal:c", "User:ANONYMOUS 0 0 closed"},
+		{&node1, testSASL, "versions v0:A raw:secret cluster", "User:ANONYMOUS 0 reply User:a"},
+		{&node1, nil, "versions cluster hello", "User:ANONYMOUS User:ANONYMOUS closed"},
+		{&node1, nil, "cluster", "closed"},
+		{&node1, nil, "internal:c versions metadata", "reply Node:internal Node:internal"},
 		{&node1, testSASL, login + "metadata", "0 0 closed"},
 		{&node1, testSASL, login + "internal:other", "0 0 reply closed"},
 		{&node1, testSASL, login + "internal:c 2m metadata", "0 0 reply Node:internal"},

@@ -39,9 +39,10 @@ type Server struct {
 	cfg       Config
 	admission admission
 	// conns has the open connections, and closed ones with pending produces.
-	conns          map[uint64]*Conn
-	clients, peers int // open connections
-	known          knownPeers
+	conns             map[uint64]*Conn
+	clients, peers    int // open connections
+	controllerClients int // of peers
+	known             knownPeers
 }
 
 // NewServer returns a server without connections.

@@ -16,6 +16,10 @@ const NodePrincipal Principal = "Node:internal"
 // those of the peer listeners. Configured listener names are upper case.
 const InternalListener = "internal"
 
+// ControllerListener is the listener of a Kafka client that has connected to the peer
+// listener, as tools do with --bootstrap-controller.
+const ControllerListener = "controller"
+
 func (p Principal) String() string {
 	if p == Anonymous {
 		return "User:ANONYMOUS"
