@@ -538,3 +538,7 @@ func sortedLogs(m map[storage.LogID]*storage.RecoveredLog) []storage.LogID {
 		return 1
 	})
 }
+
+// DirectoryID identifies the node's data directory in the metadata quorum (KIP-853). The
+// node must have finished its recovery.
+func (n *Node) DirectoryID() [16]byte { return n.cluster.office.Directory() }

@@ -3,6 +3,7 @@ package host
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -38,6 +39,10 @@ type Identity struct {
 	ClusterID   string // 22 characters of URL-safe base64, Kafka's form of a UUID
 	Node        metadata.NodeID
 	DirectoryID string // likewise; drawn when the directory is first used
+	// QuorumID is the directory's id in the metadata quorum, or empty if the node has
+	// not been in a cluster. In meta.properties it takes the key directory.id, and
+	// DirectoryID moves to pawl.directory.id.
+	QuorumID string
 }
 
 // Directory is a data directory that this process owns.
@@ -111,6 +116,16 @@ func unusable(root string, err error) error {
 	return fmt.Errorf("data directory %s cannot be used: %w; %s, or choose another with --data-dir", root, err, cure)
 }
 
+// WriteQuorumID records the directory's id in the metadata quorum, unless meta.properties
+// has it already. It leaves d unchanged. A crash may undo it.
+func (d *Directory) WriteQuorumID(quorumID [16]byte) error {
+	id := d.Identity
+	if id.QuorumID = base64.RawURLEncoding.EncodeToString(quorumID[:]); id == d.Identity {
+		return nil
+	}
+	return format(d.FS, id)
+}
+
 // Close gives the directory up.
 func (d *Directory) Close() error { return d.lock.Close() }
 
@@ -142,7 +157,11 @@ func identify(fsys vfs.FS, node metadata.NodeID, clusterID, fresh string) (id Id
 
 // String is the identity as it stands in meta.properties.
 func (id Identity) String() string {
-	return fmt.Sprintf("cluster.id=%s\nnode.id=%d\ndirectory.id=%s\nversion=%s\n", id.ClusterID, id.Node, id.DirectoryID, metaVersion)
+	text := fmt.Sprintf("cluster.id=%s\nnode.id=%d\ndirectory.id=%s\nversion=%s\n", id.ClusterID, id.Node, cmp.Or(id.QuorumID, id.DirectoryID), metaVersion)
+	if id.QuorumID != "" {
+		text += "pawl.directory.id=" + id.DirectoryID + "\n"
+	}
+	return text
 }
 
 func parseIdentity(text []byte) (Identity, error) {
@@ -160,7 +179,11 @@ func parseIdentity(text []byte) (Identity, error) {
 	if err != nil || values["cluster.id"] == "" || values["directory.id"] == "" {
 		return Identity{}, fmt.Errorf("%w: %s lacks a node.id, cluster.id or directory.id", ErrDirectory, metaName)
 	}
-	return Identity{ClusterID: values["cluster.id"], Node: metadata.NodeID(node), DirectoryID: values["directory.id"]}, nil
+	id := Identity{ClusterID: values["cluster.id"], Node: metadata.NodeID(node), DirectoryID: values["directory.id"]}
+	if own := values["pawl.directory.id"]; own != "" {
+		id.DirectoryID, id.QuorumID = own, id.DirectoryID
+	}
+	return id, nil
 }
 
 // format writes the identity so that it is there whole or not at all. It leaves

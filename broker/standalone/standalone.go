@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"path/filepath"
 	"strconv"
 	"sync"
 	"time"
@@ -140,7 +141,10 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 }
 
 func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
-	cfg.Node.ClusterID, cfg.Node.DataDir = b.dir.ClusterID, cfg.DataDir
+	cfg.Node.ClusterID = b.dir.ClusterID
+	if cfg.Node.DataDir, err = filepath.Abs(cfg.DataDir); err != nil { // Kafka's tools accept only absolute log directories
+		return err
+	}
 	cfg.Node.Quorum.JoinOnly = len(cfg.Cluster.BootstrapServers) > 0
 	if err := errors.Join(cfg.Node.Validate(), cfg.Storage.Validate()); err != nil {
 		return err
@@ -222,6 +226,9 @@ func (b *Broker) run(cfg Config, log *slog.Logger) {
 	ctx, cancel := context.WithCancel(context.Background())
 	for _, l := range b.allListeners() {
 		served.Go(func() { b.serve(ctx, l, log) })
+	}
+	if b.peers.listener != nil {
+		served.Go(func() { b.publishDirectoryID(ctx, log) })
 	}
 	if servers := cfg.Cluster.BootstrapServers; len(servers) > 0 {
 		served.Go(func() { b.introduceBootstrapServers(ctx, servers, log) })

@@ -174,6 +174,8 @@ type watched struct {
 	ready chan struct{} // closed once it serves
 	left  chan struct{} // closed once it serves no more, and others lead in its place
 
+	directoryID [16]byte // set before ready is closed
+
 	mu     sync.Mutex
 	last   Status
 	image  metadata.Image
@@ -236,6 +238,7 @@ func (w *watched) Step(ev broker.Event) {
 func (w *watched) entered(phase string, ready bool) {
 	switch {
 	case ready:
+		w.directoryID = w.Node.DirectoryID()
 		close(w.ready)
 	case phase == "stopping" || phase == "closing" || phase == "stopped":
 		select {
