@@ -16,5 +16,6 @@ func handleDescribeLogDirs(n *Node, r *Request, _ *kmsg.DescribeLogDirsRequest) 
 		n.reply(r.Caller, n.monitor.Describe(n.monitorInput()).Response(r.Body))
 		return
 	}
-	n.table.DescribeLogDirs(r.Caller, &r.Request, partition.LogDir{Path: n.cfg.DataDir, Total: -1, Usable: -1}, &n.out)
+	dir := partition.LogDir{Path: n.cfg.DataDir, Total: -1, Usable: -1, Cordoned: n.Image().Cordoned(n.cfg.ID)}
+	n.table.DescribeLogDirs(r.Caller, &r.Request, dir, &n.out)
 }

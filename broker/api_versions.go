@@ -1,19 +1,24 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/internal/api"
-	"github.com/pawlbroker/pawl/broker/internal/transaction"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 func init() { handle(handleAPIVersions) }
 
-// handleAPIVersions reports the APIs, the supported feature levels and, once the node
-// has caught up with the metadata log, the finalized level (KIP-584).
+// handleAPIVersions reports the listener's APIs, the supported feature levels and, once
+// the node has caught up with the metadata log, the finalized ones (KIP-584).
 func handleAPIVersions(n *Node, r *Request, req *kmsg.ApiVersionsRequest) {
+	if req.Version >= 5 && req.ClusterID != nil && (*req.ClusterID != n.cfg.ClusterID || req.NodeID != int32(n.cfg.ID)) {
+		n.reply(r.Caller, wire.ErrorResponse(req, wire.ErrRebootstrapRequired)) // KIP-1242
+		return
+	}
 	level := n.Image().FeatureLevel()
 	if n.phase < serving && api.AnyWithheld(level) {
 		// The level may be stale, and the client would keep the lower versions for
@@ -22,21 +27,13 @@ func handleAPIVersions(n *Node, r *Request, req *kmsg.ApiVersionsRequest) {
 		return
 	}
 	resp := wire.APIVersionsAt(req.Version, level)
-	resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{
-		{Name: metadata.FeatureName, MinVersion: int16(metadata.LevelBase), MaxVersion: int16(n.cfg.maxLevel())},
+	if r.Listener == wire.ControllerListener {
+		resp.ApiKeys = slices.DeleteFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return !api.OnControllerListener(kmsg.Key(k.ApiKey)) })
 	}
+	resp.SupportedFeatures = controller.SupportedFeatures(n.cfg.maxLevel())
 	if n.cluster.member.Joined() {
 		resp.FinalizedFeaturesEpoch = int64(level) // it only grows, and determines every feature
-		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
-			{Name: metadata.FeatureName, MinVersionLevel: int16(level), MaxVersionLevel: int16(level)},
-		}
-	}
-	// Clients choose the transaction protocol by Kafka's feature, which follows pawl's.
-	if n.cluster.member.Joined() && level >= metadata.LevelTransactions {
-		resp.SupportedFeatures = append(resp.SupportedFeatures,
-			kmsg.ApiVersionsResponseSupportedFeature{Name: transaction.FeatureName, MinVersion: transaction.Version, MaxVersion: transaction.Version})
-		resp.FinalizedFeatures = append(resp.FinalizedFeatures,
-			kmsg.ApiVersionsResponseFinalizedFeature{Name: transaction.FeatureName, MinVersionLevel: transaction.Version, MaxVersionLevel: transaction.Version})
+		resp.FinalizedFeatures = controller.FinalizedFeatures(level)
 	}
 	n.reply(r.Caller, resp)
 }

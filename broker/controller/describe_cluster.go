@@ -9,60 +9,83 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// DescribeCluster
-//
-// Behavior:
-//   - The brokers are those of Metadata.
-//
-// Versions:
-//   - v1 can ask a controller for the controllers (KIP-919); a broker answers
-//     MISMATCHED_ENDPOINT_TYPE, and UNSUPPORTED_ENDPOINT_TYPE to types that
-//     there are not, without a list.
-//   - v2 lists brokers that are fenced too, if asked to, and says which are
-//     (KIP-1073).
+// The endpoint types of KIP-919.
+const (
+	brokerEndpoints     = 1
+	controllerEndpoints = 2
+)
 
 func init() { handleView((*View).DescribeCluster) }
 
-// DescribeCluster answers a DescribeCluster request.
+// DescribeCluster lists the brokers on a client listener and the controllers on the
+// controller listener. From version 1 the request says which of the two it expects.
 func (v *View) DescribeCluster(req *kmsg.DescribeClusterRequest) *kmsg.DescribeClusterResponse {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	resp.Version = req.Version
-	resp.ClusterID = v.ClusterID
-	resp.ControllerID = int32(metadata.NoNode)
-	resp.ClusterAuthorizedOperations = notAsked
-	if req.Version >= 1 && req.EndpointType != brokers {
-		err := fmt.Errorf("%w: %d, want %d (brokers)", metadata.ErrUnsupportedEndpoint, req.EndpointType, brokers)
-		if req.EndpointType == controllers {
-			err = fmt.Errorf("%w: the request for controller endpoints was sent to a broker", metadata.ErrMismatchedEndpoint)
-		}
-		resp.EndpointType = req.EndpointType
+	resp.ControllerID, resp.ClusterAuthorizedOperations = int32(metadata.NoNode), notAsked
+	served := int8(brokerEndpoints)
+	if v.Context.Listener == wire.ControllerListener {
+		served = controllerEndpoints
+	}
+	if err := checkEndpointType(req, served); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)
 		return resp
 	}
-	resp.EndpointType = brokers
-	resp.ControllerID = v.controller()
+	resp.ClusterID, resp.EndpointType = v.ClusterID, served
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = clusterOperations
 	}
-	for b := range v.Image.Brokers() {
-		if b.Fenced && !(req.Version >= 2 && req.IncludeFencedBrokers) || v.Image.DedicatedController(b.Node) || !v.hasListener(b.Node) {
-			continue
-		}
-		cb := kmsg.NewDescribeClusterResponseBroker()
-		cb.NodeID = int32(b.Node)
-		cb.Host, cb.Port = v.address(b)
-		cb.Rack = rack(b)
-		cb.IsFenced = b.Fenced
-		if v.Image.Cordoned(b.Node) {
-			wire.SetTag(&cb.UnknownTags, wire.TagCordoned, 1)
-		}
-		resp.Brokers = append(resp.Brokers, cb)
+	if served == controllerEndpoints {
+		resp.ControllerID, resp.Brokers = v.describeControllers()
+	} else {
+		resp.ControllerID, resp.Brokers = v.controller(), v.describeBrokers(req.Version >= 2 && req.IncludeFencedBrokers)
 	}
 	return resp
 }
 
-// The types of endpoints.
-const (
-	brokers     = 1
-	controllers = 2
-)
+func checkEndpointType(req *kmsg.DescribeClusterRequest, served int8) error {
+	switch {
+	case req.Version == 0 && served == brokerEndpoints, req.Version > 0 && req.EndpointType == served:
+		return nil
+	case req.Version == 0:
+		return fmt.Errorf("%w: version 0 cannot describe controllers", metadata.ErrInvalidRequest)
+	case req.EndpointType == controllerEndpoints:
+		return fmt.Errorf("%w: the request for controller endpoints was sent to a broker", metadata.ErrMismatchedEndpoint)
+	case req.EndpointType == brokerEndpoints:
+		return fmt.Errorf("%w: the request for broker endpoints was sent to a controller listener", metadata.ErrMismatchedEndpoint)
+	}
+	return fmt.Errorf("%w: %d, want %d (brokers) or %d (controllers)", metadata.ErrUnsupportedEndpoint, req.EndpointType, brokerEndpoints, controllerEndpoints)
+}
+
+// describeBrokers lists the brokers of a Metadata response, and on request the fenced
+// ones too (KIP-1073).
+func (v *View) describeBrokers(includeFenced bool) (list []kmsg.DescribeClusterResponseBroker) {
+	for b := range v.Image.Brokers() {
+		if b.Fenced && !includeFenced || v.Image.DedicatedController(b.Node) || !v.hasListener(b.Node) {
+			continue
+		}
+		entry := kmsg.DescribeClusterResponseBroker{NodeID: int32(b.Node), Rack: rack(b), IsFenced: b.Fenced}
+		entry.Host, entry.Port = v.address(b)
+		if v.Image.Cordoned(b.Node) {
+			wire.SetTag(&entry.UnknownTags, wire.TagCordoned, 1)
+		}
+		list = append(list, entry)
+	}
+	return list
+}
+
+// describeControllers lists the peer addresses of the nodes that may be controllers,
+// whether or not they vote. The active controller is named only if it is listed.
+func (v *View) describeControllers() (active int32, list []kmsg.DescribeClusterResponseBroker) {
+	active = int32(metadata.NoNode)
+	for b := range v.Image.Brokers() {
+		if b.PeerHost == "" || v.Image.Role(b.Node) == metadata.BrokerRole && b.Node != v.Controller {
+			continue
+		}
+		if b.Node == v.Controller {
+			active = int32(b.Node)
+		}
+		list = append(list, kmsg.DescribeClusterResponseBroker{NodeID: int32(b.Node), Host: b.PeerHost, Port: b.PeerPort})
+	}
+	return active, list
+}

@@ -133,7 +133,7 @@ func (v *View) quorumNodes() []kmsg.DescribeQuorumResponseNode {
 		n := kmsg.NewDescribeQuorumResponseNode()
 		n.NodeID = int32(b.Node)
 		l := kmsg.NewDescribeQuorumResponseNodeListener()
-		l.Name, l.Host, l.Port = "PEER", b.PeerHost, uint16(b.PeerPort)
+		l.Name, l.Host, l.Port = "CONTROLLER", b.PeerHost, uint16(b.PeerPort)
 		n.Listeners = append(n.Listeners, l)
 		list = append(list, n)
 	}

@@ -17,9 +17,10 @@ import (
 //     running and supports it. Otherwise the error is INVALID_UPDATE_VERSION and
 //     its message names the nodes. Kafka trusts the registration of a stopped
 //     broker.
-//   - A downgrade or an unknown feature is INVALID_UPDATE_VERSION. Asking for the
-//     current level succeeds.
-//   - A feature named twice or an unknown upgrade type is INVALID_REQUEST.
+//   - Kafka's features follow pawl.version, and cannot be changed on their own.
+//   - A downgrade, an unknown feature or an unknown upgrade type is
+//     INVALID_UPDATE_VERSION. Asking for the current level succeeds.
+//   - Naming pawl.version twice is INVALID_REQUEST.
 //   - The request succeeds or fails as a whole.
 //
 // Source: KIP-584, KIP-778.
@@ -46,19 +47,28 @@ func (c *Controller) UpdateFeatures(m metadata.Image, req *kmsg.UpdateFeaturesRe
 	return Result{Records: records, Response: updateFeaturesResponse(req, err)}
 }
 
+// requestedLevel returns the pawl.version after the request.
 func requestedLevel(req *kmsg.UpdateFeaturesRequest, current metadata.FeatureLevel) (metadata.FeatureLevel, error) {
-	level := current
-	for i, u := range req.FeatureUpdates {
-		level = metadata.FeatureLevel(u.MaxVersionLevel)
-		switch {
-		case u.Feature != metadata.FeatureName:
-			return 0, fmt.Errorf("%w: unknown feature %.64q; the only feature is %s", metadata.ErrInvalidUpdateVersion, u.Feature, metadata.FeatureName)
-		case i > 0:
-			return 0, fmt.Errorf("%w: %s occurs more than once", metadata.ErrInvalidRequest, u.Feature)
+	level, named := current, false
+	for _, u := range req.FeatureUpdates {
+		switch requested := metadata.FeatureLevel(u.MaxVersionLevel); {
 		case req.Version >= 1 && (u.UpgradeType < upgradeTypeUpgrade || u.UpgradeType > upgradeTypeUnsafeDowngrade):
-			return 0, fmt.Errorf("%w: unknown upgrade type %d", metadata.ErrInvalidRequest, u.UpgradeType)
-		case level < current:
-			return 0, fmt.Errorf("%w: %s cannot be downgraded from %d to %d", metadata.ErrInvalidUpdateVersion, u.Feature, current, level)
+			return 0, fmt.Errorf("%w: unknown upgrade type %d", metadata.ErrInvalidUpdateVersion, u.UpgradeType)
+		case u.Feature != metadata.FeatureName:
+		case named:
+			return 0, fmt.Errorf("%w: %s occurs more than once", metadata.ErrInvalidRequest, u.Feature)
+		case requested < current:
+			return 0, fmt.Errorf("%w: %s cannot be downgraded from %d to %d", metadata.ErrInvalidUpdateVersion, u.Feature, current, requested)
+		default:
+			level, named = requested, true
+		}
+	}
+	for _, u := range req.FeatureUpdates {
+		if u.Feature == metadata.FeatureName {
+			continue
+		}
+		if err := checkKafkaFeature(u.Feature, u.MaxVersionLevel, level); err != nil {
+			return 0, err
 		}
 	}
 	return level, nil

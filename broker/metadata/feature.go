@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// FeatureName is the name of pawl's only feature (KIP-584).
+// FeatureName is the name of pawl's own feature (KIP-584).
 const FeatureName = "pawl.version"
 
 // FeatureLevel selects the formats and behavior that the nodes of a cluster may

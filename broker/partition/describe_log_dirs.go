@@ -1,6 +1,6 @@
 package partition
 
-// DescribeLogDirs (key 35), versions 1 to 4.
+// DescribeLogDirs (key 35), versions 1 to 5.
 //
 // Behaviour:
 //   - Tells the size, in bytes, of the logs of this node's replicas, and how far
@@ -10,7 +10,7 @@ package partition
 //
 // Versions: 2 is flexible, 3 adds an error for the whole, 4 the size of the
 // volume (KIP-827), or -1 if it is unknown. The usable bytes exclude the reserve
-// and are 0 while the disk is full.
+// and are 0 while the disk is full. 5 says whether the broker is cordoned (KIP-1066).
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,6 +22,7 @@ import (
 type LogDir struct {
 	Path          string
 	Total, Usable int64 // bytes of the volume, and how many of them are free; -1 for the table's measurement
+	Cordoned      bool  // new replicas are placed elsewhere
 }
 
 // DescribeLogDirs handles a DescribeLogDirs request about the node's data
@@ -31,7 +32,7 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, dir LogDir, ou
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
 	resp.SetVersion(body.Version)
 	rd := kmsg.NewDescribeLogDirsResponseDir()
-	rd.Dir, rd.TotalBytes, rd.UsableBytes = dir.Path, dir.Total, dir.Usable
+	rd.Dir, rd.TotalBytes, rd.UsableBytes, rd.IsCordoned = dir.Path, dir.Total, dir.Usable, dir.Cordoned
 	if dir.Total < 0 && t.disk.Total() > 0 {
 		rd.TotalBytes, rd.UsableBytes = t.disk.Total(), t.disk.Usable()
 	}

@@ -156,7 +156,10 @@ var codes = [...]struct {
 	{storage.ErrNoSpace, kerr.KafkaStorageError},
 	{storage.ErrNotNext, kerr.KafkaStorageError},
 	{storage.ErrUnknownLog, kerr.KafkaStorageError},
+	{ErrLogDirNotFound, kerr.LogDirNotFound},
 	{ErrUnknownProducer, kerr.UnknownProducerID},
+	{ErrTokensDisabled, kerr.DelegationTokenAuthDisabled},
+	{ErrTokenRequestNotAllowed, kerr.DelegationTokenRequestNotAllowed},
 	{ErrNonEmptyGroup, kerr.NonEmptyGroup},
 	{ErrGroupNotFound, kerr.GroupIDNotFound},
 	{ErrFetchSessionNotFound, kerr.FetchSessionIDNotFound},
@@ -207,6 +210,8 @@ var codes = [...]struct {
 	{metadata.ErrDuplicateVoter, kerr.DuplicateVoter},
 	{metadata.ErrVoterNotFound, kerr.VoterNotFound},
 	{ErrInvalidRegex, kerr.InvalidRegularExpression},
+	{ErrRebootstrapRequired, kerr.RebootstrapRequired},
+	{ErrControllerNotRegistered, kerr.ControllerIDNotRegistered},
 	{ErrUnknown, kerr.UnknownServerError},
 }
 

@@ -145,7 +145,8 @@ func refuse(body kmsg.Request, served Range) *Response {
 			return rejectOldProduce(b)
 		}
 	case *kmsg.ApiVersionsRequest:
-		if b.Version >= 3 && !(isSoftwareName(b.ClientSoftwareName) && isSoftwareName(b.ClientSoftwareVersion)) {
+		halfTarget := b.Version >= 5 && (b.ClusterID == nil) != (b.NodeID == -1) // KIP-1242 wants both or neither
+		if halfTarget || b.Version >= 3 && !(isSoftwareName(b.ClientSoftwareName) && isSoftwareName(b.ClientSoftwareVersion)) {
 			return &Response{Body: ErrorResponse(b, metadata.ErrInvalidRequest)}
 		}
 	}

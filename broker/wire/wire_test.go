@@ -81,7 +81,7 @@ func TestUnknownAPIVersionsVersionIsAnsweredInVersion0(t *testing.T) {
 	}
 	want := []byte{
 		0, 0, 0, 16, 0, 0, 0, 7, // length, correlation: header version 0
-		0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4, // error, one range: key 18 from 0 to 4
+		0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 5, // error, one range: key 18 from 0 to 5
 	}
 	if !bytes.Equal(f.Bytes, want) {
 		t.Errorf("got %v want %v", f.Bytes, want)

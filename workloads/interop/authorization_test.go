@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/workloads/internal/conformance"
+	"github.com/pawlbroker/pawl/workloads/internal/conformance/suites"
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
@@ -47,7 +48,7 @@ func TestAuthorizationMatchesKafka(t *testing.T) {
 	})
 	t.Run("kafka", func(t *testing.T) {
 		run := newAuthorizationRun(t)
-		startKafka(t, quickJVM, run.listeners(), append(authorizationSettings(), "controller.quorum.append.linger.ms=0", "group.coordinator.append.linger.ms=0")...)
+		startKafkaWithFeatures(t, suites.KafkaFeatures, quickJVM, run.listeners(), append(authorizationSettings(), "controller.quorum.append.linger.ms=0", "group.coordinator.append.linger.ms=0")...)
 		kafka = run.record(cases)
 	})
 	if pawl == nil || kafka == nil {

@@ -83,7 +83,7 @@ func (e Error) fill(req, resp reflect.Value, path string, unknown []string) {
 func echo(req, resp reflect.Value) {
 	for i := range resp.NumField() {
 		switch name := resp.Type().Field(i).Name; name {
-		case "Topic", "TopicID", "Partition", "Group", "MemberID", "Key", "ResourceType", "ResourceName",
+		case "Topic", "TopicID", "Partition", "Group", "GroupID", "MemberID", "Key", "ResourceType", "ResourceName",
 			"TransactionalID", "ProducerID", "AllowReplicationFactorChange":
 			if req.Kind() == reflect.Struct {
 				if value := req.FieldByName(name); !assign(resp.Field(i), value) && value.IsValid() && name == "Topic" {
@@ -130,6 +130,17 @@ func perSCRAMUser(req kmsg.Request, e Error) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.AlterUserSCRAMCredentialsResponse)
 	for _, user := range slices.Compact(users) {
 		resp.Results = append(resp.Results, kmsg.AlterUserSCRAMCredentialsResponseResult{User: user, ErrorCode: e.Code, ErrorMessage: e.Message})
+	}
+	return resp
+}
+
+// perLogDirReplica is the ErrorFunc of AlterReplicaLogDirs, whose response has no directories.
+func perLogDirReplica(req kmsg.Request, e Error) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
+	for _, dir := range req.(*kmsg.AlterReplicaLogDirsRequest).Dirs {
+		var part kmsg.AlterReplicaLogDirsResponse
+		e.fill(reflect.ValueOf(&dir).Elem(), reflect.ValueOf(&part).Elem(), "Topics.Partitions", nil)
+		resp.Topics = append(resp.Topics, part.Topics...)
 	}
 	return resp
 }

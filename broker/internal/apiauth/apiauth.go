@@ -50,7 +50,7 @@ func NewChecker(cfg metadata.BrokerConfig) *Checker {
 // of denied batches in r.Produce.
 func (k *Checker) Check(a *api.API, r *wire.Request, access *authorizer.Access, image metadata.Image) Decision {
 	c := &k.c
-	c.Request, c.acl, c.access, c.image, c.batches = r.Body, a.ACL, access, image, r.Produce
+	c.Request, c.acl, c.access, c.image, c.batches, c.listener = r.Body, a.ACL, access, image, r.Produce, r.Listener
 	switch rule, ok := rules.Lookup(r.Body); {
 	case ok:
 		rule(c)
@@ -94,6 +94,7 @@ type check struct {
 	access     *authorizer.Access
 	image      metadata.Image
 	batches    []wire.ProduceEntry
+	listener   string
 }
 
 // authorize returns the resource type's authorization error unless the operation is allowed.

@@ -24,7 +24,7 @@ func TestEveryAPIHasARule(t *testing.T) {
 }
 
 func TestAPIWithoutARuleIsDenied(t *testing.T) {
-	r := &wire.Request{Body: &kmsg.ShareFetchRequest{}}
+	r := &wire.Request{Body: &kmsg.VoteRequest{}}
 	if d := NewChecker(metadata.BrokerConfig{}).Check(api.Lookup(r.Body.Key()), r, nil, metadata.Image{}); d.Request != nil {
 		t.Error("the request reaches its handler")
 	}

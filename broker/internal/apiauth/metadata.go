@@ -71,6 +71,9 @@ func clusterOperations(access *authorizer.Access) int32 {
 
 // describeCluster is public, but pawl's tagged fields need DESCRIBE on the cluster.
 func describeCluster(c *check, req *kmsg.DescribeClusterRequest) {
+	if c.listener == wire.ControllerListener && !c.require(c.cluster(kmsg.ACLOperationAlter)) { // KIP-919
+		return
+	}
 	edit(c, func(resp *kmsg.DescribeClusterResponse, access *authorizer.Access) {
 		if req.IncludeClusterAuthorizedOperations && resp.ErrorCode == wire.CodeNone {
 			resp.ClusterAuthorizedOperations = clusterOperations(access)

@@ -34,12 +34,9 @@ type Config struct {
 // fence it.
 const MaxEpoch = math.MaxInt16 - 1
 
-// FeatureName and Version are Kafka's feature for the transaction protocol. At version 2
-// clients let brokers add partitions, and get a new epoch for every transaction.
-const (
-	FeatureName = "transaction.version"
-	Version     = 2
-)
+// Version is the level of Kafka's feature transaction.version. At level 2 clients let
+// brokers add partitions, and get a new epoch for every transaction.
+const Version = 2
 
 // Stats counts what a node's coordinator has done since the node started.
 type Stats struct {

@@ -1,0 +1,67 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// kafkaFeature is one of Kafka's features (KIP-584). It has a single level, which it
+// takes when pawl.version reaches since.
+type kafkaFeature struct {
+	name  string
+	level int16
+	since metadata.FeatureLevel
+}
+
+// kafkaFeatures omits share.version and streams.version, which means level 0.
+var kafkaFeatures = []kafkaFeature{
+	{"eligible.leader.replicas.version", 1, metadata.LevelBase}, // KIP-966
+	{"group.version", 1, metadata.LevelBase},                    // KIP-848
+	{"kraft.version", 1, metadata.LevelBase},                    // KIP-853
+	{"metadata.version", 33, metadata.LevelCompatibility},       // 4.4-IV2, the release whose APIs pawl serves
+	{"transaction.version", 2, metadata.LevelTransactions},      // KIP-890; producers choose their protocol by it
+}
+
+// SupportedFeatures returns the features of a node that supports pawl.version up to highest.
+func SupportedFeatures(highest metadata.FeatureLevel) []kmsg.ApiVersionsResponseSupportedFeature {
+	list := []kmsg.ApiVersionsResponseSupportedFeature{{Name: metadata.FeatureName, MinVersion: int16(metadata.LevelBase), MaxVersion: int16(highest)}}
+	for _, f := range kafkaFeatures {
+		if f.since <= highest {
+			list = append(list, kmsg.ApiVersionsResponseSupportedFeature{Name: f.name, MinVersion: f.level, MaxVersion: f.level})
+		}
+	}
+	return list
+}
+
+// FinalizedFeatures returns the features of a cluster at a level of pawl.version.
+func FinalizedFeatures(level metadata.FeatureLevel) (list []kmsg.ApiVersionsResponseFinalizedFeature) {
+	for _, f := range SupportedFeatures(level) {
+		list = append(list, kmsg.ApiVersionsResponseFinalizedFeature{Name: f.Name, MinVersionLevel: f.MaxVersion, MaxVersionLevel: f.MaxVersion})
+	}
+	return list
+}
+
+// checkKafkaFeature accepts a level for one of Kafka's features if the feature has that
+// level in a cluster at pawlLevel.
+func checkKafkaFeature(name string, level int16, pawlLevel metadata.FeatureLevel) error {
+	i := slices.IndexFunc(kafkaFeatures, func(f kafkaFeature) bool { return f.name == name })
+	switch {
+	case i < 0 && name != "share.version" && name != "streams.version":
+		return fmt.Errorf("%w: unknown feature %.64q", metadata.ErrInvalidUpdateVersion, name)
+	case i < 0 && level != 0:
+		return fmt.Errorf("%w: pawl supports only level 0 of %s", metadata.ErrInvalidUpdateVersion, name)
+	case i < 0:
+		return nil
+	}
+	switch f := kafkaFeatures[i]; {
+	case level != f.level:
+		return fmt.Errorf("%w: pawl supports only level %d of %s", metadata.ErrInvalidUpdateVersion, f.level, name)
+	case pawlLevel < f.since:
+		return fmt.Errorf("%w: level %d of %s comes with %s %d; upgrade that feature", metadata.ErrInvalidUpdateVersion, level, name, metadata.FeatureName, f.since)
+	}
+	return nil
+}

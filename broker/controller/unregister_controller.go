@@ -1,0 +1,33 @@
+package controller
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+func init() { handle((*Controller).UnregisterController) }
+
+// UnregisterController removes the registration of a stopped dedicated controller
+// (KIP-1312). A node with both roles has one registration, which UnregisterBroker removes.
+func (c *Controller) UnregisterController(m metadata.Image, req *kmsg.UnregisterControllerRequest) Result {
+	node, s := metadata.NodeID(req.ControllerID), c.sequence(m)
+	var err error
+	switch b, ok := m.Broker(node); {
+	case !ok:
+		err = fmt.Errorf("%w: %d", wire.ErrControllerNotRegistered, node)
+	case !b.Fenced:
+		err = fmt.Errorf("%w: node %d is still running; stop it first", metadata.ErrInvalidRequest, node)
+	case !m.DedicatedController(node):
+		err = fmt.Errorf("%w: node %d is a broker; unregister it as one", wire.ErrControllerNotRegistered, node)
+	default:
+		err = s.unregister(node)
+	}
+	if err != nil {
+		return Result{Response: wire.ErrorResponse(req, err)}
+	}
+	return s.result(req.ResponseKind())
+}
