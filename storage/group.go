@@ -47,16 +47,12 @@ type Group struct {
 // flights are the groups that were begun and not finished.
 type flights struct {
 	mu     sync.Mutex
-	groups []*Group // oldest first
-	spare  []*Group // for reuse
+	groups []*Group  // oldest first
+	spare  sync.Pool // of *Group, so that an idle store gives up their buffers
 }
 
 func (f *flights) take() *Group {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if n := len(f.spare); n > 0 {
-		g := f.spare[n-1]
-		f.spare = f.spare[:n-1]
+	if g, ok := f.spare.Get().(*Group); ok {
 		return g
 	}
 	return &Group{}
@@ -101,10 +97,7 @@ func (f *flights) land(g *Group) {
 	defer f.mu.Unlock()
 	assert.That(len(f.groups) > 0 && f.groups[0] == g, "storage: commit groups finished out of order")
 	f.groups = slices.Delete(f.groups, 0, 1)
-	const spares = 16
-	if len(f.spare) < spares {
-		f.spare = append(f.spare, g)
-	}
+	f.spare.Put(g)
 }
 
 // Begin writes a commit group to the segments. Each write continues its log, or

@@ -25,7 +25,7 @@ func NewHolder(fs vfs.FS, cfg storage.Config) *Holder { return &Holder{fs: fs, c
 var errNoStore = errors.New("store is not open")
 
 // groupBytes is how many bytes of batches one commit group takes, about.
-const groupBytes = 32 << 20
+const groupBytes = 8 << 20
 
 // Run does jobs of one lane, in order, and gives a result for each. Appends that
 // follow one another are one commit group, and so are deletions and rolls. Different lanes may run at the same

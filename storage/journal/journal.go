@@ -66,7 +66,7 @@ type Draft struct {
 
 // Begin empties the draft. sizeBytes is a guess at what it will hold.
 func (d *Draft) Begin(sizeBytes int) {
-	const keep = 8 << 20 // do not hold on to the buffer of one huge group
+	const keep = 16 << 20 // do not hold on to the buffer of one huge group
 	if need := groupHeader + sizeBytes; cap(d.buf) < need || cap(d.buf) > keep && sizeBytes < keep/4 {
 		d.buf = make([]byte, groupHeader, need*5/4+2*sectorSize)
 	}
