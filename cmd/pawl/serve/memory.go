@@ -16,6 +16,7 @@ const (
 	// The ballast adds a fixed amount of room; a higher GOGC would multiply the memory of the
 	// requests in flight.
 	ballastBytes = 32 << 20
+	minGCPercent = 25
 	// busyBytes is how much a busy broker allocates in memoryEvery, at least.
 	busyBytes = 4 << 20
 	// memoryBeside is what a broker may use beside its requests before it collects
@@ -67,13 +68,19 @@ func (b *ballast) update(allocated uint64) {
 	}
 }
 
+// gcPercent returns the GOGC that lets the heap grow by the ballast and by the part that
+// has pointers. The rest is mostly request frames, which cost a collection nothing.
+func gcPercent(scannableBytes, liveBytes uint64) int {
+	return int(min(max(100*(scannableBytes+ballastBytes)/max(liveBytes, 1), minGCPercent), 100))
+}
+
 // tuneMemory paces the garbage collector, unless the environment does, and returns
 // memory to the operating system whenever the broker becomes idle, until ctx ends.
 func tuneMemory(ctx context.Context, b *standalone.Broker, o options) {
 	tick := time.NewTicker(memoryEvery)
 	defer tick.Stop()
-	useBallast := os.Getenv("GOGC") == "" && (o.cgroupBytes == 0 || o.cgroupBytes >= 8*ballastBytes)
-	weight := &ballast{allocated: runtimeBytes("/gc/heap/allocs:bytes")}
+	pace := os.Getenv("GOGC") == "" && (o.cgroupBytes == 0 || o.cgroupBytes >= 8*ballastBytes)
+	percent, weight := 100, &ballast{allocated: runtimeBytes("/gc/heap/allocs:bytes")}
 	last, rest := b.Status(), time.Duration(0)
 	for {
 		select {
@@ -82,8 +89,12 @@ func tuneMemory(ctx context.Context, b *standalone.Broker, o options) {
 		case <-tick.C:
 		}
 		limitMemory(o)
-		if useBallast {
+		if pace {
 			weight.update(runtimeBytes("/gc/heap/allocs:bytes"))
+			if want := gcPercent(runtimeBytes("/gc/scan/heap:bytes"), runtimeBytes("/gc/heap/live:bytes")); want != percent {
+				percent = want
+				debug.SetGCPercent(percent)
+			}
 		}
 		now := b.Status()
 		if worked(last, now) {

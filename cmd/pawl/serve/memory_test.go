@@ -50,6 +50,17 @@ func TestBallastFollowsAllocation(t *testing.T) {
 	}
 }
 
+func TestGCPercent(t *testing.T) {
+	for _, c := range []struct {
+		scannableMiB, liveMiB uint64
+		want                  int
+	}{{0, 0, 100}, {3, 4, 100}, {8, 80, 50}, {8, 300, 25}, {868, 1000, 90}} {
+		if got := gcPercent(c.scannableMiB<<20, c.liveMiB<<20); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
+
 func TestBackgroundWorkCountsAsIdle(t *testing.T) {
 	var before, after standalone.Status
 	after.Disk.BytesWritten, after.Stats.FetchRequests, after.Stats.ScrubbedBytes = 100, 2, 1<<20
