@@ -192,15 +192,15 @@ func TestAFrameMayArriveByteByByte(t *testing.T) {
 // that helps (KIP-511).
 func TestApiVersions(t *testing.T) {
 	w := dial(t, serve(t))
-	for _, version := range []int16{5, 99, 32767} {
+	for _, version := range []int16{6, 99, 32767} {
 		w.put(header(kmsg.ApiVersions.Int16(), version, 0, 'x', 'y'))
 		_, p := w.get()
-		want := []byte{0, unsupportedVersion, 0, 0, 0, 1, 0, byte(kmsg.ApiVersions), 0, 0, 0, 4}
+		want := []byte{0, unsupportedVersion, 0, 0, 0, 1, 0, byte(kmsg.ApiVersions), 0, 0, 0, 5}
 		if !bytes.Equal(p, want) {
 			t.Errorf("version %d: %v, want %v", version, p, want)
 		}
 	}
-	for version := range int16(5) {
+	for version := range int16(6) {
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = version, "a-client", "1.2.3"
 		resp := ask[*kmsg.ApiVersionsResponse](w, req)
