@@ -48,11 +48,11 @@ func checkRecords(p []byte, version int16, maxDecompressed int) ProduceEntry {
 		return ProduceEntry{Err: fmt.Errorf("%w: zstd in Produce version %d, needs %d",
 			ErrUnsupportedCompression, version, zstdSince)}
 	}
-	facts, err := codec.Check(b, maxDecompressed)
+	facts, sizes, err := codec.Validate(b, maxDecompressed)
 	if err != nil {
 		return ProduceEntry{Err: err}
 	}
-	return ProduceEntry{Batch: b, Facts: facts}
+	return ProduceEntry{Batch: b, Facts: facts, Sizes: sizes}
 }
 
 // magicAt is where a batch has its format version; the older message formats,
@@ -69,7 +69,7 @@ func cutOne(p []byte) (record.Batch, error) {
 	}
 	b, rest, err := record.Cut(p)
 	switch {
-	case errors.Is(err, record.ErrShort):
+	case errors.Is(err, record.ErrShort), errors.Is(err, record.ErrOffsetRange):
 		// The frame was whole, so the producer made it so: not worth a retry,
 		// which the code for corruption would invite.
 		return nil, fmt.Errorf("%w: %w", ErrInvalidRecord, err)

@@ -54,6 +54,7 @@ type ProduceEntry struct {
 	Batch record.Batch
 	Facts record.Facts
 	Err   error
+	Sizes record.Sizes
 }
 
 // Body is a kmsg.Response or a *FetchResponse.

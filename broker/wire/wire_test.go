@@ -141,7 +141,7 @@ func TestCoordinatorsAreFoundFromVersion0On(t *testing.T) {
 
 func TestWhatCannotBeAnsweredIsAnError(t *testing.T) {
 	fetch := kmsg.NewPtrFetchRequest()
-	fetch.Version = 18
+	fetch.Version = 19
 	unknown := frameOf(fetch)
 	unknown[1] = 200
 	fetch12 := kmsg.NewPtrFetchRequest()
@@ -227,6 +227,8 @@ func TestProduceEntries(t *testing.T) {
 		{"crc", 9, flipped, 2},
 		{"message set of magic 1", 9, old, 87},
 		{"base offset", 9, altered(7, 5), 87},
+		{"no records", 9, record.NewBuilder().Build(record.Options{}), 87},
+		{"negative last offset delta", 9, altered(23, 0xff), 87},
 		{"count", 9, altered(60, 3), 87},
 		{"last offset delta", 9, altered(26, 4), 87},
 		{"codec 7", 9, altered(22, 7), 76},

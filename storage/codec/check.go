@@ -22,9 +22,9 @@ var (
 	ErrTimestampType = errors.New("log append time from a client")
 )
 
-// Check is all that can be told about a produced batch from the batch itself,
-// once record.Cut has passed it. It returns what the topic's configuration is
-// then held against.
+// Check validates a produced batch that record.Cut has accepted, and returns what
+// the checks against the topic's configuration need. It is stricter than Decompress:
+// it rejects compressed data that the Java consumer cannot read.
 //
 // A max timestamp in the header that is not that of the records is corrected, in
 // place, as Kafka does: clients get it wrong (kafkajs, older sarama) and nobody
@@ -35,21 +35,28 @@ var (
 // bounds uncompressed records too), ErrControl, ErrProducer, ErrTimestampType and
 // record.ErrInvalid. An uncompressed batch costs no copy and no allocation.
 func Check(b record.Batch, maxBytes int) (record.Facts, error) {
-	if err := checkHeader(b); err != nil {
-		return record.Facts{}, err
+	facts, _, err := Validate(b, maxBytes)
+	return facts, err
+}
+
+// Validate is Check that also returns the sizes of the records.
+func Validate(b record.Batch, maxBytes int) (facts record.Facts, sizes record.Sizes, err error) {
+	if err = checkHeader(b); err != nil {
+		return facts, sizes, err
 	}
-	var facts record.Facts
-	err := WithPayload(b, maxBytes, func(payload []byte) (err error) {
-		facts, err = record.Inspect(payload, b.Count(), b.BaseTimestamp())
-		return err
+	err = WithPayload(b, maxBytes, func(payload []byte) (err error) {
+		if facts, sizes, err = record.Measure(payload, b.Count(), b.BaseTimestamp()); err != nil {
+			return err
+		}
+		return checkPortable(b.Codec(), b.Payload(), len(payload))
 	})
 	if err != nil {
-		return record.Facts{}, err
+		return record.Facts{}, record.Sizes{}, err
 	}
 	if b.MaxTimestamp() != facts.MaxTimestamp {
 		b.SetMaxTimestamp(facts.MaxTimestamp)
 	}
-	return facts, nil
+	return facts, sizes, nil
 }
 
 func checkHeader(b record.Batch) error {
@@ -102,10 +109,15 @@ func WithPayload(b record.Batch, maxBytes int, use func([]byte) error) error {
 	if err != nil {
 		return err
 	}
-	if c := cap(payload); c > cap(*buffer) && c <= keptBytes {
-		*buffer = payload[:0]
-	}
+	keep(buffer, payload)
 	return use(payload)
+}
+
+// keep replaces a pooled buffer with the larger one that it has grown into.
+func keep(buffer *[]byte, grown []byte) {
+	if c := cap(grown); c > cap(*buffer) && c <= keptBytes {
+		*buffer = grown[:0]
+	}
 }
 
 // Entry is a record and where it stands in its partition.

@@ -64,18 +64,21 @@ func Parse(name string) (int8, error) {
 //
 // snappy is one raw block, as librdkafka writes it; lz4 is one frame of
 // independent 64 KiB blocks, as the Java client writes it.
-func Compress(id int8, dst, src []byte) ([]byte, error) {
+func Compress(id int8, dst, src []byte) ([]byte, error) { return compress(id, 0, dst, src) }
+
+// compress is Compress at one of Kafka's levels. 0 is the codec's default.
+func compress(id int8, level int, dst, src []byte) ([]byte, error) {
 	switch id {
 	case None:
 		return append(dst, src...), nil
 	case Gzip:
-		return compressGzip(dst, src), nil
+		return compressGzip(dst, src, level), nil
 	case Snappy:
 		return compressSnappy(dst, src), nil
 	case LZ4:
-		return compressLZ4(dst, src), nil
+		return compressLZ4(dst, src, level), nil
 	case Zstd:
-		return compressZstd(dst, src), nil
+		return compressZstd(dst, src, level), nil
 	}
 	return dst, fmt.Errorf("%w: %d", ErrUnknownCodec, id)
 }

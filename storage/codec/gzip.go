@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -11,9 +12,8 @@ import (
 
 var gzipReaders = sync.Pool{New: func() any { return new(reader[gzip.Reader]) }}
 
-var gzipWriters = sync.Pool{New: func() any {
-	return &writer[*gzip.Writer]{enc: gzip.NewWriter(io.Discard)}
-}}
+// gzipWriters has a pool for each level, and at index 0 for the default.
+var gzipWriters [gzip.BestCompression + 1]sync.Pool
 
 func decompressGzip(dst, src []byte, maxBytes int) ([]byte, error) {
 	r := gzipReaders.Get().(*reader[gzip.Reader])
@@ -37,9 +37,15 @@ func verdict(id int8, err error) error {
 	return corrupt(id, err)
 }
 
-func compressGzip(dst, src []byte) []byte {
-	w := gzipWriters.Get().(*writer[*gzip.Writer])
-	defer gzipWriters.Put(w)
+func compressGzip(dst, src []byte, level int) []byte {
+	level = min(max(level, 0), gzip.BestCompression)
+	w, ok := gzipWriters[level].Get().(*writer[*gzip.Writer])
+	if !ok {
+		enc, err := gzip.NewWriterLevel(io.Discard, cmp.Or(level, gzip.DefaultCompression))
+		mustWrite(err)
+		w = &writer[*gzip.Writer]{enc: enc}
+	}
+	defer gzipWriters[level].Put(w)
 	w.dst.p = dst
 	w.enc.Reset(&w.dst)
 	_, err := w.enc.Write(src)

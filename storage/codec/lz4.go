@@ -11,7 +11,17 @@ import (
 const (
 	lz4Magic       = 0x184d2204 // little endian, before every frame
 	lz4HeaderBytes = 7          // the shortest: magic, flags, block size, checksum
-	lz4SizeBit     = 1 << 3     // of the flags: an 8-byte content size follows
+	lz4StoredBit   = 1 << 31    // of a block's length: the block is not compressed
+
+	// The flags of a frame.
+	lz4ContentChecksumBit = 1 << 2
+	lz4SizeBit            = 1 << 3 // an 8-byte content size follows
+	lz4BlockChecksumBit   = 1 << 4
+	lz4IndependentBit     = 1 << 5
+	lz4Version            = 1 << 6
+
+	// lz4FastLevel is Kafka's default level, at which it uses the fast compressor.
+	lz4FastLevel = 9
 )
 
 var lz4Readers = sync.Pool{New: func() any { return &reader[*lz4.Reader]{dec: lz4.NewReader(nil)} }}
@@ -41,11 +51,17 @@ func decompressLZ4(dst, src []byte, maxBytes int) ([]byte, error) {
 	return out, verdict(LZ4, err)
 }
 
-func compressLZ4(dst, src []byte) []byte {
+func compressLZ4(dst, src []byte, level int) []byte {
+	effort := lz4.Fast
+	if level > 0 && level != lz4FastLevel {
+		// Level1 already searches as deep as the reference encoder's level 10.
+		effort = lz4.Level1 << min(max(level-10, 0), 3)
+	}
 	w := lz4Writers.Get().(*writer[*lz4.Writer])
 	defer lz4Writers.Put(w)
 	w.dst.p = dst
 	w.enc.Reset(&w.dst)
+	mustWrite(w.enc.Apply(lz4.CompressionLevelOption(effort)))
 	_, err := w.enc.Write(src)
 	return w.finish(err, w.enc.Close())
 }

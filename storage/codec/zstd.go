@@ -19,11 +19,8 @@ var zstdDecoders = sync.Pool{New: func() any {
 	return d
 }}
 
-var zstdEncoders = sync.Pool{New: func() any {
-	e, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true))
-	mustWrite(err)
-	return e
-}}
+// zstdEncoders has a pool for each of the encoder's speeds.
+var zstdEncoders [zstd.SpeedBestCompression + 1]sync.Pool
 
 // zstdBlock is the most that one block becomes, and zstdBlockBytes the least it
 // takes. Where a frame does not say its size, the decoder wants room for a whole
@@ -68,8 +65,17 @@ func decompressZstd(dst, src []byte, maxBytes int) ([]byte, error) {
 	}
 }
 
-func compressZstd(dst, src []byte) []byte {
-	e := zstdEncoders.Get().(*zstd.Encoder)
-	defer zstdEncoders.Put(e)
+func compressZstd(dst, src []byte, level int) []byte {
+	speed := zstd.SpeedDefault
+	if level != 0 {
+		speed = zstd.EncoderLevelFromZstd(level)
+	}
+	e, ok := zstdEncoders[speed].Get().(*zstd.Encoder)
+	if !ok {
+		var err error
+		e, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true), zstd.WithEncoderLevel(speed))
+		mustWrite(err)
+	}
+	defer zstdEncoders[speed].Put(e)
 	return e.EncodeAll(src, dst)
 }

@@ -50,11 +50,17 @@ const (
 	crc32cPolynomial = crc32.Castagnoli
 )
 
+// LogAppendTimeAttribute is the bit of a batch's attributes that LogAppendTime tests.
+const LogAppendTimeAttribute = logAppendTimeBit
+
 var (
 	// ErrCorrupt says the bytes are not a whole, intact record batch.
 	ErrCorrupt = errors.New("corrupt record batch")
 	// ErrShort says the buffer ends inside a batch that may be good.
 	ErrShort = fmt.Errorf("%w: truncated", ErrCorrupt)
+	// ErrOffsetRange says an intact batch has a negative last offset delta, as one
+	// without records does.
+	ErrOffsetRange = fmt.Errorf("%w: last offset delta", ErrCorrupt)
 	// ErrMagic says the batch is of a format that pawl does not store.
 	ErrMagic = errors.New("unsupported message format")
 )
@@ -173,6 +179,18 @@ func (b Batch) SetMaxTimestamp(t Timestamp) {
 	b.seal()
 }
 
+// WithRecords returns a batch with b's header and the given payload, which is b's
+// records compressed by codec.
+func (b Batch) WithRecords(codec int8, payload []byte) Batch {
+	out := make(Batch, HeaderSize+len(payload))
+	copy(out, b[:HeaderSize])
+	copy(out[HeaderSize:], payload)
+	binary.BigEndian.PutUint32(out[batchLengthAt:], uint32(len(out)-lengthOverhead))
+	binary.BigEndian.PutUint16(out[attributesAt:], uint16(b.Attributes()&^codecMask|int16(codec)&codecMask))
+	out.seal()
+	return out
+}
+
 func (b Batch) seal() {
 	binary.BigEndian.PutUint32(b[crcAt:], crc32.Checksum(b[attributesAt:], castagnoli))
 }
@@ -210,7 +228,7 @@ func Cut(buf []byte) (b Batch, rest []byte, err error) {
 		return nil, buf, fmt.Errorf("%w: crc %#08x, header has %#08x", ErrCorrupt, got, b.CRC())
 	}
 	if b.LastOffsetDelta() < 0 {
-		return nil, buf, fmt.Errorf("%w: last offset delta %d", ErrCorrupt, b.LastOffsetDelta())
+		return nil, buf, fmt.Errorf("%w %d", ErrOffsetRange, b.LastOffsetDelta())
 	}
 	return b, rest, nil
 }

@@ -1,7 +1,12 @@
 package record
 
-// Facts is what a broker needs to know of a batch's records to judge it by a
-// topic's configuration.
+// Sizes are the sizes of a batch's records without compression.
+type Sizes struct {
+	PayloadBytes   int // of all records
+	MaxRecordBytes int // of the largest one, without its length field
+}
+
+// Facts summarizes a batch's records for the checks against a topic's configuration.
 type Facts struct {
 	MinTimestamp Timestamp // of any record, or NoTimestamp
 	MaxTimestamp Timestamp // of any record, or NoTimestamp

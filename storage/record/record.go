@@ -72,19 +72,25 @@ func Walk(payload []byte, count int32, fn func(Record) error) error {
 // 0, 1, 2 and so on. It returns ErrInvalid when it is not. base is the batch's
 // base timestamp.
 func Inspect(payload []byte, count int32, base Timestamp) (Facts, error) {
+	facts, _, err := Measure(payload, count, base)
+	return facts, err
+}
+
+// Measure is Inspect that also returns the sizes of the records.
+func Measure(payload []byte, count int32, base Timestamp) (Facts, Sizes, error) {
 	if count < 0 {
-		return Facts{}, fmt.Errorf("%w: count %d", ErrInvalid, count)
+		return Facts{}, Sizes{}, fmt.Errorf("%w: count %d", ErrInvalid, count)
 	}
 	facts := Facts{MinTimestamp: math.MaxInt64, MaxTimestamp: NoTimestamp, NullKey: -1}
-	stamped := false
+	sizes, largest, stamped := Sizes{PayloadBytes: len(payload)}, 0, false
 	var r Record
 	for i := range count {
 		rest, flaw := next(payload, &r)
 		if flaw != "" {
-			return Facts{}, fmt.Errorf("%w: record %d of %d: %s", ErrInvalid, i, count, flaw)
+			return Facts{}, Sizes{}, fmt.Errorf("%w: record %d of %d: %s", ErrInvalid, i, count, flaw)
 		}
 		if r.OffsetDelta != i {
-			return Facts{}, fmt.Errorf("%w: record %d of %d: offset delta %d", ErrInvalid, i, count, r.OffsetDelta)
+			return Facts{}, Sizes{}, fmt.Errorf("%w: record %d of %d: offset delta %d", ErrInvalid, i, count, r.OffsetDelta)
 		}
 		if t := base + Timestamp(r.TimestampDelta); t != NoTimestamp {
 			stamped = true
@@ -94,12 +100,16 @@ func Inspect(payload []byte, count int32, base Timestamp) (Facts, error) {
 		if r.Key == nil && facts.NullKey < 0 {
 			facts.NullKey = i
 		}
+		if total := len(payload) - len(rest); total > largest {
+			size, _ := Varint(payload)
+			largest, sizes.MaxRecordBytes = total, int(size)
+		}
 		payload = rest
 	}
 	if !stamped {
 		facts.MinTimestamp = NoTimestamp
 	}
-	return facts, nothingLeft(payload, count)
+	return facts, sizes, nothingLeft(payload, count)
 }
 
 func nothingLeft(payload []byte, count int32) error {
