@@ -61,8 +61,13 @@ func failedTxnOffsetCommit(req *kmsg.TxnOffsetCommitRequest, err error, image me
 	resp := wire.ErrorResponse(req, txnOffsetCommitError(err, req.Version)).(*kmsg.TxnOffsetCommitResponse)
 	for _, t := range resp.Topics {
 		topic, exists := image.Topic(t.Topic)
+		if req.Version >= 6 {
+			topic, exists = image.TopicByID(t.TopicID)
+		}
 		for i, p := range t.Partitions {
-			if !exists || p.Partition < 0 || p.Partition >= topic.Partitions {
+			if !exists && req.Version >= 6 {
+				t.Partitions[i].ErrorCode = wire.Code(metadata.ErrUnknownTopicID)
+			} else if !exists || p.Partition < 0 || p.Partition >= topic.Partitions {
 				t.Partitions[i].ErrorCode = wire.Code(metadata.ErrUnknownTopic)
 			}
 		}

@@ -104,6 +104,26 @@ func (h *coordinatorHost) writeMarker(p *txnProducer, topic string, commit bool)
 	return h.call(req).(*kmsg.WriteTxnMarkersResponse).Markers[0].Topics[0].Partitions[0].ErrorCode
 }
 
+func TestTxnOffsetCommitByTopicID(t *testing.T) {
+	h := newTxnHost(t)
+	p := h.newProducer("x", 5)
+	described := h.call(&kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}}).(*kmsg.MetadataResponse)
+	commit := func(generation int32, want error) {
+		t.Helper()
+		partitions := []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 7}}
+		resp := h.call(&kmsg.TxnOffsetCommitRequest{
+			Version: 6, TransactionalID: p.name, ProducerID: p.id, ProducerEpoch: p.epoch, Group: "g", Generation: generation,
+			Topics: []kmsg.TxnOffsetCommitRequestTopic{{TopicID: described.Topics[0].TopicID, Partitions: partitions}, {TopicID: [16]byte{1}, Partitions: partitions}},
+		}).(*kmsg.TxnOffsetCommitResponse)
+		h.wantCode(resp.Topics[0].Partitions[0].ErrorCode, want)
+		h.wantCode(resp.Topics[1].Partitions[0].ErrorCode, kerr.UnknownTopicID)
+	}
+	commit(3, kerr.GroupIDNotFound)
+	commit(-1, nil)
+	p.end(true)
+	h.wantOffset("g", 7)
+}
+
 func TestTransactionLifecycle(t *testing.T) {
 	for version, late := range map[int16]error{3: kerr.InvalidTxnState, 4: kerr.TransactionAbortable, 5: kerr.InvalidProducerEpoch} {
 		t.Run(fmt.Sprint("v", version), func(t *testing.T) {

@@ -6,9 +6,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/coordination"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
+
+// txnTopicIDVersion is the first version that names topics by id, and whose clients know
+// GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (KIP-1319).
+const txnTopicIDVersion = 6
 
 func init() {
 	register((*Shard).txnOffsetCommit, coordination.Routing[*kmsg.TxnOffsetCommitRequest, *kmsg.TxnOffsetCommitResponse]{
@@ -23,17 +28,21 @@ func (s *Shard) txnOffsetCommit(c wire.Caller, _ *wire.Request, req *kmsg.TxnOff
 	records, err := s.commit(plain, result, s.mayCommitInTransaction(plain, at), at)
 	resp := &kmsg.TxnOffsetCommitResponse{Version: req.Version}
 	for _, t := range result.Topics {
-		rt := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic}
+		rt := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for _, p := range t.Partitions {
 			if errors.Is(wire.ErrorOf(p.ErrorCode), wire.ErrStaleMemberEpoch) {
-				err = wire.ErrIllegalGeneration // the only form that producers know
+				err = wire.ErrStaleMemberEpoch // the transaction must not commit some of its offsets
 			}
 			rt.Partitions = append(rt.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition(p))
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
+	if req.Version < txnTopicIDVersion && (errors.Is(err, wire.ErrStaleMemberEpoch) || errors.Is(err, wire.ErrGroupNotFound)) {
+		err = wire.ErrIllegalGeneration
+	}
 	if err != nil {
-		out.reply(c, wire.ErrorResponse(req, err))
+		failKnownPartitions(resp, err)
+		out.reply(c, resp)
 		return
 	}
 	if len(records) > 0 {
@@ -42,11 +51,25 @@ func (s *Shard) txnOffsetCommit(c wire.Caller, _ *wire.Request, req *kmsg.TxnOff
 	out.reply(c, resp)
 }
 
+// failKnownPartitions sets err for the partitions that exist.
+func failKnownPartitions(resp *kmsg.TxnOffsetCommitResponse, err error) {
+	for _, t := range resp.Topics {
+		for i, p := range t.Partitions {
+			if p.ErrorCode != wire.Code(metadata.ErrUnknownTopic) && p.ErrorCode != wire.Code(metadata.ErrUnknownTopicID) {
+				t.Partitions[i].ErrorCode = wire.Code(err)
+			}
+		}
+	}
+}
+
 // plainCommit returns the OffsetCommit with the same member and offsets.
 func plainCommit(req *kmsg.TxnOffsetCommitRequest) *kmsg.OffsetCommitRequest {
 	plain := &kmsg.OffsetCommitRequest{Version: 8, Group: req.Group, Generation: req.Generation, MemberID: req.MemberID, InstanceID: req.InstanceID}
+	if req.Version >= txnTopicIDVersion {
+		plain.Version = 10
+	}
 	for _, t := range req.Topics {
-		pt := kmsg.OffsetCommitRequestTopic{Topic: t.Topic}
+		pt := kmsg.OffsetCommitRequestTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for _, p := range t.Partitions {
 			pt.Partitions = append(pt.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata})
 		}

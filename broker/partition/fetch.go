@@ -1,6 +1,6 @@
 package partition
 
-// Fetch (key 1), versions 4 to 17, from consumers and followers.
+// Fetch (key 1), versions 4 to 18, from consumers and followers.
 //
 //   - A fetch is delayed until it has min bytes or a full response, a partition has
 //     an error, or max wait has passed. A follower's fetch also ends when the high
@@ -23,7 +23,8 @@ package partition
 //
 // Versions: 5 adds the log start offset, 7 sessions (KIP-227), 9 the current leader
 // epoch (KIP-320), 11 the rack, 12 the last fetched epoch, 13 topic ids, 15 the
-// broker epoch (KIP-903), 16 the current leader (KIP-951).
+// broker epoch (KIP-903), 16 the current leader (KIP-951). 17 and 18 add fields that
+// only Kafka's controllers use (KIP-853, KIP-1166).
 
 import (
 	"time"

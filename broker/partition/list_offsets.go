@@ -1,10 +1,10 @@
 package partition
 
-// ListOffsets (key 2), versions 1 to 10.
+// ListOffsets (key 2), versions 1 to 11.
 //
 //   - Timestamp -1 returns the high watermark, or the last stable offset for
 //     read_committed. -2 and -4 return the log start offset, and -3 the first record
-//     with the greatest timestamp. -5 finds nothing, as there is no tiered storage.
+//     with the greatest timestamp. -5 and -6 find nothing, as there is no tiered storage.
 //   - Any other timestamp returns the first record at or after it, also inside a
 //     compressed batch, or offset -1.
 //   - Responses reflect every acknowledged produce. The leader is confirmed first.
@@ -13,7 +13,7 @@ package partition
 //     version 5.
 //
 // Versions: 2 adds the isolation level, 4 leader epochs (KIP-320), 7 timestamp -3
-// (KIP-734), 8 -4 (KIP-405), 9 -5 (KIP-1005), 10 a timeout.
+// (KIP-734), 8 -4 (KIP-405), 9 -5 (KIP-1005), 10 a timeout, 11 -6 (KIP-1023).
 
 import (
 	"errors"
@@ -31,11 +31,12 @@ import (
 
 // Sentinel timestamps.
 const (
-	latest        = -1
-	earliest      = -2
-	maxTimestamp  = -3
-	earliestLocal = -4
-	latestTiered  = -5
+	latest                = -1
+	earliest              = -2
+	maxTimestamp          = -3
+	earliestLocal         = -4
+	latestTiered          = -5
+	earliestPendingUpload = -6
 )
 
 // listOffsetsHandler holds the pending ListOffsets requests.
@@ -136,7 +137,7 @@ func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOf
 		start := r.LogStart()
 		entry.Offset, entry.LeaderEpoch = int64(start), int32(r.EpochOf(start))
 		return nil
-	case ask.Timestamp == latestTiered && version >= 9:
+	case ask.Timestamp == latestTiered && version >= 9, ask.Timestamp == earliestPendingUpload && version >= 11:
 		return nil
 	case ask.Timestamp == maxTimestamp && version >= 7:
 		if !r.Settled() {

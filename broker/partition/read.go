@@ -53,6 +53,9 @@ func (v *readResult) fail(err error, version int16) {
 		err = replica.ErrNotLeader
 	}
 	v.code, v.immediate, v.cold, v.region, v.blocked = wire.Code(err), true, false, storage.Region{}, nil
+	if version < storageErrorVersion && v.code == wire.Code(wire.ErrStorage) {
+		v.code = wire.Code(replica.ErrNotLeader)
+	}
 	if errors.Is(err, storage.ErrOutOfRange) {
 		return // followers and librdkafka use the offsets
 	}
@@ -62,6 +65,7 @@ func (v *readResult) fail(err error, version int16) {
 var errNoLease = fmt.Errorf("%w: lease expired", replica.ErrNotLeader)
 
 const (
+	storageErrorVersion       = 6  // first version whose clients know KAFKA_STORAGE_ERROR
 	readReplicaVersion        = 11 // first version whose clients read from followers
 	offsetNotAvailableVersion = 11 // first version whose clients know the error
 	topicIDVersion            = 13 // first version that names topics by id

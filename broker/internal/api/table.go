@@ -24,10 +24,9 @@ var table = []*API{
 	{Key: kmsg.Produce, Client: &Versions{Advertised: 0, Min: 3, Max: 13}, Route: Partition, ACL: onTopic(write),
 		Gates:  []Gate{{From: 12, Level: metadata.LevelTransactions}},
 		Errors: perEntry("Topics.Partitions", "BaseOffset", "LogAppendTime")},
-	// Version 18 carries the follower's high watermark (KIP-1166).
-	{Key: kmsg.Fetch, Client: versions(4, 17), Route: Partition, ACL: onTopic(read), Errors: perEntry("Topics.Partitions", "HighWatermark"),
+	{Key: kmsg.Fetch, Client: versions(4, 18), Route: Partition, ACL: onTopic(read), Errors: perEntry("Topics.Partitions", "HighWatermark"),
 		Peer: &Peer{Version: 17, Link: FetchLink, Sender: sender(func(r *kmsg.FetchRequest) int32 { return r.ReplicaState.ID })}},
-	{Key: kmsg.ListOffsets, Client: versions(1, 7), Route: Partition, ACL: onTopic(describe), Errors: perEntry("Topics.Partitions")},
+	{Key: kmsg.ListOffsets, Client: versions(1, 11), Route: Partition, ACL: onTopic(describe), Errors: perEntry("Topics.Partitions")},
 	{Key: kmsg.Metadata, Client: versions(0, 13), Route: Node, ACL: onTopic(describe), Errors: perEntry("Topics")},
 	{Key: kmsg.OffsetCommit, Client: versions(2, 10), Route: GroupCoordinator, ACL: onGroup(read), Errors: perEntry("Topics.Partitions")},
 	{Key: kmsg.OffsetFetch, Client: versions(1, 10), Route: GroupCoordinator, ACL: onGroup(describe),
@@ -60,8 +59,8 @@ var table = []*API{
 		Errors: topLevel("ProducerID", "ProducerEpoch")},
 	{Key: kmsg.WriteTxnMarkers, Client: versions(1, 2), Gates: transactionsFrom(0), Route: Node, ACL: onCluster(alter),
 		Errors: perEntry("Markers.Topics.Partitions"), Peer: &Peer{Version: 2, Link: MarkerLink}},
-	// The node verifies the transaction and passes it to the group coordinator. Version 6 has topic ids.
-	{Key: kmsg.TxnOffsetCommit, Client: versions(0, 5), Gates: transactionsFrom(0), Route: Node, ACL: onTransactionalID(write),
+	// The node verifies the transaction and passes it to the group coordinator.
+	{Key: kmsg.TxnOffsetCommit, Client: versions(0, 6), Gates: transactionsFrom(0), Route: Node, ACL: onTransactionalID(write),
 		Errors: perEntry("Topics.Partitions")},
 	{Key: kmsg.DescribeACLs, Client: versions(1, 3), Route: Image, ACL: onCluster(describe), Errors: topLevel()},
 	{Key: kmsg.CreateACLs, Client: versions(1, 3), Route: Controller, ACL: onCluster(alter), Errors: perEntry("Creations>Results")},

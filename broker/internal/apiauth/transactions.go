@@ -10,6 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// txnOffsetTopicIDVersion is the first version of TxnOffsetCommit that names topics by id.
+const txnOffsetTopicIDVersion = 6
+
 func init() {
 	single(func(req *kmsg.EndTxnRequest) string { return req.TransactionalID })
 	rule(func(c *check, req *kmsg.AddOffsetsToTxnRequest) {
@@ -17,7 +20,12 @@ func init() {
 	})
 	rule(func(c *check, req *kmsg.TxnOffsetCommitRequest) {
 		if c.requireTransactionAndGroup(req.TransactionalID, req.Group) {
-			narrow(c, "Topics", req.Topics, func(t *kmsg.TxnOffsetCommitRequestTopic) error { return c.topic(read, t.Topic) })
+			narrow(c, "Topics", req.Topics, func(t *kmsg.TxnOffsetCommitRequestTopic) error {
+				if req.Version >= txnOffsetTopicIDVersion {
+					return c.topicID(read, t.TopicID)
+				}
+				return c.topic(read, t.Topic)
+			})
 		}
 	})
 	rule(func(c *check, _ *kmsg.WriteTxnMarkersRequest) {
