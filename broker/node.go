@@ -234,7 +234,7 @@ func (n *Node) jobDone(res job.Result) {
 	case job.Append:
 		n.noteSpace(res.Err)
 		n.table.Done(res, n.moment(), &n.out)
-	case job.Read, job.Lookup, job.Scrub, job.Compact, job.StopCompaction, job.Roll:
+	case job.Read, job.Lookup, job.Recompress, job.FindInvalid, job.Scrub, job.Compact, job.StopCompaction, job.Roll:
 		n.table.Done(res, n.moment(), &n.out)
 	case job.Space:
 		n.table.Done(res, n.moment(), &n.out)
@@ -287,7 +287,7 @@ func (n *Node) freeSpace(id storage.LogID) {
 // error.
 func survivable(res job.Result) bool {
 	switch res.Job.(type) {
-	case job.Read, job.Lookup, job.Load, job.Space, job.Scrub:
+	case job.Read, job.Lookup, job.Load, job.Space, job.Scrub, job.Recompress, job.FindInvalid:
 		return true
 	case job.Append, job.Truncate, job.Reset, job.RaiseStart, job.Roll, job.Compact:
 		var damage *storage.DamageError

@@ -1,8 +1,10 @@
 package partition
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -160,6 +162,9 @@ func batches(t *testing.T, r storage.Region) string {
 			t.Fatal(err)
 		}
 		out = append(out, fmt.Sprintf("%d-%d", b.BaseOffset(), b.LastOffset()))
+		if b.Codec() != codec.None {
+			out[len(out)-1] += "/" + codec.Name(b.Codec())
+		}
 		buf = rest
 	}
 	return strings.Join(out, ",")
@@ -177,9 +182,9 @@ func (s *story) produce(topic string, acks int16, b record.Batch) {
 	rt.Topic = topic
 	rt.Partitions = append(rt.Partitions, kmsg.NewProduceRequestTopicPartition())
 	req.Topics = append(req.Topics, rt)
-	facts, err := codec.Check(b, 1<<20)
+	facts, sizes, err := codec.Validate(b, 1<<20)
 	var out Out
-	s.table.Produce(s.caller(), &wire.Request{Body: req, Produce: []wire.ProduceEntry{{Batch: b, Facts: facts, Err: err}}}, s.at, &out)
+	s.table.Produce(s.caller(), &wire.Request{Body: req, Produce: []wire.ProduceEntry{{Batch: b, Facts: facts, Sizes: sizes, Err: err}}}, s.at, &out)
 	s.act(out)
 }
 
@@ -261,13 +266,20 @@ func (s *story) command(d *datadriven.TestData) {
 			if d.HasArg("null-key") {
 				key = nil
 			}
-			b.Append(record.Timestamp(num("timestamp", int64(s.at.Wall))+i), key, []byte("v"))
+			b.Append(record.Timestamp(num("timestamp", int64(s.at.Wall))+i), key, bytes.Repeat([]byte("v"), int(num("value-bytes", 1))))
 		}
 		o := record.Options{}
 		if d.HasArg("id") {
 			o.Producer = &record.Producer{ID: record.ProducerID(num("id", 0)), BaseSequence: record.Sequence(num("first", 0))}
 		}
-		s.produce(topic, int16(num("acks", -1)), b.Build(o))
+		name := "none"
+		d.MaybeScanArgs(s.t, "codec", &name)
+		id, _ := codec.Parse(name)
+		batch, err := b.Compressed(o, id, codec.Compress)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		s.produce(topic, int16(num("acks", -1)), batch)
 	case "fetch":
 		s.fetch(num("offset", 0), int32(num("wait", 0)), int32(num("min", 1)), int32(num("max", 1<<20)), int32(num("each", num("max", 1<<20))), strings.Split(topic, "+")...)
 	case "list-offsets":
@@ -294,7 +306,14 @@ func (s *story) command(d *datadriven.TestData) {
 		var out Out
 		s.table.OffsetForLeaderEpoch(s.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, &out)
 		s.act(out)
+	case "drain":
+		var out Out
+		s.table.Drain(s.at, &out)
+		s.act(out)
 	case "run":
+		if d.HasArg("reversed") {
+			slices.Reverse(s.queue)
+		}
 		s.run(int(num("jobs", int64(len(s.queue)))))
 	case "checkpoint":
 		for _, res := range job.Run(s.jobs, []job.Job{job.BeginCheckpoint{Snapshots: s.table.Snapshots()}, job.FinishCheckpoint{}}) {

@@ -3,13 +3,15 @@ package partition
 // Produce (key 0), versions 3 to 13.
 //
 //   - Each partition's batch is validated separately and stored whole or not at all.
+//   - A batch is converted to the topic's compression.type, and must fit
+//     max.message.bytes before and after that.
 //   - acks=0 has no response, but holds its memory until the batch is stored. An
 //     error closes the connection, so that the client notices.
 //   - acks=1 waits for the leader's sync (its page cache with pawl.flush=os) and
 //     acks=all for every in-sync replica. Below min.insync.replicas, acks=all gets
 //     NOT_ENOUGH_REPLICAS, or NOT_ENOUGH_REPLICAS_AFTER_APPEND if already appended.
 //   - A duplicate of one of a producer's last five batches gets the original's
-//     offset, once that is acknowledged.
+//     offset and log append time, once that is acknowledged.
 //   - Sequence errors are fatal to a producer, so only a confirmed leader returns
 //     them. Any other may have been replaced and returns NOT_LEADER_OR_FOLLOWER.
 //   - The first batch of a transaction waits for verification by the coordinator.
@@ -59,7 +61,8 @@ type produce struct {
 	listener        string
 	acks            acks
 	remaining       int // partitions without a result
-	pins            int // appends and verifications that use the request's bytes
+	recordErrors    int // in the response
+	pins            int // jobs and queues that use the request's bytes
 	failed          bool
 	inUse           bool // an append may still use the request's memory
 	completed       bool
@@ -78,6 +81,7 @@ type produceSlot struct {
 	request *produce
 	topic   string
 	entry   *kmsg.ProduceResponseTopicPartition
+	memory  *reservation // of the batch, if it was recompressed
 }
 
 // Produce handles a Produce request.
@@ -113,12 +117,12 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 			rt.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(top.Partitions))
 		}
 		for i := range top.Partitions {
-			slot := produceSlot{r, rt.Topic, &rt.Partitions[i]}
+			slot := produceSlot{request: r, topic: rt.Topic, entry: &rt.Partitions[i]}
 			slot.entry.Default()
 			slot.entry.Partition, slot.entry.BaseOffset = top.Partitions[i].Partition, -1
 			r.remaining++
 			if err := h.append(slot, top.TopicID, batches[i], at, out); err != nil {
-				h.reject(slot, batches[i], err)
+				h.fail(queuedBatch{slot, batches[i]}, err, out)
 			}
 		}
 		r.resp.Topics, batches = append(r.resp.Topics, rt), batches[len(top.Partitions):]
@@ -162,7 +166,23 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, e wi
 		return cmp.Or(p.checkWritable(r.acks), e.Err)
 	}
 	h.first.adopt(p, e.Batch.ProducerID(), at.Now)
+	if t.recompressor.enqueue(p, slot, e, at, out) {
+		return nil
+	}
 	return h.appendTo(p, slot, e, false, at, out)
+}
+
+// resume is appendTo for a batch that was held back.
+func (h *produceHandler) resume(p *Partition, b queuedBatch, verified bool, at Moment, out *Out) {
+	if err := h.appendTo(p, b.slot, b.ProduceEntry, verified, at, out); err != nil {
+		h.fail(b, err, out)
+	}
+}
+
+// refuse rejects a batch that was held back, and those that are pipelined behind it.
+func (h *produceHandler) refuse(p *Partition, b queuedBatch, err error, at Moment, out *Out) {
+	p.producers.Refused(producer.Of(b.Batch), at.Now)
+	h.fail(b, err, out)
 }
 
 // appendTo is append for a well-formed batch and an open partition. verified says
@@ -187,6 +207,7 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.Produce
 	}
 	slot.entry.LogStartOffset = int64(p.replica.LogStart())
 	if base >= 0 {
+		slot.entry.LogAppendTime = int64(p.producers.AppendTime(info.ID, base))
 		t.writer.awaitOriginal(p, base, next, waiter{slot: slot}, out)
 		return nil
 	}

@@ -25,7 +25,7 @@ func (h *produceHandler) acknowledged(slot produceSlot, base record.Offset, err 
 		return
 	case err != nil:
 		r.inUse = true
-		h.reject(slot, wire.ProduceEntry{}, err)
+		h.reject(slot, err)
 	default:
 		slot.entry.BaseOffset = int64(base)
 		r.remaining--
@@ -45,18 +45,26 @@ func (h *produceHandler) rejectOnceConfirmed(p *Partition, slot produceSlot, err
 	})
 }
 
+// fail rejects a batch, unless its request has timed out.
+func (h *produceHandler) fail(b queuedBatch, err error, out *Out) {
+	r := b.slot.request
+	switch invalid, ok := errors.AsType[*invalidRecordsError](err); {
+	case r.completed:
+	case ok && r.acks != acksNone && !h.table.recompressor.stopped:
+		h.rejectRecords(b, invalid, out)
+	default:
+		h.reject(b.slot, err)
+		r.tryComplete(out)
+	}
+}
+
 // reject sets an error as a partition's result.
-func (h *produceHandler) reject(slot produceSlot, e wire.ProduceEntry, err error) {
+func (h *produceHandler) reject(slot produceSlot, err error) {
 	slot.request.failed = true
 	slot.request.remaining--
 	entry := slot.entry
 	entry.ErrorCode, entry.ErrorMessage = wire.Code(err), kmsg.StringPtr(err.Error())
 	entry.BaseOffset, entry.LogAppendTime, entry.LogStartOffset = -1, -1, -1
-	if errors.Is(err, errNullKey) {
-		re := kmsg.NewProduceResponseTopicPartitionErrorRecord()
-		re.RelativeOffset, re.ErrorMessage = e.Facts.NullKey, entry.ErrorMessage
-		entry.ErrorRecords = append(entry.ErrorRecords, re)
-	}
 	h.table.counters.rejected(h.table.topics[slot.topic], entry.ErrorCode)
 	h.addLeader(slot, err)
 }
@@ -72,6 +80,28 @@ func (p *produce) tryComplete(out *Out) {
 		return
 	}
 	out.reply(p.caller, wire.Response{Body: &p.resp, InUse: p.inUse})
+}
+
+// A batchUse keeps the memory of a produced batch from being freed.
+type batchUse struct {
+	request *produce
+	memory  *reservation
+}
+
+func (s produceSlot) use() batchUse { return batchUse{s.request, s.memory} }
+
+// pin begins a use of the slot's batch.
+func (s produceSlot) pin() {
+	if s.request.pins++; s.memory != nil {
+		s.memory.users++
+	}
+}
+
+// unpin ends a use of a batch.
+func (h *produceHandler) unpin(u batchUse, out *Out) {
+	if u.request.unpin(out); u.memory != nil {
+		h.table.batchJobs.release(u.memory, out)
+	}
 }
 
 // unpin ends one use of the request's bytes. After the last the host can free them, so
@@ -90,7 +120,9 @@ func (h *produceHandler) expire(at Moment, out *Out) {
 			h.timeOut(r, out)
 		}
 	}
-	h.pending, h.sweepAt = slices.DeleteFunc(h.pending, func(r *produce) bool { return r.completed }), clock.Never
+	completed := func(r *produce) bool { return r.completed }
+	h.table.batchJobs.cancel(completed, wire.ErrTimedOut, at, out) // admission no longer counts their memory
+	h.pending, h.sweepAt = slices.DeleteFunc(h.pending, completed), clock.Never
 	if len(h.pending) > 0 {
 		h.sweepAt = at.Now.Add(sweepEvery)
 	}
@@ -101,7 +133,7 @@ func (h *produceHandler) timeOut(r *produce, out *Out) {
 	for _, top := range r.resp.Topics {
 		for i := range top.Partitions {
 			if entry := &top.Partitions[i]; entry.ErrorCode == wire.CodeNone && entry.BaseOffset < 0 {
-				h.reject(produceSlot{r, top.Topic, entry}, wire.ProduceEntry{}, wire.ErrTimedOut)
+				h.reject(produceSlot{request: r, topic: top.Topic, entry: entry}, wire.ErrTimedOut)
 			}
 		}
 	}

@@ -7,11 +7,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
 var (
-	errNullKey       = fmt.Errorf("%w: a compacted topic requires a key on every record", wire.ErrInvalidRecord)
 	errInternal      = fmt.Errorf("%w: clients cannot produce to an internal topic", metadata.ErrInvalidTopic)
 	errTransactional = fmt.Errorf("%w: transactions need a higher feature level; run pawl cluster upgrade", wire.ErrInvalidTxnState)
 )
@@ -63,19 +63,8 @@ func checkTopicLimits(c *metadata.TopicConfig, e wire.ProduceEntry, wall record.
 	if n := int64(len(e.Batch)); n > int64(c.MaxMessageBytes) {
 		return fmt.Errorf("%w: batch of %d bytes, max.message.bytes is %d", wire.ErrMessageTooLarge, n, c.MaxMessageBytes)
 	}
-	if c.Compact && e.Facts.NullKey >= 0 {
-		return errNullKey
+	if limit := int(c.MaxDecompressedMessageBytes); limit > 0 && e.Sizes.MaxRecordBytes > limit && e.Batch.Codec() != codec.None {
+		return fmt.Errorf("%w: record of %d bytes after decompression, max.decompressed.message.bytes is %d", wire.ErrInvalidRecord, e.Sizes.MaxRecordBytes, limit)
 	}
-	if c.TimestampType == metadata.LogAppendTime || e.Facts.MinTimestamp == record.NoTimestamp {
-		return nil
-	}
-	// Neither difference overflows, because the limits and the broker's time are not
-	// negative.
-	if least := int64(wall) - c.TimestampBeforeMax; int64(e.Facts.MinTimestamp) < least {
-		return fmt.Errorf("%w: %d is more than %d ms before the broker's time", wire.ErrInvalidTimestamp, e.Facts.MinTimestamp, c.TimestampBeforeMax)
-	}
-	if e.Facts.MaxTimestamp > wall && int64(e.Facts.MaxTimestamp-wall) > c.TimestampAfterMax {
-		return fmt.Errorf("%w: %d is more than %d ms after the broker's time", wire.ErrInvalidTimestamp, e.Facts.MaxTimestamp, c.TimestampAfterMax)
-	}
-	return nil
+	return checkRecords(recordRules(c, wall), e.Facts)
 }

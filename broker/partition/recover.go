@@ -37,11 +37,15 @@ func epochsOf(v storage.View) []replica.EpochStart {
 }
 
 func batchOf(b storage.BatchInfo) producer.Batch {
-	return producer.Batch{
+	info := producer.Batch{
 		ID: b.ProducerID, Epoch: b.ProducerEpoch, First: b.BaseSequence,
 		Last: b.BaseSequence.Add(int32(b.LastOffset - b.BaseOffset)), Base: b.BaseOffset, Next: b.LastOffset + 1,
 		Transactional: b.Transactional, IsMarker: b.IsMarker, Marker: b.Marker,
 	}
+	if b.Attributes&record.LogAppendTimeAttribute != 0 {
+		info.AppendTime = b.MaxTimestamp
+	}
+	return info
 }
 
 // replay brings a restored state up to the log end. The snapshot may include appends

@@ -18,23 +18,25 @@ type Table struct {
 	cfg Config
 	catalog
 
-	produces    produceHandler
-	verifier    verifier
-	fetches     fetchHandler
-	offsets     listOffsetsHandler
-	confirmer   confirmer
-	local       localIO
-	reader      partitionReader
-	writer      partitionWriter
-	deletions   deletions
-	isr         isrManager
-	follower    follower
-	throttles   throttles
-	maintenance maintenance
-	cleaner     logCleaner
-	scrubber    scrubber
-	disk        diskGuard
-	changed     changedSet
+	produces     produceHandler
+	recompressor recompressor
+	batchJobs    batchJobs
+	verifier     verifier
+	fetches      fetchHandler
+	offsets      listOffsetsHandler
+	confirmer    confirmer
+	local        localIO
+	reader       partitionReader
+	writer       partitionWriter
+	deletions    deletions
+	isr          isrManager
+	follower     follower
+	throttles    throttles
+	maintenance  maintenance
+	cleaner      logCleaner
+	scrubber     scrubber
+	disk         diskGuard
+	changed      changedSet
 
 	lastTicket   job.Ticket
 	staleResults map[storage.LogID]int // outstanding jobs of dropped partitions
@@ -55,6 +57,8 @@ func New(cfg Config, rng *rand.Rand) *Table {
 		node: replica.Node{Self: metadata.NoNode, MaxLag: cfg.MaxLag, Retry: cfg.Retry},
 	}
 	t.produces = produceHandler{table: t, sweepAt: clock.Never, first: firstSequences{early: map[earlyKey]earlyBatch{}}}
+	t.recompressor = recompressor{table: t, queues: map[*Partition][]*recompression{}}
+	t.batchJobs = batchJobs{running: map[job.Ticket]batchJob{}}
 	t.verifier = verifier{table: t, byID: map[uint64]*verification{}, byProducer: map[partitionProducer]*verification{}}
 	t.fetches = fetchHandler{
 		table: t, sessions: session.New(cfg.Sessions, rng), reads: map[job.Ticket]read{},
@@ -95,6 +99,10 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 		}
 	case job.Lookup:
 		t.offsets.lookupDone(j, res, at, out)
+	case job.Recompress:
+		t.batchJobs.done(j.Ticket, res, at, out)
+	case job.FindInvalid:
+		t.batchJobs.done(j.Ticket, res, at, out)
 	case job.Truncate:
 		t.follower.truncated(j.Log, res, at, out)
 	case job.Reset:
@@ -157,9 +165,10 @@ func (t *Table) Lease(until clock.Instant, at Moment, out *Out) {
 	t.fetches.leaseRenewed(at, out)
 }
 
-// Drain completes all delayed fetches and stops retention and compaction.
+// Drain completes all delayed fetches and stops recompression, retention and compaction.
 func (t *Table) Drain(at Moment, out *Out) {
 	t.maintenance.stopped = true
+	t.recompressor.stop(at, out)
 	t.confirmer.advance(clock.Never, at, out)
 	t.fetches.expire(clock.Never-1, at, out)
 }

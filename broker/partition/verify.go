@@ -57,7 +57,7 @@ type queuedBatch struct {
 
 // start requests the verification of a batch.
 func (v *verifier) start(p *Partition, b queuedBatch, out *Out) {
-	b.slot.request.pins++
+	b.slot.pin()
 	v.lastID++
 	pending := &verification{key: partitionProducer{p, b.Batch.ProducerID()}, leaderEpoch: p.replica.Epoch(), queue: []queuedBatch{b}}
 	v.byID[v.lastID], v.byProducer[pending.key] = pending, pending
@@ -73,7 +73,7 @@ func (v *verifier) enqueue(p *Partition, b queuedBatch) bool {
 	if pending != nil {
 		assert.Reached("partition: batch queued behind a verification")
 		pending.queue = append(pending.queue, b)
-		b.slot.request.pins++
+		b.slot.pin()
 	}
 	return pending != nil
 }
@@ -104,18 +104,12 @@ func (v *verifier) finish(id uint64, result error, at Moment, out *Out) {
 	}
 	for _, b := range pending.queue {
 		r, covered := b.slot.request, b.Batch.ProducerEpoch() == epoch
-		var err error
 		if r.completed || covered && result != nil {
-			p.producers.Refused(producer.Of(b.Batch), at.Now)
-			err = verificationError(result, r.resp.Version)
+			t.produces.refuse(p, b, verificationError(result, r.resp.Version), at, out)
 		} else {
-			err = t.produces.appendTo(p, b.slot, b.ProduceEntry, covered && valid, at, out)
+			t.produces.resume(p, b, covered && valid, at, out)
 		}
-		if err != nil && !r.completed {
-			t.produces.reject(b.slot, b.ProduceEntry, err)
-			r.tryComplete(out)
-		}
-		r.unpin(out)
+		t.produces.unpin(b.slot.use(), out)
 	}
 }
 

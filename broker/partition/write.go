@@ -19,8 +19,8 @@ type partitionWriter struct {
 	table   *Table
 	waiters []waiter // by ticket
 	free    []replica.Ticket
-	// pinned has the request of each outstanding leader append, in order; nil for a local one.
-	pinned []*produce
+	// pinned has the batch of each outstanding leader append, in order; zero for a local one.
+	pinned []batchUse
 }
 
 // A waiter awaits an append: a partition of a Produce request, or a LocalAppend.
@@ -48,15 +48,15 @@ func (pw *partitionWriter) append(p *Partition, b record.Batch, to waiter, at Mo
 	t := pw.table
 	_, err := p.replica.Produce(b, to.needsCommit(), pw.register(to))
 	assert.That(err == nil, "partition: append to a replica that is not the leader")
-	p.producers.Add(producer.Of(b), at.Now)
-	w := pw.newWrite(p, []record.Batch{b}, storage.Compaction{}, at)
+	w, info := pw.newWrite(p, []record.Batch{b}, storage.Compaction{}, at), producer.Of(b)
 	if p.topic.Config.TimestampType == metadata.LogAppendTime {
-		w.AppendTime = w.Now
+		w.AppendTime, info.AppendTime = w.Now, w.Now
 	}
+	p.producers.Add(info, at.Now)
 	out.Jobs = append(out.Jobs, job.Append{Write: w, Early: p.replica.Followed()})
 	t.changed.add(p)
-	if pw.pinned = append(pw.pinned, to.slot.request); !to.local {
-		to.slot.request.pins++
+	if pw.pinned = append(pw.pinned, to.slot.use()); !to.local {
+		to.slot.pin()
 	}
 	t.Stats.BatchesIn++
 	t.Stats.BytesIn += int64(len(b))
@@ -72,9 +72,9 @@ func (pw *partitionWriter) unpinRequest(j job.Append, out *Out) {
 	if j.Fetched {
 		return
 	}
-	r := pw.pinned[0]
-	if pw.pinned[0], pw.pinned = nil, pw.pinned[1:]; r != nil {
-		r.unpin(out)
+	use := pw.pinned[0]
+	if pw.pinned[0], pw.pinned = (batchUse{}), pw.pinned[1:]; use.request != nil {
+		pw.table.produces.unpin(use, out)
 	}
 	if len(pw.pinned) == 0 {
 		pw.pinned = nil // frees the array of a burst

@@ -32,14 +32,21 @@ type Batch struct {
 	Transactional bool
 	IsMarker      bool
 	Marker        record.Marker
+
+	AppendTime record.Timestamp // the log append time, or 0 if the batch has none
 }
 
 // Of describes a batch. Base and Next are meaningless until offsets are assigned.
 func Of(b record.Batch) Batch {
 	m, isMarker := b.Marker()
+	var appendTime record.Timestamp
+	if b.LogAppendTime() {
+		appendTime = b.MaxTimestamp()
+	}
 	return Batch{
 		ID: b.ProducerID(), Epoch: b.ProducerEpoch(), First: b.BaseSequence(), Last: b.LastSequence(),
 		Base: b.BaseOffset(), Next: b.NextOffset(), Transactional: b.Transactional(), IsMarker: isMarker, Marker: m,
+		AppendTime: appendTime,
 	}
 }
 
@@ -50,6 +57,8 @@ type written struct {
 	last  record.Sequence
 	base  record.Offset
 	next  record.Offset
+
+	appendTime record.Timestamp // as in Batch; snapshots do not keep it
 }
 
 // entry is one producer.
@@ -120,9 +129,9 @@ func (s *State) Add(b Batch, now clock.Instant) {
 	case b.IsMarker:
 		e.markers = append(e.markers, marker{b.Base, b.Marker.Decision, b.Marker.CoordinatorEpoch, b.Epoch})
 	case b.First < 0:
-		e.batches = append(e.batches, written{b.Epoch, -1, -1, b.Base, b.Next})
+		e.batches = append(e.batches, written{b.Epoch, -1, -1, b.Base, b.Next, b.AppendTime})
 	default:
-		e.batches = append(e.batches, written{b.Epoch, b.First, b.Last, b.Base, b.Next})
+		e.batches = append(e.batches, written{b.Epoch, b.First, b.Last, b.Base, b.Next, b.AppendTime})
 	}
 	e.trim(s.settled)
 	if b.Transactional {

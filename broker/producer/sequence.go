@@ -74,6 +74,17 @@ func (s *State) Check(b Batch, fresh bool) (base, next record.Offset, err error)
 	return -1, -1, nil
 }
 
+// AppendTime returns the log append time of the batch that Check has found a duplicate
+// of. It is NoTimestamp if the batch has none or was restored from a snapshot.
+func (s *State) AppendTime(id record.ProducerID, base record.Offset) record.Timestamp {
+	for _, w := range s.producers[id].batches {
+		if w.base == base && w.appendTime != 0 {
+			return w.appendTime
+		}
+	}
+	return record.NoTimestamp
+}
+
 // Refused records that an unknown producer's batch was rejected, so that Check also
 // rejects the batches pipelined behind it. A known producer's sequence does that.
 func (s *State) Refused(b Batch, now clock.Instant) {

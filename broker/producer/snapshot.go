@@ -130,7 +130,7 @@ func Restore(snapshot []byte, now clock.Instant) (State, error) {
 		}
 		id := record.ProducerID(r.Int64())
 		e.batches = readList(r, func() written {
-			return written{record.ProducerEpoch(r.Int16()), record.Sequence(r.Int32()), record.Sequence(r.Int32()), offset(), offset()}
+			return written{record.ProducerEpoch(r.Int16()), record.Sequence(r.Int32()), record.Sequence(r.Int32()), offset(), offset(), 0}
 		})
 		if version >= transactionalVersion {
 			e.markers = readList(r, func() marker { return marker{offset(), offset(), r.Int32(), record.ProducerEpoch(r.Int16())} })

@@ -91,6 +91,8 @@ func (c *coder) request(r *broker.Request) {
 			number(c, &e.Facts.MinTimestamp)
 			number(c, &e.Facts.MaxTimestamp)
 			number(c, &e.Facts.NullKey)
+			number(c, &e.Sizes.PayloadBytes)
+			number(c, &e.Sizes.MaxRecordBytes)
 		}
 	})
 }
@@ -281,6 +283,18 @@ func (c *coder) result(r *job.Result) {
 	case job.Scrub:
 		number(c, &r.Next)
 		number(c, &r.Bytes)
+	case job.Recompress:
+		number(c, &r.Bytes)
+		kept := r.Batch != nil
+		if c.flag(&kept); kept {
+			c.batch(&r.Batch)
+		}
+	case job.FindInvalid:
+		list(c, &r.Invalid, func(e *job.InvalidRecord) {
+			number(c, &e.Index)
+			c.flag(&e.NullKey)
+			number(c, &e.Timestamp)
+		})
 	case job.Space:
 		number(c, &r.Space.Total)
 		number(c, &r.Space.Free)

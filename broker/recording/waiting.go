@@ -38,6 +38,10 @@ func nameOf(j job.Job, early bool) name {
 		n.ticket = j.Ticket
 	case job.Scrub:
 		n.ticket = j.Ticket
+	case job.Recompress:
+		n.ticket = j.Ticket
+	case job.FindInvalid:
+		n.ticket = j.Ticket
 	case job.Load:
 		n.ticket, n.loads = j.Ticket, true
 	}

@@ -24,7 +24,7 @@ const (
 	Quorum
 	// Background runs the slow half of checkpoints, removals and compaction.
 	Background
-	// Reads runs lookups. Its results come in any order.
+	// Reads runs lookups and work on produced batches. Its results come in any order.
 	Reads
 )
 
@@ -204,5 +204,7 @@ type Result struct {
 	Next       record.Offset              // Load, Scrub: the offset after the last batch
 	Progress   storage.CompactionProgress // Compact
 	Space      vfs.Space                  // Space
-	Bytes      int64                      // BeginCheckpoint: the size of the checkpoint; Scrub: bytes read
+	Bytes      int64                      // BeginCheckpoint, Recompress: the size of the output; Scrub: bytes read
+	Batch      record.Batch               // Recompress
+	Invalid    []InvalidRecord            // FindInvalid
 }

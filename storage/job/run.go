@@ -192,6 +192,10 @@ func runOne(h *Holder, j Job) Result {
 		r.Next, r.Bytes, r.Err = j.View.Scrub(j.From, j.MaxBytes)
 	case Lookup:
 		r.Found, r.Err = j.run()
+	case Recompress:
+		r.Batch, r.Bytes, r.Err = j.run()
+	case FindInvalid:
+		r.Invalid, r.Err = j.run()
 	case Load:
 		r = j.run()
 	case SaveQuorum:

@@ -26,7 +26,7 @@ var may = map[string]string{
 	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health",
 	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire",
 	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire",
-	"broker/partition":      "storage storage/assert storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry",
+	"broker/partition":      "storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry",
 	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire",
 	"broker/quorum":         "storage/assert broker/clock",
 	"broker/metalog":        "storage/assert broker/clock broker/metadata broker/quorum",

@@ -1,0 +1,101 @@
+package partition
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+const (
+	// maxBatchJobs is how many jobs may work on produced batches at once. They share a
+	// queue with reads, so this is one less than a server has readers by default.
+	maxBatchJobs = 3
+	// maxBatchJobBytes bounds the batches that these jobs have made and storage has not
+	// written yet. Admission does not cover them, since a batch can grow without limit.
+	maxBatchJobBytes = 32 << 20
+)
+
+// batchJobs submits the jobs that work on produced batches, in order and within the
+// limits above.
+type batchJobs struct {
+	waiting []batchJob
+	running map[job.Ticket]batchJob
+	bytes   int64 // reserved
+}
+
+type batchJob struct {
+	job     job.Job
+	ticket  job.Ticket
+	request *produce
+	memory  *reservation // for the result, or nil
+	done    func(job.Result, Moment, *Out)
+}
+
+// A reservation is a part of maxBatchJobBytes. It is taken when its job starts and
+// returned when its last user is done.
+type reservation struct {
+	bytes int64
+	users int
+}
+
+func (q *batchJobs) add(j batchJob, out *Out) {
+	q.waiting = append(q.waiting, j)
+	q.start(out)
+}
+
+// start submits the waiting jobs that fit. One job always fits an empty budget.
+func (q *batchJobs) start(out *Out) {
+	for len(q.waiting) > 0 && len(q.running) < maxBatchJobs {
+		j := q.waiting[0]
+		if j.memory != nil {
+			if q.bytes > 0 && q.bytes+j.memory.bytes > maxBatchJobBytes {
+				return
+			}
+			q.bytes += j.memory.bytes
+		}
+		q.waiting[0], q.waiting = batchJob{}, q.waiting[1:]
+		q.running[j.ticket] = j
+		out.Jobs = append(out.Jobs, j.job)
+	}
+}
+
+func (q *batchJobs) done(ticket job.Ticket, res job.Result, at Moment, out *Out) {
+	j, ok := q.running[ticket]
+	assert.That(ok, "partition: batch job completed twice")
+	delete(q.running, ticket)
+	j.done(res, at, out)
+	q.start(out)
+}
+
+// shrink returns what a finished job's result does not need.
+func (q *batchJobs) shrink(r *reservation, bytes int64) {
+	q.bytes, r.bytes = q.bytes-r.bytes+bytes, bytes
+}
+
+// release ends one use of a reservation.
+func (q *batchJobs) release(r *reservation, out *Out) {
+	if r.users--; r.users == 0 {
+		q.shrink(r, 0)
+		q.start(out)
+	}
+}
+
+// cancel completes with err the waiting jobs of the selected requests.
+func (q *batchJobs) cancel(selected func(*produce) bool, err error, at Moment, out *Out) {
+	var cancelled []batchJob
+	q.waiting = slices.DeleteFunc(q.waiting, func(j batchJob) bool {
+		if !selected(j.request) {
+			return false
+		}
+		cancelled = append(cancelled, j)
+		return true
+	})
+	for _, j := range cancelled {
+		if j.memory != nil {
+			j.memory.bytes = 0 // it was never taken
+		}
+		j.done(job.Result{Job: j.job, Err: err}, at, out)
+	}
+	q.start(out)
+}

@@ -1,0 +1,128 @@
+package partition
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+var errStopping = fmt.Errorf("%w: the broker is stopping", replica.ErrNotLeader)
+
+// recompressor converts produced batches to their topic's compression.type.
+//
+// This precedes every check of producer state, so to idempotence and transactions it
+// is only a delay in the network. Jobs finish in any order, but a partition's batches
+// go on in the order of their arrival, including those that needed no job.
+type recompressor struct {
+	table   *Table
+	queues  map[*Partition][]*recompression // never empty
+	stopped bool
+}
+
+// A recompression is a batch in a partition's queue.
+type recompression struct {
+	queuedBatch
+	running bool
+	err     error // why the batch is rejected
+}
+
+// storedCodec returns the codec in which a topic stores b.
+func storedCodec(c *metadata.TopicConfig, b record.Batch) int8 {
+	switch c.CompressionType {
+	case "producer", "":
+		return b.Codec()
+	case "uncompressed":
+		return codec.None
+	}
+	id, err := codec.Parse(c.CompressionType)
+	assert.That(err == nil, "partition: compression.type was not validated")
+	return id
+}
+
+// enqueue takes a batch that needs another codec or must wait for one that does, and
+// reports whether it did.
+func (rc *recompressor) enqueue(p *Partition, slot produceSlot, e wire.ProduceEntry, at Moment, out *Out) bool {
+	t, cfg, r := rc.table, &p.topic.Config, slot.request
+	target := storedCodec(cfg, e.Batch)
+	if r.own || target == e.Batch.Codec() && (len(rc.queues) == 0 || rc.queues[p] == nil) {
+		return false
+	}
+	b := &recompression{queuedBatch: queuedBatch{slot, e}}
+	rc.queues[p] = append(rc.queues[p], b)
+	r.pins++
+	switch {
+	case target == e.Batch.Codec():
+		assert.Reached("partition: batch queued behind a recompression")
+	case rc.stopped:
+		b.err = errStopping
+	default:
+		b.err = t.produces.validate(p, r, e, at)
+		b.running = b.err == nil
+	}
+	if !b.running {
+		rc.advance(p, at, out)
+		return true
+	}
+	t.lastTicket++
+	j := job.Recompress{
+		Ticket: t.lastTicket, Batch: e.Batch, PayloadBytes: e.Sizes.PayloadBytes,
+		Codec: target, Level: int(cfg.CompressionLevel), MaxBytes: int(cfg.MaxMessageBytes),
+	}
+	// Incompressible records grow slightly; the reservation is corrected afterwards.
+	b.slot.memory = &reservation{bytes: int64(min(record.HeaderSize+j.PayloadBytes, j.MaxBytes)), users: 1}
+	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, request: r, memory: b.slot.memory, done: func(res job.Result, at Moment, out *Out) {
+		rc.finish(b, j, res)
+		rc.advance(p, at, out)
+	}}, out)
+	return true
+}
+
+// finish takes the result of a batch's job.
+func (rc *recompressor) finish(b *recompression, j job.Recompress, res job.Result) {
+	rc.table.batchJobs.shrink(b.slot.memory, int64(len(res.Batch)))
+	switch b.running = false; {
+	case res.Err != nil:
+		b.err = res.Err
+	case res.Batch == nil:
+		b.err = fmt.Errorf("%w: batch of %d bytes after conversion to the topic's compression.type, max.message.bytes is %d",
+			wire.ErrMessageTooLarge, res.Bytes, j.MaxBytes)
+	default:
+		assert.Reached("partition: batch recompressed")
+		b.Batch, b.Sizes.MaxRecordBytes = res.Batch, 0 // that limit is for the producer's codec
+	}
+}
+
+// advance appends or rejects the batches at the head of a partition's queue.
+func (rc *recompressor) advance(p *Partition, at Moment, out *Out) {
+	h := &rc.table.produces
+	for queue := rc.queues[p]; len(queue) > 0 && !queue[0].running; queue = rc.queues[p] {
+		b := queue[0]
+		if queue[0] = nil; len(queue) > 1 {
+			rc.queues[p] = queue[1:]
+		} else {
+			delete(rc.queues, p)
+		}
+		if rc.stopped {
+			b.err = cmp.Or(b.err, errStopping)
+		}
+		if b.err != nil || b.slot.request.completed {
+			h.refuse(p, b.queuedBatch, b.err, at, out)
+		} else {
+			h.resume(p, b.queuedBatch, false, at, out)
+		}
+		h.unpin(b.slot.use(), out)
+	}
+}
+
+// stop rejects the batches that have not been appended, since the store is about to close.
+func (rc *recompressor) stop(at Moment, out *Out) {
+	rc.stopped = true
+	rc.table.batchJobs.cancel(func(*produce) bool { return true }, errStopping, at, out)
+}

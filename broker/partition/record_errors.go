@@ -1,0 +1,90 @@
+package partition
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// maxRecordErrors bounds the records named in one response (KIP-467), whose size would
+// otherwise depend on how well the request compresses.
+const maxRecordErrors = 1000
+
+var errNullKey = fmt.Errorf("%w: a compacted topic requires a key on every record", wire.ErrInvalidRecord)
+
+// invalidRecordsError says that some records of a batch break their topic's rules.
+type invalidRecordsError struct {
+	first error // of one such record
+	rules job.RecordRules
+}
+
+func (e *invalidRecordsError) Error() string { return e.first.Error() }
+func (e *invalidRecordsError) Unwrap() error { return e.first }
+
+// recordRules returns a topic's rules at the given time.
+func recordRules(c *metadata.TopicConfig, wall record.Timestamp) job.RecordRules {
+	rules := job.RecordRules{RequireKey: c.Compact, MinTimestamp: math.MinInt64, MaxTimestamp: math.MaxInt64}
+	if c.TimestampType == metadata.CreateTime {
+		// Neither overflows, because the limits and the broker's time are not negative.
+		rules.MinTimestamp = wall - record.Timestamp(c.TimestampBeforeMax)
+		rules.MaxTimestamp = wall + min(record.Timestamp(c.TimestampAfterMax), math.MaxInt64-max(wall, 0))
+	}
+	return rules
+}
+
+// checkRecords checks the summary of a batch's records against the rules.
+func checkRecords(rules job.RecordRules, facts record.Facts) error {
+	switch {
+	case rules.RequireKey && facts.NullKey >= 0:
+		return &invalidRecordsError{errNullKey, rules}
+	case !rules.Allows(facts.MinTimestamp):
+		return &invalidRecordsError{timestampError(rules, facts.MinTimestamp), rules}
+	case !rules.Allows(facts.MaxTimestamp):
+		return &invalidRecordsError{timestampError(rules, facts.MaxTimestamp), rules}
+	}
+	return nil
+}
+
+func timestampError(rules job.RecordRules, t record.Timestamp) error {
+	if t < rules.MinTimestamp {
+		return fmt.Errorf("%w: %d is before %d, the earliest that message.timestamp.before.max.ms allows", wire.ErrInvalidTimestamp, t, rules.MinTimestamp)
+	}
+	return fmt.Errorf("%w: %d is after %d, the latest that message.timestamp.after.max.ms allows", wire.ErrInvalidTimestamp, t, rules.MaxTimestamp)
+}
+
+// rejectRecords rejects a batch once a job has found its invalid records. As in Kafka,
+// a bad timestamp takes precedence in the partition's error code.
+func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError, out *Out) {
+	t, r := h.table, b.slot.request
+	t.lastTicket++
+	j := job.FindInvalid{Ticket: t.lastTicket, Batch: b.Batch, PayloadBytes: b.Sizes.PayloadBytes, Rules: cause.rules, MaxRecords: maxRecordErrors}
+	r.pins++ // a recompressed batch gives up its reservation, which later jobs may be waiting for
+	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, request: r, done: func(res job.Result, _ Moment, out *Out) {
+		defer r.unpin(out)
+		if r.completed {
+			return
+		}
+		err := cause.first
+		if i := slices.IndexFunc(res.Invalid, func(e job.InvalidRecord) bool { return !e.NullKey }); i >= 0 {
+			err = timestampError(cause.rules, res.Invalid[i].Timestamp)
+		}
+		for _, invalid := range res.Invalid[:min(len(res.Invalid), maxRecordErrors-r.recordErrors)] {
+			reason := errNullKey
+			if !invalid.NullKey {
+				reason = timestampError(cause.rules, invalid.Timestamp)
+			}
+			r.recordErrors++
+			b.slot.entry.ErrorRecords = append(b.slot.entry.ErrorRecords,
+				kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: invalid.Index, ErrorMessage: wire.Message(reason)})
+		}
+		h.reject(b.slot, err)
+		r.tryComplete(out)
+	}}, out)
+}
