@@ -193,11 +193,12 @@ func (c Config) coordinator() coordinator.Config {
 		MinSession: millis("group.min.session.timeout.ms"), MaxSession: millis("group.max.session.timeout.ms"),
 		InitialDelay: millis("group.initial.rebalance.delay.ms"), MaxSize: int(b.Int("group.max.size")),
 		ConsumerSession: millis("group.consumer.session.timeout.ms"), ConsumerHeartbeat: millis("group.consumer.heartbeat.interval.ms"),
-		ConsumerMaxSize: int(b.Int("group.consumer.max.size")), ConsumerAssignors: list("group.consumer.assignors"),
-		ConsumerMigration: b.Text("group.consumer.migration.policy"),
+		ConsumerMaxSize: int(b.Int("group.consumer.max.size")), ConsumerAssignors: b.ConsumerAssignors(),
+		ConsumerMigration: strings.ToLower(b.Text("group.consumer.migration.policy")),
 		ConsumerAllowed:   slices.Contains(list("group.coordinator.rebalance.protocols"), "consumer"),
 		MaxMetadata:       int(b.Int("offset.metadata.max.bytes")), Retention: time.Duration(b.Int("offsets.retention.minutes")) * time.Minute,
 		RetentionCheck: millis("offsets.retention.check.interval.ms"), MaxRecordBytes: 16 << 20,
+		Broker: b,
 	}
 	return cfg
 }

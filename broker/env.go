@@ -33,6 +33,9 @@ type Env struct {
 	Applied func(metadata.Delta)
 	// Monitored, unless it is nil, receives the monitor's history and notifications.
 	Monitored func(*health.Output)
+	// SetLogLevel, unless it is nil, is called when a client changes the level of the
+	// broker logger. The level is a Log4j name, such as DEBUG.
+	SetLogLevel func(level string)
 	// Stop ends the node for good: nothing may be stepped after it. The reason
 	// is nil after a clean shutdown that was asked for.
 	Stop func(reason error)

@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -26,8 +27,17 @@ func (n *Node) callController(req kmsg.Request, done func(kmsg.Response)) {
 
 // forward sends a client's request to the active controller and relays the response.
 func (n *Node) forward(r *Request) {
+	if req, ok := r.Body.(*kmsg.IncrementalAlterConfigsRequest); ok && slices.ContainsFunc(req.Resources, isLogger) {
+		n.alterLoggers(r, req)
+		return
+	}
+	n.forwardThen(r, func(resp kmsg.Response) { n.reply(r.Caller, resp) })
+}
+
+// forwardThen sends a client's request to the active controller and passes the response to done.
+func (n *Node) forwardThen(r *Request, done func(kmsg.Response)) {
 	c := &n.cluster
-	relay := func(a forward.Answer) { n.reply(r.Caller, n.forwardedResponse(r, a)) }
+	relay := func(a forward.Answer) { done(n.forwardedResponse(r, a)) }
 	c.forward.Request(&r.Request, onAnswer(relay), n.env.Clock.Now(), &c.forwardOut)
 }
 

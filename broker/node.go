@@ -65,6 +65,8 @@ type Node struct {
 	authorization authorization
 	quotas        clientQuotas
 
+	logLevel string // of the broker logger root
+
 	full bool // the last write found no space
 }
 
@@ -77,7 +79,7 @@ func New(cfg Config, env Env) *Node {
 	watchdog.detector.Min, watchdog.detector.Max = 2*cfg.millis("pawl.session.min.timeout.ms"), cfg.millis("broker.session.timeout.ms")
 	env.Disk = watchdog
 	n := &Node{
-		cfg: cfg, env: env, watchdog: watchdog, meters: meters,
+		cfg: cfg, env: env, watchdog: watchdog, meters: meters, logLevel: cfg.Broker.Text("pawl.log.level"),
 		table:     partition.New(cfg.Partition, env.Rand),
 		recovered: make(map[storage.LogID]*storage.RecoveredLog),
 	}

@@ -96,7 +96,7 @@ func (n *Node) reject(r *Request) {
 func (n *Node) view(r *Request) *controller.View {
 	v := &controller.View{
 		Image: n.cluster.image(), Config: n.cfg.Broker, Self: n.cfg.ID, ClusterID: n.cfg.ClusterID,
-		Controller: n.Leader(), Context: r.Context(), ClientID: r.ClientID,
+		Controller: n.Leader(), Context: r.Context(), ClientID: r.ClientID, LogLevel: n.logLevel,
 	}
 	if n.cfg.Port == 0 {
 		v.Host, v.Port = r.Host, r.Port

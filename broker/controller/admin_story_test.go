@@ -311,6 +311,8 @@ func resourceOf(word string) (kmsg.ConfigResourceType, string) {
 	switch kind {
 	case "topic":
 		return kmsg.ConfigResourceTypeTopic, name
+	case "group":
+		return kmsg.ConfigResourceTypeGroupConfig, name
 	case "broker":
 		return kmsg.ConfigResourceTypeBroker, name
 	}

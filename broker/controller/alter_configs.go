@@ -16,9 +16,10 @@ import (
 // AlterConfigs and IncrementalAlterConfigs
 //
 // Behavior:
-//   - Topics and brokers have configurations, and the broker without a name
-//     stands for all of them (KIP-226); other kinds of resources are
-//     INVALID_REQUEST.
+//   - Topics, groups and brokers can be altered, and the broker without a name
+//     stands for all of them (KIP-226). The node that receives a request alters
+//     its logger itself. Client metrics subscriptions (KIP-714) are rejected,
+//     since pawl collects no client metrics.
 //   - Resources are changed or refused one by one, each as a whole. One that
 //     occurs twice is refused each time, with INVALID_REQUEST, and so is one in
 //     which a name occurs twice, or has no value where it needs one.
@@ -85,11 +86,7 @@ func (c *Controller) IncrementalAlterConfigs(m metadata.Image, req *kmsg.Increme
 	for i := range req.Resources {
 		asked := &req.Resources[i]
 		r := resource{asked.ResourceType, asked.ResourceName}
-		ops := make([]configOp, len(asked.Configs))
-		for j := range asked.Configs {
-			ops[j] = configOp{asked.Configs[j].Name, asked.Configs[j].Op, asked.Configs[j].Value}
-		}
-		err := d.alter(r, times[r], ops, false)
+		err := d.alter(r, times[r], incrementalOps(asked), false)
 		dr := kmsg.NewIncrementalAlterConfigsResponseResource()
 		dr.ResourceType, dr.ResourceName = asked.ResourceType, asked.ResourceName
 		dr.ErrorCode, dr.ErrorMessage = wire.Code(err), wire.Message(err)
@@ -107,34 +104,24 @@ type resource struct {
 	name string
 }
 
-// configOp is one change that somebody wants of a configuration.
-type configOp struct {
-	name  string
-	op    kmsg.IncrementalAlterConfigOp
-	value *string
-}
-
 // alter decides about one resource, which is in the request so many times.
 // What is set and not named goes if ops are all there is to be.
 func (d *draft) alter(r resource, times int, ops []configOp, all bool) error {
 	if times > 1 {
 		return fmt.Errorf("%w: the resource occurs %d times in the request", metadata.ErrInvalidRequest, times)
 	}
-	for i, o := range ops {
-		switch {
-		case slices.ContainsFunc(ops[:i], func(p configOp) bool { return p.name == o.name }):
-			return fmt.Errorf("%w: duplicate config %s", metadata.ErrInvalidRequest, o.name)
-		case o.op < kmsg.IncrementalAlterConfigOpSet || o.op > kmsg.IncrementalAlterConfigOpSubtract:
-			return fmt.Errorf("%w: %s: unknown config operation %d", metadata.ErrInvalidRequest, o.name, o.op)
-		case o.value == nil && o.op != kmsg.IncrementalAlterConfigOpDelete:
-			return fmt.Errorf("%w: %s has no value", metadata.ErrInvalidRequest, o.name)
-		}
+	if err := checkOps(ops); err != nil {
+		return err
 	}
 	switch r.kind {
 	case kmsg.ConfigResourceTypeTopic:
 		return d.alterTopic(r.name, ops, all)
 	case kmsg.ConfigResourceTypeBroker:
 		return d.alterBroker(r.name, ops, all)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return d.alterGroup(r.name, ops, all)
+	case kmsg.ConfigResourceTypeClientMetrics:
+		return alterClientMetrics(r.name, ops)
 	}
 	return fmt.Errorf("%w: configs of resource type %d cannot be altered", metadata.ErrInvalidRequest, r.kind)
 }
@@ -188,7 +175,8 @@ func (d *draft) alterBroker(name string, ops []configOp, all bool) error {
 	var records []metadata.Record
 	diff(was, is, func(c metadata.Config, unset bool) {
 		if !unset && err == nil {
-			err = cmp.Or(metadata.ValidateDynamic(node, c), checkPlacementConfig(d.image, node, c.Name), checkAlertConfig(d.image, node, c.Name))
+			err = cmp.Or(metadata.ValidateDynamic(node, c), d.image.CheckBrokerConfigLevel(c.Name),
+				checkPlacementConfig(d.image, node, c.Name), checkAlertConfig(d.image, node, c.Name))
 		}
 		records = append(records, &metadata.ConfigureBroker{Node: node, Name: c.Name, Value: c.Value, Unset: unset})
 	})
@@ -251,91 +239,3 @@ func unelectable(m metadata.Image, topic metadata.TopicID) []metadata.Record {
 	}
 	return records
 }
-
-// changed returns a configuration, in order of names, with changes made to it.
-func changed(was []metadata.Config, ops []configOp, all bool, table []*metadata.ConfigDef) ([]metadata.Config, error) {
-	var is []metadata.Config
-	if !all {
-		is = slices.Clone(was)
-	}
-	for _, o := range ops {
-		i, found := slices.BinarySearchFunc(is, o.name, byName)
-		if o.op == kmsg.IncrementalAlterConfigOpDelete {
-			if found {
-				is = slices.Delete(is, i, i+1)
-			}
-			continue
-		}
-		// The request's strings may be parts of its frame, and records outlive it.
-		value := strings.Clone(*o.value)
-		if o.op != kmsg.IncrementalAlterConfigOpSet {
-			var old string
-			if found {
-				old = is[i].Value
-			}
-			var err error
-			if value, err = changedList(old, found, o, table); err != nil {
-				return nil, err
-			}
-		}
-		if !found {
-			is = slices.Insert(is, i, metadata.Config{Name: strings.Clone(o.name)})
-		}
-		is[i].Value = value
-	}
-	return is, nil
-}
-
-// changedList returns a list with values added or taken away.
-func changedList(old string, found bool, o configOp, table []*metadata.ConfigDef) (string, error) {
-	i := slices.IndexFunc(table, func(d *metadata.ConfigDef) bool { return d.Name == o.name })
-	if i < 0 || table[i].Type != metadata.ListConfig {
-		return "", fmt.Errorf("%w: %s is not a list", metadata.ErrInvalidConfig, o.name)
-	}
-	if !found {
-		old = table[i].Default
-	}
-	list := parts(old)
-	for _, v := range parts(*o.value) {
-		at := slices.Index(list, v)
-		switch {
-		case o.op == kmsg.IncrementalAlterConfigOpAppend && at < 0:
-			list = append(list, v)
-		case o.op == kmsg.IncrementalAlterConfigOpSubtract && at >= 0:
-			list = slices.Delete(list, at, at+1)
-		}
-	}
-	return strings.Join(list, ","), nil
-}
-
-// parts is the values of a list; none if it is empty.
-func parts(list string) []string {
-	var values []string
-	for v := range strings.SplitSeq(list, ",") {
-		if v = strings.TrimSpace(v); v != "" {
-			values = append(values, v)
-		}
-	}
-	return values
-}
-
-// diff tells f what has to be set and unset so that was becomes is, by name.
-func diff(was, is []metadata.Config, f func(c metadata.Config, unset bool)) {
-	for len(was)+len(is) > 0 {
-		switch {
-		case len(is) == 0 || len(was) > 0 && was[0].Name < is[0].Name:
-			f(metadata.Config{Name: was[0].Name}, true)
-			was = was[1:]
-		case len(was) == 0 || is[0].Name < was[0].Name:
-			f(is[0], false)
-			is = is[1:]
-		default:
-			if was[0].Value != is[0].Value {
-				f(is[0], false)
-			}
-			was, is = was[1:], is[1:]
-		}
-	}
-}
-
-func byName(c metadata.Config, name string) int { return strings.Compare(c.Name, name) }

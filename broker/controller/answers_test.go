@@ -148,6 +148,14 @@ func TestOperationsAreToldIfAskedFor(t *testing.T) {
 }
 
 func TestDescribeConfigsTellsWhereValuesComeFrom(t *testing.T) {
+	listed := func(defs []*metadata.ConfigDef) (n int) {
+		for _, d := range defs {
+			if !d.Hidden {
+				n++
+			}
+		}
+		return n
+	}
 	v := aView(t, metadata.Config{Name: "log.retention.hours", Value: "1"}, metadata.Config{Name: "ssl.key.password", Value: "secret"})
 	for version := int16(1); version <= 4; version++ {
 		req := kmsg.NewPtrDescribeConfigsRequest()
@@ -171,7 +179,7 @@ func TestDescribeConfigsTellsWhereValuesComeFrom(t *testing.T) {
 		for _, r := range resp.Resources {
 			shape = append(shape, fmt.Sprintf("%d:%d", r.ErrorCode, len(r.Configs)))
 		}
-		want := fmt.Sprintf("0:2 0:%d 0:%d 0:0 42:0 3:0 17:0 42:0", len(metadata.TopicConfigs()), len(metadata.BrokerConfigs()))
+		want := fmt.Sprintf("0:2 0:%d 0:%d 0:0 42:0 3:0 17:0 0:1", listed(metadata.TopicConfigs()), listed(metadata.BrokerConfigs()))
 		if got := strings.Join(shape, " "); got != want {
 			t.Fatalf("v%d: %s, want %s", version, got, want)
 		}

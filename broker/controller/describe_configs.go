@@ -14,8 +14,8 @@ import (
 // DescribeConfigs
 //
 // Behavior:
-//   - Topics and brokers have configurations; other kinds of resources are
-//     INVALID_REQUEST.
+//   - Topics, brokers, groups, broker loggers and client metrics subscriptions
+//     can be described. Groups and subscriptions need not exist.
 //   - A broker knows its own configuration only. An empty broker name asks for
 //     what was set for all brokers while they ran (KIP-226).
 //   - What was set for a topic comes before what was set for the broker while it
@@ -54,6 +54,9 @@ func (v *View) DescribeConfigs(req *kmsg.DescribeConfigsRequest) *kmsg.DescribeC
 func (v *View) configs(kind kmsg.ConfigResourceType, name string) ([]metadata.ConfigValue, error) {
 	switch kind {
 	case kmsg.ConfigResourceTypeTopic:
+		if err := metadata.ValidateTopicName(name); err != nil {
+			return nil, err
+		}
 		t, err := v.findTopic(metadataKey{byName: true, name: name})
 		if err != nil {
 			return nil, err
@@ -63,19 +66,36 @@ func (v *View) configs(kind kmsg.ConfigResourceType, name string) ([]metadata.Co
 		if name == "" {
 			return v.Config.On(v.Image, metadata.EveryBroker).DescribeEvery(), nil
 		}
-		if id, err := strconv.ParseInt(name, 10, 32); err != nil || metadata.NodeID(id) != v.Self {
-			return nil, fmt.Errorf("%w: broker %d cannot describe the configs of broker %q", metadata.ErrInvalidRequest, v.Self, name)
+		if err := v.checkSelf(name); err != nil {
+			return nil, err
 		}
 		return v.Config.On(v.Image, v.Self).Describe(), nil
+	case kmsg.ConfigResourceTypeBrokerLogger:
+		return v.describeLoggers(name)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		if name == "" {
+			return nil, errNoGroupName
+		}
+		return metadata.DescribeGroupConfigs(v.Image.GroupConfigs(name), v.Config.On(v.Image, v.Self)), nil
+	case kmsg.ConfigResourceTypeClientMetrics:
+		return describeClientMetrics(name)
 	}
 	return nil, fmt.Errorf("%w: resources of type %d have no configuration", metadata.ErrInvalidRequest, kind)
+}
+
+// checkSelf rejects a resource name other than this node's id.
+func (v *View) checkSelf(name string) error {
+	if id, err := strconv.ParseInt(name, 10, 32); err != nil || metadata.NodeID(id) != v.Self {
+		return fmt.Errorf("%w: the request for broker %q was sent to broker %d", metadata.ErrInvalidRequest, name, v.Self)
+	}
+	return nil
 }
 
 func describe(v *metadata.ConfigValue, req *kmsg.DescribeConfigsRequest) kmsg.DescribeConfigsResponseResourceConfig {
 	c := kmsg.NewDescribeConfigsResponseResourceConfig()
 	c.Name = v.Def.Name
 	c.Value = shown(v.Value, v.Null || v.Def.Sensitive)
-	c.ReadOnly = v.Def.ReadOnly
+	c.ReadOnly = v.Def.ReadOnly && v.Source != metadata.FromTopic
 	c.IsDefault = v.Source == metadata.FromDefault
 	c.Source = kmsg.ConfigSource(v.Source)
 	c.IsSensitive = v.Def.Sensitive

@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/accrual"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 // heartbeats is the heartbeat history of one broker process.
@@ -21,6 +24,13 @@ func (s *Sessions) minTimeout() time.Duration { return cmp.Or(s.cfg.MinTimeout, 
 // initialTimeout applies until a broker has a history. It allows for the round trips
 // that the broker needs to learn of a new controller or of its own registration.
 func (s *Sessions) initialTimeout() time.Duration { return min(4*s.minTimeout(), s.cfg.Timeout) }
+
+// statedInterval returns the interval that a heartbeat announces, or zero. Kafka's
+// configurations often set broker.heartbeat.interval.ms on brokers but not on controllers.
+func (s *Sessions) statedInterval(req *kmsg.BrokerHeartbeatRequest) time.Duration {
+	millis, _ := wire.GetTag(&req.UnknownTags, wire.TagInterval)
+	return time.Duration(min(max(millis, 0), s.cfg.Timeout.Milliseconds())) * time.Millisecond
+}
 
 // observe records a heartbeat and returns how long to wait for the next.
 func (s *Sessions) observe(n metadata.NodeID, epoch metadata.BrokerEpoch, now clock.Instant) time.Duration {

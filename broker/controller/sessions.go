@@ -78,6 +78,7 @@ type session struct {
 	heard    clock.Instant
 	answered clock.Instant
 	suspect  bool
+	interval time.Duration // between its heartbeats, if the broker has stated it
 	expires  clock.Instant // unless a heartbeat arrives
 	// open are the heartbeats that were heard and may be answered with a lease,
 	// oldest first. Those that were heard before the broker was to be fenced may
@@ -166,7 +167,9 @@ func (s *Sessions) Heard(req kmsg.Request, now clock.Instant) {
 		if o.epoch != epoch {
 			return // of a process before
 		}
-		o.heard, o.suspect, o.expires = now, false, now.Add(s.observe(n, epoch, now))
+		o.interval = s.statedInterval(req)
+		timeout := max(s.observe(n, epoch, now), min(3*o.interval, s.cfg.Timeout))
+		o.heard, o.suspect, o.expires = now, false, now.Add(timeout)
 		if len(o.open) == maxOpen {
 			o.open = slices.Delete(o.open, 0, 1)
 		}
@@ -243,7 +246,7 @@ func (s *Sessions) Expired(m metadata.Image, now clock.Instant) []metadata.NodeI
 func (s *Sessions) due(o *session) clock.Instant {
 	at := o.expires
 	if o.suspect {
-		at = min(at, o.answered.Add(s.cfg.SuspectTimeout))
+		at = min(at, o.answered.Add(max(s.cfg.SuspectTimeout, o.interval*3/2)))
 	}
 	// Whatever the timeout: not before the last lease has run out.
 	return max(at, o.answered.Add(s.cfg.Grace))

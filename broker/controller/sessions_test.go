@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 func ms(n int) clock.Instant { return clock.Instant(time.Duration(n) * time.Millisecond) }
@@ -68,6 +69,21 @@ func TestTimeoutFollowsHeartbeatHistory(t *testing.T) {
 	wantExpired(t, s, m, ms(31_199))
 	wantExpired(t, s, m, ms(31_200), 1)
 	wantExpired(t, s, m, ms(34_000), 2)
+}
+
+func TestTimeoutsFollowTheStatedInterval(t *testing.T) {
+	s, m := NewSessions(NewSessionsConfig(0, metadata.BrokerConfig{})), someBrokers(t, 2)
+	s.Activate(m, 0)
+	for at := 0; at <= 10_000; at += 2000 {
+		wantExpired(t, s, m, ms(at))
+		req := beat(1, 1)
+		wire.SetTag(&req.UnknownTags, wire.TagInterval, 2000)
+		s.Heard(req, ms(at))
+		lease(s, req, ms(at))
+	}
+	s.Suspect(1, ms(10_001))
+	wantExpired(t, s, m, ms(12_999))
+	wantExpired(t, s, m, ms(13_000), 1)
 }
 
 func TestSilentFormerControllerIsFencedWhenItsLeaseEnds(t *testing.T) {

@@ -22,6 +22,8 @@ type View struct {
 	// Context is that of the request being handled.
 	Context  wire.RequestContext
 	ClientID string
+	// LogLevel is the level of the node's logger, by Log4j's name.
+	LogLevel string
 	// AdmitMutation is the Controller's field for that request.
 	AdmitMutation func(partitions int) error
 }

@@ -3,6 +3,7 @@ package group
 import (
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -24,6 +25,9 @@ type Config struct {
 	RetentionCheck    time.Duration // offsets.retention.check.interval.ms
 	MaxRecordBytes    int           // what fits a batch of the topic
 
+	// Broker has the bounds on the overrides of a group.
+	Broker metadata.BrokerConfig
+
 	// MayDescribe, if set, limits the topics that a member's regular expression matches.
 	MayDescribe func(client wire.RequestContext, topic string) bool
 }
@@ -37,4 +41,21 @@ func DefaultConfig() Config {
 		ConsumerAllowed: true,
 		MaxMetadata:     4096, Retention: 7 * 24 * time.Hour, RetentionCheck: 10 * time.Minute, MaxRecordBytes: 1 << 20,
 	}
+}
+
+// consumerSession is the session timeout of a KIP-848 group.
+func (s *Shard) consumerSession(group string) time.Duration {
+	return s.override(group, "consumer.session.timeout.ms", s.cfg.ConsumerSession)
+}
+
+// consumerHeartbeatInterval is the heartbeat interval of a KIP-848 group.
+func (s *Shard) consumerHeartbeatInterval(group string) time.Duration {
+	return s.override(group, "consumer.heartbeat.interval.ms", s.cfg.ConsumerHeartbeat)
+}
+
+func (s *Shard) override(group, name string, fallback time.Duration) time.Duration {
+	if millis, ok := s.image.GroupOverride(group, name, s.cfg.Broker); ok {
+		return time.Duration(millis) * time.Millisecond
+	}
+	return fallback
 }

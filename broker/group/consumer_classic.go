@@ -414,7 +414,7 @@ func (s *Shard) syncConsumer(g *consumer, w waiter, body *kmsg.SyncGroupRequest,
 	}
 	x := g.session(m.id)
 	x.sync = clock.Never
-	s.attend(x, s.sessionOf(m), at)
+	s.attend(x, s.sessionOf(g, m), at)
 	resp := kmsg.NewPtrSyncGroupResponse()
 	kind, name := consumerType, m.classic.protocols[0].Name
 	resp.Version, resp.ProtocolType, resp.Protocol, resp.MemberAssignment = w.version, &kind, &name, s.classicAssignment(m, m.assigned)
@@ -432,7 +432,7 @@ func (s *Shard) beatConsumer(g *consumer, body *kmsg.HeartbeatRequest, at Moment
 		return wire.ErrIllegalGeneration
 	}
 	x := g.session(m.id)
-	s.attend(x, s.sessionOf(m), at)
+	s.attend(x, s.sessionOf(g, m), at)
 	if m.epoch < g.epoch || m.state == memberUnrevoked || m.state == memberUnreleased && g.hasFor(m) || g.stale {
 		s.toJoin(x, m, at)
 		return wire.ErrRebalanceInProgress

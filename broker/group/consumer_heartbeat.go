@@ -49,13 +49,13 @@ func (s *Shard) beatsOn(r *wire.Request, body *kmsg.ConsumerGroupHeartbeatReques
 		return false
 	}
 	s.expectConsumer(g, m, at)
-	s.answer(m, resp)
+	s.answer(g, m, resp)
 	return true
 }
 
-func (s *Shard) answer(m *member, resp *kmsg.ConsumerGroupHeartbeatResponse) {
+func (s *Shard) answer(g *consumer, m *member, resp *kmsg.ConsumerGroupHeartbeatResponse) {
 	resp.MemberID, resp.MemberEpoch = &m.id, m.epoch
-	resp.HeartbeatIntervalMillis = int32(s.cfg.ConsumerHeartbeat.Milliseconds())
+	resp.HeartbeatIntervalMillis = int32(s.consumerHeartbeatInterval(g.id).Milliseconds())
 }
 
 // invalid is an error of a request that no client should send.
@@ -132,7 +132,7 @@ func (s *Shard) consumerHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeart
 	if !s.fitsBatch(out.Records) {
 		g.stale, g.rematch = true, true
 		if m := g.byID[t.m.id]; m != nil {
-			s.attend(g.session(m.id), s.sessionOf(m), at) // it is alive, and no better off if it is thrown out
+			s.attend(g.session(m.id), s.sessionOf(g, m), at) // it is alive, and no better off if it is thrown out
 		}
 		g.log(out, slog.LevelError, "group update exceeds the maximum batch size", slog.Int("records", len(out.Records)), slog.Int("max_bytes", s.cfg.MaxRecordBytes))
 		return wire.ErrUnknown
@@ -146,7 +146,7 @@ func (s *Shard) consumerHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeart
 		delete(g.sessions, t.gone.id)
 	}
 	s.expectConsumer(g, &t.m, at)
-	s.answer(&t.m, resp)
+	s.answer(g, &t.m, resp)
 	full := body.RebalanceTimeoutMillis != -1 && (body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil) && body.Topics != nil
 	if body.MemberEpoch == 0 || full || !was.assigned.samePartitions(t.m.assigned) {
 		resp.Assignment = t.m.assigned.answer()

@@ -52,11 +52,11 @@ func (s *Shard) armSession(x *session, at Moment) {
 }
 
 // sessionOf is how long a member may be silent.
-func (s *Shard) sessionOf(m *member) time.Duration {
+func (s *Shard) sessionOf(g *consumer, m *member) time.Duration {
 	if m.classic != nil {
 		return time.Duration(m.classic.session) * time.Millisecond
 	}
-	return s.cfg.ConsumerSession
+	return s.consumerSession(g.id)
 }
 
 // expectConsumer watches over what a member has to do next.
@@ -69,7 +69,7 @@ func (s *Shard) expectConsumer(g *consumer, m *member, at Moment) {
 		// It has given up what it had to, and has to give up more.
 		x.revoke, x.epoch, x.revoking = at.Now.Add(m.rebalanceTimeout()), m.epoch, m.revoking
 	}
-	s.attend(x, s.sessionOf(m), at)
+	s.attend(x, s.sessionOf(g, m), at)
 }
 
 func (m *member) rebalanceTimeout() time.Duration {

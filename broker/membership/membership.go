@@ -21,6 +21,7 @@ package membership
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -414,6 +415,9 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	if m.cfg.Role != "" {
 		wire.SetTagBytes(&req.UnknownTags, wire.TagRole, []byte(m.cfg.Role))
 	}
+	if m.cfg.HeartbeatEvery > DefaultConfig().HeartbeatEvery {
+		wire.SetTag(&req.UnknownTags, wire.TagInterval, m.cfg.HeartbeatEvery.Milliseconds())
+	}
 	if m.degraded {
 		wire.SetTag(&req.UnknownTags, wire.TagDegraded, 1)
 	}
@@ -445,8 +449,14 @@ func (m *Member) Answer(seq uint64, resp any, err error, now clock.Instant, out 
 	assert.That(err != nil, "membership: unexpected response type")
 	if seq == m.register {
 		m.retry(now)
+	} else if slices.ContainsFunc(m.beats, func(b open) bool { return b.seq == seq }) {
+		m.nextAt = min(m.nextAt, now.Add(min(m.cfg.HeartbeatEvery, heartbeatRetry)))
 	}
 }
+
+// heartbeatRetry is the longest wait after a failed heartbeat. The controller suspects a
+// broker whose connection was reset, and does not wait for two full intervals.
+const heartbeatRetry = 100 * time.Millisecond
 
 // retry registers again, a heartbeat from now.
 func (m *Member) retry(now clock.Instant) {

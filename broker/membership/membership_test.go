@@ -92,6 +92,20 @@ func TestALeaseIsCountedFromWhenTheHeartbeatWasSent(t *testing.T) {
 	}
 }
 
+func TestAFailedHeartbeatIsRetriedBeforeTheInterval(t *testing.T) {
+	m, _ := joinedMember(t)
+	m.cfg.HeartbeatEvery = 2 * time.Second
+	var out Out
+	m.Wake(100*ms, &out)
+	call := one(t, &out)
+	if interval, _ := wire.GetTag(&call.Req.(*kmsg.BrokerHeartbeatRequest).UnknownTags, wire.TagInterval); interval != 2000 {
+		t.Errorf("the heartbeat states an interval of %d ms", interval)
+	}
+	m.Answer(call.Seq, nil, wire.ErrPeerGone, 110*ms, &out)
+	m.Wake(210*ms, &out)
+	one(t, &out)
+}
+
 func TestALeaseCountsOnlyForAnImageThatHasComeAsFar(t *testing.T) {
 	m, first := joinedMember(t)
 	var out Out

@@ -65,6 +65,8 @@ func (m *Image) apply(r Record) error {
 		return m.setPartition(r)
 	case *ConfigureTopic:
 		return m.setTopicConfig(r)
+	case *ConfigureGroup:
+		return m.configureGroup(r)
 	case *ACLChange:
 		return m.changeACL(r)
 	case *SCRAMCredential:

@@ -111,6 +111,8 @@ func (d *decoder) record(k kind) Record {
 		return d.scramCredential()
 	case kindClientQuota:
 		return d.clientQuota()
+	case kindConfigureGroup:
+		return &ConfigureGroup{d.string(), d.string(), d.string(), d.bool()}
 	case kindPlannedMove:
 		return &PlannedMove{d.id(), d.int32(), d.nodes()}
 	case kindFeatureLevel:

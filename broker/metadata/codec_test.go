@@ -31,6 +31,7 @@ var everyRecord = []Record{
 	&ACLChange{ACL: ACL{ResourcePattern{2, 4, "t"}, "User:a", "*", 3, 2}},
 	&SCRAMCredential{"a", SCRAMSHA256, 4096, []byte("salt"), []byte("stored"), []byte("server")},
 	&SCRAMCredential{User: "a", Mechanism: SCRAMSHA512},
+	&ConfigureGroup{"g", "consumer.session.timeout.ms", "50000", false},
 	&ClientQuota{QuotaEntity{QuotaName{true, false, "a"}, QuotaName{true, true, ""}}, "request_percentage", 1 << 62},
 	&BrokerEpochs{8},
 }

@@ -1,11 +1,9 @@
 package metadata
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -30,29 +28,36 @@ const (
 // DescribeConfigs.
 type ConfigSource int8
 
-// The sources there are.
+// The sources, by precedence within a resource.
 const (
-	FromTopic         ConfigSource = 1 // somebody set it for this topic
-	FromDynamicBroker ConfigSource = 2 // somebody set it for this broker while it ran
-	FromEveryBroker   ConfigSource = 3 // somebody set it for all brokers while they ran
-	FromBroker        ConfigSource = 4 // from the broker's configuration
+	FromTopic         ConfigSource = 1 // set for this topic
+	FromDynamicBroker ConfigSource = 2 // set dynamically for this broker
+	FromEveryBroker   ConfigSource = 3 // set dynamically for all brokers
+	FromBroker        ConfigSource = 4 // the broker's static configuration
 	FromDefault       ConfigSource = 5
+	FromGroup         ConfigSource = 8 // set for this group
 )
 
-// ConfigDef is one line of the tables of configurations. Everything there is to
-// say about one is here: validation, DescribeConfigs and the documentation for
-// users come from the tables.
+// ConfigDef defines a setting. Validation, DescribeConfigs and the reference
+// documentation all derive from it.
 type ConfigDef struct {
 	Name      string
 	Type      ConfigType
 	Default   string
-	Null      bool                     // has no default value at all
-	Check     func(value string) error // nil if every value of the type will do
-	Inherits  []Synonym                // for a topic's: where its default comes from, first set first
+	Null      bool                     // there is no default
+	Check     func(value string) error // nil accepts every value of the type
+	Inherits  []Synonym                // the broker settings that supply the default, by precedence
 	ReadOnly  bool                     // cannot be changed while the broker runs
-	Sensitive bool                     // nobody is told the value
-	Inert     bool                     // is accepted, and changes nothing
-	Doc       string
+	Sensitive bool                     // the value is never returned
+	Inert     bool                     // accepted, but without effect
+	// Unsupported means that only the default is accepted, because ignoring another
+	// value would mislead. Doc has the reason.
+	Unsupported bool
+	// Hidden settings, which Kafka 4 does not list either, are described only if set.
+	Hidden bool
+	// Level is the feature level from which clients may set it. Zero means any.
+	Level FeatureLevel
+	Doc   string
 }
 
 // Synonym is a broker's configuration that gives the default for a topic's.
@@ -85,149 +90,33 @@ func (d *ConfigDef) Validate(value string) error {
 	if err == nil && d.Check != nil {
 		err = d.Check(strings.TrimSpace(value))
 	}
+	if err == nil && d.Unsupported && d.Type.canonical(value) != d.Default {
+		err = fmt.Errorf("which is not supported: %s", d.Doc)
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %s is %q, %w", ErrInvalidConfig, d.Name, value, err)
 	}
 	return nil
 }
 
-func (t ConfigType) check(value string) error {
-	value = strings.TrimSpace(value)
-	switch t {
-	case BooleanConfig:
-		if !strings.EqualFold(value, "true") && !strings.EqualFold(value, "false") {
-			return fmt.Errorf("want true or false")
-		}
-	case ShortConfig:
-		return wantInteger(value, 16)
-	case IntConfig:
-		return wantInteger(value, 32)
-	case LongConfig:
-		return wantInteger(value, 64)
-	case DoubleConfig:
-		if _, ok := millionths(value); !ok {
-			return fmt.Errorf("want a decimal number")
-		}
+// checkLevel rejects a setting that a node of an older release would ignore. The
+// zero level is that of a BrokerConfig without an image, and allows everything.
+func (d *ConfigDef) checkLevel(level FeatureLevel) error {
+	if level != 0 && level < d.Level {
+		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", ErrInvalidConfig, d.Name, FeatureName, d.Level)
 	}
 	return nil
 }
 
-func wantInteger(value string, bits int) error {
-	if _, err := strconv.ParseInt(value, 10, bits); err != nil {
-		return fmt.Errorf("want an integer of %d bits", bits)
-	}
-	return nil
+// unsupported defines a setting that is accepted only at its default.
+func unsupported(name string, t ConfigType, defaultValue, reason string) *ConfigDef {
+	return &ConfigDef{Name: name, Type: t, Default: defaultValue, Null: defaultValue == "", Unsupported: true, Hidden: true, ReadOnly: true, Doc: reason}
 }
 
-// millionths parses a decimal number, with an optional exponent, into millionths.
-// Further digits are dropped and large values saturate. It avoids floating point
-// so that the result is the same on every machine.
-func millionths(value string) (n int64, ok bool) {
-	mantissa, exponent, scaled := strings.Cut(strings.ToLower(strings.TrimPrefix(value, "-")), "e")
-	whole, fraction, _ := strings.Cut(mantissa, ".")
-	digits, length := whole+fraction, len(whole)+6
-	if digits == "" || strings.Trim(digits, "0123456789") != "" {
-		return 0, false
-	}
-	if scaled {
-		shift, err := strconv.ParseInt(exponent, 10, 16)
-		if err != nil {
-			return 0, false
-		}
-		length += int(shift)
-	}
-	for i := range length {
-		if n >= math.MaxInt64/10 {
-			n = math.MaxInt64
-			break
-		}
-		if n *= 10; i < len(digits) {
-			n += int64(digits[i] - '0')
-		}
-	}
-	if strings.HasPrefix(value, "-") {
-		n = -n
-	}
-	return n, true
-}
-
-// atLeastOne checks a decimal number.
-func atLeastOne(value string) error {
-	if n, _ := millionths(value); n < 1_000_000 {
-		return errors.New("want at least 1")
-	}
-	return nil
-}
-
-func unlimitedOrAtLeast(least int64) func(string) error {
-	return func(value string) error {
-		if n, _ := strconv.ParseInt(value, 10, 64); n != -1 && n < least {
-			return fmt.Errorf("want -1 or at least %d", least)
-		}
-		return nil
-	}
-}
-
-// atLeast is for integers of every size.
-func atLeast(least int64) func(string) error {
-	return func(value string) error {
-		if n, _ := strconv.ParseInt(value, 10, 64); n < least {
-			return fmt.Errorf("want at least %d", least)
-		}
-		return nil
-	}
-}
-
-func between(least, most int64) func(string) error {
-	return func(value string) error {
-		if n, _ := strconv.ParseInt(value, 10, 64); n < least || n > most {
-			return fmt.Errorf("want %d to %d", least, most)
-		}
-		return nil
-	}
-}
-
-func ratio(value string) error {
-	if n, _ := millionths(value); n < 0 || n > 1_000_000 {
-		return fmt.Errorf("want 0 to 1")
-	}
-	return nil
-}
-
-func oneOf(values ...string) func(string) error {
-	return func(value string) error {
-		if !slices.Contains(values, value) {
-			return fmt.Errorf("want one of %s", strings.Join(values, ", "))
-		}
-		return nil
-	}
-}
-
-// withClassic is for the protocols of groups: the classic one cannot be left out, as in Kafka.
-func withClassic(value string) error {
-	if !slices.Contains(splitList(value), "classic") {
-		return errors.New("the list must include classic")
-	}
-	return someOf("classic", "consumer", "share", "streams")(value)
-}
-
-// someOf is for lists: at least one, each of values.
-func someOf(values ...string) func(string) error {
-	return func(value string) error {
-		for _, v := range splitList(value) {
-			if !slices.Contains(values, v) {
-				return fmt.Errorf("want a list of %s", strings.Join(values, ", "))
-			}
-		}
-		return nil
-	}
-}
-
-func gzipLevel(value string) error {
-	if value == "-1" {
-		return nil
-	}
-	return between(1, 9)(value)
+func sortedConfigs(tables ...[]*ConfigDef) []*ConfigDef {
+	defs := slices.Concat(tables...)
+	slices.SortStableFunc(defs, func(a, b *ConfigDef) int { return strings.Compare(a.Name, b.Name) })
+	return defs
 }
 
 func splitList(value string) []string {
@@ -245,6 +134,25 @@ func findConfig(table []*ConfigDef, name string) (*ConfigDef, bool) {
 		return nil, false
 	}
 	return table[i], true
+}
+
+// validateConfigs validates the overrides of a resource and sorts them by name.
+func validateConfigs(resource string, table []*ConfigDef, configs []Config, level FeatureLevel) (sorted []Config, err error) {
+	for _, c := range configs {
+		d, ok := findConfig(table, c.Name)
+		if !ok {
+			return nil, unknownConfig(ErrInvalidConfig, resource, c.Name, table)
+		}
+		if err := cmp.Or(d.Validate(c.Value), d.checkLevel(level)); err != nil {
+			return nil, err
+		}
+		if i, found := slices.BinarySearchFunc(sorted, c, compareConfig); found {
+			sorted[i] = c
+		} else {
+			sorted = slices.Insert(sorted, i, c)
+		}
+	}
+	return sorted, nil
 }
 
 // find looks a name up in configurations, which are in order of names.

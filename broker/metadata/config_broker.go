@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -16,29 +15,15 @@ type BrokerConfig struct {
 	// own and all are what was set since, for this broker and for every broker
 	// (KIP-226), by name. They come before set, in that order.
 	own, all []Config
+	level    FeatureLevel // of the image given to On, or zero
 }
 
 // NewBrokerConfig returns a configuration with set over the defaults, or an
 // ErrInvalidConfig that names the first one that does not exist or may not have
 // its value. Of two with one name the later counts.
 func NewBrokerConfig(set []Config) (BrokerConfig, error) {
-	var b BrokerConfig
-	for _, c := range set {
-		d, ok := findConfig(brokerConfigs, c.Name)
-		if !ok {
-			return BrokerConfig{}, fmt.Errorf("%w: unknown broker config %q", ErrInvalidConfig, c.Name)
-		}
-		if err := d.Validate(c.Value); err != nil {
-			return BrokerConfig{}, err
-		}
-		i, found := slices.BinarySearchFunc(b.set, c, compareConfig)
-		if found {
-			b.set[i] = c
-		} else {
-			b.set = slices.Insert(b.set, i, c)
-		}
-	}
-	return b, nil
+	sorted, err := validateConfigs("broker", brokerConfigs, set, 0)
+	return BrokerConfig{set: sorted}, err
 }
 
 // BrokerConfigs is every configuration a broker may have, by name. It must not
@@ -67,23 +52,6 @@ func (b BrokerConfig) Inert() []string {
 		}
 	}
 	return names
-}
-
-// Describe returns all configurations, by name.
-func (b BrokerConfig) Describe() []ConfigValue {
-	values := make([]ConfigValue, len(brokerConfigs))
-	for i, d := range brokerConfigs {
-		v := ConfigValue{Def: d, Value: d.Default, Null: d.Null, Source: FromDefault}
-		b.each(d.Name, func(value string, source ConfigSource) {
-			if len(v.Synonyms) == 0 {
-				v.Value, v.Null, v.Source = value, false, source
-			}
-			v.Synonyms = append(v.Synonyms, SynonymValue{Name: d.Name, Value: value, Source: source})
-		})
-		v.Synonyms = append(v.Synonyms, SynonymValue{Name: d.Name, Value: d.Default, Null: d.Null, Source: FromDefault})
-		values[i] = v
-	}
-	return values
 }
 
 // Text is the value of the configuration of that name, which must exist.
@@ -117,6 +85,11 @@ func (b BrokerConfig) Given(name string) (value string, ok bool) { return find(b
 
 // Bool is the value of a configuration that is true or false.
 func (b BrokerConfig) Bool(name string) bool { return strings.EqualFold(b.Text(name), "true") }
+
+// ConsumerAssignors returns the names in group.consumer.assignors.
+func (b BrokerConfig) ConsumerAssignors() []string {
+	return assignorNames(b.Text("group.consumer.assignors"))
+}
 
 // The configurations that decide about topics.
 

@@ -13,6 +13,7 @@ import (
 // min.insync.replicas cannot differ from one broker to another, because the
 // controller acts on it; so it is the image's even where b has another.
 func (b BrokerConfig) On(m Image, node NodeID) BrokerConfig {
+	b.level = m.FeatureLevel()
 	if m.brokerConfigs == nil {
 		return b
 	}
@@ -45,30 +46,6 @@ func (b BrokerConfig) levels() [3]level {
 	return [...]level{{b.own, FromDynamicBroker}, {b.all, FromEveryBroker}, {b.set, FromBroker}}
 }
 
-// each tells f of the values that are set for a name, the one that counts first.
-func (b BrokerConfig) each(name string, f func(value string, source ConfigSource)) {
-	for _, l := range b.levels() {
-		if value, ok := find(l.configs, name); ok {
-			f(value, l.source)
-		}
-	}
-}
-
-// DescribeEvery returns what was set for every broker while they ran, by name.
-func (b BrokerConfig) DescribeEvery() []ConfigValue {
-	var values []ConfigValue
-	for _, c := range b.all {
-		d, ok := findConfig(brokerConfigs, c.Name)
-		if !ok {
-			continue
-		}
-		values = append(values, ConfigValue{Def: d, Value: c.Value, Source: FromEveryBroker, Synonyms: []SynonymValue{
-			{Name: c.Name, Value: c.Value, Source: FromEveryBroker},
-		}})
-	}
-	return values
-}
-
 // ValidateDynamic returns an error unless somebody may set a broker's
 // configuration to that value while brokers run: an ErrInvalidRequest, as in
 // Kafka, that names it. Node is the broker, or EveryBroker.
@@ -76,7 +53,7 @@ func ValidateDynamic(node NodeID, c Config) error {
 	d, ok := findConfig(brokerConfigs, c.Name)
 	switch {
 	case !ok:
-		return fmt.Errorf("%w: unknown broker config %q", ErrInvalidRequest, c.Name)
+		return unknownConfig(ErrInvalidRequest, "broker", c.Name, brokerConfigs)
 	case d.ReadOnly:
 		return fmt.Errorf("%w: %s cannot be updated dynamically", ErrInvalidRequest, c.Name)
 	case node != EveryBroker && c.Name == minISR:
@@ -84,6 +61,15 @@ func ValidateDynamic(node NodeID, c Config) error {
 	}
 	if err := d.Validate(c.Value); err != nil {
 		return fmt.Errorf("%w: %s", ErrInvalidRequest, strings.TrimPrefix(err.Error(), ErrInvalidConfig.Error()+": "))
+	}
+	return nil
+}
+
+// CheckBrokerConfigLevel returns an ErrInvalidConfig if a broker setting cannot be set
+// dynamically at the image's feature level.
+func (m Image) CheckBrokerConfigLevel(name string) error {
+	if d, ok := findConfig(brokerConfigs, name); ok {
+		return d.checkLevel(m.FeatureLevel())
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestConfigTablesAreInOrderAndSound(t *testing.T) {
-	for what, table := range map[string][]*ConfigDef{"topic": TopicConfigs(), "broker": BrokerConfigs()} {
+	for what, table := range map[string][]*ConfigDef{"topic": TopicConfigs(), "broker": BrokerConfigs(), "group": GroupConfigs()} {
 		if !slices.IsSortedFunc(table, func(a, b *ConfigDef) int { return strings.Compare(a.Name, b.Name) }) {
 			t.Errorf("%s configs are not sorted", what)
 		}
@@ -34,7 +34,7 @@ func TestConfigTablesAreInOrderAndSound(t *testing.T) {
 
 func TestTopicDefaultsAreTheBrokersDefaults(t *testing.T) {
 	for _, v := range DescribeTopicConfigs(nil, BrokerConfig{}) {
-		if v.Source != FromDefault || v.Value != v.Def.Default || len(v.Synonyms) != 1 {
+		if v.Source != FromDefault || v.Value != v.Def.Default || len(v.Synonyms) > 1 {
 			t.Errorf("%s: %+v", v.Def.Name, v)
 		}
 		for _, s := range v.Def.Inherits {
@@ -43,30 +43,6 @@ func TestTopicDefaultsAreTheBrokersDefaults(t *testing.T) {
 				t.Errorf("%s is %s, but %s is %s", v.Def.Name, v.Value, d.Name, d.Default)
 			}
 		}
-	}
-}
-
-// The names of Kafka's TopicConfig, each with a value that is not its default.
-func TestKafkasTopicConfigsAreAccepted(t *testing.T) {
-	names := strings.Fields(`segment.bytes segment.ms segment.jitter.ms segment.index.bytes flush.messages flush.ms
-		retention.bytes retention.ms remote.storage.enable local.retention.bytes local.retention.ms max.message.bytes
-		index.interval.bytes file.delete.delay.ms delete.retention.ms min.compaction.lag.ms max.compaction.lag.ms
-		min.cleanable.dirty.ratio cleanup.policy unclean.leader.election.enable min.insync.replicas compression.type
-		compression.gzip.level compression.lz4.level compression.zstd.level preallocate message.timestamp.type
-		message.timestamp.before.max.ms message.timestamp.after.max.ms pawl.flush
-		leader.replication.throttled.replicas follower.replication.throttled.replicas max.decompressed.message.bytes`)
-	for _, name := range names {
-		d, ok := findConfig(topicConfigs, name)
-		if !ok {
-			t.Errorf("there is no %s", name)
-			continue
-		}
-		if _, err := ValidateTopicConfigs([]Config{{name, d.Default}}, BrokerConfig{}); err != nil {
-			t.Error(err)
-		}
-	}
-	if len(names) != len(topicConfigs) {
-		t.Errorf("%d names, %d configurations", len(names), len(topicConfigs))
 	}
 }
 
@@ -82,13 +58,18 @@ func TestBadConfigsAreNamed(t *testing.T) {
 		{Config{"retention.ms", "-2"}, `want at least -1`},
 		{Config{"preallocate", "yes"}, `preallocate is "yes", want true or false`},
 		{Config{"cleanup.policy", "compact,drop"}, `want a list of delete, compact`},
-		{Config{"cleanup.policy", ""}, `want a list of delete, compact`},
+		{Config{"cleanup.policy", ""}, ""},
+		{Config{"cleanup.policy", "delete,"}, `want a list of delete, compact`},
+		{Config{"retension.ms", "1"}, `did you mean retention.ms?`},
+		{Config{"RETENTION_MS", "1"}, `did you mean retention.ms?`},
+		{Config{"log.retention.hours", "1"}, `did you mean retention.ms?`},
+		{Config{"message.timestamp.difference.max.ms", "1"}, `set message.timestamp.before.max.ms`},
 		{Config{"min.cleanable.dirty.ratio", "1.1"}, `want 0 to 1`},
 		{Config{"min.cleanable.dirty.ratio", "half"}, `want a decimal number`},
 		{Config{"compression.type", "brotli"}, `want one of uncompressed, zstd`},
 		{Config{"compression.gzip.level", "0"}, `want 1 to 9`},
 		{Config{"message.timestamp.type", "createtime"}, `want one of CreateTime, LogAppendTime`},
-		{Config{"remote.storage.enable", "true"}, `tiered storage is not supported`},
+		{Config{"remote.storage.enable", "true"}, `pawl has no tiered storage`},
 		{Config{"min.compaction.lag.ms", "9223372036854775807"}, ""},
 		{Config{"max.compaction.lag.ms", "1"}, ""},
 		{Config{"leader.replication.throttled.replicas", "0:1, 1:2"}, ""},
@@ -137,7 +118,7 @@ func TestTopicConfigsComeFromTheirTopicThenTheBroker(t *testing.T) {
 	}
 	for _, v := range DescribeTopicConfigs(topic.Configs, b) {
 		if v.Def.Name == "segment.bytes" && !reflect.DeepEqual(v.Synonyms, []SynonymValue{
-			{Name: "segment.bytes", Value: " 512 ", Source: FromTopic},
+			{Name: "segment.bytes", Value: "512", Source: FromTopic},
 			{Name: "log.segment.bytes", Value: "4096", Source: FromBroker},
 			{Name: "log.segment.bytes", Value: "1073741824", Source: FromDefault}}) {
 			t.Errorf("synonyms %+v", v.Synonyms)

@@ -20,8 +20,8 @@ const (
 // topicConfigs is every configuration a topic may have, by name. Names, types
 // and defaults are Kafka's; those that begin with "pawl." are our own.
 var topicConfigs = []*ConfigDef{
-	{Name: "cleanup.policy", Type: ListConfig, Default: "delete", Check: someOf("delete", "compact"), Inherits: same("log.cleanup.policy"),
-		Doc: "delete removes old segments by age and size; compact keeps the latest record of each key and rejects records without a key. Both may be listed."},
+	{Name: "cleanup.policy", Type: ListConfig, Default: "delete", Check: cleanupPolicy, Inherits: same("log.cleanup.policy"),
+		Doc: "delete removes old segments by age and size; compact keeps the latest record of each key and rejects records without a key. Both may be listed. With neither, nothing is removed."},
 	{Name: "compression.gzip.level", Type: IntConfig, Default: "-1", Check: gzipLevel, Inherits: same("compression.gzip.level"),
 		Doc: "Level for compression.type=gzip: 1 to 9, or -1 for the codec's default."},
 	{Name: "compression.lz4.level", Type: IntConfig, Default: "9", Check: between(1, 17), Inherits: same("compression.lz4.level"),
@@ -33,32 +33,41 @@ var topicConfigs = []*ConfigDef{
 		Doc: "Level for compression.type=zstd: -131072 to 22. The encoder has four settings: below 3, 3 to 5, 6 to 9, and 10 or more."},
 	{Name: "delete.retention.ms", Type: LongConfig, Default: "86400000", Check: atLeast(0), Inherits: same("log.cleaner.delete.retention.ms"),
 		Doc: "How long a tombstone is kept after it was first compacted, in milliseconds."},
+	{Name: "errors.deadletterqueue.group.enable", Type: BooleanConfig, Default: "false", Inert: true, Level: LevelCompatibility,
+		Doc: "There are no share groups."},
 	{Name: "file.delete.delay.ms", Type: LongConfig, Default: "60000", Check: atLeast(0), Inherits: same("log.segment.delete.delay.ms"),
 		Doc: "Longest time a deleted segment stays on disk, in milliseconds, up to a day. It is removed at once when space is low."},
 	{Name: "flush.messages", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: same("log.flush.interval.messages"),
 		Doc: "With pawl.flush=os, the number of records after which a partition is synced."},
-	{Name: "flush.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0), Inherits: same("log.flush.interval.ms"),
-		Doc: "With pawl.flush=os, the longest time before a record is synced, in milliseconds."},
+	{Name: "flush.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0),
+		Inherits: []Synonym{{Name: "log.flush.interval.ms"}, {Name: "log.flush.scheduler.interval.ms"}},
+		Doc:      "With pawl.flush=os, the longest time before a record is synced, in milliseconds."},
 	{Name: "follower.replication.throttled.replicas", Type: ListConfig, Check: throttled,
-		Doc: "Replicas throttled on the follower, as partition:broker, or * for all. pawl does not throttle replication."},
+		Doc: "Replicas throttled on the follower, as partition:broker, or * for all."},
 	{Name: "index.interval.bytes", Type: IntConfig, Default: "4096", Check: atLeast(0), Inherits: same("log.index.interval.bytes"), Inert: true,
-		Doc: "Log bytes between index entries. pawl uses log.index.interval.bytes for all topics."},
+		Doc: ownStorageFormat},
+	unsupported("internal.segment.bytes", IntConfig, "", "set segment.bytes, which accepts small sizes"),
 	{Name: "leader.replication.throttled.replicas", Type: ListConfig, Check: throttled,
-		Doc: "Replicas throttled on the leader, as partition:broker, or * for all. pawl does not throttle replication."},
+		Doc: "Replicas throttled on the leader, as partition:broker, or * for all."},
 	{Name: "local.retention.bytes", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: same("log.local.retention.bytes"), Inert: true,
-		Doc: "Local retention size with tiered storage, in bytes; -2 means retention.bytes."},
+		Doc: noTieredStorage},
 	{Name: "local.retention.ms", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: same("log.local.retention.ms"), Inert: true,
-		Doc: "Local retention time with tiered storage, in milliseconds; -2 means retention.ms."},
+		Doc: noTieredStorage},
 	{Name: "max.compaction.lag.ms", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: same("log.cleaner.max.compaction.lag.ms"),
 		Doc: "Age at which a record is compacted regardless of the dirty ratio, in milliseconds."},
-	{Name: "max.decompressed.message.bytes", Type: IntConfig, Default: "2147483639", Check: between(1, unlimitedRecordBytes), Inherits: same("max.decompressed.message.bytes"),
+	{Name: "max.decompressed.message.bytes", Type: IntConfig, Default: "2147483639", Check: between(1, unlimitedRecordBytes), Level: LevelCompatibility, Inherits: same("max.decompressed.message.bytes"),
 		Doc: "Maximum size of one record in a compressed batch that is produced, in bytes after decompression. Stored records are not affected."},
 	{Name: "max.message.bytes", Type: IntConfig, Default: "1048588", Check: atLeast(0), Inherits: same("message.max.bytes"),
 		Doc: "Maximum size of a record batch as it is produced and as it is stored, in bytes."},
+	{Name: "message.downconversion.enable", Type: BooleanConfig, Default: "true", Inert: true, Hidden: true, Level: LevelCompatibility,
+		Doc: oneMessageFormat},
+	{Name: "message.format.version", Type: StringConfig, Default: "3.0-IV1", Inert: true, Hidden: true, Level: LevelCompatibility,
+		Doc: oneMessageFormat},
 	{Name: "message.timestamp.after.max.ms", Type: LongConfig, Default: "3600000", Check: atLeast(0), Inherits: same("log.message.timestamp.after.max.ms"),
 		Doc: "How far a record's timestamp may be ahead of the broker's clock, in milliseconds. Not checked with LogAppendTime."},
 	{Name: "message.timestamp.before.max.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0), Inherits: same("log.message.timestamp.before.max.ms"),
 		Doc: "How far a record's timestamp may be behind the broker's clock, in milliseconds. Not checked with LogAppendTime."},
+	unsupported("message.timestamp.difference.max.ms", LongConfig, maxLong, "as in Kafka 4, set message.timestamp.before.max.ms and message.timestamp.after.max.ms"),
 	{Name: "message.timestamp.type", Type: StringConfig, Default: "CreateTime", Check: oneOf("CreateTime", "LogAppendTime"), Inherits: same("log.message.timestamp.type"),
 		Doc: "Source of record timestamps: the producer (CreateTime) or the broker (LogAppendTime)."},
 	{Name: "min.cleanable.dirty.ratio", Type: DoubleConfig, Default: "0.5", Check: ratio, Inherits: same("log.cleaner.min.cleanable.ratio"),
@@ -70,10 +79,18 @@ var topicConfigs = []*ConfigDef{
 	{Name: "pawl.flush", Type: StringConfig, Default: "fsync", Check: oneOf("fsync", "os"), Inherits: same("pawl.flush"),
 		Doc: "When a replica acknowledges a write: after fsync (fsync), or once it is in the page cache, as in Kafka (os). With os, a power failure can lose acknowledged records."},
 	{Name: "preallocate", Type: BooleanConfig, Default: "false", Inherits: same("log.preallocate"), Inert: true,
-		Doc: "Whether segment files are preallocated."},
-	{Name: "remote.storage.enable", Type: BooleanConfig, Default: "false", Check: noRemoteStorage, Inert: true,
-		Doc: "Whether tiered storage is enabled. pawl has none and rejects true."},
-	{Name: "retention.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1), Inherits: same("log.retention.bytes"),
+		Doc: ownStorageFormat},
+	{Name: "remote.copy.lag.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1), Inherits: same("log.remote.copy.lag.bytes"), Inert: true, Level: LevelCompatibility,
+		Doc: noTieredStorage},
+	{Name: "remote.copy.lag.ms", Type: LongConfig, Default: "0", Check: atLeast(-1), Inherits: same("log.remote.copy.lag.ms"), Inert: true, Level: LevelCompatibility,
+		Doc: noTieredStorage},
+	{Name: "remote.log.copy.disable", Type: BooleanConfig, Default: "false", Inert: true, Level: LevelCompatibility,
+		Doc: noTieredStorage},
+	{Name: "remote.log.delete.on.disable", Type: BooleanConfig, Default: "false", Inert: true, Level: LevelCompatibility,
+		Doc: noTieredStorage},
+	{Name: "remote.storage.enable", Type: BooleanConfig, Default: "false", Unsupported: true,
+		Doc: "pawl has no tiered storage"},
+	{Name: "retention.bytes", Type: LongConfig, Default: "-1", Inherits: same("log.retention.bytes"),
 		Doc: "Size above which a partition deletes its oldest segments, in bytes; -1 for no limit."},
 	{Name: "retention.ms", Type: LongConfig, Default: "604800000", Check: atLeast(-1),
 		Inherits: []Synonym{{Name: "log.retention.ms"}, {Name: "log.retention.minutes", Scale: minute}, {Name: "log.retention.hours", Scale: hour}},
@@ -81,7 +98,7 @@ var topicConfigs = []*ConfigDef{
 	{Name: "segment.bytes", Type: IntConfig, Default: "1073741824", Check: atLeast(14), Inherits: same("log.segment.bytes"),
 		Doc: "Size at which the log rolls to a new segment, in bytes."},
 	{Name: "segment.index.bytes", Type: IntConfig, Default: "10485760", Check: atLeast(4), Inherits: same("log.index.size.max.bytes"), Inert: true,
-		Doc: "Maximum size of a segment's index, in bytes."},
+		Doc: ownStorageFormat},
 	{Name: "segment.jitter.ms", Type: LongConfig, Default: "0", Check: atLeast(0),
 		Inherits: []Synonym{{Name: "log.roll.jitter.ms"}, {Name: "log.roll.jitter.hours", Scale: hour}},
 		Doc:      "Maximum random amount subtracted from segment.ms, in milliseconds."},
@@ -93,13 +110,6 @@ var topicConfigs = []*ConfigDef{
 }
 
 func same(name string) []Synonym { return []Synonym{{Name: name}} }
-
-func noRemoteStorage(value string) error {
-	if !strings.EqualFold(value, "false") {
-		return fmt.Errorf("tiered storage is not supported")
-	}
-	return nil
-}
 
 // throttled is for lists of replicas: empty, "*", or partition:broker each.
 func throttled(value string) error {
@@ -119,71 +129,18 @@ func throttled(value string) error {
 // changed.
 func TopicConfigs() []*ConfigDef { return topicConfigs }
 
-// ValidateTopicConfigs returns configs in order of names, or an
-// ErrInvalidConfig that names the first one that does not exist or may not have
-// its value. Of two with one name the later counts.
+// ValidateTopicConfigs returns configs sorted by name, or an ErrInvalidConfig that
+// names the first unknown or invalid one. Of two with one name the later counts.
 func ValidateTopicConfigs(configs []Config, b BrokerConfig) ([]Config, error) {
-	var sorted []Config
-	for _, c := range configs {
-		d, ok := findConfig(topicConfigs, c.Name)
-		if !ok {
-			return nil, fmt.Errorf("%w: unknown topic config %q", ErrInvalidConfig, c.Name)
-		}
-		if err := d.Validate(c.Value); err != nil {
-			return nil, err
-		}
-		i, found := slices.BinarySearchFunc(sorted, c, compareConfig)
-		if found {
-			sorted[i] = c
-		} else {
-			sorted = slices.Insert(sorted, i, c)
-		}
+	sorted, err := validateConfigs("topic", topicConfigs, configs, b.level)
+	if err != nil {
+		return nil, err
 	}
 	least, most := long(sorted, b, "min.compaction.lag.ms"), long(sorted, b, "max.compaction.lag.ms")
 	if least > most {
 		return nil, fmt.Errorf("%w: min.compaction.lag.ms is %d, more than max.compaction.lag.ms, which is %d", ErrInvalidConfig, least, most)
 	}
 	return sorted, nil
-}
-
-// DescribeTopicConfigs returns all configurations of a topic that has configs
-// set, by name.
-func DescribeTopicConfigs(configs []Config, b BrokerConfig) []ConfigValue {
-	values := make([]ConfigValue, len(topicConfigs))
-	for i, d := range topicConfigs {
-		values[i] = topicConfig(d, configs, b)
-	}
-	return values
-}
-
-func topicConfig(d *ConfigDef, configs []Config, b BrokerConfig) ConfigValue {
-	v := ConfigValue{Def: d, Value: d.Default, Null: d.Null, Source: FromDefault}
-	set := func(name, value, effective string, source ConfigSource) {
-		if len(v.Synonyms) == 0 {
-			v.Value, v.Null, v.Source = effective, false, source
-		}
-		v.Synonyms = append(v.Synonyms, SynonymValue{Name: name, Value: value, Source: source})
-	}
-	if value, ok := find(configs, d.Name); ok {
-		set(d.Name, value, value, FromTopic)
-	}
-	for _, level := range b.levels() {
-		for _, s := range d.Inherits {
-			if value, ok := find(level.configs, s.Name); ok {
-				set(s.Name, value, s.scaled(value), level.source)
-			}
-		}
-	}
-	name := d.Name
-	if len(d.Inherits) > 0 {
-		name = d.Inherits[len(d.Inherits)-1].Name
-		if def, ok := findConfig(brokerConfigs, name); ok {
-			v.Synonyms = append(v.Synonyms, SynonymValue{Name: name, Value: def.Default, Null: def.Null, Source: FromDefault})
-			return v
-		}
-	}
-	v.Synonyms = append(v.Synonyms, SynonymValue{Name: name, Value: d.Default, Null: d.Null, Source: FromDefault})
-	return v
 }
 
 // scaled is the value of a broker's configuration in the unit of the topic's.
@@ -261,8 +218,8 @@ func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
 		Compact:              slices.Contains(policy, "compact"),
 		Delete:               slices.Contains(policy, "delete"),
 		CompressionType:      text(configs, b, "compression.type"),
-		RetentionBytes:       long(configs, b, "retention.bytes"),
-		RetentionMillis:      long(configs, b, "retention.ms"),
+		RetentionBytes:       max(long(configs, b, "retention.bytes"), -1),
+		RetentionMillis:      max(long(configs, b, "retention.ms"), -1),
 		PageCache:            text(configs, b, "pawl.flush") == "os",
 		UncleanLeaderAllowed: strings.EqualFold(text(configs, b, "unclean.leader.election.enable"), "true"),
 
@@ -296,7 +253,8 @@ func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
 func text(configs []Config, b BrokerConfig, name string) string {
 	d, ok := findConfig(topicConfigs, name)
 	assert.That(ok, "metadata: no such topic configuration")
-	return strings.TrimSpace(topicConfig(d, configs, b).Value)
+	value, _ := d.resolve(configs, FromTopic, b)
+	return strings.TrimSpace(value)
 }
 
 func long(configs []Config, b BrokerConfig, name string) int64 {

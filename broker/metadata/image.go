@@ -55,9 +55,10 @@ type Image struct {
 	sum            uint64       // of the hashes of everything in it; see hash.go
 
 	// These are cloned by the records that change them, not by every Apply.
-	acls        ACLSet
-	quotas      QuotaSet
-	credentials *btree.BTreeG[*SCRAMCredential] // nil until the first record
+	acls         ACLSet
+	quotas       QuotaSet
+	credentials  *btree.BTreeG[*SCRAMCredential] // nil until the first record
+	groupConfigs *btree.BTreeG[ConfigureGroup]   // likewise
 }
 
 type tombstone struct {
@@ -265,6 +266,9 @@ func (m Image) Records() []Record {
 	}
 	for c := range all(m.brokerConfigs) {
 		records = append(records, &ConfigureBroker{Node: c.node, Name: c.name, Value: c.value})
+	}
+	for c := range all(m.groupConfigs) {
+		records = append(records, &c)
 	}
 	for d := range all(m.deleted) {
 		records = append(records, &DeletedTopic{d.id})

@@ -181,6 +181,7 @@ const (
 	kindACL              kind = 20
 	kindSCRAMCredential  kind = 21
 	kindClientQuota      kind = 22
+	kindConfigureGroup   kind = 23
 )
 
 func (r *RegisterBroker) kind() kind {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
@@ -21,10 +22,29 @@ type connectionLimits struct {
 	node   *watched
 	static metadata.BrokerConfig
 	log    *slog.Logger
+	// initial is max.connections at startup, and ceiling the most that the descriptors allow.
+	initial, ceiling int
+	warnedOf         atomic.Int64 // the last max.connections that exceeded the ceiling
 
 	mu        sync.Mutex
 	text      string         // of overridesKey
 	overrides map[string]int // by IP address
+}
+
+// total implements tcp.Listener.MaxConnections.
+func (l *connectionLimits) total() int {
+	_, image, _ := l.node.look()
+	for _, node := range [...]metadata.NodeID{l.node.self, metadata.EveryBroker} {
+		if value, ok := image.BrokerConfig(node, "max.connections"); ok {
+			n, _ := strconv.Atoi(strings.TrimSpace(value)) // the controller has validated it
+			if n > l.ceiling && l.warnedOf.Swap(int64(n)) != int64(n) {
+				l.log.Warn("max.connections exceeds the free file descriptors; raise ulimit -n and restart to allow more",
+					slog.Int("clients", l.ceiling), slog.Int("max_connections", n))
+			}
+			return min(n, l.ceiling)
+		}
+	}
+	return l.initial
 }
 
 // of implements tcp.Listener.Limits.

@@ -20,3 +20,8 @@ func (c *Config) maxOpenFiles(limit int) int {
 	clients := min(c.TCP.MaxConnections, limit/2)
 	return min(max(limit-clients-otherDescriptors, minCachedFiles), maxCachedFiles)
 }
+
+// maxClients is how far max.connections can be raised while the descriptor cache keeps its size.
+func (c *Config) maxClients(limit int) int {
+	return max(c.TCP.MaxConnections, min(limit/2, limit-c.maxOpenFiles(limit)-otherDescriptors))
+}

@@ -43,6 +43,7 @@ func joinAddress(host string, port int32) string {
 // listen opens the client listeners and tells the node their addresses.
 func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
 	alone, limits := cfg.Cluster.alone(cfg.Node.ID), &connectionLimits{node: b.node, static: cfg.Node.Broker, log: log}
+	limits.initial, limits.ceiling = cfg.TCP.MaxConnections, cfg.maxClients(descriptorLimit())
 	_, err := parseOverrides(cfg.Node.Broker.Text(overridesKey))
 	if err = cmp.Or(err, cfg.Node.Broker.CheckConnectionLimits()); err != nil {
 		return err
@@ -53,7 +54,7 @@ func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
 		if err != nil {
 			return fmt.Errorf("listen on %s: %w", l.Listen, err)
 		}
-		open := tcp.Listener{Security: b.security.Listeners[i], Limits: limits.of}
+		open := tcp.Listener{Security: b.security.Listeners[i], Limits: limits.of, MaxConnections: limits.total}
 		if open.Socket, err = net.ListenTCP("tcp", addr); err != nil {
 			return fmt.Errorf("listen on %s: %w; is another broker running there?", l.Listen, err)
 		}

@@ -85,6 +85,8 @@ func DefaultConfig(id metadata.NodeID) Config {
 // Broker is a running broker.
 type Broker struct {
 	identity  *Identity
+	log       *slog.Logger
+	logLevel  *logLevel
 	dir       *host.Directory
 	files     *vfs.Cache
 	uncached  vfs.FS // below files
@@ -131,7 +133,8 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 	}
 	b := &Broker{dir: dir, files: files, uncached: uncached, listeners: new([]tcp.Listener), stopped: make(chan struct{})}
 	vfs.ObserveSyncs(dir.FS, b.syncs.observe)
-	if err := b.start(cfg, log); err != nil {
+	b.log, b.logLevel = withLogLevel(log, cfg.Node.Broker)
+	if err := b.start(cfg, b.log); err != nil {
 		for _, l := range b.allListeners() {
 			l.Socket.Close()
 		}
@@ -197,6 +200,7 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 	}
 	b.host = host.Start(hosted, func(env broker.Env) host.Node {
 		env.Monitored = func(out *health.Output) { b.monitor.publish(out, b.node.Forecasts()) }
+		env.SetLogLevel = b.logLevel.set
 		b.node.make(cfg.Node, env, b.tape)
 		return b.node
 	})

@@ -26,6 +26,8 @@ type Listener struct {
 	// Limits returns, for each new client, the limits that all client listeners share:
 	// the connections from its address, and new connections per second.
 	Limits func(address string) (perAddress, perSecond int)
+	// MaxConnections, if set, is called for each new client and replaces Config.MaxConnections.
+	MaxConnections func() int
 }
 
 // ListenerStats counts a listener's connections. All but Open are cumulative.

@@ -201,6 +201,9 @@ func (s *Server) accept(socket net.Conn, l *listener) error {
 	s.awaitTurn(c, perAddress, perSecond)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if l.MaxConnections != nil {
+		s.state.SetMaxConnections(l.MaxConnections())
+	}
 	if l.end.Load() {
 		return ErrClosed
 	}

@@ -50,6 +50,9 @@ func NewServer(cfg Config) *Server {
 	return &Server{cfg: cfg, admission: newAdmission(cfg.RequestMemory), conns: map[uint64]*Conn{}}
 }
 
+// SetMaxConnections changes Config.MaxConnections. Open connections stay open.
+func (s *Server) SetMaxConnections(n int) { s.cfg.MaxConnections = n }
+
 // Accept adds a connection with an id that was never used, or returns ErrLimit.
 func (s *Server) Accept(id uint64, e Endpoint) (*Conn, error) {
 	assert.That(s.conns[id] == nil, "transport: connection id reused")

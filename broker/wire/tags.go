@@ -31,6 +31,9 @@ const (
 	TagTime = FirstTag + 5
 	// TagDiskFull of a heartbeat is 1 while the broker's disk is full.
 	TagDiskFull = FirstTag + 6
+	// TagInterval of a heartbeat is the broker's heartbeat interval in milliseconds, if it
+	// is longer than the default.
+	TagInterval = FirstTag + 7
 	// TagDegraded of a heartbeat is 1 while the broker predicts its own failure.
 	TagDegraded = FirstTag + 60
 

@@ -109,6 +109,7 @@ var table = []*API{
 		Peer: &Peer{Link: ForwardLink, Sender: sender(func(r *kmsg.AllocateProducerIDsRequest) int32 { return r.BrokerID })}},
 	{Key: kmsg.ConsumerGroupHeartbeat, Client: versions(0, 1), Route: GroupCoordinator, ACL: onGroup(read), Errors: topLevel()},
 	{Key: kmsg.ConsumerGroupDescribe, Client: versions(0, 1), Route: GroupCoordinator, ACL: onGroup(describe), Errors: perEntry("Groups")},
+	{Key: kmsg.ListConfigResources, Client: versions(0, 1), Route: Image, ACL: onCluster(describeConfigs), Errors: topLevel()},
 	{Key: kmsg.DescribeTopicPartitions, Client: versions(0, 0), Route: Image, ACL: onTopic(describe), Errors: perEntry("Topics")},
 	{Key: kmsg.ShareGroupHeartbeat, Client: versions(1, 1), Route: Node, ACL: ACL{Public: true}, Errors: topLevel()},
 	{Key: kmsg.ShareGroupDescribe, Client: versions(1, 1), Route: Node, ACL: ACL{Public: true}, Errors: perEntry("GroupIDs>Groups")},

@@ -19,7 +19,7 @@ var hostKeys = []*metadata.ConfigDef{
 	{Name: "controller.quorum.voters", Type: metadata.ListConfig, Check: func(s string) error { _, err := parseControllers(s); return err },
 		Doc: "Voters of the metadata quorum, as id@host:port with the port of the peer listener. Use the same list, usually three or five nodes, on every node. Unlisted nodes are observers. Empty means a single-node cluster."},
 	{Name: "pawl.checkpoint.bytes", Type: metadata.LongConfig, Default: "67108864", Check: positive,
-		Doc: "Bytes appended between checkpoints, which is roughly how much is replayed after a crash."},
+		Doc: "Bytes appended between checkpoints, which is roughly how much is replayed after a crash. The interval grows up to eightfold with many written partitions or large batches."},
 	{Name: "pawl.http.allowed.hosts", Type: metadata.ListConfig, Check: hostNames,
 		Doc: "DNS names under which the console works without login, besides localhost and the advertised host. `*` allows any."},
 	{Name: "pawl.http.auth", Type: metadata.StringConfig, Default: "auto", Check: httpAuthMode,

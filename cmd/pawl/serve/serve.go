@@ -37,6 +37,7 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 	if err != nil {
 		return err
 	}
+	log = b.Logger()
 	if o.http != "" {
 		server, err := admin.Serve(b, o.http, o.admin, log)
 		if err != nil {

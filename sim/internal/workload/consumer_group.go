@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/member"
+	"github.com/pawlbroker/pawl/sim/internal/client/txn"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/tenure"
 )
@@ -39,17 +42,49 @@ func consumerGroup(s *Set) hooks {
 		return hooks{}
 	}
 	s.Group = &Group{set: s}
-	return hooks{settings: s.groupSettings(), start: s.Group.start, count: s.Group.count}
+	return hooks{settings: s.groupSettings(), prepare: s.configureGroups, start: s.Group.start, count: s.Group.count}
 }
 
 // groupSettings returns the broker settings that group members need.
 func (s *Set) groupSettings() []metadata.Config {
-	run := &s.Config
+	run, session := &s.Config, s.Config.MemberSessionMillis
+	if s.overridesGroups() {
+		session /= 3 // members would be expelled early
+	}
 	return []metadata.Config{
 		cluster.Setting("group.min.session.timeout.ms", 1),
 		cluster.Setting("group.initial.rebalance.delay.ms", run.MemberDelayMillis),
-		cluster.Setting("group.consumer.session.timeout.ms", run.MemberSessionMillis),
-		cluster.Setting("group.consumer.heartbeat.interval.ms", max(run.MemberSessionMillis/6, 1)),
+		cluster.Setting("group.consumer.session.timeout.ms", max(session, 1)),
+		cluster.Setting("group.consumer.heartbeat.interval.ms", heartbeatMillis(session)),
+		cluster.Setting("group.consumer.min.session.timeout.ms", 1),
+		cluster.Setting("group.consumer.max.session.timeout.ms", max(run.MemberSessionMillis, 60_000)),
+		cluster.Setting("group.consumer.min.heartbeat.interval.ms", 1),
+		cluster.Setting("group.consumer.max.heartbeat.interval.ms", max(run.MemberSessionMillis, 15_000)),
+	}
+}
+
+func heartbeatMillis(sessionMillis int64) int64 { return max(sessionMillis/6, 1) }
+
+// overridesGroups reports whether KIP-848 groups get their timing from group configs
+// rather than from the brokers' defaults.
+func (s *Set) overridesGroups() bool {
+	run := &s.Config
+	return run.Members > 0 && run.MemberKind != ClassicProtocol && run.Cleanup.Upgrade == noUpgrade && run.MemberSessionMillis > 1
+}
+
+// configureGroups sets the group configs before the members start.
+func (s *Set) configureGroups() {
+	if !s.overridesGroups() {
+		return
+	}
+	req, session := kmsg.NewPtrIncrementalAlterConfigsRequest(), s.Config.MemberSessionMillis
+	for _, group := range []string{GroupID, txn.Group} {
+		settingTarget{SettingKey{kmsg.ConfigResourceTypeGroupConfig, "consumer.session.timeout.ms"}, group}.addTo(req, fmt.Sprint(session))
+		settingTarget{SettingKey{kmsg.ConfigResourceTypeGroupConfig, "consumer.heartbeat.interval.ms"}, group}.addTo(req, fmt.Sprint(heartbeatMillis(session)))
+	}
+	if s.request(nil, req) != nil {
+		s.Count("group configs set")
+		s.AwaitConvergence()
 	}
 }
 
@@ -76,6 +111,7 @@ func (g *Group) start() {
 			Consumer: run.MemberKind == ConsumerProtocol || run.MemberKind == MixedProtocols && rng.IntN(2) == 0,
 			Mixed:    run.MemberKind == MixedProtocols,
 			Session:  cluster.Millis(run.MemberSessionMillis), Rebalance: cluster.Millis(run.MemberRebalanceMillis),
+			Heartbeat: cluster.Millis(heartbeatMillis(run.MemberSessionMillis)),
 		}
 		switch {
 		case statics > 0 && duplicates && i < 2:

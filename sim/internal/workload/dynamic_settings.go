@@ -74,6 +74,7 @@ func liveSettings(run *swarm.Config) []liveSetting {
 		live("log.segment.bytes", "segment.bytes", 1000, 1<<20),
 		live("log.segment.delete.delay.ms", "file.delete.delay.ms", 0, run.FreeMillis),
 		live("max.connection.creation.rate", "", 100_000, math.MaxInt32),
+		live("max.connections", "", 100_000, math.MaxInt32),
 		live("max.connections.per.ip", "", 100_000, math.MaxInt32),
 		live("max.connections.per.ip.overrides", "", "127.0.0.2:0", "127.0.0.2:10"),
 		live("num.partitions", "", 1, 3),

@@ -45,7 +45,7 @@ func TestEveryDynamicSettingIsChanged(t *testing.T) {
 	check := func(resource kmsg.ConfigResourceType, defs []*metadata.ConfigDef) {
 		for _, def := range defs {
 			key := SettingKey{resource, def.Name}
-			if _, changed := values[key]; !def.ReadOnly && !def.Inert && !changed {
+			if _, changed := values[key]; !def.ReadOnly && !def.Inert && !def.Unsupported && !changed {
 				t.Errorf("no run changes %v: add it to dynamic_settings.go", key)
 			}
 			for _, value := range values[key] {

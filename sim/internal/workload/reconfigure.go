@@ -30,6 +30,9 @@ type settingTarget struct {
 	resourceName string
 }
 
+// idleGroupSession is changed under faults. It must not affect the groups with members.
+var idleGroupSession = settingTarget{SettingKey{kmsg.ConfigResourceTypeGroupConfig, "consumer.session.timeout.ms"}, "idle"}
+
 func reconfigure(s *Set) hooks {
 	if s.Config.Search.ReconfigureMillis == 0 {
 		return hooks{}
@@ -57,6 +60,8 @@ func (r *reconfigurer) Happen(kernel.What, uint64) {
 	keys := setting.Keys()
 	target, value := settingTarget{SettingKey: keys[rng.IntN(len(keys))]}, setting.values[rng.IntN(len(setting.values))]
 	switch {
+	case r.s.overridesGroups() && rng.IntN(8) == 0:
+		target, value = idleGroupSession, fmt.Sprint(50_000+rng.IntN(10_000))
 	case target.Resource == kmsg.ConfigResourceTypeTopic:
 		target.resourceName = cluster.MainTopic
 	case target.Name != minISR && rng.IntN(2) == 0:

@@ -54,6 +54,9 @@ func (m *Member) heartbeatConsumer() {
 		if m.handleError(r.ErrorCode) {
 			return
 		}
+		if told := time.Duration(r.HeartbeatIntervalMillis) * time.Millisecond; m.cfg.Heartbeat != 0 && told != m.cfg.Heartbeat {
+			m.fast.Violate(fmt.Sprintf("ConsumerGroupHeartbeat: an interval of %v in a group that is configured with %v", told, m.cfg.Heartbeat))
+		}
 		m.full = m.subscription.match != said
 		m.state, m.generation = memberStable, r.MemberEpoch
 		if r.Assignment != nil {

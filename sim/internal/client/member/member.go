@@ -78,6 +78,7 @@ type Config struct {
 	Mixed        bool             // the group has members of both protocols
 	Session      time.Duration
 	Rebalance    time.Duration
+	Heartbeat    time.Duration // the interval that a KIP-848 coordinator must announce; zero for any
 }
 
 type memberState uint8

@@ -1,0 +1,68 @@
+package broker
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+func isLogger(r kmsg.IncrementalAlterConfigsRequestResource) bool {
+	return r.ResourceType == kmsg.ConfigResourceTypeBrokerLogger
+}
+
+// alterLoggers handles the BROKER_LOGGER resources of a request, and forwards any others.
+// As in Kafka, a level is not stored and needs no controller.
+func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest) {
+	rest, times := *req, map[string]int{}
+	rest.Resources = slices.DeleteFunc(slices.Clone(req.Resources), isLogger)
+	for _, resource := range req.Resources {
+		if isLogger(resource) {
+			times[resource.ResourceName]++
+		}
+	}
+	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
+	var forwarded []int // indexes in resp.Resources
+	for i, resource := range req.Resources {
+		var err error
+		switch {
+		case !isLogger(resource):
+			forwarded = append(forwarded, i)
+		case times[resource.ResourceName] > 1:
+			err = fmt.Errorf("%w: the resource occurs %d times in the request", metadata.ErrInvalidRequest, times[resource.ResourceName])
+		default:
+			err = n.alterLogger(r, &resource, req.ValidateOnly)
+		}
+		resp.Resources = append(resp.Resources, kmsg.IncrementalAlterConfigsResponseResource{
+			ResourceType: resource.ResourceType, ResourceName: resource.ResourceName, ErrorCode: wire.Code(err), ErrorMessage: wire.Message(err),
+		})
+	}
+	if len(forwarded) == 0 {
+		n.reply(r.Caller, resp)
+		return
+	}
+	r.Body = &rest
+	n.forwardThen(r, func(answer kmsg.Response) {
+		results := answer.(*kmsg.IncrementalAlterConfigsResponse).Resources
+		for i := range min(len(forwarded), len(results)) {
+			resp.Resources[forwarded[i]] = results[i]
+		}
+		n.reply(r.Caller, resp)
+	})
+}
+
+func (n *Node) alterLogger(r *Request, resource *kmsg.IncrementalAlterConfigsRequestResource, validateOnly bool) error {
+	level, err := n.view(r).AlteredLogLevel(resource)
+	if err != nil || validateOnly || level == n.logLevel {
+		return err
+	}
+	n.line(slog.LevelWarn, "log level changed", slog.String("from", n.logLevel), slog.String("to", level))
+	if n.logLevel = level; n.env.SetLogLevel != nil {
+		n.env.SetLogLevel(level)
+	}
+	return nil
+}

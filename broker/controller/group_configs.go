@@ -1,0 +1,39 @@
+package controller
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// maxGroupConfigs bounds the overrides of all groups, which outlive their groups.
+const maxGroupConfigs = 100_000
+
+var errNoGroupName = fmt.Errorf("%w: the group name is empty; set defaults for groups in the broker config", metadata.ErrInvalidRequest)
+
+func (d *draft) alterGroup(name string, ops []configOp, all bool) error {
+	if name == "" {
+		return errNoGroupName
+	}
+	was := d.image.GroupConfigs(name)
+	is, err := changed(was, ops, all, metadata.GroupConfigs())
+	if err != nil {
+		return err
+	}
+	if err := metadata.ValidateGroupConfigs(is, d.broker()); err != nil {
+		return err
+	}
+	if added := len(is) - len(was); added > 0 && d.image.GroupConfigCount()+added > maxGroupConfigs {
+		return fmt.Errorf("%w: the cluster has %d group configs, which is the limit; delete unused ones", metadata.ErrPolicyViolation, maxGroupConfigs)
+	}
+	var records []metadata.Record
+	name = strings.Clone(name) // the records outlive the request's frame
+	diff(was, is, func(c metadata.Config, unset bool) {
+		records = append(records, &metadata.ConfigureGroup{Group: name, Name: c.Name, Value: c.Value, Unset: unset})
+	})
+	if len(records) == 0 {
+		return nil
+	}
+	return d.add(records...)
+}

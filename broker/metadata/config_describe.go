@@ -1,0 +1,111 @@
+package metadata
+
+import "slices"
+
+// Describe returns the broker's settings, sorted by name.
+func (b BrokerConfig) Describe() []ConfigValue {
+	values := make([]ConfigValue, 0, len(brokerConfigs))
+	for _, d := range brokerConfigs {
+		v := ConfigValue{Def: d, Value: d.Default, Null: d.Null, Source: FromDefault}
+		synonyms := b.synonyms(synonymsOf(d.Name))
+		if i := slices.IndexFunc(synonyms, func(s SynonymValue) bool { return s.Name == d.Name }); i >= 0 {
+			v.Value, v.Null, v.Source, v.Synonyms = synonyms[i].Value, false, synonyms[i].Source, synonyms[i:]
+		}
+		if !d.Hidden || v.Source != FromDefault {
+			values = append(values, v)
+		}
+	}
+	return values
+}
+
+// DescribeEvery returns the dynamic defaults of all brokers, sorted by name.
+func (b BrokerConfig) DescribeEvery() []ConfigValue {
+	var values []ConfigValue
+	for _, c := range b.all {
+		if d, ok := findConfig(brokerConfigs, c.Name); ok {
+			synonyms := []SynonymValue{{Name: c.Name, Value: c.Value, Source: FromEveryBroker}}
+			values = append(values, ConfigValue{Def: d, Value: c.Value, Source: FromEveryBroker, Synonyms: synonyms})
+		}
+	}
+	return values
+}
+
+// DescribeTopicConfigs returns the settings of a topic with these overrides, sorted by name.
+func DescribeTopicConfigs(configs []Config, b BrokerConfig) []ConfigValue {
+	return describeOverrides(topicConfigs, configs, FromTopic, b)
+}
+
+// DescribeGroupConfigs returns the settings of a group with these overrides, sorted by name.
+func DescribeGroupConfigs(configs []Config, b BrokerConfig) []ConfigValue {
+	return describeOverrides(groupConfigs, configs, FromGroup, b)
+}
+
+func describeOverrides(table []*ConfigDef, overrides []Config, source ConfigSource, b BrokerConfig) []ConfigValue {
+	values := make([]ConfigValue, 0, len(table))
+	for _, d := range table {
+		v := ConfigValue{Def: d, Synonyms: b.synonyms(d.Inherits)}
+		v.Value, v.Source = d.resolve(overrides, source, b)
+		v.Value = d.Type.canonical(v.Value)
+		// Kafka omits a default that only a fallback such as log.retention.hours has.
+		if len(v.Synonyms) > 0 && v.Synonyms[0].Source == FromDefault && v.Synonyms[0].Name != d.Inherits[0].Name {
+			v.Synonyms = nil
+		}
+		if v.Source == source {
+			v.Synonyms = slices.Insert(v.Synonyms, 0, SynonymValue{Name: d.Name, Value: v.Value, Source: source})
+		}
+		if !d.Hidden || v.Source != FromDefault {
+			values = append(values, v)
+		}
+	}
+	return values
+}
+
+// resolve returns the value of a topic or group setting. An override has the given source.
+func (d *ConfigDef) resolve(overrides []Config, source ConfigSource, b BrokerConfig) (string, ConfigSource) {
+	if value, ok := find(overrides, d.Name); ok {
+		return value, source
+	}
+	for _, level := range b.levels() {
+		for _, s := range d.Inherits {
+			if value, ok := find(level.configs, s.Name); ok {
+				return s.scaled(value), level.source
+			}
+		}
+	}
+	return d.Default, FromDefault
+}
+
+// synonyms returns the values of equivalent broker settings, by precedence.
+func (b BrokerConfig) synonyms(names []Synonym) (values []SynonymValue) {
+	for _, level := range b.levels() {
+		for _, s := range names {
+			if value, ok := find(level.configs, s.Name); ok {
+				values = append(values, SynonymValue{Name: s.Name, Value: value, Source: level.source})
+			}
+		}
+	}
+	for _, s := range names {
+		if d, _ := findConfig(brokerConfigs, s.Name); !d.Null {
+			values = append(values, SynonymValue{Name: s.Name, Value: d.Default, Source: FromDefault})
+		}
+	}
+	return values
+}
+
+// synonymsOf returns a broker setting and its equivalents in other units.
+func synonymsOf(name string) []Synonym {
+	if d := inheritorOf(topicConfigs, name); d != nil {
+		return d.Inherits
+	}
+	return same(name)
+}
+
+// inheritorOf returns the setting of a table whose default a broker setting supplies, or nil.
+func inheritorOf(table []*ConfigDef, brokerName string) *ConfigDef {
+	for _, d := range table {
+		if slices.ContainsFunc(d.Inherits, func(s Synonym) bool { return s.Name == brokerName }) {
+			return d
+		}
+	}
+	return nil
+}

@@ -1,0 +1,140 @@
+package metadata
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"strconv"
+	"strings"
+)
+
+// groupConfigs is every group setting (KIP-848), sorted by name.
+var groupConfigs = []*ConfigDef{
+	{Name: "consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inherits: same("group.consumer.assignment.interval.ms"),
+		Level: LevelCompatibility, Inert: true, Doc: immediateDecisions},
+	{Name: "consumer.heartbeat.interval.ms", Type: IntConfig, Default: "5000", Check: atLeast(1), Inherits: same("group.consumer.heartbeat.interval.ms"),
+		Level: LevelCompatibility, Doc: "Heartbeat interval of a KIP-848 group, in milliseconds."},
+	{Name: "consumer.session.timeout.ms", Type: IntConfig, Default: "45000", Check: atLeast(1), Inherits: same("group.consumer.session.timeout.ms"),
+		Level: LevelCompatibility, Doc: "Session timeout of a KIP-848 group, in milliseconds. It applies from each member's next heartbeat."},
+}
+
+// GroupConfigs returns every group setting, sorted by name. It must not be modified.
+func GroupConfigs() []*ConfigDef { return groupConfigs }
+
+// ValidateGroupConfigs returns an ErrInvalidConfig unless a group may have these overrides.
+func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
+	for _, c := range configs {
+		if family, _, _ := strings.Cut(c.Name, "."); family == "share" || family == "streams" || family == "errors" {
+			return fmt.Errorf("%w: %q: pawl has no share groups or streams groups", ErrInvalidConfig, c.Name)
+		}
+	}
+	configs, err := validateConfigs("group", groupConfigs, configs, b.level)
+	if err != nil {
+		return err
+	}
+	for _, c := range configs {
+		if least, most := b.groupBounds(c.Name); between(least, most)(strings.TrimSpace(c.Value)) != nil {
+			return fmt.Errorf("%w: %s is %q, want %d to %d, the broker's %s and %s",
+				ErrInvalidConfig, c.Name, c.Value, least, most, groupBound("min", c.Name), groupBound("max", c.Name))
+		}
+	}
+	millis := func(name string) int64 {
+		d, _ := findConfig(groupConfigs, name)
+		value, _ := d.resolve(configs, FromGroup, b)
+		return parseLong(value)
+	}
+	if session, heartbeat := millis("consumer.session.timeout.ms"), millis("consumer.heartbeat.interval.ms"); session <= heartbeat && len(configs) > 0 {
+		return fmt.Errorf("%w: consumer.session.timeout.ms is %d, but must exceed consumer.heartbeat.interval.ms, which is %d", ErrInvalidConfig, session, heartbeat)
+	}
+	return nil
+}
+
+// groupBound names the broker setting that is the "min" or "max" of a group setting.
+func groupBound(side, name string) string {
+	return "group.consumer." + side + strings.TrimPrefix(name, "consumer")
+}
+
+func (b BrokerConfig) groupBounds(name string) (least, most int64) {
+	return b.Int(groupBound("min", name)), b.Int(groupBound("max", name))
+}
+
+func parseLong(validated string) int64 {
+	n, _ := strconv.ParseInt(strings.TrimSpace(validated), 10, 64)
+	return n
+}
+
+// ConfigureGroup is a record that sets one override of a group, or removes it. The
+// overrides are independent of the group's existence. It needs LevelCompatibility.
+type ConfigureGroup struct {
+	Group, Name, Value string
+	Unset              bool
+}
+
+func (*ConfigureGroup) kind() kind { return kindConfigureGroup }
+
+func (r *ConfigureGroup) encode(b []byte) []byte {
+	return appendBool(appendString(appendString(appendString(b, r.Group), r.Name), r.Value), r.Unset)
+}
+
+func (r *ConfigureGroup) String() string {
+	if r.Unset {
+		return fmt.Sprintf("unset group=%q %s", r.Group, r.Name)
+	}
+	return fmt.Sprintf("set group=%q %s=%s", r.Group, r.Name, r.Value)
+}
+
+func byGroupAndName(a, b ConfigureGroup) bool {
+	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Name, b.Name)) < 0
+}
+
+func (m *Image) configureGroup(r *ConfigureGroup) error {
+	if m.FeatureLevel() < LevelCompatibility {
+		return fmt.Errorf("a group config needs feature level %d", LevelCompatibility)
+	}
+	m.groupConfigs = cloneTree(m.groupConfigs, byGroupAndName)
+	if old, ok := m.groupConfigs.Delete(*r); ok {
+		m.remove(&old)
+	}
+	if !r.Unset {
+		m.groupConfigs.ReplaceOrInsert(*r)
+		m.add(r)
+	}
+	return nil
+}
+
+// GroupConfigs returns the overrides of a group, sorted by name.
+func (m Image) GroupConfigs(group string) (configs []Config) {
+	for _, d := range groupConfigs {
+		if c, ok := get(m.groupConfigs, ConfigureGroup{Group: group, Name: d.Name}); ok {
+			configs = append(configs, Config{c.Name, c.Value})
+		}
+	}
+	return configs
+}
+
+// GroupOverride returns one override of a group. It is kept within the broker's bounds,
+// which may have changed since it was set.
+func (m Image) GroupOverride(group, name string, b BrokerConfig) (value int64, ok bool) {
+	c, ok := get(m.groupConfigs, ConfigureGroup{Group: group, Name: name})
+	if !ok {
+		return 0, false
+	}
+	least, most := b.groupBounds(name)
+	return min(max(parseLong(c.Value), least), most), true
+}
+
+// GroupConfigCount returns the number of overrides of all groups.
+func (m Image) GroupConfigCount() int { return count(m.groupConfigs) }
+
+// ConfiguredGroups iterates over the groups with overrides, by name.
+func (m Image) ConfiguredGroups() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		var last string // no group has the empty name
+		for c := range all(m.groupConfigs) {
+			if c.Group != last && !yield(c.Group) {
+				return
+			}
+			last = c.Group
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package standalone
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// logLevel is the level of the broker logger. Until it is set, the handler that the
+// broker was started with decides.
+type logLevel struct{ level atomic.Pointer[slog.Level] }
+
+// set takes a validated Log4j level.
+func (l *logLevel) set(name string) {
+	level := map[string]slog.Level{
+		"TRACE": slog.LevelDebug, "DEBUG": slog.LevelDebug, "INFO": slog.LevelInfo,
+		"WARN": slog.LevelWarn, "ERROR": slog.LevelError, "FATAL": slog.LevelError,
+	}[name]
+	l.level.Store(&level)
+}
+
+// withLogLevel returns a logger whose level can be changed, starting at pawl.log.level.
+func withLogLevel(log *slog.Logger, cfg metadata.BrokerConfig) (*slog.Logger, *logLevel) {
+	const key = "pawl.log.level"
+	level := new(logLevel)
+	if _, ok := cfg.Given(key); ok {
+		level.set(cfg.Text(key))
+	}
+	return slog.New(levelHandler{log.Handler(), level}), level
+}
+
+// Logger returns the logger given to Start, filtered by the level of the broker logger.
+func (b *Broker) Logger() *slog.Logger { return b.log }
+
+type levelHandler struct {
+	slog.Handler
+	override *logLevel
+}
+
+func (h levelHandler) Enabled(ctx context.Context, level slog.Level) bool {
+	if least := h.override.level.Load(); least != nil {
+		return level >= *least
+	}
+	return h.Handler.Enabled(ctx, level)
+}
+
+func (h levelHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return levelHandler{h.Handler.WithAttrs(attrs), h.override}
+}
+
+func (h levelHandler) WithGroup(name string) slog.Handler {
+	return levelHandler{h.Handler.WithGroup(name), h.override}
+}
