@@ -130,6 +130,10 @@ func (w window) has(t time.Time) bool {
 // over reports whether nothing more is to be sent at t.
 func (w window) over(t time.Time) bool { return !w.end.IsZero() && !t.Before(w.end) }
 
+// admits reports whether a sender that has sent so many requests may send another
+// at t. A draining load always sends its first.
+func (w window) admits(t time.Time, sent int64) bool { return !w.over(t) || w.drain && sent == 0 }
+
 // attend calls begin and end at their times, then waits for the workers. done
 // is closed when they are finished, which ends the wait early.
 func (w window) attend(begin, end func(), done <-chan struct{}) time.Duration {

@@ -66,7 +66,7 @@ func FranzProduce(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, er
 	go func() {
 		defer close(done)
 		var sent int64
-		for now := time.Now(); tally.failed.Load() == nil && ctx.Err() == nil && !win.over(now); now = time.Now() {
+		for now := time.Now(); tally.failed.Load() == nil && ctx.Err() == nil && win.admits(now, sent); now = time.Now() {
 			if win.count > 0 && sent == win.count {
 				break
 			}
@@ -117,7 +117,7 @@ func FranzLatency(ctx context.Context, cfg Config, every time.Duration, extra ..
 			case <-next.C:
 			}
 			now := time.Now()
-			if win.over(now) || win.count > 0 && sent == win.count {
+			if !win.admits(now, sent) || win.count > 0 && sent == win.count {
 				return
 			}
 			err := client.ProduceSync(ctx, &kgo.Record{Value: value}).FirstErr()

@@ -119,37 +119,6 @@ func askAny(ctx context.Context, cfg Config, request kmsg.Request) (response kms
 	return nil, err
 }
 
-// CreateTopic creates the load's topic, and returns once every partition has a
-// leader. A topic that exists already is left as it is.
-func CreateTopic(ctx context.Context, cfg Config) error {
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.Version = createVersion
-	request.TimeoutMillis = 30_000
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic = cfg.Topic
-	topic.NumPartitions = int32(max(cfg.Partitions, 1))
-	topic.ReplicationFactor = int16(max(cfg.Replication, 1))
-	request.Topics = append(request.Topics, topic)
-	for {
-		response, err := askAny(ctx, cfg, request)
-		if err != nil {
-			return fmt.Errorf("create topic %s: %w", cfg.Topic, err)
-		}
-		err = kerr.ErrorForCode(response.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode)
-		if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
-			break
-		}
-		if !kerr.IsRetriable(err) {
-			return fmt.Errorf("create topic %s: %w", cfg.Topic, err)
-		}
-		if err := pause(ctx); err != nil {
-			return err
-		}
-	}
-	_, err := leaders(ctx, cfg)
-	return err
-}
-
 // leaders returns the partitions by the address of their leader. It waits until
 // every partition has one.
 func leaders(ctx context.Context, cfg Config) (map[string][]int32, error) {

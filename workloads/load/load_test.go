@@ -271,3 +271,26 @@ func TestPercentilesAreExact(t *testing.T) {
 		t.Errorf("one sample: %+v", got)
 	}
 }
+
+func TestDrainCountsEveryRecordAndOnceFetchesEach(t *testing.T) {
+	_, cfg := broker(t, nullbroker.Sendfile)
+	cfg.LZ4 = true
+	counted, err := Produce(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.Count, cfg.Duration, cfg.Drain, cfg.Keyed = 0, time.Nanosecond, true, true
+	raw, rawErr := Produce(t.Context(), cfg)
+	franz, franzErr := FranzProduce(t.Context(), cfg)
+	cfg.Once, cfg.Verify = true, true
+	fetched, fetchErr := Fetch(t.Context(), cfg)
+	if err := errors.Join(rawErr, franzErr, fetchErr); err != nil {
+		t.Fatal(err)
+	}
+	if raw.Records == 0 || franz.Records == 0 {
+		t.Errorf("the drivers sent %d and %d records after their deadline, want some", raw.Records, franz.Records)
+	}
+	if want := counted.Records + raw.Records + franz.Records; fetched.Records != want {
+		t.Errorf("fetched %d records, want %d", fetched.Records, want)
+	}
+}

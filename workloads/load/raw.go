@@ -43,7 +43,7 @@ func (w *worker) run(win window) error {
 	now := time.Now()
 	for {
 		buf = buf[:0]
-		for ; sent-done < w.depth && !win.over(now) && (win.count == 0 || w.left > 0); sent++ {
+		for ; sent-done < w.depth && win.admits(now, int64(sent)) && (win.count == 0 || w.left > 0); sent++ {
 			var err error
 			if buf, err = w.drive.send(buf); err == errFinished {
 				break

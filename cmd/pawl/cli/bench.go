@@ -140,6 +140,9 @@ func (a *App) benchTopic(ctx context.Context, f benchFlags) error {
 	}
 	return a.WithAdmin(ctx, f.Topic, func(ctx context.Context, admin *kadm.Client) error {
 		made, err := admin.CreateTopic(ctx, int32(f.Partitions), int16(f.Replication), nil, f.Topic)
+		if errors.Is(err, kerr.PolicyViolation) {
+			return load.CreateTopic(ctx, f.Config) // which adds the partitions in steps
+		}
 		if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 			return Because(err, made.ErrMessage)
 		}

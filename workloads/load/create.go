@@ -1,0 +1,73 @@
+package load
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// partitionStep is safely below the controller's limit of 10,000 metadata records
+// for one operation.
+const partitionStep = 5000
+
+// CreateTopic creates the load's topic, and returns once every partition has a
+// leader. A topic that exists already is left as it is. One that is too large for a
+// single request is grown in steps.
+func CreateTopic(ctx context.Context, cfg Config) error {
+	err := create(ctx, cfg, max(cfg.Partitions, 1))
+	grown := false
+	if errors.Is(err, kerr.PolicyViolation) && cfg.Partitions > partitionStep {
+		err = create(ctx, cfg, partitionStep)
+		for n := partitionStep; n < cfg.Partitions && err == nil; n += partitionStep {
+			err = grow(ctx, cfg, min(n+partitionStep, cfg.Partitions))
+		}
+		grown = err == nil
+	}
+	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+		return fmt.Errorf("create topic %s: %w", cfg.Topic, err)
+	}
+	for {
+		// A broker may not have seen the last step yet.
+		if _, err := leaders(ctx, cfg); !grown || !errors.Is(err, ErrConfig) {
+			return err
+		}
+		if err := pause(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func create(ctx context.Context, cfg Config, partitions int) error {
+	request := kmsg.NewPtrCreateTopicsRequest()
+	request.Version, request.TimeoutMillis = createVersion, 30_000
+	topic := kmsg.NewCreateTopicsRequestTopic()
+	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = cfg.Topic, int32(partitions), int16(max(cfg.Replication, 1))
+	request.Topics = append(request.Topics, topic)
+	return retry(ctx, cfg, request, func(r kmsg.Response) int16 { return r.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode })
+}
+
+func grow(ctx context.Context, cfg Config, partitions int) error {
+	request := kmsg.NewPtrCreatePartitionsRequest()
+	request.TimeoutMillis = 30_000
+	request.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: cfg.Topic, Count: int32(partitions)}}
+	return retry(ctx, cfg, request, func(r kmsg.Response) int16 { return r.(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode })
+}
+
+// retry repeats a request while its response has a retriable error.
+func retry(ctx context.Context, cfg Config, request kmsg.Request, code func(kmsg.Response) int16) error {
+	for {
+		response, err := askAny(ctx, cfg, request)
+		if err != nil {
+			return err
+		}
+		if err := kerr.ErrorForCode(code(response)); !kerr.IsRetriable(err) {
+			return err
+		}
+		if err := pause(ctx); err != nil {
+			return err
+		}
+	}
+}
