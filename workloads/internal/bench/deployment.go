@@ -138,8 +138,8 @@ func (d *deployment) prepare(ctx context.Context, r row, synced bool) (*topic, e
 	return d.topics[0], d.topics[0].setDurability(ctx, synced)
 }
 
-// release deletes a deployment's topics. If it cannot, it stops the cluster, and the
-// next cell starts a new one. The null broker cannot delete topics.
+// release deletes a deployment's topics, or else discards the cluster. The null broker
+// cannot delete topics.
 func (s *suite) release(ctx context.Context, d *deployment) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -153,6 +153,11 @@ func (s *suite) release(ctx context.Context, d *deployment) {
 		}
 		s.logf("stopping %s: %v", d.system, err)
 	}
+	s.discard(d)
+}
+
+// discard stops a cluster. The next cell that needs it starts a new one.
+func (s *suite) discard(d *deployment) {
 	delete(s.deployments, d.deploymentKey)
 	if err := d.stop(); err != nil {
 		s.logf("stop %s: %v", d.system, err)

@@ -122,7 +122,7 @@ func (t *topic) connectPair(ctx context.Context) (producer, consumer *kgo.Client
 		for _, probe := range probes {
 			offsets[probe.Partition] = kgo.NewOffset().At(probe.Offset)
 		}
-		// Partitions that miss the consumer's first fetch wait until it returns.
+		// A short wait lets partitions that miss the first fetch join soon.
 		consumer, err = t.connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.name: offsets}), kgo.FetchMaxWait(100*time.Millisecond))
 	}
 	for received := 0; err == nil && received < len(probes); {

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/pawlbroker/pawl/workloads/internal/bench/disk"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
 	"github.com/pawlbroker/pawl/workloads/load"
 )
@@ -24,12 +25,22 @@ const (
 	reading
 )
 
+// extras are the optional parts of a measurement.
+type extras struct {
+	countWrites bool
+	// steadyState counts writes without a final sync, for a load that begins and ends
+	// with the same amount of dirty data.
+	steadyState bool
+	profile     string // file for a CPU profile, if any
+}
+
 // meter runs a load, and returns its throughput and what it cost the brokers.
 func (t *topic) meter(ctx context.Context, dir direction, run func() (load.Result, error)) (results.Sample, load.Result, error) {
 	d := t.deployment
 	resetErr := d.ResetPeakMemory()
 	profiled := make(chan error, 1)
 	go func() { profiled <- t.saveProfile(ctx) }()
+	writtenBefore, hasDevice := disk.WrittenBytes(d.Dir)
 	before, beforeErr := d.Usage()
 	r, runErr := run()
 	after, afterErr := d.Usage()
@@ -47,8 +58,15 @@ func (t *topic) meter(ctx context.Context, dir direction, run func() (load.Resul
 	}
 	if dir == reading {
 		s[results.ReadPerByte] = float64(after.ReadBytes-before.ReadBytes) / payload
-	} else {
-		s[results.WrittenPerByte] = float64(after.WrittenBytes-before.WrittenBytes) / payload / float64(d.nodes)
+	} else if t.extras.countWrites && hasDevice {
+		if !t.extras.steadyState {
+			if err := disk.Sync(d.Dir); err != nil {
+				return nil, r, err
+			}
+		}
+		if written, ok := disk.WrittenBytes(d.Dir); ok {
+			s[results.WrittenPerByte] = float64(written-writtenBefore) / payload / float64(d.nodes)
+		}
 	}
 	return s, r, nil
 }
@@ -64,7 +82,7 @@ func (t *topic) produce(ctx context.Context, run func() (load.Result, error)) (r
 
 // saveProfile records a CPU profile of the first node for the length of a burst.
 func (t *topic) saveProfile(ctx context.Context) error {
-	if t.profile == "" {
+	if t.extras.profile == "" {
 		return nil
 	}
 	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", t.deployment.Nodes[0].HTTPAddr, max(t.options.duration/time.Second, 1))
@@ -84,7 +102,7 @@ func (t *topic) saveProfile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.MkdirAll(filepath.Dir(t.profile), 0o777), os.WriteFile(t.profile, profile, 0o666))
+	return errors.Join(os.MkdirAll(filepath.Dir(t.extras.profile), 0o777), os.WriteFile(t.extras.profile, profile, 0o666))
 }
 
 func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }

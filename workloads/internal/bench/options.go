@@ -22,7 +22,7 @@ import (
 var presets = map[string]map[string]string{
 	"short": {},
 	"full": {
-		"modes": "synced,unsynced,defaults", "rounds": "5", "slow-rounds": "3", "duration": "4s", "latency-duration": "15s",
+		"modes": "synced,unsynced,defaults", "rounds": "5", "slow-rounds": "3", "baseline-rounds": "5", "duration": "4s", "latency-duration": "15s",
 		"sustained-duration": "60s", "jvm-warmup": "60s", "data-mib": "2048", "timeout": "15m",
 	},
 }
@@ -35,7 +35,7 @@ type options struct {
 	preset                           string
 	rowNames, modeNames, systemNames []string
 
-	rounds, slowRounds                           int
+	rounds, slowRounds, baselineRounds           int
 	duration, latencyDuration, sustainedDuration time.Duration
 	jvmWarmup, timeout                           time.Duration
 	dataMiB, retentionMiB                        int64
@@ -62,9 +62,10 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringSliceVar(&o.systemNames, "systems", nil, "pawl, baseline, kafka, null (default all that are available)")
 	f.IntVar(&o.rounds, "rounds", 3, "rounds of each row; the median is reported")
 	f.IntVar(&o.slowRounds, "slow-rounds", 1, "rounds of the sustained rows and of those with Kafka's tools")
-	f.DurationVar(&o.duration, "duration", time.Second, "length of a burst")
+	f.IntVar(&o.baselineRounds, "baseline-rounds", 2, "the baseline takes part in only this many of the last rounds; --rounds changes the default")
+	f.DurationVar(&o.duration, "duration", 800*time.Millisecond, "length of a burst")
 	f.DurationVar(&o.latencyDuration, "latency-duration", 1500*time.Millisecond, "length of a latency measurement")
-	f.DurationVar(&o.sustainedDuration, "sustained-duration", 8*time.Second, "length of a sustained measurement, after the retention size is written")
+	f.DurationVar(&o.sustainedDuration, "sustained-duration", 6*time.Second, "length of a sustained measurement, after the retention size is written")
 	f.DurationVar(&o.jvmWarmup, "jvm-warmup", 20*time.Second, "load on a new Kafka cluster before the first row; 0 also omits the warm-up round of each row")
 	f.DurationVar(&o.timeout, "timeout", 3*time.Minute, "limit for one cell, with its preparation")
 	f.Int64Var(&o.dataMiB, "data-mib", 512, "size of the topics that are read, and of the disk measurement")
@@ -86,7 +87,10 @@ func (o *options) resolve(f *pflag.FlagSet) error {
 			}
 		}
 	}
-	if min(o.rounds, o.slowRounds, o.rate) < 1 || min(o.duration, o.latencyDuration, o.sustainedDuration, o.timeout) <= 0 {
+	if f.Changed("rounds") && !f.Changed("baseline-rounds") {
+		o.baselineRounds = o.rounds
+	}
+	if min(o.rounds, o.slowRounds, o.baselineRounds, o.rate) < 1 || min(o.duration, o.latencyDuration, o.sustainedDuration, o.timeout) <= 0 {
 		return errors.New("rounds, durations, --timeout and --rate must be positive")
 	}
 	if o.dataMiB < 8 || o.retentionMiB < 0 {

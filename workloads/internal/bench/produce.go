@@ -91,11 +91,12 @@ func sustainedProduce(ctx context.Context, t *topic) (results.Sample, error) {
 	); err != nil {
 		return nil, err
 	}
-	if err := t.write(ctx, bulkLoad, replicaBytes); err != nil {
+	// Two more batches make up for rounding, so that each partition exceeds its limit.
+	if err := t.write(ctx, bulkLoad, replicaBytes+2*largeBatch*recordBytes*int64(t.partitions)); err != nil {
 		return nil, err
 	}
 	cfg := t.rawConfig(bulkLoad)
-	cfg.Duration = t.options.sustainedDuration
+	cfg.Duration, t.extras.steadyState = t.options.sustainedDuration, true
 	s, r, err := t.produce(ctx, func() (load.Result, error) { return load.Produce(ctx, cfg) })
 	if err != nil {
 		return nil, err

@@ -53,17 +53,17 @@ func (r row) contenders(systems []results.System) (all []results.Contender) {
 // option changes a row from the default: one node, 8 partitions, defaults mode, MB/s.
 type option func(*row)
 
-func allModes(r *row)      { r.Modes = results.Modes }
-func syncedMode(r *row)    { r.Modes = []results.Mode{results.Synced} }
-func withNull(r *row)      { r.withNull = true }
-func slow(r *row)          { r.slow = true }
-func javaTool(r *row)      { r.slow, r.needsJava = true, true }
-func overTLS(r *row)       { r.tls = true }
-func writeBound(r *row)    { r.DiskLimit = results.WriteLimit }
-func readBound(r *row)     { r.DiskLimit = results.ReadLimit }
-func noThroughput(r *row)  { r.Throughput = "" }
-func inRecords(r *row)     { r.Throughput = results.RecordsPerSecond }
-func inTransaction(r *row) { r.Throughput = results.TransactionsPerSecond }
+func allModes(r *row)       { r.Modes = results.Modes }
+func syncedMode(r *row)     { r.Modes = []results.Mode{results.Synced} }
+func withNull(r *row)       { r.withNull = true }
+func slow(r *row)           { r.slow = true }
+func javaTool(r *row)       { r.slow, r.needsJava = true, true }
+func overTLS(r *row)        { r.tls = true }
+func writeBound(r *row)     { r.DiskLimit = results.WriteLimit }
+func readBound(r *row)      { r.DiskLimit = results.ReadLimit }
+func noThroughput(r *row)   { r.Throughput = "" }
+func inRecords(r *row)      { r.Throughput = results.RecordsPerSecond }
+func inTransactions(r *row) { r.Throughput = results.TransactionsPerSecond }
 
 func partitions(n int) option { return func(r *row) { r.partitions = n } }
 
@@ -128,7 +128,7 @@ func allRows() []row {
 		newRow("groups", "ten franz-go consumer groups, each reading one topic of 8 partitions", consumerGroups, readOnly, filled(smallBatch, 8)),
 		newRow("tls-produce", "raw-1m over TLS", rawProduce(bulkLoad), overTLS, syncedMode, writeBound),
 		newRow("tls-fetch", "fetch-1m over TLS", cachedFetch, overTLS, readOnly, partitions(4), filled(largeBatch, 4)),
-		newRow("txn-small", "franz-go, 16 producers, transactions of two 100 B records", smallTransactions, syncedMode, inTransaction, partitions(2)),
+		newRow("txn-small", "franz-go, 16 producers, transactions of two 100 B records", smallTransactions, syncedMode, inTransactions, partitions(2)),
 		newRow("txn-bulk", "franz-go, one producer, 1 KiB records, a commit every 100 ms", bulkTransactions, syncedMode, writeBound),
 		newRow("java-produce", "kafka-producer-perf-test, 1 KiB records, 8 partitions", producerPerf, javaTool),
 		newRow("java-consume", "kafka-consumer-perf-test, 1 KiB records, 8 partitions", consumerPerf, javaTool, readOnly, filled(smallBatch, 1)),

@@ -64,17 +64,16 @@ func run(ctx context.Context, o *options, progress io.Writer) (err error) {
 		if header.DiskWrite, header.DiskRead, err = disk.Limits(ctx, s.workDir, o.dataMiB<<20); err != nil {
 			return err
 		}
-		s.logf("disk, MB/s: write %.0f, cold read %.0f", values(header.DiskWrite), values(header.DiskRead))
+		s.logf("disk limit: write %.0f MB/s, cold read %.0f MB/s", results.Best(header.DiskWrite), results.Best(header.DiskRead))
 	}
 	if err := s.entries.Encode(results.Entry{Run: &header}); err != nil {
 		return err
 	}
 	for i, r := range o.rows {
-		isLast := i+1 == len(o.rows) || o.rows[i+1].Nodes != r.Nodes
 		if err := s.runRow(ctx, r); err != nil {
 			return err
 		}
-		if isLast {
+		if i+1 == len(o.rows) || o.rows[i+1].Nodes != r.Nodes {
 			if err := s.stopAll(); err != nil {
 				return err
 			}
@@ -99,11 +98,11 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 	for round := range rounds {
 		for i := range contenders {
 			c := contenders[(i+round)%len(contenders)]
-			if failed[c] {
+			if failed[c] || c.System == results.Baseline && round < rounds-s.baselineRounds {
 				continue
 			}
 			start := time.Now()
-			sample, err := s.runCell(ctx, r, c, round+1)
+			sample, err := s.runCell(ctx, r, c, round+1, round+1 == rounds)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
@@ -120,7 +119,7 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 	return nil
 }
 
-func (s *suite) runCell(ctx context.Context, r row, c results.Contender, round int) (results.Sample, error) {
+func (s *suite) runCell(ctx context.Context, r row, c results.Contender, round int, isLastRound bool) (results.Sample, error) {
 	d, err := s.deployment(ctx, r, c)
 	if err != nil {
 		return nil, err
@@ -129,30 +128,32 @@ func (s *suite) runCell(ctx context.Context, r row, c results.Contender, round i
 	d.lastRow = r.Name
 	if rehearse {
 		// The JVM compiles what is new in this row.
-		if _, err := s.measure(ctx, d, r, c, ""); err != nil {
+		if _, err := s.measure(ctx, d, r, c, extras{}); err != nil {
 			return nil, fmt.Errorf("warm-up round: %w", err)
 		}
 	}
-	profile := ""
+	// Counting needs a final sync, which takes longer than an unsynced burst itself.
+	x := extras{countWrites: c.Synced || r.keepsTopic() || r.slow || isLastRound}
 	if s.profileDir != "" && c.System == results.Pawl {
-		profile = filepath.Join(s.profileDir, fmt.Sprintf("%s-%s-%d.pprof", r.Name, strings.ReplaceAll(c.String(), " ", "-"), round))
+		x.profile = filepath.Join(s.profileDir, fmt.Sprintf("%s-%s-%d.pprof", r.Name, strings.ReplaceAll(c.String(), " ", "-"), round))
 	}
-	return s.measure(ctx, d, r, c, profile)
+	return s.measure(ctx, d, r, c, x)
 }
 
 // measure prepares the row's topic, drives it once, and removes what the next cell
 // does not need.
-func (s *suite) measure(parent context.Context, d *deployment, r row, c results.Contender, profile string) (sample results.Sample, err error) {
+func (s *suite) measure(parent context.Context, d *deployment, r row, c results.Contender, x extras) (sample results.Sample, err error) {
 	ctx, cancel := context.WithTimeout(parent, s.timeout)
 	defer cancel()
 	defer func() {
-		if err != nil && ctx.Err() != nil {
-			err = fmt.Errorf("timed out after %v: %w", s.timeout, err)
-		}
 		if err != nil {
 			err = errors.Join(err, d.Err())
 		}
-		if err != nil || !r.keepsTopic() {
+		switch {
+		case err != nil && ctx.Err() != nil:
+			err = fmt.Errorf("timed out after %v: %w", s.timeout, err)
+			s.discard(d) // it may still be working
+		case err != nil || !r.keepsTopic():
 			s.release(parent, d)
 		}
 	}()
@@ -163,7 +164,7 @@ func (s *suite) measure(parent context.Context, d *deployment, r row, c results.
 	if err := s.settle(ctx); err != nil {
 		return nil, err
 	}
-	t.profile = profile
+	t.extras = x
 	return r.drive(ctx, t)
 }
 
@@ -214,14 +215,6 @@ func summarize(r row, cell results.Cell) string {
 		}
 	}
 	return strings.Join(parts, " ")
-}
-
-func values(m map[string]float64) (all []float64) {
-	for _, v := range m {
-		all = append(all, v)
-	}
-	slices.Sort(all)
-	return all
 }
 
 // describeMachine leaves out what /proc does not have.

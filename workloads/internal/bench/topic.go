@@ -27,7 +27,7 @@ type topic struct {
 	partitions int
 	tls        bool
 	synced     bool
-	profile    string // file for a CPU profile of the next measurement, if any
+	extras     extras // of the next measurement
 
 	client *kgo.Client
 	admin  *kadm.Client

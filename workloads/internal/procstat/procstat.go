@@ -45,10 +45,6 @@ func ResetPeakMemory(pid int) error { return os.WriteFile(path(pid, "clear_refs"
 // ReadBytes returns how much a process has caused to be read from storage.
 func ReadBytes(pid int) (int64, error) { return Field(path(pid, "io"), "read_bytes:") }
 
-// WrittenBytes returns how much a process has caused to be written to storage. A
-// page counts when it becomes dirty, so the result does not depend on writeback.
-func WrittenBytes(pid int) (int64, error) { return Field(path(pid, "io"), "write_bytes:") }
-
 // Field returns the number after a label in a file such as /proc/meminfo.
 func Field(file, label string) (int64, error) {
 	text, err := os.ReadFile(file)

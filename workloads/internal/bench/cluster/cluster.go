@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pawlbroker/pawl/workloads/internal/procstat"
 )
 
@@ -138,24 +140,32 @@ func (c *Cluster) Stop() error {
 
 // Usage is the resource use of a cluster, summed over its nodes.
 type Usage struct {
-	CPU                     time.Duration
-	ReadBytes, WrittenBytes int64
-	PeakMemoryBytes         int64 // since ResetPeakMemory
+	CPU             time.Duration
+	ReadBytes       int64 // from storage
+	PeakMemoryBytes int64 // since ResetPeakMemory
 }
 
 // Usage returns the totals since the nodes started.
 func (c *Cluster) Usage() (u Usage, err error) {
 	for _, n := range c.Nodes {
-		cpu, cpuErr := procstat.CPU(n.process.Pid)
+		cpu, cpuErr := n.cpu()
 		read, readErr := procstat.ReadBytes(n.process.Pid)
-		written, writtenErr := procstat.WrittenBytes(n.process.Pid)
 		peak, peakErr := procstat.MemoryBytes(n.process.Pid, "VmHWM")
-		if err := errors.Join(cpuErr, readErr, writtenErr, peakErr); err != nil {
+		if err := errors.Join(cpuErr, readErr, peakErr); err != nil {
 			return Usage{}, err
 		}
-		u = Usage{u.CPU + cpu, u.ReadBytes + read, u.WrittenBytes + written, u.PeakMemoryBytes + peak}
+		u = Usage{u.CPU + cpu, u.ReadBytes + read, u.PeakMemoryBytes + peak}
 	}
 	return u, nil
+}
+
+// cpu reads the clock that clock_getcpuclockid(3) names. The 10 ms ticks of /proc are
+// too coarse for a burst.
+func (n *Node) cpu() (time.Duration, error) {
+	const schedulerClock = 2
+	var t unix.Timespec
+	err := unix.ClockGettime(int32(^n.process.Pid<<3|schedulerClock), &t)
+	return time.Duration(t.Nano()), os.NewSyscallError("clock_gettime", err)
 }
 
 // ResetPeakMemory starts a new period for Usage.PeakMemoryBytes.

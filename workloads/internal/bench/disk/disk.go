@@ -6,9 +6,12 @@ package disk
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,6 +24,24 @@ func Sync(dir string) error {
 	}
 	defer f.Close()
 	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
+}
+
+// WrittenBytes returns how much has been written to the block device that holds dir,
+// by any process. It reports false for a file system without one, such as tmpfs.
+// A process's own counter is no substitute: it counts a whole folio for each write.
+func WrittenBytes(dir string) (int64, bool) {
+	const sectorsWrittenField, sectorBytes = 6, 512
+	var stat unix.Stat_t
+	if unix.Stat(dir, &stat) != nil {
+		return 0, false
+	}
+	text, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))))
+	fields := strings.Fields(string(text))
+	if err != nil || len(fields) <= sectorsWrittenField {
+		return 0, false
+	}
+	sectors, err := strconv.ParseInt(fields[sectorsWrittenField], 10, 64)
+	return sectors * sectorBytes, err == nil
 }
 
 // Evict drops the files below dir from the page cache. Dirty and memory-mapped pages

@@ -32,7 +32,7 @@ func (s *Set) Markdown() string {
 		}),
 		s.costTable("Broker CPU, seconds per GB", CPUSecondsPerGB),
 		s.costTable("Peak resident memory of all nodes, MiB", PeakMiB),
-		s.costTable("Bytes written per payload byte and replica", WrittenPerByte),
+		s.costTable("Bytes written to disk per payload byte and replica", WrittenPerByte),
 		s.costTable("Acknowledgement p99 under saturation, ms", AckP99),
 		s.relativeTable("Bytes read from disk per fetched byte", func(r Row, c Contender) string {
 			return s.Figure(r.Name, c, ReadPerByte).String()
@@ -104,7 +104,7 @@ func (s *Set) diskLimit(row Row, mode Mode) (f Figure) {
 			rates, copies = run.DiskWrite, row.Nodes
 		}
 		if len(rates) > 0 && copies > 0 && (row.DiskLimit == ReadLimit || row.DiskLimit == WriteLimit && mode != Unsynced) {
-			f = Figure{Median: slices.Max(slices.Collect(maps.Values(rates))) / float64(copies), Rounds: 1}
+			f = Figure{Median: Best(rates) / float64(copies), Rounds: 1}
 		}
 	}
 	return f

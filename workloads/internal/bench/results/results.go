@@ -103,6 +103,14 @@ type Run struct {
 	DiskRead  map[string]float64 `json:"disk_read"`
 }
 
+// Best returns the highest of the rates of a disk.
+func Best(rates map[string]float64) (best float64) {
+	for _, rate := range rates {
+		best = max(best, rate)
+	}
+	return best
+}
+
 // Row describes a workload.
 type Row struct {
 	Name        string `json:"name"`

@@ -1,0 +1,180 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
+	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+	"github.com/pawlbroker/pawl/workloads/load"
+)
+
+func parse(args ...string) (*options, error) {
+	var o options
+	flags := pflag.NewFlagSet("bench", pflag.ContinueOnError)
+	o.register(flags)
+	if err := flags.Parse(args); err != nil {
+		return nil, err
+	}
+	return &o, o.resolve(flags)
+}
+
+// tiny returns options for the smallest loads.
+func tiny(t *testing.T, pawl string, args ...string) *options {
+	t.Helper()
+	o, err := parse(append([]string{
+		"--pawl", pawl, "--dir", t.TempDir(), "--out", filepath.Join(t.TempDir(), "out.jsonl"), "--rounds=1", "--duration=10ms",
+		"--latency-duration=20ms", "--sustained-duration=10ms", "--data-mib=8", "--retention-mib=24", "--rate=200",
+	}, args...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
+
+func mustRun(t *testing.T, o *options) *results.Set {
+	t.Helper()
+	if err := run(t.Context(), o, t.Output()); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := os.ReadDir(o.dir); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %v, %v", left, err)
+	}
+	set, err := results.Load(o.out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return set
+}
+
+func TestSuite(t *testing.T) {
+	pawl := testcluster.Build(t, ".")
+
+	t.Run("every driver measures", func(t *testing.T) {
+		o := tiny(t, pawl, "--rows=*,-partitions-*,-*-1m,-*-r3,raw-1m,single-r3", "--modes=defaults")
+		set := mustRun(t, o)
+		for _, r := range o.rows {
+			headline := r.Throughput
+			if headline == "" {
+				headline = results.P999
+			}
+			for _, c := range r.contenders(o.systems) {
+				for _, m := range []results.Metric{headline, results.PeakMiB} {
+					if f := set.Figure(r.Name, c, m); f.Median <= 0 {
+						t.Errorf("%s, %s: %s is %+v", r.Name, c, m, f)
+					}
+				}
+			}
+		}
+		if len(set.Runs[0].DiskWrite) == 0 {
+			t.Error("the disk was not measured")
+		}
+	})
+
+	t.Run("a failed system does not stop the others", func(t *testing.T) {
+		set := mustRun(t, tiny(t, pawl, "--baseline", pawl, "--pawl-set=pawl.flush=never", "--rows=single", "--modes=unsynced", "--rounds=2", "--disk=false"))
+		if failed := set.Failures(); len(failed) != 1 || failed[0].System != results.Pawl || !strings.Contains(failed[0].Error, "pawl.flush") {
+			t.Errorf("failures: %+v", failed)
+		}
+		if f := set.Figure("single", results.Contender{System: results.Baseline}, results.RecordsPerSecond); f.Rounds != 2 {
+			t.Errorf("baseline: %+v", f)
+		}
+	})
+
+	t.Run("a topic too large for one request is created", func(t *testing.T) {
+		c := testcluster.New(t, pawl, 1)
+		c.Start()
+		if err := load.CreateTopic(t.Context(), load.Config{Brokers: c.Addrs(), Topic: "large", Partitions: 10_001}); err != nil {
+			t.Fatal(err)
+		}
+		if led, err := load.Led(t.Context(), c.Addrs()[0]); err != nil || led.Partitions != 10_001 {
+			t.Errorf("%d partitions, %v", led.Partitions, err)
+		}
+	})
+
+	t.Run("missing records fail a cell", func(t *testing.T) {
+		o := tiny(t, pawl, "--rows=single", "--modes=synced", "--disk=false")
+		o.rows[0].drive = overcount
+		if failed := mustRun(t, o).Failures(); len(failed) != 1 || !strings.Contains(failed[0].Error, "2 records were acknowledged") {
+			t.Errorf("failures: %+v", failed)
+		}
+	})
+}
+
+func overcount(ctx context.Context, t *topic) (results.Sample, error) { return nil, t.verify(ctx, 1) }
+
+func TestSelection(t *testing.T) {
+	self := "--pawl=" + os.Args[0]
+	o, err := parse(self, "--preset=full", "--rounds=2", "--rows=keyed-*,-*-r3,cold-1m")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, r := range o.rows {
+		got = append(got, fmt.Sprint(r.Name, r.Modes))
+	}
+	want := []string{"cold-1m[defaults]", "keyed-16k[synced unsynced defaults]", "keyed-1m[synced unsynced defaults]"}
+	if !slices.Equal(got, want) || o.rounds != 2 || o.slowRounds != 3 {
+		t.Errorf("rows %v, %d and %d rounds; want %v, 2 and 3", got, o.rounds, o.slowRounds, want)
+	}
+	for _, arg := range []string{
+		"--rows=nothing", "--rows=[", "--rows=java-produce", "--rows=-bulk", "--modes=fast", "--systems=kafka", "--systems=other",
+		"--preset=long", "--rounds=0", "--data-mib=1", "--baseline=/nonexistent",
+	} {
+		if _, err := parse(self, arg); err == nil {
+			t.Errorf("%s was accepted", arg)
+		}
+	}
+}
+
+// A sender that is late must not move the due times, or a stall would be omitted.
+func TestLateRecordsKeepTheirDueTimes(t *testing.T) {
+	s := schedule{start: time.Now().Add(-time.Hour), rate: 2000}
+	var due []time.Duration
+	s.send(t.Context(), 5, func(i int) { due = append(due, s.due(i).Sub(s.start)/time.Millisecond) })
+	if want := []time.Duration{0, 0, 1, 1, 2}; !slices.Equal(due, want) {
+		t.Errorf("due after %d ms, want %d", due, want)
+	}
+}
+
+func TestPercentile(t *testing.T) {
+	var sorted []time.Duration
+	for i := range 1000 {
+		sorted = append(sorted, time.Duration(i+1)*time.Millisecond)
+	}
+	for p, want := range map[float64]float64{50: 500, 99: 990, 99.9: 999} {
+		if got := percentile(sorted, p); got != want {
+			t.Errorf("p%g is %g, want %g", p, got, want)
+		}
+	}
+}
+
+func TestToolSummaries(t *testing.T) {
+	for _, c := range []struct {
+		summary *regexp.Regexp
+		output  string
+		want    []string
+	}{
+		{producerSummary, "90 records sent, 18.0 records/sec (0.02 MB/sec), 5.0 ms avg latency, 9.0 ms max latency.\n" +
+			"100 records sent, 19.5 records/sec (0.02 MB/sec), 5.00 ms avg latency, 9.00 ms max latency, 4 ms 50th, 8 ms 95th, 9 ms 99th, 9 ms 99.9th.\n",
+			[]string{"100", "19.5"}},
+		{consumerSummary, "2026-01-01 10:00:00:000, 2026-01-01 10:00:02:000, 16.0000, 8.0000, 16392, 8196.0000, 400, 1600, 10.0000, 10245.0000\n",
+			[]string{"16392", "1600"}},
+		{latencySummary, "0\t20.5\nAvg latency: 1.2500 ms\n", []string{"1.2500"}},
+	} {
+		if got := c.summary.FindStringSubmatch(c.output); len(got) == 0 || !slices.Equal(got[1:], c.want) {
+			t.Errorf("%s matches %q, want %q", c.summary, got, c.want)
+		}
+	}
+}
