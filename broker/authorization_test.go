@@ -170,6 +170,9 @@ func TestEveryAPIRequiresItsPermission(t *testing.T) {
 			if produce, ok := req.(*kmsg.ProduceRequest); ok {
 				produce.Acks = 1
 			}
+			if describe, ok := req.(*kmsg.MetadataRequest); ok && version < 12 {
+				describe.Topics[0].TopicID = [16]byte{}
+			}
 			state := func() string { return fmt.Sprint(h.node.Image().Hash(), h.node.Stats().BytesIn) }
 			before := state()
 			errs := errorsIn(reflect.ValueOf(h.as("nobody", req)))

@@ -13,8 +13,8 @@ import (
 // AlterPartitionReassignments
 //
 // Behavior:
-//   - Partitions are reassigned or refused one by one; one that is named twice
-//     is refused each time, with INVALID_REQUEST.
+//   - Each partition succeeds or fails on its own. A partition may occur again with the
+//     same replicas. With other valid replicas, the later entry is INVALID_REQUEST.
 //   - Replicas must be registered brokers, none twice: else
 //     INVALID_REPLICA_ASSIGNMENT. They may be more or fewer than before. They may
 //     be fenced; then the reassignment waits for them.
@@ -45,14 +45,9 @@ func init() { handle((*Controller).AlterPartitionReassignments) }
 func (c *Controller) AlterPartitionReassignments(m metadata.Image, req *kmsg.AlterPartitionAssignmentsRequest) Result {
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.Version = req.Version
-	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
+	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange || len(req.Topics) == 0
 	resp.Topics = []kmsg.AlterPartitionAssignmentsResponseTopic{}
-	times := map[partitionName]int{}
-	for i := range req.Topics {
-		for j := range req.Topics[i].Partitions {
-			times[partitionName{req.Topics[i].Topic, req.Topics[i].Partitions[j].Partition}]++
-		}
-	}
+	accepted := map[partitionName][]metadata.NodeID{}
 	b := c.batch(m)
 	for i := range req.Topics {
 		t := kmsg.NewAlterPartitionAssignmentsResponseTopic()
@@ -60,9 +55,15 @@ func (c *Controller) AlterPartitionReassignments(m metadata.Image, req *kmsg.Alt
 		for j := range req.Topics[i].Partitions {
 			asked := &req.Topics[i].Partitions[j]
 			name := partitionName{t.Topic, asked.Partition}
-			err := errNamedTwice
-			if times[name] == 1 {
-				err = b.reassign(name, asked.Replicas, req.Version >= 1 && !req.AllowReplicationFactorChange)
+			partition, target, err := b.reassignmentTarget(name, asked.Replicas, req.Version >= 1 && !req.AllowReplicationFactorChange)
+			switch earlier, repeated := accepted[name]; {
+			case err != nil:
+			case !repeated:
+				if err = b.reassignTo(partition, target); err == nil {
+					accepted[name] = target
+				}
+			case !slices.Equal(earlier, target):
+				err = errConflictingReassignment
 			}
 			p := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			p.Partition = asked.Partition
@@ -74,27 +75,32 @@ func (c *Controller) AlterPartitionReassignments(m metadata.Image, req *kmsg.Alt
 	return Result{Records: b.done(), Response: resp}
 }
 
-// reassign decides about the replicas of one partition; nil cancels a
-// reassignment.
-func (b *batch) reassign(name partitionName, replicas []int32, sameNumber bool) error {
+var errConflictingReassignment = fmt.Errorf("%w: the request already assigns other replicas to the partition", metadata.ErrInvalidRequest)
+
+// reassignmentTarget validates the requested replicas of a partition. Nil replicas cancel
+// its reassignment.
+func (b *batch) reassignmentTarget(name partitionName, replicas []int32, keepFactor bool) (*metadata.Partition, []metadata.NodeID, error) {
 	t, p, err := b.find(name)
-	if err != nil {
-		return err
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case replicas == nil && !p.Reassigning():
+		return nil, nil, fmt.Errorf("%w: %s-%d", metadata.ErrNoReassignmentInProgress, t.Name, p.Index)
+	case replicas == nil:
+		return p, origin(p), nil
 	}
 	target := ids(replicas)
-	switch {
-	case replicas == nil && !p.Reassigning():
-		return fmt.Errorf("%w: %s-%d", metadata.ErrNoReassignmentInProgress, t.Name, p.Index)
-	case replicas == nil:
-		target = origin(p)
-	default:
-		if err := b.mayBeReplicas(p.Index, target, p.Replicas...); err != nil {
-			return err
-		}
-		if n := len(origin(p)); sameNumber && len(target) != n {
-			return fmt.Errorf("%w: %d, but the partition has %d replicas and the request does not allow a change", metadata.ErrInvalidReplicationFactor, len(target), n)
-		}
+	if err := b.mayBeReplicas(p.Index, target, p.Replicas...); err != nil {
+		return nil, nil, err
 	}
+	if n := len(origin(p)); keepFactor && len(target) != n {
+		return nil, nil, fmt.Errorf("%w: %d, but the partition has %d replicas and the request does not allow a change", metadata.ErrInvalidReplicationFactor, len(target), n)
+	}
+	return p, target, nil
+}
+
+// reassignTo starts a reassignment, which replaces the partition's planned move.
+func (b *batch) reassignTo(p *metadata.Partition, target []metadata.NodeID) error {
 	if _, planned := b.image.PlannedMove(p.Topic, p.Index); planned {
 		if err := b.add(unplanned(p)); err != nil {
 			return err

@@ -228,3 +228,20 @@ func TestDescribeACLsSaysThereIsNoSecurity(t *testing.T) {
 		t.Fatalf("%+v", resp)
 	}
 }
+
+func TestMetadataRejectsTopicIDsBeforeVersion12(t *testing.T) {
+	resp, _ := aView(t).Metadata(ask(11, false, named("a"), kmsg.MetadataRequestTopic{TopicID: idA}), nil)
+	if got, want := show(sent(t, resp, kmsg.NewPtrMetadataResponse())), "a:42; :42; "; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestCursorOfDeletedTopicSkipsNoPartitions(t *testing.T) {
+	resp := aView(t).DescribeTopicPartitions(&kmsg.DescribeTopicPartitionsRequest{
+		Topics:                 []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "Deleted"}, {Topic: "a"}},
+		ResponsePartitionLimit: 10, Cursor: &kmsg.DescribeTopicPartitionsRequestCursor{Topic: "Deleted", Partition: 1},
+	})
+	if got := resp.Topics[1].Partitions; len(got) != 2 {
+		t.Errorf("got partitions %+v, want 0 and 1", got)
+	}
+}

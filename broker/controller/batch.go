@@ -24,10 +24,6 @@ type partitionName struct {
 	index int32
 }
 
-// errNamedTwice is for partitions that a request names more than once. There
-// may be many.
-var errNamedTwice = fmt.Errorf("%w: the partition occurs more than once in the request", metadata.ErrInvalidRequest)
-
 // find finds a partition. A request may name any number of partitions that do
 // not exist; not all are told which.
 func (b *batch) find(name partitionName) (*metadata.Topic, *metadata.Partition, error) {

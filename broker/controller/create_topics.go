@@ -59,7 +59,7 @@ func (c *Controller) CreateTopics(m metadata.Image, req *kmsg.CreateTopicsReques
 		if n == 1 {
 			made, err = d.createTopic(wanted(&req.Topics[i]), rng)
 		}
-		resp.Topics = append(resp.Topics, d.created(name, made, err, req.ValidateOnly))
+		resp.Topics = append(resp.Topics, d.created(name, made, err))
 	}
 	if req.ValidateOnly {
 		return Result{Response: resp}
@@ -176,6 +176,9 @@ func (d *draft) nameIsFree(name string) error {
 	if err := metadata.ValidateTopicName(name); err != nil {
 		return err
 	}
+	if name == ClusterMetadata {
+		return fmt.Errorf("%w: the topic name %s is reserved", metadata.ErrInvalidRequest, name)
+	}
 	if _, ok := d.image.Topic(name); ok {
 		return fmt.Errorf("%w: %s", metadata.ErrTopicExists, name)
 	}
@@ -206,7 +209,7 @@ func (d *draft) newTopicID(rng *rand.Rand) metadata.TopicID {
 	}
 }
 
-func (d *draft) created(name string, made created, err error, validateOnly bool) kmsg.CreateTopicsResponseTopic {
+func (d *draft) created(name string, made created, err error) kmsg.CreateTopicsResponseTopic {
 	t := kmsg.NewCreateTopicsResponseTopic()
 	t.Topic = name
 	t.ErrorCode, t.ErrorMessage = wire.Code(err), wire.Message(err)
@@ -214,9 +217,7 @@ func (d *draft) created(name string, made created, err error, validateOnly bool)
 	if err != nil {
 		return t
 	}
-	if !validateOnly {
-		t.TopicID = made.id
-	}
+	t.TopicID = made.id
 	t.NumPartitions, t.ReplicationFactor = made.partitions, made.replicas
 	for _, v := range metadata.DescribeTopicConfigs(made.configs, d.broker()) {
 		e := kmsg.NewCreateTopicsResponseTopicConfig()

@@ -12,9 +12,9 @@ import (
 // DeleteTopics
 //
 // Behavior:
-//   - Topics are deleted or refused one by one.
-//   - A topic that is named twice is deleted once and refused the second time,
-//     with INVALID_REQUEST, whether by name or by id.
+//   - Each topic succeeds or fails on its own.
+//   - A topic that occurs twice, by name or by id, is not deleted. It has one entry in
+//     the response, with INVALID_REQUEST.
 //   - With delete.topic.enable=false all are refused: TOPIC_DELETION_DISABLED,
 //     below v3 INVALID_REQUEST.
 //
@@ -37,50 +37,78 @@ func (c *Controller) DeleteTopics(m metadata.Image, req *kmsg.DeleteTopicsReques
 			asked[i].Topic = &req.TopicNames[i]
 		}
 	}
-	d := c.draft(m)
-	seen := map[metadata.TopicID]bool{}
-	for i := range asked {
-		topic, err := c.topicToDelete(m, &asked[i], req.Version)
-		t := kmsg.NewDeleteTopicsResponseTopic()
-		t.Topic, t.TopicID = asked[i].Topic, asked[i].TopicID
-		if err == nil {
-			t.Topic, t.TopicID = &topic.Name, topic.ID
-			err = d.deleteTopic(topic, seen)
+	if !c.cfg.Broker.DeleteTopics() {
+		disabled := metadata.ErrTopicDeletionDisabled
+		if req.Version < 3 {
+			disabled = metadata.ErrInvalidRequest
 		}
+		return Result{Response: wire.ErrorResponse(req, fmt.Errorf("%w: delete.topic.enable is false", disabled))}
+	}
+	occurrences := map[topicReference]int{}
+	for i := range asked {
+		occurrences[referenceOf(&asked[i])]++
+	}
+	d := c.draft(m)
+	answered := map[topicReference]bool{}
+	for i := range asked {
+		ref := referenceOf(&asked[i])
+		t := kmsg.NewDeleteTopicsResponseTopic()
+		t.Topic, t.TopicID = asked[i].Topic, ref.id
+		topic, err := ref.find(m)
+		switch {
+		case !ref.isValid():
+		case answered[ref]:
+			continue
+		case occurrences[ref] > 1:
+			err = errTopicRepeated
+		case err != nil:
+		case !ref.hasName && occurrences[topicReference{hasName: true, name: topic.Name}] == 1:
+			continue // the entry with the name reports the repetition
+		case ref.hasName && occurrences[topicReference{id: topic.ID}] > 0:
+			t.TopicID, err = topic.ID, errTopicRepeated
+		default:
+			t.Topic, t.TopicID = &topic.Name, topic.ID
+			err = d.mutate(int(topic.Partitions), &metadata.RemoveTopic{ID: topic.ID})
+		}
+		answered[ref] = true
 		t.ErrorCode, t.ErrorMessage = wire.Code(err), wire.Message(err)
 		resp.Topics = append(resp.Topics, t)
 	}
 	return Result{Records: d.records, Response: resp}
 }
 
-func (c *Controller) topicToDelete(m metadata.Image, asked *kmsg.DeleteTopicsRequestTopic, version int16) (*metadata.Topic, error) {
-	name, id := asked.Topic, metadata.TopicID(asked.TopicID)
-	byID := id != metadata.TopicID{}
-	switch {
-	case !c.cfg.Broker.DeleteTopics() && version < 3:
-		return nil, fmt.Errorf("%w: delete.topic.enable is false", metadata.ErrInvalidRequest)
-	case !c.cfg.Broker.DeleteTopics():
-		return nil, fmt.Errorf("%w: delete.topic.enable is false", metadata.ErrTopicDeletionDisabled)
-	case name != nil && byID:
-		return nil, fmt.Errorf("%w: both a topic name and an id are given: %s and %s", metadata.ErrInvalidRequest, *name, id)
-	case name == nil && !byID:
-		return nil, fmt.Errorf("%w: a topic has neither name nor id", metadata.ErrInvalidRequest)
-	case byID:
-		if t, ok := m.TopicByID(id); ok {
-			return t, nil
-		}
-		return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopicID, id)
-	}
-	if t, ok := m.Topic(*name); ok {
-		return t, nil
-	}
-	return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, *name)
+var errTopicRepeated = fmt.Errorf("%w: the topic occurs more than once in the request", metadata.ErrInvalidRequest)
+
+// topicReference is an entry of a DeleteTopics request.
+type topicReference struct {
+	hasName bool
+	name    string
+	id      metadata.TopicID
 }
 
-func (d *draft) deleteTopic(t *metadata.Topic, seen map[metadata.TopicID]bool) error {
-	if seen[t.ID] {
-		return fmt.Errorf("%w: duplicate topic %s in the request", metadata.ErrInvalidRequest, t.Name)
+func referenceOf(t *kmsg.DeleteTopicsRequestTopic) topicReference {
+	if t.Topic == nil {
+		return topicReference{id: t.TopicID}
 	}
-	seen[t.ID] = true
-	return d.mutate(int(t.Partitions), &metadata.RemoveTopic{ID: t.ID})
+	return topicReference{true, *t.Topic, t.TopicID}
+}
+
+func (r topicReference) isValid() bool { return r.hasName == (r.id == metadata.TopicID{}) }
+
+func (r topicReference) find(m metadata.Image) (*metadata.Topic, error) {
+	switch {
+	case !r.isValid() && r.hasName:
+		return nil, fmt.Errorf("%w: both a topic name and an id are given: %s and %s", metadata.ErrInvalidRequest, r.name, r.id)
+	case !r.isValid():
+		return nil, fmt.Errorf("%w: a topic has neither name nor id", metadata.ErrInvalidRequest)
+	case !r.hasName:
+		if t, ok := m.TopicByID(r.id); ok {
+			return t, nil
+		}
+		return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopicID, r.id)
+	}
+	if t, ok := m.Topic(r.name); ok {
+		return t, nil
+	}
+	return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, r.name)
 }

@@ -22,13 +22,12 @@ func (v *View) DescribeACLs(req *kmsg.DescribeACLsRequest) *kmsg.DescribeACLsRes
 		ResourceType: req.ResourceType, ResourceName: req.ResourceName, ResourcePatternType: req.ResourcePatternType,
 		Principal: req.Principal, Host: req.Host, Operation: req.Operation, PermissionType: req.PermissionType,
 	}
-	err := filter.Validate()
 	if !authorizer.New(v.Config).Enabled() {
-		err = errNoAuthorizer
-	}
-	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)
+		resp.ErrorCode, resp.ErrorMessage = wire.Code(errNoAuthorizer), wire.Message(errNoAuthorizer)
 		return resp
+	}
+	if filter.Validate() != nil {
+		return resp // as in Kafka, a filter with an unknown value matches nothing
 	}
 	var last metadata.ResourcePattern
 	for a := range v.Image.ACLs().All() {

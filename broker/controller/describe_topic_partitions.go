@@ -48,6 +48,7 @@ func (v *View) DescribeTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest)
 		t, err := v.findTopic(metadataKey{byName: true, name: name})
 		if err != nil {
 			resp.Topics = append(resp.Topics, undescribed(name, err))
+			from = 0 // the cursor's topic may have been deleted since the previous page
 			continue
 		}
 		dt := v.describeTopic(t, from, left)

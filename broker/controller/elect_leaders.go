@@ -12,9 +12,9 @@ import (
 // ElectLeaders
 //
 // Behavior:
-//   - Partitions are decided about one by one; one that is named twice is
-//     refused each time, with INVALID_REQUEST. Null topics ask for all
-//     partitions, and then those that need no election are not in the answer.
+//   - Each partition succeeds or fails on its own, and has the same result each time
+//     that it occurs. Null topics select all partitions; the response then lists every
+//     topic, without the partitions that need no election.
 //   - A preferred election gives a partition to its first replica. If that
 //     leads, ELECTION_NOT_NEEDED; if it is not in sync, or its broker is fenced
 //     or shutting down, PREFERRED_LEADER_NOT_AVAILABLE.
@@ -46,13 +46,11 @@ func (c *Controller) ElectLeaders(m metadata.Image, req *kmsg.ElectLeadersReques
 	b := c.batch(m)
 	elect := b.electPreferred
 	switch {
-	case req.Version == 0 || req.ElectionType == preferredElection:
+	case req.Version == 0 || req.ElectionType == preferredElection || req.Topics != nil && len(req.Topics) == 0:
 	case req.ElectionType == uncleanElection:
 		elect = b.electAnyway
 	default:
-		resp.ErrorCode = wire.Code(metadata.ErrInvalidRequest)
-		err := fmt.Errorf("%w: unknown election type %d", metadata.ErrInvalidRequest, req.ElectionType)
-		elect = func(*metadata.Topic, *metadata.Partition) error { return err }
+		return Result{Response: wire.ErrorResponse(req, fmt.Errorf("%w: unknown election type %d", metadata.ErrInvalidRequest, req.ElectionType))}
 	}
 	if req.Topics == nil {
 		resp.Topics = b.electAll(elect)
@@ -73,33 +71,27 @@ func (b *batch) electAll(elect func(*metadata.Topic, *metadata.Partition) error)
 				rt.Partitions = append(rt.Partitions, elected(p.Index, err))
 			}
 		}
-		if len(rt.Partitions) > 0 {
-			topics = append(topics, rt)
-		}
+		topics = append(topics, rt)
 	}
 	return topics
 }
 
 func (b *batch) electSome(asked []kmsg.ElectLeadersRequestTopic, elect func(*metadata.Topic, *metadata.Partition) error) []kmsg.ElectLeadersResponseTopic {
-	times := map[partitionName]int{}
-	for i := range asked {
-		for _, index := range asked[i].Partitions {
-			times[partitionName{asked[i].Topic, index}]++
-		}
-	}
+	results := map[partitionName]error{}
 	topics := make([]kmsg.ElectLeadersResponseTopic, 0, len(asked))
 	for i := range asked {
 		rt := kmsg.NewElectLeadersResponseTopic()
 		rt.Topic = asked[i].Topic
 		for _, index := range asked[i].Partitions {
 			name := partitionName{rt.Topic, index}
-			err := errNamedTwice
-			if times[name] == 1 {
+			err, repeated := results[name]
+			if !repeated {
 				var t *metadata.Topic
 				var p *metadata.Partition
 				if t, p, err = b.find(name); err == nil {
 					err = elect(t, p)
 				}
+				results[name] = err
 			}
 			rt.Partitions = append(rt.Partitions, elected(index, err))
 		}

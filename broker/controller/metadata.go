@@ -39,6 +39,9 @@ import (
 // be created; they have an error in the answer, which is that of refused if it
 // has one.
 func (v *View) Metadata(req *kmsg.MetadataRequest, refused []Refusal) (resp *kmsg.MetadataResponse, create []string) {
+	if err := wire.ValidateMetadata(req); err != nil {
+		return wire.ErrorResponse(req, err).(*kmsg.MetadataResponse), nil
+	}
 	resp = kmsg.NewPtrMetadataResponse()
 	resp.Version = req.Version
 	resp.ClusterID = &v.ClusterID

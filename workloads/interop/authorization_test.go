@@ -26,7 +26,6 @@ import (
 // case's name. All concern authorized callers; docs/compatibility.md lists them.
 var knownDifferences = []struct{ cases, onlyKafka string }{
 	{"Fetch with a replica", "NOT_LEADER_FOR_PARTITION"}, // followers use the peer port, so this is a consumer
-	{"CreateTopics", " TopicID=id"},                      // a topic that is only validated has no id
 	{"DescribeQuorum", " Nodes=[{Listeners=[{}]}]"},      // a single node has no peer port
 }
 

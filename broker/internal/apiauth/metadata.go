@@ -18,6 +18,9 @@ func init() {
 
 // metadataRule gives the same error for a denied topic whether or not it exists.
 func metadataRule(c *check, req *kmsg.MetadataRequest) {
+	if !c.require(wire.ValidateMetadata(req)) {
+		return
+	}
 	kept, rejected := split(req.Topics, func(t *kmsg.MetadataRequestTopic) error {
 		if byID(t) {
 			return c.topicID(c.acl.Operation, t.TopicID)
@@ -45,12 +48,19 @@ func metadataRule(c *check, req *kmsg.MetadataRequest) {
 				t.AuthorizedOperations = access.AuthorizedOperations(authorizer.Topic, *t.Topic)
 			}
 		}
+		type reference struct {
+			name string
+			id   metadata.TopicID
+		}
+		listed := map[reference]bool{}
 		for _, r := range rejected {
-			t := kmsg.NewMetadataResponseTopic()
+			t, ref := kmsg.NewMetadataResponseTopic(), reference{id: r.entry.TopicID}
 			if t.ErrorCode, t.TopicID = wire.Code(r.err), r.entry.TopicID; !byID(&r.entry) {
-				t.Topic = r.entry.Topic
+				t.Topic, ref.name = r.entry.Topic, *r.entry.Topic
 			}
-			resp.Topics = append(resp.Topics, t)
+			if !listed[ref] {
+				listed[ref], resp.Topics = true, append(resp.Topics, t)
+			}
 		}
 		if req.IncludeClusterAuthorizedOperations {
 			resp.AuthorizedOperations = clusterOperations(access)

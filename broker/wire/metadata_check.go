@@ -1,0 +1,20 @@
+package wire
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// ValidateMetadata rejects topic ids before version 12. Versions 10 and 11 can encode them,
+// but Kafka never served them.
+func ValidateMetadata(req *kmsg.MetadataRequest) error {
+	for i := 0; req.Version < 12 && i < len(req.Topics); i++ {
+		if t := &req.Topics[i]; t.Topic == nil || t.TopicID != [16]byte{} {
+			return fmt.Errorf("%w: topic ids need Metadata version 12", metadata.ErrInvalidRequest)
+		}
+	}
+	return nil
+}
