@@ -68,20 +68,33 @@ func init() {
 	register((*Shard).deleteGroups, coordination.Routing[*kmsg.DeleteGroupsRequest, *kmsg.DeleteGroupsResponse]{
 		Key: func(r *kmsg.DeleteGroupsRequest) (string, error) { return r.Groups[0], nil },
 		Split: func(r *kmsg.DeleteGroupsRequest) []*kmsg.DeleteGroupsRequest {
-			return coordination.SplitBy(r, func(r *kmsg.DeleteGroupsRequest) *[]string { return &r.Groups })
+			unique := *r
+			unique.Groups = withoutRepeats(r.Groups)
+			return coordination.SplitBy(&unique, func(r *kmsg.DeleteGroupsRequest) *[]string { return &r.Groups })
 		},
 		Merge: func(whole, part *kmsg.DeleteGroupsResponse) { whole.Groups = append(whole.Groups, part.Groups...) },
 	})
 }
 
+// withoutRepeats returns the first occurrence of each id.
+func withoutRepeats(ids []string) (unique []string) {
+	seen := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		if !seen[id] {
+			seen[id], unique = true, append(unique, id)
+		}
+	}
+	return unique
+}
+
 func (s *Shard) deleteGroups(c wire.Caller, _ *wire.Request, body *kmsg.DeleteGroupsRequest, at Moment, out *Out) {
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	resp.Version = body.Version
-	resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, len(body.Groups))
-	for i, id := range body.Groups {
+	for _, id := range withoutRepeats(body.Groups) {
 		d := kmsg.NewDeleteGroupsResponseGroup()
-		d.Group, d.ErrorCode = id, wire.Code(s.deleteGroup(id, out))
-		resp.Groups[i] = d
+		err := s.deleteGroup(id, out)
+		d.Group, d.ErrorCode, d.ErrorMessage = id, wire.Code(err), wire.Message(err)
+		resp.Groups = append(resp.Groups, d)
 	}
 	out.reply(c, resp)
 }

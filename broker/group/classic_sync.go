@@ -12,7 +12,7 @@ import (
 
 func init() {
 	register((*Shard).syncGroup, coordination.Routing[*kmsg.SyncGroupRequest, *kmsg.SyncGroupResponse]{
-		Key: func(r *kmsg.SyncGroupRequest) (string, error) { return nonEmpty(r.Group) },
+		Key: func(r *kmsg.SyncGroupRequest) (string, error) { return r.Group, nil },
 		// As in Kafka, the member rejoins.
 		MapError: replaceError(wire.ErrCoordinatorLoading, wire.ErrRebalanceInProgress),
 	})

@@ -61,6 +61,9 @@ func (s *Shard) describeConsumer(id string, d *kmsg.ConsumerGroupDescribeRespons
 		return fmt.Errorf("%w: consumer group %q", wire.ErrGroupNotFound, id)
 	}
 	d.State, d.Epoch, d.AssignmentEpoch, d.AssignorName = g.state(), g.epoch, g.target, s.preferred(g)
+	if !g.hasMembers() {
+		d.AssignmentEpoch = g.epoch // there is nothing to assign
+	}
 	wire.PutRebalances(&d.UnknownTags, g.rebalances)
 	d.Members = make([]kmsg.ConsumerGroupDescribeResponseGroupMember, len(g.members))
 	for i, m := range g.members {
@@ -73,10 +76,8 @@ func (s *Shard) describeMember(g *consumer, m *member) kmsg.ConsumerGroupDescrib
 	d := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 	d.MemberID, d.InstanceID, d.RackID, d.MemberEpoch = m.id, m.instance, m.rack, m.epoch
 	d.ClientID, d.ClientHost, d.SubscribedTopics = m.client, m.host, m.names
-	if m.regex != "" {
-		d.SubscribedTopicRegex = &m.regex
-	}
-	for _, t := range m.assigned {
+	d.SubscribedTopicRegex = &m.regex
+	for _, t := range m.assigned.merged(m.revoking) { // the member owns a partition until it has revoked it
 		s.describePartitions(t.topic, t.partitions, &d.Assignment)
 	}
 	for _, t := range g.targets[m.id] {
@@ -122,16 +123,21 @@ func (s *Shard) mayCommitConsumer(group, member string, epoch int32, at Moment) 
 	return fmt.Errorf("%w: got %d, current member epoch is %d", wire.ErrStaleMemberEpoch, epoch, m.epoch)
 }
 
+// isOlderEpoch reports whether a member of a consumer group has a later epoch than it claims.
+func (s *Shard) isOlderEpoch(group, member string, epoch int32) bool {
+	g := s.consumer[group]
+	return g != nil && g.byID[member] != nil && epoch < g.byID[member].epoch
+}
+
 // mayCommitOlder reports whether a member may commit the offset of a partition although the
 // member is at a later epoch than it says: it has had the partition all the time.
 //
 // Source: KIP-1251.
 func (s *Shard) mayCommitOlder(group, member string, epoch int32, topic metadata.TopicID, index int32) bool {
-	g := s.consumer[group]
-	if g == nil || g.byID[member] == nil || epoch < 0 || epoch >= g.byID[member].epoch {
+	if !s.isOlderEpoch(group, member, epoch) {
 		return false
 	}
-	m := g.byID[member]
+	m := s.consumer[group].byID[member]
 	since, ok := m.assigned.epochOf(topic, index)
 	if !ok {
 		since, ok = m.revoking.epochOf(topic, index)

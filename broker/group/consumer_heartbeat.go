@@ -16,7 +16,7 @@ import (
 
 func init() {
 	register((*Shard).consumerGroupHeartbeat, coordination.Routing[*kmsg.ConsumerGroupHeartbeatRequest, *kmsg.ConsumerGroupHeartbeatResponse]{
-		Key: func(r *kmsg.ConsumerGroupHeartbeatRequest) (string, error) { return nonEmpty(r.Group) },
+		Key: func(r *kmsg.ConsumerGroupHeartbeatRequest) (string, error) { return r.Group, nil },
 	})
 }
 
@@ -72,7 +72,7 @@ func (s *Shard) valid(r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest)
 		return invalid("the instance id is empty")
 	case body.RackID != nil && strings.TrimSpace(*body.RackID) == "":
 		return invalid("the rack is empty")
-	case strings.TrimSpace(body.MemberID) == "" && (body.Version >= 1 || body.MemberEpoch != 0):
+	case strings.TrimSpace(body.MemberID) == "" && (body.Version >= 1 || body.MemberEpoch > 0 || body.MemberEpoch == epochLeaves):
 		return invalid("the member id is empty")
 	case body.MemberEpoch < epochStaticLeaves:
 		return invalid(fmt.Sprintf("member epoch %d is below -2", body.MemberEpoch))

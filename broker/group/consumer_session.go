@@ -3,6 +3,7 @@ package group
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -158,8 +159,10 @@ func (s *Shard) topicsChanged(d metadata.Delta, at Moment, out *Out) {
 		return
 	}
 	for _, g := range s.consumer { //pawl:unordered each by itself
-		if came {
-			g.stale, g.rematch = true, true
+		g.rematch = g.rematch || came
+		// A stale group makes its classic members rejoin, so they need the precise check.
+		if came && (g.classics == 0 || len(g.regexes) > 0 || s.subscribedTopicsChanged(g, grown)) {
+			g.stale = true
 			continue
 		}
 		for _, id := range grown {
@@ -169,4 +172,19 @@ func (s *Shard) topicsChanged(d metadata.Delta, at Moment, out *Out) {
 			}
 		}
 	}
+}
+
+// subscribedTopicsChanged reports whether a topic of the group was deleted, or one of the
+// changed topics is new to it.
+func (s *Shard) subscribedTopicsChanged(g *consumer, changed []metadata.TopicID) bool {
+	for id := range g.counts { //pawl:unordered any deleted topic suffices
+		if _, ok := s.image.TopicByID(id); !ok {
+			return true
+		}
+	}
+	return slices.ContainsFunc(changed, func(id metadata.TopicID) bool {
+		_, counted := g.counts[id]
+		t, exists := s.image.TopicByID(id)
+		return !counted && exists && g.subscribes(t.Name)
+	})
 }

@@ -302,15 +302,14 @@ func (w *modernWorld) command(d *datadriven.TestData) string {
 		w.print(&b, &out)
 		w.settle(&out)
 	case "commit":
-		p := w.owned(d)[0]
-		part := kmsg.NewOffsetCommitRequestTopicPartition()
-		part.Partition, part.Offset = p.Partitions[0], 1
-		part.Metadata = kmsg.StringPtr(strings.Repeat("x", int(w.number(d, "metadata", 0))))
-		topic := kmsg.NewOffsetCommitRequestTopic()
-		topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, part)
 		r := kmsg.NewPtrOffsetCommitRequest()
 		r.Version, r.Group, r.MemberID, r.Generation = 10, group, w.arg(d, "member", ""), int32(w.number(d, "epoch", -1))
-		r.Topics = append(r.Topics, topic)
+		for _, p := range w.owned(d) {
+			part := kmsg.NewOffsetCommitRequestTopicPartition()
+			part.Partition, part.Offset = p.Partitions[0], 1
+			part.Metadata = kmsg.StringPtr(strings.Repeat("x", int(w.number(d, "metadata", 0))))
+			r.Topics = append(r.Topics, kmsg.OffsetCommitRequestTopic{TopicID: p.TopicID, Partitions: []kmsg.OffsetCommitRequestTopicPartition{part}})
+		}
 		code := w.ask(r, &out).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
 		w.settle(&out)
 		return fmt.Sprintf("%v\n", kerr.ErrorForCode(code))
@@ -488,7 +487,7 @@ func (w *modernWorld) printReply(b *strings.Builder, body wire.Body) {
 					name  string
 					value *string
 				}{{"regex", m.SubscribedTopicRegex}, {"instance", m.InstanceID}, {"rack", m.RackID}} {
-					if field.value != nil {
+					if field.value != nil && *field.value != "" {
 						fmt.Fprintf(b, " %s=%s", field.name, *field.value)
 					}
 				}

@@ -164,6 +164,10 @@ func (t *turn) subscription() (bump bool, err error) {
 	case bump:
 		t.reason, t.cause = "member changed its subscription", &t.m
 	}
+	if t.assignor() != t.s.preferred(t.g) {
+		bump = true
+		t.reason = cmp.Or(t.reason, "preferred assignor changed")
+	}
 	if t.rematch() {
 		bump = true
 		t.reason = cmp.Or(t.reason, "topics matching a subscribed regex changed")

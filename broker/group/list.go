@@ -33,7 +33,10 @@ func listGroups(shards []coordination.Shard, req *kmsg.ListGroupsRequest, _ coor
 //
 // Source: KIP-518 (states), KIP-848 (types).
 func (s *Shard) List(states, types []string, resp *kmsg.ListGroupsResponse) {
-	states, types = folded(states), folded(types)
+	states, types = lowerCase(states), lowerCase(types)
+	for i := range states { // Kafka does not trim types
+		states[i] = strings.TrimSpace(states[i])
+	}
 	for _, id := range s.ids() {
 		l := kmsg.NewListGroupsResponseGroup()
 		l.Group, l.GroupType, l.GroupState = id, typeClassic, classicEmpty.String()
@@ -66,12 +69,12 @@ func (s *Shard) ids() []string {
 	return ids
 }
 
-func folded(words []string) []string {
-	folded := make([]string, len(words))
+func lowerCase(words []string) []string {
+	lower := make([]string, len(words))
 	for i, w := range words {
-		folded[i] = strings.ToLower(strings.TrimSpace(w))
+		lower[i] = strings.ToLower(w)
 	}
-	return folded
+	return lower
 }
 
 func among(words []string, word string) bool {

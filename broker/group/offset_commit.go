@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"time"
+	"unicode/utf16"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -44,9 +45,8 @@ func init() {
 	})
 }
 
-// offsetCommit commits offsets of a group. Partitions that do not exist are refused one
-// by one, and so are those with too much metadata, and those that a member did not have yet
-// at the epoch that it says; whatever else is wrong refuses all.
+// offsetCommit commits a group's offsets. An unknown partition and too much metadata fail
+// only that partition. Any other error fails all partitions that exist.
 func (s *Shard) offsetCommit(c wire.Caller, _ *wire.Request, body *kmsg.OffsetCommitRequest, at Moment, out *Out) {
 	resp := body.ResponseKind().(*kmsg.OffsetCommitResponse)
 	refusal := s.kindOf(body.Group).mayCommit(body.Version, body.MemberID, body.InstanceID, body.Generation, at)
@@ -54,13 +54,19 @@ func (s *Shard) offsetCommit(c wire.Caller, _ *wire.Request, body *kmsg.OffsetCo
 	if err != nil {
 		for i := range resp.Topics {
 			for j := range resp.Topics[i].Partitions {
-				resp.Topics[i].Partitions[j].ErrorCode = wire.Code(err)
+				if p := &resp.Topics[i].Partitions[j]; !isUnknownPartition(p.ErrorCode) {
+					p.ErrorCode = wire.Code(err)
+				}
 			}
 		}
 	} else {
 		out.Records = append(out.Records, records...)
 	}
 	out.reply(c, resp)
+}
+
+func isUnknownPartition(code int16) bool {
+	return code == wire.Code(metadata.ErrUnknownTopic) || code == wire.Code(metadata.ErrUnknownTopicID)
 }
 
 // commit fills in the response and returns the records. refusal is the result of validating
@@ -70,7 +76,8 @@ func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitRe
 	if !fitsKey(body.Group) {
 		return nil, wire.ErrInvalidGroupID
 	}
-	stale := errors.Is(refusal, wire.ErrStaleMemberEpoch) // which will do for some partitions
+	// An older member epoch suffices if the member has owned every partition since (KIP-1251).
+	olderSuffices := s.isOlderEpoch(body.Group, body.MemberID, body.Generation) && !errors.Is(refusal, wire.ErrOldCommit)
 	var records []Record
 	known, size := false, batchOverhead
 	for i := range body.Topics {
@@ -86,14 +93,11 @@ func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitRe
 				continue
 			}
 			known = true
-			if stale && !s.mayCommitOlder(body.Group, body.MemberID, body.Generation, t.ID, p.Partition) {
-				answer.ErrorCode = wire.Code(refusal)
-				continue
-			}
-			if p.Metadata != nil && len(*p.Metadata) > s.cfg.MaxMetadata {
+			if p.Metadata != nil && s.isMetadataTooLarge(*p.Metadata) {
 				answer.ErrorCode = wire.Code(wire.ErrMetadataTooLarge)
 				continue
 			}
+			olderSuffices = olderSuffices && s.mayCommitOlder(body.Group, body.MemberID, body.Generation, t.ID, p.Partition)
 			r := commitRecord(body, t, p, at)
 			records = append(records, r)
 			size += r.sizeInBatch()
@@ -102,13 +106,25 @@ func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitRe
 	if !known {
 		return nil, nil // whoever asks: there is nothing to commit
 	}
-	if refusal != nil && !stale {
+	if refusal != nil && !olderSuffices {
 		return nil, refusal
 	}
 	if size > s.cfg.MaxRecordBytes {
 		return nil, wire.ErrCommitTooLarge
 	}
 	return records, nil
+}
+
+// isMetadataTooLarge applies offset.metadata.max.bytes, which Kafka counts in UTF-16 code units.
+func (s *Shard) isMetadataTooLarge(text string) bool {
+	if len(text) <= s.cfg.MaxMetadata {
+		return false
+	}
+	units := 0
+	for _, r := range text {
+		units += utf16.RuneLen(r)
+	}
+	return units > s.cfg.MaxMetadata || !fitsString(text)
 }
 
 // fillCommit names in the answer what the request names.

@@ -30,9 +30,6 @@ func (s *Shard) txnOffsetCommit(c wire.Caller, _ *wire.Request, req *kmsg.TxnOff
 	for _, t := range result.Topics {
 		rt := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for _, p := range t.Partitions {
-			if errors.Is(wire.ErrorOf(p.ErrorCode), wire.ErrStaleMemberEpoch) {
-				err = wire.ErrStaleMemberEpoch // the transaction must not commit some of its offsets
-			}
 			rt.Partitions = append(rt.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition(p))
 		}
 		resp.Topics = append(resp.Topics, rt)

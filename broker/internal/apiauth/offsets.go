@@ -66,9 +66,21 @@ func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
 		}
 		return
 	}
-	listsAll, image := map[string]bool{}, c.image
+	type groupTopic struct {
+		group, topic string
+		id           metadata.TopicID
+	}
+	key := func(group, topic string, id metadata.TopicID) groupTopic {
+		if req.Version >= offsetTopicIDVersion {
+			return groupTopic{group: group, id: id}
+		}
+		return groupTopic{group: group, topic: topic}
+	}
+	named, image := map[groupTopic]bool{}, c.image
 	for _, g := range req.Groups {
-		listsAll[g.Group] = listsAll[g.Group] || g.Topics == nil
+		for _, t := range g.Topics {
+			named[key(g.Group, t.Topic, t.TopicID)] = true
+		}
 	}
 	narrow(c, "Groups", req.Groups, func(g *kmsg.OffsetFetchRequestGroup) error { return c.main(g.Group) })
 	edit(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
@@ -82,7 +94,7 @@ func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
 				for j, p := range t.Partitions {
 					t.Partitions[j] = kmsg.OffsetFetchResponseGroupTopicPartition(noOffset(p.Partition, err))
 				}
-				return listsAll[g.Group]
+				return !named[key(g.Group, t.Topic, t.TopicID)]
 			})
 		}
 	})
