@@ -12,10 +12,10 @@ import (
 
 // keyFields identify an array element. Its key consists of those that it has.
 var keyFields = strings.Fields(`Topic Partition Group GroupID TransactionalID ResourceType ResourceName ResourcePatternType Name Key
-	User Mechanism ApiKey NodeID Feature Principal Operation PermissionType Entity Type`)
+	User Mechanism ApiKey NodeID Feature Principal Host Operation PermissionType Entity Type`)
 
 // symbolKeyFields identify an element that has no other key.
-var symbolKeyFields = []string{"TopicID", "MemberID", "ProducerID"}
+var symbolKeyFields = []string{"MemberID", "ProducerID"}
 
 // comparison finds the differences between two responses to one request.
 type comparison struct {
@@ -88,14 +88,30 @@ func (c *comparison) structs(path string, keys []string, kafka, pawl reflect.Val
 }
 
 type element struct {
-	key   string
-	value reflect.Value
+	key     string
+	topicID string
+	value   reflect.Value
 }
 
+func (e element) errorCode() int64 {
+	if e.value.Kind() == reflect.Struct {
+		if code := e.value.FieldByName("ErrorCode"); code.IsValid() {
+			return code.Int()
+		}
+	}
+	return 0
+}
+
+// arrays matches elements by key. Among those with one key, it prefers the most similar.
 func (c *comparison) arrays(path string, keys []string, kafka, pawl reflect.Value) {
 	unmatched := c.elements(path, pawl, c.symbols.toKafka, c.symbols.toKafka)
 	for _, k := range c.elements(path, kafka, c.symbols.toPawl, nil) {
-		i := slices.IndexFunc(unmatched, func(p element) bool { return p.key == k.key })
+		i := slices.IndexFunc(unmatched, func(p element) bool {
+			return p.key == k.key && p.topicID == k.topicID && p.errorCode() == k.errorCode()
+		})
+		if i < 0 {
+			i = slices.IndexFunc(unmatched, func(p element) bool { return p.key == k.key })
+		}
 		if i < 0 {
 			c.report(path, append(keys, k.key), format("", k.value), Absent)
 			continue
@@ -117,7 +133,15 @@ func (c *comparison) elements(path string, array reflect.Value, paired, translat
 		case c.fields[path].Ordered:
 			e.key = fmt.Sprint("#", i)
 		case e.value.Kind() == reflect.Struct:
-			e.key = cmp.Or(namedKey(e.value), symbolKey(e.value, paired, translation))
+			e.key = namedKey(e.value)
+			if e.key == "" {
+				e.key = symbolKey(e.value, symbolKeyFields, paired, translation)
+			}
+			e.topicID = symbolKey(e.value, []string{"TopicID"}, paired, translation)
+			e.key = cmp.Or(e.key, e.topicID)
+			if id := e.value.FieldByName("TopicID"); id.IsValid() && e.topicID == "" {
+				e.topicID = plain(id)
+			}
 		default:
 			e.key = plain(e.value)
 		}
@@ -132,7 +156,12 @@ func namedKey(v reflect.Value) string {
 	var parts []string
 	for i := range v.NumField() {
 		if slices.Contains(keyFields, v.Type().Field(i).Name) {
-			if text := plain(v.Field(i)); text != "" && text != "null" {
+			if v.Field(i).Kind() == reflect.Slice { // a set, such as the components of a quota entity
+				for j := range v.Field(i).Len() {
+					parts = append(parts, plain(v.Field(i).Index(j)))
+				}
+				slices.Sort(parts)
+			} else if text := plain(v.Field(i)); text != "" && text != "null" {
 				parts = append(parts, text)
 			}
 		}
@@ -140,8 +169,8 @@ func namedKey(v reflect.Value) string {
 	return strings.Join(parts, " ")
 }
 
-func symbolKey(v reflect.Value, paired, translation map[symbolValue]any) string {
-	for _, name := range symbolKeyFields {
+func symbolKey(v reflect.Value, names []string, paired, translation map[symbolValue]any) string {
+	for _, name := range names {
 		field := v.FieldByName(name)
 		if !field.IsValid() {
 			continue

@@ -6,7 +6,6 @@ import (
 	"reflect"
 	"regexp"
 	"runtime"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,6 +16,9 @@ import (
 // runtime.Goexit, once the brokers' states may differ.
 type Sequence struct {
 	*rand.Rand
+	// Situation names a state of the brokers that a [Rule] cannot infer from one request.
+	Situation string
+
 	run         *run
 	id          string // suite/seed
 	prefix      string
@@ -139,79 +141,6 @@ func (s *Sequence) translated(req kmsg.Request) kmsg.Request {
 }
 
 func describe(req kmsg.Request) string { return kmsg.NameForKey(req.Key()) + " " + Format(req) }
-
-// Call is a request that was sent to both brokers.
-type Call struct {
-	s           *Sequence
-	req         kmsg.Request
-	kafka, pawl *future
-}
-
-type future struct {
-	done chan struct{}
-	resp kmsg.Response
-	err  error
-}
-
-func sendAsync(c *client, req kmsg.Request) *future {
-	f := &future{done: make(chan struct{})}
-	go func() {
-		defer close(f.done)
-		f.resp, f.err = c.send(req)
-	}()
-	return f
-}
-
-func (f *future) wait() { <-f.done }
-
-func (s *Sequence) start(kafka, pawl *client, kafkaReq, pawlReq kmsg.Request) *Call {
-	req := decoded(kafkaReq)
-	return &Call{s, req, sendAsync(kafka, req), sendAsync(pawl, s.translated(pawlReq))}
-}
-
-func (c *Call) responses() (kafka, pawl kmsg.Response) {
-	c.kafka.wait()
-	c.pawl.wait()
-	if c.kafka.err != nil || c.pawl.err != nil {
-		c.s.Fatalf("%s: Kafka: %v, pawl: %v", describe(c.req), c.kafka.err, c.pawl.err)
-	}
-	kafka, pawl = c.kafka.resp, c.pawl.resp
-	if trace := c.s.run.Trace; trace != nil {
-		fmt.Fprintf(trace, "%s\n   Kafka %s\n   pawl  %s\n", describe(c.req), Format(kafka), Format(pawl))
-	}
-	if changesMetadata[kmsg.Key(c.req.Key())] && succeeded(kafka) {
-		c.s.AwaitMetadata()
-	}
-	return kafka, pawl
-}
-
-// Wait compares the responses and returns Kafka's, as [Sequence.Send] does.
-func (c *Call) Wait() kmsg.Response {
-	s := c.s
-	kafka, pawl := c.responses()
-	comparison := comparison{fields: s.run.fields, symbols: s.symbols, isForeign: s.isForeign}
-	comparison.responses(kmsg.NameForKey(c.req.Key()), kafka, pawl)
-	s.compared++
-	s.run.report.addRequest(c.req, succeeded(kafka))
-	diverged := false
-	for _, d := range comparison.differences {
-		d.Request, d.KafkaResponse, d.PawlResponse = c.req, kafka, pawl
-		if i := slices.IndexFunc(s.run.rules, func(r Rule) bool { return r.matches(d) }); i >= 0 {
-			s.run.report.addKnown(s.run.rules[i].Name)
-			diverged = diverged || s.run.rules[i].Diverges
-		} else {
-			s.run.report.addUnexplained(s.id, d)
-			diverged = diverged || d.diverges()
-		}
-	}
-	if diverged {
-		s.Stop()
-	}
-	if kafka == nil {
-		return c.req.ResponseKind()
-	}
-	return kafka
-}
 
 // deleteTopics deletes the sequence's topics from each broker.
 func (s *Sequence) deleteTopics() {

@@ -48,7 +48,7 @@ type Field struct {
 type Rule struct {
 	Name string
 	// Field is the path of the field, such as "CreateTopics.Topics.ErrorCode". It is the
-	// API's name alone if one broker closes the connection.
+	// API's name alone if one broker closes the connection. A final * matches any suffix.
 	Field string
 	// Kafka and Pawl are the values as a failure prints them. An empty one matches any value.
 	Kafka, Pawl string
@@ -59,7 +59,9 @@ type Rule struct {
 }
 
 func (r Rule) matches(d Difference) bool {
-	return r.Field == d.Field && (r.Kafka == "" || r.Kafka == d.Kafka) && (r.Pawl == "" || r.Pawl == d.Pawl) && (r.When == nil || r.When(d))
+	prefix, isPrefix := strings.CutSuffix(r.Field, "*")
+	return (r.Field == d.Field || isPrefix && strings.HasPrefix(d.Field, prefix)) &&
+		(r.Kafka == "" || r.Kafka == d.Kafka) && (r.Pawl == "" || r.Pawl == d.Pawl) && (r.When == nil || r.When(d))
 }
 
 // Difference is one field in which two responses differ.
@@ -71,6 +73,8 @@ type Difference struct {
 	// Kafka and Pawl are the values. Error codes appear by name, strings are quoted, and an
 	// array element that one response lacks is [Absent].
 	Kafka, Pawl string
+	// Situation is that of the sequence when it sent the request.
+	Situation string
 	// Request is the request as Kafka decoded it.
 	Request kmsg.Request
 	// KafkaResponse and PawlResponse are nil if the broker closed the connection.

@@ -1,0 +1,119 @@
+package differential
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Call is a request that was sent to both brokers.
+type Call struct {
+	s           *Sequence
+	situation   string
+	req         kmsg.Request
+	kafka, pawl *future
+}
+
+type future struct {
+	done chan struct{}
+	resp kmsg.Response
+	err  error
+}
+
+func sendAsync(c *client, req kmsg.Request) *future {
+	f := &future{done: make(chan struct{})}
+	go func() {
+		defer close(f.done)
+		f.resp, f.err = c.send(req)
+	}()
+	return f
+}
+
+func (f *future) wait() { <-f.done }
+
+func (s *Sequence) start(kafka, pawl *client, kafkaReq, pawlReq kmsg.Request) *Call {
+	req := decoded(kafkaReq)
+	return &Call{s, s.Situation, req, sendAsync(kafka, req), sendAsync(pawl, s.translated(pawlReq))}
+}
+
+func (f *future) isDone() bool {
+	select {
+	case <-f.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// Blocks waits until each broker has either responded, or shows by its response to probe
+// that it delays the request. The brokers must agree.
+func (c *Call) Blocks(probe kmsg.Request, delays func(kmsg.Response) bool) bool {
+	blocks := func(on *client, f *future) (blocked bool) {
+		c.s.check(on.poll(probe, func(resp kmsg.Response) bool {
+			blocked = delays(resp)
+			return blocked || f.isDone()
+		}))
+		if !blocked { // the request may have been handled after the probe
+			c.s.check(on.poll(probe, func(resp kmsg.Response) bool { blocked = delays(resp); return true }))
+		}
+		return blocked
+	}
+	kafka, pawl := blocks(c.s.kafka, c.kafka), blocks(c.s.pawl, c.pawl)
+	if kafka != pawl {
+		c.explain(Difference{Field: kmsg.NameForKey(c.req.Key()) + ".Delayed", Kafka: fmt.Sprint(kafka), Pawl: fmt.Sprint(pawl)})
+		c.s.Stop()
+	}
+	return kafka
+}
+
+func (c *Call) responses() (kafka, pawl kmsg.Response) {
+	c.kafka.wait()
+	c.pawl.wait()
+	if c.kafka.err != nil || c.pawl.err != nil {
+		c.s.Fatalf("%s: Kafka: %v, pawl: %v", describe(c.req), c.kafka.err, c.pawl.err)
+	}
+	kafka, pawl = c.kafka.resp, c.pawl.resp
+	if trace := c.s.run.Trace; trace != nil {
+		fmt.Fprintf(trace, "%s\n   Kafka %s\n   pawl  %s\n", describe(c.req), Format(kafka), Format(pawl))
+	}
+	if changesMetadata[kmsg.Key(c.req.Key())] && succeeded(kafka) {
+		c.s.AwaitMetadata()
+	}
+	return kafka, pawl
+}
+
+// Wait compares the responses and returns Kafka's, as [Sequence.Send] does.
+func (c *Call) Wait() kmsg.Response {
+	s := c.s
+	kafka, pawl := c.responses()
+	comparison := comparison{fields: s.run.fields, symbols: s.symbols, isForeign: s.isForeign}
+	comparison.responses(kmsg.NameForKey(c.req.Key()), kafka, pawl)
+	s.compared++
+	s.run.report.addRequest(c.req, succeeded(kafka))
+	diverged := false
+	for _, d := range comparison.differences {
+		d.KafkaResponse, d.PawlResponse = kafka, pawl
+		diverged = c.explain(d) || diverged
+	}
+	if diverged {
+		s.Stop()
+	}
+	if kafka == nil {
+		return c.req.ResponseKind()
+	}
+	return kafka
+}
+
+// explain reports a difference as known or unexplained, and returns whether the brokers' states
+// may now differ.
+func (c *Call) explain(d Difference) (diverged bool) {
+	d.Request, d.Situation = c.req, c.situation
+	run := c.s.run
+	if i := slices.IndexFunc(run.rules, func(r Rule) bool { return r.matches(d) }); i >= 0 {
+		run.report.addKnown(run.rules[i].Name)
+		return run.rules[i].Diverges
+	}
+	run.report.addUnexplained(c.s.id, d)
+	return d.diverges()
+}

@@ -1,0 +1,309 @@
+package suites
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+func init() {
+	register(d.Suite{Name: "classic-groups", Weight: 12, Run: runClassicGroup, Rules: classicRules, Fields: map[string]d.Field{
+		"JoinGroup.LeaderID": {Symbol: "MemberID"},
+	}})
+}
+
+const (
+	resubscribing = "a static member restarts with another subscription"
+	pendingLeft   = "a client has left that had a member id but had not joined"
+)
+
+var classicRules = []d.Rule{
+	{Name: "static-resubscription", Field: "JoinGroup.*", When: inSituation(resubscribing), Diverges: true},
+	{Name: "pending-member-leaves", Field: "Heartbeat.ErrorCode", Kafka: "REBALANCE_IN_PROGRESS", Pawl: "NONE", When: inSituation(pendingLeft), Diverges: true},
+}
+
+const groupTimeoutMillis = 300_000 // longer than any sequence
+
+// classicGroup drives up to three members through rebalances, and sends other requests in
+// each state. The leader is members[0]. It leaves only if at most one member remains, because
+// Kafka picks its successor by hash order.
+type classicGroup struct {
+	*groupClient
+	protocolType string
+	members      []*classicMember
+	generation   int32
+	protocol     string
+}
+
+type classicMember struct {
+	id         string
+	instanceID *string
+	protocols  []kmsg.JoinGroupRequestProtocol
+}
+
+func runClassicGroup(s *d.Sequence) {
+	g := &classicGroup{groupClient: newGroupClient(s, s.Name("group")), protocolType: d.Pick(s, "consumer", "consumer", "connect")}
+	s.Cleanup(func() {
+		for _, m := range g.members {
+			s.SendUncompared(&kmsg.LeaveGroupRequest{Group: g.group, MemberID: m.id})
+		}
+	})
+	for range 20 {
+		g.probe()
+		switch n := len(g.members); {
+		case s.Chance(20):
+			g.joinInvalid()
+		case n == 0 || n < 3 && s.Chance(40):
+			g.addMember()
+		case s.Chance(35):
+			g.leave()
+		default:
+			g.rejoin()
+		}
+	}
+}
+
+func subscription(version int16, topics ...string) []byte {
+	return (&kmsg.ConsumerMemberMetadata{Version: version, Topics: topics, Generation: -1}).AppendTo(nil)
+}
+
+// newProtocols always prefers "range", so that the vote has no ties.
+func (g *classicGroup) newProtocols() []kmsg.JoinGroupRequestProtocol {
+	s := g.Sequence
+	metadata := d.Mostly(s, subscription(int16(s.IntN(4)), d.Pick(s, g.topics...).Name), nil, []byte("opaque"))
+	return []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: metadata}, {Name: "sticky", Metadata: metadata}}[:1+s.IntN(2)]
+}
+
+func (g *classicGroup) joinRequest(m *classicMember) *kmsg.JoinGroupRequest {
+	req := d.New[kmsg.JoinGroupRequest](g.Sequence)
+	if m.instanceID != nil {
+		req.Version = g.Version(kmsg.JoinGroup, 5)
+	}
+	req.Group, req.MemberID, req.InstanceID, req.ProtocolType, req.Protocols = g.group, m.id, m.instanceID, g.protocolType, m.protocols
+	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = d.Mostly[int32](g.Sequence, groupTimeoutMillis, 1_800_000), groupTimeoutMillis
+	req.Reason = d.Pick(g.Sequence, nil, new(""), new("a reason"))
+	return req
+}
+
+func (g *classicGroup) joinInvalid() {
+	s := g.Sequence
+	req := g.joinRequest(&classicMember{protocols: g.newProtocols()})
+	for range 1 + s.IntN(2) {
+		switch s.IntN(7) {
+		case 0:
+			req.Group = ""
+		case 1:
+			req.SessionTimeoutMillis = d.Pick[int32](s, 5999, 1_800_001, 0, -1)
+		case 2:
+			req.MemberID, req.InstanceID = "unknown", d.Pick(s, nil, new("static-0"), new("unknown"))
+		case 3:
+			req.Protocols = nil
+		case 4:
+			req.ProtocolType = ""
+		default:
+			if len(g.members) == 0 {
+				req.ProtocolType = ""
+			} else if s.Chance(50) {
+				req.ProtocolType = "other"
+			} else {
+				req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "other"}}
+			}
+		}
+	}
+	s.Send(req)
+	if len(g.members) == 0 {
+		g.deleteIfUnused(g.group)
+	}
+}
+
+func (g *classicGroup) addMember() {
+	m := &classicMember{protocols: g.newProtocols()}
+	instanceID := fmt.Sprint("static-", g.IntN(3))
+	if g.Chance(40) && !slices.ContainsFunc(g.members, func(m *classicMember) bool { return m.instanceID != nil && *m.instanceID == instanceID }) {
+		m.instanceID = &instanceID
+	}
+	req := g.joinRequest(m)
+	if req.Version >= 4 && m.instanceID == nil { // KIP-394
+		m.id = g.Send(req).(*kmsg.JoinGroupResponse).MemberID
+		if g.Chance(10) {
+			g.heartbeat(identity{m.id, nil, g.generation})
+			g.commit(identity{m.id, nil, g.generation})
+			g.describe()
+			g.Send(g.leaveRequest(m))
+			g.deleteIfUnused(g.group)
+			if len(g.members) > 0 {
+				g.Situation = pendingLeft
+				g.Send(&kmsg.HeartbeatRequest{Group: g.group, MemberID: g.members[0].id, Generation: g.generation})
+				g.Situation = ""
+			}
+			return
+		}
+		req.MemberID = m.id
+	}
+	g.members = append(g.members, m)
+	g.join(m, req)
+}
+
+// rejoin joins a member again, perhaps with other protocols, or as a restarted static member.
+func (g *classicGroup) rejoin() {
+	m := d.Pick(g.Sequence, g.members...)
+	restarts, old := m.instanceID != nil && g.Chance(60), m.protocols[0].Metadata
+	if g.Chance(40) && (!restarts || g.Chance(20)) {
+		m.protocols = g.newProtocols()
+	}
+	req, before := g.joinRequest(m), g.identity(m)
+	if restarts {
+		req.MemberID = ""
+		if g.protocolType == "consumer" && !bytes.Equal(old, m.protocols[0].Metadata) {
+			g.Situation = resubscribing
+		}
+	}
+	g.join(m, req)
+	g.heartbeat(before)
+}
+
+func (g *classicGroup) join(m *classicMember, req *kmsg.JoinGroupRequest) {
+	call := g.Start(req)
+	g.Situation = rebalancing
+	if len(g.members) > 1 && call.Blocks(&kmsg.DescribeGroupsRequest{Groups: []string{g.group}}, isPreparingRebalance) {
+		g.rebalance(map[*classicMember]*d.Call{m: call})
+		return
+	}
+	g.joined(m, call)
+	g.sync()
+}
+
+func isPreparingRebalance(resp kmsg.Response) bool {
+	return resp.(*kmsg.DescribeGroupsResponse).Groups[0].State == "PreparingRebalance"
+}
+
+// rebalance joins the members that have no JoinGroup in flight, and completes the rebalance.
+func (g *classicGroup) rebalance(calls map[*classicMember]*d.Call) {
+	g.Situation = rebalancing
+	for _, m := range g.members {
+		if calls[m] == nil {
+			g.probeAs(g.identity(m))
+			g.Send(g.syncRequest(g.identity(m)))
+		}
+	}
+	for _, m := range g.members {
+		if calls[m] == nil {
+			calls[m] = g.Start(g.joinRequest(m))
+		}
+	}
+	for _, m := range slices.Backward(g.members) { // the leader's response names the others
+		g.joined(m, calls[m])
+	}
+	g.sync()
+}
+
+func (g *classicGroup) joined(m *classicMember, call *d.Call) {
+	resp := call.Wait().(*kmsg.JoinGroupResponse)
+	if resp.ErrorCode != 0 {
+		g.Fatalf("a valid JoinGroup failed: %s", d.Format(resp))
+	}
+	m.id, g.generation, g.protocol = resp.MemberID, resp.Generation, *resp.Protocol
+}
+
+func (g *classicGroup) identity(m *classicMember) identity {
+	return identity{m.id, m.instanceID, g.generation}
+}
+
+func (g *classicGroup) syncRequest(id identity) *kmsg.SyncGroupRequest {
+	req := d.New[kmsg.SyncGroupRequest](g.Sequence)
+	req.Group, req.MemberID, req.InstanceID, req.Generation = g.group, id.memberID, id.instanceID, id.epoch
+	req.ProtocolType, req.Protocol = new(g.protocolType), new(g.protocol)
+	return req
+}
+
+func (g *classicGroup) sync() {
+	s := g.Sequence
+	if s.Chance(50) {
+		g.probeAs(g.identity(d.Pick(s, g.members...)))
+	}
+	leader := g.syncRequest(g.identity(g.members[0]))
+	var followers []*d.Call
+	for i, m := range g.members {
+		if i > 0 {
+			followers = append(followers, s.Start(g.syncRequest(g.identity(m))))
+		}
+		if s.Chance(90) {
+			leader.GroupAssignment = append(leader.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{
+				MemberID: d.Mostly(s, m.id, "unknown", g.members[0].id), MemberAssignment: d.Mostly(s, fmt.Append(nil, "assignment ", s.IntN(100)), nil),
+			})
+		}
+	}
+	// pawl would rebalance for a static leader if it understood every assignment and missed a partition.
+	if m := g.members[0]; m.instanceID != nil {
+		leader.GroupAssignment = append(leader.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: m.id, MemberAssignment: []byte("opaque")})
+	}
+	s.Send(leader)
+	s.Situation = ""
+	for _, call := range followers {
+		call.Wait()
+	}
+}
+
+func (g *classicGroup) leaveRequest(m *classicMember) *kmsg.LeaveGroupRequest {
+	s := g.Sequence
+	req := d.New[kmsg.LeaveGroupRequest](s)
+	req.Group, req.MemberID = g.group, m.id
+	req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: m.id, InstanceID: d.Pick(s, m.instanceID, nil), Reason: d.Pick(s, nil, new("a reason"))}}
+	if req.Members[0].InstanceID != nil && s.Chance(50) {
+		req.Members[0].MemberID = ""
+	}
+	if s.Chance(20) {
+		req.Members = append(req.Members, d.Pick(s, req.Members[0], kmsg.LeaveGroupRequestMember{}, kmsg.LeaveGroupRequestMember{InstanceID: new("unknown")}))
+	}
+	return req
+}
+
+func (g *classicGroup) leave() {
+	i := g.IntN(len(g.members))
+	if i == 0 && len(g.members) > 2 {
+		i = 1
+	}
+	g.Send(g.leaveRequest(g.members[i]))
+	if g.members = slices.Delete(g.members, i, i+1); len(g.members) > 0 {
+		g.rebalance(map[*classicMember]*d.Call{})
+	}
+}
+
+// probe sends requests to a stable or empty group.
+func (g *classicGroup) probe() {
+	s := g.Sequence
+	id := identity{"unknown", nil, g.generation}
+	if len(g.members) > 0 {
+		id = g.identity(d.Pick(s, g.members...))
+	}
+	g.probeAs(id)
+	req := g.syncRequest(g.distort(id))
+	req.Group = d.Mostly(s, g.group, "", s.Name("missing"))
+	req.ProtocolType, req.Protocol = d.Mostly(s, req.ProtocolType, nil, new("other")), d.Mostly(s, req.Protocol, nil, new("other"))
+	s.Send(req)
+	if s.Chance(30) {
+		req := g.leaveRequest(&classicMember{id: "unknown"})
+		req.Group = d.Mostly(s, g.group, "", s.Name("missing"))
+		req.Members[0].InstanceID = d.Pick(s, nil, id.instanceID)
+		req.Members = req.Members[:d.Mostly(s, len(req.Members), 0)]
+		s.Send(req)
+	}
+}
+
+func (g *classicGroup) probeAs(id identity) {
+	g.heartbeat(g.distort(id))
+	g.anyRequest(g.distort(id))
+	if g.Chance(10) {
+		g.deleteGroups()
+	}
+}
+
+func (g *groupClient) heartbeat(id identity) {
+	req := d.New[kmsg.HeartbeatRequest](g.Sequence)
+	req.Group, req.MemberID, req.InstanceID, req.Generation = d.Mostly(g.Sequence, g.group, "", g.Name("missing")), id.memberID, id.instanceID, id.epoch
+	g.Send(req)
+}

@@ -1,0 +1,210 @@
+package suites
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+func init() {
+	register(d.Suite{Name: "consumer-groups", Weight: 10, Run: runConsumerGroup, Rules: consumerRules})
+}
+
+const (
+	firstJoin    = "the first member of a new group joins"
+	missingGroup = "the group does not exist"
+	staticRejoin = "a static member that has not left joins with its own member id"
+)
+
+var consumerRules = []d.Rule{
+	{Name: "first-member-epoch", Field: "ConsumerGroupHeartbeat.MemberEpoch", Kafka: "2", Pawl: "1", When: inSituation(firstJoin), Diverges: true},
+	{Name: "heartbeat-without-group", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "GROUP_ID_NOT_FOUND", Pawl: "UNKNOWN_MEMBER_ID", When: inSituation(missingGroup)},
+	{Name: "static-rejoin", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "UNRELEASED_INSTANCE_ID", When: inSituation(staticRejoin), Diverges: true},
+}
+
+// consumerGroup drives the members of a KIP-848 group. Several members use the range
+// assignor, because the uniform assignor may pick any balanced assignment.
+type consumerGroup struct {
+	*groupClient
+	members  []*consumerMember
+	assignor *string
+	exists   bool
+}
+
+type consumerMember struct {
+	identity
+	topics []string
+	// present is set while the coordinator has the member and the member has not left.
+	present bool
+	// assigned is the last assignment that the member received.
+	assigned []kmsg.ConsumerGroupHeartbeatRequestTopic
+}
+
+func runConsumerGroup(s *d.Sequence) {
+	g := &consumerGroup{groupClient: newGroupClient(s, s.Name("group")), assignor: d.Pick(s, nil, new("uniform"))}
+	size := 1 + s.IntN(3)
+	if size > 1 {
+		g.assignor = new("range")
+	}
+	for i := range size {
+		m := &consumerMember{identity: identity{memberID: fmt.Sprint("member-", i)}, topics: g.newSubscription()}
+		if s.Chance(30) {
+			m.instanceID = new(fmt.Sprint("static-", i))
+		}
+		g.members = append(g.members, m)
+	}
+	if size == 1 && s.Chance(50) {
+		g.members[0].memberID = ""
+	}
+	s.Cleanup(func() {
+		for _, m := range g.members {
+			s.SendUncompared(&kmsg.ConsumerGroupHeartbeatRequest{Group: g.group, MemberID: m.memberID, MemberEpoch: -1, RebalanceTimeoutMillis: -1})
+		}
+	})
+	for range 150 {
+		m := d.Pick(s, g.members...)
+		switch n := s.IntN(100); {
+		case n < 35:
+			g.send(m, g.heartbeatRequest(m))
+		case n < 50:
+			g.sendUnusual(m)
+		case n < 55:
+			g.leave(m)
+		case n < 56:
+			g.addPartition()
+		case n < 58:
+			g.deleteGroups()
+			g.exists = g.isConsumerGroup(g.group)
+		case n < 61:
+			g.heartbeat(g.distort(m.identity))
+		case n < 70:
+			g.describeConsumer()
+		default:
+			g.anyRequest(g.distort(m.identity))
+		}
+	}
+}
+
+func (g *consumerGroup) newSubscription() []string {
+	a, b := g.topics[0].Name, g.topics[1].Name
+	return d.Mostly(g.Sequence, d.Pick(g.Sequence, []string{a}, []string{b}, []string{a, b}), []string{}, []string{b, a, b}, []string{a, g.Name("missing")})
+}
+
+// addPartition does nothing while the group's epoch has no assignment. pawl would reuse that
+// epoch for the new partition, and Kafka would skip it.
+func (g *consumerGroup) addPartition() {
+	described, _ := g.SendUncompared(&kmsg.ConsumerGroupDescribeRequest{Groups: []string{g.group}})
+	if group := described.(*kmsg.ConsumerGroupDescribeResponse).Groups[0]; group.Epoch != group.AssignmentEpoch {
+		return
+	}
+	topic := &g.topics[g.IntN(len(g.topics))]
+	topic.Partitions++
+	g.Send(&kmsg.CreatePartitionsRequest{TimeoutMillis: adminTimeoutMillis, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic.Name, Count: topic.Partitions}}})
+}
+
+// heartbeatRequest returns a valid heartbeat, which joins if the member has no epoch.
+func (g *consumerGroup) heartbeatRequest(m *consumerMember) *kmsg.ConsumerGroupHeartbeatRequest {
+	req := d.New[kmsg.ConsumerGroupHeartbeatRequest](g.Sequence)
+	req.Group, req.MemberID, req.MemberEpoch = g.group, m.memberID, max(m.epoch, 0)
+	if g.Chance(10) {
+		m.topics = g.newSubscription()
+		req.SubscribedTopicNames = m.topics
+	}
+	if m.epoch <= 0 || g.Chance(20) {
+		req.InstanceID, req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.ServerAssignor = m.instanceID, groupTimeoutMillis, m.topics, g.assignor
+		req.RackID = d.Mostly(g.Sequence, nil, new("rack"))
+		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	}
+	if m.epoch > 0 && (req.Topics != nil || g.Chance(70)) {
+		req.Topics = append([]kmsg.ConsumerGroupHeartbeatRequestTopic{}, m.assigned...)
+	}
+	return req
+}
+
+func (g *consumerGroup) sendUnusual(m *consumerMember) {
+	s := g.Sequence
+	req := g.heartbeatRequest(m)
+	switch s.IntN(9) {
+	case 0:
+		req.Group = d.Pick(s, "", " ")
+	case 1:
+		req.MemberEpoch = d.Pick(s, m.epoch-1, m.epoch+1, -3, math.MaxInt32)
+	case 2:
+		req.MemberID, req.MemberEpoch = d.Pick(s, "", " ", "unknown"), d.Pick[int32](s, 1, -1, -2)
+	case 3:
+		req.InstanceID = d.Pick(s, new(""), new(" "))
+	case 4:
+		req.RackID = d.Pick(s, new(""), new(" "))
+	case 5:
+		req.ServerAssignor = d.Pick(s, new(""), new("unknown"))
+	case 6:
+		req.SubscribedTopicRegex = d.Pick(s, new("("), new("a(?=b)"), new(""))
+	case 7:
+		req.Topics = d.Pick(s, nil, []kmsg.ConsumerGroupHeartbeatRequestTopic{{TopicID: d.Pick(s, g.topics...).ID, Partitions: []int32{0, 99}}})
+	case 8:
+		req.RebalanceTimeoutMillis, req.SubscribedTopicNames = d.Pick[int32](s, -1, groupTimeoutMillis), nil
+	}
+	if req.MemberEpoch == 0 && m.instanceID == nil {
+		req.ServerAssignor = cmp.Or(req.ServerAssignor, g.assignor)
+	}
+	g.send(m, req)
+}
+
+func (g *consumerGroup) leave(m *consumerMember) {
+	req := d.New[kmsg.ConsumerGroupHeartbeatRequest](g.Sequence)
+	req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = g.group, m.memberID, d.Pick[int32](g.Sequence, -1, -2), d.Mostly(g.Sequence, m.instanceID, nil, new("unknown"))
+	g.send(m, req)
+	if m.instanceID != nil && !m.present && m.memberID != "" && g.Chance(70) { // a restart
+		m.memberID += "r"
+	}
+}
+
+// create makes the group with a member that subscribes to nothing, for which both brokers
+// start at epoch 1.
+func (g *consumerGroup) create() {
+	req := d.New[kmsg.ConsumerGroupHeartbeatRequest](g.Sequence)
+	req.Group, req.MemberID, req.RebalanceTimeoutMillis = g.group, "creator", groupTimeoutMillis
+	req.SubscribedTopicNames, req.Topics = []string{}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	g.Send(req)
+	req.MemberEpoch = -1
+	g.Send(req)
+	g.exists = true
+}
+
+func (g *consumerGroup) send(m *consumerMember, req *kmsg.ConsumerGroupHeartbeatRequest) {
+	joins := req.MemberEpoch == 0
+	switch {
+	case !g.exists && joins && g.Chance(95):
+		g.create()
+	case !g.exists && joins:
+		g.Situation = firstJoin
+	case !g.exists:
+		g.Situation = missingGroup
+	case joins && m.present && req.InstanceID != nil && g.Chance(90):
+		g.Send(&kmsg.ConsumerGroupHeartbeatRequest{Group: g.group, MemberID: m.memberID, InstanceID: m.instanceID, MemberEpoch: -2, RebalanceTimeoutMillis: -1})
+		m.present = false
+	case joins && m.present && req.InstanceID != nil:
+		g.Situation = staticRejoin
+	}
+	defer func() { g.Situation = "" }()
+	switch resp := g.Send(req).(*kmsg.ConsumerGroupHeartbeatResponse); resp.ErrorCode {
+	case kerr.FencedMemberEpoch.Code, kerr.UnknownMemberID.Code, kerr.GroupIDNotFound.Code:
+		if req.MemberID == m.memberID {
+			m.epoch = 0
+		}
+	case 0:
+		m.memberID, m.epoch = *cmp.Or(resp.MemberID, &m.memberID), resp.MemberEpoch
+		m.present, g.exists = m.epoch > 0, true
+		if resp.Assignment != nil {
+			m.assigned = nil
+			for _, topic := range resp.Assignment.Topics {
+				m.assigned = append(m.assigned, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: topic.TopicID, Partitions: topic.Partitions})
+			}
+		}
+	}
+}

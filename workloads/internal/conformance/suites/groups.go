@@ -1,0 +1,251 @@
+package suites
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+func init() {
+	register(d.Suite{Name: "offsets", Weight: 6, Rules: groupRules, Fields: offsetFields, Run: func(s *d.Sequence) { commitWithoutMembers(s, s.Name("group")) }})
+	register(d.Suite{Name: "empty-group-id", Weight: 1, Serial: true, Run: func(s *d.Sequence) { commitWithoutMembers(s, "") }})
+}
+
+// Situations of group sequences.
+const (
+	unusedGroup = "the group has neither members nor offsets"
+	rebalancing = "the classic group is rebalancing"
+)
+
+var groupRules = []d.Rule{
+	{Name: "private-tags", Field: "DescribeGroups.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[20848]"},
+	{Name: "private-tags", Field: "ConsumerGroupDescribe.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[20848]"},
+	{Name: "private-tags", Field: "OffsetFetch.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[10003]"},
+	{Name: "unused-group", Field: "DescribeGroups.Groups.State", Kafka: `"Empty"`, Pawl: `"Dead"`, When: inSituation(unusedGroup)},
+	{Name: "offset-delete-in-rebalance", Field: "OffsetDelete.Topics.Partitions.ErrorCode", Kafka: "NONE", Pawl: "GROUP_SUBSCRIBED_TO_TOPIC",
+		When: inSituation(rebalancing), Diverges: true},
+	{Name: "kafka-internal-error", Field: "OffsetFetch.Groups.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR", Pawl: "UNKNOWN_MEMBER_ID"},
+}
+
+func inSituation(situation string) func(d.Difference) bool {
+	return func(diff d.Difference) bool { return diff.Situation == situation }
+}
+
+// offsetFields compare partitions regardless of how they are grouped under their topics.
+var offsetFields = map[string]d.Field{
+	"OffsetCommit.Topics": {Convert: func(value any) any {
+		var topics []kmsg.OffsetCommitResponseTopic
+		for _, t := range value.([]kmsg.OffsetCommitResponseTopic) {
+			if i := slices.IndexFunc(topics, func(u kmsg.OffsetCommitResponseTopic) bool { return u.Topic == t.Topic && u.TopicID == t.TopicID }); i >= 0 {
+				topics[i].Partitions = slices.Concat(topics[i].Partitions, t.Partitions)
+			} else if len(t.Partitions) > 0 {
+				topics = append(topics, t)
+			}
+		}
+		return topics
+	}},
+	"OffsetDelete.Topics": {Convert: func(value any) any {
+		var topics []kmsg.OffsetDeleteResponseTopic
+		for _, t := range value.([]kmsg.OffsetDeleteResponseTopic) {
+			if i := slices.IndexFunc(topics, func(u kmsg.OffsetDeleteResponseTopic) bool { return u.Topic == t.Topic }); i >= 0 {
+				topics[i].Partitions = slices.Concat(topics[i].Partitions, t.Partitions)
+			} else if len(t.Partitions) > 0 {
+				topics = append(topics, t)
+			}
+		}
+		return topics
+	}},
+}
+
+// groupClient sends the requests that all types of group have in common.
+type groupClient struct {
+	*d.Sequence
+	group  string
+	topics []d.Topic
+}
+
+// identity is what a request claims about its sender.
+type identity struct {
+	memberID   string
+	instanceID *string
+	epoch      int32 // the generation in a classic group
+}
+
+var nonMember = identity{epoch: -1}
+
+func newGroupClient(s *d.Sequence, group string) *groupClient {
+	s.Cleanup(func() { s.SendUncompared(&kmsg.DeleteGroupsRequest{Groups: []string{group, s.Name("other")}}) })
+	return &groupClient{Sequence: s, group: group, topics: []d.Topic{s.CreateTopic("a", 3), s.CreateTopic("b", 2)}}
+}
+
+func commitWithoutMembers(s *d.Sequence, group string) {
+	g := newGroupClient(s, group)
+	for range 150 {
+		switch {
+		case s.Chance(5):
+			g.deleteGroups()
+		case s.Chance(1):
+			s.Send(&kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: adminTimeoutMillis, TopicNames: []string{g.topics[1].Name}})
+			g.topics[1] = s.CreateTopic("b", 2)
+			g.deleteIfUnused(group, s.Name("other"))
+		default:
+			g.anyRequest(g.distort(nonMember))
+		}
+	}
+}
+
+// deleteIfUnused deletes the groups that never had a member and have no offsets, because
+// only Kafka keeps those.
+func (g *groupClient) deleteIfUnused(groups ...string) {
+	for _, group := range groups {
+		offsets, _ := g.SendUncompared(&kmsg.OffsetFetchRequest{Version: 7, Group: group})
+		if len(offsets.(*kmsg.OffsetFetchResponse).Topics) > 0 {
+			continue
+		}
+		describe := &kmsg.DescribeGroupsRequest{Groups: []string{group}}
+		kafka, _ := g.SendUncompared(describe)
+		if described := kafka.(*kmsg.DescribeGroupsResponse).Groups[0]; described.ProtocolType == "" && !g.isConsumerGroup(group) {
+			before := g.Situation
+			g.Situation = unusedGroup
+			g.Send(describe)
+			g.Situation = before
+			g.SendUncompared(&kmsg.DeleteGroupsRequest{Groups: []string{group}})
+		}
+	}
+}
+
+func (g *groupClient) isConsumerGroup(group string) bool {
+	kafka, _ := g.SendUncompared(&kmsg.ConsumerGroupDescribeRequest{Groups: []string{group}})
+	return kafka.(*kmsg.ConsumerGroupDescribeResponse).Groups[0].ErrorCode == 0
+}
+
+// distort sometimes changes one part of an identity.
+func (g *groupClient) distort(id identity) identity {
+	switch g.IntN(16) {
+	case 0:
+		id.memberID = d.Pick(g.Sequence, "", "unknown")
+	case 1:
+		id.instanceID = d.Pick(g.Sequence, nil, new("unknown"), new(""), new("static-0"), new("static-1"))
+	case 2:
+		id.epoch = d.Pick(g.Sequence, id.epoch-1, id.epoch+1, 0, -1, -2)
+	case 3:
+		return nonMember
+	}
+	return id
+}
+
+// anyRequest sends a request that does not change the group's members.
+func (g *groupClient) anyRequest(id identity) {
+	switch g.IntN(10) {
+	case 0, 1, 2:
+		g.commit(id)
+	case 3, 4, 5:
+		g.fetchOffsets(id)
+	default:
+		d.Pick(g.Sequence, g.deleteOffsets, g.describe, g.describeConsumer, g.list)()
+	}
+}
+
+func (g *groupClient) groupID() string { return d.Mostly(g.Sequence, g.group, g.Name("other")) }
+
+func (g *groupClient) topic() d.Topic {
+	return d.Mostly(g.Sequence, d.Pick(g.Sequence, g.topics...), d.Topic{Name: g.Name("missing"), ID: [16]byte{0xab}}, d.Topic{})
+}
+
+func (g *groupClient) partition() int32 { return d.Mostly(g.Sequence, g.Int32N(2), 2, 99, -1) }
+
+func (g *groupClient) commit(id identity) {
+	s := g.Sequence
+	req := d.New[kmsg.OffsetCommitRequest](s)
+	req.Group, req.MemberID, req.InstanceID, req.Generation = g.groupID(), id.memberID, id.instanceID, id.epoch
+	req.RetentionTimeMillis = d.Pick[int64](s, -1, 86_400_000)
+	req.Topics = d.Repeat(s, d.Mostly(s, 1, 0), 2, func() kmsg.OffsetCommitRequestTopic {
+		topic := g.topic()
+		return kmsg.OffsetCommitRequestTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: d.Repeat(s, d.Mostly(s, 1, 0), 2, func() kmsg.OffsetCommitRequestTopicPartition {
+			return kmsg.OffsetCommitRequestTopicPartition{
+				Partition:   g.partition(),
+				Offset:      d.Mostly(s, s.Int64N(100), -1, -2, math.MaxInt64, math.MinInt64),
+				LeaderEpoch: d.Mostly(s, s.Int32N(3)-1, -2, math.MaxInt32),
+				Metadata:    d.Mostly(s, d.Pick(s, nil, new(""), new("métadata")), new(strings.Repeat("x", 4096)), new(strings.Repeat("x", 4097)), new(strings.Repeat("é", 4096))),
+			}
+		})}
+	})
+	if strings.Contains(d.Format(s.Send(req)), "OFFSET_METADATA_TOO_LARGE") {
+		g.deleteIfUnused(req.Group)
+	}
+}
+
+func (g *groupClient) fetchOffsets(id identity) {
+	s := g.Sequence
+	req := d.New[kmsg.OffsetFetchRequest](s)
+	req.Group, req.RequireStable = g.groupID(), s.Chance(50)
+	if req.Version < 2 || s.Chance(70) {
+		req.Topics = d.Repeat(s, 0, 2, func() kmsg.OffsetFetchRequestTopic {
+			return kmsg.OffsetFetchRequestTopic{Topic: g.topic().Name, Partitions: d.Repeat(s, 0, 3, g.partition)}
+		})
+	}
+	req.Groups = d.Repeat(s, d.Mostly(s, 1, 0), 2, func() kmsg.OffsetFetchRequestGroup {
+		group := kmsg.OffsetFetchRequestGroup{Group: g.groupID(), MemberEpoch: id.epoch}
+		if id.memberID != "" || s.Chance(10) {
+			group.MemberID = &id.memberID
+		}
+		if s.Chance(70) {
+			group.Topics = d.Repeat(s, 0, 2, func() kmsg.OffsetFetchRequestGroupTopic {
+				topic := g.topic()
+				return kmsg.OffsetFetchRequestGroupTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: d.Repeat(s, 0, 3, g.partition)}
+			})
+		}
+		return group
+	})
+	s.Send(req)
+}
+
+func (g *groupClient) deleteOffsets() {
+	s := g.Sequence
+	req := d.New[kmsg.OffsetDeleteRequest](s)
+	req.Group = g.groupID()
+	req.Topics = d.Repeat(s, 0, 2, func() kmsg.OffsetDeleteRequestTopic {
+		return kmsg.OffsetDeleteRequestTopic{Topic: g.topic().Name, Partitions: d.Repeat(s, 0, 2, func() kmsg.OffsetDeleteRequestTopicPartition {
+			return kmsg.OffsetDeleteRequestTopicPartition{Partition: g.partition()}
+		})}
+	})
+	if s.Send(req).(*kmsg.OffsetDeleteResponse).ErrorCode == 0 {
+		g.deleteIfUnused(req.Group)
+	}
+}
+
+func (g *groupClient) groupIDs() []string {
+	return d.Repeat(g.Sequence, d.Mostly(g.Sequence, 1, 0), 2, g.groupID)
+}
+
+func (g *groupClient) describe() {
+	req := d.New[kmsg.DescribeGroupsRequest](g.Sequence)
+	req.Groups, req.IncludeAuthorizedOperations = g.groupIDs(), g.Chance(50)
+	g.Send(req)
+}
+
+func (g *groupClient) describeConsumer() {
+	req := d.New[kmsg.ConsumerGroupDescribeRequest](g.Sequence)
+	req.Groups, req.IncludeAuthorizedOperations = g.groupIDs(), g.Chance(50)
+	g.Send(req)
+}
+
+func (g *groupClient) deleteGroups() {
+	req := d.New[kmsg.DeleteGroupsRequest](g.Sequence)
+	req.Groups = g.groupIDs()
+	g.Send(req)
+}
+
+func (g *groupClient) list() {
+	s := g.Sequence
+	req := d.New[kmsg.ListGroupsRequest](s)
+	req.StatesFilter = d.Repeat(s, 0, 2, func() string {
+		return d.Pick(s, "Stable", "stable", "EMPTY", " Empty ", "PreparingRebalance", "CompletingRebalance", "Reconciling", "Assigning", "Dead", "", "unknown")
+	})
+	req.TypesFilter = d.Repeat(s, 0, 2, func() string { return d.Pick(s, "classic", "Classic", "CONSUMER", " consumer", "share", "", "unknown") })
+	s.Send(req)
+}

@@ -1,0 +1,104 @@
+package suites
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+func init() {
+	// Serial, because default entities are shared.
+	register(d.Suite{Name: "quotas", Weight: 2, Serial: true, Run: administerQuotas, Rules: []d.Rule{
+		{Name: "ip-quota", Field: "AlterClientQuotas.Entries.ErrorCode", Kafka: "NONE", Pawl: "INVALID_REQUEST", Diverges: true,
+			When: func(diff d.Difference) bool { return diff.HasKey(`Type="ip"`) }},
+		{Name: "repeated-quota-entity", Field: "AlterClientQuotas.Entries*", When: repeatsQuotaEntity, Diverges: true},
+	}})
+}
+
+type quotaEntity = []kmsg.AlterClientQuotasRequestEntryEntity
+
+var quotaKeys = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}
+
+// repeatsQuotaEntity reports whether an entity occurs twice, or has two components of one type.
+func repeatsQuotaEntity(diff d.Difference) bool {
+	seen := map[string]bool{}
+	for _, entry := range diff.Request.(*kmsg.AlterClientQuotasRequest).Entries {
+		names := map[string]string{}
+		for _, component := range entry.Entity {
+			names[component.Type] = d.Format(component.Name)
+		}
+		if len(names) < len(entry.Entity) || seen[fmt.Sprint(names)] {
+			return true
+		}
+		seen[fmt.Sprint(names)] = true
+	}
+	return false
+}
+
+func administerQuotas(s *d.Sequence) {
+	name := func() *string { return d.Mostly(s, d.Pick(s, quotaNames(s)...), new("")) }
+	entityType := func() string { return d.Mostly(s, d.Pick(s, "user", "client-id"), "ip", "", "unknown") }
+	s.Cleanup(func() { removeQuotas(s) })
+	for range 100 {
+		if s.Chance(50) {
+			req := d.New[kmsg.DescribeClientQuotasRequest](s)
+			req.Strict = s.Chance(50)
+			req.Components = d.Repeat(s, 0, 2, func() kmsg.DescribeClientQuotasRequestComponent {
+				c := kmsg.DescribeClientQuotasRequestComponent{EntityType: entityType(), MatchType: kmsg.QuotasMatchType(d.Mostly(s, s.IntN(3), 3, -1))}
+				if c.MatchType == kmsg.QuotasMatchTypeExact || s.Chance(5) {
+					c.Match = name()
+				}
+				return c
+			})
+			s.Send(req)
+			continue
+		}
+		req := d.New[kmsg.AlterClientQuotasRequest](s)
+		req.ValidateOnly = s.Chance(20)
+		req.Entries = d.Repeat(s, d.Mostly(s, 1, 0), d.Pick(s, 1, 1, 2), func() kmsg.AlterClientQuotasRequestEntry {
+			entity := quotaEntity{{Type: entityType(), Name: name()}}
+			if entity[0].Type == "ip" {
+				entity[0].Name = d.Pick(s, nil, new("")) // Kafka would resolve a host name
+			}
+			if s.Chance(30) {
+				entity = quotaEntity{{Type: "user", Name: name()}, {Type: d.Mostly(s, "client-id", "user", "ip"), Name: name()}}[:d.Mostly(s, 2, 0)]
+			}
+			return kmsg.AlterClientQuotasRequestEntry{Entity: entity, Ops: d.Repeat(s, 0, 2, func() kmsg.AlterClientQuotasRequestEntryOp {
+				return kmsg.AlterClientQuotasRequestEntryOp{
+					Key: d.Mostly(s, d.Pick(s, quotaKeys...), "connection_creation_rate", "", "unknown"), Remove: s.Chance(30),
+					// Valid quotas are too high to throttle the test.
+					Value: d.Mostly(s, d.Pick(s, 1e9, 2e9), 0, -1, 1e9+0.5, 1e18, 1e19, math.Inf(1)),
+				}
+			})}
+		})
+		s.Send(req)
+	}
+}
+
+// removeQuotas removes the quotas of every entity that a sequence can create.
+func removeQuotas(s *d.Sequence) {
+	req := &kmsg.AlterClientQuotasRequest{}
+	remove := func(keys []string, entity quotaEntity) {
+		entry := kmsg.AlterClientQuotasRequestEntry{Entity: entity}
+		for _, key := range keys {
+			entry.Ops = append(entry.Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: key, Remove: true})
+		}
+		req.Entries = append(req.Entries, entry)
+	}
+	remove([]string{"connection_creation_rate"}, quotaEntity{{Type: "ip"}})
+	for _, name := range quotaNames(s) {
+		remove(quotaKeys, quotaEntity{{Type: "user", Name: name}})
+		remove(quotaKeys, quotaEntity{{Type: "client-id", Name: name}})
+		for _, clientID := range quotaNames(s) {
+			remove(quotaKeys, quotaEntity{{Type: "user", Name: name}, {Type: "client-id", Name: clientID}})
+		}
+	}
+	s.SendUncompared(req)
+}
+
+func quotaNames(s *d.Sequence) []*string {
+	return []*string{new(s.Name("a")), new(s.Name("b /é")), nil}
+}

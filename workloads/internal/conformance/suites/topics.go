@@ -1,0 +1,240 @@
+package suites
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+func init() {
+	register(d.Suite{Name: "topics", Weight: 10, Run: administerTopics, Rules: topicRules})
+}
+
+var topicRules = []d.Rule{
+	{Name: "auto-creation", Field: "Metadata.Topics.ErrorCode", Kafka: "UNKNOWN_TOPIC_OR_PARTITION", Pawl: "NONE", When: func(diff d.Difference) bool {
+		req := diff.Request.(*kmsg.MetadataRequest)
+		return req.Version < 4 || req.AllowAutoTopicCreation
+	}},
+	{Name: "names-beside-ids", Field: "Metadata.Topics", Kafka: d.Absent, When: mixesNamesAndIDs},
+	{Name: "partition-limit", Field: "CreateTopics.Topics*", When: exceedsPartitionLimit, Diverges: true},
+	{Name: "colliding-topics", Field: "CreateTopics.Topics.ErrorCode", Pawl: "INVALID_TOPIC_EXCEPTION", When: createsCollidingTopics, Diverges: true},
+	{Name: "kafka-internal-error", Field: "DescribeTopicPartitions.*", When: func(diff d.Difference) bool {
+		return slices.ContainsFunc(diff.Request.(*kmsg.DescribeTopicPartitionsRequest).Topics, func(t kmsg.DescribeTopicPartitionsRequestTopic) bool { return t.Topic == "" }) &&
+			isInternalError(diff)
+	}},
+	{Name: "kafka-internal-error", Field: "Metadata.*", When: func(diff d.Difference) bool {
+		return slices.ContainsFunc(diff.Request.(*kmsg.MetadataRequest).Topics, func(t kmsg.MetadataRequestTopic) bool { return t.Topic == nil && t.TopicID == [16]byte{} }) &&
+			isInternalError(diff)
+	}},
+}
+
+// isInternalError reports whether Kafka's response has UNKNOWN_SERVER_ERROR.
+func isInternalError(diff d.Difference) bool {
+	return strings.Contains(d.Format(diff.KafkaResponse), "ErrorCode=UNKNOWN_SERVER_ERROR")
+}
+
+func mixesNamesAndIDs(diff d.Difference) bool {
+	topics := diff.Request.(*kmsg.MetadataRequest).Topics
+	return slices.ContainsFunc(topics, func(t kmsg.MetadataRequestTopic) bool { return t.TopicID != [16]byte{} }) &&
+		slices.ContainsFunc(topics, func(t kmsg.MetadataRequestTopic) bool { return t.TopicID == [16]byte{} })
+}
+
+func exceedsPartitionLimit(diff d.Difference) bool {
+	return slices.ContainsFunc(diff.Request.(*kmsg.CreateTopicsRequest).Topics, func(t kmsg.CreateTopicsRequestTopic) bool { return t.NumPartitions > 10_000 })
+}
+
+func createsCollidingTopics(diff d.Difference) bool {
+	name := diff.Keys[0]
+	return slices.ContainsFunc(diff.Request.(*kmsg.CreateTopicsRequest).Topics, func(t kmsg.CreateTopicsRequestTopic) bool {
+		return t.Topic != name && strings.ReplaceAll(t.Topic, ".", "_") == strings.ReplaceAll(name, ".", "_")
+	})
+}
+
+const adminTimeoutMillis = 60_000
+
+// topicAdmin creates, changes, describes and deletes a few topics.
+type topicAdmin struct {
+	*d.Sequence
+	// ids has the ids of the sequence's topics, including deleted ones, and an unknown one.
+	ids [][16]byte
+}
+
+func administerTopics(s *d.Sequence) {
+	a := &topicAdmin{s, [][16]byte{{0xab}, s.CreateTopic("a", 2).ID, s.CreateTopic("b", 3).ID}}
+	for range 100 {
+		d.Pick(s, a.create, a.create, a.delete, a.addPartitions, a.metadata, a.metadata, a.metadata, a.describePartitions, a.describePartitions,
+			a.elect, a.reassign, a.listReassignments)()
+	}
+}
+
+func (a *topicAdmin) send(req kmsg.Request, except ...string) kmsg.Response {
+	if a.Chance(20) {
+		a.Mutate(req, append(except, "TimeoutMillis")...)
+	}
+	return a.Send(req)
+}
+
+// name returns a name that is usually valid, and may collide with another.
+func (a *topicAdmin) name() string {
+	s := a.Sequence
+	longest := s.Name(strings.Repeat("x", 249))[:249]
+	return d.Mostly(s, s.Name(d.Pick(s, "a", "a", "b", "b", "c.d", "c_d")), "", ".", "..", s.Name("é"), s.Name("a b"), longest, longest+"x")
+}
+
+func (a *topicAdmin) id() [16]byte { return d.Pick(a.Sequence, a.ids...) }
+
+func (a *topicAdmin) partition() int32 { return d.Mostly(a.Sequence, a.Int32N(2), 2, 99, -1) }
+
+func (a *topicAdmin) replicas() []int32 {
+	return d.Mostly(a.Sequence, []int32{nodeID}, nil, []int32{}, []int32{2}, []int32{-1}, []int32{nodeID, nodeID}, []int32{nodeID, 2})
+}
+
+func (a *topicAdmin) create() {
+	s := a.Sequence
+	req := d.New[kmsg.CreateTopicsRequest](s)
+	req.ValidateOnly = s.Chance(40)
+	req.Topics = d.Repeat(s, 1, 2, func() kmsg.CreateTopicsRequestTopic {
+		topic := kmsg.CreateTopicsRequestTopic{
+			Topic:             d.Mostly(s, a.name(), a.name(), "__cluster_metadata"),
+			NumPartitions:     d.Mostly(s, d.Pick[int32](s, 1, 2, -1), 0, 0, -2, -2, math.MaxInt32),
+			ReplicationFactor: d.Mostly(s, d.Pick[int16](s, 1, -1), 0, 2, -2, math.MaxInt16),
+		}
+		if s.Chance(30) {
+			topic.NumPartitions, topic.ReplicationFactor = d.Mostly[int32](s, -1, 1), d.Mostly[int16](s, -1, 1)
+			for i := range 1 + s.Int32N(2) {
+				topic.ReplicaAssignment = append(topic.ReplicaAssignment,
+					kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: d.Mostly(s, i, 0, i+1, -1), Replicas: a.replicas()})
+			}
+		}
+		topic.Configs = d.Repeat(s, 0, 1, func() kmsg.CreateTopicsRequestTopicConfig {
+			return kmsg.CreateTopicsRequestTopicConfig{Name: d.Mostly(s, "retention.ms", "unknown"), Value: d.Mostly(s, new("86400000"), nil, new("soon"))}
+		})
+		return topic
+	})
+	for _, topic := range a.send(req).(*kmsg.CreateTopicsResponse).Topics {
+		if topic.TopicID != [16]byte{} && !req.ValidateOnly {
+			a.ids = append(a.ids, topic.TopicID)
+		}
+	}
+}
+
+func (a *topicAdmin) delete() {
+	s := a.Sequence
+	req := d.New[kmsg.DeleteTopicsRequest](s)
+	req.Version = d.Pick(s, req.Version, s.Version(kmsg.DeleteTopics, 6))
+	req.TopicNames = d.Repeat(s, 1, 2, a.name)
+	req.Topics = d.Repeat(s, 1, 3, func() kmsg.DeleteTopicsRequestTopic {
+		byName, byID := kmsg.DeleteTopicsRequestTopic{Topic: new(a.name())}, kmsg.DeleteTopicsRequestTopic{TopicID: a.id()}
+		return d.Mostly(s, d.Pick(s, byName, byID), kmsg.DeleteTopicsRequestTopic{}, kmsg.DeleteTopicsRequestTopic{Topic: byName.Topic, TopicID: byID.TopicID})
+	})
+	a.send(req)
+}
+
+func (a *topicAdmin) addPartitions() {
+	s := a.Sequence
+	req := d.New[kmsg.CreatePartitionsRequest](s)
+	req.ValidateOnly = s.Chance(40)
+	req.Topics = d.Repeat(s, 1, 2, func() kmsg.CreatePartitionsRequestTopic {
+		topic := kmsg.CreatePartitionsRequestTopic{Topic: a.name(), Count: d.Mostly(s, 2+s.Int32N(3), 0, -1)}
+		if s.Chance(40) {
+			topic.Assignment = d.Repeat(s, 0, 2, func() kmsg.CreatePartitionsRequestTopicAssignment {
+				return kmsg.CreatePartitionsRequestTopicAssignment{Replicas: a.replicas()}
+			})
+		}
+		return topic
+	})
+	a.send(req, "Count") // Kafka runs out of memory on a huge count
+}
+
+func (a *topicAdmin) metadata() {
+	s := a.Sequence
+	req := d.New[kmsg.MetadataRequest](s)
+	req.AllowAutoTopicCreation = req.Version < 4 || s.Chance(15)
+	req.IncludeClusterAuthorizedOperations, req.IncludeTopicAuthorizedOperations = s.Chance(50), s.Chance(50)
+	if s.Chance(95) {
+		byID := req.Version >= 10 && !req.AllowAutoTopicCreation && s.Chance(40)
+		req.Topics = d.Repeat(s, 0, 3, func() kmsg.MetadataRequestTopic {
+			topic := kmsg.MetadataRequestTopic{Topic: new(d.Mostly(s, a.name(), "__consumer_offsets", "__transaction_state"))}
+			if byID && s.Chance(90) {
+				topic.TopicID, topic.Topic = d.Mostly(s, a.id(), [16]byte{}), d.Mostly(s, nil, topic.Topic)
+			}
+			return topic
+		})
+	}
+	if req.AllowAutoTopicCreation && a.mayCollide(req.Topics) {
+		return
+	}
+	for _, topic := range s.Send(req).(*kmsg.MetadataResponse).Topics {
+		if topic.TopicID != [16]byte{} && !topic.IsInternal && topic.Topic != nil && strings.HasPrefix(*topic.Topic, s.Name("")) {
+			a.ids = append(a.ids, topic.TopicID)
+		}
+		if req.AllowAutoTopicCreation && topic.ErrorCode == kerr.UnknownTopicOrPartition.Code {
+			s.Await(&kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{{Topic: topic.Topic}}}, func(resp kmsg.Response) bool {
+				return resp.(*kmsg.MetadataResponse).Topics[0].ErrorCode == 0
+			})
+			s.AwaitMetadata()
+		}
+	}
+}
+
+// mayCollide reports whether creating the topics in the background may fail unnoticed.
+func (a *topicAdmin) mayCollide(topics []kmsg.MetadataRequestTopic) bool {
+	return slices.ContainsFunc(topics, func(t kmsg.MetadataRequestTopic) bool {
+		return t.Topic != nil && strings.HasPrefix(*t.Topic, a.Name("c"))
+	})
+}
+
+func (a *topicAdmin) describePartitions() {
+	s := a.Sequence
+	req := d.New[kmsg.DescribeTopicPartitionsRequest](s)
+	req.Topics = d.Repeat(s, 0, 3, func() kmsg.DescribeTopicPartitionsRequestTopic {
+		return kmsg.DescribeTopicPartitionsRequestTopic{Topic: d.Mostly(s, a.name(), "__consumer_offsets")}
+	})
+	if len(req.Topics) > 0 { // pages of all topics would depend on other sequences
+		req.ResponsePartitionLimit = d.Pick[int32](s, 1, 2, 3, 5, 2000, 0, -1, math.MaxInt32)
+		if s.Chance(40) {
+			req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: d.Mostly(s, d.Pick(s, req.Topics...).Topic, a.name()), Partition: a.partition()}
+		}
+	}
+	s.Send(req)
+}
+
+func (a *topicAdmin) elect() {
+	s := a.Sequence
+	req := d.New[kmsg.ElectLeadersRequest](s)
+	req.ElectionType = d.Mostly(s, d.Pick[int8](s, 0, 1), 2, -1)
+	if s.Chance(90) {
+		req.Topics = d.Repeat(s, 0, 2, func() kmsg.ElectLeadersRequestTopic {
+			return kmsg.ElectLeadersRequestTopic{Topic: a.name(), Partitions: d.Repeat(s, 0, 3, a.partition)}
+		})
+	}
+	a.send(req)
+}
+
+func (a *topicAdmin) reassign() {
+	s := a.Sequence
+	req := d.New[kmsg.AlterPartitionAssignmentsRequest](s)
+	req.AllowReplicationFactorChange = s.Chance(50)
+	req.Topics = d.Repeat(s, 1, 2, func() kmsg.AlterPartitionAssignmentsRequestTopic {
+		return kmsg.AlterPartitionAssignmentsRequestTopic{Topic: a.name(), Partitions: d.Repeat(s, 0, 2, func() kmsg.AlterPartitionAssignmentsRequestTopicPartition {
+			return kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: a.partition(), Replicas: a.replicas()}
+		})}
+	})
+	a.send(req)
+}
+
+func (a *topicAdmin) listReassignments() {
+	s := a.Sequence
+	req := d.New[kmsg.ListPartitionReassignmentsRequest](s)
+	if s.Chance(70) {
+		req.Topics = d.Repeat(s, 0, 2, func() kmsg.ListPartitionReassignmentsRequestTopic {
+			return kmsg.ListPartitionReassignmentsRequestTopic{Topic: a.name(), Partitions: d.Repeat(s, 0, 3, a.partition)}
+		})
+	}
+	a.send(req)
+}
