@@ -22,9 +22,8 @@ import (
 //     each of as many brokers as the topic's partitions have replicas:
 //     INVALID_REPLICA_ASSIGNMENT. Otherwise the partitions are spread as those
 //     of a new topic, so that the topic as a whole is even.
-//   - __consumer_offsets does not grow: groups would be in other partitions than what
-//     they have committed. INVALID_PARTITIONS. Kafka lets it, and loses the offsets
-//     when brokers are restarted (KIP-895).
+//   - An internal topic does not grow, because groups and transactional ids would move
+//     away from their records: INVALID_PARTITIONS. Kafka allows it (KIP-895).
 //   - With validate-only all is decided and nothing recorded.
 //   - What would be too much at once is refused with POLICY_VIOLATION.
 
@@ -69,8 +68,8 @@ func (d *draft) createPartitions(asked *kmsg.CreatePartitionsRequestTopic, rng *
 	}
 	more := int(asked.Count) - int(t.Partitions)
 	switch {
-	case t.Name == metadata.ConsumerOffsets:
-		return fmt.Errorf("%w: the partition count of %s cannot change, because it determines each group's coordinator", metadata.ErrInvalidPartitions, t.Name)
+	case metadata.IsInternal(t.Name):
+		return fmt.Errorf("%w: the partition count of %s cannot change, because it determines the coordinator of each key", metadata.ErrInvalidPartitions, t.Name)
 	case more <= 0:
 		return fmt.Errorf("%w: %d, but the topic has %d", metadata.ErrInvalidPartitions, asked.Count, t.Partitions)
 	case asked.Assignment != nil && len(asked.Assignment) != more:
