@@ -102,16 +102,31 @@ func (e element) errorCode() int64 {
 	return 0
 }
 
-// arrays matches elements by key. Among those with one key, it prefers the most similar.
+// closest returns the index of the most similar candidate with the same key, or -1.
+func (e element) closest(candidates []element) int {
+	best, bestScore := -1, -1
+	for i, c := range candidates {
+		if c.key != e.key {
+			continue
+		}
+		score := 0
+		if c.errorCode() == e.errorCode() {
+			score += 2
+		}
+		if c.topicID == e.topicID {
+			score++
+		}
+		if score > bestScore {
+			best, bestScore = i, score
+		}
+	}
+	return best
+}
+
 func (c *comparison) arrays(path string, keys []string, kafka, pawl reflect.Value) {
 	unmatched := c.elements(path, pawl, c.symbols.toKafka, c.symbols.toKafka)
 	for _, k := range c.elements(path, kafka, c.symbols.toPawl, nil) {
-		i := slices.IndexFunc(unmatched, func(p element) bool {
-			return p.key == k.key && p.topicID == k.topicID && p.errorCode() == k.errorCode()
-		})
-		if i < 0 {
-			i = slices.IndexFunc(unmatched, func(p element) bool { return p.key == k.key })
-		}
+		i := k.closest(unmatched)
 		if i < 0 {
 			c.report(path, append(keys, k.key), format("", k.value), Absent)
 			continue

@@ -1,7 +1,6 @@
 package suites
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 
@@ -65,6 +64,20 @@ func runClassicGroup(s *d.Sequence) {
 			g.rejoin()
 		}
 	}
+	g.resubscribe()
+}
+
+// resubscribe restarts a static consumer with another topic.
+func (g *classicGroup) resubscribe() {
+	i := slices.IndexFunc(g.members, func(m *classicMember) bool { return m.instanceID != nil })
+	if i < 0 || g.protocolType != "consumer" {
+		return
+	}
+	m := g.members[i]
+	m.protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription(0, g.Name("missing"))}}
+	req := g.joinRequest(m)
+	req.MemberID, g.Situation = "", resubscribing
+	g.join(m, req)
 }
 
 func subscription(version int16, topics ...string) []byte {
@@ -151,16 +164,13 @@ func (g *classicGroup) addMember() {
 // rejoin joins a member again, perhaps with other protocols, or as a restarted static member.
 func (g *classicGroup) rejoin() {
 	m := d.Pick(g.Sequence, g.members...)
-	restarts, old := m.instanceID != nil && g.Chance(60), m.protocols[0].Metadata
-	if g.Chance(40) && (!restarts || g.Chance(20)) {
-		m.protocols = g.newProtocols()
-	}
 	req, before := g.joinRequest(m), g.identity(m)
-	if restarts {
+	if m.instanceID != nil && g.Chance(60) {
 		req.MemberID = ""
-		if g.protocolType == "consumer" && !bytes.Equal(old, m.protocols[0].Metadata) {
-			g.Situation = resubscribing
-		}
+	}
+	if g.Chance(40) && (req.MemberID != "" || g.protocolType != "consumer") {
+		m.protocols = g.newProtocols()
+		req.Protocols = m.protocols
 	}
 	g.join(m, req)
 	g.heartbeat(before)

@@ -66,6 +66,9 @@ func runConsumerGroup(s *d.Sequence) {
 			s.SendUncompared(&kmsg.ConsumerGroupHeartbeatRequest{Group: g.group, MemberID: m.memberID, MemberEpoch: -1, RebalanceTimeoutMillis: -1})
 		}
 	})
+	if s.Chance(50) {
+		g.send(g.members[0], &kmsg.ConsumerGroupHeartbeatRequest{Group: g.group, MemberID: "unknown", MemberEpoch: 1, RebalanceTimeoutMillis: -1})
+	}
 	for range 150 {
 		m := d.Pick(s, g.members...)
 		switch n := s.IntN(100); {
@@ -179,13 +182,13 @@ func (g *consumerGroup) create() {
 func (g *consumerGroup) send(m *consumerMember, req *kmsg.ConsumerGroupHeartbeatRequest) {
 	joins := req.MemberEpoch == 0
 	switch {
-	case !g.exists && joins && g.Chance(95):
+	case !g.exists && joins && g.Chance(85):
 		g.create()
 	case !g.exists && joins:
 		g.Situation = firstJoin
 	case !g.exists:
 		g.Situation = missingGroup
-	case joins && m.present && req.InstanceID != nil && g.Chance(90):
+	case joins && m.present && req.InstanceID != nil && g.Chance(60):
 		g.Send(&kmsg.ConsumerGroupHeartbeatRequest{Group: g.group, MemberID: m.memberID, InstanceID: m.instanceID, MemberEpoch: -2, RebalanceTimeoutMillis: -1})
 		m.present = false
 	case joins && m.present && req.InstanceID != nil:

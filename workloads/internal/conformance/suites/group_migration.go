@@ -47,7 +47,7 @@ func migrateGroup(s *d.Sequence) {
 	rejoin()
 	for range 3 {
 		heartbeat()
-		for range 15 {
+		for range d.Pick(s, 2, 15, 15, 15) {
 			d.Pick(s, rejoin, heartbeat, client.describeConsumer,
 				func() { client.heartbeat(client.distort(classic.identity(old))) },
 				func() { client.anyRequest(client.distort(d.Pick(s, classic.identity(old), modern.identity))) })()

@@ -23,6 +23,9 @@ var topicRules = []d.Rule{
 	{Name: "names-beside-ids", Field: "Metadata.Topics", Kafka: d.Absent, When: mixesNamesAndIDs},
 	{Name: "partition-limit", Field: "CreateTopics.Topics*", When: exceedsPartitionLimit, Diverges: true},
 	{Name: "colliding-topics", Field: "CreateTopics.Topics.ErrorCode", Pawl: "INVALID_TOPIC_EXCEPTION", When: createsCollidingTopics, Diverges: true},
+	{Name: "internal-partitions", Field: "CreatePartitions.Topics.ErrorCode", Kafka: "NONE", Pawl: "INVALID_PARTITIONS", When: func(diff d.Difference) bool {
+		return diff.Keys[0] == "__consumer_offsets" || diff.Keys[0] == "__transaction_state"
+	}},
 	{Name: "kafka-internal-error", Field: "DescribeTopicPartitions.*", When: func(diff d.Difference) bool {
 		return slices.ContainsFunc(diff.Request.(*kmsg.DescribeTopicPartitionsRequest).Topics, func(t kmsg.DescribeTopicPartitionsRequestTopic) bool { return t.Topic == "" }) &&
 			isInternalError(diff)
@@ -100,7 +103,7 @@ func (a *topicAdmin) create() {
 	req.ValidateOnly = s.Chance(40)
 	req.Topics = d.Repeat(s, 1, 2, func() kmsg.CreateTopicsRequestTopic {
 		topic := kmsg.CreateTopicsRequestTopic{
-			Topic:             d.Mostly(s, a.name(), a.name(), "__cluster_metadata"),
+			Topic:             d.Mostly(s, a.name(), a.name(), "__cluster_metadata", "__consumer_offsets"),
 			NumPartitions:     d.Mostly(s, d.Pick[int32](s, 1, 2, -1), 0, 0, -2, -2, math.MaxInt32),
 			ReplicationFactor: d.Mostly(s, d.Pick[int16](s, 1, -1), 0, 2, -2, math.MaxInt16),
 		}
@@ -148,6 +151,11 @@ func (a *topicAdmin) addPartitions() {
 		}
 		return topic
 	})
+	if req.ValidateOnly && s.Chance(10) {
+		req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: d.Pick(s, "__consumer_offsets", "__transaction_state", "__cluster_metadata"), Count: 2}}
+		s.Send(req)
+		return
+	}
 	a.send(req, "Count") // Kafka runs out of memory on a huge count
 }
 
