@@ -5,6 +5,8 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 func init() { handle(handleInitProducerID) }
@@ -12,6 +14,10 @@ func init() { handle(handleInitProducerID) }
 // handleInitProducerID gives an idempotent producer an id from this broker's block.
 // A transactional request goes to the coordinator, which draws from the same block.
 func handleInitProducerID(n *Node, r *Request, req *kmsg.InitProducerIDRequest) {
+	if req.Version >= 3 && (req.ProducerID == -1) != (req.ProducerEpoch == -1) {
+		n.reply(r.Caller, wire.ErrorResponse(req, metadata.ErrInvalidRequest))
+		return
+	}
 	if req.TransactionalID == nil {
 		if resp, ok := n.producerIDs.block.InitProducerID(req); ok {
 			n.reply(r.Caller, resp)

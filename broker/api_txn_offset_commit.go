@@ -23,6 +23,10 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 	cs := &n.cluster.coordinators
 	groups := cs.byRoute(api.GroupCoordinator)
 	fail := func(err error) { n.reply(r.Caller, failedTxnOffsetCommit(req, err, n.Image())) }
+	if req.Group == "" || !commitsAnything(req, n.Image()) { // it must not begin a transaction
+		fail(wire.ErrInvalidGroupID)
+		return
+	}
 	shard, err := groups.Locate(req.Group)
 	if err != nil {
 		fail(err)
@@ -60,19 +64,39 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 func failedTxnOffsetCommit(req *kmsg.TxnOffsetCommitRequest, err error, image metadata.Image) kmsg.Response {
 	resp := wire.ErrorResponse(req, txnOffsetCommitError(err, req.Version)).(*kmsg.TxnOffsetCommitResponse)
 	for _, t := range resp.Topics {
-		topic, exists := image.Topic(t.Topic)
-		if req.Version >= 6 {
-			topic, exists = image.TopicByID(t.TopicID)
-		}
 		for i, p := range t.Partitions {
-			if !exists && req.Version >= 6 {
-				t.Partitions[i].ErrorCode = wire.Code(metadata.ErrUnknownTopicID)
-			} else if !exists || p.Partition < 0 || p.Partition >= topic.Partitions {
-				t.Partitions[i].ErrorCode = wire.Code(metadata.ErrUnknownTopic)
+			if err := checkCommitPartition(image, req.Version, t.Topic, t.TopicID, p.Partition); err != nil {
+				t.Partitions[i].ErrorCode = wire.Code(err)
 			}
 		}
 	}
 	return resp
+}
+
+// checkCommitPartition returns an error unless a partition exists. Version 6 names topics by id.
+func checkCommitPartition(image metadata.Image, version int16, name string, id metadata.TopicID, index int32) error {
+	topic, exists := image.Topic(name)
+	if version >= 6 {
+		if topic, exists = image.TopicByID(id); !exists {
+			return metadata.ErrUnknownTopicID
+		}
+	}
+	if !exists || index < 0 || index >= topic.Partitions {
+		return metadata.ErrUnknownTopic
+	}
+	return nil
+}
+
+// commitsAnything reports whether one of the request's partitions exists.
+func commitsAnything(req *kmsg.TxnOffsetCommitRequest, image metadata.Image) bool {
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			if checkCommitPartition(image, req.Version, t.Topic, t.TopicID, p.Partition) == nil {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // groupVerificationError maps a transaction coordinator's error to the group

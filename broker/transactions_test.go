@@ -124,6 +124,34 @@ func TestTxnOffsetCommitByTopicID(t *testing.T) {
 	h.wantOffset("g", 7)
 }
 
+func TestRejectedOffsetCommitBeginsNoTransaction(t *testing.T) {
+	h := newTxnHost(t)
+	p := h.newProducer("x", 5)
+	for _, c := range []struct {
+		group, topic string
+		want         error
+	}{{"", "t", kerr.InvalidGroupID}, {"g", "missing", kerr.UnknownTopicOrPartition}} {
+		resp := h.call(&kmsg.TxnOffsetCommitRequest{
+			Version: 5, TransactionalID: p.name, ProducerID: p.id, ProducerEpoch: p.epoch, Group: c.group, Generation: -1,
+			Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: c.topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{}}}},
+		}).(*kmsg.TxnOffsetCommitResponse)
+		h.wantCode(resp.Topics[0].Partitions[0].ErrorCode, c.want)
+	}
+	described := h.call(&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{p.name}}).(*kmsg.DescribeTransactionsResponse)
+	if state := described.TransactionStates[0].State; state != "Empty" {
+		t.Errorf("the transaction is %s", state)
+	}
+}
+
+func TestFencingPrecedesSequenceErrors(t *testing.T) {
+	h := newTxnHost(t)
+	old := h.newProducer("x", 5)
+	h.newProducer("x", 5)
+	old.sequence = 3
+	h.wantCode(old.produce(), kerr.InvalidProducerEpoch)
+	h.wantCode(h.call(&kmsg.InitProducerIDRequest{Version: 4, ProducerID: -1}).(*kmsg.InitProducerIDResponse).ErrorCode, kerr.InvalidRequest)
+}
+
 func TestTransactionLifecycle(t *testing.T) {
 	for version, late := range map[int16]error{3: kerr.InvalidTxnState, 4: kerr.TransactionAbortable, 5: kerr.InvalidProducerEpoch} {
 		t.Run(fmt.Sprint("v", version), func(t *testing.T) {

@@ -29,7 +29,7 @@ func (c *catalog) find(name string, index int32) (*Partition, error) {
 		return p, p.offline
 	}
 	if err := metadata.ValidateTopicName(name); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %v", metadata.ErrUnknownTopic, err)
 	}
 	if top, ok := c.image.Topic(name); ok && index >= 0 && index < top.Partitions {
 		return nil, fmt.Errorf("%w: this node has no replica of %s-%d", replica.ErrNotLeader, name, index)

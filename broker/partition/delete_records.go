@@ -95,12 +95,14 @@ func (ds *deletions) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest, arri
 			if err == nil {
 				seen[p] = true
 				ds.advanceStart(p, offset, out)
-				d.open = append(d.open, deletionPart{p, offset, i, j, nil})
+				d.open = append(d.open, deletionPart{p, offset, len(d.resp.Topics), j, nil})
 			}
 			rp.ErrorCode = wire.Code(err)
 			rt.Partitions = append(rt.Partitions, rp)
 		}
-		d.resp.Topics = append(d.resp.Topics, rt)
+		if len(rt.Partitions) > 0 {
+			d.resp.Topics = append(d.resp.Topics, rt)
+		}
 	}
 	if ds.tryComplete(d, at, out) {
 		return

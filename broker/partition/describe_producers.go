@@ -8,6 +8,7 @@ package partition
 //   - A repeated partition is INVALID_REQUEST.
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,7 +35,7 @@ func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, o
 			rp := kmsg.NewDescribeProducersResponseTopicPartition()
 			rp.Partition = index
 			p, err := t.find(requested.Topic, index)
-			if err == nil {
+			if err = cmp.Or(metadata.ValidateTopicName(requested.Topic), err); err == nil {
 				err = p.replica.CheckLeader(record.NoEpoch)
 			}
 			if err == nil && seen[p] {

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -71,7 +72,8 @@ func (b *responseBuilder) add(fp *fetchPart) {
 		Partition: e.Index(), ErrorCode: fp.code, HighWatermark: fp.highWatermark, LastStableOffset: fp.lastStable,
 		LogStartOffset: fp.logStart, More: fp.more,
 	}
-	if b.f.readCommitted && fp.code == wire.CodeNone {
+	// As in Kafka, the list is also empty rather than null if the partition was not looked up.
+	if b.f.readCommitted && fp.code == wire.CodeNone && fp.more == nil || fp.part == nil && fp.code != wire.Code(replica.ErrNotLeader) {
 		part.Aborted = &fp.aborted
 	}
 	if records {

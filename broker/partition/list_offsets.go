@@ -7,6 +7,7 @@ package partition
 //     with the greatest timestamp. -5 and -6 find nothing, as there is no tiered storage.
 //   - Any other timestamp returns the first record at or after it, also inside a
 //     compressed batch, or offset -1.
+//   - A repeated partition is INVALID_REQUEST.
 //   - Responses reflect every acknowledged produce. The leader is confirmed first.
 //     Until a new leader's high watermark covers earlier epochs, results that depend
 //     on it are OFFSET_NOT_AVAILABLE (KIP-207), or LEADER_NOT_AVAILABLE before
@@ -38,6 +39,26 @@ const (
 	latestTiered          = -5
 	earliestPendingUpload = -6
 )
+
+// supportsTimestamp reports whether a request of the version may have the timestamp.
+func supportsTimestamp(version int16, timestamp int64) bool {
+	switch timestamp {
+	case maxTimestamp:
+		return version >= 7
+	case earliestLocal:
+		return version >= 8
+	case latestTiered:
+		return version >= 9
+	case earliestPendingUpload:
+		return version >= 11
+	}
+	return timestamp >= earliest
+}
+
+type namedPartition struct {
+	topic string
+	index int32
+}
 
 // listOffsetsHandler holds the pending ListOffsets requests.
 type listOffsetsHandler struct {
@@ -84,19 +105,31 @@ func (h *listOffsetsHandler) handle(c wire.Caller, req *wire.Request, at Moment,
 func (h *listOffsetsHandler) resolve(l *listOffsets, out *Out) {
 	l.resp.Default()
 	l.resp.SetVersion(l.body.Version)
+	counts := map[namedPartition]int{}
+	for _, top := range l.body.Topics {
+		for i := range top.Partitions {
+			counts[namedPartition{top.Topic, top.Partitions[i].Partition}]++
+		}
+	}
 	for _, top := range l.body.Topics {
 		rt := kmsg.NewListOffsetsResponseTopic()
 		rt.Topic = top.Topic
-		rt.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, len(top.Partitions))
+		rt.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(top.Partitions)) // lookups point into it
 		for i := range top.Partitions {
-			entry := &rt.Partitions[i]
-			entry.Default()
-			entry.Partition = top.Partitions[i].Partition
-			if err := h.resolvePartition(l, entry, top.Topic, &top.Partitions[i], out); err != nil {
-				entry.ErrorCode = wire.Code(l.known(err))
+			key := namedPartition{top.Topic, top.Partitions[i].Partition}
+			if counts[key] == 0 {
+				continue // a repeated partition has one result
 			}
+			rt.Partitions = append(rt.Partitions, kmsg.NewListOffsetsResponseTopicPartition())
+			entry, err := &rt.Partitions[len(rt.Partitions)-1], errDuplicatePartition
+			if entry.Partition = key.index; counts[key] == 1 {
+				err = h.resolvePartition(l, entry, top.Topic, &top.Partitions[i], out)
+			}
+			entry.ErrorCode, counts[key] = wire.Code(l.known(err)), 0
 		}
-		l.resp.Topics = append(l.resp.Topics, rt)
+		if len(rt.Partitions) > 0 {
+			l.resp.Topics = append(l.resp.Topics, rt)
+		}
 	}
 	l.done(out)
 }
@@ -110,6 +143,9 @@ func (l *listOffsets) known(err error) error {
 }
 
 func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string, ask *kmsg.ListOffsetsRequestTopicPartition, out *Out) error {
+	if !supportsTimestamp(l.body.Version, ask.Timestamp) {
+		return fmt.Errorf("%w: timestamp %d in version %d", wire.ErrUnsupportedVersion, ask.Timestamp, l.body.Version)
+	}
 	p, err := h.table.find(name, ask.Partition)
 	if err != nil {
 		return err
@@ -121,31 +157,32 @@ func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOf
 	if !h.table.confirmer.current(p, l.arrived) {
 		return errNoLease
 	}
-	end, version := r.HighWatermark(), l.body.Version
+	end := r.HighWatermark()
 	if l.body.IsolationLevel == readCommitted {
 		end = p.lastStable()
 	}
 	look := job.Lookup{View: p.view, Timestamp: record.Timestamp(ask.Timestamp), Limit: end}
-	switch {
-	case ask.Timestamp == latest:
+	switch ask.Timestamp {
+	case latest:
 		if !r.Settled() {
 			return wire.ErrOffsetNotAvailable
 		}
 		entry.Offset, entry.LeaderEpoch = int64(end), int32(r.Epoch())
 		return nil
-	case ask.Timestamp == earliest, ask.Timestamp == earliestLocal && version >= 8:
+	case earliest, earliestLocal:
 		start := r.LogStart()
 		entry.Offset, entry.LeaderEpoch = int64(start), int32(r.EpochOf(start))
+		if start == r.LogEnd() {
+			entry.LeaderEpoch = int32(r.Epoch())
+		}
 		return nil
-	case ask.Timestamp == latestTiered && version >= 9, ask.Timestamp == earliestPendingUpload && version >= 11:
+	case latestTiered, earliestPendingUpload:
 		return nil
-	case ask.Timestamp == maxTimestamp && version >= 7:
+	case maxTimestamp:
 		if !r.Settled() {
 			return wire.ErrOffsetNotAvailable
 		}
 		look.Latest = true
-	case ask.Timestamp < 0:
-		return fmt.Errorf("%w: timestamp %d in version %d", wire.ErrUnsupportedVersion, ask.Timestamp, version)
 	}
 	if end == r.LogStart() {
 		if !r.Settled() {

@@ -4,7 +4,7 @@ package partition
 //
 // Behaviour:
 //   - Returns the largest leader epoch up to the requested one, and the offset
-//     where it ends (KIP-279); both are -1 for a future epoch. Consumers use it to
+//     where it ends (KIP-279); both are -1 for a future epoch or for -1. Consumers use it to
 //     find out that the log was truncated under them (KIP-320).
 //
 // Versions: 3 adds the replica id, 4 is flexible.
@@ -33,7 +33,7 @@ func (t *Table) OffsetForLeaderEpoch(c wire.Caller, req *wire.Request, out *Out)
 			}
 			if err != nil {
 				rp.ErrorCode = wire.Code(err)
-			} else {
+			} else if record.LeaderEpoch(ask.LeaderEpoch) != record.NoEpoch {
 				epoch, end := p.replica.EndOffsetFor(record.LeaderEpoch(ask.LeaderEpoch))
 				rp.LeaderEpoch, rp.EndOffset = int32(epoch), int64(end)
 			}

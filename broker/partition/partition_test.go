@@ -284,12 +284,12 @@ func (s *story) command(d *datadriven.TestData) {
 		s.fetch(num("offset", 0), int32(num("wait", 0)), int32(num("min", 1)), int32(num("max", 1<<20)), int32(num("each", num("max", 1<<20))), strings.Split(topic, "+")...)
 	case "list-offsets":
 		req := kmsg.NewPtrListOffsetsRequest()
-		req.Version = 7
+		req.Version = int16(num("version", 7))
 		rt := kmsg.NewListOffsetsRequestTopic()
 		rt.Topic = topic
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Timestamp = num("timestamp", -1)
-		rt.Partitions = append(rt.Partitions, p)
+		rt.Partitions = slices.Repeat(append(rt.Partitions, p), int(num("times", 1)))
 		req.Topics = append(req.Topics, rt)
 		var out Out
 		s.table.ListOffsets(s.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, s.at, &out)

@@ -144,9 +144,6 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, e wi
 	if errors.Is(e.Err, wire.ErrTopicAuthorization) || errors.Is(e.Err, wire.ErrTransactionalIDAuthorization) {
 		return e.Err // before any error that reveals whether the topic exists
 	}
-	if r.acks < acksAll || r.acks > acksLeader {
-		return fmt.Errorf("%w: %d", wire.ErrInvalidRequiredAcks, r.acks)
-	}
 	var p *Partition
 	if r.resp.Version >= topicIDVersion {
 		p, err = t.findByID(topicID, slot.entry.Partition)
@@ -156,13 +153,18 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, e wi
 	t.counters.produced(p)
 	switch {
 	case p == nil:
-		if e.Err == nil && !errors.Is(err, metadata.ErrInvalidTopic) {
+		if e.Err == nil && (r.resp.Version >= topicIDVersion || metadata.ValidateTopicName(slot.topic) == nil) {
 			h.first.rejectedEarly(cmp.Or(slot.topic, string(topicID[:])), slot.entry.Partition, producer.Of(e.Batch), at.Now)
 		}
 		return err
+	case e.Unframed:
+		return e.Err
+	case r.acks < acksAll || r.acks > acksLeader:
+		return fmt.Errorf("%w: %d", wire.ErrInvalidRequiredAcks, r.acks)
 	case metadata.IsInternal(slot.topic) && !r.own:
 		return errInternal
-	case e.Err != nil:
+	}
+	if slot.entry.LogStartOffset = int64(p.replica.LogStart()); e.Err != nil {
 		return cmp.Or(p.checkWritable(r.acks), e.Err)
 	}
 	h.first.adopt(p, e.Batch.ProducerID(), at.Now)
@@ -197,6 +199,19 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.Produce
 		return err
 	}
 	base, next, err := h.checkSequence(p, r, info)
+	needsVerification := false
+	if info.Transactional && !verified {
+		status := p.producers.Status(info.ID)
+		needsVerification = !status.Open || status.Epoch != info.Epoch
+	}
+	if needsVerification && errors.Is(err, producer.ErrOutOfOrder) {
+		// A fenced producer must learn that, rather than that its sequence is wrong.
+		t.verifier.start(p, queuedBatch{slot, e}, out)
+		return nil
+	}
+	if needsVerification && err != nil {
+		slot.entry.LogStartOffset = -1
+	}
 	if err != nil && !t.leased(at) {
 		assert.Reached("partition: sequence rejected without a lease")
 		h.rejectOnceConfirmed(p, slot, err, at, out)
@@ -215,11 +230,9 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.Produce
 		p.producers.Refused(info, at.Now)
 		return err
 	}
-	if info.Transactional && !verified {
-		if status := p.producers.Status(info.ID); !status.Open || status.Epoch != info.Epoch {
-			t.verifier.start(p, queuedBatch{slot, e}, out)
-			return nil
-		}
+	if needsVerification {
+		t.verifier.start(p, queuedBatch{slot, e}, out)
+		return nil
 	}
 	slot.entry.LogAppendTime = int64(t.writer.append(p, e.Batch, waiter{slot: slot}, at, out))
 	return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -64,9 +65,22 @@ func (h *produceHandler) reject(slot produceSlot, err error) {
 	slot.request.remaining--
 	entry := slot.entry
 	entry.ErrorCode, entry.ErrorMessage = wire.Code(err), kmsg.StringPtr(err.Error())
-	entry.BaseOffset, entry.LogAppendTime, entry.LogStartOffset = -1, -1, -1
+	if entry.BaseOffset, entry.LogAppendTime = -1, -1; !reportsLogStart(entry.ErrorCode) {
+		entry.LogStartOffset = -1
+	}
 	h.table.counters.rejected(h.table.topics[slot.topic], entry.ErrorCode)
 	h.addLeader(slot, err)
+}
+
+// reportsLogStart reports whether Kafka's response has the log start offset when the
+// partition rejects a batch with the code.
+func reportsLogStart(code int16) bool {
+	switch code {
+	case kerr.InvalidRecord.Code, kerr.InvalidTimestamp.Code, kerr.NotEnoughReplicas.Code,
+		kerr.OutOfOrderSequenceNumber.Code, kerr.InvalidProducerEpoch.Code, kerr.InvalidTxnState.Code:
+		return true
+	}
+	return false
 }
 
 // tryComplete responds once every partition has its result.

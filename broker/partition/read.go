@@ -210,12 +210,15 @@ func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, a *fetc
 		v.blocked = wire.ErrOffsetNotAvailable
 		return nil
 	}
+	if e.LastFetchedEpoch > r.Epoch() || e.Offset < r.LogStart() {
+		return storage.ErrOutOfRange
+	}
 	if e.LastFetchedEpoch != record.NoEpoch {
 		if v.checkDivergence(r, e); v.blocked != nil || v.more != nil {
 			return nil
 		}
 	}
-	if e.Offset < r.LogStart() || e.Offset > r.LogEnd() {
+	if e.Offset > r.LogEnd() {
 		return storage.ErrOutOfRange
 	}
 	// Without a controller the follower has no lease, and would send the consumer back.

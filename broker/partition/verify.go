@@ -105,6 +105,9 @@ func (v *verifier) finish(id uint64, result error, at Moment, out *Out) {
 	for _, b := range pending.queue {
 		r, covered := b.slot.request, b.Batch.ProducerEpoch() == epoch
 		if r.completed || covered && result != nil {
+			if !r.completed {
+				b.slot.entry.LogStartOffset = -1
+			}
 			t.produces.refuse(p, b, verificationError(result, r.resp.Version), at, out)
 		} else {
 			t.produces.resume(p, b, covered && valid, at, out)

@@ -93,6 +93,8 @@ func (c *coder) request(r *broker.Request) {
 			number(c, &e.Facts.NullKey)
 			number(c, &e.Sizes.PayloadBytes)
 			number(c, &e.Sizes.MaxRecordBytes)
+		} else {
+			c.flag(&e.Unframed)
 		}
 	})
 }

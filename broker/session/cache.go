@@ -166,7 +166,9 @@ func (s *Session) fill(req *kmsg.FetchRequest) {
 func askOf(p *kmsg.FetchRequestTopicPartition) Ask {
 	return Ask{
 		Offset: record.Offset(p.FetchOffset), LogStart: record.Offset(p.LogStartOffset), MaxBytes: p.PartitionMaxBytes,
-		LeaderEpoch: record.LeaderEpoch(p.CurrentLeaderEpoch), LastFetchedEpoch: record.LeaderEpoch(p.LastFetchedEpoch),
+		// As in Kafka, any negative epoch means none.
+		LeaderEpoch:      max(record.LeaderEpoch(p.CurrentLeaderEpoch), record.NoEpoch),
+		LastFetchedEpoch: max(record.LeaderEpoch(p.LastFetchedEpoch), record.NoEpoch),
 	}
 }
 

@@ -15,8 +15,7 @@ import (
 // Source: KIP-110.
 const zstdSince = 7
 
-// checkProduce judges what each partition of a Produce carries, and takes it out
-// of the request: a batch is in one place.
+// checkProduce validates the batch of each partition and moves it out of the request.
 func checkProduce(req *kmsg.ProduceRequest, maxDecompressed int) []ProduceEntry {
 	n := 0
 	for i := range req.Topics {
@@ -33,20 +32,18 @@ func checkProduce(req *kmsg.ProduceRequest, maxDecompressed int) []ProduceEntry 
 	return entries
 }
 
-// checkRecords judges the records of one partition of a Produce: exactly one
-// batch, with nothing after it, that a producer may write. A wrong greatest
-// timestamp in its header is put right.
-//
-// It is stricter than Kafka where Kafka repairs what no known producer sends:
-// bytes after the batch, offset deltas out of order.
+// checkRecords validates the records of one partition of a Produce, and corrects a
+// wrong max timestamp in their header.
 func checkRecords(p []byte, version int16, maxDecompressed int) ProduceEntry {
-	b, err := cutOne(p)
+	if err := checkFraming(p, version); err != nil {
+		return ProduceEntry{Err: err, Unframed: true}
+	}
+	b, _, err := record.Cut(p)
+	if errors.Is(err, record.ErrOffsetRange) { // the CRC is right, so a retry cannot help
+		err = fmt.Errorf("%w: %w", ErrInvalidRecord, err)
+	}
 	if err != nil {
 		return ProduceEntry{Err: err}
-	}
-	if b.Codec() == codec.Zstd && version < zstdSince {
-		return ProduceEntry{Err: fmt.Errorf("%w: zstd in Produce version %d, needs %d",
-			ErrUnsupportedCompression, version, zstdSince)}
 	}
 	facts, sizes, err := codec.Validate(b, maxDecompressed)
 	if err != nil {
@@ -55,28 +52,27 @@ func checkRecords(p []byte, version int16, maxDecompressed int) ProduceEntry {
 	return ProduceEntry{Batch: b, Facts: facts, Sizes: sizes}
 }
 
-// magicAt is where a batch has its format version; the older message formats,
-// whose headers are shorter, have theirs in the same place.
+// magicAt is the position of the format version, in batches and in older message sets.
 const magicAt = 16
 
-// cutOne returns the batch that p is.
-func cutOne(p []byte) (record.Batch, error) {
+// checkFraming returns an error unless p is exactly one batch that the version allows.
+func checkFraming(p []byte, version int16) error {
 	if len(p) == 0 {
-		return nil, fmt.Errorf("%w: no record batch", ErrInvalidRecord)
+		return fmt.Errorf("%w: no record batch", ErrInvalidRecord)
 	}
-	if len(p) > magicAt && p[magicAt] < 2 {
-		return nil, fmt.Errorf("%w: magic %d", record.ErrMagic, p[magicAt])
+	if len(p) > magicAt && p[magicAt] != 2 {
+		return fmt.Errorf("%w: magic %d", record.ErrMagic, p[magicAt])
 	}
-	b, rest, err := record.Cut(p)
+	b, rest, err := record.Peek(p)
 	switch {
-	case errors.Is(err, record.ErrShort), errors.Is(err, record.ErrOffsetRange):
-		// The frame was whole, so the producer made it so: not worth a retry,
-		// which the code for corruption would invite.
-		return nil, fmt.Errorf("%w: %w", ErrInvalidRecord, err)
+	case errors.Is(err, record.ErrShort): // the frame was whole, so a retry cannot help
+		return fmt.Errorf("%w: %w", ErrInvalidRecord, err)
 	case err != nil:
-		return nil, err
+		return err
+	case b.Codec() == codec.Zstd && version < zstdSince:
+		return fmt.Errorf("%w: zstd in Produce version %d, needs %d", ErrUnsupportedCompression, version, zstdSince)
 	case len(rest) > 0:
-		return nil, fmt.Errorf("%w: %d bytes after the record batch", ErrInvalidRecord, len(rest))
+		return fmt.Errorf("%w: %d bytes after the record batch", ErrInvalidRecord, len(rest))
 	}
-	return b, nil
+	return nil
 }

@@ -55,6 +55,9 @@ type ProduceEntry struct {
 	Facts record.Facts
 	Err   error
 	Sizes record.Sizes
+	// Unframed says that Err is about the request rather than a batch: it does not have
+	// exactly one that its version allows. Such an error precedes those of the partition.
+	Unframed bool
 }
 
 // Body is a kmsg.Response or a *FetchResponse.
