@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/logmodel"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -114,7 +115,7 @@ type batch struct {
 	producer record.ProducerID
 	epoch    record.ProducerEpoch
 	sequence record.Sequence
-	crc      uint32
+	crc      uint32 // without compression
 	count    int32
 	control  bool // a transaction marker
 }
@@ -122,7 +123,7 @@ type batch struct {
 func identify(b record.Batch, base record.Offset) batch {
 	return batch{
 		next: base + record.Offset(b.LastOffsetDelta()) + 1, producer: b.ProducerID(), epoch: b.ProducerEpoch(),
-		sequence: b.BaseSequence(), crc: b.CRC(), count: b.Count(), control: b.Control(),
+		sequence: b.BaseSequence(), crc: logmodel.Checksum(b), count: b.Count(), control: b.Control(),
 	}
 }
 

@@ -118,6 +118,8 @@ type Config struct {
 	Admission Admission
 	// Scrub configures the background scrub.
 	Scrub Scrub
+	// Compression selects the brokers' compression.type; see CompressionType.
+	Compression int64
 
 	// NetMicros and DiskMicros are the longest usual delay of a packet, and of a
 	// job that waits for its turn.
@@ -326,6 +328,7 @@ func (c *Config) fields() []field {
 		{"frame_ms", &c.Admission.FrameMillis, 0, 1 << 30},
 		{"scrub_rate", &c.Scrub.BytesPerSecond, 0, 1 << 40},
 		{"scrub_ms", &c.Scrub.IntervalMillis, 0, 60_000},
+		{"compression", &c.Compression, 0, int64(len(compressionTypes)) - 1},
 		{"net_us", &c.NetMicros, 1, 1 << 40},
 		{"disk_us", &c.DiskMicros, 1, 1 << 40},
 		{"split_percent", &c.SplitPercent, 0, 100},
@@ -459,6 +462,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	c.drawMembers(seed)
 	c.Admission = drawAdmission(seed)
 	c.Scrub = drawScrub(seed)
+	c.Compression = drawCompression(seed)
 	if duration == 0 {
 		c.DurationMillis = 2000
 		if c.Nodes > 1 {

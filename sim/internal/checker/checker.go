@@ -35,6 +35,7 @@ func Attach(c *cluster.Cluster) []Checker {
 		&placement{base: b},
 		&demotion{base: b},
 		dataDirectory{b},
+		newCompression(b),
 		linearizable{b},
 	}
 	for _, checker := range all {

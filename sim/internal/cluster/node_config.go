@@ -43,6 +43,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	run, cfg := &c.Config, broker.DefaultConfig(m.NodeID(), clusterID)
 	settings := append(slices.Concat(monitorSettings(), c.Settings),
 		Setting("log.segment.delete.delay.ms", run.FreeMillis),
+		metadata.Config{Name: "compression.type", Value: run.CompressionType()},
 		Setting("pawl.scrub.bytes.per.second", run.Scrub.BytesPerSecond),
 		Setting("pawl.scrub.interval.ms", cmp.Or(run.Scrub.IntervalMillis, 1000)),
 		Setting("pawl.disk.reserve.bytes", run.Cleanup.ReserveBytes))

@@ -122,9 +122,13 @@ func restartAll(e *env) {
 // newProbe returns a probe client with a topic and a group of its own.
 func (e *env) newProbe() *owed.Customer {
 	e.probes++
+	topic := e.NewTopic(fmt.Sprintf("owed.%d", e.probes), 2)
+	if e.Config.Compression > 0 {
+		topic.Configs["compression.type"] = "producer" // the probe predicts the sizes of responses
+	}
 	return &owed.Customer{
 		Kernel: e.Kernel, Cluster: (*client.Cluster)(e.Probe), Wait: e.RunUntil, Violate: e.Check.Violate, Watch: e.Check, Limit: cluster.HealLimit,
-		Topic: client.NewTopic(e.NewTopic(fmt.Sprintf("owed.%d", e.probes), 2)), Nodes: e.NodeIDs(), Wall: e.Clocks.Now(),
+		Topic: client.NewTopic(topic), Nodes: e.NodeIDs(), Wall: e.Clocks.Now(),
 	}
 }
 

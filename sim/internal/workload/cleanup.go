@@ -51,7 +51,7 @@ func (c *cleanupWorkload) newLoad() keyed.Workload {
 	return keyed.Workload{
 		Kernel: s.Kernel, Watcher: s.Check, Found: c.found, Skipped: c.skipped, Wall: s.Clocks.Now,
 		Keys: int(s.Config.Cleanup.Keys) + 1, Replication: int(s.Config.Replication), Reassign: s.Config.Operators > 0,
-		Timeout: s.timeout() / 2,
+		Timeout: s.timeout() / 2, Recompress: s.Config.Compression > 0,
 	}
 }
 

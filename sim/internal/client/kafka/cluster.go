@@ -122,6 +122,10 @@ func (c *Cluster) setTopicIDs(req kmsg.Request) {
 		for i := range r.Topics {
 			r.Topics[i].TopicID = c.topicID(r.Topics[i].Topic)
 		}
+	case *kmsg.TxnOffsetCommitRequest:
+		for i := range r.Topics {
+			r.Topics[i].TopicID = c.topicID(r.Topics[i].Topic)
+		}
 	case *kmsg.OffsetFetchRequest:
 		for i := range r.Groups {
 			for j := range r.Groups[i].Topics {

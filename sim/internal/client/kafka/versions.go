@@ -119,11 +119,12 @@ func minVersion(req kmsg.Request) int16 {
 	return 0
 }
 
-// topicIDs is the first version of Fetch and Produce that names topics by id, and
-// offsetTopicIDs that of OffsetCommit and OffsetFetch.
+// topicIDs is the first version of Fetch and Produce that names topics by id. The others
+// are those of OffsetCommit and OffsetFetch, and of TxnOffsetCommit.
 const (
-	topicIDs       = 13
-	offsetTopicIDs = 10
+	topicIDs          = 13
+	offsetTopicIDs    = 10
+	txnOffsetTopicIDs = 6
 )
 
 // maxVersion returns the last version that does not need a topic id that the request lacks.
@@ -137,6 +138,9 @@ func maxVersion(req kmsg.Request) int16 {
 	case *kmsg.OffsetCommitRequest:
 		ids = offsetTopicIDs
 		named = slices.ContainsFunc(r.Topics, func(t kmsg.OffsetCommitRequestTopic) bool { return t.TopicID == [16]byte{} })
+	case *kmsg.TxnOffsetCommitRequest:
+		ids = txnOffsetTopicIDs
+		named = slices.ContainsFunc(r.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool { return t.TopicID == [16]byte{} })
 	case *kmsg.OffsetFetchRequest:
 		ids = offsetTopicIDs
 		for _, g := range r.Groups {

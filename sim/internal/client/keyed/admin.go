@@ -23,6 +23,10 @@ func (w *Workload) StartAdmin(cluster *kafka.Cluster, turns *schedule.Turns, max
 			c.ask(what, req, ignore)
 		case dice == 2 && !t.Unclean:
 			c.deleteRecords(t)
+		case dice == 9 && w.Recompress:
+			// Not snappy, whose output depends on the processor.
+			value := []string{"producer", "uncompressed", "lz4", "zstd", "gzip"}[c.rng.IntN(5)]
+			c.ask(fmt.Sprintf("set compression.type=%s on %s", value, t.Name), t.Alter(map[string]string{"compression.type": value}), ignore)
 		case dice < 5 && !t.Unclean:
 			c.alter(t, 0)
 		default:

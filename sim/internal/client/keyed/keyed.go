@@ -32,7 +32,9 @@ type Workload struct {
 	Keys        int  // distinct keys of a topic
 	Replication int  // replicas of a partition
 	Reassign    bool // the administrator may reassign partitions
-	Timeout     time.Duration
+	// Recompress lets the admin change compression.type.
+	Recompress bool
+	Timeout    time.Duration
 }
 
 func (w *Workload) pick(rng *rand.Rand) Topic { return w.Topics[rng.IntN(len(w.Topics))] }

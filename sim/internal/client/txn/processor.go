@@ -55,7 +55,7 @@ func (p processor) process(assignment member.Assignment, source history.Partitio
 		}
 	}, func() {
 		t.commitOffset(assignment, source, next, func(_ kmsg.Response, code int16) {
-			if code == kafka.CodeUnknownMember || code == kafka.CodeIllegalGeneration {
+			if code == kafka.CodeUnknownMember || code == kafka.CodeIllegalGeneration || code == kafka.CodeStaleMemberEpoch || code == kafka.CodeGroupNotFound {
 				p.Count("processor fenced by its group")
 			}
 			// Under KIP-848 a member can release a partition and keep its epoch, so an

@@ -43,7 +43,7 @@ func (w *Workload) newProducer(cfg ProducerConfig, maxPause time.Duration) *prod
 		conns.Require(kmsg.InitProducerID, 3, 5)
 		if cfg.Version2 {
 			conns.Require(kmsg.Produce, 12, 13)
-			conns.Require(kmsg.TxnOffsetCommit, 5, 5)
+			conns.Require(kmsg.TxnOffsetCommit, 5, 6)
 			conns.Require(kmsg.EndTxn, 5, 5)
 		} else {
 			conns.Require(kmsg.AddPartitionsToTxn, 0, 3)
@@ -67,7 +67,7 @@ func (p *producer) misbehaves(percent int) bool {
 // finalErrors are the errors that are not retriable and that a correct producer can get.
 var finalErrors = []*kerr.Error{
 	kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping, kerr.InvalidTxnState, kerr.TransactionAbortable,
-	kerr.OutOfOrderSequenceNumber, kerr.UnknownMemberID, kerr.IllegalGeneration,
+	kerr.OutOfOrderSequenceNumber, kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.StaleMemberEpoch, kerr.GroupIDNotFound,
 	kerr.InvalidTimestamp, // from a leader whose wall clock is behind
 }
 
