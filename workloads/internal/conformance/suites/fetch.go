@@ -1,0 +1,228 @@
+package suites
+
+import (
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+func init() {
+	register(d.Suite{Name: "fetch", Weight: 4, Run: fetchWithoutSession, Rules: fetchRules, Fields: map[string]d.Field{
+		"Fetch.Topics.Partitions.RecordBatches": {Convert: decodeFetched, Ordered: true},
+		"Fetch.Topics":                          {Convert: mergeTopics},
+	}})
+	register(d.Suite{Name: "fetch-sessions", Weight: 3, Run: fetchInSession})
+	register(d.Suite{Name: "log-offsets", Weight: 4, Run: queryOffsets, Fields: map[string]d.Field{
+		"ListOffsets.Topics.Partitions.Timestamp": {Convert: brokerTime},
+	}})
+}
+
+// testLogs are topics that a sequence appends to and deletes from.
+type testLogs struct {
+	s      *d.Sequence
+	topics []d.Topic
+	ends   map[logKey]int64
+}
+
+type logKey struct {
+	topic     string
+	partition int32
+}
+
+func newTestLogs(s *d.Sequence, configs ...string) *testLogs {
+	return &testLogs{s, []d.Topic{createLog(s, "a", 2), createLog(s, "b", 2, configs...)}, map[logKey]int64{}}
+}
+
+func (l *testLogs) produce() {
+	t := batchTarget{d.Pick(l.s, l.topics...), l.s.Int32N(2), newTestBatch(l.s)}
+	t.batch.header.Attributes = int16(l.s.IntN(4))
+	l.ends[logKey{t.topic.Name, t.partition}] = sendBatches(l.s, newProduce(l.s), t)[0].BaseOffset + int64(t.batch.header.NumRecords)
+}
+
+// offset returns an offset in a log, or at or beyond one of its ends.
+func (l *testLogs) offset(t d.Topic, partition int32) int64 {
+	end := l.ends[logKey{t.Name, partition}]
+	return d.Mostly(l.s, d.Pick(l.s, l.s.Int64N(end+1), end), end+1, -1, -2, math.MaxInt64)
+}
+
+// eachTarget calls add for a few different partitions, grouped by topic.
+func (l *testLogs) eachTarget(add func(t d.Topic, partitions []int32)) {
+	var seen []d.Topic
+	for range d.Mostly(l.s, 1+l.s.IntN(2), 0, 3) {
+		t := mostlyTopic(l.s, l.topics)
+		if slices.ContainsFunc(seen, func(other d.Topic) bool { return other.ID == t.ID || other.Name == t.Name }) {
+			continue
+		}
+		seen = append(seen, t)
+		add(t, slices.Compact(d.Repeat(l.s, d.Mostly(l.s, 1, 0), 2, func() int32 { return mostlyPartition(l.s, t) })))
+	}
+}
+
+func (l *testLogs) leaderEpoch() int32 {
+	return d.Mostly(l.s, d.Pick[int32](l.s, -1, 0), 1, -2, math.MaxInt32)
+}
+
+func (l *testLogs) deleteRecords() {
+	req := d.New[kmsg.DeleteRecordsRequest](l.s)
+	req.TimeoutMillis = 60_000
+	l.eachTarget(func(t d.Topic, partitions []int32) {
+		if t == l.topics[0] { // it keeps its records, so that lookups in it must agree
+			t = d.Topic{Name: l.s.Name("other"), Partitions: 1}
+		}
+		if t.ID[0] == 0xab && l.s.Chance(30) {
+			t.Name = "__consumer_offsets"
+		}
+		topic := kmsg.DeleteRecordsRequestTopic{Topic: t.Name}
+		for _, i := range partitions {
+			offset := l.offset(t, i)
+			topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: i, Offset: d.Pick(l.s, offset, offset/2)})
+		}
+		req.Topics = append(req.Topics, topic)
+	})
+	l.s.Send(req)
+}
+
+// newFetch returns a request that does not wait.
+func (l *testLogs) newFetch(version int16) *kmsg.FetchRequest {
+	s, req := l.s, kmsg.NewPtrFetchRequest()
+	req.Version, req.IsolationLevel, req.Rack = version, int8(s.IntN(2)), d.Mostly(s, "", "rack")
+	req.MaxWaitMillis, req.MinBytes = d.Mostly[int32](s, 0, 1, -1), d.Mostly[int32](s, 1, 0, -1, math.MaxInt32)
+	l.eachTarget(func(t d.Topic, partitions []int32) {
+		topic := kmsg.FetchRequestTopic{Topic: t.Name, TopicID: t.ID}
+		for _, i := range partitions {
+			p := kmsg.NewFetchRequestTopicPartition()
+			p.Partition, p.FetchOffset, p.CurrentLeaderEpoch, p.PartitionMaxBytes = i, l.offset(t, i), l.leaderEpoch(), 1<<20
+			if p.LogStartOffset = d.Mostly[int64](s, -1, 0, 5); version >= 18 {
+				p.HighWatermark = d.Pick[int64](s, math.MaxInt64, -1, 0)
+			}
+			topic.Partitions = append(topic.Partitions, p)
+		}
+		req.Topics = append(req.Topics, topic)
+	})
+	return req
+}
+
+func fetchWithoutSession(s *d.Sequence) {
+	l := newTestLogs(s)
+	for range 120 {
+		switch dice := s.IntN(40); {
+		case dice == 0:
+			l.deleteRecords()
+		case dice < 10:
+			l.produce()
+		default:
+			req := l.newFetch(s.Version(kmsg.Fetch, 4))
+			req.MaxBytes = d.Mostly(s, req.MaxBytes, 0, 1, -1)
+			req.IsolationLevel = d.Mostly(s, req.IsolationLevel, 0, 1, 0, 1, 2, -1)
+			req.SessionID, req.SessionEpoch = d.Mostly[int32](s, 0, -5), d.Mostly[int32](s, -1, -1, 3, -2)
+			for _, t := range req.Topics {
+				for i := range t.Partitions {
+					p := &t.Partitions[i]
+					p.PartitionMaxBytes = d.Mostly(s, d.Pick(s, 1<<20, s.Int32N(500)), 0, -1)
+					p.LastFetchedEpoch = d.Mostly[int32](s, -1, 0, 0, 1)
+				}
+			}
+			s.Send(req)
+		}
+	}
+	// A delayed fetch returns the next batch.
+	t, req := createLog(s, "c", 1), kmsg.NewPtrFetchRequest()
+	p := kmsg.NewFetchRequestTopicPartition()
+	req.Version, req.MaxWaitMillis, req.MinBytes, p.PartitionMaxBytes = s.Version(kmsg.Fetch, 4), 20_000, 1, 1<<20
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: t.Name, TopicID: t.ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	delayed := s.Start(req)
+	sendBatches(s, newProduce(s), batchTarget{t, 0, newTestBatch(s)})
+	delayed.Wait()
+}
+
+// fetchInSession opens, changes, misuses and closes incremental fetch sessions (KIP-227).
+func fetchInSession(s *d.Sequence) {
+	l, version := newTestLogs(s), s.Version(kmsg.Fetch, 7)
+	var id, epoch int32
+	s.Cleanup(func() {
+		s.SendUncompared(&kmsg.FetchRequest{Version: version, ReplicaID: -1, SessionID: id, SessionEpoch: -1, ReplicaState: kmsg.NewFetchRequestReplicaState()})
+	})
+	isolation := int8(s.IntN(2))
+	for range 100 {
+		switch dice := s.IntN(40); {
+		case dice == 0:
+			l.deleteRecords()
+		case dice < 12:
+			l.produce()
+		default:
+			req := l.newFetch(d.Mostly(s, version, version, version, s.Version(kmsg.Fetch, 7)))
+			req.IsolationLevel, req.MaxWaitMillis = isolation, 0
+			req.SessionID, req.SessionEpoch = id, d.Mostly(s, epoch, 0, -1, epoch+1, epoch+7)
+			if epoch > 0 && s.Chance(40) {
+				req.Topics = nil
+			}
+			if s.Chance(15) {
+				l.eachTarget(func(t d.Topic, partitions []int32) {
+					req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{Topic: t.Name, TopicID: t.ID, Partitions: partitions})
+				})
+			}
+			switch resp := s.Send(req).(*kmsg.FetchResponse); {
+			case resp.ErrorCode != 0:
+				epoch = 0
+			case resp.SessionID == 0:
+				id, epoch = 0, 0
+			default:
+				id, epoch = resp.SessionID, req.SessionEpoch+1
+			}
+		}
+	}
+}
+
+// queryOffsets covers ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
+func queryOffsets(s *d.Sequence) {
+	l := newTestLogs(s, d.Pick(s, "cleanup.policy=compact", "cleanup.policy=compact,delete", "compression.type=zstd"))
+	for range 120 {
+		switch dice := s.IntN(20); {
+		case dice < 2:
+			l.deleteRecords()
+		case dice < 7:
+			l.produce()
+		case dice < 11:
+			l.offsetForLeaderEpoch()
+		default:
+			l.listOffsets()
+		}
+	}
+}
+
+func (l *testLogs) listOffsets() {
+	s, req := l.s, d.New[kmsg.ListOffsetsRequest](l.s)
+	req.IsolationLevel, req.TimeoutMillis = d.Mostly(s, int8(s.IntN(2)), 0, 1, 2), d.Mostly[int32](s, 30_000, 0, -1)
+	req.ReplicaID = d.Mostly[int32](s, -1, -2)
+	l.eachTarget(func(t d.Topic, partitions []int32) {
+		topic := kmsg.ListOffsetsRequestTopic{Topic: t.Name}
+		if s.Chance(5) {
+			partitions = append(partitions, partitions...)
+		}
+		for _, i := range partitions {
+			p := kmsg.NewListOffsetsRequestTopicPartition()
+			p.Partition, p.CurrentLeaderEpoch = i, l.leaderEpoch()
+			p.Timestamp = d.Mostly(s, d.Pick(s, pastMillis+s.Int64N(30), -1-s.Int64N(6)), 0, -7, math.MaxInt64, math.MinInt64)
+			topic.Partitions = append(topic.Partitions, p)
+		}
+		req.Topics = append(req.Topics, topic)
+	})
+	s.Send(req)
+}
+
+func (l *testLogs) offsetForLeaderEpoch() {
+	req := d.New[kmsg.OffsetForLeaderEpochRequest](l.s)
+	req.ReplicaID = d.Mostly[int32](l.s, -1, -2, 2)
+	l.eachTarget(func(t d.Topic, partitions []int32) {
+		topic := kmsg.OffsetForLeaderEpochRequestTopic{Topic: t.Name}
+		for _, i := range partitions {
+			topic.Partitions = append(topic.Partitions,
+				kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: i, CurrentLeaderEpoch: l.leaderEpoch(), LeaderEpoch: l.leaderEpoch()})
+		}
+		req.Topics = append(req.Topics, topic)
+	})
+	l.s.Send(req)
+}

@@ -1,0 +1,182 @@
+package suites
+
+import (
+	"bytes"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+func init() {
+	register(d.Suite{Name: "produce", Weight: 6, Run: produceBatches, Rules: produceRules, Fields: map[string]d.Field{
+		"Produce.Topics.Partitions.LogAppendTime": {Convert: brokerTime},
+	}})
+	register(d.Suite{Name: "idempotence", Weight: 4, Run: produceIdempotently, Fields: map[string]d.Field{
+		"DescribeProducers.Topics.Partitions.ActiveProducers.LastTimestamp": {Convert: brokerTime},
+	}})
+}
+
+// produceBatches sends valid and malformed batches to topics with various limits.
+func produceBatches(s *d.Sequence) {
+	settings := []string{
+		"cleanup.policy=compact", "message.timestamp.type=LogAppendTime", "message.timestamp.before.max.ms=1000000000000",
+		"max.message.bytes=400", "max.decompressed.message.bytes=40", "min.insync.replicas=1",
+		"compression.type=" + d.Pick(s, "uncompressed", "gzip", "snappy", "lz4", "zstd"),
+	}
+	var topics []d.Topic
+	for _, name := range []string{"a", "b"} {
+		topics = append(topics, createLog(s, name, 2, slices.DeleteFunc(slices.Clone(settings), func(string) bool { return s.Chance(65) })...))
+	}
+	for range 100 {
+		req := newProduce(s)
+		req.Acks = d.Mostly(s, req.Acks, 1, -1, 2, -2)
+		req.TransactionID = d.Mostly(s, nil, new(s.Name("txn")), new(""))
+		if s.Chance(1) {
+			req.Version = int16(s.IntN(3))
+		}
+		var targets []batchTarget
+		for range d.Mostly(s, 1, 0, 2, 3) {
+			t := batchTarget{topic: mostlyTopic(s, topics), batch: newTestBatch(s)}
+			if s.Chance(1) {
+				t.topic = d.Topic{Name: d.Pick(s, "__consumer_offsets", "__transaction_state"), Partitions: 1}
+			}
+			t.partition, t.batch.header.Attributes = mostlyPartition(s, t.topic), int16(d.Pick(s, 0, s.IntN(5)))
+			if s.Chance(45) {
+				d.Pick(s, batchChanges...)(s, t.batch)
+			}
+			if !slices.ContainsFunc(targets, func(other batchTarget) bool { return other.topic.ID == t.topic.ID && other.partition == t.partition }) {
+				targets = append(targets, t)
+			}
+		}
+		// Kafka fails a whole request for a format or a codec that it does not know.
+		if i := slices.IndexFunc(targets, func(t batchTarget) bool { return t.batch.header.Magic != 2 || t.batch.header.Attributes&7 == 7 }); i >= 0 {
+			req, targets = newProduce(s), []batchTarget{{topics[0], 0, targets[i].batch}}
+		}
+		sendBatches(s, req, targets...)
+	}
+	for _, t := range topics {
+		fetchAll(s, t, 0)
+	}
+	// Without a response, only an error can be seen: it closes the connection.
+	req := newProduce(s)
+	req.Acks = 0
+	sendBatches(s, req, batchTarget{topics[0], d.Pick[int32](s, 0, 2), newTestBatch(s)})
+}
+
+func anyRecord(s *d.Sequence, b *testBatch) *kmsg.Record { return &b.records[s.IntN(len(b.records))] }
+
+// batchChanges make a batch unusual or invalid. None makes it null, since Kafka never
+// responds to that.
+var batchChanges = []func(*d.Sequence, *testBatch){
+	func(s *d.Sequence, b *testBatch) {
+		anyRecord(s, b).Key, anyRecord(s, b).Key = nil, d.Pick(s, nil, []byte{})
+	},
+	func(s *d.Sequence, b *testBatch) { anyRecord(s, b).Value = bytes.Repeat([]byte("v"), 1000) },
+	func(s *d.Sequence, b *testBatch) {
+		for range 1 + s.IntN(2) {
+			anyRecord(s, b).TimestampDelta64 = d.Pick[int64](s, futureMillis, math.MaxInt64, 0, -1) - b.header.FirstTimestamp
+		}
+	},
+	func(s *d.Sequence, b *testBatch) {
+		anyRecord(s, b).Key, anyRecord(s, b).TimestampDelta64 = nil, futureMillis
+	},
+	func(s *d.Sequence, b *testBatch) { b.header.MaxTimestamp = d.Pick[int64](s, -1, 0, futureMillis) },
+	func(s *d.Sequence, b *testBatch) { b.header.PartitionLeaderEpoch = d.Pick[int32](s, 0, 7) },
+	func(s *d.Sequence, b *testBatch) { b.header.FirstOffset = d.Pick[int64](s, 1, -1) },
+	func(s *d.Sequence, b *testBatch) { b.header.LastOffsetDelta += d.Pick[int32](s, 1, -1, -10) },
+	func(s *d.Sequence, b *testBatch) { b.header.NumRecords = d.Pick(s, 0, -1, b.header.NumRecords+1) },
+	func(s *d.Sequence, b *testBatch) {
+		b.records, b.header.NumRecords, b.header.LastOffsetDelta = nil, 0, d.Pick[int32](s, -1, 0)
+	},
+	func(s *d.Sequence, b *testBatch) {
+		b.records = append(b.records, kmsg.Record{OffsetDelta: b.header.NumRecords})
+	},
+	func(s *d.Sequence, b *testBatch) { b.header.NumRecords++; b.header.LastOffsetDelta++ },
+	func(s *d.Sequence, b *testBatch) { b.header.ProducerEpoch, b.header.FirstSequence = 0, 0 },
+	func(s *d.Sequence, b *testBatch) { b.header.Attributes |= d.Pick[int16](s, 1<<5, 7) },
+	func(s *d.Sequence, b *testBatch) { b.header.Magic = d.Pick[int8](s, 0, 1, 3, -1) },
+	func(s *d.Sequence, b *testBatch) { b.damageRecords = func(p []byte) []byte { return p[:len(p)-1] } },
+	func(s *d.Sequence, b *testBatch) { b.damagePayload = func(p []byte) []byte { return p[:len(p)/2] } },
+	func(s *d.Sequence, b *testBatch) { b.damageBatch = func(p []byte) []byte { p[len(p)-1]++; return p } },
+	func(s *d.Sequence, b *testBatch) { b.damageBatch = func(p []byte) []byte { return append(p, p...) } },
+	func(s *d.Sequence, b *testBatch) {
+		keep := d.Pick(s, 0, 5, 20, 62)
+		b.damageBatch = func(p []byte) []byte { return p[:keep] }
+	},
+	// Kafka stores these.
+	func(s *d.Sequence, b *testBatch) {
+		switch s.IntN(40) {
+		case 0:
+			anyRecord(s, b).OffsetDelta += 5
+		case 1:
+			b.damageBatch = func(p []byte) []byte { return append(p, 1, 2, 3) }
+		case 3:
+			b.header.Attributes |= 1 << 4 // transactional, without a producer
+		case 2:
+			b.header.Attributes |= d.Pick[int16](s, 1<<3, 1<<6)
+		}
+	},
+}
+
+// produceIdempotently sends batches in and out of sequence, and repeats them.
+func produceIdempotently(s *d.Sequence) {
+	topic := createLog(s, "t", 2, "message.timestamp.type="+d.Pick(s, "CreateTime", "LogAppendTime"), "compression.type="+d.Pick(s, "producer", "lz4"))
+	type producer struct {
+		id    int64
+		epoch int16
+		next  [2]int32
+		sent  []batchTarget
+	}
+	initID := func() (int64, bool) {
+		req := d.New[kmsg.InitProducerIDRequest](s)
+		if s.Chance(30) {
+			s.Mutate(req, "TransactionalID")
+		}
+		resp := s.Send(req).(*kmsg.InitProducerIDResponse)
+		return resp.ProducerID, resp.ErrorCode == 0
+	}
+	var producers []*producer
+	acked := acknowledged{}
+	for len(producers) < 3 {
+		if id, ok := initID(); ok {
+			producers = append(producers, &producer{id: id})
+		}
+	}
+	for range 80 {
+		switch p, dice := d.Pick(s, producers...), s.IntN(20); {
+		case dice == 0:
+			initID()
+		case dice < 3:
+			describeProducers(s, topic)
+		case dice < 7 && len(p.sent) > 0:
+			acked.send(s, newProduce(s), p.sent[max(0, len(p.sent)-1-s.IntN(12))])
+		default:
+			t := batchTarget{topic, s.Int32N(2), newTestBatch(s)}
+			h, next := &t.batch.header, p.next[t.partition]
+			h.ProducerID, h.ProducerEpoch = p.id, d.Mostly(s, p.epoch, min(p.epoch, math.MaxInt16-1)+1, max(p.epoch-1, 0), math.MaxInt16-1)
+			h.FirstSequence = d.Mostly(s, next, 0, next+1, next-1, -1, math.MaxInt32-1)
+			if h.ProducerEpoch != p.epoch && s.Chance(60) {
+				h.FirstSequence = 0
+			}
+			if acked.send(s, newProduce(s), t) {
+				if h.ProducerEpoch > p.epoch {
+					p.epoch, p.next = h.ProducerEpoch, [2]int32{}
+				}
+				p.next[t.partition], p.sent = (h.FirstSequence+h.NumRecords)&math.MaxInt32, append(p.sent, t)
+			}
+		}
+	}
+	fetchAll(s, topic, 0)
+}
+
+func describeProducers(s *d.Sequence, topic d.Topic) {
+	req := d.New[kmsg.DescribeProducersRequest](s)
+	req.Topics = d.Repeat(s, 0, 2, func() kmsg.DescribeProducersRequestTopic {
+		t := mostlyTopic(s, []d.Topic{topic})
+		return kmsg.DescribeProducersRequestTopic{Topic: t.Name, Partitions: d.Repeat(s, 0, 2, func() int32 { return mostlyPartition(s, t) })}
+	})
+	s.Send(req)
+}

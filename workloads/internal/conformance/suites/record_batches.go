@@ -1,0 +1,210 @@
+package suites
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/record"
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+// Records are dated shortly after pastMillis, or at futureMillis. Any time well between
+// the two comes from a broker's clock.
+const (
+	pastMillis   = 1_500_000_000_000
+	futureMillis = 9_000_000_000_000
+)
+
+// brokerTime hides a time that a broker has chosen.
+func brokerTime(value any) any {
+	if t := value.(int64); t > pastMillis+1e9 && t < futureMillis-1e9 {
+		return "now"
+	}
+	return fmt.Sprint(value)
+}
+
+// createLog creates a topic that Kafka neither expires nor rolls, whatever its timestamps.
+func createLog(s *d.Sequence, suffix string, partitions int32, configs ...string) d.Topic {
+	return s.CreateTopic(suffix, partitions, append(configs, "retention.ms=-1", fmt.Sprint("segment.ms=", int64(math.MaxInt64)))...)
+}
+
+// mostlyTopic returns one of the topics or, sometimes, one that does not exist.
+func mostlyTopic(s *d.Sequence, topics []d.Topic) d.Topic {
+	if s.Chance(93) {
+		return d.Pick(s, topics...)
+	}
+	return d.Topic{Name: d.Pick(s, s.Name("missing"), s.Name("a b"), "", "__cluster_metadata"), ID: d.Pick(s, [16]byte{0xab}, [16]byte{}), Partitions: 1}
+}
+
+func mostlyPartition(s *d.Sequence, t d.Topic) int32 {
+	return d.Mostly(s, s.Int32N(t.Partitions), 0, t.Partitions, -1)
+}
+
+// testBatch is a batch to be encoded for each broker.
+type testBatch struct {
+	header  kmsg.RecordBatch
+	records []kmsg.Record
+	// The damage functions, if set, change the records before and after compression, and
+	// the batch after its CRC is computed.
+	damageRecords, damagePayload, damageBatch func([]byte) []byte
+}
+
+// newTestBatch returns a valid, uncompressed batch without a producer.
+func newTestBatch(s *d.Sequence) *testBatch {
+	b := &testBatch{header: kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1}}
+	b.header.FirstTimestamp = pastMillis + s.Int64N(20)
+	for i := range 1 + s.Int32N(4) {
+		r := kmsg.Record{OffsetDelta: i, TimestampDelta64: int64(min(i, 1)) * (s.Int64N(10) - 3), Key: []byte{'a' + byte(s.IntN(4))}}
+		r.Value = d.Mostly(s, bytes.Repeat([]byte("v"), s.IntN(40)), nil)
+		if s.Chance(20) {
+			r.Headers = []kmsg.Header{{Key: d.Pick(s, "h", ""), Value: d.Pick(s, []byte("x"), nil)}}
+		}
+		b.records = append(b.records, r)
+		b.header.MaxTimestamp = max(b.header.MaxTimestamp, b.header.FirstTimestamp+r.TimestampDelta64)
+	}
+	b.header.NumRecords, b.header.LastOffsetDelta = int32(len(b.records)), int32(len(b.records)-1)
+	return b
+}
+
+func (b *testBatch) encode(producerID int64) []byte {
+	apply := func(damage func([]byte) []byte, p []byte) []byte {
+		if damage != nil {
+			return damage(p)
+		}
+		return p
+	}
+	h := b.header
+	for _, r := range b.records {
+		body := r.AppendTo(nil)[1:] // without its length, which is 0
+		h.Records = append(binary.AppendVarint(h.Records, int64(len(body))), body...)
+	}
+	h.Records = apply(b.damageRecords, h.Records)
+	if packed, err := codec.Compress(int8(h.Attributes&7), nil, h.Records); err == nil {
+		h.Records = packed
+	}
+	h.ProducerID, h.Records = producerID, apply(b.damagePayload, h.Records)
+	h.Length = int32(record.HeaderSize - 12 + len(h.Records))
+	p := h.AppendTo(nil)
+	binary.BigEndian.PutUint32(p[record.FrameSize-4:], crc32.Checksum(p[record.FrameSize:], crc32.MakeTable(crc32.Castagnoli)))
+	return apply(b.damageBatch, p)
+}
+
+// A batchTarget is a batch with its partition.
+type batchTarget struct {
+	topic     d.Topic
+	partition int32
+	batch     *testBatch
+}
+
+// sendBatches adds batches to a request, sends it and returns the results of its partitions.
+func sendBatches(s *d.Sequence, req *kmsg.ProduceRequest, targets ...batchTarget) (results []kmsg.ProduceResponseTopicPartition) {
+	build := func(producerID func(int64) int64) *kmsg.ProduceRequest {
+		req := *req
+		for _, t := range targets {
+			i := slices.IndexFunc(req.Topics, func(other kmsg.ProduceRequestTopic) bool { return other.Topic == t.topic.Name })
+			if i < 0 {
+				i, req.Topics = len(req.Topics), append(req.Topics, kmsg.ProduceRequestTopic{Topic: t.topic.Name, TopicID: t.topic.ID})
+			}
+			req.Topics[i].Partitions = append(req.Topics[i].Partitions,
+				kmsg.ProduceRequestTopicPartition{Partition: t.partition, Records: t.batch.encode(producerID(t.batch.header.ProducerID))})
+		}
+		return &req
+	}
+	resp := s.SendEach(build(func(id int64) int64 { return id }), build(func(id int64) int64 { return d.ForPawl(s, "ProducerID", id) }))
+	for _, t := range resp.(*kmsg.ProduceResponse).Topics {
+		results = append(results, t.Partitions...)
+	}
+	return results
+}
+
+// These timeouts mark requests for the rules, which do not know a sequence's history.
+const (
+	resendTimeoutMillis      = 59_999 // the batch was acknowledged before
+	afterRewindTimeoutMillis = 59_998 // it has the right sequence, and follows one with a lower sequence
+)
+
+// acknowledged has the idempotent batches that Kafka has acknowledged.
+type acknowledged map[[5]int64]bool
+
+// send sends one batch, and reports whether it was acknowledged.
+func (a acknowledged) send(s *d.Sequence, req *kmsg.ProduceRequest, t batchTarget) bool {
+	h := &t.batch.header
+	key := [...]int64{int64(t.partition), h.ProducerID, int64(h.ProducerEpoch), int64(h.FirstSequence), int64(h.NumRecords)}
+	if a[key] {
+		req.TimeoutMillis = resendTimeoutMillis
+	}
+	results := sendBatches(s, req, t)
+	ok := len(results) == 1 && results[0].ErrorCode == 0
+	a[key] = a[key] || ok
+	return ok
+}
+
+func newProduce(s *d.Sequence) *kmsg.ProduceRequest {
+	return &kmsg.ProduceRequest{Version: s.Version(kmsg.Produce, 3), Acks: d.Pick[int16](s, -1, 1), TimeoutMillis: 60_000}
+}
+
+// fetchedBatch is what two brokers must agree on in a stored batch.
+type fetchedBatch struct {
+	Header     string
+	ProducerID int64
+	Records    []string
+	// These are set for a transaction marker.
+	MarkerHeaders, CoordinatorEpoch int32
+}
+
+// decodeFetched omits a partial last batch, which Kafka sends and clients ignore.
+func decodeFetched(value any) any {
+	batches := []fetchedBatch{}
+	for rest := value.([]byte); ; {
+		b, after, err := record.Cut(rest)
+		if err != nil {
+			if _, _, short := record.Peek(rest); short == nil {
+				batches = append(batches, fetchedBatch{Header: err.Error()})
+			}
+			return batches
+		}
+		f := fetchedBatch{ProducerID: int64(b.ProducerID()), Header: fmt.Sprintf("offsets=%d-%d epoch=%d attributes=%#x max=%s producer=%d/%d",
+			b.BaseOffset(), b.LastOffset(), b.LeaderEpoch(), b.Attributes(), brokerTime(int64(b.MaxTimestamp())), b.ProducerEpoch(), b.BaseSequence())}
+		for e, err := range codec.Records(b, 1<<20) {
+			if m, ok := b.Marker(); ok {
+				f.MarkerHeaders, f.CoordinatorEpoch, e.RawHeaders, e.Value = e.HeaderCount, m.CoordinatorEpoch, nil, e.Value[:2]
+			}
+			f.Records = append(f.Records, fmt.Sprint(e.Offset, " ", brokerTime(int64(e.Timestamp)), " ", fmt.Sprintf("%#v %q %v %x", e.Key, e.Value, e.Value == nil, e.RawHeaders), err))
+		}
+		batches, rest = append(batches, f), after
+	}
+}
+
+// mergeTopics joins the entries of a topic, which Kafka repeats to keep a session's order.
+func mergeTopics(value any) any {
+	merged := []kmsg.FetchResponseTopic{}
+	for _, t := range value.([]kmsg.FetchResponseTopic) {
+		if i := slices.IndexFunc(merged, func(m kmsg.FetchResponseTopic) bool { return m.Topic == t.Topic && m.TopicID == t.TopicID }); i >= 0 {
+			merged[i].Partitions = slices.Concat(merged[i].Partitions, t.Partitions)
+		} else {
+			merged = append(merged, t)
+		}
+	}
+	return merged
+}
+
+// fetchAll compares the whole contents of a topic.
+func fetchAll(s *d.Sequence, t d.Topic, isolation int8) {
+	req := kmsg.NewPtrFetchRequest()
+	req.Version, req.IsolationLevel = s.Version(kmsg.Fetch, 4), isolation
+	topic := kmsg.FetchRequestTopic{Topic: t.Name, TopicID: t.ID}
+	for i := range t.Partitions {
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.PartitionMaxBytes = i, 1<<20
+		topic.Partitions = append(topic.Partitions, p)
+	}
+	req.Topics = append(req.Topics, topic)
+	s.Send(req)
+}

@@ -1,0 +1,150 @@
+package suites
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/record"
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+const (
+	produceCode    = "Produce.Topics.Partitions.ErrorCode"
+	fetchPartition = "Fetch.Topics.Partitions."
+	listedOffset   = "ListOffsets.Topics.Partitions."
+	txnCommitCode  = "TxnOffsetCommit.Topics.Partitions.ErrorCode"
+	markerCode     = "WriteTxnMarkers.Markers.Topics.Partitions.ErrorCode"
+	serverError    = "UNKNOWN_SERVER_ERROR"
+)
+
+var produceRules = []d.Rule{
+	{Name: "old-produce", Field: "Produce", Kafka: d.Closed, When: func(x d.Difference) bool { return x.Request.GetVersion() < 3 }},
+	{Name: "malformed-batch", Field: produceCode, Kafka: serverError, Pawl: "INVALID_RECORD"},
+	{Name: "malformed-batch", Field: produceCode, Kafka: serverError, Pawl: "UNSUPPORTED_COMPRESSION_TYPE"},
+	{Name: "malformed-batch", Field: produceCode, Kafka: "CORRUPT_MESSAGE", Pawl: "INVALID_RECORD", When: anyProduced(func(b record.Batch, _ []byte) bool { return b.Magic() != 2 })},
+	{Name: "strict-batches", Field: produceCode, When: anyProduced(isIrregular), Diverges: true},
+	{Name: "strict-batches", Field: "Produce.Topics.Partitions.ErrorRecords", Pawl: d.Absent, When: anyProduced(isIrregular)},
+	{Name: "duplicate-timestamp", Field: "Produce.Topics.Partitions.LogAppendTime", Pawl: `"-1"`, When: func(x d.Difference) bool { return isResend(x) && x.Kafka != `"now"` }},
+	{Name: "old-duplicate", Field: produceCode, Pawl: "NONE", When: isResend},
+	{Name: "first-sequence", Field: produceCode, Kafka: "NONE", Pawl: "OUT_OF_ORDER_SEQUENCE_NUMBER", Diverges: true,
+		When: anyProduced(func(b record.Batch, _ []byte) bool { return b.BaseSequence() > 0 })},
+	{Name: "last-timestamp", Field: "DescribeProducers.Topics.Partitions.ActiveProducers.LastTimestamp", Pawl: `"now"`},
+	{Name: "repeated-partition", Field: "DescribeProducers.Topics.Partitions.ErrorCode", Kafka: "NONE", Pawl: "INVALID_REQUEST"},
+}
+
+func isResend(x d.Difference) bool {
+	return x.Request.(*kmsg.ProduceRequest).TimeoutMillis == resendTimeoutMillis
+}
+
+// anyProduced selects the Produce requests with a batch that matches. rest follows the batch.
+func anyProduced(matches func(b record.Batch, rest []byte) bool) func(d.Difference) bool {
+	return func(x d.Difference) bool {
+		for _, t := range x.Request.(*kmsg.ProduceRequest).Topics {
+			for _, p := range t.Partitions {
+				if b, rest, err := record.Peek(slices.Clone(p.Records)); err == nil && matches(b, rest) {
+					return true
+				}
+			}
+		}
+		return false
+	}
+}
+
+// isIrregular reports whether a batch has a fault that Kafka ignores or repairs.
+func isIrregular(b record.Batch, rest []byte) bool {
+	_, err := codec.Check(b, 1<<20)
+	return len(rest) > 0 && len(rest) < record.HeaderSize || b.LogAppendTime() || b.DeleteHorizon() || errors.Is(err, codec.ErrProducer) ||
+		err != nil && strings.Contains(err.Error(), ": offset delta")
+}
+
+var fetchRules = []d.Rule{
+	{Name: "invalid-read-limits", Field: "Fetch.ErrorCode", Kafka: serverError, When: hasInvalidReadLimit},
+	{Name: "invalid-read-limits", Field: fetchPartition + "ErrorCode", Kafka: serverError, When: hasInvalidReadLimit},
+	{Name: "invalid-read-limits", Field: fetchPartition + "RecordBatches", When: hasInvalidReadLimit},
+	{Name: "zero-topic-id", Field: "Fetch.ErrorCode", Kafka: serverError, When: fetchesZeroTopicID, Diverges: true},
+	{Name: "aborted-list", Field: fetchPartition + "AbortedTransactions", Kafka: "null", Pawl: "[]"},
+	{Name: "aborted-list", Field: fetchPartition + "AbortedTransactions", Pawl: d.Absent, When: abortsAboveLastStable},
+	{Name: "invalid-read-limits", Field: listedOffset + "ErrorCode", Kafka: serverError, When: hasInvalidReadLimit},
+	{Name: "invalid-read-limits", Field: "ListOffsets.Topics", When: hasInvalidReadLimit},
+	{Name: "invalid-read-limits", Field: "ListOffsets.Topics.Partitions", When: hasInvalidReadLimit},
+	{Name: "out-of-range-offsets", Field: fetchPartition + "HighWatermark", Kafka: "-1"},
+	{Name: "out-of-range-offsets", Field: fetchPartition + "LastStableOffset", Kafka: "-1"},
+	{Name: "out-of-range-offsets", Field: fetchPartition + "LogStartOffset", Kafka: "-1"},
+	{Name: "deleted-max-timestamp", Field: listedOffset + "Offset", When: findsDeletedMaxTimestamp},
+	{Name: "deleted-max-timestamp", Field: listedOffset + "Timestamp", When: findsDeletedMaxTimestamp},
+	{Name: "deleted-max-timestamp", Field: listedOffset + "LeaderEpoch", When: findsDeletedMaxTimestamp},
+	{Name: "marker-header", Field: fetchPartition + "RecordBatches.MarkerHeaders", Kafka: "0", Pawl: "1"},
+}
+
+func hasInvalidReadLimit(x d.Difference) bool {
+	if req, ok := x.Request.(*kmsg.ListOffsetsRequest); ok {
+		return req.IsolationLevel>>1 != 0
+	}
+	req := x.Request.(*kmsg.FetchRequest)
+	return req.IsolationLevel>>1 != 0 || req.MaxBytes < 0 || slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool {
+		return slices.ContainsFunc(t.Partitions, func(p kmsg.FetchRequestTopicPartition) bool { return p.PartitionMaxBytes < 0 })
+	})
+}
+
+func fetchesZeroTopicID(x d.Difference) bool {
+	req, resp := x.Request.(*kmsg.FetchRequest), x.PawlResponse.(*kmsg.FetchResponse)
+	return req.Version >= 13 && req.SessionEpoch > 0 &&
+		(slices.ContainsFunc(resp.Topics, func(t kmsg.FetchResponseTopic) bool { return t.TopicID == [16]byte{} }) ||
+			slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return t.TopicID == [16]byte{} }) ||
+			slices.ContainsFunc(req.ForgottenTopics, func(t kmsg.FetchRequestForgottenTopic) bool { return t.TopicID == [16]byte{} }))
+}
+
+// abortsAboveLastStable selects an aborted transaction of which the response has no record.
+func abortsAboveLastStable(x d.Difference) bool {
+	for _, t := range x.KafkaResponse.(*kmsg.FetchResponse).Topics {
+		for _, p := range t.Partitions {
+			for _, a := range p.AbortedTransactions {
+				if a.FirstOffset >= p.LastStableOffset && d.Format(a) == x.Kafka {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// findsDeletedMaxTimestamp selects lookups of the greatest timestamp in the topic that the
+// suite deletes records from.
+func findsDeletedMaxTimestamp(x d.Difference) bool {
+	return x.HasKey("-b") && slices.ContainsFunc(x.Request.(*kmsg.ListOffsetsRequest).Topics, func(t kmsg.ListOffsetsRequestTopic) bool {
+		return slices.ContainsFunc(t.Partitions, func(p kmsg.ListOffsetsRequestTopicPartition) bool { return p.Timestamp == -3 })
+	})
+}
+
+var transactionRules = []d.Rule{
+	{Name: "init-during-transaction", Field: "InitProducerID.ErrorCode", Kafka: "CONCURRENT_TRANSACTIONS", Diverges: true},
+	{Name: "abortable-by-version", Field: produceCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE", When: txnVersionIn(3, 10)},
+	{Name: "abortable-by-version", Field: produceCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: txnVersionIn(11, 11)},
+	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE", When: txnVersionIn(0, 3)},
+	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: txnVersionIn(4, 4)},
+	{Name: "unverified-sequence", Field: produceCode, Kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER", Pawl: "NONE", Diverges: true,
+		When: func(x d.Difference) bool {
+			return x.Request.(*kmsg.ProduceRequest).TimeoutMillis == afterRewindTimeoutMillis
+		}},
+	{Name: "group-without-offsets", Field: txnCommitCode, Kafka: "UNKNOWN_MEMBER_ID", Pawl: "ILLEGAL_GENERATION"},
+	{Name: "group-without-offsets", Field: txnCommitCode, Kafka: "UNKNOWN_MEMBER_ID", Pawl: "GROUP_ID_NOT_FOUND"},
+	{Name: "empty-transactional-id", Field: "AddPartitionsToTxn.Topics.Partitions.ErrorCode", Pawl: "INVALID_REQUEST", When: addsWithoutID},
+	{Name: "empty-transactional-id", Field: "AddPartitionsToTxn.Transactions.Topics.Partitions.ErrorCode", Pawl: "INVALID_REQUEST", When: addsWithoutID},
+	{Name: "client-markers", Field: markerCode, Pawl: "CLUSTER_AUTHORIZATION_FAILED", Diverges: true},
+	{Name: "client-markers", Field: fetchPartition + "RecordBatches.CoordinatorEpoch", Kafka: "5", Diverges: true},
+	{Name: "client-markers", Field: fetchPartition + "RecordBatches.CoordinatorEpoch", Pawl: "-1", Diverges: true},
+	{Name: "client-markers", Field: markerCode, Pawl: "INVALID_REQUEST", Diverges: true},
+}
+
+func txnVersionIn(first, last int16) func(d.Difference) bool {
+	return func(x d.Difference) bool { return first <= x.Request.GetVersion() && x.Request.GetVersion() <= last }
+}
+
+func addsWithoutID(x d.Difference) bool {
+	req := x.Request.(*kmsg.AddPartitionsToTxnRequest)
+	return req.TransactionalID == "" && (len(req.Transactions) == 0 || req.Transactions[0].TransactionalID == "")
+}

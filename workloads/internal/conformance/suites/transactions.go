@@ -1,0 +1,241 @@
+package suites
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+func init() {
+	register(d.Suite{Name: "transactions", Weight: 9, Run: runTransactions, Rules: transactionRules, Fields: map[string]d.Field{
+		"DescribeTransactions.TransactionStates.StartTimestamp": {Convert: brokerTime},
+	}})
+}
+
+// txnClient is a transactional producer that sometimes misbehaves.
+type txnClient struct {
+	s        *d.Sequence
+	topic    d.Topic
+	id       string
+	version2 bool // it uses the request versions of KIP-890
+	producer int64
+	epoch    int16
+	next     [2]int32
+	rewound  [2]bool // a batch had a sequence below next
+	acked    acknowledged
+}
+
+func runTransactions(s *d.Sequence) {
+	topic := createLog(s, "t", 2, "compression.type="+d.Mostly(s, "producer", "zstd"))
+	var clients []*txnClient
+	for _, name := range []string{"a", "b"} {
+		c := &txnClient{s: s, topic: topic, id: s.Name(name), version2: s.Chance(50), producer: -1, epoch: -1, acked: acknowledged{}}
+		for c.producer < 0 {
+			c.initProducerID()
+		}
+		clients = append(clients, c)
+	}
+	s.Cleanup(func() { // a timeout would write markers during other sequences
+		for _, c := range clients {
+			s.SendUncompared(&kmsg.InitProducerIDRequest{TransactionalID: &c.id, TransactionTimeoutMillis: 1000})
+		}
+	})
+	for range 100 {
+		switch c, dice := d.Pick(s, clients...), s.IntN(100); {
+		case dice < 5:
+			if !c.ongoing() || s.Chance(10) { // the brokers then differ
+				c.initProducerID()
+			}
+		case dice < 20:
+			c.addPartitions()
+		case dice < 42:
+			c.produce()
+		case dice < 49:
+			c.addOffsets()
+		case dice < 61:
+			c.commitOffsets()
+		case dice < 75:
+			c.end()
+		case dice < 81:
+			c.describe()
+		case dice < 87:
+			c.list()
+		case dice < 91:
+			describeProducers(s, topic)
+		case dice < 96:
+			fetchAll(s, topic, int8(s.IntN(2)))
+		default:
+			c.readOffsets()
+		}
+	}
+	for range 3 {
+		d.Pick(s, clients...).writeMarker()
+		fetchAll(s, topic, 0)
+		fetchAll(s, topic, 1)
+	}
+}
+
+// identity returns the client's transactional id, producer id and epoch, or a wrong one.
+func (c *txnClient) identity() (id string, producer int64, epoch int16) {
+	switch id, producer, epoch = c.id, c.producer, c.epoch; c.s.IntN(50) {
+	case 0:
+		id = d.Pick(c.s, "", c.s.Name("missing"))
+	case 1:
+		producer = d.Pick[int64](c.s, -1, 1<<60)
+	case 2, 3:
+		epoch += d.Pick[int16](c.s, -1, -1, 1, -2)
+	}
+	return id, producer, epoch
+}
+
+// version returns a version from the range of the client's transaction protocol.
+func (c *txnClient) version(key kmsg.Key, lowest, firstOfVersion2 int16) int16 {
+	if c.version2 {
+		return c.s.Version(key, firstOfVersion2)
+	}
+	return lowest + int16(c.s.IntN(int(firstOfVersion2-lowest)))
+}
+
+// settle waits until the markers of the last transaction are written.
+func (c *txnClient) settle() {
+	c.s.Await(&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{c.id}}, func(resp kmsg.Response) bool {
+		return !strings.HasPrefix(resp.(*kmsg.DescribeTransactionsResponse).TransactionStates[0].State, "Prepare")
+	})
+}
+
+func (c *txnClient) ongoing() bool {
+	kafka, _ := c.s.SendUncompared(&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{c.id}})
+	return kafka.(*kmsg.DescribeTransactionsResponse).TransactionStates[0].State == "Ongoing"
+}
+
+func (c *txnClient) adopt(producer int64, epoch int16) {
+	if producer != c.producer || epoch != c.epoch {
+		c.producer, c.epoch, c.next = producer, epoch, [2]int32{}
+	}
+}
+
+func (c *txnClient) initProducerID() {
+	s, req := c.s, d.New[kmsg.InitProducerIDRequest](c.s)
+	req.TransactionalID, req.TransactionTimeoutMillis = new(d.Mostly(s, c.id, c.id, "")), d.Mostly[int32](s, 600_000, 0, -1, 900_000, 900_001)
+	if s.Chance(50) {
+		_, req.ProducerID, req.ProducerEpoch = c.identity()
+	}
+	if resp := s.Send(req).(*kmsg.InitProducerIDResponse); resp.ErrorCode == 0 {
+		c.adopt(resp.ProducerID, resp.ProducerEpoch)
+	}
+	c.settle()
+}
+
+func (c *txnClient) addPartitions() {
+	s, req := c.s, d.New[kmsg.AddPartitionsToTxnRequest](c.s)
+	req.Version = c.version(kmsg.AddPartitionsToTxn, 0, 4)
+	req.TransactionalID, req.ProducerID, req.ProducerEpoch = c.identity()
+	batched := kmsg.AddPartitionsToTxnRequestTransaction{
+		TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch, VerifyOnly: s.Chance(50),
+	}
+	t := mostlyTopic(s, []d.Topic{c.topic})
+	partitions := slices.Compact(d.Repeat(s, 1, 2, func() int32 { return mostlyPartition(s, t) }))
+	req.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: t.Name, Partitions: partitions}}
+	batched.Topics = []kmsg.AddPartitionsToTxnRequestTransactionTopic{{Topic: t.Name, Partitions: partitions}}
+	req.Transactions = append(req.Transactions, batched)
+	s.Send(req)
+}
+
+func (c *txnClient) produce() {
+	s, req := c.s, newProduce(c.s)
+	t := batchTarget{c.topic, s.Int32N(2), newTestBatch(s)}
+	h, next := &t.batch.header, c.next[t.partition]
+	id, producer, epoch := c.identity()
+	if producer < 0 || epoch < 0 { // the produce suite has malformed batches
+		return
+	}
+	req.Version, req.TransactionID = c.version(kmsg.Produce, 3, 12), d.Mostly(s, &id, &id, &id, nil)
+	h.Attributes, h.ProducerID, h.ProducerEpoch, h.FirstSequence = 1<<4, producer, epoch, d.Mostly(s, next, next, next+1, 0)
+	if h.FirstSequence < next {
+		c.rewound[t.partition] = true
+	} else if h.FirstSequence == next && c.rewound[t.partition] {
+		req.TimeoutMillis = afterRewindTimeoutMillis
+	}
+	if c.acked.send(s, req, t) {
+		c.next[t.partition] = max(next, h.FirstSequence+h.NumRecords)
+	}
+}
+
+func (c *txnClient) group() string { return d.Mostly(c.s, c.id+"-group", c.id+"-group", "") }
+
+func (c *txnClient) addOffsets() {
+	req := d.New[kmsg.AddOffsetsToTxnRequest](c.s)
+	req.TransactionalID, req.ProducerID, req.ProducerEpoch = c.identity()
+	req.Group = c.group()
+	c.s.Send(req)
+}
+
+func (c *txnClient) commitOffsets() {
+	s, req := c.s, kmsg.NewPtrTxnOffsetCommitRequest()
+	req.TransactionalID, req.ProducerID, req.ProducerEpoch = c.identity()
+	req.Version, req.Group = c.version(kmsg.TxnOffsetCommit, 0, 5), c.group()
+	req.Generation, req.MemberID, req.InstanceID = d.Mostly[int32](s, -1, 0, 1), d.Mostly(s, "", "nobody"), d.Mostly(s, nil, new("instance"))
+	t := mostlyTopic(s, []d.Topic{c.topic})
+	topic := kmsg.TxnOffsetCommitRequestTopic{Topic: t.Name, TopicID: t.ID}
+	for _, i := range slices.Compact(d.Repeat(s, 1, 2, func() int32 { return mostlyPartition(s, t) })) {
+		topic.Partitions = append(topic.Partitions, kmsg.TxnOffsetCommitRequestTopicPartition{
+			Partition: i, Offset: d.Mostly(s, s.Int64N(100), -1, math.MaxInt64), LeaderEpoch: d.Pick[int32](s, -1, 0),
+			Metadata: d.Mostly(s, new("m"), nil, new(strings.Repeat("m", 4097))),
+		})
+	}
+	req.Topics = append(req.Topics, topic)
+	s.Send(req)
+}
+
+func (c *txnClient) end() {
+	req := &kmsg.EndTxnRequest{Version: c.version(kmsg.EndTxn, 0, 5), Commit: c.s.Chance(60)}
+	req.TransactionalID, req.ProducerID, req.ProducerEpoch = c.identity()
+	for range d.Mostly(c.s, 1, 2) {
+		if resp := c.s.Send(req).(*kmsg.EndTxnResponse); resp.ErrorCode == 0 && c.version2 {
+			c.adopt(resp.ProducerID, resp.ProducerEpoch)
+		}
+		c.settle()
+	}
+}
+
+func (c *txnClient) describe() {
+	req := d.New[kmsg.DescribeTransactionsRequest](c.s)
+	req.TransactionalIDs = d.Repeat(c.s, 0, 2, func() string { return d.Mostly(c.s, c.id, "", c.s.Name("missing")) })
+	c.s.Send(req)
+}
+
+func (c *txnClient) list() {
+	s, req := c.s, d.New[kmsg.ListTransactionsRequest](c.s)
+	req.StateFilters = d.Repeat(s, 0, 2, func() string {
+		return d.Pick(s, "Empty", "Ongoing", "CompleteCommit", "CompleteAbort", "Dead", "PrepareEpochFence", "ongoing", "")
+	})
+	req.ProducerIDFilters = d.Repeat(s, 0, 2, func() int64 { return d.Mostly(s, c.producer, -1, 1<<60) })
+	req.DurationFilterMillis = d.Mostly[int64](s, -1, -2, 1<<30, math.MaxInt64)
+	req.TransactionalIDPattern = d.Pick(s, nil, new(d.Pick(s, "", c.id, s.Name(".*"), s.Name(""), "(")))
+	s.Send(req)
+}
+
+// readOffsets compares the last stable offsets and the group's committed offsets.
+func (c *txnClient) readOffsets() {
+	p := kmsg.NewListOffsetsRequestTopicPartition()
+	p.Partition, p.Timestamp = c.s.Int32N(2), d.Pick[int64](c.s, -1, pastMillis+10)
+	c.s.Send(&kmsg.ListOffsetsRequest{Version: c.s.Version(kmsg.ListOffsets, 2), ReplicaID: -1, IsolationLevel: 1,
+		Topics: []kmsg.ListOffsetsRequestTopic{{Topic: c.topic.Name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}})
+	c.s.Send(&kmsg.OffsetFetchRequest{Version: 7, Group: c.id + "-group", RequireStable: c.s.Chance(50),
+		Topics: []kmsg.OffsetFetchRequestTopic{{Topic: c.topic.Name, Partitions: []int32{0, 1}}}})
+}
+
+// writeMarker ends a transaction as an administrator does (KIP-664).
+func (c *txnClient) writeMarker() {
+	s, req := c.s, d.New[kmsg.WriteTxnMarkersRequest](c.s)
+	m := kmsg.WriteTxnMarkersRequestMarker{Committed: s.Chance(10), CoordinatorEpoch: d.Mostly[int32](s, 0, -1, 5)}
+	_, m.ProducerID, m.ProducerEpoch = c.identity()
+	t := mostlyTopic(s, []d.Topic{c.topic})
+	m.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: t.Name, Partitions: []int32{mostlyPartition(s, t)}}}
+	req.Markers = append(req.Markers, m)
+	s.Send(req)
+}
