@@ -43,7 +43,9 @@ func decompressLZ4(dst, src []byte, maxBytes int) ([]byte, error) {
 		claimed = binary.LittleEndian.Uint64(src[6:])
 	}
 	r := lz4Readers.Get().(*reader[*lz4.Reader])
-	defer lz4Readers.Put(r)
+	if src[4]&lz4IndependentBit != 0 { // Reset keeps the window of linked blocks, which the next frame could read
+		defer lz4Readers.Put(r)
+	}
 	defer r.src.Reset(nil)
 	r.src.Reset(src)
 	r.dec.Reset(&r.src)

@@ -54,10 +54,10 @@ func snappyFlaw(src []byte) string {
 	if !isXerial(src) {
 		return snappyBlockFlaw(src)
 	}
-	for len(src) > 0 {
+	for src = src[xerialHeaderBytes:]; len(src) > 0; {
 		if isXerial(src) {
 			if int32(binary.BigEndian.Uint32(src[len(xerialMagic):])) < 1 {
-				return "a framing version below 1"
+				return "a repeated header with a version below 1"
 			}
 			src = src[xerialHeaderBytes:]
 			continue
@@ -138,7 +138,7 @@ func lz4Flaw(src []byte, size int) string {
 			decoded = lz4BlockSize(src[at:at+n], maxBlockBytes)
 		}
 		if decoded <= 0 || n > maxBlockBytes {
-			return "a block that is empty, too large or does not end in five literals"
+			return "a block that is empty or too large, refers to another or does not end in five literals"
 		}
 		at, size = at+n+4*bit(flags, lz4BlockChecksumBit), size-decoded
 	}
@@ -147,8 +147,8 @@ func lz4Flaw(src []byte, size int) string {
 
 func bit(flags, mask byte) int { return int(min(flags&mask, 1)) }
 
-// lz4BlockSize returns the decompressed size of a block, or -1 if it breaks the
-// reference decoder's rules for the end of a block.
+// lz4BlockSize returns the decompressed size of a block, or -1 if it is not
+// independent or breaks the reference decoder's rules for the end of a block.
 func lz4BlockSize(block []byte, maxBytes int) (size int) {
 	const (
 		minMatch     = 4
@@ -164,6 +164,9 @@ func lz4BlockSize(block []byte, maxBytes int) (size int) {
 			return size
 		}
 		if at += 2; at+1+lastLiterals > len(block) || size > maxBytes-lastMatch {
+			break
+		}
+		if offset := int(binary.LittleEndian.Uint16(block[at-2:])); offset == 0 || offset > size {
 			break
 		}
 		if match == 15 {
