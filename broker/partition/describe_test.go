@@ -88,7 +88,7 @@ func TestDescribeLogDirs(t *testing.T) {
 			req := kmsg.NewPtrDescribeLogDirsRequest()
 			req.Version, req.Topics = version, c.topics
 			var out Out
-			s.table.DescribeLogDirs(s.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, LogDir{"/data", 1000, 400}, &out)
+			s.table.DescribeLogDirs(s.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, LogDir{Path: "/data", Total: 1000, Usable: 400}, &out)
 			resp := reply(t, &out, kmsg.NewPtrDescribeLogDirsResponse())
 			got := ""
 			for _, topic := range resp.Dirs[0].Topics {
