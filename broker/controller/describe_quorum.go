@@ -51,7 +51,7 @@ const ClusterMetadata = "__cluster_metadata"
 //     NOT_LEADER_OR_FOLLOWER, and its host sends the request on. While there is
 //     none, any broker says that, leader -1, and what it knows: when it heard of
 //     each voter, but not how far they are.
-//   - Only partition 0 of __cluster_metadata exists.
+//   - The request must name partition 0 of __cluster_metadata and nothing else.
 //   - Offsets are one past what is meant, as everywhere: the high watermark is
 //     the first that is not committed.
 //   - Of a node that has not answered the controller since that took office it is
@@ -69,33 +69,32 @@ func (v *View) DescribeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuo
 	resp := kmsg.NewPtrDescribeQuorumResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.DescribeQuorumResponseTopic{}
+	valid := len(req.Topics) == 1 && req.Topics[0].Topic == ClusterMetadata &&
+		len(req.Topics[0].Partitions) == 1 && req.Topics[0].Partitions[0].Partition == 0
+	unknown := fmt.Errorf("%w: request only the metadata log, %s-0", metadata.ErrUnknownTopic, ClusterMetadata)
 	for i := range req.Topics {
 		t := kmsg.NewDescribeQuorumResponseTopic()
 		t.Topic = req.Topics[i].Topic
-		unknown := fmt.Errorf("%w: %s; the metadata log is %s-0", metadata.ErrUnknownTopic, t.Topic, ClusterMetadata)
 		for _, p := range req.Topics[i].Partitions {
-			t.Partitions = append(t.Partitions, v.describeQuorum(t.Topic, p.Partition, unknown))
+			dp := kmsg.DescribeQuorumResponseTopicPartition{Partition: p.Partition, ErrorCode: wire.Code(unknown), ErrorMessage: wire.Message(unknown)}
+			if valid {
+				dp = v.describeQuorum()
+			}
+			t.Partitions = append(t.Partitions, dp)
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	if v.knowsQuorum() {
+	if valid && v.knowsQuorum() {
 		resp.Nodes = v.quorumNodes()
 	}
 	return resp
 }
 
-func (v *View) describeQuorum(topic string, partition int32, unknown error) kmsg.DescribeQuorumResponseTopicPartition {
+func (v *View) describeQuorum() kmsg.DescribeQuorumResponseTopicPartition {
 	dp := kmsg.NewDescribeQuorumResponseTopicPartition()
-	dp.Partition = partition
 	dp.LeaderID, dp.LeaderEpoch, dp.HighWatermark = int32(metadata.NoNode), -1, -1
-	var err error
-	switch {
-	case topic != ClusterMetadata || partition != 0:
-		err = unknown
-	case !v.knowsQuorum():
-		err = fmt.Errorf("%w: this is node %d", metadata.ErrNotQuorumLeader, v.Self)
-	}
-	if err != nil {
+	if !v.knowsQuorum() {
+		err := fmt.Errorf("%w: this is node %d", metadata.ErrNotQuorumLeader, v.Self)
 		dp.ErrorCode, dp.ErrorMessage = wire.Code(err), wire.Message(err)
 		return dp
 	}

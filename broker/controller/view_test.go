@@ -217,10 +217,16 @@ func TestDescribeQuorum(t *testing.T) {
 	v := aCluster(t)
 	v.Quorum = aQuorum()
 	req := kmsg.NewPtrDescribeQuorumRequest()
-	req.Topics = []kmsg.DescribeQuorumRequestTopic{
-		{Topic: ClusterMetadata, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}, {Partition: 1}}},
-		{Topic: "a", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}}},
+	type partitions = []kmsg.DescribeQuorumRequestTopicPartition
+	for _, topic := range []kmsg.DescribeQuorumRequestTopic{
+		{Topic: "a", Partitions: partitions{{}}}, {Topic: ClusterMetadata, Partitions: partitions{{Partition: 1}}}, {Topic: ClusterMetadata, Partitions: partitions{{}, {}}},
+	} {
+		req.Topics = []kmsg.DescribeQuorumRequestTopic{topic}
+		if resp := v.DescribeQuorum(req); resp.Topics[0].Partitions[0].ErrorCode != 3 || resp.Nodes != nil {
+			t.Errorf("%+v: %+v", topic, resp)
+		}
 	}
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: ClusterMetadata, Partitions: partitions{{}}}}
 	for version := int16(0); version <= 2; version++ {
 		req.Version = version
 		answer, _ := v.Answer(req)
@@ -239,9 +245,6 @@ func TestDescribeQuorum(t *testing.T) {
 			if len(resp.Nodes) != 2 || resp.Nodes[1].NodeID != 2 || resp.Nodes[1].Listeners[0].Host != "peer2" || resp.Nodes[1].Listeners[0].Port != 12 {
 				t.Errorf("nodes %+v", resp.Nodes)
 			}
-		}
-		if a, b := resp.Topics[0].Partitions[1].ErrorCode, resp.Topics[1].Partitions[0].ErrorCode; a != 3 || b != 3 {
-			t.Errorf("v%d: errors %d and %d", version, a, b)
 		}
 	}
 	v.Quorum.Members[1].Match = 0

@@ -144,3 +144,11 @@ func perLogDirReplica(req kmsg.Request, e Error) kmsg.Response {
 	}
 	return resp
 }
+
+// streamsHeartbeatError is the ErrorFunc of StreamsGroupHeartbeat. Unlike the other
+// heartbeats it omits the member id, and its status list is not null.
+func streamsHeartbeatError(req kmsg.Request, e Error) kmsg.Response {
+	resp := topLevel()(req, e).(*kmsg.StreamsGroupHeartbeatResponse)
+	resp.MemberID, resp.Status = "", []kmsg.StreamsGroupHeartbeatResponseStatus{}
+	return resp
+}

@@ -122,7 +122,7 @@ var table = []*API{
 	{Key: kmsg.WriteShareGroupState, Client: versions(0, 1), Route: Node, ACL: onCluster(clusterAction), Errors: perEntry("Topics.Partitions")},
 	{Key: kmsg.DeleteShareGroupState, Client: versions(0, 0), Route: Node, ACL: onCluster(clusterAction), Errors: perEntry("Topics.Partitions")},
 	{Key: kmsg.ReadShareGroupStateSummary, Client: versions(0, 1), Route: Node, ACL: onCluster(clusterAction), Errors: perEntry("Topics.Partitions")},
-	{Key: kmsg.StreamsGroupHeartbeat, Client: versions(0, 1), Route: Node, ACL: ACL{Public: true}, Errors: topLevel()},
+	{Key: kmsg.StreamsGroupHeartbeat, Client: versions(0, 1), Route: Node, ACL: ACL{Public: true}, Errors: streamsHeartbeatError},
 	{Key: kmsg.StreamsGroupDescribe, Client: versions(0, 1), Route: Node, ACL: ACL{Public: true}, Errors: perEntry("Groups")},
 	{Key: kmsg.DescribeShareGroupOffsets, Client: versions(0, 1), Route: Node, ACL: ACL{Public: true}, Errors: perEntry("Groups")},
 	{Key: kmsg.AlterShareGroupOffsets, Client: versions(0, 0), Route: Node, ACL: ACL{Public: true}, Errors: topLevel()},
