@@ -3,7 +3,6 @@ package standalone_test
 import (
 	"maps"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,7 +19,7 @@ func apiVersions(w *wire, clusterID *string, node int32) *kmsg.ApiVersionsRespon
 
 func TestToolsSeeACurrentKafka(t *testing.T) {
 	resp := apiVersions(dial(t, serve(t)), nil, -1)
-	if guess := kversion.FromApiVersionsResponse(resp).VersionGuess(); !strings.Contains(guess, "v") {
+	if guess := kversion.FromApiVersionsResponse(resp).VersionGuess(); guess != "v4.4" {
 		t.Errorf("franz-go guesses %s", guess)
 	}
 	got := map[string]int16{}

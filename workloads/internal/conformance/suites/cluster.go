@@ -1,0 +1,179 @@
+package suites
+
+import (
+	"math"
+	"reflect"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+func init() {
+	const quorum = "DescribeQuorum.Topics.Partitions."
+	sign := d.Field{Convert: clusterSign}
+	register(d.Suite{
+		Name: "cluster", Weight: 3, Run: clusterRequests,
+		Fields: map[string]d.Field{
+			"ApiVersions.FinalizedFeaturesEpoch": sign,
+			quorum + "LeaderEpoch":               sign, quorum + "HighWatermark": sign,
+			quorum + "CurrentVoters.LogEndOffset": sign, quorum + "CurrentVoters.LastFetchTimestamp": sign,
+			quorum + "CurrentVoters.LastCaughtUpTimestamp": sign,
+			quorum + "CurrentVoters.ReplicaDirectoryID":    {Symbol: "DirectoryID"},
+		},
+		Rules: []d.Rule{
+			{Name: "pawl-version", Field: "ApiVersions.SupportedFeatures", Kafka: d.Absent, When: clusterKeyIs("pawl.version")},
+			{Name: "pawl-version", Field: "ApiVersions.FinalizedFeatures", Kafka: d.Absent, When: clusterKeyIs("pawl.version")},
+			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures.MinVersion", Kafka: "0"},
+			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures.MinVersion", Kafka: "7", Pawl: "33"},
+			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures", Pawl: d.Absent, When: clusterKeyIs("share.version", "streams.version")},
+			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures", Kafka: d.Absent, When: func(diff d.Difference) bool { return diff.Request.GetVersion() == 3 }},
+			{Name: "fixed-features", Field: "UpdateFeatures.ErrorCode", Kafka: "NONE", Pawl: "INVALID_UPDATE_VERSION", When: clusterChangesFeature},
+			{Name: "voter-listeners", Field: "AddRaftVoter.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: "REQUEST_TIMED_OUT",
+				When: func(diff d.Difference) bool { return len(diff.Request.(*kmsg.AddRaftVoterRequest).Listeners) == 0 }},
+			{Name: "last-voter", Field: "RemoveRaftVoter.ErrorCode", Kafka: "VOTER_NOT_FOUND", Pawl: "INVALID_REQUEST", When: func(diff d.Difference) bool {
+				return strings.Contains(*diff.PawlResponse.(*kmsg.RemoveRaftVoterResponse).ErrorMessage, "last voter")
+			}},
+			{Name: "no-peer-port", Field: "DescribeQuorum.Nodes", Pawl: d.Absent},
+		},
+	})
+}
+
+// clusterSign reduces an offset, epoch or time to whether it is unknown, zero or positive.
+func clusterSign(value any) any { return max(-1, min(1, reflect.ValueOf(value).Int())) }
+
+func clusterKeyIs(keys ...string) func(d.Difference) bool {
+	return func(diff d.Difference) bool {
+		for _, key := range keys {
+			if diff.HasKey(key) {
+				return true
+			}
+		}
+		return false
+	}
+}
+
+// clusterFeatures are the finalized levels on both brokers.
+var clusterFeatures = []kmsg.UpdateFeaturesRequestFeatureUpdate{
+	{Feature: "metadata.version", MaxVersionLevel: 33}, {Feature: "kraft.version", MaxVersionLevel: 1}, {Feature: "group.version", MaxVersionLevel: 1},
+	{Feature: "transaction.version", MaxVersionLevel: 2}, {Feature: "eligible.leader.replicas.version", MaxVersionLevel: 1},
+	{Feature: "share.version"}, {Feature: "streams.version"},
+}
+
+func clusterChangesFeature(diff d.Difference) bool {
+	for _, update := range diff.Request.(*kmsg.UpdateFeaturesRequest).FeatureUpdates {
+		for _, current := range clusterFeatures {
+			if update.Feature == current.Feature && update.MaxVersionLevel != current.MaxVersionLevel {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// clusterState is what a sequence has learned from Kafka.
+type clusterState struct {
+	*d.Sequence
+	id        string
+	directory [16]byte
+	listeners []kmsg.AddRaftVoterRequestListener
+}
+
+func clusterRequests(s *d.Sequence) {
+	// A Kafka that was formatted with static voters cannot change them before this upgrade.
+	dynamicQuorum := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: "kraft.version", MaxVersionLevel: 1, UpgradeType: 1}
+	s.Await(&kmsg.UpdateFeaturesRequest{Version: 2, TimeoutMillis: 60_000, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{dynamicQuorum}},
+		func(resp kmsg.Response) bool { return resp.(*kmsg.UpdateFeaturesResponse).ErrorCode == 0 })
+	s.AwaitMetadata()
+
+	c := clusterState{Sequence: s, id: s.Send(&kmsg.DescribeClusterRequest{}).(*kmsg.DescribeClusterResponse).ClusterID}
+	quorum := s.Send(&kmsg.DescribeQuorumRequest{Version: 2, Topics: []kmsg.DescribeQuorumRequestTopic{
+		{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)},
+	}}).(*kmsg.DescribeQuorumResponse)
+	c.directory = quorum.Topics[0].Partitions[0].CurrentVoters[0].ReplicaDirectoryID
+	for _, l := range quorum.Nodes[0].Listeners {
+		c.listeners = append(c.listeners, kmsg.AddRaftVoterRequestListener{Name: l.Name, Host: l.Host, Port: l.Port})
+	}
+	for range 100 {
+		d.Pick(s, c.apiVersions, c.describeCluster, c.describeQuorum, c.updateFeatures, c.addVoter, c.removeVoter, c.unregister)()
+	}
+}
+
+func (c clusterState) clusterID() *string {
+	return d.Pick(c.Sequence, &c.id, &c.id, nil, new("another"), new(""))
+}
+
+func (c clusterState) otherNode() int32 {
+	return d.Pick[int32](c.Sequence, 0, 7, -1, -2, math.MaxInt32)
+}
+
+func (c clusterState) apiVersions() {
+	req := d.New[kmsg.ApiVersionsRequest](c.Sequence)
+	name := func() string { return d.Mostly(c.Sequence, "a-1.0", "", "a b", "-a", "a.", "é", "a_b") }
+	req.ClientSoftwareName, req.ClientSoftwareVersion = name(), name()
+	req.ClusterID, req.NodeID = c.clusterID(), d.Pick(c.Sequence, nodeID, -1, c.otherNode())
+	c.Send(req)
+}
+
+func (c clusterState) describeCluster() {
+	req := d.New[kmsg.DescribeClusterRequest](c.Sequence)
+	req.IncludeClusterAuthorizedOperations, req.IncludeFencedBrokers = c.Chance(50), c.Chance(50)
+	req.EndpointType = d.Pick[int8](c.Sequence, 1, 1, 1, 2, 0, 3, -1)
+	c.Send(req)
+}
+
+func (c clusterState) describeQuorum() {
+	s, req := c.Sequence, d.New[kmsg.DescribeQuorumRequest](c.Sequence)
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
+	if s.Chance(50) {
+		s.Mutate(req)
+	}
+	s.Send(req)
+}
+
+// updateFeatures only validates changes, except in version 0, which cannot.
+func (c clusterState) updateFeatures() {
+	s, req := c.Sequence, d.New[kmsg.UpdateFeaturesRequest](c.Sequence)
+	req.ValidateOnly = true
+	for _, i := range s.Perm(len(clusterFeatures))[:s.IntN(3)] {
+		update := clusterFeatures[i]
+		update.UpgradeType, update.AllowDowngrade = d.Mostly(s, d.Pick[int8](s, 1, 2, 3), 0, 4, -1), s.Chance(30)
+		switch {
+		case s.Chance(10):
+			update.Feature = d.Pick(s, "", "missing")
+		case s.Chance(10):
+			update.MaxVersionLevel = d.Pick[int16](s, -1, 99, math.MaxInt16)
+		case s.Chance(20) && req.Version > 0:
+			update.MaxVersionLevel += d.Pick[int16](s, -1, 1)
+		}
+		req.FeatureUpdates = append(req.FeatureUpdates, update)
+	}
+	s.Send(req)
+}
+
+// addVoter gives listeners only for the existing voter, since Kafka connects to a new one.
+func (c clusterState) addVoter() {
+	req := d.New[kmsg.AddRaftVoterRequest](c.Sequence)
+	req.ClusterID, req.TimeoutMillis, req.AckWhenCommitted = c.clusterID(), 30_000, c.Chance(50)
+	req.VoterID, req.VoterDirectoryID, req.Listeners = nodeID, d.Pick(c.Sequence, [16]byte{}, [16]byte{7}), c.listeners
+	if c.Chance(30) {
+		req.VoterID, req.Listeners = c.otherNode(), nil
+	}
+	c.Send(req)
+}
+
+func (c clusterState) removeVoter() {
+	kafka := d.New[kmsg.RemoveRaftVoterRequest](c.Sequence)
+	kafka.ClusterID, kafka.VoterID = c.clusterID(), d.Pick(c.Sequence, nodeID, c.otherNode())
+	kafka.VoterDirectoryID = d.Pick(c.Sequence, c.directory, [16]byte{}, [16]byte{7})
+	pawl := *kafka
+	pawl.VoterDirectoryID = d.ForPawl(c.Sequence, "DirectoryID", kafka.VoterDirectoryID)
+	c.SendEach(kafka, &pawl)
+}
+
+// unregister leaves the broker registered: Kafka would remove it although it runs.
+func (c clusterState) unregister() {
+	c.Send(&kmsg.UnregisterBrokerRequest{BrokerID: c.otherNode()})
+	c.Send(&kmsg.UnregisterControllerRequest{ControllerID: d.Pick(c.Sequence, nodeID, c.otherNode())})
+}

@@ -1,0 +1,61 @@
+package suites
+
+import (
+	"reflect"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+func init() {
+	rules := []d.Rule{{Name: "token-owner", Field: "CreateDelegationToken.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR", When: func(diff d.Difference) bool {
+		return diff.Request.(*kmsg.CreateDelegationTokenRequest).OwnerPrincipalType == nil
+	}}}
+	for key := kmsg.InitializeShareGroupState; key <= kmsg.ReadShareGroupStateSummary; key++ {
+		rules = append(rules, d.Rule{Name: "share-state", Field: key.Name() + ".Topics", Kafka: d.Absent},
+			d.Rule{Name: "share-state", Field: key.Name() + ".Topics.Partitions", Kafka: d.Absent})
+	}
+	register(d.Suite{Name: "disabled", Weight: 1, Run: disabledRequests, Rules: rules})
+}
+
+// disabledAPIs are those of delegation tokens, share groups and streams groups.
+var disabledAPIs = []kmsg.Key{
+	kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken,
+	kmsg.ShareGroupHeartbeat, kmsg.ShareGroupDescribe, kmsg.ShareFetch, kmsg.ShareAcknowledge,
+	kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets,
+	kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState, kmsg.ReadShareGroupStateSummary,
+	kmsg.StreamsGroupHeartbeat, kmsg.StreamsGroupDescribe, kmsg.StreamsGroupTopologyDescriptionUpdate,
+}
+
+func disabledRequests(s *d.Sequence) {
+	for range 100 {
+		key := d.Pick(s, disabledAPIs...)
+		req := key.Request()
+		disabledFill(s, reflect.ValueOf(req).Elem(), 2)
+		req.SetVersion(s.Version(key, 0))
+		if s.Chance(30) {
+			s.Mutate(req)
+		}
+		s.Send(req)
+	}
+}
+
+// disabledFill gives the strings of v a name, and its arrays one element down to a depth.
+func disabledFill(s *d.Sequence, v reflect.Value, depth int) {
+	switch v.Kind() {
+	case reflect.String:
+		v.SetString(s.Name("x"))
+	case reflect.Slice:
+		if depth > 0 {
+			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+			disabledFill(s, v.Index(0), depth-1)
+		}
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			if field.IsExported() {
+				disabledFill(s, value, depth)
+			}
+		}
+	}
+}
