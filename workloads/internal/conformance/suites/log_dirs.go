@@ -2,11 +2,15 @@ package suites
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
+
+// logDirTopics is part of the name of every topic of this suite.
+const logDirTopics = "log-dir-"
 
 func init() {
 	sign := d.Field{Convert: clusterSign}
@@ -15,11 +19,11 @@ func init() {
 		Fields: map[string]d.Field{
 			"DescribeLogDirs.Dirs.Dir":        {Symbol: "LogDir"},
 			"DescribeLogDirs.Dirs.TotalBytes": sign, "DescribeLogDirs.Dirs.UsableBytes": sign,
-			// The internal topics hold the records of other sequences.
+			// Other topics, such as the internal ones, hold the records of other suites.
 			"DescribeLogDirs.Dirs.Topics": {Convert: func(value any) any {
 				return slices.DeleteFunc(append([]kmsg.DescribeLogDirsResponseDirTopic{}, value.([]kmsg.DescribeLogDirsResponseDirTopic)...),
 					func(t kmsg.DescribeLogDirsResponseDirTopic) bool {
-						return t.Topic == "__consumer_offsets" || t.Topic == "__transaction_state"
+						return !strings.Contains(t.Topic, logDirTopics)
 					})
 			}},
 		},
@@ -27,11 +31,11 @@ func init() {
 }
 
 func logDirRequests(s *d.Sequence) {
-	a, b := s.CreateTopic("a", 2), s.CreateTopic("b", 1)
+	a, b := s.CreateTopic(logDirTopics+"a", 2), s.CreateTopic(logDirTopics+"b", 1)
 	s.Await(&kmsg.DescribeLogDirsRequest{Version: 4, Topics: []kmsg.DescribeLogDirsRequestTopic{{Topic: b.Name, Partitions: []int32{0}}}},
 		func(resp kmsg.Response) bool { return len(resp.(*kmsg.DescribeLogDirsResponse).Dirs[0].Topics) == 1 })
 	dir := s.Send(&kmsg.DescribeLogDirsRequest{Version: 4, Topics: []kmsg.DescribeLogDirsRequestTopic{}}).(*kmsg.DescribeLogDirsResponse).Dirs[0].Dir
-	topic := func() string { return d.Mostly(s, d.Pick(s, a.Name, b.Name), "", s.Name("missing")) }
+	topic := func() string { return d.Mostly(s, d.Pick(s, a.Name, b.Name), "", s.Name(logDirTopics+"missing")) }
 	partitions := func() []int32 { return d.Repeat(s, 0, 3, func() int32 { return d.Mostly(s, s.Int32N(2), -1, 2) }) }
 	for range 50 {
 		describe := d.New[kmsg.DescribeLogDirsRequest](s)
