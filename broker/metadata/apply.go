@@ -25,13 +25,14 @@ func Apply(m Image, offset Offset, records []Record) (Image, Delta, error) {
 
 func (m Image) clone() Image {
 	m.byName = cloneTree(m.byName, byName)
-	m.byID = cloneTree(m.byID, byID)
+	m.byID = cloneTree(m.byID, byKey)
 	m.byFolded = cloneTree(m.byFolded, byFold)
-	m.partitions = cloneTree(m.partitions, byPartition)
+	m.partitions = cloneTree(m.partitions, byKey)
 	m.hosted = cloneTree(m.hosted, byReplica)
-	m.leaderless = cloneTree(m.leaderless, byPartition)
-	m.reassigning = cloneTree(m.reassigning, byPartition)
-	m.plan = cloneTree(m.plan, byMove)
+	m.leaderless = cloneTree(m.leaderless, byKey)
+	m.underReplicated = cloneTree(m.underReplicated, byKey)
+	m.reassigning = cloneTree(m.reassigning, byKey)
+	m.plan = cloneTree(m.plan, byKey)
 	m.brokers = cloneTree(m.brokers, byNode)
 	m.brokerConfigs = cloneTree(m.brokerConfigs, byNodeAndName)
 	m.deleted = cloneTree(m.deleted, bySeq)
@@ -189,23 +190,22 @@ func (m *Image) addTopic(r *AddTopic) error {
 		return fmt.Errorf("configs are not sorted")
 	}
 	t := &Topic{ID: r.ID, Name: r.Name, Configs: r.Configs}
-	m.byName.ReplaceOrInsert(t)
-	m.byID.ReplaceOrInsert(t)
+	m.replaceTopic(t)
 	m.byFolded.ReplaceOrInsert(foldedName{folded(t.Name), t.Name})
 	m.add(r)
 	return nil
 }
 
 func (m *Image) removeTopic(r *RemoveTopic) error {
-	t, ok := m.byID.Delete(&Topic{ID: r.ID})
+	t, ok := remove(m.byID, keyOf(r.ID, 0))
 	if !ok {
 		return ErrUnknownTopicID
 	}
-	m.byName.Delete(t)
+	m.byName.Delete(namedTopic{name: t.Name})
 	m.byFolded.Delete(foldedName{folded: folded(t.Name)})
 	m.remove(t.record())
 	for i := range t.Partitions {
-		p, _ := m.partitions.Delete(&Partition{Topic: t.ID, Index: i})
+		p, _ := remove(m.partitions, keyOf(t.ID, i))
 		m.index(p, nil)
 		m.unplan(t.ID, i)
 		m.remove(p)
@@ -252,7 +252,7 @@ func (m *Image) setPartition(r *Partition) error {
 		m.index(nil, r)
 		m.replaceTopic(&Topic{t.ID, t.Name, t.Partitions + 1, t.Configs})
 	}
-	m.partitions.ReplaceOrInsert(r)
+	m.partitions.ReplaceOrInsert(r.entry())
 	m.add(r)
 	return nil
 }
@@ -269,25 +269,30 @@ func (m *Image) index(before, after *Partition) {
 	}
 	for _, n := range was.Replicas {
 		if !slices.Contains(is.Replicas, n) {
-			m.hosted.Delete(replica{n, was.Topic, was.Index})
+			m.hosted.Delete(replica{keyOf(was.Topic, was.Index), n})
 		}
 	}
 	for _, n := range is.Replicas {
 		if !slices.Contains(was.Replicas, n) {
-			m.hosted.ReplaceOrInsert(replica{n, is.Topic, is.Index})
+			m.hosted.ReplaceOrInsert(replica{keyOf(is.Topic, is.Index), n})
 		}
 	}
-	list := func(t *btree.BTreeG[*Partition], listed func(*Partition) bool) {
+	list := func(t *btree.BTreeG[keyed[Partition]], listed func(*Partition) bool) {
 		switch {
 		case after != nil && listed(after):
-			t.ReplaceOrInsert(after)
+			t.ReplaceOrInsert(after.entry())
 		case before != nil && listed(before):
-			t.Delete(before)
+			t.Delete(before.entry())
 		}
 	}
 	list(m.leaderless, func(p *Partition) bool { return p.Leader == NoNode })
 	list(m.reassigning, (*Partition).Reassigning)
+	list(m.underReplicated, (*Partition).UnderReplicated)
 }
+
+// UnderReplicated reports whether the ISR lacks a replica. As in Kafka, replicas that a
+// reassignment is adding do not count.
+func (p *Partition) UnderReplicated() bool { return len(p.ISR) < len(p.Replicas)-len(p.Adding) }
 
 // Reassigning reports whether the partition is being given other replicas.
 func (p *Partition) Reassigning() bool { return len(p.Adding)+len(p.Removing) > 0 }
@@ -353,8 +358,8 @@ func (m *Image) setTopicConfig(r *ConfigureTopic) error {
 }
 
 func (m *Image) replaceTopic(t *Topic) {
-	m.byName.ReplaceOrInsert(t)
-	m.byID.ReplaceOrInsert(t)
+	m.byName.ReplaceOrInsert(namedTopic{t.Name, t})
+	m.byID.ReplaceOrInsert(keyed[Topic]{keyOf(t.ID, 0), t})
 }
 
 func compareConfig(a, b Config) int { return strings.Compare(a.Name, b.Name) }

@@ -18,9 +18,14 @@ func (t *Topic) record() *AddTopic { return &AddTopic{t.ID, t.Name, t.Configs} }
 // hash is FNV-1a over the encoding of a record, with its bits mixed so that
 // sums of similar records do not cancel out.
 func hash(r Record) uint64 {
+	var encoded []byte
+	if p, ok := r.(*Partition); ok { // a direct call keeps the buffer on the stack
+		encoded = p.encode(append(make([]byte, 0, 128), byte(r.kind())))
+	} else {
+		encoded = r.encode(append(make([]byte, 0, 128), byte(r.kind())))
+	}
 	h := uint64(14695981039346656037)
-	var buf [256]byte
-	for _, c := range r.encode(append(buf[:0], byte(r.kind()))) {
+	for _, c := range encoded {
 		h = (h ^ uint64(c)) * 1099511628211
 	}
 	h ^= h >> 32

@@ -1,8 +1,6 @@
 package metadata
 
 import (
-	"bytes"
-	"cmp"
 	"iter"
 	"strconv"
 	"strings"
@@ -35,24 +33,25 @@ type Broker = RegisterBroker
 // through. Apply counts as a use of the image it starts from, so only one
 // goroutine may hold images that come from one another.
 type Image struct {
-	offset         Offset
-	byName         *btree.BTreeG[*Topic]
-	byID           *btree.BTreeG[*Topic]
-	byFolded       *btree.BTreeG[foldedName]
-	partitions     *btree.BTreeG[*Partition] // by topic, then index
-	hosted         *btree.BTreeG[replica]    // each partition under each of its replicas
-	leaderless     *btree.BTreeG[*Partition] // of partitions
-	reassigning    *btree.BTreeG[*Partition] // of partitions
-	plan           *btree.BTreeG[*PlannedMove]
-	brokers        *btree.BTreeG[*Broker]
-	brokerConfigs  *btree.BTreeG[brokerConfig]
-	deleted        *btree.BTreeG[tombstone] // by seq: the order of deletion
-	deletedIDs     *btree.BTreeG[TopicID]
-	deletions      uint64 // seq of the next tombstone
-	nextProducerID record.ProducerID
-	nextEpoch      BrokerEpoch
-	level          FeatureLevel // zero until a record sets it
-	sum            uint64       // of the hashes of everything in it; see hash.go
+	offset          Offset
+	byName          *btree.BTreeG[namedTopic]
+	byID            *btree.BTreeG[keyed[Topic]]
+	byFolded        *btree.BTreeG[foldedName]
+	partitions      *btree.BTreeG[keyed[Partition]] // by topic, then index
+	hosted          *btree.BTreeG[replica]          // each partition under each of its replicas
+	leaderless      *btree.BTreeG[keyed[Partition]]
+	underReplicated *btree.BTreeG[keyed[Partition]]
+	reassigning     *btree.BTreeG[keyed[Partition]]
+	plan            *btree.BTreeG[keyed[PlannedMove]]
+	brokers         *btree.BTreeG[*Broker]
+	brokerConfigs   *btree.BTreeG[brokerConfig]
+	deleted         *btree.BTreeG[tombstone] // by seq: the order of deletion
+	deletedIDs      *btree.BTreeG[TopicID]
+	deletions       uint64 // seq of the next tombstone
+	nextProducerID  record.ProducerID
+	nextEpoch       BrokerEpoch
+	level           FeatureLevel // zero until a record sets it
+	sum             uint64       // of the hashes of everything in it; see hash.go
 
 	// These are cloned by the records that change them, not by every Apply.
 	acls         ACLSet
@@ -64,13 +63,6 @@ type Image struct {
 type tombstone struct {
 	seq uint64
 	id  TopicID
-}
-
-// replica is a partition under the id of a node that has a replica of it.
-type replica struct {
-	node  NodeID
-	topic TopicID
-	index int32
 }
 
 // brokerConfig is a configuration of a broker, or of what EveryBroker and
@@ -93,13 +85,20 @@ func (m Image) At(offset Offset) Image {
 }
 
 // Topic finds a topic by name.
-func (m Image) Topic(name string) (*Topic, bool) { return get(m.byName, &Topic{Name: name}) }
+func (m Image) Topic(name string) (*Topic, bool) {
+	t, ok := get(m.byName, namedTopic{name: name})
+	return t.topic, ok
+}
 
 // TopicByID finds a topic by id.
-func (m Image) TopicByID(id TopicID) (*Topic, bool) { return get(m.byID, &Topic{ID: id}) }
+func (m Image) TopicByID(id TopicID) (*Topic, bool) { return lookup(m.byID, keyOf(id, 0)) }
 
 // Topics runs over all topics by name.
-func (m Image) Topics() iter.Seq[*Topic] { return all(m.byName) }
+func (m Image) Topics() iter.Seq[*Topic] {
+	return func(yield func(*Topic) bool) {
+		all(m.byName)(func(t namedTopic) bool { return yield(t.topic) })
+	}
+}
 
 // TopicCount is how many topics there are.
 func (m Image) TopicCount() int { return count(m.byName) }
@@ -113,7 +112,7 @@ func (m Image) Collides(name string) (other string, ok bool) {
 
 // Partition finds one partition.
 func (m Image) Partition(id TopicID, index int32) (*Partition, bool) {
-	return get(m.partitions, &Partition{Topic: id, Index: index})
+	return lookup(m.partitions, keyOf(id, index))
 }
 
 // Partitions runs over the partitions of a topic by index.
@@ -122,8 +121,8 @@ func (m Image) Partitions(id TopicID) iter.Seq[*Partition] {
 		if m.partitions == nil {
 			return
 		}
-		m.partitions.AscendGreaterOrEqual(&Partition{Topic: id}, func(p *Partition) bool {
-			return p.Topic == id && yield(p)
+		m.partitions.AscendGreaterOrEqual(keyed[Partition]{key: keyOf(id, 0)}, func(p keyed[Partition]) bool {
+			return p.value.Topic == id && yield(p.value)
 		})
 	}
 }
@@ -142,22 +141,25 @@ func (m Image) PartitionsOf(node NodeID) iter.Seq[*Partition] {
 			if r.node != node {
 				return false
 			}
-			p, _ := m.Partition(r.topic, r.index)
+			p, _ := lookup(m.partitions, r.key)
 			return yield(p)
 		})
 	}
 }
 
 // Leaderless runs over the partitions without a leader, by topic and index.
-func (m Image) Leaderless() iter.Seq[*Partition] { return all(m.leaderless) }
+func (m Image) Leaderless() iter.Seq[*Partition] { return values(m.leaderless) }
 
 // LeaderlessCount is how many partitions have no leader. Kafka:
 // OfflinePartitionsCount.
 func (m Image) LeaderlessCount() int { return count(m.leaderless) }
 
+// UnderReplicated iterates over the partitions that are under-replicated, by topic id and index.
+func (m Image) UnderReplicated() iter.Seq[*Partition] { return values(m.underReplicated) }
+
 // Reassigning runs over the partitions with a reassignment under way, by topic
 // and index.
-func (m Image) Reassigning() iter.Seq[*Partition] { return all(m.reassigning) }
+func (m Image) Reassigning() iter.Seq[*Partition] { return values(m.reassigning) }
 
 // ReassigningCount is how many partitions have a reassignment under way.
 func (m Image) ReassigningCount() int { return count(m.reassigning) }
@@ -296,47 +298,4 @@ func (m Image) appendSecurityRecords(records []Record) []Record {
 		records = append(records, &SCRAMCredential{}) // an empty deletion preserves HadSCRAMCredentials
 	}
 	return records
-}
-
-func byName(a, b *Topic) bool     { return a.Name < b.Name }
-func byID(a, b *Topic) bool       { return lessID(a.ID, b.ID) }
-func byNode(a, b *Broker) bool    { return a.Node < b.Node }
-func bySeq(a, b tombstone) bool   { return a.seq < b.seq }
-func lessID(a, b TopicID) bool    { return compareID(a, b) < 0 }
-func compareID(a, b TopicID) int  { return bytes.Compare(a[:], b[:]) }
-func byFold(a, b foldedName) bool { return a.folded < b.folded }
-
-func byReplica(a, b replica) bool {
-	return cmp.Or(cmp.Compare(a.node, b.node), compareID(a.topic, b.topic), cmp.Compare(a.index, b.index)) < 0
-}
-func byNodeAndName(a, b brokerConfig) bool {
-	return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.name, b.name)) < 0
-}
-
-func byPartition(a, b *Partition) bool { return comparePartition(a, b) < 0 }
-
-func comparePartition(a, b *Partition) int {
-	return cmp.Or(compareID(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
-}
-
-func get[T any](t *btree.BTreeG[T], key T) (v T, ok bool) {
-	if t == nil {
-		return v, false
-	}
-	return t.Get(key)
-}
-
-func count[T any](t *btree.BTreeG[T]) int {
-	if t == nil {
-		return 0
-	}
-	return t.Len()
-}
-
-func all[T any](t *btree.BTreeG[T]) iter.Seq[T] {
-	return func(yield func(T) bool) {
-		if t != nil {
-			t.Ascend(yield)
-		}
-	}
 }

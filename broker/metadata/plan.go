@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"iter"
@@ -28,18 +27,14 @@ func (r *PlannedMove) String() string {
 
 // PlannedMove returns the unfinished move of a partition.
 func (m Image) PlannedMove(id TopicID, index int32) (*PlannedMove, bool) {
-	return get(m.plan, &PlannedMove{Topic: id, Index: index})
+	return lookup(m.plan, keyOf(id, index))
 }
 
 // PlannedMoves iterates over the unfinished moves by topic id and index.
-func (m Image) PlannedMoves() iter.Seq[*PlannedMove] { return all(m.plan) }
+func (m Image) PlannedMoves() iter.Seq[*PlannedMove] { return values(m.plan) }
 
 // PlannedMoveCount returns the number of unfinished moves.
 func (m Image) PlannedMoveCount() int { return count(m.plan) }
-
-func byMove(a, b *PlannedMove) bool {
-	return cmp.Or(compareID(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index)) < 0
-}
 
 func (m *Image) planMove(r *PlannedMove) error {
 	if m.FeatureLevel() < LevelAvailability {
@@ -55,13 +50,13 @@ func (m *Image) planMove(r *PlannedMove) error {
 	if err := (&Partition{Replicas: r.Replicas, Leader: NoNode}).valid(); err != nil {
 		return err
 	}
-	m.plan.ReplaceOrInsert(r)
+	m.plan.ReplaceOrInsert(keyed[PlannedMove]{keyOf(r.Topic, r.Index), r})
 	m.add(r)
 	return nil
 }
 
 func (m *Image) unplan(id TopicID, index int32) {
-	if old, ok := m.plan.Delete(&PlannedMove{Topic: id, Index: index}); ok {
+	if old, ok := remove(m.plan, keyOf(id, index)); ok {
 		m.remove(old)
 	}
 }

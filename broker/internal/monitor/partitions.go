@@ -3,22 +3,45 @@ package monitor
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// diagnosePartitions visits only the unhealthy partitions, since every node runs it at
+// every tick. It lists them by topic name and index.
 func diagnosePartitions(d *diagnosis) {
-	for t := range d.Image.Topics() {
-		for p := range d.Image.Partitions(t.ID) {
+	unhealthy := map[metadata.TopicID][]*metadata.Partition{}
+	var topics []*metadata.Topic
+	add := func(p *metadata.Partition) {
+		if unhealthy[p.Topic] == nil {
+			t, _ := d.Image.TopicByID(p.Topic)
+			topics = append(topics, t)
+		}
+		unhealthy[p.Topic] = append(unhealthy[p.Topic], p)
+	}
+	for p := range d.Image.Leaderless() {
+		add(p)
+	}
+	for p := range d.Image.UnderReplicated() {
+		if p.Leader != metadata.NoNode {
+			add(p)
+		}
+	}
+	//pawl:total-order topic names are unique
+	slices.SortFunc(topics, func(a, b *metadata.Topic) int { return strings.Compare(a.Name, b.Name) })
+	for _, t := range topics {
+		minISR := d.Image.MinISR(t)
+		for _, p := range unhealthy[t.ID] {
 			if p.Leader == metadata.NoNode {
 				addPartition(d, health.NoLeader, t, p)
-			} else if len(p.ISR) < len(p.Replicas)-len(p.Adding) {
-				if len(p.ISR) < d.Image.EffectiveMinISR(p) {
-					addPartition(d, health.UnderMinISR, t, p)
-				}
-				addPartition(d, health.UnderReplicated, t, p)
+				continue
 			}
+			if len(p.ISR) < minISR {
+				addPartition(d, health.UnderMinISR, t, p)
+			}
+			addPartition(d, health.UnderReplicated, t, p)
 		}
 	}
 }

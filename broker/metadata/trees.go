@@ -1,0 +1,114 @@
+package metadata
+
+// The entries and orders of an image's B-trees. Large trees hold their keys inline, so
+// that a lookup allocates nothing and a comparison follows no pointer.
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"iter"
+
+	"github.com/google/btree"
+)
+
+// treeKey is a topic id and a partition index. It sorts as the id's bytes do.
+type treeKey struct {
+	high, low uint64
+	index     int32
+}
+
+func keyOf(id TopicID, index int32) treeKey {
+	return treeKey{binary.BigEndian.Uint64(id[:8]), binary.BigEndian.Uint64(id[8:]), index}
+}
+
+func (k treeKey) less(other treeKey) bool {
+	switch {
+	case k.high != other.high:
+		return k.high < other.high
+	case k.low != other.low:
+		return k.low < other.low
+	}
+	return k.index < other.index
+}
+
+// keyed is a value of a partition or, with index 0, of a topic.
+type keyed[T any] struct {
+	key   treeKey
+	value *T
+}
+
+func (p *Partition) entry() keyed[Partition] { return keyed[Partition]{keyOf(p.Topic, p.Index), p} }
+
+type namedTopic struct {
+	name  string
+	topic *Topic
+}
+
+// replica is a partition under the id of a node that has a replica of it.
+type replica struct {
+	key  treeKey
+	node NodeID
+}
+
+func byName(a, b namedTopic) bool { return a.name < b.name }
+func byNode(a, b *Broker) bool    { return a.Node < b.Node }
+func bySeq(a, b tombstone) bool   { return a.seq < b.seq }
+func lessID(a, b TopicID) bool    { return compareID(a, b) < 0 }
+func compareID(a, b TopicID) int  { return bytes.Compare(a[:], b[:]) }
+func byFold(a, b foldedName) bool { return a.folded < b.folded }
+
+func byKey[T any](a, b keyed[T]) bool { return a.key.less(b.key) }
+
+func byReplica(a, b replica) bool {
+	if a.node != b.node {
+		return a.node < b.node
+	}
+	return a.key.less(b.key)
+}
+
+func byNodeAndName(a, b brokerConfig) bool {
+	return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.name, b.name)) < 0
+}
+
+func comparePartition(a, b *Partition) int {
+	return cmp.Or(compareID(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
+}
+
+func get[T any](t *btree.BTreeG[T], key T) (v T, ok bool) {
+	if t == nil {
+		return v, false
+	}
+	return t.Get(key)
+}
+
+func count[T any](t *btree.BTreeG[T]) int {
+	if t == nil {
+		return 0
+	}
+	return t.Len()
+}
+
+func all[T any](t *btree.BTreeG[T]) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		if t != nil {
+			t.Ascend(yield)
+		}
+	}
+}
+
+func lookup[T any](t *btree.BTreeG[keyed[T]], key treeKey) (*T, bool) {
+	entry, ok := get(t, keyed[T]{key: key})
+	return entry.value, ok
+}
+
+func remove[T any](t *btree.BTreeG[keyed[T]], key treeKey) (*T, bool) {
+	entry, ok := t.Delete(keyed[T]{key: key})
+	return entry.value, ok
+}
+
+func values[T any](t *btree.BTreeG[keyed[T]]) iter.Seq[*T] {
+	return func(yield func(*T) bool) {
+		all(t)(func(entry keyed[T]) bool { return yield(entry.value) })
+	}
+}
