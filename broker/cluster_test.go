@@ -33,6 +33,9 @@ type town struct {
 	queue  []due // by time, then in order
 	nodes  map[metadata.NodeID]*resident
 	voters int
+
+	options []func(*broker.Config)                     // applied at every start
+	onCall  func(to metadata.NodeID, req kmsg.Request) // may be nil
 }
 
 type due struct {
@@ -55,8 +58,8 @@ type resident struct {
 
 const hop = clock.Instant(time.Millisecond)
 
-func newTown(t *testing.T, voters, nodes int) *town {
-	w := &town{t: t, nodes: make(map[metadata.NodeID]*resident), voters: voters}
+func newTown(t *testing.T, voters, nodes int, options ...func(*broker.Config)) *town {
+	w := &town{t: t, nodes: make(map[metadata.NodeID]*resident), voters: voters, options: options}
 	for i := range nodes {
 		id := metadata.NodeID(i + 1)
 		w.nodes[id] = &resident{town: w, id: id, disk: simdisk.New(), down: true}
@@ -160,6 +163,9 @@ func (n *resident) start() {
 	if cfg.Broker, err = metadata.NewBrokerConfig([]metadata.Config{{Name: "min.insync.replicas", Value: "2"}, {Name: "default.replication.factor", Value: "3"}}); err != nil {
 		n.t.Fatal(err)
 	}
+	for _, option := range n.options {
+		option(&cfg)
+	}
 	if err := cfg.Validate(); err != nil {
 		n.t.Fatal(err)
 	}
@@ -235,6 +241,9 @@ func (n *resident) SetPeers([]wire.Peer) {}
 
 // Call carries a request as bytes, and its answer.
 func (n *resident) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
+	if n.onCall != nil {
+		n.onCall(to, req)
+	}
 	frame := wire.AppendRequest(nil, 1, "node", req)[wire.PrefixSize:]
 	there := n.nodes[to]
 	life := n.life

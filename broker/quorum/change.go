@@ -174,6 +174,9 @@ func (q *Quorum) maintain(out *Out) bool {
 // A join may be much older than it seems. If the earlier incarnation is there and
 // the later is not, that one goes; if it lives, it asks again.
 func (q *Quorum) dropOld(*Out) (change, bool) {
+	if !q.superseded { // this runs after every message
+		return change{}, false
+	}
 	for _, m := range q.members.members {
 		newest, _ := q.members.newest(nodeOf(m.id))
 		if newest.id == m.id {
@@ -232,6 +235,9 @@ func (q *Quorum) promote(*Out) (change, bool) {
 // to.
 func (q *Quorum) shallVote(m member) bool {
 	node := nodeOf(m.id)
+	if vote, wished := q.members.wished(node); !vote && (wished || !slices.Contains(q.configured, node)) {
+		return false
+	}
 	if newest, _ := q.members.newest(node); newest.id != m.id {
 		return false
 	}
@@ -240,10 +246,7 @@ func (q *Quorum) shallVote(m member) bool {
 			return false // it goes first
 		}
 	}
-	if vote, ok := q.members.wished(node); ok {
-		return vote
-	}
-	return slices.Contains(q.configured, node)
+	return true
 }
 
 // Awaited reports whether a member does not vote yet, and is to.

@@ -35,6 +35,7 @@ func (q *Quorum) tick(out *Out) {
 	e := &q.election
 	if q.node.BasicStatus().RaftState == raft.StateLeader {
 		e.elapsed, e.quiet = 0, 0
+		clear(q.beaten)
 		q.node.Tick()
 		q.noteProgress()
 		return

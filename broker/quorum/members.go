@@ -62,6 +62,14 @@ func (ms membership) newest(n NodeID) (m member, ok bool) {
 	return member{}, false
 }
 
+// hasSuperseded reports whether a member has a later incarnation.
+func (ms membership) hasSuperseded() bool {
+	return slices.ContainsFunc(ms.members, func(m member) bool {
+		newest, _ := ms.newest(nodeOf(m.id))
+		return newest.id != m.id
+	})
+}
+
 // ids are those of the voters, or of the learners, ascending.
 func (ms membership) ids(voters bool) []uint64 {
 	var ids []uint64

@@ -159,12 +159,14 @@ type Quorum struct {
 	appliedTerm Term
 	told        Leader
 	toldMembers membership
+	superseded  bool       // toldMembers has two incarnations of a node
 	pending     []proposal // by term, then in order of proposal
 	lastTicket  Ticket
 	changing    bool // a change of the membership was proposed, and is not handed out
 	joins       []uint64
 	twins       []heard // when who was not let in, because its node is there, first asked
 	reads       reads
+	beaten      map[uint64]bool // the learners that were sent a heartbeat since the last tick
 
 	now      clock.Instant // of the last call that had it
 	started  bool

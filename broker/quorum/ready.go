@@ -252,12 +252,31 @@ func (q *Quorum) send(m *raftpb.Message, out *Out) {
 		if !m.GetReject() {
 			q.voted()
 		}
+	case raftpb.MsgHeartbeat:
+		if !q.needsHeartbeat(m.GetTo()) {
+			return
+		}
 	case raftpb.MsgSnap:
 		m.Snapshot = forMember(m.GetSnapshot(), m.GetTo())
 		q.sendSnapshot(Message{From: q.cfg.ID, To: to, quorum: q.members.quorum, body: m}, out)
 		return
 	}
 	out.Messages = append(out.Messages, Message{From: q.cfg.ID, To: to, quorum: q.members.quorum, body: m})
+}
+
+// needsHeartbeat limits a learner to one heartbeat per tick. Raft sends one to every member
+// for each read, although only voters confirm it. Since every broker reads several times
+// a second, those messages would grow with the square of the cluster's size.
+func (q *Quorum) needsHeartbeat(id uint64) bool {
+	if q.members.voter(id) {
+		return true
+	}
+	if q.beaten == nil {
+		q.beaten = map[uint64]bool{}
+	}
+	due := !q.beaten[id]
+	q.beaten[id] = true
+	return due
 }
 
 // forMember is a snapshot as a node is sent it that joined after its index. Raft
@@ -295,7 +314,7 @@ func (q *Quorum) tell(out *Out) {
 		out.Leader = &is
 	}
 	if !sameMembers(q.members, q.toldMembers) {
-		q.toldMembers = q.members
+		q.toldMembers, q.superseded = q.members, q.members.hasSuperseded()
 		out.Members = q.Members()
 	}
 }
