@@ -39,6 +39,7 @@ type cluster struct {
 	forwardOut forward.Out
 	fetcherOut fetcher.Out
 
+	progress progressQueue
 	altering partition.Alterations    // asked of the controller
 	known    membership.Acquaintances // nodes that may not be registered
 
@@ -89,7 +90,8 @@ func (c *cluster) nextWake() clock.Instant {
 	if c.office == nil {
 		return clock.Never
 	}
-	return min(c.office.NextWake(), c.member.NextWake(), c.forward.NextWake(), c.fetcher.NextWake(), c.coordinators.nextWake(), c.transactions.nextWake())
+	return min(c.office.NextWake(), c.member.NextWake(), c.forward.NextWake(), c.fetcher.NextWake(), c.coordinators.nextWake(), c.transactions.nextWake(),
+		c.progress.nextWake())
 }
 
 func (c *cluster) wake(now clock.Instant, diskStalled bool) {
@@ -278,9 +280,7 @@ func (n *Node) actReplication() bool {
 	for _, f := range out.Follow {
 		c.fetcher.Follow(fetcher.Follow(f), n.env.Clock.Now())
 	}
-	for _, r := range partition.Reports(n.cfg.ID, c.member.Epoch(), out.Progress) {
-		n.send(r.To, r.Req)
-	}
+	n.queueProgress(out.Progress)
 	for _, check := range out.Checks {
 		n.send(check.To, check.Req)
 	}

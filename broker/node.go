@@ -135,6 +135,7 @@ func (n *Node) wake() {
 		return
 	}
 	n.table.Wake(n.moment(), &n.out)
+	n.sendProgress()
 	n.cluster.wake(n.env.Clock.Now(), n.watchdog.stalled())
 	now := n.env.Clock.Now()
 	n.checkpoints.wake(now)

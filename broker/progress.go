@@ -1,0 +1,39 @@
+package broker
+
+import (
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+)
+
+// progressQueue holds a follower's synced offsets until the next Wake, which it asks for
+// at once. A host steps all results of a commit group before that, so each leader gets
+// one message for the group instead of one for each partition.
+type progressQueue struct {
+	pending []partition.ProgressTo
+	epoch   metadata.BrokerEpoch // under which they were queued
+}
+
+func (q *progressQueue) nextWake() clock.Instant {
+	if len(q.pending) == 0 {
+		return clock.Never
+	}
+	return 0
+}
+
+func (n *Node) queueProgress(progress []partition.ProgressTo) {
+	q := &n.cluster.progress
+	if epoch := n.cluster.member.Epoch(); epoch != q.epoch {
+		n.sendProgress()
+		q.epoch = epoch
+	}
+	q.pending = append(q.pending, progress...)
+}
+
+func (n *Node) sendProgress() {
+	q := &n.cluster.progress
+	for _, r := range partition.Reports(n.cfg.ID, q.epoch, q.pending) {
+		n.send(r.To, r.Req)
+	}
+	q.pending = q.pending[:0]
+}
