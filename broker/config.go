@@ -79,6 +79,9 @@ type Config struct {
 	// MaxProducerEpoch is the epoch after which a transactional id gets a new producer id.
 	// Zero means Kafka's 32766. Tests lower it.
 	MaxProducerEpoch record.ProducerEpoch
+	// PlanSliceSteps is about how many replicas the rebalance planner examines in one event.
+	// Zero means the default. Tests lower it.
+	PlanSliceSteps int
 	// Monitor is set by a host that wants health checks and alerts; see Env.Monitored.
 	Monitor health.Options
 }
@@ -148,8 +151,8 @@ func (c Config) office() office.Config {
 	o := office.Config{
 		Node: c.ID, Quorum: c.Quorum, Controller: controller.DefaultConfig(), SnapshotEntries: c.SnapshotEntries,
 		Controllers:  c.Controllers,
-		VoterTimeout: 5 * time.Second,
-		MaxLevel:     c.MaxLevel, BootstrapLevel: c.BootstrapLevel, BootstrapUsers: c.BootstrapUsers,
+		VoterTimeout: 5 * time.Second, PlanSliceSteps: max(c.PlanSliceSteps, 0),
+		MaxLevel: c.MaxLevel, BootstrapLevel: c.BootstrapLevel, BootstrapUsers: c.BootstrapUsers,
 	}
 	o.Controller.Node, o.Controller.ClusterID, o.Controller.Broker = c.ID, c.ClusterID, c.Broker
 	if len(c.Controllers) > 0 || c.Quorum.JoinOnly {

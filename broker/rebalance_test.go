@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -51,8 +53,8 @@ func configure(w *town, name string, pairs ...string) {
 }
 
 // withEmptyNode returns four nodes, with the topic "t" on the first three.
-func withEmptyNode(t *testing.T, partitions int32) *town {
-	w := newTown(t, 3, 4)
+func withEmptyNode(t *testing.T, partitions int32, options ...func(*broker.Config)) *town {
+	w := newTown(t, 3, 4, options...)
 	w.ready()
 	configure(w, "4", "cordoned.log.dirs=*")
 	w.controller().create("t", partitions)
@@ -105,6 +107,36 @@ func TestARebalanceSurvivesAControllerFailover(t *testing.T) {
 	for i := range int32(8) {
 		if got := w.produce("t", i); got != 20 {
 			t.Errorf("partition %d continues at offset %d, want 20", i, got)
+		}
+	}
+}
+
+func slicePlans(cfg *broker.Config) { cfg.PlanSliceSteps = 16 }
+
+func TestADrainIncludesTopicsCreatedDuringPlanning(t *testing.T) {
+	for _, topics := range []int{1, 100} { // enough to exhaust the restarts
+		w := withEmptyNode(t, 8, slicePlans)
+		c := w.controller()
+		for i := range topics {
+			w.later(clock.Instant(6+5*i)*hop, func() {
+				create := kmsg.CreateTopicsRequestTopic{Topic: fmt.Sprint("new-", i), NumPartitions: 4, ReplicationFactor: 3}
+				c.node.Step(broker.Request{
+					Caller:  broker.Caller{Conn: 2, Seq: uint64(i)},
+					Request: wire.Request{Peer: wire.NoPeer, Body: &kmsg.CreateTopicsRequest{TimeoutMillis: 5000, Topics: []kmsg.CreateTopicsRequestTopic{create}}},
+				})
+			})
+		}
+		plan := mustBalance(w, wire.BalanceRequest{Action: wire.BalanceDrain, Nodes: []metadata.NodeID{2}})
+		if !slices.ContainsFunc(plan.Moves, func(m wire.BalanceMove) bool { return m.Topic == "new-0" }) {
+			t.Errorf("%d topics: the plan lacks the first: %+v", topics, plan.Moves)
+		}
+		if topics > 1 && c.node.Image().TopicCount() > topics {
+			t.Errorf("the plan waited until all %d topics were created", topics)
+		}
+		for p := range c.node.Image().PartitionsOf(2) {
+			if move, ok := c.node.Image().PlannedMove(p.Topic, p.Index); !ok || slices.Contains(move.Replicas, 2) {
+				t.Errorf("%d topics: %v stays on the drained node", topics, p)
+			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -16,14 +17,16 @@ import (
 // and a repeated request changes nothing.
 type planning struct {
 	*sequence
+	task       *PlanTask
 	nodes      []balance.Node
 	nodeIndex  map[metadata.NodeID]int
 	partitions []balance.Partition
 	current    []*metadata.Partition // parallel to partitions
 }
 
-func newPlanning(s *sequence, usage balance.Usage) *planning {
-	pl, m := &planning{sequence: s, nodeIndex: map[metadata.NodeID]int{}}, s.image
+func newPlanning(s *sequence, usage balance.Usage, task *PlanTask) *planning {
+	pl, m := &planning{sequence: s, task: task, nodeIndex: map[metadata.NodeID]int{}}, s.image
+	pl.partitions, pl.current = make([]balance.Partition, 0, m.PartitionCount()), make([]*metadata.Partition, 0, m.PartitionCount())
 	for b := range m.Brokers() {
 		n := pl.node(b.Node)
 		disk, reported := usage[b.Node]
@@ -75,7 +78,7 @@ func plannedReplicas(m metadata.Image, p *metadata.Partition) []metadata.NodeID 
 // plan runs the planner and records its moves. With elect, a partition that only needs
 // its preferred leader back becomes a move too.
 func (pl *planning) plan(opts balance.Options, elect bool) error {
-	targets, err := balance.Plan(pl.nodes, pl.partitions, opts)
+	targets, err := pl.task.plan(pl.nodes, pl.partitions, opts)
 	if err != nil {
 		return fmt.Errorf("%w: %w", metadata.ErrInvalidReplicaAssignment, err)
 	}
@@ -126,23 +129,32 @@ func (pl *planning) setFactor(topic string, factor int) error {
 
 // Balance handles the BalanceRequest that req carries. A rejected request has no records.
 func (c *Controller) Balance(m metadata.Image, req kmsg.Request, r *wire.BalanceRequest, usage balance.Usage) Result {
+	res, _ := c.TryBalance(m, req, r, usage, &PlanTask{})
+	return res
+}
+
+// TryBalance is Balance with bounded work. It has no result unless done is true.
+func (c *Controller) TryBalance(m metadata.Image, req kmsg.Request, r *wire.BalanceRequest, usage balance.Usage, task *PlanTask) (res Result, done bool) {
 	s := c.sequence(m)
 	var err error
 	switch r.Action {
 	case wire.BalanceEven:
-		err = newPlanning(s, usage).plan(balance.Options{Even: true}, true)
+		err = newPlanning(s, usage, task).plan(balance.Options{Even: true}, true)
 	case wire.BalanceDrain:
-		err = newPlanning(s, usage).drain(r)
+		err = newPlanning(s, usage, task).drain(r)
 	case wire.BalanceReplicas:
-		err = newPlanning(s, usage).setFactor(r.Topic, int(r.Factor))
+		err = newPlanning(s, usage, task).setFactor(r.Topic, int(r.Factor))
 	case wire.BalanceCancel:
 		cancelPlan(s)
 	case wire.BalanceStatus:
 	default:
 		err = fmt.Errorf("%w: unknown rebalance action %.32q", metadata.ErrInvalidRequest, r.Action)
 	}
+	if errors.Is(err, errPlanPending) {
+		return Result{}, false
+	}
 	if err != nil {
-		return Result{Response: wire.ErrorResponse(req, err)}
+		return Result{Response: wire.ErrorResponse(req, err)}, true
 	}
 	if r.Action != wire.BalanceCancel {
 		s.suppose(s.records...)
@@ -150,5 +162,5 @@ func (c *Controller) Balance(m metadata.Image, req kmsg.Request, r *wire.Balance
 	if r.DryRun {
 		s.records = nil
 	}
-	return s.result(describePlan(s.image, usage).Response(req))
+	return s.result(describePlan(s.image, usage).Response(req)), true
 }

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/internal/balance"
@@ -41,7 +42,13 @@ func (c *Controller) InternalTopicsCanGrow(m metadata.Image) bool {
 // replaced, and the cluster is evened out unless moves are under way or a node is
 // briefly down. Partitions for which this is impossible stay as they are.
 func (c *Controller) AutoBalance(m metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID) Result {
-	pl := newPlanning(c.sequence(m), usage)
+	res, _ := c.TryAutoBalance(m, usage, continuous, dead, &PlanTask{})
+	return res
+}
+
+// TryAutoBalance is AutoBalance with bounded work. It has no result unless done is true.
+func (c *Controller) TryAutoBalance(m metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID, task *PlanTask) (res Result, done bool) {
+	pl := newPlanning(c.sequence(m), usage, task)
 	for i := range pl.partitions {
 		if p := &pl.partitions[i]; metadata.IsInternal(p.Topic) {
 			p.Factor = max(p.Factor, internalFactor(m, c.cfg.Broker, p.Topic))
@@ -56,6 +63,9 @@ func (c *Controller) AutoBalance(m metadata.Image, usage balance.Usage, continuo
 		even = even && n.State != balance.Down
 	}
 	err := pl.plan(balance.Options{Even: even, FewerRacks: true, BestEffort: true}, false)
+	if errors.Is(err, errPlanPending) {
+		return Result{}, false
+	}
 	assert.That(err == nil, "controller: best-effort plan failed")
-	return pl.result(nil)
+	return pl.result(nil), true
 }

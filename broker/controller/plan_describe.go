@@ -59,6 +59,7 @@ type loads map[metadata.NodeID]wire.BalanceLoad
 
 func (l loads) add(replicas []metadata.NodeID, leader metadata.NodeID, size int64) {
 	for _, n := range replicas {
-		l[n] = wire.BalanceLoad{Replicas: l[n].Replicas + 1, Leaders: l[n].Leaders + number(n == leader), Bytes: l[n].Bytes + size}
+		was := l[n]
+		l[n] = wire.BalanceLoad{Replicas: was.Replicas + 1, Leaders: was.Leaders + number(n == leader), Bytes: was.Bytes + size}
 	}
 }

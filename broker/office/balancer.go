@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/internal/balance"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -22,6 +23,10 @@ const (
 	slowestPace = 500 * time.Millisecond
 	// growEvery is the time between attempts to grow the internal topics.
 	growEvery = 5 * time.Second
+	// defaultPlanSliceSteps is some tens of milliseconds of planning.
+	defaultPlanSliceSteps = 500_000
+	// planPause is the time from the start of one slice of planning to the next.
+	planPause = time.Millisecond
 )
 
 // balancer decides when the active controller plans and executes replica moves. The
@@ -31,6 +36,7 @@ type balancer struct {
 	survey   survey
 	requests []balanceRequest // wait for the survey
 	auto     bool             // so does automatic planning
+	round    *planRound       // nil unless planning is under way
 
 	advanced    uint64 // hash of the image at the last pass over the plan
 	advancedAt  clock.Instant
@@ -38,6 +44,15 @@ type balancer struct {
 	autoEvery   time.Duration // 0 if there is nothing to plan automatically
 	autoAt      clock.Instant // when automatic planning last began
 	fencedSince map[metadata.NodeID]clock.Instant
+}
+
+// planRound serves everything that waited for one survey.
+type planRound struct {
+	usage    balance.Usage
+	requests []balanceRequest    // not decided yet, oldest first
+	auto     bool                // automatic planning follows them
+	task     controller.PlanTask // of the next decision
+	resumeAt clock.Instant
 }
 
 type balanceRequest struct {
@@ -48,6 +63,9 @@ type balanceRequest struct {
 // reset restarts the timers when the active controller changes.
 func (b *balancer) reset(now clock.Instant) {
 	b.advanced, b.auto, b.autoEvery, b.autoAt, b.fencedSince = 0, false, 0, now, nil
+	if b.round != nil {
+		b.round.auto = false
+	}
 }
 
 func (b *balancer) supported() bool {
@@ -72,9 +90,16 @@ func (b *balancer) request(p promise, now clock.Instant, out *Out) bool {
 
 func (b *balancer) nextWake() clock.Instant {
 	if !b.active() {
-		return b.survey.doneAt()
+		return b.nextPlan()
 	}
-	return min(b.survey.doneAt(), b.nextAdvance(), b.nextAuto())
+	return min(b.nextPlan(), b.nextAdvance(), b.nextAuto())
+}
+
+func (b *balancer) nextPlan() clock.Instant {
+	if b.round != nil {
+		return b.round.resumeAt
+	}
+	return b.survey.doneAt()
 }
 
 func (b *balancer) nextAdvance() clock.Instant {
@@ -92,7 +117,11 @@ func (b *balancer) nextAuto() clock.Instant {
 }
 
 func (b *balancer) wake(now clock.Instant, out *Out) {
-	if now >= b.survey.doneAt() {
+	if now >= b.nextPlan() {
+		if b.round == nil {
+			b.round = &planRound{usage: b.survey.take(), requests: b.requests, auto: b.auto, task: b.newTask()}
+			b.requests, b.auto = nil, false
+		}
 		b.plan(now, out)
 	}
 	if b.active() && now >= b.nextAdvance() {
@@ -146,28 +175,45 @@ func (b *balancer) trackFenced(m metadata.Image, now clock.Instant) {
 	b.fencedSince = since
 }
 
-// plan serves everything that waited for the survey.
+// plan continues the current round until it is finished or a slice of work is used up.
 func (b *balancer) plan(now clock.Instant, out *Out) {
-	o, usage, requests, auto := b.office, b.survey.take(), b.requests, b.auto
-	b.requests, b.auto = nil, false
-	for _, r := range requests {
-		if !b.active() {
-			out.Replies = append(out.Replies, wire.Reply{Caller: r.caller, Response: notController(r.request)})
-			continue
-		}
-		res := o.controller.WithContext(r.request.Context()).Balance(o.log.Scratch(), r.request.Body, r.body, usage)
-		o.commit(r.promise, res, now, out)
-	}
-	if !auto || !b.active() {
+	o, r := b.office, b.round
+	r.resumeAt = now.Add(planPause)
+	if b.active() && !r.task.Continue() {
 		return
 	}
-	dead := b.deadNodes(now)
-	if res := o.controller.AutoBalance(o.log.Scratch(), usage, b.config().Bool("pawl.rebalance.continuous"), dead); len(res.Records) > 0 {
+	for ; len(r.requests) > 0; r.requests, r.task = r.requests[1:], b.newTask() {
+		req := r.requests[0]
+		if !b.active() {
+			out.Replies = append(out.Replies, wire.Reply{Caller: req.caller, Response: notController(req.request)})
+			continue
+		}
+		res, done := o.controller.WithContext(req.request.Context()).TryBalance(o.log.Scratch(), req.request.Body, req.body, r.usage, &r.task)
+		if !done {
+			return
+		}
+		o.commit(req.promise, res, now, out)
+	}
+	if !r.auto || !b.active() || b.planAutomatically(now, out) {
+		b.round = nil
+	}
+}
+
+// planAutomatically reports whether it has finished.
+func (b *balancer) planAutomatically(now clock.Instant, out *Out) bool {
+	o, dead := b.office, b.deadNodes(now)
+	res, done := o.controller.TryAutoBalance(o.log.Scratch(), b.round.usage, b.config().Bool("pawl.rebalance.continuous"), dead, &b.round.task)
+	if len(res.Records) > 0 {
 		assert.Reached("office: automatic replica moves planned")
 		out.Lines = append(out.Lines, Line{slog.LevelInfo, "planned automatic replica moves",
 			[]slog.Attr{slog.Int("partitions", len(res.Records)), slog.String("dead_nodes", fmt.Sprint(dead))}})
 		o.propose(res.Batches(), promise{}, now, out)
 	}
+	return done
+}
+
+func (b *balancer) newTask() controller.PlanTask {
+	return controller.PlanTask{SliceSteps: cmp.Or(b.office.cfg.PlanSliceSteps, defaultPlanSliceSteps)}
 }
 
 // deadNodes returns the brokers that have been fenced for too long.

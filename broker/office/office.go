@@ -47,6 +47,9 @@ type Config struct {
 	MaxLevel, BootstrapLevel metadata.FeatureLevel
 	// BootstrapUsers are created if the cluster has never had a SCRAM credential.
 	BootstrapUsers []metadata.SCRAMCredential
+	// PlanSliceSteps is about how many replicas the rebalance planner examines in one event.
+	// Zero means the default.
+	PlanSliceSteps int
 }
 
 // Out is what a call decided. The caller acts on it and resets it.

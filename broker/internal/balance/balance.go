@@ -13,7 +13,7 @@ package balance
 
 import (
 	"errors"
-	"slices"
+	"math"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
@@ -69,35 +69,9 @@ type Options struct {
 	BestEffort bool
 }
 
-// maxSteps bounds the replicas that each balancing step examines, because the planner
-// runs on the controller's event loop. A plan that reaches it is valid but less even.
-const maxSteps = 4_000_000
-
 // Plan returns the new replicas of each partition, in the order of partitions.
 func Plan(nodes []Node, partitions []Partition, opts Options) ([][]metadata.NodeID, error) {
-	c := newCluster(nodes, partitions)
-	if err := c.placeRequired(opts); err != nil {
-		return nil, err
-	}
-	c.level(replicaCount{c, false})
-	if opts.Even {
-		c.level(replicaCount{c, true})
-	}
-	c.evenBytes(opts.Even)
-	for _, p := range c.partitions {
-		p.restoreOrder()
-		p.replicas[0].leaders++
-	}
-	c.level(leaderCount{c, false})
-	if opts.Even {
-		c.level(leaderCount{c, true})
-	}
-	targets := make([][]metadata.NodeID, len(partitions))
-	for i, p := range c.partitions {
-		targets[i] = slices.Grow(targets[i], len(p.replicas))
-		for _, n := range p.replicas {
-			targets[i] = append(targets[i], n.ID)
-		}
-	}
-	return targets, nil
+	p := NewPlanner(nodes, partitions, opts)
+	p.Run(math.MaxInt)
+	return p.Result()
 }

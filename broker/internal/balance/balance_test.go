@@ -207,6 +207,28 @@ func TestImpossiblePlansNameTheReason(t *testing.T) {
 	}
 }
 
+func TestSlicesAreBoundedAndGiveTheSamePlan(t *testing.T) {
+	const sliceSteps = 5000
+	nodes, partitions := layout(rand.New(rand.NewPCG(1, 1)), 12, 6, 3, 1000, 3, 1<<30)
+	nodes[0].State = Draining
+	want, err := Plan(nodes, partitions, Options{Even: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, longest := NewPlanner(nodes, partitions, Options{Even: true}), 0
+	for done := false; !done; {
+		began := p.cluster.spent
+		done = p.Run(sliceSteps)
+		longest = max(longest, p.cluster.spent-began)
+	}
+	if got, err := p.Result(); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("the plan differs from that of one call: %v", err)
+	}
+	if 4*longest > p.cluster.spent {
+		t.Errorf("one slice took %d of %d steps", longest, p.cluster.spent)
+	}
+}
+
 func BenchmarkDoubleTheCluster(b *testing.B) {
 	for _, count := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {

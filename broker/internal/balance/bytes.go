@@ -16,56 +16,67 @@ const (
 )
 
 // evenBytes swaps large replicas for small ones, which leaves the counts unchanged.
-func (c *cluster) evenBytes(mayCopy bool) {
+// Without mayCopy it only redirects copies.
+func (c *cluster) evenBytes(mayCopy bool) stage {
 	var total, replicas int64
 	for _, n := range c.eligible {
 		total, replicas = total+n.bytes, replicas+int64(n.replicas)
 	}
 	if total == 0 {
-		return
+		return func() bool { return false }
 	}
 	percent := total / int64(len(c.eligible)) / 100
-	free := swapper{cluster: c, tolerance: percent * freeTolerancePercent, meanReplica: total / replicas}
-	paid := free
-	paid.tolerance = max(percent*tolerancePercent, toleranceBytes)
-	c.steps = maxSteps
-	for free.swapAny(0) {
+	s := &swapper{cluster: c, tolerance: percent * freeTolerancePercent, meanReplica: total / replicas}
+	if mayCopy {
+		s.tolerance, s.minCost, s.maxCost = max(percent*tolerancePercent, toleranceBytes), 1, 2
 	}
-	c.steps = maxSteps
-	for mayCopy && (paid.swapAny(1) || paid.swapAny(2)) {
-	}
+	s.restart(s.minCost)
+	return s.tryNext
 }
 
-// swapper exchanges replicas between nodes that differ by more than tolerance bytes.
+// swapper exchanges replicas between nodes that differ by more than tolerance bytes. It
+// tries the most different nodes first, and all of them before it allows more copies.
 type swapper struct {
 	*cluster
-	tolerance   int64
-	meanReplica int64
+	tolerance        int64
+	meanReplica      int64
+	minCost, maxCost int // copies that one swap may add
+
+	// The position of the search.
+	cost         int
+	nodes        []*node // by descending bytes
+	heavy, light int     // indexes in nodes
 }
 
-// swapAny makes one swap that adds at most maxCost copies, if there is one.
-func (s swapper) swapAny(maxCost int) bool {
-	nodes := slices.Clone(s.eligible)
-	slices.SortStableFunc(nodes, func(a, b *node) int { return cmp.Compare(b.bytes, a.bytes) })
-	for _, heavy := range nodes {
-		for _, light := range slices.Backward(nodes) {
-			if heavy.bytes-light.bytes <= s.tolerance || s.steps <= 0 {
-				break
-			}
-			if s.swap(heavy, light, maxCost) {
-				return true
-			}
-		}
+func (s *swapper) restart(cost int) {
+	s.nodes = slices.Clone(s.eligible)
+	slices.SortStableFunc(s.nodes, func(a, b *node) int { return cmp.Compare(b.bytes, a.bytes) })
+	s.cost, s.heavy, s.light = cost, 0, len(s.nodes)-1
+}
+
+// tryNext is a stage that tries one pair of nodes.
+func (s *swapper) tryNext() (more bool) {
+	switch {
+	case s.spent >= s.limit, s.heavy == len(s.nodes) && s.cost == s.maxCost:
+		return false
+	case s.heavy == len(s.nodes):
+		s.restart(s.cost + 1)
+	case s.nodes[s.heavy].bytes-s.nodes[s.light].bytes <= s.tolerance:
+		s.heavy, s.light = s.heavy+1, len(s.nodes)-1
+	case s.swap(s.nodes[s.heavy], s.nodes[s.light], s.cost):
+		s.restart(s.minCost)
+	default:
+		s.light--
 	}
-	return false
+	return true
 }
 
 // sortSteps is the cost of sorting or searching for one replica, in steps.
 const sortSteps = 8
 
 // swap makes the swap that brings two nodes closest, unless it gains too little.
-func (s swapper) swap(heavy, light *node, maxCost int) bool {
-	s.steps -= sortSteps * (heavy.replicas + light.replicas)
+func (s *swapper) swap(heavy, light *node, maxCost int) bool {
+	s.spent += sortSteps * (heavy.replicas + light.replicas)
 	var byCost [3][]*partition // the light node's replicas, at their cost plus 1
 	for p := range s.scan(light) {
 		if i := p.cost(light, heavy) + 1; p.canMove(light, heavy) {

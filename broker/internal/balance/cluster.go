@@ -12,7 +12,9 @@ import (
 type cluster struct {
 	eligible   []*node
 	partitions []*partition
-	steps      int // left for the current balancing step
+	spent      int   // steps so far; one step examines one replica or node
+	limit      int   // the value of spent at which the current balancing stage ends
+	err        error // why the plan is impossible
 }
 
 type node struct {
@@ -68,7 +70,7 @@ func intern(numbers map[string]int, name string) int {
 func (c *cluster) scan(n *node) iter.Seq[*partition] {
 	return func(yield func(*partition) bool) {
 		for range n.held {
-			c.steps--
+			c.spent++
 			n.cursor = (n.cursor + 1) % len(n.held)
 			if p := n.held[n.cursor]; !p.pinned && p.on(n) && !yield(p) {
 				return
@@ -124,6 +126,12 @@ func (p *partition) inRack(n *node) (count int) {
 // canMove reports whether a move fits and keeps the racks at least as evenly used.
 func (p *partition) canMove(from, to *node) bool {
 	return !p.on(to) && p.fits(to) && (from.rack == to.rack || p.inRack(to) < p.inRack(from))
+}
+
+// chooseLeader fixes the order of the replicas and counts the preferred leader.
+func (p *partition) chooseLeader() {
+	p.restoreOrder()
+	p.replicas[0].leaders++
 }
 
 // restoreOrder puts each new replica in the position of one that left.

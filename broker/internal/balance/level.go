@@ -15,15 +15,12 @@ type count interface {
 
 // level moves units until no node can pass one to a node that has at least two fewer,
 // directly or through other nodes.
-func (c *cluster) level(k count) {
-	c.steps = maxSteps
+func (c *cluster) level(k count) stage {
 	nodes, blocked := slices.Clone(c.eligible), map[[2]*node]bool{}
-	for c.steps > 0 {
-		c.steps -= len(nodes)
+	return func() bool {
+		c.spent += len(nodes)
 		slices.SortStableFunc(nodes, func(a, b *node) int { return k.of(b) - k.of(a) })
-		if !moveDirectly(k, nodes, blocked) && !moveAlongPath(k, nodes) {
-			return
-		}
+		return (moveDirectly(k, nodes, blocked) || moveAlongPath(k, nodes)) && c.spent < c.limit
 	}
 }
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// placeRequired makes the changes that do not depend on balance. The largest partitions
+// resizeAll drains nodes and changes replication factors. The largest partitions
 // go first, while there is the most space.
-func (c *cluster) placeRequired(opts Options) error {
+func (c *cluster) resizeAll(opts Options) stage {
 	var changing []*partition
 	for _, p := range c.partitions {
 		if len(p.replicas) != p.Factor || p.uses(Draining) {
@@ -16,21 +16,21 @@ func (c *cluster) placeRequired(opts Options) error {
 		}
 	}
 	slices.SortStableFunc(changing, func(a, b *partition) int { return cmp.Compare(b.Bytes, a.Bytes) })
-	for _, p := range changing {
-		if err := c.resize(p, opts); err != nil {
-			if !opts.BestEffort {
-				return err
-			}
+	return c.each(changing, func(p *partition) {
+		if err := c.resize(p, opts); err != nil && opts.BestEffort {
 			p.revert()
+		} else {
+			c.err = err
 		}
+	})
+}
+
+// pinOrSpread excludes a partition from balancing, or else lets it use more racks.
+func (c *cluster) pinOrSpread(p *partition, opts Options) {
+	p.pinned = p.Offline || p.uses(Down) || p.uses(Draining)
+	if opts.Even && !p.pinned {
+		c.spreadOverRacks(p)
 	}
-	for _, p := range c.partitions {
-		p.pinned = p.Offline || p.uses(Down) || p.uses(Draining)
-		if opts.Even && !p.pinned {
-			c.spreadOverRacks(p)
-		}
-	}
-	return nil
 }
 
 // resize gives a partition its number of replicas, none on a draining node.
@@ -66,6 +66,7 @@ func (c *cluster) resize(p *partition, opts Options) error {
 
 // destination returns the best node for another replica, or nil.
 func (c *cluster) destination(p *partition) (best *node) {
+	c.spent += len(c.eligible)
 	for _, n := range c.eligible {
 		if p.on(n) || !p.fits(n) {
 			continue

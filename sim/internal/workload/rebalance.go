@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
@@ -38,7 +39,17 @@ func rebalance(s *Set) hooks {
 	}
 	r := &rebalancer{s: s, drained: s.Machines[s.Kernel.Stream("drained node").IntN(len(s.Machines))].NodeID()}
 	pace := cluster.Setting("pawl.rebalance.percent.per.second", 50) // runs are short
+	s.Observers = append(s.Observers, slicedPlanner{})
 	return hooks{settings: []metadata.Config{pace}, start: r.start, repair: r.reset, verify: r.verify}
+}
+
+// slicedPlanner makes every other node spread even a small plan over several events.
+type slicedPlanner struct{ cluster.NopObserver }
+
+func (slicedPlanner) Starting(m *cluster.Machine, cfg *broker.Config) {
+	if m.Index%2 == 0 {
+		cfg.PlanSliceSteps = 32
+	}
 }
 
 func (r *rebalancer) start() {

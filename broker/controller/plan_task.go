@@ -1,0 +1,56 @@
+package controller
+
+import (
+	"errors"
+	"math"
+
+	"github.com/pawlbroker/pawl/broker/internal/balance"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// maxPlanRestarts is how often a plan begins again because its input has changed. After
+// that it is computed in one call, so that a changing cluster cannot starve it.
+const maxPlanRestarts = 2
+
+// errPlanPending says that a PlanTask has more to do.
+var errPlanPending = errors.New("the plan is not finished")
+
+// A PlanTask spreads the planning for one decision over several events. While a call that
+// was given the task reports that it is not done, the caller calls Continue until that
+// returns true, and then repeats the call with the current image. The task's plan is
+// used only if that image has the same placement.
+type PlanTask struct {
+	// SliceSteps is about how many replicas one call examines. Zero means no limit.
+	SliceSteps int
+
+	planner  *balance.Planner
+	restarts int
+}
+
+// Continue does the next slice of work, and reports whether the decision can be repeated.
+func (t *PlanTask) Continue() bool {
+	if t.planner == nil {
+		return true
+	}
+	if t.SliceSteps == 0 || t.restarts > maxPlanRestarts {
+		return t.planner.Run(math.MaxInt)
+	}
+	return t.planner.Run(t.SliceSteps)
+}
+
+// plan is balance.Plan, but may return errPlanPending.
+func (t *PlanTask) plan(nodes []balance.Node, partitions []balance.Partition, opts balance.Options) ([][]metadata.NodeID, error) {
+	if t.planner != nil && !t.planner.Matches(nodes, partitions, opts) {
+		assert.Reached("controller: placement changed during planning")
+		t.planner, t.restarts = nil, t.restarts+1
+	}
+	if t.planner == nil {
+		t.planner = balance.NewPlanner(nodes, partitions, opts)
+	}
+	if !t.Continue() {
+		assert.Reached("controller: planning continues in a later event")
+		return nil, errPlanPending
+	}
+	return t.planner.Result()
+}
