@@ -3,6 +3,9 @@ package standalone
 const (
 	// otherDescriptors is left for listeners, peers, the admin server and the runtime.
 	otherDescriptors = 48
+	// With a higher limit a 32nd of it is left, up to maxOtherDescriptors, because each peer
+	// takes up to ten.
+	maxOtherDescriptors = 2048
 	// minCachedFiles keeps the I/O goroutines from waiting for each other.
 	minCachedFiles = 8
 	// maxCachedFiles bounds kernel memory when the limit is very high.
@@ -18,7 +21,8 @@ func (c *Config) maxOpenFiles(limit int) int {
 		return c.MaxOpenFiles
 	}
 	clients := min(c.TCP.MaxConnections, limit/2)
-	return min(max(limit-clients-otherDescriptors, minCachedFiles), maxCachedFiles)
+	other := min(max(limit/32, otherDescriptors), maxOtherDescriptors)
+	return min(max(limit-clients-other, minCachedFiles), maxCachedFiles)
 }
 
 // maxClients is how far max.connections can be raised while the descriptor cache keeps its size.
