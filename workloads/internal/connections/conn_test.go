@@ -1,0 +1,64 @@
+//go:build scale && linux
+
+package connections
+
+import (
+	"encoding/binary"
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const ioTimeout = 2 * time.Minute
+
+// conn is a bare Kafka connection. One goroutine drives all of them, which leaves the
+// processors to the broker. Its methods fail the test on errors.
+type conn struct {
+	t       *testing.T
+	socket  net.Conn
+	pending kmsg.Request // the request in flight
+}
+
+func dial(t *testing.T, addr string) *conn {
+	socket, err := net.DialTimeout("tcp", addr, ioTimeout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { socket.Close() })
+	return &conn{t: t, socket: socket}
+}
+
+func (c *conn) send(req kmsg.Request) {
+	c.pending = req
+	c.socket.SetDeadline(time.Now().Add(ioTimeout))
+	if _, err := c.socket.Write(new(kmsg.RequestFormatter).AppendRequest(nil, req, 1)); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *conn) receive() kmsg.Response {
+	var size [4]byte
+	if _, err := io.ReadFull(c.socket, size[:]); err != nil {
+		c.t.Fatalf("%s: %v", kmsg.NameForKey(c.pending.Key()), err)
+	}
+	frame := make([]byte, binary.BigEndian.Uint32(size[:]))
+	if _, err := io.ReadFull(c.socket, frame); err != nil {
+		c.t.Fatal(err)
+	}
+	resp, headerBytes := c.pending.ResponseKind(), 4
+	if resp.IsFlexible() && resp.Key() != kmsg.ApiVersions.Int16() {
+		headerBytes++
+	}
+	if err := resp.ReadFrom(frame[headerBytes:]); err != nil {
+		c.t.Fatal(err)
+	}
+	return resp
+}
+
+func (c *conn) call(req kmsg.Request) kmsg.Response {
+	c.send(req)
+	return c.receive()
+}
