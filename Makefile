@@ -195,6 +195,15 @@ upgrade: ## upgrade a three-node cluster of RELEASE node by node under load (nee
 fixtures: ## write the data directories of RELEASE that the tests open (once per release)
 	.ci/with-release $(RELEASE) '$(GO) test -count=1 -tags upgrade -run ^TestWriteFixtures ./workloads/internal/upgrade -fixtures $(RELEASE)'
 
+.PHONY: scale-sim scale-connections
+SIZES ?= 5x10000,50x100000
+
+scale-sim: build ## cost of each phase of a large simulated cluster beside a tenth of it; 6 GB of memory (SIZES=5x10000,50x100000)
+	@$(call again,bin/pawlsim scale --sizes $(SIZES))
+
+scale-connections: build ## CPU and memory of a real broker with 1,000 and 10,000 connections; Linux, ulimit -n 20000
+	@$(call again,$(GO) test -count=1 -v -timeout 30m -tags scale ./workloads/internal/connections -pawl $(CURDIR)/bin/pawl)
+
 scale: ## three nodes grown to six and back under load: moves against the minimum, and produce p99
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags scale ./workloads/internal/scale $(SCALE))
 

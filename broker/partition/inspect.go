@@ -62,6 +62,14 @@ func (t *Table) Glances(f func(Glance)) {
 	}
 }
 
+// Glance returns the state of one partition, if it is open.
+func (t *Table) Glance(id storage.LogID) (Glance, bool) {
+	if p := t.partition(id); p != nil {
+		return p.glance(), true
+	}
+	return Glance{}, false
+}
+
 func (p *Partition) glance() Glance {
 	return Glance{
 		Topic: p.topic.Name, Log: p.log(), LeaderEpoch: p.replica.Epoch(), LogStart: p.replica.LogStart(),

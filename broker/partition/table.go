@@ -44,6 +44,8 @@ type Table struct {
 	// AuthorizeFetch, if set, reports whether a client may fetch from a topic now. asReplica
 	// means that its request has a replica id.
 	AuthorizeFetch func(client wire.RequestContext, topic string, asReplica bool) bool
+	// Touched, if set, is called when a replica's state may have changed. It is for checkers.
+	Touched func(storage.LogID)
 
 	Stats    Stats
 	counters counters
@@ -176,6 +178,9 @@ func (t *Table) Drain(at Moment, out *Out) {
 // apply carries out a replica's decisions and tells the components what has changed
 // since was.
 func (t *Table) apply(p *Partition, was observedState, ro *replica.Out, at Moment, out *Out) {
+	if t.Touched != nil {
+		t.Touched(p.log())
+	}
 	t.writer.acknowledge(ro.Done, out)
 	if ro.Propose != nil && p.offline == nil {
 		// Followers of a corrupt log only appear to lag. The controller is told of the

@@ -58,6 +58,10 @@ type Checker struct {
 
 	modelled map[metadata.TopicID]bool // see Host.Modelled
 
+	changed []storage.LogID // by metadata that Image has not seen; only if Incremental
+
+	// Incremental makes Image check only the partitions that have changed.
+	Incremental bool
 	// Host is needed to check retention and compaction.
 	Host Host
 	// Say, if not nil, is told of every change of a partition, in words.

@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"sort"
 
@@ -222,32 +223,50 @@ func (c *Checker) Image(node int, m metadata.Image) (moved bool) {
 	before := c.newest
 	c.newest = m
 	c.fenced(before, m)
-	for t := range m.Topics() {
-		for p := range m.Partitions(t.ID) {
-			old, was := before.Partition(t.ID, p.Index)
-			if was && old == p {
-				continue // images share what is the same
-			}
-			name := history.Partition{Topic: t.Name, Index: p.Index}
-			if c.Say != nil {
-				c.Say(fmt.Sprintf("%s at %d: %v", name, m.Offset(), p))
-			}
-			c.wellFormed(m, name, p)
-			if was {
-				c.follows(name, old, p)
-				c.keepsUp(name, old, p)
-			}
+	for name, p := range c.partitionsToCheck(m) {
+		old, was := before.Partition(p.Topic, p.Index)
+		if was && old == p {
+			continue // images share what is the same
+		}
+		if c.Say != nil {
+			c.Say(fmt.Sprintf("%s at %d: %v", name, m.Offset(), p))
+		}
+		c.wellFormed(m, name, p)
+		if was {
+			c.follows(name, old, p)
+			c.keepsUp(name, old, p)
 		}
 	}
-	if c.lone() {
-		return true
-	}
-	for t := range m.Topics() {
-		for p := range m.Partitions(t.ID) {
-			c.candidates(storage.LogID{Topic: t.ID, Partition: p.Index}, history.Partition{Topic: t.Name, Index: p.Index})
+	if !c.lone() {
+		for name, p := range c.partitionsToCheck(m) {
+			c.candidates(storage.LogID{Topic: p.Topic, Partition: p.Index}, name)
 		}
 	}
+	c.changed = c.changed[:0]
 	return true
+}
+
+// partitionsToCheck returns all partitions of the newest image or, if the checker is
+// incremental, those that have changed.
+func (c *Checker) partitionsToCheck(m metadata.Image) iter.Seq2[history.Partition, *metadata.Partition] {
+	return func(yield func(history.Partition, *metadata.Partition) bool) {
+		if c.Incremental {
+			for _, id := range c.changed {
+				t, _ := m.TopicByID(id.Topic)
+				if p, ok := m.Partition(id.Topic, id.Partition); ok && !yield(history.Partition{Topic: t.Name, Index: p.Index}, p) {
+					return
+				}
+			}
+			return
+		}
+		for t := range m.Topics() {
+			for p := range m.Partitions(t.ID) {
+				if !yield(history.Partition{Topic: t.Name, Index: p.Index}, p) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // fenced looks at the brokers that are fenced, and did not want to stop.

@@ -156,6 +156,9 @@ func (c *Checker) Applied(d metadata.Delta) {
 			continue // another node has told of it
 		}
 		t.state = p
+		if c.Incremental {
+			c.changed = append(c.changed, storage.LogID{Topic: p.Topic, Partition: p.Index})
+		}
 		if was == nil || p.LeaderEpoch == was.LeaderEpoch || !unclean(was, p) {
 			continue
 		}

@@ -21,6 +21,8 @@ type node struct {
 	image metadata.Offset    // of its image, when it was last looked at
 	seen  []partition.Glance // at its partitions, by Step
 
+	touched []storage.LogID // since the last call of Touched
+
 	// lost says that its disk has lost what was durable: it was wiped, or damaged.
 	// The cluster may believe that it has everything, until a process that knows
 	// better serves.
@@ -113,6 +115,23 @@ func (c *Checker) Step(node int, t *partition.Table) {
 		}
 		i++
 	})
+}
+
+// Track records which partitions a node's table touches, for Touched.
+func (c *Checker) Track(node int, t *partition.Table) {
+	n := c.nodes[node]
+	t.Touched = func(id storage.LogID) { n.touched = append(n.touched, id) }
+}
+
+// Touched is Step for only the partitions that a tracked table has touched since the last call.
+func (c *Checker) Touched(node int, t *partition.Table) {
+	n := c.nodes[node]
+	for _, id := range n.touched {
+		if g, ok := t.Glance(id); ok {
+			c.glance(n, g)
+		}
+	}
+	n.touched = n.touched[:0]
 }
 
 // same says whether nothing has changed between two looks at a partition. Epochs do only with

@@ -38,7 +38,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	root.SetErr(stderr)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return fmt.Errorf("%w: %w", errUsage, err) })
 	root.CompletionOptions.DisableDefaultCmd = true
-	root.AddCommand(runCommand(), sweepCommand(), workCommand(), replayCommand(), reportCommand(), shrinkCommand(), exhaustCommand(), tryCommand(), zooCommand(), mutateCommand(), probeCommand(), predictCommand())
+	root.AddCommand(runCommand(), sweepCommand(), workCommand(), replayCommand(), reportCommand(), shrinkCommand(), exhaustCommand(), tryCommand(), zooCommand(), mutateCommand(), probeCommand(), predictCommand(), scaleCommand())
 	err := root.Execute()
 	switch {
 	case err == nil:

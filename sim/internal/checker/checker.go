@@ -33,7 +33,7 @@ func Attach(c *cluster.Cluster) []Checker {
 		openFiles{b},
 		metrics{b, map[int]*delivered{}},
 		&placement{base: b},
-		&demotion{base: b},
+		newDemotion(b),
 		dataDirectory{b},
 		newCompression(b),
 		linearizable{b},

@@ -7,15 +7,18 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // demotion checks how leadership leaves a degrading node.
 type demotion struct {
 	base
 	previous   metadata.Image
-	degradedAt [swarm.MostNodes]clock.Instant // when the node first predicted its failure, or 0
-	moves      [swarm.MostNodes]int64
+	degradedAt []clock.Instant // when the node first predicted its failure, or 0
+	moves      []int64
+}
+
+func newDemotion(b base) *demotion {
+	return &demotion{base: b, degradedAt: make([]clock.Instant, len(b.Machines)), moves: make([]int64, len(b.Machines))}
 }
 
 func (c *demotion) Stepped(m *cluster.Machine, _ broker.Event) {

@@ -10,9 +10,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// notifierSettleTime bounds how long nodes disagree about the notifier after a fault.
-const notifierSettleTime = cluster.SettleTime + 7*time.Second
-
 // healthReports checks each evaluation of each node's monitor.
 type healthReports struct {
 	base
@@ -20,10 +17,15 @@ type healthReports struct {
 	notified    int                    // prefix of Cluster.Notifications that was checked
 	told        map[string]health.State
 	unsettledAt clock.Instant
+	settleTime  time.Duration // how long nodes may disagree about the notifier after a fault
 }
 
 func newHealthReports(b base) *healthReports {
 	return &healthReports{base: b, checked: map[int]*health.Output{}, told: map[string]health.State{}}
+}
+
+func (c *healthReports) Starting(_ *cluster.Machine, cfg *broker.Config) {
+	c.settleTime = cluster.SettleTime + max(7*time.Second, 10*cluster.Millis(cfg.Broker.Int("pawl.monitor.interval.ms")))
 }
 
 func (c *healthReports) Stepped(m *cluster.Machine, _ broker.Event) {
@@ -58,7 +60,7 @@ func (c *healthReports) settled(s *health.Status) bool {
 			c.unsettledAt = now
 		}
 	}
-	return now.Sub(c.unsettledAt) > notifierSettleTime
+	return now.Sub(c.unsettledAt) > c.settleTime
 }
 
 func (c *healthReports) checkAgreement(m *cluster.Machine, s *health.Status) {

@@ -36,7 +36,7 @@ func (c metrics) Stepped(m *cluster.Machine, ev broker.Event) {
 			}
 		}
 	}
-	if d.steps++; d.steps%sampleEvery == 1 { // the first may find the node recovering
+	if d.steps++; d.steps%max(sampleEvery, c.SweepEvery()) == 1 { // the first may find the node recovering
 		c.compare(m, d)
 	}
 }

@@ -79,6 +79,7 @@ type Cluster struct {
 
 	brokerConfig  metadata.BrokerConfig // the same on every node
 	steps         int64                 // of all nodes
+	sweepEvery    int64                 // steps of one node; 0 unless CheckIncrementally was called
 	lastCopyWiped bool                  // a replaced disk held the only copy of a partition
 }
 
@@ -101,7 +102,7 @@ func New(seed uint64, cfg swarm.Config) *Cluster {
 	c.Net = simnet.New(c.Kernel, simnet.Config{
 		MinDelay: 20 * time.Microsecond, MaxDelay: time.Duration(cfg.NetMicros) * time.Microsecond, SplitPercent: int(cfg.SplitPercent),
 	})
-	c.Clocks.cluster, c.Check.Host = c, checkerHost(c)
+	c.Clocks, c.Check.Host = WallClocks{cluster: c, ahead: make([]int64, cfg.Nodes)}, checkerHost(c)
 	for i := range int(cfg.Nodes) {
 		c.Machines = append(c.Machines, &Machine{cluster: c, Index: i, Name: nodeName(metadata.NodeID(i + 1)), Disk: simdisk.New()})
 	}

@@ -60,6 +60,9 @@ func (m *Machine) boot() {
 		m.server.listen(simnet.PeerPort)
 	}
 	m.guard(func() { m.Node = c.NewNode(c.nodeConfig(m), env) })
+	if m.Node != nil && c.Check.Incremental {
+		c.Check.Track(m.Index, m.Node.Table())
+	}
 	m.afterStep()
 }
 

@@ -91,6 +91,7 @@ type process struct {
 	Monitor  *health.Output // the latest, or nil
 	accepted []string       // ids of the notifications in the pending webhook request
 
+	steps           int64
 	wakeAt          clock.Instant
 	lastWake        clock.Instant
 	wakes           int       // at the instant lastWake

@@ -44,6 +44,17 @@ func (NopObserver) StoppedCleanly(*Machine)           {}
 // producer state.
 const fullCheckEvery = 64
 
+// CheckIncrementally makes the cost of checking a step independent of the number of
+// partitions. After each step only the partitions that it touched are checked. All are
+// checked when a process ends, and at intervals that grow with replicasPerNode.
+// It must be called before Boot.
+func (c *Cluster) CheckIncrementally(replicasPerNode int) {
+	c.sweepEvery, c.Check.Incremental = int64(max(fullCheckEvery, 8*replicasPerNode)), true
+}
+
+// SweepEvery returns the least number of a node's steps between checks that visit all its replicas.
+func (c *Cluster) SweepEvery() int64 { return c.sweepEvery }
+
 // inspect shows a node to the observers and the model after a step.
 func (c *Cluster) inspect(m *Machine, ev broker.Event) {
 	if c.steps++; m.Node == nil {
@@ -65,9 +76,15 @@ func (c *Cluster) inspect(m *Machine, ev broker.Event) {
 		}
 	}
 	full := c.steps%fullCheckEvery == 0
+	if c.sweepEvery > 0 {
+		m.steps++
+		full = m.steps%c.sweepEvery == 0
+	}
 	switch {
 	case full:
 		c.Check.Table(m.Index, m.Node.Table())
+	case c.sweepEvery > 0:
+		c.Check.Touched(m.Index, m.Node.Table())
 	case imageChanged || m.repliedToClient || !controlPlane(ev):
 		c.Check.Step(m.Index, m.Node.Table())
 	default:

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -16,7 +15,7 @@ type WallClocks struct {
 	cluster *Cluster
 	// ahead is, by node, the greatest error so far that the node may have believed.
 	// behind is the greatest backward error of any node. Both are in milliseconds.
-	ahead   [swarm.MostNodes]int64
+	ahead   []int64
 	behind  int64
 	stepped bool
 	drifted bool
@@ -60,8 +59,8 @@ func (c *WallClocks) bounds() (earliest, latest record.Timestamp) {
 	if c.cluster.Check.Beyond {
 		return 0, math.MaxInt64 / 2
 	}
-	ahead := c.ahead
-	slices.Sort(ahead[:])
+	ahead := slices.Clone(c.ahead)
+	slices.Sort(ahead)
 	lead := ahead[len(ahead)-min(2, len(c.cluster.Machines))] // one wrong clock of several has no effect
 	if c.drifted {
 		// Nodes extrapolate a reading with their monotonic clocks: for some seconds, or

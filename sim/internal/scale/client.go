@@ -1,0 +1,222 @@
+package scale
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/simnet"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	// requestPartitions is the number of partitions in a Produce or Fetch request.
+	requestPartitions = 100
+	requestTimeout    = 30 * time.Second
+	// maxAttempts bounds how often a partition is tried in one operation.
+	maxAttempts = 20
+)
+
+// client is an idempotent producer and a consumer of every partition. Its methods advance
+// the simulation until they are done.
+type client struct {
+	cluster    *cluster.Cluster
+	conns      *kafka.Cluster
+	producer   record.Producer
+	partitions []*partitionState // in the order of the first Metadata response
+	byName     map[history.Partition]*partitionState
+}
+
+type partitionState struct {
+	history.Partition
+	leader  int          // index of the machine, or negative
+	acked   int32        // records, each in a batch of its own
+	pending record.Batch // sent and not acknowledged
+	done    bool         // in the current operation
+}
+
+func newClient(c *cluster.Cluster) *client {
+	var hosts []simnet.Host
+	for _, m := range c.Machines {
+		hosts = append(hosts, m.Host())
+	}
+	violate := func(what string) { c.Check.Violate("protocol conformance", "%s", what) }
+	conns := kafka.NewCluster(c.Kernel, c.Net, 0, simnet.Host(len(hosts)), hosts, requestTimeout, violate)
+	conns.Unchecked() // those checks assume one topic per request
+	conns.FailFast()
+	// The last versions that name topics.
+	conns.Require(kmsg.Produce, 12, 12)
+	conns.Require(kmsg.Fetch, 12, 12)
+	conns.Require(kmsg.Metadata, 12, 12)
+	conns.Require(kmsg.ElectLeaders, 2, 2)
+	return &client{cluster: c, conns: conns, byName: map[history.Partition]*partitionState{}}
+}
+
+// ask sends a request to a running broker that does not vote.
+func (c *client) ask(req kmsg.Request) (resp kmsg.Response, err error) {
+	done, err := false, kafka.ErrNoAnswer
+	c.conns.AskNode(voters, req, func(r kmsg.Response, e error) { resp, err, done = r, e, true })
+	c.cluster.RunUntil(cluster.HealLimit, func() bool { return done })
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", kmsg.NameForKey(req.Key()), err)
+	}
+	return resp, nil
+}
+
+// call is ask for a request whose response must have no error code.
+func (c *client) call(req kmsg.Request) (kmsg.Response, error) {
+	resp, err := c.ask(req)
+	if err != nil {
+		return nil, err
+	}
+	if codes := kafka.Errors(resp); len(codes) > 0 {
+		return nil, fmt.Errorf("%s: %s", kmsg.NameForKey(req.Key()), kafka.CodeName(codes[0]))
+	}
+	return resp, nil
+}
+
+func (c *client) initProducer() error {
+	resp, err := c.call(kmsg.NewPtrInitProducerIDRequest())
+	if err != nil {
+		return err
+	}
+	r := resp.(*kmsg.InitProducerIDResponse)
+	c.producer = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
+	return nil
+}
+
+// refresh looks up all partitions and their leaders.
+func (c *client) refresh() error {
+	resp, err := c.ask(kmsg.NewPtrMetadataRequest())
+	if err != nil {
+		return err
+	}
+	for _, t := range resp.(*kmsg.MetadataResponse).Topics {
+		for _, p := range t.Partitions {
+			name := history.Partition{Topic: *t.Topic, Index: p.Partition}
+			state := c.byName[name]
+			if state == nil {
+				state = &partitionState{Partition: name}
+				c.byName[name], c.partitions = state, append(c.partitions, state)
+			}
+			state.leader = int(p.Leader) - 1
+		}
+	}
+	return nil
+}
+
+// exchange sends requests of up to perRequest partitions to their leaders, one at a time to
+// each, until handle has marked every partition as done.
+func (c *client) exchange(parts []*partitionState, perRequest int, build func([]*partitionState) kmsg.Request, handle func(kmsg.Response)) error {
+	for _, p := range parts {
+		p.done = false
+	}
+	for range maxAttempts {
+		queues, busy := make([][]*partitionState, len(c.cluster.Machines)), 0
+		for _, p := range parts {
+			if p.leader >= 0 {
+				queues[p.leader] = append(queues[p.leader], p)
+			}
+		}
+		var send func(node int)
+		send = func(node int) {
+			n := min(perRequest, len(queues[node]))
+			if n == 0 {
+				return
+			}
+			req := build(queues[node][:n])
+			queues[node] = queues[node][n:]
+			busy++
+			c.conns.AskNode(node, req, func(resp kmsg.Response, err error) {
+				if busy--; err == nil {
+					handle(resp)
+					send(node)
+				}
+			})
+		}
+		for node := range queues {
+			send(node)
+		}
+		c.cluster.RunUntil(time.Hour, func() bool { return busy == 0 }) // each request times out
+		if parts = slices.DeleteFunc(slices.Clone(parts), func(p *partitionState) bool { return p.done }); len(parts) == 0 || c.cluster.Ended() {
+			return nil
+		}
+		c.cluster.RunFor(pollEvery)
+		if err := c.refresh(); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("%d partitions keep failing, among them %s", len(parts), parts[0].Partition)
+}
+
+// produce appends one record to each partition with acks=all.
+func (c *client) produce(parts []*partitionState, perRequest int) error {
+	return c.exchange(parts, perRequest, c.produceRequest, func(resp kmsg.Response) {
+		for _, t := range resp.(*kmsg.ProduceResponse).Topics {
+			for _, result := range t.Partitions {
+				if p := c.byName[history.Partition{Topic: t.Topic, Index: result.Partition}]; result.ErrorCode == 0 {
+					c.cluster.Check.Acked(p.Partition, record.Offset(result.BaseOffset), p.pending)
+					p.acked, p.pending, p.done = p.acked+1, nil, true
+				}
+			}
+		}
+	})
+}
+
+func (c *client) produceRequest(parts []*partitionState) kmsg.Request {
+	req := kmsg.NewPtrProduceRequest()
+	req.Acks, req.TimeoutMillis = -1, int32(requestTimeout.Milliseconds()/2)
+	for i, p := range parts {
+		if p.pending == nil {
+			b, producer := record.NewBuilder(), c.producer
+			producer.BaseSequence = record.Sequence(p.acked)
+			b.Append(c.cluster.Clocks.Now(), nil, []byte(p.String()))
+			p.pending = b.Build(record.Options{Producer: &producer})
+		}
+		if i == 0 || parts[i-1].Topic != p.Topic {
+			req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: p.Topic})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.ProduceRequestTopicPartition{Partition: p.Index, Records: p.pending})
+	}
+	return req
+}
+
+// consume reads every partition from its start, and requires all acknowledged records.
+func (c *client) consume() error {
+	return c.exchange(c.partitions, requestPartitions, fetchRequest, func(resp kmsg.Response) {
+		for _, t := range resp.(*kmsg.FetchResponse).Topics {
+			for _, result := range t.Partitions {
+				p, next := c.byName[history.Partition{Topic: t.Topic, Index: result.Partition}], record.Offset(0)
+				for rest := result.RecordBatches; len(rest) > 0; {
+					batch, after, err := record.Cut(rest)
+					if err != nil || batch.BaseOffset() != next {
+						c.cluster.Check.Spoiled(p.Partition, next, "the next batch is malformed or missing")
+						return
+					}
+					c.cluster.Check.Served(p.Partition, batch)
+					rest, next = after, batch.NextOffset()
+				}
+				p.done = result.ErrorCode == 0 && next == record.Offset(p.acked)
+			}
+		}
+	})
+}
+
+func fetchRequest(parts []*partitionState) kmsg.Request {
+	req := kmsg.NewPtrFetchRequest()
+	for i, p := range parts {
+		if i == 0 || parts[i-1].Topic != p.Topic {
+			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: p.Topic})
+		}
+		t, fetch := &req.Topics[len(req.Topics)-1], kmsg.NewFetchRequestTopicPartition()
+		fetch.Partition, fetch.PartitionMaxBytes = p.Index, 1<<20
+		t.Partitions = append(t.Partitions, fetch)
+	}
+	return req
+}
