@@ -484,7 +484,13 @@ func (n *Node) assign(p *metadata.Partition) {
 		n.table.Drop(id, true, metadata.ErrUnknownTopic, n.moment(), &n.out)
 		return
 	}
-	n.table.Assign(partition.Assignment{Topic: n.topic(t), Partition: p, MinISR: image.EffectiveMinISR(p)}, n.recovered[id], n.moment(), &n.out)
+	minISR := image.EffectiveMinISR(p)
+	if len(p.ELR) > 0 {
+		// When several deltas are applied together, the image may have a lower minimum than
+		// p had. Nothing may be committed without the eligible leaders.
+		minISR = max(minISR, len(p.ISR)+1)
+	}
+	n.table.Assign(partition.Assignment{Topic: n.topic(t), Partition: p, MinISR: minISR}, n.recovered[id], n.moment(), &n.out)
 	delete(n.recovered, id)
 }
 

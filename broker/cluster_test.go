@@ -34,8 +34,8 @@ type town struct {
 	nodes  map[metadata.NodeID]*resident
 	voters int
 
-	options []func(*broker.Config)                     // applied at every start
-	onCall  func(to metadata.NodeID, req kmsg.Request) // may be nil
+	options []func(*broker.Config)                                 // applied at every start
+	onCall  func(to metadata.NodeID, req kmsg.Request) (lost bool) // may be nil
 }
 
 type due struct {
@@ -241,8 +241,8 @@ func (n *resident) SetPeers([]wire.Peer) {}
 
 // Call carries a request as bytes, and its answer.
 func (n *resident) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
-	if n.onCall != nil {
-		n.onCall(to, req)
+	if n.onCall != nil && n.onCall(to, req) {
+		return
 	}
 	frame := wire.AppendRequest(nil, 1, "node", req)[wire.PrefixSize:]
 	there := n.nodes[to]

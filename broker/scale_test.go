@@ -14,10 +14,11 @@ func TestIdleRaftMessagesGrowLinearlyWithBrokers(t *testing.T) {
 	perBroker := func(brokers int) int {
 		w, messages := newTown(t, 3, brokers), 0
 		w.ready()
-		w.onCall = func(_ metadata.NodeID, req kmsg.Request) {
+		w.onCall = func(_ metadata.NodeID, req kmsg.Request) bool {
 			if raft, ok := req.(*wire.QuorumMessages); ok {
 				messages += len(raft.Messages)
 			}
+			return false
 		}
 		elapse(w, 2*time.Second)
 		return messages / brokers

@@ -149,7 +149,9 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 		if p == nil || !p.replica.Leading() {
 			continue
 		}
-		if mp, ok := t.image.Partition(tp.ID, p.index); ok {
+		// If the image is ahead of the replica, the minimum comes with the next assignment.
+		// It must not be applied to an older ISR.
+		if mp, ok := t.image.Partition(tp.ID, p.index); ok && mp.Epoch <= p.replica.PartitionEpoch() {
 			was := p.observe()
 			var ro replica.Out
 			p.replica.SetMinISR(max(1, t.image.EffectiveMinISR(mp)), &t.node, at.Now, &ro)
