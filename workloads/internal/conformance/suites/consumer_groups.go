@@ -118,6 +118,11 @@ func (g *consumerGroup) heartbeatRequest(m *consumerMember) *kmsg.ConsumerGroupH
 		m.topics = g.newSubscription()
 		req.SubscribedTopicNames = m.topics
 	}
+	if m.epoch <= 0 && len(m.topics) == 0 && len(g.members) > 1 {
+		// Kafka may assume that a member joining without topics has the others' subscription,
+		// and then assigns nothing to anyone.
+		m.topics = []string{g.topics[0].Name}
+	}
 	if m.epoch <= 0 || g.Chance(20) {
 		req.InstanceID, req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.ServerAssignor = m.instanceID, groupTimeoutMillis, m.topics, g.assignor
 		req.RackID = d.Mostly(g.Sequence, nil, new("rack"))
