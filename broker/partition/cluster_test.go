@@ -331,6 +331,9 @@ func (c *cluster) command(d *datadriven.TestData) {
 	case "consume":
 		req := kmsg.NewPtrFetchRequest()
 		req.Version, req.MaxWaitMillis, req.MinBytes, req.SessionEpoch = int16(c.num(d, "version", 12)), int32(c.num(d, "wait", 0)), 1, -1
+		if d.HasArg("debugging") {
+			req.ReplicaID, req.ReplicaState.ID = debuggingConsumer, debuggingConsumer
+		}
 		if d.HasArg("rack") {
 			d.ScanArgs(c.t, "rack", &req.Rack)
 		}

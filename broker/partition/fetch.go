@@ -55,6 +55,9 @@ type fetchHandler struct {
 	pruneAt       int      // length at which those are removed
 }
 
+// debuggingConsumer is the replica id with which kafka-replica-verification reads every replica.
+const debuggingConsumer = -2
+
 // maxFetchWait caps a request's max wait.
 const maxFetchWait = 5 * time.Minute
 
@@ -92,8 +95,9 @@ type fetchParams struct {
 	listener string // of a client
 	own      bool   // the node's coordinator
 
-	client    wire.RequestContext
-	asReplica bool // the request has a replica id
+	client     wire.RequestContext
+	asReplica  bool // the request has a replica id
+	anyReplica bool // it names a rack or is a debugging consumer, so a follower may serve it
 
 	arrived       clock.Instant
 	readCommitted bool
@@ -135,6 +139,7 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 			minBytes: min(int64(body.MinBytes), maxBytes), own: req.Own, arrived: at.Now,
 			readCommitted: body.IsolationLevel == readCommitted && req.Peer == wire.NoPeer,
 			client:        req.Context(), asReplica: replicaID(body) >= 0,
+			anyReplica: body.Rack != "" && body.Version >= readReplicaVersion || replicaID(body) == debuggingConsumer,
 		},
 		caller:   c,
 		maxBytes: maxBytes,

@@ -158,7 +158,7 @@ func (h *fetchHandler) connClosed(conn uint64, out *Out) {
 func (h *fetchHandler) confirm(f *fetch, at Moment, out *Out) {
 	var partitions []*Partition
 	for e := range f.session.Entries() {
-		if p, _ := h.table.entryOf(e, f.version); p != nil && (p.replica.Leading() || f.rack != "") {
+		if p, _ := h.table.entryOf(e, f.version); p != nil && (p.replica.Leading() || f.anyReplica) {
 			partitions = append(partitions, p)
 		}
 	}

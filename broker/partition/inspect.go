@@ -119,7 +119,7 @@ func (t *Table) Waits(f func(Wait)) {
 			if g.peer != wire.NoPeer || g.state != waiting || g.needsLease {
 				continue
 			}
-			w := Wait{MinBytes: g.minBytes, MaxBytes: g.maxBytes, ReadCommitted: g.readCommitted, Follower: g.rack != "" && g.version >= readReplicaVersion}
+			w := Wait{MinBytes: g.minBytes, MaxBytes: g.maxBytes, ReadCommitted: g.readCommitted, Follower: g.anyReplica}
 			for e := range g.session.Entries() {
 				a := Awaited{Ask: e.Ask}
 				if p, err := t.entryOf(e, g.version); err == nil {

@@ -196,7 +196,7 @@ func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, a *fetc
 	}
 	v.limit = r.HighWatermark()
 	switch {
-	case !r.Leading() && !(r.Following() && r.InSync() && a.version >= readReplicaVersion && a.rack != ""):
+	case !r.Leading() && !(r.Following() && r.InSync() && a.anyReplica):
 		// A consumer without a rack expects the leader, so its metadata is stale.
 		return replica.ErrNotLeader
 	case !pr.table.confirmer.current(p, a.arrived):
