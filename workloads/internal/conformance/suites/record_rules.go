@@ -92,7 +92,7 @@ func hasInvalidReadLimit(x d.Difference) bool {
 
 func fetchesZeroTopicID(x d.Difference) bool {
 	req, resp := x.Request.(*kmsg.FetchRequest), x.PawlResponse.(*kmsg.FetchResponse)
-	return req.Version >= 13 && req.SessionEpoch > 0 &&
+	return req.Version >= 13 &&
 		(slices.ContainsFunc(resp.Topics, func(t kmsg.FetchResponseTopic) bool { return t.TopicID == [16]byte{} }) ||
 			slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return t.TopicID == [16]byte{} }) ||
 			slices.ContainsFunc(req.ForgottenTopics, func(t kmsg.FetchRequestForgottenTopic) bool { return t.TopicID == [16]byte{} }))
