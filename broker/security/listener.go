@@ -81,6 +81,8 @@ type Listener struct {
 	Mechanisms []string
 	// AllowPlaintext is set on the peer listener while a cluster is being secured.
 	AllowPlaintext bool
+	// PlaintextFrom, if set, reports whether a node at an IP address may use plaintext. It may block.
+	PlaintextFrom func(ip string) bool
 
 	// These limits apply to connections that have not authenticated.
 	Timeout                   time.Duration

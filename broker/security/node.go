@@ -64,6 +64,8 @@ func New(o Options) (*Node, error) {
 	if n.Peer, err = newPeer(settings{props: o.Properties, listener: name}, inUse[name], mechanismKey, o); err != nil {
 		return nil, err
 	}
+	declared, _ := o.Properties.Protocol(controller)
+	n.Peer.plaintextControllerListener = name != controller && declared == Plaintext && o.Properties["pawl.peer.security.mode"] == ""
 	if _, explicit := o.Properties.Protocol(name); !explicit && o.Clustered && n.Authenticates() && s.get("authorizer.class.name") != "" {
 		return nil, s.errorf("listener.security.protocol.map", "an open peer listener bypasses ACLs; give %s a secure protocol, or PLAINTEXT to accept that", name)
 	}

@@ -27,6 +27,9 @@ type Peer struct {
 	dialPlaintext bool
 	mechanism     sasl.Mechanism
 	principals    []string
+
+	plaintextControllerListener bool
+	plaintextAddrs              []string // see UsePlaintextWith
 }
 
 // peerListenerOf chooses the listener whose settings protect peer connections. These carry
@@ -164,7 +167,7 @@ func (p *Peer) admit(principal string) error {
 // Connect runs the client side of TLS and SASL on a new connection to a node on host.
 // It closes the connection if that fails or ctx ends first.
 func (p *Peer) Connect(ctx context.Context, raw net.Conn, host string) (conn net.Conn, err error) {
-	if p.dialPlaintext {
+	if p.dialPlaintext || p.isPlaintextController(raw, host) {
 		return raw, nil
 	}
 	stop := context.AfterFunc(ctx, func() { raw.Close() })

@@ -29,7 +29,8 @@ type Cluster struct {
 	// has for this node.
 	Listen string
 	// Host and Port are where other nodes are told to connect to. If Port is 0
-	// they are told the place that Controllers has for this node, or Listen.
+	// they are told this node's entry in Controllers, or else the bound port on Host
+	// or on the host of Listen.
 	Host string
 	Port int32
 }
@@ -88,6 +89,10 @@ func (c *Cluster) listen(self metadata.NodeID) (*net.TCPListener, error) {
 	}
 	if named {
 		c.Host, c.Port = own.Host, own.Port
+		return l, nil
+	}
+	if c.Host != "" {
+		c.Port = int32(l.Addr().(*net.TCPAddr).Port)
 		return l, nil
 	}
 	if c.Host, c.Port, err = reachable(at, l.Addr()); err != nil {

@@ -14,7 +14,11 @@ func (c *Config) loadSecurity(store security.SCRAMStore, log *slog.Logger) (*sec
 	for _, l := range c.clientListeners() {
 		o.Listeners = append(o.Listeners, strings.ToUpper(l.Name))
 	}
-	return security.New(o)
+	node, err := security.New(o)
+	if err == nil && c.plaintextControllers {
+		node.Peer.UsePlaintextWith(c.Cluster.controllerAddrs())
+	}
+	return node, err
 }
 
 // Security returns the node's TLS and SASL configuration.

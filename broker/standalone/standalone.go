@@ -61,6 +61,8 @@ type Config struct {
 	TCP     tcp.Config
 	Peer    peer.Config
 	Storage storage.Config
+
+	plaintextControllers bool // set by Discover
 }
 
 // Record is where recordings go.

@@ -73,12 +73,13 @@ func (c *conn) closeReason(err error) error {
 // advertised one.
 func (c *conn) secure(host string) error {
 	cfg, raw := c.listener.Security, c.socket
-	if cfg.AllowPlaintext {
+	if cfg.AllowPlaintext || cfg.PlaintextFrom != nil {
 		start, err := c.in.Peek(wire.PrefixSize + 2)
 		if err != nil {
 			return err
 		}
-		if c.unsecured = start[0] == 0 && int16(binary.BigEndian.Uint16(start[wire.PrefixSize:])) == new(wire.PeerHello).Key(); c.unsecured {
+		plaintext := start[0] == 0 && int16(binary.BigEndian.Uint16(start[wire.PrefixSize:])) == new(wire.PeerHello).Key()
+		if c.unsecured = plaintext && (cfg.AllowPlaintext || cfg.PlaintextFrom(c.address)); c.unsecured {
 			return nil
 		}
 		raw = peekedConn{raw, c.in}
