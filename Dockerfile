@@ -11,6 +11,9 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certifica
 COPY --from=build /out/pawl /usr/bin/pawl
 COPY --from=build --chown=65532:65532 /out/volume /var/lib/pawl
 COPY deploy/container.properties /etc/pawl/server.properties
+# Kafka's examples keep their data in /tmp, and mount a server.properties here.
+COPY --from=build --chown=65532:65532 /out/volume /tmp
+ENV PAWL_CONFIG_DIR=/mnt/shared/config
 USER 65532:65532
 VOLUME /var/lib/pawl
 EXPOSE 9092 9093 9644

@@ -74,6 +74,7 @@ var keys = []Key{
 	{Name: "ssl.truststore.type", Default: "JKS", check: oneOf("JKS", "PKCS12", "PEM"), Doc: "As `ssl.keystore.type`."},
 
 	{Name: "principal.builder.class", check: builtIn("authenticator.DefaultKafkaPrincipalBuilder")},
+	{Name: "sasl.client.callback.handler.class", check: noClasses}, {Name: "sasl.login.class", check: noClasses}, {Name: "ssl.provider", check: noClasses},
 	{Name: "sasl.kerberos.kinit.cmd"}, {Name: "sasl.kerberos.min.time.before.relogin"},
 	{Name: "sasl.kerberos.principal.to.local.rules"}, {Name: "sasl.kerberos.service.name"},
 	{Name: "sasl.kerberos.ticket.renew.jitter"}, {Name: "sasl.kerberos.ticket.renew.window.factor"},
@@ -82,13 +83,18 @@ var keys = []Key{
 	{Name: "sasl.login.refresh.buffer.seconds"}, {Name: "sasl.login.refresh.min.period.seconds"},
 	{Name: "sasl.login.refresh.window.factor"}, {Name: "sasl.login.refresh.window.jitter"},
 	{Name: "sasl.login.retry.backoff.max.ms"}, {Name: "sasl.login.retry.backoff.ms"},
+	{Name: "sasl.oauthbearer.assertion.algorithm"}, {Name: "sasl.oauthbearer.assertion.claim.aud"},
+	{Name: "sasl.oauthbearer.assertion.claim.exp.seconds"}, {Name: "sasl.oauthbearer.assertion.claim.iss"},
+	{Name: "sasl.oauthbearer.assertion.claim.jti.include"}, {Name: "sasl.oauthbearer.assertion.claim.nbf.seconds"},
+	{Name: "sasl.oauthbearer.assertion.claim.sub"}, {Name: "sasl.oauthbearer.assertion.template.file"},
+	{Name: "sasl.oauthbearer.assertion.file", check: noAssertions}, {Name: "sasl.oauthbearer.assertion.private.key.file", check: noAssertions},
+	{Name: "sasl.oauthbearer.assertion.private.key.passphrase"},
 	{Name: "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"}, {Name: "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"},
 	{Name: "sasl.oauthbearer.jwt.retriever.class", check: builtIn("oauthbearer.DefaultJwtRetriever", "oauthbearer.ClientCredentialsJwtRetriever", "oauthbearer.FileJwtRetriever")},
 	{Name: "sasl.oauthbearer.jwt.validator.class", check: builtIn("oauthbearer.DefaultJwtValidator", "oauthbearer.BrokerJwtValidator")},
 	{Name: "sasl.oauthbearer.scope.claim.name"},
 	{Name: "sasl.server.callback.handler.class", check: builtIn("oauthbearer.OAuthBearerValidatorCallbackHandler", "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
 		"plain.internals.PlainServerCallbackHandler", "scram.internals.ScramServerCallbackHandler")},
-	{Name: "sasl.server.max.receive.size", check: between(64<<10, math.MaxInt32)}, // the limit is always 64 KiB
 	{Name: "ssl.allow.dn.changes", check: oneOf("true")}, {Name: "ssl.allow.san.changes", check: oneOf("true")},
 	{Name: "ssl.engine.factory.class", check: builtIn("ssl.DefaultSslEngineFactory")},
 	{Name: "ssl.keymanager.algorithm", check: oneOf("SunX509", "PKIX")},
@@ -168,7 +174,9 @@ func checkKey(props Properties, key string, inUse map[string]Protocol) error {
 		return nil // there is no certificate that could change
 	case k.check != nil && k.check(value) != nil:
 		return k.check(value)
-	case k.Doc == "" && k.Name != "", strings.EqualFold(value, k.Default), value == "GSSAPI": // Kafka's default mechanism
+	case value == "GSSAPI", key == "sasl.server.max.receive.size" && value == "524288": // Kafka's defaults
+		return nil
+	case k.Doc == "" && k.Name != "", strings.EqualFold(value, k.Default):
 		return nil
 	case listener != "" && !knownListener(props, strings.ToUpper(listener), base, inUse):
 		return fmt.Errorf("there is no listener %s with this setting; the prefix takes a listener's name, not its protocol", strings.ToUpper(listener))
@@ -212,6 +220,12 @@ func oneOf(allowed ...string) func(string) error {
 		}
 		return nil
 	}
+}
+
+func noClasses(string) error { return errors.New("pawl loads no Java classes") }
+
+func noAssertions(string) error {
+	return errors.New("pawl obtains tokens with client credentials or from a file, not with assertions")
 }
 
 func builtIn(classes ...string) func(string) error {

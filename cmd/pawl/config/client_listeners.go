@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strings"
 )
@@ -15,6 +14,9 @@ type Listener struct {
 	Listen, Advertise string // as in Serve
 }
 
+// imageListeners is the default of pawl's container image.
+const imageListeners = "PLAINTEXT://0.0.0.0:9092"
+
 // readListeners pairs listeners with advertised.listeners.
 func (l *loader) readListeners(s *Serve) error {
 	bound, err := l.clientEndpoints("listeners")
@@ -23,10 +25,13 @@ func (l *loader) readListeners(s *Serve) error {
 		return err
 	}
 	from := l.values["advertised.listeners"].from
-	switch _, given := l.values["listeners"]; {
-	case len(bound) == 1 && len(advertised) == 1 && (l.protocol(bound[0].name) == l.protocol(advertised[0].name) || from == "--advertise" && advertised[0].name == "PLAINTEXT"):
+	_, given := l.values["listeners"]
+	fromImage := from == "environment KAFKA_ADVERTISED_LISTENERS"
+	switch {
+	case len(bound) == 1 && len(advertised) == 1 && (given || !fromImage) &&
+		(l.protocol(bound[0].name) == l.protocol(advertised[0].name) || from == "--advertise" && advertised[0].name == "PLAINTEXT"):
 		advertised[0].name = bound[0].name // the flags need no name
-	case !given && len(advertised) > 0: // as in Kafka's Docker image
+	case len(advertised) > 0 && (!given || fromImage && l.text("listeners") == imageListeners): // as in Kafka's image
 		bound = nil
 		for _, e := range advertised {
 			_, port, _ := net.SplitHostPort(e.addr)
@@ -43,8 +48,7 @@ func (l *loader) readListeners(s *Serve) error {
 			return fmt.Errorf("%s: %w: advertised.listeners: %s is not in listeners", from, ErrValue, e.name)
 		}
 		if strings.HasPrefix(e.addr, ":") {
-			hostname, _ := os.Hostname() // an empty one is rejected later
-			e.addr = hostname + e.addr
+			e.addr = hostname() + e.addr
 		}
 		if err := place(e.addr); err != nil && (len(all) > 1 || isSecure(l.protocol(e.name))) {
 			return fmt.Errorf("%s: %w: advertised.listeners: %w", from, ErrValue, err)
@@ -56,6 +60,22 @@ func (l *loader) readListeners(s *Serve) error {
 	}
 	if len(all) != 1 || all[0].Name != "PLAINTEXT" {
 		s.Listeners = all
+	}
+	return nil
+}
+
+// checkAdvertised rejects a wildcard as the advertised address. A single node can use the
+// address of each connection instead.
+func (l *loader) checkAdvertised(s *Serve) error {
+	if s.Advertise == "" || !isWildcard(s.Advertise) {
+		return nil
+	}
+	if s.PeerListen != "" || s.hasOtherVoters() {
+		return fmt.Errorf("%s: %w: advertised.listeners: %w", l.values["advertised.listeners"].from, ErrValue, place(s.Advertise))
+	}
+	l.warnings = append(l.warnings, fmt.Sprintf("advertised.listeners: %s is not routable; advertising the address that each client connects to", s.Advertise))
+	if s.Advertise = ""; s.Listeners != nil {
+		s.Listeners[0].Advertise = ""
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"slices"
 	"strconv"
@@ -51,7 +52,7 @@ type Serve struct {
 	Security map[string]string
 
 	PeerListen    string       // pawl.peer.listen; empty: the place that Controllers has for this node
-	PeerAdvertise string       // pawl.peer.advertise; empty: that place, or PeerListen
+	PeerAdvertise string       // pawl.peer.advertise; empty: that place, or PeerListen; port 0: the bound port
 	Controllers   []Controller // controller.quorum.voters; empty: this node alone
 
 	BootstrapServers []string      // controller.quorum.bootstrap.servers, if the node joins through them
@@ -76,6 +77,9 @@ type Serve struct {
 	Broker metadata.BrokerConfig
 	// HTTPServer is the pawl.http settings besides the address.
 	HTTPServer admin.Config
+	// HTTPFallback moves the HTTP server to a free port if the default one is taken. Kafka's
+	// files for several nodes on one machine do not set it.
+	HTTPFallback bool
 	// Warnings are lines for the operator.
 	Warnings []string
 }
@@ -128,22 +132,17 @@ func (f *Flags) Register(flags *pflag.FlagSet) {
 
 // Load reads everything. environ is as os.Environ has it.
 func (f *Flags) Load(environ []string) (Serve, error) {
-	l := &loader{values: map[string]setting{}}
+	variables := parseEnvironment(environ)
+	l := &loader{values: map[string]setting{}, imageClusterID: variables["CLUSTER_ID"]}
 	if f.file != "" {
-		file, err := os.Open(f.file)
-		if err != nil {
-			return Serve{}, fmt.Errorf("--config: %w: want a readable server.properties file", err)
-		}
-		settings, err := parseProperties(file, f.file)
-		file.Close()
-		if err != nil {
-			return Serve{}, err
-		}
-		if err := l.take(settings); err != nil {
+		if err := l.takeFile("--config", f.file); err != nil {
 			return Serve{}, err
 		}
 	}
-	if err := l.takeEnvironment(environ); err != nil {
+	if err := l.takeMountedFile(variables[configDirVariable]); err != nil {
+		return Serve{}, err
+	}
+	if err := l.takeEnvironment(variables); err != nil {
 		return Serve{}, err
 	}
 	for _, pair := range f.set {
@@ -170,40 +169,56 @@ func (f *Flags) Load(environ []string) (Serve, error) {
 	return l.serve()
 }
 
-// loader collects settings; a later one takes the place of an earlier.
+// loader collects settings. A later one replaces an earlier one.
 type loader struct {
 	values   map[string]setting
-	ignored  []string // what is Kafka's and means nothing here
+	ignored  []string // keys of Kafka that have no meaning in pawl
 	warnings []string
+	// misleading describes settings that cannot be honored. See rejectMisleading.
+	misleading []string
 
 	// listenerSettings is every value given for listeners and advertised.listeners,
 	// including overridden ones.
 	listenerSettings []setting
+	imageClusterID   string // the variable CLUSTER_ID
+}
+
+// takeFile reads a properties file that a flag or a variable names.
+func (l *loader) takeFile(namedBy, path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return fmt.Errorf("%s: %w: want a readable server.properties file", namedBy, err)
+	}
+	defer file.Close()
+	settings, err := parseProperties(file, path)
+	if err != nil {
+		return err
+	}
+	return l.take(settings)
 }
 
 func (l *loader) take(settings []setting) error {
 	for _, s := range settings {
-		if name, ok := aliases[s.key]; ok {
-			s.key = name
+		if s.key == "broker.id" {
+			s.key = "node.id"
+		}
+		if s.key == "node.id" && s.value == "-1" { // Kafka's value for an id that is not set
+			continue
 		}
 		def, known := find(s.key)
 		switch {
 		case !known:
-			hint := "see docs/configuration.md"
-			if near := similar(s.key); near != "" {
-				hint = "did you mean " + near + "?"
-			}
-			return fmt.Errorf("%s: %w %q: %s", s.from, ErrUnknown, s.key, hint)
+			return fmt.Errorf("%s: %w %q: %s", s.from, ErrUnknown, s.key, cmp.Or(didYouMean(s.key), "see docs/configuration.md"))
 		case security.Owns(s.key):
 		case def == nil || def.Inert:
 			l.ignored = append(l.ignored, s.key)
 		}
 		if def != nil {
-			if def.Type == metadata.LongConfig {
+			if takesSize(def) {
 				s.value = bytesOf(s.value)
 			}
 			if s.value == "" && def.Default == "" {
-				continue // Kafka's files set what they do not mean to an empty value
+				continue // an empty value stands for the missing default
 			}
 			if err := def.Validate(s.value); err != nil {
 				return fmt.Errorf("%s: %w", s.from, err)
@@ -212,47 +227,6 @@ func (l *loader) take(settings []setting) error {
 		l.values[s.key] = s
 		if s.key == "listeners" || s.key == "advertised.listeners" {
 			l.listenerSettings = append(l.listenerSettings, s)
-		}
-	}
-	return nil
-}
-
-// kept are variables that are read elsewhere, or by nobody.
-var kept = []string{"PAWL_BROKERS", "PAWL_COMMAND_CONFIG", "PAWL_DIR"}
-
-// takeEnvironment reads PAWL_FOO_BAR and KAFKA_FOO_BAR as foo.bar, as Kafka's
-// Docker images do: a double underscore is an underscore, a triple one a dash.
-// Images also have KAFKA_ variables for their own scripts, so that an unknown
-// one there is only worth a warning.
-func (l *loader) takeEnvironment(environ []string) error {
-	environ = slices.Clone(environ)
-	slices.SortFunc(environ, func(a, b string) int { return cmp.Compare(a, b) }) // KAFKA_ before PAWL_
-	for _, variable := range environ {
-		name, value, _ := strings.Cut(variable, "=")
-		rest, ours := strings.CutPrefix(name, "PAWL_")
-		if !ours {
-			var kafkas bool
-			if rest, kafkas = strings.CutPrefix(name, "KAFKA_"); !kafkas {
-				continue
-			}
-		}
-		if slices.Contains(kept, name) || serviceLink.MatchString(variable) {
-			continue
-		}
-		s := setting{strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(strings.ToLower(rest)), value, "environment " + name}
-		if path := jaasFileOption(value); name == "KAFKA_OPTS" && path != "" {
-			s.key, s.value = security.JAASFileKey, path
-		}
-		if _, known := find("pawl." + s.key); known && ours {
-			s.key = "pawl." + s.key
-		}
-		_, known := find(s.key)
-		if _, alias := aliases[s.key]; !known && !alias && !ours {
-			l.warnings = append(l.warnings, fmt.Sprintf("ignoring environment variable %s: no such configuration key", name))
-			continue
-		}
-		if err := l.take([]setting{s}); err != nil {
-			return err
 		}
 	}
 	return nil
@@ -273,6 +247,9 @@ func (l *loader) int(key string) int64 {
 }
 
 func (l *loader) serve() (s Serve, err error) {
+	if err := cmp.Or(l.checkProviders(), l.readDataDir(&s)); err != nil {
+		return Serve{}, err
+	}
 	var set []metadata.Config
 	for _, key := range slices.Sorted(maps.Keys(l.values)) {
 		if def, _ := find(key); def != nil && !isHostKey(key) && !isSecret(def) {
@@ -282,9 +259,6 @@ func (l *loader) serve() (s Serve, err error) {
 	if s.Broker, err = metadata.NewBrokerConfig(set); err != nil {
 		return Serve{}, err
 	}
-	if s.DataDir = l.text("log.dirs"); strings.Contains(s.DataDir, ",") {
-		return Serve{}, fmt.Errorf("%s: %w: log.dirs has more than one directory; set only one", l.values["log.dirs"].from, ErrUnsupported)
-	}
 	if err := l.readListeners(&s); err != nil {
 		return Serve{}, err
 	}
@@ -292,10 +266,12 @@ func (l *loader) serve() (s Serve, err error) {
 	s.PeerListen, s.PeerAdvertise, s.HTTP = l.text("pawl.peer.listen"), l.text("pawl.peer.advertise"), l.text("pawl.http.listen")
 	s.HTTPServer = l.httpServer()
 	s.NodeID, s.Rack, s.ClusterID = metadata.NodeID(l.int("node.id")), l.text("broker.rack"), l.text("cluster.id")
-	if err := cmp.Or(l.checkSecurity(), l.readRole(&s), l.readBootstrapServers(&s), l.checkCordon(), s.checkCluster()); err != nil {
+	_, explicitHTTP := l.values["pawl.http.listen"]
+	s.HTTPFallback = !explicitHTTP && l.text(metadata.RoleConfig) != ""
+	l.readImageClusterID(&s)
+	if err := cmp.Or(l.checkSecurity(), l.readQuorum(&s), l.checkCordon(), l.rejectMisleading(&s)); err != nil {
 		return Serve{}, err
 	}
-	l.dropUnusableRole(&s)
 	if err := l.readSecurity(&s); err != nil {
 		return Serve{}, err
 	}
@@ -318,6 +294,22 @@ func (l *loader) serve() (s Serve, err error) {
 	return s, nil
 }
 
+// millis returns the longest duration for -1, which means never.
 func (l *loader) millis(key string) time.Duration {
-	return time.Duration(l.int(key)) * time.Millisecond
+	if n := l.int(key); n >= 0 && n <= math.MaxInt64/int64(time.Millisecond) {
+		return time.Duration(n) * time.Millisecond
+	}
+	return math.MaxInt64
+}
+
+// checkProviders rejects a reference to a config provider (KIP-421), which would be taken literally.
+func (l *loader) checkProviders() error {
+	for _, provider := range splitList(l.text("config.providers")) {
+		for _, key := range slices.Sorted(maps.Keys(l.values)) {
+			if s := l.values[key]; strings.Contains(s.value, "${"+provider+":") {
+				return fmt.Errorf("%s: %w: %s refers to the config provider %s; set its value directly or in the environment", s.from, ErrUnsupported, key, provider)
+			}
+		}
+	}
+	return nil
 }

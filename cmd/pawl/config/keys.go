@@ -15,7 +15,9 @@ import (
 // node's table, this line is what holds.
 var hostKeys = []*metadata.ConfigDef{
 	{Name: "cluster.id", Type: metadata.StringConfig, Check: clusterID,
-		Doc: "Cluster id, 22 characters of URL-safe base64. Defaults to the id in the data directory. A new cluster derives it from controller.quorum.voters; a single node generates it."},
+		Doc: "Cluster id, 22 characters of URL-safe base64. Defaults to the id in the data directory, then to the variable CLUSTER_ID. Otherwise a new cluster derives it from controller.quorum.voters; a single node generates it."},
+	{Name: "config.providers", Type: metadata.ListConfig, Inert: true,
+		Doc: "A value that refers to a config provider is rejected."},
 	{Name: "controller.quorum.voters", Type: metadata.ListConfig, Check: func(s string) error { _, err := parseControllers(s); return err },
 		Doc: "Voters of the metadata quorum, as id@host:port with the port of the peer listener. Use the same list, usually three or five nodes, on every node. Unlisted nodes are observers. Empty means a single-node cluster."},
 	{Name: "pawl.checkpoint.bytes", Type: metadata.LongConfig, Default: "67108864", Check: positive,
@@ -27,7 +29,7 @@ var hostKeys = []*metadata.ConfigDef{
 	{Name: "pawl.http.console", Type: metadata.BooleanConfig, Default: "true",
 		Doc: "Serve the web console and its JSON API."},
 	{Name: "pawl.http.listen", Type: metadata.StringConfig, Default: "127.0.0.1:9644", Check: hostPort,
-		Doc: "Address of the HTTP server for the console, metrics, health checks and profiles, as host:port. Empty disables it."},
+		Doc: "Address of the HTTP server for the console, metrics, health checks and profiles, as host:port. Empty disables it. With process.roles, a free port replaces a default that is taken."},
 	{Name: "pawl.http.metrics.public", Type: metadata.BooleanConfig, Default: "false",
 		Doc: "Serve /metrics and /safe-to-restart without login and ACLs. They show the names of topics and groups."},
 	{Name: "pawl.http.pprof", Type: metadata.BooleanConfig, Default: "true",
@@ -37,24 +39,21 @@ var hostKeys = []*metadata.ConfigDef{
 	{Name: "pawl.memory.max", Type: metadata.LongConfig, Default: "268435456", Check: positive,
 		Doc: "Maximum memory held by in-flight requests, in bytes. It must be at least twice socket.request.max.bytes."},
 	{Name: "pawl.peer.advertise", Type: metadata.StringConfig, Check: place,
-		Doc: "Address published to other nodes, as host:port. Defaults to this node's entry in controller.quorum.voters, else to pawl.peer.listen."},
+		Doc: "Address published to other nodes, as host:port. Defaults to this node's entry in controller.quorum.voters, else to the advertised controller listener or pawl.peer.listen."},
 	{Name: "pawl.peer.listen", Type: metadata.StringConfig, Check: hostPort,
-		Doc: "Listener for other nodes, as host:port. Defaults to this node's entry in controller.quorum.voters, if that lists other nodes too. Unless it is [secured](security.md), only the cluster's nodes should be able to reach it."},
+		Doc: "Listener for other nodes, as host:port. It has [a default](#running-kafkas-configurations) in a cluster. Unless it is [secured](security.md), only the cluster's nodes should be able to reach it."},
 	{Name: "pawl.record.dir", Type: metadata.StringConfig,
 		Doc: "Directory where the flight recorder writes the node's input events, for `pawlsim replay --bundle`. Recordings hold topic, group and client names and committed offsets, but no record data. Empty disables recording."},
 	{Name: "pawl.record.max.bytes", Type: metadata.LongConfig, Default: "1073741824", Check: positive,
 		Doc: "Maximum total size of the recordings, in bytes. Those of earlier runs are deleted first, oldest first; then recording stops."},
 }
 
-// aliases are old names of keys.
-var aliases = map[string]string{"broker.id": "node.id", "log.dir": "log.dirs"}
-
-// families are groups of Kafka's keys of which none means anything here.
+// families are prefixes of Kafka's keys that have no meaning in pawl, unless a table has them.
 var families = []string{
-	"alter.config.policy.", "client.quota.callback.", "create.topic.policy.", "delegation.token.",
-	"group.share.", "group.streams.", "kafka.metrics.", "leader.imbalance.",
-	"metadata.log.", "metadata.max.", "metrics.", "password.encoder.", "remote.log.", "remote.fetch.",
-	"share.coordinator.", "telemetry.", "zookeeper.",
+	"alter.config.policy.", "client.quota.callback.", "config.providers.", "create.topic.policy.", "delegation.token.",
+	"errors.deadletterqueue.", "group.share.", "group.streams.", "internal.metadata.", "kafka.metrics.", "leader.imbalance.",
+	"metadata.log.", "metadata.max.", "metrics.", "password.encoder.", "remote.fetch.", "remote.list.", "remote.log.",
+	"rlmm.config.", "rsm.config.", "share.coordinator.", "share.fetch.", "telemetry.", "zookeeper.",
 }
 
 // find returns what is known of a key; def is nil for a key of a family.
@@ -74,38 +73,21 @@ func isHostKey(name string) bool {
 	return !slices.ContainsFunc(metadata.BrokerConfigs(), func(d *metadata.ConfigDef) bool { return d.Name == name })
 }
 
-// similar returns the known key that is nearest to a name, if one is near.
-func similar(name string) string {
-	best, least := "", 4
-	for _, table := range [][]*metadata.ConfigDef{hostKeys, metadata.BrokerConfigs()} {
-		for _, d := range table {
-			if n := distance(name, d.Name); n < least {
-				best, least = d.Name, n
-			}
-		}
+// suggest returns the key that an unknown name probably means, or "".
+func suggest(name string) string {
+	keys := slices.Concat(hostKeys, metadata.BrokerConfigs())
+	for _, k := range security.Keys() {
+		keys = append(keys, &metadata.ConfigDef{Name: k.Name})
 	}
-	return best
+	return metadata.SuggestConfig(name, keys)
 }
 
-// distance is how many characters must be changed, added or removed.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
+// didYouMean is suggest as a question. It is empty for a known key too.
+func didYouMean(name string) string {
+	if near := suggest(name); near != "" && near != name {
+		return "did you mean " + near + "?"
 	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := diagonal
-			if a[i] != b[j] {
-				cost++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(cost, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
+	return ""
 }
 
 func positive(value string) error {
@@ -120,6 +102,12 @@ var units = []struct {
 	shift  int
 }{
 	{"KiB", 10}, {"MiB", 20}, {"GiB", 30}, {"TiB", 40}, {"K", 10}, {"M", 20}, {"G", 30}, {"T", 40},
+}
+
+// takesSize reports whether a key's value may have a unit such as MiB. Times may not.
+func takesSize(def *metadata.ConfigDef) bool {
+	isTime := strings.HasSuffix(def.Name, ".ms") || strings.HasSuffix(def.Name, ".seconds")
+	return def.Type == metadata.LongConfig && !isTime || def.Type == metadata.IntConfig && strings.HasSuffix(def.Name, ".bytes")
 }
 
 // bytesOf turns 64MiB into 67108864 and leaves everything else as it is.

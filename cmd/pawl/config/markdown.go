@@ -20,25 +20,17 @@ func Markdown() string {
 	for _, k := range flagKeys {
 		flags[k.key] = code("--" + k.flag)
 	}
-	var broker, topic, ignoredBroker, ignoredTopic, aliased, prefixes []string
+	var broker, rejected, prefixes []string
 	for _, d := range all() {
-		switch {
-		case aliases[d.Name] != "", missingProtection(d.Name) != "", security.Owns(d.Name): // these have their own sections
-		case d.Inert:
-			ignoredBroker = append(ignoredBroker, row(d, typeName(d.Type)))
-		default:
-			broker = append(broker, row(d, flags[d.Name], typeName(d.Type), code(d.Default)))
+		if !d.Inert && !d.Unsupported && !security.Owns(d.Name) { // the others have their own sections
+			broker = append(broker, row(d, flags[d.Name], typeName(d.Type), code(d.Default), dynamic(d)))
 		}
 	}
-	for _, d := range metadata.TopicConfigs() {
-		if d.Inert {
-			ignoredTopic = append(ignoredTopic, row(d, typeName(d.Type)))
-		} else {
-			topic = append(topic, row(d, typeName(d.Type), code(d.Default)))
+	defs := slices.Concat(all(), metadata.TopicConfigs(), metadata.GroupConfigs())
+	for _, d := range defs {
+		if d.Unsupported {
+			rejected = append(rejected, fmt.Sprintf("| `%s`, except at its default | %s. |", d.Name, d.Doc))
 		}
-	}
-	for _, alias := range slices.Sorted(maps.Keys(aliases)) {
-		aliased = append(aliased, fmt.Sprintf("`%s` is an alias of `%s`.", alias, aliases[alias]))
 	}
 	for _, prefix := range families {
 		prefixes = append(prefixes, code(prefix))
@@ -53,10 +45,42 @@ func Markdown() string {
 	}
 	return strings.NewReplacer(
 		"{security}", strings.Join(secure, "\n"), "{java security}", strings.Join(javaOnly, ", "),
-		"{broker}", strings.Join(broker, "\n"), "{ignored broker}", strings.Join(ignoredBroker, "\n"),
-		"{topic}", strings.Join(topic, "\n"), "{ignored topic}", strings.Join(ignoredTopic, "\n"),
-		"{aliases}", strings.Join(aliased, " "), "{prefixes}", strings.Join(prefixes, ", "),
+		"{broker}", strings.Join(broker, "\n"), "{topic}", overrideRows(metadata.TopicConfigs()), "{group}", overrideRows(metadata.GroupConfigs()),
+		"{rejected}", strings.Join(rejected, "\n"), "{ignored}", ignoredRows(defs), "{prefixes}", strings.Join(prefixes, ", "),
 	).Replace(page)
+}
+
+func dynamic(d *metadata.ConfigDef) string {
+	if d.ReadOnly || slices.Contains(hostKeys, d) {
+		return ""
+	}
+	return "yes"
+}
+
+// overrideRows lists the topic or group settings that take effect.
+func overrideRows(defs []*metadata.ConfigDef) string {
+	var rows []string
+	for _, d := range defs {
+		if !d.Inert && !d.Unsupported {
+			rows = append(rows, row(d, typeName(d.Type), code(d.Default)))
+		}
+	}
+	return strings.Join(rows, "\n")
+}
+
+// ignoredRows lists the inert settings, in one row per reason.
+func ignoredRows(defs []*metadata.ConfigDef) string {
+	names := map[string][]string{}
+	for _, d := range defs {
+		if d.Inert {
+			names[d.Doc] = append(names[d.Doc], code(d.Name))
+		}
+	}
+	var rows []string
+	for _, reason := range slices.Sorted(maps.Keys(names)) {
+		rows = append(rows, fmt.Sprintf("| %s | %s |", reason, strings.Join(names[reason], ", ")))
+	}
+	return strings.Join(rows, "\n")
 }
 
 // row is a table row with cells between the key's name and its description.

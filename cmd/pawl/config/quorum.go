@@ -4,14 +4,29 @@ import (
 	"cmp"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
+
+const (
+	votersKey    = "controller.quorum.voters"
+	bootstrapKey = "controller.quorum.bootstrap.servers"
+)
+
+// readQuorum reads the node's role, and how it finds and is found by the other nodes.
+func (l *loader) readQuorum(s *Serve) error {
+	if err := l.readRole(s); err != nil {
+		return err
+	}
+	l.readPeerListener(s)
+	l.readBootstrapServers(s)
+	l.checkZooKeeper(s)
+	l.dropUnusableRole(s)
+	return cmp.Or(s.checkCluster(), l.checkAdvertised(s))
+}
 
 // readRole reads process.roles.
 func (l *loader) readRole(s *Serve) error {
@@ -24,13 +39,6 @@ func (l *loader) readRole(s *Serve) error {
 	}
 	if len(roles) == 1 {
 		s.Role = metadata.Role(roles[0])
-	}
-	if listeners := endpoints(l.text("listeners")); s.Role == metadata.ControllerRole && s.Listen == "" && len(listeners) > 0 {
-		// Kafka's dedicated controllers have only a controller listener.
-		s.Listen, s.PeerListen = "127.0.0.1:0", cmp.Or(s.PeerListen, listeners[0].addr)
-		if advertised := endpoints(l.text("advertised.listeners")); s.Advertise == "" && len(advertised) > 0 {
-			s.PeerAdvertise = cmp.Or(s.PeerAdvertise, advertised[0].addr)
-		}
 	}
 	return nil
 }
@@ -50,14 +58,20 @@ func (l *loader) dropUnusableRole(s *Serve) {
 	s.Role = ""
 }
 
+func (s *Serve) hasOtherVoters() bool {
+	return slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.ID != s.NodeID })
+}
+
+func (l *loader) otherBootstrapServers(s *Serve) []string {
+	return slices.DeleteFunc(splitList(l.text(bootstrapKey)), func(server string) bool { return l.isOwnAddress(s, server) })
+}
+
 // readBootstrapServers reads Kafka's quorum discovery setting (KIP-853). Voters on other
-// nodes take precedence, and a list of only this node describes a single voter. A new
-// node that could not join is rejected, because it would form a separate cluster.
-func (l *loader) readBootstrapServers(s *Serve) error {
-	const key = "controller.quorum.bootstrap.servers"
-	others := slices.DeleteFunc(splitList(l.text(key)), func(server string) bool { return l.isOwnAddress(s, server) })
-	if len(others) == 0 || slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.ID != s.NodeID }) {
-		return nil
+// nodes take precedence, and a list of only this node describes a single voter.
+func (l *loader) readBootstrapServers(s *Serve) {
+	others := l.otherBootstrapServers(s)
+	if len(others) == 0 || s.hasOtherVoters() {
+		return
 	}
 	var remedy string
 	switch {
@@ -69,14 +83,25 @@ func (l *loader) readBootstrapServers(s *Serve) error {
 		remedy = "set --peer-listen"
 	default:
 		s.BootstrapServers = others
-		return nil
+		return
 	}
-	if host.Formatted(s.DataDir) {
-		l.warnings = append(l.warnings, key+" is ignored and the node stays in the cluster of its data directory; to use it, "+remedy)
-		return nil
+	l.misleading = append(l.misleading, fmt.Sprintf("%s: %s names %s, but this node is a separate cluster; to join, %s",
+		l.values[bootstrapKey].from, bootstrapKey, strings.Join(others, ","), remedy))
+}
+
+// checkZooKeeper keeps the brokers of a ZooKeeper cluster from forming one cluster each.
+// Only what looks like Kafka's configuration for a single broker may run alone.
+func (l *loader) checkZooKeeper(s *Serve) {
+	connect := l.values["zookeeper.connect"]
+	if connect.value == "" || l.text(votersKey)+l.text(bootstrapKey) != "" {
+		return
 	}
-	return fmt.Errorf("%s: %w: %s names %s, but this node would start a separate cluster; to join, %s",
-		l.values[key].from, ErrUnsupported, key, strings.Join(others, ","), remedy)
+	problem := connect.from + ": pawl does not use zookeeper.connect, so this node is a cluster of its own; set controller.quorum.voters for several nodes, or remove zookeeper.connect"
+	if s.NodeID <= 1 && l.int("offsets.topic.replication.factor") == 1 && l.int("default.replication.factor") == 1 && !strings.Contains(connect.value, ",") {
+		l.warnings = append(l.warnings, problem)
+	} else {
+		l.misleading = append(l.misleading, problem)
+	}
 }
 
 // checkCordon rejects a static cordon, which the controller would not know of.
@@ -88,7 +113,7 @@ func (l *loader) checkCordon() error {
 }
 
 // isOwnAddress reports whether the configuration shows addr to be this node's.
-// It does not resolve names. s.Controllers must name no other node.
+// It does not resolve names.
 func (l *loader) isOwnAddress(s *Serve, addr string) bool {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -96,21 +121,18 @@ func (l *loader) isOwnAddress(s *Serve, addr string) bool {
 	}
 	own := []string{s.PeerListen, s.PeerAdvertise}
 	for _, c := range s.Controllers {
-		own = append(own, net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port))))
+		if c.ID == s.NodeID {
+			own = append(own, net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port))))
+		}
 	}
 	for _, listeners := range l.listenerSettings {
 		for _, e := range endpoints(listeners.value) {
 			own = append(own, e.addr)
 		}
 	}
-	// Either name is empty if it is unknown.
-	hostname, _ := os.Hostname()
-	advertised, _, _ := net.SplitHostPort(s.Advertise)
-	thisMachine := sameHost(host, "localhost") || sameHost(host, hostname) || sameHost(host, advertised)
+	thisMachine := sameHost(host, "localhost") || sameHost(host, hostname()) || sameHost(host, hostOf(s.Advertise))
 	return slices.ContainsFunc(own, func(listener string) bool {
-		ownHost, ownPort, err := net.SplitHostPort(listener)
-		wildcard := ownHost == "" || net.ParseIP(ownHost).IsUnspecified()
-		return err == nil && ownPort == port && (sameHost(ownHost, host) || wildcard && thisMachine)
+		return listener != "" && portOf(listener) == port && (sameHost(hostOf(listener), host) || isWildcard(listener) && thisMachine)
 	})
 }
 

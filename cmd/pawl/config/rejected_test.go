@@ -33,8 +33,12 @@ const (
 
 func TestDangerousConfigurationsAreRejected(t *testing.T) {
 	for _, c := range []struct{ fields, want string }{
-		{combined + bootstrap + "other.example:9093", "names other.example:9093"},
-		{combined + bootstrap + "localhost:9093,localhost:9193", "names localhost:9193"},
+		{"zookeeper.connect=zk:2181", "a cluster of its own"},
+		{"zookeeper.connect=zk:2181 offsets.topic.replication.factor=1 broker.id=2", "a cluster of its own"},
+		{"KAFKA_CONTROLER_QUORUM_VOTERS=1@a:1", "did you mean KAFKA_CONTROLLER_QUORUM_VOTERS?"},
+		{"KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=1@a:1", "did you mean KAFKA_CONTROLLER_QUORUM_VOTERS?"},
+		{"metadata.log.dir=/elsewhere", "pawl keeps the metadata log in"},
+		{"config.providers=env ssl.key.password=${env:hunter2}", "config provider env"},
 		{combined + "--controllers=1@a.example:9093" + bootstrap + "b.example:9093", "separate cluster"},
 		{"--peer-listen=127.0.0.2:9093" + bootstrap + "1", "host:port"},
 		{bootstrap + "localhost:9093", "set --peer-listen"},

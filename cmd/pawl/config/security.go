@@ -16,7 +16,7 @@ import (
 // "" for any other key.
 func missingProtection(key string) string {
 	switch {
-	case key == "delegation.token.secret.key":
+	case key == "delegation.token.secret.key", key == "delegation.token.master.key":
 		return "pawl has no delegation tokens"
 	case key == "security.providers":
 		return "pawl loads no Java security providers"
@@ -99,6 +99,9 @@ func (l *loader) readSecurity(s *Serve) error {
 	}
 	node, err := security.New(o)
 	if e, ok := errors.AsType[*security.KeyError](err); ok && l.values[e.Key].from != "" {
+		if hint := didYouMean(e.Key); hint != "" {
+			err = fmt.Errorf("%w; %s", err, hint)
+		}
 		return fmt.Errorf("%s: %w: %w", l.values[e.Key].from, ErrValue, err)
 	} else if err != nil {
 		return fmt.Errorf("%w: %w", ErrValue, err)

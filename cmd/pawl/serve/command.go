@@ -64,7 +64,7 @@ Configuration keys have Kafka's names (docs/configuration.md). In order of prece
 func optionsOf(c config.Serve) (options, error) {
 	b, err := brokerconfig.From(c)
 	b.Version = cli.BuildVersion().String()
-	return options{broker: b, http: c.HTTP, admin: c.HTTPServer}, err
+	return options{broker: b, http: c.HTTP, httpFallback: c.HTTPFallback, admin: c.HTTPServer}, err
 }
 
 // logger writes lines of the given format.

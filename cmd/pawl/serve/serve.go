@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"syscall"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/admin"
@@ -18,6 +19,8 @@ type options struct {
 	broker standalone.Config
 	http   string // address of the HTTP server, or empty for none
 	admin  admin.Config
+
+	httpFallback bool // see config.Serve.HTTPFallback
 
 	cgroupBytes int64 // the cgroup memory limit, or 0 for none
 }
@@ -40,6 +43,10 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 	log = b.Logger()
 	if o.http != "" {
 		server, err := admin.Serve(b, o.http, o.admin, log)
+		if o.httpFallback && errors.Is(err, syscall.EADDRINUSE) {
+			log.Warn("the default HTTP address is in use; taking a free port unless pawl.http.listen is set", slog.String("address", o.http))
+			server, err = admin.Serve(b, "127.0.0.1:0", o.admin, log)
+		}
 		if err != nil {
 			return errors.Join(err, b.Shutdown())
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"math"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -48,6 +49,23 @@ func (h httpListener) Handle(_ context.Context, r slog.Record) error {
 		}
 	}
 	return nil
+}
+
+func TestHTTPServerFallsBackToAFreePort(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	for _, fallback := range []bool{false, true} {
+		o := options{broker: standalone.DefaultConfig(1), http: taken.Addr().String(), httpFallback: fallback}
+		o.broker.DataDir, o.broker.Listen = t.TempDir(), "127.0.0.1:0"
+		ctx, stop := context.WithCancel(t.Context())
+		stop()
+		if err := run(ctx, o, io.Discard, quiet); (err == nil) != fallback {
+			t.Errorf("with fallback=%v: %v", fallback, err)
+		}
+	}
 }
 
 func TestServeSaysReadyAndStopsWhenAsked(t *testing.T) {

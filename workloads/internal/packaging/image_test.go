@@ -28,6 +28,7 @@ func TestContainers(t *testing.T) {
 type image struct {
 	files           map[string]string // path in the image to path on this machine
 	entrypoint, cmd []string
+	env             []string
 	volume          string
 }
 
@@ -55,6 +56,8 @@ func buildImage(t *testing.T) (img image) {
 			check(t, json.Unmarshal([]byte(rest), &img.entrypoint))
 		case "CMD":
 			check(t, json.Unmarshal([]byte(rest), &img.cmd))
+		case "ENV":
+			img.env = append(img.env, rest)
 		case "VOLUME":
 			img.volume = rest
 		case "", "#", "ARG", "WORKDIR", "USER", "EXPOSE":
@@ -103,7 +106,7 @@ func (c *container) command(args []string) *exec.Cmd {
 		cmd.Args = append(cmd.Args, c.translator.Replace(arg))
 	}
 	cmd.Env = []string{"HOME=/"}
-	for _, variable := range c.env {
+	for _, variable := range slices.Concat(c.image.env, c.env) {
 		cmd.Env = append(cmd.Env, c.translator.Replace(variable))
 	}
 	return cmd

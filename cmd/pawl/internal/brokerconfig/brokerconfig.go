@@ -27,7 +27,9 @@ func From(c config.Serve) (b standalone.Config, err error) {
 	}
 	b.Record = standalone.Record{Dir: c.RecordDir, MaxBytes: c.RecordMaxBytes}
 	b.Cluster.Listen, b.Cluster.BootstrapServers, b.Node.Role = c.PeerListen, c.BootstrapServers, c.Role
-	if b.Cluster.Host, b.Cluster.Port, err = advertised("--peer-advertise", c.PeerAdvertise); err != nil {
+	if host, port, _ := net.SplitHostPort(c.PeerAdvertise); port == "0" {
+		b.Cluster.Host = host
+	} else if b.Cluster.Host, b.Cluster.Port, err = advertised("--peer-advertise", c.PeerAdvertise); err != nil {
 		return b, err
 	}
 	for _, one := range c.Controllers {
@@ -36,7 +38,7 @@ func From(c config.Serve) (b standalone.Config, err error) {
 	b.Node.Rack, b.Node.Broker, b.Node.CheckpointBytes = c.Rack, c.Broker, c.CheckpointBytes
 	b.Node.Partition.FetchMaxBytes = c.FetchMaxBytes
 	setReplication(&b.Node, c.Broker)
-	b.Storage.IndexIntervalBytes = c.Broker.Int("log.index.interval.bytes")
+	b.Storage.IndexIntervalBytes = min(max(c.Broker.Int("log.index.interval.bytes"), 1), 1<<30)
 	b.TCP.RequestMemory, b.TCP.MaxRequestBytes = c.MemoryMax, c.SocketRequestMaxBytes
 	b.TCP.MaxConnections, b.TCP.IdleTimeout = c.MaxConnections, c.ConnectionsMaxIdle
 	return b, nil
@@ -47,6 +49,7 @@ func setReplication(n *broker.Config, given metadata.BrokerConfig) {
 	millis := func(name string) time.Duration { return time.Duration(given.Int(name)) * time.Millisecond }
 	n.Partition.Sessions.Slots = int(given.Int("max.incremental.fetch.session.cache.slots"))
 	n.Partition.MaxLag = millis("replica.lag.time.max.ms")
+	n.Partition.RackAware = given.Text("replica.selector.class") != ""
 	f := &n.Fetcher
 	f.MaxWait, f.MinBytes = millis("replica.fetch.wait.max.ms"), int32(given.Int("replica.fetch.min.bytes"))
 	f.MaxBytes, f.PartitionMaxBytes = int32(given.Int("replica.fetch.response.max.bytes")), int32(given.Int("replica.fetch.max.bytes"))

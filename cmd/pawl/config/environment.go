@@ -1,0 +1,135 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/host"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/security"
+)
+
+// configDirVariable names a directory whose server.properties, if it has one, is read after
+// --config. The container image sets it to the directory that Kafka's image reads.
+const configDirVariable = "PAWL_CONFIG_DIR"
+
+// otherVariables are not settings, although they have the prefix.
+var otherVariables = []string{"PAWL_BROKERS", "PAWL_COMMAND_CONFIG", "PAWL_DIR", configDirVariable}
+
+// secretsDir is where Kafka's image looks for the files that secretVariables name.
+const secretsDir = "/etc/kafka/secrets"
+
+// secretVariables maps variables of Kafka's image to the key that gets the file's path or,
+// for a password, its content.
+var secretVariables = map[string]string{
+	"KAFKA_SSL_KEYSTORE_FILENAME":      "ssl.keystore.location",
+	"KAFKA_SSL_KEYSTORE_CREDENTIALS":   "ssl.keystore.password",
+	"KAFKA_SSL_KEY_CREDENTIALS":        "ssl.key.password",
+	"KAFKA_SSL_TRUSTSTORE_FILENAME":    "ssl.truststore.location",
+	"KAFKA_SSL_TRUSTSTORE_CREDENTIALS": "ssl.truststore.password",
+}
+
+// criticalKeys are those whose absence forms a separate cluster or disables ACLs.
+var criticalKeys = []string{"authorizer.class.name", bootstrapKey, votersKey}
+
+func parseEnvironment(environ []string) map[string]string {
+	variables := map[string]string{}
+	for _, variable := range environ {
+		if name, value, _ := strings.Cut(variable, "="); !serviceLink.MatchString(variable) {
+			variables[name] = value
+		}
+	}
+	return variables
+}
+
+// takeMountedFile reads the server.properties in a directory, if there is one.
+func (l *loader) takeMountedFile(dir string) error {
+	if dir == "" {
+		return nil
+	}
+	if err := l.takeFile(configDirVariable, filepath.Join(dir, "server.properties")); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// takeEnvironment reads PAWL_FOO_BAR and KAFKA_FOO_BAR as foo.bar, as Kafka's image does.
+// Images also have KAFKA_ variables for their scripts, so an unknown one is only a warning.
+func (l *loader) takeEnvironment(variables map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(variables)) { // KAFKA_ before PAWL_
+		prefix, rest, _ := strings.Cut(name, "_")
+		if prefix != "KAFKA" && prefix != "PAWL" || rest == "" || slices.Contains(otherVariables, name) {
+			continue
+		}
+		s := setting{strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(strings.ToLower(rest)), variables[name], "environment " + name}
+		if err := s.applyImageConventions(name); err != nil {
+			return err
+		}
+		if _, known := find("pawl." + s.key); known && prefix == "PAWL" {
+			s.key = "pawl." + s.key
+		}
+		if _, known := find(s.key); !known && prefix == "KAFKA" {
+			l.ignoreVariable(name, s.key)
+		} else if err := l.take([]setting{s}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// applyImageConventions translates the variables that the scripts of Kafka's image read.
+func (s *setting) applyImageConventions(name string) error {
+	switch key := secretVariables[name]; {
+	case name == "KAFKA_OPTS" && jaasFileOption(s.value) != "":
+		s.key, s.value = security.JAASFileKey, jaasFileOption(s.value)
+	case name == "KAFKA_LOG4J_ROOT_LOGLEVEL":
+		if level, err := metadata.ParseLogLevel(strings.ToUpper(s.value)); err == nil {
+			s.key, s.value = "pawl.log.level", level
+		}
+	case key != "" && s.value != "":
+		if s.key = key; !filepath.IsAbs(s.value) {
+			s.value = filepath.Join(secretsDir, s.value)
+		}
+		if strings.HasSuffix(key, ".password") {
+			password, err := os.ReadFile(s.value)
+			if err != nil { // without the path, which may be a password given by mistake
+				return fmt.Errorf("%s: %w: want a readable file in %s: %w", s.from, ErrValue, secretsDir, errors.Unwrap(err))
+			}
+			s.value = strings.TrimRight(string(password), "\r\n")
+		}
+	}
+	return nil
+}
+
+// ignoreVariable reports an unknown KAFKA_ variable. It also recognizes Bitnami's KAFKA_CFG_.
+func (l *loader) ignoreVariable(name, key string) {
+	near := suggest(strings.TrimPrefix(key, "cfg."))
+	if near == "" {
+		l.warnings = append(l.warnings, fmt.Sprintf("ignoring environment variable %s: no such configuration key", name))
+		return
+	}
+	problem := fmt.Sprintf("environment variable %s is no configuration key; did you mean KAFKA_%s?", name, strings.ToUpper(strings.ReplaceAll(near, ".", "_")))
+	if slices.Contains(criticalKeys, near) {
+		l.misleading = append(l.misleading, problem)
+	} else {
+		l.warnings = append(l.warnings, problem)
+	}
+}
+
+// readImageClusterID applies CLUSTER_ID as Kafka's image does: to a new data directory only.
+func (l *loader) readImageClusterID(s *Serve) {
+	if s.ClusterID != "" || host.Formatted(s.DataDir) {
+		return
+	}
+	if err := clusterID(l.imageClusterID); err != nil {
+		l.warnings = append(l.warnings, fmt.Sprintf("ignoring environment variable CLUSTER_ID: %v", err))
+		return
+	}
+	s.ClusterID = l.imageClusterID
+}

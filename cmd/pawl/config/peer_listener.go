@@ -1,0 +1,118 @@
+package config
+
+import (
+	"cmp"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// readPeerListener derives the peer listener from Kafka's listeners, unless it is set.
+func (l *loader) readPeerListener(s *Serve) {
+	bound, advertised := l.controllerAddress("listeners"), l.controllerAddress("advertised.listeners")
+	dedicated := s.Role == metadata.ControllerRole && s.Listen == "" && bound != ""
+	if dedicated {
+		s.Listen = "127.0.0.1:0" // Kafka's dedicated controllers have no client listener
+	}
+	own := slices.IndexFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID })
+	alone := len(l.otherBootstrapServers(s)) == 0 && !s.hasOtherVoters()
+	switch {
+	case s.PeerListen != "":
+	case bound == "":
+		if s.Role == metadata.BrokerRole && own < 0 && !alone {
+			l.useFreePeerPort(s)
+		}
+	case dedicated:
+		s.PeerListen = bound
+	case own >= 0 && portOf(bound) != strconv.Itoa(int(s.Controllers[own].Port)): // it listens at the voter's address
+	case !alone || l.opensAlone(s):
+		s.PeerListen = bound
+	}
+	if own < 0 && bound != "" && s.PeerListen == bound && s.PeerAdvertise == "" {
+		s.PeerAdvertise = l.routable(s, cmp.Or(advertised, bound))
+	}
+	// As in Kafka, a cluster advertises a listener without a host under the machine's name.
+	if !alone && s.Listeners == nil && s.Advertise == "" && strings.HasPrefix(s.Listen, ":") && portOf(s.Listen) != "0" && l.values["listeners"].from != "--listen" {
+		s.Advertise = hostname() + s.Listen
+	}
+}
+
+// controllerAddress returns the address of the first controller listener in a list, or "".
+func (l *loader) controllerAddress(key string) string {
+	for _, name := range splitList(l.text("controller.listener.names")) {
+		for _, e := range endpoints(l.text(key)) {
+			if strings.EqualFold(e.name, name) {
+				return e.addr
+			}
+		}
+	}
+	return ""
+}
+
+// opensAlone reports whether the only voter opens its controller listener, so that brokers
+// can join. A secured node does not, because the peer listener would bypass its security,
+// nor does one that advertises the address of each connection.
+func (l *loader) opensAlone(s *Serve) bool {
+	return l.text(votersKey)+l.text(bootstrapKey) != "" && l.text("authorizer.class.name") == "" &&
+		!slices.ContainsFunc(endpoints(l.text("listeners")), func(e endpoint) bool { return isSecure(l.protocol(e.name)) }) &&
+		!slices.ContainsFunc(s.clientListeners(), func(c Listener) bool { return isWildcard(cmp.Or(c.Advertise, c.Listen)) })
+}
+
+// useFreePeerPort gives one of Kafka's brokers, which have no controller listener, a peer
+// listener on the host of the inter-broker listener.
+func (l *loader) useFreePeerPort(s *Serve) {
+	clients := s.clientListeners()
+	name := cmp.Or(l.text("inter.broker.listener.name"), l.values["security.inter.broker.protocol"].value, "PLAINTEXT")
+	inter := clients[max(slices.IndexFunc(clients, func(c Listener) bool { return strings.EqualFold(c.Name, name) }), 0)]
+	host := hostname()
+	if addr := cmp.Or(inter.Advertise, inter.Listen); !isWildcard(addr) {
+		host = hostOf(addr)
+	}
+	s.PeerListen, s.PeerAdvertise = net.JoinHostPort(hostOf(inter.Listen), "0"), cmp.Or(s.PeerAdvertise, net.JoinHostPort(host, "0"))
+}
+
+// routable replaces a wildcard by this node's entry among the bootstrap servers, or else by
+// the machine's name.
+func (l *loader) routable(s *Serve, addr string) string {
+	if !isWildcard(addr) {
+		return addr
+	}
+	for _, server := range splitList(l.text(bootstrapKey)) {
+		if l.isOwnAddress(s, server) {
+			return server
+		}
+	}
+	return net.JoinHostPort(hostname(), portOf(addr))
+}
+
+func (s *Serve) clientListeners() []Listener {
+	if len(s.Listeners) > 0 {
+		return s.Listeners
+	}
+	return []Listener{{"PLAINTEXT", s.Listen, s.Advertise}}
+}
+
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr)
+	return host
+}
+
+func portOf(addr string) string {
+	_, port, _ := net.SplitHostPort(addr)
+	return port
+}
+
+func isWildcard(addr string) bool {
+	host := hostOf(addr)
+	return host == "" || net.ParseIP(host).IsUnspecified()
+}
+
+// hostname is empty if it is unknown, which is rejected as an address.
+func hostname() string {
+	name, _ := os.Hostname()
+	return name
+}
