@@ -127,12 +127,6 @@ func (d *draft) alter(r resource, times int, ops []configOp, all bool) error {
 }
 
 func (d *draft) alterTopic(name string, ops []configOp, all bool) error {
-	if name == "" {
-		return fmt.Errorf("%w: the topic name is empty; set defaults for topics in the cluster-wide broker config", metadata.ErrInvalidRequest)
-	}
-	if err := metadata.ValidateTopicName(name); err != nil {
-		return err
-	}
 	t, found := d.image.Topic(name)
 	var was []metadata.Config
 	if found {
@@ -140,6 +134,12 @@ func (d *draft) alterTopic(name string, ops []configOp, all bool) error {
 	}
 	is, err := changed(was, ops, all, metadata.TopicConfigs())
 	if err != nil {
+		return err
+	}
+	if name == "" {
+		return fmt.Errorf("%w: the topic name is empty; set defaults for topics in the cluster-wide broker config", metadata.ErrInvalidRequest)
+	}
+	if err := metadata.ValidateTopicName(name); err != nil {
 		return err
 	}
 	if _, err := metadata.ValidateTopicConfigs(is, d.broker()); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -33,6 +34,9 @@ func init() { handleView((*View).DescribeConfigs) }
 
 // DescribeConfigs answers a DescribeConfigs request.
 func (v *View) DescribeConfigs(req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
+	if err := api.CheckDescribedTypes(req); err != nil {
+		return wire.ErrorResponse(req, err).(*kmsg.DescribeConfigsResponse)
+	}
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	resp.Version = req.Version
 	for i := range req.Resources {

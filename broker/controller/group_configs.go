@@ -13,13 +13,13 @@ const maxGroupConfigs = 100_000
 var errNoGroupName = fmt.Errorf("%w: the group name is empty; set defaults for groups in the broker config", metadata.ErrInvalidRequest)
 
 func (d *draft) alterGroup(name string, ops []configOp, all bool) error {
-	if name == "" {
-		return errNoGroupName
-	}
 	was := d.image.GroupConfigs(name)
 	is, err := changed(was, ops, all, metadata.GroupConfigs())
 	if err != nil {
 		return err
+	}
+	if name == "" {
+		return errNoGroupName
 	}
 	if err := metadata.ValidateGroupConfigs(is, d.broker()); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/api"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -19,10 +20,7 @@ func (v *View) ListConfigResources(req *kmsg.ListConfigResourcesRequest) *kmsg.L
 	if resp.Version = req.Version; req.Version == 0 {
 		return resp
 	}
-	kinds := []kmsg.ConfigResourceType{
-		kmsg.ConfigResourceTypeGroupConfig, kmsg.ConfigResourceTypeClientMetrics, kmsg.ConfigResourceTypeBrokerLogger,
-		kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeTopic,
-	}
+	kinds := api.ConfigResourceTypes()
 	if slices.ContainsFunc(req.ResourceTypes, func(t int8) bool { return !slices.Contains(kinds, kmsg.ConfigResourceType(t)) }) {
 		resp.ErrorCode = wire.Code(wire.ErrUnsupportedVersion)
 		return resp

@@ -15,7 +15,7 @@ func (v *View) describeLoggers(node string) ([]metadata.ConfigValue, error) {
 	if err := v.checkSelf(node); err != nil {
 		return nil, err
 	}
-	def := &metadata.ConfigDef{Name: rootLogger, Doc: "Level of the node's log until it restarts."}
+	def := &metadata.ConfigDef{Name: rootLogger}
 	return []metadata.ConfigValue{{Def: def, Value: v.LogLevel, Source: metadata.ConfigSource(kmsg.ConfigSourceDynamicBrokerLoggerConfig)}}, nil
 }
 

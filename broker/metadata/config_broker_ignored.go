@@ -5,6 +5,7 @@ import "slices"
 // Reasons that settings of several resource types share.
 const (
 	immediateDecisions = "Assignments and elections follow their cause without an interval or a threshold."
+	noThreadPools      = "Kafka's threads, queues and buffers have no counterpart; pawl.memory.max limits requests."
 	noTieredStorage    = "There is no tiered storage, and no topic can enable it."
 	oneMessageFormat   = "As in Kafka 4, there is only one message format."
 	ownStorageFormat   = "pawl has its own storage format, in one data directory."
@@ -13,7 +14,7 @@ const (
 // ignoredBrokerConfigs are the settings of Kafka that have no meaning in pawl, grouped by
 // the reason. None affects data, topology or security.
 var ignoredBrokerConfigs = slices.Concat(
-	ignored("Kafka's threads, queues and buffers have no counterpart; pawl.memory.max limits requests.", []*ConfigDef{
+	ignored(noThreadPools, []*ConfigDef{
 		{Name: "background.threads", Type: IntConfig, Default: "10", Check: atLeast(1)},
 		{Name: "delete.records.purgatory.purge.interval.requests", Type: IntConfig, Default: "1", ReadOnly: true},
 		{Name: "fetch.purgatory.purge.interval.requests", Type: IntConfig, Default: "1000", ReadOnly: true},

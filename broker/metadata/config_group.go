@@ -12,6 +12,8 @@ import (
 var groupConfigs = []*ConfigDef{
 	{Name: "consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inherits: same("group.consumer.assignment.interval.ms"),
 		Level: LevelCompatibility, Inert: true, Doc: immediateDecisions},
+	{Name: "consumer.assignor.offload.enable", Type: BooleanConfig, Default: "true", Inherits: same("group.consumer.assignor.offload.enable"),
+		Level: LevelCompatibility, Inert: true, Hidden: true, Doc: noThreadPools},
 	{Name: "consumer.heartbeat.interval.ms", Type: IntConfig, Default: "5000", Check: atLeast(1), Inherits: same("group.consumer.heartbeat.interval.ms"),
 		Level: LevelCompatibility, Doc: "Heartbeat interval of a KIP-848 group, in milliseconds."},
 	{Name: "consumer.session.timeout.ms", Type: IntConfig, Default: "45000", Check: atLeast(1), Inherits: same("group.consumer.session.timeout.ms"),
@@ -33,6 +35,9 @@ func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 		return err
 	}
 	for _, c := range configs {
+		if !strings.HasSuffix(c.Name, ".ms") { // only times have bounds
+			continue
+		}
 		if least, most := b.groupBounds(c.Name); between(least, most)(strings.TrimSpace(c.Value)) != nil {
 			return fmt.Errorf("%w: %s is %q, want %d to %d, the broker's %s and %s",
 				ErrInvalidConfig, c.Name, c.Value, least, most, groupBound("min", c.Name), groupBound("max", c.Name))

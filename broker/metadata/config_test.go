@@ -46,6 +46,14 @@ func TestTopicDefaultsAreTheBrokersDefaults(t *testing.T) {
 	}
 }
 
+func TestGroupDefaultsAreAccepted(t *testing.T) {
+	for _, d := range GroupConfigs() {
+		if err := ValidateGroupConfigs([]Config{{d.Name, d.Default}}, BrokerConfig{}); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestBadConfigsAreNamed(t *testing.T) {
 	for _, c := range []struct {
 		config Config

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/api"
 	"github.com/pawlbroker/pawl/broker/internal/authorizer"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -17,6 +18,9 @@ func init() {
 		narrow(c, "Topics", req.Topics, func(t *kmsg.CreatePartitionsRequestTopic) error { return c.main(t.Topic) })
 	})
 	rule(func(c *check, req *kmsg.DescribeConfigsRequest) {
+		if !c.require(api.CheckDescribedTypes(req)) {
+			return
+		}
 		narrow(c, "Resources", req.Resources, func(r *kmsg.DescribeConfigsRequestResource) error {
 			return c.configs(r.ResourceType, r.ResourceName)
 		})

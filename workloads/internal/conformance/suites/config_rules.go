@@ -1,0 +1,121 @@
+package suites
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+// configRules are the known differences of the configuration APIs.
+func configRules() []d.Rule {
+	const (
+		accepted      = "NONE"
+		invalidConfig = "INVALID_CONFIG"
+		unregistered  = "BROKER_ID_NOT_REGISTERED"
+	)
+	return slices.Concat(
+		configEntryRules("pawl-settings", d.Absent, "", `^pawl\.`, ""),
+		configEntryRules("unlisted-settings", "", d.Absent, configUnlisted, ""),
+		configEntryRules("unlisted-settings", d.Absent, "", configAlwaysListed, ""),
+		configEntryRules("super-users", "", "", `^super\.users$`, ".Value", ".IsSensitive", ".Documentation", ".ConfigType", ".ConfigSynonyms.Value"),
+		configEntryRules("min-isr-source", "", "", `^min\.insync\.replicas$`, "", ".Source", ".ConfigSynonyms", ".ConfigSynonyms.Source"),
+		configEntryRules("broker-defaults", "", "", configOtherValues, ".Value", ".Source", ".ConfigSynonyms", ".ConfigSynonyms.Value", ".ConfigSynonyms.Source", ".ConfigType"),
+		configEntryRules("dynamic-settings", "", "", configOtherMutability, ".ReadOnly"),
+		configEntryRules("one-logger", "", "", `^root$`, ".Value"),
+		configEntryRules("one-logger", "", d.Absent, `^(org\.apache\.)?kafka\.[a-z.]*[A-Z]|^state\.change\.logger$`, ""),
+
+		configAlterRules("small-segments", "", "", func(_ kmsg.ConfigResourceType, key, value string) bool {
+			n, _ := strconv.Atoi(strings.TrimSpace(value))
+			return strings.HasSuffix(key, "segment.bytes") && n >= 14 && n < 1<<20
+		}),
+		configAlterRules("value-syntax", "", "", func(_ kmsg.ConfigResourceType, key, value string) bool {
+			return strings.HasSuffix(key, ".ratio") && (value == "NaN" || value == "1.0000001") || strings.HasSuffix(key, ".throttled.replicas") && value == "-1:1" ||
+				key == "log.cleanup.policy" && value == "delete,delete"
+		}),
+		configAlterRules("unknown-broker-settings", accepted, "INVALID_REQUEST", func(kind kmsg.ConfigResourceType, key, _ string) bool {
+			return kind == configBroker && key == "unknown"
+		}),
+		configAlterRules("share-and-streams-settings", "", invalidConfig, func(kind kmsg.ConfigResourceType, key, _ string) bool {
+			return kind == configGroup && configOfOtherGroupTypes(key)
+		}),
+		configAlterRules("client-metrics", "", "", func(kind kmsg.ConfigResourceType, _, _ string) bool { return kind == configMetrics }),
+		[]d.Rule{
+			{Name: "other-brokers-settings", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: "INVALID_REQUEST", When: configOfOtherBroker},
+			{Name: "other-brokers-settings", Field: "AlterConfigs.Resources.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: unregistered},
+		},
+	)
+}
+
+// Patterns of keys whose descriptions differ.
+const (
+	configUnlisted = `^(share|streams|group\.share|group\.streams|errors\.deadletterqueue|remote|delegation\.token|sasl|ssl|metrics|kafka\.metrics|metadata|telemetry|listener\.name)\.` +
+		`|^(config\.providers|connection\.failed\.authentication\.delay\.ms|security\..*|.*\.policy\.class\.name|client\.quota\.callback\.class|principal\.builder\.class)$` +
+		`|^(controller\.quorum\.auto\.join|transaction\.two\.phase\.commit|(group\.)?consumer\.assignor\.offload)\.enable$`
+	configAlwaysListed = `^((leader|follower)\.replication\.throttled\.rate|replica\.alter\.log\.dirs\.io\.max\.bytes\.per\.second|allow\.everyone\.if\.no\.acl\.found|producer\.id\.expiration\.check\.interval\.ms)$`
+	configOtherValues  = `^(broker\.heartbeat\.interval\.ms|max\.connections|replica\.selector\.class|metric\.reporters|group\.coordinator\.rebalance\.protocols|sasl\.enabled\.mechanisms` +
+		`|listeners|listener\.security\.protocol\.map|log\.dirs?|controller\.quorum\.voters|node\.id|broker\.id|process\.roles` +
+		`|controller\.quorum\.append\.linger\.ms|group\.coordinator\.append\.linger\.ms|(group\.)?consumer\.(assignment\.interval\.ms|assignor\.offload\.enable))$`
+	configOtherMutability = `^((ssl|sasl)\..*|listeners|listener\.security\.protocol\.map|num\.partitions|default\.replication\.factor)$`
+)
+
+func configOfOtherGroupTypes(key string) bool { return !strings.HasPrefix(key, "consumer.") }
+
+func configOfOtherBroker(diff d.Difference) bool {
+	return diff.Keys[0] == configKeyOf(configBroker, "2")
+}
+
+// configKeyOf is the key of a resource in a difference.
+func configKeyOf(kind kmsg.ConfigResourceType, name string) string {
+	return strings.TrimSpace(kind.String() + " " + name)
+}
+
+// configEntryRules accept differences in some fields of the described keys that match a
+// pattern. The empty field is the entry itself.
+func configEntryRules(name, kafka, pawl, pattern string, fields ...string) (rules []d.Rule) {
+	keys := regexp.MustCompile(pattern)
+	for _, entries := range []string{"DescribeConfigs.Resources.Configs", "CreateTopics.Topics.Configs"} {
+		for _, field := range fields {
+			rules = append(rules, d.Rule{Name: name, Field: entries + field, Kafka: kafka, Pawl: pawl, When: func(diff d.Difference) bool {
+				return keys.MatchString(diff.Keys[1])
+			}})
+		}
+	}
+	return rules
+}
+
+// configAlterRules accept a different error code for a resource with a matching change.
+func configAlterRules(name, kafka, pawl string, matches func(kind kmsg.ConfigResourceType, key, value string) bool) (rules []d.Rule) {
+	for _, api := range []string{"AlterConfigs", "IncrementalAlterConfigs"} {
+		for _, applied := range []bool{true, false} {
+			rules = append(rules, d.Rule{Name: name, Field: api + ".Resources.ErrorCode", Kafka: kafka, Pawl: pawl, Diverges: applied, When: func(diff d.Difference) bool {
+				resources, validateOnly := configResourcesOf(diff.Request)
+				return validateOnly != applied && slices.ContainsFunc(resources, func(r configResource) bool {
+					return diff.Keys[0] == configKeyOf(r.ResourceType, r.ResourceName) && slices.ContainsFunc(r.Configs, func(c configChange) bool {
+						return c.Value != nil && matches(r.ResourceType, c.Name, *c.Value)
+					})
+				})
+			}})
+		}
+	}
+	return rules
+}
+
+func configResourcesOf(req kmsg.Request) (resources []configResource, validateOnly bool) {
+	if incremental, ok := req.(*kmsg.IncrementalAlterConfigsRequest); ok {
+		return incremental.Resources, incremental.ValidateOnly
+	}
+	whole := req.(*kmsg.AlterConfigsRequest)
+	for _, r := range whole.Resources {
+		resource := configResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
+		for _, c := range r.Configs {
+			resource.Configs = append(resource.Configs, configChange{Name: c.Name, Value: c.Value})
+		}
+		resources = append(resources, resource)
+	}
+	return resources, whole.ValidateOnly
+}
