@@ -70,6 +70,8 @@ var may = map[string]string{
 	"workloads/load/nullbroker": "",
 	"workloads/internal/bench":  "workloads/load",
 
+	"workloads/internal/conformance/suites": "storage/codec storage/record",
+
 	// The simulator: a host without real time, sockets or files.
 	"sim/digest":  "",
 	"sim/kernel":  "broker/clock sim/digest",
