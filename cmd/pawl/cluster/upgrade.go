@@ -150,7 +150,7 @@ func (s *state) featureLevels(ctx context.Context, client *kgo.Client) featureLe
 	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()
 	results := probe.Each[*kmsg.ApiVersionsResponse](ctx, client, s.unfenced(), func() kmsg.Request {
-		return &kmsg.ApiVersionsRequest{ClientSoftwareName: "pawl", ClientSoftwareVersion: "unknown"}
+		return &kmsg.ApiVersionsRequest{ClientSoftwareName: "pawl", ClientSoftwareVersion: "unknown", NodeID: -1}
 	})
 	levels := featureLevels{supported: map[int32]metadata.FeatureLevel{}}
 	for _, r := range results {
