@@ -66,7 +66,7 @@ func edited[T any](list []T, edit func(*T)) []T {
 // redactSetting hides the secrets that Kafka's operators set at run time, for example to
 // rotate a key store. The controller rejects these settings by their names alone.
 func redactSetting(name string, value *string) *string {
-	for _, part := range []string{"password", "secret", "jaas", "keystore.key", "scram", "webhook", "alertmanager"} {
+	for _, part := range []string{"password", "secret", "jaas", "keystore.key", "certificate", "scram", "webhook", "alertmanager"} {
 		if value != nil && strings.Contains(name, part) {
 			return new(string(make([]byte, len(*value))))
 		}
