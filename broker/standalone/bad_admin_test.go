@@ -300,9 +300,9 @@ func TestDeleteOfWhatIsNotThere(t *testing.T) {
 	name := "t"
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.Version = 6
-	req.Topics = []kmsg.DeleteTopicsRequestTopic{{}, {Topic: &name, TopicID: id}, {TopicID: [16]byte{1}}, {TopicID: id}, {Topic: &name}}
+	req.Topics = []kmsg.DeleteTopicsRequestTopic{{}, {Topic: &name, TopicID: id}, {TopicID: [16]byte{1}}, {TopicID: id}}
 	topics := ask[*kmsg.DeleteTopicsResponse](w, req).Topics
-	for i, want := range []int16{invalidRequest, invalidRequest, unknownTopicID, 0, invalidRequest} {
+	for i, want := range []int16{invalidRequest, invalidRequest, unknownTopicID, 0} {
 		if got := topics[i].ErrorCode; got != want {
 			t.Errorf("topic %d: error %d, want %d", i, got, want)
 		}

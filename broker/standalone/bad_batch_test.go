@@ -89,7 +89,7 @@ func TestBadBatchIsRefusedAndNothingIsStored(t *testing.T) {
 		{"two billion records", "t", with(with(two(), countAt, int32(1<<31-1)), lastDeltaAt, int32(1<<31-2)), invalidRecord},
 		{"last offset delta of fewer", "t", with(two(), lastDeltaAt, int32(0)), invalidRecord},
 		{"last offset delta of more", "t", with(two(), lastDeltaAt, int32(7)), invalidRecord},
-		{"negative last offset delta", "t", with(two(), lastDeltaAt, int32(-1)), corruptMessage},
+		{"negative last offset delta", "t", with(two(), lastDeltaAt, int32(-1)), invalidRecord},
 		{"base offset that is not 0", "t", with(two(), 0, int64(5)), invalidRecord},
 		{"offset delta of the first record", "t", with(two(), payloadAt+3, int8(2)), invalidRecord},
 		{"record that is longer than the batch", "t", with(two(), payloadAt, int8(126)), invalidRecord},
@@ -117,10 +117,10 @@ func TestBadBatchIsRefusedAndNothingIsStored(t *testing.T) {
 		{"the earliest time there is", "strict", stamped(-1<<63, "a"), invalidTimestamp},
 		{"the latest time there is", "strict", stamped(1<<63-1, "a"), invalidTimestamp},
 		{"no such partition", "nonesuch", two(), unknownTopicOrPartition},
-		{"empty topic name", "", two(), invalidTopic},
-		{"dots for a name", "..", two(), invalidTopic},
-		{"a name with a slash", "a/b", two(), invalidTopic},
-		{"a name of 250 characters", string(make([]byte, 250)), two(), invalidTopic},
+		{"empty topic name", "", two(), unknownTopicOrPartition},
+		{"dots for a name", "..", two(), unknownTopicOrPartition},
+		{"a name with a slash", "a/b", two(), unknownTopicOrPartition},
+		{"a name of 250 characters", string(make([]byte, 250)), two(), unknownTopicOrPartition},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {

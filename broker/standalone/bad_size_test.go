@@ -44,8 +44,8 @@ func TestFetchOfNegativeSizes(t *testing.T) {
 	}
 }
 
-// TestOnePartitionThousandsOfTimes is answered as often, whether it waits, is
-// read or is looked up.
+// TestOnePartitionThousandsOfTimes is answered as often in a Fetch, whether it waits or
+// is read, and once in a ListOffsets, as in Kafka.
 func TestOnePartitionThousandsOfTimes(t *testing.T) {
 	const times = 20_000
 	w := dial(t, serve(t))
@@ -67,8 +67,8 @@ func TestOnePartitionThousandsOfTimes(t *testing.T) {
 	rt.Topic = "t"
 	rt.Partitions = make([]kmsg.ListOffsetsRequestTopicPartition, times)
 	req.Topics = append(req.Topics, rt)
-	if got := len(ask[*kmsg.ListOffsetsResponse](w, req).Topics[0].Partitions); got != times {
-		t.Errorf("lookup: %d answers, want %d", got, times)
+	if got := len(ask[*kmsg.ListOffsetsResponse](w, req).Topics[0].Partitions); got != 1 {
+		t.Errorf("lookup: %d answers, want 1", got)
 	}
 }
 

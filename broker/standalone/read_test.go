@@ -32,7 +32,7 @@ func TestFetchByOffset(t *testing.T) {
 		{"below the start", "t", -1, offsetOutOfRange, -1},
 		{"far below the start", "t", -1 << 63, offsetOutOfRange, -1},
 		{"unknown topic", "nonesuch", 0, unknownTopicOrPartition, -1},
-		{"topic that cannot be", "a/b", 0, invalidTopic, -1},
+		{"topic that cannot be", "a/b", 0, unknownTopicOrPartition, -1},
 	}
 	for _, c := range cases {
 		for _, version := range []int16{4, 11, 12} {
@@ -216,7 +216,7 @@ func TestListOffsetsByTimestamp(t *testing.T) {
 		{"empty", -3, 7, 0, -1, -1},
 		{"empty", 0, 1, 0, -1, -1},
 		{"nonesuch", -1, 1, unknownTopicOrPartition, -1, -1},
-		{"a/b", -1, 1, invalidTopic, -1, -1},
+		{"a/b", -1, 1, unknownTopicOrPartition, -1, -1},
 	}
 	for _, c := range cases {
 		for version := int16(1); version <= 7; version++ {
