@@ -33,6 +33,11 @@ func (c compression) Stepping(m *cluster.Machine, ev broker.Event) {
 	if !ok || metadata.IsInternal(topic.Name) || slices.ContainsFunc(topic.Configs, func(c metadata.Config) bool { return c.Name == "compression.type" }) {
 		return
 	}
+	for _, node := range []metadata.NodeID{metadata.EveryBroker, m.NodeID()} {
+		if _, overridden := m.Node.Image().BrokerConfig(node, "compression.type"); overridden {
+			return
+		}
+	}
 	want, _ := codec.Parse(c.Config.CompressionType()) // uncompressed gives None
 	for _, b := range j.Batches {
 		if !b.Control() && b.Codec() != want {

@@ -54,6 +54,9 @@ func liveSettings(run *swarm.Config) []liveSetting {
 	const huge = int64(1) << 50
 	return []liveSetting{
 		live(minISR, minISR, run.MinISR, run.Replication),
+		live("compression.gzip.level", "compression.gzip.level", 1, 6),
+		live("compression.lz4.level", "compression.lz4.level", 1, 9),
+		live("compression.zstd.level", "compression.zstd.level", 1, 3),
 		live("default.replication.factor", "", 1, run.Replication),
 		live("log.cleaner.backoff.ms", "", 50, 500),
 		live(dedupeBuffer, "", 150, 100_000),
@@ -77,6 +80,7 @@ func liveSettings(run *swarm.Config) []liveSetting {
 		live("max.connections", "", 100_000, math.MaxInt32),
 		live("max.connections.per.ip", "", 100_000, math.MaxInt32),
 		live("max.connections.per.ip.overrides", "", "127.0.0.2:0", "127.0.0.2:10"),
+		live("max.decompressed.message.bytes", "max.decompressed.message.bytes", 1<<24, 1<<25),
 		live("num.partitions", "", 1, 3),
 		live("pawl.alert.rules", "", "consumer-lag.threshold=0", "*.for=0s,under-replicated.enabled=false"),
 		live("pawl.alert.silences", "", "id=a&endsAt=1", fmt.Sprint("id=b&node=1&endsAt=", huge)),
@@ -104,6 +108,7 @@ type IntrusiveSetting struct {
 
 // IntrusiveSettings are changed before the load, while only a probe client produces.
 var IntrusiveSettings = []IntrusiveSetting{
+	{settingNames{"compression.type", "compression.type"}, "lz4", nil, 0},
 	{settingNames{"log.cleanup.policy", "cleanup.policy"}, "compact", kerr.InvalidRecord, 0},
 	{settingNames{"log.message.timestamp.after.max.ms", "message.timestamp.after.max.ms"}, "1000", kerr.InvalidTimestamp, 60_000},
 	{settingNames{"log.message.timestamp.before.max.ms", "message.timestamp.before.max.ms"}, "1000", kerr.InvalidTimestamp, -60_000},
