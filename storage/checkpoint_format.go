@@ -117,7 +117,7 @@ func (l *Log) appendTo(b []byte) []byte {
 		b = append(b, 1)
 		bytes(l.snapshot)
 	}
-	bytes(l.deleted)
+	bytes(l.deletedSnapshot())
 	return b
 }
 
@@ -203,7 +203,7 @@ func (s *Store) decodeLog(r *reader, version uint32) *Log {
 	}
 	if version > 2 {
 		if deleted := r.bytes(); len(deleted) > 0 {
-			l.deleted = deleted
+			l.deleted = &deleted
 		}
 	}
 	if version > 3 {

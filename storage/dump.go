@@ -187,7 +187,7 @@ func dumpCheckpoint(fsys vfs.FS, w io.Writer) error {
 	fmt.Fprintf(w, "journal from file %d, group %d; an index entry per %d bytes\n", c.seq, c.last+1, c.interval)
 	for _, l := range c.logs {
 		v := l.view
-		fmt.Fprintf(w, "log=%s offsets=[%d,%d) generation=%d epochs=%v snapshot=%d bytes at %d deleted=%d bytes", v.log, v.start, v.end, v.generation, v.epochs, len(l.snapshot), l.upTo, len(l.deleted))
+		fmt.Fprintf(w, "log=%s offsets=[%d,%d) generation=%d epochs=%v snapshot=%d bytes at %d deleted=%d bytes", v.log, v.start, v.end, v.generation, v.epochs, len(l.snapshot), l.upTo, len(l.deletedSnapshot()))
 		if v.compaction != (Compaction{}) {
 			fmt.Fprintf(w, " %s", v.compaction.describe())
 		}

@@ -28,7 +28,15 @@ type Log struct {
 	view     *snapshot
 	snapshot []byte        // opaque, of the node's
 	upTo     record.Offset // the log end that snapshot belongs to
-	deleted  []byte        // the snapshot of what was before the log start
+	deleted  *[]byte       // see deletedSnapshot; a pointer, because most logs have none
+}
+
+// deletedSnapshot returns the snapshot of what was before the log start.
+func (l *Log) deletedSnapshot() []byte {
+	if l.deleted == nil {
+		return nil
+	}
+	return *l.deleted
 }
 
 // Store is all logs of a data directory and the quorum's journal.

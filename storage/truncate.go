@@ -77,13 +77,13 @@ func (s *Store) applyTruncate(l *Log, r logRecord) error {
 // forgetSnapshot drops a snapshot of what was truncated.
 func (l *Log) forgetSnapshot() {
 	if l.upTo > l.view.end {
-		l.snapshot, l.upTo = l.deleted, l.view.start
+		l.snapshot, l.upTo = l.deletedSnapshot(), l.view.start
 	}
 }
 
 // begin makes the log one that begins where after does, by a raise.
 func (l *Log) begin(after *snapshot, deleted []byte) {
-	l.view, l.deleted = after, deleted
+	l.view, l.deleted = after, &deleted
 	if l.upTo < after.start {
 		l.snapshot, l.upTo = deleted, after.start
 	}

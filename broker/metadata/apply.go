@@ -269,12 +269,12 @@ func (m *Image) index(before, after *Partition) {
 	}
 	for _, n := range was.Replicas {
 		if !slices.Contains(is.Replicas, n) {
-			m.hosted.Delete(replica{keyOf(was.Topic, was.Index), n})
+			m.hosted.Delete(keyOf(was.Topic, was.Index).on(n))
 		}
 	}
 	for _, n := range is.Replicas {
 		if !slices.Contains(was.Replicas, n) {
-			m.hosted.ReplaceOrInsert(replica{keyOf(is.Topic, is.Index), n})
+			m.hosted.ReplaceOrInsert(keyOf(is.Topic, is.Index).on(n))
 		}
 	}
 	list := func(t *btree.BTreeG[keyed[Partition]], listed func(*Partition) bool) {

@@ -141,7 +141,7 @@ func (m Image) PartitionsOf(node NodeID) iter.Seq[*Partition] {
 			if r.node != node {
 				return false
 			}
-			p, _ := lookup(m.partitions, r.key)
+			p, _ := lookup(m.partitions, r.key())
 			return yield(p)
 		})
 	}

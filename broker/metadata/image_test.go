@@ -208,7 +208,7 @@ func (s *imageMachine) Restored(t *rapid.T) {
 		told[topic.ID] = true
 	}
 	for _, p := range d.Partitions {
-		told[replica{key: keyOf(p.Topic, p.Index)}] = true
+		told[keyOf(p.Topic, p.Index).on(0)] = true
 	}
 	for _, n := range d.Brokers {
 		told[n] = true
@@ -225,7 +225,7 @@ func (s *imageMachine) Restored(t *rapid.T) {
 		for index := range int32(41) {
 			was, ok := old.Partition(id, index)
 			is, still := next.Partition(id, index)
-			if told[replica{key: keyOf(id, index)}] != (still && (!ok || !reflect.DeepEqual(was, is))) {
+			if told[keyOf(id, index).on(0)] != (still && (!ok || !reflect.DeepEqual(was, is))) {
 				t.Fatalf("delta %+v: partition %d of %s", d, index, name)
 			}
 		}

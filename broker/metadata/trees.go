@@ -45,11 +45,16 @@ type namedTopic struct {
 	topic *Topic
 }
 
-// replica is a partition under the id of a node that has a replica of it.
+// replica is a partition under the id of a node that has a replica of it. It has
+// the fields of treeKey instead of one, whose padding would make it a third larger.
 type replica struct {
-	key  treeKey
-	node NodeID
+	high, low uint64
+	index     int32
+	node      NodeID
 }
+
+func (k treeKey) on(node NodeID) replica { return replica{k.high, k.low, k.index, node} }
+func (r replica) key() treeKey           { return treeKey{r.high, r.low, r.index} }
 
 func byName(a, b namedTopic) bool { return a.name < b.name }
 func byNode(a, b *Broker) bool    { return a.Node < b.Node }
@@ -64,7 +69,7 @@ func byReplica(a, b replica) bool {
 	if a.node != b.node {
 		return a.node < b.node
 	}
-	return a.key.less(b.key)
+	return a.key().less(b.key())
 }
 
 func byNodeAndName(a, b brokerConfig) bool {

@@ -142,6 +142,9 @@ func (r *Replica) cutTo(end record.Offset) {
 func (r *Replica) land() {
 	copy(r.flights, r.flights[1:])
 	r.flights = r.flights[:len(r.flights)-1]
+	if cap(r.flights) == 1 { // appends never overlapped, so the partition may well stay idle
+		r.flights = nil
+	}
 }
 
 // advance moves the high watermark and keeps the promises that waited.

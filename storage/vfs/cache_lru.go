@@ -19,8 +19,9 @@ type entry struct {
 	// prev and next link the entry into Cache.idle while it is open and unpinned.
 	prev, next *entry
 	// writes counts completed writes and truncations. clean is its value at the
-	// start of the last successful sync, or at the last eviction.
-	writes, clean uint64
+	// start of the last successful sync, or at the last eviction. No file of a store is
+	// written 2^32 times.
+	writes, clean uint32
 
 	handles int32
 	pins    uint16 // small, because every segment file has an entry

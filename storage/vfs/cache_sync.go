@@ -5,7 +5,7 @@ import "cmp"
 // syncTarget is a file being synced, and the writes that the sync covers.
 type syncTarget struct {
 	entry  *entry
-	writes uint64
+	writes uint32
 }
 
 // SyncDir implements FS.
