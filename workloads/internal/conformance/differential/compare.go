@@ -102,6 +102,14 @@ func (e element) errorCode() int64 {
 	return 0
 }
 
+func (e element) hasNullTopic() bool {
+	if e.value.Kind() != reflect.Struct {
+		return false
+	}
+	topic := e.value.FieldByName("Topic")
+	return topic.Kind() == reflect.Pointer && topic.IsNil()
+}
+
 // closest returns the index of the most similar candidate with the same key, or -1.
 func (e element) closest(candidates []element) int {
 	best, bestScore := -1, -1
@@ -111,9 +119,12 @@ func (e element) closest(candidates []element) int {
 		}
 		score := 0
 		if c.errorCode() == e.errorCode() {
-			score += 2
+			score += 4
 		}
 		if c.topicID == e.topicID {
+			score += 2
+		}
+		if c.hasNullTopic() == e.hasNullTopic() { // a null name and an empty one give the same key
 			score++
 		}
 		if score > bestScore {

@@ -54,7 +54,9 @@ func newReport(served []kmsg.ApiVersionsResponseApiKey, rules []Rule) *Report {
 		r.served[kmsg.Key(api.ApiKey)] = api
 	}
 	for _, rule := range rules {
-		r.ruleHits[rule.Name] = 0
+		if !rule.Rare {
+			r.ruleHits[rule.Name] = 0
+		}
 	}
 	return r
 }

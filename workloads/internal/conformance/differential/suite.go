@@ -56,6 +56,8 @@ type Rule struct {
 	When func(Difference) bool
 	// Diverges ends the sequence, because the brokers' states now differ.
 	Diverges bool
+	// Rare says that a full run need not meet the difference.
+	Rare bool
 }
 
 func (r Rule) matches(d Difference) bool {

@@ -16,7 +16,6 @@ func configRules() []d.Rule {
 	const (
 		accepted      = "NONE"
 		invalidConfig = "INVALID_CONFIG"
-		unregistered  = "BROKER_ID_NOT_REGISTERED"
 	)
 	return slices.Concat(
 		configEntryRules("pawl-settings", d.Absent, "", `^pawl\.`, ""),
@@ -44,10 +43,6 @@ func configRules() []d.Rule {
 			return kind == configGroup && configOfOtherGroupTypes(key)
 		}),
 		configAlterRules("client-metrics", "", "", func(kind kmsg.ConfigResourceType, _, _ string) bool { return kind == configMetrics }),
-		[]d.Rule{
-			{Name: "other-brokers-settings", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: "INVALID_REQUEST", When: configOfOtherBroker},
-			{Name: "other-brokers-settings", Field: "AlterConfigs.Resources.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: unregistered},
-		},
 	)
 }
 
@@ -64,10 +59,6 @@ const (
 )
 
 func configOfOtherGroupTypes(key string) bool { return !strings.HasPrefix(key, "consumer.") }
-
-func configOfOtherBroker(diff d.Difference) bool {
-	return diff.Keys[0] == configKeyOf(configBroker, "2")
-}
 
 // configKeyOf is the key of a resource in a difference.
 func configKeyOf(kind kmsg.ConfigResourceType, name string) string {

@@ -3,6 +3,7 @@ package suites
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -118,7 +119,13 @@ func configTopicsAndGroups(s *d.Sequence) {
 		case n < 78:
 			return configResource{ResourceType: configTopic, ResourceName: d.Mostly(s, topic, "", s.Name("missing"), s.Name("a/b")), Configs: configChanges(s, topicKeys)}
 		case n < 96:
-			return configResource{ResourceType: configGroup, ResourceName: d.Mostly(s, group, ""), Configs: configChanges(s, d.Mostly(s, consumerKeys, groupKeys))}
+			name, changes := d.Mostly(s, group, ""), configChanges(s, d.Mostly(s, consumerKeys, groupKeys))
+			for i, c := range changes {
+				if c.Value != nil { // after a padded number, Kafka no longer lists the group
+					changes[i].Value = new(strings.TrimSpace(*c.Value))
+				}
+			}
+			return configResource{ResourceType: configGroup, ResourceName: name, Configs: changes}
 		case n < 98:
 			return configResource{ResourceType: configMetrics, ResourceName: d.Mostly(s, s.Name("m"), ""), Configs: configChanges(s, metricsKeys)}
 		}

@@ -24,7 +24,14 @@ const (
 var consumerRules = []d.Rule{
 	{Name: "first-member-epoch", Field: "ConsumerGroupHeartbeat.MemberEpoch", Kafka: "2", Pawl: "1", When: inSituation(firstJoin), Diverges: true},
 	{Name: "heartbeat-without-group", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "GROUP_ID_NOT_FOUND", Pawl: "UNKNOWN_MEMBER_ID", When: inSituation(missingGroup)},
+	{Name: "previous-epoch", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "FENCED_MEMBER_EPOCH", Pawl: "NONE", When: hasPreviousEpoch, Diverges: true},
 	{Name: "static-rejoin", Field: "ConsumerGroupHeartbeat.ErrorCode", Kafka: "UNRELEASED_INSTANCE_ID", When: inSituation(staticRejoin), Diverges: true},
+}
+
+// hasPreviousEpoch selects a heartbeat that is one epoch behind and lists its partitions.
+func hasPreviousEpoch(x d.Difference) bool {
+	req, resp := x.Request.(*kmsg.ConsumerGroupHeartbeatRequest), x.PawlResponse.(*kmsg.ConsumerGroupHeartbeatResponse)
+	return req.Topics != nil && req.MemberEpoch > 0 && req.MemberEpoch+1 == resp.MemberEpoch
 }
 
 // consumerGroup drives the members of a KIP-848 group. Several members use the range

@@ -47,7 +47,10 @@ func produceBatches(s *d.Sequence) {
 			if s.Chance(45) {
 				d.Pick(s, batchChanges...)(s, t.batch)
 			}
-			if !slices.ContainsFunc(targets, func(other batchTarget) bool { return other.topic.ID == t.topic.ID && other.partition == t.partition }) {
+			// Kafka ignores all but one entry for a partition.
+			if !slices.ContainsFunc(targets, func(other batchTarget) bool {
+				return (other.topic.ID == t.topic.ID || other.topic.Name == t.topic.Name) && other.partition == t.partition
+			}) {
 				targets = append(targets, t)
 			}
 		}

@@ -30,7 +30,7 @@ var produceRules = []d.Rule{
 	{Name: "strict-batches", Field: "Produce.Topics.Partitions.ErrorRecords", Pawl: d.Absent, When: anyProduced(isIrregular)},
 	{Name: "duplicate-timestamp", Field: "Produce.Topics.Partitions.LogAppendTime", Pawl: `"-1"`, When: func(x d.Difference) bool { return isResend(x) && x.Kafka != `"now"` }},
 	{Name: "old-duplicate", Field: produceCode, Pawl: "NONE", When: isResend},
-	{Name: "first-sequence", Field: produceCode, Kafka: "NONE", Pawl: "OUT_OF_ORDER_SEQUENCE_NUMBER", Diverges: true,
+	{Name: "first-sequence", Field: produceCode, Kafka: "NONE", Pawl: "OUT_OF_ORDER_SEQUENCE_NUMBER", Diverges: true, Rare: true,
 		When: anyProduced(func(b record.Batch, _ []byte) bool { return b.BaseSequence() > 0 })},
 	{Name: "last-timestamp", Field: "DescribeProducers.Topics.Partitions.ActiveProducers.LastTimestamp", Pawl: `"now"`},
 	{Name: "repeated-partition", Field: "DescribeProducers.Topics.Partitions.ErrorCode", Kafka: "NONE", Pawl: "INVALID_REQUEST"},
@@ -126,7 +126,7 @@ var transactionRules = []d.Rule{
 	{Name: "abortable-by-version", Field: produceCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: txnVersionIn(11, 11)},
 	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE", When: txnVersionIn(0, 3)},
 	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: txnVersionIn(4, 4)},
-	{Name: "unverified-sequence", Field: produceCode, Kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER", Pawl: "NONE", Diverges: true,
+	{Name: "unverified-sequence", Field: produceCode, Kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER", Pawl: "NONE", Diverges: true, Rare: true,
 		When: func(x d.Difference) bool {
 			return x.Request.(*kmsg.ProduceRequest).TimeoutMillis == afterRewindTimeoutMillis
 		}},
