@@ -25,7 +25,7 @@ func (s *Shard) consumerGroupHeartbeat(c wire.Caller, r *wire.Request, body *kms
 	resp.Version = body.Version
 	if !s.beatsOn(r, body, at, resp) {
 		from := len(out.Records)
-		err := s.consumerHeartbeat(r, body, at, out, resp)
+		err := s.consumerHeartbeat(c, r, body, at, out, resp)
 		if err != nil {
 			out.Records = out.Records[:from]
 			*resp = kmsg.NewConsumerGroupHeartbeatResponse()
@@ -108,7 +108,7 @@ func (s *Shard) offers(name string) bool {
 	return false
 }
 
-func (s *Shard) consumerHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at Moment, out *Out, resp *kmsg.ConsumerGroupHeartbeatResponse) error {
+func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at Moment, out *Out, resp *kmsg.ConsumerGroupHeartbeatResponse) error {
 	if err := s.valid(r, body); err != nil {
 		return err
 	}
@@ -126,7 +126,11 @@ func (s *Shard) consumerHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeart
 	}
 	t.update(r, body)
 	was := t.m
-	if err := t.run(body.Topics, body.Topics != nil); err != nil {
+	// A join says that the member owns nothing. One from an older connection may have been
+	// delayed beyond its retry, after which the member has taken partitions.
+	x := g.sessions[t.m.id]
+	delayedJoin := body.MemberEpoch == 0 && x != nil && c.Conn < x.newestConn
+	if err := t.run(body.Topics, body.Topics != nil && !delayedJoin); err != nil {
 		return err
 	}
 	if !s.fitsBatch(out.Records) {
@@ -146,6 +150,8 @@ func (s *Shard) consumerHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeart
 		delete(g.sessions, t.gone.id)
 	}
 	s.expectConsumer(g, &t.m, at)
+	x = g.session(t.m.id)
+	x.newestConn = max(x.newestConn, c.Conn)
 	s.answer(g, &t.m, resp)
 	full := body.RebalanceTimeoutMillis != -1 && (body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil) && body.Topics != nil
 	if body.MemberEpoch == 0 || full || !was.assigned.samePartitions(t.m.assigned) {

@@ -22,6 +22,8 @@ type session struct {
 	revoking      holding
 	// armed is when the one timer comes out that counts; others are left over.
 	armed clock.Instant
+	// newestConn is the latest connection on which the member joined or changed.
+	newestConn uint64
 }
 
 // deadline is when the first of the times is over.

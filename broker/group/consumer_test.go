@@ -31,6 +31,7 @@ type modernWorld struct {
 	now   time.Duration
 	rng   *rand.Rand
 	asked uint64
+	conn  uint64
 	waits map[uint64]func(kmsg.Response) // who wants the answer to a request
 
 	skew time.Duration // error of the wall clock, which is unverified unless this is zero
@@ -106,7 +107,7 @@ func (w *modernWorld) ask(req kmsg.Request, out *Out) kmsg.Response {
 	w.t.Helper()
 	w.asked++
 	n := len(out.Replies)
-	w.shard.Handle(wire.Caller{Conn: 1, Seq: w.asked}, &wire.Request{ClientID: "c", ClientHost: "10.0.0.1", Body: req}, w.at(), out)
+	w.shard.Handle(wire.Caller{Conn: w.conn, Seq: w.asked}, &wire.Request{ClientID: "c", ClientHost: "10.0.0.1", Body: req}, w.at(), out)
 	if len(out.Replies) == n {
 		return nil
 	}
@@ -247,6 +248,7 @@ func (w *modernWorld) command(d *datadriven.TestData) string {
 	var out Out
 	var b strings.Builder
 	group := w.arg(d, "group", "g")
+	w.conn = uint64(w.number(d, "conn", 1))
 	if req := w.classicRequest(d); req != nil {
 		w.ask(req, &out)
 		w.print(&b, &out)

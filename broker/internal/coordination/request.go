@@ -41,8 +41,8 @@ func (rt *Runtime) locate(key string) (*partition, error) {
 	}
 }
 
-// handle passes a request to the shard of its key. The caller that the shard sees is
-// only a key of partition.requests.
+// handle passes a request to the shard of its key. The caller that the shard sees has
+// the client's connection, and a key of partition.requests as its sequence.
 func (rt *Runtime) handle(key string, req pendingRequest, r *wire.Request, at Moment, out *Out) {
 	p, err := rt.locate(key)
 	if err != nil {
@@ -51,7 +51,7 @@ func (rt *Runtime) handle(key string, req pendingRequest, r *wire.Request, at Mo
 	}
 	rt.lastRequest++
 	p.requests[rt.lastRequest] = req
-	p.shard.Handle(wire.Caller{Seq: rt.lastRequest}, r, at, &rt.fx)
+	p.shard.Handle(wire.Caller{Conn: req.caller.Conn, Seq: rt.lastRequest}, r, at, &rt.fx)
 	rt.apply(p, at, out)
 }
 
