@@ -74,7 +74,7 @@ test: check build ## what every commit needs: static checks, all Go tests and a 
 	@$(call again,$(GO) test -timeout 30m ./...)
 	@.ci/seeds 1-20 0
 
-test-long: build apidiff upgrade monitoring ## the rest of CI: API compatibility, rolling upgrade, monitoring, seeds (CI_SEEDS=1-200), mutants (CI_ZOO), Maelstrom
+test-long: build apidiff check-plot upgrade monitoring ## the rest of CI: API compatibility, rolling upgrade, monitoring, seeds (CI_SEEDS=1-200), mutants (CI_ZOO), Maelstrom
 	@.ci/seeds $(CI_SEEDS) 1
 	@.ci/seeds $(CI_SEEDS) 0
 	@$(call again,bin/pawlsim zoo --id $(CI_ZOO))
@@ -91,6 +91,11 @@ check: ## gofmt, vet, staticcheck, pawlvet
 	@$(call again,$(GO) vet -tags $(TAGS) ./...)
 	@$(call again,$(GO) tool staticcheck -tags $(TAGS) ./...)
 	@$(call again,$(GO) run ./cmd/pawlvet ./...)
+
+.PHONY: check-plot
+check-plot: ## vet and staticcheck for the benchmark plot, which is a module of its own
+	@$(call again,$(GO) -C workloads/internal/bench/plot vet ./...)
+	@$(call again,staticcheck=$$($(GO) tool -n staticcheck) && (cd workloads/internal/bench/plot && $$staticcheck ./...))
 
 race: ## all tests with the race detector and the expensive assertions
 	@$(call again,CGO_ENABLED=1 $(GO) test -race ./...)
