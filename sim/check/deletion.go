@@ -92,3 +92,7 @@ func (c *Checker) raised(n *node, id storage.LogID, to record.Offset) {
 func (c *Checker) starts(id storage.LogID, leader metadata.NodeID, replica metadata.NodeID) bool {
 	return c.nodes[replica-1].life(id).ghost.start >= c.nodes[leader-1].life(id).ghost.start
 }
+
+// CheckpointsSuspended reports whether a node's latest process could not read one of its
+// logs at recovery. It then keeps the journal for the next start.
+func (c *Checker) CheckpointsSuspended(node int) bool { return c.nodes[node].waited }

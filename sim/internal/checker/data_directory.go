@@ -24,7 +24,7 @@ func (c dataDirectory) StoppedCleanly(m *cluster.Machine) {
 		}
 	}
 	obsolete := ObsoleteFile(c.Cluster, m)
-	if journals > maxJournals {
+	if journals > maxJournals && !c.Check.CheckpointsSuspended(m.Index) {
 		obsolete = fmt.Sprintf("%s has %d journals", m.Name, journals)
 	}
 	if obsolete != "" {
