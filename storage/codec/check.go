@@ -44,11 +44,9 @@ func Validate(b record.Batch, maxBytes int) (facts record.Facts, sizes record.Si
 	if err = checkHeader(b); err != nil {
 		return facts, sizes, err
 	}
-	err = WithPayload(b, maxBytes, func(payload []byte) (err error) {
-		if facts, sizes, err = record.Measure(payload, b.Count(), b.BaseTimestamp()); err != nil {
-			return err
-		}
-		return checkPortable(b.Codec(), b.Payload(), len(payload))
+	err = withPayload(decompressPortable, b, maxBytes, func(payload []byte) (err error) {
+		facts, sizes, err = record.Measure(payload, b.Count(), b.BaseTimestamp())
+		return err
 	})
 	if err != nil {
 		return record.Facts{}, record.Sizes{}, err
@@ -96,8 +94,15 @@ var buffers = sync.Pool{New: func() any { return new([]byte) }}
 // WithPayload calls use with b's decompressed records, which are valid until use
 // returns.
 func WithPayload(b record.Batch, maxBytes int, use func([]byte) error) error {
+	return withPayload(decompress, b, maxBytes, use)
+}
+
+// A decoder decompresses src into dst, or into a larger buffer.
+type decoder func(id int8, dst, src []byte, maxBytes int) ([]byte, error)
+
+func withPayload(decode decoder, b record.Batch, maxBytes int, use func([]byte) error) error {
 	if b.Codec() == None {
-		payload, err := decompress(None, nil, b.Payload(), maxBytes)
+		payload, err := decode(None, nil, b.Payload(), maxBytes)
 		if err != nil {
 			return err
 		}
@@ -105,7 +110,7 @@ func WithPayload(b record.Batch, maxBytes int, use func([]byte) error) error {
 	}
 	buffer := buffers.Get().(*[]byte)
 	defer buffers.Put(buffer)
-	payload, err := decompress(b.Codec(), *buffer, b.Payload(), maxBytes)
+	payload, err := decode(b.Codec(), *buffer, b.Payload(), maxBytes)
 	if err != nil {
 		return err
 	}

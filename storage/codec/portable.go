@@ -8,6 +8,20 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
+// decompressPortable is decompress followed by checkPortable.
+func decompressPortable(id int8, dst, src []byte, maxBytes int) ([]byte, error) {
+	if id == LZ4 {
+		if out, ok := decompressCommonLZ4(dst, src, maxBytes); ok {
+			return out, nil
+		}
+	}
+	out, err := decompress(id, dst, src, maxBytes)
+	if err != nil {
+		return nil, err
+	}
+	return out, checkPortable(id, src, len(out))
+}
+
 // checkPortable returns ErrCorrupt if the Java consumer cannot decompress src, which
 // pawl's decoders have turned into size bytes. They accept more than Java's do, and
 // must continue to, because stored batches may rely on it.
@@ -106,87 +120,3 @@ var snappyElementBytes = func() (sizes [256]uint8) {
 	}
 	return sizes
 }()
-
-// lz4Flaw checks the first frame, which is the only one that Java reads.
-func lz4Flaw(src []byte, size int) string {
-	flags, descriptor := src[4], src[5]
-	switch {
-	case flags&lz4IndependentBit == 0:
-		return "linked blocks"
-	case flags&0xc3 != lz4Version || descriptor&0xcf != 0x40:
-		return "a dictionary, a reserved bit or an unknown version in the frame header"
-	}
-	maxBlockBytes := 1 << (8 + 2*(descriptor>>4))
-	at := lz4HeaderBytes + 8*bit(flags, lz4SizeBit)
-	for at <= len(src)-4 {
-		header := binary.LittleEndian.Uint32(src[at:])
-		n := int(header &^ lz4StoredBit)
-		if at += 4; n == 0 {
-			if size != 0 {
-				return "data after the first end mark"
-			}
-			at += 4 * bit(flags, lz4ContentChecksumBit)
-			if at <= len(src) {
-				return ""
-			}
-		}
-		if n == 0 || n > len(src)-at {
-			break
-		}
-		decoded := n
-		if header&lz4StoredBit == 0 {
-			decoded = lz4BlockSize(src[at:at+n], maxBlockBytes)
-		}
-		if decoded <= 0 || n > maxBlockBytes {
-			return "a block that is empty or too large, refers to another or does not end in five literals"
-		}
-		at, size = at+n+4*bit(flags, lz4BlockChecksumBit), size-decoded
-	}
-	return "a truncated frame"
-}
-
-func bit(flags, mask byte) int { return int(min(flags&mask, 1)) }
-
-// lz4BlockSize returns the decompressed size of a block, or -1 if it is not
-// independent or breaks the reference decoder's rules for the end of a block.
-func lz4BlockSize(block []byte, maxBytes int) (size int) {
-	const (
-		minMatch     = 4
-		lastLiterals = 5
-		lastMatch    = 12 // no match starts closer to the end of the output
-	)
-	for at := 0; at < len(block); {
-		literals, match := int(block[at]>>4), int(block[at]&15)
-		if at++; literals == 15 {
-			literals, at = lz4Length(block, at)
-		}
-		if at, size = at+literals, size+literals; at == len(block) && size <= maxBytes {
-			return size
-		}
-		if at += 2; at+1+lastLiterals > len(block) || size > maxBytes-lastMatch {
-			break
-		}
-		if offset := int(binary.LittleEndian.Uint16(block[at-2:])); offset == 0 || offset > size {
-			break
-		}
-		if match == 15 {
-			if match, at = lz4Length(block, at); at+lastLiterals > len(block) {
-				break
-			}
-		}
-		if size += minMatch + match; size > maxBytes-lastLiterals {
-			break
-		}
-	}
-	return -1
-}
-
-// lz4Length reads the bytes that continue a length of 15.
-func lz4Length(block []byte, at int) (length, next int) {
-	for length = 15; at < len(block); at++ {
-		if length += int(block[at]); block[at] != 255 {
-			break
-		}
-	}
-	return length, at + 1
-}

@@ -1,0 +1,164 @@
+package codec
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+	"sync"
+
+	"github.com/pierrec/lz4/v4"
+)
+
+// The reference decoder's rules for the end of a block.
+const (
+	lz4MinMatch     = 4
+	lz4LastLiterals = 5  // a block ends in at least this many literals
+	lz4LastMatch    = 12 // no match starts closer to the end of the output buffer
+)
+
+// lz4CommonHeader is the frame header that the Java producer and librdkafka write:
+// independent blocks of lz4CommonBlockBytes, without checksums.
+const (
+	lz4CommonHeader     = "\x04\x22\x4d\x18\x60\x40\x82"
+	lz4CommonBlockBytes = 64 << 10
+)
+
+var lz4Blocks = sync.Pool{New: func() any { return new([lz4CommonBlockBytes]byte) }}
+
+// decompressCommonLZ4 does the work of decompressLZ4 and lz4Flaw in one pass, for a frame
+// with the common header. It reports false for any other frame and for one that may be
+// invalid or too large, which those two functions then decide.
+func decompressCommonLZ4(dst, src []byte, maxBytes int) (out []byte, ok bool) {
+	src, ok = bytes.CutPrefix(src, []byte(lz4CommonHeader))
+	for out = dst[:0]; ok && len(src) >= 4; {
+		header := binary.LittleEndian.Uint32(src)
+		n := int(header &^ lz4StoredBit)
+		if src = src[4:]; header == 0 {
+			return out, len(src) == 0
+		}
+		if n == 0 || n > min(len(src), lz4CommonBlockBytes) || len(out) > maxBytes-lz4CommonBlockBytes {
+			break
+		}
+		if header&lz4StoredBit != 0 {
+			out = append(out, src[:n]...)
+		} else {
+			out, ok = appendPortableBlock(out, src[:n])
+		}
+		src = src[n:]
+	}
+	return nil, false
+}
+
+// appendPortableBlock decompresses a block if lz4BlockSize accepts it, usually without
+// that second walk.
+//
+// It decodes a copy whose last five bytes are zero. If those are literals, only the same
+// five bytes of the output differ. Otherwise the decoder meets an offset of zero or runs
+// out of input, and fails.
+func appendPortableBlock(dst, block []byte) ([]byte, bool) {
+	if len(block) <= lz4LastLiterals {
+		return nil, false
+	}
+	scratch := lz4Blocks.Get().(*[lz4CommonBlockBytes]byte)
+	defer lz4Blocks.Put(scratch)
+	tail := copy(scratch[:], block[:len(block)-lz4LastLiterals])
+	clear(scratch[tail:len(block)])
+	dst = slices.Grow(dst, lz4CommonBlockBytes)
+	out := dst[len(dst):][:lz4CommonBlockBytes]
+	size, err := lz4.UncompressBlock(scratch[:len(block)], out)
+	if err != nil || size < lz4LastLiterals || mayMatchLate(block, size) && lz4BlockSize(block, lz4CommonBlockBytes) < 0 {
+		return nil, false
+	}
+	copy(out[size-lz4LastLiterals:], block[tail:])
+	return dst[:len(dst)+size], true
+}
+
+// mayMatchLate reports whether a block of size decompressed bytes, which ends in enough
+// literals, could still break the rule of lz4LastMatch.
+func mayMatchLate(block []byte, size int) bool {
+	for literals := lz4LastLiterals; size-literals-lz4MinMatch > lz4CommonBlockBytes-lz4LastMatch; literals++ {
+		if token := block[len(block)-literals-1]; int(token>>4) == literals {
+			return true
+		}
+	}
+	return false
+}
+
+// lz4Flaw checks the first frame, which is the only one that Java reads.
+func lz4Flaw(src []byte, size int) string {
+	flags, descriptor := src[4], src[5]
+	switch {
+	case flags&lz4IndependentBit == 0:
+		return "linked blocks"
+	case flags&0xc3 != lz4Version || descriptor&0xcf != 0x40:
+		return "a dictionary, a reserved bit or an unknown version in the frame header"
+	}
+	maxBlockBytes := 1 << (8 + 2*(descriptor>>4))
+	at := lz4HeaderBytes + 8*bit(flags, lz4SizeBit)
+	for at <= len(src)-4 {
+		header := binary.LittleEndian.Uint32(src[at:])
+		n := int(header &^ lz4StoredBit)
+		if at += 4; n == 0 {
+			if size != 0 {
+				return "data after the first end mark"
+			}
+			at += 4 * bit(flags, lz4ContentChecksumBit)
+			if at <= len(src) {
+				return ""
+			}
+		}
+		if n == 0 || n > len(src)-at {
+			break
+		}
+		decoded := n
+		if header&lz4StoredBit == 0 {
+			decoded = lz4BlockSize(src[at:at+n], maxBlockBytes)
+		}
+		if decoded <= 0 || n > maxBlockBytes {
+			return "a block that is empty or too large, refers to another or does not end in five literals"
+		}
+		at, size = at+n+4*bit(flags, lz4BlockChecksumBit), size-decoded
+	}
+	return "a truncated frame"
+}
+
+func bit(flags, mask byte) int { return int(min(flags&mask, 1)) }
+
+// lz4BlockSize returns the decompressed size of a block, or -1 if it is not
+// independent or breaks the reference decoder's rules for the end of a block.
+func lz4BlockSize(block []byte, maxBytes int) (size int) {
+	for at := 0; at < len(block); {
+		literals, match := int(block[at]>>4), int(block[at]&15)
+		if at++; literals == 15 {
+			literals, at = lz4Length(block, at)
+		}
+		if at, size = at+literals, size+literals; at == len(block) && size <= maxBytes {
+			return size
+		}
+		if at += 2; at+1+lz4LastLiterals > len(block) || size > maxBytes-lz4LastMatch {
+			break
+		}
+		if offset := int(binary.LittleEndian.Uint16(block[at-2:])); offset == 0 || offset > size {
+			break
+		}
+		if match == 15 {
+			if match, at = lz4Length(block, at); at+lz4LastLiterals > len(block) {
+				break
+			}
+		}
+		if size += lz4MinMatch + match; size > maxBytes-lz4LastLiterals {
+			break
+		}
+	}
+	return -1
+}
+
+// lz4Length reads the bytes that continue a length of 15.
+func lz4Length(block []byte, at int) (length, next int) {
+	for length = 15; at < len(block); at++ {
+		if length += int(block[at]); block[at] != 255 {
+			break
+		}
+	}
+	return length, at + 1
+}

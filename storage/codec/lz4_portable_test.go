@@ -1,0 +1,69 @@
+package codec
+
+import (
+	"bytes"
+	"encoding/binary"
+	"testing"
+)
+
+// commonFrame wraps one compressed block.
+func commonFrame(block []byte) []byte {
+	frame := binary.LittleEndian.AppendUint32([]byte(lz4CommonHeader), uint32(len(block)))
+	return append(append(frame, block...), 0, 0, 0, 0)
+}
+
+// runOfBytes returns a sequence that decompresses to size equal bytes.
+func runOfBytes(size int) []byte {
+	rest := size - 1 - lz4MinMatch - 15
+	return append(append([]byte{0x1f, 'a', 1, 0}, bytes.Repeat([]byte{255}, rest/255)...), byte(rest%255))
+}
+
+// checkOnePass fails unless two passes accept what one pass does, with the same output.
+func checkOnePass(t *testing.T, frame []byte) (onePass, twoPasses bool) {
+	t.Helper()
+	const limit = 1 << 20
+	got, onePass := decompressCommonLZ4(nil, frame, limit)
+	want, err := Decompress(LZ4, frame, limit)
+	if err == nil {
+		err = checkPortable(LZ4, frame, len(want))
+	}
+	if onePass && (err != nil || !bytes.Equal(got, want)) {
+		t.Fatalf("frame %x: one pass gives %d bytes, two give %d and %v", frame, len(got), len(want), err)
+	}
+	return onePass, err == nil
+}
+
+func TestOnePassLZ4AgreesOnEveryBlockEnding(t *testing.T) {
+	accepted, rejected := 0, 0
+	for _, size := range []int{100, lz4CommonBlockBytes - 3, lz4CommonBlockBytes - 2, lz4CommonBlockBytes - 1, lz4CommonBlockBytes, lz4CommonBlockBytes + 1} {
+		for match := lz4MinMatch; match < 15; match++ {
+			for literals := -1; literals < 15; literals++ { // -1 ends the block in the match
+				block := append(runOfBytes(size-match-max(literals, 0)), byte(match-lz4MinMatch), 1, 0)
+				if literals >= 0 {
+					block = append(append(block, byte(literals<<4)), "0123456789abcdef"[:literals]...)
+				}
+				switch onePass, twoPasses := checkOnePass(t, commonFrame(block)); {
+				case onePass:
+					accepted++
+				case twoPasses:
+					t.Errorf("%d bytes ending in a match of %d and %d literals take two passes", size, match, literals)
+				default:
+					rejected++
+				}
+			}
+		}
+	}
+	if accepted == 0 || rejected == 0 {
+		t.Errorf("%d blocks accepted and %d rejected, want some of each", accepted, rejected)
+	}
+}
+
+func FuzzOnePassLZ4(f *testing.F) {
+	f.Add([]byte("\x14a\x01\x00\x50bcdef"), uint8(13))
+	f.Add([]byte("\x00\x01\x00\x70bcdefgh"), uint8(11))
+	f.Fuzz(func(t *testing.T, data []byte, freeBytes uint8) {
+		checkOnePass(t, append([]byte(lz4CommonHeader), data...))
+		checkOnePass(t, commonFrame(data))
+		checkOnePass(t, commonFrame(append(runOfBytes(lz4CommonBlockBytes-int(freeBytes)), data...)))
+	})
+}
