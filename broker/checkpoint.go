@@ -26,8 +26,8 @@ const (
 	// A checkpoint of this many changed logs, or of this size, is worth one interval.
 	logsPerInterval            = 64
 	checkpointBytesPerInterval = 8 << 20
-	// largeBatchBytes is the size from which a synced batch is not copied to the journal,
-	// so that replay reads only its header.
+	// largeBatchBytes is the size from which a batch is cheap to replay: only its header is
+	// read or, if it was not synced, it is checked and rewritten at the disk's sequential rate.
 	largeBatchBytes = 128 << 10
 )
 
@@ -68,7 +68,7 @@ func (c *checkpointer) appended(w *storage.Write) {
 	c.appends++
 	for _, b := range w.Batches {
 		n := int64(len(b))
-		if c.bytes += n; n >= largeBatchBytes && !w.PageCache {
+		if c.bytes += n; n >= largeBatchBytes {
 			n /= maxStretch
 		}
 		c.replayBytes += n

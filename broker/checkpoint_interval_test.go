@@ -16,7 +16,8 @@ func TestCheckpointInterval(t *testing.T) {
 	}{
 		{"small batches", 16, 100, 1, false, 64},
 		{"large synced batches", 1024, 1, 0, false, 512},
-		{"large unsynced batches", 1024, 1, 0, true, 64},
+		{"large unsynced batches", 1024, 1, 0, true, 512},
+		{"small unsynced batches", 16, 1, 0, true, 64},
 		{"256 logs", 16, 256, 0, false, 256},
 		{"10,000 logs", 1024, 10_000, 0, false, 512},
 		{"a large checkpoint", 16, 1, 32, false, 256},
