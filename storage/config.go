@@ -20,6 +20,9 @@ type Config struct {
 	// least. A data directory keeps the one it was made with.
 	// Kafka: log.index.interval.bytes.
 	IndexIntervalBytes int64
+	// ExtraJournals is how many journal files are kept for reuse beyond the usual two.
+	// Overwriting a file is cheaper than growing a new one.
+	ExtraJournals int64
 }
 
 // DefaultConfig is what a broker runs with if told nothing.
@@ -34,6 +37,7 @@ func (c *Config) fields() []field {
 		{"journal-file-bytes", &c.JournalFileBytes, 1 << 10, 1 << 31},
 		{"journal-grow-bytes", &c.JournalGrowBytes, 0, 1 << 30},
 		{"index-interval-bytes", &c.IndexIntervalBytes, 1, 1 << 30},
+		{"extra-journals", &c.ExtraJournals, 0, 1 << 10},
 	}
 }
 

@@ -13,14 +13,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-const spareJournals = 2 // files kept for reuse
+const spareJournals = 2 // files kept for reuse, at least
 
 // quorumGrowBytes is how much of the quorum's journal is zeroed ahead at a time,
 // at most. Metadata is little, and its first save is part of every first start.
 const quorumGrowBytes = 32 << 10
 
 func (c Config) journal() journal.Config {
-	return journal.Config{FileBytes: c.JournalFileBytes, GrowBytes: c.JournalGrowBytes, Spares: spareJournals}
+	return journal.Config{FileBytes: c.JournalFileBytes, GrowBytes: c.JournalGrowBytes, Spares: spareJournals + int(c.ExtraJournals)}
 }
 
 func (c Config) quorum() journal.Config {

@@ -7,18 +7,32 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-func TestJournalFilesFitASmallDisk(t *testing.T) {
-	cfg := DefaultConfig(1)
-	var err error
-	if cfg.Node.Broker, err = metadata.NewBrokerConfig([]metadata.Config{{Name: "pawl.disk.max.bytes", Value: "33554432"}}); err != nil {
-		t.Fatal(err)
-	}
-	files, _, err := cfg.openFiles(vfs.OS(t.TempDir()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer files.Close()
-	if got := cfg.Storage.JournalFileBytes; got != 1<<20 {
-		t.Errorf("journal files of %d bytes on a disk of 32 MiB", got)
+// largeDisk reports a capacity of 1 TiB.
+type largeDisk struct{ vfs.FS }
+
+func (largeDisk) Space() (vfs.Space, error) { return vfs.Space{Total: 1 << 40}, nil }
+
+func TestJournalFilesFitTheDisk(t *testing.T) {
+	for _, tc := range []struct {
+		maxBytes         string
+		fileBytes, extra int64
+	}{
+		{"33554432", 1 << 20, 0},
+		{"17179869184", 64 << 20, 4},
+		{"-1", 64 << 20, maxExtraJournals},
+	} {
+		cfg := DefaultConfig(1)
+		var err error
+		if cfg.Node.Broker, err = metadata.NewBrokerConfig([]metadata.Config{{Name: "pawl.disk.max.bytes", Value: tc.maxBytes}}); err != nil {
+			t.Fatal(err)
+		}
+		files, _, err := cfg.openFiles(largeDisk{vfs.OS(t.TempDir())})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer files.Close()
+		if got := cfg.Storage; got.JournalFileBytes != tc.fileBytes || got.ExtraJournals != tc.extra {
+			t.Errorf("pawl.disk.max.bytes=%s gives %v, want files of %d bytes and %d extra", tc.maxBytes, got, tc.fileBytes, tc.extra)
+		}
 	}
 }

@@ -36,6 +36,8 @@ type Cleanup struct {
 	// SnapshotBytes bounds the metadata log, and ChunkBytes the parts in which its
 	// snapshots are sent.
 	SnapshotBytes, ChunkBytes int64
+	// ExtraJournals is how many more journal files than by default are kept for reuse.
+	ExtraJournals int64
 }
 
 func (c *Cleanup) fields() []field {
@@ -59,6 +61,7 @@ func (c *Cleanup) fields() []field {
 		{"reserve_bytes", &c.ReserveBytes, 0, 1 << 30},
 		{"snapshot_bytes", &c.SnapshotBytes, 0, 1 << 40},
 		{"snapshot_chunk_bytes", &c.ChunkBytes, 0, 1 << 20},
+		{"extra_journals", &c.ExtraJournals, 0, 100},
 	}
 }
 
@@ -74,6 +77,7 @@ func (c *Config) drawCleanup(seed uint64) {
 		OneWrongClock: one(0, 1, 1), Upgrade: one(0, 0, 0, 0, 0, 0, 0, 1, 1, 2),
 		OpenFiles: one(0, 1, 4, 32), ReserveBytes: one(0, 0, 256<<10),
 		SnapshotBytes: one(0, 0, 500, 5000), ChunkBytes: one(0, 256, 1024),
+		ExtraJournals: one(0, 0, 0, 8),
 	}
 	if c.Lax == 3 { // their syncs would cover the topic that is not synced
 		c.Cleanup.Topics = 0

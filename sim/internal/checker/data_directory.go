@@ -10,7 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// maxJournals counts the active journal file and those kept for reuse.
+// maxJournals counts the active journal file and those kept for reuse by default.
 const maxJournals = 3
 
 // dataDirectory checks the files that a clean shutdown leaves.
@@ -24,7 +24,7 @@ func (c dataDirectory) StoppedCleanly(m *cluster.Machine) {
 		}
 	}
 	obsolete := ObsoleteFile(c.Cluster, m)
-	if journals > maxJournals && !c.Check.CheckpointsSuspended(m.Index) {
+	if journals > maxJournals+int(c.Config.Cleanup.ExtraJournals) && !c.Check.CheckpointsSuspended(m.Index) {
 		obsolete = fmt.Sprintf("%s has %d journals", m.Name, journals)
 	}
 	if obsolete != "" {

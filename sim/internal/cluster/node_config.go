@@ -99,6 +99,7 @@ func storageConfig(run *swarm.Config) storage.Config {
 	cfg := storage.DefaultConfig()
 	cfg.LargeAppend, cfg.JournalFileBytes = run.LargeAppend, run.JournalFileBytes
 	cfg.JournalGrowBytes, cfg.IndexIntervalBytes = run.JournalGrowBytes, run.IndexIntervalBytes
+	cfg.ExtraJournals = run.Cleanup.ExtraJournals
 	return cfg
 }
 
