@@ -1,7 +1,9 @@
 package balance
 
 import (
+	"cmp"
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -14,24 +16,29 @@ type Usage map[metadata.NodeID]Disk
 // Disk is one broker's report.
 type Disk struct {
 	FreeBytes int64 // above the reserve
-	logs      map[logName]int64
+	// logs has each topic's partitions by index. A plan looks them up topic by topic, which
+	// in one large map would miss the CPU's cache every time.
+	logs map[string][]logSize
 }
 
-type logName struct {
-	topic string
+type logSize struct {
 	index int32
+	bytes int64
 }
+
+func byIndex(a, b logSize) int { return cmp.Compare(a.index, b.index) }
 
 // DiskOf reads a broker's report. A disk of unknown size counts as unlimited.
 func DiskOf(dir *kmsg.DescribeLogDirsResponseDir) Disk {
-	d := Disk{FreeBytes: dir.UsableBytes, logs: map[logName]int64{}}
+	d := Disk{FreeBytes: dir.UsableBytes, logs: map[string][]logSize{}}
 	if d.FreeBytes < 0 {
 		d.FreeBytes = math.MaxInt64
 	}
 	for _, t := range dir.Topics {
 		for _, p := range t.Partitions {
-			d.logs[logName{t.Topic, p.Partition}] = p.Size
+			d.logs[t.Topic] = append(d.logs[t.Topic], logSize{p.Partition, p.Size})
 		}
+		slices.SortFunc(d.logs[t.Topic], byIndex)
 	}
 	return d
 }
@@ -39,7 +46,10 @@ func DiskOf(dir *kmsg.DescribeLogDirsResponseDir) Disk {
 // Bytes returns the size of the largest replica of a partition on the given nodes.
 func (u Usage) Bytes(topic string, index int32, nodes ...metadata.NodeID) (size int64) {
 	for _, n := range nodes {
-		size = max(size, u[n].logs[logName{topic, index}])
+		logs := u[n].logs[topic]
+		if i, ok := slices.BinarySearchFunc(logs, logSize{index: index}, byIndex); ok {
+			size = max(size, logs[i].bytes)
+		}
 	}
 	return size
 }
