@@ -201,10 +201,11 @@ fixtures: ## write the data directories of RELEASE that the tests open (once per
 	.ci/with-release $(RELEASE) '$(GO) test -count=1 -tags upgrade -run ^TestWriteFixtures ./workloads/internal/upgrade -fixtures $(RELEASE)'
 
 .PHONY: scale-sim scale-connections
-SIZES ?= 5x10000,50x100000
+SIZES ?= 50x10000,50x100000
+MEMORY_MIB ?= 12000
 
-scale-sim: build ## cost of each phase of a large simulated cluster beside a tenth of it; 6 GB of memory (SIZES=5x10000,50x100000)
-	@$(call again,bin/pawlsim scale --sizes $(SIZES))
+scale-sim: build ## cost of each phase of a large simulated cluster beside a tenth of it; needs 13 GB of memory (SIZES=50x10000,50x100000 MEMORY_MIB=12000)
+	@$(call again,bin/pawlsim scale --sizes $(SIZES) --memory-mib $(MEMORY_MIB))
 
 scale-connections: build ## CPU and memory of a real broker with 1,000 and 10,000 connections; Linux, ulimit -n 20000
 	@$(call again,$(GO) test -count=1 -v -timeout 30m -tags scale ./workloads/internal/connections -pawl $(CURDIR)/bin/pawl)

@@ -36,7 +36,7 @@ func scaleCommand() *cobra.Command {
 	f.StringSliceVar(&o.sizes, "sizes", []string{"5x10000", "50x100000"}, "cluster sizes, each as BROKERSxPARTITIONS")
 	f.IntVar(&o.topicPartitions, "topic-partitions", 100, "partitions per topic")
 	f.Int64Var(&o.memoryMiB, "memory-mib", 5632, "soft limit of the Go heap")
-	f.StringVar(&o.cpuProfile, "cpu-profile", "", "write a CPU profile of all runs to this file")
+	f.StringVar(&o.cpuProfile, "cpu-profile", "", "write a CPU profile of all runs to this file, with the labels size and phase")
 	f.StringVar(&o.heapProfile, "heap-profile", "", "write a profile of the largest live heap to this file")
 	return cmd
 }
@@ -46,7 +46,7 @@ func (o *scaleOptions) run(out io.Writer) error {
 	for _, text := range o.sizes {
 		size := scale.Size{TopicPartitions: o.topicPartitions}
 		_, err := fmt.Sscanf(text, "%dx%d", &size.Brokers, &size.Partitions)
-		if err != nil || text != fmt.Sprintf("%dx%d", size.Brokers, size.Partitions) {
+		if err != nil || text != size.String() {
 			return fmt.Errorf("%w: --sizes %q: want BROKERSxPARTITIONS, such as 5x10000", errUsage, text)
 		}
 		if err := size.Validate(); err != nil {

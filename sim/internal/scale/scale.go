@@ -4,8 +4,10 @@
 package scale
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"runtime/pprof"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -33,6 +35,8 @@ type Size struct {
 	// TopicPartitions is the size of each topic. The last may be smaller.
 	TopicPartitions int
 }
+
+func (s Size) String() string { return fmt.Sprintf("%dx%d", s.Brokers, s.Partitions) }
 
 // Validate returns an error if the scenario cannot run at this size.
 func (s Size) Validate() error {
@@ -84,7 +88,8 @@ func Run(seed uint64, size Size, o Options) error {
 	for _, phase := range phases {
 		began := c.Kernel.Now()
 		m.phase = Phase{Name: phase.name}
-		err := phase.run(s)
+		var err error
+		pprof.Do(context.Background(), pprof.Labels("phase", phase.name, "size", size.String()), func(context.Context) { err = phase.run(s) })
 		if v := c.Check.First(); v != nil {
 			err = fmt.Errorf("%s: %s", v.Check, v.Text)
 		} else if c.Stuck != "" {
