@@ -52,12 +52,28 @@ func cachedFetch(ctx context.Context, t *topic) (results.Sample, error) {
 	return s, err
 }
 
+// coldFetch repeats its pass for the length of a burst, because one is short and noisy.
 func coldFetch(ctx context.Context, t *topic) (results.Sample, error) {
-	if err := disk.Evict(t.deployment.Dir); err != nil {
-		return nil, err
-	}
-	s, _, err := t.meter(ctx, reading, func() (load.Result, error) { return t.readAll(ctx, true) })
+	s, _, err := t.meter(ctx, reading, func() (load.Result, error) {
+		return t.readCold(ctx, func(total load.Result) bool { return total.Elapsed >= t.options.duration })
+	})
 	return s, err
+}
+
+// readCold evicts the topic and reads it whole, until done. Evicting is not timed.
+func (t *topic) readCold(ctx context.Context, done func(total load.Result) bool) (total load.Result, err error) {
+	files, err := t.files(ctx)
+	for err == nil {
+		for _, file := range files {
+			err = cmp.Or(err, disk.Evict(file))
+		}
+		r, readErr := t.readAll(ctx, true)
+		total.Elapsed, total.Records, total.Bytes = total.Elapsed+r.Elapsed, total.Records+r.Records, total.Bytes+r.Bytes
+		if err = cmp.Or(err, readErr); done(total) {
+			break
+		}
+	}
+	return total, err
 }
 
 // consumerGroups measures from the start of ten new groups until each has read the

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
 
-	"github.com/pawlbroker/pawl/workloads/internal/bench/disk"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
 	"github.com/pawlbroker/pawl/workloads/load"
 )
@@ -174,10 +173,6 @@ func catchUp(ctx context.Context, t *topic) (results.Sample, error) {
 	if err := live.setDurability(ctx, t.synced); err != nil {
 		return nil, err
 	}
-	files, err := t.files(ctx)
-	if err != nil {
-		return nil, err
-	}
 	alone, _, err := live.offerLoad(ctx, t.options.latencyDuration)
 	if err != nil {
 		return nil, err
@@ -189,16 +184,8 @@ func catchUp(ctx context.Context, t *topic) (results.Sample, error) {
 		beside, _, err = live.offerLoad(ctx, t.options.latencyDuration)
 		liveDone <- err
 	}()
-	s, _, err := t.meter(ctx, reading, func() (total load.Result, err error) {
-		for done := false; !done && err == nil; done = len(liveDone) > 0 {
-			for _, file := range files {
-				err = cmp.Or(err, disk.Evict(file))
-			}
-			r, readErr := t.readAll(ctx, true)
-			total.Elapsed, total.Records, total.Bytes = total.Elapsed+r.Elapsed, total.Records+r.Records, total.Bytes+r.Bytes
-			err = cmp.Or(err, readErr)
-		}
-		return total, err
+	s, _, err := t.meter(ctx, reading, func() (load.Result, error) {
+		return t.readCold(ctx, func(load.Result) bool { return len(liveDone) > 0 })
 	})
 	if err := cmp.Or(err, <-liveDone); err != nil {
 		return nil, err

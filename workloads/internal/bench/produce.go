@@ -26,6 +26,8 @@ var (
 	bulkLoad  = rawLoad{records: largeBatch, recordBytes: recordBytes, connections: 4, depth: 1}
 	lz4Load   = rawLoad{records: largeBatch, recordBytes: recordBytes, connections: 4, depth: 1, lz4: true}
 	smallLoad = rawLoad{records: 1, recordBytes: smallRecordBytes, connections: 64, depth: 4}
+	// pipelinedLoad has the Java producer's default of max.in.flight.requests.per.connection.
+	pipelinedLoad = rawLoad{records: largeBatch, recordBytes: recordBytes, connections: 4, depth: 5}
 )
 
 // bufferedRecords gives franz-go the 32 MiB buffer of the Java producer.
@@ -79,7 +81,11 @@ func (t *topic) write(ctx context.Context, l rawLoad, totalBytes int64) error {
 
 // sustainedProduce first writes the retention size, so that the page cache no longer
 // absorbs the load and segments are being deleted, and measures from then on.
-func sustainedProduce(ctx context.Context, t *topic) (results.Sample, error) {
+func sustainedProduce(l rawLoad) driver {
+	return func(ctx context.Context, t *topic) (results.Sample, error) { return t.sustain(ctx, l) }
+}
+
+func (t *topic) sustain(ctx context.Context, l rawLoad) (results.Sample, error) {
 	const minSegmentBytes, maxSegmentBytes = 1 << 20, 1 << 30
 	replicaBytes := t.options.retentionMiB << 20 / int64(t.deployment.nodes)
 	partitionBytes := replicaBytes / int64(t.partitions)
@@ -92,10 +98,10 @@ func sustainedProduce(ctx context.Context, t *topic) (results.Sample, error) {
 		return nil, err
 	}
 	// Two more batches make up for rounding, so that each partition exceeds its limit.
-	if err := t.write(ctx, bulkLoad, replicaBytes+2*largeBatch*recordBytes*int64(t.partitions)); err != nil {
+	if err := t.write(ctx, l, replicaBytes+2*largeBatch*recordBytes*int64(t.partitions)); err != nil {
 		return nil, err
 	}
-	cfg := t.rawConfig(bulkLoad)
+	cfg := t.rawConfig(l)
 	cfg.Duration, t.extras.steadyState = t.options.sustainedDuration, true
 	s, r, err := t.produce(ctx, func() (load.Result, error) { return load.Produce(ctx, cfg) })
 	if err != nil {

@@ -112,7 +112,8 @@ func allRows() []row {
 		keyed1m   = newRow("keyed-1m", "franz-go, 1 KiB records keyed over 256 partitions, batches of up to 1 MB", franzProduce(1_000_000, true), allModes, writeBound, partitions(256))
 		single    = newRow("single", "franz-go, one record of 100 B at a time", singleProduce, allModes, inRecords, partitions(1))
 		latency   = newRow("latency", "franz-go producer and consumer, 1 KiB records at a fixed rate", endToEndLatency, allModes, noThroughput)
-		sustained = newRow("sustained", "raw produce, 1 MB batches, with retention deleting segments", sustainedProduce, slow, writeBound)
+		sustained = newRow("sustained", "raw-1m with retention deleting segments", sustainedProduce(bulkLoad), slow, writeBound)
+		pipelined = newRow("sustained-deep", "sustained, with 5 requests in flight on each connection", sustainedProduce(pipelinedLoad), slow, writeBound)
 	)
 	return []row{
 		bulk, single,
@@ -133,9 +134,9 @@ func allRows() []row {
 		newRow("java-produce", "kafka-producer-perf-test, 1 KiB records, 8 partitions", producerPerf, javaTool),
 		newRow("java-consume", "kafka-consumer-perf-test, 1 KiB records, 8 partitions", consumerPerf, javaTool, readOnly, filled(smallBatch, 1)),
 		newRow("java-latency", "kafka-e2e-latency, one record of 1 KiB at a time", javaLatency, javaTool, noThroughput, partitions(1)),
-		sustained, keyed16k, keyed1m, partitionsRow(1), partitionsRow(1000), partitionsRow(10000),
+		sustained, pipelined, keyed16k, keyed1m, partitionsRow(1), partitionsRow(1000), partitionsRow(10000),
 
-		bulk.replicated(), single.replicated(), latency.replicated(), sustained.replicated(), keyed16k.replicated(), keyed1m.replicated(),
+		bulk.replicated(), single.replicated(), latency.replicated(), sustained.replicated(), pipelined.replicated(), keyed16k.replicated(), keyed1m.replicated(),
 		partitionsRow(1).replicated(), partitionsRow(1000).replicated(),
 	}
 }

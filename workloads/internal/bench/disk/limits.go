@@ -27,6 +27,7 @@ type method struct {
 
 var methods = []method{
 	{name: "1 file, buffered, one sync", files: 1},
+	{name: "4 files, buffered, a sync per 1 MiB", files: 4, syncBlocks: 1},
 	{name: "8 files, buffered, a sync per 4 MiB", files: 8, syncBlocks: 4},
 	{name: "8 files, O_DIRECT, one sync", files: 8, direct: true},
 }
