@@ -26,8 +26,8 @@ const (
 	// A checkpoint of this many changed logs, or of this size, is worth one interval.
 	logsPerInterval            = 64
 	checkpointBytesPerInterval = 8 << 20
-	// largeBatchBytes is the size from which a batch is cheap to replay: only its header is
-	// read or, if it was not synced, it is checked and rewritten at the disk's sequential rate.
+	// largeBatchBytes is the size from which a batch without a copy in the journal is cheap to
+	// replay. Only its header is read or, if it was not synced, it is rewritten sequentially.
 	largeBatchBytes = 128 << 10
 )
 
@@ -68,7 +68,7 @@ func (c *checkpointer) appended(w *storage.Write) {
 	c.appends++
 	for _, b := range w.Batches {
 		n := int64(len(b))
-		if c.bytes += n; n >= largeBatchBytes {
+		if c.bytes += n; n >= largeBatchBytes && (!w.PageCache || w.SkipJournal) {
 			n /= maxStretch
 		}
 		c.replayBytes += n
