@@ -284,6 +284,9 @@ func (s *Store) takeBack(oldest *Group) error {
 		for i := range g.stages {
 			st := &g.stages[i]
 			st.log.view = st.prev
+			for _, seg := range st.earlier { // no record will prove their sync
+				s.markUnsynced(seg)
+			}
 			if st.isNew && len(st.pieces) > 0 {
 				delete(s.logs, st.next.log)
 				s.ids = nil

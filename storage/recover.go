@@ -191,6 +191,7 @@ func (r *replay) recovered() ([]RecoveredLog, error) {
 			}
 		}
 		rec.Damage, rec.Unread = l.view.damage, l.view.unread
+		rec.TailLost = l.tailLost && l.view.damage == nil
 		out = append(out, rec)
 	}
 	return out, nil

@@ -40,10 +40,11 @@ type replayed struct {
 	skipped []record.Offset // bases of compacted segments that could not be applied meanwhile
 	indexes map[*segment]missing
 
-	// tailLost says that the hole is in an unsynced extent, which begins at lostFrom.
-	// Unless a later record proves a sync, the log ends there and is not corrupt.
-	tailLost bool
-	lostFrom record.Offset
+	// tailLost says that the hole is in an unsynced extent, which begins at lostFrom in the
+	// segment with the base offset lostSegment. Unless a later record proves a sync of that
+	// segment, the log ends there and is not corrupt.
+	tailLost              bool
+	lostFrom, lostSegment record.Offset
 	// unsyncedFrom has the position from which each segment is not known to be synced.
 	unsyncedFrom map[segmentKey]int64
 }
@@ -199,7 +200,7 @@ func (l *replayed) growExtent(rec logRecord) error {
 	default:
 		assert.Reached("storage: extent data missing")
 		l.hole = &DamageError{File: v.active.name(), Pos: w.pos, What: err.Error()}
-		l.tailLost, l.lostFrom = rec.kind == kindUnsynced, rec.first
+		l.tailLost, l.lostFrom, l.lostSegment = rec.kind == kindUnsynced, rec.first, rec.base
 	}
 	return nil
 }

@@ -128,6 +128,7 @@ type RecoveredLog struct {
 	After    []BatchInfo  // the batches appended after Snapshot was taken, in order
 	Damage   *DamageError // not nil if the log must not be served
 	Unread   bool         // because the disk did not give it: the next Open may find it whole
+	TailLost bool         // this Open truncated it, because appends that were not synced are lost
 }
 
 // BatchInfo is the part of a batch that producer state is made of.

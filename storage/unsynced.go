@@ -121,7 +121,7 @@ func (l *replayed) noteSynced(rec logRecord) {
 	case kindBatches, kindExtent:
 		l.tailLost, l.unsyncedFrom = false, nil
 	case kindSynced:
-		l.tailLost = l.tailLost && rec.offset <= l.lostFrom
+		l.tailLost = l.tailLost && rec.offset <= l.lostSegment
 		maps.DeleteFunc(l.unsyncedFrom, func(k segmentKey, _ int64) bool { return k.base < int64(rec.offset) })
 	}
 }

@@ -1,6 +1,8 @@
 package storage_test
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -44,34 +46,49 @@ func TestSkipJournalWritesOnce(t *testing.T) {
 func TestInvalidUnsyncedExtent(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
-		then    func(*storage.Store) error
+		then    func(*storage.Store, *simdisk.Disk) error
 		corrupt bool
 	}{
-		{"nothing", func(*storage.Store) error { return nil }, false},
-		{"sync of another log", func(s *storage.Store) error {
+		{"nothing", func(*storage.Store, *simdisk.Disk) error { return nil }, false},
+		{"sync of another log", func(s *storage.Store, _ *simdisk.Disk) error {
 			w := unsyncedWrite(0, 10)
 			w.Log, w.PageCache = ids()[1], false
 			return s.Commit([]storage.Write{w})[0].Err
 		}, false},
-		{"flush", (*storage.Store).Flush, true},
-		{"synced append", func(s *storage.Store) error {
+		{"flush", func(s *storage.Store, _ *simdisk.Disk) error { return s.Flush() }, true},
+		{"synced append", func(s *storage.Store, _ *simdisk.Disk) error {
 			w := unsyncedWrite(3, 10)
 			w.PageCache = false
 			return s.Commit([]storage.Write{w})[0].Err
 		}, true},
-		{"higher log start", func(s *storage.Store) error {
+		{"higher log start", func(s *storage.Store, _ *simdisk.Disk) error {
 			_, err := s.RaiseStart(ids()[0], 2, nil)
 			return err
 		}, true},
+		{"log start below the extent", func(s *storage.Store, _ *simdisk.Disk) error {
+			_, err := s.RaiseStart(ids()[0], 1, nil)
+			return err
+		}, true},
+		{"flush after a synced append found no space", func(s *storage.Store, disk *simdisk.Disk) error {
+			w := unsyncedWrite(3, 100_000)
+			w.PageCache = false
+			disk.SetCapacity(disk.Used() + 150_000) // enough for the segment, but not for the journal too
+			if err := s.Commit([]storage.Write{w})[0].Err; !errors.Is(err, storage.ErrNoSpace) {
+				return fmt.Errorf("got %v, want ErrNoSpace", err)
+			}
+			disk.SetCapacity(-1)
+			return s.Flush()
+		}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			disk := simdisk.New()
-			store, _, err := storage.Open(disk, storage.DefaultConfig())
+			disk, cfg := simdisk.New(), storage.DefaultConfig()
+			cfg.JournalGrowBytes = 0
+			store, _, err := storage.Open(disk, cfg)
 			must(t, err)
 			for base := range record.Offset(3) {
 				must(t, store.Commit([]storage.Write{unsyncedWrite(base, 1000)})[0].Err)
 			}
-			must(t, tc.then(store))
+			must(t, tc.then(store, disk))
 			disk = disk.Kill()
 			f, err := disk.Open(firstSegment(t, disk))
 			must(t, err)
@@ -80,8 +97,8 @@ func TestInvalidUnsyncedExtent(t *testing.T) {
 
 			findings, err := storage.Check(disk)
 			must(t, err)
-			for range 2 { // the second start replays the truncation
-				_, recovered, err := storage.Open(disk, storage.DefaultConfig())
+			for start := range 2 { // the second start replays the truncation
+				_, recovered, err := storage.Open(disk, cfg)
 				must(t, err)
 				log := recovered.Logs[0]
 				if (log.Damage != nil) != tc.corrupt || (len(findings) > 0) != tc.corrupt {
@@ -89,6 +106,9 @@ func TestInvalidUnsyncedExtent(t *testing.T) {
 				}
 				if !tc.corrupt && log.View.End() != 1 {
 					t.Fatalf("the log ends at %d, want 1", log.View.End())
+				}
+				if want := !tc.corrupt && start == 0; log.TailLost != want {
+					t.Fatalf("start %d: TailLost=%v, want %v", start, log.TailLost, want)
 				}
 				disk = disk.Kill()
 			}

@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"log/slog"
+
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/replica"
@@ -20,6 +22,10 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 	}
 	if err == nil && len(rec.After) > 0 {
 		t.changed.add(p) // so that the next start does not replay these producers as new
+	}
+	if rec.TailLost {
+		attrs := append(p.attrs(), slog.Int64("offset", int64(rec.View.End())))
+		out.Lines = append(out.Lines, Line{slog.LevelWarn, "truncated records that were not synced before a crash", attrs})
 	}
 	if rec.Unread {
 		t.cleaner.unreadable = append(t.cleaner.unreadable, p)
