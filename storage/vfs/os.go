@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -15,10 +14,6 @@ import (
 
 // lockName is the file that Lock locks. List does not show it.
 const lockName = ".lock"
-
-// maxParallelSyncs is how many files SyncFiles writes or syncs at a time, so that a
-// concurrent sync does not queue behind all of them.
-const maxParallelSyncs = 16
 
 // OS is the FS of the directory root, which must exist. Files it opens
 // implement OSFile.
@@ -127,84 +122,16 @@ func (s *osFS) List(dir string) ([]string, error) {
 	return names, nil
 }
 
-// sync does one sync, unless one has failed before.
-func (s *osFS) sync(do func() error) error {
-	if failed := s.failed.Load(); failed != nil {
-		return *failed
-	}
-	s.syncs.Add(1)
-	start := time.Now()
-	err := do()
-	if s.onSync != nil {
-		s.onSync(time.Since(start))
-	}
-	if err != nil {
-		s.failed.CompareAndSwap(nil, &err)
-	}
-	return err
-}
-
-func (s *osFS) SyncDir(dir string) error {
-	f, err := os.Open(s.path(dir))
-	if err != nil {
-		return err
-	}
-	if err := s.sync(f.Sync); err != nil {
-		f.Close()
-		return err
-	}
-	return f.Close()
-}
-
-// SyncFiles avoids syncfs, which also waits for other programs' data and reports their
-// errors. Many files are written back first, so that the first sync commits the metadata
-// of all and the others only flush the device.
-func (s *osFS) SyncFiles(files []File) error {
-	if len(files) == 1 {
-		return files[0].Sync()
-	}
-	if len(files) > maxParallelSyncs {
-		if err := writeBackAll(files); err != nil && !errors.Is(err, errors.ErrUnsupported) {
-			return err
-		}
-	}
-	errs := make([]error, min(len(files), maxParallelSyncs))
-	var wg sync.WaitGroup
-	for w := range errs {
-		wg.Go(func() {
-			for i := w; i < len(files) && errs[w] == nil; i += len(errs) {
-				errs[w] = files[i].Sync()
-			}
-		})
-	}
-	wg.Wait()
-	return errors.Join(errs...)
-}
-
-func writeBackAll(files []File) error {
-	for chunk := range slices.Chunk(files, maxParallelSyncs) {
-		for _, f := range chunk {
-			o, ok := f.(*osFile)
-			if !ok {
-				return errors.ErrUnsupported
-			}
-			startWriteBack(o.f)
-		}
-		for _, f := range chunk {
-			if err := f.(*osFile).WriteBack(); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 type osFile struct {
 	fs *osFS
 	f  *os.File
 
 	syncing sync.Mutex    // one sync runs at a time; see osFS.failed
 	begun   atomic.Uint64 // counts syncs; changed under syncing
+
+	// The backlog is the bytes written since the last sync began. It is taken to end at
+	// writeEnd. Both only pace write-back, so they need not be exact.
+	backlog, writeEnd atomic.Int64
 }
 
 func (o *osFile) OSFile() *os.File { return o.f }
@@ -218,34 +145,6 @@ func (o *osFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, o.named(err)
 }
 
-func (o *osFile) Sync() error { return o.sync(syncData) }
-
-// sync lets the callers that wait for a running sync share the next one.
-func (o *osFile) sync(data func(*os.File) error) error {
-	before := o.begun.Load()
-	if !o.syncing.TryLock() {
-		startWriteBack(o.f) // keeps the device busy meanwhile
-		o.syncing.Lock()
-	}
-	defer o.syncing.Unlock()
-	if o.begun.Load() != before && o.fs.failed.Load() == nil {
-		return nil
-	}
-	o.begun.Add(1)
-	return o.fs.sync(func() error { return o.named(data(o.f)) })
-}
-
-// WriteBack implements WriteBacker.
-func (o *osFile) WriteBack() error {
-	o.syncing.Lock()
-	defer o.syncing.Unlock()
-	err := o.named(writePages(o.f))
-	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
-		o.fs.failed.CompareAndSwap(nil, &err)
-	}
-	return err
-}
-
 // named puts a file's name into an error, in the place of its directory's.
 func (o *osFile) named(err error) error {
 	if e, ok := err.(*os.PathError); ok {
@@ -257,6 +156,8 @@ func (o *osFile) named(err error) error {
 func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := o.f.WriteAt(p, off)
 	o.fs.written.Add(int64(n))
+	o.writeEnd.Store(off + int64(n))
+	o.backlog.Add(int64(n))
 	return n, spaceError(o.named(err))
 }
 

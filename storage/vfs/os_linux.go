@@ -46,23 +46,23 @@ func syncData(f *os.File) error {
 	return control(f, unix.Fdatasync)
 }
 
-// startWriteBack begins to write a file's dirty pages without waiting for them. The next
-// sync reports any error.
-func startWriteBack(f *os.File) {
+// startWriteBack begins to write the dirty pages among n bytes from pos, without waiting
+// for them. An n of 0 means up to the end. The next sync reports any error.
+func startWriteBack(f *os.File, pos, n int64) {
 	_ = control(f, func(fd int) error {
-		return unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE)
+		return unix.SyncFileRange(fd, pos, n, unix.SYNC_FILE_RANGE_WRITE)
 	})
 }
 
-// writePages writes a file's dirty pages and waits for them. On stacked and network file
+// writePages is startWriteBack that waits for the pages. On stacked and network file
 // systems sync_file_range may do nothing, so it is trusted only on known ones.
-func writePages(f *os.File) error {
+func writePages(f *os.File, pos, n int64) error {
 	return control(f, func(fd int) error {
 		var fs unix.Statfs_t
 		if unix.Fstatfs(fd, &fs) != nil || fs.Type != unix.EXT4_SUPER_MAGIC && fs.Type != unix.XFS_SUPER_MAGIC {
 			return unix.ENOTSUP
 		}
-		return unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
+		return unix.SyncFileRange(fd, pos, n, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
 	})
 }
 

@@ -18,8 +18,8 @@ func nameOf(f *os.File) string { return f.Name() }
 func syncData(f *os.File) error { return f.Sync() }
 
 // startWriteBack has no portable form.
-func startWriteBack(*os.File) {}
+func startWriteBack(*os.File, int64, int64) {}
 
-func writePages(*os.File) error { return errors.ErrUnsupported }
+func writePages(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
 func readDirect(*os.File, []byte, int64) (int, error) { return 0, errors.ErrUnsupported }

@@ -1,0 +1,183 @@
+package vfs
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"sync"
+	"time"
+)
+
+// These limits keep the device's queue short. Another sync waits behind everything in it,
+// and so may an append, for which the file system can have to read or lock its metadata.
+const (
+	// maxParallelSyncs is how many files SyncFiles writes or syncs at a time.
+	maxParallelSyncs = 16
+	// maxBacklogBytes is the most that SyncFiles submits without pacing. It is more than
+	// overlapping commit groups have.
+	maxBacklogBytes = 40 << 20
+	// stepBytes is how much is written back in one step. Two steps are in flight.
+	stepBytes = 2 << 20
+	// maxPacedFiles bounds the files that are synced one by one. With more, a checkpoint
+	// would fall behind the appends.
+	maxPacedFiles = 64
+)
+
+// sync does one sync, unless one has failed before.
+func (s *osFS) sync(do func() error) error {
+	if failed := s.failed.Load(); failed != nil {
+		return *failed
+	}
+	s.syncs.Add(1)
+	start := time.Now()
+	err := do()
+	if s.onSync != nil {
+		s.onSync(time.Since(start))
+	}
+	if err != nil {
+		s.failed.CompareAndSwap(nil, &err)
+	}
+	return err
+}
+
+func (s *osFS) SyncDir(dir string) error {
+	f, err := os.Open(s.path(dir))
+	if err != nil {
+		return err
+	}
+	if err := s.sync(f.Sync); err != nil {
+		f.Close()
+		return err
+	}
+	return f.Close()
+}
+
+// SyncFiles avoids syncfs, which also waits for other programs' data and reports their
+// errors. Many files are written back first, so that the first sync commits the metadata
+// of all and the others only flush the device.
+func (s *osFS) SyncFiles(files []File) error {
+	files, err := syncBacklogs(files)
+	if err != nil {
+		return err
+	}
+	if len(files) == 1 {
+		return files[0].Sync()
+	}
+	if len(files) > maxParallelSyncs {
+		if err := writeBackAll(files); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+	}
+	errs := make([]error, min(len(files), maxParallelSyncs))
+	var wg sync.WaitGroup
+	for w := range errs {
+		wg.Go(func() {
+			for i := w; i < len(files) && errs[w] == nil; i += len(errs) {
+				errs[w] = files[i].Sync()
+			}
+		})
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+func writeBackAll(files []File) error {
+	for chunk := range slices.Chunk(files, maxParallelSyncs) {
+		for _, f := range chunk {
+			o, ok := f.(*osFile)
+			if !ok {
+				return errors.ErrUnsupported
+			}
+			startWriteBack(o.f, 0, 0)
+		}
+		for _, f := range chunk {
+			if err := f.(*osFile).WriteBack(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (o *osFile) Sync() error { return o.sync(syncData) }
+
+// sync lets the callers that wait for a running sync share the next one.
+func (o *osFile) sync(data func(*os.File) error) error {
+	before := o.begun.Load()
+	if !o.syncing.TryLock() {
+		startWriteBack(o.f, 0, 0) // keeps the device busy meanwhile
+		o.syncing.Lock()
+	}
+	defer o.syncing.Unlock()
+	if o.begun.Load() != before && o.fs.failed.Load() == nil {
+		return nil
+	}
+	o.begun.Add(1)
+	o.backlog.Store(0)
+	return o.fs.sync(func() error { return o.named(data(o.f)) })
+}
+
+// WriteBack implements WriteBacker.
+func (o *osFile) WriteBack() error { return o.writeBackRange(0, 0) }
+
+// writeBackRange is WriteBack for n bytes from pos, or for all of them if n is 0.
+func (o *osFile) writeBackRange(pos, n int64) error {
+	o.syncing.Lock()
+	defer o.syncing.Unlock()
+	err := o.named(writePages(o.f, pos, n))
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		o.fs.failed.CompareAndSwap(nil, &err)
+	}
+	return err
+}
+
+// syncBacklogs syncs the files with much unwritten data, one by one and in steps, if there
+// is too much in all. It returns the other files.
+func syncBacklogs(files []File) (rest []File, err error) {
+	total := int64(0)
+	for _, f := range files {
+		total += backlogOf(f)
+	}
+	if total <= maxBacklogBytes {
+		return files, nil
+	}
+	for _, f := range files {
+		if backlogOf(f) <= max(stepBytes, total/maxPacedFiles) {
+			rest = append(rest, f)
+			continue
+		}
+		if err := f.(*osFile).drain(); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+			return nil, err
+		}
+		if err := f.Sync(); err != nil {
+			return nil, err
+		}
+	}
+	return rest, nil
+}
+
+func backlogOf(f File) int64 {
+	if o, ok := f.(*osFile); ok {
+		return o.backlog.Load()
+	}
+	return 0
+}
+
+// drain writes the backlog back in steps, and then what was appended meanwhile, for as long
+// as that at least halves the backlog.
+func (o *osFile) drain() error {
+	for limit := o.backlog.Load() * 2; ; {
+		size := o.backlog.Swap(0)
+		if size <= stepBytes || size > limit {
+			return nil
+		}
+		end := o.writeEnd.Load()
+		for pos := max(end-size, 0); pos < end; pos += stepBytes {
+			startWriteBack(o.f, pos, 2*stepBytes)
+			if err := o.writeBackRange(pos, stepBytes); err != nil {
+				return err
+			}
+		}
+		limit = size / 2
+	}
+}
