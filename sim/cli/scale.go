@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -92,7 +93,10 @@ func (o *scaleOptions) measure(size scale.Size, out io.Writer) error {
 	runtime.ReadMemStats(&before)
 	began, peakBytes := threadCPU(), uint64(0)
 	var profileErr error
-	err := scale.Run(o.seed, size, scale.Options{CPU: threadCPU, Done: func(p scale.Phase) {
+	label := func(phase string) {
+		pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("size", size.String(), "phase", phase)))
+	}
+	err := scale.Run(o.seed, size, scale.Options{CPU: threadCPU, Begin: label, Done: func(p scale.Phase) {
 		used := threadCPU() - began
 		var after runtime.MemStats
 		runtime.GC()

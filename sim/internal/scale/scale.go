@@ -4,10 +4,8 @@
 package scale
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"runtime/pprof"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -70,6 +68,8 @@ type Phase struct {
 type Options struct {
 	// CPU, if set, returns the CPU time of the calling thread.
 	CPU func() time.Duration
+	// Begin, if set, is called before each phase.
+	Begin func(phase string)
 	// Done is called after each phase.
 	Done func(Phase)
 }
@@ -88,8 +88,10 @@ func Run(seed uint64, size Size, o Options) error {
 	for _, phase := range phases {
 		began := c.Kernel.Now()
 		m.phase = Phase{Name: phase.name}
-		var err error
-		pprof.Do(context.Background(), pprof.Labels("phase", phase.name, "size", size.String()), func(context.Context) { err = phase.run(s) })
+		if o.Begin != nil {
+			o.Begin(phase.name)
+		}
+		err := phase.run(s)
 		if v := c.Check.First(); v != nil {
 			err = fmt.Errorf("%s: %s", v.Check, v.Text)
 		} else if c.Stuck != "" {
