@@ -38,7 +38,7 @@ func DiskOf(dir *kmsg.DescribeLogDirsResponseDir) Disk {
 		for _, p := range t.Partitions {
 			d.logs[t.Topic] = append(d.logs[t.Topic], logSize{p.Partition, p.Size})
 		}
-		slices.SortFunc(d.logs[t.Topic], byIndex)
+		slices.SortStableFunc(d.logs[t.Topic], byIndex)
 	}
 	return d
 }
