@@ -68,3 +68,13 @@ func TestFailedPacedSyncFailsLaterSyncs(t *testing.T) {
 		t.Error("a later sync succeeded")
 	}
 }
+
+func TestManyEqualBacklogsAreNotPaced(t *testing.T) {
+	_, files := writtenFiles(t, make([]int, maxPacedFiles+1)...)
+	for _, f := range files {
+		f.(*osFile).backlog.Store(2 * stepBytes)
+	}
+	if rest, err := syncBacklogs(files); err != nil || len(rest) != len(files) {
+		t.Errorf("%d of %d files are left, want all: %v", len(rest), len(files), err)
+	}
+}
