@@ -27,11 +27,14 @@ const (
 	// LevelCompatibility enables the remaining configuration resources and API versions of
 	// Kafka 4.4, and unsynced appends without a copy in the journal.
 	LevelCompatibility FeatureLevel = 6
+	// LevelRecovery enables elections that compare logs, the recovery of restarted voters,
+	// and the repair of ranges of a log.
+	LevelRecovery FeatureLevel = 7
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelCompatibility
+const NewestLevel = LevelRecovery
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.level, LevelBase) }
