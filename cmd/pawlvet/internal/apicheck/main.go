@@ -1,11 +1,15 @@
 // Command apicheck compares the exported API of two source trees of a module. It
 // exits with 1 if the second is incompatible with the first, and with 2 if it
 // cannot load either.
+//
+// The rules are apidiff's, with two exceptions: a type may move to another package
+// if it leaves an alias, and the constants listed in counts may grow.
 package main
 
 import (
 	"cmp"
 	"fmt"
+	"go/types"
 	"os"
 	"slices"
 	"strings"
@@ -19,7 +23,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: apicheck RELEASED_DIR CURRENT_DIR")
 		os.Exit(2)
 	}
-	changes, err := incompatibleChanges(os.Args[1], os.Args[2])
+	changes, err := incompatibleChanges(os.Args[1], os.Args[2], counts)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "apicheck:", err)
 		os.Exit(2)
@@ -31,38 +35,65 @@ func main() {
 	fmt.Println("compatible with the released API")
 }
 
-func incompatibleChanges(releasedDir, currentDir string) (changes []string, err error) {
+func incompatibleChanges(releasedDir, currentDir string, counts []string) (changes []string, err error) {
 	released, releasedErr := load(releasedDir)
 	current, currentErr := load(currentDir)
 	if err := cmp.Or(releasedErr, currentErr); err != nil {
 		return nil, err
 	}
-	for _, change := range apidiff.ModuleChanges(released, current).Changes {
-		if !change.Compatible {
-			changes = append(changes, change.Message)
+	growCounts(released, current, counts)
+	moves := findMoves(released, current)
+	for path, before := range released {
+		if before.Name == "main" || strings.Contains(before.PkgPath+"/", "/internal/") {
+			continue
+		}
+		after := current[path]
+		if after == nil {
+			changes = append(changes, fmt.Sprintf("package %s: removed", before.PkgPath))
+			continue
+		}
+		for _, m := range moves {
+			m.undo(before.Types)
+		}
+		for _, change := range apidiff.ModuleChanges(moduleOf(before), moduleOf(after)).Changes {
+			if !change.Compatible {
+				changes = append(changes, change.Message)
+			}
 		}
 	}
 	slices.Sort(changes)
 	return changes, nil
 }
 
-// load returns the packages in dir that another module can import.
-func load(dir string) (*apidiff.Module, error) {
-	pkgs, err := packages.Load(&packages.Config{Dir: dir, Mode: packages.LoadTypes | packages.NeedModule}, "./...")
+func moduleOf(p *packages.Package) *apidiff.Module {
+	return &apidiff.Module{Path: p.Module.Path, Packages: []*types.Package{p.Types}}
+}
+
+// tree holds the packages of a module by their paths below it.
+type tree map[string]*packages.Package
+
+// lookup returns nil if the package or the name does not exist.
+func (t tree) lookup(path, name string) types.Object {
+	if t[path] == nil {
+		return nil
+	}
+	return t[path].Types.Scope().Lookup(name)
+}
+
+func load(dir string) (tree, error) {
+	pkgs, err := packages.Load(&packages.Config{Dir: dir, Mode: packages.LoadSyntax | packages.NeedModule}, "./...")
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
-	module := &apidiff.Module{}
+	t := tree{}
 	for _, p := range pkgs {
 		if len(p.Errors) > 0 {
 			return nil, fmt.Errorf("%s: %w", dir, p.Errors[0])
 		}
-		if p.Name != "main" && !strings.Contains(p.PkgPath+"/", "/internal/") {
-			module.Path, module.Packages = p.Module.Path, append(module.Packages, p.Types)
-		}
+		t[strings.TrimPrefix(p.PkgPath, p.Module.Path+"/")] = p
 	}
-	if len(module.Packages) == 0 {
-		return nil, fmt.Errorf("%s has no importable packages", dir)
+	if len(t) == 0 {
+		return nil, fmt.Errorf("%s has no packages", dir)
 	}
-	return module, nil
+	return t, nil
 }

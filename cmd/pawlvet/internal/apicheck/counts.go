@@ -1,0 +1,63 @@
+package main
+
+import (
+	"go/ast"
+	"go/constant"
+	"go/token"
+	"go/types"
+	"strings"
+)
+
+// counts are the constants that count the values of an enumeration or name the
+// newest one. They are listed because nothing in the syntax tells a count from an
+// enumeration's last value, which must not change.
+var counts = []string{
+	"broker/health.Columns",
+	"broker/metadata.NewestLevel",
+	"broker/predict.Kinds",
+	"sim/simdisk.Faults",
+	"sim/swarm.FaultKinds",
+}
+
+// growCounts gives each released count that has grown its current value, and
+// resizes the released array types whose length depends on it.
+func growCounts(released, current tree, counts []string) {
+	for _, count := range counts {
+		path, name, _ := strings.Cut(count, ".")
+		before, _ := released.lookup(path, name).(*types.Const)
+		after, _ := current.lookup(path, name).(*types.Const)
+		if before != nil && after != nil && after.Val().Kind() == constant.Int && constant.Compare(before.Val(), token.LSS, after.Val()) {
+			*before = *types.NewConst(before.Pos(), before.Pkg(), name, before.Type(), after.Val())
+		}
+	}
+	for _, p := range released {
+		for expr, tv := range p.TypesInfo.Types {
+			syntax, _ := expr.(*ast.ArrayType)
+			if array, ok := tv.Type.(*types.Array); ok && syntax != nil {
+				if length, ok := constant.Int64Val(constant.ToInt(evaluate(p.TypesInfo, syntax.Len))); ok {
+					*array = *types.NewArray(array.Elem(), length)
+				}
+			}
+		}
+	}
+}
+
+// evaluate computes a sum, difference or product of constants from their present
+// values. The result is unknown for any other expression.
+func evaluate(info *types.Info, expr ast.Expr) constant.Value {
+	switch e := ast.Unparen(expr).(type) {
+	case *ast.BasicLit:
+		return info.Types[e].Value
+	case *ast.SelectorExpr:
+		return evaluate(info, e.Sel)
+	case *ast.Ident:
+		if c, ok := info.Uses[e].(*types.Const); ok {
+			return c.Val()
+		}
+	case *ast.BinaryExpr:
+		if e.Op == token.ADD || e.Op == token.SUB || e.Op == token.MUL {
+			return constant.BinaryOp(evaluate(info, e.X), e.Op, evaluate(info, e.Y))
+		}
+	}
+	return constant.MakeUnknown()
+}

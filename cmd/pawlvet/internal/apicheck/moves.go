@@ -1,0 +1,95 @@
+package main
+
+import (
+	"go/types"
+	"maps"
+	"slices"
+)
+
+// move is a current type that released names in other packages are aliases of.
+//
+// apidiff compares the fields and methods of two types only if both belong to the
+// package that it is comparing, and otherwise requires equal qualified names. So
+// a moved type is declared, in both trees, to belong where the release had it.
+type move struct {
+	current  *types.TypeName
+	released []*types.TypeName // more than one if types were merged
+	names    []releasedName
+}
+
+// releasedName is a declaration in the release and the package that has it now.
+type releasedName struct {
+	name          string
+	before, after *types.Package
+}
+
+func findMoves(released, current tree) (moves []*move) {
+	byType := map[*types.TypeName]*move{}
+	for _, path := range slices.Sorted(maps.Keys(released)) {
+		pkg := released[path].Types
+		for _, name := range pkg.Scope().Names() {
+			before, after := definedType(pkg.Scope().Lookup(name)), definedType(current.lookup(path, name))
+			if before == nil || after == nil || !released.defines(before) {
+				continue
+			}
+			m := byType[after.Obj()]
+			if m == nil {
+				m = &move{current: after.Obj()}
+				byType[after.Obj()], moves = m, append(moves, m)
+			}
+			m.released = append(m.released, before.Obj())
+			m.names = append(m.names, releasedName{name, pkg, current[path].Types})
+			// apidiff cannot match a generic type with a generic alias of it.
+			for obj, t := range map[types.Object]*types.Named{pkg.Scope().Lookup(name): before, current.lookup(path, name): after} {
+				if alias := obj.(*types.TypeName); alias.IsAlias() && t.TypeParams().Len() > 0 {
+					*alias = *types.NewTypeName(alias.Pos(), alias.Pkg(), name, t)
+				}
+			}
+		}
+	}
+	return slices.DeleteFunc(moves, func(m *move) bool {
+		return !slices.ContainsFunc(m.names, func(n releasedName) bool { return n.after != m.current.Pkg() })
+	})
+}
+
+func (t tree) defines(named *types.Named) bool {
+	for _, p := range t {
+		if p.Types == named.Obj().Pkg() {
+			return true
+		}
+	}
+	return false
+}
+
+// definedType returns the defined type that obj is another name for, or nil. An
+// alias of a generic type must pass on its type parameters unchanged.
+func definedType(obj types.Object) *types.Named {
+	if _, ok := obj.(*types.TypeName); !ok {
+		return nil
+	}
+	named, ok := types.Unalias(obj.Type()).(*types.Named)
+	if !ok {
+		return nil
+	}
+	if alias, ok := obj.Type().(*types.Alias); ok {
+		if alias.TypeParams().Len() != named.TypeArgs().Len() {
+			return nil
+		}
+		for i := range alias.TypeParams().Len() {
+			if named.TypeArgs().At(i) != alias.TypeParams().At(i) {
+				return nil
+			}
+		}
+	}
+	return named.Origin()
+}
+
+// undo gives the type one qualified name in both trees, for the comparison of
+// the released package before. It prefers a name in that package.
+func (m *move) undo(before *types.Package) {
+	home := m.names[max(0, slices.IndexFunc(m.names, func(n releasedName) bool { return n.before == before }))]
+	for _, obj := range m.released {
+		*obj = *types.NewTypeName(obj.Pos(), home.before, home.name, obj.Type())
+	}
+	*m.current = *types.NewTypeName(m.current.Pos(), home.after, home.name, m.current.Type())
+}
