@@ -15,16 +15,8 @@ import (
 
 const spareJournals = 2 // files kept for reuse, at least
 
-// quorumGrowBytes is how much of the quorum's journal is zeroed ahead at a time,
-// at most. Metadata is little, and its first save is part of every first start.
-const quorumGrowBytes = 32 << 10
-
 func (c Config) journal() journal.Config {
 	return journal.Config{FileBytes: c.JournalFileBytes, GrowBytes: c.JournalGrowBytes, Spares: spareJournals + int(c.ExtraJournals)}
-}
-
-func (c Config) quorum() journal.Config {
-	return journal.Config{FileBytes: c.JournalFileBytes, GrowBytes: min(c.JournalGrowBytes, quorumGrowBytes)}
 }
 
 // Open recovers the store of a data directory: the last checkpoint, and the
@@ -64,16 +56,7 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err := r.settleUnsynced(); err != nil {
 		return nil, out, err
 	}
-	s.quorum, err = journal.Open(fsys, quorumDir, s.cfg.quorum(), journal.From{Durable: mark.quorum, Exact: out.Clean}, func(g journal.Group) error {
-		if g.Reset {
-			out.Quorum = nil
-		}
-		for _, rec := range g.Records {
-			out.Quorum = append(out.Quorum, slices.Clone(rec))
-		}
-		return nil
-	})
-	if err != nil {
+	if err := s.openQuorum(mark, &out); err != nil {
 		return nil, out, err
 	}
 	out.Groups, out.Bytes = r.groups, r.bytes
