@@ -22,7 +22,7 @@ func main() {
 	context.AfterFunc(ctx, stop)
 	app := cli.New(os.Stdin, os.Stdout, os.Stderr, os.Getenv)
 	root := app.Root()
-	root.AddCommand(serve.Command(app), dev.Command(app), cluster.Command(app), offline.Check(app), offline.Dump(app))
+	root.AddCommand(serve.Command(app), dev.Command(app), cluster.Command(app), offline.Check(app), offline.Dump(app), offline.Recover(app))
 	topic, _, _ := root.Find([]string{"topic"}) // Root has it
 	topic.AddCommand(rebalance.ReplicasCommand(app))
 	os.Exit(app.Execute(ctx, root, os.Args[1:]))

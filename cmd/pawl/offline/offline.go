@@ -1,5 +1,5 @@
-// Package offline implements `pawl check` and `pawl dump`, which read a data
-// directory without a broker.
+// Package offline implements `pawl check`, `pawl dump` and `pawl recover`, which work
+// on a data directory without a broker.
 package offline
 
 import (
@@ -41,16 +41,11 @@ corruption is reported on one line with its file and position, and the exit stat
 		Example: "  pawl check --data-dir /var/lib/pawl",
 		Args:    cli.Positional(),
 		RunE: func(*cobra.Command, []string) error {
-			if _, err := os.Stat(filepath.Join(dir, metaName)); err != nil {
-				return fmt.Errorf("%s: not a data directory: %w", dir, reason(err))
-			}
-			lock, err := vfs.Lock(dir)
+			files, unlock, err := lockDirectory(dir)
 			if err != nil {
-				return fmt.Errorf("%w; stop the broker first", err)
+				return err
 			}
-			defer lock.Close()
-			files := vfs.NewCache(vfs.OS(dir), maxOpenFiles)
-			defer files.Close()
+			defer unlock()
 			found, err := storage.Check(files)
 			if err != nil {
 				return fmt.Errorf("%s: %w", dir, err)

@@ -1,0 +1,112 @@
+package offline
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// Recover is `pawl recover`.
+func Recover(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "recover",
+		Short: "Rebuild a stopped node's data directory after a disaster",
+		Long: `Rebuild the data directory of a stopped node. Each subcommand prints its plan, asks for confirmation, and keeps the
+files that it replaces. It can be run again after an interruption.`,
+		Example: "  pawl recover logs --data-dir /var/lib/pawl --dry-run",
+	}
+	cli.Within(cmd)
+	return cmd
+}
+
+// A recoveryPlan is what a subcommand of `pawl recover` is going to do.
+// With --json, the value itself is printed as the field "plan".
+type recoveryPlan interface {
+	// describe prints the plan for the operator to confirm.
+	describe(w io.Writer)
+	// apply changes the directory, and returns a sentence with the next step.
+	apply() (next string, err error)
+}
+
+// A planner inspects the locked data directory dir, whose files are in fsys, and changes nothing.
+// Its error rejects the recovery.
+type planner func(dir string, fsys vfs.FS) (recoveryPlan, error)
+
+var errNotConfirmed = errors.New("not confirmed, and nothing was changed; enter yes, or add --yes")
+
+// recoveryCommand gives cmd the flags and the steps that all recoveries share: lock the
+// directory, print the plan, ask for confirmation, and apply the plan.
+func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Command {
+	var dir string
+	var dryRun, yes, asJSON bool
+	cmd.Flags().StringVar(&dir, "data-dir", "./pawl-data", "the data directory")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the plan without changing anything")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Args = cli.Positional()
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		files, unlock, err := lockDirectory(dir)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		plan, err := newPlan(dir, files)
+		if err != nil {
+			return fmt.Errorf("%s: %w", dir, err)
+		}
+		ask := !dryRun && !yes
+		if !asJSON {
+			plan.describe(a.Out)
+		} else if ask {
+			plan.describe(a.Err)
+		}
+		if ask && !confirm(cmd.Context(), a) {
+			return errNotConfirmed
+		}
+		next := "Nothing was changed. Run the command without --dry-run to apply this plan."
+		if !dryRun {
+			if next, err = plan.apply(); err != nil {
+				return fmt.Errorf("%s: %w; correct the cause and run the command again", dir, err)
+			}
+		}
+		if asJSON {
+			return json.NewEncoder(a.Out).Encode(struct {
+				Applied bool         `json:"applied"`
+				Plan    recoveryPlan `json:"plan"`
+				Next    string       `json:"next"`
+			}{!dryRun, plan, next})
+		}
+		_, err = fmt.Fprintln(a.Out, next)
+		return err
+	}
+	return cmd
+}
+
+// confirm asks the operator. The end of the input and an interrupt both mean no.
+func confirm(ctx context.Context, a *cli.App) bool {
+	fmt.Fprint(a.Err, "Apply this plan? [yes/no] ")
+	input := make(chan string, 1)
+	go func() {
+		line, _ := bufio.NewReader(io.LimitReader(a.In, 1<<10)).ReadString('\n')
+		input <- line
+	}()
+	var line string
+	select {
+	case line = <-input:
+	case <-ctx.Done():
+	}
+	if !strings.HasSuffix(line, "\n") {
+		fmt.Fprintln(a.Err)
+	}
+	line = strings.ToLower(strings.TrimSpace(line))
+	return line == "yes" || line == "y"
+}
