@@ -256,6 +256,8 @@ var effectiveBrokerConfigs = []*ConfigDef{
 		Doc: "Percentage of all partitions that may start a planned move each second; at least two partitions may."},
 	{Name: "pawl.rebalance.rate", Type: LongConfig, Default: "33554432", Check: atLeast(1),
 		Doc: "Bytes per second at which a broker copies existing records for planned moves."},
+	{Name: "pawl.recovery.wait.ms", Type: LongConfig, Default: "45000", Check: between(-1, 1<<40), ReadOnly: true,
+		Doc: "How long a restarted voter, or a partition without a leader, waits for absent nodes that may have newer data, in milliseconds. Afterwards it trusts the disks that are present. 0 does not wait, and -1 waits for ever."},
 	{Name: "pawl.scrub.bytes.per.second", Type: LongConfig, Default: "8388608", Check: atLeast(0),
 		Doc: "Highest rate at which the background scrub reads logs to find corruption; 0 turns it off."},
 	{Name: "pawl.scrub.interval.ms", Type: LongConfig, Default: "604800000", Check: atLeast(1),
