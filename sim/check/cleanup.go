@@ -119,6 +119,7 @@ func (c *Checker) appending(n *node, j job.Append) {
 	l.ghost.compacted = l.ghost.compacted || rewritten
 	l.ghost.submitted(j.Batches, j.PageCache)
 	c.note(&l.ghost, j)
+	c.truth(j.Log).remember(l.ghost.flying[len(l.ghost.flying)-len(j.Batches):], false)
 }
 
 // servedModelled is Served for a partition with a model.
@@ -184,7 +185,7 @@ func (c *Checker) audit(n *node, id storage.LogID, view storage.View) *logmodel.
 			b, rest, err := record.Cut(data)
 			if err != nil {
 				// A later job may have run already, and faults destroy bytes.
-				if m.Unobserved = true; len(l.cutting)+len(l.ghost.raising) == 0 && !l.deleting && !n.unsynced && !c.Rotten {
+				if m.Unobserved = true; len(l.cutting)+len(l.ghost.raising) == 0 && !l.deleting && !n.unsynced && !c.Rotten && !n.altered {
 					c.Violate(logmodel.CheckUnchanged, "a segment is corrupt: %s on node %d: %v", name, n.id, err)
 				}
 				return nil

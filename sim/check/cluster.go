@@ -23,7 +23,8 @@ import (
 type truth struct {
 	eras      []*era // by the leader epochs that they begin with
 	leaders   map[record.LeaderEpoch]metadata.NodeID
-	chains    map[where]uint64  // of every batch that was ever durable
+	chains    map[where]uint64 // of every batch that was ever durable
+	written   map[where]written
 	producers map[uint64]uint64 // hash of the producers' state, by the chain of the log it is of
 	groups    replays           // if it is a log of groups
 	state     *metadata.Partition
@@ -41,7 +42,7 @@ type where struct {
 func (c *Checker) truth(id storage.LogID) *truth {
 	t := c.truths[id]
 	if t == nil {
-		t = &truth{eras: []*era{{begun: true}}, leaders: map[record.LeaderEpoch]metadata.NodeID{}, chains: map[where]uint64{}, producers: map[uint64]uint64{}}
+		t = &truth{eras: []*era{{begun: true}}, leaders: map[record.LeaderEpoch]metadata.NodeID{}, chains: map[where]uint64{}, written: map[where]written{}, producers: map[uint64]uint64{}}
 		t.groups.sums = map[uint64]uint64{}
 		c.truths[id] = t
 	}
@@ -52,9 +53,10 @@ func (c *Checker) truth(id storage.LogID) *truth {
 // leader epoch at one offset are the same up to there.
 func (c *Checker) matches(n *node, id storage.LogID, l *life, first int) {
 	t := c.truth(id)
+	t.remember(l.ghost.entries[min(first, len(l.ghost.entries)):], true)
 	for _, e := range l.ghost.entries[min(first, len(l.ghost.entries)):] {
 		at := where{e.epoch, e.base}
-		if chain, ok := t.chains[at]; ok && chain != e.chain && n.lost == whole {
+		if chain, ok := t.chains[at]; ok && chain != e.chain && (n.lost == whole || n.altered) {
 			c.Violate("logs match", "%s on node %d: the log up to offset %d of epoch %d differs from another replica's", l.name(id), n.id, e.base, e.epoch)
 		}
 		t.chains[at] = e.chain
@@ -64,7 +66,7 @@ func (c *Checker) matches(n *node, id storage.LogID, l *life, first int) {
 // derives looks at the producers' state of a replica: it is the same wherever the
 // log is, as far back as it was ever there.
 func (c *Checker) derives(n *node, l *life, id storage.LogID, end record.Offset, hash uint64) {
-	if len(l.cutting) > 0 || l.ghost.end() != end || end == 0 || c.Host.ProducerExpiryMillis > 0 {
+	if len(l.cutting) > 0 || l.ghost.end() != end || end == 0 || l.ghost.relearned || c.Host.ProducerExpiryMillis > 0 {
 		return
 	}
 	t, chain := c.truth(id), l.ghost.chain()+uint64(l.ghost.origin)
@@ -87,7 +89,7 @@ func (c *Checker) committed(n *node, l *life, id storage.LogID, p history.Partit
 		return
 	}
 	if at >= t.highWatermark {
-		l.short = false
+		l.short, l.incomplete = false, false
 	}
 	if at <= t.highWatermark {
 		return
@@ -157,6 +159,9 @@ func (c *Checker) candidates(id storage.LogID, p history.Partition) {
 	for _, list := range [][]metadata.NodeID{part.ISR, part.ELR} {
 		for _, member := range list {
 			n := c.nodes[member-1]
+			if n.life(id).incomplete && slices.Contains(part.ELR, member) {
+				continue // it must not be elected, which leads checks
+			}
 			if n.lost == whole && !(n.cutShort && n.life(id).short) && !n.life(id).holds(t, t.highWatermark) {
 				c.Violate("ISR and ELR have all committed records", "%s: node %d is electable with log end %d, below the committed offset %d; %v",
 					p, member, n.life(id).ghost.end(), t.highWatermark, part)
@@ -191,7 +196,7 @@ func (c *Checker) severed(n *node, id storage.LogID, end record.Offset, epoch re
 		if e.id.next <= end || e.id.next > committed {
 			continue
 		}
-		if i, ok := find(t.committed, e.base); ok && t.committed[i].chain == e.chain && n.lost == whole && !l.damaged {
+		if i, ok := find(t.committed, e.base); ok && t.committed[i].chain == e.chain && (n.lost == whole || n.altered) && !l.damaged {
 			c.Violate("committed records are not truncated", "%s on node %d: truncated to %d in epoch %d, below the committed offset %d", l.name(id), n.id, end, epoch, committed)
 			break
 		}

@@ -24,6 +24,7 @@ type ghost struct {
 	// beforeOrigin is the chain before the batch that origin is within, if there is one.
 	beforeOrigin uint64
 	compacted    bool // the files lack records of some entries
+	relearned    bool // how much it knows of the producers before its start is unknown
 }
 
 // entry is one batch of a log.

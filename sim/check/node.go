@@ -27,6 +27,8 @@ type node struct {
 	// The cluster may believe that it has everything, until a process that knows
 	// better serves.
 	lost loss
+	// altered says that its files were changed at some time; see Altered.
+	altered bool
 	// waited says that the disk did not give a log to the process that runs, or to the last.
 	waited bool
 	// unsynced says that what was written without a sync may be lost, and abrupt that the
@@ -63,6 +65,8 @@ type life struct {
 	unsure        bool // it has cut its log in that era, and not heard since what is committed
 	wasCut        bool // it has cut its log, in the process that runs
 	short         bool // the power has taken the end of it, and it has not had everything committed since
+	unknown       bool // its files were altered, and no recovery has found it intact since
+	incomplete    bool // its files were altered, and it has not had everything committed since
 	damaged       bool
 	leftDamaged   bool                    // by the last process, if none runs
 	found         string                  // damage that a job of this process was told of, until the log begins anew
@@ -225,10 +229,10 @@ func (c *Checker) damaged(n *node, p history.Partition, what string) {
 	if part, ok := c.newest.Partition(c.names[p].Topic, p.Index); ok {
 		n.life(c.names[p]).gaveUp = part.Epoch
 	}
-	if !c.Rotten && c.ReadErrors {
+	if !c.Rotten && !n.altered && c.ReadErrors {
 		return
 	}
-	if !c.Rotten {
+	if !c.Rotten && !n.altered {
 		c.Violate("no spurious corruption", "%s: %s", p, what)
 	}
 	if c.lone() {
@@ -296,7 +300,7 @@ func (c *Checker) Done(node int, r job.Result) {
 	n := c.nodes[node]
 	if _, scrub := r.Job.(job.Scrub); !scrub { // a scrub may leave a corrupt log in service
 		n.finds(r)
-	} else if errors.As(r.Err, new(*storage.DamageError)) && !c.Rotten && !c.Dropped {
+	} else if errors.As(r.Err, new(*storage.DamageError)) && !c.Rotten && !n.altered && !c.Dropped {
 		c.Violate("the scrub reports only real corruption", "node %d: %v", n.id, r.Err)
 	}
 	if r.Err != nil {
@@ -423,7 +427,7 @@ func (c *Checker) Wiped(node int) {
 		c.Gone = c.Gone || !c.lone() && c.bereft(n, id)
 	}
 	n.lives = map[storage.LogID]*life{}
-	n.lost = untold
+	n.lost, n.altered = untold, false
 	c.Losses++
 }
 
@@ -462,6 +466,9 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, perhaps bool)
 	n.waited = slices.ContainsFunc(r.Logs, func(l storage.RecoveredLog) bool { return l.Unread })
 	for i := range r.Logs {
 		l := &r.Logs[i]
+		if n.altered && n.lives[l.ID] == nil { // from a copy of an earlier disk
+			n.life(l.ID).unknown = true
+		}
 		was, end := n.life(l.ID), l.View.End()
 		was.leftDamaged, was.wasCut = false, false
 		p := history.Partition{Topic: was.topic, Index: l.ID.Partition}
@@ -474,6 +481,10 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, perhaps bool)
 			}
 			was.cutting = nil
 			continue
+		}
+		if was.unknown {
+			c.relearn(n, l.ID, l.View)
+			c.matches(n, l.ID, was, 0)
 		}
 		if acked := c.log(p).acked; c.lone() && !c.loose[p] && end < acked {
 			c.Violate("acknowledged records survive a crash", "%s: log end is %d, acknowledged is %d", p, end, acked)
@@ -502,10 +513,10 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, perhaps bool)
 	}
 	c.missing(n, r)
 	n.unsynced, n.abrupt = false, !r.Clean
-	if clean && !r.Clean && !c.Rotten {
+	if clean && !r.Clean && !c.Rotten && !n.altered {
 		c.Violate("clean shutdown is detected", "the store reports an unclean shutdown")
 	}
-	if clean && r.Groups > 0 && !c.Rotten {
+	if clean && r.Groups > 0 && !c.Rotten && !n.altered {
 		c.Violate("a clean start replays nothing", "%d groups of %d bytes", r.Groups, r.Bytes)
 	}
 }
@@ -520,7 +531,7 @@ func (c *Checker) reset(n *node, j job.Reset, epoch record.LeaderEpoch) {
 		c.severed(n, j.Log, j.Start, epoch) // what is before is deleted where the leader is
 	}
 	c.log(l.name(j.Log)).rebuilt = true
-	l.ghost = ghost{start: j.Start, origin: j.Start}
+	l.ghost, l.unknown = ghost{start: j.Start, origin: j.Start}, false
 	t := c.truth(j.Log)
 	l.era = t.eraOf(epoch)
 	l.ghost.base = chainAt(t.eras[l.era].committed, 0, j.Start)
@@ -573,9 +584,10 @@ func (c *Checker) missing(n *node, r *storage.Recovered) {
 			continue
 		}
 		c.shorten(n, l, 0)
-		if len(l.ghost.entries)+int(l.ghost.start) > 0 && !l.deleting && n.lost == whole && !c.Rotten {
+		if len(l.ghost.entries)+int(l.ghost.start) > 0 && !l.deleting && n.lost == whole && !l.unknown && !c.Rotten {
 			c.Violate("synced records survive a crash", "%s on node %d is gone; its end was %d", l.name(id), n.id, l.ghost.end())
 		}
+		l.unknown, l.logStart = false, 0
 		l.cutting = nil // nor is what was to be done with it any more
 		l.deleted()
 		l.ghost.flying = nil // of a process that is no more

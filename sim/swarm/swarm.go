@@ -212,20 +212,28 @@ const (
 
 	Absence // everything is healed but for one node, which is away
 
+	Rollback   // a data directory, or one of its files, is replaced by an earlier copy
+	FileDamage // a file is cut, emptied, removed or changed while its node is down
+
 	FaultKinds
 )
 
 // ofMany says whether a fault needs more than one node.
-func (f Fault) ofMany() bool { return f >= Isolate && f <= KillAll || f == Late || f == Absence }
+func (f Fault) ofMany() bool {
+	return f >= Isolate && f <= KillAll || f == Late || f == Absence || f.AltersFiles()
+}
+
+// AltersFiles reports whether a fault changes the files of a node while it is down.
+func (f Fault) AltersFiles() bool { return f == Rollback || f == FileDamage }
 
 // byName says whether a fault is never drawn unless it is asked for by its name: it takes
 // clocks out of the bound that reads rest on.
-func (f Fault) byName() bool { return f == Beyond || f == Suspend }
+func (f Fault) byName() bool { return f == Beyond || f == Suspend || f.AltersFiles() }
 
 // Destroys says whether a fault takes away what was durable. Only one node of a run has
 // such faults.
 func (f Fault) Destroys() bool {
-	return f == BitRot || f == BadSector || f == Wipe || f == LostWrite || f == StrayWrite
+	return f == BitRot || f == BadSector || f == Wipe || f == LostWrite || f == StrayWrite || f.AltersFiles()
 }
 
 // OfLinks says whether a fault is about the ways between hosts.
@@ -252,6 +260,7 @@ var faultNames = [FaultKinds]string{
 	"isolate", "partition", "bridge", "one-way", "peer-reset", "slow-peer", "rolling", "long-pause", "drift", "wipe", "clock-beyond",
 	"blackout", "kill-all", "kill-again", "throttle", "suspend", "hung-disk", "sync-full", "name-error", "read-only", "no-files",
 	"lost-write", "stray-write", "black-hole", "narrow-link", "flap", "refuse", "reset-all", "respite", "late", "absence",
+	"rollback", "file-damage",
 }
 
 // String is the fault's name on the command line.
@@ -534,7 +543,9 @@ func (c *Config) drawReplication(seed uint64) {
 	if c.Destroys() {
 		c.Replication = max(c.Replication, 2)
 		c.MinISR = max(c.MinISR, 2)
-		c.Ruin = max(0, kernel.Stream(seed, "swarm ruin").Int64N(4)-2)
+		if !c.AltersFiles() {
+			c.Ruin = max(0, kernel.Stream(seed, "swarm ruin").Int64N(4)-2)
+		}
 	} else if rng := kernel.Stream(seed, "swarm hasty"); rng.IntN(2) == 0 {
 		c.Hasty = 2 // so few may vote in the end that one disk less would be too many
 	}
@@ -560,6 +571,9 @@ func (c *Config) Destroys() bool {
 	return false
 }
 
+// AltersFiles reports whether a run has faults that change the files of a node while it is down.
+func (c *Config) AltersFiles() bool { return c.Faults[Rollback]+c.Faults[FileDamage] > 0 }
+
 // Bears says whether a run can be expected to survive a fault of a node, from 1.
 func (c *Config) Bears(f Fault, node int64) bool {
 	switch {
@@ -584,7 +598,7 @@ func drawRate(seed uint64, f Fault) int64 {
 	}
 	rates := []int64{100, 300, 600, 1500}
 	switch f {
-	case SyncError, ReadError, WriteError, BitRot, BadSector, SyncFull, NameError, ReadOnly, NoFiles, LostWrite, StrayWrite, KillAgain:
+	case SyncError, ReadError, WriteError, BitRot, BadSector, SyncFull, NameError, ReadOnly, NoFiles, LostWrite, StrayWrite, KillAgain, Rollback, FileDamage:
 		rates = []int64{600, 1500, 4000}
 	case Reset, LostReply, Late:
 		rates = []int64{50, 150, 500}

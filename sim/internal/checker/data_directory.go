@@ -32,7 +32,7 @@ func (c dataDirectory) StoppedCleanly(m *cluster.Machine) {
 	}
 	files := m.NewFileSystem()
 	defer files.Close()
-	if found, err := storage.Check(files); !c.Check.Rotten && (err != nil || len(found) > 0) {
+	if found, err := storage.Check(files); !c.Check.Rotten && !c.Check.WasAltered(m.Index) && (err != nil || len(found) > 0) {
 		c.Check.Violate("data directories pass pawl check", "%s: %v %v", m.Name, found, err)
 	}
 }

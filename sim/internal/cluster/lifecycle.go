@@ -86,7 +86,11 @@ func (m *Machine) checkExit(reason error) {
 		c.Check.Violate("a node stops only when asked", "%s stopped without an error or a request", m.Name)
 	case errors.As(reason, new(*storage.DamageError)):
 		c.Count("stopped over damage")
-		if !m.Corrupted {
+		switch {
+		case m.Corrupted:
+		case c.Check.WasAltered(m.Index):
+			c.Check.Violate("a replicated node heals its files", "%s stopped: %v", m.Name, reason)
+		default:
 			c.Check.Violate("no spurious corruption", "stopped: %v", reason)
 		}
 	case errors.As(reason, &pathErr) && pathErr.Op == "read" && strings.HasPrefix(pathErr.Path, "logs/"):
@@ -203,6 +207,13 @@ func (m *Machine) ReplaceDisk() {
 	m.wiped, m.Corrupted, m.monitorState = true, false, nil
 	c.Check.Wiped(m.Index)
 	m.scheduleBoot()
+}
+
+// ReplaceFiles changes the files of a machine on which no process runs.
+func (m *Machine) ReplaceFiles(files simdisk.Contents) {
+	m.Disk = m.Disk.Restore(files)
+	m.stoppedCleanly, m.storeClosing = false, true // a copy may have a clean-shutdown marker
+	m.cluster.Check.Altered(m.Index)
 }
 
 // Shutdown asks the process to stop. Another starts a while after it has.

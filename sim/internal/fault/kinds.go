@@ -55,6 +55,8 @@ var kinds = [...]kind{
 	swarm.LostWrite:  {inject: corrupt, counter: "disk: lost write"},
 	swarm.StrayWrite: {inject: corrupt, counter: "disk: stray write"},
 	swarm.Wipe:       {inject: wipe, counter: "disk wiped"},
+	swarm.Rollback:   {inject: rollBack, counter: "files rolled back"},
+	swarm.FileDamage: {inject: damageFile, counter: "file damaged"},
 
 	swarm.Reset:     {inject: resetClientConnection, counter: "net: connection reset"},
 	swarm.PeerReset: {inject: resetPeerConnection, counter: "connection between nodes reset"},

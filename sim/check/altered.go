@@ -1,0 +1,92 @@
+package check
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// A node whose files were altered may come back with any earlier or shorter log. The
+// checker learns from the next recovery what the node has, and requires only that it is
+// a log that once existed. Every invariant about leaders and committed records still applies.
+
+// written is a batch that was submitted to some replica.
+type written struct {
+	entry
+	durable bool
+}
+
+// Altered says that a node's files were rolled back, cut, removed or changed.
+func (c *Checker) Altered(node int) {
+	n := c.nodes[node]
+	n.altered, n.lost = true, untold
+	c.Losses++
+	for _, l := range n.lives { //pawl:unordered each by itself
+		l.unknown, l.incomplete = true, true
+	}
+}
+
+// WasAltered reports whether Altered was called for a node's present disk.
+func (c *Checker) WasAltered(node int) bool { return c.nodes[node].altered }
+
+// remember records batches, so that relearn can identify them.
+func (t *truth) remember(entries []entry, durable bool) {
+	for _, e := range entries {
+		if at := (where{e.epoch, e.base}); durable || !t.written[at].durable {
+			t.written[at] = written{e, durable}
+		}
+	}
+}
+
+// relearn replaces the model of an altered replica by the log that recovery has found.
+func (c *Checker) relearn(n *node, id storage.LogID, view storage.View) {
+	t, l, start, end := c.truth(id), n.life(id), view.Start(), view.End()
+	epochs := view.Epochs()
+	batchAt := func(offset record.Offset) (entry, bool) {
+		i, found := slices.BinarySearchFunc(epochs, offset, func(e storage.EpochStart, o record.Offset) int { return cmp.Compare(e.Start, o) })
+		if !found {
+			i = max(i-1, 0)
+		}
+		for base := offset; i < len(epochs) && base >= 0; base-- { // the log start may be within a batch
+			if w, ok := t.written[where{epochs[i].Epoch, base}]; ok {
+				w.loose, w.shown = false, false
+				return w.entry, w.id.next > offset && (base == offset || offset == start)
+			}
+		}
+		return entry{}, false
+	}
+	l.era = 0
+	if len(epochs) > 0 {
+		l.era = t.eraOf(epochs[len(epochs)-1].Epoch)
+	}
+	first := start
+	if e, ok := batchAt(start); ok && start < end {
+		first = e.base
+	}
+	committed := t.eras[l.era].committed
+	if start == end {
+		l.era = slices.Index(t.eras, t.newest())
+		committed = t.newest().committed
+	}
+	g := ghost{start: first, origin: start, base: chainAt(committed, 0, first), compacted: c.model(id) != nil, relearned: start > 0}
+	if i, _ := find(committed, start); i > 1 {
+		g.beforeOrigin = committed[i-2].chain
+	}
+	for at := start; at < end; at = g.end() {
+		e, ok := batchAt(at)
+		if !ok {
+			c.Violate("a recovered log holds only written batches", "%s on node %d: offset %d of [%d, %d), epochs %v", l.name(id), n.id, at, start, end, epochs)
+			return
+		}
+		e.chain = e.after(g.chain())
+		g.entries = append(g.entries, e)
+	}
+	g.start = start
+	l.ghost, l.unknown, l.unsure = g, false, true
+	l.cutting, l.deleting, l.committed, l.logStart, l.hashedAt = nil, false, 0, 0, -1
+	if start > 0 {
+		c.log(l.name(id)).rebuilt = true
+	}
+}

@@ -1,0 +1,140 @@
+package fault
+
+import (
+	"bytes"
+	"maps"
+	"math/rand/v2"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+)
+
+// The faults of this file change the files of a node while it is down. Nothing tells the
+// node, and no operator helps it.
+
+// maxStagger is the longest downtime of a node after a stop of all. It outlasts a session.
+const maxStagger = 6 * time.Second
+
+// tolerated reports whether the cluster promises to survive damage to the target's files.
+func (f *occurrence) tolerated() bool {
+	return !slices.ContainsFunc(f.c.Machines, func(m *cluster.Machine) bool { return m.HeldDown }) &&
+		f.m.Node != nil && f.m.Node.Image().FeatureLevel() >= metadata.LevelRecovery
+}
+
+// rollBack copies a data directory, and later puts the copy or one file of it back.
+func rollBack(f *occurrence) {
+	if !f.tolerated() {
+		return
+	}
+	if f.rng.IntN(3) == 0 { // a copy of a stopped node rather than a volume snapshot
+		f.m.Kill()
+	}
+	earlier := f.m.Disk.Contents()
+	f.after(f.duration(kernel.Skewed(f.rng, 50*time.Millisecond, 4*time.Second)), func() {
+		f.changeFiles(func(files simdisk.Contents) string {
+			if f.rng.IntN(2) == 0 {
+				clear(files)
+				maps.Copy(files, earlier)
+				return "directory rolled back"
+			}
+			name := pickFile(f.rng, earlier, func(name string) bool { return files[name] == nil || !bytes.Equal(files[name], earlier[name]) })
+			if name == "" {
+				return ""
+			}
+			files[name] = earlier[name]
+			return name + " rolled back"
+		})
+	})
+}
+
+// damageFile cuts, empties, removes or changes one file.
+func damageFile(f *occurrence) {
+	if !f.tolerated() {
+		return
+	}
+	f.changeFiles(func(files simdisk.Contents) string {
+		name := pickFile(f.rng, files, func(name string) bool { return len(files[name]) > 0 })
+		if name == "" {
+			return ""
+		}
+		data := files[name]
+		pos := pickPosition(f.rng, data)
+		switch f.rng.IntN(8) {
+		case 0:
+			delete(files, name)
+			return name + " removed"
+		case 1:
+			files[name] = data[:0]
+			return name + " emptied"
+		case 2, 3:
+			files[name] = data[:pos]
+			return name + " cut"
+		case 4:
+			files[name] = data[:pos-pos%simdisk.SectorSize]
+			return name + " cut at a sector"
+		case 5:
+			clear(data[pos-pos%simdisk.SectorSize:])
+			return name + " zeroed from a sector"
+		}
+		data[pos] ^= byte(1 + f.rng.IntN(255))
+		f.c.Check.Changed = append(f.c.Check.Changed, name)
+		return name + " changed"
+	})
+}
+
+// pickFile draws a kind of file and then a suitable file of that kind, or returns "".
+// The many segments would otherwise crowd out the few journals.
+func pickFile(rng *rand.Rand, files simdisk.Contents, suitable func(name string) bool) string {
+	byKind := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if dir, _, _ := strings.Cut(name, "/"); files[name] != nil && suitable(name) {
+			byKind[dir+path.Ext(name)] = append(byKind[dir+path.Ext(name)], name)
+		}
+	}
+	if len(byKind) == 0 {
+		return ""
+	}
+	names := byKind[slices.Sorted(maps.Keys(byKind))[rng.IntN(len(byKind))]]
+	return names[rng.IntN(len(names))]
+}
+
+// pickPosition draws a position before the preallocated zeros, often in the last writes.
+func pickPosition(rng *rand.Rand, data []byte) int {
+	written := max(1, len(bytes.TrimRight(data, "\x00")))
+	if rng.IntN(2) == 0 {
+		return written - 1 - rng.IntN(min(written, 2*simdisk.SectorSize))
+	}
+	return rng.IntN(written)
+}
+
+// changeFiles stops the target, and half the time all nodes, which then return in any
+// order. change edits the target's files and describes what it did, or returns "".
+func (f *occurrence) changeFiles(change func(simdisk.Contents) string) {
+	c, stop := f.c, (*cluster.Machine).Kill
+	if f.rng.IntN(3) == 0 {
+		stop = (*cluster.Machine).PowerOff
+	}
+	if f.rng.IntN(2) == 0 {
+		c.Count("files changed while all nodes were down")
+		for _, m := range c.Machines {
+			if f.rng.IntN(2) == 0 {
+				m.MinDowntime = kernel.Skewed(f.rng, 100*time.Millisecond, maxStagger)
+			}
+			stop(m)
+		}
+	}
+	stop(f.m)
+	files := f.m.Disk.Contents()
+	if what := change(files); what != "" {
+		f.count()
+		c.Kernel.Trace.Say("fault", f.m.Name+": "+what)
+		f.m.ReplaceFiles(files)
+	}
+	c.Disturb(0)
+}
