@@ -1,6 +1,12 @@
 package broker
 
-import "github.com/pawlbroker/pawl/broker/wire"
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
 
 func init() { handle(handleQuorumMessages) }
 
@@ -9,6 +15,14 @@ func init() { handle(handleQuorumMessages) }
 func handleQuorumMessages(n *Node, r *Request, req *wire.QuorumMessages) {
 	if c := &n.cluster; c.office != nil && n.phase != closing {
 		n.met(r.Peer, req.Address)
+		// A process with a duplicate node id is not a member, and sends no Raft messages.
+		if n.Leader() == metadata.NoNode && slices.ContainsFunc(req.Messages, isRaftMessage) {
+			if b, ok := c.image().Broker(r.Peer); ok {
+				c.known.Electing(b, req.Address)
+			}
+		}
 		c.office.Received(req, n.env.Clock.Now(), &c.officeOut)
 	}
 }
+
+func isRaftMessage(message []byte) bool { return quorum.SortOf(message) > 0 }

@@ -68,7 +68,7 @@ func (c *cluster) init(cfg Config, env Env) {
 	c.member = membership.New(cfg.member(env.Rand))
 	c.forward = forward.New(forward.DefaultConfig())
 	c.fetcher = fetcher.New(cfg.fetcher())
-	c.known.Configured = cfg.Controllers
+	c.known.Self, c.known.Configured = wire.Peer{ID: cfg.ID, Host: cfg.PeerHost, Port: cfg.PeerPort}, cfg.Controllers
 	c.broker = cfg.Broker
 }
 
@@ -420,7 +420,7 @@ func (n *Node) joined() {
 // follow makes the node what the image says.
 func (n *Node) follow(d metadata.Delta) {
 	c, at := &n.cluster, n.moment()
-	if len(d.Brokers) > 0 {
+	if len(d.Brokers)+len(d.BrokerConfigs) > 0 {
 		n.introduce()
 	}
 	if !c.opened {

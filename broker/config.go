@@ -165,7 +165,7 @@ func (c Config) office() office.Config {
 	if _, ok := c.Broker.Given(maxLogBytes); ok {
 		o.Quorum.MaxLogBytes = c.Broker.Int(maxLogBytes)
 	}
-	o.Quorum.Address = c.peerAddress()
+	o.Quorum.Address, o.Controller.PeerAddress = c.peerAddress(), c.peerAddress()
 	return o
 }
 

@@ -43,6 +43,8 @@ type Config struct {
 	// MinNodes is how many nodes the cluster is configured with. Internal topics
 	// are sized for them even if some have yet to register.
 	MinNodes int
+	// PeerAddress is where other nodes reach Node, as host:port, or empty.
+	PeerAddress string
 }
 
 // DefaultConfig has Kafka's defaults for topics.

@@ -72,6 +72,7 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 	}
 	recordListeners(s, b.Node, &req.UnknownTags)
 	recordRole(s, b.Node, &req.UnknownTags)
+	confirmAddress(s, b.Node)
 	return s.result(resp)
 }
 

@@ -21,7 +21,7 @@ func recordListeners(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 
 // setByNode reports whether only the node itself changes a per-broker config.
 func setByNode(c metadata.Config) bool {
-	return c.Name == metadata.RoleConfig || c.Name == listeners.Config
+	return c.Name == metadata.RoleConfig || c.Name == listeners.Config || c.Name == metadata.StaleAddressConfig
 }
 
 // checkConnectionLimits rejects config records after which no client could connect.
@@ -45,8 +45,12 @@ func (v *View) address(b *metadata.Broker) (host string, port int32) {
 	return host, port
 }
 
-// hasListener reports whether a broker has the caller's listener. Others are not listed.
+// hasListener reports whether a broker has the caller's listener. Others are not listed. Nor is
+// a broker with a stale address, until it is fenced and clients no longer connect to it.
 func (v *View) hasListener(node metadata.NodeID) bool {
+	if b, ok := v.Image.Broker(node); ok && !b.Fenced && v.Image.StaleAddress(b) {
+		return false
+	}
 	_, _, ok := listeners.Resolve(v.Image, v.Self, v.Context.Listener, node, "", 0)
 	return ok
 }

@@ -67,6 +67,8 @@ func (c *Controller) RegisterBroker(m metadata.Image, req *kmsg.BrokerRegistrati
 	} else {
 		recordListeners(s, r.Node, &req.UnknownTags)
 		recordRole(s, r.Node, &req.UnknownTags)
+		markStaleAddresses(s, m, r.Node)
+		confirmAddress(s, r.Node)
 	}
 	return s.result(resp)
 }

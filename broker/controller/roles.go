@@ -29,7 +29,7 @@ func recordRole(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 
 // forgetPlacement removes the role, cordon and listeners of a node that leaves the cluster.
 func forgetPlacement(s *sequence, node metadata.NodeID) {
-	for _, name := range [...]string{metadata.CordonConfig, metadata.RoleConfig, listeners.Config} {
+	for _, name := range [...]string{metadata.CordonConfig, metadata.RoleConfig, listeners.Config, metadata.StaleAddressConfig} {
 		if _, ok := s.image.BrokerConfig(node, name); ok {
 			s.records = append(s.records, &metadata.ConfigureBroker{Node: node, Name: name, Unset: true})
 		}

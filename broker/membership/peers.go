@@ -12,20 +12,29 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Peers are the nodes that self may call, and where: those that are registered, and
-// those that are known otherwise.
+// Peers returns the nodes that self may call, with their addresses. led says whether there is an
+// active controller.
 //
-// A node that comes back somewhere else has to be heard before it can register. So one
-// that is fenced is where it says itself that it listens; and while nobody leads the
-// quorum, so that nobody can be fenced, every node is, or else where the command line
-// has it: all of them may have moved.
+// A node that restarts at another address must be reachable before it can register. So the
+// address that a fenced node announces overrides its registration. Without a controller no node
+// can be fenced and all may have moved, so announced and configured addresses override all
+// registrations.
+//
+// A registered address is not even a fallback if it may belong to the cluster that this one
+// was copied from: while self is not registered at its own address, and if the controller has
+// marked it as stale.
 func Peers(image metadata.Image, known *Acquaintances, self metadata.NodeID, led bool) []wire.Peer {
 	var peers []wire.Peer
+	own, ok := image.Broker(self)
+	inPlace := known.Self.Port == 0 || ok && registeredPeer(own) == known.Self
 	for b := range image.Brokers() {
-		if b.Node == self || b.PeerPort == 0 {
+		if b.Node == self || b.PeerPort == 0 || !inPlace || image.StaleAddress(b) {
 			continue
 		}
-		at := wire.Peer{ID: b.Node, Host: b.PeerHost, Port: b.PeerPort}
+		if epoch, ok := known.outdated[b.Node]; ok && epoch == b.Epoch {
+			continue
+		}
+		at := registeredPeer(b)
 		if configured, ok := find(known.Configured, b.Node); ok && !led {
 			at = configured
 		}
@@ -44,6 +53,10 @@ func Peers(image metadata.Image, known *Acquaintances, self metadata.NodeID, led
 	return peers
 }
 
+func registeredPeer(b *metadata.Broker) wire.Peer {
+	return wire.Peer{ID: b.Node, Host: b.PeerHost, Port: b.PeerPort}
+}
+
 func find(peers []wire.Peer, node metadata.NodeID) (wire.Peer, bool) {
 	i := slices.IndexFunc(peers, func(p wire.Peer) bool { return p.ID == node })
 	if i < 0 {
@@ -59,9 +72,26 @@ func find(peers []wire.Peer, node metadata.NodeID) (wire.Peer, bool) {
 // moves to and fro: then two nodes have one id, and following both would make
 // and break connections for ever.
 type Acquaintances struct {
+	Self       wire.Peer   // this node's own address, or zero if it has none
 	Configured []wire.Peer // the controllers that this node was started with
 	Heard      []wire.Peer // one for each node that spoke, those that did first in front
 	moves      []move      // of those in Heard that have moved; oldest first
+	// outdated has the epochs of the registrations whose nodes took part in an election from
+	// another address.
+	outdated map[metadata.NodeID]metadata.BrokerEpoch
+}
+
+// Electing notes that the node registered as b has sent a Raft message from address while there
+// was no controller. That address overrides the registration after the election too, since the
+// new controller needs it to commit anything.
+func (a *Acquaintances) Electing(b *metadata.Broker, address string) {
+	if peer, ok := parsePeer(b.Node, address); !ok || peer == registeredPeer(b) {
+		return
+	}
+	if a.outdated == nil {
+		a.outdated = map[metadata.NodeID]metadata.BrokerEpoch{}
+	}
+	a.outdated[b.Node] = b.Epoch
 }
 
 // move is when a node moved last.

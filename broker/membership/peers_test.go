@@ -85,3 +85,33 @@ func TestTwoNodesOfOneIDAreNotFollowedToAndFro(t *testing.T) {
 		t.Errorf("a node that moves once is not followed, with line %v", line)
 	}
 }
+
+func TestRegisteredAddressesThatAreNotUsed(t *testing.T) {
+	second := &metadata.RegisterBroker{Node: 2, Epoch: 2, PeerHost: "registered", PeerPort: 2}
+	image := func(more ...metadata.Record) metadata.Image {
+		m, _, err := metadata.Apply(metadata.Image{}, 1, append([]metadata.Record{
+			&metadata.RegisterBroker{Node: 1, Epoch: 1, PeerHost: "registered", PeerPort: 1}, second,
+			&metadata.RegisterBroker{Node: 3, Epoch: 3, PeerHost: "registered", PeerPort: 3},
+		}, more...))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	known := Acquaintances{Self: wire.Peer{ID: 1, Host: "moved", Port: 1}, Configured: []wire.Peer{{ID: 2, Host: "configured", Port: 2}}}
+	expect := func(when string, m metadata.Image, want string) {
+		t.Helper()
+		if got := fmt.Sprint(Peers(m, &known, 1, true)); got != want {
+			t.Errorf("%s: peers %v, want %v", when, got, want)
+		}
+	}
+	expect("this node has moved", image(), "[2@configured:2]")
+	known.Self.Host = "registered"
+	expect("node 3 is marked", image(&metadata.ConfigureBroker{Node: 3, Name: metadata.StaleAddressConfig, Value: "3"}), "[2@registered:2]")
+	expect("an earlier registration is marked", image(&metadata.ConfigureBroker{Node: 3, Name: metadata.StaleAddressConfig, Value: "0"}),
+		"[2@registered:2 3@registered:3]")
+	known.Met(2, "voted:2", 0)
+	known.Electing(second, "voted:2")
+	expect("node 2 has voted from elsewhere", image(), "[3@registered:3 2@voted:2]")
+	expect("node 2 has registered again", image(&metadata.RegisterBroker{Node: 2, Epoch: 4, PeerHost: "again", PeerPort: 2}), "[2@again:2 3@registered:3]")
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/predict"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/storage"
@@ -63,6 +64,9 @@ type Machine struct {
 	Corrupted                    bool // durable bytes were changed or made unreadable
 	OldRelease                   bool // the latest process supports only the base feature level
 	HeldDown                     bool // no process starts until Release
+	// Moves is how often the machine's peer address has changed. It may change only while no
+	// process runs on any machine.
+	Moves int32
 
 	cluster          *Cluster
 	driftPPM         int64
@@ -113,6 +117,11 @@ func (m *Machine) NodeID() metadata.NodeID { return metadata.NodeID(m.Index + 1)
 
 // Host returns the machine's network address.
 func (m *Machine) Host() simnet.Host { return hostOf(m.NodeID()) }
+
+// peerAddress returns the address at which the machine listens for other nodes.
+func (m *Machine) peerAddress() wire.Peer {
+	return wire.Peer{ID: m.NodeID(), Host: m.Name, Port: peerPort + m.Moves}
+}
 
 func hostOf(node metadata.NodeID) simnet.Host { return simnet.Host(node - 1) }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
@@ -49,7 +48,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 		Setting("pawl.disk.reserve.bytes", run.Cleanup.ReserveBytes))
 	if len(c.Machines) > 1 {
 		cfg.Host, cfg.Port = m.Name, clientPort
-		cfg.PeerHost, cfg.PeerPort = m.Name, peerPort
+		cfg.PeerHost, cfg.PeerPort = m.Name, m.peerAddress().Port
 		cfg.Rack = kafka.Rack(m.Index)
 		cfg.Membership.JumpProbation = jumpProbation
 		settings = append(settings,
@@ -62,7 +61,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 			Setting("leader.imbalance.check.interval.seconds", run.RebalanceSeconds))
 		settings = append(settings, timingSettings(run.Timing)...)
 		for _, v := range c.Machines[:run.Voters] {
-			cfg.Controllers = append(cfg.Controllers, wire.Peer{ID: v.NodeID(), Host: v.Name, Port: peerPort})
+			cfg.Controllers = append(cfg.Controllers, v.peerAddress())
 		}
 	}
 	var err error

@@ -48,7 +48,7 @@ func (p *peers) SetPeers(list []wire.Peer) {
 		}
 	}
 	for _, n := range list {
-		if n.Host != nodeName(n.ID) || n.Port != peerPort {
+		if n != p.m.cluster.Machine(n.ID).peerAddress() {
 			p.m.cluster.Check.Violate("peer addresses are known", "wrong peer address %s", n)
 		}
 		if p.find(n.ID, 0) == nil {

@@ -28,6 +28,7 @@ var afterFaults = []func(*env){
 	reclaimSpace,
 	notifierOutage,
 	restartAll,
+	changeAddresses,
 	silentCorruption,
 }
 
