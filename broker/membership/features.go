@@ -37,7 +37,10 @@ func (m *Member) logPendingUpgrade(now clock.Instant, out *Out) {
 		return
 	}
 	m.upgradeNoticeAt = clock.Never
-	out.Lines = append(out.Lines, Line{slog.LevelWarn,
-		"upgrade pending: retention and compaction are off; once every node runs this release, see `pawl cluster upgrade --dry-run`",
+	message := "upgrade pending: once every node runs this release, see `pawl cluster upgrade --dry-run`"
+	if m.level < metadata.LevelCleanup {
+		message = "upgrade pending: retention and compaction are off; once every node runs this release, see `pawl cluster upgrade --dry-run`"
+	}
+	out.Lines = append(out.Lines, Line{slog.LevelWarn, message,
 		[]slog.Attr{slog.Int(metadata.FeatureName, int(m.level)), slog.Int("supported", int(m.cfg.MaxLevel))}})
 }
