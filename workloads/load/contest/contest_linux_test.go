@@ -123,9 +123,25 @@ func TestContestsLeaveEmptyFilesBehind(t *testing.T) {
 }
 
 func TestFailuresTellWhatTheProcessSaid(t *testing.T) {
-	broken := func(nodes int) System { return null("no such mode", nodes) }
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	exited := filepath.Join(t.TempDir(), "exited")
+	broken := func(nodes int) System {
+		s := null("no such mode", nodes)
+		command := s.Command
+		s.Command = func(places []Place, i int) []string {
+			return append([]string{"sh", "-c", `"$@"; : >"$0"`, exited}, command(places, i)...)
+		}
+		return s
+	}
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+	go func() { // Run would wait much longer for the process to listen
+		defer cancel()
+		for tick := time.Tick(10 * time.Millisecond); ctx.Err() == nil; <-tick {
+			if _, err := os.Stat(exited); err == nil {
+				return
+			}
+		}
+	}()
 	_, err := Run(ctx, Goals(Systems{Pawl: broken, Null: null})[0], short(t))
 	if err == nil || !strings.Contains(err.Error(), `unknown mode "no such mode"`) {
 		t.Errorf("got %v", err)
