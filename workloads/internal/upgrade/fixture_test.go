@@ -3,14 +3,20 @@ package upgrade
 import (
 	"archive/zip"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
@@ -35,8 +41,12 @@ const (
 
 // manifest describes a fixture.
 type manifest struct {
+	Nodes      int
+	Level      metadata.FeatureLevel
 	ProducerID int64 // of the records in "idempotent"
-	State      state
+	// Transactions holds the producer ids by transactional id.
+	Transactions map[string]int64 `json:",omitempty"`
+	State        state
 }
 
 func must(t *testing.T, err error) {
@@ -52,11 +62,30 @@ func fixtureBatch(producerID int64, sequence int) []byte {
 	return record.NewBuilder().Append(fixtureTime, key, value).Build(record.Options{Producer: producer})
 }
 
+// produce sends the batch with a sequence number to the leader, until the response is not a retriable error.
+func (c *cluster) produce(topic string, producerID int64, sequence int) (r kmsg.ProduceResponseTopicPartition) {
+	c.t.Helper()
+	testcluster.Await(c.t, func() error {
+		r = c.Produce(c.Leader(topic, 0), topic, 0, fixtureBatch(producerID, sequence))
+		if err := kerr.ErrorForCode(r.ErrorCode); kerr.IsRetriable(err) {
+			return err
+		}
+		return nil
+	})
+	return r
+}
+
 // produceAt sends the batch with a sequence number and expects it at that offset.
-func produceAt(t *testing.T, c *testcluster.Cluster, topic string, producerID int64, sequence int) {
-	t.Helper()
-	if r := c.Produce(c.Nodes[0], topic, 0, fixtureBatch(producerID, sequence)); r.ErrorCode != 0 || r.BaseOffset != int64(sequence) {
-		t.Fatalf("%s, sequence %d: offset %d, error %v", topic, sequence, r.BaseOffset, kerr.ErrorForCode(r.ErrorCode))
+func (c *cluster) produceAt(topic string, producerID int64, sequence int) {
+	c.t.Helper()
+	if r := c.produce(topic, producerID, sequence); r.ErrorCode != 0 || r.BaseOffset != int64(sequence) {
+		c.t.Fatalf("%s, sequence %d: offset %d, error %v", topic, sequence, r.BaseOffset, kerr.ErrorForCode(r.ErrorCode))
+	}
+}
+
+func (c *cluster) killAll() {
+	for _, n := range c.Nodes {
+		n.Kill()
 	}
 }
 
@@ -67,70 +96,164 @@ func TestReleasedDataDirectories(t *testing.T) {
 	}
 	binary := testcluster.Build(t, ".")
 	for _, archive := range archives {
-		t.Run(filepath.Base(archive), func(t *testing.T) {
+		name := strings.TrimSuffix(filepath.Base(archive), ".zip")
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := testcluster.New(t, binary, 1, fixtureSettings...)
-			upgradeFixture(t, c, unpack(t, archive, c.Nodes[0].Dir))
+			upgradeFixture(unpack(t, binary, name))
 		})
 	}
 }
 
-func unpack(t *testing.T, archive, dir string) (m manifest) {
-	files, err := zip.OpenReader(archive)
-	must(t, err)
-	defer files.Close()
-	must(t, os.CopyFS(dir, files))
-	text, err := os.ReadFile(strings.TrimSuffix(archive, ".zip") + ".json")
+func unpack(t *testing.T, binary, name string) (c *cluster, m manifest) {
+	text, err := os.ReadFile(filepath.Join("testdata", name+".json"))
 	must(t, err)
 	must(t, json.Unmarshal(text, &m))
-	return m
+	files, err := zip.OpenReader(filepath.Join("testdata", name+".zip"))
+	must(t, err)
+	defer files.Close()
+	c = newCluster(t, binary, m.Nodes, m.Level, fixtureAddresses(t, name), fixtureSettings...)
+	for _, n := range c.Nodes {
+		dir, err := fs.Sub(files, fmt.Sprint("node", n.ID))
+		must(t, err)
+		must(t, os.CopyFS(n.Dir, dir))
+	}
+	return c, m
 }
 
-func upgradeFixture(t *testing.T, c *testcluster.Cluster, m manifest) {
-	node := c.Nodes[0]
+func upgradeFixture(c *cluster, m manifest) {
+	t := c.t
+	batches := fixtureBatches // in "idempotent"
 	startAndCheck := func() {
 		t.Helper()
-		node.Start()
-		must(t, observe(t, c).diff(m.State))
-		checkProducer(t, c, m.ProducerID)
+		c.Start()
+		c.checkProducer(m.ProducerID, batches)
+		c.AwaitInSync()
+		must(t, c.observe().diff(m.State))
+		// Unless it writes again, an old fixture's producer expires 30 seconds after the start.
+		c.produceAt("idempotent", m.ProducerID, batches)
+		batches++
+		now := c.observe()
+		for _, subject := range []string{"records of idempotent", "offsets of idempotent"} {
+			m.State[subject] = now[subject]
+		}
+		c.awaitAccess()
+		if c.hasTransactions() {
+			c.checkTransactions()
+		}
 	}
-	c.MustRun("check", "--data-dir", node.Dir)
+	for _, n := range c.Nodes {
+		c.MustRun("check", "--data-dir", n.Dir)
+	}
 	startAndCheck()
-	c.AwaitOutput("upgrade pending", "cluster", "health")
+	c.checkTransactionalIDs(m.Transactions)
+	if c.upgradePending() {
+		c.AwaitOutput("upgrade pending", "cluster", "health")
+	}
 	offsetRecords := len(c.Read("__consumer_offsets")[0].Records)
-	must(t, observe(t, c).diff(m.State))
+	must(t, c.observe().diff(m.State))
 
-	c.MustRun("cluster", "upgrade")
-	m.State["records of expired"] = nil
-	m.State["offsets of expired"] = []string{fmt.Sprintf("0: [%d, %[1]d)", fixtureBatches)}
-	m.State["records of compacted"] = m.State["records of compacted"][fixtureBatches-fixtureKeys:]
+	c.upgrade()
+	m.State.cleanUp()
 	testcluster.Await(t, func() error {
-		if n := len(c.Read("__consumer_offsets")[0].Records); n >= offsetRecords {
+		if n := len(c.Read("__consumer_offsets")[0].Records); n >= offsetRecords && !c.hasCleanup() {
 			return fmt.Errorf("__consumer_offsets still has %d records", n)
 		}
-		return observe(t, c).diff(m.State)
+		return c.observe().diff(m.State)
 	})
 
-	node.Kill()
+	c.killAll()
 	startAndCheck()
 	c.StopAndCheck()
 	startAndCheck()
-	for _, topic := range []string{"idempotent", "expired", "compacted"} {
-		produceAt(t, c, topic, m.ProducerID, fixtureBatches)
+	for _, topic := range []string{"expired", "compacted"} {
+		c.produceAt(topic, m.ProducerID, fixtureBatches)
+	}
+	c.awaitRecords("compacted", fixtureKeys)
+}
+
+// cleanUp removes from the state what retention and compaction remove.
+func (s state) cleanUp() {
+	s["records of expired"] = nil
+	s["offsets of expired"] = []string{fmt.Sprintf("0: [%d, %[1]d)", fixtureBatches)}
+	for _, subject := range []string{"records of compacted", "records of tombstones"} {
+		s[subject] = s[subject][len(s[subject])-fixtureKeys:]
 	}
 }
 
-// checkProducer checks that the node remembers the producer's last five batches,
-// rejects a gap in its sequence and does not hand out its id again.
-func checkProducer(t *testing.T, c *testcluster.Cluster, id int64) {
+func (c *cluster) awaitRecords(topic string, want int) {
+	c.t.Helper()
+	testcluster.Await(c.t, func() error {
+		if n := len(c.Read(topic)[0].Records); n != want {
+			return fmt.Errorf("%s has %d records, want %d", topic, n, want)
+		}
+		return nil
+	})
+}
+
+// checkProducer checks that the leader remembers the producer's last five batches and
+// rejects a gap in its sequence, and that its id is not handed out again.
+func (c *cluster) checkProducer(id int64, batches int) {
+	t := c.t
 	t.Helper()
-	for sequence := fixtureBatches - 5; sequence < fixtureBatches; sequence++ {
-		produceAt(t, c, "idempotent", id, sequence)
+	for sequence := batches - 5; sequence < batches; sequence++ {
+		c.produceAt("idempotent", id, sequence)
 	}
-	if r := c.Produce(c.Nodes[0], "idempotent", 0, fixtureBatch(id, fixtureBatches+1)); r.ErrorCode != kerr.OutOfOrderSequenceNumber.Code {
+	if r := c.produce("idempotent", id, batches+1); r.ErrorCode != kerr.OutOfOrderSequenceNumber.Code {
 		t.Fatalf("a sequence gap got error %v", kerr.ErrorForCode(r.ErrorCode))
 	}
-	if next, _, err := c.Client().ProducerID(t.Context()); err != nil || next <= id {
-		t.Fatalf("a new producer got id %d after %d: %v", next, id, err)
+	testcluster.Await(t, func() error {
+		client := c.Client()
+		defer client.Close()
+		next, _, err := client.ProducerID(t.Context())
+		if err == nil && next <= id {
+			t.Fatalf("a new producer got id %d after %d", next, id)
+		}
+		return err
+	})
+}
+
+// checkTransactions checks what read_committed consumers see. A timeout cannot exceed
+// 25 days, so the open transaction of a fixture is overdue and must be aborted.
+func (c *cluster) checkTransactions() {
+	t := c.t
+	t.Helper()
+	for p, log := range c.AwaitStable("transactions") {
+		if got, want := testcluster.Values(log), []string{"committed-1", "committed-2", "committed-3"}; !slices.Equal(got, want) {
+			t.Fatalf("transactions/%d has the committed records %v, want %v", p, got, want)
+		}
+	}
+	admin := kadm.NewClient(c.Client())
+	defer admin.Close()
+	// No offset is pending any more, and only those of committed transactions count.
+	testcluster.Await(t, func() error {
+		offsets, err := admin.FetchOffsets(kadm.RequireStable(t.Context()), "transactional")
+		if o := offsets["transactions"][0]; err != nil || o.Err != nil || o.Metadata != "committed-2" {
+			return fmt.Errorf("the transactional offset is %+v: %v", o, err)
+		}
+		return nil
+	})
+}
+
+// checkTransactionalIDs checks the coordinator's state after the first start. The ids
+// that were idle in an old fixture expire 30 seconds after they are loaded.
+func (c *cluster) checkTransactionalIDs(producers map[string]int64) {
+	t := c.t
+	t.Helper()
+	admin := kadm.NewClient(c.Client())
+	defer admin.Close()
+	for id, producer := range producers {
+		want := "CompleteAbort"
+		if strings.HasPrefix(id, "committed") {
+			want = "CompleteCommit"
+		}
+		testcluster.Await(t, func() error {
+			described, err := admin.DescribeTransactions(t.Context(), id)
+			expired := slices.ContainsFunc(c.Nodes, func(n *testcluster.Node) bool { return strings.Contains(n.Log(), "transactional ids expired") })
+			got := described[id]
+			if got.State == want && got.ProducerID == producer || id != "open" && expired && errors.Is(got.Err, kerr.TransactionalIDNotFound) {
+				return nil
+			}
+			return fmt.Errorf("transaction %s is %+v, want %s of producer %d: %v", id, got, want, producer, err)
+		})
 	}
 }

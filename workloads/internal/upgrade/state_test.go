@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"slices"
 	"strings"
-	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -35,13 +34,19 @@ func (s state) diff(want state) error {
 	return nil
 }
 
-func observe(t *testing.T, c *testcluster.Cluster) (s state) {
+func (c *cluster) observe() (s state) {
+	t := c.t
 	t.Helper()
 	admin := kadm.NewClient(c.Client())
 	defer admin.Close()
 	testcluster.Await(t, func() error {
 		s = state{}
-		return cmp.Or(s.addTopics(t.Context(), c, admin), s.addGroups(t.Context(), admin))
+		if c.hasSecurity() {
+			if err := s.addSecurity(t.Context(), admin); err != nil {
+				return err
+			}
+		}
+		return cmp.Or(s.addTopics(t.Context(), c.Cluster, admin), s.addGroups(t.Context(), admin))
 	})
 	return s
 }
@@ -56,10 +61,16 @@ func (s state) addTopics(ctx context.Context, c *testcluster.Cluster, admin *kad
 	for name, topic := range m.Topics {
 		s.add("topics", "%s %s", name, topic.ID)
 		for partition, log := range c.Read(name) {
-			s.add("offsets of "+name, "%d: [%d, %d)", partition, log.Start, log.End)
+			if name != "transactions" { // aborting the open transaction appends markers
+				s.add("offsets of "+name, "%d: [%d, %d)", partition, log.Start, log.End)
+			}
 			for _, r := range log.Records {
-				s.add("records of "+name, "%d@%03d time=%d epoch=%d producer=%d key=%s value=%d/%08x headers=%s", partition, r.Offset,
-					r.Timestamp.UnixMilli(), r.LeaderEpoch, r.ProducerID, r.Key, len(r.Value), crc32.ChecksumIEEE(r.Value), r.Headers)
+				value := fmt.Sprintf("%d/%08x", len(r.Value), crc32.ChecksumIEEE(r.Value))
+				if r.Value == nil {
+					value = "null"
+				}
+				s.add("records of "+name, "%d@%03d time=%d epoch=%d producer=%d key=%s value=%s headers=%s", partition, r.Offset,
+					r.Timestamp.UnixMilli(), r.LeaderEpoch, r.ProducerID, r.Key, value, r.Headers)
 			}
 		}
 	}
