@@ -21,8 +21,8 @@ AVAIL    ?=
 BENCH     ?=
 BENCH_TXN ?= --warmup 3s --duration 3s
 
-# The release whose API, data directories and clusters must keep working.
-RELEASE ?= 11fe048
+# The releases whose API, data directories and clusters must keep working. RELEASE=commit picks one.
+RELEASES ?= 11fe048 f139664
 
 # Build tags of the tests that `go test ./...` leaves out.
 TAGS = availability,interop,monitoring,scale,soak,upgrade
@@ -41,7 +41,13 @@ define again
 { $(1); } || { status=$$?; printf '\nTo repeat this: %s\n' '$(1)' >&2; exit $$status; }
 endef
 
-.PHONY: help build run test test-long apidiff check race sim exhaust determinism fuzz rapid maelstrom interop console-check monitoring bench bench-plot bench-txn bench-tls microbench zoo mutate playground kill9 upgrade fixtures soak scale availability
+# each-release COMMAND: runs it with the source of each release in $RELEASE_SOURCE.
+define each-release
+for release in $(or $(RELEASE),$(RELEASES)); do echo "$@: release $$release"; .ci/with-release $$release '$(1)' || \
+	{ status=$$?; printf '\nTo repeat this: make $@ RELEASE=%s\n' $$release >&2; exit $$status; }; done
+endef
+
+.PHONY: help build run test test-long apidiff check race race-hosts sim exhaust determinism fuzz rapid maelstrom interop console-check monitoring bench bench-plot bench-txn bench-tls microbench zoo mutate playground kill9 upgrade fixtures soak scale availability
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -74,7 +80,7 @@ test: check build ## what every commit needs: static checks, all Go tests and a 
 	@$(call again,$(GO) test -timeout 30m ./...)
 	@.ci/seeds 1-20 0
 
-test-long: build apidiff check-plot upgrade monitoring ## the rest of CI: API compatibility, rolling upgrade, monitoring, seeds (CI_SEEDS=1-200), mutants (CI_ZOO), Maelstrom
+test-long: build apidiff check-plot upgrade race-hosts monitoring ## the rest of CI: API compatibility, rolling upgrades, race detector, monitoring, seeds (CI_SEEDS=1-200), mutants (CI_ZOO), Maelstrom
 	@.ci/seeds $(CI_SEEDS) 1
 	@.ci/seeds $(CI_SEEDS) 0
 	@$(call again,bin/pawlsim zoo --id $(CI_ZOO))
@@ -82,8 +88,8 @@ test-long: build apidiff check-plot upgrade monitoring ## the rest of CI: API co
 	@$(MAKE) --no-print-directory maelstrom TIME=10s
 	@$(MAKE) --no-print-directory test-packaging
 
-apidiff: ## the exported Go API must be compatible with RELEASE (needs the git history)
-	.ci/with-release $(RELEASE) '$(GO) run ./cmd/pawlvet/internal/apicheck "$$RELEASE_SOURCE" .'
+apidiff: ## the exported Go API must be compatible with each of RELEASES, or with RELEASE (needs the git history)
+	@$(call each-release,$(GO) run ./cmd/pawlvet/internal/apicheck "$$RELEASE_SOURCE" .)
 
 check: ## gofmt, vet, staticcheck, pawlvet
 	@unformatted=$$(gofmt -l $(SOURCES)); if [ -n "$$unformatted" ]; then \
@@ -99,6 +105,9 @@ check-plot: ## vet and staticcheck for the benchmark plot, which is a module of 
 
 race: ## all tests with the race detector and the expensive assertions
 	@$(call again,CGO_ENABLED=1 $(GO) test -race ./...)
+
+race-hosts: ## the race detector on the packages of pawl that may use goroutines or are not simulated (needs a C compiler)
+	@$(call again,packages=$$($(GO) run ./cmd/pawlvet/internal/racelist) && CGO_ENABLED=1 $(GO) test -race -timeout 30m $$packages)
 
 sim: build ## simulate single nodes and clusters; 1,000 or more seeds must hit every fault and coverage point (SEEDS=1-1000)
 	@$(call again,bin/pawlsim sweep --seeds $(SEEDS))
@@ -194,10 +203,11 @@ kill9: ## kill -9 real brokers under load; no acknowledged record or committed o
 	@$(call again,$(GO) test -count=1 -timeout 30m -v ./workloads/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -seed $(SEED))
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 
-upgrade: ## upgrade a three-node cluster of RELEASE node by node under load (needs the git history)
-	.ci/with-release $(RELEASE) '$(GO) test -count=1 -v -timeout 30m -tags upgrade -run ^TestRollingUpgrade ./workloads/internal/upgrade'
+upgrade: ## upgrade a three-node cluster of each of RELEASES, or of RELEASE, node by node under load (needs the git history)
+	@$(call each-release,$(GO) test -count=1 -v -timeout 30m -tags upgrade -run ^TestRollingUpgrade ./workloads/internal/upgrade)
 
 fixtures: ## write the data directories of RELEASE that the tests open (once per release)
+	$(if $(RELEASE),,$(error name the release: make fixtures RELEASE=commit))
 	.ci/with-release $(RELEASE) '$(GO) test -count=1 -tags upgrade -run ^TestWriteFixtures ./workloads/internal/upgrade -fixtures $(RELEASE)'
 
 .PHONY: scale-sim scale-connections

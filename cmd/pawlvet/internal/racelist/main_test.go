@@ -1,0 +1,23 @@
+package main
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/pawlbroker/pawl/cmd/pawlvet/layers"
+)
+
+func TestHostsAreListedAndTheCoreIsNot(t *testing.T) {
+	pkgs, err := racePackages()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for pkg, want := range map[string]bool{
+		"broker/host": true, "broker/tcp": true, "broker/recording": true, "storage": true, "storage/vfs": true, "cmd/pawl/serve": true,
+		"broker": false, "broker/partition": false, "sim": false, "workloads/load": false,
+	} {
+		if got := slices.Contains(pkgs, layers.Module+"/"+pkg); got != want {
+			t.Errorf("%s listed: %t, want %t", pkg, got, want)
+		}
+	}
+}
