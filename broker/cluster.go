@@ -178,6 +178,10 @@ func (n *Node) actOffice() bool {
 		return true
 	}
 	log := c.office.Log()
+	if f := log.Quorum().Fork(); f != nil && c.opened { // a node that has not served stays up, to report it
+		n.stop(fmt.Errorf("%s; %s", f.Cause(), quorum.ForkNextStep))
+		return true
+	}
 	n.meters.quorum.Applied(log.Quorum().Applied(), now)
 	c.member.ObserveWall(n.env.Clock.Wall(), now, &c.memberOut)
 	c.member.Lone(c.office.Lone(), now, &c.memberOut)

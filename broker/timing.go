@@ -20,6 +20,7 @@ func (c Config) withTiming() Config {
 	given("pawl.read.confirm.timeout.ms", &c.Partition.ConfirmTimeout)
 	given("broker.heartbeat.interval.ms", &c.Membership.HeartbeatEvery)
 	c.Membership.HeartbeatEvery = min(max(c.Membership.HeartbeatEvery, minHeartbeatInterval), maxHeartbeatInterval, max(c.millis("broker.session.timeout.ms")/3, 100*time.Millisecond))
+	given("pawl.recovery.wait.ms", &c.Quorum.RecoveryWait)
 	var election time.Duration
 	if given("controller.quorum.election.timeout.ms", &election); election > 0 {
 		c.Quorum.ElectionTicks = max(3, int(election/c.Quorum.Tick))

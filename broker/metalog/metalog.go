@@ -251,6 +251,9 @@ func (l *Log) settle(out *Out) {
 	if l.image.FeatureLevel() >= metadata.LevelCleanup {
 		l.quorum.EnableSnapshotChunks()
 	}
+	if l.image.FeatureLevel() >= metadata.LevelRecovery {
+		l.quorum.EnableRecovery()
+	}
 	l.lost(q.Lost, out)
 	l.lost(q.Unknown, out)
 	for _, r := range q.Reads {

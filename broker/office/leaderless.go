@@ -51,12 +51,20 @@ func (o *Office) watch(now clock.Instant, out *Out) {
 	for _, a := range o.log.Quorum().Missing(now) {
 		nodes = append(nodes, o.place(metadata.NodeID(a.Node)))
 	}
+	recovery := o.recoveryLine(now)
+	if recovery != nil {
+		nodes = append(nodes, recovery.Text)
+	}
 	silent := strings.Join(nodes, ",")
 	if l.saidAt != 0 && silent == l.silent && now.Sub(l.saidAt) < leaderlessRepeat {
 		return
 	}
 	assert.Reached("office: quorum request fails without a leader")
 	l.silent, l.saidAt = silent, now
+	if recovery != nil {
+		out.Lines = append(out.Lines, *recovery)
+		return
+	}
 	text := "no active controller: metadata cannot change until a majority of the voters are connected"
 	switch {
 	case len(o.log.Quorum().Members()) > 0:

@@ -359,7 +359,11 @@ func (o *Office) settle(now clock.Instant, out *Out) {
 		o.left(got.Deltas)
 		out.Joining = append(out.Joining, got.Joining...)
 		for _, w := range got.Warnings {
-			out.Lines = append(out.Lines, Line{slog.LevelWarn, w.Text, []slog.Attr{slog.Int("node", int(w.Node))}})
+			attrs := []slog.Attr{slog.Int("node", int(w.Node))}
+			if w.Detail != "" {
+				attrs = append(attrs, slog.String("detail", w.Detail))
+			}
+			out.Lines = append(out.Lines, Line{slog.LevelWarn, w.Text, attrs})
 		}
 		if got.Err != nil {
 			out.Err = got.Err

@@ -52,7 +52,7 @@ func (q *Quorum) AddVoter(node NodeID, out *Out) (Ticket, error) {
 	case m.voter:
 		return 0, fmt.Errorf("%w: node %d", ErrVotes, node)
 	}
-	return q.proposeChange(change{changesNone, m.id, wishVote}, out)
+	return q.proposeChange(change{what: changesNone, id: m.id, wish: wishVote}, out)
 }
 
 // RemoveVoter asks for a voter to be none, and not to be made one again because
@@ -72,7 +72,7 @@ func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
 	newest, ok := q.members.newest(node)
 	switch {
 	case len(votes) == 0 && ok && q.shallVote(newest):
-		return q.proposeChange(change{changesNone, newest.id, wishNoVote}, out)
+		return q.proposeChange(change{what: changesNone, id: newest.id, wish: wishNoVote}, out)
 	case len(votes) == 0:
 		return 0, fmt.Errorf("%w: node %d", ErrNoVoter, node)
 	case len(votes) > 1:
@@ -80,11 +80,11 @@ func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
 	case !q.enoughWithout(votes[0].id):
 		return 0, fmt.Errorf("%w: node %d", ErrTooFew, node)
 	case votes[0].id == q.id: // the next leader does it
-		return q.proposeChange(change{changesNone, q.id, wishNoVote}, out)
+		return q.proposeChange(change{what: changesNone, id: q.id, wish: wishNoVote}, out)
 	case newest.id != votes[0].id:
-		return q.proposeChange(change{dropMember, votes[0].id, wishNoVote}, out)
+		return q.proposeChange(change{what: dropMember, id: votes[0].id, wish: wishNoVote}, out)
 	}
-	return q.proposeChange(change{addLearner, votes[0].id, wishNoVote}, out)
+	return q.proposeChange(change{what: addLearner, id: votes[0].id, wish: wishNoVote}, out)
 }
 
 // Forget asks for a node that does not vote, and was not heard for an election
@@ -159,7 +159,7 @@ func (q *Quorum) maintain(out *Out) bool {
 	if !q.Leading() || q.changing {
 		return false
 	}
-	for _, c := range [...]func(*Out) (change, bool){q.dropOld, q.demote, q.promote, q.letIn} {
+	for _, c := range [...]func(*Out) (change, bool){q.markTerm, q.dropOld, q.demote, q.promote, q.letIn} {
 		if c, ok := c(out); ok {
 			return q.step(c, 0)
 		}

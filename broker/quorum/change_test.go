@@ -154,14 +154,14 @@ func TestTwoNodesWithOneID(t *testing.T) {
 	w.pass(200 * time.Millisecond) // the member is heard
 	out = Out{}
 	l.q.Received(join, w.now, &out)
-	if len(out.Warnings) != 1 || out.Warnings[0] != (Warning{3, warnTwin}) || len(out.Messages) != 1 || out.Messages[0].word.kind != refuseWord {
+	if len(out.Warnings) != 1 || out.Warnings[0] != (Warning{Node: 3, Text: warnTwin}) || len(out.Messages) != 1 || out.Messages[0].word.kind != refuseWord {
 		t.Fatalf("it says %s", showOut(&out))
 	}
 	refused := out.Messages[0]
 	w.until("nobody saves anything", func() bool { return w.nodes[3].save == nil })
 	out = Out{}
 	w.nodes[3].q.Received(refused, w.now, &out)
-	if len(out.Warnings) != 1 || out.Warnings[0] != (Warning{3, warnTwinOther}) {
+	if len(out.Warnings) != 1 || out.Warnings[0] != (Warning{Node: 3, Text: warnTwinOther}) {
 		t.Fatalf("the other says %s", showOut(&out))
 	}
 	out = Out{}

@@ -31,7 +31,7 @@ func (q *Quorum) tellCommitted(m Message, out *Out) {
 func (q *Quorum) takeCommitted(m Message) {
 	st := q.node.BasicStatus()
 	w := m.word
-	if m.quorum == 0 || m.quorum != q.members.quorum || st.Lead != raft.None || w.index <= st.GetCommit() || w.index > q.last() {
+	if q.fork != nil || m.quorum == 0 || m.quorum != q.members.quorum || st.Lead != raft.None || w.index <= st.GetCommit() || w.index > q.last() {
 		return
 	}
 	if term, err := q.store.Term(w.index); err != nil || term != w.term {

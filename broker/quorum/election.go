@@ -48,7 +48,7 @@ func (q *Quorum) tick(out *Out) {
 	if e.quiet == q.cfg.ElectionTicks && q.isSuccessor() {
 		e.patience = e.quiet + 1 // the other voters' ticks may lag by one
 	}
-	if q.votes() && (e.elapsed >= e.patience || q.lone()) {
+	if (e.elapsed >= e.patience || q.lone()) && q.mayCampaign() {
 		e.elapsed, e.patience = 0, q.drawPatience()
 		check(q.node.Campaign())
 	}
@@ -127,7 +127,7 @@ func (q *Quorum) campaignInHaste() {
 	e := &q.election
 	e.at = clock.Never
 	switch st := q.node.BasicStatus(); {
-	case st.Lead != raft.None || !q.votes():
+	case st.Lead != raft.None || !q.mayCampaign():
 		e.hastes = 0
 	case q.saving != nil: // perhaps a vote for another
 		e.at = q.now.Add(q.cfg.Tick)

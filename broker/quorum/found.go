@@ -72,7 +72,7 @@ func (q *Quorum) peer(n NodeID) *peer {
 
 // greet says hello to the controllers, or asks to join, if there is reason to.
 func (q *Quorum) greet(out *Out) {
-	if !q.named {
+	if !q.named || q.fork != nil {
 		return
 	}
 	if !q.founded() && slices.Contains(q.configured, q.cfg.ID) {
@@ -138,6 +138,10 @@ func (q *Quorum) takeWord(m Message, out *Out) {
 		q.takeChunk(m, out)
 	case chunkAckWord:
 		q.takeChunkAck(m.word, out)
+	case queryWord:
+		q.takeQuery(m, out)
+	case responseWord:
+		q.takeResponse(m, out)
 	}
 }
 

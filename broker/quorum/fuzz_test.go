@@ -21,7 +21,7 @@ func FuzzReplay(f *testing.F) {
 	f.Add(encodeIdentity(self), foundingSnapshot(ms).encode(), hardState{1, self, 1}.encode(), []byte{kindEntry, 1, 2, 'a'})
 	f.Add(encodeIdentity(self), snapshotRecord{5, 2, ms, []byte("s")}.encode(), hardState{2, self, 5}.encode(), []byte{kindEntry, 2, 6})
 	f.Add(encodeIdentity(self), foundingSnapshot(ms).encode(), hardState{2, self, 1}.encode(),
-		append([]byte{kindChange, 2, 2}, change{addLearner, raftID(2, 5), noWish}.encode()...))
+		append([]byte{kindChange, 2, 2}, change{what: addLearner, id: raftID(2, 5), wish: noWish}.encode()...))
 	f.Add(encodeIdentity(self), hardState{7, 0, 0}.encode(), hardState{8, 0, 0}.encode(), hardState{9, 0, 0}.encode())
 	f.Fuzz(func(t *testing.T, a, b, c, d []byte) {
 		var out Out
@@ -45,11 +45,14 @@ func FuzzReplay(f *testing.F) {
 func examples(f testing.TB) []Message {
 	var list []Message
 	seen := map[int]bool{}
-	w := newWorld(f, 3, plan{voters: 3, others: 1}, io.Discard)
+	w := newWorld(f, 3, plan{voters: 3, others: 1, recovery: true}, io.Discard)
 	w.saying = func(m Message) bool {
 		kind := SortOf(m.Marshal())
 		if m.body != nil && len(m.body.GetEntries()) > 0 {
 			kind += 100
+		}
+		if m.nonce != 0 {
+			kind += 200
 		}
 		if !seen[kind] {
 			seen[kind] = true
@@ -256,6 +259,11 @@ func lie(m Message, q *Quorum, next func() byte) Message {
 		}
 		w.id = someID(q, next())
 		w.index, w.term = uint64(next()), uint64(next())
+		if w.kind == responseWord {
+			r := *w.response
+			r.quorum, r.term, r.leading = m.quorum, uint64(next()), next()&1 == 0
+			w.response, w.seen, w.nonce = &r, q.id, q.session.nonce
+		}
 		return m
 	}
 	m.body = proto.Clone(m.body).(*raftpb.Message)
@@ -308,7 +316,7 @@ func lie(m Message, q *Quorum, next func() byte) Message {
 			e.Index, e.Term = &i, &tm
 			if next()&1 != 0 {
 				e.Type = raftpb.EntryConfChangeV2.Enum()
-				e.Data = change{raftpb.ConfChangeType(next() % 4), someID(q, next()), wishKind(next() % 3)}.encode()
+				e.Data = change{raftpb.ConfChangeType(next() % 4), someID(q, next()), wishKind(next() % 3), uint64(next() & 1)}.encode()
 			}
 		}
 	}

@@ -15,9 +15,10 @@ import (
 // Invariants: there is a voter; no id is there twice; of two incarnations of a
 // node the later in members is the newer.
 type membership struct {
-	quorum  uint64   // names the quorum: the founder's id. 0 before it is founded
-	members []member // in the order in which they were added
-	wishes  []wish   // by node
+	quorum  uint64      // names the quorum: the founder's id. 0 before it is founded
+	members []member    // in the order in which they were added
+	wishes  []wish      // by node
+	terms   termHistory // kept here because it is applied and snapshotted with the members
 }
 
 type member struct {
@@ -125,9 +126,10 @@ func (ms membership) with(id uint64) membership {
 // change is one step of a membership to the next. The wish, if there is one,
 // is about the id's node.
 type change struct {
-	what raftChange
-	id   uint64
-	wish wishKind
+	what  raftChange
+	id    uint64
+	wish  wishKind
+	nonce uint64 // set in a term marker; see markTerm
 }
 
 type (
@@ -145,7 +147,7 @@ const (
 	addLearner  = raftpb.ConfChangeAddLearnerNode // a voter no longer votes, then
 	makeVoter   = raftpb.ConfChangeAddNode        // of a learner
 	dropMember  = raftpb.ConfChangeRemoveNode
-	changesNone = raftpb.ConfChangeUpdateNode // only a wish
+	changesNone = raftpb.ConfChangeUpdateNode // only a wish, or a term marker
 )
 
 // errNoChange says that a change does not fit the membership. Every node comes
@@ -198,6 +200,9 @@ func (c change) encode() []byte {
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(cc)
 	check(err)
+	if c.nonce != 0 {
+		b = appendExtension(b, binary.AppendUvarint(nil, c.nonce))
+	}
 	return b
 }
 
@@ -214,7 +219,11 @@ func decodeChange(b []byte) (change, *raftpb.ConfChangeV2, error) {
 	if len(cc.GetContext()) == 1 {
 		c.wish = wishKind(cc.GetContext()[0])
 	}
-	if c.what < makeVoter || c.what > addLearner || !isRaftID(c.id) || c.wish > wishNoVote {
+	f, extended := takeExtension(cc)
+	if extended {
+		c.nonce = f.next()
+	}
+	if f.bad || c.what < makeVoter || c.what > addLearner || !isRaftID(c.id) || c.wish > wishNoVote {
 		return change{}, nil, fmt.Errorf("invalid change of kind %d for %#x", c.what, c.id)
 	}
 	return c, cc, nil
@@ -222,6 +231,9 @@ func decodeChange(b []byte) (change, *raftpb.ConfChangeV2, error) {
 
 func (c change) String() string {
 	s := fmt.Sprintf("%v %s", c.what, showID(c.id))
+	if c.nonce != 0 {
+		s += fmt.Sprintf(" term-marker=%x", c.nonce)
+	}
 	switch c.wish {
 	case wishVote:
 		s += " desired=voter"
@@ -235,19 +247,29 @@ func showID(id uint64) string { return fmt.Sprintf("%d/%x", nodeOf(id), incarnat
 
 // appendTo writes ms to the end of b: the quorum, the number of members, for
 // each its id and 1 if it votes, the number of wishes, for each the node and 1
-// if it shall vote. All are uvarints.
+// if it shall vote. All are uvarints. If there is a term history, it follows, and
+// the number of wishes includes hasTerms.
 func (ms membership) appendTo(b []byte) []byte {
 	b = binary.AppendUvarint(b, ms.quorum)
 	b = binary.AppendUvarint(b, uint64(len(ms.members)))
 	for _, m := range ms.members {
 		b = appendBool(binary.AppendUvarint(b, m.id), m.voter)
 	}
-	b = binary.AppendUvarint(b, uint64(len(ms.wishes)))
+	count := uint64(len(ms.wishes))
+	if len(ms.terms) > 0 {
+		count |= hasTerms
+	}
+	b = binary.AppendUvarint(b, count)
 	for _, w := range ms.wishes {
 		b = appendBool(binary.AppendUvarint(b, uint64(w.node)), w.vote)
 	}
+	if len(ms.terms) > 0 {
+		b = ms.terms.appendTo(b)
+	}
 	return b
 }
+
+const hasTerms = 1 << 13
 
 // maxMembers bounds what is read, and how many may join.
 const maxMembers = 1000
@@ -263,13 +285,19 @@ func (f *fields) membership() membership {
 		}
 		ms.members = append(ms.members, m)
 	}
-	k := f.next()
+	count := f.next()
+	k := count &^ hasTerms
 	for i := uint64(0); i < k && k <= maxMembers && !f.bad; i++ {
 		w := wish{NodeID(f.node()), f.flag()}
 		if l := len(ms.wishes); l > 0 && ms.wishes[l-1].node >= w.node {
 			f.fail()
 		}
 		ms.wishes = append(ms.wishes, w)
+	}
+	if count&hasTerms != 0 {
+		if ms.terms = f.termHistory(); len(ms.terms) == 0 {
+			f.fail()
+		}
 	}
 	if n > maxMembers || k > maxMembers || !isRaftID(ms.quorum) || len(ms.ids(true)) == 0 {
 		f.fail()
@@ -305,6 +333,9 @@ func (ms membership) String() string {
 	}
 	for _, w := range ms.wishes {
 		s += fmt.Sprintf(" wish=%d:%t", w.node, w.vote)
+	}
+	if len(ms.terms) > 0 {
+		s += fmt.Sprintf(" terms=%d", len(ms.terms))
 	}
 	return s
 }

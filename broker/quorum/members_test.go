@@ -27,6 +27,7 @@ func TestMembershipIsAsRaftHasIt(t *testing.T) {
 			c := change{
 				rapid.SampledFrom([]raftChange{addLearner, makeVoter, dropMember, changesNone}).Draw(t, "what"), id.Draw(t, "id"),
 				rapid.SampledFrom([]wishKind{noWish, wishVote, wishNoVote}).Draw(t, "wish"),
+				rapid.Uint64().Draw(t, "nonce"),
 			}
 			again, cc, err := decodeChange(c.encode())
 			if err != nil || again != c {
@@ -60,7 +61,7 @@ func TestMembershipIsAsRaftHasIt(t *testing.T) {
 func TestSomebodyVotes(t *testing.T) {
 	self := raftID(0, 1)
 	ms := foundedBy(self, []uint64{self})
-	for _, c := range []change{{dropMember, self, noWish}, {addLearner, self, noWish}} {
+	for _, c := range []change{{dropMember, self, noWish, 0}, {addLearner, self, noWish, 0}} {
 		if next, err := ms.apply(c); err == nil {
 			t.Fatalf("%v made %v", c, next)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -17,21 +18,28 @@ type Message struct {
 	quorum   uint64          // the sender's; 0 if it belongs to none
 	body     *raftpb.Message // raft's own, or nil
 	word     *word           // if there is no body
+	// A body comes with the nonce of the sender's session, if it has one, and may come
+	// with a summary of its log. See stamp.
+	nonce uint64
+	log   *logSummary
 }
 
 // A word is a message that raft does not know.
 type word struct {
 	kind byte
 	id   uint64 // whom it is about: the sender, or who joins
-	// seen is, in a hello, the receiver's id as far as the sender knows.
-	seen    uint64
-	voters  []NodeID   // in a hello: whom the sender was configured with
-	members membership // in a found
-	address string     // in a join
-	why     reason     // in a refuse
-	index   uint64     // in a committed
-	term    uint64     // of the entry at index
-	chunk   chunk      // in a snapshot chunk or its acknowledgement
+	// seen is, in a hello, the receiver's id as far as the sender knows; in a
+	// response, the id of the node that asked.
+	seen     uint64
+	voters   []NodeID   // in a hello: whom the sender was configured with; in a query: whom to relay it to
+	members  membership // in a found
+	address  string     // in a join
+	why      reason     // in a refuse
+	index    uint64     // in a committed
+	term     uint64     // of the entry at index
+	chunk    chunk      // in a snapshot chunk or its acknowledgement
+	nonce    uint64     // in a query and its response
+	response *response
 }
 
 const (
@@ -44,6 +52,9 @@ const (
 
 	chunkWord    = 7 // part of a snapshot; see transfer.go
 	chunkAckWord = 8
+
+	queryWord    = 9 // see query.go
+	responseWord = 10
 )
 
 type reason byte
@@ -82,6 +93,11 @@ func (m Message) String() string {
 		return head + fmt.Sprintf("snapshot chunk %v bytes=%d", w.chunk, len(w.chunk.data))
 	case chunkAckWord:
 		return head + fmt.Sprintf("snapshot ack %v next=%d", w.chunk, w.chunk.next)
+	case queryWord:
+		return head + fmt.Sprintf("query id=%s relay=%v", showID(w.id), w.voters)
+	case responseWord:
+		r := w.response
+		return head + fmt.Sprintf("response id=%s term=%d applied=%d last=%d/%d", showID(w.id), r.term, r.log.applied.index, r.log.last.term, r.log.last.index)
 	}
 	if w.kind == commitWord {
 		return head + fmt.Sprintf("committed index=%d term=%d", w.index, w.term)
@@ -95,7 +111,14 @@ func (m Message) Marshal() []byte {
 		b := binary.AppendUvarint([]byte{raftMessage}, m.quorum)
 		b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, m.body)
 		check(err)
-		return b
+		if m.nonce == 0 {
+			return b
+		}
+		stamp := binary.AppendUvarint(nil, m.nonce)
+		if m.log != nil {
+			stamp = m.log.appendTo(stamp)
+		}
+		return appendExtension(b, stamp)
 	}
 	w := m.word
 	b := binary.AppendUvarint([]byte{w.kind}, uint64(m.From))
@@ -104,11 +127,11 @@ func (m Message) Marshal() []byte {
 	b = binary.AppendUvarint(b, w.id)
 	switch w.kind {
 	case helloWord:
-		b = binary.AppendUvarint(b, w.seen)
-		b = binary.AppendUvarint(b, uint64(len(w.voters)))
-		for _, v := range w.voters {
-			b = binary.AppendUvarint(b, uint64(v))
-		}
+		b = appendNodes(binary.AppendUvarint(b, w.seen), w.voters)
+	case queryWord:
+		b = appendNodes(binary.AppendUvarint(b, w.nonce), w.voters)
+	case responseWord:
+		b = w.response.appendTo(appendUvarints(b, w.seen, w.nonce))
 	case foundWord:
 		b = w.members.appendTo(b)
 	case joinWord:
@@ -121,6 +144,42 @@ func (m Message) Marshal() []byte {
 		b = w.chunk.appendTo(b)
 	}
 	return b
+}
+
+func appendNodes(b []byte, nodes []NodeID) []byte {
+	b = binary.AppendUvarint(b, uint64(len(nodes)))
+	for _, n := range nodes {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	return b
+}
+
+func (f *fields) nodes(limit uint64) (nodes []NodeID) {
+	for range f.count(limit) {
+		nodes = append(nodes, f.node())
+	}
+	return nodes
+}
+
+// extensionField is the protobuf field in which pawl adds data to one of raft's types.
+// Raft and older releases skip it as unknown.
+const extensionField = 1000
+
+func appendExtension(b, data []byte) []byte {
+	return protowire.AppendBytes(protowire.AppendTag(b, extensionField, protowire.BytesType), data)
+}
+
+// takeExtension removes the unknown fields from m, and returns the extension if it was
+// the first of them.
+func takeExtension(m proto.Message) (f fields, ok bool) {
+	unknown := m.ProtoReflect().GetUnknown()
+	m.ProtoReflect().SetUnknown(nil)
+	number, kind, n := protowire.ConsumeTag(unknown)
+	if n < 0 || number != extensionField || kind != protowire.BytesType {
+		return f, false
+	}
+	f.b, n = protowire.ConsumeBytes(unknown[n:])
+	return f, n >= 0
 }
 
 // SortOf tells marshalled messages apart by what they are for, without reading them.
@@ -140,6 +199,9 @@ type Vote struct {
 	Voter, Candidate uint64
 	Term             Term
 }
+
+// Node returns the voter's node.
+func (v Vote) Node() NodeID { return nodeOf(v.Voter) }
 
 // VoteOf is the vote that a marshalled message tells of, if it does: who asks for votes has its own.
 func VoteOf(b []byte) (v Vote, ok bool) {
@@ -187,6 +249,14 @@ func UnmarshalMessage(b []byte) (Message, error) {
 		if err := validBody(m.body); err != nil {
 			return Message{}, fmt.Errorf("quorum message of type %v: %w", m.body.GetType(), err)
 		}
+		if stamp, ok := takeExtension(m.body); ok {
+			if m.nonce = stamp.next(); len(stamp.b) > 0 {
+				m.log = stamp.logSummary()
+			}
+			if stamp.bad || len(stamp.b) > 0 || m.nonce == 0 {
+				return Message{}, fmt.Errorf("quorum message of type %v has a malformed extension", m.body.GetType())
+			}
+		}
 		m.From, m.To = nodeOf(m.body.GetFrom()), nodeOf(m.body.GetTo())
 		return m, nil
 	}
@@ -195,12 +265,8 @@ func UnmarshalMessage(b []byte) (Message, error) {
 	w.id = f.next()
 	switch w.kind {
 	case helloWord:
-		w.seen = f.next()
-		n := f.next()
-		for i := uint64(0); i < n && n <= maxConfigured && !f.bad; i++ {
-			w.voters = append(w.voters, f.node())
-		}
-		if n > maxConfigured || w.seen != 0 && (!isRaftID(w.seen) || nodeOf(w.seen) != m.To) {
+		w.seen, w.voters = f.next(), f.nodes(maxConfigured)
+		if w.seen != 0 && (!isRaftID(w.seen) || nodeOf(w.seen) != m.To) {
 			f.fail()
 		}
 	case foundWord:
@@ -216,10 +282,17 @@ func UnmarshalMessage(b []byte) (Message, error) {
 		w.index, w.term = f.next(), f.next()
 	case chunkWord, chunkAckWord:
 		w.chunk = f.chunk(w.kind == chunkAckWord)
+	case queryWord:
+		w.nonce, w.voters = f.next(), f.nodes(maxMembers)
+	case responseWord:
+		w.seen, w.nonce, w.response = f.next(), f.next(), f.response(w.id)
+		if !isRaftID(w.seen) || nodeOf(w.seen) == nodeOf(w.id) {
+			f.fail()
+		}
 	default:
 		f.fail()
 	}
-	sender := w.kind != joinWord && w.kind != refuseWord
+	sender := w.kind != joinWord && w.kind != refuseWord && w.kind != queryWord && w.kind != responseWord
 	if f.bad || len(f.b) > 0 || !isRaftID(w.id) || m.quorum != 0 && !isRaftID(m.quorum) || m.From == m.To || sender && nodeOf(w.id) != m.From {
 		return Message{}, fmt.Errorf("quorum message of kind %d and %d bytes is malformed", b[0], len(b))
 	}

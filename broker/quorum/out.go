@@ -82,8 +82,9 @@ type Joining struct {
 
 // Warning says what is wrong with a node, in constant words.
 type Warning struct {
-	Node NodeID
-	Text string
+	Node   NodeID
+	Text   string
+	Detail string // the values, or empty
 }
 
 const (
@@ -93,13 +94,20 @@ const (
 	warnQuorum     = "ignoring a node of another quorum: its data directory is from another cluster or a failed bootstrap"
 	warnConfigured = "peer has a different controller.quorum.voters"
 	warnFull       = "cannot add the node: the quorum has reached its member limit"
+
+	warnLostEntries    = "a quorum member has lost metadata that it had acknowledged: its files were restored or damaged; sending it again"
+	warnLostOwnEntries = "this node has lost metadata that it had acknowledged: its files were restored or damaged; copying it from the controller"
+	warnWaitExpired    = "pawl.recovery.wait.ms has passed: voting without the absent voters; if this node's files were restored or damaged, metadata changes may be lost"
+	warnMinorityFork   = "ignoring a controller with another metadata history: its data directory is from before the other voters were added; stop it and start it with an empty directory"
 )
 
 // warn tells the operator, once in a reign.
-func (q *Quorum) warn(n NodeID, text string, out *Out) {
-	w := Warning{n, text}
+func (q *Quorum) warn(n NodeID, text string, out *Out) { q.warnWith(n, text, "", out) }
+
+func (q *Quorum) warnWith(n NodeID, text, detail string, out *Out) {
+	w := Warning{n, text, detail}
 	for _, old := range q.warned {
-		if old == w {
+		if old.Node == n && old.Text == text {
 			return
 		}
 	}

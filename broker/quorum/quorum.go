@@ -2,7 +2,7 @@
 // machine: time, disk results and messages come in as calls, and the records to
 // save, messages to send and entries to apply go out in an Out.
 //
-// It adds four guarantees to raft's:
+// It adds six guarantees to raft's:
 //
 //   - Nothing is sent or applied before the state it depends on is durable. At
 //     most one Save is outstanding; later changes go into the next.
@@ -10,6 +10,10 @@
 //     its term, and with it all earlier commits.
 //   - A voter that has lost its disk gets a new identity (ids.go), and the voters
 //     bootstrap exactly one quorum (found.go).
+//   - A member whose files went back to an earlier state catches up (rewind.go),
+//     and neither votes twice nor helps to lose a committed entry (recovery.go).
+//   - If a majority went back, a node with the newer history does not follow
+//     it (fork.go).
 //   - It is deterministic. Raft draws election timeouts from crypto/rand, so this
 //     package runs the timer and tells raft when to campaign.
 //
@@ -71,6 +75,9 @@ type Config struct {
 	ElectionTicks int
 	// RetryAfter is how long a Save that found no space waits.
 	RetryAfter time.Duration
+	// RecoveryWait is how long a restarted voter waits for absent voters before it
+	// trusts its own files. Zero does not wait, and a negative value has no limit.
+	RecoveryWait time.Duration
 	// MaxProposalBytes is the size of the largest proposal.
 	MaxProposalBytes int
 	// MaxLogBytes is how many bytes of entries the caller applies before it calls
@@ -89,7 +96,7 @@ type Config struct {
 func DefaultConfig(id NodeID) Config {
 	return Config{
 		ID: id, Voters: []NodeID{id}, Tick: 100 * time.Millisecond, ElectionTicks: 10,
-		RetryAfter: 100 * time.Millisecond, MaxProposalBytes: 8 << 20,
+		RetryAfter: 100 * time.Millisecond, RecoveryWait: 45 * time.Second, MaxProposalBytes: 8 << 20,
 		MaxLogBytes: 20 << 20, SnapshotChunkBytes: 256 << 10,
 	}
 }
@@ -154,6 +161,11 @@ type Quorum struct {
 	compacted Index       // of the latest durable snapshot
 	inbox     inbox       // what came while a Save was outstanding
 	transfers transfers
+
+	session  session
+	recovery recovery
+	verified []leaderSession // the latest leaders that this node may follow
+	fork     *Fork
 
 	applied     Index
 	appliedTerm Term
@@ -222,6 +234,9 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) 
 		return nil, fmt.Errorf("%w: node %d, this is node %d", ErrOtherNode, nodeOf(p.id), cfg.ID)
 	}
 	q.id = p.id
+	if q.named && cfg.RecoveryWait != 0 {
+		q.recovery = recovery{phase: querying, blockedAt: clock.Never}
+	}
 	q.written = p.hard
 	if !p.founded() && slices.Equal(q.configured, []NodeID{cfg.ID}) {
 		p.snapshot = foundingSnapshot(foundedBy(q.id, []uint64{q.id}))
@@ -309,6 +324,7 @@ func (q *Quorum) Woken(now clock.Instant, out *Out) {
 		}
 		if now >= q.nextTick {
 			q.tickTransfers()
+			q.tickRecovery(out)
 			q.tick(out)
 			if q.nextTick = q.nextTick.Add(q.cfg.Tick); q.nextTick <= now {
 				q.nextTick = now.Add(q.cfg.Tick)
@@ -322,6 +338,7 @@ func (q *Quorum) Woken(now clock.Instant, out *Out) {
 func (q *Quorum) start(out *Out) {
 	q.started, q.since = true, q.now
 	q.nextTick = q.now.Add(q.cfg.Tick)
+	q.startRecovery(out)
 	switch {
 	case q.lone():
 		check(q.node.Campaign())

@@ -27,7 +27,7 @@ func (q *Quorum) run(out *Out) {
 			q.handle(q.node.Ready(), out)
 		default:
 			q.tell(out)
-			if !q.maintain(out) {
+			if !q.advanceRecovery(out) && !q.maintain(out) {
 				return
 			}
 		}
@@ -65,7 +65,7 @@ func (q *Quorum) save(ready raft.Ready, out *Out) {
 		snapshot, err := snapshotRecordOf(ready.Snapshot)
 		check(err)
 		s.Replace = true
-		s.Records = [][]byte{encodeIdentity(q.id), snapshot.encode()}
+		s.Records = snapshot.records(q.id)
 		last = snapshot.index
 	}
 	// A crash may leave any number of the records, from the first. So what this
@@ -105,11 +105,8 @@ func (q *Quorum) saveCompaction(out *Out) {
 	check(err)
 	q.written = q.hard
 	q.written.commit = uint64(c.Index) // what is committed comes after it
-	s := &Save{Replace: true, Records: [][]byte{
-		encodeIdentity(q.id),
-		snapshotRecord{uint64(c.Index), term, q.membersAt(c.Index), c.Data}.encode(),
-		q.written.encode(),
-	}}
+	snapshot := snapshotRecord{uint64(c.Index), term, q.membersAt(c.Index), c.Data}
+	s := &Save{Replace: true, Records: append(snapshot.records(q.id), q.written.encode())}
 	if last := q.last(); last > uint64(c.Index) {
 		entries, err := q.store.Entries(uint64(c.Index)+1, last+1, ^uint64(0))
 		check(err)
@@ -226,6 +223,7 @@ func (q *Quorum) commit(e *raftpb.Entry, out *Out) {
 		q.pending = q.pending[1:]
 	}
 	ours := len(q.pending) > 0 && q.pending[0].term == q.appliedTerm
+	q.noteTerm(e)
 	isChange := e.GetType() == raftpb.EntryConfChangeV2
 	if isChange {
 		q.change(e)
@@ -258,10 +256,10 @@ func (q *Quorum) send(m *raftpb.Message, out *Out) {
 		}
 	case raftpb.MsgSnap:
 		m.Snapshot = forMember(m.GetSnapshot(), m.GetTo())
-		q.sendSnapshot(Message{From: q.cfg.ID, To: to, quorum: q.members.quorum, body: m}, out)
+		q.sendSnapshot(q.stamp(Message{From: q.cfg.ID, To: to, quorum: q.members.quorum, body: m}), out)
 		return
 	}
-	out.Messages = append(out.Messages, Message{From: q.cfg.ID, To: to, quorum: q.members.quorum, body: m})
+	out.Messages = append(out.Messages, q.stamp(Message{From: q.cfg.ID, To: to, quorum: q.members.quorum, body: m}))
 }
 
 // needsHeartbeat limits a learner to one heartbeat per tick. Raft sends one to every member

@@ -86,8 +86,11 @@ func (q *Quorum) take(m Message, out *Out) {
 		return
 	}
 	q.hear(m.body.GetFrom())
-	if q.lateWord(m.body) || !q.fits(m.body) {
+	if q.lateWord(m.body) || !q.fits(m.body) || !q.admit(m, out) || q.rewind(m.body, out) {
 		return
+	}
+	if m.body.GetType() == raftpb.MsgHeartbeat {
+		m.body = q.checkHeartbeat(m.body, out)
 	}
 	if err := q.node.Step(m.body); err != nil {
 		return // raft refuses what comes from nowhere; so a message may be lost

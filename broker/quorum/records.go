@@ -39,7 +39,12 @@ const (
 	kindChange     = 6
 )
 
-const formatVersion = 2
+// A sequence whose snapshot has a term history is of version 3, so that an older release
+// reports the version and not corruption.
+const (
+	formatVersion      = 2
+	formatVersionTerms = 3
+)
 
 // Where a quorum begins. It is not 0, so that who joins later cannot take the
 // entries that follow for the whole log, and must be sent a snapshot, which
@@ -131,6 +136,15 @@ func (s snapshotRecord) encode() []byte {
 	return append(s.members.appendTo(b), s.data...)
 }
 
+// records returns the start of a sequence with this snapshot.
+func (s snapshotRecord) records(id uint64) [][]byte {
+	identity := encodeIdentity(id)
+	if len(s.members.terms) > 0 {
+		identity[1] = formatVersionTerms
+	}
+	return [][]byte{identity, s.encode()}
+}
+
 // past is what a sequence of records comes to.
 //
 // Invariants: entries follow the snapshot without gaps, and there are none
@@ -195,7 +209,7 @@ func (p *past) add(r []byte, at int) error {
 		return p.addEntry(r[0], term, index, append([]byte(nil), f.b...))
 	case kindIdentity:
 		version := f.next()
-		if !f.bad && version != formatVersion {
+		if !f.bad && version != formatVersion && version != formatVersionTerms {
 			return fmt.Errorf("%w: format version %d, want version %d", ErrOldFormat, version, formatVersion)
 		}
 		if p.id = f.next(); f.bad || len(f.b) > 0 || !isRaftID(p.id) {
@@ -321,6 +335,23 @@ func (f *fields) next() uint64 {
 	}
 	f.b = f.b[n:]
 	return v
+}
+
+// count reads the length of a list.
+func (f *fields) count(limit uint64) uint64 {
+	n := f.next()
+	if n > limit {
+		f.fail()
+		return 0
+	}
+	return n
+}
+
+func appendUvarints(b []byte, values ...uint64) []byte {
+	for _, v := range values {
+		b = binary.AppendUvarint(b, v)
+	}
+	return b
 }
 
 func (f *fields) flag() bool {

@@ -17,6 +17,8 @@ type Status struct {
 	Leader  NodeID // or NoNode
 	Commit  Index
 	Members []MemberStatus // by node; the newer incarnation of one after the older
+	Wait    *Wait          // see Quorum.Wait
+	Fork    *Fork
 }
 
 // MemberStatus is one member's part.
@@ -44,7 +46,7 @@ func (q *Quorum) Members() []Member {
 // Status returns what this node knows of the quorum.
 func (q *Quorum) Status(now clock.Instant) Status {
 	st := q.node.BasicStatus()
-	s := Status{Term: q.told.Term, Leader: q.told.Node, Commit: Index(st.GetCommit())}
+	s := Status{Term: q.told.Term, Leader: q.told.Node, Commit: Index(st.GetCommit()), Wait: q.Wait(), Fork: q.fork}
 	for _, m := range q.Members() {
 		ms := MemberStatus{Member: m, Heard: never, CaughtUp: never}
 		id := raftID(m.Node, m.Incarnation)

@@ -82,9 +82,8 @@ func validEntries(m *raftpb.Message) error {
 	return nil
 }
 
-// fits reports whether raft can be told m in the state it is in. What a node
-// acknowledges, and what its leader therefore knows it to have, is durable; so
-// nobody can truly speak of more than that.
+// fits reports whether raft can be told m in the state it is in. A heartbeat's
+// commit index is checked by checkHeartbeat.
 func (q *Quorum) fits(m *raftpb.Message) bool {
 	switch m.GetType() {
 	case raftpb.MsgVote, raftpb.MsgPreVote:
@@ -93,8 +92,6 @@ func (q *Quorum) fits(m *raftpb.Message) bool {
 	case raftpb.MsgTimeoutNow:
 		st := q.node.BasicStatus()
 		return st.Lead == m.GetFrom() && st.GetTerm() == m.GetTerm() && q.votes()
-	case raftpb.MsgHeartbeat:
-		return m.GetCommit() <= q.last()
 	case raftpb.MsgAppResp:
 		return m.GetReject() || m.GetIndex() <= q.last()
 	case raftpb.MsgHeartbeatResp:

@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"hash/fnv"
 	"io"
@@ -42,6 +43,11 @@ type world struct {
 	made     int
 	warnings map[string]int
 
+	wait      time.Duration // Config.RecoveryWait
+	forgetful *actor        // the node whose disk goes back
+	copies    [][][]byte    // of its disk
+
+	rollbacks                                      int
 	crashes, wipes, reigns, restores, reads, moves int
 }
 
@@ -53,7 +59,12 @@ type plan struct {
 	idle               bool // no client does anything
 	storm              bool // much goes wrong at once, and some nodes lose their disks again and again
 	chunks             bool // snapshots travel in chunks of testChunkBytes
+	recovery           bool // nodes enable recovery at levelIndex, and wait for each other without limit
+	rollbacks          bool // the disk of one node goes back to earlier states; needs recovery
 }
+
+// levelIndex stands for the entry that raises the feature level.
+const levelIndex = 2
 
 const testChunkBytes = 256
 
@@ -97,7 +108,7 @@ func (e *events) Pop() any {
 }
 
 func newWorld(t testing.TB, seed uint64, p plan, trace io.Writer) *world {
-	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 7)), trace: trace, plan: p, calm: p.reliable,
+	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 7)), trace: trace, plan: p, calm: p.reliable, wait: -1,
 		leaders: map[Term]NodeID{}, reigning: map[uint64]bool{}, founded: map[uint64]bool{}, chosen: map[Index]string{}, lost: map[string]bool{}, warnings: map[string]int{}}
 	for id := range NodeID(p.voters + p.others) {
 		a := &actor{id: id}
@@ -113,6 +124,10 @@ func newWorld(t testing.TB, seed uint64, p plan, trace io.Writer) *world {
 		w.after(0, func() { w.rage(order) })
 	} else {
 		w.after(w.upTo(time.Second), w.mischief)
+	}
+	if p.rollbacks {
+		w.forgetful = w.nodes[w.rng.IntN(min(p.voters+1, len(w.nodes)))]
+		w.after(0, w.forget)
 	}
 	if !p.idle {
 		w.after(w.upTo(time.Second), w.work)
@@ -164,7 +179,7 @@ func (w *world) start(a *actor) {
 	if cfg.Voters = w.voters(); a.voters != nil {
 		cfg.Voters = a.voters
 	}
-	cfg.SnapshotChunkBytes = testChunkBytes
+	cfg.SnapshotChunkBytes, cfg.RecoveryWait = testChunkBytes, w.wait
 	cfg.Address = fmt.Sprintf("host%d", a.id)
 	var out Out
 	q, err := New(cfg, rand.New(rand.NewPCG(w.rng.Uint64(), uint64(a.id))), a.disk, &out)
@@ -193,6 +208,9 @@ func (w *world) call(a *actor, do func(q *Quorum, out *Out)) {
 
 func (w *world) act(a *actor, out *Out) {
 	w.note(a, out)
+	if w.plan.recovery && a.q.Applied() >= levelIndex {
+		a.q.EnableRecovery()
+	}
 	if out.Save != nil {
 		w.write(a, out.Save)
 	}
@@ -242,6 +260,9 @@ func (w *world) act(a *actor, out *Out) {
 	if out.Members != nil {
 		w.moves++
 		w.founded[a.q.members.quorum] = true
+	}
+	if a.q.Fork() != nil && !w.calm {
+		w.t.Errorf("node %d reports a fork: %+v", a.id, a.q.Fork())
 	}
 	for _, warning := range out.Warnings {
 		w.warnings[warning.Text]++
@@ -710,6 +731,8 @@ func (w *world) show() string {
 	return b.String()
 }
 
+var worldSeeds = flag.Uint64("seeds", 10, "seeds per plan in TestWorlds")
+
 // TestWorlds runs many seeds, which must hold what was promised, and the first
 // twice: it must be the same again.
 func TestWorlds(t *testing.T) {
@@ -726,9 +749,14 @@ func TestWorlds(t *testing.T) {
 		{"operators", plan{voters: 3, others: 3, ops: true}},
 		{"snapshot chunks", plan{voters: 3, others: 2, wipes: true, cramps: true, chunks: true}},
 		{"everything", plan{voters: 4, others: 2, ops: true, wipes: true, cramps: true}},
+		{"everything with recovery", plan{voters: 4, others: 2, ops: true, wipes: true, cramps: true, chunks: true, recovery: true}},
+		{"one voter with recovery", plan{voters: 1, others: 2, recovery: true}},
+		{"rollbacks", plan{voters: 3, others: 1, recovery: true, rollbacks: true}},
+		{"rollbacks of five", plan{voters: 5, recovery: true, rollbacks: true}},
+		{"rollbacks with operators", plan{voters: 3, others: 3, ops: true, cramps: true, chunks: true, recovery: true, rollbacks: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			seeds := uint64(10)
+			seeds := *worldSeeds
 			if testing.Short() {
 				seeds = 4
 			}
@@ -748,6 +776,7 @@ func TestWorlds(t *testing.T) {
 					sums[i] = h.Sum64()
 					sum.crashes, sum.wipes, sum.reigns, sum.restores = sum.crashes+w.crashes, sum.wipes+w.wipes, sum.reigns+w.reigns, sum.restores+w.restores
 					sum.reads, sum.moves, sum.made = sum.reads+w.reads, sum.moves+w.moves, sum.made+len(w.promise)
+					sum.rollbacks += w.rollbacks
 				}
 				if sums[0] != sums[1] {
 					t.Fatalf("seed %d: two runs differ", seed)
@@ -755,7 +784,7 @@ func TestWorlds(t *testing.T) {
 			}
 			t.Logf("%d crashes, %d lost disks, %d reigns, %d promises, %d reads, %d snapshots restored, %d memberships",
 				sum.crashes, sum.wipes, sum.reigns, sum.made, sum.reads, sum.restores, sum.moves)
-			if sum.crashes == 0 || sum.reigns == 0 || sum.made == 0 || sum.reads == 0 {
+			if sum.crashes == 0 || sum.reigns == 0 || sum.made == 0 || sum.reads == 0 || c.plan.rollbacks && sum.rollbacks == 0 {
 				t.Fatal("the seeds do not try everything")
 			}
 		})

@@ -2,8 +2,11 @@ package check
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -23,6 +26,10 @@ func (c *Checker) Altered(node int) {
 	n := c.nodes[node]
 	n.altered, n.lost = true, untold
 	c.Losses++
+	// No other node need know of a candidacy, so the node may vote again in its term.
+	maps.DeleteFunc(c.votes, func(v quorum.Vote, candidate uint64) bool { //pawl:unordered each by itself
+		return candidate == v.Voter && metadata.NodeID(v.Node()) == n.id
+	})
 	for _, l := range n.lives { //pawl:unordered each by itself
 		l.unknown, l.incomplete = true, true
 	}

@@ -30,6 +30,8 @@ type Timing struct {
 	MinSessionMillis int64 // pawl.session.min.timeout.ms
 	ConfirmMillis    int64 // pawl.read.confirm.timeout.ms
 	ElectionMillis   int64 // controller.quorum.election.timeout.ms
+	// RecoveryWaitMillis is pawl.recovery.wait.ms. A run that alters files never shortens it.
+	RecoveryWaitMillis int64
 }
 
 const (
@@ -54,6 +56,7 @@ func (c *Config) searchFields() []field {
 		{"min_session_ms", &t.MinSessionMillis, 0, 1 << 30},
 		{"confirm_ms", &t.ConfirmMillis, 0, 3000},
 		{"election_ms", &t.ElectionMillis, 0, 1 << 30},
+		{"recovery_wait_ms", &t.RecoveryWaitMillis, -1, 1 << 30},
 	}
 }
 
@@ -77,6 +80,7 @@ func (c *Config) drawSearch(seed uint64) {
 		LeaseMillis: one(0, 0, 0, 0, -1, 150), HeartbeatMillis: one(0, 0, 0, 250), MinSessionMillis: one(0, 0, 600, 9000),
 		ConfirmMillis: one(0, 0, 1000), ElectionMillis: one(0, 0, 500),
 	}
+	c.Timing.RecoveryWaitMillis = []int64{0, 500, -1}[kernel.Stream(seed, "swarm recovery wait").IntN(3)]
 	if c.Search.FetchWaitMillis > 0 || c.Search.Burst > 0 { // otherwise a few runs would take most of the CPU time
 		c.ThinkMicros = max(c.ThinkMicros, 20_000)
 	}

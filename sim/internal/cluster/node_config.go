@@ -59,7 +59,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 			Setting("min.insync.replicas", run.MinISR),
 			Setting("broker.session.timeout.ms", run.SessionMillis),
 			Setting("leader.imbalance.check.interval.seconds", run.RebalanceSeconds))
-		settings = append(settings, timingSettings(run.Timing)...)
+		settings = append(settings, timingSettings(run.Timing, run.AltersFiles())...)
 		for _, v := range c.Machines[:run.Voters] {
 			cfg.Controllers = append(cfg.Controllers, v.peerAddress())
 		}
@@ -80,7 +80,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	return cfg
 }
 
-func timingSettings(t swarm.Timing) (settings []metadata.Config) {
+func timingSettings(t swarm.Timing, altersFiles bool) (settings []metadata.Config) {
 	add := func(name string, value, least int64) {
 		if value != 0 {
 			settings = append(settings, Setting(name, max(value, least)))
@@ -91,6 +91,9 @@ func timingSettings(t swarm.Timing) (settings []metadata.Config) {
 	add("pawl.session.min.timeout.ms", t.MinSessionMillis, 1)
 	add("pawl.read.confirm.timeout.ms", t.ConfirmMillis, 100)
 	add("controller.quorum.election.timeout.ms", t.ElectionMillis, 1)
+	if t.RecoveryWaitMillis < 0 || !altersFiles {
+		add("pawl.recovery.wait.ms", t.RecoveryWaitMillis, -1)
+	}
 	return settings
 }
 

@@ -1,0 +1,49 @@
+package office
+
+import (
+	"log/slog"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
+)
+
+// recoveryLine says why the quorum's recovery keeps this node without a controller, or
+// returns nil.
+func (o *Office) recoveryLine(now clock.Instant) *Line {
+	if f := o.log.Quorum().Fork(); f != nil {
+		return new(forkLine(f))
+	}
+	if w := o.log.Quorum().Wait(); w != nil {
+		return new(o.waitLine(w, now))
+	}
+	return nil
+}
+
+// waitLine explains why a restarted voter does not vote yet.
+func (o *Office) waitLine(w *quorum.Wait, now clock.Instant) Line {
+	text := "no active controller: after a restart this node does not vote until the other voters confirm that it has lost no metadata; start them"
+	if w.Behind {
+		text = "no active controller: another voter has metadata that this node may have lost in a restart; start that voter"
+	}
+	var voters []string
+	for _, n := range w.Voters {
+		voters = append(voters, o.place(metadata.NodeID(n)))
+	}
+	remaining := "unlimited"
+	if w.Until != clock.Never {
+		remaining = round(w.Until.Sub(now)).String()
+	}
+	return Line{slog.LevelWarn, text, []slog.Attr{
+		slog.String("waiting_for", strings.Join(voters, ", ")), slog.Duration("elapsed", round(now.Sub(w.Since))),
+		slog.String("remaining", remaining), slog.String("setting", "pawl.recovery.wait.ms"),
+	}}
+}
+
+// forkLine explains why a node with another metadata history does not serve.
+func forkLine(f *quorum.Fork) Line {
+	return Line{slog.LevelError, "not serving: the controller's metadata history contradicts this node's", []slog.Attr{
+		slog.String("cause", f.Cause()), slog.String("next_step", quorum.ForkNextStep),
+	}}
+}

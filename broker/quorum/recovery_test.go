@@ -1,0 +1,281 @@
+package quorum
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+)
+
+// restore stops a node and replaces its disk.
+func (a *actor) restore(disk [][]byte) {
+	a.q, a.save, a.disk, a.past = nil, nil, slices.Clone(disk), past{}
+	for i, r := range disk {
+		check(a.past.add(r, i))
+	}
+}
+
+// forget is the rollback fault. It puts back an earlier copy of one node's disk, or cuts
+// records off it, sometimes with a crash of all nodes. Meanwhile another node is often cut
+// off, so that the forgetful one matters to every majority.
+func (w *world) forget() {
+	if w.calm {
+		return
+	}
+	w.after(w.upTo(4*time.Second), w.forget)
+	a := w.forgetful
+	w.copies = append(w.copies, slices.Clone(a.disk))
+	if slices.ContainsFunc(w.nodes, func(b *actor) bool { return b.past.hard.commit < levelIndex }) {
+		return
+	}
+	lagging := w.any()
+	lagging.cut = true
+	w.after(w.upTo(time.Second), func() {
+		lagging.cut = false
+		if w.calm {
+			return
+		}
+		if l := w.leader(); l != nil && w.chance(50) {
+			l.cut = true
+			w.after(w.upTo(5*time.Second), func() { l.cut = false })
+		}
+		all := w.chance(30)
+		for _, b := range w.nodes {
+			if all || b == a {
+				w.crash(b)
+			}
+		}
+		disk := w.copies[w.rng.IntN(len(w.copies))]
+		if w.chance(60) || len(disk) == 0 {
+			disk = a.disk[:max(min(len(a.disk), 1), len(a.disk)-w.rng.IntN(40))]
+		}
+		w.rollbacks++
+		a.restore(disk)
+	})
+}
+
+// loseAcknowledgement commits an entry on the leader and one follower. That follower
+// then restarts without it, while the leader is cut off.
+func loseAcknowledgement(t testing.TB, wait time.Duration, records func(before [][]byte) [][]byte) (w *world, leader, forgetful *actor) {
+	w = calmWorld(t, plan{voters: 3, recovery: true})
+	w.commit("first")
+	w.pass(time.Second)
+	leader = w.leader()
+	forgetful, lagging := w.others(leader)[0], w.others(leader)[1]
+	before := slices.Clone(forgetful.disk)
+	lagging.cut = true
+	w.commit("precious")
+	forgetful.restore(records(before))
+	leader.cut, lagging.cut, w.wait = true, false, wait
+	w.start(forgetful)
+	return w, leader, forgetful
+}
+
+func wholeCopy(disk [][]byte) [][]byte { return disk }
+
+func TestVoterThatLostAnEntryWaitsForIt(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		records func([][]byte) [][]byte
+	}{
+		{"last write", wholeCopy},
+		{"before the feature level", func(disk [][]byte) [][]byte { return disk[:2] }},
+		{"only the identity", func(disk [][]byte) [][]byte { return disk[:1] }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w, leader, forgetful := loseAcknowledgement(t, -1, c.records)
+			w.pass(time.Minute)
+			if l := w.leader(); l != nil {
+				t.Fatalf("node %d leads", l.id)
+			}
+			if wait := forgetful.q.Wait(); wait == nil || !slices.Equal(wait.Voters, []NodeID{leader.id}) || wait.Until != clock.Never {
+				t.Fatalf("it waits for %+v, want node %d without limit", wait, leader.id)
+			}
+			leader.cut = false
+			w.settle0()
+			w.verify(w.leader())
+		})
+	}
+}
+
+func TestRecoveryWaitExpires(t *testing.T) {
+	q := &quiet{TB: t}
+	w, _, _ := loseAcknowledgement(q, 10*time.Second, wholeCopy)
+	w.pass(9 * time.Second)
+	if w.leader() != nil || w.warnings[warnWaitExpired] != 0 {
+		t.Fatalf("it did not wait:\n%s", w.show())
+	}
+	w.pass(3 * time.Second)
+	if w.leader() == nil || w.warnings[warnWaitExpired] != 1 {
+		t.Fatalf("warnings %v:\n%s", w.warnings, w.show())
+	}
+	if len(q.failures) == 0 {
+		t.Fatal("no entry was lost, so the wait protected nothing")
+	}
+}
+
+// The voter with the entry responds and is cut off again.
+func TestVoterElectsNobodyBehindTheBestLog(t *testing.T) {
+	q := &quiet{TB: t}
+	w, leader, forgetful := loseAcknowledgement(q, 20*time.Second, wholeCopy)
+	leader.cut = false
+	w.saying = func(m Message) bool { return m.From != leader.id || m.word != nil }
+	w.until("it has every response", func() bool { return forgetful.q.recovery.phase == catchingUp })
+	leader.cut = true
+	w.pass(19 * time.Second)
+	if wait := forgetful.q.Wait(); w.leader() != nil || wait == nil || !wait.Behind || wait.Voters[0] != leader.id || len(q.failures) > 0 {
+		t.Fatalf("it waits for %+v; failures %v:\n%s", wait, q.failures, w.show())
+	}
+	w.until("it gives up", func() bool { return w.leader() != nil })
+}
+
+func TestRestartedVoterDoesNotVoteTwice(t *testing.T) {
+	w := calmWorld(t, plan{voters: 3, recovery: true})
+	w.commit("first")
+	old := w.leader()
+	a := w.others(old)[0]
+	before := slices.Clone(a.disk)
+	w.call(old, func(q *Quorum, out *Out) { q.Resign(w.now, out) })
+	w.until("another leads", func() bool { return w.leader() != nil && w.leader() != old })
+	w.saying = func(m Message) bool { return m.To != a.id || m.word != nil }
+	a.restore(before)
+	w.start(a)
+	w.until("it has every response", func() bool { return a.q.recovery.phase != querying })
+	term, far := old.q.hard.term, uint64(1000)
+	for _, m := range w.hears(a, from(old, a, &raftpb.Message{Type: raftpb.MsgVote.Enum(), Term: &term, LogTerm: &term, Index: &far})) {
+		if _, granted := VoteOf(m.Marshal()); granted {
+			t.Fatalf("it votes again: %v", m)
+		}
+	}
+	if a.past.hard.term != term {
+		t.Fatalf("it has saved term %d, want %d", a.past.hard.term, term)
+	}
+}
+
+func TestMemberWithAShortLogCatchesUp(t *testing.T) {
+	for _, recovery := range []bool{false, true} {
+		for _, observer := range []bool{false, true} {
+			t.Run(fmt.Sprintf("recovery=%t observer=%t", recovery, observer), func(t *testing.T) {
+				w := calmWorld(t, plan{voters: 3, others: 1, recovery: recovery})
+				l := w.leader()
+				a, term := w.others(l)[0], l.q.Leader().Term
+				if observer {
+					a = w.nodes[3]
+				}
+				before := slices.Clone(a.disk)
+				w.commit("x")
+				w.pass(time.Second)
+				a.restore(before)
+				w.start(a)
+				w.pass(300 * time.Millisecond)
+				if !slices.Contains(a.state, "x") || l.q.Leader() != (Leader{l.id, term}) {
+					t.Fatalf("it has not caught up in the same term:\n%s", w.show())
+				}
+				if w.warnings[warnLostEntries] != 1 || w.warnings[warnLostOwnEntries] == 0 {
+					t.Fatalf("warnings: %v", w.warnings)
+				}
+			})
+		}
+	}
+}
+
+// The old copy has uncommitted entries at the indexes that the leader says are committed.
+func TestHeartbeatDoesNotCommitAReplacedTail(t *testing.T) {
+	w := calmWorld(t, plan{voters: 3, recovery: true})
+	w.commit("first")
+	old := w.leader()
+	old.cut = true
+	for range 10 {
+		w.propose(old)
+	}
+	w.until("another leads", func() bool { return w.leader() != nil && w.leader() != old })
+	before := slices.Clone(old.disk)
+	old.cut = false
+	w.commit("x")
+	w.pass(time.Second)
+	old.restore(before)
+	w.start(old)
+	w.pass(time.Second)
+	if !slices.Equal(old.state, []string{"first", "x"}) {
+		t.Fatalf("it has applied %v", old.state)
+	}
+}
+
+// With two of four voters, a leader that removed one for a moment would have a majority.
+func TestResetProgressCommitsNothing(t *testing.T) {
+	w := calmWorld(t, plan{voters: 4})
+	l := w.leader()
+	absent := w.others(l)[:2]
+	absent[0].cut, absent[1].cut = true, true
+	applied := l.q.Applied()
+	w.propose(l)
+	w.pass(100 * time.Millisecond)
+	l.q.resetProgress(absent[0].q.id)
+	w.pass(300 * time.Millisecond)
+	if p, _ := l.q.progress(absent[0].q.id); p.Match != 0 || l.q.Applied() != applied {
+		t.Fatalf("match index %d, applied %d, want 0 and %d", p.Match, l.q.Applied(), applied)
+	}
+}
+
+func TestRestartTakesNoTimeout(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		plan plan
+		// before prepares the restart of a, a follower of l.
+		before func(w *world, l, a *actor)
+	}{
+		{"three voters", plan{voters: 3}, func(*world, *actor, *actor) {}},
+		{"one of five is down", plan{voters: 5}, func(w *world, l, _ *actor) { w.others(l)[1].q = nil }},
+		{"it reaches only the leader", plan{voters: 3}, func(w *world, l, a *actor) {
+			w.saying = func(m Message) bool { return m.From == l.id || m.To == l.id }
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			c.plan.recovery = true
+			w := calmWorld(t, c.plan)
+			w.commit("x")
+			l := w.leader()
+			a := w.others(l)[0]
+			c.before(w, l, a)
+			a.restore(a.disk)
+			w.start(a)
+			w.pass(a.q.cfg.Tick + 20*time.Millisecond) // the next heartbeat
+			if a.q.Leader().Node != l.id || a.q.recovery.phase != recovered {
+				t.Fatalf("phase %d:\n%s", a.q.recovery.phase, w.show())
+			}
+		})
+	}
+}
+
+func TestRestartOfAllVoters(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		voters int
+		first  func(w *world, a *actor) // what becomes of one voter
+		within time.Duration
+	}{
+		{"all return", 3, func(w *world, a *actor) { w.start(a) }, time.Second},
+		{"one with an empty directory", 3, func(w *world, a *actor) { a.restore(nil); w.start(a) }, time.Second},
+		{"one of five stays down", 5, func(*world, *actor) {}, 3 * time.Second},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := calmWorld(t, plan{voters: c.voters, recovery: true})
+			w.commit("x")
+			w.pass(time.Second)
+			for _, a := range w.nodes {
+				a.restore(a.disk)
+			}
+			c.first(w, w.nodes[0])
+			for _, a := range w.nodes[1:] {
+				w.start(a)
+			}
+			if w.pass(c.within); w.leader() == nil {
+				t.Fatalf("no leader after %v:\n%s", c.within, w.show())
+			}
+		})
+	}
+}

@@ -1,0 +1,79 @@
+package quorum
+
+import (
+	"fmt"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// Raft assumes that a member keeps what it has acknowledged, and never lowers its
+// match index within a term. A member whose files went back breaks that assumption,
+// so it rejects the index and the leader resets its progress. This uses only raft's
+// own messages, and works at every feature level.
+
+// checkHeartbeat returns the heartbeat to pass to raft, which would commit up to its
+// index without comparing entries. If this node cannot tell that it has the leader's
+// entry there, it rejects the index and keeps its own commit index.
+func (q *Quorum) checkHeartbeat(m *raftpb.Message, out *Out) *raftpb.Message {
+	st, commit := q.node.BasicStatus(), m.GetCommit()
+	if m.GetTerm() < st.GetTerm() || commit <= st.GetCommit() {
+		return m
+	}
+	if term, err := q.store.Term(commit); err == nil && term == m.GetTerm() {
+		return m
+	}
+	if last := q.last(); commit > last {
+		q.warnWith(q.cfg.ID, warnLostOwnEntries, fmt.Sprintf("acknowledged entry %d, but the log ends at %d", commit, last), out)
+	}
+	q.send(&raftpb.Message{
+		Type: raftpb.MsgAppResp.Enum(), From: m.To, To: m.From, Term: m.Term,
+		Reject: new(true), Index: &commit, RejectHint: new(min(commit, q.last())),
+	}, out)
+	m = proto.CloneOf(m)
+	m.Commit = nil
+	return m
+}
+
+// rewind resets a member's progress if m rejects an index that the member has
+// acknowledged, and reports whether it did. A delayed rejection costs one probe.
+func (q *Quorum) rewind(m *raftpb.Message, out *Out) bool {
+	if m.GetType() != raftpb.MsgAppResp || !m.GetReject() {
+		return false
+	}
+	st, id := q.node.BasicStatus(), m.GetFrom()
+	p, ok := q.progress(id)
+	if st.RaftState != raft.StateLeader || st.GetTerm() != m.GetTerm() || !ok || p.Match == 0 || m.GetIndex() > p.Match {
+		return false
+	}
+	assert.Reached("quorum: match index of a member reset")
+	if m.GetRejectHint() < m.GetIndex() {
+		q.warnWith(nodeOf(id), warnLostEntries, fmt.Sprintf("acknowledged entry %d, but has at most %d", p.Match, m.GetRejectHint()), out)
+	}
+	q.resetProgress(id)
+	return true
+}
+
+// resetProgress makes raft probe a member again. Raft has no call for that, so the
+// member is removed from this node's configuration and added back. Meanwhile a
+// placeholder that acknowledges nothing takes a voter's place, because raft would
+// commit with the smaller majority. The placeholder has this node's node id, so send
+// drops its messages.
+func (q *Quorum) resetProgress(id uint64) {
+	apply := func(what raftChange, id uint64) {
+		q.node.ApplyConfChange(&raftpb.ConfChange{Type: what.Enum(), NodeId: &id})
+	}
+	if !q.members.voter(id) {
+		apply(dropMember, id)
+		apply(addLearner, id)
+		return
+	}
+	placeholder := raftID(q.cfg.ID, 0) // no member has incarnation 0
+	apply(makeVoter, placeholder)
+	apply(dropMember, id)
+	apply(makeVoter, id)
+	apply(dropMember, placeholder)
+}

@@ -1,0 +1,162 @@
+package quorum
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// termStart identifies the entries of one term. A majority that was restored from
+// old copies uses terms and indexes again, but not the nonce.
+type termStart struct {
+	term  uint64
+	first uint64 // the index of the term's first entry
+	nonce uint64 // the leader's session, or 0 before its term marker
+}
+
+// termHistory lists a log's terms, oldest first, like PostgreSQL's timeline history.
+// It starts at the log's first term marker, is part of every snapshot, and is never
+// changed in place.
+type termHistory []termStart
+
+// maxTerms is how many of the latest terms a history keeps.
+const maxTerms = 512
+
+// after returns the history of the log with e appended, and whether it differs.
+func (h termHistory) after(e *raftpb.Entry) (termHistory, bool) {
+	next := termStart{term: e.GetTerm(), first: e.GetIndex()}
+	if e.GetType() == raftpb.EntryConfChangeV2 {
+		c, _, err := decodeChange(e.GetData())
+		check(err) // validated when it was received or read
+		next.nonce = c.nonce
+	}
+	sameTerm := len(h) > 0 && h[len(h)-1].term == next.term
+	switch {
+	case next.nonce == 0 && (sameTerm || len(h) == 0):
+		return h, false
+	case sameTerm:
+		h, next.first = h[:len(h)-1], h[len(h)-1].first
+	case len(h) == maxTerms:
+		h = h[1:]
+	}
+	return append(slices.Clip(h), next), true
+}
+
+// marked reports whether the history ends with the marker of term.
+func (h termHistory) marked(term uint64) bool {
+	return len(h) > 0 && h[len(h)-1].term == term && h[len(h)-1].nonce != 0
+}
+
+// knownFrom returns the index before which the history may have dropped terms.
+func (h termHistory) knownFrom() uint64 {
+	if len(h) < maxTerms {
+		return 0
+	}
+	return h[0].first
+}
+
+// agrees reports whether two logs may be equal up to and including index, and no
+// term has had two leaders in them.
+func (h termHistory) agrees(other termHistory, index uint64) bool {
+	from := max(h.knownFrom(), other.knownFrom())
+	for len(h) > 0 || len(other) > 0 {
+		var only termStart // a term that one log lacks
+		switch {
+		case len(other) == 0 || len(h) > 0 && h[0].term < other[0].term:
+			only, h = h[0], h[1:]
+		case len(h) == 0 || other[0].term < h[0].term:
+			only, other = other[0], other[1:]
+		default:
+			a, b := h[0], other[0]
+			if a.first != b.first || a.nonce != b.nonce && a.nonce != 0 && b.nonce != 0 {
+				return false
+			}
+			h, other = h[1:], other[1:]
+			continue
+		}
+		if from <= only.first && only.first <= index {
+			return false
+		}
+	}
+	return true
+}
+
+// appendTo writes the number of terms, and each one's term, first index and nonce,
+// as uvarints.
+func (h termHistory) appendTo(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(len(h)))
+	for _, t := range h {
+		b = appendUvarints(b, t.term, t.first, t.nonce)
+	}
+	return b
+}
+
+func (f *fields) termHistory() (h termHistory) {
+	var previous termStart
+	for range f.count(maxTerms) {
+		t := termStart{f.next(), f.next(), f.next()}
+		if t.term <= previous.term || t.first <= previous.first {
+			f.fail()
+			return nil
+		}
+		h, previous = append(h, t), t
+	}
+	return h
+}
+
+// markTerm is the change by which a leader records its nonce. It changes no member.
+// A node without other members has no log to compare its own with.
+func (q *Quorum) markTerm(*Out) (change, bool) {
+	due := q.session.marksTerms && !q.alone() && !q.members.terms.marked(uint64(q.told.Term))
+	return change{what: changesNone, id: q.id, nonce: q.session.nonce}, due
+}
+
+// noteTerm adds a committed entry to the term history.
+func (q *Quorum) noteTerm(e *raftpb.Entry) {
+	if terms, changed := q.members.terms.after(e); changed {
+		q.members.terms = terms
+		q.history = append(q.history, historical{Index(e.GetIndex()), q.members})
+	}
+}
+
+// position is the term and index of an entry.
+type position struct{ term, index uint64 }
+
+// before is raft's order of logs by their last entries.
+func (p position) before(other position) bool {
+	return p.term < other.term || p.term == other.term && p.index < other.index
+}
+
+// logSummary describes a node's durable log to another node.
+type logSummary struct {
+	applied, last position
+	terms         termHistory // up to last
+}
+
+func (q *Quorum) lastPosition() position {
+	term, err := q.store.Term(q.last())
+	check(err)
+	return position{term, q.last()}
+}
+
+func (q *Quorum) summary() *logSummary {
+	s := &logSummary{position{uint64(q.appliedTerm), uint64(q.applied)}, q.lastPosition(), q.members.terms}
+	if s.last.index > s.applied.index {
+		entries, err := q.store.Entries(s.applied.index+1, s.last.index+1, math.MaxUint64)
+		check(err)
+		for _, e := range entries {
+			s.terms, _ = s.terms.after(e)
+		}
+	}
+	return s
+}
+
+func (s *logSummary) appendTo(b []byte) []byte {
+	return s.terms.appendTo(appendUvarints(b, s.applied.term, s.applied.index, s.last.term, s.last.index))
+}
+
+func (f *fields) logSummary() *logSummary {
+	return &logSummary{position{f.next(), f.next()}, position{f.next(), f.next()}, f.termHistory()}
+}
