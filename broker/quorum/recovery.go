@@ -85,6 +85,9 @@ func (r *recovery) responseOf(n NodeID) *response {
 
 func (q *Quorum) isQuerying() bool { return q.recovery.phase == querying && q.session.enabled() }
 
+// Recovering reports whether this node depends on other voters because it has restarted.
+func (q *Quorum) Recovering() bool { return q.isQuerying() || q.recovery.phase == catchingUp }
+
 // findings is what the responses come to.
 type findings struct {
 	voters  []uint64 // of the newest membership

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 )
@@ -34,10 +35,15 @@ func uncleanFailover(e *env) {
 	e.Lossy.Restrict(index)
 	restoreLagging := takeDown(e, e.Machine(lagging), killed)
 	if awaitWrites(e, index, "while one replica is down", lagging) {
+		// A restarted voter needs the others to rejoin the quorum, which precedes its first fetch.
+		restoreLagging()
+		e.RunUntil(cluster.HealLimit, func() bool {
+			node := e.Machine(lagging).Node
+			return node != nil && node.Quorum() != nil && node.Quorum().Leader().Node != quorum.NoNode && !node.Quorum().Recovering()
+		})
 		for _, node := range others {
 			takeDown(e, e.Machine(node), killed)
 		}
-		restoreLagging()
 		awaitWrites(e, index, "while the last in-sync replicas are down", others...)
 	}
 	for _, node := range p.Replicas {
