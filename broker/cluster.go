@@ -294,6 +294,11 @@ func (n *Node) actReplication() bool {
 		c.member.Damaged(out.Damaged, n.env.Clock.Now(), &c.memberOut)
 		out.Damaged = nil
 	}
+	if out.Candidacies != nil {
+		busy = true
+		c.member.ReportCandidacies(out.Candidacies, n.env.Clock.Now(), &c.memberOut)
+		out.Candidacies = nil
+	}
 	if proposals := out.AlterISR; len(proposals) > 0 {
 		out.AlterISR = nil
 		seq, req := c.altering.Ask(n.cfg.ID, c.member.Epoch(), proposals)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 // adminStory is the part of a story that is about a cluster of several.
@@ -232,6 +233,9 @@ func (s *adminStory) elect(lines []string) []metadata.Record {
 		req.ElectionType = uncleanElection
 	default:
 		req.ElectionType = number32[int8](how)
+	}
+	if arg, ok := s.d.Arg("replica"); ok {
+		wire.SetTag(&req.UnknownTags, wire.TagReplica, int64(number32[int32](arg.Vals[0])))
 	}
 	for _, l := range lines {
 		f := strings.Fields(l)

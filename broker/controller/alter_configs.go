@@ -232,7 +232,7 @@ func unelectable(m metadata.Image, topic metadata.TopicID) []metadata.Record {
 	for p := range m.Partitions(topic) {
 		if len(p.ELR) > 0 && len(p.ISR) >= m.EffectiveMinISR(p) {
 			q := *p
-			q.ELR, q.LastKnownELR = nil, nil
+			q.ELR, q.Restarted, q.LastKnownELR = nil, nil, nil
 			q.Epoch++
 			records = append(records, &q)
 		}

@@ -47,7 +47,8 @@ func among(all []unfit, lost bool) (nodes []metadata.NodeID) {
 // What is true of the result:
 //
 //   - The leader is in the ISR. It was in it before, or, if that is empty, in
-//     the ELR; else the election was unclean.
+//     the ELR; else the election was unclean. A member of the ELR that has
+//     restarted is elected only after a comparison of logs: see ElectCandidates.
 //   - Who left the ISR after it was smaller than the minimum has everything
 //     that was committed, because nothing can be committed then, and is in the
 //     ELR (KIP-966). The ELR is empty when the ISR is not that small: also when
@@ -93,6 +94,7 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, how electio
 	if len(to.ISR) >= d.image.EffectiveMinISR(&to) {
 		to.ELR = nil
 	}
+	to.Restarted = ordered(to.ELR, to.Restarted)
 	switch {
 	case leader != metadata.NoNode:
 		to.LastKnownELR = nil
@@ -111,6 +113,9 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, how electio
 	if leader != p.Leader || len(without(p.Replicas, to.Replicas)) > 0 {
 		to.LeaderEpoch++
 	}
+	if wasUnclean && d.image.FeatureLevel() >= metadata.LevelRecovery {
+		to.UncleanEpoch = to.LeaderEpoch
+	}
 	to.Epoch++
 	return &to
 }
@@ -122,7 +127,7 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, how electio
 func (d *draft) elect(p, to *metadata.Partition, how election, leaving metadata.NodeID) (leader metadata.NodeID, wasUnclean bool) {
 	lacksNothing := func(n metadata.NodeID) bool {
 		return n != leaving && active(d.image, n) &&
-			(slices.Contains(to.ISR, n) || len(to.ISR) == 0 && slices.Contains(to.ELR, n))
+			(slices.Contains(to.ISR, n) || len(to.ISR) == 0 && slices.Contains(to.ELR, n) && !d.unverified(to, n))
 	}
 	hasSpace := func(n metadata.NodeID) bool { return lacksNothing(n) && !diskFull(d.image, n) }
 	healthy := func(n metadata.NodeID) bool { return hasSpace(n) && n != d.image.Demoted() }
@@ -169,6 +174,11 @@ func (d *draft) electUnclean(p, to *metadata.Partition, how election) (metadata.
 	assert.That(ok, "controller: partition without a topic")
 	cfg := t.Config(d.broker())
 	all := how == unclean || how == online && cfg.UncleanLeaderAllowed
+	for _, n := range slices.Concat(ordered(p.LastKnownELR, to.ELR), to.ELR) {
+		if all && active(d.image, n) { // it awaits a comparison, and probably lacks nothing
+			return n, true
+		}
+	}
 	for _, n := range p.LastKnownELR {
 		// A topic that is not synced loses records whenever the power fails, and
 		// was made so on purpose; it is Kafka's rule for all topics.
@@ -237,5 +247,5 @@ func alike(a, b *metadata.Partition) bool {
 	return a.Leader == b.Leader && a.Recovering == b.Recovering && slices.Equal(a.Replicas, b.Replicas) &&
 		slices.Equal(ordered(a.Replicas, a.ISR), ordered(b.Replicas, b.ISR)) &&
 		slices.Equal(ordered(a.Replicas, a.ELR), ordered(b.Replicas, b.ELR)) && slices.Equal(a.LastKnownELR, b.LastKnownELR) &&
-		slices.Equal(a.Adding, b.Adding) && slices.Equal(a.Removing, b.Removing)
+		slices.Equal(a.Restarted, b.Restarted) && slices.Equal(a.Adding, b.Adding) && slices.Equal(a.Removing, b.Removing)
 }

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -24,6 +25,9 @@ import (
 //     If it has a leader, ELECTION_NOT_NEEDED; if no replica can lead,
 //     ELIGIBLE_LEADERS_NOT_AVAILABLE. Whether the topic allows unclean elections
 //     is not looked at: this is the operator's word.
+//   - With wire.TagReplica, an unclean election gives the partition to that replica
+//     even if it has a leader, and every other replica may drop committed records. That
+//     settles which of two histories stays.
 //   - Other types of election are INVALID_REQUEST as a whole.
 //
 // Versions:
@@ -49,6 +53,9 @@ func (c *Controller) ElectLeaders(m metadata.Image, req *kmsg.ElectLeadersReques
 	case req.Version == 0 || req.ElectionType == preferredElection || req.Topics != nil && len(req.Topics) == 0:
 	case req.ElectionType == uncleanElection:
 		elect = b.electAnyway
+		if node, ok := wire.GetTag(&req.UnknownTags, wire.TagReplica); ok {
+			elect = func(_ *metadata.Topic, p *metadata.Partition) error { return b.electReplica(p, metadata.NodeID(node)) }
+		}
 	default:
 		return Result{Response: wire.ErrorResponse(req, fmt.Errorf("%w: unknown election type %d", metadata.ErrInvalidRequest, req.ElectionType))}
 	}
@@ -137,4 +144,24 @@ func (b *batch) electAnyway(_ *metadata.Topic, p *metadata.Partition) error {
 		return fmt.Errorf("%w: the brokers of all replicas, %v, are fenced or shutting down", metadata.ErrEligibleLeadersNotAvailable, p.Replicas)
 	}
 	return b.add(q)
+}
+
+// electReplica makes a replica the leader by an unclean election. If it leads already, only
+// the leader epoch changes.
+func (b *batch) electReplica(p *metadata.Partition, node metadata.NodeID) error {
+	switch {
+	case b.image.FeatureLevel() < metadata.LevelRecovery:
+		return fmt.Errorf("%w: choosing the replica needs %s %d; see pawl cluster upgrade", metadata.ErrInvalidRequest, metadata.FeatureName, metadata.LevelRecovery)
+	case !slices.Contains(p.Replicas, node):
+		return fmt.Errorf("%w: broker %d is not one of the replicas %v", metadata.ErrEligibleLeadersNotAvailable, node, p.Replicas)
+	case !active(b.image, node):
+		return fmt.Errorf("%w: broker %d is fenced or shutting down", metadata.ErrEligibleLeadersNotAvailable, node)
+	}
+	q := *p
+	q.LeaderEpoch, q.UncleanEpoch, q.Epoch = p.LeaderEpoch+1, p.LeaderEpoch+1, p.Epoch+1
+	if node != p.Leader {
+		q.Leader, q.ISR, q.Recovering = node, []metadata.NodeID{node}, true
+		q.ELR, q.Restarted, q.LastKnownELR = nil, nil, nil
+	}
+	return b.add(&q)
 }

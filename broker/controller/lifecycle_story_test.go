@@ -40,6 +40,8 @@ func (s *adminStory) tellLifecycle(lines []string) (records []metadata.Record, o
 		res, more := s.c.Rebalance(s.m)
 		records = s.result(res)
 		fmt.Fprintln(&s.b, "more:", more)
+	case "compare":
+		records = s.compare(lines)
 	case "mend":
 		records = s.result(s.c.Mend(s.m))
 	case "adopt":

@@ -27,7 +27,8 @@ import (
 //   - It begins fenced, until it knows the metadata up to its registration; the
 //     controller's own broker knows it, and is not fenced.
 //   - What was acknowledged is on disk, so a process that ended in whatever way
-//     has it all, and stays an eligible leader (KIP-966). Not so of logs that it
+//     stays an eligible leader (KIP-966). It is marked as restarted, because its
+//     files may have been cut or restored meanwhile. It is not eligible for logs that it
 //     says are damaged; of topics with pawl.flush=os, if it did not end cleanly
 //     and so its previous epoch is not the registered one (KAFKA-15586); and of
 //     everything, if it has another data directory (KAFKA-14139).
@@ -175,6 +176,9 @@ func (s *sequence) displaced(r *registration, old *metadata.Broker) []metadata.R
 		}
 		to := *p
 		to.ISR = without(p.ISR, node)
+		if s.image.FeatureLevel() >= metadata.LevelRecovery {
+			to.Restarted = slices.Concat(p.Restarted, node)
+		}
 		var q *metadata.Partition
 		if lacks {
 			to.ELR = without(p.ELR, node)

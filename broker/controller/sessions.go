@@ -65,6 +65,8 @@ type Sessions struct {
 	since   clock.Instant // it became active
 	of      map[metadata.NodeID]*session
 	history map[metadata.NodeID]*heartbeats // outlives a fencing, so that a false one is not repeated
+	// coldStart says that the registration of the controller's own broker is postponed.
+	coldStart bool
 
 	adoptAt     clock.Instant // what has to be done once
 	rebalanceAt clock.Instant
@@ -78,6 +80,7 @@ type session struct {
 	heard    clock.Instant
 	answered clock.Instant
 	suspect  bool
+	alive    bool          // a heartbeat has arrived, and no sign of the process's end since
 	interval time.Duration // between its heartbeats, if the broker has stated it
 	expires  clock.Instant // unless a heartbeat arrives
 	// open are the heartbeats that were heard and may be answered with a lease,
@@ -169,7 +172,7 @@ func (s *Sessions) Heard(req kmsg.Request, now clock.Instant) {
 		}
 		o.interval = s.statedInterval(req)
 		timeout := max(s.observe(n, epoch, now), min(3*o.interval, s.cfg.Timeout))
-		o.heard, o.suspect, o.expires = now, false, now.Add(timeout)
+		o.heard, o.alive, o.suspect, o.expires = now, true, false, now.Add(timeout)
 		if len(o.open) == maxOpen {
 			o.open = slices.Delete(o.open, 0, 1)
 		}
@@ -218,7 +221,7 @@ func (s *Sessions) Overslept(now clock.Instant) {
 // than a session before it was heard last, it is not about the process that runs.
 func (s *Sessions) Suspect(n metadata.NodeID, at clock.Instant) {
 	if o := s.of[n]; o != nil && at.Add(s.cfg.Timeout) > o.heard {
-		o.suspect = true
+		o.suspect, o.alive = true, false
 	}
 }
 
@@ -230,14 +233,20 @@ func (s *Sessions) Expired(m metadata.Image, now clock.Instant) []metadata.NodeI
 	}
 	s.track(m, now)
 	var expired []metadata.NodeID
+	earliest := s.earliestFence()
 	for _, n := range slices.Sorted(maps.Keys(s.of)) {
-		if s.due(s.of[n]) <= now {
+		if max(s.due(s.of[n]), earliest) <= now {
 			if s.of[n].suspect {
 				assert.Reached("controller: suspected broker fenced")
 			}
 			expired = append(expired, n)
 			delete(s.of, n)
 		}
+	}
+	if s.coldStart && len(expired) > 0 {
+		assert.Reached("controller: dead brokers fenced together after a cold start")
+		s.coldStart, expired = false, append(expired, s.cfg.Node)
+		slices.Sort(expired)
 	}
 	return expired
 }
@@ -282,8 +291,9 @@ func (s *Sessions) NextWake() clock.Instant {
 		return clock.Never
 	}
 	at := min(s.adoptAt, s.rebalanceAt)
+	earliest := s.earliestFence()
 	for _, o := range s.of { //pawl:unordered the least of them
-		at = min(at, s.due(o))
+		at = min(at, max(s.due(o), earliest))
 	}
 	if len(s.of) > 0 {
 		at = min(at, s.handoverAt)

@@ -27,6 +27,7 @@ const (
 	UnderMinISR        Kind = "under-min-isr"
 	DiskFull           Kind = "disk-full"
 	Corruption         Kind = "corruption"
+	ReplicaDiverged    Kind = "replica-diverged"
 	VoterSilent        Kind = "voter-silent"
 	NodeFenced         Kind = "node-fenced"
 	UnderReplicated    Kind = "under-replicated"
@@ -72,6 +73,7 @@ func DefaultRules() []Rule {
 		{Kind: UnderMinISR, Severity: Critical, ForMs: 30 * second, Doc: "a partition has fewer in-sync replicas than min.insync.replicas"},
 		{Kind: DiskFull, Severity: Critical, Doc: "a node has no space for produced records"},
 		{Kind: Corruption, Severity: Critical, Doc: "a replica is corrupt or unreadable"},
+		{Kind: ReplicaDiverged, Severity: Critical, Doc: "a follower has committed records that its leader lacks"},
 		{Kind: VoterSilent, ForMs: minute, Doc: "a voter of the metadata quorum is unreachable"},
 		{Kind: NodeFenced, ForMs: minute, Doc: "the controller has fenced a node"},
 		{Kind: UnderReplicated, ForMs: 5 * minute, Doc: "a replica is not in sync"},

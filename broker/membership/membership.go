@@ -27,6 +27,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/candidate"
 	"github.com/pawlbroker/pawl/broker/internal/listeners"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -133,19 +134,20 @@ type grant struct {
 
 // Member is one broker's membership.
 type Member struct {
-	cfg        Config
-	lone       bool
-	damaged    []byte // logs, as they are told to the controller
-	controller metadata.NodeID
-	epoch      metadata.BrokerEpoch // or -1
-	previous   metadata.BrokerEpoch // of the process before this one, or -1 if that did not end as it should
-	clean      bool
-	joined     bool
-	fenced     bool
-	leaving    bool
-	leaveBy    clock.Instant // whether the controller has answered or not; Never if it need not
-	overdue    clock.Instant // after which leaveBy is not put off
-	told       string        // the last complaint, so that it is written once
+	cfg         Config
+	lone        bool
+	damaged     []byte // logs, as they are told to the controller
+	candidacies []byte // for the next heartbeat, or nil
+	controller  metadata.NodeID
+	epoch       metadata.BrokerEpoch // or -1
+	previous    metadata.BrokerEpoch // of the process before this one, or -1 if that did not end as it should
+	clean       bool
+	joined      bool
+	fenced      bool
+	leaving     bool
+	leaveBy     clock.Instant // whether the controller has answered or not; Never if it need not
+	overdue     clock.Instant // after which leaveBy is not put off
+	told        string        // the last complaint, so that it is written once
 
 	applied   metadata.Offset
 	looked    bool // for this node in the image at applied, with what is known of its disk
@@ -196,6 +198,14 @@ func (m *Member) Damaged(logs []wire.DamagedLog, now clock.Instant, out *Out) {
 	m.Wake(now, out)
 }
 
+// ReportCandidacies sends the controller a value of candidate.TagLogs, once.
+func (m *Member) ReportCandidacies(logs []byte, now clock.Instant, out *Out) {
+	if m.candidacies = logs; len(logs) > 0 {
+		m.nextAt = min(m.nextAt, now)
+		m.Wake(now, out)
+	}
+}
+
 // DiskFull sets whether the node's disk is full, which every heartbeat reports.
 func (m *Member) DiskFull(full bool, now clock.Instant, out *Out) {
 	if full == m.diskFull {
@@ -215,7 +225,7 @@ func (m *Member) singleNode() bool { return m.lone && m.brokers <= 1 }
 // lease nor the controller's time, so it sends them only to report a change.
 func (m *Member) needsHeartbeat() bool {
 	diskChanged := m.diskFull != m.diskFullInImage && m.level >= metadata.LevelCleanup
-	return !m.singleNode() || m.leaving || len(m.losses) > 0 || diskChanged
+	return !m.singleNode() || m.leaving || len(m.losses)+len(m.candidacies) > 0 || diskChanged
 }
 
 // Epoch is the broker epoch of this process, or -1.
@@ -417,6 +427,10 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	}
 	if m.cfg.HeartbeatEvery > DefaultConfig().HeartbeatEvery {
 		wire.SetTag(&req.UnknownTags, wire.TagInterval, m.cfg.HeartbeatEvery.Milliseconds())
+	}
+	if m.candidacies != nil {
+		wire.SetTagBytes(&req.UnknownTags, candidate.TagLogs, m.candidacies)
+		m.candidacies = nil
 	}
 	if m.degraded {
 		wire.SetTag(&req.UnknownTags, wire.TagDegraded, 1)

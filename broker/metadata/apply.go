@@ -300,7 +300,7 @@ func (p *Partition) Reassigning() bool { return len(p.Adding)+len(p.Removing) > 
 // valid checks what can be seen of a partition alone.
 func (p *Partition) valid() error {
 	switch {
-	case p.Index < 0 || p.LeaderEpoch < 0 || p.Epoch < 0:
+	case p.Index < 0 || p.LeaderEpoch < 0 || p.Epoch < 0 || p.UncleanEpoch < 0:
 		return fmt.Errorf("indexes and epochs must not be negative")
 	case len(p.Replicas) == 0:
 		return fmt.Errorf("the partition has no replicas")
@@ -320,6 +320,7 @@ func (p *Partition) valid() error {
 	}{
 		{"in-sync replica", p.ISR, nil},
 		{"eligible leader replica", p.ELR, p.ISR},
+		{"restarted replica", p.Restarted, p.ISR},
 		{"last known leader", p.LastKnownELR, nil},
 		{"replica to add", p.Adding, nil},
 		{"replica to remove", p.Removing, nil},

@@ -89,10 +89,13 @@ func (d *decoder) record(k kind) Record {
 		return &RemoveTopic{d.id()}
 	case kindPartition:
 		return d.partition()
-	case kindReplicated:
+	case kindReplicated, kindRecoverable:
 		p := d.partition()
 		p.ELR, p.LastKnownELR, p.Adding, p.Removing = d.nodes(), d.nodes(), d.nodes(), d.nodes()
 		p.Recovering = d.bool()
+		if k == kindRecoverable {
+			p.Restarted, p.UncleanEpoch = d.nodes(), record.LeaderEpoch(d.int32())
+		}
 		d.want(k, p)
 		return p
 	case kindConfigureTopic:
@@ -187,7 +190,11 @@ func (r *Partition) encode(b []byte) []byte {
 	}
 	b = appendNodes(appendNodes(b, r.ELR), r.LastKnownELR)
 	b = appendNodes(appendNodes(b, r.Adding), r.Removing)
-	return appendBool(b, r.Recovering)
+	b = appendBool(b, r.Recovering)
+	if r.kind() == kindReplicated {
+		return b
+	}
+	return binary.AppendVarint(appendNodes(b, r.Restarted), int64(r.UncleanEpoch))
 }
 
 func (r *ConfigureTopic) encode(b []byte) []byte {

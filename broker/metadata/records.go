@@ -112,6 +112,12 @@ type (
 		// has not said since that it has come to terms with that (KIP-704). Then
 		// ISR is the leader alone.
 		Recovering bool
+		// Restarted are the members of ELR whose process has restarted since they were in
+		// sync, so that their files may have lost records. It needs LevelRecovery.
+		Restarted []NodeID
+		// UncleanEpoch is the leader epoch of the latest unclean election, or 0. Committed
+		// records of earlier epochs may have been given up. It needs LevelRecovery.
+		UncleanEpoch record.LeaderEpoch
 	}
 
 	// ConfigureTopic sets one configuration of a topic, or, if Unset, removes it.
@@ -178,6 +184,7 @@ const (
 	kindFeatureLevel     kind = 14
 	kindRegisterFull     kind = 15 // a RegisterBroker with DiskFull set; the fields are those of kind 10
 	kindPlannedMove      kind = 16
+	kindRecoverable      kind = 17 // a Partition that needs more fields than kind 12 has
 	kindACL              kind = 20
 	kindSCRAMCredential  kind = 21
 	kindClientQuota      kind = 22
@@ -194,6 +201,9 @@ func (r *RegisterBroker) kind() kind {
 	return kindRegisterPeer
 }
 func (r *Partition) kind() kind {
+	if len(r.Restarted) > 0 || r.UncleanEpoch != 0 {
+		return kindRecoverable
+	}
 	if len(r.ELR) == 0 && len(r.LastKnownELR) == 0 && len(r.Adding) == 0 && len(r.Removing) == 0 && !r.Recovering {
 		return kindPartition
 	}
@@ -258,11 +268,15 @@ func (r *Partition) String() string {
 		}
 	}
 	list("elr", r.ELR)
+	list("restarted", r.Restarted)
 	list("last_known_elr", r.LastKnownELR)
 	list("adding", r.Adding)
 	list("removing", r.Removing)
 	if r.Recovering {
 		b.WriteString(" recovering")
+	}
+	if r.UncleanEpoch != 0 {
+		fmt.Fprintf(&b, " unclean_epoch=%d", r.UncleanEpoch)
 	}
 	return b.String()
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/internal/candidate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/metalog"
 	"github.com/pawlbroker/pawl/broker/quorum"
@@ -113,6 +114,9 @@ type Office struct {
 	leaderless leaderless
 	change     *voterChange // that is waited for, or nil
 
+	candidates   candidate.Reports
+	recoveryWait time.Duration // pawl.recovery.wait.ms
+
 	reports          reports
 	upgrades         []pendingUpgrade
 	nextRejectionLog clock.Instant
@@ -132,6 +136,7 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Office, error) 
 		cfg: cfg, rand: rng,
 		controller: controller.New(cfg.Controller), sessions: controller.NewSessions(controller.NewSessionsConfig(cfg.Node, cfg.Controller.Broker)),
 		down: make(map[metadata.NodeID]clock.Instant), promises: make(map[metalog.Promise]promise), lateAt: clock.Never,
+		recoveryWait: time.Duration(cfg.Controller.Broker.Int("pawl.recovery.wait.ms")) * time.Millisecond,
 	}
 	log, err := metalog.New(cfg.Quorum, rng, saved, cfg.SnapshotEntries, &o.out)
 	if err != nil {
@@ -411,7 +416,7 @@ func (o *Office) led(node metadata.NodeID, now clock.Instant, out *Out) {
 	}
 	o.lostChange(node, out)
 	o.gone = nil
-	o.reports = newReports(now)
+	o.reports, o.candidates = newReports(now), candidate.Reports{}
 	o.balancer.reset(now)
 	o.demoter.reset()
 	if node != o.cfg.Node {

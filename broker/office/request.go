@@ -21,7 +21,7 @@ var handlers api.Registry[func(o *Office, p promise, view controller.View, now c
 // NOT_CONTROLLER if this node is not the active controller, or if it would change the
 // metadata during a leadership transfer.
 func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.View, now clock.Instant, wall record.Timestamp, out *Out) {
-	if !o.log.Leading() {
+	if !o.log.Leading() || o.sessions.Postpones(o.log.Scratch(), r.Body) {
 		out.Replies = append(out.Replies, wire.Reply{Caller: caller, Response: notController(r)})
 		return
 	}
@@ -65,5 +65,8 @@ func (o *Office) commit(p promise, res controller.Result, now clock.Instant, out
 	}
 	p.response = res.Response
 	o.propose(batches, p, now, out)
+	if req, ok := p.request.Body.(*kmsg.BrokerHeartbeatRequest); ok {
+		o.compareLogs(req, now, out)
+	}
 	o.decideUpgrades(now, out)
 }

@@ -91,6 +91,7 @@ func (t *Table) Assign(a Assignment, rec *storage.RecoveredLog, at Moment, out *
 	was := p.observe()
 	mp := a.Partition
 	t.counters.assigned(p, mp, t.node.Self)
+	t.candidacies.assigned(p, mp, at.Now)
 	if mp.LeaderEpoch >= p.replica.Epoch() && mp.Epoch >= p.replica.PartitionEpoch() {
 		p.expendable = !slices.Contains(mp.ISR, t.node.Self) && !slices.Contains(mp.ELR, t.node.Self) && mp.Leader != t.node.Self
 	}

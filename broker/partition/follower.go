@@ -83,6 +83,7 @@ func (f *follower) received(from metadata.NodeID, epoch record.LeaderEpoch, got 
 	switch {
 	case p.offline != nil:
 		moves = f.discardCorrupt(p, got, out)
+	case f.keepsCommitted(p, got, at, out):
 	case errors.Is(got.Err, storage.ErrOutOfRange) && got.LogStart > p.replica.LogEnd():
 		f.resetToLeaderStart(p, got, out)
 	case got.Err != nil:

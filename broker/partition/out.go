@@ -37,6 +37,8 @@ type Out struct {
 	Progress []ProgressTo      // for leaders
 	Checks   []Check           // for other replicas
 	Damaged  []wire.DamagedLog // corrupt logs, which can neither lead nor be in sync
+	// Candidacies, if not nil, is a value of candidate.TagLogs for the controller.
+	Candidacies []byte
 }
 
 // Reply is a response with its recipient.

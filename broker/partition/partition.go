@@ -54,6 +54,7 @@ type Partition struct {
 // rareState is allocated on first use, which keeps an idle partition small.
 type rareState struct {
 	firstFetch *firstFetch        // to be appended when the pending reset completes
+	kept       *keptRange         // see follower.keepsCommitted
 	checks     *leadership        // nil until a read arrives without a lease
 	copied     storage.Compaction // of the log after the appends in flight; see compaction
 	unflushed  int64              // records appended since flush.messages was last reached

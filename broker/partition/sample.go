@@ -158,6 +158,9 @@ func (p *Partition) sample(corruption string) telemetry.Partition {
 	if p.offline != nil {
 		s.Offline, s.Corruption = true, p.offline.Error()
 	}
+	if kept := p.kept(); kept != nil {
+		s.Diverged = kept.String()
+	}
 	if cfg.Delete {
 		s.RetentionMillis, s.RetentionBytes = cfg.RetentionMillis, cfg.RetentionBytes
 	}

@@ -31,6 +31,7 @@ type Table struct {
 	deletions    deletions
 	isr          isrManager
 	follower     follower
+	candidacies  candidacies
 	throttles    throttles
 	maintenance  maintenance
 	cleaner      logCleaner
@@ -74,6 +75,7 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	t.deletions = deletions{table: t}
 	t.isr = isrManager{table: t}
 	t.follower = follower{table: t}
+	t.candidacies = candidacies{table: t, reportAt: clock.Never}
 	t.throttles = throttles{table: t}
 	t.maintenance = maintenance{
 		table: t, unstable: map[*Partition]bool{},
@@ -139,7 +141,7 @@ func (t *Table) discardStale(id storage.LogID) bool {
 // NextWake returns when Wake must be called, or clock.Never.
 func (t *Table) NextWake() clock.Instant {
 	return min(t.fetches.deadlines.Next(), t.produces.sweepAt, t.maintenance.nextWake(), t.isr.reviews.Next(), t.throttles.nextWake(),
-		t.confirmer.nextWake(), t.deletions.next())
+		t.confirmer.nextWake(), t.candidacies.reportAt, t.deletions.next())
 }
 
 // Wake runs the timers that are due.
@@ -149,6 +151,9 @@ func (t *Table) Wake(at Moment, out *Out) {
 		t.confirmer.wake(at, out)
 	}
 	t.isr.reviewDue(at, out)
+	if at.Now >= t.candidacies.reportAt {
+		t.candidacies.report(at.Now, out)
+	}
 	t.throttles.wake(false, at, out)
 	if at.Now >= t.deletions.next() {
 		t.deletions.check(at, out)

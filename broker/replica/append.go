@@ -161,7 +161,7 @@ func (r *Replica) advance(out *Out) {
 		committed = min(r.pursuit.told, r.written)
 	}
 	if committed > r.highWatermark {
-		r.highWatermark, r.certain = committed, true
+		r.highWatermark = committed
 	}
 	r.keepPromises(out)
 }

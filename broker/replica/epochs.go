@@ -115,6 +115,12 @@ func (r *Replica) Judge(offset record.Offset, last record.LeaderEpoch) (Judgemen
 	return Agrees, Divergence{}
 }
 
+// CommonEnd returns the offset from which this log differs from the leader's.
+func (r *Replica) CommonEnd(d Divergence) record.Offset {
+	_, end := r.endOf(d.Epoch, r.logEnd)
+	return min(end, d.End)
+}
+
 // Diverged says that the leader's log and this one part as d says. It returns
 // where this one must be cut; that must be done now, behind the appends in
 // flight, and be reported by Truncated or TruncateFailed. Nothing is fetched or
@@ -122,12 +128,10 @@ func (r *Replica) Judge(offset record.Offset, last record.LeaderEpoch) (Judgemen
 // was elected that had not been in sync. An error means that d makes no sense.
 func (r *Replica) Diverged(d Divergence) (end record.Offset, below bool, err error) {
 	assert.That(r.role == following && !r.busy, "replica: diverging epoch on a replica that is not following")
-	_, end = r.endOf(d.Epoch, r.logEnd)
-	if end = min(end, d.End); end >= r.logEnd || d.End < 0 {
+	if end = r.CommonEnd(d); end >= r.logEnd || d.End < 0 {
 		return 0, false, fmt.Errorf("leader's epoch %d ends at offset %d, which leaves nothing to truncate at log end offset %d, epoch %d", d.Epoch, d.End, r.logEnd, r.lastEpoch())
 	}
 	below = end < r.highWatermark
-	assert.That(!below || !r.certain, "replica: truncation of committed records")
 	r.busy, r.pursuit.matched = true, false
 	return end, below, nil
 }

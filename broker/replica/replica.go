@@ -82,10 +82,6 @@ type Replica struct {
 	role   role
 	busy   bool // a truncation or a reset is on its way: the log end is not known
 	inSync bool // the metadata has this replica in the ISR
-	// certain says that the high watermark cannot be above the log of any leader
-	// that was elected cleanly: no truncation goes below it. It is not certain
-	// what a former process knew, nor what an unclean election left of it.
-	certain bool
 
 	epoch          record.LeaderEpoch
 	partitionEpoch metadata.PartitionEpoch
@@ -193,9 +189,6 @@ func (r *Replica) Assigned(t *Term, n *Node, now clock.Instant, out *Out) {
 func (r *Replica) begin(t *Term, n *Node, now clock.Instant, out *Out) {
 	if r.role != leading || t.Leader != r.leader || t.LeaderEpoch > r.epoch+1 { // else nobody led in between
 		r.fail(0, ErrNotLeader, out)
-	}
-	if t.Recovering || r.epoch == record.NoEpoch || t.Epoch > r.partitionEpoch+1 {
-		r.certain = false // of what came in between nothing is known
 	}
 	r.epoch, r.leader = t.LeaderEpoch, t.Leader
 	r.reign, r.pursuit = nil, nil

@@ -190,6 +190,8 @@ type Partition struct {
 	Offline bool
 	// Corruption is why the log is offline or awaits repair, or empty.
 	Corruption string
+	// Diverged names the committed records that this follower has and its leader lacks, or is empty.
+	Diverged string
 
 	LogStart, LastStable, HighWatermark, LogEnd int64
 

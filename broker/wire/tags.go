@@ -44,6 +44,9 @@ const (
 	// tagBalance carries a BalanceRequest or a BalancePlan.
 	tagBalance = FirstTag + 22
 
+	// TagReplica of an unclean ElectLeaders request is the replica to elect.
+	TagReplica = FirstTag + 71
+
 	// TagClientID of a CreateTopics that auto-creates topics is the client id that quotas charge.
 	TagClientID = FirstTag + 40
 

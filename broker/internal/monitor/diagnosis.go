@@ -10,11 +10,12 @@ import (
 // diagnosis is the problems of the cluster in one view.
 type diagnosis struct {
 	*view
-	limit   int // of listed problems per kind
-	byKind  map[health.Kind]*findings
-	omitted int
-	onNode  map[nodeFault]bool
-	corrupt map[replicaID]bool
+	limit    int // of listed problems per kind
+	byKind   map[health.Kind]*findings
+	omitted  int
+	onNode   map[nodeFault]bool
+	corrupt  map[replicaID]bool
+	diverged map[replicaID]bool
 }
 
 // findings is the problems of one kind.
@@ -39,7 +40,8 @@ type replicaID struct {
 }
 
 func diagnose(v *view, limit int) *diagnosis {
-	d := &diagnosis{view: v, limit: limit, byKind: map[health.Kind]*findings{}, onNode: map[nodeFault]bool{}, corrupt: map[replicaID]bool{}}
+	d := &diagnosis{view: v, limit: limit, byKind: map[health.Kind]*findings{}, onNode: map[nodeFault]bool{}, corrupt: map[replicaID]bool{},
+		diverged: map[replicaID]bool{}}
 	for _, r := range v.rules {
 		d.byKind[r.Kind] = &findings{}
 	}
@@ -65,6 +67,9 @@ func (d *diagnosis) add(problems ...health.Problem) {
 			d.onNode[nodeFault{p.Kind, node}] = true
 			if p.Kind == health.Corruption && p.Partition != nil {
 				d.corrupt[replicaID{node, p.Topic, *p.Partition}] = true
+			}
+			if p.Kind == health.ReplicaDiverged && p.Partition != nil {
+				d.diverged[replicaID{node, p.Topic, *p.Partition}] = true
 			}
 		}
 		p.Severity = d.rule(p.Kind).Severity

@@ -31,7 +31,7 @@ type localChecks struct {
 }
 
 func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
-	problems := corruptReplicas(v)
+	problems := append(corruptReplicas(v), divergedReplicas(v)...)
 	add := func(kind health.Kind, text, cause, next string) {
 		problems = append(problems, health.Problem{Kind: kind, Resource: nodeResource(v.Node), Text: text, Cause: cause, NextStep: next})
 	}

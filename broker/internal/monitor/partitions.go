@@ -71,7 +71,14 @@ func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata
 	case health.NoLeader:
 		problem.Text = fmt.Sprintf("the partition is offline; its replicas are %s", list(p.Replicas))
 		const elect = "accept data loss with pawl cluster elect TOPIC PARTITION --unclean"
-		if eligible := slices.Concat(p.ISR, p.ELR); len(eligible) > 0 {
+		absent := slices.DeleteFunc(slices.Clone(p.ELR), func(n metadata.NodeID) bool { return !d.fenced(n) })
+		if present := slices.DeleteFunc(slices.Clone(p.Restarted), d.fenced); len(present) == 1 && len(absent) > 0 {
+			problem.Cause = fmt.Sprintf("node %d has restarted, and its log must be compared with that of another eligible replica (%s)", present[0], list(absent))
+			problem.NextStep = fmt.Sprintf("start one of those nodes; otherwise node %d is elected after pawl.recovery.wait.ms, or at once by pawl cluster elect %s %d --unclean",
+				present[0], t.Name, p.Index)
+		} else if len(present) > 1 {
+			problem.Cause, problem.NextStep = "the controller is comparing the logs of the restarted replicas", "if this lasts, check their disks"
+		} else if eligible := slices.Concat(p.ISR, p.ELR); len(eligible) > 0 {
 			problem.Cause = fmt.Sprintf("every replica with all committed records (%s) is unavailable", list(eligible))
 			problem.NextStep = "restore one of those nodes, or " + elect
 		} else if fault.kind == "" {
@@ -91,6 +98,8 @@ func replicaFault(d *diagnosis, r replicaID) nodeFault {
 	switch {
 	case d.corrupt[r]:
 		return nodeFault{health.Corruption, r.node}
+	case d.diverged[r]:
+		return nodeFault{health.ReplicaDiverged, r.node}
 	case d.fenced(r.node):
 		return nodeFault{health.NodeFenced, r.node}
 	case d.onNode[nodeFault{health.DiskFull, r.node}]:
@@ -103,6 +112,8 @@ func describeFault(v *view, f nodeFault) (cause, next string) {
 	switch f.kind {
 	case health.Corruption:
 		return fmt.Sprintf("the replica on node %d is corrupt", f.node), "see the corruption problem of that node"
+	case health.ReplicaDiverged:
+		return fmt.Sprintf("the replica on node %d has committed records that the leader lacks", f.node), "see the replica-diverged problem of that node"
 	case health.DiskFull:
 		return fmt.Sprintf("the disk of node %d is full", f.node), "free space on that node"
 	case health.NodeFenced:

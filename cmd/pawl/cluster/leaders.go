@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -109,48 +108,4 @@ func preferred(ctx context.Context, admin *kadm.Client, odd []led) (failed int, 
 		}
 	}
 	return failed, nil
-}
-
-func elect(a *cli.App) *cobra.Command {
-	var unclean bool
-	cmd := &cobra.Command{
-		Use: "elect TOPIC PARTITION", Short: "Elect a leader for a partition", Args: cli.Positional("TOPIC", "PARTITION"),
-		Long: `Run a preferred leader election for a partition. With --unclean, any live replica is elected if no in-sync or eligible
-replica is available. Records that it lacks are lost, including acknowledged ones.`,
-		Example: `  pawl cluster elect orders 0
-  pawl cluster elect orders 0 --unclean`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			partition, err := strconv.ParseInt(args[1], 10, 32)
-			if err != nil || partition < 0 {
-				return cli.Usage("PARTITION %s: want a number", args[1])
-			}
-			how := kadm.ElectPreferredReplica
-			if unclean {
-				how = kadm.ElectLiveReplica
-			}
-			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
-				var set kadm.TopicsSet
-				set.Add(args[0], int32(partition))
-				results, err := admin.ElectLeaders(ctx, how, set)
-				if err != nil {
-					return err
-				}
-				r := results[args[0]][int32(partition)]
-				done := "elected a leader for"
-				switch {
-				case errors.Is(r.Err, kerr.ElectionNotNeeded):
-					done = "nothing to do for"
-				case r.Err != nil:
-					return cli.OfPartition(ctx, admin, args[0], int32(partition), cli.Because(r.Err, r.ErrMessage))
-				}
-				return a.Print(struct {
-					Topic     string `json:"topic"`
-					Partition int32  `json:"partition"`
-					Elected   bool   `json:"elected"`
-				}{args[0], int32(partition), r.Err == nil}, func(w io.Writer) { fmt.Fprintln(w, done, name(args[0], int32(partition))) })
-			})
-		},
-	}
-	cmd.Flags().BoolVar(&unclean, "unclean", false, "run an unclean leader election, which may lose acknowledged records")
-	return cmd
 }

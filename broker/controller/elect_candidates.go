@@ -1,0 +1,32 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/internal/candidate"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// ElectCandidates gives each partition to one of the restarted replicas whose logs have won
+// the comparison. The other candidates stay eligible, and are compared again if that one restarts.
+func (c *Controller) ElectCandidates(m metadata.Image, elections []candidate.Election) Result {
+	s := c.sequence(m)
+	for _, e := range elections {
+		to := *e.Partition
+		to.Restarted = slices.DeleteFunc(slices.Clone(to.Restarted), func(n metadata.NodeID) bool {
+			return slices.ContainsFunc(e.Best, func(c candidate.Candidate) bool { return c.Node == n })
+		})
+		s.alter(e.Partition, to, online)
+	}
+	return s.result(nil)
+}
+
+// unverified reports whether an eligible leader replica must not be elected before its log is
+// compared with another's. A topic that allows unclean elections does not wait for that.
+func (d *draft) unverified(p *metadata.Partition, n metadata.NodeID) bool {
+	if len(p.ELR) < 2 || !slices.Contains(p.Restarted, n) {
+		return false
+	}
+	t, _ := d.image.TopicByID(p.Topic)
+	return !t.Config(d.broker()).UncleanLeaderAllowed
+}

@@ -1,0 +1,83 @@
+// Package candidate chooses a partition's leader among eligible leader replicas that have
+// restarted.
+//
+// Every eligible replica once had all committed records, but its files may have been cut or
+// restored from a copy while it was down, and it cannot tell. So one restarted replica is not
+// believed. Each reports its log in its heartbeats, and the controller elects the most
+// advanced of at least two. If only one node's files are damaged, that log is complete.
+//
+// Sources: KIP-966 (unclean recovery); Alagappan et al., Protocol-Aware Recovery (FAST 2018).
+package candidate
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// TagLogs of a heartbeat holds the broker's Logs, as Encode writes them.
+const TagLogs = wire.FirstTag + 70
+
+// Log describes a replica's log while its partition has no leader, so that it cannot change.
+type Log struct {
+	ID storage.LogID
+	// LeaderEpoch is the partition's. The description is void in any other epoch.
+	LeaderEpoch record.LeaderEpoch
+	// LastEpoch is the leader epoch of the last record, or record.NoEpoch.
+	LastEpoch                 record.LeaderEpoch
+	Start, HighWatermark, End record.Offset
+	// Waited is how long this process has known the partition to be without a leader.
+	Waited time.Duration
+}
+
+// behind reports whether other is the better log to elect.
+func (l Log) behind(other Log) bool {
+	switch {
+	case l.End < other.Start || other.End < l.Start: // a log start is committed, and may leave no last epoch
+		return l.End < other.Start
+	case l.LastEpoch != other.LastEpoch && l.Start < l.End && other.Start < other.End:
+		return l.LastEpoch < other.LastEpoch
+	case l.End != other.End:
+		return l.End < other.End
+	}
+	return l.Start < other.Start
+}
+
+const logBytes = 16 + 4 + 4 + 4 + 4*8
+
+// Encode returns the value of TagLogs.
+func Encode(logs []Log) []byte {
+	b := make([]byte, 0, len(logs)*logBytes)
+	for _, l := range logs {
+		b = append(b, l.ID.Topic[:]...)
+		for _, n := range [...]int32{l.ID.Partition, int32(l.LeaderEpoch), int32(l.LastEpoch)} {
+			b = binary.BigEndian.AppendUint32(b, uint32(n))
+		}
+		for _, n := range [...]int64{int64(l.Start), int64(l.HighWatermark), int64(l.End), int64(l.Waited)} {
+			b = binary.BigEndian.AppendUint64(b, uint64(n))
+		}
+	}
+	return b
+}
+
+// Decode is the inverse of Encode. It reports false if b is malformed.
+func Decode(b []byte) ([]Log, bool) {
+	if len(b)%logBytes != 0 {
+		return nil, false
+	}
+	logs := make([]Log, 0, len(b)/logBytes)
+	for ; len(b) > 0; b = b[logBytes:] {
+		int32At := func(i int) int32 { return int32(binary.BigEndian.Uint32(b[i:])) }
+		int64At := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[i:])) }
+		logs = append(logs, Log{
+			ID:          storage.LogID{Topic: [16]byte(b), Partition: int32At(16)},
+			LeaderEpoch: record.LeaderEpoch(int32At(20)), LastEpoch: record.LeaderEpoch(int32At(24)),
+			Start: record.Offset(int64At(28)), HighWatermark: record.Offset(int64At(36)), End: record.Offset(int64At(44)),
+			Waited: time.Duration(int64At(52)),
+		})
+	}
+	return logs, true
+}

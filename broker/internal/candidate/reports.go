@@ -1,0 +1,118 @@
+package candidate
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+// Reports is the active controller's volatile record of the candidates' logs. The zero
+// value is empty.
+type Reports struct {
+	byNode map[metadata.NodeID]*report
+}
+
+// report is the latest from one broker.
+type report struct {
+	epoch    metadata.BrokerEpoch
+	logs     []Log
+	index    map[storage.LogID]int // into logs
+	compared bool
+}
+
+// Candidate is a replica with its log.
+type Candidate struct {
+	Node metadata.NodeID
+	Log
+}
+
+// Election is the outcome of a comparison.
+type Election struct {
+	Partition *metadata.Partition
+	// Best has the most advanced logs, which are equal, in the order of the replicas.
+	Best []Candidate
+	// Behind has the other logs. If there is only one candidate in all, the wait has expired.
+	Behind []Candidate
+}
+
+// Put replaces a broker's report.
+func (rs *Reports) Put(node metadata.NodeID, epoch metadata.BrokerEpoch, logs []Log) {
+	if rs.byNode == nil {
+		rs.byNode = map[metadata.NodeID]*report{}
+	}
+	r := &report{epoch: epoch, logs: logs, index: make(map[storage.LogID]int, len(logs))}
+	for i, l := range logs {
+		r.index[l.ID] = i
+	}
+	if rs.byNode[node] = r; len(logs) == 0 {
+		delete(rs.byNode, node)
+	}
+}
+
+// Compare returns the elections that a broker's latest report makes possible. It does so
+// once, when the broker is active. A lone candidate wins after wait, unless that is negative.
+func (rs *Reports) Compare(m metadata.Image, node metadata.NodeID, wait time.Duration) (elections []Election) {
+	r := rs.current(m, node)
+	if r == nil || r.compared {
+		return nil
+	}
+	r.compared = true
+	for i, own := range r.logs {
+		p, ok := m.Partition(own.ID.Topic, own.ID.Partition)
+		if !ok || p.Leader != metadata.NoNode || r.index[own.ID] != i {
+			continue
+		}
+		all := rs.candidates(m, p)
+		if len(all) > 1 || len(all) == 1 && wait >= 0 && all[0].Waited >= wait {
+			elections = append(elections, rank(p, all))
+		}
+	}
+	return elections
+}
+
+// current returns the report of a broker that may lead, unless an earlier process sent it.
+func (rs *Reports) current(m metadata.Image, node metadata.NodeID) *report {
+	if r := rs.byNode[node]; r != nil {
+		if b, ok := m.Broker(node); ok && b.Active() && b.Epoch == r.epoch {
+			return r
+		}
+	}
+	return nil
+}
+
+func (rs *Reports) candidates(m metadata.Image, p *metadata.Partition) (all []Candidate) {
+	for _, node := range p.Restarted {
+		if r := rs.current(m, node); r != nil {
+			if i, ok := r.index[storage.LogID{Topic: p.Topic, Partition: p.Index}]; ok && r.logs[i].LeaderEpoch == p.LeaderEpoch {
+				all = append(all, Candidate{node, r.logs[i]})
+			}
+		}
+	}
+	return all
+}
+
+func rank(p *metadata.Partition, all []Candidate) Election {
+	best := all[0]
+	for _, c := range all[1:] {
+		if best.behind(c.Log) {
+			best = c
+		}
+	}
+	e := Election{Partition: p}
+	for _, c := range all {
+		if c.Node == best.Node || !c.behind(best.Log) && !best.behind(c.Log) {
+			e.Best = append(e.Best, c)
+		} else {
+			e.Behind = append(e.Behind, c)
+		}
+	}
+	return e
+}
+
+// Incomplete returns the candidates that provably lack committed records.
+func (e Election) Incomplete() []Candidate {
+	committed := e.Best[0].HighWatermark
+	return slices.DeleteFunc(slices.Clone(e.Behind), func(c Candidate) bool { return c.End >= committed })
+}

@@ -1,0 +1,55 @@
+package office
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/candidate"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// compareLogs takes the logs that a heartbeat reports, and elects the leaders that they
+// determine. See package candidate.
+func (o *Office) compareLogs(req *kmsg.BrokerHeartbeatRequest, now clock.Instant, out *Out) {
+	if !o.log.Quorum().Deciding() {
+		return
+	}
+	node := metadata.NodeID(req.BrokerID)
+	if tag, ok := wire.GetTagBytes(&req.UnknownTags, candidate.TagLogs); ok {
+		logs, _ := candidate.Decode(tag) // a malformed report counts as an empty one
+		o.candidates.Put(node, metadata.BrokerEpoch(req.BrokerEpoch), logs)
+	}
+	image := o.log.Scratch()
+	elections := o.candidates.Compare(image, node, o.recoveryWait)
+	if len(elections) == 0 {
+		return
+	}
+	for _, e := range elections {
+		logElection(image, e, out)
+	}
+	o.propose(o.controller.ElectCandidates(image, elections).Batches(), promise{}, now, out)
+}
+
+func logElection(m metadata.Image, e candidate.Election, out *Out) {
+	warn := func(text string, attrs ...slog.Attr) {
+		t, _ := m.TopicByID(e.Partition.Topic)
+		attrs = append([]slog.Attr{slog.String("topic", t.Name), slog.Int("partition", int(e.Partition.Index))}, attrs...)
+		out.Lines = append(out.Lines, Line{slog.LevelWarn, text, attrs})
+	}
+	best := e.Best[0]
+	if len(e.Best)+len(e.Behind) == 1 {
+		assert.Reached("office: a restarted replica is elected without a comparison")
+		warn("electing a restarted replica without comparing its log: no other eligible replica returned within pawl.recovery.wait.ms",
+			slog.Int("node", int(best.Node)), slog.Duration("elapsed", best.Waited.Round(time.Second)))
+	}
+	for _, c := range e.Incomplete() {
+		assert.Reached("office: a restarted replica lacks committed records")
+		warn("a restarted replica lacks committed records, so its files were damaged or restored; electing a complete one, from which it catches up",
+			slog.Int("node", int(c.Node)), slog.Int64("log_end", int64(c.End)), slog.Int64("high_watermark", int64(best.HighWatermark)))
+	}
+}

@@ -1,0 +1,69 @@
+package partition
+
+import (
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/candidate"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+const (
+	// A report is repeated, since it may be lost or the controller may change. A long one is
+	// repeated less often.
+	reportInterval       = 250 * time.Millisecond
+	reportIntervalPerLog = 50 * time.Microsecond
+	// candidacyWarnAfter is longer than the nodes of a cluster usually take to return together.
+	candidacyWarnAfter = 3 * time.Second
+)
+
+// candidacies reports the logs of the partitions that have no leader and for which this
+// broker is a restarted eligible leader replica. See package candidate.
+type candidacies struct {
+	table    *Table
+	open     []candidacy
+	reportAt clock.Instant
+	warned   bool
+}
+
+type candidacy struct {
+	partition *Partition
+	state     *metadata.Partition
+	since     clock.Instant
+}
+
+// assigned takes a partition's next state, before the replica does.
+func (c *candidacies) assigned(p *Partition, next *metadata.Partition, now clock.Instant) {
+	if next.Leader == metadata.NoNode && next.LeaderEpoch > p.replica.Epoch() && slices.Contains(next.Restarted, c.table.node.Self) {
+		c.open, c.reportAt = append(c.open, candidacy{p, next, now}), now
+	}
+}
+
+func (c *candidacies) report(now clock.Instant, out *Out) {
+	c.open = slices.DeleteFunc(c.open, func(o candidacy) bool {
+		return c.table.partition(o.partition.log()) != o.partition || o.partition.replica.Epoch() != o.state.LeaderEpoch
+	})
+	logs := make([]candidate.Log, 0, len(c.open))
+	for _, o := range c.open {
+		if p, r := o.partition, &o.partition.replica; p.offline == nil && r.InFlight() == 0 {
+			logs = append(logs, candidate.Log{
+				ID: p.log(), LeaderEpoch: r.Epoch(), LastEpoch: r.EpochOf(r.LogEnd() - 1),
+				Start: r.LogStart(), HighWatermark: r.HighWatermark(), End: r.LogEnd(), Waited: now.Sub(o.since),
+			})
+		}
+	}
+	out.Candidacies = candidate.Encode(logs) // an empty report lets the controller forget the last
+	if len(c.open) == 0 {
+		c.open, c.reportAt, c.warned = nil, clock.Never, false
+		return
+	}
+	c.reportAt = now.Add(reportInterval + time.Duration(len(logs))*reportIntervalPerLog)
+	if first := c.open[0]; !c.warned && now.Sub(first.since) >= candidacyWarnAfter {
+		c.warned = true
+		out.Lines = append(out.Lines, Line{slog.LevelWarn,
+			"partitions have no leader until another eligible replica returns to compare logs, or pawl.recovery.wait.ms passes; see pawl cluster health",
+			append(first.partition.attrs(), slog.Any("eligible", first.state.ELR), slog.Int("partitions", len(c.open)))})
+	}
+}
