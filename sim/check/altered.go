@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -37,6 +38,24 @@ func (c *Checker) Altered(node int) {
 
 // WasAltered reports whether Altered was called for a node's present disk.
 func (c *Checker) WasAltered(node int) bool { return c.nodes[node].altered }
+
+// SingleCopy says that a partition has min.insync.replicas=1, so that one node's files may
+// hold the only eligible copy of a committed record.
+func (c *Checker) SingleCopy(p history.Partition) { c.single[p] = true }
+
+func (c *Checker) onlyCopyAltered(name history.Partition, p *metadata.Partition) bool {
+	return c.single[name] && p.Leader != metadata.NoNode &&
+		c.nodes[p.Leader-1].life(storage.LogID{Topic: p.Topic, Partition: p.Index}).incomplete
+}
+
+// discards checks a truncation against what the follower itself knows to be committed. That
+// holds even where the leader has lost records.
+func (c *Checker) discards(n *node, id storage.LogID, from record.Offset) {
+	l := n.life(id)
+	if p := l.name(id); max(from, l.logStart) < l.highWatermark && len(l.cutting) == 0 && !c.lax[p] && !c.loose[p] {
+		c.Violate("a follower keeps what it knows to be committed", "%s on node %d: truncates to %d, below its high watermark %d", p, n.id, from, l.highWatermark)
+	}
+}
 
 // remember records batches, so that relearn can identify them.
 func (t *truth) remember(entries []entry, durable bool) {

@@ -50,6 +50,7 @@ type Checker struct {
 	names   map[history.Partition]storage.LogID // latest
 	lax     map[history.Partition]bool          // may be led by who lacks something
 	loose   map[history.Partition]bool          // may, if that is the power's doing and nobody else is left
+	single  map[history.Partition]bool          // see SingleCopy
 	offsets map[metadata.TopicID]bool           // are __consumer_offsets
 	hashes  map[metadata.Offset]uint64          // of images
 	newest  metadata.Image                      // that any node has had
@@ -136,7 +137,7 @@ func New(nodes int) *Checker {
 	c := &Checker{
 		parts: map[history.Partition]*log{}, ids: map[record.ProducerID]record.ProducerEpoch{},
 		truths: map[storage.LogID]*truth{}, names: map[history.Partition]storage.LogID{}, modelled: map[metadata.TopicID]bool{},
-		lax: map[history.Partition]bool{}, loose: map[history.Partition]bool{}, offsets: map[metadata.TopicID]bool{}, hashes: map[metadata.Offset]uint64{}, terms: map[quorum.Term]metadata.NodeID{}, votes: map[quorum.Vote]uint64{}, Damage: map[history.Partition]string{},
+		lax: map[history.Partition]bool{}, loose: map[history.Partition]bool{}, single: map[history.Partition]bool{}, offsets: map[metadata.TopicID]bool{}, hashes: map[metadata.Offset]uint64{}, terms: map[quorum.Term]metadata.NodeID{}, votes: map[quorum.Vote]uint64{}, Damage: map[history.Partition]string{},
 	}
 	for i := range nodes {
 		c.nodes = append(c.nodes, &node{id: metadata.NodeID(i + 1), lives: map[storage.LogID]*life{}})

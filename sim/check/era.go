@@ -17,6 +17,7 @@ type era struct {
 	elected       metadata.NodeID    // then
 	begun         bool               // somebody has led in it
 	heirs         []metadata.NodeID  // who could have been elected instead, and lacked nothing
+	ofAlteredCopy bool               // it began with the election of an altered replica; see SingleCopy
 	highWatermark record.Offset
 	committed     []entry // everything below it, of the log that first had it
 	reigns        []reign // by epoch
@@ -92,7 +93,7 @@ func (c *Checker) begin(t *truth, i int, l *life, p history.Partition) {
 	}
 	e.rose(e.since - 1)
 	lost := t.eras[before].highWatermark
-	if e.highWatermark == lost || c.lax[p] {
+	if e.highWatermark == lost || c.lax[p] || e.ofAlteredCopy {
 		return
 	}
 	if c.Forgone++; !l.short || len(e.heirs) > 0 {
@@ -159,15 +160,21 @@ func (c *Checker) Applied(d metadata.Delta) {
 		if c.Incremental {
 			c.changed = append(c.changed, storage.LogID{Topic: p.Topic, Partition: p.Index})
 		}
-		if was == nil || p.LeaderEpoch == was.LeaderEpoch || !unclean(was, p) {
+		if was == nil || p.LeaderEpoch == was.LeaderEpoch {
 			continue
 		}
-		t.eras = append(t.eras, &era{since: p.LeaderEpoch, elected: p.Leader, heirs: c.heirs(was, p)})
-		c.Unclean++
 		name := history.Partition{Index: p.Index}
 		if topic, ok := c.newest.TopicByID(p.Topic); ok {
 			name.Topic = topic.Name
 		}
+		if !unclean(was, p) {
+			if c.onlyCopyAltered(name, p) {
+				t.eras = append(t.eras, &era{since: p.LeaderEpoch, elected: p.Leader, ofAlteredCopy: true})
+			}
+			continue
+		}
+		t.eras = append(t.eras, &era{since: p.LeaderEpoch, elected: p.Leader, heirs: c.heirs(was, p)})
+		c.Unclean++
 		if !c.lax[name] && !c.loose[name] {
 			c.Violate("no unrequested unclean election", "%s: from %v to %v", name, was, p)
 		}

@@ -280,6 +280,7 @@ func (c *Checker) Submitted(node int, j job.Job) {
 		c.requireLevel(c.nodes[node], j)
 	case job.Truncate:
 		l := c.nodes[node].life(j.Log)
+		c.discards(c.nodes[node], j.Log, j.End)
 		l.cutting = append(l.cutting, cutting{j, l.epoch, l.damaged})
 	case job.Reset:
 		l := c.nodes[node].life(j.Log)

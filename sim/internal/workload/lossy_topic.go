@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/producer"
@@ -30,7 +31,11 @@ func lossyTopic(s *Set) hooks {
 	}
 	s.LossyTopics[LossyTopic] = mode != unsynced
 	for i := range int32(lossyPartitions) {
-		switch p := (history.Partition{Topic: LossyTopic, Index: i}); mode {
+		p := history.Partition{Topic: LossyTopic, Index: i}
+		if mode != unsynced {
+			s.Check.SingleCopy(p)
+		}
+		switch mode {
 		case uncleanByConfig:
 			s.Check.Lax(p)
 		case unsynced:
@@ -46,6 +51,7 @@ func lossyTopic(s *Set) hooks {
 					s.Lossy.Elect(i)
 				}
 			}
+			settleDivergence(s)
 		},
 		count: func(counts map[string]int64) {
 			counts["unclean election"] = s.Check.Unclean
@@ -85,6 +91,23 @@ func startLossyClient(s *Set) {
 	topic := producer.LossyTopic{Name: LossyTopic, Partitions: lossyPartitions, Force: s.Config.Lax == uncleanByCommand, Forcing: s.Check.Lax}
 	s.Lossy = producer.NewLossy(s.Kernel, conns, s.schedule.Of("gambler"), id, topic, s.Check, cfg)
 	s.background = append(s.background, s.Lossy)
+}
+
+// settleDivergence chooses a history wherever a follower of the lossy topic keeps committed
+// records that its leader lacks.
+func settleDivergence(s *Set) {
+	for _, m := range s.Machines {
+		if !s.Config.AltersFiles() || !m.Serving() {
+			continue
+		}
+		for _, r := range m.Node.Sample(telemetry.WithPartitions).Partitions {
+			if p, ok := s.LossyPartition(r.Index); ok && r.Topic == LossyTopic && r.Diverged != "" && p.Leader != metadata.NoNode {
+				s.Count("operator: chose between diverged replicas")
+				choices := [...]metadata.NodeID{m.NodeID(), p.Leader}
+				s.Lossy.ElectReplica(r.Index, choices[s.Kernel.Stream("divergence", uint64(p.Epoch)).IntN(2)])
+			}
+		}
+	}
 }
 
 // LossyPartition returns a partition of LossyTopic from the newest metadata.

@@ -114,6 +114,9 @@ func minVersion(req kmsg.Request) int16 {
 			return 1
 		}
 	case *kmsg.ElectLeadersRequest:
+		if r.UnknownTags.Len() > 0 {
+			return 2
+		}
 		return int16(min(r.ElectionType, 1)) // the first with election types
 	}
 	return 0

@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
@@ -198,7 +200,10 @@ func (l *Lossy) consume(i int, rest []byte) {
 }
 
 // Elect requests an unclean election.
-func (l *Lossy) Elect(index int32) {
+func (l *Lossy) Elect(index int32) { l.ElectReplica(index, metadata.NoNode) }
+
+// ElectReplica requests the unclean election of a replica, or of any for NoNode.
+func (l *Lossy) ElectReplica(index int32, node metadata.NodeID) {
 	p := l.part(int(index))
 	l.topic.Forcing(p)
 	l.k.Trace.Event(l.cluster.Name, "forces an election", uint64(index), 0, 0)
@@ -208,6 +213,9 @@ func (l *Lossy) Elect(index int32) {
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.ElectionType, req.TimeoutMillis = uncleanElection, 5000
 	req.Topics = append(req.Topics, topic)
+	if node != metadata.NoNode {
+		wire.SetTag(&req.UnknownTags, wire.TagReplica, int64(node))
+	}
 	l.cluster.Ask(req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.ElectLeadersResponse)
 		if ok && r.ErrorCode == 0 && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 && r.Topics[0].Partitions[0].ErrorCode == 0 {
