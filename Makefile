@@ -15,6 +15,7 @@ COUNT    ?= 6
 TIME     ?= 30s
 SEED     ?= 1
 KILLS    ?= 50
+DAMAGES  ?= -1
 SOAK     ?=
 AVAIL    ?=
 
@@ -199,8 +200,8 @@ mutate: build ## mutation testing of the core state machines (an hour or more; r
 playground: build ## build the browser playground, a static site, into docs/playground
 	@$(call again,.ci/playground docs/playground)
 
-kill9: ## kill -9 real brokers under load; no acknowledged record or committed offset may be lost (KILLS=50)
-	@$(call again,$(GO) test -count=1 -timeout 30m -v ./workloads/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -seed $(SEED))
+kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all)
+	@$(call again,$(GO) test -count=1 -timeout 1h -v ./workloads/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED))
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 
 upgrade: ## upgrade a three-node cluster of each of RELEASES, or of RELEASE, node by node under load (needs the git history)

@@ -25,12 +25,42 @@ var txnProtocols = map[string][]kgo.Opt{
 	"v2":      {kgo.ServerSideBalancer(), kgo.Balancers(kgo.RangeBalancer())},
 }
 
-// TestTransactionsSurviveKills runs multi-partition transactions, and groups that
-// copy their records exactly once, while one broker or all of them are killed.
+// TestTransactionsSurviveKills kills one broker or all of them.
 func TestTransactionsSurviveKills(t *testing.T) {
-	c := testcluster.New(t, build(t), 3, "transaction.state.log.num.partitions=3",
-		"group.consumer.min.session.timeout.ms=6000", "group.consumer.session.timeout.ms=6000")
+	c := newTxnCluster(t)
+	runTransactions(t, c, func(commits []*atomic.Int64) {
+		rng := rand.New(rand.NewPCG(*seed, 11))
+		for round := range *txnKills {
+			c.AwaitInSync()
+			if round%5 == 4 {
+				for _, n := range c.Nodes {
+					n.Kill()
+				}
+				c.Start()
+			} else {
+				n := c.Nodes[rng.IntN(len(c.Nodes))]
+				n.Kill()
+				if round%5 == 0 {
+					awaitProgress(t, commits) // forces a failover
+				}
+				n.Start()
+			}
+			awaitProgress(t, commits)
+		}
+	})
+	c.StopAndCheck()
+}
+
+func newTxnCluster(t *testing.T, settings ...string) *testcluster.Cluster {
+	c := testcluster.New(t, build(t), 3, append(settings, "transaction.state.log.num.partitions=3",
+		"group.consumer.min.session.timeout.ms=6000", "group.consumer.session.timeout.ms=6000")...)
 	c.Start()
+	return c
+}
+
+// runTransactions runs multi-partition transactions, and groups that copy their records
+// exactly once, until faults returns, and then checks them. commits counts each client's progress.
+func runTransactions(t *testing.T, c *testcluster.Cluster, faults func(commits []*atomic.Int64)) {
 	c.CreateTopic(topic, partitions)
 	writing, reading := newWorkers(t), newWorkers(t)
 	var writers []*txnWriter
@@ -50,25 +80,8 @@ func TestTransactionsSurviveKills(t *testing.T) {
 	var live liveReader
 	reading.start(func(ctx context.Context) { live.run(ctx, t, c) })
 
-	rng := rand.New(rand.NewPCG(*seed, 11))
 	awaitProgress(t, commits)
-	for round := range *txnKills {
-		c.AwaitInSync()
-		if round%5 == 4 {
-			for _, n := range c.Nodes {
-				n.Kill()
-			}
-			c.Start()
-		} else {
-			n := c.Nodes[rng.IntN(len(c.Nodes))]
-			n.Kill()
-			if round%5 == 0 {
-				awaitProgress(t, commits) // forces a failover
-			}
-			n.Start()
-		}
-		awaitProgress(t, commits)
-	}
+	faults(commits)
 	for _, copier := range copiers {
 		copier.awaitZombies()
 	}
@@ -85,7 +98,6 @@ func TestTransactionsSurviveKills(t *testing.T) {
 		copier.check(logs)
 	}
 	c.AwaitOutput("no hanging transactions", "txn", "find-hanging")
-	c.StopAndCheck()
 }
 
 // workers are goroutines that are stopped together, at the latest when the test ends.
