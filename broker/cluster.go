@@ -123,7 +123,7 @@ func (n *Node) restore(rec *storage.Recovered) {
 	n.meters.quorum.Restored(n.Quorum().LastIndex())
 	var damaged []storage.LogID
 	for _, id := range sortedLogs(n.recovered) {
-		if n.recovered[id].Damage != nil {
+		if n.recovered[id].Damage != nil && id != storage.MissingLogs() {
 			damaged = append(damaged, id)
 		}
 	}
@@ -406,6 +406,7 @@ func (n *Node) joined() {
 		n.configure()
 		n.table.SetImage(c.image())
 		n.checkpoints.observeLevel(c.image().FeatureLevel())
+		n.markMissingLogs()
 		for p := range c.image().PartitionsOf(n.cfg.ID) {
 			n.assign(p)
 		}

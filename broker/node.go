@@ -92,7 +92,7 @@ func New(cfg Config, env Env) *Node {
 	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}
 	n.checkpoints = newCheckpointer(env.Disk, n.table, cfg.CheckpointBytes)
 	n.deletes = deleteRetrier{disk: env.Disk, table: n.table}
-	env.Disk.Submit(job.Recover{Now: env.Clock.Wall()})
+	env.Disk.Submit(job.Recover{Now: env.Clock.Wall(), Salvage: env.Peers != nil})
 	return n
 }
 
@@ -228,7 +228,7 @@ func (n *Node) submit(jobs []job.Job) {
 // stops the node: a failed sync is never tried again.
 func (n *Node) jobDone(res job.Result) {
 	if res.Err != nil && !survivable(res) {
-		n.stop(fmt.Errorf("disk: %v: %w", res.Job, res.Err))
+		n.stop(fmt.Errorf("disk: %v: %w", res.Job, n.adviseSalvage(res)))
 		return
 	}
 	switch j := res.Job.(type) {
@@ -292,7 +292,7 @@ func survivable(res job.Result) bool {
 	switch res.Job.(type) {
 	case job.Read, job.Lookup, job.Load, job.Space, job.Scrub, job.Recompress, job.FindInvalid:
 		return true
-	case job.Append, job.Truncate, job.Reset, job.RaiseStart, job.Roll, job.Compact:
+	case job.Append, job.Truncate, job.Reset, job.RaiseStart, job.Roll, job.Resume, job.Compact:
 		var damage *storage.DamageError
 		return errors.Is(res.Err, storage.ErrNoSpace) || errors.Is(res.Err, storage.ErrNotNext) || errors.Is(res.Err, storage.ErrUnread) || errors.As(res.Err, &damage)
 	case job.Delete:
@@ -323,6 +323,7 @@ func (n *Node) recover(rec *storage.Recovered) {
 	for i := range rec.Logs {
 		n.recovered[rec.Logs[i].ID] = &rec.Logs[i]
 	}
+	n.logSalvage(rec)
 	n.line(slog.LevelInfo, "recovered", slog.Int("logs", len(rec.Logs)), slog.Bool("clean", rec.Clean),
 		slog.Int64("replayed_bytes", rec.Bytes), slog.Int64("replayed_groups", rec.Groups))
 	n.phase = joining

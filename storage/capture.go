@@ -26,6 +26,9 @@ type capture struct {
 	dirty    []*segment
 	obsolete []obsoleteFile
 	number   checkpointNumber
+	// deletesLogs says that the removals must be durable. A deleted log's id may come back
+	// with generation 0, and its old segments would then look like later ones.
+	deletesLogs bool
 }
 
 // BeginCheckpoint fixes what the next checkpoint holds: every log as it is, and
@@ -79,6 +82,7 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	}
 	maps.DeleteFunc(s.unsynced, func(_ LogID, until checkpointNumber) bool { return until <= s.lastFinished })
 	s.finished, s.buried = false, maps.Clone(s.graves)
+	c.deletesLogs = len(s.graves) > 0
 	c.inherit(s.begun)
 	c.inherit(s.abandoned)
 	s.begun, s.abandoned = c, nil
@@ -156,6 +160,9 @@ func (s *Store) finish(c *capture) error {
 		if err := s.removeAll([]string{f.name}); err != nil {
 			return err
 		}
+	}
+	if c.deletesLogs && len(c.obsolete) > 0 {
+		return syncDirs(s.fs, logsDir)
 	}
 	return nil
 }

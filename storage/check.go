@@ -19,7 +19,7 @@ type Finding = DamageError
 // process has open, and changes nothing. What recovery would repair without
 // loss, such as a torn journal tail, is no finding. The error is the disk's.
 func Check(fsys vfs.FS) ([]Finding, error) {
-	c := checker{s: &Store{fs: fsys, cfg: DefaultConfig(), logs: map[LogID]*Log{}, graves: map[LogID]uint32{}}}
+	c := checker{s: &Store{fs: fsys}}
 	err := c.run()
 	return c.found, err
 }
@@ -57,31 +57,16 @@ func (c *checker) run() error {
 	if err := c.note(err); err != nil {
 		return err
 	}
-	if b, err = checkpoint.Read(c.s.fs, checkpointName); err != nil {
-		if !errors.Is(err, fs.ErrNotExist) {
-			return c.note(err)
-		}
-		for _, dir := range []string{logsDir, journalDir, quorumDir} {
-			names, err := c.s.fs.List(dir)
-			if err != nil {
-				return err
-			}
-			if len(names) > 0 {
-				return c.note(&DamageError{File: checkpointName, What: "missing, but data files exist in " + dir})
-			}
-		}
-		return nil // formatted, and never started
+	if pending, err := readManifest(c.s.fs); err != nil {
+		return err
+	} else if pending != nil {
+		return c.note(&DamageError{File: manifestName, What: "a salvage was interrupted; the next start completes it"})
 	}
-	state, err := c.s.decode(b)
-	if err != nil {
-		return c.note(&DamageError{File: checkpointName, What: err.Error()})
-	}
-	r := newReplay(c.s, state)
-	from = journal.From{Seq: state.seq, Durable: max(mark.journal, state.last), Exact: clean}
-	if _, err := journal.Scan(c.s.fs, journalDir, from, r.group); err != nil {
+	r, err := replayReadOnly(c.s.fs)
+	if r == nil || err != nil {
 		return c.note(err)
 	}
-	for _, id := range c.s.sorted() {
+	for _, id := range r.s.sorted() {
 		if err := c.log(r.logs[id]); err != nil {
 			return err
 		}
@@ -90,6 +75,9 @@ func (c *checker) run() error {
 }
 
 func (c *checker) log(l *replayed) error {
+	if d := l.marked(); d != nil && d.Pos&markAccepted == 0 {
+		return c.note(&DamageError{File: checkpointName, What: fmt.Sprintf("log %s is out of service: %s", l.view.log, d.What)})
+	}
 	if l.tailLost {
 		l.raise(l.raised)
 	} else if l.hole != nil {

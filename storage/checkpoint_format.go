@@ -34,7 +34,12 @@ const (
 )
 
 func (s *Store) encode() []byte {
-	b := encodeCheckpointHead(s.cfg.IndexIntervalBytes, s.journal.Seq(), s.journal.Last(), len(s.logs))
+	return s.encodeAt(s.volume.interval, s.journal.Seq(), s.journal.Last())
+}
+
+// encodeAt encodes a checkpoint after which the journal continues in the file seq.
+func (s *Store) encodeAt(interval int64, seq journal.Seq, last uint64) []byte {
+	b := encodeCheckpointHead(interval, seq, last, len(s.logs))
 	if s.upgraded {
 		binary.BigEndian.PutUint32(b, checkpointVersion)
 	}
@@ -75,13 +80,17 @@ func (l *Log) appendTo(b []byte) []byte {
 	u64(int64(v.start))
 	u64(int64(v.end))
 	u32(v.generation)
-	if v.damage == nil {
+	damage := l.marked()
+	if damage == nil {
+		damage = v.damage
+	}
+	if damage == nil {
 		b = append(b, 0)
 	} else {
 		b = append(b, 1)
-		bytes([]byte(v.damage.File))
-		u64(v.damage.Pos)
-		bytes([]byte(v.damage.What))
+		bytes([]byte(damage.File))
+		u64(damage.Pos)
+		bytes([]byte(damage.What))
 	}
 	u32(uint32(len(v.segments)))
 	for _, g := range v.segments {
@@ -198,6 +207,10 @@ func (s *Store) decodeLog(r *reader, version uint32) *Log {
 		v.epochs = append(v.epochs, EpochStart{record.LeaderEpoch(r.u32()), record.Offset(r.u64())})
 	}
 	l := &Log{view: v, upTo: record.Offset(r.u64())}
+	if v.damage != nil && v.damage.File == markFile {
+		l.setMark(v.damage)
+		v.damage = nil
+	}
 	if r.u8() != 0 {
 		l.snapshot = r.bytes()
 	}

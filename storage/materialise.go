@@ -44,6 +44,9 @@ func (r *replay) materialise(from journal.From) error {
 		}
 		r.s.logs[id].view = l.view
 	}
+	if err := r.preserveBatches(from); err != nil {
+		return err
+	}
 	return r.sweep(names, wanted)
 }
 
@@ -251,6 +254,7 @@ func (r *replay) settleIndex(l *replayed, p part, m missing, there bool) error {
 // journal still points into goes with the next checkpoint. Those of a damaged
 // log stay, all of them, for as long as it does.
 func (r *replay) sweep(names []string, wanted map[string]bool) error {
+	deletedLog := false
 	for _, n := range names {
 		id, _, generation, _, ok := parseSegmentName(n)
 		r.s.lastCompacted = max(r.s.lastCompacted, generation)
@@ -266,10 +270,13 @@ func (r *replay) sweep(names []string, wanted map[string]bool) error {
 			continue
 		}
 		assert.Reached("storage: leftover file removed")
-		r.s.newNames = true
+		r.s.newNames, deletedLog = true, deletedLog || r.logs[id] == nil
 		if err := r.s.fs.Remove(logsDir + "/" + n); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove %s: %w", n, err)
 		}
+	}
+	if deletedLog { // see capture.deletesLogs
+		return syncDirs(r.s.fs, logsDir)
 	}
 	return nil
 }

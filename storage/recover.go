@@ -29,14 +29,16 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 		unsynced: map[LogID]checkpointNumber{}}
 	s.newNames = true // a process that was killed may have left some
 	var out Recovered
+	if err := completeSalvage(fsys); err != nil {
+		return nil, out, err
+	}
 	payload, err := checkpoint.Read(fsys, checkpointName)
-	var mark cleanMark
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		out.Missing = true
 		payload, err = firstStart(fsys, cfg)
 	case err == nil:
-		mark, out.Clean, err = laterStart(fsys)
+		err = laterStart(fsys)
 	}
 	if err != nil {
 		return nil, out, err
@@ -45,11 +47,23 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err != nil {
 		return nil, out, &DamageError{File: checkpointName, What: err.Error()}
 	}
-	from := journal.From{Seq: c.seq, Durable: max(mark.journal, c.last), Exact: out.Clean}
+	mark, clean := readClean(fsys)
+	from, err := journalStart(fsys, c, mark, clean)
+	if err != nil {
+		return nil, out, err
+	}
 	r := newReplay(s, c)
 	if s.journal, err = journal.Open(fsys, journalDir, s.cfg.journal(), from, r.group); err != nil {
 		return nil, out, err
 	}
+	if err := r.checkGenerations(s.journal.Seq(), s.journal.Pos()); err != nil {
+		return nil, out, err
+	}
+	// Until here a failed start has kept the marker, as evidence for the next one.
+	if err := removeClean(fsys); err != nil {
+		return nil, out, err
+	}
+	out.Clean = clean && mark.journal == s.journal.Last() // else it is from an earlier copy
 	if err := r.materialise(from); err != nil {
 		return nil, out, err
 	}
@@ -71,19 +85,8 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 // known to be lost. One sync makes it, the directories and what the host wrote
 // beside them durable.
 func firstStart(fsys vfs.FS, cfg Config) ([]byte, error) {
-	names, err := fsys.List("")
-	if err != nil {
-		return nil, fmt.Errorf("list the data directory: %w", err)
-	}
-	if slices.Contains(names, cleanName) {
-		return nil, &DamageError{File: checkpointName, What: "missing, but a clean-shutdown marker exists"}
-	}
-	used, err := usedDirectory(fsys)
-	if err != nil {
+	if err := requireUnused(fsys); err != nil {
 		return nil, err
-	}
-	if used != "" {
-		return nil, &DamageError{File: checkpointName, What: "missing, but data files exist in " + used}
 	}
 	if err := makeDirectories(fsys); err != nil {
 		return nil, err
@@ -92,31 +95,46 @@ func firstStart(fsys vfs.FS, cfg Config) ([]byte, error) {
 	return payload, checkpoint.Write(fsys, checkpointName, payload)
 }
 
-// laterStart readies a directory that has a checkpoint.
-func laterStart(fsys vfs.FS) (mark cleanMark, clean bool, err error) {
-	if mark, clean, err = takeClean(fsys); err != nil {
-		return mark, false, err
+// requireUnused reports the checkpoint as lost if the directory has other files of a store.
+func requireUnused(fsys vfs.FS) error {
+	names, err := fsys.List("")
+	if err != nil {
+		return fmt.Errorf("list the data directory: %w", err)
 	}
+	if slices.Contains(names, cleanName) {
+		return &DamageError{File: checkpointName, What: "missing, but a clean-shutdown marker exists"}
+	}
+	used, err := usedDirectory(fsys)
+	if used != "" {
+		return &DamageError{File: checkpointName, What: "missing, but data files exist in " + used}
+	}
+	return err
+}
+
+// laterStart readies a directory that has a checkpoint.
+func laterStart(fsys vfs.FS) error {
 	if err := fsys.Remove(checkpointName + checkpoint.Suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return mark, false, fmt.Errorf("remove incomplete checkpoint: %w", err)
+		return fmt.Errorf("remove incomplete checkpoint: %w", err)
 	}
 	// A crash in the first start may have left the checkpoint and not all of the
 	// directories. Once there is a file in one of them they are all durable, and
-	// one that is missing is lost.
+	// one that is missing is lost. Replay finds out which logs that affects.
 	used, err := usedDirectory(fsys)
 	if err == nil && used == "" {
 		err = makeDirectories(fsys)
+	} else if err == nil {
+		err = fsys.Mkdir(logsDir)
 	}
 	if err != nil {
-		return mark, false, err
+		return err
 	}
 	// The checkpoint may be there by a rename that was never synced. What is done
 	// from here on, above all the reuse of journal files, must not meet the one
-	// before it again. And a clean mark that comes back would be a lie.
+	// before it again.
 	if err := fsys.SyncDir(""); err != nil {
-		return mark, false, fmt.Errorf("sync the data directory: %w", err)
+		return fmt.Errorf("sync the data directory: %w", err)
 	}
-	return mark, clean, nil
+	return nil
 }
 
 // usedDirectory is a directory that has files in it, or "".
@@ -142,21 +160,28 @@ func makeDirectories(fsys vfs.FS) error {
 	return nil
 }
 
-// takeClean reads and removes the clean mark. A mark that cannot be read is none.
-func takeClean(fsys vfs.FS) (mark cleanMark, clean bool, err error) {
+// readClean reads the clean-shutdown marker. One that cannot be read is none.
+func readClean(fsys vfs.FS) (mark cleanMark, clean bool) {
 	b, err := checkpoint.Read(fsys, cleanName)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return mark, false, nil
-	case err == nil:
-		mark, clean = decodeClean(b)
-	default:
+	if err == nil {
+		return decodeClean(b)
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
 		assert.Reached("storage: unreadable clean-shutdown marker ignored")
 	}
-	if err := fsys.Remove(cleanName); err != nil {
-		return mark, false, fmt.Errorf("remove %s: %w", cleanName, err)
+	return mark, false
+}
+
+// removeClean durably removes the clean-shutdown marker, before the store changes.
+func removeClean(fsys vfs.FS) error {
+	err := fsys.Remove(cleanName)
+	if err == nil {
+		err = fsys.SyncDir("")
 	}
-	return mark, clean, nil
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove %s: %w", cleanName, err)
+	}
+	return nil
 }
 
 // recovered describes the logs. What was appended after a snapshot was taken is
@@ -173,7 +198,7 @@ func (r *replay) recovered() ([]RecoveredLog, error) {
 				return nil, err
 			}
 		}
-		rec.Damage, rec.Unread = l.view.damage, l.view.unread
+		rec.Damage, rec.Unread = l.reportedDamage(), l.view.unread
 		rec.TailLost = l.tailLost && l.view.damage == nil
 		out = append(out, rec)
 	}

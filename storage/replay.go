@@ -56,7 +56,7 @@ type missing struct {
 }
 
 func newReplay(s *Store, c captured) *replay {
-	r := &replay{s: s, logs: map[LogID]*replayed{}, extents: map[string]bool{}}
+	r := &replay{s: s, logs: map[LogID]*replayed{}, extents: map[string]bool{}, at: journal.Group{Number: c.last}}
 	for _, l := range c.logs {
 		s.logs[l.view.log] = l
 		r.logs[l.view.log] = &replayed{Log: l, afterFrom: l.view.end, indexes: map[*segment]missing{}}
@@ -66,7 +66,10 @@ func newReplay(s *Store, c captured) *replay {
 
 // group applies one journal group.
 func (r *replay) group(g journal.Group) error {
-	r.at = g
+	previous := r.at.Number
+	if r.at = g; g.Number != previous+1 {
+		return r.misfit(fmt.Sprintf("the checkpoint ends with group %d", previous))
+	}
 	r.groups++
 	r.bytes += g.Size
 	for _, b := range g.Records {
@@ -84,7 +87,7 @@ func (r *replay) group(g journal.Group) error {
 // misfit is the error for a group that is intact but does not follow from what
 // was before it: some durable thing is missing.
 func (r *replay) misfit(what string) error {
-	return &DamageError{File: fmt.Sprintf("%s/%020d.journal", journalDir, r.at.Seq), Pos: r.at.Pos,
+	return &DamageError{File: journalName(r.at.Seq), Pos: r.at.Pos,
 		What: fmt.Sprintf("group %d: %s", r.at.Number, what)}
 }
 
@@ -107,6 +110,7 @@ func (r *replay) apply(rec logRecord) error {
 	case l == nil:
 		return r.misfit("log " + rec.log.String() + " is unknown")
 	}
+	l.mark = nil
 	l.noteSynced(rec)
 	switch {
 	case rec.kind == kindSynced:
@@ -252,7 +256,7 @@ func (r *replay) truncate(l *replayed, rec logRecord) error {
 		l.hole, l.skipped, l.tailLost = nil, nil, false
 	}
 	v := l.view
-	if rec.offset > v.end {
+	if rec.offset > v.end || rec.offset == v.end && v.size > 0 && v.start < v.end && !rec.cut {
 		return r.misfit(fmt.Sprintf("log %s: truncated to %d, ends at %d", rec.log, rec.offset, v.end))
 	}
 	after, _, cut := v.truncated(rec)

@@ -29,6 +29,7 @@ type Log struct {
 	snapshot []byte        // opaque, of the node's
 	upTo     record.Offset // the log end that snapshot belongs to
 	deleted  *[]byte       // see deletedSnapshot; a pointer, because most logs have none
+	mark     *logMark      // see marked
 }
 
 // deletedSnapshot returns the snapshot of what was before the log start.

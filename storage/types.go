@@ -118,6 +118,10 @@ type Recovered struct {
 	Groups  int64          // commit groups replayed from the journal
 	Bytes   int64          // bytes replayed from the journal
 	Missing bool           // the directory was empty: this is the first start
+
+	// SalvageCause is why OpenOrSalvage rebuilt the store, or nil. SalvageDir has the old files.
+	SalvageCause *DamageError
+	SalvageDir   string
 }
 
 // RecoveredLog is one log as recovered.

@@ -95,6 +95,9 @@ func (t *Table) Assign(a Assignment, rec *storage.RecoveredLog, at Moment, out *
 	if mp.LeaderEpoch >= p.replica.Epoch() && mp.Epoch >= p.replica.PartitionEpoch() {
 		p.expendable = !slices.Contains(mp.ISR, t.node.Self) && !slices.Contains(mp.ELR, t.node.Self) && mp.Leader != t.node.Self
 	}
+	if p.offline != nil && mp.Leader == t.node.Self {
+		p.resumeAsLeader(out)
+	}
 	var ro replica.Out
 	p.replica.Assigned(&replica.Term{
 		Leader: mp.Leader, LeaderEpoch: mp.LeaderEpoch, Epoch: mp.Epoch, Replicas: mp.Replicas, ISR: mp.ISR, ELR: mp.ELR,

@@ -48,6 +48,9 @@ func (f *follower) discardCorrupt(p *Partition, got *wire.FetchedPartition, out 
 	if !errors.Is(got.Err, storage.ErrOutOfRange) || !p.expendable {
 		return false
 	}
+	if p.resumeAsFollower(got, out) {
+		return true
+	}
 	assert.Reached("partition: corrupt log discarded")
 	out.Lines = append(out.Lines, Line{slog.LevelWarn, "discarding corrupt log to refetch it from the leader", p.attrs()})
 	f.reset(p, got.LogStart, out)

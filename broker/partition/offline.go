@@ -54,6 +54,7 @@ func (t *Table) markOffline(p *Partition, err error, at Moment, out *Out) {
 	if errors.As(err, &d) {
 		attrs = append(attrs, slog.String("file", d.File), slog.Int64("position", d.Pos))
 	}
+	attrs = append(attrs, slog.String("advice", offlineAdvice))
 	out.Lines = append(out.Lines, Line{slog.LevelError, "partition is offline because its log is corrupt", attrs})
 	p.reportOffline(out)
 	t.fetches.notify(p, false, at, out)

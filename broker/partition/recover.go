@@ -30,6 +30,9 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 	if rec.Unread {
 		t.cleaner.unreadable = append(t.cleaner.unreadable, p)
 	}
+	if err == nil && p.holdSalvaged(rec, out) {
+		return
+	}
 	if rec.Damage != nil {
 		err = rec.Damage
 	}

@@ -44,8 +44,12 @@ type Ticket uint64
 // The kinds of job there are.
 type (
 	// Recover opens the store and reads what is there. It is the first job. Now
-	// dates the segments whose append times were not recovered.
-	Recover struct{ Now record.Timestamp }
+	// dates the segments whose append times were not recovered. Salvage selects
+	// storage.OpenOrSalvage.
+	Recover struct {
+		Now     record.Timestamp
+		Salvage bool
+	}
 
 	// Append writes batches to a log. They belong to the job until its result
 	// is seen.

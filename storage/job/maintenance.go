@@ -26,6 +26,9 @@ type (
 	// Roll seals the active segment of a log.
 	Roll struct{ Log storage.LogID }
 
+	// Resume removes the mark that a salvage has left on a log.
+	Resume struct{ Log storage.LogID }
+
 	// Flush makes all earlier appends durable.
 	Flush struct{}
 
@@ -41,6 +44,7 @@ func (Compact) Lane() Lane        { return Background }
 func (Swap) Lane() Lane           { return Logs }
 func (StopCompaction) Lane() Lane { return Background }
 func (Roll) Lane() Lane           { return Logs }
+func (Resume) Lane() Lane         { return Logs }
 func (Flush) Lane() Lane          { return Logs }
 func (Upgrade) Lane() Lane        { return Logs }
 func (Space) Lane() Lane          { return Reads }
@@ -54,6 +58,7 @@ func (j Compact) String() string {
 func (j Swap) String() string         { return fmt.Sprintf("swap log=%s", j.Log) }
 func (StopCompaction) String() string { return "stop compaction" }
 func (j Roll) String() string         { return fmt.Sprintf("roll log=%s", j.Log) }
+func (j Resume) String() string       { return fmt.Sprintf("resume log=%s", j.Log) }
 func (Flush) String() string          { return "flush" }
 func (Upgrade) String() string        { return "upgrade" }
 func (Space) String() string          { return "measure space" }
@@ -75,10 +80,12 @@ type editJob interface {
 func (j RaiseStart) logID() storage.LogID { return j.Log }
 func (j Delete) logID() storage.LogID     { return j.Log }
 func (j Roll) logID() storage.LogID       { return j.Log }
+func (j Resume) logID() storage.LogID     { return j.Log }
 
 func (j RaiseStart) addTo(e *storage.Edits) { e.RaiseStart(j.Log, j.Start, j.Deleted) }
 func (j Delete) addTo(e *storage.Edits)     { e.Delete(j.Log) }
 func (j Roll) addTo(e *storage.Edits)       { e.Roll(j.Log) }
+func (j Resume) addTo(e *storage.Edits)     { e.Resume(j.Log) }
 
 // edit runs the leading jobs that are edits of different logs and returns their results.
 func edit(st *storage.Store, jobs []Job) []Result {

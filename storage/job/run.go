@@ -162,7 +162,7 @@ func runOne(h *Holder, j Job) Result {
 	}
 	switch j := j.(type) {
 	case Recover:
-		r.Recovered, r.Err = h.open(j.Now)
+		r.Recovered, r.Err = h.open(j)
 	case Truncate:
 		if r.View, r.Err = st.Truncate(j.Log, j.End); r.Err == nil && j.Replay > 0 {
 			r.Snapshot, r.After, r.Err = st.ProducerHistory(j.Log, j.Replay, j.Committed)
@@ -225,15 +225,19 @@ func (j Lookup) run() (storage.TimestampOffset, error) {
 
 // open recovers the store. A second Recover is refused: two stores in one
 // directory would write over each other.
-func (h *Holder) open(now record.Timestamp) (*storage.Recovered, error) {
+func (h *Holder) open(j Recover) (*storage.Recovered, error) {
 	if h.store.Load() != nil {
 		return nil, errors.New("store is already open")
 	}
-	st, recovered, err := storage.Open(h.fs, h.cfg)
+	open := storage.Open
+	if j.Salvage {
+		open = storage.OpenOrSalvage
+	}
+	st, recovered, err := open(h.fs, h.cfg)
 	if err != nil {
 		return nil, err
 	}
-	st.Stamp(now)
+	st.Stamp(j.Now)
 	h.store.Store(st)
 	return &recovered, nil
 }

@@ -20,7 +20,7 @@ const (
 	fileReservedAt = 12 // uint32, zero
 	fileSeqAt      = 16 // uint64
 	fileFirstAt    = 24 // uint64, number of the first group
-	fileHeaderSize = 32 // the rest of the sector is zero
+	fileHeaderSize = 32 // the synced size follows, and then zeros
 )
 
 // Layout of a group's header.

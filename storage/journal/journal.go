@@ -52,6 +52,8 @@ type Journal struct {
 	room    atomic.Int64
 	err     error // not nil once the journal cannot be trusted
 
+	syncedSize int64 // as written in the file's header sector
+
 	mu     sync.Mutex
 	old    []Seq // finished files, ascending
 	spares []Seq // files that nothing needs
@@ -139,10 +141,9 @@ func (j *Journal) measure() { j.room.Store(max(0, min(j.size, j.cfg.FileBytes)-j
 // going to promise that nothing of it exists, so the cut must survive a crash.
 func (j *Journal) cutBack(cause error) error {
 	assert.Reached("journal: commit group rolled back on a full disk")
-	if err := j.file.Truncate(j.pos); err != nil {
+	if err := j.truncate(); err != nil {
 		return j.fail(err)
 	}
-	j.size = j.pos
 	j.measure()
 	if err := j.Sync(); err != nil {
 		return err
@@ -184,6 +185,11 @@ func (j *Journal) Sync() error {
 		return j.fail(err)
 	}
 	j.durable = through
+	if j.size != j.syncedSize && j.cfg.GrowBytes > 0 {
+		if err := j.writeSyncedSize(j.size); err != nil {
+			return j.fail(err)
+		}
+	}
 	return nil
 }
 
@@ -214,7 +220,7 @@ func (j *Journal) Rotate() error {
 	j.mu.Lock()
 	j.old = append(j.old, j.seq)
 	j.mu.Unlock()
-	j.file, j.seq, j.pos, j.size, j.full = file, j.seq+1, sectorSize, size, false
+	j.file, j.seq, j.pos, j.size, j.syncedSize, j.full = file, j.seq+1, sectorSize, size, 0, false
 	j.measure()
 	return nil
 }

@@ -20,6 +20,8 @@ type From struct {
 	// it. If Exact, it is also known to be the last.
 	Durable uint64
 	Exact   bool
+	// Begun says that the first file is known to have been created.
+	Begun bool
 }
 
 // End is where a scan ended.
@@ -31,10 +33,11 @@ type End struct {
 	Torn    bool   // bytes of a group that was cut short lie at Pos or behind it
 	Suspect int64  // what is from here to Pos is not known to be synced
 
-	tail      []byte // those bytes
-	stillborn Seq    // a file that was being created, or 0
-	old       []Seq  // files that are read but not the last
-	unneeded  []Seq  // files before the first that is needed
+	tail       []byte // those bytes
+	syncedSize int64  // according to the file's header sector
+	stillborn  Seq    // a file that was being created, or 0
+	old        []Seq  // files that are read but not the last
+	unneeded   []Seq  // files before the first that is needed
 }
 
 // Scan reads a journal without changing it and gives every group to f in
@@ -64,7 +67,7 @@ func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) 
 		return end, nil
 	}
 	s := scanner{fs: fsys, dir: dir, from: from, emit: f, end: end, vouched: vouched}
-	if len(seqs) == 0 && len(end.unneeded) == 0 && from.Seq == 1 && from.Durable == 0 {
+	if len(seqs) == 0 && len(end.unneeded) == 0 && from.Seq == 1 && from.Durable == 0 && !from.Begun {
 		return end, nil // never begun
 	}
 	for i, want := 0, from.Seq; i < len(seqs) || i == 0; i, want = i+1, want+1 {
@@ -179,7 +182,7 @@ func (s *scanner) file(seq Seq, first, last bool) (more bool, err error) {
 	got, number, ok := decodeFileHeader(buf)
 	ok = ok && got == seq
 	switch {
-	case !ok && last && !evidence(buf, seq, 0) && (first && seq == 1 && s.from.Durable == 0 || !first && s.from.Durable < s.end.Next):
+	case !ok && last && !evidence(buf, seq, 0) && (first && seq == 1 && s.from.Durable == 0 && !s.from.Begun || !first && s.from.Durable < s.end.Next):
 		s.end.stillborn = seq
 		return false, nil
 	case !ok:
@@ -202,10 +205,10 @@ func (s *scanner) file(seq Seq, first, last bool) (more bool, err error) {
 			durable = next - 1
 		}
 	}
-	return true, s.groups(buf, seq, durable)
+	return true, s.groups(buf, seq, durable, last)
 }
 
-func (s *scanner) groups(buf []byte, seq Seq, durable uint64) error {
+func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 	pos, first := int64(sectorSize), s.end.Next
 	known := durable
 	type start struct {
@@ -234,6 +237,11 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64) error {
 	if !exact && evidence(buf[min(pos, int64(len(buf))):], seq, s.end.Next) {
 		return damage(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
 	}
+	if last && !exact {
+		if err := checkSize(buf, s.dir, seq, pos); err != nil {
+			return err
+		}
+	}
 	suspect := pos
 	for _, st := range starts {
 		if st.number > known {
@@ -244,7 +252,7 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64) error {
 	if known < first && s.vouched != seq {
 		suspect = 0 // not even that the file was begun is known
 	}
-	s.end.Seq, s.end.Pos, s.end.Size = seq, pos, int64(len(buf))
+	s.end.Seq, s.end.Pos, s.end.Size, s.end.syncedSize = seq, pos, int64(len(buf)), decodeSyncedSize(buf)
 	s.end.Suspect, s.end.tail = suspect, buf[min(suspect, int64(len(buf))):min(pos, int64(len(buf)))]
 	s.end.Torn = !exact && remains(buf, pos, seq)
 	return nil
@@ -300,13 +308,6 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 		return nil, err
 	}
 	j.seq, j.pos, j.size, j.next = end.Seq, end.Pos, end.Size, end.Next
-	if end.Torn {
-		assert.Reached("journal: torn tail truncated")
-		if err := j.file.Truncate(j.pos); err != nil {
-			return nil, fmt.Errorf("truncate %s: %w", name(dir, j.seq), err)
-		}
-		j.size = j.pos
-	}
 	if len(end.tail) > 0 {
 		// This can be read, but perhaps only from the page cache of a process that
 		// died between its write and its sync, or whose sync failed. Writing it
@@ -314,6 +315,15 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 		assert.Reached("journal: unsynced tail rewritten")
 		if _, err := j.file.WriteAt(end.tail, end.Suspect); err != nil {
 			return nil, fmt.Errorf("rewrite %s: %w", name(dir, j.seq), err)
+		}
+	}
+	j.syncedSize = end.syncedSize
+	if end.Torn {
+		assert.Reached("journal: torn tail truncated")
+	}
+	if end.Torn || j.size < j.syncedSize { // after the rewrite, which may include the synced size
+		if err := j.truncate(); err != nil {
+			return nil, fmt.Errorf("truncate %s: %w", name(dir, j.seq), err)
 		}
 	}
 	j.durable = j.next - 1

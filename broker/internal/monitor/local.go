@@ -94,7 +94,7 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 			p.Text = "the replica is corrupt and offline"
 		}
 		if sole && r.Offline {
-			p.NextStep = "there is no other replica: restore the file and restart the node, or use pawl topic delete"
+			p.NextStep = "there is no other replica: stop the node and run pawl recover logs on its data directory"
 		} else if sole {
 			p.NextStep = "there is no other replica: delete the corrupt records with pawl topic trim"
 		}

@@ -1,0 +1,77 @@
+package partition
+
+// A log that a salvage has marked may lack committed records. It is offline like a corrupt
+// one, so the controller does not count on it. It returns to service without being copied again:
+//
+//   - as a follower, once it has left the ISR and ELR, if it is a prefix of a log that this
+//     replica had and begins no later than the leader's;
+//   - as the leader, if an operator has accepted the loss. Only a sole replica or an unclean
+//     election can make it the leader.
+
+import (
+	"errors"
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+const offlineAdvice = "if no other replica is intact, stop this node and run pawl recover logs"
+
+// salvagedError is why a salvaged log is offline.
+type salvagedError struct {
+	storage.SalvageMark
+	damage *storage.DamageError
+}
+
+func (e *salvagedError) Error() string { return e.damage.What }
+func (e *salvagedError) Unwrap() error { return e.damage }
+
+// salvageMark returns the mark of a partition that is offline for no other reason, or the zero value.
+func (p *Partition) salvageMark() storage.SalvageMark {
+	if e := (*salvagedError)(nil); errors.As(p.offline, &e) {
+		return e.SalvageMark
+	}
+	return storage.SalvageMark{}
+}
+
+// holdSalvaged takes a partition offline that was just opened, if its log has a mark.
+func (p *Partition) holdSalvaged(rec *storage.RecoveredLog, out *Out) bool {
+	mark, ok := rec.SalvageMark()
+	if !ok {
+		return false
+	}
+	p.offline = &salvagedError{mark, rec.Damage}
+	if !mark.Accepted {
+		out.Lines = append(out.Lines, Line{slog.LevelError, "partition is offline because its log may have lost records",
+			append(p.attrs(), slog.String("err", rec.Damage.What), slog.String("advice", offlineAdvice))})
+	}
+	return true
+}
+
+// resumeAsLeader returns a log to service whose loss an operator has accepted.
+func (p *Partition) resumeAsLeader(out *Out) {
+	if p.salvageMark().Accepted {
+		assert.Reached("partition: salvaged log leads")
+		p.resume("serving a log that pawl recover logs has rebuilt", out)
+	}
+}
+
+// resumeAsFollower continues a salvaged log instead of discarding it, and reports whether it did.
+func (p *Partition) resumeAsFollower(got *wire.FetchedPartition, out *Out) bool {
+	if !p.salvageMark().Prefix || p.view.Start() > got.LogStart {
+		return false
+	}
+	assert.Reached("partition: salvaged log follows")
+	p.resume("fetching the rest of a salvaged log from the leader", out)
+	return true
+}
+
+func (p *Partition) resume(text string, out *Out) {
+	p.offline = nil
+	out.Lines = append(out.Lines, Line{slog.LevelWarn, text,
+		append(p.attrs(), slog.Int64("log_start", int64(p.view.Start())), slog.Int64("log_end", int64(p.view.End())))})
+	out.Jobs = append(out.Jobs, job.Resume{Log: p.log()})
+}

@@ -1,0 +1,69 @@
+package journal
+
+// A file's header sector records a size that the file is known to have durably. Without
+// it, a file that was truncated at a group boundary would look complete.
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// The field follows the file header. Releases that do not know it leave it zero.
+const (
+	syncedSizeAt  = fileHeaderSize // uint64, and its CRC-32C
+	syncedSizeLen = 8 + 4
+)
+
+// decodeSyncedSize returns the synced size in a file's bytes, or 0.
+func decodeSyncedSize(file []byte) int64 {
+	field := file[syncedSizeAt:][:syncedSizeLen]
+	if crc32.Checksum(field[:8], castagnoli) != binary.BigEndian.Uint32(field[8:]) {
+		return 0
+	}
+	return int64(binary.BigEndian.Uint64(field))
+}
+
+// writeSyncedSize writes the field without syncing it. A copy-on-write file system may
+// have no space for that, which leaves the field as it was.
+func (j *Journal) writeSyncedSize(size int64) error {
+	field := binary.BigEndian.AppendUint64(nil, uint64(size))
+	field = binary.BigEndian.AppendUint32(field, crc32.Checksum(field, castagnoli))
+	_, err := j.file.WriteAt(field, syncedSizeAt)
+	if err == nil {
+		j.syncedSize = size
+	} else if !errors.Is(err, vfs.ErrNoSpace) {
+		return err
+	}
+	return nil
+}
+
+// truncate ends the file at the write position. It durably lowers the synced size first.
+func (j *Journal) truncate() error {
+	if max(j.size, j.syncedSize) > j.pos { // a lower value that was read may not be durable
+		if err := j.writeSyncedSize(j.pos); err != nil {
+			return err
+		}
+		if err := j.file.Sync(); err != nil {
+			return err
+		}
+	}
+	if err := j.file.Truncate(j.pos); err != nil {
+		return err
+	}
+	j.size = j.pos
+	return nil
+}
+
+// checkSize reports a file that is shorter than its synced size, unless it has lost
+// only preallocated space. Its intact groups end at pos.
+func checkSize(file []byte, dir string, seq Seq, pos int64) error {
+	size, synced := int64(len(file)), decodeSyncedSize(file)
+	if size >= synced || pos+sectorSize <= size && !startsGroup(file[pos:], seq) {
+		return nil
+	}
+	return damage(dir, seq, size, fmt.Sprintf("journal file is truncated; %d bytes were synced", synced))
+}

@@ -1,0 +1,109 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// A preservedFile receives the journal's batches of one segment.
+type preservedFile struct {
+	vfs.File
+	from, to int64 // the positions in the segment that it has
+}
+
+// preserveBatches writes the journal's batches of corrupt logs to files, because the next
+// checkpoint drops the journal and a salvage may need them. If a segment is too short for
+// them, they go to a new file that is named for their first offset.
+func (r *replay) preserveBatches(from journal.From) (err error) {
+	corrupt := func(id LogID) bool {
+		l := r.logs[id]
+		return l != nil && l.view.damage != nil && !l.view.unread
+	}
+	if !r.small || !slices.ContainsFunc(r.s.sorted(), corrupt) {
+		return nil
+	}
+	targets := map[segmentKey]*preservedFile{}
+	var files []vfs.File
+	defer func() {
+		for _, f := range files {
+			err = errors.Join(err, f.Close())
+		}
+	}()
+	_, err = journal.Scan(r.s.fs, journalDir, from, func(g journal.Group) error {
+		for _, b := range g.Records {
+			rec, err := decodeRecord(b)
+			if err != nil || rec.kind != kindBatches || !corrupt(rec.log) || !r.logs[rec.log].mayHold(rec) {
+				continue
+			}
+			key := segmentKey{rec.log, int64(rec.base), rec.generation}
+			f := targets[key]
+			if f == nil || rec.pos > f.to {
+				if f, err = r.openPreserved(rec); err != nil {
+					return err
+				}
+				targets[key], files = f, append(files, f.File)
+			}
+			if _, err := f.WriteAt(rec.batches, rec.pos-f.from); err != nil {
+				return fmt.Errorf("write %s: %w", f.Name(), err)
+			}
+			f.to = max(f.to, rec.pos+int64(len(rec.batches)))
+		}
+		return nil
+	})
+	if err != nil || len(files) == 0 {
+		return err
+	}
+	assert.Reached("storage: journaled batches of a corrupt log preserved")
+	if err := r.s.fs.SyncFiles(files); err != nil {
+		return fmt.Errorf("sync %d segments: %w", len(files), err)
+	}
+	return syncDirs(r.s.fs, logsDir)
+}
+
+// mayHold reports whether the batches of a record may be part of the log: they are in one
+// of its segments, or after the place where replay stopped.
+func (l *replayed) mayHold(rec logRecord) bool {
+	p := l.view.find(rec.base)
+	if p.seg.base == rec.base && p.seg.generation == rec.generation && rec.pos < p.size {
+		return true
+	}
+	return l.hole != nil && rec.generation >= l.view.active.generation
+}
+
+func (r *replay) openPreserved(rec logRecord) (*preservedFile, error) {
+	f, err := r.s.fs.Open(r.s.newSegment(rec.log, rec.base, rec.generation).name())
+	if err == nil {
+		var size int64
+		if size, err = f.Size(); err == nil && size >= rec.pos {
+			return &preservedFile{File: f, to: size}, nil
+		}
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	name := r.s.newSegment(rec.log, record.Batch(rec.batches).BaseOffset(), rec.generation).name()
+	if f, err = openOrCreate(r.s.fs, name); err != nil {
+		return nil, err
+	}
+	r.s.spared[rec.log] = append(r.s.spared[rec.log], name)
+	return &preservedFile{File: f, from: rec.pos, to: rec.pos}, nil
+}
+
+func openOrCreate(fsys vfs.FS, name string) (vfs.File, error) {
+	f, err := fsys.Open(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		f, err = fsys.Create(name)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open %s: %w", name, err)
+	}
+	return f, nil
+}

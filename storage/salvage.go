@@ -1,0 +1,213 @@
+package storage
+
+// A salvage rebuilds a store from whatever is left of its files. FORMAT.md has the rules.
+//
+//	salvage_metadata.go  what the checkpoint and the journal still say about each log
+//	salvage_scan.go      the intact batches of one segment
+//	salvage_merge.go     one log from all its segments, and the offsets that are lost
+//	salvage_write.go     the new files
+//	salvage_commit.go    their atomic installation
+//	salvage_mark.go      the mark that keeps a salvaged log out of service
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"syscall"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/checkpoint"
+	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// A Salvage is a plan to rebuild a data directory that no process has open.
+type Salvage struct {
+	// Cause is what is wrong with the checkpoint or the journal, or nil.
+	Cause *DamageError
+	// Logs are ascending by id.
+	Logs []SalvagedLog
+	// LogsMayBeMissing says that whole logs may be gone without a trace.
+	LogsMayBeMissing bool
+	// Dir receives the files that are replaced.
+	Dir string
+	// Interrupted says that an earlier salvage was committed and not completed. Apply
+	// completes it. Only Dir is set then.
+	Interrupted bool
+
+	fs       vfs.FS
+	metadata *salvageMetadata
+}
+
+// SalvagedLog is what remains of one log.
+type SalvagedLog struct {
+	ID         LogID
+	Start, End record.Offset
+	// Lost lists the offsets in [Start, End) that have no intact batch, in ascending order.
+	Lost []OffsetRange
+	// EndUnknown says that records from End on may have existed.
+	EndUnknown bool
+	// StartUnknown says that the log start offset may have been different. Deleted records
+	// may be back, and lost ones may have been deleted.
+	StartUnknown bool
+	// Damaged says that a file of the log is corrupt or missing, or that the log is out of service.
+	Damaged bool
+	// HasFiles says that the log has a segment on disk.
+	HasFiles bool
+
+	metadata *logMetadata
+	pieces   []intactRange
+	// prefix says that the log is one that this replica really had, or the beginning of one.
+	prefix bool
+}
+
+// OffsetRange is the offsets [From, To).
+type OffsetRange struct{ From, To record.Offset }
+
+func (r OffsetRange) String() string { return fmt.Sprintf("%d-%d", r.From, r.To-1) }
+
+// SalvageOptions are the operator's part of a salvage.
+type SalvageOptions struct {
+	// Accept reports whether a log may be served without its lost records, whose offsets
+	// then become gap batches. If it is nil, no operator has seen the plan.
+	Accept func(*SalvagedLog) bool
+	// Report is saved in Salvage.Dir.
+	Report string
+}
+
+// PlanSalvage reads every log that selected returns true for, or all if it is nil, and
+// changes nothing. Only a plan of all logs can be applied.
+func PlanSalvage(fsys vfs.FS, cfg Config, selected func(LogID) bool) (*Salvage, error) {
+	if pending, err := readManifest(fsys); err != nil {
+		return nil, err
+	} else if pending != nil {
+		return &Salvage{fs: fsys, Dir: pending.dir, Interrupted: true}, nil
+	}
+	cause, err := diagnose(fsys)
+	if err != nil {
+		return nil, err
+	}
+	return planSalvage(fsys, cfg, cause, selected)
+}
+
+func planSalvage(fsys vfs.FS, cfg Config, cause *DamageError, selected func(LogID) bool) (*Salvage, error) {
+	m, err := readSalvageMetadata(fsys, cfg, cause)
+	if err != nil {
+		return nil, err
+	}
+	p := &Salvage{fs: fsys, Cause: cause, LogsMayBeMissing: !m.complete || m.markedIncomplete}
+	if selected == nil {
+		p.metadata = m
+	}
+	for _, id := range sortedIDs(m.logs) {
+		if l := m.logs[id]; !l.deleted && (selected == nil || selected(id)) {
+			salvaged, err := mergeLog(fsys, l)
+			if err != nil {
+				return nil, fmt.Errorf("salvage log %s: %w", id, err)
+			}
+			p.Logs = append(p.Logs, salvaged)
+		}
+	}
+	p.Dir, err = nextSalvageDir(fsys)
+	return p, err
+}
+
+// Apply rebuilds the directory. After a crash the directory is either salvaged, or its
+// records are as they were; Open completes an interrupted salvage.
+func (p *Salvage) Apply(opts SalvageOptions) error {
+	if !p.Interrupted {
+		assert.That(p.metadata != nil, "storage: salvage of a selection of logs")
+		replaced, err := p.stage(opts)
+		if err != nil {
+			return err
+		}
+		if err := checkpoint.Write(p.fs, manifestName, manifest{p.Dir, replaced}.encode()); err != nil {
+			return err
+		}
+	}
+	return completeSalvage(p.fs)
+}
+
+// OpenOrSalvage is Open, but salvages a directory whose checkpoint or journal is corrupt,
+// missing or inconsistent. Logs that may have lost records come back with Damage.
+func OpenOrSalvage(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
+	s, out, openErr := Open(fsys, cfg)
+	if !Salvageable(openErr) && !errors.Is(openErr, syscall.EIO) {
+		return s, out, openErr
+	}
+	cause, err := diagnose(fsys)
+	if err == nil && cause == nil {
+		return nil, out, openErr
+	}
+	var plan *Salvage
+	if err == nil {
+		plan, err = planSalvage(fsys, cfg, cause, nil)
+	}
+	if err == nil {
+		assert.Reached("storage: salvaged at the start")
+		err = plan.Apply(SalvageOptions{Report: cause.Error() + "\n"})
+	}
+	if err != nil {
+		return nil, out, fmt.Errorf("salvage after %v: %w", openErr, err)
+	}
+	s, out, err = Open(fsys, cfg)
+	out.SalvageCause, out.SalvageDir = cause, plan.Dir
+	return s, out, err
+}
+
+// Salvageable reports whether an error of Open is about files that a salvage replaces.
+func Salvageable(err error) bool {
+	var d *DamageError
+	return errors.As(err, &d) && !strings.HasPrefix(d.File, quorumDir)
+}
+
+// diagnose returns the corruption that makes Open reject the checkpoint or the journal, if any.
+func diagnose(fsys vfs.FS) (*DamageError, error) {
+	_, err := replayReadOnly(fsys)
+	if errors.Is(err, syscall.EIO) { // only an error that persists counts
+		_, err = replayReadOnly(fsys)
+	}
+	var d *DamageError
+	var path *fs.PathError
+	switch {
+	case errors.As(err, &d):
+		return d, nil
+	case errors.Is(err, syscall.EIO) && errors.As(err, &path) && path.Op == "read":
+		file := checkpointName
+		if i := strings.LastIndex(path.Path, journalDir+"/"); i >= 0 && strings.HasSuffix(path.Path, ".journal") {
+			file = path.Path[i:]
+		}
+		return &DamageError{File: file, What: "unreadable: " + path.Err.Error()}, nil
+	}
+	return nil, err
+}
+
+// replayReadOnly replays the journal over the checkpoint in memory. It returns nil for a
+// directory in which no store was opened yet.
+func replayReadOnly(fsys vfs.FS) (*replay, error) {
+	payload, err := checkpoint.Read(fsys, checkpointName)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, requireUnused(fsys)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s := &Store{fs: fsys, logs: map[LogID]*Log{}, graves: map[LogID]uint32{}}
+	c, err := s.decode(payload)
+	if err != nil {
+		return nil, &DamageError{File: checkpointName, What: err.Error()}
+	}
+	mark, clean := readClean(fsys)
+	from, err := journalStart(fsys, c, mark, clean)
+	if err != nil {
+		return nil, err
+	}
+	r := newReplay(s, c)
+	end, err := journal.Scan(fsys, journalDir, from, r.group)
+	if err != nil {
+		return nil, err
+	}
+	return r, r.checkGenerations(end.Seq, end.Pos)
+}

@@ -1,0 +1,185 @@
+package storage
+
+// A salvage writes its files to a staging directory, and commits by writing a manifest.
+// Everything after that is a rename, and can be repeated.
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/checkpoint"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+const (
+	salvagedDir  = "salvaged"
+	stagingDir   = salvagedDir + "/new"
+	manifestName = salvagedDir + "/manifest"
+)
+
+// A manifest lists the files that a salvage replaces, and the directory that receives them.
+type manifest struct {
+	dir      string
+	replaced []string
+}
+
+func (m manifest) encode() []byte {
+	return []byte(strings.Join(append([]string{m.dir}, m.replaced...), "\n"))
+}
+
+// readManifest returns the manifest of an interrupted salvage, or nil. A corrupt one is
+// ignored: the files that are in place can be salvaged again.
+func readManifest(fsys vfs.FS) (*manifest, error) {
+	payload, err := checkpoint.Read(tolerantFS{fsys}, manifestName)
+	if errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*DamageError)) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	lines := strings.Split(string(payload), "\n")
+	if path.Dir(lines[0]) != salvagedDir || slices.ContainsFunc(lines, func(name string) bool { return !fs.ValidPath(name) }) {
+		return nil, nil
+	}
+	return &manifest{lines[0], lines[1:]}, nil
+}
+
+// nextSalvageDir returns the first name after those of earlier salvages.
+func nextSalvageDir(fsys vfs.FS) (string, error) {
+	names, err := fsys.List(salvagedDir)
+	if err != nil {
+		return "", fmt.Errorf("list %s: %w", salvagedDir, err)
+	}
+	last := 0
+	for _, name := range names {
+		if n, err := strconv.ParseUint(name, 10, 30); err == nil {
+			last = max(last, int(n))
+		}
+	}
+	return path.Join(salvagedDir, strconv.Itoa(last+1)), nil
+}
+
+// resetStagingDir durably creates the directories of a store and an empty staging directory.
+func resetStagingDir(fsys vfs.FS) error {
+	for _, dir := range []string{logsDir, journalDir, salvagedDir, stagingDir} {
+		if err := fsys.Mkdir(dir); err != nil {
+			return fmt.Errorf("create %s: %w", dir, err)
+		}
+	}
+	// The removal of an earlier manifest must be durable before anything is staged.
+	if err := syncDirs(fsys, "", salvagedDir); err != nil {
+		return err
+	}
+	names, err := fsys.List(stagingDir)
+	for i := 0; i < len(names) && err == nil; i++ {
+		err = fsys.Remove(path.Join(stagingDir, names[i]))
+	}
+	if err != nil {
+		return fmt.Errorf("empty %s: %w", stagingDir, err)
+	}
+	return nil
+}
+
+// destination returns where a store keeps a file with this base name, or "".
+func destination(name string) string {
+	switch _, _, _, _, isSegment := parseSegmentName(name); {
+	case isSegment:
+		return path.Join(logsDir, name)
+	case strings.HasSuffix(name, ".journal"):
+		return path.Join(journalDir, name)
+	case name == checkpointName:
+		return name
+	}
+	return ""
+}
+
+// completeSalvage installs the files of a committed salvage, if there is one. The old
+// checkpoint goes first and the new one comes last, so that older releases reject a
+// directory in between.
+func completeSalvage(fsys vfs.FS) error {
+	m, err := readManifest(fsys)
+	if m == nil {
+		return err
+	}
+	assert.Reached("storage: salvage committed")
+	if err := fsys.Mkdir(m.dir); err != nil {
+		return fmt.Errorf("create %s: %w", m.dir, err)
+	}
+	if err := syncDirs(fsys, salvagedDir); err != nil {
+		return err
+	}
+	kept, err := fsys.List(m.dir)
+	if err != nil {
+		return fmt.Errorf("list %s: %w", m.dir, err)
+	}
+	for _, name := range m.replaced {
+		if _, moved := slices.BinarySearch(kept, path.Base(name)); !moved {
+			if err := move(fsys, name, path.Join(m.dir, path.Base(name))); err != nil {
+				return err
+			}
+		}
+	}
+	if err := syncDirs(fsys, m.dir, "", journalDir, logsDir); err != nil {
+		return err
+	}
+	if err := installStaged(fsys, m.dir); err != nil {
+		return err
+	}
+	if err := fsys.Remove(manifestName); err != nil {
+		return fmt.Errorf("remove %s: %w", manifestName, err)
+	}
+	if err := fsys.Remove(stagingDir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove %s: %w", stagingDir, err)
+	}
+	return syncDirs(fsys, salvagedDir)
+}
+
+// installStaged empties the staging directory. Files that the store does not use go to keptDir.
+func installStaged(fsys vfs.FS, keptDir string) error {
+	staged, err := fsys.List(stagingDir)
+	if err != nil {
+		return fmt.Errorf("list %s: %w", stagingDir, err)
+	}
+	for _, name := range staged {
+		to := destination(name)
+		if to == "" {
+			to = path.Join(keptDir, name)
+		}
+		if name != checkpointName {
+			if err := move(fsys, path.Join(stagingDir, name), to); err != nil {
+				return err
+			}
+		}
+	}
+	if err := syncDirs(fsys, journalDir, logsDir, keptDir); err != nil {
+		return err
+	}
+	if err := move(fsys, path.Join(stagingDir, checkpointName), checkpointName); err != nil {
+		return err
+	}
+	return syncDirs(fsys, "", stagingDir)
+}
+
+// move renames a file unless it is gone.
+func move(fsys vfs.FS, from, to string) error {
+	if err := fsys.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("move %s to %s: %w", from, to, err)
+	}
+	return nil
+}
+
+// syncDirs syncs those of the directories that exist.
+func syncDirs(fsys vfs.FS, dirs ...string) error {
+	for _, dir := range dirs {
+		if err := fsys.SyncDir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("sync directory %q: %w", dir, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,221 @@
+package storage
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"sort"
+
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// mergeLog assembles a log from the intact batches of its sources.
+func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
+	out := SalvagedLog{ID: l.id, metadata: l, StartUnknown: !l.exact, Damaged: l.damage != nil, prefix: true}
+	if l.damage != nil && l.damage.File == markFile {
+		out.Damaged, out.prefix = l.damage.Pos&markAccepted == 0, l.damage.Pos&markPrefix != 0
+	}
+	sources := l.usableSources()
+	out.Start, out.End = l.start, l.end
+	if !l.hasStart {
+		out.Start = noLimit
+	}
+	for _, s := range sources {
+		limit := l.limit(s)
+		if !s.live && s.compacted() && len(out.pieces) > 0 && l.hasGeneration {
+			limit = min(limit, max(out.End, out.pieces[len(out.pieces)-1].next))
+		}
+		if limit <= s.seg.base || l.hasStart && limit <= l.start {
+			continue
+		}
+		scan, err := scanSource(fsys, s, limit)
+		if err != nil {
+			return out, err
+		}
+		before := len(out.pieces)
+		for _, r := range scan.ranges {
+			if err := out.insert(fsys, r); err != nil {
+				return out, err
+			}
+		}
+		used := len(out.pieces) > before
+		out.HasFiles, out.prefix = out.HasFiles || s.onDisk, out.prefix && !(used && scan.mismatch)
+		if used && s.compacted() && !s.live {
+			out.prefix = false
+			l.forgetSnapshot() // it may list transactions whose markers were removed
+		}
+		if !l.hasStart && (used || !s.compacted() || s.live) {
+			out.Start = min(out.Start, s.seg.base)
+		}
+		if !s.compacted() {
+			out.End = max(out.End, s.seg.base)
+		}
+	}
+	out.finish()
+	return out, nil
+}
+
+// usableSources returns the sources in the order of preference: the live segments, the
+// others that appends have written, and the other compacted ones, which may be the output of
+// an unfinished pass. It adds the truncations that the names of the segments imply.
+func (l *logMetadata) usableSources() []*source {
+	rank := func(s *source) int {
+		switch {
+		case s.live:
+			return 0
+		case !s.compacted():
+			return 1
+		}
+		return 2
+	}
+	//pawl:total-order base and generation are the key
+	sources := slices.SortedFunc(maps.Values(l.sources), func(a, b *source) int {
+		switch {
+		case rank(a) != rank(b):
+			return rank(a) - rank(b)
+		case rank(a) == 2 && a.seg.generation != b.seg.generation:
+			return cmp(int64(b.seg.generation), int64(a.seg.generation))
+		case a.seg.base != b.seg.base:
+			return compareOffsets(a.seg.base, b.seg.base)
+		}
+		return cmp(int64(b.seg.generation), int64(a.seg.generation))
+	})
+	sources = slices.DeleteFunc(sources, func(s *source) bool { // of an earlier log with this id
+		return l.endKnown && !s.compacted() && s.seg.generation > l.generation
+	})
+	newest := l.generation
+	for _, s := range sources {
+		if s.compacted() {
+			continue
+		}
+		c := cut{s.seg.generation, s.seg.base}
+		if !s.live && l.hasGeneration && c.generation > l.generation {
+			l.truncate(c)
+		} else if !slices.ContainsFunc(l.cuts, func(old cut) bool { return old.generation >= c.generation && old.offset <= c.offset }) {
+			l.cuts = append(l.cuts, c)
+		}
+		newest = max(newest, c.generation)
+	}
+	l.generation = newest
+	return sources
+}
+
+// limit returns the offset from which a source's batches are stale.
+func (l *logMetadata) limit(s *source) record.Offset {
+	limit := s.limit
+	if l.endKnown {
+		limit = min(limit, l.end)
+	}
+	if s.compacted() && !s.live {
+		limit = min(limit, l.compactedLimit)
+	}
+	for _, c := range l.cuts {
+		if s.seg.generation < c.generation {
+			limit = min(limit, c.offset)
+		}
+	}
+	return limit
+}
+
+// insert adds the batches of r whose offsets no piece has yet.
+func (l *SalvagedLog) insert(fsys vfs.FS, r intactRange) error {
+	i := sort.Search(len(l.pieces), func(i int) bool { return l.pieces[i].next > r.first })
+	if i == len(l.pieces) || r.next <= l.pieces[i].first {
+		l.pieces = slices.Insert(l.pieces, i, r)
+		return nil
+	}
+	var free sourceScan
+	err := eachBatch(fsys, r, func(b record.Batch, pos int64) error {
+		for i < len(l.pieces) && l.pieces[i].next <= b.BaseOffset() {
+			i++
+		}
+		if i == len(l.pieces) || b.NextOffset() <= l.pieces[i].first {
+			free.add(r.source, b, pos)
+		}
+		return nil
+	})
+	for i := 0; i < len(free.ranges) && err == nil; i++ {
+		err = l.insert(fsys, free.ranges[i])
+	}
+	return err
+}
+
+// finish finds the lost offsets, and joins adjacent pieces of one source.
+func (l *SalvagedLog) finish() {
+	m := l.metadata
+	if n := len(l.pieces); n > 0 {
+		l.End = max(l.End, l.pieces[n-1].next)
+	}
+	l.Start, l.EndUnknown = min(l.Start, l.End), !m.endKnown
+	var joined []intactRange
+	epoch := record.LeaderEpoch(math.MinInt32)
+	for _, r := range l.pieces {
+		l.prefix, epoch = l.prefix && r.epoch >= epoch, r.epoch
+		if n := len(joined); n > 0 && joined[n-1].source == r.source && joined[n-1].to == r.from {
+			last := &joined[n-1]
+			last.to, last.next, last.compacted = r.to, r.next, last.compacted || r.compacted
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	l.pieces = slices.DeleteFunc(joined, func(r intactRange) bool { return r.next <= l.Start })
+	next, compacted := l.Start, false
+	for _, r := range l.pieces {
+		if r.first > next {
+			l.Lost = append(l.Lost, OffsetRange{next, r.first})
+		}
+		next, compacted = r.next, compacted || r.compacted
+	}
+	if next < l.End {
+		l.Lost = append(l.Lost, OffsetRange{next, l.End})
+	}
+	if len(l.Lost) > 0 {
+		l.Damaged, l.prefix = true, false
+	}
+	switch {
+	case m.exact:
+	case compacted: // which tombstones it may have missed is unknown
+		l.prefix, m.compaction = false, m.compaction.truncated(l.End)
+	default:
+		m.compaction = Compaction{}
+	}
+	if m.upTo < l.Start || m.upTo > l.End {
+		m.snapshot, m.upTo = m.deletedSnapshot, l.Start
+	}
+}
+
+// eachBatch calls f with every batch of a range and its position. A batch is valid until f returns.
+func eachBatch(fsys vfs.FS, r intactRange, f func(b record.Batch, pos int64) error) error {
+	file, err := openSource(fsys, r.source)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	for w := file.walker(r.span); w.pos < w.end; {
+		b, err := w.verified()
+		if file.err != nil {
+			return file.err
+		}
+		if err != nil {
+			return &DamageError{File: r.source.seg.name(), Pos: w.pos, What: "changed during the salvage: " + err.Error()}
+		}
+		if err := f(b, w.pos); err != nil {
+			return err
+		}
+		w.pos += int64(len(b))
+	}
+	return nil
+}
+
+// Batches calls f with every intact batch of one of the plan's logs, in order, and the name of
+// its segment. The first batches may be below the log start. A batch is valid until f returns.
+func (p *Salvage) Batches(l *SalvagedLog, f func(segment string, b record.Batch) error) error {
+	for _, r := range l.pieces {
+		name := r.source.seg.name()
+		if err := eachBatch(p.fs, r, func(b record.Batch, _ int64) error { return f(name, b) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}

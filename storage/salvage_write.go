@@ -1,0 +1,321 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/storage/checkpoint"
+	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+const (
+	reportName = "report.txt"
+	// maxLostOffsets bounds the gap segments of one hole. Only a misnamed file leaves a larger one.
+	maxLostOffsets = 1 << 44
+	// syncBatchFiles is how many files a salvage syncs together.
+	syncBatchFiles = 64
+)
+
+// A salvageWriter writes the files of a salvaged store to the staging directory. A segment
+// that begins with intact batches stays in place; the writer only adds the journal's batches.
+type salvageWriter struct {
+	*Salvage
+	opts     SalvageOptions
+	store    *Store
+	inPlace  map[string]bool // files in logs that the new store uses
+	unsynced []vfs.File
+}
+
+// stage writes and syncs the new files, and returns the names of those that they replace.
+func (p *Salvage) stage(opts SalvageOptions) (replaced []string, err error) {
+	m := p.metadata
+	w := &salvageWriter{Salvage: p, opts: opts, inPlace: map[string]bool{}, store: &Store{
+		volume: &volume{p.fs, m.interval}, logs: map[LogID]*Log{}, upgraded: m.upgraded, lastCompacted: m.lastCompacted,
+	}}
+	defer func() { err = errors.Join(err, w.closeFiles()) }()
+	if err := resetStagingDir(p.fs); err != nil {
+		return nil, err
+	}
+	for i := range p.Logs {
+		if err := w.writeLog(&p.Logs[i]); err != nil {
+			return nil, fmt.Errorf("salvage log %s: %w", p.Logs[i].ID, err)
+		}
+	}
+	if p.LogsMayBeMissing && opts.Accept == nil {
+		l := &Log{view: newSnapshot(w.store.newSegment(MissingLogs(), 0, 0))}
+		l.setMark(&DamageError{File: markFile, What: "whole logs may be lost" + w.because()})
+		w.store.logs[MissingLogs()] = l
+	}
+	if err := w.create(reportName, strings.NewReader(opts.Report)); err != nil {
+		return nil, err
+	}
+	if err := w.syncFiles(); err != nil {
+		return nil, err
+	}
+	if err := p.fs.SyncDir(logsDir); err != nil {
+		return nil, fmt.Errorf("sync %s: %w", logsDir, err)
+	}
+	if err := w.writeCheckpoint(); err != nil {
+		return nil, err
+	}
+	return w.replacedFiles()
+}
+
+// writeCheckpoint stages an empty journal and the checkpoint. Their numbers continue the old
+// ones, so that an old journal file is never taken for a new one.
+func (w *salvageWriter) writeCheckpoint() error {
+	seqs, err := journal.Files(w.fs, journalDir)
+	if err != nil {
+		return err
+	}
+	seq, last := slices.Max(append(seqs, w.metadata.firstFile, 1))+1, w.metadata.lastGroup+1
+	if err := journal.CreateEmpty(w.fs, stagingDir, seq, last+1); err != nil {
+		return err
+	}
+	return checkpoint.Write(w.fs, path.Join(stagingDir, checkpointName), w.store.encodeAt(w.metadata.interval, seq, last))
+}
+
+func (w *salvageWriter) replacedFiles() (replaced []string, err error) {
+	for _, dir := range []string{"", journalDir, logsDir} {
+		names, err := w.fs.List(dir)
+		if err != nil {
+			return nil, fmt.Errorf("list %s: %w", dir, err)
+		}
+		for _, name := range names {
+			if destination(name) == path.Join(dir, name) && !w.inPlace[path.Join(dir, name)] || dir == "" && name == cleanName {
+				replaced = append(replaced, path.Join(dir, name))
+			}
+		}
+	}
+	return replaced, nil
+}
+
+// writeLog writes a log whose segments are all sealed, so that no old name gets new bytes.
+func (w *salvageWriter) writeLog(l *SalvagedLog) error {
+	m, accepted := l.metadata, w.opts.Accept != nil && w.opts.Accept(l)
+	active := w.store.newSegment(l.ID, l.End, m.generation+1)
+	v := newSnapshot(w.store.newSegment(l.ID, l.Start, 0))
+	for _, r := range l.pieces {
+		if err := w.writeHole(v, r.first, r.epoch, accepted); err != nil {
+			return err
+		}
+		if err := w.writePiece(v, r); err != nil {
+			return err
+		}
+	}
+	if err := w.writeHole(v, l.End, 0, accepted); err != nil {
+		return err
+	}
+	v.begin(active)
+	v.generation, v.compaction, v.epochs = active.generation, m.compaction, raiseEpochs(v.epochs, v.start)
+	dateGaps(v.segments)
+	log := &Log{view: v, snapshot: m.snapshot, upTo: m.upTo, deleted: &m.deletedSnapshot}
+	if mark := w.mark(l, accepted); mark != nil {
+		log.setMark(mark)
+	}
+	w.store.logs[l.ID] = log
+	return nil
+}
+
+// mark returns the mark of a log, or nil if the log is known to be whole.
+func (w *salvageWriter) mark(l *SalvagedLog, accepted bool) *DamageError {
+	old := l.metadata.damage
+	if old != nil && old.File != markFile {
+		old = nil
+	}
+	if old == nil && l.metadata.exact && len(l.Lost) == 0 && l.prefix {
+		return nil
+	}
+	d := &DamageError{File: markFile, What: "the log start offset may have changed"}
+	if l.metadata.exact {
+		d.What = "an index contradicts its segment"
+	}
+	if l.EndUnknown {
+		d.Pos, d.What = markEndUnknown, fmt.Sprintf("records from offset %d on may be lost", l.End)
+	}
+	if len(l.Lost) > 0 {
+		d.What = fmt.Sprintf("offsets %s are lost", l.Lost[0])
+	}
+	if d.What += w.because(); old != nil && w.Cause == nil {
+		d.What = old.What
+	}
+	if l.prefix {
+		d.Pos |= markPrefix
+	}
+	if accepted || old != nil && !l.Damaged && l.metadata.exact {
+		d.Pos |= markAccepted
+	}
+	return d
+}
+
+func (w *salvageWriter) because() string {
+	if w.Cause == nil {
+		return ""
+	}
+	return " after corruption in " + w.Cause.Error()
+}
+
+// newSegment returns a segment whose name is new, and implies no truncation.
+func (w *salvageWriter) newSegment(id LogID, base record.Offset) *segment {
+	w.store.lastCompacted = (w.store.lastCompacted + 1) | compactedGeneration
+	return w.store.newSegment(id, base, w.store.lastCompacted)
+}
+
+// writeHole covers the offsets from the log end up to next with segments of one gap batch
+// each. Unless the loss is accepted they get no files, so the log cannot be served.
+func (w *salvageWriter) writeHole(v *snapshot, next record.Offset, epoch record.LeaderEpoch, accepted bool) error {
+	if n := len(v.epochs); n > 0 {
+		epoch = v.epochs[n-1].Epoch
+	}
+	if accepted && next-v.end > maxLostOffsets {
+		return fmt.Errorf("offsets %s are too many to be lost; move misnamed files out of %s", OffsetRange{v.end, next}, logsDir)
+	}
+	for v.end < next {
+		g, gap := w.newSegment(v.log, v.end), record.Gap(v.end, v.end+min(next-v.end, maxDelta), epoch)
+		v.begin(g)
+		v.add(gap, g.interval)
+		if !accepted {
+			v.end = next
+			v.roll(nil)
+			break
+		}
+		if err := w.create(g.name(), bytes.NewReader(gap)); err != nil {
+			return err
+		}
+		if err := w.writeIndex(g, v.roll(nil)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dateGaps gives each segment without timestamps the age of the next one, so that it does
+// not delay retention.
+func dateGaps(segments []*segment) {
+	for i := len(segments) - 2; i >= 0; i-- {
+		if g, newest := segments[i], segments[i+1].info().Newest; g.size == record.HeaderSize && g.maxTime < 0 && newest > 0 {
+			g.times.stamp(newest)
+		}
+	}
+}
+
+// writePiece appends a range to the log as one sealed segment.
+func (w *salvageWriter) writePiece(v *snapshot, r intactRange) error {
+	s := r.source
+	g := w.store.newSegment(v.log, s.seg.base, s.seg.generation)
+	if r.from > 0 {
+		g = w.newSegment(v.log, r.first)
+	}
+	v.begin(g)
+	err := eachBatch(w.fs, r, func(b record.Batch, _ int64) error {
+		v.add(b, g.interval)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if s.times.modified != 0 && r.to <= s.size {
+		v.times.modified = s.times.modified
+	}
+	file, err := openSource(w.fs, s)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if r.from > 0 {
+		err = w.create(g.name(), io.NewSectionReader(file, r.from, r.to-r.from))
+	} else {
+		err = w.keepInPlace(r, file)
+	}
+	if err != nil {
+		return err
+	}
+	return w.writeIndex(g, v.roll(nil))
+}
+
+// keepInPlace makes a source's file begin with r. It saves the rest, which Open truncates.
+func (w *salvageWriter) keepInPlace(r intactRange, old *sourceFile) error {
+	s, name := r.source, r.source.seg.name()
+	w.inPlace[name] = true
+	if old.fileSize > r.to {
+		tail := io.NewSectionReader(old.File, r.to, old.fileSize-r.to)
+		if err := w.create(fmt.Sprintf("%s.from-%d", name, r.to), tail); err != nil {
+			return err
+		}
+	}
+	f, err := openOrCreate(w.fs, name)
+	if err != nil {
+		return err
+	}
+	w.unsynced = append(w.unsynced, f)
+	for _, p := range s.patches {
+		if p.pos >= r.to {
+			break
+		}
+		if err := writeSegment(f, s.seg, p.bytes[:min(p.end(), r.to)-p.pos], p.pos); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeIndex stages a segment's index, unless the existing one is right.
+func (w *salvageWriter) writeIndex(g *segment, entries []indexEntry) error {
+	index := encodeEntries(entries)
+	old, err := readIndexFile(w.fs, g)
+	if err != nil {
+		return err
+	}
+	if !bytes.Equal(old, index) {
+		return w.create(g.indexName(), bytes.NewReader(index))
+	}
+	f, err := w.fs.Open(g.indexName())
+	if err != nil {
+		return err
+	}
+	w.inPlace[g.indexName()], w.unsynced = true, append(w.unsynced, f)
+	return w.limitOpenFiles()
+}
+
+// create writes a file in the staging directory.
+func (w *salvageWriter) create(name string, contents io.Reader) error {
+	name = path.Join(stagingDir, path.Base(name))
+	f, err := w.fs.Create(name)
+	if err != nil {
+		return fmt.Errorf("create %s: %w", name, err)
+	}
+	w.unsynced = append(w.unsynced, f)
+	if _, err := io.Copy(io.NewOffsetWriter(f, 0), contents); err != nil {
+		return fmt.Errorf("write %s: %w", name, err)
+	}
+	return w.limitOpenFiles()
+}
+
+func (w *salvageWriter) limitOpenFiles() error {
+	if len(w.unsynced) < syncBatchFiles {
+		return nil
+	}
+	return w.syncFiles()
+}
+
+func (w *salvageWriter) syncFiles() error {
+	if err := w.fs.SyncFiles(w.unsynced); err != nil {
+		return fmt.Errorf("sync %d files: %w", len(w.unsynced), err)
+	}
+	return w.closeFiles()
+}
+
+func (w *salvageWriter) closeFiles() (err error) {
+	for _, f := range w.unsynced {
+		err = errors.Join(err, f.Close())
+	}
+	w.unsynced = nil
+	return err
+}
