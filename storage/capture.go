@@ -188,6 +188,9 @@ func (s *Store) Close(snapshots []Snapshot) error {
 	if err := s.StopCompaction(); err != nil {
 		return err
 	}
+	if err := s.StopRewrite(); err != nil {
+		return err
+	}
 	if err := s.BeginCheckpoint(snapshots); err != nil {
 		return err
 	}

@@ -81,7 +81,7 @@ func (l *Log) appendTo(b []byte) []byte {
 	u64(int64(v.end))
 	u32(v.generation)
 	damage := l.marked()
-	if damage == nil {
+	if damage == nil && !v.incomplete {
 		damage = v.damage
 	}
 	if damage == nil {

@@ -54,7 +54,6 @@ func (r *replay) materialise(from journal.From) error {
 // they are there: a process whose sync failed may have left pages that the
 // system takes for clean, and that only a write makes it look at again.
 func (r *replay) rewrite(from journal.From) error {
-	targets := map[segmentKey]*replayed{}
 	parts := map[segmentKey]part{}
 	for _, id := range r.s.sorted() {
 		l := r.logs[id]
@@ -64,7 +63,7 @@ func (r *replay) rewrite(from journal.From) error {
 		for i := range l.view.parts() {
 			p := l.view.part(i)
 			k := segmentKey{id, int64(p.seg.base), p.seg.generation}
-			targets[k], parts[k] = l, p
+			parts[k] = p
 		}
 	}
 	sizes := map[*segment]int64{}
@@ -76,10 +75,10 @@ func (r *replay) rewrite(from journal.From) error {
 			}
 			k := segmentKey{rec.log, int64(rec.base), rec.generation}
 			p := parts[k]
-			if p.seg == nil || rec.pos >= p.size || targets[k].view.damage != nil {
+			if p.seg == nil || rec.pos >= p.size {
 				continue
 			}
-			if err := r.put(targets[k], p, rec, sizes); err != nil {
+			if err := r.put(p, rec, sizes); err != nil {
 				return err
 			}
 		}
@@ -89,8 +88,8 @@ func (r *replay) rewrite(from journal.From) error {
 }
 
 // put writes one record's batches. A file that is too short to hold them lost
-// bytes that were durable.
-func (r *replay) put(l *replayed, p part, rec logRecord, sizes map[*segment]int64) error {
+// bytes that were durable, which settle reports.
+func (r *replay) put(p part, rec logRecord, sizes map[*segment]int64) error {
 	size, known := sizes[p.seg]
 	if !known {
 		f, err := p.seg.open()
@@ -102,7 +101,6 @@ func (r *replay) put(l *replayed, p part, rec logRecord, sizes map[*segment]int6
 			}
 			p.seg.file.Store(created)
 		case errors.Is(err, fs.ErrNotExist):
-			l.setDamage(&DamageError{File: p.seg.name(), What: "segment is missing"})
 			return nil
 		case err != nil:
 			return err
@@ -113,7 +111,6 @@ func (r *replay) put(l *replayed, p part, rec logRecord, sizes map[*segment]int6
 		}
 	}
 	if size < rec.pos {
-		l.setDamage(&DamageError{File: p.seg.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", rec.pos)})
 		return nil
 	}
 	f, err := p.seg.open()
@@ -139,15 +136,16 @@ func (r *replay) settle(l *replayed, present, wanted map[string]bool) error {
 		}
 		wanted[p.seg.name()], wanted[p.seg.indexName()] = true, true
 		err := r.settlePart(l, i, present)
-		if errors.As(err, new(*DamageError)) || isDiskError(err) {
+		switch {
+		case errors.As(err, new(*DamageError)):
+			l.noteLost(p, err)
+		case isDiskError(err):
 			l.setDamage(err)
-			continue
-		}
-		if err != nil {
+		case err != nil:
 			return err
 		}
 	}
-	if l.view.damage != nil {
+	if l.markIncomplete(); l.view.damage != nil {
 		for i := range l.view.parts() {
 			p := l.view.part(i)
 			wanted[p.seg.name()], wanted[p.seg.indexName()] = true, true
@@ -256,12 +254,12 @@ func (r *replay) settleIndex(l *replayed, p part, m missing, there bool) error {
 func (r *replay) sweep(names []string, wanted map[string]bool) error {
 	deletedLog := false
 	for _, n := range names {
-		id, _, generation, _, ok := parseSegmentName(n)
+		id, at, generation, _, ok := parseSegmentName(n)
 		r.s.lastCompacted = max(r.s.lastCompacted, generation)
 		if !ok || wanted[logsDir+"/"+n] {
 			continue
 		}
-		if l := r.logs[id]; l != nil && l.view.damage != nil {
+		if l := r.logs[id]; l != nil && l.view.damage != nil && l.spares(at) {
 			r.s.spared[id] = append(r.s.spared[id], logsDir+"/"+n)
 			continue
 		}

@@ -192,13 +192,13 @@ func (r *replay) recovered() ([]RecoveredLog, error) {
 		l := r.logs[id]
 		v := View{l.view}
 		rec := RecoveredLog{ID: id, View: v, Snapshot: l.snapshot}
-		if l.view.damage == nil {
+		if l.view.damage == nil || l.view.incomplete {
 			var err error
 			if rec.After, err = l.afterSnapshot(); err != nil {
 				return nil, err
 			}
 		}
-		rec.Damage, rec.Unread = l.reportedDamage(), l.view.unread
+		rec.Damage, rec.Unread, rec.Incomplete = l.reportedDamage(), l.view.unread, l.view.incomplete
 		rec.TailLost = l.tailLost && l.view.damage == nil
 		out = append(out, rec)
 	}

@@ -35,10 +35,12 @@ type replayed struct {
 	afterFrom record.Offset // the log end at the checkpoint, unless truncated below it
 	// missing batches: the log cannot be followed further than view.end, until
 	// a truncation takes it back to there.
-	hole    error
-	raised  logRecord       // the last kindStart meanwhile
-	skipped []record.Offset // bases of compacted segments that could not be applied meanwhile
-	indexes map[*segment]missing
+	hole      error
+	raised    logRecord       // the last kindStart meanwhile
+	skipped   []record.Offset // bases of compacted segments that could not be applied meanwhile
+	indexes   map[*segment]missing
+	lost      error // the first lack of bytes in its files; see markIncomplete
+	lostParts []part
 
 	// tailLost says that the hole is in an unsynced extent, which begins at lostFrom in the
 	// segment with the base offset lostSegment. Unless a later record proves a sync of that

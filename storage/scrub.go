@@ -36,7 +36,7 @@ func (v View) Scrub(from record.Offset, maxBytes int64) (next record.Offset, rea
 
 func (p part) scrub(from record.Offset, maxBytes int64) (next record.Offset, readBytes int64, err error) {
 	// The search makes many small reads, so it uses the page cache.
-	search, err := p.detachedReader(func(f vfs.File) vfs.File { return f })
+	search, err := p.detachedReader(cached)
 	if err != nil {
 		return from, 0, err
 	}

@@ -38,6 +38,9 @@ type snapshot struct {
 	// unread says that this is because the disk did not give the log to this process.
 	// It is written nowhere: see Store.waiting.
 	unread bool
+	// incomplete says that the files only lack bytes which the rest of the snapshot describes,
+	// so that Patch can repair the log. It is not written either: every Open finds it again.
+	incomplete bool
 }
 
 // A tailEntry is one batch: 8 bytes, so that an idle log costs little.

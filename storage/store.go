@@ -42,8 +42,8 @@ func (l *Log) deletedSnapshot() []byte {
 
 // Store is all logs of a data directory and the quorum's journal.
 //
-// Begin, Commit, Truncate, Reset, Since, Delete, RaiseStart, Edit, Swap, Flush, Upgrade,
-// BeginCheckpoint, Close and View
+// Begin, Commit, Truncate, Reset, Since, Delete, RaiseStart, Edit, Swap, Patch, SwapRewrite,
+// Flush, Upgrade, BeginCheckpoint, Close and View
 // belong to one goroutine at a time: the lane of logs. Groups that were begun may
 // be finished on others, in order; all but Begin want them finished before.
 // FinishCheckpoint, Compact and SaveQuorum may each run on another. Views are free.
@@ -77,6 +77,8 @@ type Store struct {
 	pass          *pass
 	cleaner       cleaner.Cleaner
 	lastCompacted uint32 // generation of the last segment written by compaction
+
+	rewrite *rewrite // owned by the caller of Rewrite, SwapRewrite and StopRewrite
 
 	quorum *journal.Journal // the lane of the quorum's
 

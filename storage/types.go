@@ -133,6 +133,9 @@ type RecoveredLog struct {
 	Damage   *DamageError // not nil if the log must not be served
 	Unread   bool         // because the disk did not give it: the next Open may find it whole
 	TailLost bool         // this Open truncated it, because appends that were not synced are lost
+	// Incomplete says that Damage is only a lack of bytes, which Store.Patch can restore. The
+	// other fields are valid.
+	Incomplete bool
 }
 
 // BatchInfo is the part of a batch that producer state is made of.

@@ -197,7 +197,7 @@ type Result struct {
 	Err        error
 	Early      bool                       // of an Append: another result follows
 	Recovered  *storage.Recovered         // Recover
-	View       storage.View               // Append, Truncate, Reset, RaiseStart, Roll, Swap: the log afterwards
+	View       storage.View               // Append, Truncate, Reset, RaiseStart, Roll, Swap, Patch, SwapRewrite: the log afterwards
 	Snapshot   []byte                     // Truncate with Replay: what a checkpoint was given for the log
 	After      []storage.BatchInfo        // Truncate with Replay: batches behind what Snapshot covers
 	Region     storage.Region             // Read
@@ -210,5 +210,7 @@ type Result struct {
 	Space      vfs.Space                  // Space
 	Bytes      int64                      // BeginCheckpoint, Recompress: the size of the output; Scrub: bytes read
 	Batch      record.Batch               // Recompress
+	Repair     storage.RepairProgress     // Inspect, Patch, Rewrite
+	Copy       storage.Copy               // ReadCopy
 	Invalid    []InvalidRecord            // FindInvalid
 }

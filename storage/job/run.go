@@ -190,6 +190,18 @@ func runOne(h *Holder, j Job) Result {
 		r.Region, r.Aborted, r.Err = j.run()
 	case Scrub:
 		r.Next, r.Bytes, r.Err = j.View.Scrub(j.From, j.MaxBytes)
+	case Inspect:
+		r.Repair, r.Err = j.View.Inspect(j.From, j.Near)
+	case ReadCopy:
+		r.Copy, r.Err = j.View.ReadCopy(j.From, j.To)
+	case Patch:
+		r.View, r.Repair, r.Err = st.Patch(j.Log, j.Damage, j.Copy)
+	case Rewrite:
+		r.Repair, r.Err = st.Rewrite(j.View, j.From, j.Copy)
+	case SwapRewrite:
+		r.View, r.Err = st.SwapRewrite()
+	case StopRewrite:
+		r.Err = st.StopRewrite()
 	case Lookup:
 		r.Found, r.Err = j.run()
 	case Recompress:

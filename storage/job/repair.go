@@ -1,0 +1,71 @@
+package job
+
+import (
+	"fmt"
+
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Jobs that repair a damaged range of a log from another replica. At most one Rewrite,
+// SwapRewrite or StopRewrite may be outstanding, and none when Close is submitted.
+type (
+	// Inspect runs View.Inspect. Its result has Repair even if it has an error.
+	Inspect struct {
+		Ticket Ticket
+		Log    storage.LogID
+		View   storage.View
+		From   record.Offset
+		Near   *storage.DamageError
+	}
+
+	// ReadCopy runs View.ReadCopy. Its result has Copy even if it has an error.
+	ReadCopy struct {
+		Ticket   Ticket
+		Log      storage.LogID
+		View     storage.View
+		From, To record.Offset
+	}
+
+	// Patch runs Store.Patch for the result of an Inspect.
+	Patch struct {
+		Log    storage.LogID
+		Damage storage.RepairProgress
+		Copy   storage.Copy
+	}
+
+	// Rewrite runs Store.Rewrite. Only the first step has View and From.
+	Rewrite struct {
+		Log  storage.LogID
+		View storage.View
+		From record.Offset
+		Copy storage.Copy
+	}
+
+	// SwapRewrite installs the output of a Rewrite whose result asked for it.
+	SwapRewrite struct{ Log storage.LogID }
+
+	// StopRewrite abandons the current rewrite.
+	StopRewrite struct{}
+)
+
+// Lane implements Job.
+func (Inspect) Lane() Lane     { return Reads }
+func (ReadCopy) Lane() Lane    { return Reads }
+func (Patch) Lane() Lane       { return Logs }
+func (Rewrite) Lane() Lane     { return Background }
+func (SwapRewrite) Lane() Lane { return Logs }
+func (StopRewrite) Lane() Lane { return Background }
+
+func (j Inspect) String() string { return fmt.Sprintf("inspect log=%s from=%d", j.Log, j.From) }
+func (j ReadCopy) String() string {
+	return fmt.Sprintf("copy log=%s offsets=[%d,%d)", j.Log, j.From, j.To)
+}
+func (j Patch) String() string {
+	return fmt.Sprintf("patch log=%s from=%d bytes=%d", j.Log, j.Damage.From, len(j.Copy.Batches))
+}
+func (j Rewrite) String() string {
+	return fmt.Sprintf("rewrite log=%s bytes=%d", j.Log, len(j.Copy.Batches))
+}
+func (j SwapRewrite) String() string { return fmt.Sprintf("swap rewritten segment log=%s", j.Log) }
+func (StopRewrite) String() string   { return "stop rewrite" }

@@ -1,0 +1,232 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"sort"
+	"syscall"
+
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// readAheadBytes is how much a runReader reads at once, unless one run is longer.
+const readAheadBytes = 512 << 10
+
+// A runReader reads the runs of a segment whose files may be corrupt, short, unreadable or
+// missing. It verifies every byte, whatever earlier reads have found.
+type runReader struct {
+	log       *snapshot
+	part      part
+	index     *indexReader // of a copy of the segment, so that its findings are not shared
+	file      vfs.File     // nil if the segment is missing
+	noIndex   bool         // the index file is missing
+	noRebuild bool         // a damaged index is not rebuilt, or cannot be
+	rebuilt   []indexEntry
+
+	indexDamage error // the first that was found
+	err         error // the first error that says nothing about the files
+
+	buf    []byte
+	bufPos int64
+}
+
+// A runSpan is one run, or the runs up to the next intact index entry.
+type runSpan struct {
+	indexEntry      // only first is valid unless indexed
+	indexed    bool // the span is exactly the run of an intact entry
+	next       record.Offset
+	nextEntry  int64
+}
+
+func cached(f vfs.File) vfs.File { return f }
+
+// isDamage reports whether an error is the fault of the file that was read.
+func isDamage(err error) bool {
+	return errors.As(err, new(*DamageError)) || errors.Is(err, errEntry) || errors.Is(err, fs.ErrNotExist) ||
+		errors.Is(err, io.EOF) || errors.Is(err, syscall.EIO)
+}
+
+func (s *snapshot) newRunReader(p part, wrap func(vfs.File) vfs.File) *runReader {
+	r, g := &runReader{log: s, part: p}, p.seg
+	p.seg = &segment{volume: g.volume, log: g.log, generation: g.generation, base: g.base}
+	r.index = &indexReader{part: p, strict: true}
+	if file, err := g.open(); r.succeeded(err) {
+		r.file = wrap(file)
+	}
+	if p.indexed == 0 {
+		return r
+	}
+	if file, err := g.openIndex(); r.succeeded(err) {
+		p.seg.index.Store(new(wrap(file)))
+	} else {
+		r.noIndex = true
+	}
+	return r
+}
+
+// succeeded reports whether err is nil, and keeps it in r.err if it is not damage.
+func (r *runReader) succeeded(err error) bool {
+	if err != nil && r.err == nil && !isDamage(err) {
+		r.err = err
+	}
+	return err == nil
+}
+
+// failure returns the error that makes the reader's findings meaningless, if any.
+func (r *runReader) failure() error {
+	if r.part.seg.gone.Load() {
+		return fmt.Errorf("%s: %w", r.part.seg.name(), ErrGone)
+	}
+	return r.err
+}
+
+// entry returns an index entry, or false if it is damaged and cannot be rebuilt.
+func (r *runReader) entry(i int64) (e indexEntry, ok bool) {
+	if i < int64(len(r.rebuilt)) {
+		return r.rebuilt[i], true
+	}
+	err := fs.ErrNotExist
+	if !r.noIndex || i >= r.part.indexed {
+		if e, err = r.index.entry(i); err == nil && e.end() > r.part.size {
+			err = errEntry
+		}
+	}
+	if r.succeeded(err) {
+		return e, true
+	}
+	if r.indexDamage == nil {
+		r.indexDamage = &DamageError{File: r.part.seg.indexName(), Pos: i * entrySize, What: err.Error()}
+	}
+	if r.noRebuild || r.err != nil {
+		return indexEntry{}, false
+	}
+	r.noRebuild = true
+	if ix := r.part.reader(); r.succeeded(ix.rebuild()) {
+		r.rebuilt = ix.rebuilt[:r.part.indexed]
+	}
+	return r.entry(i)
+}
+
+// span returns the span that begins with entry i, which is intact or the first.
+func (r *runReader) span(i int64) runSpan {
+	s := runSpan{next: r.part.next}
+	if s.indexEntry, s.indexed = r.entry(i); !s.indexed {
+		s.first = r.part.seg.base
+	}
+	for s.nextEntry = i + 1; s.nextEntry < r.index.total() && r.err == nil; s.nextEntry++ {
+		if e, ok := r.entry(s.nextEntry); ok {
+			s.next = e.first
+			break
+		}
+		s.indexed = false
+	}
+	return s
+}
+
+// after returns the span that follows s, or false at the end of the segment.
+func (r *runReader) after(s runSpan) (runSpan, bool) {
+	if s.next >= r.part.next {
+		return s, false
+	}
+	return r.span(s.nextEntry), true
+}
+
+// seek returns the span that holds offset, or the one that holds pos if that is later.
+func (r *runReader) seek(offset record.Offset, pos int64) runSpan {
+	i := sort.Search(int(r.index.total()), func(i int) bool {
+		e, ok := r.entry(int64(i))
+		return !ok || e.first > offset && e.pos > pos
+	})
+	s := r.span(int64(max(i-1, 0)))
+	for more := true; more && s.next <= offset; {
+		s, more = r.after(s)
+	}
+	return s
+}
+
+// load returns the bytes of a run, or as many as can be read. They are valid until the
+// next call.
+func (r *runReader) load(e indexEntry) ([]byte, error) {
+	if r.file == nil {
+		return nil, fs.ErrNotExist
+	}
+	if at := e.pos - r.bufPos; at >= 0 && at+e.len <= int64(len(r.buf)) {
+		return r.buf[at : at+e.len], nil
+	}
+	size := min(max(e.len, readAheadBytes), r.part.size-e.pos)
+	r.buf, r.bufPos = slices.Grow(r.buf[:0], int(size))[:size], e.pos
+	n, err := r.file.ReadAt(r.buf, e.pos)
+	if int64(n) < e.len { // the failure may lie beyond the run
+		n, err = readAt(r.file, r.buf[:e.len], e.pos)
+	}
+	if r.buf = r.buf[:n]; int64(n) < e.len {
+		r.succeeded(err)
+		return r.buf, err
+	}
+	return r.buf[:e.len], nil
+}
+
+// A runContent is what a span still holds.
+type runContent struct {
+	intact []byte        // the leading batches that are valid, until the next read
+	next   record.Offset // the offset after them
+	damage error         // nil if they are the whole span
+	// unwritable says that the damage cannot be overwritten in place.
+	unwritable bool
+}
+
+func (r *runReader) read(s runSpan) runContent {
+	if !s.indexed {
+		return runContent{next: s.first, damage: r.indexDamage, unwritable: true}
+	}
+	buf, err := r.load(s.indexEntry)
+	c := runContent{unwritable: err != nil || r.indexDamage != nil}
+	if err != nil {
+		c.damage = &DamageError{File: r.part.seg.name(), Pos: s.pos + int64(len(buf)), What: "cannot be read: " + err.Error()}
+	} else if c.damage = r.index.checkBytes(s.indexEntry, buf); c.damage == nil && r.rebuilt == nil {
+		c.intact, c.next = buf, s.next
+		return c
+	}
+	// A rebuilt index has taken the leader epochs on trust, so they are checked here too.
+	c.intact, c.next = r.log.validPrefix(buf, s.first)
+	switch whole := int64(len(c.intact)) == s.len; {
+	case whole && c.damage != nil: // valid batches, but not those that were written
+		c.intact, c.next = nil, s.first
+	case !whole && c.damage == nil:
+		c.damage = &DamageError{File: r.part.seg.name(), Pos: s.pos + int64(len(c.intact)), What: "wrong leader epoch"}
+	}
+	return c
+}
+
+// validPrefix returns the leading batches of buf that have a valid checksum, continue from
+// offset and have the leader epochs of this log, and the offset after them.
+func (s *snapshot) validPrefix(buf []byte, offset record.Offset) ([]byte, record.Offset) {
+	rest := buf
+	for len(rest) > 0 {
+		b, after, err := record.Cut(rest)
+		if err != nil || b.BaseOffset() != offset || !s.hasEpochOf(b) {
+			break
+		}
+		rest, offset = after, b.NextOffset()
+	}
+	return buf[:len(buf)-len(rest)], offset
+}
+
+// hasEpochOf reports whether this log has b's leader epoch at b's offsets. The epochs of
+// deleted records are not known.
+func (s *snapshot) hasEpochOf(b record.Batch) bool {
+	return b.NextOffset() <= s.start || s.epochAt(max(b.BaseOffset(), s.start)) == b.LeaderEpoch()
+}
+
+// epochAt returns the leader epoch of the record at an offset, or NoEpoch.
+func (s *snapshot) epochAt(offset record.Offset) record.LeaderEpoch {
+	i := sort.Search(len(s.epochs), func(i int) bool { return s.epochs[i].Start > offset })
+	if i == 0 || offset >= s.end {
+		return record.NoEpoch
+	}
+	return s.epochs[i-1].Epoch
+}
