@@ -123,7 +123,9 @@ func (n *Node) restore(rec *storage.Recovered) {
 	n.meters.quorum.Restored(n.Quorum().LastIndex())
 	var damaged []storage.LogID
 	for _, id := range sortedLogs(n.recovered) {
-		if n.recovered[id].Damage != nil && id != storage.MissingLogs() {
+		// An incomplete log is reported once it is open. That never removes the last eligible
+		// replica, which can then repair itself from the others.
+		if l := n.recovered[id]; l.Damage != nil && !l.Incomplete && id != storage.MissingLogs() {
 			damaged = append(damaged, id)
 		}
 	}
@@ -288,7 +290,10 @@ func (n *Node) actReplication() bool {
 	for _, check := range out.Checks {
 		n.send(check.To, check.Req)
 	}
-	out.Follow, out.Progress, out.Checks = out.Follow[:0], out.Progress[:0], nil
+	for _, m := range out.Repairs {
+		n.send(m.To, m.Req)
+	}
+	out.Follow, out.Progress, out.Checks, out.Repairs = out.Follow[:0], out.Progress[:0], nil, nil
 	if len(out.Damaged) > 0 {
 		busy = true
 		c.member.Damaged(out.Damaged, n.env.Clock.Now(), &c.memberOut)

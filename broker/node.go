@@ -237,7 +237,8 @@ func (n *Node) jobDone(res job.Result) {
 	case job.Append:
 		n.noteSpace(res.Err)
 		n.table.Done(res, n.moment(), &n.out)
-	case job.Read, job.Lookup, job.Recompress, job.FindInvalid, job.Scrub, job.Compact, job.StopCompaction, job.Roll:
+	case job.Read, job.Lookup, job.Recompress, job.FindInvalid, job.Scrub, job.Compact, job.StopCompaction, job.Roll,
+		job.Inspect, job.ReadCopy, job.Patch, job.Rewrite, job.StopRewrite:
 		n.table.Done(res, n.moment(), &n.out)
 	case job.Space:
 		n.table.Done(res, n.moment(), &n.out)
@@ -249,6 +250,8 @@ func (n *Node) jobDone(res job.Result) {
 	case job.RaiseStart:
 		n.shrunk(j.Log, res)
 	case job.Swap:
+		n.shrunk(j.Log, res)
+	case job.SwapRewrite:
 		n.shrunk(j.Log, res)
 	case job.Delete:
 		if errors.Is(res.Err, storage.ErrNoSpace) {
@@ -290,8 +293,10 @@ func (n *Node) freeSpace(id storage.LogID) {
 // error.
 func survivable(res job.Result) bool {
 	switch res.Job.(type) {
-	case job.Read, job.Lookup, job.Load, job.Space, job.Scrub, job.Recompress, job.FindInvalid:
+	case job.Read, job.Lookup, job.Load, job.Space, job.Scrub, job.Recompress, job.FindInvalid, job.Inspect, job.ReadCopy:
 		return true
+	case job.Patch, job.Rewrite, job.SwapRewrite:
+		return errors.Is(res.Err, storage.ErrGone) || errors.Is(res.Err, storage.ErrNoSpace) || errors.Is(res.Err, storage.ErrUnread)
 	case job.Append, job.Truncate, job.Reset, job.RaiseStart, job.Roll, job.Resume, job.Compact:
 		var damage *storage.DamageError
 		return errors.Is(res.Err, storage.ErrNoSpace) || errors.Is(res.Err, storage.ErrNotNext) || errors.Is(res.Err, storage.ErrUnread) || errors.As(res.Err, &damage)

@@ -47,6 +47,7 @@ type cleanerPass struct {
 	limit     record.Offset
 	stepAt    clock.Instant // when the last step was submitted
 	done      bool          // no step follows
+	abandoned bool
 
 	freeBytes   int64 // on the disk when the pass began
 	outputBytes int64 // written since the last swap
@@ -68,9 +69,16 @@ func (c *logCleaner) nextWake() clock.Instant {
 	return c.wakeAt
 }
 
-// Compacting reports whether a compaction job is outstanding. The store must not
-// be closed before its result.
-func (t *Table) Compacting() bool { return t.cleaner.busy }
+// Compacting reports whether a job of compaction or repair is changing files. The
+// store must not be closed before its result.
+func (t *Table) Compacting() bool { return t.cleaner.busy || t.repairs.writing() }
+
+// abandon ends a pass over p at its next step, because a repair replaces one of its inputs.
+func (c *logCleaner) abandon(p *Partition) {
+	if c.pass != nil && c.pass.partition == p {
+		c.pass.abandoned = true
+	}
+}
 
 // reach is the offset below which a pass in progress relies on the records of p.
 func (c *logCleaner) reach(p *Partition) record.Offset {
@@ -142,7 +150,7 @@ func (c *logCleaner) filesPinned() bool {
 }
 
 func (c *logCleaner) eligible(p *Partition) bool {
-	return p.topic.Config.Compact && p.offline == nil && !p.resetting && c.table.partition(p.log()) == p && c.allowed()
+	return p.topic.Config.Compact && p.offline == nil && !p.resetting && !c.table.repairs.rewrites(p) && c.table.partition(p.log()) == p && c.allowed()
 }
 
 // continues reports whether there is a pass, after abandoning one that must not go on.
@@ -150,7 +158,7 @@ func (c *logCleaner) continues(at Moment, out *Out) bool {
 	if disk := &c.table.disk; c.pass != nil && !disk.Allows(true) && c.pass.outputBytes > c.pass.freeBytes/3 {
 		c.outOfSpace(at, out)
 	}
-	if s := c.pass; s != nil && (!c.eligible(s.partition) || s.config != s.partition.topic.Config) {
+	if s := c.pass; s != nil && (s.abandoned || !c.eligible(s.partition) || s.config != s.partition.topic.Config) {
 		assert.Reached("partition: compaction abandoned")
 		c.pass = nil
 	}

@@ -143,7 +143,7 @@ func (f *follower) unthrottle(at Moment, out *Out) {
 
 // extend validates fetched batches and appends them.
 func (f *follower) extend(p *Partition, got *wire.FetchedPartition, at Moment, out *Out) {
-	bad := got.Bad
+	bad, from := got.Bad, p.replica.LogEnd()
 	if len(got.Batches) > 0 && !f.table.disk.hasRoomToFollow(p) {
 		// It keeps fetching at intervals, because a new log start offset frees space.
 		assert.Reached("partition: follower with a full disk discards fetched batches")
@@ -165,8 +165,9 @@ func (f *follower) extend(p *Partition, got *wire.FetchedPartition, at Moment, o
 		assert.Reached("partition: fetched batches rejected")
 		p.replica.Pause(at.Now.Add(spaceRetry))
 		f.table.isr.schedule(p)
+		f.reportCorrupt(p, from, got.Batches, out)
 		out.Lines = append(out.Lines, Line{slog.LevelWarn, "received corrupt batches from the leader; refetching",
-			append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.String("err", bad.Error()))})
+			append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.Int64("offset", int64(p.replica.LogEnd())), slog.String("err", bad.Error()))})
 	}
 }
 

@@ -51,6 +51,9 @@ func (f *follower) discardCorrupt(p *Partition, got *wire.FetchedPartition, out 
 	if p.resumeAsFollower(got, out) {
 		return true
 	}
+	if !f.table.mayDiscard(p) {
+		return false
+	}
 	assert.Reached("partition: corrupt log discarded")
 	out.Lines = append(out.Lines, Line{slog.LevelWarn, "discarding corrupt log to refetch it from the leader", p.attrs()})
 	f.reset(p, got.LogStart, out)
@@ -126,6 +129,7 @@ func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *O
 		err = f.rollBackProducers(p, cut, res, at)
 	case !isCut:
 		p.offline, p.producers = nil, producer.State{}
+		p.extra().damage, p.extra().falseAlarms = nil, 0
 	}
 	p.view = res.View
 	p.replica.Truncated(res.View.Start(), res.View.End(), epochsOf(res.View), &ro)

@@ -28,6 +28,7 @@ type Glance struct {
 	Epochs        []replica.EpochStart
 	View          storage.View
 	Damage        error
+	Repairing     bool // the log is corrupt or suspected to be, whether or not it is offline
 
 	Leader         metadata.NodeID // NoNode if there is no leader
 	PartitionEpoch metadata.PartitionEpoch
@@ -74,7 +75,7 @@ func (p *Partition) glance() Glance {
 	return Glance{
 		Topic: p.topic.Name, Log: p.log(), LeaderEpoch: p.replica.Epoch(), LogStart: p.replica.LogStart(),
 		HighWatermark: p.replica.HighWatermark(), OnDisk: p.replica.OnDisk(), LogEnd: p.replica.LogEnd(),
-		Epochs: p.replica.Epochs(), LastStable: p.lastStable(), View: p.view, Damage: p.offline,
+		Epochs: p.replica.Epochs(), LastStable: p.lastStable(), View: p.view, Damage: p.offline, Repairing: p.damage() != nil,
 		Leader: p.replica.Leader(), PartitionEpoch: p.replica.PartitionEpoch(),
 		Leads: p.replica.Leads(), Settled: p.replica.Settled(), InSync: p.replica.InSync(),
 	}

@@ -22,8 +22,8 @@ const (
 // expireEvery is the default interval of producer expiry.
 const expireEvery = 10 * time.Minute
 
-// maintenance runs the periodic work: retention, compaction, scrubbing, flushing, producer
-// expiry and measuring the disk. A timer that is off is clock.Never.
+// maintenance runs the periodic work: retention, compaction, scrubbing, repair, flushing,
+// producer expiry and measuring the disk. A timer that is off is clock.Never.
 type maintenance struct {
 	table                          *Table
 	producerExpiration             time.Duration
@@ -60,7 +60,8 @@ func (m *maintenance) nextWake() clock.Instant {
 	if m.stopped {
 		return clock.Never
 	}
-	return min(m.retentionAt, m.expireAt, m.flushAt, m.table.cleaner.nextWake(), m.table.scrubber.nextWake(), m.table.disk.NextMeasurement())
+	return min(m.retentionAt, m.expireAt, m.flushAt, m.table.cleaner.nextWake(), m.table.scrubber.nextWake(), m.table.repairs.nextWake(),
+		m.table.disk.NextMeasurement())
 }
 
 func (m *maintenance) wake(at Moment, out *Out) {
@@ -85,6 +86,9 @@ func (m *maintenance) wake(at Moment, out *Out) {
 	}
 	if at.Now >= m.table.scrubber.nextWake() {
 		m.table.scrubber.wake(at, out)
+	}
+	if at.Now >= m.table.repairs.nextWake() {
+		m.table.repairs.wake(at, out)
 	}
 	if at.Now >= m.table.cleaner.nextWake() {
 		m.table.cleaner.wake(at, out)

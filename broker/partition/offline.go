@@ -1,17 +1,27 @@
 package partition
 
-// A corrupt log is taken offline. The controller elects another leader, from which
-// this broker copies the log again: see follower.discardCorrupt.
+// A corrupt log stays in service while it is repaired; see repairer. If that takes too long it
+// goes offline, and the controller removes it from the ISR and ELR and elects another leader.
+// It returns once it is repaired. Failing that, it is discarded and copied from the leader: see
+// follower.discardCorrupt.
 
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"syscall"
 
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
+
+// maxFalseAlarms is how many read failures in a row may turn out to have no cause in the files
+// before the log is copied again whole.
+const maxFalseAlarms = 3
 
 // ReadFailed reports an error in reading a region that was being sent.
 func (t *Table) ReadFailed(id storage.LogID, err error, at Moment, out *Out) {
@@ -20,43 +30,116 @@ func (t *Table) ReadFailed(id storage.LogID, err error, at Moment, out *Out) {
 	}
 }
 
-// readFailed takes the partition offline after corruption, or after an I/O error if
-// another replica is in sync. It logs other unexpected errors.
+// readFailed starts a repair after corruption or an I/O error, and logs other unexpected errors.
 func (t *Table) readFailed(p *Partition, err error, at Moment, out *Out) {
-	if errors.As(err, new(*storage.DamageError)) || errors.Is(err, syscall.EIO) && t.inSyncElsewhere(p) {
+	corrupt, unreadable := errors.As(err, new(*storage.DamageError)), errors.Is(err, syscall.EIO)
+	switch {
+	case (corrupt || unreadable) && t.canCopyRanges(p) && p.extra().falseAlarms < maxFalseAlarms:
+		if p.damage() == nil { // other damage is found again by the reads that follow the repair
+			t.repairs.suspect(p, p.suspectOf(err), err, at)
+		}
+		d := p.damage()
+		d.stopsReads = d.stopsReads || corrupt
+	case corrupt || unreadable && t.inSyncElsewhere(p):
 		t.markOffline(p, err, at, out)
-		return
+	case errors.Is(err, storage.ErrOutOfRange), errors.Is(err, storage.ErrGone), errors.Is(err, storage.ErrNoSpace):
+	default:
+		out.Lines = append(out.Lines, Line{slog.LevelError, "read failed", append(p.attrs(), slog.String("err", err.Error()))})
 	}
-	if errors.Is(err, storage.ErrOutOfRange) || errors.Is(err, storage.ErrGone) || errors.Is(err, storage.ErrNoSpace) {
-		return
-	}
-	out.Lines = append(out.Lines, Line{slog.LevelError, "read failed", append(p.attrs(), slog.String("err", err.Error()))})
 }
 
 // reportOffline tells the controller that the log is corrupt. Assign repeats the
 // report for every new partition epoch.
 func (p *Partition) reportOffline(out *Out) {
-	if epoch := p.replica.PartitionEpoch(); epoch >= 0 {
+	if epoch, d := p.replica.PartitionEpoch(), p.damage(); epoch >= 0 && !d.repaired() {
+		d.reportedEpoch = epoch
 		out.Damaged = append(out.Damaged, wire.DamagedLog{Topic: p.topic.ID, Index: p.index, Epoch: epoch})
 	}
 }
 
-// markOffline makes the partition reject all requests with err.
+// markOffline takes a partition offline until its log is copied again whole.
 func (t *Table) markOffline(p *Partition, err error, at Moment, out *Out) {
+	t.repairs.giveUp(p, err, at)
+	t.takeOffline(p, err, at, out)
+}
+
+// takeOffline makes a damaged partition reject all requests with err.
+func (t *Table) takeOffline(p *Partition, err error, at Moment, out *Out) {
 	if p.offline != nil {
 		return
 	}
 	assert.Reached("partition: log corrupt")
 	p.offline = err
 	p.replica.Doubt()
-	attrs := append(p.attrs(), slog.String("err", err.Error()))
-	var d *storage.DamageError
-	if errors.As(err, &d) {
-		attrs = append(attrs, slog.String("file", d.File), slog.Int64("position", d.Pos))
-	}
-	attrs = append(attrs, slog.String("advice", offlineAdvice))
-	out.Lines = append(out.Lines, Line{slog.LevelError, "partition is offline because its log is corrupt", attrs})
+	out.Lines = append(out.Lines, Line{slog.LevelError, "partition is offline because its log is corrupt",
+		append(p.damage().attrs(p), slog.String("advice", offlineAdvice))})
 	p.reportOffline(out)
 	t.fetches.notify(p, false, at, out)
 	t.follower.updatePosition(p, at, out)
+}
+
+// mustGoOffline reports whether a partition that is still damaged should stop serving.
+func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
+	d := p.damage()
+	if p.offline != nil || d.repaired() || now < d.offlineAt {
+		return false
+	}
+	if d.stopsReads {
+		return true
+	}
+	state, ok := t.image.Partition(p.topic.ID, p.index)
+	mayBeIntact := func(n metadata.NodeID) bool { return n != t.node.Self && !slices.Contains(d.corruptToo, n) }
+	if !ok || !t.MetadataRecent(now) || !slices.ContainsFunc(state.ISR, mayBeIntact) {
+		return false
+	}
+	if p.replica.Leading() {
+		// Followers cannot catch up from it, so waiting for a larger ISR could take for ever.
+		assert.Reached("partition: corrupt leader hands over")
+		return true
+	}
+	// A follower harms nobody, so it waits until min.insync.replicas can do without it.
+	spare := p.expendable || len(state.ISR) > int(p.topic.Config.MinInSyncReplicas) || len(state.ISR) == len(state.Replicas)
+	return spare && (d.wantsRecopy || d.stalled && !t.canCopyRanges(p))
+}
+
+// awaitsHandover reports whether the controller may be about to act on a report of this leader.
+// It would not wait for the lease, so the leader must not serve again before it knows.
+func (t *Table) awaitsHandover(p *Partition) bool {
+	epoch := p.replica.PartitionEpoch()
+	if !p.replica.Leading() || p.damage().reportedEpoch != epoch {
+		return false
+	}
+	state, ok := t.image.Partition(p.topic.ID, p.index)
+	return !ok || state.Epoch != epoch || len(state.ISR)+len(state.ELR) > 1
+}
+
+// bringOnline returns a repaired partition to service.
+func (t *Table) bringOnline(p *Partition, withheld *replica.Proposal, at Moment, out *Out) {
+	assert.Reached("partition: repaired log returns to service")
+	p.offline = nil
+	p.replica.Forget()
+	if withheld != nil {
+		was := p.observe()
+		var ro replica.Out
+		p.replica.Decided(withheld, replica.Refused, &t.node, at.Now, &ro)
+		t.apply(p, was, &ro, at, out)
+	}
+	t.isr.review(p, at, out)
+	t.fetches.notify(p, false, at, out)
+	t.follower.updatePosition(p, at, out)
+}
+
+// canCopyRanges reports whether a partition has other replicas that can be asked for batches.
+func (c *catalog) canCopyRanges(p *Partition) bool {
+	state, ok := c.image.Partition(p.topic.ID, p.index)
+	return ok && len(state.Replicas) > 1 && c.recoveryEnabled()
+}
+
+// recoveryEnabled reports whether the cluster's feature level allows wire.Repair.
+func (c *catalog) recoveryEnabled() bool { return c.image.FeatureLevel() >= metadata.LevelRecovery }
+
+// mayDiscard reports whether the leader is known to have every record of a corrupt log intact.
+// Below the feature level that cannot be asked.
+func (t *Table) mayDiscard(p *Partition) bool {
+	return !t.recoveryEnabled() || p.damage().leaderCheck.complete(p.replica.Epoch())
 }

@@ -36,6 +36,7 @@ type Out struct {
 	Follow   []Follow          // for the fetcher; the last entry of a partition applies
 	Progress []ProgressTo      // for leaders
 	Checks   []Check           // for other replicas
+	Repairs  []RepairTo        // for other replicas
 	Damaged  []wire.DamagedLog // corrupt logs, which can neither lead nor be in sync
 	// Candidacies, if not nil, is a value of candidate.TagLogs for the controller.
 	Candidacies []byte
@@ -82,6 +83,9 @@ type Stats struct {
 	ScrubPasses      int64 // completed passes over all logs
 	ScrubbedBytes    int64
 	ScrubCorruptions int64 // steps that found corrupt or unreadable bytes
-	ScrubRepairs     int64 // of those, the ones that took a log offline to copy it again
+	ScrubRepairs     int64 // of those, the ones in a log that has other replicas
 	ScrubFailures    int64 // steps skipped after another error
+
+	Repairs       int64 // corrupt logs that became whole without being discarded
+	RepairedBytes int64 // copied into corrupt logs from other replicas
 }

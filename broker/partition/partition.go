@@ -60,6 +60,9 @@ type rareState struct {
 	unflushed  int64              // records appended since flush.messages was last reached
 	backlogEnd record.Offset      // the leader's high watermark when a planned copy began
 
+	damage      *damage // nil unless the log is corrupt or suspected to be
+	falseAlarms int     // read failures in a row for which no damage was found
+
 	// After compaction ran out of space, it waits for this time or this much free space.
 	compactAfter     clock.Instant
 	compactFreeBytes int64

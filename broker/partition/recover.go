@@ -31,9 +31,13 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 		t.cleaner.unreadable = append(t.cleaner.unreadable, p)
 	}
 	if err == nil && p.holdSalvaged(rec, out) {
+		t.repairs.giveUp(p, p.offline, at)
 		return
 	}
-	if rec.Damage != nil {
+	if rec.Incomplete && err == nil {
+		t.repairs.suspect(p, p.wholeLog(), rec.Damage, at)
+		t.takeOffline(p, rec.Damage, at, out)
+	} else if rec.Damage != nil {
 		err = rec.Damage
 	}
 	if err != nil {

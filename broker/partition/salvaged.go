@@ -70,7 +70,7 @@ func (p *Partition) resumeAsFollower(got *wire.FetchedPartition, out *Out) bool 
 }
 
 func (p *Partition) resume(text string, out *Out) {
-	p.offline = nil
+	p.offline, p.extra().damage = nil, nil
 	out.Lines = append(out.Lines, Line{slog.LevelWarn, text,
 		append(p.attrs(), slog.Int64("log_start", int64(p.view.Start())), slog.Int64("log_end", int64(p.view.End())))})
 	out.Jobs = append(out.Jobs, job.Resume{Log: p.log()})

@@ -1,15 +1,12 @@
 package partition
 
 import (
-	"fmt"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/storage"
 )
 
 // counters holds what a telemetry.Sample needs beyond Stats.
@@ -83,18 +80,14 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 	s.Traffic, s.Replicas = t.counters.traffic, t.counters.replicas
 	s.Traffic.RecordsIn, s.Traffic.BytesIn, s.Traffic.BytesOut = t.Stats.RecordsIn, t.Stats.BytesIn, t.Stats.BytesOut
 	s.Replicas.ReplicatedBytesIn, s.Replicas.ReplicatedBytesOut = t.Stats.ReplicatedBytes, t.Stats.ReplicatedBytesOut
-	s.Cleaner = telemetry.Cleaner{Running: t.Compacting(), Compactions: t.Stats.Compactions, Failures: t.Stats.CompactionFailures}
+	s.Cleaner = telemetry.Cleaner{Running: t.cleaner.busy, Compactions: t.Stats.Compactions, Failures: t.Stats.CompactionFailures}
 	d := t.Disk()
 	s.Disk.TotalBytes, s.Disk.FreeBytes, s.Disk.ReserveBytes, s.Disk.Low, s.Disk.Full = d.TotalBytes, d.FreeBytes, d.ReserveBytes, d.Low, d.Full
 
-	unrepaired := map[storage.LogID]string{}
-	for _, r := range t.scrubber.postponed {
-		unrepaired[r.log] = fmt.Sprintf("scrub found corruption in offsets [%d, %d)", r.from, r.to)
-	}
 	for _, tp := range t.topics { //pawl:unordered sums and a maximum
 		for _, p := range tp.partitions {
 			if p != nil {
-				p.summarize(&s.Replicas, unrepaired[p.log()] != "")
+				p.summarize(&s.Replicas)
 			}
 		}
 	}
@@ -112,7 +105,7 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 		top := telemetry.Topic{Name: name, Traffic: t.topics[name].traffic}
 		for _, p := range t.topics[name].partitions {
 			if p != nil {
-				part := p.sample(unrepaired[p.log()])
+				part := p.sample()
 				top.SizeBytes += part.SizeBytes
 				s.Partitions = append(s.Partitions, part)
 			}
@@ -121,7 +114,7 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 	}
 }
 
-func (p *Partition) summarize(sum *telemetry.Replicas, unrepaired bool) {
+func (p *Partition) summarize(sum *telemetry.Replicas) {
 	count := func(n *int, condition bool) {
 		if condition {
 			*n++
@@ -131,7 +124,7 @@ func (p *Partition) summarize(sum *telemetry.Replicas, unrepaired bool) {
 	sum.Count++
 	sum.SizeBytes += p.view.Size()
 	count(&sum.Offline, p.offline != nil)
-	count(&sum.Corrupt, p.offline != nil || unrepaired)
+	count(&sum.Corrupt, p.damage() != nil)
 	count(&sum.Leaders, r.Leading())
 	count(&sum.AtMinISR, r.AtMinISR())
 	count(&sum.UnderMinISR, r.UnderMinISR())
@@ -148,15 +141,16 @@ func (p *Partition) followerLag(l replica.Lag) int64 {
 	return int64(max(0, p.replica.LogEnd()-synced))
 }
 
-func (p *Partition) sample(corruption string) telemetry.Partition {
+func (p *Partition) sample() telemetry.Partition {
 	r, cfg := &p.replica, &p.topic.Config
 	s := telemetry.Partition{
-		Topic: p.topic.Name, TopicID: p.topic.ID, Index: p.index, Leader: r.Leading(), Corruption: corruption,
+		Topic: p.topic.Name, TopicID: p.topic.ID, Index: p.index, Leader: r.Leading(),
 		LogStart: int64(r.LogStart()), LastStable: int64(p.lastStable()), HighWatermark: int64(r.HighWatermark()), LogEnd: int64(r.LogEnd()),
 		AppendedBytes: p.appendedBytes, RetentionMillis: -1, RetentionBytes: -1, SegmentBytes: cfg.SegmentBytes, Compacted: cfg.Compact,
 	}
-	if p.offline != nil {
-		s.Offline, s.Corruption = true, p.offline.Error()
+	if d := p.damage(); d != nil {
+		s.Offline = p.offline != nil
+		s.Corruption, s.Repair = d.describe(p)
 	}
 	if kept := p.kept(); kept != nil {
 		s.Diverged = kept.String()

@@ -3,7 +3,6 @@ package partition
 import (
 	"errors"
 	"log/slog"
-	"slices"
 	"syscall"
 	"time"
 
@@ -18,27 +17,23 @@ import (
 const (
 	// firstScrubDelay leaves the disk to a node that is catching up.
 	firstScrubDelay = 10 * time.Minute
-	// repairRetry is how often postponed repairs are reconsidered between passes.
-	repairRetry = time.Minute
 	// A step reads an eighth of a second's budget, and at most maxScrubStepBytes.
 	scrubStepsPerSecond = 8
 	maxScrubStepBytes   = 1 << 20
 )
 
-// scrubber verifies all local logs in periodic passes, one throttled job at a time. It
-// takes a corrupt log offline, to be copied again, only if the partition can spare this
-// replica. Until then the log stays in service.
+// scrubber verifies all local logs in periodic passes, one throttled job at a time, and
+// passes the corruption that it finds to the repairer.
 type scrubber struct {
 	table          *Table
 	bytesPerSecond int64 // 0 turns the scrub off
 	interval       time.Duration
 
-	wakeAt    clock.Instant
-	passAt    clock.Instant // earliest start of the next pass
-	inPass    bool
-	queue     []scrubRange
-	postponed []scrubRange // the first corruption of each log that awaits repair
-	reading   *Partition   // of the outstanding job, which is for queue[0]
+	wakeAt  clock.Instant
+	passAt  clock.Instant // earliest start of the next pass
+	inPass  bool
+	queue   []scrubRange
+	reading *Partition // of the outstanding job, which is for queue[0]
 }
 
 // scrubRange is offsets [from, to) of a log.
@@ -58,7 +53,7 @@ func (s *scrubber) configure(b metadata.BrokerConfig, now clock.Instant) {
 		s.passAt = s.passAt.Add(interval - s.interval)
 	}
 	s.bytesPerSecond, s.interval, s.passAt = rate, interval, min(s.passAt, now.Add(interval))
-	if s.wakeAt = max(s.passAt, now); s.inPass || len(s.queue)+len(s.postponed) > 0 {
+	if s.wakeAt = max(s.passAt, now); s.inPass || len(s.queue) > 0 {
 		s.wakeAt = now
 	}
 }
@@ -76,7 +71,6 @@ func (s *scrubber) wake(at Moment, out *Out) {
 	if !s.inPass && at.Now >= s.passAt {
 		s.startPass(at)
 	}
-	s.resumeRepairs(at.Now)
 	for ; len(s.queue) > 0; s.queue = s.queue[1:] {
 		r := s.queue[0]
 		if p := t.partition(r.log); scrubbable(p) && max(r.from, p.view.Start()) < min(r.to, p.view.End()) {
@@ -91,9 +85,6 @@ func (s *scrubber) wake(at Moment, out *Out) {
 		t.Stats.ScrubPasses++
 	}
 	s.inPass, s.queue, s.wakeAt = false, nil, max(s.passAt, at.Now.Add(minInterval))
-	if len(s.postponed) > 0 {
-		s.wakeAt = min(s.wakeAt, at.Now.Add(repairRetry))
-	}
 }
 
 func scrubbable(p *Partition) bool { return p != nil && p.offline == nil && !p.resetting }
@@ -107,30 +98,6 @@ func (s *scrubber) startPass(at Moment) {
 		p := all[(uint64(at.Wall)+uint64(i))%uint64(len(all))]
 		s.queue = append(s.queue, scrubRange{p.log(), p.view.Start(), p.view.End()})
 	}
-}
-
-// resumeRepairs verifies the logs again that can be repaired now, since their corrupt
-// bytes may have been deleted meanwhile.
-func (s *scrubber) resumeRepairs(now clock.Instant) {
-	s.postponed = slices.DeleteFunc(s.postponed, func(r scrubRange) bool {
-		p := s.table.partition(r.log)
-		if scrubbable(p) && !s.canSpare(p, now) {
-			return false
-		}
-		s.queue = slices.Insert(s.queue, 0, r)
-		return true
-	})
-}
-
-// canSpare reports whether the other in-sync replicas satisfy min.insync.replicas, or
-// come as close to it as the replication factor allows.
-func (s *scrubber) canSpare(p *Partition, now clock.Instant) bool {
-	t := s.table
-	if !t.inSyncElsewhere(p) || !t.MetadataRecent(now) {
-		return false
-	}
-	state, _ := t.image.Partition(p.topic.ID, p.index)
-	return p.expendable || len(state.ISR) > int(p.topic.Config.MinInSyncReplicas) || len(state.ISR) == len(state.Replicas)
 }
 
 // done takes the result of a step. The pause starts now, so a busy disk slows the scrub.
@@ -155,16 +122,11 @@ func (s *scrubber) done(j job.Scrub, res job.Result, at Moment, out *Out) {
 func (s *scrubber) corrupt(p *Partition, r scrubRange, err error, at Moment, out *Out) {
 	t := s.table
 	t.Stats.ScrubCorruptions++
-	if s.canSpare(p, at.Now) {
+	if state, ok := t.image.Partition(p.topic.ID, p.index); ok && len(state.Replicas) > 1 {
 		assert.Reached("partition: scrub starts a repair")
 		t.Stats.ScrubRepairs++
-		t.markOffline(p, err, at, out)
-		return
 	}
-	assert.Reached("partition: scrub postpones a repair")
-	out.Lines = append(out.Lines, Line{slog.LevelError, "scrub found corruption; the log stays in service until enough other replicas are in sync",
+	out.Lines = append(out.Lines, Line{slog.LevelError, "scrub found corruption",
 		append(p.attrs(), slog.Int64("from_offset", int64(r.from)), slog.Int64("to_offset", int64(r.to)), slog.String("err", err.Error()))})
-	if !slices.ContainsFunc(s.postponed, func(o scrubRange) bool { return o.log == r.log }) {
-		s.postponed = append(s.postponed, r)
-	}
+	t.repairs.suspect(p, suspect{from: r.from, to: r.to}, err, at)
 }

@@ -57,10 +57,14 @@ func (s scrubTest) setISR(isr ...metadata.NodeID) {
 
 func (s scrubTest) scrubFor(d time.Duration) Stats {
 	end := s.at.Now.Add(d)
-	for s.table.scrubber.nextWake() <= end {
+	scrubber, repairs := &s.table.scrubber, &s.table.repairs
+	for min(scrubber.nextWake(), repairs.nextWake()) <= end {
 		var out Out
-		s.at.Now = s.table.scrubber.nextWake()
-		s.table.scrubber.wake(s.at, &out)
+		if s.at.Now = min(scrubber.nextWake(), repairs.nextWake()); s.at.Now == scrubber.nextWake() {
+			scrubber.wake(s.at, &out)
+		} else {
+			repairs.wake(s.at, &out)
+		}
 		for _, res := range job.Run(s.jobs, out.Jobs) {
 			s.table.Done(res, s.at, &out)
 		}
@@ -83,7 +87,7 @@ func TestScrubReadsEachByteOnceAtItsRate(t *testing.T) {
 	}
 }
 
-func TestScrubRepairsOnlyWhenTheReplicaCanBeSpared(t *testing.T) {
+func TestCorruptLeaderHandsOverIfAnotherReplicaIsInSync(t *testing.T) {
 	for name, corrupt := range map[string]func(s scrubTest, file string) bool{
 		"record":       func(s scrubTest, file string) bool { return s.disk.FlipBit(file, 1000, 0) },
 		"leader epoch": func(s scrubTest, file string) bool { return s.disk.FlipBit(file, 15, 0) },
@@ -97,15 +101,13 @@ func TestScrubRepairsOnlyWhenTheReplicaCanBeSpared(t *testing.T) {
 			if !corrupt(s, s.p.view.Files()[0]) {
 				t.Fatal("nothing was corrupted")
 			}
-			for _, isr := range [][]metadata.NodeID{{1}, {1, 2}} {
-				s.setISR(isr...)
-				got := s.scrubFor(time.Hour)
-				if _, err := s.p.view.Read(1, 20, 1<<20); err != nil || s.p.offline != nil || got.ScrubCorruptions != 1 || got.ScrubPasses != 1 {
-					t.Fatalf("ISR %v: read %v, offline %v, %+v", isr, err, s.p.offline, got)
-				}
+			s.setISR(1)
+			got := s.scrubFor(firstScrubDelay + time.Minute)
+			if _, err := s.p.view.Read(1, 20, 1<<20); err != nil || s.p.offline != nil || got.ScrubCorruptions != 1 || got.ScrubPasses != 1 {
+				t.Fatalf("alone in the ISR: read %v, offline %v, %+v", err, s.p.offline, got)
 			}
-			s.setISR(1, 2, 3)
-			if got := s.scrubFor(repairRetry); s.p.offline == nil || got.ScrubRepairs != 1 {
+			s.setISR(1, 2) // below min.insync.replicas without the leader
+			if got := s.scrubFor(time.Second); s.p.offline == nil || got.ScrubRepairs != 1 {
 				t.Errorf("offline %v, %+v", s.p.offline, got)
 			}
 		})

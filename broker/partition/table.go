@@ -36,6 +36,8 @@ type Table struct {
 	maintenance  maintenance
 	cleaner      logCleaner
 	scrubber     scrubber
+	repairs      repairer
+	repairSource repairSource
 	disk         diskGuard
 	changed      changedSet
 
@@ -83,6 +85,8 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	}
 	t.cleaner = logCleaner{table: t, wakeAt: clock.Never, scanAt: clock.Never}
 	t.scrubber = scrubber{table: t}
+	t.repairs = repairer{table: t, wakeAt: clock.Never}
+	t.repairSource = repairSource{table: t}
 	t.disk = diskGuard{table: t}
 	return t
 }
@@ -117,6 +121,14 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 		t.cleaner.done(res, at, out)
 	case job.Scrub:
 		t.scrubber.done(j, res, at, out)
+	case job.Inspect:
+		if !t.repairSource.done(j.Ticket, res, at, out) {
+			t.repairs.turn.done(res, at, out)
+		}
+	case job.ReadCopy:
+		t.repairSource.done(j.Ticket, res, at, out)
+	case job.Patch, job.Rewrite, job.SwapRewrite, job.StopRewrite:
+		t.repairs.turn.done(res, at, out)
 	case job.Space:
 		t.disk.measured(res, at, out)
 	}
@@ -188,9 +200,11 @@ func (t *Table) apply(p *Partition, was observedState, ro *replica.Out, at Momen
 	}
 	t.writer.acknowledge(ro.Done, out)
 	if ro.Propose != nil && p.offline == nil {
+		t.isr.propose(p, ro.Propose, out)
+	} else if d := p.damage(); ro.Propose != nil && d != nil {
 		// Followers of a corrupt log only appear to lag. The controller is told of the
 		// corruption instead.
-		t.isr.propose(p, ro.Propose, out)
+		d.withheld = ro.Propose
 	}
 	t.isr.schedule(p)
 	t.follower.reportProgress(p, at, out)

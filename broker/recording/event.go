@@ -285,6 +285,15 @@ func (c *coder) result(r *job.Result) {
 	case job.Scrub:
 		number(c, &r.Next)
 		number(c, &r.Bytes)
+	case job.Inspect, job.Rewrite:
+		c.repairProgress(&r.Repair)
+	case job.Patch:
+		c.view(j.Log, &r.View)
+		c.repairProgress(&r.Repair)
+	case job.SwapRewrite:
+		c.view(j.Log, &r.View)
+	case job.ReadCopy:
+		c.repairCopy(&r.Copy)
 	case job.Recompress:
 		number(c, &r.Bytes)
 		kept := r.Batch != nil
@@ -303,6 +312,31 @@ func (c *coder) result(r *job.Result) {
 	case job.BeginCheckpoint:
 		number(c, &r.Bytes)
 	}
+}
+
+func (c *coder) repairProgress(p *storage.RepairProgress) {
+	number(c, &p.Next)
+	number(c, &p.From)
+	number(c, &p.To)
+	c.flag(&p.Rewrite)
+	c.flag(&p.Swap)
+	c.flag(&p.Unrepairable)
+	number(c, &p.CopiedBytes)
+	number(c, &p.WrittenBytes)
+}
+
+// repairCopy records only the length of the batches, which are read as zeros.
+func (c *coder) repairCopy(p *storage.Copy) {
+	n := len(p.Batches)
+	if number(c, &n); c.reading && (n < 0 || n > wire.MaxPlainFrame) {
+		c.fail()
+	} else if c.reading {
+		p.Batches = make([]byte, n)
+	}
+	number(c, &p.Compaction.Clean)
+	number(c, &p.Compaction.Purged)
+	number(c, &p.Compaction.Reach)
+	number(c, &p.ReachEpoch)
 }
 
 func (c *coder) recovered(p **storage.Recovered) {
@@ -325,6 +359,7 @@ func (c *coder) recovered(p **storage.Recovered) {
 				l.Damage = new(storage.DamageError)
 			}
 			c.damage(l.Damage)
+			c.flag(&l.Incomplete)
 		}
 	})
 	list(c, &r.Quorum, c.quorumRecord)

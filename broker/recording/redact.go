@@ -20,6 +20,10 @@ func appendRedacted(b []byte, m message) []byte {
 	switch m := m.(type) {
 	case *wire.QuorumMessages:
 		return secret.Redact(m.AppendTo(b))
+	case *wire.Repair:
+		redacted := *m
+		redacted.Copy.Batches = make([]byte, len(m.Copy.Batches))
+		return redacted.AppendTo(b)
 	case *kmsg.AlterUserSCRAMCredentialsRequest:
 		redacted := *m
 		redacted.Upsertions = slices.Clone(m.Upsertions)

@@ -38,6 +38,10 @@ func nameOf(j job.Job, early bool) name {
 		n.ticket = j.Ticket
 	case job.Scrub:
 		n.ticket = j.Ticket
+	case job.Inspect:
+		n.ticket = j.Ticket
+	case job.ReadCopy:
+		n.ticket = j.Ticket
 	case job.Recompress:
 		n.ticket = j.Ticket
 	case job.FindInvalid:

@@ -192,6 +192,8 @@ type Partition struct {
 	Corruption string
 	// Diverged names the committed records that this follower has and its leader lacks, or is empty.
 	Diverged string
+	// Repair is the state of the repair, if there is corruption.
+	Repair RepairState
 
 	LogStart, LastStable, HighWatermark, LogEnd int64
 
@@ -241,3 +243,13 @@ type Host struct {
 	WrittenBytes int64
 	LoopIdle     time.Duration // time that the event loop waited for events
 }
+
+// RepairState says how the repair of a corrupt replica is going.
+type RepairState uint8
+
+// The states of a repair.
+const (
+	RepairRunning   RepairState = iota // the damaged ranges are being copied from other replicas
+	RepairRecopying                    // the whole log is to be copied from the leader
+	RepairStalled                      // no reachable replica has a usable copy
+)

@@ -68,6 +68,8 @@ func estimateSize(req kmsg.Request) int {
 		return n
 	case *wire.HealthReport:
 		return plain + len(r.Payload)
+	case *wire.Repair:
+		return plain + len(r.Copy.Batches)
 	case *wire.Progress:
 		return plain + 32*len(r.Partitions)
 	case *kmsg.FetchRequest:

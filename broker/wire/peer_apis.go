@@ -35,6 +35,8 @@ func newPeerRequest(key kmsg.Key) kmsg.Request {
 		return &LeaderCheck{}
 	case api.HealthReport:
 		return &HealthReport{}
+	case api.Repair:
+		return &Repair{}
 	}
 	return kmsg.RequestForKey(key.Int16())
 }

@@ -38,6 +38,7 @@ func said() []kmsg.Request {
 		&PeerHello{ClusterID: "c", Node: 2, Incarnation: metadata.IncarnationID{1}, Version: "v", Address: "a:1", Refused: "r", Twin: "t:2"},
 		&QuorumMessages{From: 2, Messages: [][]byte{{1}, {}, {2, 3}}},
 		&Progress{Node: 2, BrokerEpoch: 4, Partitions: []ProgressPartition{{metadata.TopicID{7}, 1, 2, 3, 1}, {}}},
+		&Repair{Node: 2, Kind: RepairCopy, ID: 3, From: 4, To: 5},
 		&HealthReport{Node: 2, Reply: true, SentAt: 5, Payload: []byte("{}")},
 		&LeaderCheck{Node: 2, Reply: true, BrokerEpoch: 4, SentAt: 5, Partitions: []LeaderCheckPartition{{LeaderEpoch: 6}}},
 	}

@@ -69,7 +69,7 @@ type life struct {
 	incomplete    bool // its files were altered, and it has not had everything committed since
 	damaged       bool
 	leftDamaged   bool                    // by the last process, if none runs
-	found         string                  // damage that a job of this process was told of, until the log begins anew
+	found         string                  // damage that a job of this process was told of, until a repair begins
 	gaveUp        metadata.PartitionEpoch // at which a process has told of damage, or -1
 	deleting      bool                    // a job to delete it was submitted
 	cutting       []cutting               // what drops its end and was not told of
@@ -142,7 +142,7 @@ func (c *Checker) Touched(node int, t *partition.Table) {
 // the log's ends.
 func same(a, b *partition.Glance) bool {
 	return a.Log == b.Log && a.LeaderEpoch == b.LeaderEpoch && a.LogStart == b.LogStart && a.HighWatermark == b.HighWatermark &&
-		a.LastStable == b.LastStable && a.OnDisk == b.OnDisk && a.LogEnd == b.LogEnd && a.View == b.View && a.Damage == b.Damage && a.Leads == b.Leads
+		a.LastStable == b.LastStable && a.OnDisk == b.OnDisk && a.LogEnd == b.LogEnd && a.View == b.View && a.Damage == b.Damage && a.Repairing == b.Repairing && a.Leads == b.Leads
 }
 
 // Table does too, and at what costs more.
@@ -165,6 +165,9 @@ func (c *Checker) glance(n *node, g partition.Glance) {
 	if was.topic == "" {
 		was.topic = g.Topic
 		c.names[p] = g.Log
+	}
+	if g.Repairing {
+		was.found = ""
 	}
 	switch {
 	case g.Damage == nil && was.found != "":
@@ -299,10 +302,15 @@ func (c *Checker) Submitted(node int, j job.Job) {
 // Done looks at the result of a job that a node is about to hear of.
 func (c *Checker) Done(node int, r job.Result) {
 	n := c.nodes[node]
-	if _, scrub := r.Job.(job.Scrub); !scrub { // a scrub may leave a corrupt log in service
+	switch r.Job.(type) {
+	case job.Scrub: // it may leave a corrupt log in service
+		if errors.As(r.Err, new(*storage.DamageError)) && !c.Rotten && !n.altered && !c.Dropped {
+			c.Violate("the scrub reports only real corruption", "node %d: %v", n.id, r.Err)
+		}
+	case job.Inspect, job.ReadCopy, job.Patch, job.SwapRewrite:
+		c.repairDone(n, r)
+	default:
 		n.finds(r)
-	} else if errors.As(r.Err, new(*storage.DamageError)) && !c.Rotten && !n.altered && !c.Dropped {
-		c.Violate("the scrub reports only real corruption", "node %d: %v", n.id, r.Err)
 	}
 	if r.Err != nil {
 		n.seen = n.seen[:0] // it may have had to change what it shows
@@ -477,6 +485,8 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, perhaps bool)
 			if c.damaged(n, p, l.Damage.Error()); n.lost == unserved {
 				n.lost = untold
 			}
+		}
+		if l.Damage != nil && !l.Incomplete { // an incomplete log keeps its records, since it can be repaired
 			if !l.Unread { // else the next process may find all of it
 				was.ghost.cut(end)
 			}

@@ -30,6 +30,8 @@ func private(key int16) (kmsg.Request, string) {
 		return &wire.LeaderCheck{}, "LeaderCheck"
 	case (*wire.HealthReport)(nil).Key():
 		return &wire.HealthReport{}, "HealthReport"
+	case (*wire.Repair)(nil).Key():
+		return &wire.Repair{}, "Repair"
 	}
 	return nil, ""
 }

@@ -13,6 +13,7 @@ const (
 	Progress       kmsg.Key = 30002
 	LeaderCheck    kmsg.Key = 30003
 	HealthReport   kmsg.Key = 30004
+	Repair         kmsg.Key = 30005
 )
 
 // table lists every API in key order. A version range ends below the first version
@@ -135,6 +136,7 @@ var table = []*API{
 	{Key: Progress, Route: Partition, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
 	{Key: LeaderCheck, Route: Partition, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
 	{Key: HealthReport, Route: Node, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
+	{Key: Repair, Route: Partition, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
 }
 
 func versions(lowest, highest int16) *Versions {

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
 // incidentMemory is how long an incident that is over remains a notice.
@@ -37,7 +39,7 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	}
 	// A repair is often over before the next tick.
 	if c.corruption.recent(v.Disk.CorruptionErrors, v.Uptime, incidentMemory) && v.Replicas.Corrupt == 0 {
-		add(health.CorruptionRepaired, "a corrupt log was replaced or deleted", "a checksum did not match",
+		add(health.CorruptionRepaired, "a corrupt log was repaired, replaced or deleted", "a checksum did not match",
 			"find the file in the node's log, and check the disk")
 	}
 	if c.unclean.recent(v.Replicas.UncleanElections, v.Uptime, incidentMemory) {
@@ -86,7 +88,7 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 		p := health.Problem{
 			Kind: health.Corruption, Resource: health.Resource{Node: new(int32(v.Node)), Topic: r.Topic, Partition: new(r.Index)},
 			Text: "the replica is corrupt but still in service", Cause: r.Corruption,
-			NextStep: "check the disk; the node copies the log again once the other replicas are in sync",
+			NextStep: repairAdvice(r.Repair, v.Image.FeatureLevel()),
 		}
 		state, ok := v.Image.Partition(r.TopicID, r.Index)
 		sole := ok && len(state.Replicas) == 1
@@ -101,4 +103,18 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 		problems = append(problems, p)
 	}
 	return problems
+}
+
+// repairAdvice says how the repair of a replicated partition is going, and what to do.
+func repairAdvice(state telemetry.RepairState, level metadata.FeatureLevel) string {
+	switch {
+	case level < metadata.LevelRecovery:
+		return "check the disk; the node copies the log again once the other replicas are in sync"
+	case state == telemetry.RepairRunning:
+		return "check the disk; repair is under way: the node copies the damaged range from another replica"
+	case state == telemetry.RepairRecopying:
+		return "check the disk; repair is under way: the node copies the whole log once the leader has verified its own"
+	}
+	return "no reachable replica has an intact copy: start the other replicas, or give up those records: " +
+		"stop the partition's leader and run pawl recover logs on its data directory"
 }

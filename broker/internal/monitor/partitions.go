@@ -53,6 +53,9 @@ func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata
 	f, fault := d.byKind[kind], nodeFault{}
 	for _, node := range missing {
 		own := replicaFault(d, replicaID{node, t.Name, p.Index})
+		if own.kind == "" && d.corrupt[replicaID{p.Leader, t.Name, p.Index}] { // a follower cannot copy past the damage
+			own = nodeFault{health.Corruption, p.Leader}
+		}
 		f.unexplained = f.unexplained || !d.explains(own, kind)
 		if fault.kind == "" {
 			fault = own

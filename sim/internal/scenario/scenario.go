@@ -30,6 +30,7 @@ var afterFaults = []func(*env){
 	restartAll,
 	changeAddresses,
 	silentCorruption,
+	scatteredCorruption,
 }
 
 // env is what scenarios act on.

@@ -12,7 +12,7 @@ import (
 
 var privateAPIs = map[kmsg.Key]string{
 	api.PeerHello: "PeerHello", api.QuorumMessages: "QuorumMessages", api.Progress: "Progress", api.LeaderCheck: "LeaderCheck",
-	api.HealthReport: "HealthReport",
+	api.HealthReport: "HealthReport", api.Repair: "Repair",
 }
 
 func apiName(key int16) string {

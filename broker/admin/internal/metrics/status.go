@@ -25,8 +25,10 @@ func writeStatus(w *writer, s standalone.Status, h standalone.Health) {
 	w.counter("pawl_cleaner_written_bytes_total", "Bytes written by compaction.").int("", s.Stats.CleanerWrittenBytes)
 	w.counter("pawl_scrub_passes_total", "Completed scrub passes over all logs.").int("", s.Stats.ScrubPasses)
 	w.counter("pawl_scrub_read_bytes_total", "Bytes verified by the scrub.").int("", s.Stats.ScrubbedBytes)
+	w.counter("pawl_repairs_total", "Corrupt logs that became whole without being copied again.").int("", s.Stats.Repairs)
+	w.counter("pawl_repair_copied_bytes_total", "Bytes copied from other replicas into the damaged ranges of logs.").int("", s.Stats.RepairedBytes)
 	w.counter("pawl_scrub_corruptions_total", "Times that the scrub found corrupt or unreadable bytes.").int("", s.Stats.ScrubCorruptions)
-	w.counter("pawl_scrub_repairs_total", "Logs that the scrub took offline to copy them from another replica.").int("", s.Stats.ScrubRepairs)
+	w.counter("pawl_scrub_repairs_total", "Findings of the scrub that started a repair from other replicas.").int("", s.Stats.ScrubRepairs)
 	w.counter("pawl_scrub_failures_total", "Scrub steps skipped after an error other than corruption.").int("", s.Stats.ScrubFailures)
 
 	w.gauge("pawl_topics", "Topics of the cluster. Kafka: GlobalTopicCount.").int("", int64(s.Topics))

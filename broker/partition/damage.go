@@ -1,0 +1,131 @@
+package partition
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// maxSuspects bounds the ranges that are tracked for one log. More are merged.
+const maxSuspects = 16
+
+// damage is the state of a log from the first sign of corruption until it is repaired or
+// discarded.
+type damage struct {
+	cause    error
+	from, to record.Offset // the offsets of cause, or empty if they are not known
+	located  bool          // an inspection has confirmed the damage
+	// stopsReads says that a read found the corruption, so the log must not stay in service.
+	stopsReads bool
+	offlineAt  clock.Instant // the earliest time to give up repairing in service
+
+	suspects []suspect // to be inspected in this pass
+	failed   []suspect // could not be repaired in this pass
+	stalled  bool      // the last pass left damage
+	retryAt  clock.Instant
+	backoff  time.Duration
+
+	timeout     time.Duration     // for a peer's reply
+	source      metadata.NodeID   // sent the last usable copy
+	corruptToo  []metadata.NodeID // last replied that they are damaged as well
+	copiedBytes int64
+
+	// unrepairable says that only a copy of the whole log helps, and wantsRecopy that it may.
+	unrepairable, wantsRecopy bool
+	leaderCheck               leaderVerification
+
+	reportedEpoch metadata.PartitionEpoch // of the last report to the controller, or -1
+	withheld      *replica.Proposal       // made while the partition was offline
+}
+
+// A suspect is a part of a log to inspect: the offsets [from, to), or the bytes near a
+// position.
+type suspect struct {
+	from, to record.Offset
+	near     *storage.DamageError
+}
+
+// leaderVerification is how far the leader of an epoch has verified its log, which must be
+// intact before this replica discards its own.
+type leaderVerification struct {
+	epoch     record.LeaderEpoch
+	next, end record.Offset
+	begun     bool
+	retryAt   clock.Instant
+}
+
+func (v *leaderVerification) complete(epoch record.LeaderEpoch) bool {
+	return v.begun && v.epoch == epoch && v.next >= v.end
+}
+
+// damage returns the partition's damage, or nil.
+func (p *Partition) damage() *damage {
+	if p.rare == nil {
+		return nil
+	}
+	return p.rare.damage
+}
+
+// suspectOf returns where to look for the cause of a read error.
+func (p *Partition) suspectOf(err error) suspect {
+	if d := (*storage.DamageError)(nil); errors.As(err, &d) {
+		return suspect{near: d}
+	}
+	return p.wholeLog()
+}
+
+func (p *Partition) wholeLog() suspect { return suspect{from: p.view.Start(), to: p.view.End()} }
+
+// addSuspect appends s, or merges it with a range that it touches.
+func addSuspect(list []suspect, s suspect) []suspect {
+	i := slices.IndexFunc(list, func(o suspect) bool { return o.near == nil && s.near == nil && o.from <= s.to && s.from <= o.to })
+	if i < 0 && len(list) < maxSuspects {
+		return append(list, s)
+	}
+	if i < 0 {
+		i = len(list) - 1
+	}
+	if s.near == nil {
+		list[i] = suspect{from: min(list[i].from, s.from), to: max(list[i].to, s.to)}
+	}
+	return list
+}
+
+// repaired reports whether all known damage is gone.
+func (d *damage) repaired() bool { return !d.unrepairable && len(d.suspects)+len(d.failed) == 0 }
+
+// attrs describes the damage in a log message.
+func (d *damage) attrs(p *Partition) []slog.Attr {
+	attrs := append(p.attrs(), slog.String("err", d.cause.Error()))
+	if e := (*storage.DamageError)(nil); errors.As(d.cause, &e) {
+		attrs = append(attrs, slog.String("file", e.File), slog.Int64("position", e.Pos))
+	}
+	if d.from < d.to {
+		attrs = append(attrs, slog.Int64("from_offset", int64(d.from)), slog.Int64("to_offset", int64(d.to)))
+	}
+	return attrs
+}
+
+// describe returns the damage and the state of its repair for a health report.
+func (d *damage) describe(p *Partition) (string, telemetry.RepairState) {
+	text := d.cause.Error()
+	if d.from < d.to {
+		text = fmt.Sprintf("offsets [%d, %d): %s", d.from, d.to, text)
+	}
+	switch {
+	case d.wantsRecopy && p.replica.Following() && !slices.Contains(d.corruptToo, p.replica.Leader()):
+		return text, telemetry.RepairRecopying
+	case d.stalled || d.unrepairable:
+		return text, telemetry.RepairStalled
+	}
+	return text, telemetry.RepairRunning
+}

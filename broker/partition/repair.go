@@ -1,0 +1,162 @@
+package partition
+
+import (
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+const (
+	// offlineDelay is how long a corrupt log may stay in service while it is repaired.
+	offlineDelay = 3 * time.Second
+	// repairTick is how often damaged logs are reconsidered, since the ISR may have changed.
+	repairTick = 500 * time.Millisecond
+	// The pause between passes that leave damage doubles within these bounds.
+	minRepairBackoff = 200 * time.Millisecond
+	maxRepairBackoff = 10 * time.Second
+)
+
+// repairer restores the damaged ranges of local logs from other replicas. The logs take turns,
+// and a turn has one job or request outstanding, which bounds memory and I/O.
+type repairer struct {
+	table   *Table
+	damaged []*Partition // in the order of their turns; some may be dropped or whole again
+	turn    *repairTurn  // nil between turns
+	wakeAt  clock.Instant
+}
+
+// track returns the damage of a partition, which it begins with cause if there is none.
+func (r *repairer) track(p *Partition, cause error, at Moment) *damage {
+	x := p.extra()
+	if x.damage == nil {
+		x.damage = &damage{cause: cause, offlineAt: at.Now, timeout: minReplyTimeout, source: metadata.NoNode, reportedEpoch: -1}
+		if r.table.canCopyRanges(p) {
+			x.damage.offlineAt = at.Now.Add(offlineDelay)
+		}
+		if !slices.Contains(r.damaged, p) {
+			r.damaged = append(r.damaged, p)
+		}
+		r.wakeAt = at.Now
+	}
+	return x.damage
+}
+
+// suspect has a part of a log inspected, and repaired if it is damaged.
+func (r *repairer) suspect(p *Partition, s suspect, cause error, at Moment) {
+	d := r.track(p, cause, at)
+	d.suspects = addSuspect(d.suspects, s)
+}
+
+// giveUp records damage that no copy of a range can repair.
+func (r *repairer) giveUp(p *Partition, cause error, at Moment) {
+	d := r.track(p, cause, at)
+	d.unrepairable, d.wantsRecopy = true, true
+}
+
+func (r *repairer) nextWake() clock.Instant { return r.wakeAt }
+
+// wake takes logs out of service and back, and starts the next turn.
+func (r *repairer) wake(at Moment, out *Out) {
+	t := r.table
+	if r.turn != nil && at.Now >= r.turn.replyBy {
+		r.turn.timedOut(at, out)
+	}
+	r.wakeAt = clock.Never
+	for _, p := range slices.Clone(r.damaged) {
+		if t.partition(p.log()) == p && p.damage() != nil {
+			r.review(p, at, out)
+		}
+	}
+	r.damaged = slices.DeleteFunc(r.damaged, func(p *Partition) bool { return t.partition(p.log()) != p || p.damage() == nil })
+	for i := 0; i < len(r.damaged) && r.turn == nil; i++ {
+		if p := r.damaged[i]; r.startTurn(p, at, out) {
+			r.damaged = append(slices.Delete(r.damaged, i, i+1), p)
+		}
+	}
+	if r.turn != nil {
+		r.wakeAt = min(r.wakeAt, r.turn.replyBy)
+	}
+}
+
+// review changes whether a damaged partition is in service, and sets the timer for it.
+func (r *repairer) review(p *Partition, at Moment, out *Out) {
+	t, d := r.table, p.damage()
+	if d.repaired() && p.view.OutOfService() { // the inspections missed what recovery had found
+		t.markOffline(p, d.cause, at, out)
+	}
+	if d.repaired() && !p.resetting && (r.turn == nil || r.turn.partition != p) && !t.awaitsHandover(p) {
+		r.finish(p, at, out)
+		return
+	}
+	if t.mustGoOffline(p, at.Now) {
+		t.takeOffline(p, d.cause, at, out)
+	}
+	for _, due := range [...]clock.Instant{at.Now.Add(repairTick), d.offlineAt, d.retryAt} {
+		if due > at.Now {
+			r.wakeAt = min(r.wakeAt, due)
+		}
+	}
+}
+
+// finish forgets the damage of a log that is whole again.
+func (r *repairer) finish(p *Partition, at Moment, out *Out) {
+	x, d := p.extra(), p.damage()
+	if x.damage = nil; d.located {
+		assert.Reached("partition: log repaired")
+		x.falseAlarms = 0
+		r.table.Stats.Repairs++
+		out.Lines = append(out.Lines, Line{slog.LevelWarn, "corrupt log is whole again; check the disk", append(d.attrs(p), slog.Int64("copied_bytes", d.copiedBytes))})
+	} else {
+		x.falseAlarms++
+		out.Lines = append(out.Lines, Line{slog.LevelWarn, "log is intact although a read failed", d.attrs(p)})
+	}
+	if p.offline != nil {
+		r.table.bringOnline(p, d.withheld, at, out)
+	}
+}
+
+// startTurn begins the next step for a damaged log, and reports whether one is due.
+func (r *repairer) startTurn(p *Partition, at Moment, out *Out) bool {
+	t, d := r.table, p.damage()
+	turn := &repairTurn{repairer: r, partition: p, damage: d, replyBy: clock.Never}
+	switch {
+	case p.resetting || d.repaired():
+	case p.offline != nil && !t.canCopyRanges(p):
+		d.stalled = true
+	case !d.unrepairable && at.Now >= d.retryAt:
+		r.turn = turn
+		turn.inspect(out)
+	case d.wantsRecopy && p.offline != nil && p.expendable && p.replica.Following() && !t.mayDiscard(p) && at.Now >= d.leaderCheck.retryAt:
+		r.turn = turn
+		turn.verifyLeader(at, out)
+	}
+	return r.turn != nil
+}
+
+// endPass schedules another pass once every suspect has had its turn and some have failed.
+func (r *repairer) endPass(p *Partition, at Moment, out *Out) {
+	d := p.damage()
+	if len(d.suspects) > 0 || len(d.failed) == 0 {
+		return
+	}
+	if !d.stalled && r.table.canCopyRanges(p) {
+		assert.Reached("partition: repair finds no usable copy")
+		out.Lines = append(out.Lines, Line{slog.LevelError, "no reachable replica has a usable copy of the corrupt offsets; retrying",
+			append(d.attrs(p), slog.String("advice", "start the other replicas; if none is intact, stop the leader and run pawl recover logs"))})
+	}
+	d.suspects, d.failed, d.stalled = d.failed, nil, true
+	d.backoff = min(max(2*d.backoff, minRepairBackoff), maxRepairBackoff)
+	d.retryAt = at.Now.Add(d.backoff)
+}
+
+// rewrites reports whether a segment of the partition is being replaced.
+func (r *repairer) rewrites(p *Partition) bool {
+	return r.turn != nil && r.turn.partition == p && r.turn.rewriting
+}
+
+// writing reports whether a job that changes files is outstanding.
+func (r *repairer) writing() bool { return r.turn != nil && r.turn.writing }

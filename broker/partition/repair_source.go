@@ -1,0 +1,136 @@
+package partition
+
+import (
+	"errors"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// verifyReportEvery is the least time between the verifications that followers' reports cause.
+// Reports in between are dropped; a follower repeats its report with every failed fetch.
+const verifyReportEvery = 250 * time.Millisecond
+
+// RepairTo is a repair message with its recipient.
+type RepairTo struct {
+	To  metadata.NodeID
+	Req *wire.Repair
+}
+
+// repairSource reads and verifies local logs for other replicas. It runs one job for each
+// peer's requests, and one for the reports of all.
+type repairSource struct {
+	table    *Table
+	requests []peerRequest // with an outstanding job
+	reportAt clock.Instant // when the next report is accepted
+}
+
+type peerRequest struct {
+	*wire.Repair
+	ticket    job.Ticket
+	partition *Partition
+}
+
+func init() {
+	handlers.Register(api.Repair, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
+		switch m := r.Body.(*wire.Repair); {
+		case m.Kind <= wire.RepairVerify:
+			t.repairSource.handle(m, at, out)
+		case t.repairs.turn != nil:
+			t.repairs.turn.replied(m, at, out)
+		}
+	})
+}
+
+func (s *repairSource) handle(m *wire.Repair, at Moment, out *Out) {
+	t, p, report := s.table, s.table.partition(m.Log), m.Kind == wire.RepairReport
+	for _, other := range s.requests {
+		if (other.Kind == wire.RepairReport) == report && (report || other.Node == m.Node) {
+			return
+		}
+	}
+	if t.maintenance.stopped || p == nil || p.resetting || report && at.Now < s.reportAt {
+		return
+	}
+	// A salvage may have replaced lost records by gaps, which must not spread.
+	if errors.As(p.offline, new(*salvagedError)) && !p.salvageMark().Prefix || m.Kind != wire.RepairRead && p.damage() != nil {
+		s.reply(m, wire.Repair{Kind: wire.RepairCorrupt}, out)
+		return
+	}
+	if report {
+		assert.Reached("partition: leader verifies a follower's report")
+		s.reportAt = at.Now.Add(verifyReportEvery)
+	}
+	t.lastTicket++
+	s.requests = append(s.requests, peerRequest{m, t.lastTicket, p})
+	if m.Kind == wire.RepairRead {
+		out.Jobs = append(out.Jobs, job.ReadCopy{Ticket: t.lastTicket, Log: m.Log, View: p.view, From: m.From, To: m.To})
+	} else {
+		out.Jobs = append(out.Jobs, job.Inspect{Ticket: t.lastTicket, Log: m.Log, View: p.view, From: m.From})
+	}
+}
+
+// done takes the result of a job, and reports whether it was for a peer. Damage that the job
+// has found starts a repair here too.
+func (s *repairSource) done(ticket job.Ticket, res job.Result, at Moment, out *Out) bool {
+	for i, req := range s.requests {
+		if req.ticket == ticket {
+			s.requests = append(s.requests[:i:i], s.requests[i+1:]...)
+			s.complete(req, res, at, out)
+			return true
+		}
+	}
+	return false
+}
+
+func (s *repairSource) complete(req peerRequest, res job.Result, at Moment, out *Out) {
+	t, p := s.table, req.partition
+	corrupt := errors.As(res.Err, new(*storage.DamageError))
+	if t.partition(req.Log) != p || p.resetting || res.Err != nil && !corrupt {
+		return // the requester times out and asks again
+	}
+	if corrupt && req.Kind != wire.RepairRead {
+		t.repairs.suspect(p, suspect{from: res.Repair.From, to: res.Repair.From + 1}, res.Err, at)
+	} else if corrupt && p.damage() == nil {
+		t.repairs.suspect(p, suspect{from: req.From, to: req.To}, res.Err, at)
+	}
+	switch {
+	case corrupt && len(res.Copy.Batches) == 0:
+		s.reply(req.Repair, wire.Repair{Kind: wire.RepairCorrupt}, out)
+	case req.Kind == wire.RepairRead:
+		s.reply(req.Repair, wire.Repair{Kind: wire.RepairCopy, Copy: res.Copy}, out)
+	default:
+		s.reply(req.Repair, wire.Repair{Kind: wire.RepairVerified, From: res.Repair.Next, To: p.view.End()}, out)
+	}
+}
+
+func (s *repairSource) reply(req *wire.Repair, m wire.Repair, out *Out) {
+	if req.Kind != wire.RepairReport {
+		m.Node, m.ID, m.Log = s.table.node.Self, req.ID, req.Log
+		out.Repairs = append(out.Repairs, RepairTo{req.Node, &m})
+	}
+}
+
+// reportCorrupt tells the leader where the fetched batches, which followed from, went wrong.
+// That is at or just after the last one that continues the log.
+func (f *follower) reportCorrupt(p *Partition, from record.Offset, batches []record.Batch, out *Out) {
+	if !f.table.recoveryEnabled() {
+		return
+	}
+	next, epoch := from, record.NoEpoch
+	for _, b := range batches {
+		if b.BaseOffset() != next || b.LeaderEpoch() < epoch || b.LeaderEpoch() > p.replica.Epoch() {
+			break
+		}
+		from, next, epoch = next, b.NextOffset(), b.LeaderEpoch()
+	}
+	report := &wire.Repair{Node: f.table.node.Self, Kind: wire.RepairReport, Log: p.log(), From: from}
+	out.Repairs = append(out.Repairs, RepairTo{p.replica.Leader(), report})
+}

@@ -1,0 +1,84 @@
+package wire
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/api"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Repair is a one-way message between two replicas of a partition, one of which is or may
+// be corrupt. It needs metadata.LevelRecovery.
+type Repair struct {
+	private
+	Node     metadata.NodeID // the sender
+	Kind     RepairKind
+	ID       uint64 // chosen by the requester, and repeated in the reply
+	Log      storage.LogID
+	From, To record.Offset
+	Copy     storage.Copy
+}
+
+// RepairKind says what a Repair requests or replies.
+type RepairKind int8
+
+// The kinds of Repair.
+const (
+	// RepairReport tells a leader that its batches at From failed a follower's checks. It has
+	// no reply.
+	RepairReport RepairKind = iota
+	// RepairRead requests the batches of [From, To).
+	RepairRead
+	// RepairVerify requests the verification of a part of the log, starting at From.
+	RepairVerify
+	// RepairCopy replies with the first of the batches, or with none if the replica lacks them.
+	RepairCopy
+	// RepairVerified replies that the log is intact up to From, and ends at To.
+	RepairVerified
+	// RepairCorrupt replies that the replica is damaged there.
+	RepairCorrupt
+)
+
+// Key implements kmsg.Request.
+func (*Repair) Key() int16 { return api.Repair.Int16() }
+
+// ResponseKind implements kmsg.Request. There is no response.
+func (*Repair) ResponseKind() kmsg.Response { return nil }
+
+func (*Repair) name() string              { return "Repair" }
+func (m *Repair) sender() metadata.NodeID { return m.Node }
+
+// AppendTo implements kmsg.Request.
+func (m *Repair) AppendTo(b []byte) []byte {
+	b = kbin.AppendInt64(kbin.AppendInt8(kbin.AppendInt32(b, int32(m.Node)), int8(m.Kind)), int64(m.ID))
+	b = kbin.AppendInt32(kbin.AppendUuid(b, m.Log.Topic), m.Log.Partition)
+	c := m.Copy.Compaction
+	for _, offset := range [...]record.Offset{m.From, m.To, c.Clean, c.Purged, c.Reach} {
+		b = kbin.AppendInt64(b, int64(offset))
+	}
+	return kbin.AppendBytes(kbin.AppendInt32(b, int32(m.Copy.ReachEpoch)), m.Copy.Batches)
+}
+
+// ReadFrom implements kmsg.Request. The batches are copied, because a disk job outlives src.
+func (m *Repair) ReadFrom(src []byte) error {
+	r := kbin.Reader{Src: src}
+	m.Node, m.Kind, m.ID = metadata.NodeID(r.Int32()), RepairKind(r.Int8()), uint64(r.Int64())
+	m.Log = storage.LogID{Topic: r.Uuid(), Partition: r.Int32()}
+	c := &m.Copy.Compaction
+	for _, offset := range [...]*record.Offset{&m.From, &m.To, &c.Clean, &c.Purged, &c.Reach} {
+		if *offset = record.Offset(r.Int64()); *offset < 0 {
+			return fmt.Errorf("offset %d", *offset)
+		}
+	}
+	m.Copy.ReachEpoch, m.Copy.Batches = record.LeaderEpoch(r.Int32()), nil
+	if batches := r.Bytes(); len(batches) > 0 {
+		m.Copy.Batches = slices.Clone(batches)
+	}
+	return r.Complete()
+}

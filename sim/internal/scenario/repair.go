@@ -1,0 +1,80 @@
+package scenario
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// scatteredCorruption damages every replica of a partition in a different batch, so that none
+// could be copied whole. Each must get its bytes back, without an operator.
+func scatteredCorruption(e *env) {
+	if e.Config.Scrub.BytesPerSecond == 0 || e.Failed() || e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() {
+		return
+	}
+	image, rng := e.Check.Newest(), e.Kernel.Stream("scattered corruption")
+	topic, ok := image.Topic(cluster.MainTopic)
+	if !ok || image.FeatureLevel() < metadata.LevelRecovery || e.skips("scattered corruption") {
+		return
+	}
+	id := storage.LogID{Topic: topic.ID, Partition: rng.Int32N(topic.Partitions)}
+	state, _ := image.Partition(id.Topic, id.Partition)
+	start := record.Offset(0)
+	for _, n := range state.Replicas {
+		start = max(start, e.Machine(n).View(id).Start())
+	}
+	originals := storedBatches(e.Machine(state.Replicas[0]).View(id), start)
+	if len(state.Replicas) < 2 || len(originals) < len(state.Replicas) {
+		return
+	}
+	e.Count("scattered corruption")
+	defer func(rotten bool) { e.Check.Rotten = rotten }(e.Check.Rotten)
+	e.Check.Rotten = true
+	for i, k := range rng.Perm(len(originals))[:len(state.Replicas)] {
+		damageBatch(e.Machine(state.Replicas[i]), id, originals[k].BaseOffset(), rng)
+	}
+
+	incomplete := func(n metadata.NodeID) bool {
+		m, repairing := e.Machine(n), false
+		if m.Node == nil {
+			return true
+		}
+		m.Node.Table().Glances(func(g partition.Glance) { repairing = repairing || g.Log == id && g.Repairing })
+		return repairing || slices.ContainsFunc(originals, func(b record.Batch) bool {
+			_, now := storedBatch(m.View(id), b.BaseOffset())
+			return !bytes.Equal(now, b)
+		})
+	}
+	if !e.RunUntil(scrubLimit, e.Sampled(func() bool { return !slices.ContainsFunc(state.Replicas, incomplete) })) && !e.Failed() {
+		e.Check.Violate("replicas damaged in different places make a whole log", "%s-%d on node %d",
+			cluster.MainTopic, id.Partition, state.Replicas[slices.IndexFunc(state.Replicas, incomplete)])
+	}
+	e.AwaitConvergence()
+}
+
+// storedBatches returns the batches of a log that begin at start or later.
+func storedBatches(v storage.View, start record.Offset) (batches []record.Batch) {
+	for offset := start; offset < v.End(); {
+		_, b := storedBatch(v, offset)
+		if b == nil {
+			return nil
+		}
+		if offset = record.Batch(b).NextOffset(); record.Batch(b).BaseOffset() >= start {
+			batches = append(batches, b)
+		}
+	}
+	return batches
+}
+
+// damageBatch flips a bit of the batch at an offset.
+func damageBatch(m *cluster.Machine, id storage.LogID, offset record.Offset, rng *rand.Rand) {
+	if region, b := storedBatch(m.View(id), offset); b != nil {
+		m.Disk.FlipBit(region.File.Name(), region.Pos+rng.Int64N(region.Len), uint(rng.IntN(8)))
+	}
+}

@@ -1,0 +1,120 @@
+package disaster
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
+)
+
+// produceBatches writes count batches of one record each, and returns their values.
+func produceBatches(t *testing.T, c *testcluster.Cluster, topic string, count int) (values []string) {
+	t.Helper()
+	for i := range count {
+		values = append(values, produceValues(t, c, topic, fmt.Sprintf("batch%02d", i), 1)...)
+	}
+	return values
+}
+
+// locateValue returns the segment of a node that holds a value, and the value's position.
+func locateValue(t *testing.T, n *testcluster.Node, value string) (segment string, pos int64) {
+	t.Helper()
+	testcluster.Await(t, func() error {
+		names, _ := filepath.Glob(filepath.Join(n.Dir, "logs", "*.log")) // the pattern is valid
+		for _, name := range names {
+			if data, err := os.ReadFile(name); err == nil && bytes.Contains(data, []byte(value)) {
+				segment, pos = name, int64(bytes.Index(data, []byte(value)))
+				return nil
+			}
+		}
+		return fmt.Errorf("no segment of node %d holds %q", n.ID, value)
+	})
+	return segment, pos
+}
+
+// corruptValue overwrites the first byte of a value in a node's segment.
+func corruptValue(t *testing.T, n *testcluster.Node, value string) {
+	t.Helper()
+	segment, pos := locateValue(t, n, value)
+	f, err := os.OpenFile(segment, os.O_WRONLY, 0)
+	must(t, err)
+	_, err = f.WriteAt([]byte{'#'}, pos)
+	must(t, err)
+	must(t, f.Close())
+}
+
+// expectRangeRepair checks that every node has all values again, and that none has discarded its log.
+func expectRangeRepair(t *testing.T, c *testcluster.Cluster, topic string, values []string) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		for _, value := range values {
+			locateValue(t, n, value)
+		}
+	}
+	c.AwaitInSync(topic)
+	awaitHealthy(t, c)
+	expectValues(t, c, topic, append(values, produceValues(t, c, topic, "after", 1)...))
+	for _, n := range c.Nodes {
+		if strings.Contains(n.Log(), "discarding corrupt log") {
+			t.Errorf("node %d has discarded its log", n.ID)
+		}
+	}
+	c.StopAndCheck()
+}
+
+func TestCorruptLeaderWithLaggingFollower(t *testing.T) {
+	for name, settings := range map[string][]string{"default scrub": nil, "frequent scrub": {"pawl.scrub.interval.ms=200"}} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 3, settings...)
+			c.Start()
+			c.CreateTopic("t", 1, "min.insync.replicas=2", "segment.bytes=400")
+			c.AwaitInSync("t")
+			leader := c.Leader("t", 0)
+			lagging := c.Nodes[int(leader.ID)%len(c.Nodes)]
+			lagging.Stop()
+			c.AwaitPartition("t", 0, func(p kadm.PartitionDetail) bool { return len(p.ISR) == 2 })
+			values := produceBatches(t, c, "t", 10)
+			corruptValue(t, leader, values[0])
+
+			lagging.Start()
+			awaitLog(t, leader, "corrupt log is whole again")
+			expectRangeRepair(t, c, "t", values)
+		})
+	}
+}
+
+func TestReplicasCorruptInDifferentPlaces(t *testing.T) {
+	c := newCluster(t, 3, "pawl.scrub.interval.ms=200")
+	c.Start()
+	c.CreateTopic("t", 1, "min.insync.replicas=2")
+	values := produceBatches(t, c, "t", 6)
+	c.AwaitInSync("t")
+	c.StopAndCheck()
+	for i, n := range c.Nodes { // all in one run of the index
+		corruptValue(t, n, values[2*i])
+	}
+	c.Start()
+	expectRangeRepair(t, c, "t", values)
+}
+
+func TestReplicasLoseDifferentSegments(t *testing.T) {
+	c := newCluster(t, 3)
+	c.Start()
+	c.CreateTopic("t", 1, "min.insync.replicas=2", "segment.bytes=150")
+	values := produceBatches(t, c, "t", 6)
+	c.AwaitInSync("t")
+	c.StopAndCheck()
+	removed, _ := locateValue(t, c.Nodes[0], values[0])
+	must(t, os.Remove(removed))
+	must(t, os.Remove(strings.TrimSuffix(removed, "log")+"index"))
+	must(t, os.Truncate(locateValue(t, c.Nodes[1], values[3])))
+	must(t, os.Truncate(locateValue(t, c.Nodes[2], values[5])))
+	c.Start()
+	expectRangeRepair(t, c, "t", values)
+}
