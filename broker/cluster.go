@@ -118,6 +118,10 @@ func (n *Node) restore(rec *storage.Recovered) {
 		return
 	}
 	c.office = o
+	if err := n.checkMetadataLoss(rec); err != nil {
+		n.stop(err)
+		return
+	}
 	n.introduce()
 	n.startMonitor(rec.Clean)
 	n.meters.quorum.Restored(n.Quorum().LastIndex())
@@ -181,7 +185,7 @@ func (n *Node) actOffice() bool {
 	}
 	log := c.office.Log()
 	if f := log.Quorum().Fork(); f != nil && c.opened { // a node that has not served stays up, to report it
-		n.stop(fmt.Errorf("%s; %s", f.Cause(), quorum.ForkNextStep))
+		n.stop(fmt.Errorf("%s; %s", f.Cause(), f.NextStep()))
 		return true
 	}
 	n.meters.quorum.Applied(log.Quorum().Applied(), now)

@@ -92,7 +92,7 @@ func New(cfg Config, env Env) *Node {
 	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}
 	n.checkpoints = newCheckpointer(env.Disk, n.table, cfg.CheckpointBytes)
 	n.deletes = deleteRetrier{disk: env.Disk, table: n.table}
-	env.Disk.Submit(job.Recover{Now: env.Clock.Wall(), Salvage: env.Peers != nil})
+	env.Disk.Submit(job.Recover{Now: env.Clock.Wall(), Salvage: env.Peers != nil, ReplaceCorruptQuorum: cfg.hasOtherVoters()})
 	return n
 }
 
@@ -228,7 +228,7 @@ func (n *Node) submit(jobs []job.Job) {
 // stops the node: a failed sync is never tried again.
 func (n *Node) jobDone(res job.Result) {
 	if res.Err != nil && !survivable(res) {
-		n.stop(fmt.Errorf("disk: %v: %w", res.Job, n.adviseSalvage(res)))
+		n.stop(fmt.Errorf("disk: %v: %w", res.Job, adviseMetadataLoss(n.adviseSalvage(res))))
 		return
 	}
 	switch j := res.Job.(type) {

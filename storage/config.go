@@ -23,6 +23,9 @@ type Config struct {
 	// ExtraJournals is how many journal files are kept for reuse beyond the usual two.
 	// Overwriting a file is cheaper than growing a new one.
 	ExtraJournals int64
+	// ReplaceCorruptQuorum makes Open move a corrupt quorum journal aside and start an empty
+	// one. It is for a node that can copy the metadata log from others.
+	ReplaceCorruptQuorum bool
 }
 
 // DefaultConfig is what a broker runs with if told nothing.

@@ -1,9 +1,15 @@
 package storage
 
 import (
+	"errors"
+	"fmt"
+	"path"
 	"slices"
+	"strconv"
 
+	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // quorumGrowBytes is how much of the quorum's journal is zeroed ahead at a time,
@@ -14,9 +20,31 @@ func (c Config) quorum() journal.Config {
 	return journal.Config{FileBytes: c.JournalFileBytes, GrowBytes: min(c.JournalGrowBytes, quorumGrowBytes)}
 }
 
+// ErrCorruptQuorum accompanies a DamageError of Open that is about the quorum's journal.
+var ErrCorruptQuorum = errors.New("corrupt metadata log")
+
+// quorumBackupPrefix starts the name of a directory that has a corrupt quorum journal.
+const quorumBackupPrefix = "quorum.corrupt-"
+
 // openQuorum opens the quorum's journal and puts its records in out.
-func (s *Store) openQuorum(mark cleanMark, out *Recovered) (err error) {
-	from := journal.From{Durable: mark.quorum, Exact: out.Clean}
+func (s *Store) openQuorum(mark cleanMark, out *Recovered) error {
+	err := s.replayQuorum(journal.From{Durable: mark.quorum, Exact: out.Clean}, out)
+	var damage *DamageError
+	switch {
+	case !errors.As(err, &damage):
+		return err
+	case !s.cfg.ReplaceCorruptQuorum:
+		return fmt.Errorf("%w: %w", ErrCorruptQuorum, err)
+	}
+	assert.Reached("storage: corrupt quorum journal set aside")
+	out.Quorum, out.QuorumDamage = nil, damage
+	if out.QuorumBackup, err = setQuorumAside(s.fs); err != nil {
+		return fmt.Errorf("move the metadata log aside after %v: %w", damage, err)
+	}
+	return s.replayQuorum(journal.From{}, out)
+}
+
+func (s *Store) replayQuorum(from journal.From, out *Recovered) (err error) {
 	s.quorum, err = journal.Open(s.fs, quorumDir, s.cfg.quorum(), from, func(g journal.Group) error {
 		if g.Reset {
 			out.Quorum = nil
@@ -27,4 +55,32 @@ func (s *Store) openQuorum(mark cleanMark, out *Recovered) (err error) {
 		return nil
 	})
 	return err
+}
+
+// setQuorumAside moves the files of the quorum's journal to a new directory, and returns its
+// name. The oldest goes first, so that a crash never leaves an earlier state of the journal.
+func setQuorumAside(fsys vfs.FS) (backup string, err error) {
+	taken, err := fsys.List("")
+	if err != nil {
+		return "", err
+	}
+	for n := 1; backup == "" || slices.Contains(taken, backup); n++ {
+		backup = quorumBackupPrefix + strconv.Itoa(n)
+	}
+	if err := errors.Join(fsys.Mkdir(backup), fsys.SyncDir("")); err != nil {
+		return "", err
+	}
+	names, err := fsys.List(quorumDir)
+	if err != nil {
+		return "", err
+	}
+	for _, name := range names {
+		if err := fsys.Rename(path.Join(quorumDir, name), path.Join(backup, name)); err != nil {
+			return "", err
+		}
+		if err := errors.Join(fsys.SyncDir(backup), fsys.SyncDir(quorumDir)); err != nil {
+			return "", err
+		}
+	}
+	return backup, nil
 }

@@ -59,18 +59,18 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err := r.checkGenerations(s.journal.Seq(), s.journal.Pos()); err != nil {
 		return nil, out, err
 	}
+	out.Clean = clean && mark.journal == s.journal.Last() // else it is from an earlier copy
+	if err := s.openQuorum(mark, &out); err != nil {
+		return nil, out, err
+	}
 	// Until here a failed start has kept the marker, as evidence for the next one.
 	if err := removeClean(fsys); err != nil {
 		return nil, out, err
 	}
-	out.Clean = clean && mark.journal == s.journal.Last() // else it is from an earlier copy
 	if err := r.materialise(from); err != nil {
 		return nil, out, err
 	}
 	if err := r.settleUnsynced(); err != nil {
-		return nil, out, err
-	}
-	if err := s.openQuorum(mark, &out); err != nil {
 		return nil, out, err
 	}
 	out.Groups, out.Bytes = r.groups, r.bytes

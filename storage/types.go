@@ -112,6 +112,10 @@ type EpochStart struct {
 
 // Recovered is what a store found when it opened its directory.
 type Recovered struct {
+	// QuorumDamage is why the quorum's journal was moved to the directory QuorumBackup, or nil.
+	QuorumDamage *DamageError
+	QuorumBackup string
+
 	Logs    []RecoveredLog // by id
 	Quorum  [][]byte       // the quorum's records, oldest first
 	Clean   bool           // the last process shut down cleanly

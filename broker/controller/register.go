@@ -48,8 +48,9 @@ const peerListener = "PEER"
 // registration is what a broker says of itself when it starts.
 type registration struct {
 	metadata.RegisterBroker
-	damaged []wire.DamagedLog
-	clean   bool // the process before ended cleanly
+	damaged  []wire.DamagedLog
+	clean    bool // the process before ended cleanly
+	keptLogs bool // see wire.TagKeptLogs
 }
 
 func init() { handle((*Controller).RegisterBroker) }
@@ -107,6 +108,8 @@ func (c *Controller) registration(m metadata.Image, req *kmsg.BrokerRegistration
 	}
 	old, ok := m.Broker(r.Node)
 	r.clean = ok && req.PreviousBrokerEpoch == int64(old.Epoch)
+	_, kept := wire.GetTag(&req.UnknownTags, wire.TagKeptLogs)
+	r.keptLogs = kept && m.FeatureLevel() >= metadata.LevelRecovery // elections then compare the logs
 	return r, nil
 }
 
@@ -165,7 +168,7 @@ func (s *sequence) replace(r *registration, old *metadata.Broker) {
 // displaced is what becomes of partitions without the process that old was.
 func (s *sequence) displaced(r *registration, old *metadata.Broker) []metadata.Record {
 	node := []metadata.NodeID{r.Node}
-	wiped := old != nil && r.Directory != old.Directory && old.Directory != [16]byte{}
+	wiped := old != nil && r.Directory != old.Directory && old.Directory != [16]byte{} && !r.keptLogs
 	var records []metadata.Record
 	for p := range s.image.PartitionsOf(r.Node) {
 		single := len(origin(p)) == 1 && len(without(slices.Concat(p.ISR, p.ELR), node)) == 0

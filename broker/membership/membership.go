@@ -171,6 +171,7 @@ type Member struct {
 	degraded        bool
 	diskFull        bool
 	diskFullInImage bool
+	keptLogs        bool
 	stalled         bool // see DiskStalled
 }
 
@@ -214,6 +215,9 @@ func (m *Member) DiskFull(full bool, now clock.Instant, out *Out) {
 	m.diskFull, m.nextAt = full, min(m.nextAt, now)
 	m.Wake(now, out)
 }
+
+// KeptLogs makes the registration say that a new directory id does not mean an empty disk.
+func (m *Member) KeptLogs() { m.keptLogs = true }
 
 // SetDegraded sets whether heartbeats report that the node predicts its own failure.
 func (m *Member) SetDegraded(degraded bool) { m.degraded = degraded }
@@ -398,6 +402,9 @@ func (m *Member) sendRegistration(out *Out) {
 	}
 	if len(m.damaged) > 0 {
 		wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, m.damaged)
+	}
+	if m.keptLogs {
+		wire.SetTag(&req.UnknownTags, wire.TagKeptLogs, 1)
 	}
 	m.register = m.call(req, out)
 }

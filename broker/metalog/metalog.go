@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -98,6 +99,18 @@ func (l *Log) Image() metadata.Image { return l.image }
 
 // Scratch is what the active controller decides on.
 func (l *Log) Scratch() metadata.Image { return l.scratch }
+
+// KnowsTopics reports whether the log has any topic, also in entries that are not known to
+// be committed, or the deletion of one of ids.
+func (l *Log) KnowsTopics(ids []metadata.TopicID) bool {
+	image := l.image
+	for _, data := range l.quorum.Unapplied() {
+		if records, err := metadata.Decode(data); err == nil && image.TopicCount() == 0 {
+			image, _, _ = metadata.Apply(image, image.Offset()+1, records) // an error is reported at the commit
+		}
+	}
+	return image.TopicCount() > 0 || slices.ContainsFunc(ids, image.Deleted)
+}
 
 // Applied is how far the image has come, in entries of the log.
 func (l *Log) Applied() metadata.Offset { return metadata.Offset(l.quorum.Applied()) }

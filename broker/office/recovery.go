@@ -44,6 +44,6 @@ func (o *Office) waitLine(w *quorum.Wait, now clock.Instant) Line {
 // forkLine explains why a node with another metadata history does not serve.
 func forkLine(f *quorum.Fork) Line {
 	return Line{slog.LevelError, "not serving: the controller's metadata history contradicts this node's", []slog.Attr{
-		slog.String("cause", f.Cause()), slog.String("next_step", quorum.ForkNextStep),
+		slog.String("cause", f.Cause()), slog.String("next_step", f.NextStep()),
 	}}
 }

@@ -17,20 +17,22 @@ import (
 // Fork says that a leader has committed entries that contradict this node's. The
 // node then takes no part in the quorum, and saves no entries.
 type Fork struct {
-	Leader NodeID
+	Node, Leader NodeID
 	// Committed and LeaderCommitted are where the two histories ended at that time.
 	Committed, LeaderCommitted Index
 }
 
 // Cause describes the fork to an operator.
 func (f *Fork) Cause() string {
-	return fmt.Sprintf("the metadata of controller %d (%d entries) lacks changes that this node has committed (%d entries): "+
-		"voters were restored from older copies of their data directories", f.Leader, f.LeaderCommitted, f.Committed)
+	return fmt.Sprintf("node %d has committed metadata changes (up to entry %d) that controller %d lacks (at entry %d): "+
+		"voters were restored from older copies of their data directories", f.Node, f.Committed, f.Leader, f.LeaderCommitted)
 }
 
-// ForkNextStep tells an operator how to end a fork.
-const ForkNextStep = "to keep this node's history, stop all nodes, run pawl recover quorum on its data directory and start the others with empty ones; " +
-	"to keep the controller's, stop this node, save its records with pawl dump --records and start it with an empty data directory"
+// NextStep tells an operator how to end the fork.
+func (f *Fork) NextStep() string {
+	return fmt.Sprintf("to keep node %[1]d's history, stop all nodes, run pawl recover quorum on its data directory and start the others with empty ones; "+
+		"to keep the controller's, stop node %[1]d, save its records with pawl dump --records and start it with an empty data directory", f.Node)
+}
 
 // Fork returns the fork that this node has found, or nil.
 func (q *Quorum) Fork() *Fork { return q.fork }
@@ -101,7 +103,7 @@ func (q *Quorum) checkLeader(r *response, out *Out) {
 		return
 	}
 	assert.Reached("quorum: forked history detected")
-	q.fork = &Fork{nodeOf(r.id), q.applied, Index(r.log.applied.index)}
+	q.fork = &Fork{q.cfg.ID, nodeOf(r.id), q.applied, Index(r.log.applied.index)}
 	check(q.node.ForgetLeader())
 }
 

@@ -2,9 +2,11 @@ package quorum
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -75,6 +77,26 @@ func (q *Quorum) Status(now clock.Instant) Status {
 
 // LastIndex returns the index of the last durable entry in this node's log.
 func (q *Quorum) LastIndex() Index { return Index(q.last()) }
+
+// Unapplied returns the data of the durable entries that were not handed out yet, without
+// the quorum's own.
+func (q *Quorum) Unapplied() (data [][]byte) {
+	for _, e := range q.unapplied() {
+		if e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0 {
+			data = append(data, e.GetData())
+		}
+	}
+	return data
+}
+
+func (q *Quorum) unapplied() []*raftpb.Entry {
+	if q.last() <= uint64(q.applied) {
+		return nil
+	}
+	entries, err := q.store.Entries(uint64(q.applied)+1, q.last()+1, math.MaxUint64)
+	check(err)
+	return entries
+}
 
 // Vote returns the candidate that this node voted for in the current term, or NoNode.
 func (q *Quorum) Vote() NodeID {

@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"encoding/binary"
-	"math"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -143,12 +142,8 @@ func (q *Quorum) lastPosition() position {
 
 func (q *Quorum) summary() *logSummary {
 	s := &logSummary{position{uint64(q.appliedTerm), uint64(q.applied)}, q.lastPosition(), q.members.terms}
-	if s.last.index > s.applied.index {
-		entries, err := q.store.Entries(s.applied.index+1, s.last.index+1, math.MaxUint64)
-		check(err)
-		for _, e := range entries {
-			s.terms, _ = s.terms.after(e)
-		}
+	for _, e := range q.unapplied() {
+		s.terms, _ = s.terms.after(e)
 	}
 	return s
 }

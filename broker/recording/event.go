@@ -363,6 +363,14 @@ func (c *coder) recovered(p **storage.Recovered) {
 		}
 	})
 	list(c, &r.Quorum, c.quorumRecord)
+	replaced := r.QuorumDamage != nil
+	if c.flag(&replaced); replaced {
+		if c.reading {
+			r.QuorumDamage = new(storage.DamageError)
+		}
+		c.damage(r.QuorumDamage)
+		c.text(&r.QuorumBackup)
+	}
 	c.flag(&r.Clean)
 	number(c, &r.Groups)
 	number(c, &r.Bytes)

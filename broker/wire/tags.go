@@ -37,6 +37,10 @@ const (
 	// TagDegraded of a heartbeat is 1 while the broker predicts its own failure.
 	TagDegraded = FirstTag + 60
 
+	// TagKeptLogs of a registration is 1 if the broker has its partition logs, although its
+	// directory id may be new because it has lost its metadata log.
+	TagKeptLogs = FirstTag + 77
+
 	// TagRole of a registration or a heartbeat is the node's metadata.Role, if it has one.
 	TagRole = FirstTag + 20
 	// TagCordoned of a broker in a DescribeCluster response is 1 if it is cordoned.

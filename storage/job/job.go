@@ -49,6 +49,8 @@ type (
 	Recover struct {
 		Now     record.Timestamp
 		Salvage bool
+		// ReplaceCorruptQuorum sets the field of that name in storage.Config.
+		ReplaceCorruptQuorum bool
 	}
 
 	// Append writes batches to a log. They belong to the job until its result

@@ -245,7 +245,9 @@ func (h *Holder) open(j Recover) (*storage.Recovered, error) {
 	if j.Salvage {
 		open = storage.OpenOrSalvage
 	}
-	st, recovered, err := open(h.fs, h.cfg)
+	cfg := h.cfg
+	cfg.ReplaceCorruptQuorum = j.ReplaceCorruptQuorum
+	st, recovered, err := open(h.fs, cfg)
 	if err != nil {
 		return nil, err
 	}

@@ -194,7 +194,7 @@ func (m *Monitor) observe(v *view, in Input, commits []groupCommits) {
 	m.own = report{
 		Connected: v.connected(), Stalled: v.Disk.Stalled, DiskFull: v.Disk.Full, DataDir: m.cfg.DataDir,
 		Values: m.series.measure(&v.Sample, lag, m.host.Connections),
-		Events: m.rebalances.observe(v.Groups),
+		Events: m.rebalances.observe(v.Groups), Abstention: v.abstention,
 	}
 	warnings := m.predictions.observe(v, commits, &m.own)
 	m.own.setProblems(slices.Concat(m.checks.run(v, &m.host), lagging, warnings))

@@ -38,6 +38,10 @@ func quorumProblems(v *view) []health.Problem {
 		p.Cause = fmt.Sprintf("node %d cannot reach voters %s", v.Node, list(nodes))
 		p.NextStep = "start or reconnect them; until then leaders cannot fail over and metadata cannot change"
 	}
+	if a := v.abstaining(); a != nil {
+		p.Text = "no active controller: a running node takes no part in the metadata quorum; the rest of this report may be stale"
+		p.Cause, p.NextStep = a.Cause, a.NextStep
+	}
 	return append(silent, p)
 }
 
@@ -101,6 +105,8 @@ func whyAbsent(v *view, node metadata.NodeID) (cause, next string) {
 		return fmt.Sprintf("the disk of node %d has stopped completing writes", node), "check that disk"
 	case p != nil && p.down:
 		return fmt.Sprintf("node %d is not running", node), "start it; if it is gone for good, use pawl cluster drain and pawl cluster unregister"
+	case r != nil && r.Abstention != nil:
+		return r.Abstention.Cause, r.Abstention.NextStep
 	case node == v.Node || p != nil && p.answered && r != nil && !r.Connected:
 		return fmt.Sprintf("node %d is running, but is still starting or cannot reach the controller", node), "check its log and its network"
 	}

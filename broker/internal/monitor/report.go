@@ -25,6 +25,8 @@ type report struct {
 	DataDir   string  `json:"dataDir,omitempty"`
 	Values    []int64 `json:"values"` // as in health.Row
 
+	Abstention *abstention `json:"abstention,omitempty"`
+
 	// Problems are those that only the sender can see.
 	Problems     []health.Problem `json:"problems,omitempty"`
 	Omitted      int              `json:"omitted,omitempty"`

@@ -1,0 +1,64 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"path"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// A node whose metadata log is corrupt or missing copies it from the other voters, as a new
+// member of the quorum that keeps its partition logs. The only voter cannot, and stops.
+
+// hasOtherVoters reports whether the node is configured to find a quorum elsewhere.
+func (c Config) hasOtherVoters() bool {
+	return c.Quorum.JoinOnly || slices.ContainsFunc(c.Controllers, func(p wire.Peer) bool { return p.ID != c.ID })
+}
+
+const soleVoterNextStep = "no other voter is configured: restore the data directory from a backup; " +
+	"or, if the cluster has other nodes, start this one with --controllers naming them, after pawl recover quorum on one of them if none is a voter; " +
+	"or save the records with pawl dump --records and start with an empty directory"
+
+// adviseMetadataLoss adds the next step to an error about the quorum's journal.
+func adviseMetadataLoss(err error) error {
+	if errors.Is(err, storage.ErrCorruptQuorum) {
+		return fmt.Errorf("%w; %s", err, soleVoterNextStep)
+	}
+	return err
+}
+
+// checkMetadataLoss reports a metadata log that did not survive, before anything is saved.
+// An error means that the node must stop.
+func (n *Node) checkMetadataLoss(rec *storage.Recovered) error {
+	c := &n.cluster
+	var topics []metadata.TopicID
+	for _, l := range rec.Logs {
+		if l.ID != storage.MissingLogs() {
+			topics = append(topics, l.ID.Topic)
+		}
+	}
+	if len(topics) > 0 && c.office.Lone() && !c.office.Log().KnowsTopics(topics) {
+		return fmt.Errorf("the metadata log in %s is missing or truncated: it has no topic, but the directory has %d partition logs; %s",
+			path.Join(n.cfg.DataDir, "quorum"), len(topics), soleVoterNextStep)
+	}
+	if d := rec.QuorumDamage; d != nil {
+		n.line(slog.LevelError, "the metadata log is corrupt; rejoining the quorum with a new directory id, and keeping the partition logs; check the disk",
+			slog.String("file", d.File), slog.Int64("position", d.Pos), slog.String("err", d.What),
+			slog.String("replaced_files", path.Join(n.cfg.DataDir, rec.QuorumBackup)))
+	} else if len(rec.Quorum) == 0 && !rec.Missing && !c.office.Lone() {
+		n.line(slog.LevelWarn, "the metadata log is missing or empty; joining the quorum with a new directory id, and keeping the partition logs",
+			slog.Int("logs", len(topics)))
+	}
+	// Only a registered node creates logs, so these are from before the new directory id.
+	if b, ok := c.image().Broker(n.cfg.ID); len(topics) > 0 && (!ok || b.Directory != c.office.Directory()) {
+		assert.Reached("broker: partition logs outlast the metadata log")
+		c.member.KeptLogs()
+	}
+	return nil
+}
