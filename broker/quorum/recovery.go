@@ -29,8 +29,8 @@ import (
 //
 // Steps 1 and 3 each end after Config.RecoveryWait, because an absent node may never return.
 //
-// Sources: Liskov and Cowling, Viewstamped Replication Revisited, section 4.3; Michael et
-// al., Recovering Shared Objects Without Stable Storage (2017).
+// This is the recovery protocol of Viewstamped Replication, except that recovering nodes
+// respond too. That lets all nodes restart at once, and is safe while one has lost data.
 
 type recoveryPhase uint8
 

@@ -57,6 +57,7 @@ func (o options) allSettings() []string {
 		fmt.Sprint("default.replication.factor=", replicas),
 		fmt.Sprint("min.insync.replicas=", (replicas+1)/2),
 		"group.initial.rebalance.delay.ms=0",
+		"pawl.recovery.wait.ms=0", // no fault here changes a node's files
 		"group.consumer.heartbeat.interval.ms=500",
 		"offsets.topic.num.partitions=3",
 		"transaction.state.log.num.partitions=3",

@@ -38,8 +38,9 @@ func uncleanCompactedFailover(e *env) {
 		return
 	}
 	e.Count("cleanup: unclean election after compaction")
-	restoreLeader := takeDown(e, leader, killed)
 	restoreLagging()
+	awaitQuorumRecovery(e, lagging)
+	restoreLeader := takeDown(e, leader, killed)
 	if !e.RunUntil(cluster.HealLimit, func() bool { return state().Leader == lagging.NodeID() }) && !e.LivenessWaived() {
 		e.Stuck = "a compacted partition that allows unclean elections has no leader"
 	}

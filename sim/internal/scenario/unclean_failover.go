@@ -35,12 +35,8 @@ func uncleanFailover(e *env) {
 	e.Lossy.Restrict(index)
 	restoreLagging := takeDown(e, e.Machine(lagging), killed)
 	if awaitWrites(e, index, "while one replica is down", lagging) {
-		// A restarted voter needs the others to rejoin the quorum, which precedes its first fetch.
 		restoreLagging()
-		e.RunUntil(cluster.HealLimit, func() bool {
-			node := e.Machine(lagging).Node
-			return node != nil && node.Quorum() != nil && node.Quorum().Leader().Node != quorum.NoNode && !node.Quorum().Recovering()
-		})
+		awaitQuorumRecovery(e, e.Machine(lagging))
 		for _, node := range others {
 			takeDown(e, e.Machine(node), killed)
 		}
@@ -69,4 +65,12 @@ func awaitWrites(e *env, index int32, when string, down ...metadata.NodeID) bool
 		e.Stuck = "no produce request succeeds " + when
 	}
 	return written
+}
+
+// awaitQuorumRecovery waits until a restarted node no longer needs the other voters. That
+// precedes its first fetch.
+func awaitQuorumRecovery(e *env, m *cluster.Machine) {
+	e.RunUntil(cluster.HealLimit, func() bool {
+		return m.Node != nil && m.Node.Quorum() != nil && m.Node.Quorum().Leader().Node != quorum.NoNode && !m.Node.Quorum().Recovering()
+	})
 }
