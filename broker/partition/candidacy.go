@@ -8,6 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/candidate"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 const (
@@ -48,8 +50,12 @@ func (c *candidacies) report(now clock.Instant, out *Out) {
 	logs := make([]candidate.Log, 0, len(c.open))
 	for _, o := range c.open {
 		if p, r := o.partition, &o.partition.replica; p.offline == nil && r.InFlight() == 0 {
+			last := replica.EpochStart{Epoch: record.NoEpoch}
+			if epochs := r.Epochs(); len(epochs) > 0 {
+				last = epochs[len(epochs)-1]
+			}
 			logs = append(logs, candidate.Log{
-				ID: p.log(), LeaderEpoch: r.Epoch(), LastEpoch: r.EpochOf(r.LogEnd() - 1),
+				ID: p.log(), LeaderEpoch: r.Epoch(), LastEpoch: last.Epoch, LastEpochStart: last.Start,
 				Start: r.LogStart(), HighWatermark: r.HighWatermark(), End: r.LogEnd(), Waited: now.Sub(o.since),
 			})
 		}
@@ -66,4 +72,15 @@ func (c *candidacies) report(now clock.Instant, out *Out) {
 			"partitions have no leader until another eligible replica returns to compare logs, or pawl.recovery.wait.ms passes; see pawl cluster health",
 			append(first.partition.attrs(), slog.Any("eligible", first.state.ELR), slog.Int("partitions", len(c.open)))})
 	}
+}
+
+// committedOldTail reports whether the high watermark has reached the end of a log that has no
+// record of this leader epoch or the one before. A former leader may have written other records at
+// those offsets, and only a saved high watermark lets this log win a comparison with a copy of that one.
+func (p *Partition) committedOldTail(now clock.Instant) bool {
+	r := &p.replica
+	if r.HighWatermark() < r.LogEnd() || r.EpochOf(r.LogEnd()-1) >= r.Epoch()-1 {
+		return false
+	}
+	return r.Followed() || r.Following() && r.Position(now).HighWatermark == r.HighWatermark()
 }

@@ -216,6 +216,7 @@ func (t *Table) apply(p *Partition, was observedState, ro *replica.Out, at Momen
 		t.settle(p)
 		t.changed.add(p)
 		t.deletions.followStart(p, out)
+		out.Checkpoint = out.Checkpoint || p.committedOldTail(at.Now)
 	}
 	// An append alone does not concern consumers.
 	committed := was

@@ -159,7 +159,7 @@ func (c *Checker) candidates(id storage.LogID, p history.Partition) {
 	for _, list := range [][]metadata.NodeID{part.ISR, part.ELR} {
 		for _, member := range list {
 			n := c.nodes[member-1]
-			if n.life(id).incomplete && slices.Contains(part.ELR, member) {
+			if n.altered && slices.Contains(part.Restarted, member) {
 				continue // it must not be elected, which leads checks
 			}
 			if n.lost == whole && !(n.cutShort && n.life(id).short) && !n.life(id).holds(t, t.highWatermark) {

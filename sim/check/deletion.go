@@ -62,7 +62,7 @@ func (c *Checker) heirsBegin(id storage.LogID, p history.Partition) {
 	}
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		n := c.nodes[member-1]
-		if l := n.life(id); n.lost == whole && !l.incomplete && !l.damaged && l.ghost.start < start && c.Damage[p] == "" {
+		if l := n.life(id); n.lost == whole && !(n.altered && slices.Contains(part.Restarted, member)) && !l.damaged && l.ghost.start < start && c.Damage[p] == "" {
 			c.Violate("deleted records stay deleted", "%s: node %d is electable with log start %d, but clients saw log start %d; %v",
 				p, member, l.ghost.start, start, part)
 		}

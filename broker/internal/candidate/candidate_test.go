@@ -42,12 +42,25 @@ func TestBestLogHasEveryCommittedRecord(t *testing.T) {
 		if l := &all[damaged].Log; l.Start < end && end < committed && epochs[end] > epochs[end-1] && all[(damaged+1)%len(all)].Start < committed && len(all) == 2 {
 			l.End += record.Offset(rapid.IntRange(0, 20).Draw(t, "stale tail"))
 		}
-		for _, c := range rank(nil, all).Best {
+		for _, c := range rank(&metadata.Partition{}, all).Best {
 			if int(c.Node) == damaged && end < committed {
 				t.Fatalf("elected %+v of %+v, which lacks offsets [%d, %d)", c, all, end, committed)
 			}
 		}
 	})
+}
+
+// TestCommittedRecordsOutrankALaterEpoch is figure 8 of the Raft paper with a restored replica.
+func TestCommittedRecordsOutrankALaterEpoch(t *testing.T) {
+	all := []Candidate{
+		{1, Log{LastEpoch: 2, LastEpochStart: 10, HighWatermark: 10, End: 15}},
+		{2, Log{LastEpoch: 1, HighWatermark: 12, End: 12}},
+	}
+	for unclean, want := range []metadata.NodeID{2, 2, 1} { // epoch 2 may have given up offsets 10 and 11
+		if best := rank(&metadata.Partition{UncleanEpoch: record.LeaderEpoch(unclean)}, all).Best; len(best) != 1 || best[0].Node != want {
+			t.Errorf("unclean epoch %d: elected %+v, want node %d", unclean, best, want)
+		}
+	}
 }
 
 func FuzzDecode(f *testing.F) {

@@ -26,27 +26,39 @@ type Log struct {
 	ID storage.LogID
 	// LeaderEpoch is the partition's. The description is void in any other epoch.
 	LeaderEpoch record.LeaderEpoch
-	// LastEpoch is the leader epoch of the last record, or record.NoEpoch.
+	// LastEpoch is the leader epoch of the last record, or record.NoEpoch, and LastEpochStart
+	// the first offset of that epoch.
 	LastEpoch                 record.LeaderEpoch
+	LastEpochStart            record.Offset
 	Start, HighWatermark, End record.Offset
 	// Waited is how long this process has known the partition to be without a leader.
 	Waited time.Duration
 }
 
-// behind reports whether other is the better log to elect.
-func (l Log) behind(other Log) bool {
+// behind reports whether other is the better log to elect. unclean is the partition's UncleanEpoch.
+func (l Log) behind(other Log, unclean record.LeaderEpoch) bool {
 	switch {
-	case l.End < other.Start || other.End < l.Start: // a log start is committed, and may leave no last epoch
+	case l.End < other.Start || other.End < l.Start: // a log start is committed
 		return l.End < other.Start
-	case l.LastEpoch != other.LastEpoch && l.Start < l.End && other.Start < other.End:
-		return l.LastEpoch < other.LastEpoch
+	case l.LastEpoch != other.LastEpoch && l.LastEpoch != record.NoEpoch && other.LastEpoch != record.NoEpoch:
+		// A later epoch wins, unless it has other records in the place of committed ones. Its
+		// leader then failed, and the next committed the earlier records without adding any.
+		if l.LastEpoch > other.LastEpoch {
+			return other.supersedes(l, unclean)
+		}
+		return !l.supersedes(other, unclean)
 	case l.End != other.End:
 		return l.End < other.End
 	}
 	return l.Start < other.Start
 }
 
-const logBytes = 16 + 4 + 4 + 4 + 4*8
+// supersedes reports whether l has committed records at the offsets of a later epoch of other.
+func (l Log) supersedes(later Log, unclean record.LeaderEpoch) bool {
+	return l.HighWatermark > later.LastEpochStart && l.LastEpoch >= unclean
+}
+
+const logBytes = 16 + 4 + 4 + 4 + 5*8
 
 // Encode returns the value of TagLogs.
 func Encode(logs []Log) []byte {
@@ -56,7 +68,7 @@ func Encode(logs []Log) []byte {
 		for _, n := range [...]int32{l.ID.Partition, int32(l.LeaderEpoch), int32(l.LastEpoch)} {
 			b = binary.BigEndian.AppendUint32(b, uint32(n))
 		}
-		for _, n := range [...]int64{int64(l.Start), int64(l.HighWatermark), int64(l.End), int64(l.Waited)} {
+		for _, n := range [...]int64{int64(l.Start), int64(l.HighWatermark), int64(l.End), int64(l.Waited), int64(l.LastEpochStart)} {
 			b = binary.BigEndian.AppendUint64(b, uint64(n))
 		}
 	}
@@ -76,7 +88,7 @@ func Decode(b []byte) ([]Log, bool) {
 			ID:          storage.LogID{Topic: [16]byte(b), Partition: int32At(16)},
 			LeaderEpoch: record.LeaderEpoch(int32At(20)), LastEpoch: record.LeaderEpoch(int32At(24)),
 			Start: record.Offset(int64At(28)), HighWatermark: record.Offset(int64At(36)), End: record.Offset(int64At(44)),
-			Waited: time.Duration(int64At(52)),
+			Waited: time.Duration(int64At(52)), LastEpochStart: record.Offset(int64At(60)),
 		})
 	}
 	return logs, true

@@ -96,13 +96,13 @@ func (rs *Reports) candidates(m metadata.Image, p *metadata.Partition) (all []Ca
 func rank(p *metadata.Partition, all []Candidate) Election {
 	best := all[0]
 	for _, c := range all[1:] {
-		if best.behind(c.Log) {
+		if best.behind(c.Log, p.UncleanEpoch) {
 			best = c
 		}
 	}
 	e := Election{Partition: p}
 	for _, c := range all {
-		if c.Node == best.Node || !c.behind(best.Log) && !best.behind(c.Log) {
+		if c.Node == best.Node || !c.behind(best.Log, p.UncleanEpoch) && !best.behind(c.Log, p.UncleanEpoch) {
 			e.Best = append(e.Best, c)
 		} else {
 			e.Behind = append(e.Behind, c)
