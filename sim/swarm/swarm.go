@@ -228,7 +228,7 @@ func (f Fault) AltersFiles() bool { return f == Rollback || f == FileDamage }
 
 // byName says whether a fault is never drawn unless it is asked for by its name: it takes
 // clocks out of the bound that reads rest on.
-func (f Fault) byName() bool { return f == Beyond || f == Suspend || f.AltersFiles() }
+func (f Fault) byName() bool { return f == Beyond || f == Suspend }
 
 // Destroys says whether a fault takes away what was durable. Only one node of a run has
 // such faults.
@@ -590,7 +590,7 @@ func (c *Config) Bears(f Fault, node int64) bool {
 func drawRate(seed uint64, f Fault) int64 {
 	rng := kernel.Stream(seed, "swarm fault", uint64(f))
 	seldom := 3
-	if f > Beyond && f != Respite {
+	if f > Beyond && f != Respite && !f.AltersFiles() {
 		seldom = 6 // with so many there would be nothing else
 	}
 	if rng.IntN(seldom) != 0 {

@@ -165,3 +165,8 @@ func (c *Cluster) TraceState() {
 		}
 	}
 }
+
+// HealsFiles reports whether the cluster must heal one node's corrupted files without an operator.
+func (c *Cluster) HealsFiles() bool {
+	return len(c.Machines) > 1 && c.Config.Ruin == 0 && c.Check.Newest().FeatureLevel() >= metadata.LevelRecovery
+}

@@ -87,8 +87,8 @@ func (m *Machine) checkExit(reason error) {
 	case errors.As(reason, new(*storage.DamageError)):
 		c.Count("stopped over damage")
 		switch {
-		case m.Corrupted:
-		case c.Check.WasAltered(m.Index):
+		case m.Corrupted && !c.HealsFiles():
+		case m.Corrupted, c.Check.WasAltered(m.Index):
 			c.Check.Violate("a replicated node heals its files", "%s stopped: %v", m.Name, reason)
 		default:
 			c.Check.Violate("no spurious corruption", "stopped: %v", reason)
@@ -148,6 +148,9 @@ func (m *Machine) endProcess(why string) {
 		o.Exiting(m)
 	}
 	c.Check.Ended(m.Index)
+	if m.Corrupted && len(c.Machines) > 1 { // the next process may find shorter logs
+		c.Check.Altered(m.Index)
+	}
 	c.Camera.Process(m.Index, film.Down, why)
 	m.Node, m.io, m.server, m.peers = nil, nil, nil, nil
 	m.heldArrivals, m.heldTimers, m.PausedUntil = nil, nil, 0

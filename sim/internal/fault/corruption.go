@@ -23,8 +23,10 @@ func corrupt(f *occurrence) {
 		return
 	}
 	pos := rng.Int64N(file.Synced)
-	if strings.HasSuffix(file.Name, ".journal") && !disk.Followed(file.Name, pos) {
-		return // in a journal's last group, corruption looks like a torn write
+	// In a journal's last group, corruption looks like a torn write. Only other nodes can undo that.
+	lastGroup := strings.HasSuffix(file.Name, ".journal") && !disk.Followed(file.Name, pos)
+	if lastGroup && !(f.c.HealsFiles() && f.tolerated()) {
+		return
 	}
 	kind, done := f.planned().Kind, false
 	switch kind {

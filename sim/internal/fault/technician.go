@@ -13,12 +13,20 @@ import (
 const repairInterval = time.Second
 
 // technician makes the repairs that need an operator, whenever faults are off. It replaces
-// a corrupted disk once other nodes have its data, and restarts a node whose log went
+// a corrupted disk once other nodes have its data and the cluster has healed what it must, and restarts a node whose log went
 // offline after a read error and cannot be copied again.
 type technician struct {
 	c       *cluster.Cluster
 	clients Clients
 	started bool
+	// verified says that the cluster has had to heal by itself, and has been checked.
+	verified bool
+}
+
+// ReplaceDisks lets the operator replace corrupted disks that the cluster has repaired.
+func (in *Injector) ReplaceDisks() {
+	in.technician.verified = true
+	in.technician.repair()
 }
 
 // StartRepairs makes the repairs that need an operator, now and from now on.
@@ -48,7 +56,7 @@ func (t *technician) repair() {
 	for _, m := range c.Machines {
 		switch {
 		case m.Stopping:
-		case m.Corrupted && len(c.Machines) > 1 && !c.DataLost() && !m.HoldsLastCopy() && !anyDown:
+		case m.Corrupted && (t.verified || !c.HealsFiles()) && len(c.Machines) > 1 && !c.DataLost() && !m.HoldsLastCopy() && !anyDown:
 			c.Count(cluster.DiskReplaced)
 			m.ReplaceDisk()
 		case m.Node != nil && !m.Corrupted && t.needsRestart(m):

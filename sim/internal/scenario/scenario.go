@@ -61,6 +61,8 @@ func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(ne
 		return
 	}
 	e.AwaitConvergence()
+	faults.ReplaceDisks()
+	e.AwaitConvergence()
 	for _, run := range afterFaults {
 		run(e)
 	}
