@@ -486,7 +486,8 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, perhaps bool)
 				n.lost = untold
 			}
 		}
-		if l.Damage != nil && !l.Incomplete { // an incomplete log keeps its records, since it can be repaired
+		// An incomplete log can be repaired, and a salvaged prefix continued.
+		if mark, _ := l.SalvageMark(); l.Damage != nil && !l.Incomplete && !(mark.Prefix && was.unknown) {
 			if !l.Unread { // else the next process may find all of it
 				was.ghost.cut(end)
 			}
