@@ -110,13 +110,24 @@ func (scan *sourceScan) add(s *source, b record.Batch, pos int64) {
 }
 
 // dropOddEpochs handles a span whose batches pass their CRCs and fail a checksum that includes
-// the leader epoch. A batch whose epoch differs from both neighbours' is taken for corrupt.
+// the leader epoch. It drops the batch whose epoch is out of order, or else a last one that
+// has an epoch of its own. An epoch that is wrong and in order does no harm to a sole replica.
 func (scan *sourceScan) dropOddEpochs(mismatched span) {
 	scan.mismatch = true
-	scan.ranges = slices.DeleteFunc(scan.ranges, func(r intactRange) bool {
+	for i, r := range scan.ranges {
 		inJournal := slices.ContainsFunc(r.source.patches, func(p patch) bool { return p.pos <= r.from && r.to <= p.end() })
-		return r.single && mismatched.from <= r.from && r.to <= mismatched.to && !inJournal
-	})
+		if !r.single || r.from < mismatched.from || r.to > mismatched.to || inJournal {
+			continue
+		}
+		before := record.LeaderEpoch(0)
+		if i > 0 {
+			before = scan.ranges[i-1].epoch
+		}
+		if i+1 == len(scan.ranges) || r.epoch < before || r.epoch > scan.ranges[i+1].epoch && scan.ranges[i+1].epoch >= before {
+			scan.ranges = slices.Delete(scan.ranges, i, i+1)
+			return
+		}
+	}
 }
 
 // intactBatch returns the batch at the walker's position if it is intact, begins at an

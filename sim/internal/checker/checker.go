@@ -37,6 +37,7 @@ func Attach(c *cluster.Cluster) []Checker {
 		dataDirectory{b},
 		newCompression(b),
 		linearizable{b},
+		newSalvage(b),
 	}
 	for _, checker := range all {
 		c.Observers = append(c.Observers, checker)
