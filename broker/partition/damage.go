@@ -38,6 +38,7 @@ type damage struct {
 	source      metadata.NodeID   // sent the last usable copy
 	corruptToo  []metadata.NodeID // last replied that they are damaged as well
 	copiedBytes int64
+	patchedAt   record.Offset // where the last patch in place began, or -1
 
 	// unrepairable says that only a copy of the whole log helps, and wantsRecopy that it may.
 	unrepairable, wantsRecopy bool

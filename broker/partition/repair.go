@@ -33,7 +33,7 @@ type repairer struct {
 func (r *repairer) track(p *Partition, cause error, at Moment) *damage {
 	x := p.extra()
 	if x.damage == nil {
-		x.damage = &damage{cause: cause, offlineAt: at.Now, timeout: minReplyTimeout, source: metadata.NoNode, reportedEpoch: -1}
+		x.damage = &damage{cause: cause, offlineAt: at.Now, timeout: minReplyTimeout, source: metadata.NoNode, patchedAt: -1, reportedEpoch: -1}
 		if r.table.canCopyRanges(p) {
 			x.damage.offlineAt = at.Now.Add(offlineDelay)
 		}
@@ -146,7 +146,7 @@ func (r *repairer) endPass(p *Partition, at Moment, out *Out) {
 	if !d.stalled && r.table.canCopyRanges(p) {
 		assert.Reached("partition: repair finds no usable copy")
 		out.Lines = append(out.Lines, Line{slog.LevelError, "no reachable replica has a usable copy of the corrupt offsets; retrying",
-			append(d.attrs(p), slog.String("advice", "start the other replicas; if none is intact, stop the leader and run pawl recover logs"))})
+			append(d.attrs(p), slog.String("advice", "start the other replicas; if none is intact, run pawl recover logs as pawl cluster health describes"))})
 	}
 	d.suspects, d.failed, d.stalled = d.failed, nil, true
 	d.backoff = min(max(2*d.backoff, minRepairBackoff), maxRepairBackoff)

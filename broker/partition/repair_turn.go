@@ -123,6 +123,7 @@ func (rt *repairTurn) inspected(found storage.RepairProgress, cause error, at Mo
 	if !d.located && t.canCopyRanges(p) {
 		out.Lines = append(out.Lines, Line{slog.LevelError, "log is corrupt; repairing it from other replicas", d.attrs(p)})
 	}
+	found.Rewrite = found.Rewrite || found.From == d.patchedAt // the disk does not keep what is written there
 	d.located, rt.found = true, found
 	if found.From == found.To && t.recoveryEnabled() {
 		rt.write(job.Patch{Log: p.log(), Damage: found}, out)
@@ -140,6 +141,7 @@ func (rt *repairTurn) written(res job.Result, at Moment, out *Out) {
 	case job.Patch:
 		switch {
 		case step.CopiedBytes > 0:
+			rt.damage.patchedAt = rt.found.From
 			rt.end(at, out) // the next inspection confirms it
 		case !step.Rewrite:
 			rt.unusable(at, out)

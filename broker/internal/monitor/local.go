@@ -88,7 +88,7 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 		p := health.Problem{
 			Kind: health.Corruption, Resource: health.Resource{Node: new(int32(v.Node)), Topic: r.Topic, Partition: new(r.Index)},
 			Text: "the replica is corrupt but still in service", Cause: r.Corruption,
-			NextStep: repairAdvice(r.Repair, v.Image.FeatureLevel()),
+			NextStep: repairAdvice(r, v.Image.FeatureLevel()),
 		}
 		state, ok := v.Image.Partition(r.TopicID, r.Index)
 		sole := ok && len(state.Replicas) == 1
@@ -106,15 +106,15 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 }
 
 // repairAdvice says how the repair of a replicated partition is going, and what to do.
-func repairAdvice(state telemetry.RepairState, level metadata.FeatureLevel) string {
+func repairAdvice(r *telemetry.Partition, level metadata.FeatureLevel) string {
 	switch {
 	case level < metadata.LevelRecovery:
 		return "check the disk; the node copies the log again once the other replicas are in sync"
-	case state == telemetry.RepairRunning:
+	case r.Repair == telemetry.RepairRunning:
 		return "check the disk; repair is under way: the node copies the damaged range from another replica"
-	case state == telemetry.RepairRecopying:
+	case r.Repair == telemetry.RepairRecopying:
 		return "check the disk; repair is under way: the node copies the whole log once the leader has verified its own"
 	}
-	return "no reachable replica has an intact copy: start the other replicas, or give up those records: " +
-		"stop the partition's leader and run pawl recover logs on its data directory"
+	return fmt.Sprintf("no reachable replica has an intact copy: start the other replicas, or give up those records: stop the node of every replica, "+
+		"run pawl recover logs --last-copy on each, start them, and run pawl cluster elect %s %d --unclean", r.Topic, r.Index)
 }

@@ -2,13 +2,17 @@ package disaster
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
@@ -117,4 +121,77 @@ func TestReplicasLoseDifferentSegments(t *testing.T) {
 	must(t, os.Truncate(locateValue(t, c.Nodes[2], values[5])))
 	c.Start()
 	expectRangeRepair(t, c, "t", values)
+}
+
+// TestLogIsKeptWhileItHasTheOnlyIntactCopy gives a follower damage that needs a whole new copy,
+// and its leader damage that nobody has noticed.
+func TestLogIsKeptWhileItHasTheOnlyIntactCopy(t *testing.T) {
+	c := newCluster(t, 3)
+	c.Start()
+	c.CreateTopic("t", 1, "min.insync.replicas=1", "compression.type=uncompressed")
+	placeOn(t, c, "t", 1, 2)
+	leader, follower := c.Nodes[0], c.Nodes[1]
+	values := produceBatches(t, c, "t", 3)
+	large := "large" + strings.Repeat(".", 200<<10) // is not copied to the journal
+	values = append(values, produceValues(t, c, "t", large, 1)...)
+	follower.Kill()
+	segment, pos := locateValue(t, follower, "large")
+	must(t, os.Truncate(segment, pos-70)) // within its header
+	corruptValue(t, leader, values[1])
+
+	follower.Start()
+	awaitLog(t, leader, "corrupt log is whole again")
+	awaitLog(t, follower, "discarding corrupt log")
+	c.AwaitInSync("t")
+	expectValues(t, c, "t", values)
+	c.StopAndCheck()
+}
+
+var repairLogMiB = flag.Int("repair.log.mib", 16, "size of the log in TestRepairCopiesOneRun")
+
+func TestRepairCopiesOneRun(t *testing.T) {
+	c := newCluster(t, 3)
+	for _, n := range c.Nodes {
+		n.HTTP = testcluster.FreeAddress(t)
+	}
+	c.Start()
+	c.CreateTopic("t", 1, "min.insync.replicas=2")
+	client := c.Client(kgo.ProducerBatchCompression(kgo.NoCompression()))
+	defer client.Close()
+	for mib := range *repairLogMiB {
+		records := make([]*kgo.Record, 1024)
+		for i := range records {
+			records[i] = &kgo.Record{Topic: "t", Value: fmt.Appendf(nil, "%-1024s", fmt.Sprintf("value-%d-%d-", mib, i))}
+		}
+		must(t, client.ProduceSync(t.Context(), records...).FirstErr())
+	}
+	c.AwaitInSync("t")
+	n := c.Nodes[0]
+	n.Stop()
+	corruptValue(t, n, fmt.Sprintf("value-%d-0-", *repairLogMiB/2))
+	n.Settings = append(n.Settings, "pawl.scrub.bytes.per.second=1000000000", "pawl.scrub.interval.ms=100")
+	n.Start()
+	awaitLog(t, n, "corrupt log is whole again")
+
+	copied, replicated := metricValue(t, n, "pawl_repair_copied_bytes_total"), metricValue(t, n, "pawl_replicated_bytes_total")
+	t.Logf("a log of %d MiB was repaired with %d bytes", *repairLogMiB, copied)
+	if copied == 0 || copied > 2<<20 || replicated > 0 {
+		t.Errorf("repair copied %d bytes and replication %d, want one batch and nothing", copied, replicated)
+	}
+	c.StopAndCheck()
+}
+
+// metricValue returns a counter without labels from a node's /metrics.
+func metricValue(t *testing.T, n *testcluster.Node, name string) (value int64) {
+	t.Helper()
+	resp, err := http.Get("http://" + n.HTTP + "/metrics")
+	must(t, err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	must(t, err)
+	_, rest, _ := strings.Cut(string(body), "\n"+name+" ")
+	if _, err := fmt.Sscan(rest, &value); err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	return value
 }
