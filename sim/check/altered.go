@@ -28,7 +28,7 @@ func (c *Checker) Altered(node int) {
 	n.altered, n.lost = true, untold
 	c.Losses++
 	// No other node need know of a candidacy, so the node may vote again in its term.
-	maps.DeleteFunc(c.votes, func(v quorum.Vote, candidate uint64) bool { //pawl:unordered each by itself
+	maps.DeleteFunc(c.votes, func(v quorum.Vote, candidate uint64) bool {
 		return candidate == v.Voter && metadata.NodeID(v.Node()) == n.id
 	})
 	for _, l := range n.lives { //pawl:unordered each by itself

@@ -173,7 +173,8 @@ var (
 		"github.com/twmb/franz-go/pkg/kerr",
 		"github.com/twmb/franz-go/pkg/kmsg",
 		"go.etcd.io/raft/v3",
-		"google.golang.org/protobuf/proto", // raft's messages
+		"google.golang.org/protobuf/proto",              // raft's messages
+		"google.golang.org/protobuf/encoding/protowire", // fields that are added to them
 		"github.com/google/btree",
 		"github.com/klauspost/compress",
 		"github.com/pierrec/lz4/v4",
