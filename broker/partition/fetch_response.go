@@ -11,7 +11,10 @@ import (
 func (h *fetchHandler) respond(f *fetch, out *Out) {
 	b := responseBuilder{t: h.table, f: f, left: f.maxBytes}
 	for i := range f.parts {
-		b.add(&f.parts[i])
+		fp := &f.parts[i]
+		if b.add(fp); f.consumer() && fp.region.Len > 0 && fp.deferred == 0 {
+			h.table.repairSource.served(fp.part, fp.entry.Offset, f.arrived, out)
+		}
 	}
 	s := f.session
 	h.finish(f)

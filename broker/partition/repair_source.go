@@ -27,9 +27,10 @@ type RepairTo struct {
 // repairSource reads and verifies local logs for other replicas. It runs one job for each
 // peer's requests, and one for the reports of all.
 type repairSource struct {
-	table    *Table
-	requests []peerRequest // with an outstanding job
-	reportAt clock.Instant // when the next report is accepted
+	table     *Table
+	requests  []peerRequest // with an outstanding job
+	reportAt  clock.Instant // when the next report is accepted
+	refetches refetches
 }
 
 type peerRequest struct {
@@ -65,7 +66,7 @@ func (s *repairSource) handle(m *wire.Repair, at Moment, out *Out) {
 		return
 	}
 	if report {
-		assert.Reached("partition: leader verifies a follower's report")
+		assert.Reached("partition: reported offset verified")
 		s.reportAt = at.Now.Add(verifyReportEvery)
 	}
 	t.lastTicket++

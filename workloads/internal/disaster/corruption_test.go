@@ -2,6 +2,7 @@ package disaster
 
 import (
 	"bytes"
+	"context"
 	"flag"
 	"fmt"
 	"io"
@@ -194,4 +195,23 @@ func metricValue(t *testing.T, n *testcluster.Node, name string) (value int64) {
 		t.Fatalf("%s: %v", name, err)
 	}
 	return value
+}
+
+func TestCorruptionThatOnlyAConsumerSees(t *testing.T) {
+	c := newCluster(t, 3)
+	c.Start()
+	c.CreateTopic("t", 1, "min.insync.replicas=2")
+	values := produceBatches(t, c, "t", 3)
+	leader := c.Leader("t", 0)
+	corruptValue(t, leader, values[1])
+
+	consumer := c.Client(kgo.ConsumeTopics("t"))
+	defer consumer.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), testcluster.Timeout)
+	defer cancel()
+	for read := 0; read < len(values); read += consumer.PollFetches(ctx).NumRecords() {
+		must(t, ctx.Err())
+	}
+	awaitLog(t, leader, "corrupt log is whole again")
+	expectRangeRepair(t, c, "t", values)
 }

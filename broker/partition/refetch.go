@@ -1,0 +1,48 @@
+package partition
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	// refetchAge is how much later an offset must be served again to be suspect. Consumers at the
+	// end of a log all get the same offset, but at the same time.
+	refetchAge = time.Second
+	// minRefetches is how often it must be served again.
+	minRefetches = 3
+)
+
+// refetches notices consumers that do not get past an offset, which is the only sign that their
+// checksums fail: Kafka's protocol has no way to say so. It samples one fetch per slot, and
+// partitions share the slots.
+type refetches [64]struct {
+	log    storage.LogID
+	offset record.Offset
+	since  clock.Instant
+	count  int
+}
+
+// served notes that a consumer was sent records from an offset. If that keeps happening, the
+// offset is verified as if a follower had reported it.
+func (s *repairSource) served(p *Partition, offset record.Offset, now clock.Instant, out *Out) {
+	id := p.log()
+	slot := &s.refetches[(int(id.Topic[0])+int(id.Partition))%len(s.refetches)]
+	same, age := slot.log == id && slot.offset == offset, now.Sub(slot.since)
+	if same {
+		slot.count++
+	}
+	suspect := same && slot.count >= minRefetches && age >= refetchAge
+	if suspect || !same && age >= 2*refetchAge {
+		slot.log, slot.offset, slot.since, slot.count = id, offset, now, 0
+	}
+	if suspect && s.table.canCopyRanges(p) {
+		assert.Reached("partition: consumer fetches an offset again and again")
+		s.handle(&wire.Repair{Kind: wire.RepairReport, Log: id, From: offset}, Moment{Now: now}, out)
+	}
+}
