@@ -103,6 +103,9 @@ func (pl *planning) drain(req *wire.BalanceRequest) error {
 			pl.records = append(pl.records, &metadata.ConfigureBroker{Node: id, Name: metadata.CordonConfig, Value: "*"})
 		}
 	}
+	pl.drainUnregistered(func(p *balance.Partition) bool {
+		return slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return slices.Contains(req.Nodes, n) })
+	})
 	return pl.plan(balance.Options{FewerRacks: req.FewerRacks}, false)
 }
 
@@ -139,7 +142,7 @@ func (c *Controller) TryBalance(m metadata.Image, req kmsg.Request, r *wire.Bala
 	var err error
 	switch r.Action {
 	case wire.BalanceEven:
-		err = newPlanning(s, usage, task).plan(balance.Options{Even: true}, true)
+		err = newPlanning(s, usage, task).even()
 	case wire.BalanceDrain:
 		err = newPlanning(s, usage, task).drain(r)
 	case wire.BalanceReplicas:

@@ -121,7 +121,7 @@ func describeFault(v *view, f nodeFault) (cause, next string) {
 		return fmt.Sprintf("the disk of node %d is full", f.node), "free space on that node"
 	case health.NodeFenced:
 		if _, ok := v.Image.Broker(f.node); !ok {
-			return fmt.Sprintf("node %d is not registered", f.node), "replace its replica with pawl cluster move"
+			return fmt.Sprintf("node %d is not registered", f.node), fmt.Sprintf("add a node if the others are too few, and run pawl cluster drain %d", f.node)
 		}
 		return whyAbsent(v, f.node)
 	}

@@ -4,10 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"slices"
-	"strings"
-	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -37,7 +33,7 @@ type healthReport struct {
 func healthCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "health", Short: "Check the health of a cluster", Args: cli.Positional(),
-		Long: `List a cluster's problems with their causes and next steps, most severe first: no active controller, offline partitions,
+		Long: `Print the causes of a cluster's problems with their next steps, and then list the problems, most severe first: no active controller, offline partitions,
 partitions under min ISR, full disks, corruption, unreachable voters, fenced brokers and under-replicated partitions.
 Exits with 1 if there are any. Notices, such as low disk space, predictions and a pending upgrade, do not change the exit code.
 One responsive broker in --brokers is enough, even without a quorum.`,
@@ -64,7 +60,8 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 	if err != nil {
 		return nil, err
 	}
-	if status == nil || status.Partial && len(status.Nodes) > 1 {
+	// Without a controller, Kafka's APIs tell less than a partial status.
+	if status == nil || status.Partial && len(status.Nodes) > 1 && status.Controller >= 0 {
 		return deriveHealth(ctx, client, a.Admin(client))
 	}
 	r := &healthReport{Problems: status.Problems, Notices: status.Notices, Omitted: status.Omitted, partitions: status.Partitions}
@@ -78,52 +75,4 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 		r.Notices = append(r.Notices, s.featureLevels(ctx, client).notices()...)
 	}
 	return r, nil
-}
-
-func (r *healthReport) print(w io.Writer) {
-	if r.Healthy {
-		fmt.Fprintf(w, "healthy: %d nodes, %d partitions\n", r.brokers, r.partitions)
-	} else {
-		cli.Row(w, "PROBLEM", "RESOURCE", "DETAIL")
-	}
-	for _, p := range r.Problems {
-		cli.Row(w, p.Kind, p.Name(), oneLine(p.Text))
-	}
-	for _, n := range r.Notices {
-		if n.Kind != upgradePending {
-			n.Text = fmt.Sprintf("%s, %s: %s", n.Kind, n.Name(), n.Text)
-		}
-		fmt.Fprintln(w, "notice:", oneLine(n.Text))
-	}
-	if r.Omitted > 0 {
-		fmt.Fprintf(w, "%d more are not listed\n", r.Omitted)
-	}
-	printAdvice(w, slices.Concat(r.Problems, r.Notices))
-}
-
-// printAdvice prints each cause once, however many problems it has.
-func printAdvice(w io.Writer, problems []problem) {
-	printed := map[[2]string]bool{}
-	for _, p := range problems {
-		key := [2]string{p.Cause, p.NextStep}
-		if p.NextStep == "" || printed[key] {
-			continue
-		}
-		printed[key] = true
-		fmt.Fprintf(w, "\n%s, %s\n  cause: %s\n", p.Kind, p.Name(), oneLine(p.Cause))
-		if len(p.Evidence) > 0 {
-			fmt.Fprintln(w, "  evidence:", oneLine(strings.Join(p.Evidence, "; ")))
-		}
-		fmt.Fprintln(w, "  next step:", oneLine(p.NextStep))
-	}
-}
-
-// oneLine keeps text from clients from breaking a table or controlling the terminal.
-func oneLine(text string) string {
-	return strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) {
-			return '?'
-		}
-		return r
-	}, text)
 }

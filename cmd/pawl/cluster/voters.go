@@ -211,29 +211,3 @@ func printDone(a *cli.App, node int32, done, where string) error {
 		fmt.Fprintf(w, "%s node %d %s %s\n", done, node, preposition, where)
 	})
 }
-
-func unregister(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use: "unregister NODE", Short: "Unregister a decommissioned broker", Args: cli.Positional("NODE"),
-		Long:    `Unregister a decommissioned broker. Drain and stop it first. If it is started again, it registers again.`,
-		Example: "  pawl cluster unregister 3",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			n, err := strconv.ParseInt(args[0], 10, 32)
-			if err != nil || n < 0 {
-				return cli.Usage("NODE %s: want a number", args[0])
-			}
-			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				req := kmsg.NewPtrUnregisterBrokerRequest()
-				req.BrokerID = int32(n)
-				resp, err := req.RequestWith(ctx, client)
-				if err != nil {
-					return err
-				}
-				if err := worded(resp.ErrorCode, resp.ErrorMessage); err != nil {
-					return err
-				}
-				return printDone(a, int32(n), "unregistered", "the cluster")
-			})
-		},
-	}
-}

@@ -1,0 +1,119 @@
+package cluster
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+)
+
+// The text output has at most this many causes and rows for the partitions of one kind of problem.
+const (
+	maxCausesPerKind = 3
+	maxRowsPerKind   = 10
+)
+
+// print writes the causes with their next steps, and then what they affect.
+func (r *healthReport) print(w io.Writer) {
+	if r.Healthy {
+		fmt.Fprintf(w, "healthy: %d nodes, %d partitions\n", r.brokers, r.partitions)
+	} else {
+		// A partition's problem is mostly the effect of one of a node or of the cluster.
+		effects := slices.DeleteFunc(slices.Clone(r.Problems), func(p problem) bool { return !isEffect(p) })
+		for _, p := range distinctCauses(append(slices.DeleteFunc(slices.Clone(r.Problems), isEffect), effects...)) {
+			printCause(w, p)
+			fmt.Fprintln(w)
+		}
+		printProblems(w, r.Problems)
+	}
+	for _, n := range r.Notices {
+		if n.Kind != upgradePending {
+			n.Text = fmt.Sprintf("%s, %s: %s", n.Kind, n.Name(), n.Text)
+		}
+		fmt.Fprintln(w, "notice:", oneLine(n.Text))
+	}
+	if r.Omitted > 0 {
+		fmt.Fprintf(w, "%d more are not listed\n", r.Omitted)
+	}
+	printAdvice(w, r.Notices)
+}
+
+// printAdvice appends the causes of problems to other output.
+func printAdvice(w io.Writer, problems []problem) {
+	for _, p := range distinctCauses(problems) {
+		fmt.Fprintln(w)
+		printCause(w, p)
+	}
+}
+
+func isEffect(p problem) bool { return p.Topic != "" && p.Node == nil }
+
+// distinctCauses returns the first problem of each cause.
+func distinctCauses(problems []problem) (first []problem) {
+	seen, counts := map[[2]string]bool{}, map[health.Kind]int{}
+	for _, p := range problems {
+		key := [2]string{p.Cause, p.NextStep}
+		if p.NextStep == "" || seen[key] || p.Topic != "" && counts[p.Kind] >= maxCausesPerKind {
+			continue
+		}
+		seen[key] = true
+		counts[p.Kind]++
+		first = append(first, p)
+	}
+	return first
+}
+
+func printCause(w io.Writer, p problem) {
+	fmt.Fprintf(w, "%s, %s\n  cause: %s\n", p.Kind, p.Name(), oneLine(p.Cause))
+	if len(p.Evidence) > 0 {
+		fmt.Fprintln(w, "  evidence:", oneLine(strings.Join(p.Evidence, "; ")))
+	}
+	fmt.Fprintln(w, "  next step:", oneLine(p.NextStep))
+}
+
+// printProblems writes a table of problems, which are ordered by kind.
+func printProblems(w io.Writer, problems []problem) {
+	cli.Row(w, "PROBLEM", "RESOURCE", "DETAIL")
+	for len(problems) > 0 {
+		kind := problems[0].Kind
+		count := slices.IndexFunc(problems, func(p problem) bool { return p.Kind != kind })
+		if count < 0 {
+			count = len(problems)
+		}
+		// Internal topics have many partitions, and must not hide the user's.
+		rows := slices.Clone(problems[:count])
+		slices.SortStableFunc(rows, func(a, b problem) int { return rowRank(a) - rowRank(b) })
+		for i, p := range rows {
+			if i >= maxRowsPerKind && p.Topic != "" {
+				cli.Row(w, kind, fmt.Sprintf("%d more", count-i), "--json lists them")
+				break
+			}
+			cli.Row(w, kind, p.Name(), oneLine(p.Text))
+		}
+		problems = problems[count:]
+	}
+}
+
+func rowRank(p problem) int {
+	switch {
+	case p.Topic == "":
+		return 0
+	case !strings.HasPrefix(p.Topic, "__"):
+		return 1
+	}
+	return 2
+}
+
+// oneLine keeps text from clients from breaking a table or controlling the terminal.
+func oneLine(text string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return '?'
+		}
+		return r
+	}, text)
+}

@@ -1,0 +1,67 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+)
+
+func unregister(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "unregister NODE", Short: "Unregister a decommissioned broker", Args: cli.Positional("NODE"),
+		Long: `Unregister a decommissioned broker. Drain and stop it first. If it is started again, it registers again. The command warns if
+the node still has replicas or a vote, which it keeps until pawl cluster drain and pawl cluster voters remove.`,
+		Example: "  pawl cluster unregister 3",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			node, err := parseNode(args[0])
+			if err != nil {
+				return err
+			}
+			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				req := kmsg.NewPtrUnregisterBrokerRequest()
+				req.BrokerID = node
+				resp, err := req.RequestWith(ctx, client)
+				if err != nil {
+					return err
+				}
+				if err := worded(resp.ErrorCode, resp.ErrorMessage); err != nil {
+					return err
+				}
+				for _, warning := range remainingRoles(ctx, client, node) {
+					fmt.Fprintln(a.Err, "warning:", warning)
+				}
+				return printDone(a, node, "unregistered", "the cluster")
+			})
+		},
+	}
+}
+
+// remainingRoles describes what the cluster still expects of an unregistered node.
+func remainingRoles(ctx context.Context, client *kgo.Client, node int32) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, 2*probe.Timeout)
+	defer cancel()
+	s, err := look(ctx, client)
+	if err != nil {
+		return []string{fmt.Sprintf("cannot tell whether node %d still has replicas or a vote (%v); see pawl cluster health", node, err)}
+	}
+	replicas := 0
+	for _, p := range s.partitions {
+		if slices.Contains(p.Replicas, node) {
+			replicas++
+		}
+	}
+	if replicas > 0 {
+		warnings = append(warnings, fmt.Sprintf("node %d is still a replica of %d partitions; add a node if the others are too few, and run pawl cluster drain %[1]d", node, replicas))
+	}
+	if s.quorum != nil && slices.ContainsFunc(s.quorum.voters, func(m member) bool { return m.id == node }) {
+		warnings = append(warnings, fmt.Sprintf("node %d is still a voter, so the quorum tolerates one failure less; run pawl cluster voters remove %[1]d", node))
+	}
+	return warnings
+}
