@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/internal/api"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -20,7 +21,7 @@ func handleAPIVersions(n *Node, r *Request, req *kmsg.ApiVersionsRequest) {
 		return
 	}
 	level := n.Image().FeatureLevel()
-	if n.phase < serving && api.AnyWithheld(level) {
+	if n.phase < serving && api.AnyWithheld(level) && !(req.ClientSoftwareName == health.ClientSoftware && n.cannotJoin()) {
 		// The level may be stale, and the client would keep the lower versions for
 		// the life of its connection.
 		n.early = append(n.early, *r)

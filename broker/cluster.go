@@ -43,7 +43,8 @@ type cluster struct {
 	altering partition.Alterations    // asked of the controller
 	known    membership.Acquaintances // nodes that may not be registered
 
-	opened bool // the partitions of the image are open
+	opened      bool     // the partitions of the image are open
+	joinRecords [][]byte // see leaveSupersededQuorum
 
 	broker  metadata.BrokerConfig // this one's, with what was set in the cluster
 	typedOf *metadata.Topic       // which never changes; most partitions are of the topic of the one before
@@ -151,7 +152,11 @@ func (n *Node) actCluster() bool {
 	if n.cluster.office == nil {
 		return false
 	}
-	a, b, c, d, e := n.actOffice(), n.actMember(), n.actForward(), n.actFetcher(), n.cluster.coordinators.act()
+	a := n.actOffice()
+	if n.phase >= closing {
+		return true
+	}
+	b, c, d, e := n.actMember(), n.actForward(), n.actFetcher(), n.cluster.coordinators.act()
 	return n.cluster.transactions.act() || a || b || c || d || e
 }
 
@@ -181,6 +186,10 @@ func (n *Node) actOffice() bool {
 	}
 	if out.Err != nil {
 		n.stop(out.Err)
+		return true
+	}
+	if s := c.office.Outsiders().Successor(); s != nil {
+		n.leaveSupersededQuorum(s)
 		return true
 	}
 	log := c.office.Log()

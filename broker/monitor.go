@@ -52,7 +52,7 @@ func (n *Node) Predictor() *predict.Predictor {
 
 func (n *Node) monitorInput() monitor.Input {
 	now := n.env.Clock.Now()
-	return monitor.Input{Now: now, Sample: n.Sample, Quorum: n.Quorum().Status(now)}
+	return monitor.Input{Now: now, Sample: n.Sample, Quorum: n.Quorum().Status(now), QuorumID: n.Quorum().ID(), Loss: n.cluster.office.Outsiders().Loss(now)}
 }
 
 func (n *Node) nextMonitorTick() clock.Instant {
@@ -108,7 +108,13 @@ func (n *Node) publish(out *health.Output) {
 // describesEarly reports whether r asks for the health of a node that cannot finish
 // starting because there is no controller.
 func (n *Node) describesEarly(r *Request) bool {
-	return n.monitor != nil && n.Leader() == metadata.NoNode && n.env.Clock.Now().Sub(n.meters.started) >= joinPatience && health.IsRequest(r.Body)
+	return health.IsRequest(r.Body) && n.cannotJoin()
+}
+
+// cannotJoin reports whether a starting node with a monitor has given up on finding a controller soon.
+func (n *Node) cannotJoin() bool {
+	now := n.env.Clock.Now()
+	return n.monitor != nil && n.Leader() == metadata.NoNode && (now.Sub(n.meters.started) >= joinPatience || n.cluster.office.Outsiders().Loss(now) != nil)
 }
 
 // Forecasts returns the latest forecasts of all nodes that report.

@@ -265,7 +265,9 @@ func (n *Node) jobDone(res job.Result) {
 		if res.Err != nil { // a success proves nothing: the quorum's journal is preallocated
 			n.noteSpace(res.Err)
 		}
-		n.saved(res.Err)
+		if !n.leftQuorum(j, res.Err) {
+			n.saved(res.Err)
+		}
 	case job.BeginCheckpoint, job.FinishCheckpoint:
 		if res.Err != nil {
 			n.noteSpace(res.Err)
@@ -341,7 +343,7 @@ func (n *Node) recover(rec *storage.Recovered) {
 // shutdown begins a clean stop.
 func (n *Node) shutdown() {
 	switch n.phase {
-	case leaving, stopping:
+	case leaving, stopping, closing:
 		return
 	case recovering, joining:
 		n.stop(nil) // nothing was acknowledged by this process

@@ -12,6 +12,11 @@ import (
 // Describe on the cluster. A broker without the feature ignores the tag.
 const statusTag = 10050
 
+// ClientSoftware, as the software name in ApiVersions, marks a short-lived connection that asks
+// for a Status. A node that cannot finish starting answers it, although it does not know the
+// cluster's feature level and makes other clients wait.
+const ClientSoftware = "pawl-health"
+
 // NewRequest returns a request for a node's Status.
 func NewRequest() kmsg.Request {
 	req := &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}} // nil would list every partition

@@ -43,7 +43,7 @@ func (o *Office) watch(now clock.Instant, out *Out) {
 	if !l.yes {
 		*l = leaderless{yes: true, since: now, lookAt: now.Add(leaderlessAfter)}
 	}
-	if now < l.lookAt {
+	if now < l.lookAt || o.lossLog.cause != "" {
 		return
 	}
 	l.lookAt = now.Add(leaderlessEvery)
@@ -134,6 +134,9 @@ func (o *Office) Leaderless(req kmsg.Request, view controller.View, now clock.In
 		view.Quorum = o.quorum(now, wall)
 		resp, _ := view.Answer(req)
 		return resp
+	}
+	if loss := o.outsiders.Loss(now); loss != nil {
+		return wire.ErrorResponse(req, fmt.Errorf("%w: no active controller, so the request was not applied: %s", wire.ErrTimedOut, loss.Cause()))
 	}
 	return wire.ErrorResponse(req, fmt.Errorf("%w: no active controller, so the request was not applied; unreachable voters: %s", wire.ErrTimedOut, o.absent(now)))
 }

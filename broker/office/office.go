@@ -112,6 +112,8 @@ type Office struct {
 	balancer   balancer
 	demoter    demoter
 	leaderless leaderless
+	outsiders  *quorum.Outsiders
+	lossLog    lossLog
 	change     *voterChange // that is waited for, or nil
 
 	candidates   candidate.Reports
@@ -143,6 +145,7 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Office, error) 
 		return nil, err
 	}
 	o.log, o.balancer.office, o.demoter.office = log, o, o
+	o.outsiders = quorum.NewOutsiders(log.Quorum())
 	o.demoter.reset()
 	o.settle(0, out)
 	return o, nil
@@ -153,7 +156,7 @@ func (o *Office) Log() *metalog.Log { return o.log }
 
 // NextWake is when Wake wants to be called.
 func (o *Office) NextWake() clock.Instant {
-	at := min(o.log.NextWake(), o.lateAt, o.balancer.nextWake(), o.demoter.nextWake())
+	at := min(o.log.NextWake(), o.lateAt, o.balancer.nextWake(), o.demoter.nextWake(), o.outsiders.NextWake())
 	if o.change != nil {
 		at = min(at, o.change.until)
 	}
@@ -176,6 +179,7 @@ func (o *Office) Wake(now clock.Instant, out *Out) {
 	o.woken = now
 	o.log.Wake(now, &o.out)
 	o.settle(now, out)
+	o.watchOutsiders(now, out)
 	o.watch(now, out)
 	if o.log.Quorum().Deciding() && now >= o.sessions.NextWake() {
 		for _, records := range o.controller.Due(o.log.Scratch(), o.sessions, now) {
@@ -267,6 +271,7 @@ func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out
 				[]slog.Attr{slog.Int("peer", int(body.From)), slog.String("err", err.Error())}})
 			break
 		}
+		out.Messages = append(out.Messages, o.outsiders.Observe(m, now)...)
 		o.log.Received(m, now, &o.out)
 	}
 	if body.From == o.log.Leader() || body.From == o.previous.node {

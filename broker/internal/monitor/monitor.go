@@ -46,6 +46,9 @@ type Input struct {
 	Now    clock.Instant
 	Sample func(telemetry.Detail) telemetry.Sample
 	Quorum quorum.Status
+	// QuorumID is 0 until the node belongs to a quorum.
+	QuorumID quorum.ID
+	Loss     *quorum.Loss // or nil
 }
 
 // Message is a message to another node. It may be lost.
@@ -264,6 +267,7 @@ func (m *Monitor) status(v *view, found *diagnosis) *health.Status {
 		Partial: !v.exchanges(), Ready: ready(v, m.disconnectedAt, m.cfg.Interval), Nodes: v.nodes(), Partitions: v.Image.PartitionCount(),
 		Omitted: found.omitted, Alerts: m.alerts.Alerts(), Silences: v.silences, Rules: v.rules,
 	}
+	s.Quorum = uint64(v.quorumID)
 	s.Problems, s.Notices = found.lists()
 	return s
 }

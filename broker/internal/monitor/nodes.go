@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +15,14 @@ import (
 const silentAfter = 5 * time.Second
 
 func quorumProblems(v *view) []health.Problem {
+	if v.loss != nil { // also on a node that has bootstrapped another quorum, which has a controller
+		p := health.Problem{Kind: health.NoController, Text: "no active controller", Cause: v.loss.Cause(), NextStep: v.loss.NextStep()}
+		if v.loss.Majority {
+			p.Text = "the metadata quorum is lost"
+		}
+		p.Text += ": voters have returned with empty data directories; the rest of this report may be stale"
+		return []health.Problem{p}
+	}
 	if v.controller != metadata.NoNode {
 		if v.controller == v.Node {
 			return silentVoters(v)
@@ -30,13 +39,18 @@ func quorumProblems(v *view) []health.Problem {
 			"the rest of this report may be stale", len(silent), voters, voters/2+1),
 		Cause: "an election is in progress", NextStep: "if this lasts, check the voters' logs, disks and network",
 	}
-	if voters-len(silent) <= voters/2 && len(silent) > 0 {
+	if voters == 0 {
+		p.Text = "no active controller: the queried node has not joined a metadata quorum"
+		p.Cause = fmt.Sprintf("node %d has a new data directory, and no controller has admitted it", v.Node)
+		p.NextStep = "start the other voters and ask one of them; a new cluster needs all nodes in --controllers"
+	} else if voters-len(silent) <= voters/2 && len(silent) > 0 {
 		var nodes []metadata.NodeID
 		for _, s := range silent {
 			nodes = append(nodes, metadata.NodeID(*s.Node))
 		}
 		p.Cause = fmt.Sprintf("node %d cannot reach voters %s", v.Node, list(nodes))
-		p.NextStep = "start or reconnect them; until then leaders cannot fail over and metadata cannot change"
+		p.NextStep = "start or reconnect them; until then leaders cannot fail over and metadata cannot change; " +
+			"if their data directories are lost, see pawl recover quorum --help"
 	}
 	if a := v.abstaining(); a != nil {
 		p.Text = "no active controller: a running node takes no part in the metadata quorum; the rest of this report may be stale"
@@ -100,17 +114,35 @@ func nodeProblems(v *view, b *metadata.Broker) (problems []health.Problem) {
 // whyAbsent explains why the controller does not hear from a node.
 func whyAbsent(v *view, node metadata.NodeID) (cause, next string) {
 	p, r := v.peers.find(node), v.report(node)
+	_, registered := v.Image.Broker(node)
 	switch {
+	case !registered && slices.Contains(v.Quorum.Voters, node):
+		return fmt.Sprintf("node %d is not registered, but still a voter", node), fmt.Sprintf("start it, or run pawl cluster voters remove %d", node)
 	case r != nil && r.Stalled:
 		return fmt.Sprintf("the disk of node %d has stopped completing writes", node), "check that disk"
 	case p != nil && p.down:
-		return fmt.Sprintf("node %d is not running", node), "start it; if it is gone for good, use pawl cluster drain and pawl cluster unregister"
+		return fmt.Sprintf("node %d is not running", node), "start it; " + replacementAdvice(v, node)
 	case r != nil && r.Abstention != nil:
 		return r.Abstention.Cause, r.Abstention.NextStep
 	case node == v.Node || p != nil && p.answered && r != nil && !r.Connected:
 		return fmt.Sprintf("node %d is running, but is still starting or cannot reach the controller", node), "check its log and its network"
 	}
-	return fmt.Sprintf("node %d does not respond", node), "check whether its process is paused, its machine is down or its network has failed"
+	return fmt.Sprintf("node %d does not respond", node),
+		"check whether its process is paused, its machine is down or its network has failed; " + replacementAdvice(v, node)
+}
+
+// replacementAdvice says how to replace a node that is gone. A drain needs the new node first,
+// since the others may already have a replica of every partition.
+func replacementAdvice(v *view, node metadata.NodeID) string {
+	const sameID = "if its disk is lost, use the same --node-id and an empty data directory"
+	switch {
+	case v.controller == metadata.NoNode:
+		return "an empty node can replace it only once there is a controller"
+	case slices.Contains(v.Quorum.Voters, node):
+		return fmt.Sprintf("%s; to replace it by another node NEW, start that, then run pawl cluster drain %d, pawl cluster voters add NEW, "+
+			"pawl cluster voters remove %[2]d and pawl cluster unregister %[2]d", sameID, node)
+	}
+	return fmt.Sprintf("%s; to remove it, add a node if the others are too few, then run pawl cluster drain %d and pawl cluster unregister %[2]d", sameID, node)
 }
 
 func address(host string, port int32) string {

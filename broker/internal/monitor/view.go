@@ -15,6 +15,8 @@ type view struct {
 	telemetry.Sample
 	now        clock.Instant
 	members    []quorum.MemberStatus
+	quorumID   quorum.ID
+	loss       *quorum.Loss
 	controller metadata.NodeID // or metadata.NoNode
 	abstention *abstention     // of this node, or nil
 	own        *report
@@ -26,6 +28,7 @@ type view struct {
 func (m *Monitor) view(in Input, detail telemetry.Detail) *view {
 	v := &view{Sample: in.Sample(detail), now: in.Now, members: in.Quorum.Members, own: &m.own, peers: &m.peers}
 	v.abstention = abstentionOf(v.Node, in.Quorum, in.Now)
+	v.quorumID, v.loss = in.QuorumID, in.Loss
 	m.peers.update(v.Image, v.Node, in.Now)
 	// A node that does not vote never campaigns, so Raft lets it remember a silent leader for ever.
 	if v.controller = v.Quorum.Leader; v.controller != v.Node && !v.connected() && v.exchanges() {

@@ -107,7 +107,7 @@ func (a *App) explainFirstContact(err error) error {
 // WithSeeds is WithClient without the initial ping, which waits for a hung seed and for one
 // that has no quorum to join.
 func (a *App) WithSeeds(ctx context.Context, f func(context.Context, *kgo.Client) error) error {
-	client, err := a.newClient()
+	client, err := a.newClient(healthClient())
 	if err != nil {
 		return err
 	}
@@ -187,6 +187,9 @@ func (a *App) explain(err error, topic string) error {
 	where := strings.Join(a.brokers, ",")
 	var dial *net.OpError
 	var broker *kerr.Error
+	if explained := a.explainTimeout(err); explained != nil {
+		return explained
+	}
 	switch {
 	case err == nil || errors.As(err, &usageError{}):
 		return err

@@ -42,12 +42,14 @@ func (r *statusResult) quality() int {
 	switch {
 	case r.status == nil:
 		return 0
-	case r.status.Controller < 0:
+	case len(r.status.Nodes) == 0: // it has no metadata
 		return 1
-	case r.status.Controller != r.status.Node:
+	case r.status.Controller < 0:
 		return 2
+	case r.status.Controller != r.status.Node:
+		return 3
 	}
-	return 3
+	return 4
 }
 
 // fetchStatus returns the best view of the cluster that is available, or nil if the brokers

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/admin"
 	"github.com/pawlbroker/pawl/broker/standalone"
 )
@@ -28,6 +29,18 @@ type options struct {
 // run serves until ctx ends, then stops in good order. It prints "ready" to out
 // once clients are answered.
 func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error {
+	for {
+		if err := runBroker(ctx, o, out, log); !errors.Is(err, broker.ErrRestart) {
+			return err
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+	}
+}
+
+// runBroker starts a broker and returns when it has stopped.
+func runBroker(ctx context.Context, o options, out io.Writer, log *slog.Logger) error {
 	begun := time.Now()
 	limitMemory(o)
 	o.broker.TCP.MaxConnections = limitClients(o.broker.TCP.MaxConnections, openFiles(), log)

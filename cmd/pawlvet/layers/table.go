@@ -41,6 +41,9 @@ var may = map[string]string{
 	"broker/telemetry": "broker/metadata broker/wire",
 	"broker/predict":   "broker/metadata broker/telemetry",
 
+	// Offline tools that the simulator runs too.
+	"broker/survivor": "storage storage/record storage/vfs broker/controller broker/metadata broker/quorum",
+
 	// The switchboard, and the real host.
 	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict",
 	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record",
@@ -83,7 +86,7 @@ var may = map[string]string{
 	"sim/report":  "broker/clock sim/film",
 	"sim/client":  "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/tenure storage/assert storage/codec storage/record workloads",
 	"sim/check":   "broker broker/coordinator broker/group broker/metadata broker/partition broker/quorum linearizability/history sim/digest storage storage/codec storage/job storage/record",
-	"sim":         "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/check sim/client sim/digest sim/film sim/kernel sim/owed sim/plan sim/simdisk sim/simnet sim/swarm sim/tenure storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict",
+	"sim":         "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/check sim/client sim/digest sim/film sim/kernel sim/owed sim/plan sim/simdisk sim/simnet sim/swarm sim/tenure storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict",
 	"sim/tenure":  "broker/clock",
 	"sim/owed":    "broker/metadata linearizability/history sim/client sim/kernel storage/record",
 	"sim/zoo":     "",

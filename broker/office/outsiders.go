@@ -1,0 +1,48 @@
+package office
+
+import (
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// Outsiders is what this node knows of nodes that are not in its quorum.
+func (o *Office) Outsiders() *quorum.Outsiders { return o.outsiders }
+
+// lossLog is the last line about voters that have returned empty.
+type lossLog struct {
+	cause    string
+	loggedAt clock.Instant
+}
+
+// watchOutsiders sends the notices that are due, and logs a loss of voters.
+func (o *Office) watchOutsiders(now clock.Instant, out *Out) {
+	out.Messages = append(out.Messages, o.outsiders.Announce(now, o.registeredNodes)...)
+	loss := o.outsiders.Loss(now)
+	if loss == nil {
+		o.lossLog = lossLog{}
+		return
+	}
+	cause := loss.Cause()
+	if cause == o.lossLog.cause && now.Sub(o.lossLog.loggedAt) < leaderlessRepeat {
+		return
+	}
+	o.lossLog = lossLog{cause, now}
+	line := Line{slog.LevelWarn, "no active controller: voters have lost their data directories", []slog.Attr{
+		slog.String("cause", cause), slog.String("next_step", loss.NextStep()),
+	}}
+	if loss.Majority {
+		assert.Reached("office: a majority of the voters has returned empty")
+		line.Level, line.Text = slog.LevelError, "the metadata quorum is lost"
+	}
+	out.Lines = append(out.Lines, line)
+}
+
+func (o *Office) registeredNodes() (nodes []quorum.NodeID) {
+	for b := range o.log.Image().Brokers() {
+		nodes = append(nodes, quorum.NodeID(b.Node))
+	}
+	return nodes
+}

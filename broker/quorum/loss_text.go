@@ -1,0 +1,37 @@
+package quorum
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// Cause describes the loss to an operator.
+func (l *Loss) Cause() string {
+	switch {
+	case len(l.Empty) == 0:
+		return fmt.Sprintf("a majority of the voters, including this node, has returned with empty data directories; node %d still has the cluster's metadata", l.Survivor)
+	case l.Majority:
+		return fmt.Sprintf("a majority of the voters (%s of %s) has returned with empty data directories; node %d still has the cluster's metadata",
+			listNodes(l.Empty), listNodes(l.Voters), l.Survivor)
+	}
+	return fmt.Sprintf("some voters (%s of %s) have returned with empty data directories and cannot vote, and too few of the others are connected",
+		listNodes(l.Empty), listNodes(l.Voters))
+}
+
+// NextStep tells an operator how to get a controller again.
+func (l *Loss) NextStep() string {
+	recover := fmt.Sprintf("stop node %d, run pawl recover quorum --data-dir DIR on it, and start it again", l.Survivor)
+	if l.Majority {
+		return "unless their old directories can be brought back, " + recover + "; if several nodes have theirs, compare them with --dry-run"
+	}
+	return "start or reconnect the other voters; if their directories are lost too, " + recover
+}
+
+func listNodes(nodes []NodeID) string {
+	ids := make([]string, len(nodes))
+	for i, n := range nodes {
+		ids[i] = strconv.Itoa(int(n))
+	}
+	return strings.Join(ids, ",")
+}

@@ -1,0 +1,202 @@
+package quorum
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+)
+
+// Outsiders tracks the nodes that belong to another quorum than this node, or to none. It
+// finds voters that have returned with empty data directories, and a rebuilt quorum that
+// supersedes this node's.
+//
+// Such nodes may have no reason to send each other anything, so Outsiders sends notices. A
+// notice is a commit word with term 0, which every release reads and ignores. Its index is 1
+// if the sender's quorum has lost its majority.
+type Outsiders struct {
+	quorum     *Quorum
+	seen       []sighting // at most one per node
+	successor  *Successor
+	announceAt clock.Instant
+}
+
+// sighting is the latest message of an outsider.
+type sighting struct {
+	id     uint64
+	quorum ID
+	at     clock.Instant
+	lostAt clock.Instant // of its latest notice of a lost majority, or never
+}
+
+const announceInterval = 500 * time.Millisecond
+
+// NewOutsiders returns the tracker of q.
+func NewOutsiders(q *Quorum) *Outsiders { return &Outsiders{quorum: q} }
+
+// ID returns the id of the quorum that this node belongs to.
+func (q *Quorum) ID() ID { return ID(q.members.quorum) }
+
+// senderID returns the raft id of m's sender, or 0 if m is about another node.
+func (m Message) senderID() uint64 {
+	switch {
+	case m.body != nil:
+		return m.body.GetFrom()
+	case nodeOf(m.word.id) == m.From:
+		return m.word.id
+	}
+	return 0
+}
+
+func (m Message) isNotice() bool {
+	return m.word != nil && m.word.kind == commitWord && m.word.term == 0
+}
+
+// Observe takes a message before the quorum does, and returns the response, if there is one.
+func (o *Outsiders) Observe(m Message, now clock.Instant) []Message {
+	q, sender, theirs := o.quorum, m.senderID(), ID(m.quorum)
+	if !q.named || sender == 0 || m.To != q.cfg.ID || m.From == q.cfg.ID {
+		return nil
+	}
+	o.record(m, now)
+	asksToJoin := m.word != nil && m.word.kind == joinWord
+	switch {
+	case theirs == q.ID() || theirs == 0:
+	case theirs.Supersedes(q.ID()) && q.founded():
+		o.successor = &Successor{Node: m.From, quorum: theirs, contact: sender, self: q.id}
+	case theirs.Supersedes(q.ID()): // its members need not be configured controllers
+		if !slices.Contains(q.contacts, m.From) && len(q.contacts) < maxConfigured {
+			q.contacts = append(q.contacts, m.From)
+		}
+	case q.ID().Supersedes(theirs) || asksToJoin:
+		return []Message{o.notice(m.From, false)}
+	}
+	return nil
+}
+
+func (o *Outsiders) record(m Message, now clock.Instant) {
+	s := sighting{id: m.senderID(), quorum: ID(m.quorum), at: now, lostAt: never}
+	if at := slices.IndexFunc(o.seen, func(old sighting) bool { return nodeOf(old.id) == m.From }); at >= 0 {
+		s.lostAt = o.seen[at].lostAt
+		o.seen = slices.Delete(o.seen, at, at+1)
+	}
+	if m.isNotice() && m.word.index == 1 {
+		s.lostAt = now
+	}
+	member := m.body != nil && s.quorum == o.quorum.ID()
+	if !member && len(o.seen) < maxMembers {
+		o.seen = append(o.seen, s)
+	}
+}
+
+func (o *Outsiders) notice(to NodeID, lost bool) Message {
+	w := &word{kind: commitWord, id: o.quorum.id}
+	if lost {
+		w.index = 1
+	}
+	return Message{From: o.quorum.cfg.ID, To: to, quorum: o.quorum.members.quorum, word: w}
+}
+
+// NextWake is when Announce is due. Only the leader of a rebuilt quorum needs it: a node
+// without a leader is woken at every tick.
+func (o *Outsiders) NextWake() clock.Instant {
+	if o.quorum.Leading() && o.quorum.ID().Generation() > 0 {
+		return o.announceAt
+	}
+	return clock.Never
+}
+
+// Announce returns the notices that are due. The leader of a rebuilt quorum tells the configured
+// controllers and the registered nodes that are not its members. A node that has found a lost
+// majority tells the voters that have returned empty.
+func (o *Outsiders) Announce(now clock.Instant, registered func() []NodeID) (notices []Message) {
+	q := o.quorum
+	if now < o.announceAt || !q.named {
+		return nil
+	}
+	o.announceAt = now.Add(announceInterval)
+	if o.NextWake() != clock.Never {
+		for _, n := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(q.configured, q.contacts, registered())))) {
+			if _, member := q.members.newest(n); !member {
+				notices = append(notices, o.notice(n, false))
+			}
+		}
+	} else if loss := o.ownLoss(now); loss != nil && loss.Majority {
+		for _, n := range loss.Empty {
+			if n != q.cfg.ID {
+				notices = append(notices, o.notice(n, true))
+			}
+		}
+	}
+	return notices
+}
+
+// Successor is a rebuilt quorum that supersedes this node's.
+type Successor struct {
+	Node NodeID // one of its members
+
+	quorum        ID
+	contact, self uint64
+}
+
+// Successor returns the quorum that this node's must give way to, or nil.
+func (o *Outsiders) Successor() *Successor { return o.successor }
+
+// JoinRecords returns records with which this node has no log and asks to join the successor.
+// They name that quorum, so that the node cannot bootstrap another meanwhile.
+func (s *Successor) JoinRecords() [][]byte {
+	ms := foundedBy(uint64(s.quorum), []uint64{s.contact})
+	return [][]byte{encodeIdentity(s.self), foundingSnapshot(ms).encode()}
+}
+
+// Loss says that voters have returned with empty data directories, and there is no leader to
+// give them their votes back.
+type Loss struct {
+	// Survivor still has the quorum's log. It is this node, or one that has sent a notice.
+	Survivor NodeID
+	// Majority says that the other voters are too few to elect a leader.
+	Majority bool
+	// Empty lists those voters, and Voters all. Only the survivor knows them.
+	Empty, Voters []NodeID
+}
+
+// Loss returns the loss that this node has found or was told of, or nil.
+func (o *Outsiders) Loss(now clock.Instant) *Loss {
+	q := o.quorum
+	for _, s := range o.seen {
+		if o.recent(s.lostAt, now) && !q.ID().Supersedes(s.quorum) && (s.quorum != q.ID() || q.last() == foundingIndex) {
+			return &Loss{Survivor: nodeOf(s.id), Majority: true}
+		}
+	}
+	return o.ownLoss(now)
+}
+
+func (o *Outsiders) ownLoss(now clock.Instant) *Loss {
+	q := o.quorum
+	if q.last() <= foundingIndex || q.election.quiet < q.cfg.ElectionTicks {
+		return nil
+	}
+	voters := q.members.ids(true)
+	loss := &Loss{Survivor: q.cfg.ID}
+	for _, id := range voters {
+		node := nodeOf(id)
+		loss.Voters = append(loss.Voters, node)
+		newest, _ := q.members.newest(node)
+		returned := slices.ContainsFunc(o.seen, func(s sighting) bool { return nodeOf(s.id) == node && s.id != id && o.recent(s.at, now) })
+		if id != q.id && (returned || newest.id == q.id && node == q.cfg.ID) {
+			loss.Empty = append(loss.Empty, node)
+		}
+	}
+	if len(loss.Empty) == 0 {
+		return nil
+	}
+	loss.Majority = len(voters)-len(loss.Empty) <= len(voters)/2
+	slices.Sort(loss.Empty)
+	slices.Sort(loss.Voters)
+	return loss
+}
+
+// recent allows for a voter that asks to join only after four election timeouts.
+func (o *Outsiders) recent(at, now clock.Instant) bool {
+	return at != never && now.Sub(at) < max(5*o.quorum.cfg.electionTimeout(), 4*announceInterval)
+}

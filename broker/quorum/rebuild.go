@@ -1,0 +1,121 @@
+package quorum
+
+import (
+	"errors"
+	"math"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// A quorum that has lost its majority for good is rebuilt offline from one member's log, like
+// etcd's --force-new-cluster. The result is another quorum with that member as its only voter.
+//
+// A quorum's id normally is that of its founder. A rebuilt quorum's id has the time of the
+// rebuild in place of the incarnation, and one of the highest node ids. Every message carries
+// the id, so a node can tell that its own quorum has been superseded, and an older release
+// ignores the messages like those of any other quorum.
+
+// firstRebuiltNode is the lowest node id in the id of a rebuilt quorum. The survivor's id is
+// added to it, so that two nodes that are rebuilt at the same time form different quorums.
+const firstRebuiltNode = math.MaxInt32 - math.MaxUint16
+
+// ID identifies a quorum. It is 0 for a node that belongs to none.
+type ID uint64
+
+// Generation orders the rebuilds of a cluster's quorum. It is 0 for the original.
+func (id ID) Generation() uint32 {
+	if id == 0 || nodeOf(uint64(id)) < firstRebuiltNode {
+		return 0
+	}
+	return incarnationOf(uint64(id))
+}
+
+// Supersedes reports whether id was rebuilt later than other.
+func (id ID) Supersedes(other ID) bool {
+	return id.Generation() > 0 && (other.Generation() == 0 || id > other)
+}
+
+// ErrNoLog says that a node has never received the metadata log.
+var ErrNoLog = errors.New("the node has no metadata log")
+
+// SavedLog is the log of a stopped node. It includes the entries that the node does not know
+// to be committed, since the other voters may have committed them.
+type SavedLog struct {
+	Node   NodeID
+	Quorum ID
+	// Commit is the last entry that is known to be committed. Last is the last of all, and
+	// LastTerm is its term.
+	Commit, Last Index
+	LastTerm     Term
+	// Voters are those at Last, ascending.
+	Voters []NodeID
+	// Data is the snapshot's data, followed by that of each entry that has any.
+	Data [][]byte
+
+	id, term uint64
+	members  membership
+}
+
+// ReadSaved decodes the records that a Quorum has saved.
+func ReadSaved(records [][]byte) (*SavedLog, error) {
+	p, err := replay(records)
+	if err != nil {
+		return nil, err
+	}
+	if !p.founded() {
+		return nil, ErrNoLog
+	}
+	last, lastTerm := p.last()
+	s := &SavedLog{
+		Node: nodeOf(p.id), Quorum: ID(p.snapshot.members.quorum), Commit: Index(p.hard.commit), Last: Index(last), LastTerm: Term(lastTerm),
+		id: p.id, term: p.hard.term, members: p.snapshot.members,
+	}
+	if len(p.snapshot.data) > 0 {
+		s.Data = append(s.Data, p.snapshot.data)
+	}
+	for _, e := range p.entries {
+		if e.GetType() != raftpb.EntryNormal {
+			c, _, err := decodeChange(e.GetData())
+			check(err) // replay has validated it
+			if next, err := s.members.apply(c); err == nil {
+				s.members = next
+			}
+		} else if len(e.GetData()) > 0 {
+			s.Data = append(s.Data, e.GetData())
+		}
+	}
+	for _, id := range s.members.ids(true) {
+		s.Voters = append(s.Voters, nodeOf(id))
+	}
+	s.Voters = slices.Compact(slices.Sorted(slices.Values(s.Voters)))
+	return s, nil
+}
+
+// SoleVoter reports whether the node is a majority by itself.
+func (s *SavedLog) SoleVoter() bool { return s.members.only(s.id) }
+
+// Votes reports whether this data directory is a voter's.
+func (s *SavedLog) Votes() bool { return s.members.voter(s.id) }
+
+// rebuildGap is more entries and terms than a survivor can be expected to have missed.
+const rebuildGap = 1 << 20
+
+// Rebuild returns the records of a quorum whose only voter is this node, and whose log is a
+// snapshot with data. The generation must be greater than that of s.Quorum, and below 2^31.
+// The former voters vote again when they join. A former observer then hands over to them.
+func (s *SavedLog) Rebuild(generation uint32, data []byte) [][]byte {
+	ms := foundedBy(raftID(firstRebuiltNode+s.Node%(math.MaxUint16+1), generation), []uint64{s.id})
+	ms.wishes = s.members.wishes
+	for _, n := range append([]NodeID{s.Node}, s.Voters...) {
+		if _, wished := ms.wished(n); !wished {
+			ms.wishes = wish{n, slices.Contains(s.Voters, n)}.addTo(ms.wishes)
+		}
+	}
+	snapshot := snapshotRecord{index: uint64(s.Last) + rebuildGap, term: s.term + rebuildGap, members: ms, data: data}
+	return [][]byte{encodeIdentity(s.id), snapshot.encode()}
+}
+
+// Discard returns the records of this node without its log. It keeps its incarnation, by which
+// the controller knows that the data directory still has its partitions.
+func (s *SavedLog) Discard() [][]byte { return [][]byte{encodeIdentity(s.id)} }

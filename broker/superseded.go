@@ -1,0 +1,51 @@
+package broker
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// Why a node stops after `pawl recover quorum` was run on another node.
+var (
+	// ErrSuperseded says that the node has metadata from before the recovery.
+	ErrSuperseded = errors.New("the metadata quorum was recovered without this node")
+	// ErrRestart says that the node has discarded a metadata log without topics. It joins the
+	// recovered quorum when the host starts it again.
+	ErrRestart = errors.New("the node must restart to join the recovered metadata quorum")
+)
+
+// leaveSupersededQuorum stops the node, so that the cluster cannot have two histories. A quorum
+// without topics, such as one that empty nodes have bootstrapped, is given up. Any other
+// metadata may be newer than the successor's, so only an operator discards it.
+func (n *Node) leaveSupersededQuorum(s *quorum.Successor) {
+	if n.Image().TopicCount() > 0 {
+		assert.Reached("broker: stopped by a recovered quorum")
+		n.stop(fmt.Errorf("%w, and node %d belongs to the new one; to join it and keep this node's partitions, run pawl recover quorum --rejoin --data-dir %s and start again; "+
+			"if the recovery was a mistake, stop node %d first and start this node unchanged", ErrSuperseded, s.Node, n.cfg.DataDir, s.Node))
+		return
+	}
+	assert.Reached("broker: quorum without topics given up for a recovered one")
+	n.line(slog.LevelWarn, "leaving a metadata quorum without topics to join the recovered one", slog.Int("peer", int(s.Node)))
+	n.phase, n.cluster.joinRecords = closing, s.JoinRecords()
+	n.env.Disk.Submit(job.SaveQuorum{Records: n.cluster.joinRecords, Replace: true})
+}
+
+// leftQuorum stops the node and returns true if save is that of leaveSupersededQuorum.
+func (n *Node) leftQuorum(save job.SaveQuorum, err error) bool {
+	if n.cluster.joinRecords == nil || !slices.EqualFunc(save.Records, n.cluster.joinRecords, bytes.Equal) {
+		return false
+	}
+	if err != nil {
+		n.stop(fmt.Errorf("disk: %v: %w", save, err))
+	} else {
+		n.stop(ErrRestart)
+	}
+	return true
+}

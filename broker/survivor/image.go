@@ -1,0 +1,81 @@
+package survivor
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// The lost voters may have issued epochs and producer ids that the survivor never saw, and that
+// clients and other nodes still hold. So every counter skips ahead. It also reaches at least a
+// multiple of the generation, which is a time, so that a second recovery from another survivor
+// does not repeat the numbers of the first.
+const (
+	// counterGap is more leader changes than a partition can be expected to have had.
+	counterGap = 1 << 20
+	// The counters of 64 bits skip further, by these factors.
+	brokerEpochScale = 1 << 8
+	producerIDScale  = 1 << 20
+
+	// A generation is the seconds since 2025. The limit leaves room in epochs of 32 bits.
+	generationOriginMillis = 1735689600_000
+	maxGeneration          = 1 << 30
+)
+
+func generationAt(now record.Timestamp) uint32 {
+	return uint32(min(max((int64(now)-generationOriginMillis)/1000, 1), maxGeneration))
+}
+
+func skip(counter int64, generation uint32, scale int64) int64 {
+	return max(counter+counterGap*scale, int64(generation)*scale)
+}
+
+// recoveredImage returns the image with which the new quorum starts. It has only records that
+// the cluster's feature level allows. All brokers are fenced but stay registered, so that the
+// controller can tell those that return with their directories from those that return empty.
+func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
+	var nodes []metadata.NodeID
+	for b := range d.Image.Brokers() {
+		nodes = append(nodes, b.Node)
+	}
+	fencing := controller.New(controller.DefaultConfig()).Fence(d.Image, nodes)
+	image, _, err := metadata.Apply(d.Image, d.Image.Offset(), fencing.Records)
+	if err != nil {
+		return image, err
+	}
+	records := []metadata.Record{
+		&metadata.BrokerEpochs{Next: metadata.BrokerEpoch(skip(int64(image.NextBrokerEpoch()), generation, brokerEpochScale))},
+		&metadata.ProducerIDs{Next: record.ProducerID(skip(int64(image.NextProducerID()), generation, producerIDScale))},
+	}
+	for t := range image.Topics() {
+		for p := range image.Partitions(t.ID) {
+			leaderEpoch, epoch := skip(int64(p.LeaderEpoch), generation, 1), skip(int64(p.Epoch), generation, 1)
+			if max(leaderEpoch, epoch) > math.MaxInt32-counterGap {
+				return image, fmt.Errorf("the epochs of %s-%d are exhausted", t.Name, p.Index)
+			}
+			next := d.preferOwnReplica(*p)
+			next.LeaderEpoch, next.Epoch = record.LeaderEpoch(leaderEpoch), metadata.PartitionEpoch(epoch)
+			records = append(records, &next)
+		}
+	}
+	image, _, err = metadata.Apply(image, image.Offset(), records)
+	return image, err
+}
+
+// preferOwnReplica makes a complete replica on the survivor the only eligible one, so that its
+// election waits for no other node. An incomplete one is the first choice of an unclean election,
+// ahead of the empty nodes.
+func (d *Directory) preferOwnReplica(p metadata.Partition) metadata.Partition {
+	own := []metadata.NodeID{d.Node()}
+	if slices.Contains(p.Replicas, d.Node()) {
+		p.LastKnownELR = own
+	}
+	if d.Complete(&p) {
+		p.ELR, p.Restarted = own, nil
+	}
+	return p
+}

@@ -1,0 +1,94 @@
+// Package survivor rebuilds the metadata quorum from the data directory of one stopped node,
+// after a majority of the voters is lost. It is deterministic, so `pawl recover quorum` and
+// the simulator run the same code.
+package survivor
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// ErrNotNeeded says that the node can elect a controller by itself.
+var ErrNotNeeded = errors.New("the quorum needs no recovery")
+
+// Directory is the metadata in a stopped node's data directory.
+type Directory struct {
+	Log *quorum.SavedLog
+	// Image includes the entries that the node does not know to be committed.
+	Image metadata.Image
+
+	fs vfs.FS
+}
+
+// Read reads a data directory that no process has open, and changes nothing.
+func Read(fsys vfs.FS) (*Directory, error) {
+	saved, err := storage.ReadQuorum(fsys)
+	if err != nil {
+		return nil, err
+	}
+	d := &Directory{fs: fsys}
+	if d.Log, err = quorum.ReadSaved(saved); err != nil {
+		return nil, err
+	}
+	for _, data := range d.Log.Data {
+		records, err := metadata.Decode(data)
+		if err == nil {
+			d.Image, _, err = metadata.Apply(d.Image, metadata.Offset(d.Log.Last), records)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("metadata log: %w", err)
+		}
+	}
+	return d, d.Image.FeatureLevel().CheckSupported(metadata.NewestLevel)
+}
+
+// Node returns the id of the directory's node.
+func (d *Directory) Node() metadata.NodeID { return metadata.NodeID(d.Log.Node) }
+
+// Backup is the subdirectory in which Recover and Discard keep the old metadata log.
+func (d *Directory) Backup() string {
+	return fmt.Sprintf("quorum.replaced-%x-%d", uint64(d.Log.Quorum), d.Log.Last)
+}
+
+// CheckRecoverable returns the reason for which Recover would reject the directory, or nil.
+func (d *Directory) CheckRecoverable() error {
+	switch {
+	case d.Log.SoleVoter() && d.Log.Quorum.Generation() > 0:
+		return fmt.Errorf("%w: it was already recovered on node %d; start the node", ErrNotNeeded, d.Node())
+	case d.Log.SoleVoter():
+		return fmt.Errorf("%w: node %d is the only voter; start the node", ErrNotNeeded, d.Node())
+	case d.Image.BrokerCount() == 0:
+		return quorum.ErrNoLog
+	}
+	return nil
+}
+
+// Complete reports whether the node has all committed records of p, as far as it knows.
+func (d *Directory) Complete(p *metadata.Partition) bool {
+	return slices.Contains(p.ISR, d.Node()) || slices.Contains(p.ELR, d.Node())
+}
+
+// Recover makes the node the only voter of a new quorum, which supersedes the old one and
+// those of earlier recoveries. After a crash the directory is recovered or unchanged.
+func (d *Directory) Recover(now record.Timestamp) error {
+	if err := d.CheckRecoverable(); err != nil {
+		return err
+	}
+	generation := max(generationAt(now), d.Log.Quorum.Generation()+1)
+	image, err := d.recoveredImage(generation)
+	if err != nil {
+		return err
+	}
+	return storage.ReplaceQuorum(d.fs, d.Log.Rebuild(generation, metadata.Encode(image.Records())), d.Backup())
+}
+
+// Discard removes the node's metadata log, so that it can join a quorum that was recovered on
+// another node. It keeps the partitions.
+func (d *Directory) Discard() error { return storage.ReplaceQuorum(d.fs, d.Log.Discard(), d.Backup()) }

@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+)
+
+// NodeReport is what the node at an address says about its cluster.
+type NodeReport struct {
+	Address string
+	Status  *health.Status // nil if the node has no monitor
+	// ClusterID is empty if the node does not serve yet.
+	ClusterID string
+	Err       error
+}
+
+// Survey asks the node at each address for its health, concurrently and within a few seconds.
+// A node responds even without a controller.
+func (a *App) Survey(ctx context.Context, addresses []string) []NodeReport {
+	limit := min(a.timeout.Duration, probe.Timeout)
+	if a.timeout.given {
+		limit = min(a.timeout.Duration, defaultTimeout)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	reports := make([]NodeReport, len(addresses))
+	var requests sync.WaitGroup
+	for i, address := range addresses {
+		reports[i].Address = address
+		requests.Go(func() { reports[i].Err = a.fillReport(ctx, &reports[i]) })
+	}
+	requests.Wait()
+	return reports
+}
+
+func healthClient() kgo.Opt { return kgo.SoftwareNameAndVersion(health.ClientSoftware, "1") }
+
+func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
+	client, err := a.newClient(kgo.SeedBrokers(r.Address), healthClient())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	node := client.SeedBrokers()[0]
+	resp, err := node.Request(ctx, health.NewRequest())
+	if err != nil {
+		return err
+	}
+	dirs := resp.(*kmsg.DescribeLogDirsResponse)
+	if err := kerr.ErrorForCode(dirs.ErrorCode); err != nil {
+		return err
+	}
+	if r.Status, err = health.StatusOf(dirs); err != nil || r.Status != nil && r.Status.Controller < 0 {
+		return err
+	}
+	if resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, node); err == nil && resp.ClusterID != nil {
+		r.ClusterID = *resp.ClusterID
+	}
+	return nil
+}
+
+// explainTimeout returns an error that names the missing controller if that is why a request
+// timed out, and otherwise nil.
+func (a *App) explainTimeout(err error) error {
+	var network *net.OpError
+	if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, kerr.RequestTimedOut) && !(errors.As(err, &network) && network.Timeout()) {
+		return nil
+	}
+	var best *health.Status
+	var problem health.Problem
+	for _, r := range a.Survey(context.Background(), a.brokers) {
+		if r.Status == nil {
+			continue
+		}
+		at := slices.IndexFunc(r.Status.Problems, func(p health.Problem) bool { return p.Kind == health.NoController })
+		if at < 0 {
+			return nil
+		}
+		if best == nil || len(r.Status.Nodes) > len(best.Nodes) { // an empty node knows the least
+			best, problem = r.Status, r.Status.Problems[at]
+		}
+	}
+	if best == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: the cluster has no active controller: %s: %s", err, problem.Cause, problem.NextStep)
+}

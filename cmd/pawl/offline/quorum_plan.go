@@ -1,0 +1,149 @@
+package offline
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/broker/survivor"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// metadataLog describes a node's metadata log, so that an operator can compare survivors.
+type metadataLog struct {
+	ClusterID string          `json:"clusterId"`
+	Node      quorum.NodeID   `json:"node"`
+	Voters    []quorum.NodeID `json:"voters"`
+	LastTerm  quorum.Term     `json:"lastTerm"`
+	LastEntry quorum.Index    `json:"lastEntry"`
+	Committed quorum.Index    `json:"committedEntry"`
+	Topics    int             `json:"topics"`
+	// Backup receives the files of the log.
+	Backup string `json:"backup"`
+	// Unknown describes the running nodes that could not be asked about the quorum.
+	Unknown []string `json:"unknownNodes"`
+
+	node *survivor.Directory
+}
+
+func describeLog(dir string, node *survivor.Directory, running *runningNodes) metadataLog {
+	log := node.Log
+	return metadataLog{
+		ClusterID: running.clusterID, Node: log.Node, Voters: log.Voters, LastTerm: log.LastTerm, LastEntry: log.Last, Committed: log.Commit,
+		Topics: node.Image.TopicCount(), Backup: filepath.Join(dir, node.Backup()), Unknown: running.unknown, node: node,
+	}
+}
+
+func (l *metadataLog) describe(w io.Writer) {
+	fmt.Fprintf(w, "node %d of cluster %s; the voters are %v\n", l.Node, l.ClusterID, l.Voters)
+	fmt.Fprintf(w, "metadata log: last term %d, last entry %d (known to be committed: %d), %d topics\n", l.LastTerm, l.LastEntry, l.Committed, l.Topics)
+	for _, node := range l.Unknown {
+		fmt.Fprintf(w, "warning: cannot tell whether the quorum still works at %s\n", node)
+	}
+}
+
+// quorumPlan makes a node the only voter of a new quorum.
+type quorumPlan struct {
+	metadataLog
+	// Complete counts the partitions of which the node has all committed records.
+	Complete int `json:"completePartitions"`
+	// Offline are all others.
+	Offline []offlinePartition `json:"offlinePartitions"`
+}
+
+type offlinePartition struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	// Replica says that the node has a replica, which may lack committed records.
+	Replica bool `json:"hasReplica"`
+	// CompleteOn are the nodes that had all committed records.
+	CompleteOn []metadata.NodeID `json:"completeOn"`
+}
+
+func newQuorumPlan(dir string, node *survivor.Directory, running *runningNodes) *quorumPlan {
+	plan := &quorumPlan{metadataLog: describeLog(dir, node, running), Offline: []offlinePartition{}}
+	for t := range node.Image.Topics() {
+		for p := range node.Image.Partitions(t.ID) {
+			if node.Complete(p) {
+				plan.Complete++
+				continue
+			}
+			completeOn := append([]metadata.NodeID{}, slices.Sorted(slices.Values(slices.Concat(p.ISR, p.ELR)))...)
+			plan.Offline = append(plan.Offline, offlinePartition{t.Name, p.Index, slices.Contains(p.Replicas, node.Node()), completeOn})
+		}
+	}
+	return plan
+}
+
+func (p *quorumPlan) describe(w io.Writer) {
+	p.metadataLog.describe(w)
+	fmt.Fprintf(w, "partitions: %d of %d are in sync on this node\n", p.Complete, p.Complete+len(p.Offline))
+	fmt.Fprintf(w, `
+Node %d becomes the only voter of a new quorum, with all entries of this log. The log's files are kept in %s.
+The best survivor has the highest last term and, among those, the highest last entry.
+
+Whatever the cluster did after this node last heard from a controller is lost: changes of topics, settings, users and
+ACLs, and records that were written without this node.
+`, p.Node, p.Backup)
+	if len(p.Offline) == 0 {
+		return
+	}
+	fmt.Fprint(w, `
+These partitions stay offline until a node in COMPLETE ON rejoins with its data directory (see --rejoin). Otherwise
+pawl cluster elect TOPIC PARTITION --unclean brings one online with the loss shown.
+
+`)
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	cli.Row(table, "TOPIC", "PARTITION", "COMPLETE ON", "LOSS")
+	for _, o := range p.Offline {
+		loss := "all records, unless another replica rejoins: this node has none"
+		if o.Replica {
+			loss = "the latest records: this node's replica is not in sync"
+		}
+		cli.Row(table, o.Topic, o.Partition, o.CompleteOn, loss)
+	}
+	table.Flush()
+}
+
+func (p *quorumPlan) apply() (string, error) {
+	if err := p.node.Recover(record.Timestamp(time.Now().UnixMilli())); err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("Recovered. Start node %d and the empty nodes with their usual flags, in any order. "+
+		"An empty node needs --cluster-id %s unless --controllers is the cluster's first list and has several nodes.", p.Node, p.ClusterID), nil
+}
+
+// rejoinPlan discards the metadata log of a node whose quorum was recovered without it.
+type rejoinPlan struct{ metadataLog }
+
+func newRejoinPlan(dir string, node *survivor.Directory, running *runningNodes) (recoveryPlan, error) {
+	if running.successor() == nil {
+		if err := running.checkNoController(); err != nil {
+			return nil, err
+		}
+		return nil, errors.New(strings.Join(append([]string{
+			"found no recovered quorum to join; start the recovered node, and name it with --brokers if it has moved",
+		}, running.unknown...), "; "))
+	}
+	return &rejoinPlan{describeLog(dir, node, running)}, nil
+}
+
+func (p *rejoinPlan) describe(w io.Writer) {
+	p.metadataLog.describe(w)
+	fmt.Fprintf(w, `
+Node %d discards this log and joins the recovered quorum. The log's files are kept in %s.
+The node keeps its partitions. Those of topics that the recovered quorum does not know stay on disk, and are not served.
+`, p.Node, p.Backup)
+}
+
+func (p *rejoinPlan) apply() (string, error) {
+	return fmt.Sprintf("Done. Start node %d with its usual flags.", p.Node), p.node.Discard()
+}

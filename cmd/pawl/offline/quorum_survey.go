@@ -1,0 +1,115 @@
+package offline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/broker/survivor"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+)
+
+// runningNodes is what the other nodes say about the quorum of a stopped node.
+type runningNodes struct {
+	node      *survivor.Directory
+	clusterID string
+	reports   []cli.NodeReport // of the nodes that responded
+	// unknown describes the addresses that accept connections but gave no report.
+	unknown []string
+}
+
+// registeredAddresses returns the client addresses of the other nodes.
+func registeredAddresses(node *survivor.Directory) (addresses []string) {
+	for b := range node.Image.Brokers() {
+		if b.Node != node.Node() && b.Port != 0 {
+			addresses = append(addresses, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+		}
+	}
+	return addresses
+}
+
+func surveyNodes(ctx context.Context, a *cli.App, addresses []string, node *survivor.Directory, clusterID string) *runningNodes {
+	running := &runningNodes{node: node, clusterID: clusterID, unknown: []string{}}
+	for _, r := range a.Survey(ctx, slices.Compact(slices.Sorted(slices.Values(addresses)))) {
+		var network *net.OpError
+		switch {
+		case r.Status != nil:
+			running.reports = append(running.reports, r)
+		case r.Err == nil:
+			running.unknown = append(running.unknown, r.Address+": the node does not report its health")
+		case !errors.As(r.Err, &network) || network.Op != "dial":
+			running.unknown = append(running.unknown, fmt.Sprintf("%s: %v", r.Address, r.Err))
+		}
+	}
+	return running
+}
+
+// inSameQuorum reports whether a node belongs to the stopped node's quorum. An older release
+// does not name its quorum, so there the cluster id decides.
+func (n *runningNodes) inSameQuorum(r cli.NodeReport) bool {
+	return quorum.ID(r.Status.Quorum) == n.node.Log.Quorum || r.Status.Quorum == 0 && r.ClusterID == n.clusterID
+}
+
+// successor returns a node of a quorum that was recovered later than the stopped node's, or nil.
+func (n *runningNodes) successor() *cli.NodeReport {
+	for _, r := range n.reports {
+		if quorum.ID(r.Status.Quorum).Supersedes(n.node.Log.Quorum) && (r.ClusterID == "" || r.ClusterID == n.clusterID) {
+			return &r
+		}
+	}
+	return nil
+}
+
+// checkNoController returns an error if the stopped node's quorum has an active controller.
+func (n *runningNodes) checkNoController() error {
+	for _, r := range n.reports {
+		if c := r.Status.Controller; n.inSameQuorum(r) && c >= 0 && c != int32(n.node.Node()) {
+			return fmt.Errorf("%w: the node at %s has an active controller, node %d; start this node", survivor.ErrNotNeeded, r.Address, c)
+		}
+	}
+	return nil
+}
+
+// checkQuorumLost returns an error if the running nodes show that a recovery is a mistake.
+// confirmed says that the operator has named the directory's cluster.
+func (n *runningNodes) checkQuorumLost(confirmed bool) error {
+	if err := n.checkNoController(); err != nil {
+		return err
+	}
+	if r := n.successor(); r != nil {
+		return fmt.Errorf("the quorum was already recovered, and runs at %s; add --rejoin to join it, or stop its nodes first to recover from this node instead", r.Address)
+	}
+	log := n.node.Log
+	var intact []quorum.NodeID
+	if log.Votes() {
+		intact = append(intact, log.Node)
+	}
+	for _, r := range n.reports {
+		if r.ClusterID != "" && r.ClusterID != n.clusterID && !confirmed {
+			return fmt.Errorf("the directory belongs to cluster %s, but the node at %s to cluster %s; if it is the right directory, add --cluster-id %[1]s",
+				n.clusterID, r.Address, r.ClusterID)
+		}
+		if id := quorum.NodeID(r.Status.Node); n.inSameQuorum(r) && votes(r) && slices.Contains(log.Voters, id) && !slices.Contains(intact, id) {
+			intact = append(intact, id)
+		}
+	}
+	if len(intact) > len(log.Voters)/2 {
+		return fmt.Errorf("%w: voters %v of %v have their data directories; start this node, or stop the others first to recover anyway",
+			survivor.ErrNotNeeded, intact, log.Voters)
+	}
+	return nil
+}
+
+// votes reports whether a node is a voter, as far as it knows.
+func votes(r cli.NodeReport) bool {
+	for _, n := range r.Status.Nodes {
+		if n.ID == r.Status.Node {
+			return n.Voter
+		}
+	}
+	return false
+}

@@ -1,0 +1,112 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+
+	"github.com/pawlbroker/pawl/storage/checkpoint"
+	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// ReadQuorum returns the quorum's records in a data directory that no process has open.
+// It changes nothing.
+func ReadQuorum(fsys vfs.FS) (records [][]byte, err error) {
+	mark, clean := peekClean(fsys)
+	_, err = journal.Scan(fsys, quorumDir, journal.From{Durable: mark.quorum, Exact: clean}, func(g journal.Group) error {
+		if g.Reset {
+			records = nil
+		}
+		for _, r := range g.Records {
+			records = append(records, slices.Clone(r))
+		}
+		return nil
+	})
+	return records, err
+}
+
+// ReplaceQuorum replaces the quorum's records in a data directory that no process has open,
+// after it has copied their files to the directory backup. A crash leaves the old records or
+// the new ones, but may make the last shutdown look unclean.
+func ReplaceQuorum(fsys vfs.FS, records [][]byte, backup string) error {
+	if err := copyDirectory(fsys, quorumDir, backup); err != nil {
+		return fmt.Errorf("copy %s to %s: %w", quorumDir, backup, err)
+	}
+	// The clean-shutdown marker says where the journal ends, so it must not outlast the change.
+	mark, clean := peekClean(fsys)
+	if err := errors.Join(removeIfPresent(fsys, cleanName), fsys.SyncDir("")); err != nil {
+		return fmt.Errorf("remove %s: %w", cleanName, err)
+	}
+	j, err := journal.Open(fsys, quorumDir, DefaultConfig().quorum(), journal.From{}, func(journal.Group) error { return nil })
+	if err != nil {
+		return err
+	}
+	var draft journal.Draft
+	draft.Begin(0)
+	for _, r := range records {
+		copy(draft.Add(len(r)), r)
+	}
+	if err := errors.Join(j.Replace(&draft), j.Close()); err != nil || !clean {
+		return err
+	}
+	mark.quorum = j.Last()
+	return checkpoint.Write(fsys, cleanName, mark.encode())
+}
+
+func peekClean(fsys vfs.FS) (mark cleanMark, clean bool) {
+	if b, err := checkpoint.Read(fsys, cleanName); err == nil {
+		return decodeClean(b)
+	}
+	return mark, false
+}
+
+// copyDirectory durably copies the files of one top-level directory to another.
+func copyDirectory(fsys vfs.FS, from, to string) error {
+	names, err := fsys.List(from)
+	if err != nil {
+		return err
+	}
+	if err := fsys.Mkdir(to); err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := copyWholeFile(fsys, path.Join(from, name), path.Join(to, name)); err != nil {
+			return err
+		}
+	}
+	return errors.Join(fsys.SyncDir(to), fsys.SyncDir(""))
+}
+
+func copyWholeFile(fsys vfs.FS, from, to string) error {
+	source, err := fsys.Open(from)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	size, err := source.Size()
+	if err != nil {
+		return err
+	}
+	if err := removeIfPresent(fsys, to); err != nil { // left by an interrupted copy
+		return err
+	}
+	target, err := fsys.Create(to)
+	if err != nil {
+		return err
+	}
+	if _, err = io.Copy(io.NewOffsetWriter(target, 0), io.NewSectionReader(source, 0, size)); err == nil {
+		err = target.Sync()
+	}
+	return errors.Join(err, target.Close())
+}
+
+func removeIfPresent(fsys vfs.FS, name string) error {
+	if err := fsys.Remove(name); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
