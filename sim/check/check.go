@@ -57,6 +57,9 @@ type Checker struct {
 	terms   map[quorum.Term]metadata.NodeID     // who has led the cluster
 	votes   map[quorum.Vote]uint64              // the candidate, by votes without one
 
+	lostOffset metadata.Offset // see QuorumLost
+	lostTerm   quorum.Term
+
 	modelled map[metadata.TopicID]bool // see Host.Modelled
 
 	changed []storage.LogID // by metadata that Image has not seen; only if Incremental

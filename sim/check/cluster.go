@@ -218,7 +218,7 @@ func (c *Checker) Image(node int, m metadata.Image) (moved bool) {
 		c.Violate("metadata offset is monotonic", "node %d: from offset %d to %d", n.id, n.image, at)
 	}
 	n.image = at
-	if hash, ok := c.hashes[at]; ok && hash != m.Hash() {
+	if hash, ok := c.hashes[at]; ok && hash != m.Hash() && at > c.lostOffset {
 		c.Violate("nodes agree on metadata", "node %d at offset %d: %#x, another has %#x", n.id, at, m.Hash(), hash)
 	}
 	c.hashes[at] = m.Hash()
@@ -287,7 +287,7 @@ func (c *Checker) fenced(before, m metadata.Image) {
 // Leading looks at a node that leads the cluster in a term.
 func (c *Checker) Leading(node int, term quorum.Term) {
 	id := c.nodes[node].id
-	if other, ok := c.terms[term]; ok && other != id {
+	if other, ok := c.terms[term]; ok && other != id && term > c.lostTerm {
 		c.Violate("one controller per term", "nodes %d and %d in term %d", other, id, term)
 	}
 	c.terms[term] = id

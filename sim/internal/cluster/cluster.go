@@ -77,10 +77,11 @@ type Cluster struct {
 	Counts, Reached map[string]int64
 	PowerCuts       []PowerCut
 
-	brokerConfig  metadata.BrokerConfig // the same on every node
-	steps         int64                 // of all nodes
-	sweepEvery    int64                 // steps of one node; 0 unless CheckIncrementally was called
-	lastCopyWiped bool                  // a replaced disk held the only copy of a partition
+	brokerConfig    metadata.BrokerConfig // the same on every node
+	steps           int64                 // of all nodes
+	sweepEvery      int64                 // steps of one node; 0 unless CheckIncrementally was called
+	quorumRecovered bool                  // by Machine.RecoverQuorum
+	lastCopyWiped   bool                  // a replaced disk held the only copy of a partition
 }
 
 // PowerCut describes a power cut and the recovery from it.

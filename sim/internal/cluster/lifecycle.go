@@ -84,6 +84,7 @@ func (m *Machine) checkExit(reason error) {
 		c.Count("clean stop")
 	case reason == nil:
 		c.Check.Violate("a node stops only when asked", "%s stopped without an error or a request", m.Name)
+	case c.quorumRecovered && (errors.Is(reason, broker.ErrSuperseded) || errors.Is(reason, broker.ErrRestart)):
 	case errors.As(reason, new(*storage.DamageError)):
 		c.Count("stopped over damage")
 		switch {
@@ -124,6 +125,9 @@ func (m *Machine) exit(reason error) {
 		m.crashDisk()
 	} else {
 		m.Disk = m.Disk.Kill()
+	}
+	if errors.Is(reason, broker.ErrSuperseded) {
+		m.rejoin()
 	}
 	switch {
 	case m.failedStarts < maxFailedStarts || !m.Corrupted:

@@ -31,6 +31,7 @@ var afterFaults = []func(*env){
 	changeAddresses,
 	silentCorruption,
 	scatteredCorruption,
+	lostMajority,
 }
 
 // env is what scenarios act on.

@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"errors"
+	"math/rand/v2"
+
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/broker/survivor"
+)
+
+// maxRecoveryCalls is about how many file-system calls an offline recovery makes.
+const maxRecoveryCalls = 50
+
+// RecoverQuorum runs `pawl recover quorum` on a machine that is held down, and returns what it
+// found there. The power fails during the first attempts.
+func (m *Machine) RecoverQuorum(rng *rand.Rand) (found *survivor.Directory) {
+	m.cluster.quorumRecovered = true
+	m.runOffline(rng, survivor.ErrNotNeeded, func(d *survivor.Directory) error {
+		if found == nil {
+			found = d
+		}
+		return d.Recover(m.Wall())
+	})
+	return found
+}
+
+// rejoin does what a node that has stopped with broker.ErrSuperseded advises.
+func (m *Machine) rejoin() {
+	m.cluster.Count("node rejoined a recovered quorum")
+	m.runOffline(m.stream("rejoin"), quorum.ErrNoLog, (*survivor.Directory).Discard)
+}
+
+// runOffline repeats a change of the metadata log until it succeeds, or fails with done because
+// an interrupted attempt has made it.
+func (m *Machine) runOffline(rng *rand.Rand, done error, change func(*survivor.Directory) error) {
+	c := m.cluster
+	for cuts, interrupted := rng.IntN(4), false; ; cuts-- {
+		if cuts > 0 {
+			m.Disk.SetFuse(rng.Int64N(maxRecoveryCalls), rng.Uint64())
+		}
+		files := m.NewFileSystem()
+		d, err := survivor.Read(files)
+		if err == nil {
+			err = change(d)
+		}
+		files.Close()
+		if m.Disk.Crashed() {
+			c.Count("power cut during an offline recovery")
+			c.Check.Unsynced(m.Index)
+			m.Disk, interrupted, m.stoppedCleanly, m.storeClosing = m.Disk.Crash(rng), true, false, true
+			continue
+		}
+		if err != nil && !(interrupted && errors.Is(err, done)) {
+			c.Check.Violate("an offline recovery survives power cuts", "%s: %v", m.Name, err)
+		}
+		m.Disk.Calm()
+		m.Disk = m.Disk.Kill()
+		return
+	}
+}

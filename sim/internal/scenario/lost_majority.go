@@ -1,0 +1,170 @@
+package scenario
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// lostMajority destroys the disks of a majority of the voters, and recovers the quorum on another
+// node. Every partition that was in sync there must be served and replicated again, while the
+// model checks its contents. Others may be lost, so this is the last scenario.
+func lostMajority(e *env) {
+	rng := e.Kernel.Stream("lost majority")
+	if len(e.Machines) == 1 || rng.IntN(4) != 0 || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() {
+		return
+	}
+	if e.AwaitConvergence(); e.LivenessWaived() {
+		return
+	}
+	voters, survivor := e.Machines[0].Voters(), e.Machines[rng.IntN(len(e.Machines))]
+	lost := without(voters, survivor.NodeID())
+	if len(lost) == 0 {
+		return
+	}
+	rng.Shuffle(len(lost), func(i, j int) { lost[i], lost[j] = lost[j], lost[i] })
+	least := (len(voters) + 1) / 2
+	lost = lost[:least+rng.IntN(len(lost)-least+1)]
+
+	held := highWatermarks(survivor)
+	if rng.IntN(2) == 0 && e.QuorumSurvives(survivor.NodeID()) && !missMetadata(e, survivor) {
+		return
+	}
+	e.Count("a majority of the voters is lost")
+	before := e.Check.Newest()
+	for _, node := range lost {
+		e.Machine(node).HeldDown = true
+		e.Machine(node).ReplaceDisk()
+	}
+	e.Check.QuorumLost()
+	if len(lost) < len(voters) && !survivor.HeldDown && rng.IntN(2) == 0 {
+		awaitDiagnosis(e, survivor, lost)
+	}
+	takeDown(e, survivor, killed)
+	found := survivor.RecoverQuorum(rng)
+	if e.Failed() {
+		return
+	}
+	releaseInAnyOrder(e, rng)
+
+	if pending := pollRecovery(e, func() string {
+		if !e.AllServing() || e.Controller() == nil || e.Check.Newest().Offset() <= before.Offset() {
+			return "a node is fenced or not ready"
+		}
+		if now := e.Controller().Voters(); !slices.Equal(now, voters) {
+			return fmt.Sprintf("the voters are %v, want %v", now, voters)
+		}
+		for p := range found.Image.PartitionsOf(survivor.NodeID()) {
+			if id := (storage.LogID{Topic: p.Topic, Partition: p.Index}); found.Complete(p) && !replicatedUpTo(e, id, held[id]) {
+				return fmt.Sprintf("%s is not replicated up to offset %d", id, held[id])
+			}
+		}
+		return ""
+	}); pending != "" && !e.Failed() {
+		e.Stuck = "after pawl recover quorum: " + pending
+	}
+	checkCountersSkipped(e, before)
+}
+
+// pollRecovery is Poll, which does not wait once data may be lost.
+func pollRecovery(e *env, pending func() string) (what string) {
+	e.RunUntil(cluster.HealLimit, e.Sampled(func() bool {
+		what = pending()
+		return what == ""
+	}))
+	return what
+}
+
+func highWatermarks(m *cluster.Machine) map[storage.LogID]record.Offset {
+	offsets := map[storage.LogID]record.Offset{}
+	for _, s := range m.Node.Table().Status() {
+		offsets[s.Log] = s.HighWatermark
+	}
+	return offsets
+}
+
+// missMetadata takes a node down while the others elect leaders and issue a broker epoch. If they
+// commit records too, it brings the node back and returns false.
+func missMetadata(e *env, m *cluster.Machine) bool {
+	held := highWatermarks(m)
+	restore := takeDown(e, m, killed)
+	fenced := func() bool { b, _ := e.Check.Newest().Broker(m.NodeID()); return b.Fenced }
+	e.RunUntil(cluster.HealLimit, fenced)
+	other := e.Machines[(m.Index+1)%len(e.Machines)]
+	other.Kill()
+	e.RunFor(3 * time.Second)
+	for _, other := range e.Machines {
+		if other.Node != nil && slices.ContainsFunc(other.Node.Table().Status(), func(s partition.Status) bool {
+			end, ok := held[s.Log]
+			return ok && s.LogEnd > end
+		}) {
+			restore()
+			e.AwaitConvergence()
+			return false
+		}
+	}
+	e.Count("the survivor has missed metadata")
+	return true
+}
+
+// awaitDiagnosis starts the empty nodes. They and the survivor must name the cause.
+func awaitDiagnosis(e *env, survivor *cluster.Machine, lost []metadata.NodeID) {
+	for _, node := range lost {
+		e.Machine(node).Release()
+	}
+	if pending := pollRecovery(e, func() string {
+		for _, node := range append(slices.Clone(lost), survivor.NodeID()) {
+			if m := e.Machine(node); m.Monitor == nil || !slices.ContainsFunc(m.Monitor.Status.Problems, namesLostQuorum) {
+				return m.Name + " does not report the lost quorum"
+			}
+		}
+		return ""
+	}); pending != "" && !e.Failed() {
+		e.Stuck = pending
+	}
+}
+
+func namesLostQuorum(p health.Problem) bool {
+	return strings.HasPrefix(p.Cause, "a majority of the voters") && strings.Contains(p.NextStep, "pawl recover quorum")
+}
+
+func releaseInAnyOrder(e *env, rng *rand.Rand) {
+	for _, i := range rng.Perm(len(e.Machines)) {
+		if m := e.Machines[i]; m.HeldDown {
+			m.Release()
+			e.RunFor(time.Duration(rng.IntN(1500)) * time.Millisecond)
+		}
+	}
+}
+
+// replicatedUpTo reports whether a partition has a leader, and every replica is in sync and knows
+// that the records below offset are committed.
+func replicatedUpTo(e *env, id storage.LogID, offset record.Offset) bool {
+	p, ok := e.Check.Newest().Partition(id.Topic, id.Partition)
+	return ok && p.Leader != metadata.NoNode && len(p.ISR) == len(p.Replicas) &&
+		!slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return highWatermarks(e.Machine(n))[id] < offset })
+}
+
+// checkCountersSkipped checks that the new quorum repeats no number of the lost one. The model
+// checks the epochs of partitions.
+func checkCountersSkipped(e *env, before metadata.Image) {
+	if e.Failed() {
+		return
+	}
+	now := e.Check.Newest()
+	for b := range now.Brokers() {
+		if b.Epoch < before.NextBrokerEpoch() || now.NextProducerID() < before.NextProducerID() {
+			e.Check.Violate("a recovered quorum repeats no epoch or id", "%v and producer ids from %d, after broker epochs below %d and producer ids below %d",
+				b, now.NextProducerID(), before.NextBrokerEpoch(), before.NextProducerID())
+		}
+	}
+}
