@@ -1,7 +1,6 @@
 package disaster
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -9,8 +8,8 @@ import (
 )
 
 // restoreMajority leaves a stopped cluster in which only node 1 has the later records and
-// the topic "newer".
-func restoreMajority(t *testing.T, settings ...string) (c *testcluster.Cluster, early, later []string) {
+// the topic "newer". halt is applied to that node.
+func restoreMajority(t *testing.T, halt func(*testcluster.Node), settings ...string) (c *testcluster.Cluster, early, later []string) {
 	c = newCluster(t, 3, append(settings, fastHealth)...)
 	c.Start()
 	c.CreateTopic("orders", 1)
@@ -21,16 +20,16 @@ func restoreMajority(t *testing.T, settings ...string) (c *testcluster.Cluster, 
 	c.AwaitInSync("orders")
 	later = produceValues(t, c, "orders", "later", 10)
 	c.CreateTopic("newer", 1)
-	for _, n := range c.Nodes {
+	halt(c.Nodes[0])
+	for i, n := range c.Nodes[1:] {
 		n.Kill()
+		restoreDir(t, n, backups[i])
 	}
-	restoreDir(t, c.Nodes[1], backups[0])
-	restoreDir(t, c.Nodes[2], backups[1])
 	return c, early, later
 }
 
 func TestRestoredMajorityWaitsForTheNewerNode(t *testing.T) {
-	c, _, _ := restoreMajority(t, "pawl.recovery.wait.ms=-1")
+	c, _, _ := restoreMajority(t, (*testcluster.Node).Kill, "pawl.recovery.wait.ms=-1")
 	c.Nodes[1].Launch()
 	c.Nodes[2].Launch()
 	awaitLog(t, c.Nodes[1], "waiting_for=1@")
@@ -43,10 +42,9 @@ func TestRestoredMajorityWaitsForTheNewerNode(t *testing.T) {
 	}
 }
 
-// forkCluster lets the restored majority run ahead before node 1 returns.
-func forkCluster(t *testing.T) (c *testcluster.Cluster, early, later []string) {
-	c, early, later = restoreMajority(t)
-	newer, restored := c.Nodes[0], c.Nodes[1:]
+// runAhead starts the restored majority without node 1, and changes its metadata.
+func runAhead(t *testing.T, c *testcluster.Cluster) {
+	restored := c.Nodes[1:]
 	for _, n := range restored {
 		n.Settings = append(n.Settings, "pawl.recovery.wait.ms=300")
 		n.Launch()
@@ -57,10 +55,17 @@ func forkCluster(t *testing.T) (c *testcluster.Cluster, early, later []string) {
 	for _, topic := range []string{"a", "b", "c", "d", "e", "f"} {
 		c.MustRun("topic", "create", topic, "--replication", "2", "--brokers", restored[0].Addr)
 	}
+}
+
+// forkCluster starts node 1 after the restored majority has run ahead.
+func forkCluster(t *testing.T) (c *testcluster.Cluster, early, later []string) {
+	c, early, later = restoreMajority(t, (*testcluster.Node).Kill)
+	runAhead(t, c)
+	newer := c.Nodes[0]
 	newer.Launch()
 	awaitLog(t, newer, "not serving: the controller's metadata history contradicts this node's")
 	awaitHealthOf(t, c, "voters were restored from older copies", c.Nodes...)
-	awaitHealthOf(t, c, "pawl recover quorum", restored[0])
+	awaitHealthOf(t, c, "pawl recover quorum", c.Nodes[1])
 	if strings.Contains(newer.Log(), "\nready\n") {
 		t.Fatal("node 1 serves")
 	}
@@ -68,12 +73,18 @@ func forkCluster(t *testing.T) (c *testcluster.Cluster, early, later []string) {
 }
 
 func TestForkKeepsTheMajoritysHistory(t *testing.T) {
-	c, early, later := forkCluster(t)
+	c, early, _ := forkCluster(t)
 	newer := c.Nodes[0]
 	newer.Stop()
-	_ = slices.Concat(early, later) // DUMP
 	wipeDir(t, newer)
 	newer.Start()
 	awaitHealthy(t, c)
 	expectValues(t, c, "orders", early)
+}
+
+func TestServingNodeStopsAtAFork(t *testing.T) {
+	c, _, _ := restoreMajority(t, (*testcluster.Node).Pause)
+	runAhead(t, c)
+	c.Nodes[0].Resume()
+	awaitLog(t, c.Nodes[0], "pawl serve: node 1 has committed metadata changes")
 }

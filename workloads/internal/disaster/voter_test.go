@@ -183,3 +183,25 @@ func TestRestartedVoterWaitsForAnAbsentOne(t *testing.T) {
 	}
 	awaitLog(t, c.Nodes[0], "pawl.recovery.wait.ms has passed")
 }
+
+func TestSoleVoterGetsItsMetadataLogFromAnObserver(t *testing.T) {
+	c := newCluster(t, 1, fastHealth)
+	voter := c.Nodes[0]
+	settings := append(slices.Clone(voter.Settings), "pawl.peer.listen="+voter.PeerAddr)
+	voter.Settings = append(slices.Clone(settings), "controller.quorum.voters=1@"+voter.PeerAddr)
+	c.Start()
+	c.CreateTopic("orders", 1)
+	values := produceValues(t, c, "orders", "saved", 10)
+	observer := c.Join(c.Nodes, fastHealth)
+	observer.Kill()
+	voter.Kill()
+	editQuorumJournal(t, voter, corruptFirstGroup)
+	voter.RunUntilExit()
+	expectOutput(t, voter.Log(), "start this one with --controllers naming them, after pawl recover quorum")
+
+	recoverQuorum(c, observer)
+	voter.Settings = append(settings, "controller.quorum.voters=2@"+observer.PeerAddr)
+	c.Start()
+	awaitHealthy(t, c)
+	expectValues(t, c, "orders", values)
+}
