@@ -26,6 +26,8 @@ import (
 // cannot be understood.
 var ErrDirectory = errors.New("data directory does not belong to this node")
 
+var errMetaVersion = errors.New("unsupported version")
+
 // metaName is the file that says whose a data directory is. Its name and form
 // are Kafka's.
 const (
@@ -50,6 +52,8 @@ type Directory struct {
 	FS vfs.FS
 	Identity
 	First bool // it had not been used before
+	// Restored says what was wrong with meta.properties, if it was written again.
+	Restored string
 
 	lock io.Closer
 }
@@ -68,6 +72,9 @@ func OpenDirectory(root string, node metadata.NodeID, clusterID, fresh string) (
 // Formatted reports whether root is a data directory that has been used before.
 func Formatted(root string) bool {
 	_, err := os.Stat(filepath.Join(root, metaName))
+	if err != nil {
+		_, err = os.Stat(filepath.Join(root, copyName))
+	}
 	return err == nil
 }
 
@@ -82,8 +89,7 @@ func openDirectory(root string, fsys vfs.FS, node metadata.NodeID, clusterID, fr
 		return nil, unusable(root, err)
 	}
 	d := &Directory{FS: fsys, lock: lock}
-	d.Identity, d.First, err = identify(d.FS, node, clusterID, fresh)
-	if err != nil {
+	if err := d.identify(node, clusterID, fresh); err != nil {
 		lock.Close()
 		if cured := unusable(root, err); cured != err {
 			return nil, cured
@@ -123,36 +129,42 @@ func (d *Directory) WriteQuorumID(quorumID [16]byte) error {
 	if id.QuorumID = base64.RawURLEncoding.EncodeToString(quorumID[:]); id == d.Identity {
 		return nil
 	}
-	return format(d.FS, id)
+	if err := format(d.FS, id); err != nil {
+		return err
+	}
+	return saveCopy(d.FS, id)
 }
 
 // Close gives the directory up.
 func (d *Directory) Close() error { return d.lock.Close() }
 
-func identify(fsys vfs.FS, node metadata.NodeID, clusterID, fresh string) (id Identity, first bool, err error) {
-	text, err := readFile(fsys, metaName)
-	if errors.Is(err, fs.ErrNotExist) {
-		for _, one := range []string{fresh, newID()} {
-			if clusterID == "" {
-				clusterID = one
-			}
+// identify reads the directory's identity, or gives it one. A directory with data gets a
+// new identity only from an explicit cluster id.
+func (d *Directory) identify(node metadata.NodeID, clusterID, fresh string) (err error) {
+	d.Identity, d.Restored, err = CheckIdentity(d.FS)
+	if errors.Is(err, errNoIdentity) {
+		var used bool
+		if used, err = hasData(d.FS); used && clusterID == "" {
+			return errNoIdentity
 		}
-		id = Identity{ClusterID: clusterID, Node: node, DirectoryID: newID()}
-		return id, true, format(fsys, id)
+		d.Identity = Identity{ClusterID: cmp.Or(clusterID, fresh, newID()), Node: node, DirectoryID: newID()}
+		if d.First = !used; used {
+			d.Restored = "missing, and so is its copy"
+		}
 	}
-	if err != nil {
-		return id, false, err
-	}
-	id, err = parseIdentity(text)
 	switch {
 	case err != nil:
-		return id, false, err
-	case id.Node != node:
-		return id, false, fmt.Errorf("%w: it belongs to node %d, not %d; give every node a directory of its own", ErrDirectory, id.Node, node)
-	case clusterID != "" && id.ClusterID != clusterID:
-		return id, false, fmt.Errorf("%w: it belongs to cluster %s, not %s", ErrDirectory, id.ClusterID, clusterID)
+		return err
+	case d.Node != node:
+		return fmt.Errorf("%w: it belongs to node %d, not %d; give every node a directory of its own", ErrDirectory, d.Node, node)
+	case clusterID != "" && d.ClusterID != clusterID:
+		return fmt.Errorf("%w: it belongs to cluster %s, not %s", ErrDirectory, d.ClusterID, clusterID)
+	case d.First || d.Restored != "":
+		if err := format(d.FS, d.Identity); err != nil {
+			return err
+		}
 	}
-	return id, false, nil
+	return saveCopy(d.FS, d.Identity)
 }
 
 // String is the identity as it stands in meta.properties.
@@ -172,12 +184,13 @@ func parseIdentity(text []byte) (Identity, error) {
 			values[strings.TrimSpace(key)] = strings.TrimSpace(value)
 		}
 	}
-	if v := values["version"]; v != metaVersion {
-		return Identity{}, fmt.Errorf("%w: %s has unsupported version %q, want %s: run the release that wrote it", ErrDirectory, metaName, v, metaVersion)
+	version := values["version"]
+	if _, err := strconv.ParseUint(version, 10, 32); err == nil && version != metaVersion {
+		return Identity{}, fmt.Errorf("%w: %s has %w %q, want %s: run the release that wrote it", ErrDirectory, metaName, errMetaVersion, version, metaVersion)
 	}
 	node, err := strconv.ParseInt(values["node.id"], 10, 32)
-	if err != nil || values["cluster.id"] == "" || values["directory.id"] == "" {
-		return Identity{}, fmt.Errorf("%w: %s lacks a node.id, cluster.id or directory.id", ErrDirectory, metaName)
+	if err != nil || version != metaVersion || values["cluster.id"] == "" || values["directory.id"] == "" {
+		return Identity{}, fmt.Errorf("%w: %s lacks a version, node.id, cluster.id or directory.id", ErrDirectory, metaName)
 	}
 	id := Identity{ClusterID: values["cluster.id"], Node: metadata.NodeID(node), DirectoryID: values["directory.id"]}
 	if own := values["pawl.directory.id"]; own != "" {

@@ -8,9 +8,6 @@ func ReadIdentity(fsys vfs.FS) (Identity, error) {
 	if err := rejectKafkaDirectory(fsys); err != nil {
 		return Identity{}, err
 	}
-	text, err := readFile(fsys, metaName)
-	if err != nil {
-		return Identity{}, err
-	}
-	return parseIdentity(text)
+	id, _, err := CheckIdentity(fsys)
+	return id, err
 }

@@ -175,6 +175,10 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 		attrs = append(attrs, cfg.Cluster.attr(b.peers.listener))
 	}
 	log.Info("starting", attrs...)
+	if b.dir.Restored != "" {
+		log.Error("restored meta.properties; check the disk", slog.String("err", b.dir.Restored),
+			slog.Int("node", int(cfg.Node.ID)), slog.String("cluster", b.dir.ClusterID))
+	}
 	if b.monitor, err = newMonitorHost(&cfg.Node, b.uncached, log); err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ var may = map[string]string{
 	// The switchboard, and the real host.
 	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict",
 	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record",
-	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/job storage/record storage/vfs broker/textfile",
+	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/checkpoint storage/job storage/record storage/vfs broker/textfile",
 	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs",
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",

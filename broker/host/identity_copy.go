@@ -1,0 +1,101 @@
+package host
+
+// meta.properties has no checksum, so a data directory keeps a checksummed copy of it. The
+// copy restores a file that is missing, emptied or changed in one value.
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"syscall"
+
+	"github.com/pawlbroker/pawl/storage/checkpoint"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+const copyName = "identity"
+
+// errNoIdentity says that neither meta.properties nor its copy exists.
+var errNoIdentity = fmt.Errorf("%w: %s is missing, but the directory has data; start the node once with --cluster-id ID, "+
+	"where ID is from pawl cluster info on another node or from this node's earlier log, and with its usual --node-id", ErrDirectory, metaName)
+
+// CheckIdentity returns the identity of a data directory, and changes nothing. If it comes from
+// the copy, damage says what is wrong with meta.properties, which OpenDirectory then restores.
+func CheckIdentity(fsys vfs.FS) (id Identity, damage string, err error) {
+	saved, hasCopy := readCopy(fsys)
+	text, err := readFile(fsys, metaName)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && hasCopy:
+		return saved, "missing", nil
+	case errors.Is(err, fs.ErrNotExist):
+		return id, "", errNoIdentity
+	case errors.Is(err, syscall.EIO) && hasCopy:
+		return saved, "unreadable", nil
+	case err != nil:
+		return id, "", err
+	}
+	id, err = parseIdentity(text)
+	switch {
+	case err != nil && hasCopy && !errors.Is(err, errMetaVersion):
+		return saved, "corrupt", nil
+	case err != nil && hasCopy:
+		return id, "", fmt.Errorf("%w; or, if the file is corrupt, remove it", err)
+	case err != nil:
+		return id, "", fmt.Errorf("%w; if the file is corrupt, remove it and start the node once with --cluster-id", err)
+	case !hasCopy:
+		return id, "", nil
+	}
+	switch changed := changedKeys(saved, id); len(changed) {
+	case 0:
+		return id, "", nil
+	case 1:
+		return saved, changed[0] + " has changed", nil
+	}
+	return id, "", fmt.Errorf("%w: it mixes files of different nodes or clusters: %s is of node %d in cluster %s, and %s of node %d in cluster %s; "+
+		"remove the one that was copied here", ErrDirectory, metaName, id.Node, id.ClusterID, copyName, saved.Node, saved.ClusterID)
+}
+
+// changedKeys compares what never changes in a directory, which the quorum id does.
+func changedKeys(a, b Identity) (keys []string) {
+	if a.ClusterID != b.ClusterID {
+		keys = append(keys, "cluster.id")
+	}
+	if a.Node != b.Node {
+		keys = append(keys, "node.id")
+	}
+	if a.DirectoryID != b.DirectoryID {
+		keys = append(keys, "directory.id")
+	}
+	return keys
+}
+
+func readCopy(fsys vfs.FS) (Identity, bool) {
+	text, err := checkpoint.Read(fsys, copyName)
+	if err != nil {
+		return Identity{}, false
+	}
+	id, err := parseIdentity(text)
+	return id, err == nil
+}
+
+// saveCopy writes the copy unless it is up to date. A full disk must not stop a start, so
+// that leaves it to the next one.
+func saveCopy(fsys vfs.FS, id Identity) error {
+	if saved, ok := readCopy(fsys); ok && saved == id {
+		return nil
+	}
+	if err := checkpoint.Write(fsys, copyName, []byte(id.String())); !errors.Is(err, vfs.ErrNoSpace) {
+		return err
+	}
+	return nil
+}
+
+// hasData reports whether a store has written to the directory.
+func hasData(fsys vfs.FS) (bool, error) {
+	for _, dir := range []string{"quorum", "journal", "logs"} {
+		if names, err := fsys.List(dir); err != nil || len(names) > 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
