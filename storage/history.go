@@ -100,3 +100,37 @@ func (h *history) batches() []BatchInfo {
 	slices.SortStableFunc(list, func(a, b BatchInfo) int { return compareOffsets(a.BaseOffset, b.BaseOffset) })
 	return slices.Compact(list)
 }
+
+const (
+	// recentBatches is how many of a log's last batches condensedBatches keeps at least.
+	recentBatches = 1 << 16
+	// producerWindow is how many batches of a producer its state has.
+	producerWindow = 5
+)
+
+// condensedBatches collects the batches of a log that has no snapshot, as after a salvage. It
+// condenses all but the recent ones, so that its size does not follow that of the log.
+type condensedBatches struct {
+	older  *history
+	recent []BatchInfo
+}
+
+func (c *condensedBatches) add(b BatchInfo) {
+	if c.recent = append(c.recent, b); len(c.recent) < 2*recentBatches {
+		return
+	}
+	if c.older == nil {
+		c.older = &history{window: producerWindow, keepNext: true, producers: map[record.ProducerID]*producerHistory{}}
+	}
+	for _, b := range c.recent[:recentBatches] {
+		c.older.add(b)
+	}
+	c.recent = slices.Delete(c.recent, 0, recentBatches)
+}
+
+func (c *condensedBatches) list() []BatchInfo {
+	if c.older == nil {
+		return c.recent
+	}
+	return append(c.older.batches(), c.recent...)
+}

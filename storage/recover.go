@@ -208,12 +208,12 @@ func (r *replay) recovered() ([]RecoveredLog, error) {
 // afterSnapshot is what was appended to the log since its snapshot. Damage found
 // on the way takes the log out of service, and so does what the disk does not give.
 func (l *replayed) afterSnapshot() ([]BatchInfo, error) {
-	var before []BatchInfo
+	var before condensedBatches
 	if l.upTo < l.afterFrom && l.upTo < l.view.end {
 		assert.Reached("storage: batches since an older snapshot read from segments")
 		err := View{l.view}.Batches(l.upTo, func(b BatchInfo) bool {
 			if b.BaseOffset < l.afterFrom {
-				before = append(before, b)
+				before.add(b)
 			}
 			return b.BaseOffset < l.afterFrom
 		})
@@ -228,7 +228,7 @@ func (l *replayed) afterSnapshot() ([]BatchInfo, error) {
 	for len(l.after) > 0 && l.after[0].LastOffset < l.upTo {
 		l.after = l.after[1:]
 	}
-	return append(before, l.after...), nil
+	return append(before.list(), l.after...), nil
 }
 
 // setDamage takes a log out of service.

@@ -446,6 +446,26 @@ func TestSalvageIgnoresABatchInAValue(t *testing.T) {
 	}
 }
 
+func TestRecoveryCondensesALongLogWithoutASnapshot(t *testing.T) {
+	const batches = 140_000
+	s := &scenario{disk: simdisk.New(), cfg: storage.DefaultConfig()}
+	s.reopen(t)
+	w := storage.Write{Log: ids()[0], SegmentBytes: 1 << 30, AppendTime: record.NoTimestamp}
+	for i := range batches {
+		producer := &record.Producer{ID: record.ProducerID(min(i/10, 1)), BaseSequence: record.Sequence(i)}
+		b := record.NewBuilder().Append(1, nil, nil).Build(record.Options{Producer: producer})
+		b.Assign(record.Offset(i), 0)
+		w.Batches = append(w.Batches, b)
+	}
+	must(t, s.store.Commit([]storage.Write{w})[0].Err)
+	must(t, s.store.Close(nil))
+	after := s.reopen(t).Logs[0].After
+	// The first batch and the last five of producer 0 must be there.
+	if len(after) > batches*2/3 || after[0].BaseOffset != 0 || after[1].BaseOffset != 5 || after[5].BaseOffset != 9 || after[len(after)-1].BaseOffset != batches-1 {
+		t.Errorf("%d batches, beginning with %+v", len(after), after[:6])
+	}
+}
+
 // FuzzSalvageSegment salvages a segment of arbitrary bytes, which must give a readable log.
 func FuzzSalvageSegment(f *testing.F) {
 	b := record.NewBuilder().Append(1, nil, []byte("v")).Build(record.Options{})
