@@ -29,6 +29,8 @@ type Salvage struct {
 	Cause *DamageError
 	// Logs are ascending by id.
 	Logs []SalvagedLog
+	// UnusedLogs are the logs that have files, although they were deleted or never created.
+	UnusedLogs []LogID
 	// LogsMayBeMissing says that whole logs may be gone without a trace.
 	LogsMayBeMissing bool
 	// Dir receives the files that are replaced.
@@ -54,6 +56,8 @@ type SalvagedLog struct {
 	StartUnknown bool
 	// Damaged says that a file of the log is corrupt or missing, or that the log is out of service.
 	Damaged bool
+	// Accepted says that an operator has accepted all this in an earlier salvage.
+	Accepted bool
 	// HasFiles says that the log has a segment on disk.
 	HasFiles bool
 
@@ -97,7 +101,7 @@ func planSalvage(fsys vfs.FS, cfg Config, cause *DamageError, selected func(LogI
 	if err != nil {
 		return nil, err
 	}
-	p := &Salvage{fs: fsys, Cause: cause, LogsMayBeMissing: !m.complete || m.markedIncomplete}
+	p := &Salvage{fs: fsys, Cause: cause, LogsMayBeMissing: !m.complete || m.markedIncomplete, UnusedLogs: sortedIDs(m.unused)}
 	if selected == nil {
 		p.metadata = m
 	}

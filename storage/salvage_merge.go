@@ -53,6 +53,7 @@ func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 		}
 	}
 	out.finish()
+	out.Accepted = l.damage != nil && !out.Damaged && l.exact
 	return out, nil
 }
 

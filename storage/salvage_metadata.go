@@ -19,6 +19,7 @@ const noLimit record.Offset = math.MaxInt64
 // logs. Unlike a replay it reads no segment, and continues after missing groups.
 type salvageMetadata struct {
 	logs     map[LogID]*logMetadata
+	unused   map[LogID]bool // see Salvage.UnusedLogs
 	interval int64
 	upgraded bool
 
@@ -89,7 +90,7 @@ func (p patch) end() int64 { return p.pos + int64(len(p.bytes)) }
 func (s *source) compacted() bool { return s.seg.generation >= compactedGeneration }
 
 func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageMetadata, error) {
-	m := &salvageMetadata{logs: map[LogID]*logMetadata{}, interval: cfg.IndexIntervalBytes}
+	m := &salvageMetadata{logs: map[LogID]*logMetadata{}, unused: map[LogID]bool{}, interval: cfg.IndexIntervalBytes}
 	from, err := m.readCheckpoint(fsys, cause)
 	if err != nil {
 		return nil, err
@@ -356,6 +357,7 @@ func (m *salvageMetadata) listSegments(fsys vfs.FS) error {
 			l != nil && l.deleted && !l.exact && l.hasGeneration && generation > l.generation && generation < compactedGeneration:
 			l = m.discover(id)
 		case l == nil || l.deleted:
+			m.unused[id] = true
 			continue
 		}
 		s := l.source(at, generation)

@@ -149,7 +149,7 @@ func (w *salvageWriter) mark(l *SalvagedLog, accepted bool) *DamageError {
 	if l.prefix {
 		d.Pos |= markPrefix
 	}
-	if accepted || old != nil && !l.Damaged && l.metadata.exact {
+	if accepted || l.Accepted {
 		d.Pos |= markAccepted
 	}
 	return d

@@ -140,7 +140,10 @@ func TestConsumePrintsJSON(t *testing.T) {
 	if len(lines) != 2 {
 		t.Fatalf("%q", lines)
 	}
-	var first, second recordJSON
+	var first, second struct {
+		Key, Value  *string
+		ValueBase64 string `json:"value_base64"`
+	}
 	if err := json.Unmarshal([]byte(lines[0]), &first); err != nil || first.Key != nil || *first.Value != "text" {
 		t.Errorf("%s: %v", lines[0], err)
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
 )
 
 type consumeFlags struct {
@@ -315,7 +317,7 @@ func (p *printer) printRecord(r *kgo.Record) error {
 	if p.app.json {
 		encoder := json.NewEncoder(p.out)
 		encoder.SetEscapeHTML(false)
-		return encoder.Encode(toJSON(r))
+		return encoder.Encode(recordjson.From(r))
 	}
 	p.line = p.layout.append(p.line[:0], r)
 	_, err := p.out.Write(p.line)

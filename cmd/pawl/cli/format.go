@@ -2,10 +2,8 @@ package cli
 
 import (
 	"bytes"
-	"encoding/base64"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -121,45 +119,4 @@ func (f format) append(out []byte, r *kgo.Record) []byte {
 		out = part(out, r)
 	}
 	return out
-}
-
-// recordJSON is a record for programs. What is not UTF-8 is given in base64.
-type recordJSON struct {
-	Topic       string       `json:"topic"`
-	Partition   int32        `json:"partition"`
-	Offset      int64        `json:"offset"`
-	Timestamp   int64        `json:"timestamp"` // ms since the Unix epoch
-	Key         *string      `json:"key"`
-	KeyBase64   string       `json:"key_base64,omitempty"`
-	Value       *string      `json:"value"`
-	ValueBase64 string       `json:"value_base64,omitempty"`
-	Headers     []headerJSON `json:"headers,omitempty"`
-}
-
-type headerJSON struct {
-	Key         string  `json:"key"`
-	Value       *string `json:"value"`
-	ValueBase64 string  `json:"value_base64,omitempty"`
-}
-
-func toJSON(r *kgo.Record) recordJSON {
-	j := recordJSON{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli()}
-	j.Key, j.KeyBase64 = textOrBase64(r.Key)
-	j.Value, j.ValueBase64 = textOrBase64(r.Value)
-	for _, h := range r.Headers {
-		value, encoded := textOrBase64(h.Value)
-		j.Headers = append(j.Headers, headerJSON{h.Key, value, encoded})
-	}
-	return j
-}
-
-func textOrBase64(field []byte) (text *string, encoded string) {
-	switch {
-	case field == nil:
-		return nil, ""
-	case utf8.Valid(field):
-		s := string(field)
-		return &s, ""
-	}
-	return nil, base64.StdEncoding.EncodeToString(field)
 }

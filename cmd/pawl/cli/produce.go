@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
 )
 
 type produceFlags struct {
@@ -30,6 +31,8 @@ type produceFlags struct {
 	partition         int32
 	headers           []string
 	raw               bool
+	records           bool // every line is a record in JSON
+	exported          bool // the lines of pawl dump --records are
 }
 
 func (f produceFlags) fromFile() bool { return f.file != "" && f.file != "-" }
@@ -41,11 +44,14 @@ func (a *App) produce() *cobra.Command {
 		Long: `Produce one record for each line of standard input or of a file.
 
 Lines end with LF, CRLF or CR. A byte order mark is dropped, and UTF-16 is converted to UTF-8. Blank lines are skipped
-with --file or --key-separator; otherwise they are records, as in kafka-console-producer. --raw turns all of this off.`,
+with --file or --key-separator; otherwise they are records, as in kafka-console-producer. --raw turns all of this off.
+
+With --records, every line is a JSON object with the key, value, headers and timestamp of a record, as pawl consume --json
+prints it. --json reads only the lines of pawl dump --records that way. Their topic, partition and offset are ignored.`,
 		Example: `  echo '{"id":7}' | pawl produce orders --key 7
   pawl produce orders --file orders.txt --compression zstd --acks all`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f.keyed = cmd.Flags().Changed("key")
+			f.keyed, f.exported = cmd.Flags().Changed("key"), a.json && !f.raw
 			opts, err := f.options(args[0])
 			if err != nil {
 				return err
@@ -70,6 +76,7 @@ with --file or --key-separator; otherwise they are records, as in kafka-console-
 	flags.StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
 	flags.StringVar(&f.file, "file", "-", "read lines from this file; - is the standard input")
 	flags.BoolVar(&f.raw, "raw", false, "split the input at LF only, and keep every other byte and blank lines")
+	flags.BoolVar(&f.records, "records", false, "read each line as a record in JSON")
 	flags.Int32Var(&f.partition, "partition", -1, "write to this partition (default by key)")
 	flags.StringArrayVar(&f.headers, "header", nil, "header of every record, key=value")
 	return cmd
@@ -102,6 +109,9 @@ func (f produceFlags) options(topic string) ([]kgo.Opt, error) {
 	if f.keyed && f.separator != "" {
 		return nil, Usage("--key and --key-separator are mutually exclusive")
 	}
+	if f.records && (f.raw || f.separator != "") {
+		return nil, Usage("--records excludes --raw and --key-separator")
+	}
 	acks, err := parseAcks(f.acks)
 	if err != nil {
 		return nil, err
@@ -126,7 +136,14 @@ func (f produceFlags) options(topic string) ([]kgo.Opt, error) {
 
 // record makes a record of one line.
 func (f produceFlags) record(line []byte, number int64) (*kgo.Record, error) {
-	r := &kgo.Record{Value: line, Partition: f.partition}
+	r := &kgo.Record{Value: line}
+	if f.records || f.exported && f.separator == "" && recordjson.Tagged(line) {
+		var err error
+		if r, err = recordjson.Parse(line); err != nil {
+			return nil, fmt.Errorf("line %d: invalid JSON record: %w", number, err)
+		}
+	}
+	r.Partition = f.partition
 	if f.keyed {
 		r.Key = []byte(f.key)
 	}
@@ -224,21 +241,38 @@ func (a *App) batchBytes(ctx context.Context, client *kgo.Client, topic string) 
 func (a *App) produceLines(ctx context.Context, topic string, in io.Reader, f produceFlags, opts []kgo.Opt) error {
 	var limit atomic.Int32 // is asked for when the first record is there
 	limit.Store(usualBatchBytes)
-	client, err := a.connect(ctx, append(opts, kgo.RecordDeliveryTimeout(a.timeout.Duration),
-		kgo.ProducerBatchMaxBytesFn(func(string) int32 { return limit.Load() }))...)
+	opts = slices.Clip(append(opts, kgo.ProducerBatchMaxBytesFn(func(string) int32 { return limit.Load() })))
+	client, err := a.connect(ctx, append(opts, kgo.RecordDeliveryTimeout(a.timeout.Duration))...)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer func() { client.Close() }()
 	limit.Store(a.batchBytes(ctx, client, topic))
 	result := &produced{Topic: topic, Partitions: map[int32]*span{}}
 	lines := newLineReader(in, f)
+	dated := false // some record has brought its own timestamp
 	readErr := lines.each(func(line []byte, number int64) error {
 		r, err := f.record(line, number)
 		if err != nil {
 			return err
 		}
-		client.Produce(ctx, r, result.acknowledge)
+		if !dated && !r.Timestamp.IsZero() {
+			// The client measures its delivery timeout from the timestamp, so one without takes over.
+			next, err := a.connect(ctx, opts...)
+			if err != nil {
+				return err
+			}
+			err = client.Flush(ctx)
+			client.Close()
+			if client, dated = next, true; err != nil {
+				return err
+			}
+		}
+		if dated {
+			a.produceWithDeadline(ctx, client, r, result)
+		} else {
+			client.Produce(ctx, r, result.acknowledge)
+		}
 		return errors.Join(result.err(), ctx.Err())
 	})
 	err = cmp.Or(readErr, client.Flush(ctx))
@@ -252,6 +286,17 @@ func (a *App) produceLines(ctx context.Context, topic string, in io.Reader, f pr
 	return a.Print(result, func(w io.Writer) {
 		fmt.Fprintf(w, "produced %s, %s, to topic %s\n",
 			count(result.Records, "record"), count(result.Bytes, "byte"), topic)
+	})
+}
+
+// produceWithDeadline produces a record that times out like one without a timestamp.
+func (a *App) produceWithDeadline(ctx context.Context, client *kgo.Client, r *kgo.Record, result *produced) {
+	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
+	client.Produce(ctx, r, func(r *kgo.Record, err error) {
+		if cancel(); errors.Is(err, context.DeadlineExceeded) {
+			err = kgo.ErrRecordTimeout
+		}
+		result.acknowledge(r, err)
 	})
 }
 

@@ -25,7 +25,7 @@ func newLineReader(in io.Reader, f produceFlags) *lineReader {
 	r := &lineReader{}
 	if !f.raw {
 		in = textfile.NewReader(in)
-		r.skipBlank, r.checkUTF8 = f.fromFile() || f.separator != "", f.fromFile()
+		r.skipBlank, r.checkUTF8 = f.fromFile() || f.separator != "" || f.records, f.fromFile()
 	}
 	r.in = bufio.NewReaderSize(in, 64<<10)
 	return r

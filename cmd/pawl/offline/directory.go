@@ -32,7 +32,7 @@ func requireDataDirectory(dir string) error {
 	if err == nil {
 		return nil
 	}
-	for _, pattern := range []string{"quorum/*.journal", "journal/*.journal"} {
+	for _, pattern := range []string{"quorum/*.journal", "journal/*.journal", "logs/*-*.*.*.log"} {
 		if names, _ := fs.Glob(os.DirFS(dir), pattern); len(names) > 0 {
 			return nil
 		}

@@ -13,15 +13,20 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // metaName is the file that makes a directory a data directory.
 const metaName = "meta.properties"
+
+// identityName is its checksummed copy.
+const identityName = "identity"
 
 // errFound is the negative result of a check; the findings are its text.
 var errFound = errors.New("the data directory is corrupt")
@@ -50,6 +55,11 @@ corruption is reported on one line with its file and position, and the exit stat
 			if err != nil {
 				return fmt.Errorf("%s: %w", dir, err)
 			}
+			if _, damage, err := host.CheckIdentity(files); err != nil {
+				found = append(found, storage.Finding{File: metaName, What: err.Error()})
+			} else if damage != "" {
+				found = append(found, storage.Finding{File: metaName, What: damage + "; the next start restores it"})
+			}
 			if asJSON {
 				err = json.NewEncoder(a.Out).Encode(struct {
 					OK       bool              `json:"ok"`
@@ -76,23 +86,42 @@ corruption is reported on one line with its file and position, and the exit stat
 
 // Dump is `pawl dump`.
 func Dump(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var records bool
+	var flags recordFlags
+	cmd := &cobra.Command{
 		Use:   "dump PATH",
 		Short: "Decode and print a file of a data directory",
 		Long: `Decode a log segment (.log), an index (.index), a journal, the checkpoint, the clean-shutdown marker or the metadata
 log (quorum/*.journal). A corrupt file is printed up to the corruption.
 
 In a compacted segment, "gap" marks a range of removed offsets, "records" is how many records of a batch remain, and
-"delete_horizon" is the time after which its tombstones may be removed.`,
-		Example: "  pawl dump pawl-data/checkpoint\n  pawl dump pawl-data/quorum/00000000000000000001.journal",
-		Args:    cli.Positional("PATH"),
+"delete_horizon" is the time after which its tombstones may be removed.
+
+With --records, PATH is a segment or the data directory of a stopped node, and its records are printed as the JSON lines
+that pawl produce --json reads. Aborted transactions are left out. So is corrupt data, which makes the exit status 1.`,
+		Example: "  pawl dump pawl-data/checkpoint\n  pawl dump pawl-data/quorum/00000000000000000001.journal\n" +
+			"  pawl dump --records pawl-data --topic orders | pawl produce orders-copy --json",
+		Args: cli.Positional("PATH"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			path := args[0]
+			if records {
+				return dumpRecords(a, path, flags)
+			}
+			if flags != (recordFlags{partition: -1}) {
+				return cli.Usage("--topic, --partition and --undecided need --records")
+			}
 			if _, err := os.Stat(path); err != nil {
 				return fmt.Errorf("%s: %w", path, reason(err))
 			}
 			root, name, err := locate(path)
 			if err != nil {
+				return err
+			}
+			if name == identityName {
+				text, err := checkpoint.Read(vfs.OS(root), name)
+				if err == nil {
+					_, err = a.Out.Write(text)
+				}
 				return err
 			}
 			if name == metaName {
@@ -107,6 +136,11 @@ In a compacted segment, "gap" marks a range of removed offsets, "records" is how
 			return storage.Dump(files, name, a.Out, describeQuorum)
 		},
 	}
+	cmd.Flags().BoolVar(&records, "records", false, "print keys, values, headers and timestamps as JSON lines")
+	cmd.Flags().StringVar(&flags.topic, "topic", "", "only this topic, by name or by the id in its file names (default all but internal topics)")
+	cmd.Flags().Int32Var(&flags.partition, "partition", -1, "only this partition")
+	cmd.Flags().BoolVar(&flags.undecided, "undecided", false, "include transactions whose outcome is unknown")
+	return cmd
 }
 
 // locate splits a path into its data directory and the name in there.

@@ -25,7 +25,7 @@ files that it replaces. It can be run again after an interruption.`,
 		Example: "  pawl recover logs --data-dir /var/lib/pawl --dry-run",
 	}
 	cli.Within(cmd)
-	cmd.AddCommand(recoverQuorum(a))
+	cmd.AddCommand(recoverQuorum(a), recoverLogs(a))
 	return cmd
 }
 

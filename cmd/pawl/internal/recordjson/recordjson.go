@@ -1,0 +1,99 @@
+// Package recordjson is the JSON form of a record, which `pawl consume --json` and
+// `pawl dump --records` write and `pawl produce` reads.
+package recordjson
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Record is one line of JSON. Bytes that are not UTF-8 are given in base64, and their
+// text field is null.
+type Record struct {
+	// Tag is TagValue in an exported record. It comes first; see Tagged.
+	Tag         int      `json:"pawl_record,omitempty"`
+	Topic       string   `json:"topic"`
+	Partition   int32    `json:"partition"`
+	Offset      int64    `json:"offset"`
+	Timestamp   *int64   `json:"timestamp"` // ms since the Unix epoch
+	Key         *string  `json:"key"`
+	KeyBase64   []byte   `json:"key_base64,omitempty"`
+	Value       *string  `json:"value"`
+	ValueBase64 []byte   `json:"value_base64,omitempty"`
+	Headers     []Header `json:"headers,omitempty"`
+}
+
+// Header is a header of a Record. If KeyBase64 is set, Key is only an approximation.
+type Header struct {
+	Key         string  `json:"key"`
+	KeyBase64   []byte  `json:"key_base64,omitempty"`
+	Value       *string `json:"value"`
+	ValueBase64 []byte  `json:"value_base64,omitempty"`
+}
+
+// TagValue is the version of the format.
+const TagValue = 1
+
+// Tagged reports whether a line is an exported record rather than a value that happens to be JSON.
+func Tagged(line []byte) bool { return bytes.HasPrefix(line, []byte(`{"pawl_record":`)) }
+
+// From converts a record. The result shares its bytes.
+func From(r *kgo.Record) Record {
+	j := Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: new(r.Timestamp.UnixMilli())}
+	j.Key, j.KeyBase64 = textOrBytes(r.Key)
+	j.Value, j.ValueBase64 = textOrBytes(r.Value)
+	for _, h := range r.Headers {
+		header := Header{Key: h.Key}
+		_, header.KeyBase64 = textOrBytes([]byte(h.Key))
+		header.Value, header.ValueBase64 = textOrBytes(h.Value)
+		j.Headers = append(j.Headers, header)
+	}
+	return j
+}
+
+func textOrBytes(field []byte) (text *string, binary []byte) {
+	if field != nil && utf8.Valid(field) {
+		return new(string(field)), nil
+	}
+	return nil, field
+}
+
+// Parse returns the key, value, headers and timestamp of a line. Absent fields are null.
+func Parse(line []byte) (*kgo.Record, error) {
+	var j Record
+	decoder := json.NewDecoder(bytes.NewReader(line))
+	decoder.DisallowUnknownFields()
+	switch err := decoder.Decode(&j); {
+	case err != nil:
+		return nil, err
+	case !utf8.Valid(line):
+		return nil, errors.New("not UTF-8")
+	case len(bytes.TrimSpace(line[decoder.InputOffset():])) > 0 || bytes.TrimSpace(line)[0] != '{':
+		return nil, errors.New("not a single JSON object")
+	case j.Tag != 0 && j.Tag != TagValue:
+		return nil, fmt.Errorf("pawl_record is %d, want %d", j.Tag, TagValue)
+	case j.Key != nil && j.KeyBase64 != nil, j.Value != nil && j.ValueBase64 != nil:
+		return nil, errors.New("a field is given both as text and in base64")
+	}
+	r := &kgo.Record{Key: bytesOf(j.Key, j.KeyBase64), Value: bytesOf(j.Value, j.ValueBase64)}
+	if j.Timestamp != nil {
+		r.Timestamp = time.UnixMilli(*j.Timestamp)
+	}
+	for _, h := range j.Headers {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(bytesOf(&h.Key, h.KeyBase64)), Value: bytesOf(h.Value, h.ValueBase64)})
+	}
+	return r, nil
+}
+
+func bytesOf(text *string, binary []byte) []byte {
+	if text == nil || binary != nil {
+		return binary
+	}
+	return []byte(*text)
+}

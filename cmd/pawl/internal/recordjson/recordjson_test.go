@@ -1,0 +1,55 @@
+package recordjson
+
+import (
+	"encoding/json"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func roundTrip(t *testing.T, want *kgo.Record) {
+	t.Helper()
+	j := From(want)
+	j.Tag = TagValue
+	line, err := json.Marshal(j)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := Parse(line)
+	if err != nil || !Tagged(line) || !reflect.DeepEqual(got, want) {
+		t.Fatalf("%s gives %+v, %v; want %+v", line, got, err, want)
+	}
+}
+
+func FuzzRoundTrip(f *testing.F) {
+	f.Add([]byte{}, "\xff", int64(-1))
+	f.Add([]byte("a\r\n\u2028\ufffd"), "", int64(1700000000123))
+	f.Add([]byte{0xff, 0}, "k", int64(0))
+	f.Fuzz(func(t *testing.T, field []byte, headerKey string, millis int64) {
+		field, at := append([]byte{}, field...), time.UnixMilli(millis)
+		roundTrip(t, &kgo.Record{Key: field, Timestamp: at, Headers: []kgo.RecordHeader{{Key: headerKey}, {Key: headerKey, Value: field}}})
+		roundTrip(t, &kgo.Record{Value: field, Timestamp: at})
+	})
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add(`{"pawl_record":1,"timestamp":5,"key":null,"value_base64":"/w==","headers":[{"key":"a","value":""}]}`)
+	f.Fuzz(func(t *testing.T, line string) {
+		if r, err := Parse([]byte(line)); err == nil && !r.Timestamp.IsZero() {
+			roundTrip(t, r)
+		}
+	})
+}
+
+func TestParseRejects(t *testing.T) {
+	for _, line := range []string{
+		``, `null`, `[]`, `{"value":"a"`, `{"value":"a"} x`, `{"valu":"a"}`, `{"value":7}`, `{"value_base64":"!"}`,
+		`{"value":"a","value_base64":"YQ=="}`, `{"pawl_record":2}`, "{\"value\":\"\xff\"}",
+	} {
+		if r, err := Parse([]byte(line)); err == nil {
+			t.Errorf("%q gives %+v", line, r)
+		}
+	}
+}

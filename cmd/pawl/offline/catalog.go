@@ -1,0 +1,44 @@
+package offline
+
+import (
+	"encoding/hex"
+	"fmt"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/survivor"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// A catalog is what a data directory's metadata log says about its partitions.
+type catalog struct {
+	image metadata.Image
+	node  metadata.NodeID
+	err   error // why the metadata log is unreadable, which leaves the image empty
+}
+
+func readCatalog(fsys vfs.FS) catalog {
+	d, err := survivor.Read(fsys)
+	if err != nil {
+		return catalog{err: err}
+	}
+	return catalog{image: d.Image, node: d.Node()}
+}
+
+// topicName returns the name of a log's topic or, if that is unknown, its id as in file names.
+func (c catalog) topicName(id storage.LogID) string {
+	if t, ok := c.image.TopicByID(id.Topic); ok {
+		return t.Name
+	}
+	return hex.EncodeToString(id.Topic[:])
+}
+
+func (c catalog) partitionName(id storage.LogID) string {
+	return fmt.Sprintf("%s-%d", c.topicName(id), id.Partition)
+}
+
+// foreign reports whether the cluster never had a log's topic.
+func (c catalog) foreign(id storage.LogID) bool {
+	_, exists := c.image.TopicByID(id.Topic)
+	return c.image.BrokerCount() > 0 && !exists && !c.image.Deleted(id.Topic)
+}

@@ -1,0 +1,245 @@
+package offline
+
+import (
+	"bufio"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// maxPayloadBytes bounds the decompressed records of one batch.
+const maxPayloadBytes = 1 << 30
+
+var errIncomplete = errors.New("the export is incomplete, because corrupt or missing data was skipped")
+
+// recordFlags are the flags of `pawl dump --records`.
+type recordFlags struct {
+	topic     string
+	partition int32 // negative for all
+	undecided bool
+}
+
+// An exporter prints records as JSON lines, and reports on stderr what it leaves out.
+type exporter struct {
+	recordFlags
+	out        *json.Encoder
+	warnings   io.Writer
+	catalog    catalog
+	incomplete bool
+}
+
+func dumpRecords(a *cli.App, path string, flags recordFlags) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, reason(err))
+	}
+	out := bufio.NewWriter(a.Out)
+	e := &exporter{recordFlags: flags, out: json.NewEncoder(out), warnings: a.Err}
+	e.out.SetEscapeHTML(false)
+	switch {
+	case info.IsDir():
+		err = e.exportDirectory(path)
+	case flags.topic != "" || flags.partition >= 0:
+		return cli.Usage("--topic and --partition need a data directory, not a segment")
+	default:
+		err = e.exportSegment(path)
+	}
+	if err = errors.Join(err, out.Flush()); err == nil && e.incomplete {
+		return errIncomplete
+	}
+	return err
+}
+
+func (e *exporter) exportDirectory(dir string) error {
+	fsys, unlock, err := openForExport(dir)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if e.catalog = readCatalog(fsys); e.catalog.err != nil {
+		fmt.Fprintf(e.warnings, "topics are named by their ids, because the metadata log is unreadable: %v\n", e.catalog.err)
+	}
+	plan, err := e.plan(fsys, e.selected)
+	if err != nil {
+		return err
+	}
+	if len(plan.Logs) == 0 && (e.topic != "" || e.partition >= 0) {
+		return fmt.Errorf("%s has no log that matches --topic and --partition", dir)
+	}
+	for i := range plan.Logs {
+		l := &plan.Logs[i]
+		if _, err := e.exportLog(plan, l, ""); err != nil {
+			return err
+		}
+		if e.reportLost(l, l.Start, l.End); l.EndUnknown {
+			fmt.Fprintf(e.warnings, "%s: the end is unknown: records from offset %d on may be lost\n", e.catalog.partitionName(l.ID), l.End)
+		}
+	}
+	return nil
+}
+
+// selected applies the filters. Internal and deleted topics are exported only if they are named.
+func (e *exporter) selected(id storage.LogID) bool {
+	name := e.catalog.topicName(id)
+	switch {
+	case e.partition >= 0 && id.Partition != e.partition:
+		return false
+	case e.topic == "":
+		return !metadata.IsInternal(name) && !e.catalog.image.Deleted(id.Topic)
+	}
+	return e.topic == name || e.topic == hex.EncodeToString(id.Topic[:])
+}
+
+func (e *exporter) plan(fsys vfs.FS, selected func(storage.LogID) bool) (*storage.Salvage, error) {
+	plan, err := storage.PlanSalvage(fsys, storage.DefaultConfig(), selected)
+	switch {
+	case err != nil:
+		return nil, err
+	case plan.Interrupted:
+		return nil, errors.New("a recovery was interrupted: complete it with pawl recover logs")
+	case plan.Cause != nil:
+		fmt.Fprintf(e.warnings, "corrupt: %v\n", plan.Cause)
+	}
+	return plan, nil
+}
+
+// exportSegment reads a segment with the rest of its log if it can, since the journal may have
+// some of its batches, and later segments the markers of its transactions.
+func (e *exporter) exportSegment(path string) error {
+	abs, err := filepath.Abs(path)
+	if err != nil {
+		return err
+	}
+	single, err := newSingleSegmentFS(abs)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	if logs := filepath.Dir(abs); filepath.Base(logs) == "logs" {
+		if found, err := e.exportSegmentOf(filepath.Dir(logs), single); found || err != nil {
+			return err
+		}
+	}
+	plan, err := storage.PlanSalvage(single, storage.DefaultConfig(), nil)
+	if err != nil {
+		return err
+	}
+	l := &plan.Logs[0]
+	exported, err := e.exportLog(plan, l, "")
+	if e.reportLost(l, l.Start, l.End); exported.bytes < single.size && len(l.Lost) == 0 {
+		e.incomplete = true
+		fmt.Fprintf(e.warnings, "%s: skipped %d corrupt bytes at its end, from offset %d on\n", path, single.size-exported.bytes, l.End)
+	}
+	return err
+}
+
+// exportSegmentOf reports false if the directory is unusable, or the segment is no part of its log.
+func (e *exporter) exportSegmentOf(dir string, segment *singleSegmentFS) (found bool, err error) {
+	fsys, unlock, err := openForExport(dir)
+	if err != nil {
+		fmt.Fprintf(e.warnings, "reading only the segment, without its log: %v\n", err)
+		return false, nil
+	}
+	defer unlock()
+	e.catalog = readCatalog(fsys)
+	plan, err := e.plan(fsys, func(id storage.LogID) bool { return id.String() == segment.log() })
+	if err != nil || len(plan.Logs) == 0 {
+		return false, err
+	}
+	l := &plan.Logs[0]
+	exported, err := e.exportLog(plan, l, "logs/"+segment.name)
+	if exported.bytes > 0 {
+		e.reportLost(l, segment.base, exported.next)
+	}
+	return exported.bytes > 0, err
+}
+
+// exportedBatches describes the batches that exportLog has read.
+type exportedBatches struct {
+	bytes int64
+	next  record.Offset // the first offset of a later segment, or the log end
+}
+
+// exportLog prints the records of a log, or of one of its segments.
+func (e *exporter) exportLog(plan *storage.Salvage, l *storage.SalvagedLog, segment string) (exportedBatches, error) {
+	exported, name := exportedBatches{next: l.End}, e.catalog.partitionName(l.ID)
+	txns, err := readOutcomes(plan, l)
+	if err != nil {
+		return exported, err
+	}
+	var aborted, undecided int64
+	err = plan.Batches(l, func(file string, b record.Batch) error {
+		if segment != "" && file != segment {
+			if exported.bytes > 0 {
+				exported.next = min(exported.next, b.BaseOffset())
+			}
+			return nil
+		}
+		switch exported.bytes, exported.next = exported.bytes+int64(len(b)), l.End; {
+		case b.Control() || b.NextOffset() <= l.Start:
+		case inRanges(txns.aborted, b):
+			aborted += int64(b.Count())
+		case !e.undecided && inRanges(txns.undecided, b):
+			undecided += int64(b.Count())
+		default:
+			return e.exportBatch(l, b)
+		}
+		return nil
+	})
+	if aborted > 0 {
+		fmt.Fprintf(e.warnings, "%s: skipped %d records of aborted transactions\n", name, aborted)
+	}
+	if undecided > 0 {
+		fmt.Fprintf(e.warnings, "%s: skipped %d records of transactions without a marker; --undecided includes them\n", name, undecided)
+	}
+	return exported, err
+}
+
+func (e *exporter) exportBatch(l *storage.SalvagedLog, b record.Batch) error {
+	topic := e.catalog.topicName(l.ID)
+	for entry, err := range codec.Records(b, maxPayloadBytes) {
+		if err != nil {
+			e.incomplete = true
+			fmt.Fprintf(e.warnings, "%s: skipped records of the batch at offset %d: %v\n", e.catalog.partitionName(l.ID), b.BaseOffset(), err)
+			break
+		}
+		if entry.Offset < l.Start {
+			continue
+		}
+		r := kgo.Record{Topic: topic, Partition: l.ID.Partition, Offset: int64(entry.Offset),
+			Timestamp: time.UnixMilli(int64(entry.Timestamp)), Key: entry.Key, Value: entry.Value}
+		for key, value := range entry.Headers() {
+			r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(key), Value: value})
+		}
+		line := recordjson.From(&r)
+		line.Tag = recordjson.TagValue
+		if err := e.out.Encode(line); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reportLost reports the lost offsets of a log that overlap [from, to).
+func (e *exporter) reportLost(l *storage.SalvagedLog, from, to record.Offset) {
+	for _, r := range l.Lost {
+		if r.From < to && from < r.To {
+			e.incomplete = true
+			fmt.Fprintf(e.warnings, "%s: offsets %s are lost\n", e.catalog.partitionName(l.ID), r)
+		}
+	}
+}

@@ -1,0 +1,123 @@
+package offline
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// openForExport opens the data directory of a stopped node, which may be mounted read-only.
+func openForExport(dir string) (fsys vfs.FS, unlock func(), err error) {
+	if err := requireDataDirectory(dir); err != nil {
+		return nil, nil, err
+	}
+	lock, err := vfs.Lock(dir)
+	if errors.Is(err, vfs.ErrLocked) {
+		return nil, nil, fmt.Errorf("%w; stop the broker first, or use pawl consume --json", err)
+	}
+	return readOnlyFS{vfs.OS(dir), dir}, func() {
+		if err == nil {
+			lock.Close()
+		}
+	}, nil
+}
+
+// readOnlyFS opens files without write permission.
+type readOnlyFS struct {
+	vfs.FS
+	root string
+}
+
+func (r readOnlyFS) Open(name string) (vfs.File, error) {
+	return openReadOnly(filepath.Join(r.root, name))
+}
+
+type readOnlyFile struct{ *os.File }
+
+func openReadOnly(path string) (vfs.File, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	return readOnlyFile{f}, nil
+}
+
+func (f readOnlyFile) Size() (int64, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
+// singleSegmentFS presents a file as a data directory that has only this segment. It
+// supports only Open and List.
+type singleSegmentFS struct {
+	vfs.FS
+	path string
+	name string // in logs
+	base record.Offset
+	size int64
+}
+
+var segmentName = regexp.MustCompile(`^[0-9a-f]{32}-(?:0|[1-9]\d{0,8})\.(0\d{19})\.(0|[1-9]\d{0,9})\.log$`)
+
+// newSingleSegmentFS takes the base offset of a renamed segment from its first batch.
+func newSingleSegmentFS(path string) (*singleSegmentFS, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, reason(err)
+	}
+	s := &singleSegmentFS{path: path, name: filepath.Base(path), size: info.Size()}
+	if match := segmentName.FindStringSubmatch(s.name); match != nil {
+		base, baseErr := strconv.ParseInt(match[1], 10, 64)
+		if _, err := strconv.ParseUint(match[2], 10, 32); err == nil && baseErr == nil {
+			s.base = record.Offset(base)
+			return s, nil
+		}
+	}
+	errNoSegment := errors.New("neither a segment nor a data directory")
+	if !info.Mode().IsRegular() {
+		return nil, errNoSegment
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, reason(err)
+	}
+	defer f.Close()
+	header := make(record.Batch, record.HeaderSize)
+	if _, err := f.ReadAt(header, 0); err != nil || header.Magic() != 2 || header.BaseOffset() < 0 {
+		return nil, errNoSegment
+	}
+	s.base = header.BaseOffset()
+	s.name = fmt.Sprintf("%032d-0.%020d.0.log", 0, s.base)
+	return s, nil
+}
+
+// log returns the id of the segment's log, as in file names.
+func (s *singleSegmentFS) log() string {
+	id, _, _ := strings.Cut(s.name, ".")
+	return id
+}
+
+func (s *singleSegmentFS) Open(name string) (vfs.File, error) {
+	if name != "logs/"+s.name {
+		return nil, fs.ErrNotExist
+	}
+	return openReadOnly(s.path)
+}
+
+func (s *singleSegmentFS) List(dir string) ([]string, error) {
+	if dir != "logs" {
+		return nil, nil
+	}
+	return []string{s.name}, nil
+}

@@ -1,0 +1,255 @@
+package offline
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/broker/host"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+var errLogsHealthy = errors.New("the logs are intact, so there is nothing to recover")
+
+func recoverLogs(a *cli.App) *cobra.Command {
+	var lastCopy bool
+	cmd := &cobra.Command{
+		Use:   "logs",
+		Short: "Rebuild the logs from their intact records, and list the lost offsets",
+		Long: `Rebuild the logs of a stopped node whose checkpoint, journal, indexes or segments are corrupt or missing. Every
+intact batch keeps its offset, and consumers skip the lost offsets. The replaced files are kept in the directory "salvaged".
+
+A partition that has other replicas is copied from its leader instead, so its lost offsets are left unfilled. If all
+other replicas are lost or corrupt, add --last-copy; the rebuilt replica then leads only after an unclean election.`,
+		Example: "  pawl recover logs --data-dir /var/lib/pawl --dry-run\n  pawl recover logs --data-dir /var/lib/pawl --yes",
+	}
+	cmd.Flags().BoolVar(&lastCopy, "last-copy", false, "also rebuild partitions with other replicas, because those are lost or corrupt")
+	return recoveryCommand(a, cmd, func(dir string, fsys vfs.FS) (recoveryPlan, error) { return planLogs(dir, fsys, lastCopy) })
+}
+
+// logsPlan is the plan of `pawl recover logs`.
+type logsPlan struct {
+	// Cause is the corruption of the checkpoint or journal, or empty.
+	Cause string `json:"cause,omitempty"`
+	// Interrupted says that the plan only completes an earlier recovery.
+	Interrupted bool            `json:"interrupted,omitempty"`
+	Partitions  []partitionLoss `json:"partitions"`
+	// WithoutFiles lists the partitions that were either never written or are lost entirely.
+	WithoutFiles     []string `json:"without_files,omitempty"`
+	IntactPartitions int      `json:"intact_partitions"`
+	ReplacedFiles    string   `json:"replaced_files"`
+
+	salvage *storage.Salvage
+}
+
+// partitionLoss describes a partition that is damaged or may have lost records.
+type partitionLoss struct {
+	Topic     string        `json:"topic"`
+	Partition int32         `json:"partition"`
+	Start     record.Offset `json:"start"`
+	End       record.Offset `json:"end"`
+	Lost      []offsetRange `json:"lost"`
+	// EndUnknown says that records from End on may be lost too.
+	EndUnknown   bool `json:"end_unknown"`
+	StartUnknown bool `json:"start_unknown"`
+	// Transactions are those whose markers may be lost.
+	Transactions []transactionRange `json:"transactions_in_doubt,omitempty"`
+	Replicated   bool               `json:"replicated"`
+	// Rebuilt is false for a replica that stays offline until it is copied from the leader.
+	Rebuilt bool `json:"rebuilt"`
+
+	id storage.LogID
+}
+
+// offsetRange is the offsets from First to Last, inclusive.
+type offsetRange struct {
+	First record.Offset `json:"first"`
+	Last  record.Offset `json:"last"`
+}
+
+func planLogs(dir string, fsys vfs.FS, lastCopy bool) (recoveryPlan, error) {
+	identity, err := host.ReadIdentity(fsys)
+	if err != nil {
+		return nil, err
+	}
+	salvage, err := storage.PlanSalvage(fsys, storage.DefaultConfig(), nil)
+	if err != nil {
+		return nil, err
+	}
+	p := &logsPlan{salvage: salvage, Interrupted: salvage.Interrupted, Partitions: []partitionLoss{}, ReplacedFiles: filepath.Join(dir, salvage.Dir)}
+	if p.Interrupted {
+		return p, nil
+	}
+	if salvage.Cause != nil {
+		p.Cause = salvage.Cause.Error()
+	}
+	c := readCatalog(fsys)
+	if err := rejectForeignFiles(c, identity, salvage); err != nil {
+		return nil, err
+	}
+	for i := range salvage.Logs {
+		if err := p.addLog(c, &salvage.Logs[i], identity.QuorumID != "", lastCopy); err != nil {
+			return nil, err
+		}
+	}
+	if salvage.LogsMayBeMissing {
+		p.listPartitionsWithoutFiles(c)
+	} else if p.Cause == "" && len(p.Partitions) == 0 {
+		return p, p.findOtherDamage(fsys)
+	}
+	if p.Cause == "" && !salvage.LogsMayBeMissing && !slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return l.Rebuilt }) {
+		return nil, fmt.Errorf("every damaged partition, such as %s, has other replicas: start the node, which copies it from the leader, "+
+			"or add --last-copy if all of them are lost or corrupt", c.partitionName(p.Partitions[0].id))
+	}
+	return p, nil
+}
+
+// rejectForeignFiles returns an error if the logs, the metadata log and meta.properties are not one node's.
+func rejectForeignFiles(c catalog, identity host.Identity, salvage *storage.Salvage) error {
+	const mixed = "the directory mixes files of different nodes or clusters"
+	if c.err == nil && c.node != identity.Node {
+		return fmt.Errorf("%s: meta.properties belongs to node %d, and quorum to node %d", mixed, identity.Node, c.node)
+	}
+	for _, id := range salvage.UnusedLogs {
+		if c.foreign(id) {
+			return fmt.Errorf("%s: the metadata has no topic for logs/%s.*; move those files away", mixed, id)
+		}
+	}
+	// A checkpoint that fits its journal and has a known log is this node's, whatever else it lists.
+	ownCheckpoint := salvage.Cause == nil && slices.ContainsFunc(salvage.Logs, func(l storage.SalvagedLog) bool { return !c.foreign(l.ID) })
+	for _, l := range salvage.Logs {
+		if c.foreign(l.ID) && l.HasFiles {
+			return fmt.Errorf("%s: the metadata has no topic for logs/%s.*; move those files away", mixed, l.ID)
+		}
+		if c.foreign(l.ID) && l.End > l.Start && !ownCheckpoint {
+			return fmt.Errorf("%s: the metadata has no topic for the log %s in the checkpoint or journal; move away whichever of them was copied here", mixed, l.ID)
+		}
+	}
+	return nil
+}
+
+func (p *logsPlan) addLog(c catalog, l *storage.SalvagedLog, inCluster, lastCopy bool) error {
+	if !l.Damaged && !l.EndUnknown && !l.StartUnknown || l.Accepted {
+		p.IntactPartitions++
+		return nil
+	}
+	if c.image.Deleted(l.ID.Topic) {
+		return nil // the start removes it
+	}
+	loss := partitionLoss{id: l.ID, Topic: c.topicName(l.ID), Partition: l.ID.Partition, Start: l.Start, End: l.End,
+		Lost: []offsetRange{}, EndUnknown: l.EndUnknown, StartUnknown: l.StartUnknown, Replicated: inCluster}
+	if state, ok := c.image.Partition(l.ID.Topic, l.ID.Partition); ok {
+		loss.Replicated = !slices.Equal(state.Replicas, []metadata.NodeID{c.node})
+	}
+	// Gap batches in place of records that another replica has would make the two differ.
+	loss.Rebuilt = !loss.Replicated || lastCopy || len(l.Lost) == 0
+	for _, r := range l.Lost {
+		loss.Lost = append(loss.Lost, offsetRange{r.From, r.To - 1})
+	}
+	if len(l.Lost) > 0 || l.EndUnknown {
+		o, err := readOutcomes(p.salvage, l)
+		if err != nil {
+			return err
+		}
+		loss.Transactions = o.interrupted
+	}
+	p.Partitions = append(p.Partitions, loss)
+	return nil
+}
+
+func (p *logsPlan) listPartitionsWithoutFiles(c catalog) {
+	found := map[storage.LogID]bool{}
+	for _, l := range p.salvage.Logs {
+		found[l.ID] = true
+	}
+	for state := range c.image.PartitionsOf(c.node) {
+		if id := (storage.LogID{Topic: state.Topic, Partition: state.Index}); !found[id] {
+			p.WithoutFiles = append(p.WithoutFiles, c.partitionName(id))
+		}
+	}
+}
+
+// findOtherDamage looks for corruption that has cost no record, such as that of an index.
+func (p *logsPlan) findOtherDamage(fsys vfs.FS) error {
+	found, err := storage.Check(fsys)
+	if err != nil {
+		return err
+	}
+	for i := range found {
+		if storage.Salvageable(&found[i]) {
+			p.Cause = found[i].Error()
+			return nil
+		}
+	}
+	if len(found) > 0 {
+		return fmt.Errorf("%w; only the metadata log is corrupt: %v", errLogsHealthy, &found[0])
+	}
+	return errLogsHealthy
+}
+
+func (p *logsPlan) describe(w io.Writer) {
+	if p.Interrupted {
+		fmt.Fprintf(w, "An earlier recovery was interrupted and will be completed. Its plan will be in %s.\n", filepath.Join(p.ReplacedFiles, "report.txt"))
+		return
+	}
+	if p.Cause != "" {
+		fmt.Fprintf(w, "Corrupt: %s\n", p.Cause)
+	}
+	for i := range p.Partitions {
+		p.Partitions[i].describe(w)
+	}
+	if len(p.WithoutFiles) > 0 {
+		fmt.Fprintf(w, "No files, so either never written or lost entirely: %s\n", strings.Join(p.WithoutFiles, " "))
+	}
+	fmt.Fprintf(w, "Intact partitions: %d\nReplaced files are kept in %s\n", p.IntactPartitions, p.ReplacedFiles)
+}
+
+func (l *partitionLoss) describe(w io.Writer) {
+	facts := []string{fmt.Sprintf("log start %d, log end %d", l.Start, l.End)}
+	for _, r := range l.Lost {
+		facts = append(facts, fmt.Sprintf("offsets %d-%d are lost", r.First, r.Last))
+	}
+	if l.EndUnknown {
+		facts = append(facts, fmt.Sprintf("the end is unknown: any records from offset %d on are lost, and their offsets will be reused", l.End))
+	} else if len(l.Lost) == 0 {
+		facts = append(facts, "no offset is lost")
+	}
+	if l.StartUnknown {
+		facts = append(facts, "the start is unknown: deleted records may be back")
+	}
+	for _, t := range l.Transactions {
+		facts = append(facts, fmt.Sprintf("the transaction of producer %d at offsets %d-%d may have lost its marker", t.Producer, t.First, t.Last))
+	}
+	if !l.Rebuilt {
+		facts = append(facts, "not rebuilt: it will be copied from its leader (see --last-copy)")
+	}
+	fmt.Fprintf(w, "%s-%d: %s\n", l.Topic, l.Partition, strings.Join(facts, "\n  "))
+}
+
+func (p *logsPlan) apply() (string, error) {
+	var report strings.Builder
+	p.describe(&report)
+	rebuilt, next := map[storage.LogID]bool{}, "Recovered. Start the node."
+	for _, l := range p.Partitions {
+		rebuilt[l.id] = l.Rebuilt
+	}
+	if slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return l.Replicated && l.Rebuilt }) {
+		next += " For each replicated partition that no other replica has intact, run pawl cluster elect TOPIC PARTITION --unclean --replica NODE."
+	}
+	if slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return len(l.Transactions) > 0 }) {
+		next += " Then look for transactions without a marker with pawl txn find-hanging."
+	}
+	return next, p.salvage.Apply(storage.SalvageOptions{Report: report.String(), Accept: func(l *storage.SalvagedLog) bool {
+		accepted, listed := rebuilt[l.ID]
+		return accepted || !listed
+	}})
+}

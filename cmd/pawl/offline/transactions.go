@@ -1,0 +1,68 @@
+package offline
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sort"
+
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// A transactionRange is the batches that one transaction has in the offsets [First, Last].
+type transactionRange struct {
+	Producer record.ProducerID `json:"producer_id"`
+	First    record.Offset     `json:"first"`
+	Last     record.Offset     `json:"last"`
+}
+
+// outcomes lists the transactions of a log that are not known to have committed.
+type outcomes struct {
+	aborted   map[record.ProducerID][]transactionRange // ascending
+	undecided map[record.ProducerID][]transactionRange // open at lost offsets or at the log end
+	// interrupted are the undecided ones whose markers may be lost.
+	interrupted []transactionRange
+}
+
+// readOutcomes reads the transaction markers of a log.
+func readOutcomes(plan *storage.Salvage, l *storage.SalvagedLog) (*outcomes, error) {
+	o := &outcomes{aborted: map[record.ProducerID][]transactionRange{}, undecided: map[record.ProducerID][]transactionRange{}}
+	open, next := map[record.ProducerID]transactionRange{}, l.Start
+	abandon := func(lost bool) {
+		for _, t := range slices.SortedFunc(maps.Values(open), func(a, b transactionRange) int { return cmp.Compare(a.First, b.First) }) {
+			if o.undecided[t.Producer] = append(o.undecided[t.Producer], t); lost {
+				o.interrupted = append(o.interrupted, t)
+			}
+		}
+		clear(open)
+	}
+	err := plan.Batches(l, func(_ string, b record.Batch) error {
+		if b.BaseOffset() > next {
+			abandon(true)
+		}
+		next = b.NextOffset()
+		t, isOpen := open[b.ProducerID()]
+		if marker, ok := b.Marker(); ok {
+			if delete(open, b.ProducerID()); isOpen && !marker.Commit {
+				o.aborted[t.Producer] = append(o.aborted[t.Producer], t)
+			}
+		} else if b.Transactional() && !b.Control() {
+			if !isOpen {
+				t = transactionRange{Producer: b.ProducerID(), First: b.BaseOffset()}
+			}
+			t.Last = b.LastOffset()
+			open[t.Producer] = t
+		}
+		return nil
+	})
+	abandon(next < l.End || l.EndUnknown)
+	return o, err
+}
+
+// inRanges reports whether a batch belongs to one of the transactions.
+func inRanges(ranges map[record.ProducerID][]transactionRange, b record.Batch) bool {
+	list := ranges[b.ProducerID()]
+	i := sort.Search(len(list), func(i int) bool { return list[i].Last >= b.BaseOffset() })
+	return b.Transactional() && i < len(list) && list[i].First <= b.BaseOffset()
+}
