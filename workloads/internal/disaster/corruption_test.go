@@ -8,7 +8,9 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -214,4 +216,33 @@ func TestCorruptionThatOnlyAConsumerSees(t *testing.T) {
 	}
 	awaitLog(t, leader, "corrupt log is whole again")
 	expectRangeRepair(t, c, "t", values)
+}
+
+func TestEveryReplicaCorruptInTheSamePlace(t *testing.T) {
+	c := newCluster(t, 3, "pawl.scrub.interval.ms=200")
+	c.Start()
+	c.CreateTopic("orders", 1, "min.insync.replicas=2")
+	values := produceBatches(t, c, "orders", 3)
+	c.AwaitInSync("orders")
+	c.StopAndCheck()
+	for _, n := range c.Nodes {
+		corruptValue(t, n, values[1])
+	}
+	c.Start()
+	c.AwaitOutput("offsets [1, 3)", "cluster", "health")
+	elect := advised(c, "run pawl recover logs --last-copy on each")[0]
+	values = append(values, produceValues(t, c, "orders", "in service", 1)...)
+
+	for _, n := range c.Nodes {
+		n.Stop()
+	}
+	for _, n := range c.Nodes {
+		if out, err := exec.Command(n.Binary, "recover", "logs", "--data-dir", n.Dir, "--last-copy", "--yes").CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
+	c.Start()
+	c.MustRun(elect...)
+	c.AwaitInSync("orders")
+	expectValues(t, c, "orders", slices.Delete(values, 1, 2))
 }
