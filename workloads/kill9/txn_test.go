@@ -110,7 +110,11 @@ type workers struct {
 func newWorkers(t *testing.T) *workers {
 	w := new(workers)
 	w.ctx, w.cancel = context.WithCancel(t.Context())
-	t.Cleanup(w.stop)
+	t.Cleanup(func() {
+		if !t.Failed() { // a transactional produce to a cluster that is down cannot be cancelled
+			w.stop()
+		}
+	})
 	return w
 }
 
