@@ -9,3 +9,9 @@ func (c *Checker) QuorumLost() {
 		c.lostTerm = max(c.lostTerm, term)
 	}
 }
+
+// outsideRecoveredQuorum reports whether a node's metadata is from the lost quorum or a
+// bootstrapped one. The recovered quorum has then yet to learn that the node's disk is new.
+func (c *Checker) outsideRecoveredQuorum(n *node) bool {
+	return c.lostOffset > 0 && n.image <= c.lostOffset
+}
