@@ -73,9 +73,11 @@ func forkCluster(t *testing.T) (c *testcluster.Cluster, early, later []string) {
 }
 
 func TestForkKeepsTheMajoritysHistory(t *testing.T) {
-	c, early, _ := forkCluster(t)
+	c, early, later := forkCluster(t)
 	newer := c.Nodes[0]
 	newer.Stop()
+	saved := c.MustRun("dump", "--records", newer.Dir)
+	expectOutput(t, saved, early[0], later[len(later)-1])
 	wipeDir(t, newer)
 	newer.Start()
 	awaitHealthy(t, c)
