@@ -37,6 +37,7 @@ func (*isolatedHost) Log(slog.Level, string, ...slog.Attr) {}
 // the whole planned log below the high watermark.
 func serveSalvaged(disk *simdisk.Disk, cfg broker.Config, wall record.Timestamp, plan *storage.Salvage) (err error) {
 	defer func() {
+		//pawl:allow recover this is a host, and it reports the panic as a violation
 		if p := recover(); p != nil {
 			err = fmt.Errorf("the node panics: %v", p)
 		}
