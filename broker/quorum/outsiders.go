@@ -61,17 +61,24 @@ func (o *Outsiders) Observe(m Message, now clock.Instant) []Message {
 	o.record(m, now)
 	asksToJoin := m.word != nil && m.word.kind == joinWord
 	switch {
+	case theirs == q.ID() && theirs.Generation() > 0 && q.last() == foundingIndex:
+		o.addContact(m.From) // the restart has lost the address of the member in JoinRecords
 	case theirs == q.ID() || theirs == 0:
 	case theirs.Supersedes(q.ID()) && q.founded():
 		o.successor = &Successor{Node: m.From, quorum: theirs, contact: sender, self: q.id}
 	case theirs.Supersedes(q.ID()): // its members need not be configured controllers
-		if !slices.Contains(q.contacts, m.From) && len(q.contacts) < maxConfigured {
-			q.contacts = append(q.contacts, m.From)
-		}
+		o.addContact(m.From)
 	case q.ID().Supersedes(theirs) || asksToJoin:
 		return []Message{o.notice(m.From, false)}
 	}
 	return nil
+}
+
+// addContact makes the quorum send its join requests to a node too.
+func (o *Outsiders) addContact(n NodeID) {
+	if q := o.quorum; !slices.Contains(q.contacts, n) && len(q.contacts) < maxConfigured {
+		q.contacts = append(q.contacts, n)
+	}
 }
 
 func (o *Outsiders) record(m Message, now clock.Instant) {

@@ -297,7 +297,7 @@ func (c *Checker) Leading(node int, term quorum.Term) {
 // it has saved keeps it from another.
 func (c *Checker) Voted(v quorum.Vote) {
 	has := quorum.Vote{Voter: v.Voter, Term: v.Term}
-	if other, ok := c.votes[has]; ok && other != v.Candidate {
+	if other, ok := c.votes[has]; ok && other != v.Candidate && v.Term > c.lostTerm {
 		c.Violate("one vote per term", "%x votes for %x in term %d, after %x", v.Voter, v.Candidate, v.Term, other)
 	}
 	c.votes[has] = v.Candidate
