@@ -1,5 +1,7 @@
 package check
 
+import "github.com/pawlbroker/pawl/broker/metadata"
+
 // QuorumLost says that a majority of the voters has lost its disks. Empty nodes may then bootstrap
 // a quorum that repeats the terms and offsets of the lost one, until a recovered quorum, whose
 // terms and offsets are greater, supersedes both.
@@ -10,8 +12,8 @@ func (c *Checker) QuorumLost() {
 	}
 }
 
-// outsideRecoveredQuorum reports whether a node's metadata is from the lost quorum or a
-// bootstrapped one. The recovered quorum has then yet to learn that the node's disk is new.
-func (c *Checker) outsideRecoveredQuorum(n *node) bool {
-	return c.lostOffset > 0 && n.image <= c.lostOffset
+// BeforeRecovery reports whether metadata at an offset is that of the lost quorum or of a
+// bootstrapped one, and not of the recovered quorum.
+func (c *Checker) BeforeRecovery(at metadata.Offset) bool {
+	return c.lostOffset > 0 && at <= c.lostOffset
 }

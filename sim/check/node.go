@@ -459,7 +459,7 @@ func (c *Checker) shorten(n *node, l *life, end record.Offset) {
 // Serves says that a node serves: the cluster knows its process.
 func (c *Checker) Serves(node int) {
 	n := c.nodes[node]
-	if n.cutShort = false; n.lost == untold && !c.outsideRecoveredQuorum(n) {
+	if n.cutShort = false; n.lost == untold && !c.BeforeRecovery(n.image) {
 		n.lost = whole
 	}
 }

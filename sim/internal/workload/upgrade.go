@@ -125,6 +125,9 @@ func (u *upgrader) request(level metadata.FeatureLevel) kmsg.Request {
 // ImageChanged checks the level in a node's new metadata image.
 func (u *upgrader) ImageChanged(m *cluster.Machine) {
 	s, image := u.s, m.Node.Image()
+	if s.Check.BeforeRecovery(image.Offset()) { // a bootstrapped quorum has levels of its own
+		return
+	}
 	if b, ok := image.Broker(m.NodeID()); ok && m.OldRelease && m.Serving() && !slices.Contains(u.oldEpochs, b.Epoch) {
 		u.oldEpochs = append(u.oldEpochs, b.Epoch)
 	}
