@@ -3,9 +3,11 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
 	"strconv"
+	"syscall"
 
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/journal"
@@ -28,7 +30,15 @@ const quorumBackupPrefix = "quorum.corrupt-"
 
 // openQuorum opens the quorum's journal and puts its records in out.
 func (s *Store) openQuorum(mark cleanMark, out *Recovered) error {
-	err := s.replayQuorum(journal.From{Durable: mark.quorum, Exact: out.Clean}, out)
+	from := journal.From{Durable: mark.quorum, Exact: out.Clean}
+	err := s.replayQuorum(from, out)
+	if s.cfg.ReplaceCorruptQuorum && quorumReadError(err) != nil { // only a lasting error is worth a new identity
+		out.Quorum = nil
+		err = s.replayQuorum(from, out)
+		if d := quorumReadError(err); d != nil {
+			err = d
+		}
+	}
 	var damage *DamageError
 	switch {
 	case !errors.As(err, &damage):
@@ -42,6 +52,14 @@ func (s *Store) openQuorum(mark cleanMark, out *Recovered) error {
 		return fmt.Errorf("move the metadata log aside after %v: %w", damage, err)
 	}
 	return s.replayQuorum(journal.From{}, out)
+}
+
+// quorumReadError returns an I/O error of a read as corruption, and nil for any other.
+func quorumReadError(err error) *DamageError {
+	if e := (*fs.PathError)(nil); errors.As(err, &e) && e.Op == "read" && errors.Is(err, syscall.EIO) {
+		return &DamageError{File: path.Join(quorumDir, path.Base(e.Path)), What: "unreadable: " + e.Err.Error()}
+	}
+	return nil
 }
 
 func (s *Store) replayQuorum(from journal.From, out *Recovered) (err error) {

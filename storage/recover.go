@@ -117,15 +117,8 @@ func laterStart(fsys vfs.FS) error {
 		return fmt.Errorf("remove incomplete checkpoint: %w", err)
 	}
 	// A crash in the first start may have left the checkpoint and not all of the
-	// directories. Once there is a file in one of them they are all durable, and
-	// one that is missing is lost. Replay finds out which logs that affects.
-	used, err := usedDirectory(fsys)
-	if err == nil && used == "" {
-		err = makeDirectories(fsys)
-	} else if err == nil {
-		err = fsys.Mkdir(logsDir)
-	}
-	if err != nil {
+	// directories. One that was removed later counts as one whose files were.
+	if err := makeDirectories(fsys); err != nil {
 		return err
 	}
 	// The checkpoint may be there by a rename that was never synced. What is done

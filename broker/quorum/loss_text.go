@@ -11,6 +11,9 @@ func (l *Loss) Cause() string {
 	switch {
 	case len(l.Empty) == 0:
 		return fmt.Sprintf("a majority of the voters, including this node, has returned with empty data directories; node %d still has the cluster's metadata", l.Survivor)
+	case l.Majority && 2*len(l.Empty) == len(l.Voters):
+		return fmt.Sprintf("half of the voters (%s of %s) have returned with empty data directories; node %d still has the cluster's metadata",
+			listNodes(l.Empty), listNodes(l.Voters), l.Survivor)
 	case l.Majority:
 		return fmt.Sprintf("a majority of the voters (%s of %s) has returned with empty data directories; node %d still has the cluster's metadata",
 			listNodes(l.Empty), listNodes(l.Voters), l.Survivor)

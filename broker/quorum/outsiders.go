@@ -170,10 +170,15 @@ type Loss struct {
 // Loss returns the loss that this node has found or was told of, or nil.
 func (o *Outsiders) Loss(now clock.Instant) *Loss {
 	q := o.quorum
+	var told *Loss // by the lowest node id, so that the report does not alternate
 	for _, s := range o.seen {
-		if o.recent(s.lostAt, now) && !q.ID().Supersedes(s.quorum) && (s.quorum != q.ID() || q.last() == foundingIndex) {
-			return &Loss{Survivor: nodeOf(s.id), Majority: true}
+		if o.recent(s.lostAt, now) && !q.ID().Supersedes(s.quorum) && (s.quorum != q.ID() || q.last() == foundingIndex) &&
+			(told == nil || nodeOf(s.id) < told.Survivor) {
+			told = &Loss{Survivor: nodeOf(s.id), Majority: true}
 		}
+	}
+	if told != nil {
+		return told
 	}
 	return o.ownLoss(now)
 }

@@ -39,8 +39,8 @@ func (c *Checker) Altered(node int) {
 // WasAltered reports whether Altered was called for a node's present disk.
 func (c *Checker) WasAltered(node int) bool { return c.nodes[node].altered }
 
-// SingleCopy says that a partition has min.insync.replicas=1, so that one node's files may
-// hold the only eligible copy of a committed record.
+// SingleCopy says that a partition may be led by a restarted replica without a comparison of
+// logs, because it has min.insync.replicas=1 or allows unclean elections.
 func (c *Checker) SingleCopy(p history.Partition) { c.single[p] = true }
 
 func (c *Checker) onlyCopyAltered(name history.Partition, p *metadata.Partition) bool {

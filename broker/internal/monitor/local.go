@@ -99,6 +99,9 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 			p.NextStep = "there is no other replica: stop the node and run pawl recover logs on its data directory"
 		} else if sole {
 			p.NextStep = "there is no other replica: delete the corrupt records with pawl topic trim"
+		} else if ok && r.Offline && r.Leader && len(state.ISR)+len(state.ELR) == 1 && v.Image.FeatureLevel() >= metadata.LevelRecovery {
+			p.NextStep = fmt.Sprintf("no other replica is known to be complete: to serve the records of one that is intact, "+
+				"run pawl cluster elect %s %d --unclean --replica NODE; otherwise %s", r.Topic, r.Index, p.NextStep)
 		}
 		problems = append(problems, p)
 	}

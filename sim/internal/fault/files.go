@@ -67,6 +67,10 @@ func damageFile(f *occurrence) {
 		pos := pickPosition(f.rng, data)
 		switch f.rng.IntN(8) {
 		case 0:
+			if dir := path.Dir(name); dir != "." && f.rng.IntN(3) == 0 {
+				maps.DeleteFunc(files, func(name string, _ []byte) bool { return name == dir || strings.HasPrefix(name, dir+"/") })
+				return dir + " removed"
+			}
 			delete(files, name)
 			return name + " removed"
 		case 1:

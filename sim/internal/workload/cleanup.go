@@ -88,6 +88,7 @@ func (c *cleanupWorkload) topics() (list []kafka.NewTopic) {
 		topic := c.s.NewTopic(t.Name, 1)
 		if t.Unclean {
 			topic.Replication = 2
+			c.s.Check.SingleCopy(history.Partition{Topic: t.Name})
 		}
 		maps.Copy(topic.Configs, t.DrawConfigs(c.s.Kernel.Stream(t.Name)))
 		list = append(list, topic)

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
@@ -51,7 +52,7 @@ func lossyTopic(s *Set) hooks {
 					s.Lossy.Elect(i)
 				}
 			}
-			settleDivergence(s)
+			chooseHistories(s)
 		},
 		count: func(counts map[string]int64) {
 			counts["unclean election"] = s.Check.Unclean
@@ -93,18 +94,27 @@ func startLossyClient(s *Set) {
 	s.background = append(s.background, s.Lossy)
 }
 
-// settleDivergence chooses a history wherever a follower of the lossy topic keeps committed
-// records that its leader lacks.
-func settleDivergence(s *Set) {
+// chooseHistories runs the unclean elections that health advises for the lossy topic: where a
+// follower keeps committed records that its leader lacks, and where the only eligible replica
+// is offline.
+func chooseHistories(s *Set) {
 	for _, m := range s.Machines {
-		if !s.Config.AltersFiles() || !m.Serving() {
+		if !s.Config.Destroys() || !m.Serving() {
 			continue
 		}
 		for _, r := range m.Node.Sample(telemetry.WithPartitions).Partitions {
-			if p, ok := s.LossyPartition(r.Index); ok && r.Topic == LossyTopic && r.Diverged != "" && p.Leader != metadata.NoNode {
+			p, ok := s.LossyPartition(r.Index)
+			if !ok || r.Topic != LossyTopic || p.Leader == metadata.NoNode {
+				continue
+			}
+			rng := s.Kernel.Stream("history", uint64(p.Epoch))
+			switch others := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return n == p.Leader }); {
+			case r.Diverged != "":
 				s.Count("operator: chose between diverged replicas")
-				choices := [...]metadata.NodeID{m.NodeID(), p.Leader}
-				s.Lossy.ElectReplica(r.Index, choices[s.Kernel.Stream("divergence", uint64(p.Epoch)).IntN(2)])
+				s.Lossy.ElectReplica(r.Index, [...]metadata.NodeID{m.NodeID(), p.Leader}[rng.IntN(2)])
+			case r.Offline && r.Leader && len(p.ISR) == 1 && len(others) > 0 && s.HealsFiles() && s.Check.WasAltered(m.Index):
+				s.Count("operator: replaced an offline leader")
+				s.Lossy.ElectReplica(r.Index, others[rng.IntN(len(others))])
 			}
 		}
 	}
