@@ -216,7 +216,7 @@ func (s *Store) decodeLog(r *reader, version uint32) *Log {
 	}
 	if version > 2 {
 		if deleted := r.bytes(); len(deleted) > 0 {
-			l.deleted = &deleted
+			l.setDeletedSnapshot(deleted)
 		}
 	}
 	if version > 3 {

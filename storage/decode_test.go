@@ -122,7 +122,7 @@ func TestOlderCheckpoints(t *testing.T) {
 	v := newSnapshot(s.newSegment(id, 5, 2))
 	v.end, v.size, v.indexed = 9, 400, 2
 	v.pending = []indexEntry{{first: 7, pos: 200, len: 200, batches: 1}}
-	s.logs[id] = &Log{view: v, upTo: 5, deleted: new([]byte("before"))}
+	s.logs[id] = &Log{view: v, upTo: 5, rare: &rareLogState{deleted: []byte("before")}}
 	head := encodeCheckpointHead(100, 1, 0, 1)
 	three := s.logs[id].appendTo(slices.Clone(head))
 	c, err := s.decode(three)

@@ -112,7 +112,7 @@ func (r *replay) apply(rec logRecord) error {
 	case l == nil:
 		return r.misfit("log " + rec.log.String() + " is unknown")
 	}
-	l.mark = nil
+	l.clearMark()
 	l.noteSynced(rec)
 	switch {
 	case rec.kind == kindSynced:

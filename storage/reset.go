@@ -33,7 +33,8 @@ func (s *Store) Reset(id LogID, start record.Offset) (View, error) {
 		s.dropAll(l.view)
 	}
 	l.view = newSnapshot(s.newSegment(id, start, r.next))
-	l.snapshot, l.upTo, l.deleted = nil, start, nil
+	l.snapshot, l.upTo = nil, start
+	l.setDeletedSnapshot(nil)
 	return View{l.view}, nil
 }
 
@@ -46,7 +47,8 @@ func (r *replay) reset(l *replayed, rec logRecord) {
 		r.logs[rec.log], r.s.logs[rec.log] = l, l.Log
 		r.s.ids = nil
 	}
-	l.view, l.snapshot, l.upTo, l.deleted = v, nil, rec.offset, nil
+	l.view, l.snapshot, l.upTo = v, nil, rec.offset
+	l.setDeletedSnapshot(nil)
 	l.after, l.afterFrom, l.hole, l.raised = nil, rec.offset, nil, logRecord{}
 	l.skipped, l.tailLost, l.unsyncedFrom = nil, false, nil
 	l.indexes = map[*segment]missing{}

@@ -42,11 +42,13 @@ type logMark struct {
 	generation uint32
 }
 
-func (l *Log) setMark(d *DamageError) { l.mark = &logMark{d, l.view.end, l.view.generation} }
+func (l *Log) setMark(d *DamageError) {
+	l.setRareState(l.deletedSnapshot(), &logMark{d, l.view.end, l.view.generation})
+}
 
 // marked returns the log's mark, or nil.
 func (l *Log) marked() *DamageError {
-	if m := l.mark; m != nil && m.end == l.view.end && m.generation == l.view.generation {
+	if m := l.rareState().mark; m != nil && m.end == l.view.end && m.generation == l.view.generation {
 		return m.damage
 	}
 	return nil
@@ -68,7 +70,7 @@ func (e *Edits) Resume(id LogID) {
 		return
 	}
 	e.change(func() View {
-		l.mark = nil
+		l.clearMark()
 		return View{l.view}
 	}, logRecord{kind: kindStart, place: place{log: id}, offset: l.view.start, deleted: l.deletedSnapshot()})
 }

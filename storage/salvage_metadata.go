@@ -149,8 +149,8 @@ func metadataOf(log *Log) *logMetadata {
 		}
 	}
 	switch d := v.damage; {
-	case log.mark != nil:
-		l.endKnown = log.mark.damage.Pos&markEndUnknown == 0
+	case log.rareState().mark != nil:
+		l.endKnown = log.rareState().mark.damage.Pos&markEndUnknown == 0
 	case d != nil && d.File == v.active.name() && d.Pos >= v.size: // replay stopped at a missing extent
 		l.exact, l.endKnown = false, false
 	}

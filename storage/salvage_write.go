@@ -116,7 +116,7 @@ func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 	v.begin(active)
 	v.generation, v.compaction, v.epochs = active.generation, m.compaction, raiseEpochs(v.epochs, v.start)
 	dateGaps(v.segments)
-	log := &Log{view: v, snapshot: m.snapshot, upTo: m.upTo, deleted: &m.deletedSnapshot}
+	log := &Log{view: v, snapshot: m.snapshot, upTo: m.upTo, rare: &rareLogState{deleted: m.deletedSnapshot}}
 	if mark := w.mark(l, accepted); mark != nil {
 		log.setMark(mark)
 	}

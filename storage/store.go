@@ -28,17 +28,34 @@ type Log struct {
 	view     *snapshot
 	snapshot []byte        // opaque, of the node's
 	upTo     record.Offset // the log end that snapshot belongs to
-	deleted  *[]byte       // see deletedSnapshot; a pointer, because most logs have none
-	mark     *logMark      // see marked
+	rare     *rareLogState // nil in most logs
+}
+
+// rareLogState is immutable, since copies of a Log share it.
+type rareLogState struct {
+	deleted []byte   // see deletedSnapshot
+	mark    *logMark // see marked
+}
+
+func (l *Log) rareState() rareLogState {
+	if l.rare == nil {
+		return rareLogState{}
+	}
+	return *l.rare
+}
+
+func (l *Log) setRareState(deleted []byte, mark *logMark) {
+	if l.rare = nil; deleted != nil || mark != nil {
+		l.rare = &rareLogState{deleted, mark}
+	}
 }
 
 // deletedSnapshot returns the snapshot of what was before the log start.
-func (l *Log) deletedSnapshot() []byte {
-	if l.deleted == nil {
-		return nil
-	}
-	return *l.deleted
-}
+func (l *Log) deletedSnapshot() []byte { return l.rareState().deleted }
+
+func (l *Log) setDeletedSnapshot(deleted []byte) { l.setRareState(deleted, l.rareState().mark) }
+
+func (l *Log) clearMark() { l.setRareState(l.deletedSnapshot(), nil) }
 
 // Store is all logs of a data directory and the quorum's journal.
 //

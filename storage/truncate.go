@@ -83,7 +83,8 @@ func (l *Log) forgetSnapshot() {
 
 // begin makes the log one that begins where after does, by a raise.
 func (l *Log) begin(after *snapshot, deleted []byte) {
-	l.view, l.deleted = after, &deleted
+	l.view = after
+	l.setDeletedSnapshot(deleted)
 	if l.upTo < after.start {
 		l.snapshot, l.upTo = deleted, after.start
 	}

@@ -85,15 +85,22 @@ type (
 	RemoveTopic struct{ ID TopicID }
 
 	// Partition is one partition as it is from now on. It is the next partition
-	// of its topic, or one that exists.
+	// of its topic, or one that exists. Its fields are ordered to leave no padding.
 	Partition struct {
-		Topic       TopicID
-		Index       int32
-		Replicas    []NodeID // in order of preference; no node twice
-		ISR         []NodeID // a subset of Replicas
-		Leader      NodeID   // in ISR, or NoNode
-		LeaderEpoch record.LeaderEpoch
-		Epoch       PartitionEpoch
+		Topic TopicID
+		Index int32
+		// UncleanEpoch is the leader epoch of the latest unclean election, or 0. Committed
+		// records of earlier epochs may have been given up. It needs LevelRecovery.
+		UncleanEpoch record.LeaderEpoch
+		Replicas     []NodeID // in order of preference; no node twice
+		ISR          []NodeID // a subset of Replicas
+		Leader       NodeID   // in ISR, or NoNode
+		LeaderEpoch  record.LeaderEpoch
+		Epoch        PartitionEpoch
+		// Recovering says the leader was elected out of neither ISR nor ELR, and
+		// has not said since that it has come to terms with that (KIP-704). Then
+		// ISR is the leader alone.
+		Recovering bool
 
 		// ELR are the replicas that left the ISR after it was smaller than the
 		// minimum, and so have everything that was committed: any of them may
@@ -108,16 +115,9 @@ type (
 		// in both was being brought in by a reassignment that was given up, and
 		// has not gone yet.
 		Adding, Removing []NodeID
-		// Recovering says the leader was elected out of neither ISR nor ELR, and
-		// has not said since that it has come to terms with that (KIP-704). Then
-		// ISR is the leader alone.
-		Recovering bool
 		// Restarted are the members of ELR whose process has restarted since they were in
 		// sync, so that their files may have lost records. It needs LevelRecovery.
 		Restarted []NodeID
-		// UncleanEpoch is the leader epoch of the latest unclean election, or 0. Committed
-		// records of earlier epochs may have been given up. It needs LevelRecovery.
-		UncleanEpoch record.LeaderEpoch
 	}
 
 	// ConfigureTopic sets one configuration of a topic, or, if Unset, removes it.
