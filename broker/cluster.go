@@ -113,7 +113,9 @@ func (c *cluster) wake(now clock.Instant, diskStalled bool) {
 // restore goes on with the metadata log that was saved.
 func (n *Node) restore(rec *storage.Recovered) {
 	c := &n.cluster
-	o, err := office.New(n.cfg.office(), n.env.Rand, rec.Quorum, &c.officeOut)
+	cfg := n.cfg.office()
+	cfg.Quorum.NoBootstrap = slices.ContainsFunc(rec.Logs, func(l storage.RecoveredLog) bool { return l.ID != storage.MissingLogs() })
+	o, err := office.New(cfg, n.env.Rand, rec.Quorum, &c.officeOut)
 	if err != nil {
 		n.stop(fmt.Errorf("metadata log: %w", err))
 		return

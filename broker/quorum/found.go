@@ -91,7 +91,7 @@ func (q *Quorum) greet(out *Out) {
 }
 
 func (q *Quorum) hello(to NodeID, out *Out) {
-	if p := q.peer(to); p != nil {
+	if p := q.peer(to); p != nil && (q.founded() || !q.cfg.NoBootstrap) {
 		q.say(to, &word{kind: helloWord, id: q.id, seen: p.id, voters: q.configured}, out)
 	}
 }
@@ -172,7 +172,7 @@ func (q *Quorum) takeHello(m Message, out *Out) {
 
 // mayFound founds the quorum if this node is to, and everybody is there.
 func (q *Quorum) mayFound() {
-	if q.configured[0] != q.cfg.ID || q.found != nil {
+	if q.configured[0] != q.cfg.ID || q.found != nil || q.cfg.NoBootstrap {
 		return
 	}
 	ids := []uint64{q.id}

@@ -63,6 +63,9 @@ type Config struct {
 	// JoinOnly is set in place of Voters. The node never bootstraps a quorum, and
 	// asks the nodes given to AddContact to join theirs.
 	JoinOnly bool
+	// NoBootstrap keeps a node that belongs to no quorum from helping to bootstrap one, because
+	// it has data of an existing cluster.
+	NoBootstrap bool
 	// Address is where other nodes reach this one. It is not looked at; the
 	// leader's Out has it when this node joins.
 	Address string

@@ -205,3 +205,28 @@ func TestSoleVoterGetsItsMetadataLogFromAnObserver(t *testing.T) {
 	awaitHealthy(t, c)
 	expectValues(t, c, "orders", values)
 }
+
+// A node that has partitions and no metadata belongs to an existing cluster.
+func TestNodeWithPartitionsDoesNotBootstrapACluster(t *testing.T) {
+	c := newCluster(t, 3)
+	c.Start()
+	c.CreateTopic("orders", 1)
+	produceValues(t, c, "orders", "before", 10)
+	for _, n := range c.Nodes {
+		n.Kill()
+	}
+	must(t, os.RemoveAll(filepath.Join(c.Nodes[1].Dir, "quorum")))
+	wipeDir(t, c.Nodes[0])
+	wipeDir(t, c.Nodes[2])
+	for _, n := range c.Nodes {
+		n.Launch()
+	}
+	for _, n := range c.Nodes {
+		awaitLog(t, n, "no quorum yet")
+	}
+	for _, n := range c.Nodes {
+		if strings.Contains(n.Log(), "\nready\n") {
+			t.Errorf("node %d serves an empty cluster", n.ID)
+		}
+	}
+}
