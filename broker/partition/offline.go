@@ -89,7 +89,13 @@ func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
 	}
 	state, ok := t.image.Partition(p.topic.ID, p.index)
 	mayBeIntact := func(n metadata.NodeID) bool { return n != t.node.Self && !slices.Contains(d.corruptToo, n) }
-	if !ok || !t.MetadataRecent(now) || !slices.ContainsFunc(state.ISR, mayBeIntact) {
+	if !ok || !t.MetadataRecent(now) {
+		return false
+	}
+	// The damage may be in uncommitted records that only this leader has. An eligible replica can
+	// then neither supply them nor catch up, but it can lead.
+	canTakeOver := func(n metadata.NodeID) bool { b := t.broker(n); return mayBeIntact(n) && b != nil && b.Active }
+	if !slices.ContainsFunc(state.ISR, mayBeIntact) && !(p.replica.Leading() && d.stalled && slices.ContainsFunc(state.ELR, canTakeOver)) {
 		return false
 	}
 	if p.replica.Leading() {
