@@ -175,7 +175,9 @@ func (c *Checker) glance(n *node, g partition.Glance) {
 	case g.Damage != nil:
 		was.damaged = true
 		c.damaged(n, p, g.Damage.Error())
-		c.rises(n, was, g, p, g.LeaderEpoch == was.epoch)
+		if !was.unknown { // else the model does not describe this log, which is not served
+			c.rises(n, was, g, p, g.LeaderEpoch == was.epoch)
+		}
 		return
 	case g.LogStart > g.HighWatermark || g.HighWatermark > g.OnDisk || g.OnDisk > g.LogEnd:
 		c.Violate("order of offsets", "%s: log start %d, high watermark %d, on disk %d, log end %d", p, g.LogStart, g.HighWatermark, g.OnDisk, g.LogEnd)

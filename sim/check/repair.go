@@ -15,7 +15,7 @@ import (
 func (c *Checker) repairDone(n *node, r job.Result) {
 	switch j := r.Job.(type) {
 	case job.Inspect, job.ReadCopy:
-		if errors.As(r.Err, new(*storage.DamageError)) && !c.Rotten && !n.altered && !c.Dropped && !c.ReadErrors {
+		if errors.As(r.Err, new(*storage.DamageError)) && !c.Rotten && !n.altered && !c.Dropped && !c.ReadErrors && !n.unsynced { // a failed sync may drop pages
 			c.Violate("no spurious corruption", "node %d: %v: %v", n.id, j, r.Err)
 		}
 	case job.Patch:

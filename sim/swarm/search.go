@@ -92,6 +92,6 @@ func (c *Config) drawSearch(seed uint64) {
 	}
 	// Before the upgrade, a read without a lease waits for the next heartbeat.
 	if c.Cleanup.Upgrade != 0 && c.Timing.LeaseMillis != 0 {
-		c.PatienceMillis = max(c.PatienceMillis, 2*c.Timing.HeartbeatMillis)
+		c.PatienceMillis = max(c.PatienceMillis, 2*max(c.Timing.HeartbeatMillis, 100))
 	}
 }

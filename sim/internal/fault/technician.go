@@ -72,6 +72,7 @@ func (t *technician) needsRestart(m *cluster.Machine) bool {
 	other := func(n metadata.NodeID) bool { return n != m.NodeID() }
 	return slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool {
 		p, ok := t.c.Check.Newest().Partition(s.Log.Topic, s.Log.Partition)
-		return s.Damage != nil && !(ok && slices.ContainsFunc(p.ISR, other))
+		lossy := t.c.LossyTopics[s.Topic] && t.c.Check.WasAltered(m.Index) // its operator elects another replica
+		return s.Damage != nil && !lossy && !(ok && slices.ContainsFunc(p.ISR, other))
 	})
 }

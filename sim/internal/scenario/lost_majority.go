@@ -23,6 +23,12 @@ func lostMajority(e *env) {
 	if len(e.Machines) == 1 || rng.IntN(4) != 0 || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() {
 		return
 	}
+	if e.Group != nil { // the group's partition of __consumer_offsets may be lost
+		for _, m := range e.Group.Members {
+			m.End()
+		}
+		e.RunFor(adminLimit + 3*newGroup(e).session)
+	}
 	if e.AwaitConvergence(); e.LivenessWaived() {
 		return
 	}
