@@ -125,6 +125,7 @@ func (p *Partition) summarize(sum *telemetry.Replicas) {
 	sum.SizeBytes += p.view.Size()
 	count(&sum.Offline, p.offline != nil)
 	count(&sum.Corrupt, p.damage() != nil)
+	count(&sum.Diverged, p.kept() != nil)
 	count(&sum.Leaders, r.Leading())
 	count(&sum.AtMinISR, r.AtMinISR())
 	count(&sum.UnderMinISR, r.UnderMinISR())

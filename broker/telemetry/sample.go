@@ -86,6 +86,7 @@ type Replicas struct {
 	UnderReplicated, AtMinISR, UnderMinISR int
 
 	Corrupt        int // see Partition.Corruption
+	Diverged       int // see Partition.Diverged
 	SizeBytes      int64
 	MaxFollowerLag int64 // records
 

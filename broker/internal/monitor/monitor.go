@@ -189,7 +189,7 @@ func (m *Monitor) observe(v *view, in Input, commits []groupCommits) {
 	for _, p := range m.peers.reporting(in.Now) {
 		commits = append(commits, p.report.Commits...)
 	}
-	if len(commits) > 0 || v.Replicas.Corrupt > 0 || m.predictions.due(v.Uptime) {
+	if len(commits) > 0 || v.Replicas.Corrupt+v.Replicas.Diverged > 0 || m.predictions.due(v.Uptime) {
 		detailed := in.Sample(telemetry.WithPartitions)
 		v.Topics, v.Partitions = detailed.Topics, detailed.Partitions
 	}

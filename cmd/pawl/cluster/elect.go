@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -19,10 +21,16 @@ import (
 )
 
 func elect(a *cli.App) *cobra.Command {
-	var unclean bool
+	var unclean, all bool
 	var replica int32
 	cmd := &cobra.Command{
-		Use: "elect TOPIC PARTITION", Short: "Elect a leader for a partition", Args: cli.Positional("TOPIC", "PARTITION"),
+		Use: "elect TOPIC PARTITION", Short: "Elect a leader for a partition",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if all {
+				return cli.Positional()(cmd, args)
+			}
+			return cli.Positional("TOPIC", "PARTITION")(cmd, args)
+		},
 		Long: `Run a preferred leader election for a partition. With --unclean, any live replica is elected if no in-sync or eligible
 replica is available. Records that it lacks are lost, including acknowledged ones.
 
@@ -30,8 +38,15 @@ With --replica, that replica is elected even if the partition has a leader, and 
 settles a replica-diverged problem of pawl cluster health.`,
 		Example: `  pawl cluster elect orders 0
   pawl cluster elect orders 0 --unclean
-  pawl cluster elect orders 0 --unclean --replica 2`,
+  pawl cluster elect orders 0 --unclean --replica 2
+  pawl cluster elect --all --unclean`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if all && (!unclean || cmd.Flags().Changed("replica")) {
+				return cli.Usage("--all needs --unclean and takes no --replica; for preferred leaders, use pawl cluster leaders --rebalance")
+			}
+			if all {
+				return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error { return electAll(ctx, a, admin) })
+			}
 			partition, err := strconv.ParseInt(args[1], 10, 32)
 			if err != nil || partition < 0 {
 				return cli.Usage("PARTITION %s: want a number", args[1])
@@ -62,8 +77,34 @@ settles a replica-diverged problem of pawl cluster health.`,
 		},
 	}
 	cmd.Flags().BoolVar(&unclean, "unclean", false, "run an unclean leader election, which may lose acknowledged records")
+	cmd.Flags().BoolVar(&all, "all", false, "with --unclean, elect for every partition that has no leader")
 	cmd.Flags().Int32Var(&replica, "replica", 0, "with --unclean, the node whose log the partition keeps")
 	return cmd
+}
+
+// electAll runs an unclean election for every partition without a leader.
+func electAll(ctx context.Context, a *cli.App, admin *kadm.Client) error {
+	results, err := admin.ElectLeaders(ctx, kadm.ElectLiveReplica, nil)
+	if err != nil {
+		return err
+	}
+	elected, failed := []string{}, []string{}
+	for _, topic := range slices.Sorted(maps.Keys(results)) {
+		for _, partition := range slices.Sorted(maps.Keys(results[topic])) {
+			if r := results[topic][partition]; r.Err == nil {
+				elected = append(elected, name(topic, partition))
+			} else if !errors.Is(r.Err, kerr.ElectionNotNeeded) {
+				failed = append(failed, fmt.Sprintf("%s: %v", name(topic, partition), cli.Because(r.Err, r.ErrMessage)))
+			}
+		}
+	}
+	if err := a.Print(struct {
+		Elected []string `json:"elected"`
+		Failed  []string `json:"failed"`
+	}{elected, failed}, func(w io.Writer) { fmt.Fprintf(w, "elected a leader for %d partitions\n", len(elected)) }); err != nil || len(failed) == 0 {
+		return err
+	}
+	return fmt.Errorf("%d elections failed, first %s", len(failed), failed[0])
 }
 
 // checkChoiceSupported rejects a cluster that would ignore wire.TagReplica.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/survivor"
@@ -82,6 +83,10 @@ func (n *runningNodes) checkQuorumLost(confirmed bool) error {
 	}
 	if r := n.successor(); r != nil {
 		return fmt.Errorf("the quorum was already recovered, and runs at %s; add --rejoin to join it, or stop its nodes first to recover from this node instead", r.Address)
+	}
+	if len(n.unknown) > 0 {
+		return fmt.Errorf("cannot tell whether the quorum still works, because running nodes gave no answer (%s); "+
+			"pass their credentials with --command-config, or stop them first", strings.Join(n.unknown, "; "))
 	}
 	log := n.node.Log
 	var intact []quorum.NodeID

@@ -207,7 +207,10 @@ func TestSurvivorWasNotInSync(t *testing.T) {
 	expectOutput(t, recoverQuorum(c, survivor), "replica is not in sync", "pawl cluster elect TOPIC PARTITION --unclean")
 	c.Start()
 	awaitVoters(t, c, 1, 2, 3)
-	c.AwaitOutput("elected a leader", "cluster", "elect", "orders", "0", "--unclean")
+	testcluster.Await(t, func() error {
+		_, err := c.Run("cluster", "elect", "--all", "--unclean")
+		return err
+	})
 	awaitHealthy(t, c)
 	expectValues(t, c, "orders", values)
 }

@@ -131,7 +131,7 @@ func TestOperatorEndsTheWaitForAReplica(t *testing.T) {
 func TestFollowerKeepsCommittedRecords(t *testing.T) {
 	for choice, name := range []string{"keep the follower's records", "drop them"} {
 		t.Run(name, func(t *testing.T) {
-			r := newRestoredReplica(t, "pawl.recovery.wait.ms=100")
+			r := newRestoredReplica(t, "pawl.recovery.wait.ms=100", "pawl.monitor.interval.ms=500")
 			r.restored.Start()
 			awaitLog(t, r.Nodes[0], "electing a restarted replica without comparing its log")
 			r.intact.Start()
