@@ -38,7 +38,7 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 		out.Missing = true
 		payload, err = firstStart(fsys, cfg)
 	case err == nil:
-		err = laterStart(fsys)
+		err = laterStart(fsys, cfg)
 	}
 	if err != nil {
 		return nil, out, err
@@ -112,13 +112,24 @@ func requireUnused(fsys vfs.FS) error {
 }
 
 // laterStart readies a directory that has a checkpoint.
-func laterStart(fsys vfs.FS) error {
+func laterStart(fsys vfs.FS, cfg Config) error {
 	if err := fsys.Remove(checkpointName + checkpoint.Suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove incomplete checkpoint: %w", err)
 	}
 	// A crash in the first start may have left the checkpoint and not all of the
-	// directories. One that was removed later counts as one whose files were.
-	if err := makeDirectories(fsys); err != nil {
+	// directories. Once there is a file in one of them they are all durable, and one
+	// that is missing is lost. Only a node with other voters can do without its metadata.
+	used, err := usedDirectory(fsys)
+	if err == nil && used != "" && used != quorumDir && !cfg.ReplaceCorruptQuorum {
+		var names []string
+		if names, err = fsys.List(""); err == nil && !slices.Contains(names, quorumDir) {
+			err = fmt.Errorf("%w: the directory %s is missing", ErrCorruptQuorum, quorumDir)
+		}
+	}
+	if err == nil {
+		err = makeDirectories(fsys)
+	}
+	if err != nil {
 		return err
 	}
 	// The checkpoint may be there by a rename that was never synced. What is done

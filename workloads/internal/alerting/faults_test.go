@@ -104,7 +104,7 @@ func testCorruption(t *testing.T, binary string) {
 	c.awaitSent("corruption", n.ID, "firing")
 
 	reader := c.Client(kgo.ConsumeTopics("sole")) // its fetch takes the replica offline
-	c.awaitProblem("corruption", n.ID, ".log at ", "pawl topic delete")
+	c.awaitProblem("corruption", n.ID, ".log at ", "pawl recover logs")
 	reader.Close()
 	testcluster.Await(t, func() error {
 		cmd := exec.CommandContext(t.Context(), binary, "produce", "sole", "--brokers", n.Addr, "--timeout", "1s")

@@ -148,9 +148,13 @@ func TestSoleVoterStopsWithoutItsMetadataLog(t *testing.T) {
 	n.Kill()
 	backup := copyDir(t, n)
 	for cause, damage := range map[string]func(){
-		"corrupt metadata log":       func() { editQuorumJournal(t, n, corruptFirstGroup) },
-		"is missing or truncated":    func() { must(t, os.RemoveAll(filepath.Join(n.Dir, "quorum"))) },
-		"but the directory has 1 pa": func() { editQuorumJournal(t, n, func(data []byte) []byte { return data[:1024] }) },
+		"corrupt metadata log":        func() { editQuorumJournal(t, n, corruptFirstGroup) },
+		"directory quorum is missing": func() { must(t, os.RemoveAll(filepath.Join(n.Dir, "quorum"))) },
+		"journal file is truncated":   func() { editQuorumJournal(t, n, func(data []byte) []byte { return data[:1024] }) },
+		"but the directory has 1 partition logs": func() {
+			must(t, os.RemoveAll(filepath.Join(n.Dir, "quorum")))
+			must(t, os.Mkdir(filepath.Join(n.Dir, "quorum"), 0o700))
+		},
 	} {
 		restoreDir(t, n, backup)
 		damage()
