@@ -2,6 +2,8 @@ package standalone_test
 
 import (
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,9 +13,12 @@ import (
 // more keeps little of each, whatever was written to them.
 func TestIdlePartitionIsSmall(t *testing.T) {
 	const (
-		partitions = 2000 // enough for a buffer that some room keeps not to count
+		partitions = 4000 // enough for buffers and one-time allocations not to count
 		limit      = 1700 // bytes of live heap; 1340 to 1470 when this was written, as a checkpoint is under way or not
 	)
+	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		t.Skip("the race detector pads small allocations; the ordinary build checks this limit")
+	}
 	w := dial(t, serve(t))
 	create := func(name string, partitions int32) {
 		req := kmsg.NewPtrCreateTopicsRequest()
