@@ -103,7 +103,7 @@ func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
 		assert.Reached("partition: corrupt leader hands over")
 		return true
 	}
-	// A follower harms nobody, so it waits until min.insync.replicas can do without it.
+	// A corrupt follower does not block replication, so it stays until the ISR meets its minimum without it.
 	spare := p.expendable || len(state.ISR) > int(p.topic.Config.MinInSyncReplicas) || len(state.ISR) == len(state.Replicas)
 	return spare && (d.wantsRecopy || d.stalled && !t.canCopyRanges(p))
 }

@@ -95,7 +95,7 @@ func TestOneNodesFilesCostNothing(t *testing.T) {
 			t.Logf("round %d: %s %s", round, d.apply(t, victim.Dir, files, earlier, rng), d.how)
 			earlier = files
 
-			// The last node returns only when the others have had time to elect without it.
+			// The delay of the last node is part of the fault. Every check must hold for any length of it.
 			order := rng.Perm(len(c.Nodes))
 			last := c.Nodes[order[0]]
 			for _, i := range order[1:] {

@@ -127,7 +127,7 @@ func TestReplicasLoseDifferentSegments(t *testing.T) {
 }
 
 // TestLogIsKeptWhileItHasTheOnlyIntactCopy gives a follower damage that needs a whole new copy,
-// and its leader damage that nobody has noticed.
+// and corrupts a range of the leader that no read has reached yet.
 func TestLogIsKeptWhileItHasTheOnlyIntactCopy(t *testing.T) {
 	c := newCluster(t, 3)
 	c.Start()
