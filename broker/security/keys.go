@@ -35,6 +35,8 @@ var keys = []Key{
 	{Name: JAASFileKey, global: true, Doc: "JAAS file whose `KafkaServer` or `name.KafkaServer` section replaces a missing `sasl.jaas.config`. Also read from `-D` in `KAFKA_OPTS`."},
 	{Name: "pawl.authentication.max.pending", Default: "512", check: between(1, math.MaxInt32), Doc: "Connections per listener that may be authenticating. Further ones wait, and replace those that have taken over a second."},
 	{Name: "pawl.authentication.timeout.ms", Default: "10000", check: between(1, 30_000), Doc: "Time for the TLS handshake and SASL authentication of a new connection."},
+	{Name: "pawl.peer.plaintext.controllers", Default: "false", global: true, check: oneOf("true", "false"),
+		Doc: "On a node with `process.roles=broker`, connect to dedicated controllers in plaintext and trust plaintext peers at their addresses; see [Security](security.md)."},
 	{Name: "pawl.peer.principals", global: true, Doc: "Principals of the other nodes, separated by semicolons. The node's own certificate or user name is always accepted."},
 	{Name: "pawl.peer.security.mode", Default: "require", global: true, check: oneOf("accept", "connect", "require"),
 		Doc: "Step in securing a running cluster. `accept` takes secure and plaintext peer connections and opens plaintext ones, `connect` opens secure ones, and `require` rejects plaintext."},
