@@ -84,7 +84,7 @@ func mayMatchLate(block []byte, size int) bool {
 	return false
 }
 
-// lz4Flaw checks the first frame, which is the only one that Java reads.
+// lz4Flaw checks that src is one frame. Java ignores what follows it, and librdkafka fails.
 func lz4Flaw(src []byte, size int) string {
 	flags, descriptor := src[4], src[5]
 	switch {
@@ -103,8 +103,10 @@ func lz4Flaw(src []byte, size int) string {
 				return "data after the first end mark"
 			}
 			at += 4 * bit(flags, lz4ContentChecksumBit)
-			if at <= len(src) {
+			if at == len(src) {
 				return ""
+			} else if at < len(src) {
+				return "bytes after the first frame"
 			}
 		}
 		if n == 0 || n > len(src)-at {

@@ -3,7 +3,11 @@ package codec
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
+	"slices"
 	"testing"
+
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // commonFrame wraps one compressed block.
@@ -66,4 +70,19 @@ func FuzzOnePassLZ4(f *testing.F) {
 		checkOnePass(t, commonFrame(data))
 		checkOnePass(t, commonFrame(append(runOfBytes(lz4CommonBlockBytes-int(freeBytes)), data...)))
 	})
+}
+
+// The Java consumer ignores a second frame without data, but librdkafka fails on it.
+func TestLZ4BytesAfterTheFrameAreRejectedButStayReadable(t *testing.T) {
+	plain := record.NewBuilder().Append(1, []byte("k"), bytes.Repeat([]byte("a"), 40)).Build(record.Options{})
+	frame, _ := Compress(LZ4, nil, plain.Payload())
+	for name, trailer := range map[string]string{"empty": lz4CommonHeader + "\x00\x00\x00\x00", "skippable": "\x50\x2a\x4d\x18\x01\x00\x00\x00\xff"} {
+		b := plain.WithRecords(LZ4, slices.Concat(frame, []byte(trailer)))
+		if _, err := Check(b, 1<<20); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("%s frame: got %v, want ErrCorrupt", name, err)
+		}
+		if got, err := Recompress(b, None, 0, 1<<20); !bytes.Equal(got, plain) {
+			t.Errorf("%s frame in a log: %v", name, err)
+		}
+	}
 }

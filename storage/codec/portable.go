@@ -22,9 +22,9 @@ func decompressPortable(id int8, dst, src []byte, maxBytes int) ([]byte, error) 
 	return out, checkPortable(id, src, len(out))
 }
 
-// checkPortable returns ErrCorrupt if the Java consumer cannot decompress src, which
-// pawl's decoders have turned into size bytes. They accept more than Java's do, and
-// must continue to, because stored batches may rely on it.
+// checkPortable returns ErrCorrupt if the Java consumer or librdkafka cannot decompress
+// src, which pawl's decoders have turned into size bytes. They accept more than the
+// clients' do, and must continue to, because stored batches may rely on it.
 func checkPortable(id int8, src []byte, size int) error {
 	var flaw string
 	switch id {
@@ -36,7 +36,7 @@ func checkPortable(id int8, src []byte, size int) error {
 		flaw = lz4Flaw(src, size)
 	}
 	if flaw != "" {
-		return corrupt(id, flaw+", which the Java consumer cannot read")
+		return corrupt(id, flaw+", which some Kafka consumers cannot read")
 	}
 	return nil
 }
