@@ -200,7 +200,7 @@ func (c Config) coordinator() coordinator.Config {
 		ConsumerMigration: strings.ToLower(b.Text("group.consumer.migration.policy")),
 		ConsumerAllowed:   slices.Contains(list("group.coordinator.rebalance.protocols"), "consumer"),
 		MaxMetadata:       int(b.Int("offset.metadata.max.bytes")), Retention: time.Duration(b.Int("offsets.retention.minutes")) * time.Minute,
-		RetentionCheck: millis("offsets.retention.check.interval.ms"), MaxRecordBytes: 16 << 20,
+		RetentionCheck: millis("offsets.retention.check.interval.ms"), MaxRecordBytes: max(16<<20, int(b.Int("message.max.bytes"))),
 		Broker: b,
 	}
 	return cfg

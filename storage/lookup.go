@@ -8,9 +8,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// maxBatchBytes bounds what a batch may decompress to. A client's largest
-// request is far below it.
-const maxBatchBytes = 1 << 30
+// maxBatchBytes bounds what a stored batch may decompress to. It is the format's limit,
+// since the batch was validated under the settings of its time.
+const maxBatchBytes = 1<<31 - 1
 
 // notFound is what a lookup gives when no record matches.
 var notFound = TimestampOffset{Offset: -1, Timestamp: record.NoTimestamp, Epoch: record.NoEpoch}

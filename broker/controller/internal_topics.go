@@ -8,7 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// groupTopicBatch is the largest batch of __consumer_offsets, in bytes. All
+// groupTopicBatch is the least max.message.bytes of a new __consumer_offsets. All
 // records of one decision about a group are one batch.
 const groupTopicBatch = 16 << 20
 
@@ -26,7 +26,7 @@ func internalTopic(name string, cfg metadata.BrokerConfig, nodes int) topicWante
 	case metadata.ConsumerOffsets:
 		size("offsets.topic.num.partitions", "offsets.topic.replication.factor")
 		set("segment.bytes", cfg.Text("offsets.topic.segment.bytes"))
-		set("max.message.bytes", strconv.Itoa(groupTopicBatch))
+		set("max.message.bytes", strconv.FormatInt(max(groupTopicBatch, cfg.Int("message.max.bytes")), 10))
 	case metadata.TransactionState:
 		size("transaction.state.log.num.partitions", "transaction.state.log.replication.factor")
 		set("segment.bytes", cfg.Text("transaction.state.log.segment.bytes"))

@@ -219,7 +219,7 @@ func (s *Shard) replace(g *classic, old *classicMember, a asks, out *Out) {
 
 	// What is stable goes on. A leader that is about to give out does not know the new id.
 	if g.state == classicStable && goesOn && g.choose() == g.protocol && g.sameSubscription(before, m) {
-		if r := g.record(); r.bytesInBatch() <= s.cfg.MaxRecordBytes {
+		if r := g.record(); r.bytesInBatch() <= s.maxBatchBytes() {
 			g.append(r, out)
 			g.log(out, slog.LevelInfo, "static member replaced without a rebalance", why{who: m}.attrs()...)
 			g.joinReplaced(m, old.id, led, a.from, out)

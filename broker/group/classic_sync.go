@@ -99,8 +99,8 @@ func (s *Shard) assign(g *classic, body *kmsg.SyncGroupRequest, at Moment, out *
 		}
 	}
 	r := g.record()
-	if r.bytesInBatch() > s.cfg.MaxRecordBytes {
-		g.log(out, slog.LevelError, "group metadata exceeds the maximum record size", slog.Int("bytes", len(r.Value)), slog.Int("max_bytes", s.cfg.MaxRecordBytes))
+	if r.bytesInBatch() > s.maxBatchBytes() {
+		g.log(out, slog.LevelError, "group metadata exceeds the maximum record size", slog.Int("bytes", len(r.Value)), slog.Int("max_bytes", s.maxBatchBytes()))
 		for _, m := range g.members {
 			if m.answerSync(wire.ErrUnknown, out) {
 				s.touch(m, at)

@@ -23,7 +23,7 @@ type Config struct {
 	MaxMetadata       int           // offset.metadata.max.bytes
 	Retention         time.Duration // offsets.retention.minutes
 	RetentionCheck    time.Duration // offsets.retention.check.interval.ms
-	MaxRecordBytes    int           // what fits a batch of the topic
+	MaxRecordBytes    int           // what fits a batch of the topic, unless its max.message.bytes is higher
 
 	// Broker has the bounds on the overrides of a group.
 	Broker metadata.BrokerConfig
@@ -58,4 +58,15 @@ func (s *Shard) override(group, name string, fallback time.Duration) time.Durati
 		return time.Duration(millis) * time.Millisecond
 	}
 	return fallback
+}
+
+// maxBatchBytes bounds the records of one request, which cannot be split into batches.
+func (s *Shard) maxBatchBytes() int { return max(s.cfg.MaxRecordBytes, s.topicBatchBytes) }
+
+// readTopicLimit updates topicBatchBytes if __consumer_offsets differs from that of was.
+func (s *Shard) readTopicLimit(was metadata.Image) {
+	t, ok := s.image.Topic(metadata.ConsumerOffsets)
+	if old, _ := was.Topic(metadata.ConsumerOffsets); ok && (t != old || s.topicBatchBytes == 0) {
+		s.topicBatchBytes = int(t.Config(s.cfg.Broker).MaxMessageBytes)
+	}
 }

@@ -138,7 +138,7 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 		if m := g.byID[t.m.id]; m != nil {
 			s.attend(g.session(m.id), s.sessionOf(g, m), at) // it is alive, and no better off if it is thrown out
 		}
-		g.log(out, slog.LevelError, "group update exceeds the maximum batch size", slog.Int("records", len(out.Records)), slog.Int("max_bytes", s.cfg.MaxRecordBytes))
+		g.log(out, slog.LevelError, "group update exceeds the maximum batch size", slog.Int("records", len(out.Records)), slog.Int("max_bytes", s.maxBatchBytes()))
 		return wire.ErrUnknown
 	}
 	t.rebalanced()

@@ -431,4 +431,4 @@ func batchBytes(records []Record) (size int) {
 }
 
 // fitsBatch reports whether records fit a batch.
-func (s *Shard) fitsBatch(records []Record) bool { return batchBytes(records) <= s.cfg.MaxRecordBytes }
+func (s *Shard) fitsBatch(records []Record) bool { return batchBytes(records) <= s.maxBatchBytes() }

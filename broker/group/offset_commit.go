@@ -109,7 +109,7 @@ func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitRe
 	if refusal != nil && !olderSuffices {
 		return nil, refusal
 	}
-	if size > s.cfg.MaxRecordBytes {
+	if size > s.maxBatchBytes() {
 		return nil, wire.ErrCommitTooLarge
 	}
 	return records, nil

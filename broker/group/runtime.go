@@ -68,7 +68,7 @@ func (r *runtimeShard) Wake(at coordination.Moment, fx *coordination.Effects) {
 
 // flush moves the output of an operation to fx.
 func (r *runtimeShard) flush(fx *coordination.Effects) {
-	for _, batch := range Batches(r.out.Records, r.groups.cfg.MaxRecordBytes) {
+	for _, batch := range Batches(r.out.Records, r.groups.maxBatchBytes()) {
 		fx.Writes = append(fx.Writes, coordination.Write{Records: runtimeRecords(batch)})
 	}
 	for _, b := range r.out.Transactional {

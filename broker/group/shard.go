@@ -60,6 +60,8 @@ type Shard struct {
 
 	loaded bool // Loaded has been called
 
+	topicBatchBytes int // max.message.bytes of __consumer_offsets; 0 before SetImage
+
 	classic  map[string]*classic  // classic groups, by id
 	consumer map[string]*consumer // groups of KIP-848, by id
 	offsets  map[string]*offsets  // what is committed, by group id
@@ -124,6 +126,7 @@ func (s *Shard) Loaded(at Moment, out *Out) {
 func (s *Shard) SetImage(image metadata.Image, d metadata.Delta, at Moment, out *Out) {
 	was := s.image
 	s.image = image
+	s.readTopicLimit(was)
 	if image.ACLs() != was.ACLs() {
 		s.aclsChanged()
 	}

@@ -159,8 +159,8 @@ func (c *coder) region(r *storage.Region) {
 	number(c, &r.Len)
 }
 
-// maxBatch is more than any batch has, in bytes.
-const maxBatch = 1 << 30
+// maxBatch is the format's limit on a batch, in bytes.
+const maxBatch = 1<<31 - 1
 
 // batch is a batch's header and length. What is in it the node never looks at; in
 // its place zeros are read.

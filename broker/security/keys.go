@@ -57,7 +57,7 @@ var keys = []Key{
 	{Name: "sasl.oauthbearer.scope", Doc: "Scope that the node requests. Defaults to the JAAS option `scope`."},
 	{Name: "sasl.oauthbearer.sub.claim.name", Default: "sub", Doc: "Claim that holds the user name."},
 	{Name: "sasl.oauthbearer.token.endpoint.url", Doc: "Source of the node's token as a peer: an OAuth token endpoint or a `file:` URL."},
-	{Name: "sasl.server.max.receive.size", Default: "65536", check: between(256, 4<<20), Doc: "Largest request during SASL authentication, in bytes."},
+	{Name: "sasl.server.max.receive.size", Default: "65536", check: between(256, math.MaxInt32), Doc: "Largest request during SASL authentication, in bytes."},
 	{Name: "security.inter.broker.protocol", Default: "PLAINTEXT", global: true, check: oneOf(protocols...), Doc: "Alternative to `inter.broker.listener.name` for a listener that is named after its protocol."},
 	{Name: "ssl.cipher.suites", Doc: "Allowed cipher suites, of those that Go considers secure. A list with TLS 1.3 suites must include TLS_AES_128_GCM_SHA256."},
 	{Name: "ssl.client.auth", Default: "none", check: oneOf("none", "requested", "required"), Doc: "Whether client certificates are `required`, `requested` or `none`. A SASL_SSL listener needs the `listener.name` form."},

@@ -1,6 +1,9 @@
 package transport
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // Config limits inbound connections. All values must be positive.
 type Config struct {
@@ -18,7 +21,8 @@ type Config struct {
 	// for their decoded form, an eighth for small requests, and a sixteenth each for
 	// small produces and for requests that wait for followers. The last part can be
 	// exceeded by the requests already admitted and one more per connection. It
-	// excludes connection buffers and one MaxDecompressed per processor.
+	// excludes connection buffers and decompression, which takes up to 64 MiB per
+	// processor and one MaxDecompressed.
 	RequestMemory int64
 	// IdleTimeout is how long a client connection may be unused. Kafka:
 	// connections.max.idle.ms.
@@ -67,7 +71,8 @@ type LinkConfig struct {
 	// MaxQueued is how many bytes of requests may wait to be written. Above it
 	// calls fail at once, and one-way requests replace the oldest ones.
 	MaxQueued int
-	// MaxResponse is the largest response, in bytes.
+	// MaxResponse is the largest response, in bytes. A follower must take any batch that
+	// its leader has stored. Memory is allocated as the response arrives.
 	MaxResponse int
 }
 
@@ -82,6 +87,6 @@ func DefaultLinkConfig() LinkConfig {
 		TwinBackoff:    4 * time.Second,
 		MaxOpen:        8 << 10,
 		MaxQueued:      64 << 20,
-		MaxResponse:    256 << 20,
+		MaxResponse:    math.MaxInt32,
 	}
 }

@@ -14,8 +14,8 @@ import (
 // budgets in this order cannot get stuck: what holds a Growth waits for nothing.
 
 const (
-	// MaxPlainFrame is the longest frame of any API but Produce. Nothing else
-	// carries bulk: a hundred thousand partitions fit.
+	// MaxPlainFrame is the longest frame of any API but Produce and SyncGroup, unless
+	// the request memory allows more. A hundred thousand partitions fit.
 	MaxPlainFrame = 4 << 20 // bytes
 	// CostHeader is how many bytes of a frame Cost looks at.
 	CostHeader = 2
@@ -45,11 +45,17 @@ const (
 // before it is read until its response is sent. header is the first CostHeader
 // bytes of the frame. It returns ErrFrameSize if a frame of that API is never so
 // long.
-func Cost(header []byte, size int) (int64, error) {
-	plain := int16(binary.BigEndian.Uint16(header)) != kmsg.Produce.Int16()
+func Cost(header []byte, size int) (int64, error) { return CostWithin(header, size, 0) }
+
+// CostWithin is Cost for a node with memoryBytes of request memory. It also allows a frame
+// above MaxPlainFrame if decoding cannot take more than half of that memory.
+func CostWithin(header []byte, size int, memoryBytes int64) (int64, error) {
+	key, limit := kmsg.Key(binary.BigEndian.Uint16(header)), max(MaxPlainFrame, memoryBytes/2/plainGrowth)
+	plain := key != kmsg.Produce
 	switch {
-	case plain && size > MaxPlainFrame:
-		return 0, fmt.Errorf("%w: %d bytes; requests other than Produce are limited to %d", ErrFrameSize, size, MaxPlainFrame)
+	case plain && key != kmsg.SyncGroup && int64(size) > limit:
+		return 0, fmt.Errorf("%w: %d bytes; requests other than Produce and SyncGroup are limited to %d, or to 1/%d of pawl.memory.max",
+			ErrFrameSize, size, MaxPlainFrame, 2*plainGrowth)
 	case size > smallFrame:
 		return requestCost + int64(size), nil
 	case plain:
@@ -60,12 +66,13 @@ func Cost(header []byte, size int) (int64, error) {
 
 // Growth says how much memory, in bytes, decoding the frame may take, beside
 // its Cost. It returns ErrMalformed for a Produce of more topics and partitions
-// than fit into its length.
+// than fit into its length, and for a SyncGroup of too many assignments.
 func Growth(frame []byte) (int64, error) {
 	if len(frame) <= smallFrame {
 		return 0, nil
 	}
-	if int16(binary.BigEndian.Uint16(frame)) != kmsg.Produce.Int16() {
+	key := kmsg.Key(binary.BigEndian.Uint16(frame))
+	if key != kmsg.Produce && (key != kmsg.SyncGroup || len(frame) <= MaxPlainFrame) {
 		return plainGrowth * int64(len(frame)), nil
 	}
 	r := newReader(frame)
@@ -73,6 +80,13 @@ func Growth(frame []byte) (int64, error) {
 	version := r.Int16()
 	r.Span(4)
 	r.Span(r.size(false, 2)) // client id
+	if key == kmsg.SyncGroup {
+		growth, err := syncGroupGrowth(r, version)
+		if err != nil {
+			return 0, err
+		}
+		return growth + plainHeld*int64(len(frame)), nil
+	}
 	if version >= produceFlexible {
 		r.skipTags()
 	}

@@ -46,6 +46,9 @@ func checkRecords(p []byte, version int16, maxDecompressed int) ProduceEntry {
 		return ProduceEntry{Err: err}
 	}
 	facts, sizes, err := codec.Validate(b, maxDecompressed)
+	if errors.Is(err, codec.ErrTooLarge) {
+		err = fmt.Errorf("%w; the broker's socket.request.max.bytes raises this limit", err)
+	}
 	if err != nil {
 		return ProduceEntry{Err: err}
 	}

@@ -24,7 +24,7 @@ var (
 
 // Check validates a produced batch that record.Cut has accepted, and returns what
 // the checks against the topic's configuration need. It is stricter than Decompress:
-// it rejects compressed data that the Java consumer cannot read.
+// it rejects compressed data that the Java consumer or librdkafka cannot read.
 //
 // A max timestamp in the header that is not that of the records is corrected, in
 // place, as Kafka does: clients get it wrong (kafkajs, older sarama) and nobody
@@ -39,15 +39,28 @@ func Check(b record.Batch, maxBytes int) (record.Facts, error) {
 	return facts, err
 }
 
+// concurrentBytes is the size to which any number of batches may be decompressed for
+// validation at once. Larger ones hold oversized, so that a high maxBytes is not
+// multiplied by the number of processors.
+const concurrentBytes = 64 << 20
+
+var oversized sync.Mutex
+
 // Validate is Check that also returns the sizes of the records.
 func Validate(b record.Batch, maxBytes int) (facts record.Facts, sizes record.Sizes, err error) {
 	if err = checkHeader(b); err != nil {
 		return facts, sizes, err
 	}
-	err = withPayload(decompressPortable, b, maxBytes, func(payload []byte) (err error) {
+	measure := func(payload []byte) (err error) {
 		facts, sizes, err = record.Measure(payload, b.Count(), b.BaseTimestamp())
 		return err
-	})
+	}
+	err = withPayload(decompressPortable, b, min(maxBytes, concurrentBytes), measure)
+	if maxBytes > concurrentBytes && errors.Is(err, ErrTooLarge) {
+		oversized.Lock()
+		defer oversized.Unlock()
+		err = withPayload(decompressPortable, b, maxBytes, measure)
+	}
 	if err != nil {
 		return record.Facts{}, record.Sizes{}, err
 	}

@@ -11,8 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// maxBatchBytes bounds the decompressed records of a loaded batch.
-const maxBatchBytes = 128 << 20
+// maxBatchBytes bounds the decompressed records of a loaded batch. It is the format's limit,
+// since only coordinators write these logs, and the settings may have been higher then.
+const maxBatchBytes = 1<<31 - 1
 
 // loadState is the progress of a load, which alternates between a Read that locates a
 // region of the log and a job.Load that decodes it off the event loop.

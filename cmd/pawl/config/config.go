@@ -64,6 +64,7 @@ type Serve struct {
 	MaxConnections        int           // max.connections
 	ConnectionsMaxIdle    time.Duration // connections.max.idle.ms
 	SocketRequestMaxBytes int           // socket.request.max.bytes
+	MaxDecompressedBytes  int           // of a produced batch; derived from the size settings
 
 	MessageMaxBytes          int32 // message.max.bytes
 	NumPartitions            int32 // num.partitions
@@ -166,7 +167,7 @@ func (f *Flags) Load(environ []string) (Serve, error) {
 		}
 	}
 	l.fitMemoryDefaults(f.MemoryLimitBytes)
-	return l.serve()
+	return l.serve(f.MemoryLimitBytes)
 }
 
 // loader collects settings. A later one replaces an earlier one.
@@ -246,7 +247,7 @@ func (l *loader) int(key string) int64 {
 	return n
 }
 
-func (l *loader) serve() (s Serve, err error) {
+func (l *loader) serve(memoryLimitBytes int64) (s Serve, err error) {
 	if err := cmp.Or(l.checkProviders(), l.readDataDir(&s)); err != nil {
 		return Serve{}, err
 	}
@@ -278,7 +279,7 @@ func (l *loader) serve() (s Serve, err error) {
 	s.MemoryMax, s.CheckpointBytes = l.int("pawl.memory.max"), l.int("pawl.checkpoint.bytes")
 	s.RecordDir, s.RecordMaxBytes = l.text("pawl.record.dir"), l.int("pawl.record.max.bytes")
 	s.MaxConnections, s.ConnectionsMaxIdle = int(l.int("max.connections")), l.millis("connections.max.idle.ms")
-	s.SocketRequestMaxBytes = int(l.int("socket.request.max.bytes"))
+	s.SocketRequestMaxBytes, s.MaxDecompressedBytes = int(l.int(requestKey)), l.maxDecompressedBytes(memoryLimitBytes)
 	s.MessageMaxBytes = int32(l.int("message.max.bytes"))
 	s.NumPartitions, s.DefaultReplicationFactor = s.Broker.NumPartitions(), s.Broker.DefaultReplicationFactor()
 	s.AutoCreateTopics = s.Broker.AutoCreateTopics()

@@ -37,7 +37,7 @@ var hostKeys = []*metadata.ConfigDef{
 	{Name: "pawl.http.tls", Type: metadata.BooleanConfig, Default: "false",
 		Doc: "Serve HTTPS, with the ssl settings and their overrides under listener.name.http."},
 	{Name: "pawl.memory.max", Type: metadata.LongConfig, Default: "268435456", Check: positive,
-		Doc: "Maximum memory held by in-flight requests, in bytes. It must be at least twice socket.request.max.bytes."},
+		Doc: "Maximum memory held by in-flight requests, in bytes. It must be at least twice socket.request.max.bytes, and the default grows to that."},
 	{Name: "pawl.peer.advertise", Type: metadata.StringConfig, Check: place,
 		Doc: "Address published to other nodes, as host:port. Defaults to this node's entry in controller.quorum.voters, else to the advertised controller listener or pawl.peer.listen."},
 	{Name: "pawl.peer.listen", Type: metadata.StringConfig, Check: hostPort,

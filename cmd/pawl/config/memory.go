@@ -2,18 +2,37 @@ package config
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 )
 
-// minRequestMemoryBytes is the lowest default of pawl.memory.max. It leaves room
-// for the largest requests that nodes send each other.
-const minRequestMemoryBytes = 32 << 20
+const (
+	budgetKey, requestKey = "pawl.memory.max", "socket.request.max.bytes"
 
-// fitMemoryDefaults lowers the default request budget to a quarter of limitBytes,
-// the default request size to what that budget admits, and the default compaction
-// buffer to an eighth of limitBytes. Explicit settings stay.
+	// minRequestMemoryBytes is the lowest default of pawl.memory.max. It leaves room
+	// for the largest requests that nodes send each other.
+	minRequestMemoryBytes = 32 << 20
+	// minDecompressedBytes is what a batch may decompress to under any settings.
+	minDecompressedBytes = 64 << 20
+	// envelopeBytes is room for the headers around the largest batch or record.
+	envelopeBytes = 1 << 20
+)
+
+// explicitInt returns 0 for a key that is not set.
+func (l *loader) explicitInt(key string) int64 {
+	if _, explicit := l.values[key]; !explicit {
+		return 0
+	}
+	return l.int(key)
+}
+
+// fitMemoryDefaults derives the memory settings that are not set from those that are, and
+// from the memory available to the process, which is unlimited if limitBytes is 0.
 func (l *loader) fitMemoryDefaults(limitBytes int64) {
-	const budgetKey, requestKey, cleanerKey = "pawl.memory.max", "socket.request.max.bytes", "log.cleaner.dedupe.buffer.size"
+	const cleanerKey = "log.cleaner.dedupe.buffer.size"
+	if _, explicit := l.values[budgetKey]; !explicit && 2*l.int(requestKey) > l.int(budgetKey) {
+		l.values[budgetKey] = setting{budgetKey, strconv.FormatInt(2*l.int(requestKey), 10), requestKey}
+	}
 	if limitBytes <= 0 {
 		return
 	}
@@ -23,11 +42,9 @@ func (l *loader) fitMemoryDefaults(limitBytes int64) {
 			l.warnings = append(l.warnings, fmt.Sprintf("%s defaults to %d because the process is limited to %d bytes of memory", key, bytes, limitBytes))
 		}
 	}
-	if _, explicit := l.values[budgetKey]; !explicit {
-		budget := max(limitBytes/4, minRequestMemoryBytes)
-		if _, explicit := l.values[requestKey]; explicit {
-			budget = max(budget, 2*l.int(requestKey))
-		}
+	if _, set := l.values[budgetKey]; !set {
+		request := max(l.explicitInt(requestKey), min(l.int("message.max.bytes")+envelopeBytes, l.int(requestKey)))
+		budget := max(limitBytes/4, minRequestMemoryBytes, 2*request)
 		lower(budgetKey, budget)
 		lower(requestKey, budget/2)
 	}
@@ -37,4 +54,20 @@ func (l *loader) fitMemoryDefaults(limitBytes int64) {
 	if budget := l.int(budgetKey); budget > limitBytes/2 {
 		l.warnings = append(l.warnings, fmt.Sprintf("%s is %d, more than half of the memory limit of %d bytes: the process may be killed under load", budgetKey, budget, limitBytes))
 	}
+}
+
+// maxDecompressedBytes returns the size to which a produced batch may decompress. It admits
+// whatever could be sent uncompressed, and the sizes that the operator has set.
+func (l *loader) maxDecompressedBytes(limitBytes int64) int {
+	allowed := max(minDecompressedBytes, l.int(requestKey))
+	wanted := l.int("message.max.bytes")
+	const recordKey = "max.decompressed.message.bytes"
+	if def, _ := find(recordKey); l.text(recordKey) != def.Default { // the default means no limit on a record
+		wanted = max(wanted, l.int(recordKey)+envelopeBytes)
+	}
+	if limitBytes > 0 && wanted > max(allowed, limitBytes/4) {
+		wanted = max(allowed, limitBytes/4)
+		l.warnings = append(l.warnings, fmt.Sprintf("a batch may decompress to only %d bytes because the process is limited to %d bytes of memory; %s raises that", wanted, limitBytes, requestKey))
+	}
+	return int(min(max(allowed, wanted), math.MaxInt32))
 }

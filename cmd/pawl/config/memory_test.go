@@ -21,6 +21,9 @@ func TestMemoryDefaultsFitTheLimit(t *testing.T) {
 		{256, "PAWL_MEMORY_MAX=200MiB", 200, 100, 2},
 		{256, "PAWL_SOCKET_REQUEST_MAX_BYTES=52428800", 100, 50, 2},
 		{256, "PAWL_SOCKET_REQUEST_MAX_BYTES=1048576", 64, 1, 2},
+		{0, "KAFKA_SOCKET_REQUEST_MAX_BYTES=209715200", 400, 200, 0},
+		{1024, "KAFKA_SOCKET_REQUEST_MAX_BYTES=209715200", 400, 200, 0},
+		{512, "KAFKA_MESSAGE_MAX_BYTES=90MiB", 182, 91, 3},
 	} {
 		f := Flags{MemoryLimitBytes: c.limitMiB << 20}
 		f.Register(pflag.NewFlagSet("serve", pflag.ContinueOnError))
@@ -42,6 +45,28 @@ func TestCompactionBufferFitsTheLimit(t *testing.T) {
 		s, err := f.Load([]string{env})
 		if got := s.Broker.Int("log.cleaner.dedupe.buffer.size"); got != want || err != nil {
 			t.Errorf("%q: got %d, %v, want %d", env, got, err, want)
+		}
+	}
+}
+
+func TestDecompressionLimitFollowsTheSettings(t *testing.T) {
+	for _, c := range []struct {
+		limitMiB int64
+		env      string
+		wantMiB  int
+	}{
+		{0, "", 100},
+		{128, "", 64},
+		{0, "KAFKA_SOCKET_REQUEST_MAX_BYTES=300MiB", 300},
+		{0, "KAFKA_MESSAGE_MAX_BYTES=300MiB", 300},
+		{0, "KAFKA_MAX_DECOMPRESSED_MESSAGE_BYTES=300MiB", 301},
+		{0, "KAFKA_MAX_DECOMPRESSED_MESSAGE_BYTES=2147483639", 100},
+		{1024, "KAFKA_MESSAGE_MAX_BYTES=2147483647", 256},
+	} {
+		f := Flags{MemoryLimitBytes: c.limitMiB << 20}
+		f.Register(pflag.NewFlagSet("serve", pflag.ContinueOnError))
+		if got, err := f.Load([]string{c.env}); err != nil || got.MaxDecompressedBytes != c.wantMiB<<20 {
+			t.Errorf("%+v: got %d, %v", c, got.MaxDecompressedBytes, err)
 		}
 	}
 }

@@ -114,7 +114,7 @@ func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
 	}
 	r.image, _ = h.node.Metadata()
 	// The client connects only if the endpoint sends a request.
-	if r.client, err = kgo.NewClient(append(h.node.ClientOptions(), kgo.ClientID("pawl-console"), kgo.DisableClientMetrics())...); err != nil {
+	if r.client, err = kgo.NewClient(append(h.node.ClientOptions(), kgo.ClientID("pawl-console"), kgo.DisableClientMetrics(), kgo.BrokerMaxReadBytes(maxResponseBytes))...); err != nil {
 		return err
 	}
 	defer r.client.Close()

@@ -14,8 +14,10 @@ import (
 )
 
 const (
-	// maxBatchBytes bounds one decompressed batch.
+	// maxBatchBytes bounds one decompressed batch, unless it is larger as it is stored.
 	maxBatchBytes = 32 << 20
+	// maxResponseBytes is franz-go's highest limit. A response has at least one whole batch.
+	maxResponseBytes = 1 << 30
 	// firstWindow is the number of offsets that a backward scan reads first. It is
 	// small because the sizes of the records are not known yet.
 	firstWindow = 4
@@ -106,7 +108,7 @@ func (s *scan) read(from, to int64, budgetBytes int, yield func(recordView) bool
 		}
 		s.readBytes += len(batch)
 		if !aborted.skips(batch) {
-			for e, err := range codec.Records(batch, maxBatchBytes) {
+			for e, err := range codec.Records(batch, max(maxBatchBytes, len(batch))) {
 				if err != nil {
 					return next, fmt.Errorf("offsets %d to %d cannot be shown: %w", batch.BaseOffset(), batch.LastOffset(), err)
 				}

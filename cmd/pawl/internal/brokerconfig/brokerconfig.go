@@ -40,6 +40,7 @@ func From(c config.Serve) (b standalone.Config, err error) {
 	setReplication(&b.Node, c.Broker)
 	b.Storage.IndexIntervalBytes = min(max(c.Broker.Int("log.index.interval.bytes"), 1), 1<<30)
 	b.TCP.RequestMemory, b.TCP.MaxRequestBytes = c.MemoryMax, c.SocketRequestMaxBytes
+	b.TCP.MaxDecompressed = max(b.TCP.MaxDecompressed, c.MaxDecompressedBytes)
 	b.TCP.MaxConnections, b.TCP.IdleTimeout = c.MaxConnections, c.ConnectionsMaxIdle
 	return b, nil
 }

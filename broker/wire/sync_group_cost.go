@@ -1,0 +1,54 @@
+package wire
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A SyncGroup carries the assignments of a whole group, which only max.message.bytes
+// limits in Kafka. A frame above MaxPlainFrame is therefore allowed, and its decoded size
+// is bounded by counting its elements.
+const (
+	// maxSyncElements bounds the assignments and tagged fields of such a frame.
+	maxSyncElements = 1 << 18
+	// syncElementCost covers one of them, including the map that holds a tagged field.
+	syncElementCost = 512 // bytes
+)
+
+// syncGroupGrowth is Growth for the body of a large SyncGroup.
+func syncGroupGrowth(r reader, version int16) (int64, error) {
+	flexible := (&kmsg.SyncGroupRequest{Version: version}).IsFlexible()
+	skipString := func() { r.Span(r.size(flexible, 2)) }
+	elements := int64(0)
+	countTags := func() {
+		if flexible {
+			count := r // a copy, which leaves the count for skipTags
+			elements += int64(count.Uvarint())
+			r.skipTags()
+		}
+	}
+	if flexible {
+		r.skipTags() // of the header
+	}
+	skipString() // group id
+	r.Span(4)    // generation
+	skipString() // member id
+	if version >= 3 {
+		skipString() // instance id
+	}
+	if version >= 5 {
+		skipString() // protocol type
+		skipString() // protocol
+	}
+	assignments := r.size(flexible, 4)
+	for elements += int64(assignments); assignments > 0 && elements <= maxSyncElements && r.Ok(); assignments-- {
+		skipString() // member id
+		r.Span(r.size(flexible, 4))
+		countTags()
+	}
+	if countTags(); elements > maxSyncElements || !r.Ok() {
+		return 0, fmt.Errorf("%w: SyncGroup is truncated, or has more than %d assignments and tagged fields", ErrMalformed, maxSyncElements)
+	}
+	return syncElementCost * elements, nil
+}
