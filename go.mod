@@ -2,6 +2,9 @@ module github.com/pawlbroker/pawl
 
 go 1.26.0
 
+// Java accepts certificates with negative serial numbers, and some trust stores have one.
+godebug x509negativeserial=1
+
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/cockroachdb/datadriven v1.0.3

@@ -18,7 +18,7 @@ import (
 type login struct{ user, password string }
 
 // Client returns the TLS configuration and SASL mechanism for a Kafka client's properties.
-// Either may be nil, and the caller sets the ServerName. It reads the Java client's keys,
+// Either may be nil, and the caller passes the first to ForHost. It reads the Java client's keys,
 // librdkafka's for passwords and PEM files, and sasl.oauthbearer.token for a literal
 // token. It ignores all others.
 func Client(props Properties) (cfg *tls.Config, mechanism sasl.Mechanism, err error) {

@@ -3,7 +3,10 @@ package security
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -27,9 +30,12 @@ func moduleClass(mechanism string) string {
 func (s settings) jaasOptions() (Properties, error) {
 	key := "sasl.jaas.config"
 	modules, err := parseJAAS(s.get(key))
-	if s.get(key) == "" && s.listener != "" && s.get(JAASFileKey) != "" {
-		key = JAASFileKey
-		modules, err = readJAASFile(s.get(key), s.listener)
+	// Kafka's brokers ignore an entry without the mechanism's prefix. It applies here only
+	// if no file has a section for the listener, in which case Kafka would not start.
+	if path := s.get(JAASFileKey); path != "" && s.listener != "" && s.get(s.scoped(key)) == "" {
+		if section, found, fileErr := readJAASFile(path, s.listener); found || fileErr != nil {
+			key, modules, err = JAASFileKey, section, fileErr
+		}
 	}
 	if err != nil {
 		return nil, s.errorf(key, "%w", err)
@@ -49,16 +55,30 @@ func (s settings) jaasOptions() (Properties, error) {
 	return options, nil
 }
 
-func readJAASFile(path, listener string) ([]loginModule, error) {
+// systemProperty matches what Java expands in the values of a JAAS file.
+var systemProperty = regexp.MustCompile(`\$\{(?:[^{}][^}]*)?\}`)
+
+// readJAASFile returns the section that applies to a listener.
+func readJAASFile(path, listener string) (section []loginModule, found bool, err error) {
 	text, err := readFile(path)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	sections, err := parseJAASFile(string(text))
-	if own, ok := sections[strings.ToLower(listener)+".KafkaServer"]; ok {
-		return own, err
+	if err != nil {
+		return nil, false, err
 	}
-	return sections["KafkaServer"], err
+	if section, found = sections[strings.ToLower(listener)+".KafkaServer"]; !found {
+		section, found = sections["KafkaServer"]
+	}
+	for _, m := range section {
+		for _, name := range slices.Sorted(maps.Keys(m.options)) {
+			if systemProperty.MatchString(m.options[name]) {
+				return nil, true, fmt.Errorf("option %s refers to a Java system property with ${...}, which pawl does not expand; write the value itself", name)
+			}
+		}
+	}
+	return section, found, nil
 }
 
 // parseJAAS reads entries of the form `class flag name="value" ...;`.
@@ -82,10 +102,21 @@ func parseJAASFile(text string) (map[string][]loginModule, error) {
 }
 
 var (
-	jaasSpace   = regexp.MustCompile(`^(?s:\s|//[^\n]*|/\*.*?\*/)*`)
-	jaasToken   = regexp.MustCompile(`^(?s:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[=;{}]|[^\s=;{}"']+)`)
-	jaasEscapes = strings.NewReplacer(`\\`, `\`, `\n`, "\n", `\t`, "\t", `\r`, "\r", `\`, "")
+	jaasSpace  = regexp.MustCompile(`^(?s:\s|//[^\n]*|/\*.*?\*/)*`)
+	jaasToken  = regexp.MustCompile(`^(?s:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[=;{}]|[^\s=;{}"']+)`)
+	jaasEscape = regexp.MustCompile(`(?s)\\(?:[0-3][0-7]{0,2}|[4-7][0-7]?|.)`)
 )
+
+// unescapeJAAS resolves one escape sequence as Java's StreamTokenizer does.
+func unescapeJAAS(escape string) string {
+	if n, err := strconv.ParseUint(escape[1:], 8, 8); err == nil {
+		return string(rune(n))
+	}
+	if i := strings.Index("abfnrtv", escape[1:]); i >= 0 {
+		return "\a\b\f\n\r\t\v"[i : i+1]
+	}
+	return escape[1:]
+}
 
 // jaasParser reports positions rather than text, which may be a password.
 type jaasParser struct {
@@ -131,7 +162,7 @@ func (p *jaasParser) word(what string) string {
 	case word == "" || strings.Contains("=;{}", word):
 		p.fail(what)
 	case word[0] == '"' || word[0] == '\'':
-		word = jaasEscapes.Replace(word[1 : len(word)-1])
+		word = jaasEscape.ReplaceAllStringFunc(word[1:len(word)-1], unescapeJAAS)
 	}
 	p.next()
 	return word

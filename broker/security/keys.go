@@ -32,7 +32,7 @@ func Keys() []Key { return keys }
 var keys = []Key{
 	{Name: "connection.failed.authentication.delay.ms", Default: "100", check: between(0, 10_000), Doc: "Delay before the response to a failed SASL authentication."},
 	{Name: "connections.max.reauth.ms", Default: "0", check: between(0, 1<<42), Doc: "Time within which a SASL client must re-authenticate. With 0 only a token's expiry ends a session."},
-	{Name: JAASFileKey, global: true, Doc: "JAAS file whose `KafkaServer` or `name.KafkaServer` section replaces a missing `sasl.jaas.config`. Also read from `-D` in `KAFKA_OPTS`."},
+	{Name: JAASFileKey, global: true, Doc: "JAAS file whose `KafkaServer` or `name.KafkaServer` section applies unless `sasl.jaas.config` has the mechanism's prefix. Also read from `-D` in `KAFKA_OPTS`."},
 	{Name: "pawl.authentication.max.pending", Default: "512", check: between(1, math.MaxInt32), Doc: "Connections per listener that may be authenticating. Further ones wait, and replace those that have taken over a second."},
 	{Name: "pawl.authentication.timeout.ms", Default: "10000", check: between(1, 30_000), Doc: "Time for the TLS handshake and SASL authentication of a new connection."},
 	{Name: "pawl.peer.plaintext.controllers", Default: "false", global: true, check: oneOf("true", "false"),
@@ -63,7 +63,7 @@ var keys = []Key{
 	{Name: "ssl.client.auth", Default: "none", check: oneOf("none", "requested", "required"), Doc: "Whether client certificates are `required`, `requested` or `none`. A SASL_SSL listener needs the `listener.name` form."},
 	{Name: "ssl.enabled.protocols", Default: "TLSv1.2,TLSv1.3", Doc: "Allowed TLS versions. Older ones than these are never used."},
 	{Name: "ssl.endpoint.identification.algorithm", Default: "https", Doc: "Empty turns off the host name check of other nodes' certificates."},
-	{Name: "ssl.key.password", Doc: "Password of a JKS or encrypted PKCS8 private key."},
+	{Name: "ssl.key.password", Doc: "Password of the private key, if it is encrypted PEM or differs from the key store's."},
 	{Name: "ssl.keystore.certificate.chain", Doc: "Certificate chain as PEM text."},
 	{Name: "ssl.keystore.key", Doc: "Private key as PEM text."},
 	{Name: "ssl.keystore.location", Doc: "File with one private key and its certificate chain. It is reloaded when it changes."},

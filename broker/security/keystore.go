@@ -23,6 +23,7 @@ import (
 type store struct {
 	password, keyPassword string
 	wantKeys              bool
+	path                  string // for advice; empty for inline text
 
 	keys  []any
 	certs []*x509.Certificate
@@ -39,6 +40,8 @@ func (s *store) decode(data []byte) (err error) {
 	switch {
 	case bytes.HasPrefix(data, jksMagic):
 		err = s.decodeJKS(data)
+	case bytes.HasPrefix(data, jceksMagic):
+		err = s.convertStore(errors.New("pawl does not read JCEKS stores"), "")
 	case bytes.Contains(data, []byte("-----BEGIN ")):
 		err = s.decodePEM(string(data))
 	case bytes.HasPrefix(data, asn1Sequence):
@@ -52,16 +55,35 @@ func (s *store) decode(data []byte) (err error) {
 	return err
 }
 
-// The first bytes of JKS and PKCS12 stores.
-var jksMagic, asn1Sequence = []byte{0xfe, 0xed, 0xfe, 0xed}, []byte{0x30}
+// The first bytes of JKS, JCEKS and PKCS12 stores.
+var jksMagic, jceksMagic, asn1Sequence = []byte{0xfe, 0xed, 0xfe, 0xed}, []byte{0xce, 0xce, 0xce, 0xce}, []byte{0x30}
+
+// shellPath returns the store's path with a suffix, quoted for a shell.
+func (s *store) shellPath(suffix string) string {
+	return "'" + strings.ReplaceAll(cmp.Or(s.path, "FILE")+suffix, "'", `'\''`) + "'"
+}
+
+// convertStore adds to err the command that writes a binary store in a form that pawl reads.
+func (s *store) convertStore(err error, options string) error {
+	return fmt.Errorf("%w; convert it, with the same passwords: keytool -importkeystore -srckeystore %s -destkeystore %s -deststoretype JKS%s",
+		err, s.shellPath(""), s.shellPath(".new"), options)
+}
+
+// convertKey is convertStore for a PEM key.
+func (s *store) convertKey() error {
+	return fmt.Errorf("the encryption of the private key is not supported; replace the key with the output of: openssl pkey -provider default -provider legacy -aes256 -in %s", s.shellPath(""))
+}
 
 // pemBlock does not need line breaks, which a properties file removes.
 var pemBlock = regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END [A-Z0-9 ]+-----`)
 
 func (s *store) decodePEM(text string) error {
 	blocks := pemBlock.FindAllStringSubmatch(text, -1)
+	if strings.Contains(text, "Proc-Type: 4,ENCRYPTED") {
+		return s.convertKey()
+	}
 	if len(blocks) != strings.Count(text, "-----BEGIN ") {
-		return errors.New("a PEM block is incomplete, or is encrypted and not PKCS8")
+		return errors.New("a PEM block is incomplete")
 	}
 	for _, block := range blocks {
 		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(block[2]), ""))
@@ -95,8 +117,13 @@ func (s *store) addKey(kind string, der []byte) (err error) {
 	case "EC PRIVATE KEY":
 		key, err = x509.ParseECPrivateKey(der)
 	case "ENCRYPTED PRIVATE KEY":
-		if key, err = pkcs8.ParsePKCS8PrivateKey(der, []byte(s.keyPassword)); err != nil {
-			err = fmt.Errorf("%w, and that the key uses PBES2 (openssl pkcs8 -topk8 -v2 aes256)", errKeyPassword)
+		if key, err = pkcs8.ParsePKCS8PrivateKey(der, []byte(s.keyPassword)); err == nil {
+			break
+		}
+		if der, err = decryptKey(der, s.keyPassword); err == nil {
+			key, err = x509.ParsePKCS8PrivateKey(der)
+		} else if !errors.Is(err, errKeyPassword) {
+			err = s.convertKey()
 		}
 	default:
 		key, err = x509.ParsePKCS8PrivateKey(der)
@@ -105,7 +132,25 @@ func (s *store) addKey(kind string, der []byte) (err error) {
 	return err
 }
 
-func (s *store) decodePKCS12(data []byte) (err error) {
+func (s *store) decodePKCS12(data []byte) error {
+	err := s.decodeSealed(data)
+	if err != nil && !errors.Is(err, pkcs12.ErrIncorrectPassword) && !errors.As(err, new(pkcs12.NotImplementedError)) {
+		// The MAC is valid or absent, and the key may have its own password.
+		if data, err = reseal(data, s.password, cmp.Or(s.keyPassword, s.password)); err == nil {
+			err = s.decodeSealed(data)
+		}
+	}
+	switch {
+	case errors.Is(err, pkcs12.ErrDecryption):
+		return pkcs12.ErrIncorrectPassword
+	case err == nil, errors.Is(err, pkcs12.ErrIncorrectPassword), errors.Is(err, errKeyPassword) && s.wantKeys:
+		return err
+	}
+	return s.convertStore(fmt.Errorf("the PKCS12 store is corrupt or has an unsupported form: %w", err), "")
+}
+
+// decodeSealed reads a PKCS12 store that has one password for everything.
+func (s *store) decodeSealed(data []byte) (err error) {
 	if s.certs, err = pkcs12.DecodeTrustStore(data, s.password); err == nil {
 		return nil
 	}
@@ -135,7 +180,9 @@ func (s *store) decodeJKS(data []byte) error {
 	var errs []error
 	for _, alias := range jks.Aliases() {
 		if trusted, err := jks.GetTrustedCertificateEntry(alias); err == nil {
-			errs = append(errs, s.addCertificate(trusted.Certificate.Content))
+			if err := s.addCertificate(trusted.Certificate.Content); err != nil {
+				return fmt.Errorf("entry %q: %w", alias, err)
+			}
 			continue
 		}
 		chain, err := jks.GetPrivateKeyEntryCertificateChain(alias)
@@ -151,6 +198,9 @@ func (s *store) decodeJKS(data []byte) error {
 		for _, cert := range chain {
 			errs = append(errs, s.addCertificate(cert.Content))
 		}
+	}
+	if len(s.keys) > 1 {
+		errs = append(errs, s.convertStore(fmt.Errorf("the store has %d private keys, want one", len(s.keys)), " -srcalias ALIAS"))
 	}
 	return cmp.Or(errs...)
 }

@@ -26,6 +26,23 @@ func TestJAASFile(t *testing.T) {
 	}
 }
 
+func TestJAASEscapesAreJavas(t *testing.T) {
+	modules, err := parseJAAS(`m required p="\a\b\f\v\101\477\q";`)
+	if want := "\a\b\f\vA'7q"; err != nil || modules[0].options["p"] != want {
+		t.Errorf("got %#v, %v", modules, err)
+	}
+}
+
+func TestJAASFileWithAPlaceholderIsRejected(t *testing.T) {
+	for value, ok := range map[string]bool{"${admin.password}": false, "a${/}b": false, "a${b": true, "$a{b}": true} {
+		file := `Client { a.B required p="${unused}"; }; KafkaServer { ` + moduleClass(plainMechanism) + ` required user_admin="` + value + `"; };`
+		_, err := newNode("SASL_PLAINTEXT", Properties{"sasl.enabled.mechanisms": "PLAIN", JAASFileKey: securitytest.File(t, []byte(file))})
+		if (err == nil) != ok || !ok && (!strings.Contains(err.Error(), "user_admin") || strings.Contains(err.Error(), value)) {
+			t.Errorf("%s: got %v", value, err)
+		}
+	}
+}
+
 func FuzzJAAS(f *testing.F) {
 	f.Add(`S { a required b="c\"" d=e; /* f */ };`)
 	f.Fuzz(func(t *testing.T, text string) {
@@ -47,10 +64,22 @@ func TestMappingRules(t *testing.T) {
 		{`RULE:CN=(.*)\/(.*)/$1_x$20\/\$$7/U`, "CN=a/b", "User:A_XB0/$$7"},
 		{"RULE:CN=a|CN=b/x/", "CN=a,O=other", ""},
 		{"RULE:.*//", "CN=a", ""},
+		{"RULE:^.*/svc/", "CN=a", "User:svc"},
+		{"RULE:(.*)/$1/L", "CN=A", "User:cn=a"},
+		{"RULE:CN=(.*?),.*?/$1/", "CN=a,O=b", "User:aO=b"},
+		{`RULE:CN=([]\[&a-z]+)&&/$1/`, "CN=a&&", "User:a"},
 	} {
 		rules, err := parseMappingRules(c.rules)
 		if got, _ := rules.principal(c.subject); err != nil || got != c.want {
 			t.Errorf("%+v: got %q, %v", c, got, err)
+		}
+	}
+}
+
+func TestMappingRulesThatJavaReadsDifferentlyAreRejected(t *testing.T) {
+	for _, pattern := range []string{`^CN=([a-z-&&[^w]]+).*$`, `^CN=([a-c[x-z]]+)`, `^CN=([[:alpha:]]+)`, `^CN=(\p{Punct})`, `(?U)^CN=(\w+)`, `^(\v)`, `.*`} {
+		if _, err := parseMappingRules("DEFAULT,RULE:" + pattern + "/svc$1/"); err == nil || !strings.Contains(err.Error(), "rule 2") {
+			t.Errorf("%s: got %v", pattern, err)
 		}
 	}
 }

@@ -29,7 +29,10 @@ func principalOf(user string) (string, error) {
 type mappingRules []mappingRule
 
 type mappingRule struct {
-	pattern  *regexp.Regexp // nil for DEFAULT
+	// As in Kafka, a rule applies if whole matches, and then replaces every match of pattern.
+	// Both are nil for DEFAULT.
+	whole, pattern *regexp.Regexp
+
 	template string
 	toCase   string // "L", "U" or empty
 }
@@ -47,17 +50,55 @@ func parseMappingRules(text string) (rules mappingRules, err error) {
 		}
 		rule := mappingRule{toCase: m[4]}
 		if m[1] == "" {
-			if _, err = regexp.Compile(m[2]); err == nil { // alone, so that it cannot close the group
-				rule.pattern, err = regexp.Compile(`^(?:` + m[2] + `)$`)
-			}
-			if err != nil {
+			if err := rule.compile(m[2], m[3]); err != nil {
 				return nil, fmt.Errorf("rule %d: %w", len(rules)+1, err)
 			}
-			rule.template = goTemplate(m[3], rule.pattern.NumSubexp())
 		}
 		rules, text = append(rules, rule), text[len(m[0]):]
 	}
 	return rules, nil
+}
+
+func (r *mappingRule) compile(pattern, replacement string) (err error) {
+	if r.pattern, err = regexp.Compile(pattern); err != nil { // alone, so that it cannot close a group
+		return err
+	}
+	if construct := javaOnly(pattern); construct != "" {
+		return fmt.Errorf("%s has another meaning in RE2 than in Java; list the characters instead", construct)
+	}
+	if r.whole, err = regexp.Compile(`^(?:` + pattern + `)$`); err != nil {
+		return err
+	}
+	r.template = goTemplate(replacement, r.pattern.NumSubexp())
+	// Java, unlike Go, also replaces the empty match that follows the subject.
+	matchesAtEnd, _ := regexp.MatchString(`^x(?:`+pattern+`)$`, "x")
+	if literal := r.pattern.ExpandString(nil, r.template, "", nil); matchesAtEnd && len(literal) > 0 {
+		return errors.New("the pattern also matches an empty string, so Kafka would write the replacement twice; begin the pattern with ^")
+	}
+	return nil
+}
+
+// patternToken splits a pattern into quoted text, escapes, flags, class openings and characters.
+var patternToken = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|\\[pP]\{[^}]*\}|\\.|\(\?[a-zA-Z-]+[:)]|\[\^?\]?|&&|.`)
+
+// javaOnly returns the first construct of a pattern that both Java and RE2 accept, but
+// with different meanings, or "".
+func javaOnly(pattern string) string {
+	inClass := false
+	for _, token := range patternToken.FindAllString(pattern, -1) {
+		name := strings.TrimPrefix(strings.ToLower(token), `\p`)
+		switch {
+		case inClass && (token[0] == '[' || token == "&&"), token == `\v`,
+			name == "{punct}", name == "{digit}", name == "{cntrl}",
+			!inClass && strings.HasPrefix(token, "(?") && strings.Contains(token, "U"):
+			return token
+		case token[0] == '[':
+			inClass = true
+		case token == "]":
+			inClass = false
+		}
+	}
+	return ""
 }
 
 // goTemplate converts a Java replacement, in which a reference takes only as many
@@ -81,7 +122,7 @@ func (rules mappingRules) principal(subject string) (string, error) {
 		if r.pattern == nil {
 			return principalOf(subject)
 		}
-		if !r.pattern.MatchString(subject) {
+		if !r.whole.MatchString(subject) {
 			continue
 		}
 		user := r.pattern.ReplaceAllString(subject, r.template)

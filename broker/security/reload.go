@@ -97,6 +97,9 @@ func (r *reloader) load(old *material) (*material, error) {
 		return old, nil
 	}
 	s := store{password: r.settings.get("ssl." + r.kind + ".password"), keyPassword: r.settings.get("ssl.key.password"), wantKeys: r.kind == "keystore"}
+	if len(r.paths) > 0 {
+		s.path = r.paths[len(r.paths)-1] // the key's, if the certificate has its own file
+	}
 	if err := s.decode(data); err != nil {
 		return nil, err
 	}

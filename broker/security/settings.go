@@ -109,7 +109,7 @@ func readOnce(path string) ([]byte, error) {
 	}
 	defer f.Close()
 	data, err := readDocument(f)
-	if err != nil || bytes.HasPrefix(data, jksMagic) || bytes.HasPrefix(data, asn1Sequence) {
+	if err != nil || bytes.HasPrefix(data, jksMagic) || bytes.HasPrefix(data, jceksMagic) || bytes.HasPrefix(data, asn1Sequence) {
 		return data, err
 	}
 	return textfile.Normalize(data)

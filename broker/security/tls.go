@@ -120,10 +120,10 @@ func (t *TLS) ServerConfig() *tls.Config {
 	}}
 }
 
-// clientConfig returns the configuration for one connection.
+// clientConfig returns the configuration for one connection, or without a host for ForHost.
 func (t *TLS) clientConfig(host string) *tls.Config {
 	cfg := t.base.Clone()
-	cfg.ServerName, cfg.RootCAs = host, t.trust.get().pool
+	cfg.RootCAs = t.trust.get().pool
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return t.keys.get().pair, nil }
 	if !t.verifyHost {
 		cfg.InsecureSkipVerify = true // replaced by a check of the chain alone
@@ -131,16 +131,10 @@ func (t *TLS) clientConfig(host string) *tls.Config {
 			return cmp.Or(verifyChain(state.PeerCertificates, cfg.RootCAs), t.checkSuite(state))
 		}
 	}
-	return cfg
-}
-
-func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
-	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
-	for _, cert := range chain[1:] {
-		options.Intermediates.AddCert(cert)
+	if host == "" {
+		return cfg
 	}
-	_, err := chain[0].Verify(options)
-	return err
+	return ForHost(cfg, host)
 }
 
 // Principal returns the principal of the other side's certificate, or "" if it sent none.

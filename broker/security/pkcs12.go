@@ -1,0 +1,145 @@
+package security
+
+// The PKCS12 library takes one password for a store's MAC, certificates and key. The
+// functions here repackage what Java also loads into that form, so that the library still
+// does all decryption.
+//
+// Source: RFC 7292, RFC 9579.
+
+import (
+	"crypto/ed25519"
+	"crypto/hmac"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"strings"
+
+	"software.sslmate.com/src/go-pkcs12"
+)
+
+var (
+	oidData           = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 7, 1}
+	oidKeyBag         = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 1}
+	oidShroudedKeyBag = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 2}
+	oidCertBag        = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 3}
+	oidX509           = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 22, 1}
+	oidPBKDF2         = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 5, 12}
+	oidPBMAC1         = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 5, 14}
+	oidHMACSHA256     = asn1.ObjectIdentifier{1, 2, 840, 113549, 2, 9}
+)
+
+// pfx is a PKCS12 store.
+type pfx struct {
+	Version int
+	Safes   typedValue
+	MAC     asn1.RawValue `asn1:"optional"`
+}
+
+// typedValue is the shape of ContentInfo, SafeBag and CertBag.
+type typedValue struct {
+	Type       asn1.ObjectIdentifier
+	Value      asn1.RawValue // with the explicit tag 0
+	Attributes asn1.RawValue `asn1:"optional"`
+}
+
+func typed(oid asn1.ObjectIdentifier, der []byte) typedValue {
+	return typedValue{Type: oid, Value: asn1.RawValue{Class: asn1.ClassContextSpecific, IsCompound: true, Bytes: der}}
+}
+
+// marshal is for this file's types. A failure leaves a store that the library rejects.
+func marshal(v any) []byte {
+	der, _ := asn1.Marshal(v)
+	return der
+}
+
+// pack returns an unencrypted ContentInfo that holds a list.
+func pack(list []typedValue) typedValue { return typed(oidData, marshal(marshal(list))) }
+
+// unpack is the inverse of pack.
+func (v typedValue) unpack() (list []typedValue, err error) {
+	var content []byte
+	if _, err = asn1.Unmarshal(v.Value.Bytes, &content); err == nil {
+		_, err = asn1.Unmarshal(content, &list)
+	}
+	return list, err
+}
+
+// seal returns a store of safes with a MAC for password. The store never leaves memory, so
+// the MAC protects nothing, and needs no real salt or iterations.
+func seal(safes []typedValue, password string) []byte {
+	type algorithm = pkix.AlgorithmIdentifier
+	with := func(oid asn1.ObjectIdentifier, parameters any) algorithm {
+		return algorithm{Algorithm: oid, Parameters: asn1.RawValue{FullBytes: marshal(parameters)}}
+	}
+	salt, hash := make([]byte, 16), with(oidHMACSHA256, asn1.NullRawValue)
+	derivation := with(oidPBKDF2, struct {
+		Salt                 []byte
+		Iterations, KeyBytes int
+		Function             algorithm
+	}{salt, 1, sha256.Size, hash})
+	key, _ := pbkdf2.Key(sha256.New, password, salt, 1, sha256.Size) // the sizes are valid
+	mac := hmac.New(sha256.New, key)
+	mac.Write(marshal(safes))
+	type digest struct {
+		Algorithm algorithm
+		Sum       []byte
+	}
+	return marshal(pfx{Version: 3, Safes: pack(safes), MAC: asn1.RawValue{FullBytes: marshal(struct {
+		Digest digest
+		Salt   []byte
+	}{digest{with(oidPBMAC1, []algorithm{derivation, hash}), mac.Sum(nil)}, salt})}})
+}
+
+// reseal returns the store with its key decrypted and a MAC for password. It does not
+// verify the store's own MAC.
+func reseal(data []byte, password, keyPassword string) ([]byte, error) {
+	var store pfx
+	if _, err := asn1.Unmarshal(data, &store); err != nil {
+		return nil, err
+	}
+	safes, err := store.Safes.unpack()
+	if err != nil {
+		return nil, err
+	}
+	for i, safe := range safes {
+		if !safe.Type.Equal(oidData) {
+			continue // encrypted certificates
+		}
+		bags, err := safe.unpack()
+		for j := 0; j < len(bags) && err == nil; j++ {
+			if bags[j].Type.Equal(oidShroudedKeyBag) {
+				var der []byte
+				der, err = decryptKey(bags[j].Value.Bytes, keyPassword)
+				bags[j] = typed(oidKeyBag, der)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		safes[i] = pack(bags)
+	}
+	return seal(safes, password), nil
+}
+
+// decryptKey decrypts a PKCS8 key with any scheme of the library, such as PBE-SHA1-3DES.
+// The error is errKeyPassword or a pkcs12.NotImplementedError.
+func decryptKey(encrypted []byte, password string) ([]byte, error) {
+	// The library returns a key only together with a certificate.
+	signer, template := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), &x509.Certificate{}
+	placeholder, err := x509.CreateCertificate(rand.Reader, template, template, signer.Public(), signer)
+	if err != nil {
+		return nil, err
+	}
+	bags := []typedValue{typed(oidShroudedKeyBag, encrypted), typed(oidCertBag, marshal(typed(oidX509, marshal(placeholder))))}
+	key, _, _, err := pkcs12.DecodeChain(seal([]typedValue{pack(bags)}, password), password)
+	switch {
+	case err == nil:
+		return x509.MarshalPKCS8PrivateKey(key)
+	case strings.Contains(err.Error(), "not supported"): // the library does not wrap this error
+		return nil, pkcs12.NotImplementedError("the encryption of the private key is not supported")
+	}
+	return nil, errKeyPassword
+}

@@ -1,0 +1,130 @@
+package security
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"path"
+	"slices"
+	"strings"
+)
+
+// ForHost returns a copy of a configuration from Client, for a connection to host. With a
+// trust store it matches the host name as Java does, which crypto/tls alone cannot.
+func ForHost(base *tls.Config, host string) *tls.Config {
+	cfg := base.Clone()
+	if cfg.ServerName = host; cfg.InsecureSkipVerify || cfg.RootCAs == nil {
+		return cfg
+	}
+	cfg.InsecureSkipVerify = true // replaced by the same check of the chain, and by matchHost
+	cfg.VerifyConnection = func(state tls.ConnectionState) error {
+		chain, err := buildChain(state.PeerCertificates, cfg.RootCAs, x509.ExtKeyUsageServerAuth)
+		if err == nil {
+			err = matchHost(chain, host)
+		}
+		if err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
+		}
+		if base.VerifyConnection != nil {
+			return base.VerifyConnection(state)
+		}
+		return nil
+	}
+	return cfg
+}
+
+// matchHost checks that a verified chain is valid for host. Beyond crypto/x509, Java accepts
+// the common name of a certificate without DNS names, and a wildcard in any label but the last.
+func matchHost(chain []*x509.Certificate, host string) error {
+	strict, names := chain[0].VerifyHostname(host), chain[0].DNSNames
+	// Name constraints have not been applied to these forms.
+	constrained := slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return len(c.PermittedDNSDomains)+len(c.ExcludedDNSDomains) > 0 })
+	if strict == nil || constrained || net.ParseIP(host) != nil {
+		return strict
+	}
+	if len(names) == 0 {
+		names = []string{chain[0].Subject.CommonName}
+	}
+	labels := func(name string) string { return strings.ReplaceAll(strings.ToLower(name), ".", "/") }
+	for _, name := range names {
+		valid := name != "" && !strings.ContainsAny(name, `?[\/`) && !strings.Contains(path.Base(labels(name)), "*")
+		if matches, _ := path.Match(labels(name), labels(strings.TrimSuffix(host, "."))); matches && valid {
+			return nil
+		}
+	}
+	return fmt.Errorf("the certificate is valid for %.200q, not %s", strings.Join(names, ", "), host)
+}
+
+func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
+	_, err := buildChain(chain, roots, x509.ExtKeyUsageServerAuth)
+	return err
+}
+
+// buildChain returns a chain from the first of certs to one of roots.
+func buildChain(certs []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage) ([]*x509.Certificate, error) {
+	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
+	for _, cert := range certs[1:] {
+		options.Intermediates.AddCert(cert)
+	}
+	chains, err := certs[0].Verify(options)
+	if err != nil {
+		return nil, cmp.Or(checkSignatures(certs), err)
+	}
+	return chains[0], nil
+}
+
+const signCommand = "openssl x509 -x509toreq -copy_extensions copy -in CERT -key KEY | " +
+	"openssl x509 -req -copy_extensions copy -sha256 -days 365 -CA CA_CERT -CAkey CA_KEY"
+
+// checkSignatures explains why crypto/x509 finds no issuer for a certificate that Java accepts.
+func checkSignatures(certs []*x509.Certificate) error {
+	for _, c := range certs {
+		if (c.SignatureAlgorithm == x509.SHA1WithRSA || c.SignatureAlgorithm == x509.ECDSAWithSHA1) && !bytes.Equal(c.RawIssuer, c.RawSubject) {
+			return fmt.Errorf("the certificate of %.200s is signed with SHA-1, which can be forged; sign it again with: %s", subjectOf(c), signCommand)
+		}
+	}
+	return nil
+}
+
+// CheckCertificates finds at startup what would otherwise fail in a later handshake. Other
+// nodes reach this one at peerHost, which may be empty if it is unknown. The error is a
+// *KeyError.
+func (n *Node) CheckCertificates(peerHost string) (warnings []string, err error) {
+	for _, l := range n.Listeners {
+		if l.tls == nil {
+			continue
+		}
+		certs := l.tls.ownCertificates()
+		err := checkSignatures(certs)
+		if l.tls.trust != nil {
+			err = verifyChain(certs, l.tls.trust.get().pool)
+		}
+		// Clients may trust another authority than this node does.
+		if err != nil && !errors.As(err, new(x509.UnknownAuthorityError)) {
+			warnings = append(warnings, fmt.Sprintf("pawl's commands and other Go clients will reject the certificate of listener %s: %v", l.Name, err))
+		}
+	}
+	l := n.Peer.Listener
+	if l.tls == nil || !n.options.Clustered {
+		return warnings, nil
+	}
+	certs, roots := l.tls.ownCertificates(), l.tls.trust.get().pool
+	if _, err := buildChain(certs, roots, x509.ExtKeyUsageClientAuth); err != nil && l.tls.base.ClientAuth != tls.NoClientCert {
+		return nil, l.settings.errorf(l.tls.keys.key, "other nodes would reject the certificate, because an issuer's extended key usage lacks clientAuth; use another issuer: %w", err)
+	}
+	if chain, err := buildChain(certs, roots, x509.ExtKeyUsageServerAuth); err == nil && l.tls.verifyHost && peerHost != "" {
+		if err := matchHost(chain, peerHost); err != nil {
+			warnings = append(warnings, fmt.Sprintf("other nodes cannot connect to this one unless their %s is empty: %v", hostCheckKey, err))
+		}
+	}
+	return warnings, nil
+}
+
+func (t *TLS) ownCertificates() []*x509.Certificate {
+	certs, _ := x509.ParseCertificates(bytes.Join(t.keys.get().pair.Certificate, nil)) // the store has parsed them
+	return certs
+}
