@@ -26,7 +26,7 @@ func (l *loader) readListeners(s *Serve) error {
 	}
 	from := l.values["advertised.listeners"].from
 	_, given := l.values["listeners"]
-	fromImage := from == "environment KAFKA_ADVERTISED_LISTENERS"
+	fromImage := from == fromEnvironment+"KAFKA_ADVERTISED_LISTENERS" || from == fromEnvironment+bitnamiPrefix+"ADVERTISED_LISTENERS"
 	switch {
 	case len(bound) == 1 && len(advertised) == 1 && (given || !fromImage) &&
 		(l.protocol(bound[0].name) == l.protocol(advertised[0].name) || from == "--advertise" && advertised[0].name == "PLAINTEXT"):

@@ -166,6 +166,9 @@ func (f *Flags) Load(environ []string) (Serve, error) {
 			}
 		}
 	}
+	if err := l.secureBitnami(); err != nil {
+		return Serve{}, err
+	}
 	l.fitMemoryDefaults(f.MemoryLimitBytes)
 	return l.serve(f.MemoryLimitBytes)
 }
@@ -177,11 +180,15 @@ type loader struct {
 	warnings []string
 	// misleading describes settings that cannot be honored. See rejectMisleading.
 	misleading []string
+	// unprotected is checked once the listeners are known. See checkIgnoredSecurity.
+	unprotected []securityRequest
 
 	// listenerSettings is every value given for listeners and advertised.listeners,
 	// including overridden ones.
 	listenerSettings []setting
-	imageClusterID   string // the variable CLUSTER_ID
+	imageClusterID   string   // the variable CLUSTER_ID
+	bitnami          *bitnami // nil unless the environment is for Bitnami's image
+	forbidsPlaintext bool     // the variable ALLOW_PLAINTEXT_LISTENER is no
 }
 
 // takeFile reads a properties file that a flag or a variable names.
@@ -238,8 +245,10 @@ func (l *loader) text(key string) string {
 	if s, ok := l.values[key]; ok {
 		return strings.TrimSpace(s.value)
 	}
-	def, _ := find(key)
-	return def.Default
+	if def, _ := find(key); def != nil {
+		return def.Default
+	}
+	return "" // a key of package security
 }
 
 func (l *loader) int(key string) int64 {
@@ -270,7 +279,7 @@ func (l *loader) serve(memoryLimitBytes int64) (s Serve, err error) {
 	_, explicitHTTP := l.values["pawl.http.listen"]
 	s.HTTPFallback = !explicitHTTP && l.text(metadata.RoleConfig) != ""
 	l.readImageClusterID(&s)
-	if err := cmp.Or(l.checkSecurity(), l.readQuorum(&s), l.checkCordon(), l.rejectMisleading(&s)); err != nil {
+	if err := cmp.Or(l.checkSecurity(), l.checkIgnoredSecurity(&s), l.readQuorum(&s), l.checkCordon(), l.rejectMisleading(&s)); err != nil {
 		return Serve{}, err
 	}
 	if err := l.readSecurity(&s); err != nil {

@@ -35,8 +35,13 @@ var secretVariables = map[string]string{
 	"KAFKA_SSL_TRUSTSTORE_CREDENTIALS": "ssl.truststore.password",
 }
 
-// criticalKeys are those whose absence forms a separate cluster or disables ACLs.
-var criticalKeys = []string{"authorizer.class.name", bootstrapKey, votersKey}
+// fromEnvironment precedes a variable's name in setting.from.
+const fromEnvironment = "environment "
+
+// keyOfVariable converts a variable's name after its prefix.
+func keyOfVariable(rest string) string {
+	return strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(strings.ToLower(rest))
+}
 
 func parseEnvironment(environ []string) map[string]string {
 	variables := map[string]string{}
@@ -60,27 +65,37 @@ func (l *loader) takeMountedFile(dir string) error {
 }
 
 // takeEnvironment reads PAWL_FOO_BAR and KAFKA_FOO_BAR as foo.bar, as Kafka's image does.
-// Images also have KAFKA_ variables for their scripts, so an unknown one is only a warning.
+// They override the variables of Bitnami's image.
 func (l *loader) takeEnvironment(variables map[string]string) error {
+	if err := l.takeBitnami(variables); err != nil {
+		return err
+	}
+	l.forbidsPlaintext = slices.Contains([]string{"no", "false"}, strings.ToLower(variables["ALLOW_PLAINTEXT_LISTENER"]))
 	for _, name := range slices.Sorted(maps.Keys(variables)) { // KAFKA_ before PAWL_
 		prefix, rest, _ := strings.Cut(name, "_")
 		if prefix != "KAFKA" && prefix != "PAWL" || rest == "" || slices.Contains(otherVariables, name) {
 			continue
 		}
-		s := setting{strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(strings.ToLower(rest)), variables[name], "environment " + name}
+		s := setting{keyOfVariable(rest), variables[name], fromEnvironment + name}
 		if err := s.applyImageConventions(name); err != nil {
 			return err
 		}
 		if _, known := find("pawl." + s.key); known && prefix == "PAWL" {
 			s.key = "pawl." + s.key
 		}
-		if _, known := find(s.key); !known && prefix == "KAFKA" {
-			l.ignoreVariable(name, s.key)
-		} else if err := l.take([]setting{s}); err != nil {
+		if err := l.takeVariable(s); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// takeVariable allows unknown KAFKA_ variables, since images also have them for their scripts.
+func (l *loader) takeVariable(s setting) error {
+	if _, known := find(s.key); !known && strings.HasPrefix(s.from, fromEnvironment+"KAFKA_") {
+		return l.ignoreVariable(s)
+	}
+	return l.take([]setting{s})
 }
 
 // applyImageConventions translates the variables that the scripts of Kafka's image read.
@@ -105,21 +120,6 @@ func (s *setting) applyImageConventions(name string) error {
 		}
 	}
 	return nil
-}
-
-// ignoreVariable reports an unknown KAFKA_ variable. It also recognizes Bitnami's KAFKA_CFG_.
-func (l *loader) ignoreVariable(name, key string) {
-	near := suggest(strings.TrimPrefix(key, "cfg."))
-	if near == "" {
-		l.warnings = append(l.warnings, fmt.Sprintf("ignoring environment variable %s: no such configuration key", name))
-		return
-	}
-	problem := fmt.Sprintf("environment variable %s is no configuration key; did you mean KAFKA_%s?", name, strings.ToUpper(strings.ReplaceAll(near, ".", "_")))
-	if slices.Contains(criticalKeys, near) {
-		l.misleading = append(l.misleading, problem)
-	} else {
-		l.warnings = append(l.warnings, problem)
-	}
 }
 
 // readImageClusterID applies CLUSTER_ID as Kafka's image does: to a new data directory only.

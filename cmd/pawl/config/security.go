@@ -1,10 +1,12 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -98,14 +100,15 @@ func (l *loader) readSecurity(s *Serve) error {
 		o.Listeners = []string{string(security.Plaintext)}
 	}
 	node, err := security.New(o)
-	if e, ok := errors.AsType[*security.KeyError](err); ok && l.values[e.Key].from != "" {
-		if hint := didYouMean(e.Key); hint != "" {
-			err = fmt.Errorf("%w; %s", err, hint)
-		}
-		return fmt.Errorf("%s: %w: %w", l.values[e.Key].from, ErrValue, err)
-	} else if err != nil {
-		return fmt.Errorf("%w: %w", ErrValue, err)
+	if err != nil {
+		return l.securityError(err)
 	}
+	warnings, err := node.CheckCertificates(s.peerHost())
+	if err != nil {
+		return l.securityError(err)
+	}
+	l.warnings = append(l.warnings, warnings...)
+	l.warnOfUnprefixedJAAS()
 	if len(o.Listeners) == 0 && isSecure(node.Peer.Listener.Protocol) {
 		// A secured node must not fall back to a plaintext listener.
 		if s.Listen = ""; s.Role != metadata.ControllerRole {
@@ -113,4 +116,40 @@ func (l *loader) readSecurity(s *Serve) error {
 		}
 	}
 	return nil
+}
+
+// securityError says where the key of an error of package security was set, or could be.
+func (l *loader) securityError(err error) error {
+	e, ok := errors.AsType[*security.KeyError](err)
+	switch {
+	case !ok:
+		return fmt.Errorf("%w: %w", ErrValue, err)
+	case l.values[e.Key].from == "":
+		return fmt.Errorf("%w: %w%s", ErrValue, err, l.bitnami.hint(e.Key))
+	case didYouMean(e.Key) != "":
+		err = fmt.Errorf("%w; %s", err, didYouMean(e.Key))
+	}
+	return fmt.Errorf("%s: %w: %w", l.values[e.Key].from, ErrValue, err)
+}
+
+// peerHost returns the host at which other nodes reach this one, or "" if it is not known yet.
+func (s *Serve) peerHost() string {
+	if i := slices.IndexFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID }); i >= 0 && s.PeerAdvertise == "" {
+		return s.Controllers[i].Host
+	}
+	if addr := cmp.Or(s.PeerAdvertise, s.PeerListen); !isWildcard(addr) {
+		return hostOf(addr)
+	}
+	return ""
+}
+
+var unprefixedJAAS = regexp.MustCompile(`^(listener\.name\.[^.]+\.)?sasl\.jaas\.config$`)
+
+// warnOfUnprefixedJAAS reports entries that the JAAS file overrides.
+func (l *loader) warnOfUnprefixedJAAS() {
+	for _, key := range slices.Sorted(maps.Keys(l.values)) {
+		if s := l.values[key]; s.value != "" && unprefixedJAAS.MatchString(key) && l.values[security.JAASFileKey].value != "" {
+			l.warnings = append(l.warnings, fmt.Sprintf("%s: as in Kafka, the JAAS file's KafkaServer sections override %s; to prefer it, name it listener.name.NAME.MECHANISM.sasl.jaas.config", s.from, key))
+		}
+	}
 }

@@ -1,0 +1,136 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/host"
+)
+
+// bitnamiPrefix begins the variables that Bitnami's image turns into keys.
+const bitnamiPrefix = "KAFKA_CFG_"
+
+// imageDataDir is the default of pawl's container image.
+const imageDataDir = "/var/lib/pawl/data"
+
+// bitnami is the part of an environment for Bitnami's image that applies only once the
+// listeners are known.
+type bitnami struct {
+	// credentials has those of credentialVariables that are set.
+	credentials map[string]string
+	// certDirs are searched for the stores, in order.
+	certDirs []string
+	// secured is set if a variable for TLS or SASL selects the image's defaults.
+	secured bool
+}
+
+// tlsVariables maps variables of Bitnami's image to the keys that they set.
+var tlsVariables = map[string][]string{
+	"KAFKA_CERTIFICATE_PASSWORD": {"ssl.key.password", "ssl.keystore.password", "ssl.truststore.password"},
+	"KAFKA_TLS_CLIENT_AUTH":      {"ssl.client.auth"},
+	"KAFKA_TLS_TRUSTSTORE_FILE":  {"ssl.truststore.location"},
+	"KAFKA_TLS_TYPE":             {"ssl.keystore.type", "ssl.truststore.type"},
+}
+
+var (
+	listenerAuthVariable = regexp.MustCompile(`^KAFKA_TLS_(.+)_CLIENT_AUTH$`)
+	// voterDirectory is the directory id that ends each entry of KAFKA_INITIAL_CONTROLLERS.
+	voterDirectory = regexp.MustCompile(`:[\w-]{22}(,|$)`)
+	// protocolInKey restores the listener names that contain an underscore.
+	protocolInKey = strings.NewReplacer("name.sasl.ssl.", "name.sasl_ssl.", "name.sasl.plaintext.", "name.sasl_plaintext.")
+)
+
+// takeBitnami reads the variables of Bitnami's image, and removes them from variables.
+func (l *loader) takeBitnami(variables map[string]string) error {
+	if err := readVariableFiles(variables); err != nil {
+		return err
+	}
+	count := len(variables)
+	pop := func(name string) string {
+		defer delete(variables, name)
+		return variables[name]
+	}
+	volume := cmp.Or(pop("KAFKA_VOLUME_DIR"), "/bitnami/kafka")
+	mounted := cmp.Or(pop("KAFKA_MOUNTED_CONF_DIR"), filepath.Join(volume, "config"))
+	b := &bitnami{credentials: map[string]string{}, certDirs: []string{filepath.Join(mounted, "certs"), cmp.Or(pop("KAFKA_CERTS_DIR"), "/opt/bitnami/kafka/config/certs")}}
+	l.imageClusterID = cmp.Or(pop("KAFKA_KRAFT_CLUSTER_ID"), l.imageClusterID)
+	pop("KAFKA_CLIENT_LISTENER_NAME") // these two configure only the image's own client scripts
+	pop("KAFKA_CLIENT_SASL_MECHANISM")
+
+	var keys, overrides []setting
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		value, targets := variables[name], tlsVariables[name]
+		if m := listenerAuthVariable.FindStringSubmatch(name); m != nil {
+			targets = []string{"listener.name." + strings.ToLower(m[1]) + ".ssl.client.auth"}
+		}
+		switch rest, isKey := strings.CutPrefix(name, bitnamiPrefix); {
+		case isKey:
+			keys = append(keys, setting{protocolInKey.Replace(keyOfVariable(rest)), value, fromEnvironment + name})
+		case name == "KAFKA_INITIAL_CONTROLLERS":
+			targets, value = []string{votersKey}, voterDirectory.ReplaceAllString(value, "$1")
+		case targets != nil:
+			b.secured = b.secured || value != ""
+		case !slices.Contains(credentialVariables, name):
+			continue
+		case value != "":
+			b.credentials[name], b.secured = value, true
+		}
+		for i := 0; i < len(targets) && value != ""; i++ {
+			overrides = append(overrides, setting{targets[i], value, fromEnvironment + name})
+		}
+		pop(name)
+	}
+	inImage := variables[configDirVariable] != ""
+	if len(variables) == count && (!inImage || !exists(filepath.Join(mounted, "server.properties"))) {
+		return nil
+	}
+	l.bitnami = b
+	_, given := l.values["log.dirs"]
+	before := setting{"log.dirs", l.text("log.dirs"), cmp.Or(l.values["log.dirs"].from, "default")}
+	if exists(volume) && (!given || before.value == imageDataDir) {
+		l.values["log.dirs"] = setting{"log.dirs", filepath.Join(volume, "data"), "the volume " + volume}
+	}
+	if err := l.takeMountedFile(mounted); err != nil {
+		return err
+	}
+	for _, s := range slices.Concat(keys, overrides) {
+		if err := l.takeVariable(s); err != nil {
+			return err
+		}
+	}
+	// A release that ignored these variables may have put data elsewhere.
+	if dir := l.text("log.dirs"); host.Formatted(before.value) && (dir == before.value || !host.Formatted(dir)) {
+		if dir != before.value {
+			l.warnings = append(l.warnings, fmt.Sprintf("%s: not using %s, because the node's data is in %s", l.values["log.dirs"].from, dir, before.value))
+		}
+		l.values["log.dirs"] = before
+	}
+	return nil
+}
+
+// readVariableFiles replaces NAME_FILE by NAME with the file's content, as for Docker secrets.
+func readVariableFiles(variables map[string]string) error {
+	for _, name := range slices.Concat(credentialVariables, slices.Sorted(maps.Keys(tlsVariables)), []string{"KAFKA_KRAFT_CLUSTER_ID"}) {
+		if path := variables[name+"_FILE"]; path != "" {
+			content, err := os.ReadFile(path)
+			if err != nil { // without the path, which may be a password given by mistake
+				return fmt.Errorf("%s%s_FILE: %w: want a readable file: %w", fromEnvironment, name, ErrValue, errors.Unwrap(err))
+			}
+			variables[name] = strings.TrimRight(string(content), "\r\n")
+			delete(variables, name+"_FILE")
+		}
+	}
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}

@@ -1,0 +1,253 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+const (
+	clientUsers, clientPasswords         = "KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS"
+	interBrokerUser, interBrokerPassword = "KAFKA_INTER_BROKER_USER", "KAFKA_INTER_BROKER_PASSWORD"
+	controllerUser, controllerPassword   = "KAFKA_CONTROLLER_USER", "KAFKA_CONTROLLER_PASSWORD"
+
+	mechanismsKey  = "sasl.enabled.mechanisms"
+	bitnamiDefault = "the default of Bitnami's image"
+)
+
+var credentialVariables = []string{clientUsers, clientPasswords, interBrokerUser, interBrokerPassword, controllerUser, controllerPassword}
+
+// account is a SASL user. from is the variable that has its password.
+type account struct{ user, password, from string }
+
+// secureBitnami derives the TLS and SASL keys that Bitnami's image writes. Keys that are
+// set stay. The image's default passwords are public, so they do not apply.
+func (l *loader) secureBitnami() error {
+	b := l.bitnami
+	if b == nil {
+		return nil
+	}
+	for _, key := range []string{"listeners", "listener.security.protocol.map"} {
+		b.secured = b.secured || strings.HasPrefix(l.values[key].from, fromEnvironment+bitnamiPrefix)
+	}
+	if !b.secured {
+		return nil
+	}
+	const interBrokerKey = "inter.broker.listener.name"
+	if _, given := l.values["security.inter.broker.protocol"]; !given && isSecure(l.protocol("INTERNAL")) {
+		l.fill(setting{interBrokerKey, "INTERNAL", bitnamiDefault})
+	}
+	interBroker := strings.ToUpper(cmp.Or(l.text(interBrokerKey), l.text("security.inter.broker.protocol")))
+	controller := strings.ToUpper(append(splitList(l.text("controller.listener.names")), "CONTROLLER")[0])
+	listeners := []string{interBroker, controller}
+	for _, e := range endpoints(l.text("listeners") + "," + l.text("advertised.listeners")) {
+		listeners = append(listeners, strings.ToUpper(e.name))
+	}
+	listeners = slices.Compact(slices.Sorted(slices.Values(listeners)))
+	if err := l.fillStores(listeners); err != nil {
+		return err
+	}
+	return l.fillUsers(slices.DeleteFunc(listeners, func(name string) bool { return !l.protocol(name).SASL() }), interBroker, controller)
+}
+
+// fill sets a key that is not set.
+func (l *loader) fill(s setting) {
+	if old, set := l.values[s.key]; !set {
+		l.values[s.key] = s
+	} else if s.from != bitnamiDefault {
+		l.warnings = append(l.warnings, fmt.Sprintf("%s does not apply to %s, which %s sets", s.from, s.key, old.from))
+	}
+}
+
+// fillStores finds the stores under the names that the image gives them.
+func (l *loader) fillStores(listeners []string) error {
+	if !slices.ContainsFunc(listeners, func(name string) bool { return l.protocol(name).TLS() }) {
+		return nil
+	}
+	if slices.ContainsFunc(listeners, func(name string) bool { return l.protocol(name) == "SSL" }) {
+		l.fill(setting{"ssl.client.auth", "required", bitnamiDefault})
+	}
+	files := [][2]string{{"ssl.keystore.location", "kafka.keystore.jks"}, {"ssl.truststore.location", "kafka.truststore.jks"}}
+	if strings.EqualFold(l.text("ssl.keystore.type"), "PEM") {
+		files = [][2]string{{"ssl.keystore.key", "kafka.keystore.key"}, {"ssl.keystore.certificate.chain", "kafka.keystore.pem"}, {"ssl.truststore.location", "kafka.truststore.pem"}}
+	}
+	given := map[bool]bool{ // by whether it is the key store
+		true:  l.values["ssl.keystore.location"].value+l.values["ssl.keystore.key"].value != "",
+		false: l.values["ssl.truststore.certificates"].value != "",
+	}
+	for _, file := range files {
+		key, name := file[0], file[1]
+		i := slices.IndexFunc(l.bitnami.certDirs, func(dir string) bool { return exists(filepath.Join(dir, name)) })
+		if i < 0 || given[strings.HasPrefix(key, "ssl.keystore.")] {
+			continue
+		}
+		value := filepath.Join(l.bitnami.certDirs[i], name)
+		if !strings.HasSuffix(key, ".location") {
+			text, err := os.ReadFile(value)
+			if err != nil {
+				return fmt.Errorf("%w: %s: %w", ErrValue, key, err)
+			}
+			value = string(text)
+		}
+		l.fill(setting{key, value, bitnamiDefault})
+	}
+	return nil
+}
+
+// fillUsers writes the JAAS entries of the SASL listeners, and the first SCRAM users.
+func (l *loader) fillUsers(listeners []string, interBroker, controller string) error {
+	b := l.bitnami
+	clients, err := b.clients()
+	if err != nil {
+		return err
+	}
+	// A dedicated controller creates the SCRAM users of the brokers' listeners.
+	if l.text("process.roles") != "controller" {
+		if err := l.checkCredentialsAreUsed(listeners, interBroker, controller); err != nil {
+			return err
+		}
+	}
+	mechanisms := cmp.Or(l.values[mechanismsKey].value, "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512")
+	if len(listeners) > 0 {
+		l.fill(setting{mechanismsKey, mechanisms, bitnamiDefault})
+	}
+	interBrokerMechanism, controllerMechanism := l.text("sasl.mechanism.inter.broker.protocol"), l.text("sasl.mechanism.controller.protocol")
+	broker, voter := b.node(interBrokerUser, interBrokerPassword, "user"), b.node(controllerUser, controllerPassword, "controller_user")
+	for _, name := range listeners {
+		prefix := "listener.name." + strings.ToLower(name) + "."
+		enabled := cmp.Or(l.values[prefix+mechanismsKey].value, mechanisms)
+		switch name {
+		case controller:
+			l.fillJAAS(prefix, controllerMechanism, nil, voter)
+		case interBroker:
+			l.fillJAAS(prefix, enabled+","+interBrokerMechanism, clients, broker)
+		default:
+			l.fillJAAS(prefix, enabled, clients, nil)
+		}
+		if name != controller {
+			mechanisms += "," + enabled
+		}
+	}
+	users := scramUsers{}
+	if err := cmp.Or(users.add(mechanisms, clients), users.add(interBrokerMechanism, broker), users.add(controllerMechanism, voter)); err != nil {
+		return err
+	}
+	if len(users) > 0 {
+		l.fill(setting{"pawl.bootstrap.scram.users", strings.Join(slices.Sorted(maps.Values(users)), ";"), fromEnvironment + slices.Concat(clients, broker, voter)[0].from})
+	}
+	return nil
+}
+
+// checkCredentialsAreUsed rejects users for whom no listener asks. The nodes' own
+// credentials are only a warning if other listeners use SASL.
+func (l *loader) checkCredentialsAreUsed(listeners []string, interBroker, controller string) error {
+	used := []bool{ // for each pair of credentialVariables
+		slices.ContainsFunc(listeners, func(name string) bool { return name != controller }),
+		slices.Contains(listeners, interBroker), slices.Contains(listeners, controller),
+	}
+	for i, name := range credentialVariables {
+		if l.bitnami.credentials[name] == "" || used[i/2] {
+			continue
+		}
+		problem := fmt.Sprintf("%s%s has no effect, because its listener does not use SASL in listener.security.protocol.map", fromEnvironment, name)
+		if !used[0] && (i/2 == 0 || len(listeners) == 0) {
+			return fmt.Errorf("%w: %s; remove the variable to accept that", ErrUnsupported, problem)
+		}
+		l.warnings = append(l.warnings, problem)
+	}
+	return nil
+}
+
+// clients pairs the client users with their passwords.
+func (b *bitnami) clients() (accounts []account, err error) {
+	split := func(list string) []string {
+		return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) })
+	}
+	users, passwords := split(b.credentials[clientUsers]), split(b.credentials[clientPasswords])
+	if len(users) == 0 && len(passwords) > 0 {
+		users = []string{"user"}
+	}
+	if len(users) != len(passwords) {
+		return nil, fmt.Errorf("%w: %s has %d entries, and %s has %d; pawl has no default password", ErrValue, clientUsers, len(users), clientPasswords, len(passwords))
+	}
+	for i, user := range users {
+		accounts = append(accounts, account{user, passwords[i], clientPasswords})
+	}
+	return accounts, nil
+}
+
+// node returns the account with which nodes log in, if it has a password.
+func (b *bitnami) node(userVariable, passwordVariable, defaultUser string) []account {
+	if b.credentials[passwordVariable] == "" {
+		return nil
+	}
+	return []account{{cmp.Or(b.credentials[userVariable], defaultUser), b.credentials[passwordVariable], passwordVariable}}
+}
+
+func mechanismSet(list string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(splitList(strings.ToUpper(list)))))
+}
+
+var jaasEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+
+// fillJAAS writes a listener's entry for each mechanism that needs one.
+func (l *loader) fillJAAS(prefix, mechanisms string, clients, node []account) {
+	for _, mechanism := range mechanismSet(mechanisms) {
+		entry, accounts := "scram.ScramLoginModule required", node
+		option := func(name, value string) {
+			entry += ` "` + jaasEscaper.Replace(name) + `"="` + jaasEscaper.Replace(value) + `"`
+		}
+		if mechanism == "PLAIN" {
+			entry, accounts = "plain.PlainLoginModule required", slices.Concat(clients, node)
+			for _, a := range accounts {
+				option("user_"+a.user, a.password)
+			}
+		} else if !strings.HasPrefix(mechanism, "SCRAM-SHA-") {
+			continue
+		}
+		for _, a := range node {
+			option("username", a.user)
+			option("password", a.password)
+		}
+		if len(accounts) > 0 {
+			l.fill(setting{prefix + strings.ToLower(mechanism) + ".sasl.jaas.config", "org.apache.kafka.common.security." + entry + ";", fromEnvironment + accounts[0].from})
+		}
+	}
+}
+
+// scramUsers has the entries of pawl.bootstrap.scram.users, by mechanism and user.
+type scramUsers map[[2]string]string
+
+func (u scramUsers) add(mechanisms string, accounts []account) error {
+	for _, mechanism := range mechanismSet(mechanisms) {
+		for i := 0; i < len(accounts) && strings.HasPrefix(mechanism, "SCRAM-SHA-"); i++ {
+			a := accounts[i]
+			id, entry := [2]string{mechanism, a.user}, mechanism+`=[name="`+a.user+`",password="`+a.password+`"]`
+			switch {
+			case strings.Contains(a.user+a.password, `"`):
+				return fmt.Errorf("%s%s: %w: a SCRAM user that is created at startup cannot have a quotation mark in its name or password", fromEnvironment, a.from, ErrValue)
+			case u[id] != "" && u[id] != entry:
+				return fmt.Errorf("%s%s: %w: the SCRAM user %q has two passwords", fromEnvironment, a.from, ErrValue, a.user)
+			}
+			u[id] = entry
+		}
+	}
+	return nil
+}
+
+// hint names what Bitnami's image takes a missing key from, or returns "".
+func (b *bitnami) hint(key string) string {
+	switch {
+	case b == nil || !b.secured:
+	case strings.HasSuffix(key, ".sasl.jaas.config"):
+		return fmt.Sprintf("; or set %s, %s or %s, which have no defaults in pawl", clientPasswords, interBrokerPassword, controllerPassword)
+	case strings.HasSuffix(key, "store.location"):
+		return "; or mount kafka.keystore.jks and kafka.truststore.jks in " + strings.Join(b.certDirs, " or ")
+	}
+	return ""
+}

@@ -1,0 +1,77 @@
+package config
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/security"
+)
+
+// criticalKeys are those whose absence forms a separate cluster.
+var criticalKeys = []string{bootstrapKey, votersKey}
+
+var (
+	// securityName and securityValue recognize a variable that asks for TLS or SASL.
+	securityName  = regexp.MustCompile(`(?i)_(SSL|M?TLS|SASL|JAAS|SCRAM|OAUTH(BEARER)?|KERBEROS|(KEY|TRUST)_?STORE|CERT(IFICATE)?S?|SECURITY|AUTH(ENTICATION)?|(BROKER|CLIENT)_(USER|PASSWORD)S?)(_|$)`)
+	securityValue = regexp.MustCompile(`(?i)(^|[,:\s])(SSL|SASL_SSL|SASL_PLAINTEXT)(://|\s*,|\s*$)`)
+	// otherComponent matches variables that secure something that pawl does not have.
+	otherComponent = regexp.MustCompile(`(?i)_(ZOOKEEPER|ZK|JMX|CONFLUENT|REST)_`)
+	// insecureValue matches a value that asks for no protection, such as a map to PLAINTEXT.
+	insecureValue = regexp.MustCompile(`(?i)^\s*(|false|no|none|off|0|([\w-]+:)?PLAINTEXT(\s*,\s*[\w-]+:PLAINTEXT)*)\s*$`)
+	// commandVariable matches those for which Bitnami's image runs a shell command.
+	commandVariable = regexp.MustCompile(`^KAFKA_(NODE_ID|BROKER_ID|CONTROLLER_QUORUM_VOTERS)_COMMAND$`)
+)
+
+// securityRequest is an ignored variable that asks for TLS or SASL.
+type securityRequest struct{ problem, value string }
+
+// ignoreVariable reports an unknown KAFKA_ variable. It is an error if it misspells a
+// security key. Messages omit the value, which may be a password.
+func (l *loader) ignoreVariable(s setting) error {
+	name, near := strings.TrimPrefix(s.from, fromEnvironment), suggest(s.key)
+	problem := fmt.Sprintf("environment variable %s is no configuration key", name)
+	if prefix := "KAFKA_"; near != "" {
+		if strings.HasPrefix(name, bitnamiPrefix) {
+			prefix = bitnamiPrefix
+		}
+		problem += fmt.Sprintf("; did you mean %s%s?", prefix, strings.ToUpper(strings.ReplaceAll(near, ".", "_")))
+	}
+	switch asks := !insecureValue.MatchString(s.value) && !otherComponent.MatchString(name); {
+	case asks && (security.Owns(near) || near == "authorizer.class.name"):
+		return fmt.Errorf("%w: %s", ErrUnsupported, problem)
+	case asks && (securityName.MatchString(name) || securityValue.MatchString(s.value)):
+		l.unprotected = append(l.unprotected, securityRequest{"TLS or SASL is requested, but " + problem, s.value})
+	case commandVariable.MatchString(name):
+		l.misleading = append(l.misleading, fmt.Sprintf("environment variable %s: pawl runs no commands; set %s", name, strings.TrimSuffix(name, "_COMMAND")))
+	case slices.Contains(criticalKeys, near):
+		l.misleading = append(l.misleading, problem)
+	case near != "":
+		l.warnings = append(l.warnings, problem)
+	default:
+		l.warnings = append(l.warnings, fmt.Sprintf("ignoring environment variable %s: no such configuration key", name))
+	}
+	return nil
+}
+
+// checkIgnoredSecurity rejects ignored variables that ask for TLS or SASL. A node that has
+// data starts with a warning only if other settings secure it.
+func (l *loader) checkIgnoredSecurity(s *Serve) error {
+	secure := func(c Listener) bool { return isSecure(l.protocol(c.Name)) }
+	listeners := s.clientListeners()
+	if i := slices.IndexFunc(listeners, func(c Listener) bool { return !secure(c) }); l.forbidsPlaintext && i >= 0 && s.Listen != "" {
+		return fmt.Errorf("%w: listener %s is PLAINTEXT, which the variable ALLOW_PLAINTEXT_LISTENER forbids", ErrUnsupported, listeners[i].Name)
+	}
+	for _, r := range l.unprotected {
+		switch {
+		case slices.ContainsFunc(listeners, func(c Listener) bool { return strings.EqualFold(string(l.protocol(c.Name)), r.value) }):
+			// Kafka's own examples have KAFKA_SECURITY_PROTOCOL beside a listener of that protocol.
+		case slices.ContainsFunc(listeners, secure):
+			l.misleading = append(l.misleading, r.problem)
+		default:
+			return fmt.Errorf("%w: %s; remove the variable to accept that", ErrUnsupported, r.problem)
+		}
+	}
+	return nil
+}
