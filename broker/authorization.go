@@ -3,23 +3,14 @@ package broker
 import (
 	"log/slog"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/api"
 	"github.com/pawlbroker/pawl/broker/internal/apiauth"
 	"github.com/pawlbroker/pawl/broker/internal/authorizer"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-)
-
-// Limits on the log of denials, which any client can fill.
-const (
-	denialsLoggedPerSecond = 10
-	maxLoggedNameBytes     = 256
 )
 
 // authorization enforces the ACLs of the node's committed metadata.
@@ -34,9 +25,7 @@ type authorization struct {
 	edits   map[Caller][]func(kmsg.Response) // of requests without a response yet
 	acls    metadata.ACLSet                  // as of the last call of imageChanged
 
-	denied    int64
-	logBudget int
-	logRefill clock.Instant
+	denied int64
 }
 
 func (z *authorization) init(n *Node) {
@@ -141,14 +130,5 @@ func (z *authorization) mayDescribe(client wire.RequestContext, topic string) bo
 
 func (z *authorization) noteDenial(client wire.RequestContext, key kmsg.Key, p apiauth.Permission) {
 	z.denied++
-	if now := z.node.env.Clock.Now(); now >= z.logRefill {
-		z.logBudget, z.logRefill = denialsLoggedPerSecond, now.Add(time.Second)
-	}
-	if z.logBudget == 0 {
-		return
-	}
-	z.logBudget--
-	z.node.line(slog.LevelInfo, "authorization denied", slog.String("principal", client.Principal.String()),
-		slog.String("host", client.ClientHost), slog.String("api", key.Name()), slog.String("operation", p.Operation.String()),
-		slog.String("resource_type", p.Resource.String()), slog.String("resource", strings.Clone(p.Name[:min(len(p.Name), maxLoggedNameBytes)])))
+	z.node.auditor.denied(client, key, p)
 }

@@ -63,6 +63,7 @@ type Node struct {
 	monitor      *monitor.Monitor // nil while the node recovers, or if it is off
 
 	authorization authorization
+	auditor       auditor
 	quotas        clientQuotas
 
 	logLevel string // of the broker logger root
@@ -83,6 +84,7 @@ func New(cfg Config, env Env) *Node {
 		table:     partition.New(cfg.Partition, env.Rand),
 		recovered: make(map[storage.LogID]*storage.RecoveredLog),
 	}
+	n.auditor = auditor{node: n, pending: map[Caller]auditedRequest{}}
 	n.authorization.init(n)
 	n.quotas.init(n)
 	n.cluster.init(cfg, env)
@@ -185,6 +187,7 @@ func (n *Node) actPartitions() bool {
 	out.Jobs, out.Replies, out.Lines = out.Jobs[:0], n.spare, out.Lines[:0]
 	for _, r := range replies {
 		n.authorization.finish(&r)
+		n.auditor.finish(&r)
 		n.quotas.finish(&r)
 		if r.Caller.Conn == ownConn {
 			n.ownReply(r)

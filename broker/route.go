@@ -40,6 +40,7 @@ func (n *Node) request(r Request) {
 
 // admit applies quotas and ACLs. It reports false if it has responded to the request.
 func (n *Node) admit(a *api.API, r *Request) bool {
+	n.auditor.begin(r)
 	n.quotas.charge(r)
 	return !n.authorization.enabled || n.authorization.admit(a, r)
 }

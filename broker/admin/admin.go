@@ -56,7 +56,7 @@ func routes(b *standalone.Broker, cfg Config, users access.Authority, log *slog.
 		CookieName:    fmt.Sprintf("pawl_session_%d", self.Node),
 	}, users, log)
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /live", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") })
+	mux.HandleFunc("GET /live", live)
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) {
 		if why := b.NotReady(); why != "" {
 			http.Error(w, why, http.StatusServiceUnavailable)
@@ -81,6 +81,8 @@ func routes(b *standalone.Broker, cfg Config, users access.Authority, log *slog.
 	}
 	return mux
 }
+
+func live(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") }
 
 func safeToRestart(b *standalone.Broker) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
+	"github.com/pawlbroker/pawl/broker/gate"
 	"github.com/pawlbroker/pawl/broker/internal/authorizer"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
@@ -38,25 +39,32 @@ func (a authority) caughtUp() bool {
 }
 
 func (a authority) CheckPassword(user, password string) (access.Identity, error) {
-	caughtUp := a.caughtUp()
-	id, err := a.broker.Security().CheckPassword(user, password)
-	if image, _ := a.broker.Metadata(); !caughtUp && image.HadSCRAMCredentials() {
-		return access.Identity{}, access.ErrStarting
-	}
-	return access.Identity{Principal: id.Principal, Expires: id.Expires}, err
+	return identityOf(a.broker.Security().CheckPassword(user, password))
 }
 
 func (a authority) CheckToken(token string) (access.Identity, error) {
-	id, err := a.broker.Security().CheckToken(token)
-	return access.Identity{Principal: id.Principal, Expires: id.Expires}, err
+	return identityOf(a.broker.Security().CheckToken(token))
 }
 
-func (a authority) CertificatePrincipal(state tls.ConnectionState) (string, error) {
+func (a authority) CheckCertificate(state tls.ConnectionState) (access.Identity, error) {
 	if a.tls == nil {
-		return "", nil
+		return access.Identity{}, nil
 	}
-	return a.tls.Principal(state)
+	principal, err := a.tls.Principal(state)
+	if err == nil && principal != "" {
+		err = a.broker.Security().AdmitCertificate(principal)
+	}
+	return access.Identity{Principal: principal}, err
 }
+
+func identityOf(id security.Identity, err error) (access.Identity, error) {
+	if err != nil {
+		return access.Identity{Principal: security.ClaimedPrincipal(err)}, err
+	}
+	return access.Identity{Principal: id.Principal, Expires: id.Expires}, nil
+}
+
+func (a authority) Bars(from netip.Addr) bool { return a.broker.Bars(from.String()) }
 
 // PasswordVersion covers SCRAM. PLAIN passwords change only with a restart, which ends all sessions.
 func (a authority) PasswordVersion(user string) string {
@@ -72,7 +80,7 @@ func (a authority) PasswordVersion(user string) string {
 
 func (a authority) Permissions(principal string, from netip.Addr) (access.AllowFunc, error) {
 	if !a.caughtUp() && a.authorizer.Enabled() && !a.IsSuperUser(principal) {
-		return nil, access.ErrStarting
+		return nil, gate.ErrStarting
 	}
 	image, _ := a.broker.Metadata()
 	return a.authorizer.For(image.ACLs(), wire.RequestContext{Principal: wire.Principal(principal), ClientHost: from.String()}).Allows, nil
@@ -82,7 +90,7 @@ func (a authority) Permissions(principal string, from netip.Addr) (access.AllowF
 // whose records the console reads with the node's own permissions.
 func (a authority) CheckRecords(principal string) error {
 	if !a.caughtUp() {
-		return access.ErrStarting
+		return gate.ErrStarting
 	}
 	if image, _ := a.broker.Metadata(); !a.authorizer.Enabled() && image.ACLs().Len() > 0 && !a.IsSuperUser(principal) {
 		return access.Errorf(http.StatusForbidden, "the cluster has ACLs that this node does not enforce: set authorizer.class.name to browse records")

@@ -150,7 +150,7 @@ func TestLogin(t *testing.T) {
 	starting := newAuthority(f.broker)
 	starting.ready = nil
 	f.handler = routes(f.broker, Config{}, starting, quiet)
-	f.expect("session", 503, "has not loaded", as("admin"))
+	f.expect("session", 503, "has not loaded", as("alice"))
 	f.expect("session", 503, "has not loaded", header("Authorization", "Bearer "+issuer.Token("carol", nil)))
 }
 
@@ -178,12 +178,13 @@ func TestProfilesAndSwitches(t *testing.T) {
 	defer func(args []string) { os.Args = args }(os.Args)
 	os.Args = []string{"pawl", "serve", "--set", "ssl.key.password=a=b", "--set=k=c", "--log", "json"}
 	const cmdline = "/debug/pprof/cmdline"
-	f.expect(cmdline, 200, "serve\x00--set\x00ssl.key.password=[redacted]\x00--set=k=[redacted]\x00--log\x00json")
+	f.expect(cmdline, 200, "serve\x00--set\x00ssl.key.password=[redacted]\x00--set=k=[redacted]\x00--log\x00json", as("alice"))
+	f.expect(cmdline, 401, "") // as a TCP proxy would pass it on
 	f.expect(cmdline, 401, "", remote)
 	f.expect(cmdline, 403, "super users", remote, as("alice"))
 	f.expect(cmdline, 200, "", remote, as("admin"))
-	f.expect("/debug/pprof/goroutine?debug=1", 200, "goroutine profile")
-	if dump := f.expect("/debug/pprof/goroutine?debug=2", 200, "testing.tRunner(...)"); strings.Contains(dump, "(0x") {
+	f.expect("/debug/pprof/goroutine?debug=1", 200, "goroutine profile", as("admin"))
+	if dump := f.expect("/debug/pprof/goroutine?debug=2", 200, "testing.tRunner(...)", as("admin")); strings.Contains(dump, "(0x") {
 		t.Error("the stack dump has arguments")
 	}
 

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -43,29 +44,66 @@ func Serve(b *standalone.Broker, addr string, cfg Config, log *slog.Logger) (*ht
 			log.Warn("no HTTP client can log in; set pawl.http.tls and ssl.client.auth, or pawl.http.metrics.public for metrics alone")
 		}
 	}
-	l, err := net.Listen("tcp", addr)
+	server, bound, err := listenAndServe(addr, tlsConfig, routes(b, cfg, users, log), log)
 	if err != nil {
-		return nil, fmt.Errorf("listen on %s for HTTP: %w", addr, err)
+		return nil, err
 	}
 	scheme := "http"
 	if cfg.TLS {
-		l, scheme = tls.NewListener(l, tlsConfig), "https"
+		scheme = "https"
 	}
-	connections := &connectionLimit{limit: maxConnections}
+	log.Info("HTTP server listening", slog.String("listener", server.Addr), slog.String("url", scheme+"://"+server.Addr+"/"), slog.Bool("login", login))
+	warnIfOpen(log, bound, login, cfg.TLS)
+	return server, nil
+}
+
+// ServeWaiting starts the HTTP server of a broker that waits for its controllers before it can
+// start. /live succeeds, and every other route responds with 503.
+func ServeWaiting(b *standalone.Config, addr string, cfg Config, log *slog.Logger) (*http.Server, error) {
+	var tlsConfig *tls.Config
+	if cfg.TLS {
+		t, err := b.HTTPTLS()
+		if err != nil {
+			return nil, fmt.Errorf("pawl.http.tls: %w", err)
+		}
+		tlsConfig = t.ServerConfig()
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /live", live)
+	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "starting: waiting for a controller to respond", http.StatusServiceUnavailable)
+	})
+	server, _, err := listenAndServe(addr, tlsConfig, mux, log)
+	return server, err
+}
+
+// listenAndServe serves HTTPS unless tlsConfig is nil. Closing the server frees its port.
+func listenAndServe(addr string, tlsConfig *tls.Config, handler http.Handler, log *slog.Logger) (*http.Server, *net.TCPAddr, error) {
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return nil, nil, fmt.Errorf("listen on %s for HTTP: %w", addr, err)
+	}
+	if tlsConfig != nil {
+		l = tls.NewListener(l, tlsConfig)
+	}
+	connections, serving := &connectionLimit{limit: maxConnections}, make(chan struct{})
 	server := &http.Server{
-		Addr: l.Addr().String(), Handler: routes(b, cfg, users, log), ConnState: connections.observe, MaxHeaderBytes: maxHeaderBytes,
+		Addr: l.Addr().String(), Handler: handler, ConnState: connections.observe, MaxHeaderBytes: maxHeaderBytes,
 		// pprof extends the write timeout for long profiles.
 		ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 90 * time.Second,
 		ErrorLog: stdlog.New(errorLog{log}, "", 0),
+		BaseContext: func(net.Listener) context.Context { // called once the server owns the listener
+			close(serving)
+			return context.Background()
+		},
 	}
 	go func() {
 		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			log.Error("HTTP server failed", slog.Any("err", err))
 		}
 	}()
-	log.Info("HTTP server listening", slog.String("listener", server.Addr), slog.String("url", scheme+"://"+server.Addr+"/"), slog.Bool("login", login))
-	warnIfOpen(log, l.Addr().(*net.TCPAddr), login, cfg.TLS)
-	return server, nil
+	<-serving
+	return server, l.Addr().(*net.TCPAddr), nil
 }
 
 func warnIfOpen(log *slog.Logger, addr *net.TCPAddr, login, encrypted bool) {

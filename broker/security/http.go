@@ -2,9 +2,21 @@ package security
 
 import (
 	"crypto/tls"
+	"errors"
 	"slices"
 	"strings"
+
+	"github.com/pawlbroker/pawl/broker/gate"
 )
+
+// httpListeners returns the listeners whose users may log in over HTTP: the client listeners,
+// or on a node without any, the peer listener.
+func (n *Node) httpListeners() []*Listener {
+	if len(n.Listeners) == 0 {
+		return []*Listener{n.Peer.Listener}
+	}
+	return n.Listeners
+}
 
 // HTTPLogins reports which credentials can identify an HTTP client: the passwords or tokens
 // of a SASL listener, and over TLS a client certificate.
@@ -13,11 +25,80 @@ import (
 // credentials only if it does on an SSL listener too, or if the HTTP override asks for one.
 func (n *Node) HTTPLogins() (sasl, certificate bool) {
 	const key = "ssl.client.auth"
-	props := n.options.Properties
-	sasl = slices.ContainsFunc(n.Listeners, func(l *Listener) bool { return l.Protocol.SASL() })
-	mutual := slices.ContainsFunc(n.Listeners, func(l *Listener) bool {
+	props, listeners := n.options.Properties, n.httpListeners()
+	sasl = slices.ContainsFunc(listeners, func(l *Listener) bool { return l.Protocol.SASL() })
+	mutual := slices.ContainsFunc(listeners, func(l *Listener) bool {
 		return !l.Protocol.SASL() && l.tls != nil && l.tls.base.ClientAuth != tls.NoClientCert
 	})
 	requested := !strings.EqualFold(settings{props: props, listener: httpListener}.get(key), "none")
 	return sasl, requested && (!sasl || mutual || props["listener.name.http."+key] != "")
+}
+
+// CheckPassword accepts a password that suffices for a client to log in by PLAIN or SCRAM.
+// With SCRAM it takes milliseconds of CPU time.
+func (n *Node) CheckPassword(user, password string) (Identity, error) {
+	return n.loginHTTP(func(v verifier) (Identity, error) {
+		if v, ok := v.(passwordVerifier); ok {
+			return v.verifyPassword(user, password)
+		}
+		return Identity{}, ErrCredentials
+	})
+}
+
+// CheckToken accepts a token that suffices for a client to log in by OAUTHBEARER.
+func (n *Node) CheckToken(token string) (Identity, error) {
+	return n.loginHTTP(func(v verifier) (Identity, error) {
+		if v, ok := v.(*tokenVerifier); ok {
+			return v.verify(token, "")
+		}
+		return Identity{}, ErrCredentials
+	})
+}
+
+// loginHTTP tries every mechanism of the listeners that need no certificate. It fails with
+// gate.ErrUnavailable if one of them could not decide, and with ErrCredentials otherwise.
+func (n *Node) loginHTTP(verify func(verifier) (Identity, error)) (Identity, error) {
+	failure, claimed := ErrCredentials, ""
+	for _, l := range n.httpListeners() {
+		if l.needsCertificate() {
+			continue
+		}
+		for _, mechanism := range l.Mechanisms {
+			id, err := verify(l.verifiers[mechanism])
+			if err == nil {
+				id, err = l.admitClient(id)
+			}
+			if err == nil {
+				return id, nil
+			}
+			if errors.Is(err, gate.ErrUnavailable) {
+				failure = err
+			}
+			if principal := ClaimedPrincipal(err); principal != "" {
+				claimed = principal
+			}
+		}
+	}
+	if claimed != "" {
+		return Identity{}, &loginError{claimed, failure}
+	}
+	return Identity{}, failure
+}
+
+// AdmitCertificate decides the HTTP login of the principal of a verified certificate.
+func (n *Node) AdmitCertificate(principal string) error {
+	listener := n.httpListeners()[0]
+	if n.options.Controller {
+		listener = n.Peer.Listener // it cannot tell what the brokers' listeners require
+	}
+	_, err := listener.admitClient(Identity{Principal: principal})
+	return err
+}
+
+func (l *Listener) admitClient(verified Identity) (Identity, error) {
+	id, err := l.admit(verified, 0)
+	if err == nil && id.NotClient != nil {
+		return Identity{}, &loginError{id.Principal, id.NotClient}
+	}
+	return id, err
 }

@@ -4,12 +4,15 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/pawlbroker/pawl/broker/gate"
 )
 
 // keySet caches the identity provider's signing keys. If a fetch fails, the previous
@@ -22,6 +25,7 @@ type keySet struct {
 	keys               atomic.Pointer[[]jose.JSONWebKey]
 	mu                 sync.Mutex // held during a fetch
 	attempted, fetched time.Time
+	failed             bool // the latest attempt
 }
 
 // newKeySet reads a file at once. It contacts a server only on first use, so that a node
@@ -44,21 +48,26 @@ func newKeySet(s settings, options Properties, log *slog.Logger) (*keySet, error
 }
 
 // find returns the keys with an id, or all for an empty one. A caller whose key is cached
-// does not wait for another's fetch.
-func (k *keySet) find(id string) []jose.JSONWebKey {
+// does not wait for another's fetch. The error is gate.ErrUnavailable: the provider may have
+// such a key, but does not respond.
+func (k *keySet) find(id string) ([]jose.JSONWebKey, error) {
 	if found := k.cached(id); len(found) == 0 {
 		k.mu.Lock()
 	} else if !k.mu.TryLock() {
-		return found
+		return found, nil
 	}
 	defer k.mu.Unlock()
 	if time.Since(k.attempted) >= reloadInterval && (len(k.cached(id)) == 0 || time.Since(k.fetched) >= k.maxAge) {
-		if err := k.fetch(); err != nil {
+		err := k.fetch()
+		if k.attempted, k.failed = time.Now(), err != nil; k.failed {
 			k.log.Warn("cannot fetch sasl.oauthbearer.jwks.endpoint.url", slog.Any("err", err))
 		}
-		k.attempted = time.Now()
 	}
-	return k.cached(id)
+	found := k.cached(id)
+	if len(found) == 0 && k.failed {
+		return nil, fmt.Errorf("%w: the token's signing key cannot be fetched", gate.ErrUnavailable)
+	}
+	return found, nil
 }
 
 func (k *keySet) cached(id string) (found []jose.JSONWebKey) {

@@ -1,16 +1,15 @@
 package security
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pawlbroker/pawl/broker/gate"
 )
 
 // Protocol is one of Kafka's security protocols.
@@ -49,31 +48,6 @@ const (
 
 var mechanisms = []string{plainMechanism, scram256Mechanism, scram512Mechanism, oauthMechanism}
 
-// ErrCredentials is the error for a wrong password and an unknown user alike.
-var ErrCredentials = errors.New("invalid credentials")
-
-// Identity is an authenticated user.
-type Identity struct {
-	Principal string    // such as "User:alice"
-	Expires   time.Time // zero for never
-}
-
-// identify rejects a request to act as another user, as Kafka does.
-func identify(user, authorizationID string) (Identity, error) {
-	if authorizationID != "" && authorizationID != user {
-		return Identity{}, errors.New("the authorization id differs from the user name")
-	}
-	principal, err := principalOf(user)
-	return Identity{Principal: principal}, err
-}
-
-// Exchange is the server side of one SASL authentication. It is called with each message
-// until it returns an error or an identity with a principal. Errors contain no secret.
-type Exchange func(message []byte) (challenge []byte, id Identity, err error)
-
-// verifier is the server side of a mechanism.
-type verifier interface{ begin() Exchange }
-
 // Listener is the security configuration of one listener.
 type Listener struct {
 	Name       string
@@ -96,12 +70,12 @@ type Listener struct {
 	settings  settings
 	tls       *TLS
 	verifiers map[string]verifier
-	admit     func(principal string) error
+	gate      gate.Gate
 }
 
 func newListener(s settings, protocol Protocol) *Listener {
 	return &Listener{
-		Name: s.listener, Protocol: protocol, settings: s, verifiers: map[string]verifier{}, admit: func(string) error { return nil },
+		Name: s.listener, Protocol: protocol, settings: s, verifiers: map[string]verifier{},
 		Timeout:    time.Duration(s.int("pawl.authentication.timeout.ms")) * time.Millisecond,
 		MaxPending: int(s.int("pawl.authentication.max.pending")), MaxFrameBytes: int(s.int("sasl.server.max.receive.size")),
 		MaxConnections: int(s.int(s.scoped("max.connections"))), ConnectionsPerSecond: int(s.int(s.scoped("max.connection.creation.rate"))),
@@ -116,7 +90,7 @@ func newClientListener(s settings, protocol Protocol, o Options) (l *Listener, e
 		}
 	}
 	if protocol.SASL() {
-		err = l.enable(s.list("sasl.enabled.mechanisms"), login{}, o)
+		err = l.enable(s.list("sasl.enabled.mechanisms"), nodeLogin{}, o)
 	}
 	return l, err
 }
@@ -133,8 +107,8 @@ func (l *Listener) clientAuth(log *slog.Logger) string {
 	return value
 }
 
-// enable adds mechanisms, which also accept the login self.
-func (l *Listener) enable(names []string, self login, o Options) error {
+// enable adds mechanisms, which also accept the node's own login.
+func (l *Listener) enable(names []string, self nodeLogin, o Options) error {
 	if len(names) == 0 {
 		return l.settings.errorf("sasl.enabled.mechanisms", "required, because listener %s uses SASL", l.Name)
 	}
@@ -149,11 +123,11 @@ func (l *Listener) enable(names []string, self login, o Options) error {
 			err = s.errorf("sasl.enabled.mechanisms", "pawl has no mechanism %s; want %s", name, strings.Join(mechanisms, ", "))
 		case err != nil:
 		case name == plainMechanism:
-			l.verifiers[name], err = newPlainUsers(s, options, self)
+			l.verifiers[name], err = newPlainVerifier(s, options, self)
 		case name == oauthMechanism:
 			l.verifiers[name], err = newTokenVerifier(s, options, o.Log)
 		default:
-			l.verifiers[name], err = newSCRAMVerifier(name, o.SCRAM, self)
+			l.verifiers[name] = newSCRAMVerifier(name, self, o)
 		}
 		if err != nil {
 			return err
@@ -166,6 +140,11 @@ func (l *Listener) enable(names []string, self login, o Options) error {
 // Open reports whether the listener serves connections that have not authenticated.
 func (l *Listener) Open() bool {
 	return l.AllowPlaintext || !l.Protocol.SASL() && !l.needsCertificate()
+}
+
+// NeedsMetadata reports whether some of the listener's users are kept in the metadata log.
+func (l *Listener) NeedsMetadata() bool {
+	return l.verifiers[scram256Mechanism] != nil || l.verifiers[scram512Mechanism] != nil
 }
 
 func (l *Listener) needsCertificate() bool {
@@ -189,34 +168,8 @@ func (l *Listener) Handshake(raw net.Conn) (a Accepted, err error) {
 	if a.Conn, a.ServerName = conn, state.ServerName; l.Protocol.SASL() {
 		return a, nil
 	}
-	a.Principal, err = l.tls.Principal(state)
-	return a, cmp.Or(err, l.admit(a.Principal))
-}
-
-// Begin starts an authentication by one of the Mechanisms. In a re-authentication previous
-// is the principal so far. The identity expires when the session does, and a failure
-// returns only after connection.failed.authentication.delay.ms.
-func (l *Listener) Begin(mechanism, previous string) Exchange {
-	exchange, s := l.verifiers[mechanism].begin(), l.settings.withMechanism(mechanism)
-	return func(message []byte) ([]byte, Identity, error) {
-		start := time.Now()
-		challenge, id, err := exchange(message)
-		switch {
-		case err != nil:
-		case id.Principal == "":
-			return challenge, id, nil
-		case previous != "" && id.Principal != previous:
-			err = fmt.Errorf("%s cannot re-authenticate as %s", previous, id.Principal)
-		default:
-			err = l.admit(id.Principal)
-		}
-		if err != nil {
-			time.Sleep(time.Duration(s.int("connection.failed.authentication.delay.ms"))*time.Millisecond - time.Since(start))
-			return nil, Identity{}, err
-		}
-		if limit := time.Duration(s.int("connections.max.reauth.ms")) * time.Millisecond; limit > 0 && (id.Expires.IsZero() || time.Until(id.Expires) > limit) {
-			id.Expires = time.Now().Add(limit)
-		}
-		return challenge, id, nil
+	if a.Principal, err = l.tls.Principal(state); err == nil {
+		_, err = l.admit(Identity{Principal: a.Principal}, 0)
 	}
+	return a, err
 }

@@ -24,6 +24,13 @@ type Options struct {
 	// DeniesByDefault is set if a principal without ACLs has no permissions. Only then may
 	// principals other than those of nodes authenticate on the peer listener, as clients.
 	DeniesByDefault bool
+	SuperUsers      []string
+	// CaughtUp reports whether SCRAM has the cluster's current credentials. Nil means always.
+	CaughtUp func() bool
+	// BrokerOnly and Controller are set if process.roles is only that role.
+	BrokerOnly, Controller bool
+	// Controllers are the configured host:port addresses of the controllers.
+	Controllers []string
 }
 
 // Node is the security configuration of one node. It is safe for concurrent use.
@@ -65,7 +72,9 @@ func New(o Options) (*Node, error) {
 		return nil, err
 	}
 	declared, _ := o.Properties.Protocol(controller)
-	n.Peer.plaintextControllerListener = name != controller && declared == Plaintext && o.Properties["pawl.peer.security.mode"] == ""
+	if err := n.Peer.configurePlaintextControllers(s, name != controller && declared == Plaintext, o); err != nil {
+		return nil, err
+	}
 	if _, explicit := o.Properties.Protocol(name); !explicit && o.Clustered && n.Authenticates() && s.get("authorizer.class.name") != "" {
 		return nil, s.errorf("listener.security.protocol.map", "an open peer listener bypasses ACLs; give %s a secure protocol, or PLAINTEXT to accept that", name)
 	}
@@ -122,31 +131,6 @@ func (n *Node) Authenticates() bool {
 	return slices.ContainsFunc(n.Listeners, func(l *Listener) bool {
 		return l.Protocol.SASL() || l.tls != nil && l.tls.base.ClientAuth != tls.NoClientCert
 	})
-}
-
-// CheckPassword accepts a password that suffices for PLAIN or SCRAM on any client listener.
-// With SCRAM it takes milliseconds of CPU time.
-func (n *Node) CheckPassword(user, password string) (Identity, error) {
-	for _, l := range n.Listeners {
-		for _, v := range l.verifiers {
-			if v, ok := v.(interface{ checkPassword(string, string) bool }); ok && !l.needsCertificate() && v.checkPassword(user, password) {
-				return identify(user, "")
-			}
-		}
-	}
-	return Identity{}, ErrCredentials
-}
-
-// CheckToken accepts a token that suffices for OAUTHBEARER on any client listener.
-func (n *Node) CheckToken(token string) (Identity, error) {
-	for _, l := range n.Listeners {
-		if v, ok := l.verifiers[oauthMechanism].(*tokenVerifier); ok && !l.needsCertificate() {
-			if id, err := v.verify(token, ""); err == nil {
-				return id, nil
-			}
-		}
-	}
-	return Identity{}, ErrCredentials
 }
 
 // Certificates reloads the stores that have changed and describes each, once per listener.

@@ -54,18 +54,22 @@ func (v *tokenVerifier) verify(text, authorizationID string) (Identity, error) {
 	var claims jwt.Claims
 	var all map[string]any
 	header := token.Headers[0]
-	if !slices.ContainsFunc(v.keys.find(header.KeyID), func(k jose.JSONWebKey) bool {
+	keys, err := v.keys.find(header.KeyID)
+	if err != nil {
+		return Identity{}, err
+	}
+	if !slices.ContainsFunc(keys, func(k jose.JSONWebKey) bool {
 		return (k.Algorithm == "" || k.Algorithm == header.Algorithm) && token.Claims(k.Key, &claims, &all) == nil
 	}) {
 		return Identity{}, errors.New("no key of the key set verifies the token")
 	}
+	user, _ := all[v.userClaim].(string)
 	if claims.Expiry == nil {
-		return Identity{}, errors.New("the token has no expiry")
+		return Identity{}, failedLogin(user, user != "", errors.New("the token has no expiry"))
 	}
 	if err := claims.ValidateWithLeeway(v.expected, v.skew); err != nil {
-		return Identity{}, err
+		return Identity{}, failedLogin(user, user != "", err)
 	}
-	user, _ := all[v.userClaim].(string)
 	id, err := identify(user, authorizationID)
 	if err != nil {
 		return Identity{}, fmt.Errorf("claim %s: %w", v.userClaim, err)

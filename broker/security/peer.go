@@ -12,12 +12,15 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
+
+	"github.com/pawlbroker/pawl/broker/gate"
 )
 
 // Peer is the security of the connections between nodes, in both directions.
@@ -25,11 +28,11 @@ type Peer struct {
 	Listener *Listener
 
 	dialPlaintext bool
-	mechanism     sasl.Mechanism
-	principals    []string
+	credentials   *nodeCredentials // nil without SASL
 
 	plaintextControllerListener bool
 	plaintextAddrs              []string // see UsePlaintextWith
+	plaintextSources            []netip.Prefix
 }
 
 // peerListenerOf chooses the listener whose settings protect peer connections. These carry
@@ -43,12 +46,10 @@ func peerListenerOf(controller, interBroker string, inUse map[string]Protocol) (
 
 func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *Peer, err error) {
 	l, mode := newListener(s, protocol), strings.ToLower(s.get("pawl.peer.security.mode"))
-	p = &Peer{Listener: l, dialPlaintext: mode == "accept", principals: splitList(s.get("pawl.peer.principals"), ";")}
+	p = &Peer{Listener: l, dialPlaintext: mode == "accept"}
+	l.gate = gate.Gate{NodesOnly: !o.DeniesByDefault && protocol != Plaintext, Nodes: splitList(s.get("pawl.peer.principals"), ";"), SuperUsers: o.SuperUsers}
 	if l.AllowPlaintext = mode != "require"; protocol != Plaintext {
-		l.CheckPeer = p.admit
-	}
-	if !o.DeniesByDefault {
-		l.admit = p.admit
+		l.CheckPeer = l.gate.CheckNode
 	}
 	l.MaxConnections, l.ConnectionsPerSecond = 0, 0 // as in Kafka, client limits must not stall replication
 	for _, key := range []string{"pawl.peer.principals", "pawl.peer.security.mode"} {
@@ -56,7 +57,7 @@ func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *
 			return nil, s.errorf(key, "nodes do not authenticate, because listener %s is PLAINTEXT in listener.security.protocol.map", l.Name)
 		}
 	}
-	for _, principal := range splitList(s.get("pawl.peer.principals"), ";") {
+	for _, principal := range l.gate.Nodes {
 		if !strings.HasPrefix(principal, "User:") {
 			return nil, s.errorf("pawl.peer.principals", "want User:NAME, not %q", principal)
 		}
@@ -68,7 +69,7 @@ func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *
 		err = p.useSASL(mechanismKey, o)
 	}
 	if protocol != Plaintext && o.Clustered && err == nil {
-		o.Log.Info("peers must authenticate", slog.String("principals", strings.Join(p.principals, ";")), slog.String("mode", mode))
+		o.Log.Info("peers must authenticate", slog.String("principals", strings.Join(l.gate.Nodes, ";")), slog.String("mode", mode))
 	}
 	return p, err
 }
@@ -91,10 +92,10 @@ func (p *Peer) useTLS(o Options) (err error) {
 	}
 	if !l.Protocol.SASL() {
 		own, _ := l.tls.rules.principal(subjectOf(pair.Leaf)) // checked above
-		p.principals = append(p.principals, own)
+		l.gate.Nodes = append(l.gate.Nodes, own)
 		l.tls.keys.usable = func(m *material) error {
 			principal, _ := l.tls.rules.principal(subjectOf(m.pair.Leaf))
-			return cmp.Or(p.checkKeyPair(m.pair), p.admit(principal))
+			return cmp.Or(p.checkKeyPair(m.pair), p.Listener.gate.CheckNode(principal))
 		}
 	}
 	return nil
@@ -144,24 +145,17 @@ func (p *Peer) useSASL(mechanismKey string, o Options) (err error) {
 	if !o.Clustered && (slices.Contains(mechanisms, name) || name == "" && slices.Contains(o.Listeners, s.listener)) {
 		return nil // a single node needs no credentials
 	}
-	var self login
-	if p.mechanism, self, err = newClientMechanism(s.withMechanism(name), mechanismKey, o.Log); err != nil {
+	if p.credentials, err = newNodeCredentials(s.withMechanism(name), mechanismKey, o.Log); err != nil {
 		return err
 	}
+	l, self := p.Listener, p.credentials.login
 	if self.user != "" {
-		p.principals = append(p.principals, "User:"+self.user)
+		l.gate.Nodes = append(l.gate.Nodes, "User:"+self.user)
 	}
-	if len(p.principals) == 0 {
+	if len(l.gate.Nodes) == 0 {
 		return s.errorf("pawl.peer.principals", "required, because nodes authenticate by %s", name)
 	}
-	return p.Listener.enable(append(s.list(s.scoped("sasl.enabled.mechanisms")), name), self, o)
-}
-
-func (p *Peer) admit(principal string) error {
-	if !slices.Contains(p.principals, principal) {
-		return fmt.Errorf("%s is not in pawl.peer.principals", principal)
-	}
-	return nil
+	return l.enable(append(s.list(s.scoped("sasl.enabled.mechanisms")), name), self, o)
 }
 
 // Connect runs the client side of TLS and SASL on a new connection to a node on host.
@@ -196,15 +190,15 @@ func (p *Peer) authenticate(ctx context.Context, conn net.Conn, host string) (ne
 		if err != nil {
 			return nil, err
 		}
-		if conn = secured; p.mechanism == nil {
+		if conn = secured; p.credentials == nil {
 			principal, err := t.Principal(secured.ConnectionState())
-			return conn, cmp.Or(err, p.admit(principal))
+			return conn, cmp.Or(err, p.Listener.gate.CheckNode(principal))
 		}
 	}
-	if p.mechanism == nil {
+	if p.credentials == nil {
 		return conn, nil
 	}
-	return conn, authenticateSASL(ctx, conn, p.mechanism, host)
+	return conn, p.credentials.authenticate(ctx, conn, host)
 }
 
 func authenticateSASL(ctx context.Context, conn net.Conn, mechanism sasl.Mechanism, host string) error {

@@ -4,46 +4,61 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
+	"slices"
 	"strings"
 )
 
-// plainUsers maps user names to digests of their passwords, which compare in a time
-// that does not depend on their length.
+// plainVerifier is the server side of PLAIN.
 //
 // Source: RFC 4616.
-type plainUsers map[string][sha256.Size]byte
+type plainVerifier struct {
+	users map[string]string // passwords by user name
+	node  nodeLogin
+}
 
-func newPlainUsers(s settings, options Properties, self login) (plainUsers, error) {
-	users := plainUsers{}
-	if self.user != "" {
-		users[self.user] = sha256.Sum256([]byte(self.password))
+func newPlainVerifier(s settings, options Properties, node nodeLogin) (*plainVerifier, error) {
+	v := &plainVerifier{users: map[string]string{}, node: node}
+	if node.mechanism == plainMechanism { // otherwise its current password is in the metadata log
+		v.users[node.user] = node.passwords[0]
 	}
 	for option, password := range options {
 		if user, ok := strings.CutPrefix(option, "user_"); ok {
-			users[user] = sha256.Sum256([]byte(password))
+			v.users[user] = password
 		}
 	}
-	if len(users) == 0 {
+	if len(v.users) == 0 && node.user == "" {
 		return nil, s.errorf(s.scoped("sasl.jaas.config"), `PLAIN needs users, as in: %s required user_alice="password";`, moduleClass(plainMechanism))
 	}
-	return users, nil
+	return v, nil
 }
 
-func (u plainUsers) checkPassword(user, password string) bool {
-	want, got := u[user], sha256.Sum256([]byte(password))
-	return subtle.ConstantTimeCompare(want[:], got[:]) == 1 && password != ""
+func (v *plainVerifier) verifyPassword(user, password string) (Identity, error) {
+	// Digests compare in a time that does not depend on the passwords' lengths.
+	got := sha256.Sum256([]byte(password))
+	matches := func(candidate string) bool {
+		want := sha256.Sum256([]byte(candidate))
+		return subtle.ConstantTimeCompare(want[:], got[:]) == 1 && password != ""
+	}
+	want, exists := v.users[user]
+	current := matches(want)
+	if !current && !slices.ContainsFunc(v.node.passwordsOf(user), matches) {
+		return Identity{}, failedLogin(user, exists, ErrCredentials)
+	}
+	id, err := identify(user, "")
+	id.nodePassword = !current
+	return id, err
 }
 
-func (u plainUsers) begin() Exchange {
+func (v *plainVerifier) begin() Exchange {
 	return func(message []byte) ([]byte, Identity, error) {
 		fields := strings.SplitN(string(message), "\x00", 4)
-		switch {
-		case len(fields) != 3:
+		if len(fields) != 3 {
 			return nil, Identity{}, errors.New("malformed message")
-		case !u.checkPassword(fields[1], fields[2]):
-			return nil, Identity{}, ErrCredentials
 		}
-		id, err := identify(fields[1], fields[0])
+		id, err := v.verifyPassword(fields[1], fields[2])
+		if err == nil {
+			_, err = identify(fields[1], fields[0])
+		}
 		return nil, id, err
 	}
 }

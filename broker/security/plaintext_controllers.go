@@ -2,13 +2,60 @@ package security
 
 import (
 	"context"
+	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
+	"strings"
 )
 
-// MayHavePlaintextControllers reports whether only the inter-broker listener is secure, and
-// the controller listener is declared PLAINTEXT. Kafka's dedicated controllers then have no
-// credentials.
+const (
+	plaintextControllersKey = "pawl.peer.plaintext.controllers"
+	plaintextSourcesKey     = "pawl.peer.plaintext.sources"
+
+	plaintextRisk = "any process at a controller's address, and anyone who can reach a controller or change its traffic, has full access to the cluster"
+)
+
+// configurePlaintextControllers applies plaintextControllersKey.
+//
+// Kafka lets a broker with a secure inter-broker listener use a PLAINTEXT controller listener.
+// In pawl, dedicated controllers then speak plaintext, and controllers that are brokers too
+// speak the secure protocol. The broker's configuration does not say which kind it has, and
+// their responses cannot be trusted to, so the operator must.
+func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) error {
+	choice := strings.ToLower(strings.TrimSpace(s.props[plaintextControllersKey]))
+	p.plaintextControllerListener = mixed && o.BrokerOnly && len(o.Controllers) > 0
+	switch {
+	case choice == "true" && !p.plaintextControllerListener:
+		if p.Listener.Protocol == Plaintext && !o.BrokerOnly {
+			return nil // a dedicated controller that shares its brokers' settings
+		}
+		return s.errorf(plaintextControllersKey, "needs process.roles=broker, a secure inter-broker listener, and a controller listener that is mapped to PLAINTEXT")
+	case choice == "" && p.plaintextControllerListener && s.props["pawl.peer.security.mode"] == "":
+		return s.errorf(plaintextControllersKey, "required, because the inter-broker listener is secure and the controller listener is PLAINTEXT. "+
+			"Set it to false if the controllers are brokers too. Set it to true for dedicated plaintext controllers, at this risk: %s", plaintextRisk)
+	case choice != "true" && s.get(plaintextSourcesKey) != "":
+		return s.errorf(plaintextSourcesKey, "needs %s=true", plaintextControllersKey)
+	case choice != "true":
+		return nil
+	}
+	for _, source := range s.list(plaintextSourcesKey) {
+		prefix, err := netip.ParsePrefix(source)
+		if addr, addrErr := netip.ParseAddr(source); addrErr == nil {
+			prefix, err = addr.Prefix(addr.BitLen())
+		}
+		if err != nil {
+			return s.errorf(plaintextSourcesKey, "%q is neither an IP address nor a CIDR range", source)
+		}
+		p.plaintextSources = append(p.plaintextSources, prefix)
+	}
+	p.UsePlaintextWith(o.Controllers)
+	o.Log.Warn("the controllers connect in plaintext, without authentication", slog.String("controllers", strings.Join(o.Controllers, ",")), slog.String("risk", plaintextRisk))
+	return nil
+}
+
+// MayHavePlaintextControllers reports whether the node is only a broker, its inter-broker
+// listener is secure, and its controller listener is declared PLAINTEXT.
 func (p *Peer) MayHavePlaintextControllers() bool { return p.plaintextControllerListener }
 
 // UsePlaintextWith exempts the controllers at these host:port addresses from the peer
@@ -17,6 +64,10 @@ func (p *Peer) MayHavePlaintextControllers() bool { return p.plaintextController
 func (p *Peer) UsePlaintextWith(controllers []string) {
 	p.plaintextAddrs = controllers
 	p.Listener.PlaintextFrom = func(ip string) bool {
+		from, _ := netip.ParseAddr(ip) // no prefix contains the zero Addr
+		if slices.ContainsFunc(p.plaintextSources, func(source netip.Prefix) bool { return source.Contains(from) }) {
+			return true
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), p.Listener.Timeout)
 		defer cancel()
 		return slices.ContainsFunc(controllers, func(addr string) bool {

@@ -7,9 +7,13 @@ import (
 	"crypto/pbkdf2"
 	"crypto/rand"
 	"crypto/sha3"
+	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/xdg-go/scram"
+
+	"github.com/pawlbroker/pawl/broker/gate"
 )
 
 const (
@@ -39,24 +43,19 @@ type scramVerifier struct {
 	mechanism string
 	hash      scram.HashGeneratorFcn
 	store     SCRAMStore
-	// own has the node's own login on the peer listener. Nodes must authenticate before
-	// they can read the metadata log.
-	own map[string]SCRAMCredential
+	caughtUp  func() bool
+	node      nodeLogin // set on the peer listener
+
+	mu      sync.Mutex
+	derived []SCRAMCredential // of node.passwords, for the latest salt
 }
 
-func newSCRAMVerifier(mechanism string, store SCRAMStore, self login) (*scramVerifier, error) {
-	v := &scramVerifier{mechanism: mechanism, hash: scram.SHA256, store: store}
+func newSCRAMVerifier(mechanism string, node nodeLogin, o Options) *scramVerifier {
+	v := &scramVerifier{mechanism: mechanism, hash: scram.SHA256, store: o.SCRAM, caughtUp: o.CaughtUp, node: node}
 	if mechanism == scram512Mechanism {
 		v.hash = scram.SHA512
 	}
-	if self.user == "" {
-		return v, nil
-	}
-	salt := make([]byte, scramSaltBytes)
-	rand.Read(salt) // never fails
-	credential, err := v.derive(self.password, salt, scramIterations)
-	v.own = map[string]SCRAMCredential{self.user: credential}
-	return v, err
+	return v
 }
 
 func (v *scramVerifier) derive(password string, salt []byte, iterations int) (SCRAMCredential, error) {
@@ -71,9 +70,9 @@ func (v *scramVerifier) derive(password string, salt []byte, iterations int) (SC
 	return SCRAMCredential{salt, stored.Sum(nil), key("Server Key"), iterations}, err
 }
 
-// credential gives an unknown user a stable decoy without keys, so that the exchange
+// decoy is a stable credential without keys for an unknown user, so that the exchange
 // looks the same and fails at the same step as with a wrong password.
-func (v *scramVerifier) credential(user string) SCRAMCredential {
+func (v *scramVerifier) decoy(user string) SCRAMCredential {
 	secret, like := v.store.Decoy(v.mechanism)
 	salt := sha3.SumSHAKE256(slices.Concat(secret, []byte(v.mechanism+user)), cmp.Or(len(like.Salt), scramSaltBytes))
 	const base36 = "0123456789abcdefghijklmnopqrstuvwxyz" // the salts of Kafka's tools
@@ -82,35 +81,110 @@ func (v *scramVerifier) credential(user string) SCRAMCredential {
 			salt[i] = base36[int(b)%len(base36)]
 		}
 	}
-	if c, ok := v.own[user]; ok {
-		return c
-	}
-	if c, ok := v.store.Lookup(v.mechanism, user); ok {
-		return c
-	}
 	return SCRAMCredential{Salt: salt, Iterations: cmp.Or(like.Iterations, scramIterations)}
 }
 
-func (v *scramVerifier) checkPassword(user, password string) bool {
-	want := v.credential(user)
-	got, err := v.derive(password, want.Salt, want.Iterations)
-	return err == nil && hmac.Equal(got.StoredKey, want.StoredKey)
+// nodeCredentials derives the node's own passwords with the salt of another credential.
+func (v *scramVerifier) nodeCredentials(like SCRAMCredential) []SCRAMCredential {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if len(v.derived) == 0 || !bytes.Equal(v.derived[0].Salt, like.Salt) || v.derived[0].Iterations != like.Iterations {
+		v.derived = nil
+		for _, password := range v.node.passwords {
+			if c, err := v.derive(password, like.Salt, like.Iterations); err == nil {
+				v.derived = append(v.derived, c)
+			}
+		}
+	}
+	return v.derived
 }
 
+// scramUser is what a user may log in with, as of one moment.
+type scramUser struct {
+	name          string
+	exists, stale bool
+	// credentials share their salt. The first is the stored one or a decoy, and any others
+	// are the node's own passwords.
+	credentials []SCRAMCredential
+}
+
+func (v *scramVerifier) lookUp(name string) scramUser {
+	u := scramUser{name: name, stale: v.caughtUp != nil && !v.caughtUp()} // before the store is read
+	first := v.decoy(name)
+	if stored, ok := v.store.Lookup(v.mechanism, name); ok {
+		first, u.exists = stored, true
+	}
+	if u.credentials = []SCRAMCredential{first}; len(v.node.passwordsOf(name)) > 0 {
+		u.credentials, u.exists = append(u.credentials, v.nodeCredentials(first)...), true
+	}
+	return u
+}
+
+// identify returns the result of a login. matches reports whether the client has proved that
+// it knows the password of u.credentials[i].
+func (u *scramUser) identify(authorizationID string, matches func(i int) bool) (Identity, error) {
+	stored, own := matches(0), false
+	for i := 1; i < len(u.credentials); i++ {
+		own = own || matches(i)
+	}
+	if !stored && !own {
+		err := ErrCredentials
+		if u.stale { // the password may have been set since
+			err = gate.ErrStarting
+		}
+		if u.stale && len(u.credentials) > 1 {
+			err = fmt.Errorf("%w, and the password is not the one in its JAAS entry; %s", err, rotationAdvice)
+		}
+		return Identity{}, failedLogin(u.name, u.exists, err)
+	}
+	id, err := identify(u.name, authorizationID)
+	id.stale, id.nodePassword = u.stale, own && (u.stale || !stored)
+	return id, err
+}
+
+func (v *scramVerifier) verifyPassword(user, password string) (Identity, error) {
+	u := v.lookUp(user)
+	got, err := v.derive(password, u.credentials[0].Salt, u.credentials[0].Iterations)
+	return u.identify("", func(i int) bool { return err == nil && hmac.Equal(got.StoredKey, u.credentials[i].StoredKey) })
+}
+
+// begin runs one conversation for each of the user's credentials. They share the salt and the
+// nonce, so they differ only in the proof that they accept.
 func (v *scramVerifier) begin() Exchange {
-	server, _ := v.hash.NewServer(func(user string) (scram.StoredCredentials, error) { // never fails
-		c := v.credential(user)
-		return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: c.Iterations}, StoredKey: c.StoredKey, ServerKey: c.ServerKey}, nil
-	})
-	conversation := server.NewConversation()
+	var (
+		user          scramUser
+		conversations []*scram.ServerConversation
+	)
+	nonce := rand.Text()
+	open := func(i int, first string) (string, error) {
+		server, _ := v.hash.NewServer(func(name string) (scram.StoredCredentials, error) { // never fails
+			if i == 0 {
+				user = v.lookUp(name)
+			}
+			c := user.credentials[i]
+			return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: c.Iterations}, StoredKey: c.StoredKey, ServerKey: c.ServerKey}, nil
+		})
+		conversations = append(conversations, server.WithNonceGenerator(func() string { return nonce }).NewConversation())
+		return conversations[i].Step(first)
+	}
 	return func(message []byte) (challenge []byte, id Identity, err error) {
-		response, err := conversation.Step(string(message))
-		if err != nil {
-			return nil, id, ErrCredentials // the library's errors quote the message
+		var response string
+		if conversations == nil {
+			for i := 0; i < max(len(user.credentials), 1); i++ {
+				if response, err = open(i, string(message)); err != nil {
+					return nil, id, ErrCredentials // the library's errors quote the message
+				}
+			}
+			return []byte(response), id, nil
 		}
-		if conversation.Valid() {
-			id, err = identify(conversation.Username(), conversation.AuthzID())
-		}
+		id, err = user.identify(conversations[0].AuthzID(), func(i int) bool {
+			final, err := conversations[i].Step(string(message))
+			if err != nil || !conversations[i].Valid() {
+				return false
+			}
+			response = final
+			return true
+		})
 		return []byte(response), id, err
 	}
 }

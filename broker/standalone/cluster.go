@@ -124,3 +124,12 @@ func (c *Cluster) attr(l net.Listener) slog.Attr {
 	return slog.Group("peers", slog.String("listener", l.Addr().String()),
 		slog.String("advertised", net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port)))), slog.String("controllers", strings.Join(controllers, ",")))
 }
+
+// controllerAddrs returns the configured addresses of the controllers.
+func (c *Cluster) controllerAddrs() []string {
+	addrs := slices.Clone(c.BootstrapServers)
+	for _, p := range c.Controllers {
+		addrs = append(addrs, joinAddress(p.Host, p.Port))
+	}
+	return addrs
+}

@@ -70,6 +70,12 @@ func (l *connectionLimits) of(address string) (perAddress, perSecond int) {
 	return perAddress, max(int(cfg.Int("max.connection.creation.rate")), 1)
 }
 
+// Bars reports whether max.connections.per.ip allows an IP address no connection.
+func (b *Broker) Bars(address string) bool {
+	perAddress, _ := b.limits.of(address)
+	return perAddress == 0
+}
+
 // parseOverrides resolves a list of host:count that package metadata has validated. With
 // an error it returns the other hosts.
 func parseOverrides(text string) (byAddress map[string]int, failed error) {

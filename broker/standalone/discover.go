@@ -34,23 +34,23 @@ func (c *Config) needsDiscovery() bool {
 
 func (c *Config) lacksClusterID() bool { return c.ClusterID == "" && !host.Formatted(c.DataDir) }
 
-// Discover learns from the controllers what the configuration does not say: the ClusterID
-// of a new node that has bootstrap servers or joins a single voter, and whether a broker's
-// controllers use plaintext. It waits until one responds or ctx ends.
-func (c *Config) Discover(ctx context.Context, log *slog.Logger) error {
-	if err := c.detectPlaintextControllers(ctx, log); err != nil {
-		return err
-	}
+// WaitsForControllers reports whether Discover needs a response from a controller.
+func (c *Config) WaitsForControllers() bool {
 	voters := c.Cluster.Controllers
-	joinsSingleVoter := len(voters) == 1 && voters[0].ID != c.Node.ID && c.lacksClusterID()
-	if !c.needsDiscovery() && !joinsSingleVoter {
+	return c.needsDiscovery() || len(voters) == 1 && voters[0].ID != c.Node.ID && c.lacksClusterID()
+}
+
+// Discover learns the ClusterID of a new node that has bootstrap servers or joins a single
+// voter. It waits until a controller responds or ctx ends.
+func (c *Config) Discover(ctx context.Context, log *slog.Logger) error {
+	if !c.WaitsForControllers() {
 		return nil
 	}
 	secured, err := c.loadSecurity(nil, log)
 	if err != nil {
 		return err
 	}
-	for found := range probeRounds(ctx, c.Cluster.controllerAddrs(), probeWith(secured.Peer), log) {
+	for found := range probeRounds(ctx, c.Cluster.controllerAddrs(), secured.Peer, log) {
 		for _, server := range found {
 			switch first := found[0]; {
 			case server.ClusterID != first.ClusterID:
@@ -79,7 +79,7 @@ func (b *Broker) introduceBootstrapServers(ctx context.Context, servers []string
 		case <-ctx.Done():
 		}
 	}()
-	for found := range probeRounds(ctx, servers, probeWith(b.security.Peer), log) {
+	for found := range probeRounds(ctx, servers, b.security.Peer, log) {
 		for _, server := range found {
 			switch {
 			case server.ClusterID != self.ClusterID && !warned:
@@ -93,23 +93,16 @@ func (b *Broker) introduceBootstrapServers(ctx context.Context, servers []string
 	}
 }
 
-// prober returns the identity of the node at an address.
-type prober func(ctx context.Context, addr string) (*wire.PeerHello, error)
-
-func probeWith(peer *security.Peer) prober {
-	return func(ctx context.Context, addr string) (*wire.PeerHello, error) { return probe(ctx, addr, peer) }
-}
-
 // probeRounds probes all servers repeatedly, with backoff, until ctx ends. It yields the
 // responses of each round that had any.
-func probeRounds(ctx context.Context, servers []string, probe prober, log *slog.Logger) iter.Seq[[]*wire.PeerHello] {
+func probeRounds(ctx context.Context, servers []string, peer *security.Peer, log *slog.Logger) iter.Seq[[]*wire.PeerHello] {
 	return func(yield func([]*wire.PeerHello) bool) {
 		var warnedAt time.Time
 		for backoff := minProbeBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxProbeBackoff) {
 			found, errs := make([]*wire.PeerHello, len(servers)), make([]error, len(servers))
 			var probes sync.WaitGroup
 			for i, addr := range servers {
-				probes.Go(func() { found[i], errs[i] = probe(ctx, addr) })
+				probes.Go(func() { found[i], errs[i] = probe(ctx, addr, peer) })
 			}
 			probes.Wait()
 			found = slices.DeleteFunc(found, func(h *wire.PeerHello) bool { return h == nil })

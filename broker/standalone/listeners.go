@@ -43,6 +43,7 @@ func joinAddress(host string, port int32) string {
 // listen opens the client listeners and tells the node their addresses.
 func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
 	alone, limits := cfg.Cluster.alone(cfg.Node.ID), &connectionLimits{node: b.node, static: cfg.Node.Broker, log: log}
+	b.limits = limits
 	limits.initial, limits.ceiling = cfg.TCP.MaxConnections, cfg.maxClients(descriptorLimit())
 	_, err := parseOverrides(cfg.Node.Broker.Text(overridesKey))
 	if err = cmp.Or(err, cfg.Node.Broker.CheckConnectionLimits()); err != nil {
@@ -97,7 +98,7 @@ func (b *Broker) allListeners() []tcp.Listener {
 	if b.peers.listener == nil {
 		return *b.listeners
 	}
-	return append(slices.Clip(*b.listeners), tcp.Listener{Socket: b.peers.listener, Security: b.security.Peer.Listener, Self: &b.peers.self})
+	return append(slices.Clip(*b.listeners), tcp.Listener{Socket: b.peers.listener, Security: b.security.Peer.Listener, Self: &b.peers.self, Limits: b.limits.of})
 }
 
 // logListeners describes named and secure listeners, and warns once about open ones.

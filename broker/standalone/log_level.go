@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
+	"github.com/pawlbroker/pawl/broker/internal/audit"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
@@ -39,11 +40,23 @@ type levelHandler struct {
 	override *logLevel
 }
 
+// Enabled passes INFO at any level, since the line may belong to the audit log.
 func (h levelHandler) Enabled(ctx context.Context, level slog.Level) bool {
-	if least := h.override.level.Load(); least != nil {
-		return level >= *least
+	least := h.override.level.Load()
+	return least != nil && level >= *least || (least == nil || level >= slog.LevelInfo) && h.Handler.Enabled(ctx, level)
+}
+
+// Handle applies the level to all lines but those of the audit log.
+func (h levelHandler) Handle(ctx context.Context, r slog.Record) error {
+	least, audited := h.override.level.Load(), false
+	r.Attrs(func(first slog.Attr) bool {
+		audited = first.Key == audit.Key
+		return false
+	})
+	if least != nil && r.Level < *least && !audited {
+		return nil
 	}
-	return h.Handler.Enabled(ctx, level)
+	return h.Handler.Handle(ctx, r)
 }
 
 func (h levelHandler) WithAttrs(attrs []slog.Attr) slog.Handler {

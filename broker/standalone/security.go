@@ -1,24 +1,68 @@
 package standalone
 
 import (
+	"context"
 	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
 )
 
-func (c *Config) loadSecurity(store security.SCRAMStore, log *slog.Logger) (*security.Node, error) {
-	o := security.Options{Properties: c.Security, Clustered: !c.Cluster.alone(c.Node.ID), SCRAM: store, Log: log}
-	o.DeniesByDefault = c.Node.Broker.Text("authorizer.class.name") != "" && !c.Node.Broker.Bool("allow.everyone.if.no.acl.found")
+// loadSecurity reads the TLS and SASL settings. Without a store the result can only dial.
+func (c *Config) loadSecurity(store *scramStore, log *slog.Logger) (*security.Node, error) {
+	settings := c.Node.Broker
+	o := security.Options{
+		Properties: c.Security, Log: log, Clustered: !c.Cluster.alone(c.Node.ID), Controllers: c.Cluster.controllerAddrs(),
+		BrokerOnly: c.Node.Role == metadata.BrokerRole, Controller: c.Node.Role == metadata.ControllerRole,
+		DeniesByDefault: settings.Text("authorizer.class.name") != "" && !settings.Bool("allow.everyone.if.no.acl.found"),
+	}
+	if store != nil {
+		o.SCRAM, o.CaughtUp = store, store.node.caughtUp
+	}
+	for user := range strings.SplitSeq(settings.Text("super.users"), ";") {
+		o.SuperUsers = append(o.SuperUsers, strings.TrimSpace(user))
+	}
 	for _, l := range c.clientListeners() {
 		o.Listeners = append(o.Listeners, strings.ToUpper(l.Name))
 	}
-	node, err := security.New(o)
-	if err == nil && c.plaintextControllers {
-		node.Peer.UsePlaintextWith(c.Cluster.controllerAddrs())
+	return security.New(o)
+}
+
+// HTTPTLS returns the TLS configuration of the HTTP server of a broker that has not started.
+func (c *Config) HTTPTLS() (*security.TLS, error) {
+	node, err := c.loadSecurity(nil, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil, err
 	}
-	return node, err
+	return node.HTTPTLS()
+}
+
+// watchNodePassword warns while the password with which the nodes connect has been changed or
+// deleted as a SCRAM user, since the old one admits peers until they restart without it.
+func (b *Broker) watchNodePassword(ctx context.Context, log *slog.Logger) {
+	const checkEvery, warnEvery = time.Second, time.Hour
+	var stored bool
+	var warnedAt time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(checkEvery):
+		}
+		if !b.node.caughtUp() {
+			continue
+		}
+		switch state := b.security.Peer.PasswordState(); {
+		case state == security.PasswordCurrent:
+			stored, warnedAt = true, time.Time{}
+		case (stored || state == security.PasswordOutdated) && time.Since(warnedAt) >= warnEvery:
+			warnedAt = time.Now()
+			log.Warn("the nodes' SCRAM user was changed or deleted, but the password in this node's JAAS entry still admits peers; " +
+				"restart each node with the new password and previous_password, then again without the latter (docs/security.md)")
+		}
+	}
 }
 
 // Security returns the node's TLS and SASL configuration.

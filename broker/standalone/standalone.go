@@ -61,8 +61,6 @@ type Config struct {
 	TCP     tcp.Config
 	Peer    peer.Config
 	Storage storage.Config
-
-	plaintextControllers bool // set by Discover
 }
 
 // Record is where recordings go.
@@ -97,6 +95,7 @@ type Broker struct {
 	server    *tcp.Server
 	host      *host.Host
 	listeners *[]tcp.Listener // for clients; a pointer keeps Broker comparable
+	limits    *connectionLimits
 	security  *security.Node
 	peers     peers
 	node      *watched
@@ -155,7 +154,7 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 		return err
 	}
 	b.node = newWatched(cfg.Node.ID)
-	if b.security, err = cfg.loadSecurity(scramStore{b.node, b.dir.DirectoryID}, log); err != nil {
+	if b.security, err = cfg.loadSecurity(&scramStore{b.node, b.dir.DirectoryID}, log); err != nil {
 		return err
 	}
 	if b.server, err = tcp.New(cfg.TCP, log); err != nil {
@@ -240,6 +239,9 @@ func (b *Broker) run(cfg Config, log *slog.Logger) {
 	if b.peers.listener != nil {
 		served.Go(func() { b.publishDirectoryID(ctx, log) })
 	}
+	if b.peers.listener != nil && b.security.Peer.Listener.NeedsMetadata() {
+		served.Go(func() { b.watchNodePassword(ctx, log) })
+	}
 	if servers := cfg.Cluster.BootstrapServers; len(servers) > 0 {
 		served.Go(func() { b.introduceBootstrapServers(ctx, servers, log) })
 	}
@@ -273,8 +275,8 @@ func (c *Config) advertised() map[string]string {
 }
 
 func (b *Broker) serve(ctx context.Context, l tcp.Listener, log *slog.Logger) {
-	if l.Self == nil && l.Security.Protocol.SASL() {
-		// SCRAM credentials are stale until then, and clients do not retry a failed login.
+	if l.Self == nil && l.Security.NeedsMetadata() {
+		// Until then the gate would close SCRAM logins. In the backlog they just wait, as in Kafka.
 		select {
 		case <-b.Ready():
 		case <-ctx.Done():

@@ -255,3 +255,14 @@ func (w *watched) look() (Status, metadata.Image, []metadata.NodeID) {
 	defer w.mu.Unlock()
 	return w.last, w.image, w.voters
 }
+
+// caughtUp reports whether the node has replayed the metadata log. Until then its image may
+// have revoked credentials and ACLs.
+func (w *watched) caughtUp() bool {
+	select {
+	case <-w.ready:
+		return true
+	default:
+		return false
+	}
+}

@@ -2,14 +2,19 @@ package tcp
 
 import (
 	"bufio"
+	"cmp"
 	"container/list"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/internal/audit"
+	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -69,10 +74,25 @@ func (c *conn) closeReason(err error) error {
 	return err
 }
 
+// auditFailedLogin logs a connection that ended with transport.ErrAuthentication.
+func (c *conn) auditFailedLogin(err error) {
+	client := c.state.Client()
+	client.Listener, client.Principal = c.listener.stats.Name, cmp.Or(client.Principal, wire.Principal(c.claimed))
+	c.s.mu.Lock()
+	line, ok := c.s.audit.Line(c.s.now(), audit.LoginFailed, client, slog.String("err", err.Error()))
+	c.s.mu.Unlock()
+	if ok {
+		c.s.log.LogAttrs(context.Background(), line.Level, line.Message, line.Attrs...)
+	}
+}
+
 // secure runs the TLS handshake and sets up SASL, as the listener requires. host is the
 // advertised one.
 func (c *conn) secure(host string) error {
 	cfg, raw := c.listener.Security, c.socket
+	if c.isPeer { // not while accepting, since it may wait for DNS
+		c.perAddress, _ = c.listener.limitsOf(c.address)
+	}
 	if cfg.AllowPlaintext || cfg.PlaintextFrom != nil {
 		start, err := c.in.Peek(wire.PrefixSize + 2)
 		if err != nil {
@@ -81,6 +101,8 @@ func (c *conn) secure(host string) error {
 		plaintext := start[0] == 0 && int16(binary.BigEndian.Uint16(start[wire.PrefixSize:])) == new(wire.PeerHello).Key()
 		if c.unsecured = plaintext && (cfg.AllowPlaintext || cfg.PlaintextFrom(c.address)); c.unsecured {
 			return nil
+		} else if plaintext {
+			return fmt.Errorf("%w: a node connects in plaintext from an address that is neither a controller's nor in pawl.peer.plaintext.sources", transport.ErrAuthentication)
 		}
 		raw = peekedConn{raw, c.in}
 	}
@@ -90,6 +112,7 @@ func (c *conn) secure(host string) error {
 		if errors.Is(err, io.EOF) || err != nil && c.end.Load() { // a port check, or a shutdown
 			return err
 		} else if err != nil {
+			c.claimed = security.ClaimedPrincipal(err)
 			return fmt.Errorf("%w: TLS: %w", transport.ErrAuthentication, err)
 		}
 		c.stream, c.tcp, c.in = accepted.Conn, nil, bufio.NewReaderSize(accepted.Conn, readBufferBytes)
@@ -115,7 +138,8 @@ func (c *conn) beginSASL(mechanism string, previous wire.Principal) transport.SA
 	exchange := c.listener.Security.Begin(mechanism, string(previous))
 	return func(message []byte) (transport.SASLStep, error) {
 		challenge, id, err := exchange(message)
-		step := transport.SASLStep{Challenge: challenge, Principal: wire.Principal(id.Principal)}
+		step := transport.SASLStep{Challenge: challenge, Principal: wire.Principal(id.Principal), NotClient: id.NotClient}
+		c.claimed = cmp.Or(id.Principal, security.ClaimedPrincipal(err))
 		if c.lastRead = c.s.now(); !id.Expires.IsZero() {
 			step.Lifetime = max(time.Until(id.Expires).Round(time.Millisecond), time.Millisecond)
 		}

@@ -42,16 +42,20 @@ type conn struct {
 	tcp       *net.TCPConn    // the stream, if it is a plain TCP socket
 	raw       syscall.RawConn // of tcp
 	unsecured bool            // a plaintext peer on a secure listener
+	// perAddress is max.connections.per.ip for the other side. The listener of a client sets it.
+	perAddress int
 
 	// These fields are guarded by Server.mu.
 	state    *transport.Conn
 	auth     authentication
 	closed   bool
+	counted  bool      // in Server.byAddress
 	writable sync.Cond // wakes the writer
 	resumed  sync.Cond // wakes the reader
 
 	// These fields belong to the reader.
 	in       *bufio.Reader
+	claimed  string // the principal of the latest login, even if that failed
 	lastRead clock.Instant
 	armed    clock.Instant  // the socket's read deadline
 	events   []broker.Event // not posted yet
@@ -62,7 +66,7 @@ func (c *conn) close() {
 	first := c.state.Close()
 	if c.closed = true; first {
 		c.endAuthentication()
-		c.s.count(c, -1)
+		c.s.uncount(c)
 	}
 	delete(c.s.conns, c.id)
 	c.s.unlock()
@@ -211,7 +215,9 @@ func (c *conn) report(err error) {
 		errors.Is(err, wire.ErrUnsupportedVersion) || errors.Is(err, transport.ErrLimit)
 	switch warn := c.s.limited.warn; {
 	case errors.Is(err, transport.ErrAuthentication):
-		warn("authentication failed", append(attrs, slog.String("listener", c.listener.stats.Name))...)
+		c.auditFailedLogin(err)
+	case errors.Is(err, transport.ErrLimit) && peer == wire.NoPeer:
+		warn("rejected connection", attrs...)
 	case errors.Is(err, transport.ErrHandshake):
 		warn("rejected peer connection", attrs...)
 	case invalid && peer != wire.NoPeer:

@@ -3,6 +3,7 @@ package tcp
 import (
 	"container/list"
 	"fmt"
+	"math"
 	"net"
 	"sync/atomic"
 	"time"
@@ -24,7 +25,8 @@ type Listener struct {
 	Host string
 	Port int32
 	// Limits returns, for each new client, the limits that all client listeners share:
-	// the connections from its address, and new connections per second.
+	// the connections from its address, and new connections per second. On the peer
+	// listener only the first applies, and only to clients.
 	Limits func(address string) (perAddress, perSecond int)
 	// MaxConnections, if set, is called for each new client and replaces Config.MaxConnections.
 	MaxConnections func() int
@@ -88,10 +90,10 @@ const evictAfter = time.Second
 
 // awaitTurn delays a new connection for the rate limits, and until its listener has room
 // for another unauthenticated one. Later connections wait in the kernel's backlog.
-func (s *Server) awaitTurn(c *conn, perAddress, perSecond int) {
+func (s *Server) awaitTurn(c *conn, perSecond int) {
 	l := c.listener
 	s.mu.Lock()
-	if s.checkLimits(c, perAddress) != nil { // it must not delay or replace others
+	if !c.isPeer && s.checkLimits(c) != nil { // it must not delay or replace others
 		s.mu.Unlock()
 		return
 	}
@@ -116,24 +118,46 @@ func (s *Server) oldestIfFull(l *listener) *conn {
 	return l.pending.Front().Value.(*conn)
 }
 
+func (l *listener) limitsOf(address string) (perAddress, perSecond int) {
+	if l.Limits == nil {
+		return math.MaxInt, 0
+	}
+	return l.Limits(address)
+}
+
 // checkLimits rejects a client above the connection limits. The caller holds mu.
-func (s *Server) checkLimits(c *conn, perAddress int) error {
+func (s *Server) checkLimits(c *conn) error {
 	switch own := c.listener.Security.MaxConnections; {
-	case c.isPeer:
-	case s.byAddress[c.address] >= perAddress:
-		return fmt.Errorf("%w: max.connections.per.ip is %d for this address", transport.ErrLimit, perAddress)
+	case s.byAddress[c.address] >= c.perAddress:
+		return fmt.Errorf("%w: max.connections.per.ip is %d for this address", transport.ErrLimit, c.perAddress)
 	case own > 0 && c.listener.stats.Open >= int64(own):
 		return fmt.Errorf("%w: max.connections is %d for this listener", transport.ErrLimit, own)
 	}
 	return nil
 }
 
-// count adds delta to the open connections. The caller holds mu.
-func (s *Server) count(c *conn, delta int) {
-	if c.listener.stats.Open += int64(delta); c.isPeer {
+// admitClient implements transport.Endpoint.AdmitClient. The caller holds Server.mu.
+func (c *conn) admitClient(principal wire.Principal) (privileged bool, err error) {
+	if err := c.s.checkLimits(c); err != nil {
+		c.listener.stats.Rejected++
+		return false, err
+	}
+	c.s.countClient(c)
+	return c.listener.Security.Privileged(principal.String()), nil
+}
+
+// countClient charges a connection to its address. The caller holds mu.
+func (s *Server) countClient(c *conn) {
+	c.counted = true
+	s.byAddress[c.address]++
+}
+
+// uncount releases a closed connection. The caller holds mu.
+func (s *Server) uncount(c *conn) {
+	if c.listener.stats.Open--; !c.counted {
 		return
 	}
-	if s.byAddress[c.address] += delta; s.byAddress[c.address] == 0 {
+	if s.byAddress[c.address]--; s.byAddress[c.address] == 0 {
 		delete(s.byAddress, c.address)
 	}
 }

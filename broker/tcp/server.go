@@ -13,7 +13,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math"
 	"net"
 	"runtime"
 	"sync"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/audit"
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -51,6 +51,7 @@ type Server struct {
 	pacer     pacer            // of all client listeners
 	conns     map[uint64]*conn // open connections
 	lastConn  uint64
+	audit     audit.Log
 	changed   sync.Cond // a connection or listener was closed
 
 	// These fields belong to the event loop.
@@ -182,7 +183,7 @@ func (s *Server) newConn(socket net.Conn, l *listener) (c *conn, e transport.End
 	if addr, ok := socket.RemoteAddr().(*net.TCPAddr); ok {
 		c.address = addr.IP.String()
 	}
-	e = transport.Endpoint{Self: l.Self, Listener: l.Security.Name, Host: l.Host, Port: l.Port, RemoteHost: c.address, Alloc: s.pool.get}
+	e = transport.Endpoint{Self: l.Self, Listener: l.Security.Name, Host: l.Host, Port: l.Port, RemoteHost: c.address, Alloc: s.pool.get, AdmitClient: c.admitClient}
 	if addr, ok := socket.LocalAddr().(*net.TCPAddr); ok && l.Port == 0 {
 		e.Host, e.Port = addr.IP.String(), int32(addr.Port)
 	}
@@ -194,11 +195,11 @@ func (s *Server) accept(socket net.Conn, l *listener) error {
 	if err != nil {
 		return err
 	}
-	perAddress, perSecond := math.MaxInt, 0
-	if l.Limits != nil {
-		perAddress, perSecond = l.Limits(c.address)
+	var perSecond int
+	if !c.isPeer {
+		c.perAddress, perSecond = l.limitsOf(c.address)
 	}
-	s.awaitTurn(c, perAddress, perSecond)
+	s.awaitTurn(c, perSecond)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l.MaxConnections != nil {
@@ -209,7 +210,10 @@ func (s *Server) accept(socket net.Conn, l *listener) error {
 	}
 	s.lastConn++
 	c.id, c.acceptedAt = s.lastConn, s.now()
-	if err = s.checkLimits(c, perAddress); err == nil {
+	if !c.isPeer {
+		err = s.checkLimits(c)
+	}
+	if err == nil {
 		c.state, err = s.state.Accept(c.id, e)
 	}
 	if err != nil {
@@ -217,7 +221,9 @@ func (s *Server) accept(socket net.Conn, l *listener) error {
 		return err
 	}
 	l.stats.Accepted++
-	s.count(c, 1)
+	if l.stats.Open++; !c.isPeer {
+		s.countClient(c)
+	}
 	if s.conns[c.id] = c; l.Security.Protocol != security.Plaintext {
 		c.beginAuthentication()
 	}

@@ -155,15 +155,17 @@ func (c *Conn) Step(now clock.Instant, out *broker.Request) (ok bool, err error)
 	case c.rejected != nil && !c.decoded:
 		return false, nil
 	case c.controller.detected && !c.controller.counted && c.phase == phaseClient:
-		return false, c.countControllerClient()
+		return false, c.admitControllerClient()
 	case !c.decoded:
 		c.need = c.admit(now)
 		return false, nil
-	case c.phase == phaseHello:
+	}
+	if err := c.checkExpiry(now); err != nil {
+		return false, err
+	}
+	if c.phase == phaseHello {
 		c.acceptHello(now)
-	case c.phase == phaseClient && c.sasl.expired(now):
-		return false, fmt.Errorf("%w: the SASL session has expired", ErrAuthentication)
-	default:
+	} else {
 		ok, err = c.dispatch(out)
 		c.advanceSASL(now)
 	}
@@ -300,9 +302,7 @@ func (c *Conn) Close() bool {
 	} else {
 		s.peers--
 		s.known.remove(c)
-		if c.controller.counted {
-			s.controllerClients--
-		}
+		s.controllerClients.remove(c.controller)
 	}
 	s.admission.cancel(c)
 	s.admission.release(c.pending.abandon())

@@ -9,8 +9,13 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// maxControllerClients keeps most of maxPeerConns for the nodes.
-const maxControllerClients = 128
+const (
+	// maxControllerClients keeps most of maxPeerConns for the nodes. It applies to privileged
+	// principals and to the others separately.
+	maxControllerClients = 128
+	// maxControllerClientsPerUser applies to each authenticated principal that is not privileged.
+	maxControllerClientsPerUser = 32
+)
 
 // controllerClient is the state of a Kafka client on the peer listener (KIP-919).
 //
@@ -19,7 +24,43 @@ const maxControllerClients = 128
 // controller's client APIs, and cannot become a peer.
 type controllerClient struct {
 	detected bool // belongs to the reader
-	counted  bool // in Server.controllerClients
+	// These fields are set once it is counted in Server.controllerClients.
+	counted, privileged bool
+	principal           wire.Principal
+}
+
+// controllerClients counts the clients on the peer listener.
+type controllerClients struct {
+	privileged, others int
+	byUser             map[wire.Principal]int // of the others
+}
+
+func (n *controllerClients) add(c controllerClient) error {
+	switch {
+	case c.privileged && n.privileged < maxControllerClients:
+		n.privileged++
+	case c.privileged || n.others == maxControllerClients:
+		return fmt.Errorf("%w: %d clients on the controller listener", ErrLimit, maxControllerClients)
+	case c.principal != wire.Anonymous && n.byUser[c.principal] == maxControllerClientsPerUser:
+		return fmt.Errorf("%w: %s has %d connections to the controller listener", ErrLimit, c.principal, maxControllerClientsPerUser)
+	default:
+		n.others++
+		n.byUser[c.principal]++
+	}
+	return nil
+}
+
+func (n *controllerClients) remove(c controllerClient) {
+	switch {
+	case !c.counted:
+	case c.privileged:
+		n.privileged--
+	default:
+		n.others--
+		if n.byUser[c.principal]--; n.byUser[c.principal] == 0 {
+			delete(n.byUser, c.principal)
+		}
+	}
 }
 
 // checkPeerListenerKey inspects the header of a request on the peer listener, unless
@@ -30,7 +71,10 @@ func (c *Conn) checkPeerListenerKey() error {
 	case c.controller.detected && !api.OnControllerListener(key):
 		return fmt.Errorf("%w: %s (key %d) is not served on the controller listener; use a client listener", wire.ErrUnsupportedVersion, key.Name(), key)
 	case key == kmsg.ApiVersions && c.phase.handshake():
-		c.controller.detected, c.context.Listener = true, wire.ControllerListener
+		c.controller.detected, c.sasl.client, c.context.Listener = true, true, wire.ControllerListener
+		if err := c.sasl.granted.NotClient; err != nil {
+			return fmt.Errorf("%w: %w", ErrAuthentication, err)
+		}
 		if c.phase == phaseHello {
 			c.phase = phaseClient
 		}
@@ -38,14 +82,18 @@ func (c *Conn) checkPeerListenerKey() error {
 	return nil
 }
 
-// countControllerClient applies maxControllerClients to an authenticated client.
-func (c *Conn) countControllerClient() error {
-	if c.server.controllerClients >= maxControllerClients {
-		return fmt.Errorf("%w: %d clients on the controller listener", ErrLimit, maxControllerClients)
+// admitControllerClient applies the connection limits to an authenticated client.
+func (c *Conn) admitControllerClient() (err error) {
+	client := controllerClient{detected: true, counted: true, principal: c.context.Principal}
+	if admit := c.endpoint.AdmitClient; admit != nil {
+		if client.privileged, err = admit(client.principal); err != nil {
+			return err
+		}
 	}
-	c.server.controllerClients++
-	c.controller.counted = true
-	return nil
+	if err = c.server.controllerClients.add(client); err == nil {
+		c.controller = client
+	}
+	return err
 }
 
 // RestrictPeers sets the check that the connection's principal must pass for its hello

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -9,7 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/gate"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
 )
 
 // maxSASLFrames bounds one authentication. SCRAM after a retried ApiVersions needs five.
@@ -26,7 +29,8 @@ type SASL struct {
 }
 
 // SASLExchange takes a client's next message. It is called from Conn.Decode, so it may
-// block. Its error is for the log: clients get the same response to every failure.
+// block. Its error is for the log: clients get the same response to every failure, and
+// none to gate.ErrUnavailable.
 type SASLExchange func(message []byte) (SASLStep, error)
 
 // SASLStep is the result of one message.
@@ -36,6 +40,8 @@ type SASLStep struct {
 	Principal wire.Principal
 	// Lifetime is when the client must have re-authenticated, or zero for never.
 	Lifetime time.Duration
+	// NotClient, if set, is why only a node of the cluster may use the session.
+	NotClient error
 }
 
 // saslSession is the SASL state of one connection. It belongs to the reader.
@@ -47,6 +53,7 @@ type saslSession struct {
 	exchange  SASLExchange // nil unless one is in progress
 	raw       bool         // messages have no Kafka header, as after SaslHandshake version 0
 	frames    int
+	client    bool          // the connection is known not to be a node's
 	granted   SASLStep      // of the last successful exchange
 	expires   clock.Instant // zero if the session does not expire
 }
@@ -85,7 +92,7 @@ func (s *saslSession) handshake(req *kmsg.SASLHandshakeRequest) (wire.Body, erro
 	switch {
 	case s.exchange != nil:
 		return resp, fmt.Errorf("%w: repeated SaslHandshake", ErrAuthentication)
-	case s.cfg == nil, again && (s.expires == 0 || req.Version == 0):
+	case s.cfg == nil, again && (s.expires == 0 || req.Version == 0 || !s.client):
 		return resp, nil
 	}
 	resp.SupportedMechanisms = s.cfg.Mechanisms
@@ -122,6 +129,9 @@ func (s *saslSession) authenticate(req *kmsg.SASLAuthenticateRequest) (wire.Body
 
 func (s *saslSession) step(message []byte) (SASLStep, error) {
 	step, err := s.exchange(message)
+	if err == nil && s.client {
+		err = step.NotClient
+	}
 	if err != nil {
 		return SASLStep{}, fmt.Errorf("%w: %s: %w", ErrAuthentication, s.mechanism, err)
 	}
@@ -137,9 +147,12 @@ func (s *saslSession) step(message []byte) (SASLStep, error) {
 func (c *Conn) Secure(principal wire.Principal, host string, sasl *SASL) {
 	c.context.Principal, c.endpoint.Host = principal, host
 	if sasl != nil {
-		c.sasl.cfg, c.phase = sasl, phaseSASL
+		c.sasl.cfg, c.sasl.client, c.phase = sasl, c.endpoint.Self == nil, phaseSASL
 	}
 }
+
+// Client returns who is at the other end, as far as that is known. Only the reader may call it.
+func (c *Conn) Client() wire.RequestContext { return c.context }
 
 // Established reports whether no handshake is in progress. Only the reader may call it.
 func (c *Conn) Established() bool { return !c.phase.handshake() }
@@ -158,7 +171,9 @@ func (c *Conn) decodeClient() (err error) {
 	case *kmsg.SASLHandshakeRequest:
 		body, c.rejected = c.sasl.handshake(req)
 	case *kmsg.SASLAuthenticateRequest:
-		body, c.rejected = c.sasl.authenticate(req)
+		if body, c.rejected = c.sasl.authenticate(req); errors.Is(c.rejected, gate.ErrUnavailable) {
+			return c.rejected
+		}
 	default:
 		return err
 	}
@@ -166,9 +181,17 @@ func (c *Conn) decodeClient() (err error) {
 	return nil
 }
 
-// expired reports whether the session has ended without a re-authentication.
-func (s *saslSession) expired(now clock.Instant) bool {
-	return s.expires != 0 && now > s.expires && s.exchange == nil
+// checkExpiry returns an error once the session has ended without a re-authentication. Nodes
+// do not re-authenticate: they reconnect.
+func (c *Conn) checkExpiry(now clock.Instant) error {
+	switch s := &c.sasl; {
+	case s.expires == 0 || now <= s.expires || s.exchange != nil || c.phase == phaseSASL:
+		return nil
+	case !s.client:
+		return fmt.Errorf("%w: the node's SASL session has expired", ErrClosed)
+	}
+	assert.Reached("transport: SASL session expired")
+	return fmt.Errorf("%w: the SASL session has expired", ErrAuthentication)
 }
 
 // advanceSASL enters or leaves phaseSASL after a frame.
@@ -176,11 +199,11 @@ func (c *Conn) advanceSASL(now clock.Instant) {
 	switch s := &c.sasl; {
 	case c.phase == phaseClient && s.exchange != nil:
 		c.phase, c.deadline = phaseSASL, 0
-	case c.phase != phaseSASL || s.exchange != nil || s.granted.Principal == wire.Anonymous:
-	case c.endpoint.Self != nil && !c.controller.detected:
-		c.phase, c.context.Principal = phaseHello, s.granted.Principal
-	default:
+	case c.phase == phaseSASL && s.exchange == nil && s.granted.Principal != wire.Anonymous:
 		c.phase, c.context.Principal, s.expires = phaseClient, s.granted.Principal, 0
+		if !s.client {
+			c.phase = phaseHello
+		}
 		if s.granted.Lifetime > 0 {
 			s.expires = after(now, s.granted.Lifetime)
 		}

@@ -120,7 +120,11 @@ func TestSASLConversations(t *testing.T) {
 		{&node1, nil, "internal:c versions metadata", "reply Node:internal Node:internal"},
 		{&node1, testSASL, login + "metadata", "0 0 closed"},
 		{&node1, testSASL, login + "internal:other", "0 0 reply closed"},
-		{&node1, testSASL, login + "internal:c 2m metadata", "0 0 reply Node:internal"},
+		{&node1, testSASL, login + "internal:c 59s metadata 2s metadata", "0 0 reply Node:internal closed"},
+		{&node1, testSASL, login + "internal:c v1:A metadata", "0 0 reply 34 Node:internal"},
+		{&node1, testSASL, login + "2m hello", "0 0 closed"},
+		{&node1, testSASL, login + "versions cluster 2m cluster", "0 0 User:a User:a closed"},
+		{&node1, testSASL, login + "versions 2m " + login + "cluster hello", "0 0 User:a 0 0 User:a closed"},
 	} {
 		s := NewServer(DefaultConfig())
 		c := accept(t, s, 1, Endpoint{Self: x.self})

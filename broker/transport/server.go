@@ -32,6 +32,10 @@ type Endpoint struct {
 	Unordered bool
 	// Alloc, if set, allocates client request frames. See Response.Reusable.
 	Alloc func(size int) []byte
+	// AdmitClient, if set, is called from Conn.Step when a connection to the peer listener
+	// has turned out to be a client's. It applies the host's connection limits, and reports
+	// whether the principal may use the connections that are reserved for administrators.
+	AdmitClient func(wire.Principal) (privileged bool, err error)
 }
 
 // Server is the inbound connections of one node and the memory that they share.
@@ -40,14 +44,17 @@ type Server struct {
 	admission admission
 	// conns has the open connections, and closed ones with pending produces.
 	conns             map[uint64]*Conn
-	clients, peers    int // open connections
-	controllerClients int // of peers
+	clients, peers    int               // open connections
+	controllerClients controllerClients // of peers
 	known             knownPeers
 }
 
 // NewServer returns a server without connections.
 func NewServer(cfg Config) *Server {
-	return &Server{cfg: cfg, admission: newAdmission(cfg.RequestMemory), conns: map[uint64]*Conn{}}
+	return &Server{
+		cfg: cfg, admission: newAdmission(cfg.RequestMemory), conns: map[uint64]*Conn{},
+		controllerClients: controllerClients{byUser: map[wire.Principal]int{}},
+	}
 }
 
 // SetMaxConnections changes Config.MaxConnections. Open connections stay open.

@@ -7,6 +7,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -44,7 +48,8 @@ func runBroker(ctx context.Context, o options, out io.Writer, log *slog.Logger) 
 	begun := time.Now()
 	limitMemory(o)
 	o.broker.TCP.MaxConnections = limitClients(o.broker.TCP.MaxConnections, openFiles(), log)
-	if err := o.broker.Discover(ctx, log); errors.Is(err, context.Canceled) {
+	warnIfTemporary(o.broker.DataDir, os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(os.Getpid()), log)
+	if err := discover(ctx, &o, log); errors.Is(err, context.Canceled) {
 		return nil
 	} else if err != nil {
 		return err
@@ -84,4 +89,24 @@ func runBroker(ctx context.Context, o options, out io.Writer, log *slog.Logger) 
 	err = b.Shutdown()
 	log.Info("stopped", slog.Bool("clean", err == nil))
 	return err
+}
+
+// discover waits for the controllers, if the node needs them to start. A liveness probe must
+// not fail meanwhile.
+func discover(ctx context.Context, o *options, log *slog.Logger) error {
+	if o.http != "" && o.broker.WaitsForControllers() {
+		// An error here recurs, and is reported, when the broker's own server starts.
+		if server, err := admin.ServeWaiting(&o.broker, o.http, o.admin, log); err == nil {
+			defer server.Close()
+		}
+	}
+	return o.broker.Discover(ctx, log)
+}
+
+// warnIfTemporary warns about a service whose data is where Kafka's sample configurations put it.
+func warnIfTemporary(dataDir string, isService bool, log *slog.Logger) {
+	dir, _ := filepath.Abs(dataDir) // Start reports an error
+	if isService && (strings.HasPrefix(dir+"/", "/tmp/") || strings.HasPrefix(dir+"/", "/var/tmp/")) {
+		log.Warn("the data directory is temporary, so systemd or a reboot may delete it; move it and set log.dirs", slog.String("data_dir", dir))
+	}
 }

@@ -41,6 +41,9 @@ var may = map[string]string{
 	"broker/telemetry": "broker/metadata broker/wire",
 	"broker/predict":   "broker/metadata broker/telemetry",
 
+	// The admission rules of every port, for the real host and the simulator.
+	"broker/gate": "",
+
 	// Offline tools that the simulator runs too.
 	"broker/survivor": "storage storage/record storage/vfs broker/controller broker/metadata broker/quorum",
 
@@ -48,11 +51,11 @@ var may = map[string]string{
 	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict",
 	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record",
 	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/checkpoint storage/job storage/record storage/vfs broker/textfile",
-	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs",
+	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs broker/gate",
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
 	"broker/standalone": "broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/history",
-	"broker/admin":      "broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/history",
+	"broker/admin":      "broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/history broker/gate",
 
 	"broker/internal/history": "broker/health storage/vfs",
 
@@ -86,7 +89,7 @@ var may = map[string]string{
 	"sim/report":  "broker/clock sim/film",
 	"sim/client":  "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/tenure storage/assert storage/codec storage/record workloads",
 	"sim/check":   "broker broker/coordinator broker/group broker/metadata broker/partition broker/quorum linearizability/history sim/digest storage storage/codec storage/job storage/record",
-	"sim":         "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/check sim/client sim/digest sim/film sim/kernel sim/owed sim/plan sim/simdisk sim/simnet sim/swarm sim/tenure storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict",
+	"sim":         "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/check sim/client sim/digest sim/film sim/kernel sim/owed sim/plan sim/simdisk sim/simnet sim/swarm sim/tenure storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate",
 	"sim/tenure":  "broker/clock",
 	"sim/owed":    "broker/metadata linearizability/history sim/client sim/kernel storage/record",
 	"sim/zoo":     "",
@@ -107,7 +110,7 @@ var may = map[string]string{
 	"maelstrom":          "broker broker/clock broker/host broker/metadata broker/transport broker/wire maelstrom/mesh maelstrom/protocol storage storage/job storage/record storage/vfs",
 
 	// TLS and SASL, outside the deterministic core.
-	"broker/security":              "broker/textfile",
+	"broker/security":              "broker/textfile broker/gate",
 	"broker/security/securitytest": "",
 
 	// Decoding of the files that users write.

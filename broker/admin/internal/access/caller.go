@@ -1,6 +1,7 @@
 package access
 
 import (
+	"fmt"
 	"net/http"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,28 +24,29 @@ type Caller struct {
 	Method    Method
 	Allowed   AllowFunc
 
-	local     bool
-	authority Authority
+	local   bool
+	guard   *Guard
+	request *http.Request
 }
 
 // Require returns an error that names the missing permission, if it is missing.
 func (c Caller) Require(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) error {
 	if !c.Allowed(op, resource, name) {
-		return Errorf(http.StatusForbidden, "%s needs %s on %s %q", c.Principal, op, resource, name)
+		return c.deny(op, resource, name, fmt.Sprintf("%s needs %s on %s %q", c.Principal, op, resource, name))
 	}
 	return nil
 }
 
 // RequireCluster is Require for the cluster resource.
 func (c Caller) RequireCluster(op kmsg.ACLOperation) error {
-	return c.Require(op, kmsg.ACLResourceTypeCluster, "kafka-cluster")
+	return c.Require(op, kmsg.ACLResourceTypeCluster, clusterName)
 }
 
 // RequireRecords keeps record contents from remote anonymous callers, whatever the
 // ACLs allow: an HTTP port is often opened more widely than Kafka's, for metrics.
 func (c Caller) RequireRecords() error {
 	if c.Method == Anonymous && !c.local {
-		return Errorf(http.StatusForbidden, "without login, records are shown only on localhost: use an SSH tunnel, or enable authentication")
+		return c.deny(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "", "without login, records are shown only on localhost: use an SSH tunnel, or enable authentication")
 	}
-	return c.authority.CheckRecords(c.Principal)
+	return c.guard.authority.CheckRecords(c.Principal)
 }

@@ -11,20 +11,22 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/gate"
+	"github.com/pawlbroker/pawl/broker/internal/audit"
 )
 
 const (
-	anonymous = "User:ANONYMOUS"
+	anonymous   = "User:ANONYMOUS"
+	clusterName = "kafka-cluster"
 	// maxChecks bounds the CPU that unauthenticated clients can spend on password hashes.
 	maxChecks = 2
 	// failureDelay is the default of Kafka's connection.failed.authentication.delay.ms.
 	failureDelay = 100 * time.Millisecond
 )
 
-// ErrStarting is an Authority's error while it cannot decide.
-var ErrStarting = errors.New("this node has not loaded the users and ACLs yet")
-
-// Identity is the result of an authentication.
+// Identity is the result of an authentication. After a failure it has the principal that was
+// claimed, if that exists.
 type Identity struct {
 	Principal string
 	Expires   time.Time // zero if the credential does not expire
@@ -33,12 +35,15 @@ type Identity struct {
 // AllowFunc decides one principal's operations.
 type AllowFunc func(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) bool
 
-// Authority is the broker's users and ACLs. It must be safe for concurrent use.
+// Authority is the broker's users and ACLs. It must be safe for concurrent use. Its errors
+// wrap gate.ErrUnavailable while it cannot decide.
 type Authority interface {
 	CheckPassword(user, password string) (Identity, error)
 	CheckToken(token string) (Identity, error)
-	// CertificatePrincipal returns "" for a connection without a verified certificate.
-	CertificatePrincipal(tls.ConnectionState) (string, error)
+	// CheckCertificate returns no principal for a connection without a verified certificate.
+	CheckCertificate(tls.ConnectionState) (Identity, error)
+	// Bars reports whether the Kafka listeners accept no connection from an address.
+	Bars(from netip.Addr) bool
 	// PasswordVersion changes when the user's password is changed or deleted.
 	PasswordVersion(user string) string
 	// Permissions returns what the current ACLs allow a principal from an address.
@@ -62,14 +67,14 @@ type Config struct {
 type Guard struct {
 	cfg       Config
 	authority Authority
-	log       *slog.Logger
+	audit     auditLog
 	checks    chan struct{}
 	sessions  sessionTable
 }
 
 // NewGuard returns a Guard without sessions.
 func NewGuard(cfg Config, authority Authority, log *slog.Logger) *Guard {
-	return &Guard{cfg: cfg, authority: authority, log: log, checks: make(chan struct{}, maxChecks)}
+	return &Guard{cfg: cfg, authority: authority, audit: auditLog{out: log, start: time.Now()}, checks: make(chan struct{}, maxChecks)}
 }
 
 // Identify authenticates a request by its Authorization header, session cookie or
@@ -80,7 +85,7 @@ func (g *Guard) Identify(r *http.Request) (Caller, error) {
 		return Caller{}, err
 	}
 	allowed, err := g.authority.Permissions(principal, remoteAddr(r))
-	return Caller{Principal: principal, Method: method, Allowed: allowed, local: isLocal(r), authority: g.authority}, err
+	return Caller{Principal: principal, Method: method, Allowed: allowed, local: isLocal(r), guard: g, request: r}, err
 }
 
 func (g *Guard) authenticate(r *http.Request) (principal string, method Method, err error) {
@@ -93,10 +98,11 @@ func (g *Guard) authenticate(r *http.Request) (principal string, method Method, 
 		return s.Principal, BySession, nil
 	}
 	if r.TLS != nil {
-		if principal, err := g.authority.CertificatePrincipal(*r.TLS); err != nil {
-			return "", "", Errorf(http.StatusUnauthorized, "no principal mapping rule matches the client certificate")
-		} else if principal != "" {
-			return principal, ByCertificate, nil
+		if id, err := g.authority.CheckCertificate(*r.TLS); err != nil {
+			g.audit.write(audit.LoginFailed, r, id.Principal, slog.String("err", err.Error()))
+			return "", "", Errorf(http.StatusUnauthorized, "the client certificate is not a login on this node: %v", err)
+		} else if id.Principal != "" {
+			return id.Principal, ByCertificate, nil
 		}
 	}
 	if g.cfg.LoginRequired {
@@ -134,16 +140,15 @@ func (g *Guard) check(r *http.Request, c credentials) (id Identity, err error) {
 	} else {
 		id, err = g.authority.CheckPassword(c.User, c.Password)
 	}
-	if errors.Is(err, ErrStarting) {
-		time.Sleep(time.Until(earliestFailure))
-		return Identity{}, err
-	} else if err != nil {
-		// The user name is not logged: it may be a password typed into the wrong field.
-		g.log.Info("HTTP authentication failed", slog.String("remote", r.RemoteAddr))
-		time.Sleep(time.Until(earliestFailure)) // holding the slot limits the rate of guesses
-		return Identity{}, Errorf(http.StatusUnauthorized, "invalid credentials")
+	if err == nil {
+		return id, nil
 	}
-	return id, nil
+	g.audit.write(audit.LoginFailed, r, id.Principal, slog.String("err", err.Error()))
+	time.Sleep(time.Until(earliestFailure)) // holding the slot limits the rate of guesses
+	if errors.Is(err, gate.ErrUnavailable) {
+		return Identity{}, err
+	}
+	return Identity{}, Errorf(http.StatusUnauthorized, "invalid credentials")
 }
 
 // RequireClusterDescribe admits callers with DESCRIBE on the cluster.
@@ -157,15 +162,16 @@ func (g *Guard) RequireClusterDescribe(next http.Handler) http.Handler {
 	})
 }
 
-// RequireSuperUserOrLocal admits authenticated super users and loopback clients.
+// RequireSuperUserOrLocal admits authenticated super users and loopback clients. If login is
+// required, the latter need it too: a TCP proxy makes all its clients look local.
 func (g *Guard) RequireSuperUserOrLocal(next http.Handler) http.Handler {
 	return admit(next, func(r *http.Request) error {
-		if isLocal(r) {
+		if isLocal(r) && !g.cfg.LoginRequired {
 			return nil
 		}
 		caller, err := g.Identify(r)
-		if err == nil && (caller.Method == Anonymous || !g.authority.IsSuperUser(caller.Principal)) {
-			return Errorf(http.StatusForbidden, "this route is only for super users and for clients on localhost")
+		if err == nil && !caller.local && (caller.Method == Anonymous || !g.authority.IsSuperUser(caller.Principal)) {
+			return caller.deny(kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, clusterName, "this route is only for super users and for clients on localhost")
 		}
 		return err
 	})
@@ -174,6 +180,7 @@ func (g *Guard) RequireSuperUserOrLocal(next http.Handler) http.Handler {
 func admit(next http.Handler, check func(*http.Request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := check(r); err != nil {
+			auditDenial(err)
 			if statusOf(err) == http.StatusUnauthorized {
 				w.Header().Set("WWW-Authenticate", `Basic realm="pawl", charset="UTF-8"`)
 			}

@@ -10,13 +10,14 @@ import (
 type statusError struct {
 	status  int
 	message string
+	audit   func() // logs a denial; nil for other errors
 }
 
 func (e *statusError) Error() string { return e.message }
 
 // Errorf returns an error with an HTTP status. Any other error is reported as 503.
 func Errorf(status int, format string, args ...any) error {
-	return &statusError{status, fmt.Sprintf(format, args...)}
+	return &statusError{status: status, message: fmt.Sprintf(format, args...)}
 }
 
 func statusOf(err error) int {
@@ -28,6 +29,7 @@ func statusOf(err error) int {
 
 // WriteError sends an error as JSON.
 func WriteError(w http.ResponseWriter, err error) {
+	auditDenial(err)
 	if statusOf(err) == http.StatusUnauthorized {
 		// A Basic challenge would open the browser's dialog over the login page.
 		w.Header().Set("WWW-Authenticate", `Bearer realm="pawl"`)

@@ -1,0 +1,49 @@
+package access
+
+import (
+	"errors"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/audit"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// auditLog is the HTTP server's part of the audit log.
+type auditLog struct {
+	out   *slog.Logger
+	start time.Time
+
+	mu     sync.Mutex
+	limits audit.Log
+}
+
+func (l *auditLog) write(kind audit.Kind, r *http.Request, principal string, attrs ...slog.Attr) {
+	client := wire.RequestContext{Listener: "http", ClientHost: remoteAddr(r).String(), Principal: wire.Principal(principal)}
+	l.mu.Lock()
+	line, ok := l.limits.Line(clock.Instant(time.Since(l.start)), kind, client, attrs...)
+	l.mu.Unlock()
+	if ok {
+		l.out.LogAttrs(r.Context(), line.Level, line.Message, line.Attrs...)
+	}
+}
+
+// deny returns the error for a missing permission. It is audited only if it becomes the
+// response, since handlers also test permissions to decide what they show.
+func (c Caller) deny(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name, message string) error {
+	return &statusError{status: http.StatusForbidden, message: message, audit: func() {
+		c.guard.audit.write(audit.Denied, c.request, c.Principal, slog.String("api", c.request.URL.Path),
+			slog.String("operation", op.String()), slog.String("resource_type", resource.String()), slog.String("resource", name))
+	}}
+}
+
+func auditDenial(err error) {
+	if e, ok := errors.AsType[*statusError](err); ok && e.audit != nil {
+		e.audit()
+	}
+}

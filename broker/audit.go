@@ -1,0 +1,73 @@
+package broker
+
+import (
+	"log/slog"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/apiauth"
+	"github.com/pawlbroker/pawl/broker/internal/audit"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// auditor writes the node's part of the audit log: denials and administrative changes.
+//
+// A change is logged with its result by the node that holds the client's connection, before
+// the response is sent. An automatic topic creation is logged by the controller.
+type auditor struct {
+	node    *Node
+	log     audit.Log
+	pending map[Caller]auditedRequest
+}
+
+// auditedRequest is an administrative request without a response yet.
+type auditedRequest struct {
+	client wire.RequestContext
+	body   kmsg.Request // before authorization has narrowed it
+}
+
+// begin remembers an administrative request. A handler may submit it again.
+func (a *auditor) begin(r *Request) {
+	if r.Forwarded || !audit.Administrative(r.Body) {
+		return
+	}
+	if client, ok := clientOf(r); ok && a.pending[r.Caller].body == nil {
+		a.pending[r.Caller] = auditedRequest{client, r.Body}
+	}
+}
+
+// finish logs the changes of the request that a reply completes.
+func (a *auditor) finish(r *wire.Reply) {
+	if len(a.pending) == 0 {
+		return
+	}
+	req, ok := a.pending[r.Caller]
+	delete(a.pending, r.Caller)
+	if resp, responded := r.Response.Body.(kmsg.Response); ok && responded {
+		audit.Changes(req.body, resp, func(c audit.Change) { a.changed(req, c) })
+	}
+}
+
+func (a *auditor) changed(req auditedRequest, c audit.Change) {
+	kind, result := audit.Changed, "OK"
+	if err := kerr.TypedErrorForCode(c.Code); err != nil {
+		// A change that has timed out may still take effect.
+		if result = err.Message; err != kerr.RequestTimedOut {
+			kind = audit.ChangeFailed
+		}
+	}
+	a.write(kind, req.client, slog.String("api", kmsg.NameForKey(req.body.Key())), slog.String("resource_type", c.ResourceType),
+		slog.String("resource", c.Resource), slog.String("detail", c.Detail), slog.String("result", result))
+}
+
+func (a *auditor) denied(client wire.RequestContext, key kmsg.Key, p apiauth.Permission) {
+	a.write(audit.Denied, client, slog.String("host", client.ClientHost), slog.String("api", key.Name()),
+		slog.String("operation", p.Operation.String()), slog.String("resource_type", p.Resource.String()), slog.String("resource", p.Name))
+}
+
+func (a *auditor) write(kind audit.Kind, client wire.RequestContext, attrs ...slog.Attr) {
+	if line, ok := a.log.Line(a.node.env.Clock.Now(), kind, client, attrs...); ok {
+		a.node.env.Log.Log(line.Level, line.Message, line.Attrs...)
+	}
+}

@@ -1,0 +1,99 @@
+// Package gate decides what a login is worth: whether the principal is admitted, whether as a
+// client or only as a node, and for how long.
+//
+// The client listeners, the peer listener, the HTTP server and the simulator all use it.
+// Verifying a credential comes before it, in package security, and ACLs come after it.
+package gate
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// ErrUnavailable means that the node cannot verify a credential at present. The client must
+// not be told that it is invalid, since clients do not retry that: a Kafka listener closes the
+// connection, and the HTTP server responds with 503.
+var ErrUnavailable = errors.New("cannot verify credentials at present")
+
+// ErrStarting is the ErrUnavailable of a node that has not replayed the metadata log.
+var ErrStarting = fmt.Errorf("%w: this node has not loaded the users and ACLs yet", ErrUnavailable)
+
+// ErrNodePassword is the error for a client that presents a password meant for nodes.
+var ErrNodePassword = errors.New("the password in the JAAS entry admits nodes only, and is not this user's current password")
+
+// staleSession bounds the session of a node that was admitted by a stale credential.
+const staleSession = 10 * time.Second
+
+// Gate is the admission rules of one listener. The zero value admits every valid login.
+type Gate struct {
+	// NodesOnly admits no principal but Nodes. It is set wherever the peer listener's
+	// credentials are accepted, unless a principal without ACLs has no permissions.
+	NodesOnly bool
+	// Nodes are the principals that may act as nodes of the cluster.
+	Nodes []string
+	// SuperUsers are those of super.users.
+	SuperUsers []string
+}
+
+// Login is a credential that has been verified.
+type Login struct {
+	Principal string
+	// Lifetime is the time until the credential expires, or zero for never.
+	Lifetime time.Duration
+	// Stale is set if the user's password is kept in the metadata log, and the node had not
+	// replayed that log when it looked the password up.
+	Stale bool
+	// NodePassword is set if the password matched only this node's own JAAS entry. Nodes need
+	// that one to connect before they can read the metadata log.
+	NodePassword bool
+}
+
+// Session is what a login grants.
+type Session struct {
+	// Lifetime is the time until the session ends, or zero for never.
+	Lifetime time.Duration
+	// NotClient, if set, is why the session is valid only for a node of the cluster.
+	NotClient error
+}
+
+// Admit decides a login. limit is connections.max.reauth.ms, or zero for none.
+func (g *Gate) Admit(l Login, limit time.Duration) (Session, error) {
+	s, notNode := Session{Lifetime: shorter(l.Lifetime, limit)}, g.CheckNode(l.Principal)
+	switch {
+	case notNode != nil && l.Stale:
+		return Session{}, ErrStarting
+	case notNode != nil && g.NodesOnly:
+		return Session{}, notNode
+	case l.Stale && !l.NodePassword:
+		s.NotClient, s.Lifetime = ErrStarting, shorter(s.Lifetime, staleSession)
+	case l.Stale:
+		s.NotClient = ErrStarting
+	case l.NodePassword:
+		s.NotClient = ErrNodePassword
+	}
+	return s, nil
+}
+
+// CheckNode returns an error unless a principal may act as a node of the cluster.
+func (g *Gate) CheckNode(principal string) error {
+	if !slices.Contains(g.Nodes, principal) {
+		return fmt.Errorf("%s is not in pawl.peer.principals", principal)
+	}
+	return nil
+}
+
+// Privileged reports whether a principal may use the connections that are reserved for
+// administrators.
+func (g *Gate) Privileged(principal string) bool {
+	return slices.Contains(g.Nodes, principal) || slices.Contains(g.SuperUsers, principal)
+}
+
+// shorter returns the shorter of two lifetimes, where zero is unlimited.
+func shorter(a, b time.Duration) time.Duration {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
+}

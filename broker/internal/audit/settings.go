@@ -1,0 +1,161 @@
+package audit
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// secretWords mark the keys whose values are withheld even if they were accepted.
+var secretWords = []string{"password", "secret", "jaas", "token", "key", "certificate", "url", "users"}
+
+// setting describes one key. A rejected value may be a secret under a mistyped key.
+func setting(name, operator string, value *string, code int16) string {
+	hidden := code != wire.CodeNone
+	for _, word := range secretWords {
+		hidden = hidden || strings.Contains(name, word)
+	}
+	if hidden {
+		return name + operator + "[hidden]"
+	}
+	return name + operator + textOf(value)
+}
+
+type configResource struct {
+	kind kmsg.ConfigResourceType
+	name string
+}
+
+func (r configResource) typeName() string {
+	if r.kind == kmsg.ConfigResourceTypeGroupConfig {
+		return group
+	}
+	return r.kind.String()
+}
+
+func alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse, add report) {
+	if req.ValidateOnly {
+		return
+	}
+	codes := map[configResource]int16{}
+	for _, r := range resp.Resources {
+		codes[configResource{r.ResourceType, r.ResourceName}] = r.ErrorCode
+	}
+	for _, r := range req.Resources {
+		resource, detail := configResource{r.ResourceType, r.ResourceName}, []string{"replace"}
+		for _, c := range r.Configs {
+			detail = append(detail, setting(c.Name, "=", c.Value, codes[resource]))
+		}
+		add(resource.typeName(), resource.name, codes[resource], strings.Join(detail, " "))
+	}
+}
+
+// incrementalAlterConfigs reports each key on its own, so that a long value hides no other key.
+func incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest, resp *kmsg.IncrementalAlterConfigsResponse, add report) {
+	if req.ValidateOnly {
+		return
+	}
+	codes := map[configResource]int16{}
+	for _, r := range resp.Resources {
+		codes[configResource{r.ResourceType, r.ResourceName}] = r.ErrorCode
+	}
+	for _, r := range req.Resources {
+		resource := configResource{r.ResourceType, r.ResourceName}
+		for _, c := range r.Configs {
+			detail := "delete " + c.Name
+			switch c.Op {
+			case kmsg.IncrementalAlterConfigOpSet:
+				detail = setting(c.Name, "=", c.Value, codes[resource])
+			case kmsg.IncrementalAlterConfigOpAppend:
+				detail = setting(c.Name, "+=", c.Value, codes[resource])
+			case kmsg.IncrementalAlterConfigOpSubtract:
+				detail = setting(c.Name, "-=", c.Value, codes[resource])
+			}
+			add(resource.typeName(), resource.name, codes[resource], detail)
+		}
+	}
+}
+
+func aclDetail(permission kmsg.ACLPermissionType, op kmsg.ACLOperation, pattern kmsg.ACLResourcePatternType, host, principal string) string {
+	return fmt.Sprintf("%s %s pattern=%s host=%s principal=%s", permission, op, pattern, host, principal)
+}
+
+func createACLs(req *kmsg.CreateACLsRequest, resp *kmsg.CreateACLsResponse, add report) {
+	for i, c := range req.Creations[:min(len(req.Creations), len(resp.Results))] {
+		add(c.ResourceType.String(), c.ResourceName, resp.Results[i].ErrorCode, aclDetail(c.PermissionType, c.Operation, c.ResourcePatternType, c.Host, c.Principal))
+	}
+}
+
+// deleteACLs reports the ACLs that matched, or the filter if it failed.
+func deleteACLs(req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsResponse, add report) {
+	for i, f := range req.Filters[:min(len(req.Filters), len(resp.Results))] {
+		if code := resp.Results[i].ErrorCode; code != wire.CodeNone {
+			add(f.ResourceType.String(), textOf(f.ResourceName), code, aclDetail(f.PermissionType, f.Operation, f.ResourcePatternType, textOf(f.Host), textOf(f.Principal)))
+		}
+		for _, m := range resp.Results[i].MatchingACLs {
+			add(m.ResourceType.String(), m.ResourceName, m.ErrorCode, aclDetail(m.PermissionType, m.Operation, m.ResourcePatternType, m.Host, m.Principal))
+		}
+	}
+}
+
+func alterQuotas(req *kmsg.AlterClientQuotasRequest, resp *kmsg.AlterClientQuotasResponse, add report) {
+	if req.ValidateOnly {
+		return
+	}
+	codes := map[string]int16{}
+	for _, e := range resp.Entries {
+		var entity quotaEntity
+		for _, part := range e.Entity {
+			entity.set(part.Type, part.Name)
+		}
+		codes[entity.String()] = e.ErrorCode
+	}
+	for _, e := range req.Entries {
+		var entity quotaEntity
+		for _, part := range e.Entity {
+			entity.set(part.Type, part.Name)
+		}
+		for _, op := range e.Ops {
+			detail := "delete " + op.Key
+			if !op.Remove {
+				detail = op.Key + "=" + strconv.FormatFloat(op.Value, 'f', -1, 64)
+			}
+			add("QUOTA", entity.String(), codes[entity.String()], detail)
+		}
+	}
+}
+
+// quotaEntity has the parts of an entity as "type=name", the user first.
+type quotaEntity [2]string
+
+func (e *quotaEntity) set(kind string, name *string) {
+	part := kind + "=<default>"
+	if name != nil {
+		part = kind + "=" + *name
+	}
+	if kind == "user" {
+		e[0] = part
+	} else {
+		e[1] = part
+	}
+}
+
+func (e quotaEntity) String() string { return strings.TrimSpace(e[0] + " " + e[1]) }
+
+func alterCredentials(req *kmsg.AlterUserSCRAMCredentialsRequest, resp *kmsg.AlterUserSCRAMCredentialsResponse, add report) {
+	codes := map[string]int16{}
+	for _, r := range resp.Results {
+		codes[r.User] = r.ErrorCode
+	}
+	for _, d := range req.Deletions {
+		add(user, d.Name, codes[d.Name], "delete "+metadata.SCRAMMechanism(d.Mechanism).String())
+	}
+	for _, u := range req.Upsertions {
+		add(user, u.Name, codes[u.Name], "set "+metadata.SCRAMMechanism(u.Mechanism).String())
+	}
+}

@@ -1,0 +1,113 @@
+package security
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/gate"
+)
+
+// ErrCredentials is the error for a wrong password and an unknown user alike.
+var ErrCredentials = errors.New("invalid credentials")
+
+// Identity is an authenticated user.
+type Identity struct {
+	Principal string    // such as "User:alice"
+	Expires   time.Time // zero for never
+	// NotClient, if set, is why the identity is valid only for a node of the cluster.
+	NotClient error
+
+	stale, nodePassword bool // see gate.Login
+}
+
+// identify rejects a request to act as another user, as Kafka does.
+func identify(user, authorizationID string) (Identity, error) {
+	if authorizationID != "" && authorizationID != user {
+		return Identity{}, errors.New("the authorization id differs from the user name")
+	}
+	principal, err := principalOf(user)
+	return Identity{Principal: principal}, err
+}
+
+// Exchange is the server side of one SASL authentication. It is called with each message
+// until it returns an error or an identity with a principal. Errors contain no secret.
+type Exchange func(message []byte) (challenge []byte, id Identity, err error)
+
+// verifier is the server side of a mechanism.
+type verifier interface{ begin() Exchange }
+
+// passwordVerifier is a verifier that can also check a password outside SASL.
+type passwordVerifier interface {
+	verifyPassword(user, password string) (Identity, error)
+}
+
+// loginError is the failed login of a principal that exists.
+type loginError struct {
+	principal string
+	error
+}
+
+func (e *loginError) Unwrap() error { return e.error }
+
+// failedLogin names the user only if it exists: any other name may be a password that was
+// typed into the wrong field.
+func failedLogin(user string, exists bool, err error) error {
+	if !exists {
+		return err
+	}
+	return &loginError{"User:" + user, err}
+}
+
+// ClaimedPrincipal returns the principal whose login failed with err, or "" if it is unknown.
+func ClaimedPrincipal(err error) string {
+	if e, ok := errors.AsType[*loginError](err); ok {
+		return e.principal
+	}
+	return ""
+}
+
+// admit passes a verified identity through the listener's gate. Every login on every port
+// ends here. limit bounds the session unless it is zero.
+func (l *Listener) admit(id Identity, limit time.Duration) (Identity, error) {
+	now, login := time.Now(), gate.Login{Principal: id.Principal, Stale: id.stale, NodePassword: id.nodePassword}
+	if !id.Expires.IsZero() {
+		login.Lifetime = max(id.Expires.Sub(now), time.Nanosecond)
+	}
+	session, err := l.gate.Admit(login, limit)
+	if err != nil {
+		return Identity{}, &loginError{id.Principal, err}
+	}
+	if id.NotClient = session.NotClient; session.Lifetime != 0 {
+		id.Expires = now.Add(session.Lifetime)
+	}
+	return id, nil
+}
+
+// Begin starts an authentication by one of the Mechanisms. In a re-authentication previous
+// is the principal so far. The identity expires when the session does, and a failure
+// returns only after connection.failed.authentication.delay.ms.
+func (l *Listener) Begin(mechanism, previous string) Exchange {
+	exchange, s := l.verifiers[mechanism].begin(), l.settings.withMechanism(mechanism)
+	return func(message []byte) ([]byte, Identity, error) {
+		start := time.Now()
+		challenge, id, err := exchange(message)
+		switch {
+		case err != nil:
+		case id.Principal == "":
+			return challenge, id, nil
+		case previous != "" && id.Principal != previous:
+			err = fmt.Errorf("%s cannot re-authenticate as %s", previous, id.Principal)
+		default:
+			id, err = l.admit(id, time.Duration(s.int("connections.max.reauth.ms"))*time.Millisecond)
+		}
+		if err != nil {
+			time.Sleep(time.Duration(s.int("connection.failed.authentication.delay.ms"))*time.Millisecond - time.Since(start))
+			return nil, Identity{}, err
+		}
+		return challenge, id, nil
+	}
+}
+
+// Privileged reports whether a principal is a node's or a super user.
+func (l *Listener) Privileged(principal string) bool { return l.gate.Privileged(principal) }

@@ -1,0 +1,121 @@
+package security
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/sasl"
+)
+
+// previousPasswordOption is the JAAS option that holds the nodes' old password during a rotation.
+const previousPasswordOption = "previous_password"
+
+const rotationAdvice = "to change the nodes' password, keep the old one as " + previousPasswordOption + " until all have the new one (docs/security.md)"
+
+// nodeLogin is the user name and passwords in a node's own JAAS entry.
+type nodeLogin struct {
+	mechanism, user string
+	passwords       []string // the current one, then the previous one if there is one
+}
+
+func (l nodeLogin) passwordsOf(user string) []string {
+	if user != l.user {
+		return nil
+	}
+	return l.passwords
+}
+
+// nodeCredentials logs in to other nodes. During a rotation each of them accepts the current
+// password or the previous one, so a failure makes the next connection use the other.
+type nodeCredentials struct {
+	login      nodeLogin
+	mechanisms []sasl.Mechanism // one for each password, or that of the token
+
+	mu   sync.Mutex
+	next map[string]int // the mechanism to use by remote address, if it is not the first
+}
+
+// maxRotatingPeers bounds nodeCredentials.next.
+const maxRotatingPeers = 4096
+
+func newNodeCredentials(s settings, mechanismKey string, log *slog.Logger) (*nodeCredentials, error) {
+	current, self, err := newClientMechanism(s, mechanismKey, log)
+	if err != nil {
+		return nil, err
+	}
+	c := &nodeCredentials{login: nodeLogin{mechanism: s.mechanism, user: self.user}, mechanisms: []sasl.Mechanism{current}, next: map[string]int{}}
+	if self.user != "" {
+		c.login.passwords = []string{self.password}
+	}
+	options, _ := s.jaasOptions() // parsed above
+	password, rotating := options[previousPasswordOption]
+	switch {
+	case !rotating:
+		return c, nil
+	case self.user == "" || password == "":
+		return nil, s.errorf(s.scoped("sasl.jaas.config"), "%s needs PLAIN or SCRAM, and must not be empty", previousPasswordOption)
+	}
+	s.props = maps.Clone(s.props)
+	s.props["sasl.password"] = password
+	previous, _, err := newClientMechanism(s, mechanismKey, log)
+	c.login.passwords, c.mechanisms = append(c.login.passwords, password), append(c.mechanisms, previous)
+	log.Warn("the nodes' previous password still admits peers; remove " + previousPasswordOption + " once every node has the new one")
+	return c, err
+}
+
+func (c *nodeCredentials) authenticate(ctx context.Context, conn net.Conn, host string) error {
+	addr := conn.RemoteAddr().String()
+	c.mu.Lock()
+	i := c.next[addr]
+	c.mu.Unlock()
+	err := authenticateSASL(ctx, conn, c.mechanisms[i], host)
+	if err == nil || c.login.user == "" {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.next) == maxRotatingPeers {
+		clear(c.next)
+	}
+	c.next[addr] = (i + 1) % len(c.mechanisms)
+	if errors.Is(err, kerr.SaslAuthenticationFailed) {
+		return fmt.Errorf("the peer rejects the password of %s; %s", c.login.user, rotationAdvice)
+	}
+	return err
+}
+
+// PasswordState is how the password in a node's JAAS entry relates to the cluster's users.
+type PasswordState uint8
+
+// The states.
+const (
+	PasswordNotStored PasswordState = iota // the nodes' user has no SCRAM credential, or uses another mechanism
+	PasswordCurrent
+	PasswordOutdated
+)
+
+// PasswordState compares the password with which this node connects to the stored one.
+func (p *Peer) PasswordState() PasswordState {
+	if p.credentials == nil {
+		return PasswordNotStored
+	}
+	v, ok := p.Listener.verifiers[p.credentials.login.mechanism].(*scramVerifier)
+	if !ok {
+		return PasswordNotStored
+	}
+	stored, ok := v.store.Lookup(v.mechanism, v.node.user)
+	if !ok {
+		return PasswordNotStored
+	}
+	if own := v.nodeCredentials(stored); len(own) > 0 && slices.Equal(own[0].StoredKey, stored.StoredKey) {
+		return PasswordCurrent
+	}
+	return PasswordOutdated
+}

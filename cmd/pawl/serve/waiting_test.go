@@ -1,0 +1,61 @@
+package serve
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/standalone"
+)
+
+func TestLiveWhileWaitingForControllers(t *testing.T) {
+	var addrs [2]string // of the HTTP server, and of a controller that never responds
+	for i := range addrs {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		if addrs[i] = l.Addr().String(); i == 0 {
+			l.Close()
+		}
+	}
+	o := options{broker: standalone.DefaultConfig(2), http: addrs[0]}
+	o.broker.DataDir, o.broker.Cluster = t.TempDir(), standalone.Cluster{Listen: "127.0.0.1:0", BootstrapServers: addrs[1:]}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	stopped := make(chan error)
+	go func() { stopped <- run(ctx, o, io.Discard, slog.New(slog.DiscardHandler)) }()
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	for path, want := range map[string]int{"/live": 200, "/ready": 503, "/metrics": 503} {
+		resp, err := client.Get("http://" + addrs[0] + path)
+		for err != nil && ctx.Err() == nil {
+			resp, err = client.Get("http://" + addrs[0] + path)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if resp.Body.Close(); resp.StatusCode != want {
+			t.Errorf("%s: status %d, want %d", path, resp.StatusCode, want)
+		}
+	}
+	cancel()
+	if err := <-stopped; err != nil {
+		t.Error(err)
+	}
+}
+
+func TestServiceIsWarnedOfATemporaryDataDirectory(t *testing.T) {
+	for dir, want := range map[string]bool{"/tmp/kraft-combined-logs": true, "/var/tmp": true, "/var/lib/pawl": false, "/tmpfs": false} {
+		var out bytes.Buffer
+		warnIfTemporary(dir, true, slog.New(slog.NewTextHandler(&out, nil)))
+		if strings.Contains(out.String(), "log.dirs") != want {
+			t.Errorf("%s: logged %q", dir, &out)
+		}
+	}
+}
