@@ -27,7 +27,8 @@ func TestTenantsAreAllowedDeniedAndThrottled(t *testing.T) {
 	if err != nil || r.Verdict != OK {
 		t.Fatal(r.Explain(), err)
 	}
-	events := []string{"revoked during a fetch", "throttled Produce", "throttled Fetch"}
+	events := []string{"revoked during a fetch", "throttled Produce", "throttled Fetch", "login failed", "re-authenticated",
+		"login by PLAIN", "login by SCRAM-SHA-256", "login by OAUTHBEARER", "request on listener TENANTS", "request on listener controller"}
 	for _, api := range []string{"Produce", "Fetch", "OffsetCommit", "CreateTopics", "DeleteTopics"} {
 		events = append(events, "allowed "+api, "denied "+api)
 	}

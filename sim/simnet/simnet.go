@@ -39,6 +39,10 @@ type Port uint8
 const (
 	ClientPort Port = iota
 	PeerPort
+	// SASLPort is a second client listener, which requires a login.
+	SASLPort
+	// ControllerPort is the peer listener as clients reach it.
+	ControllerPort
 
 	ports
 )

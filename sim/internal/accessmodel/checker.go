@@ -2,6 +2,7 @@ package accessmodel
 
 import (
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,6 +31,8 @@ type Checker struct {
 	names     topicNames
 	created   []*metadata.Topic // by tenants, and not deleted yet
 	permitted map[string]bool   // the effects of allowed requests
+	// reauthAfter is connections.max.reauth.ms.
+	reauthAfter time.Duration
 }
 
 // process is the checker's state for one run of a node.
@@ -41,6 +44,8 @@ type process struct {
 	sessions   map[int32]string // the topic of each fetch session
 	mutedUntil map[uint64]clock.Instant
 	meters     meters
+	logins     map[uint64]session // by connection
+	audited    []auditedChange    // since the latest response
 }
 
 // exchange is a tenant's request at a node.
@@ -54,6 +59,8 @@ type exchange struct {
 // Attach adds a checker to a cluster that has not booted.
 func Attach(c *cluster.Cluster) {
 	checker := &Checker{Cluster: c, processes: make([]process, len(c.Machines)), names: topicNames{}, permitted: map[string]bool{}}
+	checker.reauthAfter = time.Duration(c.Kernel.Stream("access reauthentication").IntN(3)) * 400 * time.Millisecond
+	c.SASL = checker.SASL
 	c.Observers, c.Taps = append(c.Observers, checker), append(c.Taps, checker)
 }
 
@@ -61,7 +68,7 @@ func Attach(c *cluster.Cluster) {
 func (c *Checker) Starting(m *cluster.Machine, _ *broker.Config) {
 	c.processes[m.Index] = process{
 		startedAt: c.Check.Newest().Offset(), pending: map[broker.Caller]*exchange{},
-		sessions: map[int32]string{}, mutedUntil: map[uint64]clock.Instant{}, meters: meters{byKey: map[meterKey]*meter{}},
+		logins: map[uint64]session{}, sessions: map[int32]string{}, mutedUntil: map[uint64]clock.Instant{}, meters: meters{byKey: map[meterKey]*meter{}},
 	}
 }
 
@@ -77,6 +84,9 @@ func (c *Checker) Stepping(m *cluster.Machine, ev broker.Event) {
 			}
 		}
 	case broker.Request:
+		if ev.Peer == wire.NoPeer {
+			c.checkSession(m, &ev)
+		}
 		if ev.Peer != wire.NoPeer || ev.Principal == wire.Anonymous || ev.Body.Key() == kmsg.ApiVersions.Int16() {
 			return
 		}
@@ -145,7 +155,8 @@ func (c *Checker) ImageChanged(m *cluster.Machine) {
 func (c *Checker) Replied(m *cluster.Machine, to broker.Caller, r wire.Response) {
 	c.decide(m)
 	p := &c.processes[m.Index]
-	x := p.pending[to]
+	x, audited := p.pending[to], p.audited
+	p.audited = nil
 	if delete(p.pending, to); x == nil || r.Body == nil {
 		return
 	}
@@ -157,6 +168,7 @@ func (c *Checker) Replied(m *cluster.Machine, to broker.Caller, r wire.Response)
 		c.checkFetch(m, x, resp)
 	case *kmsg.MetadataResponse:
 		c.checkListing(m, x, resp)
+		c.checkAddresses(m, resp)
 	case kmsg.Response:
 		codes, forwarded := codesOf(resp, c.names)
 		for _, it := range x.items {
@@ -166,6 +178,9 @@ func (c *Checker) Replied(m *cluster.Machine, to broker.Caller, r wire.Response)
 			}
 			allowed := it.allowed(x.policy)
 			c.checkCode(m, x, it.name, code, allowed, !allowed || forwarded) // the controller may have other ACLs
+			if forwarded && code == 0 {
+				c.checkAudit(m, x, audited)
+			}
 		}
 	}
 	if problem := p.meters.replied(m, x, r); problem != "" {

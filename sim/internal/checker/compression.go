@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"log/slog"
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -46,3 +47,6 @@ func (c compression) Stepping(m *cluster.Machine, ev broker.Event) {
 		}
 	}
 }
+
+// Logged implements cluster.Tap.
+func (compression) Logged(*cluster.Machine, []slog.Attr) {}

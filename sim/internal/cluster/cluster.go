@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/sim/check"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -52,8 +52,9 @@ type Cluster struct {
 	// Notifications are what the webhook has received.
 	Notifications []health.Notification
 	Taps          []Tap
-	// Principals takes the place of authentication. Clients with other ids are anonymous.
-	Principals map[string]wire.Principal
+	// SASL, if set, adds the SASLListener and opens the peer listener to clients. It returns
+	// the authentication of a new connection to either.
+	SASL func(m *Machine, conn uint64, peerListener bool) *transport.SASL
 	// LossyTopics may lose committed records in unclean elections.
 	LossyTopics map[string]bool
 	// CleanupTopics are subject to retention or compaction. Others must keep every record.

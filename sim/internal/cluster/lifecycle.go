@@ -59,6 +59,10 @@ func (m *Machine) boot() {
 		env.Peers = m.peers
 		m.server.listen(simnet.PeerPort)
 	}
+	if c.SASL != nil {
+		m.server.listen(simnet.SASLPort)
+		m.server.listen(simnet.ControllerPort)
+	}
 	m.guard(func() { m.Node = c.NewNode(c.nodeConfig(m), env) })
 	if m.Node != nil && c.Check.Incremental {
 		c.Check.Track(m.Index, m.Node.Table())

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"log/slog"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -25,10 +27,11 @@ type Observer interface {
 	StoppedCleanly(*Machine)
 }
 
-// A Tap sees the nodes' input before they can change it, and their responses.
+// A Tap sees the nodes' input before they can change it, their responses and their log lines.
 type Tap interface {
 	Stepping(*Machine, broker.Event)
 	Replied(*Machine, broker.Caller, wire.Response)
+	Logged(*Machine, []slog.Attr)
 }
 
 // NopObserver ignores every notification.

@@ -22,6 +22,10 @@ import (
 const (
 	clientPort = 9092
 	peerPort   = 9093
+	// SASLPort is the advertised port of SASLListener.
+	SASLPort = 9094
+	// SASLListener is the name of the client listener that requires a login.
+	SASLListener = "TENANTS"
 )
 
 // server connects a process's transport.Server to the simulated network.
@@ -41,6 +45,7 @@ type serverConn struct {
 	*transport.Conn
 	id        simnet.ConnID
 	client    bool
+	secured   bool // it requires SASL
 	scheduled bool // a whatServe is pending
 	eof       bool // the other side has closed; its requests are still read
 }
@@ -64,14 +69,19 @@ func newServer(m *Machine) *server {
 // listener is one port of a server.
 type listener struct {
 	s        *server
+	port     simnet.Port
 	endpoint transport.Endpoint
 }
 
 func (s *server) listen(port simnet.Port) {
-	l := &listener{s, transport.Endpoint{Host: s.m.Name, Port: clientPort, RemoteHost: "client"}}
-	if port == simnet.PeerPort {
-		self := s.m.hello()
-		l.endpoint = transport.Endpoint{Self: &self, Host: s.m.Name, Port: peerPort, RemoteHost: "peer"}
+	l := &listener{s, port, transport.Endpoint{Host: s.m.Name, Port: clientPort, RemoteHost: "client"}}
+	switch self := s.m.hello(); port {
+	case simnet.PeerPort:
+		l.endpoint.Self, l.endpoint.Port, l.endpoint.RemoteHost = &self, peerPort, "peer"
+	case simnet.ControllerPort:
+		l.endpoint.Self, l.endpoint.Port = &self, peerPort
+	case simnet.SASLPort:
+		l.endpoint.Listener, l.endpoint.Port = SASLListener, SASLPort
 	}
 	s.m.cluster.Net.Listen(s.m.Host(), port, l)
 }
@@ -99,7 +109,10 @@ func (l *listener) handle(a arrival) {
 			s.m.cluster.Net.Close(a.conn, simnet.Acceptor)
 			return
 		}
-		c = &serverConn{Conn: conn, id: a.conn, client: l.endpoint.Self == nil}
+		c = &serverConn{Conn: conn, id: a.conn, client: l.port != simnet.PeerPort}
+		if c.secured = l.port == simnet.SASLPort || l.port == simnet.ControllerPort; c.secured {
+			conn.Secure(wire.Anonymous, l.endpoint.Host, s.m.cluster.SASL(s.m, uint64(a.conn), l.endpoint.Self != nil))
+		}
 		s.conns[a.conn] = c
 	case c == nil:
 		return
@@ -127,6 +140,8 @@ func (s *server) read(c *serverConn) {
 		var err error
 		m.guard(func() { ok, err = c.Next(m.cluster.Kernel.Now(), &req) })
 		switch {
+		case c.secured && (errors.Is(err, transport.ErrAuthentication) || errors.Is(err, transport.ErrClosed)):
+			s.close(c)
 		case err != nil:
 			m.cluster.Check.Violate("requests can be decoded", "%v", err)
 			s.close(c)
@@ -146,9 +161,6 @@ func (s *server) read(c *serverConn) {
 }
 
 func (s *server) dispatch(c *serverConn, req broker.Request) {
-	if c.client {
-		req.Principal = s.m.cluster.Principals[req.ClientID]
-	}
 	if !wire.OneWay(req.Body) {
 		// Only Fetch says how long it waits, and a node replies only once it is ready.
 		due := clock.Never

@@ -15,6 +15,9 @@ func (m *Machine) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 	if msg == "request without a handler" {
 		c.Check.Violate("every request has a handler", "%v", attrs)
 	}
+	for _, tap := range c.Taps {
+		tap.Logged(m, attrs)
+	}
 	if !c.Kernel.Trace.Wanted() && c.Camera == nil {
 		return
 	}

@@ -10,6 +10,9 @@ import (
 // anyConnection draws one of the connections to a port of the target.
 func anyConnection(f *occurrence, port simnet.Port) (simnet.ConnID, bool) {
 	open := f.c.Net.Open(f.m.Host(), port)
+	if port == simnet.ClientPort {
+		open = append(open, f.c.Net.Open(f.m.Host(), simnet.SASLPort)...)
+	}
 	if len(open) == 0 {
 		return 0, false
 	}

@@ -15,7 +15,7 @@ func access(s *Set) hooks {
 		return hooks{}
 	}
 	accessmodel.Attach(s.Cluster)
-	admin := &tenant.Admin{Tenants: int(cfg.Tenants), Quotas: cfg.Quotas == 1, SharedResources: cfg.AllowIfNoACL == 0}
+	admin := &tenant.Admin{Tenants: int(cfg.Tenants), Quotas: cfg.Quotas == 1, SharedResources: cfg.AllowIfNoACL == 0, Passwords: tenant.Passwords{}}
 	others := metadata.Config{Name: "super.users", Value: wire.Anonymous.String()}
 	if cfg.AllowIfNoACL == 1 {
 		others = metadata.Config{Name: "allow.everyone.if.no.acl.found", Value: "true"}
@@ -32,10 +32,9 @@ func access(s *Set) hooks {
 		return tenant.Client{Config: s.clientConfig(), Conns: conns, Turns: s.schedule.Of(name), Image: s.Check.Newest}
 	}
 	h.start = func() {
-		s.Principals = map[string]wire.Principal{}
 		for i := range admin.Tenants {
-			s.Principals[tenant.ClientID(i)] = wire.Principal("User:" + tenant.User(i))
-			t := &tenant.Tenant{Client: client(i, tenant.User(i))}
+			t := &tenant.Tenant{Client: client(i, tenant.User(i)), Passwords: admin.Passwords}
+			t.Controller = s.connect(i%len(s.Shared), tenant.FirstControllerConnection+i, s.timeout())
 			t.Start(i)
 			s.background = append(s.background, t)
 		}

@@ -270,7 +270,7 @@ func (c *Cluster) learn(r *kmsg.MetadataResponse) {
 	where := map[int32]int{-1: -1}
 	for _, b := range r.Brokers {
 		node := int(b.NodeID)
-		if node < 1 || node > len(c.sessions) || b.Host != fmt.Sprintf("n%d", node) {
+		if node < 1 || node > len(c.sessions) || b.Host != fmt.Sprintf("n%d", node) || b.Port != 9092 {
 			c.Violate(fmt.Sprintf("Metadata has node %d at %s:%d", b.NodeID, b.Host, b.Port))
 			return
 		}

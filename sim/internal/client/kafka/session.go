@@ -41,6 +41,12 @@ type Session struct {
 	format   *kmsg.RequestFormatter
 	violate  func(what string) // reports a protocol violation
 
+	// These fields are for Cluster.Authenticate.
+	port      simnet.Port
+	drawLogin func(*rand.Rand) Login // nil without SASL
+	login     Login                  // of this connection
+	renewAt   clock.Instant
+
 	state       state
 	conn        simnet.ConnID
 	versions    map[int16]versions // by API
@@ -64,7 +70,7 @@ const (
 	down    state = iota
 	pausing       // before it dials again
 	dialing
-	greeting // waiting for ApiVersions
+	greeting // waiting for ApiVersions or a login
 	ready
 )
 
@@ -132,7 +138,7 @@ func (s *Session) enqueue(p *pending) {
 func (s *Session) dial() {
 	s.state = dialing
 	s.in, s.epochs, s.earlyFetch = nil, epochs{}, 0
-	s.conn = s.net.Dial(s.from, s.to, simnet.ClientPort, s)
+	s.conn = s.net.Dial(s.from, s.to, s.port, s)
 }
 
 // Happen implements kernel.Handler.
@@ -217,40 +223,12 @@ func (s *Session) lost() {
 	}
 }
 
-// Opened implements simnet.Peer.
-func (s *Session) Opened(c simnet.ConnID) {
-	if c != s.conn {
-		return
-	}
-	s.state = greeting
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.Version = int16(s.rng.IntN(5))
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "sim", "1.0"
-	s.lastRequest++
-	p := &pending{id: s.lastRequest, req: req, answer: s.greeted}
-	s.requests[p.id] = p
-	s.k.After(s.timeout, s, whatTimeout, p.id)
-	s.send(p)
-}
-
-func (s *Session) greeted(resp kmsg.Response, err error) {
-	if err != nil {
-		return
-	}
-	r := resp.(*kmsg.ApiVersionsResponse)
-	if r.ErrorCode != 0 || len(r.ApiKeys) == 0 {
-		s.abort(fmt.Sprintf("ApiVersions %d: error %d and %d keys", r.Version, r.ErrorCode, len(r.ApiKeys)))
-		return
-	}
-	s.versions, s.drawn = make(map[int16]versions, len(r.ApiKeys)), map[int16]int16{}
-	for _, k := range r.ApiKeys {
-		s.versions[k.ApiKey] = versions{k.MinVersion, k.MaxVersion}
-	}
-	s.state = ready
-	s.flush()
-}
-
 func (s *Session) flush() {
+	if len(s.waiting) > 0 && s.k.Now() >= s.renewAt {
+		s.renewAt = clock.Never
+		s.greet(s.saslRequests()...)
+		return
+	}
 	waiting := s.waiting
 	if slices.ContainsFunc(waiting, s.unsupported) {
 		s.net.Close(s.conn, simnet.Dialer)

@@ -1,7 +1,6 @@
 package tenant
 
 import (
-	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -20,8 +19,9 @@ const Salt = "a salt that no recording may contain"
 // Admin changes the tenants' ACLs, quotas and credentials.
 type Admin struct {
 	Client
-	Tenants int
-	Quotas  bool
+	Tenants   int
+	Quotas    bool
+	Passwords Passwords
 	// SharedResources allows ACLs on resources that other clients need too.
 	SharedResources bool
 
@@ -44,12 +44,12 @@ func (a *Admin) Happen(kernel.What, uint64) {
 	node, pause := rng.IntN(a.Conns.Nodes()), kernel.Between(rng, 0, 150*time.Millisecond)
 	switch dice := rng.IntN(10); {
 	case dice == 0:
-		a.ask(a, node, a.setCredential(rng), pause, func(kmsg.Response) {})
+		a.ask(a, a.Conns, node, a.setCredential(rng), pause, func(kmsg.Response) {})
 	case dice < 3 && a.Quotas:
-		a.ask(a, node, a.setQuota(rng), pause, func(kmsg.Response) {})
+		a.ask(a, a.Conns, node, a.setQuota(rng), pause, func(kmsg.Response) {})
 	default:
 		req, acknowledged := a.changeACL(rng)
-		a.ask(a, node, req, pause, func(resp kmsg.Response) {
+		a.ask(a, a.Conns, node, req, pause, func(resp kmsg.Response) {
 			if resp != nil && len(kafka.Errors(resp)) == 0 {
 				acknowledged()
 			}
@@ -147,9 +147,14 @@ func (a *Admin) setQuota(rng *rand.Rand) kmsg.Request {
 	}}}
 }
 
+// setCredential returns a request that changes or deletes a tenant's password.
 func (a *Admin) setCredential(rng *rand.Rand) kmsg.Request {
+	user, password := User(rng.IntN(a.Tenants)), byte(rng.Uint32())
+	if rng.IntN(5) == 0 {
+		return &kmsg.AlterUserSCRAMCredentialsRequest{Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: user, Mechanism: int8(metadata.SCRAMSHA256)}}}
+	}
+	a.Passwords[user] = append(a.Passwords[user], password)
 	return &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{
-		Name: User(rng.IntN(a.Tenants)), Mechanism: int8(metadata.SCRAMSHA256), Iterations: 4096,
-		Salt: []byte(Salt), SaltedPassword: bytes.Repeat([]byte{byte(rng.Uint32())}, 32),
+		Name: user, Mechanism: int8(metadata.SCRAMSHA256), Iterations: 4096, Salt: []byte(Salt), SaltedPassword: saltedPassword(password),
 	}}}
 }

@@ -16,14 +16,18 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Names are those of the tenants' topics and groups. One is a prefix of the other.
 var Names = []string{"tenant-a", "tenant-ab"}
 
-// FirstConnection is the connection number of tenant 0.
-const FirstConnection = 9500
+// The connection numbers of tenant 0, for the client listeners and for the peer listeners.
+const (
+	FirstConnection           = 9500
+	FirstControllerConnection = 9550
+)
 
 // User returns the user name of a tenant.
 func User(i int) string { return fmt.Sprintf("tenant%d", i) }
@@ -61,10 +65,10 @@ func (c *Client) Retire() { c.retired = true }
 func (c *Client) Idle() bool { return !c.busy }
 
 // ask sends a request, and schedules the next turn after it. done gets nil without a response.
-func (c *Client) ask(self kernel.Handler, node int, req kmsg.Request, pause time.Duration, done func(kmsg.Response)) {
+func (c *Client) ask(self kernel.Handler, conns *kafka.Cluster, node int, req kmsg.Request, pause time.Duration, done func(kmsg.Response)) {
 	c.Turns.Describe(fmt.Sprintf("%s at n%d", kmsg.NameForKey(req.Key()), node+1))
 	c.busy = true
-	c.Conns.AskNode(node, req, func(resp kmsg.Response, _ error) {
+	conns.AskNode(node, req, func(resp kmsg.Response, _ error) {
 		c.busy = false
 		done(resp)
 		c.Turns.Schedule(pause, self, 0)
@@ -73,9 +77,14 @@ func (c *Client) ask(self kernel.Handler, node int, req kmsg.Request, pause time
 
 func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
 
-// Tenant is a client with its own principal. It ignores throttle times.
+// Tenant is a client that logs in as its own principal. It ignores throttle times.
 type Tenant struct {
 	Client
+	// Controller has the connections to the peer listeners.
+	Controller *kafka.Cluster
+	Passwords  Passwords
+
+	user    string
 	session fetchSession
 }
 
@@ -90,7 +99,12 @@ type fetchSession struct {
 
 // Start begins the turns of the i-th tenant. Every other one fetches by topic id.
 func (t *Tenant) Start(i int) {
+	t.user = User(i)
 	t.Conns.Unchecked()
+	t.Conns.Authenticate(simnet.SASLPort, t.drawLogin)
+	t.Controller.Unchecked()
+	t.Controller.FailFast()
+	t.Controller.Authenticate(simnet.ControllerPort, t.drawLogin)
 	if t.Conns.Require(kmsg.Fetch, 7, 12); i%2 == 1 {
 		t.Conns.Require(kmsg.Fetch, 13, 17)
 	}
@@ -109,6 +123,7 @@ func (t *Tenant) Happen(kernel.What, uint64) {
 	rng := t.Turns.Begin()
 	name, node := pick(rng, Names...), rng.IntN(t.Conns.Nodes())
 	var req kmsg.Request
+	conns := t.Conns
 	switch dice := rng.IntN(16); {
 	case dice < 5:
 		req, node = t.produce(rng), t.leader(name, "", node)
@@ -123,7 +138,9 @@ func (t *Tenant) Happen(kernel.What, uint64) {
 			req = &kmsg.FindCoordinatorRequest{CoordinatorKey: name, CoordinatorKeys: []string{name}}
 		}
 	case dice < 14:
-		req = t.createOrDelete(name, rng)
+		if req = t.createOrDelete(name, rng); t.Conns.Nodes() > 1 && rng.IntN(2) == 0 {
+			conns = t.Controller
+		}
 	default:
 		grant := kmsg.CreateACLsRequestCreation{
 			ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: newEffect(rng), ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
@@ -132,7 +149,7 @@ func (t *Tenant) Happen(kernel.What, uint64) {
 		req = pick[kmsg.Request](rng, kmsg.NewPtrMetadataRequest(), kafka.ListOffset(history.Partition{Topic: name}, kafka.Latest, -1),
 			&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{grant}})
 	}
-	t.ask(t, node, req, kernel.Between(rng, 0, 60*time.Millisecond), func(resp kmsg.Response) {
+	t.ask(t, conns, node, req, kernel.Between(rng, 0, 60*time.Millisecond), func(resp kmsg.Response) {
 		if req.Key() == kmsg.Fetch.Int16() {
 			t.session.advance(resp)
 		}

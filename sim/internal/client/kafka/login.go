@@ -1,0 +1,103 @@
+package kafka
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/simnet"
+)
+
+// Login is how a client authenticates on one connection.
+type Login struct {
+	Mechanism string
+	Message   []byte // the only one of the exchange
+	// BeforeVersions sends the SASL requests ahead of ApiVersions.
+	BeforeVersions bool
+	// Renews makes the client re-authenticate before its session ends (KIP-368).
+	Renews bool
+}
+
+// Authenticate makes the client connect to a port that requires SASL. draw returns the login
+// of each new connection. After a failure the client reconnects.
+func (c *Cluster) Authenticate(port simnet.Port, draw func(*rand.Rand) Login) {
+	for _, s := range c.sessions {
+		s.port, s.drawLogin = port, draw
+	}
+}
+
+// Opened implements simnet.Peer.
+func (s *Session) Opened(c simnet.ConnID) {
+	if c != s.conn {
+		return
+	}
+	versions := kmsg.NewPtrApiVersionsRequest()
+	versions.Version = int16(s.rng.IntN(5))
+	versions.ClientSoftwareName, versions.ClientSoftwareVersion = "sim", "1.0"
+	if s.renewAt = clock.Never; s.drawLogin == nil {
+		s.greet(versions)
+	} else if s.login = s.drawLogin(s.rng); s.login.BeforeVersions {
+		s.greet(append(s.saslRequests(), versions)...)
+	} else {
+		s.greet(append([]kmsg.Request{versions}, s.saslRequests()...)...)
+	}
+}
+
+func (s *Session) saslRequests() []kmsg.Request {
+	return []kmsg.Request{
+		&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: s.login.Mechanism},
+		&kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: s.login.Message},
+	}
+}
+
+// greet sends requests one after the other, and then the queued ones.
+func (s *Session) greet(requests ...kmsg.Request) {
+	if len(requests) == 0 {
+		s.state = ready
+		s.flush()
+		return
+	}
+	s.state = greeting
+	s.lastRequest++
+	p := &pending{id: s.lastRequest, req: requests[0], answer: func(resp kmsg.Response, err error) {
+		if err == nil && s.greeted(resp) {
+			s.greet(requests[1:]...)
+		}
+	}}
+	s.requests[p.id] = p
+	s.k.After(s.timeout, s, whatTimeout, p.id)
+	s.send(p)
+}
+
+// greeted takes a response of the greeting, and reports whether the connection is still open.
+func (s *Session) greeted(resp kmsg.Response) bool {
+	switch r := resp.(type) {
+	case *kmsg.ApiVersionsResponse:
+		if r.ErrorCode != 0 || len(r.ApiKeys) == 0 {
+			s.abort(fmt.Sprintf("ApiVersions %d: error %d and %d keys", r.Version, r.ErrorCode, len(r.ApiKeys)))
+			return false
+		}
+		s.versions, s.drawn = make(map[int16]versions, len(r.ApiKeys)), map[int16]int16{}
+		for _, k := range r.ApiKeys {
+			s.versions[k.ApiKey] = versions{k.MinVersion, k.MaxVersion}
+		}
+	case *kmsg.SASLHandshakeResponse:
+		if r.ErrorCode != 0 {
+			s.abort(fmt.Sprintf("SaslHandshake for %s: error %d", s.login.Mechanism, r.ErrorCode))
+			return false
+		}
+	case *kmsg.SASLAuthenticateResponse:
+		if r.ErrorCode != 0 {
+			s.net.Close(s.conn, simnet.Dialer)
+			s.lost()
+			return false
+		}
+		if s.renewAt = clock.Never; s.login.Renews && r.SessionLifetimeMillis > 0 {
+			s.renewAt = s.k.Now().Add(time.Duration(r.SessionLifetimeMillis) * time.Millisecond / 2)
+		}
+	}
+	return true
+}

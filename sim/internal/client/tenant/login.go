@@ -1,0 +1,44 @@
+package tenant
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+)
+
+// The mechanisms. Each is modelled by one message of the form "user\x00secret".
+const (
+	Plain = "PLAIN"         // the secret is Password or NodePassword
+	SCRAM = "SCRAM-SHA-256" // the secret is the salted password
+	OAuth = "OAUTHBEARER"   // the secret is the token's lifetime, as a time.Duration
+)
+
+const (
+	// Password is the PLAIN password of every tenant.
+	Password = "the password of a tenant"
+	// NodePassword is the one in the nodes' JAAS entry. Their user is tenant 0.
+	NodePassword = "the password of a node"
+)
+
+// Passwords has the SCRAM passwords that the administrator has tried to set for each user,
+// oldest first.
+type Passwords map[string][]byte
+
+func saltedPassword(password byte) []byte { return bytes.Repeat([]byte{password}, 32) }
+
+// drawLogin returns a login that may be valid, wrong, outdated or meant for nodes.
+func (t *Tenant) drawLogin(rng *rand.Rand) kafka.Login {
+	mechanism, secret := Plain, Password
+	switch dice, known := rng.IntN(16), t.Passwords[t.user]; {
+	case dice == 0:
+		secret = pick(rng, "wrong", NodePassword, NodePassword)
+	case dice < 4:
+		mechanism, secret = OAuth, fmt.Sprint(100+rng.IntN(2000), "ms")
+	case dice < 10 && len(known) > 0:
+		age := min(pick(rng, 0, 0, 0, 1, 2), len(known)-1)
+		mechanism, secret = SCRAM, string(saltedPassword(known[len(known)-1-age]))
+	}
+	return kafka.Login{Mechanism: mechanism, Message: []byte(t.user + "\x00" + secret), BeforeVersions: rng.IntN(3) == 0, Renews: rng.IntN(4) > 0}
+}
