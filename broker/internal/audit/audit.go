@@ -71,7 +71,7 @@ type clientKey struct {
 // Line returns the line for an event, or false if the rate limit suppresses it. The next line
 // of the kind then has the count. Text values are copied, so they may share a request's bytes.
 func (l *Log) Line(now clock.Instant, kind Kind, client wire.RequestContext, attrs ...slog.Attr) (Line, bool) {
-	r, b, key := &rules[kind], &l.budgets[kind], clientKey{client.Principal, client.ClientHost}
+	r, b, key := rules[kind], &l.budgets[kind], clientKey{client.Principal, client.ClientHost}
 	if now >= b.endsAt {
 		b.endsAt, b.total, b.byClient = now.Add(r.window), 0, map[clientKey]int{}
 	}

@@ -138,6 +138,13 @@ func (m *Machine) logOffline(id storage.LogID) bool {
 	return m.Node != nil && slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool { return s.Log == id && s.Damage != nil })
 }
 
+// AnyReplicaOffline reports whether a running node's log of a partition is damaged.
+func (c *Cluster) AnyReplicaOffline(p *metadata.Partition) bool {
+	return slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool {
+		return c.Machine(n).logOffline(storage.LogID{Topic: p.Topic, Partition: p.Index})
+	})
+}
+
 // TraceState writes the metadata and the state of every replica to the trace.
 func (c *Cluster) TraceState() {
 	t, image := &c.Kernel.Trace, c.Check.Newest()

@@ -26,6 +26,9 @@ func uncleanFailover(e *env) {
 		return
 	}
 	p, _ := e.LossyPartition(index)
+	if e.AnyReplicaOffline(p) { // it cannot serve alone, however it is elected
+		return
+	}
 	lagging := without(p.Replicas, p.Leader)[0]
 	others := without(p.Replicas, lagging)
 	if !e.QuorumSurvives(lagging) || !e.QuorumSurvives(others...) {
