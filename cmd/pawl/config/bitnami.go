@@ -64,6 +64,32 @@ func (l *loader) takeBitnami(variables map[string]string) error {
 	pop("KAFKA_CLIENT_LISTENER_NAME") // these two configure only the image's own client scripts
 	pop("KAFKA_CLIENT_SASL_MECHANISM")
 
+	settings := b.extract(variables)
+	inImage := variables[configDirVariable] != ""
+	if len(variables) == count && (!inImage || !exists(filepath.Join(mounted, "server.properties"))) {
+		return nil
+	}
+	l.bitnami = b
+	_, given := l.values["log.dirs"]
+	before := setting{"log.dirs", l.text("log.dirs"), cmp.Or(l.values["log.dirs"].from, "default")}
+	if exists(volume) && (!given || before.value == imageDataDir) {
+		l.values["log.dirs"] = setting{"log.dirs", filepath.Join(volume, "data"), "the volume " + volume}
+	}
+	if err := l.takeMountedFile(mounted); err != nil {
+		return err
+	}
+	for _, s := range settings {
+		if err := l.takeVariable(s); err != nil {
+			return err
+		}
+	}
+	l.keepUsedDataDir(before)
+	return nil
+}
+
+// extract moves the variables for keys to settings, in ascending precedence, and those for
+// credentials to b.
+func (b *bitnami) extract(variables map[string]string) []setting {
 	var keys, overrides []setting
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
 		value, targets := variables[name], tlsVariables[name]
@@ -85,34 +111,22 @@ func (l *loader) takeBitnami(variables map[string]string) error {
 		for i := 0; i < len(targets) && value != ""; i++ {
 			overrides = append(overrides, setting{targets[i], value, fromEnvironment + name})
 		}
-		pop(name)
+		delete(variables, name)
 	}
-	inImage := variables[configDirVariable] != ""
-	if len(variables) == count && (!inImage || !exists(filepath.Join(mounted, "server.properties"))) {
-		return nil
+	return slices.Concat(keys, overrides)
+}
+
+// keepUsedDataDir returns to the directory that applies without Bitnami's variables if only
+// that one has data. Releases that ignored the variables have used it.
+func (l *loader) keepUsedDataDir(before setting) {
+	dir := l.text("log.dirs")
+	if !host.Formatted(before.value) || dir != before.value && host.Formatted(dir) {
+		return
 	}
-	l.bitnami = b
-	_, given := l.values["log.dirs"]
-	before := setting{"log.dirs", l.text("log.dirs"), cmp.Or(l.values["log.dirs"].from, "default")}
-	if exists(volume) && (!given || before.value == imageDataDir) {
-		l.values["log.dirs"] = setting{"log.dirs", filepath.Join(volume, "data"), "the volume " + volume}
+	if dir != before.value {
+		l.warnings = append(l.warnings, fmt.Sprintf("%s: not using %s, because the node's data is in %s", l.values["log.dirs"].from, dir, before.value))
 	}
-	if err := l.takeMountedFile(mounted); err != nil {
-		return err
-	}
-	for _, s := range slices.Concat(keys, overrides) {
-		if err := l.takeVariable(s); err != nil {
-			return err
-		}
-	}
-	// A release that ignored these variables may have put data elsewhere.
-	if dir := l.text("log.dirs"); host.Formatted(before.value) && (dir == before.value || !host.Formatted(dir)) {
-		if dir != before.value {
-			l.warnings = append(l.warnings, fmt.Sprintf("%s: not using %s, because the node's data is in %s", l.values["log.dirs"].from, dir, before.value))
-		}
-		l.values["log.dirs"] = before
-	}
-	return nil
+	l.values["log.dirs"] = before
 }
 
 // readVariableFiles replaces NAME_FILE by NAME with the file's content, as for Docker secrets.
