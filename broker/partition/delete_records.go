@@ -11,8 +11,9 @@ package partition
 //     and an unconfirmed one NOT_LEADER_OR_FOLLOWER.
 //   - A topic without delete in cleanup.policy is POLICY_VIOLATION, an internal one
 //     INVALID_TOPIC_EXCEPTION, and a repeated partition INVALID_REQUEST.
-//   - After the request's timeout, at most a minute, the result is
-//     REQUEST_TIMED_OUT. The deletion may still happen.
+//   - The request's timeout bounds the wait for followers, and a minute bounds that
+//     and the leader's own write. The result is then REQUEST_TIMED_OUT, and the
+//     deletion may still happen.
 //   - Batches are sent whole, so a fetch may return records below the log start
 //     offset, as in Kafka.
 
@@ -34,7 +35,7 @@ import (
 )
 
 const (
-	// deletionWait caps the timeout of a request.
+	// deletionWait is the longest wait of a request.
 	deletionWait = time.Minute
 	// deletionCheck is how often pending requests are examined. Followers report their log
 	// start offsets in fetches, which raise no event here.
@@ -49,7 +50,8 @@ const (
 type deletion struct {
 	caller   wire.Caller
 	resp     *kmsg.DeleteRecordsResponse
-	deadline clock.Instant
+	arrived  clock.Instant
+	deadline clock.Instant // for the followers
 	open     []deletionPart
 }
 
@@ -77,7 +79,7 @@ func (t *Table) DeleteRecords(c wire.Caller, req *wire.Request, at Moment, out *
 
 // handle starts the deletions and responds if nothing has to wait.
 func (ds *deletions) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest, arrived clock.Instant, at Moment, out *Out) {
-	d := &deletion{caller: c, resp: kmsg.NewPtrDeleteRecordsResponse()}
+	d := &deletion{caller: c, resp: kmsg.NewPtrDeleteRecordsResponse(), arrived: arrived}
 	d.resp.SetVersion(body.Version)
 	d.deadline = arrived.Add(min(time.Duration(max(body.TimeoutMillis, 0))*time.Millisecond, deletionWait))
 	seen := map[*Partition]bool{}
@@ -179,7 +181,6 @@ func (ds *deletions) check(at Moment, out *Out) {
 // tryComplete fills in the results that are known, and responds if that is all of
 // them.
 func (ds *deletions) tryComplete(d *deletion, at Moment, out *Out) bool {
-	late := at.Now >= d.deadline
 	d.open = slices.DeleteFunc(d.open, func(o deletionPart) bool {
 		entry := &d.resp.Topics[o.topic].Partitions[o.index]
 		err := o.err
@@ -191,7 +192,7 @@ func (ds *deletions) tryComplete(d *deletion, at Moment, out *Out) bool {
 		case low >= o.offset:
 			entry.LowWatermark = int64(low)
 			return true
-		case late:
+		case at.Now >= ds.deadline(d, o):
 			assert.Reached("partition: DeleteRecords timed out")
 			err = wire.ErrTimedOut
 		default:
@@ -207,14 +208,24 @@ func (ds *deletions) tryComplete(d *deletion, at Moment, out *Out) bool {
 	return true
 }
 
+// deadline returns when a partition of a request times out.
+func (ds *deletions) deadline(d *deletion, o deletionPart) clock.Instant {
+	if o.part.replica.LogStart() < o.offset && ds.raising[o.part].to >= o.offset { // the leader is still writing
+		return d.arrived.Add(deletionWait)
+	}
+	return d.deadline
+}
+
 // schedule sets the time of the next check.
 func (ds *deletions) schedule(now clock.Instant) {
 	at := now.Add(deletionCheck)
 	for _, d := range ds.waiting {
-		at = min(at, d.deadline)
+		if d.deadline > now { // otherwise it waits for the leader's write
+			at = min(at, d.deadline)
+		}
 	}
 	if ds.checkAt == 0 || at < ds.checkAt {
-		ds.checkAt = max(at, now)
+		ds.checkAt = at
 	}
 }
 

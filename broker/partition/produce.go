@@ -15,7 +15,8 @@ package partition
 //   - Sequence errors are fatal to a producer, so only a confirmed leader returns
 //     them. Any other may have been replaced and returns NOT_LEADER_OR_FOLLOWER.
 //   - The first batch of a transaction waits for verification by the coordinator.
-//   - After REQUEST_TIMED_OUT the records may or may not be stored.
+//   - The leader's own write gets at least minLocalWait, whatever the timeout. After
+//     REQUEST_TIMED_OUT the records may or may not be stored.
 //   - Internal topics reject clients with INVALID_TOPIC_EXCEPTION.
 //
 // Versions: 5 adds the log start offset, 8 record errors (KIP-467), 10 the current
@@ -68,6 +69,7 @@ type produce struct {
 	completed       bool
 	own             bool // it comes from the broker itself
 	transactionalID *string
+	arrived         clock.Instant
 	deadline        clock.Instant
 	resp            kmsg.ProduceResponse
 
@@ -93,7 +95,7 @@ func (t *Table) Produce(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	body := req.Body.(*kmsg.ProduceRequest)
 	r := &produce{
-		caller: c, listener: req.Listener, acks: acks(body.Acks), own: req.Own, pins: 1,
+		caller: c, listener: req.Listener, acks: acks(body.Acks), own: req.Own, pins: 1, arrived: at.Now,
 		deadline:  at.Now.Add(millis(int64(max(body.TimeoutMillis, 0)))),
 		remaining: 1, // holds back the response until every partition was seen
 	}

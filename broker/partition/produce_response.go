@@ -18,6 +18,10 @@ import (
 // sweepEvery is the interval, and so the precision, of the check for timeouts.
 const sweepEvery = 200 * time.Millisecond
 
+// minLocalWait is the least time that a request waits for the leader's own work. In Kafka the
+// timeout bounds only the wait for followers, so a timeout of zero is valid.
+const minLocalWait = time.Second
+
 // acknowledged takes the outcome of an append.
 func (h *produceHandler) acknowledged(slot produceSlot, base record.Offset, err error, out *Out) {
 	r := slot.request
@@ -126,10 +130,14 @@ func (p *produce) unpin(out *Out) {
 	}
 }
 
+func (p *produce) expired(now clock.Instant) bool {
+	return now >= p.deadline && (p.pins == 0 || now >= p.arrived.Add(minLocalWait))
+}
+
 // expire fails the requests whose deadline has passed and forgets completed ones.
 func (h *produceHandler) expire(at Moment, out *Out) {
 	for _, r := range h.pending {
-		if !r.completed && r.deadline <= at.Now {
+		if !r.completed && r.expired(at.Now) {
 			assert.Reached("partition: produce timed out")
 			h.timeOut(r, out)
 		}
