@@ -57,7 +57,7 @@ func checkPlacementConfig(m metadata.Image, node metadata.NodeID, name string) e
 	case (cordon || rebalance) && m.FeatureLevel() < metadata.LevelAvailability:
 		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", metadata.ErrInvalidConfig, name, metadata.FeatureName, metadata.LevelAvailability)
 	case cordon && node == metadata.EveryBroker:
-		return fmt.Errorf("%w: %s must be set per broker", metadata.ErrInvalidConfig, name)
+		return fmt.Errorf("%w: %s must be set per broker", metadata.ErrInvalidRequest, name)
 	case (rebalance || demotion) && node != metadata.EveryBroker:
 		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", metadata.ErrInvalidConfig, name)
 	}

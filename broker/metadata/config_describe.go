@@ -4,8 +4,8 @@ import "slices"
 
 // Describe returns the broker's settings, sorted by name.
 func (b BrokerConfig) Describe() []ConfigValue {
-	values := make([]ConfigValue, 0, len(brokerConfigs))
-	for _, d := range brokerConfigs {
+	values := make([]ConfigValue, 0, len(alterableBrokerConfigs))
+	for _, d := range alterableBrokerConfigs {
 		v := ConfigValue{Def: d, Value: d.Default, Null: d.Null, Source: FromDefault}
 		synonyms := b.synonyms(synonymsOf(d.Name))
 		if i := slices.IndexFunc(synonyms, func(s SynonymValue) bool { return s.Name == d.Name }); i >= 0 {
@@ -22,7 +22,7 @@ func (b BrokerConfig) Describe() []ConfigValue {
 func (b BrokerConfig) DescribeEvery() []ConfigValue {
 	var values []ConfigValue
 	for _, c := range b.all {
-		if d, ok := findConfig(brokerConfigs, c.Name); ok {
+		if d, ok := findConfig(alterableBrokerConfigs, c.Name); ok {
 			synonyms := []SynonymValue{{Name: c.Name, Value: c.Value, Source: FromEveryBroker}}
 			values = append(values, ConfigValue{Def: d, Value: c.Value, Source: FromEveryBroker, Synonyms: synonyms})
 		}
@@ -85,7 +85,7 @@ func (b BrokerConfig) synonyms(names []Synonym) (values []SynonymValue) {
 		}
 	}
 	for _, s := range names {
-		if d, _ := findConfig(brokerConfigs, s.Name); !d.Null {
+		if d, _ := findConfig(alterableBrokerConfigs, s.Name); !d.Null {
 			values = append(values, SynonymValue{Name: s.Name, Value: d.Default, Source: FromDefault})
 		}
 	}

@@ -46,16 +46,17 @@ func (b BrokerConfig) levels() [3]level {
 	return [...]level{{b.own, FromDynamicBroker}, {b.all, FromEveryBroker}, {b.set, FromBroker}}
 }
 
-// ValidateDynamic returns an error unless somebody may set a broker's
-// configuration to that value while brokers run: an ErrInvalidRequest, as in
-// Kafka, that names it. Node is the broker, or EveryBroker.
+// ValidateDynamic checks a change of a broker setting at run time. As in Kafka, most
+// failures are an ErrInvalidRequest. Node is the broker, or EveryBroker.
 func ValidateDynamic(node NodeID, c Config) error {
-	d, ok := findConfig(brokerConfigs, c.Name)
+	d, ok := findConfig(alterableBrokerConfigs, c.Name)
 	switch {
-	case !ok:
-		return unknownConfig(ErrInvalidRequest, "broker", c.Name, brokerConfigs)
-	case d.ReadOnly:
+	case !ok && !isHostConfig(c.Name):
+		return unknownConfig(ErrInvalidRequest, "broker", c.Name, alterableBrokerConfigs)
+	case !ok || d.ReadOnly:
 		return fmt.Errorf("%w: %s cannot be updated dynamically", ErrInvalidRequest, c.Name)
+	case node == EveryBroker && isListenerConfig(c.Name):
+		return fmt.Errorf("%w: %s cannot be set cluster-wide, only for one broker", ErrInvalidRequest, c.Name)
 	case node != EveryBroker && c.Name == minISR:
 		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", ErrInvalidConfig, c.Name)
 	}
@@ -63,6 +64,10 @@ func ValidateDynamic(node NodeID, c Config) error {
 		return fmt.Errorf("%w: %s", ErrInvalidRequest, strings.TrimPrefix(err.Error(), ErrInvalidConfig.Error()+": "))
 	}
 	return nil
+}
+
+func isListenerConfig(name string) bool {
+	return strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, "sasl.") || name == "principal.builder.class"
 }
 
 // CheckBrokerConfigLevel returns an ErrInvalidConfig if a broker setting cannot be set

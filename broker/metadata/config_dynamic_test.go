@@ -99,6 +99,13 @@ func TestWhatMayBeSetWhileBrokersRun(t *testing.T) {
 		{EveryBroker, Config{"min.insync.replicas", "2"}, nil, ""},
 		{1, Config{"min.insync.replicas", "2"}, ErrInvalidConfig, "is cluster-wide"},
 		{1, Config{"node.id", "2"}, ErrInvalidRequest, "node.id cannot be updated dynamically"},
+		{1, Config{"sasl.kerberos.min.time.before.relogin", "58000"}, nil, ""},
+		{1, Config{"sasl.kerberos.min.time.before.relogin", "soon"}, ErrInvalidRequest, "want an integer"},
+		{EveryBroker, Config{"sasl.kerberos.min.time.before.relogin", "58000"}, ErrInvalidRequest, "only for one broker"},
+		{EveryBroker, Config{"remote.log.reader.threads", "4"}, nil, ""},
+		{1, Config{"ssl.protocol", "SSLv3"}, ErrInvalidRequest, "TLSv1.3"},
+		{1, Config{"ssl.cipher.suites", ""}, ErrInvalidRequest, "ssl.cipher.suites cannot be updated dynamically"},
+		{1, Config{"listener.name.a.ssl.keystore.password", "x"}, ErrInvalidRequest, "cannot be updated dynamically"},
 		{EveryBroker, Config{"colour", "red"}, ErrInvalidRequest, `unknown broker config "colour"`},
 		{1, Config{"message.max.bytes", "x"}, ErrInvalidRequest, `invalid request: message.max.bytes is "x", want an integer`},
 	} {
@@ -106,5 +113,24 @@ func TestWhatMayBeSetWhileBrokersRun(t *testing.T) {
 		if !errors.Is(err, c.err) || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%d %v: %v", c.node, c.config, err)
 		}
+	}
+}
+
+func TestIgnoredHostConfigIsDescribedOnceSet(t *testing.T) {
+	const name = "remote.log.reader.threads"
+	described := func(values []ConfigValue) (found []string) {
+		for _, v := range values {
+			if v.Def.Name == name {
+				found = append(found, v.Value)
+			}
+		}
+		return found
+	}
+	if got := described(BrokerConfig{}.Describe()); got != nil {
+		t.Errorf("before it is set: %q", got)
+	}
+	b := BrokerConfig{all: []Config{{name, "4"}}}
+	if got := described(append(b.Describe(), b.DescribeEvery()...)); strings.Join(got, " ") != "4 4" {
+		t.Errorf("once it is set: %q", got)
 	}
 }

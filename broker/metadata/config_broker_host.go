@@ -1,0 +1,81 @@
+package metadata
+
+import (
+	"slices"
+	"strings"
+)
+
+// The process around the node reads some broker settings at startup, such as those of TLS,
+// SASL and HTTP. They are not in brokerConfigs, but clients may ask to change them.
+
+// hostPrefixes begin the names of those settings.
+var hostPrefixes = []string{
+	"alter.config.policy.", "client.quota.callback.", "cluster.id", "config.providers", "connection.failed.authentication.", "create.topic.policy.",
+	"delegation.token.", "errors.deadletterqueue.", "group.share.", "group.streams.", "internal.metadata.", "java.security.", "kafka.metrics.",
+	"leader.imbalance.", "listener.name.", "metadata.log.", "metadata.max.", "metrics.", "password.encoder.", "remote.fetch.", "remote.list.", "remote.log.",
+	"rlmm.config.", "rsm.config.", "sasl.", "security.", "share.coordinator.", "share.fetch.", "ssl.", "telemetry.", "zookeeper.",
+	"pawl.authentication.", "pawl.checkpoint.", "pawl.http.", "pawl.memory.", "pawl.peer.", "pawl.record.",
+}
+
+func isHostConfig(name string) bool {
+	return slices.ContainsFunc(hostPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+// ignoredHostConfigs are the host's settings that are dynamic in Kafka and have no effect in
+// pawl. Clients may set them. The host's other settings are read-only.
+var ignoredHostConfigs = hidden(slices.Concat(
+	ignored("pawl loads no Java classes or providers.", []*ConfigDef{
+		{Name: "config.providers", Type: ListConfig},
+		{Name: "principal.builder.class", Type: ClassConfig, Check: oneOf("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder")},
+		{Name: "ssl.keymanager.algorithm", Type: StringConfig, Check: oneOf("SunX509", "PKIX")},
+		{Name: "ssl.protocol", Type: StringConfig, Check: oneOf("TLS", "TLSv1.2", "TLSv1.3")},
+		{Name: "ssl.secure.random.implementation", Type: StringConfig},
+		{Name: "ssl.trustmanager.algorithm", Type: StringConfig, Check: oneOf("SunX509", "PKIX")},
+	}),
+	ignored("pawl has no GSSAPI.", []*ConfigDef{
+		{Name: "sasl.kerberos.kinit.cmd", Type: StringConfig},
+		{Name: "sasl.kerberos.min.time.before.relogin", Type: LongConfig},
+		{Name: "sasl.kerberos.principal.to.local.rules", Type: ListConfig},
+		{Name: "sasl.kerberos.service.name", Type: StringConfig},
+		{Name: "sasl.kerberos.ticket.renew.jitter", Type: DoubleConfig},
+		{Name: "sasl.kerberos.ticket.renew.window.factor", Type: DoubleConfig},
+	}),
+	ignored("pawl has its own schedule for renewing a node's token.", []*ConfigDef{
+		{Name: "sasl.login.refresh.buffer.seconds", Type: ShortConfig},
+		{Name: "sasl.login.refresh.min.period.seconds", Type: ShortConfig},
+		{Name: "sasl.login.refresh.window.factor", Type: DoubleConfig},
+		{Name: "sasl.login.refresh.window.jitter", Type: DoubleConfig},
+	}),
+	ignored("There are no share groups or streams groups.", []*ConfigDef{
+		{Name: "errors.deadletterqueue.auto.create.topics.enable", Type: BooleanConfig},
+		{Name: "errors.deadletterqueue.topic.name.prefix", Type: StringConfig},
+		{Name: "group.share.assignment.interval.ms", Type: IntConfig, Check: atLeast(0)},
+		{Name: "group.share.assignor.offload.enable", Type: BooleanConfig},
+		{Name: "group.streams.assignment.interval.ms", Type: IntConfig, Check: atLeast(0)},
+		{Name: "group.streams.assignor.offload.enable", Type: BooleanConfig},
+		{Name: "share.coordinator.cached.buffer.max.bytes", Type: IntConfig, Check: atLeast(524288)},
+	}),
+	ignored(noTieredStorage, []*ConfigDef{
+		{Name: "remote.fetch.max.wait.ms", Type: IntConfig, Check: atLeast(1)},
+		{Name: "remote.list.offsets.request.timeout.ms", Type: LongConfig, Check: atLeast(1)},
+		{Name: "remote.log.index.file.cache.total.size.bytes", Type: LongConfig, Check: atLeast(1)},
+		{Name: "remote.log.manager.copier.thread.pool.size", Type: IntConfig, Check: atLeast(1)},
+		{Name: "remote.log.manager.copy.max.bytes.per.second", Type: LongConfig, Check: atLeast(1)},
+		{Name: "remote.log.manager.expiration.thread.pool.size", Type: IntConfig, Check: atLeast(1)},
+		{Name: "remote.log.manager.fetch.max.bytes.per.second", Type: LongConfig, Check: atLeast(1)},
+		{Name: "remote.log.manager.follower.thread.pool.size", Type: IntConfig, Check: atLeast(1)},
+		{Name: "remote.log.reader.threads", Type: IntConfig, Check: atLeast(1)},
+	}),
+))
+
+// hidden makes settings appear only once they are set, since the node does not know their
+// static values.
+func hidden(defs []*ConfigDef) []*ConfigDef {
+	for _, d := range defs {
+		d.Hidden, d.Null = true, true
+	}
+	return defs
+}
+
+// alterableBrokerConfigs is the table of AlterConfigs and DescribeConfigs, sorted by name.
+var alterableBrokerConfigs = sortedConfigs(brokerConfigs, ignoredHostConfigs)
