@@ -47,7 +47,9 @@ func (v *View) DescribeTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest)
 		}
 		t, err := v.findTopic(metadataKey{byName: true, name: name})
 		if err != nil {
-			resp.Topics = append(resp.Topics, undescribed(name, err))
+			missing := undescribed(name, err)
+			missing.AuthorizedOperations = topicOperations
+			resp.Topics = append(resp.Topics, missing)
 			from = 0 // the cursor's topic may have been deleted since the previous page
 			continue
 		}

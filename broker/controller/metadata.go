@@ -92,7 +92,7 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, refused []Refusal) (resp *kms
 		mt.AuthorizedOperations = notAsked
 		mt.ErrorCode, mt.TopicID = wire.Code(err), key.id
 		if key.byName {
-			mt.Topic = &key.name
+			mt.Topic, mt.AuthorizedOperations = &key.name, operations
 			mt.IsInternal = metadata.IsInternal(key.name)
 		}
 		resp.Topics = append(resp.Topics, mt)

@@ -10,6 +10,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// groupOperations has a bit for each operation on a group (KIP-430). With an authorizer,
+// package apiauth replaces it in the response.
+const groupOperations = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDelete | 1<<kmsg.ACLOperationDescribe |
+	1<<kmsg.ACLOperationDescribeConfigs | 1<<kmsg.ACLOperationAlterConfigs
+
 func init() {
 	register((*Shard).describeGroups, coordination.Routing[*kmsg.DescribeGroupsRequest, *kmsg.DescribeGroupsResponse]{
 		Key: func(r *kmsg.DescribeGroupsRequest) (string, error) { return r.Groups[0], nil },
@@ -34,6 +39,9 @@ func (s *Shard) describeGroups(c wire.Caller, _ *wire.Request, body *kmsg.Descri
 		} else if body.Version >= 6 {
 			err := fmt.Errorf("%w: no classic group %q", wire.ErrGroupNotFound, id)
 			d.ErrorCode, d.ErrorMessage = wire.Code(err), wire.Message(err)
+		}
+		if body.IncludeAuthorizedOperations && d.ErrorCode == wire.CodeNone {
+			d.AuthorizedOperations = groupOperations
 		}
 		resp.Groups[i] = d
 	}

@@ -43,6 +43,8 @@ func (s *Shard) consumerGroupDescribe(c wire.Caller, _ *wire.Request, body *kmsg
 		d.Group = id
 		if err := s.describeConsumer(id, &d); err != nil {
 			d.ErrorCode, d.ErrorMessage = wire.Code(err), wire.Message(err)
+		} else if body.IncludeAuthorizedOperations {
+			d.AuthorizedOperations = groupOperations
 		}
 		resp.Groups[i] = d
 	}
