@@ -209,20 +209,19 @@ func (m *Manager) Log() (entries []Entry) {
 // Digest is equal on nodes with the same log, and 0 for an empty one.
 func (m *Manager) Digest() uint64 { return m.log.digest() }
 
-// Outbox returns health.Output's Undelivered and Announced.
+// Outbox returns health.Output's Undelivered and Announced. An alert that was silenced after
+// it fired stays announced, because Alertmanager would otherwise report it as resolved.
 func (m *Manager) Outbox(wall int64) (undelivered, announced []health.Notification) {
 	for _, key := range m.log.keys() {
 		e, t := m.log.entries[key], m.alerts[key]
 		n, firing := e.notification(), e.State == health.Firing
+		silenced := firing && t != nil && t.SilencedBy != ""
 		if firing && t != nil {
-			if t.SilencedBy != "" {
-				continue
-			}
 			// The severity stays, because it is part of the alert's identity in Alertmanager.
 			n.Problem, n.Count = t.Problem, t.Count
 			n.Severity = e.Severity
 		}
-		if !e.Delivered && (firing || wall-e.EndsAt < RetryMs) {
+		if !e.Delivered && !silenced && (firing || wall-e.EndsAt < RetryMs) {
 			undelivered = append(undelivered, n)
 		}
 		if firing || wall-e.EndsAt < listResolvedMs {

@@ -67,6 +67,18 @@ func TestStates(t *testing.T) {
 	}
 }
 
+func TestSilenceDoesNotWithdrawAnAnnouncedAlert(t *testing.T) {
+	m := NewManager(nil)
+	m.Evaluate(input(0, 0, lagging("early")))
+	in := input(1, 0, lagging("early"), lagging("late"))
+	in.Silences = []health.Silence{{ID: "a", Group: "early"}, {ID: "b", Group: "late"}}
+	m.Evaluate(in)
+	undelivered, announced := m.Outbox(in.Wall)
+	if len(undelivered) != 0 || len(announced) != 1 || announced[0].Group != "early" || announced[0].State != health.Firing {
+		t.Errorf("undelivered %+v, announced %+v", undelivered, announced)
+	}
+}
+
 func TestBoundedWithoutDelivery(t *testing.T) {
 	m := NewManager(nil)
 	for second := range 61 {
