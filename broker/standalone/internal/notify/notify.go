@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -41,15 +42,25 @@ type Sender struct {
 	// resend is how often an accepted notification is repeated, or 0 for never.
 	resend time.Duration
 
-	mu       sync.Mutex
-	current  []health.Notification
-	accepted map[string]time.Time // by id
-	err      error                // of the last attempt
+	// These belong to the goroutine of Run. Their keys are notification ids.
+	accepted map[string]time.Time
+	rejected map[string]rejection
+
+	mu      sync.Mutex
+	current []health.Notification
+	err     error // of the last attempt
+}
+
+// rejection is a notification that the receiver has rejected in a request of its own.
+type rejection struct {
+	health.Notification
+	at  time.Time
+	err error
 }
 
 func newSender(kind string, u *url.URL, log *slog.Logger) *Sender {
 	return &Sender{
-		name: kind + " at " + u.Host, url: u.String(), log: log, wake: make(chan struct{}, 1), accepted: map[string]time.Time{},
+		name: kind + " at " + u.Host, url: u.String(), log: log, wake: make(chan struct{}, 1),
 		client: &http.Client{
 			Timeout:   requestTimeout,
 			Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10},
@@ -96,45 +107,111 @@ func (s *Sender) Run(ctx context.Context, delivered func(ids []string)) {
 	}
 }
 
-// attempt reports whether nothing is left to retry.
+// attempt reports whether the receiver has accepted or rejected all that was due.
 func (s *Sender) attempt(ctx context.Context, delivered func([]string)) bool {
-	var err error
-	batch := s.due()
-	if len(batch) > 0 {
-		err = s.post(ctx, batch)
+	err := s.deliver(ctx, s.due(), delivered)
+	if err == nil {
+		err = s.retryRejected(ctx, delivered)
 	}
-	if err != nil {
+	failure := err
+	if rejected := s.rejections(); err == nil && len(rejected) > 0 {
+		failure = fmt.Errorf("%w for alert %s", rejected[0].err, rejected[0].Kind)
+	}
+	if failure != nil {
 		if s.Err() == nil && ctx.Err() == nil {
-			s.log.Warn("alert delivery failed; retrying", slog.String("receiver", s.name), slog.Any("err", err))
+			s.log.Warn("alert delivery failed; retrying", slog.String("receiver", s.name), slog.Any("err", failure))
 		}
-		batch, err = nil, fmt.Errorf("%s: %w", s.name, err)
+		failure = fmt.Errorf("%s: %w", s.name, failure)
 	}
-	var ids []string
 	s.mu.Lock()
-	s.err = err
-	for _, n := range batch {
-		s.accepted[n.ID], ids = time.Now(), append(ids, n.ID)
-	}
-	s.mu.Unlock()
-	if len(ids) > 0 && delivered != nil {
-		delivered(ids)
-	}
+	defer s.mu.Unlock()
+	s.err = failure
 	return err == nil
 }
 
-// due returns the notifications to send, and forgets those that are no longer current.
-func (s *Sender) due() []health.Notification {
+// deliver posts a batch. It splits one that the receiver rejects, so that neither the size
+// of the batch nor one notification in it holds up the others.
+func (s *Sender) deliver(ctx context.Context, batch []health.Notification, delivered func([]string)) error {
+	if len(batch) == 0 {
+		return nil
+	}
+	err := s.post(ctx, batch)
+	status, _ := errors.AsType[statusError](err)
+	switch {
+	case err == nil:
+		ids := make([]string, len(batch))
+		for i, n := range batch {
+			ids[i], s.accepted[n.ID] = n.ID, time.Now()
+			delete(s.rejected, n.ID)
+		}
+		if delivered != nil {
+			delivered(ids)
+		}
+		return nil
+	case !status.rejectsBody():
+		return err
+	case len(batch) == 1:
+		s.rejected[batch[0].ID] = rejection{batch[0], time.Now(), err}
+		return nil
+	}
+	if err := s.deliver(ctx, batch[:len(batch)/2], delivered); err != nil {
+		return err
+	}
+	return s.deliver(ctx, batch[len(batch)/2:], delivered)
+}
+
+// retryRejected posts the rejected notifications one by one, until one is rejected again. A
+// receiver that rejects everything therefore gets one retry per maxBackoff.
+func (s *Sender) retryRejected(ctx context.Context, delivered func([]string)) error {
+	rejected := s.rejections()
+	if len(rejected) == 0 || time.Since(rejected[len(rejected)-1].at) < maxBackoff {
+		return nil
+	}
+	for _, r := range rejected {
+		err := s.deliver(ctx, []health.Notification{r.Notification}, delivered)
+		if _, again := s.rejected[r.ID]; again {
+			return err
+		}
+	}
+	return nil
+}
+
+// rejections returns the rejected notifications, oldest rejection first.
+func (s *Sender) rejections() []rejection {
+	return slices.SortedFunc(maps.Values(s.rejected), func(a, b rejection) int { return a.at.Compare(b.at) })
+}
+
+// due returns the notifications to send, except rejected ones. It forgets those that are no
+// longer current.
+func (s *Sender) due() (batch []health.Notification) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	previous := s.accepted
-	s.accepted = map[string]time.Time{}
-	return slices.DeleteFunc(slices.Clone(s.current), func(n health.Notification) bool {
-		at, ok := previous[n.ID]
-		if ok {
+	current := s.current
+	s.mu.Unlock()
+	accepted, rejected := s.accepted, s.rejected
+	s.accepted, s.rejected = map[string]time.Time{}, map[string]rejection{}
+	for _, n := range current {
+		at, wasAccepted := accepted[n.ID]
+		if wasAccepted {
 			s.accepted[n.ID] = at
 		}
-		return ok && (s.resend == 0 || time.Since(at) < s.resend)
-	})
+		if r, ok := rejected[n.ID]; ok {
+			r.Notification = n
+			s.rejected[n.ID] = r
+		} else if !wasAccepted || s.resend > 0 && time.Since(at) >= s.resend {
+			batch = append(batch, n)
+		}
+	}
+	return batch
+}
+
+// statusError is an HTTP status other than 2xx.
+type statusError int
+
+func (e statusError) Error() string { return fmt.Sprintf("HTTP status %d", int(e)) }
+
+// rejectsBody reports whether the receiver may accept another body, but not this one again.
+func (e statusError) rejectsBody() bool {
+	return e/100 == 4 && e != http.StatusRequestTimeout && e != http.StatusTooManyRequests
 }
 
 func (s *Sender) post(ctx context.Context, batch []health.Notification) error {
@@ -155,7 +232,7 @@ func (s *Sender) post(ctx context.Context, batch []health.Notification) error {
 	defer resp.Body.Close()
 	io.CopyN(io.Discard, resp.Body, 4<<10) // lets the receiver finish its response
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("HTTP status %d", resp.StatusCode)
+		return statusError(resp.StatusCode)
 	}
 	return nil
 }

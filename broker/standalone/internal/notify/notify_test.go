@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -56,6 +57,64 @@ func TestWebhookRetriesUntilAcceptedAndThenStops(t *testing.T) {
 	s.Update(outbox("a"))
 	if !s.attempt(t.Context(), nil) || requests.Load() != 3 || !slices.Equal(delivered, []string{"a"}) || s.Err() != nil {
 		t.Errorf("%d requests, delivered %v, %v", requests.Load(), delivered, s.Err())
+	}
+}
+
+// backlog returns count notifications with the ids "0", "1" and so on.
+func backlog(count int) *health.Output {
+	var out health.Output
+	for i := range count {
+		out.Undelivered = append(out.Undelivered, outbox(strconv.Itoa(i)).Undelivered...)
+	}
+	return &out
+}
+
+func TestSizeLimitBlocksOnlyAnAlertThatExceedsIt(t *testing.T) {
+	const limit = 2000
+	u := receiver(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.ContentLength > limit {
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+		}
+	})
+	s, out, delivered := Webhook(u, "c", 1, discard), backlog(50), 0
+	out.Undelivered[0].Kind, out.Undelivered[0].Text = health.ConsumerLag, strings.Repeat("x", limit)
+	for _, count := range []int{40, 50} {
+		s.Update(&health.Output{Undelivered: out.Undelivered[:count]})
+		done := s.attempt(t.Context(), func(ids []string) { delivered += len(ids) })
+		if err := s.Err(); !done || delivered != count-1 || err == nil || !strings.HasSuffix(err.Error(), "HTTP status 413 for alert consumer-lag") {
+			t.Fatalf("%d of %d delivered: %v", delivered, count, err)
+		}
+	}
+	if s.Update(&health.Output{}); !s.attempt(t.Context(), nil) || s.Err() != nil {
+		t.Errorf("the error outlasts the alert: %v", s.Err())
+	}
+}
+
+func TestRejectedAlertsAreRetriedSlowly(t *testing.T) {
+	var requests, status atomic.Int32
+	u := receiver(t, func(w http.ResponseWriter, _ *http.Request) { requests.Add(1); w.WriteHeader(int(status.Load())) })
+	s, delivered := Webhook(u, "c", 1, discard), 0
+	s.Update(backlog(4))
+	for i, step := range []struct {
+		elapsed                     time.Duration
+		status, requests, delivered int
+	}{
+		{0, http.StatusTooManyRequests, 1, 0}, // splitting would not help
+		{0, http.StatusUnauthorized, 7, 0},
+		{0, http.StatusUnauthorized, 0, 0},
+		{maxBackoff, http.StatusUnauthorized, 1, 0},
+		{0, http.StatusOK, 0, 0},
+		{maxBackoff, http.StatusOK, 4, 4},
+	} {
+		for id, r := range s.rejected {
+			r.at = r.at.Add(-step.elapsed)
+			s.rejected[id] = r
+		}
+		status.Store(int32(step.status))
+		s.attempt(t.Context(), func(ids []string) { delivered += len(ids) })
+		if got := int(requests.Swap(0)); got != step.requests || delivered != step.delivered || (s.Err() == nil) != (delivered == 4) {
+			t.Fatalf("step %d: %d requests, %d delivered, %v", i, got, delivered, s.Err())
+		}
 	}
 }
 
