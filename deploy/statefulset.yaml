@@ -44,8 +44,6 @@ spec:
   replicas: 3
   # No node is ready before the quorum has formed.
   podManagementPolicy: Parallel
-  # Time for a restarted node to rejoin the ISRs before the next one is updated.
-  minReadySeconds: 30
   selector:
     matchLabels:
       app.kubernetes.io/name: pawl
@@ -102,6 +100,9 @@ spec:
           readinessProbe:
             httpGet: {path: /ready, port: 9644}
             periodSeconds: 5
+            # Gives a restarted node 30 s to rejoin the ISRs before the next one is updated or evicted.
+            # With Parallel, Kubernetes before 1.34 ignores minReadySeconds.
+            successThreshold: 7
           livenessProbe:
             httpGet: {path: /live, port: 9644}
             timeoutSeconds: 5

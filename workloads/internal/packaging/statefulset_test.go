@@ -14,16 +14,26 @@ import (
 
 const namespace = "streaming"
 
-func testStatefulSet(t *testing.T, img image) {
-	var (
-		bootstrap, headless core.Service
-		budget              policy.PodDisruptionBudget
-		set                 apps.StatefulSet
-	)
+func loadManifest(t *testing.T) (bootstrap, headless core.Service, budget policy.PodDisruptionBudget, set apps.StatefulSet) {
 	objects := []any{&bootstrap, &headless, &budget, &set}
 	for i, document := range strings.Split(read(t, repository+"/deploy/statefulset.yaml"), "\n---\n") {
 		check(t, yaml.UnmarshalStrict([]byte(document), objects[i]))
 	}
+	return bootstrap, headless, budget, set
+}
+
+// Readiness is the only pause that every supported Kubernetes applies to a Parallel
+// StatefulSet, and the only one that a PodDisruptionBudget counts.
+func TestRestartedPodHasTimeToCatchUp(t *testing.T) {
+	_, _, _, set := loadManifest(t)
+	probe := set.Spec.Template.Spec.Containers[0].ReadinessProbe
+	if pause := (max(probe.SuccessThreshold, 1) - 1) * probe.PeriodSeconds; pause < 30 {
+		t.Errorf("a pod is ready %d s after its node, want 30 s", pause)
+	}
+}
+
+func testStatefulSet(t *testing.T, img image) {
+	bootstrap, headless, budget, set := loadManifest(t)
 	for _, selector := range []map[string]string{bootstrap.Spec.Selector, headless.Spec.Selector, budget.Spec.Selector.MatchLabels, set.Spec.Selector.MatchLabels} {
 		if !maps.Equal(selector, set.Spec.Template.Labels) {
 			t.Errorf("selector %v does not match the pods", selector)
