@@ -21,30 +21,47 @@ import (
 const fullConformanceRun = 100_000
 
 var (
-	conformanceRequests = flag.Int("conformance.requests", 10_000, "number of requests to compare")
+	conformanceRequests = flag.Int("conformance.requests", 10_000, "number of requests to compare in each configuration")
 	conformanceSeed     = flag.Uint64("conformance.seed", 1, "seed of the run")
+	conformanceConfig   = flag.String("conformance.config", "", "the one configuration to compare: secured or default")
 	conformanceOnly     = flag.String("conformance.only", "", "comma-separated suites to run, or one sequence as suite/seed")
 	conformanceTrace    = flag.Bool("conformance.trace", false, "print every request and response")
 	conformanceKafka    = flag.String("conformance.kafka", "", "listeners of a running Kafka, as -conformance.serve prints them")
 	conformanceServe    = flag.Bool("conformance.serve", false, "only start Kafka, and run it until interrupted")
 )
 
-// TestConformance compares pawl's responses with those of Apache Kafka.
+// TestConformance compares pawl's responses with those of Apache Kafka, in each configuration.
 func TestConformance(t *testing.T) {
+	selected := suites.Configurations
+	if *conformanceConfig != "" {
+		selected = slices.DeleteFunc(slices.Clone(selected), func(c suites.Configuration) bool { return c.Name != *conformanceConfig })
+	}
+	if len(selected) == 0 {
+		t.Fatalf("-conformance.config: there is no configuration %q", *conformanceConfig)
+	}
+	if *conformanceServe || *conformanceKafka != "" { // a running Kafka has one configuration
+		selected = selected[:1]
+	}
+	for _, c := range selected {
+		t.Run(c.Name, func(t *testing.T) { compareWithKafka(t, c) })
+	}
+}
+
+func compareWithKafka(t *testing.T, c suites.Configuration) {
 	kafka := strings.Split(*conformanceKafka, ",")
 	if *conformanceKafka == "" {
-		kafka = conformanceListeners(t)
-		startKafkaWithFeatures(t, suites.KafkaFeatures, append([]string{"-Xmx1g"}, quickJVM...), kafka, slices.Concat(suites.Settings, suites.KafkaSettings)...)
+		kafka = conformanceListeners(t, c)
+		startKafkaWithFeatures(t, suites.KafkaFeatures, append([]string{"-Xmx1g"}, quickJVM...), kafka, slices.Concat(c.Settings, suites.KafkaSettings)...)
 	}
 	if *conformanceServe {
-		fmt.Printf("-conformance.kafka=%s\n", strings.Join(kafka, ","))
+		fmt.Printf("-conformance.config=%s -conformance.kafka=%s\n", c.Name, strings.Join(kafka, ","))
 		interrupted, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		<-interrupted.Done()
 		return
 	}
-	pawl := conformanceListeners(t)
-	startPawl(t, pawl, suites.Settings...)
+	pawl := conformanceListeners(t, c)
+	startPawl(t, pawl, c.Settings...)
 
 	config := differential.Config{
 		Kafka: addressesByName(kafka), Pawl: addressesByName(pawl), Suites: suites.All,
@@ -60,19 +77,22 @@ func TestConformance(t *testing.T) {
 	check(t, err)
 	t.Logf("\n%v", report)
 	failures := report.Failures()
-	if config.Only == nil && config.Requests >= fullConformanceRun {
+	if c.Exhaustive && config.Only == nil && config.Requests >= fullConformanceRun {
 		failures = append(failures, report.Gaps()...)
 	}
 	for _, failure := range failures {
 		t.Error(failure)
 	}
 	if t.Failed() {
-		t.Log(`to repeat a sequence: make conformance CONFORMANCE="-conformance.trace -conformance.only SUITE/SEED"`)
+		t.Logf(`to repeat a sequence: make conformance CONFORMANCE="-conformance.config %s -conformance.trace -conformance.only SUITE/SEED"`, c.Name)
 	}
 }
 
-func conformanceListeners(t *testing.T) []string {
-	return []string{differential.Plaintext + "://" + testcluster.FreeAddress(t), differential.SASL + "://" + testcluster.FreeAddress(t)}
+func conformanceListeners(t *testing.T, c suites.Configuration) (listeners []string) {
+	for _, name := range c.Listeners {
+		listeners = append(listeners, name+"://"+testcluster.FreeAddress(t))
+	}
+	return listeners
 }
 
 func addressesByName(listeners []string) differential.Broker {

@@ -13,7 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/conformance"
 )
 
-// Listeners of both brokers. On Plaintext the client is a super user.
+// Listeners of both brokers. On Plaintext the client may do everything. SASL is optional.
 const (
 	Plaintext = "PLAINTEXT"
 	SASL      = "SASL"

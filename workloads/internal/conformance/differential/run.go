@@ -30,7 +30,9 @@ type Config struct {
 
 const (
 	concurrentSequences = 8
-	seedsPerRun         = 1_000_000
+	// requestsPerWorker keeps a short run short, since a worker finishes its sequence.
+	requestsPerWorker = 200
+	seedsPerRun       = 1_000_000
 	// maxErrors ends a run in which sequences keep failing, as when a broker has stopped.
 	maxErrors = 10
 )
@@ -100,7 +102,7 @@ func (r *run) prepare() error {
 }
 
 func (r *run) suite(suite Suite, requests int) {
-	workers := concurrentSequences
+	workers := min(concurrentSequences, 1+requests/requestsPerWorker)
 	if suite.Serial || r.Trace != nil {
 		workers = 1
 	}

@@ -57,9 +57,13 @@ func (s *Sequence) check(err error) {
 	}
 }
 
-// Connect replaces the connections by new ones to the named listener.
+// Connect replaces the connections by new ones to the named listener, or to [Plaintext] if
+// the brokers lack it.
 func (s *Sequence) Connect(listener string) {
 	s.disconnect()
+	if s.run.Kafka[listener] == "" {
+		listener = Plaintext
+	}
 	s.kafka, s.pawl = &client{addr: s.run.Kafka[listener]}, &client{addr: s.run.Pawl[listener]}
 }
 

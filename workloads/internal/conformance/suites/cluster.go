@@ -155,7 +155,7 @@ func (c clusterState) updateFeatures() {
 // addVoter gives listeners only for the existing voter, since Kafka connects to a new one.
 func (c clusterState) addVoter() {
 	req := d.New[kmsg.AddRaftVoterRequest](c.Sequence)
-	req.ClusterID, req.TimeoutMillis, req.AckWhenCommitted = c.clusterID(), 30_000, c.Chance(50)
+	req.ClusterID, req.TimeoutMillis, req.AckWhenCommitted = c.clusterID(), d.Pick(c.Sequence, 30_000, d.Pick(c.Sequence, extremeTimeouts...)), c.Chance(50)
 	req.VoterID, req.VoterDirectoryID, req.Listeners = nodeID, d.Pick(c.Sequence, [16]byte{}, [16]byte{7}), c.listeners
 	if c.Chance(30) {
 		req.VoterID, req.Listeners = c.otherNode(), nil

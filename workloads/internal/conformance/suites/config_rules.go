@@ -25,6 +25,7 @@ func configRules() []d.Rule {
 		configEntryRules("min-isr-source", "", "", `^min\.insync\.replicas$`, "", ".Source", ".ConfigSynonyms", ".ConfigSynonyms.Source"),
 		configEntryRules("broker-defaults", "", "", configOtherValues, ".Value", ".Source", ".ConfigSynonyms", ".ConfigSynonyms.Value", ".ConfigSynonyms.Source", ".ConfigType"),
 		configEntryRules("dynamic-settings", "", "", configOtherMutability, ".ReadOnly"),
+		[]d.Rule{{Name: "dynamic-settings", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: accepted, Pawl: "INVALID_REQUEST", When: configIsReadOnlyInPawl}},
 		configEntryRules("one-logger", "", "", `^root$`, ".Value"),
 		configEntryRules("one-logger", "", d.Absent, `^(org\.apache\.)?kafka\.[a-z.]*[A-Z]|^state\.change\.logger$`, ""),
 
@@ -51,12 +52,20 @@ const (
 	configUnlisted = `^(share|streams|group\.share|group\.streams|errors\.deadletterqueue|remote|delegation\.token|sasl|ssl|metrics|kafka\.metrics|metadata|telemetry|listener\.name)\.` +
 		`|^(config\.providers|connection\.failed\.authentication\.delay\.ms|security\..*|.*\.policy\.class\.name|client\.quota\.callback\.class|principal\.builder\.class)$` +
 		`|^(controller\.quorum\.auto\.join|transaction\.two\.phase\.commit|(group\.)?consumer\.assignor\.offload)\.enable$`
-	configAlwaysListed = `^((leader|follower)\.replication\.throttled\.rate|replica\.alter\.log\.dirs\.io\.max\.bytes\.per\.second|allow\.everyone\.if\.no\.acl\.found|producer\.id\.expiration\.check\.interval\.ms)$`
+	configAlwaysListed = `^((leader|follower)\.replication\.throttled\.rate|replica\.alter\.log\.dirs\.io\.max\.bytes\.per\.second|allow\.everyone\.if\.no\.acl\.found|super\.users|producer\.id\.expiration\.check\.interval\.ms)$`
 	configOtherValues  = `^(broker\.heartbeat\.interval\.ms|max\.connections|replica\.selector\.class|metric\.reporters|group\.coordinator\.rebalance\.protocols|sasl\.enabled\.mechanisms` +
 		`|listeners|listener\.security\.protocol\.map|log\.dirs?|controller\.quorum\.voters|node\.id|broker\.id|process\.roles` +
 		`|controller\.quorum\.append\.linger\.ms|group\.coordinator\.append\.linger\.ms|(group\.)?consumer\.(assignment\.interval\.ms|assignor\.offload\.enable))$`
 	configOtherMutability = `^((ssl|sasl)\..*|listeners|listener\.security\.protocol\.map|num\.partitions|default\.replication\.factor)$`
 )
+
+var configReadOnlyMessage = regexp.MustCompile(`: ((ssl|sasl)\.\S+|listeners|listener\.security\.protocol\.map) cannot be updated dynamically$`)
+
+// configIsReadOnlyInPawl selects a change of a listener or a security key. pawl must know the key.
+func configIsReadOnlyInPawl(diff d.Difference) bool {
+	message := diff.PawlResponse.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorMessage
+	return message != nil && configReadOnlyMessage.MatchString(*message)
+}
 
 func configOfOtherGroupTypes(key string) bool { return !strings.HasPrefix(key, "consumer.") }
 

@@ -18,6 +18,7 @@ func init() {
 		}},
 	}})
 	register(d.Suite{Name: "broker-configs", Weight: 1, Serial: true, Run: configBrokers})
+	register(d.Suite{Name: "dynamic-configs", Weight: 1, Run: configDynamicKeys})
 }
 
 const (
@@ -175,5 +176,17 @@ func configBrokers(s *d.Sequence) {
 		logger := configResource{ResourceType: configLogger, ResourceName: d.Mostly(s, self, "", "2"), Configs: []configChange{level}}
 		configAlter(s, s.Chance(90), true, logger)
 		configDescribe(s, logger)
+	}
+}
+
+// configDynamicKeys validates each key that Kafka can change, at its current value.
+func configDynamicKeys(s *d.Sequence) {
+	self := strconv.Itoa(nodeID)
+	for _, key := range configKeys(s, configBroker, self) {
+		if key.ReadOnly || key.Value == nil {
+			continue
+		}
+		changes := []configChange{{Name: key.Name, Value: key.Value}}
+		configAlter(s, true, true, configResource{ResourceType: configBroker, ResourceName: d.Pick(s, self, self, ""), Configs: changes})
 	}
 }

@@ -2,7 +2,11 @@
 // Each file registers one suite. docs/compatibility.md has a table row for each rule.
 package suites
 
-import "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
 
 // All has the registered suites.
 var All []differential.Suite
@@ -18,15 +22,31 @@ const (
 	plainPassword = "plain-password"
 )
 
-// Settings configure both brokers.
-var Settings = []string{
+// Configuration is a way to start both brokers.
+type Configuration struct {
+	Name      string
+	Listeners []string
+	Settings  []string
+	// Exhaustive says that a full run meets every rule and every advertised version.
+	Exhaustive bool
+}
+
+// Configurations are compared one after another.
+var Configurations = []Configuration{
+	{Name: "secured", Listeners: []string{differential.Plaintext, differential.SASL}, Settings: slices.Concat(securitySettings, coordinatorSettings), Exhaustive: true},
+	{Name: "default", Listeners: []string{differential.Plaintext}, Settings: coordinatorSettings},
+}
+
+// coordinatorSettings keep the internal topics small, and the first rebalance of a group quick.
+var coordinatorSettings = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0"}
+
+var securitySettings = []string{
 	"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT", "inter.broker.listener.name=PLAINTEXT",
 	"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
 	"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", "connection.failed.authentication.delay.ms=0",
 	"listener.name.sasl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_" + plainUser + `="` + plainPassword + `";`,
 	"listener.name.sasl.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
 	"listener.name.sasl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
-	"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0",
 }
 
 // KafkaSettings remove delays that would make Kafka's responses depend on timing.

@@ -1,0 +1,172 @@
+package suites
+
+import (
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
+)
+
+func init() {
+	register(d.Suite{Name: "timeouts", Weight: 3, Run: sendExtremeTimeouts, Rules: timeoutRules()})
+}
+
+// extremeTimeouts has no small positive value, since its result would depend on timing.
+var extremeTimeouts = []int32{0, -1, math.MinInt32, math.MaxInt32}
+
+// timeoutRules cover the controller's requests with a timeout that has already expired.
+// Kafka usually fails them at once, and pawl only if they take 100 ms.
+func timeoutRules() (rules []d.Rule) {
+	const timedOut = "REQUEST_TIMED_OUT"
+	expired := func(diff d.Difference) bool { return diff.Request.(kmsg.TimeoutRequest).Timeout() <= 0 }
+	pawlWasSlow := func(diff d.Difference) bool {
+		return expired(diff) && strings.Contains(d.Format(diff.PawlResponse), "ErrorCode="+timedOut)
+	}
+	for _, api := range []string{"CreateTopics", "CreatePartitions", "DeleteTopics", "ElectLeaders", "AlterPartitionAssignments", "ListPartitionReassignments", "UpdateFeatures"} {
+		rules = append(rules,
+			d.Rule{Name: "expired-timeout", Field: api + ".*", Kafka: timedOut, Pawl: "NONE", When: expired},
+			d.Rule{Name: "expired-timeout", Field: api + ".*", When: pawlWasSlow})
+	}
+	return append(rules, d.Rule{Name: "expired-timeout", Field: "ElectLeaders.*", Kafka: timedOut, Pawl: "ELECTION_NOT_NEEDED", When: expired})
+}
+
+// timeoutClient sends requests that are valid but for their timeout.
+type timeoutClient struct {
+	*d.Sequence
+	log   d.Topic
+	names int
+	start int64 // the log start offset
+}
+
+// sendExtremeTimeouts sends each API that has a timeout with each extreme value.
+func sendExtremeTimeouts(s *d.Sequence) {
+	c := &timeoutClient{Sequence: s, log: createLog(s, "t", 1)}
+	for _, i := range s.Perm(len(extremeTimeouts)) {
+		for _, send := range []func(int32){
+			c.produce, c.fetch, c.listOffsets, c.deleteRecords, c.initProducerID, c.joinGroup, c.joinConsumerGroup,
+			c.administerTopic, c.administerPartition, c.updateFeatures,
+		} {
+			send(extremeTimeouts[i])
+		}
+	}
+}
+
+func (c *timeoutClient) newName() string {
+	c.names++
+	return fmt.Sprint("n", c.names)
+}
+
+func (c *timeoutClient) produce(timeout int32) {
+	for _, acks := range []int16{1, -1} {
+		req := newProduce(c.Sequence)
+		req.Acks, req.TimeoutMillis = acks, timeout
+		sendBatches(c.Sequence, req, batchTarget{c.log, 0, newTestBatch(c.Sequence)})
+	}
+}
+
+// fetch reads records, and with a timeout that does not wait also too few of them.
+func (c *timeoutClient) fetch(timeout int32) {
+	req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	p.FetchOffset, p.PartitionMaxBytes = c.start, 1<<20
+	req.Version, req.MaxWaitMillis, req.MinBytes = c.Version(kmsg.Fetch, 4), timeout, 1
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: c.log.Name, TopicID: c.log.ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	c.Send(req)
+	if timeout <= 0 {
+		req.MinBytes = 1 << 20
+		c.Send(req)
+	}
+}
+
+func (c *timeoutClient) listOffsets(timeout int32) {
+	req, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
+	p.Timestamp = d.Pick[int64](c.Sequence, -1, -2, 0)
+	req.Version, req.TimeoutMillis = c.Version(kmsg.ListOffsets, 10), timeout
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: c.log.Name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+	c.Send(req)
+}
+
+func (c *timeoutClient) deleteRecords(timeout int32) {
+	c.start++
+	req := d.New[kmsg.DeleteRecordsRequest](c.Sequence)
+	req.TimeoutMillis = timeout
+	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: c.log.Name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: c.start}}}}
+	c.Send(req)
+}
+
+// initProducerID sends the timeout with a transactional id, and without one, where it has no meaning.
+func (c *timeoutClient) initProducerID(timeout int32) {
+	for _, id := range []*string{new(c.Name(c.newName())), nil} {
+		req := d.New[kmsg.InitProducerIDRequest](c.Sequence)
+		req.TransactionalID, req.TransactionTimeoutMillis = id, timeout
+		c.Send(req)
+	}
+}
+
+// joinGroup joins new groups with the session timeout, and with the rebalance timeout.
+func (c *timeoutClient) joinGroup(timeout int32) {
+	for _, timeouts := range [][2]int32{{timeout, groupTimeoutMillis}, {groupTimeoutMillis, timeout}} {
+		req := &kmsg.JoinGroupRequest{
+			Version: c.Version(kmsg.JoinGroup, 5), Group: c.Name(c.newName()), InstanceID: new("static"),
+			SessionTimeoutMillis: timeouts[0], RebalanceTimeoutMillis: timeouts[1],
+			ProtocolType: "connect", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}},
+		}
+		c.Send(req)
+		c.SendUncompared(&kmsg.LeaveGroupRequest{Version: 3, Group: req.Group, Members: []kmsg.LeaveGroupRequestMember{{InstanceID: req.InstanceID}}})
+	}
+}
+
+func (c *timeoutClient) joinConsumerGroup(timeout int32) {
+	req := d.New[kmsg.ConsumerGroupHeartbeatRequest](c.Sequence)
+	req.Group, req.MemberID, req.RebalanceTimeoutMillis = c.Name(c.newName()), "member", timeout
+	req.SubscribedTopicNames, req.Topics = []string{}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	c.Send(req)
+	req.MemberEpoch = -1
+	c.SendUncompared(req)
+}
+
+// administerTopic uses another topic for each request, because a request that timed out may
+// or may not have been applied.
+func (c *timeoutClient) administerTopic(timeout int32) {
+	create := d.New[kmsg.CreateTopicsRequest](c.Sequence)
+	create.TimeoutMillis = timeout
+	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: c.Name(c.newName()), NumPartitions: 1, ReplicationFactor: 1}}
+	c.Send(create)
+
+	grow := d.New[kmsg.CreatePartitionsRequest](c.Sequence)
+	grow.TimeoutMillis = timeout
+	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: c.CreateTopic(c.newName(), 1).Name, Count: 2}}
+	c.Send(grow)
+
+	remove := d.New[kmsg.DeleteTopicsRequest](c.Sequence)
+	remove.TimeoutMillis, remove.TopicNames = timeout, []string{grow.Topics[0].Topic}
+	remove.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: &remove.TopicNames[0]}}
+	c.Send(remove)
+}
+
+// administerPartition sends requests that change nothing.
+func (c *timeoutClient) administerPartition(timeout int32) {
+	elect := d.New[kmsg.ElectLeadersRequest](c.Sequence)
+	elect.TimeoutMillis, elect.Topics = timeout, []kmsg.ElectLeadersRequestTopic{{Topic: c.log.Name, Partitions: []int32{0}}}
+	c.Send(elect)
+
+	reassign := d.New[kmsg.AlterPartitionAssignmentsRequest](c.Sequence)
+	reassign.TimeoutMillis = timeout
+	reassign.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{
+		{Topic: c.log.Name, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{nodeID}}}},
+	}
+	c.Send(reassign)
+
+	list := d.New[kmsg.ListPartitionReassignmentsRequest](c.Sequence)
+	list.TimeoutMillis = timeout
+	c.Send(list)
+}
+
+func (c *timeoutClient) updateFeatures(timeout int32) {
+	req := d.New[kmsg.UpdateFeaturesRequest](c.Sequence)
+	req.TimeoutMillis = timeout
+	req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "group.version", MaxVersionLevel: 1, UpgradeType: 1}}
+	c.Send(req)
+}
