@@ -21,7 +21,7 @@ func halfCompactedLog(t *testing.T) *keyedLog {
 }
 
 func TestCompactionSurvivesCrashAtEveryCall(t *testing.T) {
-	for call, crashed := int64(0), true; crashed; call++ {
+	for call, crashed := int64(0), true; crashed; call += stride() {
 		for _, powerLoss := range []bool{false, true} {
 			l := halfCompactedLog(t)
 			l.disk.SetFuse(call, uint64(call))

@@ -190,7 +190,7 @@ func TestFlippedBitIsNeverServed(t *testing.T) {
 				if found, err := storage.Check(build().disk); err != nil || len(found) > 0 {
 					t.Fatalf("check of an intact directory: %v, %v", found, err)
 				}
-				for pos := int64(rng.IntN(60)); pos < f.Size; pos += 20 + int64(rng.IntN(60)) {
+				for pos := int64(rng.IntN(60)); pos < f.Size; pos += stride() * (20 + int64(rng.IntN(60))) {
 					s := build()
 					if !s.disk.FlipBit(f.Name, pos, uint(rng.IntN(8))) {
 						continue

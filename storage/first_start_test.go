@@ -14,7 +14,7 @@ import (
 // store that keeps what it acknowledges.
 func TestFirstStartCanCrashAnywhere(t *testing.T) {
 	cfg := storage.DefaultConfig()
-	for seed := range uint64(20) {
+	for seed := range seedCount(20) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		for fuse := int64(0); ; fuse++ {
 			disk := simdisk.New()

@@ -183,7 +183,7 @@ func TestRepairCopiesOnlyTheDamagedRange(t *testing.T) {
 func TestRepairSurvivesAPowerCutAtEveryStep(t *testing.T) {
 	source := newRepairReplica(t, 280, 37_000, 'v')
 	for _, name := range []string{"record", "cut active", "missing with its index"} {
-		for calls, interrupted := int64(0), true; interrupted; calls++ {
+		for calls, interrupted := int64(0), true; interrupted; calls += stride() {
 			r := newRepairReplica(t, 280, 100_000, 'v')
 			r.changeFiles(repairCases[name].damage)
 			r.must(r.disk.SyncDir("logs"))

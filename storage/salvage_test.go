@@ -234,8 +234,8 @@ func undetectable(what string, plan *storage.Salvage) bool {
 var damagedPrefixes = []string{"checkpoint", "journal/", "journal/", "logs/", "logs/", "clean"}
 
 func TestSalvageKeepsIntactBatchesAndListsTheRest(t *testing.T) {
-	causes, losses := 0, 0
-	for seed := range uint64(600) {
+	var causes, losses uint64
+	for seed := range seedCount(600) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			h := newSalvageHistory(t, seed)
 			what := h.damage(damagedPrefixes[h.rng.IntN(len(damagedPrefixes))])
@@ -265,7 +265,7 @@ func TestSalvageKeepsIntactBatchesAndListsTheRest(t *testing.T) {
 			}
 		})
 	}
-	if causes < 50 || losses < 20 {
+	if causes < seedCount(50) || losses < seedCount(20) {
 		t.Errorf("only %d corrupt checkpoints or journals, and %d losses", causes, losses)
 	}
 }
@@ -273,8 +273,8 @@ func TestSalvageKeepsIntactBatchesAndListsTheRest(t *testing.T) {
 // TestOpenOrSalvageNeverPresentsAFalseLog damages several files. A log that may be served or
 // continued must be one that existed, and one without a mark must be the latest.
 func TestOpenOrSalvageNeverPresentsAFalseLog(t *testing.T) {
-	prefixes := 0
-	for seed := range uint64(600) {
+	var prefixes uint64
+	for seed := range seedCount(600) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			h := newSalvageHistory(t, seed)
 			t.Log(h.damage(damagedPrefixes[h.rng.IntN(3)]))
@@ -311,13 +311,13 @@ func TestOpenOrSalvageNeverPresentsAFalseLog(t *testing.T) {
 			}
 		})
 	}
-	if prefixes < 200 {
+	if prefixes < seedCount(200) {
 		t.Errorf("only %d logs were kept as prefixes", prefixes)
 	}
 }
 
 func TestSalvageSurvivesACrashAtEveryCall(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range seedCount(8) {
 		h := newSalvageHistory(t, seed)
 		h.damage("logs/")
 		h.damage(damagedPrefixes[seed%2])

@@ -34,7 +34,11 @@ func payloads() [][]byte {
 	for i := range 5000 {
 		json = fmt.Appendf(json, `{"id":%d,"user":"user-%d","amount":%d}`, i, rnd.IntN(100), rnd.IntN(1e6))
 	}
-	return [][]byte{{}, {7}, []byte("hello"), make([]byte, 65536), make([]byte, 5<<20), noise[:100], noise, json[:1000], json}
+	payloads := [][]byte{{}, {7}, []byte("hello"), make([]byte, 65536), noise[:100], noise, json[:1000], json}
+	if testing.Short() {
+		return payloads
+	}
+	return append(payloads, make([]byte, 5<<20))
 }
 
 func TestDecompressGivesBackWhatCompressTook(t *testing.T) {
@@ -70,6 +74,10 @@ func TestDecompressReadsWhatOtherToolsWrote(t *testing.T) {
 	for i := 1; i <= 6000; i++ {
 		want = fmt.Appendf(want, "record %d of the story, and again\n", i)
 	}
+	cuts := 200
+	if testing.Short() {
+		cuts = 10
+	}
 	byExtension := map[string]int8{".gz": Gzip, ".snappy": Snappy, ".lz4": LZ4, ".zst": Zstd}
 	files, err := filepath.Glob("testdata/vectors/*")
 	if err != nil || len(files) < 12 {
@@ -92,7 +100,7 @@ func TestDecompressReadsWhatOtherToolsWrote(t *testing.T) {
 		if _, err := Decompress(id, src, len(want)-1); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("%s with a byte too few: %v", file, err)
 		}
-		for n := 0; n < len(src); n += 1 + len(src)/200 {
+		for n := 0; n < len(src); n += 1 + len(src)/cuts {
 			got, err := Decompress(id, src[:n], 1<<20)
 			whole := err == nil && bytes.HasPrefix(want, got) // a cut between members, frames or chunks
 			if !whole && !errors.Is(err, ErrCorrupt) {
@@ -193,7 +201,7 @@ func TestSnappyOfTheJavaClient(t *testing.T) {
 	}
 }
 
-// bombs become a gigabyte of zeros, or as much as the name says.
+// bombs decompress to a gigabyte of zeros, or to 32 MiB if they are compressed in one piece.
 func bombs(t *testing.T) map[string]bomb {
 	const total = 1 << 30
 	zeros := make([]byte, 1<<20)
@@ -204,8 +212,12 @@ func bombs(t *testing.T) map[string]bomb {
 		}
 		return bytes.Repeat(packed, total/len(zeros))
 	}
+	wholeBytes := 32 << 20
+	if testing.Short() {
+		wholeBytes = 5 << 20
+	}
 	whole := func(id int8) []byte {
-		packed, err := Compress(id, nil, make([]byte, 32<<20))
+		packed, err := Compress(id, nil, make([]byte, wholeBytes))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -215,21 +227,18 @@ func bombs(t *testing.T) map[string]bomb {
 	runs := append(bytes.Repeat([]byte{0x02, 0x00, 0x10, 0x00}, total/zstdBlock), 0x01, 0x00, 0x00)
 	unsized := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x88}, runs...)
 	sized := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0x00, 0x00, 0x00, 0x40}, runs...)
-	chunks := make([][]byte, total/len(zeros))
-	for i := range chunks {
-		chunks[i] = zeros
-	}
+	chunks := append(xerial(), bytes.Repeat(xerial(zeros)[len(xerial()):], total/len(zeros))...)
 	return map[string]bomb{
 		"gzip":                   {Gzip, repeated(Gzip)},
-		"gzip of 32 MiB":         {Gzip, whole(Gzip)},
+		"gzip in one piece":      {Gzip, whole(Gzip)},
 		"lz4":                    {LZ4, repeated(LZ4)},
-		"lz4 of 32 MiB":          {LZ4, whole(LZ4)},
+		"lz4 in one piece":       {LZ4, whole(LZ4)},
 		"zstd":                   {Zstd, repeated(Zstd)},
-		"zstd of 32 MiB":         {Zstd, whole(Zstd)},
+		"zstd in one piece":      {Zstd, whole(Zstd)},
 		"zstd runs without size": {Zstd, unsized},
 		"zstd runs with size":    {Zstd, sized},
-		"snappy of 32 MiB":       {Snappy, whole(Snappy)},
-		"snappy as by Java":      {Snappy, xerial(chunks...)},
+		"snappy in one piece":    {Snappy, whole(Snappy)},
+		"snappy as by Java":      {Snappy, chunks},
 	}
 }
 
