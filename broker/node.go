@@ -241,7 +241,7 @@ func (n *Node) jobDone(res job.Result) {
 		n.noteSpace(res.Err)
 		n.table.Done(res, n.moment(), &n.out)
 	case job.Read, job.Lookup, job.Recompress, job.FindInvalid, job.Scrub, job.Compact, job.StopCompaction, job.Roll,
-		job.Inspect, job.ReadCopy, job.Patch, job.Rewrite, job.StopRewrite:
+		job.Inspect, job.ReadCopy, job.Patch, job.Rewrite, job.StopRewrite, job.FindExpired, job.CopyTail:
 		n.table.Done(res, n.moment(), &n.out)
 	case job.Space:
 		n.table.Done(res, n.moment(), &n.out)
@@ -255,6 +255,8 @@ func (n *Node) jobDone(res job.Result) {
 	case job.Swap:
 		n.shrunk(j.Log, res)
 	case job.SwapRewrite:
+		n.shrunk(j.Log, res)
+	case job.Split: // its checkpoint may have taken the place of another, and failed
 		n.shrunk(j.Log, res)
 	case job.Delete:
 		if errors.Is(res.Err, storage.ErrNoSpace) {
@@ -298,9 +300,12 @@ func (n *Node) freeSpace(id storage.LogID) {
 // error.
 func survivable(res job.Result) bool {
 	switch res.Job.(type) {
-	case job.Read, job.Lookup, job.Load, job.Space, job.Scrub, job.Recompress, job.FindInvalid, job.Inspect, job.ReadCopy:
+	case job.Read, job.Lookup, job.Load, job.Space, job.Scrub, job.Recompress, job.FindInvalid, job.Inspect, job.ReadCopy, job.FindExpired:
 		return true
-	case job.Patch, job.Rewrite, job.SwapRewrite:
+	case job.CopyTail:
+		return errors.Is(res.Err, storage.ErrGone) || errors.Is(res.Err, storage.ErrNoSpace) || errors.Is(res.Err, storage.ErrUnread) ||
+			errors.As(res.Err, new(*storage.DamageError))
+	case job.Patch, job.Rewrite, job.SwapRewrite, job.Split:
 		return errors.Is(res.Err, storage.ErrGone) || errors.Is(res.Err, storage.ErrNoSpace) || errors.Is(res.Err, storage.ErrUnread)
 	case job.Append, job.Truncate, job.Reset, job.RaiseStart, job.Roll, job.Resume, job.Compact:
 		var damage *storage.DamageError

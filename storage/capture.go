@@ -122,6 +122,11 @@ func (s *Store) FinishCheckpoint() error {
 	}
 	s.finishing.Lock()
 	defer s.finishing.Unlock()
+	return s.finishBegun()
+}
+
+// finishBegun is FinishCheckpoint for a caller that holds s.finishing.
+func (s *Store) finishBegun() error {
 	s.mu.Lock()
 	c := s.begun
 	s.begun = nil

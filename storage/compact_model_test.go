@@ -265,7 +265,12 @@ func TestCompactionMatchesModel(t *testing.T) {
 			"pass":       func(*rapid.T) { l.withFault(l.pass) },
 			"roll":       func(*rapid.T) { l.withFault(l.roll) },
 			"checkpoint": func(*rapid.T) { l.withFault(l.checkpoint) },
-			"wait":       func(*rapid.T) { l.now += record.Timestamp(l.rng.IntN(150)) },
+			"split": func(*rapid.T) {
+				l.must(l.store.StopCompaction())
+				l.running, l.swapDue = false, false
+				l.withFault(func() error { _, err := splitStep(l.store, l.id, 1+l.rng.Int64N(300)); return err })
+			},
+			"wait": func(*rapid.T) { l.now += record.Timestamp(l.rng.IntN(150)) },
 			"expire": func(*rapid.T) {
 				_, err := l.store.RaiseStart(l.id, min(l.view().Start()+record.Offset(l.rng.IntN(12)), l.view().End()), nil)
 				l.must(err)

@@ -269,6 +269,21 @@ func (r *indexReader) locate(offset record.Offset) (int64, indexEntry, error) {
 	return i, e, err
 }
 
+// firstWhere returns the first entry for which a monotonic condition holds, or total if none does.
+func (r *indexReader) firstWhere(holds func(indexEntry) bool) (i int64, found indexEntry, err error) {
+	i = int64(sort.Search(int(r.total()), func(i int) bool {
+		e, failed := r.entry(int64(i))
+		if failed != nil {
+			err = failed
+		} else if holds(e) {
+			found = e
+			return true
+		}
+		return failed != nil
+	}))
+	return i, found, err
+}
+
 // lastWithin is the last entry, from i on, that ends at most at pos end and
 // offset limit; or i-1 if there is none.
 func (r *indexReader) lastWithin(i, end int64, limit record.Offset) (int64, error) {

@@ -78,6 +78,9 @@ func (h *salvageHistory) step() {
 		i := h.rng.IntN(len(l.batches))
 		l.start, l.batches = l.batches[i].BaseOffset(), l.batches[i:]
 		_, err = h.store.RaiseStart(id, l.start, nil)
+		for steps := i % 3; steps > 0 && err == nil; steps-- {
+			_, err = splitStep(h.store, id, 400)
+		}
 	case n == 16 && h.rng.IntN(2) == 0:
 		delete(h.logs, id)
 		h.epoch++

@@ -60,7 +60,7 @@ func (l *Log) clearMark() { l.setRareState(l.deletedSnapshot(), nil) }
 // Store is all logs of a data directory and the quorum's journal.
 //
 // Begin, Commit, Truncate, Reset, Since, Delete, RaiseStart, Edit, Swap, Patch, SwapRewrite,
-// Flush, Upgrade, BeginCheckpoint, Close and View
+// Split, Flush, Upgrade, BeginCheckpoint, Close and View
 // belong to one goroutine at a time: the lane of logs. Groups that were begun may
 // be finished on others, in order; all but Begin want them finished before.
 // FinishCheckpoint, Compact and SaveQuorum may each run on another. Views are free.
@@ -96,13 +96,14 @@ type Store struct {
 	lastCompacted uint32 // generation of the last segment written by compaction
 
 	rewrite *rewrite // owned by the caller of Rewrite, SwapRewrite and StopRewrite
+	split   *split   // owned by the caller of CopyTail and Split
 
 	quorum *journal.Journal // the lane of the quorum's
 
 	begin   sync.Mutex // held by Begin, and by what takes back groups that were begun
 	flights flights
 
-	finishing sync.Mutex // held by FinishCheckpoint and Close
+	finishing sync.Mutex // held by FinishCheckpoint, Split and Close
 	mu        sync.Mutex
 	failed    error
 	begun     *capture // a checkpoint that is not finished

@@ -69,11 +69,13 @@ func (c *logCleaner) nextWake() clock.Instant {
 	return c.wakeAt
 }
 
-// Compacting reports whether a job of compaction or repair is changing files. The
+// Compacting reports whether a job of compaction, repair or a split is changing files. The
 // store must not be closed before its result.
-func (t *Table) Compacting() bool { return t.cleaner.busy || t.repairs.writing() }
+func (t *Table) Compacting() bool {
+	return t.cleaner.busy || t.repairs.writing() || t.reclaimer.current != nil
+}
 
-// abandon ends a pass over p at its next step, because a repair replaces one of its inputs.
+// abandon ends a pass over p at its next step, because a repair or a split replaces one of its inputs.
 func (c *logCleaner) abandon(p *Partition) {
 	if c.pass != nil && c.pass.partition == p {
 		c.pass.abandoned = true
@@ -150,7 +152,8 @@ func (c *logCleaner) filesPinned() bool {
 }
 
 func (c *logCleaner) eligible(p *Partition) bool {
-	return p.topic.Config.Compact && p.offline == nil && !p.resetting && !c.table.repairs.rewrites(p) && c.table.partition(p.log()) == p && c.allowed()
+	return p.topic.Config.Compact && p.offline == nil && !p.resetting && !c.table.repairs.rewrites(p) && c.table.reclaimer.current != p &&
+		c.table.partition(p.log()) == p && c.allowed()
 }
 
 // continues reports whether there is a pass, after abandoning one that must not go on.
@@ -197,8 +200,7 @@ func (c *logCleaner) scan(at Moment, out *Out) {
 	for _, p := range c.table.sorted() {
 		roll := c.eligible(p) && p.cleanupLog().RollDue(at.Cluster)
 		if roll {
-			c.rolling = append(c.rolling, p)
-			out.Jobs = append(out.Jobs, job.Roll{Log: p.log()})
+			c.roll(p, out)
 		}
 		switch work := c.due(p, at); {
 		case !roll && work.Limit == 0:
@@ -262,14 +264,11 @@ func (c *logCleaner) step(plan *storage.CompactionPlan, at Moment, out *Out) {
 func (c *logCleaner) done(res job.Result, at Moment, out *Out) {
 	c.busy, c.wakeAt = false, max(c.wakeAt, at.Now)
 	switch res.Job.(type) {
-	case job.Roll:
-		c.adopt(c.rolling[0], res)
-		c.rolling[0], c.rolling = nil, c.rolling[1:]
-		return
 	case job.StopCompaction:
 		return
 	case job.Swap:
 		c.adopt(c.pass.partition, res)
+		c.table.expiries.cancel(c.pass.partition)
 		c.pass.outputBytes = 0
 	case job.Compact:
 		c.account(res.Progress, at)
@@ -284,6 +283,18 @@ func (c *logCleaner) done(res job.Result, at Moment, out *Out) {
 	case c.pass.done:
 		c.finish(out)
 	}
+}
+
+// roll seals the active segment of p.
+func (c *logCleaner) roll(p *Partition, out *Out) {
+	c.rolling = append(c.rolling, p)
+	out.Jobs = append(out.Jobs, job.Roll{Log: p.log()})
+}
+
+// rolled takes the result of a job.Roll.
+func (c *logCleaner) rolled(res job.Result, at Moment) {
+	c.adopt(c.rolling[0], res)
+	c.rolling[0], c.rolling, c.wakeAt = nil, c.rolling[1:], max(c.wakeAt, at.Now)
 }
 
 // adopt takes the view that a roll or a swap has left.

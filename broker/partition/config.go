@@ -30,6 +30,8 @@ type Config struct {
 	// AbortedIndexEntries bounds the aborted transactions that a partition keeps in
 	// memory; 0 means the default. Reads find the others in the log.
 	AbortedIndexEntries int
+	// SplitStepBytes bounds what is copied at once to free part of a segment; 0 means the default.
+	SplitStepBytes int64
 }
 
 const defaultAbortedIndexEntries = 1024
@@ -54,6 +56,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("replica.lag.time.max.ms %v, want at least 1 s", c.MaxLag)
 	case c.AbortedIndexEntries < 0:
 		return fmt.Errorf("aborted index entries %d, want at least 0", c.AbortedIndexEntries)
+	case c.SplitStepBytes < 0:
+		return fmt.Errorf("split step of %d bytes, want at least 0", c.SplitStepBytes)
 	case c.Retry < time.Millisecond:
 		return fmt.Errorf("retry interval %v, want at least 1 ms", c.Retry)
 	}

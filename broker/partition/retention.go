@@ -31,6 +31,7 @@ func (m *maintenance) enforceRetention(at Moment, out *Out) {
 		m.table.Stats.RetentionDeletions += int64(n)
 		out.Lines = append(out.Lines, Line{slog.LevelInfo, "deleting expired segments", []slog.Attr{slog.Int("partitions", n)}})
 	}
+	m.table.expiries.search(at, out)
 }
 
 // followerStart is the highest log start offset of an in-sync follower. It exceeds

@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // single is a broker with one partition at the newest feature level. It runs every
@@ -60,7 +61,7 @@ func (s *single) must(err error) {
 // start kills the process, starts another and returns the recovered log.
 func (s *single) start() *storage.RecoveredLog {
 	s.disk = s.disk.Kill()
-	s.jobs = job.NewHolder(s.disk, storage.Config{LargeAppend: 80, JournalFileBytes: 1 << 16, IndexIntervalBytes: 100})
+	s.jobs = job.NewHolder(vfs.NewCache(s.disk, 100), storage.Config{LargeAppend: 80, JournalFileBytes: 1 << 16, IndexIntervalBytes: 100})
 	res := job.Run(s.jobs, []job.Job{job.Recover{Now: s.at.Wall}, job.Upgrade{}})[0]
 	s.must(res.Err)
 	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.NewestLevel}, &metadata.ProducerIDs{Next: s.nextID}})

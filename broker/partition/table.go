@@ -35,6 +35,8 @@ type Table struct {
 	throttles    throttles
 	maintenance  maintenance
 	cleaner      logCleaner
+	expiries     partialExpiries
+	reclaimer    reclaimer
 	scrubber     scrubber
 	repairs      repairer
 	repairSource repairSource
@@ -84,6 +86,8 @@ func New(cfg Config, rng *rand.Rand) *Table {
 		expireEvery: expireEvery, retentionAt: clock.Never, expireAt: clock.Never, flushAt: clock.Never,
 	}
 	t.cleaner = logCleaner{table: t, wakeAt: clock.Never, scanAt: clock.Never}
+	t.expiries = partialExpiries{table: t, searches: map[storage.LogID]expirySearch{}}
+	t.reclaimer = reclaimer{table: t}
 	t.scrubber = scrubber{table: t}
 	t.repairs = repairer{table: t, wakeAt: clock.Never}
 	t.repairSource = repairSource{table: t}
@@ -117,8 +121,15 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 		t.follower.truncated(j.Log, res, at, out)
 	case job.RaiseStart:
 		t.deletions.startAdvanced(j, res, at, out)
-	case job.Compact, job.Swap, job.StopCompaction, job.Roll:
+	case job.Compact, job.Swap, job.StopCompaction:
 		t.cleaner.done(res, at, out)
+	case job.Roll:
+		t.cleaner.rolled(res, at)
+		t.reclaimer.rolled(res, at, out)
+	case job.FindExpired:
+		t.expiries.done(j, res, at, out)
+	case job.CopyTail, job.Split:
+		t.reclaimer.done(res, at, out)
 	case job.Scrub:
 		t.scrubber.done(j, res, at, out)
 	case job.Inspect:
@@ -131,6 +142,7 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 		t.repairs.turn.done(res, at, out)
 	case job.Space:
 		t.disk.measured(res, at, out)
+		t.reclaimer.next(at, out)
 	}
 }
 

@@ -277,7 +277,11 @@ func (c *coder) result(r *job.Result) {
 		c.view(j.Log, &r.View)
 	case job.Swap:
 		c.view(j.Log, &r.View)
-	case job.Compact:
+	case job.Split:
+		c.view(j.Log, &r.View)
+	case job.FindExpired:
+		number(c, &r.Next)
+	case job.Compact, job.CopyTail:
 		number(c, &r.Progress.ReadBytes)
 		number(c, &r.Progress.WrittenBytes)
 		c.flag(&r.Progress.Swap)

@@ -36,6 +36,8 @@ func nameOf(j job.Job, early bool) name {
 		n.ticket = j.Ticket
 	case job.Lookup:
 		n.ticket = j.Ticket
+	case job.FindExpired:
+		n.ticket = j.Ticket
 	case job.Scrub:
 		n.ticket = j.Ticket
 	case job.Inspect:

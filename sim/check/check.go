@@ -61,6 +61,8 @@ type Checker struct {
 	lostTerm   quorum.Term
 
 	modelled map[metadata.TopicID]bool // see Host.Modelled
+	// spaceWasLow says that some node has measured less than twice its reserve.
+	spaceWasLow bool
 
 	changed []storage.LogID // by metadata that Image has not seen; only if Incremental
 

@@ -152,7 +152,31 @@ func (c *Checker) expiring(n *node, j job.RaiseStart) {
 		return
 	}
 	c.requireLevel(n, j)
-	c.report(n, j.Log, m.Expire(j.Start, c.Host.TopicConfig(n.index(), j.Log.Topic), c.Host.View(n.index(), j.Log)))
+	view, retainedBytes := c.Host.View(n.index(), j.Log), int64(0)
+	if c.spaceWasLow { // otherwise only whole segments expire by size
+		retainedBytes = c.bytesFrom(n, view, j.Start)
+	}
+	c.report(n, j.Log, m.Expire(j.Start, c.Host.TopicConfig(n.index(), j.Log.Topic), view, retainedBytes))
+}
+
+// reserveChangeBytes is the most that a workload adds to the disk reserve.
+const reserveChangeBytes = 2000
+
+// bytesFrom is the size of a log without the batches that its files show to be below an offset.
+func (c *Checker) bytesFrom(n *node, view storage.View, offset record.Offset) (size int64) {
+	files := view.Files()
+	for i, s := range slices.Collect(view.Segments()) {
+		if s.Next <= offset {
+			continue
+		}
+		if size += s.Bytes; s.Base >= offset {
+			continue
+		}
+		for b, rest, err := record.Cut(c.Host.ReadFile(n.index(), files[i])); err == nil && b.NextOffset() <= offset; b, rest, err = record.Cut(rest) {
+			size -= int64(len(b))
+		}
+	}
+	return size
 }
 
 // compacting checks a step of compaction.
@@ -205,7 +229,7 @@ func (c *Checker) audit(n *node, id storage.LogID, view storage.View) *logmodel.
 	return replica
 }
 
-// swapped checks a log in which compaction has replaced segments.
+// swapped checks a log in which compaction or a split has replaced segments.
 func (c *Checker) swapped(n *node, id storage.LogID, view storage.View) {
 	if l := n.life(id); view.Start() != l.ghost.start || view.End() != l.ghost.end() {
 		c.Violate("compaction keeps the offsets of a log", "%s on node %d: [%d, %d) became [%d, %d)", l.name(id), n.id, l.ghost.start, l.ghost.end(), view.Start(), view.End())

@@ -281,7 +281,7 @@ func (c *Checker) Submitted(node int, j job.Job) {
 		c.compacting(c.nodes[node], j.Log, j)
 	case job.Swap:
 		c.compacting(c.nodes[node], j.Log, j)
-	case job.Roll, job.Upgrade:
+	case job.Roll, job.Upgrade, job.CopyTail, job.FindExpired:
 		c.requireLevel(c.nodes[node], j)
 	case job.Truncate:
 		l := c.nodes[node].life(j.Log)
@@ -345,12 +345,17 @@ func (c *Checker) Done(node int, r job.Result) {
 	case job.Space:
 		if r.Err == nil {
 			n.full = r.Space.Total > 0 && r.Space.Free < c.Host.ReserveBytes
+			c.spaceWasLow = c.spaceWasLow || r.Space.Total > 0 && r.Space.Free/2 < c.Host.ReserveBytes+reserveChangeBytes
 		}
 	case job.Flush:
 		if r.Err == nil {
 			n.flushed()
 		}
 	case job.Swap:
+		if r.Err == nil {
+			c.swapped(n, j.Log, r.View)
+		}
+	case job.Split:
 		if r.Err == nil {
 			c.swapped(n, j.Log, r.View)
 		}

@@ -57,6 +57,12 @@ func (c *Camera) Submit(i int, j job.Job) {
 		c.on(&f, j.Log, fmt.Sprintf("from %d", j.From))
 	case job.Swap:
 		c.on(&f, j.Log, "")
+	case job.FindExpired:
+		c.on(&f, j.Log, "")
+	case job.CopyTail:
+		c.on(&f, j.Log, "")
+	case job.Split:
+		c.on(&f, j.Log, "")
 	case job.Compact:
 		if c.on(&f, j.Log, ""); j.Plan != nil {
 			f.Text += fmt.Sprintf(" below %d", j.Plan.Limit)

@@ -33,6 +33,9 @@ type Cleanup struct {
 	OpenFiles int64
 	// ReserveBytes is pawl.disk.reserve.bytes. Zero means no reserve.
 	ReserveBytes int64
+	// LowSpace makes every disk report less than twice the reserve as free, so that the nodes
+	// free parts of segments throughout the run: 0 or 1.
+	LowSpace int64
 	// SnapshotBytes bounds the metadata log, and ChunkBytes the parts in which its
 	// snapshots are sent.
 	SnapshotBytes, ChunkBytes int64
@@ -59,6 +62,7 @@ func (c *Cleanup) fields() []field {
 		{"upgrade", &c.Upgrade, 0, 2},
 		{"open_files", &c.OpenFiles, 0, 1 << 20},
 		{"reserve_bytes", &c.ReserveBytes, 0, 1 << 30},
+		{"low_space", &c.LowSpace, 0, 1},
 		{"snapshot_bytes", &c.SnapshotBytes, 0, 1 << 40},
 		{"snapshot_chunk_bytes", &c.ChunkBytes, 0, 1 << 20},
 		{"extra_journals", &c.ExtraJournals, 0, 100},
@@ -78,6 +82,9 @@ func (c *Config) drawCleanup(seed uint64) {
 		OpenFiles: one(0, 1, 4, 32), ReserveBytes: one(0, 0, 256<<10),
 		SnapshotBytes: one(0, 0, 500, 5000), ChunkBytes: one(0, 256, 1024),
 		ExtraJournals: one(0, 0, 0, 8),
+	}
+	if c.Cleanup.ReserveBytes > 0 && one(0, 1) == 1 {
+		c.Cleanup.LowSpace, c.Cleanup.ReserveBytes = 1, 64<<20 // the writes in flight never reach such a reserve
 	}
 	if c.Lax == 3 { // their syncs would cover the topic that is not synced
 		c.Cleanup.Topics = 0

@@ -199,7 +199,7 @@ type Result struct {
 	Err        error
 	Early      bool                       // of an Append: another result follows
 	Recovered  *storage.Recovered         // Recover
-	View       storage.View               // Append, Truncate, Reset, RaiseStart, Roll, Swap, Patch, SwapRewrite: the log afterwards
+	View       storage.View               // Append, Truncate, Reset, RaiseStart, Roll, Swap, Patch, SwapRewrite, Split: the log afterwards
 	Snapshot   []byte                     // Truncate with Replay: what a checkpoint was given for the log
 	After      []storage.BatchInfo        // Truncate with Replay: batches behind what Snapshot covers
 	Region     storage.Region             // Read
@@ -207,8 +207,8 @@ type Result struct {
 	Found      storage.TimestampOffset    // Lookup; Offset is -1 if there is none
 	Records    []codec.Entry              // Load
 	TxnBatches []TxnBatch                 // Load: the transactional batches, in order
-	Next       record.Offset              // Load, Scrub: the offset after the last batch
-	Progress   storage.CompactionProgress // Compact
+	Next       record.Offset              // Load, Scrub: the offset after the last batch; FindExpired: its result
+	Progress   storage.CompactionProgress // Compact, CopyTail
 	Space      vfs.Space                  // Space
 	Bytes      int64                      // BeginCheckpoint, Recompress: the size of the output; Scrub: bytes read
 	Batch      record.Batch               // Recompress

@@ -202,6 +202,12 @@ func runOne(h *Holder, j Job) Result {
 		r.View, r.Err = st.SwapRewrite()
 	case StopRewrite:
 		r.Err = st.StopRewrite()
+	case FindExpired:
+		r.Next, r.Err = j.View.ExpiredBelow(j.Before, j.RetainBytes)
+	case CopyTail:
+		r.Progress, r.Err = st.CopyTail(j.View, j.MaxBytes, j.Urgent)
+	case Split:
+		r.View, r.Err = st.Split()
 	case Lookup:
 		r.Found, r.Err = j.run()
 	case Recompress:

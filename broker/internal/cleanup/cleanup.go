@@ -47,6 +47,20 @@ func (l Log) ExpiredBelow(now record.Timestamp) (start record.Offset) {
 	return start
 }
 
+// PartlyExpired reports whether the first segment may have records beyond the retention limits,
+// and returns those limits. One that is negative does not apply.
+func (l Log) PartlyExpired(now record.Timestamp) (before record.Timestamp, retainBytes int64, ok bool) {
+	c, size := l.Config, int64(0)
+	if before = record.NoTimestamp; c.RetentionMillis >= 0 && int64(now) > c.RetentionMillis {
+		before = now - record.Timestamp(c.RetentionMillis)
+	}
+	for s := range l.Segments {
+		ok = ok || size == 0 && s.First < before
+		size += s.Bytes
+	}
+	return before, c.RetentionBytes, c.Delete && (ok || c.RetentionBytes >= 0 && size > c.RetentionBytes)
+}
+
 // minInternalRollBytes keeps the segments of a small internal log worth their syncs.
 const minInternalRollBytes = 256 << 10
 

@@ -2,7 +2,7 @@
 // rejected while a reserve is left for metadata, offset commits and cleanup.
 //
 //	free space           consequence
-//	below 2 × reserve    low: retention and file removal do not wait for their timers
+//	below 2 × reserve    low: cleanup does not wait for its timers, and frees parts of segments
 //	below the reserve    full, until 1.25 × reserve is free: no client data is written
 //	below reserve / 2    nothing is appended or compacted
 package diskspace

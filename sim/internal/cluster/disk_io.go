@@ -272,7 +272,7 @@ func (d *diskIO) runRead() {
 	q.jobs = q.jobs[1:]
 	if results, ok := d.run(next); ok && len(results) == 1 {
 		d.lastID++
-		d.reads[d.lastID] = results[0]
+		d.reads[d.lastID] = d.withLowSpace(results[0])
 		d.m.after(d.readDelay(), whatReadDone, d.lastID)
 	}
 }
@@ -281,4 +281,16 @@ func (d *diskIO) deliverRead(id uint64) {
 	r := d.reads[id]
 	delete(d.reads, id)
 	d.m.step(broker.JobDone{Result: r})
+}
+
+// withLowSpace applies swarm.Cleanup.LowSpace to a measurement of the disk.
+func (d *diskIO) withLowSpace(r job.Result) job.Result {
+	cfg := &d.m.cluster.Config.Cleanup
+	if _, measures := r.Job.(job.Space); measures && r.Err == nil && cfg.LowSpace == 1 && cfg.ReserveBytes > 0 {
+		low := cfg.ReserveBytes * 3 / 2
+		if r.Space.Total == 0 || r.Space.Free > low {
+			r.Space.Total, r.Space.Free = 2*low, low
+		}
+	}
+	return r
 }

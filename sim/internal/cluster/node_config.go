@@ -75,7 +75,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	cfg.Monitor = health.Options{Enabled: true, HasReceivers: true, State: m.monitorState}
 	cfg.Quorum.MaxLogBytes = cmp.Or(run.Cleanup.SnapshotBytes, cfg.Quorum.MaxLogBytes)
 	cfg.Quorum.SnapshotChunkBytes = cmp.Or(int(run.Cleanup.ChunkBytes), cfg.Quorum.SnapshotChunkBytes)
-	cfg.Partition.MaxLag = Millis(run.LagMillis)
+	cfg.Partition.MaxLag, cfg.Partition.SplitStepBytes = Millis(run.LagMillis), 4*run.Cleanup.BufferBytes
 	cfg.CheckpointBytes, cfg.SnapshotEntries = run.CheckpointBytes, uint64(run.SnapshotEntries)
 	for _, o := range c.Observers {
 		o.Starting(m, &cfg)

@@ -8,8 +8,9 @@ import (
 
 // Expire checks a leader's decision to delete everything below start. Each record
 // must be older than retention.ms, or the segments after its own must hold at
-// least retention.bytes.
-func (l *Log) Expire(start record.Offset, c metadata.TopicConfig, view storage.View) *Failure {
+// least retention.bytes. If part of a segment may expire, retainedBytes is the size of the
+// log from start on, which counts too.
+func (l *Log) Expire(start record.Offset, c metadata.TopicConfig, view storage.View, retainedBytes int64) *Failure {
 	if start <= l.Deletable {
 		return nil
 	}
@@ -25,7 +26,7 @@ func (l *Log) Expire(start record.Offset, c metadata.TopicConfig, view storage.V
 		if r.Offset < l.Deletable || r.Offset >= start || l.mayBeCompacted(r) || c.RetentionMillis >= 0 && age >= c.RetentionMillis {
 			continue
 		}
-		if after := bytesAfter(view, r.Offset); c.RetentionBytes < 0 || after < c.RetentionBytes {
+		if after := max(bytesAfter(view, r.Offset), retainedBytes); c.RetentionBytes < 0 || after < c.RetentionBytes {
 			return fail(CheckRetention, "a record within retention is deleted: offset %d is %d ms old with %d bytes after its segment, retention is %d ms and %d bytes",
 				r.Offset, age, after, c.RetentionMillis, c.RetentionBytes)
 		}

@@ -1,0 +1,130 @@
+package partition
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+const (
+	defaultSplitStepBytes = 64 << 20
+	// reclaimScanEvery is the pause between two searches for deleted records, and reclaimBackoff
+	// that after a failure.
+	reclaimScanEvery = time.Second
+	reclaimBackoff   = 10 * time.Second
+)
+
+// reclaimer frees the deleted records that share a segment with retained ones, while the disk is
+// low on space. Every replica does so for its own log, by splitting that segment in steps; see
+// storage.Store.CopyTail. The node runs one step at a time, each after a measurement of the disk.
+type reclaimer struct {
+	table   *Table
+	queue   []*Partition // logs whose first segment has deleted records, the best first
+	scanAt  clock.Instant
+	current *Partition // the log with an outstanding CopyTail or Split
+}
+
+// next starts a step if one is due.
+func (r *reclaimer) next(at Moment, out *Out) {
+	t := r.table
+	if !t.disk.Low() || t.maintenance.stopped || !t.cleanupEnabled() || t.cleaner.filesPinned() {
+		r.queue = nil
+		return
+	}
+	if r.current != nil || len(t.cleaner.rolling) > 0 {
+		return
+	}
+	if len(r.queue) == 0 && at.Now >= r.scanAt {
+		r.scan(at.Now)
+	}
+	for len(r.queue) > 0 {
+		p := r.queue[0]
+		if first, ok := r.partlyDeleted(p); !ok {
+			r.queue = r.queue[1:]
+		} else if first.Active {
+			t.cleaner.roll(p, out)
+			return
+		} else {
+			r.current, r.queue = p, r.queue[1:]
+			t.cleaner.abandon(p)
+			out.Jobs = append(out.Jobs, job.CopyTail{Log: p.log(), View: p.view, MaxBytes: r.stepBytes(), Urgent: t.disk.Full()})
+			return
+		}
+	}
+}
+
+// scan queues the logs by the share of their first segment's offsets that is deleted.
+func (r *reclaimer) scan(now clock.Instant) {
+	r.scanAt = now.Add(reclaimScanEvery)
+	share := map[*Partition]uint64{}
+	for _, p := range r.table.sorted() {
+		if first, ok := r.partlyDeleted(p); ok {
+			share[p], _ = bits.Div64(uint64(p.view.Start()-first.Base), 0, uint64(first.Next-first.Base))
+			r.queue = append(r.queue, p)
+		}
+	}
+	slices.SortStableFunc(r.queue, func(a, b *Partition) int { return cmp.Compare(share[b], share[a]) })
+}
+
+// partlyDeleted returns the first segment of p, if it can be split and the log starts within it.
+func (r *reclaimer) partlyDeleted(p *Partition) (storage.SegmentInfo, bool) {
+	if r.table.partition(p.log()) == p && p.offline == nil && !p.resetting && p.damage() == nil {
+		for first := range p.view.Segments() {
+			return first, first.Base < p.view.Start() && p.view.Start() < first.Next
+		}
+	}
+	return storage.SegmentInfo{}, false
+}
+
+// stepBytes is how much a step may copy. A step can hold twice that. It leaves half of the space
+// on a full disk for offset commits, and avoids filling one that is only low.
+func (r *reclaimer) stepBytes() int64 {
+	d := &r.table.disk
+	room := d.Free() / 4
+	if !d.Full() {
+		room = max(d.Usable()/2, d.Reserve()/16)
+	}
+	return max(min(room, cmp.Or(r.table.cfg.SplitStepBytes, defaultSplitStepBytes)), 1)
+}
+
+// rolled takes the result of any job.Roll.
+func (r *reclaimer) rolled(res job.Result, at Moment, out *Out) {
+	if res.Err != nil {
+		r.queue = nil
+	} else if len(r.queue) > 0 {
+		r.next(at, out)
+	}
+}
+
+// done takes the result of a CopyTail or a Split.
+func (r *reclaimer) done(res job.Result, at Moment, out *Out) {
+	t, p := r.table, r.current
+	if res.Err == nil && res.Progress.Swap {
+		out.Jobs = append(out.Jobs, job.Split{Log: p.log()}) // even if p was dropped: it removes the copy then
+		return
+	}
+	r.current = nil
+	open := t.partition(p.log()) == p
+	switch _, split := res.Job.(job.Split); {
+	case !open || errors.Is(res.Err, storage.ErrGone), res.Err == nil && !split:
+		r.next(at, out)
+	case res.Err != nil:
+		r.scanAt = at.Now.Add(reclaimBackoff)
+		out.Lines = append(out.Lines, Line{slog.LevelWarn, "cannot free deleted records; add space, or delete whole segments or topics",
+			append(p.attrs(), slog.String("err", res.Err.Error()))})
+		t.readFailed(p, res.Err, at, out)
+	default:
+		if freed := p.view.Size() - res.View.Size(); freed > 0 {
+			out.Lines = append(out.Lines, Line{slog.LevelInfo, "freed deleted records", append(p.attrs(), slog.Int64("bytes", freed))})
+		}
+		p.view, r.queue, r.scanAt = res.View, nil, at.Now
+		t.disk.Remeasure(at.Now)
+	}
+}

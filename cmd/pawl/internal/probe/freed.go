@@ -1,0 +1,85 @@
+package probe
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+const (
+	// freeWait is how long Freed waits for a full broker to free part of a segment.
+	freeWait = 5 * time.Second
+	freePoll = 100 * time.Millisecond
+)
+
+// Sizes has the sizes of a partition's replicas at one time.
+type Sizes struct {
+	topic     string
+	partition int32
+	byNode    map[int32]replicaSize
+}
+
+type replicaSize struct {
+	bytes    int64
+	diskFull bool
+}
+
+// MeasureReplicas returns the sizes of the replicas that respond within Timeout. There are none
+// without permission to describe the cluster.
+func MeasureReplicas(ctx context.Context, admin *kadm.Client, topic string, partition int32) Sizes {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	var set kadm.TopicsSet
+	set.Add(topic, partition)
+	all, _ := admin.DescribeAllLogDirs(ctx, set) // it has the responses of the other brokers
+	s := Sizes{topic, partition, map[int32]replicaSize{}}
+	all.Each(func(dir kadm.DescribedLogDir) {
+		if p, ok := dir.Topics.Lookup(topic, partition); ok {
+			s.byNode[dir.Broker] = replicaSize{p.Size, dir.UsableBytes == 0}
+		}
+	})
+	return s
+}
+
+// Freed is by how much a partition has shrunk, summed over the replicas that were measured.
+type Freed struct {
+	Bytes          int64 `json:"freed_bytes"`
+	RemainingBytes int64 `json:"remaining_bytes"`
+	Replicas       int   `json:"replicas"`
+}
+
+// Freed measures the replicas again, after records were deleted. It returns nil if no replica
+// responded both times.
+func (before Sizes) Freed(ctx context.Context, admin *kadm.Client) (freed *Freed) {
+	for deadline := time.Now().Add(freeWait); len(before.byNode) > 0; {
+		f, pending := Freed{}, false
+		for node, now := range MeasureReplicas(ctx, admin, before.topic, before.partition).byNode {
+			if was, ok := before.byNode[node]; ok {
+				f = Freed{f.Bytes + max(was.bytes-now.bytes, 0), f.RemainingBytes + now.bytes, f.Replicas + 1}
+				pending = pending || now.diskFull && now.bytes > 0
+			}
+		}
+		if f.Replicas > 0 {
+			freed = &f
+		}
+		if !pending || time.Now().After(deadline) {
+			break
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(freePoll):
+		}
+	}
+	return freed
+}
+
+// String says what was freed and, if nothing was, when that will happen.
+func (f *Freed) String() string {
+	const mib = 1 << 20
+	if f.Bytes == 0 && f.RemainingBytes > 0 {
+		return "freed nothing yet: deleted records are freed with their whole segment, or sooner by a broker whose disk is nearly full"
+	}
+	return fmt.Sprintf("freed %.1f MiB, and %.1f MiB remain (replicas: %d)", float64(f.Bytes)/mib, float64(f.RemainingBytes)/mib, f.Replicas)
+}

@@ -1,0 +1,213 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/bits"
+	"slices"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// Deleted records that share a segment with retained ones are freed by splitting it. Each step
+// copies the end of the segment to a new one and truncates the file, so it needs little space
+// however large the segment is. The last step leaves only deleted records, and removes the file.
+
+const (
+	// maxSplitSteps bounds the segments that one segment becomes.
+	maxSplitSteps = 256
+	// splitCostRatio is how many bytes may be copied to free one, unless that is urgent.
+	splitCostRatio = 4
+	// maxFolioBytes is the largest unit of the page cache. Truncating within a unit zeroes the
+	// rest of it in place, even if sendfile has queued it on a socket.
+	maxFolioBytes = 2 << 20
+)
+
+// A split is a copy of the end of a log's first segment. No log refers to it before Store.Split.
+type split struct {
+	input  *segment
+	output *segmentWriter
+	// last is the entry of the last run that stays in the input, which has entries runs then.
+	last    indexEntry
+	entries int64
+	align   int64 // the input file is truncated to a multiple of it
+}
+
+var errNoSplit = errors.New("no split is in progress")
+
+// CopyTail copies about maxBytes of retained batches from the end of the first segment of v, if
+// that is sealed and its deleted records are worth the copying. Any are if urgent is set. When the
+// result has Swap, Split must be called next.
+//
+// It may run beside everything except Compact, Rewrite, Split and Close. The store stays usable
+// after ErrGone, ErrNoSpace, ErrUnread and a *DamageError.
+func (s *Store) CopyTail(v View, maxBytes int64, urgent bool) (progress CompactionProgress, err error) {
+	if err := s.usable(); err != nil || v.s == nil || len(v.s.segments) == 0 {
+		return progress, err
+	}
+	assert.That(s.split == nil, "storage: a split begins before the last has ended")
+	p := v.s.part(0)
+	sp, err := planSplit(p, v.s.start, maxBytes, urgent)
+	if sp == nil {
+		return progress, err
+	}
+	if err = sp.copy(s, p, &progress); err == nil {
+		s.split, progress.Swap = sp, true
+		return progress, nil
+	}
+	if !errors.Is(err, ErrGone) && !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrUnread) && !errors.As(err, new(*DamageError)) {
+		return progress, s.fail(err)
+	}
+	if sp.output != nil {
+		if failed := s.fail(sp.output.remove()); failed != nil {
+			err = failed
+		}
+	}
+	return progress, err
+}
+
+// planSplit chooses the run at which to split. It returns nil if there is nothing to do.
+func planSplit(p part, start record.Offset, maxBytes int64, urgent bool) (*split, error) {
+	ix := p.reader()
+	first, e, err := ix.locate(start)
+	if err != nil {
+		return nil, unreadable(p.unlessGone(err))
+	}
+	switch deleted, retained := e.pos, p.size-e.pos; {
+	case deleted == 0, !urgent && retained > splitCostRatio*deleted:
+		return nil, nil
+	case retained/maxSplitSteps >= maxBytes:
+		return nil, fmt.Errorf("too little space to copy the %d retained bytes of %s: %w", retained, p.seg.name(), ErrNoSpace)
+	}
+	at, _, err := ix.firstWhere(func(e indexEntry) bool { return p.size-e.pos <= maxBytes })
+	sp := &split{input: p.seg, entries: max(min(at, ix.total()-1), first), align: min(int64(1)<<(bits.Len64(uint64(maxBytes))-1), maxFolioBytes)}
+	if err == nil {
+		sp.last, err = ix.entry(sp.entries - 1)
+	}
+	if err != nil {
+		return nil, unreadable(p.unlessGone(err))
+	}
+	return sp, nil
+}
+
+// copy verifies the runs that follow sp.last, and makes a durable segment of them.
+func (sp *split) copy(s *Store, p part, progress *CompactionProgress) error {
+	scanner := segmentScanner{index: p.reader(), next: sp.entries}
+	for synced := int64(0); !scanner.done(); {
+		buf, err := scanner.read(readAheadBytes)
+		if err != nil {
+			return unreadable(err)
+		}
+		if progress.ReadBytes += int64(len(buf)); sp.output == nil {
+			sp.output = s.newSegmentWriter(&segment{log: p.seg.log, base: scanner.runs[0].first}, nil, readAheadBytes, &progress.WrittenBytes)
+		}
+		for len(buf) > 0 {
+			var b record.Batch
+			b, buf, _ = record.Peek(buf)
+			sp.output.append(b)
+		}
+		if err := sp.output.flush(); err != nil {
+			return err
+		}
+		if progress.WrittenBytes-synced >= rewriteStepBytes { // a backlog would delay the journal's syncs
+			if synced, err = progress.WrittenBytes, sp.output.syncWritten(); err != nil {
+				return err
+			}
+		}
+	}
+	sp.output.consumed(p.seg)
+	_, err := sp.output.finish()
+	return err
+}
+
+// Split durably makes the output of CopyTail a segment of its log, and frees the bytes that it
+// replaces. No journal record describes that change, so it is committed by a checkpoint.
+//
+// After ErrGone, ErrNoSpace or ErrUnread the log is unchanged. The split has ended either way.
+func (s *Store) Split() (View, error) {
+	if err := s.usable(); err != nil {
+		return View{}, err
+	}
+	sp := s.split
+	if s.split = nil; sp == nil {
+		return View{}, errNoSplit
+	}
+	head, err := s.commitSplit(sp)
+	if err != nil {
+		if s.usable() == nil {
+			if failed := s.fail(sp.output.remove()); failed != nil {
+				err = failed
+			}
+		}
+		return View{}, err
+	}
+	sp.input.gone.Store(true)
+	if head == nil {
+		assert.Reached("storage: deleted records freed by a split")
+		err = s.removeAll([]string{sp.input.name(), sp.input.indexName()})
+	} else {
+		assert.Reached("storage: segment shortened by a split")
+		err = shorten(head, sp.align)
+	}
+	if err != nil {
+		return View{}, s.fail(err)
+	}
+	return View{s.logs[sp.input.log].view}, nil
+}
+
+// commitSplit returns what is left of the input, or nil if all of that is deleted.
+func (s *Store) commitSplit(sp *split) (head *segment, err error) {
+	in, tail := sp.input, sp.output.state.active
+	l := s.logs[in.log]
+	if l == nil || l.view.damage != nil || len(l.view.segments) == 0 || l.view.segments[0] != in {
+		return nil, fmt.Errorf("split %s: %w", in.name(), ErrGone)
+	}
+	if s.waiting() {
+		return nil, fmt.Errorf("split %s: no checkpoint is possible: %w", in.name(), ErrUnread)
+	}
+	before, after := l.view, *l.view
+	after.segments = slices.Concat([]*segment{tail}, before.segments[1:])
+	if tail.base > after.start {
+		head = in.cutTo(sp.last.end(), tail.base, sp.entries, sp.last.maxTime, in.times)
+		after.segments = slices.Insert(after.segments, 0, head)
+	}
+	// The lock keeps a concurrent FinishCheckpoint from taking this checkpoint and its outcome.
+	s.finishing.Lock()
+	defer s.finishing.Unlock()
+	l.view, s.upgraded = &after, true
+	if err = s.BeginCheckpoint(nil); err == nil {
+		err = s.finishBegun()
+	}
+	if err != nil {
+		l.view = before
+	}
+	return head, err
+}
+
+// shorten frees the ends of a segment's files. Recovery does the same, so it needs no sync.
+func shorten(g *segment, align int64) error {
+	if err := truncateFile(g.open, (g.size+align-1)/align*align); err != nil {
+		return fmt.Errorf("truncate %s: %w", g.name(), err)
+	}
+	if err := truncateFile(g.openIndex, g.entries*entrySize); err != nil {
+		return fmt.Errorf("truncate %s: %w", g.indexName(), err)
+	}
+	return nil
+}
+
+// truncateFile leaves a file that is missing or shorter than size to the scrub.
+func truncateFile(open func() (vfs.File, error), size int64) error {
+	f, err := open()
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if length, err := f.Size(); err != nil || length <= size {
+		return err
+	}
+	return f.Truncate(size)
+}
