@@ -13,7 +13,7 @@ type Severity string
 
 // The severities.
 const (
-	Critical Severity = "critical" // clients are affected
+	Critical Severity = "critical" // clients or data are affected, or at immediate risk
 	Warning  Severity = "warning"  // redundancy or headroom is reduced
 )
 
@@ -54,6 +54,8 @@ type Problem struct {
 	Cause    string   `json:"cause,omitempty"`
 	NextStep string   `json:"nextStep,omitempty"`
 	Evidence []string `json:"evidence,omitempty"`
+	// AffectsClients is set if some requests fail because of the problem.
+	AffectsClients bool `json:"affectsClients,omitempty"`
 }
 
 // State is the state of an alert.

@@ -34,6 +34,7 @@ const (
 	UncleanElection    Kind = "unclean-election"
 	CorruptionRepaired Kind = "corruption-repaired"
 	DiskLow            Kind = "disk-low"
+	DiskSlow           Kind = "disk-slow"
 	ConsumerLag        Kind = "consumer-lag"
 	LongTransaction    Kind = "long-transaction"
 	CompactionFailing  Kind = "compaction-failing"
@@ -80,6 +81,7 @@ func DefaultRules() []Rule {
 		{Kind: UncleanElection, Severity: Critical, Notice: true, Doc: "a replica that was not in sync became leader in the last 10 minutes"},
 		{Kind: CorruptionRepaired, Notice: true, Doc: "a node found corruption in the last 10 minutes, and has none left"},
 		{Kind: DiskLow, Notice: true, ForMs: minute, Threshold: 15, Unit: "percent", Doc: "free disk space is below the threshold"},
+		{Kind: DiskSlow, Notice: true, Threshold: 800, Unit: "percent of expected", Doc: "a disk is many times slower than usual"},
 		{Kind: ConsumerLag, Notice: true, ForMs: 5 * minute, Threshold: 100_000, Unit: "records", Doc: "a group's lag in a partition is above the threshold"},
 		{Kind: LongTransaction, Notice: true, ForMs: minute, Threshold: 1200, Unit: "seconds", Doc: "a transaction has been open for longer than the threshold"},
 		{Kind: CompactionFailing, Notice: true, ForMs: 15 * minute, Doc: "no compaction pass has succeeded since one failed in the last hour"},

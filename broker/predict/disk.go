@@ -16,7 +16,18 @@ type diskDetector struct {
 	bytes        int64 // cumulative
 	peersPercent int64
 	trigger      Trigger
+	// slow finds a large slowdown, without waiting to see whether it lasts as trigger does.
+	slow      Trigger
+	slowLevel int64
 }
+
+const (
+	// DefaultSlowDiskPercent is the default level of Predictor.SlowDisk. It leaves room for noise
+	// below a tenfold slowdown.
+	DefaultSlowDiskPercent = 800
+	// slowHold and the window in which a slowdown begins make five.
+	slowHold = 4
+)
 
 func (d *diskDetector) observe(w window, disk *telemetry.Disk, peers []Summary, t Threshold) int64 {
 	score, load := int64(NoScore), w.perSecond(disk.AppendBytes-d.bytes)
@@ -32,6 +43,7 @@ func (d *diskDetector) observe(w window, disk *telemetry.Disk, peers []Summary, 
 		score = discount(d.latency.percent, d.peersPercent)
 	}
 	d.trigger.Observe(score, t)
+	d.slow.Observe(score, Threshold{Level: d.slowLevel, Hold: slowHold})
 	return score
 }
 
@@ -39,10 +51,18 @@ func (d *diskDetector) describe(node metadata.NodeID) []Forecast {
 	if d.latency.percent == 0 && !d.trigger.firing {
 		return nil
 	}
-	return []Forecast{{
-		Kind: SlowDisk, Firing: d.trigger.firing, ETAMillis: -1,
+	return []Forecast{d.forecast(node, &d.trigger)}
+}
+
+func (d *diskDetector) forecast(node metadata.NodeID, t *Trigger) Forecast {
+	f := Forecast{
+		Kind: SlowDisk, Node: node, Firing: t.firing, ETAMillis: -1,
 		Cause:    fmt.Sprintf("the disk of node %d %s", node, d.latency.verdict()),
 		NextStep: fmt.Sprintf("check the device, its I/O limits and other processes that use it; before replacing it, run `pawl cluster drain %d`", node),
 		Evidence: d.latency.evidence(d.peersPercent),
-	}}
+	}
+	if t.recovering && d.latency.percent <= abnormalPercent {
+		f.recovered("a disk was slow", fmt.Sprintf("the disk of node %d has recovered from a slowdown", node))
+	}
+	return f
 }

@@ -49,16 +49,24 @@ type Forecast struct {
 	Topic  string          `json:"topic,omitempty"`
 	Firing bool            `json:"firing"`
 	// ETAMillis is the time until the failure, or -1 if none is forecast.
-	ETAMillis int64      `json:"eta_ms"`
-	Cause     string     `json:"cause"`
-	NextStep  string     `json:"next_step"`
-	Evidence  []Evidence `json:"evidence"`
+	ETAMillis int64 `json:"eta_ms"`
+	// Headline replaces the description of the alert once the failure has happened or the signs
+	// of it are gone.
+	Headline string     `json:"headline,omitempty"`
+	Cause    string     `json:"cause"`
+	NextStep string     `json:"next_step"`
+	Evidence []Evidence `json:"evidence"`
 }
 
 // Evidence is one measurement behind a forecast.
 type Evidence struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`
+}
+
+// recovered rewords a warning that only waits for its trigger to resolve.
+func (f *Forecast) recovered(headline, cause string) {
+	f.Headline, f.Cause, f.NextStep = headline, cause, "none; the warning ends unless the problem returns"
 }
 
 func etaMillis(windows int64, window time.Duration) int64 {

@@ -48,6 +48,15 @@ type groupRisk struct {
 	position  position
 }
 
+// lost is how many offsets were deleted before the group committed them. A single one may be a
+// transaction marker, and does not count.
+func (pos *position) lost(logStart int64) int64 {
+	if n := logStart - pos.committed; n > 1 {
+		return n
+	}
+	return 0
+}
+
 func (f *lagForecaster) observe(w window, s *telemetry.Sample, commits []Commit, t Threshold) int64 {
 	if f.round++; f.positions == nil {
 		f.positions, f.groups = map[positionKey]*position{}, map[string]*groupRisk{}
@@ -67,6 +76,9 @@ func (f *lagForecaster) observe(w window, s *telemetry.Sample, commits []Commit,
 	for name, g := range f.groups { //pawl:unordered groups are independent, and min and or commute
 		if g.round != f.round {
 			g.eta = Never
+		}
+		if g.eta == 0 && g.position.lost(g.logStart) > 0 { // a loss that has happened needs no confirmation
+			g.trigger.count = t.Hold
 		}
 		f.firing, soonest = g.trigger.Observe(g.eta, t) || f.firing, min(soonest, g.eta)
 		if g.eta == Never && g.trigger.count == 0 {
@@ -92,9 +104,14 @@ func (f *lagForecaster) track(w window, c Commit, p *telemetry.Partition) {
 		pos.consumed.observe(w.perWindow(min(c.Offset, p.HighWatermark) - pos.committed))
 		pos.produced.observe(w.perWindow(p.HighWatermark - pos.end))
 	}
+	stalled := pos.round > 0 && c.Offset == pos.committed
 	pos.committed, pos.end, pos.round = min(c.Offset, p.HighWatermark), p.HighWatermark, f.round
 
 	eta := pos.timeToLoss(w, p)
+	lost := pos.lost(p.LogStart)
+	if stalled && lost > 0 {
+		eta = 0
+	}
 	if eta == Never {
 		return
 	}
@@ -103,7 +120,7 @@ func (f *lagForecaster) track(w window, c Commit, p *telemetry.Partition) {
 		g = &groupRisk{}
 		f.groups[c.Group] = g
 	}
-	if g.round != f.round || eta < g.eta {
+	if g.round != f.round || eta < g.eta || eta == 0 && lost > g.position.lost(g.logStart) {
 		*g = groupRisk{trigger: g.trigger, round: f.round, eta: eta, topic: p.Topic, partition: p.Index, logStart: p.LogStart, position: *pos}
 	}
 }
@@ -134,16 +151,10 @@ func (f *lagForecaster) describe(window time.Duration) (forecasts []Forecast) {
 	for _, name := range names[:min(len(names), maxGroupForecasts)] {
 		g := f.groups[name]
 		pos, partition := &g.position, fmt.Sprintf("%s-%d", g.topic, g.partition)
-		verdict := fmt.Sprintf("will lose unread records of %s to retention in about %s", partition, formatWindows(g.eta, window))
-		switch g.eta {
-		case 0:
-			verdict = "has unread records beyond the retention limit of " + partition
-		case Never:
-			verdict = "was recently close to the retention limit of " + partition
-		}
-		forecasts = append(forecasts, Forecast{
+		subject := fmt.Sprintf("group %q ", name)
+		forecast := Forecast{
 			Kind: RetentionLoss, Group: name, Topic: g.topic, Firing: g.trigger.firing, ETAMillis: etaMillis(g.eta, window),
-			Cause:    fmt.Sprintf("group %q %s", name, verdict),
+			Cause:    subject + fmt.Sprintf("will lose unread records of %s to retention in about %s", partition, formatWindows(g.eta, window)),
 			NextStep: "restart or add consumers, raise the topic's retention, or delete the group if it is unused",
 			Evidence: []Evidence{
 				{"lag", fmt.Sprintf("%d records", pos.end-pos.committed)},
@@ -151,7 +162,21 @@ func (f *lagForecaster) describe(window time.Duration) (forecasts []Forecast) {
 				{"produced", formatHundredths(perSecond(mulDiv(pos.produced.fast, 100, 1), window)) + " records/s"},
 				{"consumed", formatHundredths(perSecond(mulDiv(pos.consumed.fast, 100, 1), window)) + " records/s"},
 			},
-		})
+		}
+		switch lost := pos.lost(g.logStart); {
+		case g.eta == 0 && lost > 0:
+			forecast.Headline = "a group has lost unread records"
+			forecast.Cause = subject + fmt.Sprintf("has lost %d unread records of %s: offsets %d to %d were deleted", lost, partition, pos.committed, g.logStart-1)
+		case g.eta == 0:
+			forecast.Cause = subject + "has unread records beyond the retention limit of " + partition
+		case g.eta == Never && lost > 0:
+			forecast.recovered("a group has lost unread records", subject+"recently lost unread records of "+partition+", and is losing no more")
+		case g.eta == Never:
+			forecast.recovered("a group was close to losing unread records", subject+"is no longer close to the retention limit of "+partition)
+		case g.trigger.recovering:
+			forecast.recovered("a group was close to losing unread records", forecast.Cause)
+		}
+		forecasts = append(forecasts, forecast)
 	}
 	return forecasts
 }

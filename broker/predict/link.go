@@ -123,7 +123,9 @@ func (d *linkDetector) describe(node metadata.NodeID) []Forecast {
 		NextStep: "check the network path between the two nodes for packet loss and congestion",
 		Evidence: l.evidence(d.peersPercent),
 	}
-	if d.allLinks.firing {
+	if d.anyLink.recovering && l.percent <= abnormalPercent {
+		f.recovered("a network link was slow", fmt.Sprintf("the links of node %d have recovered from a slowdown", node))
+	} else if d.allLinks.firing {
 		f.Cause += ", and the node's other links are slow too"
 		f.NextStep = fmt.Sprintf("check the network interface, switch port and CPU load of node %d", node)
 	}

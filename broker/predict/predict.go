@@ -70,7 +70,7 @@ type Predictor struct {
 
 // New returns a Predictor without history.
 func New(cfg Config) *Predictor {
-	p := &Predictor{cfg: cfg}
+	p := &Predictor{cfg: cfg, disk: diskDetector{slowLevel: DefaultSlowDiskPercent}}
 	for kind := range p.scores {
 		p.scores[kind] = NoScore
 	}
@@ -79,6 +79,16 @@ func New(cfg Config) *Predictor {
 
 // SetThresholds replaces the thresholds from the next window on.
 func (p *Predictor) SetThresholds(t Thresholds) { p.cfg.Thresholds = t }
+
+// SetSlowDiskPercent replaces the level of SlowDisk from the next window on.
+func (p *Predictor) SetSlowDiskPercent(percent int64) { p.disk.slowLevel = percent }
+
+// SetDiskFull keeps the forecast of disk space true between two windows. It reports whether
+// the forecast has changed.
+func (p *Predictor) SetDiskFull(full bool) (changed bool) {
+	changed, p.space.full = p.space.full != full, full
+	return changed
+}
 
 // Due reports whether a window has ended. It tolerates jitter in the caller's timer.
 func (p *Predictor) Due(uptime time.Duration) bool {
@@ -126,6 +136,15 @@ func (p *Predictor) Firing(kind Kind) bool {
 		SlowDisk: p.disk.trigger.firing, SlowLink: p.links.anyLink.firing,
 		IOErrors: p.ioErrors.trigger.firing, Restarts: p.crashes.trigger.firing,
 	}[kind]
+}
+
+// SlowDisk reports whether the disk has been many times slower than expected for a few windows.
+// That is a measurement and no prediction: the slowdown may be brief, so it does not count as Degraded.
+func (p *Predictor) SlowDisk() (Forecast, bool) {
+	if !p.disk.slow.firing {
+		return Forecast{}, false
+	}
+	return p.disk.forecast(p.cfg.Node, &p.disk.slow), true
 }
 
 // Degraded reports whether another node would be a better leader. A single slow link

@@ -20,10 +20,12 @@ type spaceForecaster struct {
 	otherBytes int64
 	totalBytes int64
 	trigger    Trigger
+	full       bool // now, which may be later than the latest forecast
 
 	// The latest forecast.
 	eta, usableBytes, writeRate int64
 	growthBytes                 int64 // over span
+	wasFull                     bool
 	fastestTopic                string
 }
 
@@ -41,7 +43,7 @@ type logRate struct {
 }
 
 func (f *spaceForecaster) observe(w window, s *telemetry.Sample, t Threshold) int64 {
-	f.eta = NoScore
+	f.eta, f.full, f.wasFull = NoScore, s.Disk.Full, s.Disk.Full
 	if s.Disk.TotalBytes > 0 {
 		models := f.measure(w, s)
 		f.eta = firstWindow(func(t int64) bool { return f.growth(models, t) >= f.usableBytes })
@@ -91,6 +93,9 @@ func (f *spaceForecaster) measure(w window, s *telemetry.Sample) (models []logMo
 		f.other.observe(w.perWindow(otherBytes - f.otherBytes))
 	}
 	f.otherBytes, f.totalBytes, f.usableBytes = otherBytes, s.Disk.TotalBytes, max(s.Disk.FreeBytes-s.Disk.ReserveBytes, 0)
+	if s.Disk.Full { // it takes no writes until it has more space than the reserve
+		f.usableBytes = 0
+	}
 	return models
 }
 
@@ -146,13 +151,6 @@ func (f *spaceForecaster) describe(node metadata.NodeID, window time.Duration) [
 	if f.round == 0 || f.eta == NoScore || f.other.count < warmup && !f.trigger.firing {
 		return nil
 	}
-	verdict := "will be full in about " + formatWindows(f.eta, window)
-	switch f.eta {
-	case 0:
-		verdict = "is full"
-	case Never:
-		verdict = "will not fill within " + formatWindows(horizon, window) + " at the current rate"
-	}
 	evidence := []Evidence{
 		{"usable space", formatBytes(f.usableBytes) + " of " + formatBytes(f.totalBytes)},
 		{"log writes", formatBytes(perSecond(f.writeRate, window)) + "/s"},
@@ -162,9 +160,24 @@ func (f *spaceForecaster) describe(node metadata.NodeID, window time.Duration) [
 	if f.fastestTopic != "" {
 		evidence = append(evidence, Evidence{"fastest growing topic", f.fastestTopic})
 	}
-	return []Forecast{{
+	subject := fmt.Sprintf("the disk of node %d ", node)
+	forecast := Forecast{
 		Kind: DiskFull, Firing: f.trigger.firing, ETAMillis: etaMillis(f.eta, window), Evidence: evidence,
-		Cause:    fmt.Sprintf("the disk of node %d %s", node, verdict),
+		Cause:    subject + "will be full in about " + formatWindows(f.eta, window),
 		NextStep: "lower retention.ms or retention.bytes, add space, or add a node and run `pawl cluster rebalance`",
-	}}
+	}
+	if f.eta == Never {
+		forecast.Cause = subject + "will not fill within " + formatWindows(horizon, window) + " at the current rate"
+	}
+	switch {
+	case f.full || f.eta == 0 && !f.wasFull:
+		forecast.Headline, forecast.Cause, forecast.ETAMillis = "a disk is full", subject+"is full", 0
+		evidence[0].Value = "none of " + formatBytes(f.totalBytes)
+	case f.eta == 0:
+		forecast.ETAMillis, forecast.Evidence = -1, evidence[1:]
+		forecast.recovered("a disk was full", subject+"has space again")
+	case f.trigger.recovering:
+		forecast.recovered("a disk was filling up", forecast.Cause)
+	}
+	return []Forecast{forecast}
 }

@@ -40,6 +40,8 @@ type Trigger struct {
 	count      int64
 	unmeasured int64
 	firing     bool
+	// recovering is set while it fires although the last score was good.
+	recovering bool
 }
 
 // Observe takes the score of a window and reports whether the trigger is firing.
@@ -63,5 +65,6 @@ func (t *Trigger) Observe(score int64, threshold Threshold) bool {
 		t.count = max(t.count-1, 0)
 	}
 	t.firing = t.count > 0 && (t.firing || t.count == threshold.Hold)
+	t.recovering = t.firing && !bad && score != NoScore
 	return t.firing
 }

@@ -71,7 +71,7 @@ groups:
         expr: pawl_disk_full == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} rejects produce requests because its disk is full."
+          summary: "{{ $labels.instance }} has a full disk and takes no produced records."
           description: "Delete topics, lower retention or add space."
 
       - alert: PawlDiskLow

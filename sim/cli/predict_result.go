@@ -18,6 +18,7 @@ type predictResult struct {
 	NodeDays          float64      `json:"node_days"`
 	SimulatedNodeDays float64      `json:"simulated_node_days"` // by the nodes' clocks
 	Rows              []predictRow `json:"rows"`
+	BenignSlowDisks   int64        `json:"benign_disk_slow_alerts"`
 }
 
 type predictRow struct {
@@ -37,6 +38,7 @@ type predictRow struct {
 func newPredictResult(o *predictOptions, report *evaluation.Report) *predictResult {
 	r := &predictResult{Backend: o.backend, TuneSeeds: o.tune, Seeds: o.report, Load: o.load, NodeDays: float64(report.NodeMinutes) / evaluation.Day}
 	r.SimulatedNodeDays = r.NodeDays * predictBackends[o.backend].minute.Minutes()
+	r.BenignSlowDisks = report.BenignSlowDisks
 	var totals [evaluation.Methods]evaluation.Tally
 	for kind := range predict.Kinds {
 		for method := range evaluation.Methods {
@@ -85,5 +87,6 @@ func (r *predictResult) print(out io.Writer) error {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d/%d\t%d\t%s\t%s\t%.4f\t%d min\t%d min\n", row.Kind, row.Method, threshold,
 			row.Predicted, row.Failures, row.FalseAlarms, share(row.Precision), share(row.Recall), row.PerNodeDay, row.MedianLead, row.ShortLead)
 	}
+	fmt.Fprintf(w, "\ndisk-slow predicts nothing. It reported %d slowdowns that passed, %.4f per node-day.\n", r.BenignSlowDisks, float64(r.BenignSlowDisks)/r.NodeDays)
 	return w.Flush()
 }

@@ -88,7 +88,7 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 		p := health.Problem{
 			Kind: health.Corruption, Resource: health.Resource{Node: new(int32(v.Node)), Topic: r.Topic, Partition: new(r.Index)},
 			Text: "the replica is corrupt but still in service", Cause: r.Corruption,
-			NextStep: repairAdvice(r, v.Image.FeatureLevel()),
+			NextStep: repairAdvice(r, v.Image.FeatureLevel()), AffectsClients: r.Leader,
 		}
 		state, ok := v.Image.Partition(r.TopicID, r.Index)
 		sole := ok && len(state.Replicas) == 1

@@ -16,7 +16,7 @@ const silentAfter = 5 * time.Second
 
 func quorumProblems(v *view) []health.Problem {
 	if v.loss != nil { // also on a node that has bootstrapped another quorum, which has a controller
-		p := health.Problem{Kind: health.NoController, Text: "no active controller", Cause: v.loss.Cause(), NextStep: v.loss.NextStep()}
+		p := health.Problem{Kind: health.NoController, Text: "no active controller", Cause: v.loss.Cause(), NextStep: v.loss.NextStep(), AffectsClients: true}
 		if v.loss.Majority {
 			p.Text = "the metadata quorum is lost"
 		}
@@ -34,7 +34,7 @@ func quorumProblems(v *view) []health.Problem {
 	}
 	silent, voters := silentVoters(v), len(v.Quorum.Voters)
 	p := health.Problem{
-		Kind: health.NoController,
+		Kind: health.NoController, AffectsClients: true,
 		Text: fmt.Sprintf("no active controller: %d of %d voters are unreachable and %d are needed; "+
 			"the rest of this report may be stale", len(silent), voters, voters/2+1),
 		Cause: "an election is in progress", NextStep: "if this lasts, check the voters' logs, disks and network",
@@ -93,9 +93,13 @@ func nodeProblems(v *view, b *metadata.Broker) (problems []health.Problem) {
 	if v.diskFull(b.Node) {
 		p := health.Problem{
 			Kind: health.DiskFull, Resource: nodeResource(b.Node), Text: fmt.Sprintf("disk full on node %d", b.Node),
-			Cause: "free space has reached pawl.disk.reserve.bytes, so produce requests are rejected",
+			Cause: "free space has reached pawl.disk.reserve.bytes; the node is in no topic's ISR, so no produce request depends on it",
 			NextStep: "add space, lower a topic's retention.ms or retention.bytes, or use pawl topic trim or pawl topic delete; " +
 				"writes resume without a restart",
+		}
+		if n := rejectingPartitions(v.Image, b.Node); n > 0 {
+			p.AffectsClients = true
+			p.Cause = fmt.Sprintf("free space has reached pawl.disk.reserve.bytes, so produce requests are rejected where the node is in the ISR (partitions: %d)", n)
 		}
 		if r := v.report(b.Node); r != nil && r.DataDir != "" {
 			p.Text += " (" + r.DataDir + ")"
@@ -109,6 +113,17 @@ func nodeProblems(v *view, b *metadata.Broker) (problems []health.Problem) {
 		})
 	}
 	return problems
+}
+
+// rejectingPartitions counts the partitions that take no records while a node's disk is full.
+// Internal topics may use the reserve.
+func rejectingPartitions(m metadata.Image, node metadata.NodeID) (n int) {
+	for p := range m.PartitionsOf(node) {
+		if t, ok := m.TopicByID(p.Topic); ok && !metadata.IsInternal(t.Name) && slices.Contains(p.ISR, node) {
+			n++
+		}
+	}
+	return n
 }
 
 // whyAbsent explains why the controller does not hear from a node.

@@ -68,7 +68,7 @@ func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata
 		d.omitted++
 		return
 	}
-	problem := health.Problem{Kind: kind, Resource: health.Resource{Topic: t.Name, Partition: new(p.Index)}}
+	problem := health.Problem{Kind: kind, Resource: health.Resource{Topic: t.Name, Partition: new(p.Index)}, AffectsClients: kind != health.UnderReplicated}
 	problem.Cause, problem.NextStep = describeFault(d.view, fault)
 	switch kind {
 	case health.NoLeader:

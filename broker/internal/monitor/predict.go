@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -40,28 +41,37 @@ func (p *predictions) state() []byte {
 
 // observe fills the predictor's part of the node's report and returns its warnings.
 func (p *predictions) observe(v *view, commits []groupCommits, own *report) []health.Problem {
-	if p.due(v.Uptime) {
+	due := p.due(v.Uptime)
+	if due {
 		p.predictor.SetThresholds(thresholds(v))
+		p.predictor.SetSlowDiskPercent(min(v.rule(health.DiskSlow).Threshold, predict.Never/2))
 		p.predictor.Observe(predictorInput(v, commits))
+	}
+	if p.predictor.SetDiskFull(v.Disk.Full) || due {
 		p.report, p.warnings = predictionReport{p.predictor.Summary(), p.predictor.Forecasts()}, nil
-		for _, w := range p.report.Forecasts {
-			if !w.Firing {
-				continue
+		for _, f := range p.report.Forecasts {
+			if f.Firing {
+				p.warnings = append(p.warnings, warning(v, health.Kind(f.Kind.String()), f))
 			}
-			kind := health.Kind(w.Kind.String())
-			problem := health.Problem{Kind: kind, Resource: nodeResource(w.Node), Text: v.rule(kind).Doc, Cause: w.Cause, NextStep: w.NextStep}
-			problem.Group, problem.Topic = w.Group, w.Topic
-			for _, e := range w.Evidence {
-				problem.Evidence = append(problem.Evidence, e.Name+": "+e.Value)
-			}
-			if w.Kind != predict.DiskFull && w.Kind != predict.RetentionLoss && v.Image.Demoted() == v.Node {
-				problem.Evidence = append(problem.Evidence, "leadership: the node is demoted")
-			}
-			p.warnings = append(p.warnings, problem)
+		}
+		if f, slow := p.predictor.SlowDisk(); slow {
+			p.warnings = append(p.warnings, warning(v, health.DiskSlow, f))
 		}
 	}
 	own.predictionReport = p.report
 	return p.warnings
+}
+
+func warning(v *view, kind health.Kind, f predict.Forecast) health.Problem {
+	problem := health.Problem{Kind: kind, Resource: nodeResource(f.Node), Text: cmp.Or(f.Headline, v.rule(kind).Doc), Cause: f.Cause, NextStep: f.NextStep}
+	problem.Group, problem.Topic = f.Group, f.Topic
+	for _, e := range f.Evidence {
+		problem.Evidence = append(problem.Evidence, e.Name+": "+e.Value)
+	}
+	if f.Kind != predict.DiskFull && f.Kind != predict.RetentionLoss && v.Image.Demoted() == v.Node {
+		problem.Evidence = append(problem.Evidence, "leadership: the node is demoted")
+	}
+	return problem
 }
 
 // thresholds takes the predictor's levels from the alert rules.

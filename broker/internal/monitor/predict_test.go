@@ -14,4 +14,7 @@ func TestRulesSetPredictionThresholds(t *testing.T) {
 	if got := thresholds(&view{rules: rules}); err != nil || got != want {
 		t.Errorf("thresholds %v, %v; want %v", got, err, want)
 	}
+	if got := (&view{rules: rules}).rule(health.DiskSlow).Threshold; got != predict.DefaultSlowDiskPercent {
+		t.Errorf("the rule %s has the threshold %d", health.DiskSlow, got)
+	}
 }

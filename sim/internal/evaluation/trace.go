@@ -15,6 +15,9 @@ type Trace struct {
 	series  [Methods][predict.Kinds][nodes][]int64
 	meters  [nodes]baselineMeter
 	failure *failure
+	// benignSlowDisks counts the disk-slow alerts about disks without a fault.
+	benignSlowDisks int64
+	diskSlow        [nodes]bool
 }
 
 // failure is the ground truth of a run. Warnings of its kind are correct on the affected
@@ -52,6 +55,7 @@ func (t *Trace) record(all *[nodes]observation) bool {
 				*series = append(slices.Grow(*series, len(s.minutes)-t.minutes), v)
 			}
 		}
+		t.recordSlowDisk(n, o)
 		if o.lostRecords {
 			t.fail(predict.RetentionLoss, n)
 		} else if o.predictor != nil && o.disk.Full {
@@ -62,6 +66,17 @@ func (t *Trace) record(all *[nodes]observation) bool {
 		t.fail(s.kind, s.victim)
 	}
 	return t.failure == nil && t.minutes < len(s.minutes)
+}
+
+func (t *Trace) recordSlowDisk(node int, o *observation) {
+	s, slow := t.scenario, false
+	if o.predictor != nil {
+		_, slow = o.predictor.SlowDisk()
+	}
+	if faulty := s.kind == predict.SlowDisk && node == s.victim && t.minutes >= s.onset; slow && !t.diskSlow[node] && !faulty {
+		t.benignSlowDisks++
+	}
+	t.diskSlow[node] = slow
 }
 
 // unplannedOnset is for how many minutes a warning may precede a failure that the load

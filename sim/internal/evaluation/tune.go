@@ -84,11 +84,14 @@ type Report struct {
 	Thresholds  [Methods]predict.Thresholds
 	Tallies     [Methods][predict.Kinds]Tally
 	NodeMinutes int64
+	// BenignSlowDisks counts the disk-slow alerts about slowdowns that passed.
+	BenignSlowDisks int64
 }
 
 // Add scores a reporting run.
 func (r *Report) Add(trace *Trace) {
 	r.NodeMinutes += nodes * int64(trace.minutes)
+	r.BenignSlowDisks += trace.benignSlowDisks
 	for method := range Methods {
 		for kind, threshold := range r.Thresholds[method] {
 			if method == Shipped { // the nodes have applied their thresholds already
