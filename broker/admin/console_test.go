@@ -117,6 +117,10 @@ func TestGroupsWithAnyID(t *testing.T) {
 	if body := f.expect("groups", 200, `"total":4`); strings.Contains(body, "<") {
 		t.Errorf("unescaped markup in %s", body)
 	}
+	offsets.AddOffset("t", 0, 3, -1)
+	_, err := f.admin.DeleteRecords(t.Context(), offsets)
+	f.check(err)
+	f.expect("group?id=..", 200, `"lag":0,"member":"","lost":2`)
 }
 
 func TestInvalidCalls(t *testing.T) {

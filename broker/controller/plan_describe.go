@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"fmt"
-
 	"github.com/pawlbroker/pawl/broker/internal/balance"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -21,7 +19,7 @@ func describePlan(m metadata.Image, usage balance.Usage) wire.BalancePlan {
 				added := without(to, from)
 				described := wire.BalanceMove{
 					Topic: t.Name, Partition: p.Index, From: nodes(from), To: nodes(to), Copies: len(added),
-					Started: started(p, move), Blocked: blocker(m, p, to),
+					Started: started(p, move), Blocked: balance.Blocker(m, p, to),
 				}
 				for _, n := range without(added, p.ISR) {
 					described.BytesLeft += max(0, size-usage.Bytes(t.Name, p.Index, n))
@@ -37,22 +35,6 @@ func describePlan(m metadata.Image, usage balance.Usage) wire.BalancePlan {
 		}
 	}
 	return plan
-}
-
-// blocker returns why a move cannot finish at present, or "".
-func blocker(m metadata.Image, p *metadata.Partition, target []metadata.NodeID) string {
-	if p.Leader == metadata.NoNode {
-		return "no leader"
-	}
-	for _, n := range without(target, p.ISR) {
-		switch {
-		case !active(m, n):
-			return fmt.Sprintf("node %d is down", n)
-		case diskFull(m, n):
-			return fmt.Sprintf("disk full on node %d", n)
-		}
-	}
-	return ""
 }
 
 type loads map[metadata.NodeID]wire.BalanceLoad

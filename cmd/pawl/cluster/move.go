@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -37,8 +38,8 @@ func move(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "move TOPIC PARTITION --to NODES", Aliases: []string{"reassign"}, Short: "Reassign the replicas of a partition",
 		Long: `Reassign a partition to the given nodes; the first is the preferred leader. New replicas catch up before old ones are
-removed, so the partition stays available. The command waits for completion. If it is interrupted, the reassignment
-continues; see pawl cluster moves.`,
+removed, so the partition stays available. The command waits for completion, and says if a node that is down or full
+blocks it. If it is interrupted, the reassignment continues; see pawl cluster moves.`,
 		Args: cli.Positional("TOPIC", "PARTITION"),
 		Example: `  pawl cluster move orders 0 --to 2,3,1
   pawl cluster move orders 0 --cancel`,
@@ -148,16 +149,28 @@ func ask(ctx context.Context, admin *kadm.Client, moves []placed) error {
 	return failed
 }
 
-// await waits until none of the moves is under way.
+// blockedCheckEvery is the shortest pause between two searches for blocked moves.
+const blockedCheckEvery = time.Second
+
+// await waits until none of the moves is under way, and says what blocks them.
 func await(ctx context.Context, a *cli.App, moves []placed) error {
 	var set kadm.TopicsSet
 	for _, m := range moves {
 		set.Add(m.Topic, m.Partition)
 	}
 	defer a.Progress("")
+	notices, begun := newBlockedNotices(a), time.Now()
+	checkAt := begun.Add(blockedCheckEvery)
 	return a.Watch(ctx, topicOf(moves), func(ctx context.Context, admin *kadm.Client) (bool, error) {
 		under, err := admin.ListPartitionReassignments(ctx, set)
 		left := len(under.Sorted())
+		if err == nil && left > 0 && time.Now().After(checkAt) {
+			_ = a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
+				tellBlocked(ctx, client, under, notices)
+				return nil
+			})
+			checkAt = time.Now().Add(max(blockedCheckEvery, min(time.Since(begun)/4, 10*blockedCheckEvery)))
+		}
 		a.Progress(fmt.Sprintf("%d of %d partitions reassigned", len(moves)-left, len(moves)))
 		return left == 0, err
 	})
@@ -193,6 +206,7 @@ type movesLine struct {
 	Replicas  []int32 `json:"replicas"`
 	Adding    []int32 `json:"adding"`
 	Removing  []int32 `json:"removing"`
+	Blocked   string  `json:"blocked,omitempty"` // why it cannot finish at present
 }
 
 func moves(a *cli.App) *cobra.Command {
@@ -205,13 +219,14 @@ func moves(a *cli.App) *cobra.Command {
 					return err
 				}
 				lines := []movesLine{}
-				for _, m := range s.moving.Sorted() {
-					lines = append(lines, movesLine{m.Topic, m.Partition, m.Replicas, m.AddingReplicas, m.RemovingReplicas})
+				blockers := s.blockers(ctx, client)
+				for i, m := range s.moving.Sorted() {
+					lines = append(lines, movesLine{m.Topic, m.Partition, m.Replicas, m.AddingReplicas, m.RemovingReplicas, blockers[i]})
 				}
 				return a.Print(lines, func(w io.Writer) {
-					cli.Row(w, "PARTITION", "REPLICAS", "ADDING", "REMOVING")
+					cli.Row(w, "PARTITION", "REPLICAS", "ADDING", "REMOVING", "BLOCKED")
 					for _, l := range lines {
-						cli.Row(w, name(l.Topic, l.Partition), list(l.Replicas), orDash(list(l.Adding)), orDash(list(l.Removing)))
+						cli.Row(w, name(l.Topic, l.Partition), list(l.Replicas), orDash(list(l.Adding)), orDash(list(l.Removing)), orDash(l.Blocked))
 					}
 				})
 			})

@@ -1,9 +1,12 @@
 package limits
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
@@ -32,7 +36,8 @@ func TestFullDisk(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"one node":     func(t *testing.T) { testAllFull(t, testcluster.New(t, binary, 1, smallDisk)) },
 		"three nodes":  func(t *testing.T) { testAllFull(t, testcluster.New(t, binary, 3, smallDisk)) },
-		"one of three": func(t *testing.T) { testOneFull(t, testcluster.New(t, binary, 3)) },
+		"one segment":  func(t *testing.T) { testOneSegment(t, testcluster.New(t, binary, 3, smallDisk)) },
+		"one of three": func(t *testing.T) { testOneFull(t, binary, testcluster.New(t, binary, 3)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -74,9 +79,37 @@ func testAllFull(t *testing.T, c *testcluster.Cluster) {
 	c.StopAndCheck()
 }
 
+// testOneSegment follows the advice for a full disk in partitions of one segment. Each keeps more
+// than the reserve, so no replica has room for a copy of what remains.
+func testOneSegment(t *testing.T, c *testcluster.Cluster) {
+	c.Start()
+	for name, remedy := range map[string]func(*writer){
+		"trim": func(w *writer) {
+			c.MustRun("topic", "trim", w.topic, "--partition", "0", "--before", fmt.Sprint(w.end/2))
+		},
+		"retention": func(w *writer) {
+			c.MustRun("topic", "config", w.topic, "--set", fmt.Sprint("retention.bytes=", w.end/2*valueBytes))
+		},
+	} {
+		w := newWriter(t, c, name)
+		c.MustRun("topic", "config", w.topic, "--set", "segment.bytes=1073741824")
+		w.fill()
+		kept := w.end / 2
+		remedy(w)
+		w.resume()
+		c.AwaitInSync()
+		c.AwaitOutput("healthy: 3 node", "cluster", "health")
+		if w.verifyLast(kept); w.start == 0 {
+			t.Errorf("%s: nothing was deleted", name)
+		}
+		c.DeleteTopic(w.topic)
+	}
+	c.StopAndCheck()
+}
+
 // testOneFull checks that a full node hands its partitions over while writes go on,
 // and returns to the ISR once retention has made room.
-func testOneFull(t *testing.T, c *testcluster.Cluster) {
+func testOneFull(t *testing.T, binary string, c *testcluster.Cluster) {
 	small := c.Nodes[0]
 	small.Settings = append(small.Settings, smallDisk)
 	c.Start()
@@ -98,6 +131,13 @@ func testOneFull(t *testing.T, c *testcluster.Cluster) {
 		}
 	}
 
+	c.CreateTopic("moved", 1)
+	c.MustRun("cluster", "move", "moved", "0", "--to", "2,3")
+	if err := c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "moved"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	testBlockedMove(t, binary, c, "moved", fmt.Sprint("disk full on node ", small.ID))
+
 	c.MustRun("topic", "config", topic.Name, "--set", "retention.bytes=4194304")
 	c.AwaitInSync()
 	c.Nodes[1].Kill() // acks=all now needs the node that was full
@@ -107,6 +147,29 @@ func testOneFull(t *testing.T, c *testcluster.Cluster) {
 	p.Verify(traffic.Cleanup{RetentionBytes: 4 << 20})
 }
 
+// testBlockedMove moves a partition to the full node 1, and cancels that as the command advises.
+func testBlockedMove(t *testing.T, binary string, c *testcluster.Cluster, topic, cause string) {
+	ctx, interrupt := context.WithTimeout(t.Context(), time.Minute)
+	defer interrupt()
+	move := exec.CommandContext(ctx, binary, "cluster", "move", topic, "0", "--to", "1,3", "--brokers", strings.Join(c.Addrs(), ","))
+	stderr, err := move.StderrPipe()
+	if err == nil {
+		err = move.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	line, _ := bufio.NewReader(stderr).ReadString('\n')
+	interrupt()
+	move.Wait() // reports the signal
+	_, advice, _ := strings.Cut(line, "cancel it with: pawl ")
+	if !strings.Contains(line, cause) || advice == "" {
+		t.Fatalf("the move said %q, want %q", line, cause)
+	}
+	c.AwaitOutput(cause, "cluster", "moves")
+	c.MustRun(strings.Fields(advice)...)
+}
+
 // writer appends to a topic of one partition and sees each error. It is idempotent,
 // so a batch that was appended despite an error is not duplicated.
 type writer struct {
@@ -114,6 +177,7 @@ type writer struct {
 	c     *testcluster.Cluster
 	topic string
 	id    record.ProducerID
+	start int64 // the first offset that was last read
 	end   int64 // records acknowledged
 }
 
@@ -171,14 +235,18 @@ func (w *writer) resume() {
 	}
 }
 
-func (w *writer) verify() {
+func (w *writer) verify() { w.verifyLast(w.end) }
+
+// verifyLast checks that at least the last n acknowledged records remain.
+func (w *writer) verifyLast(n int64) {
 	w.t.Helper()
 	records := w.c.Read(w.topic)[0].Records
-	if int64(len(records)) < w.end {
-		w.t.Fatalf("%s has %d of %d records", w.topic, len(records), w.end)
+	if int64(len(records)) < n || records[len(records)-1].Offset < w.end-1 {
+		w.t.Fatalf("%s has %d records, want the last %d of %d", w.topic, len(records), n, w.end)
 	}
+	w.start = records[0].Offset
 	for i, r := range records {
-		if !bytes.Equal(r.Value, valueAt(int64(i))) {
+		if !bytes.Equal(r.Value, valueAt(w.start+int64(i))) {
 			w.t.Fatalf("%s: wrong value at offset %d", w.topic, r.Offset)
 		}
 	}

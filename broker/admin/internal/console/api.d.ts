@@ -133,7 +133,7 @@ declare namespace API {
 
   interface GroupDetail extends Group {
     members: { id: string; instanceId: string | null; clientId: string; host: string; assignment: TopicPartitions[] }[];
-    offsets: Page<{ topic: string; partition: number; committed: number | null; endOffset: number | null; lag: number | null; member: string }>;
+    offsets: Page<{ topic: string; partition: number; committed: number | null; endOffset: number | null; lag: number | null; member: string; lost?: number }>;
     /** Oldest first. `said` is the client's own reason. */
     rebalances: { at: number; generation: number; reason: string; said?: string; member?: string; client?: string; host?: string }[];
   }
@@ -152,7 +152,9 @@ declare namespace API {
   interface Reassignment {
     topic: string;
     partition: number;
-    state: "copying" | "queued";
+    state: "copying" | "queued" | "blocked";
+    /** Why it is blocked. */
+    reason?: string;
     from: number[];
     to: number[];
     copiedBytes: number | null;
@@ -173,6 +175,7 @@ declare namespace API {
     cause?: string;
     nextStep?: string;
     evidence?: string[];
+    affectsClients?: boolean;
   }
 
   interface Alert extends Problem {

@@ -165,7 +165,7 @@ func (l groupLoader) addLag() {
 		for partition, p := range g.positions {
 			from := lookup(starts, partition)
 			if from != nil && p.Committed != nil {
-				*from = max(*from, *p.Committed)
+				*from, p.Lost = max(*from, *p.Committed), max(*from-*p.Committed, 0)
 			}
 			if p.EndOffset = lookup(ends, partition); commitsKnown {
 				p.Lag = distance(from, p.EndOffset)

@@ -47,6 +47,8 @@ type position struct {
 	EndOffset *int64 `json:"endOffset"`
 	Lag       *int64 `json:"lag"`
 	Member    string `json:"member"`
+	// Lost counts the offsets that were deleted before the group committed them.
+	Lost int64 `json:"lost,omitempty"`
 }
 
 type groupDetail struct {

@@ -3,13 +3,15 @@ package console
 import (
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/internal/balance"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 type reassignment struct {
 	Topic       string            `json:"topic"`
 	Partition   int32             `json:"partition"`
-	State       string            `json:"state"` // copying or queued
+	State       string            `json:"state"`            // copying, queued or blocked
+	Reason      string            `json:"reason,omitempty"` // why it is blocked
 	From        []metadata.NodeID `json:"from"`
 	To          []metadata.NodeID `json:"to"`
 	CopiedBytes *int64            `json:"copiedBytes"`
@@ -31,6 +33,9 @@ func listReassignments(r *request) (any, error) {
 			From: without(p.Replicas, p.Adding), To: without(p.Replicas, p.Removing)}
 		if move, ok := r.image.PlannedMove(p.Topic, p.Index); ok && !p.Reassigning() {
 			a.State, a.To = "queued", move.Replicas
+		}
+		if a.Reason = balance.Blocker(r.image, p, a.To); a.Reason != "" {
+			a.State = "blocked"
 		}
 		if size, ok := sizes[replica{p, p.Leader}]; ok {
 			a.CopiedBytes, a.TotalBytes = new(int64), new(int64)

@@ -21,19 +21,23 @@ const (
 )
 
 // await shows progress until the plan is empty, and then verifies the moves.
-func await(ctx context.Context, a *cli.App, moves []wire.BalanceMove) error {
+func await(ctx context.Context, a *cli.App, moves []wire.BalanceMove, poll func() (wire.BalancePlan, error)) error {
 	defer a.Progress("")
 	lastResponse := time.Now()
+	notices := BlockedNotices{App: a, Cancel: func(string, int32) string { return "pawl cluster rebalance --cancel" }}
 	for pause := firstPoll; ; pause = min(pause*5/4, slowestPoll) {
 		select {
 		case <-ctx.Done():
 		case <-time.After(pause):
 		}
-		switch status, err := call(ctx, a, wire.BalanceRequest{Action: wire.BalanceStatus}); {
+		switch status, err := poll(); {
 		case err == nil && len(status.Moves) == 0:
 			return verify(ctx, a, moves)
 		case err == nil:
 			lastResponse = time.Now()
+			for _, m := range status.Moves {
+				notices.Tell(m.Topic, m.Partition, m.Blocked)
+			}
 			a.Progress(progress(len(moves), status.Moves))
 		case ctx.Err() != nil || time.Since(lastResponse) > outageLimit:
 			return fmt.Errorf("%w; the moves continue: see pawl cluster rebalance --status", err)

@@ -39,7 +39,8 @@ func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) er
 	case req.Action == wire.BalanceCancel:
 		result.Done, outcome = true, "cancelled"
 	case wait:
-		if err := await(ctx, a, plan.Moves); err != nil {
+		poll := func() (wire.BalancePlan, error) { return call(ctx, a, wire.BalanceRequest{Action: wire.BalanceStatus}) }
+		if err := await(ctx, a, plan.Moves, poll); err != nil {
 			return err
 		}
 		result.Done, outcome = true, "done"

@@ -19,7 +19,7 @@ pageTest("a stopped node shows in health, alerts and events", "", async (page) =
   await see(page, /Node 3.*fenced/, "tr");
 });
 
-pageTest("a reassignment shows its progress", "reassignments", async (page) => {
-  await see(page, /archive\/0copying1→23500 KiB of 1,000 KiB/, "tr");
+pageTest("a reassignment shows its progress and what blocks it", "reassignments", async (page) => {
+  await see(page, /archive\/0blockednode 3 is down1→23500 KiB of 1,000 KiB/, "tr");
   await screenshot(page, "reassignments");
 });

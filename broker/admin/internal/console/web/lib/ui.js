@@ -45,7 +45,7 @@ export const clip = (content) => h("div", { className: "clip", title: typeof con
 const tones = {
   good: ["online", "Stable", "CompleteCommit", "resolved"],
   info: ["Ongoing", "PrepareCommit", "copying", "controller"],
-  warning: ["warning", "pending", "cordoned", "stopping", "PreparingRebalance", "CompletingRebalance", "Reconciling", "Assigning", "PrepareAbort"],
+  warning: ["warning", "pending", "blocked", "cordoned", "stopping", "PreparingRebalance", "CompletingRebalance", "Reconciling", "Assigning", "PrepareAbort"],
   critical: ["critical", "firing", "fenced", "unreachable", "disk full"],
 };
 

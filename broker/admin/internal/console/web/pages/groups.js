@@ -42,6 +42,7 @@ export function groupPage(view) {
           ["Assignor", clip(group.assignor || unknown)],
           ["Coordinator", nodeLink(group.coordinator)],
         ),
+        group.offsets.items.some((p) => p.lost) && h("p", "notice warning", "Records were deleted before this group read them."),
         card("Offsets", offsetTable(group), pager(view, group.offsets)),
         card("Members", table(group.members, "The group has no members.", [
           ["Client id", (m) => clip(m.clientId)],
@@ -71,6 +72,7 @@ function offsetTable({ offsets: { items }, members }) {
       committed === null ? unknown : link("topic", { name: topic, from: "offset", partition, offset: committed }, count(committed)), "number"],
     ["End offset", (p) => count(p.endOffset), "number"],
     ["Lag", (p) => meter(p.lag ?? 0, maxLag, count(p.lag))],
+    ["Deleted unread", (p) => p.lost ? badge(count(p.lost), "critical") : muted("0"), "number"],
     ["Consumer", (p) => clip(members.find((m) => m.id === p.member)?.clientId ?? unknown)],
   ]);
 }

@@ -50,7 +50,9 @@ function clusterStats(cluster, health) {
 function healthCard({ problems, notices, alerts }) {
   const firing = alerts.filter((a) => a.state === "firing").length;
   const critical = problems.some((p) => p.severity === "critical");
-  const [tone, verdict] = critical ? ["critical", "Clients are affected"] : problems.length ? ["warning", "Degraded"] : ["good", "Healthy"];
+  const affected = problems.some((p) => p.affectsClients);
+  const [tone, verdict] = affected ? ["critical", "Clients are affected"] : critical ? ["critical", "Needs attention"]
+    : problems.length ? ["warning", "Degraded"] : ["good", "Healthy"];
   const all = [...problems, ...notices];
   // One failure affects many partitions alike, so each kind appears once.
   const distinct = all.filter((p, i) => all.findIndex((other) => other.kind === p.kind) === i);

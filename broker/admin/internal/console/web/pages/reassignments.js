@@ -15,7 +15,7 @@ export function reassignmentsPage(view) {
       const page = await get("reassignments", view.params);
       return card("", table(page.items, "No partition is being reassigned.", [
         ["Partition", (r) => clip(resourceLinks(r))],
-        ["State", (r) => badge(r.state)],
+        ["State", (r) => inline(badge(r.state), r.reason && muted(r.reason))],
         ["Replicas", (r) => inline(replicaBadges(r.from, r.to, "critical"), muted("→"), replicaBadges(r.to, r.from, "good"))],
         ["Progress", ({ copiedBytes: copied, totalBytes: total }) =>
           copied === null || total === null ? unknown : meter(copied, total, `${bytes(copied)} of ${bytes(total)}`)],

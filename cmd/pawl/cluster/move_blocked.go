@@ -1,0 +1,76 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
+)
+
+// blockers returns why each reassignment of s.moving, in sorted order, cannot finish at present,
+// or "". A reassignment ends when all replicas that stay are in sync.
+func (s *state) blockers(ctx context.Context, client *kgo.Client) (causes []string) {
+	moving := s.moving.Sorted()
+	if len(moving) == 0 {
+		return nil
+	}
+	full := probe.FullDisks(ctx, client, s.unfenced())
+	partitions := map[string]*kadm.PartitionDetail{}
+	for i := range s.partitions {
+		partitions[name(s.partitions[i].Topic, s.partitions[i].Partition)] = &s.partitions[i]
+	}
+	for _, m := range moving {
+		causes = append(causes, s.blocker(partitions[name(m.Topic, m.Partition)], m.RemovingReplicas, full))
+	}
+	return causes
+}
+
+func (s *state) blocker(p *kadm.PartitionDetail, removing []int32, full []probe.FullDisk) string {
+	if p == nil {
+		return ""
+	}
+	if p.Leader < 0 {
+		return "no leader"
+	}
+	for _, node := range p.Replicas {
+		switch b, registered := s.find(node); {
+		case slices.Contains(p.ISR, node) || slices.Contains(removing, node):
+		case !registered || b.fenced:
+			return fmt.Sprintf("node %d is down", node)
+		case slices.ContainsFunc(full, func(d probe.FullDisk) bool { return d.Node == node }):
+			return fmt.Sprintf("disk full on node %d", node)
+		}
+	}
+	return ""
+}
+
+func newBlockedNotices(a *cli.App) *rebalance.BlockedNotices {
+	return &rebalance.BlockedNotices{App: a, Cancel: func(topic string, partition int32) string {
+		return fmt.Sprintf("pawl cluster move %s %d --cancel", topic, partition)
+	}}
+}
+
+// tellBlocked prints why any of some reassignments are blocked. It only adds detail to a command,
+// so it ignores errors.
+func tellBlocked(ctx context.Context, client *kgo.Client, moving kadm.ListPartitionReassignmentsResponses, notices *rebalance.BlockedNotices) {
+	s, set := &state{moving: moving}, kadm.TopicsSet{}
+	moving.Each(func(m kadm.ListPartitionReassignmentsResponse) { set.Add(m.Topic, m.Partition) })
+	if len(set) == 0 || s.describe(ctx, client) != nil {
+		return
+	}
+	topics, err := kadm.NewClient(client).ListTopicsWithInternal(ctx, set.Topics()...)
+	if err != nil {
+		return
+	}
+	topics.EachPartition(func(p kadm.PartitionDetail) { s.partitions = append(s.partitions, p) })
+	causes := s.blockers(ctx, client)
+	for i, m := range moving.Sorted() {
+		notices.Tell(m.Topic, m.Partition, causes[i])
+	}
+}
