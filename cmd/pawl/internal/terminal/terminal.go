@@ -1,0 +1,81 @@
+// Package terminal keeps text that clients or brokers chose from controlling a terminal.
+package terminal
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/term"
+)
+
+// Is reports whether a stream is a terminal, or the Guard of one.
+func Is(stream any) bool {
+	if _, ok := stream.(*escaper); ok {
+		return true
+	}
+	f, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// Guard returns w itself unless it is a terminal. What is written to the result reaches a terminal
+// with its control characters escaped, except tabs and newlines. JSON keeps its meaning.
+func Guard(w io.Writer) io.Writer {
+	if Is(w) {
+		return &escaper{out: Raw(w)}
+	}
+	return w
+}
+
+// Raw undoes Guard.
+func Raw(w io.Writer) io.Writer {
+	if e, ok := w.(*escaper); ok {
+		return e.out
+	}
+	return w
+}
+
+// Quote returns text as a Go string literal if it has unprintable characters, which include
+// tabs and newlines, and otherwise unchanged.
+func Quote(text string) string {
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return text
+	}
+	return strconv.Quote(text)
+}
+
+type escaper struct {
+	out io.Writer
+
+	mu      sync.Mutex
+	partial []byte // the start of a character that the next write completes
+}
+
+func (e *escaper) Write(p []byte) (int, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	text := append(e.partial, p...)
+	escaped := make([]byte, 0, len(text))
+	for utf8.FullRune(text) {
+		r, size := utf8.DecodeRune(text)
+		switch {
+		case r == utf8.RuneError && size == 1:
+			escaped = fmt.Appendf(escaped, `\x%02x`, text[0])
+		case r != '\t' && r != '\n' && unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp):
+			escaped = fmt.Appendf(escaped, `\u%04x`, r)
+		default:
+			escaped = append(escaped, text[:size]...)
+		}
+		text = text[size:]
+	}
+	e.partial = text
+	if _, err := e.out.Write(escaped); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
