@@ -84,7 +84,7 @@ type developed struct {
 	cmd      *exec.Cmd
 	log      output
 	Brokers  []string
-	Security struct{ ClientConfig string }
+	Security struct{ ClientConfig, KcatConfig string }
 	Nodes    []struct {
 		Node, PID int
 		DataDir   string

@@ -77,10 +77,11 @@ func TestCommandsOnSecureCluster(t *testing.T) {
 		"acl delete --all" + asAlice:                "CLUSTER_AUTHORIZATION_FAILED",
 		"quota list" + asAlice:                      "CLUSTER_AUTHORIZATION_FAILED",
 		"topic list -X sasl.password=wrong":         "check the credentials",
-		"topic list -X sasl.mechanism=PLAIN":        "must match the listener",
 		"topic list -X ssl.truststore.location=":    "check ssl.truststore.location",
 		"topic list -X security.protocol=SSL":       "if it requires TLS or SASL",
 		"topic list -X security.protocol=PLAINTEXT": "if it requires TLS or SASL",
+
+		"topic list -X sasl.mechanism=OAUTHBEARER -X sasl.oauthbearer.token=t": "must match the listener",
 	} {
 		if out, stderr, err := d.run("line\n", strings.Fields(args)...); err == nil || !strings.Contains(stderr, want) {
 			t.Errorf("pawl %s: %v, want a failure with %q:\n%s%s", args, err, want, out, stderr)

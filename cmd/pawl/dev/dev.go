@@ -38,8 +38,8 @@ exits is reported and not restarted, so that you can watch the cluster fail over
 Node n listens for clients on the port of --listen plus n-1. Its peer port is %d higher and its HTTP port %d higher.
 Topics have up to three replicas. Data is kept in --data-dir and reused by the next run.
 
---secure turns on TLS, SCRAM and ACLs. It generates certificates, the super user admin and a client properties file
-in DATA-DIR/security.`, peerPorts, httpPorts),
+--secure turns on TLS, SCRAM and ACLs. It generates certificates and two super users in DATA-DIR/security: admin, with
+client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLAIN, with kcat.conf for kcat -F.`, peerPorts, httpPorts),
 		Example: `  pawl dev
   pawl dev --secure
   pawl dev --nodes 5 --listen 127.0.0.1:19092 --data-dir /tmp/five

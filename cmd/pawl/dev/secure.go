@@ -27,10 +27,11 @@ ssl.keystore.type=PEM
 ssl.keystore.location=%[1]s
 ssl.truststore.type=PEM
 ssl.truststore.location=%[2]s
-sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512
+sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,PLAIN
+listener.name.plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_kcat="%[4]s";
 pawl.bootstrap.scram.users=SCRAM-SHA-256=[name=admin,password=%[3]s];SCRAM-SHA-512=[name=admin,password=%[3]s]
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
-super.users=User:admin
+super.users=User:admin;User:kcat
 pawl.peer.principals=User:CN=` + nodeCommonName + `
 pawl.http.tls=true
 `
@@ -44,9 +45,21 @@ sasl.mechanism=SCRAM-SHA-512
 sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="%s";
 `
 
+// kcatProperties use PLAIN, because distributions ship kcat with a librdkafka older than 2.6.1, whose
+// SCRAM nonce is invalid. The user is not admin, whose password must stay changeable.
+const kcatProperties = `# Written by pawl dev --secure at every start, for kcat -F and other librdkafka clients.
+bootstrap.servers=%s
+security.protocol=SASL_SSL
+ssl.ca.location=%s
+sasl.mechanism=PLAIN
+sasl.username=kcat
+sasl.password=%s
+`
+
 // securityFiles are the absolute paths of what a client of a secured cluster needs.
 type securityFiles struct {
 	ClientConfig string `json:"clientConfig"`
+	KcatConfig   string `json:"kcatConfig"`
 	CA           string `json:"ca"`
 	Password     string `json:"passwordFile"`
 }
@@ -62,7 +75,7 @@ func secureNodes(nodes []node, dataDir string) (*securityFiles, error) {
 		return nil, err
 	}
 	path := func(name string) string { return filepath.ToSlash(filepath.Join(dir, name)) }
-	files := &securityFiles{path("client.properties"), path("ca.pem"), path("admin.password")}
+	files := &securityFiles{path("client.properties"), path("kcat.conf"), path("ca.pem"), path("admin.password")}
 	keyStore, serverConfig := path("node.pem"), path("server.properties")
 
 	host, _, _ := net.SplitHostPort(nodes[0].Listen) // plan has checked it
@@ -72,7 +85,11 @@ func secureNodes(nodes []node, dataDir string) (*securityFiles, error) {
 			return nil, err
 		}
 	}
-	password, err := adminPassword(files.Password)
+	password, err := loadPassword(files.Password)
+	if err != nil {
+		return nil, err
+	}
+	kcatPassword, err := loadPassword(path("kcat.password"))
 	if err != nil {
 		return nil, err
 	}
@@ -81,13 +98,14 @@ func secureNodes(nodes []node, dataDir string) (*securityFiles, error) {
 		nodes[i].config, brokers = serverConfig, append(brokers, nodes[i].Listen)
 	}
 	return files, errors.Join(
-		os.WriteFile(serverConfig, fmt.Appendf(nil, serverProperties, keyStore, files.CA, password), 0o600),
+		os.WriteFile(serverConfig, fmt.Appendf(nil, serverProperties, keyStore, files.CA, password, kcatPassword), 0o600),
 		os.WriteFile(files.ClientConfig, fmt.Appendf(nil, clientProperties, strings.Join(brokers, ","), files.CA, password), 0o600),
+		os.WriteFile(files.KcatConfig, fmt.Appendf(nil, kcatProperties, strings.Join(brokers, ","), files.CA, kcatPassword), 0o600),
 	)
 }
 
-// adminPassword reads the password, or generates it on the first run.
-func adminPassword(file string) (string, error) {
+// loadPassword reads a password, or generates it on the first run.
+func loadPassword(file string) (string, error) {
 	text, err := os.ReadFile(file)
 	if errors.Is(err, os.ErrNotExist) {
 		text = []byte(rand.Text() + "\n")
@@ -99,7 +117,7 @@ func adminPassword(file string) (string, error) {
 // awaitLogin waits until admin can log in at each address. A new cluster creates the user
 // when its last voter has registered, which may be after the other nodes are ready.
 func (f *securityFiles) awaitLogin(addrs []string) error {
-	password, err := adminPassword(f.Password)
+	password, err := loadPassword(f.Password)
 	if err != nil {
 		return err
 	}
@@ -136,4 +154,5 @@ func (f *securityFiles) printUsage(w io.Writer) {
 	fmt.Fprintf(w, "clients use SASL_SSL with SCRAM-SHA-512 and the CA in %s\n", f.CA)
 	fmt.Fprintf(w, "the super user is admin, with the password in %s\n", f.Password)
 	fmt.Fprintf(w, "to run pawl's commands as admin: export PAWL_COMMAND_CONFIG=%q\n", f.ClientConfig)
+	fmt.Fprintf(w, "to run kcat as the super user kcat: kcat -F %q -L\n", f.KcatConfig)
 }

@@ -29,7 +29,7 @@ func TestSecureKeepsCredentialsBetweenRuns(t *testing.T) {
 	if nextCA, next := run("other.example:9092"); nextCA == ca || next != password {
 		t.Error("a new host must replace the certificates and keep the password")
 	}
-	for _, name := range []string{"node.pem", "admin.password", "server.properties", "client.properties"} {
+	for _, name := range []string{"node.pem", "admin.password", "server.properties", "client.properties", "kcat.conf", "kcat.password"} {
 		if info, err := os.Stat(filepath.Join(dir, "security", name)); err != nil || info.Mode()&0o077 != 0 {
 			t.Errorf("%s is missing or readable by others: %v", name, err)
 		}
