@@ -99,13 +99,16 @@ func runACLs(ctx context.Context, a *App, action func(context.Context, *kgo.Clie
 		return a.Print(acls, func(w io.Writer) {
 			Row(w, "PRINCIPAL", "HOST", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME")
 			for _, c := range acls {
-				Row(w, printable(c.Principal), printable(c.Host), c.Permission, c.Operation, c.ResourceType, c.Pattern, printable(c.Name))
+				Row(w, c.Principal, c.Host, c.Permission, c.Operation, c.ResourceType, c.Pattern, c.Name)
 			}
 		})
 	})
 }
 
 func createACLs(ctx context.Context, client *kgo.Client, acls []acl) ([]acl, error) {
+	if err := awaitController(ctx, client); err != nil {
+		return nil, err
+	}
 	req := kmsg.NewPtrCreateACLsRequest()
 	for _, c := range acls {
 		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
@@ -155,6 +158,9 @@ func describeACLs(ctx context.Context, client *kgo.Client, filters []acl) ([]acl
 }
 
 func deleteACLs(ctx context.Context, client *kgo.Client, filters []acl) (acls []acl, err error) {
+	if err := awaitController(ctx, client); err != nil {
+		return nil, err
+	}
 	req := kmsg.NewPtrDeleteACLsRequest()
 	for _, f := range filters {
 		req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{

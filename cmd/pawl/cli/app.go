@@ -9,9 +9,13 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 // Exit codes of every command.
@@ -33,11 +37,14 @@ type App struct {
 	properties []string
 	configFile string
 	config     clientConfig
+	dialer     *dialer.Dialer // nil unless the command has ClientFlags
+	lastSeed   atomic.Int32   // index in brokers of the one that responded last
 }
 
-// New returns an App on these streams and environment.
+// New returns an App on these streams and environment. Control characters that it writes to a
+// terminal are escaped.
 func New(in io.Reader, out, err io.Writer, getenv func(string) string) *App {
-	return &App{In: in, Out: out, Err: err, Getenv: getenv}
+	return &App{In: in, Out: terminal.Guard(out), Err: terminal.Guard(err), Getenv: getenv}
 }
 
 // Root returns the command pawl with the client commands in it. Others are
@@ -83,6 +90,9 @@ func Within(cmd *cobra.Command) {
 func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) int {
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
+	if a.dialer != nil {
+		a.dialer.Close()
+	}
 	if err == nil {
 		return ExitOK
 	}
@@ -131,13 +141,13 @@ func (a *App) Print(value any, text func(w io.Writer)) error {
 	return w.Flush()
 }
 
-// Row writes one line of a table.
+// Row writes one line of a table. A cell with unprintable characters is quoted.
 func Row(w io.Writer, cells ...any) {
 	for i, cell := range cells {
 		if i > 0 {
 			fmt.Fprint(w, "\t")
 		}
-		fmt.Fprint(w, cell)
+		fmt.Fprint(w, terminal.Quote(fmt.Sprint(cell)))
 	}
 	fmt.Fprintln(w)
 }

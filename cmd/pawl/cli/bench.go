@@ -68,7 +68,6 @@ pre-encoded batches, so that the broker is the bottleneck.`,
 			if f.Config.Count > 0 {
 				f.Duration = 0
 			}
-			f.Brokers = a.brokers
 			if f.TLS, f.SASL, err = a.config.credentials(); err != nil {
 				return err
 			}
@@ -94,6 +93,12 @@ pre-encoded batches, so that the broker is the bottleneck.`,
 }
 
 func (a *App) runBench(ctx context.Context, f benchFlags, parts []string) error {
+	client, seed, err := a.bootstrap(ctx)
+	if err != nil {
+		return err
+	}
+	client.Close()
+	f.Brokers = []string{seed}
 	if err := a.benchTopic(ctx, f); err != nil {
 		return err
 	}
@@ -161,7 +166,7 @@ func (f benchFlags) run(ctx context.Context, part string, a *App) (load.Result, 
 		}
 		return load.Fetch(ctx, cfg)
 	}
-	opts, err := a.config.options()
+	opts, err := a.dialOptions(false)
 	if err != nil {
 		return load.Result{}, err
 	}

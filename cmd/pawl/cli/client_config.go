@@ -88,16 +88,14 @@ func (c clientConfig) credentials() (*tls.Config, sasl.Mechanism, error) {
 	return tlsConfig, mechanism, err
 }
 
-func (c clientConfig) options() ([]kgo.Opt, error) {
+// options returns the client id and the login as options, and the TLS configuration for the dialer.
+func (c clientConfig) options() ([]kgo.Opt, *tls.Config, error) {
 	opts := []kgo.Opt{kgo.ClientID(cmp.Or(c["client.id"], "pawl"))}
 	tlsConfig, mechanism, err := c.credentials()
-	if tlsConfig != nil {
-		opts = append(opts, kgo.DialTLSConfig(tlsConfig))
-	}
 	if mechanism != nil {
 		opts = append(opts, kgo.SASL(mechanism))
 	}
-	return opts, err
+	return opts, tlsConfig, err
 }
 
 // securityAdvice returns the remedy for a TLS, SASL or authorization error, or "".

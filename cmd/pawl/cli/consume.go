@@ -7,15 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 type consumeFlags struct {
@@ -43,7 +43,8 @@ Format verbs: ` + formatHelp + `.`,
 		Example: `  pawl consume orders --until-end
   pawl consume orders --partition 0 --from 1200 --count 10 --format '%o %k %v\n'
   pawl consume orders --from 15m --json
-  pawl consume orders --group billing`,
+  pawl consume orders --group billing
+  pawl consume orders --until-end --json | pawl produce orders-copy --json`,
 		RunE: func(cmd *cobra.Command, args []string) error { return a.consumeTopic(cmd.Context(), args[0], f) },
 	}
 	a.ClientFlags(cmd)
@@ -118,7 +119,7 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	if err != nil {
 		return err
 	}
-	opts := []kgo.Opt{kgo.FetchMaxWait(500 * time.Millisecond)}
+	opts := []kgo.Opt{kgo.FetchMaxWait(500 * time.Millisecond), kgo.BrokerMaxReadBytes(maxFrameBytes)}
 	if f.readCommitted() {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
@@ -145,8 +146,12 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 		return err
 	}
 	defer client.CloseAllowingRebalance()
+	out := a.Out
+	if !a.json { // records and --format are the user's own bytes
+		out = terminal.Raw(out)
+	}
 	p := &printer{app: a, client: client, topic: topic, flags: f, layout: layout, ends: remaining, next: map[int32]int64{},
-		out: bufio.NewWriterSize(a.Out, 64<<10)}
+		out: bufio.NewWriterSize(out, 64<<10)}
 	for partition := range remaining {
 		p.next[partition] = starts[partition].EpochOffset().Offset
 	}
@@ -157,68 +162,32 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 // also says where to stop, and leaves out partitions with nothing to read.
 func (a *App) assign(ctx context.Context, topic string, f consumeFlags, from position) (ends map[int32]int64, starts map[int32]kgo.Offset, err error) {
 	starts = map[int32]kgo.Offset{}
-	err = a.WithAdmin(ctx, topic, func(ctx context.Context, admin *kadm.Client) error {
-		detail, err := lookup(ctx, admin, topic)
+	err = a.WithClient(ctx, topic, func(ctx context.Context, client *kgo.Client) error {
+		set, err := selectPartitions(ctx, client, topic, f.partitions)
 		if err != nil {
 			return err
 		}
-		for _, p := range f.partitions {
-			if _, ok := detail.Partitions[p]; !ok {
-				return Usage("--partition %d: topic %s has %d partitions", p, topic, len(detail.Partitions))
-			}
+		for _, p := range set.partitions {
+			starts[p] = from.Offset
 		}
-		for p := range detail.Partitions {
-			if len(f.partitions) == 0 || slices.Contains(f.partitions, p) {
-				starts[p] = from.Offset
-			}
-		}
-		if offset, ok := from.absolute(); ok {
-			valid, err := clampOffset(ctx, admin, topic, offset, f.partitions)
-			if err != nil {
-				return err
-			}
-			for p := range starts {
-				starts[p] = kgo.NewOffset().At(valid[topic][p].At)
-			}
-		}
-		if f.group != "" || !f.untilEnd && from.millis < 0 {
+		if _, absolute := from.absolute(); !absolute && (f.group != "" || !f.untilEnd && from.millis < 0) {
 			return nil
 		}
-		ends, err = bounds(ctx, admin, topic, from, f.readCommitted(), starts)
+		first, err := set.resolve(ctx, from)
+		if err != nil {
+			return err
+		}
+		for p, offset := range first {
+			starts[p] = kgo.NewOffset().At(offset)
+		}
+		if !f.untilEnd || from.end {
+			return nil
+		}
+		ends, err = set.list(ctx, latestTimestamp, f.readCommitted())
+		maps.DeleteFunc(ends, func(p int32, end int64) bool { return first[p] >= end })
 		return err
 	})
 	return ends, starts, err
-}
-
-// bounds turns starts into offsets, and drops those at or after the end.
-func bounds(ctx context.Context, admin *kadm.Client, topic string, from position, readCommitted bool, starts map[int32]kgo.Offset) (ends map[int32]int64, err error) {
-	first, err := admin.ListStartOffsets(ctx, topic)
-	if from.millis >= 0 && err == nil {
-		first, err = admin.ListOffsetsAfterMilli(ctx, from.millis, topic)
-	}
-	if err = errors.Join(err, first.Error()); err != nil {
-		return nil, err
-	}
-	listEnds := admin.ListEndOffsets
-	if readCommitted {
-		listEnds = admin.ListCommittedOffsets // the last stable offsets
-	}
-	last, err := listEnds(ctx, topic)
-	if err = errors.Join(err, last.Error()); err != nil {
-		return nil, err
-	}
-	ends = map[int32]int64{}
-	for p := range starts {
-		begin, end := first[topic][p].Offset, last[topic][p].Offset
-		if from.millis < 0 {
-			begin = max(begin, from.EpochOffset().Offset) // start and end are negative
-		}
-		starts[p] = kgo.NewOffset().At(begin)
-		if begin < end && !from.end {
-			ends[p] = end
-		}
-	}
-	return ends, nil
 }
 
 // printer prints what a client consumes.
@@ -280,7 +249,7 @@ func (p *printer) short(why string) error {
 // print prints what came, and reports whether that is all that was asked for.
 func (p *printer) print(fetches kgo.Fetches) (done bool, err error) {
 	for _, e := range fetches.Errors() {
-		if !errors.Is(e.Err, context.Canceled) && !errors.Is(e.Err, context.DeadlineExceeded) {
+		if !errors.Is(e.Err, context.Canceled) && !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, dialer.ErrHung) {
 			return false, fmt.Errorf("partition %d: %w", e.Partition, e.Err)
 		}
 	}
@@ -314,6 +283,7 @@ func (p *printer) print(fetches kgo.Fetches) (done bool, err error) {
 }
 
 func (p *printer) printRecord(r *kgo.Record) error {
+	r.Timestamp = undoOverflow(r.Timestamp)
 	if p.app.json {
 		encoder := json.NewEncoder(p.out)
 		encoder.SetEscapeHTML(false)
@@ -322,4 +292,11 @@ func (p *printer) printRecord(r *kgo.Record) error {
 	p.line = p.layout.append(p.line[:0], r)
 	_, err := p.out.Write(p.line)
 	return err
+}
+
+// undoOverflow restores a timestamp after the year 2262, such as one in microseconds. franz-go
+// multiplies milliseconds by 10^6 = 2^6 * 15625 modulo 2^64, which keeps their low 58 bits.
+func undoOverflow(t time.Time) time.Time {
+	const inverse = 0x790fb65668c26139 // of 15625, modulo 2^64
+	return time.UnixMilli(int64(uint64(t.UnixNano())*inverse) >> 6)
 }

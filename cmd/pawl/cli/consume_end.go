@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -52,17 +54,17 @@ func (p *printer) finish(partition int32) {
 func (p *printer) finishEmptyTails(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, p.app.timeout.Duration)
 	defer cancel()
-	admin := p.app.Admin(p.client)
-	topic, err := lookup(ctx, admin, p.topic)
+	topic, err := lookup(ctx, p.app.Admin(p.client), p.topic)
 	if err != nil {
 		return
 	}
-	starts, err := admin.ListStartOffsets(ctx, p.topic)
+	unfinished := partitionSet{client: p.client, topic: p.topic, partitions: slices.Sorted(maps.Keys(p.ends))}
+	starts, err := unfinished.list(ctx, earliestTimestamp, false)
 	if err != nil {
 		return
 	}
 	for partition, end := range p.ends {
-		offset := max(p.next[partition], starts[p.topic][partition].Offset)
+		offset := max(p.next[partition], starts[partition])
 		for offset < end {
 			next, err := p.skipEmpty(ctx, topic, partition, offset)
 			if err != nil || next <= offset {

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 func (a *App) group() *cobra.Command {
@@ -29,8 +31,11 @@ func (a *App) groupList() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List consumer groups", Args: Positional(), Example: "  pawl group list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
-				groups, err := admin.ListGroups(ctx)
+			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				if err := awaitBrokers(ctx, client); err != nil {
+					return err
+				}
+				groups, err := a.Admin(client).ListGroups(ctx)
 				if err != nil {
 					return err
 				}
@@ -56,10 +61,13 @@ func (a *App) groupList() *cobra.Command {
 
 func (a *App) groupSeek() *cobra.Command {
 	var topic, to string
+	var partitions []int32
 	var dry bool
 	cmd := &cobra.Command{
 		Use: "seek GROUP --topic T --to POSITION", Short: "Reset the committed offsets of an empty group",
-		Args: Positional("GROUP"), Example: "  pawl group seek billing --topic orders --to 2026-01-31T00:00:00Z --dry-run",
+		Args: Positional("GROUP"),
+		Example: `  pawl group seek billing --topic orders --to 2026-01-31T00:00:00Z --dry-run
+  pawl group seek billing --topic orders --partition 2 --to 1200`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if topic == "" || to == "" {
 				return Usage("--topic and --to are required")
@@ -69,11 +77,16 @@ func (a *App) groupSeek() *cobra.Command {
 				return Usage("--to %s: want start, end, an offset, a time, or an age", to)
 			}
 			return a.WithClient(cmd.Context(), topic, func(ctx context.Context, client *kgo.Client) error {
-				return a.seek(ctx, client, args[0], topic, where, dry)
+				set, err := selectPartitions(ctx, client, topic, partitions)
+				if err != nil {
+					return err
+				}
+				return retryWhileHung(ctx, func() error { return a.seek(ctx, client, args[0], set, where, dry) })
 			})
 		},
 	}
 	cmd.Flags().StringVar(&topic, "topic", "", "the topic")
+	cmd.Flags().Int32SliceVar(&partitions, "partition", nil, "only these partitions (default all)")
 	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, a time, or an age (15m)")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "print the new offsets without committing them")
 	return cmd
@@ -88,7 +101,7 @@ func withoutMembers(ctx context.Context, client *kgo.Client, group string) (*des
 	return d, err
 }
 
-func (a *App) seek(ctx context.Context, client *kgo.Client, group, topic string, where position, dry bool) error {
+func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set partitionSet, where position, dry bool) error {
 	admin := a.Admin(client)
 	if _, err := withoutMembers(ctx, client, group); err != nil {
 		return err
@@ -97,9 +110,13 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group, topic string,
 	if err = errors.Join(err, before.Error()); err != nil {
 		return fmt.Errorf("group %s: %w", group, err)
 	}
-	offsets, err := whereIn(ctx, admin, topic, where)
+	resolved, err := set.resolve(ctx, where)
 	if err != nil {
 		return err
+	}
+	offsets := kadm.Offsets{}
+	for partition, offset := range resolved {
+		offsets.AddOffset(set.topic, partition, offset, -1)
 	}
 	if !dry {
 		if err := admin.CommitAllOffsets(ctx, group, offsets); err != nil {
@@ -115,7 +132,7 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group, topic string,
 	lines := []line{}
 	for _, o := range offsets.Sorted() {
 		l := line{o.Partition, -1, o.At, !dry}
-		if was, ok := before.Lookup(topic, o.Partition); ok {
+		if was, ok := before.Lookup(set.topic, o.Partition); ok {
 			l.Before = was.At
 		}
 		lines = append(lines, l)
@@ -131,26 +148,6 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group, topic string,
 	})
 }
 
-// whereIn is the offsets of a topic that a position means.
-func whereIn(ctx context.Context, admin *kadm.Client, topic string, where position) (kadm.Offsets, error) {
-	if offset, ok := where.absolute(); ok {
-		return clampOffset(ctx, admin, topic, offset, nil)
-	}
-	listed, err := admin.ListStartOffsets(ctx, topic)
-	switch {
-	case where.millis >= 0:
-		listed, err = admin.ListOffsetsAfterMilli(ctx, where.millis, topic)
-	case where.end:
-		listed, err = admin.ListEndOffsets(ctx, topic)
-	}
-	if err = errors.Join(err, listed.Error()); err != nil {
-		return nil, err
-	}
-	offsets := kadm.Offsets{}
-	listed.Each(func(l kadm.ListedOffset) { offsets.AddOffset(topic, l.Partition, l.Offset, -1) })
-	return offsets, nil
-}
-
 func (a *App) groupDelete() *cobra.Command {
 	var dry bool
 	cmd := &cobra.Command{
@@ -158,7 +155,7 @@ func (a *App) groupDelete() *cobra.Command {
 		Args: Positional("GROUP"), Example: "  pawl group delete billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				return a.deleteGroup(ctx, client, args[0], dry)
+				return retryWhileHung(ctx, func() error { return a.deleteGroup(ctx, client, args[0], dry) })
 			})
 		},
 	}
@@ -195,6 +192,6 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string,
 		Done    string `json:"done"`
 	}{group, len(commits.Sorted()), done}
 	return a.Print(result, func(w io.Writer) {
-		fmt.Fprintf(w, "%s group %s and its %d committed offsets\n", done, group, result.Offsets)
+		fmt.Fprintf(w, "%s group %s and its %d committed offsets\n", done, terminal.Quote(group), result.Offsets)
 	})
 }

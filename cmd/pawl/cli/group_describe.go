@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 // describedGroup is what group describe prints.
@@ -54,18 +55,20 @@ func (a *App) groupDescribe() *cobra.Command {
 		Args: Positional("GROUP"), Example: "  pawl group describe billing --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				d, err := describeGroup(ctx, client, a.Admin(client), args[0])
-				if err != nil {
-					return err
-				}
-				return a.Print(d, d.write)
+				return retryWhileHung(ctx, func() error {
+					d, err := describeGroup(ctx, client, a.Admin(client), args[0])
+					if err != nil {
+						return err
+					}
+					return a.Print(d, d.write)
+				})
 			})
 		},
 	}
 }
 
 func (d *describedGroup) write(w io.Writer) {
-	fmt.Fprintf(w, "group %s, %s, %s, %d members, coordinator %d, lag %d\n", d.Group, d.Type, d.State, len(d.Members), d.Coordinator, d.Lag)
+	fmt.Fprintf(w, "group %s, %s, %s, %d members, coordinator %d, lag %d\n", terminal.Quote(d.Group), d.Type, d.State, len(d.Members), d.Coordinator, d.Lag)
 	if d.Expires != nil {
 		fmt.Fprintf(w, "committed offsets start to expire at %s unless a member joins or commits\n", d.Expires.Format(time.RFC3339))
 	}

@@ -4,22 +4,16 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
 )
 
@@ -31,11 +25,17 @@ type produceFlags struct {
 	partition         int32
 	headers           []string
 	raw               bool
+	whole             bool // the input is one record
 	records           bool // every line is a record in JSON
-	exported          bool // the lines of pawl dump --records are
+	exported          bool // the lines of pawl consume --json and pawl dump --records are
 }
 
 func (f produceFlags) fromFile() bool { return f.file != "" && f.file != "-" }
+
+// isJSON reports whether a line, or the start of one, is a record in JSON.
+func (f produceFlags) isJSON(line []byte) bool {
+	return f.records || f.exported && f.separator == "" && recordjson.Tagged(line)
+}
 
 func (a *App) produce() *cobra.Command {
 	var f produceFlags
@@ -46,12 +46,16 @@ func (a *App) produce() *cobra.Command {
 Lines end with LF, CRLF or CR. A byte order mark is dropped, and UTF-16 is converted to UTF-8. Blank lines are skipped
 with --file or --key-separator; otherwise they are records, as in kafka-console-producer. --raw turns all of this off.
 
-With --records, every line is a JSON object with the key, value, headers and timestamp of a record, as pawl consume --json
-prints it. --json reads only the lines of pawl dump --records that way. Their topic, partition and offset are ignored.`,
+With --whole, the input is a single record, byte for byte.
+
+With --json, the lines of pawl consume --json and pawl dump --records are read as the records that they describe: key, value,
+headers and timestamp. Their topic, partition and offset are ignored. With --records, every line is such an object.`,
 		Example: `  echo '{"id":7}' | pawl produce orders --key 7
-  pawl produce orders --file orders.txt --compression zstd --acks all`,
+  pawl produce orders --file orders.txt --compression zstd --acks all
+  pawl produce images --whole --file logo.png --key logo
+  pawl consume orders --until-end --json | pawl produce orders-copy --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f.keyed, f.exported = cmd.Flags().Changed("key"), a.json && !f.raw
+			f.keyed, f.exported = cmd.Flags().Changed("key"), a.json && !f.raw && !f.whole
 			opts, err := f.options(args[0])
 			if err != nil {
 				return err
@@ -65,7 +69,7 @@ prints it. --json reads only the lines of pawl dump --records that way. Their to
 				defer file.Close()
 				in = file
 			}
-			return a.produceLines(cmd.Context(), args[0], in, f, opts)
+			return a.produceInput(cmd.Context(), args[0], in, f, opts)
 		},
 	}
 	a.ClientFlags(cmd)
@@ -76,6 +80,7 @@ prints it. --json reads only the lines of pawl dump --records that way. Their to
 	flags.StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
 	flags.StringVar(&f.file, "file", "-", "read lines from this file; - is the standard input")
 	flags.BoolVar(&f.raw, "raw", false, "split the input at LF only, and keep every other byte and blank lines")
+	flags.BoolVar(&f.whole, "whole", false, "produce the whole input as one record, unchanged")
 	flags.BoolVar(&f.records, "records", false, "read each line as a record in JSON")
 	flags.Int32Var(&f.partition, "partition", -1, "write to this partition (default by key)")
 	flags.StringArrayVar(&f.headers, "header", nil, "header of every record, key=value")
@@ -112,6 +117,9 @@ func (f produceFlags) options(topic string) ([]kgo.Opt, error) {
 	if f.records && (f.raw || f.separator != "") {
 		return nil, Usage("--records excludes --raw and --key-separator")
 	}
+	if f.whole && (f.records || f.separator != "") {
+		return nil, Usage("--whole excludes --records and --key-separator")
+	}
 	acks, err := parseAcks(f.acks)
 	if err != nil {
 		return nil, err
@@ -137,7 +145,7 @@ func (f produceFlags) options(topic string) ([]kgo.Opt, error) {
 // record makes a record of one line.
 func (f produceFlags) record(line []byte, number int64) (*kgo.Record, error) {
 	r := &kgo.Record{Value: line}
-	if f.records || f.exported && f.separator == "" && recordjson.Tagged(line) {
+	if f.isJSON(line) {
 		var err error
 		if r, err = recordjson.Parse(line); err != nil {
 			return nil, fmt.Errorf("line %d: invalid JSON record: %w", number, err)
@@ -161,160 +169,28 @@ func (f produceFlags) record(line []byte, number int64) (*kgo.Record, error) {
 	return r, nil
 }
 
-// produced counts acknowledged records.
-type produced struct {
-	Topic   string `json:"topic"`
-	Records int64  `json:"records"`
-	Bytes   int64  `json:"bytes"` // of keys and values
-	// Partitions has the offsets by partition; records of other producers may lie
-	// between them.
-	Partitions map[int32]*span `json:"partitions"`
-
-	mu              sync.Mutex
-	failed          error // the first
-	failedPartition int32
-}
-
-type span struct {
-	First int64 `json:"first"`
-	Last  int64 `json:"last"`
-}
-
-func (p *produced) acknowledge(r *kgo.Record, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err != nil {
-		if p.failed == nil {
-			p.failed, p.failedPartition = err, r.Partition
-		}
-		return
-	}
-	p.Records++
-	p.Bytes += int64(len(r.Key) + len(r.Value))
-	if s := p.Partitions[r.Partition]; s != nil {
-		s.First, s.Last = min(s.First, r.Offset), max(s.Last, r.Offset)
-	} else {
-		p.Partitions[r.Partition] = &span{r.Offset, r.Offset}
-	}
-}
-
-func (p *produced) acknowledged() int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.Records
-}
-
-func (p *produced) err() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.failed
-}
-
-// Where a topic's max.message.bytes is not known, its default counts; where it is, what the
-// client allows at least, and a broker decompresses at most.
-const (
-	usualBatchBytes = 1_048_588
-	leastBatchBytes = 512
-	mostBatchBytes  = 64 << 20
-)
-
-// batchBytes is how large the batches of a topic may be: its max.message.bytes.
-func (a *App) batchBytes(ctx context.Context, client *kgo.Client, topic string) int32 {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
-	defer cancel()
-	configs, err := a.Admin(client).DescribeTopicConfigs(ctx, topic)
-	if err != nil {
-		return usualBatchBytes
-	}
-	for _, resource := range configs {
-		for _, c := range resource.Configs {
-			if n, err := strconv.ParseInt(c.MaybeValue(), 10, 32); err == nil && c.Key == "max.message.bytes" {
-				return int32(min(max(n, leastBatchBytes), mostBatchBytes))
-			}
-		}
-	}
-	return usualBatchBytes // there is no such topic yet, or it may not be seen
-}
-
-// produceLines sends every line of in and waits for the answers. The first
+// produceInput sends the records of in and waits for the responses. The first
 // failure ends it; what was acknowledged until then is still reported.
-func (a *App) produceLines(ctx context.Context, topic string, in io.Reader, f produceFlags, opts []kgo.Opt) error {
-	var limit atomic.Int32 // is asked for when the first record is there
-	limit.Store(usualBatchBytes)
-	opts = slices.Clip(append(opts, kgo.ProducerBatchMaxBytesFn(func(string) int32 { return limit.Load() })))
-	client, err := a.connect(ctx, append(opts, kgo.RecordDeliveryTimeout(a.timeout.Duration))...)
+func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f produceFlags, opts []kgo.Opt) error {
+	p, err := a.newProducer(ctx, topic, opts)
 	if err != nil {
 		return err
 	}
-	defer func() { client.Close() }()
-	limit.Store(a.batchBytes(ctx, client, topic))
-	result := &produced{Topic: topic, Partitions: map[int32]*span{}}
-	lines := newLineReader(in, f)
-	dated := false // some record has brought its own timestamp
+	defer p.close()
+	lines := newLineReader(in, f, p.maxRecordBytes())
 	readErr := lines.each(func(line []byte, number int64) error {
 		r, err := f.record(line, number)
 		if err != nil {
 			return err
 		}
-		if !dated && !r.Timestamp.IsZero() {
-			// The client measures its delivery timeout from the timestamp, so one without takes over.
-			next, err := a.connect(ctx, opts...)
-			if err != nil {
-				return err
-			}
-			err = client.Flush(ctx)
-			client.Close()
-			if client, dated = next, true; err != nil {
-				return err
-			}
-		}
-		if dated {
-			a.produceWithDeadline(ctx, client, r, result)
-		} else {
-			client.Produce(ctx, r, result.acknowledge)
-		}
-		return errors.Join(result.err(), ctx.Err())
+		return p.send(ctx, r)
 	})
-	err = cmp.Or(readErr, client.Flush(ctx))
-	if failed := result.err(); failed != nil {
-		err = a.explainProduce(ctx, client, failed, topic, result.failedPartition)
-	}
-	if err != nil {
-		return fmt.Errorf("%s acknowledged before the error: %w", count(result.acknowledged(), "record"), err)
+	flushErr := p.flush(ctx)
+	if err := cmp.Or(p.failure(ctx), readErr, flushErr); err != nil {
+		return fmt.Errorf("%s acknowledged before the error: %w", count(p.result.acknowledged(), "record"), err)
 	}
 	lines.warn(a.Err)
-	return a.Print(result, func(w io.Writer) {
-		fmt.Fprintf(w, "produced %s, %s, to topic %s\n",
-			count(result.Records, "record"), count(result.Bytes, "byte"), topic)
+	return a.Print(&p.result, func(w io.Writer) {
+		fmt.Fprintf(w, "produced %s, %s, to topic %s\n", count(p.result.Records, "record"), count(p.result.Bytes, "byte"), topic)
 	})
-}
-
-// produceWithDeadline produces a record that times out like one without a timestamp.
-func (a *App) produceWithDeadline(ctx context.Context, client *kgo.Client, r *kgo.Record, result *produced) {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
-	client.Produce(ctx, r, func(r *kgo.Record, err error) {
-		if cancel(); errors.Is(err, context.DeadlineExceeded) {
-			err = kgo.ErrRecordTimeout
-		}
-		result.acknowledge(r, err)
-	})
-}
-
-// explainProduce is explain for a record that failed. The client retries storage
-// errors until the record times out and drops the broker's message, so the
-// replicas are asked for the cause.
-func (a *App) explainProduce(ctx context.Context, client *kgo.Client, err error, topic string, partition int32) error {
-	if errors.Is(err, kgo.ErrRecordTimeout) || errors.Is(err, kerr.KafkaStorageError) {
-		ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
-		defer cancel()
-		if detail, err := lookup(ctx, a.Admin(client), topic); err == nil {
-			if full := probe.FullDisks(ctx, client, detail.Partitions[partition].ISR); len(full) > 0 {
-				return fmt.Errorf("topic %s: partition %d: %v", topic, partition, full[0])
-			}
-			if p := probe.PartitionProblem(ctx, client, detail.Partitions[partition].Replicas, topic, partition); p != nil {
-				return fmt.Errorf("%s: %s (%s): %s", p.Name(), p.Text, p.Cause, p.NextStep)
-			}
-		}
-	}
-	return a.explain(err, topic)
 }

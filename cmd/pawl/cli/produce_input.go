@@ -11,19 +11,24 @@ import (
 	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
+// jsonExpansion is how much larger than a record its JSON can be: a control character takes six bytes.
+const jsonExpansion = 6
+
 // lineReader splits the input of pawl produce into lines.
 type lineReader struct {
-	in        *bufio.Reader
-	skipBlank bool
-	checkUTF8 bool
+	in             *bufio.Reader
+	flags          produceFlags
+	maxRecordBytes int
+	skipBlank      bool
+	checkUTF8      bool
 
 	skipped      int64 // blank lines
 	firstNonUTF8 int64 // line number, or 0
 }
 
-func newLineReader(in io.Reader, f produceFlags) *lineReader {
-	r := &lineReader{}
-	if !f.raw {
+func newLineReader(in io.Reader, f produceFlags, maxRecordBytes int) *lineReader {
+	r := &lineReader{flags: f, maxRecordBytes: maxRecordBytes}
+	if !f.raw && !f.whole {
 		in = textfile.NewReader(in)
 		r.skipBlank, r.checkUTF8 = f.fromFile() || f.separator != "" || f.records, f.fromFile()
 	}
@@ -32,7 +37,18 @@ func newLineReader(in io.Reader, f produceFlags) *lineReader {
 }
 
 // each calls f with every line, without its ending, numbered from 1. f may keep the line.
+// With --whole, the input is the only line.
 func (r *lineReader) each(f func(line []byte, number int64) error) error {
+	if r.flags.whole {
+		all, err := io.ReadAll(io.LimitReader(r.in, int64(r.maxRecordBytes)+1))
+		if len(all) > r.maxRecordBytes {
+			err = r.tooLong()
+		}
+		if err != nil {
+			return fmt.Errorf("read the input: %w", err)
+		}
+		return f(all, 1)
+	}
 	for number, last := int64(1), false; !last; number++ {
 		line, err := r.readLine()
 		switch last = err == io.EOF; {
@@ -56,13 +72,18 @@ func (r *lineReader) each(f func(line []byte, number int64) error) error {
 }
 
 func (r *lineReader) readLine() (line []byte, err error) {
-	for len(line) <= mostBatchBytes {
+	for len(line) <= r.maxRecordBytes || r.flags.isJSON(line) && len(line)/jsonExpansion <= r.maxRecordBytes {
 		part, err := r.in.ReadSlice('\n')
 		if line = append(line, part...); err != bufio.ErrBufferFull {
 			return bytes.TrimSuffix(line, []byte("\n")), err
 		}
 	}
-	return nil, fmt.Errorf("longer than the maximum record size of %d MiB", mostBatchBytes>>20)
+	return nil, r.tooLong()
+}
+
+func (r *lineReader) tooLong() error {
+	return fmt.Errorf("longer than the maximum record size of %d MiB; a larger max.message.bytes of the topic raises it, up to %d MiB",
+		r.maxRecordBytes>>20, maxFrameBytes>>20)
 }
 
 // warn reports input that the user may not have expected.

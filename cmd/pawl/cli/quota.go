@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 var quotaEntityTypes = []string{"user", "client-id"}
@@ -42,7 +44,7 @@ type quotaEntity map[string]*string
 func (e quotaEntity) String() string {
 	var parts []string
 	for _, kind := range slices.Backward(slices.Sorted(maps.Keys(e))) { // user first
-		parts = append(parts, kind+"="+printable(*cmp.Or(e[kind], new("<default>"))))
+		parts = append(parts, kind+"="+terminal.Quote(*cmp.Or(e[kind], new("<default>"))))
 	}
 	return strings.Join(parts, ",")
 }
@@ -124,7 +126,7 @@ func quotaSet(a *App) *cobra.Command {
 				}
 				quotas = append(quotas, quota{entity, key, value})
 			}
-			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				if err := alterQuotas(ctx, client, quotas, false); err != nil {
 					return err
 				}
@@ -162,7 +164,7 @@ func quotaDelete(a *App) *cobra.Command {
 			if err = cmp.Or(err, checkQuotaKeys(keys...)); err != nil {
 				return err
 			}
-			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				quotas, err := describeQuotas(ctx, client, entity, true)
 				if err != nil {
 					return err

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
@@ -47,7 +47,15 @@ func (a *App) Survey(ctx context.Context, addresses []string) []NodeReport {
 func healthClient() kgo.Opt { return kgo.SoftwareNameAndVersion(health.ClientSoftware, "1") }
 
 func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
-	client, err := a.newClient(kgo.SeedBrokers(r.Address), healthClient())
+	// The App's dialer would make a hung node look like one that is down.
+	opts, tlsConfig, err := a.config.options()
+	if err != nil {
+		return err
+	}
+	opts = append(opts, kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return dialer.Connect(ctx, new(net.Dialer), addr, tlsConfig)
+	}))
+	client, err := a.newClient([]string{r.Address}, opts, healthClient())
 	if err != nil {
 		return err
 	}
@@ -70,13 +78,9 @@ func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
 	return nil
 }
 
-// explainTimeout returns an error that names the missing controller if that is why a request
+// explainNoController returns an error that names the missing controller if that is why a request
 // timed out, and otherwise nil.
-func (a *App) explainTimeout(err error) error {
-	var network *net.OpError
-	if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, kerr.RequestTimedOut) && !(errors.As(err, &network) && network.Timeout()) {
-		return nil
-	}
+func (a *App) explainNoController(err error) error {
 	var best *health.Status
 	var problem health.Problem
 	for _, r := range a.Survey(context.Background(), a.brokers) {

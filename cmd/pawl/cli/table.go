@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/pawlbroker/pawl/workloads/load/contest"
 )
@@ -135,11 +134,7 @@ func chosen(all []contest.Goal, ids []string) (goals []contest.Goal, err error) 
 }
 
 func (a *App) runTable(cmd *cobra.Command, goals []contest.Goal, cfg contest.Config) error {
-	erase := func() {}
-	if isTerminal(a.Err) {
-		cfg.Progress = func(text string) { fmt.Fprintf(a.Err, "\r\033[K%s", text) }
-		erase = func() { fmt.Fprint(a.Err, "\r\033[K") }
-	}
+	cfg.Progress = a.Progress
 	dir, err := os.MkdirTemp(cfg.Dir, "pawl-bench-")
 	if err != nil {
 		return err
@@ -150,7 +145,7 @@ func (a *App) runTable(cmd *cobra.Command, goals []contest.Goal, cfg contest.Con
 	outcomes := []contest.Outcome{}
 	for _, g := range goals {
 		o, err := contest.Run(cmd.Context(), g, cfg)
-		erase()
+		a.Progress("")
 		if err != nil {
 			return err
 		}
@@ -173,10 +168,4 @@ func (a *App) runTable(cmd *cobra.Command, goals []contest.Goal, cfg contest.Con
 		return errMissed
 	}
 	return nil
-}
-
-// isTerminal reports whether somebody watches.
-func isTerminal(w any) bool {
-	f, ok := w.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
 }

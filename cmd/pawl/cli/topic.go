@@ -10,11 +10,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 func (a *App) topic() *cobra.Command {
@@ -192,12 +196,14 @@ func (a *App) topicDescribe() *cobra.Command {
 		Use: "describe NAME", Short: "Show a topic's partitions, offsets and configuration",
 		Args: Positional("NAME"), Example: "  pawl topic describe orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
+			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
+				admin := a.Admin(client)
 				topic, err := lookup(ctx, admin, args[0])
 				if err != nil {
 					return err
 				}
 				d := describe(ctx, admin, topic)
+				d.addOffsets(ctx, client)
 				return a.Print(d, func(w io.Writer) { d.write(w) })
 			})
 		},
@@ -214,23 +220,12 @@ func lookup(ctx context.Context, admin *kadm.Client, name string) (kadm.TopicDet
 	return topic, topic.Err
 }
 
-// describe adds offsets and configuration to what metadata tells. A broker
-// that does not tell them leaves them out: the rest is worth showing.
+// describe adds the configuration to what metadata tells. A broker that does
+// not tell it leaves it out: the rest is worth showing.
 func describe(ctx context.Context, admin *kadm.Client, topic kadm.TopicDetail) described {
 	d := described{Topic: topic.Topic, ID: idText(topic.ID)}
-	starts, _ := admin.ListStartOffsets(ctx, topic.Topic)
-	ends, _ := admin.ListEndOffsets(ctx, topic.Topic)
-	offset := func(listed kadm.ListedOffsets, partition int32) int64 {
-		if o, ok := listed.Lookup(topic.Topic, partition); ok && o.Err == nil {
-			return o.Offset
-		}
-		return -1
-	}
 	for _, p := range topic.Partitions.Sorted() {
-		d.Partitions = append(d.Partitions, describedPartition{
-			p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR,
-			offset(starts, p.Partition), offset(ends, p.Partition),
-		})
+		d.Partitions = append(d.Partitions, describedPartition{p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, -1, -1})
 	}
 	if configs, err := admin.DescribeTopicConfigs(ctx, topic.Topic); err == nil {
 		d.Config = map[string]string{}
@@ -247,6 +242,33 @@ func describe(ctx context.Context, admin *kadm.Client, topic kadm.TopicDetail) d
 		}
 	}
 	return d
+}
+
+// addOffsets adds the offsets of the partitions whose leaders report them.
+func (d *described) addOffsets(ctx context.Context, client *kgo.Client) {
+	led := partitionSet{client: client, topic: d.Topic}
+	for _, p := range d.Partitions {
+		if p.Leader >= 0 {
+			led.partitions = append(led.partitions, p.Partition)
+		}
+	}
+	if len(led.partitions) == 0 {
+		return
+	}
+	var starts map[int32]int64
+	var listing sync.WaitGroup
+	listing.Go(func() { starts, _ = led.list(ctx, earliestTimestamp, false) })
+	ends, _ := led.list(ctx, latestTimestamp, false)
+	listing.Wait()
+	for i := range d.Partitions {
+		p := &d.Partitions[i]
+		if start, ok := starts[p.Partition]; ok {
+			p.Start = start
+		}
+		if end, ok := ends[p.Partition]; ok {
+			p.End = end
+		}
+	}
 }
 
 // tooManyInSync is a line about a min.insync.replicas that a topic has too few
@@ -274,7 +296,7 @@ func (a *App) warnInSync(ctx context.Context, admin *kadm.Client, name string) {
 func (d described) write(w io.Writer) {
 	fmt.Fprintf(w, "topic %s, id %s, %s\n", d.Topic, d.ID, count(int64(len(d.Partitions)), "partition"))
 	for _, key := range slices.Sorted(maps.Keys(d.Config)) {
-		fmt.Fprintf(w, "config %s=%s\n", key, d.Config[key])
+		fmt.Fprintf(w, "config %s=%s\n", key, terminal.Quote(d.Config[key]))
 	}
 	if d.Warning != "" {
 		fmt.Fprintf(w, "warning: %s\n", d.Warning)
@@ -340,10 +362,13 @@ func (a *App) topicConfig() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
-				if len(alter) == 0 {
+			if len(alter) == 0 {
+				return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
 					return a.showConfig(ctx, admin, args[0])
-				}
+				})
+			}
+			return a.WithController(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
+				admin := a.Admin(client)
 				responses, err := admin.AlterTopicConfigs(ctx, alter, args[0])
 				if err != nil {
 					return err

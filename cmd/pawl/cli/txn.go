@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 var txnStates = []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence", "CompleteCommit", "CompleteAbort"}
@@ -48,8 +48,11 @@ func txnList(a *App) *cobra.Command {
 				}
 				states[i] = txnStates[known]
 			}
-			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
-				listed, err := admin.ListTransactions(ctx, nil, states)
+			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				if err := awaitBrokers(ctx, client); err != nil {
+					return err
+				}
+				listed, err := a.Admin(client).ListTransactions(ctx, nil, states)
 				if err != nil {
 					return err
 				}
@@ -60,7 +63,7 @@ func txnList(a *App) *cobra.Command {
 				return a.Print(txns, func(w io.Writer) {
 					Row(w, "TRANSACTIONAL-ID", "STATE", "PRODUCER-ID", "COORDINATOR")
 					for _, txn := range txns {
-						Row(w, printable(txn.ID), txn.State, txn.ProducerID, txn.Coordinator)
+						Row(w, txn.ID, txn.State, txn.ProducerID, txn.Coordinator)
 					}
 				})
 			})
@@ -105,7 +108,11 @@ func describeTxn(ctx context.Context, admin *kadm.Client, id string) (describedT
 	if id == "" {
 		return describedTxn{}, Usage("the transactional id is empty")
 	}
-	described, err := admin.DescribeTransactions(ctx, id)
+	var described kadm.DescribedTransactions
+	err := retryWhileHung(ctx, func() (err error) {
+		described, err = admin.DescribeTransactions(ctx, id)
+		return err
+	})
 	if err != nil {
 		return describedTxn{}, err
 	}
@@ -123,7 +130,7 @@ func describeTxn(ctx context.Context, admin *kadm.Client, id string) (describedT
 }
 
 func (txn describedTxn) write(w io.Writer) {
-	Row(w, "transactional id", printable(txn.ID))
+	Row(w, "transactional id", txn.ID)
 	Row(w, "state", txn.State)
 	Row(w, "coordinator", txn.Coordinator)
 	Row(w, "producer id", txn.ProducerID)
@@ -140,12 +147,4 @@ func timestampText(millis int64) string {
 		return "-"
 	}
 	return time.UnixMilli(millis).UTC().Format(time.RFC3339)
-}
-
-// printable quotes a client-chosen name if it could disturb a table or a terminal.
-func printable(name string) string {
-	if quoted := strconv.Quote(name); quoted != `"`+name+`"` {
-		return quoted
-	}
-	return name
 }

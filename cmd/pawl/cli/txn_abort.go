@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/hanging"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 type hangingTxn struct {
@@ -47,6 +48,9 @@ time out, and block read_committed consumers and compaction. Exits with 1 if the
 }
 
 func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string) error {
+	if err := awaitBrokers(ctx, client); err != nil {
+		return err
+	}
 	var names []string
 	if topic != "" {
 		names = []string{topic}
@@ -126,7 +130,7 @@ func abortOngoing(ctx context.Context, a *App, client *kgo.Client, id string) er
 		return err
 	}
 	return a.Print(txn, func(w io.Writer) {
-		fmt.Fprintf(w, "fenced the producer of %s and aborted its uncommitted records\n", printable(id))
+		fmt.Fprintf(w, "fenced the producer of %s and aborted its uncommitted records\n", terminal.Quote(id))
 	})
 }
 
@@ -151,6 +155,9 @@ func fenceProducer(ctx context.Context, client *kgo.Client, txn describedTxn) er
 }
 
 func abortHanging(ctx context.Context, a *App, client *kgo.Client, where topicPartition, start int64) error {
+	if err := awaitBrokers(ctx, client); err != nil {
+		return err
+	}
 	topic, err := lookup(ctx, a.Admin(client), where.Topic)
 	if err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pawlbroker/pawl/broker/textfile"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 // Kafka's bounds for SCRAM iteration counts.
@@ -54,7 +55,7 @@ func printCredentials(a *App, credentials []credential) error {
 	return a.Print(credentials, func(w io.Writer) {
 		Row(w, "USER", "MECHANISM", "ITERATIONS")
 		for _, c := range credentials {
-			Row(w, printable(c.User), c.Mechanism, c.Iterations)
+			Row(w, c.User, c.Mechanism, c.Iterations)
 		}
 	})
 }
@@ -156,7 +157,7 @@ input, so that it stays out of the shell's history and the process list.`,
 }
 
 func readPassword(a *App) (password string, err error) {
-	if isTerminal(a.In) {
+	if terminal.Is(a.In) {
 		password, err = promptPassword(a.In.(*os.File), a.Err)
 	} else {
 		password, err = bufio.NewReader(io.LimitReader(textfile.NewReader(a.In), maxPasswordBytes+2)).ReadString('\n')

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
@@ -31,7 +32,8 @@ The fields are enabled, severity, for, keep and threshold. The rule * stands for
 				}
 			}
 			if len(set)+len(reset) > 0 {
-				err := a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
+				err := a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+					admin := a.Admin(client)
 					entries, err := clusterList(ctx, admin, health.RulesSetting)
 					if err != nil {
 						return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
@@ -45,7 +46,8 @@ func silence(a *cli.App) *cobra.Command {
 			if _, err := health.ParseSilences(s.Encode()); err != nil {
 				return cli.Usage("%v", err)
 			}
-			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
+			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				admin := a.Admin(client)
 				if _, err := removeSilences(ctx, admin, func(old health.Silence) bool { return old.EndsAt <= now.UnixMilli() }); err != nil {
 					return err
 				}
@@ -71,7 +73,8 @@ func unsilence(a *cli.App) *cobra.Command {
 		Use: "unsilence ID", Short: "End a silence", Args: cli.Positional("ID"),
 		Example: "  pawl cluster alerts unsilence k3x7q2ma",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
+			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				admin := a.Admin(client)
 				found, err := removeSilences(ctx, admin, func(s health.Silence) bool { return s.ID == args[0] })
 				if err != nil {
 					return err

@@ -69,14 +69,15 @@ func printAlerts(w io.Writer, s *health.Status) {
 		case a.State == health.Firing:
 			firing = append(firing, a.Problem)
 		}
-		cli.Row(w, a.Kind, a.Name(), a.State, a.Severity, millis(s.At-max(a.StartsAt, a.EndsAt)).Round(time.Second), oneLine(detail))
+		cli.Row(w, a.Kind, a.Name(), a.State, a.Severity, millis(s.At-max(a.StartsAt, a.EndsAt)).Round(time.Second), detail)
 	}
 	printAdvice(w, firing)
 	if len(s.Silences) > 0 {
-		cli.Row(w, "\nSILENCE", "MATCHES", "ENDS IN", "COMMENT")
+		cli.Row(w)
+		cli.Row(w, "SILENCE", "MATCHES", "ENDS IN", "COMMENT")
 	}
 	for _, one := range s.Silences {
-		cli.Row(w, oneLine(one.ID), matchers(one), millis(one.EndsAt-s.At).Round(time.Second), oneLine(one.Comment))
+		cli.Row(w, one.ID, matchers(one), millis(one.EndsAt-s.At).Round(time.Second), one.Comment)
 	}
 }
 

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -80,31 +78,13 @@ func cordonCommand(a *cli.App, verb, short string, cordoned bool) *cobra.Command
 	}
 }
 
-// setCordon sends the change to the controller. The client would route it to the node
-// itself, which may be down.
 func setCordon(ctx context.Context, a *cli.App, node int32, cordoned bool) error {
-	change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: metadata.CordonConfig, Op: kmsg.IncrementalAlterConfigOpDelete}
+	change := configChange{Name: metadata.CordonConfig, Op: kmsg.IncrementalAlterConfigOpDelete}
 	if cordoned {
 		change.Op, change.Value = kmsg.IncrementalAlterConfigOpSet, kmsg.StringPtr("*")
 	}
-	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(node), Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{change},
-	}}}
-	return a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
-		var s state
-		if err := s.describe(ctx, client); err != nil {
-			return err
-		}
-		resp, err := req.RequestWith(ctx, client.Broker(int(s.controller)))
-		if err != nil {
-			return err
-		}
-		for _, r := range resp.Resources {
-			if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
-				return cli.Because(err, *cmp.Or(r.ErrorMessage, new(string)))
-			}
-		}
-		return nil
+	return a.WithController(ctx, "", func(ctx context.Context, client *kgo.Client) error {
+		return alterConfig(ctx, client, configScope(node), change)
 	})
 }
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
@@ -67,9 +69,9 @@ func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error
 		ask(b)
 	}
 	var best *statusResult
-	var firstErr error
+	var firstErr, hungErr error
 	var patience <-chan time.Time
-	for ; pending > 0; pending-- {
+	for ; pending > 0 || hungErr != nil && best != nil; pending-- {
 		select {
 		case <-patience: // by now the responsive node may have noticed the hung one
 			again, cancel := context.WithTimeout(ctx, probe.Timeout)
@@ -77,6 +79,10 @@ func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error
 			cancel()
 			return cmp.Or(status, best.status), nil
 		case r := <-results:
+			if errors.Is(r.err, dialer.ErrHung) { // another broker has responded
+				hungErr = r.err
+				continue
+			}
 			if firstErr = cmp.Or(firstErr, r.err); r.err != nil || best != nil && r.quality() <= best.quality() {
 				continue
 			}
@@ -89,7 +95,7 @@ func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error
 		}
 	}
 	if best == nil {
-		return nil, firstErr
+		return nil, cmp.Or(firstErr, hungErr)
 	}
 	return best.status, nil
 }

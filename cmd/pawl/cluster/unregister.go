@@ -24,7 +24,7 @@ the node still has replicas or a vote, which it keeps until pawl cluster drain a
 			if err != nil {
 				return err
 			}
-			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				req := kmsg.NewPtrUnregisterBrokerRequest()
 				req.BrokerID = node
 				resp, err := req.RequestWith(ctx, client)

@@ -225,9 +225,7 @@ func (e *exporter) exportBatch(l *storage.SalvagedLog, b record.Batch) error {
 		for key, value := range entry.Headers() {
 			r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(key), Value: value})
 		}
-		line := recordjson.From(&r)
-		line.Tag = recordjson.TagValue
-		if err := e.out.Encode(line); err != nil {
+		if err := e.out.Encode(recordjson.From(&r)); err != nil {
 			return err
 		}
 	}

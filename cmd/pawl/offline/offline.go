@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -169,7 +170,7 @@ func describeQuorum(b []byte) string {
 		}
 		lines := make([]string, len(records))
 		for i, r := range records {
-			lines[i] = r.String()
+			lines[i] = terminal.Quote(r.String())
 		}
 		return strings.Join(lines, "; ")
 	})

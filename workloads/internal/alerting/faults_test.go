@@ -193,7 +193,7 @@ func testRulesAndSilences(t *testing.T, binary string) {
 	c.MustRun("cluster", "alerts", "rules", "--set", "disk-low.threshold=100")
 	c.notifier()
 	c.AwaitOutput("silenced by "+silence.ID, "cluster", "alerts")
-	c.AwaitOutput("a,b?[2J", "cluster", "alerts")
+	c.AwaitOutput(`"a,b\x1b[2J"`, "cluster", "alerts")
 	if got := c.webhook.states("disk-low", 1); len(got) > 0 {
 		t.Errorf("sent despite the silence: %v", got)
 	}

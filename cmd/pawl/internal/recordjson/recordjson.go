@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -16,7 +18,7 @@ import (
 // Record is one line of JSON. Bytes that are not UTF-8 are given in base64, and their
 // text field is null.
 type Record struct {
-	// Tag is TagValue in an exported record. It comes first; see Tagged.
+	// Tag is TagValue, and may be absent from input. It comes first; see Tagged.
 	Tag         int      `json:"pawl_record,omitempty"`
 	Topic       string   `json:"topic"`
 	Partition   int32    `json:"partition"`
@@ -40,12 +42,15 @@ type Header struct {
 // TagValue is the version of the format.
 const TagValue = 1
 
+// MaxTimestamp is the latest timestamp that franz-go can produce, since it converts to nanoseconds.
+const MaxTimestamp = math.MaxInt64 / 1_000_000
+
 // Tagged reports whether a line is an exported record rather than a value that happens to be JSON.
 func Tagged(line []byte) bool { return bytes.HasPrefix(line, []byte(`{"pawl_record":`)) }
 
 // From converts a record. The result shares its bytes.
 func From(r *kgo.Record) Record {
-	j := Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: new(r.Timestamp.UnixMilli())}
+	j := Record{Tag: TagValue, Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: new(r.Timestamp.UnixMilli())}
 	j.Key, j.KeyBase64 = textOrBytes(r.Key)
 	j.Value, j.ValueBase64 = textOrBytes(r.Value)
 	for _, h := range r.Headers {
@@ -78,8 +83,11 @@ func Parse(line []byte) (*kgo.Record, error) {
 		return nil, errors.New("not a single JSON object")
 	case j.Tag != 0 && j.Tag != TagValue:
 		return nil, fmt.Errorf("pawl_record is %d, want %d", j.Tag, TagValue)
-	case j.Key != nil && j.KeyBase64 != nil, j.Value != nil && j.ValueBase64 != nil:
+	case j.Key != nil && j.KeyBase64 != nil, j.Value != nil && j.ValueBase64 != nil,
+		slices.ContainsFunc(j.Headers, func(h Header) bool { return h.Value != nil && h.ValueBase64 != nil }):
 		return nil, errors.New("a field is given both as text and in base64")
+	case j.Timestamp != nil && (*j.Timestamp > MaxTimestamp || *j.Timestamp < -MaxTimestamp):
+		return nil, fmt.Errorf("timestamp %d is not between the years 1678 and 2262: give milliseconds, or null for the current time", *j.Timestamp)
 	}
 	r := &kgo.Record{Key: bytesOf(j.Key, j.KeyBase64), Value: bytesOf(j.Value, j.ValueBase64)}
 	if j.Timestamp != nil {

@@ -11,9 +11,7 @@ import (
 
 func roundTrip(t *testing.T, want *kgo.Record) {
 	t.Helper()
-	j := From(want)
-	j.Tag = TagValue
-	line, err := json.Marshal(j)
+	line, err := json.Marshal(From(want))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +26,7 @@ func FuzzRoundTrip(f *testing.F) {
 	f.Add([]byte("a\r\n\u2028\ufffd"), "", int64(1700000000123))
 	f.Add([]byte{0xff, 0}, "k", int64(0))
 	f.Fuzz(func(t *testing.T, field []byte, headerKey string, millis int64) {
-		field, at := append([]byte{}, field...), time.UnixMilli(millis)
+		field, at := append([]byte{}, field...), time.UnixMilli(millis%MaxTimestamp)
 		roundTrip(t, &kgo.Record{Key: field, Timestamp: at, Headers: []kgo.RecordHeader{{Key: headerKey}, {Key: headerKey, Value: field}}})
 		roundTrip(t, &kgo.Record{Value: field, Timestamp: at})
 	})
@@ -46,7 +44,8 @@ func FuzzParse(f *testing.F) {
 func TestParseRejects(t *testing.T) {
 	for _, line := range []string{
 		``, `null`, `[]`, `{"value":"a"`, `{"value":"a"} x`, `{"valu":"a"}`, `{"value":7}`, `{"value_base64":"!"}`,
-		`{"value":"a","value_base64":"YQ=="}`, `{"pawl_record":2}`, "{\"value\":\"\xff\"}",
+		`{"value":"a","value_base64":"YQ=="}`, `{"pawl_record":2}`, `{"timestamp":1700000000000000}`,
+		`{"headers":[{"key":"h","value":"a","value_base64":"YQ=="}]}`, "{\"value\":\"\xff\"}",
 	} {
 		if r, err := Parse([]byte(line)); err == nil {
 			t.Errorf("%q gives %+v", line, r)

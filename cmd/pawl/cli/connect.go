@@ -1,0 +1,196 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"math"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+)
+
+const (
+	// seedDelay is how long a bootstrap broker has before the next one is tried as well.
+	seedDelay = 250 * time.Millisecond
+	// Retries are frequent, so that a command continues soon after a failover.
+	retryStep, maxRetryBackoff = 100 * time.Millisecond, 500 * time.Millisecond
+)
+
+// dialOptions returns the options by which a client reaches a broker and logs in.
+// See dialer.Options for abortRequests.
+func (a *App) dialOptions(abortRequests bool) ([]kgo.Opt, error) {
+	opts, tlsConfig, err := a.config.options()
+	return append(opts, kgo.Dialer(a.dialer.Func(dialer.Options{TLS: tlsConfig, AbortRequests: abortRequests}))), err
+}
+
+// hungHook refreshes a client's metadata when it meets a hung broker. Otherwise the client would
+// keep that broker as a coordinator after the cluster has fenced it.
+type hungHook struct{ client *kgo.Client }
+
+func (h *hungHook) OnNewClient(client *kgo.Client) { h.client = client }
+
+func (h *hungHook) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	if broker.NodeID >= 0 && errors.Is(err, dialer.ErrHung) { // seeds have negative ids
+		h.client.ForceMetadataRefresh()
+	}
+}
+
+func (a *App) newClient(seeds []string, dial []kgo.Opt, extra ...kgo.Opt) (*kgo.Client, error) {
+	client, err := kgo.NewClient(slices.Concat([]kgo.Opt{
+		kgo.SeedBrokers(seeds...),
+		kgo.DisableClientMetrics(),
+		kgo.WithHooks(new(hungHook)),
+		kgo.MetadataMinAge(100 * time.Millisecond),
+		// The retries end before the command does, so that it can report the broker's error.
+		kgo.RetryTimeout(a.timeout.Duration - a.timeout.Duration/10),
+		kgo.RequestRetries(math.MaxInt32),
+		kgo.RetryBackoffFn(func(tries int) time.Duration { return min(time.Duration(max(tries, 1))*retryStep, maxRetryBackoff) }),
+	}, dial, extra)...)
+	if err != nil {
+		return nil, Usage("%v", err)
+	}
+	return client, nil
+}
+
+// seedFailure is why a bootstrap broker could not be used.
+type seedFailure struct {
+	addr string
+	err  error
+}
+
+// bootstrap returns the first bootstrap broker that responds, and a client with it as its only
+// seed. The attempts start in order and overlap, beginning with the broker that responded last.
+func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
+	dial, err := a.dialOptions(false)
+	if err != nil {
+		return nil, "", err
+	}
+	clients := make([]*kgo.Client, len(a.brokers))
+	defer func() {
+		for _, client := range clients {
+			if client != nil {
+				client.Close()
+			}
+		}
+	}()
+	for i := range clients {
+		if clients[i], err = a.newClient(a.brokers[i:i+1], dial); err != nil {
+			return nil, "", err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
+	defer cancel()
+	type attempt struct {
+		seed int
+		err  error
+	}
+	attempts, first := make(chan attempt, len(clients)), int(a.lastSeed.Load())
+	var failures []seedFailure
+	for started := 0; len(failures) < len(clients); {
+		var next <-chan time.Time
+		if started < len(clients) {
+			seed := (first + started) % len(clients)
+			go func(client *kgo.Client) { attempts <- attempt{seed, client.Ping(ctx)} }(clients[seed])
+			started, next = started+1, time.After(min(seedDelay, a.timeout.Duration/time.Duration(2*len(clients))))
+		}
+		select {
+		case <-next:
+		case done := <-attempts:
+			if done.err != nil {
+				failures = append(failures, seedFailure{a.brokers[done.seed], done.err})
+				continue
+			}
+			client := clients[done.seed]
+			clients[done.seed] = nil
+			a.lastSeed.Store(int32(done.seed))
+			return client, a.brokers[done.seed], nil
+		}
+	}
+	return nil, "", a.explainBootstrap(failures)
+}
+
+// connect returns a client for a command that runs long enough for a broker to hang meanwhile.
+// Its requests must be safe to repeat.
+func (a *App) connect(ctx context.Context, extra ...kgo.Opt) (*kgo.Client, error) {
+	first, seed, err := a.bootstrap(ctx)
+	if err != nil {
+		return nil, err
+	}
+	first.Close()
+	dial, err := a.dialOptions(true)
+	if err != nil {
+		return nil, err
+	}
+	return a.newClient([]string{seed}, dial, extra...)
+}
+
+// retryWhileHung repeats f while it fails because of a hung broker. It is for the requests that
+// franz-go does not retry elsewhere, such as the lookup of a coordinator.
+func retryWhileHung(ctx context.Context, f func() error) error {
+	for {
+		err := f()
+		if !errors.Is(err, dialer.ErrHung) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(retryStep):
+		}
+	}
+}
+
+// awaitBrokers precedes requests that go to every broker. If one hangs, it waits until the cluster
+// has fenced that broker and the client no longer knows it.
+func awaitBrokers(ctx context.Context, client *kgo.Client) error {
+	return awaitNodes(ctx, client, func(*kmsg.MetadataResponse, int32) bool { return true })
+}
+
+// awaitController waits until a hung controller has been replaced.
+func awaitController(ctx context.Context, client *kgo.Client) error {
+	return awaitNodes(ctx, client, func(cluster *kmsg.MetadataResponse, node int32) bool { return node == cluster.ControllerID })
+}
+
+func awaitNodes(ctx context.Context, client *kgo.Client, needed func(cluster *kmsg.MetadataResponse, node int32) bool) error {
+	return retryWhileHung(ctx, func() error {
+		cluster, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, client)
+		if err != nil {
+			return err
+		}
+		var nodes []int32
+		for _, b := range cluster.Brokers {
+			if needed(cluster, b.NodeID) {
+				nodes = append(nodes, b.NodeID)
+			}
+		}
+		newRequest := func() kmsg.Request {
+			return &kmsg.ApiVersionsRequest{ClientSoftwareName: "pawl", ClientSoftwareVersion: "unknown", NodeID: -1}
+		}
+		for _, r := range probe.Each[*kmsg.ApiVersionsResponse](ctx, client, nodes, newRequest) {
+			if errors.Is(r.Err, dialer.ErrHung) {
+				return r.Err
+			}
+		}
+		return nil
+	})
+}
+
+func (a *App) seeds() []string {
+	if len(a.brokers) > 0 {
+		return a.brokers
+	}
+	if list := a.Getenv("PAWL_BROKERS"); list != "" {
+		return strings.Split(list, ",")
+	}
+	if servers := a.config.bootstrapServers(); len(servers) > 0 {
+		return servers
+	}
+	return []string{defaultBroker}
+}

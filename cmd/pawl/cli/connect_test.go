@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// hungAddress accepts connections, in the kernel, and never responds.
+func hungAddress(t *testing.T) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	return l.Addr().String()
+}
+
+func TestHungBootstrapBrokerInAnyPosition(t *testing.T) {
+	healthy, hung := cluster(t), hungAddress(t)
+	healthy.ok("", "topic", "create", "t", "--partitions", "1")
+	healthy.ok("a\n", "produce", "t")
+	var commands sync.WaitGroup
+	for position := range 3 {
+		p := pawl{t, strings.Join(slices.Insert([]string{healthy.brokers, healthy.brokers}, position, hung), ",")}
+		for _, line := range []string{"topic describe t", "produce t", "consume t --count 1", "group list", "txn list", "user list",
+			"bench produce --records 10", "bench produce --records 10 --driver raw"} {
+			commands.Go(func() {
+				if code, _, err := p.run("a\n", strings.Fields(line)...); code != ExitOK {
+					t.Errorf("hung broker at position %d: pawl %s: %s", position, line, err)
+				}
+			})
+		}
+	}
+	commands.Wait()
+}
+
+func TestErrorsNameOnlyTheBrokerAtFault(t *testing.T) {
+	c, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.EnableSASL(), kfake.Superuser("PLAIN", "bob", "right"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	healthy, hung, other := c.ListenAddrs()[0], hungAddress(t), hungAddress(t)
+	// The controller is a registered broker that hangs.
+	c.ControlKey(kmsg.Metadata.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		resp := req.ResponseKind().(*kmsg.MetadataResponse)
+		for id, addr := range []string{healthy, hung} {
+			tcp, _ := net.ResolveTCPAddr("tcp", addr) // it is a listener's
+			resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: int32(id), Host: tcp.IP.String(), Port: int32(tcp.Port)})
+		}
+		resp.ControllerID = 1
+		return resp, nil, true
+	})
+	const login = " -X security.protocol=SASL_PLAINTEXT -X sasl.username=bob -X sasl.password="
+	var commands sync.WaitGroup
+	for _, c := range []struct{ brokers, line, want, blameless string }{
+		{hung + "," + healthy, "topic create t --timeout 2s" + login + "right", "no response from " + hung + " within", healthy},
+		{healthy + "," + hung, "group list --timeout 2s" + login + "right", "no response from " + hung + " within", healthy},
+		{hung + "," + healthy, "topic list" + login + "wrong", healthy, hung},
+		{hung + "," + other, "topic list --timeout 300ms", "no response from " + hung + "," + other, healthy},
+	} {
+		commands.Go(func() {
+			code, _, err := pawl{t, c.brokers}.run("", strings.Fields(c.line)...)
+			if code != ExitFailure || !strings.Contains(err, c.want) || strings.Contains(err, c.blameless) {
+				t.Errorf("pawl %s: exit %d, %q; want %q without %s", c.line, code, err, c.want, c.blameless)
+			}
+		})
+	}
+	commands.Wait()
+}

@@ -1,0 +1,123 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The timestamps that ask ListOffsets for the ends of a log.
+const (
+	earliestTimestamp = -2
+	latestTimestamp   = -1
+)
+
+// partitionSet is some partitions of a topic. Unlike kadm, it asks only their leaders, so that
+// the other partitions may be offline.
+type partitionSet struct {
+	client     *kgo.Client
+	topic      string
+	partitions []int32 // in order
+	named      bool    // by --partition
+}
+
+// selectPartitions returns the partitions that --partition names, or all if it names none.
+func selectPartitions(ctx context.Context, client *kgo.Client, topic string, named []int32) (partitionSet, error) {
+	detail, err := lookup(ctx, kadm.NewClient(client), topic)
+	if err != nil {
+		return partitionSet{}, err
+	}
+	for _, p := range named {
+		if _, ok := detail.Partitions[p]; !ok {
+			return partitionSet{}, Usage("--partition %d: topic %s has %d partitions", p, topic, len(detail.Partitions))
+		}
+	}
+	partitions := named
+	if len(named) == 0 {
+		partitions = detail.Partitions.Numbers()
+	}
+	return partitionSet{client, topic, slices.Compact(slices.Sorted(slices.Values(partitions))), len(named) > 0}, nil
+}
+
+// list returns the offset of a timestamp in each partition, or -1 if no record is that late.
+// With an error, it still returns the offsets that it got.
+func (s partitionSet) list(ctx context.Context, timestamp int64, readCommitted bool) (offsets map[int32]int64, err error) {
+	req, topic := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopic()
+	if readCommitted {
+		req.IsolationLevel = 1
+	}
+	for _, partition := range s.partitions {
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Partition, p.Timestamp = partition, timestamp
+		topic.Partitions = append(topic.Partitions, p)
+	}
+	topic.Topic = s.topic
+	req.Topics = append(req.Topics, topic)
+	offsets = map[int32]int64{}
+	for _, shard := range s.client.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			err = cmp.Or(err, shard.Err)
+			continue
+		}
+		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range t.Partitions {
+				if p.ErrorCode == 0 {
+					offsets[p.Partition] = p.Offset
+				} else if err == nil {
+					err = fmt.Errorf("partition %d: %w", p.Partition, kerr.ErrorForCode(p.ErrorCode))
+				}
+			}
+		}
+	}
+	return offsets, err
+}
+
+// resolve returns the offset that a position means in each partition. An absolute offset becomes
+// the nearest valid one, because a consumer resets an invalid one silently. It must not be past
+// the end of a named partition, or of all partitions.
+func (s partitionSet) resolve(ctx context.Context, at position) (map[int32]int64, error) {
+	if at.end {
+		return s.list(ctx, latestTimestamp, false)
+	}
+	timestamp := int64(earliestTimestamp)
+	if at.millis >= 0 {
+		timestamp = at.millis
+	}
+	wanted, absolute := at.absolute()
+	if !absolute && at.millis < 0 {
+		return s.list(ctx, timestamp, false)
+	}
+	// The ends come first, so that no record of a later time can precede them unseen.
+	ends, err := s.list(ctx, latestTimestamp, false)
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := s.list(ctx, timestamp, false)
+	if err != nil {
+		return nil, err
+	}
+	longest := slices.MaxFunc(s.partitions, func(p, q int32) int { return cmp.Compare(ends[p], ends[q]) })
+	for _, p := range s.partitions {
+		switch {
+		case absolute && wanted > ends[p] && (s.named || p == longest):
+			return nil, fmt.Errorf("offset %d is out of range: partition %d starts at %d and ends at %d", wanted, p, offsets[p], ends[p])
+		case absolute:
+			offsets[p] = max(min(wanted, ends[p]), offsets[p])
+		case offsets[p] < 0:
+			offsets[p] = ends[p]
+		}
+	}
+	return offsets, nil
+}
+
+// absolute returns the position's offset, if it was given as a number.
+func (p position) absolute() (offset int64, ok bool) {
+	offset = p.EpochOffset().Offset
+	return offset, p.millis < 0 && offset >= 0
+}

@@ -1,0 +1,237 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+)
+
+const (
+	// usualBatchBytes is the default of max.message.bytes.
+	usualBatchBytes = 1_048_588
+	// leastBatchBytes and mostBatchBytes bound the size of a batch of several records.
+	leastBatchBytes = 512
+	mostBatchBytes  = 64 << 20
+	// maxFrameBytes is franz-go's limit for a request or a response.
+	maxFrameBytes = 1 << 30
+)
+
+// produced counts acknowledged records.
+type produced struct {
+	Topic   string `json:"topic"`
+	Records int64  `json:"records"`
+	Bytes   int64  `json:"bytes"` // of keys and values
+	// Partitions has the offsets by partition; records of other producers may lie
+	// between them.
+	Partitions map[int32]*span `json:"partitions"`
+
+	mu           sync.Mutex
+	failed       error // the first
+	failedRecord *kgo.Record
+}
+
+type span struct {
+	First int64 `json:"first"`
+	Last  int64 `json:"last"`
+}
+
+func (p *produced) acknowledge(r *kgo.Record, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err != nil {
+		if p.failed == nil {
+			p.failed, p.failedRecord = err, r
+		}
+		return
+	}
+	p.Records++
+	p.Bytes += int64(len(r.Key) + len(r.Value))
+	if s := p.Partitions[r.Partition]; s != nil {
+		s.First, s.Last = min(s.First, r.Offset), max(s.Last, r.Offset)
+	} else {
+		p.Partitions[r.Partition] = &span{r.Offset, r.Offset}
+	}
+}
+
+func (p *produced) acknowledged() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.Records
+}
+
+func (p *produced) err() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.failed
+}
+
+// A producer sends records to one topic, in order. Some records need a client with other
+// options; only one client at a time has records in flight.
+type producer struct {
+	app     *App
+	admin   *kgo.Client
+	opts    []kgo.Opt
+	clients map[sendMode]*kgo.Client
+	current *kgo.Client // nil before the first record
+	// maxMessageBytes is the topic's max.message.bytes.
+	maxMessageBytes int
+	dated           bool // some record has brought its own timestamp
+	result          produced
+}
+
+type sendMode int
+
+const (
+	sendPlain sendMode = iota
+	// sendDated times each record itself, because franz-go measures its delivery timeout from the timestamp.
+	sendDated
+	// sendAlone leaves it to the broker whether a large record fits, as it may once it is compressed.
+	sendAlone
+)
+
+func (a *App) newProducer(ctx context.Context, topic string, opts []kgo.Opt) (*producer, error) {
+	admin, err := a.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &producer{
+		app: a, admin: admin, opts: opts, clients: map[sendMode]*kgo.Client{}, maxMessageBytes: a.maxMessageBytes(ctx, admin, topic),
+		result: produced{Topic: topic, Partitions: map[int32]*span{}},
+	}, nil
+}
+
+func (a *App) maxMessageBytes(ctx context.Context, client *kgo.Client, topic string) int {
+	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
+	defer cancel()
+	configs, _ := a.Admin(client).DescribeTopicConfigs(ctx, topic)
+	for _, resource := range configs {
+		for _, c := range resource.Configs {
+			if n, err := strconv.ParseInt(c.MaybeValue(), 10, 32); err == nil && c.Key == "max.message.bytes" {
+				return int(n)
+			}
+		}
+	}
+	return usualBatchBytes // there is no such topic yet, or it may not be seen
+}
+
+func (p *producer) close() {
+	p.admin.Close()
+	for _, client := range p.clients {
+		client.Close()
+	}
+}
+
+// maxRecordBytes bounds the memory for one record of the input.
+func (p *producer) maxRecordBytes() int {
+	return min(max(p.maxMessageBytes, mostBatchBytes), maxFrameBytes)
+}
+
+func (p *producer) batchBytes() int {
+	return min(max(p.maxMessageBytes, leastBatchBytes), mostBatchBytes)
+}
+
+// batchBytesOf is an upper bound on the size of an uncompressed batch that has only r.
+func batchBytesOf(r *kgo.Record) int {
+	const batchOverhead, headerOverhead = 128, 10
+	size := batchOverhead + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += headerOverhead + len(h.Key) + len(h.Value)
+	}
+	return size
+}
+
+// send returns an error once any record has failed.
+func (p *producer) send(ctx context.Context, r *kgo.Record) error {
+	mode := sendPlain
+	if p.dated = p.dated || !r.Timestamp.IsZero(); batchBytesOf(r) > p.batchBytes() {
+		mode = sendAlone
+	} else if p.dated {
+		mode = sendDated
+	}
+	client, err := p.client(ctx, mode)
+	if err != nil {
+		return err
+	}
+	if client != p.current || mode == sendAlone {
+		if err := errors.Join(p.flush(ctx), p.result.err()); err != nil {
+			return err
+		}
+		p.current = client
+	}
+	if mode == sendPlain {
+		client.Produce(ctx, r, p.result.acknowledge)
+	} else {
+		ctx, cancel := context.WithTimeout(ctx, p.app.timeout.Duration)
+		client.Produce(ctx, r, func(r *kgo.Record, err error) {
+			if cancel(); errors.Is(err, context.DeadlineExceeded) {
+				err = kgo.ErrRecordTimeout
+			}
+			p.result.acknowledge(r, err)
+		})
+	}
+	return errors.Join(p.result.err(), ctx.Err())
+}
+
+func (p *producer) client(ctx context.Context, mode sendMode) (client *kgo.Client, err error) {
+	if client = p.clients[mode]; client != nil {
+		return client, nil
+	}
+	// Without cancellation, a record whose response is lost would never time out.
+	opts := append(slices.Clone(p.opts), kgo.AllowIdempotentProduceCancellation())
+	if mode == sendAlone {
+		opts = append(opts, kgo.ProducerBatchMaxBytes(maxFrameBytes), kgo.BrokerMaxWriteBytes(maxFrameBytes), kgo.ProducerLinger(0))
+	} else {
+		opts = append(opts, kgo.ProducerBatchMaxBytes(int32(p.batchBytes())), kgo.MaxBufferedBytes(2*mostBatchBytes))
+	}
+	if mode == sendPlain {
+		opts = append(opts, kgo.RecordDeliveryTimeout(p.app.timeout.Duration))
+	}
+	if client, err = p.app.connect(ctx, opts...); err == nil {
+		p.clients[mode] = client
+	}
+	return client, err
+}
+
+func (p *producer) flush(ctx context.Context) error {
+	if p.current == nil {
+		return nil
+	}
+	return p.current.Flush(ctx)
+}
+
+// failure explains the first record that failed, or returns nil. The client retries storage
+// errors until the record times out and drops the broker's message, so the replicas are
+// asked for the cause.
+func (p *producer) failure(ctx context.Context) error {
+	err := p.result.err()
+	if err == nil {
+		return nil
+	}
+	topic, r := p.result.Topic, p.result.failedRecord
+	if size := batchBytesOf(r); errors.Is(err, kerr.MessageTooLarge) && size > p.maxMessageBytes {
+		return fmt.Errorf("topic %s: a record of about %d bytes is too large (%s): allow it with: pawl topic config %[1]s --set max.message.bytes=%[4]d",
+			topic, size, kerr.MessageTooLarge.Message, min(size+size/100, math.MaxInt32))
+	}
+	if errors.Is(err, kgo.ErrRecordTimeout) || errors.Is(err, kerr.KafkaStorageError) {
+		ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
+		defer cancel()
+		if detail, err := lookup(ctx, p.app.Admin(p.admin), topic); err == nil {
+			if full := probe.FullDisks(ctx, p.admin, detail.Partitions[r.Partition].ISR); len(full) > 0 {
+				return fmt.Errorf("topic %s: partition %d: %v", topic, r.Partition, full[0])
+			}
+			if problem := probe.PartitionProblem(ctx, p.admin, detail.Partitions[r.Partition].Replicas, topic, r.Partition); problem != nil {
+				return fmt.Errorf("%s: %s (%s): %s", problem.Name(), problem.Text, problem.Cause, problem.NextStep)
+			}
+		}
+	}
+	return p.app.explain(err, topic)
+}

@@ -1,0 +1,218 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+)
+
+// configScope is the node whose settings are meant, or wholeCluster.
+type configScope int32
+
+const wholeCluster configScope = -1
+
+func (s configScope) resourceName() string {
+	if s == wholeCluster {
+		return ""
+	}
+	return fmt.Sprint(int32(s))
+}
+
+func (s configScope) String() string {
+	if s == wholeCluster {
+		return "the cluster"
+	}
+	return "node " + s.resourceName()
+}
+
+type configChange = kmsg.IncrementalAlterConfigsRequestResourceConfig
+
+// configLine is one setting in cluster config.
+type configLine struct {
+	Key    string  `json:"key"`
+	Value  *string `json:"value"` // nil if it is unset or secret
+	Source string  `json:"source"`
+
+	secret bool
+}
+
+func config(a *cli.App) *cobra.Command {
+	var node int32
+	var set, remove []string
+	cmd := &cobra.Command{
+		Use: "config", Short: "Show or change broker settings while the cluster runs", Args: cli.Positional(),
+		Long: `Show or change the dynamic broker settings of the whole cluster, or with --node those of one node. A node's own value
+overrides the cluster's, which overrides the node's configuration file. The changes of one command apply together or not at all.
+
+Without --set and --delete, the command lists what is set for the whole cluster, or with --node every setting in effect there.`,
+		Example: `  pawl cluster config --set log.retention.ms=86400000
+  pawl cluster config --node 2
+  pawl cluster config --delete log.retention.ms`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			scope := wholeCluster
+			if cmd.Flags().Changed("node") {
+				if scope = configScope(node); node < 0 {
+					return cli.Usage("--node %d: want a node id", node)
+				}
+			}
+			changes, err := parseConfigChanges(set, remove)
+			if err != nil {
+				return err
+			}
+			if len(changes) == 0 {
+				return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+					return showConfig(ctx, a, client, scope)
+				})
+			}
+			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				return changeConfig(ctx, a, client, scope, changes)
+			})
+		},
+	}
+	cmd.Flags().Int32Var(&node, "node", 0, "the node (default the whole cluster)")
+	cmd.Flags().StringArrayVar(&set, "set", nil, "set key=value; may be repeated")
+	cmd.Flags().StringArrayVar(&remove, "delete", nil, "delete the dynamic value of a key; may be repeated")
+	return cmd
+}
+
+func parseConfigChanges(set, remove []string) (changes []configChange, err error) {
+	for _, pair := range set {
+		key, value, ok := strings.Cut(pair, "=")
+		if !ok || key == "" {
+			return nil, cli.Usage("--set %s: want key=value", pair)
+		}
+		changes = append(changes, configChange{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value})
+	}
+	for _, key := range remove {
+		if key == "" || strings.Contains(key, "=") {
+			return nil, cli.Usage("--delete %s: want a key", key)
+		}
+		changes = append(changes, configChange{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete})
+	}
+	for i, c := range changes {
+		if slices.ContainsFunc(changes[:i], func(earlier configChange) bool { return earlier.Name == c.Name }) {
+			return nil, cli.Usage("%s is given twice", c.Name)
+		}
+	}
+	return changes, nil
+}
+
+func showConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope configScope) error {
+	lines, err := describeConfig(ctx, client, scope)
+	if err != nil {
+		return err
+	}
+	return a.Print(lines, func(w io.Writer) {
+		if len(lines) == 0 {
+			fmt.Fprintf(w, "nothing is set for %v; --node N lists the settings of a node\n", scope)
+			return
+		}
+		cli.Row(w, "KEY", "VALUE", "SOURCE")
+		for _, l := range lines {
+			value := ""
+			if l.Value != nil {
+				value = *l.Value
+			} else if l.secret {
+				value = "(secret)"
+			}
+			cli.Row(w, l.Key, value, l.Source)
+		}
+	})
+}
+
+func describeConfig(ctx context.Context, client *kgo.Client, scope configScope) ([]configLine, error) {
+	if scope != wholeCluster { // only the node knows its configuration file
+		var s state
+		if err := s.describe(ctx, client); err != nil {
+			return nil, err
+		}
+		if !slices.Contains(s.unfenced(), int32(scope)) {
+			return nil, fmt.Errorf("%v is not a serving broker: see pawl cluster nodes", scope)
+		}
+	}
+	req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: scope.resourceName(),
+	}}}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	lines := []configLine{}
+	for _, r := range resp.Resources {
+		if err := worded(r.ErrorCode, r.ErrorMessage); err != nil {
+			return nil, err
+		}
+		for _, c := range r.Configs {
+			lines = append(lines, configLine{c.Name, c.Value, strings.ToLower(c.Source.String()), c.IsSensitive})
+		}
+	}
+	slices.SortFunc(lines, func(a, b configLine) int { return strings.Compare(a.Key, b.Key) })
+	return lines, nil
+}
+
+func changeConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope configScope, changes []configChange) error {
+	result := struct {
+		Node    *configScope `json:"node"` // nil for the whole cluster
+		Set     []string     `json:"set"`
+		Deleted []string     `json:"deleted"`
+	}{Set: []string{}, Deleted: []string{}}
+	if scope != wholeCluster {
+		result.Node = &scope
+	}
+	for _, c := range changes {
+		if c.Op == kmsg.IncrementalAlterConfigOpSet {
+			result.Set = append(result.Set, c.Name)
+			continue
+		}
+		if err := checkDeletable(ctx, client, scope, c.Name); err != nil {
+			return err
+		}
+		result.Deleted = append(result.Deleted, c.Name)
+	}
+	if err := alterConfig(ctx, client, scope, changes...); err != nil {
+		return err
+	}
+	return a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "changed the configuration of %v\n", scope) })
+}
+
+// checkDeletable rejects a misspelled or static key, whose deletion a broker would ignore.
+// A key that is set passes, since the cluster may be newer than this program.
+func checkDeletable(ctx context.Context, client *kgo.Client, scope configScope, key string) error {
+	for _, d := range metadata.BrokerConfigs() {
+		if d.Name == key && !d.ReadOnly {
+			return nil
+		}
+	}
+	lines, err := describeConfig(ctx, client, scope)
+	if err == nil && !slices.ContainsFunc(lines, func(l configLine) bool { return l.Key == key && strings.HasPrefix(l.Source, "dynamic") }) {
+		return cli.Usage("--delete %s: not a dynamic broker setting", key)
+	}
+	return err
+}
+
+// alterConfig sends changes to the bootstrap broker, which forwards them to the controller.
+// The client would route them to the node that they concern, which may be down.
+func alterConfig(ctx context.Context, client *kgo.Client, scope configScope, changes ...configChange) error {
+	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: scope.resourceName(), Configs: changes,
+	}}}
+	resp, err := client.SeedBrokers()[0].RetriableRequest(ctx, req)
+	if err != nil {
+		return err
+	}
+	for _, r := range resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
+		if err := worded(r.ErrorCode, r.ErrorMessage); err != nil {
+			return err
+		}
+	}
+	return nil
+}
