@@ -219,7 +219,8 @@ func (l *partitionLoss) describe(w io.Writer) {
 		facts = append(facts, fmt.Sprintf("offsets %d-%d are lost", r.First, r.Last))
 	}
 	if l.EndUnknown {
-		facts = append(facts, fmt.Sprintf("the end is unknown: any records from offset %d on are lost, and their offsets will be reused; a group that has committed a later offset skips new records until pawl group seek moves it back", l.End))
+		facts = append(facts, fmt.Sprintf("the end is unknown: any records from offset %d on are lost, and their offsets will be reused; a group that has committed a later offset skips new records "+
+			"until you run pawl group seek GROUP --topic %s --partition %d --to %[1]d", l.End, l.Topic, l.Partition))
 	} else if len(l.Lost) == 0 {
 		facts = append(facts, "no offset is lost")
 	}
