@@ -51,6 +51,8 @@ type member struct {
 	checks    []Check
 	proposals []ISRProposal
 	rec       *storage.RecoveredLog
+
+	wantsCheckpoint bool
 }
 
 // call is a request that is not answered: of a client, or of a fetcher.
@@ -106,6 +108,7 @@ func (c *cluster) start(n *member) {
 // act prints what a node decided, and keeps it for later.
 func (c *cluster) act(n *member, out *Out) {
 	say := func(format string, args ...any) { fmt.Fprintf(&c.sb, "%d: %s\n", n.id, fmt.Sprintf(format, args...)) }
+	n.wantsCheckpoint = n.wantsCheckpoint || out.Checkpoint
 	for _, j := range out.Jobs {
 		say("job %v", j)
 		n.queue = append(n.queue, j)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -95,15 +94,7 @@ fetch
 		isr    metadata.NodeID
 	}{{0, 2}, {5, 2}, {5, 1}} {
 		cl := newCluster(t)
-		for line := range strings.Lines(strings.TrimSpace(diverge)) {
-			words := strings.Fields(line)
-			d := &datadriven.TestData{Cmd: words[0]}
-			for _, w := range words[1:] {
-				key, value, _ := strings.Cut(w, "=")
-				d.CmdArgs = append(d.CmdArgs, datadriven.CmdArg{Key: key, Vals: []string{value}})
-			}
-			cl.command(d)
-		}
+		cl.script(diverge)
 		n := cl.nodes[1]
 		cut, ok := n.queue[0].(job.Truncate)
 		if !ok {
