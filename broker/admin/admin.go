@@ -79,7 +79,7 @@ func routes(b *standalone.Broker, cfg Config, users access.Authority, log *slog.
 	if !cfg.DisableConsole && (login || !isController(b)) {
 		console.Register(mux, b, guard)
 	}
-	return mux
+	return guard.RequireAllowedAddress(mux, "/live", "/ready", "/metrics", "/safe-to-restart")
 }
 
 func live(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") }

@@ -64,8 +64,8 @@ func TestAuditLog(t *testing.T) {
 			admin.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
 				Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("bob")}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}},
 			}})
-		}, "change User:admin CLIENT AlterClientQuotas QUOTA user=bob producer_byte_rate=1000000 OK"},
-		{func() { admin.DeleteRecords(ctx, offsets) }, "change User:admin CLIENT DeleteRecords TOPIC t partition=0 before=0 OK"},
+		}, "change User:admin CLIENT AlterClientQuotas QUOTA user=\"bob\" producer_byte_rate=1000000 OK"},
+		{func() { admin.DeleteRecords(ctx, offsets) }, "change User:admin CLIENT DeleteRecords TOPIC t partition=0 low_watermark=0 OK"},
 		{func() { admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{"t": {0: {1}}}) },
 			"change User:admin CLIENT AlterPartitionAssignments TOPIC t partition=0 replicas=[1] OK"},
 		{func() { admin.ElectLeaders(ctx, kadm.ElectLiveReplica, kadm.TopicsSet{"t": {0: {}}}) },

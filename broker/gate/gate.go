@@ -56,6 +56,9 @@ type Session struct {
 	Lifetime time.Duration
 	// NotClient, if set, is why the session is valid only for a node of the cluster.
 	NotClient error
+	// Provisional is set if a node was admitted by a stale credential. Unlike other nodes, it
+	// must log in again after Lifetime.
+	Provisional bool
 }
 
 // Admit decides a login. limit is connections.max.reauth.ms, or zero for none.
@@ -67,7 +70,7 @@ func (g *Gate) Admit(l Login, limit time.Duration) (Session, error) {
 	case notNode != nil && g.NodesOnly:
 		return Session{}, notNode
 	case l.Stale && !l.NodePassword:
-		s.NotClient, s.Lifetime = ErrStarting, shorter(s.Lifetime, staleSession)
+		s.NotClient, s.Lifetime, s.Provisional = ErrStarting, shorter(s.Lifetime, staleSession), true
 	case l.Stale:
 		s.NotClient = ErrStarting
 	case l.NodePassword:

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -89,26 +91,23 @@ func TestNodePasswordIsRotated(t *testing.T) {
 	}
 }
 
-func TestNodesReconnectWhenTheirSessionsEnd(t *testing.T) {
+func TestNodesOutliveTheirSessions(t *testing.T) {
 	t.Parallel()
+	const lifetime = time.Second
 	nodes := newCluster(t, 3, threeNodes, props{
 		"listener.security.protocol.map": "CLIENT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT", "sasl.mechanism.controller.protocol": "PLAIN",
-		"listener.name.controller.plain.sasl.jaas.config": plainModule + `username="node" password="p";`, "connections.max.reauth.ms": "1500",
+		"listener.name.controller.plain.sasl.jaas.config": plainModule + `username="node" password="p";`,
+		"connections.max.reauth.ms":                       fmt.Sprint(lifetime.Milliseconds()),
 	})
 	start(nodes...)
 	awaitReady(nodes...)
-	createTopic(nodes[0], 3)
-	accepted := func() (n int64) {
-		for _, s := range nodes[0].ListenerStats() {
-			n += s.Accepted - s.Open
+	for round := range 2 {
+		for i, n := range nodes { // two of them forward the request
+			topic := kmsg.CreateTopicsRequestTopic{Topic: fmt.Sprintf("t%d-%d", round, i), NumPartitions: 1, ReplicationFactor: 1}
+			resp := n.request(&kmsg.CreateTopicsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}})
+			check(t, kerr.ErrorForCode(resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode))
 		}
-		return n
-	}
-	for before := accepted(); accepted() < before+6; {
-		produce(nodes[0])
-	}
-	if lines := nodes[0].audited(); len(lines) > 0 && strings.Contains(fmt.Sprint(lines), "expired") {
-		t.Errorf("a node's reconnection is audited as a failure: %v", lines)
+		outlast(lifetime)
 	}
 }
 
@@ -123,9 +122,7 @@ func TestPeerListenerLimitsClients(t *testing.T) {
 	// connections returns how many of a user's connections are served.
 	connections := func(user string, attempts int) (n int) {
 		for range attempts {
-			conn, err := loginAt(t, nodes[0].PeerAddr(), credential{mechanism: "PLAIN", user: user, secret: "p"}, false)
-			check(t, err)
-			if _, err := conn.exchange(&kmsg.ApiVersionsRequest{}); err == nil {
+			if _, err := loginAt(t, nodes[0].PeerAddr(), credential{mechanism: "PLAIN", user: user, secret: "p"}, n%2 == 1); err == nil {
 				n++
 			}
 		}
@@ -158,7 +155,7 @@ func TestBarredAddressHasNoConsole(t *testing.T) {
 		"max.connections.per.ip=0", "max.connections.per.ip.overrides=127.0.0.2:10")
 	start(nodes...)
 	awaitReady(nodes...)
-	for path, want := range map[string]int{"/api/v1/topics": 403, "/ready": 200, "/metrics": 200} {
+	for path, want := range map[string]int{"/api/v1/topics": 403, "/debug/pprof/": 403, "/ready": 200, "/metrics": 200} {
 		resp, err := http.Get("http://" + nodes[0].http.Addr + path)
 		check(t, err)
 		if resp.Body.Close(); resp.StatusCode != want {
@@ -230,8 +227,15 @@ func TestPlaintextControllersAreASetting(t *testing.T) {
 	controller.cfg.Cluster.Controllers = broker.cfg.Cluster.Controllers
 	controller.cfg.Cluster.Listen = strings.Replace(controller.cfg.Cluster.Listen, "127.0.0.1", "127.0.0.3", 1)
 	if err := controller.tryStart(); err != nil {
-		t.Skip("this system has one loopback address: ", err)
+		if runtime.GOOS != "linux" {
+			t.Skip("this system has one loopback address: ", err)
+		}
+		t.Fatal(err)
 	}
 	start(broker)
 	broker.awaitLog("pawl.peer.plaintext.sources")
+	broker.stop()
+	broker.cfg.Security["pawl.peer.plaintext.sources"] = "127.0.0.0/30"
+	start(broker)
+	awaitReady(nodes...)
 }

@@ -10,13 +10,15 @@ import (
 )
 
 // httpListeners returns the listeners whose users may log in over HTTP: the client listeners,
-// or on a node without any, the peer listener.
+// and on a dedicated controller the peer listener.
 func (n *Node) httpListeners() []*Listener {
-	if len(n.Listeners) == 0 {
-		return []*Listener{n.Peer.Listener}
+	if n.dedicatedController() {
+		return append(slices.Clip(n.Listeners), n.Peer.Listener)
 	}
 	return n.Listeners
 }
+
+func (n *Node) dedicatedController() bool { return n.options.Controller || len(n.Listeners) == 0 }
 
 // HTTPLogins reports which credentials can identify an HTTP client: the passwords or tokens
 // of a SASL listener, and over TLS a client certificate.
@@ -66,7 +68,7 @@ func (n *Node) loginHTTP(verify func(verifier) (Identity, error)) (Identity, err
 		for _, mechanism := range l.Mechanisms {
 			id, err := verify(l.verifiers[mechanism])
 			if err == nil {
-				id, err = l.admitClient(id)
+				id, err = n.admitHTTP(id)
 			}
 			if err == nil {
 				return id, nil
@@ -87,16 +89,18 @@ func (n *Node) loginHTTP(verify func(verifier) (Identity, error)) (Identity, err
 
 // AdmitCertificate decides the HTTP login of the principal of a verified certificate.
 func (n *Node) AdmitCertificate(principal string) error {
-	listener := n.httpListeners()[0]
-	if n.options.Controller {
-		listener = n.Peer.Listener // it cannot tell what the brokers' listeners require
-	}
-	_, err := listener.admitClient(Identity{Principal: principal})
+	_, err := n.admitHTTP(Identity{Principal: principal})
 	return err
 }
 
-func (l *Listener) admitClient(verified Identity) (Identity, error) {
-	id, err := l.admit(verified, 0)
+// admitHTTP applies the client listeners' gate, which they all share. A dedicated controller
+// cannot tell what the brokers' listeners require, so it applies that of its peer listener.
+func (n *Node) admitHTTP(verified Identity) (Identity, error) {
+	listener := n.Peer.Listener
+	if !n.dedicatedController() {
+		listener = n.Listeners[0]
+	}
+	id, err := listener.admit(verified, 0)
 	if err == nil && id.NotClient != nil {
 		return Identity{}, &loginError{id.Principal, id.NotClient}
 	}

@@ -37,6 +37,7 @@ var keys = []Key{
 	{Name: "pawl.authentication.timeout.ms", Default: "10000", check: between(1, 30_000), Doc: "Time for the TLS handshake and SASL authentication of a new connection."},
 	{Name: "pawl.peer.plaintext.controllers", Default: "false", global: true, check: oneOf("true", "false"),
 		Doc: "On a node with `process.roles=broker`, connect to dedicated controllers in plaintext and trust plaintext peers at their addresses; see [Security](security.md)."},
+	{Name: plaintextSourcesKey, global: true, Doc: "IP addresses and CIDR ranges from which plaintext controllers connect, if not from their listed addresses."},
 	{Name: "pawl.peer.principals", global: true, Doc: "Principals of the other nodes, separated by semicolons. The node's own certificate or user name is always accepted."},
 	{Name: "pawl.peer.security.mode", Default: "require", global: true, check: oneOf("accept", "connect", "require"),
 		Doc: "Step in securing a running cluster. `accept` takes secure and plaintext peer connections and opens plaintext ones, `connect` opens secure ones, and `require` rejects plaintext."},

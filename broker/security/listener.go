@@ -123,7 +123,7 @@ func (l *Listener) enable(names []string, self nodeLogin, o Options) error {
 			err = s.errorf("sasl.enabled.mechanisms", "pawl has no mechanism %s; want %s", name, strings.Join(mechanisms, ", "))
 		case err != nil:
 		case name == plainMechanism:
-			l.verifiers[name], err = newPlainVerifier(s, options, self)
+			l.verifiers[name], err = newPlainVerifier(s, options, self, o.Log)
 		case name == oauthMechanism:
 			l.verifiers[name], err = newTokenVerifier(s, options, o.Log)
 		default:

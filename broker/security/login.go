@@ -17,6 +17,8 @@ type Identity struct {
 	Expires   time.Time // zero for never
 	// NotClient, if set, is why the identity is valid only for a node of the cluster.
 	NotClient error
+	// Provisional is set if Expires applies to a node too.
+	Provisional bool
 
 	stale, nodePassword bool // see gate.Login
 }
@@ -78,7 +80,7 @@ func (l *Listener) admit(id Identity, limit time.Duration) (Identity, error) {
 	if err != nil {
 		return Identity{}, &loginError{id.Principal, err}
 	}
-	if id.NotClient = session.NotClient; session.Lifetime != 0 {
+	if id.NotClient, id.Provisional = session.NotClient, session.Provisional; session.Lifetime != 0 {
 		id.Expires = now.Add(session.Lifetime)
 	}
 	return id, nil

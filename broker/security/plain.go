@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 )
@@ -16,7 +17,7 @@ type plainVerifier struct {
 	node  nodeLogin
 }
 
-func newPlainVerifier(s settings, options Properties, node nodeLogin) (*plainVerifier, error) {
+func newPlainVerifier(s settings, options Properties, node nodeLogin, log *slog.Logger) (*plainVerifier, error) {
 	v := &plainVerifier{users: map[string]string{}, node: node}
 	if node.mechanism == plainMechanism { // otherwise its current password is in the metadata log
 		v.users[node.user] = node.passwords[0]
@@ -25,6 +26,9 @@ func newPlainVerifier(s settings, options Properties, node nodeLogin) (*plainVer
 		if user, ok := strings.CutPrefix(option, "user_"); ok {
 			v.users[user] = password
 		}
+	}
+	if password, ok := v.users[node.user]; ok && node.user != "" && password != node.passwords[0] {
+		log.Warn("the JAAS options password and user_" + node.user + " differ, and both admit peers; change them together")
 	}
 	if len(v.users) == 0 && node.user == "" {
 		return nil, s.errorf(s.scoped("sasl.jaas.config"), `PLAIN needs users, as in: %s required user_alice="password";`, moduleClass(plainMechanism))

@@ -34,6 +34,8 @@ func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) 
 	case choice == "" && p.plaintextControllerListener && s.props["pawl.peer.security.mode"] == "":
 		return s.errorf(plaintextControllersKey, "required, because the inter-broker listener is secure and the controller listener is PLAINTEXT. "+
 			"Set it to false if the controllers are brokers too. Set it to true for dedicated plaintext controllers, at this risk: %s", plaintextRisk)
+	case choice == "true" && strings.EqualFold(strings.TrimSpace(s.props["pawl.peer.security.mode"]), "require"):
+		return s.errorf(plaintextControllersKey, "contradicts pawl.peer.security.mode=require, which rejects plaintext")
 	case choice != "true" && s.get(plaintextSourcesKey) != "":
 		return s.errorf(plaintextSourcesKey, "needs %s=true", plaintextControllersKey)
 	case choice != "true":

@@ -138,7 +138,7 @@ func (c *conn) beginSASL(mechanism string, previous wire.Principal) transport.SA
 	exchange := c.listener.Security.Begin(mechanism, string(previous))
 	return func(message []byte) (transport.SASLStep, error) {
 		challenge, id, err := exchange(message)
-		step := transport.SASLStep{Challenge: challenge, Principal: wire.Principal(id.Principal), NotClient: id.NotClient}
+		step := transport.SASLStep{Challenge: challenge, Principal: wire.Principal(id.Principal), NotClient: id.NotClient, Provisional: id.Provisional}
 		c.claimed = cmp.Or(id.Principal, security.ClaimedPrincipal(err))
 		if c.lastRead = c.s.now(); !id.Expires.IsZero() {
 			step.Lifetime = max(time.Until(id.Expires).Round(time.Millisecond), time.Millisecond)

@@ -125,7 +125,7 @@ func (c *Conn) checkHeader() (err error) {
 		err = c.sasl.admit(c.key())
 	case phaseClient:
 		c.need = NeedStep
-		c.cost, err = wire.Cost(c.header[wire.PrefixSize:], c.size)
+		c.cost, err = wire.CostWithin(c.header[wire.PrefixSize:], c.size, c.server.cfg.RequestMemory)
 	}
 	return err
 }
@@ -154,7 +154,7 @@ func (c *Conn) Step(now clock.Instant, out *broker.Request) (ok bool, err error)
 		return false, cmp.Or(c.rejected, ErrClosed)
 	case c.rejected != nil && !c.decoded:
 		return false, nil
-	case c.controller.detected && !c.controller.counted && c.phase == phaseClient:
+	case c.awaitsCount():
 		return false, c.admitControllerClient()
 	case !c.decoded:
 		c.need = c.admit(now)
@@ -167,7 +167,9 @@ func (c *Conn) Step(now clock.Instant, out *broker.Request) (ok bool, err error)
 		c.acceptHello(now)
 	} else {
 		ok, err = c.dispatch(out)
-		c.advanceSASL(now)
+		if c.advanceSASL(now); err == nil && c.awaitsCount() { // at once, or it could stay uncounted and idle
+			err = c.admitControllerClient()
+		}
 	}
 	c.lastHeard, c.decoded, c.request, c.response = now, false, broker.Request{}, nil
 	c.restartTimer()

@@ -82,6 +82,10 @@ func (c *Conn) checkPeerListenerKey() error {
 	return nil
 }
 
+func (c *Conn) awaitsCount() bool {
+	return c.controller.detected && !c.controller.counted && c.phase == phaseClient
+}
+
 // admitControllerClient applies the connection limits to an authenticated client.
 func (c *Conn) admitControllerClient() (err error) {
 	client := controllerClient{detected: true, counted: true, principal: c.context.Principal}

@@ -42,6 +42,8 @@ type SASLStep struct {
 	Lifetime time.Duration
 	// NotClient, if set, is why only a node of the cluster may use the session.
 	NotClient error
+	// Provisional makes Lifetime apply to a node too.
+	Provisional bool
 }
 
 // saslSession is the SASL state of one connection. It belongs to the reader.
@@ -181,11 +183,15 @@ func (c *Conn) decodeClient() (err error) {
 	return nil
 }
 
-// checkExpiry returns an error once the session has ended without a re-authentication. Nodes
-// do not re-authenticate: they reconnect.
+// checkExpiry returns an error once the session has ended without a re-authentication.
+//
+// A node's connection outlives its session. Closing it would lose requests, and an outage of the
+// token provider would partition the cluster. It would protect little, since a peer has full access.
 func (c *Conn) checkExpiry(now clock.Instant) error {
 	switch s := &c.sasl; {
 	case s.expires == 0 || now <= s.expires || s.exchange != nil || c.phase == phaseSASL:
+		return nil
+	case c.phase == phasePeer && !s.granted.Provisional:
 		return nil
 	case !s.client:
 		return fmt.Errorf("%w: the node's SASL session has expired", ErrClosed)

@@ -19,6 +19,9 @@ import (
 // testSASL accepts the message "secret", for a minute.
 var testSASL = &SASL{Mechanisms: []string{"A", "B"}, MaxFrameBytes: 256, Begin: func(string, wire.Principal) SASLExchange {
 	return func(message []byte) (SASLStep, error) {
+		if string(message) == "stale" {
+			return SASLStep{Principal: "User:a", Lifetime: time.Minute, NotClient: errors.New("starting"), Provisional: true}, nil
+		}
 		if string(message) != "secret" {
 			return SASLStep{}, errors.New("wrong")
 		}
@@ -39,6 +42,8 @@ func saslFrame(step string) []byte {
 		req = &kmsg.ApiVersionsRequest{}
 	case "cluster":
 		req = &kmsg.DescribeClusterRequest{}
+	case "create":
+		req = &kmsg.CreateTopicsRequest{Version: 7}
 	case "hello":
 		req = &node2
 	case "internal":
@@ -123,6 +128,10 @@ func TestSASLConversations(t *testing.T) {
 		{&node1, testSASL, login + "internal:c 59s metadata 2s metadata", "0 0 reply Node:internal closed"},
 		{&node1, testSASL, login + "internal:c v1:A metadata", "0 0 reply 34 Node:internal"},
 		{&node1, testSASL, login + "2m hello", "0 0 closed"},
+		{&node1, testSASL, login + "hello 2m create", "0 0 reply User:a"},
+		{&node1, testSASL, "v1:A auth:stale hello create 2m create", "0 0 reply User:a closed"},
+		{&node1, testSASL, "v1:A auth:stale versions", "0 0 closed"},
+		{&node1, testSASL, "versions v1:A auth:stale", "User:ANONYMOUS 0 58 closed"},
 		{&node1, testSASL, login + "versions cluster 2m cluster", "0 0 User:a User:a closed"},
 		{&node1, testSASL, login + "versions 2m " + login + "cluster hello", "0 0 User:a 0 0 User:a closed"},
 	} {

@@ -172,7 +172,7 @@ func (e *example) awaitReady(n *exampleNode) {
 	e.await(func() error {
 		if out := n.out.text(); strings.Contains(out, "\nready\n") {
 			return nil
-		} else if strings.HasPrefix(out, "pawl:") || strings.Contains(out, "\npawl:") {
+		} else if regexp.MustCompile(`(?m)^pawl( serve)?:`).MatchString(out) {
 			e.t.Fatal("a node has failed")
 		}
 		return fmt.Errorf("node %s is not ready", n.get("node.id"))
@@ -246,6 +246,18 @@ func (e *example) restart(n *exampleNode) {
 	e.awaitReady(n)
 }
 
+// acceptPlaintextControllers sees a broker stop with the setting and its risk, and follows that advice.
+func (e *example) acceptPlaintextControllers() {
+	first := e.brokers()[0]
+	e.start(first)
+	if err := first.cmd.Wait(); err == nil || !strings.Contains(first.out.text(), "pawl.peer.plaintext.controllers: required") || !strings.Contains(first.out.text(), "has full access") {
+		e.t.Fatal("without the setting: ", err)
+	}
+	for _, n := range e.brokers() {
+		n.lines = append(n.lines, "PAWL_PEER_PLAINTEXT_CONTROLLERS=true")
+	}
+}
+
 func TestKafkasExamplesStartTheirClusters(t *testing.T) {
 	files, err := os.ReadDir("testdata/kafka")
 	if err != nil {
@@ -254,6 +266,9 @@ func TestKafkasExamplesStartTheirClusters(t *testing.T) {
 	for _, file := range files {
 		t.Run(file.Name(), func(t *testing.T) {
 			e := loadExample(t, file.Name())
+			if file.Name() == "compose-cluster-isolated-ssl" {
+				e.acceptPlaintextControllers()
+			}
 			e.startAll()
 			e.awaitOneCluster()
 			e.replicate()
@@ -277,7 +292,7 @@ func TestABrokerThatFormedItsOwnClusterKeepsItsData(t *testing.T) {
 	e.replicate()
 }
 
-func TestBrokersAcceptPlaintextOnlyIfTheirControllersUseIt(t *testing.T) {
+func TestBrokersAcceptPlaintextOnlyIfTheyAreToldTo(t *testing.T) {
 	acceptsPlaintext := func(e *example, n *exampleNode) bool {
 		conn, err := net.Dial("tcp", regexp.MustCompile(`peers.listener=(\S+)`).FindStringSubmatch(n.out.text())[1])
 		e.check(err)
@@ -290,7 +305,7 @@ func TestBrokersAcceptPlaintextOnlyIfTheirControllersUseIt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			e, broker := loadExample(t, name), loadExample(t, "compose-cluster-isolated-ssl").brokers()[0]
 			broker.host, broker.lines = "extra", append(broker.lines, "KAFKA_CONTROLLER_QUORUM_VOTERS="+e.nodes[0].get("controller.quorum.voters"),
-				"KAFKA_ADVERTISED_LISTENERS=SSL-INTERNAL://extra:19093,SSL://extra:9093")
+				"KAFKA_ADVERTISED_LISTENERS=SSL-INTERNAL://extra:19093,SSL://extra:9093", fmt.Sprint("PAWL_PEER_PLAINTEXT_CONTROLLERS=", want))
 			e.nodes = append(e.nodes[:3], broker)
 			e.startAll()
 			if got := acceptsPlaintext(e, broker); got != want {

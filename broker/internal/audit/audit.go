@@ -81,6 +81,9 @@ func (l *Log) Line(now clock.Instant, kind Kind, client wire.RequestContext, att
 	}
 	b.total++
 	b.byClient[key]++
+	if client.Listener == wire.ControllerListener {
+		client.Listener = "peer" // as in metrics and failed logins
+	}
 	all := append([]slog.Attr{
 		slog.String(Key, r.name), slog.String("principal", client.Principal.String()),
 		slog.String("address", client.ClientHost), slog.String("listener", client.Listener),

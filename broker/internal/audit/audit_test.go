@@ -40,6 +40,21 @@ func TestAFloodHidesNeitherOtherClientsNorOtherKinds(t *testing.T) {
 	}
 }
 
+func TestARejectedEntryDoesNotHideASimilarOne(t *testing.T) {
+	type entry = kmsg.AlterClientQuotasRequestEntry
+	id, bad := kmsg.AlterClientQuotasRequestEntryEntity{Type: "client-id", Name: new("x")}, kmsg.AlterClientQuotasRequestEntryEntity{Type: "bad"}
+	ops := []kmsg.AlterClientQuotasRequestEntryOp{{Key: "k"}}
+	req := &kmsg.AlterClientQuotasRequest{Entries: []entry{{Entity: append([]kmsg.AlterClientQuotasRequestEntryEntity{}, id), Ops: ops}}}
+	req.Entries = append(req.Entries, entry{Entity: append(req.Entries[0].Entity[:1:1], bad), Ops: ops}, req.Entries[0])
+	resp := wire.ErrorResponse(req, wire.ErrClusterAuthorization).(*kmsg.AlterClientQuotasResponse)
+	resp.Entries[0].ErrorCode = 0
+	var succeeded []bool
+	Changes(req, resp, func(c Change) { succeeded = append(succeeded, c.Code == 0) })
+	if got := fmt.Sprint(succeeded); got != "[true false true]" {
+		t.Errorf("got %s", got)
+	}
+}
+
 // A new API that needs a permission to change something must be audited.
 func TestEveryAdministrativeAPIIsDescribed(t *testing.T) {
 	for key := range int16(kmsg.MaxKey + 1) {

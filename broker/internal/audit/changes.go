@@ -104,6 +104,16 @@ type partition struct {
 	index int32
 }
 
+// results has the error codes of a response by entry. If a request repeats an entry, a success
+// wins, so that no change is logged as failed.
+type results[K comparable] map[K]int16
+
+func (r results[K]) add(entry K, code int16) {
+	if earlier, repeated := r[entry]; !repeated || earlier != wire.CodeNone {
+		r[entry] = code
+	}
+}
+
 func textOf(s *string) string { return *cmp.Or(s, new("")) }
 
 func createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse, add report) {
@@ -145,16 +155,10 @@ func createPartitions(req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartit
 	}
 }
 
-func deleteRecords(req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRecordsResponse, add report) {
-	offsets := map[partition]int64{}
-	for _, t := range req.Topics {
-		for _, p := range t.Partitions {
-			offsets[partition{t.Topic, p.Partition}] = p.Offset
-		}
-	}
+func deleteRecords(_ *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRecordsResponse, add report) {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			add(topic, t.Topic, p.ErrorCode, fmt.Sprintf("partition=%d before=%d", p.Partition, offsets[partition{t.Topic, p.Partition}]))
+			add(topic, t.Topic, p.ErrorCode, fmt.Sprintf("partition=%d low_watermark=%d", p.Partition, p.LowWatermark))
 		}
 	}
 }
@@ -188,10 +192,10 @@ func reassign(req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.AlterPartit
 		}
 		return
 	}
-	codes := map[partition]int16{}
+	codes := results[partition]{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			codes[partition{t.Topic, p.Partition}] = p.ErrorCode
+			codes.add(partition{t.Topic, p.Partition}, p.ErrorCode)
 		}
 	}
 	for _, t := range req.Topics {
@@ -228,9 +232,9 @@ func updateFeatures(req *kmsg.UpdateFeaturesRequest, resp *kmsg.UpdateFeaturesRe
 	if req.ValidateOnly {
 		return
 	}
-	codes := map[string]int16{}
+	codes := results[string]{}
 	for _, r := range resp.Results {
-		codes[r.Feature] = r.ErrorCode
+		codes.add(r.Feature, r.ErrorCode)
 	}
 	for _, u := range req.FeatureUpdates {
 		add(cluster, "", cmp.Or(resp.ErrorCode, codes[u.Feature]), fmt.Sprintf("%s=%d", u.Feature, u.MaxVersionLevel))

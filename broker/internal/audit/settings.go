@@ -2,6 +2,7 @@ package audit
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -42,9 +43,9 @@ func alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse
 	if req.ValidateOnly {
 		return
 	}
-	codes := map[configResource]int16{}
+	codes := results[configResource]{}
 	for _, r := range resp.Resources {
-		codes[configResource{r.ResourceType, r.ResourceName}] = r.ErrorCode
+		codes.add(configResource{r.ResourceType, r.ResourceName}, r.ErrorCode)
 	}
 	for _, r := range req.Resources {
 		resource, detail := configResource{r.ResourceType, r.ResourceName}, []string{"replace"}
@@ -60,9 +61,9 @@ func incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest, resp *kms
 	if req.ValidateOnly {
 		return
 	}
-	codes := map[configResource]int16{}
+	codes := results[configResource]{}
 	for _, r := range resp.Resources {
-		codes[configResource{r.ResourceType, r.ResourceName}] = r.ErrorCode
+		codes.add(configResource{r.ResourceType, r.ResourceName}, r.ErrorCode)
 	}
 	for _, r := range req.Resources {
 		resource := configResource{r.ResourceType, r.ResourceName}
@@ -107,13 +108,13 @@ func alterQuotas(req *kmsg.AlterClientQuotasRequest, resp *kmsg.AlterClientQuota
 	if req.ValidateOnly {
 		return
 	}
-	codes := map[string]int16{}
+	codes := results[string]{}
 	for _, e := range resp.Entries {
 		var entity quotaEntity
 		for _, part := range e.Entity {
 			entity.set(part.Type, part.Name)
 		}
-		codes[entity.String()] = e.ErrorCode
+		codes.add(entity.String(), e.ErrorCode)
 	}
 	for _, e := range req.Entries {
 		var entity quotaEntity
@@ -130,27 +131,23 @@ func alterQuotas(req *kmsg.AlterClientQuotasRequest, resp *kmsg.AlterClientQuota
 	}
 }
 
-// quotaEntity has the parts of an entity as "type=name", the user first.
-type quotaEntity [2]string
+// quotaEntity has the parts of an entity, such as user="alice".
+type quotaEntity []string
 
 func (e *quotaEntity) set(kind string, name *string) {
 	part := kind + "=<default>"
 	if name != nil {
-		part = kind + "=" + *name
+		part = kind + "=" + strconv.Quote(*name)
 	}
-	if kind == "user" {
-		e[0] = part
-	} else {
-		e[1] = part
-	}
+	*e = append(*e, part)
 }
 
-func (e quotaEntity) String() string { return strings.TrimSpace(e[0] + " " + e[1]) }
+func (e quotaEntity) String() string { return strings.Join(slices.Sorted(slices.Values(e)), " ") }
 
 func alterCredentials(req *kmsg.AlterUserSCRAMCredentialsRequest, resp *kmsg.AlterUserSCRAMCredentialsResponse, add report) {
-	codes := map[string]int16{}
+	codes := results[string]{}
 	for _, r := range resp.Results {
-		codes[r.User] = r.ErrorCode
+		codes.add(r.User, r.ErrorCode)
 	}
 	for _, d := range req.Deletions {
 		add(user, d.Name, codes[d.Name], "delete "+metadata.SCRAMMechanism(d.Mechanism).String())

@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"fmt"
 	"net"
 	"os"
 	"slices"
@@ -51,6 +52,23 @@ func (l *loader) controllerAddress(key string) string {
 		}
 	}
 	return ""
+}
+
+// checkControllerListeners rejects a controller listener that would be served with another one's
+// protocol. pawl has one peer port, and the first of controller.listener.names secures it.
+func (l *loader) checkControllerListeners() error {
+	const key = "controller.listener.names"
+	names := splitList(strings.ToUpper(l.text(key)))
+	bound := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return !slices.ContainsFunc(endpoints(l.text("listeners")), func(e endpoint) bool { return strings.EqualFold(e.name, name) })
+	})
+	if len(bound) > 0 && bound[0] != names[0] && (isSecure(l.protocol(bound[0])) || isSecure(l.protocol(names[0]))) {
+		return fmt.Errorf("%s: %w: %s: listeners has %s but not %s, whose settings would apply to it; name %[4]s first", l.values[key].from, ErrValue, key, bound[0], names[0])
+	}
+	if len(bound) > 1 {
+		l.warnings = append(l.warnings, fmt.Sprintf("pawl has one peer port: it serves the controller listener %s, and not %s", bound[0], strings.Join(bound[1:], ", ")))
+	}
+	return nil
 }
 
 // opensAlone reports whether the only voter opens its controller listener, so that brokers

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -85,7 +87,14 @@ func jaasFileOption(options string) (path string) {
 func (l *loader) readSecurity(s *Serve) error {
 	o := security.Options{
 		Properties: security.Properties{}, Log: slog.New(slog.DiscardHandler),
-		Clustered: s.PeerListen != "" || len(s.Controllers) > 1,
+		Clustered:  s.PeerListen != "" || len(s.Controllers) > 1,
+		BrokerOnly: s.Role == metadata.BrokerRole, Controller: s.Role == metadata.ControllerRole, Controllers: l.otherBootstrapServers(s),
+	}
+	for _, c := range s.Controllers {
+		o.Controllers = append(o.Controllers, net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port))))
+	}
+	if err := l.checkControllerListeners(); err != nil {
+		return err
 	}
 	for key := range l.values {
 		if security.Reads(key) {

@@ -20,6 +20,7 @@ func TestIncompleteSecurityNamesTheKey(t *testing.T) {
 	oauth := sasl + "OAUTHBEARER sasl.oauthbearer.jwks.endpoint.url=file:" + securitytest.File(t, securitytest.NewIssuer("k").JWKS())
 	for _, c := range []struct{ fields, want string }{
 		{combined + "listener.security.protocol.map=CONTROLLER:SSL", "ssl.keystore.location: required"},
+		{"controller.listener.names=A,B listeners=B://:1 listener.security.protocol.map=A:PLAINTEXT,B:SSL" + keys + trust, "name B first"},
 		{"controller.listener.names=SASL_SSL", "ssl.keystore.location"},
 		{"inter.broker.listener.name=IN listener.security.protocol.map=in:sasl_plaintext", "sasl.mechanism.inter.broker.protocol"},
 		{"KAFKA_SECURITY_INTER_BROKER_PROTOCOL=SSL", "ssl.keystore.location"},

@@ -94,3 +94,15 @@ func TestGroupMetadataFollowsTheMessageSize(t *testing.T) {
 		c.Restart()
 	}
 }
+
+// The error of a large request that is not a Produce advises pawl.memory.max.
+func TestRequestMemoryRaisesTheSizeOfOtherRequests(t *testing.T) {
+	ctx, client := largeClient(t, pawltest.Start(t, pawltest.Nodes(1), pawltest.Set("pawl.memory.max", "512MiB")))
+	join := &kmsg.JoinGroupRequest{
+		Group: "g", SessionTimeoutMillis: 120_000, RebalanceTimeoutMillis: 120_000, ProtocolType: "test",
+		Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "p", Metadata: make([]byte, 6<<20)}},
+	}
+	if joined, err := join.RequestWith(ctx, client); err != nil || joined.ErrorCode != kerr.MemberIDRequired.Code {
+		t.Errorf("got %+v, %v", joined, err)
+	}
+}

@@ -48,5 +48,9 @@ func (c Caller) RequireRecords() error {
 	if c.Method == Anonymous && !c.local {
 		return c.deny(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "", "without login, records are shown only on localhost: use an SSH tunnel, or enable authentication")
 	}
-	return c.guard.authority.CheckRecords(c.Principal)
+	err := c.guard.authority.CheckRecords(c.Principal)
+	if err != nil && statusOf(err) == http.StatusForbidden {
+		return c.deny(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "", err.Error())
+	}
+	return err
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -149,6 +150,18 @@ func (g *Guard) check(r *http.Request, c credentials) (id Identity, err error) {
 		return Identity{}, err
 	}
 	return Identity{}, Errorf(http.StatusUnauthorized, "invalid credentials")
+}
+
+// RequireAllowedAddress rejects an address that may not connect to the Kafka listeners, except
+// on the paths that probes and scrapers use.
+func (g *Guard) RequireAllowedAddress(next http.Handler, except ...string) http.Handler {
+	return admit(next, func(r *http.Request) error {
+		if from := remoteAddr(r); !slices.Contains(except, r.URL.Path) && g.authority.Bars(from) {
+			caller := Caller{Principal: anonymous, guard: g, request: r}
+			return caller.deny(kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, clusterName, "max.connections.per.ip is 0 for "+from.String())
+		}
+		return nil
+	})
 }
 
 // RequireClusterDescribe admits callers with DESCRIBE on the cluster.

@@ -11,12 +11,7 @@ import (
 // CheckHost prevents DNS rebinding, in which a web page points its own domain at this
 // server to read it through a visitor's browser. An IP address cannot be rebound, and
 // with login the page has no credentials.
-//
-// It also rejects an address that may not connect to the Kafka listeners.
 func (g *Guard) CheckHost(r *http.Request) error {
-	if from := remoteAddr(r); g.authority.Bars(from) {
-		return Errorf(http.StatusForbidden, "max.connections.per.ip is 0 for %s", from)
-	}
 	host := hostOf(r)
 	_, notIP := netip.ParseAddr(host)
 	matches := func(allowed string) bool { return allowed == "*" || strings.EqualFold(allowed, host) }
