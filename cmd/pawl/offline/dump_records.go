@@ -23,7 +23,7 @@ import (
 )
 
 // maxPayloadBytes bounds the decompressed records of one batch.
-const maxPayloadBytes = 1 << 30
+const maxPayloadBytes = 1<<31 - 1
 
 var errIncomplete = errors.New("the export is incomplete, because corrupt or missing data was skipped")
 
