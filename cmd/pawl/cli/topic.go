@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
@@ -446,6 +447,7 @@ func (a *App) topicTrim() *cobra.Command {
 				return Usage("--partition and --before are required and must not be negative")
 			}
 			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
+				sizes := probe.MeasureReplicas(ctx, admin, args[0], partition)
 				offsets := kadm.Offsets{}
 				offsets.AddOffset(args[0], partition, before, -1)
 				responses, err := admin.DeleteRecords(ctx, offsets)
@@ -463,9 +465,13 @@ func (a *App) topicTrim() *cobra.Command {
 					Topic     string `json:"topic"`
 					Partition int32  `json:"partition"`
 					Start     int64  `json:"start"`
-				}{args[0], partition, r.LowWatermark}
+					*probe.Freed
+				}{args[0], partition, r.LowWatermark, sizes.Freed(ctx, admin)}
 				return a.Print(result, func(w io.Writer) {
 					fmt.Fprintf(w, "topic %s partition %d begins at offset %d\n", args[0], partition, r.LowWatermark)
+					if result.Freed != nil {
+						fmt.Fprintln(w, result.Freed)
+					}
 				})
 			})
 		},

@@ -85,7 +85,10 @@ func testOneSegment(t *testing.T, c *testcluster.Cluster) {
 	c.Start()
 	for name, remedy := range map[string]func(*writer){
 		"trim": func(w *writer) {
-			c.MustRun("topic", "trim", w.topic, "--partition", "0", "--before", fmt.Sprint(w.end/2))
+			out := c.MustRun("topic", "trim", w.topic, "--partition", "0", "--before", fmt.Sprint(w.end/2))
+			if t.Log(out); !strings.Contains(out, "\nfreed ") {
+				t.Errorf("the output does not say what was freed: %s", out)
+			}
 		},
 		"retention": func(w *writer) {
 			c.MustRun("topic", "config", w.topic, "--set", fmt.Sprint("retention.bytes=", w.end/2*valueBytes))
