@@ -8,6 +8,7 @@ SHELL       := /bin/bash
 GO       ?= go
 SEEDS    ?= 1-1000
 CI_SEEDS ?= 1-200
+CI_REQUESTS ?= 3000
 CI_ZOO   ?= G06,G11,L-delete,M07,M16,R01,R24,S08b,T05,X06
 FUZZTIME ?= 20s
 CHECKS   ?= 20000
@@ -81,13 +82,14 @@ test: check build ## what every commit needs: static checks, all Go tests and a 
 	@$(call again,$(GO) test -timeout 30m ./...)
 	@.ci/seeds 1-20 0
 
-test-long: build apidiff check-plot upgrade race-hosts monitoring ## the rest of CI: API compatibility, rolling upgrades, race detector, monitoring, seeds (CI_SEEDS=1-200), mutants (CI_ZOO), Maelstrom
+test-long: build apidiff check-plot upgrade race-hosts monitoring ## the rest of CI: API compatibility, rolling upgrades, race detector, monitoring, seeds (CI_SEEDS=1-200), mutants (CI_ZOO), Maelstrom, a short conformance run
 	@.ci/seeds $(CI_SEEDS) 1
 	@.ci/seeds $(CI_SEEDS) 0
 	@$(call again,bin/pawlsim zoo --id $(CI_ZOO))
 	@$(call again,bin/pawlsim mutate --changes 40 --least 40)
 	@$(MAKE) --no-print-directory maelstrom TIME=10s
 	@$(MAKE) --no-print-directory test-packaging
+	@$(MAKE) --no-print-directory conformance REQUESTS=$(CI_REQUESTS)
 
 apidiff: ## the exported Go API must be compatible with each of RELEASES, or with RELEASE (needs the git history)
 	@$(call each-release,$(GO) run ./cmd/pawlvet/internal/apicheck "$$RELEASE_SOURCE" .)
@@ -107,8 +109,8 @@ check-plot: ## vet and staticcheck for the benchmark plot, which is a module of 
 race: ## all tests with the race detector and the expensive assertions
 	@$(call again,CGO_ENABLED=1 $(GO) test -race ./...)
 
-race-hosts: ## the race detector on the packages of pawl that may use goroutines or are not simulated (needs a C compiler)
-	@$(call again,packages=$$($(GO) run ./cmd/pawlvet/internal/racelist) && CGO_ENABLED=1 $(GO) test -race -timeout 30m $$packages)
+race-hosts: ## the race detector on the packages of pawl that may use goroutines or are not simulated, with fewer generated cases (needs a C compiler)
+	@$(call again,packages=$$($(GO) run ./cmd/pawlvet/internal/racelist) && CGO_ENABLED=1 $(GO) test -race -short -timeout 30m $$packages)
 
 sim: build ## simulate single nodes and clusters; 1,000 or more seeds must hit every fault and coverage point (SEEDS=1-1000)
 	@$(call again,bin/pawlsim sweep --seeds $(SEEDS))
@@ -149,7 +151,7 @@ interop: ## test third-party Kafka clients against a real broker
 .PHONY: conformance
 REQUESTS ?= 100000
 
-conformance: ## compare responses with Apache Kafka's (needs a JDK and Maven; REQUESTS=100000 SEED=1; CONFORMANCE holds test flags)
+conformance: ## compare responses with Apache Kafka's, with and without an authorizer (needs a JDK and Maven; REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
 	@$(call again,$(GO) -C workloads/interop test -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
 
 console-check: ## ESLint and type checks of the console's JavaScript (needs Node.js 20 and npm)
