@@ -142,6 +142,10 @@ func TestOperationsAreToldIfAskedFor(t *testing.T) {
 	req := ask(8, false, named("a"))
 	req.IncludeClusterAuthorizedOperations, req.IncludeTopicAuthorizedOperations = true, true
 	resp, _ := aView(t).Metadata(req, nil)
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new("missing")}}
+	if missing, _ := aView(t).Metadata(req, nil); missing.Topics[0].AuthorizedOperations != topicOperations {
+		t.Errorf("an unknown topic has the operations %d", missing.Topics[0].AuthorizedOperations)
+	}
 	if resp.AuthorizedOperations != clusterOperations || resp.Topics[0].AuthorizedOperations != topicOperations {
 		t.Fatalf("%d %d", resp.AuthorizedOperations, resp.Topics[0].AuthorizedOperations)
 	}

@@ -48,7 +48,7 @@ func (v *View) DescribeTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest)
 		t, err := v.findTopic(metadataKey{byName: true, name: name})
 		if err != nil {
 			missing := undescribed(name, err)
-			missing.AuthorizedOperations = topicOperations
+			missing.IsInternal, missing.AuthorizedOperations = metadata.IsInternal(name), topicOperations
 			resp.Topics = append(resp.Topics, missing)
 			from = 0 // the cursor's topic may have been deleted since the previous page
 			continue
@@ -118,7 +118,7 @@ func (v *View) describeTopic(t *metadata.Topic, from, limit int32) kmsg.Describe
 
 func undescribed(name string, err error) kmsg.DescribeTopicPartitionsResponseTopic {
 	dt := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	dt.ErrorCode, dt.Topic, dt.IsInternal = wire.Code(err), &name, metadata.IsInternal(name)
+	dt.ErrorCode, dt.Topic = wire.Code(err), &name
 	dt.Partitions = []kmsg.DescribeTopicPartitionsResponseTopicPartition{}
 	return dt
 }
