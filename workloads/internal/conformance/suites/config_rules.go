@@ -37,6 +37,13 @@ func configRules() []d.Rule {
 			return strings.HasSuffix(key, ".ratio") && (value == "NaN" || value == "1.0000001") || strings.HasSuffix(key, ".throttled.replicas") && value == "-1:1" ||
 				key == "log.cleanup.policy" && value == "delete,delete"
 		}),
+		rare(configAlterRules("zero-retention", "INVALID_REQUEST", accepted, func(kind kmsg.ConfigResourceType, key, value string) bool {
+			return kind == configBroker && key == "log.retention.ms" && value == "0"
+		})),
+		rare([]d.Rule{
+			{Name: "other-broker", Field: "AlterConfigs.Resources.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: "BROKER_ID_NOT_REGISTERED"},
+			{Name: "other-broker", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: "BROKER_ID_NOT_REGISTERED"},
+		}),
 		configAlterRules("unknown-broker-settings", accepted, "INVALID_REQUEST", func(kind kmsg.ConfigResourceType, key, _ string) bool {
 			return kind == configBroker && key == "unknown"
 		}),
@@ -45,6 +52,13 @@ func configRules() []d.Rule {
 		}),
 		configAlterRules("client-metrics", "", "", func(kind kmsg.ConfigResourceType, _, _ string) bool { return kind == configMetrics }),
 	)
+}
+
+func rare(rules []d.Rule) []d.Rule {
+	for i := range rules {
+		rules[i].Rare = true
+	}
+	return rules
 }
 
 // Patterns of keys whose descriptions differ.
