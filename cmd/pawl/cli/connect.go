@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -131,20 +132,26 @@ func (a *App) connect(ctx context.Context, extra ...kgo.Opt) (*kgo.Client, error
 	return a.newClient([]string{seed}, dial, extra...)
 }
 
-// retryWhileHung repeats f while it fails because of a hung broker. It is for the requests that
-// franz-go does not retry elsewhere, such as the lookup of a coordinator.
-func retryWhileHung(ctx context.Context, f func() error) error {
-	for {
-		err := f()
-		if !errors.Is(err, dialer.ErrHung) {
-			return err
-		}
+// isFailover reports whether err comes from a hung broker or from a change of leader.
+func isFailover(err error) bool {
+	return errors.Is(err, dialer.ErrHung) || errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.OffsetNotAvailable)
+}
+
+// retryFailover repeats f while its error is that of a failover. franz-go does not retry the lookup
+// of a coordinator, nor a request to a former leader once the topic has left its cache.
+func retryFailover(ctx context.Context, f func() error) error {
+	err := f()
+	for isFailover(err) {
 		select {
 		case <-ctx.Done():
 			return err
 		case <-time.After(retryStep):
 		}
+		if next := f(); !errors.Is(next, context.DeadlineExceeded) { // which says less
+			err = next
+		}
 	}
+	return err
 }
 
 // awaitBrokers precedes requests that go to every broker. If one hangs, it waits until the cluster
@@ -159,7 +166,7 @@ func awaitController(ctx context.Context, client *kgo.Client) error {
 }
 
 func awaitNodes(ctx context.Context, client *kgo.Client, needed func(cluster *kmsg.MetadataResponse, node int32) bool) error {
-	return retryWhileHung(ctx, func() error {
+	return retryFailover(ctx, func() error {
 		cluster, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, client)
 		if err != nil {
 			return err

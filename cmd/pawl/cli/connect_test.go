@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -74,4 +75,27 @@ func TestErrorsNameOnlyTheBrokerAtFault(t *testing.T) {
 		})
 	}
 	commands.Wait()
+}
+
+func TestOffsetsAreListedAcrossAChangeOfLeader(t *testing.T) {
+	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	p := pawl{t, c.ListenAddrs()[0]}
+	p.ok("a\n", "produce", "t")
+	p.ok("", "consume", "t", "--group", "g", "--count", "1")
+	for line, want := range map[string]string{"consume t --until-end": "a\n", "topic describe t --json": `"start":0,"end":1`, "group describe g --json": `"end":1`} {
+		for range 2 { // each applies to one request
+			c.ControlKey(kmsg.ListOffsets.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
+				resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: kerr.OffsetNotAvailable.Code}}}}
+				return resp, nil, true
+			})
+		}
+		if got := p.ok("", strings.Fields(line)...); !strings.Contains(got, want) {
+			t.Errorf("pawl %s: got %q, want %q", line, got, want)
+		}
+	}
 }

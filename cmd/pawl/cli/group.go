@@ -81,7 +81,7 @@ func (a *App) groupSeek() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return retryWhileHung(ctx, func() error { return a.seek(ctx, client, args[0], set, where, dry) })
+				return retryFailover(ctx, func() error { return a.seek(ctx, client, args[0], set, where, dry) })
 			})
 		},
 	}
@@ -155,7 +155,7 @@ func (a *App) groupDelete() *cobra.Command {
 		Args: Positional("GROUP"), Example: "  pawl group delete billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				return retryWhileHung(ctx, func() error { return a.deleteGroup(ctx, client, args[0], dry) })
+				return retryFailover(ctx, func() error { return a.deleteGroup(ctx, client, args[0], dry) })
 			})
 		},
 	}

@@ -55,7 +55,7 @@ func (a *App) groupDescribe() *cobra.Command {
 		Args: Positional("GROUP"), Example: "  pawl group describe billing --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				return retryWhileHung(ctx, func() error {
+				return retryFailover(ctx, func() error {
 					d, err := describeGroup(ctx, client, a.Admin(client), args[0])
 					if err != nil {
 						return err
@@ -170,6 +170,9 @@ func (d *describedGroup) addLag(ctx context.Context, admin *kadm.Client, commits
 	}
 	ends, err := admin.ListEndOffsets(ctx, topics...)
 	if err != nil {
+		return err
+	}
+	if err := errors.Join(starts.Error(), ends.Error()); isFailover(err) {
 		return err
 	}
 	for _, o := range commits.Sorted() {

@@ -48,6 +48,11 @@ func selectPartitions(ctx context.Context, client *kgo.Client, topic string, nam
 // list returns the offset of a timestamp in each partition, or -1 if no record is that late.
 // With an error, it still returns the offsets that it got.
 func (s partitionSet) list(ctx context.Context, timestamp int64, readCommitted bool) (offsets map[int32]int64, err error) {
+	offsets = map[int32]int64{}
+	return offsets, retryFailover(ctx, func() error { return s.listOnce(ctx, timestamp, readCommitted, offsets) })
+}
+
+func (s partitionSet) listOnce(ctx context.Context, timestamp int64, readCommitted bool, offsets map[int32]int64) (err error) {
 	req, topic := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopic()
 	if readCommitted {
 		req.IsolationLevel = 1
@@ -59,7 +64,6 @@ func (s partitionSet) list(ctx context.Context, timestamp int64, readCommitted b
 	}
 	topic.Topic = s.topic
 	req.Topics = append(req.Topics, topic)
-	offsets = map[int32]int64{}
 	for _, shard := range s.client.RequestSharded(ctx, req) {
 		if shard.Err != nil {
 			err = cmp.Or(err, shard.Err)
@@ -75,7 +79,7 @@ func (s partitionSet) list(ctx context.Context, timestamp int64, readCommitted b
 			}
 		}
 	}
-	return offsets, err
+	return err
 }
 
 // resolve returns the offset that a position means in each partition. An absolute offset becomes

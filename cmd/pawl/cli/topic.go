@@ -450,7 +450,13 @@ func (a *App) topicTrim() *cobra.Command {
 				sizes := probe.MeasureReplicas(ctx, admin, args[0], partition)
 				offsets := kadm.Offsets{}
 				offsets.AddOffset(args[0], partition, before, -1)
-				responses, err := admin.DeleteRecords(ctx, offsets)
+				var responses kadm.DeleteRecordsResponses
+				err := retryFailover(ctx, func() (err error) {
+					if responses, err = admin.DeleteRecords(ctx, offsets); err == nil && isFailover(responses.Error()) {
+						return responses.Error()
+					}
+					return err
+				})
 				if err != nil {
 					return OfPartition(ctx, admin, args[0], partition, err)
 				}

@@ -109,7 +109,7 @@ func describeTxn(ctx context.Context, admin *kadm.Client, id string) (describedT
 		return describedTxn{}, Usage("the transactional id is empty")
 	}
 	var described kadm.DescribedTransactions
-	err := retryWhileHung(ctx, func() (err error) {
+	err := retryFailover(ctx, func() (err error) {
 		described, err = admin.DescribeTransactions(ctx, id)
 		return err
 	})

@@ -47,10 +47,17 @@ time out, and block read_committed consumers and compaction. Exits with 1 if the
 	return cmd
 }
 
-func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string) error {
-	if err := awaitBrokers(ctx, client); err != nil {
+func findHanging(ctx context.Context, client *kgo.Client, partitions kadm.TopicsSet) (found []kadm.DescribedProducer, err error) {
+	err = retryFailover(ctx, func() (err error) {
+		if err = awaitBrokers(ctx, client); err == nil {
+			found, err = hanging.Find(ctx, client, partitions)
+		}
 		return err
-	}
+	})
+	return found, err
+}
+
+func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string) error {
 	var names []string
 	if topic != "" {
 		names = []string{topic}
@@ -59,7 +66,7 @@ func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string)
 	if err = errors.Join(err, topics.Error()); err != nil {
 		return err
 	}
-	found, err := hanging.Find(ctx, client, topics.TopicsSet())
+	found, err := findHanging(ctx, client, topics.TopicsSet())
 	if err != nil {
 		return err
 	}
@@ -155,9 +162,6 @@ func fenceProducer(ctx context.Context, client *kgo.Client, txn describedTxn) er
 }
 
 func abortHanging(ctx context.Context, a *App, client *kgo.Client, where topicPartition, start int64) error {
-	if err := awaitBrokers(ctx, client); err != nil {
-		return err
-	}
 	topic, err := lookup(ctx, a.Admin(client), where.Topic)
 	if err != nil {
 		return err
@@ -165,7 +169,7 @@ func abortHanging(ctx context.Context, a *App, client *kgo.Client, where topicPa
 	if _, ok := topic.Partitions[where.Partition]; !ok {
 		return Usage("--partition %d: topic %s has %d partitions", where.Partition, where.Topic, len(topic.Partitions))
 	}
-	found, err := hanging.Find(ctx, client, kadm.TopicsSet{where.Topic: {where.Partition: {}}})
+	found, err := findHanging(ctx, client, kadm.TopicsSet{where.Topic: {where.Partition: {}}})
 	if err != nil {
 		return err
 	}
