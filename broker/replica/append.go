@@ -8,51 +8,54 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// flight is an append that was handed to the disk and not yet reported.
-type flight struct {
-	base   record.Offset
-	next   record.Offset
-	doomed bool // comes after an append that was refused, and will be refused too
+// pendingAppend is an append of [base, next) that was submitted to the disk and whose
+// result has not arrived.
+type pendingAppend struct {
+	base     record.Offset
+	next     record.Offset
+	willFail bool // an append was rejected while this one was in flight, so this one will be too
 }
 
-// Produce takes a batch a client wants appended, assigns its offsets in place
-// and returns the first. The batch must go to the disk now, in this order, and
-// be reported by Written or Rejected. Unless there is an error, ticket comes
-// back in exactly one Done: when the batch is committed, or, unless committed is
-// set, when it is on disk here.
+// Produce assigns offsets to a client's batch, in place, and returns its base offset. The
+// caller must submit the batches to the disk at once and in order, and report each result
+// with Written or Rejected.
+//
+// Unless Produce returns an error, ticket comes back in exactly one Done. If committed is
+// set (acks=all), that happens when the batch is committed; otherwise when it is synced
+// locally.
 func (r *Replica) Produce(b record.Batch, committed bool, ticket Ticket) (record.Offset, error) {
 	if !r.Leads() {
 		return 0, ErrNotLeader
 	}
 	base := r.logEnd
 	b.Assign(base, r.epoch)
-	r.launch(b, b.NextOffset())
-	r.promise(base, r.logEnd, committed, ticket)
+	r.beginAppend(b, b.NextOffset())
+	r.addPending(base, r.logEnd, committed, ticket)
 	r.check()
 	return base, nil
 }
 
-// launch notes that an append to the log end, which begins with first, is on
-// its way.
-func (r *Replica) launch(first record.Batch, next record.Offset) {
-	r.noteEpoch(first)
-	r.flights = append(r.flights, flight{base: r.logEnd, next: next})
+// beginAppend records an in-flight append that starts with the batch first and moves the
+// log end offset to next.
+func (r *Replica) beginAppend(first record.Batch, next record.Offset) {
+	r.recordEpoch(first)
+	r.appends = append(r.appends, pendingAppend{base: r.logEnd, next: next})
 	r.logEnd = next
 }
 
-// noteEpoch remembers where a batch's epoch begins.
-func (r *Replica) noteEpoch(b record.Batch) {
+// recordEpoch adds an entry to the epoch cache if b is the first batch of its epoch.
+func (r *Replica) recordEpoch(b record.Batch) {
 	if n := len(r.epochs); n == 0 || r.epochs[n-1].Epoch < b.LeaderEpoch() {
 		r.epochs = append(r.epochs, EpochStart{Epoch: b.LeaderEpoch(), Start: b.BaseOffset()})
 	}
 }
 
-// Extend takes batches that the leader sent in answer to a fetch from the log
-// end. They must go to the disk now as one append, and be reported by Written or
-// Rejected. An error means that they do not continue the log, and nothing was
-// taken.
+// Extend accepts the batches that the leader returned for a fetch from the log end
+// offset. The caller must submit them to the disk at once as one append, and report the
+// result with Written or Rejected. If the batches do not continue the log, Extend returns
+// an error and changes nothing.
 func (r *Replica) Extend(batches []record.Batch) error {
-	assert.That(r.role == following && !r.busy && len(batches) > 0, "replica: fetched batches for a replica that is not fetching")
+	assert.That(r.role == following && !r.truncating && len(batches) > 0, "replica: fetched batches for a replica that is not fetching")
 	end, epoch := r.logEnd, r.lastEpoch()
 	for _, b := range batches {
 		switch e := b.LeaderEpoch(); {
@@ -64,104 +67,107 @@ func (r *Replica) Extend(batches []record.Batch) error {
 			end, epoch = b.NextOffset(), e
 		}
 	}
-	r.launch(batches[0], end)
+	r.beginAppend(batches[0], end)
 	for _, b := range batches[1:] {
-		r.noteEpoch(b)
+		r.recordEpoch(b)
 	}
 	r.check()
 	return nil
 }
 
-// Show says that the append in flight that ends at next, and those before it, can
-// be read, and will not be refused. They are not on disk: they count for followers,
-// who may have them earlier, but not for what is committed.
+// Show makes the in-flight append that ends at next, and all earlier ones, visible to
+// followers. The caller guarantees that they are readable and will not be rejected. They
+// are not synced yet, so they do not advance the high watermark.
 //
-// A process that ends before they are on disk has lost them when it starts again.
-// So it must not lead on in the same leader epoch: it would put other records where
-// its followers have these.
+// A crash can lose records that followers have already fetched. After a restart the
+// broker must therefore not lead in the same leader epoch: it would write different
+// records at those offsets.
 func (r *Replica) Show(next record.Offset) {
 	found := false
-	for _, f := range r.flights {
-		if f.doomed || f.next > next {
-			continue // not in the log, wherever it was to end, or further on in it
+	for _, f := range r.appends {
+		if f.willFail || f.next > next {
+			continue // not part of the log, or later in it
 		}
 		found = f.next == next
-		r.shown = max(r.shown, f.next)
+		r.visible = max(r.visible, f.next)
 	}
 	assert.That(found, "replica: append visible to followers is not in flight or will be rejected")
 	r.check()
 }
 
-// Written says the oldest append in flight is on disk.
+// Written reports that the oldest in-flight append is synced.
 func (r *Replica) Written(now clock.Instant, out *Out) {
-	assert.That(len(r.flights) > 0 && !r.flights[0].doomed, "replica: synced append was not in flight")
-	if r.reign != nil {
-		r.reign.outrun(r.written, now)
+	assert.That(len(r.appends) > 0 && !r.appends[0].willFail, "replica: synced append was not in flight")
+	if r.leaderState != nil {
+		r.leaderState.markCaughtUp(r.synced, now)
 	}
-	r.written = r.flights[0].next
-	r.shown = max(r.shown, r.written)
-	r.land()
-	r.advance(out)
+	r.synced = r.appends[0].next
+	r.visible = max(r.visible, r.synced)
+	r.popAppend()
+	r.advanceHighWatermark(out)
 	r.check()
 }
 
-// Rejected says the oldest append in flight was refused because of err and left
-// no trace. Those behind it do not continue the log any more, so they will be
-// refused too. It returns the log end, which is where it was before them;
-// whatever was derived from records at or above it must be forgotten. A follower
-// does not fetch again before retryAt.
+// Rejected reports that the oldest in-flight append failed with err and left the log
+// unchanged. The appends after it no longer continue the log and will be rejected too.
+//
+// Rejected returns the log end offset, rolled back to before those appends. The caller
+// must discard any state derived from records at or above it. A follower does not fetch
+// again before retryAt.
 func (r *Replica) Rejected(err error, retryAt clock.Instant, out *Out) record.Offset {
-	assert.That(len(r.flights) > 0, "replica: rejected append was not in flight")
-	if !r.flights[0].doomed {
+	assert.That(len(r.appends) > 0, "replica: rejected append was not in flight")
+	if !r.appends[0].willFail {
 		assert.Reached("replica: append rejected")
-		for i := range r.flights {
-			r.flights[i].doomed = true
+		for i := range r.appends {
+			r.appends[i].willFail = true
 		}
-		assert.That(r.shown == r.written, "replica: rejected append was already visible to followers")
-		r.cutTo(r.written)
-		r.fail(r.logEnd, err, out)
+		assert.That(r.visible == r.synced, "replica: rejected append was already visible to followers")
+		r.rollBackTo(r.synced)
+		r.failPending(r.logEnd, err, out)
 		r.Pause(retryAt)
 	}
-	r.land()
+	r.popAppend()
 	r.check()
 	return r.logEnd
 }
 
-// cutTo makes end the log end.
-func (r *Replica) cutTo(end record.Offset) {
+// rollBackTo lowers the log end offset to end and drops the epochs that start at or above
+// it.
+func (r *Replica) rollBackTo(end record.Offset) {
 	r.logEnd = end
 	for n := len(r.epochs); n > 0 && r.epochs[n-1].Start >= end; n-- {
 		r.epochs = r.epochs[:n-1]
 	}
 	if r.role == leading {
-		r.electedAt = min(r.electedAt, end)
+		r.epochStartOffset = min(r.epochStartOffset, end)
 	}
 }
 
-// land forgets the oldest flight. The queue's memory is used again.
-func (r *Replica) land() {
-	copy(r.flights, r.flights[1:])
-	r.flights = r.flights[:len(r.flights)-1]
-	if cap(r.flights) == 1 { // appends never overlapped, so the partition may well stay idle
-		r.flights = nil
+// popAppend removes the oldest in-flight append, reusing the queue's memory.
+func (r *Replica) popAppend() {
+	copy(r.appends, r.appends[1:])
+	r.appends = r.appends[:len(r.appends)-1]
+	if cap(r.appends) == 1 { // appends never overlapped, so the partition is probably mostly idle
+		r.appends = nil
 	}
 }
 
-// advance moves the high watermark and keeps the promises that waited.
-func (r *Replica) advance(out *Out) {
+// advanceHighWatermark raises the high watermark as far as the role allows, and completes
+// the pending produces that are now satisfied.
+func (r *Replica) advanceHighWatermark(out *Out) {
 	committed := r.highWatermark
 	switch {
-	case r.role == leading && r.busy:
-		// What is on disk may be about to be cut.
-	case r.role == leading && r.reign == nil:
-		committed = r.written
+	case r.role == leading && r.truncating:
+		// Synced records may be about to be truncated.
+	case r.role == leading && r.leaderState == nil:
+		committed = r.synced
 	case r.role == leading:
-		committed = r.reign.committed(r.written, r.highWatermark)
-	case r.role == following && r.pursuit.matched:
-		committed = min(r.pursuit.told, r.written)
+		committed = r.leaderState.highWatermark(r.synced, r.highWatermark)
+	case r.role == following && r.followerState.matched:
+		committed = min(r.followerState.leaderHW, r.synced)
 	}
 	if committed > r.highWatermark {
 		r.highWatermark = committed
 	}
-	r.keepPromises(out)
+	r.completePending(out)
 }

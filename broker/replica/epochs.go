@@ -9,12 +9,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// EpochStart is the first offset a leader epoch wrote.
+// EpochStart is a leader epoch and the offset of its first record.
 type EpochStart = storage.EpochStart
 
-// Divergence says where a follower's log stops being its leader's: Epoch is the
-// largest epoch of the leader's log that is at most the follower's last, and End
-// where it ends there.
+// Divergence is the diverging epoch of a fetch response. Epoch is the largest epoch in
+// the leader's log that is at most the follower's last epoch, and End is its end offset
+// in the leader's log.
 //
 // Source: KIP-595.
 type Divergence struct {
@@ -22,25 +22,25 @@ type Divergence struct {
 	End   record.Offset
 }
 
-// EndOffsetFor returns the largest epoch at most the asked one that the log has
-// records of, and the offset where that epoch ends. One before all of those ended where
-// the log begins, at the latest. Of an epoch to come both are -1.
+// EndOffsetFor serves OffsetForLeaderEpoch. It returns the largest epoch in the log that
+// is at most the requested one, and its end offset. An epoch older than all in the log
+// ends where the log begins. For a future epoch both results are -1.
 //
 // Source: KIP-279.
 func (r *Replica) EndOffsetFor(epoch record.LeaderEpoch) (record.LeaderEpoch, record.Offset) {
 	if epoch == r.epoch {
-		return epoch, r.written // this reign, though it may have written nothing
+		return epoch, r.synced // the current epoch, even if it has no records
 	}
 	if epoch > r.epoch {
 		return record.NoEpoch, -1
 	}
-	epoch, end := r.endOf(epoch, r.written)
+	epoch, end := r.endOf(epoch, r.synced)
 	return epoch, max(end, r.logStart)
 }
 
-// endOf is the largest epoch at most the given one of a log that ends at end,
-// and where that epoch ends. An epoch before everything that is kept ends where
-// that begins.
+// endOf returns the largest epoch that is at most the given one, and its end offset, in a
+// log that ends at end. An epoch older than all cached epochs ends where the first of
+// them starts.
 func (r *Replica) endOf(epoch record.LeaderEpoch, end record.Offset) (record.LeaderEpoch, record.Offset) {
 	for i := len(r.epochs) - 1; i >= 0; i-- {
 		if r.epochs[i].Epoch <= epoch {
@@ -56,13 +56,14 @@ func (r *Replica) endOf(epoch record.LeaderEpoch, end record.Offset) (record.Lea
 	return epoch, end
 }
 
-// Forgot reports whether a leader that begins late cannot tell whether a log that ends
-// with a record of epoch last is its own up to there: it knows of no record before.
+// Forgot reports whether the leader's log starts too late to validate a follower's log
+// whose last record has epoch last: the log start offset is above zero, and the leader
+// knows no record of that epoch or an earlier one.
 func (r *Replica) Forgot(last record.LeaderEpoch) bool {
 	return last != record.NoEpoch && last < r.epoch && r.logStart > 0 && (len(r.epochs) == 0 || r.epochs[0].Epoch > last)
 }
 
-// EpochOf is the leader epoch of the record at offset, or NoEpoch.
+// EpochOf returns the leader epoch of the record at offset, or NoEpoch.
 func (r *Replica) EpochOf(offset record.Offset) record.LeaderEpoch {
 	for i := len(r.epochs) - 1; i >= 0; i-- {
 		if r.epochs[i].Start <= offset {
@@ -72,7 +73,7 @@ func (r *Replica) EpochOf(offset record.Offset) record.LeaderEpoch {
 	return record.NoEpoch
 }
 
-// lastEpoch is the leader epoch of the last record, or NoEpoch.
+// lastEpoch returns the leader epoch of the last record, or NoEpoch.
 func (r *Replica) lastEpoch() record.LeaderEpoch {
 	if n := len(r.epochs); n > 0 {
 		return r.epochs[n-1].Epoch
@@ -80,34 +81,35 @@ func (r *Replica) lastEpoch() record.LeaderEpoch {
 	return record.NoEpoch
 }
 
-// Judgement is what a leader finds of a follower's log.
+// Judgement is the result of the leader's divergence check of a follower's log.
 type Judgement uint8
 
 const (
-	// Agrees says the leader's log holds all of it.
+	// Agrees means that the follower's log is a prefix of the leader's.
 	Agrees Judgement = iota
-	// Diverges says it must be cut.
+	// Diverges means that the follower must truncate its log.
 	Diverges
-	// Unsure says that the leader has not come so far: ask again.
+	// Unsure means that the fetch offset is within the leader's in-flight appends. The
+	// check must be repeated later.
 	Unsure
 )
 
-// Judge compares the log of a follower that fetches from offset, behind a record
-// of epoch last, with the leader's. Records that the leader has not shown prove
-// nothing yet: they may be refused.
+// Judge runs the leader's divergence check for a follower that fetches from offset and
+// whose last record has epoch last. It ignores records that are not yet visible to
+// followers, because their append may still be rejected.
 //
-// It does not say that the leader has the offset: that may be below the log
-// start.
+// Agrees does not imply that the leader can serve the offset, which may be below the log
+// start offset.
 func (r *Replica) Judge(offset record.Offset, last record.LeaderEpoch) (Judgement, Divergence) {
 	assert.That(r.Leads(), "replica: divergence check on a replica that is not the leader")
-	if offset > r.shown && offset <= r.logEnd {
+	if offset > r.visible && offset <= r.logEnd {
 		return Unsure, Divergence{}
 	}
-	epoch, end := r.epoch, r.shown
+	epoch, end := r.epoch, r.visible
 	switch {
-	case last == record.NoEpoch: // an empty log, which agrees with every other
+	case last == record.NoEpoch: // an empty log is a prefix of every log
 	case last < r.epoch:
-		epoch, end = r.endOf(last, r.shown)
+		epoch, end = r.endOf(last, r.visible)
 	}
 	if last > epoch || end < offset {
 		return Diverges, Divergence{epoch, end}
@@ -121,51 +123,53 @@ func (r *Replica) CommonEnd(d Divergence) record.Offset {
 	return min(end, d.End)
 }
 
-// Diverged says that the leader's log and this one part as d says. It returns
-// where this one must be cut; that must be done now, behind the appends in
-// flight, and be reported by Truncated or TruncateFailed. Nothing is fetched or
-// appended meanwhile. below says that what is cut was committed once: a leader
-// was elected that had not been in sync. An error means that d makes no sense.
-func (r *Replica) Diverged(d Divergence) (end record.Offset, below bool, err error) {
-	assert.That(r.role == following && !r.busy, "replica: diverging epoch on a replica that is not following")
+// Diverged handles a diverging epoch from the leader and returns the offset to truncate
+// to. The caller must submit the truncation at once, after the in-flight appends, and
+// report the result with Truncated or TruncateFailed. The replica neither fetches nor
+// appends until then.
+//
+// losesCommitted means that the truncation removes committed records, as after an unclean
+// leader election. An error means that d is invalid for this log.
+func (r *Replica) Diverged(d Divergence) (end record.Offset, losesCommitted bool, err error) {
+	assert.That(r.role == following && !r.truncating, "replica: diverging epoch on a replica that is not following")
 	if end = r.CommonEnd(d); end >= r.logEnd || d.End < 0 {
 		return 0, false, fmt.Errorf("leader's epoch %d ends at offset %d, which leaves nothing to truncate at log end offset %d, epoch %d", d.Epoch, d.End, r.logEnd, r.lastEpoch())
 	}
-	below = end < r.highWatermark
-	r.busy, r.pursuit.matched = true, false
-	return end, below, nil
+	losesCommitted = end < r.highWatermark
+	r.truncating, r.followerState.matched = true, false
+	return end, losesCommitted, nil
 }
 
-// Truncated says that the log was cut, or reset: it is [start, end) now, with
-// these epochs, which become the replica's.
+// Truncated reports that a truncation or reset has completed, and that the log now holds
+// [start, end). The replica takes ownership of epochs.
 func (r *Replica) Truncated(start, end record.Offset, epochs []EpochStart, out *Out) {
-	assert.That(r.busy && len(r.flights) == 0, "replica: unexpected truncation completed")
-	r.busy = false
-	r.logStart, r.logEnd, r.shown, r.written, r.epochs = start, end, end, end, epochs
+	assert.That(r.truncating && len(r.appends) == 0, "replica: unexpected truncation completed")
+	r.truncating = false
+	r.logStart, r.logEnd, r.visible, r.synced, r.epochs = start, end, end, end, epochs
 	r.highWatermark = max(start, min(r.highWatermark, end))
-	r.electedAt = min(r.electedAt, end)
-	r.advance(out)
+	r.epochStartOffset = min(r.epochStartOffset, end)
+	r.advanceHighWatermark(out)
 	r.check()
 }
 
-// TruncateFailed says that the disk had no space for it. Nothing was cut; a
-// follower asks its leader again at retryAt.
+// TruncateFailed reports that a truncation or reset failed for lack of disk space and
+// left the log unchanged. A follower fetches again at retryAt.
 func (r *Replica) TruncateFailed(retryAt clock.Instant, out *Out) {
-	assert.That(r.busy, "replica: failed truncation was not in flight")
-	r.busy = false
+	assert.That(r.truncating, "replica: failed truncation was not in flight")
+	r.truncating = false
 	r.Pause(retryAt)
-	r.advance(out)
+	r.advanceHighWatermark(out)
 	r.check()
 }
 
-// Reset gives up the log, to begin anew at start: everything that the leader has
-// is above the log, or the log is damaged. That must be done now, and be
-// reported by Truncated or TruncateFailed.
+// Reset begins to discard a follower's whole log, because it ends below the leader's log
+// start offset or is corrupt. The caller must submit the reset at once, and report the
+// result with Truncated or TruncateFailed.
 func (r *Replica) Reset() {
 	assert.That(r.Resettable(), "replica: reset of a log that is in use")
-	r.busy, r.pursuit.matched = true, false
+	r.truncating, r.followerState.matched = true, false
 }
 
-// Resettable reports whether Reset may be called: the log of a follower can be
-// fetched again.
-func (r *Replica) Resettable() bool { return r.role == following && !r.busy }
+// Resettable reports whether Reset may be called. Only a follower can fetch its log
+// again, and no truncation may be in flight.
+func (r *Replica) Resettable() bool { return r.role == following && !r.truncating }

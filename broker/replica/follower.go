@@ -6,123 +6,136 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// pursuit is what a follower knows in a leader epoch.
-type pursuit struct {
-	matched  bool          // the leader's log holds all of this one
-	told     record.Offset // the leader's high watermark, or -1
-	first    record.Offset // what it was told first: the leader had not heard of anybody's disk
-	reported record.Offset // what it last told its leader
-	times    int           // how often it said so
-	againAt  clock.Instant // when it says so again; clock.Never if the leader knows
-	pausedTo clock.Instant // it does not fetch before; 0 if it may
+// followerState is the state of a follower in one leader epoch.
+type followerState struct {
+	// matched is true once the leader has confirmed that this log is a prefix of its own.
+	// Until then the follower reports no progress and does not advance its high
+	// watermark.
+	matched bool
+	// leaderHW is the greatest high watermark received from the leader, or -1.
+	leaderHW record.Offset
+	// firstLeaderHW is the first one received. It cannot reflect this follower's progress
+	// reports, which start later.
+	firstLeaderHW record.Offset
+	// reported is the synced offset in the last progress report, or nothingReported.
+	reported record.Offset
+	// sendCount is how many times that offset has been sent.
+	sendCount int
+	// resendAt is when to send it again, or clock.Never if no resend is needed.
+	resendAt clock.Instant
+	// pausedUntil is the time before which the follower does not fetch, or 0.
+	pausedUntil clock.Instant
 }
 
 const nothingReported record.Offset = -2
 
-func newPursuit() *pursuit {
-	return &pursuit{told: -1, reported: nothingReported, againAt: clock.Never}
+func newFollowerState() *followerState {
+	return &followerState{leaderHW: -1, reported: nothingReported, resendAt: clock.Never}
 }
 
-func (f *pursuit) reviewAt(busy bool) clock.Instant {
+func (f *followerState) reviewAt(truncating bool) clock.Instant {
 	at := clock.Never
-	if f.matched && !busy {
-		at = f.againAt
+	if f.matched && !truncating {
+		at = f.resendAt
 	}
-	if f.pausedTo > 0 {
-		at = min(at, f.pausedTo)
+	if f.pausedUntil > 0 {
+		at = min(at, f.pausedUntil)
 	}
 	return at
 }
 
-// Position is from where a follower fetches.
+// Position is what a follower sends in its next fetch.
 type Position struct {
-	Offset        record.Offset      // log end
-	Last          record.LeaderEpoch // of the record before, or NoEpoch
+	Offset        record.Offset      // log end offset
+	Last          record.LeaderEpoch // epoch of the last record, or NoEpoch
 	LogStart      record.Offset
-	HighWatermark record.Offset // the leader's, as far as it is known
-	Paused        bool          // not now
+	HighWatermark record.Offset // the leader's, as far as the follower knows
+	Paused        bool          // the follower must not fetch now
 }
 
-// Position is from where a follower fetches at now.
+// Position returns the fetch position of a follower.
 func (r *Replica) Position(now clock.Instant) Position {
-	f := r.pursuit
+	f := r.followerState
 	return Position{
 		Offset: r.logEnd, Last: r.lastEpoch(), LogStart: r.logStart,
-		HighWatermark: max(f.told, r.highWatermark), Paused: r.busy || now < f.pausedTo,
+		HighWatermark: max(f.leaderHW, r.highWatermark), Paused: r.truncating || now < f.pausedUntil,
 	}
 }
 
-// Fetches reports whether the replica fetches from a leader in an epoch: whether
-// what that one answers means anything to it. An answer that comes too late must
-// not cut what the replica leads by then (KAFKA-13207).
+// Fetches reports whether the replica is fetching from this leader in this epoch. If not,
+// the caller must ignore the fetch response: a late response must not truncate a log that
+// the replica has since come to lead (KAFKA-13207).
 func (r *Replica) Fetches(from metadata.NodeID, epoch record.LeaderEpoch) bool {
-	return r.role == following && !r.busy && r.leader == from && r.epoch == epoch
+	return r.role == following && !r.truncating && r.leader == from && r.epoch == epoch
 }
 
-// Agreed says that the leader answered a fetch from the log end without finding
-// that the logs diverge, and what its high watermark is. So the leader's log
-// holds all of this one, and what of it is below is committed.
+// Agreed handles the response to a fetch from the log end offset that has no diverging
+// epoch. This log is then a prefix of the leader's, so its records below the leader's
+// high watermark are committed.
 //
-// A divergence is to be acted on before the high watermark that comes with it
-// is believed (KAFKA-14704): it says nothing of what is about to be cut.
+// The caller must not pass the high watermark of a response with a diverging epoch,
+// because it does not apply to the records that will be truncated (KAFKA-14704).
 func (r *Replica) Agreed(highWatermark record.Offset, out *Out) {
-	f := r.pursuit
-	if f.matched = true; f.told < 0 {
-		f.first = highWatermark
+	f := r.followerState
+	if f.matched = true; f.leaderHW < 0 {
+		f.firstLeaderHW = highWatermark
 	}
-	f.told = max(f.told, highWatermark)
-	r.advance(out)
+	f.leaderHW = max(f.leaderHW, highWatermark)
+	r.advanceHighWatermark(out)
 	r.check()
 }
 
-// Pause makes a follower wait before it fetches again.
+// Pause stops a follower from fetching until the given time.
 func (r *Replica) Pause(until clock.Instant) {
-	if r.pursuit != nil {
-		r.pursuit.pausedTo = until
+	if r.followerState != nil {
+		r.followerState.pausedUntil = until
 	}
 }
 
-// Progress is what a follower has to tell its leader: how far its disk is. It
-// reports false if there is nothing new. What is not known to be known is said
-// again, because it may get lost. A high watermark that has risen shows that an in-sync
-// follower was heard. If it does not, for nobody appends, it is said a few times, more and more
-// seldom, until the leader would do without who was not.
+// Progress returns the synced offset that a follower should report to its leader now. It
+// returns false if no report is due.
+//
+// Reports can be lost, so the follower repeats one until it is in the ISR and the
+// leader's high watermark has reached its offset and risen in this epoch, which proves
+// that the leader received a report. On an idle partition the high watermark never rises.
+// There the follower backs off exponentially, and stops when the interval reaches
+// Node.MaxLag, after which the leader would do without the report.
 func (r *Replica) Progress(n *Node, now clock.Instant) (durable record.Offset, ok bool) {
-	f := r.pursuit
-	if f == nil || !f.matched || r.busy {
+	f := r.followerState
+	if f == nil || !f.matched || r.truncating {
 		return 0, false
 	}
-	committed, wait := r.inSync && f.told >= r.written, n.Retry
-	if r.written != f.reported {
-		f.times = 0
+	committed, wait := r.inSync && f.leaderHW >= r.synced, n.Retry
+	if r.synced != f.reported {
+		f.sendCount = 0
 	}
 	if committed {
-		wait <<= 2 * min(f.times, 8)
+		wait <<= 2 * min(f.sendCount, 8)
 	}
 	switch {
-	case r.written != f.reported:
-	case committed && (f.told > f.first || wait >= n.MaxLag):
-		f.againAt = clock.Never
+	case r.synced != f.reported:
+	case committed && (f.leaderHW > f.firstLeaderHW || wait >= n.MaxLag):
+		f.resendAt = clock.Never
 		return 0, false
-	case f.againAt != clock.Never && now < f.againAt:
+	case f.resendAt != clock.Never && now < f.resendAt:
 		return 0, false
 	}
-	f.reported, f.againAt = r.written, now.Add(wait)
-	f.times++
-	return r.written, true
+	f.reported, f.resendAt = r.synced, now.Add(wait)
+	f.sendCount++
+	return r.synced, true
 }
 
-// Doubt makes a follower say nothing of its disk until its leader has found again
-// that the logs agree: its log is damaged.
+// Doubt suspends the progress reports of a follower whose log is corrupt, until the
+// leader confirms again that the logs match.
 func (r *Replica) Doubt() {
-	if r.pursuit != nil {
-		r.pursuit.matched = false
+	if r.followerState != nil {
+		r.followerState.matched = false
 	}
 }
 
-// Forget makes a follower tell its leader again, under another registration.
+// Forget makes a follower report its progress again. It is for a new broker epoch.
 func (r *Replica) Forget() {
-	if r.pursuit != nil {
-		r.pursuit.reported, r.pursuit.againAt = nothingReported, clock.Never
+	if r.followerState != nil {
+		r.followerState.reported, r.followerState.resendAt = nothingReported, clock.Never
 	}
 }

@@ -7,18 +7,18 @@ func (n *Node) diskFull(id metadata.NodeID) bool {
 	return b.DiskFull
 }
 
-// excludes reports whether a follower belongs outside the ISR because its disk is
-// full. It stays if the others are too few: writes stop either way, and with a
-// complete ISR reads and offset commits continue.
-func (g *reign) excludes(f *follower, n *Node) bool {
+// excludedForFullDisk reports whether a follower belongs outside the ISR because its disk
+// is full. The follower stays if the ISR would fall below the minimum without it: writes
+// stop either way, and with a complete ISR reads and offset commits continue.
+func (ls *leaderState) excludedForFullDisk(f *followerProgress, n *Node) bool {
 	if !n.diskFull(f.node) || n.diskFull(n.Self) {
 		return false
 	}
 	healthy := 1
-	for i := range g.followers {
-		if other := &g.followers[i]; other.inSync && !n.diskFull(other.node) {
+	for i := range ls.followers {
+		if other := &ls.followers[i]; other.inSync && !n.diskFull(other.node) {
 			healthy++
 		}
 	}
-	return healthy >= g.minISR
+	return healthy >= ls.minISR
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Member is one of the in-sync replicas, and the registration that is meant.
+// Member is a member of a proposed ISR, with the broker epoch that the proposal is valid
+// for.
 //
 // Source: KIP-903.
 type Member struct {
@@ -15,71 +16,72 @@ type Member struct {
 	Epoch metadata.BrokerEpoch
 }
 
-// Proposal is what a leader asks the controller to make of the ISR. What came of
-// it is to be told by Decided.
+// Proposal is an ISR change that the leader sends to the controller in an AlterPartition
+// request. The caller reports the outcome with Decided.
 //
 // Source: KIP-497.
 type Proposal struct {
 	LeaderEpoch record.LeaderEpoch
-	Epoch       metadata.PartitionEpoch // of the state that it is to change
-	ISR         []Member                // in the order of the replicas
+	Epoch       metadata.PartitionEpoch // the partition epoch that the proposal is based on
+	ISR         []Member                // in assignment order
 }
 
-// Decision is what came of a proposal.
+// Decision is the outcome of a Proposal.
 type Decision uint8
 
 const (
-	// Refused says the controller will not have it, and has not.
+	// Refused means that the controller rejected the proposal and changed nothing.
 	Refused Decision = iota
-	// Outdated says the controller knows a newer state of the partition, which the
-	// metadata will tell. It may be what was proposed.
+	// Outdated means that the controller has a newer partition state, which will arrive
+	// with the metadata. That state may be the proposed one.
 	Outdated
-	// Unanswered says that nothing is known: it may have been accepted.
+	// Unanswered means that no response arrived. The proposal may have been accepted.
 	Unanswered
 )
 
-// propose asks for an ISR without those that have been behind too long, and
-// with those that have caught up, unless a proposal is on its way.
+// maybeProposeISR proposes an ISR without the followers that have lagged for too long and
+// with those that have caught up. At most one proposal is in flight.
 //
-// Who is taken out counts until the controller has agreed, who is added counts
-// at once: so what is committed is on every replica that the controller may
-// elect, whatever it has decided and not yet told.
-func (r *Replica) propose(n *Node, now clock.Instant, out *Out) {
-	g := r.reign
-	if g == nil || r.busy || g.asking || now < g.retryAt {
+// The high watermark uses the maximal ISR: a follower that is being removed counts until
+// the controller agrees, and one that is being added counts at once. Committed records
+// are therefore on every replica that the controller may elect, whatever the outcome.
+func (r *Replica) maybeProposeISR(n *Node, now clock.Instant, out *Out) {
+	ls := r.leaderState
+	if ls == nil || r.truncating || ls.proposalInFlight || now < ls.retryAt {
 		return
 	}
-	change := g.unsure // then anything that the controller decides makes sure
-	for i := range g.followers {
-		f := &g.followers[i]
-		change = change || f.inSync && r.lags(f, n, now) || !f.inSync && r.joins(f, n, now)
+	change := ls.outcomeUnknown // any accepted proposal resolves the unknown outcome
+	for i := range ls.followers {
+		f := &ls.followers[i]
+		change = change || f.inSync && r.shouldRemove(f, n, now) || !f.inSync && r.canJoin(f, n, now)
 	}
 	if !change {
 		return
 	}
-	p := &Proposal{LeaderEpoch: r.epoch, Epoch: r.partitionEpoch, ISR: make([]Member, 0, len(g.followers)+1)}
+	p := &Proposal{LeaderEpoch: r.epoch, Epoch: r.partitionEpoch, ISR: make([]Member, 0, len(ls.followers)+1)}
 	self := Member{n.Self, n.Epoch}
 	placed := false
-	for i := range g.followers {
-		f := &g.followers[i]
-		if !placed && int(f.place) > i { // the leader stands before it
+	for i := range ls.followers {
+		f := &ls.followers[i]
+		if !placed && int(f.position) > i { // the leader precedes f in the assignment
 			p.ISR, placed = append(p.ISR, self), true
 		}
-		if f.inSync && r.lags(f, n, now) || !f.inSync && !r.joins(f, n, now) {
+		if f.inSync && r.shouldRemove(f, n, now) || !f.inSync && !r.canJoin(f, n, now) {
 			continue
 		}
-		f.added = f.added || !f.inSync
-		p.ISR = append(p.ISR, Member{f.node, r.registration(f, n)})
+		f.proposedAdd = f.proposedAdd || !f.inSync
+		p.ISR = append(p.ISR, Member{f.node, r.brokerEpochOf(f, n)})
 	}
 	if !placed {
 		p.ISR = append(p.ISR, self)
 	}
-	g.asking = true
+	ls.proposalInFlight = true
 	out.Propose = p
 }
 
-// registration is the one under which a follower is, or is to be, in sync.
-func (r *Replica) registration(f *follower, n *Node) metadata.BrokerEpoch {
+// brokerEpochOf returns the broker epoch to propose for a follower: that of its last
+// report, or that of its registration if it has not reported.
+func (r *Replica) brokerEpochOf(f *followerProgress, n *Node) metadata.BrokerEpoch {
 	if f.epoch != noBrokerEpoch {
 		return f.epoch
 	}
@@ -87,84 +89,86 @@ func (r *Replica) registration(f *follower, n *Node) metadata.BrokerEpoch {
 	return b.Epoch
 }
 
-// lags reports whether an in-sync follower has been behind for too long, or has
-// a full disk.
-func (r *Replica) lags(f *follower, n *Node, now clock.Instant) bool {
-	return (f.durable < r.written || r.reign.excludes(f, n)) && now >= r.lagsAt(f, n)
+// shouldRemove reports whether an in-sync follower has lagged for too long or has a full
+// disk.
+func (r *Replica) shouldRemove(f *followerProgress, n *Node, now clock.Instant) bool {
+	return (f.durable < r.synced || r.leaderState.excludedForFullDisk(f, n)) && now >= r.removeAt(f, n)
 }
 
-func (r *Replica) lagsAt(f *follower, n *Node) clock.Instant {
-	if f.lost || r.reign.excludes(f, n) {
-		return r.reign.since.Add(grace)
+// removeAt returns the time from which a follower that stays behind may be removed from
+// the ISR.
+func (r *Replica) removeAt(f *followerProgress, n *Node) clock.Instant {
+	if f.lost || r.leaderState.excludedForFullDisk(f, n) {
+		return r.leaderState.since.Add(electionGrace)
 	}
-	return max(max(f.caughtUp, r.reign.since).Add(n.MaxLag), r.reign.since.Add(grace))
+	return max(max(f.caughtUpAt, r.leaderState.since).Add(n.MaxLag), r.leaderState.since.Add(electionGrace))
 }
 
-// joins reports whether a follower that is not in sync could be. It must have
-// all that is committed, which a leader does not know before it has come to the
-// end of the log that it was elected with; and it must not be one that would be
-// taken out again, as one could be that has all that is committed because nothing
-// is committed below the minimum, or that the controller has just taken out. And its
-// log must begin where the leader's does: what was deleted is deleted on all that may
-// lead.
+// canJoin reports whether a follower outside the ISR may be added. The follower must:
 //
-// Source: KAFKA-7128.
-func (r *Replica) joins(f *follower, n *Node, now clock.Instant) bool {
-	if r.reign.excludes(f, n) {
+//   - have all committed records. A new leader's high watermark may be stale, so the
+//     follower must also have reached the epoch start offset (KAFKA-7128);
+//   - not be about to be removed again. While the ISR is below the minimum the high
+//     watermark stands still, so reaching it does not prove that the follower keeps up. A
+//     follower that the controller has just removed must report first;
+//   - have reached the leader's log start offset, so that deleted records are deleted on
+//     every replica that may lead.
+func (r *Replica) canJoin(f *followerProgress, n *Node, now clock.Instant) bool {
+	if r.leaderState.excludedForFullDisk(f, n) {
 		return false
 	}
-	return !f.dismissed && f.logStart >= r.logStart && f.durable >= r.highWatermark && f.durable >= r.electedAt && n.active(f.node, f.epoch) &&
-		(f.durable >= r.written || now < f.caughtUp.Add(n.MaxLag))
+	return !f.removedFromISR && f.logStart >= r.logStart && f.durable >= r.highWatermark && f.durable >= r.epochStartOffset && n.active(f.node, f.epoch) &&
+		(f.durable >= r.synced || now < f.caughtUpAt.Add(n.MaxLag))
 }
 
-// Decided takes what came of a proposal, whose ISR does not matter.
+// Decided reports the outcome of a proposal. Only the epochs of p are used.
 func (r *Replica) Decided(p *Proposal, d Decision, n *Node, now clock.Instant, out *Out) {
-	g := r.reign
-	if g == nil || !g.asking || p.LeaderEpoch != r.epoch || p.Epoch != r.partitionEpoch {
-		return // the metadata have told of something newer
+	ls := r.leaderState
+	if ls == nil || !ls.proposalInFlight || p.LeaderEpoch != r.epoch || p.Epoch != r.partitionEpoch {
+		return // newer metadata has superseded the proposal
 	}
-	g.asking = false
+	ls.proposalInFlight = false
 	switch d {
 	case Refused:
-		// Another proposal of the same state that was not answered may still come
-		// to be accepted. So a refusal makes sure of nothing if there was one; then
-		// the ISR as it is is proposed, to outdate it.
+		// An earlier proposal for the same partition epoch that got no response may still
+		// be accepted. In that case this rejection settles nothing, and the leader
+		// proposes again, if only the current ISR, to bump the partition epoch.
 		assert.Reached("replica: ISR change rejected")
-		for i := range g.followers {
-			g.followers[i].added = g.followers[i].added && g.unsure
+		for i := range ls.followers {
+			ls.followers[i].proposedAdd = ls.followers[i].proposedAdd && ls.outcomeUnknown
 		}
-		g.retryAt = now.Add(n.Retry)
+		ls.retryAt = now.Add(n.Retry)
 	case Outdated:
-		g.unsure, g.retryAt = true, now.Add(4*n.Retry)
+		ls.outcomeUnknown, ls.retryAt = true, now.Add(4*n.Retry)
 	case Unanswered:
 		assert.Reached("replica: no response to an ISR change")
-		g.unsure, g.retryAt = true, now.Add(n.Retry)
+		ls.outcomeUnknown, ls.retryAt = true, now.Add(n.Retry)
 	}
-	r.decided(n, now, out)
+	r.isrChanged(n, now, out)
 	r.check()
 }
 
-// reignReviewAt is when a leader has something to decide though nothing happens.
-func (r *Replica) reignReviewAt(n *Node) clock.Instant {
-	g := r.reign
-	if g == nil || r.busy {
+// leaderReviewAt returns when the leader's next timer is due, or clock.Never.
+func (r *Replica) leaderReviewAt(n *Node) clock.Instant {
+	ls := r.leaderState
+	if ls == nil || r.truncating {
 		return clock.Never
 	}
 	at := clock.Never
-	for i := range g.followers {
-		f := &g.followers[i]
-		if f.inSync && (f.durable < r.written || g.excludes(f, n)) && !g.asking {
-			at = min(at, max(r.lagsAt(f, n), g.retryAt))
+	for i := range ls.followers {
+		f := &ls.followers[i]
+		if f.inSync && (f.durable < r.synced || ls.excludedForFullDisk(f, n)) && !ls.proposalInFlight {
+			at = min(at, max(r.removeAt(f, n), ls.retryAt))
 		}
-		if f.holds && !f.inSync && f.durable < r.written {
-			at = min(at, f.caughtUp.Add(n.MaxLag))
+		if f.holdsHW && !f.inSync && f.durable < r.synced {
+			at = min(at, f.caughtUpAt.Add(n.MaxLag))
 		}
-		if !f.inSync && !g.asking && g.retryAt > 0 && r.joins(f, n, g.retryAt) {
-			at = min(at, g.retryAt)
+		if !f.inSync && !ls.proposalInFlight && ls.retryAt > 0 && r.canJoin(f, n, ls.retryAt) {
+			at = min(at, ls.retryAt)
 		}
 	}
-	if g.unsure && !g.asking {
-		at = min(at, g.retryAt)
+	if ls.outcomeUnknown && !ls.proposalInFlight {
+		at = min(at, ls.retryAt)
 	}
 	return at
 }

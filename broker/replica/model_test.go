@@ -14,40 +14,38 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Three replicas of one partition, a controller that does what the real one is
-// to do, and a network that loses, delays and reorders. Replicas are deciders
-// with disks in memory; a crash loses what was not on the disk, though it was in
-// the page cache and followers may have it. Batches have one
-// record, and a number that no other has.
+// This model has three replicas of one partition, an idealized controller, and a network
+// that drops, delays and reorders messages. Each replica has an in-memory disk. A crash
+// loses unsynced appends, even if followers have fetched them. Every batch has one record
+// and a unique number.
 //
-// What must hold, after every step:
+// Invariants after every step:
 //
-//   - what was acknowledged is on the disks of all that the controller may elect,
-//     but for those that know that theirs are damaged, and refuse;
-//   - an offset that was committed once has one record for ever, on every replica
-//     whose high watermark is above it;
-//   - a leader that may answer consumers has committed all that was acknowledged;
-//   - there is one leader in an epoch.
+//   - acknowledged records are on the disk of every replica that the controller may
+//     elect, except replicas that know that their logs are corrupt and refuse to serve;
+//   - a committed offset never changes its record on any replica whose high watermark is
+//     above it;
+//   - a leader that may serve consumers has committed all acknowledged records;
+//   - each epoch has one leader.
 //
-// And in the end, when faults stop, all replicas are in sync and have the same
-// log, all of it committed.
+// Once the faults stop, all replicas must be in sync with the same, fully committed log.
 
-// site is a node: its disk, what is on the way to it, and its process.
-type site struct {
-	node  Node
-	disk  []record.Batch
-	jobs  []task        // of the process
-	cache int           // how many of jobs, the first ones, are in the page cache
-	tells int           // how many of those the process has not heard of
-	done  []task        // whose results it has not seen
-	r     *Replica      // nil: no process
-	saved record.Offset // high watermark in a checkpoint
-	rot   bool          // the log is damaged, and the process knows
-	known int           // how many metadata states the process has applied
-	lease clock.Instant
+// modelNode is a node with its disk, its queued disk jobs and its process.
+type modelNode struct {
+	node       Node
+	disk       []record.Batch
+	jobs       []task        // queued by the process
+	cache      int           // how many of the first jobs are in the page cache
+	unreported int           // how many of those have not been reported to the process
+	done       []task        // finished jobs whose results the process has not seen
+	r          *Replica      // nil while the process is down
+	saved      record.Offset // high watermark in a checkpoint
+	corrupt    bool          // the log is corrupt, and the process knows it
+	known      int           // how many metadata states the process has applied
+	lease      clock.Instant
 }
 
-// task is a job. One of appends, cut and reset is meant.
+// task is a disk job: an append, a truncation or a reset.
 type task struct {
 	batches []record.Batch
 	early   bool // the process wants to know when it is in the page cache
@@ -56,8 +54,8 @@ type task struct {
 	refused bool
 }
 
-// log is what of a site's log can be read.
-func (s *site) log() []record.Batch {
+// log returns the readable part of the node's log.
+func (s *modelNode) log() []record.Batch {
 	log := slices.Clone(s.disk)
 	for _, j := range s.jobs[:s.cache] {
 		log = append(log, j.batches...)
@@ -65,7 +63,7 @@ func (s *site) log() []record.Batch {
 	return log
 }
 
-// state is the partition in the metadata, and the brokers.
+// state is the metadata: the partition and the brokers.
 type state struct {
 	leader  metadata.NodeID
 	epoch   record.LeaderEpoch
@@ -75,7 +73,7 @@ type state struct {
 	brokers []Broker
 }
 
-// packet is a message that is on its way.
+// packet is a message in flight.
 type packet struct {
 	to   metadata.NodeID // 0: the controller
 	from metadata.NodeID
@@ -83,24 +81,24 @@ type packet struct {
 }
 
 type (
-	ask struct { // a fetch
+	fetchRequest struct {
 		epoch  record.LeaderEpoch
 		offset record.Offset
 		last   record.LeaderEpoch
 	}
-	answer struct {
-		ask
+	fetchResponse struct {
+		fetchRequest
 		batches       []record.Batch
 		highWatermark record.Offset
 		diverges      bool
 		at            Divergence
 	}
-	lost struct { // a damaged follower's fetch
+	lost struct { // the fetch of a follower with a corrupt log
 		epoch   record.LeaderEpoch
 		process metadata.BrokerEpoch
 	}
-	over    struct{ epoch record.LeaderEpoch } // its leader says that it may give up its log
-	decided struct {
+	discardAllowed struct{ epoch record.LeaderEpoch } // the leader allows the follower to discard its log
+	decided        struct {
 		Proposal
 		Decision
 	}
@@ -110,7 +108,7 @@ type world struct {
 	t         *rapid.T
 	min       int
 	now       clock.Instant
-	sites     map[metadata.NodeID]*site
+	sites     map[metadata.NodeID]*modelNode
 	history   []state // of the metadata; the last is the controller's
 	net       []packet
 	unique    uint64
@@ -119,15 +117,15 @@ type world struct {
 	all       map[Ticket]bool // produces with acks=all
 	leaders   map[record.LeaderEpoch]metadata.NodeID
 	nextEpoch metadata.BrokerEpoch
-	calm      bool // no more faults
-	rotted    bool // some log was damaged
+	healing   bool // no more faults
+	corrupted bool // some log has been corrupted
 }
 
 var everyone = []metadata.NodeID{1, 2, 3}
 
 func newWorld(t *rapid.T) *world {
 	w := &world{
-		t: t, min: rapid.IntRange(1, 2).Draw(t, "min isr"), sites: map[metadata.NodeID]*site{}, now: 1000,
+		t: t, min: rapid.IntRange(1, 2).Draw(t, "min isr"), sites: map[metadata.NodeID]*modelNode{}, now: 1000,
 		all: map[Ticket]bool{}, leaders: map[record.LeaderEpoch]metadata.NodeID{}, nextEpoch: 10,
 	}
 	first := state{leader: 1, isr: everyone}
@@ -137,7 +135,7 @@ func newWorld(t *rapid.T) *world {
 	}
 	w.history = []state{first}
 	for _, id := range everyone {
-		s := &site{node: Node{Self: id, MaxLag: 20 * time.Millisecond, Retry: 5 * time.Millisecond}}
+		s := &modelNode{node: Node{Self: id, MaxLag: 20 * time.Millisecond, Retry: 5 * time.Millisecond}}
 		w.sites[id] = s
 		w.boot(s)
 	}
@@ -146,7 +144,7 @@ func newWorld(t *rapid.T) *world {
 
 func (w *world) controller() *state { return &w.history[len(w.history)-1] }
 
-// change makes the next state of the metadata.
+// change appends a new metadata state.
 func (w *world) change(f func(*state)) {
 	next := *w.controller()
 	next.isr, next.elr, next.brokers = slices.Clone(next.isr), slices.Clone(next.elr), slices.Clone(next.brokers)
@@ -171,7 +169,7 @@ func (st *state) without(id metadata.NodeID, min int) {
 	st.grown(min)
 }
 
-// grown is what follows when the ISR has grown.
+// grown applies the consequences of an ISR expansion.
 func (st *state) grown(min int) {
 	if len(st.isr) >= min {
 		st.elr = nil
@@ -179,7 +177,7 @@ func (st *state) grown(min int) {
 	st.elr = slices.DeleteFunc(st.elr, func(n metadata.NodeID) bool { return slices.Contains(st.isr, n) })
 }
 
-// elect gives the partition a leader, if it has none that is active.
+// elect elects a leader unless the partition has an active one.
 func (st *state) elect() {
 	ok := func(n metadata.NodeID) bool { return st.broker(n).Active }
 	if st.leader != metadata.NoNode && ok(st.leader) && slices.Contains(st.isr, st.leader) {
@@ -208,7 +206,7 @@ func (st *state) elect() {
 }
 
 // boot starts a node's process on what is on its disk.
-func (w *world) boot(s *site) {
+func (w *world) boot(s *modelNode) {
 	var epochs []EpochStart
 	for i, b := range s.disk {
 		if n := len(epochs); n == 0 || epochs[n-1].Epoch < b.LeaderEpoch() {
@@ -217,12 +215,12 @@ func (w *world) boot(s *site) {
 	}
 	s.r = New(0, record.Offset(len(s.disk)), s.saved, epochs)
 	s.jobs, s.done, s.known, s.lease = nil, nil, 0, 0
-	s.cache, s.tells = 0, 0
+	s.cache, s.unreported = 0, 0
 }
 
-// apply makes a process know the next state of the metadata. At the first it is
-// given the newest that it had before, as from a snapshot.
-func (w *world) apply(s *site) {
+// apply gives a process the next metadata state. A new process starts with the newest
+// state that the node had, as from a snapshot.
+func (w *world) apply(s *modelNode) {
 	if s.r == nil || s.known == len(w.history) {
 		return
 	}
@@ -239,8 +237,8 @@ func (w *world) apply(s *site) {
 	w.act(s, &out)
 }
 
-// act does what a replica decided.
-func (w *world) act(s *site, out *Out) {
+// act performs a replica's actions.
+func (w *world) act(s *modelNode, out *Out) {
 	for _, d := range out.Done {
 		if d.Err == nil && w.all[d.Ticket] {
 			w.acked = max(w.acked, d.Base+1)
@@ -258,10 +256,10 @@ func (w *world) act(s *site, out *Out) {
 	w.commit(s)
 }
 
-// commit notes what the replica takes for committed.
-func (w *world) commit(s *site) {
+// commit records what the replica considers committed.
+func (w *world) commit(s *modelNode) {
 	hw := s.r.HighWatermark()
-	if s.r.busy {
+	if s.r.truncating {
 		return // its disk may be ahead of it
 	}
 	for i := record.Offset(0); i < hw; i++ {
@@ -279,18 +277,18 @@ func (w *world) commit(s *site) {
 	}
 }
 
-func (w *world) pick(what string) *site {
+func (w *world) pick(what string) *modelNode {
 	return w.sites[rapid.SampledFrom(everyone).Draw(w.t, what)]
 }
 
 func (w *world) odds(in int) bool { return rapid.IntRange(1, in).Draw(w.t, "odds") == 1 }
 
-// Produce has a client ask every node: those that do not lead refuse.
+// Produce sends a batch to every node. Only a leader accepts it.
 func (w *world) Produce(t *rapid.T) {
 	w.t = t
 	for _, id := range everyone {
 		s := w.sites[id]
-		if s.r == nil || !s.r.Leads() || s.r.UnderMinISR() || s.rot {
+		if s.r == nil || !s.r.Leads() || s.r.UnderMinISR() || s.corrupt {
 			continue
 		}
 		w.unique++
@@ -305,12 +303,12 @@ func (w *world) Produce(t *rapid.T) {
 	}
 }
 
-// Write lets a node put an append into the page cache: from then on it is not
-// refused. Or the process hears of one.
+// Write moves an append into the page cache, after which it cannot be rejected, or
+// reports such an append to the process.
 func (w *world) Write(t *rapid.T) {
 	w.t = t
 	s := w.pick("node")
-	if s.tells > 0 && w.odds(2) {
+	if s.unreported > 0 && w.odds(2) {
 		w.tell(s)
 		return
 	}
@@ -318,38 +316,38 @@ func (w *world) Write(t *rapid.T) {
 		t.Skip("nothing to be written")
 	}
 	s.cache++
-	s.tells++
+	s.unreported++
 }
 
-// tell lets a process hear of the first append in the page cache that it has not
-// heard of, if it wants to.
-func (w *world) tell(s *site) {
-	j := s.jobs[s.cache-s.tells]
-	s.tells--
+// tell reports the oldest unreported append in the page cache, if the process asked for
+// that.
+func (w *world) tell(s *modelNode) {
+	j := s.jobs[s.cache-s.unreported]
+	s.unreported--
 	if j.early {
 		s.r.Show(j.batches[len(j.batches)-1].NextOffset())
 	}
 }
 
-// Run does a job, or lets the process see what came of one.
+// Run runs a disk job, or delivers the result of one.
 func (w *world) Run(t *rapid.T) {
 	w.t = t
 	s := w.pick("node")
 	if len(s.done) > 0 && (len(s.jobs) == 0 || w.odds(2)) {
 		w.seeDone(s)
 	} else if len(s.jobs) > 0 {
-		if s.cache > 0 && s.tells == s.cache {
-			w.tell(s) // before it hears that it is on disk
+		if s.cache > 0 && s.unreported == s.cache {
+			w.tell(s) // before the report that it is synced
 		}
-		w.runJob(s, !w.calm && s.cache == 0 && w.odds(20))
+		w.runJob(s, !w.healing && s.cache == 0 && w.odds(20))
 	}
 }
 
-func (w *world) runJob(s *site, full bool) {
+func (w *world) runJob(s *modelNode, full bool) {
 	j := s.jobs[0]
 	s.jobs = s.jobs[1:]
 	s.cache = max(0, s.cache-1)
-	s.tells = min(s.tells, s.cache)
+	s.unreported = min(s.unreported, s.cache)
 	switch {
 	case full, !j.cut && j.batches[0].BaseOffset() != record.Offset(len(s.disk)):
 		j.refused = true
@@ -364,7 +362,7 @@ func (w *world) runJob(s *site, full bool) {
 	s.done = append(s.done, j)
 }
 
-func (w *world) seeDone(s *site) {
+func (w *world) seeDone(s *modelNode) {
 	j := s.done[0]
 	s.done = s.done[1:]
 	var out Out
@@ -378,7 +376,7 @@ func (w *world) seeDone(s *site) {
 				epochs = append(epochs, EpochStart{Epoch: b.LeaderEpoch(), Start: record.Offset(i)})
 			}
 		}
-		s.rot = s.rot && j.end > 0
+		s.corrupt = s.corrupt && j.end > 0
 		s.r.Truncated(0, j.end, epochs, &out)
 	case j.refused:
 		s.r.Rejected(errFull, w.now.Add(time.Millisecond), &out)
@@ -390,24 +388,24 @@ func (w *world) seeDone(s *site) {
 
 var errFull = fmt.Errorf("no space")
 
-// Fetch sends what a follower asks.
+// Fetch sends a follower's fetch request.
 func (w *world) Fetch(t *rapid.T) {
 	w.t = t
 	w.fetch(w.pick("node"))
 }
 
-func (w *world) fetch(s *site) {
+func (w *world) fetch(s *modelNode) {
 	if s.r == nil || !s.r.Following() {
 		return
 	}
-	if p := s.r.Position(w.now); s.rot {
+	if p := s.r.Position(w.now); s.corrupt {
 		w.net = append(w.net, packet{s.r.Leader(), s.node.Self, lost{s.r.Epoch(), s.node.Epoch}})
 	} else if !p.Paused {
-		w.net = append(w.net, packet{s.r.Leader(), s.node.Self, ask{s.r.Epoch(), p.Offset, p.Last}})
+		w.net = append(w.net, packet{s.r.Leader(), s.node.Self, fetchRequest{s.r.Epoch(), p.Offset, p.Last}})
 	}
 }
 
-// Deliver lets a message arrive, any one that is on its way.
+// Deliver delivers any one message in flight.
 func (w *world) Deliver(t *rapid.T) {
 	w.t = t
 	if len(w.net) == 0 {
@@ -418,7 +416,7 @@ func (w *world) Deliver(t *rapid.T) {
 
 func (w *world) deliver(i int) {
 	p := w.net[i]
-	if w.calm || !w.odds(10) { // else it may come again
+	if w.healing || !w.odds(10) { // otherwise it may be delivered again
 		w.net = slices.Delete(w.net, i, i+1)
 	}
 	if p.to == 0 {
@@ -431,18 +429,18 @@ func (w *world) deliver(i int) {
 	}
 	var out Out
 	switch m := p.what.(type) {
-	case ask:
+	case fetchRequest:
 		w.judge(s, p.from, m)
-	case answer:
+	case fetchResponse:
 		w.answered(s, p.from, m, &out)
 	case lost:
-		if !s.rot && s.r.CheckLeader(m.epoch) == nil && s.r.Knows(p.from, m.process, &s.node) && s.r.Lost(p.from, m.process, &s.node, w.now, &out) {
-			w.net = append(w.net, packet{p.from, p.to, over{m.epoch}})
+		if !s.corrupt && s.r.CheckLeader(m.epoch) == nil && s.r.Knows(p.from, m.process, &s.node) && s.r.Lost(p.from, m.process, &s.node, w.now, &out) {
+			w.net = append(w.net, packet{p.from, p.to, discardAllowed{m.epoch}})
 		}
-	case over:
+	case discardAllowed:
 		st := &w.history[max(0, s.known-1)]
 		counted := slices.Contains(st.isr, p.to) || slices.Contains(st.elr, p.to)
-		if s.rot && !counted && s.r.Fetches(p.from, m.epoch) {
+		if s.corrupt && !counted && s.r.Fetches(p.from, m.epoch) {
 			s.r.Reset()
 			s.jobs = append(s.jobs, task{cut: true})
 		}
@@ -454,19 +452,19 @@ func (w *world) deliver(i int) {
 	w.act(s, &out)
 }
 
-// judge answers a fetch.
-func (w *world) judge(s *site, from metadata.NodeID, m ask) {
-	if s.r.CheckLeader(m.epoch) != nil || s.rot {
+// judge serves a fetch request.
+func (w *world) judge(s *modelNode, from metadata.NodeID, m fetchRequest) {
+	if s.r.CheckLeader(m.epoch) != nil || s.corrupt {
 		return
 	}
 	j, at := s.r.Judge(m.offset, m.last)
-	a := answer{ask: m, highWatermark: s.r.HighWatermark(), diverges: j == Diverges, at: at}
+	a := fetchResponse{fetchRequest: m, highWatermark: s.r.HighWatermark(), diverges: j == Diverges, at: at}
 	if j == Unsure {
 		return
 	}
 	if j == Agrees {
 		most := record.Offset(3)
-		if !w.calm {
+		if !w.healing {
 			most = record.Offset(rapid.IntRange(0, 3).Draw(w.t, "batches"))
 		}
 		end := min(s.r.Shown(), m.offset+most)
@@ -477,9 +475,9 @@ func (w *world) judge(s *site, from metadata.NodeID, m ask) {
 	w.net = append(w.net, packet{from, s.node.Self, a})
 }
 
-// answered takes in a leader's answer, if it is one to where the fetcher is.
-func (w *world) answered(s *site, from metadata.NodeID, a answer, out *Out) {
-	if !s.r.Fetches(from, a.epoch) || s.rot {
+// answered handles a fetch response, if it matches the follower's current position.
+func (w *world) answered(s *modelNode, from metadata.NodeID, a fetchResponse, out *Out) {
+	if !s.r.Fetches(from, a.epoch) || s.corrupt {
 		return
 	}
 	if p := s.r.Position(w.now); p.Offset != a.offset || p.Last != a.last {
@@ -502,7 +500,7 @@ func (w *world) answered(s *site, from metadata.NodeID, a answer, out *Out) {
 	}
 }
 
-// decide is the controller's answer to a proposal.
+// decide is the controller's handling of a proposal.
 func (w *world) decide(from metadata.NodeID, p Proposal) {
 	st := w.controller()
 	d := Outdated
@@ -531,13 +529,12 @@ func (w *world) decide(from metadata.NodeID, p Proposal) {
 		})
 	}
 	w.net = append(w.net, packet{from, 0, decided{p, d}})
-	if !w.calm && w.odds(4) { // the answer is lost, and the leader told so
+	if !w.healing && w.odds(4) { // the response is lost, and the leader times out
 		w.net[len(w.net)-1].what = decided{p, Unanswered}
 	}
 }
 
-// Lose loses a message. A proposal that is lost has no answer, or is one that is
-// late.
+// Lose drops a message. A proposal is reported as unanswered, and may still arrive late.
 func (w *world) Lose(t *rapid.T) {
 	w.t = t
 	if len(w.net) == 0 {
@@ -559,7 +556,7 @@ func (w *world) Apply(t *rapid.T) {
 	w.apply(w.pick("node"))
 }
 
-// Crash ends a process. What was not on its disk is gone.
+// Crash kills a process and loses its unsynced appends.
 func (w *world) Crash(t *rapid.T) {
 	w.t = t
 	s := w.pick("node")
@@ -573,52 +570,51 @@ func (w *world) Crash(t *rapid.T) {
 		w.runJob(s, false) // before the process could see it
 	}
 	s.r, s.jobs, s.done = nil, nil, nil
-	s.cache, s.tells = 0, 0
+	s.cache, s.unreported = 0, 0
 }
 
-// Rot damages the log of a follower, if another replica that the controller may
-// elect has what is in it.
+// Rot corrupts a follower's log, if another electable replica has its records.
 func (w *world) Rot(t *rapid.T) {
 	w.t = t
 	s := w.pick("node")
-	if s.r == nil || !s.r.Following() || s.rot || !w.spared(s) || !w.odds(4) {
+	if s.r == nil || !s.r.Following() || s.corrupt || !w.hasOtherIntactReplica(s) || !w.odds(4) {
 		t.Skip("not now")
 	}
-	s.rot, w.rotted = true, true
+	s.corrupt, w.corrupted = true, true
 	s.r.Doubt()
 }
 
-// spared reports whether the controller may elect another node than s, whose log
-// is good.
-func (w *world) spared(s *site) bool {
+// hasOtherIntactReplica reports whether the controller may elect a node other than s
+// whose log is not corrupt.
+func (w *world) hasOtherIntactReplica(s *modelNode) bool {
 	st := w.controller()
 	for _, n := range everyone {
-		if n != s.node.Self && !w.sites[n].rot && (slices.Contains(st.isr, n) || slices.Contains(st.elr, n)) {
+		if n != s.node.Self && !w.sites[n].corrupt && (slices.Contains(st.isr, n) || slices.Contains(st.elr, n)) {
 			return true
 		}
 	}
 	return false
 }
 
-// Restart starts a process, perhaps on an empty disk, if another replica that the
-// controller may elect has what was on it. It registers, and is fenced at first.
+// Restart starts a process, which registers as fenced. It may wipe the disk first if
+// another electable replica has its records.
 func (w *world) Restart(t *rapid.T) {
 	w.t = t
 	if s := w.pick("node"); s.r == nil {
-		w.restart(s, w.spared(s) && w.odds(6))
+		w.restart(s, w.hasOtherIntactReplica(s) && w.odds(6))
 	}
 }
 
-func (w *world) restart(s *site, wiped bool) {
+func (w *world) restart(s *modelNode, wiped bool) {
 	id := s.node.Self
 	if wiped {
-		s.disk, s.saved, s.rot = nil, 0, false
+		s.disk, s.saved, s.corrupt = nil, 0, false
 	}
 	w.nextEpoch++
 	w.change(func(st *state) {
 		*st.broker(id) = Broker{ID: id, Epoch: w.nextEpoch}
 		st.without(id, w.min)
-		if wiped || s.rot { // it is said with the registration
+		if wiped || s.corrupt { // the registration reports it
 			st.elr = slices.DeleteFunc(st.elr, func(n metadata.NodeID) bool { return n == id })
 		}
 		st.elect()
@@ -632,7 +628,7 @@ func (w *world) restart(s *site, wiped bool) {
 	}
 }
 
-// Fence takes a broker out that was silent for longer than its lease.
+// Fence fences a broker that has been silent for longer than its lease.
 func (w *world) Fence(t *rapid.T) {
 	w.t = t
 	s := w.pick("node")
@@ -646,13 +642,13 @@ func (w *world) Fence(t *rapid.T) {
 	})
 }
 
-// Unfence lets a broker in whose process has seen its own registration.
+// Unfence unfences a broker whose process has applied its own registration.
 func (w *world) Unfence(t *rapid.T) {
 	w.t = t
 	w.unfence(w.pick("node"))
 }
 
-func (w *world) unfence(s *site) {
+func (w *world) unfence(s *modelNode) {
 	b := w.controller().broker(s.node.Self)
 	if s.r == nil || b.Active || s.node.Epoch != b.Epoch {
 		return
@@ -663,8 +659,8 @@ func (w *world) unfence(s *site) {
 	})
 }
 
-// Heartbeat gives a broker a lease. It counts only once its process knows the
-// metadata as they are.
+// Heartbeat grants a broker a lease, which is valid only once its process has the current
+// metadata.
 func (w *world) Heartbeat(t *rapid.T) {
 	w.t = t
 	s := w.pick("node")
@@ -673,8 +669,8 @@ func (w *world) Heartbeat(t *rapid.T) {
 	}
 }
 
-// Move makes another in-sync replica the leader, of whom the former one learns
-// later, or has the same lead on in another epoch.
+// Move bumps the leader epoch, with the same leader or another in-sync replica. A former
+// leader learns of it later.
 func (w *world) Move(t *rapid.T) {
 	w.t = t
 	st := w.controller()
@@ -708,13 +704,13 @@ func (w *world) pass(d time.Duration) {
 	}
 }
 
-// Check is what must always hold.
+// Check asserts the invariants.
 func (w *world) Check(t *rapid.T) {
 	w.t = t
 	st := w.controller()
 	for _, n := range slices.Concat(st.isr, st.elr) {
 		s := w.sites[n]
-		if s.rot {
+		if s.corrupt {
 			continue
 		}
 		for i := range w.acked {
@@ -734,14 +730,14 @@ func (w *world) Check(t *rapid.T) {
 			}
 			w.leaders[s.r.Epoch()] = n
 		}
-		if s.r.Leads() && s.r.Settled() && !s.rot && w.now < s.lease && s.r.HighWatermark() < w.acked {
+		if s.r.Leads() && s.r.Settled() && !s.corrupt && w.now < s.lease && s.r.HighWatermark() < w.acked {
 			t.Fatalf("node %d tells consumers that the log ends at %d, acknowledged was %d", n, s.r.HighWatermark(), w.acked)
 		}
 	}
 }
 
-// Flow lets things go their way for a while, for some of the nodes: messages
-// between others stay where they are.
+// Flow runs a subset of the nodes without faults for a while. Other messages stay in
+// flight.
 func (w *world) Flow(t *rapid.T) {
 	w.t = t
 	in := rapid.SampledFrom([][]metadata.NodeID{everyone, {1, 2}, {1, 3}, {2, 3}, {1}, {2}, {3}}).Draw(t, "nodes")
@@ -750,8 +746,8 @@ func (w *world) Flow(t *rapid.T) {
 	}
 }
 
-// flow lets nodes do what there is to do, and exchange messages with each other,
-// and with the controller if they reach it.
+// flow lets the given nodes run their jobs and exchange messages, also with the
+// controller if controlled is set.
 func (w *world) flow(in []metadata.NodeID, controlled bool) {
 	for _, id := range in {
 		s := w.sites[id]
@@ -766,8 +762,8 @@ func (w *world) flow(in []metadata.NodeID, controlled bool) {
 		}
 		w.fetch(s)
 	}
-	calm := w.calm
-	w.calm = true
+	healing := w.healing
+	w.healing = true
 	for i := 0; i < len(w.net); {
 		p := &w.net[i]
 		if slices.Contains(in, p.to) && (slices.Contains(in, p.from) || p.from == 0) || p.to == 0 && controlled && slices.Contains(in, p.from) {
@@ -776,19 +772,19 @@ func (w *world) flow(in []metadata.NodeID, controlled bool) {
 			i++
 		}
 	}
-	w.calm = calm
+	w.healing = healing
 }
 
-// heal stops the faults, and waits until nothing is left to do.
+// heal stops the faults and runs until the cluster is idle.
 func (w *world) heal(t *rapid.T) {
-	w.t, w.calm, w.net = t, true, nil
+	w.t, w.healing, w.net = t, true, nil
 	for _, id := range everyone {
 		if s := w.sites[id]; s.r == nil {
 			w.restart(s, false)
 		}
-		for _, p := range everyone { // what was lost is told as such
+		for _, p := range everyone { // report lost proposals as unanswered
 			s := w.sites[p]
-			if s.r != nil && s.r.reign != nil && s.r.reign.asking {
+			if s.r != nil && s.r.leaderState != nil && s.r.leaderState.proposalInFlight {
 				w.net = append(w.net, packet{p, 0, decided{Proposal{LeaderEpoch: s.r.epoch, Epoch: s.r.partitionEpoch}, Unanswered}})
 			}
 		}
@@ -796,7 +792,7 @@ func (w *world) heal(t *rapid.T) {
 	for range 100 {
 		for _, id := range everyone {
 			s := w.sites[id]
-			if st := w.controller(); s.rot && (st.leader == id || slices.Contains(st.elr, id)) { // an operator looks after it
+			if st := w.controller(); s.corrupt && (st.leader == id || slices.Contains(st.elr, id)) { // the operator intervenes
 				w.restart(s, false)
 			}
 			w.unfence(s)
@@ -806,14 +802,14 @@ func (w *world) heal(t *rapid.T) {
 	}
 	w.Check(t)
 	st := w.controller()
-	if st.leader == metadata.NoNode && w.rotted {
+	if st.leader == metadata.NoNode && w.corrupted {
 		return // the last replica that could be elected was damaged
 	}
 	if len(st.isr) != 3 || st.leader == metadata.NoNode {
 		for _, id := range everyone {
 			s := w.sites[id]
-			t.Logf("node %d: rotten %t, busy %t, %d jobs, registered as %d, knows %d of %d states, log to %d, %+v", id, s.rot, s.r.busy, len(s.jobs), s.node.Epoch, s.known, len(w.history), s.r.logEnd, s.r.pursuit)
-			if g := s.r.reign; g != nil {
+			t.Logf("node %d: rotten %t, busy %t, %d jobs, registered as %d, knows %d of %d states, log to %d, %+v", id, s.corrupt, s.r.truncating, len(s.jobs), s.node.Epoch, s.known, len(w.history), s.r.logEnd, s.r.followerState)
+			if g := s.r.leaderState; g != nil {
 				t.Logf("  reign %+v", *g)
 			}
 		}
@@ -828,7 +824,7 @@ func (w *world) heal(t *rapid.T) {
 }
 
 func TestReplicasKeepWhatWasAcknowledged(t *testing.T) {
-	for range 20 { // what goes wrong takes a while to happen
+	for range 20 { // failures need many steps to develop
 		rapid.Check(t, replicasKeepWhatWasAcknowledged)
 	}
 }
@@ -836,7 +832,7 @@ func TestReplicasKeepWhatWasAcknowledged(t *testing.T) {
 func replicasKeepWhatWasAcknowledged(t *rapid.T) {
 	w := newWorld(t)
 	actions := rapid.StateMachineActions(w)
-	for _, often := range []string{"Deliver", "Write", "Run", "Fetch", "Produce", "Flow"} { // else little happens
+	for _, often := range []string{"Deliver", "Write", "Run", "Fetch", "Produce", "Flow"} { // weighted, or little would happen
 		for i := range 4 {
 			actions[fmt.Sprint(often, i)] = actions[often]
 		}

@@ -7,95 +7,95 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// waiter is a promise for records from base on.
-type waiter struct {
+// pendingProduce is a produced batch that waits for its acknowledgement.
+type pendingProduce struct {
 	ticket  Ticket
 	base    record.Offset
 	records int32
-	local   bool // kept when they are on disk here, else when they are committed
+	local   bool // completes when synced locally (acks=1) rather than when committed
 }
 
-// next is the offset behind the records.
-func (w *waiter) next() record.Offset { return w.base + record.Offset(w.records) }
+// next returns the offset after the batch.
+func (w *pendingProduce) next() record.Offset { return w.base + record.Offset(w.records) }
 
-// Await promises ticket for records that were produced before, at [base, next):
-// it is done when they are committed, or, unless committed is set, when they are
-// on disk here. That may be at once.
+// Await registers ticket for records that were appended earlier at [base, next), such as
+// a duplicate batch. If committed is set, the ticket completes when they are committed;
+// otherwise when they are synced locally. It may complete in this call.
 func (r *Replica) Await(base, next record.Offset, committed bool, ticket Ticket, out *Out) {
-	if committed && next <= r.highWatermark || !committed && next <= r.written {
+	if committed && next <= r.highWatermark || !committed && next <= r.synced {
 		out.Done = append(out.Done, Done{Ticket: ticket, Base: base})
 		return
 	}
-	r.promise(base, next, committed, ticket)
+	r.addPending(base, next, committed, ticket)
 	r.check()
 }
 
-// promise puts a promise into the queue.
-func (r *Replica) promise(base, next record.Offset, committed bool, ticket Ticket) {
+// addPending inserts a pending produce in order of end offset.
+func (r *Replica) addPending(base, next record.Offset, committed bool, ticket Ticket) {
 	assert.That(next-base <= math.MaxInt32, "replica: batch has too many records")
-	i := len(r.waiting)
-	for i > 0 && r.waiting[i-1].next() > next {
+	i := len(r.pending)
+	for i > 0 && r.pending[i-1].next() > next {
 		i--
 	}
-	r.waiting = append(r.waiting, waiter{})
-	copy(r.waiting[i+1:], r.waiting[i:])
-	r.waiting[i] = waiter{ticket, base, int32(next - base), !committed}
+	r.pending = append(r.pending, pendingProduce{})
+	copy(r.pending[i+1:], r.pending[i:])
+	r.pending[i] = pendingProduce{ticket, base, int32(next - base), !committed}
 	if !committed {
-		r.local++
+		r.pendingLocal++
 	}
 }
 
-// keepPromises keeps those whose records are where they have to be. If all wait
-// for the same thing it looks at no others.
-func (r *Replica) keepPromises(out *Out) {
+// completePending acknowledges the pending produces whose records are committed or, for
+// acks=1, synced. It stops scanning as soon as no later entry can complete.
+func (r *Replica) completePending(out *Out) {
 	left, i := 0, 0
-	for ; i < len(r.waiting); i++ {
-		w := r.waiting[i]
+	for ; i < len(r.pending); i++ {
+		w := r.pending[i]
 		next := w.next()
 		switch {
-		case next <= r.highWatermark, w.local && next <= r.written:
+		case next <= r.highWatermark, w.local && next <= r.synced:
 			out.Done = append(out.Done, Done{Ticket: w.ticket, Base: w.base})
 			if w.local {
-				r.local--
+				r.pendingLocal--
 			}
 			continue
-		case next > r.written || r.local == 0:
-		default: // one behind it may be local
-			r.waiting[left] = w
+		case next > r.synced || r.pendingLocal == 0:
+		default: // a later entry may have acks=1
+			r.pending[left] = w
 			left++
 			continue
 		}
 		break
 	}
 	if left < i {
-		r.waiting = r.waiting[:left+copy(r.waiting[left:], r.waiting[i:])]
+		r.pending = r.pending[:left+copy(r.pending[left:], r.pending[i:])]
 	}
 }
 
-// fail breaks every promise for records that reach past from.
-func (r *Replica) fail(from record.Offset, err error, out *Out) {
-	i := len(r.waiting)
-	for i > 0 && r.waiting[i-1].next() > from {
+// failPending fails every pending produce that has records at or above from.
+func (r *Replica) failPending(from record.Offset, err error, out *Out) {
+	i := len(r.pending)
+	for i > 0 && r.pending[i-1].next() > from {
 		i--
 	}
-	for _, w := range r.waiting[i:] {
+	for _, w := range r.pending[i:] {
 		out.Done = append(out.Done, Done{Ticket: w.ticket, Base: -1, Err: err})
 		if w.local {
-			r.local--
+			r.pendingLocal--
 		}
 	}
-	r.waiting = r.waiting[:i]
+	r.pending = r.pending[:i]
 }
 
-// breakCommitted breaks the promises that wait for records to be committed.
-func (r *Replica) breakCommitted(err error, out *Out) {
-	kept := r.waiting[:0]
-	for _, w := range r.waiting {
+// failAwaitingCommit fails the pending produces with acks=all.
+func (r *Replica) failAwaitingCommit(err error, out *Out) {
+	kept := r.pending[:0]
+	for _, w := range r.pending {
 		if w.local {
 			kept = append(kept, w)
 		} else {
 			out.Done = append(out.Done, Done{Ticket: w.ticket, Base: -1, Err: err})
 		}
 	}
-	r.waiting = kept
+	r.pending = kept
 }

@@ -5,21 +5,21 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Empty reports whether there is nothing in the log, nor on its way.
+// Empty reports whether the log has no records, counting in-flight appends.
 func (r *Replica) Empty() bool { return r.logStart == r.logEnd }
 
-// Raised says that the log begins at start, with these epochs, which become the
-// replica's: the records before were deleted. It does nothing, and reports false,
-// if the log began later already, or is about to be cut, which will say where it
-// begins.
+// Raised reports that the records below start were deleted, and takes ownership of
+// epochs, the epoch cache on disk. It does nothing and returns false if the log start
+// offset is already that high, or if a truncation is in flight, whose result will carry
+// the log start offset.
 func (r *Replica) Raised(start record.Offset, epochs []EpochStart) bool {
-	if start <= r.logStart || r.busy {
+	if start <= r.logStart || r.truncating {
 		return false
 	}
 	assert.That(start <= r.highWatermark, "replica: deletion of uncommitted records")
 	r.logStart = start
-	// Epochs of appends in flight are not on disk, and so not among these; one may
-	// begin at start.
+	// Keep the epochs of in-flight appends, which are not on disk yet. One of them may
+	// begin exactly at start.
 	for _, e := range r.epochs {
 		if n := len(epochs); n == 0 || epochs[n-1].Epoch < e.Epoch {
 			epochs = append(epochs[:n:n], e)

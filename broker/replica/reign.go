@@ -10,18 +10,18 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Node is what all replicas of one node share. The node owns it and changes it
-// between calls only.
+// Node is the state that all replicas on one broker share. The caller owns it and changes
+// it only between calls.
 type Node struct {
 	Self  metadata.NodeID
-	Epoch metadata.BrokerEpoch // of Self
-	// Brokers are the registered ones, by id.
+	Epoch metadata.BrokerEpoch // the broker epoch of Self
+	// Brokers are the registered brokers, sorted by id.
 	Brokers []Broker
-	// MaxLag is how long an in-sync follower may be behind. Kafka:
+	// MaxLag is how long a follower may lag before it is removed from the ISR. Kafka:
 	// replica.lag.time.max.ms.
 	MaxLag time.Duration
-	// Retry is how long a leader waits before it asks the controller again, and a
-	// follower before it tells its leader again how far its disk is.
+	// Retry is the backoff before a leader repeats an ISR proposal, and before a follower
+	// repeats a progress report.
 	Retry time.Duration
 }
 
@@ -29,12 +29,12 @@ type Node struct {
 type Broker struct {
 	ID     metadata.NodeID
 	Epoch  metadata.BrokerEpoch
-	Active bool // may be in sync: neither fenced nor about to stop
-	// DiskFull says that the broker has reached its disk reserve.
+	Active bool // neither fenced nor shutting down, so it may join an ISR
+	// DiskFull means that the broker has reached its disk reserve.
 	DiskFull bool
 }
 
-// broker finds a broker that may be in sync under that registration.
+// active reports whether a broker is active and registered with the given epoch.
 func (n *Node) active(id metadata.NodeID, epoch metadata.BrokerEpoch) bool {
 	b, ok := n.broker(id)
 	return ok && b.Active && b.Epoch == epoch
@@ -48,288 +48,312 @@ func (n *Node) broker(id metadata.NodeID) (Broker, bool) {
 	return n.Brokers[i], true
 }
 
-// grace is how long after its election a leader keeps everybody in the ISR. A
-// former leader may answer consumers by its lease for as long; while it is in
-// the ISR nothing is committed that it does not have, for it tells the new
-// leader how far it is only once it knows that it is none.
-const grace = 550 * time.Millisecond
+// electionGrace is how long a new leader waits before it removes any follower from the
+// ISR. The former leader may serve reads under its lease for that long. While it is in
+// the ISR nothing can commit without it, and it reports progress only after it has
+// stopped leading, so those reads cannot be stale.
+const electionGrace = 550 * time.Millisecond
 
-// reign is what a leader knows of the other replicas.
-//
-// Invariant: followers are the other replicas, in the order of the partition's.
-type reign struct {
-	since     clock.Instant
-	followers []follower
-	isr       int // members of the ISR, the leader counted, as far as the controller has decided
-	minISR    int
+// leaderState is the state of a leader that has followers, in one leader epoch.
+type leaderState struct {
+	// since is when this replica became leader in the epoch.
+	since clock.Instant
+	// followers are all other replicas, in assignment order.
+	followers []followerProgress
+	// isrSize is the size of the ISR in the metadata: the leader plus the followers with
+	// inSync set.
+	isrSize int
+	// minISR is the effective min.insync.replicas. The high watermark does not advance
+	// while isrSize is below it.
+	minISR int
 
-	asking  bool          // a proposal is with the controller
-	unsure  bool          // one may have been accepted that had no answer
-	retryAt clock.Instant // nothing is proposed before; 0 if that is over
+	// proposalInFlight is true while an ISR proposal awaits its outcome.
+	proposalInFlight bool
+	// outcomeUnknown is true if an earlier proposal may have been accepted. Only a new
+	// partition epoch clears it.
+	outcomeUnknown bool
+	// retryAt is the time before which no proposal is made, or 0.
+	retryAt clock.Instant
 }
 
-// follower is another replica as its leader knows it.
-type follower struct {
-	node   metadata.NodeID
-	place  int16 // among the replicas, the leader counted
-	inSync bool  // decided by the controller
-	heir   bool  // it is an eligible leader replica (KIP-966)
-	added  bool  // it may be: it was proposed
-	// dismissed says the controller has taken it out of the ISR and it has said
-	// nothing since: it may be dead, which the controller knows first.
-	dismissed bool
-	// holds says it keeps the high watermark back though it is not in sync: it
-	// keeps up, and could never join if it had to hit a moving mark.
-	holds bool
+// followerProgress is the leader's view of one follower.
+type followerProgress struct {
+	node metadata.NodeID
+	// position is the follower's index in the assignment, which includes the leader.
+	position int16
+	// inSync is true if the metadata has the follower in the ISR.
+	inSync bool
+	// inELR is true if it is an eligible leader replica (KIP-966).
+	inELR bool
+	// proposedAdd is true if a proposal that may have been accepted adds it to the ISR.
+	proposedAdd bool
+	// removedFromISR is true if the controller has removed it from the ISR and it has not
+	// reported since. It may be dead, which the controller learns first.
+	removedFromISR bool
+	// holdsHW is true if the follower keeps up and therefore holds back the high
+	// watermark even while outside the ISR. Under steady load it could otherwise never
+	// reach the high watermark and join.
+	holdsHW bool
 
-	// What it reported in this leader epoch, in a process that had registered as
-	// epoch. Another process may have lost what this one had.
-	epoch    metadata.BrokerEpoch
-	lost     bool          // its log is damaged: it has nothing
-	durable  record.Offset // log end on its disk, as far as it agrees with the leader's log; -1 unknown
-	caughtUp clock.Instant // when it last had all that the leader had
-	logStart record.Offset // its log begins there or later
-	// At its last report.
+	// epoch is the broker epoch of the follower's last report in this leader epoch, or
+	// noBrokerEpoch. The fields below describe only that process, because a restart may
+	// lose records.
+	epoch metadata.BrokerEpoch
+	// lost is true if its log is corrupt, so that it counts as having no records.
+	lost bool
+	// durable is the offset up to which its log is synced and matches the leader's, or -1
+	// if unknown. It is at most Replica.visible.
+	durable record.Offset
+	// caughtUpAt is when it last had all of the leader's synced records.
+	caughtUpAt clock.Instant
+	// logStart is a lower bound of its log start offset.
+	logStart record.Offset
+	// reportAt is when its last report arrived.
 	reportAt clock.Instant
-	endThen  record.Offset // the leader's log end on disk; -1 if there was none
+	// syncedAtReport is the leader's synced offset at reportAt, or -1 before the first
+	// report.
+	syncedAtReport record.Offset
 }
 
-func newReign(now clock.Instant) *reign { return &reign{since: now} }
+func newLeaderState(now clock.Instant) *leaderState { return &leaderState{since: now} }
 
 const (
 	noBrokerEpoch metadata.BrokerEpoch = -1
 	longAgo       clock.Instant        = -1 << 62
 )
 
-// reassigned takes what the controller has decided of the partition that is led.
-func (r *Replica) reassigned(t *Term, n *Node, now clock.Instant, out *Out) {
-	if r.reign == nil {
-		r.reign = newReign(now)
+// updateLeaderState applies a new partition state on the leader.
+func (r *Replica) updateLeaderState(t *Term, n *Node, now clock.Instant, out *Out) {
+	if r.leaderState == nil {
+		r.leaderState = newLeaderState(now)
 	}
-	g := r.reign
-	followers := make([]follower, 0, len(t.Replicas))
+	ls := r.leaderState
+	followers := make([]followerProgress, 0, len(t.Replicas))
 	for i, id := range t.Replicas {
 		if id == n.Self {
 			continue
 		}
-		f, ok := g.follower(id)
+		f, ok := ls.follower(id)
 		if !ok {
-			f = &follower{node: id, epoch: noBrokerEpoch, durable: -1, endThen: -1, caughtUp: longAgo}
+			f = &followerProgress{node: id, epoch: noBrokerEpoch, durable: -1, syncedAtReport: -1, caughtUpAt: longAgo}
 		}
-		f.place = int16(i)
+		f.position = int16(i)
 		member := slices.Contains(t.ISR, id)
 		if member && !f.inSync && f.durable < 0 {
-			f.caughtUp = now // it has its time to report
+			f.caughtUpAt = now // allow MaxLag for its first report
 		}
-		f.dismissed = !member && (f.dismissed || f.inSync)
-		f.inSync, f.heir, f.added = member, slices.Contains(t.ELR, id), false
-		f.holds = f.holds && !f.dismissed && n.active(id, f.epoch)
+		f.removedFromISR = !member && (f.removedFromISR || f.inSync)
+		f.inSync, f.inELR, f.proposedAdd = member, slices.Contains(t.ELR, id), false
+		f.holdsHW = f.holdsHW && !f.removedFromISR && n.active(id, f.epoch)
 		followers = append(followers, *f)
 	}
-	g.followers, g.isr, g.minISR = followers, len(t.ISR), t.MinISR
-	g.asking, g.unsure, g.retryAt = false, false, 0
+	ls.followers, ls.isrSize, ls.minISR = followers, len(t.ISR), t.MinISR
+	ls.proposalInFlight, ls.outcomeUnknown, ls.retryAt = false, false, 0
 	if len(followers) == 0 {
-		r.reign = nil
+		r.leaderState = nil
 	}
-	r.decided(n, now, out)
+	r.isrChanged(n, now, out)
 }
 
-// decided goes on after the ISR, or the minimum, may have changed.
-func (r *Replica) decided(n *Node, now clock.Instant, out *Out) {
+// isrChanged acts on a possible change of the ISR or of its minimum size.
+func (r *Replica) isrChanged(n *Node, now clock.Instant, out *Out) {
 	if r.UnderMinISR() {
-		waiting := len(r.waiting)
-		r.breakCommitted(ErrUnderMinISR, out)
-		if waiting > len(r.waiting) {
+		waiting := len(r.pending)
+		r.failAwaitingCommit(ErrUnderMinISR, out)
+		if waiting > len(r.pending) {
 			assert.Reached("replica: ISR below the minimum after append")
 		}
 	}
-	r.advance(out)
-	r.propose(n, now, out)
+	r.advanceHighWatermark(out)
+	r.maybeProposeISR(n, now, out)
 }
 
-// SetMinISR changes the minimum: its configuration was.
-func (r *Replica) SetMinISR(least int, n *Node, now clock.Instant, out *Out) {
-	if r.reign != nil {
-		r.reign.minISR = min(least, len(r.reign.followers)+1)
-		r.decided(n, now, out)
+// SetMinISR applies a change of min.insync.replicas.
+func (r *Replica) SetMinISR(minISR int, n *Node, now clock.Instant, out *Out) {
+	if r.leaderState != nil {
+		r.leaderState.minISR = min(minISR, len(r.leaderState.followers)+1)
+		r.isrChanged(n, now, out)
 	}
 }
 
-// UnderMinISR reports whether a leader has too few in-sync replicas for
-// anything to be committed.
-func (r *Replica) UnderMinISR() bool { return r.reign != nil && r.reign.isr < r.reign.minISR }
+// UnderMinISR reports whether the replica leads an ISR that is too small to commit
+// records.
+func (r *Replica) UnderMinISR() bool {
+	return r.leaderState != nil && r.leaderState.isrSize < r.leaderState.minISR
+}
 
 // AtMinISR reports whether the replica leads an ISR of exactly the minimum size.
-func (r *Replica) AtMinISR() bool { return r.reign != nil && r.reign.isr == r.reign.minISR }
+func (r *Replica) AtMinISR() bool {
+	return r.leaderState != nil && r.leaderState.isrSize == r.leaderState.minISR
+}
 
-func (g *reign) follower(id metadata.NodeID) (*follower, bool) {
-	for i := range g.followers {
-		if g.followers[i].node == id {
-			return &g.followers[i], true
+func (ls *leaderState) follower(id metadata.NodeID) (*followerProgress, bool) {
+	for i := range ls.followers {
+		if ls.followers[i].node == id {
+			return &ls.followers[i], true
 		}
 	}
 	return nil, false
 }
 
-// committed is the high watermark: what is on the disks of all in-sync
-// replicas, of all that may be in sync for all the leader knows, and of those
-// that are about to join.
+// highWatermark returns the offset below which records are committed: the lowest synced
+// offset among the leader, the maximal ISR and the followers that are about to join.
 //
-// It stands still while the in-sync replicas are fewer than the minimum: what
-// an eligible leader replica lacks must not be committed (KIP-966).
-func (g *reign) committed(written, highWatermark record.Offset) record.Offset {
-	if g.isr < g.minISR {
+// It does not advance while the ISR is below the minimum, because an eligible leader
+// replica must have all committed records (KIP-966).
+func (ls *leaderState) highWatermark(synced, highWatermark record.Offset) record.Offset {
+	if ls.isrSize < ls.minISR {
 		return highWatermark
 	}
-	end := written
-	for i := range g.followers {
-		if f := &g.followers[i]; f.inSync || f.added || f.holds {
+	end := synced
+	for i := range ls.followers {
+		if f := &ls.followers[i]; f.inSync || f.proposedAdd || f.holdsHW {
 			end = min(end, f.durable)
 		}
 	}
 	return end
 }
 
-// outrun says the leader's disk is about to go beyond end: whoever has all up to
-// there was caught up until now.
-func (g *reign) outrun(end record.Offset, now clock.Instant) {
-	for i := range g.followers {
-		if f := &g.followers[i]; f.durable >= end {
-			f.caughtUp = now
+// markCaughtUp is called before the leader's synced offset moves past end. Followers that
+// have reached end were caught up until now.
+func (ls *leaderState) markCaughtUp(end record.Offset, now clock.Instant) {
+	for i := range ls.followers {
+		if f := &ls.followers[i]; f.durable >= end {
+			f.caughtUpAt = now
 		}
 	}
 }
 
-// Report is what a follower says of its disk.
+// Report is a follower's progress report.
 type Report struct {
 	Node        metadata.NodeID
 	BrokerEpoch metadata.BrokerEpoch
 	LeaderEpoch record.LeaderEpoch
-	Durable     record.Offset // log end on its disk, as far as it agrees with the leader's log
+	Durable     record.Offset // the follower's log is synced and matches the leader's up to here
 	LogStart    record.Offset
 }
 
-// Reported takes a follower's report. One that another process of the follower
-// made, or that was made in another leader epoch, counts for nothing: its log
-// may be cut meanwhile (KIP-903, KIP-320). It reports whether the report counts.
+// Reported handles a follower's progress report and returns whether it was accepted. It
+// ignores a report with a stale broker epoch or another leader epoch, because the
+// follower's log may have been truncated since (KIP-903, KIP-320).
 func (r *Replica) Reported(p Report, n *Node, now clock.Instant, out *Out) bool {
-	if !r.Leads() || r.reign == nil || p.LeaderEpoch != r.epoch || p.Durable < 0 || p.Durable > r.shown {
+	if !r.Leads() || r.leaderState == nil || p.LeaderEpoch != r.epoch || p.Durable < 0 || p.Durable > r.visible {
 		return false
 	}
-	f, ok := r.reign.follower(p.Node)
+	f, ok := r.leaderState.follower(p.Node)
 	if b, known := n.broker(p.Node); !ok || p.BrokerEpoch < f.epoch || known && p.BrokerEpoch < b.Epoch {
 		return false
 	}
 	if p.BrokerEpoch > f.epoch {
-		f.epoch, f.durable, f.holds, f.lost, f.endThen, f.logStart = p.BrokerEpoch, -1, false, false, -1, 0
+		f.epoch, f.durable, f.holdsHW, f.lost, f.syncedAtReport, f.logStart = p.BrokerEpoch, -1, false, false, -1, 0
 		if !f.inSync {
-			f.caughtUp = longAgo
+			f.caughtUpAt = longAgo
 		}
 	}
-	if p.Durable > r.written {
+	if p.Durable > r.synced {
 		assert.Reached("replica: follower synced ahead of its leader")
 	}
-	f.lost, f.dismissed = false, false
+	f.lost, f.removedFromISR = false, false
 	keepsUp := true
 	switch {
-	case p.Durable >= r.written:
-		f.caughtUp = now
-	case f.endThen >= 0 && p.Durable >= f.endThen:
-		f.caughtUp = max(f.caughtUp, f.reportAt)
+	case p.Durable >= r.synced:
+		f.caughtUpAt = now
+	case f.syncedAtReport >= 0 && p.Durable >= f.syncedAtReport:
+		f.caughtUpAt = max(f.caughtUpAt, f.reportAt)
 	default:
 		keepsUp = false
 	}
-	f.durable, f.reportAt, f.endThen, f.logStart = max(f.durable, p.Durable), now, r.written, p.LogStart
-	f.holds = n.active(f.node, f.epoch) && (keepsUp || f.holds && now < f.caughtUp.Add(n.MaxLag))
-	f.holds = f.holds && !n.diskFull(f.node)
-	r.advance(out)
-	r.propose(n, now, out)
+	f.durable, f.reportAt, f.syncedAtReport, f.logStart = max(f.durable, p.Durable), now, r.synced, p.LogStart
+	f.holdsHW = n.active(f.node, f.epoch) && (keepsUp || f.holdsHW && now < f.caughtUpAt.Add(n.MaxLag))
+	f.holdsHW = f.holdsHW && !n.diskFull(f.node)
+	r.advanceHighWatermark(out)
+	r.maybeProposeISR(n, now, out)
 	r.check()
 	return true
 }
 
-// Lost says that a follower's log is damaged, and has it taken out of the ISR. It
-// reports whether the follower may give up its log: the controller has it neither
-// in sync nor eligible, and cannot come to have it so by anything that this
-// leader has asked for.
-func (r *Replica) Lost(node metadata.NodeID, process metadata.BrokerEpoch, n *Node, now clock.Instant, out *Out) bool {
-	f, ok := r.reign.follower(node)
+// Lost handles a follower's report that its log is corrupt, and proposes its removal from
+// the ISR. It returns whether the follower may discard the log: it is in neither the ISR
+// nor the ELR, and no proposal of this leader can still add it.
+func (r *Replica) Lost(node metadata.NodeID, brokerEpoch metadata.BrokerEpoch, n *Node, now clock.Instant, out *Out) bool {
+	f, ok := r.leaderState.follower(node)
 	assert.That(ok, "replica: lost log reported by a node that is not a follower")
-	f.epoch, f.durable, f.lost, f.holds, f.endThen, f.caughtUp, f.logStart = process, -1, true, false, -1, longAgo, 0
-	r.propose(n, now, out)
+	f.epoch, f.durable, f.lost, f.holdsHW, f.syncedAtReport, f.caughtUpAt, f.logStart = brokerEpoch, -1, true, false, -1, longAgo, 0
+	r.maybeProposeISR(n, now, out)
 	r.check()
-	return !f.inSync && !f.added && !f.heir
+	return !f.inSync && !f.proposedAdd && !f.inELR
 }
 
-// Review does what is due, and what follows when brokers came, went, or were
-// fenced or unfenced. It reports whether a follower that was paused may fetch
-// again.
+// Review runs the timers that are due, and acts on changes of Node.Brokers. It reports
+// whether a paused follower may fetch again.
 func (r *Replica) Review(n *Node, now clock.Instant, out *Out) (resumed bool) {
-	if f := r.pursuit; f != nil && f.pausedTo > 0 && now >= f.pausedTo {
-		f.pausedTo, resumed = 0, true
+	if f := r.followerState; f != nil && f.pausedUntil > 0 && now >= f.pausedUntil {
+		f.pausedUntil, resumed = 0, true
 	}
-	if r.reign == nil {
+	if r.leaderState == nil {
 		return resumed
 	}
-	if r.reign.retryAt <= now {
-		r.reign.retryAt = 0
+	if r.leaderState.retryAt <= now {
+		r.leaderState.retryAt = 0
 	}
-	for i := range r.reign.followers {
-		f := &r.reign.followers[i]
-		f.holds = f.holds && !n.diskFull(f.node) && n.active(f.node, f.epoch) && (f.durable >= r.written || now < f.caughtUp.Add(n.MaxLag))
+	for i := range r.leaderState.followers {
+		f := &r.leaderState.followers[i]
+		f.holdsHW = f.holdsHW && !n.diskFull(f.node) && n.active(f.node, f.epoch) && (f.durable >= r.synced || now < f.caughtUpAt.Add(n.MaxLag))
 	}
-	r.advance(out)
-	r.propose(n, now, out)
+	r.advanceHighWatermark(out)
+	r.maybeProposeISR(n, now, out)
 	r.check()
 	return resumed
 }
 
-// Short reports whether a leader has replicas that are not in sync.
-func (r *Replica) Short() bool { return r.reign != nil && r.reign.isr <= len(r.reign.followers) }
+// Short reports whether the replica leads a partition with a replica outside the ISR.
+func (r *Replica) Short() bool {
+	return r.leaderState != nil && r.leaderState.isrSize <= len(r.leaderState.followers)
+}
 
-// Lag is how far a replica is behind, for its leader.
+// Lag is the leader's view of one follower's progress.
 type Lag struct {
 	Node     metadata.NodeID
 	InSync   bool
-	MayLead  bool          // it is in the ISR or the ELR, or may be for all the leader knows
-	Durable  record.Offset // -1 if it has not said
-	LogStart record.Offset // its log begins there or later
+	MayLead  bool          // it is in the maximal ISR or in the ELR
+	Durable  record.Offset // its synced offset, or -1 if unknown
+	LogStart record.Offset // a lower bound of its log start offset
 }
 
-// Lags tells f of every other replica, while this one leads.
+// Lags calls f for each follower. It does nothing unless the replica is the leader.
 func (r *Replica) Lags(f func(Lag)) {
-	if r.reign == nil {
+	if r.leaderState == nil {
 		return
 	}
-	for i := range r.reign.followers {
-		l := &r.reign.followers[i]
-		f(Lag{l.node, l.inSync, l.inSync || l.added || l.heir, l.durable, l.logStart})
+	for i := range r.leaderState.followers {
+		l := &r.leaderState.followers[i]
+		f(Lag{l.node, l.inSync, l.inSync || l.proposedAdd || l.inELR, l.durable, l.logStart})
 	}
 }
 
-// Knows reports whether node is another replica of the partition that is led,
-// and that the given registration of it is not one that is over.
+// Knows reports whether node is a follower of this leader and epoch is not a stale broker
+// epoch of that node.
 func (r *Replica) Knows(node metadata.NodeID, epoch metadata.BrokerEpoch, n *Node) bool {
-	if r.reign == nil {
+	if r.leaderState == nil {
 		return false
 	}
-	f, ok := r.reign.follower(node)
+	f, ok := r.leaderState.follower(node)
 	b, known := n.broker(node)
 	return ok && epoch >= f.epoch && !(known && epoch < b.Epoch)
 }
 
-func (r *Replica) checkReign() {
-	if r.reign == nil {
+func (r *Replica) checkLeaderState() {
+	if r.leaderState == nil {
 		return
 	}
 	assert.That(r.role == leading, "replica: leader state does not match the role")
 	members := 1
-	for i := range r.reign.followers {
-		f := &r.reign.followers[i]
-		assert.That(f.durable <= r.shown, "replica: follower is ahead of the leader")
+	for i := range r.leaderState.followers {
+		f := &r.leaderState.followers[i]
+		assert.That(f.durable <= r.visible, "replica: follower is ahead of the leader")
 		if f.inSync {
 			members++
 		}
 	}
-	assert.That(members == r.reign.isr, "replica: follower state does not match the ISR")
+	assert.That(members == r.leaderState.isrSize, "replica: follower state does not match the ISR")
 }

@@ -1,14 +1,14 @@
-// Package replica is the replication state machine of one partition replica. It
-// assigns offsets, tracks the synced offset, the high watermark and the ISR,
-// and decides where a follower truncates. It does no I/O and reads no clock:
-// methods take values and add the resulting actions to an Out.
+// Package replica is the replication state machine of one partition replica. It assigns
+// offsets, tracks the synced offset, the high watermark and the ISR, and decides where a
+// follower truncates. It does no I/O and reads no clock: methods take values and add the
+// resulting actions to an Out.
 //
-// Leader state is in reign.go and isr.go, follower state in follower.go, and
-// divergence detection in epochs.go.
+// Leader state is in leader.go and isr.go, follower state in follower.go, and divergence
+// detection in epochs.go.
 //
-// Sources: KIP-101, KIP-279, KIP-320 and KIP-595 (leader epochs and
-// truncation), KIP-497 and KIP-903 (ISR changes), KIP-966 (the high watermark
-// does not advance below min ISR), KIP-98 (acknowledging duplicates).
+// Sources: KIP-101, KIP-279, KIP-320 and KIP-595 (leader epochs and truncation), KIP-497
+// and KIP-903 (ISR changes), KIP-966 (the high watermark does not advance below min ISR),
+// KIP-98 (acknowledging duplicates).
 package replica
 
 import (
@@ -23,204 +23,220 @@ import (
 )
 
 var (
-	// ErrNotLeader says another broker leads the partition, or none does.
+	// ErrNotLeader means that another broker leads the partition, or none does.
 	ErrNotLeader = errors.New("not leader or follower")
-	// ErrFencedEpoch says the asker lives in an older leader epoch.
+	// ErrFencedEpoch means that the request's leader epoch is older than the replica's.
 	ErrFencedEpoch = errors.New("fenced leader epoch")
-	// ErrUnknownEpoch says the asker has heard of a leader epoch that this
-	// replica has not.
+	// ErrUnknownEpoch means that the request's leader epoch is newer than the replica's.
 	ErrUnknownEpoch = errors.New("unknown leader epoch")
-	// ErrUnderMinISR says that the in-sync replicas became fewer than the minimum
-	// after a batch was appended. It may still be committed.
+	// ErrUnderMinISR means that the ISR shrank below the minimum after a batch was
+	// appended. The batch may still be committed later.
 	ErrUnderMinISR = errors.New("in-sync replicas fell below the minimum after the append")
 )
 
-// Ticket stands for a promise the node made to someone. The replica hands it
-// back exactly once; what it stands for is not its business.
+// Ticket identifies a pending produce. It is opaque to the replica, which returns it in
+// exactly one Done.
 type Ticket uint64
 
-// Out is what a call decided. The caller acts on it and resets it.
+// Out collects the actions that result from a call. The caller performs them and resets
+// it.
 type Out struct {
-	Done    []Done    // promises that can be kept now
-	Propose *Proposal // what the controller is to be asked, or nil
+	Done    []Done    // produces that have completed
+	Propose *Proposal // an ISR change to send to the controller, or nil
 }
 
-// Done reports the end of one produce. Err is nil when it is acknowledged.
+// Done is the result of one produce. Err is nil if it is acknowledged.
 type Done struct {
 	Ticket Ticket
 	Base   record.Offset
 	Err    error
 }
 
-// role is what a replica is in its leader epoch.
+// role is the replica's role in its leader epoch.
 type role uint8
 
 const (
-	standing  role = iota // nobody leads
-	leading               // this replica does
-	following             // another one does
+	leaderless role = iota // the partition has no leader, or the replica has resigned
+	leading                // this replica is the leader
+	following              // another replica is the leader
 )
 
-// Term is a partition at one point of the metadata log.
+// Term is the state of a partition at one offset of the metadata log.
 type Term struct {
-	Leader      metadata.NodeID // NoNode if nobody leads
+	Leader      metadata.NodeID // NoNode if the partition has no leader
 	LeaderEpoch record.LeaderEpoch
 	Epoch       metadata.PartitionEpoch
-	Replicas    []metadata.NodeID // this node among them
+	Replicas    []metadata.NodeID // includes this node
 	ISR         []metadata.NodeID
 	ELR         []metadata.NodeID // eligible leader replicas
-	MinISR      int               // at least 1, and at most as many as there are replicas
-	Recovering  bool              // the leader was elected though it was not in sync
+	MinISR      int               // from 1 to len(Replicas)
+	Recovering  bool              // the leader won an unclean election
 }
 
-// Replica is one broker's copy of one partition.
+// Replica is one broker's replica of one partition.
 //
-// Invariants: logStart <= highWatermark <= written <= shown <= logEnd; the flights
-// that are not doomed cover [written, logEnd) in order; nothing below shown is
-// refused.
+// Invariant: logStart <= highWatermark <= synced <= visible <= logEnd.
 type Replica struct {
-	role   role
-	busy   bool // a truncation or a reset is on its way: the log end is not known
-	inSync bool // the metadata has this replica in the ISR
+	role role
+	// truncating is true while a truncation or reset is in flight. The log end offset is
+	// then unknown, and the replica neither appends nor fetches.
+	truncating bool
+	// inSync is true if the metadata has this replica in the ISR.
+	inSync bool
 
 	epoch          record.LeaderEpoch
 	partitionEpoch metadata.PartitionEpoch
 	leader         metadata.NodeID
 
-	logStart      record.Offset // offset of the oldest record
-	logEnd        record.Offset // next offset to assign or fetch; [written, logEnd) is on its way to disk
-	shown         record.Offset // followers get what is below: it is on disk, or will be if this process lives
-	written       record.Offset // log end offset on disk
-	highWatermark record.Offset // everything below is committed
+	// logStart is the offset of the oldest record.
+	logStart record.Offset
+	// logEnd is the next offset to assign or fetch. It includes in-flight appends.
+	logEnd record.Offset
+	// visible is the offset below which followers may fetch. Those records are synced, or
+	// will be unless the process crashes: their appends are never rejected.
+	visible record.Offset
+	// synced is the offset below which the log is durable on the local disk.
+	synced record.Offset
+	// highWatermark is the offset below which records are known to be committed.
+	highWatermark record.Offset
 
-	// electedAt is, of a leader, the log end when it was elected. Until the high
-	// watermark has come so far the leader does not know what is committed.
-	electedAt record.Offset
+	// epochStartOffset is the leader's log end offset at its election, and 0 in other
+	// roles. Until the high watermark reaches it, the leader does not know which records
+	// are committed.
+	epochStartOffset record.Offset
 
-	epochs  []EpochStart // ascending in both
-	flights []flight     // oldest first
-	waiting []waiter     // by next, ascending
-	local   int          // how many of waiting wait for the disk here only
-	reign   *reign       // nil unless it leads others
-	pursuit *pursuit     // nil unless it follows
+	// epochs is the leader epoch cache, ascending in both epoch and offset.
+	epochs []EpochStart
+	// appends are the in-flight appends, oldest first. Those without willFail cover
+	// [synced, logEnd) without gaps.
+	appends []pendingAppend
+	// pending are the unacknowledged produces, sorted by end offset.
+	pending []pendingProduce
+	// pendingLocal counts the entries of pending that have local set.
+	pendingLocal int
+	// leaderState is nil unless the replica is a leader with followers.
+	leaderState *leaderState
+	// followerState is nil unless the replica is a follower.
+	followerState *followerState
 }
 
-// New returns a replica of a log that holds [start, end), and of which a former
-// process knew that it is committed below highWatermark. It leads and follows
-// nobody. It owns epochs.
+// New returns the replica of a log that holds [start, end), with the high watermark that
+// an earlier process recorded. The replica has no leader until Assigned is called. It
+// takes ownership of epochs.
 func New(start, end, highWatermark record.Offset, epochs []EpochStart) *Replica {
 	return &Replica{
 		epoch: record.NoEpoch, partitionEpoch: -1, leader: metadata.NoNode,
-		logStart: start, logEnd: end, shown: end, written: end, highWatermark: max(start, min(highWatermark, end)),
+		logStart: start, logEnd: end, visible: end, synced: end, highWatermark: max(start, min(highWatermark, end)),
 		epochs: epochs,
 	}
 }
 
-// Epoch is the leader epoch the replica lives in.
+// Epoch returns the current leader epoch.
 func (r *Replica) Epoch() record.LeaderEpoch { return r.epoch }
 
-// PartitionEpoch is the newest state of the partition that the replica knows.
+// PartitionEpoch returns the newest partition epoch that the replica has applied.
 func (r *Replica) PartitionEpoch() metadata.PartitionEpoch { return r.partitionEpoch }
 
-// Leader is who leads in the replica's epoch, or NoNode.
+// Leader returns the leader of the current epoch, or NoNode.
 func (r *Replica) Leader() metadata.NodeID { return r.leader }
 
-// Leads reports whether the replica is the leader, and knows its log.
-func (r *Replica) Leads() bool { return r.role == leading && !r.busy }
+// Leads reports whether the replica is the leader and has no truncation in flight, so
+// that it can serve requests.
+func (r *Replica) Leads() bool { return r.role == leading && !r.truncating }
 
 // Leading reports whether the replica is the leader.
 func (r *Replica) Leading() bool { return r.role == leading }
 
-// Following reports whether the replica has a leader.
+// Following reports whether the replica is a follower.
 func (r *Replica) Following() bool { return r.role == following }
 
 // InSync reports whether the metadata has the replica in the ISR.
 func (r *Replica) InSync() bool { return r.inSync }
 
-// Settled reports whether a leader knows all that its predecessors had
-// committed: what it says of the partition's end is not less than what others
-// said before.
-func (r *Replica) Settled() bool { return r.highWatermark >= r.electedAt }
+// Settled reports whether a leader's high watermark has reached its epoch start offset,
+// and so is at least as high as any that an earlier leader exposed.
+func (r *Replica) Settled() bool { return r.highWatermark >= r.epochStartOffset }
 
-// Followed reports whether the replica leads others.
-func (r *Replica) Followed() bool { return r.reign != nil }
+// Followed reports whether the replica is a leader with followers.
+func (r *Replica) Followed() bool { return r.leaderState != nil }
 
-// LogStart is the offset of the oldest record.
+// LogStart returns the offset of the oldest record.
 func (r *Replica) LogStart() record.Offset { return r.logStart }
 
-// LogEnd is the next offset to assign, or to fetch.
+// LogEnd returns the next offset to assign or fetch.
 func (r *Replica) LogEnd() record.Offset { return r.logEnd }
 
-// OnDisk is the log end offset on disk.
-func (r *Replica) OnDisk() record.Offset { return r.written }
+// OnDisk returns the offset below which the log is synced.
+func (r *Replica) OnDisk() record.Offset { return r.synced }
 
-// Shown is the offset up to which followers may have the log: what is below is on
-// its way to the disk here at least, and is not refused any more.
-func (r *Replica) Shown() record.Offset { return r.shown }
+// Shown returns the offset below which followers may fetch. Appends below it may not be
+// synced yet, but can no longer be rejected.
+func (r *Replica) Shown() record.Offset { return r.visible }
 
-// HighWatermark is the first offset that is not known to be committed.
+// HighWatermark returns the first offset that is not known to be committed.
 func (r *Replica) HighWatermark() record.Offset { return r.highWatermark }
 
-// Epochs lists the leader epochs in the log. It must not be changed.
+// Epochs returns the leader epoch cache. The caller must not modify it.
 func (r *Replica) Epochs() []EpochStart { return r.epochs }
 
-// Assigned takes what the metadata make of the replica. What it knows, or what is
-// older, is ignored.
+// Assigned applies a partition state from the metadata. It ignores a state that is not
+// newer than the current one.
 //
-// A new leader epoch breaks every promise, unless the leader leads on, as when a
-// replica is removed: the records may or may not survive, and the client has to ask
-// again.
+// A new leader epoch fails all pending produces, since their records may or may not
+// survive and the client must retry. The exception is a leader that stays leader in the
+// next epoch, as when a replica is removed.
 func (r *Replica) Assigned(t *Term, n *Node, now clock.Instant, out *Out) {
 	if t.LeaderEpoch < r.epoch || t.LeaderEpoch == r.epoch && t.Epoch <= r.partitionEpoch {
 		return
 	}
 	if t.LeaderEpoch > r.epoch || t.Leader != r.leader {
-		r.begin(t, n, now, out)
+		r.beginEpoch(t, n, now, out)
 	}
 	r.partitionEpoch = t.Epoch
 	r.inSync = slices.Contains(t.ISR, n.Self)
 	if r.role == leading {
-		r.reassigned(t, n, now, out)
+		r.updateLeaderState(t, n, now, out)
 	}
 	r.check()
 }
 
-// begin starts a leader epoch.
-func (r *Replica) begin(t *Term, n *Node, now clock.Instant, out *Out) {
-	if r.role != leading || t.Leader != r.leader || t.LeaderEpoch > r.epoch+1 { // else nobody led in between
-		r.fail(0, ErrNotLeader, out)
+// beginEpoch starts a leader epoch and takes the role that t assigns.
+func (r *Replica) beginEpoch(t *Term, n *Node, now clock.Instant, out *Out) {
+	if r.role != leading || t.Leader != r.leader || t.LeaderEpoch > r.epoch+1 { // otherwise leadership was uninterrupted
+		r.failPending(0, ErrNotLeader, out)
 	}
 	r.epoch, r.leader = t.LeaderEpoch, t.Leader
-	r.reign, r.pursuit = nil, nil
+	r.leaderState, r.followerState = nil, nil
 	switch t.Leader {
 	case n.Self:
-		r.role, r.electedAt = leading, r.logEnd
-		r.reign = newReign(now)
+		r.role, r.epochStartOffset = leading, r.logEnd
+		r.leaderState = newLeaderState(now)
 	case metadata.NoNode:
-		r.role, r.electedAt = standing, 0
+		r.role, r.epochStartOffset = leaderless, 0
 	default:
-		r.role, r.electedAt = following, 0
-		r.pursuit = newPursuit()
+		r.role, r.epochStartOffset = following, 0
+		r.followerState = newFollowerState()
 	}
 }
 
-// Resign ends what the replica was, because of err. What was waiting fails with
-// it.
+// Resign makes the replica neither leader nor follower, and fails its pending produces
+// with err.
 func (r *Replica) Resign(err error, out *Out) {
-	r.role, r.leader, r.reign, r.pursuit = standing, metadata.NoNode, nil, nil
-	r.fail(0, err, out)
+	r.role, r.leader, r.leaderState, r.followerState = leaderless, metadata.NoNode, nil, nil
+	r.failPending(0, err, out)
 }
 
-// InFlight is how many results of appends, cuts and resets are yet to come.
+// InFlight returns the number of appends, truncations and resets whose results have not
+// arrived.
 func (r *Replica) InFlight() int {
-	if r.busy {
-		return len(r.flights) + 1
+	if r.truncating {
+		return len(r.appends) + 1
 	}
-	return len(r.flights)
+	return len(r.appends)
 }
 
-// CheckLeader compares the leader epoch that a request was made under with the
-// replica's, which must be the leader. NoEpoch agrees with every epoch.
+// CheckLeader returns an error unless the replica is the leader and a request's current
+// leader epoch matches its own. NoEpoch matches every epoch.
 //
 // Source: KIP-320.
 func (r *Replica) CheckLeader(current record.LeaderEpoch) error {
@@ -233,7 +249,7 @@ func (r *Replica) CheckLeader(current record.LeaderEpoch) error {
 	return nil
 }
 
-// CheckEpoch is CheckLeader for what a follower may answer too.
+// CheckEpoch is CheckLeader for requests that a follower may serve too.
 func (r *Replica) CheckEpoch(current record.LeaderEpoch) error {
 	switch {
 	case current == record.NoEpoch:
@@ -245,43 +261,44 @@ func (r *Replica) CheckEpoch(current record.LeaderEpoch) error {
 	return nil
 }
 
-// ReviewAt is when Review is due, or clock.Never.
+// ReviewAt returns when Review is due, or clock.Never.
 func (r *Replica) ReviewAt(n *Node) clock.Instant {
 	switch r.role {
 	case leading:
-		return r.reignReviewAt(n)
+		return r.leaderReviewAt(n)
 	case following:
-		return r.pursuit.reviewAt(r.busy)
+		return r.followerState.reviewAt(r.truncating)
 	}
 	return clock.Never
 }
 
+// check asserts the invariants of the fields.
 func (r *Replica) check() {
 	assert.That(r.logStart <= r.highWatermark, "replica: high watermark below log start")
-	assert.That(r.highWatermark <= r.written, "replica: high watermark above the synced offset")
-	assert.That(r.written <= r.shown, "replica: synced offset above the offset visible to followers")
-	assert.That(r.shown <= r.logEnd, "replica: offset visible to followers above the log end offset")
+	assert.That(r.highWatermark <= r.synced, "replica: high watermark above the synced offset")
+	assert.That(r.synced <= r.visible, "replica: synced offset above the offset visible to followers")
+	assert.That(r.visible <= r.logEnd, "replica: offset visible to followers above the log end offset")
 	if !assert.Slow {
 		return
 	}
-	at := r.written
-	for _, f := range r.flights {
-		if !f.doomed {
+	at := r.synced
+	for _, f := range r.appends {
+		if !f.willFail {
 			assert.That(f.base == at, "replica: appends in flight leave a gap")
 			at = f.next
 		}
 	}
 	assert.That(at == r.logEnd, "replica: appends in flight do not reach the log end")
 	local := 0
-	for i, w := range r.waiting {
-		assert.That(i == 0 || r.waiting[i-1].next() <= w.next(), "replica: pending produces out of order")
+	for i, w := range r.pending {
+		assert.That(i == 0 || r.pending[i-1].next() <= w.next(), "replica: pending produces out of order")
 		if w.local {
 			local++
 		}
 	}
-	assert.That(local == r.local, "replica: pending produces miscounted")
+	assert.That(local == r.pendingLocal, "replica: pending produces miscounted")
 	for i := 1; i < len(r.epochs); i++ {
 		assert.That(r.epochs[i-1].Epoch < r.epochs[i].Epoch && r.epochs[i-1].Start <= r.epochs[i].Start, "replica: epochs out of order")
 	}
-	r.checkReign()
+	r.checkLeaderState()
 }

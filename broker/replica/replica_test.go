@@ -17,23 +17,23 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// story is one replica, of node 1, and the time in milliseconds.
-type story struct {
+// script is the state of a data-driven test: the replica of node 1 and a clock.
+type script struct {
 	t      *testing.T
 	r      *Replica
 	node   Node
 	now    clock.Instant
 	ticket Ticket
-	asked  *Proposal // the last
+	asked  *Proposal // the latest proposal
 	sb     strings.Builder
 }
 
-// TestStories runs the stories in testdata. Each command is one input; the
-// output is what it decided and the offsets afterwards. To accept new output,
-// run go test -rewrite and read the diff.
+// TestStories runs the scripts in testdata. Each command is one input, and its output
+// shows the resulting actions and offsets. To accept new output, run go test -rewrite and
+// read the diff.
 func TestStories(t *testing.T) {
 	scripttest.Walk(t, "testdata", func(t *testing.T, path string) {
-		s := &story{t: t, node: Node{Self: 1, Epoch: 11, MaxLag: 30 * time.Second, Retry: 100 * time.Millisecond}}
+		s := &script{t: t, node: Node{Self: 1, Epoch: 11, MaxLag: 30 * time.Second, Retry: 100 * time.Millisecond}}
 		for id := range metadata.NodeID(4) {
 			s.node.Brokers = append(s.node.Brokers, Broker{ID: id + 1, Epoch: metadata.BrokerEpoch(id + 11), Active: true})
 		}
@@ -48,9 +48,9 @@ func TestStories(t *testing.T) {
 				fmt.Fprintf(&s.sb, "propose isr=%v at epoch %d of leader epoch %d\n", p.ISR, p.Epoch, p.LeaderEpoch)
 				s.asked = p
 			}
-			fmt.Fprintf(&s.sb, "hw=%d disk=%d ", s.r.highWatermark, s.r.written)
-			if s.r.shown > s.r.written {
-				fmt.Fprintf(&s.sb, "shown=%d ", s.r.shown)
+			fmt.Fprintf(&s.sb, "hw=%d disk=%d ", s.r.highWatermark, s.r.synced)
+			if s.r.visible > s.r.synced {
+				fmt.Fprintf(&s.sb, "shown=%d ", s.r.visible)
 			}
 			fmt.Fprintf(&s.sb, "end=%d\n", s.r.logEnd)
 			return s.sb.String()
@@ -58,7 +58,7 @@ func TestStories(t *testing.T) {
 	})
 }
 
-func (s *story) command(d *datadriven.TestData, out *Out) {
+func (s *script) command(d *datadriven.TestData, out *Out) {
 	r := s.r
 	switch d.Cmd {
 	case "new":
@@ -118,8 +118,8 @@ func (s *story) command(d *datadriven.TestData, out *Out) {
 	}
 }
 
-// replication is the commands that are between replicas.
-func (s *story) replication(d *datadriven.TestData, out *Out) {
+// replication runs the commands that model messages between replicas.
+func (s *script) replication(d *datadriven.TestData, out *Out) {
 	r := s.r
 	switch d.Cmd {
 	case "report":
@@ -195,20 +195,20 @@ func (s *story) replication(d *datadriven.TestData, out *Out) {
 	}
 }
 
-func (s *story) progress() {
+func (s *script) progress() {
 	if durable, ok := s.r.Progress(&s.node, s.now); ok {
 		fmt.Fprintf(&s.sb, "tell the leader: durable=%d\n", durable)
 	}
 }
 
-func (s *story) num(d *datadriven.TestData, name string, def int64) int64 {
+func (s *script) num(d *datadriven.TestData, name string, def int64) int64 {
 	if d.HasArg(name) {
 		d.ScanArgs(s.t, name, &def)
 	}
 	return def
 }
 
-func (s *story) nodes(d *datadriven.TestData, name, def string) (ids []metadata.NodeID) {
+func (s *script) nodes(d *datadriven.TestData, name, def string) (ids []metadata.NodeID) {
 	if d.HasArg(name) {
 		d.ScanArgs(s.t, name, &def)
 	}
@@ -222,8 +222,7 @@ func (s *story) nodes(d *datadriven.TestData, name, def string) (ids []metadata.
 	return ids
 }
 
-// TestWhatIsShownIsNotRefused holds the disk to its word.
-func TestWhatIsShownIsNotRefused(t *testing.T) {
+func TestRejectingAVisibleAppendPanics(t *testing.T) {
 	fails := func(what string, f func(r *Replica, out *Out)) {
 		defer func() {
 			if f, ok := recover().(*assert.Failure); !ok || f.What != what {
@@ -251,7 +250,7 @@ func TestWhatIsShownIsNotRefused(t *testing.T) {
 	})
 }
 
-// batch is a header that says count records; nothing else in it is looked at.
+// batch returns a batch header with count records. The replica reads nothing else.
 func batch(count int32) record.Batch {
 	b := make(record.Batch, record.HeaderSize)
 	b[26] = byte(count - 1) // last offset delta
