@@ -8,10 +8,11 @@ import (
 	"github.com/google/btree"
 )
 
-// Apply returns the image that follows m when records, which end at offset, are
-// applied to it in order, and what changed. Its cost grows with the records,
-// not with the image. A record that contradicts the image gives an
-// ErrInapplicable that names it; what the controller decided on m never does.
+// Apply applies records, which end at offset, to m in order. It returns the resulting
+// image and what changed. Its cost is proportional to the records, not to the image.
+//
+// A record that is inconsistent with the image causes an ErrInapplicable that names it.
+// Records that the controller generated from m always apply.
 func Apply(m Image, offset Offset, records []Record) (Image, Delta, error) {
 	next := m.clone()
 	next.offset = offset
@@ -20,7 +21,7 @@ func Apply(m Image, offset Offset, records []Record) (Image, Delta, error) {
 			return Image{}, Delta{}, fmt.Errorf("%w: record %d of %d (%v): %w", ErrInapplicable, i+1, len(records), r, err)
 		}
 	}
-	return next, difference(m, next, records), nil
+	return next, computeDelta(m, next, records), nil
 }
 
 func (m Image) clone() Image {
@@ -47,7 +48,7 @@ func cloneTree[T any](t *btree.BTreeG[T], less btree.LessFunc[T]) *btree.BTreeG[
 	return t.Clone()
 }
 
-// apply changes m, which is nobody else's yet, by one record.
+// apply applies one record to m, which must be a clone that is not yet shared.
 func (m *Image) apply(r Record) error {
 	switch r := r.(type) {
 	case *RegisterBroker:
@@ -93,7 +94,7 @@ func (m *Image) apply(r Record) error {
 		if _, ok := m.TopicByID(r.ID); ok {
 			return fmt.Errorf("the topic exists")
 		}
-		m.bury(r.ID)
+		m.rememberDeleted(r.ID)
 	case *BrokerEpochs:
 		if r.Next < m.nextEpoch {
 			return fmt.Errorf("epochs below %d are already allocated", m.nextEpoch)
@@ -104,9 +105,9 @@ func (m *Image) apply(r Record) error {
 }
 
 func (m *Image) registerBroker(r *RegisterBroker) error {
-	old, again := m.Broker(r.Node)
-	amends := again && r.Epoch == old.Epoch && r.Incarnation == old.Incarnation
-	if again && r.Epoch <= old.Epoch && !amends {
+	old, registered := m.Broker(r.Node)
+	amends := registered && r.Epoch == old.Epoch && r.Incarnation == old.Incarnation
+	if registered && r.Epoch <= old.Epoch && !amends {
 		return fmt.Errorf("broker has epoch %d", old.Epoch)
 	}
 	if r.Epoch < 0 || r.Node < 0 {
@@ -115,7 +116,7 @@ func (m *Image) registerBroker(r *RegisterBroker) error {
 	if r.DiskFull && m.FeatureLevel() < LevelCleanup {
 		return fmt.Errorf("a full disk needs feature level %d", LevelCleanup)
 	}
-	if again {
+	if registered {
 		m.remove(old)
 	}
 	b := *r
@@ -186,7 +187,7 @@ func (m *Image) addTopic(r *AddTopic) error {
 	if _, ok := m.TopicByID(r.ID); ok || m.Deleted(r.ID) || r.ID == (TopicID{}) {
 		return fmt.Errorf("the id is zero or was used before")
 	}
-	if !slices.IsSortedFunc(r.Configs, compareConfig) || hasTwins(r.Configs) {
+	if !slices.IsSortedFunc(r.Configs, compareConfig) || hasDuplicateNames(r.Configs) {
 		return fmt.Errorf("configs are not sorted")
 	}
 	t := &Topic{ID: r.ID, Name: r.Name, Configs: r.Configs}
@@ -206,17 +207,17 @@ func (m *Image) removeTopic(r *RemoveTopic) error {
 	m.remove(t.record())
 	for i := range t.Partitions {
 		p, _ := remove(m.partitions, keyOf(t.ID, i))
-		m.index(p, nil)
-		m.unplan(t.ID, i)
+		m.updateIndexes(p, nil)
+		m.removePlannedMove(t.ID, i)
 		m.remove(p)
 	}
-	m.bury(t.ID)
+	m.rememberDeleted(t.ID)
 	return nil
 }
 
-// bury remembers that a topic was deleted, and forgets the one deleted the
-// longest ago when there are too many.
-func (m *Image) bury(id TopicID) {
+// rememberDeleted records the id of a deleted topic, and evicts the oldest id beyond
+// MaxDeleted.
+func (m *Image) rememberDeleted(id TopicID) {
 	if m.Deleted(id) {
 		return
 	}
@@ -232,7 +233,7 @@ func (m *Image) bury(id TopicID) {
 }
 
 func (m *Image) setPartition(r *Partition) error {
-	if err := r.valid(); err != nil {
+	if err := r.validate(); err != nil {
 		return err
 	}
 	t, ok := m.TopicByID(r.Topic)
@@ -244,12 +245,12 @@ func (m *Image) setPartition(r *Partition) error {
 	case ok && (r.LeaderEpoch < old.LeaderEpoch || r.Epoch <= old.Epoch):
 		return fmt.Errorf("the partition has leader epoch %d and partition epoch %d", old.LeaderEpoch, old.Epoch)
 	case ok:
-		m.index(old, r)
+		m.updateIndexes(old, r)
 		m.remove(old)
 	case r.Index != t.Partitions:
 		return fmt.Errorf("the topic has %d partitions", t.Partitions)
 	default:
-		m.index(nil, r)
+		m.updateIndexes(nil, r)
 		m.replaceTopic(&Topic{t.ID, t.Name, t.Partitions + 1, t.Configs})
 	}
 	m.partitions.ReplaceOrInsert(r.entry())
@@ -257,24 +258,24 @@ func (m *Image) setPartition(r *Partition) error {
 	return nil
 }
 
-// index keeps a partition findable that was before and is after. One of them
-// may be nil, for none.
-func (m *Image) index(before, after *Partition) {
-	var was, is Partition
+// updateIndexes updates the secondary indexes for a partition that changes from before to
+// after. before is nil for a new partition, and after for a deleted one.
+func (m *Image) updateIndexes(before, after *Partition) {
+	var from, to Partition
 	if before != nil {
-		was = *before
+		from = *before
 	}
 	if after != nil {
-		is = *after
+		to = *after
 	}
-	for _, n := range was.Replicas {
-		if !slices.Contains(is.Replicas, n) {
-			m.hosted.Delete(keyOf(was.Topic, was.Index).on(n))
+	for _, n := range from.Replicas {
+		if !slices.Contains(to.Replicas, n) {
+			m.hosted.Delete(keyOf(from.Topic, from.Index).on(n))
 		}
 	}
-	for _, n := range is.Replicas {
-		if !slices.Contains(was.Replicas, n) {
-			m.hosted.ReplaceOrInsert(keyOf(is.Topic, is.Index).on(n))
+	for _, n := range to.Replicas {
+		if !slices.Contains(from.Replicas, n) {
+			m.hosted.ReplaceOrInsert(keyOf(to.Topic, to.Index).on(n))
 		}
 	}
 	list := func(t *btree.BTreeG[keyed[Partition]], listed func(*Partition) bool) {
@@ -294,11 +295,11 @@ func (m *Image) index(before, after *Partition) {
 // reassignment is adding do not count.
 func (p *Partition) UnderReplicated() bool { return len(p.ISR) < len(p.Replicas)-len(p.Adding) }
 
-// Reassigning reports whether the partition is being given other replicas.
+// Reassigning reports whether a reassignment of the partition is in progress.
 func (p *Partition) Reassigning() bool { return len(p.Adding)+len(p.Removing) > 0 }
 
-// valid checks what can be seen of a partition alone.
-func (p *Partition) valid() error {
+// validate checks the invariants of a partition that do not depend on the image.
+func (p *Partition) validate() error {
 	switch {
 	case p.Index < 0 || p.LeaderEpoch < 0 || p.Epoch < 0 || p.UncleanEpoch < 0:
 		return fmt.Errorf("indexes and epochs must not be negative")
@@ -315,8 +316,8 @@ func (p *Partition) valid() error {
 		}
 	}
 	for _, list := range [...]struct {
-		what         string
-		nodes, apart []NodeID
+		what                string
+		nodes, disjointFrom []NodeID
 	}{
 		{"in-sync replica", p.ISR, nil},
 		{"eligible leader replica", p.ELR, p.ISR},
@@ -326,7 +327,7 @@ func (p *Partition) valid() error {
 		{"replica to remove", p.Removing, nil},
 	} {
 		for i, n := range list.nodes {
-			if !slices.Contains(p.Replicas, n) || slices.Contains(list.nodes[:i], n) || slices.Contains(list.apart, n) {
+			if !slices.Contains(p.Replicas, n) || slices.Contains(list.nodes[:i], n) || slices.Contains(list.disjointFrom, n) {
 				return fmt.Errorf("%s %d is not a replica or is listed twice", list.what, n)
 			}
 		}
@@ -365,7 +366,7 @@ func (m *Image) replaceTopic(t *Topic) {
 
 func compareConfig(a, b Config) int { return strings.Compare(a.Name, b.Name) }
 
-func hasTwins(sorted []Config) bool {
+func hasDuplicateNames(sorted []Config) bool {
 	for i := 1; i < len(sorted); i++ {
 		if sorted[i].Name == sorted[i-1].Name {
 			return true

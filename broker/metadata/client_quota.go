@@ -14,7 +14,7 @@ import (
 // lacks the component.
 type QuotaName struct {
 	Present bool
-	Default bool // it stands for every name that has no quota of its own
+	Default bool // the default entity, which covers every name without a quota of its own
 	Name    string
 }
 
@@ -41,7 +41,7 @@ func (n QuotaName) compare(o QuotaName) int {
 	return cmp.Or(rank(n)-rank(o), cmp.Compare(n.Name, o.Name))
 }
 
-// QuotaEntity is the clients that a quota applies to (KIP-546).
+// QuotaEntity identifies the clients that a quota applies to (KIP-546).
 type QuotaEntity struct{ User, ClientID QuotaName }
 
 // ClientQuota is a record that sets one quota of an entity, or with a zero value

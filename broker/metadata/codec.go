@@ -7,17 +7,16 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// The encoding of a batch of records, which is what one entry of the metadata
-// log holds, and a snapshot:
+// codecVersion is the version of the encoding of a batch of records. An entry of the
+// metadata log holds one batch, and so does a snapshot:
 //
 //	version  1 byte, 1
 //	records  each: kind (1 byte), size of the body (uvarint), body
 //
-// Within a body an integer that may be negative is a zig-zag varint, a count or
-// length a uvarint, an id 16 bytes. Every batch has one encoding: varints are
-// as short as they can be, nothing follows a body's last field, and a record is
-// of the oldest kind that has all it says. There is no checksum; the log that
-// carries batches has one.
+// In a body, a signed integer is a zig-zag varint, a count or length is a uvarint, and an
+// id is 16 bytes. The encoding is canonical: varints have minimal length, nothing follows
+// a body's last field, and a record uses the oldest kind that can represent it. A batch
+// has no checksum, because the metadata log has one.
 const codecVersion = 1
 
 // Encode returns the encoding of records.
@@ -33,8 +32,8 @@ func Encode(records []Record) []byte {
 	return b
 }
 
-// Decode returns the records that b encodes, or an ErrMalformed. The records do
-// not share b.
+// Decode returns the records that b encodes, or an ErrMalformed. The records do not share
+// memory with b.
 func Decode(b []byte) ([]Record, error) {
 	if len(b) == 0 {
 		return nil, fmt.Errorf("%w: empty", ErrMalformed)
@@ -77,7 +76,7 @@ func (d *decoder) record(k kind) Record {
 		r.PeerHost, r.PeerPort, r.Directory = d.string(), d.int32(), d.id()
 		r.Fenced, r.InShutdown = d.bool(), d.bool()
 		r.DiskFull = k == kindRegisterFull
-		d.want(k, r)
+		d.requireKind(k, r)
 		return r
 	case kindBrokerChange:
 		return &BrokerChange{NodeID(d.int32()), BrokerEpoch(d.int64()), d.bool(), d.bool()}
@@ -96,7 +95,7 @@ func (d *decoder) record(k kind) Record {
 		if k == kindRecoverable {
 			p.Restarted, p.UncleanEpoch = d.nodes(), record.LeaderEpoch(d.int32())
 		}
-		d.want(k, p)
+		d.requireKind(k, p)
 		return p
 	case kindConfigureTopic:
 		return &ConfigureTopic{d.id(), d.string(), d.string(), d.bool()}
@@ -134,9 +133,9 @@ func (d *decoder) partition() *Partition {
 		LeaderEpoch: record.LeaderEpoch(d.int32()), Epoch: PartitionEpoch(d.int32())}
 }
 
-// want refuses a record that is written as another kind: so that every record
-// has one encoding.
-func (d *decoder) want(k kind, r Record) {
+// requireKind fails the decoding unless k is the kind that r would be encoded as. This
+// keeps the encoding canonical.
+func (d *decoder) requireKind(k kind, r Record) {
 	if r.kind() != k {
 		d.fail()
 	}
@@ -233,10 +232,10 @@ func appendNodes(b []byte, nodes []NodeID) []byte {
 	return b
 }
 
-// decoder reads fields off the front of b. Once something is bad all it reads
-// is zero.
+// decoder reads fields from the front of b. After the first error, bad is set and every
+// read returns zero.
 type decoder struct {
-	all []byte // what b was at first
+	all []byte // the whole record body, for error messages
 	b   []byte
 	bad bool
 }
@@ -255,7 +254,7 @@ func (d *decoder) byte() byte {
 	return c
 }
 
-// bytes returns the next n bytes, which are b's.
+// bytes returns the next n bytes without copying them.
 func (d *decoder) bytes(n int) []byte {
 	if n > len(d.b) {
 		d.fail()
@@ -276,7 +275,8 @@ func (d *decoder) uvarint() uint64 {
 	return v
 }
 
-// length returns a count of things that take at least size bytes each.
+// length reads a count of elements that take at least size bytes each, and fails if the
+// remaining input cannot hold them.
 func (d *decoder) length(size int) int {
 	v := d.uvarint()
 	if v > uint64(len(d.b)/size) {

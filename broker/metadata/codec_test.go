@@ -36,7 +36,7 @@ var everyRecord = []Record{
 	&BrokerEpochs{8},
 }
 
-func TestRecordsSurviveTheirEncoding(t *testing.T) {
+func TestRecordsRoundTrip(t *testing.T) {
 	b := Encode(everyRecord)
 	got, err := Decode(b)
 	if err != nil || !reflect.DeepEqual(got, everyRecord) {
@@ -62,7 +62,7 @@ func TestMalformedRecordsAreNamed(t *testing.T) {
 		{[]byte{1, 2, 1, 2, 2, 5, 0}, "malformed metadata records: record at byte 4 is truncated"},
 		{[]byte{1, 2, 2, 2, 0}, "malformed metadata records: record at byte 1, of type 2, does not match its length of 2 bytes"},
 		{[]byte{1, 2, 2, 0x82, 0}, "malformed metadata records: record at byte 1, of type 2, does not match its length of 2 bytes"},
-		// A broker and a partition that older kinds have room for, as newer kinds.
+		// A broker and a partition that fit older kinds, encoded as newer kinds.
 		{append([]byte{1, 10, 41}, make([]byte, 41)...), "malformed metadata records: record at byte 1, of type 10, does not match its length of 41 bytes"},
 		{append([]byte{1, 12, 27}, make([]byte, 27)...), "malformed metadata records: record at byte 1, of type 12, does not match its length of 27 bytes"},
 	} {
@@ -72,8 +72,7 @@ func TestMalformedRecordsAreNamed(t *testing.T) {
 	}
 }
 
-// What was written before there were more fields is read as if those were
-// zero.
+// Fields that an old encoding lacks are decoded as zero.
 func TestOldEncodingsAreRead(t *testing.T) {
 	b := []byte{1,
 		1, 26, 2, 1, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 14, 1, 'h', 0x88, 0x8e, 1, 2, 'r', 'k', // a broker
@@ -106,7 +105,7 @@ func FuzzDecode(f *testing.F) {
 		if again := Encode(records); string(again) != string(b) {
 			t.Fatalf("%x decodes and is encoded as %x", b, again)
 		}
-		// Whatever they are, they are applied or refused.
+		// Apply must accept or reject any decoded records without panicking.
 		m, _, err := Apply(Image{}, 1, records)
 		if err != nil && !errors.Is(err, ErrInapplicable) {
 			t.Fatal(err)

@@ -7,11 +7,10 @@ import (
 	"strings"
 )
 
-// ConfigType is the type of a configuration's value. The numbers are those of
-// Kafka's DescribeConfigs.
+// ConfigType is the type of a setting's value, numbered as in DescribeConfigs.
 type ConfigType int8
 
-// The types there are.
+// The config types.
 const (
 	BooleanConfig ConfigType = 1
 	StringConfig  ConfigType = 2
@@ -24,8 +23,7 @@ const (
 	SecretConfig  ConfigType = 9 // Kafka: password
 )
 
-// ConfigSource says where a value comes from. The numbers are those of Kafka's
-// DescribeConfigs.
+// ConfigSource is the origin of a setting's value, numbered as in DescribeConfigs.
 type ConfigSource int8
 
 // The sources, by precedence within a resource.
@@ -60,22 +58,22 @@ type ConfigDef struct {
 	Doc   string
 }
 
-// Synonym is a broker's configuration that gives the default for a topic's.
+// Synonym is a broker setting that supplies the default of a topic or group setting.
 type Synonym struct {
 	Name  string
-	Scale int64 // what its value is multiplied by; 0 if it is taken as it is
+	Scale int64 // the factor that converts its unit; 0 for no conversion
 }
 
-// ConfigValue is the value of a configuration, and where it came from.
+// ConfigValue is the effective value of a setting, with its source.
 type ConfigValue struct {
 	Def      *ConfigDef
 	Value    string
 	Null     bool // there is no value
 	Source   ConfigSource
-	Synonyms []SynonymValue // what could give the value, the one that does first
+	Synonyms []SynonymValue // the candidate values, in order of precedence
 }
 
-// SynonymValue is one of the places a value could come from.
+// SynonymValue is a candidate value of a setting, from one source.
 type SynonymValue struct {
 	Name   string
 	Value  string
@@ -83,8 +81,7 @@ type SynonymValue struct {
 	Source ConfigSource
 }
 
-// Validate returns an ErrInvalidConfig that names the configuration, unless
-// value is one it may have.
+// Validate returns an ErrInvalidConfig that names the setting if value is invalid.
 func (d *ConfigDef) Validate(value string) error {
 	err := d.Type.check(value)
 	if err == nil && d.Check != nil {
@@ -127,7 +124,7 @@ func splitList(value string) []string {
 	return list
 }
 
-// findConfig looks a name up in a table, which is in order of names.
+// findConfig looks up a definition in a table that is sorted by name.
 func findConfig(table []*ConfigDef, name string) (*ConfigDef, bool) {
 	i, ok := slices.BinarySearchFunc(table, name, func(d *ConfigDef, name string) int { return strings.Compare(d.Name, name) })
 	if !ok {
@@ -155,7 +152,7 @@ func validateConfigs(resource string, table []*ConfigDef, configs []Config, leve
 	return sorted, nil
 }
 
-// find looks a name up in configurations, which are in order of names.
+// find looks up a value in configs, which must be sorted by name.
 func find(configs []Config, name string) (value string, ok bool) {
 	i, ok := slices.BinarySearchFunc(configs, Config{Name: name}, compareConfig)
 	if !ok {

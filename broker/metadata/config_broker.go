@@ -8,30 +8,30 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// BrokerConfig is the configuration of one broker: what somebody set, over the
-// defaults. It never changes. The zero BrokerConfig is all defaults.
+// BrokerConfig is the immutable configuration of one broker: its static and dynamic
+// settings over the defaults. The zero BrokerConfig has only defaults.
 type BrokerConfig struct {
-	set []Config // that it was started with, by name
-	// own and all are what was set since, for this broker and for every broker
-	// (KIP-226), by name. They come before set, in that order.
+	set []Config // the static settings, sorted by name
+	// own and all are the dynamic settings for this broker and for all brokers (KIP-226),
+	// sorted by name. The order of precedence is own, all, set.
 	own, all []Config
 	level    FeatureLevel // of the image given to On, or zero
 }
 
-// NewBrokerConfig returns a configuration with set over the defaults, or an
-// ErrInvalidConfig that names the first one that does not exist or may not have
-// its value. Of two with one name the later counts.
+// NewBrokerConfig returns a configuration with the given static settings, or an
+// ErrInvalidConfig that names the first unknown or invalid one. If a name is repeated,
+// the last value wins.
 func NewBrokerConfig(set []Config) (BrokerConfig, error) {
 	sorted, err := validateConfigs("broker", brokerConfigs, set, 0)
 	return BrokerConfig{set: sorted}, err
 }
 
-// BrokerConfigs is every configuration a broker may have, by name. It must not
-// be changed.
+// BrokerConfigs returns the definitions of all broker settings, sorted by name. The
+// caller must not modify them.
 func BrokerConfigs() []*ConfigDef { return brokerConfigs }
 
-// String is the configuration as lines of a server.properties, without what is
-// default.
+// String formats the static settings as a server.properties file, with sensitive values
+// hidden.
 func (b BrokerConfig) String() string {
 	var s strings.Builder
 	for _, c := range b.set {
@@ -43,7 +43,7 @@ func (b BrokerConfig) String() string {
 	return s.String()
 }
 
-// Inert lists what somebody set that changes nothing.
+// Inert returns the names of the static settings that are accepted but have no effect.
 func (b BrokerConfig) Inert() []string {
 	var names []string
 	for _, c := range b.set {
@@ -54,7 +54,7 @@ func (b BrokerConfig) Inert() []string {
 	return names
 }
 
-// Text is the value of the configuration of that name, which must exist.
+// Text returns the effective value of a setting, which must be defined.
 func (b BrokerConfig) Text(name string) string {
 	d, ok := findConfig(brokerConfigs, name)
 	assert.That(ok, "metadata: no such broker configuration")
@@ -66,24 +66,24 @@ func (b BrokerConfig) Text(name string) string {
 	return d.Default
 }
 
-// Int is the value of a configuration that is an integer of any size.
+// Int returns the value of a short, int or long setting.
 func (b BrokerConfig) Int(name string) int64 {
 	n, err := strconv.ParseInt(b.Text(name), 10, 64)
 	assert.That(err == nil, "metadata: a broker configuration is not an integer")
 	return n
 }
 
-// Millionths is the value of a decimal configuration, multiplied by a million.
+// Millionths returns the value of a decimal setting, multiplied by a million.
 func (b BrokerConfig) Millionths(name string) int64 {
 	n, ok := millionths(b.Text(name))
 	assert.That(ok, "metadata: a broker configuration is not a decimal number")
 	return n
 }
 
-// Given is the value that a broker was started with, if it was.
+// Given returns the value of a setting in the static configuration, if it is set there.
 func (b BrokerConfig) Given(name string) (value string, ok bool) { return find(b.set, name) }
 
-// Bool is the value of a configuration that is true or false.
+// Bool returns the value of a boolean setting.
 func (b BrokerConfig) Bool(name string) bool { return strings.EqualFold(b.Text(name), "true") }
 
 // ConsumerAssignors returns the names in group.consumer.assignors.
@@ -91,21 +91,19 @@ func (b BrokerConfig) ConsumerAssignors() []string {
 	return assignorNames(b.Text("group.consumer.assignors"))
 }
 
-// The configurations that decide about topics.
+// The settings that govern the creation and deletion of topics.
 
-// NumPartitions is how many partitions a topic gets if nobody says. Kafka:
-// num.partitions.
+// NumPartitions returns num.partitions, the default partition count of a new topic.
 func (b BrokerConfig) NumPartitions() int32 { return int32(b.Int("num.partitions")) }
 
-// DefaultReplicationFactor is how many replicas a partition gets if nobody
-// says. Kafka: default.replication.factor.
+// DefaultReplicationFactor returns default.replication.factor.
 func (b BrokerConfig) DefaultReplicationFactor() int16 {
 	return int16(b.Int("default.replication.factor"))
 }
 
-// AutoCreateTopics is whether asking about a topic creates it. Kafka:
-// auto.create.topics.enable.
+// AutoCreateTopics returns auto.create.topics.enable: whether a Metadata request may
+// create an unknown topic.
 func (b BrokerConfig) AutoCreateTopics() bool { return b.Bool("auto.create.topics.enable") }
 
-// DeleteTopics is whether topics may be deleted. Kafka: delete.topic.enable.
+// DeleteTopics returns delete.topic.enable.
 func (b BrokerConfig) DeleteTopics() bool { return b.Bool("delete.topic.enable") }

@@ -25,7 +25,7 @@ func unlimitedOrAtLeast(least int64) func(string) error {
 	}
 }
 
-// atLeast is for integers of every size.
+// atLeast returns a check of the lower bound of an integer setting.
 func atLeast(least int64) func(string) error {
 	return func(value string) error {
 		if n, _ := strconv.ParseInt(value, 10, 64); n < least {
@@ -60,7 +60,7 @@ func oneOf(values ...string) func(string) error {
 	}
 }
 
-// withClassic is for the protocols of groups: the classic one cannot be left out, as in Kafka.
+// withClassic checks a list of group protocols. As in Kafka, it must include classic.
 func withClassic(value string) error {
 	if !slices.Contains(splitList(value), "classic") {
 		return errors.New("the list must include classic")
@@ -68,7 +68,7 @@ func withClassic(value string) error {
 	return someOf("classic", "consumer", "share", "streams")(value)
 }
 
-// someOf is for lists: at least one, each of values.
+// someOf returns a check that a list is not empty and contains only the given values.
 func someOf(values ...string) func(string) error {
 	return func(value string) error {
 		for _, v := range splitList(value) {

@@ -4,24 +4,24 @@ import (
 	"slices"
 )
 
-// Delta is what changed from one image to the next. Something that came and
-// went in between is not in it.
+// Delta lists the changes from one image to the next. It omits a topic that was both
+// created and deleted in between.
 type Delta struct {
-	Created    []*Topic     // in the order of their records; as they are in the later image
+	Created    []*Topic     // in record order, as they are in the later image
 	Deleted    []*Topic     // as they were in the earlier image
-	Configured []*Topic     // existed and have another configuration
-	Partitions []*Partition // new or changed, those of created topics included, by topic and index
-	Brokers    []NodeID     // registered, changed or unregistered, by id
-	// BrokerConfigs are the brokers, EveryBroker and OwnFile among them, that
-	// were configured, by id.
+	Configured []*Topic     // existing topics whose configs changed
+	Partitions []*Partition // new or changed, including those of created topics; sorted by topic id and index
+	Brokers    []NodeID     // registered, changed or unregistered; sorted
+	// BrokerConfigs lists the brokers whose configs were altered, sorted. It may include
+	// EveryBroker and OwnFile.
 	BrokerConfigs []NodeID
 	// FeatureLevel is the new level if it was raised, and otherwise zero.
 	FeatureLevel FeatureLevel
 }
 
-// difference is what records changed from m to next. It looks only at what they
-// name.
-func difference(m, next Image, records []Record) Delta {
+// computeDelta returns the changes from m to next. It examines only the entities that
+// records refer to.
+func computeDelta(m, next Image, records []Record) Delta {
 	var d Delta
 	if next.level != m.level {
 		d.FeatureLevel = next.level

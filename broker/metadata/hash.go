@@ -1,15 +1,15 @@
 package metadata
 
-// Hash is a number that two images share if they hold the same, whatever way
-// they came about. It depends on nothing but the contents: not on the offset,
-// the machine or the run. It is kept up to date by Apply and costs nothing to
-// ask for.
+// Hash returns a checksum of the image's contents. It does not depend on the offset, on
+// the history that led to the image, or on the machine. Apply maintains it, so the call
+// takes constant time.
 //
-// It is the sum of the hashes of the records that make the image, so that a
-// change costs the size of the change. That is enough to notice images that
-// grew apart by mistake; it does not withstand malice.
+// The checksum is the sum of the hashes of the records that make up the image, so an
+// update costs only as much as the change. It detects accidental divergence between nodes
+// and is not cryptographic.
 func (m Image) Hash() uint64 { return m.sum }
 
+// add and remove update Hash for a record that enters or leaves the image.
 func (m *Image) add(r Record)    { m.sum += hash(r) }
 func (m *Image) remove(r Record) { m.sum -= hash(r) }
 

@@ -7,15 +7,15 @@ import (
 	"encoding/base64"
 )
 
-// NodeID names a broker.
+// NodeID is the id of a broker or controller.
 type NodeID int32
 
-// NoNode is the id of no broker: the leader of a partition without one.
+// NoNode stands for no node, such as the leader of a leaderless partition.
 const NoNode NodeID = -1
 
-// TopicID names a topic for ever. A topic created under a deleted one's name
-// has another id. The zero id is no topic.
+// TopicID identifies a topic permanently: a topic that is recreated under the same name
+// gets a new id. No topic has the zero id.
 type TopicID [16]byte
 
-// String is Kafka's form: 22 characters of URL-safe base64.
+// String formats the id as Kafka does, in 22 characters of URL-safe base64.
 func (id TopicID) String() string { return base64.RawURLEncoding.EncodeToString(id[:]) }

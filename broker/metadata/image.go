@@ -10,48 +10,48 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// MaxDeleted is how many deleted topics an image remembers. Logs of topics that
-// were deleted before those stay on disk, which wastes space and loses nothing.
+// MaxDeleted is how many deleted topic ids an image remembers. A broker that misses an
+// older deletion keeps that topic's logs, which wastes space but loses no data.
 const MaxDeleted = 10_000
 
 // Topic is one topic of an image.
 type Topic struct {
 	ID         TopicID
 	Name       string
-	Partitions int32    // numbered from 0
-	Configs    []Config // that differ from the broker's, by name
+	Partitions int32    // the partition count
+	Configs    []Config // the topic's overrides, sorted by name
 }
 
 // Broker is one registered broker.
 type Broker = RegisterBroker
 
-// Image is what the cluster knows about itself at one offset of the metadata
-// log. It never changes; Apply makes another, which shares with the first what
-// is the same in both. The zero Image knows nothing.
+// Image is the cluster's metadata at one offset of the metadata log. It is immutable:
+// Apply returns a new image that shares unchanged tree nodes with the old one. The zero
+// Image is empty.
 //
-// Pointers that an image gives out belong to it and must not be written
-// through. Apply counts as a use of the image it starts from, so only one
-// goroutine may hold images that come from one another.
+// Callers must not modify the values that an image's pointers refer to. Apply clones the
+// trees of the image that it starts from, which is not safe for concurrent use, so images
+// derived from one another must stay on one goroutine.
 type Image struct {
 	offset          Offset
 	byName          *btree.BTreeG[namedTopic]
 	byID            *btree.BTreeG[keyed[Topic]]
 	byFolded        *btree.BTreeG[foldedName]
-	partitions      *btree.BTreeG[keyed[Partition]] // by topic, then index
-	hosted          *btree.BTreeG[replica]          // each partition under each of its replicas
+	partitions      *btree.BTreeG[keyed[Partition]] // by topic id, then index
+	hosted          *btree.BTreeG[replica]          // one entry per replica, by node, for PartitionsOf
 	leaderless      *btree.BTreeG[keyed[Partition]]
 	underReplicated *btree.BTreeG[keyed[Partition]]
 	reassigning     *btree.BTreeG[keyed[Partition]]
 	plan            *btree.BTreeG[keyed[PlannedMove]]
 	brokers         *btree.BTreeG[*Broker]
 	brokerConfigs   *btree.BTreeG[brokerConfig]
-	deleted         *btree.BTreeG[tombstone] // by seq: the order of deletion
+	deleted         *btree.BTreeG[tombstone] // in order of deletion
 	deletedIDs      *btree.BTreeG[TopicID]
 	deletions       uint64 // seq of the next tombstone
 	nextProducerID  record.ProducerID
 	nextEpoch       BrokerEpoch
 	level           FeatureLevel // zero until a record sets it
-	sum             uint64       // of the hashes of everything in it; see hash.go
+	sum             uint64       // the value of Hash
 
 	// These are cloned by the records that change them, not by every Apply.
 	acls         ACLSet
@@ -65,8 +65,7 @@ type tombstone struct {
 	id  TopicID
 }
 
-// brokerConfig is a configuration of a broker, or of what EveryBroker and
-// OwnFile stand for.
+// brokerConfig is one dynamic setting of a broker, of EveryBroker or of OwnFile.
 type brokerConfig struct {
 	node        NodeID
 	name, value string
@@ -74,11 +73,11 @@ type brokerConfig struct {
 
 type foldedName struct{ folded, name string }
 
-// Offset is the offset of the last record in the image.
+// Offset returns the offset of the last record in the image.
 func (m Image) Offset() Offset { return m.offset }
 
-// At returns the image with another offset: for one that was made from a
-// snapshot, or when what lay between had no records.
+// At returns the image with its offset replaced. It is for an image loaded from a
+// snapshot, and for log entries that have no records.
 func (m Image) At(offset Offset) Image {
 	m.offset = offset
 	return m
@@ -93,18 +92,18 @@ func (m Image) Topic(name string) (*Topic, bool) {
 // TopicByID finds a topic by id.
 func (m Image) TopicByID(id TopicID) (*Topic, bool) { return lookup(m.byID, keyOf(id, 0)) }
 
-// Topics runs over all topics by name.
+// Topics iterates over all topics, sorted by name.
 func (m Image) Topics() iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
 		all(m.byName)(func(t namedTopic) bool { return yield(t.topic) })
 	}
 }
 
-// TopicCount is how many topics there are.
+// TopicCount returns the number of topics.
 func (m Image) TopicCount() int { return count(m.byName) }
 
-// Collides returns a topic whose name differs from name in nothing but '.' and
-// '_', if there is one.
+// Collides returns the topic, if any, whose name differs from name only in the choice
+// between '.' and '_'.
 func (m Image) Collides(name string) (other string, ok bool) {
 	f, ok := get(m.byFolded, foldedName{folded: folded(name)})
 	return f.name, ok && f.name != name
@@ -115,7 +114,7 @@ func (m Image) Partition(id TopicID, index int32) (*Partition, bool) {
 	return lookup(m.partitions, keyOf(id, index))
 }
 
-// Partitions runs over the partitions of a topic by index.
+// Partitions iterates over the partitions of a topic, sorted by index.
 func (m Image) Partitions(id TopicID) iter.Seq[*Partition] {
 	return func(yield func(*Partition) bool) {
 		if m.partitions == nil {
@@ -127,11 +126,11 @@ func (m Image) Partitions(id TopicID) iter.Seq[*Partition] {
 	}
 }
 
-// PartitionCount is how many partitions all topics have together.
+// PartitionCount returns the number of partitions of all topics.
 func (m Image) PartitionCount() int { return count(m.partitions) }
 
-// PartitionsOf runs over the partitions that a node has a replica of, by topic
-// and index.
+// PartitionsOf iterates over the partitions that have a replica on node, sorted by topic
+// id and index.
 func (m Image) PartitionsOf(node NodeID) iter.Seq[*Partition] {
 	return func(yield func(*Partition) bool) {
 		if m.hosted == nil {
@@ -147,26 +146,26 @@ func (m Image) PartitionsOf(node NodeID) iter.Seq[*Partition] {
 	}
 }
 
-// Leaderless runs over the partitions without a leader, by topic and index.
+// Leaderless iterates over the partitions without a leader, sorted by topic id and index.
 func (m Image) Leaderless() iter.Seq[*Partition] { return values(m.leaderless) }
 
-// LeaderlessCount is how many partitions have no leader. Kafka:
+// LeaderlessCount returns the number of partitions without a leader. Kafka:
 // OfflinePartitionsCount.
 func (m Image) LeaderlessCount() int { return count(m.leaderless) }
 
 // UnderReplicated iterates over the partitions that are under-replicated, by topic id and index.
 func (m Image) UnderReplicated() iter.Seq[*Partition] { return values(m.underReplicated) }
 
-// Reassigning runs over the partitions with a reassignment under way, by topic
-// and index.
+// Reassigning iterates over the partitions with a reassignment in progress, sorted by
+// topic id and index.
 func (m Image) Reassigning() iter.Seq[*Partition] { return values(m.reassigning) }
 
-// ReassigningCount is how many partitions have a reassignment under way.
+// ReassigningCount returns the number of partitions with a reassignment in progress.
 func (m Image) ReassigningCount() int { return count(m.reassigning) }
 
-// MinISR is min.insync.replicas of a topic: its own, else that of all brokers
-// (it cannot differ from one to another), else what the active controller's own
-// configuration says.
+// MinISR returns a topic's min.insync.replicas: the topic's override, or else the
+// cluster-wide dynamic default, or else the active controller's static setting. The value
+// cannot differ between brokers.
 func (m Image) MinISR(t *Topic) int {
 	const name = "min.insync.replicas"
 	value, ok := find(t.Configs, name)
@@ -182,9 +181,9 @@ func (m Image) MinISR(t *Topic) int {
 	return max(1, int(n))
 }
 
-// EffectiveMinISR is how many in-sync replicas a partition must have, so that
-// what it is given is committed: no more than it has replicas, as in Kafka,
-// those not counted that a reassignment is bringing in, and at least one.
+// EffectiveMinISR returns the ISR size that a partition needs to commit records. As in
+// Kafka it is MinISR capped at the replication factor, which excludes replicas that a
+// reassignment is adding. It is at least 1.
 func (m Image) EffectiveMinISR(p *Partition) int {
 	t, ok := m.TopicByID(p.Topic)
 	if !ok {
@@ -193,15 +192,14 @@ func (m Image) EffectiveMinISR(p *Partition) int {
 	return max(1, min(m.MinISR(t), len(p.Replicas)-len(p.Adding)))
 }
 
-// BrokerConfig is one configuration that somebody set for a broker, or for
-// EveryBroker or OwnFile.
+// BrokerConfig returns one dynamic setting of a broker, of EveryBroker or of OwnFile.
 func (m Image) BrokerConfig(node NodeID, name string) (value string, ok bool) {
 	c, ok := get(m.brokerConfigs, brokerConfig{node: node, name: name})
 	return c.value, ok
 }
 
-// BrokerConfigs are the configurations that somebody set for a broker, or for
-// EveryBroker or OwnFile, by name.
+// BrokerConfigs returns the dynamic settings of a broker, of EveryBroker or of OwnFile,
+// sorted by name.
 func (m Image) BrokerConfigs(node NodeID) []Config {
 	var configs []Config
 	if m.brokerConfigs != nil {
@@ -215,40 +213,40 @@ func (m Image) BrokerConfigs(node NodeID) []Config {
 	return configs
 }
 
-// Broker finds a broker by its node's id.
+// Broker finds a registered broker by id.
 func (m Image) Broker(node NodeID) (*Broker, bool) { return get(m.brokers, &Broker{Node: node}) }
 
-// Brokers runs over all brokers by id.
+// Brokers iterates over the registered brokers, sorted by id.
 func (m Image) Brokers() iter.Seq[*Broker] { return all(m.brokers) }
 
-// BrokerCount is how many brokers there are.
+// BrokerCount returns the number of registered brokers.
 func (m Image) BrokerCount() int { return count(m.brokers) }
 
-// ChangedAt is an offset that an image must have so that it knows the broker as
-// it is here. It is not much later than the first such offset: of a broker that
-// came in a snapshot it is the snapshot's.
+// ChangedAt returns an offset from which an image includes this state of the broker. It
+// is the offset of the batch that last changed the broker, or that of the snapshot that
+// the broker was loaded from.
 func (r *RegisterBroker) ChangedAt() Offset { return r.at }
 
-// Active reports whether the broker may lead and be in sync: it is neither
-// fenced nor about to stop (KIP-841).
+// Active reports whether the broker may become leader or join an ISR: it is neither
+// fenced nor in controlled shutdown (KIP-841).
 func (r *RegisterBroker) Active() bool { return !r.Fenced && !r.InShutdown }
 
-// NextProducerID is the first producer id that was never given away.
+// NextProducerID returns the lowest producer id that has not been allocated.
 func (m Image) NextProducerID() record.ProducerID { return m.nextProducerID }
 
-// NextBrokerEpoch is the first broker epoch that was never given away.
+// NextBrokerEpoch returns the lowest broker epoch that has not been assigned.
 func (m Image) NextBrokerEpoch() BrokerEpoch { return m.nextEpoch }
 
-// Deleted reports whether a topic of that id existed and was deleted. Only
-// then may its logs be removed: an image that does not know a topic may be an
-// old one. It forgets all but the latest MaxDeleted.
+// Deleted reports whether id is among the last MaxDeleted topics that were deleted. A
+// broker may remove a topic's logs only then: an image that merely lacks the topic may be
+// stale.
 func (m Image) Deleted(id TopicID) bool {
 	_, ok := get(m.deletedIDs, id)
 	return ok
 }
 
-// Records returns records that make this image out of the zero Image, but for
-// its offset.
+// Records returns a snapshot: the records that rebuild this image, except for its offset,
+// from the zero Image.
 func (m Image) Records() []Record {
 	records := make([]Record, 0, 3+m.BrokerCount()+m.TopicCount()+m.PartitionCount()+count(m.brokerConfigs)+count(m.deleted))
 	if m.level != 0 {

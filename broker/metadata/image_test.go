@@ -14,8 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// dump is everything in an image, as text: the model that images are compared
-// by.
+// dump formats an image's whole contents, for comparing images.
 func dump(m Image) string {
 	var b strings.Builder
 	for _, r := range m.Records() {
@@ -33,8 +32,8 @@ func dump(m Image) string {
 	return b.String()
 }
 
-// An imageMachine applies records that fit, one batch at a time, and remembers
-// every image with what it was.
+// An imageMachine applies valid records one batch at a time, and remembers every image
+// with its contents.
 type imageMachine struct {
 	m      Image
 	before []Image
@@ -191,7 +190,7 @@ func (s *imageMachine) Allocate(t *rapid.T) {
 	s.apply(t, &ProducerIDs{record.ProducerID(s.ids)})
 }
 
-// Restored is what a node that was away for a while learns from a snapshot.
+// Restored checks the delta of a node that catches up from a snapshot.
 func (s *imageMachine) Restored(t *rapid.T) {
 	if len(s.before) == 0 {
 		t.Skip()
@@ -202,7 +201,7 @@ func (s *imageMachine) Restored(t *rapid.T) {
 	if err != nil || dump(next) != dump(s.m) || next.Hash() != s.m.Hash() || dump(old) != s.dumps[i] {
 		t.Fatalf("%v: %s", err, dump(next))
 	}
-	// What the delta does not name is the same before and after.
+	// Everything that the delta omits must be unchanged.
 	told := map[any]bool{}
 	for _, topic := range slices.Concat(d.Created, d.Deleted, d.Configured) {
 		told[topic.ID] = true
@@ -331,7 +330,7 @@ func TestImagesMatchTheirRecords(t *testing.T) {
 	})
 }
 
-func TestHashTellsContentsApart(t *testing.T) {
+func TestHashDistinguishesContents(t *testing.T) {
 	seen := map[uint64]string{}
 	see := func(what string, records ...Record) {
 		m, _, err := Apply(Image{}, 1, records)
@@ -371,7 +370,7 @@ func TestHashTellsContentsApart(t *testing.T) {
 	see("a replica that goes", topic, &removing)
 }
 
-func TestHashIsTheSameEverywhere(t *testing.T) {
+func TestHashIsStable(t *testing.T) {
 	m, _, err := Apply(Image{}, 1, []Record{
 		&RegisterBroker{Node: 1, Host: "h", Port: 9092}, &AddTopic{ID: TopicID{1}, Name: "t"},
 		&Partition{Topic: TopicID{1}, Replicas: []NodeID{1}, ISR: []NodeID{1}, Leader: 1}, &ProducerIDs{1000},
@@ -381,7 +380,7 @@ func TestHashIsTheSameEverywhere(t *testing.T) {
 	}
 }
 
-func TestContradictionsAreRefusedAndNamed(t *testing.T) {
+func TestInapplicableRecordsAreRejected(t *testing.T) {
 	id := TopicID{1}
 	base, _, err := Apply(Image{}, 1, []Record{
 		&RegisterBroker{Node: 1, Epoch: 3}, &AddTopic{ID: id, Name: "a.b"},
@@ -469,7 +468,7 @@ func TestMinISRComesFromTheTopicThenTheClusterThenTheFile(t *testing.T) {
 	}{
 		{&AddTopic{ID: id, Name: "t"}, 1},
 		{&ConfigureBroker{Node: OwnFile, Name: name, Value: "2"}, 2},
-		{&ConfigureBroker{Node: 1, Name: name, Value: "9"}, 2}, // one broker has no say
+		{&ConfigureBroker{Node: 1, Name: name, Value: "9"}, 2}, // a per-broker value is ignored
 		{&ConfigureBroker{Node: EveryBroker, Name: name, Value: " 3 "}, 3},
 		{&ConfigureTopic{Topic: id, Name: name, Value: "4"}, 4},
 		{&ConfigureTopic{Topic: id, Name: name, Value: "nonsense"}, 1},
@@ -486,8 +485,8 @@ func TestMinISRComesFromTheTopicThenTheClusterThenTheFile(t *testing.T) {
 			t.Fatalf("after %v: %d, want %d", s.r, got, s.want)
 		}
 	}
-	// It is no more than the replicas that are not only coming: KIP-966 bounds it
-	// so that a topic of one replica can be written to.
+	// The minimum is capped at the replicas that are not being added, so that a topic
+	// with one replica is writable (KIP-966).
 	for _, c := range []struct {
 		replicas, adding []NodeID
 		want             int
@@ -500,7 +499,7 @@ func TestMinISRComesFromTheTopicThenTheClusterThenTheFile(t *testing.T) {
 	}
 }
 
-func TestABrokerKnowsWhereItWasChanged(t *testing.T) {
+func TestBrokerChangedAt(t *testing.T) {
 	m, _, err := Apply(Image{}, 7, []Record{&RegisterBroker{Node: 1, Epoch: 3, Fenced: true}})
 	if err != nil {
 		t.Fatal(err)

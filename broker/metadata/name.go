@@ -7,23 +7,23 @@ import (
 	"unicode/utf16"
 )
 
-// MaxTopicName is the length of the longest topic name, in bytes. With a
-// partition number behind it, it still is a file name.
+// MaxTopicName is the maximum length of a topic name in bytes. It leaves room for a
+// partition number in a file name.
 const MaxTopicName = 249
 
-// Internal topics are written by brokers.
+// The internal topics, which coordinators write.
 const (
 	ConsumerOffsets  = "__consumer_offsets"
 	TransactionState = "__transaction_state"
 )
 
-// IsInternal reports whether a topic of that name is one that brokers write.
-// Clients are told so, and consumers that subscribe to a pattern leave it out.
+// IsInternal reports whether name is an internal topic. Metadata responses mark such
+// topics, and consumers exclude them from pattern subscriptions.
 func IsInternal(name string) bool { return name == ConsumerOffsets || name == TransactionState }
 
-// GroupPartition is the partition of __consumer_offsets, which has so many, that a group
-// belongs to. It is Kafka's: the absolute of the hash of a string in Java, which counts
-// in UTF-16.
+// GroupPartition returns the partition of __consumer_offsets that a group maps to, given
+// the topic's partition count. As in Kafka, it uses the absolute value of Java's
+// String.hashCode, which is computed over UTF-16 code units.
 func GroupPartition(group string, partitions int32) int32 {
 	h := int32(0)
 	for _, unit := range utf16.Encode([]rune(group)) {
@@ -35,8 +35,8 @@ func GroupPartition(group string, partitions int32) int32 {
 	return max(h, -h) % partitions
 }
 
-// ValidateTopicName returns an ErrInvalidTopic that says what is wrong with a
-// name. It cannot tell whether the name is taken.
+// ValidateTopicName returns an ErrInvalidTopic with the reason if name is illegal. It
+// does not check whether the name is in use.
 func ValidateTopicName(name string) error {
 	switch {
 	case name == "":
@@ -58,6 +58,6 @@ func nameByte(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '.' || c == '_' || c == '-'
 }
 
-// folded is what a name looks like where '.' and '_' cannot be told apart, as
-// in the names of metrics. No two topics of a cluster have the same.
+// folded replaces '.' with '_', as metric names do. No two topics of a cluster have the
+// same folded name.
 func folded(name string) string { return strings.ReplaceAll(name, ".", "_") }

@@ -43,11 +43,11 @@ func (m *Image) planMove(r *PlannedMove) error {
 	if _, ok := m.Partition(r.Topic, r.Index); !ok {
 		return ErrUnknownTopic
 	}
-	m.unplan(r.Topic, r.Index)
+	m.removePlannedMove(r.Topic, r.Index)
 	if len(r.Replicas) == 0 {
 		return nil
 	}
-	if err := (&Partition{Replicas: r.Replicas, Leader: NoNode}).valid(); err != nil {
+	if err := (&Partition{Replicas: r.Replicas, Leader: NoNode}).validate(); err != nil {
 		return err
 	}
 	m.plan.ReplaceOrInsert(keyed[PlannedMove]{keyOf(r.Topic, r.Index), r})
@@ -55,7 +55,7 @@ func (m *Image) planMove(r *PlannedMove) error {
 	return nil
 }
 
-func (m *Image) unplan(id TopicID, index int32) {
+func (m *Image) removePlannedMove(id TopicID, index int32) {
 	if old, ok := remove(m.plan, keyOf(id, index)); ok {
 		m.remove(old)
 	}

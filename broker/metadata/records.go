@@ -9,118 +9,120 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Offset is a position in the metadata log. It only grows, and not by ones.
+// Offset is a position in the metadata log. Successive images have increasing offsets,
+// with gaps.
 type Offset uint64
 
-// BrokerEpoch numbers the registrations of brokers; the cluster never gives
-// one twice. What was decided for one registration does not concern the next
-// (KIP-380).
+// BrokerEpoch identifies one registration of a broker and is never reused in a cluster.
+// It fences the requests and decisions of earlier registrations (KIP-380).
 type BrokerEpoch int64
 
-// PartitionEpoch counts the changes of one partition. Kafka: partition epoch,
-// zkVersion.
+// PartitionEpoch increases with every change of a partition. Kafka: partition epoch,
+// formerly zkVersion.
 type PartitionEpoch int32
 
-// IncarnationID names one run of a broker's process.
+// IncarnationID identifies one run of a broker process.
 type IncarnationID [16]byte
 
-// String is Kafka's form: 22 characters of URL-safe base64.
+// String formats the id as Kafka does, in 22 characters of URL-safe base64.
 func (id IncarnationID) String() string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
-// Record is one change of the cluster. Records never change once they are made.
+// Record is one immutable change of the cluster's metadata.
 //
-// They are modelled on KRaft's (KIP-631), but a Partition record always tells
-// all of a partition, and a topic's configuration at creation is in its Topic
-// record. No list of nodes in a record is empty and not nil.
+// The records are modelled on KRaft's (KIP-631), with two differences: a Partition record
+// always holds the complete state of a partition, and AddTopic includes the topic's
+// initial configs. An empty list of nodes in a record is always nil.
 type Record interface {
 	kind() kind
 	encode(b []byte) []byte
 	fmt.Stringer
 }
 
-// Config is one configuration somebody set.
+// Config is a setting's name and the value that was set for it.
 type Config struct{ Name, Value string }
 
 type (
-	// RegisterBroker says a broker's process has joined. It takes the place of
-	// what the same node registered before. With the epoch and the incarnation
-	// that are registered it amends the registration.
+	// RegisterBroker registers a broker process and replaces the node's earlier
+	// registration. If its epoch and incarnation are those already registered, it amends
+	// that registration.
 	RegisterBroker struct {
 		Node        NodeID
 		Incarnation IncarnationID
-		Epoch       BrokerEpoch // greater than that of every broker before
+		Epoch       BrokerEpoch // greater than the epoch of every earlier registration
 		Host        string
 		Port        int32
 		Rack        string // empty if it has none
-		PeerHost    string // where other nodes reach it; empty if there are none
+		PeerHost    string // the address for other nodes; empty if there are no other nodes
 		PeerPort    int32
-		Directory   [16]byte // its data directory's; zero if it is not told
+		Directory   [16]byte // the id of its data directory; zero if not reported
 		Fenced      bool     // may not lead, and is in no ISR
-		InShutdown  bool     // is handing over what it leads, to stop
+		InShutdown  bool     // is in controlled shutdown
 		DiskFull    bool     // has no space for produced records; needs LevelCleanup
 
-		at Offset // of the latest record about it, in an image; not written
+		at Offset // see ChangedAt; set by Apply and not encoded
 	}
 
-	// BrokerChange says what has become of one registration. Kafka:
+	// BrokerChange updates the state of a registration. Kafka:
 	// BrokerRegistrationChangeRecord (KIP-841).
 	BrokerChange struct {
 		Node       NodeID
-		Epoch      BrokerEpoch // which is not changed
+		Epoch      BrokerEpoch // identifies the registration
 		Fenced     bool
 		InShutdown bool
 	}
 
-	// UnregisterBroker says a broker has left for good.
+	// UnregisterBroker removes a broker's registration.
 	UnregisterBroker struct{ Node NodeID }
 
-	// AddTopic makes a topic without partitions.
+	// AddTopic creates a topic without partitions.
 	AddTopic struct {
 		ID      TopicID
 		Name    string
-		Configs []Config // by name, no name twice
+		Configs []Config // sorted by name, without duplicates
 	}
 
-	// RemoveTopic ends a topic and its partitions. Its id is not used again.
+	// RemoveTopic deletes a topic and its partitions. Its id is never reused.
 	RemoveTopic struct{ ID TopicID }
 
-	// Partition is one partition as it is from now on. It is the next partition
-	// of its topic, or one that exists. Its fields are ordered to leave no padding.
+	// Partition is the complete state of a partition. The record either replaces an
+	// existing partition or adds the topic's next index. The fields are ordered to avoid
+	// padding.
 	Partition struct {
 		Topic TopicID
 		Index int32
-		// UncleanEpoch is the leader epoch of the latest unclean election, or 0. Committed
-		// records of earlier epochs may have been given up. It needs LevelRecovery.
+		// UncleanEpoch is the leader epoch of the latest unclean election, or 0.
+		// Committed records of earlier epochs may have been lost. It needs LevelRecovery.
 		UncleanEpoch record.LeaderEpoch
-		Replicas     []NodeID // in order of preference; no node twice
+		Replicas     []NodeID // in order of preference, without duplicates
 		ISR          []NodeID // a subset of Replicas
 		Leader       NodeID   // in ISR, or NoNode
 		LeaderEpoch  record.LeaderEpoch
 		Epoch        PartitionEpoch
-		// Recovering says the leader was elected out of neither ISR nor ELR, and
-		// has not said since that it has come to terms with that (KIP-704). Then
-		// ISR is the leader alone.
+		// Recovering means that the leader came from neither the ISR nor the ELR, and has
+		// not yet reported that it has recovered (KIP-704). While it is set, the ISR
+		// holds at most the leader.
 		Recovering bool
 
-		// ELR are the replicas that left the ISR after it was smaller than the
-		// minimum, and so have everything that was committed: any of them may
-		// lead when the ISR is empty (KIP-966). A subset of Replicas; disjoint
-		// from ISR.
+		// ELR holds the eligible leader replicas (KIP-966). Their removal left the ISR
+		// below the minimum, so nothing has been committed without them, and they may be
+		// elected when the ISR is empty. ELR is a subset of Replicas and disjoint from
+		// ISR.
 		ELR []NodeID
-		// LastKnownELR is the leader that there was before there was none, if
-		// there is none. Kafka's list has the same name, and at most one node.
+		// LastKnownELR holds the last leader of a leaderless partition, or its last ELR
+		// if that leader's log is lost. It is empty while the partition has a leader.
+		// The name is Kafka's, whose list has at most one node.
 		LastKnownELR []NodeID
-		// Adding and Removing are the replicas that a reassignment that is under
-		// way brings in and takes out (KIP-455). Subsets of Replicas. One that is
-		// in both was being brought in by a reassignment that was given up, and
-		// has not gone yet.
+		// Adding and Removing are the replicas that a reassignment in progress adds and
+		// removes (KIP-455). Both are subsets of Replicas. A replica that is in both was
+		// added by a reassignment that has been cancelled or replaced, and awaits
+		// removal.
 		Adding, Removing []NodeID
 		// Restarted are the members of ELR whose process has restarted since they were in
 		// sync, so that their files may have lost records. It needs LevelRecovery.
 		Restarted []NodeID
 	}
 
-	// ConfigureTopic sets one configuration of a topic, or, if Unset, removes it.
+	// ConfigureTopic sets one config of a topic, or removes it if Unset is true.
 	ConfigureTopic struct {
 		Topic TopicID
 		Name  string
@@ -128,8 +130,8 @@ type (
 		Unset bool
 	}
 
-	// ConfigureBroker sets one configuration of a broker, or, if Unset, removes
-	// it. Node is that broker, EveryBroker for the default of all, or OwnFile.
+	// ConfigureBroker sets one dynamic broker config, or removes it if Unset is true.
+	// Node is a broker id, EveryBroker or OwnFile.
 	ConfigureBroker struct {
 		Node  NodeID
 		Name  string
@@ -137,15 +139,15 @@ type (
 		Unset bool
 	}
 
-	// ProducerIDs says all producer ids below Next are given away.
+	// ProducerIDs records that all producer ids below Next are allocated.
 	ProducerIDs struct{ Next record.ProducerID }
 
-	// DeletedTopic says a topic of that id existed. It is written into
-	// snapshots only, where there is no RemoveTopic.
+	// DeletedTopic records the id of a deleted topic. It occurs only in snapshots, which
+	// have no RemoveTopic records.
 	DeletedTopic struct{ ID TopicID }
 
-	// BrokerEpochs says all broker epochs below Next are given away. It is
-	// written into snapshots only.
+	// BrokerEpochs records that all broker epochs below Next have been assigned. It
+	// occurs only in snapshots.
 	BrokerEpochs struct{ Next BrokerEpoch }
 
 	// SetFeatureLevel raises the cluster's feature level. It precedes every record
@@ -153,18 +155,17 @@ type (
 	SetFeatureLevel struct{ Level FeatureLevel }
 )
 
-// What a ConfigureBroker names instead of a broker.
+// The special values of ConfigureBroker.Node.
 const (
-	// EveryBroker is for the default of all brokers.
+	// EveryBroker holds the cluster-wide dynamic defaults.
 	EveryBroker NodeID = -1
-	// OwnFile is for what the configuration that the active controller was
-	// started with says, where all nodes must have one opinion. Everything else
-	// comes before it.
+	// OwnFile holds those values of the active controller's static configuration that all
+	// nodes must agree on. Every dynamic setting takes precedence over them.
 	OwnFile NodeID = -2
 )
 
-// kind is a record's type as encoded. Numbers are never used again for
-// something else; a record whose fields change gets a number of its own.
+// kind is the encoded type of a record. Numbers are never reused, and a record whose
+// fields change gets a new number.
 type kind uint8
 
 const (

@@ -2,15 +2,15 @@ package metadata
 
 import "slices"
 
-// Restore returns the image that a snapshot's records come to, at offset, and
-// what is different in it from m, whose place it takes and which is an earlier
-// one of the same history. Its cost grows with both images.
+// Restore builds the image of a snapshot at offset. It also returns the changes from m,
+// an earlier image of the same log that the snapshot replaces. Its cost is proportional
+// to the size of both images.
 func Restore(m Image, offset Offset, records []Record) (Image, Delta, error) {
 	next, _, err := Apply(Image{}, offset, records)
 	if err != nil {
 		return Image{}, Delta{}, err
 	}
-	// What went is not in the records.
+	// A snapshot has no records for removals, so synthesize them for the delta.
 	changed := slices.Clone(records)
 	for t := range m.Topics() {
 		if _, ok := next.TopicByID(t.ID); !ok {
@@ -25,8 +25,8 @@ func Restore(m Image, offset Offset, records []Record) (Image, Delta, error) {
 	for c := range all(m.brokerConfigs) {
 		changed = append(changed, &ConfigureBroker{Node: c.node})
 	}
-	d := difference(m, next, changed)
-	// And much of what is in them is as it was.
+	d := computeDelta(m, next, changed)
+	// A snapshot also repeats everything that is unchanged.
 	d.Partitions = slices.DeleteFunc(d.Partitions, func(p *Partition) bool {
 		old, ok := m.Partition(p.Topic, p.Index)
 		return ok && old.Epoch == p.Epoch

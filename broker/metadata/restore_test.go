@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-func TestRestoreTellsWhatIsDifferent(t *testing.T) {
+func TestRestoreReportsTheDelta(t *testing.T) {
 	id := func(b byte) TopicID { return TopicID{15: b} }
 	apply := func(m Image, at Offset, records ...Record) Image {
 		t.Helper()

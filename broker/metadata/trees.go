@@ -45,8 +45,9 @@ type namedTopic struct {
 	topic *Topic
 }
 
-// replica is a partition under the id of a node that has a replica of it. It has
-// the fields of treeKey instead of one, whose padding would make it a third larger.
+// replica is an entry of Image.hosted: a partition key under the id of a node that hosts
+// it. It repeats the fields of treeKey, because embedding one would add a third in
+// padding.
 type replica struct {
 	high, low uint64
 	index     int32
