@@ -11,17 +11,17 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// adminMachine asks a controller for whatever an operator may ask for, while
-// brokers come and go and replicas fall behind and catch up.
+// adminMachine sends random admin requests to a controller while brokers are fenced and
+// unfenced and replicas leave and join ISRs.
 type adminMachine struct {
 	c    *Controller
 	m    metadata.Image
 	rng  *rand.Rand
-	want map[partitionName][]metadata.NodeID // replicas that were asked for last
-	// before are the replicas that a cancel gives back: those there were when
-	// nothing was under way.
+	want map[partitionName][]metadata.NodeID // the most recently requested replicas
+	// before holds the original replicas, which a cancellation restores.
 	before map[partitionName][]metadata.NodeID
-	// join has caught up, and fenced was fenced, just now.
+	// join is the replica that has just caught up, and fenced the broker that was just
+	// fenced.
 	join, fenced metadata.NodeID
 }
 
@@ -134,7 +134,7 @@ func (s *adminMachine) grow(t *rapid.T) {
 	first, _ := s.m.Partition(topic.ID, 0)
 	req := kmsg.NewPtrCreatePartitionsRequest()
 	req.Topics = append(req.Topics, kmsg.CreatePartitionsRequestTopic{Topic: topic.Name, Count: topic.Partitions + rapid.Int32Range(0, 3).Draw(t, "more")})
-	replicas := len(goal(first))
+	replicas := len(targetReplicas(first))
 	if s.decide(t, req).(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode != 0 {
 		return
 	}
@@ -218,7 +218,7 @@ func (s *adminMachine) reassign(t *rapid.T) {
 func (s *adminMachine) cancel(t *rapid.T) {
 	topic, p := s.drawPartition(t)
 	name := partitionName{topic.Name, p.Index}
-	before := ordered(p.Replicas, s.before[name])
+	before := intersect(p.Replicas, s.before[name])
 	switch code := s.alter(t, topic, p, nil); {
 	case code == 0 && p.Reassigning():
 		s.want[name] = before
@@ -278,7 +278,7 @@ func (s *adminMachine) heartbeat(t *rapid.T, b *metadata.Broker, stop bool) {
 	s.fenced = metadata.NoNode
 }
 
-// stop says that a broker wants to shut down.
+// stop begins a broker's controlled shutdown.
 func (s *adminMachine) stop(t *rapid.T) {
 	b, ok := s.m.Broker(metadata.NodeID(rapid.IntRange(0, 5).Draw(t, "broker")))
 	if !ok {
@@ -309,7 +309,7 @@ func (s *adminMachine) fallBehind(t *rapid.T) {
 	s.alterISR(t, p, without(p.ISR, []metadata.NodeID{n}))
 }
 
-// alterISR has a partition's leader ask for another ISR.
+// alterISR sends an ISR change from the partition's leader.
 func (s *adminMachine) alterISR(t *rapid.T, p *metadata.Partition, isr []metadata.NodeID) {
 	leader, _ := s.m.Broker(p.Leader)
 	asked := kmsg.AlterPartitionRequestTopicPartition{Partition: p.Index, LeaderEpoch: int32(p.LeaderEpoch), PartitionEpoch: int32(p.Epoch)}
@@ -326,11 +326,10 @@ func (s *adminMachine) alterISR(t *rapid.T, p *metadata.Partition, isr []metadat
 	}
 }
 
-// handOver ends a reassignment that waits only for what its former leader may
-// still be doing.
+// handOver completes a reassignment that waits only for its former leader's lease.
 func (s *adminMachine) handOver(t *rapid.T) {
 	_, p := s.drawPartition(t)
-	if _, ok := complete(*p); !ok || slices.Contains(p.Removing, p.Leader) {
+	if _, ok := completeReassignment(*p); !ok || slices.Contains(p.Removing, p.Leader) {
 		t.SkipNow()
 	}
 	s.apply(t, s.c.Finish(s.m, []*metadata.Partition{p}).Records)
@@ -339,7 +338,7 @@ func (s *adminMachine) handOver(t *rapid.T) {
 	}
 }
 
-// rebalance is what the controller does by itself.
+// rebalance runs the controller's periodic elections.
 func (s *adminMachine) rebalance(t *rapid.T) {
 	s.apply(t, s.c.Mend(s.m).Records)
 	res, _ := s.c.Rebalance(s.m)
@@ -353,8 +352,7 @@ func (s *adminMachine) rebalance(t *rapid.T) {
 	}
 }
 
-// checkChange holds one change of a partition against what is always true of
-// them.
+// checkChange asserts the invariants of one partition change.
 func (s *adminMachine) checkChange(t *rapid.T, before metadata.Image, old, p *metadata.Partition) {
 	cancelled := len(p.Replicas) == len(origin(old)) && len(without(p.Replicas, origin(old))) == 0
 	if old.Reassigning() && !p.Reassigning() && !cancelled && len(without(p.Replicas, p.ISR)) > 0 {
@@ -373,12 +371,12 @@ func (s *adminMachine) checkChange(t *rapid.T, before metadata.Image, old, p *me
 	}
 }
 
-// check holds the image against what is always true.
+// check asserts the invariants of the image.
 func (s *adminMachine) check(t *rapid.T) {
 	for topic := range s.m.Topics() {
 		for p := range s.m.Partitions(topic.ID) {
 			name := partitionName{topic.Name, p.Index}
-			if want := s.want[name]; !slices.Equal(goal(p), want) {
+			if want := s.want[name]; !slices.Equal(targetReplicas(p), want) {
 				t.Fatalf("%v is to have %v", p, want)
 			}
 			if !p.Reassigning() {
@@ -410,8 +408,9 @@ func (s *adminMachine) check(t *rapid.T) {
 	}
 }
 
-// end has everybody live and catch up, and time pass: then every partition has the
-// replicas that were asked for last, or, if that was cancelled, those from before.
+// end unfences all brokers, lets all replicas catch up and lets leases expire. Every
+// partition must then have the replicas that were last requested, or its original ones
+// after a cancellation.
 func (s *adminMachine) end(t *rapid.T) {
 	for n := range metadata.NodeID(6) {
 		if b, ok := s.m.Broker(n); ok && b.Fenced {

@@ -15,7 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// adminStory is the part of a story that is about a cluster of several.
+// adminStory runs the script commands for a cluster of several brokers.
 type adminStory struct {
 	t   *testing.T
 	c   *Controller
@@ -23,10 +23,11 @@ type adminStory struct {
 	rng *rand.Rand
 	b   strings.Builder
 	d   *datadriven.TestData
-	v   int16 // of the request; -1 for its newest
+	v   int16 // the request version; -1 for the newest
 }
 
-// tell tells one command, if it is one of these, and returns what came of it.
+// tell runs one command and returns its records and output, or false if the command is
+// not an admin command.
 func (s *adminStory) tell(lines []string) (records []metadata.Record, out string, ok bool) {
 	switch s.d.Cmd {
 	case "brokers": // as they are from now on; one a line: node [rack] [fenced] [stops]
@@ -70,7 +71,7 @@ func (s *adminStory) decide(req kmsg.Request) Result {
 	return r
 }
 
-// say writes one line of an answer.
+// say writes one line of a response.
 func (s *adminStory) say(code int16, message *string, format string, args ...any) {
 	fmt.Fprintf(&s.b, format, args...)
 	fmt.Fprintf(&s.b, " error=%d", code)
@@ -141,7 +142,7 @@ func (s *adminStory) show(lines []string) {
 	for _, l := range lines {
 		if t, ok := s.m.Topic(l); ok {
 			for p := range s.m.Partitions(t.ID) {
-				fmt.Fprintln(&s.b, shortly(p))
+				fmt.Fprintln(&s.b, formatPartition(p))
 			}
 			fmt.Fprintln(&s.b, t.Name, t.Configs)
 			continue
@@ -150,8 +151,8 @@ func (s *adminStory) show(lines []string) {
 	}
 }
 
-// shortly is a partition on a line, without what is empty.
-func shortly(p *metadata.Partition) string {
+// formatPartition prints a partition on one line, omitting empty fields.
+func formatPartition(p *metadata.Partition) string {
 	_, s, _ := strings.Cut(p.String(), "index=")
 	return s
 }

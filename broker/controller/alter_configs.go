@@ -16,51 +16,49 @@ import (
 // AlterConfigs and IncrementalAlterConfigs
 //
 // Behavior:
-//   - Topics, groups and brokers can be altered, and the broker without a name
-//     stands for all of them (KIP-226). The node that receives a request alters
-//     its logger itself. Client metrics subscriptions (KIP-714) are rejected,
-//     since pawl collects no client metrics.
-//   - Resources are changed or refused one by one, each as a whole. One that
-//     occurs twice is refused each time, with INVALID_REQUEST, and so is one in
-//     which a name occurs twice, or has no value where it needs one.
-//   - AlterConfigs takes the place of everything that is set for a resource.
-//     IncrementalAlterConfigs (KIP-339) sets, deletes, or adds to and takes from
-//     a list, beginning from its default if nothing is set. Names that do not
-//     exist can be deleted.
-//   - What a topic may not have is INVALID_CONFIG. What a broker may not have,
-//     or cannot change while it runs, is INVALID_REQUEST, as in Kafka.
-//   - A topic that does not exist is UNKNOWN_TOPIC_OR_PARTITION, a broker
-//     BROKER_ID_NOT_REGISTERED; any broker's configuration can be changed
-//     through any other.
-//   - min.insync.replicas is the topics' or all brokers', and for one broker
-//     INVALID_CONFIG: the controller acts on it (KIP-966). Where it becomes no
-//     more than the replicas that are in sync, those that left the ISR before
-//     may not lead any more, because they will lack what is committed from then
-//     on.
-//   - With validate-only all is decided and nothing recorded.
+//   - Topics, groups and brokers can be altered. An empty broker name selects the
+//     cluster-wide default (KIP-226). A node's logger is altered by the node that
+//     receives the request. Client metrics subscriptions (KIP-714) are rejected, since
+//     pawl collects no client metrics.
+//   - Each resource succeeds or fails on its own, atomically. INVALID_REQUEST is returned
+//     for every occurrence of a repeated resource, and for a resource with a repeated
+//     config name or a missing value.
+//   - AlterConfigs replaces all overrides of a resource. IncrementalAlterConfigs
+//     (KIP-339) sets, deletes, appends to or subtracts from a config. A list without an
+//     override starts from its default. Deleting an unknown name succeeds.
+//   - An invalid topic config is INVALID_CONFIG. An invalid or read-only broker config is
+//     INVALID_REQUEST, as in Kafka.
+//   - An unknown topic is UNKNOWN_TOPIC_OR_PARTITION, and an unknown broker
+//     BROKER_ID_NOT_REGISTERED. Any broker accepts changes for any other.
+//   - min.insync.replicas can be set per topic or cluster-wide, because the controller
+//     acts on it (KIP-966). Setting it per broker is INVALID_CONFIG. Lowering it to the
+//     ISR size or below clears a partition's ELR, whose members will lack the records
+//     that are committed from then on.
+//   - With validate-only the response is the same, but there are no records.
 
 func init() { handle((*Controller).AlterConfigs) }
 
-// AlterConfigs decides about the whole configuration of resources.
+// AlterConfigs handles an AlterConfigs request, which replaces the overrides of
+// resources.
 func (c *Controller) AlterConfigs(m metadata.Image, req *kmsg.AlterConfigsRequest) Result {
 	resp := kmsg.NewPtrAlterConfigsResponse()
 	resp.Version = req.Version
 	resp.Resources = []kmsg.AlterConfigsResponseResource{}
-	times := map[resource]int{}
+	occurrences := map[resource]int{}
 	for i := range req.Resources {
-		times[resource{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
+		occurrences[resource{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
 	}
 	d := c.draft(m)
 	for i := range req.Resources {
-		asked := &req.Resources[i]
-		r := resource{asked.ResourceType, asked.ResourceName}
-		ops := make([]configOp, len(asked.Configs))
-		for j := range asked.Configs {
-			ops[j] = configOp{asked.Configs[j].Name, kmsg.IncrementalAlterConfigOpSet, asked.Configs[j].Value}
+		entry := &req.Resources[i]
+		r := resource{entry.ResourceType, entry.ResourceName}
+		ops := make([]configOp, len(entry.Configs))
+		for j := range entry.Configs {
+			ops[j] = configOp{entry.Configs[j].Name, kmsg.IncrementalAlterConfigOpSet, entry.Configs[j].Value}
 		}
-		err := d.alter(r, times[r], ops, true)
+		err := d.alterResource(r, occurrences[r], ops, true)
 		dr := kmsg.NewAlterConfigsResponseResource()
-		dr.ResourceType, dr.ResourceName = asked.ResourceType, asked.ResourceName
+		dr.ResourceType, dr.ResourceName = entry.ResourceType, entry.ResourceName
 		dr.ErrorCode, dr.ErrorMessage = wire.Code(err), wire.Message(err)
 		resp.Resources = append(resp.Resources, dr)
 	}
@@ -72,23 +70,23 @@ func (c *Controller) AlterConfigs(m metadata.Image, req *kmsg.AlterConfigsReques
 
 func init() { handle((*Controller).IncrementalAlterConfigs) }
 
-// IncrementalAlterConfigs decides about changes of the configuration of
-// resources.
+// IncrementalAlterConfigs handles an IncrementalAlterConfigs request, which changes
+// individual configs of resources.
 func (c *Controller) IncrementalAlterConfigs(m metadata.Image, req *kmsg.IncrementalAlterConfigsRequest) Result {
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	resp.Version = req.Version
 	resp.Resources = []kmsg.IncrementalAlterConfigsResponseResource{}
-	times := map[resource]int{}
+	occurrences := map[resource]int{}
 	for i := range req.Resources {
-		times[resource{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
+		occurrences[resource{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
 	}
 	d := c.draft(m)
 	for i := range req.Resources {
-		asked := &req.Resources[i]
-		r := resource{asked.ResourceType, asked.ResourceName}
-		err := d.alter(r, times[r], incrementalOps(asked), false)
+		entry := &req.Resources[i]
+		r := resource{entry.ResourceType, entry.ResourceName}
+		err := d.alterResource(r, occurrences[r], incrementalOps(entry), false)
 		dr := kmsg.NewIncrementalAlterConfigsResponseResource()
-		dr.ResourceType, dr.ResourceName = asked.ResourceType, asked.ResourceName
+		dr.ResourceType, dr.ResourceName = entry.ResourceType, entry.ResourceName
 		dr.ErrorCode, dr.ErrorMessage = wire.Code(err), wire.Message(err)
 		resp.Resources = append(resp.Resources, dr)
 	}
@@ -98,41 +96,41 @@ func (c *Controller) IncrementalAlterConfigs(m metadata.Image, req *kmsg.Increme
 	return Result{Records: d.records, Response: resp}
 }
 
-// resource is what has a configuration.
+// resource identifies a config resource, such as a topic or broker.
 type resource struct {
 	kind kmsg.ConfigResourceType
 	name string
 }
 
-// alter decides about one resource, which is in the request so many times.
-// What is set and not named goes if ops are all there is to be.
-func (d *draft) alter(r resource, times int, ops []configOp, all bool) error {
-	if times > 1 {
-		return fmt.Errorf("%w: the resource occurs %d times in the request", metadata.ErrInvalidRequest, times)
+// alterResource applies ops to one resource, which has the given number of occurrences in
+// the request. With replaceAll, overrides that ops do not name are removed.
+func (d *draft) alterResource(r resource, occurrences int, ops []configOp, replaceAll bool) error {
+	if occurrences > 1 {
+		return fmt.Errorf("%w: the resource occurs %d times in the request", metadata.ErrInvalidRequest, occurrences)
 	}
 	if err := checkOps(ops); err != nil {
 		return err
 	}
 	switch r.kind {
 	case kmsg.ConfigResourceTypeTopic:
-		return d.alterTopic(r.name, ops, all)
+		return d.alterTopic(r.name, ops, replaceAll)
 	case kmsg.ConfigResourceTypeBroker:
-		return d.alterBroker(r.name, ops, all)
+		return d.alterBroker(r.name, ops, replaceAll)
 	case kmsg.ConfigResourceTypeGroupConfig:
-		return d.alterGroup(r.name, ops, all)
+		return d.alterGroup(r.name, ops, replaceAll)
 	case kmsg.ConfigResourceTypeClientMetrics:
 		return alterClientMetrics(r.name, ops)
 	}
 	return fmt.Errorf("%w: configs of resource type %d cannot be altered", metadata.ErrInvalidRequest, r.kind)
 }
 
-func (d *draft) alterTopic(name string, ops []configOp, all bool) error {
+func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	t, found := d.image.Topic(name)
-	var was []metadata.Config
+	var before []metadata.Config
 	if found {
-		was = t.Configs
+		before = t.Configs
 	}
-	is, err := changed(was, ops, all, metadata.TopicConfigs())
+	after, err := applyConfigOps(before, ops, replaceAll, metadata.TopicConfigs())
 	if err != nil {
 		return err
 	}
@@ -142,23 +140,23 @@ func (d *draft) alterTopic(name string, ops []configOp, all bool) error {
 	if err := metadata.ValidateTopicName(name); err != nil {
 		return err
 	}
-	if _, err := metadata.ValidateTopicConfigs(is, d.broker()); err != nil {
+	if _, err := metadata.ValidateTopicConfigs(after, d.broker()); err != nil {
 		return err
 	}
 	if !found {
 		return fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, name)
 	}
-	if err := checkCleanupPolicy(name, was, is); err != nil {
+	if err := checkCleanupPolicy(name, before, after); err != nil {
 		return err
 	}
 	var records []metadata.Record
-	diff(was, is, func(c metadata.Config, unset bool) {
+	diff(before, after, func(c metadata.Config, unset bool) {
 		records = append(records, &metadata.ConfigureTopic{Topic: t.ID, Name: c.Name, Value: c.Value, Unset: unset})
 	})
-	return d.configure(records, func(next metadata.Image) []metadata.Record { return unelectable(next, t.ID) })
+	return d.configure(records, func(next metadata.Image) []metadata.Record { return clearELRs(next, t.ID) })
 }
 
-func (d *draft) alterBroker(name string, ops []configOp, all bool) error {
+func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error {
 	node := metadata.EveryBroker
 	if name != "" {
 		n, err := strconv.ParseInt(name, 10, 32)
@@ -167,13 +165,13 @@ func (d *draft) alterBroker(name string, ops []configOp, all bool) error {
 		}
 		node = metadata.NodeID(n)
 	}
-	was := slices.DeleteFunc(d.image.BrokerConfigs(node), setByNode)
-	is, err := changed(was, ops, all, metadata.BrokerConfigs())
+	before := slices.DeleteFunc(d.image.BrokerConfigs(node), setByNode)
+	after, err := applyConfigOps(before, ops, replaceAll, metadata.BrokerConfigs())
 	if err != nil {
 		return err
 	}
 	var records []metadata.Record
-	diff(was, is, func(c metadata.Config, unset bool) {
+	diff(before, after, func(c metadata.Config, unset bool) {
 		if !unset && err == nil {
 			err = cmp.Or(metadata.ValidateDynamic(node, c), d.image.CheckBrokerConfigLevel(c.Name),
 				checkPlacementConfig(d.image, node, c.Name), checkAlertConfig(d.image, node, c.Name))
@@ -193,7 +191,7 @@ func (d *draft) alterBroker(name string, ops []configOp, all bool) error {
 		var more []metadata.Record
 		for t := range next.Topics() {
 			if next.MinISR(t) < d.image.MinISR(t) {
-				more = append(more, unelectable(next, t.ID)...)
+				more = append(more, clearELRs(next, t.ID)...)
 			}
 		}
 		return more
@@ -212,9 +210,9 @@ func checkAlertConfig(m metadata.Image, node metadata.NodeID, name string) error
 	return nil
 }
 
-// configure adds records that change a configuration, and what follows from it
-// at once.
-func (d *draft) configure(records []metadata.Record, follows func(next metadata.Image) []metadata.Record) error {
+// configure adds config records to the draft, together with the records that consequences
+// derives from the resulting image.
+func (d *draft) configure(records []metadata.Record, consequences func(next metadata.Image) []metadata.Record) error {
 	if len(records) == 0 {
 		return nil
 	}
@@ -222,12 +220,12 @@ func (d *draft) configure(records []metadata.Record, follows func(next metadata.
 	if err != nil {
 		return err
 	}
-	return d.add(append(records, follows(next)...)...)
+	return d.add(append(records, consequences(next)...)...)
 }
 
-// unelectable returns records that end the ELR of those partitions of a topic
-// that have, in m, enough replicas in sync.
-func unelectable(m metadata.Image, topic metadata.TopicID) []metadata.Record {
+// clearELRs returns records that clear the ELR of each partition of the topic whose ISR
+// meets the minimum size in m.
+func clearELRs(m metadata.Image, topic metadata.TopicID) []metadata.Record {
 	var records []metadata.Record
 	for p := range m.Partitions(topic) {
 		if len(p.ELR) > 0 && len(p.ISR) >= m.EffectiveMinISR(p) {

@@ -14,34 +14,34 @@ import (
 // AlterPartition
 //
 // Behavior:
-//   - A broker that is not registered under that epoch is STALE_BROKER_EPOCH, as
-//     a whole. All else is decided partition by partition; one that is named
-//     twice is refused the second time, with INVALID_REQUEST.
-//   - An epoch that is ahead of the controller's is NOT_CONTROLLER: another node
-//     may be by now. An older leader epoch is FENCED_LEADER_EPOCH, an older
+//   - If the sender is not registered with the request's broker epoch, the whole request
+//     fails with STALE_BROKER_EPOCH. Otherwise each partition succeeds or fails on its
+//     own. A partition's second occurrence is INVALID_REQUEST.
+//   - An epoch newer than the controller's is NOT_CONTROLLER, since another controller
+//     may have taken over. An older leader epoch is FENCED_LEADER_EPOCH, and an older
 //     partition epoch INVALID_UPDATE_VERSION.
-//   - Only the leader may ask, only for an ISR with itself in it, of replicas:
-//     INVALID_REQUEST. A leader that recovers from an unclean election is in
-//     sync with nobody until it has recovered (KIP-704).
-//   - The brokers of the ISR must be registered under the epochs that their
-//     fetches had, and not be fenced (KIP-903): INELIGIBLE_REPLICA. One that
-//     wants to stop may stay, but not join (KIP-841).
-//   - An ISR that is so already is granted too, and outdates what the leader asked
-//     for before and has no answer to: it may still be on its way.
-//   - If this ends a reassignment, and takes the leader out of the replicas, it
-//     is done and the answer is NEW_LEADER_ELECTED. The same holds if a leader
-//     with a full disk adds a replica that has space.
+//   - The sender must be the leader, and the ISR must contain it and only replicas. A
+//     leader that is recovering from an unclean election must be alone in the ISR
+//     (KIP-704). Otherwise the error is INVALID_REQUEST.
+//   - Every ISR member must be unfenced and registered with the broker epoch that the
+//     leader gives (KIP-903), or the error is INELIGIBLE_REPLICA. A broker in controlled
+//     shutdown may stay in the ISR but not join it (KIP-841).
+//   - An unchanged ISR is accepted too and bumps the partition epoch. That fences the
+//     leader's earlier requests, which may still be in flight.
+//   - If the change completes a reassignment that removes the leader, it is applied and
+//     the error is NEW_LEADER_ELECTED. The same holds if a leader with a full disk adds a
+//     replica that has space.
 //
 // Versions:
-//   - v2 names topics by id, and has INELIGIBLE_REPLICA, which was
-//     OPERATION_NOT_ATTEMPTED, and NEW_LEADER_ELECTED, which was
-//     FENCED_LEADER_EPOCH. v3 has the brokers' epochs (KIP-903).
+//   - v2 identifies topics by id. It adds INELIGIBLE_REPLICA, formerly
+//     OPERATION_NOT_ATTEMPTED, and NEW_LEADER_ELECTED, formerly FENCED_LEADER_EPOCH.
+//   - v3 adds the broker epochs of the ISR members (KIP-903).
 //
 // Source: KIP-497.
 
 func init() { handle((*Controller).AlterPartition) }
 
-// AlterPartition decides about ISRs that leaders ask for.
+// AlterPartition handles the ISR changes that a leader proposes.
 func (c *Controller) AlterPartition(m metadata.Image, req *kmsg.AlterPartitionRequest) Result {
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	resp.Version = req.Version
@@ -53,12 +53,12 @@ func (c *Controller) AlterPartition(m metadata.Image, req *kmsg.AlterPartitionRe
 	}
 	seen := map[*metadata.Partition]bool{}
 	for i := range req.Topics {
-		asked := &req.Topics[i]
+		entry := &req.Topics[i]
 		t := kmsg.NewAlterPartitionResponseTopic()
-		t.Topic, t.TopidID = asked.Topic, asked.TopicID
-		for j := range asked.Partitions {
-			a := alteration{req: req, asked: &asked.Partitions[j]}
-			p, err := a.find(m, asked)
+		t.Topic, t.TopidID = entry.Topic, entry.TopicID
+		for j := range entry.Partitions {
+			a := isrRequest{req: req, entry: &entry.Partitions[j]}
+			p, err := a.find(m, entry)
 			if err == nil && seen[p] {
 				err = fmt.Errorf("%w: duplicate partition in the request", metadata.ErrInvalidRequest)
 			}
@@ -66,63 +66,62 @@ func (c *Controller) AlterPartition(m metadata.Image, req *kmsg.AlterPartitionRe
 				seen[p] = true
 				p, err = s.alterISR(p, &a)
 			}
-			t.Partitions = append(t.Partitions, altered(a.asked.Partition, p, err))
+			t.Partitions = append(t.Partitions, alterPartitionResult(a.entry.Partition, p, err))
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
 	return s.result(resp)
 }
 
-// alteration is what a leader asks for one partition.
-type alteration struct {
+// isrRequest is the ISR change that a leader requests for one partition.
+type isrRequest struct {
 	req   *kmsg.AlterPartitionRequest
-	asked *kmsg.AlterPartitionRequestTopicPartition
+	entry *kmsg.AlterPartitionRequestTopicPartition
 }
 
-func (a *alteration) find(m metadata.Image, asked *kmsg.AlterPartitionRequestTopic) (*metadata.Partition, error) {
-	id := metadata.TopicID(asked.TopicID)
+func (a *isrRequest) find(m metadata.Image, entry *kmsg.AlterPartitionRequestTopic) (*metadata.Partition, error) {
+	id := metadata.TopicID(entry.TopicID)
 	if a.req.Version < 2 {
-		t, ok := m.Topic(asked.Topic)
+		t, ok := m.Topic(entry.Topic)
 		if !ok {
-			return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, asked.Topic)
+			return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, entry.Topic)
 		}
 		id = t.ID
 	}
 	if _, ok := m.TopicByID(id); !ok {
 		return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopicID, id)
 	}
-	p, ok := m.Partition(id, a.asked.Partition)
+	p, ok := m.Partition(id, a.entry.Partition)
 	if !ok {
-		return nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, id, a.asked.Partition)
+		return nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, id, a.entry.Partition)
 	}
 	return p, nil
 }
 
-// isr is the ISR that is asked for, with the brokers' epochs, or -1 where they
-// are not told.
-func (a *alteration) isr() (nodes []metadata.NodeID, epochs []metadata.BrokerEpoch) {
+// isr returns the requested ISR and its members' broker epochs, which are -1 before v3.
+func (a *isrRequest) isr() (nodes []metadata.NodeID, epochs []metadata.BrokerEpoch) {
 	if a.req.Version < 3 {
-		for _, n := range a.asked.NewISR {
+		for _, n := range a.entry.NewISR {
 			nodes, epochs = append(nodes, metadata.NodeID(n)), append(epochs, -1)
 		}
 		return nodes, epochs
 	}
-	for _, e := range a.asked.NewEpochISR {
+	for _, e := range a.entry.NewEpochISR {
 		nodes, epochs = append(nodes, metadata.NodeID(e.BrokerID)), append(epochs, metadata.BrokerEpoch(e.BrokerEpoch))
 	}
 	return nodes, epochs
 }
 
-// alterISR decides about one partition, and returns it as it is then.
-func (s *sequence) alterISR(p *metadata.Partition, a *alteration) (*metadata.Partition, error) {
-	if err := s.mayAlter(p, a); err != nil {
+// alterISR validates and records one ISR change, and returns the new partition state.
+func (s *sequence) alterISR(p *metadata.Partition, a *isrRequest) (*metadata.Partition, error) {
+	if err := s.checkISRChange(p, a); err != nil {
 		return nil, err
 	}
 	to := *p
 	to.ISR, _ = a.isr()
-	to.Recovering = a.asked.LeaderRecoveryState == recovering
+	to.Recovering = a.entry.LeaderRecoveryState == recovering
 	q := s.change(p, to, online)
-	if q == nil { // nothing changes but the epoch
+	if q == nil { // only the partition epoch changes
 		same := *p
 		same.Epoch++
 		q = &same
@@ -137,13 +136,13 @@ func (s *sequence) alterISR(p *metadata.Partition, a *alteration) (*metadata.Par
 	return nil, fmt.Errorf("%w: the leader is broker %d", metadata.ErrNewLeaderElected, q.Leader)
 }
 
-// recovering is Kafka's number for a leader that was elected uncleanly.
+// recovering is Kafka's LeaderRecoveryState of a leader after an unclean election.
 const recovering = 1
 
-func (s *sequence) mayAlter(p *metadata.Partition, a *alteration) error {
+func (s *sequence) checkISRChange(p *metadata.Partition, a *isrRequest) error {
 	isr, epochs := a.isr()
-	leaderEpoch, epoch := record.LeaderEpoch(a.asked.LeaderEpoch), metadata.PartitionEpoch(a.asked.PartitionEpoch)
-	isRecovering := a.asked.LeaderRecoveryState == recovering
+	leaderEpoch, epoch := record.LeaderEpoch(a.entry.LeaderEpoch), metadata.PartitionEpoch(a.entry.PartitionEpoch)
+	isRecovering := a.entry.LeaderRecoveryState == recovering
 	switch {
 	case leaderEpoch > p.LeaderEpoch || epoch > p.Epoch:
 		return fmt.Errorf("%w: this controller has leader epoch %d and partition epoch %d", metadata.ErrNotController, p.LeaderEpoch, p.Epoch)
@@ -173,7 +172,7 @@ func (s *sequence) mayAlter(p *metadata.Partition, a *alteration) error {
 	return nil
 }
 
-// ineligible says why a broker cannot be in an ISR, or nothing.
+// ineligible returns the reason why a broker cannot be in the ISR, or "".
 func (s *sequence) ineligible(p *metadata.Partition, n metadata.NodeID, epoch metadata.BrokerEpoch) string {
 	b, ok := s.image.Broker(n)
 	switch {
@@ -189,8 +188,9 @@ func (s *sequence) ineligible(p *metadata.Partition, n metadata.NodeID, epoch me
 	return ""
 }
 
-// altered is the answer for one partition, which is p unless there is an error.
-func altered(index int32, p *metadata.Partition, err error) kmsg.AlterPartitionResponseTopicPartition {
+// alterPartitionResult builds the response entry of one partition. p is used only if err
+// is nil.
+func alterPartitionResult(index int32, p *metadata.Partition, err error) kmsg.AlterPartitionResponseTopicPartition {
 	r := kmsg.NewAlterPartitionResponseTopicPartition()
 	r.Partition = index
 	if err != nil {

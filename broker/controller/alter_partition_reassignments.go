@@ -15,33 +15,32 @@ import (
 // Behavior:
 //   - Each partition succeeds or fails on its own. A partition may occur again with the
 //     same replicas. With other valid replicas, the later entry is INVALID_REQUEST.
-//   - Replicas must be registered brokers, none twice: else
-//     INVALID_REPLICA_ASSIGNMENT. They may be more or fewer than before. They may
-//     be fenced; then the reassignment waits for them.
-//   - The reassignment is done as soon as all replicas that stay are in sync,
-//     which may be at once.
+//   - The replicas must be distinct registered brokers, or the error is
+//     INVALID_REPLICA_ASSIGNMENT. Their number may change. They may be fenced, in which
+//     case the reassignment waits for them.
+//   - A reassignment completes once all target replicas are in sync, which may be
+//     immediately.
 //   - It replaces the partition's planned move, if there is one.
-//   - Another reassignment takes the place of one that is under way: replicas
-//     that it was bringing in, and that are not wanted any more, are given up. They
-//     go at once unless they are in sync: then after a moment, in which they could
-//     still be serving reads, and not before min.insync.replicas without them have
-//     everything that was committed. The ones from before stay until it is done.
-//     Kafka keeps the former as well.
-//   - Null replicas cancel what is under way, which gives back the replicas from
-//     before; without, NO_REASSIGNMENT_IN_PROGRESS. What is given up is listed as
-//     under way until it is gone, and to cancel that again changes nothing. Kafka
-//     has nothing under way once it is cancelled, and refuses what would leave none
-//     in sync, with INVALID_REPLICA_ASSIGNMENT.
-//   - A leader that is to go stays until another leads, and for a moment after
-//     that.
+//   - A new reassignment replaces one in progress. The original replicas stay until it
+//     completes. Replicas that were being added and are not in the new target are
+//     abandoned, whereas Kafka keeps them. An abandoned replica is removed at once unless
+//     it is in sync. Then it stays until any read lease that it held has expired, and
+//     until min.insync.replicas other replicas have all committed records.
+//   - Null replicas cancel the reassignment and restore the original replicas. Without a
+//     reassignment the error is NO_REASSIGNMENT_IN_PROGRESS. The partition is listed as
+//     reassigning until its abandoned replicas are removed, and cancelling again changes
+//     nothing. Kafka ends the reassignment at once, and rejects a cancellation that would
+//     empty the ISR with INVALID_REPLICA_ASSIGNMENT.
+//   - A leader that is being removed stays a replica until another replica leads and its
+//     own lease has expired.
 //
 // Versions:
-//   - v1 can forbid another number of replicas (KIP-860):
+//   - v1 can forbid a change of the replication factor (KIP-860):
 //     INVALID_REPLICATION_FACTOR.
 
 func init() { handle((*Controller).AlterPartitionReassignments) }
 
-// AlterPartitionReassignments decides about other replicas for partitions.
+// AlterPartitionReassignments starts, replaces or cancels reassignments.
 func (c *Controller) AlterPartitionReassignments(m metadata.Image, req *kmsg.AlterPartitionAssignmentsRequest) Result {
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.Version = req.Version
@@ -53,9 +52,9 @@ func (c *Controller) AlterPartitionReassignments(m metadata.Image, req *kmsg.Alt
 		t := kmsg.NewAlterPartitionAssignmentsResponseTopic()
 		t.Topic = req.Topics[i].Topic
 		for j := range req.Topics[i].Partitions {
-			asked := &req.Topics[i].Partitions[j]
-			name := partitionName{t.Topic, asked.Partition}
-			partition, target, err := b.reassignmentTarget(name, asked.Replicas, req.Version >= 1 && !req.AllowReplicationFactorChange)
+			entry := &req.Topics[i].Partitions[j]
+			name := partitionName{t.Topic, entry.Partition}
+			partition, target, err := b.reassignmentTarget(name, entry.Replicas, req.Version >= 1 && !req.AllowReplicationFactorChange)
 			switch earlier, repeated := accepted[name]; {
 			case err != nil:
 			case !repeated:
@@ -66,13 +65,13 @@ func (c *Controller) AlterPartitionReassignments(m metadata.Image, req *kmsg.Alt
 				err = errConflictingReassignment
 			}
 			p := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
-			p.Partition = asked.Partition
+			p.Partition = entry.Partition
 			p.ErrorCode, p.ErrorMessage = wire.Code(err), wire.Message(err)
 			t.Partitions = append(t.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	return Result{Records: b.done(), Response: resp}
+	return Result{Records: b.finish(), Response: resp}
 }
 
 var errConflictingReassignment = fmt.Errorf("%w: the request already assigns other replicas to the partition", metadata.ErrInvalidRequest)
@@ -90,7 +89,7 @@ func (b *batch) reassignmentTarget(name partitionName, replicas []int32, keepFac
 		return p, origin(p), nil
 	}
 	target := ids(replicas)
-	if err := b.mayBeReplicas(p.Index, target, p.Replicas...); err != nil {
+	if err := b.checkReplicas(p.Index, target, p.Replicas...); err != nil {
 		return nil, nil, err
 	}
 	if n := len(origin(p)); keepFactor && len(target) != n {
@@ -106,23 +105,23 @@ func (b *batch) reassignTo(p *metadata.Partition, target []metadata.NodeID) erro
 			return err
 		}
 	}
-	if q := b.change(p, b.reassigned(p, target), online); q != nil {
+	if q := b.change(p, b.withReassignment(p, target), online); q != nil {
 		return b.add(q)
 	}
 	return nil
 }
 
-// reassigned is p on its way to the replicas that it is to have in the end, for
-// change to make something of. Of those that were being brought in and are not
-// wanted any more, the ones that may have led a moment ago stay for now; and also
-// those that have everything that was committed, if without them too few did.
-func (d *draft) reassigned(p *metadata.Partition, target []metadata.NodeID) metadata.Partition {
+// withReassignment returns p with a reassignment to target in progress, as input for
+// change. An abandoned replica is kept for now if it may have been the leader recently.
+// All abandoned ISR and ELR members are kept if too few other replicas have all committed
+// records.
+func (d *draft) withReassignment(p *metadata.Partition, target []metadata.NodeID) metadata.Partition {
 	q, before := *p, origin(p)
 	adding, removing := without(target, before), without(before, target)
 	gone := without(p.Replicas, slices.Concat(target, removing))
-	kept := slices.DeleteFunc(ordered(gone, p.ISR), func(n metadata.NodeID) bool { return !d.lives(n) })
-	if tooFewWithout(d.image, p, gone, target) {
-		kept = ordered(gone, slices.Concat(p.ISR, p.ELR))
+	kept := slices.DeleteFunc(intersect(gone, p.ISR), func(n metadata.NodeID) bool { return !d.unfenced(n) })
+	if belowMinISRWithout(d.image, p, gone, target) {
+		kept = intersect(gone, slices.Concat(p.ISR, p.ELR))
 	}
 	gone = without(gone, kept)
 	q.Adding, q.Removing = slices.Concat(adding, kept), slices.Concat(removing, kept)

@@ -13,9 +13,9 @@ import (
 
 var idA, idB = metadata.TopicID{0xa}, metadata.TopicID{0xb}
 
-// aView has brokers 1 and 2, a topic whose second partition is led by broker 3,
-// which has left, and one that brokers write.
-func aView(t *testing.T, set ...metadata.Config) *View {
+// newTestView has brokers 1 and 2, an internal topic, and a topic whose second partition
+// is led by the unregistered broker 3.
+func newTestView(t *testing.T, set ...metadata.Config) *View {
 	m, _, err := metadata.Apply(metadata.Image{}, 9, []metadata.Record{
 		&metadata.RegisterBroker{Node: 1, Epoch: 0, Host: "registered", Port: 1},
 		&metadata.RegisterBroker{Node: 2, Epoch: 1, Host: "second", Port: 2, Rack: "r"},
@@ -34,7 +34,7 @@ func aView(t *testing.T, set ...metadata.Config) *View {
 	return &View{Image: m, Config: b, Self: 1, ClusterID: "cluster", Controller: 1, Host: "reached", Port: 9}
 }
 
-// sent is what a client reads of a response.
+// sent returns a response as a client would decode it.
 func sent[R kmsg.Response](t *testing.T, resp R, empty R) R {
 	empty.SetVersion(resp.GetVersion())
 	if err := empty.ReadFrom(resp.AppendTo(nil)); err != nil {
@@ -63,8 +63,8 @@ func show(resp *kmsg.MetadataResponse) string {
 	return b.String()
 }
 
-func TestMetadataNamesNoLeaderItDoesNotList(t *testing.T) {
-	v := aView(t)
+func TestMetadataOmitsUnlistedLeaders(t *testing.T) {
+	v := newTestView(t)
 	resp, _ := v.Metadata(ask(12, false, named("a")), nil)
 	if got, want := show(sent(t, resp, kmsg.NewPtrMetadataResponse())), "a:0 0:0 leader=1/5 [1 3] [1] [3] 1:5 leader=-1/0 [3] [3] [3]; "; got != want {
 		t.Fatalf("got  %s\nwant %s", got, want)
@@ -83,7 +83,7 @@ func TestMetadataNamesNoLeaderItDoesNotList(t *testing.T) {
 }
 
 func TestMetadataListsWhatEachVersionMeans(t *testing.T) {
-	v := aView(t)
+	v := newTestView(t)
 	for version := int16(0); version <= 12; version++ {
 		for _, c := range []struct {
 			topics []kmsg.MetadataRequestTopic
@@ -114,7 +114,7 @@ func TestMetadataReportsWhatMayBeCreated(t *testing.T) {
 		{4, false, "true", nil},
 		{12, true, "false", nil},
 	} {
-		v := aView(t, metadata.Config{Name: "auto.create.topics.enable", Value: c.config})
+		v := newTestView(t, metadata.Config{Name: "auto.create.topics.enable", Value: c.config})
 		resp, create := v.Metadata(ask(c.version, c.allow, asked...), nil)
 		if !slices.Equal(create, c.want) {
 			t.Errorf("v%d allow=%t: create %v, want %v", c.version, c.allow, create, c.want)
@@ -130,7 +130,7 @@ func TestMetadataReportsWhatMayBeCreated(t *testing.T) {
 }
 
 func TestMetadataFindsTopicsByID(t *testing.T) {
-	v := aView(t)
+	v := newTestView(t)
 	resp, create := v.Metadata(ask(12, true, kmsg.MetadataRequestTopic{TopicID: idA}, kmsg.MetadataRequestTopic{TopicID: [16]byte{9}}), nil)
 	got := sent(t, resp, kmsg.NewPtrMetadataResponse())
 	if deref(got.Topics[0].Topic) != "a" || got.Topics[1].ErrorCode != 100 || got.Topics[1].TopicID != [16]byte{9} || got.Topics[1].Topic != nil || create != nil {
@@ -138,12 +138,12 @@ func TestMetadataFindsTopicsByID(t *testing.T) {
 	}
 }
 
-func TestOperationsAreToldIfAskedFor(t *testing.T) {
+func TestAuthorizedOperationsAreReturnedOnRequest(t *testing.T) {
 	req := ask(8, false, named("a"))
 	req.IncludeClusterAuthorizedOperations, req.IncludeTopicAuthorizedOperations = true, true
-	resp, _ := aView(t).Metadata(req, nil)
+	resp, _ := newTestView(t).Metadata(req, nil)
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new("missing")}}
-	if missing, _ := aView(t).Metadata(req, nil); missing.Topics[0].AuthorizedOperations != topicOperations {
+	if missing, _ := newTestView(t).Metadata(req, nil); missing.Topics[0].AuthorizedOperations != topicOperations {
 		t.Errorf("an unknown topic has the operations %d", missing.Topics[0].AuthorizedOperations)
 	}
 	if resp.AuthorizedOperations != clusterOperations || resp.Topics[0].AuthorizedOperations != topicOperations {
@@ -151,7 +151,7 @@ func TestOperationsAreToldIfAskedFor(t *testing.T) {
 	}
 }
 
-func TestDescribeConfigsTellsWhereValuesComeFrom(t *testing.T) {
+func TestDescribeConfigsReportsSources(t *testing.T) {
 	listed := func(defs []*metadata.ConfigDef) (n int) {
 		for _, d := range defs {
 			if !d.Hidden {
@@ -160,7 +160,7 @@ func TestDescribeConfigsTellsWhereValuesComeFrom(t *testing.T) {
 		}
 		return n
 	}
-	v := aView(t, metadata.Config{Name: "log.retention.hours", Value: "1"}, metadata.Config{Name: "ssl.key.password", Value: "secret"})
+	v := newTestView(t, metadata.Config{Name: "log.retention.hours", Value: "1"}, metadata.Config{Name: "ssl.key.password", Value: "secret"})
 	for version := int16(1); version <= 4; version++ {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		req.Version, req.IncludeSynonyms, req.IncludeDocumentation = version, true, true
@@ -210,7 +210,7 @@ func TestDescribeConfigsTellsWhereValuesComeFrom(t *testing.T) {
 }
 
 func TestDescribeCluster(t *testing.T) {
-	v := aView(t)
+	v := newTestView(t)
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.Version, req.IncludeClusterAuthorizedOperations = 1, true
 	resp := sent(t, v.DescribeCluster(req), kmsg.NewPtrDescribeClusterResponse())
@@ -225,23 +225,23 @@ func TestDescribeCluster(t *testing.T) {
 	}
 }
 
-func TestDescribeACLsSaysThereIsNoSecurity(t *testing.T) {
+func TestDescribeACLsWithoutAuthorizer(t *testing.T) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.Version = 1
-	if resp := aView(t).DescribeACLs(req); resp.ErrorCode != 54 || resp.Version != 1 {
+	if resp := newTestView(t).DescribeACLs(req); resp.ErrorCode != 54 || resp.Version != 1 {
 		t.Fatalf("%+v", resp)
 	}
 }
 
 func TestMetadataRejectsTopicIDsBeforeVersion12(t *testing.T) {
-	resp, _ := aView(t).Metadata(ask(11, false, named("a"), kmsg.MetadataRequestTopic{TopicID: idA}), nil)
+	resp, _ := newTestView(t).Metadata(ask(11, false, named("a"), kmsg.MetadataRequestTopic{TopicID: idA}), nil)
 	if got, want := show(sent(t, resp, kmsg.NewPtrMetadataResponse())), "a:42; :42; "; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
 func TestCursorOfDeletedTopicSkipsNoPartitions(t *testing.T) {
-	resp := aView(t).DescribeTopicPartitions(&kmsg.DescribeTopicPartitionsRequest{
+	resp := newTestView(t).DescribeTopicPartitions(&kmsg.DescribeTopicPartitionsRequest{
 		Topics:                 []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "Deleted"}, {Topic: "a"}},
 		ResponsePartitionLimit: 10, Cursor: &kmsg.DescribeTopicPartitionsRequestCursor{Topic: "Deleted", Partition: 1},
 	})

@@ -7,25 +7,26 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// batch is a decision about partitions, each for itself: a draft whose records
-// are applied all at once, in the end, because there may be thousands.
+// batch is a draft for a request that changes many partitions independently. Because
+// there may be thousands, their records are applied to the image together in finish, not
+// one by one.
 type batch struct {
 	*draft
 	records []metadata.Record
 	bytes   int
-	unknown int // partitions that were named and do not exist
+	unknown int // how many requested partitions do not exist
 }
 
 func (c *Controller) batch(m metadata.Image) *batch { return &batch{draft: c.draft(m)} }
 
-// partitionName is how requests name a partition.
+// partitionName identifies a partition as requests do, by topic name.
 type partitionName struct {
 	topic string
 	index int32
 }
 
-// find finds a partition. A request may name any number of partitions that do
-// not exist; not all are told which.
+// find looks up a partition. A request may list any number of unknown partitions, so only
+// the first MaxRecords errors include the name.
 func (b *batch) find(name partitionName) (*metadata.Topic, *metadata.Partition, error) {
 	if t, ok := b.image.Topic(name.topic); ok {
 		if p, ok := b.image.Partition(t.ID, name.index); ok {
@@ -38,8 +39,8 @@ func (b *batch) find(name partitionName) (*metadata.Topic, *metadata.Partition, 
 	return nil, nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, name.topic, name.index)
 }
 
-// add makes a record part of the decision, unless that were too much at once.
-// No two are about one partition.
+// add appends a record, or returns an error if the batch would exceed the limits. The
+// caller adds at most one Partition record per partition.
 func (b *batch) add(r metadata.Record) error {
 	if n := len(b.records) + 1; n > b.cfg.MaxRecords {
 		return fmt.Errorf("%w: the request generates more than %d metadata records", metadata.ErrPolicyViolation, b.cfg.MaxRecords)
@@ -53,8 +54,8 @@ func (b *batch) add(r metadata.Record) error {
 	return nil
 }
 
-// done is the records of the decision.
-func (b *batch) done() []metadata.Record {
+// finish applies the batch to the draft and returns all records.
+func (b *batch) finish() []metadata.Record {
 	if len(b.records) > 0 {
 		err := b.draft.add(b.records...)
 		assert.That(err == nil, "controller: decision exceeds the batch limit")

@@ -7,82 +7,79 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// election says who may be elected.
+// election is the type of a leader election.
 type election uint8
 
 const (
-	// online keeps the leader if it may lead, and else elects one that has
-	// everything that was committed.
+	// online keeps the current leader if it can still lead, and otherwise elects a
+	// replica that has all committed records.
 	online election = iota
-	// preferred elects the first replica if that has everything, and is else as
-	// online.
+	// preferred elects the first replica if it has all committed records, and otherwise
+	// behaves like online.
 	preferred
-	// unclean is as online, but elects one that may lack something rather than
-	// none.
+	// unclean behaves like online, but elects a replica that may lack committed records
+	// rather than leave the partition without a leader.
 	unclean
 )
 
-// unfit is a node that does not have everything that was committed.
-type unfit struct {
+// incompleteReplica is a replica that may lack committed records.
+type incompleteReplica struct {
 	node metadata.NodeID
-	lost bool // its log is gone or damaged, and not only short of what the power took
+	lost bool // its log is missing or corrupt, rather than just without its unsynced tail
 }
 
-// among returns the nodes, or only those whose logs are lost.
-func among(all []unfit, lost bool) (nodes []metadata.NodeID) {
+// nodesOf returns the ids of all the replicas, or only of those whose logs are lost.
+func nodesOf(all []incompleteReplica, onlyLost bool) (nodes []metadata.NodeID) {
 	for _, u := range all {
-		if u.lost || !lost {
+		if u.lost || !onlyLost {
 			nodes = append(nodes, u.node)
 		}
 	}
 	return nodes
 }
 
-// change returns what becomes of the partition p when its Replicas, ISR, ELR,
-// Adding, Removing and Recovering are to be those of to, or nil if nothing
-// does: a reassignment that is done ends, the eligible leaders are brought up
-// to date, a leader is elected, and the epochs grow. Unfit nodes are not
-// among the eligible leaders.
+// change computes the next state of partition p, like Kafka's PartitionChangeBuilder. to
+// holds the requested Replicas, ISR, ELR, Adding, Removing and Recovering. change
+// completes a finished reassignment, updates the ELR without the incomplete replicas,
+// elects a leader and bumps the epochs. It returns nil if nothing changes.
 //
-// What is true of the result:
+// The result satisfies these invariants:
 //
-//   - The leader is in the ISR. It was in it before, or, if that is empty, in
-//     the ELR; else the election was unclean. A member of the ELR that has
-//     restarted is elected only after a comparison of logs: see ElectCandidates.
-//   - Who left the ISR after it was smaller than the minimum has everything
-//     that was committed, because nothing can be committed then, and is in the
-//     ELR (KIP-966). The ELR is empty when the ISR is not that small: also when
-//     it was just elected out of the ELR.
-//   - A leader that lives is not taken out of the ISR or the replicas: it may
-//     serve reads for as long as its lease is valid. If it is to go, another is
-//     elected first. For the same reason a reassignment does not end with the
-//     last replica that has come in sync, if of those that go one is in sync and
-//     lives: it may have led a moment ago. Finish ends it, a little later.
-//   - The leader epoch grows when the leader changes, also to none, and when
-//     replicas are removed, so that they cannot go on (KAFKA-9212); not when the
+//   - The leader is in the ISR. Unless the election was unclean, it came from the ISR or,
+//     if that was empty, from the ELR. An ELR member that has restarted is elected only
+//     after a comparison of logs; see ElectCandidates.
+//   - A replica whose removal leaves the ISR below the minimum joins the ELR: it has all
+//     committed records, because no more can be committed (KIP-966). The ELR is empty
+//     whenever the ISR meets the minimum, including right after an election from the ELR.
+//   - An unfenced leader is never removed from the ISR or the replicas, because it may
+//     serve reads until its lease expires. Another leader is elected first. For the same
+//     reason a reassignment does not complete while a replica that it removes is in sync
+//     and unfenced, since that replica may have led recently. Finish completes it later.
+//   - The leader epoch increases when the leader changes, including to none, and when
+//     replicas are removed, which fences them (KAFKA-9212). It does not increase when the
 //     ISR shrinks (KAFKA-15021).
 //
 // Source: KIP-497, KIP-704, KIP-841, KIP-966.
-func (d *draft) change(p *metadata.Partition, to metadata.Partition, how election, who ...unfit) *metadata.Partition {
+func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode election, incomplete ...incompleteReplica) *metadata.Partition {
 	leaving := metadata.NoNode
-	if done, ok := complete(to); ok {
+	if done, ok := completeReassignment(to); ok {
 		switch {
-		case !slices.ContainsFunc(without(to.ISR, done.ISR), d.lives):
+		case !slices.ContainsFunc(without(to.ISR, done.ISR), d.unfenced):
 			to = done
-		case slices.Contains(to.Removing, p.Leader) && d.reigns(p):
+		case slices.Contains(to.Removing, p.Leader) && d.leaderMayServe(p):
 			leaving = p.Leader
 		}
 	}
-	if d.reigns(p) && slices.Contains(ordered(to.Adding, to.Removing), p.Leader) {
+	if d.leaderMayServe(p) && slices.Contains(intersect(to.Adding, to.Removing), p.Leader) {
 		leaving = p.Leader
 	}
-	if d.reigns(p) && !slices.Contains(to.Replicas, p.Leader) {
+	if d.leaderMayServe(p) && !slices.Contains(to.Replicas, p.Leader) {
 		leaving = p.Leader
-		to = keeping(p, to)
+		to = retainRemoved(p, to)
 	}
-	to.ISR = ordered(to.Replicas, to.ISR)
-	to.ELR = eligible(p, &to, among(who, false))
-	leader, wasUnclean := d.elect(p, &to, how, leaving)
+	to.ISR = intersect(to.Replicas, to.ISR)
+	to.ELR = candidateELR(p, &to, nodesOf(incomplete, false))
+	leader, wasUnclean := d.elect(p, &to, mode, leaving)
 	switch {
 	case leader == metadata.NoNode:
 	case wasUnclean:
@@ -94,20 +91,22 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, how electio
 	if len(to.ISR) >= d.image.EffectiveMinISR(&to) {
 		to.ELR = nil
 	}
-	to.Restarted = ordered(to.ELR, to.Restarted)
+	to.Restarted = intersect(to.ELR, to.Restarted)
 	switch {
 	case leader != metadata.NoNode:
 		to.LastKnownELR = nil
 	case p.Leader != metadata.NoNode:
-		to.LastKnownELR = without(ordered(to.Replicas, []metadata.NodeID{p.Leader}), among(who, true))
+		to.LastKnownELR = without(intersect(to.Replicas, []metadata.NodeID{p.Leader}), nodesOf(incomplete, true))
 	default:
-		to.LastKnownELR = without(ordered(to.Replicas, p.LastKnownELR), among(who, true))
-		if len(to.LastKnownELR)+len(to.ISR)+len(to.ELR) == 0 { // the last leader's log is lost, and the last that may lead has ended without a word
-			to.LastKnownELR = without(ordered(to.Replicas, p.ELR), among(who, true))
+		to.LastKnownELR = without(intersect(to.Replicas, p.LastKnownELR), nodesOf(incomplete, true))
+		// If the last leader's log is lost and the last eligible replica has shut down
+		// uncleanly, fall back to the previous ELR.
+		if len(to.LastKnownELR)+len(to.ISR)+len(to.ELR) == 0 {
+			to.LastKnownELR = without(intersect(to.Replicas, p.ELR), nodesOf(incomplete, true))
 		}
 	}
 	to.Leader, to.LeaderEpoch, to.Epoch = leader, p.LeaderEpoch, p.Epoch
-	if alike(p, &to) {
+	if sameState(p, &to) {
 		return nil
 	}
 	if leader != p.Leader || len(without(p.Replicas, to.Replicas)) > 0 {
@@ -124,64 +123,64 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, how electio
 // records. It picks the leaving broker only as a last resort. A broker with a full
 // disk leads only if no replica that is staying can. A demoted broker is the last choice
 // among those with space, but keeps what it leads: package demotion paces those moves.
-func (d *draft) elect(p, to *metadata.Partition, how election, leaving metadata.NodeID) (leader metadata.NodeID, wasUnclean bool) {
-	lacksNothing := func(n metadata.NodeID) bool {
+func (d *draft) elect(p, to *metadata.Partition, mode election, leaving metadata.NodeID) (leader metadata.NodeID, wasUnclean bool) {
+	electable := func(n metadata.NodeID) bool {
 		return n != leaving && active(d.image, n) &&
 			(slices.Contains(to.ISR, n) || len(to.ISR) == 0 && slices.Contains(to.ELR, n) && !d.unverified(to, n))
 	}
-	hasSpace := func(n metadata.NodeID) bool { return lacksNothing(n) && !diskFull(d.image, n) }
+	hasSpace := func(n metadata.NodeID) bool { return electable(n) && !diskFull(d.image, n) }
 	healthy := func(n metadata.NodeID) bool { return hasSpace(n) && n != d.image.Demoted() }
-	if how == preferred && healthy(to.Replicas[0]) {
+	if mode == preferred && healthy(to.Replicas[0]) {
 		return to.Replicas[0], false
 	}
 	if hasSpace(p.Leader) {
 		return p.Leader, false
 	}
-	for _, n := range goal(to) {
+	for _, n := range targetReplicas(to) {
 		if healthy(n) {
 			return n, false
 		}
 	}
-	for _, n := range goal(to) {
+	for _, n := range targetReplicas(to) {
 		if hasSpace(n) {
 			return n, false
 		}
 	}
-	if lacksNothing(p.Leader) {
+	if electable(p.Leader) {
 		return p.Leader, false
 	}
-	for _, n := range goal(to) {
-		if lacksNothing(n) {
+	for _, n := range targetReplicas(to) {
+		if electable(n) {
 			return n, false
 		}
 	}
 	for _, n := range to.Removing {
-		if lacksNothing(n) {
+		if electable(n) {
 			return n, false
 		}
 	}
-	if d.reigns(p) && slices.Contains(to.ISR, p.Leader) {
-		return p.Leader, false // it is about to stop, and nobody else can
+	if d.leaderMayServe(p) && slices.Contains(to.ISR, p.Leader) {
+		return p.Leader, false // it is shutting down or leaving, but no other replica can lead
 	}
-	return d.electUnclean(p, to, how)
+	return d.electUnclean(p, to, mode)
 }
 
-// electUnclean elects one that may lack something that was committed, if that is
-// wanted: the last leader if it lives (KAFKA-19522), since it lacks the least,
-// or else the first replica that does, preferably one whose disk is not full.
-func (d *draft) electUnclean(p, to *metadata.Partition, how election) (metadata.NodeID, bool) {
+// electUnclean elects a replica that may lack committed records, if the mode or the topic
+// allows that. It prefers an ELR member, then the last leader, which lacks the least
+// (KAFKA-19522), then the first active replica with disk space, then any active replica.
+func (d *draft) electUnclean(p, to *metadata.Partition, mode election) (metadata.NodeID, bool) {
 	t, ok := d.image.TopicByID(p.Topic)
 	assert.That(ok, "controller: partition without a topic")
 	cfg := t.Config(d.broker())
-	all := how == unclean || how == online && cfg.UncleanLeaderAllowed
-	for _, n := range slices.Concat(ordered(p.LastKnownELR, to.ELR), to.ELR) {
-		if all && active(d.image, n) { // it awaits a comparison, and probably lacks nothing
+	all := mode == unclean || mode == online && cfg.UncleanLeaderAllowed
+	for _, n := range slices.Concat(intersect(p.LastKnownELR, to.ELR), to.ELR) {
+		if all && active(d.image, n) { // it awaits a log comparison and is probably complete
 			return n, true
 		}
 	}
 	for _, n := range p.LastKnownELR {
-		// A topic that is not synced loses records whenever the power fails, and
-		// was made so on purpose; it is Kafka's rule for all topics.
+		// A topic with pawl.flush=os accepts that a power failure loses records, so its
+		// last leader is elected anyway. Kafka does this for all topics.
 		if (all || cfg.PageCache && len(to.ISR)+len(to.ELR) == 0) && active(d.image, n) && slices.Contains(to.Replicas, n) {
 			return n, true
 		}
@@ -201,37 +200,37 @@ func (d *draft) electUnclean(p, to *metadata.Partition, how election) (metadata.
 	return metadata.NoNode, false
 }
 
-// eligible is the ELR that goes with the ISR of to if that is too small, before
-// anybody is elected.
-func eligible(p, to *metadata.Partition, unfit []metadata.NodeID) []metadata.NodeID {
-	elr := ordered(to.Replicas, slices.Concat(p.ISR, to.ELR))
-	return without(without(elr, to.ISR), unfit)
+// candidateELR returns the ELR that to has before the election, assuming that its ISR is
+// below the minimum.
+func candidateELR(p, to *metadata.Partition, excluded []metadata.NodeID) []metadata.NodeID {
+	elr := intersect(to.Replicas, slices.Concat(p.ISR, to.ELR))
+	return without(without(elr, to.ISR), excluded)
 }
 
-// lives reports whether a broker may be serving what it leads, or thinks it
-// does.
-func (d *draft) lives(n metadata.NodeID) bool {
+// unfenced reports whether a broker is registered and not fenced. Such a broker may be
+// serving the partitions that it believes it leads.
+func (d *draft) unfenced(n metadata.NodeID) bool {
 	b, ok := d.image.Broker(n)
 	return ok && !b.Fenced
 }
 
-// reigns reports whether the partition's leader may be serving reads.
-func (d *draft) reigns(p *metadata.Partition) bool { return d.lives(p.Leader) }
+// leaderMayServe reports whether the partition's leader may be serving reads.
+func (d *draft) leaderMayServe(p *metadata.Partition) bool { return d.unfenced(p.Leader) }
 
-// keeping is to with the replicas of p that it lacks, as Removing. Those that were
-// being brought in are not of the replicas from before by that.
-func keeping(p *metadata.Partition, to metadata.Partition) metadata.Partition {
-	gone := without(p.Replicas, to.Replicas)
-	to.Adding = slices.Concat(to.Adding, ordered(gone, p.Adding))
-	to.Removing = slices.Concat(to.Removing, gone)
-	to.Replicas = slices.Concat(to.Replicas, gone)
-	to.ISR = slices.Concat(to.ISR, ordered(gone, p.ISR))
+// retainRemoved adds the replicas of p that to omits back to it, as Removing. Those that
+// were in p.Adding stay in Adding, so that they do not count as original replicas.
+func retainRemoved(p *metadata.Partition, to metadata.Partition) metadata.Partition {
+	removed := without(p.Replicas, to.Replicas)
+	to.Adding = slices.Concat(to.Adding, intersect(removed, p.Adding))
+	to.Removing = slices.Concat(to.Removing, removed)
+	to.Replicas = slices.Concat(to.Replicas, removed)
+	to.ISR = slices.Concat(to.ISR, intersect(removed, p.ISR))
 	return to
 }
 
-// ordered is the nodes of list in the order of replicas, each once, and nil if
-// there are none. Others are left out.
-func ordered(replicas, list []metadata.NodeID) []metadata.NodeID {
+// intersect returns the members of replicas that are also in list, in the order of
+// replicas, or nil if there are none.
+func intersect(replicas, list []metadata.NodeID) []metadata.NodeID {
 	var in []metadata.NodeID
 	for _, n := range replicas {
 		if slices.Contains(list, n) {
@@ -241,11 +240,11 @@ func ordered(replicas, list []metadata.NodeID) []metadata.NodeID {
 	return in
 }
 
-// alike reports whether two states of a partition differ in nothing that anybody
-// must know.
-func alike(a, b *metadata.Partition) bool {
+// sameState reports whether two states of a partition are equivalent, so that no record
+// is needed. It ignores the epochs and the order of the ISR and ELR.
+func sameState(a, b *metadata.Partition) bool {
 	return a.Leader == b.Leader && a.Recovering == b.Recovering && slices.Equal(a.Replicas, b.Replicas) &&
-		slices.Equal(ordered(a.Replicas, a.ISR), ordered(b.Replicas, b.ISR)) &&
-		slices.Equal(ordered(a.Replicas, a.ELR), ordered(b.Replicas, b.ELR)) && slices.Equal(a.LastKnownELR, b.LastKnownELR) &&
+		slices.Equal(intersect(a.Replicas, a.ISR), intersect(b.Replicas, b.ISR)) &&
+		slices.Equal(intersect(a.Replicas, a.ELR), intersect(b.Replicas, b.ELR)) && slices.Equal(a.LastKnownELR, b.LastKnownELR) &&
 		slices.Equal(a.Restarted, b.Restarted) && slices.Equal(a.Adding, b.Adding) && slices.Equal(a.Removing, b.Removing)
 }

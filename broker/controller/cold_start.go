@@ -13,8 +13,9 @@ import (
 // therefore waits until each other broker has sent a heartbeat or timed out, and then fences
 // all the dead processes together, its own predecessor included.
 
-// Postpones reports whether req is the registration of the controller's own broker and has
-// to wait for that. The broker retries it.
+// Postpones reports whether req is the registration of the controller's own broker and
+// must wait until the other brokers have sent a heartbeat or timed out. The broker
+// retries it.
 func (s *Sessions) Postpones(m metadata.Image, req kmsg.Request) bool {
 	r, ok := req.(*kmsg.BrokerRegistrationRequest)
 	if !ok || metadata.NodeID(r.BrokerID) != s.cfg.Node {
@@ -26,12 +27,12 @@ func (s *Sessions) Postpones(m metadata.Image, req kmsg.Request) bool {
 	return s.coldStart
 }
 
-// silentUntil returns when the last of the brokers is due that have sent this controller no
-// heartbeat, or 0 if there is none.
+// silentUntil returns the latest fencing time among the brokers that are not known to be
+// alive, or 0 if there are none.
 func (s *Sessions) silentUntil() (at clock.Instant) {
-	for _, o := range s.of { //pawl:unordered the greatest of them
-		if !o.alive {
-			at = max(at, s.due(o))
+	for _, sess := range s.byNode { //pawl:unordered takes the maximum
+		if !sess.alive {
+			at = max(at, s.fenceAt(sess))
 		}
 	}
 	return at

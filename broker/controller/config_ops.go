@@ -17,7 +17,7 @@ type configOp struct {
 	value *string
 }
 
-// maxConfigOps is more than any resource has settings.
+// maxConfigOps limits the changes to one resource. No resource has that many settings.
 const maxConfigOps = 1000
 
 func incrementalOps(r *kmsg.IncrementalAlterConfigsRequestResource) []configOp {
@@ -48,42 +48,43 @@ func checkOps(ops []configOp) error {
 	return nil
 }
 
-// changed returns a configuration, in order of names, with changes made to it.
-func changed(was []metadata.Config, ops []configOp, all bool, table []*metadata.ConfigDef) ([]metadata.Config, error) {
-	var is []metadata.Config
-	if !all {
-		is = slices.Clone(was)
+// applyConfigOps returns the overrides that result from applying ops to before, or with
+// replaceAll to no overrides. Both lists are sorted by name.
+func applyConfigOps(before []metadata.Config, ops []configOp, replaceAll bool, table []*metadata.ConfigDef) ([]metadata.Config, error) {
+	var after []metadata.Config
+	if !replaceAll {
+		after = slices.Clone(before)
 	}
 	for _, o := range ops {
-		i, found := slices.BinarySearchFunc(is, o.name, byName)
+		i, found := slices.BinarySearchFunc(after, o.name, byName)
 		if o.op == kmsg.IncrementalAlterConfigOpDelete {
 			if found {
-				is = slices.Delete(is, i, i+1)
+				after = slices.Delete(after, i, i+1)
 			}
 			continue
 		}
-		// The request's strings may be parts of its frame, and records outlive it.
+		// The request's strings may alias its frame, which the records outlive.
 		value := strings.Clone(*o.value)
 		if o.op != kmsg.IncrementalAlterConfigOpSet {
 			var old string
 			if found {
-				old = is[i].Value
+				old = after[i].Value
 			}
 			var err error
-			if value, err = changedList(old, found, o, table); err != nil {
+			if value, err = applyListOp(old, found, o, table); err != nil {
 				return nil, err
 			}
 		}
 		if !found {
-			is = slices.Insert(is, i, metadata.Config{Name: strings.Clone(o.name)})
+			after = slices.Insert(after, i, metadata.Config{Name: strings.Clone(o.name)})
 		}
-		is[i].Value = value
+		after[i].Value = value
 	}
-	return is, nil
+	return after, nil
 }
 
-// changedList returns a list with values added or taken away.
-func changedList(old string, found bool, o configOp, table []*metadata.ConfigDef) (string, error) {
+// applyListOp returns the value of a list config after an append or subtract.
+func applyListOp(old string, found bool, o configOp, table []*metadata.ConfigDef) (string, error) {
 	i := slices.IndexFunc(table, func(d *metadata.ConfigDef) bool { return d.Name == o.name })
 	if i < 0 || table[i].Type != metadata.ListConfig {
 		return "", fmt.Errorf("%w: %s is not a list", metadata.ErrInvalidConfig, o.name)
@@ -91,8 +92,8 @@ func changedList(old string, found bool, o configOp, table []*metadata.ConfigDef
 	if !found {
 		old = table[i].Default
 	}
-	list := parts(old)
-	for _, v := range parts(*o.value) {
+	list := listValues(old)
+	for _, v := range listValues(*o.value) {
 		at := slices.Index(list, v)
 		switch {
 		case o.op == kmsg.IncrementalAlterConfigOpAppend && at < 0:
@@ -104,8 +105,8 @@ func changedList(old string, found bool, o configOp, table []*metadata.ConfigDef
 	return strings.Join(list, ","), nil
 }
 
-// parts is the values of a list; none if it is empty.
-func parts(list string) []string {
+// listValues splits a comma-separated list, dropping empty elements.
+func listValues(list string) []string {
 	var values []string
 	for v := range strings.SplitSeq(list, ",") {
 		if v = strings.TrimSpace(v); v != "" {
@@ -115,21 +116,22 @@ func parts(list string) []string {
 	return values
 }
 
-// diff tells f what has to be set and unset so that was becomes is, by name.
-func diff(was, is []metadata.Config, f func(c metadata.Config, unset bool)) {
-	for len(was)+len(is) > 0 {
+// diff calls f, in order of name, for each config that must be set or unset to turn
+// before into after.
+func diff(before, after []metadata.Config, f func(c metadata.Config, unset bool)) {
+	for len(before)+len(after) > 0 {
 		switch {
-		case len(is) == 0 || len(was) > 0 && was[0].Name < is[0].Name:
-			f(metadata.Config{Name: was[0].Name}, true)
-			was = was[1:]
-		case len(was) == 0 || is[0].Name < was[0].Name:
-			f(is[0], false)
-			is = is[1:]
+		case len(after) == 0 || len(before) > 0 && before[0].Name < after[0].Name:
+			f(metadata.Config{Name: before[0].Name}, true)
+			before = before[1:]
+		case len(before) == 0 || after[0].Name < before[0].Name:
+			f(after[0], false)
+			after = after[1:]
 		default:
-			if was[0].Value != is[0].Value {
-				f(is[0], false)
+			if before[0].Value != after[0].Value {
+				f(after[0], false)
 			}
-			was, is = was[1:], is[1:]
+			before, after = before[1:], after[1:]
 		}
 	}
 }

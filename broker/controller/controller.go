@@ -27,18 +27,19 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// Config of a Controller.
+// Config configures a Controller.
 type Config struct {
-	// Node is the controller's own.
+	// Node is the id of the node that runs the controller.
 	Node metadata.NodeID
-	// ClusterID is what brokers of this cluster know it by.
+	// ClusterID is the id that registering brokers must present.
 	ClusterID string
-	// Broker has the defaults for topics.
+	// Broker is the node's static configuration, which supplies the topic defaults.
 	Broker metadata.BrokerConfig
-	// MaxRecords is how many records one request may make. Kafka: 10,000, fixed.
+	// MaxRecords limits the records that one request may generate. Kafka has a fixed
+	// limit of 10,000.
 	MaxRecords int
-	// MaxBytes is how many bytes they may be, encoded. It must not be more than
-	// the quorum takes in one proposal.
+	// MaxBytes limits their encoded size. It must not exceed the quorum's limit for one
+	// proposal.
 	MaxBytes int
 	// MinNodes is how many nodes the cluster is configured with. Internal topics
 	// are sized for them even if some have yet to register.
@@ -47,7 +48,7 @@ type Config struct {
 	PeerAddress string
 }
 
-// DefaultConfig has Kafka's defaults for topics.
+// DefaultConfig returns a Config with the default limits and Kafka's topic defaults.
 func DefaultConfig() Config {
 	return Config{Node: metadata.NoNode, MaxRecords: 10_000, MaxBytes: 4 << 20}
 }
@@ -63,10 +64,10 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Controller makes decisions. It keeps no state between them.
+// Controller holds the request handlers. It keeps no state between requests.
 type Controller struct {
 	cfg Config
-	// Context is that of the request being handled, if any.
+	// Context describes the request being handled, if any.
 	Context wire.RequestContext
 	// AdmitMutation, if set, charges the creation or deletion of partitions to that request's
 	// quota, or returns the error with which to reject it.
@@ -81,17 +82,17 @@ func (c *Controller) WithContext(ctx wire.RequestContext) *Controller {
 	return &Controller{cfg: c.cfg, Context: ctx}
 }
 
-// Result is what was decided.
+// Result is the outcome of a handler.
 type Result struct {
-	Records  []metadata.Record // may be none
-	Response kmsg.Response     // true once Records are applied; nil if nobody asked
+	Records  []metadata.Record // may be empty
+	Response kmsg.Response     // to be sent once Records are committed; nil without a request
 
-	batches [][]metadata.Record // of Records, if those may be more than one
+	batches [][]metadata.Record // Records split into batches, if they need not be atomic
 }
 
-// Batches is Records as they are to be proposed, in order: what is one batch is
-// committed as a whole. That only the first batches are committed, because the
-// controller is gone, does no harm.
+// Batches returns Records in the batches in which they must be proposed, in order. Each
+// batch commits atomically. It is safe for only a prefix of the batches to commit, as
+// happens when the controller fails.
 func (r Result) Batches() [][]metadata.Record {
 	switch {
 	case r.batches != nil:
@@ -102,7 +103,8 @@ func (r Result) Batches() [][]metadata.Record {
 	return nil
 }
 
-// draft is a decision in the making: an image with its records applied.
+// draft accumulates the records of one atomic decision. Its image always has those
+// records applied, and their number and size stay within the limits of cfg.
 type draft struct {
 	cfg     *Config
 	image   metadata.Image
@@ -125,8 +127,8 @@ func (d *draft) mutate(partitions int, records ...metadata.Record) error {
 	return d.add(records...)
 }
 
-// add makes records part of the decision, all or, if that were too much at
-// once, none.
+// add adds records to the draft and applies them to its image. If they would exceed the
+// limits, it returns an error and adds none.
 func (d *draft) add(records ...metadata.Record) error {
 	if n := len(d.records) + len(records); n > d.cfg.MaxRecords {
 		return fmt.Errorf("%w: the request generates %d metadata records; the limit is %d", metadata.ErrPolicyViolation, n, d.cfg.MaxRecords)

@@ -13,39 +13,36 @@ import (
 // CreatePartitions
 //
 // Behavior:
-//   - Topics grow or are refused one by one; one that is refused does not keep
-//     the others from growing.
-//   - A name that occurs twice is refused, once, with INVALID_REQUEST.
-//   - Count is how many partitions the topic has afterwards. It must be more
-//     than it has: INVALID_PARTITIONS.
-//   - Assignments, if there are any, are those of the new partitions in order,
-//     each of as many brokers as the topic's partitions have replicas:
-//     INVALID_REPLICA_ASSIGNMENT. Otherwise the partitions are spread as those
-//     of a new topic, so that the topic as a whole is even.
-//   - An internal topic does not grow, because groups and transactional ids would move
-//     away from their records: INVALID_PARTITIONS. Kafka allows it (KIP-895).
-//   - With validate-only all is decided and nothing recorded.
-//   - What would be too much at once is refused with POLICY_VIOLATION.
+//   - Each topic succeeds or fails on its own.
+//   - A repeated topic has one entry in the response, with INVALID_REQUEST.
+//   - Count is the new total, and must exceed the current one: INVALID_PARTITIONS.
+//   - Assignments, if given, list the new partitions in order, each with the topic's
+//     replication factor: INVALID_REPLICA_ASSIGNMENT. Without them the partitions are
+//     placed as for a new topic, so that the whole topic is balanced.
+//   - An internal topic cannot grow, because groups and transactional ids would map to
+//     partitions without their records: INVALID_PARTITIONS. Kafka allows it (KIP-895).
+//   - With validate-only the response is the same, but there are no records.
+//   - A topic that would exceed the request's record limits is POLICY_VIOLATION.
 
 func init() { handleWithRand((*Controller).CreatePartitions) }
 
-// CreatePartitions decides about more partitions for topics.
+// CreatePartitions adds partitions to existing topics.
 func (c *Controller) CreatePartitions(m metadata.Image, req *kmsg.CreatePartitionsRequest, rng *rand.Rand) Result {
 	resp := kmsg.NewPtrCreatePartitionsResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.CreatePartitionsResponseTopic{}
-	times := map[string]int{}
+	occurrences := map[string]int{}
 	for i := range req.Topics {
-		times[req.Topics[i].Topic]++
+		occurrences[req.Topics[i].Topic]++
 	}
 	d := c.draft(m)
 	for i := range req.Topics {
 		name := req.Topics[i].Topic
-		n := times[name]
+		n := occurrences[name]
 		if n == 0 {
-			continue // said already
+			continue // a repeated topic, already in the response
 		}
-		times[name] = 0
+		occurrences[name] = 0
 		err := fmt.Errorf("%w: the topic occurs %d times in the request", metadata.ErrInvalidRequest, n)
 		if n == 1 {
 			err = d.createPartitions(&req.Topics[i], rng)
@@ -61,52 +58,52 @@ func (c *Controller) CreatePartitions(m metadata.Image, req *kmsg.CreatePartitio
 	return Result{Records: d.records, Response: resp}
 }
 
-func (d *draft) createPartitions(asked *kmsg.CreatePartitionsRequestTopic, rng *rand.Rand) error {
-	t, ok := d.image.Topic(asked.Topic)
+func (d *draft) createPartitions(entry *kmsg.CreatePartitionsRequestTopic, rng *rand.Rand) error {
+	t, ok := d.image.Topic(entry.Topic)
 	if !ok {
-		return fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, asked.Topic)
+		return fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, entry.Topic)
 	}
-	more := int(asked.Count) - int(t.Partitions)
+	added := int(entry.Count) - int(t.Partitions)
 	switch {
 	case metadata.IsInternal(t.Name):
 		return fmt.Errorf("%w: the partition count of %s cannot change, because it determines the coordinator of each key", metadata.ErrInvalidPartitions, t.Name)
-	case more <= 0:
-		return fmt.Errorf("%w: %d, but the topic has %d", metadata.ErrInvalidPartitions, asked.Count, t.Partitions)
-	case asked.Assignment != nil && len(asked.Assignment) != more:
-		return fmt.Errorf("%w: %d partitions to add, %d assignments", metadata.ErrInvalidReplicaAssignment, more, len(asked.Assignment))
-	case more > d.cfg.MaxRecords:
-		return fmt.Errorf("%w: %d partitions; the limit per request is %d", metadata.ErrPolicyViolation, more, d.cfg.MaxRecords)
+	case added <= 0:
+		return fmt.Errorf("%w: %d, but the topic has %d", metadata.ErrInvalidPartitions, entry.Count, t.Partitions)
+	case entry.Assignment != nil && len(entry.Assignment) != added:
+		return fmt.Errorf("%w: %d partitions to add, %d assignments", metadata.ErrInvalidReplicaAssignment, added, len(entry.Assignment))
+	case added > d.cfg.MaxRecords:
+		return fmt.Errorf("%w: %d partitions; the limit per request is %d", metadata.ErrPolicyViolation, added, d.cfg.MaxRecords)
 	}
-	placed, err := d.placeMore(t, asked, more, rng)
+	placed, err := d.placeAdditional(t, entry, added, rng)
 	if err != nil {
 		return err
 	}
-	records := make([]metadata.Record, 0, more)
+	records := make([]metadata.Record, 0, added)
 	for i, replicas := range placed {
 		records = append(records, d.newPartition(t, t.Partitions+int32(i), replicas))
 	}
-	return d.mutate(more, records...)
+	return d.mutate(added, records...)
 }
 
-// placeMore returns the replicas of more partitions of a topic, which has some.
-func (d *draft) placeMore(t *metadata.Topic, asked *kmsg.CreatePartitionsRequestTopic, more int, rng *rand.Rand) ([][]metadata.NodeID, error) {
+// placeAdditional returns the replicas of the partitions that are added to a topic.
+func (d *draft) placeAdditional(t *metadata.Topic, entry *kmsg.CreatePartitionsRequestTopic, added int, rng *rand.Rand) ([][]metadata.NodeID, error) {
 	first, ok := d.image.Partition(t.ID, 0)
 	if !ok {
 		return nil, fmt.Errorf("%w: %s has no partitions", metadata.ErrInvalidPartitions, t.Name)
 	}
-	replicas := len(goal(first))
-	if asked.Assignment == nil {
+	replicas := len(targetReplicas(first))
+	if entry.Assignment == nil {
 		p := newPlacer(d.image, rng)
 		for old := range d.image.Partitions(t.ID) {
-			p.has(goal(old))
+			p.addExisting(targetReplicas(old))
 		}
-		return p.place(more, replicas)
+		return p.place(added, replicas)
 	}
-	placed := make([][]metadata.NodeID, more)
+	placed := make([][]metadata.NodeID, added)
 	for i := range placed {
 		index := t.Partitions + int32(i)
-		placed[i] = ids(asked.Assignment[i].Replicas)
-		if err := d.mayBeReplicas(index, placed[i]); err != nil {
+		placed[i] = ids(entry.Assignment[i].Replicas)
+		if err := d.checkReplicas(index, placed[i]); err != nil {
 			return nil, err
 		}
 		if n := len(placed[i]); n != replicas {
@@ -114,7 +111,7 @@ func (d *draft) placeMore(t *metadata.Topic, asked *kmsg.CreatePartitionsRequest
 				metadata.ErrInvalidReplicaAssignment, index, n, replicas)
 		}
 		if !d.anyActive(placed[i]) {
-			return nil, noneActive(index)
+			return nil, errNoActiveReplica(index)
 		}
 	}
 	return placed, nil

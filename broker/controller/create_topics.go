@@ -15,51 +15,49 @@ import (
 // CreateTopics
 //
 // Behavior:
-//   - Topics are created or refused one by one; one that is refused does not
-//     keep the others from being created.
-//   - A name that occurs twice is refused, once, with INVALID_REQUEST.
-//   - -1 partitions or replicas means the broker's default (KIP-464), in every
-//     version. Internal topics have defaults of their own, for configs too.
-//   - With assignments, partitions and replicas must be -1, and the assignments
-//     must be of partitions 0 to n-1, all with equally many replicas, each a
-//     broker that is registered, and one of each partition's neither fenced nor
-//     shutting down.
-//   - Replicas on brokers that are fenced or shutting down are not in sync.
-//   - With validate-only all is decided and nothing recorded.
-//   - A topic that would make the request's records too many, or too large, is
-//     refused with POLICY_VIOLATION.
+//   - Each topic succeeds or fails on its own.
+//   - A repeated topic has one entry in the response, with INVALID_REQUEST.
+//   - A partition count or replication factor of -1 selects the broker's default
+//     (KIP-464), in every version. Internal topics have their own defaults, also for
+//     configs.
+//   - With manual assignments both numbers must be -1. The assignments must cover
+//     partitions 0 to n-1 with the same number of replicas, all on registered brokers.
+//     Each partition needs one broker that is neither fenced nor shutting down.
+//   - Replicas on brokers that are fenced or shutting down start outside the ISR.
+//   - With validate-only the response is the same, but there are no records.
+//   - A topic that would exceed the request's record limits is POLICY_VIOLATION.
 //
 // Versions:
-//   - v5 adds the topic's size and effective configuration to the response
-//     (KIP-525), v7 its id (KIP-516).
+//   - v5 adds the partition count, replication factor and effective configs to the
+//     response (KIP-525), and v7 the topic id (KIP-516).
 
 func init() { handleWithRand((*Controller).CreateTopics) }
 
-// CreateTopics decides about new topics.
+// CreateTopics handles a CreateTopics request.
 func (c *Controller) CreateTopics(m metadata.Image, req *kmsg.CreateTopicsRequest, rng *rand.Rand) Result {
 	resp := kmsg.NewPtrCreateTopicsResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.CreateTopicsResponseTopic{}
-	times := map[string]int{}
+	occurrences := map[string]int{}
 	for i := range req.Topics {
-		times[req.Topics[i].Topic]++
+		occurrences[req.Topics[i].Topic]++
 	}
 	d := c.draft(m)
 	for i := range req.Topics {
 		name := req.Topics[i].Topic
-		n := times[name]
+		n := occurrences[name]
 		if n == 0 {
-			continue // said already
+			continue // a repeated topic, already in the response
 		}
-		times[name] = 0
+		occurrences[name] = 0
 		var (
-			made created
-			err  = fmt.Errorf("%w: the topic occurs %d times in the request", metadata.ErrInvalidRequest, n)
+			topic created
+			err   = fmt.Errorf("%w: the topic occurs %d times in the request", metadata.ErrInvalidRequest, n)
 		)
 		if n == 1 {
-			made, err = d.createTopic(wanted(&req.Topics[i]), rng)
+			topic, err = d.createTopic(topicSpecOf(&req.Topics[i]), rng)
 		}
-		resp.Topics = append(resp.Topics, d.created(name, made, err))
+		resp.Topics = append(resp.Topics, d.createTopicsResult(name, topic, err))
 	}
 	if req.ValidateOnly {
 		return Result{Response: resp}
@@ -67,14 +65,15 @@ func (c *Controller) CreateTopics(m metadata.Image, req *kmsg.CreateTopicsReques
 	return Result{Records: d.records, Response: resp}
 }
 
-// Refusal is a topic that could not be created, and why.
+// Refusal is a topic that could not be created, with the reason.
 type Refusal struct {
 	Name string
 	Err  error
 }
 
-// AutoCreate is the request by which a broker has topics created that somebody
-// asked for who may have that, a name once or more.
+// AutoCreate returns the request that a broker sends to create topics automatically, with
+// default settings. names may contain duplicates. The caller checks that the client may
+// create them.
 func AutoCreate(names []string) *kmsg.CreateTopicsRequest {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version = 7
@@ -89,27 +88,27 @@ func AutoCreate(names []string) *kmsg.CreateTopicsRequest {
 	return req
 }
 
-// Refusals are the topics of an AutoCreate that do not exist now. One that exceeded
-// a quota is left out, so that the client retries.
+// Refusals returns the topics that an AutoCreate request failed to create. It omits those
+// that already existed, and those that exceeded a quota, so that the client retries.
 func Refusals(resp *kmsg.CreateTopicsResponse) []Refusal {
-	var refused []Refusal
+	var rejected []Refusal
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		if t.ErrorCode != 0 && t.ErrorCode != wire.Code(metadata.ErrTopicExists) && t.ErrorCode != wire.Code(wire.ErrQuotaExceeded) {
-			refused = append(refused, Refusal{t.Topic, wire.ErrorOf(t.ErrorCode)})
+			rejected = append(rejected, Refusal{t.Topic, wire.ErrorOf(t.ErrorCode)})
 		}
 	}
-	return refused
+	return rejected
 }
 
-// topicWanted is what somebody wants of a new topic.
-type topicWanted struct {
+// topicSpec is the requested definition of a new topic.
+type topicSpec struct {
 	name        string
 	partitions  int32 // -1 for the default
 	replicas    int16 // -1 for the default
 	assignments []assignment
 	configs     []metadata.Config
-	nullConfig  string // a configuration that has no value
+	nullConfig  string // the name of a config with a null value, if any
 }
 
 type assignment struct {
@@ -117,7 +116,7 @@ type assignment struct {
 	replicas  []metadata.NodeID
 }
 
-// created is a topic as it was decided.
+// created describes a topic that createTopic has added to the draft.
 type created struct {
 	id         metadata.TopicID
 	partitions int32
@@ -125,9 +124,9 @@ type created struct {
 	configs    []metadata.Config
 }
 
-func wanted(t *kmsg.CreateTopicsRequestTopic) topicWanted {
-	// The request's strings may be parts of its frame, and records outlive it.
-	w := topicWanted{name: strings.Clone(t.Topic), partitions: t.NumPartitions, replicas: t.ReplicationFactor}
+func topicSpecOf(t *kmsg.CreateTopicsRequestTopic) topicSpec {
+	// The request's strings may alias its frame, which the records outlive.
+	w := topicSpec{name: strings.Clone(t.Topic), partitions: t.NumPartitions, replicas: t.ReplicationFactor}
 	for _, a := range t.ReplicaAssignment {
 		w.assignments = append(w.assignments, assignment{a.Partition, ids(a.Replicas)})
 	}
@@ -141,8 +140,8 @@ func wanted(t *kmsg.CreateTopicsRequestTopic) topicWanted {
 	return w
 }
 
-func (d *draft) createTopic(w topicWanted, rng *rand.Rand) (created, error) {
-	if err := d.nameIsFree(w.name); err != nil {
+func (d *draft) createTopic(w topicSpec, rng *rand.Rand) (created, error) {
+	if err := d.checkNameAvailable(w.name); err != nil {
 		return created{}, err
 	}
 	if w.nullConfig != "" {
@@ -172,7 +171,7 @@ func (d *draft) createTopic(w topicWanted, rng *rand.Rand) (created, error) {
 	return created{t.ID, int32(len(partitions)), int16(len(partitions[0])), configs}, nil
 }
 
-func (d *draft) nameIsFree(name string) error {
+func (d *draft) checkNameAvailable(name string) error {
 	if err := metadata.ValidateTopicName(name); err != nil {
 		return err
 	}
@@ -188,8 +187,8 @@ func (d *draft) nameIsFree(name string) error {
 	return nil
 }
 
-// newTopicID draws an id that no topic has or had: a random UUID (version 4),
-// and, as in Kafka, none that begins with a dash, which tools take for an
+// newTopicID returns a random UUID (version 4) that no current or deleted topic has. As
+// in Kafka it never starts with a dash, which command-line tools would parse as an
 // option.
 func (d *draft) newTopicID(rng *rand.Rand) metadata.TopicID {
 	for {
@@ -209,7 +208,7 @@ func (d *draft) newTopicID(rng *rand.Rand) metadata.TopicID {
 	}
 }
 
-func (d *draft) created(name string, made created, err error) kmsg.CreateTopicsResponseTopic {
+func (d *draft) createTopicsResult(name string, topic created, err error) kmsg.CreateTopicsResponseTopic {
 	t := kmsg.NewCreateTopicsResponseTopic()
 	t.Topic = name
 	t.ErrorCode, t.ErrorMessage = wire.Code(err), wire.Message(err)
@@ -217,9 +216,9 @@ func (d *draft) created(name string, made created, err error) kmsg.CreateTopicsR
 	if err != nil {
 		return t
 	}
-	t.TopicID = made.id
-	t.NumPartitions, t.ReplicationFactor = made.partitions, made.replicas
-	for _, v := range metadata.DescribeTopicConfigs(made.configs, d.broker()) {
+	t.TopicID = topic.id
+	t.NumPartitions, t.ReplicationFactor = topic.partitions, topic.replicas
+	for _, v := range metadata.DescribeTopicConfigs(topic.configs, d.broker()) {
 		e := kmsg.NewCreateTopicsResponseTopicConfig()
 		e.Name, e.Source, e.ReadOnly, e.IsSensitive = v.Def.Name, int8(v.Source), v.Def.ReadOnly, v.Def.Sensitive
 		if !v.Null && !v.Def.Sensitive {

@@ -15,26 +15,27 @@ import (
 //   - Each topic succeeds or fails on its own.
 //   - A topic that occurs twice, by name or by id, is not deleted. It has one entry in
 //     the response, with INVALID_REQUEST.
-//   - With delete.topic.enable=false all are refused: TOPIC_DELETION_DISABLED,
-//     below v3 INVALID_REQUEST.
+//   - With delete.topic.enable=false every topic fails with TOPIC_DELETION_DISABLED, or
+//     before v3 with INVALID_REQUEST.
 //
 // Versions:
-//   - v5 adds the error message. v6 names topics by id as well (KIP-516): just
-//     one of name and id is allowed, an unknown id is UNKNOWN_TOPIC_ID, and
-//     the response has both where they are known.
+//   - v5 adds the error message.
+//   - v6 also accepts topic ids (KIP-516). An entry must have either a name or an id. An
+//     unknown id is UNKNOWN_TOPIC_ID. The response has both name and id if they are
+//     known.
 
 func init() { handle((*Controller).DeleteTopics) }
 
-// DeleteTopics decides about topics to delete.
+// DeleteTopics handles a DeleteTopics request.
 func (c *Controller) DeleteTopics(m metadata.Image, req *kmsg.DeleteTopicsRequest) Result {
 	resp := kmsg.NewPtrDeleteTopicsResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.DeleteTopicsResponseTopic{}
-	asked := req.Topics
+	entries := req.Topics
 	if req.Version < 6 {
-		asked = make([]kmsg.DeleteTopicsRequestTopic, len(req.TopicNames))
-		for i := range asked {
-			asked[i].Topic = &req.TopicNames[i]
+		entries = make([]kmsg.DeleteTopicsRequestTopic, len(req.TopicNames))
+		for i := range entries {
+			entries[i].Topic = &req.TopicNames[i]
 		}
 	}
 	if !c.cfg.Broker.DeleteTopics() {
@@ -45,15 +46,15 @@ func (c *Controller) DeleteTopics(m metadata.Image, req *kmsg.DeleteTopicsReques
 		return Result{Response: wire.ErrorResponse(req, fmt.Errorf("%w: delete.topic.enable is false", disabled))}
 	}
 	occurrences := map[topicReference]int{}
-	for i := range asked {
-		occurrences[referenceOf(&asked[i])]++
+	for i := range entries {
+		occurrences[referenceOf(&entries[i])]++
 	}
 	d := c.draft(m)
 	answered := map[topicReference]bool{}
-	for i := range asked {
-		ref := referenceOf(&asked[i])
+	for i := range entries {
+		ref := referenceOf(&entries[i])
 		t := kmsg.NewDeleteTopicsResponseTopic()
-		t.Topic, t.TopicID = asked[i].Topic, ref.id
+		t.Topic, t.TopicID = entries[i].Topic, ref.id
 		topic, err := ref.find(m)
 		switch {
 		case !ref.isValid():

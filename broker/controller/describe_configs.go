@@ -15,24 +15,24 @@ import (
 // DescribeConfigs
 //
 // Behavior:
-//   - Topics, brokers, groups, broker loggers and client metrics subscriptions
-//     can be described. Groups and subscriptions need not exist.
-//   - A broker knows its own configuration only. An empty broker name asks for
-//     what was set for all brokers while they ran (KIP-226).
-//   - What was set for a topic comes before what was set for the broker while it
-//     ran, before what was set so for all brokers, before what the broker was
-//     started with, before the default. Synonyms are all of these there are.
-//   - A list of names is a filter; names that do not exist are left out. Null
-//     and the empty list ask for all.
-//   - Secrets have no value.
+//   - Topics, brokers, groups, broker loggers and client metrics subscriptions can be
+//     described. Groups and subscriptions need not exist.
+//   - A broker describes only its own configuration. An empty broker name selects the
+//     cluster-wide dynamic defaults (KIP-226).
+//   - The order of precedence is: topic override, dynamic broker config, dynamic
+//     cluster-wide default, static broker config, built-in default. The synonyms list
+//     each of these that exists.
+//   - A list of names is a filter, in which unknown names are ignored. A null or empty
+//     list selects all configs.
+//   - Sensitive configs have a null value.
 //
 // Versions:
-//   - v1 adds source and synonyms (KIP-226), v3 type and documentation
+//   - v1 adds the source and synonyms (KIP-226), and v3 the type and documentation
 //     (KIP-569).
 
 func init() { handleView((*View).DescribeConfigs) }
 
-// DescribeConfigs answers a DescribeConfigs request.
+// DescribeConfigs handles a DescribeConfigs request.
 func (v *View) DescribeConfigs(req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
 	if err := api.CheckDescribedTypes(req); err != nil {
 		return wire.ErrorResponse(req, err).(*kmsg.DescribeConfigsResponse)
@@ -98,7 +98,7 @@ func (v *View) checkSelf(name string) error {
 func describe(v *metadata.ConfigValue, req *kmsg.DescribeConfigsRequest) kmsg.DescribeConfigsResponseResourceConfig {
 	c := kmsg.NewDescribeConfigsResponseResourceConfig()
 	c.Name = v.Def.Name
-	c.Value = shown(v.Value, v.Null || v.Def.Sensitive)
+	c.Value = valueOrNull(v.Value, v.Null || v.Def.Sensitive)
 	c.ReadOnly = v.Def.ReadOnly && v.Source != metadata.FromTopic
 	c.IsDefault = v.Source == metadata.FromDefault
 	c.Source = kmsg.ConfigSource(v.Source)
@@ -111,14 +111,14 @@ func describe(v *metadata.ConfigValue, req *kmsg.DescribeConfigsRequest) kmsg.De
 		for _, s := range v.Synonyms {
 			cs := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
 			cs.Name, cs.Source = s.Name, kmsg.ConfigSource(s.Source)
-			cs.Value = shown(s.Value, s.Null || v.Def.Sensitive)
+			cs.Value = valueOrNull(s.Value, s.Null || v.Def.Sensitive)
 			c.ConfigSynonyms = append(c.ConfigSynonyms, cs)
 		}
 	}
 	return c
 }
 
-func shown(value string, hidden bool) *string {
+func valueOrNull(value string, hidden bool) *string {
 	if hidden {
 		return nil
 	}

@@ -11,60 +11,60 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Quorum is what a node knows of those that keep the metadata log. Only the
-// active controller knows how far the others are.
+// Quorum is a node's view of the metadata quorum. Only the active controller knows the
+// replication progress of the other members.
 type Quorum struct {
 	Leading   bool  // this node is the active controller
-	Term      int32 // that it leads; Kafka: leader epoch
+	Term      int32 // the Raft term; Kafka: leader epoch
 	Committed metadata.Offset
-	Members   []QuorumMember // by node
+	Members   []QuorumMember // sorted by node id
 }
 
-// QuorumMember is one node's part in the quorum.
+// QuorumMember is a voter or observer of the metadata quorum.
 type QuorumMember struct {
 	Node metadata.NodeID
-	// Incarnation is drawn with each data directory, and never 0.
+	// Incarnation is chosen at random for each data directory, and is never 0.
 	Incarnation uint32
 	Voter       bool
-	Awaited     bool            // it shall vote, and does not yet
-	Match       metadata.Offset // the last offset that it is known to have
-	// Heard is when it was last heard of, and CaughtUp when it last had all
-	// there was; -1 for never, or unknown.
+	Awaited     bool            // it becomes a voter once it has caught up
+	Match       metadata.Offset // the last offset that it is known to have replicated
+	// Heard is the time of its last message, and CaughtUp the last time that it had the
+	// whole log. Each is -1 if unknown.
 	Heard, CaughtUp record.Timestamp
 }
 
-// Directory is a member's directory id, by which KIP-853 tells the voter with a
-// disk from the one of the same id with another. It is never one of those that
-// Kafka keeps for itself, nor begins with a dash.
+// Directory returns the member's directory id, which distinguishes a voter from the same
+// node with a replaced disk (KIP-853). The id is never one that Kafka reserves, and never
+// starts with a dash.
 func (m *QuorumMember) Directory() (id [16]byte) {
 	binary.BigEndian.PutUint32(id[:], m.Incarnation)
 	return id
 }
 
-// ClusterMetadata is the name by which clients ask for the metadata log.
+// ClusterMetadata is the topic name of the metadata log in requests.
 const ClusterMetadata = "__cluster_metadata"
 
 // DescribeQuorum
 //
 // Behavior:
-//   - Only the active controller knows the answer; another node says
-//     NOT_LEADER_OR_FOLLOWER, and its host sends the request on. While there is
-//     none, any broker says that, leader -1, and what it knows: when it heard of
-//     each voter, but not how far they are.
-//   - The request must name partition 0 of __cluster_metadata and nothing else.
-//   - Offsets are one past what is meant, as everywhere: the high watermark is
-//     the first that is not committed.
-//   - Of a node that has not answered the controller since that took office it is
-//     not known how far it is: -1.
-//   - Observers are the nodes that follow the log and do not vote.
+//   - The active controller serves the request. Another node returns
+//     NOT_LEADER_OR_FOLLOWER, and its host forwards the request. While there is no
+//     controller, any broker responds with leader -1 and what it knows: when it last
+//     heard from each voter, but not their log end offsets.
+//   - The request must name exactly partition 0 of __cluster_metadata.
+//   - Offsets are exclusive, as elsewhere in Kafka: the high watermark is the first
+//     uncommitted offset.
+//   - The log end offset is -1 for a node that has not responded since the controller was
+//     elected.
+//   - Observers are the nodes that replicate the log without voting.
 //
 // Versions:
-//   - v1 adds times (KIP-836), v2 directory ids, messages and the addresses of
-//     nodes (KIP-853).
+//   - v1 adds timestamps (KIP-836). v2 adds directory ids, error messages and node
+//     endpoints (KIP-853).
 
 func init() { handleView((*View).DescribeQuorum) }
 
-// DescribeQuorum answers a DescribeQuorum request.
+// DescribeQuorum handles a DescribeQuorum request.
 func (v *View) DescribeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuorumResponse {
 	resp := kmsg.NewPtrDescribeQuorumResponse()
 	resp.Version = req.Version
@@ -116,12 +116,11 @@ func (v *View) describeQuorum() kmsg.DescribeQuorumResponseTopicPartition {
 	return dp
 }
 
-// knowsQuorum reports whether this broker can say how the quorum is: nobody knows
-// more.
+// knowsQuorum reports whether this node should describe the quorum itself, because it is
+// the active controller or there is none.
 func (v *View) knowsQuorum() bool { return v.Quorum.Leading || v.Controller == metadata.NoNode }
 
-// quorumNodes is where members of the quorum reach each other, as far as they
-// have registered.
+// quorumNodes returns the peer addresses of the quorum members that have registered.
 func (v *View) quorumNodes() []kmsg.DescribeQuorumResponseNode {
 	var list []kmsg.DescribeQuorumResponseNode
 	for i := range v.Quorum.Members {

@@ -23,10 +23,10 @@ func reportsDiskFull(m metadata.Image, req *kmsg.BrokerHeartbeatRequest) bool {
 func (s *sequence) setDiskFull(b *metadata.Broker, full bool) {
 	amended := *b
 	amended.DiskFull = full
-	s.suppose(&amended)
+	s.preview(&amended)
 	for p := range s.image.PartitionsOf(b.Node) {
 		if diskFull(s.image, p.Leader) {
-			s.alter(p, *p, online)
+			s.addChange(p, *p, online)
 		}
 	}
 	s.records = append(s.records, &amended)

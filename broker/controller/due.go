@@ -6,9 +6,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// Due returns what the active controller decides by itself at a moment, in
-// batches, from what it decides on and what it knows about brokers. It is to be
-// called when the time of s.NextWake has come.
+// Due runs the active controller's timers: it fences expired brokers, completes
+// reassignments and runs the periodic elections. It returns the resulting record batches.
+// The caller calls it at s.NextWake, with the image that includes uncommitted records.
 func (c *Controller) Due(m metadata.Image, s *Sessions, now clock.Instant) [][]metadata.Record {
 	var batches [][]metadata.Record
 	decide := func(r Result) {
@@ -36,7 +36,7 @@ func (c *Controller) Due(m metadata.Image, s *Sessions, now clock.Instant) [][]m
 		res, more := c.Rebalance(m)
 		decide(res)
 		if s.rebalanceAt = now.Add(s.cfg.RebalanceEvery); more {
-			s.rebalanceAt = now.Add(min(rebalanceAgain, s.cfg.RebalanceEvery))
+			s.rebalanceAt = now.Add(min(rebalanceContinueDelay, s.cfg.RebalanceEvery))
 		}
 	}
 	return batches

@@ -7,8 +7,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// ElectCandidates gives each partition to one of the restarted replicas whose logs have won
-// the comparison. The other candidates stay eligible, and are compared again if that one restarts.
+// ElectCandidates elects for each partition one of the restarted replicas that won the
+// comparison of logs. The other candidates stay in the ELR, and are compared again if the
+// new leader restarts.
 func (c *Controller) ElectCandidates(m metadata.Image, elections []candidate.Election) Result {
 	s := c.sequence(m)
 	for _, e := range elections {
@@ -16,7 +17,7 @@ func (c *Controller) ElectCandidates(m metadata.Image, elections []candidate.Ele
 		to.Restarted = slices.DeleteFunc(slices.Clone(to.Restarted), func(n metadata.NodeID) bool {
 			return slices.ContainsFunc(e.Best, func(c candidate.Candidate) bool { return c.Node == n })
 		})
-		s.alter(e.Partition, to, online)
+		s.addChange(e.Partition, to, online)
 	}
 	return s.result(nil)
 }

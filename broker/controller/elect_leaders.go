@@ -13,28 +13,28 @@ import (
 // ElectLeaders
 //
 // Behavior:
-//   - Each partition succeeds or fails on its own, and has the same result each time
-//     that it occurs. Null topics select all partitions; the response then lists every
-//     topic, without the partitions that need no election.
-//   - A preferred election gives a partition to its first replica. If that
-//     leads, ELECTION_NOT_NEEDED; if it is not in sync, or its broker is fenced
-//     or shutting down, PREFERRED_LEADER_NOT_AVAILABLE.
-//   - An unclean election gives a partition that has no leader to a replica that
-//     may lack records that were committed: to the last leader there was, else to
-//     the first replica that can lead. The other replicas drop what it has not.
-//     If it has a leader, ELECTION_NOT_NEEDED; if no replica can lead,
-//     ELIGIBLE_LEADERS_NOT_AVAILABLE. Whether the topic allows unclean elections
-//     is not looked at: this is the operator's word.
-//   - With wire.TagReplica, an unclean election gives the partition to that replica
-//     even if it has a leader, and every other replica may drop committed records. That
-//     settles which of two histories stays.
-//   - Other types of election are INVALID_REQUEST as a whole.
+//   - Each partition succeeds or fails on its own, and has the same result each time that
+//     it occurs. Null topics select all partitions; the response then lists every topic,
+//     without the partitions that need no election.
+//   - A preferred election makes the first replica the leader. If it already leads, the
+//     error is ELECTION_NOT_NEEDED. If it is out of sync, or its broker is fenced or
+//     shutting down, the error is PREFERRED_LEADER_NOT_AVAILABLE.
+//   - An unclean election gives a leaderless partition a leader that may lack committed
+//     records: an ELR member or the last leader if possible, otherwise the first active
+//     replica. The other replicas truncate to match it. If the partition has a leader,
+//     the error is ELECTION_NOT_NEEDED; if no replica is active,
+//     ELIGIBLE_LEADERS_NOT_AVAILABLE. The operator's request overrides
+//     unclean.leader.election.enable.
+//   - With wire.TagReplica, an unclean election picks that replica even if the partition
+//     has a leader, and every other replica may truncate committed records. The operator
+//     thereby chooses between two diverged logs.
+//   - Any other election type fails the whole request with INVALID_REQUEST.
 //
 // Versions:
-//   - v0 has preferred elections only. v1 adds types (KIP-460) and an error for
-//     the whole.
+//   - v0 has only preferred elections. v1 adds the election type (KIP-460) and a
+//     top-level error.
 
-// The types of elections, by Kafka's numbers.
+// The election types of the protocol.
 const (
 	preferredElection = 0
 	uncleanElection   = 1
@@ -42,7 +42,7 @@ const (
 
 func init() { handle((*Controller).ElectLeaders) }
 
-// ElectLeaders decides about other leaders for partitions.
+// ElectLeaders handles an ElectLeaders request.
 func (c *Controller) ElectLeaders(m metadata.Image, req *kmsg.ElectLeadersRequest) Result {
 	resp := kmsg.NewPtrElectLeadersResponse()
 	resp.Version = req.Version
@@ -52,7 +52,7 @@ func (c *Controller) ElectLeaders(m metadata.Image, req *kmsg.ElectLeadersReques
 	switch {
 	case req.Version == 0 || req.ElectionType == preferredElection || req.Topics != nil && len(req.Topics) == 0:
 	case req.ElectionType == uncleanElection:
-		elect = b.electAnyway
+		elect = b.electUncleanly
 		if node, ok := wire.GetTag(&req.UnknownTags, wire.TagReplica); ok {
 			elect = func(_ *metadata.Topic, p *metadata.Partition) error { return b.electReplica(p, metadata.NodeID(node)) }
 		}
@@ -64,10 +64,10 @@ func (c *Controller) ElectLeaders(m metadata.Image, req *kmsg.ElectLeadersReques
 	} else {
 		resp.Topics = b.electSome(req.Topics, elect)
 	}
-	return Result{Records: b.done(), Response: resp}
+	return Result{Records: b.finish(), Response: resp}
 }
 
-// electAll decides about all partitions there are.
+// electAll runs elect for every partition of the cluster.
 func (b *batch) electAll(elect func(*metadata.Topic, *metadata.Partition) error) []kmsg.ElectLeadersResponseTopic {
 	topics := []kmsg.ElectLeadersResponseTopic{}
 	for t := range b.image.Topics() {
@@ -75,7 +75,7 @@ func (b *batch) electAll(elect func(*metadata.Topic, *metadata.Partition) error)
 		rt.Topic = t.Name
 		for p := range b.image.Partitions(t.ID) {
 			if err := elect(t, p); err != metadata.ErrElectionNotNeeded {
-				rt.Partitions = append(rt.Partitions, elected(p.Index, err))
+				rt.Partitions = append(rt.Partitions, electionResult(p.Index, err))
 			}
 		}
 		topics = append(topics, rt)
@@ -83,13 +83,13 @@ func (b *batch) electAll(elect func(*metadata.Topic, *metadata.Partition) error)
 	return topics
 }
 
-func (b *batch) electSome(asked []kmsg.ElectLeadersRequestTopic, elect func(*metadata.Topic, *metadata.Partition) error) []kmsg.ElectLeadersResponseTopic {
+func (b *batch) electSome(requested []kmsg.ElectLeadersRequestTopic, elect func(*metadata.Topic, *metadata.Partition) error) []kmsg.ElectLeadersResponseTopic {
 	results := map[partitionName]error{}
-	topics := make([]kmsg.ElectLeadersResponseTopic, 0, len(asked))
-	for i := range asked {
+	topics := make([]kmsg.ElectLeadersResponseTopic, 0, len(requested))
+	for i := range requested {
 		rt := kmsg.NewElectLeadersResponseTopic()
-		rt.Topic = asked[i].Topic
-		for _, index := range asked[i].Partitions {
+		rt.Topic = requested[i].Topic
+		for _, index := range requested[i].Partitions {
 			name := partitionName{rt.Topic, index}
 			err, repeated := results[name]
 			if !repeated {
@@ -100,21 +100,21 @@ func (b *batch) electSome(asked []kmsg.ElectLeadersRequestTopic, elect func(*met
 				}
 				results[name] = err
 			}
-			rt.Partitions = append(rt.Partitions, elected(index, err))
+			rt.Partitions = append(rt.Partitions, electionResult(index, err))
 		}
 		topics = append(topics, rt)
 	}
 	return topics
 }
 
-func elected(index int32, err error) kmsg.ElectLeadersResponseTopicPartition {
+func electionResult(index int32, err error) kmsg.ElectLeadersResponseTopicPartition {
 	p := kmsg.NewElectLeadersResponseTopicPartition()
 	p.Partition = index
 	p.ErrorCode, p.ErrorMessage = wire.Code(err), wire.Message(err)
 	return p
 }
 
-// electPreferred decides whether a partition's first replica leads it.
+// electPreferred makes a partition's first replica its leader, or returns why it cannot.
 func (b *batch) electPreferred(_ *metadata.Topic, p *metadata.Partition) error {
 	first := p.Replicas[0]
 	if p.Leader == first {
@@ -133,9 +133,9 @@ func (b *batch) electPreferred(_ *metadata.Topic, p *metadata.Partition) error {
 	return b.add(q)
 }
 
-// electAnyway decides who leads a partition that has no leader, even if that
-// lacks something that was committed.
-func (b *batch) electAnyway(_ *metadata.Topic, p *metadata.Partition) error {
+// electUncleanly elects a leader for a leaderless partition, even one that lacks
+// committed records.
+func (b *batch) electUncleanly(_ *metadata.Topic, p *metadata.Partition) error {
 	if p.Leader != metadata.NoNode {
 		return metadata.ErrElectionNotNeeded
 	}

@@ -4,21 +4,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// Fence decides about brokers that are silent: they are in no ISR any more, and
-// others lead what they led (KIP-631, KIP-841). Those that are fenced already
-// are passed over.
+// Fence fences brokers whose sessions have expired: it removes them from all ISRs and
+// elects new leaders for their partitions (KIP-631, KIP-841). It skips brokers that are
+// already fenced.
 //
-// Brokers that are fenced together leave an ISR together: if none of them is
-// left then all of them have everything that was committed, since none could go
-// on without the others. Kafka fences them one by one, and has only the last
-// eligible.
+// Brokers that are fenced together leave an ISR in one change. If that empties the ISR,
+// all of them become eligible leaders, since none could commit records without the
+// others. Kafka fences brokers one by one, so that only the last is eligible.
 func (c *Controller) Fence(m metadata.Image, nodes []metadata.NodeID) Result {
 	s := c.sequence(m)
 	s.fence(nodes...)
 	return s.result(nil)
 }
 
-// fence makes it part of the decision that nodes are fenced.
+// fence adds the records that fence nodes, after those that remove them from the ISRs.
 func (s *sequence) fence(nodes ...metadata.NodeID) {
 	var fenced []metadata.NodeID
 	var changes []metadata.Record
@@ -28,16 +27,16 @@ func (s *sequence) fence(nodes ...metadata.NodeID) {
 			changes = append(changes, &metadata.BrokerChange{Node: n, Epoch: b.Epoch, Fenced: true})
 		}
 	}
-	s.suppose(changes...)
-	s.leave(fenced...)
+	s.preview(changes...)
+	s.removeFromISRs(fenced...)
 	s.records = append(s.records, changes...)
 }
 
-// unfence makes it part of the decision that a broker is not fenced any more,
-// and leads what has no leader and it can lead.
+// unfence adds the record that unfences a broker, followed by elections for its
+// leaderless partitions.
 func (s *sequence) unfence(b *metadata.Broker) {
 	change := &metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch}
-	s.suppose(change)
+	s.preview(change)
 	s.records = append(s.records, change)
-	s.revive(b.Node)
+	s.electLeaderless(b.Node)
 }

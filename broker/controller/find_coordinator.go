@@ -21,7 +21,7 @@ import (
 // Versions:
 //   - v4 takes many keys (KIP-699).
 
-// Types of keys.
+// The coordinator key types of the protocol.
 const (
 	groupKey       = 0
 	transactionKey = 1
@@ -51,7 +51,7 @@ func (v *View) FindCoordinator(req *kmsg.FindCoordinatorRequest) (resp *kmsg.Fin
 	if req.Version < 4 {
 		b, err := v.coordinator(req.CoordinatorType, req.CoordinatorKey)
 		resp.ErrorCode, resp.ErrorMessage = wire.Code(err), wire.Message(err)
-		resp.NodeID, resp.Host, resp.Port = v.placeOf(b)
+		resp.NodeID, resp.Host, resp.Port = v.endpointOf(b)
 		return resp, create
 	}
 	resp.Coordinators = []kmsg.FindCoordinatorResponseCoordinator{}
@@ -59,13 +59,13 @@ func (v *View) FindCoordinator(req *kmsg.FindCoordinatorRequest) (resp *kmsg.Fin
 		b, err := v.coordinator(req.CoordinatorType, key)
 		c := kmsg.NewFindCoordinatorResponseCoordinator()
 		c.Key, c.ErrorCode, c.ErrorMessage = key, wire.Code(err), wire.Message(err)
-		c.NodeID, c.Host, c.Port = v.placeOf(b)
+		c.NodeID, c.Host, c.Port = v.endpointOf(b)
 		resp.Coordinators = append(resp.Coordinators, c)
 	}
 	return resp, create
 }
 
-func (v *View) placeOf(b *metadata.Broker) (node int32, host string, port int32) {
+func (v *View) endpointOf(b *metadata.Broker) (node int32, host string, port int32) {
 	if b == nil {
 		return -1, "", -1
 	}
@@ -95,9 +95,9 @@ func (v *View) coordinator(kind int8, key string) (*metadata.Broker, error) {
 	return b, nil
 }
 
-// GroupTopic is the request by which a broker has the topic of groups and committed
-// offsets created. nodes is how many the cluster has at least, whoever is registered by
-// now: no more replicas are asked for.
+// GroupTopic returns the request that a broker sends to create __consumer_offsets. The
+// replication factor is capped at nodes, the cluster's minimum size, regardless of how
+// many brokers have registered so far.
 func GroupTopic(cfg metadata.BrokerConfig, nodes int) *kmsg.CreateTopicsRequest {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version = 7

@@ -8,8 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// Java says that these are the partitions, of 50.
-func TestGroupsAreWhereKafkaHasThem(t *testing.T) {
+// The expected partitions, out of 50, are Java's.
+func TestGroupPartitionMatchesKafka(t *testing.T) {
 	for group, want := range map[string]int32{"": 0, "a": 47, "group": 47, "console-consumer-12345": 6, "grüße": 23, "😀": 49, "polygenelubricants": 0} {
 		if got := metadata.GroupPartition(group, 50); got != want {
 			t.Errorf("%q is of %d, want %d", group, got, want)

@@ -14,7 +14,7 @@ var errNoGroupName = fmt.Errorf("%w: the group name is empty; set defaults for g
 
 func (d *draft) alterGroup(name string, ops []configOp, all bool) error {
 	was := d.image.GroupConfigs(name)
-	is, err := changed(was, ops, all, metadata.GroupConfigs())
+	is, err := applyConfigOps(was, ops, all, metadata.GroupConfigs())
 	if err != nil {
 		return err
 	}

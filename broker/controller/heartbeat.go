@@ -13,31 +13,29 @@ import (
 // BrokerHeartbeat
 //
 // Behavior:
-//   - A broker that is not registered under that epoch is STALE_BROKER_EPOCH.
-//   - A fenced broker is unfenced once it knows the metadata up to the record
-//     that fenced it. So it has seen that it leads nothing, before it is given
-//     something to lead again.
-//   - A broker that says that logs of its are damaged is taken out of the ISRs and
-//     ELRs of those partitions, and others lead them. It answers nobody from a
-//     damaged log, so it does not have to wait for its lease, as one that lives does.
-//     If nobody else has everything it stays what it is: what it cannot read now it
-//     may read when it is started again.
+//   - A broker that is not registered with the request's epoch gets STALE_BROKER_EPOCH.
+//   - A fenced broker is unfenced once it has replayed the record that fenced it. It has
+//     then given up its old leaderships before it receives new ones.
+//   - A broker that reports corrupt logs is removed from the ISRs and ELRs of those
+//     partitions, which elect other leaders. The election need not wait for the broker's
+//     lease, because it serves no reads from a corrupt log. A replica stays if no other
+//     has all committed records, since its log may be readable after a restart.
 //   - A change of the disk-full state is recorded before the broker is unfenced.
-//   - A broker that wants to stop is first marked, so that it is given nothing
-//     more, and others lead what it leads; it stays in the ISRs, so that nothing
-//     is committed that it does not know while it may serve reads. Once it knows
-//     that, it is fenced and told to stop. What nobody else can lead it leads
-//     until then.
-//   - A broker that is the only one stops at once, and leads on when it comes
-//     back.
-//   - A fenced broker stops at once.
+//   - In a controlled shutdown the broker is first marked InShutdown, so that it gets no
+//     new leaderships, and other replicas take over its partitions. It stays in the ISRs,
+//     so that nothing commits without it while it may serve reads. Once it has replayed
+//     those changes, it is fenced and told to shut down. Until then it keeps the
+//     partitions that no other replica can lead.
+//   - The only broker of a cluster may shut down at once, and is still the leader when it
+//     returns.
+//   - A fenced broker may shut down at once.
 //
-// Source: KIP-631, KIP-841. Kafka takes a broker that wants to stop out of the
-// ISRs at once.
+// Source: KIP-631, KIP-841. Kafka removes a broker from the ISRs as soon as its
+// controlled shutdown begins.
 
 func init() { handle((*Controller).Heartbeat) }
 
-// Heartbeat decides about a broker that lives.
+// Heartbeat handles a BrokerHeartbeat request.
 func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatRequest) Result {
 	resp := kmsg.NewPtrBrokerHeartbeatResponse()
 	resp.Version = req.Version
@@ -53,8 +51,8 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 	switch {
 	case !ok:
 		resp.ErrorCode = wire.Code(metadata.ErrInvalidRequest)
-	case len(damaged) > 0: // what else it wants it will say again
-		s.lose(b.Node, damaged)
+	case len(damaged) > 0: // the next heartbeat repeats the broker's other requests
+		s.removeLostReplicas(b.Node, damaged)
 	case reportsDiskFull(m, req) != b.DiskFull && !req.WantShutdown && !req.WantFence:
 		s.setDiskFull(b, !b.DiskFull)
 	case b.Fenced && req.WantShutdown:
@@ -65,7 +63,7 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 	case b.Fenced:
 	case req.WantShutdown && m.BrokerCount() == 1:
 		resp.ShouldShutdown = true
-	case req.WantShutdown && !req.WantFence && s.drain(b, resp.IsCaughtUp):
+	case req.WantShutdown && !req.WantFence && s.controlledShutdown(b, resp.IsCaughtUp):
 	case req.WantFence || req.WantShutdown:
 		s.fence(b.Node)
 		resp.IsFenced, resp.ShouldShutdown = true, req.WantShutdown
@@ -76,7 +74,7 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 	return s.result(resp)
 }
 
-// registered returns the broker of that id, if its epoch is that.
+// registered returns the broker with this id and epoch, or an ErrStaleBrokerEpoch.
 func registered(m metadata.Image, id int32, epoch int64) (*metadata.Broker, error) {
 	b, ok := m.Broker(metadata.NodeID(id))
 	switch {
@@ -88,10 +86,11 @@ func registered(m metadata.Image, id int32, epoch int64) (*metadata.Broker, erro
 	return b, nil
 }
 
-// lose takes a broker out of the ISRs and ELRs of partitions whose logs it lost. If it knew
-// another state of a partition than there is now, it says so again once it knows this one:
-// meanwhile it may have got the log from others, and be in sync with that.
-func (s *sequence) lose(n metadata.NodeID, logs []wire.DamagedLog) {
+// removeLostReplicas removes a broker from the ISRs and ELRs of the partitions whose logs
+// it has lost. It ignores a report for another partition epoch, because the broker may
+// since have fetched the log again and rejoined the ISR. If the log is still lost, the
+// broker reports it again with the current epoch.
+func (s *sequence) removeLostReplicas(n metadata.NodeID, logs []wire.DamagedLog) {
 	seen := make(map[wire.DamagedLog]bool, len(logs))
 	for _, l := range logs {
 		p, ok := s.image.Partition(l.Topic, l.Index)
@@ -103,24 +102,25 @@ func (s *sequence) lose(n metadata.NodeID, logs []wire.DamagedLog) {
 		seen[l] = true
 		to := *p
 		to.ISR, to.ELR = without(p.ISR, self), without(p.ELR, self)
-		s.alter(p, to, online, unfit{n, true})
+		s.addChange(p, to, online, incompleteReplica{n, true})
 	}
 }
 
-// drain has others lead what a broker leads that wants to stop. It reports
-// whether the broker has to wait.
-func (s *sequence) drain(b *metadata.Broker, caughtUp bool) (waits bool) {
+// controlledShutdown moves leadership off a broker that wants to shut down. It reports
+// whether the broker must keep waiting.
+func (s *sequence) controlledShutdown(b *metadata.Broker, caughtUp bool) (waits bool) {
 	change := &metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch, InShutdown: true}
-	s.suppose(change)
+	s.preview(change)
 	for p := range s.image.PartitionsOf(b.Node) {
 		if p.Leader == b.Node {
-			s.alter(p, *p, online)
+			s.addChange(p, *p, online)
 		}
 	}
 	if b.InShutdown && len(s.records) == 0 {
 		return !caughtUp
 	}
-	// The mark also tells from where on the broker knows what it does not lead.
+	// The record also moves ChangedAt, so that the broker counts as caught up only once
+	// it has replayed the leader changes.
 	s.records = append(s.records, change)
 	return true
 }

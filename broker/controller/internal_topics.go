@@ -8,14 +8,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// groupTopicBatch is the least max.message.bytes of a new __consumer_offsets. All
-// records of one decision about a group are one batch.
-const groupTopicBatch = 16 << 20
+// groupTopicMaxBatchBytes is the lowest max.message.bytes that __consumer_offsets is
+// created with. The coordinator writes all records of one group operation as one batch.
+const groupTopicMaxBatchBytes = 16 << 20
 
 // internalTopic returns the settings of an internal topic. The replication factor
 // is limited to the number of nodes.
-func internalTopic(name string, cfg metadata.BrokerConfig, nodes int) topicWanted {
-	w := topicWanted{name: name}
+func internalTopic(name string, cfg metadata.BrokerConfig, nodes int) topicSpec {
+	w := topicSpec{name: name}
 	set := func(name, value string) { w.configs = append(w.configs, metadata.Config{Name: name, Value: value}) }
 	size := func(partitionsKey, replicasKey string) {
 		w.partitions, w.replicas = int32(cfg.Int(partitionsKey)), int16(min(cfg.Int(replicasKey), int64(max(nodes, 1))))
@@ -26,7 +26,7 @@ func internalTopic(name string, cfg metadata.BrokerConfig, nodes int) topicWante
 	case metadata.ConsumerOffsets:
 		size("offsets.topic.num.partitions", "offsets.topic.replication.factor")
 		set("segment.bytes", cfg.Text("offsets.topic.segment.bytes"))
-		set("max.message.bytes", strconv.FormatInt(max(groupTopicBatch, cfg.Int("message.max.bytes")), 10))
+		set("max.message.bytes", strconv.FormatInt(max(groupTopicMaxBatchBytes, cfg.Int("message.max.bytes")), 10))
 	case metadata.TransactionState:
 		size("transaction.state.log.num.partitions", "transaction.state.log.replication.factor")
 		set("segment.bytes", cfg.Text("transaction.state.log.segment.bytes"))
@@ -38,7 +38,7 @@ func internalTopic(name string, cfg metadata.BrokerConfig, nodes int) topicWante
 
 // withInternalDefaults fills in what a request to create an internal topic leaves
 // unspecified.
-func (d *draft) withInternalDefaults(w topicWanted) topicWanted {
+func (d *draft) withInternalDefaults(w topicSpec) topicSpec {
 	if !metadata.IsInternal(w.name) {
 		return w
 	}
@@ -72,7 +72,7 @@ func checkCleanupPolicy(topic string, before, after []metadata.Config) error {
 	}
 	was, wasSet := policy(before)
 	is, isSet := policy(after)
-	if was == is && wasSet == isSet || slices.Equal(parts(is), []string{"compact"}) {
+	if was == is && wasSet == isSet || slices.Equal(listValues(is), []string{"compact"}) {
 		return nil
 	}
 	return fmt.Errorf("%w: cleanup.policy of %s must be compact, or coordinator state would be deleted", metadata.ErrInvalidConfig, topic)

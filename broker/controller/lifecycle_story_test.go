@@ -11,8 +11,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// tellLifecycle is the part of a story that is about brokers which come, live,
-// fall silent and leave.
+// tellLifecycle runs the script commands for registration, heartbeats, fencing and
+// unregistration.
 func (s *adminStory) tellLifecycle(lines []string) (records []metadata.Record, out string, ok bool) {
 	each := func(f func(words []string) []metadata.Record) {
 		for _, l := range lines {
@@ -62,7 +62,7 @@ func (s *adminStory) tellLifecycle(lines []string) (records []metadata.Record, o
 	return records, s.b.String(), true
 }
 
-// result says in how many batches records are to be proposed, if not in one.
+// result prints the number of batches if there are several, and returns the records.
 func (s *adminStory) result(r Result) []metadata.Record {
 	if n := len(r.Batches()); n > 1 {
 		fmt.Fprintln(&s.b, n, "batches")
@@ -70,7 +70,7 @@ func (s *adminStory) result(r Result) []metadata.Record {
 	return r.Records
 }
 
-// options are words of the form name=value, and single words with themselves.
+// options parses name=value words. A word without a value maps to itself.
 func options(words []string) map[string]string {
 	o := map[string]string{}
 	for _, w := range words {
@@ -122,8 +122,9 @@ func (s *adminStory) start(words []string) []metadata.Record {
 	return s.result(r)
 }
 
-// tagDamaged names the damaged logs: damaged=topic/0 for each, or topic/0@3 if it was found
-// so in another epoch of the partition than there is; or unreadable.
+// tagDamaged sets the tag of corrupt logs from the words damaged=topic/0,
+// damaged=topic/0@3 for a report with partition epoch 3, or unreadable for a malformed
+// tag.
 func (s *adminStory) tagDamaged(words []string, tags *kmsg.Tags) {
 	var damaged []wire.DamagedLog
 	for _, w := range words {

@@ -11,16 +11,15 @@ import (
 // ListPartitionReassignments
 //
 // Behavior:
-//   - Null topics ask for all. Partitions that are not being reassigned, or do
-//     not exist, are left out, and so are topics of which none is left. Of each
-//     topic they are by index, each once.
-//   - Replicas has all of the partition's, those that are added and removed
-//     included. A replica that was being added when something else was asked for,
-//     and has not gone yet, is removed, and no longer added.
+//   - Null topics select all. The response omits partitions that do not exist or are not
+//     being reassigned, and topics without any remaining partition. A topic's partitions
+//     are sorted by index and listed once.
+//   - Replicas includes the replicas that are being added and removed. An abandoned
+//     replica (see reassign.go) is listed as removing, not as adding.
 
 func init() { handleView((*View).ListPartitionReassignments) }
 
-// ListPartitionReassignments answers a ListPartitionReassignments request.
+// ListPartitionReassignments handles a ListPartitionReassignments request.
 func (v *View) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest) *kmsg.ListPartitionReassignmentsResponse {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
 	resp.Version = req.Version
@@ -43,13 +42,13 @@ func (v *View) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRe
 		return resp
 	}
 	for i := range req.Topics {
-		asked := &req.Topics[i]
-		t, ok := v.Image.Topic(asked.Topic)
+		entry := &req.Topics[i]
+		t, ok := v.Image.Topic(entry.Topic)
 		if !ok {
 			continue
 		}
 		var list []kmsg.ListPartitionReassignmentsResponseTopicPartition
-		for _, index := range slices.Compact(slices.Sorted(slices.Values(asked.Partitions))) {
+		for _, index := range slices.Compact(slices.Sorted(slices.Values(entry.Partitions))) {
 			if p, ok := v.Image.Partition(t.ID, index); ok {
 				list = appendReassignment(list, p)
 			}

@@ -45,8 +45,9 @@ func (v *View) address(b *metadata.Broker) (host string, port int32) {
 	return host, port
 }
 
-// hasListener reports whether a broker has the caller's listener. Others are not listed. Nor is
-// a broker with a stale address, until it is fenced and clients no longer connect to it.
+// hasListener reports whether clients may be told about a broker: it must have the
+// caller's listener. A broker with a stale address is hidden until it is fenced, after
+// which clients no longer connect to it.
 func (v *View) hasListener(node metadata.NodeID) bool {
 	if b, ok := v.Image.Broker(node); ok && !b.Fenced && v.Image.StaleAddress(b) {
 		return false

@@ -10,11 +10,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// place returns the replicas of each partition of a new topic: as it is
-// assigned, or else spread over the brokers.
-func (d *draft) place(w topicWanted, rng *rand.Rand) ([][]metadata.NodeID, error) {
+// place returns the replicas of each partition of a new topic: the manual assignment if
+// there is one, and otherwise an even spread over the brokers.
+func (d *draft) place(w topicSpec, rng *rand.Rand) ([][]metadata.NodeID, error) {
 	if len(w.assignments) > 0 {
-		return d.placeByHand(w)
+		return d.manualAssignment(w)
 	}
 	partitions, replicas := w.partitions, w.replicas
 	if partitions == -1 {
@@ -34,53 +34,53 @@ func (d *draft) place(w topicWanted, rng *rand.Rand) ([][]metadata.NodeID, error
 	return newPlacer(d.image, rng).place(int(partitions), int(replicas))
 }
 
-// A placer spreads the partitions of one topic over the brokers. It promises:
+// A placer spreads the partitions of one topic over the brokers. It guarantees that:
 //
-//   - the first replica, which leads, is on a broker that is not fenced;
-//   - brokers lead equally many partitions of the topic, give or take one;
-//   - the replicas of a partition are in as many racks as there are, and as
-//     evenly as the brokers of each rack allow; brokers without a rack are in
-//     one together;
-//   - within that, a broker that is not fenced comes before one that is, and
-//     one that has few replicas before one that has many; and the partitions of
-//     one leader have different followers, and second replicas, to whom the work
-//     of a broker that fails falls.
+//   - the first replica, the preferred leader, is on an unfenced broker;
+//   - the brokers' leader counts for the topic differ by at most one;
+//   - a partition's replicas span as many racks as possible, as evenly as the rack sizes
+//     allow. Brokers without a rack count as one rack;
+//   - subject to that, unfenced brokers come before fenced ones, and brokers with few
+//     replicas before those with many. The partitions of one leader get different
+//     followers and different second replicas, which spreads the load when that leader
+//     fails.
 //
-// Brokers that are shutting down are given nothing. This is what Kafka's
-// StripedReplicaPlacer is for, which lets the brokers of small racks lead more.
+// Brokers that are shutting down get no replicas. Brokers with a full disk get none if
+// enough others are unfenced. Otherwise they are the last choice as followers among
+// equally used racks, but may be preferred leaders, so that leadership is balanced once
+// they have space.
 //
-// Brokers with a full disk are given nothing if enough others are unfenced.
-// Otherwise they follow only after the others of equally used racks, and may be
-// first replicas, so that leadership is balanced once they have space.
+// Ties are broken by a random order of the brokers in which racks alternate.
 //
-// The brokers take turns in an order that is drawn, in which racks alternate.
+// The placer corresponds to Kafka's StripedReplicaPlacer, which gives more leaderships to
+// the brokers of small racks.
 type placer struct {
-	sites    []site
-	leaving  []metadata.NodeID // brokers that are given nothing
-	cordoned []metadata.NodeID // likewise
-	racks    int
-	used     []int // replicas of the partition that is being placed, by rack
+	brokers        []brokerLoad
+	shuttingDown   []metadata.NodeID // brokers that get no replicas, for error messages
+	cordoned       []metadata.NodeID // likewise
+	racks          int
+	replicasByRack []int // for the partition that is being placed
 }
 
-// site is a broker as a placer sees it.
-type site struct {
-	node     metadata.NodeID
-	rack     int // numbered from 0
-	fenced   bool
-	full     bool        // its disk
-	excluded bool        // is given no replicas
-	leads    int         // partitions of which it is the first replica
-	holds    int         // replicas it has
-	follows  map[int]int // of those that a site leads, how many it has a replica of
-	seconds  map[int]int // and of how many it has the second
+// brokerLoad is a candidate broker and its share of the topic so far.
+type brokerLoad struct {
+	node            metadata.NodeID
+	rack            int // numbered from 0
+	fenced          bool
+	full            bool        // its disk is full
+	excluded        bool        // it gets no replicas
+	leaderCount     int         // partitions whose first replica it has
+	replicaCount    int         // replicas that it has
+	followsByLeader map[int]int // by index of a leader: that leader's partitions that it follows
+	secondByLeader  map[int]int // likewise, those whose second replica it has
 }
 
 func newPlacer(m metadata.Image, rng *rand.Rand) *placer {
 	byRack := racks(m, rng)
-	p := &placer{racks: len(byRack), used: make([]int, len(byRack))}
+	p := &placer{racks: len(byRack), replicasByRack: make([]int, len(byRack))}
 	for b := range m.Brokers() {
 		if b.InShutdown {
-			p.leaving = append(p.leaving, b.Node)
+			p.shuttingDown = append(p.shuttingDown, b.Node)
 		} else if m.Cordoned(b.Node) {
 			p.cordoned = append(p.cordoned, b.Node)
 		}
@@ -90,16 +90,16 @@ func newPlacer(m metadata.Image, rng *rand.Rand) *placer {
 		for r, brokers := range byRack {
 			if i < len(brokers) {
 				more = true
-				p.sites = append(p.sites, site{node: brokers[i].Node, rack: r, fenced: brokers[i].Fenced, full: brokers[i].DiskFull,
-					follows: map[int]int{}, seconds: map[int]int{}})
+				p.brokers = append(p.brokers, brokerLoad{node: brokers[i].Node, rack: r, fenced: brokers[i].Fenced, full: brokers[i].DiskFull,
+					followsByLeader: map[int]int{}, secondByLeader: map[int]int{}})
 			}
 		}
 	}
 	return p
 }
 
-// racks returns the brokers that may be given replicas, rack by rack. The order
-// of racks, and of the brokers of each, is drawn.
+// racks returns the brokers that accept replicas, grouped by rack. The order of the
+// racks, and of the brokers in each, is random.
 func racks(m metadata.Image, rng *rand.Rand) [][]*metadata.Broker {
 	var brokers []*metadata.Broker
 	for b := range m.Brokers() {
@@ -120,37 +120,37 @@ func racks(m metadata.Image, rng *rand.Rand) [][]*metadata.Broker {
 	return byRack
 }
 
-// has tells the placer of a partition that the topic has already.
-func (p *placer) has(replicas []metadata.NodeID) {
-	leader := p.site(replicas[0])
+// addExisting counts an existing partition of the topic.
+func (p *placer) addExisting(replicas []metadata.NodeID) {
+	leader := p.indexOf(replicas[0])
 	for i, n := range replicas {
-		s := p.site(n)
+		s := p.indexOf(n)
 		switch {
 		case s < 0:
 		case i == 0:
-			p.sites[s].leads++
-			p.sites[s].holds++
+			p.brokers[s].leaderCount++
+			p.brokers[s].replicaCount++
 		default:
-			p.sites[s].holds++
-			p.sites[s].follows[leader]++
+			p.brokers[s].replicaCount++
+			p.brokers[s].followsByLeader[leader]++
 			if i == 1 {
-				p.sites[s].seconds[leader]++
+				p.brokers[s].secondByLeader[leader]++
 			}
 		}
 	}
 }
 
-func (p *placer) site(n metadata.NodeID) int {
-	return slices.IndexFunc(p.sites, func(s site) bool { return s.node == n })
+func (p *placer) indexOf(n metadata.NodeID) int {
+	return slices.IndexFunc(p.brokers, func(s brokerLoad) bool { return s.node == n })
 }
 
-// place returns the replicas of further partitions.
+// place returns the replicas of the given number of new partitions.
 func (p *placer) place(partitions, replicas int) ([][]metadata.NodeID, error) {
-	if replicas > len(p.sites) {
-		return nil, fmt.Errorf("%w: %d, but there are %d brokers%s", metadata.ErrInvalidReplicationFactor, replicas, len(p.sites), p.missing())
+	if replicas > len(p.brokers) {
+		return nil, fmt.Errorf("%w: %d, but there are %d brokers%s", metadata.ErrInvalidReplicationFactor, replicas, len(p.brokers), p.describeUnavailable())
 	}
-	if !slices.ContainsFunc(p.sites, func(s site) bool { return !s.fenced }) {
-		return nil, fmt.Errorf("%w: %d, but all of the %d brokers are fenced%s", metadata.ErrInvalidReplicationFactor, replicas, len(p.sites), p.missing())
+	if !slices.ContainsFunc(p.brokers, func(s brokerLoad) bool { return !s.fenced }) {
+		return nil, fmt.Errorf("%w: %d, but all of the %d brokers are fenced%s", metadata.ErrInvalidReplicationFactor, replicas, len(p.brokers), p.describeUnavailable())
 	}
 	p.excludeFull(replicas)
 	placed := make([][]metadata.NodeID, partitions)
@@ -163,19 +163,20 @@ func (p *placer) place(partitions, replicas int) ([][]metadata.NodeID, error) {
 // excludeFull excludes the brokers with a full disk if enough others are unfenced.
 func (p *placer) excludeFull(replicas int) {
 	usable := 0
-	for _, s := range p.sites {
+	for _, s := range p.brokers {
 		usable += number(!s.full && !s.fenced)
 	}
-	for i := range p.sites {
-		p.sites[i].excluded = p.sites[i].full && usable >= replicas
+	for i := range p.brokers {
+		p.brokers[i].excluded = p.brokers[i].full && usable >= replicas
 	}
 }
 
-// missing names the brokers that do not serve. Those that are fenced are counted
-// among the brokers, as in Kafka, and those that are shutting down are not.
-func (p *placer) missing() (text string) {
+// describeUnavailable lists the unavailable brokers for an error message. As in Kafka,
+// the message's broker count includes fenced brokers but not those that are shutting
+// down.
+func (p *placer) describeUnavailable() (text string) {
 	var fenced []metadata.NodeID
-	for _, s := range p.sites {
+	for _, s := range p.brokers {
 		if s.fenced {
 			fenced = append(fenced, s.node)
 		}
@@ -184,7 +185,7 @@ func (p *placer) missing() (text string) {
 	for _, x := range []struct {
 		nodes []metadata.NodeID
 		what  string
-	}{{fenced, "fenced"}, {p.leaving, "shutting down, and not counted"}, {p.cordoned, "cordoned, and not counted"}} {
+	}{{fenced, "fenced"}, {p.shuttingDown, "shutting down, and not counted"}, {p.cordoned, "cordoned, and not counted"}} {
 		if len(x.nodes) > 0 {
 			text += fmt.Sprintf("; %s: %s", x.what, strings.Trim(fmt.Sprint(x.nodes), "[]"))
 		}
@@ -193,70 +194,70 @@ func (p *placer) missing() (text string) {
 }
 
 func (p *placer) next(replicas int) []metadata.NodeID {
-	clear(p.used)
+	clear(p.replicasByRack)
 	leader := p.leader()
-	p.sites[leader].leads++
+	p.brokers[leader].leaderCount++
 	p.take(leader)
 	chosen := append(make([]int, 0, replicas), leader)
 	for len(chosen) < replicas {
 		f := p.follower(chosen)
-		p.sites[f].follows[leader]++
+		p.brokers[f].followsByLeader[leader]++
 		p.take(f)
 		chosen = append(chosen, f)
 	}
 	slices.SortStableFunc(chosen[1:], func(a, b int) int {
-		x, y := &p.sites[a], &p.sites[b]
-		return cmp.Or(cmp.Compare(number(x.fenced), number(y.fenced)), cmp.Compare(x.seconds[leader], y.seconds[leader]))
+		x, y := &p.brokers[a], &p.brokers[b]
+		return cmp.Or(cmp.Compare(number(x.fenced), number(y.fenced)), cmp.Compare(x.secondByLeader[leader], y.secondByLeader[leader]))
 	})
 	if len(chosen) > 1 {
-		p.sites[chosen[1]].seconds[leader]++
+		p.brokers[chosen[1]].secondByLeader[leader]++
 	}
 	placed := make([]metadata.NodeID, replicas)
 	for i, s := range chosen {
-		placed[i] = p.sites[s].node
+		placed[i] = p.brokers[s].node
 	}
 	return placed
 }
 
 func (p *placer) take(s int) {
-	p.sites[s].holds++
-	p.used[p.sites[s].rack]++
+	p.brokers[s].replicaCount++
+	p.replicasByRack[p.brokers[s].rack]++
 }
 
-// leader is the site that leads the next partition. There is one.
+// leader returns the index of the broker that leads the next partition. place has checked
+// that there is a candidate.
 func (p *placer) leader() int {
 	best := -1
-	for i := range p.sites {
-		if !p.sites[i].excluded && !p.sites[i].fenced && (best < 0 || p.sites[i].leads < p.sites[best].leads) {
+	for i := range p.brokers {
+		if !p.brokers[i].excluded && !p.brokers[i].fenced && (best < 0 || p.brokers[i].leaderCount < p.brokers[best].leaderCount) {
 			best = i
 		}
 	}
 	return best
 }
 
-// follower is the site that has the next replica of a partition of which chosen
-// have one, the leader first.
+// follower returns the index of the broker for a partition's next replica. chosen holds
+// the indexes of its replicas so far, the leader first.
 func (p *placer) follower(chosen []int) int {
-	n, best := len(p.sites), -1
+	n, best := len(p.brokers), -1
 	for turn := 1; turn < n; turn++ {
 		i := (chosen[0] + turn) % n
-		if !p.sites[i].excluded && !slices.Contains(chosen, i) && (best < 0 || p.better(i, best, chosen[0])) {
+		if !p.brokers[i].excluded && !slices.Contains(chosen, i) && (best < 0 || p.better(i, best, chosen[0])) {
 			best = i
 		}
 	}
 	return best
 }
 
-// better reports whether site a should follow rather than site b, which it does
-// not if neither is better.
+// better reports whether broker a is a strictly better follower for leader than broker b.
 func (p *placer) better(a, b, leader int) bool {
-	x, y := &p.sites[a], &p.sites[b]
+	x, y := &p.brokers[a], &p.brokers[b]
 	return cmp.Or(
-		cmp.Compare(p.used[x.rack], p.used[y.rack]),
+		cmp.Compare(p.replicasByRack[x.rack], p.replicasByRack[y.rack]),
 		cmp.Compare(number(x.fenced), number(y.fenced)),
 		cmp.Compare(number(x.full), number(y.full)),
-		cmp.Compare(x.holds, y.holds),
-		cmp.Compare(x.follows[leader], y.follows[leader]),
+		cmp.Compare(x.replicaCount, y.replicaCount),
+		cmp.Compare(x.followsByLeader[leader], y.followsByLeader[leader]),
 	) < 0
 }
 
@@ -267,7 +268,7 @@ func number(b bool) int {
 	return 0
 }
 
-func (d *draft) placeByHand(w topicWanted) ([][]metadata.NodeID, error) {
+func (d *draft) manualAssignment(w topicSpec) ([][]metadata.NodeID, error) {
 	switch {
 	case w.replicas != -1:
 		return nil, fmt.Errorf("%w: with assignments the replication factor must be -1, not %d", metadata.ErrInvalidRequest, w.replicas)
@@ -283,7 +284,7 @@ func (d *draft) placeByHand(w topicWanted) ([][]metadata.NodeID, error) {
 		case placed[a.partition] != nil:
 			return nil, fmt.Errorf("%w: partition %d is assigned twice", metadata.ErrInvalidReplicaAssignment, a.partition)
 		}
-		if err := d.mayBeReplicas(a.partition, a.replicas); err != nil {
+		if err := d.checkReplicas(a.partition, a.replicas); err != nil {
 			return nil, err
 		}
 		if n := len(w.assignments[0].replicas); len(a.replicas) != n {
@@ -291,16 +292,16 @@ func (d *draft) placeByHand(w topicWanted) ([][]metadata.NodeID, error) {
 				metadata.ErrInvalidReplicaAssignment, a.partition, len(a.replicas), n)
 		}
 		if !d.anyActive(a.replicas) {
-			return nil, noneActive(a.partition)
+			return nil, errNoActiveReplica(a.partition)
 		}
 		placed[a.partition] = a.replicas
 	}
 	return placed, nil
 }
 
-// mayBeReplicas checks replicas that a request names for a partition. Its current
+// checkReplicas validates the replicas that a request assigns to a partition. Its current
 // replicas may stay on nodes that accept no new ones.
-func (d *draft) mayBeReplicas(partition int32, replicas []metadata.NodeID, current ...metadata.NodeID) error {
+func (d *draft) checkReplicas(partition int32, replicas []metadata.NodeID, current ...metadata.NodeID) error {
 	if len(replicas) == 0 {
 		return fmt.Errorf("%w: partition %d has no replicas", metadata.ErrInvalidReplicaAssignment, partition)
 	}
@@ -322,13 +323,13 @@ func (d *draft) anyActive(replicas []metadata.NodeID) bool {
 	return slices.ContainsFunc(replicas, func(n metadata.NodeID) bool { return active(d.image, n) })
 }
 
-func noneActive(partition int32) error {
+func errNoActiveReplica(partition int32) error {
 	return fmt.Errorf("%w: all brokers of partition %d are fenced or shutting down", metadata.ErrInvalidReplicaAssignment, partition)
 }
 
-// newPartition is a partition of a topic that is created: those of its replicas that can
-// be are in sync, of which there must be one. If these are too few to commit anything, the
-// others have everything too, and may lead if those are lost.
+// newPartition returns the initial state of a partition. Its ISR holds the active
+// replicas, of which there must be at least one. If that is below the minimum, nothing
+// can be committed, so the other replicas start in the ELR.
 func (d *draft) newPartition(t *metadata.Topic, index int32, replicas []metadata.NodeID) *metadata.Partition {
 	var isr []metadata.NodeID
 	for _, n := range replicas {
@@ -346,13 +347,13 @@ func (d *draft) newPartition(t *metadata.Topic, index int32, replicas []metadata
 	return p
 }
 
-// broker is what the controller was started with, with what was set since for
-// all brokers.
+// broker returns the controller's static configuration with the cluster-wide dynamic
+// defaults applied.
 func (d *draft) broker() metadata.BrokerConfig {
 	return d.cfg.Broker.On(d.image, metadata.EveryBroker)
 }
 
-// active reports whether a node may lead and be in sync.
+// active reports whether a node may become leader or join an ISR.
 func active(m metadata.Image, n metadata.NodeID) bool {
 	b, ok := m.Broker(n)
 	return ok && b.Active()

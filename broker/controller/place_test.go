@@ -13,8 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// ground is a cluster of brokers to place on.
-func ground(t interface{ Fatal(...any) }, brokers ...*metadata.Broker) metadata.Image {
+// imageWithBrokers returns an image in which the brokers are registered.
+func imageWithBrokers(t interface{ Fatal(...any) }, brokers ...*metadata.Broker) metadata.Image {
 	records := make([]metadata.Record, len(brokers))
 	for i, b := range brokers {
 		b.Epoch = metadata.BrokerEpoch(i)
@@ -37,14 +37,14 @@ func drawGround(t *rapid.T) metadata.Image {
 			Fenced: rapid.IntRange(0, 4).Draw(t, "fenced") == 0, InShutdown: rapid.IntRange(0, 6).Draw(t, "stops") == 0,
 		}
 	}
-	return ground(t, brokers...)
+	return imageWithBrokers(t, brokers...)
 }
 
 func drawRNG(t *rapid.T) *rand.Rand {
 	return rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 }
 
-// checkPlaced holds placed against what a placer promises.
+// checkPlaced asserts the placer's guarantees.
 func checkPlaced(t interface{ Fatalf(string, ...any) }, m metadata.Image, placed [][]metadata.NodeID, replicas int) {
 	size := map[string]int{} // brokers of each rack
 	leads := map[metadata.NodeID]int{}
@@ -108,10 +108,10 @@ func TestPlacedPartitionsAreSpread(t *testing.T) {
 		}
 		checkPlaced(t, m, placed, replicas)
 
-		// What is added later is spread together with what was there.
+		// Added partitions are balanced together with the existing ones.
 		p := newPlacer(m, drawRNG(t))
 		for _, list := range placed {
-			p.has(list)
+			p.addExisting(list)
 		}
 		more, err := p.place(rapid.IntRange(1, 20).Draw(t, "more"), replicas)
 		if err != nil {
@@ -121,7 +121,7 @@ func TestPlacedPartitionsAreSpread(t *testing.T) {
 	})
 }
 
-func TestPlacementDependsOnNothingButTheDraw(t *testing.T) {
+func TestPlacementIsDeterministic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m, seed := drawGround(t), rapid.Uint64().Draw(t, "seed")
 		place := func() [][]metadata.NodeID {
@@ -134,14 +134,14 @@ func TestPlacementDependsOnNothingButTheDraw(t *testing.T) {
 	})
 }
 
-// Without racks every broker holds equally many, and those that follow one
-// leader are all others.
-func TestTheWorkOfALeaderFallsToAllOthers(t *testing.T) {
+// Without racks all brokers get equally many replicas, and each leader's followers cover
+// all other brokers.
+func TestFailoverLoadIsSpreadOverAllBrokers(t *testing.T) {
 	var brokers []*metadata.Broker
 	for i := range 5 {
 		brokers = append(brokers, &metadata.Broker{Node: metadata.NodeID(i)})
 	}
-	m := ground(t, brokers...)
+	m := imageWithBrokers(t, brokers...)
 	for seed := range uint64(20) {
 		placed, err := newPlacer(m, rand.New(rand.NewPCG(seed, 0))).place(40, 3)
 		if err != nil {
@@ -172,7 +172,7 @@ func TestALoneBrokerInItsRackLeadsNoMoreThanOthers(t *testing.T) {
 	for i := 1; i < 5; i++ {
 		brokers = append(brokers, &metadata.Broker{Node: metadata.NodeID(i), Rack: "large"})
 	}
-	m := ground(t, brokers...)
+	m := imageWithBrokers(t, brokers...)
 	placed, err := newPlacer(m, rand.New(rand.NewPCG(1, 1))).place(50, 2)
 	if err != nil {
 		t.Fatal(err)
@@ -185,7 +185,7 @@ func TestALoneBrokerInItsRackLeadsNoMoreThanOthers(t *testing.T) {
 	}
 }
 
-func TestTooManyReplicasAreRefusedByNumberAndName(t *testing.T) {
+func TestReplicationFactorErrorNamesUnavailableBrokers(t *testing.T) {
 	for _, x := range []struct {
 		fenced, leaving []metadata.NodeID
 		replicas        int
@@ -195,7 +195,7 @@ func TestTooManyReplicasAreRefusedByNumberAndName(t *testing.T) {
 		{[]metadata.NodeID{3, 2}, nil, 5, "invalid replication factor: 5, but there are 3 brokers; fenced: 2 3"},
 		{[]metadata.NodeID{2}, []metadata.NodeID{1}, 3, "invalid replication factor: 3, but there are 2 brokers; fenced: 2; shutting down, and not counted: 1"},
 		{[]metadata.NodeID{1, 2, 3}, nil, 2, "invalid replication factor: 2, but all of the 3 brokers are fenced; fenced: 1 2 3"},
-		{[]metadata.NodeID{2, 3}, nil, 3, ""}, // a broker that is fenced may come back: Kafka's answer as well
+		{[]metadata.NodeID{2, 3}, nil, 3, ""}, // a fenced broker counts, as in Kafka, because it may return
 	} {
 		var records []metadata.Record
 		for n := metadata.NodeID(1); n <= 3; n++ {

@@ -72,7 +72,7 @@ func plannedReplicas(m metadata.Image, p *metadata.Partition) []metadata.NodeID 
 	if move, ok := m.PlannedMove(p.Topic, p.Index); ok {
 		return move.Replicas
 	}
-	return goal(p)
+	return targetReplicas(p)
 }
 
 // plan runs the planner and records its moves. With elect, a partition that only needs
@@ -160,7 +160,7 @@ func (c *Controller) TryBalance(m metadata.Image, req kmsg.Request, r *wire.Bala
 		return Result{Response: wire.ErrorResponse(req, err)}, true
 	}
 	if r.Action != wire.BalanceCancel {
-		s.suppose(s.records...)
+		s.preview(s.records...)
 	}
 	if r.DryRun {
 		s.records = nil

@@ -27,18 +27,18 @@ func (c *Controller) AdvancePlan(m metadata.Image, maxDisruptive int) (res Resul
 		added := without(move.Replicas, p.Replicas)
 		disrupts := move.Replicas[0] != p.Leader || len(without(p.Replicas, move.Replicas)) > 0
 		switch {
-		case len(s.records) >= rebalanceAtOnce:
+		case len(s.records) >= maxChangesPerRound:
 			return s.result(nil), disruptive
 		case started(p, move) && p.Reassigning():
 		case started(p, move):
 			assert.Reached("controller: planned move completed")
-			s.alter(p, *p, preferred)
+			s.addChange(p, *p, preferred)
 			s.records = append(s.records, unplanned(p))
 		case slices.ContainsFunc(added, excluded):
 			s.records = append(s.records, unplanned(p))
 		case disrupts && disruptive >= maxDisruptive:
 		case p.Leader != metadata.NoNode && !slices.ContainsFunc(added, busy):
-			s.alter(p, s.reassigned(p, move.Replicas), online)
+			s.addChange(p, s.withReassignment(p, move.Replicas), online)
 			disruptive += number(disrupts)
 			for _, n := range added {
 				copying[n]++
@@ -53,14 +53,14 @@ func cancelPlan(s *sequence) {
 	for move := range s.image.PlannedMoves() {
 		p, _ := s.image.Partition(move.Topic, move.Index)
 		if p.Reassigning() {
-			s.alter(p, s.reassigned(p, origin(p)), online)
+			s.addChange(p, s.withReassignment(p, origin(p)), online)
 		}
 		s.records = append(s.records, unplanned(p))
 	}
 }
 
 func started(p *metadata.Partition, move *metadata.PlannedMove) bool {
-	return slices.Equal(goal(p), move.Replicas)
+	return slices.Equal(targetReplicas(p), move.Replicas)
 }
 
 // unplanned returns the record that removes a partition from the plan.

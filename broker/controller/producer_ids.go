@@ -11,20 +11,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// producerIDBlock is how many producer ids a broker is given at a time, as in
-// Kafka. What is left of a block when its broker stops is never used.
+// producerIDBlock is the number of producer ids that a broker is allocated at a time, as
+// in Kafka. The rest of a block is discarded when its broker stops.
 const producerIDBlock = 1000
 
-// ProducerIDs is a block of producer ids that nobody else has, and hands them
-// out one by one. The zero ProducerIDs is used up.
+// ProducerIDs is a block of producer ids that belongs to one broker. The zero ProducerIDs
+// is exhausted.
 type ProducerIDs struct{ next, end record.ProducerID }
 
-// allocate decides about another block. It may be used once the record is
-// applied.
+// allocate returns the next block and the record that allocates it. The block may be used
+// once that record is committed.
 func (c *Controller) allocate(m metadata.Image) ([]metadata.Record, ProducerIDs) {
 	from := m.NextProducerID()
 	if from > math.MaxInt64-producerIDBlock {
-		return nil, ProducerIDs{} // all are given away
+		return nil, ProducerIDs{} // the id space is exhausted
 	}
 	d := c.draft(m)
 	if err := d.add(&metadata.ProducerIDs{Next: from + producerIDBlock}); err != nil {
@@ -36,12 +36,12 @@ func (c *Controller) allocate(m metadata.Image) ([]metadata.Record, ProducerIDs)
 // AllocateProducerIDs
 //
 // Behavior:
-//   - A broker that is not registered under that epoch is STALE_BROKER_EPOCH.
-//   - Every answer has ids that were in none before, also if it is never read.
+//   - A broker that is not registered with the request's epoch gets STALE_BROKER_EPOCH.
+//   - Every response has a new block, even if an earlier response was lost.
 
 func init() { handle((*Controller).AllocateProducerIDs) }
 
-// AllocateProducerIDs decides about another block for a broker.
+// AllocateProducerIDs allocates a block of producer ids to a broker.
 func (c *Controller) AllocateProducerIDs(m metadata.Image, req *kmsg.AllocateProducerIDsRequest) Result {
 	resp := kmsg.NewPtrAllocateProducerIDsResponse()
 	resp.Version = req.Version
@@ -58,8 +58,8 @@ func (c *Controller) AllocateProducerIDs(m metadata.Image, req *kmsg.AllocatePro
 	return Result{Records: records, Response: resp}
 }
 
-// ProducerIDsOf is the block of ids that an answer has, which is used up if the
-// answer is an error.
+// ProducerIDsOf returns the block in a response, or an exhausted block if the response
+// has an error.
 func ProducerIDsOf(resp *kmsg.AllocateProducerIDsResponse) ProducerIDs {
 	if resp.ErrorCode != 0 || resp.ProducerIDStart < 0 || resp.ProducerIDLen < 0 {
 		return ProducerIDs{}
@@ -77,22 +77,21 @@ func (p *ProducerIDs) Take() (record.ProducerID, bool) {
 	return p.next - 1, true
 }
 
-// Left is how many ids are left.
+// Left returns the number of unused ids.
 func (p *ProducerIDs) Left() int64 { return int64(p.end - p.next) }
 
 // InitProducerID
 //
 // Behavior:
-//   - A producer without a transactional id is given a producer id that nobody
-//     was given before, with epoch 0; what it says of an id it had is not
-//     looked at (KIP-360 lets it raise the epoch by itself).
-//   - A transactional id gets INVALID_REQUEST. From metadata.LevelTransactions on,
-//     the broker sends such requests to the transaction coordinator instead.
-//   - While the active controller gives no ids, COORDINATOR_LOAD_IN_PROGRESS,
-//     as Kafka has it: every client asks again.
+//   - A producer without a transactional id gets a new producer id with epoch 0. Its
+//     previous id is ignored, since KIP-360 lets it bump the epoch by itself.
+//   - A transactional id gets INVALID_REQUEST. From metadata.LevelTransactions on, the
+//     broker sends such requests to the transaction coordinator instead.
+//   - While the broker cannot obtain a block, the error is COORDINATOR_LOAD_IN_PROGRESS,
+//     as in Kafka. Every client retries it.
 
-// InitProducerID answers an InitProducerID request from the block. It reports
-// false, and there is no answer, if the block is used up.
+// InitProducerID serves an InitProducerID request from the block. It returns false and no
+// response if the block is exhausted.
 func (p *ProducerIDs) InitProducerID(req *kmsg.InitProducerIDRequest) (kmsg.Response, bool) {
 	resp := noProducerID(req)
 	if req.TransactionalID != nil {
@@ -107,7 +106,8 @@ func (p *ProducerIDs) InitProducerID(req *kmsg.InitProducerIDRequest) (kmsg.Resp
 	return resp, true
 }
 
-// NoProducerIDs answers an InitProducerID request when there are none to be had.
+// NoProducerIDs returns the response to an InitProducerID request when no block is
+// available.
 func NoProducerIDs(req *kmsg.InitProducerIDRequest) kmsg.Response {
 	resp := noProducerID(req)
 	resp.ErrorCode = wire.Code(wire.ErrCoordinatorLoading)

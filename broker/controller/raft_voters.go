@@ -14,44 +14,45 @@ import (
 // AddRaftVoter and RemoveRaftVoter
 //
 // Behavior:
-//   - Only the active controller can; another node says NOT_LEADER_OR_FOLLOWER,
-//     and its host sends the request on.
-//   - A voter is named by its node's id and the id of its data directory, which
-//     DescribeQuorum tells: a node that has lost its disk is not the voter it
-//     was (KIP-853). Without either the request is INVALID_REQUEST.
-//   - A node that is to vote must follow the metadata log with that directory,
-//     else REQUEST_TIMED_OUT, and must not vote yet: DUPLICATE_VOTER.
-//   - Only a voter can be removed, or a node that is to be one as soon as it has
-//     caught up, else VOTER_NOT_FOUND, and not the last: INVALID_REQUEST.
-//   - The answer waits until the change is made and committed: until the node
-//     votes, which it does as soon as it has caught up, or votes no more. A leader
-//     that is removed hands over first, and answers when the next has removed it.
-//   - After the request's timeout the answer is REQUEST_TIMED_OUT. It never takes
-//     longer than the quorum's own, which is all that a removal has, because other
-//     requests that were sent here wait behind it. What has begun goes on, and
-//     DescribeQuorum shows what became of it.
-//   - While one change waits another is refused with REQUEST_TIMED_OUT, as is one
-//     for which too few voters are there. NOT_LEADER_OR_FOLLOWER says that this
-//     node has lost its office meanwhile: what has begun may go on.
-//   - Where the node can be reached is in its registration; the listeners of the
-//     request are not looked at.
+//   - The active controller serves the request. Another node returns
+//     NOT_LEADER_OR_FOLLOWER, and its host forwards the request.
+//   - A voter is identified by its node id and its directory id, which DescribeQuorum
+//     reports. A node that has lost its disk is a different voter (KIP-853). A request
+//     that lacks either id is INVALID_REQUEST.
+//   - A node that is added must be an observer with that directory id, or the error is
+//     REQUEST_TIMED_OUT. If it is already a voter, the error is DUPLICATE_VOTER.
+//   - A node that is removed must be a voter or be waiting to become one, or the error is
+//     VOTER_NOT_FOUND. Removing the last voter is INVALID_REQUEST.
+//   - The response waits until the change is committed. An added node becomes a voter
+//     once it has caught up. A leader that is removed first transfers leadership, and
+//     responds when its successor has removed it.
+//   - After the request's timeout the error is REQUEST_TIMED_OUT. The wait is capped at
+//     the quorum's own timeout, because other forwarded requests queue behind this one. A
+//     removal has only that timeout. A change that has begun continues, and
+//     DescribeQuorum shows its outcome.
+//   - A change is rejected with REQUEST_TIMED_OUT while another is pending, or if too few
+//     voters are available. NOT_LEADER_OR_FOLLOWER can also mean that this node lost
+//     leadership while waiting, in which case the change may still complete.
+//   - The node's address comes from its registration. The request's listeners are
+//     ignored.
 //
 // Versions:
-//   - AddRaftVoter v1 can have the answer not wait for the change, but only until
-//     it is agreed on that the node shall vote (KIP-1186).
+//   - AddRaftVoter v1 can ask for a response as soon as the quorum has agreed to promote
+//     the node, before it votes (KIP-1186).
 
-// VoterChange is what the quorum is asked to do.
+// VoterChange is a request to add a voter to the metadata quorum or to remove one.
 type VoterChange struct {
 	Node      metadata.NodeID
-	Directory [16]byte // of the node's that is to vote, or not
-	Add       bool     // else it is removed
-	// Timeout is how long its answer may wait; 0 if the request does not say.
+	Directory [16]byte // the voter's directory id
+	Add       bool     // false for a removal
+	// Timeout is how long the response may wait, or 0 if the request has no timeout.
 	Timeout time.Duration
-	// Begun says that the answer does not wait for the change.
+	// Begun means that the response is sent once the change has begun, without waiting
+	// for it to complete.
 	Begun bool
 }
 
-// Made reports whether the change is made, as far as the quorum has such members.
+// Made reports whether a quorum with these members reflects the change.
 func (c *VoterChange) Made(members []QuorumMember) bool {
 	votes := slices.ContainsFunc(members, func(m QuorumMember) bool {
 		return (m.Voter || m.Awaited && !c.Add) && m.Node == c.Node && m.Directory() == c.Directory
@@ -59,10 +60,9 @@ func (c *VoterChange) Made(members []QuorumMember) bool {
 	return votes == c.Add
 }
 
-// ChangeVoters decides about a request that changes who keeps the metadata log.
-// It reports false for all other requests. If there is a change the caller has
-// the quorum make it, and then sends the response; RefuseVoters is for when the
-// quorum refuses.
+// ChangeVoters validates an AddRaftVoter or RemoveRaftVoter request, and returns false
+// for any other request. If change is not nil, the caller submits it to the quorum and
+// then sends resp, after calling RefuseVoters if the quorum rejects it.
 func (v *View) ChangeVoters(req kmsg.Request) (resp kmsg.Response, change *VoterChange, ok bool) {
 	var err error
 	switch req := req.(type) {
@@ -82,7 +82,7 @@ func (v *View) ChangeVoters(req kmsg.Request) (resp kmsg.Response, change *Voter
 	return resp, change, true
 }
 
-// RefuseVoters makes a response of ChangeVoters say why nothing was done.
+// RefuseVoters sets the error of a response that ChangeVoters returned.
 func RefuseVoters(resp kmsg.Response, err error) {
 	switch resp := resp.(type) {
 	case *kmsg.AddRaftVoterResponse:
@@ -93,7 +93,7 @@ func RefuseVoters(resp kmsg.Response, err error) {
 }
 
 func (v *View) addVoter(req *kmsg.AddRaftVoterRequest) (*VoterChange, error) {
-	if err := v.mayChangeVoters(req.ClusterID, req.VoterID, req.VoterDirectoryID); err != nil {
+	if err := v.checkVoterChange(req.ClusterID, req.VoterID, req.VoterDirectoryID); err != nil {
 		return nil, err
 	}
 	follows := false
@@ -118,7 +118,7 @@ func (v *View) addVoter(req *kmsg.AddRaftVoterRequest) (*VoterChange, error) {
 }
 
 func (v *View) removeVoter(req *kmsg.RemoveRaftVoterRequest) (*VoterChange, error) {
-	if err := v.mayChangeVoters(req.ClusterID, req.VoterID, req.VoterDirectoryID); err != nil {
+	if err := v.checkVoterChange(req.ClusterID, req.VoterID, req.VoterDirectoryID); err != nil {
 		return nil, err
 	}
 	votes, others := false, false
@@ -141,7 +141,7 @@ func (v *View) removeVoter(req *kmsg.RemoveRaftVoterRequest) (*VoterChange, erro
 	return &VoterChange{Node: metadata.NodeID(req.VoterID), Directory: req.VoterDirectoryID}, nil
 }
 
-func (v *View) mayChangeVoters(cluster *string, node int32, directory [16]byte) error {
+func (v *View) checkVoterChange(cluster *string, node int32, directory [16]byte) error {
 	switch {
 	case cluster != nil && *cluster != v.ClusterID:
 		return fmt.Errorf("%w: %s, this cluster is %s", metadata.ErrInconsistentClusterID, *cluster, v.ClusterID)

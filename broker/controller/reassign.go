@@ -7,72 +7,70 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// A reassignment gives a partition other replicas without a moment in which
-// there are fewer that have its records (KIP-455): first Adding joins Replicas,
-// in the order of preference that was asked for, before Removing; when all that
-// stay are in sync Removing leaves, and Adding and Removing are empty.
+// A reassignment moves a partition to other replicas without ever reducing the number of
+// copies (KIP-455). While it is in progress, Replicas holds the target replicas in the
+// requested order, followed by Removing. Once all target replicas are in sync, Removing
+// is dropped from Replicas, and Adding and Removing are cleared.
 //
-// A replica that is in Adding and Removing was given up: it was being brought in
-// until something else was asked for. It stays for a while because it may have led
-// a moment ago, or has everything that was committed when few others do. It is
-// neither of the replicas from before nor of those that are wanted, so that to
-// cancel what is asked for next, or what was cancelled, gives back the former.
+// A replica that is in both Adding and Removing is abandoned: it was being added by a
+// reassignment that has been cancelled or replaced. It stays for a while because it may
+// have been the leader recently, or because too few other replicas have all committed
+// records. It belongs to neither the original nor the target replicas, so a later
+// cancellation still restores the original ones.
 
-// goal is the replicas of a partition once its reassignment, if there is one,
-// is done.
-func goal(p *metadata.Partition) []metadata.NodeID { return without(p.Replicas, p.Removing) }
+// targetReplicas returns the replicas that a partition has after its reassignment, if
+// any.
+func targetReplicas(p *metadata.Partition) []metadata.NodeID { return without(p.Replicas, p.Removing) }
 
-// origin is the replicas of a partition before its reassignment, if there is
-// one.
+// origin returns the replicas that a partition had before its reassignment, if any.
 func origin(p *metadata.Partition) []metadata.NodeID { return without(p.Replicas, p.Adding) }
 
-// complete returns p without its reassignment, if that is done with p's ISR:
-// when all replicas that stay are in sync. Those that leave are in neither the
-// ISR nor the ELR after it. The leader may be among them, and another has to be
-// elected; epochs are the caller's to raise.
-func complete(p metadata.Partition) (metadata.Partition, bool) {
-	stay := goal(&p)
-	if !p.Reassigning() || len(stay) == 0 || len(without(stay, p.ISR)) > 0 {
+// completeReassignment returns p with its reassignment completed, if all target replicas
+// are in sync. The removed replicas leave the ISR and the ELR. They may include the
+// leader, so the caller must run an election and bump the epochs.
+func completeReassignment(p metadata.Partition) (metadata.Partition, bool) {
+	target := targetReplicas(&p)
+	if !p.Reassigning() || len(target) == 0 || len(without(target, p.ISR)) > 0 {
 		return p, false
 	}
 	p.ISR, p.ELR = without(p.ISR, p.Removing), without(p.ELR, p.Removing)
 	p.LastKnownELR = without(p.LastKnownELR, p.Removing)
-	p.Replicas, p.Adding, p.Removing = stay, nil, nil
+	p.Replicas, p.Adding, p.Removing = target, nil, nil
 	return p, true
 }
 
-// released returns p without the replicas that were given up, if there are any and
-// enough of those that stay, or were there before, have everything that was
-// committed. As for complete, others may have to lead, and epochs are to be raised.
-func released(m metadata.Image, p metadata.Partition) (metadata.Partition, bool) {
-	gone := ordered(p.Adding, p.Removing)
-	if len(gone) == 0 || tooFewWithout(m, &p, gone, goal(&p)) {
+// dropAbandoned returns p without its abandoned replicas, if it has any and enough other
+// replicas have all committed records. The caller must run an election and bump the
+// epochs.
+func dropAbandoned(m metadata.Image, p metadata.Partition) (metadata.Partition, bool) {
+	removed := intersect(p.Adding, p.Removing)
+	if len(removed) == 0 || belowMinISRWithout(m, &p, removed, targetReplicas(&p)) {
 		return p, false
 	}
-	p.Replicas, p.Adding, p.Removing = without(p.Replicas, gone), without(p.Adding, gone), without(p.Removing, gone)
-	p.ISR, p.ELR, p.LastKnownELR = without(p.ISR, gone), without(p.ELR, gone), without(p.LastKnownELR, gone)
+	p.Replicas, p.Adding, p.Removing = without(p.Replicas, removed), without(p.Adding, removed), without(p.Removing, removed)
+	p.ISR, p.ELR, p.LastKnownELR = without(p.ISR, removed), without(p.ELR, removed), without(p.LastKnownELR, removed)
 	return p, true
 }
 
-// tooFewWithout reports whether without the nodes of gone fewer replicas of p than
-// min.insync.replicas, or than it is to have in the end, have everything that was
-// committed.
-func tooFewWithout(m metadata.Image, p *metadata.Partition, gone, target []metadata.NodeID) bool {
+// belowMinISRWithout reports whether, without the removed nodes, the ISR and ELR of p
+// together are smaller than min.insync.replicas, capped at the size of target.
+func belowMinISRWithout(m metadata.Image, p *metadata.Partition, removed, target []metadata.NodeID) bool {
 	t, ok := m.TopicByID(p.Topic)
 	assert.That(ok, "controller: partition without a topic")
-	return len(without(slices.Concat(p.ISR, p.ELR), gone)) < min(m.MinISR(t), len(target))
+	return len(without(slices.Concat(p.ISR, p.ELR), removed)) < min(m.MinISR(t), len(target))
 }
 
-// ended returns what becomes of p once nobody that goes can have led a moment ago,
-// if something does: its reassignment is done, or what was given up goes.
-func ended(m metadata.Image, p *metadata.Partition) (metadata.Partition, bool) {
-	if done, ok := complete(*p); ok {
+// afterHandover returns the state that p takes once the leases of its departing replicas
+// have expired: with its reassignment completed, or without its abandoned replicas. It
+// returns false if neither is possible yet.
+func afterHandover(m metadata.Image, p *metadata.Partition) (metadata.Partition, bool) {
+	if done, ok := completeReassignment(*p); ok {
 		return done, true
 	}
-	return released(m, *p)
+	return dropAbandoned(m, *p)
 }
 
-// without is list without the nodes of other, and nil if that leaves none.
+// without returns the members of list that are not in other, or nil if there are none.
 func without(list, other []metadata.NodeID) []metadata.NodeID {
 	var left []metadata.NodeID
 	for _, n := range list {

@@ -7,7 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-func TestAReassignmentIsDoneWhenAllThatStayAreInSync(t *testing.T) {
+func TestReassignmentCompletesWhenTargetIsInSync(t *testing.T) {
 	type list = []metadata.NodeID
 	for _, c := range []struct {
 		what     string
@@ -28,7 +28,7 @@ func TestAReassignmentIsDoneWhenAllThatStayAreInSync(t *testing.T) {
 		{"only some leave", metadata.Partition{Replicas: list{1, 2}, ISR: list{1}, ELR: list{2}, Removing: list{2}}, metadata.Partition{Replicas: list{1}, ISR: list{1}}, true},
 		{"all leave", metadata.Partition{Replicas: list{1, 2}, ISR: list{1, 2}, Removing: list{1, 2}}, metadata.Partition{}, false},
 	} {
-		to, done := complete(c.from)
+		to, done := completeReassignment(c.from)
 		if !c.done {
 			c.to = c.from
 		}

@@ -6,12 +6,13 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// rebalanceAtOnce is how many leaders change in one go, as in Kafka.
-const rebalanceAtOnce = 1000
+// maxChangesPerRound limits the partition changes of one round of preferred elections, as
+// in Kafka, and of one round of planned moves.
+const maxChangesPerRound = 1000
 
-// Rebalance decides about partitions that are led by another replica than the
-// first: they are given to that if it lacks nothing. It reports whether there
-// are more than change at once. Kafka: auto.leader.rebalance.enable.
+// Rebalance elects the preferred replica of each partition where it is in sync but not
+// the leader. It reports whether partitions remain for another round. Kafka:
+// auto.leader.rebalance.enable.
 func (c *Controller) Rebalance(m metadata.Image) (res Result, more bool) {
 	s := c.sequence(m)
 	for t := range m.Topics() {
@@ -19,28 +20,29 @@ func (c *Controller) Rebalance(m metadata.Image) (res Result, more bool) {
 			if p.Leader == metadata.NoNode || p.Leader == p.Replicas[0] || !slices.Contains(p.ISR, p.Replicas[0]) {
 				continue
 			}
-			if len(s.records) == rebalanceAtOnce {
+			if len(s.records) == maxChangesPerRound {
 				return s.result(nil), true
 			}
-			s.alter(p, *p, preferred)
+			s.addChange(p, *p, preferred)
 		}
 	}
 	return s.result(nil), false
 }
 
-// Mend decides about partitions without a leader that can have one: because the
-// controller before this one was gone before it had them elected, or because
-// their topic allows unclean elections since.
+// Mend elects leaders for the leaderless partitions that can have one. That happens if
+// the previous controller failed before it committed their elections, or if their topic
+// has since enabled unclean elections.
 func (c *Controller) Mend(m metadata.Image) Result {
 	s := c.sequence(m)
 	for p := range m.Leaderless() {
-		s.alter(p, *p, online)
+		s.addChange(p, *p, online)
 	}
 	return s.result(nil)
 }
 
-// Adopt decides about what a controller has in its own configuration and all
-// nodes must agree on: the least number of replicas in sync.
+// Adopt publishes the controller's static min.insync.replicas in the metadata, because
+// all nodes must use the same value. If the minimum drops, it first clears the ELRs that
+// would become invalid.
 func (c *Controller) Adopt(m metadata.Image) Result {
 	const name = "min.insync.replicas"
 	value, set := c.cfg.Broker.Given(name)
@@ -50,24 +52,24 @@ func (c *Controller) Adopt(m metadata.Image) Result {
 	}
 	record := &metadata.ConfigureBroker{Node: metadata.OwnFile, Name: name, Value: value, Unset: !set}
 	s := c.sequence(m)
-	s.suppose(record)
+	s.preview(record)
 	for t := range s.image.Topics() {
 		if s.image.MinISR(t) < m.MinISR(t) {
-			s.records = append(s.records, unelectable(s.image, t.ID)...)
+			s.records = append(s.records, clearELRs(s.image, t.ID)...)
 		}
 	}
 	s.records = append(s.records, record)
 	return s.result(nil)
 }
 
-// Finish decides about the ends of reassignments, and about replicas that were
-// given up, that waited because those that go may have led until a moment ago; see
+// Finish completes the reassignments, and removes the abandoned replicas, that were
+// waiting for a former leader's lease to expire. partitions comes from
 // Sessions.HandedOver.
 func (c *Controller) Finish(m metadata.Image, partitions []*metadata.Partition) Result {
 	s := c.sequence(m)
 	for _, p := range partitions {
-		if done, ok := ended(m, p); ok {
-			s.alter(p, done, online)
+		if done, ok := afterHandover(m, p); ok {
+			s.addChange(p, done, online)
 		}
 	}
 	return s.result(nil)

@@ -10,11 +10,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// Whoever is not the controller says so in every place where Kafka does, in a
-// response that has the version of the request.
-func TestRefusalsNameEverythingThatWasAskedFor(t *testing.T) {
+// A node that is not the controller sets the error in every field where Kafka does, in a
+// response of the request's version.
+func TestErrorResponsesCoverEveryEntry(t *testing.T) {
 	name, other := "orders", "payments"
-	asked := func(req kmsg.Request) int { // how many places there are for an error
+	asked := func(req kmsg.Request) int { // the number of error fields
 		switch req := req.(type) {
 		case *kmsg.CreateTopicsRequest:
 			req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: name}, {Topic: other}}

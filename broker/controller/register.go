@@ -14,48 +14,48 @@ import (
 // BrokerRegistration
 //
 // Behavior:
-//   - A broker of another cluster is INCONSISTENT_CLUSTER_ID, one that cannot be
-//     reached INVALID_REGISTRATION, one that does not support the cluster's
-//     feature level UNSUPPORTED_VERSION.
-//   - A broker that is registered and not fenced may be alive; another process
-//     with its id is DUPLICATE_BROKER_REGISTRATION. Who asked tries again: the
-//     other is fenced soon if it is gone (see Sessions). There is no doubt about
-//     the controller's own node, whose process this is.
-//   - A new process has a new broker epoch (KIP-380), and is in no ISR. A
-//     process that registers again keeps its epoch, since what it has under way
-//     for that must stay valid (KAFKA-16952).
-//   - It begins fenced, until it knows the metadata up to its registration; the
-//     controller's own broker knows it, and is not fenced.
-//   - What was acknowledged is on disk, so a process that ended in whatever way
-//     stays an eligible leader (KIP-966). It is marked as restarted, because its
-//     files may have been cut or restored meanwhile. It is not eligible for logs that it
-//     says are damaged; of topics with pawl.flush=os, if it did not end cleanly
-//     and so its previous epoch is not the registered one (KAFKA-15586); and of
-//     everything, if it has another data directory (KAFKA-14139).
-//   - A partition with a single replica is its leader's for good, damaged or not:
-//     there is no other to choose from. With another directory it is not.
-//   - But a leader shows its followers what it has not synced, and consumers what
-//     is not to be synced. A process that may have lost that must not lead on in
-//     the same leader epoch, in which it would put other records where they have
-//     those.
+//   - A wrong cluster id is INCONSISTENT_CLUSTER_ID, a missing client listener
+//     INVALID_REGISTRATION, and a broker that does not support the cluster's feature
+//     level UNSUPPORTED_VERSION.
+//   - While a broker is registered and unfenced it may be alive, so another process with
+//     its id gets DUPLICATE_BROKER_REGISTRATION and retries. If the old process is dead,
+//     it is fenced soon (see Sessions). The controller's own node is exempt, since its
+//     old process has certainly ended.
+//   - A new process gets a new broker epoch (KIP-380) and leaves all ISRs. A process that
+//     registers again keeps its epoch, so that its in-flight requests stay valid
+//     (KAFKA-16952).
+//   - A broker starts fenced, until it has replayed its registration. The controller's
+//     own broker starts unfenced.
+//   - Acknowledged records are synced, so a replica stays an eligible leader however its
+//     process ended (KIP-966). It is marked as restarted, because its files may have been
+//     truncated or restored from a backup.
+//   - A replica is not eligible if the broker reports its log as corrupt, if the broker
+//     has a different data directory (KAFKA-14139), or if the topic has pawl.flush=os and
+//     the shutdown was unclean. A shutdown was unclean if the request's previous broker
+//     epoch is not the registered one (KAFKA-15586).
+//   - A partition with a single replica keeps its leader even if the log is corrupt,
+//     since there is no alternative. That does not apply to a different data directory.
+//   - However, a leader exposes unsynced records to its followers, and with pawl.flush=os
+//     to consumers. A process that may have lost such records must not lead in the same
+//     leader epoch, in which it would write different records at their offsets.
 //
 // Source: KIP-631, KIP-858 (directories), KIP-966.
 
-// Listener names of a registration. The listener for clients is the first that
-// is not for peers.
+// peerListener names the listener of a registration that other nodes connect to. The
+// first listener with another name is the one for clients.
 const peerListener = "PEER"
 
-// registration is what a broker says of itself when it starts.
+// registration is a validated BrokerRegistration request.
 type registration struct {
 	metadata.RegisterBroker
 	damaged  []wire.DamagedLog
-	clean    bool // the process before ended cleanly
+	clean    bool // the previous process shut down cleanly
 	keptLogs bool // see wire.TagKeptLogs
 }
 
 func init() { handle((*Controller).RegisterBroker) }
 
-// RegisterBroker decides about a broker that has started.
+// RegisterBroker handles a BrokerRegistration request.
 func (c *Controller) RegisterBroker(m metadata.Image, req *kmsg.BrokerRegistrationRequest) Result {
 	resp := kmsg.NewPtrBrokerRegistrationResponse()
 	resp.Version = req.Version
@@ -113,8 +113,8 @@ func (c *Controller) registration(m metadata.Image, req *kmsg.BrokerRegistration
 	return r, nil
 }
 
-// damagedLogs are the logs that a broker says are damaged. It reports false if
-// that cannot be read.
+// damagedLogs returns the logs that a broker reports as corrupt. It returns false if the
+// tag is malformed.
 func damagedLogs(tags *kmsg.Tags) ([]wire.DamagedLog, bool) {
 	b, ok := wire.GetTagBytes(tags, wire.TagDamaged)
 	if !ok {
@@ -123,11 +123,11 @@ func damagedLogs(tags *kmsg.Tags) ([]wire.DamagedLog, bool) {
 	return wire.DecodeDamaged(b)
 }
 
-// register decides about a registration, and returns the broker's epoch.
+// register adds the records of a registration, and returns the broker's epoch.
 func (s *sequence) register(r *registration) (int64, error) {
-	old, again := s.image.Broker(r.Node)
+	old, exists := s.image.Broker(r.Node)
 	switch {
-	case again && old.Incarnation == r.Incarnation:
+	case exists && old.Incarnation == r.Incarnation:
 		b := r.RegisterBroker
 		b.Epoch, b.Fenced, b.InShutdown = old.Epoch, old.Fenced, old.InShutdown
 		b.DiskFull = old.DiskFull
@@ -135,46 +135,47 @@ func (s *sequence) register(r *registration) (int64, error) {
 			s.records = append(s.records, &b)
 		}
 		return int64(b.Epoch), nil
-	case again && !old.Fenced && r.Node != s.cfg.Node:
+	case exists && !old.Fenced && r.Node != s.cfg.Node:
 		return -1, fmt.Errorf("%w: broker %d, at %s:%d", metadata.ErrDuplicateBroker, r.Node, old.Host, old.Port)
 	}
 	s.replace(r, old)
 	return int64(r.Epoch), nil
 }
 
-// replace makes it part of the decision that a new process takes the place of
-// old, if there is one.
+// replace adds the records that register a new process in place of old, which is nil for
+// a new broker.
 func (s *sequence) replace(r *registration, old *metadata.Broker) {
 	b := r.RegisterBroker
 	b.Epoch, b.Fenced = s.image.NextBrokerEpoch(), true
 	r.Epoch = b.Epoch
-	s.suppose(&b)
-	displaced := s.displaced(r, old)
+	s.preview(&b)
+	changes := s.changesForRestart(r, old)
 	if r.Node != s.cfg.Node {
-		s.records = append(append(s.records, displaced...), &b)
+		s.records = append(append(s.records, changes...), &b)
 		return
 	}
 	registered := b
 	registered.Fenced = false
-	s.suppose(&metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch})
-	revived := s.revived(b.Node, displaced)
+	s.preview(&metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch})
+	elections := s.withElections(b.Node, changes)
 	if old != nil && !old.Fenced {
-		s.records = append(append(s.records, revived...), &registered)
+		s.records = append(append(s.records, elections...), &registered)
 	} else {
-		s.records = append(append(s.records, &registered), revived...)
+		s.records = append(append(s.records, &registered), elections...)
 	}
 }
 
-// displaced is what becomes of partitions without the process that old was.
-func (s *sequence) displaced(r *registration, old *metadata.Broker) []metadata.Record {
+// changesForRestart returns the partition changes that follow from the end of the old
+// process, in the order of PartitionsOf.
+func (s *sequence) changesForRestart(r *registration, old *metadata.Broker) []metadata.Record {
 	node := []metadata.NodeID{r.Node}
 	wiped := old != nil && r.Directory != old.Directory && old.Directory != [16]byte{} && !r.keptLogs
 	var records []metadata.Record
 	for p := range s.image.PartitionsOf(r.Node) {
 		single := len(origin(p)) == 1 && len(without(slices.Concat(p.ISR, p.ELR), node)) == 0
 		lost := wiped || !single && r.isDamaged(p)
-		lacks := lost || !r.clean && s.mayLose(p)
-		if single && !lacks && len(p.Replicas) == 1 {
+		incomplete := lost || !r.clean && s.ackedWithoutSync(p)
+		if single && !incomplete && len(p.Replicas) == 1 {
 			continue
 		}
 		to := *p
@@ -183,9 +184,9 @@ func (s *sequence) displaced(r *registration, old *metadata.Broker) []metadata.R
 			to.Restarted = slices.Concat(p.Restarted, node)
 		}
 		var q *metadata.Partition
-		if lacks {
+		if incomplete {
 			to.ELR = without(p.ELR, node)
-			q = s.change(p, to, online, unfit{r.Node, lost})
+			q = s.change(p, to, online, incompleteReplica{r.Node, lost})
 		} else {
 			q = s.change(p, to, online)
 		}
@@ -196,15 +197,15 @@ func (s *sequence) displaced(r *registration, old *metadata.Broker) []metadata.R
 	return records
 }
 
-// revived is displaced, with leaders elected for all partitions of a node that
-// have none. No partition is in it twice.
-func (s *sequence) revived(n metadata.NodeID, displaced []metadata.Record) []metadata.Record {
+// withElections merges changes, the result of changesForRestart, with elections for the
+// node's leaderless partitions. It returns at most one record per partition.
+func (s *sequence) withElections(n metadata.NodeID, changes []metadata.Record) []metadata.Record {
 	var records []metadata.Record
 	for p := range s.image.PartitionsOf(n) {
 		latest := p
-		if len(displaced) > 0 {
-			if q := displaced[0].(*metadata.Partition); q.Topic == p.Topic && q.Index == p.Index {
-				latest, displaced = q, displaced[1:]
+		if len(changes) > 0 {
+			if q := changes[0].(*metadata.Partition); q.Topic == p.Topic && q.Index == p.Index {
+				latest, changes = q, changes[1:]
 			}
 		}
 		if latest.Leader == metadata.NoNode {
@@ -223,8 +224,9 @@ func (r *registration) isDamaged(p *metadata.Partition) bool {
 	return slices.ContainsFunc(r.damaged, func(d wire.DamagedLog) bool { return d.Topic == p.Topic && d.Index == p.Index })
 }
 
-// mayLose reports whether a partition's records can be lost with the power.
-func (s *sequence) mayLose(p *metadata.Partition) bool {
+// ackedWithoutSync reports whether a power failure can lose acknowledged records of the
+// partition (pawl.flush=os).
+func (s *sequence) ackedWithoutSync(p *metadata.Partition) bool {
 	t, ok := s.image.TopicByID(p.Topic)
 	return ok && t.Config(s.broker()).PageCache
 }

@@ -13,21 +13,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// A replicationModel is a controller with brokers that replicate: each has logs
-// and an image of its own, which may be old. They follow the rules that brokers
-// follow (what a leader counts, when a follower is in sync), with everything
-// that takes time taking as long as it likes: nodes learn of changes one by one,
-// requests wait, processes end and come back, disks are damaged and replaced.
+// A replicationModel is a controller with model brokers, each with its own logs and a
+// possibly stale image. The brokers follow the real rules for the high watermark and the
+// ISR. All delays are arbitrary: nodes apply changes one by one, requests wait, processes
+// restart, and disks are corrupted and replaced.
 //
-// What must hold is that nothing is ever lost which was acknowledged, as long as
-// no unclean election is asked for: all that may be elected have it.
+// The invariant is that without an unclean election every electable replica has all
+// acknowledged records.
 type replicationModel struct {
 	c       *Controller
 	rng     *rand.Rand
 	history []metadata.Image // the last is the controller's
 	nodes   [modelNodes]modelNode
 	acked   map[partitionID][]entry
-	asked   []func(t *rapid.T) // requests on their way to the controller
+	asked   []func(t *rapid.T) // requests in flight to the controller
 	entries int
 }
 
@@ -52,9 +51,9 @@ type modelLeader struct {
 	epoch    int32
 	start    int // log end when it was elected
 	ends     map[metadata.NodeID]int
-	epochs   map[metadata.NodeID]metadata.BrokerEpoch // of the processes that said so
+	epochs   map[metadata.NodeID]metadata.BrokerEpoch // of the processes that reported
 	hw       int
-	proposal []metadata.NodeID // beside the ISR; while it is unknown what became of it
+	proposal []metadata.NodeID // added to the ISR while the outcome is unknown
 	proposed metadata.PartitionEpoch
 }
 
@@ -88,7 +87,7 @@ func (w *replicationModel) decide(t *rapid.T, req kmsg.Request) kmsg.Response {
 	return r.Response
 }
 
-// view is what a node knows.
+// view returns a node's image.
 func (w *replicationModel) view(n metadata.NodeID) metadata.Image { return w.history[w.nodes[n].at] }
 
 func (w *replicationModel) node(t *rapid.T) metadata.NodeID {
@@ -105,7 +104,7 @@ func (w *replicationModel) partition(t *rapid.T) *metadata.Partition {
 	return rapid.SampledFrom(all).Draw(t, "partition")
 }
 
-// led draws a partition and a node that thinks it leads it.
+// led draws a partition and a node that believes it is the leader.
 func (w *replicationModel) led(t *rapid.T) (metadata.NodeID, *metadata.Partition, *modelLeader) {
 	p := w.partition(t)
 	id := partitionID{p.Topic, p.Index}
@@ -161,7 +160,7 @@ func (w *replicationModel) Fetch(t *rapid.T) {
 	w.fetch(t, rapid.SampledFrom(p.Replicas).Draw(t, "follower"), leader, p, l)
 }
 
-// Flow is what is usual: something is produced, and all followers fetch it.
+// Flow is the normal case: a record is produced and all followers fetch it.
 func (w *replicationModel) Flow(t *rapid.T) {
 	n, p, l := w.led(t)
 	w.produce(t, n, p, l)
@@ -189,7 +188,7 @@ func (w *replicationModel) fetch(t *rapid.T, n, leader metadata.NodeID, p *metad
 	w.advance(t, leader, p, l)
 }
 
-// AskISR has a leader ask for an ISR. Its request may wait.
+// AskISR makes a leader propose an ISR. The request may be delayed.
 func (w *replicationModel) AskISR(t *rapid.T) {
 	n, p, l := w.led(t)
 	if l.proposal != nil {
@@ -220,7 +219,7 @@ func (w *replicationModel) AskISR(t *rapid.T) {
 	w.asked = append(w.asked, func(t *rapid.T) {
 		resp := w.decide(t, req).(*kmsg.AlterPartitionResponse)
 		if resp.ErrorCode != 0 || resp.Topics[0].Partitions[0].ErrorCode == wire.Code(metadata.ErrIneligibleReplica) {
-			l.proposal = nil // certainly not done
+			l.proposal = nil // certainly rejected
 		}
 	})
 }
@@ -235,7 +234,7 @@ func (w *replicationModel) Arrive(t *rapid.T) {
 	ask(t)
 }
 
-// Learn has a node learn of some changes.
+// Learn makes a node apply some metadata changes.
 func (w *replicationModel) Learn(t *rapid.T) {
 	n := w.node(t)
 	if !w.nodes[n].up {
@@ -275,7 +274,7 @@ func (w *replicationModel) learn(n metadata.NodeID) {
 // Stop ends a process. Its disk may not survive.
 func (w *replicationModel) Stop(t *rapid.T) { w.stop(t, w.node(t)) }
 
-// Bounce is a process that ends and comes back at once.
+// Bounce restarts a process at once.
 func (w *replicationModel) Bounce(t *rapid.T) {
 	n := w.node(t)
 	w.stop(t, n)
@@ -332,7 +331,7 @@ func (w *replicationModel) register(t *rapid.T, n metadata.NodeID) {
 		return
 	}
 	for _, d := range damaged {
-		// What the only replica has lost is lost.
+		// Records that the only replica has lost cannot be recovered.
 		id := partitionID{d.Topic, d.Index}
 		if p, _ := w.image().Partition(d.Topic, d.Index); len(origin(p)) == 1 && slices.Equal(slices.Concat(p.ISR, p.ELR), []metadata.NodeID{n}) {
 			w.acked[id] = w.acked[id][:min(len(w.acked[id]), len(node.logs[id]))]
@@ -357,13 +356,13 @@ func (w *replicationModel) beat(t *rapid.T, n metadata.NodeID, stop bool) {
 	w.decide(t, req)
 }
 
-// Fence fences brokers that the controller has not heard of: some may live.
+// Fence fences silent brokers, some of which may be alive.
 func (w *replicationModel) Fence(t *rapid.T) {
 	silent := rapid.SliceOfNDistinct(rapid.Map(rapid.IntRange(0, modelNodes-1), func(n int) metadata.NodeID { return metadata.NodeID(n) }), 1, 3, rapid.ID).Draw(t, "silent")
 	w.apply(t, w.c.Fence(w.image(), silent).Batches())
 }
 
-// Crash has the controller end in the middle of what it decided.
+// Crash fails the controller after only some batches of a decision have committed.
 func (w *replicationModel) Crash(t *rapid.T) {
 	batches := w.c.Fence(w.image(), []metadata.NodeID{w.node(t)}).Batches()
 	w.apply(t, batches[:rapid.IntRange(0, len(batches)).Draw(t, "committed")])
@@ -401,8 +400,8 @@ func (w *replicationModel) Reassign(t *rapid.T) {
 	w.decide(t, req)
 }
 
-// Settle has all be as it should for a while: what is up learns, registers, is
-// unfenced, fetches and is in sync. So that there is something to lose.
+// Settle runs without faults until the running brokers are registered, unfenced and in
+// sync, so that there are acknowledged records to lose.
 func (w *replicationModel) Settle(t *rapid.T) {
 	for range 4 {
 		for n := range metadata.NodeID(modelNodes) {
@@ -463,7 +462,7 @@ func (w *replicationModel) Check(t *rapid.T) {
 	}
 }
 
-func TestWhatIsAcknowledgedIsNotLost(t *testing.T) {
+func TestAcknowledgedRecordsAreNotLost(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := DefaultConfig()
 		cfg.Node, cfg.MaxRecords = rapid.SampledFrom([]metadata.NodeID{0, 99}).Draw(t, "controller"), rapid.SampledFrom([]int{3, 10_000}).Draw(t, "records a batch")

@@ -9,14 +9,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// sequence is a decision about brokers and their partitions, of which there may
-// be more than one batch takes. Its records are in such an order that it does
-// no harm if only the first of them are ever committed: a broker is fenced after
-// the last partition that it led, and unfenced before the first that it is to
-// lead.
+// sequence accumulates the records of a decision about brokers and their partitions,
+// which may need several batches. The records are ordered so that committing only a
+// prefix is safe: a broker is fenced after the last partition that it led has moved, and
+// is unfenced before the first that it will lead.
 //
-// Its image is as if what was supposed had happened. The partitions are those
-// of before, each of which is changed at most once.
+// Its image includes only the records passed to preview. Partition changes are not
+// applied to it, so a sequence must change each partition at most once.
 type sequence struct {
 	*draft
 	records []metadata.Record
@@ -24,52 +23,53 @@ type sequence struct {
 
 func (c *Controller) sequence(m metadata.Image) *sequence { return &sequence{draft: c.draft(m)} }
 
-// suppose has the image say what records will.
-func (s *sequence) suppose(records ...metadata.Record) {
+// preview applies records to the image, so that later elections take them into account.
+// It does not add them to the sequence.
+func (s *sequence) preview(records ...metadata.Record) {
 	next, _, err := metadata.Apply(s.image, s.image.Offset(), records)
 	assert.That(err == nil, "controller: tentative records do not apply to the image")
 	s.image = next
 }
 
-// alter makes the change of a partition part of the decision.
-func (s *sequence) alter(p *metadata.Partition, to metadata.Partition, how election, who ...unfit) {
-	if q := s.change(p, to, how, who...); q != nil {
+// addChange adds the result of draft.change, if the partition changes.
+func (s *sequence) addChange(p *metadata.Partition, to metadata.Partition, mode election, incomplete ...incompleteReplica) {
+	if q := s.change(p, to, mode, incomplete...); q != nil {
 		s.records = append(s.records, q)
 	}
 }
 
-// leave takes nodes, which are supposed to be fenced, out of all ISRs.
-func (s *sequence) leave(nodes ...metadata.NodeID) {
+// removeFromISRs removes nodes from all ISRs. They must already be fenced in the image.
+func (s *sequence) removeFromISRs(nodes ...metadata.NodeID) {
 	for i, n := range nodes {
 		for p := range s.image.PartitionsOf(n) {
 			before := func(other metadata.NodeID) bool { return slices.Contains(p.Replicas, other) }
 			if slices.ContainsFunc(nodes[:i], before) {
-				continue // done already, for all nodes
+				continue // handled with an earlier node
 			}
 			to := *p
 			to.ISR = without(p.ISR, nodes)
 			if len(to.ISR) < len(p.ISR) {
-				s.alter(p, to, online)
+				s.addChange(p, to, online)
 			}
 		}
 	}
 }
 
-// revive elects leaders for those partitions of a node that have none.
-func (s *sequence) revive(n metadata.NodeID) {
+// electLeaderless elects leaders for the leaderless partitions of a node.
+func (s *sequence) electLeaderless(n metadata.NodeID) {
 	for p := range s.image.PartitionsOf(n) {
 		if p.Leader == metadata.NoNode {
-			s.alter(p, *p, online)
+			s.addChange(p, *p, online)
 		}
 	}
 }
 
-// result is what was decided.
+// result returns the records, split into batches, with resp.
 func (s *sequence) result(resp kmsg.Response) Result {
 	return Result{Records: s.records, Response: resp, batches: split(s.cfg, s.records)}
 }
 
-// split cuts records into batches that are not too large.
+// split divides records into batches within MaxRecords and MaxBytes.
 func split(cfg *Config, records []metadata.Record) [][]metadata.Record {
 	var batches [][]metadata.Record
 	from, size := 0, 0

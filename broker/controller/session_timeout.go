@@ -44,11 +44,12 @@ func (s *Sessions) observe(n metadata.NodeID, epoch metadata.BrokerEpoch, now cl
 	return h.detector.Timeout()
 }
 
-// Replaced says that this controller was elected because a node fell silent at that
-// time, so that the node's timeout does not start again. The duration of the election
-// tells how long a live node may need to respond.
+// Replaced reports that this controller was elected because node n, its predecessor, has
+// been silent since silentSince. The node's session timeout then counts from that time
+// instead of restarting. The duration of the election serves as an estimate of how long a
+// live node may need to respond.
 func (s *Sessions) Replaced(n metadata.NodeID, silentSince clock.Instant, election time.Duration) {
-	if o := s.of[n]; o != nil {
-		o.expires = min(o.expires, max(silentSince.Add(s.minTimeout()), s.since.Add(2*election)))
+	if sess := s.byNode[n]; sess != nil {
+		sess.expires = min(sess.expires, max(silentSince.Add(s.minTimeout()), s.since.Add(2*election)))
 	}
 }

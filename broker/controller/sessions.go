@@ -12,9 +12,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// SessionsConfig says how long the active controller waits.
+// SessionsConfig holds the timeouts of the active controller.
 type SessionsConfig struct {
-	// Node is the controller's own, whose broker lives because this runs.
+	// Node is the controller's own node. Its broker needs no session, since it runs in
+	// the same process.
 	Node metadata.NodeID
 	// Timeout is the longest silence before a broker is fenced. Kafka:
 	// broker.session.timeout.ms.
@@ -24,20 +25,20 @@ type SessionsConfig struct {
 	// SuspectTimeout is the silence after which a broker whose connection has closed is
 	// fenced. It leaves a live broker the time for its next heartbeat.
 	SuspectTimeout time.Duration
-	// Grace is how long after an answer to a broker's heartbeat no lease can be
-	// valid that it gave, by the controller's clock: the lease and the drift of
-	// two clocks.
+	// Grace is how long after a heartbeat response the lease that it granted has
+	// certainly expired, by the controller's clock. It is the lease duration plus the
+	// drift between the two clocks.
 	Grace time.Duration
-	// RebalanceEvery is how often partitions are given back to their preferred
-	// leaders; zero for never. Kafka: leader.imbalance.check.interval.seconds.
+	// RebalanceEvery is the interval between preferred leader elections, or zero to
+	// disable them. Kafka: leader.imbalance.check.interval.seconds.
 	RebalanceEvery time.Duration
 }
 
-// LongestLease is the lease that the grace of every controller is for, with clocks
-// that drift by a tenth.
+// LongestLease is the longest lease that a broker may use. Every controller's Grace
+// covers it with 10% of clock drift.
 const LongestLease = 500 * time.Millisecond
 
-// NewSessionsConfig is how long a controller with that configuration waits.
+// NewSessionsConfig derives the timeouts from a broker configuration.
 func NewSessionsConfig(node metadata.NodeID, b metadata.BrokerConfig) SessionsConfig {
 	c := SessionsConfig{Node: node, Grace: LongestLease * 11 / 10,
 		MinTimeout: time.Duration(max(b.Int("pawl.session.min.timeout.ms"), 3*b.Int("broker.heartbeat.interval.ms"))) * time.Millisecond,
@@ -49,8 +50,9 @@ func NewSessionsConfig(node metadata.NodeID, b metadata.BrokerConfig) SessionsCo
 	return c
 }
 
-// rebalanceAgain is when to go on if not all leaders changed at once.
-const rebalanceAgain = time.Second
+// rebalanceContinueDelay is the delay before the next round of preferred elections if one
+// round was not enough.
+const rebalanceContinueDelay = time.Second
 
 // Sessions is the active controller's volatile record of heartbeats and leases. A new
 // controller assumes that it has just granted every broker a lease.
@@ -62,55 +64,64 @@ const rebalanceAgain = time.Second
 type Sessions struct {
 	cfg     SessionsConfig
 	active  bool
-	since   clock.Instant // it became active
-	of      map[metadata.NodeID]*session
-	history map[metadata.NodeID]*heartbeats // outlives a fencing, so that a false one is not repeated
-	// coldStart says that the registration of the controller's own broker is postponed.
+	since   clock.Instant // when the controller became active
+	byNode  map[metadata.NodeID]*session
+	history map[metadata.NodeID]*heartbeats // survives fencing, so that a false positive is not repeated
+	// coldStart is true while the registration of the controller's own broker is
+	// postponed.
 	coldStart bool
 
-	adoptAt     clock.Instant // what has to be done once
+	adoptAt     clock.Instant // for Adopt and Mend, once after activation
 	rebalanceAt clock.Instant
 	handoverAt  clock.Instant
-	handovers   map[partitionID]handedOver
+	handovers   map[partitionID]handover
 }
 
-// session is one broker's.
+// session is the heartbeat state of one unfenced broker.
 type session struct {
-	epoch    metadata.BrokerEpoch
-	heard    clock.Instant
-	answered clock.Instant
-	suspect  bool
-	alive    bool          // a heartbeat has arrived, and no sign of the process's end since
-	interval time.Duration // between its heartbeats, if the broker has stated it
-	expires  clock.Instant // unless a heartbeat arrives
-	// open are the heartbeats that were heard and may be answered with a lease,
-	// oldest first. Those that were heard before the broker was to be fenced may
-	// not.
-	open []*kmsg.BrokerHeartbeatRequest
+	epoch metadata.BrokerEpoch
+	// lastHeartbeat is when the last heartbeat arrived, or the session was created.
+	lastHeartbeat clock.Instant
+	// lastLease is when the last lease was granted, or else when the controller became
+	// active. The broker is never fenced before lastLease plus Grace.
+	lastLease clock.Instant
+	// suspect is true if the process has probably ended since the last heartbeat.
+	suspect bool
+	// alive is true if a heartbeat has arrived and the process has not been suspected
+	// since.
+	alive bool
+	// interval is the heartbeat interval that the broker has stated, or zero.
+	interval time.Duration
+	// expires is when the session times out unless a heartbeat arrives.
+	expires clock.Instant
+	// unanswered are the heartbeats whose responses may still grant a lease, oldest
+	// first. They are dropped with the session, so a heartbeat that arrived before the
+	// decision to fence grants none.
+	unanswered []*kmsg.BrokerHeartbeatRequest
 }
 
-// maxOpen is how many heartbeats of a broker may wait for their answers.
-const maxOpen = 64
+// maxUnanswered limits session.unanswered.
+const maxUnanswered = 64
 
 type partitionID struct {
 	topic metadata.TopicID
 	index int32
 }
 
-// handedOver is a partition that waits for the end of its reassignment.
-type handedOver struct {
+// handover tracks a partition whose reassignment waits for a former leader's lease to
+// expire. since is when the controller first saw it ready in this leader epoch.
+type handover struct {
 	epoch int32 // leader epoch
 	since clock.Instant
 }
 
-// NewSessions returns sessions of a controller that is not active.
+// NewSessions returns the Sessions of an inactive controller.
 func NewSessions(cfg SessionsConfig) *Sessions { return &Sessions{cfg: cfg} }
 
-// Activate forgets everything: the node has just become the active controller,
-// with that image.
+// Activate resets all state when the node becomes the active controller with image m.
 func (s *Sessions) Activate(m metadata.Image, now clock.Instant) {
-	*s = Sessions{cfg: s.cfg, active: true, since: now, of: make(map[metadata.NodeID]*session),
-		adoptAt: now, rebalanceAt: clock.Never, handoverAt: now.Add(s.cfg.Grace), handovers: make(map[partitionID]handedOver),
+	*s = Sessions{cfg: s.cfg, active: true, since: now, byNode: make(map[metadata.NodeID]*session),
+		adoptAt: now, rebalanceAt: clock.Never, handoverAt: now.Add(s.cfg.Grace), handovers: make(map[partitionID]handover),
 		history: make(map[metadata.NodeID]*heartbeats)}
 	if s.cfg.RebalanceEvery > 0 {
 		s.rebalanceAt = now.Add(s.cfg.RebalanceEvery)
@@ -118,11 +129,11 @@ func (s *Sessions) Activate(m metadata.Image, now clock.Instant) {
 	s.track(m, now)
 }
 
-// Deactivate says the node is not the active controller any more.
+// Deactivate discards all state when the node stops being the active controller.
 func (s *Sessions) Deactivate() { *s = Sessions{cfg: s.cfg} }
 
-// track sees to it that all brokers that are not fenced have a session, and no
-// others.
+// track creates a session for every other unfenced broker, and drops the sessions of
+// fenced and unregistered ones.
 func (s *Sessions) track(m metadata.Image, now clock.Instant) {
 	for b := range m.Brokers() {
 		if !b.Fenced && b.Node != s.cfg.Node {
@@ -133,30 +144,30 @@ func (s *Sessions) track(m metadata.Image, now clock.Instant) {
 		_, registered := m.Broker(n)
 		return !registered
 	})
-	maps.DeleteFunc(s.of, func(n metadata.NodeID, _ *session) bool {
+	maps.DeleteFunc(s.byNode, func(n metadata.NodeID, _ *session) bool {
 		b, ok := m.Broker(n)
 		return !ok || b.Fenced
 	})
 }
 
-// session returns a broker's session, which is new if there is none of that
-// epoch.
+// session returns a broker's session. It starts a new one if there is none or if epoch is
+// newer, and otherwise may return one with a later epoch.
 func (s *Sessions) session(n metadata.NodeID, epoch metadata.BrokerEpoch, now clock.Instant) *session {
-	o := s.of[n]
+	sess := s.byNode[n]
 	switch {
-	case o == nil:
-		o = &session{epoch: epoch, heard: now, answered: s.since}
-		o.expires = now.Add(s.initialTimeout())
-		s.of[n] = o
-	case o.epoch < epoch:
-		*o = session{epoch: epoch, heard: now, answered: o.answered, expires: now.Add(s.initialTimeout())}
+	case sess == nil:
+		sess = &session{epoch: epoch, lastHeartbeat: now, lastLease: s.since}
+		sess.expires = now.Add(s.initialTimeout())
+		s.byNode[n] = sess
+	case sess.epoch < epoch:
+		*sess = session{epoch: epoch, lastHeartbeat: now, lastLease: sess.lastLease, expires: now.Add(s.initialTimeout())}
 	}
-	return o
+	return sess
 }
 
-// Heard takes note of a request of a broker, before it is decided about. A
-// heartbeat shows that the broker lives. A registration is by a process that has
-// no epoch yet, so that a process that has one has probably ended.
+// Heard observes a broker's request before it is handled. A heartbeat extends the
+// session. A registration comes from a process without an epoch, so it suggests that the
+// registered process has ended.
 func (s *Sessions) Heard(req kmsg.Request, now clock.Instant) {
 	switch req := req.(type) {
 	case *kmsg.BrokerRegistrationRequest:
@@ -166,67 +177,68 @@ func (s *Sessions) Heard(req kmsg.Request, now clock.Instant) {
 		if !s.active || n == s.cfg.Node {
 			return
 		}
-		o := s.session(n, epoch, now)
-		if o.epoch != epoch {
-			return // of a process before
+		sess := s.session(n, epoch, now)
+		if sess.epoch != epoch {
+			return // from an earlier process
 		}
-		o.interval = s.statedInterval(req)
-		timeout := max(s.observe(n, epoch, now), min(3*o.interval, s.cfg.Timeout))
-		o.heard, o.alive, o.suspect, o.expires = now, true, false, now.Add(timeout)
-		if len(o.open) == maxOpen {
-			o.open = slices.Delete(o.open, 0, 1)
+		sess.interval = s.statedInterval(req)
+		timeout := max(s.observe(n, epoch, now), min(3*sess.interval, s.cfg.Timeout))
+		sess.lastHeartbeat, sess.alive, sess.suspect, sess.expires = now, true, false, now.Add(timeout)
+		if len(sess.unanswered) == maxUnanswered {
+			sess.unanswered = slices.Delete(sess.unanswered, 0, 1)
 		}
-		o.open = append(o.open, req)
+		sess.unanswered = append(sess.unanswered, req)
 	}
 }
 
-// Answered is called when a heartbeat's answer goes out, which gives a lease. It
-// makes the answer say that the broker is fenced, so that it gives none, if it
-// was decided in the meantime that the broker is to be.
+// Answered must be called just before a heartbeat response is sent, which grants a lease.
+// If the controller has meanwhile decided to fence the broker, Answered sets IsFenced in
+// the response, so that it grants none.
 func (s *Sessions) Answered(req *kmsg.BrokerHeartbeatRequest, resp *kmsg.BrokerHeartbeatResponse, now clock.Instant) {
 	n := metadata.NodeID(req.BrokerID)
 	if n == s.cfg.Node || resp.ErrorCode != 0 || resp.IsFenced {
 		return
 	}
-	o := s.of[n]
-	if o == nil {
+	sess := s.byNode[n]
+	if sess == nil {
 		resp.IsFenced = true
 		return
 	}
-	i := slices.Index(o.open, req)
+	i := slices.Index(sess.unanswered, req)
 	if i < 0 {
 		assert.Reached("controller: heartbeat response after its broker was fenced")
 		resp.IsFenced = true
 		return
 	}
-	o.open = slices.Delete(o.open, i, i+1)
-	o.answered = now
+	sess.unanswered = slices.Delete(sess.unanswered, i, i+1)
+	sess.lastLease = now
 }
 
-// Hearing is how long a controller that did not run waits to hear from brokers before it
-// takes them for silent, and after how long without a Wake it did not run.
+// Hearing is how long a controller must go without a Wake to count as having been paused,
+// and how long it then waits for heartbeats before it fences any broker.
 const Hearing = 500 * time.Millisecond
 
-// Overslept says that this node did not run for a while: what brokers said meanwhile has yet
-// to be read. If it fenced them for that they would all be gone at once.
+// Overslept reports that this node was paused, so that heartbeats may be waiting unread.
+// It extends all sessions, which would otherwise expire at once.
 //
 // Source: KAFKA-15019.
 func (s *Sessions) Overslept(now clock.Instant) {
-	for _, o := range s.of { //pawl:unordered each by itself
-		o.expires = max(o.expires, now.Add(Hearing))
+	for _, sess := range s.byNode { //pawl:unordered sessions are independent
+		sess.expires = max(sess.expires, now.Add(Hearing))
 	}
 }
 
-// Suspect says that a broker's process had probably ended at an instant. If that is longer
-// than a session before it was heard last, it is not about the process that runs.
+// Suspect reports that a broker's process had probably ended at the given time. A report
+// that predates the last heartbeat by a session timeout or more is about an earlier
+// process, and is ignored.
 func (s *Sessions) Suspect(n metadata.NodeID, at clock.Instant) {
-	if o := s.of[n]; o != nil && at.Add(s.cfg.Timeout) > o.heard {
-		o.suspect, o.alive = true, false
+	if sess := s.byNode[n]; sess != nil && at.Add(s.cfg.Timeout) > sess.lastHeartbeat {
+		sess.suspect, sess.alive = true, false
 	}
 }
 
-// Expired returns the brokers that are to be fenced, by id. m is what the
-// controller decides on.
+// Expired ends the sessions that have timed out and returns their brokers, sorted by id,
+// for the caller to fence. m must include uncommitted records.
 func (s *Sessions) Expired(m metadata.Image, now clock.Instant) []metadata.NodeID {
 	if !s.active {
 		return nil
@@ -234,13 +246,13 @@ func (s *Sessions) Expired(m metadata.Image, now clock.Instant) []metadata.NodeI
 	s.track(m, now)
 	var expired []metadata.NodeID
 	earliest := s.earliestFence()
-	for _, n := range slices.Sorted(maps.Keys(s.of)) {
-		if max(s.due(s.of[n]), earliest) <= now {
-			if s.of[n].suspect {
+	for _, n := range slices.Sorted(maps.Keys(s.byNode)) {
+		if max(s.fenceAt(s.byNode[n]), earliest) <= now {
+			if s.byNode[n].suspect {
 				assert.Reached("controller: suspected broker fenced")
 			}
 			expired = append(expired, n)
-			delete(s.of, n)
+			delete(s.byNode, n)
 		}
 	}
 	if s.coldStart && len(expired) > 0 {
@@ -251,33 +263,34 @@ func (s *Sessions) Expired(m metadata.Image, now clock.Instant) []metadata.NodeI
 	return expired
 }
 
-// due is when a broker is to be fenced, if nothing happens.
-func (s *Sessions) due(o *session) clock.Instant {
-	at := o.expires
-	if o.suspect {
-		at = min(at, o.answered.Add(max(s.cfg.SuspectTimeout, o.interval*3/2)))
+// fenceAt returns when a broker will be fenced unless it sends a heartbeat.
+func (s *Sessions) fenceAt(sess *session) clock.Instant {
+	at := sess.expires
+	if sess.suspect {
+		at = min(at, sess.lastLease.Add(max(s.cfg.SuspectTimeout, sess.interval*3/2)))
 	}
-	// Whatever the timeout: not before the last lease has run out.
-	return max(at, o.answered.Add(s.cfg.Grace))
+	// Regardless of the timeout, wait until the last lease has expired.
+	return max(at, sess.lastLease.Add(s.cfg.Grace))
 }
 
-// HandedOver returns the partitions whose reassignment can end, or that can do
-// without what was given up: another replica than those that go has led for so
-// long that no lease of theirs is valid, or another has to be elected.
+// HandedOver returns the partitions that are ready for Controller.Finish: their
+// reassignment can complete, or their abandoned replicas can be removed. Either a target
+// replica has led for long enough that the departing replicas' leases have expired, or a
+// target replica has yet to be elected.
 func (s *Sessions) HandedOver(m metadata.Image, now clock.Instant) []*metadata.Partition {
 	var ready []*metadata.Partition
-	waiting := make(map[partitionID]handedOver)
+	waiting := make(map[partitionID]handover)
 	for p := range m.Reassigning() {
-		if _, ok := ended(m, p); !ok {
+		if _, ok := afterHandover(m, p); !ok {
 			continue
 		}
 		id := partitionID{p.Topic, p.Index}
 		h, seen := s.handovers[id]
 		if !seen || h.epoch != int32(p.LeaderEpoch) {
-			h = handedOver{int32(p.LeaderEpoch), now}
+			h = handover{int32(p.LeaderEpoch), now}
 		}
 		waiting[id] = h
-		if !slices.Contains(goal(p), p.Leader) || h.since.Add(s.cfg.Grace) <= now {
+		if !slices.Contains(targetReplicas(p), p.Leader) || h.since.Add(s.cfg.Grace) <= now {
 			ready = append(ready, p)
 		}
 	}
@@ -285,17 +298,17 @@ func (s *Sessions) HandedOver(m metadata.Image, now clock.Instant) []*metadata.P
 	return ready
 }
 
-// NextWake is when Due wants to be called, or clock.Never.
+// NextWake returns when Controller.Due must be called next, or clock.Never.
 func (s *Sessions) NextWake() clock.Instant {
 	if !s.active {
 		return clock.Never
 	}
 	at := min(s.adoptAt, s.rebalanceAt)
 	earliest := s.earliestFence()
-	for _, o := range s.of { //pawl:unordered the least of them
-		at = min(at, max(s.due(o), earliest))
+	for _, sess := range s.byNode { //pawl:unordered takes the minimum
+		at = min(at, max(s.fenceAt(sess), earliest))
 	}
-	if len(s.of) > 0 {
+	if len(s.byNode) > 0 {
 		at = min(at, s.handoverAt)
 	}
 	return at

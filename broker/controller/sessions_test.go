@@ -35,7 +35,7 @@ func beat(n, epoch int) *kmsg.BrokerHeartbeatRequest {
 	return req
 }
 
-// lease reports whether the answer to a heartbeat gives a lease.
+// lease reports whether the response to a heartbeat grants a lease.
 func lease(s *Sessions, req *kmsg.BrokerHeartbeatRequest, now clock.Instant) bool {
 	resp := kmsg.NewPtrBrokerHeartbeatResponse()
 	resp.IsFenced = false
@@ -104,9 +104,9 @@ func TestSilentBrokersAreFencedAfterTheSessionTimeout(t *testing.T) {
 	if at := s.NextWake(); at > ms(10_000) {
 		t.Fatalf("wakes at %v", time.Duration(at))
 	}
-	wantExpired(t, s, m, ms(10_000), 2) // never broker 0, whose process this is
+	wantExpired(t, s, m, ms(10_000), 2) // never broker 0, the controller's own
 	wantExpired(t, s, m, ms(13_999))
-	s.Heard(beat(1, 0), ms(13_999)) // of the process before: says nothing
+	s.Heard(beat(1, 0), ms(13_999)) // from the previous process, so ignored
 	wantExpired(t, s, m, ms(14_000), 1)
 }
 
@@ -127,7 +127,7 @@ func TestSuspectHasTimeForItsNextHeartbeat(t *testing.T) {
 func TestSuspectsAreFencedWhenNoLeaseIsValid(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 3)
 	s.Activate(m, ms(1000))
-	// A new controller does not know what the one before has answered.
+	// A new controller does not know which leases its predecessor granted.
 	s.Suspect(1, ms(1010))
 	wantExpired(t, s, m, ms(1549))
 	wantExpired(t, s, m, ms(1550), 1)
@@ -145,8 +145,8 @@ func TestSuspectsAreFencedWhenNoLeaseIsValid(t *testing.T) {
 	wantExpired(t, s, m, ms(2650), 2)
 }
 
-// A controller that takes office has heard of processes that ended long ago.
-func TestASuspicionIsOfNoMoreThanASession(t *testing.T) {
+// A new controller may be told of processes that ended long ago.
+func TestOldSuspicionsAreIgnored(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 3)
 	s.Activate(m, ms(20_000))
 	s.Suspect(1, ms(10_000))
@@ -154,8 +154,8 @@ func TestASuspicionIsOfNoMoreThanASession(t *testing.T) {
 	wantExpired(t, s, m, ms(20_600), 2)
 }
 
-// L09 and the like: a connection that breaks is a hint, and not a proof.
-func TestSuspectsThatAreHeardAgainStay(t *testing.T) {
+// A closed connection is a hint that the process has ended, not a proof (mutant L09).
+func TestHeartbeatClearsSuspicion(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 2)
 	s.Activate(m, ms(0))
 	s.Suspect(1, ms(100))
@@ -174,9 +174,9 @@ func TestAControllerThatDidNotRunHearsBrokersFirst(t *testing.T) {
 	wantExpired(t, s, m, ms(12_500), 2)
 }
 
-// A process that registers has none before it that lives; if that is wrong its
-// heartbeats go on.
-func TestARegistrationMakesTheProcessBeforeASuspect(t *testing.T) {
+// A registration suggests that the previous process has ended. If it has not, its
+// heartbeats continue.
+func TestRegistrationSuspectsThePreviousProcess(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 2)
 	s.Activate(m, ms(0))
 	req := kmsg.NewPtrBrokerRegistrationRequest()
@@ -185,7 +185,7 @@ func TestARegistrationMakesTheProcessBeforeASuspect(t *testing.T) {
 	wantExpired(t, s, m, ms(1000), 1)
 }
 
-func TestALateAnswerGivesNoLeaseToABrokerThatIsFencedMeanwhile(t *testing.T) {
+func TestLateResponseGrantsNoLeaseAfterFencing(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 2)
 	s.Activate(m, ms(0))
 	early, late := beat(1, 1), beat(1, 1)
@@ -195,7 +195,7 @@ func TestALateAnswerGivesNoLeaseToABrokerThatIsFencedMeanwhile(t *testing.T) {
 	if lease(s, early, ms(1002)) {
 		t.Fatal("a lease for a fenced broker")
 	}
-	// It comes back, and what was asked before is still worth nothing.
+	// After the broker returns, the earlier heartbeat still grants no lease.
 	s.Heard(late, ms(1003))
 	if lease(s, early, ms(1004)) {
 		t.Fatal("a lease that began before the broker was fenced")
@@ -218,20 +218,20 @@ func TestSessionsOfANodeThatIsNotActiveAreEmpty(t *testing.T) {
 	wantExpired(t, s, m, ms(100_000))
 }
 
-func TestHeartbeatsWithoutAnswersAreBounded(t *testing.T) {
+func TestUnansweredHeartbeatsAreBounded(t *testing.T) {
 	s, m := newSessions(), someBrokers(t, 2)
 	s.Activate(m, ms(0))
 	first := beat(1, 1)
 	s.Heard(first, ms(0))
-	for range 10 * maxOpen {
+	for range 10 * maxUnanswered {
 		s.Heard(beat(1, 1), ms(1))
 	}
-	if n := len(s.of[1].open); n != maxOpen || lease(s, first, ms(2)) {
+	if n := len(s.byNode[1].unanswered); n != maxUnanswered || lease(s, first, ms(2)) {
 		t.Fatalf("%d are open", n)
 	}
 }
 
-func TestNothingIsDueToALoneNode(t *testing.T) {
+func TestSingleNodeHasNoSessionTimers(t *testing.T) {
 	c := New(DefaultConfig())
 	s, m := NewSessions(NewSessionsConfig(0, metadata.BrokerConfig{})), someBrokers(t, 1)
 	s.Activate(m, ms(7))
@@ -243,7 +243,7 @@ func TestNothingIsDueToALoneNode(t *testing.T) {
 	}
 }
 
-// What a controller finds undone, and what it does every now and then.
+// Due finishes the previous controller's work, and runs the periodic work.
 func TestDueDecidesInOrder(t *testing.T) {
 	broker, err := metadata.NewBrokerConfig([]metadata.Config{{Name: "min.insync.replicas", Value: "2"}})
 	if err != nil {
@@ -279,7 +279,7 @@ func TestDueDecidesInOrder(t *testing.T) {
 					got = append(got, r.String())
 					continue
 				}
-				got = append(got, shortly(p))
+				got = append(got, formatPartition(p))
 			}
 			if m, _, err = metadata.Apply(m, m.Offset()+1, records); err != nil {
 				t.Fatal(err)
@@ -305,23 +305,23 @@ func TestDueDecidesInOrder(t *testing.T) {
 	}
 }
 
-// A leaseMachine is one controller and a broker with a clock of its own, that
-// send to each other over a network which delays and loses; the broker believes
-// that it may serve reads for as long as a lease lasts.
+// A leaseMachine is a controller and a broker with its own clock, on a network that
+// delays and drops messages. The broker serves reads for as long as it believes its lease
+// to be valid.
 type leaseMachine struct {
 	s     *Sessions
 	m     metadata.Image
 	now   clock.Instant
 	drift int // percent by which the broker's clock is slower
 
-	toController []onItsWay
-	toBroker     []onItsWay
-	pending      []onItsWay    // heard, and not answered yet
-	lease        clock.Instant // by the true clock; what it is at the latest
+	toController []inFlightHeartbeat
+	toBroker     []inFlightHeartbeat
+	pending      []inFlightHeartbeat // received but not yet answered
+	lease        clock.Instant       // its latest possible expiry, in true time
 	fenced       bool
 }
 
-type onItsWay struct {
+type inFlightHeartbeat struct {
 	at  clock.Instant // the heartbeat was sent
 	req *kmsg.BrokerHeartbeatRequest
 }
@@ -331,10 +331,10 @@ func (l *leaseMachine) Pass(t *rapid.T) {
 }
 
 func (l *leaseMachine) Beat(*rapid.T) {
-	l.toController = append(l.toController, onItsWay{l.now, beat(1, 1)})
+	l.toController = append(l.toController, inFlightHeartbeat{l.now, beat(1, 1)})
 }
 
-func draw(t *rapid.T, from *[]onItsWay) onItsWay {
+func draw(t *rapid.T, from *[]inFlightHeartbeat) inFlightHeartbeat {
 	if len(*from) == 0 {
 		t.Skip()
 	}
@@ -350,7 +350,7 @@ func (l *leaseMachine) Hear(t *rapid.T) {
 	l.pending = append(l.pending, x)
 }
 
-func (l *leaseMachine) heard(t *rapid.T, x onItsWay) {
+func (l *leaseMachine) heard(t *rapid.T, x inFlightHeartbeat) {
 	l.s.Heard(x.req, l.now)
 	if l.fenced {
 		l.fenced = false // it is unfenced, and has something to lead
@@ -368,14 +368,14 @@ func (l *leaseMachine) Receive(t *rapid.T) {
 	l.received(draw(t, &l.toBroker))
 }
 
-func (l *leaseMachine) received(x onItsWay) {
+func (l *leaseMachine) received(x inFlightHeartbeat) {
 	length := 450 * time.Millisecond * time.Duration(100+l.drift) / 100
 	l.lease = max(l.lease, x.at.Add(length))
 }
 
-// Round is a heartbeat on a network that is as it should be.
+// Round is one heartbeat without network faults.
 func (l *leaseMachine) Round(t *rapid.T) {
-	x := onItsWay{l.now, beat(1, 1)}
+	x := inFlightHeartbeat{l.now, beat(1, 1)}
 	l.Pass(t)
 	l.heard(t, x)
 	if lease(l.s, x.req, l.now) {
@@ -384,12 +384,12 @@ func (l *leaseMachine) Round(t *rapid.T) {
 }
 
 func (l *leaseMachine) Lose(t *rapid.T) {
-	draw(t, rapid.SampledFrom([]*[]onItsWay{&l.toController, &l.pending, &l.toBroker}).Draw(t, "what"))
+	draw(t, rapid.SampledFrom([]*[]inFlightHeartbeat{&l.toController, &l.pending, &l.toBroker}).Draw(t, "what"))
 }
 
 func (l *leaseMachine) Suspect(*rapid.T) { l.s.Suspect(1, l.now) }
 
-// Another takes the place of a controller. Its answers are lost, or come late.
+// Another replaces the controller. The old one's responses are lost or delayed.
 func (l *leaseMachine) Another(*rapid.T) {
 	l.s.Activate(l.m, l.now)
 	l.pending = nil
@@ -413,8 +413,8 @@ func (l *leaseMachine) become(t *rapid.T, fenced bool) {
 	}
 }
 
-// An answer that is on its way when a broker is fenced must not be one that lets
-// it serve later on either.
+// Check also requires that a response in flight when the broker is fenced grants no lease
+// that is valid later.
 func (l *leaseMachine) Check(t *rapid.T) {
 	if !l.fenced {
 		return
@@ -426,7 +426,7 @@ func (l *leaseMachine) Check(t *rapid.T) {
 	}
 }
 
-func TestNobodyIsFencedWhoMayServe(t *testing.T) {
+func TestNoBrokerIsFencedWithAValidLease(t *testing.T) {
 	brokers := someBrokers(t, 2)
 	rapid.Check(t, func(t *rapid.T) {
 		l := &leaseMachine{s: newSessions(), m: brokers, drift: rapid.IntRange(-10, 10).Draw(t, "drift")}

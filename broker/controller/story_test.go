@@ -14,7 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// A story is told to one controller, which applies what it decides.
+// TestStories runs each script in testdata against one controller, and applies the
+// records that it returns.
 func TestStories(t *testing.T) {
 	scripttest.Walk(t, "testdata", func(t *testing.T, path string) {
 		rng := rand.New(rand.NewPCG(1, 2))

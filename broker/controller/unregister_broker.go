@@ -12,19 +12,19 @@ import (
 // UnregisterBroker
 //
 // Behavior:
-//   - A broker that is not registered is BROKER_ID_NOT_REGISTERED.
-//   - A broker that lives is refused with INVALID_REQUEST: it may be leading, and
-//     it would register again. Kafka takes a living broker's leaderships away.
-//   - What it has of partitions counts for nothing from then on: nobody will
-//     know whether a broker that comes back under its id still has the disk. So
-//     it is refused, with INVALID_REQUEST, while it alone has all that was
-//     committed of a partition. Such a partition can be deleted, or be given
-//     other replicas and one of those elected, unclean.
-//   - It stays among the replicas of its partitions, until they are reassigned.
+//   - An unknown broker is BROKER_ID_NOT_REGISTERED.
+//   - An unfenced broker is INVALID_REQUEST, because it may be a leader and would
+//     register again. Kafka instead moves its leaderships away.
+//   - The broker leaves all ISRs and ELRs, because the controller could not tell whether
+//     a broker that returns with its id has the same disk. The request is therefore
+//     INVALID_REQUEST while the broker is the only replica with all committed records of
+//     a partition. The operator can delete that topic, or reassign the partition and run
+//     an unclean election.
+//   - The broker stays in the replica lists until its partitions are reassigned.
 
 func init() { handle((*Controller).UnregisterBroker) }
 
-// UnregisterBroker decides about a broker that has left for good.
+// UnregisterBroker removes the registration of a broker that has left permanently.
 func (c *Controller) UnregisterBroker(m metadata.Image, req *kmsg.UnregisterBrokerRequest) Result {
 	resp := kmsg.NewPtrUnregisterBrokerResponse()
 	resp.Version = req.Version
@@ -44,15 +44,15 @@ func (s *sequence) unregister(node metadata.NodeID) error {
 	case !broker.Fenced:
 		return fmt.Errorf("%w: broker %d is still running; stop it first", metadata.ErrInvalidRequest, node)
 	}
-	gone := []metadata.NodeID{node}
+	removed := []metadata.NodeID{node}
 	for p := range s.image.PartitionsOf(node) {
 		to := *p
-		to.ISR, to.ELR = without(p.ISR, gone), without(p.ELR, gone)
+		to.ISR, to.ELR = without(p.ISR, removed), without(p.ELR, removed)
 		if len(to.ISR)+len(to.ELR) == 0 && len(p.ISR)+len(p.ELR) > 0 {
 			t, _ := s.image.TopicByID(p.Topic)
 			return fmt.Errorf("%w: broker %d is the only replica with all committed records of %s-%d", metadata.ErrInvalidRequest, node, t.Name, p.Index)
 		}
-		s.alter(p, to, online, unfit{node, true})
+		s.addChange(p, to, online, incompleteReplica{node, true})
 	}
 	s.records = append(s.records, &metadata.UnregisterBroker{Node: node})
 	forgetPlacement(s, node)

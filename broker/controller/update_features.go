@@ -34,8 +34,8 @@ type NodeSupport struct {
 	MaxLevel metadata.FeatureLevel // zero if the node has not reported
 }
 
-// UpdateFeatures decides a change of the feature level. nodes must list every
-// node that reads the metadata log.
+// UpdateFeatures handles a change of the feature level. nodes must list every node that
+// reads the metadata log.
 func (c *Controller) UpdateFeatures(m metadata.Image, req *kmsg.UpdateFeaturesRequest, nodes []NodeSupport) Result {
 	level, err := requestedLevel(req, m.FeatureLevel())
 	var records []metadata.Record

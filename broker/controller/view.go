@@ -7,36 +7,36 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// View is what a broker knows when it answers a question about the cluster.
+// View is the state from which a node serves read-only requests about the cluster.
 type View struct {
 	Image      metadata.Image
-	Config     metadata.BrokerConfig // its own
+	Config     metadata.BrokerConfig // this node's configuration
 	Self       metadata.NodeID
 	ClusterID  string
-	Controller metadata.NodeID // or metadata.NoNode
-	Quorum     Quorum          // that keeps the metadata log, as the active controller knows it
-	// Host and Port are where the asker reached this broker, and what it is told
-	// to connect to. With an empty Host it is told what the broker registered.
+	Controller metadata.NodeID // the active controller, or metadata.NoNode
+	Quorum     Quorum          // the state of the metadata quorum
+	// Host and Port are the address at which the client reached this broker, which
+	// responses advertise to it. If Host is empty, they advertise the registered address.
 	Host string
 	Port int32
-	// Context is that of the request being handled.
+	// Context describes the request being handled.
 	Context  wire.RequestContext
 	ClientID string
 	// LogLevel is the level of the node's logger, by Log4j's name.
 	LogLevel string
-	// AdmitMutation is the Controller's field for that request.
+	// AdmitMutation is the value of Controller.AdmitMutation for that request.
 	AdmitMutation func(partitions int) error
 }
 
-// alive reports whether clients are told of a broker.
+// alive reports whether a broker is registered and unfenced.
 func (v *View) alive(n metadata.NodeID) bool {
 	b, ok := v.Image.Broker(n)
 	return ok && !b.Fenced
 }
 
-// controller is the node to name as the controller: none that is not in the
-// list of brokers beside it. If the controller is not, it is this broker, which
-// sends on what is for the controller, as any broker does (KIP-590).
+// controller returns the controller id for a response, which must be one of the brokers
+// that the response lists. If the active controller is not listed, it returns this broker
+// or another one, since every broker forwards controller requests (KIP-590).
 func (v *View) controller() int32 {
 	for _, n := range [...]metadata.NodeID{v.Controller, v.Self} {
 		if v.alive(n) && v.hasListener(n) && !v.Image.DedicatedController(n) {
@@ -53,8 +53,8 @@ func (v *View) controller() int32 {
 	return int32(metadata.NoNode)
 }
 
-// leader is the node to name as a partition's leader: none that is not in the
-// list of brokers beside it.
+// leader returns a partition's leader for a response, or NoNode if the response does not
+// list that broker.
 func (v *View) leader(p *metadata.Partition) metadata.NodeID {
 	if !v.alive(p.Leader) || !v.hasListener(p.Leader) {
 		return metadata.NoNode
@@ -69,8 +69,8 @@ func rack(b *metadata.Broker) *string {
 	return &b.Rack
 }
 
-// What an asker may do, as bits numbered by Kafka's AclOperation (KIP-430).
-// With an authorizer, package apiauth replaces them in the response.
+// The authorized operations of a response, as bit sets indexed by Kafka's AclOperation
+// (KIP-430). With an authorizer, package apiauth replaces them in the response.
 const (
 	notAsked          = -1 << 31
 	topicOperations   = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
@@ -85,7 +85,7 @@ func nodes(list []metadata.NodeID) []int32 {
 	return ids
 }
 
-// offline is those of list that cannot be reached.
+// offline returns the nodes of list that are fenced or not registered.
 func (v *View) offline(list []metadata.NodeID) []metadata.NodeID {
 	return slices.DeleteFunc(slices.Clone(list), v.alive)
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// aCluster has brokers 1 and 2, broker 3, which is fenced, and broker 4, which
-// is shutting down, and a topic with a replica on each.
-func aCluster(t *testing.T) *View {
-	m := ground(t,
+// newClusterView has the active brokers 1 and 2, the fenced broker 3, broker 4 in
+// controlled shutdown, and a topic with a replica on each.
+func newClusterView(t *testing.T) *View {
+	m := imageWithBrokers(t,
 		&metadata.Broker{Node: 1, Host: "one", Port: 1, PeerHost: "peer1", PeerPort: 11},
 		&metadata.Broker{Node: 2, Host: "two", Port: 2, PeerHost: "peer2", PeerPort: 12, Rack: "r"},
 		&metadata.Broker{Node: 3, Host: "three", Port: 3, Fenced: true},
@@ -33,7 +33,7 @@ func aCluster(t *testing.T) *View {
 }
 
 func TestMetadataHidesBrokersThatAreFenced(t *testing.T) {
-	v := aCluster(t)
+	v := newClusterView(t)
 	resp, _ := v.Metadata(ask(13, false, named("a")), nil)
 	got := sent(t, resp, kmsg.NewPtrMetadataResponse())
 	var listed []int32
@@ -52,9 +52,9 @@ func TestMetadataHidesBrokersThatAreFenced(t *testing.T) {
 	}
 }
 
-// A client that has to ask the controller is told of a broker that it can ask.
-func TestTheControllerThatIsNamedIsListed(t *testing.T) {
-	v := aCluster(t)
+// The controller id must be a broker that the client can reach.
+func TestControllerIDIsAListedBroker(t *testing.T) {
+	v := newClusterView(t)
 	for _, c := range []struct{ controller, self, want metadata.NodeID }{{2, 1, 2}, {3, 1, 1}, {metadata.NoNode, 1, 1}, {4, 1, 4}, {3, 3, -1}, {9, 3, -1}} {
 		v.Controller, v.Self = c.controller, c.self
 		resp, _ := v.Metadata(ask(12, false), nil)
@@ -66,7 +66,7 @@ func TestTheControllerThatIsNamedIsListed(t *testing.T) {
 }
 
 func TestDescribeClusterListsFencedBrokersIfAskedTo(t *testing.T) {
-	v := aCluster(t)
+	v := newClusterView(t)
 	for _, c := range []struct {
 		version int16
 		fenced  bool
@@ -93,8 +93,8 @@ func describeTopics(limit int32, topics ...string) *kmsg.DescribeTopicPartitions
 	return req
 }
 
-func TestDescribeTopicPartitionsTellsWhoMayLead(t *testing.T) {
-	v := aCluster(t)
+func TestDescribeTopicPartitionsReportsELR(t *testing.T) {
+	v := newClusterView(t)
 	answer, ok := v.Answer(describeTopics(100, "nobody", "a", "b@d", "a"))
 	if !ok {
 		t.Fatal("no answer")
@@ -115,9 +115,8 @@ func TestDescribeTopicPartitionsTellsWhoMayLead(t *testing.T) {
 	}
 }
 
-// Whatever the limit, going on from cursor to cursor sees every partition once,
-// in order.
-func TestCursorsLeadThroughAllPartitions(t *testing.T) {
+// For any limit, following the cursors returns every partition once, in order.
+func TestPaginationCoversAllPartitions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		records := []metadata.Record{&metadata.Broker{Node: 1}}
 		var want []string
@@ -178,8 +177,8 @@ func TestCursorsLeadThroughAllPartitions(t *testing.T) {
 	})
 }
 
-func TestCursorsThatMakeNoSense(t *testing.T) {
-	v := aCluster(t)
+func TestInvalidCursors(t *testing.T) {
+	v := newClusterView(t)
 	for _, c := range []struct {
 		cursor kmsg.DescribeTopicPartitionsRequestCursor
 		topics []string
@@ -214,7 +213,7 @@ func aQuorum() Quorum {
 }
 
 func TestDescribeQuorum(t *testing.T) {
-	v := aCluster(t)
+	v := newClusterView(t)
 	v.Quorum = aQuorum()
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	type partitions = []kmsg.DescribeQuorumRequestTopicPartition
@@ -258,7 +257,7 @@ func TestDescribeQuorum(t *testing.T) {
 }
 
 func TestChangesOfVoters(t *testing.T) {
-	v := aCluster(t)
+	v := newClusterView(t)
 	directory := func(incarnation uint32) [16]byte { return (&QuorumMember{Incarnation: incarnation}).Directory() }
 	cluster, other := "cluster", "other"
 	for _, c := range []struct {
@@ -321,10 +320,9 @@ func voterError(resp kmsg.Response) int16 {
 	return -2
 }
 
-// Every request that is for the controller is decided or answered by somebody
-// here, and no other is.
-func TestWhoAnswersWhat(t *testing.T) {
-	v, c := aCluster(t), New(DefaultConfig())
+// This package handles exactly the requests that are routed to the controller.
+func TestEveryControllerRequestHasAHandler(t *testing.T) {
+	v, c := newClusterView(t), New(DefaultConfig())
 	for key := int16(0); key <= kmsg.MaxKey; key++ {
 		req := kmsg.RequestForKey(key)
 		if req == nil {
