@@ -17,52 +17,54 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/model"
 )
 
-// Status is what a verdict comes down to.
+// Status is the overall result of a check.
 type Status uint8
 
 // The statuses.
 const (
 	OK Status = iota
 	Violation
-	// Unknown: nothing wrong was found, and not everything could be judged.
+	// Unknown means that no violation was found, but part of the history was not checked.
 	Unknown
 )
 
-// String is the status in a word.
+// String returns "ok", "violation" or "unknown".
 func (s Status) String() string { return [...]string{"ok", "violation", "unknown"}[s] }
 
-// Options say how to judge.
+// Options configures Check.
 type Options struct {
 	anomaly.Options
-	// Search bounds Porcupine's part. Zero Operations leaves that part out.
+	// Search limits the Porcupine search. Zero Search.Operations disables it.
 	Search model.Limits
 }
 
-// DefaultOptions judge a log in which appends are atomic and every offset has a
-// record, by both judges.
+// DefaultOptions returns options that run both checkers, for a log in which appends are
+// atomic and every offset has a record.
 func DefaultOptions() Options {
 	return Options{Options: anomaly.Options{Atomic: true, Dense: true}, Search: model.DefaultLimits()}
 }
 
-// Verdict is what is found in a history.
+// Verdict is the result of checking a history.
 type Verdict struct {
 	Status   Status
 	Findings []anomaly.Finding
-	// Disagreements are contradictions between the judges: mistakes in a judge.
-	// They make a verdict a Violation, so that they are looked at.
+	// Disagreements lists contradictions between the two checkers, each a bug in one of
+	// them. They make the status Violation, so that they are not overlooked.
 	Disagreements []string
-	// Unjudged says what could not be judged and why.
+	// Unjudged lists the parts of the history that were not checked, with the reasons.
 	Unjudged []string
-	// Windows is how many windows Porcupine judged, Searched how many
-	// operations in them, Left how many were left out to bound the search.
+	// Windows is the number of windows that Porcupine checked, and Searched the number of
+	// operations in them. Left counts the operations that were dropped to bound the search.
 	Windows, Searched, Left int
-	// Judged are those windows.
+	// Judged holds the windows that Porcupine checked.
 	Judged []*model.Window
-	// Suspects are the windows that Porcupine found illegal, for Visualize.
+	// Suspects holds the windows that Porcupine found illegal; see
+	// [model.Window.Visualize].
 	Suspects []*model.Window
 }
 
-// String is the verdict for people, a line for each thing to know.
+// String returns a summary line, followed by one line for each finding, disagreement and
+// unchecked part.
 func (v *Verdict) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %d findings; porcupine checked %d operations in %d windows, skipped %d\n",
@@ -79,11 +81,10 @@ func (v *Verdict) String() string {
 	return b.String()
 }
 
-// Check judges the history with the final logs in it.
+// Check checks a history against the final logs that it contains.
 //
-// It asks of a history that every value is appended once, and that no two
-// commits of a group have one token; where that is not so, the verdict says so
-// as unjudged.
+// Every appended value and every commit token of a group must be unique and nonzero. A log
+// or committed offset that breaks this rule is listed in Verdict.Unjudged.
 func Check(h *history.History, opt Options) *Verdict {
 	v := &Verdict{}
 	parts, order := split(h)
@@ -93,7 +94,7 @@ func Check(h *history.History, opt Options) *Verdict {
 	for _, p := range order {
 		v.checkLog(p, parts[p], finalOf(h, p), opt)
 		for _, group := range parts[p].groups {
-			v.checkCommitted(group, p, parts[p].commits[group], deletions(h, p.Topic), opt)
+			v.checkCommitted(group, p, parts[p].commits[group], topicDeletions(h, p.Topic), opt)
 		}
 	}
 	switch {
@@ -105,19 +106,20 @@ func Check(h *history.History, opt Options) *Verdict {
 	return v
 }
 
-// partition is the operations on one partition.
-type partition struct {
+// partitionOps holds the operations on one partition.
+type partitionOps struct {
 	log     []*history.Operation
 	commits map[string][]*history.Operation // by group
-	groups  []string                        // sorted
+	groups  []string                        // the keys of commits, sorted
 }
 
-// split sorts operations by partition. IDs are those of h.Operations.
-func split(h *history.History) (parts map[history.Partition]*partition, order []history.Partition) {
-	parts = make(map[history.Partition]*partition)
-	of := func(p history.Partition) *partition {
+// split groups operations by partition, and returns the partitions in sorted order. It
+// omits operations on topics.
+func split(h *history.History) (parts map[history.Partition]*partitionOps, order []history.Partition) {
+	parts = make(map[history.Partition]*partitionOps)
+	of := func(p history.Partition) *partitionOps {
 		if parts[p] == nil {
-			parts[p] = &partition{commits: make(map[string][]*history.Operation)}
+			parts[p] = &partitionOps{commits: make(map[string][]*history.Operation)}
 			order = append(order, p)
 		}
 		return parts[p]
@@ -148,7 +150,7 @@ func split(h *history.History) (parts map[history.Partition]*partition, order []
 	return parts, order
 }
 
-// topics are the names that operations on topics name, sorted.
+// topics returns the sorted names that occur in operations on topics.
 func topics(h *history.History) []string {
 	var names []string
 	seen := make(map[string]bool)
@@ -162,8 +164,8 @@ func topics(h *history.History) []string {
 	return names
 }
 
-// checkTopic judges what was done to a topic, and not to what is in it. There is
-// no direct check of that: Porcupine alone finds fault.
+// checkTopic checks the creations, deletions and config operations of one topic name. These
+// have no exact checker, so only Porcupine runs.
 func (v *Verdict) checkTopic(name string, h *history.History, opt Options) {
 	if opt.Search.Operations == 0 {
 		v.Unjudged = append(v.Unjudged, fmt.Sprintf("topic %s: search is disabled", name))
@@ -176,14 +178,14 @@ func (v *Verdict) checkTopic(name string, h *history.History, opt Options) {
 		}
 	}
 	w := model.Topic(name, ops, opt.Search)
-	v.count(w)
+	v.addWindow(w)
 	switch w.Check() {
 	case model.Illegal:
 		v.Suspects = append(v.Suspects, w)
-		accused := model.Accused(ops, w)
+		culprit := model.Accused(ops, w)
 		v.Findings = append(v.Findings, anomaly.Finding{
-			Kind: anomaly.TopicOrder, Partition: history.Partition{Topic: name}, Operations: []int{accused.ID},
-			Text: fmt.Sprintf("no linearization exists up to %s", accused),
+			Kind: anomaly.TopicOrder, Partition: history.Partition{Topic: name}, Operations: []int{culprit.ID},
+			Text: fmt.Sprintf("no linearization exists up to %s", culprit),
 		})
 	case model.Unknown:
 		v.Unjudged = append(v.Unjudged, fmt.Sprintf("topic %s: search reached its limit", name))
@@ -199,12 +201,12 @@ func finalOf(h *history.History, p history.Partition) *history.Log {
 	return nil
 }
 
-func (v *Verdict) checkLog(p history.Partition, part *partition, final *history.Log, opt Options) {
+func (v *Verdict) checkLog(p history.Partition, part *partitionOps, final *history.Log, opt Options) {
 	if len(part.log) == 0 && final == nil {
 		return
 	}
-	if again := repeated(part.log, history.Append); again != "" {
-		v.Unjudged = append(v.Unjudged, fmt.Sprintf("%s: %s", p, again))
+	if problem := firstNonUnique(part.log, history.Append); problem != "" {
+		v.Unjudged = append(v.Unjudged, fmt.Sprintf("%s: %s", p, problem))
 		return
 	}
 	found := anomaly.Log(p, part.log, final, opt.Options)
@@ -217,40 +219,42 @@ func (v *Verdict) checkLog(p history.Partition, part *partition, final *history.
 		return
 	}
 	v.checkStart(p, part.log, final, found, opt)
-	// Some findings are outside the model: gaps, what was seen below the final log's
-	// start, and where it is.
+	// The log model cannot express gaps, records read below the final start offset, or the
+	// start offset itself.
 	comparable := final.Start == 0 && !slices.ContainsFunc(part.log, func(o *history.Operation) bool { return o.Start > 0 })
-	guilty := slices.ContainsFunc(found, func(f anomaly.Finding) bool {
+	exactFailed := slices.ContainsFunc(found, func(f anomaly.Finding) bool {
 		return f.Kind != anomaly.Gap && f.Kind != anomaly.DeletedRead && f.Kind != anomaly.StartAhead
 	})
 	windows, err := model.Log(p, part.log, final, opt.Atomic, opt.Search)
 	if err != nil {
-		if !guilty {
+		if !exactFailed {
 			v.Disagreements = append(v.Disagreements, fmt.Sprintf("%s: the exact check passes, but the model reports: %v", p, err))
 		}
 		return
 	}
-	v.search(p.String(), windows, guilty, comparable)
+	v.crossCheck(p.String(), windows, exactFailed, comparable)
 }
 
-// checkStart lets Porcupine judge where the log begins, if anybody deletes records.
+// checkStart cross-checks the log start offset with Porcupine, if any DeleteRecords
+// succeeded.
 func (v *Verdict) checkStart(p history.Partition, ops []*history.Operation, final *history.Log, found []anomaly.Finding, opt Options) {
 	deletes := func(o *history.Operation) bool { return o.Kind == history.DeleteRecords && o.Outcome == history.OK }
 	if !slices.ContainsFunc(ops, deletes) {
 		return
 	}
-	guilty, comparable := false, true
+	exactFailed, comparable := false, true
 	for _, f := range found {
-		guilty = guilty || f.Kind == anomaly.DeletedRead
+		exactFailed = exactFailed || f.Kind == anomaly.DeletedRead
 	}
-	for _, o := range ops { // what one answer says by itself is outside the model
+	for _, o := range ops { // the model does not detect a response that contradicts its own request
 		comparable = comparable && !(o.Kind == history.DeleteRecords && o.Start < o.From || o.Kind == history.Read && o.Start > o.From)
 	}
-	v.search("start of "+p.String(), model.Start(p, ops, final, opt.Search), guilty, comparable)
+	v.crossCheck("start of "+p.String(), model.Start(p, ops, final, opt.Search), exactFailed, comparable)
 }
 
-// deletions is when a topic was to be deleted.
-func deletions(h *history.History, topic string) (at []history.Time) {
+// topicDeletions returns the sorted call times of the deletions of a topic that may have
+// taken effect.
+func topicDeletions(h *history.History, topic string) (at []history.Time) {
 	for i := range h.Operations {
 		if o := &h.Operations[i]; o.Kind == history.DeleteTopic && o.Partition.Topic == topic && o.Outcome != history.Failed {
 			at = append(at, o.Call)
@@ -262,81 +266,82 @@ func deletions(h *history.History, topic string) (at []history.Time) {
 
 func (v *Verdict) checkCommitted(group string, p history.Partition, ops []*history.Operation, deletions []history.Time, opt Options) {
 	name := fmt.Sprintf("%s group %s", p, group)
-	if again := repeated(ops, history.Commit); again != "" {
-		v.Unjudged = append(v.Unjudged, fmt.Sprintf("%s: %s", name, again))
+	if problem := firstNonUnique(ops, history.Commit); problem != "" {
+		v.Unjudged = append(v.Unjudged, fmt.Sprintf("%s: %s", name, problem))
 		return
 	}
 	if len(deletions) > 0 || slices.ContainsFunc(ops, func(o *history.Operation) bool {
 		return o.Kind == history.DeleteCommitted && o.Outcome != history.Failed
 	}) {
-		v.checkForgotten(group, p, ops, deletions, opt)
+		v.checkDeletedOffsets(group, p, ops, deletions, opt)
 		return
 	}
 	found := anomaly.Committed(group, p, ops)
 	v.Findings = append(v.Findings, found...)
 	if opt.Search.Operations > 0 {
-		v.search(name, model.Committed(group, p, ops, opt.Search), len(found) > 0, true)
+		v.crossCheck(name, model.Committed(group, p, ops, opt.Search), len(found) > 0, true)
 	}
 }
 
-// checkForgotten judges a group's offset that was also deleted, or its topic was. There is no direct
-// check of that: Porcupine alone finds fault.
-func (v *Verdict) checkForgotten(group string, p history.Partition, ops []*history.Operation, deletions []history.Time, opt Options) {
+// checkDeletedOffsets checks a committed offset that was deleted, directly or with its
+// topic. This case has no exact checker, so only Porcupine runs.
+func (v *Verdict) checkDeletedOffsets(group string, p history.Partition, ops []*history.Operation, deletions []history.Time, opt Options) {
 	name := fmt.Sprintf("%s group %s", p, group)
 	if opt.Search.Operations == 0 {
 		v.Unjudged = append(v.Unjudged, name+": search is disabled")
 		return
 	}
 	w := model.Forgotten(group, p, ops, deletions, opt.Search)
-	v.count(w)
+	v.addWindow(w)
 	switch w.Check() {
 	case model.Illegal:
 		v.Suspects = append(v.Suspects, w)
-		accused := model.AccusedFetch(ops, w)
+		culprit := model.AccusedFetch(ops, w)
 		v.Findings = append(v.Findings, anomaly.Finding{
-			Kind: anomaly.CommitOrder, Partition: p, Group: group, Operations: []int{accused.ID},
-			Text: fmt.Sprintf("no linearization of commits and deletions exists up to %s", accused),
+			Kind: anomaly.CommitOrder, Partition: p, Group: group, Operations: []int{culprit.ID},
+			Text: fmt.Sprintf("no linearization of commits and deletions exists up to %s", culprit),
 		})
 	case model.Unknown:
 		v.Unjudged = append(v.Unjudged, name+": search reached its limit")
 	}
 }
 
-// search lets Porcupine judge the windows and compares: guilty says what the
-// exact check found. An illegal window proves it guilty; legal windows acquit
-// only if there is just one, with everything in it, and comparable is set.
-func (v *Verdict) search(name string, windows []*model.Window, guilty, comparable bool) {
+// crossCheck runs Porcupine on the windows and records any disagreement with the exact
+// check. An illegal window always contradicts an exact check that passed. A legal window
+// contradicts one that failed only if it holds the whole history and the model can express
+// the findings, which comparable says.
+func (v *Verdict) crossCheck(name string, windows []*model.Window, exactFailed, comparable bool) {
 	illegal, unknown := false, false
 	for _, w := range windows {
-		v.count(w)
+		v.addWindow(w)
 		switch w.Check() {
 		case model.Illegal:
 			illegal = true
 			v.Suspects = append(v.Suspects, w)
-			if !guilty {
+			if !exactFailed {
 				v.Disagreements = append(v.Disagreements, fmt.Sprintf("%s: the exact check finds nothing, Porcupine finds %s illegal", name, w.Name))
 			}
 		case model.Unknown:
-			// The exact check has judged it; only the second opinion is missing.
+			// The exact check covers this window; only the cross-check is missing.
 			unknown = true
 		}
 	}
-	if guilty && comparable && !illegal && !unknown && len(windows) == 1 && windows[0].Whole {
+	if exactFailed && comparable && !illegal && !unknown && len(windows) == 1 && windows[0].Whole {
 		v.Disagreements = append(v.Disagreements, fmt.Sprintf("%s: the exact check has findings, Porcupine finds it legal", name))
 	}
 }
 
-// count takes note of a window that Porcupine judges.
-func (v *Verdict) count(w *model.Window) {
+// addWindow adds a window to the verdict's statistics.
+func (v *Verdict) addWindow(w *model.Window) {
 	v.Judged = append(v.Judged, w)
 	v.Windows++
 	v.Searched += len(w.IDs)
 	v.Left += w.Left
 }
 
-// repeated names a value or token that two operations of the kind have, or that
-// is 0; it is empty when there is none.
-func repeated(ops []*history.Operation, kind history.Kind) string {
+// firstNonUnique describes the first value or token, among operations of the given kind,
+// that is 0 or repeated. It returns "" if there is none.
+func firstNonUnique(ops []*history.Operation, kind history.Kind) string {
 	owners := make(map[history.Value]int)
 	for _, o := range ops {
 		if o.Kind != kind {
@@ -347,11 +352,11 @@ func repeated(ops []*history.Operation, kind history.Kind) string {
 			values = []history.Value{o.Token}
 		}
 		for _, value := range values {
-			owner, again := owners[value]
+			owner, duplicate := owners[value]
 			switch {
 			case value == 0:
 				return fmt.Sprintf("operation #%d has no unique value", o.ID)
-			case again:
+			case duplicate:
 				return fmt.Sprintf("operations #%d and #%d both have value %#x", owner, o.ID, uint64(value))
 			}
 			owners[value] = o.ID

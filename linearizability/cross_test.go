@@ -10,12 +10,12 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// crossChecks is how many small histories of each kind the judges must agree
-// on.
+// crossChecks is the number of small histories of each kind on which the checkers must
+// agree.
 const crossChecks = 20_000
 
-// judge compares Check with what the naive judge says.
-func judge(t *testing.T, seed uint64, h *history.History, legal bool, opt linearizability.Options) {
+// requireAgreement compares the result of Check with that of a naive model.
+func requireAgreement(t *testing.T, seed uint64, h *history.History, legal bool, opt linearizability.Options) {
 	t.Helper()
 	v := linearizability.Check(h, opt)
 	if len(v.Disagreements) > 0 || len(v.Unjudged) > 0 || (v.Status == linearizability.OK) != legal {
@@ -27,22 +27,22 @@ func judge(t *testing.T, seed uint64, h *history.History, legal bool, opt linear
 	}
 }
 
-func TestLogJudgesAgreeWithNaiveModel(t *testing.T) {
+func TestLogCheckersAgreeWithNaiveModel(t *testing.T) {
 	illegal := 0
 	for seed := range uint64(crossChecks) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		s := shape{operations: 2 + rng.IntN(9), clients: 1 + rng.IntN(4), batch: 1 + rng.IntN(2), span: 1 + rng.IntN(12), unknownPerMille: 300}
 		h := draw(rng, s)
 		for range rng.IntN(3) {
-			spoil(rng, h)
+			mutate(rng, h)
 		}
 		legal := naiveLog(h)
 		if !legal {
 			illegal++
 		}
 		opt := linearizability.DefaultOptions()
-		opt.Atomic = s.batch > 1 // the naive model's batches are; of one record, all are
-		judge(t, seed, h, legal, opt)
+		opt.Atomic = s.batch > 1 // as in the naive model; irrelevant for single records
+		requireAgreement(t, seed, h, legal, opt)
 	}
 	if illegal < crossChecks/10 || illegal > crossChecks*9/10 {
 		t.Errorf("%d of %d histories were illegal, want enough of both kinds", illegal, crossChecks)
@@ -50,7 +50,7 @@ func TestLogJudgesAgreeWithNaiveModel(t *testing.T) {
 	t.Logf("%d of %d histories were illegal", illegal, crossChecks)
 }
 
-func TestJudgeOfForgottenOffsetsAgreesWithNaiveModel(t *testing.T) {
+func TestDeletedOffsetsCheckerAgreesWithNaiveModel(t *testing.T) {
 	illegal, fetched := 0, 0
 	for seed := range uint64(crossChecks) {
 		rng := rand.New(rand.NewPCG(seed, 3))
@@ -58,21 +58,21 @@ func TestJudgeOfForgottenOffsetsAgreesWithNaiveModel(t *testing.T) {
 		if len(h.Operations) == 0 {
 			continue
 		}
-		forget(rng, h)
+		addDeletions(rng, h)
 		for range rng.IntN(6) {
-			spoil(rng, h)
+			mutate(rng, h)
 		}
 		if !slices.ContainsFunc(h.Operations, func(o history.Operation) bool {
 			return (o.Kind == history.DeleteCommitted || o.Kind == history.DeleteTopic) && o.Outcome != history.Failed
 		}) {
-			continue // the other judges'
+			continue // covered by TestCommitCheckersAgreeWithNaiveModel
 		}
 		legal := naiveCommitted(h)
 		if !legal {
 			illegal++
 		}
 		fetched++
-		judge(t, seed, h, legal, linearizability.DefaultOptions())
+		requireAgreement(t, seed, h, legal, linearizability.DefaultOptions())
 	}
 	if illegal < fetched/10 || illegal > fetched*9/10 || fetched < crossChecks/3 {
 		t.Errorf("%d of %d histories were illegal, want enough of both kinds", illegal, fetched)
@@ -80,7 +80,7 @@ func TestJudgeOfForgottenOffsetsAgreesWithNaiveModel(t *testing.T) {
 	t.Logf("%d of %d histories were illegal", illegal, fetched)
 }
 
-func TestCommitJudgesAgreeWithNaiveModel(t *testing.T) {
+func TestCommitCheckersAgreeWithNaiveModel(t *testing.T) {
 	illegal := 0
 	for seed := range uint64(crossChecks) {
 		rng := rand.New(rand.NewPCG(seed, 2))
@@ -89,13 +89,13 @@ func TestCommitJudgesAgreeWithNaiveModel(t *testing.T) {
 			continue
 		}
 		for range rng.IntN(6) {
-			spoil(rng, h)
+			mutate(rng, h)
 		}
 		legal := naiveCommitted(h)
 		if !legal {
 			illegal++
 		}
-		judge(t, seed, h, legal, linearizability.DefaultOptions())
+		requireAgreement(t, seed, h, legal, linearizability.DefaultOptions())
 	}
 	if illegal < crossChecks/10 || illegal > crossChecks*9/10 {
 		t.Errorf("%d of %d histories were illegal, want enough of both kinds", illegal, crossChecks)

@@ -7,11 +7,11 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// shape is a history to draw.
+// shape holds the parameters of a random history.
 type shape struct {
 	operations, clients, batch int
 	unknownPerMille            int // of appends and commits
-	span                       int // the longest an operation takes
+	span                       int // maximum length of each phase of an operation
 }
 
 var (
@@ -19,12 +19,12 @@ var (
 	testGroup     = "g"
 )
 
-// draw makes a legal history of one partition's log, and its final log: clients
-// call one operation after the other, and each takes effect at one instant.
+// draw returns a random legal history of one partition, with its final log. Each client
+// calls one operation at a time, and each operation takes effect at one instant.
 func draw(rng *rand.Rand, s shape) *history.History {
 	type planned struct {
 		op     history.Operation
-		effect history.Time // Never: none
+		effect history.Time // Never if it has no effect
 	}
 	plan := make([]planned, 0, s.operations)
 	free := make([]history.Time, s.clients) // when each client's last call ended
@@ -75,7 +75,7 @@ func draw(rng *rand.Rand, s shape) *history.History {
 			o.From = end - min(end, history.Offset(rng.IntN(6)))
 			o.Records = slices.Clone(log[o.From:])
 			if o.End = end; rng.IntN(4) == 0 {
-				// As from one that does not tell the end.
+				// A response without an end offset, such as a follower's.
 				if o.End = history.NoOffset; len(o.Records) > 1 {
 					o.Records = o.Records[:1+rng.IntN(len(o.Records))]
 				}
@@ -95,8 +95,8 @@ func draw(rng *rand.Rand, s shape) *history.History {
 // drawCommits makes a legal history of one group's offset.
 func drawCommits(rng *rand.Rand, s shape) *history.History {
 	h := draw(rng, shape{operations: s.operations, clients: s.clients, batch: 1, span: s.span, unknownPerMille: s.unknownPerMille})
-	// Each append becomes a commit that takes effect at the same instant; each
-	// other operation a fetch of what was last appended.
+	// Each append becomes a commit that takes effect at the same instant. Each other
+	// operation becomes a fetch of the latest commit.
 	byOffset := func(n history.Offset) history.Operation {
 		if n <= 0 {
 			return history.Operation{Committed: history.NoOffset}
@@ -124,9 +124,9 @@ func drawCommits(rng *rand.Rand, s shape) *history.History {
 	return out
 }
 
-// forget makes deletions of some commits, of the offset or of the topic. It keeps the
-// history legal.
-func forget(rng *rand.Rand, h *history.History) {
+// addDeletions turns some commits into deletions of the offset or of the topic. The history
+// stays legal.
+func addDeletions(rng *rand.Rand, h *history.History) {
 	for i := range h.Operations {
 		o := &h.Operations[i]
 		if o.Kind != history.Commit || rng.IntN(3) > 0 {
@@ -143,8 +143,8 @@ func forget(rng *rand.Rand, h *history.History) {
 	}
 }
 
-// spoil changes a small thing, which may or may not make the history illegal.
-func spoil(rng *rand.Rand, h *history.History) {
+// mutate makes a small random change, which may or may not make the history illegal.
+func mutate(rng *rand.Rand, h *history.History) {
 	o := &h.Operations[rng.IntN(len(h.Operations))]
 	switch rng.IntN(10) {
 	case 0:

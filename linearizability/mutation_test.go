@@ -13,8 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/model"
 )
 
-// find is the first operation, from the middle of the history on, that the
-// condition holds for.
+// find returns the first operation in the second half of the history that satisfies holds.
 func find(t *testing.T, h *history.History, holds func(*history.Operation) bool) *history.Operation {
 	t.Helper()
 	for i := len(h.Operations) / 2; i < len(h.Operations); i++ {
@@ -34,8 +33,8 @@ func readsThree(o *history.Operation) bool {
 	return o.Kind == history.Read && len(o.Records) >= 3
 }
 
-// Each mutation is one fault put into a legal history as the clients of a
-// faulty cluster would have seen it, and the kind of finding that must name it.
+// Each mutation puts one fault into a legal history, as the clients of a faulty cluster
+// would see it, and gives the kind of finding that must report it.
 func TestEveryPlantedFaultIsNamed(t *testing.T) {
 	mutations := []struct {
 		name  string
@@ -211,8 +210,7 @@ func TestWeaklyAcknowledgedWritesMayBeLost(t *testing.T) {
 	}
 }
 
-// One reader has seen a batch's first record; another, later, asks for its
-// second and is told that there is none.
+// One read returns a batch's first record, and a later read finds its second missing.
 func TestHalfOfABatchIsStaleOnlyIfBatchesAreAtomic(t *testing.T) {
 	records := []history.Record{{Offset: 0, Value: 1}, {Offset: 1, Value: 2}}
 	h := &history.History{Final: []history.Log{{Partition: testPartition, End: 2, Records: records}}}
@@ -239,14 +237,14 @@ func TestRemovedRecordsAreNotLost(t *testing.T) {
 	if v := linearizability.Check(h, linearizability.DefaultOptions()); v.Status != linearizability.OK {
 		t.Error(v)
 	}
-	// What is below the start must still be one thing to all.
+	// Reads of deleted records must still agree with each other.
 	find(t, &history.History{Operations: h.Operations[:200]}, readsThree).Records[1].Value = 1 << 60
 	if v := linearizability.Check(h, linearizability.DefaultOptions()); !slices.Contains(anomaly.Kinds(v.Findings), anomaly.InconsistentOffsets) {
 		t.Error(v)
 	}
 }
 
-func TestWhatCannotBeJudgedIsSaid(t *testing.T) {
+func TestUncheckedPartsAreReported(t *testing.T) {
 	h := draw(rand.New(rand.NewPCG(6, 6)), shape{operations: 100, clients: 3, batch: 1, span: 20})
 	withoutFinal := &history.History{Operations: h.Operations}
 	if v := linearizability.Check(withoutFinal, linearizability.DefaultOptions()); v.Status != linearizability.Unknown || len(v.Unjudged) != 1 {
@@ -261,7 +259,7 @@ func TestWhatCannotBeJudgedIsSaid(t *testing.T) {
 func TestVerdictIsAFunctionOfTheHistory(t *testing.T) {
 	h := draw(rand.New(rand.NewPCG(7, 7)), shape{operations: 3000, clients: 15, batch: 2, unknownPerMille: 100, span: 20})
 	for range 20 {
-		spoil(rand.New(rand.NewPCG(8, 8)), h)
+		mutate(rand.New(rand.NewPCG(8, 8)), h)
 	}
 	first := linearizability.Check(h, linearizability.DefaultOptions()).String()
 	for range 3 {
@@ -271,7 +269,7 @@ func TestVerdictIsAFunctionOfTheHistory(t *testing.T) {
 	}
 }
 
-func TestIllegalWindowIsDrawn(t *testing.T) {
+func TestIllegalWindowIsVisualized(t *testing.T) {
 	h := draw(rand.New(rand.NewPCG(9, 9)), shape{operations: 2000, clients: 5, batch: 1, unknownPerMille: 100, span: 20})
 	find(t, h, func(o *history.Operation) bool { return o.Kind == history.ListEnd }).End -= 60
 	v := linearizability.Check(h, linearizability.DefaultOptions())
@@ -287,7 +285,7 @@ func TestIllegalWindowIsDrawn(t *testing.T) {
 	}
 }
 
-func TestALegalWindowHasAnOrderInWhichNobodyIsAnsweredBeforeItIsAsked(t *testing.T) {
+func TestWindowOrderRespectsRealTime(t *testing.T) {
 	h := draw(rand.New(rand.NewPCG(11, 11)), shape{operations: 500, clients: 5, batch: 2, unknownPerMille: 100, span: 20})
 	v := linearizability.Check(h, linearizability.DefaultOptions())
 	ordered := 0
@@ -334,7 +332,7 @@ func TestWindowsStayWithinTheirLimits(t *testing.T) {
 	}
 }
 
-func TestSearchBeyondItsLimitIsUnknownAndNoVerdict(t *testing.T) {
+func TestSearchLimitDoesNotChangeTheVerdict(t *testing.T) {
 	h := draw(rand.New(rand.NewPCG(11, 11)), shape{operations: 200, clients: 5, batch: 1, span: 20})
 	opt := linearizability.DefaultOptions()
 	opt.Search.Steps = 10

@@ -10,10 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// The naive judge: Porcupine with nothing resolved. The state is the whole log,
-// the final log is one more read, and an append of unknown outcome that never
-// happened is one that happens after everything else. It shares no code with
-// the judges it checks.
+// The naive models run Porcupine without resolving anything first. The state is the whole
+// log, and the final log is one more read. An append of unknown outcome that never happened
+// is ordered after everything else. They share no code with the checkers under test.
 
 const endOfTime = history.Never
 
@@ -72,7 +71,7 @@ func naiveCommitted(h *history.History) bool {
 			continue
 		}
 		if o.Kind == history.DeleteTopic {
-			o.Return = history.Never // until whoever holds the offset hears of it
+			o.Return = history.Never // the coordinator may learn of it at any later time
 		}
 		ops = append(ops, porcupine.Operation{ClientId: int(o.Client), Input: o, Call: int64(o.Call), Return: int64(o.Return)})
 	}

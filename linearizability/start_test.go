@@ -12,12 +12,11 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// logged is how many records the log of these tests has, before anything is
-// deleted of it.
-const logged = 6
+// logLength is the number of records in these tests' log before any deletion.
+const logLength = 6
 
-// drawDeletions makes a history of deletions and of what shows where the log begins,
-// mostly a legal one.
+// drawDeletions returns a random history of deletions and reads of the log start offset.
+// Most are legal.
 func drawDeletions(rng *rand.Rand) *history.History {
 	h := &history.History{}
 	add := func(o history.Operation) {
@@ -26,7 +25,7 @@ func drawDeletions(rng *rand.Rand) *history.History {
 	}
 	var records []history.Record
 	written := history.Operation{Kind: history.Append, Call: -2, Return: -1}
-	for i := range history.Offset(logged) {
+	for i := range history.Offset(logLength) {
 		written.Values = slices.Concat(written.Values, []history.Value{history.Value(i + 1)})
 		records = slices.Concat(records, []history.Record{{Offset: i, Value: history.Value(i + 1)}})
 	}
@@ -37,11 +36,11 @@ func drawDeletions(rng *rand.Rand) *history.History {
 		o := history.Operation{Client: history.Client(c), Call: call, Return: call + history.Time(rng.IntN(8)), Start: start}
 		switch rng.IntN(6) {
 		case 0, 1:
-			o.Kind, o.From = history.DeleteRecords, history.Offset(rng.IntN(logged+1))
+			o.Kind, o.From = history.DeleteRecords, history.Offset(rng.IntN(logLength+1))
 			o.Start = max(start, o.From)
 			switch rng.IntN(8) {
 			case 0:
-				o.From, o.Start = history.NoOffset, logged
+				o.From, o.Start = history.NoOffset, logLength
 			case 1:
 				o.Outcome, o.Start = history.Failed, 0
 			case 2:
@@ -51,7 +50,7 @@ func drawDeletions(rng *rand.Rand) *history.History {
 				start = max(start, o.Start)
 			}
 		case 2, 3:
-			o.Kind, o.From, o.End = history.Read, history.Offset(rng.IntN(logged)), history.NoOffset
+			o.Kind, o.From, o.End = history.Read, history.Offset(rng.IntN(logLength)), history.NoOffset
 			if o.From < start {
 				o.OutOfRange = true
 			} else {
@@ -68,23 +67,23 @@ func drawDeletions(rng *rand.Rand) *history.History {
 		case rng.IntN(2) == 0:
 			o.Start = max(0, o.Start-1)
 		default:
-			o.Start = min(logged, o.Start+1)
+			o.Start = min(logLength, o.Start+1)
 		}
 		add(o)
 		at = call
 	}
-	h.Final = []history.Log{{Partition: testPartition, Start: start, End: logged, Records: records[start:]}}
+	h.Final = []history.Log{{Partition: testPartition, Start: start, End: logLength, Records: records[start:]}}
 	return h
 }
 
-// begun is a state of the naive model: what was asked for, and what was
-// acknowledged.
-type begun struct{ asked, done history.Offset }
+// startState is the state of the naive model: the highest requested and acknowledged
+// deletions.
+type startState struct{ requested, acknowledged history.Offset }
 
-// naiveStart searches: a deletion is asked for some time after its call, and is
-// acknowledged while it lasts.
+// naiveStart checks a history with Porcupine. A deletion's request arrives at any time
+// after its call, and its acknowledgement falls between call and return.
 func naiveStart(h *history.History) bool {
-	type ask struct{ to history.Offset }
+	type deleteRequest struct{ to history.Offset }
 	var ops []porcupine.Operation
 	for i := range h.Operations {
 		o := h.Operations[i]
@@ -94,9 +93,9 @@ func naiveStart(h *history.History) bool {
 		if o.Kind == history.DeleteRecords {
 			to := o.From
 			if to == history.NoOffset {
-				to = logged
+				to = logLength
 			}
-			ops = append(ops, porcupine.Operation{ClientId: 100 + i, Input: ask{to}, Call: int64(o.Call), Return: int64(history.Never)})
+			ops = append(ops, porcupine.Operation{ClientId: 100 + i, Input: deleteRequest{to}, Call: int64(o.Call), Return: int64(history.Never)})
 		}
 		if o.Outcome == history.OK {
 			ops = append(ops, porcupine.Operation{ClientId: i, Input: o, Call: int64(o.Call), Return: int64(o.Return)})
@@ -105,30 +104,30 @@ func naiveStart(h *history.History) bool {
 	ops = append(ops, porcupine.Operation{ClientId: 99, Input: history.Operation{Kind: history.ListStart, Start: h.Final[0].Start},
 		Call: int64(history.Never) - 1, Return: int64(history.Never)})
 	return porcupine.CheckOperations(porcupine.Model{
-		Init: func() any { return begun{} },
+		Init: func() any { return startState{} },
 		Step: func(state, input, _ any) (bool, any) {
-			s := state.(begun)
-			if a, ok := input.(ask); ok {
-				s.asked = max(s.asked, a.to)
+			s := state.(startState)
+			if a, ok := input.(deleteRequest); ok {
+				s.requested = max(s.requested, a.to)
 				return true, s
 			}
 			o := input.(history.Operation)
-			legal := o.Start == history.NoOffset || s.done <= o.Start && o.Start <= s.asked
+			legal := o.Start == history.NoOffset || s.acknowledged <= o.Start && o.Start <= s.requested
 			switch {
 			case o.Kind == history.DeleteRecords:
 				legal = legal && o.Start >= o.From
-				s.done = max(s.done, o.Start)
+				s.acknowledged = max(s.acknowledged, o.Start)
 			case o.Kind == history.Read && o.OutOfRange:
-				legal = legal && o.From < s.asked
+				legal = legal && o.From < s.requested
 			case o.Kind == history.Read:
-				legal = legal && o.From >= s.done && (o.Start == history.NoOffset || o.Start <= o.From)
+				legal = legal && o.From >= s.acknowledged && (o.Start == history.NoOffset || o.Start <= o.From)
 			}
 			return legal, s
 		},
 	}, ops)
 }
 
-func TestStartJudgesAgreeWithNaiveModel(t *testing.T) {
+func TestStartCheckersAgreeWithNaiveModel(t *testing.T) {
 	illegal := 0
 	for seed := range uint64(crossChecks) {
 		h := drawDeletions(rand.New(rand.NewPCG(seed, 6)))
@@ -136,7 +135,7 @@ func TestStartJudgesAgreeWithNaiveModel(t *testing.T) {
 		if !legal {
 			illegal++
 		}
-		judge(t, seed, h, legal, linearizability.DefaultOptions())
+		requireAgreement(t, seed, h, legal, linearizability.DefaultOptions())
 	}
 	if illegal < crossChecks/10 || illegal > crossChecks*9/10 {
 		t.Errorf("%d of %d histories were illegal, want enough of both kinds", illegal, crossChecks)

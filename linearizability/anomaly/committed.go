@@ -10,20 +10,20 @@ import (
 
 // The zone check.
 //
-// A register whose writes all have different values is linearizable if and only
-// if its clusters can be ordered, a cluster being a write and the reads that
-// saw it: between a write and its reads no other write can have happened. With
-// f = the first return in a cluster and s = the last call, cluster A must come
-// before B when f(A) < s(B), for then some operation of A had ended when one of
-// B began. Any cycle of this relation contains one of length two, which is why
-// it is enough to look for two clusters that must each precede the other: two
-// forward zones (f < s) that overlap, or a backward zone (s <= f) inside a
-// forward one. That leaves the reads that ended before their write began.
+// A cluster is a write and the reads that returned its value. No other write can come
+// between them, so a register with unique values is linearizable if and only if its
+// clusters can be ordered. Let f be the first return in a cluster and s the last call.
+// Cluster A must precede B if f(A) < s(B), because an operation of A then ended before one
+// of B began.
+//
+// Any cycle of this relation contains one of length two, so it is enough to look for two
+// clusters that must each precede the other: two forward zones (f < s) that overlap, or a
+// backward zone (s <= f) inside a forward one. Reads that ended before their write began
+// are checked separately.
 
-// Committed judges one group's offset in one partition: the commits and fetches
-// among ops that have this group and partition. Commits of unknown outcome that
-// nobody read are held not to have happened. Every commit has a token of its
-// own, not 0.
+// Committed checks one group's offset in one partition. ops must be the operations of that
+// group and partition, and every commit must have a unique, nonzero token. A commit of
+// unknown outcome that no fetch returned is assumed not to have happened.
 func Committed(group string, p history.Partition, ops []*history.Operation) []Finding {
 	c := &registerCheck{report: report{partition: p, group: group}}
 	c.gather(ops)
@@ -35,12 +35,12 @@ func Committed(group string, p history.Partition, ops []*history.Operation) []Fi
 
 type registerCheck struct {
 	report
-	clusters []*cluster // in order of the commits' calls; the first is that of no commit
+	clusters []*cluster // the initial state, then one per commit in the order of ops
 }
 
-// cluster is a commit and the fetches that saw it.
+// cluster is a commit and the fetches that returned it.
 type cluster struct {
-	write       *history.Operation // nil: the time before any commit
+	write       *history.Operation // nil for the initial state, before any commit
 	reads       int
 	firstReturn history.Time // f
 	firstOp     *history.Operation
@@ -48,10 +48,10 @@ type cluster struct {
 	lastOp      *history.Operation
 }
 
-const beginning = history.Time(-1 << 63)
+const minTime = history.Time(-1 << 63)
 
 func (c *registerCheck) gather(ops []*history.Operation) {
-	none := &cluster{firstReturn: beginning, lastCall: beginning}
+	none := &cluster{firstReturn: minTime, lastCall: minTime}
 	c.clusters = []*cluster{none}
 	byToken := map[history.Value]*cluster{0: none}
 	for _, o := range ops {
@@ -67,13 +67,14 @@ func (c *registerCheck) gather(ops []*history.Operation) {
 	}
 	for _, o := range ops {
 		if o.Kind == history.FetchCommitted && o.Outcome == history.OK {
-			c.place(o, byToken[o.Token])
+			c.addFetch(o, byToken[o.Token])
 		}
 	}
 }
 
-// place puts a fetch in its cluster, unless the fetch is absurd by itself.
-func (c *registerCheck) place(o *history.Operation, k *cluster) {
+// addFetch adds a fetch to its cluster, or reports it if it is wrong in any order. k is nil
+// if no commit has the fetched token.
+func (c *registerCheck) addFetch(o *history.Operation, k *cluster) {
 	f := Finding{Operations: []int{o.ID}, Offsets: []history.Offset{o.Committed}, Values: []history.Value{o.Token}}
 	switch {
 	case k == nil:
@@ -111,7 +112,7 @@ func (k *cluster) add(o *history.Operation) {
 	}
 }
 
-// zones is the clusters that happened.
+// zones returns the clusters whose commit is known to have taken effect.
 func (c *registerCheck) zones() []*cluster {
 	return slices.DeleteFunc(c.clusters, func(k *cluster) bool {
 		return k.write != nil && k.reads == 0 && k.write.Outcome != history.OK
@@ -122,7 +123,7 @@ func (k *cluster) forward() bool { return k.firstReturn < k.lastCall }
 
 // checkForward looks for forward zones that overlap.
 func (c *registerCheck) checkForward(zones []*cluster) {
-	var open *cluster // of those begun so far, the one that ends last
+	var open *cluster // of the zones begun so far, the one that ends last
 	for _, k := range sortedForward(zones) {
 		if open != nil && k.firstReturn < open.lastCall {
 			c.conflict(open, k)
@@ -133,9 +134,9 @@ func (c *registerCheck) checkForward(zones []*cluster) {
 	}
 }
 
-// checkBackward looks for backward zones inside forward ones. Forward zones
-// that overlap are reported by checkForward, so here each is compared with the
-// one that contains most.
+// checkBackward looks for backward zones inside forward ones. checkForward reports
+// overlapping forward zones, so each backward zone is compared only with the forward zone
+// that began before it and ends last.
 func (c *registerCheck) checkBackward(zones []*cluster) {
 	forward := sortedForward(zones)
 	backward := slices.DeleteFunc(slices.Clone(zones), (*cluster).forward)
@@ -165,29 +166,29 @@ func sortedForward(zones []*cluster) []*cluster {
 	return forward
 }
 
-// conflict reports two clusters of which each must come before the other. The
-// accused is the fetch that came too late for the older of the two.
+// conflict reports two clusters that must each precede the other. The offending operation
+// is the last fetch of the older one.
 func (c *registerCheck) conflict(a, b *cluster) {
-	old := a
-	if old.lastOp == nil || old.lastOp.Kind != history.FetchCommitted {
-		old = b
+	older := a
+	if older.lastOp == nil || older.lastOp.Kind != history.FetchCommitted {
+		older = b
 	}
-	young := a
-	if old == a {
-		young = b
+	newer := a
+	if older == a {
+		newer = b
 	}
 	f := Finding{Kind: CommitOrder, Text: "two commits must each come before the other"}
-	if old.lastOp != nil && old.lastOp.Kind == history.FetchCommitted && young.firstOp != nil {
+	if older.lastOp != nil && older.lastOp.Kind == history.FetchCommitted && newer.firstOp != nil {
 		f.Kind = StaleRead
 		f.Text = fmt.Sprintf("fetched %s at %d or later, though %s was in force by %d",
-			describe(old), old.lastCall, describe(young), young.firstReturn)
+			describe(older), older.lastCall, describe(newer), newer.firstReturn)
 	}
-	for _, o := range []*history.Operation{old.lastOp, young.firstOp, old.firstOp, young.lastOp} {
+	for _, o := range []*history.Operation{older.lastOp, newer.firstOp, older.firstOp, newer.lastOp} {
 		if o != nil && !slices.Contains(f.Operations, o.ID) {
 			f.Operations = append(f.Operations, o.ID)
 		}
 	}
-	for _, k := range []*cluster{old, young} {
+	for _, k := range []*cluster{older, newer} {
 		if k.write != nil {
 			f.Offsets = append(f.Offsets, k.write.Committed)
 			f.Values = append(f.Values, k.write.Token)

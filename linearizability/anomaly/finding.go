@@ -24,67 +24,66 @@ import (
 // Kind names a kind of anomaly.
 type Kind string
 
-// The anomalies that Jepsen's Kafka workload knows.
+// The anomalies that Jepsen's Kafka workload defines.
 const (
-	// LostWrite: a record acknowledged or once read is gone, though the log
-	// goes on behind its place.
+	// LostWrite means that an acknowledged or previously read record is missing, although
+	// the log continues beyond its offset.
 	LostWrite Kind = "lost-write"
-	// Unseen: an acknowledged record that no read has returned, the last ones
-	// included, with nothing read behind it.
+	// Unseen means that no read, not even a final one, returned an acknowledged record. The
+	// record may be beyond the last one that was read.
 	Unseen Kind = "unseen"
-	// Duplicate: one record at two offsets.
+	// Duplicate means that one record is at two offsets.
 	Duplicate Kind = "duplicate"
-	// InconsistentOffsets: two records at one offset, or a record not at the
-	// offset at which it was acknowledged.
+	// InconsistentOffsets means that two records are at one offset, or that a record is not
+	// at its acknowledged offset.
 	InconsistentOffsets Kind = "inconsistent-offsets"
-	// AbortedRead: a record is visible, or a commit read, whose operation has
-	// definitely failed. Adya's G1a.
+	// AbortedRead means that a record or commit is visible although its operation
+	// definitely failed. It is Adya's G1a.
 	AbortedRead Kind = "G1a"
-	// PollSkip: a read does not begin at the first record at or after where it
-	// should begin.
+	// PollSkip means that a read skipped the first record at or after its position.
 	PollSkip Kind = "poll-skip"
-	// NonmonotonicPoll: a read begins before where it should begin.
+	// NonmonotonicPoll means that a read began before its position.
 	NonmonotonicPoll Kind = "nonmonotonic-poll"
-	// IntPollSkip: a record is left out inside one answer.
+	// IntPollSkip means that a record was skipped within one response.
 	IntPollSkip Kind = "int-poll-skip"
-	// IntNonmonotonicPoll: offsets do not rise inside one answer.
+	// IntNonmonotonicPoll means that offsets do not increase within one response.
 	IntNonmonotonicPoll Kind = "int-nonmonotonic-poll"
-	// NonmonotonicSend: a client's later append has no higher offset.
+	// NonmonotonicSend means that a client's later append did not get a higher offset.
 	NonmonotonicSend Kind = "nonmonotonic-send"
-	// IntNonmonotonicSend: the same inside one operation.
+	// IntNonmonotonicSend is NonmonotonicSend within one operation.
 	IntNonmonotonicSend Kind = "int-nonmonotonic-send"
 )
 
-// The anomalies of recency, order and form that Jepsen does not look for.
+// The anomalies of recency, order and log structure that Jepsen does not check.
 const (
-	// StaleRead: an answer leaves out what was there before it was asked for.
+	// StaleRead means that a response omits a write that was visible before the request.
 	StaleRead Kind = "stale-read"
-	// FutureRead: an answer knows what was not yet asked for.
+	// FutureRead means that a response reflects a write that had not been called yet.
 	FutureRead Kind = "future-read"
-	// RealtimeOrder: an append called after another had returned has the lower
-	// offset.
+	// RealtimeOrder means that an append has a lower offset than one that had returned
+	// before it was called.
 	RealtimeOrder Kind = "realtime-order"
-	// EndWentBack: the final log is shorter than an end once told.
+	// EndWentBack means that the final log ends below an offset reported earlier.
 	EndWentBack Kind = "end-went-back"
-	// ReadPastEnd: a read returned records at or above the end it told.
+	// ReadPastEnd means that a read returned records at or above its own end offset.
 	ReadPastEnd Kind = "read-past-end"
-	// Unwritten: a record or a commit that no client has written.
+	// Unwritten means that a record or commit is visible that no client wrote.
 	Unwritten Kind = "unwritten-value"
-	// Gap: an offset without a record.
+	// Gap means that an offset has no record; see Options.Dense.
 	Gap Kind = "gap"
-	// TornAppend: part of a batch without the rest.
+	// TornAppend means that only part of a batch is visible; see Options.Atomic.
 	TornAppend Kind = "torn-append"
-	// DeletedRead: an answer knows nothing of a deletion that was acknowledged before
-	// it was asked for: it shows what was deleted, or a log that begins before.
+	// DeletedRead means that a response ignores a deletion that was acknowledged before the
+	// request: it has deleted records or a lower log start offset.
 	DeletedRead Kind = "deleted-read"
-	// StartAhead: a log begins later than anybody has asked for.
+	// StartAhead means that the log start offset is higher than any deletion requested.
 	StartAhead Kind = "start-ahead"
-	// CommitMismatch: a fetched commit has the token of one commit and the
-	// offset of another.
+	// CommitMismatch means that a fetched commit has the token of one commit and the offset
+	// of another.
 	CommitMismatch Kind = "commit-mismatch"
-	// CommitOrder: no order of the commits explains what was fetched.
+	// CommitOrder means that no order of the commits explains the fetched offsets.
 	CommitOrder Kind = "commit-order"
-	// TopicOrder: no order of the changes to a topic explains what was answered.
+	// TopicOrder means that no order of the operations on a topic explains their responses.
 	TopicOrder Kind = "topic-order"
 )
 
@@ -92,11 +91,11 @@ const (
 type Finding struct {
 	Kind       Kind
 	Partition  history.Partition
-	Group      string           // of committed offsets only
-	Operations []int            // IDs of those involved, the accused first
-	Offsets    []history.Offset // where
-	Values     []history.Value  // what
-	Text       string           // why, in a sentence
+	Group      string           // set only for committed offsets
+	Operations []int            // IDs of the operations involved, the offending one first
+	Offsets    []history.Offset // the offsets involved
+	Values     []history.Value  // the values or tokens involved
+	Text       string           // a one-sentence explanation
 }
 
 // String is the finding in one line.
@@ -117,7 +116,7 @@ func (f Finding) String() string {
 	return b.String()
 }
 
-// Kinds is the set of kinds among the findings, in order.
+// Kinds returns the distinct kinds of the findings, sorted.
 func Kinds(findings []Finding) []Kind {
 	var kinds []Kind
 	for _, f := range findings {
@@ -127,8 +126,8 @@ func Kinds(findings []Finding) []Kind {
 	return slices.Compact(kinds)
 }
 
-// PerKind is the most findings of one kind that are kept for one partition, so
-// that a broken run stays readable.
+// PerKind is the maximum number of findings of one kind that are kept for one partition, so
+// that the report of a broken run stays readable.
 const PerKind = 10
 
 // report collects findings.
@@ -150,7 +149,7 @@ func (r *report) add(f Finding) {
 	r.findings = append(r.findings, f)
 }
 
-// sorted is the findings by kind, in the order they were made.
+// sorted returns the findings by kind, and within a kind in the order found.
 func (r *report) sorted() []Finding {
 	slices.SortStableFunc(r.findings, func(a, b Finding) int { return cmp.Compare(a.Kind, b.Kind) })
 	return r.findings

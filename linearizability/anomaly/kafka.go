@@ -9,45 +9,43 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// KafkaOp is one completed operation of Jepsen's Kafka workload. An operation
-// with Assign set is an assign and nothing else; otherwise it is its Sends and
-// Polls, in that order. A crashed client's successor is another Process.
+// KafkaOp is one completed operation of Jepsen's Kafka workload: an assign if Assign is
+// set, and otherwise its Sends followed by its Polls. A client that restarts after a crash
+// is a new Process.
 type KafkaOp struct {
 	Process int
 	Outcome history.Outcome
 	Sends   []KafkaSend
 	Polls   []KafkaPoll
-	Assign  []string // the keys to poll from now on; nil if this is no assign
+	Assign  []string // the keys to poll from now on; nil unless this is an assign
 }
 
-// KafkaSend is one message sent. Offset counts only when it is known, which it
-// may be for an operation that is not OK as a whole; else it is NoOffset.
+// KafkaSend is one sent message. Offset is NoOffset if unknown. It may be known even if the
+// operation as a whole is not OK.
 type KafkaSend struct {
 	Key    string
 	Value  history.Value
 	Offset history.Offset
 }
 
-// KafkaPoll is what one poll returned of one key, in the order returned.
+// KafkaPoll holds the records that one poll returned for one key, in the order returned.
 type KafkaPoll struct {
 	Key     string
 	Records []history.Record
 }
 
-// Kafka finds what Jepsen's Kafka workload calls anomalies when consumers use
-// assign, in operations listed in the order they completed. Findings have the
-// key as topic, and in Operations places in ops. Messages of one key have
-// different values.
+// Kafka finds the anomalies of Jepsen's Kafka workload for consumers that use assign. ops
+// must be in order of completion, and the values of each key must be unique. In a finding,
+// the topic is the key and Operations holds indexes in ops.
 //
-// Of Jepsen's anomalies those are left out that cannot arise without
-// transactions: precommitted reads, and cycles.
+// Anomalies that need transactions are not checked: precommitted reads and cycles.
 //
 // Source: jepsen.tests.kafka (Jepsen 0.3.7), documentation of each anomaly.
 func Kafka(ops []KafkaOp) []Finding {
 	c := &kafkaCheck{ops: ops, keys: make(map[string]*kafkaKey)}
 	c.gather()
 	for _, name := range c.names {
-		c.keys[name].layOut()
+		c.keys[name].buildOrder()
 	}
 	for _, name := range c.names {
 		c.checkKey(c.keys[name])
@@ -63,19 +61,19 @@ func Kafka(ops []KafkaOp) []Finding {
 type kafkaCheck struct {
 	ops   []KafkaOp
 	keys  map[string]*kafkaKey
-	names []string // of keys, in order of appearance, then sorted
+	names []string // the keys; sorted by gather
 }
 
 // kafkaKey is what is known about one key.
 type kafkaKey struct {
 	report
-	writers map[history.Value]int // the operation that sent it
+	writers map[history.Value]int // index of the operation that sent each value
 	polled  map[history.Value]int // the first OK operation that returned it
 	pairs   []history.Record      // every (offset, value) known to be in the log
-	// What follows numbers the offsets that hold something, without gaps.
+	// The fields below index the occupied offsets consecutively, so gaps do not count.
 	order []history.Record      // one record for each index
-	first map[history.Value]int // the lowest index at which a value is
-	last  map[history.Value]int // the highest
+	first map[history.Value]int // the lowest index of each value
+	last  map[history.Value]int // the highest index of each value
 }
 
 func (c *kafkaCheck) key(name string) *kafkaKey {
@@ -100,17 +98,17 @@ func (c *kafkaCheck) gather() {
 		for _, p := range c.ops[i].Polls {
 			k := c.key(p.Key)
 			for _, r := range p.Records {
-				// Polls tell the truth about the log even in operations that
-				// came to nothing.
+				// Records returned by a poll are in the log even if its operation is not
+				// OK.
 				k.pairs = append(k.pairs, r)
-				if _, again := k.polled[r.Value]; !again && c.ops[i].Outcome == history.OK {
+				if _, duplicate := k.polled[r.Value]; !duplicate && c.ops[i].Outcome == history.OK {
 					k.polled[r.Value] = i
 				}
 			}
 		}
 	}
 	for i := range c.ops {
-		if !c.happened(i) {
+		if !c.tookEffect(i) {
 			continue
 		}
 		for _, s := range c.ops[i].Sends {
@@ -123,9 +121,9 @@ func (c *kafkaCheck) gather() {
 	slices.Sort(c.names)
 }
 
-// happened reports whether an operation's sends are known to be in the log: it
-// is OK, or unknown and one of them was polled.
-func (c *kafkaCheck) happened(i int) bool {
+// tookEffect reports whether an operation's sends are known to be in the log: it is OK, or
+// its outcome is unknown and one of them was polled.
+func (c *kafkaCheck) tookEffect(i int) bool {
 	switch c.ops[i].Outcome {
 	case history.OK:
 		return true
@@ -138,9 +136,9 @@ func (c *kafkaCheck) happened(i int) bool {
 	})
 }
 
-// layOut orders the log by offset. Where an offset has several values the least
-// stands for it.
-func (k *kafkaKey) layOut() {
+// buildOrder fills order, first and last. The least value represents an offset that has
+// several.
+func (k *kafkaKey) buildOrder() {
 	slices.SortFunc(k.pairs, func(a, b history.Record) int {
 		return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Value, b.Value))
 	})
@@ -150,7 +148,7 @@ func (k *kafkaKey) layOut() {
 			k.order = append(k.order, r)
 		}
 		i := len(k.order) - 1
-		if _, again := k.first[r.Value]; !again {
+		if _, duplicate := k.first[r.Value]; !duplicate {
 			k.first[r.Value] = i
 		}
 		k.last[r.Value] = i
@@ -159,7 +157,7 @@ func (k *kafkaKey) layOut() {
 
 func (c *kafkaCheck) checkKey(k *kafkaKey) {
 	k.checkPairs()
-	bound := -1 // everything up to it must have been polled
+	bound := -1 // highest polled index; all lower ones must have been polled too
 	for _, v := range slices.Sorted(maps.Keys(k.polled)) {
 		if i, ok := k.first[v]; ok {
 			bound = max(bound, i)
@@ -181,19 +179,19 @@ func (c *kafkaCheck) checkKey(k *kafkaKey) {
 }
 
 func (k *kafkaKey) checkPairs() {
-	places := make(map[history.Value]history.Offset)
+	offsetOf := make(map[history.Value]history.Offset)
 	for i, r := range k.pairs {
 		if i > 0 && k.pairs[i-1].Offset == r.Offset {
 			k.add(Finding{Kind: InconsistentOffsets, Offsets: []history.Offset{r.Offset}, Values: []history.Value{k.pairs[i-1].Value, r.Value},
 				Operations: k.writersOf(k.pairs[i-1].Value, r.Value),
 				Text:       fmt.Sprintf("offset %d is both %d and %d", r.Offset, k.pairs[i-1].Value, r.Value)})
 		}
-		if before, again := places[r.Value]; again {
+		if before, duplicate := offsetOf[r.Value]; duplicate {
 			k.add(Finding{Kind: Duplicate, Offsets: []history.Offset{before, r.Offset}, Values: []history.Value{r.Value},
 				Operations: k.writersOf(r.Value),
 				Text:       fmt.Sprintf("%d is at %d and at %d", r.Value, before, r.Offset)})
 		}
-		places[r.Value] = r.Offset
+		offsetOf[r.Value] = r.Offset
 	}
 }
 
@@ -207,14 +205,14 @@ func (k *kafkaKey) writersOf(values ...history.Value) []int {
 	return ops
 }
 
-// checkUnpolled looks at what was sent and never polled.
+// checkUnpolled reports values that were sent and never polled.
 func (c *kafkaCheck) checkUnpolled(k *kafkaKey, bound int) {
 	for _, v := range slices.Sorted(maps.Keys(k.writers)) {
 		if _, polled := k.polled[v]; polled {
 			continue
 		}
 		w := k.writers[v]
-		if i, ok := k.last[v]; ok && i <= bound && c.happened(w) {
+		if i, ok := k.last[v]; ok && i <= bound && c.tookEffect(w) {
 			k.add(Finding{Kind: LostWrite, Operations: []int{w}, Offsets: []history.Offset{k.order[i].Offset}, Values: []history.Value{v},
 				Text: fmt.Sprintf("%d was sent to offset %d and never polled, though offset %d was", v, k.order[i].Offset, k.order[bound].Offset)})
 		}
@@ -224,13 +222,13 @@ func (c *kafkaCheck) checkUnpolled(k *kafkaKey, bound int) {
 	}
 }
 
-// kafkaProcess is how far one process has come in each key, and with which
-// operation.
+// kafkaProcess holds the last value that one process polled and sent, by key.
 type kafkaProcess struct {
-	polled, sent map[string]kafkaPlace
+	polled, sent map[string]kafkaPosition
 }
 
-type kafkaPlace struct {
+// kafkaPosition is a value and the index of the operation that polled or sent it.
+type kafkaPosition struct {
 	value history.Value
 	op    int
 }
@@ -241,7 +239,7 @@ func (c *kafkaCheck) checkProcesses() {
 		o := &c.ops[i]
 		p := processes[o.Process]
 		if p == nil {
-			p = &kafkaProcess{polled: make(map[string]kafkaPlace), sent: make(map[string]kafkaPlace)}
+			p = &kafkaProcess{polled: make(map[string]kafkaPosition), sent: make(map[string]kafkaPosition)}
 			processes[o.Process] = p
 		}
 		if o.Assign != nil {
@@ -256,10 +254,10 @@ func (c *kafkaCheck) checkProcesses() {
 	}
 }
 
-func keepOnly(places map[string]kafkaPlace, keys []string) {
-	for key := range places {
+func keepOnly(positions map[string]kafkaPosition, keys []string) {
+	for key := range positions {
 		if !slices.Contains(keys, key) {
-			delete(places, key)
+			delete(positions, key)
 		}
 	}
 }
@@ -271,13 +269,13 @@ func (c *kafkaCheck) checkPolls(p *kafkaProcess, i int) {
 		}
 		k := c.key(poll.Key)
 		if before, ok := p.polled[poll.Key]; ok {
-			k.step(before, kafkaPlace{poll.Records[0].Value, i}, PollSkip, NonmonotonicPoll)
+			k.checkAdvance(before, kafkaPosition{poll.Records[0].Value, i}, PollSkip, NonmonotonicPoll)
 		}
 		for j := 1; j < len(poll.Records); j++ {
-			k.step(kafkaPlace{poll.Records[j-1].Value, i}, kafkaPlace{poll.Records[j].Value, i}, IntPollSkip, IntNonmonotonicPoll)
+			k.checkAdvance(kafkaPosition{poll.Records[j-1].Value, i}, kafkaPosition{poll.Records[j].Value, i}, IntPollSkip, IntNonmonotonicPoll)
 		}
 		if c.ops[i].Outcome == history.OK {
-			p.polled[poll.Key] = kafkaPlace{poll.Records[len(poll.Records)-1].Value, i}
+			p.polled[poll.Key] = kafkaPosition{poll.Records[len(poll.Records)-1].Value, i}
 		}
 	}
 }
@@ -293,16 +291,16 @@ func (c *kafkaCheck) checkSends(p *kafkaProcess, i int) {
 			back = IntNonmonotonicSend
 		}
 		if before, ok := p.sent[s.Key]; ok {
-			c.key(s.Key).step(before, kafkaPlace{s.Value, i}, "", back)
+			c.key(s.Key).checkAdvance(before, kafkaPosition{s.Value, i}, "", back)
 		}
 		begun[s.Key] = true
-		p.sent[s.Key] = kafkaPlace{s.Value, i}
+		p.sent[s.Key] = kafkaPosition{s.Value, i}
 	}
 }
 
-// step reports as skip when to is further than one index after from, and as
-// back when it is not after it; no skip is reported when skip is empty.
-func (k *kafkaKey) step(from, to kafkaPlace, skip, back Kind) {
+// checkAdvance checks two successive positions. It reports kind back if to is not after
+// from, and kind skip, unless that is empty, if to is more than one index after it.
+func (k *kafkaKey) checkAdvance(from, to kafkaPosition, skip, back Kind) {
 	i, okFrom := k.last[from.value]
 	j, okTo := k.last[to.value]
 	if !okFrom || !okTo {

@@ -7,8 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// A story is written as the operations of clients on key "k": sends of values
-// at offsets, and polls of offset, value pairs.
+// These helpers build operations on the key "k": sends of values at offsets, and polls of
+// offset, value pairs.
 
 func send(process int, value history.Value, offset history.Offset) KafkaOp {
 	return KafkaOp{Process: process, Sends: []KafkaSend{{Key: "k", Value: value, Offset: offset}}}
@@ -43,7 +43,7 @@ func TestKafkaAnomaliesHaveJepsensNames(t *testing.T) {
 	type rec = history.Record
 	one, two, three := rec{Offset: 0, Value: 1}, rec{Offset: 1, Value: 2}, rec{Offset: 2, Value: 3}
 	sends := []KafkaOp{send(1, 1, 0), send(1, 2, 1), send(1, 3, 2)}
-	all := poll(9, one, two, three) // what the last polls see of a sound log
+	all := poll(9, one, two, three) // the final poll of a correct log
 	stories := []struct {
 		name string
 		ops  []KafkaOp
@@ -90,7 +90,7 @@ func TestKafkaAnomaliesHaveJepsensNames(t *testing.T) {
 	}
 }
 
-func TestKafkaKeysAreJudgedApart(t *testing.T) {
+func TestKafkaKeysAreCheckedIndependently(t *testing.T) {
 	other := func(o KafkaOp) KafkaOp {
 		for i := range o.Sends {
 			o.Sends[i].Key = "other"

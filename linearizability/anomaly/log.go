@@ -8,25 +8,24 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// Options say what else than linearizability is promised.
+// Options selects the guarantees to check in addition to linearizability.
 type Options struct {
-	// Atomic: an append's values become visible all at once, as one record
-	// batch does.
+	// Atomic means that an append's values become visible together, like one record batch.
 	Atomic bool
-	// Dense: every offset has a record: nothing is compacted, and there are no
+	// Dense means that every offset has a record: there is no compaction and there are no
 	// transaction markers.
 	Dense bool
 }
 
-// Log judges one partition: all operations on it that are appends, reads, deletions
-// and questions for its end or start (others are passed over), and the final log, or nil when it was not
-// read. Without a final log appends that nobody saw are not judged lost.
+// Log checks one partition's Append, Read, DeleteRecords, ListEnd and ListStart operations,
+// and ignores other kinds. final is nil if the final log was not read. An append that no
+// read returned is then not reported as lost.
 //
-// Every value is appended by one operation only.
+// Each value must be appended by only one operation.
 func Log(p history.Partition, ops []*history.Operation, final *history.Log, opt Options) []Finding {
 	c := &logCheck{ops: ops, final: final, opt: opt, report: report{partition: p}}
 	c.findWriters()
-	c.layOut()
+	c.buildSlots()
 	c.checkFinal()
 	c.checkAppends()
 	c.checkReads()
@@ -39,7 +38,7 @@ func Log(p history.Partition, ops []*history.Operation, final *history.Log, opt 
 	return c.report.sorted()
 }
 
-// logCheck is one partition under judgement.
+// logCheck is the state of the check of one partition.
 type logCheck struct {
 	report
 	ops   []*history.Operation
@@ -47,20 +46,21 @@ type logCheck struct {
 	opt   Options
 
 	writers map[history.Value]writer
-	// slots are the records held to be the log's, by offset, ascending. Where a
-	// final log was read they are its records, preceded by those below its
-	// start that were seen; otherwise all that were seen or acknowledged.
+	// slots is the reference log, in ascending offset order. If there is a final log, slots
+	// holds its records, preceded by the read or acknowledged ones below its start.
+	// Otherwise it holds all records that were read or acknowledged.
 	slots  []history.Record
-	placed map[history.Value]int // where in slots; the first place of a duplicate
+	slotOf map[history.Value]int // index in slots; the first one for a duplicate
 }
 
+// writer is the append that wrote a value.
 type writer struct {
-	op *history.Operation
-	i  int // in its Values
+	op    *history.Operation
+	index int // in op.Values
 }
 
-// promised reports whether an append's answer binds the cluster.
-func promised(o *history.Operation) bool { return o.Outcome == history.OK && !o.Weak }
+// acked reports whether an append was acknowledged with acks=all, and so must not be lost.
+func acked(o *history.Operation) bool { return o.Outcome == history.OK && !o.Weak }
 
 func (c *logCheck) findWriters() {
 	n := 0
@@ -78,10 +78,10 @@ func (c *logCheck) findWriters() {
 	}
 }
 
-// layOut fills slots and placed.
-func (c *logCheck) layOut() {
+// buildSlots fills slots and slotOf, and reports conflicting and duplicate records.
+func (c *logCheck) buildSlots() {
 	var seen []history.Record
-	limit := history.Offset(1<<63 - 1) // records below it are taken from what was seen
+	limit := history.Offset(1<<63 - 1) // records below it come from reads and acknowledgements
 	if c.final != nil {
 		limit = c.final.Start
 	}
@@ -93,7 +93,7 @@ func (c *logCheck) layOut() {
 					seen = append(seen, r)
 				}
 			}
-		case o.Kind == history.Append && promised(o):
+		case o.Kind == history.Append && acked(o):
 			for i, v := range o.Values {
 				if at := o.Base + history.Offset(i); at < limit {
 					seen = append(seen, history.Record{Offset: at, Value: v})
@@ -111,7 +111,7 @@ func (c *logCheck) layOut() {
 		if n := len(c.slots); n > 0 && c.slots[n-1].Offset == r.Offset {
 			c.add(Finding{Kind: InconsistentOffsets, Offsets: []history.Offset{r.Offset},
 				Values:     []history.Value{c.slots[n-1].Value, r.Value},
-				Operations: append(c.witnesses(r.Offset, c.slots[n-1].Value), c.witnesses(r.Offset, r.Value)...),
+				Operations: append(c.firstWitness(r.Offset, c.slots[n-1].Value), c.firstWitness(r.Offset, r.Value)...),
 				Text:       fmt.Sprintf("offset %d is both %#x and %#x", r.Offset, uint64(c.slots[n-1].Value), uint64(r.Value))})
 			continue
 		}
@@ -120,11 +120,11 @@ func (c *logCheck) layOut() {
 	if c.final != nil {
 		c.slots = append(c.slots, c.final.Records...)
 	}
-	c.placed = make(map[history.Value]int, len(c.slots))
+	c.slotOf = make(map[history.Value]int, len(c.slots))
 	for i, r := range c.slots {
-		first, again := c.placed[r.Value]
-		if !again {
-			c.placed[r.Value] = i
+		first, duplicate := c.slotOf[r.Value]
+		if !duplicate {
+			c.slotOf[r.Value] = i
 			continue
 		}
 		c.add(Finding{Kind: Duplicate, Values: []history.Value{r.Value}, Operations: c.writerOf(r.Value),
@@ -133,9 +133,9 @@ func (c *logCheck) layOut() {
 	}
 }
 
-// witnesses is the first operation that says v is at the offset. It is for
-// findings only: it takes a pass over the history.
-func (c *logCheck) witnesses(at history.Offset, v history.Value) []int {
+// firstWitness returns the ID of the first operation that shows v at an offset. It scans
+// the whole history, so call it only to report a finding.
+func (c *logCheck) firstWitness(at history.Offset, v history.Value) []int {
 	for _, o := range c.ops {
 		switch {
 		case o.Outcome != history.OK:
@@ -154,28 +154,28 @@ func (c *logCheck) writerOf(v history.Value) []int {
 	return nil
 }
 
-// slot is the index of the first slot at or after the offset.
+// slot returns the index of the first slot at or after an offset.
 func (c *logCheck) slot(at history.Offset) int {
 	n := len(c.slots)
 	if n == 0 || at <= c.slots[0].Offset {
 		return 0
 	}
-	// Where the log is dense the place can be computed.
+	// In a dense log the index can be computed.
 	if i := int64(at - c.slots[0].Offset); i < int64(n) && c.slots[i].Offset == at {
 		return int(i)
 	}
 	return sort.Search(n, func(i int) bool { return c.slots[i].Offset >= at })
 }
 
-// at is the value at the offset.
-func (c *logCheck) at(offset history.Offset) (history.Value, bool) {
+func (c *logCheck) valueAt(offset history.Offset) (history.Value, bool) {
 	if i := c.slot(offset); i < len(c.slots) && c.slots[i].Offset == offset {
 		return c.slots[i].Value, true
 	}
 	return 0, false
 }
 
-// checkFinal looks at the log's form and at who wrote its records.
+// checkFinal checks the offsets of the reference log, and that a client wrote each of its
+// records.
 func (c *logCheck) checkFinal() {
 	for i, r := range c.slots {
 		if i > 0 && r.Offset <= c.slots[i-1].Offset {
@@ -209,8 +209,8 @@ func (c *logCheck) checkDense(next, found history.Offset) {
 	}
 }
 
-// checkWriter asks who wrote a record; reader is who saw it, nil for the final
-// log.
+// checkWriter checks that a record comes from an append that did not fail. reader is the
+// read that returned it, or nil for the reference log.
 func (c *logCheck) checkWriter(r history.Record, reader *history.Operation) {
 	f := Finding{Offsets: []history.Offset{r.Offset}, Values: []history.Value{r.Value}}
 	if reader != nil {
@@ -229,28 +229,28 @@ func (c *logCheck) checkWriter(r history.Record, reader *history.Operation) {
 	c.add(f)
 }
 
-// checkAppends asks whether what was acknowledged is where it was said to be.
+// checkAppends checks that each acknowledged record is at its acknowledged offset.
 func (c *logCheck) checkAppends() {
 	if c.final == nil {
 		return
 	}
 	for _, o := range c.ops {
-		if o.Kind != history.Append || !promised(o) {
+		if o.Kind != history.Append || !acked(o) {
 			continue
 		}
 		for i, v := range o.Values {
-			c.checkPromise(o, history.Record{Offset: o.Base + history.Offset(i), Value: v})
+			c.checkAckedRecord(o, history.Record{Offset: o.Base + history.Offset(i), Value: v})
 		}
 	}
 }
 
-func (c *logCheck) checkPromise(o *history.Operation, want history.Record) {
-	there, taken := c.at(want.Offset)
-	if taken && there == want.Value {
+func (c *logCheck) checkAckedRecord(o *history.Operation, want history.Record) {
+	actual, taken := c.valueAt(want.Offset)
+	if taken && actual == want.Value {
 		return
 	}
 	f := Finding{Operations: []int{o.ID}, Offsets: []history.Offset{want.Offset}, Values: []history.Value{want.Value}}
-	i, elsewhere := c.placed[want.Value]
+	i, elsewhere := c.slotOf[want.Value]
 	if elsewhere {
 		f.Kind, f.Offsets = InconsistentOffsets, append(f.Offsets, c.slots[i].Offset)
 		f.Text = fmt.Sprintf("%#x was acknowledged at %d but is at %d", uint64(want.Value), want.Offset, c.slots[i].Offset)
@@ -259,9 +259,9 @@ func (c *logCheck) checkPromise(o *history.Operation, want history.Record) {
 	}
 	if taken {
 		g := f
-		g.Kind, g.Values = InconsistentOffsets, []history.Value{want.Value, there}
-		g.Operations = append([]int{o.ID}, c.writerOf(there)...)
-		g.Text = fmt.Sprintf("%#x was acknowledged at %d, which holds %#x", uint64(want.Value), want.Offset, uint64(there))
+		g.Kind, g.Values = InconsistentOffsets, []history.Value{want.Value, actual}
+		g.Operations = append([]int{o.ID}, c.writerOf(actual)...)
+		g.Text = fmt.Sprintf("%#x was acknowledged at %d, which holds %#x", uint64(want.Value), want.Offset, uint64(actual))
 		c.add(g)
 	}
 	f.Kind = Unseen
@@ -272,8 +272,7 @@ func (c *logCheck) checkPromise(o *history.Operation, want history.Record) {
 	c.add(f)
 }
 
-// checkReads compares what readers saw with the log, and each answer with what
-// was asked.
+// checkReads compares each response with the reference log and with its request.
 func (c *logCheck) checkReads() {
 	for _, o := range c.ops {
 		if o.Outcome != history.OK || o.Kind != history.Read && o.Kind != history.ListEnd {
@@ -290,28 +289,28 @@ func (c *logCheck) checkReads() {
 }
 
 func (c *logCheck) checkRead(o *history.Operation) {
-	next := c.slot(o.From) // the slot that must come
+	next := c.slot(o.From) // the slot expected next
 	for i, r := range o.Records {
-		if !c.checkStep(o, i, next) {
+		if !c.checkReadOffset(o, i, next) {
 			return
 		}
 		next = c.slot(r.Offset)
-		there, ok := c.at(r.Offset)
+		actual, ok := c.valueAt(r.Offset)
 		switch {
-		case ok && there == r.Value:
+		case ok && actual == r.Value:
 			next++
 			continue
 		case ok:
 			next++
-			c.add(Finding{Kind: InconsistentOffsets, Offsets: []history.Offset{r.Offset}, Values: []history.Value{r.Value, there},
+			c.add(Finding{Kind: InconsistentOffsets, Offsets: []history.Offset{r.Offset}, Values: []history.Value{r.Value, actual},
 				Operations: append([]int{o.ID}, c.writerOf(r.Value)...),
-				Text:       fmt.Sprintf("%#x was read at %d, which holds %#x", uint64(r.Value), r.Offset, uint64(there))})
+				Text:       fmt.Sprintf("%#x was read at %d, which holds %#x", uint64(r.Value), r.Offset, uint64(actual))})
 		default:
 			c.add(Finding{Kind: LostWrite, Offsets: []history.Offset{r.Offset}, Values: []history.Value{r.Value},
 				Operations: append([]int{o.ID}, c.writerOf(r.Value)...),
 				Text:       fmt.Sprintf("%#x was read at %d, which is not in the final log", uint64(r.Value), r.Offset)})
 		}
-		if _, placed := c.placed[r.Value]; !placed {
+		if _, inLog := c.slotOf[r.Value]; !inLog {
 			c.checkWriter(r, o)
 		}
 	}
@@ -321,9 +320,9 @@ func (c *logCheck) checkRead(o *history.Operation) {
 	}
 }
 
-// checkStep looks at the i-th record's offset: it must rise, and pass over no
-// slot from next on. It reports whether it is worth looking further.
-func (c *logCheck) checkStep(o *history.Operation, i, next int) bool {
+// checkReadOffset checks that the offset of a read's i-th record increases and skips no
+// slot from next on. It returns false if the rest of the read is not worth checking.
+func (c *logCheck) checkReadOffset(o *history.Operation, i, next int) bool {
 	at, skip, back := o.Records[i].Offset, IntPollSkip, IntNonmonotonicPoll
 	previous := o.From - 1
 	if i > 0 {
@@ -336,8 +335,7 @@ func (c *logCheck) checkStep(o *history.Operation, i, next int) bool {
 			Text: fmt.Sprintf("a read from %d returned %d, want an offset above %d", o.From, at, previous)})
 		return false
 	}
-	// Below the start of the final log records may have been removed by the
-	// time of the read.
+	// Records below the final start offset may have been deleted before the read.
 	if next < len(c.slots) && c.slots[next].Offset < at && (c.final == nil || c.slots[next].Offset >= c.final.Start) {
 		c.add(Finding{Kind: skip, Operations: []int{o.ID}, Offsets: []history.Offset{c.slots[next].Offset, at},
 			Values: []history.Value{c.slots[next].Value},
@@ -346,11 +344,11 @@ func (c *logCheck) checkStep(o *history.Operation, i, next int) bool {
 	return true
 }
 
-// checkSends asks whether each client's acknowledged appends rise.
+// checkSends checks that the offsets of each client's acknowledged appends increase.
 func (c *logCheck) checkSends() {
 	last := make(map[history.Client]*history.Operation)
 	for _, o := range c.byCall() {
-		if o.Kind != history.Append || !promised(o) || len(o.Values) == 0 {
+		if o.Kind != history.Append || !acked(o) || len(o.Values) == 0 {
 			continue
 		}
 		before := last[o.Client]
@@ -365,7 +363,7 @@ func (c *logCheck) checkSends() {
 	}
 }
 
-// byCall is the operations in the order they were called.
+// byCall returns the operations in call order.
 func (c *logCheck) byCall() []*history.Operation {
 	less := func(a, b *history.Operation) int {
 		switch {

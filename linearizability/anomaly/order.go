@@ -8,25 +8,24 @@ import (
 
 // The order check.
 //
-// A log's only state is its length, which only grows. So a history whose
-// records all agree with one log is linearizable if and only if there are
-// instants t(0) <= t(1) <= ... at which the slots came to be, such that every
-// operation's claim holds at some instant of its interval. A claim is "the log
-// has slot k" (length > k) or "the log has not slot k" (length <= k), and
-// bounds t(k) from one side only:
+// A log's only state is its length, which only grows. So a history whose records all agree
+// with one log is linearizable if and only if the slots can be given append times t(0) <=
+// t(1) <= ... such that every operation's observation holds at some instant of its
+// interval. An observation is "slot k exists" (length > k) or "slot k does not exist"
+// (length <= k), and bounds t(k) from one side only:
 //
 //	t(k) <= return of every operation that saw slot k, or appended it and was acknowledged
-//	t(k) >= call of every operation that saw that slot k was not there, or appended it
+//	t(k) >= call of every operation that saw slot k missing, or appended it
 //
-// An operation that tells an exact length makes both claims, about neighbouring
-// slots; since t is ascending both hold at one instant of its interval as soon
-// as each holds at some. What is left is to ask whether the greatest lower
-// bound up to k passes the upper bound of k anywhere.
+// An operation that reports an exact length makes both observations, about adjacent slots.
+// Since t is ascending, if each holds at some instant of the interval, both hold at a
+// common one. It remains to check, for each k, that the greatest lower bound of the slots
+// up to k does not exceed the upper bound of k.
 //
-// An append of unknown outcome that is in the log has no upper bound of its
-// own; one that is not never happened.
+// An append of unknown outcome gives no upper bound if it is in the log, and never happened
+// if it is not.
 
-// bound is a time and who made it.
+// bound is a limit on a slot's append time, with the operation that implies it.
 type bound struct {
 	at history.Time
 	op *history.Operation
@@ -36,21 +35,20 @@ type bounds struct {
 	lower, upper []bound // by slot; op is nil where there is none
 }
 
-func (b *bounds) raise(slot int, o *history.Operation) {
+func (b *bounds) raiseLower(slot int, o *history.Operation) {
 	if slot < len(b.lower) && (b.lower[slot].op == nil || o.Call > b.lower[slot].at) {
 		b.lower[slot] = bound{o.Call, o}
 	}
 }
 
-func (b *bounds) drop(slot int, o *history.Operation) {
+func (b *bounds) reduceUpper(slot int, o *history.Operation) {
 	if slot >= 0 && (b.upper[slot].op == nil || o.Return < b.upper[slot].at) {
 		b.upper[slot] = bound{o.Return, o}
 	}
 }
 
-// checkOrder asks whether the history is linearizable, given that its records
-// agree with slots; where they do not, that is reported elsewhere, and this
-// judges the rest.
+// checkOrder checks that the history is linearizable, assuming that its records agree with
+// slots. Other checks report those that do not.
 func (c *logCheck) checkOrder() {
 	b := bounds{lower: make([]bound, len(c.slots)), upper: make([]bound, len(c.slots))}
 	for _, o := range c.ops {
@@ -59,61 +57,61 @@ func (c *logCheck) checkOrder() {
 			c.boundAppend(&b, o)
 		case o.Outcome != history.OK:
 		default:
-			if begins(o) {
-				b.drop(c.slot(o.Start)-1, o) // what was deleted was there
+			if reportsStart(o) {
+				b.reduceUpper(c.slot(o.Start)-1, o) // the deleted records existed
 			}
 			if o.Kind == history.Read && !o.OutOfRange || o.Kind == history.ListEnd {
-				has, hasNot := c.claims(o)
-				b.raise(hasNot, o)
-				b.drop(has, o)
+				present, absent := c.observedSlots(o)
+				b.raiseLower(absent, o)
+				b.reduceUpper(present, o)
 			}
 		}
 	}
 	if c.opt.Atomic {
-		b.spread(c.batches())
+		b.extendToBatches(c.batchStarts())
 	}
-	c.compare(&b)
+	c.compareBounds(&b)
 }
 
 func (c *logCheck) boundAppend(b *bounds, o *history.Operation) {
 	for i, v := range o.Values {
-		slot, ok := c.placed[v]
+		slot, ok := c.slotOf[v]
 		if !ok || o.Outcome == history.Failed {
 			continue
 		}
-		b.raise(slot, o)
-		if promised(o) && c.slots[slot].Offset == o.Base+history.Offset(i) {
-			b.drop(slot, o)
+		b.raiseLower(slot, o)
+		if acked(o) && c.slots[slot].Offset == o.Base+history.Offset(i) {
+			b.reduceUpper(slot, o)
 		}
 	}
 }
 
-// claims is the highest slot that a read or list-end knows to be there (-1 if
-// none) and the lowest that it knows not to be (the number of slots if none).
-func (c *logCheck) claims(o *history.Operation) (has, hasNot int) {
-	has, hasNot = -1, len(c.slots)
+// observedSlots returns the highest slot that a Read or ListEnd shows to exist, or -1, and
+// the lowest that it shows not to exist, or the number of slots.
+func (c *logCheck) observedSlots(o *history.Operation) (present, absent int) {
+	present, absent = -1, len(c.slots)
 	if o.End != history.NoOffset {
-		hasNot = c.slot(o.End)
-		has = hasNot - 1
+		absent = c.slot(o.End)
+		present = absent - 1
 	}
 	if o.Kind == history.ListEnd {
-		return has, hasNot
+		return present, absent
 	}
 	if n := len(o.Records); n > 0 {
 		seen := c.slot(o.Records[n-1].Offset)
 		if seen < len(c.slots) && c.slots[seen].Offset == o.Records[n-1].Offset {
-			has = max(has, seen)
+			present = max(present, seen)
 		}
 	} else if o.End == history.NoOffset {
-		hasNot = c.slot(o.From)
+		absent = c.slot(o.From)
 	}
-	return has, hasNot
+	return present, absent
 }
 
-func (c *logCheck) compare(b *bounds) {
+func (c *logCheck) compareBounds(b *bounds) {
 	var low bound
 	lowSlot := 0
-	blamed := make(map[*history.Operation]bool)
+	reported := make(map[*history.Operation]bool)
 	for k := range c.slots {
 		if l := b.lower[k]; l.op != nil && (low.op == nil || l.at > low.at) {
 			low, lowSlot = l, k
@@ -122,16 +120,16 @@ func (c *logCheck) compare(b *bounds) {
 		if low.op == nil || up.op == nil || low.at <= up.at {
 			continue
 		}
-		if !blamed[low.op] && !blamed[up.op] {
-			blamed[low.op], blamed[up.op] = true, true
-			c.addOrder(low, up, lowSlot, k)
+		if !reported[low.op] && !reported[up.op] {
+			reported[low.op], reported[up.op] = true, true
+			c.reportOrder(low, up, lowSlot, k)
 		}
 	}
 }
 
-// addOrder reports that slot k was there by up.at though low.op shows that a
-// slot no higher was not there before low.at.
-func (c *logCheck) addOrder(low, up bound, lowSlot, k int) {
+// reportOrder reports that slot k existed by up.at, although low.op shows that lowSlot <= k
+// did not exist before the later time low.at.
+func (c *logCheck) reportOrder(low, up bound, lowSlot, k int) {
 	f := Finding{
 		Operations: []int{low.op.ID, up.op.ID},
 		Offsets:    []history.Offset{c.slots[lowSlot].Offset, c.slots[k].Offset},
@@ -151,8 +149,8 @@ func (c *logCheck) addOrder(low, up bound, lowSlot, k int) {
 	c.add(f)
 }
 
-// batches gives, for each slot, the first slot of the append it belongs to.
-func (c *logCheck) batches() []int {
+// batchStarts returns, for each slot, the first slot of its append.
+func (c *logCheck) batchStarts() []int {
 	first := make([]int, len(c.slots))
 	for i := range first {
 		first[i] = i
@@ -160,33 +158,33 @@ func (c *logCheck) batches() []int {
 			continue
 		}
 		before, ok := c.writers[c.slots[i-1].Value]
-		if now, too := c.writers[c.slots[i].Value]; ok && too && before.op == now.op {
+		if now, alsoOK := c.writers[c.slots[i].Value]; ok && alsoOK && before.op == now.op {
 			first[i] = first[i-1]
 		}
 	}
 	return first
 }
 
-// spread gives a batch's first slot the lower bounds of all its slots: who has
-// not seen one of them was there before all. Since lower bounds hold for every
-// slot that follows, upper bounds can stay where they are.
-func (b *bounds) spread(first []int) {
+// extendToBatches gives a batch's first slot the lower bounds of all its slots: an
+// operation that missed one record preceded the whole batch. Lower bounds apply to all
+// later slots, so the upper bounds need no change.
+func (b *bounds) extendToBatches(first []int) {
 	for i := range first {
 		if l := b.lower[i]; l.op != nil {
-			b.raise(first[i], l.op)
+			b.raiseLower(first[i], l.op)
 		}
 	}
 }
 
-// checkTorn looks for batches of which only a part is there, or was there when
-// somebody looked.
+// checkTorn looks for batches that are incomplete in the final log, and for reported end
+// offsets inside a batch.
 func (c *logCheck) checkTorn() {
 	for _, o := range c.ops {
-		if o.Kind == history.Append && o.Outcome != history.Failed && !promised(o) {
-			c.checkWhole(o)
+		if o.Kind == history.Append && o.Outcome != history.Failed && !acked(o) {
+			c.checkContiguous(o)
 		}
 	}
-	first := c.batches()
+	first := c.batchStarts()
 	for _, o := range c.ops {
 		if o.Outcome != history.OK || o.Kind != history.Read && o.Kind != history.ListEnd || o.End == history.NoOffset {
 			continue
@@ -198,29 +196,29 @@ func (c *logCheck) checkTorn() {
 	}
 }
 
-// checkWhole asks whether all of an append is in the final log, side by side,
-// or nothing.
-func (c *logCheck) checkWhole(o *history.Operation) {
+// checkContiguous checks that the final log has either all records of an append,
+// contiguously, or none.
+func (c *logCheck) checkContiguous(o *history.Operation) {
 	if c.final == nil {
 		return
 	}
-	together, lowest := 0, len(c.slots)
+	contiguous, lowest := 0, len(c.slots)
 	for _, v := range o.Values {
-		at, ok := c.placed[v]
+		at, ok := c.slotOf[v]
 		if !ok {
 			continue
 		}
-		if together == 0 || at == lowest+together {
-			together++
+		if contiguous == 0 || at == lowest+contiguous {
+			contiguous++
 		}
 		lowest = min(lowest, at)
 	}
-	if together == 0 || together == len(o.Values) {
+	if contiguous == 0 || contiguous == len(o.Values) {
 		return
 	}
 	if c.slots[lowest].Offset <= c.final.Start && c.final.Start > 0 {
-		return // the log's start may have been moved into the batch
+		return // a deletion may have moved the log start into the batch
 	}
 	c.add(Finding{Kind: TornAppend, Operations: []int{o.ID}, Offsets: []history.Offset{c.slots[lowest].Offset}, Values: o.Values,
-		Text: fmt.Sprintf("only %d of the batch's %d records are contiguous in the log", together, len(o.Values))})
+		Text: fmt.Sprintf("only %d of the batch's %d records are contiguous in the log", contiguous, len(o.Values))})
 }

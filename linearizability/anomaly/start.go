@@ -12,20 +12,19 @@ import (
 
 // The start check.
 //
-// Where a log begins is a register that only grows, by deletions. What is promised
-// of it is about deletions that were acknowledged: who asks later never sees less.
-// A deletion that was not may be seen, and not be seen by who asks after, because
-// another replica leads that has not done it; but nobody sees more than was asked
-// for. So a history is good if each answer lies between two bounds:
+// The log start offset is a register that only deletions raise. An acknowledged deletion is
+// visible to every later request. An unacknowledged one may be visible and then vanish, if
+// a replica that has not applied it becomes the leader. No response may show more deleted
+// than was requested. So the start offset in each response must lie between two bounds:
 //
-//	the latest start of a deletion that had returned before the answer was asked for
-//	the latest offset of a deletion that was asked for before the answer came
+//	lower: the highest Start of a deletion that returned before the request's call
+//	upper: the highest From of a deletion that was called before the response
 //
-// The first is exact: with deletions as late as they can be, at their returns, and
-// answers as early, at their calls, there is an order if there is any.
+// The lower bound is exact: if any linearization exists, so does the one that puts
+// deletions as late as possible, at their returns, and reads at their calls.
 
-// begins reports whether an operation tells where the log begins.
-func begins(o *history.Operation) bool {
+// reportsStart reports whether an operation's response has a log start offset.
+func reportsStart(o *history.Operation) bool {
 	switch o.Kind {
 	case history.Read, history.ListStart, history.DeleteRecords:
 		return o.Outcome == history.OK && o.Start != history.NoOffset
@@ -33,62 +32,63 @@ func begins(o *history.Operation) bool {
 	return false
 }
 
-// step is a deletion, and the most that it and those before it come to.
-type step struct {
-	at history.Time
-	to history.Offset
-	op *history.Operation
+// deletion is the call or return of a DeleteRecords. After deletions.sort, offset and op
+// are those of the highest deletion up to that time.
+type deletion struct {
+	at     history.Time
+	offset history.Offset
+	op     *history.Operation
 }
 
-// steps are deletions by time.
-type steps []step
+// deletions gives the highest deleted offset as a function of time.
+type deletions []deletion
 
-func (s steps) sort() {
-	slices.SortStableFunc(s, func(a, b step) int { return cmp.Compare(a.at, b.at) })
+// sort orders the deletions by time and replaces each offset with the running maximum.
+func (s deletions) sort() {
+	slices.SortStableFunc(s, func(a, b deletion) int { return cmp.Compare(a.at, b.at) })
 	for i := 1; i < len(s); i++ {
-		if s[i].to < s[i-1].to {
-			s[i].to, s[i].op = s[i-1].to, s[i-1].op
+		if s[i].offset < s[i-1].offset {
+			s[i].offset, s[i].op = s[i-1].offset, s[i-1].op
 		}
 	}
 }
 
-// before is the last of them that comes before an instant.
-func (s steps) before(t history.Time) step {
+// before returns the last entry before t, or the zero value.
+func (s deletions) before(t history.Time) deletion {
 	if i := sort.Search(len(s), func(i int) bool { return s[i].at >= t }); i > 0 {
 		return s[i-1]
 	}
-	return step{}
+	return deletion{}
 }
 
-// checkStart holds what answers say of where the log begins against what was
-// deleted.
+// checkStart compares the log start offsets in responses with the deletions.
 func (c *logCheck) checkStart() {
-	var asked, done steps
+	var requested, acknowledged deletions
 	for _, o := range c.ops {
 		if o.Kind != history.DeleteRecords || o.Outcome == history.Failed {
 			continue
 		}
 		to := o.From
-		if to == history.NoOffset { // all there is, which the order check bounds
+		if to == history.NoOffset { // up to the high watermark, which the order check bounds
 			to = math.MaxInt64
 		}
-		asked = append(asked, step{o.Call, to, o})
+		requested = append(requested, deletion{o.Call, to, o})
 		if o.Outcome == history.OK {
-			done = append(done, step{o.Return, o.Start, o})
+			acknowledged = append(acknowledged, deletion{o.Return, o.Start, o})
 		}
 	}
-	asked.sort()
-	done.sort()
+	requested.sort()
+	acknowledged.sort()
 	for _, o := range c.ops {
 		if o.Outcome != history.OK {
 			continue
 		}
-		floor := done.before(o.Call)
-		if begins(o) {
-			c.checkBegins(o, o.Start, floor, asked.before(o.Return+1))
+		floor := acknowledged.before(o.Call)
+		if reportsStart(o) {
+			c.checkStartBounds(o, o.Start, floor, requested.before(o.Return+1))
 		}
 		if o.Kind == history.Read {
-			c.checkReadStart(o, floor, asked.before(o.Return+1))
+			c.checkReadStart(o, floor, requested.before(o.Return+1))
 		}
 		if o.Kind == history.DeleteRecords && o.Start < o.From {
 			c.add(Finding{Kind: DeletedRead, Operations: []int{o.ID}, Offsets: []history.Offset{o.Start, o.From},
@@ -96,23 +96,22 @@ func (c *logCheck) checkStart() {
 		}
 	}
 	if c.final != nil {
-		c.checkBegins(nil, c.final.Start, done.before(history.Never), asked.before(history.Never))
+		c.checkStartBounds(nil, c.final.Start, acknowledged.before(history.Never), requested.before(history.Never))
 	}
 }
 
-// checkBegins asks whether a log could begin where it did, for an operation or, if
-// that is nil, at the end.
-func (c *logCheck) checkBegins(o *history.Operation, start history.Offset, floor, ceiling step) {
+// checkStartBounds checks the start offset that o reported, or the final log if o is nil.
+func (c *logCheck) checkStartBounds(o *history.Operation, start history.Offset, floor, ceiling deletion) {
 	f := Finding{Offsets: []history.Offset{start}}
 	if o != nil {
 		f.Operations = []int{o.ID}
 	}
 	switch {
-	case floor.op != nil && start < floor.to:
-		f.Kind, f.Operations, f.Offsets = DeletedRead, append(f.Operations, floor.op.ID), append(f.Offsets, floor.to)
-		f.Text = fmt.Sprintf("log start offset is %d, but at time %d it was %d", start, floor.op.Return, floor.to)
-	case start > ceiling.to:
-		f.Kind, f.Text = StartAhead, fmt.Sprintf("log start offset is %d, but only records below %d were deleted", start, ceiling.to)
+	case floor.op != nil && start < floor.offset:
+		f.Kind, f.Operations, f.Offsets = DeletedRead, append(f.Operations, floor.op.ID), append(f.Offsets, floor.offset)
+		f.Text = fmt.Sprintf("log start offset is %d, but at time %d it was %d", start, floor.op.Return, floor.offset)
+	case start > ceiling.offset:
+		f.Kind, f.Text = StartAhead, fmt.Sprintf("log start offset is %d, but only records below %d were deleted", start, ceiling.offset)
 	case c.final != nil && start > c.final.End:
 		f.Kind, f.Text = EndWentBack, fmt.Sprintf("log start offset was %d, but the final log ends at %d", start, c.final.End)
 	default:
@@ -121,17 +120,18 @@ func (c *logCheck) checkBegins(o *history.Operation, start history.Offset, floor
 	c.add(f)
 }
 
-// checkReadStart asks whether a read could get what it asked for, or not get it.
-func (c *logCheck) checkReadStart(o *history.Operation, floor, ceiling step) {
+// checkReadStart checks that a read is out of range if its offset was certainly deleted,
+// and only if it may have been.
+func (c *logCheck) checkReadStart(o *history.Operation, floor, ceiling deletion) {
 	f := Finding{Operations: []int{o.ID}, Offsets: []history.Offset{o.From}}
 	switch {
-	case o.OutOfRange && o.From >= ceiling.to:
-		f.Kind, f.Text = StartAhead, fmt.Sprintf("offset %d is out of range, but only records below %d were deleted", o.From, ceiling.to)
+	case o.OutOfRange && o.From >= ceiling.offset:
+		f.Kind, f.Text = StartAhead, fmt.Sprintf("offset %d is out of range, but only records below %d were deleted", o.From, ceiling.offset)
 	case o.OutOfRange:
 		return
-	case floor.op != nil && o.From < floor.to:
-		f.Kind, f.Operations, f.Offsets = DeletedRead, append(f.Operations, floor.op.ID), append(f.Offsets, floor.to)
-		f.Text = fmt.Sprintf("a read from %d succeeded, but at time %d the log start offset was %d", o.From, floor.op.Return, floor.to)
+	case floor.op != nil && o.From < floor.offset:
+		f.Kind, f.Operations, f.Offsets = DeletedRead, append(f.Operations, floor.op.ID), append(f.Offsets, floor.offset)
+		f.Text = fmt.Sprintf("a read from %d succeeded, but at time %d the log start offset was %d", o.From, floor.op.Return, floor.offset)
 	case o.Start > o.From:
 		f.Kind, f.Text = DeletedRead, fmt.Sprintf("a read from %d succeeded below the log start offset %d", o.From, o.Start)
 	default:

@@ -12,8 +12,8 @@ import (
 	"strconv"
 )
 
-// Time is nanoseconds on one clock shared by every client of a run. Only
-// comparisons are made with it.
+// Time is in nanoseconds on a clock that all clients of a run share. Only the order of
+// times matters.
 type Time int64
 
 // Never is the return time of an operation that has not returned: later than
@@ -24,7 +24,8 @@ const Never Time = math.MaxInt64
 // log it is the offset the next record will get.
 type Offset int64
 
-// AsOfNow is the Via of an answer that is the cluster's, between call and return.
+// AsOfNow is the Operation.Via of a linearizable response, which reflects the cluster's
+// state at some instant between call and return.
 const AsOfNow int32 = -1
 
 // NoOffset stands for an offset that is not known.
@@ -58,10 +59,10 @@ func (p Partition) Compare(q Partition) int {
 	return int(p.Index) - int(q.Index)
 }
 
-// Kind says what an operation asks for.
+// Kind is the type of an operation.
 type Kind uint8
 
-// The kinds of operations.
+// The kinds of operations, with the Kafka APIs that implement them.
 const (
 	Append          Kind = iota // Produce
 	Read                        // Fetch
@@ -81,23 +82,23 @@ var kindNames = [...]string{
 	"append", "read", "listEnd", "commit", "fetchCommitted", "createTopic", "deleteTopic", "setConfig", "getConfig", "deleteRecords", "listStart", "deleteCommitted",
 }
 
-// OnTopic reports whether the operation is one on a topic, and not on the
-// records or positions in it.
+// OnTopic reports whether the operation acts on a topic itself, rather than on its records
+// or committed offsets.
 func (k Kind) OnTopic() bool { return k >= CreateTopic && k <= GetConfig }
 
 // String is the kind's name in a history file.
 func (k Kind) String() string { return nameOf(kindNames[:], uint8(k)) }
 
-// Outcome says what the client knows about an operation.
+// Outcome is what the client knows about an operation's effect.
 type Outcome uint8
 
 // The outcomes.
 const (
-	// OK: answered; what the answer says holds.
+	// OK means that the operation succeeded and its result fields are valid.
 	OK Outcome = iota
-	// Failed: definitely without effect, now and later.
+	// Failed means that the operation has not taken effect and never will.
 	Failed
-	// Unknown: the operation may have taken effect, may do so later, or never.
+	// Unknown means that the operation may have taken effect, may do so later, or never.
 	Unknown
 )
 
@@ -119,59 +120,61 @@ type Record struct {
 	Value  Value
 }
 
-// Operation is one call of one client. Which fields count depends on the Kind;
-// the others are zero, offsets included, unless said otherwise.
+// Operation is one call by one client. Kind determines which fields are used. The others
+// are zero, including offsets, unless stated otherwise.
 type Operation struct {
-	ID        int // its place in the history; how findings name it
+	ID        int // index in History.Operations; findings refer to it
 	Client    Client
 	Kind      Kind
 	Outcome   Outcome
 	Partition Partition
 	Call      Time
-	Return    Time // Never while there is no answer; not before Call
+	Return    Time // at least Call; Never if there was no response
 
-	// Append: Values went out in this order, in one batch. When OK, Values[i]
-	// is at Base+i. Idempotent says that the producer numbers its records
-	// (KIP-98). Weak says that the client asked for less than acks=all: such an
-	// answer promises nothing, so it is judged as if it were Unknown.
+	// Append sends Values in this order, in one batch. If it is OK, Values[i] is at offset
+	// Base+i. Idempotent means that the producer uses sequence numbers (KIP-98). Weak means
+	// that acks was not "all". Such an acknowledgement guarantees nothing, so the append is
+	// checked as if its outcome were Unknown.
 	Values     []Value
 	Base       Offset
 	Idempotent bool
 	Weak       bool
 
-	// Read: asked from From, got Records. ListEnd and Read: End is the log's
-	// end (its high watermark) at one instant between Call and Return, or
-	// NoOffset when the answer says nothing of the kind, as a follower's does.
+	// Read fetches at offset From and returns Records. For Read and ListEnd, End is the
+	// high watermark at some instant between Call and Return. It is NoOffset if the
+	// response gives no such guarantee, as a follower's does not.
 	From    Offset
 	Records []Record
 	End     Offset
 
-	// DeleteRecords: everything below From is to go, or, if that is NoOffset,
-	// everything below the high watermark. When OK, the log begins at Start or later
-	// from here on. ListStart and Read: Start is the log start offset at one instant
-	// between Call and Return, or NoOffset when the answer does not say. A Read may
-	// be OutOfRange: nothing is at From any more.
+	// DeleteRecords deletes the records below From, or below the high watermark if From is
+	// NoOffset. If it is OK, the log start offset is at least Start from then on.
+	//
+	// For ListStart and Read, Start is the log start offset at some instant between Call
+	// and Return, or NoOffset if the response has none. OutOfRange marks a Read whose From
+	// has been deleted.
 	Start      Offset
 	OutOfRange bool
 
-	// Commit and FetchCommitted: Group's position in Partition, and the token
-	// that tells this commit from all others (it travels in the commit's
-	// metadata string). A fetch that found nothing committed has NoOffset and
-	// token 0. DeleteCommitted: once it is OK nothing is committed.
+	// Commit writes and FetchCommitted returns Committed, the offset of Group in Partition.
+	// Token identifies the commit uniquely, and is sent in its metadata string. A fetch
+	// that finds no commit has NoOffset and token 0, which is also the state after a
+	// successful DeleteCommitted.
 	Group     string
 	Committed Offset
 	Token     Value
 
-	// CreateTopic, DeleteTopic, SetConfig and GetConfig, of Partition.Topic: Token
-	// is the value of a configuration of the topic, 0 if there is no topic; the
-	// first and the third give the topic theirs. There says that the topic existed
-	// before, so that a CreateTopic or its lack a DeleteTopic or SetConfig changed
-	// nothing. Via is the node whose own knowledge the answer is, as of some time
-	// before; AsOfNow if the answer is the cluster's.
+	// CreateTopic, DeleteTopic, SetConfig and GetConfig act on Partition.Topic. They use
+	// Token as the value of one topic config: CreateTopic and SetConfig write it, and
+	// GetConfig returns it, or 0 if the topic does not exist.
+	//
+	// There means that the topic existed before the operation. CreateTopic has no effect if
+	// it did; DeleteTopic and SetConfig have none if it did not. Via is the node whose
+	// local, possibly stale metadata gave the response, or AsOfNow.
 	There bool
 	Via   int32
 
-	Note string // for people: the error, the node asked
+	Note string // free text, such as the error or the node; not checked
 }
 
 // Next is the offset after the last record read, or From when there is none.
@@ -243,8 +246,8 @@ func describeValues(values []Value) string {
 	return fmt.Sprintf("%#x and %d more", uint64(values[0]), len(values)-1)
 }
 
-// Log is a partition's log as read when the run had ended: after every
-// operation returned or was given up, and after faults were healed.
+// Log is the final content of a partition. It is read after all faults are healed and every
+// operation has returned or been abandoned.
 type Log struct {
 	Partition Partition
 	Start     Offset // log start offset
@@ -252,20 +255,20 @@ type Log struct {
 	Records   []Record
 }
 
-// History is one run. The zero value is an empty one. It is for one goroutine
-// at a time.
+// History holds the operations and final logs of one run. The zero value is empty and ready
+// to use. It is not safe for concurrent use.
 type History struct {
 	Operations []Operation
 	Final      []Log
 }
 
-// Add appends an operation and gives it its ID.
+// Add appends an operation and assigns its ID.
 func (h *History) Add(o Operation) {
 	o.ID = len(h.Operations)
 	h.Operations = append(h.Operations, o)
 }
 
-// Count returns how many operations ended in each way.
+// Count returns the number of operations with each outcome.
 func (h *History) Count() (ok, failed, unknown int) {
 	for i := range h.Operations {
 		switch h.Operations[i].Outcome {

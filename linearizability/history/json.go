@@ -10,15 +10,14 @@ import (
 	"strings"
 )
 
-// ErrMalformed says a line is not an operation or a final log.
+// ErrMalformed means that a line is neither an operation nor a final log.
 var ErrMalformed = errors.New("malformed history")
 
 // maxLine bounds one line in bytes; a final log of a million records fits.
 const maxLine = 64 << 20
 
-// line is one line of a history file: an operation, or, when Final is true, a
-// log. Absent means: return = never, offsets = NoOffset where the kind could
-// have one, everything else zero.
+// line is one line of a history file: an operation, or a final log if Final is true. An
+// absent "return" means Never, and other absent fields are zero.
 type line struct {
 	Final      bool    `json:"final,omitempty"`
 	ID         int     `json:"id"`
@@ -67,8 +66,7 @@ func (p *pair) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(raw[1], &p.Value)
 }
 
-// Encoder writes a history, a line at a time. Its output is a function of what
-// it is given: equal histories are equal files.
+// Encoder writes a history one line at a time. Equal histories give identical output.
 type Encoder struct{ w *json.Encoder }
 
 // NewEncoder returns an encoder that writes to w, unbuffered.
@@ -118,9 +116,8 @@ func (h *History) Write(w io.Writer) error {
 	return b.Flush()
 }
 
-// ReadFrom reads a history that Write or an Encoder has written. The error
-// names the line and is ErrMalformed unless reading itself failed. IDs are
-// given anew, in the order of the lines.
+// ReadFrom reads a history that Write or an Encoder has written, and assigns new IDs in
+// line order. Unless reading itself failed, an error wraps ErrMalformed and names the line.
 func ReadFrom(r io.Reader) (*History, error) {
 	h := &History{}
 	names := make(map[string]string)
@@ -138,8 +135,7 @@ func ReadFrom(r io.Reader) (*History, error) {
 	return h, s.Err()
 }
 
-// addLine parses b into h. Strings that repeat on every line are kept once, in
-// names.
+// addLine parses b into h. It interns repeated strings in names.
 func (h *History) addLine(b []byte, names map[string]string) error {
 	var l line
 	d := json.NewDecoder(bytes.NewReader(b))

@@ -9,9 +9,10 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// register is an operation on a committed offset.
+// register is a commit or a fetch of a committed offset. It is also the model's state, in
+// which only token and offset are set.
 type register struct {
-	id     int // of the operation
+	id     int // history ID of the operation
 	commit bool
 	token  history.Value
 	offset history.Offset
@@ -41,10 +42,10 @@ func committedModel() porcupine.Model {
 	}
 }
 
-// Committed cuts the commits and fetches of one group in one partition into
-// windows: a commit is in the window that has the fetches which saw it. Commits
-// of unknown outcome that nobody saw are taken not to have happened; the others
-// are given the first such fetch's return as their own.
+// Committed splits the commits and fetches of one group in one partition into windows. A
+// commit and the fetches that returned it form a cluster, which stays together. A commit of
+// unknown outcome takes the return time of the first such fetch. If there is none, it is
+// assumed not to have happened.
 func Committed(group string, p history.Partition, ops []*history.Operation, limits Limits) []*Window {
 	deadline := make(map[history.Value]history.Time) // first return of a fetch, by token
 	for _, o := range ops {
@@ -80,17 +81,17 @@ func Committed(group string, p history.Partition, ops []*history.Operation, limi
 			all = append(all, operation(o, register{o.ID, false, o.Token, o.Committed}, o.Return))
 		}
 	}
-	// Fetches of what nobody committed join the first window, where they fit
-	// nowhere, like those of no commit, which fit only at the beginning.
+	// Fetches without a matching commit sort into the first window. An empty result is
+	// legal only there, at the start, and an unknown token is illegal anywhere.
 	sort.SliceStable(all, func(i, j int) bool {
 		return cluster[all[i].Input.(register).token] < cluster[all[j].Input.(register).token]
 	})
-	return cutClusters(fmt.Sprintf("%s group %s", p, group), all, limits)
+	return splitClusters(fmt.Sprintf("%s group %s", p, group), all, limits)
 }
 
-// cutClusters makes windows of whole clusters, as many as fit. A cluster that
-// does not fit by itself is cut into windows that each have its commit.
-func cutClusters(name string, all []porcupine.Operation, limits Limits) []*Window {
+// splitClusters packs whole clusters into windows. A cluster that is too large for one is
+// split into windows that each repeat its commit.
+func splitClusters(name string, all []porcupine.Operation, limits Limits) []*Window {
 	var windows []*Window
 	var current []porcupine.Operation
 	flush := func() {
@@ -128,23 +129,23 @@ func cutClusters(name string, all []porcupine.Operation, limits Limits) []*Windo
 }
 
 func committedWindow(name string, ops []porcupine.Operation, limits Limits) *Window {
-	kept, left := thinClusters(ops, limits.Concurrency)
-	w := &Window{Name: name, Left: left, model: committedModel(), history: kept, steps: limits.Steps}
+	kept, dropped := limitClusterConcurrency(ops, limits.Concurrency)
+	w := &Window{Name: name, Left: dropped, model: committedModel(), history: kept, maxSteps: limits.Steps}
 	for _, o := range kept {
 		w.IDs = append(w.IDs, o.Input.(register).id)
 	}
 	return w
 }
 
-// thinClusters leaves out fetches, and commits with all the fetches that saw
-// them, so that at most limit of those kept overlap at any time.
-func thinClusters(ops []porcupine.Operation, limit int) (kept []porcupine.Operation, left int) {
-	everything := func(porcupine.Operation) bool { return true }
-	few, _ := thin(ops, everything, limit)
-	there := map[history.Value]bool{0: true}
-	for _, o := range few {
+// limitClusterConcurrency drops operations until at most limit overlap at any time. When it
+// drops a commit, it also drops the fetches that returned it.
+func limitClusterConcurrency(ops []porcupine.Operation, limit int) (kept []porcupine.Operation, dropped int) {
+	anyOperation := func(porcupine.Operation) bool { return true }
+	limited, _ := limitConcurrency(ops, anyOperation, limit)
+	keptTokens := map[history.Value]bool{0: true}
+	for _, o := range limited {
 		if r := o.Input.(register); r.commit {
-			there[r.token] = true
+			keptTokens[r.token] = true
 		}
 	}
 	written := make(map[history.Value]bool)
@@ -153,8 +154,8 @@ func thinClusters(ops []porcupine.Operation, limit int) (kept []porcupine.Operat
 			written[r.token] = true
 		}
 	}
-	for _, o := range few {
-		if t := o.Input.(register).token; there[t] || !written[t] {
+	for _, o := range limited {
+		if t := o.Input.(register).token; keptTokens[t] || !written[t] {
 			kept = append(kept, o)
 		}
 	}

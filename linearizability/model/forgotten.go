@@ -11,57 +11,60 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// fading is a register that is also emptied by deletions of its topic. When who holds it
-// hears of one is not known, so that each may do it at any time since it was called.
-type fading struct {
+// deletableState is the state of a committed offset that deletions of its topic also clear.
+// The coordinator learns of a deletion after an unknown delay, so each deletion may clear
+// the offset once, at any time after its call.
+type deletableState struct {
 	register
-	faded int          // by so many
-	since history.Time // when the last of those was called
+	deletionsApplied int          // number of topic deletions that have cleared the offset
+	lastDeletionCall history.Time // call time of the last of them
 }
 
-// look is an operation on such a register.
-type look struct {
+// deletableOp is an operation on a deletableState, with its return time.
+type deletableOp struct {
 	register
-	ended history.Time
+	returned history.Time
 }
 
-// fadingModel takes deletions in the order of their calls: whichever does it, an earlier
-// one leaves more room.
-func fadingModel(deletions []history.Time) porcupine.Model {
+// deletableModel returns the model of a deletableState. It applies a deletion only when a
+// fetch needs one, and always the earliest unused one, which constrains later steps least.
+func deletableModel(deletions []history.Time) porcupine.Model {
 	m := committedModel()
-	step := m.Step
-	m.Init = func() any { return fading{register: register{offset: history.NoOffset}, since: beginning} }
+	registerStep := m.Step
+	m.Init = func() any {
+		return deletableState{register: register{offset: history.NoOffset}, lastDeletionCall: minTime}
+	}
 	m.Step = func(state, input, _ any) (bool, any) {
-		now, l := state.(fading), input.(look)
-		if l.ended < now.since {
+		now, l := state.(deletableState), input.(deletableOp)
+		if l.returned < now.lastDeletionCall {
 			return false, now
 		}
-		ok, next := step(now.register, l.register, nil)
-		if !ok && l.token == 0 && l.offset == history.NoOffset && now.faded < len(deletions) && deletions[now.faded] <= l.ended {
-			return true, fading{register{offset: history.NoOffset}, now.faded + 1, deletions[now.faded]}
+		ok, next := registerStep(now.register, l.register, nil)
+		if !ok && l.token == 0 && l.offset == history.NoOffset && now.deletionsApplied < len(deletions) && deletions[now.deletionsApplied] <= l.returned {
+			return true, deletableState{register{offset: history.NoOffset}, now.deletionsApplied + 1, deletions[now.deletionsApplied]}
 		}
-		return ok, fading{next.(register), now.faded, now.since}
+		return ok, deletableState{next.(register), now.deletionsApplied, now.lastDeletionCall}
 	}
 	m.DescribeState = func(state any) string {
-		return fmt.Sprintf("committed %d, cleared by %d topic deletions", state.(fading).offset, state.(fading).faded)
+		return fmt.Sprintf("committed %d, cleared by %d topic deletions", state.(deletableState).offset, state.(deletableState).deletionsApplied)
 	}
 	describe := m.DescribeOperation
-	m.DescribeOperation = func(input, _ any) string { return describe(input.(look).register, nil) }
+	m.DescribeOperation = func(input, _ any) string { return describe(input.(deletableOp).register, nil) }
 	return m
 }
 
-const beginning = history.Time(math.MinInt64)
+const minTime = history.Time(math.MinInt64)
 
-// Forgotten makes a window of all commits, fetches and deletions of one group in one
-// partition, whose topic was to be deleted at the given instants, which ascend. What nobody has
-// committed is fetched alike after every deletion, so that there are no clusters to cut
-// such a history into.
+// Forgotten returns one window with all commits, fetches and offset deletions of one group
+// in one partition. deletions holds the call times of the topic's deletions, in ascending
+// order. A fetch returns the same empty result after every deletion, so the history cannot
+// be split by commit as in Committed.
 //
-// A commit of unknown outcome that nobody saw is taken not to have happened, and so is
-// such a deletion if nobody fetched nothing since it was called.
+// A commit of unknown outcome that no fetch returned is assumed not to have happened. So is
+// an offset deletion of unknown outcome if no fetch came back empty after its call.
 func Forgotten(group string, p history.Partition, ops []*history.Operation, deletions []history.Time, limits Limits) *Window {
-	w := &Window{Name: fmt.Sprintf("%s group %s", p, group), model: fadingModel(deletions), steps: limits.Steps}
-	last := make(map[history.Value]history.Time) // return of a fetch, by token
+	w := &Window{Name: fmt.Sprintf("%s group %s", p, group), model: deletableModel(deletions), maxSteps: limits.Steps}
+	last := make(map[history.Value]history.Time) // latest return of a fetch, by token
 	for _, o := range ops {
 		if o.Kind == history.FetchCommitted && o.Outcome == history.OK {
 			last[o.Token] = max(last[o.Token], o.Return)
@@ -82,43 +85,44 @@ func Forgotten(group string, p history.Partition, ops []*history.Operation, dele
 		if unknown {
 			ret = history.Never
 		}
-		all = append(all, operation(o, look{r, ret}, ret))
+		all = append(all, operation(o, deletableOp{r, ret}, ret))
 	}
-	w.history, w.Left = thin(all, func(o porcupine.Operation) bool { return !o.Input.(look).commit }, limits.Concurrency)
+	w.history, w.Left = limitConcurrency(all, func(o porcupine.Operation) bool { return !o.Input.(deletableOp).commit }, limits.Concurrency)
 	w.Whole = w.Left == 0
 	for _, o := range w.history {
-		w.IDs = append(w.IDs, o.Input.(look).id)
+		w.IDs = append(w.IDs, o.Input.(deletableOp).id)
 	}
 	return w
 }
 
-// AccusedFetch is the fetch of an illegal window of Forgotten that no order explains,
-// given what had been answered before.
+// AccusedFetch returns the fetch that makes a window from Forgotten illegal: the one whose
+// response ends the shortest illegal prefix.
 func AccusedFetch(ops []*history.Operation, w *Window) *history.Operation {
 	var fetches []porcupine.Operation
 	for _, o := range w.history {
-		if !o.Input.(look).commit {
+		if !o.Input.(deletableOp).commit {
 			fetches = append(fetches, o)
 		}
 	}
 	sort.SliceStable(fetches, func(i, j int) bool { return fetches[i].Return < fetches[j].Return })
-	first := sort.Search(len(fetches), func(n int) bool { return w.asOf(fetches[n].Return).Check() == Illegal })
-	id := fetches[min(first, len(fetches)-1)].Input.(look).id
+	first := sort.Search(len(fetches), func(n int) bool { return w.offsetPrefix(fetches[n].Return).Check() == Illegal })
+	id := fetches[min(first, len(fetches)-1)].Input.(deletableOp).id
 	return ops[slices.IndexFunc(ops, func(o *history.Operation) bool { return o.ID == id })]
 }
 
-// asOf is the window as it was at an instant: what was answered later was not known yet.
-func (w *Window) asOf(now int64) *Window {
+// offsetPrefix returns a window from Forgotten as it was at an instant. Fetches that were
+// in progress are dropped, and writes in progress never return.
+func (w *Window) offsetPrefix(now int64) *Window {
 	past := *w
 	past.history = nil
 	for _, o := range w.history {
 		switch {
-		case o.Call > now, o.Return > now && !o.Input.(look).commit:
+		case o.Call > now, o.Return > now && !o.Input.(deletableOp).commit:
 			continue
 		case o.Return > now:
 			o.Return = int64(history.Never)
-			l := o.Input.(look)
-			l.ended = history.Never
+			l := o.Input.(deletableOp)
+			l.returned = history.Never
 			o.Input = l
 		}
 		past.history = append(past.history, o)

@@ -10,50 +10,49 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// step is what an operation does to, or says of, a log of a given length,
-// counted in records that the final log still has.
-type step struct {
-	id   int // of the operation
-	kind stepKind
-	// grow: length from becomes length to. is: the length is to. atLeast,
-	// atMost: it is no less, no more than to.
+// logStep is an operation on the log model, whose state is a length. Lengths count the
+// records of the final log, and a slot is an index into those records.
+type logStep struct {
+	id   int // history ID of the operation
+	kind logStepKind
+	// lengthGrows changes the length from from to to. The other kinds compare it with to.
 	from, to int
 }
 
-type stepKind uint8
+type logStepKind uint8
 
 const (
-	grow stepKind = iota
-	is
-	atLeast
-	atMost
+	lengthGrows logStepKind = iota
+	lengthIs
+	lengthAtLeast
+	lengthAtMost
 )
 
-// logModel is a log's length; it begins at the window's first slot.
+// logModel returns the model of a log whose initial length is first.
 func logModel(first int) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return first },
 		Step: func(state, input, _ any) (bool, any) {
-			length, s := state.(int), input.(step)
+			length, s := state.(int), input.(logStep)
 			switch s.kind {
-			case grow:
+			case lengthGrows:
 				return length == s.from, s.to
-			case is:
+			case lengthIs:
 				return length == s.to, length
-			case atLeast:
+			case lengthAtLeast:
 				return length >= s.to, length
 			default:
 				return length <= s.to, length
 			}
 		},
 		DescribeOperation: func(input, _ any) string {
-			s := input.(step)
+			s := input.(logStep)
 			switch s.kind {
-			case grow:
+			case lengthGrows:
 				return fmt.Sprintf("append [%d, %d)", s.from, s.to)
-			case is:
+			case lengthIs:
 				return fmt.Sprintf("length = %d", s.to)
-			case atLeast:
+			case lengthAtLeast:
 				return fmt.Sprintf("length >= %d", s.to)
 			default:
 				return fmt.Sprintf("length <= %d", s.to)
@@ -64,33 +63,33 @@ func logModel(first int) porcupine.Model {
 	}
 }
 
-// ErrContradiction says that operations contradict the final log by themselves,
-// whatever their order.
+// ErrContradiction means that operations contradict the final log in any order.
 var ErrContradiction = errors.New("history contradicts the final log")
 
-// Log cuts one partition's appends, reads and list-ends into windows, given the
-// final log; atomic says that an append's records become visible together. The
-// error is ErrContradiction; then no search is needed, the history is illegal.
+// Log splits one partition's Append, Read and ListEnd operations into windows, using the
+// final log to resolve their offsets. atomic means that an append's records become visible
+// together. An error wraps ErrContradiction: the history is illegal, and no search is
+// needed.
 func Log(p history.Partition, ops []*history.Operation, final *history.Log, atomic bool, limits Limits) ([]*Window, error) {
-	r := &resolver{final: final, place: make(map[history.Value]int, len(final.Records))}
+	r := &resolver{final: final, slotOf: make(map[history.Value]int, len(final.Records))}
 	for i, rec := range final.Records {
 		if i > 0 && rec.Offset <= final.Records[i-1].Offset {
 			return nil, fmt.Errorf("%w: offset %d follows %d", ErrContradiction, rec.Offset, final.Records[i-1].Offset)
 		}
-		r.place[rec.Value] = i
+		r.slotOf[rec.Value] = i
 	}
-	if len(r.place) != len(final.Records) {
-		return nil, fmt.Errorf("%w: %d values in %d records", ErrContradiction, len(r.place), len(final.Records))
+	if len(r.slotOf) != len(final.Records) {
+		return nil, fmt.Errorf("%w: %d values in %d records", ErrContradiction, len(r.slotOf), len(final.Records))
 	}
 	for _, o := range ops {
 		if o.Outcome == history.OK && (o.Kind == history.Read && !o.OutOfRange || o.Kind == history.ListEnd) {
-			r.look(o)
+			r.addRead(o)
 		}
 	}
 	r.findDeadlines()
 	for _, o := range ops {
 		if o.Kind == history.Append {
-			r.append(o, atomic)
+			r.addAppend(o, atomic)
 		}
 	}
 	for i, written := range r.written() {
@@ -101,17 +100,17 @@ func Log(p history.Partition, ops []*history.Operation, final *history.Log, atom
 	if r.err != nil {
 		return nil, r.err
 	}
-	return r.cut(p, limits), nil
+	return r.split(p, limits), nil
 }
 
-// resolver turns operations into steps.
+// resolver converts operations to logSteps by locating their records in the final log.
 type resolver struct {
-	final   *history.Log
-	place   map[history.Value]int // in final.Records
-	appends []porcupine.Operation // of steps that grow
-	looks   []porcupine.Operation // of the others
-	seen    []history.Time        // by slot, the first return of a look that saw it
-	err     error                 // the first contradiction
+	final     *history.Log
+	slotOf    map[history.Value]int // index in final.Records
+	appends   []porcupine.Operation // steps of kind lengthGrows
+	reads     []porcupine.Operation // all other steps
+	firstSeen []history.Time        // by slot, the earliest return of a read that shows it exists
+	err       error                 // the first contradiction
 }
 
 func (r *resolver) reject(what string) {
@@ -120,15 +119,15 @@ func (r *resolver) reject(what string) {
 	}
 }
 
-// length is how many of the final log's records are below the offset.
+// length returns the number of records of the final log below offset.
 func (r *resolver) length(offset history.Offset) int {
 	return sort.Search(len(r.final.Records), func(i int) bool { return r.final.Records[i].Offset >= offset })
 }
 
-func (r *resolver) look(o *history.Operation) {
-	s := step{id: o.ID}
+func (r *resolver) addRead(o *history.Operation) {
+	s := logStep{id: o.ID}
 	switch {
-	case o.Kind == history.Read && !r.agrees(o):
+	case o.Kind == history.Read && !r.matchesFinal(o):
 		r.reject(o.String())
 		return
 	case o.End != history.NoOffset:
@@ -136,20 +135,20 @@ func (r *resolver) look(o *history.Operation) {
 			r.reject(o.String())
 			return
 		}
-		s.kind, s.to = is, r.length(o.End)
+		s.kind, s.to = lengthIs, r.length(o.End)
 	case o.Kind == history.ListEnd:
 		return
 	case len(o.Records) == 0:
-		s.kind, s.to = atMost, r.length(o.From)
+		s.kind, s.to = lengthAtMost, r.length(o.From)
 	default:
-		s.kind, s.to = atLeast, r.length(o.Next())
+		s.kind, s.to = lengthAtLeast, r.length(o.Next())
 	}
-	r.looks = append(r.looks, operation(o, s, o.Return))
+	r.reads = append(r.reads, operation(o, s, o.Return))
 }
 
-// agrees reports whether a read returned what the final log has from where it
-// should begin. What is below the log's start is out of sight.
-func (r *resolver) agrees(o *history.Operation) bool {
+// matchesFinal reports whether a read returned consecutive records of the final log,
+// starting at its fetch offset. Records below the final start offset cannot be compared.
+func (r *resolver) matchesFinal(o *history.Operation) bool {
 	slot := r.length(max(o.From, r.final.Start))
 	previous := o.From - 1
 	for _, rec := range o.Records {
@@ -168,36 +167,37 @@ func (r *resolver) agrees(o *history.Operation) bool {
 	return true
 }
 
-// findDeadlines notes by when each slot had been seen.
+// findDeadlines fills firstSeen. A read that shows a slot also shows all lower ones.
 func (r *resolver) findDeadlines() {
-	r.seen = make([]history.Time, len(r.final.Records))
-	for i := range r.seen {
-		r.seen[i] = never
+	r.firstSeen = make([]history.Time, len(r.final.Records))
+	for i := range r.firstSeen {
+		r.firstSeen[i] = never
 	}
-	for _, o := range r.looks {
-		if s := o.Input.(step); s.kind != atMost && s.to > 0 {
-			r.seen[s.to-1] = min(r.seen[s.to-1], history.Time(o.Return))
+	for _, o := range r.reads {
+		if s := o.Input.(logStep); s.kind != lengthAtMost && s.to > 0 {
+			r.firstSeen[s.to-1] = min(r.firstSeen[s.to-1], history.Time(o.Return))
 		}
 	}
-	for i := len(r.seen) - 2; i >= 0; i-- {
-		r.seen[i] = min(r.seen[i], r.seen[i+1])
+	for i := len(r.firstSeen) - 2; i >= 0; i-- {
+		r.firstSeen[i] = min(r.firstSeen[i], r.firstSeen[i+1])
 	}
 }
 
-// append adds the steps of an append: one for each record, or one in all.
-func (r *resolver) append(o *history.Operation, atomic bool) {
-	binding := o.Outcome == history.OK && !o.Weak
+// addAppend adds one step for an atomic append, and otherwise one per record. An append
+// with no record in the final log adds none.
+func (r *resolver) addAppend(o *history.Operation, atomic bool) {
+	acked := o.Outcome == history.OK && !o.Weak
 	var slots []int
 	for i, v := range o.Values {
-		slot, there := r.place[v]
+		slot, inLog := r.slotOf[v]
 		at := o.Base + history.Offset(i)
 		switch {
-		case there && o.Outcome == history.Failed,
-			there && binding && r.final.Records[slot].Offset != at,
-			!there && binding && at >= r.final.Start:
+		case inLog && o.Outcome == history.Failed,
+			inLog && acked && r.final.Records[slot].Offset != at,
+			!inLog && acked && at >= r.final.Start:
 			r.reject(o.String())
 			return
-		case there:
+		case inLog:
 			slots = append(slots, slot)
 		}
 	}
@@ -206,7 +206,7 @@ func (r *resolver) append(o *history.Operation, atomic bool) {
 	}
 	if !atomic {
 		for _, slot := range slots {
-			r.grow(o, slot, slot+1, binding)
+			r.addGrowth(o, slot, slot+1, acked)
 		}
 		return
 	}
@@ -217,27 +217,29 @@ func (r *resolver) append(o *history.Operation, atomic bool) {
 			return
 		}
 	}
-	cutByStart := first == 0 && r.final.Start > 0
-	if len(slots) != len(o.Values) && !cutByStart {
+	truncatedByStart := first == 0 && r.final.Start > 0
+	if len(slots) != len(o.Values) && !truncatedByStart {
 		r.reject(o.String())
 		return
 	}
-	r.grow(o, first, first+len(slots), binding)
+	r.addGrowth(o, first, first+len(slots), acked)
 }
 
-func (r *resolver) grow(o *history.Operation, from, to int, binding bool) {
-	deadline := max(o.Call, r.seen[from])
-	if binding {
+// addGrowth adds a step that fills the slots [from, to). An unacknowledged append must have
+// taken effect by the time its first slot was seen.
+func (r *resolver) addGrowth(o *history.Operation, from, to int, acked bool) {
+	deadline := max(o.Call, r.firstSeen[from])
+	if acked {
 		deadline = o.Return
 	}
-	r.appends = append(r.appends, operation(o, step{o.ID, grow, from, to}, deadline))
+	r.appends = append(r.appends, operation(o, logStep{o.ID, lengthGrows, from, to}, deadline))
 }
 
-// written tells of each slot whether some append filled it.
+// written reports for each slot whether some append filled it.
 func (r *resolver) written() []bool {
 	w := make([]bool, len(r.final.Records))
 	for _, o := range r.appends {
-		s := o.Input.(step)
+		s := o.Input.(logStep)
 		for i := s.from; i < s.to; i++ {
 			w[i] = true
 		}
@@ -245,28 +247,28 @@ func (r *resolver) written() []bool {
 	return w
 }
 
-// cut makes windows of ranges of slots. A window has the appends that fill its
-// slots and the looks that compare the length with one of them. Two windows
-// share the length between them.
-func (r *resolver) cut(p history.Partition, limits Limits) []*Window {
+// split divides the slots into ranges and makes windows of them. A window has the appends
+// that fill its slots and the reads that compare the length with one in its range. Adjacent
+// windows share the length at their boundary.
+func (r *resolver) split(p history.Partition, limits Limits) []*Window {
 	sort.SliceStable(r.appends, func(i, j int) bool {
-		return r.appends[i].Input.(step).from < r.appends[j].Input.(step).from
+		return r.appends[i].Input.(logStep).from < r.appends[j].Input.(logStep).from
 	})
-	sort.SliceStable(r.looks, func(i, j int) bool { return r.looks[i].Input.(step).to < r.looks[j].Input.(step).to })
+	sort.SliceStable(r.reads, func(i, j int) bool { return r.reads[i].Input.(logStep).to < r.reads[j].Input.(logStep).to })
 	var windows []*Window
-	looks := r.looks
+	reads := r.reads
 	for a := 0; ; {
 		first := 0
 		if a < len(r.appends) {
-			first = r.appends[a].Input.(step).from
+			first = r.appends[a].Input.(logStep).from
 		} else if a > 0 {
 			break
 		}
-		// Take appends while they and the looks up to their end fit.
+		// Take appends while they fit, together with the reads up to their end.
 		b, end, n := a, first, 0
 		for b < len(r.appends) {
-			to := r.appends[b].Input.(step).to
-			for n < len(looks) && looks[n].Input.(step).to <= to {
+			to := r.appends[b].Input.(logStep).to
+			for n < len(reads) && reads[n].Input.(logStep).to <= to {
 				n++
 			}
 			if b > a && b+1-a+n > limits.Operations {
@@ -275,13 +277,13 @@ func (r *resolver) cut(p history.Partition, limits Limits) []*Window {
 			end = to
 			b++
 		}
-		for n = 0; n < len(looks) && looks[n].Input.(step).to <= end; {
+		for n = 0; n < len(reads) && reads[n].Input.(logStep).to <= end; {
 			n++
 		}
-		windows = append(windows, r.windows(p, first, end, r.appends[a:b], looks[:n], limits)...)
-		// Looks at the shared length are wanted again.
-		for len(looks) > 0 && looks[0].Input.(step).to < end {
-			looks = looks[1:]
+		windows = append(windows, r.rangeWindows(p, first, end, r.appends[a:b], reads[:n], limits)...)
+		// Reads of the boundary length belong to the next window too.
+		for len(reads) > 0 && reads[0].Input.(logStep).to < end {
+			reads = reads[1:]
 		}
 		if a = b; a >= len(r.appends) {
 			break
@@ -293,25 +295,25 @@ func (r *resolver) cut(p history.Partition, limits Limits) []*Window {
 	return windows
 }
 
-// windows makes one window, or several with the same appends when there are too
-// many looks for one.
-func (r *resolver) windows(p history.Partition, first, end int, appends, looks []porcupine.Operation, limits Limits) []*Window {
+// rangeWindows returns the window of one range of slots. If the reads do not fit, it
+// returns several windows with the same appends.
+func (r *resolver) rangeWindows(p history.Partition, first, end int, appends, reads []porcupine.Operation, limits Limits) []*Window {
 	var out []*Window
 	room := max(1, limits.Operations-len(appends))
 	for {
-		n := min(room, len(looks))
-		kept, left := thin(looks[:n], func(porcupine.Operation) bool { return true }, limits.Concurrency)
+		n := min(room, len(reads))
+		kept, dropped := limitConcurrency(reads[:n], func(porcupine.Operation) bool { return true }, limits.Concurrency)
 		w := &Window{
-			Name: fmt.Sprintf("%s [%d, %d)", p, first, end), Left: left,
-			model: logModel(first), steps: limits.Steps,
+			Name: fmt.Sprintf("%s [%d, %d)", p, first, end), Left: dropped,
+			model: logModel(first), maxSteps: limits.Steps,
 			history: append(append([]porcupine.Operation{}, appends...), kept...),
 		}
 		w.hinted = hint(w.history)
 		for _, o := range w.history {
-			w.IDs = append(w.IDs, o.Input.(step).id)
+			w.IDs = append(w.IDs, o.Input.(logStep).id)
 		}
 		out = append(out, w)
-		if looks = looks[n:]; len(looks) == 0 {
+		if reads = reads[n:]; len(reads) == 0 {
 			return out
 		}
 	}

@@ -9,12 +9,11 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// begin is what an operation does to, or says of, where a log begins, as far as
-// that was acknowledged: a deletion raises it to at, everything else says that it is
-// no more than at.
-type begin struct {
-	id     int // of the operation
-	at     history.Offset
+// startOp is an operation on the acknowledged log start offset. A deletion raises it to
+// offset. Any other operation shows that it is at most offset.
+type startOp struct {
+	id     int // history ID, or -1 for the final log
+	offset history.Offset
 	raises bool
 }
 
@@ -22,26 +21,26 @@ func startModel() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return history.Offset(0) },
 		Step: func(state, input, _ any) (bool, any) {
-			start, b := state.(history.Offset), input.(begin)
+			start, b := state.(history.Offset), input.(startOp)
 			if b.raises {
-				return start <= b.at, b.at
+				return start <= b.offset, b.offset
 			}
-			return start <= b.at, start
+			return start <= b.offset, start
 		},
 		DescribeOperation: func(input, _ any) string {
-			if b := input.(begin); b.raises {
-				return fmt.Sprintf("delete below %d", b.at)
+			if b := input.(startOp); b.raises {
+				return fmt.Sprintf("delete below %d", b.offset)
 			}
-			return fmt.Sprintf("start <= %d", input.(begin).at)
+			return fmt.Sprintf("start <= %d", input.(startOp).offset)
 		},
 		DescribeState:             func(state any) string { return fmt.Sprintf("start %d", state) },
 		DescribeOperationMetadata: func(m any) string { return fmt.Sprint(m) },
 	}
 }
 
-// Start cuts what one partition's operations say of where its log begins into
-// windows, by the time of the calls, given where the final log begins. A window
-// knows nothing of the deletions before it.
+// Start returns windows that check one partition's log start offset, ending with that of
+// the final log. Operations are split by call time. Each window starts at offset 0 and
+// ignores the deletions in earlier windows.
 func Start(p history.Partition, ops []*history.Operation, final *history.Log, limits Limits) []*Window {
 	var all []porcupine.Operation
 	for _, o := range ops {
@@ -50,32 +49,32 @@ func Start(p history.Partition, ops []*history.Operation, final *history.Log, li
 		}
 		switch {
 		case o.Kind == history.DeleteRecords:
-			all = append(all, operation(o, begin{o.ID, o.Start, true}, o.Return))
+			all = append(all, operation(o, startOp{o.ID, o.Start, true}, o.Return))
 		case o.Kind == history.ListStart, o.Kind == history.Read && o.OutOfRange && o.Start != history.NoOffset:
-			all = append(all, operation(o, begin{o.ID, o.Start, false}, o.Return))
+			all = append(all, operation(o, startOp{o.ID, o.Start, false}, o.Return))
 		case o.Kind == history.Read && !o.OutOfRange:
-			at := o.From
+			offset := o.From
 			if o.Start != history.NoOffset {
-				at = min(at, o.Start)
+				offset = min(offset, o.Start)
 			}
-			all = append(all, operation(o, begin{o.ID, at, false}, o.Return))
+			all = append(all, operation(o, startOp{o.ID, offset, false}, o.Return))
 		}
 	}
-	all, left := thin(all, func(o porcupine.Operation) bool { return !o.Input.(begin).raises }, limits.Concurrency)
+	all, dropped := limitConcurrency(all, func(o porcupine.Operation) bool { return !o.Input.(startOp).raises }, limits.Concurrency)
 	sort.SliceStable(all, func(i, j int) bool { return all[i].Call < all[j].Call })
-	all = append(all, porcupine.Operation{Input: begin{id: -1, at: final.Start}, Call: int64(never) - 1, Return: int64(never), Metadata: "the final log"})
+	all = append(all, porcupine.Operation{Input: startOp{id: -1, offset: final.Start}, Call: int64(never) - 1, Return: int64(never), Metadata: "the final log"})
 	var windows []*Window
 	for first := 0; first < len(all); first += limits.Operations {
 		part := all[first:min(first+limits.Operations, len(all))]
 		w := &Window{
-			Name: fmt.Sprintf("start of %s window %d", p, len(windows)), Whole: len(part) == len(all) && left == 0,
-			model: startModel(), history: part, steps: limits.Steps,
+			Name: fmt.Sprintf("start of %s window %d", p, len(windows)), Whole: len(part) == len(all) && dropped == 0,
+			model: startModel(), history: part, maxSteps: limits.Steps,
 		}
 		if first == 0 {
-			w.Left = left
+			w.Left = dropped
 		}
 		for _, o := range part {
-			if id := o.Input.(begin).id; id >= 0 {
+			if id := o.Input.(startOp).id; id >= 0 {
 				w.IDs = append(w.IDs, id)
 			}
 		}

@@ -10,70 +10,70 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// topic is what there is under a name: the token of its configuration, or 0 for
-// no topic.
-type topic history.Value
+// topicState is the config token of the topic with a given name, or 0 if there is no such
+// topic.
+type topicState history.Value
 
-// change is an operation on a topic.
-type change struct {
-	id    int // of the operation
-	kind  history.Kind
-	token history.Value
-	there bool
-	known bool // the answer is
+// topicOp is an operation on a topic.
+type topicOp struct {
+	id      int // history ID of the operation
+	kind    history.Kind
+	token   history.Value
+	existed bool
+	acked   bool // the outcome is OK, so existed is valid
 }
 
 func topicModel() porcupine.Model {
 	return porcupine.Model{
-		Init: func() any { return topic(0) },
+		Init: func() any { return topicState(0) },
 		Step: func(state, input, _ any) (bool, any) {
-			now, c := state.(topic), input.(change)
+			now, c := state.(topicState), input.(topicOp)
 			exists := now != 0
 			if c.kind == history.GetConfig {
-				return now == topic(c.token), now
+				return now == topicState(c.token), now
 			}
-			if c.known && exists != c.there {
+			if c.acked && exists != c.existed {
 				return false, now
 			}
 			switch {
 			case c.kind == history.CreateTopic && !exists, c.kind == history.SetConfig && exists:
-				return true, topic(c.token)
+				return true, topicState(c.token)
 			case c.kind == history.DeleteTopic:
-				return true, topic(0)
+				return true, topicState(0)
 			}
 			return true, now
 		},
 		DescribeOperation: func(input, _ any) string {
-			c := input.(change)
-			return fmt.Sprintf("%s %#x exists=%t", c.kind, uint64(c.token), c.there)
+			c := input.(topicOp)
+			return fmt.Sprintf("%s %#x exists=%t", c.kind, uint64(c.token), c.existed)
 		},
-		DescribeState:             func(state any) string { return fmt.Sprintf("token %#x", uint64(state.(topic))) },
+		DescribeState:             func(state any) string { return fmt.Sprintf("token %#x", uint64(state.(topicState))) },
 		DescribeOperationMetadata: func(m any) string { return fmt.Sprint(m) },
 	}
 }
 
-// Topic makes a window of all operations on one topic name. One of unknown
-// outcome may have taken effect at any time since it was called, or never.
+// Topic returns one window with all operations on one topic name. ops must be in order of
+// completion. An operation of unknown outcome may take effect at any time after its call,
+// or never.
 //
-// An answer that is one node's own knowledge may be old; but it is not older than
-// what that node had answered before to anybody: a node never forgets. So such an
-// operation counts as called when the last of those was, as if it had been
-// answered late. Operations are in the order in which they ended.
+// A GetConfig served from one node's metadata may be stale, but no staler than that node's
+// earlier responses to any client, since its metadata only advances. The call time of such
+// a read is therefore moved back to the latest of theirs.
 func Topic(name string, ops []*history.Operation, limits Limits) *Window {
-	w := &Window{Name: "topic " + name, Whole: true, model: topicModel(), steps: limits.Steps}
-	since := make([]history.Time, len(ops)) // when what it tells was true at the earliest
+	w := &Window{Name: "topic " + name, Whole: true, model: topicModel(), maxSteps: limits.Steps}
+	since := make([]history.Time, len(ops)) // earliest possible linearization point of each operation
 	for i, o := range ops {
 		since[i] = o.Call
 		if o.Outcome == history.Failed || o.Outcome == history.Unknown && o.Kind == history.GetConfig {
 			continue
 		}
-		c := change{id: o.ID, kind: o.Kind, token: o.Token, there: o.There, known: o.Outcome == history.OK}
+		c := topicOp{id: o.ID, kind: o.Kind, token: o.Token, existed: o.There, acked: o.Outcome == history.OK}
 		ret := o.Return
-		if !c.known {
+		if !c.acked {
 			ret = history.Never
 		}
 		op := operation(o, c, ret)
-		if c.known && o.Kind == history.GetConfig && o.Via != history.AsOfNow {
+		if c.acked && o.Kind == history.GetConfig && o.Via != history.AsOfNow {
 			since[i] = 0
 			for j, b := range ops[:i] {
 				if b.Via == o.Via && b.Outcome == history.OK && b.Return < o.Call {
@@ -88,33 +88,33 @@ func Topic(name string, ops []*history.Operation, limits Limits) *Window {
 	return w
 }
 
-// Accused is the operation of an illegal window of Topic whose answer no order
-// explains, given what had been answered before.
+// Accused returns the operation that makes a window from Topic illegal: the one whose
+// response ends the shortest illegal prefix.
 func Accused(ops []*history.Operation, w *Window) *history.Operation {
-	var answered []porcupine.Operation
+	var acked []porcupine.Operation
 	for _, o := range w.history {
-		if o.Input.(change).known {
-			answered = append(answered, o)
+		if o.Input.(topicOp).acked {
+			acked = append(acked, o)
 		}
 	}
-	sort.SliceStable(answered, func(i, j int) bool { return answered[i].Return < answered[j].Return })
-	first := sort.Search(len(answered), func(n int) bool { return w.until(answered[n].Return).Check() == Illegal })
-	id := answered[min(first, len(answered)-1)].Input.(change).id
+	sort.SliceStable(acked, func(i, j int) bool { return acked[i].Return < acked[j].Return })
+	first := sort.Search(len(acked), func(n int) bool { return w.topicPrefix(acked[n].Return).Check() == Illegal })
+	id := acked[min(first, len(acked)-1)].Input.(topicOp).id
 	return ops[slices.IndexFunc(ops, func(o *history.Operation) bool { return o.ID == id })]
 }
 
-// until is the window as it was at an instant: what was answered later was not
-// known yet.
-func (w *Window) until(now int64) *Window {
+// topicPrefix returns a window from Topic as it was at an instant. Reads that were in
+// progress are dropped, and the outcome of writes in progress is unknown.
+func (w *Window) topicPrefix(now int64) *Window {
 	past := *w
 	past.history = nil
 	for _, o := range w.history {
-		c := o.Input.(change)
+		c := o.Input.(topicOp)
 		switch {
 		case o.Call > now, o.Return > now && c.kind == history.GetConfig:
 			continue
 		case o.Return > now:
-			c.known = false
+			c.acked = false
 			o.Input, o.Return = c, int64(history.Never)
 		}
 		past.history = append(past.history, o)

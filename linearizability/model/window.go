@@ -24,48 +24,48 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// Limits bound a search.
+// Limits bounds a search.
 type Limits struct {
-	Operations  int // in a window
-	Concurrency int // of operations that overlap in a window
-	Steps       int // of the model, before a window's verdict is Unknown
+	Operations  int // per window
+	Concurrency int // overlapping reads per window
+	Steps       int // model steps after which a window's verdict is Unknown
 }
 
-// DefaultLimits are what is judged in milliseconds a window.
+// DefaultLimits returns limits under which a window takes milliseconds to check.
 func DefaultLimits() Limits { return Limits{Operations: 1000, Concurrency: 10, Steps: 1 << 20} }
 
-// Verdict is what a search says of a window.
+// Verdict is the result of searching a window.
 type Verdict uint8
 
 // The verdicts.
 const (
 	Legal Verdict = iota
 	Illegal
-	Unknown // the search went beyond its limit
+	Unknown // the search exceeded Limits.Steps
 )
 
-// String is the verdict in a word.
+// String returns "legal", "illegal" or "unknown".
 func (v Verdict) String() string { return [...]string{"legal", "illegal", "unknown"}[v] }
 
-// Window is a part of a history that can be judged by itself: if the history is
-// legal, so is the window.
+// Window is a part of a history that can be checked on its own: if the history is
+// linearizable, so is the window. The converse holds only if Whole is set.
 type Window struct {
-	Name    string
-	IDs     []int // of the history's operations in the window
-	Left    int   // operations of the history that belong here and were left out
-	Whole   bool  // nothing of the history is outside the window
-	model   porcupine.Model
-	history []porcupine.Operation
-	hinted  []porcupine.Operation // the same, if it is known in which order to try them
-	steps   int
+	Name     string
+	IDs      []int // history IDs of the operations in the window
+	Left     int   // number of operations dropped to limit concurrency
+	Whole    bool  // the window holds every operation on its object
+	model    porcupine.Model
+	history  []porcupine.Operation
+	hinted   []porcupine.Operation // history with intervals narrowed by hint, or nil
+	maxSteps int
 }
 
-// Check searches for an order of the window's operations that the model allows.
+// Check searches for a linearization of the window.
 func (w *Window) Check() Verdict {
-	if m, _ := bounded(w.model, w.steps); w.hinted != nil && porcupine.CheckOperations(m, w.hinted) {
+	if m, _ := bounded(w.model, w.maxSteps); w.hinted != nil && porcupine.CheckOperations(m, w.hinted) {
 		return Legal
 	}
-	m, exceeded := bounded(w.model, w.steps)
+	m, exceeded := bounded(w.model, w.maxSteps)
 	switch {
 	case porcupine.CheckOperations(m, w.history):
 		return Legal
@@ -75,34 +75,34 @@ func (w *Window) Check() Verdict {
 	return Illegal
 }
 
-// Order is the longest order of operations that the model allows, by their IDs: if the
-// window is legal, it has all of them. There is none if the window has operations that are
-// not of the history.
+// Order returns the operation IDs of the longest linearization found, which is complete if
+// the window is legal. It returns nil if the window contains a synthetic operation, as the
+// last window of Start does.
 func (w *Window) Order() []int {
 	if len(w.IDs) != len(w.history) || len(w.IDs) == 0 {
 		return nil
 	}
 	if order := w.longest(w.hinted); len(order) == len(w.IDs) {
-		for i, place := range order {
-			order[i] = w.hinted[place].Input.(step).id
+		for i, index := range order {
+			order[i] = w.hinted[index].Input.(logStep).id
 		}
 		return order
 	}
 	order := w.longest(w.history)
-	for i, place := range order {
-		order[i] = w.IDs[place]
+	for i, index := range order {
+		order[i] = w.IDs[index]
 	}
 	return order
 }
 
-// longest is the longest order of operations that the model allows, by their places.
+// longest returns the longest partial linearization, as indexes in history.
 func (w *Window) longest(history []porcupine.Operation) (longest []int) {
 	if history == nil {
 		return nil
 	}
-	m, _ := bounded(w.model, w.steps)
+	m, _ := bounded(w.model, w.maxSteps)
 	_, info := porcupine.CheckOperationsVerbose(m, history, 0)
-	for _, order := range info.PartialLinearizations()[0] { // in any order
+	for _, order := range info.PartialLinearizations()[0] { // unordered, so break ties
 		if len(order) > len(longest) || len(order) == len(longest) && slices.Compare(order, longest) < 0 {
 			longest = order
 		}
@@ -110,42 +110,44 @@ func (w *Window) longest(history []porcupine.Operation) (longest []int) {
 	return longest
 }
 
-// Visualize writes the window as a page of HTML, with the longest orders found.
+// Visualize writes an HTML page that shows the window and its longest partial
+// linearizations.
 func (w *Window) Visualize(out io.Writer) error {
-	m, _ := bounded(w.model, w.steps)
+	m, _ := bounded(w.model, w.maxSteps)
 	_, info := porcupine.CheckOperationsVerbose(m, w.history, 0)
-	// The page replays steps, which must not count.
+	// Rendering replays steps, so it gets the unbounded model.
 	if err := porcupine.Visualize(w.model, info, out); err != nil {
 		return fmt.Errorf("visualize %s: %w", w.Name, err)
 	}
 	return nil
 }
 
-// bounded is m that refuses every step after the first limit ones.
+// bounded returns a copy of m that rejects every step after the first limit steps, and a
+// flag that is set when that happens.
 func bounded(m porcupine.Model, limit int) (porcupine.Model, *bool) {
-	exceeded, steps, step := new(bool), 0, m.Step
+	exceeded, steps, inner := new(bool), 0, m.Step
 	m.Step = func(state, input, output any) (bool, any) {
 		if steps++; steps > limit {
 			*exceeded = true
 			return false, state
 		}
-		return step(state, input, output)
+		return inner(state, input, output)
 	}
 	return m, exceeded
 }
 
-// thin leaves out operations that look only, so that of those kept at most
-// limit overlap at any time. It keeps the order of ops.
-func thin(ops []porcupine.Operation, looks func(porcupine.Operation) bool, limit int) (kept []porcupine.Operation, left int) {
+// limitConcurrency drops reads until at most limit of them overlap at any time. It keeps
+// all other operations, and the order of ops.
+func limitConcurrency(ops []porcupine.Operation, isRead func(porcupine.Operation) bool, limit int) (kept []porcupine.Operation, dropped int) {
 	byCall := make([]int, len(ops))
 	for i := range byCall {
 		byCall[i] = i
 	}
 	sort.SliceStable(byCall, func(i, j int) bool { return ops[byCall[i]].Call < ops[byCall[j]].Call })
-	var open []int64 // returns of the kept ones that look
+	var open []int64 // return times of the kept reads that are in progress
 	drop := make([]bool, len(ops))
 	for _, i := range byCall {
-		if !looks(ops[i]) {
+		if !isRead(ops[i]) {
 			continue
 		}
 		still := open[:0]
@@ -157,7 +159,7 @@ func thin(ops []porcupine.Operation, looks func(porcupine.Operation) bool, limit
 		open = still
 		if len(open) >= limit {
 			drop[i] = true
-			left++
+			dropped++
 			continue
 		}
 		open = append(open, ops[i].Return)
@@ -167,7 +169,7 @@ func thin(ops []porcupine.Operation, looks func(porcupine.Operation) bool, limit
 			kept = append(kept, o)
 		}
 	}
-	return kept, left
+	return kept, dropped
 }
 
 func operation(o *history.Operation, input any, deadline history.Time) porcupine.Operation {
