@@ -16,133 +16,132 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/mesh"
 )
 
-// kindClient is the kind of connection over which a node asks another what a
-// client asked of it. The kinds below are those of the links between brokers.
+// kindClient is the kind of mesh connection that forwards client requests to another node.
+// Lower kinds are the wire.Link values of inter-broker connections.
 const kindClient = int(wire.LinkCount)
 
 const (
-	// carrierTick is how often the carrier looks at the time.
-	carrierTick = 20 * time.Millisecond
-	// silentStart is how long a node says nothing to others unless they do.
-	// Maelstrom starts all nodes at once, and no longer listens to one that sends to
-	// another before that is there.
-	silentStart = 300 * time.Millisecond
+	// networkTick is the interval at which timeouts are checked.
+	networkTick = 20 * time.Millisecond
+	// dialDelay is how long a new node waits before it opens connections. Maelstrom starts
+	// all nodes at once, and ignores all further output of a node that writes to one that
+	// has not started.
+	dialDelay = 300 * time.Millisecond
 )
 
-// carrier is a node's connections with other nodes: its broker's links to them,
-// theirs to its broker, and those for what clients ask. It has the part of
-// broker/peer and broker/tcp, over Maelstrom's network in place of sockets.
+// peerNetwork holds a node's connections to other nodes: inter-broker links in both
+// directions, and connections for forwarded client requests. It replaces broker/peer and
+// broker/tcp, using Maelstrom's messages instead of sockets.
 //
-// One mutex is over all of it. Nothing is done under it that waits: what is sent
-// goes to the outbox, events to the broker's inbox, and answers are read from
-// files by a goroutine that does not hold it.
-type carrier struct {
+// mu guards all connection state, and nothing blocks while holding it: messages go to the
+// outbox, events go to the broker's inbox, and writeResponses releases it to read files.
+type peerNetwork struct {
 	self   wire.PeerHello
 	others []member
-	start  time.Time // instant zero
+	start  time.Time // the time of clock.Instant 0
 	log    *slog.Logger
 	post   func(...broker.Event)
-	local  *link // the connection of this node's own clients
+	local  *localClient // for requests to this node's broker
 
-	mu       sync.Mutex
-	dialAt   time.Time // connections are made from then on
-	mesh     *mesh.Mesh
-	links    []*peerLink // to other brokers
-	remotes  map[metadata.NodeID]*remote
-	server   *transport.Server
-	conns    map[uint64]*serverConn // inbound
-	last     uint64                 // the newest connection id
-	writable []*serverConn          // for writeResponses
-	some     sync.Cond              // writable or over has changed
-	over     bool
-	stop     chan struct{}
-	workers  sync.WaitGroup
+	mu         sync.Mutex
+	dialAt     time.Time // no connection is opened earlier
+	mesh       *mesh.Mesh
+	links      []*peerLink // outbound inter-broker links
+	remotes    map[metadata.NodeID]*remoteClient
+	server     *transport.Server
+	conns      map[uint64]*serverConn // inbound connections, by id
+	lastConnID uint64
+	writable   []*serverConn // have responses for writeResponses
+	changed    sync.Cond     // signals a change of writable or closed
+	closed     bool
+	stop       chan struct{}
+	workers    sync.WaitGroup
 }
 
-// localConn is the local link's connection; those of others come after it.
+// localConn is the connection id of the localClient. Inbound connections get higher ids.
 const localConn = 1
 
-// newCarrier returns a carrier that sends messages with send, which must not
-// block. It does nothing before Open.
-func newCarrier(c cluster, clusterID string, local *link, send func(to string, f mesh.Frame), log *slog.Logger) *carrier {
-	r := &carrier{
+// newPeerNetwork returns a network that sends messages with send, which must not block. It
+// is idle until Open.
+func newPeerNetwork(c cluster, clusterID string, local *localClient, send func(to string, f mesh.Frame), log *slog.Logger) *peerNetwork {
+	n := &peerNetwork{
 		self: wire.PeerHello{ClusterID: clusterID, Node: c.self.id, Version: "maelstrom"}, others: c.others(), log: log, local: local,
-		remotes: map[metadata.NodeID]*remote{},
-		server:  newServer(), conns: map[uint64]*serverConn{}, start: time.Now(), last: localConn, stop: make(chan struct{}),
+		remotes: map[metadata.NodeID]*remoteClient{},
+		server:  newServer(), conns: map[uint64]*serverConn{}, start: time.Now(), lastConnID: localConn, stop: make(chan struct{}),
 	}
-	r.some.L = &r.mu
-	rand.Read(r.self.Incarnation[:]) // never fails
+	n.changed.L = &n.mu
+	rand.Read(n.self.Incarnation[:]) // never fails
 	cfg := mesh.DefaultConfig()
 	cfg.OpenTime, cfg.SilentTime, cfg.GapTime = cfg.OpenTime+c.slack, cfg.SilentTime+c.slack, cfg.GapTime+c.slack
-	r.mesh = mesh.New(cfg, hex.EncodeToString(r.self.Incarnation[:]), send, r.accept)
-	for _, m := range r.others {
-		r.remotes[m.id] = &remote{c: r, to: m, waiting: map[int32]chan []byte{}}
+	n.mesh = mesh.New(cfg, hex.EncodeToString(n.self.Incarnation[:]), send, n.accept)
+	for _, m := range n.others {
+		n.remotes[m.id] = &remoteClient{network: n, to: m, waiting: map[int32]chan []byte{}}
 	}
-	return r
+	return n
 }
 
-// Open implements host.Peers. The carrier works from then on, until it is closed.
-func (r *carrier) Open(post func(...broker.Event)) {
-	r.post, r.dialAt = post, time.Now().Add(silentStart)
-	r.workers.Go(r.writeResponses)
-	r.workers.Go(func() {
-		ticker := time.NewTicker(carrierTick)
+// Open implements host.Peers. It starts the goroutines, which run until close.
+func (n *peerNetwork) Open(post func(...broker.Event)) {
+	n.post, n.dialAt = post, time.Now().Add(dialDelay)
+	n.workers.Go(n.writeResponses)
+	n.workers.Go(func() {
+		ticker := time.NewTicker(networkTick)
 		defer ticker.Stop()
 		for {
 			select {
 			case <-ticker.C:
-				r.tick(time.Now())
-			case <-r.stop:
+				n.tick(time.Now())
+			case <-n.stop:
 				return
 			}
 		}
 	})
 }
 
-func (r *carrier) now() clock.Instant { return clock.Instant(time.Since(r.start)) }
+func (n *peerNetwork) now() clock.Instant { return clock.Instant(time.Since(n.start)) }
 
-// receive takes a message between nodes.
-func (r *carrier) receive(from string, f mesh.Frame) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.over || !slices.ContainsFunc(r.others, func(m member) bool { return m.name == from }) {
+// receive handles a message from another node. It drops those of unknown senders.
+func (n *peerNetwork) receive(from string, f mesh.Frame) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed || !slices.ContainsFunc(n.others, func(m member) bool { return m.name == from }) {
 		return
 	}
-	r.mesh.Receive(time.Now(), from, f)
+	n.mesh.Receive(time.Now(), from, f)
 }
 
-func (r *carrier) tick(now time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.over {
+func (n *peerNetwork) tick(now time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed {
 		return
 	}
-	r.mesh.Tick(now)
-	for _, s := range r.conns {
-		if err := s.state.Expire(r.now()); err != nil {
+	n.mesh.Tick(now)
+	for _, s := range n.conns {
+		if err := s.state.Expire(n.now()); err != nil {
 			s.Closed(err)
 		}
 	}
-	if now.Before(r.dialAt) {
+	if now.Before(n.dialAt) {
 		return
 	}
-	for _, l := range r.links {
+	for _, l := range n.links {
 		l.tick(now)
 	}
-	for _, m := range r.remotes {
+	for _, m := range n.remotes {
 		m.tick(now)
 	}
 }
 
-// close ends all connections. What waits for an answer over one has none.
-func (r *carrier) close() {
-	r.mu.Lock()
-	r.over = true
-	for _, m := range r.remotes {
-		m.down()
+// close stops the goroutines and fails the pending forwarded requests.
+func (n *peerNetwork) close() {
+	n.mu.Lock()
+	n.closed = true
+	for _, m := range n.remotes {
+		m.disconnect()
 	}
-	r.some.Broadcast()
-	r.mu.Unlock()
-	close(r.stop)
-	r.workers.Wait()
+	n.changed.Broadcast()
+	n.mu.Unlock()
+	close(n.stop)
+	n.workers.Wait()
 }

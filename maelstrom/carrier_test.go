@@ -18,28 +18,28 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/mesh"
 )
 
-// pair is two nodes: the first calls, the second answers, now and then as another
-// process. Messages between them take time, overtake each other and get lost.
+// pair is two nodes. The first makes calls, and the second responds and is sometimes
+// restarted. Messages between them are delayed, reordered and lost.
 type pair struct {
 	rand *rand.Rand
 	logs *slog.Logger
 
-	mu       sync.Mutex
-	lossless bool
-	nodes    [2]*carrier
-	asked    map[broker.CallID]int64 // what each call says
-	answered map[broker.CallID]int   // how often each was
-	replied  int                     // with a response
-	down     int
-	wrong    []any // events that nobody expected
+	mu         sync.Mutex
+	lossless   bool
+	nodes      [2]*peerNetwork
+	sentValues map[broker.CallID]int64 // the value that each call's response must echo
+	responses  map[broker.CallID]int   // number of PeerReply events for each call
+	replied    int                     // number of those without an error
+	peerDowns  int
+	unexpected []any
 }
 
 func newPair(seed uint64) *pair {
 	return &pair{rand: rand.New(rand.NewPCG(seed, 1)), logs: slog.New(slog.DiscardHandler),
-		asked: map[broker.CallID]int64{}, answered: map[broker.CallID]int{}}
+		sentValues: map[broker.CallID]int64{}, responses: map[broker.CallID]int{}}
 }
 
-// start begins a life of node i.
+// start starts or restarts node i.
 func (p *pair) start(t *testing.T, i int) {
 	names := []string{"n0", "n1"}
 	c, err := newCluster(names[i], names)
@@ -47,11 +47,11 @@ func (p *pair) start(t *testing.T, i int) {
 		t.Fatal(err)
 	}
 	send := func(_ string, f mesh.Frame) { p.send(names[i], 1-i, f) }
-	r := newCarrier(c, "cluster", newLink(names[i]), send, p.logs)
-	r.Open(map[int]func(...broker.Event){0: p.replies, 1: func(events ...broker.Event) { p.requests(r, events) }}[i])
+	network := newPeerNetwork(c, "cluster", newLocalClient(names[i]), send, p.logs)
+	network.Open(map[int]func(...broker.Event){0: p.handleReplies, 1: func(events ...broker.Event) { p.handleRequests(network, events) }}[i])
 	p.mu.Lock()
 	old := p.nodes[i]
-	p.nodes[i] = r
+	p.nodes[i] = network
 	p.mu.Unlock()
 	if old != nil {
 		old.close()
@@ -66,38 +66,38 @@ func (p *pair) send(from string, to int, f mesh.Frame) {
 	}
 	time.AfterFunc(time.Duration(p.rand.ExpFloat64()*float64(5*time.Millisecond)), func() {
 		p.mu.Lock()
-		r := p.nodes[to]
+		network := p.nodes[to]
 		p.mu.Unlock()
-		r.receive(from, f)
+		network.receive(from, f)
 	})
 }
 
-// replies takes what the caller's broker is told.
-func (p *pair) replies(events ...broker.Event) {
+// handleReplies stands in for the first node's broker.
+func (p *pair) handleReplies(events ...broker.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, ev := range events {
 		switch ev := ev.(type) {
-		case broker.ConnClosed: // the other node's clients'
+		case broker.ConnClosed: // the second node's client connection
 		case broker.PeerDown:
-			p.down++
+			p.peerDowns++
 		case broker.PeerReply:
-			p.answered[ev.Call]++
+			p.responses[ev.Call]++
 			if ev.Err != nil {
 				continue
 			}
 			p.replied++
-			if resp := ev.Response.(*kmsg.AllocateProducerIDsResponse); resp.ProducerIDStart != p.asked[ev.Call] {
-				p.wrong = append(p.wrong, ev)
+			if resp := ev.Response.(*kmsg.AllocateProducerIDsResponse); resp.ProducerIDStart != p.sentValues[ev.Call] {
+				p.unexpected = append(p.unexpected, ev)
 			}
 		default:
-			p.wrong = append(p.wrong, ev)
+			p.unexpected = append(p.unexpected, ev)
 		}
 	}
 }
 
-// requests answers what the other node's broker is asked, after a while.
-func (p *pair) requests(r *carrier, events []broker.Event) {
+// handleRequests stands in for the second node's broker, which responds after a delay.
+func (p *pair) handleRequests(network *peerNetwork, events []broker.Event) {
 	for _, ev := range events {
 		req, ok := ev.(broker.Request)
 		if !ok {
@@ -107,7 +107,7 @@ func (p *pair) requests(r *carrier, events []broker.Event) {
 		if !ok || req.Peer != 0 {
 			if _, progress := req.Body.(*wire.Progress); !progress || req.Caller.Seq != math.MaxUint64 {
 				p.mu.Lock()
-				p.wrong = append(p.wrong, ev)
+				p.unexpected = append(p.unexpected, ev)
 				p.mu.Unlock()
 			}
 			continue
@@ -117,7 +117,7 @@ func (p *pair) requests(r *carrier, events []broker.Event) {
 		p.mu.Lock()
 		late := time.Duration(p.rand.ExpFloat64() * float64(10*time.Millisecond))
 		p.mu.Unlock()
-		time.AfterFunc(late, func() { r.Reply(req.Caller, wire.Response{Body: resp}) })
+		time.AfterFunc(late, func() { network.Reply(req.Caller, wire.Response{Body: resp}) })
 	}
 }
 
@@ -125,23 +125,23 @@ func (p *pair) call(id broker.CallID) {
 	req := kmsg.NewPtrAllocateProducerIDsRequest()
 	p.mu.Lock()
 	req.BrokerEpoch = p.rand.Int64()
-	p.asked[id] = req.BrokerEpoch
+	p.sentValues[id] = req.BrokerEpoch
 	p.mu.Unlock()
 	p.nodes[0].Call(1, id, req)
 }
 
-// cut breaks a link from this side, as an answer does that cannot be used.
-func (r *carrier) cut(to metadata.NodeID, kind wire.Link) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if l := r.find(to, kind); l != nil && l.conn != nil {
+// breakLink closes a link from this side, as an invalid response would.
+func (network *peerNetwork) breakLink(to metadata.NodeID, kind wire.Link) {
+	network.mu.Lock()
+	defer network.mu.Unlock()
+	if l := network.find(to, kind); l != nil && l.conn != nil {
 		l.Closed(transport.ErrClosed)
 	}
 }
 
-// TestEveryCallIsAnsweredOnce whatever becomes of the connection, and with the
-// answer to itself.
-func TestEveryCallIsAnsweredOnce(t *testing.T) {
+// Every call gets exactly one reply, whatever happens to the connection, and never the
+// response to another call.
+func TestEveryCallGetsOneReply(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPair(seed)
@@ -149,11 +149,11 @@ func TestEveryCallIsAnsweredOnce(t *testing.T) {
 			p.start(t, 1)
 			known := []wire.Peer{{ID: 1, Host: "n1", Port: peerPort}}
 			p.nodes[0].SetPeers(known)
-			chance := rand.New(rand.NewPCG(seed, 2))
+			rng := rand.New(rand.NewPCG(seed, 2))
 			for id := broker.CallID(1); id < 2000; id++ {
-				switch chance.IntN(400) {
+				switch rng.IntN(400) {
 				case 0:
-					p.nodes[0].cut(1, wire.LinkForward)
+					p.nodes[0].breakLink(1, wire.LinkForward)
 				case 1:
 					p.nodes[0].SetPeers(nil)
 				case 2:
@@ -166,7 +166,7 @@ func TestEveryCallIsAnsweredOnce(t *testing.T) {
 					p.nodes[0].Call(1, 0, &wire.Progress{})
 				}
 				p.call(id)
-				time.Sleep(time.Duration(chance.ExpFloat64() * float64(3*time.Millisecond)))
+				time.Sleep(time.Duration(rng.ExpFloat64() * float64(3*time.Millisecond)))
 			}
 			p.mu.Lock()
 			p.lossless = true
@@ -175,18 +175,18 @@ func TestEveryCallIsAnsweredOnce(t *testing.T) {
 			p.nodes[0].close()
 			p.nodes[1].close()
 			time.Sleep(time.Minute)
-			for id := range p.asked {
-				if n := p.answered[id]; n != 1 {
+			for id := range p.sentValues {
+				if n := p.responses[id]; n != 1 {
 					t.Fatalf("seed %d: call %d was answered %d times", seed, id, n)
 				}
 			}
-			if p.answered[0] > 0 || len(p.wrong) > 0 {
-				t.Errorf("seed %d: one-way requests were answered %d times; unexpected: %v", seed, p.answered[0], p.wrong)
+			if p.responses[0] > 0 || len(p.unexpected) > 0 {
+				t.Errorf("seed %d: one-way requests were answered %d times; unexpected: %v", seed, p.responses[0], p.unexpected)
 			}
-			if p.replied < len(p.asked)/4 {
-				t.Errorf("seed %d: %d of %d calls had a response", seed, p.replied, len(p.asked))
+			if p.replied < len(p.sentValues)/4 {
+				t.Errorf("seed %d: %d of %d calls had a response", seed, p.replied, len(p.sentValues))
 			}
-			t.Logf("seed %d: %d of %d calls had a response, told %d times of another process", seed, p.replied, len(p.asked), p.down)
+			t.Logf("seed %d: %d of %d calls had a response, told %d times of another process", seed, p.replied, len(p.sentValues), p.peerDowns)
 		})
 	}
 }

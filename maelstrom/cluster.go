@@ -14,42 +14,40 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// cluster is who there is, as init tells every node alike.
+// cluster is the membership from Maelstrom's init message. All nodes get the same list.
 type cluster struct {
 	self  member
-	nodes []member      // by id
+	nodes []member      // sorted by id
 	slack time.Duration // added to timeouts on a slow network
 }
 
-// member is one node: Maelstrom's name for it, and the broker's.
+// member is one node, with its Maelstrom name and its broker id.
 type member struct {
 	name string
 	id   metadata.NodeID
 }
 
-// Brokers tell each other to connect to a node's name, at a port that nobody
-// looks at.
+// Brokers advertise a node's name as their host. The ports are placeholders.
 const (
 	clientPort = 9092
 	peerPort   = 9093
 )
 
-// Times that let others take a node's place while Maelstrom's clients, who wait
-// for 5 seconds, still do.
+// Timeouts under which a failover completes within the 5 seconds that Maelstrom's clients
+// wait.
 const (
-	// silentBroker is how long a broker may be silent before the controller has
-	// others lead in its place, and a follower before it is out of sync.
-	silentBroker = 1500 * time.Millisecond
-	// electionTicks is how long the controller may be silent, of 100 ms.
+	// brokerTimeout is both broker.session.timeout.ms and replica.lag.time.max.ms.
+	brokerTimeout = 1500 * time.Millisecond
+	// electionTicks is the Raft election timeout, in ticks of 100 ms.
 	electionTicks = 6
-	// leaveTime is how long a node waits for others to lead in its place when its
-	// input ends, which is how tests end it.
-	leaveTime = time.Second
+	// shutdownTimeout limits the controlled shutdown that begins when the node's input
+	// ends, which is how tests stop it.
+	shutdownTimeout = time.Second
 	// slackPerLatency covers all but one in 150,000 exponentially distributed delays.
 	slackPerLatency = 12
 )
 
-// newCluster takes the names of init: a letter and a number each.
+// newCluster parses the node names of init, each "n" and a number.
 func newCluster(self string, names []string) (cluster, error) {
 	var c cluster
 	for _, name := range names {
@@ -73,18 +71,18 @@ func newCluster(self string, names []string) (cluster, error) {
 	return c, nil
 }
 
-// alone reports whether the node has no others.
-func (c cluster) alone() bool { return len(c.nodes) == 1 }
+func (c cluster) singleNode() bool { return len(c.nodes) == 1 }
 
-// others are the other nodes.
+// others returns all nodes but this one.
 func (c cluster) others() []member {
 	return slices.DeleteFunc(slices.Clone(c.nodes), func(m member) bool { return m == c.self })
 }
 
-// id is the cluster's id in a fresh directory, which all nodes agree on before
-// they know each other. A node that is alone draws one.
+// id returns the cluster id for a new data directory. It is derived from the node names, so
+// all nodes agree on it without communicating. For a single node it is empty, which means a
+// random id.
 func (c cluster) id() string {
-	if c.alone() {
+	if c.singleNode() {
 		return ""
 	}
 	var names []string
@@ -94,8 +92,8 @@ func (c cluster) id() string {
 	return host.DeriveClusterID("maelstrom " + strings.Join(names, ","))
 }
 
-// voters are the first three nodes; of two, which cannot do without each other,
-// the first.
+// voters returns the first three nodes. Of two nodes only the first votes, because two
+// voters tolerate no failure either.
 func (c cluster) voters() []member {
 	if len(c.nodes) < 3 {
 		return c.nodes[:1]
@@ -103,25 +101,24 @@ func (c cluster) voters() []member {
 	return c.nodes[:3]
 }
 
-// broker is the node's configuration.
-func (c cluster) broker(clusterID string) (broker.Config, error) {
+func (c cluster) brokerConfig(clusterID string) (broker.Config, error) {
 	cfg := broker.DefaultConfig(c.self.id, clusterID)
 	replicas := min(3, len(c.nodes))
-	silence := silentBroker + c.slack
+	timeout := brokerTimeout + c.slack
 	var err error
 	cfg.Broker, err = metadata.NewBrokerConfig([]metadata.Config{
 		{Name: "default.replication.factor", Value: strconv.Itoa(replicas)},
 		{Name: "min.insync.replicas", Value: strconv.Itoa(replicas/2 + 1)},
-		{Name: "broker.session.timeout.ms", Value: strconv.FormatInt(silence.Milliseconds(), 10)},
-		{Name: "replica.lag.time.max.ms", Value: strconv.FormatInt(silence.Milliseconds(), 10)},
-		{Name: "group.initial.rebalance.delay.ms", Value: "0"}, // a group has one member
+		{Name: "broker.session.timeout.ms", Value: strconv.FormatInt(timeout.Milliseconds(), 10)},
+		{Name: "replica.lag.time.max.ms", Value: strconv.FormatInt(timeout.Milliseconds(), 10)},
+		{Name: "group.initial.rebalance.delay.ms", Value: "0"}, // each group has one member
 	})
-	if err != nil || c.alone() {
+	if err != nil || c.singleNode() {
 		return cfg, err
 	}
-	cfg.Partition.MaxLag = silence
+	cfg.Partition.MaxLag = timeout
 	cfg.Quorum.ElectionTicks = electionTicks + int(c.slack/2/cfg.Quorum.Tick)
-	cfg.Membership.ShutdownTimeout = leaveTime
+	cfg.Membership.ShutdownTimeout = shutdownTimeout
 	cfg.Host, cfg.Port = c.self.name, clientPort
 	cfg.PeerHost, cfg.PeerPort = c.self.name, peerPort
 	for _, v := range c.voters() {

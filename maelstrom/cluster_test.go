@@ -17,34 +17,34 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/harness"
 )
 
-// inside is a run of nodes in this process, in virtual time: however slow the
-// machine, no timeout is early. A node that is killed ends in good order there.
-type inside struct {
+// inProcessRun runs nodes in this process in virtual time, so a slow machine causes no
+// timeouts. A killed node shuts down cleanly.
+type inProcessRun struct {
 	harness.Config
-	acks    int16
-	expects time.Duration // the latency that the nodes are configured for
-	forgets []string      // nodes whose every life begins with an empty disk
+	acks              int16
+	configuredLatency time.Duration // the latency that the nodes are configured for
+	wiped             []string      // nodes that always start with an empty disk
 }
 
-// cut is a run of nodes that lose sight of each other again and again.
-func cut(nodes int, faults ...harness.Fault) inside {
+// faultyRun returns a run with the given faults, repeated throughout.
+func faultyRun(nodes int, faults ...harness.Fault) inProcessRun {
 	cfg := harness.DefaultConfig()
 	cfg.Seed, cfg.NodeCount, cfg.Concurrency, cfg.Rate, cfg.TimeLimit = *seed, nodes, 2*nodes, 50, 5**runTime
 	cfg.Faults, cfg.FaultEvery, cfg.Latency = faults, 4*time.Second, 5*time.Millisecond
 	cfg.AssignEvery, cfg.Availability = 16, 0.75
-	return inside{Config: cfg, acks: acksAll}
+	return inProcessRun{Config: cfg, acks: acksAll}
 }
 
-func (c inside) run(t *testing.T) (result harness.Result, dir string) {
+func (c inProcessRun) run(t *testing.T) (result harness.Result, dir string) {
 	dir = t.TempDir()
-	var lives atomic.Int64
+	var starts atomic.Int64
 	serveNode := func(name string, in io.Reader, out io.Writer) {
 		at := dir
-		if slices.Contains(c.forgets, name) {
-			at = filepath.Join(dir, fmt.Sprint("life", lives.Add(1)))
+		if slices.Contains(c.wiped, name) {
+			at = filepath.Join(dir, fmt.Sprint("life", starts.Add(1)))
 		}
-		err := serve(Config{Dir: at, Latency: c.expects}, c.acks, in, out, slog.New(slog.DiscardHandler))
-		if err != nil && !errors.Is(err, io.ErrClosedPipe) { // which is how it is killed
+		err := serve(Config{Dir: at, Latency: c.configuredLatency}, c.acks, in, out, slog.New(slog.DiscardHandler))
+		if err != nil && !errors.Is(err, io.ErrClosedPipe) { // the result of being killed
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -60,35 +60,34 @@ func (c inside) run(t *testing.T) (result harness.Result, dir string) {
 }
 
 func TestClusterInVirtualTime(t *testing.T) {
-	dies, forgets := cut(5, harness.Partition), cut(3, harness.Kill)
-	dies.Deaths, forgets.forgets = 1, []string{"n2"}
-	for name, c := range map[string]inside{
-		"two nodes": cut(2, harness.Partition), "three nodes": cut(3, harness.Partition, harness.OneWay),
-		"three nodes that are restarted": cut(3, harness.Partition, harness.Kill),
-		"three nodes, one forgets":       forgets, "five nodes, and soon four": dies,
+	dies, wiped := faultyRun(5, harness.Partition), faultyRun(3, harness.Kill)
+	dies.Deaths, wiped.wiped = 1, []string{"n2"}
+	for name, c := range map[string]inProcessRun{
+		"two nodes": faultyRun(2, harness.Partition), "three nodes": faultyRun(3, harness.Partition, harness.OneWay),
+		"three nodes that are restarted": faultyRun(3, harness.Partition, harness.Kill),
+		"three nodes, one forgets":       wiped, "five nodes, and soon four": dies,
 	} {
 		t.Run(name, func(t *testing.T) {
 			result, dir := c.run(t)
 			if !result.Valid() {
 				t.Error("not valid")
 			}
-			if len(c.forgets) == 0 {
+			if len(c.wiped) == 0 {
 				checkDisks(t, dir, result, 2)
 			}
 		})
 	}
 }
 
-// The runs above mean something: they find nodes that acknowledge what only the
-// leader has, and nodes that forget.
-func TestCheckerSeesWhatAClusterLoses(t *testing.T) {
-	early, forgets := cut(3, harness.Partition), cut(3, harness.KillAll)
-	early.acks, forgets.forgets = 1, []string{"n0", "n1", "n2"}
-	for name, c := range map[string]inside{"what only a leader had": early, "what nobody has": forgets} {
+// The runs above can fail: the checker detects acks=1 and nodes that lose their disks.
+func TestCheckerDetectsDataLoss(t *testing.T) {
+	early, wiped := faultyRun(3, harness.Partition), faultyRun(3, harness.KillAll)
+	early.acks, wiped.wiped = 1, []string{"n0", "n1", "n2"}
+	for name, c := range map[string]inProcessRun{"what only a leader had": early, "what nobody has": wiped} {
 		t.Run(name, func(t *testing.T) {
-			// A coordinator waits for all, whatever a client wants.
+			// Offset commits always use acks=all.
 			writes, commits := false, c.acks != acksAll
-			for range 10 { // a few partitions may happen to cut off no leader that is written to
+			for range 10 { // a run's partitions may miss every leader that is written to
 				result, _ := c.run(t)
 				found := result.Verdict.Found
 				writes = writes || len(found[anomaly.LostWrite])+len(found[anomaly.Unseen]) > 0
@@ -107,12 +106,12 @@ func TestCheckerSeesWhatAClusterLoses(t *testing.T) {
 func TestSlowNetworkInVirtualTime(t *testing.T) {
 	const ms = time.Millisecond
 	for _, x := range []struct {
-		latency, expects time.Duration
-		availability     float64
+		latency, configuredLatency time.Duration
+		availability               float64
 	}{{100 * ms, 0, 0.75}, {300 * ms, 300 * ms, 0.5}} {
 		t.Run(x.latency.String(), func(t *testing.T) {
-			c := cut(3)
-			c.Latency, c.expects, c.TimeLimit = x.latency, x.expects, max(c.TimeLimit, 90*time.Second)
+			c := faultyRun(3)
+			c.Latency, c.configuredLatency, c.TimeLimit = x.latency, x.configuredLatency, max(c.TimeLimit, 90*time.Second)
 			c.Availability, c.FinalTime = x.availability, time.Minute
 			if result, _ := c.run(t); !result.Valid() {
 				t.Error("not valid")

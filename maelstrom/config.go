@@ -8,23 +8,22 @@ import (
 	"time"
 )
 
-// Config of a node under Maelstrom.
+// Config configures a node under Maelstrom.
 type Config struct {
-	// Dir is where nodes keep their data, each in a folder of its name. Empty
-	// means a fresh temporary folder.
+	// Dir holds each node's data in a subdirectory named after the node. Empty means a new
+	// temporary directory.
 	Dir string
-	// Sync is whether what is acknowledged has been synced to the disk. Maelstrom
-	// never cuts the power, so that nothing it does can tell.
+	// Sync makes the node sync data before acknowledging it. Maelstrom does not simulate
+	// power loss, so its checks cannot tell the difference.
 	Sync bool
 	// Latency is the network's mean one-way delay, for which timeouts are extended.
 	Latency time.Duration
 }
 
-// ErrUsage says an argument is not one.
+// ErrUsage means that an argument is invalid.
 var ErrUsage = errors.New("usage: pawlmaelstrom [dir=PATH] [sync=true|false] [latency=DURATION]")
 
-// ParseConfig reads arguments of the form name=value. dir is what Dir is if no
-// argument says.
+// ParseConfig parses arguments of the form name=value. dir is the default for Dir.
 func ParseConfig(args []string, dir string) (Config, error) {
 	cfg := Config{Dir: dir, Sync: true}
 	for _, arg := range args {

@@ -14,23 +14,23 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// written is one message on a disk. Its record has its key, so that nobody need
-// know which topic the log is of.
-type written struct {
+// storedMessage is one message on a disk. Records contain their key, so the log's topic is
+// not needed.
+type storedMessage struct {
 	key    string
 	offset int64
 	value  string
 }
 
-// onDisk is what a node that has ended left behind.
-func onDisk(t *testing.T, dir string) map[written]bool {
+// readMessages returns the messages in a stopped node's data directory.
+func readMessages(t *testing.T, dir string) map[storedMessage]bool {
 	t.Helper()
 	store, rec, err := storage.Open(vfs.OS(dir), storage.DefaultConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer store.Close(nil)
-	found := map[written]bool{}
+	found := map[storedMessage]bool{}
 	for _, l := range rec.Logs {
 		for next := l.View.Start(); next < l.View.End(); {
 			region, err := l.View.Read(next, math.MaxInt64, 1<<20)
@@ -48,7 +48,7 @@ func onDisk(t *testing.T, dir string) map[written]bool {
 				}
 				next = b.NextOffset()
 				if err := record.Walk(b.Payload(), b.Count(), func(r record.Record) error {
-					found[written{string(r.Key), int64(b.BaseOffset()) + int64(r.OffsetDelta), string(r.Value)}] = true
+					found[storedMessage{string(r.Key), int64(b.BaseOffset()) + int64(r.OffsetDelta), string(r.Value)}] = true
 					return nil
 				}); err != nil {
 					t.Fatalf("%s: %s: %v", dir, l.ID, err)
@@ -59,17 +59,16 @@ func onDisk(t *testing.T, dir string) map[written]bool {
 	return found
 }
 
-// checkDisks finds every acknowledged send on the disks of so many nodes at
-// least.
+// checkDisks requires every acknowledged send to be on the disks of at least least nodes.
 func checkDisks(t *testing.T, dir string, result harness.Result, least int) {
 	t.Helper()
-	var disks []map[written]bool
+	var disks []map[storedMessage]bool
 	for i := range result.Config.NodeCount {
 		at := filepath.Join(dir, "n"+strconv.Itoa(i))
 		if _, err := os.Stat(at); err != nil {
 			t.Fatal(err)
 		}
-		disks = append(disks, onDisk(t, at))
+		disks = append(disks, readMessages(t, at))
 	}
 	copies := map[int]int{}
 	for _, op := range result.History.Ops {
@@ -78,7 +77,7 @@ func checkDisks(t *testing.T, dir string, result harness.Result, least int) {
 		}
 		n := 0
 		for _, d := range disks {
-			if d[written{op.Key, op.Offset, strconv.FormatInt(op.Value, 10)}] {
+			if d[storedMessage{op.Key, op.Offset, strconv.FormatInt(op.Value, 10)}] {
 				n++
 			}
 		}

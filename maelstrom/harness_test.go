@@ -24,7 +24,7 @@ var (
 	seed    = flag.Uint64("maelstrom.seed", 1, "the seed of its load and faults")
 )
 
-// program is the node, built once.
+// program is the path of the node's binary, which is built once.
 var program string
 
 func TestMain(m *testing.M) {
@@ -48,8 +48,8 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// folderOf is where the nodes of a run keep their data.
-func folderOf(t *testing.T) string {
+// runDir returns the directory for the data of a run's nodes.
+func runDir(t *testing.T) string {
 	if *keep == "" {
 		return t.TempDir()
 	}
@@ -67,7 +67,7 @@ func launcher(t *testing.T, dir string, args ...string) harness.Launcher {
 	})
 }
 
-// node is one life of a node, whose log goes to dir.
+// node returns the command that starts a node, with its log file in dir.
 func node(t *testing.T, dir, name string, args ...string) *exec.Cmd {
 	cmd := exec.Command(program, append([]string{"dir=" + dir}, args...)...)
 	log, err := os.OpenFile(filepath.Join(dir, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
@@ -78,9 +78,9 @@ func node(t *testing.T, dir, name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// quick is a run for a unit test: a fault every second or so, or in a cluster,
-// which needs longer to get over one, every other second.
-func quick(nodes int, faults ...harness.Fault) harness.Config {
+// shortRun returns a run for a unit test, with a fault about every second. A cluster needs
+// longer to recover, so its faults are further apart.
+func shortRun(nodes int, faults ...harness.Fault) harness.Config {
 	cfg := harness.DefaultConfig()
 	cfg.Seed, cfg.NodeCount, cfg.Concurrency = *seed, nodes, 12+2*(nodes-1)
 	cfg.TimeLimit, cfg.Faults, cfg.FaultEvery = *runTime, faults, min(*runTime/8, 5*time.Second)
@@ -93,8 +93,8 @@ func quick(nodes int, faults ...harness.Fault) harness.Config {
 	return cfg
 }
 
-// orphaned is a run in which the first node, which led at first, dies.
-func orphaned(cfg harness.Config) harness.Config {
+// withFirstNodeKilled makes a run kill the first node, the initial leader, permanently.
+func withFirstNodeKilled(cfg harness.Config) harness.Config {
 	cfg.Deaths = 1
 	return cfg
 }
@@ -105,14 +105,14 @@ func TestNodeUnderFaults(t *testing.T) {
 		cfg  harness.Config
 		args []string
 	}{
-		{"kill -9 and restart", quick(1, harness.Kill), nil},
-		{"kill -9 and pauses", quick(1, harness.Kill, harness.Pause), []string{"sync=false"}},
-		{"three nodes, partitions, kill -9 and pauses", quick(3, harness.Partition, harness.Kill, harness.KillAll, harness.Pause), []string{"sync=false"}},
-		{"five nodes, and soon four", orphaned(quick(5, harness.Partition, harness.OneWay, harness.Kill, harness.Pause)), []string{"sync=false"}},
+		{"kill -9 and restart", shortRun(1, harness.Kill), nil},
+		{"kill -9 and pauses", shortRun(1, harness.Kill, harness.Pause), []string{"sync=false"}},
+		{"three nodes, partitions, kill -9 and pauses", shortRun(3, harness.Partition, harness.Kill, harness.KillAll, harness.Pause), []string{"sync=false"}},
+		{"five nodes, and soon four", withFirstNodeKilled(shortRun(5, harness.Partition, harness.OneWay, harness.Kill, harness.Pause)), []string{"sync=false"}},
 	} {
 		t.Run(run.name, func(t *testing.T) {
 			t.Parallel()
-			dir := folderOf(t)
+			dir := runDir(t)
 			result, err := harness.Run(run.cfg, launcher(t, dir, run.args...))
 			t.Logf("to repeat this: go test ./maelstrom -count=1 -run '%s' -maelstrom.seed %d -maelstrom.time %s", t.Name(), *seed, *runTime)
 			if err != nil {
@@ -127,11 +127,11 @@ func TestNodeUnderFaults(t *testing.T) {
 	}
 }
 
-// The runs above mean something: a node that comes back without what it had
-// acknowledged is found out.
-func TestHarnessSeesANodeThatForgets(t *testing.T) {
+// The runs above can fail: the harness detects a node that restarts without its
+// acknowledged data.
+func TestHarnessDetectsWipedNode(t *testing.T) {
 	t.Parallel()
-	cfg := quick(1, harness.Kill)
+	cfg := shortRun(1, harness.Kill)
 	cfg.TimeLimit, cfg.FaultEvery = 3*time.Second, 300*time.Millisecond
 	result, err := harness.Run(cfg, harness.Command(func(name string) *exec.Cmd {
 		return node(t, t.TempDir(), name, "sync=false")

@@ -19,17 +19,16 @@ const maxOpenFiles = 512
 
 // instance is a broker that runs in this process, without sockets.
 type instance struct {
-	host    *host.Host
-	dir     *host.Directory
-	files   *vfs.Cache
-	carrier *carrier // nil if the node is alone
-	nodes   requester
+	host  *host.Host
+	dir   *host.Directory
+	files *vfs.Cache
+	peers *peerNetwork // nil for a single node
+	nodes requester
 }
 
-// start runs a broker. Its messages to other nodes go to send, which must not
-// block.
+// start starts a broker. It sends messages to other nodes with send, which must not block.
 func start(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *slog.Logger) (*instance, error) {
-	root, err := folder(cfg.Dir, c.self.name)
+	root, err := dataDir(cfg.Dir, c.self.name)
 	if err != nil {
 		return nil, err
 	}
@@ -37,7 +36,7 @@ func start(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *sl
 	if err != nil {
 		return nil, err
 	}
-	node, err := c.broker(dir.ClusterID)
+	node, err := c.brokerConfig(dir.ClusterID)
 	if err != nil {
 		dir.Close()
 		return nil, err
@@ -48,23 +47,23 @@ func start(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *sl
 		files = unsynced{files}
 	}
 	holder := job.NewHolder(files, storage.DefaultConfig())
-	own := newLink(c.self.name)
-	i := &instance{dir: dir, files: cache, nodes: own}
-	hosted := host.Config{
+	local := newLocalClient(c.self.name)
+	i := &instance{dir: dir, files: cache, nodes: local}
+	hostConfig := host.Config{
 		Run:     func(jobs []job.Job) []job.Result { return job.Run(holder, jobs) },
-		Readers: 2, Network: own, Logger: logger,
+		Readers: 2, Network: local, Logger: logger,
 	}
-	if !c.alone() {
-		i.carrier = newCarrier(c, dir.ClusterID, own, send, logger)
-		i.nodes, hosted.Network, hosted.Peers = i.carrier, i.carrier, i.carrier
+	if !c.singleNode() {
+		i.peers = newPeerNetwork(c, dir.ClusterID, local, send, logger)
+		i.nodes, hostConfig.Network, hostConfig.Peers = i.peers, i.peers, i.peers
 	}
-	i.host = host.Start(hosted, func(env broker.Env) host.Node { return broker.New(node, env) })
-	own.open(i.host.Post)
+	i.host = host.Start(hostConfig, func(env broker.Env) host.Node { return broker.New(node, env) })
+	local.open(i.host.Post)
 	return i, nil
 }
 
-// folder is where a node's data goes.
-func folder(dir, name string) (string, error) {
+// dataDir creates a node's data directory and returns its path.
+func dataDir(dir, name string) (string, error) {
 	if dir == "" {
 		return os.MkdirTemp("", "pawlmaelstrom-")
 	}
@@ -72,22 +71,22 @@ func folder(dir, name string) (string, error) {
 	return root, os.MkdirAll(root, 0o755)
 }
 
-// wait returns when the broker has ended, and why.
+// wait blocks until the broker has stopped and returns its error.
 func (i *instance) wait() error { return i.host.Wait() }
 
-// receive takes a message of another node.
+// receive handles a message from another node.
 func (i *instance) receive(from string, f mesh.Frame) {
-	if i.carrier != nil {
-		i.carrier.receive(from, f)
+	if i.peers != nil {
+		i.peers.receive(from, f)
 	}
 }
 
-// close ends the broker in good order.
+// close shuts the broker down cleanly.
 func (i *instance) close() error {
 	i.host.Shutdown()
 	err := i.host.Wait()
-	if i.carrier != nil {
-		i.carrier.close()
+	if i.peers != nil {
+		i.peers.close()
 	}
 	return errors.Join(err, i.files.Close(), i.dir.Close())
 }

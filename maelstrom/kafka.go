@@ -18,37 +18,37 @@ import (
 )
 
 var (
-	// errUnavailable says nothing was done, and trying again later may help.
+	// errUnavailable means that the request had no effect and a retry may succeed.
 	errUnavailable = errors.New("temporarily unavailable")
-	// errRefused says nothing was done, and trying again will not help.
-	errRefused = errors.New("refused")
-	// errUnknown says it may have been done, or may yet be.
+	// errRejected means that the request had no effect and a retry will not help.
+	errRejected = errors.New("refused")
+	// errUnknown means that the request may have taken effect, or may still do so.
 	errUnknown = errors.New("outcome unknown")
 )
 
-// requester asks a node. An error matches errNotSent if the node was certainly
-// not asked.
+// requester sends a Kafka request to a node and waits for the response. An error matches
+// errNotSent if the request certainly did not reach the node.
 type requester interface {
 	request(ctx context.Context, to metadata.NodeID, req kmsg.Request) (kmsg.Response, error)
 }
 
-// service does what Maelstrom's kafka workload asks, with Kafka requests: a key
-// is a topic with one partition, a message a record. It works on any node: before
-// it writes or reads it asks its own node who leads, and then whoever that is.
+// service implements Maelstrom's kafka workload with Kafka requests. A key is a topic with
+// one partition, and a message is a record. Any node serves any key: it finds the leader in
+// its own broker's metadata and sends the request there.
 type service struct {
-	nodes     requester
-	self      metadata.NodeID
-	acks      int16
-	slack     time.Duration // see cluster.slack
-	tryTime   time.Duration
-	producers producers
-	group     string   // of this node's clients
-	groups    []string // of all nodes'
-	progress  progress
+	nodes          requester
+	self           metadata.NodeID
+	acks           int16
+	slack          time.Duration // see cluster.slack
+	attemptTimeout time.Duration
+	producers      producerPool
+	group          string   // this node's consumer group
+	groups         []string // the groups of all nodes
+	committer      committer
 }
 
 func newService(nodes requester, c cluster, acks int16) *service {
-	s := &service{nodes: nodes, self: c.self.id, acks: acks, slack: c.slack, tryTime: tryTime + c.slack, group: groupOf(c.self.name), progress: progress{turn: make(chan struct{}, 1)}}
+	s := &service{nodes: nodes, self: c.self.id, acks: acks, slack: c.slack, attemptTimeout: attemptTimeout + c.slack, group: groupOf(c.self.name), committer: committer{lock: make(chan struct{}, 1)}}
 	for _, m := range c.nodes {
 		s.groups = append(s.groups, groupOf(m.name))
 	}
@@ -56,19 +56,19 @@ func newService(nodes requester, c cluster, acks int16) *service {
 }
 
 const (
-	// pauseBetweenTries is how long the service waits before it asks again.
-	pauseBetweenTries = 20 * time.Millisecond
-	// tryTime is how long it waits for one answer. Another node may lead by then.
-	tryTime = 1500 * time.Millisecond
+	// retryBackoff is the delay between attempts.
+	retryBackoff = 20 * time.Millisecond
+	// attemptTimeout limits the wait for one response. The leader may have changed by then.
+	attemptTimeout = 1500 * time.Millisecond
 )
 
-// longKey is from how many bytes on a key is too long for a topic's name, which
-// Kafka limits to 249.
-const longKey = 120
+// hashedKeyBytes is the key length from which the topic name is a hash. Kafka limits topic
+// names to 249 bytes, and hex encoding doubles the length.
+const hashedKeyBytes = 120
 
-// topicOf names a key's topic. Different keys have different ones.
+// topicOf returns a key's topic name. Different keys get different names.
 func topicOf(key string) string {
-	if len(key) >= longKey {
+	if len(key) >= hashedKeyBytes {
 		sum := sha256.Sum256([]byte(key))
 		return "sum-" + hex.EncodeToString(sum[:])
 	}
@@ -80,35 +80,35 @@ func topicOf(key string) string {
 	return "key-" + key
 }
 
-// verdict is what an error code says of a request that changes something.
-func verdict(code int16) error {
+// classify wraps the error code of a write in errUnavailable, errRejected or errUnknown.
+func classify(code int16) error {
 	err := kerr.ErrorForCode(code)
 	switch {
 	case err == nil:
 		return nil
-	case slices.Contains(nothingYet, err):
+	case slices.Contains(retriableCodes, err):
 		return fmt.Errorf("%w: %w", errUnavailable, err)
-	case slices.Contains(nothingEver, err):
-		return fmt.Errorf("%w: %w", errRefused, err)
+	case slices.Contains(permanentCodes, err):
+		return fmt.Errorf("%w: %w", errRejected, err)
 	}
 	return fmt.Errorf("%w: %w", errUnknown, err)
 }
 
 var (
-	// nothingYet are the codes of a broker that has not appended anything, and
-	// may if it is asked again. NOT_LEADER_OR_FOLLOWER is not one: a leader that
-	// lost its office answers it to what it had appended already.
-	nothingYet = []error{kerr.UnknownTopicOrPartition, kerr.LeaderNotAvailable, kerr.NotEnoughReplicas,
+	// retriableCodes mean that the broker appended nothing and a retry may succeed.
+	// NOT_LEADER_OR_FOLLOWER is not among them: a deposed leader also returns it for
+	// batches that it has already appended.
+	retriableCodes = []error{kerr.UnknownTopicOrPartition, kerr.LeaderNotAvailable, kerr.NotEnoughReplicas,
 		kerr.NotController, kerr.ThrottlingQuotaExceeded, kerr.InvalidReplicationFactor}
-	// nothingEver are the codes of a request that can never succeed.
-	nothingEver = []error{kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.CorruptMessage,
+	// permanentCodes mean that the request can never succeed.
+	permanentCodes = []error{kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.CorruptMessage,
 		kerr.InvalidTopicException, kerr.InvalidRequest, kerr.UnsupportedVersion, kerr.UnsupportedForMessageFormat,
 		kerr.InvalidTimestamp, kerr.PolicyViolation, kerr.TopicAuthorizationFailed}
 )
 
-// wait pauses before another try and reports whether there is time for one.
-func wait(ctx context.Context) bool {
-	timer := time.NewTimer(pauseBetweenTries)
+// backOff waits before a retry and reports whether ctx leaves time for one.
+func backOff(ctx context.Context) bool {
+	timer := time.NewTimer(retryBackoff)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -118,19 +118,19 @@ func wait(ctx context.Context) bool {
 	}
 }
 
-// try asks a node once. The response is of the type that req has. An error matches
-// errUnavailable if the node was not asked, or else errUnknown.
+// try makes one attempt at a request whose response type is R. An error matches
+// errUnavailable if the request was not sent, and otherwise errUnknown.
 func try[R kmsg.Response](ctx context.Context, s *service, to metadata.NodeID, req kmsg.Request) (resp R, err error) {
-	ctx, cancel := context.WithTimeout(ctx, s.tryTime)
+	ctx, cancel := context.WithTimeout(ctx, s.attemptTimeout)
 	defer cancel()
-	answer, err := s.nodes.request(ctx, to, req)
+	untyped, err := s.nodes.request(ctx, to, req)
 	switch {
 	case errors.Is(err, errNotSent):
 		return resp, fmt.Errorf("%w: %w", errUnavailable, err)
 	case err != nil:
 		return resp, fmt.Errorf("%w: %w", errUnknown, err)
 	}
-	resp, ok := answer.(R)
+	resp, ok := untyped.(R)
 	if !ok {
 		return resp, fmt.Errorf("%w: unexpected response type", errUnknown)
 	}
@@ -142,7 +142,7 @@ func (s *service) send(ctx context.Context, key string, msg json.RawMessage) (in
 	return s.produce(ctx, topicOf(key), []byte(key), msg)
 }
 
-// poll returns each key's messages from the asked offset to the end.
+// poll returns each key's messages from the requested offset to the end.
 func (s *service) poll(ctx context.Context, offsets map[string]int64) (map[string][]protocol.Entry, error) {
 	from := map[string]int64{}
 	for key, offset := range offsets {

@@ -19,33 +19,32 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// lone is a cluster of the node whose service is tried.
-var lone = cluster{self: member{name: "n0"}, nodes: []member{{name: "n0"}}}
+// singleNodeCluster contains only the node whose service is under test.
+var singleNodeCluster = cluster{self: member{name: "n0"}, nodes: []member{{name: "n0"}}}
 
-// script stands for the nodes: a log a topic, who leads, and what to do wrong
-// first. Node 0 is the service's own.
-type script struct {
-	logs     map[string][][]byte // batches, offsets assigned
-	stale    []metadata.NodeID   // whom the next answers to Metadata take for the leader, before leader
-	leader   metadata.NodeID
-	down     []metadata.NodeID // who cannot be asked
-	refuse   []error           // what the next produces get instead of being appended; nil appends
-	silent   int               // so many of the next produces are appended and not answered
-	produces int
-	batches  int // that a fetch gives for one topic; 0 gives all
-	ids      int64
+// fakeBrokers is a scripted requester with one log per topic. Node 0 is the service's own.
+type fakeBrokers struct {
+	logs        map[string][][]byte // batches, offsets assigned
+	stale       []metadata.NodeID   // wrong leaders for the next Metadata responses
+	leader      metadata.NodeID
+	unreachable []metadata.NodeID // requests to these fail with errNotSent
+	replyError  []error           // errors of the next produces; nil appends normally
+	silent      int               // number of upcoming produces that are appended without a response
+	produces    int
+	batches     int // limit per topic in a fetch; 0 means none
+	ids         int64
 }
 
-func newScript(topics ...string) *script {
-	s := &script{logs: map[string][][]byte{}}
+func newFakeBrokers(topics ...string) *fakeBrokers {
+	s := &fakeBrokers{logs: map[string][][]byte{}}
 	for _, t := range topics {
 		s.logs[t] = nil
 	}
 	return s
 }
 
-func (s *script) request(ctx context.Context, to metadata.NodeID, req kmsg.Request) (kmsg.Response, error) {
-	if slices.Contains(s.down, to) {
+func (s *fakeBrokers) request(ctx context.Context, to metadata.NodeID, req kmsg.Request) (kmsg.Response, error) {
+	if slices.Contains(s.unreachable, to) {
 		return nil, errNotSent
 	}
 	switch req := req.(type) {
@@ -77,7 +76,7 @@ func (s *script) request(ctx context.Context, to metadata.NodeID, req kmsg.Reque
 	return nil, fmt.Errorf("request %d", req.Key())
 }
 
-func (s *script) metadata(req *kmsg.MetadataRequest) kmsg.Response {
+func (s *fakeBrokers) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 	leader := s.leader
 	if len(s.stale) > 0 {
 		leader, s.stale = s.stale[0], s.stale[1:]
@@ -98,23 +97,23 @@ func (s *script) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 	return resp
 }
 
-func (s *script) produce(ctx context.Context, to metadata.NodeID, req *kmsg.ProduceRequest) (kmsg.Response, error) {
+func (s *fakeBrokers) produce(ctx context.Context, to metadata.NodeID, req *kmsg.ProduceRequest) (kmsg.Response, error) {
 	s.produces++
 	name := req.Topics[0].Topic
 	p := kmsg.NewProduceResponseTopicPartition()
 	log, ok := s.logs[name]
-	var refusal error
-	if len(s.refuse) > 0 {
-		refusal, s.refuse = s.refuse[0], s.refuse[1:]
+	var rejection error
+	if len(s.replyError) > 0 {
+		rejection, s.replyError = s.replyError[0], s.replyError[1:]
 	}
 	switch {
 	case !ok:
-		refusal = kerr.UnknownTopicOrPartition
+		rejection = kerr.UnknownTopicOrPartition
 	case to != s.leader:
-		refusal = kerr.NotLeaderForPartition
+		rejection = kerr.NotLeaderForPartition
 	}
 	var code *kerr.Error
-	if errors.As(refusal, &code) {
+	if errors.As(rejection, &code) {
 		p.ErrorCode = code.Code
 	} else {
 		batch := record.Batch(slices.Clone(req.Topics[0].Partitions[0].Records))
@@ -130,7 +129,7 @@ func (s *script) produce(ctx context.Context, to metadata.NodeID, req *kmsg.Prod
 	if s.silent > 0 {
 		s.silent--
 		<-ctx.Done()
-		return nil, errNoAnswer
+		return nil, errNoResponse
 	}
 	resp := req.ResponseKind().(*kmsg.ProduceResponse)
 	t := kmsg.NewProduceResponseTopic()
@@ -139,7 +138,7 @@ func (s *script) produce(ctx context.Context, to metadata.NodeID, req *kmsg.Prod
 	return resp, nil
 }
 
-func (s *script) fetch(to metadata.NodeID, req *kmsg.FetchRequest) kmsg.Response {
+func (s *fakeBrokers) fetch(to metadata.NodeID, req *kmsg.FetchRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.FetchResponse)
 	for _, asked := range req.Topics {
 		p := kmsg.NewFetchResponseTopicPartition()
@@ -166,47 +165,46 @@ func (s *script) fetch(to metadata.NodeID, req *kmsg.FetchRequest) kmsg.Response
 	return resp
 }
 
-// within gives a service the time that a request has, in virtual time.
-func within(t *testing.T, do func(ctx context.Context)) {
+// withRequestTimeout runs do in virtual time, with the deadline of a request.
+func withRequestTimeout(t *testing.T, do func(ctx context.Context)) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), workTime)
+		ctx, cancel := context.WithTimeout(t.Context(), requestTimeout)
 		defer cancel()
 		do(ctx)
 	})
 }
 
-// A definite code is given only for what has certainly not been appended; what
-// is not there yet is made, or waited for. What may have been appended is sent
-// again, as the same batch.
-func TestSendSaysNoMoreThanItKnows(t *testing.T) {
+// A send returns a definite error only if it certainly appended nothing. It retries
+// temporary errors, and resends the same batch after an unknown outcome.
+func TestSendErrorIsDefiniteOnlyIfNothingWasAppended(t *testing.T) {
 	always := func(err error) []error { return slices.Repeat([]error{err}, 1000) }
 	for _, c := range []struct {
 		name     string
-		with     script
+		with     fakeBrokers
 		code     protocol.Code // of the error; -1 for none
 		appended int
 	}{
 		{name: "appended", code: -1, appended: 1},
-		{name: "leader not available at first", with: script{refuse: []error{kerr.LeaderNotAvailable, kerr.LeaderNotAvailable}}, code: -1, appended: 1},
-		{name: "leader never available", with: script{refuse: always(kerr.LeaderNotAvailable)}, code: protocol.TemporarilyUnavailable},
-		{name: "nobody leads", with: script{leader: -1}, code: protocol.TemporarilyUnavailable},
-		{name: "the leader is out of reach", with: script{leader: 1, down: []metadata.NodeID{1}}, code: protocol.TemporarilyUnavailable},
-		{name: "this node does not serve", with: script{down: []metadata.NodeID{0}}, code: protocol.TemporarilyUnavailable},
-		{name: "another leads than it was thought", with: script{leader: 2, stale: []metadata.NodeID{0, 1}}, code: -1, appended: 1},
-		{name: "too large", with: script{refuse: always(kerr.MessageTooLarge)}, code: protocol.Abort},
-		{name: "always timed out", with: script{refuse: always(kerr.RequestTimedOut)}, code: protocol.Crash},
-		{name: "timed out, then too large", with: script{refuse: append([]error{kerr.RequestTimedOut}, always(kerr.MessageTooLarge)...)}, code: protocol.Crash},
-		{name: "timed out, then leader never available", with: script{refuse: append([]error{kerr.RequestTimedOut}, always(kerr.LeaderNotAvailable)...)}, code: protocol.Crash},
-		{name: "timed out once", with: script{refuse: []error{kerr.RequestTimedOut}}, code: -1, appended: 1},
-		{name: "the leader lost its office", with: script{refuse: always(kerr.NotLeaderForPartition)}, code: protocol.Crash},
-		{name: "too few replicas after it was appended", with: script{refuse: always(kerr.NotEnoughReplicasAfterAppend)}, code: protocol.Crash},
-		{name: "no answer once", with: script{silent: 1}, code: -1, appended: 1},
-		{name: "never an answer", with: script{silent: 1000}, code: protocol.Crash, appended: 1},
-		{name: "out of order", with: script{refuse: always(kerr.OutOfOrderSequenceNumber)}, code: protocol.Crash},
+		{name: "leader not available at first", with: fakeBrokers{replyError: []error{kerr.LeaderNotAvailable, kerr.LeaderNotAvailable}}, code: -1, appended: 1},
+		{name: "leader never available", with: fakeBrokers{replyError: always(kerr.LeaderNotAvailable)}, code: protocol.TemporarilyUnavailable},
+		{name: "nobody leads", with: fakeBrokers{leader: -1}, code: protocol.TemporarilyUnavailable},
+		{name: "the leader is out of reach", with: fakeBrokers{leader: 1, unreachable: []metadata.NodeID{1}}, code: protocol.TemporarilyUnavailable},
+		{name: "this node does not serve", with: fakeBrokers{unreachable: []metadata.NodeID{0}}, code: protocol.TemporarilyUnavailable},
+		{name: "another leads than it was thought", with: fakeBrokers{leader: 2, stale: []metadata.NodeID{0, 1}}, code: -1, appended: 1},
+		{name: "too large", with: fakeBrokers{replyError: always(kerr.MessageTooLarge)}, code: protocol.Abort},
+		{name: "always timed out", with: fakeBrokers{replyError: always(kerr.RequestTimedOut)}, code: protocol.Crash},
+		{name: "timed out, then too large", with: fakeBrokers{replyError: append([]error{kerr.RequestTimedOut}, always(kerr.MessageTooLarge)...)}, code: protocol.Crash},
+		{name: "timed out, then leader never available", with: fakeBrokers{replyError: append([]error{kerr.RequestTimedOut}, always(kerr.LeaderNotAvailable)...)}, code: protocol.Crash},
+		{name: "timed out once", with: fakeBrokers{replyError: []error{kerr.RequestTimedOut}}, code: -1, appended: 1},
+		{name: "the leader lost its office", with: fakeBrokers{replyError: always(kerr.NotLeaderForPartition)}, code: protocol.Crash},
+		{name: "too few replicas after it was appended", with: fakeBrokers{replyError: always(kerr.NotEnoughReplicasAfterAppend)}, code: protocol.Crash},
+		{name: "no answer once", with: fakeBrokers{silent: 1}, code: -1, appended: 1},
+		{name: "never an answer", with: fakeBrokers{silent: 1000}, code: protocol.Crash, appended: 1},
+		{name: "out of order", with: fakeBrokers{replyError: always(kerr.OutOfOrderSequenceNumber)}, code: protocol.Crash},
 	} {
-		within(t, func(ctx context.Context) {
+		withRequestTimeout(t, func(ctx context.Context) {
 			c.with.logs = map[string][][]byte{"key-7": nil}
-			s := newService(&c.with, lone, acksAll)
+			s := newService(&c.with, singleNodeCluster, acksAll)
 			offset, err := s.send(ctx, "7", json.RawMessage("3"))
 			switch {
 			case c.code < 0 && (err != nil || offset != 0):
@@ -217,7 +215,8 @@ func TestSendSaysNoMoreThanItKnows(t *testing.T) {
 			if got := len(c.with.logs["key-7"]); got != c.appended {
 				t.Errorf("%s: %d appended, want %d", c.name, got, c.appended)
 			}
-			// Its sequence may have been used or not: the producer is of no use.
+			// After an unknown outcome the producer's sequence is unknown, so it is
+			// discarded.
 			if lost := c.code == protocol.Crash; c.with.ids > 0 && lost != (len(s.producers.idle) == 0) {
 				t.Errorf("%s: %d producers are left", c.name, len(s.producers.idle))
 			}
@@ -225,13 +224,13 @@ func TestSendSaysNoMoreThanItKnows(t *testing.T) {
 	}
 }
 
-func TestProducerGoesOnWhereItWas(t *testing.T) {
-	within(t, func(ctx context.Context) {
-		node := newScript("key-7", "key-8")
-		node.refuse = []error{nil, kerr.MessageTooLarge}
-		s := newService(node, lone, acksAll)
+func TestProducerKeepsItsSequences(t *testing.T) {
+	withRequestTimeout(t, func(ctx context.Context) {
+		node := newFakeBrokers("key-7", "key-8")
+		node.replyError = []error{nil, kerr.MessageTooLarge}
+		s := newService(node, singleNodeCluster, acksAll)
 		for _, key := range []string{"7", "7", "8", "7"} {
-			s.send(ctx, key, json.RawMessage("3")) // the second is refused
+			s.send(ctx, key, json.RawMessage("3")) // the second is rejected
 		}
 		for topic, want := range map[string][]record.Sequence{"key-7": {0, 1}, "key-8": {0}} {
 			var got []record.Sequence
@@ -248,11 +247,11 @@ func TestProducerGoesOnWhereItWas(t *testing.T) {
 	})
 }
 
-func TestPollReadsOnToTheEnd(t *testing.T) {
-	within(t, func(ctx context.Context) {
-		node := newScript()
+func TestPollReadsToTheEnd(t *testing.T) {
+	withRequestTimeout(t, func(ctx context.Context) {
+		node := newFakeBrokers()
 		node.batches = 2
-		s := newService(node, lone, acksAll)
+		s := newService(node, singleNodeCluster, acksAll)
 		for i := range 7 {
 			if _, err := s.send(ctx, "7", json.RawMessage(fmt.Sprint(10+i))); err != nil {
 				t.Fatal(err)
@@ -279,20 +278,19 @@ func TestPollReadsOnToTheEnd(t *testing.T) {
 	})
 }
 
-// A poll is whole or it is none: to leave a key out would say that there is
-// nothing.
-func TestPollIsWhole(t *testing.T) {
-	within(t, func(ctx context.Context) {
-		node := newScript("key-7")
-		node.leader, node.down = 1, []metadata.NodeID{1}
-		msgs, err := newService(node, lone, acksAll).poll(ctx, map[string]int64{"7": 0})
+// A poll must fail as a whole: omitting a key would claim that it has no messages.
+func TestPollFailsIfAKeyIsUnavailable(t *testing.T) {
+	withRequestTimeout(t, func(ctx context.Context) {
+		node := newFakeBrokers("key-7")
+		node.leader, node.unreachable = 1, []metadata.NodeID{1}
+		msgs, err := newService(node, singleNodeCluster, acksAll).poll(ctx, map[string]int64{"7": 0})
 		if err == nil || codeOf(err) != protocol.TemporarilyUnavailable {
 			t.Errorf("messages %v and error %v, want code %d", msgs, err, protocol.TemporarilyUnavailable)
 		}
 	})
 }
 
-func TestKeysHaveTopicsOfTheirOwn(t *testing.T) {
+func TestKeysMapToDistinctTopics(t *testing.T) {
 	seen := map[string]string{}
 	for _, key := range []string{"7", "07", "a", "A", "a/b", "612f62", "hex-612f62", "", "-", "é", strings.Repeat("x", 300), strings.Repeat("x", 301), strings.Repeat("é", 100)} {
 		topic := topicOf(key)
@@ -306,7 +304,7 @@ func TestKeysHaveTopicsOfTheirOwn(t *testing.T) {
 func TestMessageReadAfterAPauseMayBeOld(t *testing.T) {
 	start := time.Unix(1000, 0)
 	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }
-	var p pauses
+	var p pauseDetector
 	if got := p.arrival(at(0)); got != at(0) {
 		t.Errorf("before the first tick: %v, want now", got)
 	}
@@ -332,7 +330,7 @@ func TestMessageReadAfterAPauseMayBeOld(t *testing.T) {
 	}
 }
 
-func TestArgumentsSayWhereAndHow(t *testing.T) {
+func TestParseConfig(t *testing.T) {
 	for _, c := range []struct {
 		args []string
 		env  string

@@ -17,20 +17,20 @@ import (
 )
 
 var (
-	// errNotSent says that nobody was asked.
+	// errNotSent means that the request certainly did not reach a broker.
 	errNotSent = errors.New("not sent")
-	// errNoAnswer says that a request was sent and its answer did not come in
-	// time: whatever it asked for may have happened, or may yet.
-	errNoAnswer = errors.New("no response from the node")
+	// errNoResponse means that a request was sent but no valid response arrived in time. It
+	// may have taken effect, or may still do so.
+	errNoResponse = errors.New("no response from the node")
 )
 
-// link is a client's connection to the node of this process. Requests and
-// responses cross it in Kafka's wire form, so that a Maelstrom run exercises the
-// codec that clients meet. It is the host's Network if the node is alone.
+// localClient is a Kafka client connection to the broker in this process. Requests and
+// responses are encoded and decoded, so that a Maelstrom run exercises the codec that real
+// clients use. On a single node it is the host's Network.
 //
-// Many goroutines use it at once; answers come back in any order.
-type link struct {
-	name string // of the node
+// It is safe for concurrent use, and responses may arrive in any order.
+type localClient struct {
+	name string // the node's Maelstrom name
 	post func(...broker.Event)
 
 	mu      sync.Mutex
@@ -38,44 +38,46 @@ type link struct {
 	waiting map[uint64]chan wire.Response
 }
 
-func newLink(name string) *link { return &link{name: name, waiting: map[uint64]chan wire.Response{}} }
+func newLocalClient(name string) *localClient {
+	return &localClient{name: name, waiting: map[uint64]chan wire.Response{}}
+}
 
-// open says where requests go. It comes before any.
-func (l *link) open(post func(...broker.Event)) { l.post = post }
+// open sets the function that posts requests to the broker. It must be called before
+// request.
+func (l *localClient) open(post func(...broker.Event)) { l.post = post }
 
-// Limits of the link, in bytes.
+// Sizes in bytes.
 const (
 	maxDecompressed = 16 << 20
 	framePrefix     = 4
-	responseHeader  = framePrefix + 4 // and the correlation id
+	responseHeader  = framePrefix + 4 // length prefix and correlation id
 )
 
-// Reply implements broker.Network. It runs on the node's loop.
-func (l *link) Reply(c wire.Caller, resp wire.Response) {
+// Reply implements broker.Network. It runs on the event loop.
+func (l *localClient) Reply(c wire.Caller, resp wire.Response) {
 	l.mu.Lock()
 	waiting := l.waiting[c.Seq]
 	delete(l.waiting, c.Seq)
 	l.mu.Unlock()
 	if waiting != nil {
-		waiting <- resp // has room for the one answer
+		waiting <- resp // buffered, so it does not block
 	}
 }
 
-// Flush implements host.Network; answers are not held back.
-func (l *link) Flush() {}
+// Flush implements host.Network; responses are not batched.
+func (l *localClient) Flush() {}
 
-// request asks the node, which is the only one there is to ask, and waits for its
-// answer. An error that matches errNoAnswer says nothing of what became of the
-// request.
-func (l *link) request(ctx context.Context, _ metadata.NodeID, req kmsg.Request) (kmsg.Response, error) {
+// request implements requester. It ignores the node id and always calls the local broker.
+// After errNoResponse the outcome is unknown.
+func (l *localClient) request(ctx context.Context, _ metadata.NodeID, req kmsg.Request) (kmsg.Response, error) {
 	if err := setVersion(req); err != nil {
 		return nil, err
 	}
 	l.mu.Lock()
 	seq := l.next
 	l.next++
-	answered := make(chan wire.Response, 1)
-	l.waiting[seq] = answered
+	responses := make(chan wire.Response, 1)
+	l.waiting[seq] = responses
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
@@ -83,76 +85,76 @@ func (l *link) request(ctx context.Context, _ metadata.NodeID, req kmsg.Request)
 		l.mu.Unlock()
 	}()
 
-	decoded, refusal, err := wire.Decode(requestFrame(int32(seq), req)[framePrefix:], maxDecompressed)
+	decoded, rejection, err := wire.Decode(requestFrame(int32(seq), req)[framePrefix:], maxDecompressed)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("decode request %d: %w", req.Key(), err)
-	case refusal != nil:
-		return decodeResponse(req, int32(seq), *refusal)
+	case rejection != nil:
+		return decodeResponse(req, int32(seq), *rejection)
 	}
 	decoded.SetContext(wire.RequestContext{Listener: "PLAINTEXT", ClientHost: l.name})
 	l.post(broker.Request{Caller: wire.Caller{Conn: localConn, Seq: seq}, Request: decoded, Host: l.name, Port: clientPort})
 	select {
-	case resp := <-answered:
+	case resp := <-responses:
 		return decodeResponse(req, int32(seq), resp)
 	case <-ctx.Done():
-		return nil, errNoAnswer
+		return nil, errNoResponse
 	}
 }
 
-// setVersion makes a request one of the version that this client speaks.
+// setVersion selects the highest version that both the broker and this client support.
 func setVersion(req kmsg.Request) error {
 	served, ok := wire.Served(req.Key())
 	if !ok {
 		return fmt.Errorf("%w: request %d is not served", errNotSent, req.Key())
 	}
-	req.SetVersion(min(served.Max, req.MaxVersion(), lastWithNames(req)))
+	req.SetVersion(min(served.Max, req.MaxVersion(), lastVersionWithTopicNames(req)))
 	return nil
 }
 
-// requestFrame is a request as it goes over a connection.
+// requestFrame encodes a request with its length prefix and header.
 func requestFrame(correlation int32, req kmsg.Request) []byte {
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("maelstrom")).AppendRequest(nil, req, correlation)
 }
 
-// decodeResponse takes a response through its wire form.
+// decodeResponse encodes the broker's response and decodes it as a client would.
 func decodeResponse(req kmsg.Request, correlation int32, resp wire.Response) (kmsg.Response, error) {
 	if resp.Body == nil {
-		return nil, fmt.Errorf("%w: the connection was closed", errNoAnswer)
+		return nil, fmt.Errorf("%w: the connection was closed", errNoResponse)
 	}
 	var f wire.Frame
 	if err := f.Append(correlation, resp.Body); err != nil {
-		return nil, fmt.Errorf("%w: %w", errNoAnswer, err)
+		return nil, fmt.Errorf("%w: %w", errNoResponse, err)
 	}
 	frame, err := transport.Flatten(&f)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errNoAnswer, err)
+		return nil, fmt.Errorf("%w: %w", errNoResponse, err)
 	}
-	return decodeAnswer(req, correlation, frame)
+	return decodeResponseFrame(req, correlation, frame)
 }
 
-// decodeAnswer reads a response as it comes over a connection.
-func decodeAnswer(req kmsg.Request, correlation int32, frame []byte) (kmsg.Response, error) {
+// decodeResponseFrame decodes a response with its length prefix and header.
+func decodeResponseFrame(req kmsg.Request, correlation int32, frame []byte) (kmsg.Response, error) {
 	if len(frame) < responseHeader {
-		return nil, fmt.Errorf("%w: a response of %d bytes", errNoAnswer, len(frame))
+		return nil, fmt.Errorf("%w: a response of %d bytes", errNoResponse, len(frame))
 	}
 	if got := int32(binary.BigEndian.Uint32(frame[framePrefix:])); got != correlation {
-		return nil, fmt.Errorf("%w: correlation id %d, want %d", errNoAnswer, got, correlation)
+		return nil, fmt.Errorf("%w: correlation id %d, want %d", errNoResponse, got, correlation)
 	}
 	decoded := req.ResponseKind()
 	body := frame[responseHeader:]
 	if decoded.IsFlexible() && decoded.Key() != kmsg.ApiVersions.Int16() {
-		body = body[1:] // no tags
+		body = body[1:] // the header's empty tagged fields
 	}
 	if err := decoded.ReadFrom(body); err != nil {
-		return nil, fmt.Errorf("%w: response %d: %w", errNoAnswer, req.Key(), err)
+		return nil, fmt.Errorf("%w: response %d: %w", errNoResponse, req.Key(), err)
 	}
 	return decoded, nil
 }
 
-// lastWithNames is the last version of a request that calls topics by their
-// names: later ones have ids (KIP-516, KIP-848), which this client does not learn.
-func lastWithNames(req kmsg.Request) int16 {
+// lastVersionWithTopicNames returns the last version of a request that identifies topics by
+// name. Later ones use ids (KIP-516, KIP-848), which this client does not track.
+func lastVersionWithTopicNames(req kmsg.Request) int16 {
 	switch req.(type) {
 	case *kmsg.ProduceRequest, *kmsg.FetchRequest:
 		return 12

@@ -2,9 +2,8 @@ package maelstrom
 
 import "github.com/pawlbroker/pawl/storage/vfs"
 
-// unsynced is a file system that does not make anything survive a power cut.
-// What Maelstrom does to a process, kill -9 included, leaves the page cache, so
-// that nothing is lost by it.
+// unsynced is a file system whose syncs do nothing. Maelstrom's faults, including kill -9,
+// leave the page cache intact, so they lose no data.
 type unsynced struct{ vfs.FS }
 
 type unsyncedFile struct{ vfs.File }

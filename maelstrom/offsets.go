@@ -13,40 +13,39 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// progress is how far the clients of this node have come. A consumer group keeps
-// it, of which the node is the only member. Others have groups of their own, and
-// what counts is the greatest offset in any of them.
+// committer commits the offsets of this node's clients. Each node is the only member of its
+// own consumer group, and a key's committed offset is the greatest in any group.
 //
-// In a group what was committed last counts. So that this is never an old commit
-// that comes late, a node that does not know what became of one joins again: who
-// it was before is fenced then (KIP-345).
+// Within a group the last commit wins, so a delayed commit could lower an offset. To
+// prevent that, the node rejoins after a failed commit, which fences its previous member id
+// (KIP-345).
 //
-// Offsets are Kafka's, by topic: of the record that comes next.
-type progress struct {
-	turn chan struct{} // holds one token: whoever has put it in may use seat
-	seat *seat         // nil before the node has joined
+// Offsets are keyed by topic and follow Kafka's convention: the next record to read.
+type committer struct {
+	lock       chan struct{} // a semaphore of size one that guards membership
+	membership *membership   // nil if the node must join
 }
 
-// seat is what a member of a group has to know.
-type seat struct {
+// membership is this node's state as a member of its group.
+type membership struct {
 	coordinator metadata.NodeID
 	member      string
 	generation  int32
-	committed   map[string]int64 // all that is, since nobody else commits
+	committed   map[string]int64 // always current, since the group has no other member
 }
 
-// groupOf is the group of a node's clients.
+// groupOf returns the name of a node's consumer group.
 func groupOf(node string) string { return "clients-of-" + node }
 
-// raise takes note of offsets up to which somebody has come.
-func raise(known, offsets map[string]int64) {
+// mergeMax raises each offset in known to at least that in offsets.
+func mergeMax(known, offsets map[string]int64) {
 	for topic, offset := range offsets {
 		known[topic] = max(known[topic], offset)
 	}
 }
 
-// commit makes durable that a client has processed messages up to some offsets. It
-// is never sure that a commit was refused.
+// commit durably records the last processed offset of each key. An error matches
+// errUnknown, since a failed attempt may still take effect.
 func (s *service) commit(ctx context.Context, offsets map[string]int64) error {
 	next := map[string]int64{}
 	for key, offset := range offsets {
@@ -57,17 +56,17 @@ func (s *service) commit(ctx context.Context, offsets map[string]int64) error {
 		if err == nil {
 			return nil
 		}
-		if !wait(ctx) {
+		if !backOff(ctx) {
 			return fmt.Errorf("%w: commit: %v", errUnknown, err)
 		}
 	}
 }
 
 func (s *service) commitOnce(ctx context.Context, offsets map[string]int64) error {
-	p := &s.progress
+	p := &s.committer
 	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
+	case p.lock <- struct{}{}:
+		defer func() { <-p.lock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -78,33 +77,33 @@ func (s *service) commitOnce(ctx context.Context, offsets map[string]int64) erro
 		ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(2*s.slack))
 		defer cancel()
 	}
-	if p.seat == nil {
-		seat, err := s.join(ctx)
+	if p.membership == nil {
+		joined, err := s.join(ctx)
 		if err != nil {
 			return err
 		}
-		p.seat = seat
+		p.membership = joined
 	}
-	news := maps.Clone(offsets)
-	maps.DeleteFunc(news, func(topic string, offset int64) bool { return offset <= p.seat.committed[topic] })
-	if len(news) == 0 {
+	higher := maps.Clone(offsets)
+	maps.DeleteFunc(higher, func(topic string, offset int64) bool { return offset <= p.membership.committed[topic] })
+	if len(higher) == 0 {
 		return nil
 	}
-	if err := s.commitAs(ctx, p.seat, news); err != nil {
-		p.seat = nil
+	if err := s.commitAs(ctx, p.membership, higher); err != nil {
+		p.membership = nil
 		return err
 	}
-	raise(p.seat.committed, news)
+	mergeMax(p.membership.committed, higher)
 	return nil
 }
 
-func (s *service) commitAs(ctx context.Context, as *seat, offsets map[string]int64) error {
+func (s *service) commitAs(ctx context.Context, m *membership, offsets map[string]int64) error {
 	topics := slices.Sorted(maps.Keys(offsets))
-	if _, err := s.leaders(ctx, topics); err != nil { // nothing is committed of what is not there
+	if _, err := s.leaders(ctx, topics); err != nil { // creates missing topics, which cannot have offsets
 		return err
 	}
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.InstanceID, req.MemberID, req.Generation = s.group, &s.group, as.member, as.generation
+	req.Group, req.InstanceID, req.MemberID, req.Generation = s.group, &s.group, m.member, m.generation
 	for _, topic := range topics {
 		p := kmsg.NewOffsetCommitRequestTopicPartition()
 		p.Offset = offsets[topic]
@@ -112,7 +111,7 @@ func (s *service) commitAs(ctx context.Context, as *seat, offsets map[string]int
 		t.Topic, t.Partitions = topic, []kmsg.OffsetCommitRequestTopicPartition{p}
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := try[*kmsg.OffsetCommitResponse](ctx, s, as.coordinator, req)
+	resp, err := try[*kmsg.OffsetCommitResponse](ctx, s, m.coordinator, req)
 	if err != nil {
 		return err
 	}
@@ -126,45 +125,45 @@ func (s *service) commitAs(ctx context.Context, as *seat, offsets map[string]int
 	return nil
 }
 
-// join makes this process the one member of the node's group, in place of any that
-// was it before.
-func (s *service) join(ctx context.Context) (*seat, error) {
+// join makes this process the only member of the node's group, fencing any earlier one, and
+// loads the group's offsets.
+func (s *service) join(ctx context.Context) (*membership, error) {
 	coordinators, err := s.coordinators(ctx, []string{s.group})
 	if err != nil {
 		return nil, err
 	}
-	as := &seat{coordinator: coordinators[s.group]}
+	m := &membership{coordinator: coordinators[s.group]}
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Group, req.InstanceID, req.ProtocolType = s.group, &s.group, "maelstrom"
-	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = int32((30 * time.Minute).Milliseconds()), int32(s.tryTime.Milliseconds())
+	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = int32((30 * time.Minute).Milliseconds()), int32(s.attemptTimeout.Milliseconds())
 	protocol := kmsg.NewJoinGroupRequestProtocol()
 	protocol.Name = "alone"
 	req.Protocols = append(req.Protocols, protocol)
-	joined, err := try[*kmsg.JoinGroupResponse](ctx, s, as.coordinator, req)
+	joined, err := try[*kmsg.JoinGroupResponse](ctx, s, m.coordinator, req)
 	if err == nil {
 		err = kerr.ErrorForCode(joined.ErrorCode)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("join: %w", err)
 	}
-	as.member, as.generation = joined.MemberID, joined.Generation
+	m.member, m.generation = joined.MemberID, joined.Generation
 
 	sync := kmsg.NewPtrSyncGroupRequest()
-	sync.Group, sync.InstanceID, sync.MemberID, sync.Generation = s.group, &s.group, as.member, as.generation
+	sync.Group, sync.InstanceID, sync.MemberID, sync.Generation = s.group, &s.group, m.member, m.generation
 	sync.ProtocolType, sync.Protocol = &req.ProtocolType, &protocol.Name
-	synced, err := try[*kmsg.SyncGroupResponse](ctx, s, as.coordinator, sync)
+	synced, err := try[*kmsg.SyncGroupResponse](ctx, s, m.coordinator, sync)
 	if err == nil {
 		err = kerr.ErrorForCode(synced.ErrorCode)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("sync: %w", err)
 	}
-	as.committed, err = s.committed(ctx, as.coordinator, []string{s.group}, nil)
-	return as, err
+	m.committed, err = s.committed(ctx, m.coordinator, []string{s.group}, nil)
+	return m, err
 }
 
-// list returns the committed offsets of those keys that have one: all that was
-// acknowledged before, on any node. An error matches errUnavailable.
+// list returns the committed offsets of the keys that have one. It reflects every commit
+// that any node acknowledged before the call. An error matches errUnavailable.
 func (s *service) list(ctx context.Context, keys []string) (map[string]int64, error) {
 	topics := make([]string, len(keys))
 	for i, key := range keys {
@@ -181,7 +180,7 @@ func (s *service) list(ctx context.Context, keys []string) (map[string]int64, er
 			}
 			return offsets, nil
 		}
-		if !wait(ctx) {
+		if !backOff(ctx) {
 			return nil, fmt.Errorf("%w: list: %v", errUnavailable, err)
 		}
 	}
@@ -192,23 +191,23 @@ func (s *service) listOnce(ctx context.Context, topics []string) (map[string]int
 	if err != nil {
 		return nil, err
 	}
-	of := map[metadata.NodeID][]string{}
+	groupsByCoordinator := map[metadata.NodeID][]string{}
 	for _, group := range s.groups {
-		of[coordinators[group]] = append(of[coordinators[group]], group)
+		groupsByCoordinator[coordinators[group]] = append(groupsByCoordinator[coordinators[group]], group)
 	}
 	found := map[string]int64{}
-	for _, node := range slices.Sorted(maps.Keys(of)) {
-		offsets, err := s.committed(ctx, node, of[node], topics)
+	for _, node := range slices.Sorted(maps.Keys(groupsByCoordinator)) {
+		offsets, err := s.committed(ctx, node, groupsByCoordinator[node], topics)
 		if err != nil {
 			return nil, err
 		}
-		raise(found, offsets)
+		mergeMax(found, offsets)
 	}
 	return found, nil
 }
 
-// committed asks a coordinator for the greatest offsets that any of its groups has
-// committed of topics, or of all topics if they are nil.
+// committed returns the greatest offset of each topic among groups that share a
+// coordinator. Nil topics means all.
 func (s *service) committed(ctx context.Context, coordinator metadata.NodeID, groups, topics []string) (map[string]int64, error) {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	for _, group := range groups {
@@ -236,7 +235,7 @@ func (s *service) committed(ctx context.Context, coordinator metadata.NodeID, gr
 					return nil, fmt.Errorf("offset of %s: %w", t.Topic, err)
 				}
 				if p.Offset >= 0 {
-					raise(found, map[string]int64{t.Topic: p.Offset})
+					mergeMax(found, map[string]int64{t.Topic: p.Offset})
 				}
 			}
 		}
@@ -244,7 +243,7 @@ func (s *service) committed(ctx context.Context, coordinator metadata.NodeID, gr
 	return found, nil
 }
 
-// coordinators are who coordinates each of some groups, as this node knows it.
+// coordinators returns each group's coordinator, according to the local broker.
 func (s *service) coordinators(ctx context.Context, groups []string) (map[string]metadata.NodeID, error) {
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.CoordinatorKeys = groups

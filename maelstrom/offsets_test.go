@@ -12,15 +12,15 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// post is the way to a broker, on which commits get lost or are late.
-type post struct {
+// lossyRequester loses or delays offset commits.
+type lossyRequester struct {
 	requester
-	lose int // answers to so many of the next commits
-	hold int // so many of the next commits, until deliver
+	lose int // number of upcoming commits whose responses are lost
+	hold int // number of upcoming commits held back until deliver
 	held []*kmsg.OffsetCommitRequest
 }
 
-func (p *post) request(ctx context.Context, to metadata.NodeID, req kmsg.Request) (kmsg.Response, error) {
+func (p *lossyRequester) request(ctx context.Context, to metadata.NodeID, req kmsg.Request) (kmsg.Response, error) {
 	commit, ok := req.(*kmsg.OffsetCommitRequest)
 	switch {
 	case ok && p.hold > 0:
@@ -33,10 +33,10 @@ func (p *post) request(ctx context.Context, to metadata.NodeID, req kmsg.Request
 		return p.requester.request(ctx, to, req)
 	}
 	<-ctx.Done()
-	return nil, errNoAnswer
+	return nil, errNoResponse
 }
 
-func (p *post) deliver(t *testing.T, ctx context.Context) {
+func (p *lossyRequester) deliver(t *testing.T, ctx context.Context) {
 	for _, commit := range p.held {
 		if _, err := p.requester.request(ctx, 0, commit); err != nil {
 			t.Error(err)
@@ -44,19 +44,19 @@ func (p *post) deliver(t *testing.T, ctx context.Context) {
 	}
 }
 
-// withBroker runs a test in virtual time, with a real broker. All nodes whose
-// services it makes ask that one.
-func withBroker(t *testing.T, do func(ctx context.Context, p *post, serve func(node string) *service)) {
+// withBroker runs a test in virtual time with one real broker, which the services of all
+// nodes share.
+func withBroker(t *testing.T, do func(ctx context.Context, p *lossyRequester, serve func(node string) *service)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		broker, err := start(Config{Dir: dir}, lone, nil, slog.New(slog.DiscardHandler))
+		broker, err := start(Config{Dir: dir}, singleNodeCluster, nil, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer broker.close()
-		ctx, cancel := context.WithTimeout(t.Context(), workTime)
+		ctx, cancel := context.WithTimeout(t.Context(), requestTimeout)
 		defer cancel()
-		p := &post{requester: broker.nodes}
+		p := &lossyRequester{requester: broker.nodes}
 		do(ctx, p, func(node string) *service {
 			c, err := newCluster(node, []string{"n0", "n1"})
 			if err != nil {
@@ -83,10 +83,9 @@ func expectCommitted(t *testing.T, ctx context.Context, s *service, want map[str
 	}
 }
 
-// The greatest counts, whichever node it was committed on, and whatever process it
-// was there.
-func TestCommittedOffsetsAreTheGreatestAndSurvive(t *testing.T) {
-	withBroker(t, func(ctx context.Context, _ *post, serve func(string) *service) {
+// The greatest offset wins, whichever node or process committed it.
+func TestGreatestCommittedOffsetSurvivesRestart(t *testing.T) {
+	withBroker(t, func(ctx context.Context, _ *lossyRequester, serve func(string) *service) {
 		here, there := serve("n0"), serve("n1")
 		commitAll(t, ctx, here, map[string]int64{"7": 4, "9": 0}, map[string]int64{"7": 2}, nil, map[string]int64{"7": 6})
 		commitAll(t, ctx, there, map[string]int64{"7": 5, "9": 3})
@@ -98,8 +97,8 @@ func TestCommittedOffsetsAreTheGreatestAndSurvive(t *testing.T) {
 	})
 }
 
-func TestCommitIsRepeated(t *testing.T) {
-	withBroker(t, func(ctx context.Context, p *post, serve func(string) *service) {
+func TestCommitIsRetried(t *testing.T) {
+	withBroker(t, func(ctx context.Context, p *lossyRequester, serve func(string) *service) {
 		p.lose = 1
 		s := serve("n0")
 		commitAll(t, ctx, s, map[string]int64{"7": 4})
@@ -107,9 +106,9 @@ func TestCommitIsRepeated(t *testing.T) {
 	})
 }
 
-// In Kafka what is committed last counts.
-func TestLateCommitTakesNothingBack(t *testing.T) {
-	withBroker(t, func(ctx context.Context, p *post, serve func(string) *service) {
+// In Kafka the last commit wins, so the delayed one must be fenced.
+func TestDelayedCommitDoesNotLowerOffset(t *testing.T) {
+	withBroker(t, func(ctx context.Context, p *lossyRequester, serve func(string) *service) {
 		p.hold = 1
 		s := serve("n0")
 		commitAll(t, ctx, s, map[string]int64{"7": 4}, map[string]int64{"7": 6})
@@ -121,7 +120,7 @@ func TestLateCommitTakesNothingBack(t *testing.T) {
 // A definite error would make the workload's client believe that its poll had
 // not happened either.
 func TestCommitNeverFailsDefinitely(t *testing.T) {
-	withBroker(t, func(ctx context.Context, p *post, serve func(string) *service) {
+	withBroker(t, func(ctx context.Context, p *lossyRequester, serve func(string) *service) {
 		p.hold = 1000
 		err := serve("n0").commit(ctx, map[string]int64{"7": 4})
 		if err == nil || codeOf(err).Definite() {

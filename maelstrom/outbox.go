@@ -11,28 +11,28 @@ import (
 	jepsen "github.com/jepsen-io/maelstrom/demo/go"
 )
 
-// outbox is what the node has to say. It has no bound, so that nobody who puts
-// something in waits for a reader that is slow, or stopped.
+// outbox queues the node's output lines. It is unbounded, so that senders never block on a
+// slow or suspended reader.
 type outbox struct {
-	mu     sync.Mutex
-	some   sync.Cond
-	lines  []outLine
-	closed bool
-	begun  []byte        // a line of the library's
-	ended  chan struct{} // closed once nothing is written any more
+	mu      sync.Mutex
+	changed sync.Cond
+	lines   []outLine
+	closed  bool
+	partial []byte        // the incomplete line that the library is writing
+	ended   chan struct{} // closed when the writer goroutine exits
 }
 
-// outLine is one message. One that is not written by its time is dropped.
+// outLine is one message. It is dropped unless it is written by its deadline.
 type outLine struct {
-	text  []byte
-	until time.Time // zero for never too late
+	text     []byte
+	deadline time.Time // zero for none
 }
 
-// newOutbox returns an outbox that writes to out. failed is called, once, with an
-// error of out; nothing is written from then on.
+// newOutbox returns an outbox that writes to out. After the first write error it calls
+// failed and writes nothing more.
 func newOutbox(out io.Writer, failed func(error)) *outbox {
 	o := &outbox{ended: make(chan struct{})}
-	o.some.L = &o.mu
+	o.changed.L = &o.mu
 	go func() {
 		defer close(o.ended)
 		if err := o.write(out); err != nil {
@@ -43,10 +43,10 @@ func newOutbox(out io.Writer, failed func(error)) *outbox {
 }
 
 // put adds a message. It does nothing once the outbox is closed.
-func (o *outbox) put(m jepsen.Message, until time.Time) error {
+func (o *outbox) put(m jepsen.Message, deadline time.Time) error {
 	text, err := json.Marshal(m)
 	if err == nil {
-		o.add(outLine{append(text, '\n'), until})
+		o.add(outLine{append(text, '\n'), deadline})
 	}
 	return err
 }
@@ -56,26 +56,26 @@ func (o *outbox) add(l outLine) {
 	defer o.mu.Unlock()
 	if !o.closed {
 		o.lines = append(o.lines, l)
-		o.some.Signal()
+		o.changed.Signal()
 	}
 }
 
-// Write is for the library, which writes a line in two pieces, the second of
-// which ends it, and one line at a time. It is never too late for one.
+// Write implements io.Writer for Maelstrom's library, which writes one line at a time, in
+// two calls of which the second ends it. These lines have no deadline.
 func (o *outbox) Write(p []byte) (int, error) {
-	o.begun = append(o.begun, p...)
+	o.partial = append(o.partial, p...)
 	if bytes.HasSuffix(p, []byte("\n")) {
-		o.add(outLine{text: o.begun})
-		o.begun = nil
+		o.add(outLine{text: o.partial})
+		o.partial = nil
 	}
 	return len(p), nil
 }
 
-// close writes what is left and returns when that is done.
+// close writes the queued lines and waits until that is done.
 func (o *outbox) close() {
 	o.mu.Lock()
 	o.closed = true
-	o.some.Signal()
+	o.changed.Signal()
 	o.mu.Unlock()
 	<-o.ended
 }
@@ -87,7 +87,7 @@ func (o *outbox) write(out io.Writer) error {
 			return nil
 		}
 		for _, l := range lines {
-			if !l.until.IsZero() && time.Now().After(l.until) {
+			if !l.deadline.IsZero() && time.Now().After(l.deadline) {
 				continue
 			}
 			if _, err := out.Write(l.text); err != nil {
@@ -105,7 +105,7 @@ func (o *outbox) take() []outLine {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for len(o.lines) == 0 && !o.closed {
-		o.some.Wait()
+		o.changed.Wait()
 	}
 	lines := o.lines
 	o.lines = nil

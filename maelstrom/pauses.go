@@ -5,28 +5,27 @@ import (
 	"time"
 )
 
-// pauses notices that the process was stopped for a while. A message that is
-// read right after that may have waited in the pipe all the time, and whoever
-// sent it may have given up.
-type pauses struct {
+// pauseDetector detects that the process was suspended. A request read just after a pause
+// may have waited in the pipe throughout, so its client may have given up.
+type pauseDetector struct {
 	mu      sync.Mutex
-	ticked  time.Time // when the process was last seen running
-	stopped time.Time // the last time before a pause, and
-	resumed time.Time // the first after it
+	ticked  time.Time // the latest tick
+	stopped time.Time // the last tick before the latest pause
+	resumed time.Time // the first tick after it
 }
 
 const (
-	// tickEvery is how often a running process says that it runs.
-	tickEvery = 50 * time.Millisecond
-	// longPause is how long it must have been silent to have been stopped.
-	longPause = 500 * time.Millisecond
-	// backlogTime is how long after a pause what is read may have waited.
+	// pauseTick is the interval between ticks.
+	pauseTick = 50 * time.Millisecond
+	// minPause is the gap between ticks above which the process counts as suspended.
+	minPause = 500 * time.Millisecond
+	// backlogTime is how long after a pause the input may still date from before its end.
 	backlogTime = time.Second
 )
 
 // run ticks until stop is closed.
-func (p *pauses) run(stop <-chan struct{}) {
-	ticker := time.NewTicker(tickEvery)
+func (p *pauseDetector) run(stop <-chan struct{}) {
+	ticker := time.NewTicker(pauseTick)
 	defer ticker.Stop()
 	for {
 		select {
@@ -38,23 +37,23 @@ func (p *pauses) run(stop <-chan struct{}) {
 	}
 }
 
-// tick says that the process runs.
-func (p *pauses) tick(now time.Time) {
+// tick records that the process is running.
+func (p *pauseDetector) tick(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.ticked.IsZero() && now.Sub(p.ticked) > longPause {
+	if !p.ticked.IsZero() && now.Sub(p.ticked) > minPause {
 		p.stopped, p.resumed = p.ticked, now
 	}
 	p.ticked = now
 }
 
-// arrival is the earliest time at which a message that was just read may have
-// been sent.
-func (p *pauses) arrival(now time.Time) time.Time {
+// arrival returns the earliest time at which a message that was just read may have been
+// sent.
+func (p *pauseDetector) arrival(now time.Time) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case !p.ticked.IsZero() && now.Sub(p.ticked) > longPause:
+	case !p.ticked.IsZero() && now.Sub(p.ticked) > minPause:
 		return p.ticked
 	case !p.resumed.IsZero() && now.Sub(p.resumed) < backlogTime:
 		return p.stopped

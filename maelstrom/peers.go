@@ -18,36 +18,36 @@ import (
 
 // peerLink connects a transport.Link to successive mesh connections.
 type peerLink struct {
-	c     *carrier
-	to    wire.Peer
-	kind  wire.Link
-	state *transport.Link
-	conn  *mesh.Conn // nil while disconnected
+	network *peerNetwork
+	to      wire.Peer
+	kind    wire.Link
+	state   *transport.Link
+	conn    *mesh.Conn // nil while disconnected
 }
 
 // SetPeers implements broker.Peers.
-func (r *carrier) SetPeers(list []wire.Peer) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.links = slices.DeleteFunc(r.links, func(l *peerLink) bool {
-		gone := !slices.Contains(list, l.to)
-		if gone {
+func (n *peerNetwork) SetPeers(list []wire.Peer) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.links = slices.DeleteFunc(n.links, func(l *peerLink) bool {
+		removed := !slices.Contains(list, l.to)
+		if removed {
 			l.Closed(transport.ErrClosed)
 		}
-		return gone
+		return removed
 	})
 	for _, p := range list {
 		for kind := range wire.Link(wire.LinkCount) {
-			if r.find(p.ID, kind) == nil {
-				state := transport.NewLink(transport.DefaultLinkConfig(), r.self, p, kind, rand.New(rand.NewPCG(rand.Uint64(), 0)))
-				r.links = append(r.links, &peerLink{c: r, to: p, kind: kind, state: state})
+			if n.find(p.ID, kind) == nil {
+				state := transport.NewLink(transport.DefaultLinkConfig(), n.self, p, kind, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+				n.links = append(n.links, &peerLink{network: n, to: p, kind: kind, state: state})
 			}
 		}
 	}
 }
 
-func (r *carrier) find(to metadata.NodeID, kind wire.Link) *peerLink {
-	for _, l := range r.links {
+func (n *peerNetwork) find(to metadata.NodeID, kind wire.Link) *peerLink {
+	for _, l := range n.links {
 		if l.to.ID == to && l.kind == kind {
 			return l
 		}
@@ -56,36 +56,36 @@ func (r *carrier) find(to metadata.NodeID, kind wire.Link) *peerLink {
 }
 
 // Call implements broker.Peers.
-func (r *carrier) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if l := r.find(to, wire.LinkOf(req)); l != nil {
-		if failed := l.state.Call(id, req, r.now()); failed != nil {
-			r.post(failed)
+func (n *peerNetwork) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if l := n.find(to, wire.LinkOf(req)); l != nil {
+		if failed := l.state.Call(id, req, n.now()); failed != nil {
+			n.post(failed)
 		}
 		l.write()
 	} else if !wire.OneWay(req) {
-		r.post(broker.PeerReply{From: to, Call: id, Err: wire.ErrNotSent})
+		n.post(broker.PeerReply{From: to, Call: id, Err: wire.ErrNotSent})
 	}
 }
 
 func (l *peerLink) tick(now time.Time) {
-	if dial, err := l.state.Expire(l.c.now()); err != nil {
+	if dial, err := l.state.Expire(l.network.now()); err != nil {
 		l.Closed(err)
 	} else if dial {
-		l.conn = l.c.mesh.Dial(now, l.to.Host, int(l.kind), l)
+		l.conn = l.network.mesh.Dial(now, l.to.Host, int(l.kind), l)
 	}
 }
 
 func (l *peerLink) write() {
-	for _, r := range l.state.Take(nil) {
-		l.conn.Send(r.AppendTo(nil))
+	for _, req := range l.state.Take(nil) {
+		l.conn.Send(req.AppendTo(nil))
 	}
 }
 
 // Opened implements mesh.Handler.
 func (l *peerLink) Opened() {
-	l.state.Connected(l.c.now())
+	l.state.Connected(l.network.now())
 	l.write()
 }
 
@@ -93,28 +93,28 @@ func (l *peerLink) Opened() {
 func (l *peerLink) Received(p []byte) {
 	l.state.Feed(p)
 	for {
-		reply, _, err := l.state.Next(l.c.now())
+		reply, _, err := l.state.Next(l.network.now())
 		if err != nil {
-			l.c.log.Error("invalid response from peer", l.attrs(err)...)
+			l.network.log.Error("invalid response from peer", l.attrs(err)...)
 			l.Closed(err)
 		}
 		if reply == nil {
 			l.write()
 			return
 		}
-		l.c.post(reply)
+		l.network.post(reply)
 	}
 }
 
 // Closed implements mesh.Handler. It also closes the connection from this side.
 func (l *peerLink) Closed(err error) {
-	l.c.log.Debug("disconnected from peer", l.attrs(err)...)
+	l.network.log.Debug("disconnected from peer", l.attrs(err)...)
 	if l.conn != nil {
 		l.conn.Close()
 		l.conn = nil
 	}
-	for _, ev := range l.state.Disconnect(l.c.now(), err, errors.Is(err, mesh.ErrReset)) {
-		l.c.post(ev)
+	for _, ev := range l.state.Disconnect(l.network.now(), err, errors.Is(err, mesh.ErrReset)) {
+		l.network.post(ev)
 	}
 }
 

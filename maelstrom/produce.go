@@ -14,48 +14,48 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// acksAll is Kafka's -1: answered once every in-sync replica has the record.
+// acksAll is Kafka's acks=all: the leader responds once every in-sync replica has the
+// record.
 const acksAll = -1
 
-// producer is an idempotent producer. It sends one batch at a time, again and
-// again until it knows what became of it; brokers store it once.
+// producer is an idempotent producer. It has one batch in flight and retries it until the
+// outcome is known; brokers discard the duplicates.
 type producer struct {
 	id    record.ProducerID
 	epoch record.ProducerEpoch
 	next  map[string]record.Sequence // by topic
 }
 
-// producers are those that have nothing to send.
-type producers struct {
+// producerPool holds the idle producers.
+type producerPool struct {
 	mu   sync.Mutex
 	idle []*producer
 }
 
-// put gives a producer back. One that does not know what became of its last batch
-// must not come back: its next would be out of order if that was not stored.
-func (p *producers) put(one *producer) {
+// put returns a producer to the pool. The outcome of its last batch must be known: if that
+// batch was not stored, the next would have a sequence gap.
+func (p *producerPool) put(idle *producer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.idle = append(p.idle, one)
+	p.idle = append(p.idle, idle)
 }
 
-func (p *producers) take() *producer {
+func (p *producerPool) take() *producer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := len(p.idle)
 	if n == 0 {
 		return nil
 	}
-	one := p.idle[n-1]
+	idle := p.idle[n-1]
 	p.idle = p.idle[:n-1]
-	return one
+	return idle
 }
 
-// producer returns a producer with nothing to send. An error matches
-// errUnavailable.
+// producer returns an idle producer, or a new one. An error matches errUnavailable.
 func (s *service) producer(ctx context.Context) (*producer, error) {
-	if one := s.producers.take(); one != nil {
-		return one, nil
+	if idle := s.producers.take(); idle != nil {
+		return idle, nil
 	}
 	resp, err := try[*kmsg.InitProducerIDResponse](ctx, s, s.self, kmsg.NewPtrInitProducerIDRequest())
 	if err == nil {
@@ -67,16 +67,16 @@ func (s *service) producer(ctx context.Context) (*producer, error) {
 	return &producer{record.ProducerID(resp.ProducerID), record.ProducerEpoch(resp.ProducerEpoch), map[string]record.Sequence{}}, nil
 }
 
-// produce appends one record, and tries until it knows that it is stored, or
-// ctx ends. An error matches errUnavailable or errRefused only if it is sure that
-// nothing was appended.
+// produce appends one record, retrying until it is acknowledged, the error is permanent or
+// ctx ends. An error matches errUnavailable or errRejected only if the record was certainly
+// not appended.
 func (s *service) produce(ctx context.Context, topic string, key, value []byte) (int64, error) {
 	for {
 		p, err := s.producer(ctx)
 		if err == nil {
 			return s.produceAs(ctx, p, topic, key, value)
 		}
-		if !wait(ctx) {
+		if !backOff(ctx) {
 			return 0, err
 		}
 	}
@@ -85,7 +85,7 @@ func (s *service) produce(ctx context.Context, topic string, key, value []byte) 
 func (s *service) produceAs(ctx context.Context, p *producer, topic string, key, value []byte) (int64, error) {
 	batch := record.NewBuilder().Append(record.Timestamp(time.Now().UnixMilli()), key, value).
 		Build(record.Options{Producer: &record.Producer{ID: p.id, Epoch: p.epoch, BaseSequence: p.next[topic]}})
-	var doubt error // what became of an earlier try, if that is not known
+	var indeterminate error // error of an earlier attempt whose outcome is unknown
 	for {
 		offset, err := s.produceOnce(ctx, topic, batch)
 		switch {
@@ -94,24 +94,24 @@ func (s *service) produceAs(ctx context.Context, p *producer, topic string, key,
 			s.producers.put(p)
 			return offset, nil
 		case errors.Is(err, errUnknown):
-			doubt = err
+			indeterminate = err
 		}
-		if errors.Is(err, errUnavailable) || errors.Is(err, errUnknown) && !isFinal(err) {
-			if wait(ctx) {
+		if errors.Is(err, errUnavailable) || errors.Is(err, errUnknown) && !isSequenceError(err) {
+			if backOff(ctx) {
 				continue
 			}
 		}
-		if doubt != nil {
-			return 0, doubt
+		if indeterminate != nil {
+			return 0, indeterminate
 		}
 		s.producers.put(p)
 		return 0, err
 	}
 }
 
-// isFinal reports whether a broker knows the producer's batches, and the one that
-// it was sent does not follow or has been forgotten.
-func isFinal(err error) bool {
+// isSequenceError reports whether the broker rejected a batch because of the producer's id,
+// epoch or sequence. A retry cannot succeed.
+func isSequenceError(err error) bool {
 	for _, final := range []error{kerr.OutOfOrderSequenceNumber, kerr.DuplicateSequenceNumber, kerr.InvalidProducerEpoch, kerr.UnknownProducerID} {
 		if errors.Is(err, final) {
 			return true
@@ -120,7 +120,7 @@ func isFinal(err error) bool {
 	return false
 }
 
-// produceOnce sends a batch to whoever leads.
+// produceOnce sends a batch to the current leader.
 func (s *service) produceOnce(ctx context.Context, topic string, batch record.Batch) (int64, error) {
 	leader, err := s.leader(ctx, topic)
 	if err != nil {
@@ -132,7 +132,7 @@ func (s *service) produceOnce(ctx context.Context, topic string, batch record.Ba
 func (s *service) produceTo(ctx context.Context, leader metadata.NodeID, topic string, batch record.Batch) (int64, error) {
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks = s.acks
-	req.TimeoutMillis = int32(s.tryTime.Milliseconds())
+	req.TimeoutMillis = int32(s.attemptTimeout.Milliseconds())
 	partition := kmsg.NewProduceRequestTopicPartition()
 	partition.Records = batch
 	t := kmsg.NewProduceRequestTopic()
@@ -147,7 +147,7 @@ func (s *service) produceTo(ctx context.Context, leader metadata.NodeID, topic s
 		return 0, fmt.Errorf("%w: unexpected partitions in a produce response", errUnknown)
 	}
 	p := resp.Topics[0].Partitions[0]
-	if err := verdict(p.ErrorCode); err != nil {
+	if err := classify(p.ErrorCode); err != nil {
 		return 0, fmt.Errorf("produce to %s on node %d: %w", topic, leader, err)
 	}
 	return p.BaseOffset, nil

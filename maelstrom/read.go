@@ -15,59 +15,58 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Limits of one fetch, in bytes. What does not fit is fetched next.
+// Limits of one fetch, in bytes. Further fetches read the rest.
 const (
 	fetchBytes          = 32 << 20
 	fetchPartitionBytes = 1 << 20
 )
 
-// reading is how far one topic has been read.
-type reading struct {
-	from    int64 // what the client asked
+// topicRead is the progress of a poll in one topic.
+type topicRead struct {
+	from    int64 // the offset that the client requested
 	next    int64
-	end     int64 // the high watermark when it was first fetched; -1 before that
+	end     int64 // the high watermark of the first response, or -1 before it
 	entries []protocol.Entry
 }
 
-// read returns the records of partition 0 of each topic, from an offset up to a
-// high watermark that is no older than the call. It asks each topic's leader, and
-// again whoever leads then, until all has been read or ctx ends. An error matches
-// errUnavailable or errRefused.
+// read returns the records of partition 0 of each topic, from an offset up to a high
+// watermark that is no older than the call. It fetches from the current leaders until
+// everything is read or ctx ends. An error matches errUnavailable or errRejected.
 func (s *service) read(ctx context.Context, from map[string]int64) (map[string][]protocol.Entry, error) {
-	unread := map[string]*reading{}
+	unread := map[string]*topicRead{}
 	for topic, offset := range from {
-		unread[topic] = &reading{from: offset, next: offset, end: -1}
+		unread[topic] = &topicRead{from: offset, next: offset, end: -1}
 	}
 	found := map[string][]protocol.Entry{}
-	var why error
+	var lastErr error
 	for len(unread) > 0 {
 		progress, err := s.readSome(ctx, unread, found)
-		if why == nil || ctx.Err() == nil { // that the time is over is the lesser news
-			why = err
+		if lastErr == nil || ctx.Err() == nil { // an earlier error says more than the timeout
+			lastErr = err
 		}
-		if !progress && !wait(ctx) {
-			return nil, why
+		if !progress && !backOff(ctx) {
+			return nil, lastErr
 		}
 	}
 	return found, nil
 }
 
-// readSome fetches once what is unread from each leader, and moves to found what
-// has been read to its end. Unless it made progress it returns why.
-func (s *service) readSome(ctx context.Context, unread map[string]*reading, found map[string][]protocol.Entry) (progress bool, err error) {
+// readSome sends one fetch to each leader of an unread topic, and moves the completed
+// topics to found. If it made no progress, err is the reason.
+func (s *service) readSome(ctx context.Context, unread map[string]*topicRead, found map[string][]protocol.Entry) (progress bool, err error) {
 	leaders, err := s.leaders(ctx, slices.Sorted(maps.Keys(unread)))
 	if err != nil {
 		return false, err
 	}
-	led := map[metadata.NodeID][]string{}
+	topicsByLeader := map[metadata.NodeID][]string{}
 	for topic, leader := range leaders {
-		led[leader] = append(led[leader], topic)
+		topicsByLeader[leader] = append(topicsByLeader[leader], topic)
 	}
 	err = fmt.Errorf("%w: %d topics have no leader", errUnavailable, len(unread)-len(leaders))
 	var fetches sync.WaitGroup
-	var mu sync.Mutex // over progress and err; the topics of each fetch are its own
+	var mu sync.Mutex // guards progress, ended and err; the fetches share no topics
 	var ended []string
-	for leader, topics := range led {
+	for leader, topics := range topicsByLeader {
 		slices.Sort(topics)
 		fetches.Go(func() {
 			advanced, done, failed := s.fetch(ctx, leader, topics, unread)
@@ -88,10 +87,10 @@ func (s *service) readSome(ctx context.Context, unread map[string]*reading, foun
 	return progress || len(ended) > 0, err
 }
 
-// fetch fetches topics once from who leads them. It returns whether any was read
-// further and which have been read to their end. An error, of the last that had
-// one, matches errUnavailable.
-func (s *service) fetch(ctx context.Context, leader metadata.NodeID, topics []string, unread map[string]*reading) (advanced bool, done []string, err error) {
+// fetch sends one Fetch for topics to their leader. It returns whether any topic advanced,
+// and those that are complete. err is that of the last topic that failed, and matches
+// errUnavailable.
+func (s *service) fetch(ctx context.Context, leader metadata.NodeID, topics []string, unread map[string]*topicRead) (advanced bool, done []string, err error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 0, 0, fetchBytes
 	req.SessionEpoch = -1 // no session
@@ -113,7 +112,7 @@ func (s *service) fetch(ctx context.Context, leader metadata.NodeID, topics []st
 		if !slices.Contains(topics, t.Topic) || len(t.Partitions) != 1 {
 			return false, nil, fmt.Errorf("%w: unexpected fetch response for topic %q", errUnavailable, t.Topic)
 		}
-		more, end, failed := unread[t.Topic].take(t.Partitions[0])
+		more, end, failed := unread[t.Topic].addResponse(t.Partitions[0])
 		advanced = advanced || more
 		if end {
 			done = append(done, t.Topic)
@@ -125,9 +124,9 @@ func (s *service) fetch(ctx context.Context, leader metadata.NodeID, topics []st
 	return advanced, done, err
 }
 
-// take adds what a fetch brought. done says that the topic has been read to
-// its end. An error matches errUnavailable.
-func (r *reading) take(p kmsg.FetchResponseTopicPartition) (advanced, done bool, err error) {
+// addResponse adds the records of a fetch response. done means that the topic has been read
+// to its end. An error matches errUnavailable.
+func (r *topicRead) addResponse(p kmsg.FetchResponseTopicPartition) (advanced, done bool, err error) {
 	switch err := kerr.ErrorForCode(p.ErrorCode); err {
 	case nil:
 	case kerr.OffsetOutOfRange:
@@ -145,14 +144,14 @@ func (r *reading) take(p kmsg.FetchResponseTopicPartition) (advanced, done bool,
 		if err != nil {
 			return false, false, fmt.Errorf("%w: %w", errUnavailable, err)
 		}
-		if err := r.takeBatch(b); err != nil {
+		if err := r.addBatch(b); err != nil {
 			return false, false, fmt.Errorf("%w: %w", errUnavailable, err)
 		}
 	}
 	return r.next > before, r.next >= r.end, nil
 }
 
-func (r *reading) takeBatch(b record.Batch) error {
+func (r *topicRead) addBatch(b record.Batch) error {
 	r.next = max(r.next, int64(b.NextOffset()))
 	if b.Control() {
 		return nil

@@ -15,100 +15,101 @@ import (
 // maxFrame is the largest response from another node, in bytes.
 const maxFrame = 64 << 20
 
-// remote asks another node's broker as a client does.
-type remote struct {
-	c  *carrier
-	to member
+// remoteClient is a Kafka client connection to another node's broker.
+type remoteClient struct {
+	network *peerNetwork
+	to      member
 
-	conn    *mesh.Conn // nil while it is down
-	open    bool
-	dialAt  time.Time // while it is down
-	in      []byte
-	last    int32                 // correlation id
-	waiting map[int32]chan []byte // each has room for the one answer; closed if there is none
+	conn            *mesh.Conn // nil while disconnected
+	open            bool
+	dialAt          time.Time // earliest time to reconnect
+	in              []byte
+	lastCorrelation int32
+	waiting         map[int32]chan []byte // by correlation id; buffered, and closed on disconnect
 }
 
-// request asks a broker: this node's, or another's. An error matches errNotSent
-// if it was certainly not asked, or else errNoAnswer.
-func (r *carrier) request(ctx context.Context, to metadata.NodeID, req kmsg.Request) (kmsg.Response, error) {
-	if to == r.self.Node {
-		return r.local.request(ctx, to, req)
+// request implements requester for the local broker and those of other nodes. An error
+// matches errNotSent if the request certainly did not reach the broker, and otherwise
+// errNoResponse.
+func (n *peerNetwork) request(ctx context.Context, to metadata.NodeID, req kmsg.Request) (kmsg.Response, error) {
+	if to == n.self.Node {
+		return n.local.request(ctx, to, req)
 	}
 	if err := setVersion(req); err != nil {
 		return nil, err
 	}
-	r.mu.Lock()
-	m := r.remotes[to]
-	if m == nil || !m.open || r.over {
-		r.mu.Unlock()
+	n.mu.Lock()
+	rc := n.remotes[to]
+	if rc == nil || !rc.open || n.closed {
+		n.mu.Unlock()
 		return nil, fmt.Errorf("%w: node %d is not connected", errNotSent, to)
 	}
-	m.last++
-	correlation, answer := m.last, make(chan []byte, 1)
-	m.waiting[correlation] = answer
-	m.conn.Send(requestFrame(correlation, req))
-	r.mu.Unlock()
+	rc.lastCorrelation++
+	correlation, pending := rc.lastCorrelation, make(chan []byte, 1)
+	rc.waiting[correlation] = pending
+	rc.conn.Send(requestFrame(correlation, req))
+	n.mu.Unlock()
 	select {
-	case frame, ok := <-answer:
+	case frame, ok := <-pending:
 		if !ok {
-			return nil, fmt.Errorf("%w: the connection to node %d broke", errNoAnswer, to)
+			return nil, fmt.Errorf("%w: the connection to node %d broke", errNoResponse, to)
 		}
-		return decodeAnswer(req, correlation, frame)
+		return decodeResponseFrame(req, correlation, frame)
 	case <-ctx.Done():
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		delete(m.waiting, correlation)
-		return nil, errNoAnswer
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		delete(rc.waiting, correlation)
+		return nil, errNoResponse
 	}
 }
 
-func (m *remote) tick(now time.Time) {
-	if m.conn == nil && !now.Before(m.dialAt) {
-		m.conn = m.c.mesh.Dial(now, m.to.name, kindClient, m)
+func (rc *remoteClient) tick(now time.Time) {
+	if rc.conn == nil && !now.Before(rc.dialAt) {
+		rc.conn = rc.network.mesh.Dial(now, rc.to.name, kindClient, rc)
 	}
 }
 
 // Opened implements mesh.Handler.
-func (m *remote) Opened() { m.open = true }
+func (rc *remoteClient) Opened() { rc.open = true }
 
 // Received implements mesh.Handler.
-func (m *remote) Received(p []byte) {
-	m.in = append(m.in, p...)
-	for len(m.in) >= wire.PrefixSize {
-		size, err := wire.ResponseSize(m.in, maxFrame)
+func (rc *remoteClient) Received(p []byte) {
+	rc.in = append(rc.in, p...)
+	for len(rc.in) >= wire.PrefixSize {
+		size, err := wire.ResponseSize(rc.in, maxFrame)
 		if err != nil {
-			m.down()
+			rc.disconnect()
 			return
 		}
 		end := wire.PrefixSize + size
-		if len(m.in) < end {
+		if len(rc.in) < end {
 			return
 		}
-		frame := m.in[:end:end]
-		m.in = m.in[end:]
+		frame := rc.in[:end:end]
+		rc.in = rc.in[end:]
 		correlation := wire.Correlation(frame[wire.PrefixSize:])
-		if answer := m.waiting[correlation]; answer != nil {
-			delete(m.waiting, correlation)
-			answer <- frame
+		if pending := rc.waiting[correlation]; pending != nil {
+			delete(rc.waiting, correlation)
+			pending <- frame
 		}
 	}
 }
 
 // Closed implements mesh.Handler.
-func (m *remote) Closed(error) {
-	m.conn = nil
-	m.down()
+func (rc *remoteClient) Closed(error) {
+	rc.conn = nil
+	rc.disconnect()
 }
 
-// down ends the connection. Whoever waits has no answer.
-func (m *remote) down() {
-	if m.conn != nil {
-		m.conn.Close()
+// disconnect closes the connection and fails its pending requests.
+func (rc *remoteClient) disconnect() {
+	if rc.conn != nil {
+		rc.conn.Close()
 	}
-	m.conn, m.open, m.in = nil, false, nil
-	m.dialAt = time.Now().Add(carrierTick)
-	for correlation, answer := range m.waiting {
-		delete(m.waiting, correlation)
-		close(answer)
+	rc.conn, rc.open, rc.in = nil, false, nil
+	rc.dialAt = time.Now().Add(networkTick)
+	for correlation, pending := range rc.waiting {
+		delete(rc.waiting, correlation)
+		close(pending)
 	}
 }

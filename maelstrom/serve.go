@@ -25,45 +25,46 @@ import (
 )
 
 const (
-	// workTime is how long a request may take, from when it may have been sent.
-	workTime = 4 * time.Second
-	// replyTime is when nobody listens any more. Maelstrom's clients leave after
-	// 5 seconds, and a node that answers one who has left is not heard again.
-	replyTime = 4500 * time.Millisecond
+	// requestTimeout limits the work on a request, from the earliest time at which it may
+	// have been sent.
+	requestTimeout = 4 * time.Second
+	// replyDeadline is the age of a request after which its response is dropped.
+	// Maelstrom's clients leave after 5 seconds, and Maelstrom ignores all further output
+	// of a node that writes to a client that has left.
+	replyDeadline = 4500 * time.Millisecond
 )
 
 // maxLine is the longest line that Maelstrom's library reads, in bytes.
 const maxLine = bufio.MaxScanTokenSize - 1
 
-// server is one node's life. Maelstrom's library reads what clients and the
-// network say and calls handlers; messages of other nodes, and lines that are too
-// long for it, do not come to it.
+// server runs one Maelstrom node. Maelstrom's Go library dispatches client requests to the
+// handlers. Messages from other nodes, and lines too long for the library, bypass it.
 type server struct {
 	cfg    Config
-	acks   int16 // of what is sent; another than all is a fault, for tests
+	acks   int16 // of Produce requests; acksAll unless a test injects a bug
 	logger *slog.Logger
 	node   *jepsen.Node
 	out    *outbox
-	pauses pauses
-	failed chan error    // the broker, or standard output, has ended by itself
-	stop   chan struct{} // closed when the node ends
+	pauses pauseDetector
+	failed chan error    // receives a failure of the broker or of standard output
+	stop   chan struct{} // closed when serve returns
 
-	mu   sync.Mutex
-	life *life // nil before init
+	mu    sync.Mutex
+	state *nodeState // nil before init
 
-	ctx  context.Context // of all requests
-	long sync.WaitGroup  // requests that the library could not read
+	ctx       context.Context // parent of all request contexts
+	oversized sync.WaitGroup  // handlers of requests longer than maxLine
 }
 
-// life is what init brings.
-type life struct {
+// nodeState holds what the init message creates.
+type nodeState struct {
 	cluster cluster
 	broker  *instance
 	service *service
 }
 
-// Serve runs a node until in ends. It returns an error if the node cannot go
-// on; the process should then end with a non-zero status.
+// Serve runs a node until in reaches EOF. It returns an error if the node cannot continue;
+// the process should then exit with a non-zero status.
 func Serve(cfg Config, in io.Reader, out io.Writer, logger *slog.Logger) error {
 	return serve(cfg, acksAll, in, out, logger)
 }
@@ -76,8 +77,8 @@ func serve(cfg Config, acks int16, in io.Reader, out io.Writer, logger *slog.Log
 	go s.pauses.run(s.stop)
 	defer close(s.stop)
 
-	known, feed := io.Pipe()
-	s.node.Stdin, s.node.Stdout = known, s.out
+	libraryIn, toLibrary := io.Pipe()
+	s.node.Stdin, s.node.Stdout = libraryIn, s.out
 	s.node.Handle(protocol.Init, s.init)
 	for kind, do := range handlers {
 		s.node.Handle(kind, func(m jepsen.Message) error { return s.handle(m, do) })
@@ -85,41 +86,40 @@ func serve(cfg Config, acks int16, in io.Reader, out io.Writer, logger *slog.Log
 	ended := make(chan error, 2)
 	go func() { ended <- s.node.Run() }()
 	go func() {
-		ended <- s.read(in, feed)
-		cancel() // of requests, for which the library waits
-		feed.Close()
+		ended <- s.read(in, toLibrary)
+		cancel() // the library waits for its handlers
+		toLibrary.Close()
 	}()
 	select {
 	case err := <-ended:
-		err = errors.Join(err, <-ended, s.end())
-		s.long.Wait()
+		err = errors.Join(err, <-ended, s.stopBroker())
+		s.oversized.Wait()
 		s.out.close()
 		return err
 	case err := <-s.failed:
-		known.Close()
-		s.end()
+		libraryIn.Close()
+		s.stopBroker()
 		return err
 	}
 }
 
-// end stops the broker, if there is one.
-func (s *server) end() error {
-	if l := s.alive(); l != nil {
+// stopBroker stops the broker if it was started.
+func (s *server) stopBroker() error {
+	if l := s.initialized(); l != nil {
 		return l.broker.close()
 	}
 	return nil
 }
 
-// alive is what init brought, or nil.
-func (s *server) alive() *life {
+// initialized returns the node's state, or nil before init.
+func (s *server) initialized() *nodeState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.life
+	return s.state
 }
 
-// read takes lines, of any length, until there are no more, and gives the library
-// those that are for it. A node that comes back is asked before it is told who it
-// is; nobody gets an answer then.
+// read dispatches input lines of any length until EOF. A restarted node can receive
+// requests before its init message, and drops them.
 func (s *server) read(in io.Reader, library io.Writer) error {
 	r := bufio.NewReader(in)
 	for {
@@ -138,46 +138,46 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 		if err := json.Unmarshal(m.Body, &h); err != nil {
 			return fmt.Errorf("malformed message body: %w", err)
 		}
-		alive := s.alive()
+		state := s.initialized()
 		do := handlers[h.Type]
 		switch {
-		case alive == nil && h.Type != protocol.Init, h.InReplyTo > 0:
-		case alive != nil && h.Type == protocol.Init:
-			s.refuse(m, protocol.Abort, errors.New("the node is already initialized"))
+		case state == nil && h.Type != protocol.Init, h.InReplyTo > 0:
+		case state != nil && h.Type == protocol.Init:
+			s.replyError(m, protocol.Abort, errors.New("the node is already initialized"))
 		case h.Type == mesh.Type:
 			var f mesh.Frame
 			if err := json.Unmarshal(m.Body, &f); err != nil {
 				s.logger.Error("invalid peer message", slog.String("address", m.Src), slog.Any("err", err))
 				continue
 			}
-			alive.broker.receive(m.Src, f)
+			state.broker.receive(m.Src, f)
 		case do == nil && h.Type != protocol.Init:
-			s.refuse(m, protocol.NotSupported, fmt.Errorf("unknown request type %q", h.Type))
+			s.replyError(m, protocol.NotSupported, fmt.Errorf("unknown request type %q", h.Type))
 		case len(line) > maxLine:
-			s.long.Go(func() { _ = s.handle(m, do) })
+			s.oversized.Go(func() { _ = s.handle(m, do) })
 		default:
 			if _, err := library.Write(line); err != nil {
-				return nil // it has ended
+				return nil // the library has stopped
 			}
 		}
 	}
 }
 
-// init starts the broker. It is answered at once: Maelstrom tells the nodes who
-// they are one by one, and none can serve before most can.
+// init starts the broker and responds without waiting for it to serve. Maelstrom
+// initializes nodes one at a time, and none can serve before a majority runs.
 func (s *server) init(jepsen.Message) error {
 	c, err := newCluster(s.node.ID(), s.node.NodeIDs())
 	c.slack = slackPerLatency * s.cfg.Latency
 	var broker *instance
 	if err == nil {
-		broker, err = start(s.cfg, c, s.send(c.self.name), s.logger)
+		broker, err = start(s.cfg, c, s.peerSender(c.self.name), s.logger)
 	}
 	if err != nil {
 		s.failed <- err
 		return jepsen.NewRPCError(jepsen.Crash, err.Error())
 	}
 	s.mu.Lock()
-	s.life = &life{c, broker, newService(broker.nodes, c, s.acks)}
+	s.state = &nodeState{c, broker, newService(broker.nodes, c, s.acks)}
 	s.mu.Unlock()
 	go func() {
 		if err := broker.wait(); err != nil {
@@ -187,8 +187,8 @@ func (s *server) init(jepsen.Message) error {
 	return nil
 }
 
-// send returns what sends messages of a node to others.
-func (s *server) send(from string) func(to string, f mesh.Frame) {
+// peerSender returns the function with which node from sends frames to other nodes.
+func (s *server) peerSender(from string) func(to string, f mesh.Frame) {
 	return func(to string, f mesh.Frame) {
 		body, err := json.Marshal(f)
 		if err == nil {
@@ -200,15 +200,14 @@ func (s *server) send(from string) func(to string, f mesh.Frame) {
 	}
 }
 
-// refuse answers with an error.
-func (s *server) refuse(m jepsen.Message, code protocol.Code, why error) {
-	s.reply(m, time.Now().Add(replyTime), protocol.ErrorResponse{Header: protocol.Header{Type: protocol.ErrorType}, Code: code, Text: why.Error()})
+func (s *server) replyError(m jepsen.Message, code protocol.Code, cause error) {
+	s.reply(m, time.Now().Add(replyDeadline), protocol.ErrorResponse{Header: protocol.Header{Type: protocol.ErrorType}, Code: code, Text: cause.Error()})
 }
 
-// reply answers, unless it is too late by the time the answer is written, which
-// the library's Reply does not know.
-func (s *server) reply(m jepsen.Message, deadline time.Time, answer any) {
-	body, err := addressed(m, answer)
+// reply queues a response, which is dropped unless it is written by the deadline. The
+// library's Reply has no deadline.
+func (s *server) reply(m jepsen.Message, deadline time.Time, response any) {
+	body, err := encodeReply(m, response)
 	if err == nil {
 		err = s.out.put(jepsen.Message{Src: m.Dest, Dest: m.Src, Body: body}, deadline)
 	}
@@ -217,13 +216,13 @@ func (s *server) reply(m jepsen.Message, deadline time.Time, answer any) {
 	}
 }
 
-// addressed encodes an answer to a request.
-func addressed(m jepsen.Message, answer any) (json.RawMessage, error) {
-	var asked protocol.Header
-	if err := json.Unmarshal(m.Body, &asked); err != nil {
+// encodeReply encodes a response with the request's id as in_reply_to.
+func encodeReply(m jepsen.Message, response any) (json.RawMessage, error) {
+	var header protocol.Header
+	if err := json.Unmarshal(m.Body, &header); err != nil {
 		return nil, err
 	}
-	encoded, err := json.Marshal(answer)
+	encoded, err := json.Marshal(response)
 	if err != nil {
 		return nil, err
 	}
@@ -231,37 +230,36 @@ func addressed(m jepsen.Message, answer any) (json.RawMessage, error) {
 	if err := json.Unmarshal(encoded, &fields); err != nil {
 		return nil, err
 	}
-	fields["in_reply_to"] = strconv.AppendInt(nil, int64(asked.MsgID), 10)
+	fields["in_reply_to"] = strconv.AppendInt(nil, int64(header.MsgID), 10)
 	return json.Marshal(fields)
 }
 
-// handler carries out one request. An error that matches errUnknown gets no
-// definite answer.
+// handler executes one request. codeOf maps its error to Maelstrom's code.
 type handler func(ctx context.Context, s *service, body json.RawMessage) (any, error)
 
-// handlers are the requests that a node takes.
+// handlers maps each request type to its handler.
 var handlers = map[string]handler{protocol.Send: send, protocol.Poll: poll, protocol.Commit: commit, protocol.List: list}
 
-// handle answers a request. What is late is not answered at all.
+// handle executes a request and responds, unless the response would be late.
 func (s *server) handle(m jepsen.Message, do handler) error {
 	arrived := s.pauses.arrival(time.Now())
-	ctx, cancel := context.WithDeadline(s.ctx, arrived.Add(workTime))
+	ctx, cancel := context.WithDeadline(s.ctx, arrived.Add(requestTimeout))
 	defer cancel()
 	if ctx.Err() != nil {
-		return nil // whoever asked has given up
+		return nil // the client has given up
 	}
-	answer, err := do(ctx, s.alive().service, m.Body)
+	response, err := do(ctx, s.initialized().service, m.Body)
 	if s.ctx.Err() != nil {
-		return nil // the node ends
+		return nil // the node is shutting down
 	}
 	if err != nil {
-		answer = protocol.ErrorResponse{Header: protocol.Header{Type: protocol.ErrorType}, Code: codeOf(err), Text: err.Error()}
+		response = protocol.ErrorResponse{Header: protocol.Header{Type: protocol.ErrorType}, Code: codeOf(err), Text: err.Error()}
 	}
-	s.reply(m, arrived.Add(replyTime), answer)
+	s.reply(m, arrived.Add(replyDeadline), response)
 	return nil
 }
 
-// codeOf is the error code that says what is known, and no more.
+// codeOf returns a definite error code only if the request certainly had no effect.
 func codeOf(err error) protocol.Code {
 	var malformed *malformedError
 	switch {
@@ -271,7 +269,7 @@ func codeOf(err error) protocol.Code {
 		return protocol.Crash
 	case errors.Is(err, errUnavailable):
 		return protocol.TemporarilyUnavailable
-	case errors.Is(err, errRefused):
+	case errors.Is(err, errRejected):
 		return protocol.Abort
 	}
 	return protocol.Crash

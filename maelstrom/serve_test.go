@@ -17,9 +17,9 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/protocol"
 )
 
-// talk runs node n0 in virtual time, and gives the test its input and its lines
-// to clients.
-func talk(t *testing.T, with func(in io.Writer, lines <-chan string)) {
+// withNode runs node n0 in virtual time. The test gets its input and its output lines to
+// clients.
+func withNode(t *testing.T, with func(in io.Writer, lines <-chan string)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		inR, inW := io.Pipe()
@@ -53,8 +53,9 @@ func talk(t *testing.T, with func(in io.Writer, lines <-chan string)) {
 	})
 }
 
-// begin tells n0 that it is one of so many nodes. It is the only one that runs.
-func begin(t *testing.T, in io.Writer, lines <-chan string, nodes int) {
+// sendInit initializes n0 as a member of a cluster of the given size. The other nodes do
+// not run.
+func sendInit(t *testing.T, in io.Writer, lines <-chan string, nodes int) {
 	t.Helper()
 	names := []string{"n0", "n1", "n2", "n3", "n4"}[:nodes]
 	list, err := json.Marshal(names)
@@ -69,7 +70,7 @@ func begin(t *testing.T, in io.Writer, lines <-chan string, nodes int) {
 	}
 }
 
-// expect waits for a line to dest and returns its body.
+// expect waits for a line to dest and decodes its body.
 func expect(t *testing.T, lines <-chan string, dest string, body any) {
 	t.Helper()
 	line := <-lines
@@ -82,14 +83,14 @@ func expect(t *testing.T, lines <-chan string, dest string, body any) {
 	}
 }
 
-func TestRequestBeforeInitIsNotAnswered(t *testing.T) {
-	talk(t, func(in io.Writer, lines <-chan string) {
+func TestRequestBeforeInitIsDropped(t *testing.T) {
+	withNode(t, func(in io.Writer, lines <-chan string) {
 		fmt.Fprintln(in, `{"src":"c1","dest":"n0","body":{"type":"send","key":"7","msg":3,"msg_id":1}}`)
-		begin(t, in, lines, 1)
+		sendInit(t, in, lines, 1)
 	})
 }
 
-func TestRequestsThatCannotBeTakenAreRefused(t *testing.T) {
+func TestInvalidRequestsAreRejected(t *testing.T) {
 	for _, c := range []struct {
 		name, body string
 		code       protocol.Code
@@ -99,8 +100,8 @@ func TestRequestsThatCannotBeTakenAreRefused(t *testing.T) {
 		{"fields of other types", `{"type":"send","key":7,"msg":3,"msg_id":5}`, protocol.MalformedRequest},
 		{"too large", `{"type":"send","key":"7","msg":"` + strings.Repeat("x", 2<<20) + `","msg_id":5}`, protocol.Abort},
 	} {
-		talk(t, func(in io.Writer, lines <-chan string) {
-			begin(t, in, lines, 1)
+		withNode(t, func(in io.Writer, lines <-chan string) {
+			sendInit(t, in, lines, 1)
 			fmt.Fprintf(in, `{"src":"c1","dest":"n0","body":%s}`+"\n", c.body)
 			var e protocol.ErrorResponse
 			expect(t, lines, "c1", &e)
@@ -113,8 +114,8 @@ func TestRequestsThatCannotBeTakenAreRefused(t *testing.T) {
 
 // A line may be longer than the 64 KiB that Maelstrom's own library reads.
 func TestLongMessageIsWrittenAndRead(t *testing.T) {
-	talk(t, func(in io.Writer, lines <-chan string) {
-		begin(t, in, lines, 1)
+	withNode(t, func(in io.Writer, lines <-chan string) {
+		sendInit(t, in, lines, 1)
 		long := `"` + strings.Repeat("x", 200<<10) + `"`
 		fmt.Fprintf(in, `{"src":"c1","dest":"n0","body":{"type":"send","key":"7","msg":%s,"msg_id":1}}`+"\n", long)
 		var sent protocol.SendResponse
@@ -128,12 +129,12 @@ func TestLongMessageIsWrittenAndRead(t *testing.T) {
 	})
 }
 
-// A node of three that hears nobody says who it is, and of what it is asked that
-// it is not done, while the client still listens.
-func TestNodeWithoutAQuorumRefusesInTime(t *testing.T) {
-	talk(t, func(in io.Writer, lines <-chan string) {
+// A node that reaches no other still responds to init, and fails requests before the
+// client's timeout.
+func TestNodeWithoutQuorumFailsInTime(t *testing.T) {
+	withNode(t, func(in io.Writer, lines <-chan string) {
 		began := time.Now()
-		begin(t, in, lines, 3)
+		sendInit(t, in, lines, 3)
 		if took := time.Since(began); took > time.Second {
 			t.Errorf("init took %v", took)
 		}
@@ -150,8 +151,8 @@ func TestNodeWithoutAQuorumRefusesInTime(t *testing.T) {
 			fmt.Fprintf(in, `{"src":"c1","dest":"n0","body":%s}`+"\n", c.body)
 			var e protocol.ErrorResponse
 			expect(t, lines, "c1", &e)
-			if took := time.Since(asked); e.Code != c.code || took > replyTime {
-				t.Errorf("%s: %+v after %v, want code %d within %v", c.body, e, took, c.code, replyTime)
+			if took := time.Since(asked); e.Code != c.code || took > replyDeadline {
+				t.Errorf("%s: %+v after %v, want code %d within %v", c.body, e, took, c.code, replyDeadline)
 			}
 		}
 		fmt.Fprintln(in, `{"src":"c1","dest":"n0","body":{"type":"poll","offsets":{},"msg_id":6}}`)
@@ -160,9 +161,9 @@ func TestNodeWithoutAQuorumRefusesInTime(t *testing.T) {
 	})
 }
 
-// What waits for a reader of standard output is dropped when nobody listens any
-// more; what nodes say to each other is not.
-func TestLateAnswersAreDropped(t *testing.T) {
+// A queued message is dropped after its deadline. Those between nodes have none and are
+// kept.
+func TestLateResponsesAreDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, w := io.Pipe()
 		o := newOutbox(w, func(err error) { t.Error(err) })
@@ -172,7 +173,7 @@ func TestLateAnswersAreDropped(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(2 * time.Second) // virtual; the first is on its way, the others wait
+		time.Sleep(2 * time.Second) // virtual; the first is being written, the others are queued
 		go func() {
 			o.close()
 			w.Close()
@@ -189,8 +190,7 @@ func TestLateAnswersAreDropped(t *testing.T) {
 	})
 }
 
-// A node that cannot speak is of no use.
-func TestNodeEndsWithItsOutput(t *testing.T) {
+func TestNodeExitsOnOutputError(t *testing.T) {
 	inR, inW := io.Pipe()
 	outR, outW := io.Pipe()
 	broken := errors.New("broken pipe")
@@ -204,7 +204,7 @@ func TestNodeEndsWithItsOutput(t *testing.T) {
 	inW.Close()
 }
 
-func TestNamesOfNodes(t *testing.T) {
+func TestNodeNames(t *testing.T) {
 	for _, c := range []struct {
 		self   string
 		names  []string
@@ -228,7 +228,7 @@ func TestNamesOfNodes(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		cfg, err := got.broker("id")
+		cfg, err := got.brokerConfig("id")
 		if err != nil || len(got.voters()) != c.voters || (c.voters > 1) != (len(cfg.Controllers) > 1) {
 			t.Errorf("%s of %q: voters %v, error %v, want %d voters", c.self, c.names, got.voters(), err, c.voters)
 		}

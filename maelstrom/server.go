@@ -14,10 +14,10 @@ import (
 
 // serverConn connects an inbound mesh connection to its state machine.
 type serverConn struct {
-	c     *carrier
-	id    uint64
-	conn  *mesh.Conn
-	state *transport.Conn // nil if the connection was rejected
+	network *peerNetwork
+	id      uint64
+	conn    *mesh.Conn
+	state   *transport.Conn // nil if the connection was rejected
 }
 
 // newServer limits client requests only by memory, because all clients of a
@@ -28,18 +28,18 @@ func newServer() *transport.Server {
 	return transport.NewServer(cfg)
 }
 
-func (r *carrier) accept(conn *mesh.Conn) mesh.Handler {
-	e := transport.Endpoint{Self: &r.self, Host: r.local.name, Port: peerPort, RemoteHost: conn.Peer}
+func (n *peerNetwork) accept(conn *mesh.Conn) mesh.Handler {
+	e := transport.Endpoint{Self: &n.self, Host: n.local.name, Port: peerPort, RemoteHost: conn.Peer}
 	if conn.Kind == kindClient {
 		e.Self, e.Port, e.Unordered = nil, clientPort, true
 	}
-	r.last++
-	state, err := r.server.Accept(r.last, e)
-	s := &serverConn{c: r, id: r.last, conn: conn, state: state}
+	n.lastConnID++
+	state, err := n.server.Accept(n.lastConnID, e)
+	s := &serverConn{network: n, id: n.lastConnID, conn: conn, state: state}
 	if err != nil {
-		r.log.Warn("rejected connection", slog.String("address", conn.Peer), slog.Any("err", err))
+		n.log.Warn("rejected connection", slog.String("address", conn.Peer), slog.Any("err", err))
 	} else {
-		r.conns[s.id] = s
+		n.conns[s.id] = s
 	}
 	return s
 }
@@ -50,7 +50,7 @@ func (s *serverConn) Opened() {}
 // Closed implements mesh.Handler.
 func (s *serverConn) Closed(err error) {
 	s.close(err)
-	s.c.resume()
+	s.network.resume()
 }
 
 // Received implements mesh.Handler.
@@ -61,93 +61,93 @@ func (s *serverConn) Received(p []byte) {
 	}
 	s.state.Feed(p)
 	s.read()
-	s.c.resume()
+	s.network.resume()
 }
 
 func (s *serverConn) close(cause error) {
 	if s.conn.Close(); s.state != nil && s.state.Close() {
-		s.c.log.Debug("connection closed", slog.String("address", s.conn.Peer), slog.Any("err", cause))
-		delete(s.c.conns, s.id)
-		s.c.post(broker.ConnClosed{Conn: s.id})
+		s.network.log.Debug("connection closed", slog.String("address", s.conn.Peer), slog.Any("err", cause))
+		delete(s.network.conns, s.id)
+		s.network.post(broker.ConnClosed{Conn: s.id})
 	}
 }
 
 func (s *serverConn) read() {
 	for {
 		var req broker.Request
-		ok, err := s.state.Next(s.c.now(), &req)
+		ok, err := s.state.Next(s.network.now(), &req)
 		if err != nil {
-			s.c.log.Error("closing connection after an invalid request", slog.String("address", s.conn.Peer), slog.Any("err", err))
+			s.network.log.Error("closing connection after an invalid request", slog.String("address", s.conn.Peer), slog.Any("err", err))
 			s.close(err)
 		}
 		if !ok {
 			s.scheduleWrite()
 			return
 		}
-		s.c.post(req)
+		s.network.post(req)
 	}
 }
 
 func (s *serverConn) scheduleWrite() {
 	if s.state.Writable() {
-		s.c.writable = append(s.c.writable, s)
-		s.c.some.Signal()
+		s.network.writable = append(s.network.writable, s)
+		s.network.changed.Signal()
 	}
 }
 
 // resume reads the connections whose requests were admitted.
-func (r *carrier) resume() {
-	for id, ok := r.server.Resumed(); ok; id, ok = r.server.Resumed() {
-		if s := r.conns[id]; s != nil {
+func (n *peerNetwork) resume() {
+	for id, ok := n.server.Resumed(); ok; id, ok = n.server.Resumed() {
+		if s := n.conns[id]; s != nil {
 			s.read()
 		}
 	}
 }
 
 // Reply implements broker.Network.
-func (r *carrier) Reply(to wire.Caller, resp wire.Response) {
+func (n *peerNetwork) Reply(to wire.Caller, resp wire.Response) {
 	if to.Conn == localConn {
-		r.local.Reply(to, resp)
+		n.local.Reply(to, resp)
 		return
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.server.Reply(to, resp) {
-		r.conns[to.Conn].scheduleWrite()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.server.Reply(to, resp) {
+		n.conns[to.Conn].scheduleWrite()
 	}
-	r.resume()
+	n.resume()
 }
 
 // Flush implements host.Network; responses are not batched.
-func (r *carrier) Flush() {}
+func (n *peerNetwork) Flush() {}
 
-// writeResponses sends responses until the carrier is closed.
-func (r *carrier) writeResponses() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for !r.over {
-		if len(r.writable) == 0 {
-			r.some.Wait()
+// writeResponses sends responses until the network is closed.
+func (n *peerNetwork) writeResponses() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for !n.closed {
+		if len(n.writable) == 0 {
+			n.changed.Wait()
 			continue
 		}
-		s := r.writable[0]
-		r.writable = r.writable[1:]
+		s := n.writable[0]
+		n.writable = n.writable[1:]
 		responses := s.state.Take(nil)
-		r.mu.Unlock()
+		n.mu.Unlock()
 		p, err := encode(responses) // reads files
-		r.mu.Lock()
-		if r.over {
+		n.mu.Lock()
+		if n.closed {
 			return
 		}
 		if e := (*storage.RegionError)(nil); errors.As(err, &e) {
-			r.post(broker.ReadFailed{RegionError: e})
+			n.post(broker.ReadFailed{RegionError: e})
 		}
 		s.conn.Send(p)
 		if last := s.state.Sent(responses); last || err != nil {
 			s.close(err)
 		}
 		s.scheduleWrite()
-		r.resume()
+		n.resume()
 	}
 }
 

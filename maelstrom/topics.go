@@ -11,24 +11,24 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// leaders returns who leads each topic, of those that have a leader, as this node
-// knows it. Topics that there are not it has made: its image may be an old one,
-// and only the controller knows that there is nothing to read. An error matches
-// errUnavailable or errRefused.
+// leaders returns the leader of each topic that has one, according to the local broker. It
+// creates unknown topics, even for a read: the local metadata may be stale, and only the
+// controller knows that a topic does not exist. An error matches errUnavailable or
+// errRejected.
 func (s *service) leaders(ctx context.Context, topics []string) (map[string]metadata.NodeID, error) {
 	for {
 		leaders, missing, err := s.metadata(ctx, topics)
 		if err != nil || len(missing) == 0 {
 			return leaders, err
 		}
-		// What is created, or was, is in this node's image once that is answered.
+		// Once CreateTopics responds, the local metadata has the topics, new or not.
 		if err := s.create(ctx, missing); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// leader is who leads one topic.
+// leader is like leaders for one topic, which must have a leader.
 func (s *service) leader(ctx context.Context, topic string) (metadata.NodeID, error) {
 	leaders, err := s.leaders(ctx, []string{topic})
 	if err != nil {
@@ -67,11 +67,11 @@ func (s *service) metadata(ctx context.Context, topics []string) (leaders map[st
 	return leaders, missing, nil
 }
 
-// create makes topics with one partition, unless they are there. An error matches
-// errUnavailable or errRefused.
+// create creates topics with one partition, unless they exist. An error matches
+// errUnavailable or errRejected.
 func (s *service) create(ctx context.Context, topics []string) error {
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = int32(s.tryTime.Milliseconds())
+	req.TimeoutMillis = int32(s.attemptTimeout.Milliseconds())
 	for _, topic := range topics {
 		t := kmsg.NewCreateTopicsRequestTopic()
 		t.Topic, t.NumPartitions, t.ReplicationFactor = topic, 1, -1
@@ -84,8 +84,8 @@ func (s *service) create(ctx context.Context, topics []string) error {
 	for _, t := range resp.Topics {
 		switch err := kerr.ErrorForCode(t.ErrorCode); {
 		case err == nil || err == kerr.TopicAlreadyExists:
-		case slices.Contains(nothingEver, err):
-			return fmt.Errorf("%w: create %s: %w", errRefused, t.Topic, err)
+		case slices.Contains(permanentCodes, err):
+			return fmt.Errorf("%w: create %s: %w", errRejected, t.Topic, err)
 		default:
 			return fmt.Errorf("%w: create %s: %w", errUnavailable, t.Topic, err)
 		}

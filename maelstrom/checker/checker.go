@@ -10,38 +10,39 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// NeverOK is what Maelstrom's stats checker finds: no operation of a kind
-// succeeded.
+// NeverOK means that no operation of some kind succeeded, as Maelstrom's stats checker
+// reports.
 const NeverOK anomaly.Kind = "never-ok"
 
-// The anomalies that Maelstrom does not look for, beside those of package
-// anomaly.
+// The anomalies that neither Maelstrom nor package anomaly checks.
 const (
-	NotAsked     anomaly.Kind = "not-asked"      // an answer has a key, or an offset, that was not asked for
-	CommitLost   anomaly.Kind = "commit-lost"    // a committed offset below one that was answered or seen before
-	CommitMadeUp anomaly.Kind = "commit-made-up" // a committed offset that nobody has sent
+	NotAsked     anomaly.Kind = "not-asked"      // a poll returned a key or offset that was not requested
+	CommitLost   anomaly.Kind = "commit-lost"    // a committed offset is below one acknowledged or listed earlier
+	CommitMadeUp anomaly.Kind = "commit-made-up" // a committed offset is above any that a client sent
 )
 
-var ours = []anomaly.Kind{NotAsked, CommitLost, CommitMadeUp, anomaly.StaleRead, anomaly.Unwritten}
+// extraAnomalies are those that Check finds and Maelstrom does not.
+var extraAnomalies = []anomaly.Kind{NotAsked, CommitLost, CommitMadeUp, anomaly.StaleRead, anomaly.Unwritten}
 
-// Verdict is what was found.
+// Verdict is the result of checking a history.
 type Verdict struct {
-	Found      map[anomaly.Kind][]string // a line for each case
+	Found      map[anomaly.Kind][]string // one line per occurrence
 	Counts     map[Kind]map[Outcome]int
-	OKFraction float64 // of all operations, crashes included as Maelstrom does
+	OKFraction float64 // of all operations, including crashes as in Maelstrom
 }
 
-// Maelstrom is the verdict that Maelstrom would give with --availability.
+// Maelstrom reports whether Maelstrom would accept the history with the given
+// --availability.
 func (v Verdict) Maelstrom(availability float64) bool {
 	for a := range v.Found {
-		if !slices.Contains(ours, a) {
+		if !slices.Contains(extraAnomalies, a) {
 			return false
 		}
 	}
 	return v.OKFraction >= availability
 }
 
-// Valid is the whole verdict.
+// Valid reports whether there is no anomaly of any kind and the availability is met.
 func (v Verdict) Valid(availability float64) bool {
 	return len(v.Found) == 0 && v.OKFraction >= availability
 }
@@ -66,56 +67,56 @@ func (v Verdict) String() string {
 	return b.String()
 }
 
-type judge struct {
+type check struct {
 	h History
 	v Verdict
 }
 
-// Check judges a history.
+// Check looks for all anomalies in a history.
 func Check(h History) Verdict {
-	j := &judge{h: h}
-	j.v.Found = map[anomaly.Kind][]string{}
-	j.count()
-	j.jepsen()
-	j.form()
-	j.recency()
-	j.commits()
-	return j.v
+	c := &check{h: h}
+	c.v.Found = map[anomaly.Kind][]string{}
+	c.count()
+	c.checkJepsen()
+	c.checkRequested()
+	c.checkRecency()
+	c.checkCommits()
+	return c.v
 }
 
-func (j *judge) found(a anomaly.Kind, format string, args ...any) {
-	j.v.Found[a] = append(j.v.Found[a], fmt.Sprintf(format, args...))
+func (c *check) report(a anomaly.Kind, format string, args ...any) {
+	c.v.Found[a] = append(c.v.Found[a], fmt.Sprintf(format, args...))
 }
 
-func (j *judge) count() {
-	j.v.Counts = map[Kind]map[Outcome]int{}
+func (c *check) count() {
+	c.v.Counts = map[Kind]map[Outcome]int{}
 	for _, k := range []Kind{Send, Poll, Assign, Crash} {
-		j.v.Counts[k] = map[Outcome]int{}
+		c.v.Counts[k] = map[Outcome]int{}
 	}
 	ok := 0
-	for _, op := range j.h.Ops {
-		j.v.Counts[op.Kind][op.Outcome]++
+	for _, op := range c.h.Ops {
+		c.v.Counts[op.Kind][op.Outcome]++
 		if op.Outcome == OK {
 			ok++
 		}
 	}
-	if len(j.h.Ops) > 0 {
-		j.v.OKFraction = float64(ok) / float64(len(j.h.Ops))
+	if len(c.h.Ops) > 0 {
+		c.v.OKFraction = float64(ok) / float64(len(c.h.Ops))
 	}
 	for _, k := range []Kind{Send, Poll, Assign} {
-		c := j.v.Counts[k]
-		if c[OK] == 0 && c[Fail]+c[Info] > 0 {
-			j.found(NeverOK, "%s: 0 of %d", k, c[Fail]+c[Info])
+		counts := c.v.Counts[k]
+		if counts[OK] == 0 && counts[Fail]+counts[Info] > 0 {
+			c.report(NeverOK, "%s: 0 of %d", k, counts[Fail]+counts[Info])
 		}
 	}
 }
 
 var outcomes = map[Outcome]history.Outcome{OK: history.OK, Fail: history.Failed, Info: history.Unknown}
 
-// jepsen applies Jepsen's definitions.
-func (j *judge) jepsen() {
+// checkJepsen converts the history for anomaly.Kafka and reports its findings.
+func (c *check) checkJepsen() {
 	var ops []anomaly.KafkaOp
-	for _, op := range j.h.Ops {
+	for _, op := range c.h.Ops {
 		k := anomaly.KafkaOp{Process: op.Process, Outcome: outcomes[op.Outcome]}
 		switch op.Kind {
 		case Crash:
@@ -140,22 +141,22 @@ func (j *judge) jepsen() {
 		ops = append(ops, k)
 	}
 	for _, f := range anomaly.Kafka(ops) {
-		j.found(f.Kind, "key %s: %s", f.Partition.Topic, f.Text)
+		c.report(f.Kind, "key %s: %s", f.Partition.Topic, f.Text)
 	}
 }
 
-// form: nothing is answered that was not asked for.
-func (j *judge) form() {
-	for i, op := range j.h.Ops {
+// checkRequested checks that polls return only the requested keys and offsets.
+func (c *check) checkRequested() {
+	for i, op := range c.h.Ops {
 		for _, key := range slices.Sorted(maps.Keys(op.Reads)) {
-			from, asked := op.Asked[key]
-			if !asked {
-				j.found(NotAsked, "op %d: key %s", i, key)
+			from, requested := op.Asked[key]
+			if !requested {
+				c.report(NotAsked, "op %d: key %s", i, key)
 				continue
 			}
 			for _, r := range op.Reads[key] {
 				if r.Offset < from {
-					j.found(NotAsked, "op %d key %s: offset %d, asked from %d", i, key, r.Offset, from)
+					c.report(NotAsked, "op %d key %s: offset %d, asked from %d", i, key, r.Offset, from)
 				}
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/checker"
 )
 
-// at is an instant of a story, in milliseconds.
+// at converts milliseconds to a time in a history.
 func at(ms int) time.Duration { return time.Duration(ms) * time.Millisecond }
 
 func commit(key string, offset int64, from, to int, ok bool) checker.Commit {
@@ -53,7 +53,7 @@ func TestCommittedOffsetIsARegisterThatOnlyGrows(t *testing.T) {
 	}
 }
 
-func TestPollReflectsWhatWasAcknowledgedBeforeItBegan(t *testing.T) {
+func TestPollReflectsEarlierSends(t *testing.T) {
 	send := checker.Op{Process: 1, Kind: checker.Send, Outcome: checker.OK, Key: "7", Value: 1, Offset: 0, Invoked: at(0), Ended: at(2)}
 	seen := checker.Op{Process: 2, Kind: checker.Poll, Outcome: checker.OK, Asked: map[string]int64{"7": 0},
 		Reads: map[string][]checker.Read{"7": {{Offset: 0, Value: 1}}}, Invoked: at(8), Ended: at(9)}
@@ -75,7 +75,7 @@ func TestPollReflectsWhatWasAcknowledgedBeforeItBegan(t *testing.T) {
 	}
 }
 
-func TestAnswersHaveOnlyWhatWasAsked(t *testing.T) {
+func TestPollReturnsOnlyRequestedMessages(t *testing.T) {
 	send := checker.Op{Kind: checker.Send, Outcome: checker.OK, Key: "7", Value: 1, Offset: 0}
 	read := map[string][]checker.Read{"7": {{Offset: 0, Value: 1}}}
 	for name, asked := range map[string]map[string]int64{"another key": {"8": 0}, "a higher offset": {"7": 1}} {

@@ -6,30 +6,30 @@ package checker
 
 import "time"
 
-// Kind is what an operation does.
+// Kind is the type of an operation.
 type Kind string
 
 // The kinds of operation.
 const (
 	Send   Kind = "send"
-	Poll   Kind = "poll"   // polls, and commits what came
-	Assign Kind = "assign" // takes a new set of keys
-	Crash  Kind = "crash"  // the client is gone; another takes its place
+	Poll   Kind = "poll"   // polls, and commits the messages returned
+	Assign Kind = "assign" // switches to a new set of keys
+	Crash  Kind = "crash"  // the client stops, and a new process replaces it
 )
 
-// Outcome is what the client knows of an operation at its end.
+// Outcome is what the client knows about an operation's effect.
 type Outcome string
 
-// The outcomes. Only of an operation that is OK is its result known.
+// The outcomes, with Jepsen's names. Only an OK operation has a result.
 const (
 	OK   Outcome = "ok"
-	Fail Outcome = "fail" // it certainly did not happen
-	Info Outcome = "info" // it may have happened, or may yet
+	Fail Outcome = "fail" // it certainly had no effect
+	Info Outcome = "info" // it may have taken effect, or may still do so
 )
 
 // Op is one operation of one client.
 type Op struct {
-	Process int // a client's life; a client that crashed comes back as another
+	Process int // identifies the client; one that crashed returns as a new process
 	Kind    Kind
 	Outcome Outcome
 	Invoked time.Duration // since the start of the run
@@ -37,13 +37,13 @@ type Op struct {
 	Error   string
 
 	Key    string // Send
-	Value  int64  // Send; within a key no two are the same
+	Value  int64  // Send; unique within a key
 	Offset int64  // Send that is OK
 
-	Asked map[string]int64  // Poll: the offset from which each key was asked
-	Reads map[string][]Read // Poll that is OK: what came, in the order it came
+	Asked map[string]int64  // Poll: the requested offset of each key
+	Reads map[string][]Read // Poll that is OK: the messages, in the order returned
 
-	Keys []string // Assign: the keys the client has after it
+	Keys []string // Assign: the client's new keys
 }
 
 // Read is one message as polled.
@@ -52,26 +52,26 @@ type Read struct {
 	Value  int64
 }
 
-// Commit is one commit_offsets request. Offsets are the last that was
-// processed, inclusive.
+// Commit is one commit_offsets request. Offsets holds the last processed offset of each
+// key.
 type Commit struct {
 	Offsets map[string]int64
 	Invoked time.Duration
 	Ended   time.Duration
-	OK      bool // answered; otherwise it may have happened, or may yet
+	OK      bool // acknowledged; otherwise the outcome is unknown
 }
 
-// List is one answered list_committed_offsets request.
+// List is one successful list_committed_offsets request.
 type List struct {
-	Keys    []string // asked
+	Keys    []string // as requested
 	Offsets map[string]int64
 	Invoked time.Duration
 	Ended   time.Duration
 }
 
-// History is one run.
+// History holds the operations of one run.
 type History struct {
-	Ops     []Op // in order of Ended, so that one process's are in its order
+	Ops     []Op // sorted by Ended, which keeps each process's order
 	Commits []Commit
 	Lists   []List
 }

@@ -14,7 +14,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// run runs fake nodes in virtual time.
+// runFake runs fake nodes in virtual time.
 func runFake(t *testing.T, cfg Config, f faults) (result Result, err error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -24,7 +24,7 @@ func runFake(t *testing.T, cfg Config, f faults) (result Result, err error) {
 	return result, err
 }
 
-// nodes is the default for so many nodes.
+// nodes returns the default configuration for n nodes.
 func nodes(n int, faults ...Fault) Config {
 	cfg := DefaultConfig()
 	cfg.NodeCount, cfg.Concurrency, cfg.TimeLimit = n, 2*n, 30*time.Second
@@ -47,7 +47,7 @@ func TestCalibration(t *testing.T) {
 		faults   faults
 		valid    bool // Maelstrom's verdict
 		found    anomalies
-		stricter bool // valid there, and not here: what Maelstrom only logs, or does not look for
+		stricter bool // valid only in Maelstrom, which merely logs the fault or does not check it
 		least    float64
 	}{
 		{name: "one node, busy", cfg: busy, valid: true, least: 0.99},
@@ -56,7 +56,7 @@ func TestCalibration(t *testing.T) {
 			found: anomalies{anomaly.LostWrite, anomaly.Unseen}},
 		{name: "every 20th send at offset - 2", cfg: nodes(1), faults: faults{lowOffset: 20},
 			found: anomalies{anomaly.InconsistentOffsets, anomaly.NonmonotonicSend, anomaly.LostWrite, anomaly.Unseen}},
-		{name: "every 20th send answered with offset - 2", cfg: nodes(1), faults: faults{lowAnswer: 20},
+		{name: "every 20th send answered with offset - 2", cfg: nodes(1), faults: faults{lowResponse: 20},
 			found: anomalies{anomaly.InconsistentOffsets, anomaly.Duplicate}},
 		{name: "offset reused", cfg: nodes(1), faults: faults{reuseOffset: 20},
 			found: anomalies{anomaly.InconsistentOffsets}},
@@ -72,7 +72,7 @@ func TestCalibration(t *testing.T) {
 		{name: "no answer although written", cfg: nodes(1), faults: faults{silentWritten: 20}, valid: true},
 		{name: "half of the keys never returned", cfg: nodes(1), faults: faults{hideKeys: true},
 			found: anomalies{anomaly.Unseen}},
-		{name: "two nodes that do not replicate", cfg: nodes(2), faults: faults{apart: true},
+		{name: "two nodes that do not replicate", cfg: nodes(2), faults: faults{unreplicated: true},
 			found: anomalies{anomaly.InconsistentOffsets}},
 		{name: "error 11 to commit_offsets", cfg: nodes(1), faults: faults{refuseCommit: 10},
 			found: anomalies{anomaly.PollSkip}},

@@ -13,23 +13,23 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/protocol"
 )
 
-// errUnknown is the outcome of a request that may have happened.
+// errUnknown means that a request may have taken effect.
 var errUnknown = errors.New("outcome unknown")
 
-// errDefinite is the outcome of a request that certainly did not happen.
+// errDefinite means that a request certainly had no effect.
 var errDefinite = errors.New("refused")
 
-// client is one life of one of the workload's clients. It has one request in
-// flight at a time.
+// client is one Jepsen process: a worker's client until it crashes or is replaced. It has
+// one request in flight at a time.
 type client struct {
-	run     *run
-	name    string
-	process int
-	node    string
-	inbox   <-chan protocol.Message
-	msgID   int
-	asked   time.Time        // when its last request was sent
-	next    map[string]int64 // the keys it was assigned, and from where to poll
+	run         *run
+	name        string
+	process     int
+	node        string
+	inbox       <-chan protocol.Message
+	msgID       int
+	lastRequest time.Time        // when the latest request was sent
+	next        map[string]int64 // the next offset to poll, by assigned key
 }
 
 func (r *run) newClient(process int, node string) *client {
@@ -38,18 +38,18 @@ func (r *run) newClient(process int, node string) *client {
 		inbox: r.net.join(name), next: map[string]int64{}}
 }
 
-func (c *client) close() { c.run.net.leave(c.name, c.asked) }
+func (c *client) close() { c.run.net.leave(c.name, c.lastRequest) }
 
-// call sends a request and decodes its answer, which must be of type want. The
-// error is errDefinite, or errUnknown, or the run's end.
-func (c *client) call(request any, header *protocol.Header, want string, answer any, timeout time.Duration) error {
+// call sends a request and decodes its response, which must be of type want. An error
+// matches errDefinite or errUnknown, unless the request cannot be encoded.
+func (c *client) call(request any, header *protocol.Header, want string, response any, timeout time.Duration) error {
 	c.msgID++
 	header.MsgID = c.msgID
 	body, err := json.Marshal(request)
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", header.Type, err)
 	}
-	c.asked = time.Now()
+	c.lastRequest = time.Now()
 	c.run.net.send(protocol.Message{Src: c.name, Dest: c.node, Body: body})
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
@@ -58,9 +58,9 @@ func (c *client) call(request any, header *protocol.Header, want string, answer 
 		case m := <-c.inbox:
 			var h protocol.Header
 			if err := json.Unmarshal(m.Body, &h); err != nil || h.InReplyTo != c.msgID {
-				continue // the answer to a request that was given up
+				continue // a late response to an earlier request
 			}
-			return c.decode(h, m.Body, want, answer)
+			return c.decode(h, m.Body, want, response)
 		case <-timer.C:
 			return fmt.Errorf("%w: no response", errUnknown)
 		case <-c.run.stop:
@@ -69,7 +69,7 @@ func (c *client) call(request any, header *protocol.Header, want string, answer 
 	}
 }
 
-func (c *client) decode(h protocol.Header, body []byte, want string, answer any) error {
+func (c *client) decode(h protocol.Header, body []byte, want string, response any) error {
 	if h.Type == protocol.ErrorType {
 		var e protocol.ErrorResponse
 		if err := protocol.Strict(body, &e); err != nil {
@@ -83,13 +83,13 @@ func (c *client) decode(h protocol.Header, body []byte, want string, answer any)
 	if h.Type != want {
 		return c.malformed(body, fmt.Errorf("type %s, want %s", h.Type, want))
 	}
-	if err := protocol.Strict(body, answer); err != nil {
+	if err := protocol.Strict(body, response); err != nil {
 		return c.malformed(body, err)
 	}
 	return nil
 }
 
-// malformed counts an answer that breaks the schema; the outcome is unknown.
+// malformed records a response that breaks the schema. The outcome is unknown.
 func (c *client) malformed(body []byte, err error) error {
 	c.run.mu.Lock()
 	defer c.run.mu.Unlock()
@@ -107,7 +107,7 @@ func outcome(err error) checker.Outcome {
 	return checker.Info
 }
 
-// begin and end bracket an operation.
+// begin starts an operation, which end adds to the history.
 func (c *client) begin(kind checker.Kind) checker.Op {
 	return checker.Op{Process: c.process, Kind: kind, Invoked: c.run.now()}
 }
@@ -127,31 +127,31 @@ func (c *client) end(op checker.Op, err error) checker.Outcome {
 func (c *client) send() checker.Outcome {
 	op := c.begin(checker.Send)
 	op.Key, op.Value = c.run.keys.write()
-	var answer protocol.SendResponse
+	var response protocol.SendResponse
 	request := protocol.SendRequest{Header: protocol.Header{Type: protocol.Send}, Key: op.Key,
 		Msg: strconv.AppendInt(nil, op.Value, 10)}
-	err := c.call(&request, &request.Header, protocol.SendOK, &answer, c.run.cfg.RPCTimeout)
+	err := c.call(&request, &request.Header, protocol.SendOK, &response, c.run.cfg.RPCTimeout)
 	if err == nil {
-		op.Offset = answer.Offset
+		op.Offset = response.Offset
 		c.run.keys.written(op.Key, op.Offset)
 	}
 	return c.end(op, err)
 }
 
-// poll polls and, if anything came, commits it. The client has moved on before
-// it commits.
+// poll polls the assigned keys and commits any messages returned. The client's position
+// advances even if the commit fails.
 func (c *client) poll() checker.Outcome {
 	op := c.begin(checker.Poll)
 	op.Asked = maps.Clone(c.next)
-	var answer protocol.PollResponse
+	var response protocol.PollResponse
 	request := protocol.PollRequest{Header: protocol.Header{Type: protocol.Poll}, Offsets: op.Asked}
-	err := c.call(&request, &request.Header, protocol.PollOK, &answer, c.run.cfg.RPCTimeout)
+	err := c.call(&request, &request.Header, protocol.PollOK, &response, c.run.cfg.RPCTimeout)
 	if err != nil {
 		return c.end(op, err)
 	}
 	op.Reads = map[string][]checker.Read{}
 	processed := map[string]int64{}
-	for key, entries := range answer.Msgs {
+	for key, entries := range response.Msgs {
 		for _, e := range entries {
 			value, err := strconv.ParseInt(string(e.Msg), 10, 64)
 			if err != nil {
@@ -172,16 +172,16 @@ func (c *client) poll() checker.Outcome {
 			c.run.keys.polled(key, last)
 		}
 	} else {
-		op.Reads = nil // what was read counts only if the whole operation is ok
+		op.Reads = nil // reads count only if the whole operation is ok
 	}
 	return c.end(op, err)
 }
 
 func (c *client) commit(offsets map[string]int64) error {
 	commit := checker.Commit{Offsets: offsets, Invoked: c.run.now()}
-	var answer protocol.Header
+	var response protocol.Header
 	request := protocol.CommitRequest{Header: protocol.Header{Type: protocol.Commit}, Offsets: offsets}
-	err := c.call(&request, &request.Header, protocol.CommitOK, &answer, c.run.cfg.RPCTimeout)
+	err := c.call(&request, &request.Header, protocol.CommitOK, &response, c.run.cfg.RPCTimeout)
 	commit.Ended, commit.OK = c.run.now(), err == nil
 	c.run.mu.Lock()
 	defer c.run.mu.Unlock()
@@ -189,24 +189,24 @@ func (c *client) commit(offsets map[string]int64) error {
 	return err
 }
 
-// list asks for committed offsets.
+// list requests committed offsets and records the response.
 func (c *client) list(keys []string) error {
 	list := checker.List{Keys: keys, Invoked: c.run.now()}
-	var answer protocol.ListResponse
+	var response protocol.ListResponse
 	request := protocol.ListRequest{Header: protocol.Header{Type: protocol.List}, Keys: keys}
-	if err := c.call(&request, &request.Header, protocol.ListOK, &answer, c.run.cfg.RPCTimeout); err != nil {
+	if err := c.call(&request, &request.Header, protocol.ListOK, &response, c.run.cfg.RPCTimeout); err != nil {
 		return err
 	}
-	list.Ended, list.Offsets = c.run.now(), answer.Offsets
+	list.Ended, list.Offsets = c.run.now(), response.Offsets
 	c.run.mu.Lock()
 	defer c.run.mu.Unlock()
 	c.run.history.Lists = append(c.run.history.Lists, list)
 	return nil
 }
 
-// assign takes a new set of keys. Those the client had it goes on with; fresh
-// ones it polls from the beginning, as Maelstrom's client does. It may be tried
-// again, so that an unknown outcome is none.
+// assign switches to a new set of keys. Keys that the client already had keep their
+// positions, and new ones start at offset 0, as in Maelstrom's client. It changes nothing
+// on the nodes, so every failure is definite.
 func (c *client) assign(keys []string) checker.Outcome {
 	op := c.begin(checker.Assign)
 	op.Keys = keys
@@ -223,7 +223,7 @@ func (c *client) assign(keys []string) checker.Outcome {
 	return c.end(op, err)
 }
 
-// rewind takes all keys, from the beginning. It sends nothing.
+// rewind assigns keys at offset 0 without sending a request.
 func (c *client) rewind(keys []string) {
 	op := c.begin(checker.Assign)
 	op.Keys = slices.Clone(keys)
@@ -234,7 +234,7 @@ func (c *client) rewind(keys []string) {
 	c.end(op, nil)
 }
 
-// crash ends this life.
+// crash records a client crash and closes the client.
 func (c *client) crash() {
 	c.end(c.begin(checker.Crash), errUnknown)
 	c.close()

@@ -13,29 +13,30 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/protocol"
 )
 
-// faults are what a fake node does wrong. Numbers say "every so many-th".
+// faults are the bugs of a fake node. Unless stated otherwise, a number n means every nth
+// time.
 type faults struct {
-	loseWrite      int  // acknowledged, its offset used, and not kept
+	loseWrite      int  // acknowledged and given an offset, but not stored
 	lowOffset      int  // written over the record two offsets back
-	lowAnswer      int  // written where it should be, answered with two less
+	lowResponse    int  // stored correctly, but acknowledged with an offset two lower
 	reuseOffset    int  // given the offset of the record before it
 	writeTwice     int  // written at two offsets
-	leaveOut       int  // a poll's answer lacks a message
-	swap           int  // a poll's answer has two the wrong way round
+	leaveOut       int  // a poll response lacks a message
+	swap           int  // a poll response has two messages swapped
 	refuseWritten  int  // error 11 although it was written
 	crashWritten   int  // error 13 although it was written
-	silentWritten  int  // no answer although it was written
+	silentWritten  int  // no response although it was written
 	hideKeys       bool // odd keys are never polled
-	apart          bool // nodes do not replicate
+	unreplicated   bool // nodes do not replicate
 	refuseCommit   int  // error 11 to a commit
 	crashCommit    int  // error 13 to a commit
-	committedHigh  int  // committed offsets are reported that much too high
-	forgetCommit   int  // a commit is answered and not kept
-	lateSend       int  // the so many-th send is answered 7 seconds later
-	garbageAt      int  // node n1, after so many messages, writes a line that is not JSON
-	extraField     int  // a send's answer has a field too many
-	exitAt         int  // the node ends after so many sends
-	stalePoll      int  // a poll shows of one key what was there before the last write
+	committedHigh  int  // committed offsets are reported too high by this amount
+	forgetCommit   int  // a commit is acknowledged but not stored
+	lateSend       int  // only the nth send gets its response 7 seconds late
+	garbageAt      int  // node n1 writes a line that is not JSON after n messages
+	extraField     int  // a send response has an extra field
+	exitAt         int  // the node exits after n messages
+	stalePoll      int  // a poll omits a key's latest message
 	forgetOnReboot bool // state is in memory only
 }
 
@@ -43,14 +44,14 @@ type record struct{ offset, value int64 }
 
 // fakeState is what a cluster of fake nodes keeps.
 type fakeState struct {
-	mu        sync.Mutex
-	logs      map[string][]record
-	ends      map[string]int64
-	committed map[string]int64
-	sends     int
-	polls     int
-	asked     int
-	commits   int
+	mu          sync.Mutex
+	logs        map[string][]record
+	ends        map[string]int64
+	committed   map[string]int64
+	sends       int
+	polls       int
+	lastRequest int
+	commits     int
 }
 
 func newFakeState() *fakeState {
@@ -73,7 +74,7 @@ func (f *fakeCluster) state(name string) *fakeState {
 	return f.states[name]
 }
 
-// fakeNode is one life.
+// fakeNode is one process of a fake node.
 type fakeNode struct {
 	cluster *fakeCluster
 	name    string
@@ -115,7 +116,7 @@ func (f *fakeCluster) serve(name string, in io.Reader, out io.Writer) {
 			n.forwardBack(m, h)
 		case h.Type == protocol.Init:
 			n.reply(m.Src, protocol.Header{Type: protocol.InitOK, InReplyTo: h.MsgID})
-		case name != "n0" && !f.faults.apart:
+		case name != "n0" && !f.faults.unreplicated:
 			n.forward(m, h)
 		default:
 			n.handle(m, h)
@@ -141,7 +142,7 @@ func (n *fakeNode) reply(dest string, body any) {
 	n.write(dest, encoded)
 }
 
-// patched is a body with one of its numbers changed.
+// patched returns body with a numeric field replaced.
 func patched(body json.RawMessage, field string, value int) json.RawMessage {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(body, &fields); err != nil {
@@ -161,7 +162,7 @@ func (n *fakeNode) forward(m protocol.Message, h protocol.Header) {
 	n.write("n0", patched(m.Body, "msg_id", n.calls))
 }
 
-// forwardBack answers the client, unless it has given up by now.
+// forwardBack relays a response to the client, unless it has timed out.
 func (n *fakeNode) forwardBack(m protocol.Message, h protocol.Header) {
 	if f, ok := n.pending[h.InReplyTo]; ok && time.Since(f.at) < 4500*time.Millisecond {
 		n.write(f.client, patched(m.Body, "in_reply_to", f.msgID))
@@ -172,7 +173,7 @@ func (n *fakeNode) forwardBack(m protocol.Message, h protocol.Header) {
 func (n *fakeNode) handle(m protocol.Message, h protocol.Header) {
 	n.state.mu.Lock()
 	defer n.state.mu.Unlock()
-	answer := protocol.Header{Type: h.Type + "_ok", InReplyTo: h.MsgID}
+	response := protocol.Header{Type: h.Type + "_ok", InReplyTo: h.MsgID}
 	refuse := func(code protocol.Code) {
 		n.reply(m.Src, protocol.ErrorResponse{Header: protocol.Header{Type: protocol.ErrorType, InReplyTo: h.MsgID}, Code: code})
 	}
@@ -180,11 +181,11 @@ func (n *fakeNode) handle(m protocol.Message, h protocol.Header) {
 	case protocol.Send:
 		var request protocol.SendRequest
 		json.Unmarshal(m.Body, &request)
-		n.send(m.Src, request, answer, refuse)
+		n.send(m.Src, request, response, refuse)
 	case protocol.Poll:
 		var request protocol.PollRequest
 		json.Unmarshal(m.Body, &request)
-		n.reply(m.Src, protocol.PollResponse{Header: answer, Msgs: n.poll(request)})
+		n.reply(m.Src, protocol.PollResponse{Header: response, Msgs: n.poll(request)})
 	case protocol.Commit:
 		var request protocol.CommitRequest
 		json.Unmarshal(m.Body, &request)
@@ -202,7 +203,7 @@ func (n *fakeNode) handle(m protocol.Message, h protocol.Header) {
 				n.state.committed[key] = max(n.state.committed[key], offset)
 			}
 		}
-		n.reply(m.Src, answer)
+		n.reply(m.Src, response)
 	case protocol.List:
 		var request protocol.ListRequest
 		json.Unmarshal(m.Body, &request)
@@ -212,13 +213,13 @@ func (n *fakeNode) handle(m protocol.Message, h protocol.Header) {
 				offsets[key] = offset + int64(n.cluster.faults.committedHigh)
 			}
 		}
-		n.reply(m.Src, protocol.ListResponse{Header: answer, Offsets: offsets})
+		n.reply(m.Src, protocol.ListResponse{Header: response, Offsets: offsets})
 	}
 }
 
 func every(n, count int) bool { return n > 0 && count%n == 0 }
 
-func (n *fakeNode) send(client string, request protocol.SendRequest, answer protocol.Header, refuse func(protocol.Code)) {
+func (n *fakeNode) send(client string, request protocol.SendRequest, response protocol.Header, refuse func(protocol.Code)) {
 	s, f, key := n.state, n.cluster.faults, request.Key
 	s.sends++
 	value, err := strconv.ParseInt(string(request.Msg), 10, 64)
@@ -227,22 +228,22 @@ func (n *fakeNode) send(client string, request protocol.SendRequest, answer prot
 	}
 	offset := s.ends[key]
 	s.ends[key]++
-	told := offset
+	reported := offset
 	switch back := len(s.logs[key]); {
 	case every(f.loseWrite, s.sends):
 	case every(f.lowOffset, s.sends) && back > 2:
 		s.ends[key]--
-		told = offset - 2
+		reported = offset - 2
 		s.logs[key][back-2].value = value
 	case every(f.reuseOffset, s.sends) && back > 0:
 		s.ends[key]--
-		told = offset - 1
-		s.logs[key] = append(s.logs[key], record{told, value})
+		reported = offset - 1
+		s.logs[key] = append(s.logs[key], record{reported, value})
 	default:
 		s.logs[key] = append(s.logs[key], record{offset, value})
 	}
-	if every(f.lowAnswer, s.sends) && offset >= 2 {
-		told = offset - 2
+	if every(f.lowResponse, s.sends) && offset >= 2 {
+		reported = offset - 2
 	}
 	if every(f.writeTwice, s.sends) {
 		s.logs[key] = append(s.logs[key], record{s.ends[key], value})
@@ -258,13 +259,13 @@ func (n *fakeNode) send(client string, request protocol.SendRequest, answer prot
 		n.reply(client, struct {
 			protocol.SendResponse
 			Term int `json:"term"`
-		}{protocol.SendResponse{Header: answer, Offset: told}, 3})
+		}{protocol.SendResponse{Header: response, Offset: reported}, 3})
 	case f.lateSend == s.sends:
 		time.AfterFunc(7*time.Second, func() {
-			n.reply(client, protocol.SendResponse{Header: answer, Offset: told})
+			n.reply(client, protocol.SendResponse{Header: response, Offset: reported})
 		})
 	default:
-		n.reply(client, protocol.SendResponse{Header: answer, Offset: told})
+		n.reply(client, protocol.SendResponse{Header: response, Offset: reported})
 	}
 }
 
@@ -278,7 +279,7 @@ func (n *fakeNode) poll(request protocol.PollRequest) map[string][]protocol.Entr
 		}
 		var run []protocol.Entry
 		log := s.logs[key]
-		if s.asked++; every(f.stalePoll, s.asked) && len(log) > 0 {
+		if s.lastRequest++; every(f.stalePoll, s.lastRequest) && len(log) > 0 {
 			log = log[:len(log)-1]
 		}
 		for _, r := range log {

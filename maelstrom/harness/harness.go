@@ -23,40 +23,41 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/protocol"
 )
 
-// Fault is a kind of fault the nemesis may cause.
+// Fault is a kind of fault that the nemesis, Jepsen's term for the fault injector, can
+// cause.
 type Fault string
 
 // The kinds of fault.
 const (
 	Partition Fault = "partition"
-	OneWay    Fault = "one-way"  // a partition that lets through what goes the other way; Maelstrom has none
-	Kill      Fault = "kill"     // of one node
-	KillAll   Fault = "kill-all" // at once
-	Pause     Fault = "pause"    // of one node
+	OneWay    Fault = "one-way"  // drops messages in one direction only; not in Maelstrom
+	Kill      Fault = "kill"     // kills one node and restarts it
+	KillAll   Fault = "kill-all" // kills all nodes at once and restarts them
+	Pause     Fault = "pause"    // suspends one node
 )
 
-// Config is what to run. The names are Maelstrom's.
+// Config describes a run. The names follow Maelstrom's options.
 type Config struct {
 	Seed         uint64
 	NodeCount    int
-	Concurrency  int           // clients; client i talks to node i mod NodeCount
-	Rate         int           // operations a second, over all clients
-	TimeLimit    time.Duration // of the main phase
-	KeyCount     int           // live keys
-	MaxWrites    int           // per key
-	AssignEvery  int           // one operation in so many is an assign
+	Concurrency  int           // number of clients; client i uses node i mod NodeCount
+	Rate         int           // operations per second, over all clients
+	TimeLimit    time.Duration // length of the main phase
+	KeyCount     int           // number of keys being written at a time
+	MaxWrites    int           // sends after which a key is retired
+	AssignEvery  int           // one in this many operations is an assign
 	CrashEvery   time.Duration // mean time between crashes of one client
 	RPCTimeout   time.Duration
-	Latency      time.Duration // mean, between nodes
-	Faults       []Fault       // none: no nemesis
-	FaultEvery   time.Duration // mean length of a fault, and of the peace after it
-	Deaths       int           // how many nodes, from the first on, are killed for good, soon after the middle of the main phase
-	Settle       time.Duration // after the last fault is healed
-	FinalTime    time.Duration // at most, for the final polls of a client
-	Availability float64       // least fraction of operations that must be ok
+	Latency      time.Duration // mean delay between nodes
+	Faults       []Fault       // the kinds to inject; may be empty
+	FaultEvery   time.Duration // mean length of a fault, and of the interval after it
+	Deaths       int           // number of nodes, from the first, killed permanently soon after half of TimeLimit
+	Settle       time.Duration // wait between healing the last fault and the final polls
+	FinalTime    time.Duration // time limit of a client's final polls
+	Availability float64       // minimum fraction of operations that must be ok
 }
 
-// DefaultConfig has Maelstrom's defaults, with two clients a node.
+// DefaultConfig returns Maelstrom's defaults, with two clients per node.
 func DefaultConfig() Config {
 	return Config{
 		Seed: 1, NodeCount: 1, Concurrency: 2, Rate: 100, TimeLimit: 20 * time.Second,
@@ -66,20 +67,20 @@ func DefaultConfig() Config {
 	}
 }
 
-// Result is what came out of a run.
+// Result is the outcome of a run.
 type Result struct {
 	Config    Config
 	History   checker.History
 	Verdict   checker.Verdict
-	Muted     []string // nodes that were not listened to further, and why
-	Malformed []string // answers that broke the schema
+	Muted     []string // nodes whose output was ignored after an invalid line, with the reason
+	Malformed []string // responses that broke the schema
 	Faults    map[Fault]int
-	Messages  int // carried
-	Between   int // of them, from node to node
+	Messages  int // number of messages routed
+	Between   int // those of them between nodes
 }
 
-// Valid reports whether the run is good: Maelstrom's verdict, ours, and nothing
-// in what Maelstrom only logs.
+// Valid reports whether the run passed Maelstrom's checks and the additional ones, without
+// any of the errors that Maelstrom only logs.
 func (r Result) Valid() bool {
 	return r.Verdict.Valid(r.Config.Availability) && len(r.Muted) == 0 && len(r.Malformed) == 0
 }
@@ -97,25 +98,25 @@ func (r Result) String() string {
 	return b.String()
 }
 
-// run is a run under way.
+// run is the state of a run in progress.
 type run struct {
 	cfg          Config
 	net          *network
 	keys         *keys
 	began        time.Time
-	stop         chan struct{} // closed when the run is broken
+	stop         chan struct{} // closed when a node has failed unexpectedly
 	clientNumber atomic.Int64
 	mu           sync.Mutex
 	history      checker.History
 	malformed    []string
 	faults       map[Fault]int
-	dead         int // so many nodes, from the first on
+	dead         int // number of nodes, from the first, killed permanently
 }
 
 func (r *run) now() time.Duration { return time.Since(r.began) }
 
-// Run runs nodes under cfg. It returns an error, and no verdict, if a node does
-// not start or ends by itself.
+// Run runs the workload on nodes started by launch. It returns an error, and no verdict, if
+// a node fails to start or exits unexpectedly.
 func Run(cfg Config, launch Launcher) (Result, error) {
 	var names []string
 	for i := range cfg.NodeCount {
@@ -132,25 +133,25 @@ func Run(cfg Config, launch Launcher) (Result, error) {
 	}
 	r.began = time.Now()
 	var clients, nemesis sync.WaitGroup
-	peace := make(chan struct{}) // closed when the main phase ends
-	nemesis.Go(func() { r.nemesis(peace) })
-	clients.Go(r.watch)
+	mainPhaseDone := make(chan struct{}) // closed when the main phase ends
+	nemesis.Go(func() { r.nemesis(mainPhaseDone) })
+	clients.Go(r.stopOnNodeExit)
 	for i := range cfg.Concurrency {
 		clients.Go(func() { r.work(i) })
 	}
 	clients.Wait()
-	close(peace)
+	close(mainPhaseDone)
 	nemesis.Wait()
-	if err := r.net.broken(); err != nil {
+	if err := r.net.failure(); err != nil {
 		return Result{}, err
 	}
 	time.Sleep(cfg.Settle)
 	for i := range cfg.Concurrency {
-		clients.Go(func() { r.finish(i) })
+		clients.Go(func() { r.finalPolls(i) })
 	}
 	clients.Wait()
-	r.audit()
-	if err := r.net.broken(); err != nil {
+	r.finalLists()
+	if err := r.net.failure(); err != nil {
 		return Result{}, err
 	}
 	r.net.mu.Lock()
@@ -158,12 +159,12 @@ func Run(cfg Config, launch Launcher) (Result, error) {
 	return Result{
 		Config: cfg, History: r.history, Verdict: checker.Check(r.history),
 		Muted: r.net.muted, Malformed: r.malformed, Faults: r.faults,
-		Messages: r.net.carried, Between: r.net.between,
+		Messages: r.net.messages, Between: r.net.peerMessages,
 	}, nil
 }
 
-// bootTime is how long a node has to answer init.
-const bootTime = 10 * time.Second
+// initTimeout limits the wait for a node's response to init.
+const initTimeout = 10 * time.Second
 
 // bootAll boots all nodes at once.
 func (r *run) bootAll() error {
@@ -176,7 +177,7 @@ func (r *run) bootAll() error {
 	return errors.Join(errs...)
 }
 
-// boot starts a node and waits until it knows who it is.
+// boot starts a node and waits for its response to init.
 func (r *run) boot(name string) error {
 	if err := r.net.start(name); err != nil {
 		return err
@@ -184,18 +185,18 @@ func (r *run) boot(name string) error {
 	c := r.newClient(-1, name)
 	defer c.close()
 	request := protocol.InitRequest{Header: protocol.Header{Type: protocol.Init}, NodeID: name, NodeIDs: r.net.names}
-	var answer protocol.Header
-	if err := c.call(&request, &request.Header, protocol.InitOK, &answer, bootTime); err != nil {
-		return errors.Join(fmt.Errorf("init of %s: %w", name, err), r.net.broken())
+	var response protocol.Header
+	if err := c.call(&request, &request.Header, protocol.InitOK, &response, initTimeout); err != nil {
+		return errors.Join(fmt.Errorf("init of %s: %w", name, err), r.net.failure())
 	}
 	return nil
 }
 
-// watch ends the run early if it is broken.
-func (r *run) watch() {
+// stopOnNodeExit ends the main phase early if a node has failed.
+func (r *run) stopOnNodeExit() {
 	for r.now() < r.cfg.TimeLimit {
 		time.Sleep(100 * time.Millisecond)
-		if r.net.broken() != nil {
+		if r.net.failure() != nil {
 			close(r.stop)
 			return
 		}
@@ -211,24 +212,25 @@ func (r *run) stopped() bool {
 	}
 }
 
-// work is one worker's main phase.
+// work runs worker i's main phase. As in Jepsen, a new client replaces one whose operation
+// has an unknown outcome.
 func (r *run) work(i int) {
 	rnd := rand.New(rand.NewPCG(r.cfg.Seed, 100+uint64(i)))
 	process := i
-	c := r.newClient(process, r.home(i))
+	c := r.newClient(process, r.nodeOf(i))
 	defer func() { c.close() }()
 	next := func() {
 		c.close()
 		process += r.cfg.Concurrency
-		c = r.newClient(process, r.home(i))
+		c = r.newClient(process, r.nodeOf(i))
 	}
-	crashAt := r.drawn(rnd, r.cfg.CrashEvery)
+	crashAt := r.randomDuration(rnd, r.cfg.CrashEvery)
 	for {
 		time.Sleep(time.Duration(rnd.Int64N(2*int64(time.Second)*int64(r.cfg.Concurrency)/int64(r.cfg.Rate) + 1)))
 		if r.now() >= r.cfg.TimeLimit || r.stopped() {
 			return
 		}
-		if c.node != r.home(i) {
+		if c.node != r.nodeOf(i) {
 			next()
 		}
 		var outcome checker.Outcome
@@ -236,7 +238,7 @@ func (r *run) work(i int) {
 		case r.now() > crashAt:
 			c.crash()
 			next()
-			crashAt = r.now() + r.drawn(rnd, r.cfg.CrashEvery)
+			crashAt = r.now() + r.randomDuration(rnd, r.cfg.CrashEvery)
 			continue
 		case rnd.IntN(r.cfg.AssignEvery) == 0 || len(c.next) == 0 && rnd.IntN(4) == 0:
 			outcome = c.assign(r.keys.assignment())
@@ -251,15 +253,15 @@ func (r *run) work(i int) {
 	}
 }
 
-// living are the nodes that have not died.
+// living returns the nodes that have not been killed permanently.
 func (r *run) living() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.net.names[r.dead:]
 }
 
-// home is the node that worker i talks to: its own, or if that has died another.
-func (r *run) home(i int) string {
+// nodeOf returns worker i's node, or a substitute if that was killed permanently.
+func (r *run) nodeOf(i int) string {
 	living, at := r.living(), i%len(r.net.names)
 	if dead := len(r.net.names) - len(living); at >= dead {
 		return r.net.names[at]
@@ -267,21 +269,20 @@ func (r *run) home(i int) string {
 	return living[i%len(living)]
 }
 
-// drawn is a time from nothing to twice the mean.
-func (r *run) drawn(rnd *rand.Rand, mean time.Duration) time.Duration {
+// randomDuration returns a uniformly distributed duration up to twice the mean.
+func (r *run) randomDuration(rnd *rand.Rand, mean time.Duration) time.Duration {
 	return time.Duration(rnd.Int64N(2*int64(mean) + 1))
 }
 
-// pollEvery is the pace of the final polls.
-const pollEvery = 200 * time.Millisecond
+const finalPollInterval = 200 * time.Millisecond
 
-// finish is one worker's end: a fresh client takes every key from the
-// beginning and polls until it has passed all that is known.
-func (r *run) finish(i int) {
+// finalPolls runs worker i's final phase: a new client polls every key from the start until
+// it has passed all known offsets.
+func (r *run) finalPolls(i int) {
 	process := 1_000_000 + i
 	end := r.now() + r.cfg.FinalTime
 	for r.now() < end && !r.stopped() {
-		c := r.newClient(process, r.home(i))
+		c := r.newClient(process, r.nodeOf(i))
 		process += r.cfg.Concurrency
 		c.rewind(r.keys.all())
 		for r.now() < end && !r.stopped() {
@@ -292,14 +293,14 @@ func (r *run) finish(i int) {
 				c.close()
 				return
 			}
-			time.Sleep(pollEvery)
+			time.Sleep(finalPollInterval)
 		}
 		c.close()
 	}
 }
 
-// audit lists every key's committed offset at the end.
-func (r *run) audit() {
+// finalLists lists every key's committed offset on each living node.
+func (r *run) finalLists() {
 	for _, node := range r.living() {
 		c := r.newClient(-1, node)
 		for attempt := 0; attempt < 3 && c.list(r.keys.all()) != nil; attempt++ {

@@ -8,26 +8,26 @@ import (
 	"sync"
 )
 
-// keys decides what is written where, as Jepsen's generator does: a fixed
-// number of live keys, the first picked half of the time, the next a quarter,
-// and so on; a key that has had its writes gives its slot to a new one.
+// keys chooses keys and values as Jepsen's generator does. There is a fixed number of live
+// keys. The first is picked half of the time, the second a quarter, and so on. After
+// maxWrites sends, a key's slot goes to a new key.
 type keys struct {
 	mu        sync.Mutex
 	rand      *rand.Rand
 	maxWrites int
 	slots     []int
-	writes    map[int]int64 // by key
-	born      int
-	highest   map[string]int64 // the highest offset that a send was answered with
-	seen      map[string]int64 // the highest offset that was polled
+	writes    map[int]int64 // number of sends, by key
+	nextKey   int
+	highest   map[string]int64 // highest acknowledged offset, by key
+	seen      map[string]int64 // highest polled offset, by key
 }
 
 func newKeys(count, maxWrites int, seed uint64) *keys {
 	k := &keys{rand: rand.New(rand.NewPCG(seed, 2)), maxWrites: maxWrites,
 		writes: map[int]int64{}, highest: map[string]int64{}, seen: map[string]int64{}}
 	for range count {
-		k.slots = append(k.slots, k.born)
-		k.born++
+		k.slots = append(k.slots, k.nextKey)
+		k.nextKey++
 	}
 	return k
 }
@@ -40,7 +40,7 @@ func (k *keys) slot() int {
 	return i
 }
 
-// write draws the next value to send. Values of a key rise from 1.
+// write chooses the next key and value to send. A key's values count up from 1.
 func (k *keys) write() (key string, value int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -48,8 +48,8 @@ func (k *keys) write() (key string, value int64) {
 	n := k.slots[slot]
 	k.writes[n]++
 	if k.writes[n] == int64(k.maxWrites) {
-		k.slots[slot] = k.born
-		k.born++
+		k.slots[slot] = k.nextKey
+		k.nextKey++
 	}
 	return strconv.Itoa(n), k.writes[n]
 }
@@ -68,20 +68,20 @@ func (k *keys) polled(key string, offset int64) {
 	}
 }
 
-// assignment draws the keys to assign: a live one and, a third of the time,
-// all that have something nobody has polled.
+// assignment chooses the keys to assign: one live key and, a third of the time, all keys
+// with acknowledged messages that have not been polled.
 func (k *keys) assignment() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	drawn := map[string]bool{strconv.Itoa(k.slots[k.slot()]): true}
+	chosen := map[string]bool{strconv.Itoa(k.slots[k.slot()]): true}
 	if k.rand.IntN(3) == 0 {
 		for key, offset := range k.highest {
 			if seen, ok := k.seen[key]; !ok || seen < offset {
-				drawn[key] = true
+				chosen[key] = true
 			}
 		}
 	}
-	return slices.Sorted(maps.Keys(drawn))
+	return slices.Sorted(maps.Keys(chosen))
 }
 
 // all lists every key that a send may have reached.
@@ -96,7 +96,7 @@ func (k *keys) all() []string {
 	return names
 }
 
-// reached reports whether next is past every offset that is known.
+// reached reports whether next is past every known offset.
 func (k *keys) reached(next map[string]int64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -5,33 +5,33 @@ import (
 	"time"
 )
 
-// nemesis causes one fault after another, each healed before the next, until
-// the main phase ends; then everything is well again, but for who has died.
-func (r *run) nemesis(over <-chan struct{}) {
+// nemesis injects one fault at a time until done is closed. When it returns, all faults are
+// healed except the permanent kills.
+func (r *run) nemesis(done <-chan struct{}) {
 	if len(r.cfg.Faults) == 0 && r.cfg.Deaths == 0 {
-		<-over
+		<-done
 		return
 	}
 	rnd := rand.New(rand.NewPCG(r.cfg.Seed, 3))
-	for r.rest(rnd, over) {
+	for r.sleep(rnd, done) {
 		if r.now() >= r.cfg.TimeLimit/2 {
-			r.die()
+			r.killPermanently()
 		}
 		if len(r.cfg.Faults) == 0 {
 			continue
 		}
-		heal := r.cause(rnd)
-		more := r.rest(rnd, over)
+		heal := r.injectFault(rnd)
+		more := r.sleep(rnd, done)
 		heal()
 		if !more {
 			break
 		}
 	}
-	r.die()
+	r.killPermanently()
 }
 
-// die kills for good the nodes that are to die, unless it has.
-func (r *run) die() {
+// killPermanently kills the first Config.Deaths nodes, unless they are already dead.
+func (r *run) killPermanently() {
 	for len(r.net.names)-len(r.living()) < r.cfg.Deaths {
 		r.mu.Lock()
 		victim := r.net.names[r.dead]
@@ -41,20 +41,20 @@ func (r *run) die() {
 	}
 }
 
-// rest waits for a drawn time and reports whether the main phase goes on.
-func (r *run) rest(rnd *rand.Rand, over <-chan struct{}) bool {
-	timer := time.NewTimer(r.drawn(rnd, r.cfg.FaultEvery))
+// sleep waits for a random interval and reports whether the main phase continues.
+func (r *run) sleep(rnd *rand.Rand, done <-chan struct{}) bool {
+	timer := time.NewTimer(r.randomDuration(rnd, r.cfg.FaultEvery))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 		return true
-	case <-over:
+	case <-done:
 		return false
 	}
 }
 
-// cause begins a fault and returns what ends it.
-func (r *run) cause(rnd *rand.Rand) (heal func()) {
+// injectFault starts a random fault and returns the function that heals it.
+func (r *run) injectFault(rnd *rand.Rand) (heal func()) {
 	fault := r.cfg.Faults[rnd.IntN(len(r.cfg.Faults))]
 	living := r.living()
 	victims := living
@@ -69,7 +69,7 @@ func (r *run) cause(rnd *rand.Rand) (heal func()) {
 		r.net.partition(rnd)
 		return r.net.heal
 	case OneWay:
-		r.net.deafen(victims[0], rnd.IntN(2) == 0)
+		r.net.blockOneWay(victims[0], rnd.IntN(2) == 0)
 		return r.net.heal
 	case Pause:
 		r.net.signal(victims[0], Process.Pause)
@@ -82,7 +82,7 @@ func (r *run) cause(rnd *rand.Rand) (heal func()) {
 	}
 }
 
-// reboot brings back nodes that were killed.
+// reboot restarts killed nodes.
 func (r *run) reboot(names []string) {
 	for _, name := range names {
 		if err := r.boot(name); err != nil {

@@ -7,11 +7,11 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/checker"
 )
 
-// lost lists who does not reach whom.
+// lost lists the blocked pairs of nodes.
 func lost(n *network) (pairs [][2]string) {
 	for _, from := range n.names {
 		for _, to := range n.names {
-			if from != to && n.isCut(from, to) {
+			if from != to && n.isBlocked(from, to) {
 				pairs = append(pairs, [2]string{from, to})
 			}
 		}
@@ -19,7 +19,7 @@ func lost(n *network) (pairs [][2]string) {
 	return pairs
 }
 
-func TestPartitionsCutBothWaysAndHealCompletely(t *testing.T) {
+func TestPartitionsBlockBothWaysAndHeal(t *testing.T) {
 	names := []string{"n0", "n1", "n2", "n3", "n4"}
 	for count := 2; count <= len(names); count++ {
 		n := newNetwork(nil, names[:count], 0, 1)
@@ -30,7 +30,7 @@ func TestPartitionsCutBothWaysAndHealCompletely(t *testing.T) {
 			pairs := lost(n)
 			some = some || len(pairs) > 0
 			for _, p := range pairs {
-				if !n.isCut(p[1], p[0]) {
+				if !n.isBlocked(p[1], p[0]) {
 					t.Errorf("%s: %s does not reach %s, but is reached", what, p[0], p[1])
 				}
 			}
@@ -44,24 +44,24 @@ func TestPartitionsCutBothWaysAndHealCompletely(t *testing.T) {
 	}
 }
 
-func TestOneWayCutsOneWay(t *testing.T) {
+func TestOneWayBlocksOneDirection(t *testing.T) {
 	n := newNetwork(nil, []string{"n0", "n1", "n2"}, 0, 1)
-	n.deafen("n1", true)
-	if got := lost(n); len(got) != 2 || !n.isCut("n1", "n0") || !n.isCut("n1", "n2") {
+	n.blockOneWay("n1", true)
+	if got := lost(n); len(got) != 2 || !n.isBlocked("n1", "n0") || !n.isBlocked("n1", "n2") {
 		t.Errorf("n1 hears and is not heard: lost is %v", got)
 	}
 	n.heal()
-	n.deafen("n1", false)
-	if got := lost(n); len(got) != 2 || !n.isCut("n0", "n1") || !n.isCut("n2", "n1") {
+	n.blockOneWay("n1", false)
+	if got := lost(n); len(got) != 2 || !n.isBlocked("n0", "n1") || !n.isBlocked("n2", "n1") {
 		t.Errorf("n1 is heard and does not hear: lost is %v", got)
 	}
 }
 
-// Who dies does not come back, and its clients go elsewhere.
-func TestClientsOfTheDeadGoElsewhere(t *testing.T) {
+// A permanently killed node does not return, and its clients use other nodes.
+func TestClientsOfKilledNodesMove(t *testing.T) {
 	cfg := nodes(3, Kill, KillAll)
 	cfg.Deaths = 1
-	result, err := runFake(t, cfg, faults{apart: true}) // no node needs another
+	result, err := runFake(t, cfg, faults{unreplicated: true}) // no node needs another
 	if err != nil {
 		t.Fatal(err)
 	}

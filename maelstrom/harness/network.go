@@ -13,65 +13,63 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/protocol"
 )
 
-// ErrNodeExited says that a node ended that nobody had killed: the run has no
-// verdict.
+// ErrNodeExited means that a node exited without being killed. The run has no verdict.
 var ErrNodeExited = errors.New("node exited unexpectedly")
 
-// network carries messages between clients and nodes, as Maelstrom's does.
-// Messages between nodes take time and can be cut off; those to and from a
-// client take none and always arrive, if the receiver is there. None is lost
-// otherwise, and none comes twice.
+// network routes messages between clients and nodes, as Maelstrom does. Messages between
+// nodes are delayed and can be blocked by partitions. Those to and from clients arrive at
+// once if the receiver exists. No other message is lost, and none is duplicated.
 //
-// A node that writes something that is not a message, or to somebody who is
-// not there, is not listened to for the rest of its life. So it must not answer
-// a client that has given up, nor write to a node before that was started.
+// A process that writes an invalid line, or to an unknown destination, is muted: its
+// further output is ignored. So a node must not respond to a client that has left, or write
+// to a node that has not started.
 type network struct {
 	launch  Launcher
-	latency time.Duration // mean; exponential, so that messages overtake each other
+	latency time.Duration // mean; exponentially distributed, so messages are reordered
 
-	mu      sync.Mutex
-	rand    *rand.Rand
-	nodes   map[string]*node
-	names   []string
-	clients map[string]chan protocol.Message
-	left    map[string]time.Time // clients that are gone: until when an answer may still come
-	cut     map[[2]string]bool   // what goes from one to the other is lost
-	muted   []string             // what was wrong, a line for each muted life
-	exited  error
-	closed  bool
-	carried int // messages
-	between int // of them, from node to node
-	running sync.WaitGroup
+	mu           sync.Mutex
+	rand         *rand.Rand
+	nodes        map[string]*node
+	names        []string
+	clients      map[string]chan protocol.Message
+	departed     map[string]time.Time // closed clients, with the time until which a response is tolerated
+	blocked      map[[2]string]bool   // {from, to} pairs whose messages are dropped
+	muted        []string             // the reason for each muted process
+	exited       error
+	closed       bool
+	messages     int // number routed
+	peerMessages int // those of them between nodes
+	running      sync.WaitGroup
 }
 
-// node is a place in the network, and the process that holds it now.
+// node is a network address and its current process.
 type node struct {
-	name  string
-	known bool  // it has been started
-	life  *life // nil while it is down
+	name    string
+	started bool         // it has been started at least once
+	current *incarnation // nil while the node is down
 }
 
-// life is one process. Its inbox has no bound: a paused process holds nobody
-// else up.
-type life struct {
-	proc   Process
-	mu     sync.Mutex
-	more   *sync.Cond
-	inbox  [][]byte
-	over   bool
-	killed bool // by us
-	mute   bool
-	done   chan struct{} // closed when the process has been reaped
+// incarnation is one process of a node. Its inbox is unbounded, so a paused process does
+// not block senders.
+type incarnation struct {
+	proc    Process
+	mu      sync.Mutex
+	changed *sync.Cond
+	inbox   [][]byte
+	exited  bool
+	killed  bool // by the harness
+	mute    bool
+	done    chan struct{} // closed when the process has been reaped
 }
 
 func newNetwork(launch Launcher, names []string, latency time.Duration, seed uint64) *network {
 	n := &network{
 		launch: launch, latency: latency, names: names,
-		rand:    rand.New(rand.NewPCG(seed, 1)),
-		nodes:   map[string]*node{},
-		clients: map[string]chan protocol.Message{},
-		left:    map[string]time.Time{},
-		cut:     map[[2]string]bool{},
+		rand:     rand.New(rand.NewPCG(seed, 1)),
+		nodes:    map[string]*node{},
+		clients:  map[string]chan protocol.Message{},
+		departed: map[string]time.Time{},
+		blocked:  map[[2]string]bool{},
 	}
 	for _, name := range names {
 		n.nodes[name] = &node{name: name}
@@ -79,28 +77,28 @@ func newNetwork(launch Launcher, names []string, latency time.Duration, seed uin
 	return n
 }
 
-// start begins a life of a node and tells it who it is.
+// start launches a new process for a node.
 func (n *network) start(name string) error {
 	proc, err := n.launch(name)
 	if err != nil {
 		return fmt.Errorf("start %s: %w", name, err)
 	}
-	l := &life{proc: proc, done: make(chan struct{})}
-	l.more = sync.NewCond(&l.mu)
+	l := &incarnation{proc: proc, done: make(chan struct{})}
+	l.changed = sync.NewCond(&l.mu)
 	n.mu.Lock()
-	n.nodes[name].known, n.nodes[name].life = true, l
+	n.nodes[name].started, n.nodes[name].current = true, l
 	n.mu.Unlock()
 	n.running.Go(func() { l.write() })
 	n.running.Go(func() { n.listen(name, l) })
 	return nil
 }
 
-// kill ends a node's life and returns when it is over. The node keeps its
-// place; what is sent to it is lost.
+// kill kills a node's process and waits for it to exit. The address stays valid, and
+// messages to it are dropped.
 func (n *network) kill(name string) {
 	n.mu.Lock()
-	l := n.nodes[name].life
-	n.nodes[name].life = nil
+	l := n.nodes[name].current
+	n.nodes[name].current = nil
 	n.mu.Unlock()
 	if l == nil {
 		return
@@ -113,15 +111,15 @@ func (n *network) kill(name string) {
 }
 
 // signal pauses or resumes a node that is up.
-func (n *network) signal(name string, how func(Process) error) {
+func (n *network) signal(name string, send func(Process) error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if l := n.nodes[name].life; l != nil {
-		how(l.proc)
+	if l := n.nodes[name].current; l != nil {
+		send(l.proc)
 	}
 }
 
-// close ends every node, and returns when nothing of the network runs.
+// close kills every node and waits for the network's goroutines.
 func (n *network) close() {
 	for _, name := range n.names {
 		n.kill(name)
@@ -132,14 +130,14 @@ func (n *network) close() {
 	n.running.Wait()
 }
 
-// write feeds the process its inbox.
-func (l *life) write() {
+// write copies the inbox to the process's standard input.
+func (l *incarnation) write() {
 	for {
 		l.mu.Lock()
-		for len(l.inbox) == 0 && !l.over {
-			l.more.Wait()
+		for len(l.inbox) == 0 && !l.exited {
+			l.changed.Wait()
 		}
-		if l.over {
+		if l.exited {
 			l.mu.Unlock()
 			return
 		}
@@ -148,21 +146,21 @@ func (l *life) write() {
 		l.mu.Unlock()
 		for _, line := range lines {
 			if _, err := l.proc.Stdin().Write(line); err != nil {
-				return // it is dying; listen sees its end
+				return // the process is exiting, which listen will see
 			}
 		}
 	}
 }
 
-func (l *life) push(line []byte) {
+func (l *incarnation) push(line []byte) {
 	l.mu.Lock()
 	l.inbox = append(l.inbox, line)
 	l.mu.Unlock()
-	l.more.Signal()
+	l.changed.Signal()
 }
 
-// listen routes what a process writes until it ends.
-func (n *network) listen(name string, l *life) {
+// listen routes a process's output until it exits.
+func (n *network) listen(name string, l *incarnation) {
 	defer close(l.done)
 	r := bufio.NewReader(l.proc.Stdout())
 	for {
@@ -182,13 +180,13 @@ func (n *network) listen(name string, l *life) {
 	io.Copy(io.Discard, r)
 	err := l.proc.Wait()
 	l.mu.Lock()
-	l.over = true
+	l.exited = true
 	killed := l.killed
 	l.mu.Unlock()
-	l.more.Signal()
+	l.changed.Signal()
 	if !killed {
 		n.mu.Lock()
-		n.nodes[name].life = nil
+		n.nodes[name].current = nil
 		if n.exited == nil {
 			n.exited = fmt.Errorf("%w: %s: %v", ErrNodeExited, name, err)
 		}
@@ -196,7 +194,7 @@ func (n *network) listen(name string, l *life) {
 	}
 }
 
-// route takes a line that a node has written.
+// route delivers a line that a node has written. An error mutes the node.
 func (n *network) route(from string, line []byte) error {
 	var m protocol.Message
 	if err := json.Unmarshal(line, &m); err != nil {
@@ -204,56 +202,56 @@ func (n *network) route(from string, line []byte) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.carried++
+	n.messages++
 	if inbox, ok := n.clients[m.Dest]; ok {
 		select {
 		case inbox <- m:
-		default: // a client that does not listen; it has one request in flight
+		default: // the client is not reading; it has only one request in flight
 		}
 		return nil
 	}
-	if until, ok := n.left[m.Dest]; ok && time.Now().Before(until) {
+	if until, ok := n.departed[m.Dest]; ok && time.Now().Before(until) {
 		return nil
 	}
-	if to := n.nodes[m.Dest]; to == nil || !to.known {
+	if to := n.nodes[m.Dest]; to == nil || !to.started {
 		return fmt.Errorf("invalid dest %q: %s", m.Dest, line)
 	}
-	n.between++
+	n.peerMessages++
 	delay := time.Duration(0)
 	if n.latency > 0 {
 		delay = time.Duration(n.rand.ExpFloat64() * float64(n.latency))
 	}
-	cutNow := n.isCut(from, m.Dest)
+	blockedAtSend := n.isBlocked(from, m.Dest)
 	time.AfterFunc(delay, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if !n.closed && !cutNow && !n.isCut(from, m.Dest) {
+		if !n.closed && !blockedAtSend && !n.isBlocked(from, m.Dest) {
 			n.deliver(m)
 		}
 	})
 	return nil
 }
 
-// deliver gives a message to the life that its receiver has, if any.
+// deliver queues a message for the destination's process, if it has one.
 func (n *network) deliver(m protocol.Message) {
-	if l := n.nodes[m.Dest].life; l != nil {
+	if l := n.nodes[m.Dest].current; l != nil {
 		line, err := json.Marshal(m)
 		if err != nil {
-			panic(err) // it was JSON when it came
+			panic(err) // the body was decoded from JSON
 		}
 		l.push(append(line, '\n'))
 	}
 }
 
-// send carries a client's request.
+// send delivers a client's request.
 func (n *network) send(m protocol.Message) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.carried++
+	n.messages++
 	n.deliver(m)
 }
 
-// join opens a client's place; leave closes it.
+// join registers a client and returns its inbox.
 func (n *network) join(name string) <-chan protocol.Message {
 	inbox := make(chan protocol.Message, 16)
 	n.mu.Lock()
@@ -262,42 +260,45 @@ func (n *network) join(name string) <-chan protocol.Message {
 	return inbox
 }
 
-// patience is how long after a request an answer may still come though nobody
-// waits for it. Maelstrom's clients wait for 5 seconds; a second more is for what
-// a busy machine takes to carry an answer that was written in time.
-const patience = 6 * time.Second
+// lateResponseWindow is how long after its request a response to a closed client is
+// tolerated. Maelstrom's clients wait for 5 seconds. The extra second lets a busy machine
+// deliver a response that was written in time.
+const lateResponseWindow = 6 * time.Second
 
-func (n *network) leave(name string, asked time.Time) {
+func (n *network) leave(name string, lastRequest time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.clients, name)
-	n.left[name] = asked.Add(patience)
+	n.departed[name] = lastRequest.Add(lateResponseWindow)
 }
 
-// isCut is called with mu held.
-func (n *network) isCut(from, to string) bool { return n.cut[[2]string{from, to}] }
+// isBlocked must be called with mu held.
+func (n *network) isBlocked(from, to string) bool { return n.blocked[[2]string{from, to}] }
 
-// part cuts two nodes off from each other. It is called with mu held.
-func (n *network) part(a, b string) { n.cut[[2]string{a, b}], n.cut[[2]string{b, a}] = true, true }
+// blockBoth drops messages between two nodes. It must be called with mu held.
+func (n *network) blockBoth(a, b string) {
+	n.blocked[[2]string{a, b}], n.blocked[[2]string{b, a}] = true, true
+}
 
-// deafen keeps a node from hearing the others, or them from hearing it.
-func (n *network) deafen(victim string, hears bool) {
+// blockOneWay drops all of a node's outbound messages to other nodes, or else all inbound
+// ones.
+func (n *network) blockOneWay(victim string, outbound bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, name := range n.names {
-		if hears {
-			n.cut[[2]string{victim, name}] = true
+		if outbound {
+			n.blocked[[2]string{victim, name}] = true
 		} else {
-			n.cut[[2]string{name, victim}] = true
+			n.blocked[[2]string{name, victim}] = true
 		}
 	}
 }
 
-// partition draws who cannot hear whom.
+// partition applies a random network partition and returns its description.
 func (n *network) partition(r *rand.Rand) string {
 	names := append([]string(nil), n.names...)
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-	size := 1 // one node alone
+	size := 1 // isolate one node
 	what := "one node isolated"
 	if r.IntN(2) == 0 {
 		size, what = (len(names)-1)/2, "minority and majority"
@@ -306,22 +307,22 @@ func (n *network) partition(r *rand.Rand) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if ring {
-		// Each hears itself and its nearest: majorities that overlap. Of three
-		// nodes, two no longer hear each other.
+		// Each node reaches only its nearest neighbours, which gives overlapping
+		// majorities. With three nodes, one pair is disconnected.
 		what = "ring"
 		reach := (len(names) - 1) / 4
 		for i := range names {
 			for k := range i {
-				apart := min(i-k, len(names)-i+k)
-				if len(names) == 3 && i-k == 2 || len(names) > 3 && apart > max(1, reach) {
-					n.part(names[i], names[k])
+				distance := min(i-k, len(names)-i+k)
+				if len(names) == 3 && i-k == 2 || len(names) > 3 && distance > max(1, reach) {
+					n.blockBoth(names[i], names[k])
 				}
 			}
 		}
 	} else {
 		for _, a := range names[:size] {
 			for _, b := range names[size:] {
-				n.part(a, b)
+				n.blockBoth(a, b)
 			}
 		}
 	}
@@ -331,11 +332,11 @@ func (n *network) partition(r *rand.Rand) string {
 func (n *network) heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	clear(n.cut)
+	clear(n.blocked)
 }
 
-// broken is what makes a run meaningless, if anything did.
-func (n *network) broken() error {
+// failure returns the first unexpected exit or failed restart of a node, or nil.
+func (n *network) failure() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.exited

@@ -9,22 +9,22 @@ import (
 	"syscall"
 )
 
-// Process is one life of a node.
+// Process is one run of a node, from its start to its exit.
 type Process interface {
 	Stdin() io.Writer
 	Stdout() io.Reader
-	// Kill ends the process with no warning. Its standard output ends.
+	// Kill ends the process abruptly, which closes its standard output.
 	Kill() error
-	// Pause stops the process where it is; Resume lets it go on.
+	// Pause suspends the process, and Resume continues it.
 	Pause() error
 	Resume() error
-	// Wait returns when the process has ended; it is called once, after Stdout
-	// has been read to its end.
+	// Wait blocks until the process has exited. It is called once, after Stdout has been
+	// read to EOF.
 	Wait() error
 }
 
-// Launcher starts a node. It is given the same name in every life of a node,
-// so that the node finds what it wrote.
+// Launcher starts a process for a node. A node keeps its name across restarts, so that it
+// finds its data.
 type Launcher func(name string) (Process, error)
 
 // command is a child process.
@@ -34,8 +34,8 @@ type command struct {
 	stdout io.Reader
 }
 
-// Command returns a launcher of real processes. Make is called for each life;
-// it leaves standard input and output alone.
+// Command returns a Launcher of child processes. It calls make for each start. The
+// command's Stdin and Stdout must be unset.
 func Command(make func(name string) *exec.Cmd) Launcher {
 	return func(name string) (Process, error) {
 		cmd := make(name)
@@ -68,8 +68,8 @@ func (c *command) Wait() error {
 	return err
 }
 
-// inside is a node that runs in this process. A pause is not felt.
-type inside struct {
+// inProcess is a node that runs in a goroutine. Pause has no effect on it.
+type inProcess struct {
 	stdin   *io.PipeWriter
 	stdout  *io.PipeReader
 	closers []io.Closer
@@ -77,13 +77,13 @@ type inside struct {
 	ended   chan struct{}
 }
 
-// Inside returns a launcher of nodes that are functions: serve is called for
-// each life and returns when its input ends.
+// Inside returns a Launcher of nodes that run in this process. It calls serve for each
+// start, and serve must return when its input ends.
 func Inside(serve func(name string, in io.Reader, out io.Writer)) Launcher {
 	return func(name string) (Process, error) {
 		inR, inW := io.Pipe()
 		outR, outW := io.Pipe()
-		p := &inside{stdin: inW, stdout: outR, closers: []io.Closer{inR, inW, outW}, ended: make(chan struct{})}
+		p := &inProcess{stdin: inW, stdout: outR, closers: []io.Closer{inR, inW, outW}, ended: make(chan struct{})}
 		go func() {
 			defer close(p.ended)
 			serve(name, inR, outW)
@@ -93,12 +93,12 @@ func Inside(serve func(name string, in io.Reader, out io.Writer)) Launcher {
 	}
 }
 
-func (p *inside) Stdin() io.Writer  { return p.stdin }
-func (p *inside) Stdout() io.Reader { return p.stdout }
-func (p *inside) Pause() error      { return nil }
-func (p *inside) Resume() error     { return nil }
+func (p *inProcess) Stdin() io.Writer  { return p.stdin }
+func (p *inProcess) Stdout() io.Reader { return p.stdout }
+func (p *inProcess) Pause() error      { return nil }
+func (p *inProcess) Resume() error     { return nil }
 
-func (p *inside) Kill() error {
+func (p *inProcess) Kill() error {
 	p.once.Do(func() {
 		for _, c := range p.closers {
 			c.Close()
@@ -107,7 +107,7 @@ func (p *inside) Kill() error {
 	return nil
 }
 
-func (p *inside) Wait() error {
+func (p *inProcess) Wait() error {
 	<-p.ended
 	return nil
 }

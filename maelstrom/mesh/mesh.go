@@ -14,59 +14,59 @@ import (
 	"time"
 )
 
-// Type is the type of the messages' bodies.
+// Type is the "type" field of every Frame.
 const Type = "pawl_conn"
 
-// What a frame is.
+// What is the kind of a Frame.
 type What string
 
 // The kinds of frame.
 const (
-	Open   What = "open"   // begins a connection
+	Open   What = "open"   // requests a connection
 	Opened What = "opened" // accepts it
 	Data   What = "data"
-	Alive  What = "alive" // the sender lives, and has sent so much
-	Close  What = "close" // the connection is over, or unknown
+	Alive  What = "alive" // a heartbeat, with the number of Data frames sent
+	Close  What = "close" // the connection is closed or unknown
 )
 
 // Frame is the body of one message.
 type Frame struct {
 	Type string `json:"type"`
 	What What   `json:"what"`
-	// Life is the process that opened the connection, and Conn which of its
-	// connections it is; no two are the same.
+	// Life identifies the process that opened the connection, and Conn numbers that
+	// process's connections. The pair is unique.
 	Life string `json:"life"`
 	Conn uint64 `json:"conn"`
-	Back bool   `json:"back,omitempty"` // to who opened it
-	By   string `json:"by"`             // the process that wrote the frame
-	Kind int    `json:"kind,omitempty"` // of an Open
-	// Seq is which Data frame it is, from 0; of an Alive, how many there were.
+	Back bool   `json:"back,omitempty"` // sent towards the process that opened the connection
+	By   string `json:"by"`             // identifies the sending process
+	Kind int    `json:"kind,omitempty"` // in Open: the Conn.Kind
+	// Seq numbers the Data frames from 0. In Alive it is the number sent so far.
 	Seq  uint64 `json:"seq,omitempty"`
 	Data []byte `json:"data,omitempty"`
 }
 
 var (
-	// ErrReset says the other node's process is not the one that it was.
+	// ErrReset means that the peer's process has restarted.
 	ErrReset = errors.New("connection reset: the peer restarted")
-	// ErrClosed says the other end closed the connection.
+	// ErrClosed means that the other end closed the connection.
 	ErrClosed = errors.New("connection closed by the peer")
-	// ErrGap says something that was sent has not arrived.
+	// ErrGap means that a Data frame did not arrive.
 	ErrGap = errors.New("message lost")
-	// ErrSilent says nothing arrives.
+	// ErrSilent means that nothing arrived within OpenTime or SilentTime.
 	ErrSilent = errors.New("peer timed out")
 )
 
-// Config is when a connection breaks.
+// Config holds the timeouts and limits of connections.
 type Config struct {
-	OpenTime   time.Duration // until it is accepted, at most
-	AliveEvery time.Duration // at least something is sent
-	SilentTime time.Duration // without anything from the other end
-	GapTime    time.Duration // until a message that was overtaken is there
-	MaxEarly   int           // messages that wait for one that was overtaken
-	MaxData    int           // bytes in one message; more is split
+	OpenTime   time.Duration // maximum wait for the peer to accept
+	AliveEvery time.Duration // idle time after which a heartbeat is sent
+	SilentTime time.Duration // maximum time without a frame from the peer
+	GapTime    time.Duration // maximum wait for a missing Data frame
+	MaxEarly   int           // maximum number of frames buffered behind a missing one
+	MaxData    int           // maximum bytes in a Data frame; Send splits larger writes
 }
 
-// DefaultConfig keeps messages far below the 64 KiB that readers of lines take.
+// DefaultConfig keeps messages far below the 64 KiB limit of common line readers.
 func DefaultConfig() Config {
 	return Config{
 		OpenTime: time.Second, AliveEvery: 500 * time.Millisecond, SilentTime: 3 * time.Second,
@@ -74,73 +74,74 @@ func DefaultConfig() Config {
 	}
 }
 
-// Handler is one end's user. Its methods may use the connection, and others.
+// Handler receives the events of one end of a connection. Its methods may use this and
+// other connections.
 type Handler interface {
-	Opened()           // the other node has accepted; only whoever opened is told
+	Opened()           // the peer has accepted; called only on the dialing side
 	Received(p []byte) // the next bytes
-	Closed(err error)  // it broke, or the other end closed it; nothing comes after
+	Closed(err error)  // it failed or the peer closed it; always the last call
 }
 
-// Mesh is a node's connections.
+// Mesh holds one node's connections.
 type Mesh struct {
-	cfg    Config
-	life   string
-	send   func(to string, f Frame)
-	accept func(c *Conn) Handler
-	now    time.Time
-	last   uint64
-	conns  []*Conn
+	cfg         Config
+	incarnation string
+	send        func(to string, f Frame)
+	accept      func(c *Conn) Handler
+	now         time.Time
+	lastNumber  uint64
+	conns       []*Conn
 }
 
-// New returns a mesh without connections. life names this process, as no other
-// was or will be named. send takes messages; accept takes connections that others
-// open. Neither may call the mesh back.
-func New(cfg Config, life string, send func(to string, f Frame), accept func(c *Conn) Handler) *Mesh {
-	return &Mesh{cfg: cfg, life: life, send: send, accept: accept}
+// New returns a mesh without connections. incarnation must be unique among all processes,
+// past and future. send transmits a frame, and accept returns the handler of an inbound
+// connection. Neither may call back into the mesh.
+func New(cfg Config, incarnation string, send func(to string, f Frame), accept func(c *Conn) Handler) *Mesh {
+	return &Mesh{cfg: cfg, incarnation: incarnation, send: send, accept: accept}
 }
 
 // Conn is one end of a connection.
 //
-// Invariant: bytes of the Data frames below received were handed on; those in
-// early are above it.
+// Invariant: received <= announced. The Data frames below received have been delivered to
+// the handler, and all in outOfOrder are above it.
 type Conn struct {
-	// Peer is the other node, and Kind what it was opened for.
+	// Peer is the other node. Kind is the purpose that the dialing side gave.
 	Peer string
 	Kind int
 
-	m       *Mesh
-	life    string
-	number  uint64
-	dialed  bool
-	handler Handler
-	by      string // the process at the other end, once it is known
-	over    bool
+	m               *Mesh
+	incarnation     string
+	number          uint64
+	dialed          bool
+	handler         Handler
+	peerIncarnation string // empty until the peer has accepted
+	closed          bool
 
-	sent     uint64 // Data frames
-	received uint64
-	said     uint64 // how many there are, as far as is known
-	early    map[uint64][]byte
-	gapSince time.Time // zero if received is said
-	heard    time.Time
-	spoke    time.Time
+	sent         uint64 // number of Data frames sent
+	received     uint64
+	announced    uint64 // number of Data frames that the peer is known to have sent
+	outOfOrder   map[uint64][]byte
+	gapSince     time.Time // start of the wait for frame received; zero if none is missing
+	lastReceived time.Time
+	lastSent     time.Time
 }
 
 // Dial opens a connection.
 func (m *Mesh) Dial(now time.Time, to string, kind int, h Handler) *Conn {
 	m.now = now
-	m.last++
-	c := m.add(&Conn{Peer: to, Kind: kind, life: m.life, number: m.last, dialed: true, handler: h})
+	m.lastNumber++
+	c := m.add(&Conn{Peer: to, Kind: kind, incarnation: m.incarnation, number: m.lastNumber, dialed: true, handler: h})
 	c.write(Frame{What: Open, Kind: kind})
 	return c
 }
 
 func (m *Mesh) add(c *Conn) *Conn {
-	c.m, c.heard, c.early = m, m.now, map[uint64][]byte{}
+	c.m, c.lastReceived, c.outOfOrder = m, m.now, map[uint64][]byte{}
 	m.conns = append(m.conns, c)
 	return c
 }
 
-// Receive takes a message.
+// Receive handles a frame from another node.
 func (m *Mesh) Receive(now time.Time, from string, f Frame) {
 	m.now = now
 	c := m.find(from, f)
@@ -148,15 +149,15 @@ func (m *Mesh) Receive(now time.Time, from string, f Frame) {
 	case c != nil:
 		c.receive(f)
 	case f.What == Open && !f.Back && m.isNewest(from, f):
-		m.opened(from, f)
+		m.acceptOpen(from, f)
 	case f.What != Close:
-		m.send(from, Frame{Type: Type, What: Close, Life: f.Life, Conn: f.Conn, Back: !f.Back, By: m.life})
+		m.send(from, Frame{Type: Type, What: Close, Life: f.Life, Conn: f.Conn, Back: !f.Back, By: m.incarnation})
 	}
 }
 
 func (m *Mesh) find(from string, f Frame) *Conn {
 	i := slices.IndexFunc(m.conns, func(c *Conn) bool {
-		return c.Peer == from && c.dialed == f.Back && c.life == f.Life && c.number == f.Conn
+		return c.Peer == from && c.dialed == f.Back && c.incarnation == f.Life && c.number == f.Conn
 	})
 	if i < 0 {
 		return nil
@@ -164,100 +165,97 @@ func (m *Mesh) find(from string, f Frame) *Conn {
 	return m.conns[i]
 }
 
-// isNewest reports whether an Open is not one that a later Open of the same
-// process has overtaken.
+// isNewest reports whether an Open is current: no later connection of the same kind from
+// the same process has been accepted.
 func (m *Mesh) isNewest(from string, f Frame) bool {
 	return !slices.ContainsFunc(m.conns, func(c *Conn) bool {
-		return !c.dialed && c.Peer == from && c.Kind == f.Kind && c.life == f.Life && c.number > f.Conn
+		return !c.dialed && c.Peer == from && c.Kind == f.Kind && c.incarnation == f.Life && c.number > f.Conn
 	})
 }
 
-// opened accepts a connection. A node opens another of a kind only once it has
-// given up the one before.
-func (m *Mesh) opened(from string, f Frame) {
+// acceptOpen accepts a connection and closes the peer's previous one of that kind. A node
+// dials again only after it has abandoned the previous connection.
+func (m *Mesh) acceptOpen(from string, f Frame) {
 	for _, c := range slices.Clone(m.conns) {
-		if !c.over && !c.dialed && c.Peer == from && c.Kind == f.Kind {
+		if !c.closed && !c.dialed && c.Peer == from && c.Kind == f.Kind {
 			c.end(ErrClosed)
 		}
 	}
-	c := m.add(&Conn{Peer: from, Kind: f.Kind, life: f.Life, number: f.Conn, by: f.By})
+	c := m.add(&Conn{Peer: from, Kind: f.Kind, incarnation: f.Life, number: f.Conn, peerIncarnation: f.By})
 	c.handler = m.accept(c)
 	c.write(Frame{What: Opened})
 }
 
-// Tick breaks connections that have waited for too long, and says of the others
-// that they live.
+// Tick fails the connections that have timed out, and sends heartbeats on idle ones.
 func (m *Mesh) Tick(now time.Time) {
 	m.now = now
 	for _, c := range slices.Clone(m.conns) {
-		silence := now.Sub(c.heard)
+		idle := now.Sub(c.lastReceived)
 		switch {
-		case c.over:
-		case c.by == "" && silence > m.cfg.OpenTime, silence > m.cfg.SilentTime:
+		case c.closed:
+		case c.peerIncarnation == "" && idle > m.cfg.OpenTime, idle > m.cfg.SilentTime:
 			c.fail(ErrSilent)
 		case !c.gapSince.IsZero() && now.Sub(c.gapSince) > m.cfg.GapTime:
 			c.fail(ErrGap)
-		case c.by != "" && now.Sub(c.spoke) >= m.cfg.AliveEvery:
+		case c.peerIncarnation != "" && now.Sub(c.lastSent) >= m.cfg.AliveEvery:
 			c.write(Frame{What: Alive, Seq: c.sent})
 		}
 	}
 }
 
-// receive takes a frame of the connection.
 func (c *Conn) receive(f Frame) {
-	if c.by != "" && f.By != c.by {
+	if c.peerIncarnation != "" && f.By != c.peerIncarnation {
 		if f.What == Close {
 			c.end(ErrReset)
 		}
 		return
 	}
-	c.heard = c.m.now
+	c.lastReceived = c.m.now
 	switch f.What {
 	case Opened:
-		if c.by == "" {
-			c.by = f.By
+		if c.peerIncarnation == "" {
+			c.peerIncarnation = f.By
 			c.handler.Opened()
 		}
 	case Close:
 		c.end(ErrClosed)
 	case Alive:
-		c.said = max(c.said, f.Seq)
+		c.announced = max(c.announced, f.Seq)
 	case Data:
-		c.said = max(c.said, f.Seq+1)
+		c.announced = max(c.announced, f.Seq+1)
 		if f.Seq >= c.received {
-			c.early[f.Seq] = f.Data
+			c.outOfOrder[f.Seq] = f.Data
 		}
-		c.handOn()
+		c.deliver()
 	}
 	switch {
-	case c.over:
-	case len(c.early) > c.m.cfg.MaxEarly:
+	case c.closed:
+	case len(c.outOfOrder) > c.m.cfg.MaxEarly:
 		c.fail(ErrGap)
-	case c.received == c.said:
+	case c.received == c.announced:
 		c.gapSince = time.Time{}
 	case c.gapSince.IsZero():
 		c.gapSince = c.m.now
 	}
 }
 
-// handOn hands on what is next.
-func (c *Conn) handOn() {
-	for !c.over {
-		p, ok := c.early[c.received]
+// deliver passes the frames that are next in sequence to the handler.
+func (c *Conn) deliver() {
+	for !c.closed {
+		p, ok := c.outOfOrder[c.received]
 		if !ok {
 			return
 		}
-		delete(c.early, c.received)
+		delete(c.outOfOrder, c.received)
 		c.received++
-		c.gapSince = time.Time{} // of the one that is missing now, if one is
+		c.gapSince = time.Time{} // the next gap gets its own timeout
 		c.handler.Received(p)
 	}
 }
 
-// Send sends bytes, in several messages if they are many. It does nothing once
-// the connection is over.
+// Send sends p in frames of at most MaxData bytes. It does nothing on a closed connection.
 func (c *Conn) Send(p []byte) {
-	for len(p) > 0 && !c.over {
+	for len(p) > 0 && !c.closed {
 		n := min(len(p), c.m.cfg.MaxData)
 		c.write(Frame{What: Data, Seq: c.sent, Data: p[:n:n]})
 		c.sent++
@@ -265,15 +263,15 @@ func (c *Conn) Send(p []byte) {
 	}
 }
 
-// Close ends the connection. Its handler is not told.
+// Close closes the connection without calling its handler.
 func (c *Conn) Close() {
-	if !c.over {
+	if !c.closed {
 		c.write(Frame{What: Close})
 		c.remove()
 	}
 }
 
-// fail ends the connection at both ends.
+// fail closes the connection at both ends and notifies the handler.
 func (c *Conn) fail(err error) {
 	c.write(Frame{What: Close})
 	c.end(err)
@@ -285,12 +283,12 @@ func (c *Conn) end(err error) {
 }
 
 func (c *Conn) remove() {
-	c.over, c.early = true, nil
+	c.closed, c.outOfOrder = true, nil
 	c.m.conns = slices.DeleteFunc(c.m.conns, func(o *Conn) bool { return o == c })
 }
 
 func (c *Conn) write(f Frame) {
-	f.Type, f.Life, f.Conn, f.Back, f.By = Type, c.life, c.number, !c.dialed, c.m.life
-	c.spoke = c.m.now
+	f.Type, f.Life, f.Conn, f.Back, f.By = Type, c.incarnation, c.number, !c.dialed, c.m.incarnation
+	c.lastSent = c.m.now
 	c.m.send(c.Peer, f)
 }

@@ -13,10 +13,10 @@ import (
 
 // world is two nodes and the messages between them.
 type world struct {
-	now   time.Time
-	nodes map[string]*node
-	wire  []message
-	lives int
+	now    time.Time
+	nodes  map[string]*node
+	wire   []message
+	starts int
 }
 
 type message struct {
@@ -24,12 +24,13 @@ type message struct {
 	f        Frame
 }
 
-// node is one node; end is what its side of each connection was told.
+// node is one node, with the connections that it has accepted.
 type node struct {
 	m        *Mesh
 	accepted []*end
 }
 
+// end is a Handler that records the events of one end of a connection.
 type end struct {
 	c      *Conn
 	opened bool
@@ -49,11 +50,11 @@ func newWorld() *world {
 	return w
 }
 
-// start begins a life of a node.
+// start starts or restarts a node.
 func (w *world) start(name string) {
-	w.lives++
+	w.starts++
 	n := &node{}
-	n.m = New(DefaultConfig(), fmt.Sprintf("life%d", w.lives),
+	n.m = New(DefaultConfig(), fmt.Sprintf("life%d", w.starts),
 		func(to string, f Frame) { w.wire = append(w.wire, message{name, to, f}) },
 		func(c *Conn) Handler {
 			e := &end{c: c}
@@ -69,7 +70,7 @@ func (w *world) dial() *end {
 	return e
 }
 
-// deliver brings a message and takes it off the wire.
+// deliver removes message i from the wire and delivers it.
 func (w *world) deliver(i int) {
 	m := w.wire[i]
 	w.wire = slices.Delete(w.wire, i, i+1)
@@ -82,8 +83,8 @@ func (w *world) settle() {
 	}
 }
 
-// pass lets time go by, with everything delivered, or nothing.
-func (w *world) pass(d time.Duration, lost bool) {
+// advance moves the clock forward, delivering all messages or losing all.
+func (w *world) advance(d time.Duration, lost bool) {
 	for end := w.now.Add(d); w.now.Before(end); {
 		w.now = w.now.Add(100 * time.Millisecond)
 		w.nodes["a"].m.Tick(w.now)
@@ -95,7 +96,7 @@ func (w *world) pass(d time.Duration, lost bool) {
 	}
 }
 
-// connected is both ends of a connection.
+// connected opens a connection and returns both ends.
 func (w *world) connected(t *testing.T) (dialed, accepted *end) {
 	t.Helper()
 	dialed = w.dial()
@@ -107,7 +108,7 @@ func (w *world) connected(t *testing.T) (dialed, accepted *end) {
 	return dialed, b.accepted[len(b.accepted)-1]
 }
 
-func TestBytesArriveWholeAndSplit(t *testing.T) {
+func TestLargeWriteIsSplitAndReassembled(t *testing.T) {
 	w := newWorld()
 	d, a := w.connected(t)
 	long := bytes.Repeat([]byte("0123456789"), 20_000)
@@ -118,12 +119,12 @@ func TestBytesArriveWholeAndSplit(t *testing.T) {
 			t.Errorf("a message of %d bytes", len(m.f.Data))
 		}
 	}
-	slices.Reverse(w.wire) // all of them overtaken
+	slices.Reverse(w.wire) // reorders all of them
 	w.settle()
 	if !bytes.Equal(a.got, long) || string(d.got) != "back" {
 		t.Errorf("got %d bytes and %q, want %d and %q", len(a.got), d.got, len(long), "back")
 	}
-	w.pass(time.Minute, false)
+	w.advance(time.Minute, false)
 	if d.closed+a.closed > 0 {
 		t.Errorf("an idle connection broke: %v, %v", d.err, a.err)
 	}
@@ -140,7 +141,7 @@ func TestLostMessageBreaksTheConnectionOnce(t *testing.T) {
 		d.c.Send([]byte("y"))
 		w.wire = slices.Delete(w.wire, c.lose, c.lose+1)
 		w.settle()
-		w.pass(5*time.Second, false)
+		w.advance(5*time.Second, false)
 		if !errors.Is(a.err, ErrGap) || !errors.Is(d.err, ErrClosed) || a.closed != 1 || d.closed != 1 {
 			t.Errorf("%s: %v and %v, %d and %d times, want %v and %v once", c.name, a.err, d.err, a.closed, d.closed, ErrGap, ErrClosed)
 		}
@@ -150,15 +151,15 @@ func TestLostMessageBreaksTheConnectionOnce(t *testing.T) {
 	}
 }
 
-func TestCutBreaksBothEndsAndIsNoReset(t *testing.T) {
+func TestPartitionTimesOutBothEnds(t *testing.T) {
 	w := newWorld()
 	d, a := w.connected(t)
-	w.pass(5*time.Second, true)
+	w.advance(5*time.Second, true)
 	if !errors.Is(d.err, ErrSilent) || !errors.Is(a.err, ErrSilent) {
 		t.Errorf("%v and %v, want %v", d.err, a.err, ErrSilent)
 	}
 	late := w.dial()
-	w.pass(5*time.Second, true)
+	w.advance(5*time.Second, true)
 	if !errors.Is(late.err, ErrSilent) || late.opened {
 		t.Errorf("%v, want %v", late.err, ErrSilent)
 	}
@@ -174,11 +175,11 @@ func TestRestartedProcessResets(t *testing.T) {
 	if !errors.Is(d.err, ErrReset) || d.closed != 1 {
 		t.Errorf("%v, want %v", d.err, ErrReset)
 	}
-	// The process that dialed ends: its connection goes when the next is made.
+	// After the dialing process restarts, its new connection closes the old one.
 	_, a := w.connected(t)
 	w.start("a")
 	_, b := w.connected(t)
-	if a.closed != 1 || b.closed != 0 || b.c.life == a.c.life {
+	if a.closed != 1 || b.closed != 0 || b.c.incarnation == a.c.incarnation {
 		t.Errorf("closed %d and %d times", a.closed, b.closed)
 	}
 }
@@ -213,9 +214,9 @@ func TestTooManyEarlyMessagesBreakTheConnection(t *testing.T) {
 	}
 }
 
-// Whatever the network does, an end has a prefix of what the other sent over the
-// same connection, and hears of its end at most once.
-func TestWhatArrivesIsAPrefix(t *testing.T) {
+// Whatever the network does, each end receives a prefix of what the other sent on that
+// connection, and gets Closed at most once.
+func TestReceivedBytesArePrefixOfSent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
 		var dialed []*end
@@ -225,7 +226,7 @@ func TestWhatArrivesIsAPrefix(t *testing.T) {
 			for i := range p {
 				p[i] = byte(len(sent[c]) + i)
 			}
-			if !c.over {
+			if !c.closed {
 				sent[c] = append(sent[c], p...)
 			}
 			c.Send(p)

@@ -11,7 +11,7 @@ import (
 	"fmt"
 )
 
-// Types of bodies.
+// The values of a body's "type" field.
 const (
 	Init      = "init"
 	InitOK    = "init_ok"
@@ -29,18 +29,18 @@ const (
 // Code is Maelstrom's error code.
 type Code int
 
-// The codes that a kafka node has a use for. With a definite one the client
-// may be sure that nothing happened.
+// The error codes that a kafka node uses. A definite code guarantees that the request had
+// no effect.
 const (
-	Timeout                Code = 0  // gave up waiting; not definite
+	Timeout                Code = 0  // timed out; indefinite
 	NotSupported           Code = 10 // unknown request type
 	TemporarilyUnavailable Code = 11 // nothing was appended or proposed
 	MalformedRequest       Code = 12 // cannot be parsed
-	Crash                  Code = 13 // may have happened; not definite
-	Abort                  Code = 14 // definite, for everything else
+	Crash                  Code = 13 // may have taken effect; indefinite
+	Abort                  Code = 14 // any other definite failure
 )
 
-// Definite reports whether the code says that nothing happened.
+// Definite reports whether the code guarantees that the request had no effect.
 func (c Code) Definite() bool {
 	switch c {
 	case 1, 10, 11, 12, 14, 20, 21, 22, 30:
@@ -49,14 +49,14 @@ func (c Code) Definite() bool {
 	return false
 }
 
-// Header is what every body has.
+// Header holds the fields that all bodies share.
 type Header struct {
 	Type      string `json:"type"`
 	MsgID     int    `json:"msg_id,omitempty"`
 	InReplyTo int    `json:"in_reply_to,omitempty"`
 }
 
-// InitRequest tells a node who it is.
+// InitRequest gives a node its own name and those of all nodes.
 type InitRequest struct {
 	Header
 	NodeID  string   `json:"node_id"`
@@ -70,13 +70,13 @@ type SendRequest struct {
 	Msg json.RawMessage `json:"msg"`
 }
 
-// SendResponse says where.
+// SendResponse gives the offset of the appended message.
 type SendResponse struct {
 	Header
 	Offset int64 `json:"offset"`
 }
 
-// PollRequest asks for what is at or after an offset of each key.
+// PollRequest requests each key's messages from an offset on.
 type PollRequest struct {
 	Header
 	Offsets map[string]int64 `json:"offsets"`
@@ -88,12 +88,12 @@ type Entry struct {
 	Msg    json.RawMessage
 }
 
-// MarshalJSON writes the pair.
+// MarshalJSON encodes the entry as a two-element array.
 func (e Entry) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, "[%d,%s]", e.Offset, e.Msg), nil
 }
 
-// UnmarshalJSON reads the pair.
+// UnmarshalJSON decodes a two-element array.
 func (e *Entry) UnmarshalJSON(data []byte) error {
 	var pair []json.RawMessage
 	if err := json.Unmarshal(data, &pair); err != nil {
@@ -106,45 +106,45 @@ func (e *Entry) UnmarshalJSON(data []byte) error {
 	return json.Unmarshal(pair[0], &e.Offset)
 }
 
-// PollResponse has a run of each key's log, without the keys that have none.
+// PollResponse holds consecutive messages of each key. Keys without any are omitted.
 type PollResponse struct {
 	Header
 	Msgs map[string][]Entry `json:"msgs"`
 }
 
-// CommitRequest says up to where, inclusive, each key has been processed.
+// CommitRequest commits the last processed offset of each key.
 type CommitRequest struct {
 	Header
 	Offsets map[string]int64 `json:"offsets"`
 }
 
-// ListRequest asks for the committed offsets of keys.
+// ListRequest requests the committed offsets of keys.
 type ListRequest struct {
 	Header
 	Keys []string `json:"keys"`
 }
 
-// ListResponse has them, without the keys that were never committed.
+// ListResponse holds the committed offsets. Keys without a commit are omitted.
 type ListResponse struct {
 	Header
 	Offsets map[string]int64 `json:"offsets"`
 }
 
-// ErrorResponse says that a request was not carried out, or may not have been.
+// ErrorResponse reports a failed request. Code says whether it may have taken effect.
 type ErrorResponse struct {
 	Header
 	Code Code   `json:"code"`
 	Text string `json:"text"`
 }
 
-// Message is the envelope.
+// Message is the envelope of a body: one line of input or output.
 type Message struct {
 	Src  string          `json:"src"`
 	Dest string          `json:"dest"`
 	Body json.RawMessage `json:"body"`
 }
 
-// Strict decodes a body and refuses fields that it should not have.
+// Strict decodes a body and rejects unknown fields.
 func Strict(data []byte, into any) error {
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
