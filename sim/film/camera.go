@@ -16,48 +16,48 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// Camera fills a film while a run goes on. It looks on from outside: a run that is
-// watched is the run that it would be.
+// Camera records a run into a Film. It only observes: a run is the same with and without
+// it.
 //
-// A nil Camera does nothing, so that those who tell it need not ask whether anybody
-// watches.
+// The methods that record events do nothing on a nil Camera, so callers need not check
+// whether recording is on.
 type Camera struct {
 	film *Film
 	k    *kernel.Kernel
 	cfg  Config
 
-	names  map[string]int              // places in Partitions
-	topics map[metadata.TopicID]string // that any node has known
-	nodes  []node
-	image  metadata.Image // the newest
-	conns  map[simnet.ConnID]*conn
+	partitionIndex map[string]int              // index in film.Partitions, by name
+	topics         map[metadata.TopicID]string // every topic that any node has known
+	nodes          []node
+	image          metadata.Image // the newest that any node has applied
+	conns          map[simnet.ConnID]*conn
 
-	node  int   // that is being told something, or -1
-	cause Cause // what
-	heard Cause // what the next PeerReply is
-	last  Cause // what anybody was told last
+	steppingNode   int   // the node between Step and Stepped, or -1
+	cause          Cause // the event that steppingNode is handling
+	nextReplyCause Cause // the message behind the next PeerReply; see Hear
+	lastCause      Cause // the latest event on any host
 
-	calls  map[call]int // places of operations in the film
-	judged []int        // the same, by the judge's ids
+	operationIndex map[operationKey]int // index in film.Operations
+	operationByID  []int                // the same, by history ID; set by Judged
 }
 
-// Config is what a camera has to know of a run.
+// Config describes the simulated cluster to a Camera.
 type Config struct {
-	Nodes, Clients int                   // how many hosts have them
-	Host           func(simnet.Host) int // a host's place in the film
-	MaxDelay       time.Duration         // of messages when nothing is wrong
+	Nodes, Clients int                   // numbers of broker hosts and client hosts
+	Host           func(simnet.Host) int // returns a host's index in Film.Hosts
+	MaxDelay       time.Duration         // maximum message delay without faults
 }
 
-// node is what a node has shown.
+// node is what was last recorded for a node, so that only changes are appended.
 type node struct {
 	state    State
 	stopping bool
-	replicas map[int]Replica // the last of each partition
-	disk     Disk            // the last
-	jobs     []outstanding   // oldest first
+	replicas map[int]Replica // by partition index; At and Cause are zero
+	disk     Disk            // At is zero
+	jobs     []outstanding   // incomplete disk jobs, oldest first
 }
 
-// Mind is what a node shows of itself: a *broker.Node.
+// Mind is the part of *broker.Node from which a Camera reads the node's state.
 type Mind interface {
 	Ready() (missing string, ok bool)
 	Table() *partition.Table
@@ -65,14 +65,14 @@ type Mind interface {
 	Quorum() *quorum.Quorum
 }
 
-// metadataLog is the place of the metadata among partitions.
+// metadataLog is the index of the metadata log in Film.Partitions.
 const metadataLog = 0
 
-// New returns a camera that fills an empty film.
+// New resets f and returns a Camera that records into it.
 func New(f *Film, k *kernel.Kernel, cfg Config) *Camera {
 	c := &Camera{
-		film: f, k: k, cfg: cfg, names: map[string]int{}, topics: map[metadata.TopicID]string{},
-		nodes: make([]node, cfg.Nodes), conns: map[simnet.ConnID]*conn{}, calls: map[call]int{}, node: -1,
+		film: f, k: k, cfg: cfg, partitionIndex: map[string]int{}, topics: map[metadata.TopicID]string{},
+		nodes: make([]node, cfg.Nodes), conns: map[simnet.ConnID]*conn{}, operationIndex: map[operationKey]int{}, steppingNode: -1,
 	}
 	*f = Film{Seed: k.Seed(), Nodes: cfg.Nodes}
 	for i := range cfg.Nodes {
@@ -85,19 +85,20 @@ func New(f *Film, k *kernel.Kernel, cfg Config) *Camera {
 	return c
 }
 
-// Partition is the place of a partition in the film.
+// Partition returns the index of a partition in Film.Partitions, adding it if it is new.
 func (c *Camera) Partition(name string) int {
-	at, ok := c.names[name]
+	at, ok := c.partitionIndex[name]
 	if !ok {
 		at = len(c.film.Partitions)
-		c.names[name] = at
+		c.partitionIndex[name] = at
 		c.film.Partitions = append(c.film.Partitions, name)
 	}
 	return at
 }
 
-// group is the partition that has what is known of a group, or -1 if there is none yet.
-func (c *Camera) group(name string) int {
+// groupPartition returns the index of a group's partition of __consumer_offsets, or -1 if
+// that topic does not exist yet.
+func (c *Camera) groupPartition(name string) int {
 	t, ok := c.image.Topic(metadata.ConsumerOffsets)
 	if !ok {
 		return -1
@@ -105,10 +106,10 @@ func (c *Camera) group(name string) int {
 	return c.Partition(fmt.Sprintf("%s-%d", t.Name, metadata.GroupPartition(name, t.Partitions)))
 }
 
-// Host is the name of a host.
+// Host returns the name of host i.
 func (c *Camera) Host(i int) string { return c.film.Hosts[i] }
 
-// Process says what becomes of a node's process, and why.
+// Process records a state change of node i's process, with the reason.
 func (c *Camera) Process(i int, s State, why string) {
 	if c == nil || c.nodes[i].state == s {
 		return
@@ -122,7 +123,7 @@ func (c *Camera) Process(i int, s State, why string) {
 	}
 }
 
-// Disk says how much of what is on a node's disk is durable, in bytes.
+// Disk records the bytes used on node i's disk, and how many of them are not synced.
 func (c *Camera) Disk(i int, used, pending int64) {
 	if c == nil {
 		return
@@ -135,38 +136,39 @@ func (c *Camera) Disk(i int, used, pending int64) {
 	}
 }
 
-// Log is a line that a node logs.
+// Log records a log line of node i.
 func (c *Camera) Log(i int, level, text string) {
 	if c != nil {
 		c.film.Lines = append(c.film.Lines, Line{i, c.k.Now(), level, text})
 	}
 }
 
-// Reached is a rare path that the code took.
-func (c *Camera) Reached(mark string) {
+// Reached records a coverage point for the node that is handling an event.
+func (c *Camera) Reached(point string) {
 	if c != nil {
-		c.Log(c.node, "mark", mark)
+		c.Log(c.steppingNode, "mark", point)
 	}
 }
 
-// Step says that a node is about to be told of something.
+// Step must be called before node i handles ev. The event is the Cause of what is recorded
+// until Stepped.
 func (c *Camera) Step(i int, ev broker.Event) {
 	if c == nil {
 		return
 	}
-	c.node, c.cause = i, 0
+	c.steppingNode, c.cause = i, 0
 	switch ev := ev.(type) {
 	case broker.Request:
-		c.cause = c.asked(ev)
+		c.cause = c.requestCause(ev)
 	case broker.JobDone:
 		c.cause = c.done(&c.nodes[i], &ev.Result)
 	case broker.PeerReply:
-		c.cause, c.heard = c.heard, 0
+		c.cause, c.nextReplyCause = c.nextReplyCause, 0
 	}
-	c.last = c.cause
+	c.lastCause = c.cause
 }
 
-// Stepped looks at a node that was told of something.
+// Stepped records the changes in node i's state after it has handled an event.
 func (c *Camera) Stepped(i int, m Mind) {
 	if c == nil {
 		return
@@ -180,8 +182,8 @@ func (c *Camera) Stepped(i int, m Mind) {
 		state = Serving
 	}
 	c.Process(i, state, missing)
-	c.quorum(i, m)
-	c.learn(m.Image())
+	c.recordQuorum(i, m)
+	c.recordImage(m.Image())
 	m.Table().Glances(func(g partition.Glance) {
 		r := Replica{
 			Partition: c.Partition(fmt.Sprintf("%s-%d", g.Topic, g.Log.Partition)), Leads: g.Leads, Epoch: int64(g.LeaderEpoch),
@@ -190,20 +192,21 @@ func (c *Camera) Stepped(i int, m Mind) {
 		if g.Damage != nil {
 			r.Damage = g.Damage.Error()
 		}
-		c.replica(i, r)
+		c.recordReplica(i, r)
 	})
-	c.node, c.cause = -1, 0
+	c.steppingNode, c.cause = -1, 0
 }
 
-// quorum looks at a node's replica of the metadata.
-func (c *Camera) quorum(i int, m Mind) {
+// recordQuorum records a node's replica of the metadata log. The Raft leader's view of the
+// voters is also recorded as that partition's Metadata.
+func (c *Camera) recordQuorum(i int, m Mind) {
 	q := m.Quorum()
 	if q == nil {
 		return
 	}
 	applied := int64(m.Image().Offset())
 	r := Replica{Partition: metadataLog, Leads: q.Leading(), Epoch: int64(q.Leader().Term), HighWatermark: applied, OnDisk: applied, LogEnd: applied}
-	if c.replica(i, r) && r.Leads {
+	if c.recordReplica(i, r) && r.Leads {
 		now := Metadata{At: c.k.Now(), Leader: i, Epoch: r.Epoch}
 		for _, v := range q.Members() {
 			if v.Voter {
@@ -211,16 +214,16 @@ func (c *Camera) quorum(i int, m Mind) {
 			}
 		}
 		now.ISR = now.Replicas
-		c.say(now)
+		c.recordMetadata(now)
 	}
 }
 
-// replica notes what a node has of a partition, and reports whether that is news.
-func (c *Camera) replica(i int, r Replica) bool {
+// recordReplica records a replica's state if it has changed, and reports whether it has.
+func (c *Camera) recordReplica(i int, r Replica) bool {
 	n := &c.nodes[i]
 	r.Node = i
-	was, known := n.replicas[r.Partition]
-	if known && was == r {
+	previous, known := n.replicas[r.Partition]
+	if known && previous == r {
 		return false
 	}
 	if n.replicas == nil {
@@ -232,8 +235,8 @@ func (c *Camera) replica(i int, r Replica) bool {
 	return true
 }
 
-// learn looks at the metadata that a node has, if nobody had them before.
-func (c *Camera) learn(m metadata.Image) {
+// recordImage records the partition changes in an image that is newer than any before.
+func (c *Camera) recordImage(m metadata.Image) {
 	before := c.image
 	if m.Offset() <= before.Offset() {
 		return
@@ -242,7 +245,7 @@ func (c *Camera) learn(m metadata.Image) {
 	for t := range before.Topics() {
 		if _, ok := m.TopicByID(t.ID); !ok {
 			for p := range before.Partitions(t.ID) {
-				c.say(Metadata{Partition: c.Partition(fmt.Sprintf("%s-%d", t.Name, p.Index)), At: c.k.Now(), Leader: -1})
+				c.recordMetadata(Metadata{Partition: c.Partition(fmt.Sprintf("%s-%d", t.Name, p.Index)), At: c.k.Now(), Leader: -1})
 			}
 		}
 	}
@@ -250,22 +253,22 @@ func (c *Camera) learn(m metadata.Image) {
 		c.topics[t.ID] = t.Name
 		for p := range m.Partitions(t.ID) {
 			if old, ok := before.Partition(t.ID, p.Index); ok && old == p {
-				continue // images share what is the same
+				continue // images share unchanged partitions
 			}
-			c.say(Metadata{
+			c.recordMetadata(Metadata{
 				Partition: c.Partition(fmt.Sprintf("%s-%d", t.Name, p.Index)), At: c.k.Now(),
-				Leader: int(max(p.Leader, 0)) - 1, Epoch: int64(p.LeaderEpoch), Replicas: hosts(p.Replicas), ISR: hosts(p.ISR),
+				Leader: int(max(p.Leader, 0)) - 1, Epoch: int64(p.LeaderEpoch), Replicas: hostIndexes(p.Replicas), ISR: hostIndexes(p.ISR),
 			})
 		}
 	}
 }
 
-// say notes what the metadata say, unless they said so before.
-func (c *Camera) say(m Metadata) {
+// recordMetadata appends m unless it equals the partition's last entry.
+func (c *Camera) recordMetadata(m Metadata) {
 	list := c.film.Metadata
 	for i := len(list) - 1; i >= 0; i-- {
-		if was := list[i]; was.Partition == m.Partition {
-			if was.Leader == m.Leader && was.Epoch == m.Epoch && slices.Equal(was.Replicas, m.Replicas) && slices.Equal(was.ISR, m.ISR) {
+		if previous := list[i]; previous.Partition == m.Partition {
+			if previous.Leader == m.Leader && previous.Epoch == m.Epoch && slices.Equal(previous.Replicas, m.Replicas) && slices.Equal(previous.ISR, m.ISR) {
 				return
 			}
 			break
@@ -274,8 +277,8 @@ func (c *Camera) say(m Metadata) {
 	c.film.Metadata = append(list, m)
 }
 
-// hosts are the places of nodes in the film.
-func hosts(nodes []metadata.NodeID) []int {
+// hostIndexes converts node ids to sorted host indexes.
+func hostIndexes(nodes []metadata.NodeID) []int {
 	out := []int{}
 	for _, n := range nodes {
 		out = append(out, int(n)-1)
@@ -284,14 +287,15 @@ func hosts(nodes []metadata.NodeID) []int {
 	return out
 }
 
-// Fault says that a fault strikes: the nth of its name.
+// Fault records the start of a fault, the nth of its name. Strikes, Lasts and Says add
+// details to it.
 func (c *Camera) Fault(name string, n uint64, text string) {
 	if c != nil {
 		c.film.Faults = append(c.film.Faults, Fault{Name: name, N: n, At: c.k.Now(), Text: text})
 	}
 }
 
-// Strikes says whom the last fault strikes.
+// Strikes adds hosts to those that the latest fault affects.
 func (c *Camera) Strikes(hosts ...int) {
 	if c == nil {
 		return
@@ -300,21 +304,21 @@ func (c *Camera) Strikes(hosts ...int) {
 	f.Hosts = slices.Compact(slices.Sorted(slices.Values(append(f.Hosts, hosts...))))
 }
 
-// Lasts says until when the last fault lasts.
+// Lasts sets the end time of the latest fault.
 func (c *Camera) Lasts(until clock.Instant) {
 	if c != nil {
 		c.film.Faults[len(c.film.Faults)-1].Until = until
 	}
 }
 
-// Says says what the last fault does, more exactly than its name.
+// Says sets the description of the latest fault.
 func (c *Camera) Says(text string) {
 	if c != nil {
 		c.film.Faults[len(c.film.Faults)-1].Text = text
 	}
 }
 
-// Calm says that what lasts of all faults is over.
+// Calm records that all active faults end now.
 func (c *Camera) Calm() {
 	if c == nil {
 		return
@@ -326,19 +330,20 @@ func (c *Camera) Calm() {
 	c.Log(-1, "info", "faults end")
 }
 
-// End says how the run has ended: whether well, and if not, which check was not true and
-// what is about.
+// End records the verdict of the run and, for a failure, the check and its message. Values
+// in about locate the failure if they are a history.Partition, a metadata.NodeID or an
+// anomaly.Finding; others are ignored.
 func (c *Camera) End(verdict, check, text string, about ...any) {
 	if c == nil {
 		return
 	}
 	for i := range c.film.Operations {
 		if o := &c.film.Operations[i]; o.Until == 0 {
-			c.carried(o)
+			c.linkMessages(o)
 		}
 	}
-	v := Verdict{Verdict: verdict, At: c.k.Now(), Check: check, Text: text, Partition: c.busiest(), Cause: c.last}
-	if of := c.toldOf(c.last); check != "" && len(of) > 0 {
+	v := Verdict{Verdict: verdict, At: c.k.Now(), Check: check, Text: text, Partition: c.busiestPartition(), Cause: c.lastCause}
+	if of := c.partitionsOf(c.lastCause); check != "" && len(of) > 0 {
 		v.Partition = of[0]
 	}
 	for _, about := range about {
@@ -348,26 +353,25 @@ func (c *Camera) End(verdict, check, text string, about ...any) {
 		case metadata.NodeID:
 			v.Hosts = append(v.Hosts, int(about)-1)
 		case anomaly.Finding:
-			c.accuse(&v, about)
+			c.applyFinding(&v, about)
 		}
 	}
 	c.film.Verdict = v
 }
 
-// toldOf is the partitions that what a node was told is about.
-func (c *Camera) toldOf(told Cause) []int {
+// partitionsOf returns the partitions that a message or job concerns.
+func (c *Camera) partitionsOf(cause Cause) []int {
 	switch {
-	case told > 0:
-		return c.film.Messages[told-1].Partitions
-	case told < 0:
-		return c.film.Jobs[-told-1].Partitions
+	case cause > 0:
+		return c.film.Messages[cause-1].Partitions
+	case cause < 0:
+		return c.film.Jobs[-cause-1].Partitions
 	}
 	return nil
 }
 
-// busiest is the partition to which most was appended by clients, or from which most was
-// read.
-func (c *Camera) busiest() int {
+// busiestPartition returns the partition with the most client appends and reads.
+func (c *Camera) busiestPartition() int {
 	counts := make([]int, len(c.film.Partitions))
 	for i := range c.film.Operations {
 		o := &c.film.Operations[i]

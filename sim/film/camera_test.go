@@ -6,15 +6,15 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-func TestAFailureThatNamesNoPartitionIsShownWhereItCameAbout(t *testing.T) {
+func TestVerdictDefaultsToPartitionOfLastEvent(t *testing.T) {
 	var f Film
 	c := New(&f, kernel.New(1), Config{Nodes: 1})
 	c.film.Messages = []Message{{Kind: "Produce", Partitions: []int{c.Partition("log-1")}}}
 	c.film.Jobs = []Job{{Partitions: []int{c.Partition("log-2")}}}
-	for told, want := range map[Cause]string{1: "log-1", -1: "log-2", 0: f.Partitions[0]} {
-		c.last = told
+	for cause, want := range map[Cause]string{1: "log-1", -1: "log-2", 0: f.Partitions[0]} {
+		c.lastCause = cause
 		if c.End("violation", "assertion", "producer: batches added out of offset order"); f.Partitions[f.Verdict.Partition] != want {
-			t.Errorf("told %d: %+v", told, f.Verdict)
+			t.Errorf("told %d: %+v", cause, f.Verdict)
 		}
 	}
 }

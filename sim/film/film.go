@@ -1,23 +1,24 @@
-// Package film records the timeline of a simulated run: node and replica
-// states, messages, disk jobs, faults and client operations. A Camera appends
-// to a Film during the run, and package report renders it.
+// Package film records the timeline of a simulated run: node and replica states, messages,
+// disk jobs, faults and client operations. Film is the timeline, Camera is the recorder
+// that appends to it during the run, and Reel streams it in increments. Package report
+// renders it.
 package film
 
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// Film is a run. What is in it is named by its place in its list, and a host by its
-// place among Hosts: first the nodes, then where clients run. The lists grow in the
-// order of time, and nothing in them changes but what is 0 until something ends.
+// Film is the timeline of one run. Entries refer to each other by their indexes in these
+// lists. Hosts lists the nodes first and then the client machines. The lists are appended
+// to in time order, and an entry changes only to record how it ended.
 //
-// As JSON it is what film.js in package report reads.
+// film.js in package report reads its JSON form.
 type Film struct {
 	Seed  uint64   `json:"seed"`
 	Nodes int      `json:"nodes"`
 	Hosts []string `json:"hosts"`
-	// Partitions has their names. The first is that of the metadata: who leads it is
-	// the controller, and its leader epoch is the quorum's term.
+	// Partitions holds the partition names. The first is the metadata log, whose leader is
+	// the controller and whose leader epoch is the Raft term.
 	Partitions []string    `json:"partitions"`
 	Lives      []Life      `json:"lives"`
 	Metadata   []Metadata  `json:"metadata"`
@@ -31,59 +32,61 @@ type Film struct {
 	Verdict    Verdict     `json:"verdict"`
 }
 
-// Cause is what a node was told when it did something: n is Messages[n-1], -n is
-// Jobs[n-1], and 0 that nobody told it anything, but that its time had come.
+// Cause identifies the event that a node was handling when it acted: n > 0 is
+// Messages[n-1], -n is the result of Jobs[n-1], and 0 is neither, such as a timer.
 type Cause int
 
-// Life is what becomes of a node's process at an instant.
+// Life is a state change of a node's process.
 type Life struct {
 	Node  int           `json:"node"`
 	At    clock.Instant `json:"at"`
 	State State         `json:"state"`
-	Text  string        `json:"text,omitempty"` // why
+	Text  string        `json:"text,omitempty"` // the reason
 }
 
-// State is what a process does as a whole.
+// State is the state of a node's process.
 type State string
 
-// The states.
+// The process states.
 const (
 	Down       State = "down"
-	Recovering State = "recovering" // it runs, and is not ready to serve
+	Recovering State = "recovering" // running, but not ready to serve
 	Serving    State = "serving"
-	Stopping   State = "stopping" // it was asked to
-	Paused     State = "paused"   // it does not run, and does not know
+	Stopping   State = "stopping" // shutting down on request
+	Paused     State = "paused"   // suspended without notice
 )
 
-// Metadata is what the cluster's metadata say of a partition from an instant on, at
-// which the first node knew.
+// Metadata is a partition's state in the cluster metadata. At is when the first node
+// applied it.
 type Metadata struct {
 	Partition int           `json:"partition"`
 	At        clock.Instant `json:"at"`
-	Leader    int           `json:"leader"` // a host, or -1
+	Leader    int           `json:"leader"` // host index, or -1
 	Epoch     int64         `json:"epoch"`
-	Replicas  []int         `json:"replicas"` // hosts; none once the partition is deleted
+	Replicas  []int         `json:"replicas"` // host indexes; empty once the partition is deleted
 	ISR       []int         `json:"isr"`
 }
 
-// Replica is a node's replica of a partition from an instant on, as the node has it.
+// Replica is a node's own view of its replica of a partition, from At until the next such
+// entry.
 type Replica struct {
 	Node      int           `json:"node"`
 	Partition int           `json:"partition"`
 	At        clock.Instant `json:"at"`
 	Leads     bool          `json:"leads,omitempty"`
 	Epoch     int64         `json:"epoch"`
-	// Of the metadata the end of everything is what the node has applied.
+	// For the metadata log, HighWatermark, OnDisk and LogEnd are all the node's applied
+	// offset.
 	LogStart      int64  `json:"logStart,omitempty"`
 	HighWatermark int64  `json:"highWatermark,omitempty"`
-	OnDisk        int64  `json:"onDisk,omitempty"` // the end of what is durable
+	OnDisk        int64  `json:"onDisk,omitempty"` // end of the synced records
 	LogEnd        int64  `json:"logEnd"`
 	Damage        string `json:"damage,omitempty"`
 	Cause         Cause  `json:"cause,omitempty"`
 }
 
-// Disk is how many bytes a node's disk has from an instant on, and how many more only
-// the page cache.
+// Disk is a node's disk usage in bytes from At on. Pending bytes are only in the page
+// cache.
 type Disk struct {
 	Node    int           `json:"node"`
 	At      clock.Instant `json:"at"`
@@ -91,11 +94,11 @@ type Disk struct {
 	Pending int64         `json:"pending"`
 }
 
-// Job is a piece of a node's disk work.
+// Job is a disk job, submitted At and completed Until.
 type Job struct {
 	Node       int           `json:"node"`
 	At         clock.Instant `json:"at"`
-	Shown      clock.Instant `json:"shown,omitempty"` // when it could be read, and was not durable yet
+	Shown      clock.Instant `json:"shown,omitempty"` // when its data became readable, before the sync
 	Until      clock.Instant `json:"until,omitempty"`
 	Kind       string        `json:"kind"`
 	Partitions []int         `json:"partitions,omitempty"`
@@ -105,7 +108,7 @@ type Job struct {
 	Cause      Cause         `json:"cause,omitempty"`
 }
 
-// Message is a request or a response.
+// Message is a request or a response, sent At.
 type Message struct {
 	From       int           `json:"from"`
 	To         int           `json:"to"`
@@ -113,69 +116,69 @@ type Message struct {
 	Until      clock.Instant `json:"until,omitempty"` // when it arrived or was lost
 	Fate       Fate          `json:"fate,omitempty"`
 	Kind       string        `json:"kind"`              // Kafka's name of the API
-	Answers    int           `json:"answers,omitempty"` // Messages[n-1], if it is a response
+	Answers    int           `json:"answers,omitempty"` // for a response, the request is Messages[Answers-1]
 	Partitions []int         `json:"partitions,omitempty"`
 	Text       string        `json:"text,omitempty"`
 	Bytes      int           `json:"bytes"`
 	Cause      Cause         `json:"cause,omitempty"`
 }
 
-// Fate is what became of a message; none while it is on its way.
+// Fate is the delivery outcome of a message. It is empty while the message is in transit.
 type Fate string
 
-// The fates.
+// The delivery outcomes.
 const (
 	Arrived Fate = "arrived"
-	Late    Fate = "late" // later than a network does at which nothing is wrong
+	Late    Fate = "late" // arrived after more than Config.MaxDelay
 	Lost    Fate = "lost"
 )
 
-// Fault is something that the simulator did to the cluster.
+// Fault is a fault that the simulator injected.
 type Fault struct {
 	Name  string        `json:"name"`
-	N     uint64        `json:"n"` // which of its name it is, from 0
+	N     uint64        `json:"n"` // counts the faults of this name, from 0
 	At    clock.Instant `json:"at"`
-	Until clock.Instant `json:"until,omitempty"` // 0 if it did not last
+	Until clock.Instant `json:"until,omitempty"` // 0 for an instantaneous fault
 	Hosts []int         `json:"hosts,omitempty"`
 	Text  string        `json:"text,omitempty"`
 }
 
-// Operation is what a client asked for and what it was told.
+// Operation is a client operation and its result.
 type Operation struct {
 	Host      int           `json:"host"`
 	Client    int           `json:"client"`
 	Kind      string        `json:"kind"`
-	Partition int           `json:"partition"` // or -1
+	Partition int           `json:"partition"` // -1 if there is none
 	At        clock.Instant `json:"at"`
-	Until     clock.Instant `json:"until,omitempty"` // when it was told, or gave up
+	Until     clock.Instant `json:"until,omitempty"` // when it returned or the client gave up
 	Outcome   string        `json:"outcome,omitempty"`
 	Text      string        `json:"text"`
-	// Messages are Messages[n] that carried it.
+	// Messages holds the indexes of its requests and responses in Film.Messages.
 	Messages []int `json:"messages,omitempty"`
-	// Order names those, from 1, that the judge has ordered together. Place is its place
-	// among them, from 1, and Point when it may have taken effect; or Place is -1: no order
-	// explains it.
+	// Order numbers, from 1, the window in which the linearizability checker ordered the
+	// operation. Place is its position in that linearization, from 1, and Point a possible
+	// linearization point. Place is -1 if the operation is part of a violation.
 	Order int           `json:"order,omitempty"`
 	Place int           `json:"place,omitempty"`
 	Point clock.Instant `json:"point,omitempty"`
 }
 
-// Line is what a node logs, or a rare path that it took.
+// Line is a log line or a coverage point.
 type Line struct {
-	Host  int           `json:"host"` // or -1
+	Host  int           `json:"host"` // -1 for the simulator itself
 	At    clock.Instant `json:"at"`
 	Level string        `json:"level"`
 	Text  string        `json:"text"`
 }
 
-// Verdict is how the run ended. If it is not ok, Check was not true, or not in time,
-// and what follows says of what.
+// Verdict is the result of the run. Unless it is "ok", Check names the check that failed or
+// timed out, and the later fields locate the failure.
 type Verdict struct {
 	Verdict    string        `json:"verdict"`
 	At         clock.Instant `json:"at"`
 	Check      string        `json:"check,omitempty"`
 	Text       string        `json:"text,omitempty"`
-	Partition  int           `json:"partition"` // that matters most
+	Partition  int           `json:"partition"` // the most relevant one
 	Hosts      []int         `json:"hosts,omitempty"`
 	Operations []int         `json:"operations,omitempty"`
 	Cause      Cause         `json:"cause,omitempty"`

@@ -10,79 +10,81 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// conn is a connection between two hosts.
+// conn is the recorder's state for one connection. Its arrays are indexed by simnet.Side.
 type conn struct {
 	hosts     [2]int
-	ways      [2][]flying
-	questions []question // that have no answer yet, oldest first
-	answers   []question // to a node that has not been told of them yet
+	inTransit [2][]transit
+	requests  []exchange // without a response yet, oldest first
+	responses []exchange // sent to a node that has not handled them yet
 }
 
-// flying is a message on its way.
-type flying struct {
-	message int // its place in the film
-	left    int // bytes
+// transit is a message that has not arrived completely.
+type transit struct {
+	message        int // index in Film.Messages
+	remainingBytes int
 }
 
-// question is a request that may be answered.
-type question struct {
+// exchange tracks a request and then its response.
+type exchange struct {
+	// message is the index in Film.Messages of the request, or in conn.responses of the
+	// response.
 	message     int
 	correlation int32
-	asked       bool   // the node was told of it
-	seq         uint64 // what it knows it by
+	delivered   bool   // the node has received the request
+	seq         uint64 // the request's broker.Caller.Seq; valid if delivered
 	req         kmsg.Request
-	because     Cause // what made the node answer
+	replyCause  Cause // the event that made the node respond
 }
 
-// Dialed implements simnet.Watcher, as do the three after it.
+// Dialed implements simnet.Watcher. It records a new connection.
 func (c *Camera) Dialed(id simnet.ConnID, from, to simnet.Host, _ simnet.Port) {
 	c.conns[id] = &conn{hosts: [2]int{c.cfg.Host(from), c.cfg.Host(to)}}
 }
 
-// Sent is a message, and a whole one.
+// Sent implements simnet.Watcher. It records a message; p must be exactly one frame.
 func (c *Camera) Sent(id simnet.ConnID, from simnet.Side, p []byte) {
 	n, at := c.conns[id], len(c.film.Messages)
 	m := Message{From: n.hosts[from], To: n.hosts[1-from], At: c.k.Now(), Bytes: len(p)}
 	frame := p[wire.PrefixSize:]
 	if from == simnet.Dialer {
-		q := question{message: at, because: Cause(at + 1)}
-		q.req, m.Kind, q.correlation = readRequest(frame)
-		m.Partitions, m.Text = c.describe(q.req)
-		if m.From == c.node {
+		e := exchange{message: at, replyCause: Cause(at + 1)}
+		e.req, m.Kind, e.correlation = readRequest(frame)
+		m.Partitions, m.Text = c.summarize(e.req)
+		if m.From == c.steppingNode {
 			m.Cause = c.cause
 		}
-		n.questions = append(n.questions, q)
-	} else if i := slices.IndexFunc(n.questions, func(q question) bool { return q.correlation == correlation(frame) }); i >= 0 {
-		q := n.questions[i]
-		n.questions = n.questions[i+1:]
-		asked := &c.film.Messages[q.message]
-		m.Kind, m.Answers, m.Cause = asked.Kind, q.message+1, q.because
-		m.Partitions, m.Text = c.describe(readResponse(q.req, frame))
-		if len(asked.Partitions) == 0 {
-			asked.Partitions = m.Partitions // a fetch names what is new, and is about what it is told
+		n.requests = append(n.requests, e)
+	} else if i := slices.IndexFunc(n.requests, func(e exchange) bool { return e.correlation == correlationID(frame) }); i >= 0 {
+		e := n.requests[i]
+		n.requests = n.requests[i+1:]
+		request := &c.film.Messages[e.message]
+		m.Kind, m.Answers, m.Cause = request.Kind, e.message+1, e.replyCause
+		m.Partitions, m.Text = c.summarize(readResponse(e.req, frame))
+		if len(request.Partitions) == 0 {
+			request.Partitions = m.Partitions // an incremental fetch names only the partitions that changed
 		}
-		for _, p := range asked.Partitions {
+		for _, p := range request.Partitions {
 			if !slices.Contains(m.Partitions, p) {
 				m.Partitions = append(m.Partitions, p)
 			}
 		}
 		if m.To < c.film.Nodes {
-			q.message = at
-			n.answers = append(n.answers, q)
+			e.message = at
+			n.responses = append(n.responses, e)
 		}
 	}
 	c.film.Messages = append(c.film.Messages, m)
-	n.ways[from] = append(n.ways[from], flying{at, len(p)})
+	n.inTransit[from] = append(n.inTransit[from], transit{at, len(p)})
 }
 
-// Arrived ends the way of the messages that are complete.
+// Arrived implements simnet.Watcher. It marks the messages whose last byte has arrived.
 func (c *Camera) Arrived(id simnet.ConnID, from simnet.Side, bytes int) {
-	way := &c.conns[id].ways[from]
+	queue := &c.conns[id].inTransit[from]
 	for bytes > 0 {
-		first := &(*way)[0]
-		n := min(bytes, first.left)
+		first := &(*queue)[0]
+		n := min(bytes, first.remainingBytes)
 		bytes -= n
-		if first.left -= n; first.left > 0 {
+		if first.remainingBytes -= n; first.remainingBytes > 0 {
 			return
 		}
 		m := &c.film.Messages[first.message]
@@ -90,65 +92,64 @@ func (c *Camera) Arrived(id simnet.ConnID, from simnet.Side, bytes int) {
 		if m.Until.Sub(m.At) > c.cfg.MaxDelay {
 			m.Fate = Late
 		}
-		c.last = Cause(first.message + 1)
-		*way = (*way)[1:]
+		c.lastCause = Cause(first.message + 1)
+		*queue = (*queue)[1:]
 	}
 }
 
-// Lost ends the way of all others.
+// Lost implements simnet.Watcher. It marks all messages in transit from one side as lost.
 func (c *Camera) Lost(id simnet.ConnID, from simnet.Side) {
-	way := &c.conns[id].ways[from]
-	for _, f := range *way {
+	queue := &c.conns[id].inTransit[from]
+	for _, f := range *queue {
 		m := &c.film.Messages[f.message]
 		m.Until, m.Fate = c.k.Now(), Lost
 	}
-	*way = nil
+	*queue = nil
 }
 
-// asked is the message with which a request came to a node.
-func (c *Camera) asked(r broker.Request) Cause {
-	if q, ok := r.Body.(*wire.QuorumMessages); ok && len(q.Messages) == 0 {
+// requestCause returns the message that carried a request, and marks it delivered.
+func (c *Camera) requestCause(r broker.Request) Cause {
+	if e, ok := r.Body.(*wire.QuorumMessages); ok && len(e.Messages) == 0 {
 		return 0 // the host introduces a bootstrap server, without a connection
 	}
 	if _, ok := r.Body.(*wire.HealthReport); ok && r.Size == 0 {
 		return 0 // the host's own report
 	}
 	n := c.conns[simnet.ConnID(r.Caller.Conn)]
-	i := slices.IndexFunc(n.questions, func(q question) bool { return q.correlation == r.Correlation })
+	i := slices.IndexFunc(n.requests, func(e exchange) bool { return e.correlation == r.Correlation })
 	if i < 0 {
 		return 0
 	}
-	q := &n.questions[i]
-	q.asked, q.seq = true, r.Caller.Seq
-	message := Cause(q.message + 1)
-	if wire.OneWay(q.req) {
-		n.questions = slices.Delete(n.questions, i, i+1)
+	e := &n.requests[i]
+	e.delivered, e.seq = true, r.Caller.Seq
+	message := Cause(e.message + 1)
+	if wire.OneWay(e.req) {
+		n.requests = slices.Delete(n.requests, i, i+1)
 	}
 	return message
 }
 
-// Reply says that a node answers, because of what it is being told. The answer is sent
-// later.
+// Reply records the event being handled as the cause of a response, which is sent later.
 func (c *Camera) Reply(to broker.Caller) {
-	if c == nil || c.node < 0 {
+	if c == nil || c.steppingNode < 0 {
 		return
 	}
 	n := c.conns[simnet.ConnID(to.Conn)]
-	for i := range n.questions {
-		if q := &n.questions[i]; q.seq == to.Seq && q.asked {
-			q.because = c.cause
+	for i := range n.requests {
+		if e := &n.requests[i]; e.seq == to.Seq && e.delivered {
+			e.replyCause = c.cause
 		}
 	}
 }
 
-// Hear says that what a node is told next is the answer to a question of its own.
+// Hear identifies the response that the next broker.PeerReply event delivers.
 func (c *Camera) Hear(id simnet.ConnID, correlation int32) {
 	if c == nil {
 		return
 	}
 	n := c.conns[id]
-	if i := slices.IndexFunc(n.answers, func(q question) bool { return q.correlation == correlation }); i >= 0 {
-		c.heard = Cause(n.answers[i].message + 1)
-		n.answers = n.answers[i+1:]
+	if i := slices.IndexFunc(n.responses, func(e exchange) bool { return e.correlation == correlation }); i >= 0 {
+		c.nextReplyCause = Cause(n.responses[i].message + 1)
+		n.responses = n.responses[i+1:]
 	}
 }

@@ -12,55 +12,55 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// Watch returns a workload that does what load does, in sight of the camera. Its first
-// client is number first; host is where a client runs.
+// Watch wraps a workload so that its operations are recorded. Its clients are numbered from
+// first, and host maps such a number to a host index.
 func (c *Camera) Watch(load workloads.Workload, first int, host func(client int) int) workloads.Workload {
 	if c == nil {
 		return load
 	}
-	return &watched{load, c, first, host, map[history.Client]int{}}
+	return &recordedWorkload{load, c, first, host, map[history.Client]int{}}
 }
 
-type watched struct {
+type recordedWorkload struct {
 	workloads.Workload
-	c     *Camera
-	first int
-	host  func(int) int
-	busy  map[history.Client]int // with which operation of the film
+	c       *Camera
+	first   int
+	host    func(int) int
+	current map[history.Client]int // each client's latest operation, as an index in Film.Operations
 }
 
 // Next implements workloads.Workload.
-func (w *watched) Next(client history.Client, now history.Time, rng *rand.Rand) (workloads.Op, bool) {
+func (w *recordedWorkload) Next(client history.Client, now history.Time, rng *rand.Rand) (workloads.Op, bool) {
 	op, ok := w.Workload.Next(client, now, rng)
 	if ok {
 		number := w.first + int(client)
-		w.busy[client] = len(w.c.film.Operations)
+		w.current[client] = len(w.c.film.Operations)
 		w.c.film.Operations = append(w.c.film.Operations, Operation{Host: w.host(number), Client: number, At: clock.Instant(now)})
-		w.tell(client, op, now, history.Never, workloads.Result{Outcome: history.Unknown})
+		w.record(client, op, now, history.Never, workloads.Result{Outcome: history.Unknown})
 	}
 	return op, ok
 }
 
 // Done implements workloads.Workload.
-func (w *watched) Done(client history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
+func (w *recordedWorkload) Done(client history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
 	w.Workload.Done(client, op, call, ret, r)
-	w.tell(client, op, call, ret, r)
-	o := &w.c.film.Operations[w.busy[client]]
+	w.record(client, op, call, ret, r)
+	o := &w.c.film.Operations[w.current[client]]
 	o.Until = w.c.k.Now()
-	w.c.carried(o)
+	w.c.linkMessages(o)
 }
 
-// tell notes what is known of a client's operation.
-func (w *watched) tell(client history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
+// record updates the client's current operation with what is known of it so far.
+func (w *recordedWorkload) record(client history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
 	var h history.History
 	workloads.Record(&h, client, op, call, ret, r)
-	place := w.busy[client]
-	w.c.calls[callOf(&h.Operations[0])] = place
-	w.c.tell(&w.c.film.Operations[place], &h.Operations[0])
+	index := w.current[client]
+	w.c.operationIndex[keyOf(&h.Operations[0])] = index
+	w.c.describeOperation(&w.c.film.Operations[index], &h.Operations[0])
 }
 
-// carriers are the requests that carry operations.
-var carriers = map[string][]string{
+// apisByKind lists the Kafka APIs that implement each kind of operation.
+var apisByKind = map[string][]string{
 	history.Append.String(): {"Produce"}, history.Read.String(): {"Fetch"}, history.ListEnd.String(): {"ListOffsets"},
 	history.ListStart.String(): {"ListOffsets"}, history.DeleteRecords.String(): {"DeleteRecords"}, history.Commit.String(): {"OffsetCommit"},
 	history.FetchCommitted.String(): {"OffsetFetch"}, history.DeleteCommitted.String(): {"OffsetDelete", "DeleteGroups"},
@@ -68,67 +68,67 @@ var carriers = map[string][]string{
 	history.SetConfig.String(): {"IncrementalAlterConfigs", "AlterConfigs"}, history.GetConfig.String(): {"DescribeConfigs"},
 }
 
-// carried finds the messages that carried an operation: those of its kind and on its
-// partition, from its host, and what answered them. Clients that share a host may share
-// some.
-func (c *Camera) carried(o *Operation) {
+// linkMessages sets o.Messages to the requests from its host, and the responses to it, that
+// match its API and partition. Clients on the same host may get each other's messages.
+func (c *Camera) linkMessages(o *Operation) {
 	for i := len(c.film.Messages) - 1; i >= 0 && c.film.Messages[i].At >= o.At; i-- {
 		m := &c.film.Messages[i]
-		mine := m.From == o.Host || m.To == o.Host && m.Answers > 0
-		if mine && slices.Contains(carriers[o.Kind], m.Kind) && (o.Partition < 0 || slices.Contains(m.Partitions, o.Partition)) {
+		sameHost := m.From == o.Host || m.To == o.Host && m.Answers > 0
+		if sameHost && slices.Contains(apisByKind[o.Kind], m.Kind) && (o.Partition < 0 || slices.Contains(m.Partitions, o.Partition)) {
 			o.Messages = append(o.Messages, i)
 		}
 	}
 	slices.Reverse(o.Messages)
 }
 
-// about is the partition that has what an operation is about, or -1 if it is on a topic.
-func (c *Camera) about(h *history.Operation) int {
+// operationPartition returns the index of the partition that stores an operation's data, or
+// -1 for an operation on a topic.
+func (c *Camera) operationPartition(h *history.Operation) int {
 	switch {
 	case h.Kind.OnTopic():
 		return -1
 	case h.Group != "":
-		return c.group(h.Group)
+		return c.groupPartition(h.Group)
 	}
 	return c.Partition(h.Partition.String())
 }
 
-// tell says in words what a client asked for and what it was told.
-func (c *Camera) tell(o *Operation, h *history.Operation) {
-	o.Kind, o.Outcome, o.Partition = h.Kind.String(), h.Outcome.String(), c.about(h)
-	on := h.Partition.Topic
+// describeOperation fills in the kind, outcome, partition and text of o.
+func (c *Camera) describeOperation(o *Operation, h *history.Operation) {
+	o.Kind, o.Outcome, o.Partition = h.Kind.String(), h.Outcome.String(), c.operationPartition(h)
+	subject := h.Partition.Topic
 	if !h.Kind.OnTopic() {
-		on = h.Partition.String()
+		subject = h.Partition.String()
 	}
 	ok := h.Outcome == history.OK
-	asked, told := "", ""
+	request, result := "", ""
 	switch h.Kind {
 	case history.Append:
-		asked, told = fmt.Sprintf("append %d to %s", len(h.Values), on), fmt.Sprintf("at %d", h.Base)
+		request, result = fmt.Sprintf("append %d to %s", len(h.Values), subject), fmt.Sprintf("at %d", h.Base)
 	case history.Read:
-		asked, told = fmt.Sprintf("read %s from %d", on, h.From), fmt.Sprintf("%d records, end %d", len(h.Records), h.End)
+		request, result = fmt.Sprintf("read %s from %d", subject, h.From), fmt.Sprintf("%d records, end %d", len(h.Records), h.End)
 		if h.OutOfRange {
-			told = "out of range"
+			result = "out of range"
 		}
 	case history.ListEnd:
-		asked, told = "end of "+on, fmt.Sprint(h.End)
+		request, result = "end of "+subject, fmt.Sprint(h.End)
 	case history.ListStart:
-		asked, told = "start of "+on, fmt.Sprint(h.Start)
+		request, result = "start of "+subject, fmt.Sprint(h.Start)
 	case history.DeleteRecords:
-		asked, told = fmt.Sprintf("delete %s below %d", on, h.From), fmt.Sprintf("starts at %d", h.Start)
+		request, result = fmt.Sprintf("delete %s below %d", subject, h.From), fmt.Sprintf("starts at %d", h.Start)
 	case history.Commit:
-		asked = fmt.Sprintf("commit %d of %s for group %s", h.Committed, on, h.Group)
+		request = fmt.Sprintf("commit %d of %s for group %s", h.Committed, subject, h.Group)
 	case history.FetchCommitted:
-		asked, told = fmt.Sprintf("fetch offset of %s for group %s", on, h.Group), fmt.Sprint(h.Committed)
+		request, result = fmt.Sprintf("fetch offset of %s for group %s", subject, h.Group), fmt.Sprint(h.Committed)
 	case history.DeleteCommitted:
-		asked = fmt.Sprintf("delete offset of %s for group %s", on, h.Group)
+		request = fmt.Sprintf("delete offset of %s for group %s", subject, h.Group)
 	default:
-		asked, told = h.Kind.String()+" "+on, fmt.Sprintf("token %d, exists %t", h.Token, h.There)
+		request, result = h.Kind.String()+" "+subject, fmt.Sprintf("token %d, exists %t", h.Token, h.There)
 	}
-	o.Text = asked
+	o.Text = request
 	switch {
-	case ok && told != "":
-		o.Text += " → " + told
+	case ok && result != "":
+		o.Text += " → " + result
 	case !ok:
 		o.Text += " → " + o.Outcome
 		if h.Note != "" {
@@ -137,50 +137,52 @@ func (c *Camera) tell(o *Operation, h *history.Operation) {
 	}
 }
 
-// call tells an operation from all others. A history has what was asked of several
-// partitions at once as so many.
-type call struct {
+// operationKey matches operations of the history with those of the timeline. It has no
+// partition, because the history splits an operation on several partitions into one for
+// each.
+type operationKey struct {
 	at           history.Time
 	kind         history.Kind
 	topic, group string
 }
 
-func callOf(o *history.Operation) call { return call{o.Call, o.Kind, o.Partition.Topic, o.Group} }
+func keyOf(o *history.Operation) operationKey {
+	return operationKey{o.Call, o.Kind, o.Partition.Topic, o.Group}
+}
 
-// Judged notes in which orders the operations of a history may have taken effect, by the
-// judge.
+// Judged records the linearizations that the checker found for a history.
 func (c *Camera) Judged(h *history.History, v *linearizability.Verdict) {
 	if c == nil {
 		return
 	}
-	c.judged = nil
+	c.operationByID = nil
 	for i := range h.Operations {
-		c.judged = append(c.judged, c.calls[callOf(&h.Operations[i])])
+		c.operationByID = append(c.operationByID, c.operationIndex[keyOf(&h.Operations[i])])
 	}
 	for i, w := range v.Judged {
 		for _, id := range w.IDs {
-			c.film.Operations[c.judged[id]].Order = i + 1
+			c.film.Operations[c.operationByID[id]].Order = i + 1
 		}
 		at := clock.Instant(0)
-		for place, id := range w.Order() {
-			o := &c.film.Operations[c.judged[id]]
+		for position, id := range w.Order() {
+			o := &c.film.Operations[c.operationByID[id]]
 			at = max(at, o.At)
-			o.Place, o.Point = place+1, at
+			o.Place, o.Point = position+1, at
 		}
 	}
 }
 
-// accuse says which operations a finding is about. It went wrong when the last of them was
-// told what it was told.
-func (c *Camera) accuse(v *Verdict, f anomaly.Finding) {
+// applyFinding points the verdict at the operations of a finding. The time of the failure
+// is when the last of them returned.
+func (c *Camera) applyFinding(v *Verdict, f anomaly.Finding) {
 	v.Partition, v.Cause, v.At = c.Partition(f.Partition.String()), 0, 0
 	if f.Group != "" {
-		v.Partition = c.group(f.Group)
+		v.Partition = c.groupPartition(f.Group)
 	}
 	for _, id := range f.Operations {
-		place := c.judged[id]
-		o := &c.film.Operations[place]
-		v.Operations = append(v.Operations, place)
+		index := c.operationByID[id]
+		o := &c.film.Operations[index]
+		v.Operations = append(v.Operations, index)
 		v.At = max(v.At, o.At, o.Until)
 		o.Place = -1
 	}

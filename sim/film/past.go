@@ -8,92 +8,95 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// Thing is a *Message, a *Job, a *Replica or an *Operation of a film.
+// Thing is an entry of a timeline: a *Message, *Job, *Replica or *Operation.
 type Thing interface{ When() clock.Instant }
 
-// When is when a message was sent.
+// When returns the time at which the message was sent.
 func (m *Message) When() clock.Instant { return m.At }
 
-// When is when a job was submitted.
+// When returns the time at which the job was submitted.
 func (j *Job) When() clock.Instant { return j.At }
 
-// When is when a replica came to be so.
+// When returns the time at which the replica entered this state.
 func (r *Replica) When() clock.Instant { return r.At }
 
-// When is when an operation was called.
+// When returns the time at which the operation was called.
 func (o *Operation) When() clock.Instant { return o.At }
 
-// Past is what led to the verdict, oldest first, as far back as the last so many things.
-// What a node does follows from what it was told then, and from what it had of the
-// verdict's partition if it is about that; and what it has of it follows from what it had
-// before. So this is what happened before, in Lamport's sense, without what only passed by.
-func (f *Film) Past(most int) []Thing {
-	p := past{Film: f, seen: map[Thing]bool{}, before: map[*Replica]*Replica{}, replicas: map[[2]int][]*Replica{}}
+// Past returns the causal history of the verdict: its latest entries up to the limit,
+// oldest first.
+//
+// An entry depends on its Cause. A message about the verdict's partition also depends on
+// the sender's replica state, and a replica state on the previous one. This is Lamport's
+// happened-before relation without the events that are merely earlier on the same node.
+func (f *Film) Past(limit int) []Thing {
+	p := causalSearch{Film: f, seen: map[Thing]bool{}, previous: map[*Replica]*Replica{}, replicas: map[[2]int][]*Replica{}}
 	for i := range f.Replicas {
 		r := &f.Replicas[i]
 		list := p.replicas[[2]int{r.Node, r.Partition}]
 		if len(list) > 0 {
-			p.before[r] = list[len(list)-1]
+			p.previous[r] = list[len(list)-1]
 		}
 		p.replicas[[2]int{r.Node, r.Partition}] = append(list, r)
 	}
-	p.cause(f.Verdict.Cause)
+	p.addCause(f.Verdict.Cause)
 	for _, o := range f.Verdict.Operations {
 		p.add(&f.Operations[o])
 	}
 	for node := range f.Nodes {
 		if len(f.Verdict.Hosts) == 0 || slices.Contains(f.Verdict.Hosts, node) {
-			p.replica(node, f.Verdict.Partition, f.Verdict.At)
+			p.addReplica(node, f.Verdict.Partition, f.Verdict.At)
 		}
 	}
 	var found []Thing
-	for len(p.next) > 0 && len(found) < most {
+	for len(p.frontier) > 0 && len(found) < limit {
 		latest := 0
-		for i, t := range p.next {
-			if t.When() > p.next[latest].When() {
+		for i, t := range p.frontier {
+			if t.When() > p.frontier[latest].When() {
 				latest = i
 			}
 		}
-		t := p.next[latest]
-		p.next = slices.Delete(p.next, latest, latest+1)
+		t := p.frontier[latest]
+		p.frontier = slices.Delete(p.frontier, latest, latest+1)
 		found = append(found, t)
-		p.reasons(t)
+		p.addCauses(t)
 	}
 	slices.SortStableFunc(found, func(a, b Thing) int { return cmp.Compare(a.When(), b.When()) })
 	return found
 }
 
-type past struct {
+// causalSearch is the state of a backward search from the verdict.
+type causalSearch struct {
 	*Film
-	next     []Thing // that were found, and not what they follow from
+	frontier []Thing // found, but their causes have not been added yet
 	seen     map[Thing]bool
-	before   map[*Replica]*Replica
-	replicas map[[2]int][]*Replica // by node and partition
+	previous map[*Replica]*Replica
+	replicas map[[2]int][]*Replica // by node and partition, in time order
 }
 
-func (p *past) add(t Thing) {
+func (p *causalSearch) add(t Thing) {
 	if !p.seen[t] {
 		p.seen[t] = true
-		p.next = append(p.next, t)
+		p.frontier = append(p.frontier, t)
 	}
 }
 
-// reasons adds what a thing follows from.
-func (p *past) reasons(t Thing) {
+// addCauses adds the entries on which t directly depends.
+func (p *causalSearch) addCauses(t Thing) {
 	switch t := t.(type) {
 	case *Message:
-		p.cause(t.Cause)
+		p.addCause(t.Cause)
 		if t.Answers > 0 {
 			p.add(&p.Messages[t.Answers-1])
 		}
 		if about := p.Verdict.Partition; slices.Contains(t.Partitions, about) {
-			p.replica(t.From, about, t.At)
+			p.addReplica(t.From, about, t.At)
 		}
 	case *Job:
-		p.cause(t.Cause)
+		p.addCause(t.Cause)
 	case *Replica:
-		p.cause(t.Cause)
-		if before := p.before[t]; before != nil {
+		p.addCause(t.Cause)
+		if before := p.previous[t]; before != nil {
 			p.add(before)
 		}
 	case *Operation:
@@ -101,13 +104,14 @@ func (p *past) reasons(t Thing) {
 			p.add(&p.Messages[m])
 		}
 		if t.Place < 0 {
-			p.expected(t)
+			p.addPredecessor(t)
 		}
 	}
 }
 
-// expected adds the operation after which one that nothing explains was to come.
-func (p *past) expected(o *Operation) {
+// addPredecessor adds the last linearized operation that could precede o, which has no
+// place in the linearization.
+func (p *causalSearch) addPredecessor(o *Operation) {
 	var last *Operation
 	for i := range p.Operations {
 		other := &p.Operations[i]
@@ -120,7 +124,7 @@ func (p *past) expected(o *Operation) {
 	}
 }
 
-func (p *past) cause(c Cause) {
+func (p *causalSearch) addCause(c Cause) {
 	switch {
 	case c > 0:
 		p.add(&p.Messages[c-1])
@@ -129,8 +133,8 @@ func (p *past) cause(c Cause) {
 	}
 }
 
-// replica adds what a node had of a partition at an instant.
-func (p *past) replica(node, partition int, at clock.Instant) {
+// addReplica adds the state of a node's replica at an instant.
+func (p *causalSearch) addReplica(node, partition int, at clock.Instant) {
 	list := p.replicas[[2]int{node, partition}]
 	if i := sort.Search(len(list), func(i int) bool { return list[i].At > at }); i > 0 {
 		p.add(list[i-1])

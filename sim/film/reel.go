@@ -2,76 +2,76 @@ package film
 
 import "github.com/pawlbroker/pawl/broker/clock"
 
-// Reel hands out a film in parts while a camera fills it.
+// Reel streams a timeline in increments while a Camera records into its Film.
 type Reel struct {
 	Film Film
-	seen Film // its lists as they were in the part before
-	// Places of what had not ended then.
+	sent Film // Film as of the previous Part; gives the lengths of its lists
+	// Indexes of the entries that had not ended as of the previous Part.
 	messages, jobs, operations []int
 }
 
-// Part is what has come to a film since the part before. It shares memory with the film. As
-// JSON it is what film.js in package report takes.
+// Part is an increment of a timeline: the entries added or changed since the previous Part.
+// It shares memory with the Film. film.js in package report reads its JSON form.
 type Part struct {
 	Film
 	Now     clock.Instant `json:"now"`
 	Again   []Again       `json:"again,omitempty"`
-	Verdict *Verdict      `json:"verdict,omitempty"` // only in the last
+	Verdict *Verdict      `json:"verdict,omitempty"` // set once the run has ended
 }
 
-// Again is something of an earlier part that has changed: the name of its list, its place
-// there, and what it is.
+// Again is an update to an entry of an earlier Part: the JSON name of its list, its index,
+// and its new value.
 type Again [3]any
 
-// Next is the next part, up to an instant.
+// Next returns the changes since the previous call. now is the current simulated time.
 func (r *Reel) Next(now clock.Instant) Part {
-	f, seen := &r.Film, &r.seen
+	f, sent := &r.Film, &r.sent
 	p := Part{Now: now, Film: Film{
-		Seed: f.Seed, Nodes: f.Nodes, Hosts: f.Hosts[len(seen.Hosts):], Partitions: f.Partitions[len(seen.Partitions):],
-		Lives: f.Lives[len(seen.Lives):], Metadata: f.Metadata[len(seen.Metadata):], Replicas: f.Replicas[len(seen.Replicas):],
-		Disks: f.Disks[len(seen.Disks):], Jobs: f.Jobs[len(seen.Jobs):], Messages: f.Messages[len(seen.Messages):],
-		Faults: f.Faults[len(seen.Faults):], Operations: f.Operations[len(seen.Operations):], Lines: f.Lines[len(seen.Lines):],
+		Seed: f.Seed, Nodes: f.Nodes, Hosts: f.Hosts[len(sent.Hosts):], Partitions: f.Partitions[len(sent.Partitions):],
+		Lives: f.Lives[len(sent.Lives):], Metadata: f.Metadata[len(sent.Metadata):], Replicas: f.Replicas[len(sent.Replicas):],
+		Disks: f.Disks[len(sent.Disks):], Jobs: f.Jobs[len(sent.Jobs):], Messages: f.Messages[len(sent.Messages):],
+		Faults: f.Faults[len(sent.Faults):], Operations: f.Operations[len(sent.Operations):], Lines: f.Lines[len(sent.Lines):],
 	}}
-	r.messages = ended(&p, "messages", f.Messages, len(seen.Messages), r.messages, func(m *Message) bool { return m.Until > 0 })
-	r.jobs = ended(&p, "jobs", f.Jobs, len(seen.Jobs), r.jobs, func(j *Job) bool { return j.Until > 0 })
-	r.operations = ended(&p, "operations", f.Operations, len(seen.Operations), r.operations, func(o *Operation) bool { return o.Until > 0 })
+	r.messages = updateEnded(&p, "messages", f.Messages, len(sent.Messages), r.messages, func(m *Message) bool { return m.Until > 0 })
+	r.jobs = updateEnded(&p, "jobs", f.Jobs, len(sent.Jobs), r.jobs, func(j *Job) bool { return j.Until > 0 })
+	r.operations = updateEnded(&p, "operations", f.Operations, len(sent.Operations), r.operations, func(o *Operation) bool { return o.Until > 0 })
 	for _, m := range p.Messages {
-		if q := m.Answers - 1; q >= 0 && q < len(seen.Messages) {
-			p.again("messages", q, f.Messages[q]) // its answer may say what it is about
+		if q := m.Answers - 1; q >= 0 && q < len(sent.Messages) {
+			p.addUpdate("messages", q, f.Messages[q]) // the response may have set its partitions
 		}
 	}
 	if f.Verdict.Verdict != "" {
 		p.Verdict = &f.Verdict
-		for i := range seen.Operations {
-			p.again("operations", i, f.Operations[i]) // the judge has ordered them
+		for i := range sent.Operations {
+			p.addUpdate("operations", i, f.Operations[i]) // Judged has set their order
 		}
-		for i := range seen.Faults {
-			p.again("faults", i, f.Faults[i]) // they were over when load was
+		for i := range sent.Faults {
+			p.addUpdate("faults", i, f.Faults[i]) // Calm may have shortened them
 		}
 	}
-	r.seen = *f
+	r.sent = *f
 	return p
 }
 
-func (p *Part) again(list string, place int, thing any) {
-	p.Again = append(p.Again, Again{list, place, thing})
+func (p *Part) addUpdate(list string, index int, value any) {
+	p.Again = append(p.Again, Again{list, index, value})
 }
 
-// ended adds to a part what has ended of what was open, and returns what is open: places in a
-// list of which so many were seen.
-func ended[T any](p *Part, name string, list []T, seen int, open []int, over func(*T) bool) []int {
-	left := open[:0]
+// updateEnded adds an update to p for each open entry that has ended. It returns the
+// indexes that are open now, including those from sent on, which are new.
+func updateEnded[T any](p *Part, name string, list []T, sent int, open []int, hasEnded func(*T) bool) []int {
+	stillOpen := open[:0]
 	for _, i := range open {
-		if over(&list[i]) {
-			p.again(name, i, list[i])
+		if hasEnded(&list[i]) {
+			p.addUpdate(name, i, list[i])
 		} else {
-			left = append(left, i)
+			stillOpen = append(stillOpen, i)
 		}
 	}
-	for i := seen; i < len(list); i++ {
-		if !over(&list[i]) {
-			left = append(left, i)
+	for i := sent; i < len(list); i++ {
+		if !hasEnded(&list[i]) {
+			stillOpen = append(stillOpen, i)
 		}
 	}
-	return left
+	return stillOpen
 }

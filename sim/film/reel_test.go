@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// add does what film.js does with a part.
+// add applies a Part to a timeline, as film.js does.
 func add(f *film.Film, p film.Part) {
 	whole, part := reflect.ValueOf(f).Elem(), reflect.ValueOf(p.Film)
 	places := map[string]reflect.Value{"messages": whole.FieldByName("Messages"), "jobs": whole.FieldByName("Jobs"),
@@ -31,7 +31,7 @@ func add(f *film.Film, p film.Part) {
 	}
 }
 
-func TestThePartsOfAFilmAreTheFilm(t *testing.T) {
+func TestPartsAddUpToTheTimeline(t *testing.T) {
 	all, err := swarm.ParseFaults("all")
 	if err != nil {
 		t.Fatal(err)
