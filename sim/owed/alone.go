@@ -10,33 +10,35 @@ import (
 )
 
 const (
-	// short is the time that requests give which can say so.
-	short = 300 * time.Millisecond
-	// late is how much later an answer may come, soon how long any other request may take: a
-	// controller notices within two seconds that it has no majority.
-	soon = 4 * time.Second
-	late = 300 * time.Millisecond
+	// requestTimeout is the timeout in requests that have such a field.
+	requestTimeout = 300 * time.Millisecond
+	// noQuorumLimit is the deadline for requests without a timeout field. A controller
+	// notices within two seconds that it has lost its majority.
+	noQuorumLimit = 4 * time.Second
+	// responseSlack is how long after requestTimeout a response may arrive.
+	responseSlack = 300 * time.Millisecond
 )
 
-// Alone asks a node that hears of no majority of those who vote. It cannot do much, and must say
-// so: in the time that a request gives it, or soon.
+// Alone sends requests to a node that cannot reach a majority of the voters. Most of them
+// must fail, but each must get a response: within its own timeout if it has one, and
+// otherwise within four seconds.
 func (c *Customer) Alone(n metadata.NodeID) {
 	if c.stopped {
 		return
 	}
-	ms, topic, first := int32(short/time.Millisecond), c.Topic.Name, c.part(0)
+	ms, topic, first := int32(requestTimeout/time.Millisecond), c.Topic.Name, c.partition(0)
 	create, group, cluster := c.Topic.Request(), kmsg.NewPtrFindCoordinatorRequest(), kmsg.NewPtrMetadataRequest()
 	create.TimeoutMillis, create.Topics[0].Topic = ms, topic+".alone"
 	group.CoordinatorKey, group.CoordinatorKeys = topic, []string{topic}
-	made, name := kmsg.NewPtrMetadataRequest(), topic+".made"
-	made.AllowAutoTopicCreation, made.Topics = true, []kmsg.MetadataRequestTopic{{Topic: &name}}
-	remove, shorter, write := kmsg.NewPtrDeleteTopicsRequest(), deletion(first, c.ends[0]), c.produce(first, c.ends[0])
+	autoCreate, name := kmsg.NewPtrMetadataRequest(), topic+".made"
+	autoCreate.AllowAutoTopicCreation, autoCreate.Topics = true, []kmsg.MetadataRequestTopic{{Topic: &name}}
+	remove, deleteRecords, write := kmsg.NewPtrDeleteTopicsRequest(), deleteRecordsRequest(first, c.ends[0]), c.produceRequest(first, c.ends[0])
 	remove.TimeoutMillis, remove.TopicNames, remove.Topics = ms, []string{"nothing"}, []kmsg.DeleteTopicsRequestTopic{{Topic: kmsg.StringPtr("nothing")}}
-	shorter.TimeoutMillis, write.TimeoutMillis = ms, ms
+	deleteRecords.TimeoutMillis, write.TimeoutMillis = ms, ms
 	c.Watch.Deleting(first, c.ends[0])
 	requests := []kmsg.Request{
-		cluster, made, group, client.DescribeQuorum(), kmsg.NewPtrDescribeClusterRequest(), kmsg.NewPtrListGroupsRequest(),
-		create, remove, shorter, write,
+		cluster, autoCreate, group, client.DescribeQuorum(), kmsg.NewPtrDescribeClusterRequest(), kmsg.NewPtrListGroupsRequest(),
+		create, remove, deleteRecords, write,
 		&kmsg.CreatePartitionsRequest{TimeoutMillis: ms, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: 100}}},
 		&kmsg.ElectLeadersRequest{TimeoutMillis: ms},
 		&kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: ms,
@@ -46,19 +48,19 @@ func (c *Customer) Alone(n metadata.NodeID) {
 	}
 	c.Kernel.Stream("alone").Shuffle(len(requests), func(i, j int) { requests[i], requests[j] = requests[j], requests[i] })
 	for _, req := range requests {
-		c.inTime(n, req)
+		c.requireResponse(n, req)
 	}
 }
 
-// inTime asks a node, and wants any answer at all.
-func (c *Customer) inTime(n metadata.NodeID, req kmsg.Request) {
-	limit := soon
+// requireResponse requires a timely response from a node, with any error code.
+func (c *Customer) requireResponse(n metadata.NodeID, req kmsg.Request) {
+	limit := noQuorumLimit
 	if _, ok := req.(kmsg.TimeoutRequest); ok {
-		limit = short + late
+		limit = requestTimeout + responseSlack
 	}
-	answered, failed := false, error(nil)
-	c.node(n)(req, func(_ kmsg.Response, err error) { answered, failed = true, err })
-	if c.stopped || c.Wait(limit, func() bool { return answered }) && failed == nil {
+	responded, failed := false, error(nil)
+	c.node(n)(req, func(_ kmsg.Response, err error) { responded, failed = true, err })
+	if c.stopped || c.Wait(limit, func() bool { return responded }) && failed == nil {
 		return
 	}
 	c.stopped = true

@@ -12,34 +12,36 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 )
 
-// Truth is what there is to say of a cluster.
+// Truth gives the actual state of the cluster, with which the responses of the describe
+// APIs are compared.
 type Truth struct {
 	Image      func() metadata.Image
 	Controller func() metadata.NodeID
 	Voters     func() []metadata.NodeID
-	Logs       func(metadata.NodeID) []string // each topic, partition and size
+	Logs       func(metadata.NodeID) []string // a node's logs, each as "topic-partition size"
 }
 
-// Describe asks each node for what people ask for, and holds the answers against the truth.
+// Describe checks that DescribeCluster, DescribeLogDirs and DescribeTopicPartitions on
+// every node, and DescribeQuorum on any, agree with t.
 func (c *Customer) Describe(t Truth) {
 	for _, n := range c.Nodes {
-		want(c, "DescribeCluster is accurate", c.node(n), kmsg.NewPtrDescribeClusterRequest(), func(r *kmsg.DescribeClusterResponse) error {
-			var got, is []string
+		eventually(c, "DescribeCluster is accurate", c.node(n), kmsg.NewPtrDescribeClusterRequest(), func(r *kmsg.DescribeClusterResponse) error {
+			var got, want []string
 			for _, b := range r.Brokers {
 				got = append(got, endpoint(b.NodeID, b.Host, b.Port, b.Rack))
 			}
 			for _, n := range c.Nodes {
-				is = append(is, c.address(n))
+				want = append(want, c.address(n))
 			}
-			return same(r.ErrorCode, fmt.Sprint(got, r.ControllerID), fmt.Sprint(is, t.Controller()))
+			return expectEqual(r.ErrorCode, fmt.Sprint(got, r.ControllerID), fmt.Sprint(want, t.Controller()))
 		})
-		want(c, "DescribeLogDirs is accurate", c.node(n), kmsg.NewPtrDescribeLogDirsRequest(), func(r *kmsg.DescribeLogDirsResponse) error {
-			return same(r.ErrorCode, logs(r), t.Logs(n))
+		eventually(c, "DescribeLogDirs is accurate", c.node(n), kmsg.NewPtrDescribeLogDirsRequest(), func(r *kmsg.DescribeLogDirsResponse) error {
+			return expectEqual(r.ErrorCode, formatLogDirs(r), t.Logs(n))
 		})
-		c.pages(n, t)
+		c.checkPagination(n, t)
 	}
-	want(c, "DescribeQuorum is accurate", c.anybody, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
-		p, err := quorum(r)
+	eventually(c, "DescribeQuorum is accurate", c.anyBroker, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
+		p, err := quorumState(r)
 		if err != nil {
 			return err
 		}
@@ -53,49 +55,52 @@ func (c *Customer) Describe(t Truth) {
 				return notYet(s.LogEndOffset, p.HighWatermark)
 			}
 		}
-		if r.Version >= 1 && !recent(members) {
+		if r.Version >= 1 && !caughtUpRecently(members) {
 			return notYet(members, "recent timestamps")
 		}
 		listening := c.Nodes
 		if len(listening) == 1 {
-			listening = nil // there is nobody to listen for
+			listening = nil // a single node has no peer listener
 		}
-		if r.Version >= 2 && !reachable(r.Nodes, listening) {
+		if r.Version >= 2 && !hasPeerEndpoints(r.Nodes, listening) {
 			return notYet(r.Nodes, "an endpoint for each node")
 		}
-		return same(0, fmt.Sprint(p.LeaderID, voters), fmt.Sprint(t.Controller(), t.Voters()))
+		return expectEqual(0, fmt.Sprint(p.LeaderID, voters), fmt.Sprint(t.Controller(), t.Voters()))
 	})
 }
 
-// recent says whether the members of the quorum were heard of, and had everything, not long ago:
-// the leader, which is one of them, always has.
-func recent(members []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
+// caughtUpRecently reports whether every quorum member has fetched and caught up within
+// maxQuorumLag of the latest fetch. The leader is a member, so the latest fetch stands for
+// the current time.
+func caughtUpRecently(members []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
 	last := int64(0)
 	for _, m := range members {
 		last = max(last, m.LastFetchTimestamp)
 	}
 	return !slices.ContainsFunc(members, func(m kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
-		return last-min(m.LastFetchTimestamp, m.LastCaughtUpTimestamp) > silence.Milliseconds()
+		return last-min(m.LastFetchTimestamp, m.LastCaughtUpTimestamp) > maxQuorumLag.Milliseconds()
 	})
 }
 
-// silence is how long nobody is silent in a quorum where nothing is in the way.
-const silence = 2 * time.Second
+// maxQuorumLag bounds the age of a member's last fetch in a healthy quorum.
+const maxQuorumLag = 2 * time.Second
 
-// reachable says whether it is told where nodes are for each other.
-func reachable(told []kmsg.DescribeQuorumResponseNode, nodes []metadata.NodeID) bool {
-	return slices.EqualFunc(told, nodes, func(t kmsg.DescribeQuorumResponseNode, n metadata.NodeID) bool {
+// hasPeerEndpoints reports whether exactly the given nodes are listed, each with its peer
+// listener.
+func hasPeerEndpoints(listed []kmsg.DescribeQuorumResponseNode, nodes []metadata.NodeID) bool {
+	return slices.EqualFunc(listed, nodes, func(t kmsg.DescribeQuorumResponseNode, n metadata.NodeID) bool {
 		return t.NodeID == int32(n) && len(t.Listeners) == 1 && t.Listeners[0].Host == fmt.Sprintf("n%d", n) && t.Listeners[0].Port == 9093
 	})
 }
 
-// ElectAll has every partition be led by its first replica, if that is in sync.
+// ElectAll runs a preferred leader election for all partitions. Afterwards the first
+// replica of each must be its leader, if it is in the ISR.
 func (c *Customer) ElectAll(t Truth) {
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.TimeoutMillis = 1000
-	want(c, "elect all leaders", c.anybody, req, func(r *kmsg.ElectLeadersResponse) error {
+	eventually(c, "elect all leaders", c.anyBroker, req, func(r *kmsg.ElectLeadersResponse) error {
 		if r.ErrorCode != 0 {
-			return code(r.ErrorCode)
+			return errorFor(r.ErrorCode)
 		}
 		m := t.Image()
 		for t := range m.Topics() {
@@ -109,13 +114,14 @@ func (c *Customer) ElectAll(t Truth) {
 	})
 }
 
-// pages asks a node for all partitions, some at a time.
-func (c *Customer) pages(n metadata.NodeID, t Truth) {
+// checkPagination reads all partitions from a node with DescribeTopicPartitions and a
+// random page size, and compares them with the metadata image.
+func (c *Customer) checkPagination(n metadata.NodeID, t Truth) {
 	var got []string
 	limit := 1 + c.Kernel.Stream("pages", uint64(n)).IntN(7)
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.ResponsePartitionLimit = int32(limit)
-	want(c, "DescribeTopicPartitions is accurate", c.node(n), req, func(r *kmsg.DescribeTopicPartitionsResponse) error {
+	eventually(c, "DescribeTopicPartitions is accurate", c.node(n), req, func(r *kmsg.DescribeTopicPartitionsResponse) error {
 		before := len(got)
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
@@ -131,12 +137,13 @@ func (c *Customer) pages(n metadata.NodeID, t Truth) {
 		}
 		all := got
 		got, req.Cursor = nil, nil
-		return same(0, all, partitions(t.Image()))
+		return expectEqual(0, all, formatPartitions(t.Image()))
 	})
 }
 
-// partitions is what there is to say of each.
-func partitions(m metadata.Image) (list []string) {
+// formatPartitions formats an image's partitions as checkPagination does those of a
+// response.
+func formatPartitions(m metadata.Image) (list []string) {
 	for t := range m.Topics() {
 		for p := range m.Partitions(t.ID) {
 			list = append(list, fmt.Sprint(t.Name, p.Index, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, p.ELR))
@@ -145,8 +152,8 @@ func partitions(m metadata.Image) (list []string) {
 	return list
 }
 
-// logs is what an answer says of each log, as in Truth.
-func logs(r *kmsg.DescribeLogDirsResponse) (list []string) {
+// formatLogDirs formats the logs of a response like Truth.Logs.
+func formatLogDirs(r *kmsg.DescribeLogDirsResponse) (list []string) {
 	for _, d := range r.Dirs {
 		for _, t := range d.Topics {
 			for _, p := range t.Partitions {
@@ -157,36 +164,38 @@ func logs(r *kmsg.DescribeLogDirsResponse) (list []string) {
 	return list
 }
 
-// same says whether an answer is what it is to be.
-func same(failed int16, got, is any) error {
-	if failed == 0 && fmt.Sprint(got) != fmt.Sprint(is) {
-		return notYet(got, is)
+// expectEqual returns the response's error if it has one, and otherwise errNotYet unless
+// got and want print the same.
+func expectEqual(errorCode int16, got, want any) error {
+	if errorCode == 0 && fmt.Sprint(got) != fmt.Sprint(want) {
+		return notYet(got, want)
 	}
-	return code(failed)
+	return errorFor(errorCode)
 }
 
-// Unregister has a broker forgotten that is gone, and sees that it is.
-func (c *Customer) Unregister(gone metadata.NodeID) {
-	c.seeFenced(gone, true)
+// Unregister unregisters a stopped broker and checks that no node lists it afterwards.
+func (c *Customer) Unregister(stopped metadata.NodeID) {
+	c.awaitFencedListed(stopped, true)
 	req := kmsg.NewPtrUnregisterBrokerRequest()
-	req.BrokerID = int32(gone)
-	want(c, "unregister a stopped broker", c.anybody, req, func(r *kmsg.UnregisterBrokerResponse) error {
-		return code(r.ErrorCode, kerr.BrokerIDNotRegistered)
+	req.BrokerID = int32(stopped)
+	eventually(c, "unregister a stopped broker", c.anyBroker, req, func(r *kmsg.UnregisterBrokerResponse) error {
+		return errorFor(r.ErrorCode, kerr.BrokerIDNotRegistered)
 	})
-	c.refused("unregistering a broker twice", c.anybody, req, kerr.BrokerIDNotRegistered)
-	c.seeFenced(gone, false)
+	c.expectRejection("unregistering a broker twice", c.anyBroker, req, kerr.BrokerIDNotRegistered)
+	c.awaitFencedListed(stopped, false)
 }
 
-// seeFenced waits until every node lists a broker that is gone, if asked for those, or does not.
-func (c *Customer) seeFenced(gone metadata.NodeID, registered bool) {
-	for _, asked := range []bool{true, false} {
+// awaitFencedListed waits until every node's DescribeCluster lists the stopped broker if
+// and only if it is registered and the request includes fenced brokers.
+func (c *Customer) awaitFencedListed(stopped metadata.NodeID, registered bool) {
+	for _, includeFenced := range []bool{true, false} {
 		req := kmsg.NewPtrDescribeClusterRequest()
-		req.IncludeFencedBrokers = asked
+		req.IncludeFencedBrokers = includeFenced
 		for _, n := range c.Nodes {
-			want(c, fmt.Sprintf("include fenced brokers: %t, node %d registered: %t", asked, gone, registered), c.node(n), req, func(r *kmsg.DescribeClusterResponse) error {
-				is := registered && asked && r.Version >= 2
-				got := slices.ContainsFunc(r.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == int32(gone) })
-				return same(r.ErrorCode, got, is)
+			eventually(c, fmt.Sprintf("include fenced brokers: %t, node %d registered: %t", includeFenced, stopped, registered), c.node(n), req, func(r *kmsg.DescribeClusterResponse) error {
+				want := registered && includeFenced && r.Version >= 2
+				got := slices.ContainsFunc(r.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == int32(stopped) })
+				return expectEqual(r.ErrorCode, got, want)
 			})
 		}
 	}

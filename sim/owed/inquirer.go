@@ -12,67 +12,69 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// Inquirer asks nodes how things are while they go wrong. What it is told may be old, and
-// nobody may be able to say, but it must make sense.
+// Inquirer sends describe requests to random nodes while faults are active. A response may
+// be stale and a request may fail, but every response must be consistent in itself.
 type Inquirer struct {
 	Kernel  *kernel.Kernel
 	Cluster *client.Cluster
-	Every   time.Duration // longest pause
-	Topic   string        // that it asks about
+	Every   time.Duration // maximum interval between requests
+	Topic   string        // topic for DescribeProducers
 	Broken  func(what string)
 
-	n       uint64 // questions so far
-	retired bool
-	asking  bool
+	ticks    uint64 // timer callbacks so far; keys the random stream
+	retired  bool
+	inFlight bool
 }
 
-// Begin has it ask from here on.
+// Begin starts the periodic requests.
 func (q *Inquirer) Begin() { q.Happen(0, 0) }
 
-// Retire makes it ask nothing more.
+// Retire stops the periodic requests.
 func (q *Inquirer) Retire() { q.retired = true }
 
-// Idle says whether it waits for no answer.
-func (q *Inquirer) Idle() bool { return !q.asking }
+// Idle reports whether no request is in flight.
+func (q *Inquirer) Idle() bool { return !q.inFlight }
 
-// Happen is for the kernel.
+// Happen is the kernel's timer callback. It sends a request unless one is in flight, and
+// sets the next timer.
 func (q *Inquirer) Happen(kernel.What, uint64) {
 	if q.retired {
 		return
 	}
-	rng := q.Kernel.Stream("inquirer", q.n)
-	if q.n++; q.n > 1 && !q.asking {
+	rng := q.Kernel.Stream("inquirer", q.ticks)
+	if q.ticks++; q.ticks > 1 && !q.inFlight {
 		logDirs, producers := kmsg.NewPtrDescribeLogDirsRequest(), kmsg.NewPtrDescribeProducersRequest()
 		producers.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: q.Topic, Partitions: []int32{0}}}
 		topics := kmsg.NewPtrDescribeTopicPartitionsRequest()
 		topics.ResponsePartitionLimit = int32(1 + rng.IntN(20))
 		requests := []kmsg.Request{kmsg.NewPtrDescribeClusterRequest(), client.DescribeQuorum(), logDirs, producers, topics, kmsg.NewPtrListPartitionReassignmentsRequest()}
-		q.asking = true
+		q.inFlight = true
 		q.Cluster.AskNode(rng.IntN(q.Cluster.Nodes()), requests[rng.IntN(len(requests))], func(resp kmsg.Response, err error) {
-			q.asking = false
-			if wrong := nonsense(resp, q.Cluster.Nodes()); err == nil && wrong != "" {
-				q.Broken(kmsg.Key(resp.Key()).Name() + " is inconsistent: " + wrong)
+			q.inFlight = false
+			if problem := inconsistency(resp, q.Cluster.Nodes()); err == nil && problem != "" {
+				q.Broken(kmsg.Key(resp.Key()).Name() + " is inconsistent: " + problem)
 			}
 		})
 	}
 	q.Kernel.After(kernel.Between(rng, 0, q.Every), q, 0, 0)
 }
 
-// nonsense is what cannot be in an answer, or empty.
-func nonsense(resp kmsg.Response, nodes int) string {
-	node := func(n int32) bool { return n >= 1 && int(n) <= nodes }
+// inconsistency describes what is impossible in a response. It returns "" for a consistent
+// one.
+func inconsistency(resp kmsg.Response, nodes int) string {
+	validNode := func(n int32) bool { return n >= 1 && int(n) <= nodes }
 	switch r := resp.(type) {
 	case *kmsg.DescribeClusterResponse:
 		for i, b := range r.Brokers {
-			if !node(b.NodeID) || i > 0 && b.NodeID <= r.Brokers[i-1].NodeID {
+			if !validNode(b.NodeID) || i > 0 && b.NodeID <= r.Brokers[i-1].NodeID {
 				return fmt.Sprintf("broker %d of %d", b.NodeID, nodes)
 			}
 		}
 	case *kmsg.DescribeTopicPartitionsResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				other := func(n int32) bool { return !slices.Contains(p.Replicas, n) }
-				if p.LeaderID >= 0 && other(p.LeaderID) || slices.ContainsFunc(p.ISR, other) || slices.ContainsFunc(p.EligibleLeaderReplicas, other) {
+				notReplica := func(n int32) bool { return !slices.Contains(p.Replicas, n) }
+				if p.LeaderID >= 0 && notReplica(p.LeaderID) || slices.ContainsFunc(p.ISR, notReplica) || slices.ContainsFunc(p.EligibleLeaderReplicas, notReplica) {
 					return fmt.Sprintf("%s-%d has replicas %v, ISR %v, ELR %v, leader %d", *t.Topic, p.Partition, p.Replicas, p.ISR, p.EligibleLeaderReplicas, p.LeaderID)
 				}
 			}
@@ -93,9 +95,9 @@ func nonsense(resp kmsg.Response, nodes int) string {
 				return fmt.Sprintf("topic %q is listed without a reassignment", t.Topic)
 			}
 			for _, p := range t.Partitions {
-				some := slices.Concat(p.AddingReplicas, p.RemovingReplicas)
-				other := func(n int32) bool { return !slices.Contains(p.Replicas, n) }
-				if t.Topic == "" || len(some) == 0 || slices.ContainsFunc(some, other) {
+				changing := slices.Concat(p.AddingReplicas, p.RemovingReplicas)
+				notReplica := func(n int32) bool { return !slices.Contains(p.Replicas, n) }
+				if t.Topic == "" || len(changing) == 0 || slices.ContainsFunc(changing, notReplica) {
 					return fmt.Sprintf("%q-%d is reassigning on %v: adding %v, removing %v", t.Topic, p.Partition, p.Replicas, p.AddingReplicas, p.RemovingReplicas)
 				}
 			}
@@ -111,7 +113,7 @@ func nonsense(resp kmsg.Response, nodes int) string {
 		}
 		p := &r.Topics[0].Partitions[0]
 		for _, s := range slices.Concat(p.CurrentVoters, p.Observers) {
-			if !node(s.ReplicaID) || s.LogEndOffset < -1 {
+			if !validNode(s.ReplicaID) || s.LogEndOffset < -1 {
 				return fmt.Sprintf("node %d has %d", s.ReplicaID, s.LogEndOffset)
 			}
 		}

@@ -1,6 +1,7 @@
-// Package owed checks the liveness of a healed cluster. It calls each API and
-// requires that the request completes in bounded time, that its effect is
-// visible afterwards, and that the describe APIs are accurate.
+// Package owed is the simulator's liveness checker: a probe client that calls each Kafka
+// API on a healed cluster. It requires that valid requests complete in bounded time and
+// take effect on every node, that invalid ones get the right error, and that the describe
+// APIs are accurate.
 package owed
 
 import (
@@ -19,98 +20,101 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Customer asks for one thing after another, about a topic and a group that nobody else
-// knows of.
+// Customer is the probe client. It sends one request at a time, about a topic and a
+// consumer group that no other client uses, so it can predict every response. Its methods
+// run the simulation until their check passes or times out. After the first failure they
+// send no more checked requests.
 type Customer struct {
 	Kernel  *kernel.Kernel
 	Cluster *client.Cluster
-	// Wait lets time pass until something is so, and reports whether it came to that before
-	// a limit.
+	// Wait runs the simulation until done returns true or the limit has passed, and reports
+	// whether done returned true.
 	Wait    func(limit time.Duration, done func() bool) bool
 	Violate func(check, format string, args ...any)
 	Watch   client.Watcher
-	Topic   client.NewTopic   // what its topic is like, and is called
-	Nodes   []metadata.NodeID // those that are there
-	Wall    record.Timestamp  // of its first record
-	Limit   time.Duration     // that anything may take while a node is away
+	Topic   client.NewTopic   // name and settings of the probe's topic; the group has the same name
+	Nodes   []metadata.NodeID // the nodes that are running
+	Wall    record.Timestamp  // timestamp of offset 0; each later offset adds 1 ms
+	Limit   time.Duration     // deadline of each check while a node is down
 
-	stopped bool // something was not done, or there is no point in going on
-	pausing bool
-	placed  [][]int32       // replicas of the topic, by partition
-	ends    []record.Offset // of its partitions
-	epochs  []int32         // of their leaders, as last seen
-	id      record.Producer // that it is
+	stopped    bool // a check has failed
+	backingOff bool
+	assignment [][]int32       // expected replicas, by partition; the first is the leader
+	ends       []record.Offset // expected end offsets, by partition
+	epochs     []int32         // leader epochs at the last SeePlaced, by partition
+	producer   record.Producer // the probe's producer id and epoch
 }
 
-// Happen is for the kernel: a pause is over.
-func (c *Customer) Happen(kernel.What, uint64) { c.pausing = false }
+// Happen is the kernel's timer callback. It ends the retry backoff.
+func (c *Customer) Happen(kernel.What, uint64) { c.backingOff = false }
 
-// pause is how long it is before something is asked for again.
-const pause = 20 * time.Millisecond
+// retryBackoff is the delay between two attempts of a request.
+const retryBackoff = 20 * time.Millisecond
 
-// Patience is how long a customer waits for an answer. Requests have less time than that, so that
-// there is one in any case.
+// Patience is the probe's client-side request timeout. The timeouts inside its requests are
+// shorter, so a healthy broker always responds before it.
 const Patience = 2 * time.Second
 
-// promptly is how long anything may take while all nodes are there.
-const promptly = 5 * time.Second
+// healthyLimit is the deadline of each check while all nodes are running.
+const healthyLimit = 5 * time.Second
 
-// whole says whether all nodes are there.
-func (c *Customer) whole() bool { return len(c.Nodes) == c.Cluster.Nodes() }
+func (c *Customer) allNodesUp() bool { return len(c.Nodes) == c.Cluster.Nodes() }
 
 func (c *Customer) limit() time.Duration {
-	if c.whole() {
-		return promptly
+	if c.allNodesUp() {
+		return healthyLimit
 	}
 	return c.Limit
 }
 
-// errNotYet is for what is right, and not to be seen yet.
+// errNotYet marks a valid response that does not show the expected state yet. It is
+// retriable.
 var errNotYet = errors.New("condition not met")
 
-// way is how a request gets to who can answer it.
-type way func(kmsg.Request, client.Answer)
+// route sends a request to a broker that can serve it.
+type route func(kmsg.Request, client.Answer)
 
 func (c *Customer) group() string { return c.Topic.Name }
 
-func (c *Customer) part(i int) history.Partition {
+func (c *Customer) partition(i int) history.Partition {
 	return history.Partition{Topic: c.Topic.Name, Index: int32(i)}
 }
 
-func (c *Customer) anybody(req kmsg.Request, a client.Answer) { c.Cluster.Ask(req, a) }
+func (c *Customer) anyBroker(req kmsg.Request, a client.Answer) { c.Cluster.Ask(req, a) }
 
 func (c *Customer) coordinator(req kmsg.Request, a client.Answer) {
 	c.Cluster.AskCoordinator(c.group(), req, a)
 }
 
-func (c *Customer) leader(p history.Partition) way {
+func (c *Customer) leader(p history.Partition) route {
 	return func(req kmsg.Request, a client.Answer) { c.Cluster.AskLeader(p, nil, req, a) }
 }
 
-func (c *Customer) node(n metadata.NodeID) way {
+func (c *Customer) node(n metadata.NodeID) route {
 	return func(req kmsg.Request, a client.Answer) { c.Cluster.AskNode(int(n)-1, req, a) }
 }
 
-// want asks until judge finds nothing wrong with the answer. What may pass is borne until
-// the limit, and nothing else at all: nor, while all nodes are there, that there is no answer.
-func want[R kmsg.Response](c *Customer, what string, to way, req kmsg.Request, judge func(R) error) {
+// eventually sends req until check accepts the response. It retries retriable errors until
+// the deadline. It reports a violation at the deadline, on any other error, or if a request
+// gets no response within Patience although all nodes are running.
+func eventually[R kmsg.Response](c *Customer, what string, to route, req kmsg.Request, check func(R) error) {
 	var err error
-	asking, done := false, c.stopped
+	inFlight, done := false, c.stopped
 	if c.Wait(c.limit(), func() bool {
-		if asking || done || c.pausing {
+		if inFlight || done || c.backingOff {
 			return done
 		}
-		asking = true
-		asked := c.Kernel.Now()
+		inFlight = true
+		sentAt := c.Kernel.Now()
 		to(req, func(resp kmsg.Response, failed error) {
 			if err = failed; err == nil {
-				err = judge(resp.(R))
+				err = check(resp.(R))
 			}
-			ignored := errors.Is(err, client.ErrNoAnswer) && c.whole() && c.Kernel.Now().Sub(asked) >= Patience
-			if asking, done = false, err == nil || ignored || !passes(err); !done {
-				c.forget()
-				c.pausing = true
-				c.Kernel.After(pause, c, 0, 0)
+			timedOut := errors.Is(err, client.ErrNoAnswer) && c.allNodesUp() && c.Kernel.Now().Sub(sentAt) >= Patience
+			if inFlight, done = false, err == nil || timedOut || !retriable(err); !done {
+				c.invalidateLeaders()
+				c.backingOff = true
+				c.Kernel.After(retryBackoff, c, 0, 0)
 			}
 		})
 		return false
@@ -121,23 +125,23 @@ func want[R kmsg.Response](c *Customer, what string, to way, req kmsg.Request, j
 	c.Violate("requests succeed on a healthy cluster", "%s: %v", what, cmp.Or(err, client.ErrNoAnswer))
 }
 
-// forget finds out anew who leads what.
-func (c *Customer) forget() {
-	for i := range c.placed {
-		c.Cluster.Moved(c.part(i))
+// invalidateLeaders drops the client's cached partition leaders and group coordinator.
+func (c *Customer) invalidateLeaders() {
+	for i := range c.assignment {
+		c.Cluster.Moved(c.partition(i))
 	}
-	c.Cluster.Moved(offsets)
+	c.Cluster.Moved(offsetsPartition)
 	c.Cluster.Uncoordinated(c.group())
 }
 
-// passes says whether an error may not come again.
-func passes(err error) bool {
+func retriable(err error) bool {
 	return errors.Is(err, errNotYet) || errors.Is(err, client.ErrNoAnswer) || errors.Is(err, client.ErrNotSent) || kerr.IsRetriable(err)
 }
 
-// code is the error of an answer, unless it is one of those that say that it was done before.
-func code(got int16, done ...*kerr.Error) error {
-	for _, e := range done {
+// errorFor converts an error code to an error. Tolerated codes count as success: a retry
+// gets them if an earlier attempt took effect.
+func errorFor(got int16, tolerated ...*kerr.Error) error {
+	for _, e := range tolerated {
 		if got == e.Code {
 			return nil
 		}
@@ -145,5 +149,5 @@ func code(got int16, done ...*kerr.Error) error {
 	return kerr.ErrorForCode(got)
 }
 
-// notYet is errNotYet with what there is and what there is to be.
+// notYet wraps errNotYet with the actual and the expected value.
 func notYet(got, want any) error { return fmt.Errorf("%w: %v, want %v", errNotYet, got, want) }

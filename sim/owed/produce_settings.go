@@ -17,21 +17,21 @@ func (c *Customer) WriteWith(kind kmsg.ConfigResourceType, key, value string, re
 	}
 	c.configureAs(kind, name, key, value, func(value string) {
 		for _, n := range c.Nodes {
-			c.seeConfig(n, kind, name, key, value, source)
+			c.awaitConfig(n, kind, name, key, value, source)
 		}
 		what := fmt.Sprintf("a batch with %s=%s", key, cmp.Or(value, "the default"))
-		leader, req := c.leader(c.part(0)), c.produce(c.part(0), c.ends[0])
+		leader, req := c.leader(c.partition(0)), c.produceRequest(c.partition(0), c.ends[0])
 		if value != "" && rejection != nil {
-			c.refused(what, leader, req, rejection)
+			c.expectRejection(what, leader, req, rejection)
 			return
 		}
-		want(c, what, leader, req, func(r *kmsg.ProduceResponse) error {
+		eventually(c, what, leader, req, func(r *kmsg.ProduceResponse) error {
 			got := &r.Topics[0].Partitions[0]
 			if got.ErrorCode == 0 && (got.LogAppendTime >= 0) != (value == "LogAppendTime") {
 				return fmt.Errorf("the log append time is %d", got.LogAppendTime)
 			}
-			return code(got.ErrorCode)
+			return errorFor(got.ErrorCode)
 		})
-		c.ends[0] += records
+		c.ends[0] += batchRecords
 	})
 }

@@ -12,58 +12,61 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 )
 
-// The first versions of Produce and Fetch that name who leads (KIP-951).
+// The first versions of Produce and Fetch whose responses name the current leader
+// (KIP-951).
 const (
-	produceNames = 10
-	fetchNames   = 16
+	produceLeaderHintVersion = 10
+	fetchLeaderHintVersion   = 16
 )
 
-// seeRedirected writes to and reads from nodes that do not lead a partition, whether they have
-// a replica or not, and sees that they say who does, and where.
-func (c *Customer) seeRedirected() {
+// checkLeaderHints sends Produce and Fetch for partition 0 to every node but its leader,
+// with or without a replica. Each must respond with the leader's id, epoch and endpoint.
+func (c *Customer) checkLeaderHints() {
 	c.SeePlaced()
-	p, leader := c.part(0), c.placed[0][0]
-	c.SeeOffset(p, client.Latest, c.ends[0]) // so that the topic's id is known
+	p, leader := c.partition(0), c.assignment[0][0]
+	c.SeeOffset(p, client.Latest, c.ends[0]) // lets the client learn the topic id
 	for _, n := range c.Nodes {
 		if n == metadata.NodeID(leader) {
 			continue
 		}
-		want(c, fmt.Sprintf("node %d returns the current leader in Produce", n), c.node(n), c.produce(p, c.ends[0]), func(r *kmsg.ProduceResponse) error {
+		eventually(c, fmt.Sprintf("node %d returns the current leader in Produce", n), c.node(n), c.produceRequest(p, c.ends[0]), func(r *kmsg.ProduceResponse) error {
 			got := &r.Topics[0].Partitions[0]
-			var at []string
+			var endpoints []string
 			for _, b := range r.Brokers {
-				at = append(at, endpoint(b.NodeID, b.Host, b.Port, b.Rack))
+				endpoints = append(endpoints, endpoint(b.NodeID, b.Host, b.Port, b.Rack))
 			}
-			return c.redirected(got.ErrorCode, r.Version >= produceNames, got.CurrentLeader.LeaderID, got.CurrentLeader.LeaderEpoch, at)
+			return c.checkLeaderHint(got.ErrorCode, r.Version >= produceLeaderHintVersion, got.CurrentLeader.LeaderID, got.CurrentLeader.LeaderEpoch, endpoints)
 		})
-		want(c, fmt.Sprintf("node %d returns the current leader in Fetch", n), c.node(n), c.fetch(p, 0), func(r *kmsg.FetchResponse) error {
+		eventually(c, fmt.Sprintf("node %d returns the current leader in Fetch", n), c.node(n), c.fetchRequest(p, 0), func(r *kmsg.FetchResponse) error {
 			if len(r.Topics) == 0 {
-				return code(r.ErrorCode)
+				return errorFor(r.ErrorCode)
 			}
 			got := &r.Topics[0].Partitions[0]
-			var at []string
+			var endpoints []string
 			for _, b := range r.Brokers {
-				at = append(at, endpoint(b.NodeID, b.Host, b.Port, b.Rack))
+				endpoints = append(endpoints, endpoint(b.NodeID, b.Host, b.Port, b.Rack))
 			}
-			return c.redirected(got.ErrorCode, r.Version >= fetchNames, got.CurrentLeader.LeaderID, got.CurrentLeader.LeaderEpoch, at)
+			return c.checkLeaderHint(got.ErrorCode, r.Version >= fetchLeaderHintVersion, got.CurrentLeader.LeaderID, got.CurrentLeader.LeaderEpoch, endpoints)
 		})
 	}
 }
 
-// redirected judges what a node says that does not lead the first partition.
-func (c *Customer) redirected(failed int16, names bool, leader, epoch int32, at []string) error {
-	switch is := []string{c.address(metadata.NodeID(c.placed[0][0]))}; {
-	case failed == 0:
+// checkLeaderHint checks the response of a node that does not lead partition 0. hasHint is
+// whether the response's version has the leader fields.
+func (c *Customer) checkLeaderHint(errorCode int16, hasHint bool, leader, epoch int32, endpoints []string) error {
+	switch want := []string{c.address(metadata.NodeID(c.assignment[0][0]))}; {
+	case errorCode == 0:
 		return errors.New("the node serves a partition that it does not lead")
-	case failed != kerr.NotLeaderForPartition.Code || !names:
-		return code(failed, kerr.NotLeaderForPartition)
-	case leader != c.placed[0][0] || epoch != c.epochs[0] || !slices.Equal(at, is):
-		return notYet(fmt.Sprint(leader, epoch, at), fmt.Sprint(c.placed[0][0], c.epochs[0], is))
+	case errorCode != kerr.NotLeaderForPartition.Code || !hasHint:
+		return errorFor(errorCode, kerr.NotLeaderForPartition)
+	case leader != c.assignment[0][0] || epoch != c.epochs[0] || !slices.Equal(endpoints, want):
+		return notYet(fmt.Sprint(leader, epoch, endpoints), fmt.Sprint(c.assignment[0][0], c.epochs[0], want))
 	}
 	return nil
 }
 
-// address is where clients find a node, and in which rack if there are others.
+// address returns a node's expected client endpoint. Nodes have racks only in a cluster of
+// several.
 func (c *Customer) address(n metadata.NodeID) string {
 	rack := ""
 	if c.Cluster.Nodes() > 1 {
@@ -72,7 +75,7 @@ func (c *Customer) address(n metadata.NodeID) string {
 	return endpoint(int32(n), fmt.Sprintf("n%d", n), 9092, &rack)
 }
 
-// endpoint is what an answer says of where a node is.
+// endpoint formats a broker's address for comparison.
 func endpoint(n int32, host string, port int32, rack *string) string {
 	if rack == nil {
 		rack = new(string)

@@ -11,94 +11,96 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 )
 
-// Spread has brokers place the replicas of a topic that grows, and sees that they are spread:
-// the work of all, and the work that falls to others when one is gone.
+// Spread checks automatic replica placement. It creates a topic with one partition per node
+// and doubles that number. Leadership must be balanced, and so must the load that moves
+// when a node fails. The topic is deleted afterwards.
 func (c *Customer) Spread() {
 	nodes := int32(len(c.Nodes))
 	req := c.Topic.Request()
 	req.TimeoutMillis, req.Topics[0].NumPartitions = 1000, nodes
-	want(c, "create a topic with automatic assignment", c.anybody, req, func(r *kmsg.CreateTopicsResponse) error {
-		return code(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
+	eventually(c, "create a topic with automatic assignment", c.anyBroker, req, func(r *kmsg.CreateTopicsResponse) error {
+		return errorFor(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
 	})
 	grow := kmsg.NewPtrCreatePartitionsRequest()
 	grow.TimeoutMillis = 1000
 	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: c.Topic.Name, Count: 2 * nodes}}
-	want(c, "add partitions with automatic assignment", c.anybody, grow, func(r *kmsg.CreatePartitionsResponse) error {
-		return code(r.Topics[0].ErrorCode, kerr.InvalidPartitions)
+	eventually(c, "add partitions with automatic assignment", c.anyBroker, grow, func(r *kmsg.CreatePartitionsResponse) error {
+		return errorFor(r.Topics[0].ErrorCode, kerr.InvalidPartitions)
 	})
-	look := kmsg.NewPtrDescribeTopicPartitionsRequest()
-	look.ResponsePartitionLimit = 100
-	look.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: c.Topic.Name}}
-	want(c, "replicas are spread", c.anybody, look, func(r *kmsg.DescribeTopicPartitionsResponse) error {
+	describe := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	describe.ResponsePartitionLimit = 100
+	describe.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: c.Topic.Name}}
+	eventually(c, "replicas are spread", c.anyBroker, describe, func(r *kmsg.DescribeTopicPartitionsResponse) error {
 		got := r.Topics[0].Partitions
 		if r.Topics[0].ErrorCode != 0 || len(got) < int(2*nodes) {
 			return notYet(len(got), 2*nodes)
 		}
-		var placed [][]int32
+		var assignment [][]int32
 		for _, p := range got {
-			placed = append(placed, p.Replicas)
+			assignment = append(assignment, p.Replicas)
 		}
-		if !c.spread(placed) {
-			return fmt.Errorf("%v", placed)
+		if !c.evenlySpread(assignment) {
+			return fmt.Errorf("%v", assignment)
 		}
 		return nil
 	})
 	c.Close()
 }
 
-// spread says whether replicas are spread as well as they can be: each node is the first of
-// two partitions, with another node to take over each, and each partition is in as many racks
-// as can be.
-func (c *Customer) spread(placed [][]int32) bool {
+// evenlySpread reports whether an assignment is balanced: each node is the preferred leader
+// of two partitions, those two have different second replicas (checked from three replicas
+// up), and each partition spans as many racks as possible.
+func (c *Customer) evenlySpread(assignment [][]int32) bool {
 	var all []string
 	for _, n := range c.Nodes {
 		all = append(all, client.Rack(int(n)-1))
 	}
 	racks := func(list []string) int { slices.Sort(list); return len(slices.Compact(list)) }
-	most := min(racks(all), int(c.Topic.Replication))
+	wantRacks := min(racks(all), int(c.Topic.Replication))
 	for _, n := range c.Nodes {
-		var heirs []int32
-		for _, replicas := range placed {
+		var successors []int32
+		for _, replicas := range assignment {
 			var in []string
 			for _, r := range replicas {
 				in = append(in, client.Rack(int(r)-1))
 			}
-			if racks(in) != most {
+			if racks(in) != wantRacks {
 				return false
 			}
 			if metadata.NodeID(replicas[0]) == n {
-				heirs = append(heirs, replicas[min(1, len(replicas)-1)])
+				successors = append(successors, replicas[min(1, len(replicas)-1)])
 			}
 		}
-		if len(heirs) != 2 || len(placed[0]) > 2 && heirs[0] == heirs[1] {
+		if len(successors) != 2 || len(assignment[0]) > 2 && successors[0] == successors[1] {
 			return false
 		}
 	}
 	return true
 }
 
-// Scatter has brokers place topics of one partition. If all of these began at the same broker,
-// it would have all the work of a cluster whose topics are small.
+// Scatter creates 16 topics of one replica each and requires that they are not all on one
+// broker. If placement always started at the same broker, it would carry all the load of a
+// cluster with small topics.
 func (c *Customer) Scatter() {
 	if len(c.Nodes) < 3 {
-		return // where it may be chance
+		return // with fewer nodes that could happen by chance
 	}
-	req, end, look := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewPtrDeleteTopicsRequest(), kmsg.NewPtrDescribeTopicPartitionsRequest()
-	req.TimeoutMillis, end.TimeoutMillis, look.ResponsePartitionLimit = 1000, 1000, 100
+	req, remove, describe := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewPtrDeleteTopicsRequest(), kmsg.NewPtrDescribeTopicPartitionsRequest()
+	req.TimeoutMillis, remove.TimeoutMillis, describe.ResponsePartitionLimit = 1000, 1000, 100
 	for i := range 16 {
 		t := client.NewTopic{Name: fmt.Sprintf("%s.%d", c.Topic.Name, i), Partitions: 1, Replication: 1}
 		req.Topics = append(req.Topics, t.Request().Topics...)
-		end.Topics, end.TopicNames = append(end.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &t.Name}), append(end.TopicNames, t.Name)
-		look.Topics = append(look.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: t.Name})
+		remove.Topics, remove.TopicNames = append(remove.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &t.Name}), append(remove.TopicNames, t.Name)
+		describe.Topics = append(describe.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: t.Name})
 	}
-	want(c, "create small topics", c.anybody, req, func(r *kmsg.CreateTopicsResponse) error {
-		return code(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
+	eventually(c, "create small topics", c.anyBroker, req, func(r *kmsg.CreateTopicsResponse) error {
+		return errorFor(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
 	})
-	want(c, "small topics are spread", c.anybody, look, func(r *kmsg.DescribeTopicPartitionsResponse) error {
+	eventually(c, "small topics are spread", c.anyBroker, describe, func(r *kmsg.DescribeTopicPartitionsResponse) error {
 		var on []int32
 		for _, t := range r.Topics {
 			if t.ErrorCode != 0 {
-				return code(t.ErrorCode)
+				return errorFor(t.ErrorCode)
 			}
 			on = append(on, t.Partitions[0].Replicas...)
 		}
@@ -107,7 +109,7 @@ func (c *Customer) Scatter() {
 		}
 		return nil
 	})
-	want(c, "delete small topics", c.anybody, end, func(r *kmsg.DeleteTopicsResponse) error {
-		return code(r.Topics[0].ErrorCode, kerr.UnknownTopicOrPartition)
+	eventually(c, "delete small topics", c.anyBroker, remove, func(r *kmsg.DeleteTopicsResponse) error {
+		return errorFor(r.Topics[0].ErrorCode, kerr.UnknownTopicOrPartition)
 	})
 }

@@ -10,13 +10,14 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 )
 
-// voter is a node that votes, with the disk that it has.
+// voter identifies a member of the metadata quorum by its node and data directory.
 type voter struct {
 	node      int32
 	directory [16]byte
 }
 
-// Revote has a node vote no more, and then again, if others vote meanwhile.
+// Revote removes a random voter from the metadata quorum and adds it again. It does nothing
+// if there are fewer than two voters.
 func (c *Customer) Revote() {
 	voters := c.voters()
 	if len(voters) < 2 {
@@ -28,26 +29,27 @@ func (c *Customer) Revote() {
 	remove.VoterID, remove.VoterDirectoryID = v.node, v.directory
 	other := *remove
 	other.ClusterID = kmsg.StringPtr("another")
-	c.refused("removing a voter of another cluster", c.anybody, &other, kerr.InconsistentClusterID)
-	want(c, "remove a voter", c.anybody, remove, func(r *kmsg.RemoveRaftVoterResponse) error {
-		return code(r.ErrorCode, kerr.VoterNotFound)
+	c.expectRejection("removing a voter of another cluster", c.anyBroker, &other, kerr.InconsistentClusterID)
+	eventually(c, "remove a voter", c.anyBroker, remove, func(r *kmsg.RemoveRaftVoterResponse) error {
+		return errorFor(r.ErrorCode, kerr.VoterNotFound)
 	})
-	c.seeVoters(slices.Delete(slices.Clone(voters), i, i+1))
-	c.refused("removing a non-voter", c.anybody, remove, kerr.VoterNotFound)
+	c.requireVoters(slices.Delete(slices.Clone(voters), i, i+1))
+	c.expectRejection("removing a non-voter", c.anyBroker, remove, kerr.VoterNotFound)
 	add := kmsg.NewPtrAddRaftVoterRequest()
 	add.TimeoutMillis, add.VoterID, add.VoterDirectoryID = 1000, v.node, v.directory
-	want(c, "add a voter", c.anybody, add, func(r *kmsg.AddRaftVoterResponse) error {
-		return code(r.ErrorCode, kerr.DuplicateVoter)
+	eventually(c, "add a voter", c.anyBroker, add, func(r *kmsg.AddRaftVoterResponse) error {
+		return errorFor(r.ErrorCode, kerr.DuplicateVoter)
 	})
-	c.seeVoters(voters)
-	c.refused("adding a duplicate voter", c.anybody, add, kerr.DuplicateVoter)
+	c.requireVoters(voters)
+	c.expectRejection("adding a duplicate voter", c.anyBroker, add, kerr.DuplicateVoter)
 }
 
-// voters is who votes, or nobody if no connection has a version that tells directories.
+// voters returns the current voters, or nil if no connection has a version of
+// DescribeQuorum that includes directory ids.
 func (c *Customer) voters() (list []voter) {
 	for _, n := range c.Nodes {
-		want(c, "describe the voters", c.node(n), client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
-			p, err := quorum(r)
+		eventually(c, "describe the voters", c.node(n), client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
+			p, err := quorumState(r)
 			for _, v := range p.CurrentVoters {
 				if r.Version >= 2 {
 					list = append(list, voter{v.ReplicaID, v.ReplicaDirectoryID})
@@ -62,30 +64,31 @@ func (c *Customer) voters() (list []voter) {
 	return list
 }
 
-// seeVoters wants those to vote who are to, and nobody else, as soon as that was said to be done.
-func (c *Customer) seeVoters(voters []voter) {
-	var is []int32
+// requireVoters checks the voter set. A mismatch is not retried, because a change must be
+// visible as soon as it is acknowledged.
+func (c *Customer) requireVoters(voters []voter) {
+	var want []int32
 	for _, v := range voters {
-		is = append(is, v.node)
+		want = append(want, v.node)
 	}
-	want(c, "the voter set is as requested", c.anybody, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
-		p, err := quorum(r)
+	eventually(c, "the voter set is as requested", c.anyBroker, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
+		p, err := quorumState(r)
 		var got []int32
 		for _, v := range p.CurrentVoters {
 			got = append(got, v.ReplicaID)
 		}
-		if err == nil && !slices.Equal(got, is) {
-			return fmt.Errorf("voters are %v, want %v", got, is)
+		if err == nil && !slices.Equal(got, want) {
+			return fmt.Errorf("voters are %v, want %v", got, want)
 		}
 		return err
 	})
 }
 
-// quorum is what an answer says of who belongs to the quorum, or why it does not.
-func quorum(r *kmsg.DescribeQuorumResponse) (p kmsg.DescribeQuorumResponseTopicPartition, err error) {
+// quorumState returns the metadata partition of a response, and its error.
+func quorumState(r *kmsg.DescribeQuorumResponse) (p kmsg.DescribeQuorumResponseTopicPartition, err error) {
 	if r.ErrorCode == 0 {
 		p = r.Topics[0].Partitions[0]
-		return p, code(p.ErrorCode)
+		return p, errorFor(p.ErrorCode)
 	}
-	return p, code(r.ErrorCode)
+	return p, errorFor(r.ErrorCode)
 }
