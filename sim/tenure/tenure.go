@@ -1,22 +1,21 @@
-// Package tenure checks partition ownership in consumer groups. It uses only
-// what the members observe, not the coordinator's state.
+// Package tenure is the simulator's checker of partition ownership in consumer groups. It
+// uses only what the members observe, not the coordinator's state.
 //
-// A member definitely owns a partition from its assignment until it revokes the
-// partition, leaves or restarts, or until the coordinator could have expired
-// it: one session or rebalance timeout, on the fastest allowed clock, after the
-// last request that confirmed the assignment.
+// A member definitely owns a partition from its assignment until it revokes the partition,
+// leaves or restarts, or until the coordinator could have expired it: one session or
+// rebalance timeout, on the fastest allowed clock, after the last request that confirmed
+// the assignment.
 //
 // The rules are:
 //   - A partition is not assigned while another member definitely owns it.
-//   - A partition has one owner per generation or member epoch. A static member
-//     counts once across its member ids. When no definite owner remains, the
-//     group may be deleted and its generations restart.
+//   - A partition has one owner per generation or member epoch. A static member counts once
+//     across its member ids. When no definite owner remains, the group may be deleted and
+//     its generations restart.
 //   - A member id's generation never decreases.
 //   - A member whose session cannot have expired is not evicted.
-//   - Once a static instance's new member id has an assignment, the old id gets
-//     none.
-//   - Once a partition's next owner has its assignment, new commits by the
-//     previous owner are rejected.
+//   - Once a static instance's new member id has an assignment, the old id gets none.
+//   - Once a partition's next owner has its assignment, new commits by the previous owner
+//     are rejected.
 //
 // Sources: KIP-345 (static members), KIP-848 (revocation before assignment).
 package tenure
@@ -28,250 +27,260 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// Member is a member of a group, as it knows itself.
+// Member is the identity of a group member, as the client knows it.
 type Member struct {
 	Group    string
-	ID       string // what the coordinator knows it as
-	Instance string // of a static member, or empty
-	Twin     bool   // another process may become the instance at any time
-	Mixed    bool   // the group may change its protocol
+	ID       string // member id, assigned by the coordinator
+	Instance string // group.instance.id of a static member, or empty
+	Twin     bool   // another process has the same instance id and may fence this one at any time
+	Mixed    bool   // the group may switch between the classic and the consumer protocol
 }
 
-// who is the same for all that are one to the group.
-func (m Member) who() string {
+// ownerName identifies a member as an owner of partitions. All member ids of a static
+// instance have the same name.
+func (m Member) ownerName() string {
 	if m.Instance != "" {
 		return "instance " + m.Instance
 	}
 	return m.ID
 }
 
-// Told is an answer that says what a member has.
+// Told describes a coordinator response that gives or confirms a member's assignment.
 type Told struct {
+	// Generation is the generation or member epoch in the response.
 	Generation int32
-	// Asked is when the request was sent that this answers, Heard when the answer came.
+	// Asked is when the request was sent, and Heard when the response arrived.
 	Asked, Heard clock.Instant
-	// Lasts is how long the member is in the group at least after it was heard of, by the
-	// coordinator's clock.
+	// Lasts is the minimum time, on the coordinator's clock, for which the member stays in
+	// the group after the coordinator receives the request.
 	Lasts time.Duration
 }
 
-// Judge hears of the members of all groups.
+// Judge is the ownership checker. The members of all groups report their events to it.
 type Judge struct {
-	// Violate is told what is not as it should be.
+	// Violate is called for each broken rule.
 	Violate func(check, format string, args ...any)
-	// Loose says that clocks are so wrong that nobody is certain of anything.
+	// Loose reports whether clock faults make timeouts unpredictable. While it does, no
+	// member counts as a definite owner.
 	Loose func() bool
 
-	parts     map[part]*tenures
-	given     map[grant]string     // who has it
-	members   map[member]Told      // what each was told last
-	processes map[string][]process // by instance
+	partitions   map[partitionKey]*ownership
+	owners       map[generationKey]string // owner name of each partition in each generation
+	members      map[memberKey]Told       // latest response of each current member
+	incarnations map[string][]incarnation // member ids of each static instance, by owner name
 
-	// Given is how often a partition was given to another member than before, Committed
-	// how many commits were accepted, and Refused how many were not.
+	// Given counts changes of a partition's owner. Committed counts accepted commits, and
+	// Refused, which the members increment, rejected ones.
 	Given, Committed, Refused int64
 }
 
-type member struct{ group, id string }
+type memberKey struct{ group, id string }
 
-type part struct {
+type partitionKey struct {
 	group string
 	index int32
 }
 
-type grant struct {
-	part
+type generationKey struct {
+	partitionKey
 	generation int32
 }
 
-// tenures are those of one partition.
-type tenures struct {
-	claims []claim // one of each member id, oldest first
-	last   given   // the last time that it was given to another
+// ownership is the state of one partition.
+type ownership struct {
+	claims []claim    // at most one per member id, oldest first
+	last   assignment // the latest assignment that changed the member id
 }
 
-type given struct {
-	who, id string
-	told    Told // for the first time
+// assignment records that a member id received a partition.
+type assignment struct {
+	owner, id string
+	response  Told // the first one that assigned it
 }
 
+// claim records that a member id definitely owns a partition until a given time.
 type claim struct {
-	who, id string
-	until   clock.Instant
+	owner, id string
+	until     clock.Instant
 }
 
-// New returns a judge who has heard of nobody.
+// New returns a checker that knows no members. The arguments set Violate and Loose.
 func New(violate func(check, format string, args ...any), loose func() bool) *Judge {
-	return &Judge{Violate: violate, Loose: loose, parts: map[part]*tenures{}, given: map[grant]string{}, members: map[member]Told{}, processes: map[string][]process{}}
+	return &Judge{Violate: violate, Loose: loose, partitions: map[partitionKey]*ownership{}, owners: map[generationKey]string{}, members: map[memberKey]Told{}, incarnations: map[string][]incarnation{}}
 }
 
-func (j *Judge) of(m Member, index int32) *tenures {
-	p := part{m.Group, index}
-	if j.parts[p] == nil {
-		j.parts[p] = &tenures{}
+func (j *Judge) ownershipOf(m Member, index int32) *ownership {
+	p := partitionKey{m.Group, index}
+	if j.partitions[p] == nil {
+		j.partitions[p] = &ownership{}
 	}
-	return j.parts[p]
+	return j.partitions[p]
 }
 
-// fastest is how much of a time passes by the true clock at least, in tenths, when all of
-// it has passed by a coordinator's.
-const fastest = 9
+// minElapsedTenths bounds clock drift: while a timeout runs out on a coordinator's clock,
+// at least this many tenths of it pass in true time.
+const minElapsedTenths = 9
 
-// until is when the member may be out of the group.
-func (t Told) until() clock.Instant { return t.Asked.Add(t.Lasts * fastest / 10) }
+// earliestExpiry returns the first instant at which the coordinator may expire the member.
+func (t Told) earliestExpiry() clock.Instant { return t.Asked.Add(t.Lasts * minElapsedTenths / 10) }
 
-// Holds says that a member was told that it has partitions.
+// Holds records that a member received an assignment of partitions, and checks it against
+// the other members' assignments.
 func (j *Judge) Holds(m Member, t Told, partitions []int32) {
-	if !j.anybody(m.Group, t.Asked) {
-		j.forget(m.Group)
+	if !j.hasDefiniteMember(m.Group, t.Asked) {
+		j.resetGroup(m.Group)
 	}
-	if was := j.members[member{m.Group, m.ID}]; t.Generation < was.Generation {
-		j.Violate("generations are monotonic", "%s: %s went back from generation %d to %d", m.Group, m.ID, was.Generation, t.Generation)
+	if previous := j.members[memberKey{m.Group, m.ID}]; t.Generation < previous.Generation {
+		j.Violate("generations are monotonic", "%s: %s went back from generation %d to %d", m.Group, m.ID, previous.Generation, t.Generation)
 	}
-	j.members[member{m.Group, m.ID}] = t
+	j.members[memberKey{m.Group, m.ID}] = t
 	if m.Twin {
-		j.members[member{m.Group, m.ID}] = Told{Generation: t.Generation} // it may be out by now
+		j.members[memberKey{m.Group, m.ID}] = Told{Generation: t.Generation} // it may already be fenced
 	}
 	if m.Instance != "" {
-		j.one(m, t)
+		j.checkStaticInstance(m, t)
 	}
-	until := t.until()
+	until := t.earliestExpiry()
 	for _, index := range partitions {
-		ts := j.of(m, index)
+		state := j.ownershipOf(m, index)
 		if !m.Mixed {
-			g := grant{part{m.Group, index}, t.Generation}
-			if other, ok := j.given[g]; ok && other != m.who() {
-				j.Violate("a generation has one owner of a partition", "%s: partition %d is assigned to both %s and %s in generation %d", m.Group, index, other, m.who(), t.Generation)
+			g := generationKey{partitionKey{m.Group, index}, t.Generation}
+			if other, ok := j.owners[g]; ok && other != m.ownerName() {
+				j.Violate("a generation has one owner of a partition", "%s: partition %d is assigned to both %s and %s in generation %d", m.Group, index, other, m.ownerName(), t.Generation)
 			}
-			j.given[g] = m.who()
+			j.owners[g] = m.ownerName()
 		}
-		if ts.last.who != m.who() {
+		if state.last.owner != m.ownerName() {
 			j.Given++
 		}
-		if ts.last.id != m.ID {
-			ts.last = given{m.who(), m.ID, t}
+		if state.last.id != m.ID {
+			state.last = assignment{m.ownerName(), m.ID, t}
 		}
 		if until <= t.Heard || m.Twin {
-			continue // it may be out by now
+			continue // it may already be expired or fenced
 		}
-		for _, c := range ts.claims {
-			if c.who != m.who() && c.until > t.Heard && !j.Loose() {
+		for _, c := range state.claims {
+			if c.owner != m.ownerName() && c.until > t.Heard && !j.Loose() {
 				j.Violate("a partition has one owner", "%s: partition %d is assigned to %s in generation %d, but %s owns it until at least %v", m.Group, index, m.ID, t.Generation, c.id, time.Duration(c.until))
 			}
 		}
-		ts.set(claim{m.who(), m.ID, until})
+		state.setClaim(claim{m.ownerName(), m.ID, until})
 	}
 }
 
-// anybody says whether somebody is certain to be in the group at an instant.
-func (j *Judge) anybody(group string, at clock.Instant) bool {
-	for m, t := range j.members { //pawl:unordered whether there is one
-		if m.group == group && at < t.until() {
+// hasDefiniteMember reports whether some member is certainly in the group at an instant.
+func (j *Judge) hasDefiniteMember(group string, at clock.Instant) bool {
+	for m, t := range j.members { //pawl:unordered tests for existence
+		if m.group == group && at < t.earliestExpiry() {
 			return !j.Loose()
 		}
 	}
 	return false
 }
 
-// Leaves says that a member is about to leave, or has been told that it is none.
-func (j *Judge) Leaves(m Member) { delete(j.members, member{m.Group, m.ID}) }
+// Leaves records that a member is about to leave, or has learned that it is no longer in
+// the group.
+func (j *Judge) Leaves(m Member) { delete(j.members, memberKey{m.Group, m.ID}) }
 
-// forget does what a coordinator may have done with a group: its generations say nothing
-// about those to come.
-func (j *Judge) forget(group string) {
-	maps.DeleteFunc(j.given, func(g grant, _ string) bool { return g.group == group })
-	maps.DeleteFunc(j.members, func(m member, _ Told) bool { return m.group == group })
-	for p, ts := range j.parts { //pawl:unordered each by itself
+// resetGroup forgets the generations of a group. The coordinator may have deleted the empty
+// group, in which case they restart.
+func (j *Judge) resetGroup(group string) {
+	maps.DeleteFunc(j.owners, func(g generationKey, _ string) bool { return g.group == group })
+	maps.DeleteFunc(j.members, func(m memberKey, _ Told) bool { return m.group == group })
+	for p, state := range j.partitions { //pawl:unordered entries are independent
 		if p.group == group {
-			ts.last.told.Generation = 0
+			state.last.response.Generation = 0
 		}
 	}
 }
 
-// Expelled says that a member heard at an instant that it is none, though it has been one since
-// it was told what it has.
-func (j *Judge) Expelled(m Member, t Told, heard clock.Instant, what string) {
-	if !m.Twin && heard < t.until() && !j.Loose() {
-		j.Violate("live members are not evicted", "%s: %s, a member of generation %d until at least %v, received %s", m.Group, m.ID, t.Generation, time.Duration(t.until()), what)
+// Expelled records that a member received an error that says it is not in the group. That
+// is a violation if its session, last confirmed by t, cannot have expired. what names the
+// error.
+func (j *Judge) Expelled(m Member, t Told, received clock.Instant, what string) {
+	if !m.Twin && received < t.earliestExpiry() && !j.Loose() {
+		j.Violate("live members are not evicted", "%s: %s, a member of generation %d until at least %v, received %s", m.Group, m.ID, t.Generation, time.Duration(t.earliestExpiry()), what)
 	}
 }
 
-func (ts *tenures) set(c claim) {
-	for i := range ts.claims {
-		if ts.claims[i].id == c.id {
-			ts.claims[i] = c
+func (o *ownership) setClaim(c claim) {
+	for i := range o.claims {
+		if o.claims[i].id == c.id {
+			o.claims[i] = c
 			return
 		}
 	}
-	ts.claims = append(ts.claims, c)
+	o.claims = append(o.claims, c)
 }
 
-// Drops says that a member takes it that it has partitions no longer, before it tells
-// anybody.
+// Drops records that a member gives up partitions. The member must call it before it tells
+// the coordinator.
 func (j *Judge) Drops(m Member, partitions []int32) {
 	for _, index := range partitions {
-		ts := j.of(m, index)
-		kept := ts.claims[:0]
-		for _, c := range ts.claims {
+		state := j.ownershipOf(m, index)
+		kept := state.claims[:0]
+		for _, c := range state.claims {
 			if c.id != m.ID {
 				kept = append(kept, c)
 			}
 		}
-		ts.claims = kept
+		state.claims = kept
 	}
 }
 
-// process is a member id that an instance has had.
-type process struct {
-	id           string
-	asked, heard clock.Instant // when it was told that it has something for the first time
+// incarnation is one member id of a static instance.
+type incarnation struct {
+	id             string
+	sent, received clock.Instant // of the request and response that first gave it an assignment
 }
 
-// one sees to it that an instance is one member: who was told something before another id
-// was is told nothing afterwards.
-func (j *Judge) one(m Member, t Told) {
-	all := j.processes[m.who()]
-	mine := process{m.ID, t.Asked, t.Heard}
+// checkStaticInstance checks that a fenced member id gets no assignment. An id is fenced
+// once another id of its instance has requested and received a first assignment after its
+// own.
+func (j *Judge) checkStaticInstance(m Member, t Told) {
+	all := j.incarnations[m.ownerName()]
+	current := incarnation{m.ID, t.Asked, t.Heard}
 	known := false
 	for _, p := range all {
 		if p.id == m.ID {
-			mine, known = p, true
+			current, known = p, true
 		}
 	}
 	for _, p := range all {
-		if p.asked > mine.heard && t.Asked > p.heard {
-			j.Violate("one member per static instance", "%s: %s received an assignment in generation %d after %s became %s", m.Group, m.ID, t.Generation, p.id, m.who())
+		if p.sent > current.received && t.Asked > p.received {
+			j.Violate("one member per static instance", "%s: %s received an assignment in generation %d after %s became %s", m.Group, m.ID, t.Generation, p.id, m.ownerName())
 		}
 	}
 	if !known {
-		j.processes[m.who()] = append(all, mine)
+		j.incarnations[m.ownerName()] = append(all, current)
 	}
 }
 
-// Replaces says that a static member is about to join anew: whoever was that before may
-// be out from here on.
+// Replaces records that a static member is about to rejoin without a member id. Earlier ids
+// of the instance may be fenced from now on, so their claims end.
 func (j *Judge) Replaces(m Member) {
-	for p, ts := range j.parts { //pawl:unordered each by itself
+	for p, state := range j.partitions { //pawl:unordered each by itself
 		if p.group != m.Group {
 			continue
 		}
-		kept := ts.claims[:0]
-		for _, c := range ts.claims {
-			if c.who != m.who() {
+		kept := state.claims[:0]
+		for _, c := range state.claims {
+			if c.owner != m.ownerName() {
 				kept = append(kept, c)
 			}
 		}
-		ts.claims = kept
+		state.claims = kept
 	}
 }
 
-// Commits says that a commit of a partition was accepted, which a member sent because it
-// was told that it has it.
+// Commits records that the coordinator accepted a member's commit for a partition that t
+// had assigned to it. That is a violation if a later owner had received the partition
+// before the commit was sent.
 func (j *Judge) Commits(m Member, t Told, index int32, sent clock.Instant) {
 	j.Committed++
-	next := j.of(m, index).last
-	later := next.told.Asked > t.Heard || !m.Mixed && next.told.Generation > t.Generation
-	if next.id != m.ID && later && next.told.Heard < sent {
-		j.Violate("former owners cannot commit", "%s: partition %d: a commit by %s in generation %d was accepted after the partition was assigned to %s in generation %d", m.Group, index, m.ID, t.Generation, next.id, next.told.Generation)
+	next := j.ownershipOf(m, index).last
+	later := next.response.Asked > t.Heard || !m.Mixed && next.response.Generation > t.Generation
+	if next.id != m.ID && later && next.response.Heard < sent {
+		j.Violate("former owners cannot commit", "%s: partition %d: a commit by %s in generation %d was accepted after the partition was assigned to %s in generation %d", m.Group, index, m.ID, t.Generation, next.id, next.response.Generation)
 	}
 }
