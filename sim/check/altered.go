@@ -22,7 +22,7 @@ type written struct {
 	durable bool
 }
 
-// Altered says that a node's files were rolled back, cut, removed or changed.
+// Altered records that a node's files were rolled back, truncated, removed or changed.
 func (c *Checker) Altered(node int) {
 	n := c.nodes[node]
 	n.altered, n.lost = true, untold
@@ -31,7 +31,7 @@ func (c *Checker) Altered(node int) {
 	maps.DeleteFunc(c.votes, func(v quorum.Vote, candidate uint64) bool {
 		return candidate == v.Voter && metadata.NodeID(v.Node()) == n.id
 	})
-	for _, l := range n.lives { //pawl:unordered each by itself
+	for _, l := range n.lives { //pawl:unordered entries are independent
 		l.unknown, l.incomplete = true, true
 	}
 }
@@ -39,8 +39,8 @@ func (c *Checker) Altered(node int) {
 // WasAltered reports whether Altered was called for a node's present disk.
 func (c *Checker) WasAltered(node int) bool { return c.nodes[node].altered }
 
-// SingleCopy says that a partition may be led by a restarted replica without a comparison of
-// logs, because it has min.insync.replicas=1 or allows unclean elections.
+// SingleCopy records that a partition may be led by a restarted replica without a
+// comparison of logs, because it has min.insync.replicas=1 or allows unclean elections.
 func (c *Checker) SingleCopy(p history.Partition) { c.single[p] = true }
 
 func (c *Checker) onlyCopyAltered(name history.Partition, p *metadata.Partition) bool {
@@ -60,7 +60,7 @@ func (c *Checker) discards(n *node, id storage.LogID, from record.Offset) {
 // remember records batches, so that relearn can identify them.
 func (t *truth) remember(entries []entry, durable bool) {
 	for _, e := range entries {
-		if at := (where{e.epoch, e.base}); durable || !t.written[at].durable {
+		if at := (batchKey{e.epoch, e.base}); durable || !t.written[at].durable {
 			t.written[at] = written{e, durable}
 		}
 	}
@@ -76,8 +76,8 @@ func (c *Checker) relearn(n *node, id storage.LogID, view storage.View) {
 			i = max(i-1, 0)
 		}
 		for base := offset; i < len(epochs) && base >= 0; base-- { // the log start may be within a batch
-			if w, ok := t.written[where{epochs[i].Epoch, base}]; ok {
-				w.loose, w.shown = false, false
+			if w, ok := t.written[batchKey{epochs[i].Epoch, base}]; ok {
+				w.loose, w.visible = false, false
 				return w.entry, w.id.next > offset && (base == offset || offset == start)
 			}
 		}
@@ -106,7 +106,7 @@ func (c *Checker) relearn(n *node, id storage.LogID, view storage.View) {
 			c.Violate("a recovered log holds only written batches", "%s on node %d: offset %d of [%d, %d), epochs %v", l.name(id), n.id, at, start, end, epochs)
 			return
 		}
-		e.chain = e.after(g.chain())
+		e.chain = e.chainAfter(g.chain())
 		g.entries = append(g.entries, e)
 	}
 	g.start = start

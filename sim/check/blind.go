@@ -1,5 +1,5 @@
 package check
 
-// blind are checks that do not look. The zoo builds the simulator with some, to
-// see that others would have seen a mutant too.
+// blind lists the checks whose violations are ignored. The zoo fills it in, to test that
+// other checks also kill a mutant.
 var blind = []string{}

@@ -8,7 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-func TestOnlyADiskThatHasChangedMayMoveABatch(t *testing.T) {
+func TestWrongBaseOffsetIsExcusedOnlyByCorruption(t *testing.T) {
 	id, other := storage.LogID{Topic: [16]byte{1}}, storage.LogID{Topic: [16]byte{2}}
 	p := history.Partition{Topic: "log"}
 	at := func(base record.Offset, value string) record.Batch {
@@ -16,12 +16,12 @@ func TestOnlyADiskThatHasChangedMayMoveABatch(t *testing.T) {
 		b.Assign(base, 0)
 		return b
 	}
-	for _, of := range []struct {
-		what    string
-		changed storage.LogID
-		b       record.Batch
-		taken   bool
-		blamed  bool
+	for _, tc := range []struct {
+		what      string
+		changed   storage.LogID
+		b         record.Batch
+		accepted  bool
+		violation bool
 	}{
 		{"where it was written", id, at(15, "a"), true, false},
 		{"moved by its disk", id, at(14, "a"), false, false},
@@ -31,9 +31,9 @@ func TestOnlyADiskThatHasChangedMayMoveABatch(t *testing.T) {
 		c := New(1)
 		c.names[p] = id
 		c.truth(id).eras[0].committed = []entry{newEntry(at(15, "a"))}
-		c.Changed = []string{"logs/" + of.changed.String() + ".00000000000000000000.0.log"}
-		if taken := c.Served(p, of.b); taken != of.taken || (c.First() != nil) != of.blamed {
-			t.Errorf("%s: taken %t, %+v", of.what, taken, c.First())
+		c.Changed = []string{"logs/" + tc.changed.String() + ".00000000000000000000.0.log"}
+		if accepted := c.Served(p, tc.b); accepted != tc.accepted || (c.First() != nil) != tc.violation {
+			t.Errorf("%s: taken %t, %+v", tc.what, accepted, c.First())
 		}
 	}
 }

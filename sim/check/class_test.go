@@ -6,7 +6,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/check"
 )
 
-func TestAClassHasNoParticulars(t *testing.T) {
+func TestClassOmitsDetails(t *testing.T) {
 	for _, c := range [][3]string{
 		{"linearizable", "stale-read log-0 group g: fetched offset 7", "linearizable: stale-read group g"},
 		{"operations complete", "log-1 is not read; node 2 is down", "operations complete: is not read"},

@@ -14,27 +14,28 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// truth is what is true of a partition, whichever node one asks. There is one
-// history, and every replica's every state is on it, unless a leader was elected
-// that lacked some of it: with that an era begins.
+// truth is the cluster-wide model of a partition. There is one history of committed
+// records, and every state of every replica must agree with it. Only an unclean election
+// can fork that history, by starting a new era.
 //
-// Source: the state checker of TigerBeetle's simulator; the invariants of Kafka's
+// Sources: the state checker of TigerBeetle's simulator; the invariants of Kafka's
 // replication in Vanlightly's TLA+ specifications.
 type truth struct {
-	eras      []*era // by the leader epochs that they begin with
+	eras      []*era // sorted by firstEpoch; never empty
 	leaders   map[record.LeaderEpoch]metadata.NodeID
-	chains    map[where]uint64 // of every batch that was ever durable
-	written   map[where]written
-	producers map[uint64]uint64 // hash of the producers' state, by the chain of the log it is of
-	groups    replays           // if it is a log of groups
+	chains    map[batchKey]uint64 // chain hash of every batch that was ever durable on a replica
+	written   map[batchKey]written
+	producers map[uint64]uint64 // hash of the producer state, by the log's chain hash plus its origin
+	groups    groupReplays      // used only for __consumer_offsets
 	state     *metadata.Partition
 
 	model       *logmodel.Log // see Checker.model
 	compactedAt record.Offset // the greatest log end at which a compaction pass began
 }
 
-// where is a batch's place in the history: a leader puts one batch at an offset.
-type where struct {
+// batchKey identifies a batch within a partition: a leader writes at most one at each
+// offset.
+type batchKey struct {
 	epoch record.LeaderEpoch
 	base  record.Offset
 }
@@ -42,20 +43,20 @@ type where struct {
 func (c *Checker) truth(id storage.LogID) *truth {
 	t := c.truths[id]
 	if t == nil {
-		t = &truth{eras: []*era{{begun: true}}, leaders: map[record.LeaderEpoch]metadata.NodeID{}, chains: map[where]uint64{}, written: map[where]written{}, producers: map[uint64]uint64{}}
+		t = &truth{eras: []*era{{begun: true}}, leaders: map[record.LeaderEpoch]metadata.NodeID{}, chains: map[batchKey]uint64{}, written: map[batchKey]written{}, producers: map[uint64]uint64{}}
 		t.groups.sums = map[uint64]uint64{}
 		c.truths[id] = t
 	}
 	return t
 }
 
-// matches looks at what was added to a log: two logs that have a batch of one
-// leader epoch at one offset are the same up to there.
+// matches checks the log matching property for a replica's entries from index first on: two
+// logs with a batch of the same leader epoch at the same offset are identical up to it.
 func (c *Checker) matches(n *node, id storage.LogID, l *life, first int) {
 	t := c.truth(id)
 	t.remember(l.ghost.entries[min(first, len(l.ghost.entries)):], true)
 	for _, e := range l.ghost.entries[min(first, len(l.ghost.entries)):] {
-		at := where{e.epoch, e.base}
+		at := batchKey{e.epoch, e.base}
 		if chain, ok := t.chains[at]; ok && chain != e.chain && (n.lost == whole || n.altered) {
 			c.Violate("logs match", "%s on node %d: the log up to offset %d of epoch %d differs from another replica's", l.name(id), n.id, e.base, e.epoch)
 		}
@@ -63,8 +64,8 @@ func (c *Checker) matches(n *node, id storage.LogID, l *life, first int) {
 	}
 }
 
-// derives looks at the producers' state of a replica: it is the same wherever the
-// log is, as far back as it was ever there.
+// derives checks that replicas with the same log and the same origin have the same producer
+// state.
 func (c *Checker) derives(n *node, l *life, id storage.LogID, end record.Offset, hash uint64) {
 	if len(l.cutting) > 0 || l.ghost.end() != end || end == 0 || l.ghost.relearned || c.Host.ProducerExpiryMillis > 0 {
 		return
@@ -79,8 +80,8 @@ func (c *Checker) derives(n *node, l *life, id storage.LogID, end record.Offset,
 	t.producers[chain] = hash
 }
 
-// committed looks at a replica whose high watermark has moved: what is below is
-// what it is on every other, for all time.
+// committed checks a replica whose high watermark has advanced. Its log must agree with the
+// committed records, and extends them if it is ahead.
 func (c *Checker) committed(n *node, l *life, id storage.LogID, p history.Partition) {
 	t, at := c.truth(id).eras[l.era], l.highWatermark
 	known := min(at, t.highWatermark)
@@ -104,7 +105,7 @@ func (c *Checker) committed(n *node, l *life, id storage.LogID, p history.Partit
 		}
 	}
 	t.highWatermark = at
-	t.rose(l.epoch)
+	t.recordHighWatermark(l.epoch)
 	if !ok || len(t.committed) == 0 || t.committed[len(t.committed)-1].id.next != at {
 		c.Violate("committed records are durable", "%s on node %d: high watermark %d exceeds the synced offset %d", p, n.id, at, l.ghost.end())
 		return
@@ -112,8 +113,8 @@ func (c *Checker) committed(n *node, l *life, id storage.LogID, p history.Partit
 	c.candidates(id, p)
 }
 
-// leads looks at a node that begins to lead: nobody else did in that epoch, and
-// it has everything that was committed.
+// leads checks a node that becomes leader: it must be the only leader of its epoch, and
+// have every record committed in earlier epochs.
 func (c *Checker) leads(n *node, l *life, id storage.LogID, p history.Partition) {
 	t := c.truth(id)
 	if other, ok := t.leaders[l.epoch]; ok && other != n.id {
@@ -122,26 +123,26 @@ func (c *Checker) leads(n *node, l *life, id storage.LogID, p history.Partition)
 	t.leaders[l.epoch] = n.id
 	i := t.eraOf(l.epoch)
 	if !t.eras[i].begun {
-		c.begin(t, i, l, p)
+		c.beginEra(t, i, l, p)
 	}
 	l.enters(t, l.epoch, l.ghost.end(), false)
-	if at := t.eras[i].before(l.epoch); !l.holds(t.eras[i], at) {
+	if at := t.eras[i].committedBefore(l.epoch); !l.holds(t.eras[i], at) {
 		c.Violate("leaders have all committed records", "%s: node %d leads epoch %d with log end %d, below the committed offset %d", p, n.id, l.epoch, l.ghost.end(), at)
 	}
 }
 
-// holds says whether a log has everything that is committed below an offset, but
-// for what was deleted of it. A high watermark that comes from a log start may be
-// within a batch.
+// holds reports whether a replica has all committed records below an offset, except those
+// it has deleted. The offset may be inside a batch, if it is a high watermark that came
+// from a log start offset.
 func (l *life) holds(t *era, at record.Offset) bool {
 	if i := sort.Search(len(t.committed), func(i int) bool { return t.committed[i].id.next >= at }); i < len(t.committed) && t.committed[i].id.next > at {
 		at = t.committed[i].base
 	}
-	at = max(at, l.ghost.from())
+	at = max(at, l.ghost.firstBatchOffset())
 	return chainAt(l.ghost.entries, l.ghost.base, at) == chainAt(t.committed, 0, at)
 }
 
-// candidates looks at who may be elected: each has everything committed.
+// candidates checks that every ISR and ELR member has all committed records.
 func (c *Checker) candidates(id storage.LogID, p history.Partition) {
 	if c.lone() {
 		return
@@ -155,7 +156,7 @@ func (c *Checker) candidates(id storage.LogID, p history.Partition) {
 	if t.highWatermark == 0 {
 		return
 	}
-	c.heirsBegin(id, p)
+	c.checkElectableStarts(id, p)
 	for _, list := range [][]metadata.NodeID{part.ISR, part.ELR} {
 		for _, member := range list {
 			n := c.nodes[member-1]
@@ -170,12 +171,12 @@ func (c *Checker) candidates(id storage.LogID, p history.Partition) {
 	}
 }
 
-// cut looks at a replica that drops the end of its log because it follows the
-// leader of an epoch: nothing of it was committed before that epoch, for its
-// leader has all of that. The leader itself may have committed some meanwhile that
-// was still on its way to its disk when it told the replica to cut, and a later
-// one what this one never had: then the replica is in the ISR of neither, which
-// is for candidates to see.
+// cut checks a follower's truncation in a leader epoch, and applies it to the model.
+//
+// It must drop nothing committed before that epoch, because the leader has all of that. It
+// may drop records committed since: by this leader, if they were still on their way to its
+// disk when it told the follower to truncate, or by a later one. The follower must then be
+// outside the ISR, which candidates checks.
 func (c *Checker) cut(n *node, id storage.LogID, end record.Offset, epoch record.LeaderEpoch) {
 	l := n.life(id)
 	l.enters(c.truth(id), epoch, end, true)
@@ -187,11 +188,12 @@ func (c *Checker) cut(n *node, id storage.LogID, end record.Offset, epoch record
 	c.candidates(id, l.name(id))
 }
 
-// severed looks at the end that a replica drops, from an offset on.
+// severed checks that the records that a replica drops from end on were not committed
+// before epoch.
 func (c *Checker) severed(n *node, id storage.LogID, end record.Offset, epoch record.LeaderEpoch) {
 	l, all := n.life(id), c.truth(id)
 	t := all.eras[all.eraOf(epoch)]
-	committed := t.before(epoch)
+	committed := t.committedBefore(epoch)
 	for _, e := range l.ghost.entries {
 		if e.id.next <= end || e.id.next > committed {
 			continue
@@ -203,11 +205,11 @@ func (c *Checker) severed(n *node, id storage.LogID, end record.Offset, epoch re
 	}
 }
 
-// Newest is the newest image that any node has had.
+// Newest returns the newest metadata image that any node has had.
 func (c *Checker) Newest() metadata.Image { return c.newest }
 
-// Image looks at what a node knows of the cluster, and reports whether that is
-// more than before.
+// Image checks a node's metadata image, and reports whether its offset has changed since
+// the last call.
 func (c *Checker) Image(node int, m metadata.Image) (moved bool) {
 	n := c.nodes[node]
 	at := m.Offset()
@@ -227,19 +229,19 @@ func (c *Checker) Image(node int, m metadata.Image) (moved bool) {
 	}
 	before := c.newest
 	c.newest = m
-	c.fenced(before, m)
+	c.checkFencing(before, m)
 	for name, p := range c.partitionsToCheck(m) {
-		old, was := before.Partition(p.Topic, p.Index)
-		if was && old == p {
-			continue // images share what is the same
+		old, existed := before.Partition(p.Topic, p.Index)
+		if existed && old == p {
+			continue // images share unchanged partitions
 		}
 		if c.Say != nil {
 			c.Say(fmt.Sprintf("%s at %d: %v", name, m.Offset(), p))
 		}
-		c.wellFormed(m, name, p)
-		if was {
-			c.follows(name, old, p)
-			c.keepsUp(name, old, p)
+		c.checkPartitionState(m, name, p)
+		if existed {
+			c.checkTransition(name, old, p)
+			c.checkISRShrink(name, old, p)
 		}
 	}
 	if !c.lone() {
@@ -274,8 +276,9 @@ func (c *Checker) partitionsToCheck(m metadata.Image) iter.Seq2[history.Partitio
 	}
 }
 
-// fenced looks at the brokers that are fenced, and did not want to stop.
-func (c *Checker) fenced(before, m metadata.Image) {
+// checkFencing checks that no broker was fenced although the controller received its
+// heartbeats in time, unless it is shutting down.
+func (c *Checker) checkFencing(before, m metadata.Image) {
 	for b := range m.Brokers() {
 		old, ok := before.Broker(b.Node)
 		if ok && b.Fenced && old.Active() && old.Epoch == b.Epoch && !b.InShutdown && c.Heard != nil && c.Heard(b.Node) {
@@ -284,7 +287,8 @@ func (c *Checker) fenced(before, m metadata.Image) {
 	}
 }
 
-// Leading looks at a node that leads the cluster in a term.
+// Leading records that a node is the Raft leader in a term, and checks that it is the only
+// one.
 func (c *Checker) Leading(node int, term quorum.Term) {
 	id := c.nodes[node].id
 	if other, ok := c.terms[term]; ok && other != id && term > c.lostTerm {
@@ -293,18 +297,19 @@ func (c *Checker) Leading(node int, term quorum.Term) {
 	c.terms[term] = id
 }
 
-// Voted looks at a vote in the election of a controller. Where the voter is down in between, only what
-// it has saved keeps it from another.
+// Voted checks that a voter votes for one candidate per term. Across a restart, only its
+// persisted vote ensures that.
 func (c *Checker) Voted(v quorum.Vote) {
-	has := quorum.Vote{Voter: v.Voter, Term: v.Term}
-	if other, ok := c.votes[has]; ok && other != v.Candidate && v.Term > c.lostTerm {
+	ballot := quorum.Vote{Voter: v.Voter, Term: v.Term}
+	if other, ok := c.votes[ballot]; ok && other != v.Candidate && v.Term > c.lostTerm {
 		c.Violate("one vote per term", "%x votes for %x in term %d, after %x", v.Voter, v.Candidate, v.Term, other)
 	}
-	c.votes[has] = v.Candidate
+	c.votes[ballot] = v.Candidate
 }
 
-// wellFormed looks at a partition in an image.
-func (c *Checker) wellFormed(m metadata.Image, name history.Partition, p *metadata.Partition) {
+// checkPartitionState checks the invariants of a partition's leader, ISR and ELR in an
+// image.
+func (c *Checker) checkPartitionState(m metadata.Image, name history.Partition, p *metadata.Partition) {
 	in := func(list []metadata.NodeID) func(metadata.NodeID) bool {
 		return func(n metadata.NodeID) bool { return slices.Contains(list, n) }
 	}
@@ -331,19 +336,20 @@ func (c *Checker) wellFormed(m metadata.Image, name history.Partition, p *metada
 	}
 }
 
-// follows looks at how a partition has changed.
-func (c *Checker) follows(name history.Partition, old, p *metadata.Partition) {
+// checkTransition checks the change between two states of a partition.
+func (c *Checker) checkTransition(name history.Partition, old, p *metadata.Partition) {
 	switch {
 	case p.LeaderEpoch < old.LeaderEpoch || p.Epoch < old.Epoch:
 		c.Violate("partition epochs are monotonic", "%s: from %v to %v", name, old, p)
 	case p.LeaderEpoch == old.LeaderEpoch && p.Leader != old.Leader:
 		c.Violate("a leader change bumps the epoch", "%s: from %v to %v", name, old, p)
 	}
-	// Of several changes that a node applied at once only the last is seen here. A
-	// replica that is added and removed was given up: nothing ends when it goes. One
-	// that was added and is gone was taken back.
+	// A node may apply several changes at once, of which only the last is seen here, so the
+	// reassignment checks require consecutive partition epochs. A replica in both Adding
+	// and Removing was abandoned, and its removal completes nothing. If a replica in Adding
+	// is gone, the reassignment was cancelled.
 	for _, n := range p.Replicas {
-		if is := func(list []metadata.NodeID) bool { return slices.Contains(list, n) }; p.Epoch == old.Epoch+1 && !is(old.Replicas) && !is(p.Adding) && !is(p.ISR) {
+		if contains := func(list []metadata.NodeID) bool { return slices.Contains(list, n) }; p.Epoch == old.Epoch+1 && !contains(old.Replicas) && !contains(p.Adding) && !contains(p.ISR) {
 			c.Violate("a new replica is being added or in the ISR", "%s: from %v to %v", name, old, p)
 		}
 	}
@@ -359,8 +365,9 @@ func (c *Checker) follows(name history.Partition, old, p *metadata.Partition) {
 	}
 }
 
-// keepsUp looks at who is in sync no more, though nothing was in its way: it stands still.
-func (c *Checker) keepsUp(name history.Partition, old, p *metadata.Partition) {
+// checkISRShrink checks that no active replica leaves the ISR while there are no faults.
+// That would mean that its replication has stalled.
+func (c *Checker) checkISRShrink(name history.Partition, old, p *metadata.Partition) {
 	if p.LeaderEpoch != old.LeaderEpoch || c.Peace == nil || !c.Peace() || c.Rotten || c.ReadErrors {
 		return
 	}
@@ -371,14 +378,16 @@ func (c *Checker) keepsUp(name history.Partition, old, p *metadata.Partition) {
 	}
 }
 
-// stillborn says whether a partition never had anything committed and has lost
-// whoever was in sync: it was created while others were fenced, and then a disk
-// was replaced. An operator deletes such a topic, or has anybody lead it.
-func (c *Checker) stillborn(p *metadata.Partition) bool {
+// lostWhileEmpty reports whether a partition lost its whole ISR and ELR before anything was
+// committed: it was created while its other replicas were fenced, and then a disk was
+// replaced. An operator must delete the topic or force an unclean election.
+func (c *Checker) lostWhileEmpty(p *metadata.Partition) bool {
 	return c.Losses > 0 && len(p.ISR)+len(p.ELR) == 0 && c.truth(storage.LogID{Topic: p.Topic, Partition: p.Index}).newest().highWatermark == 0
 }
 
-// Apart says what nodes that run in peace do not agree on, or nothing.
+// Apart describes a way in which the nodes have not converged, or returns "". Converged
+// nodes have the same metadata, and every partition has a leader and a full ISR whose logs
+// end at the committed offset.
 func (c *Checker) Apart() string {
 	for _, n := range c.nodes {
 		if n.image != c.newest.Offset() {
@@ -388,7 +397,7 @@ func (c *Checker) Apart() string {
 	for t := range c.newest.Topics() {
 		for p := range c.newest.Partitions(t.ID) {
 			name := history.Partition{Topic: t.Name, Index: p.Index}
-			if c.stillborn(p) {
+			if c.lostWhileEmpty(p) {
 				continue
 			}
 			if p.Leader == metadata.NoNode || len(p.ISR) != len(p.Replicas) || len(p.Adding) > 0 {
@@ -396,16 +405,16 @@ func (c *Checker) Apart() string {
 			}
 			id := storage.LogID{Topic: t.ID, Partition: p.Index}
 			all := c.truth(id)
-			truth := all.eras[all.eraOf(p.LeaderEpoch)]
+			current := all.eras[all.eraOf(p.LeaderEpoch)]
 			for _, r := range p.Replicas {
-				if !c.starts(id, p.Leader, r) {
+				if !c.startCaughtUp(id, p.Leader, r) {
 					return fmt.Sprintf("%s begins at %d on node %d, at %d on the leader %d", name, c.nodes[r-1].life(id).ghost.start, r, c.nodes[p.Leader-1].life(id).ghost.start, p.Leader)
 				}
 			}
 			for _, r := range p.Replicas {
 				l := c.nodes[r-1].life(id)
-				if l.ghost.end() != truth.highWatermark || !l.holds(truth, truth.highWatermark) || l.highWatermark != truth.highWatermark {
-					return fmt.Sprintf("%s on node %d: log end %d, high watermark %d, committed offset %d", name, r, l.ghost.end(), l.highWatermark, truth.highWatermark)
+				if l.ghost.end() != current.highWatermark || !l.holds(current, current.highWatermark) || l.highWatermark != current.highWatermark {
+					return fmt.Sprintf("%s on node %d: log end %d, high watermark %d, committed offset %d", name, r, l.ghost.end(), l.highWatermark, current.highWatermark)
 				}
 			}
 		}

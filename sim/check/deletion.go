@@ -9,8 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Deleting says that a client is about to ask for the end of everything below an
-// offset, or, if that is -1, of everything that is committed.
+// Deleting records that a client is about to request the deletion of the records below an
+// offset. An offset of -1 means all committed records.
 func (c *Checker) Deleting(p history.Partition, below record.Offset) {
 	l := c.log(p)
 	l.all = l.all || below < 0
@@ -20,18 +20,19 @@ func (c *Checker) Deleting(p history.Partition, below record.Offset) {
 	}
 }
 
-// Deleted says that a client was told that a log begins at start or later: so it
-// does, then and from then on, wherever it may be led from.
+// Deleted records that a DeleteRecords response gave start as the log start offset. From
+// now on no electable replica may start earlier.
 func (c *Checker) Deleted(p history.Partition, start record.Offset) {
 	l := c.log(p)
 	l.start = max(l.start, start)
 	if may := c.deletable(p); start > may {
 		c.Violate("no unrequested deletion", "%s: log start is %d, but deletion was requested only below %d", p, start, may)
 	}
-	c.heirsBegin(c.names[p], p)
+	c.checkElectableStarts(c.names[p], p)
 }
 
-// Begins is where a log begins at least, as far as clients were told.
+// Begins returns the highest log start offset acknowledged to a client. It returns 0 if
+// clock faults may make reads stale.
 func (c *Checker) Begins(p history.Partition) record.Offset {
 	if c.Beyond {
 		return 0
@@ -52,9 +53,9 @@ func (c *Checker) deletable(p history.Partition) record.Offset {
 	return l.asked
 }
 
-// heirsBegin looks at who leads, or may be elected: what was deleted is deleted
-// there.
-func (c *Checker) heirsBegin(id storage.LogID, p history.Partition) {
+// checkElectableStarts checks that every ISR and ELR member has applied the acknowledged
+// deletions.
+func (c *Checker) checkElectableStarts(id storage.LogID, p history.Partition) {
 	start := c.log(p).start
 	part, ok := c.newest.Partition(id.Topic, id.Partition)
 	if !ok || start == 0 {
@@ -69,13 +70,14 @@ func (c *Checker) heirsBegin(id storage.LogID, p history.Partition) {
 	}
 }
 
-// Extent is where a node's log begins and ends, on disk. It is not known of a damaged one.
+// Extent returns the start and end offsets of a node's log on disk. known is false if the
+// log is corrupt.
 func (c *Checker) Extent(node int, id storage.LogID) (start, end record.Offset, known bool) {
 	l := c.nodes[node].life(id)
 	return l.ghost.start, l.ghost.end(), !l.damaged && !l.leftDamaged
 }
 
-// raised looks at a log that begins later than it did.
+// raised checks a replica's new log start offset and applies it to the model.
 func (c *Checker) raised(n *node, id storage.LogID, to record.Offset) {
 	l, t := n.life(id), c.truth(id).newest()
 	if to > t.highWatermark && n.lost == whole {
@@ -84,12 +86,11 @@ func (c *Checker) raised(n *node, id storage.LogID, to record.Offset) {
 	if may := c.deletable(l.name(id)); to > may {
 		c.Violate("no unrequested deletion", "%s on node %d: log start is %d, but deletion was requested only below %d", l.name(id), n.id, to, may)
 	}
-	l.ghost.raise(to)
+	l.ghost.raiseStart(to)
 }
 
-// starts says what replicas that run in peace do not agree on: a follower begins
-// where its leader does, or later.
-func (c *Checker) starts(id storage.LogID, leader metadata.NodeID, replica metadata.NodeID) bool {
+// startCaughtUp reports whether a replica's log start offset is at least its leader's.
+func (c *Checker) startCaughtUp(id storage.LogID, leader metadata.NodeID, replica metadata.NodeID) bool {
 	return c.nodes[replica-1].life(id).ghost.start >= c.nodes[leader-1].life(id).ghost.start
 }
 

@@ -9,64 +9,65 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// era is what is committed in leader epochs from one on, up to the next era's: one
-// that began with an election of a leader that may have lacked something. What that
-// one lacked is given up, then and there; what is committed in the era stays.
+// era is a range of a partition's leader epochs within which committed records are never
+// lost. Each era but the first starts with the election of a leader that may lack committed
+// records, and inherits only the prefix that this leader has.
 type era struct {
-	since         record.LeaderEpoch // the first is the epoch of the election
-	elected       metadata.NodeID    // then
-	begun         bool               // somebody has led in it
-	heirs         []metadata.NodeID  // who could have been elected instead, and lacked nothing
-	ofAlteredCopy bool               // it began with the election of an altered replica; see SingleCopy
+	firstEpoch    record.LeaderEpoch // the epoch of that election
+	elected       metadata.NodeID    // the leader that it chose
+	begun         bool               // a node has acted as leader in this era; always true of the first
+	alternatives  []metadata.NodeID  // ISR and ELR members that could have been elected without loss
+	ofAlteredCopy bool               // the election was of an altered replica; see SingleCopy
+	// highWatermark is the highest that any replica has had in this era.
 	highWatermark record.Offset
-	committed     []entry // everything below it, of the log that first had it
-	reigns        []reign // by epoch
+	committed     []entry       // all batches below highWatermark, from the replica that first committed them
+	epochCommits  []epochCommit // sorted by epoch
 }
 
-// reign is how far the high watermark had come when leaders of an epoch last moved
-// it.
-type reign struct {
-	epoch record.LeaderEpoch
-	upTo  record.Offset
+// epochCommit is the era's high watermark after its last advance in a leader epoch.
+type epochCommit struct {
+	epoch         record.LeaderEpoch
+	highWatermark record.Offset
 }
 
-// rose says that the leader of an epoch has moved the high watermark.
-func (e *era) rose(epoch record.LeaderEpoch) {
-	i, ok := slices.BinarySearchFunc(e.reigns, epoch, func(r reign, e record.LeaderEpoch) int { return int(r.epoch) - int(e) })
+// recordHighWatermark attributes the current high watermark to an epoch.
+func (e *era) recordHighWatermark(epoch record.LeaderEpoch) {
+	i, ok := slices.BinarySearchFunc(e.epochCommits, epoch, func(r epochCommit, e record.LeaderEpoch) int { return int(r.epoch) - int(e) })
 	if !ok {
-		e.reigns = slices.Insert(e.reigns, i, reign{epoch: epoch})
+		e.epochCommits = slices.Insert(e.epochCommits, i, epochCommit{epoch: epoch})
 	}
-	e.reigns[i].upTo = e.highWatermark
+	e.epochCommits[i].highWatermark = e.highWatermark
 }
 
-// before is what was committed by leaders before an epoch. Who learns late that
-// it has led need not have what was committed after it.
-func (e *era) before(epoch record.LeaderEpoch) (at record.Offset) {
-	for _, r := range e.reigns {
+// committedBefore returns the highest offset committed in the epochs before epoch. A node
+// that learns late of its own election need not have what later leaders committed.
+func (e *era) committedBefore(epoch record.LeaderEpoch) (at record.Offset) {
+	for _, r := range e.epochCommits {
 		if r.epoch < epoch {
-			at = max(at, r.upTo)
+			at = max(at, r.highWatermark)
 		}
 	}
 	return at
 }
 
-// eraOf is the era of a leader epoch, by its place in eras.
+// eraOf returns the index in eras of the era that contains a leader epoch.
 func (t *truth) eraOf(epoch record.LeaderEpoch) int {
 	i := len(t.eras) - 1
-	for i > 0 && t.eras[i].since > epoch {
+	for i > 0 && t.eras[i].firstEpoch > epoch {
 		i--
 	}
 	return i
 }
 
-// passed says whether a node was elected in an era between two: one that hears of both its
-// election and its successor's in one step has led in between all the same, alone, and
-// has committed what nobody else ever knew of.
+// passed reports whether a node's election started an era strictly between the indexes
+// after and before. A node that applies its own election and its successor's in one step
+// has still led alone in between, and may have committed records that no other node ever
+// saw.
 func (t *truth) passed(node metadata.NodeID, after, before int) bool {
 	return after+1 < before && slices.ContainsFunc(t.eras[after+1:before], func(e *era) bool { return e.elected == node })
 }
 
-// newest is the last era in which somebody has led.
+// newest returns the latest era that has begun.
 func (t *truth) newest() *era {
 	i := len(t.eras) - 1
 	for !t.eras[i].begun {
@@ -75,37 +76,39 @@ func (t *truth) newest() *era {
 	return t.eras[i]
 }
 
-// begin begins an era with the log of who is first to lead in it: it has of the era
-// before what that log has of it.
-func (c *Checker) begin(t *truth, i int, l *life, p history.Partition) {
+// beginEra begins era i with the log l of its first leader. The era inherits the committed
+// records of the previous one as far as that log has them. Unless unclean election was
+// allowed or the replica was altered, only a power loss with no better candidate excuses
+// losing the rest.
+func (c *Checker) beginEra(t *truth, i int, l *life, p history.Partition) {
 	e := t.eras[i]
-	before := i - 1
-	for !t.eras[before].begun {
-		before--
+	previous := i - 1
+	for !t.eras[previous].begun {
+		previous--
 	}
 	e.begun = true
-	for _, was := range t.eras[before].committed {
-		if at, ok := find(l.ghost.entries, was.base); !ok || l.ghost.entries[at].chain != was.chain {
+	for _, old := range t.eras[previous].committed {
+		if at, ok := find(l.ghost.entries, old.base); !ok || l.ghost.entries[at].chain != old.chain {
 			break
 		}
-		e.committed = append(e.committed, was)
-		e.highWatermark = was.id.next
+		e.committed = append(e.committed, old)
+		e.highWatermark = old.id.next
 	}
-	e.rose(e.since - 1)
-	lost := t.eras[before].highWatermark
-	if e.highWatermark == lost || c.lax[p] || e.ofAlteredCopy {
+	e.recordHighWatermark(e.firstEpoch - 1)
+	previousHighWatermark := t.eras[previous].highWatermark
+	if e.highWatermark == previousHighWatermark || c.lax[p] || e.ofAlteredCopy {
 		return
 	}
-	if c.Forgone++; !l.short || len(e.heirs) > 0 {
+	if c.Forgone++; !l.short || len(e.alternatives) > 0 {
 		c.Violate("unsynced records survive while a replica has them", "%s: node %d leads epoch %d with log end %d, below the committed offset %d; tail lost in a power cut: %t; other candidates: %v",
-			p, e.elected, e.since, e.highWatermark, lost, l.short, e.heirs)
+			p, e.elected, e.firstEpoch, e.highWatermark, previousHighWatermark, l.short, e.alternatives)
 	}
 }
 
-// enters says that a replica lives in the era of a leader epoch from here on: it
-// leads, or has what its leader has. Of what it knew to be committed it may have
-// lost what is not below end. unsure says that it has cut its log, and may have to cut it
-// once more before it has heard from a leader of the era what is committed in it.
+// enters moves a replica to the era of a leader epoch, once it leads or agrees with its
+// leader. It may have lost the committed records from end on. unsure means that it has
+// truncated its log, and may truncate again before a leader of the era tells it the high
+// watermark.
 func (l *life) enters(t *truth, epoch record.LeaderEpoch, end record.Offset, unsure bool) {
 	if i := t.eraOf(epoch); i > l.era || i == l.era && l.unsure {
 		l.era, l.unsure = i, unsure
@@ -113,36 +116,38 @@ func (l *life) enters(t *truth, epoch record.LeaderEpoch, end record.Offset, uns
 	}
 }
 
-// uncleanly says whether a partition has ever been led by who may have lacked
-// something: then an offset may have had several batches.
+// uncleanly reports whether a partition has had more than one era. An offset may then have
+// held different batches over time.
 func (c *Checker) uncleanly(p history.Partition) bool {
 	t := c.truths[c.names[p]]
 	return t != nil && len(t.eras) > 1
 }
 
-// Lax says of a topic's partitions that they may be led by who lacks something, or
-// one of them, that an operator has said so.
+// Lax records that unclean leader election is allowed for a partition, by its topic's
+// configuration or at an operator's request.
 func (c *Checker) Lax(p history.Partition) { c.lax[p] = true }
 
-// Loose says of a partition that what is written to it is not synced: the power may take
-// the end of a log, and who has lost that may lead if nobody else is left.
+// Loose records that a partition's appends are not synced. A power loss may drop the tail
+// of a log, and that replica may be elected if no other candidate is left.
 func (c *Checker) Loose(p history.Partition) { c.loose[p] = true }
 
-// heirs are those who could have been elected where another was. Who has come back from a
-// crash, or was unregistered, may have lost something.
-func (c *Checker) heirs(was, is *metadata.Partition) (nodes []metadata.NodeID) {
-	if is.Epoch != was.Epoch+1 || c.Rotten || c.ReadErrors {
+// cleanCandidates returns the ISR and ELR members that could have been elected instead of
+// next.Leader. It excludes those that restarted after a crash or were unregistered, since
+// they may have lost records.
+func (c *Checker) cleanCandidates(old, next *metadata.Partition) (nodes []metadata.NodeID) {
+	if next.Epoch != old.Epoch+1 || c.Rotten || c.ReadErrors {
 		return nil
 	}
-	for _, n := range slices.Concat(was.ISR, was.ELR) {
-		if _, ok := c.newest.Broker(n); ok && n != is.Leader && !c.nodes[n-1].abrupt {
+	for _, n := range slices.Concat(old.ISR, old.ELR) {
+		if _, ok := c.newest.Broker(n); ok && n != next.Leader && !c.nodes[n-1].abrupt {
 			nodes = append(nodes, n)
 		}
 	}
 	return nodes
 }
 
-// Applied looks at what has changed in the metadata of some node, change by change.
+// Applied must be called for each metadata change that a node applies. It detects unclean
+// elections, and starts an era for each.
 func (c *Checker) Applied(d metadata.Delta) {
 	for _, t := range d.Created {
 		c.modelled[t.ID] = c.Host.Modelled != nil && c.Host.Modelled(t.Name)
@@ -152,43 +157,43 @@ func (c *Checker) Applied(d metadata.Delta) {
 	}
 	for _, p := range d.Partitions {
 		t := c.truth(storage.LogID{Topic: p.Topic, Partition: p.Index})
-		was := t.state
-		if was != nil && p.Epoch <= was.Epoch {
-			continue // another node has told of it
+		old := t.state
+		if old != nil && p.Epoch <= old.Epoch {
+			continue // another node has already applied this change
 		}
 		t.state = p
 		if c.Incremental {
 			c.changed = append(c.changed, storage.LogID{Topic: p.Topic, Partition: p.Index})
 		}
-		if was == nil || p.LeaderEpoch == was.LeaderEpoch {
+		if old == nil || p.LeaderEpoch == old.LeaderEpoch {
 			continue
 		}
 		name := history.Partition{Index: p.Index}
 		if topic, ok := c.newest.TopicByID(p.Topic); ok {
 			name.Topic = topic.Name
 		}
-		if !unclean(was, p) {
+		if !isUncleanElection(old, p) {
 			if c.onlyCopyAltered(name, p) {
-				t.eras = append(t.eras, &era{since: p.LeaderEpoch, elected: p.Leader, ofAlteredCopy: true})
+				t.eras = append(t.eras, &era{firstEpoch: p.LeaderEpoch, elected: p.Leader, ofAlteredCopy: true})
 			}
 			continue
 		}
-		t.eras = append(t.eras, &era{since: p.LeaderEpoch, elected: p.Leader, heirs: c.heirs(was, p)})
+		t.eras = append(t.eras, &era{firstEpoch: p.LeaderEpoch, elected: p.Leader, alternatives: c.cleanCandidates(old, p)})
 		c.Unclean++
 		if !c.lax[name] && !c.loose[name] {
-			c.Violate("no unrequested unclean election", "%s: from %v to %v", name, was, p)
+			c.Violate("no unrequested unclean election", "%s: from %v to %v", name, old, p)
 		}
 	}
 }
 
-// unclean says whether a partition's leader was elected though nobody vouched for it.
-// One that was let into the ISR by the leader before it, with it, may be elected with
-// that same change. The controller's own node may be given up, and elected again, with what
-// is one change to who looks on.
-func unclean(was, is *metadata.Partition) bool {
-	if is.Leader != metadata.NoNode && is.Recovering && (!was.Recovering || is.Epoch > was.Epoch+1) {
+// isUncleanElection reports whether a change elects a leader that is not known to have all
+// committed records. Two cases need care. The previous leader may add a replica to the ISR
+// in the same change that elects it, which is clean. And the controller's own node may be
+// removed and elected again in what an observer sees as one change.
+func isUncleanElection(old, next *metadata.Partition) bool {
+	if next.Leader != metadata.NoNode && next.Recovering && (!old.Recovering || next.Epoch > old.Epoch+1) {
 		return true
 	}
-	return is.Leader != metadata.NoNode && !slices.Contains(was.ISR, is.Leader) && !slices.Contains(was.ELR, is.Leader) &&
-		(is.Recovering || len(is.ISR) == 1)
+	return next.Leader != metadata.NoNode && !slices.Contains(old.ISR, next.Leader) && !slices.Contains(old.ELR, next.Leader) &&
+		(next.Recovering || len(next.ISR) == 1)
 }

@@ -10,37 +10,39 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// ghost is what a log on a disk must hold, known from the jobs that wrote it. Its
-// first batch may begin before the log does.
+// ghost is the model of one replica's log: what its disk must hold, according to the jobs
+// that wrote it. The entries are contiguous, and the first may begin below start.
 type ghost struct {
+	// start is the log start offset.
 	start   record.Offset
-	base    uint64          // chain before the first batch
-	origin  record.Offset   // where it began when it was last empty: of what was before nothing is known
-	entries []entry         // durable, as the node has been told or has found
-	flying  []entry         // submitted, and not told of; without chains
-	doubt   []entry         // submitted, and told to be in doubt
-	raising []record.Offset // log starts that were submitted, and not told of or in doubt
+	base    uint64          // the chain hash before the first entry
+	origin  record.Offset   // the offset at which the log was last empty; the replica never had earlier records
+	entries []entry         // completed appends, and batches found by recovery
+	flying  []entry         // submitted appends without a result; their chains are unset
+	inDoubt []entry         // appends that failed but may have reached the disk
+	raising []record.Offset // submitted log start offsets that are pending or in doubt
 
-	// beforeOrigin is the chain before the batch that origin is within, if there is one.
+	// beforeOrigin is the chain hash before the batch that contains origin, if there is
+	// one.
 	beforeOrigin uint64
 	compacted    bool // the files lack records of some entries
-	relearned    bool // how much it knows of the producers before its start is unknown
+	relearned    bool // rebuilt by relearn; its knowledge of producers before start is unknown
 }
 
-// entry is one batch of a log.
+// entry is one batch of a model log.
 type entry struct {
-	base  record.Offset
-	epoch record.LeaderEpoch
-	id    batch
-	chain uint64 // what tells this batch and all before it from any other such log
-	shown bool   // while it is flying: it can be read, and others may have it
-	loose bool   // written without a sync: it is lost with the power
+	base    record.Offset
+	epoch   record.LeaderEpoch
+	id      batch
+	chain   uint64 // hash of this batch and all before it; equal chains mean equal logs
+	visible bool   // in flight but already readable, so followers may have it
+	loose   bool   // written without a sync, so a power loss may drop it
 
-	groups []group.Record // of a log of groups
+	groups []group.Record // its records, if the log is of __consumer_offsets
 }
 
-// after is the chain of a log whose last batch this is, after another chain.
-func (e *entry) after(chain uint64) uint64 {
+// chainAfter returns e's chain hash, given that of the log before it.
+func (e *entry) chainAfter(chain uint64) uint64 {
 	d := digest.Digest(chain)
 	d.Word(uint64(e.base))
 	d.Word(uint64(e.epoch))
@@ -62,7 +64,7 @@ func (g *ghost) end() record.Offset {
 	return g.start
 }
 
-// chain is that of the whole log.
+// chain returns the chain hash of the whole log.
 func (g *ghost) chain() uint64 {
 	if n := len(g.entries); n > 0 {
 		return g.entries[n-1].chain
@@ -76,24 +78,25 @@ func (g *ghost) beginsWithin(e entry) bool {
 	return g.compacted && len(g.entries) == 0 && e.base < g.origin && g.origin < e.id.next
 }
 
-// add puts an entry at the end, and reports whether it belongs there.
+// add appends an entry. It returns false if the entry does not start at the log end.
 func (g *ghost) add(e entry) bool {
 	if g.beginsWithin(e) {
-		g.base, e.chain = g.beforeOrigin, e.after(g.beforeOrigin)
+		g.base, e.chain = g.beforeOrigin, e.chainAfter(g.beforeOrigin)
 		g.entries = append(g.entries, e)
 		return true
 	}
 	if len(g.entries) == 0 && g.base == 0 {
-		g.start = e.base // where a log begins is where its first append does
+		g.start = e.base // the first append sets the log start
 	}
 	if e.base != g.end() {
 		return false
 	}
-	e.chain = e.after(g.chain())
+	e.chain = e.chainAfter(g.chain())
 	g.entries = append(g.entries, e)
 	return true
 }
 
+// submitted records the batches of an append as in flight.
 func (g *ghost) submitted(batches []record.Batch, loose bool) {
 	for _, b := range batches {
 		e := newEntry(b)
@@ -102,8 +105,8 @@ func (g *ghost) submitted(batches []record.Batch, loose bool) {
 	}
 }
 
-// shorten drops what reaches past end, and reports whether it did: not if any of it was
-// synced, nor if end is within a batch.
+// shorten models a power loss that leaves the log ending at end, and reports whether it
+// dropped anything. It drops nothing if that would lose a synced batch or split a batch.
 func (g *ghost) shorten(end record.Offset) bool {
 	n := len(g.entries)
 	for n > 0 && g.entries[n-1].id.next > end && g.entries[n-1].loose {
@@ -116,14 +119,14 @@ func (g *ghost) shorten(end record.Offset) bool {
 	return true
 }
 
-// drop takes what is at the front of flying away.
-func (g *ghost) drop(n int) {
+// dropInFlight removes the n oldest in-flight entries.
+func (g *ghost) dropInFlight(n int) {
 	g.flying = g.flying[:copy(g.flying, g.flying[min(n, len(g.flying)):])]
 }
 
-// show says that what is flying is readable as far as the last of these, which is the
-// newest that is as it is. What was submitted before, and will be refused, may lie at the
-// same offsets.
+// show marks the newest in-flight copy of the last of batches as visible, with the
+// contiguous entries before it. Older in-flight entries at the same offsets belong to
+// appends that will be rejected.
 func (g *ghost) show(batches []record.Batch) {
 	last := newEntry(batches[len(batches)-1])
 	i := len(g.flying) - 1
@@ -131,28 +134,30 @@ func (g *ghost) show(batches []record.Batch) {
 		i--
 	}
 	for ; i >= 0; i-- {
-		g.flying[i].shown = true
+		g.flying[i].visible = true
 		if i > 0 && g.flying[i-1].id.next != g.flying[i].base {
 			break
 		}
 	}
 }
 
-// refused takes back what was submitted, and reports whether any of it was shown; in
-// doubt says that it may be found all the same.
-func (g *ghost) refused(batches []record.Batch, inDoubt bool) (shown bool) {
+// refused removes the batches of a failed append from those in flight, and reports whether
+// any was visible. inDoubt means that recovery may still find them.
+func (g *ghost) refused(batches []record.Batch, inDoubt bool) (visible bool) {
 	n := min(len(batches), len(g.flying))
-	shown = slices.ContainsFunc(g.flying[:n], func(e entry) bool { return e.shown })
+	visible = slices.ContainsFunc(g.flying[:n], func(e entry) bool { return e.visible })
 	if inDoubt {
-		g.doubt = append(g.doubt, g.flying[:n]...)
+		g.inDoubt = append(g.inDoubt, g.flying[:n]...)
 	}
-	g.drop(len(batches))
-	return shown
+	g.dropInFlight(len(batches))
+	return visible
 }
 
+// written moves the batches of a completed append into the log. It returns false if they
+// are not contiguous with it.
 func (g *ghost) written(batches []record.Batch) bool {
 	done := slices.Clone(g.flying[:min(len(batches), len(g.flying))])
-	g.drop(len(batches))
+	g.dropInFlight(len(batches))
 	for i, b := range batches {
 		e := newEntry(b)
 		if i < len(done) {
@@ -165,7 +170,7 @@ func (g *ghost) written(batches []record.Batch) bool {
 	return true
 }
 
-// cut drops what reaches past end.
+// cut removes the entries that extend beyond end.
 func (g *ghost) cut(end record.Offset) {
 	n := len(g.entries)
 	for n > 0 && g.entries[n-1].id.next > end {
@@ -174,16 +179,16 @@ func (g *ghost) cut(end record.Offset) {
 	g.entries = g.entries[:n]
 }
 
-// from is where the first batch begins.
-func (g *ghost) from() record.Offset {
+// firstBatchOffset returns the base offset of the first entry, or start if there is none.
+func (g *ghost) firstBatchOffset() record.Offset {
 	if len(g.entries) > 0 {
 		return g.entries[0].base
 	}
 	return g.start
 }
 
-// raise lets the log begin later, and drops what is wholly before.
-func (g *ghost) raise(start record.Offset) {
+// raiseStart advances the log start offset and drops the entries entirely below it.
+func (g *ghost) raiseStart(start record.Offset) {
 	n := 0
 	for n < len(g.entries) && g.entries[n].id.next <= start {
 		g.base = g.entries[n].chain
@@ -193,13 +198,14 @@ func (g *ghost) raise(start record.Offset) {
 	g.start = max(g.start, start)
 }
 
-// recovered says what is wrong if the log is found from start to end: all that
-// is durable, and what was on its way as far as it goes.
+// recovered checks a log that recovery found at [start, end). It must hold every completed
+// append, and may continue with those that were in flight or in doubt, which are added to
+// the model. The result describes the mismatch, or is "".
 func (g *ghost) recovered(start, end record.Offset) string {
-	flying := append(g.doubt, g.flying...)
-	g.doubt, g.flying = nil, nil
-	if was := g.end(); end < was {
-		return fmt.Sprintf("the log ends at %d, %d was durable", end, was)
+	pending := append(g.inDoubt, g.flying...)
+	g.inDoubt, g.flying = nil, nil
+	if durable := g.end(); end < durable {
+		return fmt.Sprintf("the log ends at %d, %d was durable", end, durable)
 	}
 	raising := g.raising
 	g.raising = nil
@@ -211,12 +217,13 @@ func (g *ghost) recovered(start, end record.Offset) string {
 		if len(g.entries) == 0 && !slices.Contains(raising, start) {
 			at = start
 		}
-		// Of two at one offset the first was refused, before it was told.
-		i := len(flying) - 1
-		for i >= 0 && flying[i].base != at && !g.beginsWithin(flying[i]) {
+		// Of two batches at one offset, the earlier was rejected and its result is
+		// outstanding.
+		i := len(pending) - 1
+		for i >= 0 && pending[i].base != at && !g.beginsWithin(pending[i]) {
 			i--
 		}
-		if i < 0 || !g.add(flying[i]) {
+		if i < 0 || !g.add(pending[i]) {
 			return fmt.Sprintf("offset %d was never written", at)
 		}
 	}
@@ -226,14 +233,14 @@ func (g *ghost) recovered(start, end record.Offset) string {
 	return ""
 }
 
-// lives says whether a log that is found from start to end may be this one, and not one that
-// came after it was deleted. It may have grown by what was on its way.
+// lives reports whether a log that recovery found at [start, end) can be this one, possibly
+// extended by pending appends, rather than a successor created after its deletion.
 func (g *ghost) lives(start, end record.Offset) bool {
 	at := g.end()
 	if start >= at && end > start {
-		return false // there is nothing in it of this one
+		return false // it has none of this log's records
 	}
-	for _, e := range slices.Concat(g.doubt, g.flying) {
+	for _, e := range slices.Concat(g.inDoubt, g.flying) {
 		if e.base == at && at < end {
 			at = e.id.next
 		}
@@ -241,14 +248,14 @@ func (g *ghost) lives(start, end record.Offset) bool {
 	return at == end
 }
 
-// find is the entry that begins at an offset.
+// find returns the index of the first entry at or after base, and whether it starts there.
 func find(entries []entry, base record.Offset) (int, bool) {
 	i := sort.Search(len(entries), func(i int) bool { return entries[i].base >= base })
 	return i, i < len(entries) && entries[i].base == base
 }
 
-// chainAt is the chain of what is below an offset, which is the end of a batch,
-// or 0.
+// chainAt returns the chain hash of the records below at. That is base if at precedes the
+// end of the first entry, and otherwise 0 unless a batch ends at at.
 func chainAt(entries []entry, base uint64, at record.Offset) uint64 {
 	i := sort.Search(len(entries), func(i int) bool { return entries[i].id.next >= at })
 	switch {

@@ -12,54 +12,54 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// replays are what logs of __consumer_offsets come to: the hash of a shard of groups
-// that has replayed a log and done nothing else. Logs of one chain are the same, whichever
-// node has them, so that all that ever stood for one are held against one hash.
+// groupReplays computes the expected group state of a __consumer_offsets partition: the
+// hash of a shard that has only replayed the log. Logs with the same chain hash are
+// identical, so every coordinator that ever had such a log is compared with one hash.
 //
-// The shard knows nothing of the cluster: what is replayed is not to depend on it.
-type replays struct {
-	sums  map[uint64]uint64 // by chain
-	shard *group.Shard      // has replayed the log of the chain at
+// The shard gets no cluster metadata, because replay must not depend on it.
+type groupReplays struct {
+	sums  map[uint64]uint64 // state hash, by chain hash
+	shard *group.Shard      // has replayed the log whose chain hash is at
 	at    uint64
 }
 
-// note puts down the records of what was submitted to a log, if it is one of groups.
+// note stores the records of a submitted append to __consumer_offsets in its in-flight
+// entries.
 func (c *Checker) note(g *ghost, j job.Append) {
 	if !c.offsets[j.Log.Topic] {
 		return
 	}
-	flying := g.flying[len(g.flying)-len(j.Batches):]
+	submitted := g.flying[len(g.flying)-len(j.Batches):]
 	for i, b := range j.Batches {
 		for r, err := range codec.Records(slices.Clone(b), math.MaxInt32) {
 			if err != nil {
 				c.Violate("group records can be decoded", "offset %d of partition %d: %v", b.BaseOffset(), j.Log.Partition, err)
 				return
 			}
-			flying[i].groups = append(flying[i].groups, group.Record{Key: r.Key, Value: r.Value})
+			submitted[i].groups = append(submitted[i].groups, group.Record{Key: r.Key, Value: r.Value})
 		}
 	}
 }
 
-// Groups looks at the shards of groups that a node serves. Each is what a replay of its
-// log comes to, up to the end of the log: a shard has replayed what it decided, and all of
-// that was appended, or the shard would not serve any more. It looks only at those whose
-// log has grown, unless it is to look at all.
+// Groups checks the group shards that a node serves. Each must equal a replay of its log up
+// to the log end: a shard replays its own records at once, and stops serving if their
+// append fails. Unless all is set, Groups checks only the shards whose log end has changed.
 func (c *Checker) Groups(node int, co *coordinator.Coordinator, all bool) {
 	n := c.nodes[node]
 	co.Glances(func(g coordinator.Glance) {
 		if l := n.life(g.Log); all || l.groupsAt != l.logEnd {
 			l.groupsAt = l.logEnd
-			c.group(n, g)
+			c.checkGroupShard(n, g)
 		}
 	})
 }
 
-func (c *Checker) group(n *node, g coordinator.Glance) {
+func (c *Checker) checkGroupShard(n *node, g coordinator.Glance) {
 	l := n.life(g.Log)
 	if !l.leads || l.epoch != g.Epoch {
-		return // which the coordinator is yet to hear
+		return // the coordinator has not seen the leader change yet
 	}
-	more, chain, ok := l.toEnd()
+	inFlight, chain, ok := l.inFlightToEnd()
 	if !ok || l.ghost.start > 0 || l.ghost.origin > 0 {
 		// Compaction leaves the log start alone, and the entries hold the records it
 		// removed: a shard loaded from a compacted log must equal a replay of them all.
@@ -69,7 +69,7 @@ func (c *Checker) group(n *node, g coordinator.Glance) {
 	t := c.truth(g.Log)
 	want, ok := t.groups.sums[chain]
 	if !ok {
-		want = t.groups.replay(slices.Concat(l.ghost.entries, more), chain)
+		want = t.groups.replay(slices.Concat(l.ghost.entries, inFlight), chain)
 		t.groups.sums[chain] = want
 	}
 	if got := g.Groups.Sum(); got != want {
@@ -78,13 +78,15 @@ func (c *Checker) group(n *node, g coordinator.Glance) {
 	}
 }
 
-// toEnd is what is on its way to the disk of the log, in order, and the chain at the log's end.
-// It is not known if what was to be there was refused, or is in doubt.
-func (l *life) toEnd() ([]entry, uint64, bool) {
-	var more []entry
+// inFlightToEnd returns the in-flight entries up to the log end, in order, and the chain
+// hash there. It returns false if some were rejected or are in doubt, or a truncation is
+// pending.
+func (l *life) inFlightToEnd() ([]entry, uint64, bool) {
+	var inFlight []entry
 	end, chain := l.ghost.end(), l.ghost.chain()
 	for end < l.logEnd {
-		// Of two at one offset the first was refused, before it was told.
+		// Of two batches at one offset, the earlier was rejected and its result is
+		// outstanding.
 		i := len(l.ghost.flying) - 1
 		for i >= 0 && l.ghost.flying[i].base != end {
 			i--
@@ -93,15 +95,16 @@ func (l *life) toEnd() ([]entry, uint64, bool) {
 			return nil, 0, false
 		}
 		e := l.ghost.flying[i]
-		e.chain, end = e.after(chain), e.id.next
+		e.chain, end = e.chainAfter(chain), e.id.next
 		chain = e.chain
-		more = append(more, e)
+		inFlight = append(inFlight, e)
 	}
-	return more, chain, len(l.cutting) == 0 && end == l.logEnd
+	return inFlight, chain, len(l.cutting) == 0 && end == l.logEnd
 }
 
-// replay is the hash of what a log comes to.
-func (r *replays) replay(log []entry, chain uint64) uint64 {
+// replay returns the state hash for a log. It continues from the previous call if that
+// replayed a prefix of this log.
+func (r *groupReplays) replay(log []entry, chain uint64) uint64 {
 	i := len(log)
 	for i > 0 && log[i-1].chain != r.at {
 		i--

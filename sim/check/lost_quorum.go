@@ -2,9 +2,9 @@ package check
 
 import "github.com/pawlbroker/pawl/broker/metadata"
 
-// QuorumLost says that a majority of the voters has lost its disks. Empty nodes may then bootstrap
-// a quorum that repeats the terms and offsets of the lost one, until a recovered quorum, whose
-// terms and offsets are greater, supersedes both.
+// QuorumLost records that a majority of the voters has lost its disks. Empty nodes may then
+// bootstrap a quorum that repeats the terms and offsets of the lost one, until a recovered
+// quorum, whose terms and offsets are greater, supersedes both.
 func (c *Checker) QuorumLost() {
 	c.lostOffset = c.newest.Offset()
 	for term := range c.terms { //pawl:unordered a maximum

@@ -6,11 +6,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 )
 
-// waits looks at the clients' fetches that wait on a node. Each waits for something that may
-// come: there is less than it wants, and there would be more room.
+// waits checks a node's delayed client fetches. A fetch may wait only if it has less than
+// MinBytes and more data could still fit in its response.
 func (c *Checker) waits(n *node, t *partition.Table) {
 	t.Waits(func(w partition.Wait) {
-		given, more := int64(0), false
+		available, canGrow := int64(0), false
 		for _, a := range w.For {
 			g := &a.Glance
 			if !a.Here || g.Leader != n.id && !w.Follower {
@@ -22,13 +22,13 @@ func (c *Checker) waits(n *node, t *partition.Table) {
 				end = g.LastStable
 			}
 			if a.Offset >= end || g.Leader == n.id && !g.Settled {
-				more = true
+				canGrow = true
 				continue
 			}
-			most := min(int64(a.MaxBytes), w.MaxBytes-given)
-			r, hot := g.View.Find(a.Offset, end, most)
-			if !hot && (end < g.LogEnd || n.life(g.Log).wasCut) { // a segment ended meanwhile, or the log was cut
-				more = true
+			limit := min(int64(a.MaxBytes), w.MaxBytes-available)
+			r, hot := g.View.Find(a.Offset, end, limit)
+			if !hot && (end < g.LogEnd || n.life(g.Log).wasCut) { // a segment has rolled since, or the log was truncated
+				canGrow = true
 				continue
 			}
 			if !hot {
@@ -36,13 +36,13 @@ func (c *Checker) waits(n *node, t *partition.Table) {
 				return
 			}
 			all, _ := g.View.Find(a.Offset, end, math.MaxInt64)
-			if given > 0 && r.Len > most {
+			if available > 0 && r.Len > limit {
 				r.Len = 0
 			}
-			given, more = given+r.Len, more || r.Len == all.Len
+			available, canGrow = available+r.Len, canGrow || r.Len == all.Len
 		}
-		if given >= w.MinBytes || !more {
-			c.Violate("fetch waits only for missing data", "%d bytes are available; the fetch wants %d to %d from %d partitions", given, w.MinBytes, w.MaxBytes, len(w.For))
+		if available >= w.MinBytes || !canGrow {
+			c.Violate("fetch waits only for missing data", "%d bytes are available; the fetch wants %d to %d from %d partitions", available, w.MinBytes, w.MaxBytes, len(w.For))
 		}
 	})
 }
