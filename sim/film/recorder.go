@@ -19,8 +19,8 @@ import (
 // Camera records a run into a Film. It only observes: a run is the same with and without
 // it.
 //
-// The methods that record events do nothing on a nil Camera, so callers need not check
-// whether recording is on.
+// A nil Camera records nothing, so callers need not check whether recording is on. The
+// exceptions are Partition, Host and the simnet.Watcher methods, which need a real one.
 type Camera struct {
 	film *Film
 	k    *kernel.Kernel
