@@ -86,7 +86,7 @@ func TestVoterWithoutDiskDoesNotVoteAsItDid(t *testing.T) {
 		lacks.cut = true
 		w.commit("precious")
 		has.disk = as(has.disk)
-		has.past = past{}
+		has.past = savedState{}
 		for i, r := range has.disk {
 			check(has.past.add(r, i))
 		}
@@ -131,7 +131,7 @@ func TestNewDiskTakesThePlaceOfTheOld(t *testing.T) {
 		}
 		w.commit("before")
 		old := a.q.Incarnation()
-		a.q, a.save, a.disk, a.past = nil, nil, nil, past{}
+		a.q, a.save, a.disk, a.past = nil, nil, nil, savedState{}
 		w.start(a)
 		w.settle0()
 		l = w.leader()
@@ -145,7 +145,7 @@ func TestTwoNodesWithOneID(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3, others: 1})
 	l := w.leader()
 	twin := raftID(3, 77)
-	join := Message{From: 3, To: l.id, word: &word{kind: joinWord, id: twin, address: "elsewhere"}}
+	join := Message{From: 3, To: l.id, control: &control{kind: msgJoin, id: twin, address: "elsewhere"}}
 	var out Out
 	l.q.Received(join, w.now, &out)
 	if len(out.Warnings)+len(out.Messages) != 0 {
@@ -154,14 +154,14 @@ func TestTwoNodesWithOneID(t *testing.T) {
 	w.pass(200 * time.Millisecond) // the member is heard
 	out = Out{}
 	l.q.Received(join, w.now, &out)
-	if len(out.Warnings) != 1 || out.Warnings[0] != (Warning{Node: 3, Text: warnTwin}) || len(out.Messages) != 1 || out.Messages[0].word.kind != refuseWord {
+	if len(out.Warnings) != 1 || out.Warnings[0] != (Warning{Node: 3, Text: warnDuplicate}) || len(out.Messages) != 1 || out.Messages[0].control.kind != msgReject {
 		t.Fatalf("it says %s", showOut(&out))
 	}
 	refused := out.Messages[0]
 	w.until("nobody saves anything", func() bool { return w.nodes[3].save == nil })
 	out = Out{}
 	w.nodes[3].q.Received(refused, w.now, &out)
-	if len(out.Warnings) != 1 || out.Warnings[0] != (Warning{Node: 3, Text: warnTwinOther}) {
+	if len(out.Warnings) != 1 || out.Warnings[0] != (Warning{Node: 3, Text: warnDuplicateOther}) {
 		t.Fatalf("the other says %s", showOut(&out))
 	}
 	out = Out{}
@@ -379,7 +379,7 @@ func TestNobodyVotesWhoHasNotCaughtUp(t *testing.T) {
 	l := w.leader()
 	a := w.others(l)[0]
 	old := a.q.Incarnation()
-	a.q, a.save, a.disk, a.past = nil, nil, nil, past{}
+	a.q, a.save, a.disk, a.past = nil, nil, nil, savedState{}
 	w.saying = stuck(a.id)
 	w.start(a)
 	w.pass(10 * time.Second)
@@ -426,7 +426,7 @@ func TestOldDiskThatComesBackVotes(t *testing.T) {
 	a := w.others(l)[0]
 	old := *a
 	oldID := a.q.id
-	a.q, a.save, a.disk, a.past = nil, nil, nil, past{}
+	a.q, a.save, a.disk, a.past = nil, nil, nil, savedState{}
 	w.saying = stuck(a.id)
 	w.start(a)
 	w.until("it is a learner", func() bool { return len(w.leader().q.Members()) == 4 })
@@ -440,7 +440,7 @@ func TestOldDiskThatComesBackVotes(t *testing.T) {
 	w.start(a)
 	w.pass(10 * time.Second)
 	if got := w.leader().q.Members(); len(got) != 3 || !slices.Contains(got, Member{a.id, incarnationOf(oldID), true}) {
-		t.Fatalf("it is not as it was, without %s:\n%s", showID(newID), w.show())
+		t.Fatalf("it is not as it was, without %s:\n%s", formatID(newID), w.show())
 	}
 }
 
@@ -452,7 +452,7 @@ func TestVoterWithANewDiskVotesThoughNotConfigured(t *testing.T) {
 		a.q, a.save = nil, nil
 		a.voters = []NodeID{0, 1}
 		if a.id == 2 {
-			a.disk, a.past = nil, past{}
+			a.disk, a.past = nil, savedState{}
 		}
 		w.start(a)
 	}
@@ -465,13 +465,13 @@ func TestJoinsArePassedOnOnce(t *testing.T) {
 	l := w.leader()
 	a, b := w.others(l)[0], w.others(l)[1]
 	w.until("nobody saves anything", func() bool { return a.save == nil && b.save == nil })
-	join := &word{kind: joinWord, id: raftID(7, 7), address: "x"}
+	join := &control{kind: msgJoin, id: raftID(7, 7), address: "x"}
 	for _, c := range []struct {
 		from NodeID
 		to   []NodeID
 	}{{7, []NodeID{l.id}}, {b.id, nil}} {
 		var out Out
-		a.q.Received(Message{From: c.from, To: a.id, word: join}, w.now, &out)
+		a.q.Received(Message{From: c.from, To: a.id, control: join}, w.now, &out)
 		var to []NodeID
 		for _, m := range out.Messages {
 			to = append(to, m.To)
@@ -506,7 +506,7 @@ func TestLostChangeIsForgotten(t *testing.T) {
 	w.until("the first leads again", func() bool {
 		if n := w.leader(); n != nil && n != l {
 			w.call(n, func(q *Quorum, out *Out) {
-				q.node.TransferLeader(l.q.id)
+				q.raft.TransferLeader(l.q.id)
 				q.run(out)
 			})
 		}

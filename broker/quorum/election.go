@@ -10,55 +10,59 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// election is this node's own timer.
+// election is the election timer, which replaces raft's own.
 type election struct {
-	elapsed  int           // ticks since the leader was heard, or a vote given
-	patience int           // ticks until the next candidacy
-	quiet    int           // ticks since the leader was heard
-	at       clock.Instant // of a candidacy in haste, or Never
-	hastes   int           // candidacies in haste that are left
-	dead     uint64        // a leader that is known dead
-	until    clock.Instant // what it said before is not heard until then
+	elapsed     int // ticks since the last leader message, campaign or granted vote
+	timeout     int // the value of elapsed at which this node campaigns
+	sinceLeader int // ticks since the last leader message
+
+	earlyAt   clock.Instant // when the next early campaign is due, or clock.Never
+	earlyLeft int           // early campaigns that remain
+
+	// deadLeader is the last leader whose process was reported dead. Its messages are
+	// dropped before ignoreUntil.
+	deadLeader  uint64
+	ignoreUntil clock.Instant
 }
 
-// A node that knows its leader dead does not wait for an election timeout. The
-// voters that are left campaign one after the other, a tick apart, each after a
-// draw of half a tick, so that mostly the first wins and no votes are split; and
-// a few times more, if the others were not ready.
-const maxHastes = 4
+// maxEarlyCampaigns limits the campaigns that do not wait for an election timeout, as after
+// the leader's process has died. The remaining voters campaign in turn, a tick apart plus up
+// to half a tick of jitter, so that usually the first wins without a split vote. They retry in
+// case the others were not ready.
+const maxEarlyCampaigns = 4
 
-func (q *Quorum) drawPatience() int { return q.cfg.ElectionTicks + q.rand.IntN(q.cfg.ElectionTicks) }
+func (q *Quorum) randomTimeout() int { return q.cfg.ElectionTicks + q.rand.IntN(q.cfg.ElectionTicks) }
 
-// tick moves raft's clock. Only a leader's tick does not ask for an election
-// timeout.
+// tick advances raft's clock, and campaigns after an election timeout. Raft's Tick is used
+// only on the leader, where it does not depend on raft's random timeout.
 func (q *Quorum) tick(out *Out) {
 	e := &q.election
-	if q.node.BasicStatus().RaftState == raft.StateLeader {
-		e.elapsed, e.quiet = 0, 0
-		clear(q.beaten)
-		q.node.Tick()
-		q.noteProgress()
+	if q.raft.BasicStatus().RaftState == raft.StateLeader {
+		e.elapsed, e.sinceLeader = 0, 0
+		clear(q.heartbeatSent)
+		q.raft.Tick()
+		q.recordProgress()
 		return
 	}
-	// Deprecated, but it moves the clock of leases and, unlike Tick, draws no
+	// TickQuiesced is deprecated, but it ages the leader's lease and, unlike Tick, draws no
 	// random number.
-	q.node.TickQuiesced()
+	q.raft.TickQuiesced()
 	e.elapsed++
-	e.quiet++
-	if e.quiet == q.cfg.ElectionTicks && q.isSuccessor() {
-		e.patience = e.quiet + 1 // the other voters' ticks may lag by one
+	e.sinceLeader++
+	if e.sinceLeader == q.cfg.ElectionTicks && q.isSuccessor() {
+		e.timeout = e.sinceLeader + 1 // the other voters' ticks may lag by one
 	}
-	if (e.elapsed >= e.patience || q.lone()) && q.mayCampaign() {
-		e.elapsed, e.patience = 0, q.drawPatience()
-		check(q.node.Campaign())
+	if (e.elapsed >= e.timeout || q.soleVoter()) && q.mayCampaign() {
+		e.elapsed, e.timeout = 0, q.randomTimeout()
+		check(q.raft.Campaign())
 	}
-	q.greet(out)
+	q.discover(out)
 }
 
 // isSuccessor reports whether this node is the last voter other than the leader. It
 // campaigns as soon as the others may vote, since a random delay lengthens the outage.
 func (q *Quorum) isSuccessor() bool {
-	leader := q.node.BasicStatus().Lead
+	leader := q.raft.BasicStatus().Lead
 	for _, id := range slices.Backward(q.members.ids(true)) {
 		if id != leader {
 			return id == q.id && leader != raft.None
@@ -67,99 +71,100 @@ func (q *Quorum) isSuccessor() bool {
 	return false
 }
 
-// Suspect says that a node's process is known to be dead: not that it is silent,
-// but that its machine said so. If it led, this node forgets it, as it must to
-// vote for another, and soon campaigns. That is a pre-vote first, so nothing
-// happens if a majority still hears the leader.
+// Suspect reports that a node's process is known to be dead, not merely silent. If that node
+// is the leader, this node forgets it, so that it can vote for another, and campaigns early.
+// The campaign starts with a pre-vote, which has no effect if a majority still hears the
+// leader.
 func (q *Quorum) Suspect(node NodeID, now clock.Instant, out *Out) {
 	q.now = now
-	st := q.node.BasicStatus()
+	st := q.raft.BasicStatus()
 	if st.RaftState != raft.StateLeader && st.Lead != raft.None && nodeOf(st.Lead) == node {
-		q.election.dead, q.election.until = st.Lead, now.Add(q.cfg.Tick)
-		check(q.node.ForgetLeader())
-		if q.votes() {
-			q.election.hastes = maxHastes
-			q.hasten(0)
+		q.election.deadLeader, q.election.ignoreUntil = st.Lead, now.Add(q.cfg.Tick)
+		check(q.raft.ForgetLeader())
+		if q.isVoter() {
+			q.election.earlyLeft = maxEarlyCampaigns
+			q.scheduleEarlyCampaign(0)
 		}
 	}
 	q.run(out)
 }
 
-// Resign has the leader hand over to another voter, if one is there: as before a
-// stop that was asked for. Until it has, and for an election timeout at most, it
-// takes no proposals. On another node it does nothing.
+// Resign transfers leadership to another active voter, if there is one, as before a controlled
+// shutdown. The leader accepts no proposals until the transfer ends, which takes at most an
+// election timeout. On other nodes Resign does nothing.
 func (q *Quorum) Resign(now clock.Instant, out *Out) {
 	q.now = now
 	if q.Leading() {
-		q.handOver()
+		q.transferLeadership()
 	}
 	q.run(out)
 }
 
-// handOver gives the lead to the voter that is there and has the most.
-func (q *Quorum) handOver() {
+// transferLeadership starts a transfer to the active voter with the highest match index.
+func (q *Quorum) transferLeadership() {
 	var to, match uint64
 	for _, id := range q.members.ids(true) {
-		if p, ok := q.progress(id); ok && q.isThere(id) && p.Match > match && nodeOf(id) != q.cfg.ID {
+		if p, ok := q.progress(id); ok && q.isActive(id) && p.Match > match && nodeOf(id) != q.cfg.ID {
 			to, match = id, p.Match
 		}
 	}
-	if to != 0 && q.node.BasicStatus().LeadTransferee == raft.None {
-		q.node.TransferLeader(to)
+	if to != 0 && q.raft.BasicStatus().LeadTransferee == raft.None {
+		q.raft.TransferLeader(to)
 	}
 }
 
-// hasten plans a candidacy, a few ticks after it would be this node's turn.
-func (q *Quorum) hasten(ticks int) {
+// scheduleEarlyCampaign schedules a campaign for the given number of ticks after this node's
+// turn.
+func (q *Quorum) scheduleEarlyCampaign(ticks int) {
 	for _, id := range q.members.ids(true) {
 		if id == q.id {
 			break
 		}
-		if id != q.election.dead {
+		if id != q.election.deadLeader {
 			ticks++
 		}
 	}
-	q.election.at = q.now.Add(time.Duration(ticks)*q.cfg.Tick + time.Duration(q.rand.Int64N(int64(q.cfg.Tick)/2+1)))
+	q.election.earlyAt = q.now.Add(time.Duration(ticks)*q.cfg.Tick + time.Duration(q.rand.Int64N(int64(q.cfg.Tick)/2+1)))
 }
 
-// campaignInHaste is due at election.at.
-func (q *Quorum) campaignInHaste() {
+// campaignEarly runs when earlyAt is due.
+func (q *Quorum) campaignEarly() {
 	e := &q.election
-	e.at = clock.Never
-	switch st := q.node.BasicStatus(); {
+	e.earlyAt = clock.Never
+	switch st := q.raft.BasicStatus(); {
 	case st.Lead != raft.None || !q.mayCampaign():
-		e.hastes = 0
-	case q.saving != nil: // perhaps a vote for another
-		e.at = q.now.Add(q.cfg.Tick)
+		e.earlyLeft = 0
+	case q.saving != nil: // the Save may hold a vote for another candidate
+		e.earlyAt = q.now.Add(q.cfg.Tick)
 	default:
 		e.elapsed = 0
-		check(q.node.Campaign())
-		if e.hastes--; e.hastes > 0 {
-			q.hasten(1)
+		check(q.raft.Campaign())
+		if e.earlyLeft--; e.earlyLeft > 0 {
+			q.scheduleEarlyCampaign(1)
 		}
 	}
 }
 
-// lateWord reports whether m is what a leader said before its process died, and
-// was on the way. If it is alive after all it is heard a tick later.
-func (q *Quorum) lateWord(m *raftpb.Message) bool {
+// fromDeadLeader reports whether m was probably in flight when its sender's process died. If
+// that leader is alive after all, its messages are accepted again a tick later.
+func (q *Quorum) fromDeadLeader(m *raftpb.Message) bool {
 	switch m.GetType() {
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-		return m.GetFrom() == q.election.dead && q.now < q.election.until
+		return m.GetFrom() == q.election.deadLeader && q.now < q.election.ignoreUntil
 	}
 	return false
 }
 
-// leaderHeard restarts the timers.
-func (q *Quorum) leaderHeard() {
+// resetTimers is called for each message of the current leader.
+func (q *Quorum) resetTimers() {
 	e := &q.election
-	e.elapsed, e.quiet, e.hastes, e.at = 0, 0, 0, clock.Never
+	e.elapsed, e.sinceLeader, e.earlyLeft, e.earlyAt = 0, 0, 0, clock.Never
 }
 
-// voted gives whom this node voted for the time to win.
-func (q *Quorum) voted() {
+// voteGranted delays this node's campaign, so that the candidate it voted for has time to win.
+func (q *Quorum) voteGranted() {
 	e := &q.election
-	if e.elapsed = 0; e.at != clock.Never {
-		q.hasten(1)
+	if e.elapsed = 0; e.earlyAt != clock.Never {
+		q.scheduleEarlyCampaign(1)
 	}
 }

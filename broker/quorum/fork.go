@@ -14,7 +14,7 @@ import (
 // votes for a candidate. Vote requests and a leader's first appends carry the history,
 // so an election takes no extra round trip. Otherwise the node sends a query.
 
-// Fork says that a leader has committed entries that contradict this node's. The
+// Fork reports that a leader has committed entries that contradict this node's. The
 // node then takes no part in the quorum, and saves no entries.
 type Fork struct {
 	Node, Leader NodeID
@@ -79,7 +79,7 @@ func (q *Quorum) isVerified(m Message) bool {
 		return true
 	case at >= 0: // the leader has enabled recovery since
 		q.verified[at] = leader
-	case !q.session.enabled() || q.applied <= foundingIndex && q.last() <= foundingIndex:
+	case !q.session.enabled() || q.applied <= bootstrapIndex && q.lastIndex() <= bootstrapIndex:
 		q.trust(leader)
 	case m.log != nil:
 		q.verify(leader, m.log)
@@ -104,7 +104,7 @@ func (q *Quorum) checkLeader(r *response, out *Out) {
 	}
 	assert.Reached("quorum: forked history detected")
 	q.fork = &Fork{q.cfg.ID, nodeOf(r.id), q.applied, Index(r.log.applied.index)}
-	check(q.node.ForgetLeader())
+	check(q.raft.ForgetLeader())
 }
 
 // stamp adds this process's nonce to a raft message, and the summary of its log if the

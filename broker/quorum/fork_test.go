@@ -156,7 +156,7 @@ func TestTermHistoriesAgreeUpToTheFork(t *testing.T) {
 			for range terms {
 				l.term += rapid.Uint64Range(1, 2).Draw(t, "term")
 				add(l, &raftpb.Entry{})
-				add(l, &raftpb.Entry{Type: raftpb.EntryConfChangeV2.Enum(), Data: change{what: changesNone, id: raftID(0, 1), nonce: nonce}.encode()})
+				add(l, &raftpb.Entry{Type: raftpb.EntryConfChangeV2.Enum(), Data: change{kind: keepMembers, id: raftID(0, 1), nonce: nonce}.encode()})
 				data(l)
 			}
 		}
@@ -172,7 +172,7 @@ func TestTermHistoriesAgreeUpToTheFork(t *testing.T) {
 		if end := min(a.index, b.index); a.terms.agrees(b.terms, end) || b.terms.agrees(a.terms, end) {
 			t.Fatal("forked logs agree")
 		}
-		f := fields{b: a.terms.appendTo(nil)}
+		f := decoder{b: a.terms.appendTo(nil)}
 		if got := f.termHistory(); f.bad || !slices.Equal(got, a.terms) {
 			t.Fatalf("decoded %v, want %v", got, a.terms)
 		}

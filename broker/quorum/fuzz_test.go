@@ -17,11 +17,11 @@ import (
 
 func FuzzReplay(f *testing.F) {
 	self := raftID(1, 9)
-	ms := foundedBy(self, []uint64{self})
-	f.Add(encodeIdentity(self), foundingSnapshot(ms).encode(), hardState{1, self, 1}.encode(), []byte{kindEntry, 1, 2, 'a'})
+	ms := initialMembership(self, []uint64{self})
+	f.Add(encodeIdentity(self), bootstrapSnapshot(ms).encode(), hardState{1, self, 1}.encode(), []byte{kindEntry, 1, 2, 'a'})
 	f.Add(encodeIdentity(self), snapshotRecord{5, 2, ms, []byte("s")}.encode(), hardState{2, self, 5}.encode(), []byte{kindEntry, 2, 6})
-	f.Add(encodeIdentity(self), foundingSnapshot(ms).encode(), hardState{2, self, 1}.encode(),
-		append([]byte{kindChange, 2, 2}, change{what: addLearner, id: raftID(2, 5), wish: noWish}.encode()...))
+	f.Add(encodeIdentity(self), bootstrapSnapshot(ms).encode(), hardState{2, self, 1}.encode(),
+		append([]byte{kindChange, 2, 2}, change{kind: addLearner, id: raftID(2, 5), role: keepRole}.encode()...))
 	f.Add(encodeIdentity(self), hardState{7, 0, 0}.encode(), hardState{8, 0, 0}.encode(), hardState{9, 0, 0}.encode())
 	f.Fuzz(func(t *testing.T, a, b, c, d []byte) {
 		var out Out
@@ -30,7 +30,7 @@ func FuzzReplay(f *testing.F) {
 			return
 		}
 		Describe(a, func(b []byte) string { return string(b) })
-		lone := q.lone()
+		lone := q.soleVoter()
 		q.Woken(0, &out)
 		for q.Saving() {
 			q.Saved(&out)
@@ -66,9 +66,9 @@ func examples(f testing.TB) []Message {
 	}
 	id := transferID{term: 2, index: 5, size: 9}
 	list = append(list,
-		Message{From: 1, word: &word{kind: chunkWord, id: raftID(1, 1), chunk: chunk{id: id, data: []byte("abc")}}},
-		Message{From: 1, word: &word{kind: chunkAckWord, id: raftID(1, 1), chunk: chunk{id: id, next: 3}}})
-	return append(list, Message{From: 1, To: 0, quorum: raftID(0, 1), word: &word{kind: refuseWord, id: raftID(0, 1), why: refusedTwin}})
+		Message{From: 1, control: &control{kind: msgChunk, id: raftID(1, 1), chunk: chunk{id: id, data: []byte("abc")}}},
+		Message{From: 1, control: &control{kind: msgChunkAck, id: raftID(1, 1), chunk: chunk{id: id, next: 3}}})
+	return append(list, Message{From: 1, To: 0, quorum: raftID(0, 1), control: &control{kind: msgReject, id: raftID(0, 1), reason: rejectedDuplicate}})
 }
 
 func FuzzMessage(f *testing.F) {
@@ -91,7 +91,7 @@ func FuzzMessage(f *testing.F) {
 // it saves can always be read.
 type victim struct {
 	q    *Quorum
-	past past
+	past savedState
 	size int
 	now  clock.Instant
 	said []Message
@@ -136,7 +136,7 @@ func (v *victim) do(t testing.TB, f func(q *Quorum, out *Out)) {
 			return
 		}
 		if out.Save.Replace {
-			v.past, v.size = past{}, 0
+			v.past, v.size = savedState{}, 0
 		}
 		for _, r := range out.Save.Records {
 			if err := v.past.add(r, v.size); err != nil {
@@ -250,16 +250,16 @@ func tellLies(t *testing.T, script []byte, told []Message, disks [][][]byte, ids
 
 // lie changes a message so that the victim listens, and a few of its numbers.
 func lie(m Message, q *Quorum, next func() byte) Message {
-	if m.word != nil {
-		w := *m.word
-		m.word = &w
+	if m.control != nil {
+		w := *m.control
+		m.control = &w
 		m.To, m.From = q.cfg.ID, (q.cfg.ID+1+NodeID(next()&1))%3
 		if next()&1 == 0 {
 			m.quorum = q.members.quorum
 		}
 		w.id = someID(q, next())
 		w.index, w.term = uint64(next()), uint64(next())
-		if w.kind == responseWord {
+		if w.kind == msgResponse {
 			r := *w.response
 			r.quorum, r.term, r.leading = m.quorum, uint64(next()), next()&1 == 0
 			w.response, w.seen, w.nonce = &r, q.id, q.session.nonce
@@ -277,7 +277,7 @@ func lie(m Message, q *Quorum, next func() byte) Message {
 		v := old
 		switch k >> 6 {
 		case 1:
-			v = uint64(int64(q.last()) + int64(k&0x3f) - 0x20)
+			v = uint64(int64(q.lastIndex()) + int64(k&0x3f) - 0x20)
 		case 2:
 			v = uint64(k & 0x3f)
 		case 3:
@@ -285,7 +285,7 @@ func lie(m Message, q *Quorum, next func() byte) Message {
 		}
 		return &v
 	}
-	term := q.node.BasicStatus().GetTerm() + uint64(next()&3)
+	term := q.raft.BasicStatus().GetTerm() + uint64(next()&3)
 	b.Term = &term
 	how := next()
 	if how&1 != 0 {
@@ -316,7 +316,7 @@ func lie(m Message, q *Quorum, next func() byte) Message {
 			e.Index, e.Term = &i, &tm
 			if next()&1 != 0 {
 				e.Type = raftpb.EntryConfChangeV2.Enum()
-				e.Data = change{raftpb.ConfChangeType(next() % 4), someID(q, next()), wishKind(next() % 3), uint64(next() & 1)}.encode()
+				e.Data = change{raftpb.ConfChangeType(next() % 4), someID(q, next()), roleChange(next() % 3), uint64(next() & 1)}.encode()
 			}
 		}
 	}

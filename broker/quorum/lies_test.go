@@ -13,7 +13,7 @@ import (
 // from is what a node says to another, in the first's quorum and the second's term.
 func from(a, to *actor, m *raftpb.Message) Message {
 	if m.Term == nil {
-		term := to.q.node.BasicStatus().GetTerm()
+		term := to.q.raft.BasicStatus().GetTerm()
 		m.Term = &term
 	}
 	m.From, m.To = &a.q.id, &to.q.id
@@ -51,7 +51,7 @@ func TestLiesToALeader(t *testing.T) {
 	}
 	w.hears(l, from(a, l, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), Index: &many}))
 	for _, m := range l.q.Status(w.now).Members {
-		if m.Match > Index(l.q.last()) {
+		if m.Match > Index(l.q.lastIndex()) {
 			t.Fatalf("it believes that node %d has entry %d", m.Node, m.Match)
 		}
 	}
@@ -64,7 +64,7 @@ func TestLiesToALeader(t *testing.T) {
 // the members are.
 func TestNewcomerHasNoSay(t *testing.T) {
 	w := newWorld(t, 1, plan{voters: 3, others: 1, reliable: true, idle: true}, io.Discard)
-	w.saying = func(m Message) bool { return m.word == nil || m.word.kind != joinWord }
+	w.saying = func(m Message) bool { return m.control == nil || m.control.kind != msgJoin }
 	w.until("a quorum is founded", func() bool { return w.leader() != nil && w.nodes[3].q != nil && w.nodes[3].save == nil })
 	l, a := w.leader(), w.nodes[3]
 	term, index := uint64(9), uint64(100)
@@ -105,8 +105,8 @@ func TestOtherQuorumIsNotBelieved(t *testing.T) {
 			t.Fatalf("it was told %v, and says %s", m, showOut(&out))
 		}
 	}
-	join := Message{From: 3, To: l.id, quorum: raftID(0, 12345), word: &word{kind: joinWord, id: raftID(3, 5)}}
-	if said := w.hears(l, join); len(said) != 1 || said[0].word.why != refusedOther {
+	join := Message{From: 3, To: l.id, quorum: raftID(0, 12345), control: &control{kind: msgJoin, id: raftID(3, 5)}}
+	if said := w.hears(l, join); len(said) != 1 || said[0].control.reason != rejectedOtherQuorum {
 		t.Fatalf("who belongs to another quorum asks to join, and it says %v", said)
 	}
 }
@@ -147,13 +147,13 @@ func TestFounderWithANewDiskAsksAnew(t *testing.T) {
 		w := newWorld(t, incarnation, plan{voters: 3, reliable: true, idle: true}, io.Discard)
 		var hellos [2]Message
 		w.saying = func(m Message) bool {
-			if m.word != nil && m.word.kind == helloWord && m.To == 0 && m.quorum == 0 && m.word.seen != 0 {
+			if m.control != nil && m.control.kind == msgHello && m.To == 0 && m.quorum == 0 && m.control.seen != 0 {
 				hellos[m.From-1] = m
 			}
-			return m.word == nil || m.word.kind != foundWord
+			return m.control == nil || m.control.kind != msgBootstrap
 		}
 		w.pass(time.Second)
-		if !w.nodes[0].q.founded() || w.nodes[1].q.founded() {
+		if !w.nodes[0].q.bootstrapped() || w.nodes[1].q.bootstrapped() {
 			t.Fatalf("only the first is to be in the quorum:\n%s", w.show())
 		}
 		return w.nodes[0].q, hellos
@@ -165,16 +165,16 @@ func TestFounderWithANewDiskAsksAnew(t *testing.T) {
 	for _, m := range stale {
 		w.hears(w.nodes[0], m)
 	}
-	if w.nodes[0].q.founded() {
+	if w.nodes[0].q.bootstrapped() {
 		t.Fatal("it founded a quorum on what was not said to it")
 	}
 
 	old, _ := founder(1)
 	a := w.nodes[1]
-	ms := foundedBy(old.id, []uint64{old.id, a.q.id, w.nodes[2].q.id})
-	w.hears(a, Message{From: 0, To: 1, word: &word{kind: helloWord, id: w.nodes[0].q.id, voters: []NodeID{0, 1, 2}}})
-	w.hears(a, Message{From: 0, To: 1, quorum: old.id, word: &word{kind: foundWord, id: old.id, members: ms}})
-	if a.q.founded() {
+	ms := initialMembership(old.id, []uint64{old.id, a.q.id, w.nodes[2].q.id})
+	w.hears(a, Message{From: 0, To: 1, control: &control{kind: msgHello, id: w.nodes[0].q.id, voters: []NodeID{0, 1, 2}}})
+	w.hears(a, Message{From: 0, To: 1, quorum: old.id, control: &control{kind: msgBootstrap, id: old.id, members: ms}})
+	if a.q.bootstrapped() {
 		t.Fatal("it adopts a quorum of a founder that is no more")
 	}
 }

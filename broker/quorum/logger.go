@@ -6,7 +6,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// logger is raft's logger. What raft calls fatal is a failed assertion.
+// logger implements raft.Logger. Fatal errors and panics become failed assertions.
 type logger struct{ line func(string) }
 
 func (l logger) print(v ...any) {

@@ -10,31 +10,30 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// membership is who belongs to a quorum. It is never changed in place.
+// membership is the configuration of a quorum. It is never changed in place.
 //
-// Invariants: there is a voter; no id is there twice; of two incarnations of a
-// node the later in members is the newer.
+// Invariants, once it is bootstrapped: there is at least one voter; ids are unique; of two
+// incarnations of a node, the newer comes later in members.
 type membership struct {
-	quorum  uint64      // names the quorum: the founder's id. 0 before it is founded
+	quorum  uint64      // the quorum's id, normally its founder's; 0 before the bootstrap
 	members []member    // in the order in which they were added
-	wishes  []wish      // by node
+	roles   []role      // sorted by node
 	terms   termHistory // kept here because it is applied and snapshotted with the members
 }
 
 type member struct {
 	id    uint64
-	voter bool // else a learner: it is sent every entry, and is not counted
+	voter bool // otherwise a learner, which gets every entry but counts for no majority
 }
 
-// A wish is what an operator asked for: that a node votes or does not, whatever
-// the nodes' configuration says.
-type wish struct {
+// role is a node's assignment as voter or observer. It overrides Config.Voters.
+type role struct {
 	node NodeID
 	vote bool
 }
 
-// foundedBy is the membership of a quorum whose voters are ids, by node.
-func foundedBy(founder uint64, ids []uint64) membership {
+// initialMembership returns a quorum of the given voters, which are sorted by node.
+func initialMembership(founder uint64, ids []uint64) membership {
 	ms := membership{quorum: founder}
 	for _, id := range ids {
 		ms.members = append(ms.members, member{id, true})
@@ -53,7 +52,7 @@ func (ms membership) find(id uint64) (m member, at int) {
 
 func (ms membership) voter(id uint64) bool { m, _ := ms.find(id); return m.voter }
 
-// newest is the latest incarnation of a node.
+// newest returns the latest incarnation of a node.
 func (ms membership) newest(n NodeID) (m member, ok bool) {
 	for _, m := range slices.Backward(ms.members) {
 		if nodeOf(m.id) == n {
@@ -71,7 +70,7 @@ func (ms membership) hasSuperseded() bool {
 	})
 }
 
-// ids are those of the voters, or of the learners, ascending.
+// ids returns the ids of the voters or of the learners, ascending.
 func (ms membership) ids(voters bool) []uint64 {
 	var ids []uint64
 	for _, m := range ms.members {
@@ -83,8 +82,8 @@ func (ms membership) ids(voters bool) []uint64 {
 	return ids
 }
 
-// only reports whether id is the only voter.
-func (ms membership) only(id uint64) bool {
+// soleVoter reports whether id is the only voter.
+func (ms membership) soleVoter(id uint64) bool {
 	for _, m := range ms.members {
 		if m.voter != (m.id == id) {
 			return false
@@ -93,11 +92,11 @@ func (ms membership) only(id uint64) bool {
 	return len(ms.members) > 0
 }
 
-// wished is what was asked for about a node.
-func (ms membership) wished(n NodeID) (vote, ok bool) {
-	for _, w := range ms.wishes {
-		if w.node == n {
-			return w.vote, true
+// assignedRole reports whether a node is assigned to vote, and whether it has an assignment.
+func (ms membership) assignedRole(n NodeID) (vote, ok bool) {
+	for _, r := range ms.roles {
+		if r.node == n {
+			return r.vote, true
 		}
 	}
 	return false, false
@@ -107,15 +106,16 @@ func (ms membership) confState() *raftpb.ConfState {
 	return &raftpb.ConfState{Voters: ms.ids(true), Learners: ms.ids(false)}
 }
 
-// matches reports whether cs is the same in raft's words.
+// matches reports whether cs has the same voters and learners, and is not a joint
+// configuration.
 func (ms membership) matches(cs *raftpb.ConfState) bool {
 	return slices.Equal(ms.ids(true), slices.Sorted(slices.Values(cs.GetVoters()))) &&
 		slices.Equal(ms.ids(false), slices.Sorted(slices.Values(cs.GetLearners()))) &&
 		len(cs.GetVotersOutgoing())+len(cs.GetLearnersNext()) == 0 && !cs.GetAutoLeave()
 }
 
-// with is ms and one more learner.
-func (ms membership) with(id uint64) membership {
+// withLearner returns ms with id added as a learner, unless it is a member.
+func (ms membership) withLearner(id uint64) membership {
 	if _, at := ms.find(id); at >= 0 {
 		return ms
 	}
@@ -123,80 +123,79 @@ func (ms membership) with(id uint64) membership {
 	return ms
 }
 
-// change is one step of a membership to the next. The wish, if there is one,
-// is about the id's node.
+// change is one membership change. Its role, if any, applies to the node of id.
 type change struct {
-	what  raftChange
+	kind  changeKind
 	id    uint64
-	wish  wishKind
+	role  roleChange
 	nonce uint64 // set in a term marker; see markTerm
 }
 
 type (
-	raftChange = raftpb.ConfChangeType
-	wishKind   uint8
+	changeKind = raftpb.ConfChangeType
+	roleChange uint8
 )
 
 const (
-	noWish wishKind = iota
-	wishVote
-	wishNoVote
+	keepRole roleChange = iota
+	assignVoter
+	assignObserver
 )
 
 const (
-	addLearner  = raftpb.ConfChangeAddLearnerNode // a voter no longer votes, then
-	makeVoter   = raftpb.ConfChangeAddNode        // of a learner
-	dropMember  = raftpb.ConfChangeRemoveNode
-	changesNone = raftpb.ConfChangeUpdateNode // only a wish, or a term marker
+	addLearner   = raftpb.ConfChangeAddLearnerNode // also demotes a voter
+	addVoter     = raftpb.ConfChangeAddNode        // promotes a learner
+	removeMember = raftpb.ConfChangeRemoveNode
+	keepMembers  = raftpb.ConfChangeUpdateNode // carries only a role or a term marker
 )
 
-// errNoChange says that a change does not fit the membership. Every node comes
-// to the same judgement about an entry.
-var errNoChange = errors.New("invalid membership change")
+// errInvalidChange means that a change does not apply to the membership. The result is the
+// same on every node.
+var errInvalidChange = errors.New("invalid membership change")
 
-// apply returns the membership after c, by raft's rules and some more: of one
-// voter more or less, and never of none.
+// apply returns the membership after c. In addition to raft's rules, a node must join as a
+// learner, and at least one voter must remain.
 func (ms membership) apply(c change) (membership, error) {
 	m, at := ms.find(c.id)
 	ms.members = slices.Clone(ms.members)
 	switch {
-	case c.what == addLearner && at < 0:
+	case c.kind == addLearner && at < 0:
 		ms.members = append(ms.members, member{c.id, false})
 	case at < 0:
-		return membership{}, fmt.Errorf("%w: %#x is not a member", errNoChange, c.id)
-	case c.what == addLearner && m.voter:
+		return membership{}, fmt.Errorf("%w: %#x is not a member", errInvalidChange, c.id)
+	case c.kind == addLearner && m.voter:
 		ms.members[at].voter = false
-	case c.what == addLearner: // known to itself from the snapshot that it was sent
+	case c.kind == addLearner: // the joiner has already got itself from snapshotFor
 		ms.members = append(slices.Delete(ms.members, at, at+1), m)
-	case c.what == makeVoter:
+	case c.kind == addVoter:
 		ms.members[at].voter = true
-	case c.what == dropMember:
+	case c.kind == removeMember:
 		ms.members = slices.Delete(ms.members, at, at+1)
 	}
 	if len(ms.ids(true)) == 0 {
-		return membership{}, fmt.Errorf("%w: no voter would be left", errNoChange)
+		return membership{}, fmt.Errorf("%w: no voter would be left", errInvalidChange)
 	}
-	if c.wish != noWish {
-		ms.wishes = wish{nodeOf(c.id), c.wish == wishVote}.addTo(ms.wishes)
+	if c.role != keepRole {
+		ms.roles = role{nodeOf(c.id), c.role == assignVoter}.addTo(ms.roles)
 	}
 	return ms, nil
 }
 
-func (w wish) addTo(wishes []wish) []wish {
-	at, found := slices.BinarySearchFunc(wishes, w.node, func(w wish, n NodeID) int { return int(w.node) - int(n) })
-	wishes = slices.Clone(wishes)
+func (r role) addTo(roles []role) []role {
+	at, found := slices.BinarySearchFunc(roles, r.node, func(r role, n NodeID) int { return int(r.node) - int(n) })
+	roles = slices.Clone(roles)
 	if found {
-		wishes[at] = w
-		return wishes
+		roles[at] = r
+		return roles
 	}
-	return slices.Insert(wishes, at, w)
+	return slices.Insert(roles, at, r)
 }
 
-// encode returns the change as the data of an entry, which is raft's own form.
+// encode returns the change as entry data, which is raft's ConfChangeV2.
 func (c change) encode() []byte {
-	cc := &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{{Type: c.what.Enum(), NodeId: &c.id}}}
-	if c.wish != noWish {
-		cc.Context = []byte{byte(c.wish)}
+	cc := &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{{Type: c.kind.Enum(), NodeId: &c.id}}}
+	if c.role != keepRole {
+		cc.Context = []byte{byte(c.role)}
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(cc)
 	check(err)
@@ -206,7 +205,7 @@ func (c change) encode() []byte {
 	return b
 }
 
-// decodeChange reads the data of an entry.
+// decodeChange decodes and validates the data of a change entry.
 func decodeChange(b []byte) (change, *raftpb.ConfChangeV2, error) {
 	cc := new(raftpb.ConfChangeV2)
 	if err := proto.Unmarshal(b, cc); err != nil {
@@ -215,53 +214,52 @@ func decodeChange(b []byte) (change, *raftpb.ConfChangeV2, error) {
 	if len(cc.GetChanges()) != 1 || cc.GetTransition() != raftpb.ConfChangeTransitionAuto || len(cc.GetContext()) > 1 {
 		return change{}, nil, fmt.Errorf("%d changes at once", len(cc.GetChanges()))
 	}
-	c := change{what: cc.Changes[0].GetType(), id: cc.Changes[0].GetNodeId()}
+	c := change{kind: cc.Changes[0].GetType(), id: cc.Changes[0].GetNodeId()}
 	if len(cc.GetContext()) == 1 {
-		c.wish = wishKind(cc.GetContext()[0])
+		c.role = roleChange(cc.GetContext()[0])
 	}
-	f, extended := takeExtension(cc)
+	d, extended := takeExtension(cc)
 	if extended {
-		c.nonce = f.next()
+		c.nonce = d.next()
 	}
-	if f.bad || c.what < makeVoter || c.what > addLearner || !isRaftID(c.id) || c.wish > wishNoVote {
-		return change{}, nil, fmt.Errorf("invalid change of kind %d for %#x", c.what, c.id)
+	if d.bad || c.kind < addVoter || c.kind > addLearner || !isRaftID(c.id) || c.role > assignObserver {
+		return change{}, nil, fmt.Errorf("invalid change of kind %d for %#x", c.kind, c.id)
 	}
 	return c, cc, nil
 }
 
 func (c change) String() string {
-	s := fmt.Sprintf("%v %s", c.what, showID(c.id))
+	s := fmt.Sprintf("%v %s", c.kind, formatID(c.id))
 	if c.nonce != 0 {
 		s += fmt.Sprintf(" term-marker=%x", c.nonce)
 	}
-	switch c.wish {
-	case wishVote:
+	switch c.role {
+	case assignVoter:
 		s += " desired=voter"
-	case wishNoVote:
+	case assignObserver:
 		s += " desired=observer"
 	}
 	return s
 }
 
-func showID(id uint64) string { return fmt.Sprintf("%d/%x", nodeOf(id), incarnationOf(id)) }
+func formatID(id uint64) string { return fmt.Sprintf("%d/%x", nodeOf(id), incarnationOf(id)) }
 
-// appendTo writes ms to the end of b: the quorum, the number of members, for
-// each its id and 1 if it votes, the number of wishes, for each the node and 1
-// if it shall vote. All are uvarints. If there is a term history, it follows, and
-// the number of wishes includes hasTerms.
+// appendTo appends ms as uvarints: the quorum id; the number of members, and for each its id
+// and 1 if it is a voter; the number of roles, and for each its node and 1 if it is to vote.
+// If there is a term history, it follows, and the number of roles has the bit hasTerms.
 func (ms membership) appendTo(b []byte) []byte {
 	b = binary.AppendUvarint(b, ms.quorum)
 	b = binary.AppendUvarint(b, uint64(len(ms.members)))
 	for _, m := range ms.members {
 		b = appendBool(binary.AppendUvarint(b, m.id), m.voter)
 	}
-	count := uint64(len(ms.wishes))
+	count := uint64(len(ms.roles))
 	if len(ms.terms) > 0 {
 		count |= hasTerms
 	}
 	b = binary.AppendUvarint(b, count)
-	for _, w := range ms.wishes {
-		b = appendBool(binary.AppendUvarint(b, uint64(w.node)), w.vote)
+	for _, r := range ms.roles {
+		b = appendBool(binary.AppendUvarint(b, uint64(r.node)), r.vote)
 	}
 	if len(ms.terms) > 0 {
 		b = ms.terms.appendTo(b)
@@ -271,38 +269,38 @@ func (ms membership) appendTo(b []byte) []byte {
 
 const hasTerms = 1 << 13
 
-// maxMembers bounds what is read, and how many may join.
+// maxMembers limits both decoding and joins.
 const maxMembers = 1000
 
-// membership reads what appendTo wrote. It is bad if an invariant does not hold.
-func (f *fields) membership() membership {
-	ms := membership{quorum: f.next()}
-	n := f.next()
-	for i := uint64(0); i < n && n <= maxMembers && !f.bad; i++ {
-		m := member{f.next(), f.flag()}
+// membership decodes what appendTo wrote, and fails if an invariant does not hold.
+func (d *decoder) membership() membership {
+	ms := membership{quorum: d.next()}
+	n := d.next()
+	for i := uint64(0); i < n && n <= maxMembers && !d.bad; i++ {
+		m := member{d.next(), d.flag()}
 		if _, at := ms.find(m.id); at >= 0 || !isRaftID(m.id) {
-			f.fail()
+			d.fail()
 		}
 		ms.members = append(ms.members, m)
 	}
-	count := f.next()
+	count := d.next()
 	k := count &^ hasTerms
-	for i := uint64(0); i < k && k <= maxMembers && !f.bad; i++ {
-		w := wish{NodeID(f.node()), f.flag()}
-		if l := len(ms.wishes); l > 0 && ms.wishes[l-1].node >= w.node {
-			f.fail()
+	for i := uint64(0); i < k && k <= maxMembers && !d.bad; i++ {
+		r := role{NodeID(d.node()), d.flag()}
+		if l := len(ms.roles); l > 0 && ms.roles[l-1].node >= r.node {
+			d.fail()
 		}
-		ms.wishes = append(ms.wishes, w)
+		ms.roles = append(ms.roles, r)
 	}
 	if count&hasTerms != 0 {
-		if ms.terms = f.termHistory(); len(ms.terms) == 0 {
-			f.fail()
+		if ms.terms = d.termHistory(); len(ms.terms) == 0 {
+			d.fail()
 		}
 	}
 	if n > maxMembers || k > maxMembers || !isRaftID(ms.quorum) || len(ms.ids(true)) == 0 {
-		f.fail()
+		d.fail()
 	}
-	if f.bad {
+	if d.bad {
 		return membership{}
 	}
 	return ms
@@ -316,12 +314,12 @@ func appendBool(b []byte, v bool) []byte {
 }
 
 func (ms membership) String() string {
-	s := "quorum=" + showID(ms.quorum) + " voters="
+	s := "quorum=" + formatID(ms.quorum) + " voters="
 	for i, id := range ms.ids(true) {
 		if i > 0 {
 			s += ","
 		}
-		s += showID(id)
+		s += formatID(id)
 	}
 	for i, id := range ms.ids(false) {
 		if i == 0 {
@@ -329,10 +327,10 @@ func (ms membership) String() string {
 		} else {
 			s += ","
 		}
-		s += showID(id)
+		s += formatID(id)
 	}
-	for _, w := range ms.wishes {
-		s += fmt.Sprintf(" wish=%d:%t", w.node, w.vote)
+	for _, r := range ms.roles {
+		s += fmt.Sprintf(" wish=%d:%t", r.node, r.vote)
 	}
 	if len(ms.terms) > 0 {
 		s += fmt.Sprintf(" terms=%d", len(ms.terms))

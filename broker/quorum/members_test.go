@@ -16,17 +16,17 @@ func TestMembershipIsAsRaftHasIt(t *testing.T) {
 			return raftID(NodeID(rapid.IntRange(0, 3).Draw(t, "node")), uint32(rapid.IntRange(1, 3).Draw(t, "incarnation")))
 		})
 		self := raftID(0, 1)
-		ms := foundedBy(self, []uint64{self, raftID(1, 1), raftID(2, 1)})
+		ms := initialMembership(self, []uint64{self, raftID(1, 1), raftID(2, 1)})
 		store := raft.NewMemoryStorage()
-		check(store.ApplySnapshot(foundingSnapshot(ms).proto()))
+		check(store.ApplySnapshot(bootstrapSnapshot(ms).proto()))
 		node, err := raft.NewRawNode(&raft.Config{ID: self, Storage: store, ElectionTick: 10, HeartbeatTick: 1, MaxInflightMsgs: 1, Logger: logger{}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for range rapid.IntRange(1, 30).Draw(t, "changes") {
 			c := change{
-				rapid.SampledFrom([]raftChange{addLearner, makeVoter, dropMember, changesNone}).Draw(t, "what"), id.Draw(t, "id"),
-				rapid.SampledFrom([]wishKind{noWish, wishVote, wishNoVote}).Draw(t, "wish"),
+				rapid.SampledFrom([]changeKind{addLearner, addVoter, removeMember, keepMembers}).Draw(t, "what"), id.Draw(t, "id"),
+				rapid.SampledFrom([]roleChange{keepRole, assignVoter, assignObserver}).Draw(t, "wish"),
 				rapid.Uint64().Draw(t, "nonce"),
 			}
 			again, cc, err := decodeChange(c.encode())
@@ -44,12 +44,12 @@ func TestMembershipIsAsRaftHasIt(t *testing.T) {
 			if cs := node.ApplyConfChange(cc); !next.matches(cs) {
 				t.Fatalf("after %v it is %v, and raft has %v", c, next, cs)
 			}
-			if v, ok := next.wished(nodeOf(c.id)); c.wish != noWish && (!ok || v != (c.wish == wishVote)) {
+			if v, ok := next.assignedRole(nodeOf(c.id)); c.role != keepRole && (!ok || v != (c.role == assignVoter)) {
 				t.Fatalf("after %v the wish is %t, %t", c, v, ok)
 			}
-			f := fields{b: append(next.appendTo(nil), "rest"...)}
+			f := decoder{b: append(next.appendTo(nil), "rest"...)}
 			read := f.membership()
-			if f.bad || string(f.b) != "rest" || !sameMembers(read, next) || !slices.Equal(read.wishes, next.wishes) {
+			if f.bad || string(f.b) != "rest" || !sameMembers(read, next) || !slices.Equal(read.roles, next.roles) {
 				t.Fatalf("%v was read as %v (%t)", next, read, f.bad)
 			}
 			ms = next
@@ -60,8 +60,8 @@ func TestMembershipIsAsRaftHasIt(t *testing.T) {
 // The last voter cannot be removed.
 func TestSomebodyVotes(t *testing.T) {
 	self := raftID(0, 1)
-	ms := foundedBy(self, []uint64{self})
-	for _, c := range []change{{dropMember, self, noWish, 0}, {addLearner, self, noWish, 0}} {
+	ms := initialMembership(self, []uint64{self})
+	for _, c := range []change{{removeMember, self, keepRole, 0}, {addLearner, self, keepRole, 0}} {
 		if next, err := ms.apply(c); err == nil {
 			t.Fatalf("%v made %v", c, next)
 		}

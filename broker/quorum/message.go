@@ -11,104 +11,107 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Message is what one node says to another. It never changes, so it may be
-// handed over without a copy; between processes it travels as bytes.
+// Message is a message between two members. It is immutable, so it may be shared without a
+// copy. Marshal encodes it for the network.
 type Message struct {
 	From, To NodeID
 	quorum   uint64          // the sender's; 0 if it belongs to none
-	body     *raftpb.Message // raft's own, or nil
-	word     *word           // if there is no body
+	body     *raftpb.Message // a raft message, or nil
+	control  *control        // set if body is nil
 	// A body comes with the nonce of the sender's session, if it has one, and may come
 	// with a summary of its log. See stamp.
 	nonce uint64
 	log   *logSummary
 }
 
-// A word is a message that raft does not know.
-type word struct {
+// control is a message of pawl's own, which raft never sees. Its kind determines the fields in use.
+type control struct {
 	kind byte
-	id   uint64 // whom it is about: the sender, or who joins
-	// seen is, in a hello, the receiver's id as far as the sender knows; in a
-	// response, the id of the node that asked.
-	seen     uint64
-	voters   []NodeID   // in a hello: whom the sender was configured with; in a query: whom to relay it to
-	members  membership // in a found
-	address  string     // in a join
-	why      reason     // in a refuse
-	index    uint64     // in a committed
-	term     uint64     // of the entry at index
-	chunk    chunk      // in a snapshot chunk or its acknowledgement
-	nonce    uint64     // in a query and its response
-	response *response
+	// id is the member that the message is about. That is the sender, except in a rejection and
+	// in a relayed join, query or response.
+	id uint64
+	// seen is the receiver's id as the sender last heard it in a hello, and the id of the
+	// querying node in a response.
+	seen uint64
+	// voters is the sender's Config.Voters in a hello, and the nodes to relay to in a query.
+	voters   []NodeID
+	members  membership   // msgBootstrap
+	address  string       // msgJoin
+	reason   rejectReason // msgReject
+	index    uint64       // msgCommit
+	term     uint64       // msgCommit: of the entry at index
+	chunk    chunk        // msgChunk, msgChunkAck
+	nonce    uint64       // msgQuery, msgResponse
+	response *response    // msgResponse
 }
 
 const (
-	raftMessage = 1 // the quorum, raft's message
-	helloWord   = 2 // "I am a controller and not in a quorum", or in which
-	foundWord   = 3 // "the quorum is founded, and you are in it"
-	joinWord    = 4 // "I want to follow", passed on to the leader
-	refuseWord  = 5 // "no"
-	commitWord  = 6 // "this entry is committed", to who wants to lead
+	msgRaft      = 1 // followed by the quorum id and raft's message
+	msgHello     = 2 // a configured controller's id and quorum; see bootstrap.go
+	msgBootstrap = 3 // the initial membership
+	msgJoin      = 4 // a join request, which followers relay to the leader
+	msgReject    = 5 // the rejection of a join request
+	msgCommit    = 6 // a commit index; see commit_index.go
 
-	chunkWord    = 7 // part of a snapshot; see transfer.go
-	chunkAckWord = 8
+	msgChunk    = 7 // part of a snapshot; see transfer.go
+	msgChunkAck = 8
 
-	queryWord    = 9 // see query.go
-	responseWord = 10
+	msgQuery    = 9 // see query.go
+	msgResponse = 10
 )
 
-type reason byte
+type rejectReason byte
 
 const (
-	refusedTwin   reason = 1
-	refusedOther  reason = 2
-	refusedFull   reason = 3
-	lastReason           = refusedFull
-	maxAddress           = 1000
-	maxConfigured        = 100
+	rejectedDuplicate   rejectReason = 1
+	rejectedOtherQuorum rejectReason = 2
+	rejectedFull        rejectReason = 3
+	lastReason                       = rejectedFull
+	maxAddress                       = 1000
+	maxConfigured                    = 100
 )
 
-// String describes the message, the same in every run.
+// String describes the message deterministically.
 func (m Message) String() string {
 	head := fmt.Sprintf("%d>%d ", m.From, m.To)
 	if m.body != nil {
 		return head + strings.TrimSpace(raft.DescribeMessage(m.body, nil))
 	}
-	w := m.word
-	switch w.kind {
-	case helloWord:
-		head += fmt.Sprintf("hello id=%s voters=%v", showID(w.id), w.voters)
-		if w.seen != 0 {
-			head += " seen=" + showID(w.seen)
+	c := m.control
+	switch c.kind {
+	case msgHello:
+		head += fmt.Sprintf("hello id=%s voters=%v", formatID(c.id), c.voters)
+		if c.seen != 0 {
+			head += " seen=" + formatID(c.seen)
 		}
 		if m.quorum != 0 {
-			head += " quorum=" + showID(m.quorum)
+			head += " quorum=" + formatID(m.quorum)
 		}
 		return head
-	case foundWord:
-		return head + "found " + w.members.String()
-	case joinWord:
-		return head + fmt.Sprintf("join id=%s address=%q", showID(w.id), w.address)
-	case chunkWord:
-		return head + fmt.Sprintf("snapshot chunk %v bytes=%d", w.chunk, len(w.chunk.data))
-	case chunkAckWord:
-		return head + fmt.Sprintf("snapshot ack %v next=%d", w.chunk, w.chunk.next)
-	case queryWord:
-		return head + fmt.Sprintf("query id=%s relay=%v", showID(w.id), w.voters)
-	case responseWord:
-		r := w.response
-		return head + fmt.Sprintf("response id=%s term=%d applied=%d last=%d/%d", showID(w.id), r.term, r.log.applied.index, r.log.last.term, r.log.last.index)
+	case msgBootstrap:
+		return head + "found " + c.members.String()
+	case msgJoin:
+		return head + fmt.Sprintf("join id=%s address=%q", formatID(c.id), c.address)
+	case msgChunk:
+		return head + fmt.Sprintf("snapshot chunk %v bytes=%d", c.chunk, len(c.chunk.data))
+	case msgChunkAck:
+		return head + fmt.Sprintf("snapshot ack %v next=%d", c.chunk, c.chunk.next)
+	case msgQuery:
+		return head + fmt.Sprintf("query id=%s relay=%v", formatID(c.id), c.voters)
+	case msgResponse:
+		r := c.response
+		return head + fmt.Sprintf("response id=%s term=%d applied=%d last=%d/%d", formatID(c.id), r.term, r.log.applied.index, r.log.last.term, r.log.last.index)
 	}
-	if w.kind == commitWord {
-		return head + fmt.Sprintf("committed index=%d term=%d", w.index, w.term)
+	if c.kind == msgCommit {
+		return head + fmt.Sprintf("committed index=%d term=%d", c.index, c.term)
 	}
-	return head + fmt.Sprintf("reject id=%s reason=%d", showID(w.id), w.why)
+	return head + fmt.Sprintf("reject id=%s reason=%d", formatID(c.id), c.reason)
 }
 
-// Marshal returns the message as bytes, the same in every run.
+// Marshal encodes the message deterministically.
 func (m Message) Marshal() []byte {
 	if m.body != nil {
-		b := binary.AppendUvarint([]byte{raftMessage}, m.quorum)
+		b := binary.AppendUvarint([]byte{msgRaft}, m.quorum)
 		b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, m.body)
 		check(err)
 		if m.nonce == 0 {
@@ -120,28 +123,28 @@ func (m Message) Marshal() []byte {
 		}
 		return appendExtension(b, stamp)
 	}
-	w := m.word
-	b := binary.AppendUvarint([]byte{w.kind}, uint64(m.From))
+	c := m.control
+	b := binary.AppendUvarint([]byte{c.kind}, uint64(m.From))
 	b = binary.AppendUvarint(b, uint64(m.To))
 	b = binary.AppendUvarint(b, m.quorum)
-	b = binary.AppendUvarint(b, w.id)
-	switch w.kind {
-	case helloWord:
-		b = appendNodes(binary.AppendUvarint(b, w.seen), w.voters)
-	case queryWord:
-		b = appendNodes(binary.AppendUvarint(b, w.nonce), w.voters)
-	case responseWord:
-		b = w.response.appendTo(appendUvarints(b, w.seen, w.nonce))
-	case foundWord:
-		b = w.members.appendTo(b)
-	case joinWord:
-		b = append(binary.AppendUvarint(b, uint64(len(w.address))), w.address...)
-	case refuseWord:
-		b = append(b, byte(w.why))
-	case commitWord:
-		b = binary.AppendUvarint(binary.AppendUvarint(b, w.index), w.term)
-	case chunkWord, chunkAckWord:
-		b = w.chunk.appendTo(b)
+	b = binary.AppendUvarint(b, c.id)
+	switch c.kind {
+	case msgHello:
+		b = appendNodes(binary.AppendUvarint(b, c.seen), c.voters)
+	case msgQuery:
+		b = appendNodes(binary.AppendUvarint(b, c.nonce), c.voters)
+	case msgResponse:
+		b = c.response.appendTo(appendUvarints(b, c.seen, c.nonce))
+	case msgBootstrap:
+		b = c.members.appendTo(b)
+	case msgJoin:
+		b = append(binary.AppendUvarint(b, uint64(len(c.address))), c.address...)
+	case msgReject:
+		b = append(b, byte(c.reason))
+	case msgCommit:
+		b = binary.AppendUvarint(binary.AppendUvarint(b, c.index), c.term)
+	case msgChunk, msgChunkAck:
+		b = c.chunk.appendTo(b)
 	}
 	return b
 }
@@ -154,9 +157,9 @@ func appendNodes(b []byte, nodes []NodeID) []byte {
 	return b
 }
 
-func (f *fields) nodes(limit uint64) (nodes []NodeID) {
-	for range f.count(limit) {
-		nodes = append(nodes, f.node())
+func (d *decoder) nodes(limit uint64) (nodes []NodeID) {
+	for range d.count(limit) {
+		nodes = append(nodes, d.node())
 	}
 	return nodes
 }
@@ -171,30 +174,31 @@ func appendExtension(b, data []byte) []byte {
 
 // takeExtension removes the unknown fields from m, and returns the extension if it was
 // the first of them.
-func takeExtension(m proto.Message) (f fields, ok bool) {
+func takeExtension(m proto.Message) (d decoder, ok bool) {
 	unknown := m.ProtoReflect().GetUnknown()
 	m.ProtoReflect().SetUnknown(nil)
 	number, kind, n := protowire.ConsumeTag(unknown)
 	if n < 0 || number != extensionField || kind != protowire.BytesType {
-		return f, false
+		return d, false
 	}
-	f.b, n = protowire.ConsumeBytes(unknown[n:])
-	return f, n >= 0
+	d.b, n = protowire.ConsumeBytes(unknown[n:])
+	return d, n >= 0
 }
 
-// SortOf tells marshalled messages apart by what they are for, without reading them.
+// SortOf classifies a marshalled message without decoding it. The result is raft's message
+// type, or a negative number for each of pawl's own kinds.
 func SortOf(b []byte) int {
 	switch {
 	case len(b) == 0:
 		return 0
-	case b[0] == raftMessage:
+	case b[0] == msgRaft:
 		return int(typeOf(b))
 	}
 	return -int(b[0])
 }
 
-// A Vote is of one node for another, or for itself, in a term. They have raft's ids, so that who has
-// lost its disk is another.
+// Vote is a member's vote in a term. Voter and Candidate are raft ids, so a node that has lost
+// its disk is a different voter.
 type Vote struct {
 	Voter, Candidate uint64
 	Term             Term
@@ -203,9 +207,10 @@ type Vote struct {
 // Node returns the voter's node.
 func (v Vote) Node() NodeID { return nodeOf(v.Voter) }
 
-// VoteOf is the vote that a marshalled message tells of, if it does: who asks for votes has its own.
+// VoteOf returns the vote that a marshalled message reveals, if any. A vote request reveals
+// the candidate's vote for itself.
 func VoteOf(b []byte) (v Vote, ok bool) {
-	if len(b) == 0 || b[0] != raftMessage {
+	if len(b) == 0 || b[0] != msgRaft {
 		return v, false
 	}
 	t := typeOf(b)
@@ -223,27 +228,28 @@ func VoteOf(b []byte) (v Vote, ok bool) {
 	return v, true
 }
 
-// typeOf is the type of a marshalled message of raft's: its first field, after the quorum.
+// typeOf returns the type of a marshalled raft message, which is its first field after the
+// quorum id.
 func typeOf(b []byte) raftpb.MessageType {
-	f := fields{b: b[1:]}
-	f.next()
-	f.next() // the field's number
-	return raftpb.MessageType(f.next())
+	d := decoder{b: b[1:]}
+	d.next()
+	d.next() // the protobuf tag
+	return raftpb.MessageType(d.next())
 }
 
-// UnmarshalMessage reads a message. Bytes that are none, or say what no node
-// says, give an error.
+// UnmarshalMessage decodes a message. It returns an error for malformed bytes, and for content
+// that no correct node sends.
 func UnmarshalMessage(b []byte) (Message, error) {
 	if len(b) == 0 {
 		return Message{}, fmt.Errorf("empty quorum message")
 	}
-	f := fields{b: b[1:]}
-	if b[0] == raftMessage {
-		m := Message{quorum: f.next(), body: new(raftpb.Message)}
-		if f.bad || m.quorum != 0 && !isRaftID(m.quorum) {
+	d := decoder{b: b[1:]}
+	if b[0] == msgRaft {
+		m := Message{quorum: d.next(), body: new(raftpb.Message)}
+		if d.bad || m.quorum != 0 && !isRaftID(m.quorum) {
 			return Message{}, fmt.Errorf("quorum message of %d bytes has an invalid quorum id", len(b))
 		}
-		if err := proto.Unmarshal(f.b, m.body); err != nil {
+		if err := proto.Unmarshal(d.b, m.body); err != nil {
 			return Message{}, fmt.Errorf("quorum message: %w", err)
 		}
 		if err := validBody(m.body); err != nil {
@@ -260,40 +266,40 @@ func UnmarshalMessage(b []byte) (Message, error) {
 		m.From, m.To = nodeOf(m.body.GetFrom()), nodeOf(m.body.GetTo())
 		return m, nil
 	}
-	w := &word{kind: b[0]}
-	m := Message{From: f.node(), To: f.node(), quorum: f.next(), word: w}
-	w.id = f.next()
-	switch w.kind {
-	case helloWord:
-		w.seen, w.voters = f.next(), f.nodes(maxConfigured)
-		if w.seen != 0 && (!isRaftID(w.seen) || nodeOf(w.seen) != m.To) {
-			f.fail()
+	c := &control{kind: b[0]}
+	m := Message{From: d.node(), To: d.node(), quorum: d.next(), control: c}
+	c.id = d.next()
+	switch c.kind {
+	case msgHello:
+		c.seen, c.voters = d.next(), d.nodes(maxConfigured)
+		if c.seen != 0 && (!isRaftID(c.seen) || nodeOf(c.seen) != m.To) {
+			d.fail()
 		}
-	case foundWord:
-		w.members = f.membership()
-	case joinWord:
-		w.address = string(f.bytes(maxAddress))
-	case refuseWord:
-		w.why = reason(f.next())
-		if w.why == 0 || w.why > lastReason {
-			f.fail()
+	case msgBootstrap:
+		c.members = d.membership()
+	case msgJoin:
+		c.address = string(d.bytes(maxAddress))
+	case msgReject:
+		c.reason = rejectReason(d.next())
+		if c.reason == 0 || c.reason > lastReason {
+			d.fail()
 		}
-	case commitWord:
-		w.index, w.term = f.next(), f.next()
-	case chunkWord, chunkAckWord:
-		w.chunk = f.chunk(w.kind == chunkAckWord)
-	case queryWord:
-		w.nonce, w.voters = f.next(), f.nodes(maxMembers)
-	case responseWord:
-		w.seen, w.nonce, w.response = f.next(), f.next(), f.response(w.id)
-		if !isRaftID(w.seen) || nodeOf(w.seen) == nodeOf(w.id) {
-			f.fail()
+	case msgCommit:
+		c.index, c.term = d.next(), d.next()
+	case msgChunk, msgChunkAck:
+		c.chunk = d.chunk(c.kind == msgChunkAck)
+	case msgQuery:
+		c.nonce, c.voters = d.next(), d.nodes(maxMembers)
+	case msgResponse:
+		c.seen, c.nonce, c.response = d.next(), d.next(), d.response(c.id)
+		if !isRaftID(c.seen) || nodeOf(c.seen) == nodeOf(c.id) {
+			d.fail()
 		}
 	default:
-		f.fail()
+		d.fail()
 	}
-	sender := w.kind != joinWord && w.kind != refuseWord && w.kind != queryWord && w.kind != responseWord
-	if f.bad || len(f.b) > 0 || !isRaftID(w.id) || m.quorum != 0 && !isRaftID(m.quorum) || m.From == m.To || sender && nodeOf(w.id) != m.From {
+	sender := c.kind != msgJoin && c.kind != msgReject && c.kind != msgQuery && c.kind != msgResponse
+	if d.bad || len(d.b) > 0 || !isRaftID(c.id) || m.quorum != 0 && !isRaftID(m.quorum) || m.From == m.To || sender && nodeOf(c.id) != m.From {
 		return Message{}, fmt.Errorf("quorum message of kind %d and %d bytes is malformed", b[0], len(b))
 	}
 	return m, nil

@@ -11,7 +11,7 @@ func TestMarshalledMessagesAreToldApart(t *testing.T) {
 	for _, m := range examples(t) {
 		b := m.Marshal()
 		if m.body == nil {
-			if got := SortOf(b); got != -int(m.word.kind) {
+			if got := SortOf(b); got != -int(m.control.kind) {
 				t.Errorf("%v is of sort %d", m, got)
 			}
 			continue

@@ -1,44 +1,43 @@
 package quorum
 
-// Out is what a call decided. The caller acts on it, in the order of the
-// fields, and resets it.
+// Out collects the effects of a call. The caller acts on the fields in order, and resets it.
 type Out struct {
-	// Save must be made durable; then Saved is called, or SaveFailed.
+	// Save must be made durable. The caller then calls Saved or SaveFailed.
 	Save *Save
-	// Restore takes the place of everything applied before.
+	// Restore replaces all state applied so far.
 	Restore *Snapshot
-	// Committed continues what was applied before, without gaps.
+	// Committed are the next entries to apply, without gaps.
 	Committed []Entry
 	// Lost proposals were not committed and never will be.
 	Lost []Ticket
-	// Unknown proposals may be in a snapshot that was restored.
+	// Unknown proposals may or may not be part of a restored snapshot.
 	Unknown []Ticket
-	// Reads may be answered as soon as what is applied reaches their index.
+	// Reads can be served once the caller has applied up to their index.
 	Reads []Read
-	// LostReads cannot be answered: this node no longer leads.
+	// LostReads have failed because this node is no longer the leader.
 	LostReads []Ticket
-	// Messages go to other nodes. They may be lost, doubled and overtake.
+	// Messages go to other nodes. They may be lost, duplicated or reordered.
 	Messages []Message
-	// Leader is set when it changed.
+	// Leader is set if the leader or the term has changed.
 	Leader *Leader
-	// Members is set when they changed.
+	// Members is set if the membership has changed.
 	Members []Member
-	// Joining tells the leader, and whoever passes it on, where nodes that ask to
-	// join can be reached, also those that are members already.
+	// Joining has the addresses of nodes that ask to join, even if they are members already.
+	// It is set on the leader and on a node that relays the request.
 	Joining []Joining
 	// Warnings are for the operator. None is repeated before the leader changes.
 	Warnings []Warning
 }
 
-// Save is what must be durable before anything goes on. It is not changed any
-// more.
+// Save is a write to the quorum's journal. The quorum makes no progress until it is durable.
+// It is immutable.
 type Save struct {
 	Records [][]byte
-	Replace bool // Records take the place of everything saved before, or nothing is changed
+	Replace bool // Records atomically replace all saved records
 }
 
-// Entry is a committed entry. Data is empty in those that are the quorum's own;
-// they only move the index.
+// Entry is a committed entry. The quorum's internal entries have no Data and only advance the
+// index.
 type Entry struct {
 	Index  Index
 	Term   Term
@@ -46,31 +45,30 @@ type Entry struct {
 	Ticket Ticket // 0 unless this process proposed it
 }
 
-// Snapshot is what the entries up to and including Index come to, as the caller
-// gave it to Compact.
+// Snapshot is the state after the entries up to and including Index, as given to Compact.
 type Snapshot struct {
 	Index Index
 	Data  []byte
 }
 
-// Leader is who leads, as far as this node knows.
+// Leader is the leader that this node knows, and this node's term.
 type Leader struct {
 	Node NodeID // or NoNode
 	Term Term
 }
 
-// Read says that whatever was committed when the read was asked for is at most
-// at Index.
+// Read is a confirmed ReadIndex. Every entry that was committed before the call is at or below
+// Index.
 type Read struct {
 	Ticket Ticket // the caller's
 	Index  Index
 }
 
-// Member is a node of the quorum. A node that has lost its disk may be there
-// twice for a while, the new incarnation after the old one.
+// Member is a member of the quorum. A node that has lost its disk may be listed twice for a
+// while, the new incarnation after the old one.
 type Member struct {
 	Node        NodeID
-	Incarnation uint32 // drawn with the data directory; never 0
+	Incarnation uint32 // identifies the data directory; never 0
 	Voter       bool
 }
 
@@ -80,7 +78,7 @@ type Joining struct {
 	Address string // its Config.Address
 }
 
-// Warning says what is wrong with a node, in constant words.
+// Warning reports a problem with a node. Text is constant.
 type Warning struct {
 	Node   NodeID
 	Text   string
@@ -88,12 +86,12 @@ type Warning struct {
 }
 
 const (
-	warnTwin       = "duplicate node id: rejecting a join request while the existing member is active"
-	warnTwinSelf   = "duplicate node id: cannot join the quorum while another member has this id"
-	warnTwinOther  = "duplicate node id: rejecting a join request that uses this node's id"
-	warnQuorum     = "ignoring a node of another quorum: its data directory is from another cluster or a failed bootstrap"
-	warnConfigured = "peer has a different controller.quorum.voters"
-	warnFull       = "cannot add the node: the quorum has reached its member limit"
+	warnDuplicate      = "duplicate node id: rejecting a join request while the existing member is active"
+	warnDuplicateSelf  = "duplicate node id: cannot join the quorum while another member has this id"
+	warnDuplicateOther = "duplicate node id: rejecting a join request that uses this node's id"
+	warnQuorum         = "ignoring a node of another quorum: its data directory is from another cluster or a failed bootstrap"
+	warnConfigured     = "peer has a different controller.quorum.voters"
+	warnFull           = "cannot add the node: the quorum has reached its member limit"
 
 	warnLostEntries    = "a quorum member has lost metadata that it had acknowledged: its files were restored or damaged; sending it again"
 	warnLostOwnEntries = "this node has lost metadata that it had acknowledged: its files were restored or damaged; copying it from the controller"
@@ -101,7 +99,7 @@ const (
 	warnMinorityFork   = "ignoring a controller with another metadata history: its data directory is from before the other voters were added; stop it and start it with an empty directory"
 )
 
-// warn tells the operator, once in a reign.
+// warn adds a warning, unless it was already given under the current leader.
 func (q *Quorum) warn(n NodeID, text string, out *Out) { q.warnWith(n, text, "", out) }
 
 func (q *Quorum) warnWith(n NodeID, text, detail string, out *Out) {

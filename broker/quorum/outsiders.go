@@ -12,17 +12,17 @@ import (
 // supersedes this node's.
 //
 // Such nodes may have no reason to send each other anything, so Outsiders sends notices. A
-// notice is a commit word with term 0, which every release reads and ignores. Its index is 1
+// notice is a msgCommit with term 0, which every release reads and ignores. Its index is 1
 // if the sender's quorum has lost its majority.
 type Outsiders struct {
 	quorum     *Quorum
-	seen       []sighting // at most one per node
+	seen       []outsider // at most one per node
 	successor  *Successor
 	announceAt clock.Instant
 }
 
-// sighting is the latest message of an outsider.
-type sighting struct {
+// outsider describes the latest message of a node outside the quorum.
+type outsider struct {
 	id     uint64
 	quorum ID
 	at     clock.Instant
@@ -42,29 +42,29 @@ func (m Message) senderID() uint64 {
 	switch {
 	case m.body != nil:
 		return m.body.GetFrom()
-	case nodeOf(m.word.id) == m.From:
-		return m.word.id
+	case nodeOf(m.control.id) == m.From:
+		return m.control.id
 	}
 	return 0
 }
 
 func (m Message) isNotice() bool {
-	return m.word != nil && m.word.kind == commitWord && m.word.term == 0
+	return m.control != nil && m.control.kind == msgCommit && m.control.term == 0
 }
 
 // Observe takes a message before the quorum does, and returns the response, if there is one.
 func (o *Outsiders) Observe(m Message, now clock.Instant) []Message {
 	q, sender, theirs := o.quorum, m.senderID(), ID(m.quorum)
-	if !q.named || sender == 0 || m.To != q.cfg.ID || m.From == q.cfg.ID {
+	if !q.hasIdentity || sender == 0 || m.To != q.cfg.ID || m.From == q.cfg.ID {
 		return nil
 	}
 	o.record(m, now)
-	asksToJoin := m.word != nil && m.word.kind == joinWord
+	asksToJoin := m.control != nil && m.control.kind == msgJoin
 	switch {
-	case theirs == q.ID() && theirs.Generation() > 0 && q.last() == foundingIndex:
+	case theirs == q.ID() && theirs.Generation() > 0 && q.lastIndex() == bootstrapIndex:
 		o.addContact(m.From) // the restart has lost the address of the member in JoinRecords
 	case theirs == q.ID() || theirs == 0:
-	case theirs.Supersedes(q.ID()) && q.founded():
+	case theirs.Supersedes(q.ID()) && q.bootstrapped():
 		o.successor = &Successor{Node: m.From, quorum: theirs, contact: sender, self: q.id}
 	case theirs.Supersedes(q.ID()): // its members need not be configured controllers
 		o.addContact(m.From)
@@ -82,12 +82,12 @@ func (o *Outsiders) addContact(n NodeID) {
 }
 
 func (o *Outsiders) record(m Message, now clock.Instant) {
-	s := sighting{id: m.senderID(), quorum: ID(m.quorum), at: now, lostAt: never}
-	if at := slices.IndexFunc(o.seen, func(old sighting) bool { return nodeOf(old.id) == m.From }); at >= 0 {
+	s := outsider{id: m.senderID(), quorum: ID(m.quorum), at: now, lostAt: never}
+	if at := slices.IndexFunc(o.seen, func(old outsider) bool { return nodeOf(old.id) == m.From }); at >= 0 {
 		s.lostAt = o.seen[at].lostAt
 		o.seen = slices.Delete(o.seen, at, at+1)
 	}
-	if m.isNotice() && m.word.index == 1 {
+	if m.isNotice() && m.control.index == 1 {
 		s.lostAt = now
 	}
 	member := m.body != nil && s.quorum == o.quorum.ID()
@@ -97,11 +97,11 @@ func (o *Outsiders) record(m Message, now clock.Instant) {
 }
 
 func (o *Outsiders) notice(to NodeID, lost bool) Message {
-	w := &word{kind: commitWord, id: o.quorum.id}
+	c := &control{kind: msgCommit, id: o.quorum.id}
 	if lost {
-		w.index = 1
+		c.index = 1
 	}
-	return Message{From: o.quorum.cfg.ID, To: to, quorum: o.quorum.members.quorum, word: w}
+	return Message{From: o.quorum.cfg.ID, To: to, quorum: o.quorum.members.quorum, control: c}
 }
 
 // NextWake is when Announce is due. Only the leader of a rebuilt quorum needs it: a node
@@ -118,7 +118,7 @@ func (o *Outsiders) NextWake() clock.Instant {
 // majority tells the voters that have returned empty.
 func (o *Outsiders) Announce(now clock.Instant, registered func() []NodeID) (notices []Message) {
 	q := o.quorum
-	if now < o.announceAt || !q.named {
+	if now < o.announceAt || !q.hasIdentity {
 		return nil
 	}
 	o.announceAt = now.Add(announceInterval)
@@ -152,16 +152,16 @@ func (o *Outsiders) Successor() *Successor { return o.successor }
 // JoinRecords returns records with which this node has no log and asks to join the successor.
 // They name that quorum, so that the node cannot bootstrap another meanwhile.
 func (s *Successor) JoinRecords() [][]byte {
-	ms := foundedBy(uint64(s.quorum), []uint64{s.contact})
-	return [][]byte{encodeIdentity(s.self), foundingSnapshot(ms).encode()}
+	ms := initialMembership(uint64(s.quorum), []uint64{s.contact})
+	return [][]byte{encodeIdentity(s.self), bootstrapSnapshot(ms).encode()}
 }
 
-// Loss says that voters have returned with empty data directories, and there is no leader to
-// give them their votes back.
+// Loss reports that voters have returned with empty data directories, and that there is no
+// leader to promote them again.
 type Loss struct {
 	// Survivor still has the quorum's log. It is this node, or one that has sent a notice.
 	Survivor NodeID
-	// Majority says that the other voters are too few to elect a leader.
+	// Majority means that the other voters are too few to elect a leader.
 	Majority bool
 	// Empty lists those voters, and Voters all. Only the survivor knows them.
 	Empty, Voters []NodeID
@@ -170,22 +170,22 @@ type Loss struct {
 // Loss returns the loss that this node has found or was told of, or nil.
 func (o *Outsiders) Loss(now clock.Instant) *Loss {
 	q := o.quorum
-	var told *Loss // by the lowest node id, so that the report does not alternate
+	var reported *Loss // by the lowest node id, so that the report does not alternate
 	for _, s := range o.seen {
-		if o.recent(s.lostAt, now) && !q.ID().Supersedes(s.quorum) && (s.quorum != q.ID() || q.last() == foundingIndex) &&
-			(told == nil || nodeOf(s.id) < told.Survivor) {
-			told = &Loss{Survivor: nodeOf(s.id), Majority: true}
+		if o.recent(s.lostAt, now) && !q.ID().Supersedes(s.quorum) && (s.quorum != q.ID() || q.lastIndex() == bootstrapIndex) &&
+			(reported == nil || nodeOf(s.id) < reported.Survivor) {
+			reported = &Loss{Survivor: nodeOf(s.id), Majority: true}
 		}
 	}
-	if told != nil {
-		return told
+	if reported != nil {
+		return reported
 	}
 	return o.ownLoss(now)
 }
 
 func (o *Outsiders) ownLoss(now clock.Instant) *Loss {
 	q := o.quorum
-	if q.last() <= foundingIndex || q.election.quiet < q.cfg.ElectionTicks {
+	if q.lastIndex() <= bootstrapIndex || q.election.sinceLeader < q.cfg.ElectionTicks {
 		return nil
 	}
 	voters := q.members.ids(true)
@@ -194,7 +194,7 @@ func (o *Outsiders) ownLoss(now clock.Instant) *Loss {
 		node := nodeOf(id)
 		loss.Voters = append(loss.Voters, node)
 		newest, _ := q.members.newest(node)
-		returned := slices.ContainsFunc(o.seen, func(s sighting) bool { return nodeOf(s.id) == node && s.id != id && o.recent(s.at, now) })
+		returned := slices.ContainsFunc(o.seen, func(s outsider) bool { return nodeOf(s.id) == node && s.id != id && o.recent(s.at, now) })
 		if id != q.id && (returned || newest.id == q.id && node == q.cfg.ID) {
 			loss.Empty = append(loss.Empty, node)
 		}

@@ -36,7 +36,7 @@ func (q *Quorum) openSession() {
 		return
 	}
 	q.session.nonce = 2 + 2*q.rand.Uint64N(1<<61)
-	if len(q.verified) > 0 || q.node.BasicStatus().RaftState == raft.StateLeader {
+	if len(q.verified) > 0 || q.raft.BasicStatus().RaftState == raft.StateLeader {
 		q.endRecovery() // it has taken part since its start, at the earlier level
 	}
 }
@@ -57,19 +57,19 @@ type response struct {
 
 // query asks a node, and through it the voters in relayTo if it is the leader.
 func (q *Quorum) query(to NodeID, relayTo []NodeID, out *Out) {
-	w := &word{kind: queryWord, id: q.id, nonce: q.session.nonce, voters: relayTo}
+	c := &control{kind: msgQuery, id: q.id, nonce: q.session.nonce, voters: relayTo}
 	if q.recovery.late {
-		w.nonce++
+		c.nonce++
 	}
-	q.say(to, w, out)
+	q.sendControl(to, c, out)
 }
 
-func (q *Quorum) takeQuery(m Message, out *Out) {
-	w, st := m.word, q.node.BasicStatus()
-	if nodeOf(w.id) == q.cfg.ID {
+func (q *Quorum) handleQuery(m Message, out *Out) {
+	query, st := m.control, q.raft.BasicStatus()
+	if nodeOf(query.id) == q.cfg.ID {
 		return
 	}
-	if m.quorum == q.members.quorum || m.quorum == 0 || !q.founded() {
+	if m.quorum == q.members.quorum || m.quorum == 0 || !q.bootstrapped() {
 		q.openSession()
 	}
 	r := &response{id: q.id, log: &logSummary{}}
@@ -79,27 +79,27 @@ func (q *Quorum) takeQuery(m Message, out *Out) {
 			leading: st.RaftState == raft.StateLeader, voters: q.members.ids(true), log: q.summary(),
 		}
 	}
-	q.say(m.From, &word{kind: responseWord, id: q.id, seen: w.id, nonce: w.nonce, response: r}, out)
+	q.sendControl(m.From, &control{kind: msgResponse, id: q.id, seen: query.id, nonce: query.nonce, response: r}, out)
 	for _, id := range r.voters {
-		if to := nodeOf(id); r.leading && to != q.cfg.ID && slices.Contains(w.voters, to) {
-			q.say(to, &word{kind: queryWord, id: w.id, nonce: w.nonce}, out)
+		if to := nodeOf(id); r.leading && to != q.cfg.ID && slices.Contains(query.voters, to) {
+			q.sendControl(to, &control{kind: msgQuery, id: query.id, nonce: query.nonce}, out)
 		}
 	}
 }
 
-func (q *Quorum) takeResponse(m Message, out *Out) {
-	w := m.word
-	if to := nodeOf(w.seen); to != q.cfg.ID {
-		if m.From == nodeOf(w.id) {
-			q.say(to, w, out)
+func (q *Quorum) handleResponse(m Message, out *Out) {
+	c := m.control
+	if to := nodeOf(c.seen); to != q.cfg.ID {
+		if m.From == nodeOf(c.id) {
+			q.sendControl(to, c, out)
 		}
 		return
 	}
-	if w.seen != q.id || !q.session.enabled() || w.nonce&^1 != q.session.nonce || q.fork != nil {
+	if c.seen != q.id || !q.session.enabled() || c.nonce&^1 != q.session.nonce || q.fork != nil {
 		return
 	}
-	r := *w.response
-	r.late = w.nonce&1 == 1
+	r := *c.response
+	r.late = c.nonce&1 == 1
 	r.forked = q.isOurs(&r) && q.contradicts(r.log)
 	if r.leading && q.isOurs(&r) {
 		q.checkLeader(&r, out)
@@ -110,7 +110,7 @@ func (q *Quorum) takeResponse(m Message, out *Out) {
 
 // isOurs reports whether r is about this node's quorum, or one that it may join.
 func (q *Quorum) isOurs(r *response) bool {
-	return r.quorum != 0 && (r.quorum == q.members.quorum || !q.founded())
+	return r.quorum != 0 && (r.quorum == q.members.quorum || !q.bootstrapped())
 }
 
 func (r *response) appendTo(b []byte) []byte {
@@ -119,14 +119,14 @@ func (r *response) appendTo(b []byte) []byte {
 	return r.log.appendTo(b)
 }
 
-func (f *fields) response(id uint64) *response {
-	r := &response{id: id, quorum: f.next(), nonce: f.next(), term: f.next(), leading: f.flag()}
-	for range f.count(maxMembers) {
-		r.voters = append(r.voters, f.next())
+func (d *decoder) response(id uint64) *response {
+	r := &response{id: id, quorum: d.next(), nonce: d.next(), term: d.next(), leading: d.flag()}
+	for range d.count(maxMembers) {
+		r.voters = append(r.voters, d.next())
 	}
-	r.log = f.logSummary()
+	r.log = d.logSummary()
 	if r.term > maxTerm || slices.ContainsFunc(r.voters, func(id uint64) bool { return !isRaftID(id) }) {
-		f.fail()
+		d.fail()
 	}
 	return r
 }

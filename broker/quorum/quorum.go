@@ -1,32 +1,30 @@
-// Package quorum replicates the metadata log with etcd's raft. It is a pure state
-// machine: time, disk results and messages come in as calls, and the records to
-// save, messages to send and entries to apply go out in an Out.
+// Package quorum replicates the metadata log with etcd's raft. It is a pure state machine:
+// time, disk results and messages come in as calls, and the records to save, messages to send
+// and entries to apply go out in an Out.
 //
 // It adds six guarantees to raft's:
 //
-//   - Nothing is sent or applied before the state it depends on is durable. At
-//     most one Save is outstanding; later changes go into the next.
-//   - A node is reported as leader only after it has applied the first entry of
-//     its term, and with it all earlier commits.
-//   - A voter that has lost its disk gets a new identity (ids.go), and the voters
-//     bootstrap exactly one quorum (found.go).
-//   - A member whose files went back to an earlier state catches up (rewind.go),
-//     and neither votes twice nor helps to lose a committed entry (recovery.go).
-//   - If a majority went back, a node with the newer history does not follow
-//     it (fork.go).
-//   - It is deterministic. Raft draws election timeouts from crypto/rand, so this
-//     package runs the timer and tells raft when to campaign.
+//   - Nothing is sent or applied before the state it depends on is durable. At most one Save
+//     is outstanding; later changes go into the next.
+//   - A node is reported as leader only after it has applied the first entry of its term, and
+//     with it all earlier commits.
+//   - A voter that has lost its disk gets a new identity (ids.go), and the voters bootstrap
+//     exactly one quorum (bootstrap.go).
+//   - A member whose files went back to an earlier state catches up (rewind.go), and neither
+//     votes twice nor helps to lose a committed entry (recovery.go).
+//   - If a majority went back, a node with the newer history does not follow it (fork.go).
+//   - It is deterministic. Raft draws election timeouts from crypto/rand, so this package runs
+//     the timer and tells raft when to campaign.
 //
-// Every node is a member. The configured controllers vote; the others are raft
-// learners (Kafka's observers). The leader adds nodes that ask to join, promotes
-// configured controllers once they have caught up, and makes one membership
-// change at a time (change.go).
+// Every node is a member. The configured controllers vote; the others are raft learners
+// (Kafka's observers). The leader adds nodes that ask to join, promotes configured controllers
+// once they have caught up, and makes one membership change at a time (change.go).
 //
-// A sole voter bootstraps and wins on its first Woken, with one Save, and never
-// steps down. While it is the only member it needs no timer.
+// A sole voter bootstraps and wins on its first Woken, with one Save, and never steps down.
+// While it is the only member it needs no timer.
 //
-// Source: Ongaro's thesis, sections 9.6 (pre-vote), 4 (membership) and 6.4
-// (reads); KIP-853 for voter changes.
+// Source: Ongaro's thesis, sections 9.6 (pre-vote), 4 (membership) and 6.4 (reads); KIP-853
+// for voter changes.
 package quorum
 
 import (
@@ -44,21 +42,21 @@ import (
 )
 
 var (
-	// ErrNotLeader says this node may not propose, read, or change voters.
+	// ErrNotLeader rejects a proposal, read or voter change on a node that is not the leader.
 	ErrNotLeader = errors.New("not the leader of the quorum")
-	// ErrTooLarge says a proposal is larger than the quorum takes.
+	// ErrTooLarge rejects a proposal above Config.MaxProposalBytes.
 	ErrTooLarge = errors.New("proposal too large for the quorum")
-	// ErrDamaged says saved records are not what a quorum saved.
+	// ErrDamaged means that the saved records are corrupt.
 	ErrDamaged = errors.New("corrupt metadata log")
-	// ErrOtherNode says the records were saved by a node with another id.
+	// ErrOtherNode means that the records were saved under another node id.
 	ErrOtherNode = errors.New("the data belongs to another node")
 )
 
-// Config of a Quorum.
+// Config configures a Quorum.
 type Config struct {
 	ID NodeID
-	// Voters are the configured controllers: they found the quorum, and vote
-	// once they have caught up if they join later. ID need not be among them.
+	// Voters are the configured controllers. They bootstrap the quorum; one that joins later
+	// is promoted once it has caught up. ID need not be among them.
 	Voters []NodeID
 	// JoinOnly is set in place of Voters. The node never bootstraps a quorum, and
 	// asks the nodes given to AddContact to join theirs.
@@ -66,17 +64,16 @@ type Config struct {
 	// NoBootstrap keeps a node that belongs to no quorum from helping to bootstrap one, because
 	// it has data of an existing cluster.
 	NoBootstrap bool
-	// Address is where other nodes reach this one. It is not looked at; the
-	// leader's Out has it when this node joins.
+	// Address is where other nodes reach this one. It is opaque to this package, which passes
+	// it to the leader's Out.Joining when this node joins.
 	Address string
-	// Tick is the unit of time of elections. Kafka has no such thing; its
-	// controller.quorum.election.timeout.ms is ElectionTicks of these.
+	// Tick is the heartbeat interval and the unit of the election timers. Kafka's
+	// controller.quorum.election.timeout.ms corresponds to ElectionTicks times Tick.
 	Tick time.Duration
-	// ElectionTicks is how long a follower waits for its leader at least, and
-	// how long a leader leads without hearing from a majority at most. A
-	// follower waits up to twice as long.
+	// ElectionTicks is the election timeout. A follower campaigns after one to two timeouts
+	// without a leader, and a leader steps down if it has not heard from a majority for one.
 	ElectionTicks int
-	// RetryAfter is how long a Save that found no space waits.
+	// RetryAfter is the delay before retrying a Save that failed for lack of space.
 	RetryAfter time.Duration
 	// RecoveryWait is how long a restarted voter waits for absent voters before it
 	// trusts its own files. Zero does not wait, and a negative value has no limit.
@@ -90,12 +87,12 @@ type Config struct {
 	// SnapshotChunkBytes is how much of a snapshot one message carries after
 	// EnableSnapshotChunks; zero is no limit.
 	SnapshotChunkBytes int
-	// Log takes raft's own lines, for a developer. It may be nil.
+	// Log receives raft's own log lines, for debugging. It may be nil.
 	Log func(line string) `json:"-"`
 }
 
-// DefaultConfig is for one voter that is node id. Elections take one to two
-// seconds, as Kafka's do.
+// DefaultConfig returns the configuration of a sole voter. Elections take one to two seconds,
+// as Kafka's do.
 func DefaultConfig(id NodeID) Config {
 	return Config{
 		ID: id, Voters: []NodeID{id}, Tick: 100 * time.Millisecond, ElectionTicks: 10,
@@ -134,144 +131,145 @@ func (c Config) Validate() error {
 
 func (c Config) electionTimeout() time.Duration { return time.Duration(c.ElectionTicks) * c.Tick }
 
-// Quorum is one node's part of the metadata log.
+// Quorum is one node's member of the Raft group that replicates the metadata log.
 //
-// Invariants: raft is not asked for work, nor told what other nodes say, while a
-// save is outstanding; store holds exactly what is durable, except for a vote of
-// a lone voter for itself, which goes with the next save, together with its
-// identity and the quorum's foundation if they are new.
+// Invariants: while a Save is outstanding, raft gets no messages and is not asked for a Ready.
+// The in-memory log holds exactly what is durable, with one exception: a sole voter's vote for
+// itself goes with the next Save, as do its identity and the bootstrap snapshot if they are
+// new.
 type Quorum struct {
 	cfg        Config
 	configured []NodeID // cfg.Voters, ascending
 	contacts   []NodeID // see AddContact
 	rand       *rand.Rand
 	id         uint64
-	node       *raft.RawNode
+	raft       *raft.RawNode
 	store      *raft.MemoryStorage
 	members    membership
-	history    []historical // memberships since the durable snapshot; the last is members
+	history    []membershipAt // memberships since the durable snapshot; the last is members
 
-	hard      hardState // the last that raft gave
-	written   hardState // the last that is in a Save
-	named     bool      // the identity is durable: this node may speak
-	unsaved   [][]byte  // to go before anything else
-	unsavedAt bool      // unsaved takes the place of all that was saved
-	saving    *saving   // nil unless a Save is outstanding
-	retryAt   clock.Instant
-	found     *membership // to be saved next: the quorum's foundation
-	left      bool        // to be saved next: that this node is in no quorum any more
-	compact   *Snapshot   // to be saved next
-	compacted Index       // of the latest durable snapshot
-	inbox     inbox       // what came while a Save was outstanding
-	transfers transfers
+	hard            hardState    // the latest from raft
+	savedHard       hardState    // the latest in a Save
+	hasIdentity     bool         // the identity is durable, so this node may send messages
+	initial         [][]byte     // a new node's first records, which start the next Save
+	initialReplaces bool         // initial replaces all saved records
+	saving          *pendingSave // nil unless a Save is outstanding
+	retryAt         clock.Instant
+	queuedBootstrap *membership // the initial membership, to be saved next
+	queuedReset     bool        // the next Save abandons a failed bootstrap
+	queuedSnapshot  *Snapshot   // to be saved next
+	compacted       Index       // of the latest durable snapshot
+	inbox           inbox
+	transfers       transfers
 
 	session  session
 	recovery recovery
 	verified []leaderSession // the latest leaders that this node may follow
 	fork     *Fork
 
-	applied     Index
-	appliedTerm Term
-	told        Leader
-	toldMembers membership
-	superseded  bool       // toldMembers has two incarnations of a node
-	pending     []proposal // by term, then in order of proposal
-	lastTicket  Ticket
-	changing    bool // a change of the membership was proposed, and is not handed out
-	joins       []uint64
-	twins       []heard // when who was not let in, because its node is there, first asked
-	reads       reads
-	beaten      map[uint64]bool // the learners that were sent a heartbeat since the last tick
+	applied         Index
+	appliedTerm     Term
+	leader          Leader
+	reportedMembers membership
+	superseded      bool       // reportedMembers has two incarnations of a node
+	pending         []proposal // by term, then in order of proposal
+	lastTicket      Ticket
+	changing        bool // a membership change is proposed and not applied yet
+	joinRequests    []uint64
+	duplicates      []activity // when each joiner with an active member's node id first asked
+	reads           reads
+	heartbeatSent   map[uint64]bool // the learners that were sent a heartbeat since the last tick
 
-	now      clock.Instant // of the last call that had it
-	started  bool
-	nextTick clock.Instant
-	election election
-	greeting greeting
-	warned   []Warning     // in this reign
-	heard    []heard       // by id
-	since    clock.Instant // whoever was not heard before may still have been there
+	now            clock.Instant // from the latest call that passed a time
+	started        bool
+	nextTick       clock.Instant
+	election       election
+	bootstrap      bootstrap
+	warned         []Warning     // since the leader last changed
+	activity       []activity    // by id
+	listeningSince clock.Instant // silence before this time does not count
 }
 
-// historical is the membership from an index on.
-type historical struct {
+// membershipAt is a membership and the index from which it is in effect.
+type membershipAt struct {
 	from    Index
 	members membership
 }
 
+// proposal is an entry that this process has proposed and whose outcome is open.
 type proposal struct {
-	term   Term
-	ticket Ticket // 0 if nobody waits for it
-	change bool
+	term     Term
+	ticket   Ticket // 0 for a change that the quorum proposed by itself
+	isChange bool
 }
 
-// saving is an outstanding Save and what follows once it is durable: unless one
-// of the fields is set, only that the node may speak.
-type saving struct {
-	save    *Save
-	ready   *raft.Ready
-	compact *Snapshot
-	found   *membership
-	left    bool
+// pendingSave is an outstanding Save and the action that follows once it is durable. At most
+// one field besides save is set. If none is, the Save holds only the node's identity.
+type pendingSave struct {
+	save      *Save
+	ready     *raft.Ready // to finish
+	snapshot  *Snapshot   // to compact the log to
+	bootstrap *membership // to start raft with
+	reset     bool        // the node restarts without a quorum
 }
 
-// New returns a quorum that goes on from what was saved, oldest first. With
-// nothing at all the node is new; if it is the only configured voter it founds a
-// quorum, else it looks for one. What is known to be committed is in out. The
-// first wake is due at once.
+// New restores a Quorum from its saved records, oldest first, and puts the entries that are
+// known to be committed in out. A node that belongs to no quorum bootstraps one if it is the
+// only configured voter, and otherwise looks for the other nodes. The first Woken is due at
+// once.
 func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	q := &Quorum{cfg: cfg, rand: rng, retryAt: clock.Never, told: Leader{Node: NoNode}}
+	q := &Quorum{cfg: cfg, rand: rng, retryAt: clock.Never, leader: Leader{Node: NoNode}}
 	q.configured = slices.Sorted(slices.Values(cfg.Voters))
 	p, err := replay(saved)
 	if err != nil {
 		return nil, err
 	}
-	if q.named = p.id != 0; !q.named {
+	if q.hasIdentity = p.id != 0; !q.hasIdentity {
 		p.id = raftID(cfg.ID, drawIncarnation(rng))
-		q.unsaved = [][]byte{encodeIdentity(p.id)}
+		q.initial = [][]byte{encodeIdentity(p.id)}
 	}
 	if nodeOf(p.id) != cfg.ID {
 		return nil, fmt.Errorf("%w: node %d, this is node %d", ErrOtherNode, nodeOf(p.id), cfg.ID)
 	}
 	q.id = p.id
-	if q.named && cfg.RecoveryWait != 0 {
+	if q.hasIdentity && cfg.RecoveryWait != 0 {
 		q.recovery = recovery{phase: querying, blockedAt: clock.Never}
 	}
-	q.written = p.hard
-	if !p.founded() && slices.Equal(q.configured, []NodeID{cfg.ID}) {
-		p.snapshot = foundingSnapshot(foundedBy(q.id, []uint64{q.id}))
-		p.hard.term, p.hard.commit = max(p.hard.term, foundingTerm), foundingIndex
-		q.unsavedAt = len(saved) > 1
-		q.unsaved = [][]byte{encodeIdentity(q.id), p.snapshot.encode()}
+	q.savedHard = p.hard
+	if !p.bootstrapped() && slices.Equal(q.configured, []NodeID{cfg.ID}) {
+		p.snapshot = bootstrapSnapshot(initialMembership(q.id, []uint64{q.id}))
+		p.hard.term, p.hard.commit = max(p.hard.term, bootstrapTerm), bootstrapIndex
+		q.initialReplaces = len(saved) > 1
+		q.initial = [][]byte{encodeIdentity(q.id), p.snapshot.encode()}
 		if len(saved) == 1 {
-			q.unsaved = q.unsaved[1:]
+			q.initial = q.initial[1:]
 		}
-		q.written = hardState{term: foundingTerm, commit: foundingIndex} // as the snapshot says
+		q.savedHard = hardState{term: bootstrapTerm, commit: bootstrapIndex} // implied by the snapshot
 	}
-	if err := q.begin(p, out); err != nil {
+	if err := q.load(p, out); err != nil {
 		return nil, err
 	}
-	q.election.patience = q.drawPatience()
-	q.election.at = clock.Never
+	q.election.timeout = q.randomTimeout()
+	q.election.earlyAt = clock.Never
 	q.run(out)
 	return q, nil
 }
 
-// begin starts raft from what is durable, or will be with the next save.
-func (q *Quorum) begin(p past, out *Out) error {
+// load starts raft from state that is durable, or will be with the next Save.
+func (q *Quorum) load(p savedState, out *Out) error {
 	q.hard = p.hard
 	q.store = raft.NewMemoryStorage()
 	q.members = p.snapshot.members
 	q.applied, q.appliedTerm, q.compacted = 0, 0, 0
-	q.history = []historical{{Index(p.snapshot.index), q.members}}
-	if p.founded() {
+	q.history = []membershipAt{{Index(p.snapshot.index), q.members}}
+	if p.bootstrapped() {
 		check(q.store.ApplySnapshot(p.snapshot.proto()))
 		q.applied, q.appliedTerm = Index(p.snapshot.index), Term(p.snapshot.term)
 		q.compacted = q.applied
-		if q.applied > foundingIndex {
+		if q.applied > bootstrapIndex {
 			out.Restore = &Snapshot{q.applied, p.snapshot.data}
 		}
 	}
@@ -279,8 +277,8 @@ func (q *Quorum) begin(p past, out *Out) error {
 	return q.startRaft(nil)
 }
 
-// startRaft begins to ask raft. Unless there is a membership it has that of the
-// snapshot, and hands out the entries after it.
+// startRaft replaces the raft node. With a nil membership, raft starts at the snapshot and
+// returns the committed entries after it. Otherwise it resumes at the applied index.
 func (q *Quorum) startRaft(ms *membership) error {
 	check(q.store.SetHardState(q.hard.proto()))
 	cfg := &raft.Config{
@@ -290,29 +288,29 @@ func (q *Quorum) startRaft(ms *membership) error {
 		Logger: logger{q.cfg.Log},
 	}
 	if ms != nil {
-		cfg.Storage, cfg.Applied = resumed{q.store, ms.confState()}, uint64(q.applied)
+		cfg.Storage, cfg.Applied = resumedStorage{q.store, ms.confState()}, uint64(q.applied)
 	}
 	node, err := raft.NewRawNode(cfg)
 	if err != nil {
 		return fmt.Errorf("quorum: %w", err)
 	}
-	q.node = node
+	q.raft = node
 	return nil
 }
 
-// NextWake is when Woken wants to be called, or clock.Never.
+// NextWake returns when Woken is due, or clock.Never.
 func (q *Quorum) NextWake() clock.Instant {
 	switch {
 	case !q.started:
 		return 0
-	case q.alone():
+	case q.soleMember():
 		return q.retryAt
 	}
-	return min(q.nextTick, q.retryAt, q.election.at)
+	return min(q.nextTick, q.retryAt, q.election.earlyAt)
 }
 
-// Woken says what time it is. To be called early, late or more than once does
-// no harm: a tick that is missed does not count.
+// Woken runs the timers that are due. Early, late and repeated calls are harmless: a missed
+// tick is skipped.
 func (q *Quorum) Woken(now clock.Instant, out *Out) {
 	q.now = now
 	if q.saving != nil && now >= q.retryAt {
@@ -321,9 +319,9 @@ func (q *Quorum) Woken(now clock.Instant, out *Out) {
 	}
 	if !q.started {
 		q.start(out)
-	} else if !q.alone() {
-		if now >= q.election.at {
-			q.campaignInHaste()
+	} else if !q.soleMember() {
+		if now >= q.election.earlyAt {
+			q.campaignEarly()
 		}
 		if now >= q.nextTick {
 			q.tickTransfers()
@@ -337,23 +335,23 @@ func (q *Quorum) Woken(now clock.Instant, out *Out) {
 	q.run(out)
 }
 
-// start begins a node's part.
+// start runs at the first Woken.
 func (q *Quorum) start(out *Out) {
-	q.started, q.since = true, q.now
+	q.started, q.listeningSince = true, q.now
 	q.nextTick = q.now.Add(q.cfg.Tick)
 	q.startRecovery(out)
 	switch {
-	case q.lone():
-		check(q.node.Campaign())
-	case len(q.unsaved) > 0:
+	case q.soleVoter():
+		check(q.raft.Campaign())
+	case len(q.initial) > 0:
 		q.saveIdentity(out)
 	default:
-		q.greet(out)
+		q.discover(out)
 	}
 }
 
-// Propose asks for data, which must not be empty, to become an entry. Unless it
-// returns an error the ticket comes back once.
+// Propose proposes data, which must not be empty, as an entry. Unless it returns an error, the
+// ticket appears exactly once in Out.Committed, Out.Lost or Out.Unknown.
 func (q *Quorum) Propose(data []byte, out *Out) (Ticket, error) {
 	assert.That(len(data) > 0, "quorum: empty proposal")
 	if !q.Leading() {
@@ -362,8 +360,8 @@ func (q *Quorum) Propose(data []byte, out *Out) (Ticket, error) {
 	if len(data) > q.cfg.MaxProposalBytes {
 		return 0, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(data), q.cfg.MaxProposalBytes)
 	}
-	term := Term(q.node.BasicStatus().GetTerm())
-	if err := q.node.Propose(data); err != nil {
+	term := Term(q.raft.BasicStatus().GetTerm())
+	if err := q.raft.Propose(data); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrNotLeader, err)
 	}
 	q.lastTicket++
@@ -373,90 +371,90 @@ func (q *Quorum) Propose(data []byte, out *Out) (Ticket, error) {
 	return ticket, nil
 }
 
-// Saved says that the outstanding Save is durable.
+// Saved reports that the outstanding Save is durable.
 func (q *Quorum) Saved(out *Out) {
 	assert.That(q.saving != nil, "quorum: no save is outstanding")
 	s := q.saving
-	q.saving, q.retryAt, q.named = nil, clock.Never, true
+	q.saving, q.retryAt, q.hasIdentity = nil, clock.Never, true
 	switch {
-	case s.compact != nil:
-		q.compactedTo(s.compact)
-	case s.found != nil:
-		q.foundedWith(*s.found, out)
-	case s.left:
-		check(q.begin(past{id: q.id}, out))
-		q.greet(out)
+	case s.snapshot != nil:
+		q.compact(s.snapshot)
+	case s.bootstrap != nil:
+		q.finishBootstrap(*s.bootstrap, out)
+	case s.reset:
+		check(q.load(savedState{id: q.id}, out))
+		q.discover(out)
 	case s.ready != nil:
-		q.keep(s.ready)
-		q.finish(s.ready, out)
+		q.storeReady(s.ready)
+		q.finishReady(s.ready, out)
 	default:
-		q.greet(out)
+		q.discover(out)
 	}
 	q.run(out)
 }
 
-// SaveFailed says that nothing of the outstanding Save was written, for lack of
-// space. The same Save will be asked for again.
+// SaveFailed reports that the outstanding Save wrote nothing, for lack of space. The same Save
+// is issued again after Config.RetryAfter.
 func (q *Quorum) SaveFailed(now clock.Instant) {
 	assert.That(q.saving != nil, "quorum: no save is outstanding")
 	q.retryAt = now.Add(q.cfg.RetryAfter)
 }
 
-// Compact gives up the entries up to and including index, which was handed out,
-// for data that they come to. It takes effect when it is durable; a later call
-// may take its place.
+// Compact replaces the entries up to and including index, which must be applied, with a
+// snapshot that holds data. It takes effect once the snapshot is durable. A later call
+// replaces a snapshot whose Save has not started.
 func (q *Quorum) Compact(index Index, data []byte, out *Out) {
 	assert.That(index <= q.applied, "quorum: snapshot beyond the applied index")
 	if index <= q.compacted {
 		return
 	}
-	q.compact = &Snapshot{index, data}
+	q.queuedSnapshot = &Snapshot{index, data}
 	q.run(out)
 }
 
-// Leading reports whether this node leads, and was told so.
-func (q *Quorum) Leading() bool { return q.told.Node == q.cfg.ID }
+// Leading reports whether Out.Leader has named this node as the leader.
+func (q *Quorum) Leading() bool { return q.leader.Node == q.cfg.ID }
 
-// Deciding reports whether this node leads and may propose: not while it hands over,
-// which may fail.
+// Deciding reports whether this node is the leader and accepts proposals. It does not during a
+// leadership transfer, but may again if the transfer fails.
 func (q *Quorum) Deciding() bool {
-	return q.Leading() && q.node.BasicStatus().LeadTransferee == raft.None
+	return q.Leading() && q.raft.BasicStatus().LeadTransferee == raft.None
 }
 
-// Leader is who leads, as the last Out said.
-func (q *Quorum) Leader() Leader { return q.told }
+// Leader returns the latest value of Out.Leader.
+func (q *Quorum) Leader() Leader { return q.leader }
 
-// Applied is the index of the last entry handed out.
+// Applied returns the index of the last entry that was passed to the caller.
 func (q *Quorum) Applied() Index { return q.applied }
 
-// Compacted is the index of the latest durable snapshot, or 0.
+// Compacted returns the index of the latest durable snapshot, or 0.
 func (q *Quorum) Compacted() Index { return q.compacted }
 
 // Saving reports whether a Save is outstanding.
 func (q *Quorum) Saving() bool { return q.saving != nil }
 
-// Refused reports whether the disk had no space for the outstanding Save.
+// Refused reports whether the outstanding Save failed for lack of space and awaits its retry.
 func (q *Quorum) Refused() bool { return q.retryAt != clock.Never }
 
-// Incarnation is what this node's data directory was drawn; never 0.
+// Incarnation returns the random number that identifies this node's data directory. It is
+// never 0.
 func (q *Quorum) Incarnation() uint32 { return incarnationOf(q.id) }
 
 // Lone reports whether this node is the only voter.
-func (q *Quorum) Lone() bool { return q.lone() }
+func (q *Quorum) Lone() bool { return q.soleVoter() }
 
-// founded reports whether this node belongs to a quorum.
-func (q *Quorum) founded() bool { return q.members.quorum != 0 }
+// bootstrapped reports whether this node belongs to a quorum.
+func (q *Quorum) bootstrapped() bool { return q.members.quorum != 0 }
 
-// lone reports whether this node is the only voter.
-func (q *Quorum) lone() bool { return q.members.only(q.id) }
+func (q *Quorum) soleVoter() bool { return q.members.soleVoter(q.id) }
 
-// alone reports whether this node is the only member.
-func (q *Quorum) alone() bool { return len(q.members.members) == 1 && q.lone() }
+// soleMember reports whether this node is the only member.
+func (q *Quorum) soleMember() bool { return len(q.members.members) == 1 && q.soleVoter() }
 
-// votes reports whether this node is a voter, as far as it knows.
-func (q *Quorum) votes() bool { return q.members.voter(q.id) }
+// isVoter reports whether this node is a voter in the applied membership.
+func (q *Quorum) isVoter() bool { return q.members.voter(q.id) }
 
-// check is for errors that only a mistake in this package can cause.
+// check panics on an error that only a bug in this package can cause.
 func check(err error) {
 	if err != nil {
 		panic(&assert.Failure{What: "quorum: " + err.Error()})

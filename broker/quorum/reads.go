@@ -6,74 +6,73 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// reads are the reads that this leader has not confirmed yet, by asking a
-// majority whether it still leads.
+// reads tracks the leader's ReadIndex requests until a majority has confirmed its leadership.
 type reads struct {
-	waiting []waitingRead // in the order in which they were asked for
-	context uint64        // of the last; raft must never see one twice
-	asked   uint64        // of raft, in this reign
+	pending   []pendingRead // oldest first
+	context   uint64        // of the latest request; raft must never see one twice
+	requested uint64        // requests passed to raft since the leader last changed
 }
 
-type waitingRead struct {
+type pendingRead struct {
 	context uint64
 	ticket  Ticket
 }
 
-// ReadIndex asks how far what is committed reaches by now. Unless it returns an
-// error the ticket, which is the caller's, comes back once, in Reads or in
-// LostReads: what any node acknowledged before this call is at most at the
-// read's index, whoever leads. The only voter knows it at once.
+// ReadIndex starts a linearizable read. Unless it returns an error, the caller's ticket
+// appears exactly once in Out.Reads or Out.LostReads. Everything that any leader acknowledged
+// before this call is at or below the read's index. A sole voter completes the read at once.
 func (q *Quorum) ReadIndex(ticket Ticket, out *Out) error {
 	if !q.Leading() {
 		return ErrNotLeader
 	}
-	if q.lone() {
-		out.Reads = append(out.Reads, Read{ticket, Index(q.node.BasicStatus().GetCommit())})
+	if q.soleVoter() {
+		out.Reads = append(out.Reads, Read{ticket, Index(q.raft.BasicStatus().GetCommit())})
 		return nil
 	}
-	q.askRead(ticket)
+	q.requestRead(ticket)
 	q.run(out)
 	return nil
 }
 
-func (q *Quorum) askRead(ticket Ticket) {
+func (q *Quorum) requestRead(ticket Ticket) {
 	r := &q.reads
 	r.context++
-	r.asked++
-	r.waiting = append(r.waiting, waitingRead{r.context, ticket})
-	q.node.ReadIndex(binary.LittleEndian.AppendUint64(nil, r.context))
+	r.requested++
+	r.pending = append(r.pending, pendingRead{r.context, ticket})
+	q.raft.ReadIndex(binary.LittleEndian.AppendUint64(nil, r.context))
 }
 
-// answer hands out the reads that raft has confirmed.
-func (q *Quorum) answer(states []raft.ReadState, out *Out) {
+// completeReads completes the reads that raft has confirmed.
+func (q *Quorum) completeReads(states []raft.ReadState, out *Out) {
 	r := &q.reads
 	for _, s := range states {
 		context := binary.LittleEndian.Uint64(s.RequestCtx)
-		for len(r.waiting) > 0 && r.waiting[0].context <= context {
-			out.Reads = append(out.Reads, Read{r.waiting[0].ticket, Index(s.Index)})
-			r.waiting = r.waiting[1:]
+		for len(r.pending) > 0 && r.pending[0].context <= context {
+			out.Reads = append(out.Reads, Read{r.pending[0].ticket, Index(s.Index)})
+			r.pending = r.pending[1:]
 		}
 	}
 }
 
-// answerAlone answers the reads that wait for voters which are none any more.
-func (q *Quorum) answerAlone(out *Out) {
+// completeReadsAsSoleVoter completes the reads that wait for voters which have since been
+// removed.
+func (q *Quorum) completeReadsAsSoleVoter(out *Out) {
 	r := &q.reads
-	if len(r.waiting) == 0 || !q.lone() || !q.Leading() {
+	if len(r.pending) == 0 || !q.soleVoter() || !q.Leading() {
 		return
 	}
-	commit := Index(q.node.BasicStatus().GetCommit())
-	for _, w := range r.waiting {
+	commit := Index(q.raft.BasicStatus().GetCommit())
+	for _, w := range r.pending {
 		out.Reads = append(out.Reads, Read{w.ticket, commit})
 	}
-	r.waiting = r.waiting[:0]
+	r.pending = r.pending[:0]
 }
 
-// loseReads is for when this node no longer leads.
-func (q *Quorum) loseReads(out *Out) {
+// failReads fails all pending reads after a change of leader.
+func (q *Quorum) failReads(out *Out) {
 	r := &q.reads
-	for _, w := range r.waiting {
+	for _, w := range r.pending {
 		out.LostReads = append(out.LostReads, w.ticket)
 	}
-	r.waiting, r.asked = nil, 0
+	r.pending, r.requested = nil, 0
 }

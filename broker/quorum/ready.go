@@ -7,60 +7,62 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// run tells raft what came and asks it for work until there is none, or a save
-// is outstanding.
+// run processes queued messages, queued saves and raft's Readys until there is no work left or
+// a Save is outstanding.
 func (q *Quorum) run(out *Out) {
 	for q.saving == nil {
-		q.open(out)
+		q.drainInbox(out)
 		switch {
-		case q.left:
-			q.leave(out)
-		case q.compact != nil && q.compact.Index <= q.compacted:
-			q.compact = nil // a peer's snapshot came first
-		case q.found != nil && q.founded():
-			q.found = nil // a leader's snapshot came first
-		case q.found != nil:
-			q.saveFoundation(out)
-		case q.compact != nil && !q.voteUnsaved() && len(q.unsaved) == 0:
+		case q.queuedReset:
+			q.saveReset(out)
+		case q.queuedSnapshot != nil && q.queuedSnapshot.Index <= q.compacted:
+			q.queuedSnapshot = nil // a peer's snapshot came first
+		case q.queuedBootstrap != nil && q.bootstrapped():
+			q.queuedBootstrap = nil // a leader's snapshot came first
+		case q.queuedBootstrap != nil:
+			q.saveBootstrap(out)
+		case q.queuedSnapshot != nil && !q.voteUnsaved() && len(q.initial) == 0:
 			q.saveCompaction(out)
-		case q.node.HasReady():
-			q.handle(q.node.Ready(), out)
+		case q.raft.HasReady():
+			q.handleReady(q.raft.Ready(), out)
 		default:
-			q.tell(out)
-			if !q.advanceRecovery(out) && !q.maintain(out) {
+			q.reportChanges(out)
+			if !q.advanceRecovery(out) && !q.reconcile(out) {
 				return
 			}
 		}
 	}
-	q.tell(out)
+	q.reportChanges(out)
 }
 
-// handle acts on what raft wants, once it is durable if it must be.
-func (q *Quorum) handle(ready raft.Ready, out *Out) {
+// handleReady saves a Ready if anything in it must be durable first, and otherwise finishes
+// it.
+func (q *Quorum) handleReady(ready raft.Ready, out *Out) {
 	if !raft.IsEmptyHardState(ready.HardState) {
 		q.hard = hardStateOf(ready.HardState)
 	}
 	switch {
 	case len(ready.Entries) > 0 || !raft.IsEmptySnap(ready.Snapshot):
-		q.save(ready, out)
-	case q.voteUnsaved() && !(q.lone() && q.hard.vote == q.id && len(ready.Messages) == 0):
-		q.save(ready, out)
+		q.saveReady(ready, out)
+	case q.voteUnsaved() && !(q.soleVoter() && q.hard.vote == q.id && len(ready.Messages) == 0):
+		q.saveReady(ready, out)
 	default:
-		// Nothing here rests on the disk, or nobody can tell: a lone voter's
-		// vote for itself matters to nobody before the entry that follows.
-		q.finish(&ready, out)
+		// Either nothing needs saving, or only a sole voter's vote for itself, which no other
+		// node can observe before the entry that follows it is saved.
+		q.finishReady(&ready, out)
 	}
 }
 
 // voteUnsaved reports whether the term or the vote is not in any Save.
 func (q *Quorum) voteUnsaved() bool {
-	return q.hard.term != q.written.term || q.hard.vote != q.written.vote
+	return q.hard.term != q.savedHard.term || q.hard.vote != q.savedHard.vote
 }
 
-func (q *Quorum) save(ready raft.Ready, out *Out) {
-	s := &Save{Records: q.unsaved, Replace: q.unsavedAt}
-	q.unsaved, q.unsavedAt = nil, false
-	last := q.last()
+// saveReady saves a Ready's snapshot, hard state and entries, in that order.
+func (q *Quorum) saveReady(ready raft.Ready, out *Out) {
+	s := &Save{Records: q.initial, Replace: q.initialReplaces}
+	q.initial, q.initialReplaces = nil, false
+	last := q.lastIndex()
 	if !raft.IsEmptySnap(ready.Snapshot) {
 		snapshot, err := snapshotRecordOf(ready.Snapshot)
 		check(err)
@@ -68,63 +70,65 @@ func (q *Quorum) save(ready raft.Ready, out *Out) {
 		s.Records = snapshot.records(q.id)
 		last = snapshot.index
 	}
-	// A crash may leave any number of the records, from the first. So what this
-	// hard state calls committed must be as saved before, and not in the part of
-	// the log that the entries after it replace; the rest is told next time.
+	// A crash may leave any prefix of the records. So the commit index may cover only entries
+	// that are already durable and that this Save does not overwrite. A later Save records the
+	// rest.
 	hard := q.hard
 	hard.commit = min(hard.commit, last)
 	if len(ready.Entries) > 0 {
 		hard.commit = min(hard.commit, ready.Entries[0].GetIndex()-1)
 	}
-	if hard != q.written || s.Replace {
+	if hard != q.savedHard || s.Replace {
 		s.Records = append(s.Records, hard.encode())
-		q.written = hard
+		q.savedHard = hard
 	}
 	for _, e := range ready.Entries {
 		s.Records = append(s.Records, encodeEntry(e))
 	}
-	q.ask(&saving{save: s, ready: &ready}, out)
+	q.startSave(&pendingSave{save: s, ready: &ready}, out)
 }
 
-// ask asks for a save. Everything else waits for it.
-func (q *Quorum) ask(s *saving, out *Out) {
+// startSave issues a Save. All other work waits until it is durable.
+func (q *Quorum) startSave(s *pendingSave, out *Out) {
 	q.saving = s
 	out.Save = s.save
 }
 
-// saveIdentity makes a new node somebody before it speaks.
+// saveIdentity makes a new node's raft id durable, which must precede its first message.
 func (q *Quorum) saveIdentity(out *Out) {
-	q.ask(&saving{save: &Save{Records: q.unsaved}}, out)
-	q.unsaved = nil
+	q.startSave(&pendingSave{save: &Save{Records: q.initial}}, out)
+	q.initial = nil
 }
 
+// saveCompaction replaces the saved records with the queued snapshot and the entries after it.
 func (q *Quorum) saveCompaction(out *Out) {
-	c := q.compact
-	q.compact = nil
+	c := q.queuedSnapshot
+	q.queuedSnapshot = nil
 	term, err := q.store.Term(uint64(c.Index))
 	check(err)
-	q.written = q.hard
-	q.written.commit = uint64(c.Index) // what is committed comes after it
+	q.savedHard = q.hard
+	q.savedHard.commit = uint64(c.Index) // the hard state precedes the later entries, so it cannot cover them
 	snapshot := snapshotRecord{uint64(c.Index), term, q.membersAt(c.Index), c.Data}
-	s := &Save{Replace: true, Records: append(snapshot.records(q.id), q.written.encode())}
-	if last := q.last(); last > uint64(c.Index) {
+	s := &Save{Replace: true, Records: append(snapshot.records(q.id), q.savedHard.encode())}
+	if last := q.lastIndex(); last > uint64(c.Index) {
 		entries, err := q.store.Entries(uint64(c.Index)+1, last+1, ^uint64(0))
 		check(err)
 		for _, e := range entries {
 			s.Records = append(s.Records, encodeEntry(e))
 		}
 	}
-	q.ask(&saving{save: s, compact: c}, out)
+	q.startSave(&pendingSave{save: s, snapshot: c}, out)
 }
 
-// What is kept of the log before a snapshot, in memory, for those who are a
-// little behind: to send them entries is cheaper than all of the snapshot.
+// These limits bound the entries before a snapshot that stay in memory. A follower that lags
+// slightly gets those entries, which is cheaper than the whole snapshot.
 const (
 	keptEntries = 1000
 	keptBytes   = 4 << 20
 )
 
-func (q *Quorum) compactedTo(c *Snapshot) {
+// compact trims the in-memory log after a snapshot has become durable.
+func (q *Quorum) compact(c *Snapshot) {
 	ms := q.membersAt(c.Index)
 	_, err := q.store.CreateSnapshot(uint64(c.Index), ms.confState(), append(ms.appendTo(nil), c.Data...))
 	check(err)
@@ -146,8 +150,8 @@ func (q *Quorum) compactedTo(c *Snapshot) {
 	}
 }
 
-// membersAt is the membership at an index that was handed out and is not before
-// the durable snapshot.
+// membersAt returns the membership at an index between the durable snapshot and the applied
+// index.
 func (q *Quorum) membersAt(index Index) membership {
 	ms := q.history[0].members
 	for _, h := range q.history[1:] {
@@ -158,15 +162,15 @@ func (q *Quorum) membersAt(index Index) membership {
 	return ms
 }
 
-// last is the index of the last durable entry.
-func (q *Quorum) last() uint64 {
+// lastIndex returns the index of the last durable entry.
+func (q *Quorum) lastIndex() uint64 {
 	last, err := q.store.LastIndex()
 	check(err)
 	return last
 }
 
-// keep notes what of ready is durable.
-func (q *Quorum) keep(ready *raft.Ready) {
+// storeReady adds a saved Ready's snapshot and entries to the in-memory log.
+func (q *Quorum) storeReady(ready *raft.Ready) {
 	if !raft.IsEmptySnap(ready.Snapshot) {
 		check(q.store.ApplySnapshot(ready.Snapshot))
 		q.compacted = Index(ready.Snapshot.GetMetadata().GetIndex())
@@ -174,28 +178,31 @@ func (q *Quorum) keep(ready *raft.Ready) {
 	check(q.store.Append(ready.Entries))
 }
 
-// finish hands out what ready allows once it is durable.
-func (q *Quorum) finish(ready *raft.Ready, out *Out) {
+// finishReady applies a Ready's committed entries and sends its messages. Its state must be
+// durable.
+func (q *Quorum) finishReady(ready *raft.Ready, out *Out) {
 	if s := ready.Snapshot; !raft.IsEmptySnap(s) {
-		q.restore(s, out)
+		q.applySnapshot(s, out)
 	}
 	for _, e := range ready.CommittedEntries {
-		q.commit(e, out)
+		q.applyEntry(e, out)
 	}
-	q.answer(ready.ReadStates, out)
+	q.completeReads(ready.ReadStates, out)
 	for _, m := range ready.Messages {
 		q.send(m, out)
 	}
-	q.node.Advance(*ready)
+	q.raft.Advance(*ready)
 }
 
-func (q *Quorum) restore(s *raftpb.Snapshot, out *Out) {
+// applySnapshot passes a leader's snapshot to the caller. The outcome of proposals up to the
+// snapshot's term is unknown.
+func (q *Quorum) applySnapshot(s *raftpb.Snapshot, out *Out) {
 	r, err := snapshotRecordOf(s)
 	check(err)
 	q.applied, q.appliedTerm = Index(r.index), Term(r.term)
 	q.members = r.members
-	q.history = []historical{{q.applied, q.members}}
-	if q.applied > foundingIndex {
+	q.history = []membershipAt{{q.applied, q.members}}
+	if q.applied > bootstrapIndex {
 		assert.That(len(out.Committed) == 0, "quorum: a snapshot after entries in one step")
 		out.Restore = &Snapshot{q.applied, r.data}
 	}
@@ -209,9 +216,9 @@ func (q *Quorum) restore(s *raftpb.Snapshot, out *Out) {
 	q.pending = q.pending[n:]
 }
 
-// commit hands out one entry. The proposals of one term are committed in order,
-// and none of a term after an entry of a later one.
-func (q *Quorum) commit(e *raftpb.Entry, out *Out) {
+// applyEntry passes a committed entry to the caller, and matches it with its proposal. The
+// proposals of a term commit in order, and none commits after an entry of a later term.
+func (q *Quorum) applyEntry(e *raftpb.Entry, out *Out) {
 	assert.That(Index(e.GetIndex()) == q.applied+1, "quorum: gap in committed entries")
 	first := q.appliedTerm != Term(e.GetTerm())
 	q.applied, q.appliedTerm = Index(e.GetIndex()), Term(e.GetTerm())
@@ -222,40 +229,41 @@ func (q *Quorum) commit(e *raftpb.Entry, out *Out) {
 		}
 		q.pending = q.pending[1:]
 	}
-	ours := len(q.pending) > 0 && q.pending[0].term == q.appliedTerm
-	q.noteTerm(e)
+	proposedHere := len(q.pending) > 0 && q.pending[0].term == q.appliedTerm
+	q.recordTerm(e)
 	isChange := e.GetType() == raftpb.EntryConfChangeV2
 	if isChange {
-		q.change(e)
+		q.applyChange(e)
 	} else {
 		assert.That(e.GetType() == raftpb.EntryNormal, "quorum: unexpected entry type")
 		entry.Data = e.GetData()
 	}
-	// The entry that a leader begins its term with is nobody's.
-	if ours && (isChange || len(entry.Data) > 0 || !first) {
-		assert.That(q.pending[0].change == isChange, "quorum: raft rejected a membership change")
+	// The empty entry that starts a leader's term has no proposal.
+	if proposedHere && (isChange || len(entry.Data) > 0 || !first) {
+		assert.That(q.pending[0].isChange == isChange, "quorum: raft rejected a membership change")
 		entry.Ticket = q.pending[0].ticket
 		q.pending = q.pending[1:]
 	}
 	out.Committed = append(out.Committed, entry)
 }
 
+// send adds one of raft's messages to out.
 func (q *Quorum) send(m *raftpb.Message, out *Out) {
 	to := nodeOf(m.GetTo())
 	if to == q.cfg.ID {
-		return // to what this node was before it lost its disk
+		return // addressed to an earlier incarnation of this node
 	}
 	switch m.GetType() {
 	case raftpb.MsgVoteResp:
 		if !m.GetReject() {
-			q.voted()
+			q.voteGranted()
 		}
 	case raftpb.MsgHeartbeat:
 		if !q.needsHeartbeat(m.GetTo()) {
 			return
 		}
 	case raftpb.MsgSnap:
-		m.Snapshot = forMember(m.GetSnapshot(), m.GetTo())
+		m.Snapshot = snapshotFor(m.GetSnapshot(), m.GetTo())
 		q.sendSnapshot(q.stamp(Message{From: q.cfg.ID, To: to, quorum: q.members.quorum, body: m}), out)
 		return
 	}
@@ -269,50 +277,50 @@ func (q *Quorum) needsHeartbeat(id uint64) bool {
 	if q.members.voter(id) {
 		return true
 	}
-	if q.beaten == nil {
-		q.beaten = map[uint64]bool{}
+	if q.heartbeatSent == nil {
+		q.heartbeatSent = map[uint64]bool{}
 	}
-	due := !q.beaten[id]
-	q.beaten[id] = true
+	due := !q.heartbeatSent[id]
+	q.heartbeatSent[id] = true
 	return due
 }
 
-// forMember is a snapshot as a node is sent it that joined after its index. Raft
-// takes no snapshot that does not name the node that restores it.
-func forMember(s *raftpb.Snapshot, id uint64) *raftpb.Snapshot {
+// snapshotFor adds the receiver to a snapshot's membership if it joined after the snapshot's
+// index. Raft ignores a snapshot that does not list the node restoring it.
+func snapshotFor(s *raftpb.Snapshot, id uint64) *raftpb.Snapshot {
 	r, err := snapshotRecordOf(s)
 	check(err)
 	if _, at := r.members.find(id); at >= 0 {
 		return s
 	}
-	r.members = r.members.with(id)
+	r.members = r.members.withLearner(id)
 	return r.proto()
 }
 
-// tell reports what changed: the leader, and the members. That this node was
-// elected is not told before it was handed an entry of its term.
-func (q *Quorum) tell(out *Out) {
-	st := q.node.BasicStatus()
-	is := Leader{Node: NoNode, Term: Term(st.GetTerm())}
-	if st.Lead != raft.None && (st.RaftState != raft.StateLeader || q.appliedTerm == is.Term) {
-		is.Node = nodeOf(st.Lead)
+// reportChanges sets Out.Leader and Out.Members if they have changed. This node is reported as
+// the leader only once it has applied an entry of its term.
+func (q *Quorum) reportChanges(out *Out) {
+	st := q.raft.BasicStatus()
+	leader := Leader{Node: NoNode, Term: Term(st.GetTerm())}
+	if st.Lead != raft.None && (st.RaftState != raft.StateLeader || q.appliedTerm == leader.Term) {
+		leader.Node = nodeOf(st.Lead)
 	}
-	if is != q.told {
-		q.loseReads(out)
-		q.told = is
+	if leader != q.leader {
+		q.failReads(out)
+		q.leader = leader
 		q.warned = q.warned[:0]
-		q.changing, q.joins, q.twins = false, nil, nil
-		switch is.Node {
+		q.changing, q.joinRequests, q.duplicates = false, nil, nil
+		switch leader.Node {
 		case q.cfg.ID:
-			q.since = q.now
-			q.noteProgress()
-		case NoNode: // the leader spoke for the others
-			q.since = q.now
+			q.listeningSince = q.now
+			q.recordProgress()
+		case NoNode: // a follower hears only from the leader, so the others' silence meant nothing
+			q.listeningSince = q.now
 		}
-		out.Leader = &is
+		out.Leader = &leader
 	}
-	if !sameMembers(q.members, q.toldMembers) {
-		q.toldMembers, q.superseded = q.members, q.members.hasSuperseded()
+	if !sameMembers(q.members, q.reportedMembers) {
+		q.reportedMembers, q.superseded = q.members, q.members.hasSuperseded()
 		out.Members = q.Members()
 	}
 }

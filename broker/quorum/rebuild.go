@@ -36,7 +36,7 @@ func (id ID) Supersedes(other ID) bool {
 	return id.Generation() > 0 && (other.Generation() == 0 || id > other)
 }
 
-// ErrNoLog says that a node has never received the metadata log.
+// ErrNoLog means that a node has never received the metadata log.
 var ErrNoLog = errors.New("the node has no metadata log")
 
 // SavedLog is the log of a stopped node. It includes the entries that the node does not know
@@ -63,7 +63,7 @@ func ReadSaved(records [][]byte) (*SavedLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !p.founded() {
+	if !p.bootstrapped() {
 		return nil, ErrNoLog
 	}
 	last, lastTerm := p.last()
@@ -93,7 +93,7 @@ func ReadSaved(records [][]byte) (*SavedLog, error) {
 }
 
 // SoleVoter reports whether the node is a majority by itself.
-func (s *SavedLog) SoleVoter() bool { return s.members.only(s.id) }
+func (s *SavedLog) SoleVoter() bool { return s.members.soleVoter(s.id) }
 
 // Votes reports whether this data directory is a voter's.
 func (s *SavedLog) Votes() bool { return s.members.voter(s.id) }
@@ -105,11 +105,11 @@ const rebuildGap = 1 << 20
 // snapshot with data. The generation must be greater than that of s.Quorum, and below 2^31.
 // The former voters vote again when they join. A former observer then hands over to them.
 func (s *SavedLog) Rebuild(generation uint32, data []byte) [][]byte {
-	ms := foundedBy(raftID(firstRebuiltNode+s.Node%(math.MaxUint16+1), generation), []uint64{s.id})
-	ms.wishes = s.members.wishes
+	ms := initialMembership(raftID(firstRebuiltNode+s.Node%(math.MaxUint16+1), generation), []uint64{s.id})
+	ms.roles = s.members.roles
 	for _, n := range append([]NodeID{s.Node}, s.Voters...) {
-		if _, wished := ms.wished(n); !wished {
-			ms.wishes = wish{n, slices.Contains(s.Voters, n)}.addTo(ms.wishes)
+		if _, assigned := ms.assignedRole(n); !assigned {
+			ms.roles = role{n, slices.Contains(s.Voters, n)}.addTo(ms.roles)
 		}
 	}
 	snapshot := snapshotRecord{index: uint64(s.Last) + rebuildGap, term: s.term + rebuildGap, members: ms, data: data}

@@ -9,27 +9,26 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// What a quorum saves is a sequence of records, of five kinds:
+// A quorum saves a sequence of records of five kinds:
 //
 //	hard state  1, term, vote (0 for none), commit
 //	entry       2, term, index, data up to the record's end
-//	identity    4, version of the format, the node's id to raft
-//	snapshot    5, index, term, membership, data up to the end
-//	change      6, term, index, raft's ConfChangeV2 up to the end: an entry too
+//	identity    4, format version, the node's raft id
+//	snapshot    5, index, term, membership, data up to the record's end
+//	change      6, term, index, raft's ConfChangeV2 up to the record's end; also an entry
 //
-// The kind is a byte, numbers are uvarints as short as they can be; the
-// membership is as membership.appendTo has it. A record has its length and
-// checksum from the journal. A first record of kind 3 is from version 1, in which
-// only a lone node could be written, and which is refused.
+// The kind is a byte, numbers are minimal uvarints, and membership.appendTo defines the
+// membership. The journal adds each record's length and checksum. A first record of kind 3
+// marks format version 1, which supported only a single node and is rejected.
 //
-// The first record is the identity. A snapshot can only be the second; a node
-// without one belongs to no quorum yet, and has no entries. A new quorum begins
-// with a snapshot of index 1 and term 1 without data, which names the voters. The
-// last hard state counts; a snapshot is one as well, of its term and index and no
-// vote. An entry takes the place of the one with its index and of all after that
-// one. Every sequence that a crash can leave of what was saved, which is any
-// number of records from the first that has at least what was acknowledged, is
-// itself a valid sequence.
+// The first record is the identity. A snapshot can only be the second. A node without one
+// belongs to no quorum yet and has no entries. A new quorum starts with a snapshot at index 1
+// and term 1, which lists the voters and has no data. The last hard state wins; a snapshot
+// implies one with its term, its index as commit, and no vote. An entry replaces the entry at
+// its index and all later ones.
+//
+// A crash leaves a prefix of the records that includes every completed Save. Each such prefix
+// is a valid sequence.
 const (
 	kindHardState  = 1
 	kindEntry      = 2
@@ -46,23 +45,21 @@ const (
 	formatVersionTerms = 3
 )
 
-// Where a quorum begins. It is not 0, so that who joins later cannot take the
-// entries that follow for the whole log, and must be sent a snapshot, which
-// tells who the members are.
+// The position of the bootstrap snapshot. The index is not 0, so that a node which joins later
+// cannot replay the log from its start and must get a snapshot, which has the membership.
 const (
-	foundingIndex = 1
-	foundingTerm  = 1
+	bootstrapIndex = 1
+	bootstrapTerm  = 1
 )
 
-// maxTerm and maxIndex bound what is believed of another node. No quorum gets
-// there.
+// maxTerm and maxIndex bound the values accepted from disk or from another node. No quorum
+// reaches them.
 const (
 	maxTerm  = math.MaxInt64 / 2
 	maxIndex = math.MaxInt64 / 2
 )
 
-// ErrOldFormat says the records were saved by a version of pawl that this one
-// does not read.
+// ErrOldFormat means that the records have a format version that this release cannot read.
 var ErrOldFormat = errors.New("the metadata log was written by another version of pawl")
 
 type hardState struct{ term, vote, commit uint64 }
@@ -101,12 +98,12 @@ type snapshotRecord struct {
 	data        []byte
 }
 
-func foundingSnapshot(ms membership) snapshotRecord {
-	return snapshotRecord{index: foundingIndex, term: foundingTerm, members: ms}
+func bootstrapSnapshot(ms membership) snapshotRecord {
+	return snapshotRecord{index: bootstrapIndex, term: bootstrapTerm, members: ms}
 }
 
-// proto is the snapshot as raft has it. Its data is the membership, of which
-// raft knows only a part, and after it the caller's.
+// proto returns the snapshot in raft's form. Its data is the full membership, of which raft's
+// ConfState has only a part, followed by the caller's data.
 func (s snapshotRecord) proto() *raftpb.Snapshot {
 	return &raftpb.Snapshot{Data: append(s.members.appendTo(nil), s.data...), Metadata: &raftpb.SnapshotMetadata{
 		Index: &s.index, Term: &s.term, ConfState: s.members.confState()}}
@@ -115,13 +112,13 @@ func (s snapshotRecord) proto() *raftpb.Snapshot {
 // snapshotRecordOf is the reverse of proto. It shares the bytes of s.
 func snapshotRecordOf(s *raftpb.Snapshot) (snapshotRecord, error) {
 	m := s.GetMetadata()
-	f := fields{b: s.GetData()}
-	r := snapshotRecord{m.GetIndex(), m.GetTerm(), f.membership(), nil}
-	r.data = f.b
+	d := decoder{b: s.GetData()}
+	r := snapshotRecord{m.GetIndex(), m.GetTerm(), d.membership(), nil}
+	r.data = d.b
 	switch {
-	case f.bad:
+	case d.bad:
 		return snapshotRecord{}, fmt.Errorf("a snapshot of %d bytes has no membership", len(s.GetData()))
-	case r.index < foundingIndex || r.term < foundingTerm || r.index > maxIndex || r.term > maxTerm:
+	case r.index < bootstrapIndex || r.term < bootstrapTerm || r.index > maxIndex || r.term > maxTerm:
 		return snapshotRecord{}, fmt.Errorf("a snapshot at index %d of term %d", r.index, r.term)
 	case !r.members.matches(m.GetConfState()):
 		return snapshotRecord{}, fmt.Errorf("a snapshot with two memberships: %v, and %v", r.members, m.GetConfState().GetVoters())
@@ -145,45 +142,44 @@ func (s snapshotRecord) records(id uint64) [][]byte {
 	return [][]byte{identity, s.encode()}
 }
 
-// past is what a sequence of records comes to.
+// savedState is the result of replaying a sequence of records.
 //
-// Invariants: entries follow the snapshot without gaps, and there are none
-// without one; their terms do not fall and are at most the hard state's; what is
-// committed is there.
-type past struct {
-	id       uint64 // 0 if there is nothing
+// Invariants: entries follow the snapshot without gaps, and there are none without a snapshot;
+// their terms never decrease and are at most hard.term; hard.commit is at most the last index.
+type savedState struct {
+	id       uint64 // 0 if there are no records
 	snapshot snapshotRecord
 	hard     hardState
 	entries  []*raftpb.Entry
 }
 
-// replay reads what was saved. It shares no bytes with records.
-func replay(records [][]byte) (past, error) {
-	var p past
+// replay decodes and validates saved records. The result shares no bytes with them.
+func replay(records [][]byte) (savedState, error) {
+	var p savedState
 	for i, r := range records {
 		if i == 0 && len(r) > 0 && r[0] == kindSnapshotV1 {
-			return past{}, fmt.Errorf("%w: format version 1, want version %d", ErrOldFormat, formatVersion)
+			return savedState{}, fmt.Errorf("%w: format version 1, want version %d", ErrOldFormat, formatVersion)
 		}
 		if err := p.add(r, i); err != nil {
 			if errors.Is(err, ErrOldFormat) {
-				return past{}, err
+				return savedState{}, err
 			}
-			return past{}, fmt.Errorf("%w: record %d of %d: %w", ErrDamaged, i+1, len(records), err)
+			return savedState{}, fmt.Errorf("%w: record %d of %d: %w", ErrDamaged, i+1, len(records), err)
 		}
 	}
 	return p, nil
 }
 
-func (p *past) founded() bool { return p.snapshot.index > 0 }
+func (p *savedState) bootstrapped() bool { return p.snapshot.index > 0 }
 
-func (p *past) last() (index, term uint64) {
+func (p *savedState) last() (index, term uint64) {
 	if n := len(p.entries); n > 0 {
 		return p.entries[n-1].GetIndex(), p.entries[n-1].GetTerm()
 	}
 	return p.snapshot.index, p.snapshot.term
 }
 
-func (p *past) add(r []byte, at int) error {
+func (p *savedState) add(r []byte, at int) error {
 	if len(r) == 0 {
 		return fmt.Errorf("empty record")
 	}
@@ -193,35 +189,35 @@ func (p *past) add(r []byte, at int) error {
 	case kind == kindSnapshot && at != 1:
 		return fmt.Errorf("a snapshot must be the second record")
 	}
-	f := fields{b: r[1:]}
+	d := decoder{b: r[1:]}
 	switch r[0] {
 	case kindHardState:
-		h := hardState{f.next(), f.next(), f.next()}
-		if f.bad || len(f.b) > 0 {
+		h := hardState{d.next(), d.next(), d.next()}
+		if d.bad || len(d.b) > 0 {
 			return fmt.Errorf("a hard state of %d bytes is malformed", len(r))
 		}
 		return p.addHardState(h)
 	case kindEntry, kindChange:
-		term, index := f.next(), f.next()
-		if f.bad {
+		term, index := d.next(), d.next()
+		if d.bad {
 			return fmt.Errorf("an entry of %d bytes is malformed", len(r))
 		}
-		return p.addEntry(r[0], term, index, append([]byte(nil), f.b...))
+		return p.addEntry(r[0], term, index, append([]byte(nil), d.b...))
 	case kindIdentity:
-		version := f.next()
-		if !f.bad && version != formatVersion && version != formatVersionTerms {
+		version := d.next()
+		if !d.bad && version != formatVersion && version != formatVersionTerms {
 			return fmt.Errorf("%w: format version %d, want version %d", ErrOldFormat, version, formatVersion)
 		}
-		if p.id = f.next(); f.bad || len(f.b) > 0 || !isRaftID(p.id) {
+		if p.id = d.next(); d.bad || len(d.b) > 0 || !isRaftID(p.id) {
 			return fmt.Errorf("an identity of %d bytes is malformed", len(r))
 		}
 		return nil
 	case kindSnapshot:
-		s := snapshotRecord{index: f.next(), term: f.next(), members: f.membership()}
-		if f.bad || s.index == 0 || s.term == 0 || s.index > maxIndex || s.term > maxTerm {
+		s := snapshotRecord{index: d.next(), term: d.next(), members: d.membership()}
+		if d.bad || s.index == 0 || s.term == 0 || s.index > maxIndex || s.term > maxTerm {
 			return fmt.Errorf("a snapshot of %d bytes is malformed", len(r))
 		}
-		s.data = append([]byte(nil), f.b...)
+		s.data = append([]byte(nil), d.b...)
 		p.snapshot = s
 		p.hard = hardState{term: s.term, commit: s.index}
 		return nil
@@ -229,7 +225,7 @@ func (p *past) add(r []byte, at int) error {
 	return fmt.Errorf("unknown record kind %d", r[0])
 }
 
-func (p *past) addHardState(h hardState) error {
+func (p *savedState) addHardState(h hardState) error {
 	old := p.hard
 	last, lastTerm := p.last()
 	switch {
@@ -248,10 +244,10 @@ func (p *past) addHardState(h hardState) error {
 	return nil
 }
 
-func (p *past) addEntry(kind byte, term, index uint64, data []byte) error {
+func (p *savedState) addEntry(kind byte, term, index uint64, data []byte) error {
 	last, _ := p.last()
 	switch {
-	case !p.founded():
+	case !p.bootstrapped():
 		return fmt.Errorf("entry %d precedes the bootstrap snapshot", index)
 	case index <= p.snapshot.index || index > last+1:
 		return fmt.Errorf("entry %d is outside (%d, %d]", index, p.snapshot.index, last)
@@ -273,75 +269,76 @@ func (p *past) addEntry(kind byte, term, index uint64, data []byte) error {
 	return nil
 }
 
-// Describe says in a line what a saved record is; data describes what the
-// caller put into an entry or snapshot.
+// Describe returns a one-line description of a saved record. The data function describes the
+// caller's payload in an entry or snapshot.
 func Describe(r []byte, data func([]byte) string) string {
 	if len(r) == 0 {
 		return "empty record"
 	}
-	f := fields{b: r[1:]}
+	d := decoder{b: r[1:]}
 	var line string
 	switch r[0] {
 	case kindHardState:
-		line = fmt.Sprintf("hard state term=%d", f.next())
-		if vote := f.next(); vote == 0 {
+		line = fmt.Sprintf("hard state term=%d", d.next())
+		if vote := d.next(); vote == 0 {
 			line += " vote=none"
 		} else {
-			line += " vote=" + showID(vote)
+			line += " vote=" + formatID(vote)
 		}
-		line += fmt.Sprintf(" commit=%d", f.next())
+		line += fmt.Sprintf(" commit=%d", d.next())
 	case kindEntry, kindChange:
-		line = fmt.Sprintf("entry term=%d index=%d", f.next(), f.next())
+		line = fmt.Sprintf("entry term=%d index=%d", d.next(), d.next())
 		switch {
 		case r[0] == kindChange:
-			c, _, err := decodeChange(f.b)
-			if f.bad = f.bad || err != nil; err == nil {
+			c, _, err := decodeChange(d.b)
+			if d.bad = d.bad || err != nil; err == nil {
 				line += ": " + c.String()
 			}
-		case len(f.b) > 0:
-			line += ": " + data(f.b)
+		case len(d.b) > 0:
+			line += ": " + data(d.b)
 		}
 	case kindIdentity:
-		line = fmt.Sprintf("identity version=%d", f.next())
-		line += " id=" + showID(f.next())
+		line = fmt.Sprintf("identity version=%d", d.next())
+		line += " id=" + formatID(d.next())
 	case kindSnapshot:
-		line = fmt.Sprintf("snapshot index=%d term=%d", f.next(), f.next())
-		line += " " + f.membership().String()
-		if len(f.b) > 0 {
-			line += ": " + data(f.b)
+		line = fmt.Sprintf("snapshot index=%d term=%d", d.next(), d.next())
+		line += " " + d.membership().String()
+		if len(d.b) > 0 {
+			line += ": " + data(d.b)
 		}
 	default:
 		return fmt.Sprintf("record of unknown kind %d", r[0])
 	}
-	if f.bad {
+	if d.bad {
 		return line + " (malformed)"
 	}
 	return line
 }
 
-// fields reads uvarints off the front of b. Once one is bad all are 0.
-type fields struct {
+// decoder reads uvarints from the front of b. After the first error, bad is set and every read
+// returns 0.
+type decoder struct {
 	b   []byte
 	bad bool
 }
 
-func (f *fields) fail() { f.b, f.bad = nil, true }
+func (d *decoder) fail() { d.b, d.bad = nil, true }
 
-func (f *fields) next() uint64 {
-	v, n := binary.Uvarint(f.b)
-	if n <= 0 || n > 1 && f.b[n-1] == 0 {
-		f.fail()
+func (d *decoder) next() uint64 {
+	v, n := binary.Uvarint(d.b)
+	if n <= 0 || n > 1 && d.b[n-1] == 0 {
+		d.fail()
 		return 0
 	}
-	f.b = f.b[n:]
+	d.b = d.b[n:]
 	return v
 }
 
 // count reads the length of a list.
-func (f *fields) count(limit uint64) uint64 {
-	n := f.next()
+func (d *decoder) count(limit uint64) uint64 {
+	n := d.next()
 	if n > limit {
-		f.fail()
+		d.fail()
 		return 0
 	}
 	return n
@@ -354,30 +351,30 @@ func appendUvarints(b []byte, values ...uint64) []byte {
 	return b
 }
 
-func (f *fields) flag() bool {
-	v := f.next()
+func (d *decoder) flag() bool {
+	v := d.next()
 	if v > 1 {
-		f.fail()
+		d.fail()
 	}
 	return v == 1
 }
 
-func (f *fields) node() NodeID {
-	v := f.next()
+func (d *decoder) node() NodeID {
+	v := d.next()
 	if v > math.MaxInt32 {
-		f.fail()
+		d.fail()
 		return 0
 	}
 	return NodeID(v)
 }
 
-func (f *fields) bytes(limit uint64) []byte {
-	n := f.next()
-	if n > limit || n > uint64(len(f.b)) {
-		f.fail()
+func (d *decoder) bytes(limit uint64) []byte {
+	n := d.next()
+	if n > limit || n > uint64(len(d.b)) {
+		d.fail()
 		return nil
 	}
-	b := f.b[:n:n]
-	f.b = f.b[n:]
+	b := d.b[:n:n]
+	d.b = d.b[n:]
 	return b
 }

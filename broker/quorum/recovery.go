@@ -88,21 +88,21 @@ func (q *Quorum) isQuerying() bool { return q.recovery.phase == querying && q.se
 // Recovering reports whether this node depends on other voters because it has restarted.
 func (q *Quorum) Recovering() bool { return q.isQuerying() || q.recovery.phase == catchingUp }
 
-// findings is what the responses come to.
-type findings struct {
-	voters  []uint64 // of the newest membership
-	applied position // of that membership
-	term    uint64   // the highest
-	led     bool     // the leader of that term has responded
-	best    position // the last entry of the voters' best log
-	holder  NodeID   // a voter with that log
+// responseSummary combines the responses with this node's own state.
+type responseSummary struct {
+	voters    []uint64 // of the newest membership
+	applied   position // of that membership
+	term      uint64   // the highest
+	hasLeader bool     // the leader of that term has responded
+	best      position // the last entry of the voters' best log
+	holder    NodeID   // a voter with that log
 
 	absent          []NodeID // the other voters that have not responded
 	responded, late int      // how many have, and how many of them to a late query
 }
 
-func (q *Quorum) findings() findings {
-	f := findings{voters: q.members.ids(true), applied: position{uint64(q.appliedTerm), uint64(q.applied)}, term: q.hard.term}
+func (q *Quorum) summarizeResponses() responseSummary {
+	f := responseSummary{voters: q.members.ids(true), applied: position{uint64(q.appliedTerm), uint64(q.applied)}, term: q.hard.term}
 	usable := slices.DeleteFunc(slices.Clone(q.recovery.responses), func(r response) bool { return r.forked || !q.isOurs(&r) })
 	for _, r := range usable {
 		if f.term = max(f.term, r.term); r.log.applied.index > f.applied.index {
@@ -110,7 +110,7 @@ func (q *Quorum) findings() findings {
 		}
 	}
 	for _, r := range usable {
-		f.led = f.led || r.leading && r.term == f.term
+		f.hasLeader = f.hasLeader || r.leading && r.term == f.term
 		if slices.Contains(f.voters, r.id) && f.best.before(r.log.last) {
 			f.best, f.holder = r.log.last, nodeOf(r.id)
 		}
@@ -132,14 +132,14 @@ func (q *Quorum) findings() findings {
 }
 
 // complete reports whether enough voters have responded.
-func (f findings) complete() bool {
+func (f responseSummary) complete() bool {
 	majority := len(f.voters)/2 + 1
-	return len(f.voters) > 0 && len(f.absent) == 0 || f.late >= majority || f.led && f.responded >= majority
+	return len(f.voters) > 0 && len(f.absent) == 0 || f.late >= majority || f.hasLeader && f.responded >= majority
 }
 
 // startRecovery is called at the first wake.
 func (q *Quorum) startRecovery(out *Out) {
-	if q.lone() {
+	if q.soleVoter() {
 		q.endRecovery()
 	} else if q.isQuerying() {
 		q.queryVoters(true, out)
@@ -162,11 +162,11 @@ func (q *Quorum) tickRecovery(out *Out) {
 	case q.fork != nil:
 	case q.isQuerying():
 		q.queryVoters(again, out)
-	case r.phase == catchingUp && again && q.told.Node == NoNode:
+	case r.phase == catchingUp && again && q.leader.Node == NoNode:
 		q.queryVoters(true, out)
 		// The voter with the best log must campaign, but may not know that it is a voter.
-		if f := q.findings(); q.lastPosition().before(f.best) {
-			q.say(f.holder, &word{kind: commitWord, id: q.id, index: f.applied.index, term: f.applied.term}, out)
+		if f := q.summarizeResponses(); q.lastPosition().before(f.best) {
+			q.sendControl(f.holder, &control{kind: msgCommit, id: q.id, index: f.applied.index, term: f.applied.term}, out)
 		}
 	}
 }
@@ -174,7 +174,7 @@ func (q *Quorum) tickRecovery(out *Out) {
 // queryVoters asks the absent voters, or all. The configured controllers may know of
 // newer voters.
 func (q *Quorum) queryVoters(all bool, out *Out) {
-	f := q.findings()
+	f := q.summarizeResponses()
 	nodes := slices.Clone(f.absent)
 	if all {
 		nodes = slices.Concat(q.configured, q.contacts)
@@ -203,7 +203,7 @@ func (q *Quorum) advanceRecovery(out *Out) bool {
 	case q.fork != nil || !q.started:
 		return false
 	case q.isQuerying():
-		f := q.findings()
+		f := q.summarizeResponses()
 		if !f.complete() {
 			if !q.waitExpired(slices.Contains(f.voters, q.id) && f.responded >= len(f.voters)/2) {
 				return false
@@ -214,10 +214,10 @@ func (q *Quorum) advanceRecovery(out *Out) bool {
 		q.rejoin(f)
 		return true
 	case r.phase == catchingUp:
-		if f := q.findings(); !q.lastPosition().before(f.best) {
+		if f := q.summarizeResponses(); !q.lastPosition().before(f.best) {
 			q.endRecovery()
-		} else if q.waitExpired(q.told.Node == NoNode) {
-			q.warnWith(q.cfg.ID, warnWaitExpired, fmt.Sprintf("voter %d has entries up to %d, and this node up to %d", f.holder, f.best.index, q.last()), out)
+		} else if q.waitExpired(q.leader.Node == NoNode) {
+			q.warnWith(q.cfg.ID, warnWaitExpired, fmt.Sprintf("voter %d has entries up to %d, and this node up to %d", f.holder, f.best.index, q.lastIndex()), out)
 			q.endRecovery()
 		}
 	}
@@ -227,7 +227,7 @@ func (q *Quorum) advanceRecovery(out *Out) bool {
 		return false
 	}
 	r.held, r.release = nil, false
-	q.take(*held, out)
+	q.handleMessage(*held, out)
 	return true
 }
 
@@ -248,31 +248,31 @@ func (q *Quorum) waitDeadline() clock.Instant {
 }
 
 // rejoin is step 2. The term is saved before raft's next message is sent.
-func (q *Quorum) rejoin(f findings) {
+func (q *Quorum) rejoin(f responseSummary) {
 	assert.Reached("quorum: restarted member rejoined")
-	if f.term > foundingTerm && (f.term > q.hard.term || q.hard.vote == raft.None) {
+	if f.term > bootstrapTerm && (f.term > q.hard.term || q.hard.vote == raft.None) {
 		q.hard.term, q.hard.vote = f.term, q.id
 	}
 	check(q.startRaft(&q.members))
 	r := &q.recovery
 	r.phase, r.blockedAt, r.release = catchingUp, clock.Never, true
-	if q.election.elapsed = 0; !f.led && q.votes() {
-		q.election.hastes = maxHastes
-		q.hasten(1)
+	if q.election.elapsed = 0; !f.hasLeader && q.isVoter() {
+		q.election.earlyLeft = maxEarlyCampaigns
+		q.scheduleEarlyCampaign(1)
 	}
 }
 
 // mayElect reports whether this node may help to elect a candidate, itself included,
 // whose log ends at last.
 func (q *Quorum) mayElect(last position) bool {
-	if q.recovery.phase == catchingUp && last.before(q.findings().best) {
+	if q.recovery.phase == catchingUp && last.before(q.summarizeResponses().best) {
 		assert.Reached("quorum: vote withheld from a candidate that may lack entries")
 		return false
 	}
 	return q.fork == nil && !q.isQuerying()
 }
 
-func (q *Quorum) mayCampaign() bool { return q.votes() && q.mayElect(q.lastPosition()) }
+func (q *Quorum) mayCampaign() bool { return q.isVoter() && q.mayElect(q.lastPosition()) }
 
 // admit reports whether recovery and the fork check let a raft message through.
 func (q *Quorum) admit(m Message, out *Out) bool {
@@ -293,7 +293,7 @@ func (q *Quorum) admit(m Message, out *Out) bool {
 		if q.mayElect(position{m.body.GetLogTerm(), m.body.GetIndex()}) && (m.log == nil || q.keepsCommitted(m.log)) {
 			return true
 		}
-		q.tellCommitted(m, out)
+		q.sendCommitIndex(m, out)
 		return false
 	case raftpb.MsgTimeoutNow:
 		return q.mayCampaign()
@@ -310,7 +310,7 @@ func (q *Quorum) hold(m Message, out *Out) {
 	r.queryFrom = q.now.Add(q.cfg.Tick)
 	var absent []NodeID
 	if q.isQuerying() {
-		absent = q.findings().absent
+		absent = q.summarizeResponses().absent
 	}
 	q.query(m.From, absent, out)
 }
@@ -332,7 +332,7 @@ func (q *Quorum) Wait() *Wait {
 	if q.fork != nil || r.phase == recovered || r.blockedAt == clock.Never {
 		return nil
 	}
-	f := q.findings()
+	f := q.summarizeResponses()
 	w := &Wait{Voters: f.absent, Behind: r.phase == catchingUp, Since: r.blockedAt, Until: q.waitDeadline()}
 	if w.Behind {
 		w.Voters = []NodeID{f.holder}

@@ -13,7 +13,7 @@ import (
 
 // restore stops a node and replaces its disk.
 func (a *actor) restore(disk [][]byte) {
-	a.q, a.save, a.disk, a.past = nil, nil, slices.Clone(disk), past{}
+	a.q, a.save, a.disk, a.past = nil, nil, slices.Clone(disk), savedState{}
 	for i, r := range disk {
 		check(a.past.add(r, i))
 	}
@@ -123,7 +123,7 @@ func TestVoterElectsNobodyBehindTheBestLog(t *testing.T) {
 	q := &quiet{TB: t}
 	w, leader, forgetful := loseAcknowledgement(q, 20*time.Second, wholeCopy)
 	leader.cut = false
-	w.saying = func(m Message) bool { return m.From != leader.id || m.word != nil }
+	w.saying = func(m Message) bool { return m.From != leader.id || m.control != nil }
 	w.until("it has every response", func() bool { return forgetful.q.recovery.phase == catchingUp })
 	leader.cut = true
 	w.pass(19 * time.Second)
@@ -141,7 +141,7 @@ func TestRestartedVoterDoesNotVoteTwice(t *testing.T) {
 	before := slices.Clone(a.disk)
 	w.call(old, func(q *Quorum, out *Out) { q.Resign(w.now, out) })
 	w.until("another leads", func() bool { return w.leader() != nil && w.leader() != old })
-	w.saying = func(m Message) bool { return m.To != a.id || m.word != nil }
+	w.saying = func(m Message) bool { return m.To != a.id || m.control != nil }
 	a.restore(before)
 	w.start(a)
 	w.until("it has every response", func() bool { return a.q.recovery.phase != querying })

@@ -19,19 +19,19 @@ import (
 // index without comparing entries. If this node cannot tell that it has the leader's
 // entry there, it rejects the index and keeps its own commit index.
 func (q *Quorum) checkHeartbeat(m *raftpb.Message, out *Out) *raftpb.Message {
-	st, commit := q.node.BasicStatus(), m.GetCommit()
+	st, commit := q.raft.BasicStatus(), m.GetCommit()
 	if m.GetTerm() < st.GetTerm() || commit <= st.GetCommit() {
 		return m
 	}
 	if term, err := q.store.Term(commit); err == nil && term == m.GetTerm() {
 		return m
 	}
-	if last := q.last(); commit > last {
+	if last := q.lastIndex(); commit > last {
 		q.warnWith(q.cfg.ID, warnLostOwnEntries, fmt.Sprintf("acknowledged entry %d, but the log ends at %d", commit, last), out)
 	}
 	q.send(&raftpb.Message{
 		Type: raftpb.MsgAppResp.Enum(), From: m.To, To: m.From, Term: m.Term,
-		Reject: new(true), Index: &commit, RejectHint: new(min(commit, q.last())),
+		Reject: new(true), Index: &commit, RejectHint: new(min(commit, q.lastIndex())),
 	}, out)
 	m = proto.CloneOf(m)
 	m.Commit = nil
@@ -44,7 +44,7 @@ func (q *Quorum) rewind(m *raftpb.Message, out *Out) bool {
 	if m.GetType() != raftpb.MsgAppResp || !m.GetReject() {
 		return false
 	}
-	st, id := q.node.BasicStatus(), m.GetFrom()
+	st, id := q.raft.BasicStatus(), m.GetFrom()
 	p, ok := q.progress(id)
 	if st.RaftState != raft.StateLeader || st.GetTerm() != m.GetTerm() || !ok || p.Match == 0 || m.GetIndex() > p.Match {
 		return false
@@ -63,17 +63,17 @@ func (q *Quorum) rewind(m *raftpb.Message, out *Out) bool {
 // commit with the smaller majority. The placeholder has this node's node id, so send
 // drops its messages.
 func (q *Quorum) resetProgress(id uint64) {
-	apply := func(what raftChange, id uint64) {
-		q.node.ApplyConfChange(&raftpb.ConfChange{Type: what.Enum(), NodeId: &id})
+	apply := func(kind changeKind, id uint64) {
+		q.raft.ApplyConfChange(&raftpb.ConfChange{Type: kind.Enum(), NodeId: &id})
 	}
 	if !q.members.voter(id) {
-		apply(dropMember, id)
+		apply(removeMember, id)
 		apply(addLearner, id)
 		return
 	}
 	placeholder := raftID(q.cfg.ID, 0) // no member has incarnation 0
-	apply(makeVoter, placeholder)
-	apply(dropMember, id)
-	apply(makeVoter, id)
-	apply(dropMember, placeholder)
+	apply(addVoter, placeholder)
+	apply(removeMember, id)
+	apply(addVoter, id)
+	apply(removeMember, placeholder)
 }

@@ -12,8 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// Status is what this node knows of the quorum. Only the leader knows how far
-// the others are.
+// Status is this node's view of the quorum. Only the leader knows the other members' progress.
 type Status struct {
 	Term    Term
 	Leader  NodeID // or NoNode
@@ -23,19 +22,19 @@ type Status struct {
 	Fork    *Fork
 }
 
-// MemberStatus is one member's part.
+// MemberStatus is a member's replication progress and liveness.
 type MemberStatus struct {
 	Member
 	Match  Index // the last entry that it is known to have
 	Lag    uint64
-	Active bool // it was heard within an election timeout
-	// Heard is when it last was, and CaughtUp when it last had all that was
-	// committed, to a tick; -1 if never, or unknown.
+	Active bool // it was heard from within an election timeout
+	// Heard is the time of its last message, and CaughtUp when it last had every committed
+	// entry, to within a tick. Each is -1 if unknown.
 	Heard, CaughtUp clock.Instant
 }
 
-// Members returns who belongs to the quorum, as of the last entry handed out, by
-// node. It is empty before this node belongs to one.
+// Members returns the members at the applied index, sorted by node. It is empty until this
+// node belongs to a quorum.
 func (q *Quorum) Members() []Member {
 	list := []Member{}
 	for _, m := range q.members.members {
@@ -45,18 +44,18 @@ func (q *Quorum) Members() []Member {
 	return list
 }
 
-// Status returns what this node knows of the quorum.
+// Status returns this node's view of the quorum.
 func (q *Quorum) Status(now clock.Instant) Status {
-	st := q.node.BasicStatus()
-	s := Status{Term: q.told.Term, Leader: q.told.Node, Commit: Index(st.GetCommit()), Wait: q.Wait(), Fork: q.fork}
+	st := q.raft.BasicStatus()
+	s := Status{Term: q.leader.Term, Leader: q.leader.Node, Commit: Index(st.GetCommit()), Wait: q.Wait(), Fork: q.fork}
 	for _, m := range q.Members() {
 		ms := MemberStatus{Member: m, Heard: never, CaughtUp: never}
 		id := raftID(m.Node, m.Incarnation)
-		if h := q.hearing(id); h != nil {
-			ms.Heard, ms.CaughtUp = h.at, h.caughtUp
+		if h := q.activityOf(id); h != nil {
+			ms.Heard, ms.CaughtUp = h.heardAt, h.caughtUpAt
 		}
 		if id == q.id {
-			ms.Match, ms.Heard, ms.CaughtUp = Index(q.last()), now, now
+			ms.Match, ms.Heard, ms.CaughtUp = Index(q.lastIndex()), now, now
 		}
 		ms.Active = ms.Heard != never && now.Sub(ms.Heard) < q.cfg.electionTimeout()
 		s.Members = append(s.Members, ms)
@@ -64,7 +63,7 @@ func (q *Quorum) Status(now clock.Instant) Status {
 	if st.RaftState != raft.StateLeader {
 		return s
 	}
-	q.node.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+	q.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		for i := range s.Members {
 			if m := &s.Members[i]; raftID(m.Node, m.Incarnation) == id {
 				m.Match = Index(p.Match)
@@ -76,10 +75,10 @@ func (q *Quorum) Status(now clock.Instant) Status {
 }
 
 // LastIndex returns the index of the last durable entry in this node's log.
-func (q *Quorum) LastIndex() Index { return Index(q.last()) }
+func (q *Quorum) LastIndex() Index { return Index(q.lastIndex()) }
 
-// Unapplied returns the data of the durable entries that were not handed out yet, without
-// the quorum's own.
+// Unapplied returns the data of the durable entries after the applied index, omitting the
+// quorum's internal entries.
 func (q *Quorum) Unapplied() (data [][]byte) {
 	for _, e := range q.unapplied() {
 		if e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0 {
@@ -90,57 +89,57 @@ func (q *Quorum) Unapplied() (data [][]byte) {
 }
 
 func (q *Quorum) unapplied() []*raftpb.Entry {
-	if q.last() <= uint64(q.applied) {
+	if q.lastIndex() <= uint64(q.applied) {
 		return nil
 	}
-	entries, err := q.store.Entries(uint64(q.applied)+1, q.last()+1, math.MaxUint64)
+	entries, err := q.store.Entries(uint64(q.applied)+1, q.lastIndex()+1, math.MaxUint64)
 	check(err)
 	return entries
 }
 
 // Vote returns the candidate that this node voted for in the current term, or NoNode.
 func (q *Quorum) Vote() NodeID {
-	if st := q.node.BasicStatus(); st.GetVote() != raft.None {
+	if st := q.raft.BasicStatus(); st.GetVote() != raft.None {
 		return nodeOf(st.GetVote())
 	}
 	return NoNode
 }
 
-// Absence is a voter that was not heard of.
+// Absence is a voter that has been silent.
 type Absence struct {
 	Node  NodeID
-	Since clock.Instant // when it was last heard of, or began to be listened for
+	Since clock.Instant // its last message, or when this node began to expect one
 }
 
-// Missing returns the voters that were not heard of, or before there is a quorum
-// the configured controllers, by node: so many that nothing can be agreed on, if
-// nobody leads. To a node that follows a leader nobody is missing.
+// Missing returns the silent voters, sorted by node, or before the bootstrap the silent
+// configured controllers. It explains why there is no leader. On a node that follows a leader
+// it returns nil.
 func (q *Quorum) Missing(now clock.Instant) []Absence {
-	patience := q.cfg.electionTimeout()
+	timeout := q.cfg.electionTimeout()
 	if !q.Leading() {
-		if q.told.Node != NoNode {
+		if q.leader.Node != NoNode {
 			return nil
 		}
-		patience *= 3 // without a leader they are asked only as often as anybody campaigns
+		timeout *= 3 // without a leader, voters exchange messages only during campaigns
 	}
 	var missing []Absence
-	note := func(n NodeID, at clock.Instant) {
-		at = max(at, q.since)
-		if n != q.cfg.ID && now.Sub(at) >= patience {
+	consider := func(n NodeID, at clock.Instant) {
+		at = max(at, q.listeningSince)
+		if n != q.cfg.ID && now.Sub(at) >= timeout {
 			missing = append(missing, Absence{n, at})
 		}
 	}
-	if !q.founded() {
+	if !q.bootstrapped() {
 		for _, v := range q.configured {
 			if p := q.peer(v); p != nil {
-				note(v, p.at)
+				consider(v, p.heardAt)
 			}
 		}
 		return missing
 	}
 	for _, m := range q.Members() {
-		if h := q.hearing(raftID(m.Node, m.Incarnation)); m.Voter && h != nil {
-			note(m.Node, h.at)
+		if h := q.activityOf(raftID(m.Node, m.Incarnation)); m.Voter && h != nil {
+			consider(m.Node, h.heardAt)
 		}
 	}
 	return slices.CompactFunc(missing, func(a, b Absence) bool { return a.Node == b.Node })

@@ -92,12 +92,12 @@ func (h termHistory) appendTo(b []byte) []byte {
 	return b
 }
 
-func (f *fields) termHistory() (h termHistory) {
+func (d *decoder) termHistory() (h termHistory) {
 	var previous termStart
-	for range f.count(maxTerms) {
-		t := termStart{f.next(), f.next(), f.next()}
+	for range d.count(maxTerms) {
+		t := termStart{d.next(), d.next(), d.next()}
 		if t.term <= previous.term || t.first <= previous.first {
-			f.fail()
+			d.fail()
 			return nil
 		}
 		h, previous = append(h, t), t
@@ -105,18 +105,19 @@ func (f *fields) termHistory() (h termHistory) {
 	return h
 }
 
-// markTerm is the change by which a leader records its nonce. It changes no member.
-// A node without other members has no log to compare its own with.
+// markTerm returns the term marker if it is due: the change by which a leader records its
+// nonce. It changes no member. A sole member needs none, as it has no log to compare its own
+// with.
 func (q *Quorum) markTerm(*Out) (change, bool) {
-	due := q.session.marksTerms && !q.alone() && !q.members.terms.marked(uint64(q.told.Term))
-	return change{what: changesNone, id: q.id, nonce: q.session.nonce}, due
+	due := q.session.marksTerms && !q.soleMember() && !q.members.terms.marked(uint64(q.leader.Term))
+	return change{kind: keepMembers, id: q.id, nonce: q.session.nonce}, due
 }
 
-// noteTerm adds a committed entry to the term history.
-func (q *Quorum) noteTerm(e *raftpb.Entry) {
+// recordTerm adds a committed entry to the term history.
+func (q *Quorum) recordTerm(e *raftpb.Entry) {
 	if terms, changed := q.members.terms.after(e); changed {
 		q.members.terms = terms
-		q.history = append(q.history, historical{Index(e.GetIndex()), q.members})
+		q.history = append(q.history, membershipAt{Index(e.GetIndex()), q.members})
 	}
 }
 
@@ -135,9 +136,9 @@ type logSummary struct {
 }
 
 func (q *Quorum) lastPosition() position {
-	term, err := q.store.Term(q.last())
+	term, err := q.store.Term(q.lastIndex())
 	check(err)
-	return position{term, q.last()}
+	return position{term, q.lastIndex()}
 }
 
 func (q *Quorum) summary() *logSummary {
@@ -152,6 +153,6 @@ func (s *logSummary) appendTo(b []byte) []byte {
 	return s.terms.appendTo(appendUvarints(b, s.applied.term, s.applied.index, s.last.term, s.last.index))
 }
 
-func (f *fields) logSummary() *logSummary {
-	return &logSummary{position{f.next(), f.next()}, position{f.next(), f.next()}, f.termHistory()}
+func (d *decoder) logSummary() *logSummary {
+	return &logSummary{position{d.next(), d.next()}, position{d.next(), d.next()}, d.termHistory()}
 }

@@ -28,7 +28,7 @@ const partialSnapshotTimeouts = 10
 // transferID identifies a marshalled MsgSnap.
 type transferID struct{ term, index, size, checksum uint64 }
 
-// chunk is the body of a chunkWord or a chunkAckWord.
+// chunk is the body of a msgChunk or a msgChunkAck.
 type chunk struct {
 	id     transferID
 	offset uint64
@@ -67,7 +67,7 @@ func (q *Quorum) sendSnapshot(m Message, out *Out) {
 	t.outgoing = slices.DeleteFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == to })
 	if limit := q.cfg.SnapshotChunkBytes; !t.enabled || limit == 0 || len(snapshot.GetData()) <= limit {
 		// If it is lost, the follower rejects the next append and gets another.
-		q.node.ReportSnapshot(to, raft.SnapshotFinish)
+		q.raft.ReportSnapshot(to, raft.SnapshotFinish)
 		out.Messages = append(out.Messages, m)
 		return
 	}
@@ -80,12 +80,12 @@ func (q *Quorum) sendSnapshot(m Message, out *Out) {
 func (q *Quorum) sendChunk(s *outgoingSnapshot, out *Out) {
 	end := min(s.offset+uint64(q.cfg.SnapshotChunkBytes), s.id.size)
 	data := s.data[s.offset:secret.Boundary(s.data, int(end))] // the flight recorder redacts each chunk alone
-	q.say(nodeOf(s.to), &word{kind: chunkWord, id: q.id, chunk: chunk{id: s.id, offset: s.offset, data: data}}, out)
+	q.sendControl(nodeOf(s.to), &control{kind: msgChunk, id: q.id, chunk: chunk{id: s.id, offset: s.offset, data: data}}, out)
 }
 
-func (q *Quorum) takeChunk(m Message, out *Out) {
-	c, in := m.word.chunk, &q.transfers.incoming
-	if st := q.node.BasicStatus(); st.Lead != m.word.id || st.GetTerm() != c.id.term {
+func (q *Quorum) handleChunk(m Message, out *Out) {
+	c, in := m.control.chunk, &q.transfers.incoming
+	if st := q.raft.BasicStatus(); st.Lead != m.control.id || st.GetTerm() != c.id.term {
 		return
 	}
 	if c.id != in.id {
@@ -99,7 +99,7 @@ func (q *Quorum) takeChunk(m Message, out *Out) {
 		in.data = append(in.data, c.data...)
 	}
 	data := in.data
-	q.say(m.From, &word{kind: chunkAckWord, id: q.id, chunk: chunk{id: c.id, offset: c.offset, next: uint64(len(data))}}, out)
+	q.sendControl(m.From, &control{kind: msgChunkAck, id: q.id, chunk: chunk{id: c.id, offset: c.offset, next: uint64(len(data))}}, out)
 	if uint64(len(data)) < c.id.size {
 		return
 	}
@@ -107,15 +107,15 @@ func (q *Quorum) takeChunk(m Message, out *Out) {
 	if uint64(crc32.ChecksumIEEE(data)) != c.id.checksum {
 		return
 	}
-	if whole, err := UnmarshalMessage(data); err == nil && whole.body.GetType() == raftpb.MsgSnap && whole.body.GetFrom() == m.word.id {
+	if whole, err := UnmarshalMessage(data); err == nil && whole.body.GetType() == raftpb.MsgSnap && whole.body.GetFrom() == m.control.id {
 		assert.Reached("quorum: snapshot received in chunks")
-		q.take(whole, out)
+		q.handleMessage(whole, out)
 	}
 }
 
-func (q *Quorum) takeChunkAck(w *word, out *Out) {
-	t, ack := &q.transfers, w.chunk
-	i := slices.IndexFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == w.id && s.id == ack.id && s.offset == ack.offset })
+func (q *Quorum) handleChunkAck(c *control, out *Out) {
+	t, ack := &q.transfers, c.chunk
+	i := slices.IndexFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == c.id && s.id == ack.id && s.offset == ack.offset })
 	if i < 0 {
 		return
 	}
@@ -125,7 +125,7 @@ func (q *Quorum) takeChunkAck(w *word, out *Out) {
 		return
 	}
 	t.outgoing = slices.Delete(t.outgoing, i, i+1)
-	q.node.ReportSnapshot(s.to, raft.SnapshotFinish)
+	q.raft.ReportSnapshot(s.to, raft.SnapshotFinish)
 }
 
 // tickTransfers abandons stalled transfers.
@@ -138,7 +138,7 @@ func (q *Quorum) tickTransfers() {
 		if s.idleTicks++; s.idleTicks <= q.cfg.ElectionTicks {
 			return false
 		}
-		q.node.ReportSnapshot(s.to, raft.SnapshotFailure)
+		q.raft.ReportSnapshot(s.to, raft.SnapshotFailure)
 		return true
 	})
 }
@@ -155,13 +155,13 @@ func (c chunk) appendTo(b []byte) []byte {
 }
 
 // chunk decodes a chunk. It copies the data, since messages outlive their frames.
-func (f *fields) chunk(ack bool) chunk {
-	c := chunk{id: transferID{f.next(), f.next(), f.next(), f.next()}, offset: f.next(), next: f.next()}
+func (d *decoder) chunk(ack bool) chunk {
+	c := chunk{id: transferID{d.next(), d.next(), d.next(), d.next()}, offset: d.next(), next: d.next()}
 	if c.id.size > math.MaxInt32 || c.offset >= c.id.size || c.next > c.id.size {
-		f.fail()
+		d.fail()
 	}
-	if c.data = slices.Clone(f.bytes(c.id.size - c.offset)); ack != (len(c.data) == 0) {
-		f.fail()
+	if c.data = slices.Clone(d.bytes(c.id.size - c.offset)); ack != (len(c.data) == 0) {
+		d.fail()
 	}
 	return c
 }

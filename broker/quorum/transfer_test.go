@@ -26,7 +26,7 @@ func catchUp(t *testing.T, chunks bool, drop func(w *world, sent int) bool) (sen
 		if size := len(m.Marshal()); chunks && size > testChunkBytes+64 {
 			t.Errorf("%v has %d bytes", m, size)
 		}
-		if m.word == nil || m.word.kind != chunkWord {
+		if m.control == nil || m.control.kind != msgChunk {
 			return true
 		}
 		sent++

@@ -74,7 +74,7 @@ type actor struct {
 	q         *Quorum // nil while it is down
 	run       int     // which process it is
 	disk      [][]byte
-	past      past // what the disk comes to
+	past      savedState // what the disk comes to
 	save      *Save
 	state     []string
 	at        []Index // of each in state, or of the snapshot that it was in
@@ -372,7 +372,7 @@ func (a *actor) put(n int) {
 		return
 	}
 	if s.Replace {
-		a.disk, a.past = nil, past{}
+		a.disk, a.past = nil, savedState{}
 	}
 	for _, r := range s.Records[:n] {
 		if err := a.past.add(r, len(a.disk)); err != nil {
@@ -424,7 +424,7 @@ func (w *world) mayBeSaid(a *actor, m Message) {
 	if past.id != a.q.id {
 		w.t.Errorf("node %d says %v, and on disk it is %x", a.id, m, past.id)
 	}
-	if m.quorum != past.snapshot.members.quorum && (m.word == nil || m.word.kind != joinWord) {
+	if m.quorum != past.snapshot.members.quorum && (m.control == nil || m.control.kind != msgJoin) {
 		w.t.Errorf("node %d says %v of quorum %x, and has %x on disk", a.id, m, m.quorum, past.snapshot.members.quorum)
 	}
 	if m.body == nil {
@@ -559,7 +559,7 @@ func (w *world) mischief() {
 		if w.plan.wipes && w.spare(a) {
 			w.wipes++
 			w.crash(a)
-			a.disk, a.past = nil, past{}
+			a.disk, a.past = nil, savedState{}
 		}
 	}
 	w.after(w.upTo(4*time.Second), w.mischief)
@@ -579,7 +579,7 @@ func (w *world) rage(order []int) {
 	w.crash(a)
 	if wipe && a.q == nil {
 		w.wipes++
-		a.disk, a.past = nil, past{}
+		a.disk, a.past = nil, savedState{}
 	}
 	w.after(w.upTo(200*time.Millisecond), func() { w.rage(order) })
 }
@@ -629,7 +629,7 @@ func (w *world) spare(a *actor) bool {
 		}
 	}
 	for _, b := range w.nodes { // nobody is somewhere else
-		if b.q == nil || b.q.founded() && !sameMembers(b.q.members, l.q.members) {
+		if b.q == nil || b.q.bootstrapped() && !sameMembers(b.q.members, l.q.members) {
 			return false
 		}
 	}
@@ -674,7 +674,7 @@ func (w *world) wrong() string {
 		if a.q == nil {
 			return fmt.Sprintf("node %d is down", a.id)
 		}
-		vote, wished := l.q.members.wished(a.id)
+		vote, wished := l.q.members.assignedRole(a.id)
 		if !wished {
 			vote = int(a.id) < w.plan.voters
 		}
@@ -724,9 +724,9 @@ func (w *world) show() string {
 			fmt.Fprintf(&b, "node %d is down\n", a.id)
 			continue
 		}
-		st := a.q.node.BasicStatus()
-		fmt.Fprintf(&b, "node %d: id=%s %v term=%d lead=%s applied=%d last=%d saving=%t cut=%t %v\n", a.id, showID(a.q.id),
-			st.RaftState, st.GetTerm(), showID(st.Lead), a.q.applied, a.q.last(), a.q.saving != nil, a.cut, a.q.members)
+		st := a.q.raft.BasicStatus()
+		fmt.Fprintf(&b, "node %d: id=%s %v term=%d lead=%s applied=%d last=%d saving=%t cut=%t %v\n", a.id, formatID(a.q.id),
+			st.RaftState, st.GetTerm(), formatID(st.Lead), a.q.applied, a.q.lastIndex(), a.q.saving != nil, a.cut, a.q.members)
 	}
 	return b.String()
 }
