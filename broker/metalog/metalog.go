@@ -19,39 +19,38 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// Promise stands for what somebody waits for. It comes back exactly once, in
-// Kept or Broken.
+// Promise identifies a proposal or read that the caller waits for. The caller chooses the
+// value, which then appears exactly once in Out.Kept or Out.Broken.
 type Promise uint64
 
-// Out is what a call decided. The caller acts on it, in the order of the fields,
-// and resets it.
+// Out collects the effects of a call. The caller acts on the fields in order, and resets it.
 type Out struct {
-	// Save must be made durable; then Saved is called, or SaveFailed.
+	// Save must be made durable. The caller then calls Saved or SaveFailed.
 	Save *quorum.Save
 	// Messages go to other nodes. They may be lost.
 	Messages []quorum.Message
-	// Deltas are how the image moved, oldest first.
+	// Deltas are the changes to the image, oldest first.
 	Deltas []metadata.Delta
-	// Kept promises are true now.
+	// Kept are the proposals that have committed and the reads that are confirmed.
 	Kept []Kept
-	// Broken promises were made by a controller that lost its office. What they
-	// stood for may or may not become true.
+	// Broken are the proposals and reads that failed, usually because this node lost its
+	// leadership. The records of such a proposal may or may not commit.
 	Broken []Promise
-	// Leader is set when it changed.
+	// Leader is set if the leader or the term has changed.
 	Leader *quorum.Leader
 	// Joining are nodes that ask to join the quorum.
 	Joining []quorum.Joining
 	// Warnings are for the operator.
 	Warnings []quorum.Warning
-	// Err says the log holds what cannot be read: the node must stop.
+	// Err means that a committed entry cannot be applied. The node must stop.
 	Err error
 }
 
-// Kept is a promise that is kept.
+// Kept is a Promise that has completed successfully.
 type Kept struct {
 	Promise Promise
-	// Offset is where in the metadata log it became true. A read (see Read) is
-	// true for everybody whose image has come that far.
+	// Offset is where the proposal committed, or the read index. An image at or beyond it
+	// includes the proposal, or everything that committed before the read.
 	Offset metadata.Offset
 }
 
@@ -60,29 +59,29 @@ type Kept struct {
 // Invariants: scratch is image with every pending proposal applied; pending is
 // empty unless this node leads.
 type Log struct {
-	quorum  *quorum.Quorum
-	out     quorum.Out
-	self    metadata.NodeID
-	image   metadata.Image
-	scratch metadata.Image
-	pending []pending // oldest first
-	reads   map[quorum.Ticket]Promise
-	ticket  quorum.Ticket // of the latest read
+	quorum   *quorum.Quorum
+	out      quorum.Out
+	self     metadata.NodeID
+	image    metadata.Image
+	scratch  metadata.Image
+	pending  []proposal // oldest first
+	reads    map[quorum.Ticket]Promise
+	lastRead quorum.Ticket
 
 	snapshotEvery uint64
-	snapshotAt    quorum.Index // of the last that was asked for
+	snapshotIndex quorum.Index // of the latest requested snapshot
 	maxLogBytes   int64
 	logBytes      int64 // applied since the last snapshot
 }
 
-// pending is a proposal and who waits for it.
-type pending struct {
+// proposal is an uncommitted entry and the promises that complete with it.
+type proposal struct {
 	ticket   quorum.Ticket
 	promises []Promise
 }
 
-// New goes on with the log that was saved, oldest record first. A snapshot is
-// made every snapshotEvery entries or cfg.MaxLogBytes, whichever comes first.
+// New restores a Log from its saved records, oldest first. The log takes a snapshot every
+// snapshotEvery entries or cfg.MaxLogBytes, whichever comes first.
 func New(cfg quorum.Config, rng *rand.Rand, saved [][]byte, snapshotEvery uint64, out *Out) (*Log, error) {
 	l := &Log{self: metadata.NodeID(cfg.ID), reads: make(map[quorum.Ticket]Promise), snapshotEvery: snapshotEvery, maxLogBytes: cfg.MaxLogBytes}
 	q, err := quorum.New(cfg, rng, saved, &l.out)
@@ -90,14 +89,15 @@ func New(cfg quorum.Config, rng *rand.Rand, saved [][]byte, snapshotEvery uint64
 		return nil, err
 	}
 	l.quorum = q
-	l.settle(out)
+	l.drain(out)
 	return l, nil
 }
 
-// Image is what is committed.
+// Image returns the committed metadata.
 func (l *Log) Image() metadata.Image { return l.image }
 
-// Scratch is what the active controller decides on.
+// Scratch returns the image with this node's uncommitted proposals applied. The active
+// controller decides on it.
 func (l *Log) Scratch() metadata.Image { return l.scratch }
 
 // KnowsTopics reports whether the log has any topic, also in entries that are not known to
@@ -112,90 +112,93 @@ func (l *Log) KnowsTopics(ids []metadata.TopicID) bool {
 	return image.TopicCount() > 0 || slices.ContainsFunc(ids, image.Deleted)
 }
 
-// Applied is how far the image has come, in entries of the log.
+// Applied returns the index of the last applied entry.
 func (l *Log) Applied() metadata.Offset { return metadata.Offset(l.quorum.Applied()) }
 
-// Leader is the active controller, or metadata.NoNode.
+// Leader returns the active controller, or metadata.NoNode.
 func (l *Log) Leader() metadata.NodeID { return metadata.NodeID(l.quorum.Leader().Node) }
 
 // Leading reports whether this node is the active controller.
 func (l *Log) Leading() bool { return l.quorum.Leading() }
 
-// Settled reports whether everything that was proposed here is committed.
+// Settled reports whether this node has no uncommitted proposals.
 func (l *Log) Settled() bool { return len(l.pending) == 0 }
 
-// Quorum is the log's quorum, for questions about it.
+// Quorum returns the underlying quorum. Methods that take a quorum.Out must be called through
+// the Log.
 func (l *Log) Quorum() *quorum.Quorum { return l.quorum }
 
-// NextWake is when Wake wants to be called.
+// NextWake returns when Wake is due, or clock.Never.
 func (l *Log) NextWake() clock.Instant { return l.quorum.NextWake() }
 
-// Wake says what time it is.
+// Wake runs the timers that are due.
 func (l *Log) Wake(now clock.Instant, out *Out) {
 	l.quorum.Woken(now, &l.out)
-	l.settle(out)
+	l.drain(out)
 }
 
-// Received takes a message of another node.
+// Received handles a message from another node.
 func (l *Log) Received(m quorum.Message, now clock.Instant, out *Out) {
 	l.quorum.Received(m, now, &l.out)
-	l.settle(out)
+	l.drain(out)
 }
 
-// Suspect says that a node's process has probably ended.
+// Suspect reports that a node's process has probably ended.
 func (l *Log) Suspect(node metadata.NodeID, now clock.Instant, out *Out) {
 	l.quorum.Suspect(quorum.NodeID(node), now, &l.out)
-	l.settle(out)
+	l.drain(out)
 }
 
-// AddVoter has a node vote that follows the log, as soon as it has caught up. A
-// promise that is made next waits for it.
+// AddVoter proposes to promote an observer once it has caught up. The promise of the next
+// Propose also waits for this proposal.
 func (l *Log) AddVoter(node metadata.NodeID, out *Out) error {
 	ticket, err := l.quorum.AddVoter(quorum.NodeID(node), &l.out)
-	return l.changing(ticket, err, out)
+	return l.trackChange(ticket, err, out)
 }
 
-// RemoveVoter has a node vote no more. A promise that is made next waits for it.
+// RemoveVoter proposes to make a voter an observer. The promise of the next Propose also waits
+// for this proposal.
 func (l *Log) RemoveVoter(node metadata.NodeID, out *Out) error {
 	ticket, err := l.quorum.RemoveVoter(quorum.NodeID(node), &l.out)
-	return l.changing(ticket, err, out)
+	return l.trackChange(ticket, err, out)
 }
 
-// Forget has a node be no member of the quorum, and reports whether it is none. Else
-// that has to be tried again: the node votes, or is there, or something is changing, or
-// it is also there as what it was before it lost its disk.
+// Forget proposes to remove a node from the quorum, and reports whether it is already gone.
+// Until then the caller must retry: the node may be a voter or still active, another change
+// may be in progress, or an earlier incarnation may remain.
 func (l *Log) Forget(node metadata.NodeID, out *Out) bool {
 	ticket, err := l.quorum.Forget(quorum.NodeID(node), &l.out)
-	return errors.Is(l.changing(ticket, err, out), quorum.ErrNoMember)
+	return errors.Is(l.trackChange(ticket, err, out), quorum.ErrNoMember)
 }
 
-// Resign has another voter lead, if this node does.
+// Resign transfers leadership to another voter, if this node is the leader.
 func (l *Log) Resign(now clock.Instant, out *Out) {
 	l.quorum.Resign(now, &l.out)
-	l.settle(out)
+	l.drain(out)
 }
 
-func (l *Log) changing(t quorum.Ticket, err error, out *Out) error {
+// trackChange records a membership change as pending if the quorum accepted it, and returns
+// err.
+func (l *Log) trackChange(t quorum.Ticket, err error, out *Out) error {
 	if err == nil && t != 0 {
-		l.pending = append(l.pending, pending{ticket: t})
+		l.pending = append(l.pending, proposal{ticket: t})
 	}
-	l.settle(out)
+	l.drain(out)
 	return err
 }
 
-// Saved says that the outstanding save is durable.
+// Saved reports that the outstanding save is durable.
 func (l *Log) Saved(out *Out) {
 	l.quorum.Saved(&l.out)
-	l.settle(out)
+	l.drain(out)
 }
 
-// SaveFailed says that there was no space for the outstanding save.
+// SaveFailed reports that the outstanding save failed for lack of space.
 func (l *Log) SaveFailed(now clock.Instant) { l.quorum.SaveFailed(now) }
 
-// Propose asks for batches of records to become part of the log, in order, and
-// makes a promise about the last. A decision without records waits for what was
-// proposed before it: it may have been decided on what is not committed yet.
-// Only the active controller may propose.
+// Propose proposes each batch as one entry, in order, and completes p with the last. Without
+// records, p waits for the earlier proposals, because the decision may depend on them. Only
+// the active controller may propose.
 func (l *Log) Propose(batches [][]metadata.Record, p Promise, out *Out) {
 	assert.That(l.Leading(), "metalog: proposal by a node that does not lead")
 	proposed := false
@@ -208,11 +211,11 @@ func (l *Log) Propose(batches [][]metadata.Record, p Promise, out *Out) {
 		ticket, err := l.quorum.Propose(metadata.Encode(records), &l.out)
 		if err != nil {
 			out.Broken = append(out.Broken, p)
-			l.settle(out)
+			l.drain(out)
 			return
 		}
 		l.scratch = scratch
-		l.pending = append(l.pending, pending{ticket: ticket})
+		l.pending = append(l.pending, proposal{ticket: ticket})
 		proposed = true
 	}
 	switch last := len(l.pending) - 1; {
@@ -222,23 +225,23 @@ func (l *Log) Propose(batches [][]metadata.Record, p Promise, out *Out) {
 		assert.That(!proposed, "metalog: proposal is not pending")
 		out.Kept = append(out.Kept, Kept{p, l.Applied()})
 	}
-	l.settle(out)
+	l.drain(out)
 }
 
-// Read makes a promise that is kept once it is certain that this node led when
-// Read was called, with everything that had been committed by then.
+// Read starts a linearizable read. It completes p once a majority has confirmed that this node
+// was still the leader at the time of the call.
 func (l *Log) Read(p Promise, out *Out) {
-	l.ticket++
-	l.reads[l.ticket] = p
-	if err := l.quorum.ReadIndex(l.ticket, &l.out); err != nil {
-		delete(l.reads, l.ticket)
+	l.lastRead++
+	l.reads[l.lastRead] = p
+	if err := l.quorum.ReadIndex(l.lastRead, &l.out); err != nil {
+		delete(l.reads, l.lastRead)
 		out.Broken = append(out.Broken, p)
 	}
-	l.settle(out)
+	l.drain(out)
 }
 
-// settle takes what the quorum decided.
-func (l *Log) settle(out *Out) {
+// drain acts on the quorum's output.
+func (l *Log) drain(out *Out) {
 	q := l.out
 	l.out = quorum.Out{}
 	if q.Save != nil {
@@ -258,7 +261,7 @@ func (l *Log) settle(out *Out) {
 			l.apply(metadata.Apply, e.Index, e.Data, out)
 		}
 		if e.Ticket != 0 {
-			l.committed(e, out)
+			l.complete(e, out)
 		}
 	}
 	if l.image.FeatureLevel() >= metadata.LevelCleanup {
@@ -267,13 +270,13 @@ func (l *Log) settle(out *Out) {
 	if l.image.FeatureLevel() >= metadata.LevelRecovery {
 		l.quorum.EnableRecovery()
 	}
-	l.lost(q.Lost, out)
-	l.lost(q.Unknown, out)
+	l.fail(q.Lost, out)
+	l.fail(q.Unknown, out)
 	for _, r := range q.Reads {
-		out.Kept = append(out.Kept, Kept{l.take(r.Ticket), metadata.Offset(r.Index)})
+		out.Kept = append(out.Kept, Kept{l.takeRead(r.Ticket), metadata.Offset(r.Index)})
 	}
 	for _, t := range q.LostReads {
-		out.Broken = append(out.Broken, l.take(t))
+		out.Broken = append(out.Broken, l.takeRead(t))
 	}
 	if q.Leader != nil {
 		out.Leader = q.Leader
@@ -282,21 +285,20 @@ func (l *Log) settle(out *Out) {
 		l.scratch = l.image
 	}
 	if out.Err == nil { // otherwise the image lacks an entry
-		l.snapshot()
+		l.maybeSnapshot()
 	}
-	if l.out.Save != nil { // the snapshot's
-		l.settle(out)
+	if l.out.Save != nil { // maybeSnapshot has started a save
+		l.drain(out)
 	}
 }
 
-// apply moves the image on by the records of one entry, or puts a snapshot in
-// its place.
-func (l *Log) apply(by func(metadata.Image, metadata.Offset, []metadata.Record) (metadata.Image, metadata.Delta, error),
+// apply decodes an entry or snapshot, and applies it to the image with applyRecords.
+func (l *Log) apply(applyRecords func(metadata.Image, metadata.Offset, []metadata.Record) (metadata.Image, metadata.Delta, error),
 	index quorum.Index, data []byte, out *Out) {
 	records, err := metadata.Decode(data)
 	if err == nil {
 		var delta metadata.Delta
-		if l.image, delta, err = by(l.image, metadata.Offset(index), records); err == nil {
+		if l.image, delta, err = applyRecords(l.image, metadata.Offset(index), records); err == nil {
 			out.Deltas = append(out.Deltas, delta)
 			return
 		}
@@ -306,8 +308,8 @@ func (l *Log) apply(by func(metadata.Image, metadata.Offset, []metadata.Record) 
 	}
 }
 
-// committed keeps the promises made about a proposal.
-func (l *Log) committed(e quorum.Entry, out *Out) {
+// complete completes the promises of a committed proposal.
+func (l *Log) complete(e quorum.Entry, out *Out) {
 	assert.That(len(l.pending) > 0 && l.pending[0].ticket == e.Ticket, "metalog: proposals committed out of order")
 	for _, p := range l.pending[0].promises {
 		out.Kept = append(out.Kept, Kept{p, metadata.Offset(e.Index)})
@@ -315,9 +317,8 @@ func (l *Log) committed(e quorum.Entry, out *Out) {
 	l.pending = l.pending[1:]
 }
 
-// lost breaks the promises made about proposals whose fate this node does not
-// know.
-func (l *Log) lost(tickets []quorum.Ticket, out *Out) {
+// fail fails the promises of proposals that are lost or whose outcome is unknown.
+func (l *Log) fail(tickets []quorum.Ticket, out *Out) {
 	for _, t := range tickets {
 		for i, p := range l.pending {
 			if p.ticket == t {
@@ -329,23 +330,22 @@ func (l *Log) lost(tickets []quorum.Ticket, out *Out) {
 	}
 }
 
-func (l *Log) take(t quorum.Ticket) Promise {
+func (l *Log) takeRead(t quorum.Ticket) Promise {
 	p, ok := l.reads[t]
 	assert.That(ok, "metalog: read is not pending")
 	delete(l.reads, t)
 	return p
 }
 
-// snapshot gives up the log so far for the image it comes to, when it has become
-// long.
-func (l *Log) snapshot() {
+// maybeSnapshot replaces the log with a snapshot of the image if the log has reached a limit.
+func (l *Log) maybeSnapshot() {
 	applied := l.quorum.Applied()
 	tooLarge := l.maxLogBytes > 0 && l.logBytes >= l.maxLogBytes
-	if !tooLarge && uint64(applied-max(l.quorum.Compacted(), l.snapshotAt)) < l.snapshotEvery {
+	if !tooLarge && uint64(applied-max(l.quorum.Compacted(), l.snapshotIndex)) < l.snapshotEvery {
 		return
 	}
 	assert.Reached("broker: metadata snapshot")
 	l.logBytes = 0
-	l.snapshotAt = applied
+	l.snapshotIndex = applied
 	l.quorum.Compact(applied, metadata.Encode(l.image.Records()), &l.out)
 }

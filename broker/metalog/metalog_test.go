@@ -108,8 +108,8 @@ func TestWhatCannotBeReadStopsTheNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.log.pending = append(l.log.pending, pending{ticket: ticket})
-	l.log.settle(&l.out)
+	l.log.pending = append(l.log.pending, proposal{ticket: ticket})
+	l.log.drain(&l.out)
 	l.sync()
 	if l.out.Err == nil {
 		t.Error("no error")
