@@ -56,7 +56,7 @@ type planRound struct {
 }
 
 type balanceRequest struct {
-	promise
+	pendingResponse
 	body *wire.BalanceRequest
 }
 
@@ -75,7 +75,7 @@ func (b *balancer) supported() bool {
 func (b *balancer) active() bool { return b.supported() && b.office.log.Quorum().Deciding() }
 
 // request takes a request if it carries a BalanceRequest.
-func (b *balancer) request(p promise, now clock.Instant, out *Out) bool {
+func (b *balancer) request(p pendingResponse, now clock.Instant, out *Out) bool {
 	switch body, err := wire.BalanceRequestOf(p.request.Body); {
 	case err != nil:
 		b.office.commit(p, controller.Result{Response: wire.ErrorResponse(p.request.Body, err)}, now, out)
@@ -154,7 +154,7 @@ func (b *balancer) advance(now clock.Instant, out *Out) {
 		b.pausedUntil = now.Add(time.Duration(started) * pace)
 	}
 	if len(res.Records) > 0 {
-		o.propose(res.Batches(), promise{}, now, out)
+		o.propose(res.Batches(), pendingResponse{}, now, out)
 	}
 }
 
@@ -192,7 +192,7 @@ func (b *balancer) plan(now clock.Instant, out *Out) {
 		if !done {
 			return
 		}
-		o.commit(req.promise, res, now, out)
+		o.commit(req.pendingResponse, res, now, out)
 	}
 	if !r.auto || !b.active() || b.planAutomatically(now, out) {
 		b.round = nil
@@ -207,7 +207,7 @@ func (b *balancer) planAutomatically(now clock.Instant, out *Out) bool {
 		assert.Reached("office: automatic replica moves planned")
 		out.Lines = append(out.Lines, Line{slog.LevelInfo, "planned automatic replica moves",
 			[]slog.Attr{slog.Int("partitions", len(res.Records)), slog.String("dead_nodes", fmt.Sprint(dead))}})
-		o.propose(res.Batches(), promise{}, now, out)
+		o.propose(res.Batches(), pendingResponse{}, now, out)
 	}
 	return done
 }

@@ -32,7 +32,7 @@ func (o *Office) compareLogs(req *kmsg.BrokerHeartbeatRequest, now clock.Instant
 	for _, e := range elections {
 		logElection(image, e, out)
 	}
-	o.propose(o.controller.ElectCandidates(image, elections).Batches(), promise{}, now, out)
+	o.propose(o.controller.ElectCandidates(image, elections).Batches(), pendingResponse{}, now, out)
 }
 
 func logElection(m metadata.Image, e candidate.Election, out *Out) {

@@ -63,7 +63,7 @@ func (d *demoter) wake(now clock.Instant, out *Out) {
 	records := demotion.Round(m, d.reports, d.enabled(), int(d.config().Int("pawl.demotion.partitions")))
 	switch {
 	case len(records) > 0:
-		o.propose([][]metadata.Record{records}, promise{}, now, out)
+		o.propose([][]metadata.Record{records}, pendingResponse{}, now, out)
 		logDemotion(m.Demoted(), o.log.Scratch().Demoted(), out)
 	case m.Demoted() == o.cfg.Controller.Node && !d.resigned:
 		d.resigned = true

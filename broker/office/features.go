@@ -24,7 +24,7 @@ const rejectionLogEvery = time.Minute
 // every node. An earlier heartbeat proves nothing: the node may have been
 // restarted with an older release since.
 type pendingUpgrade struct {
-	promise
+	pendingResponse
 	received, decideAt clock.Instant
 }
 
@@ -60,8 +60,8 @@ func init() { handlers.Register(kmsg.UpdateFeatures, (*Office).beginUpgrade) }
 
 // beginUpgrade queues an UpdateFeatures request. It leaves at least half of the
 // request's timeout for the commit.
-func (o *Office) beginUpgrade(p promise, _ controller.View, now clock.Instant, out *Out) {
-	o.upgrades = append(o.upgrades, pendingUpgrade{p, now, now.Add(min(upgradeWait, p.until.Sub(now)/2))})
+func (o *Office) beginUpgrade(p pendingResponse, _ controller.View, now clock.Instant, out *Out) {
+	o.upgrades = append(o.upgrades, pendingUpgrade{p, now, now.Add(min(upgradeWait, p.deadline.Sub(now)/2))})
 	o.decideUpgrades(now, out)
 }
 
@@ -82,7 +82,7 @@ func (o *Office) decideUpgrades(now clock.Instant, out *Out) {
 		}
 		res := o.controller.WithContext(u.request.Context()).UpdateFeatures(m, u.request.Body.(*kmsg.UpdateFeaturesRequest), nodes)
 		u.response = res.Response
-		o.propose(res.Batches(), u.promise, now, out)
+		o.propose(res.Batches(), u.pendingResponse, now, out)
 	}
 }
 

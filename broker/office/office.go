@@ -28,19 +28,17 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Config of an Office.
+// Config configures an Office.
 type Config struct {
 	Node       metadata.NodeID
 	Quorum     quorum.Config
 	Controller controller.Config
-	// Controllers says where the configured voters are, before they register.
+	// Controllers are the addresses of the configured voters, for use before they register.
 	Controllers []wire.Peer
-	// SnapshotEntries is how long the metadata log grows before it is replaced
-	// by a snapshot.
+	// SnapshotEntries is the number of metadata log entries between snapshots.
 	SnapshotEntries uint64
-	// VoterTimeout is how long the answer to a change of voters waits at most,
-	// whatever the request says. It is less than a call between nodes may take.
-	// Kafka: controller.quorum.request.timeout.ms.
+	// VoterTimeout caps the timeout of a voter change. It must be below the timeout of calls
+	// between nodes. Kafka: controller.quorum.request.timeout.ms.
 	VoterTimeout time.Duration
 	// MaxLevel is the highest feature level that this node supports, and
 	// BootstrapLevel the highest that it gives a new cluster. Zero means
@@ -53,60 +51,64 @@ type Config struct {
 	PlanSliceSteps int
 }
 
-// Out is what a call decided. The caller acts on it and resets it.
+// Out collects the effects of a call. The caller acts on it and resets it.
 type Out struct {
-	// Save must be made durable; then Saved is called, or SaveFailed.
+	// Save must be made durable. The caller then calls Saved or SaveFailed.
 	Save *quorum.Save
 	// Messages go to other nodes. They may be lost.
 	Messages []quorum.Message
-	// Deltas are how the image moved, oldest first. They come before Replies.
+	// Deltas are the changes to the image, oldest first. Apply them before sending Replies.
 	Deltas  []metadata.Delta
 	Replies []wire.Reply
 	// Calls are requests to brokers.
 	Calls []Call
-	// Leader is set when another node, or none, became the active controller.
+	// Leader is set if the active controller or its term has changed. It may be
+	// metadata.NoNode.
 	Leader *metadata.NodeID
 	Lines  []Line
-	// Joining are nodes that ask to join the quorum, and where they listen.
+	// Joining are nodes that ask to join the quorum, with their addresses.
 	Joining []quorum.Joining
-	// Err says the log holds what cannot be read: the node must stop.
+	// Err means that this node cannot apply the metadata log, and must stop.
 	Err error
 }
 
-// Line is one line for the operator.
+// Line is a log line.
 type Line struct {
 	Level slog.Level
 	Text  string
 	Attrs []slog.Attr
 }
 
-// promise is a request whose answer waits.
-type promise struct {
-	caller    wire.Caller
-	request   *wire.Request // nil if nobody asked
-	response  kmsg.Response
-	changes   bool // something was proposed
-	confirmed bool // a majority is asked, or need not be
-	change    *voterChange
-	until     clock.Instant // when whoever asked wants to be told that it takes too long
+// pendingResponse is a response that waits for a commit, or for confirmation of leadership.
+type pendingResponse struct {
+	caller wire.Caller
+	// request is nil if there is no response to send: for the controller's own proposals, and
+	// after a timeout.
+	request    *wire.Request
+	response   kmsg.Response
+	hasRecords bool          // the request has proposed records
+	confirmed  bool          // the read that confirms leadership has been started
+	change     *voterChange  // set for a voter change, which sends its own response
+	deadline   clock.Instant // when the request times out, or clock.Never
 }
 
-// Office is one node's.
+// Office is a node's controller runtime. Every node has one, but it decides requests only on
+// the active controller.
 type Office struct {
 	cfg        Config
 	rand       *rand.Rand
 	log        *metalog.Log
-	out        metalog.Out
+	logOut     metalog.Out
 	controller *controller.Controller
 	sessions   *controller.Sessions
 
-	down map[metadata.NodeID]clock.Instant // when, while another node was the active controller
-	gone []metadata.NodeID                 // perhaps members of the quorum that are not registered, while this node leads
+	down     map[metadata.NodeID]clock.Instant // when each node's process was reported dead; replayed on becoming active
+	toRemove []metadata.NodeID                 // unregistered nodes that may still be quorum members; nil on followers
 
-	promises map[metalog.Promise]promise
-	last     metalog.Promise
-	lateAt   clock.Instant // not after the first of the promises is late
-	woken    clock.Instant // last; the active controller of several brokers is woken at every tick of the quorum
+	pending     map[metalog.Promise]pendingResponse
+	lastPromise metalog.Promise
+	expireAt    clock.Instant // at or before the earliest deadline in pending
+	lastWake    clock.Instant // an active controller with peers is woken at every quorum tick
 
 	previous   formerLeader
 	balancer   balancer
@@ -114,7 +116,7 @@ type Office struct {
 	leaderless leaderless
 	outsiders  *quorum.Outsiders
 	lossLog    lossLog
-	change     *voterChange // that is waited for, or nil
+	change     *voterChange // the voter change in progress, or nil
 
 	candidates   candidate.Reports
 	recoveryWait time.Duration // pawl.recovery.wait.ms
@@ -131,34 +133,34 @@ type formerLeader struct {
 	lostAt clock.Instant // when the last election began
 }
 
-// New goes on with the metadata log that was saved.
+// New restores an Office from the saved records of the metadata log.
 func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Office, error) {
 	cfg.Controller.MinNodes = max(cfg.Controller.MinNodes, len(cfg.Controllers))
 	o := &Office{
 		cfg: cfg, rand: rng,
 		controller: controller.New(cfg.Controller), sessions: controller.NewSessions(controller.NewSessionsConfig(cfg.Node, cfg.Controller.Broker)),
-		down: make(map[metadata.NodeID]clock.Instant), promises: make(map[metalog.Promise]promise), lateAt: clock.Never,
+		down: make(map[metadata.NodeID]clock.Instant), pending: make(map[metalog.Promise]pendingResponse), expireAt: clock.Never,
 		recoveryWait: time.Duration(cfg.Controller.Broker.Int("pawl.recovery.wait.ms")) * time.Millisecond,
 	}
-	log, err := metalog.New(cfg.Quorum, rng, saved, cfg.SnapshotEntries, &o.out)
+	log, err := metalog.New(cfg.Quorum, rng, saved, cfg.SnapshotEntries, &o.logOut)
 	if err != nil {
 		return nil, err
 	}
 	o.log, o.balancer.office, o.demoter.office = log, o, o
 	o.outsiders = quorum.NewOutsiders(log.Quorum())
 	o.demoter.reset()
-	o.settle(0, out)
+	o.drain(0, out)
 	return o, nil
 }
 
-// Log is the node's copy of the metadata log, for questions.
+// Log returns the node's copy of the metadata log. Callers must only read it.
 func (o *Office) Log() *metalog.Log { return o.log }
 
-// NextWake is when Wake wants to be called.
+// NextWake returns when Wake is due, or clock.Never.
 func (o *Office) NextWake() clock.Instant {
-	at := min(o.log.NextWake(), o.lateAt, o.balancer.nextWake(), o.demoter.nextWake(), o.outsiders.NextWake())
+	at := min(o.log.NextWake(), o.expireAt, o.balancer.nextWake(), o.demoter.nextWake(), o.outsiders.NextWake())
 	if o.change != nil {
-		at = min(at, o.change.until)
+		at = min(at, o.change.deadline)
 	}
 	for _, u := range o.upgrades {
 		at = min(at, u.decideAt)
@@ -169,25 +171,24 @@ func (o *Office) NextWake() clock.Instant {
 	return at
 }
 
-// Wake says what time it is. The active controller does what nobody asked it
-// for: it fences brokers that are silent, and gives partitions back to their
-// preferred leaders.
+// Wake runs the timers that are due. On the active controller that includes fencing silent
+// brokers and electing preferred leaders.
 func (o *Office) Wake(now clock.Instant, out *Out) {
-	if now.Sub(o.woken) > controller.Hearing {
+	if now.Sub(o.lastWake) > controller.Hearing {
 		o.sessions.Overslept(now)
 	}
-	o.woken = now
-	o.log.Wake(now, &o.out)
-	o.settle(now, out)
+	o.lastWake = now
+	o.log.Wake(now, &o.logOut)
+	o.drain(now, out)
 	o.watchOutsiders(now, out)
-	o.watch(now, out)
+	o.logLeaderless(now, out)
 	if o.log.Quorum().Deciding() && now >= o.sessions.NextWake() {
 		for _, records := range o.controller.Due(o.log.Scratch(), o.sessions, now) {
-			o.propose([][]metadata.Record{records}, promise{}, now, out)
+			o.propose([][]metadata.Record{records}, pendingResponse{}, now, out)
 		}
 	}
-	o.forget()
-	o.settle(now, out)
+	o.removeUnregistered()
+	o.drain(now, out)
 	o.decideUpgrades(now, out)
 	o.balancer.wake(now, out)
 	o.demoter.wake(now, out)
@@ -195,71 +196,72 @@ func (o *Office) Wake(now clock.Instant, out *Out) {
 	o.expire(now, out)
 }
 
-// leastPatience is how long a request waits at least, also one that says that it will not: mostly
-// it is done by then.
-const leastPatience = 100 * time.Millisecond
+// minRequestTimeout is the lower bound of a request's timeout, even if the request asks for
+// none. Most requests complete within it.
+const minRequestTimeout = 100 * time.Millisecond
 
-// expire answers those who have waited for as long as they wanted to: a majority may be away. What
-// they asked for may be done all the same.
+// expire responds to the requests that have timed out, as when a majority is down. Their
+// records may still commit.
 func (o *Office) expire(now clock.Instant, out *Out) {
-	if now < o.lateAt {
+	if now < o.expireAt {
 		return
 	}
-	o.lateAt = clock.Never
-	for _, id := range slices.Sorted(maps.Keys(o.promises)) {
-		p := o.promises[id]
-		if now < p.until {
-			o.lateAt = min(o.lateAt, p.until)
+	o.expireAt = clock.Never
+	for _, id := range slices.Sorted(maps.Keys(o.pending)) {
+		p := o.pending[id]
+		if now < p.deadline {
+			o.expireAt = min(o.expireAt, p.deadline)
 			continue
 		}
 		assert.Reached("office: request timed out")
-		resp := unknown(p.request, "the metadata quorum did not commit in time")
+		resp := unknownOutcome(p.request, "the metadata quorum did not commit in time")
 		if !o.log.Leading() {
-			resp = deposed(p)
+			resp = deposedResponse(p)
 		}
 		out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: resp})
-		o.promises[id] = promise{until: clock.Never}
+		o.pending[id] = pendingResponse{deadline: clock.Never}
 	}
 }
 
-// handOverTime is how long a controller that is none any more waits to hear from the next what
-// became of what it has proposed. There may be no next for long.
-const handOverTime = time.Second
+// deposedTimeout is how long a former controller waits to learn the outcome of its proposals
+// from its successor, which may not be elected for a long time.
+const deposedTimeout = time.Second
 
-// hurry has nobody wait for longer than that.
-func (o *Office) hurry(now clock.Instant) {
-	for id, p := range o.promises { //pawl:unordered each by itself
+// shortenDeadlines limits the wait of all pending requests to deposedTimeout.
+func (o *Office) shortenDeadlines(now clock.Instant) {
+	for id, p := range o.pending { //pawl:unordered the entries are independent
 		if p.request != nil && p.change == nil {
-			p.until = min(p.until, now.Add(handOverTime))
-			o.lateAt = min(o.lateAt, p.until)
-			o.promises[id] = p
+			p.deadline = min(p.deadline, now.Add(deposedTimeout))
+			o.expireAt = min(o.expireAt, p.deadline)
+			o.pending[id] = p
 		}
 	}
 }
 
-// unknown is the answer to a client whose request may have been done, or may yet be.
-func unknown(r *wire.Request, why string) wire.Response {
+// unknownOutcome returns REQUEST_TIMED_OUT for a request that may have been applied, or may
+// yet be.
+func unknownOutcome(r *wire.Request, why string) wire.Response {
 	return wire.Response{Body: wire.ErrorResponse(r.Body, fmt.Errorf("%w: %s; the request may have been applied", wire.ErrTimedOut, why))}
 }
 
-// forget has the nodes leave the quorum that have left the cluster.
-func (o *Office) forget() {
+// removeUnregistered removes unregistered nodes from the quorum.
+func (o *Office) removeUnregistered() {
 	if !o.log.Leading() {
 		return
 	}
-	o.gone = slices.DeleteFunc(o.gone, func(n metadata.NodeID) bool {
-		_, back := o.log.Image().Broker(n)
-		return back || o.log.Forget(n, &o.out)
+	o.toRemove = slices.DeleteFunc(o.toRemove, func(n metadata.NodeID) bool {
+		_, registered := o.log.Image().Broker(n)
+		return registered || o.log.Forget(n, &o.logOut)
 	})
 }
 
-// Resign has another node lead, as before a stop that was asked for.
+// Resign transfers leadership to another voter, as before a controlled shutdown.
 func (o *Office) Resign(now clock.Instant, out *Out) {
-	o.log.Resign(now, &o.out)
-	o.settle(now, out)
+	o.log.Resign(now, &o.logOut)
+	o.drain(now, out)
 }
 
-// Received takes what another node's quorum says.
+// Received handles quorum messages from another node.
 func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out) {
 	if len(body.Messages) == 0 { // the host has found a bootstrap server
 		o.log.Quorum().AddContact(quorum.NodeID(body.From))
@@ -272,51 +274,52 @@ func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out
 			break
 		}
 		out.Messages = append(out.Messages, o.outsiders.Observe(m, now)...)
-		o.log.Received(m, now, &o.out)
+		o.log.Received(m, now, &o.logOut)
 	}
 	if body.From == o.log.Leader() || body.From == o.previous.node {
 		o.previous.node, o.previous.heard = body.From, now
 	}
-	o.settle(now, out)
+	o.drain(now, out)
 }
 
-// Down takes the hint that a node's process has ended.
+// Down reports that a node's process has probably ended.
 func (o *Office) Down(node metadata.NodeID, now clock.Instant, out *Out) {
 	o.down[node] = now
 	o.sessions.Suspect(node, now)
 	if o.log.Leader() == node {
-		o.log.Suspect(node, now, &o.out)
+		o.log.Suspect(node, now, &o.logOut)
 	}
-	o.settle(now, out)
+	o.drain(now, out)
 }
 
-// Saved says that the outstanding save is durable.
+// Saved reports that the outstanding save is durable.
 func (o *Office) Saved(now clock.Instant, out *Out) {
-	o.log.Saved(&o.out)
-	o.settle(now, out)
+	o.log.Saved(&o.logOut)
+	o.drain(now, out)
 }
 
-// SaveFailed says that there was no space for the outstanding save.
+// SaveFailed reports that the outstanding save failed for lack of space.
 func (o *Office) SaveFailed(now clock.Instant) { o.log.SaveFailed(now) }
 
-// Busy reports whether a stop has to wait a moment: for the disk, and for clients to hear what becomes
-// of what this node has proposed, whoever leads by then. It does not wait for space.
+// Busy reports whether a shutdown should wait: for an outstanding save, or for clients to get
+// the outcome of this node's proposals, even under a new leader. It is false while the disk is
+// full.
 func (o *Office) Busy() bool {
 	q := o.log.Quorum()
 	if q.Refused() {
 		return false
 	}
-	for _, p := range o.promises { //pawl:unordered whether there is any
-		if p.changes && p.request != nil && p.request.Forwarded {
+	for _, p := range o.pending { //pawl:unordered any match gives the same result
+		if p.hasRecords && p.request != nil && p.request.Forwarded {
 			return true
 		}
 	}
 	return q.Saving()
 }
 
-// quorum is what is known of those that keep the log.
-func (o *Office) quorum(now clock.Instant, wall record.Timestamp) controller.Quorum {
-	when := func(at clock.Instant) record.Timestamp {
+// quorumView returns the quorum's status in the controller's types, with wall-clock times.
+func (o *Office) quorumView(now clock.Instant, wall record.Timestamp) controller.Quorum {
+	wallTime := func(at clock.Instant) record.Timestamp {
 		if at < 0 {
 			return -1
 		}
@@ -327,46 +330,45 @@ func (o *Office) quorum(now clock.Instant, wall record.Timestamp) controller.Quo
 	for _, m := range st.Members {
 		q.Members = append(q.Members, controller.QuorumMember{
 			Node: metadata.NodeID(m.Node), Incarnation: m.Incarnation, Voter: m.Voter, Awaited: o.log.Quorum().Awaited(m.Member),
-			Match: metadata.Offset(m.Match), Heard: when(m.Heard), CaughtUp: when(m.CaughtUp),
+			Match: metadata.Offset(m.Match), Heard: wallTime(m.Heard), CaughtUp: wallTime(m.CaughtUp),
 		})
 	}
 	return q
 }
 
-// Directory is the id of this node's data directory.
+// Directory returns the id of this node's data directory.
 func (o *Office) Directory() [16]byte {
 	m := controller.QuorumMember{Incarnation: o.log.Quorum().Incarnation()}
 	return m.Directory()
 }
 
-// Lone reports whether nothing is decided without this node, and everything with
-// it alone.
+// Lone reports whether this node is the only voter.
 func (o *Office) Lone() bool { return o.log.Quorum().Lone() }
 
-// propose asks for what was decided to become true.
-func (o *Office) propose(batches [][]metadata.Record, p promise, now clock.Instant, out *Out) {
-	p.changes = len(batches) > 0
-	if p.request == nil || p.change != nil { // or it has its own time
-		p.until = clock.Never
+// propose proposes the batches, and completes p when they have committed.
+func (o *Office) propose(batches [][]metadata.Record, p pendingResponse, now clock.Instant, out *Out) {
+	p.hasRecords = len(batches) > 0
+	if p.request == nil || p.change != nil { // a voter change has its own deadline
+		p.deadline = clock.Never
 	}
-	o.lateAt = min(o.lateAt, p.until)
-	o.last++
-	o.promises[o.last] = p
-	o.log.Propose(batches, o.last, &o.out)
-	o.settle(now, out)
+	o.expireAt = min(o.expireAt, p.deadline)
+	o.lastPromise++
+	o.pending[o.lastPromise] = p
+	o.log.Propose(batches, o.lastPromise, &o.logOut)
+	o.drain(now, out)
 }
 
-// settle takes what the log decided, until nothing is left.
-func (o *Office) settle(now clock.Instant, out *Out) {
+// drain acts on the log's output until there is none left.
+func (o *Office) drain(now clock.Instant, out *Out) {
 	for {
-		got := o.out
-		o.out = metalog.Out{}
+		got := o.logOut
+		o.logOut = metalog.Out{}
 		if got.Save != nil {
 			out.Save = got.Save
 		}
 		out.Messages = append(out.Messages, got.Messages...)
 		out.Deltas = append(out.Deltas, got.Deltas...)
-		o.left(got.Deltas)
+		o.recordUnregistered(got.Deltas)
 		out.Joining = append(out.Joining, got.Joining...)
 		for _, w := range got.Warnings {
 			attrs := []slog.Attr{slog.Int("node", int(w.Node))}
@@ -382,60 +384,61 @@ func (o *Office) settle(now clock.Instant, out *Out) {
 			out.Deltas, out.Err = nil, err
 		}
 		if got.Leader != nil {
-			o.led(metadata.NodeID(got.Leader.Node), now, out)
+			o.leaderChanged(metadata.NodeID(got.Leader.Node), now, out)
 		}
 		for _, k := range got.Kept {
-			o.kept(k, now, out)
+			o.complete(k, now, out)
 		}
 		for _, p := range got.Broken {
-			o.broken(p, out)
+			o.fail(p, out)
 		}
-		if len(got.Kept) == 0 { // nothing else asks for more
-			o.madeChange(out)
+		if len(got.Kept) == 0 { // only complete can produce more output
+			o.completeChange(out)
 			return
 		}
 	}
 }
 
-// left takes note of nodes that were unregistered. They are forgotten at a Wake.
-func (o *Office) left(deltas []metadata.Delta) {
+// recordUnregistered queues unregistered nodes for removal from the quorum at the next Wake.
+func (o *Office) recordUnregistered(deltas []metadata.Delta) {
 	if !o.log.Leading() {
 		return
 	}
 	for _, d := range deltas {
 		for _, n := range d.Brokers {
 			if _, ok := o.log.Image().Broker(n); !ok {
-				o.gone = append(o.gone, n)
+				o.toRemove = append(o.toRemove, n)
 			}
 		}
 	}
 }
 
-// led says who leads the quorum now.
-func (o *Office) led(node metadata.NodeID, now clock.Instant, out *Out) {
+// leaderChanged resets the state that belongs to one term, and activates or deactivates the
+// controller.
+func (o *Office) leaderChanged(node metadata.NodeID, now clock.Instant, out *Out) {
 	out.Leader = &node
 	if node != metadata.NoNode {
-		o.found(node, now, out)
+		o.endLeaderless(node, now, out)
 	} else {
 		o.previous.lostAt = now
 	}
-	o.lostChange(node, out)
-	o.gone = nil
+	o.abandonChange(node, out)
+	o.toRemove = nil
 	o.reports, o.candidates = newReports(now), candidate.Reports{}
 	o.balancer.reset(now)
 	o.demoter.reset()
 	if node != o.cfg.Node {
 		o.sessions.Deactivate()
-		o.hurry(now)
+		o.shortenDeadlines(now)
 	} else {
 		o.sessions.Activate(o.log.Image(), now)
 		if p := o.previous; p.heard > 0 && p.heard < p.lostAt {
 			o.sessions.Replaced(p.node, p.heard, now.Sub(p.lostAt))
 		}
-		for _, m := range o.log.Quorum().Members() { // the leader before may not have come to it
-			o.gone = append(o.gone, metadata.NodeID(m.Node))
+		for _, m := range o.log.Quorum().Members() { // the previous leader may have left removals undone
+			o.toRemove = append(o.toRemove, metadata.NodeID(m.Node))
 		}
-		for n, at := range o.down { //pawl:unordered each is noted by itself
+		for n, at := range o.down { //pawl:unordered the entries are independent
 			o.sessions.Suspect(n, at)
 		}
 		clear(o.down)
@@ -443,26 +446,27 @@ func (o *Office) led(node metadata.NodeID, now clock.Instant, out *Out) {
 	}
 }
 
-// kept answers who waited for what is true now.
-func (o *Office) kept(k metalog.Kept, now clock.Instant, out *Out) {
-	p := o.promises[k.Promise]
-	delete(o.promises, k.Promise)
+// complete handles a committed proposal or a confirmed read. It sends the response, or first
+// confirms leadership if the response needs that.
+func (o *Office) complete(k metalog.Kept, now clock.Instant, out *Out) {
+	p := o.pending[k.Promise]
+	delete(o.pending, k.Promise)
 	if p.change != nil {
-		o.agreed(p.change, out)
+		o.changeCommitted(p.change, out)
 		return
 	}
 	if p.request == nil {
 		return
 	}
-	req, beats := p.request.Body.(*kmsg.BrokerHeartbeatRequest)
-	if !p.confirmed && (beats || !p.changes) {
+	req, isHeartbeat := p.request.Body.(*kmsg.BrokerHeartbeatRequest)
+	if !p.confirmed && (isHeartbeat || !p.hasRecords) {
 		p.confirmed = true
-		o.last++
-		o.promises[o.last] = p
-		o.log.Read(o.last, &o.out)
+		o.lastPromise++
+		o.pending[o.lastPromise] = p
+		o.log.Read(o.lastPromise, &o.logOut)
 		return
 	}
-	if beats {
+	if isHeartbeat {
 		resp := p.response.(*kmsg.BrokerHeartbeatResponse)
 		wire.SetTag(&resp.UnknownTags, wire.TagReadIndex, int64(k.Offset))
 		o.sessions.Answered(req, resp, now)
@@ -473,31 +477,31 @@ func (o *Office) kept(k metalog.Kept, now clock.Instant, out *Out) {
 	out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: wire.Response{Body: p.response, Offset: k.Offset}})
 }
 
-// broken tells who waited that this node is not the controller any more. What a
-// client wanted may have been done all the same, so nobody may ask for it again
-// in its name.
-func (o *Office) broken(id metalog.Promise, out *Out) {
-	p := o.promises[id]
-	delete(o.promises, id)
+// fail responds to a request whose proposal or read has failed.
+func (o *Office) fail(id metalog.Promise, out *Out) {
+	p := o.pending[id]
+	delete(o.pending, id)
 	if p.change != nil {
-		o.unknownChange(p.change, out)
+		o.failChange(p.change, out)
 		return
 	}
 	if p.request == nil {
 		return
 	}
-	out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: deposed(p)})
+	out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: deposedResponse(p)})
 }
 
-// deposed is what a node says that was the controller when it was asked.
-func deposed(p promise) wire.Response {
-	if p.changes && p.request.Forwarded {
+// deposedResponse returns the response of a node that lost its leadership during a request. A
+// client's records may still commit, so the error must keep the forwarding broker from
+// retrying.
+func deposedResponse(p pendingResponse) wire.Response {
+	if p.hasRecords && p.request.Forwarded {
 		return wire.Response{Err: wire.ErrPeerGone}
 	}
-	return notController(p.request) // the next one may be asked
+	return notController(p.request) // safe to retry on the next controller
 }
 
-// notController is the answer to a node that asks the wrong one.
+// notController returns NOT_CONTROLLER in the form that the sender expects.
 func notController(r *wire.Request) wire.Response {
 	if r.Forwarded {
 		return wire.Response{Err: metadata.ErrNotController}

@@ -29,7 +29,7 @@ func (o *Office) waitLine(w *quorum.Wait, now clock.Instant) Line {
 	}
 	var voters []string
 	for _, n := range w.Voters {
-		voters = append(voters, o.place(metadata.NodeID(n)))
+		voters = append(voters, o.describeNode(metadata.NodeID(n)))
 	}
 	remaining := "unlimited"
 	if w.Until != clock.Never {

@@ -15,7 +15,7 @@ import (
 
 // handlers has the APIs that need the state of the quorum or of the heartbeats. All
 // other handlers are in package controller.
-var handlers api.Registry[func(o *Office, p promise, view controller.View, now clock.Instant, out *Out)]
+var handlers api.Registry[func(o *Office, p pendingResponse, view controller.View, now clock.Instant, out *Out)]
 
 // Request handles a request with the route api.Controller. It is rejected with
 // NOT_CONTROLLER if this node is not the active controller, or if it would change the
@@ -27,9 +27,9 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 	}
 	o.sessions.Heard(r.Body, now)
 	o.demoter.observe(r.Body, now)
-	p := promise{caller: caller, request: r, until: clock.Never}
+	p := pendingResponse{caller: caller, request: r, deadline: clock.Never}
 	if t, ok := r.Body.(kmsg.TimeoutRequest); ok {
-		p.until = now.Add(max(time.Duration(t.Timeout())*time.Millisecond, leastPatience))
+		p.deadline = now.Add(max(time.Duration(t.Timeout())*time.Millisecond, minRequestTimeout))
 	}
 	if o.balancer.request(p, now, out) {
 		return
@@ -40,7 +40,7 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 		o.commit(p, res, now, out)
 		return
 	}
-	view.Quorum = o.quorum(now, wall)
+	view.Quorum = o.quorumView(now, wall)
 	if resp, ok := view.Answer(r.Body); ok {
 		o.commit(p, controller.Result{Response: resp}, now, out)
 		return
@@ -51,7 +51,7 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 }
 
 // commit proposes the records of a decision. The response waits until they commit.
-func (o *Office) commit(p promise, res controller.Result, now clock.Instant, out *Out) {
+func (o *Office) commit(p pendingResponse, res controller.Result, now clock.Instant, out *Out) {
 	if req, ok := p.request.Body.(*kmsg.BrokerRegistrationRequest); ok {
 		o.logUnsupported(req, now, out)
 	}

@@ -14,17 +14,18 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// voterChange is a change of voters whose answer waits until it is made, which is
-// when its entry is committed and applied here. There is one at a time (KIP-853).
+// voterChange is an AddRaftVoter or RemoveRaftVoter request in progress. Its response waits
+// until the membership change is applied on this node. There is at most one at a time
+// (KIP-853).
 type voterChange struct {
 	controller.VoterChange
-	caller   wire.Caller
-	response kmsg.Response // nil if that is out
-	until    clock.Instant
-	agreed   bool // it is committed that it is to be; then whoever leads makes it
+	caller    wire.Caller
+	response  kmsg.Response // nil once it has been sent
+	deadline  clock.Instant
+	committed bool // the role assignment has committed, so any later leader finishes the change
 }
 
-// errChanging says that the answer to an earlier change has not been given.
+// errChanging rejects a voter change while an earlier one is in progress.
 var errChanging = fmt.Errorf("%w: another voter change is in progress", wire.ErrTimedOut)
 
 func init() {
@@ -33,7 +34,7 @@ func init() {
 }
 
 // changeVoters begins a voter change, or rejects it at once.
-func (o *Office) changeVoters(p promise, view controller.View, now clock.Instant, out *Out) {
+func (o *Office) changeVoters(p pendingResponse, view controller.View, now clock.Instant, out *Out) {
 	resp, change, _ := view.ChangeVoters(p.request.Body)
 	if change != nil {
 		if err := o.beginChange(change); err != nil {
@@ -42,20 +43,20 @@ func (o *Office) changeVoters(p promise, view controller.View, now clock.Instant
 	}
 	if change == nil {
 		out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: wire.Response{Body: resp}})
-		o.settle(now, out)
+		o.drain(now, out)
 		return
 	}
 	timeout := o.cfg.VoterTimeout
 	if change.Timeout > 0 {
 		timeout = min(timeout, change.Timeout)
 	}
-	o.change = &voterChange{VoterChange: *change, caller: p.caller, response: resp, until: now.Add(timeout)}
+	o.change = &voterChange{VoterChange: *change, caller: p.caller, response: resp, deadline: now.Add(timeout)}
 	p.change = o.change
 	o.commit(p, controller.Result{Response: resp}, now, out)
 }
 
-// beginChange has the quorum begin a change, or says in Kafka's words why it does
-// not: what may be otherwise a moment later has timed out.
+// beginChange proposes a change, or returns Kafka's error for it. Transient failures become
+// REQUEST_TIMED_OUT.
 func (o *Office) beginChange(c *controller.VoterChange) error {
 	if o.change != nil {
 		return errChanging
@@ -63,11 +64,11 @@ func (o *Office) beginChange(c *controller.VoterChange) error {
 	if c.Add && o.log.Image().Role(c.Node) == metadata.BrokerRole {
 		return fmt.Errorf("%w: node %d has process.roles=broker and cannot vote", metadata.ErrInvalidRequest, c.Node)
 	}
-	ask := o.log.RemoveVoter
+	propose := o.log.RemoveVoter
 	if c.Add {
-		ask = o.log.AddVoter
+		propose = o.log.AddVoter
 	}
-	err := ask(c.Node, &o.out)
+	err := propose(c.Node, &o.logOut)
 	switch {
 	case errors.Is(err, quorum.ErrVotes):
 		return fmt.Errorf("%w: node %d", metadata.ErrDuplicateVoter, c.Node)
@@ -81,56 +82,58 @@ func (o *Office) beginChange(c *controller.VoterChange) error {
 	return nil
 }
 
-// agreed says that it is committed that a change is to be made.
-func (o *Office) agreed(c *voterChange, out *Out) {
-	c.agreed = true
+// changeCommitted runs when a change's role assignment has committed. That is enough for a
+// request that waits only for the change to begin.
+func (o *Office) changeCommitted(c *voterChange, out *Out) {
+	c.committed = true
 	if c.Begun {
-		o.answerChange(c, nil, out)
+		o.respondToChange(c, nil, out)
 	}
 }
 
-// madeChange answers the change that is waited for, if it is made. It is asked
-// after everything that can move the quorum's members.
-func (o *Office) madeChange(out *Out) {
+// completeChange responds to the change in progress if the membership reflects it. It must be
+// called after everything that can change the membership.
+func (o *Office) completeChange(out *Out) {
 	if c := o.change; c != nil && c.Made(o.members()) {
 		if c.Node == o.cfg.Node && !c.Add {
 			assert.Reached("office: former leader removed as voter after transfer")
 		}
-		o.answerChange(c, nil, out)
+		o.respondToChange(c, nil, out)
 		o.change = nil
 	}
 }
 
-// lostChange answers the change that is waited for when another node, or none, has
-// come to lead. If this one is to go, that is part of it, and the next leader makes
-// the change.
-func (o *Office) lostChange(leader metadata.NodeID, out *Out) {
+// abandonChange ends the change in progress when this node is no longer the leader. The
+// removal of this node itself goes on, because it requires a leadership transfer and the next
+// leader finishes it.
+func (o *Office) abandonChange(leader metadata.NodeID, out *Out) {
 	c := o.change
-	if c == nil || leader == o.cfg.Node || c.agreed && !c.Add && c.Node == o.cfg.Node {
+	if c == nil || leader == o.cfg.Node || c.committed && !c.Add && c.Node == o.cfg.Node {
 		return
 	}
-	o.madeChange(out)
-	o.unknownChange(c, out)
+	o.completeChange(out)
+	o.failChange(c, out)
 	o.change = nil
 }
 
-// unknownChange says that whoever leads next may make a change, or not.
-func (o *Office) unknownChange(c *voterChange, out *Out) {
-	o.answerChange(c, fmt.Errorf("%w: node %d is no longer the leader", metadata.ErrNotQuorumLeader, o.cfg.Node), out)
+// failChange responds that this node is not the leader. The next leader may still finish the
+// change.
+func (o *Office) failChange(c *voterChange, out *Out) {
+	o.respondToChange(c, fmt.Errorf("%w: node %d is no longer the leader", metadata.ErrNotQuorumLeader, o.cfg.Node), out)
 }
 
-// expireChange answers the change that is waited for when that takes too long. It
-// may be made all the same.
+// expireChange responds to the change in progress if it has timed out. The change may still
+// take effect.
 func (o *Office) expireChange(now clock.Instant, out *Out) {
-	if c := o.change; c != nil && now >= c.until {
+	if c := o.change; c != nil && now >= c.deadline {
 		assert.Reached("office: voter change timed out")
-		o.answerChange(c, fmt.Errorf("%w: the voter change is still in progress", wire.ErrTimedOut), out)
+		o.respondToChange(c, fmt.Errorf("%w: the voter change is still in progress", wire.ErrTimedOut), out)
 		o.change = nil
 	}
 }
 
-// answerChange answers a change, once.
-func (o *Office) answerChange(c *voterChange, err error, out *Out) {
+// respondToChange sends a change's response, at most once.
+func (o *Office) respondToChange(c *voterChange, err error, out *Out) {
 	if c.response == nil {
 		return
 	}
@@ -141,7 +144,7 @@ func (o *Office) answerChange(c *voterChange, err error, out *Out) {
 	c.response = nil
 }
 
-// members are those of the quorum.
+// members returns the quorum's members in the controller's type.
 func (o *Office) members() []controller.QuorumMember {
 	var list []controller.QuorumMember
 	q := o.log.Quorum()
