@@ -41,12 +41,12 @@ const (
 	PeerListener   = "PEER"
 )
 
-// Config of a Member.
+// Config configures a Member.
 type Config struct {
 	Node        metadata.NodeID
 	ClusterID   string
-	Incarnation metadata.IncarnationID // drawn anew by each process
-	Directory   [16]byte               // drawn once for each data directory
+	Incarnation metadata.IncarnationID // random for each process
+	Directory   [16]byte               // random for each data directory
 	Host, Rack  string
 	Port        int32
 	PeerHost    string
@@ -54,13 +54,13 @@ type Config struct {
 	Role        metadata.Role
 	// Listeners is the encoded list of named client listeners, which the host sets.
 	Listeners string
-	// HeartbeatEvery is how often the controller is told that this broker
-	// lives. Kafka: broker.heartbeat.interval.ms, which is 2 s there.
+	// HeartbeatEvery is the heartbeat interval. Kafka: broker.heartbeat.interval.ms, which is
+	// 2 s there.
 	HeartbeatEvery time.Duration
-	// Lease is how long an answered heartbeat keeps the controller from giving
-	// this broker's place to another, by the controller's clock.
+	// Lease is how long the controller does not fence the broker after responding to a
+	// heartbeat, by the controller's clock.
 	Lease time.Duration
-	// MaxDrift is by how many percent two clocks may differ in speed.
+	// MaxDrift is the largest difference between two clocks' rates, in percent.
 	MaxDrift int
 	// JumpProbation is how long the wall clock must run steadily after a forward
 	// jump before it is trusted again. Zero means an hour.
@@ -72,28 +72,28 @@ type Config struct {
 	MaxLevel metadata.FeatureLevel
 }
 
-// DefaultConfig has heartbeats twenty times as often as Kafka, so that a broker
-// whose process has died can be replaced within a second.
+// DefaultConfig sends heartbeats twenty times as often as Kafka, so that a broker whose
+// process has died can be replaced within a second.
 func DefaultConfig() Config {
 	return Config{HeartbeatEvery: 100 * time.Millisecond, Lease: 500 * time.Millisecond, MaxDrift: 10, ShutdownTimeout: 5 * time.Second}
 }
 
-// Why the node must stop.
+// Values of Out.Err.
 var (
-	// ErrReplaced says another process registered under this node's id.
+	// ErrReplaced means that another process has registered under this node's id.
 	ErrReplaced = fmt.Errorf("another process has registered under this node's id")
-	// ErrOtherCluster says the controllers belong to another cluster.
+	// ErrOtherCluster means that the controllers have another cluster id.
 	ErrOtherCluster = fmt.Errorf("the controllers belong to another cluster")
 )
 
-// Out is what a call decided. The caller acts on it and resets it.
+// Out collects the effects of a call. The caller acts on it and resets it.
 type Out struct {
 	Calls []Call
-	// Lease is set when the lease changed.
+	// Lease is the lease's new expiry, if it has changed.
 	Lease *clock.Instant
-	// Joined says the image has this process's registration now.
+	// Joined is set when this process's registration appears in the image.
 	Joined bool
-	// Released says a controlled shutdown may go on.
+	// Released is set once, when a controlled shutdown may proceed.
 	Released bool
 	Lines    []Line
 	Err      error // the node must stop
@@ -102,107 +102,121 @@ type Out struct {
 // Call is a request to the active controller.
 type Call struct {
 	To  metadata.NodeID
-	Seq uint64 // comes back with the answer
+	Seq uint64 // to pass to Member.Answer
 	Req kmsg.Request
 }
 
-// Line is one line for the operator.
+// Line is a log line.
 type Line struct {
 	Level slog.Level
 	Text  string
 	Attrs []slog.Attr
 }
 
-// electing is how long a quorum may take to elect a leader, in most cases.
-const electing = time.Second
+// electionWait is enough time for most controller elections.
+const electionWait = time.Second
 
-// maxOpen is how many heartbeats may be without an answer at once.
-const maxOpen = 64
+// maxInFlight limits the heartbeats that await a response.
+const maxInFlight = 64
 
-// open is a heartbeat without an answer yet.
-type open struct {
-	seq    uint64
-	sentAt clock.Instant
-	told   int // how many losses the controller had been told of with it
+// heartbeat is a heartbeat that awaits its response.
+type heartbeat struct {
+	seq            uint64
+	sentAt         clock.Instant
+	damageReported int // the value of Member.damageAcked once this heartbeat succeeds
 }
 
-// grant is a lease that becomes valid once the image has come to index.
+// grant is a lease that becomes valid once the image has reached index.
 type grant struct {
 	index metadata.Offset
 	until clock.Instant
 }
 
-// Member is one broker's membership.
+// Member is a broker's registration, heartbeats and lease.
 type Member struct {
-	cfg         Config
-	lone        bool
-	damaged     []byte // logs, as they are told to the controller
-	candidacies []byte // for the next heartbeat, or nil
-	controller  metadata.NodeID
-	epoch       metadata.BrokerEpoch // or -1
-	previous    metadata.BrokerEpoch // of the process before this one, or -1 if that did not end as it should
-	clean       bool
-	joined      bool
-	fenced      bool
-	leaving     bool
-	leaveBy     clock.Instant // whether the controller has answered or not; Never if it need not
-	overdue     clock.Instant // after which leaveBy is not put off
-	told        string        // the last complaint, so that it is written once
+	cfg        Config
+	soleVoter  bool
+	controller metadata.NodeID // the active controller, or metadata.NoNode
+	seq        uint64          // of the latest Call
+	sendAt     clock.Instant   // when the next registration or heartbeat is due
 
-	applied   metadata.Offset
-	looked    bool // for this node in the image at applied, with what is known of its disk
-	seq       uint64
-	register  uint64 // the registration without an answer, or 0
-	beats     []open
-	losses    []wire.DamagedLog // since the registration, that the controller may not know
-	known     int               // how many it knows, and are not in losses any more
-	grants    []grant
-	lease     clock.Instant
-	nextAt    clock.Instant
-	released  bool
+	// What the broker found on disk. It registers only once recovered is set.
 	recovered bool
-	lapse     lapse
+	clean     bool   // the previous process shut down cleanly
+	damaged   []byte // the encoded damaged logs, for the registration
+	keptLogs  bool   // see KeptLogs
 
-	brokers         int                   // registered in the image
-	level           metadata.FeatureLevel // of the image
-	upgradeNoticeAt clock.Instant
-	wall            guardedClock
-	clusterTime     reading // from the latest heartbeat response that had one
-	degraded        bool
-	diskFull        bool
+	// The registration.
+	registerSeq   uint64               // of the request in flight, or 0
+	epoch         metadata.BrokerEpoch // -1 unless joined
+	previousEpoch metadata.BrokerEpoch // of the previous process if clean, else -1
+	joined        bool                 // the image has this process's registration
+	fenced        bool
+	lastWarning   string // see warnOnce
+
+	// What the member has read from the image at offset applied.
+	applied         metadata.Offset
+	imageSeen       bool // false forces another read at the same offset
+	brokers         int  // how many are registered
 	diskFullInImage bool
-	keptLogs        bool
-	stalled         bool // see DiskStalled
+	level           metadata.FeatureLevel
+	upgradeNoticeAt clock.Instant
+
+	// Heartbeats, and what they report.
+	heartbeats []heartbeat // in flight, oldest first
+	// newDamage are the logs found damaged since recovery that the controller has not
+	// acknowledged. damageAcked counts those that it has.
+	newDamage   []wire.DamagedLog
+	damageAcked int
+	candidacies []byte // for the next heartbeat, or nil
+	degraded    bool
+	diskFull    bool
+	stalled     bool // see DiskStalled
+
+	// lease is the expiry of the valid lease: 0 before the first, and clock.Never for a sole
+	// voter. All grants have an index above applied.
+	lease    clock.Instant
+	grants   []grant
+	leaseLog leaseLog
+
+	wall        guardedClock
+	clusterTime reading // from the latest heartbeat response that had one
+
+	// Controlled shutdown.
+	shuttingDown     bool
+	released         bool
+	releaseAt        clock.Instant // when it proceeds without the controller, or clock.Never
+	shutdownDeadline clock.Instant // the latest value of releaseAt
 }
 
 // New returns a member that waits for Recovered.
 func New(cfg Config) *Member {
-	return &Member{cfg: cfg, controller: metadata.NoNode, epoch: -1, previous: -1, nextAt: clock.Never, leaveBy: clock.Never,
-		lapse: lapse{lookAt: clock.Never}, upgradeNoticeAt: clock.Never}
+	return &Member{cfg: cfg, controller: metadata.NoNode, epoch: -1, previousEpoch: -1, sendAt: clock.Never, releaseAt: clock.Never,
+		leaseLog: leaseLog{checkAt: clock.Never}, upgradeNoticeAt: clock.Never}
 }
 
-// Recovered says what was found on disk; only then does the broker register.
-// Clean is whether the process before this one ended as it should: if not, what
-// the operating system had not written yet is lost, and the controller is told.
+// Recovered reports the result of log recovery, which lets the broker register. Clean means
+// that the previous process shut down cleanly. Otherwise unsynced writes may be lost, and the
+// registration tells the controller so.
 func (m *Member) Recovered(directory [16]byte, damaged []wire.DamagedLog, clean bool, now clock.Instant, out *Out) {
 	m.cfg.Directory, m.clean = directory, clean
-	m.recovered, m.looked = true, false
+	m.recovered, m.imageSeen = true, false
 	m.damaged = wire.EncodeDamaged(damaged)
 	m.Wake(now, out)
 }
 
-// Damaged says that logs were found damaged since. The controller is told until it
-// answers.
+// Damaged reports logs found damaged after Recovered. Heartbeats carry them until the
+// controller responds.
 func (m *Member) Damaged(logs []wire.DamagedLog, now clock.Instant, out *Out) {
-	m.losses = append(m.losses, logs...)
-	m.nextAt = min(m.nextAt, now)
+	m.newDamage = append(m.newDamage, logs...)
+	m.sendAt = min(m.sendAt, now)
 	m.Wake(now, out)
 }
 
 // ReportCandidacies sends the controller a value of candidate.TagLogs, once.
 func (m *Member) ReportCandidacies(logs []byte, now clock.Instant, out *Out) {
 	if m.candidacies = logs; len(logs) > 0 {
-		m.nextAt = min(m.nextAt, now)
+		m.sendAt = min(m.sendAt, now)
 		m.Wake(now, out)
 	}
 }
@@ -212,7 +226,7 @@ func (m *Member) DiskFull(full bool, now clock.Instant, out *Out) {
 	if full == m.diskFull {
 		return
 	}
-	m.diskFull, m.nextAt = full, min(m.nextAt, now)
+	m.diskFull, m.sendAt = full, min(m.sendAt, now)
 	m.Wake(now, out)
 }
 
@@ -223,16 +237,16 @@ func (m *Member) KeptLogs() { m.keptLogs = true }
 func (m *Member) SetDegraded(degraded bool) { m.degraded = degraded }
 
 // singleNode reports whether this node is the only voter and the only broker.
-func (m *Member) singleNode() bool { return m.lone && m.brokers <= 1 }
+func (m *Member) singleNode() bool { return m.soleVoter && m.brokers <= 1 }
 
 // needsHeartbeat reports whether heartbeats are due. A single node needs neither a
 // lease nor the controller's time, so it sends them only to report a change.
 func (m *Member) needsHeartbeat() bool {
 	diskChanged := m.diskFull != m.diskFullInImage && m.level >= metadata.LevelCleanup
-	return !m.singleNode() || m.leaving || len(m.losses)+len(m.candidacies) > 0 || diskChanged
+	return !m.singleNode() || m.shuttingDown || len(m.newDamage)+len(m.candidacies) > 0 || diskChanged
 }
 
-// Epoch is the broker epoch of this process, or -1.
+// Epoch returns the broker epoch of this process, or -1.
 func (m *Member) Epoch() metadata.BrokerEpoch { return m.epoch }
 
 // Joined reports whether the image has this process's registration.
@@ -241,60 +255,60 @@ func (m *Member) Joined() bool { return m.joined }
 // Fenced reports whether the image has this broker as fenced.
 func (m *Member) Fenced() bool { return m.fenced }
 
-// Lease is until when nobody has taken this broker's place.
+// Lease returns the time until which this broker cannot have been fenced.
 func (m *Member) Lease() clock.Instant { return m.lease }
 
-// NextWake is when Wake wants to be called.
+// NextWake returns when Wake is due, or clock.Never.
 func (m *Member) NextWake() clock.Instant {
-	return min(m.nextAt, m.leaveBy, m.lapse.lookAt, m.upgradeNoticeAt)
+	return min(m.sendAt, m.releaseAt, m.leaseLog.checkAt, m.upgradeNoticeAt)
 }
 
-// Leader says who the active controller is.
+// Leader sets the active controller, which may be metadata.NoNode.
 func (m *Member) Leader(node metadata.NodeID, now clock.Instant, out *Out) {
 	if node == m.controller {
 		return
 	}
 	m.controller = node
-	m.register, m.beats = 0, nil // the answers of the one before are worth nothing
-	m.nextAt = now
-	if m.leaving && !m.released {
-		m.bide(now)
+	m.registerSeq, m.heartbeats = 0, nil // ignore the previous controller's responses
+	m.sendAt = now
+	if m.shuttingDown && !m.released {
+		m.scheduleRelease(now)
 	}
 	m.Wake(now, out)
 }
 
-// Lone says whether this node is the whole quorum.
+// Lone sets whether this node is the only voter.
 func (m *Member) Lone(lone bool, now clock.Instant, out *Out) {
-	if lone == m.lone {
+	if lone == m.soleVoter {
 		return
 	}
-	m.lone = lone
+	m.soleVoter = lone
 	if lone {
 		m.setLease(clock.Never, out)
 	} else {
-		m.setLease(now.Add(m.term()), out)
-		m.nextAt = now
+		m.setLease(now.Add(m.leaseDuration()), out)
+		m.sendAt = now
 	}
-	m.watch(now, out)
+	m.logLease(now, out)
 }
 
-// Image says how far the image has come.
+// Image passes the current image and the offset that it has reached.
 func (m *Member) Image(image metadata.Image, applied metadata.Offset, now clock.Instant, out *Out) {
-	if applied != m.applied || !m.looked {
-		m.applied, m.looked = applied, true
+	if applied != m.applied || !m.imageSeen {
+		m.applied, m.imageSeen = applied, true
 		wasJoined := m.joined
-		m.look(image, now, out)
+		m.observeRegistration(image, now, out)
 		m.observeLevel(image, m.joined && !wasJoined, now, out)
-		if m.lone && m.nextAt == clock.Never && m.needsHeartbeat() {
-			m.nextAt = now
+		if m.soleVoter && m.sendAt == clock.Never && m.needsHeartbeat() {
+			m.sendAt = now
 		}
-		m.redeem(out)
+		m.activateGrants(out)
 	}
 	m.Wake(now, out)
 }
 
-// look finds this node in the image.
-func (m *Member) look(image metadata.Image, now clock.Instant, out *Out) {
+// observeRegistration reads this node's registration from the image.
+func (m *Member) observeRegistration(image metadata.Image, now clock.Instant, out *Out) {
 	b, ok := image.Broker(m.cfg.Node)
 	m.brokers, m.diskFullInImage = image.BrokerCount(), ok && b.DiskFull
 	switch {
@@ -302,20 +316,20 @@ func (m *Member) look(image metadata.Image, now clock.Instant, out *Out) {
 		m.epoch, m.fenced = b.Epoch, b.Fenced
 		if !m.joined {
 			m.joined, out.Joined = true, true
-			m.nextAt = now
+			m.sendAt = now
 		}
 	case ok && m.joined:
 		out.Err = fmt.Errorf("%w: node %d, at %s:%d", ErrReplaced, m.cfg.Node, b.Host, b.Port)
-	case m.joined: // somebody unregistered it, and it lives
-		m.joined, m.epoch, m.register = false, -1, 0
-		m.nextAt = now
+	case m.joined: // it was unregistered while running, so it registers again
+		m.joined, m.epoch, m.registerSeq = false, -1, 0
+		m.sendAt = now
 	case ok && m.clean:
-		m.previous = b.Epoch
+		m.previousEpoch = b.Epoch
 	}
 }
 
-// redeem makes those leases valid whose index the image has reached.
-func (m *Member) redeem(out *Out) {
+// activateGrants extends the lease by the grants whose index the image has reached.
+func (m *Member) activateGrants(out *Out) {
 	lease := m.lease
 	keep := m.grants[:0]
 	for _, g := range m.grants {
@@ -330,43 +344,43 @@ func (m *Member) redeem(out *Out) {
 }
 
 func (m *Member) setLease(until clock.Instant, out *Out) {
-	if m.lone {
+	if m.soleVoter {
 		until = clock.Never
 	}
 	if until != m.lease {
 		m.lease = until
-		lease := until // or until itself would be moved to the heap at every call
+		lease := until // &until would allocate on every call
 		out.Lease = &lease
 	}
 }
 
-// term is how long a lease lasts by this broker's clock, which may run slower
+// leaseDuration returns the length of a lease by this broker's clock, which may run slower
 // than the controller's.
-func (m *Member) term() time.Duration {
+func (m *Member) leaseDuration() time.Duration {
 	return m.cfg.Lease * time.Duration(100-m.cfg.MaxDrift) / 100
 }
 
-// Wake says what time it is.
+// Wake runs the timers that are due, and sends a registration or heartbeat if one is.
 func (m *Member) Wake(now clock.Instant, out *Out) {
-	if now >= m.leaveBy {
+	if now >= m.releaseAt {
 		m.release(out)
 	}
-	m.watch(now, out)
+	m.logLease(now, out)
 	m.logPendingUpgrade(now, out)
-	if now < m.nextAt || !m.recovered {
+	if now < m.sendAt || !m.recovered {
 		return
 	}
-	m.nextAt = clock.Never
+	m.sendAt = clock.Never
 	switch {
 	case m.controller == metadata.NoNode:
 	case m.epoch < 0:
-		if m.register == 0 {
+		if m.registerSeq == 0 {
 			m.sendRegistration(out)
 		}
 	case m.joined && m.needsHeartbeat():
-		m.nextAt = now.Add(m.cfg.HeartbeatEvery)
+		m.sendAt = now.Add(m.cfg.HeartbeatEvery)
 		// The only voter's heartbeats are never lost, but queue up while its disk is full.
-		if !m.stalled && (!m.lone || len(m.beats) < maxOpen) {
+		if !m.stalled && (!m.soleVoter || len(m.heartbeats) < maxInFlight) {
 			m.sendHeartbeat(now, out)
 		}
 	}
@@ -376,7 +390,7 @@ func (m *Member) sendRegistration(out *Out) {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.Version = 4
 	req.BrokerID, req.ClusterID, req.IncarnationID = int32(m.cfg.Node), m.cfg.ClusterID, m.cfg.Incarnation
-	req.PreviousBrokerEpoch = int64(m.previous)
+	req.PreviousBrokerEpoch = int64(m.previousEpoch)
 	req.LogDirs = [][16]byte{m.cfg.Directory}
 	if m.cfg.MaxLevel != 0 {
 		req.Features = []kmsg.BrokerRegistrationRequestFeature{
@@ -406,19 +420,19 @@ func (m *Member) sendRegistration(out *Out) {
 	if m.keptLogs {
 		wire.SetTag(&req.UnknownTags, wire.TagKeptLogs, 1)
 	}
-	m.register = m.call(req, out)
+	m.registerSeq = m.call(req, out)
 }
 
 func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
-	if len(m.beats) == maxOpen {
-		m.beats = m.beats[1:]
+	if len(m.heartbeats) == maxInFlight {
+		m.heartbeats = m.heartbeats[1:]
 	}
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
 	req.Version = 1
 	req.BrokerID, req.BrokerEpoch = int32(m.cfg.Node), int64(m.epoch)
-	req.CurrentMetadataOffset, req.WantShutdown = int64(m.applied), m.leaving
-	if len(m.losses) > 0 {
-		wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, wire.EncodeDamaged(m.losses))
+	req.CurrentMetadataOffset, req.WantShutdown = int64(m.applied), m.shuttingDown
+	if len(m.newDamage) > 0 {
+		wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, wire.EncodeDamaged(m.newDamage))
 	}
 	if m.cfg.MaxLevel != 0 {
 		wire.SetTag(&req.UnknownTags, wire.TagMaxLevel, int64(m.cfg.MaxLevel))
@@ -445,7 +459,7 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	if m.diskFull {
 		wire.SetTag(&req.UnknownTags, wire.TagDiskFull, 1)
 	}
-	m.beats = append(m.beats, open{m.call(req, out), now, m.known + len(m.losses)})
+	m.heartbeats = append(m.heartbeats, heartbeat{m.call(req, out), now, m.damageAcked + len(m.newDamage)})
 }
 
 func (m *Member) call(req kmsg.Request, out *Out) uint64 {
@@ -454,24 +468,24 @@ func (m *Member) call(req kmsg.Request, out *Out) uint64 {
 	return m.seq
 }
 
-// Answer takes the answer to a call, or why there is none.
+// Answer handles the response to a Call, or its error.
 func (m *Member) Answer(seq uint64, resp any, err error, now clock.Instant, out *Out) {
 	switch resp := resp.(type) {
 	case *kmsg.BrokerRegistrationResponse:
-		if seq == m.register {
-			m.registered(resp, now, out)
+		if seq == m.registerSeq {
+			m.handleRegistration(resp, now, out)
 		}
 		return
 	case *kmsg.BrokerHeartbeatResponse:
-		m.answered(seq, resp, now, out)
-		m.watch(now, out)
+		m.handleHeartbeat(seq, resp, now, out)
+		m.logLease(now, out)
 		return
 	}
 	assert.That(err != nil, "membership: unexpected response type")
-	if seq == m.register {
-		m.retry(now)
-	} else if slices.ContainsFunc(m.beats, func(b open) bool { return b.seq == seq }) {
-		m.nextAt = min(m.nextAt, now.Add(min(m.cfg.HeartbeatEvery, heartbeatRetry)))
+	if seq == m.registerSeq {
+		m.retryRegistration(now)
+	} else if slices.ContainsFunc(m.heartbeats, func(b heartbeat) bool { return b.seq == seq }) {
+		m.sendAt = min(m.sendAt, now.Add(min(m.cfg.HeartbeatEvery, heartbeatRetry)))
 	}
 }
 
@@ -479,16 +493,16 @@ func (m *Member) Answer(seq uint64, resp any, err error, now clock.Instant, out 
 // broker whose connection was reset, and does not wait for two full intervals.
 const heartbeatRetry = 100 * time.Millisecond
 
-// retry registers again, a heartbeat from now.
-func (m *Member) retry(now clock.Instant) {
-	m.register = 0
-	m.nextAt = min(m.nextAt, now.Add(m.cfg.HeartbeatEvery))
+// retryRegistration schedules another registration within a heartbeat interval.
+func (m *Member) retryRegistration(now clock.Instant) {
+	m.registerSeq = 0
+	m.sendAt = min(m.sendAt, now.Add(m.cfg.HeartbeatEvery))
 }
 
-func (m *Member) registered(resp *kmsg.BrokerRegistrationResponse, now clock.Instant, out *Out) {
+func (m *Member) handleRegistration(resp *kmsg.BrokerRegistrationResponse, now clock.Instant, out *Out) {
 	switch resp.ErrorCode {
 	case 0:
-		return // the image says so, sooner or later
+		return // the registration takes effect when it appears in the image
 	case wire.Code(metadata.ErrNotController):
 	case wire.Code(metadata.ErrInconsistentClusterID):
 		out.Err = fmt.Errorf("%w: this node's cluster id is %s", ErrOtherCluster, m.cfg.ClusterID)
@@ -496,16 +510,16 @@ func (m *Member) registered(resp *kmsg.BrokerRegistrationResponse, now clock.Ins
 		out.Err = fmt.Errorf("%w: the cluster's %s is above %d, the highest that this node supports; run a newer release of pawl on it",
 			metadata.ErrUnsupportedLevel, metadata.FeatureName, max(m.cfg.MaxLevel, metadata.LevelBase))
 	case wire.Code(metadata.ErrDuplicateBroker):
-		m.complain("duplicate broker registration; waiting for the other process with this node id to stop", out)
+		m.warnOnce("duplicate broker registration; waiting for the other process with this node id to stop", out)
 	default:
-		m.complain("broker registration rejected", out, slog.String("err", wire.ErrorOf(resp.ErrorCode).Error()))
+		m.warnOnce("broker registration rejected", out, slog.String("err", wire.ErrorOf(resp.ErrorCode).Error()))
 	}
-	m.retry(now)
+	m.retryRegistration(now)
 }
 
-func (m *Member) answered(seq uint64, resp *kmsg.BrokerHeartbeatResponse, now clock.Instant, out *Out) {
+func (m *Member) handleHeartbeat(seq uint64, resp *kmsg.BrokerHeartbeatResponse, now clock.Instant, out *Out) {
 	at := -1
-	for i, b := range m.beats {
+	for i, b := range m.heartbeats {
 		if b.seq == seq {
 			at = i
 		}
@@ -513,64 +527,64 @@ func (m *Member) answered(seq uint64, resp *kmsg.BrokerHeartbeatResponse, now cl
 	if at < 0 {
 		return
 	}
-	sentAt, told := m.beats[at].sentAt, m.beats[at].told
-	m.beats = m.beats[at+1:] // those before it are no use any more
+	sentAt, reported := m.heartbeats[at].sentAt, m.heartbeats[at].damageReported
+	m.heartbeats = m.heartbeats[at+1:] // this response supersedes those of earlier heartbeats
 	if resp.ErrorCode != 0 {
 		if resp.ErrorCode != wire.Code(metadata.ErrNotController) {
-			m.complain("broker heartbeat rejected", out, slog.String("err", wire.ErrorOf(resp.ErrorCode).Error()))
+			m.warnOnce("broker heartbeat rejected", out, slog.String("err", wire.ErrorOf(resp.ErrorCode).Error()))
 		}
 		return
 	}
-	m.told = ""
+	m.lastWarning = ""
 	if t, ok := wire.GetTag(&resp.UnknownTags, wire.TagTime); ok {
 		m.clusterTime = reading{record.Timestamp(t), now, true}
 	}
-	if told > m.known {
-		m.losses, m.known = m.losses[told-m.known:], told
+	if reported > m.damageAcked {
+		m.newDamage, m.damageAcked = m.newDamage[reported-m.damageAcked:], reported
 	}
 	if index, ok := wire.GetTag(&resp.UnknownTags, wire.TagReadIndex); ok && !resp.IsFenced {
-		m.grants = append(m.grants, grant{metadata.Offset(index), sentAt.Add(m.term())})
-		m.redeem(out)
+		m.grants = append(m.grants, grant{metadata.Offset(index), sentAt.Add(m.leaseDuration())})
+		m.activateGrants(out)
 	}
-	if resp.ShouldShutdown && m.leaving {
+	if resp.ShouldShutdown && m.shuttingDown {
 		m.release(out)
 	}
 }
 
-// Shutdown begins a controlled shutdown: the controller is asked to have others
-// lead. Released says when it is done.
+// Shutdown begins a controlled shutdown, in which the controller moves this broker's
+// leaderships away. Out.Released reports its end.
 func (m *Member) Shutdown(now clock.Instant, out *Out) {
-	m.leaving = true
+	m.shuttingDown = true
 	if !m.joined {
 		m.release(out)
 		return
 	}
-	m.overdue, m.nextAt = now.Add(m.cfg.ShutdownTimeout), now
-	m.bide(now)
+	m.shutdownDeadline, m.sendAt = now.Add(m.cfg.ShutdownTimeout), now
+	m.scheduleRelease(now)
 	m.Wake(now, out)
 }
 
-// bide sets how long a controlled shutdown waits at most. Where nobody is the controller
-// somebody may be in a moment, as when one node is restarted after the other; but when all
-// are stopped there will be none.
-func (m *Member) bide(now clock.Instant) {
-	m.leaveBy = m.overdue
+// scheduleRelease limits the wait of a controlled shutdown. Without a controller it waits only
+// for one election: that covers a rolling restart, and does not delay a stop of all nodes,
+// when no controller will be elected.
+func (m *Member) scheduleRelease(now clock.Instant) {
+	m.releaseAt = m.shutdownDeadline
 	if m.controller == metadata.NoNode {
-		m.leaveBy = min(m.overdue, now.Add(electing))
+		m.releaseAt = min(m.shutdownDeadline, now.Add(electionWait))
 	}
 }
 
 func (m *Member) release(out *Out) {
-	m.leaveBy = clock.Never
+	m.releaseAt = clock.Never
 	if !m.released {
 		m.released, out.Released = true, true
 	}
 }
 
-// complain writes a line unless it was the last that was written.
-func (m *Member) complain(text string, out *Out, attrs ...slog.Attr) {
-	if m.told != text {
-		m.told = text
+// warnOnce logs a warning unless it repeats the previous one.
+func (m *Member) warnOnce(text string, out *Out, attrs ...slog.Attr) {
+	if m.lastWarning != text {
+		m.lastWarning = text
 		out.Lines = append(out.Lines, Line{slog.LevelWarn, text, attrs})
 	}
 }

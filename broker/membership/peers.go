@@ -12,8 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Peers returns the nodes that self may call, with their addresses. led says whether there is an
-// active controller.
+// Peers returns the nodes that self may call, with their addresses.
 //
 // A node that restarts at another address must be reachable before it can register. So the
 // address that a fenced node announces overrides its registration. Without a controller no node
@@ -23,7 +22,7 @@ import (
 // A registered address is not even a fallback if it may belong to the cluster that this one
 // was copied from: while self is not registered at its own address, and if the controller has
 // marked it as stale.
-func Peers(image metadata.Image, known *Acquaintances, self metadata.NodeID, led bool) []wire.Peer {
+func Peers(image metadata.Image, known *Acquaintances, self metadata.NodeID, hasController bool) []wire.Peer {
 	var peers []wire.Peer
 	own, ok := image.Broker(self)
 	inPlace := known.Self.Port == 0 || ok && registeredPeer(own) == known.Self
@@ -35,11 +34,11 @@ func Peers(image metadata.Image, known *Acquaintances, self metadata.NodeID, led
 			continue
 		}
 		at := registeredPeer(b)
-		if configured, ok := find(known.Configured, b.Node); ok && !led {
+		if configured, ok := find(known.Configured, b.Node); ok && !hasController {
 			at = configured
 		}
-		if said, ok := find(known.Heard, b.Node); ok && (b.Fenced || !led) {
-			at = said
+		if announced, ok := find(known.Heard, b.Node); ok && (b.Fenced || !hasController) {
+			at = announced
 		}
 		peers = append(peers, at)
 	}
@@ -65,17 +64,17 @@ func find(peers []wire.Peer, node metadata.NodeID) (wire.Peer, bool) {
 	return peers[i], true
 }
 
-// Acquaintances are nodes that said where they listen, before anything that is
-// committed says it.
+// Acquaintances holds the peer addresses that are known apart from the metadata log: those
+// that are configured, and those that nodes have announced.
 //
-// A node that is somewhere else than before is believed at once, but not if it
-// moves to and fro: then two nodes have one id, and following both would make
-// and break connections for ever.
+// A node's first change of address is accepted at once, and further changes only after a
+// hold-down time. An address that flaps means that two nodes share an id, and following both
+// would reconnect endlessly.
 type Acquaintances struct {
-	Self       wire.Peer   // this node's own address, or zero if it has none
-	Configured []wire.Peer // the controllers that this node was started with
-	Heard      []wire.Peer // one for each node that spoke, those that did first in front
-	moves      []move      // of those in Heard that have moved; oldest first
+	Self       wire.Peer       // this node's own address, or zero if it has none
+	Configured []wire.Peer     // the controllers that this node was started with
+	Heard      []wire.Peer     // the announced addresses, one per node, oldest first
+	changes    []addressChange // the latest of each node that has changed its address, oldest first
 	// outdated has the epochs of the registrations whose nodes took part in an election from
 	// another address.
 	outdated map[metadata.NodeID]metadata.BrokerEpoch
@@ -94,64 +93,64 @@ func (a *Acquaintances) Electing(b *metadata.Broker, address string) {
 	a.outdated[b.Node] = b.Epoch
 }
 
-// move is when a node moved last.
-type move struct {
-	node   metadata.NodeID
-	at     clock.Instant
-	settle time.Duration // how long it may not move again
-	said   bool          // that it wanted to
+// addressChange is the latest accepted change of a node's address.
+type addressChange struct {
+	node     metadata.NodeID
+	at       clock.Instant
+	holdDown time.Duration // how long further changes are ignored
+	warned   bool          // an ignored change has been logged
 }
 
 const (
-	// maxIntroduced bounds what nodes that are not registered can make another
-	// remember.
-	maxIntroduced = 100
-	// minSettle and maxSettle are how long a node stays where it moved to: twice as
-	// long at every time that it moves as soon as it may.
-	minSettle, maxSettle = 10 * time.Second, 10 * time.Minute
+	// maxAnnounced bounds the memory that unregistered nodes can occupy.
+	maxAnnounced = 100
+	// The hold-down time doubles, up to maxHoldDown, whenever a node changes its address again
+	// soon after the previous hold-down has ended.
+	minHoldDown, maxHoldDown = 10 * time.Second, 10 * time.Minute
 )
 
-// Met takes note that a node says it listens at address, host:port. It reports
-// whether Heard changed, and returns a line if two nodes seem to say so.
-func (a *Acquaintances) Met(node metadata.NodeID, address string, now clock.Instant) (news bool, line *Line) {
+// Met records that a node has announced an address, as host:port. It reports whether Heard has
+// changed, and returns a warning if two nodes seem to share the id.
+func (a *Acquaintances) Met(node metadata.NodeID, address string, now clock.Instant) (changed bool, line *Line) {
 	peer, ok := parsePeer(node, address)
 	if !ok || slices.Contains(a.Heard, peer) {
 		return false, nil
 	}
 	same := func(p wire.Peer) bool { return p.ID == node }
 	if from, ok := find(a.Heard, node); ok {
-		if stays, line := a.moved(from, peer, now); stays {
+		if held, line := a.holdAddress(from, peer, now); held {
 			return false, line
 		}
 	}
 	peers := slices.DeleteFunc(slices.Clone(a.Heard), same)
-	if len(peers) == maxIntroduced {
+	if len(peers) == maxAnnounced {
 		peers = peers[1:]
 	}
 	a.Heard = append(peers, peer)
 	return true, nil
 }
 
-// moved reports whether a node that wants to move stays where it is.
-func (a *Acquaintances) moved(from, to wire.Peer, now clock.Instant) (stays bool, line *Line) {
-	at := slices.IndexFunc(a.moves, func(m move) bool { return m.node == to.ID })
+// holdAddress reports whether a change of address falls in the hold-down time, and otherwise
+// records it.
+func (a *Acquaintances) holdAddress(from, to wire.Peer, now clock.Instant) (held bool, line *Line) {
+	at := slices.IndexFunc(a.changes, func(m addressChange) bool { return m.node == to.ID })
 	if at < 0 {
-		if len(a.moves) == maxIntroduced {
-			a.moves = slices.Delete(a.moves, 0, 1)
+		if len(a.changes) == maxAnnounced {
+			a.changes = slices.Delete(a.changes, 0, 1)
 		}
-		a.moves = append(a.moves, move{node: to.ID, at: now, settle: minSettle})
+		a.changes = append(a.changes, addressChange{node: to.ID, at: now, holdDown: minHoldDown})
 		return false, nil
 	}
-	m := &a.moves[at]
+	m := &a.changes[at]
 	switch since := now.Sub(m.at); {
-	case since >= 2*m.settle:
-		*m = move{node: to.ID, at: now, settle: minSettle}
-	case since >= m.settle:
-		*m = move{node: to.ID, at: now, settle: min(2*m.settle, maxSettle)}
-	case m.said:
+	case since >= 2*m.holdDown:
+		*m = addressChange{node: to.ID, at: now, holdDown: minHoldDown}
+	case since >= m.holdDown:
+		*m = addressChange{node: to.ID, at: now, holdDown: min(2*m.holdDown, maxHoldDown)}
+	case m.warned:
 		return true, nil
 	default:
-		m.said = true
+		m.warned = true
 		return true, &Line{slog.LevelWarn, "duplicate node id; stop one of the nodes or give it another --node-id", []slog.Attr{
 			slog.Int("node", int(to.ID)), slog.String("address", from.String()), slog.String("other_address", to.String()),
 		}}

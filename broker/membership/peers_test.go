@@ -48,12 +48,12 @@ func TestANodeThatJoinsSaysWhereItIs(t *testing.T) {
 	if want := []wire.Peer{{ID: 5, Host: "::1", Port: 9093}}; !slices.Equal(known.Heard, want) {
 		t.Errorf("peers %v, want %v", known.Heard, want)
 	}
-	for i := range metadata.NodeID(maxIntroduced + 5) {
+	for i := range metadata.NodeID(maxAnnounced + 5) {
 		known.Met(i, "h:1", now.Add(time.Hour))
 		known.Met(i, "h:2", now.Add(time.Hour))
 	}
-	if len(known.Heard) != maxIntroduced || len(known.moves) != maxIntroduced {
-		t.Errorf("%d peers and %d moves are remembered, want at most %d", len(known.Heard), len(known.moves), maxIntroduced)
+	if len(known.Heard) != maxAnnounced || len(known.changes) != maxAnnounced {
+		t.Errorf("%d peers and %d moves are remembered, want at most %d", len(known.Heard), len(known.changes), maxAnnounced)
 	}
 }
 
@@ -80,7 +80,7 @@ func TestTwoNodesOfOneIDAreNotFollowedToAndFro(t *testing.T) {
 	if moves > 15 || lines > moves || lines < 2 {
 		t.Errorf("in an hour it moved %d times, with %d lines", moves, lines)
 	}
-	now = now.Add(maxSettle * 4) // and one of them is left, somewhere else
+	now = now.Add(maxHoldDown * 4) // and one of them is left, somewhere else
 	if news, line := known.Met(5, "c:3", now); !news || line != nil {
 		t.Errorf("a node that moves once is not followed, with line %v", line)
 	}

@@ -10,7 +10,7 @@ import (
 // whether heartbeats are suspended for that. The controller then fences the node like
 // any other silent one. The only voter is exempt, because it is the controller.
 func (m *Member) DiskStalled(stalled bool, out *Out) bool {
-	if stalled = stalled && m.joined && !m.lone; stalled == m.stalled {
+	if stalled = stalled && m.joined && !m.soleVoter; stalled == m.stalled {
 		return stalled
 	}
 	line := Line{Level: slog.LevelInfo, Text: "disk completes writes again; resuming heartbeats"}

@@ -1,0 +1,58 @@
+package membership
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+const (
+	// leaseLogAfter is how long a lease must have been expired before a warning. A failover
+	// usually ends sooner.
+	leaseLogAfter = time.Second
+	// leaseLogEvery is the minimum interval between warnings.
+	leaseLogEvery = time.Minute
+)
+
+// leaseLog is the state of the warnings about an expired lease.
+type leaseLog struct {
+	checkAt   clock.Instant // when logLease is due, or clock.Never
+	warned    bool          // the current expiry has been logged
+	expiredAt clock.Instant // valid if warned
+	warnedAt  clock.Instant // of the last warning, or 0
+}
+
+// Leased reports whether the broker holds a valid lease, and so cannot have been fenced.
+func (m *Member) Leased(now clock.Instant) bool { return now < m.lease }
+
+// logLease logs the expiry of the lease and its renewal.
+func (m *Member) logLease(now clock.Instant, out *Out) {
+	l := &m.leaseLog
+	l.checkAt = clock.Never
+	switch due := m.lease.Add(leaseLogAfter); {
+	case m.Leased(now):
+		if l.warned {
+			l.warned = false
+			out.Lines = append(out.Lines, Line{slog.LevelInfo, "lease renewed",
+				[]slog.Attr{slog.Duration("elapsed", now.Sub(l.expiredAt).Round(100*time.Millisecond))}})
+		}
+		if m.lease != clock.Never {
+			l.checkAt = due
+		}
+	case m.lease == 0 || l.warned || !m.joined || m.shuttingDown:
+	case l.warnedAt != 0 && now.Sub(l.warnedAt) < leaseLogEvery:
+		l.checkAt = max(due, l.warnedAt.Add(leaseLogEvery))
+	case now < due:
+		l.checkAt = due
+	default:
+		l.warned, l.warnedAt, l.expiredAt = true, now, m.lease
+		controller := slog.Int("controller", int(m.controller))
+		if m.controller == metadata.NoNode {
+			controller = slog.String("controller", "none")
+		}
+		out.Lines = append(out.Lines, Line{slog.LevelWarn, "lease expired: the active controller responds slowly or not at all; reads need an extra round trip",
+			[]slog.Attr{controller, slog.Bool("fenced", m.fenced)}})
+	}
+}
