@@ -22,32 +22,30 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Config of a Table.
+// Config configures a Table.
 type Config struct {
 	// Timeout is how long a request waits for a controller to be elected, unless
 	// it has a shorter time limit of its own.
 	Timeout time.Duration
-	// Glance is how long a DescribeQuorum does, which can be answered without, and the
-	// creation of a topic that a client has only asked about: it asks again.
+	// Glance is the shorter timeout of two requests: DescribeQuorum, which the broker can
+	// serve without a controller, and automatic topic creation, which the client retries.
 	Glance time.Duration
-	// Grace is how much longer a request waits that was sent to a controller, which should say
-	// itself that its time is over.
+	// Grace extends the timeout of a request in flight, so that the controller's own timeout
+	// response can arrive first.
 	Grace time.Duration
-	// RetryAfter is how long a request waits that was sent to a node that is not
-	// the controller.
+	// RetryAfter is the backoff after NOT_CONTROLLER or a failure to send.
 	RetryAfter time.Duration
 }
 
-// DefaultConfig waits as long as Kafka's clients do for one request.
+// DefaultConfig returns a timeout that fits within the request timeout of Kafka's clients.
 func DefaultConfig() Config {
 	return Config{Timeout: 25 * time.Second, Glance: 2 * time.Second, Grace: 100 * time.Millisecond, RetryAfter: 20 * time.Millisecond}
 }
 
-// Asker is who waits for an answer; what is in it is not this package's
-// business.
+// Asker is the caller's context for a request. It is opaque, and is returned in the Answer.
 type Asker any
 
-// Out is what a call decided.
+// Out collects the effects of a call. The caller acts on it and resets it.
 type Out struct {
 	Calls   []Call
 	Answers []Answer
@@ -56,68 +54,68 @@ type Out struct {
 // Call is a request to the active controller.
 type Call struct {
 	To    metadata.NodeID
-	Seq   uint64 // comes back with the answer
+	Seq   uint64 // to pass to Table.Answer
 	Req   kmsg.Request
-	Inner *wire.Request // what Req is the Envelope of; nil if it is none
+	Inner *wire.Request // the client's request if Req is an Envelope, else nil
 }
 
-// Answer is an answer that came, and is true here. Err matches
-// metadata.ErrNotController if there was no controller in time, and
-// wire.ErrPeerGone if nobody knows what became of the request.
+// Answer is the result of a request. Err matches metadata.ErrNotController if there was no
+// controller in time, and wire.ErrPeerGone if the outcome is unknown.
 type Answer struct {
 	Asker    Asker
 	Response kmsg.Response
 	Err      error
 }
 
-// waiting is one request.
-//
-// It waits for a controller (seq 0), for an answer, or, when that is there, for
-// the image.
-type waiting struct {
-	asker    Asker
-	request  kmsg.Request  // as it is sent
-	inner    *wire.Request // if request is its Envelope
-	giveUp   clock.Instant // if there is no controller, or a grace later if it does not answer
-	deadline clock.Instant // if the image does not come as far as the answer
-	seq      uint64
-	retryAt  clock.Instant
-	answer   Answer
-	until    metadata.Offset // when answered
-	answered bool
+// pendingRequest is a request in one of three states: waiting for a controller or a retry (seq
+// is 0), in flight (seq is not 0), or completed and waiting for the image to reach offset.
+type pendingRequest struct {
+	asker   Asker
+	request kmsg.Request  // as it is sent
+	inner   *wire.Request // the client's request if request is an Envelope, else nil
+	// timeoutAt ends the wait for a controller. A request in flight gets Config.Grace more.
+	timeoutAt clock.Instant
+	// applyDeadline ends the wait for the image.
+	applyDeadline clock.Instant
+	seq           uint64        // of the call in flight, or 0
+	retryAt       clock.Instant // when Wake acts on a request that is not in flight
+
+	completed bool
+	result    Answer
+	offset    metadata.Offset // of the request's effects in the metadata log
 }
 
-// Table is the requests that wait.
+// Table holds the requests that this broker is forwarding.
 type Table struct {
 	cfg        Config
 	controller metadata.NodeID
 	applied    metadata.Offset
 	seq        uint64
-	waiting    []*waiting // oldest first
+	pending    []*pendingRequest // oldest first
 }
 
 // New returns an empty table.
 func New(cfg Config) *Table { return &Table{cfg: cfg, controller: metadata.NoNode} }
 
-// Request sends a client's request on.
+// Request forwards a client's request in an Envelope.
 func (t *Table) Request(r *wire.Request, asker Asker, now clock.Instant, out *Out) {
-	w := &waiting{asker: asker, request: wire.Envelope(r), inner: r, deadline: now.Add(t.cfg.Timeout)}
-	w.giveUp = now.Add(t.patience(r.Body))
-	t.send(w, out)
+	p := &pendingRequest{asker: asker, request: wire.Envelope(r), inner: r, applyDeadline: now.Add(t.cfg.Timeout)}
+	p.timeoutAt = now.Add(t.timeout(r.Body))
+	t.add(p, out)
 }
 
-// Ask sends a request of this broker's own, which may be done twice.
+// Ask sends one of the broker's own requests, which must be safe to repeat.
 func (t *Table) Ask(req kmsg.Request, asker Asker, now clock.Instant, out *Out) {
-	w := &waiting{asker: asker, request: req, deadline: now.Add(t.cfg.Timeout)}
-	w.giveUp = w.deadline
+	p := &pendingRequest{asker: asker, request: req, applyDeadline: now.Add(t.cfg.Timeout)}
+	p.timeoutAt = p.applyDeadline
 	if _, ok := req.(*kmsg.CreateTopicsRequest); ok {
-		w.giveUp = now.Add(t.cfg.Glance)
+		p.timeoutAt = now.Add(t.cfg.Glance)
 	}
-	t.send(w, out)
+	t.add(p, out)
 }
 
-// patience is how long a client's request waits for a controller.
-func (t *Table) patience(req kmsg.Request) time.Duration {
+// timeout returns how long a client's request waits for a controller.
+func (t *Table) timeout(req kmsg.Request) time.Duration {
 	if r, ok := req.(kmsg.TimeoutRequest); ok {
 		return min(max(time.Duration(r.Timeout())*time.Millisecond, 0), t.cfg.Timeout)
 	}
@@ -127,48 +125,48 @@ func (t *Table) patience(req kmsg.Request) time.Duration {
 	return t.cfg.Timeout
 }
 
-func (t *Table) send(w *waiting, out *Out) {
-	t.waiting = append(t.waiting, w)
-	t.try(w, out)
+func (t *Table) add(p *pendingRequest, out *Out) {
+	t.pending = append(t.pending, p)
+	t.trySend(p, out)
 }
 
-func (t *Table) try(w *waiting, out *Out) {
+func (t *Table) trySend(p *pendingRequest, out *Out) {
 	if t.controller == metadata.NoNode {
-		w.retryAt = w.giveUp // or sooner, when there is one
+		p.retryAt = p.timeoutAt // Leader sends it earlier if a controller is elected
 		return
 	}
 	t.seq++
-	w.seq, w.retryAt = t.seq, clock.Never
-	out.Calls = append(out.Calls, Call{t.controller, w.seq, w.request, w.inner})
+	p.seq, p.retryAt = t.seq, clock.Never
+	out.Calls = append(out.Calls, Call{t.controller, p.seq, p.request, p.inner})
 }
 
-// Leader says who the active controller is.
+// Leader sets the active controller, which may be metadata.NoNode.
 func (t *Table) Leader(node metadata.NodeID, out *Out) {
 	t.controller = node
-	for _, w := range t.waiting {
-		if !w.answered && (w.seq == 0 || w.inner == nil && node != metadata.NoNode) {
-			t.try(w, out)
+	for _, p := range t.pending {
+		if !p.completed && (p.seq == 0 || p.inner == nil && node != metadata.NoNode) {
+			t.trySend(p, out)
 		}
 	}
 }
 
-// Answer takes what came of a call.
+// Answer handles the response to a Call, or its error.
 func (t *Table) Answer(seq uint64, resp any, err error, now clock.Instant, out *Out) {
-	i := slices.IndexFunc(t.waiting, func(w *waiting) bool { return w.seq == seq })
+	i := slices.IndexFunc(t.pending, func(p *pendingRequest) bool { return p.seq == seq })
 	if i < 0 {
 		return
 	}
-	w := t.waiting[i]
-	w.seq = 0
+	p := t.pending[i]
+	p.seq = 0
 	response, _ := resp.(kmsg.Response)
-	if e, ok := response.(*kmsg.EnvelopeResponse); ok && w.inner != nil {
-		response, w.until, err = wire.Unwrap(e, w.inner.Body)
+	if e, ok := response.(*kmsg.EnvelopeResponse); ok && p.inner != nil {
+		response, p.offset, err = wire.Unwrap(e, p.inner.Body)
 	}
-	if (err == nil && notController(response)) || code(err) == code(metadata.ErrNotController) || w.inner != nil && errors.Is(err, wire.ErrNotSent) {
-		w.retryAt = min(now.Add(t.cfg.RetryAfter), w.giveUp)
+	if (err == nil && notController(response)) || code(err) == code(metadata.ErrNotController) || p.inner != nil && errors.Is(err, wire.ErrNotSent) {
+		p.retryAt = min(now.Add(t.cfg.RetryAfter), p.timeoutAt)
 		return
 	}
-	w.answered, w.answer, w.retryAt = true, Answer{w.asker, response, err}, w.deadline
+	p.completed, p.result, p.retryAt = true, Answer{p.asker, response, err}, p.applyDeadline
 	t.deliver(out)
 }
 
@@ -179,8 +177,8 @@ func code(err error) int16 {
 	return wire.Code(err)
 }
 
-// notController reports whether an answer to a request of this broker's own
-// says that it went to the wrong node.
+// notController reports whether the response to one of the broker's own requests is
+// NOT_CONTROLLER.
 func notController(resp kmsg.Response) bool {
 	code := wire.Code(metadata.ErrNotController)
 	switch r := resp.(type) {
@@ -192,9 +190,10 @@ func notController(resp kmsg.Response) bool {
 	return false
 }
 
-// unanswered is what a request comes to that the controller does not answer: nobody knows, but
-// of one that changes nothing it is as if there were no controller.
-func unanswered(r *wire.Request) error {
+// timeoutError returns the error for a request that was sent and got no response. Its outcome
+// is unknown, except that DescribeQuorum changes nothing and so fails as if there were no
+// controller.
+func timeoutError(r *wire.Request) error {
 	if r != nil {
 		if _, ok := r.Body.(*kmsg.DescribeQuorumRequest); ok {
 			return metadata.ErrNotController
@@ -203,49 +202,49 @@ func unanswered(r *wire.Request) error {
 	return wire.ErrPeerGone
 }
 
-// Applied says how far the image has come.
+// Applied sets the offset that the local image has reached.
 func (t *Table) Applied(applied metadata.Offset, out *Out) {
 	t.applied = applied
 	t.deliver(out)
 }
 
-// deliver hands out the answers that are true here.
+// deliver returns the results whose effects the local image includes.
 func (t *Table) deliver(out *Out) {
-	t.waiting = slices.DeleteFunc(t.waiting, func(w *waiting) bool {
-		if !w.answered || w.until > t.applied {
+	t.pending = slices.DeleteFunc(t.pending, func(p *pendingRequest) bool {
+		if !p.completed || p.offset > t.applied {
 			return false
 		}
-		out.Answers = append(out.Answers, w.answer)
+		out.Answers = append(out.Answers, p.result)
 		return true
 	})
 }
 
-// NextWake is when Wake wants to be called.
+// NextWake returns when Wake is due, or clock.Never.
 func (t *Table) NextWake() clock.Instant {
 	next := clock.Never
-	for _, w := range t.waiting {
-		if w.seq == 0 {
-			next = min(next, w.retryAt)
+	for _, p := range t.pending {
+		if p.seq == 0 {
+			next = min(next, p.retryAt)
 		} else {
-			next = min(next, w.giveUp.Add(t.cfg.Grace))
+			next = min(next, p.timeoutAt.Add(t.cfg.Grace))
 		}
 	}
 	return next
 }
 
-// Wake says what time it is.
+// Wake retries and expires the requests that are due.
 func (t *Table) Wake(now clock.Instant, out *Out) {
-	for _, w := range t.waiting {
+	for _, p := range t.pending {
 		switch {
-		case w.seq != 0 && now >= w.giveUp.Add(t.cfg.Grace):
-			w.seq, w.answered, w.answer = 0, true, Answer{Asker: w.asker, Err: unanswered(w.inner)}
-		case w.seq != 0 || now < w.retryAt:
-		case w.answered:
-			w.until = 0 // the image is far behind; the answer is true all the same
-		case now >= w.giveUp:
-			w.answered, w.answer = true, Answer{Asker: w.asker, Err: metadata.ErrNotController}
+		case p.seq != 0 && now >= p.timeoutAt.Add(t.cfg.Grace):
+			p.seq, p.completed, p.result = 0, true, Answer{Asker: p.asker, Err: timeoutError(p.inner)}
+		case p.seq != 0 || now < p.retryAt:
+		case p.completed:
+			p.offset = 0 // the image lags too far; the response is valid anyway
+		case now >= p.timeoutAt:
+			p.completed, p.result = true, Answer{Asker: p.asker, Err: metadata.ErrNotController}
 		default:
-			t.try(w, out)
+			t.trySend(p, out)
 		}
 	}
 	t.deliver(out)
