@@ -34,8 +34,13 @@ import (
 //
 // A node that belongs to no quorum, or does not hear from a leader, asks to join.
 
-// bootstrap tracks the configured controllers' hello messages.
+// bootstrap gets this node into a quorum, by forming one or by asking to join.
 type bootstrap struct {
+	self     *localNode
+	writer   *writer
+	forks    *forkDetector
+	election *election
+
 	peers []peer // the other configured controllers, by node id
 	ticks int
 }
@@ -54,251 +59,254 @@ type peer struct {
 const joinTicks = 3
 
 // peer returns nil unless n is another configured controller.
-func (q *Quorum) peer(n NodeID) *peer {
-	g := &q.bootstrap
-	if g.peers == nil {
-		for _, v := range q.configured {
-			if v != q.cfg.ID {
-				g.peers = append(g.peers, peer{node: v, heardAt: never})
+func (b *bootstrap) peer(n NodeID) *peer {
+	if b.peers == nil {
+		for _, v := range b.self.configured {
+			if v != b.self.cfg.ID {
+				b.peers = append(b.peers, peer{node: v, heardAt: never})
 			}
 		}
 	}
-	for i := range g.peers {
-		if g.peers[i].node == n {
-			return &g.peers[i]
+	for i := range b.peers {
+		if b.peers[i].node == n {
+			return &b.peers[i]
 		}
 	}
 	return nil
 }
 
 // discover sends the hellos and join requests that are due.
-func (q *Quorum) discover(out *Out) {
-	if !q.hasIdentity || q.fork != nil {
+func (b *bootstrap) discover(out *Out) {
+	if !b.self.hasIdentity || b.forks.fork != nil {
 		return
 	}
-	if !q.bootstrapped() && slices.Contains(q.configured, q.cfg.ID) {
-		for _, v := range q.configured {
-			q.sendHello(v, out)
+	if !b.self.bootstrapped() && slices.Contains(b.self.configured, b.self.cfg.ID) {
+		for _, v := range b.self.configured {
+			b.sendHello(v, out)
 		}
 	}
-	q.bootstrap.ticks++
-	if q.bootstrap.ticks%joinTicks != 1 {
+	b.ticks++
+	if b.ticks%joinTicks != 1 {
 		return
 	}
 	// A voter first relies on its campaigns. If they keep failing, it may have been removed.
-	if timeout := q.cfg.ElectionTicks; !q.bootstrapped() || q.election.sinceLeader >= 4*timeout || q.election.sinceLeader >= timeout && !q.isVoter() {
-		q.sendJoin(out)
+	timeout, silence := b.self.cfg.ElectionTicks, b.election.sinceLeader
+	if !b.self.bootstrapped() || silence >= 4*timeout || silence >= timeout && !b.self.isVoter() {
+		b.sendJoin(out)
 	}
 }
 
-func (q *Quorum) sendHello(to NodeID, out *Out) {
-	if p := q.peer(to); p != nil && (q.bootstrapped() || !q.cfg.NoBootstrap) {
-		q.sendControl(to, &control{kind: msgHello, id: q.id, seen: p.id, voters: q.configured}, out)
+func (b *bootstrap) sendHello(to NodeID, out *Out) {
+	if p := b.peer(to); p != nil && (b.self.bootstrapped() || !b.self.cfg.NoBootstrap) {
+		b.self.sendControl(to, &control{kind: msgHello, id: b.self.id, seen: p.id, voters: b.self.configured}, out)
 	}
 }
 
 // AddContact names a node that a JoinOnly node may ask to join.
 func (q *Quorum) AddContact(n NodeID) {
-	if q.cfg.JoinOnly && len(q.contacts) < maxConfigured && !slices.Contains(q.contacts, n) {
-		q.contacts = append(q.contacts, n)
+	if q.self.cfg.JoinOnly && len(q.self.contacts) < maxConfigured && !slices.Contains(q.self.contacts, n) {
+		q.self.contacts = append(q.self.contacts, n)
 	}
 }
 
 // sendJoin sends a join request to every node that might know the leader.
-func (q *Quorum) sendJoin(out *Out) {
-	to := slices.Concat(q.configured, q.contacts)
-	for _, id := range q.members.ids(true) {
+func (b *bootstrap) sendJoin(out *Out) {
+	to := slices.Concat(b.self.configured, b.self.contacts)
+	for _, id := range b.self.members.ids(true) {
 		to = append(to, nodeOf(id))
 	}
 	slices.Sort(to)
 	for _, n := range slices.Compact(to) {
-		if n != q.cfg.ID {
-			q.sendControl(n, &control{kind: msgJoin, id: q.id, address: q.cfg.Address}, out)
+		if n != b.self.cfg.ID {
+			b.self.sendControl(n, &control{kind: msgJoin, id: b.self.id, address: b.self.cfg.Address}, out)
 		}
 	}
 }
 
-func (q *Quorum) sendControl(to NodeID, c *control, out *Out) {
-	out.Messages = append(out.Messages, Message{From: q.cfg.ID, To: to, quorum: q.members.quorum, control: c})
+func (n *localNode) sendControl(to NodeID, c *control, out *Out) {
+	out.Messages = append(out.Messages, Message{From: n.cfg.ID, To: to, quorum: n.members.quorum, control: c})
 }
 
 func (q *Quorum) handleControl(m Message, out *Out) {
-	q.recordHeard(m.control.id)
+	q.liveness.recordHeard(m.control.id)
 	switch m.control.kind {
 	case msgHello:
-		q.handleHello(m, out)
+		q.bootstrap.handleHello(m, out)
 	case msgBootstrap:
-		q.handleBootstrap(m.control)
+		q.bootstrap.handleBootstrap(m.control)
 	case msgJoin:
-		q.handleJoin(m, out)
+		q.reconfig.handleJoin(m, out)
 	case msgReject:
-		q.handleReject(m, out)
+		q.bootstrap.handleReject(m, out)
 	case msgCommit:
-		q.handleCommitIndex(m)
+		if q.forks.fork == nil {
+			q.self.handleCommitIndex(m)
+		}
 	case msgChunk:
-		q.handleChunk(m, out)
+		if whole, ok := q.transfers.handleChunk(m, out); ok {
+			q.handleMessage(whole, out)
+		}
 	case msgChunkAck:
-		q.handleChunkAck(m.control, out)
+		q.transfers.handleChunkAck(m.control, out)
 	case msgQuery:
-		q.handleQuery(m, out)
+		q.recovery.handleQuery(m, out)
 	case msgResponse:
-		q.handleResponse(m, out)
+		q.recovery.handleResponse(m, out)
 	}
 }
 
-func (q *Quorum) handleHello(m Message, out *Out) {
-	hello, p := m.control, q.peer(m.From)
-	if p == nil || !slices.Equal(hello.voters, q.configured) {
-		q.warn(m.From, warnConfigured, out)
+func (b *bootstrap) handleHello(m Message, out *Out) {
+	hello, p := m.control, b.peer(m.From)
+	if p == nil || !slices.Equal(hello.voters, b.self.configured) {
+		b.self.warn(m.From, warnConfigured, out)
 	}
 	if p == nil {
 		return
 	}
 	changed := p.id != hello.id
-	*p = peer{m.From, hello.id, hello.seen, m.quorum, slices.Equal(hello.voters, q.configured), q.now}
+	*p = peer{m.From, hello.id, hello.seen, m.quorum, slices.Equal(hello.voters, b.self.configured), b.self.now}
 	switch {
 	case m.quorum != 0:
-	case !q.bootstrapped():
+	case !b.self.bootstrapped():
 		if changed {
-			q.sendHello(m.From, out)
+			b.sendHello(m.From, out)
 		}
-		q.maybeBootstrap()
+		b.maybeBootstrap()
 	default:
-		q.sendHello(m.From, out)
-		if q.compacted == bootstrapIndex && q.history[0].members.voter(hello.id) {
-			q.sendControl(m.From, &control{kind: msgBootstrap, id: q.id, members: q.history[0].members}, out)
+		b.sendHello(m.From, out)
+		if b.self.compacted == bootstrapIndex && b.self.history[0].members.voter(hello.id) {
+			b.self.sendControl(m.From, &control{kind: msgBootstrap, id: b.self.id, members: b.self.history[0].members}, out)
 		}
 	}
 }
 
 // maybeBootstrap queues the initial membership if this node is the founder and all other
 // controllers are ready.
-func (q *Quorum) maybeBootstrap() {
-	if q.configured[0] != q.cfg.ID || q.queuedBootstrap != nil || q.cfg.NoBootstrap {
+func (b *bootstrap) maybeBootstrap() {
+	if b.self.configured[0] != b.self.cfg.ID || b.writer.queuedBootstrap != nil || b.self.cfg.NoBootstrap {
 		return
 	}
-	ids := []uint64{q.id}
-	for _, v := range q.configured[1:] {
-		p := q.peer(v)
-		if p.id == 0 || p.quorum != 0 || p.seen != q.id || !p.sameVoters {
+	ids := []uint64{b.self.id}
+	for _, v := range b.self.configured[1:] {
+		p := b.peer(v)
+		if p.id == 0 || p.quorum != 0 || p.seen != b.self.id || !p.sameVoters {
 			return
 		}
 		ids = append(ids, p.id)
 	}
-	ms := initialMembership(q.id, ids)
-	q.queuedBootstrap = &ms
+	ms := initialMembership(b.self.id, ids)
+	b.writer.queuedBootstrap = &ms
 }
 
 // handleBootstrap adopts an initial membership. If the founder sent it, the founder must have
 // the id of its latest hello, so that a delayed message of an earlier incarnation does not
 // bind this node.
-func (q *Quorum) handleBootstrap(c *control) {
-	if q.cfg.JoinOnly {
+func (b *bootstrap) handleBootstrap(c *control) {
+	if b.self.cfg.JoinOnly {
 		return
 	}
 	ms := c.members
-	if q.bootstrapped() || q.queuedBootstrap != nil || !ms.voter(q.id) || nodeOf(ms.quorum) != q.configured[0] {
+	if b.self.bootstrapped() || b.writer.queuedBootstrap != nil || !ms.voter(b.self.id) || nodeOf(ms.quorum) != b.self.configured[0] {
 		return
 	}
 	nodes := make([]NodeID, len(ms.members))
 	for i, m := range ms.members {
 		nodes[i] = nodeOf(m.id)
 	}
-	if !slices.Equal(nodes, q.configured) || !ms.voter(c.id) || len(ms.ids(false))+len(ms.roles) > 0 {
+	if !slices.Equal(nodes, b.self.configured) || !ms.voter(c.id) || len(ms.ids(false))+len(ms.roles) > 0 {
 		return
 	}
-	if c.id == ms.quorum && q.peer(nodeOf(c.id)).id != c.id {
+	if c.id == ms.quorum && b.peer(nodeOf(c.id)).id != c.id {
 		return
 	}
-	q.queuedBootstrap = &ms
+	b.writer.queuedBootstrap = &ms
 }
 
-func (q *Quorum) saveBootstrap(out *Out) {
-	ms := *q.queuedBootstrap
-	q.queuedBootstrap = nil
-	s := &Save{Replace: true, Records: [][]byte{encodeIdentity(q.id), bootstrapSnapshot(ms).encode()}}
-	hard := hardState{max(q.hard.term, bootstrapTerm), q.hard.vote, bootstrapIndex}
-	q.savedHard = hard
+func (w *writer) saveBootstrap(out *Out) {
+	ms := *w.queuedBootstrap
+	w.queuedBootstrap = nil
+	s := &Save{Replace: true, Records: [][]byte{encodeIdentity(w.self.id), bootstrapSnapshot(ms).encode()}}
+	hard := hardState{max(w.self.hard.term, bootstrapTerm), w.self.hard.vote, bootstrapIndex}
+	w.savedHard = hard
 	s.Records = append(s.Records, hard.encode())
-	q.startSave(&pendingSave{save: s, bootstrap: &ms}, out)
+	w.startSave(&pendingSave{save: s, bootstrap: &ms}, out)
 }
 
-// finishBootstrap starts raft once the initial membership is durable. The founder, which knows
+// finish starts raft once the initial membership is durable. The founder, which knows
 // that all voters are up, announces it and campaigns early.
-func (q *Quorum) finishBootstrap(ms membership, out *Out) {
-	check(q.load(savedState{id: q.id, snapshot: bootstrapSnapshot(ms), hard: q.savedHard}, out))
-	if ms.quorum != q.id {
+func (b *bootstrap) finish(ms membership, out *Out) {
+	check(b.self.load(savedState{id: b.self.id, snapshot: bootstrapSnapshot(ms), hard: b.writer.savedHard}, out))
+	if ms.quorum != b.self.id {
 		return
 	}
-	for _, v := range q.configured[1:] {
-		q.sendControl(v, &control{kind: msgBootstrap, id: q.id, members: ms}, out)
+	for _, v := range b.self.configured[1:] {
+		b.self.sendControl(v, &control{kind: msgBootstrap, id: b.self.id, members: ms}, out)
 	}
-	q.election.earlyLeft = maxEarlyCampaigns
-	q.election.earlyAt = q.now.Add(q.cfg.Tick / 2) // the others must save it first
+	b.election.founderReady()
 }
 
 // mayAbandon reports whether m, from another quorum, shows that this node's bootstrap has
 // failed, and this node has neither voted nor stored an entry in it.
-func (q *Quorum) mayAbandon(m Message) bool {
+func (b *bootstrap) mayAbandon(m Message) bool {
 	switch m.body.GetType() {
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-		return q.hard.vote == 0 && q.hard.term == bootstrapTerm && q.lastIndex() == bootstrapIndex && !q.raft.HasReady()
+		return b.self.hard.vote == 0 && b.self.hard.term == bootstrapTerm && b.self.lastIndex() == bootstrapIndex && !b.self.raft.HasReady()
 	}
 	return false
 }
 
 // saveReset discards everything but this node's identity.
-func (q *Quorum) saveReset(out *Out) {
+func (w *writer) saveReset(out *Out) {
 	assert.Reached("quorum: failed bootstrap abandoned")
-	q.queuedReset = false
-	q.savedHard = hardState{}
-	q.startSave(&pendingSave{save: &Save{Replace: true, Records: [][]byte{encodeIdentity(q.id)}}, reset: true}, out)
+	w.queuedReset = false
+	w.savedHard = hardState{}
+	w.startSave(&pendingSave{save: &Save{Replace: true, Records: [][]byte{encodeIdentity(w.self.id)}}, reset: true}, out)
 }
 
 // handleJoin queues a join request on the leader. A follower relays it to the leader.
-func (q *Quorum) handleJoin(m Message, out *Out) {
+func (r *reconfigurer) handleJoin(m Message, out *Out) {
 	join := m.control
-	st := q.raft.BasicStatus()
+	st := r.self.raft.BasicStatus()
 	node := nodeOf(join.id)
 	switch {
-	case !q.bootstrapped() || node == q.cfg.ID && join.id == q.id:
+	case !r.self.bootstrapped() || node == r.self.cfg.ID && join.id == r.self.id:
 		return
-	case !q.Leading():
-		if leader := nodeOf(st.Lead); st.Lead != raft.None && m.From == node && leader != q.cfg.ID && leader != node {
+	case !r.self.leading():
+		if leader := nodeOf(st.Lead); st.Lead != raft.None && m.From == node && leader != r.self.cfg.ID && leader != node {
 			out.Joining = append(out.Joining, Joining{node, join.address})
-			out.Messages = append(out.Messages, Message{From: q.cfg.ID, To: leader, quorum: m.quorum, control: join})
+			out.Messages = append(out.Messages, Message{From: r.self.cfg.ID, To: leader, quorum: m.quorum, control: join})
 		}
 		return
-	case m.quorum != 0 && m.quorum != q.members.quorum:
-		q.warn(node, warnQuorum, out)
-		q.rejectJoin(join.id, rejectedOtherQuorum, out)
+	case m.quorum != 0 && m.quorum != r.self.members.quorum:
+		r.self.warn(node, warnQuorum, out)
+		r.rejectJoin(join.id, rejectedOtherQuorum, out)
 		return
 	}
-	if node != q.cfg.ID {
+	if node != r.self.cfg.ID {
 		out.Joining = append(out.Joining, Joining{node, join.address})
 	}
-	if _, at := q.members.find(join.id); at < 0 && !slices.Contains(q.joinRequests, join.id) && len(q.joinRequests) < maxConfigured {
-		q.joinRequests = append(q.joinRequests, join.id)
+	if _, at := r.self.members.find(join.id); at < 0 && !slices.Contains(r.joinRequests, join.id) && len(r.joinRequests) < maxConfigured {
+		r.joinRequests = append(r.joinRequests, join.id)
 	}
 }
 
-func (q *Quorum) rejectJoin(id uint64, reason rejectReason, out *Out) {
-	if nodeOf(id) != q.cfg.ID {
-		q.sendControl(nodeOf(id), &control{kind: msgReject, id: id, reason: reason}, out)
+func (r *reconfigurer) rejectJoin(id uint64, reason rejectReason, out *Out) {
+	if nodeOf(id) != r.self.cfg.ID {
+		r.self.sendControl(nodeOf(id), &control{kind: msgReject, id: id, reason: reason}, out)
 	}
 }
 
-func (q *Quorum) handleReject(m Message, out *Out) {
-	mine := m.control.id == q.id
+func (b *bootstrap) handleReject(m Message, out *Out) {
+	mine := m.control.id == b.self.id
 	switch {
-	case nodeOf(m.control.id) != q.cfg.ID:
+	case nodeOf(m.control.id) != b.self.cfg.ID:
 	case m.control.reason == rejectedDuplicate && mine:
-		q.warn(q.cfg.ID, warnDuplicateSelf, out)
+		b.self.warn(b.self.cfg.ID, warnDuplicateSelf, out)
 	case m.control.reason == rejectedDuplicate:
-		q.warn(q.cfg.ID, warnDuplicateOther, out) // the rejection was routed by node id, and reached the existing member
+		b.self.warn(b.self.cfg.ID, warnDuplicateOther, out) // the rejection was routed by node id, and reached the existing member
 	case m.control.reason == rejectedOtherQuorum && mine:
-		q.warn(m.From, warnQuorum, out)
+		b.self.warn(m.From, warnQuorum, out)
 	case m.control.reason == rejectedFull && mine:
-		q.warn(m.From, warnFull, out)
+		b.self.warn(m.From, warnFull, out)
 	}
 }

@@ -40,7 +40,7 @@ const caughtUpEntries = 64
 // when the assignment commits. The current leader or a later one promotes the node once it has
 // caught up. KIP-853: AddRaftVoter.
 func (q *Quorum) AddVoter(node NodeID, out *Out) (Ticket, error) {
-	m, ok := q.members.newest(node)
+	m, ok := q.self.members.newest(node)
 	switch {
 	case !q.Leading():
 		return 0, ErrNotLeader
@@ -60,23 +60,23 @@ func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
 		return 0, ErrNotLeader
 	}
 	var voters []member
-	for _, m := range q.members.members {
+	for _, m := range q.self.members.members {
 		if m.voter && nodeOf(m.id) == node {
 			voters = append(voters, m)
 		}
 	}
-	newest, ok := q.members.newest(node)
+	newest, ok := q.self.members.newest(node)
 	switch {
-	case len(voters) == 0 && ok && q.shouldVote(newest):
+	case len(voters) == 0 && ok && q.reconfig.shouldVote(newest):
 		return q.proposeChange(change{kind: keepMembers, id: newest.id, role: assignObserver}, out)
 	case len(voters) == 0:
 		return 0, fmt.Errorf("%w: node %d", ErrNoVoter, node)
 	case len(voters) > 1:
 		return 0, fmt.Errorf("%w: node %d has a new data directory", ErrChanging, node)
-	case !q.hasMajorityWithout(voters[0].id):
+	case !q.liveness.hasMajorityWithout(voters[0].id):
 		return 0, fmt.Errorf("%w: node %d", ErrTooFew, node)
-	case voters[0].id == q.id: // the next leader demotes this node
-		return q.proposeChange(change{kind: keepMembers, id: q.id, role: assignObserver}, out)
+	case voters[0].id == q.self.id: // the next leader demotes this node
+		return q.proposeChange(change{kind: keepMembers, id: q.self.id, role: assignObserver}, out)
 	case newest.id != voters[0].id:
 		return q.proposeChange(change{kind: removeMember, id: voters[0].id, role: assignObserver}, out)
 	}
@@ -86,7 +86,7 @@ func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
 // Forget removes an observer that has been silent for an election timeout. If the node is
 // alive, it joins again.
 func (q *Quorum) Forget(node NodeID, out *Out) (Ticket, error) {
-	m, ok := q.members.newest(node)
+	m, ok := q.self.members.newest(node)
 	switch {
 	case !q.Leading():
 		return 0, ErrNotLeader
@@ -94,7 +94,7 @@ func (q *Quorum) Forget(node NodeID, out *Out) (Ticket, error) {
 		return 0, fmt.Errorf("%w: node %d", ErrNoMember, node)
 	case m.voter:
 		return 0, fmt.Errorf("%w: node %d", ErrVotes, node)
-	case q.isActive(m.id):
+	case q.liveness.isActive(m.id):
 		return 0, fmt.Errorf("%w: node %d", ErrThere, node)
 	}
 	return q.proposeChange(change{kind: removeMember, id: m.id}, out)
@@ -102,61 +102,77 @@ func (q *Quorum) Forget(node NodeID, out *Out) (Ticket, error) {
 
 // proposeChange proposes a change that the caller has requested.
 func (q *Quorum) proposeChange(c change, out *Out) (Ticket, error) {
-	if q.changing {
+	if q.reconfig.changing {
 		return 0, ErrChanging
 	}
-	if _, err := q.members.apply(c); err != nil {
+	if _, err := q.self.members.apply(c); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrTooFew, err)
 	}
-	q.lastTicket++
-	ticket := q.lastTicket
-	if !q.submitChange(c, ticket) {
+	ticket := q.proposals.nextTicket()
+	if !q.reconfig.submit(c, ticket) {
 		return 0, fmt.Errorf("%w: leadership transfer in progress", ErrChanging)
 	}
 	q.run(out)
 	return ticket, nil
 }
 
-// submitChange passes a change to raft, and reports whether raft accepted it.
-func (q *Quorum) submitChange(c change, ticket Ticket) bool {
-	assert.That(!q.changing, "quorum: two changes at once")
-	term := q.raft.BasicStatus().GetTerm()
-	err := q.raft.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &q.id, Entries: []*raftpb.Entry{
+// reconfigurer proposes the leader's membership changes, and applies committed ones on every node.
+type reconfigurer struct {
+	self      *localNode
+	proposals *proposals
+	liveness  *liveness
+
+	superseded bool // caches membership.hasSuperseded
+
+	// These are reset when the leader changes.
+	changing     bool       // a change is proposed and not applied yet
+	joinRequests []uint64   // oldest first, at most maxConfigured
+	duplicates   []activity // when each joiner with an active member's node id first asked
+}
+
+func (r *reconfigurer) leaderChanged() { r.changing, r.joinRequests, r.duplicates = false, nil, nil }
+
+func (r *reconfigurer) membersChanged() { r.superseded = r.self.members.hasSuperseded() }
+
+// submit passes a change to raft, and reports whether raft accepted it.
+func (r *reconfigurer) submit(c change, ticket Ticket) bool {
+	assert.That(!r.changing, "quorum: two changes at once")
+	term := r.self.raft.BasicStatus().GetTerm()
+	err := r.self.raft.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &r.self.id, Entries: []*raftpb.Entry{
 		{Type: raftpb.EntryConfChangeV2.Enum(), Data: c.encode()},
 	}})
 	if err != nil {
 		return false // a leadership transfer is in progress
 	}
-	q.changing = true
-	q.pending = append(q.pending, proposal{term: Term(term), ticket: ticket, isChange: true})
+	r.changing = true
+	r.proposals.add(proposal{term: Term(term), ticket: ticket, isChange: true})
 	return true
 }
 
-// applyChange applies a committed change. Every node skips an invalid one alike.
-func (q *Quorum) applyChange(e *raftpb.Entry) {
-	q.changing = false
+// apply applies a committed change. Every node skips an invalid one alike.
+func (r *reconfigurer) apply(e *raftpb.Entry) {
+	r.changing = false
 	c, cc, err := decodeChange(e.GetData())
 	check(err) // validated when it was received or read
-	next, err := q.members.apply(c)
+	next, err := r.self.members.apply(c)
 	if err != nil {
 		return
 	}
-	cs := q.raft.ApplyConfChange(cc)
+	cs := r.self.raft.ApplyConfChange(cc)
 	assert.That(next.matches(cs), "quorum: raft has other members")
-	q.members = next
-	q.history = append(q.history, membershipAt{Index(e.GetIndex()), next})
-	q.pruneActivity()
+	r.self.members = next
+	r.self.history = append(r.self.history, membershipAt{Index(e.GetIndex()), next})
+	r.liveness.prune()
 }
 
 // reconcile proposes the next change that is due, and reports whether it did.
-func (q *Quorum) reconcile(out *Out) bool {
-	q.completeReadsAsSoleVoter(out)
-	if !q.Leading() || q.changing {
+func (r *reconfigurer) reconcile(out *Out) bool {
+	if !r.self.leading() || r.changing {
 		return false
 	}
-	for _, c := range [...]func(*Out) (change, bool){q.markTerm, q.removeSuperseded, q.demote, q.promote, q.addJoiner} {
+	for _, c := range [...]func(*Out) (change, bool){r.markTerm, r.removeSuperseded, r.demote, r.promote, r.addJoiner} {
 		if c, ok := c(out); ok {
-			return q.submitChange(c, 0)
+			return r.submit(c, 0)
 		}
 	}
 	return false
@@ -168,26 +184,26 @@ func (q *Quorum) reconcile(out *Out) bool {
 //
 // A join request may have been delayed for long. So if the old incarnation is active and the
 // new one is not, the new one is removed. If it is alive, it joins again.
-func (q *Quorum) removeSuperseded(*Out) (change, bool) {
-	if !q.superseded { // this runs after every message
+func (r *reconfigurer) removeSuperseded(*Out) (change, bool) {
+	if !r.superseded { // this runs after every message
 		return change{}, false
 	}
-	for _, m := range q.members.members {
-		newest, _ := q.members.newest(nodeOf(m.id))
+	for _, m := range r.self.members.members {
+		newest, _ := r.self.members.newest(nodeOf(m.id))
 		if newest.id == m.id {
 			continue
 		}
-		oldActive, newActive := q.isActive(m.id), q.isActive(newest.id)
+		oldActive, newActive := r.liveness.isActive(m.id), r.liveness.isActive(newest.id)
 		c := change{kind: removeMember, id: m.id}
-		vote, assigned := q.members.assignedRole(nodeOf(m.id))
-		switch h := q.activityOf(newest.id); {
+		vote, assigned := r.self.members.assignedRole(nodeOf(m.id))
+		switch h := r.liveness.activityOf(newest.id); {
 		case oldActive && !newActive && !newest.voter:
 			assert.Reached("quorum: stale joiner removed")
 			return change{kind: removeMember, id: newest.id}, true
-		case m.id == q.id || !newActive || h == nil || h.heardAt == never:
+		case m.id == r.self.id || !newActive || h == nil || h.heardAt == never:
 			continue
 		case m.voter && !newest.voter && (!assigned || vote):
-			if oldActive || !q.caughtUp(newest.id) || !q.hasMajorityWithout(m.id) {
+			if oldActive || !r.liveness.caughtUp(newest.id) || !r.liveness.hasMajorityWithout(m.id) {
 				continue
 			}
 			c.role = assignVoter
@@ -201,13 +217,13 @@ func (q *Quorum) removeSuperseded(*Out) (change, bool) {
 // demote makes a learner of a voter that was assigned the observer role. A leader transfers
 // leadership instead of demoting itself: voters that had not learned of the demotion would
 // still count it, and could not win against entries that only it has.
-func (q *Quorum) demote(*Out) (change, bool) {
-	for _, m := range q.members.members {
-		vote, assigned := q.members.assignedRole(nodeOf(m.id))
+func (r *reconfigurer) demote(*Out) (change, bool) {
+	for _, m := range r.self.members.members {
+		vote, assigned := r.self.members.assignedRole(nodeOf(m.id))
 		switch {
-		case !m.voter || !assigned || vote || !q.hasMajorityWithout(m.id):
-		case m.id == q.id:
-			q.transferLeadership()
+		case !m.voter || !assigned || vote || !r.liveness.hasMajorityWithout(m.id):
+		case m.id == r.self.id:
+			r.transferLeadership()
 		default:
 			return change{kind: addLearner, id: m.id}, true
 		}
@@ -216,9 +232,9 @@ func (q *Quorum) demote(*Out) (change, bool) {
 }
 
 // promote makes a voter of a learner that should vote and has caught up.
-func (q *Quorum) promote(*Out) (change, bool) {
-	for _, m := range q.members.members {
-		if !m.voter && q.shouldVote(m) && q.caughtUp(m.id) && q.hasMajorityWith(m.id) {
+func (r *reconfigurer) promote(*Out) (change, bool) {
+	for _, m := range r.self.members.members {
+		if !m.voter && r.shouldVote(m) && r.liveness.caughtUp(m.id) && r.liveness.hasMajorityWith(m.id) {
 			return change{kind: addVoter, id: m.id}, true
 		}
 	}
@@ -227,15 +243,15 @@ func (q *Quorum) promote(*Out) (change, bool) {
 
 // shouldVote reports whether a learner is to be promoted. It must be a configured controller
 // or have been assigned the voter role, by AddVoter or because its previous incarnation voted.
-func (q *Quorum) shouldVote(m member) bool {
+func (r *reconfigurer) shouldVote(m member) bool {
 	node := nodeOf(m.id)
-	if vote, assigned := q.members.assignedRole(node); !vote && (assigned || !slices.Contains(q.configured, node)) {
+	if vote, assigned := r.self.members.assignedRole(node); !vote && (assigned || !slices.Contains(r.self.configured, node)) {
 		return false
 	}
-	if newest, _ := q.members.newest(node); newest.id != m.id {
+	if newest, _ := r.self.members.newest(node); newest.id != m.id {
 		return false
 	}
-	for _, old := range q.members.members {
+	for _, old := range r.self.members.members {
 		if old.voter && nodeOf(old.id) == node {
 			return false // the old incarnation is removed first
 		}
@@ -245,22 +261,22 @@ func (q *Quorum) shouldVote(m member) bool {
 
 // Awaited reports whether a member is an observer that will be promoted to voter.
 func (q *Quorum) Awaited(m Member) bool {
-	return !m.Voter && q.shouldVote(member{id: raftID(m.Node, m.Incarnation)})
+	return !m.Voter && q.reconfig.shouldVote(member{id: raftID(m.Node, m.Incarnation)})
 }
 
 // addJoiner adds the next acceptable joining node as a learner.
-func (q *Quorum) addJoiner(out *Out) (change, bool) {
-	for len(q.joinRequests) > 0 {
-		id := q.joinRequests[0]
-		q.joinRequests = q.joinRequests[1:]
-		old, ok := q.members.newest(nodeOf(id))
+func (r *reconfigurer) addJoiner(out *Out) (change, bool) {
+	for len(r.joinRequests) > 0 {
+		id := r.joinRequests[0]
+		r.joinRequests = r.joinRequests[1:]
+		old, ok := r.self.members.newest(nodeOf(id))
 		switch {
 		case ok && old.id == id:
-		case ok && q.isActive(old.id):
-			q.rejectDuplicate(id, old.id, out)
-		case len(q.members.members) >= maxMembers:
-			q.warn(nodeOf(id), warnFull, out)
-			q.rejectJoin(id, rejectedFull, out)
+		case ok && r.liveness.isActive(old.id):
+			r.rejectDuplicate(id, old.id, out)
+		case len(r.self.members.members) >= maxMembers:
+			r.self.warn(nodeOf(id), warnFull, out)
+			r.rejectJoin(id, rejectedFull, out)
 		default:
 			return change{kind: addLearner, id: id}, true
 		}
@@ -271,48 +287,48 @@ func (q *Quorum) addJoiner(out *Out) (change, bool) {
 // rejectDuplicate handles a joiner whose node id belongs to an active member. Usually that
 // member is the joiner's own previous incarnation, so no warning is needed. Only if the member
 // is heard from after the joiner's first request are there two nodes with one id.
-func (q *Quorum) rejectDuplicate(id, other uint64, out *Out) {
-	at := slices.IndexFunc(q.duplicates, func(t activity) bool { return t.id == id })
+func (r *reconfigurer) rejectDuplicate(id, other uint64, out *Out) {
+	at := slices.IndexFunc(r.duplicates, func(t activity) bool { return t.id == id })
 	if at < 0 {
-		if len(q.duplicates) < maxConfigured {
-			q.duplicates = append(q.duplicates, activity{id: id, heardAt: q.now})
+		if len(r.duplicates) < maxConfigured {
+			r.duplicates = append(r.duplicates, activity{id: id, heardAt: r.self.now})
 		}
 		return
 	}
-	if h := q.activityOf(other); other == q.id || h != nil && h.heardAt > q.duplicates[at].heardAt {
+	if h := r.liveness.activityOf(other); other == r.self.id || h != nil && h.heardAt > r.duplicates[at].heardAt {
 		assert.Reached("quorum: duplicate node id")
-		q.warn(nodeOf(id), warnDuplicate, out)
-		q.rejectJoin(id, rejectedDuplicate, out)
+		r.self.warn(nodeOf(id), warnDuplicate, out)
+		r.rejectJoin(id, rejectedDuplicate, out)
 	}
 }
 
 // isActive reports whether a member was heard from within an election timeout. A new leader
 // assumes so for its first election timeout.
-func (q *Quorum) isActive(id uint64) bool {
-	return q.recentlyHeard(id) || q.now.Sub(q.listeningSince) < q.cfg.electionTimeout()
+func (l *liveness) isActive(id uint64) bool {
+	return l.recentlyHeard(id) || l.self.now.Sub(l.listeningSince) < l.self.cfg.electionTimeout()
 }
 
-func (q *Quorum) recentlyHeard(id uint64) bool {
-	h := q.activityOf(id)
-	return id == q.id || h != nil && h.heardAt != never && q.now.Sub(h.heardAt) < q.cfg.electionTimeout()
+func (l *liveness) recentlyHeard(id uint64) bool {
+	h := l.activityOf(id)
+	return id == l.self.id || h != nil && h.heardAt != never && l.self.now.Sub(h.heardAt) < l.self.cfg.electionTimeout()
 }
 
 // hasMajorityWithout reports whether the voters would have an active majority without id.
-func (q *Quorum) hasMajorityWithout(id uint64) bool {
-	return q.hasMajority(slices.DeleteFunc(q.members.ids(true), func(v uint64) bool { return v == id }))
+func (l *liveness) hasMajorityWithout(id uint64) bool {
+	return l.hasMajority(slices.DeleteFunc(l.self.members.ids(true), func(v uint64) bool { return v == id }))
 }
 
 // hasMajorityWith reports whether the voters would have an active majority with id.
-func (q *Quorum) hasMajorityWith(id uint64) bool {
-	return q.hasMajority(append(q.members.ids(true), id))
+func (l *liveness) hasMajorityWith(id uint64) bool {
+	return l.hasMajority(append(l.self.members.ids(true), id))
 }
 
 // hasMajority counts only voters that were really heard from, unlike isActive, because a
 // quorum cannot undo a change that costs it its majority.
-func (q *Quorum) hasMajority(voters []uint64) bool {
+func (l *liveness) hasMajority(voters []uint64) bool {
 	active := 0
 	for _, v := range voters {
-		if q.recentlyHeard(v) {
+		if l.recentlyHeard(v) {
 			active++
 		}
 	}
@@ -321,8 +337,8 @@ func (q *Quorum) hasMajority(voters []uint64) bool {
 
 // progress returns raft's replication progress for a member. It is meaningful only on the
 // leader.
-func (q *Quorum) progress(id uint64) (p tracker.Progress, ok bool) {
-	q.raft.WithProgress(func(of uint64, _ raft.ProgressType, pr tracker.Progress) {
+func (n *localNode) progress(id uint64) (p tracker.Progress, ok bool) {
+	n.raft.WithProgress(func(of uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if of == id {
 			p, ok = pr, true
 		}
@@ -331,19 +347,19 @@ func (q *Quorum) progress(id uint64) (p tracker.Progress, ok bool) {
 }
 
 // caughtUp reports whether a learner could vote without delaying commits.
-func (q *Quorum) caughtUp(id uint64) bool {
-	p, ok := q.progress(id)
-	h := q.activityOf(id)
-	return ok && p.State == tracker.StateReplicate && p.Match+caughtUpEntries >= q.lastIndex() &&
-		h != nil && h.heardAt != never && q.isActive(id)
+func (l *liveness) caughtUp(id uint64) bool {
+	p, ok := l.self.progress(id)
+	h := l.activityOf(id)
+	return ok && p.State == tracker.StateReplicate && p.Match+caughtUpEntries >= l.self.lastIndex() &&
+		h != nil && h.heardAt != never && l.isActive(id)
 }
 
 // recordProgress records which members have every committed entry.
-func (q *Quorum) recordProgress() {
-	commit := q.raft.BasicStatus().GetCommit()
-	q.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
-		if h := q.activityOf(id); h != nil && p.Match >= commit {
-			h.caughtUpAt = q.now
+func (l *liveness) recordProgress() {
+	commit := l.self.raft.BasicStatus().GetCommit()
+	l.self.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+		if h := l.activityOf(id); h != nil && p.Match >= commit {
+			h.caughtUpAt = l.self.now
 		}
 	})
 }

@@ -60,7 +60,7 @@ func (w *world) commit(data string) {
 }
 
 func (w *world) votes(l *actor, id NodeID) bool {
-	m, _ := l.q.members.newest(id)
+	m, _ := l.q.self.members.newest(id)
 	return m.voter
 }
 
@@ -388,7 +388,7 @@ func TestNobodyVotesWhoHasNotCaughtUp(t *testing.T) {
 		t.Fatalf("members are %v, want %v among them", got, want)
 	}
 	w.saying = func(m Message) bool { // the old one is not dead after all
-		if m.From == a.id && m.body != nil && m.body.GetTo() == w.leader().q.id {
+		if m.From == a.id && m.body != nil && m.body.GetTo() == w.leader().q.self.id {
 			twin := from(a, w.leader(), &raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum()})
 			id := raftID(a.id, old)
 			twin.body.From = &id
@@ -425,12 +425,12 @@ func TestOldDiskThatComesBackVotes(t *testing.T) {
 	l := w.leader()
 	a := w.others(l)[0]
 	old := *a
-	oldID := a.q.id
+	oldID := a.q.self.id
 	a.q, a.save, a.disk, a.past = nil, nil, nil, savedState{}
 	w.saying = stuck(a.id)
 	w.start(a)
 	w.until("it is a learner", func() bool { return len(w.leader().q.Members()) == 4 })
-	newID := a.q.id
+	newID := a.q.self.id
 	a.run++ // it stops, and the old one runs again
 	run := a.run
 	*a = old
@@ -506,7 +506,7 @@ func TestLostChangeIsForgotten(t *testing.T) {
 	w.until("the first leads again", func() bool {
 		if n := w.leader(); n != nil && n != l {
 			w.call(n, func(q *Quorum, out *Out) {
-				q.raft.TransferLeader(l.q.id)
+				q.self.raft.TransferLeader(l.q.self.id)
 				q.run(out)
 			})
 		}

@@ -18,34 +18,34 @@ import (
 
 // sendCommitIndex responds to a vote request if there is no leader and the candidate's log
 // reaches this node's commit index.
-func (q *Quorum) sendCommitIndex(m Message, out *Out) {
-	st := q.raft.BasicStatus()
-	commit := min(st.GetCommit(), q.lastIndex())
-	if !q.bootstrapped() || st.Lead != raft.None || m.body.GetIndex() < commit {
+func (n *localNode) sendCommitIndex(m Message, out *Out) {
+	st := n.raft.BasicStatus()
+	commit := min(st.GetCommit(), n.lastIndex())
+	if !n.bootstrapped() || st.Lead != raft.None || m.body.GetIndex() < commit {
 		return
 	}
-	term, err := q.store.Term(commit)
+	term, err := n.store.Term(commit)
 	check(err)
-	q.sendControl(m.From, &control{kind: msgCommit, id: q.id, index: commit, term: term}, out)
+	n.sendControl(m.From, &control{kind: msgCommit, id: n.id, index: commit, term: term}, out)
 }
 
 // handleCommitIndex raises the commit index if there is no leader and this node has the entry.
-func (q *Quorum) handleCommitIndex(m Message) {
-	st := q.raft.BasicStatus()
+func (n *localNode) handleCommitIndex(m Message) {
+	st := n.raft.BasicStatus()
 	c := m.control
-	if q.fork != nil || m.quorum == 0 || m.quorum != q.members.quorum || st.Lead != raft.None || c.index <= st.GetCommit() || c.index > q.lastIndex() {
+	if m.quorum == 0 || m.quorum != n.members.quorum || st.Lead != raft.None || c.index <= st.GetCommit() || c.index > n.lastIndex() {
 		return
 	}
-	if term, err := q.store.Term(c.index); err != nil || term != c.term {
+	if term, err := n.store.Term(c.index); err != nil || term != c.term {
 		return
 	}
-	if q.raft.HasReady() {
+	if n.raft.HasReady() {
 		return // the next campaign brings the message again
 	}
 	// Raft has no call to set the commit index. Restarting it loses at most a candidacy.
 	assert.Reached("quorum: commit index learned from a non-leader")
-	q.hard.commit = c.index
-	check(q.startRaft(&q.members))
+	n.hard.commit = c.index
+	check(n.startRaft(&n.members))
 }
 
 // resumedStorage makes raft start with the membership at the applied index instead of the

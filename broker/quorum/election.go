@@ -12,6 +12,10 @@ import (
 
 // election is the election timer, which replaces raft's own.
 type election struct {
+	self     *localNode
+	writer   *writer
+	recovery *recovery
+
 	elapsed     int // ticks since the last leader message, campaign or granted vote
 	timeout     int // the value of elapsed at which this node campaigns
 	sinceLeader int // ticks since the last leader message
@@ -31,41 +35,36 @@ type election struct {
 // case the others were not ready.
 const maxEarlyCampaigns = 4
 
-func (q *Quorum) randomTimeout() int { return q.cfg.ElectionTicks + q.rand.IntN(q.cfg.ElectionTicks) }
+func (e *election) randomTimeout() int {
+	return e.self.cfg.ElectionTicks + e.self.rand.IntN(e.self.cfg.ElectionTicks)
+}
 
-// tick advances raft's clock, and campaigns after an election timeout. Raft's Tick is used
-// only on the leader, where it does not depend on raft's random timeout.
-func (q *Quorum) tick(out *Out) {
-	e := &q.election
-	if q.raft.BasicStatus().RaftState == raft.StateLeader {
-		e.elapsed, e.sinceLeader = 0, 0
-		clear(q.heartbeatSent)
-		q.raft.Tick()
-		q.recordProgress()
-		return
-	}
+// tickLeader keeps the timers at zero while this node leads.
+func (e *election) tickLeader() { e.elapsed, e.sinceLeader = 0, 0 }
+
+// tickFollower advances the timers of any other node, and campaigns after an election timeout.
+func (e *election) tickFollower() {
 	// TickQuiesced is deprecated, but it ages the leader's lease and, unlike Tick, draws no
 	// random number.
-	q.raft.TickQuiesced()
+	e.self.raft.TickQuiesced()
 	e.elapsed++
 	e.sinceLeader++
-	if e.sinceLeader == q.cfg.ElectionTicks && q.isSuccessor() {
+	if e.sinceLeader == e.self.cfg.ElectionTicks && e.isSuccessor() {
 		e.timeout = e.sinceLeader + 1 // the other voters' ticks may lag by one
 	}
-	if (e.elapsed >= e.timeout || q.soleVoter()) && q.mayCampaign() {
-		e.elapsed, e.timeout = 0, q.randomTimeout()
-		check(q.raft.Campaign())
+	if (e.elapsed >= e.timeout || e.self.soleVoter()) && e.recovery.mayCampaign() {
+		e.elapsed, e.timeout = 0, e.randomTimeout()
+		check(e.self.raft.Campaign())
 	}
-	q.discover(out)
 }
 
 // isSuccessor reports whether this node is the last voter other than the leader. It
 // campaigns as soon as the others may vote, since a random delay lengthens the outage.
-func (q *Quorum) isSuccessor() bool {
-	leader := q.raft.BasicStatus().Lead
-	for _, id := range slices.Backward(q.members.ids(true)) {
+func (e *election) isSuccessor() bool {
+	leader := e.self.raft.BasicStatus().Lead
+	for _, id := range slices.Backward(e.self.members.ids(true)) {
 		if id != leader {
-			return id == q.id && leader != raft.None
+			return id == e.self.id && leader != raft.None
 		}
 	}
 	return false
@@ -76,16 +75,8 @@ func (q *Quorum) isSuccessor() bool {
 // The campaign starts with a pre-vote, which has no effect if a majority still hears the
 // leader.
 func (q *Quorum) Suspect(node NodeID, now clock.Instant, out *Out) {
-	q.now = now
-	st := q.raft.BasicStatus()
-	if st.RaftState != raft.StateLeader && st.Lead != raft.None && nodeOf(st.Lead) == node {
-		q.election.deadLeader, q.election.ignoreUntil = st.Lead, now.Add(q.cfg.Tick)
-		check(q.raft.ForgetLeader())
-		if q.isVoter() {
-			q.election.earlyLeft = maxEarlyCampaigns
-			q.scheduleEarlyCampaign(0)
-		}
-	}
+	q.self.now = now
+	q.election.suspect(node)
 	q.run(out)
 }
 
@@ -93,78 +84,106 @@ func (q *Quorum) Suspect(node NodeID, now clock.Instant, out *Out) {
 // shutdown. The leader accepts no proposals until the transfer ends, which takes at most an
 // election timeout. On other nodes Resign does nothing.
 func (q *Quorum) Resign(now clock.Instant, out *Out) {
-	q.now = now
+	q.self.now = now
 	if q.Leading() {
-		q.transferLeadership()
+		q.reconfig.transferLeadership()
 	}
 	q.run(out)
 }
 
 // transferLeadership starts a transfer to the active voter with the highest match index.
-func (q *Quorum) transferLeadership() {
+func (r *reconfigurer) transferLeadership() {
 	var to, match uint64
-	for _, id := range q.members.ids(true) {
-		if p, ok := q.progress(id); ok && q.isActive(id) && p.Match > match && nodeOf(id) != q.cfg.ID {
+	for _, id := range r.self.members.ids(true) {
+		if p, ok := r.self.progress(id); ok && r.liveness.isActive(id) && p.Match > match && nodeOf(id) != r.self.cfg.ID {
 			to, match = id, p.Match
 		}
 	}
-	if to != 0 && q.raft.BasicStatus().LeadTransferee == raft.None {
-		q.raft.TransferLeader(to)
+	if to != 0 && r.self.raft.BasicStatus().LeadTransferee == raft.None {
+		r.self.raft.TransferLeader(to)
+	}
+}
+
+// suspect forgets the leader and schedules an early campaign, if node is the leader.
+func (e *election) suspect(node NodeID) {
+	st := e.self.raft.BasicStatus()
+	if st.RaftState != raft.StateLeader && st.Lead != raft.None && nodeOf(st.Lead) == node {
+		e.deadLeader, e.ignoreUntil = st.Lead, e.self.now.Add(e.self.cfg.Tick)
+		check(e.self.raft.ForgetLeader())
+		if e.self.isVoter() {
+			e.earlyLeft = maxEarlyCampaigns
+			e.scheduleEarlyCampaign(0)
+		}
 	}
 }
 
 // scheduleEarlyCampaign schedules a campaign for the given number of ticks after this node's
 // turn.
-func (q *Quorum) scheduleEarlyCampaign(ticks int) {
-	for _, id := range q.members.ids(true) {
-		if id == q.id {
+func (e *election) scheduleEarlyCampaign(ticks int) {
+	for _, id := range e.self.members.ids(true) {
+		if id == e.self.id {
 			break
 		}
-		if id != q.election.deadLeader {
+		if id != e.deadLeader {
 			ticks++
 		}
 	}
-	q.election.earlyAt = q.now.Add(time.Duration(ticks)*q.cfg.Tick + time.Duration(q.rand.Int64N(int64(q.cfg.Tick)/2+1)))
+	e.earlyAt = e.self.now.Add(time.Duration(ticks)*e.self.cfg.Tick + time.Duration(e.self.rand.Int64N(int64(e.self.cfg.Tick)/2+1)))
 }
 
 // campaignEarly runs when earlyAt is due.
-func (q *Quorum) campaignEarly() {
-	e := &q.election
+func (e *election) campaignEarly() {
 	e.earlyAt = clock.Never
-	switch st := q.raft.BasicStatus(); {
-	case st.Lead != raft.None || !q.mayCampaign():
+	switch st := e.self.raft.BasicStatus(); {
+	case st.Lead != raft.None || !e.recovery.mayCampaign():
 		e.earlyLeft = 0
-	case q.saving != nil: // the Save may hold a vote for another candidate
-		e.earlyAt = q.now.Add(q.cfg.Tick)
+	case e.writer.saving != nil: // the Save may hold a vote for another candidate
+		e.earlyAt = e.self.now.Add(e.self.cfg.Tick)
 	default:
 		e.elapsed = 0
-		check(q.raft.Campaign())
+		check(e.self.raft.Campaign())
 		if e.earlyLeft--; e.earlyLeft > 0 {
-			q.scheduleEarlyCampaign(1)
+			e.scheduleEarlyCampaign(1)
 		}
 	}
 }
 
 // fromDeadLeader reports whether m was probably in flight when its sender's process died. If
 // that leader is alive after all, its messages are accepted again a tick later.
-func (q *Quorum) fromDeadLeader(m *raftpb.Message) bool {
+func (e *election) fromDeadLeader(m *raftpb.Message) bool {
 	switch m.GetType() {
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-		return m.GetFrom() == q.election.deadLeader && q.now < q.election.ignoreUntil
+		return m.GetFrom() == e.deadLeader && e.self.now < e.ignoreUntil
 	}
 	return false
 }
 
 // resetTimers is called for each message of the current leader.
-func (q *Quorum) resetTimers() {
-	e := &q.election
+func (e *election) resetTimers() {
 	e.elapsed, e.sinceLeader, e.earlyLeft, e.earlyAt = 0, 0, 0, clock.Never
 }
 
+// rejoined restarts the timer when recovery lets this node take part again. A voter campaigns
+// early if recovery has found no leader.
+func (e *election) rejoined(hasLeader bool) {
+	if e.elapsed = 0; !hasLeader && e.self.isVoter() {
+		e.earlyLeft = maxEarlyCampaigns
+		e.scheduleEarlyCampaign(1)
+	}
+}
+
+// founderReady schedules the founder's first campaign.
+func (e *election) founderReady() {
+	e.earlyLeft = maxEarlyCampaigns
+	e.earlyAt = e.self.now.Add(e.self.cfg.Tick / 2) // the others must save the membership first
+}
+
+// preVoteReceived restarts the timer, since on a slow link the vote needs a timeout of its own.
+func (e *election) preVoteReceived() { e.elapsed = 0 }
+
 // voteGranted delays this node's campaign, so that the candidate it voted for has time to win.
-func (q *Quorum) voteGranted() {
-	e := &q.election
+func (e *election) voteGranted() {
 	if e.elapsed = 0; e.earlyAt != clock.Never {
-		q.scheduleEarlyCampaign(1)
+		e.scheduleEarlyCampaign(1)
 	}
 }

@@ -35,7 +35,15 @@ func (f *Fork) NextStep() string {
 }
 
 // Fork returns the fork that this node has found, or nil.
-func (q *Quorum) Fork() *Fork { return q.fork }
+func (q *Quorum) Fork() *Fork { return q.forks.fork }
+
+// forkDetector decides which leaders this node may follow.
+type forkDetector struct {
+	self *localNode
+
+	verified []leaderSession // the latest leaders that passed the check, oldest first
+	fork     *Fork           // never cleared once it is set
+}
 
 // leaderSession identifies a leader's process in one term.
 type leaderSession struct{ id, term, nonce uint64 }
@@ -45,81 +53,82 @@ const maxVerified = 4
 
 // contradicts reports whether another node's log and this one's cannot belong to one
 // history. The result does not depend on how old the summary is.
-func (q *Quorum) contradicts(other *logSummary) bool {
-	return !q.summary().terms.agrees(other.terms, min(uint64(q.applied), other.applied.index))
+func (f *forkDetector) contradicts(other *logSummary) bool {
+	return !f.self.summary().terms.agrees(other.terms, min(uint64(f.self.applied), other.applied.index))
 }
 
 // keepsCommitted reports whether another node's log has no other entry in the place of
 // one that this node knows to be committed.
-func (q *Quorum) keepsCommitted(other *logSummary) bool {
-	return q.summary().terms.agrees(other.terms, min(uint64(q.applied), other.last.index))
+func (f *forkDetector) keepsCommitted(other *logSummary) bool {
+	return f.self.summary().terms.agrees(other.terms, min(uint64(f.self.applied), other.last.index))
 }
 
 // verify records that a leader's messages may go to raft, if its log allows that. Raft
 // takes no entries from the leader of an earlier term, and only tells it to step down.
-func (q *Quorum) verify(leader leaderSession, log *logSummary) {
-	complete := log.last.index >= uint64(q.applied) && q.keepsCommitted(log)
-	if complete || leader.term < q.hard.term && !q.contradicts(log) {
-		q.trust(leader)
+func (f *forkDetector) verify(leader leaderSession, log *logSummary) {
+	complete := log.last.index >= uint64(f.self.applied) && f.keepsCommitted(log)
+	if complete || leader.term < f.self.hard.term && !f.contradicts(log) {
+		f.trust(leader)
 	}
 }
 
-func (q *Quorum) trust(leader leaderSession) {
-	if !slices.Contains(q.verified, leader) {
-		q.verified = append(q.verified[max(0, len(q.verified)+1-maxVerified):], leader)
+func (f *forkDetector) trust(leader leaderSession) {
+	if !slices.Contains(f.verified, leader) {
+		f.verified = append(f.verified[max(0, len(f.verified)+1-maxVerified):], leader)
 	}
 }
 
 // isVerified reports whether the leader that sent m has every entry that this node
 // knows to be committed.
-func (q *Quorum) isVerified(m Message) bool {
+func (f *forkDetector) isVerified(m Message) bool {
 	leader := leaderSession{m.body.GetFrom(), m.body.GetTerm(), m.nonce}
-	switch at := slices.Index(q.verified, leaderSession{leader.id, leader.term, 0}); {
-	case slices.Contains(q.verified, leader):
+	switch at := slices.Index(f.verified, leaderSession{leader.id, leader.term, 0}); {
+	case slices.Contains(f.verified, leader):
 		return true
 	case at >= 0: // the leader has enabled recovery since
-		q.verified[at] = leader
-	case !q.session.enabled() || q.applied <= bootstrapIndex && q.lastIndex() <= bootstrapIndex:
-		q.trust(leader)
+		f.verified[at] = leader
+	case !f.self.session.enabled() || f.self.applied <= bootstrapIndex && f.self.lastIndex() <= bootstrapIndex:
+		f.trust(leader)
 	case m.log != nil:
-		q.verify(leader, m.log)
+		f.verify(leader, m.log)
 	}
-	return slices.Contains(q.verified, leader)
+	return slices.Contains(f.verified, leader)
 }
 
 // checkLeader compares this node's log with that in a leader's response.
-func (q *Quorum) checkLeader(r *response, out *Out) {
+func (f *forkDetector) checkLeader(r *response, out *Out) {
 	if !r.forked {
-		q.verify(leaderSession{r.id, r.term, r.nonce}, r.log)
+		f.verify(leaderSession{r.id, r.term, r.nonce}, r.log)
 		return
 	}
 	// A voter that went back to when it was the only one does not stop the others.
-	voters := q.members.ids(true)
+	voters := f.self.members.ids(true)
 	others := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool {
 		return slices.ContainsFunc(r.voters, func(v uint64) bool { return nodeOf(v) == nodeOf(id) })
 	})
 	if len(others) > len(voters)/2 {
-		q.warn(nodeOf(r.id), warnMinorityFork, out)
+		f.self.warn(nodeOf(r.id), warnMinorityFork, out)
 		return
 	}
 	assert.Reached("quorum: forked history detected")
-	q.fork = &Fork{q.cfg.ID, nodeOf(r.id), q.applied, Index(r.log.applied.index)}
-	check(q.raft.ForgetLeader())
+	f.fork = &Fork{f.self.cfg.ID, nodeOf(r.id), f.self.applied, Index(r.log.applied.index)}
+	check(f.self.raft.ForgetLeader())
 }
 
-// stamp adds this process's nonce to a raft message, and the summary of its log if the
-// receiver is likely to need it.
-func (q *Quorum) stamp(m Message) Message {
-	if !q.session.enabled() {
+// stamp wraps an outgoing raft message. It adds this process's nonce, and the summary of its
+// log if the receiver is likely to need it.
+func (n *localNode) stamp(body *raftpb.Message) Message {
+	m := Message{From: n.cfg.ID, To: nodeOf(body.GetTo()), quorum: n.members.quorum, body: body}
+	if !n.session.enabled() {
 		return m
 	}
-	m.nonce = q.session.nonce
+	m.nonce = n.session.nonce
 	switch m.body.GetType() {
 	case raftpb.MsgPreVote, raftpb.MsgVote:
-		m.log = q.summary()
+		m.log = n.summary()
 	case raftpb.MsgApp:
-		if p, _ := q.progress(m.body.GetTo()); p.Match == 0 {
-			m.log = q.summary()
+		if p, _ := n.progress(m.body.GetTo()); p.Match == 0 {
+			m.log = n.summary()
 		}
 	}
 	return m

@@ -30,7 +30,7 @@ func FuzzReplay(f *testing.F) {
 			return
 		}
 		Describe(a, func(b []byte) string { return string(b) })
-		lone := q.soleVoter()
+		lone := q.self.soleVoter()
 		q.Woken(0, &out)
 		for q.Saving() {
 			q.Saved(&out)
@@ -121,7 +121,7 @@ func (v *victim) elect(t testing.TB) {
 				continue
 			}
 			v.do(t, func(q *Quorum, out *Out) {
-				q.Received(Message{From: nodeOf(m.GetTo()), To: q.cfg.ID, quorum: q.members.quorum, body: answer}, v.now, out)
+				q.Received(Message{From: nodeOf(m.GetTo()), To: q.self.cfg.ID, quorum: q.self.members.quorum, body: answer}, v.now, out)
 			})
 		}
 	}
@@ -253,31 +253,31 @@ func lie(m Message, q *Quorum, next func() byte) Message {
 	if m.control != nil {
 		w := *m.control
 		m.control = &w
-		m.To, m.From = q.cfg.ID, (q.cfg.ID+1+NodeID(next()&1))%3
+		m.To, m.From = q.self.cfg.ID, (q.self.cfg.ID+1+NodeID(next()&1))%3
 		if next()&1 == 0 {
-			m.quorum = q.members.quorum
+			m.quorum = q.self.members.quorum
 		}
 		w.id = someID(q, next())
 		w.index, w.term = uint64(next()), uint64(next())
 		if w.kind == msgResponse {
 			r := *w.response
 			r.quorum, r.term, r.leading = m.quorum, uint64(next()), next()&1 == 0
-			w.response, w.seen, w.nonce = &r, q.id, q.session.nonce
+			w.response, w.seen, w.nonce = &r, q.self.id, q.self.session.nonce
 		}
 		return m
 	}
 	m.body = proto.Clone(m.body).(*raftpb.Message)
 	b := m.body
-	m.quorum = q.members.quorum
-	to, from := q.id, someID(q, next())
+	m.quorum = q.self.members.quorum
+	to, from := q.self.id, someID(q, next())
 	b.To, b.From = &to, &from
-	m.To, m.From = q.cfg.ID, nodeOf(from)
+	m.To, m.From = q.self.cfg.ID, nodeOf(from)
 	number := func(old uint64) *uint64 {
 		k := next()
 		v := old
 		switch k >> 6 {
 		case 1:
-			v = uint64(int64(q.lastIndex()) + int64(k&0x3f) - 0x20)
+			v = uint64(int64(q.self.lastIndex()) + int64(k&0x3f) - 0x20)
 		case 2:
 			v = uint64(k & 0x3f)
 		case 3:
@@ -285,7 +285,7 @@ func lie(m Message, q *Quorum, next func() byte) Message {
 		}
 		return &v
 	}
-	term := q.raft.BasicStatus().GetTerm() + uint64(next()&3)
+	term := q.self.raft.BasicStatus().GetTerm() + uint64(next()&3)
 	b.Term = &term
 	how := next()
 	if how&1 != 0 {
@@ -328,7 +328,7 @@ func lie(m Message, q *Quorum, next func() byte) Message {
 }
 
 func someID(q *Quorum, k byte) uint64 {
-	ids := append(q.members.ids(true), q.members.ids(false)...)
+	ids := append(q.self.members.ids(true), q.self.members.ids(false)...)
 	ids = append(ids, raftID(NodeID(k&3), 1+uint32(k)>>4))
 	return ids[int(k)%len(ids)]
 }

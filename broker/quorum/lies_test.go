@@ -13,11 +13,11 @@ import (
 // from is what a node says to another, in the first's quorum and the second's term.
 func from(a, to *actor, m *raftpb.Message) Message {
 	if m.Term == nil {
-		term := to.q.raft.BasicStatus().GetTerm()
+		term := to.q.self.raft.BasicStatus().GetTerm()
 		m.Term = &term
 	}
-	m.From, m.To = &a.q.id, &to.q.id
-	return Message{From: a.id, To: to.id, quorum: a.q.members.quorum, body: m}
+	m.From, m.To = &a.q.self.id, &to.q.self.id
+	return Message{From: a.id, To: to.id, quorum: a.q.self.members.quorum, body: m}
 }
 
 // heard is what a node says to a message, once it has saved what it must.
@@ -51,7 +51,7 @@ func TestLiesToALeader(t *testing.T) {
 	}
 	w.hears(l, from(a, l, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), Index: &many}))
 	for _, m := range l.q.Status(w.now).Members {
-		if m.Match > Index(l.q.lastIndex()) {
+		if m.Match > Index(l.q.self.lastIndex()) {
 			t.Fatalf("it believes that node %d has entry %d", m.Node, m.Match)
 		}
 	}
@@ -99,7 +99,7 @@ func TestOtherQuorumIsNotBelieved(t *testing.T) {
 		m := from(w.others(l)[1], a, &raftpb.Message{Type: kind.Enum(), Term: &term, LogTerm: &term, Index: &term})
 		m.quorum = raftID(0, 12345)
 		var out Out
-		a.q.warned = nil
+		a.q.self.warned = nil
 		a.q.Received(m, w.now, &out)
 		if len(out.Messages) > 0 || out.Save != nil || len(out.Warnings) != 1 || a.q.Leader().Term >= 50 {
 			t.Fatalf("it was told %v, and says %s", m, showOut(&out))
@@ -121,7 +121,7 @@ func TestLoneVoterSavesItsVoteForAnother(t *testing.T) {
 	w.start(a)
 	term, index := uint64(9), uint64(100)
 	m := from(b, a, &raftpb.Message{Type: raftpb.MsgVote.Enum(), Term: &term, LogTerm: &term, Index: &index})
-	m.quorum = a.q.members.quorum
+	m.quorum = a.q.self.members.quorum
 	var out Out
 	a.q.Received(m, w.now, &out)
 	if len(out.Messages) > 0 && out.Messages[0].body != nil || out.Save == nil {
@@ -135,7 +135,7 @@ func TestLoneVoterSavesItsVoteForAnother(t *testing.T) {
 	for _, m := range append(said, out.Messages...) {
 		w.mayBeSaid(a, m)
 	}
-	if a.past.hard.vote != b.q.id {
+	if a.past.hard.vote != b.q.self.id {
 		t.Fatalf("on disk is %+v", a.past.hard)
 	}
 }
@@ -153,7 +153,7 @@ func TestFounderWithANewDiskAsksAnew(t *testing.T) {
 			return m.control == nil || m.control.kind != msgBootstrap
 		}
 		w.pass(time.Second)
-		if !w.nodes[0].q.bootstrapped() || w.nodes[1].q.bootstrapped() {
+		if !w.nodes[0].q.self.bootstrapped() || w.nodes[1].q.self.bootstrapped() {
 			t.Fatalf("only the first is to be in the quorum:\n%s", w.show())
 		}
 		return w.nodes[0].q, hellos
@@ -165,16 +165,16 @@ func TestFounderWithANewDiskAsksAnew(t *testing.T) {
 	for _, m := range stale {
 		w.hears(w.nodes[0], m)
 	}
-	if w.nodes[0].q.bootstrapped() {
+	if w.nodes[0].q.self.bootstrapped() {
 		t.Fatal("it founded a quorum on what was not said to it")
 	}
 
 	old, _ := founder(1)
 	a := w.nodes[1]
-	ms := initialMembership(old.id, []uint64{old.id, a.q.id, w.nodes[2].q.id})
-	w.hears(a, Message{From: 0, To: 1, control: &control{kind: msgHello, id: w.nodes[0].q.id, voters: []NodeID{0, 1, 2}}})
-	w.hears(a, Message{From: 0, To: 1, quorum: old.id, control: &control{kind: msgBootstrap, id: old.id, members: ms}})
-	if a.q.bootstrapped() {
+	ms := initialMembership(old.self.id, []uint64{old.self.id, a.q.self.id, w.nodes[2].q.self.id})
+	w.hears(a, Message{From: 0, To: 1, control: &control{kind: msgHello, id: w.nodes[0].q.self.id, voters: []NodeID{0, 1, 2}}})
+	w.hears(a, Message{From: 0, To: 1, quorum: old.self.id, control: &control{kind: msgBootstrap, id: old.self.id, members: ms}})
+	if a.q.self.bootstrapped() {
 		t.Fatal("it adopts a quorum of a founder that is no more")
 	}
 }

@@ -100,17 +100,17 @@ const (
 )
 
 // warn adds a warning, unless it was already given under the current leader.
-func (q *Quorum) warn(n NodeID, text string, out *Out) { q.warnWith(n, text, "", out) }
+func (n *localNode) warn(node NodeID, text string, out *Out) { n.warnWith(node, text, "", out) }
 
-func (q *Quorum) warnWith(n NodeID, text, detail string, out *Out) {
-	w := Warning{n, text, detail}
-	for _, old := range q.warned {
-		if old.Node == n && old.Text == text {
+func (n *localNode) warnWith(node NodeID, text, detail string, out *Out) {
+	w := Warning{node, text, detail}
+	for _, old := range n.warned {
+		if old.Node == node && old.Text == text {
 			return
 		}
 	}
-	if len(q.warned) < maxConfigured {
-		q.warned = append(q.warned, w)
+	if len(n.warned) < maxConfigured {
+		n.warned = append(n.warned, w)
 		out.Warnings = append(out.Warnings, w)
 	}
 }

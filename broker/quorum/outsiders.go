@@ -35,7 +35,7 @@ const announceInterval = 500 * time.Millisecond
 func NewOutsiders(q *Quorum) *Outsiders { return &Outsiders{quorum: q} }
 
 // ID returns the id of the quorum that this node belongs to.
-func (q *Quorum) ID() ID { return ID(q.members.quorum) }
+func (q *Quorum) ID() ID { return ID(q.self.members.quorum) }
 
 // senderID returns the raft id of m's sender, or 0 if m is about another node.
 func (m Message) senderID() uint64 {
@@ -55,17 +55,17 @@ func (m Message) isNotice() bool {
 // Observe takes a message before the quorum does, and returns the response, if there is one.
 func (o *Outsiders) Observe(m Message, now clock.Instant) []Message {
 	q, sender, theirs := o.quorum, m.senderID(), ID(m.quorum)
-	if !q.hasIdentity || sender == 0 || m.To != q.cfg.ID || m.From == q.cfg.ID {
+	if !q.self.hasIdentity || sender == 0 || m.To != q.self.cfg.ID || m.From == q.self.cfg.ID {
 		return nil
 	}
 	o.record(m, now)
 	asksToJoin := m.control != nil && m.control.kind == msgJoin
 	switch {
-	case theirs == q.ID() && theirs.Generation() > 0 && q.lastIndex() == bootstrapIndex:
+	case theirs == q.ID() && theirs.Generation() > 0 && q.self.lastIndex() == bootstrapIndex:
 		o.addContact(m.From) // the restart has lost the address of the member in JoinRecords
 	case theirs == q.ID() || theirs == 0:
-	case theirs.Supersedes(q.ID()) && q.bootstrapped():
-		o.successor = &Successor{Node: m.From, quorum: theirs, contact: sender, self: q.id}
+	case theirs.Supersedes(q.ID()) && q.self.bootstrapped():
+		o.successor = &Successor{Node: m.From, quorum: theirs, contact: sender, self: q.self.id}
 	case theirs.Supersedes(q.ID()): // its members need not be configured controllers
 		o.addContact(m.From)
 	case q.ID().Supersedes(theirs) || asksToJoin:
@@ -76,8 +76,8 @@ func (o *Outsiders) Observe(m Message, now clock.Instant) []Message {
 
 // addContact makes the quorum send its join requests to a node too.
 func (o *Outsiders) addContact(n NodeID) {
-	if q := o.quorum; !slices.Contains(q.contacts, n) && len(q.contacts) < maxConfigured {
-		q.contacts = append(q.contacts, n)
+	if q := o.quorum; !slices.Contains(q.self.contacts, n) && len(q.self.contacts) < maxConfigured {
+		q.self.contacts = append(q.self.contacts, n)
 	}
 }
 
@@ -97,11 +97,11 @@ func (o *Outsiders) record(m Message, now clock.Instant) {
 }
 
 func (o *Outsiders) notice(to NodeID, lost bool) Message {
-	c := &control{kind: msgCommit, id: o.quorum.id}
+	c := &control{kind: msgCommit, id: o.quorum.self.id}
 	if lost {
 		c.index = 1
 	}
-	return Message{From: o.quorum.cfg.ID, To: to, quorum: o.quorum.members.quorum, control: c}
+	return Message{From: o.quorum.self.cfg.ID, To: to, quorum: o.quorum.self.members.quorum, control: c}
 }
 
 // NextWake is when Announce is due. Only the leader of a rebuilt quorum needs it: a node
@@ -118,19 +118,19 @@ func (o *Outsiders) NextWake() clock.Instant {
 // majority tells the voters that have returned empty.
 func (o *Outsiders) Announce(now clock.Instant, registered func() []NodeID) (notices []Message) {
 	q := o.quorum
-	if now < o.announceAt || !q.hasIdentity {
+	if now < o.announceAt || !q.self.hasIdentity {
 		return nil
 	}
 	o.announceAt = now.Add(announceInterval)
 	if o.NextWake() != clock.Never {
-		for _, n := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(q.configured, q.contacts, registered())))) {
-			if _, member := q.members.newest(n); !member {
+		for _, n := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(q.self.configured, q.self.contacts, registered())))) {
+			if _, member := q.self.members.newest(n); !member {
 				notices = append(notices, o.notice(n, false))
 			}
 		}
 	} else if loss := o.ownLoss(now); loss != nil && loss.Majority {
 		for _, n := range loss.Empty {
-			if n != q.cfg.ID {
+			if n != q.self.cfg.ID {
 				notices = append(notices, o.notice(n, true))
 			}
 		}
@@ -172,7 +172,7 @@ func (o *Outsiders) Loss(now clock.Instant) *Loss {
 	q := o.quorum
 	var reported *Loss // by the lowest node id, so that the report does not alternate
 	for _, s := range o.seen {
-		if o.recent(s.lostAt, now) && !q.ID().Supersedes(s.quorum) && (s.quorum != q.ID() || q.lastIndex() == bootstrapIndex) &&
+		if o.recent(s.lostAt, now) && !q.ID().Supersedes(s.quorum) && (s.quorum != q.ID() || q.self.lastIndex() == bootstrapIndex) &&
 			(reported == nil || nodeOf(s.id) < reported.Survivor) {
 			reported = &Loss{Survivor: nodeOf(s.id), Majority: true}
 		}
@@ -185,17 +185,17 @@ func (o *Outsiders) Loss(now clock.Instant) *Loss {
 
 func (o *Outsiders) ownLoss(now clock.Instant) *Loss {
 	q := o.quorum
-	if q.lastIndex() <= bootstrapIndex || q.election.sinceLeader < q.cfg.ElectionTicks {
+	if q.self.lastIndex() <= bootstrapIndex || q.election.sinceLeader < q.self.cfg.ElectionTicks {
 		return nil
 	}
-	voters := q.members.ids(true)
-	loss := &Loss{Survivor: q.cfg.ID}
+	voters := q.self.members.ids(true)
+	loss := &Loss{Survivor: q.self.cfg.ID}
 	for _, id := range voters {
 		node := nodeOf(id)
 		loss.Voters = append(loss.Voters, node)
-		newest, _ := q.members.newest(node)
+		newest, _ := q.self.members.newest(node)
 		returned := slices.ContainsFunc(o.seen, func(s outsider) bool { return nodeOf(s.id) == node && s.id != id && o.recent(s.at, now) })
-		if id != q.id && (returned || newest.id == q.id && node == q.cfg.ID) {
+		if id != q.self.id && (returned || newest.id == q.self.id && node == q.self.cfg.ID) {
 			loss.Empty = append(loss.Empty, node)
 		}
 	}
@@ -210,5 +210,5 @@ func (o *Outsiders) ownLoss(now clock.Instant) *Loss {
 
 // recent allows for a voter that asks to join only after four election timeouts.
 func (o *Outsiders) recent(at, now clock.Instant) bool {
-	return at != never && now.Sub(at) < max(5*o.quorum.cfg.electionTimeout(), 4*announceInterval)
+	return at != never && now.Sub(at) < max(5*o.quorum.self.cfg.electionTimeout(), 4*announceInterval)
 }

@@ -25,19 +25,19 @@ func (s session) enabled() bool { return s.nonce != 0 }
 // EnableRecovery lets this node send queries and term markers. Call it once every member
 // can read them, and before the first Woken if the saved log says so.
 func (q *Quorum) EnableRecovery() {
-	q.session.marksTerms = true
-	q.openSession()
+	q.self.session.marksTerms = true
+	q.recovery.openSession()
 }
 
 // openSession is also called when a peer shows that it has enabled recovery, because this
 // node's files may have gone back to before the feature level.
-func (q *Quorum) openSession() {
-	if q.session.enabled() {
+func (r *recovery) openSession() {
+	if r.self.session.enabled() {
 		return
 	}
-	q.session.nonce = 2 + 2*q.rand.Uint64N(1<<61)
-	if len(q.verified) > 0 || q.raft.BasicStatus().RaftState == raft.StateLeader {
-		q.endRecovery() // it has taken part since its start, at the earlier level
+	r.self.session.nonce = 2 + 2*r.self.rand.Uint64N(1<<61)
+	if len(r.forks.verified) > 0 || r.self.raft.BasicStatus().RaftState == raft.StateLeader {
+		r.end() // it has taken part since its start, at the earlier level
 	}
 }
 
@@ -56,61 +56,61 @@ type response struct {
 }
 
 // query asks a node, and through it the voters in relayTo if it is the leader.
-func (q *Quorum) query(to NodeID, relayTo []NodeID, out *Out) {
-	c := &control{kind: msgQuery, id: q.id, nonce: q.session.nonce, voters: relayTo}
-	if q.recovery.late {
+func (r *recovery) query(to NodeID, relayTo []NodeID, out *Out) {
+	c := &control{kind: msgQuery, id: r.self.id, nonce: r.self.session.nonce, voters: relayTo}
+	if r.late {
 		c.nonce++
 	}
-	q.sendControl(to, c, out)
+	r.self.sendControl(to, c, out)
 }
 
-func (q *Quorum) handleQuery(m Message, out *Out) {
-	query, st := m.control, q.raft.BasicStatus()
-	if nodeOf(query.id) == q.cfg.ID {
+func (r *recovery) handleQuery(m Message, out *Out) {
+	query, st := m.control, r.self.raft.BasicStatus()
+	if nodeOf(query.id) == r.self.cfg.ID {
 		return
 	}
-	if m.quorum == q.members.quorum || m.quorum == 0 || !q.bootstrapped() {
-		q.openSession()
+	if m.quorum == r.self.members.quorum || m.quorum == 0 || !r.self.bootstrapped() {
+		r.openSession()
 	}
-	r := &response{id: q.id, log: &logSummary{}}
-	if q.fork == nil { // otherwise it will never vote, like a node that has lost its disk
-		r = &response{
-			id: q.id, quorum: q.members.quorum, nonce: q.session.nonce, term: st.GetTerm(),
-			leading: st.RaftState == raft.StateLeader, voters: q.members.ids(true), log: q.summary(),
+	resp := &response{id: r.self.id, log: &logSummary{}}
+	if r.forks.fork == nil { // otherwise it will never vote, like a node that has lost its disk
+		resp = &response{
+			id: r.self.id, quorum: r.self.members.quorum, nonce: r.self.session.nonce, term: st.GetTerm(),
+			leading: st.RaftState == raft.StateLeader, voters: r.self.members.ids(true), log: r.self.summary(),
 		}
 	}
-	q.sendControl(m.From, &control{kind: msgResponse, id: q.id, seen: query.id, nonce: query.nonce, response: r}, out)
-	for _, id := range r.voters {
-		if to := nodeOf(id); r.leading && to != q.cfg.ID && slices.Contains(query.voters, to) {
-			q.sendControl(to, &control{kind: msgQuery, id: query.id, nonce: query.nonce}, out)
+	r.self.sendControl(m.From, &control{kind: msgResponse, id: r.self.id, seen: query.id, nonce: query.nonce, response: resp}, out)
+	for _, id := range resp.voters {
+		if to := nodeOf(id); resp.leading && to != r.self.cfg.ID && slices.Contains(query.voters, to) {
+			r.self.sendControl(to, &control{kind: msgQuery, id: query.id, nonce: query.nonce}, out)
 		}
 	}
 }
 
-func (q *Quorum) handleResponse(m Message, out *Out) {
+func (r *recovery) handleResponse(m Message, out *Out) {
 	c := m.control
-	if to := nodeOf(c.seen); to != q.cfg.ID {
+	if to := nodeOf(c.seen); to != r.self.cfg.ID {
 		if m.From == nodeOf(c.id) {
-			q.sendControl(to, c, out)
+			r.self.sendControl(to, c, out)
 		}
 		return
 	}
-	if c.seen != q.id || !q.session.enabled() || c.nonce&^1 != q.session.nonce || q.fork != nil {
+	if c.seen != r.self.id || !r.self.session.enabled() || c.nonce&^1 != r.self.session.nonce || r.forks.fork != nil {
 		return
 	}
-	r := *c.response
-	r.late = c.nonce&1 == 1
-	r.forked = q.isOurs(&r) && q.contradicts(r.log)
-	if r.leading && q.isOurs(&r) {
-		q.checkLeader(&r, out)
+	resp := *c.response
+	resp.late = c.nonce&1 == 1
+	resp.forked = r.isOurs(&resp) && r.forks.contradicts(resp.log)
+	if resp.leading && r.isOurs(&resp) {
+		r.forks.checkLeader(&resp, out)
 	}
-	q.recovery.add(r)
-	q.recovery.release = true
+	r.add(resp)
+	r.release = true
 }
 
 // isOurs reports whether r is about this node's quorum, or one that it may join.
-func (q *Quorum) isOurs(r *response) bool {
-	return r.quorum != 0 && (r.quorum == q.members.quorum || !q.bootstrapped())
+func (r *recovery) isOurs(resp *response) bool {
+	return resp.quorum != 0 && (resp.quorum == r.self.members.quorum || !r.self.bootstrapped())
 }
 
 func (r *response) appendTo(b []byte) []byte {

@@ -131,63 +131,80 @@ func (c Config) Validate() error {
 
 func (c Config) electionTimeout() time.Duration { return time.Duration(c.ElectionTicks) * c.Tick }
 
-// Quorum is one node's member of the Raft group that replicates the metadata log.
+// Quorum is one node's member of the Raft group that replicates the metadata log. It routes
+// calls, messages and raft's Readys to its components, none of which refers back to it.
 //
-// Invariants: while a Save is outstanding, raft gets no messages and is not asked for a Ready.
-// The in-memory log holds exactly what is durable, with one exception: a sole voter's vote for
-// itself goes with the next Save, as do its identity and the bootstrap snapshot if they are
-// new.
+// Invariant: while a Save is outstanding, raft gets no messages and is not asked for a Ready.
 type Quorum struct {
+	// A component refers only to those above it.
+	self      *localNode
+	writer    *writer
+	proposals *proposals
+	reads     *reads
+	liveness  *liveness
+	transfers *transfers
+	forks     *forkDetector
+	recovery  *recovery
+	election  *election
+	bootstrap *bootstrap
+	reconfig  *reconfigurer
+	sender    *sender
+
+	inbox           inbox
+	reportedMembers membership // as of the latest Out.Members
+	started         bool       // Woken has been called
+	nextTick        clock.Instant
+}
+
+// newQuorum creates and connects the components.
+func newQuorum(cfg Config, rng *rand.Rand) *Quorum {
+	self := &localNode{cfg: cfg, configured: slices.Sorted(slices.Values(cfg.Voters)), rand: rng, leader: Leader{Node: NoNode}}
+	q := &Quorum{
+		self:      self,
+		writer:    &writer{self: self, retryAt: clock.Never},
+		proposals: &proposals{},
+		reads:     &reads{self: self},
+		liveness:  &liveness{self: self},
+		transfers: &transfers{self: self},
+		forks:     &forkDetector{self: self},
+	}
+	q.recovery = &recovery{self: self, forks: q.forks}
+	q.election = &election{self: self, writer: q.writer, recovery: q.recovery, earlyAt: clock.Never}
+	q.bootstrap = &bootstrap{self: self, writer: q.writer, forks: q.forks, election: q.election}
+	q.reconfig = &reconfigurer{self: self, proposals: q.proposals, liveness: q.liveness}
+	q.sender = &sender{self: self, transfers: q.transfers, election: q.election}
+	return q
+}
+
+// localNode is the state that the components of a Quorum share: this node's identity, its raft
+// instance and its log.
+//
+// Invariants: compacted <= applied <= lastIndex(). The store holds exactly what is durable,
+// except that a sole voter's bootstrap snapshot goes with its first Save.
+type localNode struct {
 	cfg        Config
 	configured []NodeID // cfg.Voters, ascending
-	contacts   []NodeID // see AddContact
+	contacts   []NodeID // see Quorum.AddContact
 	rand       *rand.Rand
-	id         uint64
-	raft       *raft.RawNode
-	store      *raft.MemoryStorage
-	members    membership
-	history    []membershipAt // memberships since the durable snapshot; the last is members
+	now        clock.Instant // from the latest call that passed a time
 
-	hard            hardState    // the latest from raft
-	savedHard       hardState    // the latest in a Save
-	hasIdentity     bool         // the identity is durable, so this node may send messages
-	initial         [][]byte     // a new node's first records, which start the next Save
-	initialReplaces bool         // initial replaces all saved records
-	saving          *pendingSave // nil unless a Save is outstanding
-	retryAt         clock.Instant
-	queuedBootstrap *membership // the initial membership, to be saved next
-	queuedReset     bool        // the next Save abandons a failed bootstrap
-	queuedSnapshot  *Snapshot   // to be saved next
-	compacted       Index       // of the latest durable snapshot
-	inbox           inbox
-	transfers       transfers
+	id          uint64 // see raftID
+	hasIdentity bool   // id is durable, so this node may send messages
+	session     session
 
-	session  session
-	recovery recovery
-	verified []leaderSession // the latest leaders that this node may follow
-	fork     *Fork
+	raft  *raft.RawNode // replaced by startRaft, so it must not be retained
+	store *raft.MemoryStorage
+	hard  hardState // the latest from raft, which may not be durable yet
 
-	applied         Index
-	appliedTerm     Term
-	leader          Leader
-	reportedMembers membership
-	superseded      bool       // reportedMembers has two incarnations of a node
-	pending         []proposal // by term, then in order of proposal
-	lastTicket      Ticket
-	changing        bool // a membership change is proposed and not applied yet
-	joinRequests    []uint64
-	duplicates      []activity // when each joiner with an active member's node id first asked
-	reads           reads
-	heartbeatSent   map[uint64]bool // the learners that were sent a heartbeat since the last tick
+	compacted   Index // of the latest durable snapshot
+	applied     Index // of the last entry that was passed to the caller
+	appliedTerm Term
+	members     membership     // at applied
+	history     []membershipAt // the memberships since compacted; the last is members
 
-	now            clock.Instant // from the latest call that passed a time
-	started        bool
-	nextTick       clock.Instant
-	election       election
-	bootstrap      bootstrap
-	warned         []Warning     // since the leader last changed
-	activity       []activity    // by id
-	listeningSince clock.Instant // silence before this time does not count
+	// leader is the latest value of Out.Leader. It may lag behind raft's own state.
+	leader Leader
+	warned []Warning // since leader last changed
 }
 
 // membershipAt is a membership and the index from which it is in effect.
@@ -196,11 +213,69 @@ type membershipAt struct {
 	members membership
 }
 
+// proposals matches this process's proposals with their outcomes. The proposals of a term
+// commit in order, and none commits after an entry of a later term.
+type proposals struct {
+	pending    []proposal // by term, then in order of proposal
+	lastTicket Ticket
+}
+
+func (p *proposals) nextTicket() Ticket {
+	p.lastTicket++
+	return p.lastTicket
+}
+
+func (p *proposals) add(next proposal) { p.pending = append(p.pending, next) }
+
+// dropBefore removes the proposals of the terms before term, and appends their tickets to tickets.
+func (p *proposals) dropBefore(term Term, tickets []Ticket) []Ticket {
+	for len(p.pending) > 0 && p.pending[0].term < term {
+		if t := p.pending[0].ticket; t != 0 {
+			tickets = append(tickets, t)
+		}
+		p.pending = p.pending[1:]
+	}
+	return tickets
+}
+
+// complete removes the proposal of a committed entry and returns its ticket, or returns 0 if
+// another process proposed the entry. The proposals of earlier terms must have been dropped.
+func (p *proposals) complete(term Term, isChange bool) Ticket {
+	if len(p.pending) == 0 || p.pending[0].term != term {
+		return 0
+	}
+	done := p.pending[0]
+	assert.That(done.isChange == isChange, "quorum: raft rejected a membership change")
+	p.pending = p.pending[1:]
+	return done.ticket
+}
+
 // proposal is an entry that this process has proposed and whose outcome is open.
 type proposal struct {
 	term     Term
 	ticket   Ticket // 0 for a change that the quorum proposed by itself
 	isChange bool
+}
+
+// writer builds the Saves, and keeps at most one outstanding.
+type writer struct {
+	self *localNode
+
+	saving  *pendingSave  // nil unless a Save is outstanding
+	retryAt clock.Instant // when to issue saving again after SaveFailed, or clock.Never
+
+	// savedHard is the latest hard state in a Save. Its term and vote equal raft's before any
+	// message that depends on them is sent. Its commit index may lag.
+	savedHard hardState
+	// initial has a new node's identity and a sole voter's bootstrap snapshot until the first
+	// Save, which starts with them. If initialReplaces, that Save replaces all saved records.
+	initial         [][]byte
+	initialReplaces bool
+
+	// These wait for processQueued. Each replaces all saved records.
+	queuedReset     bool        // abandon a failed bootstrap
+	queuedBootstrap *membership // the initial membership
+	queuedSnapshot  *Snapshot   // from Quorum.Compact
 }
 
 // pendingSave is an outstanding Save and the action that follows once it is durable. At most
@@ -221,80 +296,78 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) 
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	q := &Quorum{cfg: cfg, rand: rng, retryAt: clock.Never, leader: Leader{Node: NoNode}}
-	q.configured = slices.Sorted(slices.Values(cfg.Voters))
+	q := newQuorum(cfg, rng)
 	p, err := replay(saved)
 	if err != nil {
 		return nil, err
 	}
-	if q.hasIdentity = p.id != 0; !q.hasIdentity {
+	if q.self.hasIdentity = p.id != 0; !q.self.hasIdentity {
 		p.id = raftID(cfg.ID, drawIncarnation(rng))
-		q.initial = [][]byte{encodeIdentity(p.id)}
+		q.writer.initial = [][]byte{encodeIdentity(p.id)}
 	}
 	if nodeOf(p.id) != cfg.ID {
 		return nil, fmt.Errorf("%w: node %d, this is node %d", ErrOtherNode, nodeOf(p.id), cfg.ID)
 	}
-	q.id = p.id
-	if q.hasIdentity && cfg.RecoveryWait != 0 {
-		q.recovery = recovery{phase: querying, blockedAt: clock.Never}
+	q.self.id = p.id
+	if q.self.hasIdentity && cfg.RecoveryWait != 0 {
+		q.recovery.phase, q.recovery.blockedAt = querying, clock.Never
 	}
-	q.savedHard = p.hard
-	if !p.bootstrapped() && slices.Equal(q.configured, []NodeID{cfg.ID}) {
-		p.snapshot = bootstrapSnapshot(initialMembership(q.id, []uint64{q.id}))
+	q.writer.savedHard = p.hard
+	if !p.bootstrapped() && slices.Equal(q.self.configured, []NodeID{cfg.ID}) {
+		p.snapshot = bootstrapSnapshot(initialMembership(q.self.id, []uint64{q.self.id}))
 		p.hard.term, p.hard.commit = max(p.hard.term, bootstrapTerm), bootstrapIndex
-		q.initialReplaces = len(saved) > 1
-		q.initial = [][]byte{encodeIdentity(q.id), p.snapshot.encode()}
+		q.writer.initialReplaces = len(saved) > 1
+		q.writer.initial = [][]byte{encodeIdentity(q.self.id), p.snapshot.encode()}
 		if len(saved) == 1 {
-			q.initial = q.initial[1:]
+			q.writer.initial = q.writer.initial[1:]
 		}
-		q.savedHard = hardState{term: bootstrapTerm, commit: bootstrapIndex} // implied by the snapshot
+		q.writer.savedHard = hardState{term: bootstrapTerm, commit: bootstrapIndex} // implied by the snapshot
 	}
-	if err := q.load(p, out); err != nil {
+	if err := q.self.load(p, out); err != nil {
 		return nil, err
 	}
-	q.election.timeout = q.randomTimeout()
-	q.election.earlyAt = clock.Never
+	q.election.timeout = q.election.randomTimeout()
 	q.run(out)
 	return q, nil
 }
 
 // load starts raft from state that is durable, or will be with the next Save.
-func (q *Quorum) load(p savedState, out *Out) error {
-	q.hard = p.hard
-	q.store = raft.NewMemoryStorage()
-	q.members = p.snapshot.members
-	q.applied, q.appliedTerm, q.compacted = 0, 0, 0
-	q.history = []membershipAt{{Index(p.snapshot.index), q.members}}
+func (n *localNode) load(p savedState, out *Out) error {
+	n.hard = p.hard
+	n.store = raft.NewMemoryStorage()
+	n.members = p.snapshot.members
+	n.applied, n.appliedTerm, n.compacted = 0, 0, 0
+	n.history = []membershipAt{{Index(p.snapshot.index), n.members}}
 	if p.bootstrapped() {
-		check(q.store.ApplySnapshot(p.snapshot.proto()))
-		q.applied, q.appliedTerm = Index(p.snapshot.index), Term(p.snapshot.term)
-		q.compacted = q.applied
-		if q.applied > bootstrapIndex {
-			out.Restore = &Snapshot{q.applied, p.snapshot.data}
+		check(n.store.ApplySnapshot(p.snapshot.proto()))
+		n.applied, n.appliedTerm = Index(p.snapshot.index), Term(p.snapshot.term)
+		n.compacted = n.applied
+		if n.applied > bootstrapIndex {
+			out.Restore = &Snapshot{n.applied, p.snapshot.data}
 		}
 	}
-	check(q.store.Append(p.entries))
-	return q.startRaft(nil)
+	check(n.store.Append(p.entries))
+	return n.startRaft(nil)
 }
 
 // startRaft replaces the raft node. With a nil membership, raft starts at the snapshot and
 // returns the committed entries after it. Otherwise it resumes at the applied index.
-func (q *Quorum) startRaft(ms *membership) error {
-	check(q.store.SetHardState(q.hard.proto()))
+func (n *localNode) startRaft(ms *membership) error {
+	check(n.store.SetHardState(n.hard.proto()))
 	cfg := &raft.Config{
-		ID: q.id, Storage: q.store, ElectionTick: q.cfg.ElectionTicks, HeartbeatTick: 1,
+		ID: n.id, Storage: n.store, ElectionTick: n.cfg.ElectionTicks, HeartbeatTick: 1,
 		PreVote: true, CheckQuorum: true, DisableProposalForwarding: true, StepDownOnRemoval: true,
 		MaxSizePerMsg: 1 << 20, MaxCommittedSizePerReady: math.MaxUint64, MaxInflightMsgs: 256, MaxInflightBytes: 16 << 20,
-		Logger: logger{q.cfg.Log},
+		Logger: logger{n.cfg.Log},
 	}
 	if ms != nil {
-		cfg.Storage, cfg.Applied = resumedStorage{q.store, ms.confState()}, uint64(q.applied)
+		cfg.Storage, cfg.Applied = resumedStorage{n.store, ms.confState()}, uint64(n.applied)
 	}
 	node, err := raft.NewRawNode(cfg)
 	if err != nil {
 		return fmt.Errorf("quorum: %w", err)
 	}
-	q.raft = node
+	n.raft = node
 	return nil
 }
 
@@ -303,50 +376,64 @@ func (q *Quorum) NextWake() clock.Instant {
 	switch {
 	case !q.started:
 		return 0
-	case q.soleMember():
-		return q.retryAt
+	case q.self.soleMember():
+		return q.writer.retryAt
 	}
-	return min(q.nextTick, q.retryAt, q.election.earlyAt)
+	return min(q.nextTick, q.writer.retryAt, q.election.earlyAt)
 }
 
 // Woken runs the timers that are due. Early, late and repeated calls are harmless: a missed
 // tick is skipped.
 func (q *Quorum) Woken(now clock.Instant, out *Out) {
-	q.now = now
-	if q.saving != nil && now >= q.retryAt {
-		q.retryAt = clock.Never
-		out.Save = q.saving.save
+	q.self.now = now
+	if q.writer.saving != nil && now >= q.writer.retryAt {
+		q.writer.retryAt = clock.Never
+		out.Save = q.writer.saving.save
 	}
 	if !q.started {
 		q.start(out)
-	} else if !q.soleMember() {
+	} else if !q.self.soleMember() {
 		if now >= q.election.earlyAt {
-			q.campaignEarly()
+			q.election.campaignEarly()
 		}
 		if now >= q.nextTick {
-			q.tickTransfers()
-			q.tickRecovery(out)
 			q.tick(out)
-			if q.nextTick = q.nextTick.Add(q.cfg.Tick); q.nextTick <= now {
-				q.nextTick = now.Add(q.cfg.Tick)
+			if q.nextTick = q.nextTick.Add(q.self.cfg.Tick); q.nextTick <= now {
+				q.nextTick = now.Add(q.self.cfg.Tick)
 			}
 		}
 	}
 	q.run(out)
 }
 
+// tick advances the timers that count ticks. Raft's Tick is used only on the leader, where it
+// does not depend on raft's random election timeout.
+func (q *Quorum) tick(out *Out) {
+	q.transfers.tick()
+	q.recovery.tick(out)
+	if q.self.raft.BasicStatus().RaftState != raft.StateLeader {
+		q.election.tickFollower()
+		q.bootstrap.discover(out)
+		return
+	}
+	q.election.tickLeader()
+	q.sender.tick()
+	q.self.raft.Tick()
+	q.liveness.recordProgress()
+}
+
 // start runs at the first Woken.
 func (q *Quorum) start(out *Out) {
-	q.started, q.listeningSince = true, q.now
-	q.nextTick = q.now.Add(q.cfg.Tick)
-	q.startRecovery(out)
+	q.started, q.liveness.listeningSince = true, q.self.now
+	q.nextTick = q.self.now.Add(q.self.cfg.Tick)
+	q.recovery.start(out)
 	switch {
-	case q.soleVoter():
-		check(q.raft.Campaign())
-	case len(q.initial) > 0:
-		q.saveIdentity(out)
+	case q.self.soleVoter():
+		check(q.self.raft.Campaign())
+	case len(q.writer.initial) > 0:
+		q.writer.saveIdentity(out)
 	default:
-		q.discover(out)
+		q.bootstrap.discover(out)
 	}
 }
 
@@ -357,38 +444,37 @@ func (q *Quorum) Propose(data []byte, out *Out) (Ticket, error) {
 	if !q.Leading() {
 		return 0, ErrNotLeader
 	}
-	if len(data) > q.cfg.MaxProposalBytes {
-		return 0, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(data), q.cfg.MaxProposalBytes)
+	if len(data) > q.self.cfg.MaxProposalBytes {
+		return 0, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(data), q.self.cfg.MaxProposalBytes)
 	}
-	term := Term(q.raft.BasicStatus().GetTerm())
-	if err := q.raft.Propose(data); err != nil {
+	term := Term(q.self.raft.BasicStatus().GetTerm())
+	if err := q.self.raft.Propose(data); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrNotLeader, err)
 	}
-	q.lastTicket++
-	ticket := q.lastTicket
-	q.pending = append(q.pending, proposal{term: term, ticket: ticket})
+	ticket := q.proposals.nextTicket()
+	q.proposals.add(proposal{term: term, ticket: ticket})
 	q.run(out)
 	return ticket, nil
 }
 
 // Saved reports that the outstanding Save is durable.
 func (q *Quorum) Saved(out *Out) {
-	assert.That(q.saving != nil, "quorum: no save is outstanding")
-	s := q.saving
-	q.saving, q.retryAt, q.hasIdentity = nil, clock.Never, true
+	assert.That(q.writer.saving != nil, "quorum: no save is outstanding")
+	s := q.writer.saving
+	q.writer.saving, q.writer.retryAt, q.self.hasIdentity = nil, clock.Never, true
 	switch {
 	case s.snapshot != nil:
-		q.compact(s.snapshot)
+		q.self.compact(s.snapshot)
 	case s.bootstrap != nil:
-		q.finishBootstrap(*s.bootstrap, out)
+		q.bootstrap.finish(*s.bootstrap, out)
 	case s.reset:
-		check(q.load(savedState{id: q.id}, out))
-		q.discover(out)
+		check(q.self.load(savedState{id: q.self.id}, out))
+		q.bootstrap.discover(out)
 	case s.ready != nil:
-		q.storeReady(s.ready)
+		q.self.storeReady(s.ready)
 		q.finishReady(s.ready, out)
 	default:
-		q.discover(out)
+		q.bootstrap.discover(out)
 	}
 	q.run(out)
 }
@@ -396,63 +482,66 @@ func (q *Quorum) Saved(out *Out) {
 // SaveFailed reports that the outstanding Save wrote nothing, for lack of space. The same Save
 // is issued again after Config.RetryAfter.
 func (q *Quorum) SaveFailed(now clock.Instant) {
-	assert.That(q.saving != nil, "quorum: no save is outstanding")
-	q.retryAt = now.Add(q.cfg.RetryAfter)
+	assert.That(q.writer.saving != nil, "quorum: no save is outstanding")
+	q.writer.retryAt = now.Add(q.self.cfg.RetryAfter)
 }
 
 // Compact replaces the entries up to and including index, which must be applied, with a
 // snapshot that holds data. It takes effect once the snapshot is durable. A later call
 // replaces a snapshot whose Save has not started.
 func (q *Quorum) Compact(index Index, data []byte, out *Out) {
-	assert.That(index <= q.applied, "quorum: snapshot beyond the applied index")
-	if index <= q.compacted {
+	assert.That(index <= q.self.applied, "quorum: snapshot beyond the applied index")
+	if index <= q.self.compacted {
 		return
 	}
-	q.queuedSnapshot = &Snapshot{index, data}
+	q.writer.queuedSnapshot = &Snapshot{index, data}
 	q.run(out)
 }
 
 // Leading reports whether Out.Leader has named this node as the leader.
-func (q *Quorum) Leading() bool { return q.leader.Node == q.cfg.ID }
+func (q *Quorum) Leading() bool { return q.self.leading() }
 
 // Deciding reports whether this node is the leader and accepts proposals. It does not during a
 // leadership transfer, but may again if the transfer fails.
 func (q *Quorum) Deciding() bool {
-	return q.Leading() && q.raft.BasicStatus().LeadTransferee == raft.None
+	return q.Leading() && q.self.raft.BasicStatus().LeadTransferee == raft.None
 }
 
 // Leader returns the latest value of Out.Leader.
-func (q *Quorum) Leader() Leader { return q.leader }
+func (q *Quorum) Leader() Leader { return q.self.leader }
 
 // Applied returns the index of the last entry that was passed to the caller.
-func (q *Quorum) Applied() Index { return q.applied }
+func (q *Quorum) Applied() Index { return q.self.applied }
 
 // Compacted returns the index of the latest durable snapshot, or 0.
-func (q *Quorum) Compacted() Index { return q.compacted }
+func (q *Quorum) Compacted() Index { return q.self.compacted }
 
 // Saving reports whether a Save is outstanding.
-func (q *Quorum) Saving() bool { return q.saving != nil }
+func (q *Quorum) Saving() bool { return q.writer.saving != nil }
 
 // Refused reports whether the outstanding Save failed for lack of space and awaits its retry.
-func (q *Quorum) Refused() bool { return q.retryAt != clock.Never }
+func (q *Quorum) Refused() bool { return q.writer.retryAt != clock.Never }
 
 // Incarnation returns the random number that identifies this node's data directory. It is
 // never 0.
-func (q *Quorum) Incarnation() uint32 { return incarnationOf(q.id) }
+func (q *Quorum) Incarnation() uint32 { return incarnationOf(q.self.id) }
 
 // Lone reports whether this node is the only voter.
-func (q *Quorum) Lone() bool { return q.soleVoter() }
+func (q *Quorum) Lone() bool { return q.self.soleVoter() }
+
+// leading reports whether Out.Leader has named this node.
+func (n *localNode) leading() bool { return n.leader.Node == n.cfg.ID }
 
 // bootstrapped reports whether this node belongs to a quorum.
-func (q *Quorum) bootstrapped() bool { return q.members.quorum != 0 }
+func (n *localNode) bootstrapped() bool { return n.members.quorum != 0 }
 
-func (q *Quorum) soleVoter() bool { return q.members.soleVoter(q.id) }
+func (n *localNode) soleVoter() bool { return n.members.soleVoter(n.id) }
 
 // soleMember reports whether this node is the only member.
-func (q *Quorum) soleMember() bool { return len(q.members.members) == 1 && q.soleVoter() }
+func (n *localNode) soleMember() bool { return len(n.members.members) == 1 && n.soleVoter() }
 
 // isVoter reports whether this node is a voter in the applied membership.
-func (q *Quorum) isVoter() bool { return q.members.voter(q.id) }
+func (n *localNode) isVoter() bool { return n.members.voter(n.id) }
 
 // check panics on an error that only a bug in this package can cause.
 func check(err error) {

@@ -8,6 +8,8 @@ import (
 
 // reads tracks the leader's ReadIndex requests until a majority has confirmed its leadership.
 type reads struct {
+	self *localNode
+
 	pending   []pendingRead // oldest first
 	context   uint64        // of the latest request; raft must never see one twice
 	requested uint64        // requests passed to raft since the leader last changed
@@ -25,26 +27,24 @@ func (q *Quorum) ReadIndex(ticket Ticket, out *Out) error {
 	if !q.Leading() {
 		return ErrNotLeader
 	}
-	if q.soleVoter() {
-		out.Reads = append(out.Reads, Read{ticket, Index(q.raft.BasicStatus().GetCommit())})
+	if q.self.soleVoter() {
+		out.Reads = append(out.Reads, Read{ticket, Index(q.self.raft.BasicStatus().GetCommit())})
 		return nil
 	}
-	q.requestRead(ticket)
+	q.reads.request(ticket)
 	q.run(out)
 	return nil
 }
 
-func (q *Quorum) requestRead(ticket Ticket) {
-	r := &q.reads
+func (r *reads) request(ticket Ticket) {
 	r.context++
 	r.requested++
 	r.pending = append(r.pending, pendingRead{r.context, ticket})
-	q.raft.ReadIndex(binary.LittleEndian.AppendUint64(nil, r.context))
+	r.self.raft.ReadIndex(binary.LittleEndian.AppendUint64(nil, r.context))
 }
 
-// completeReads completes the reads that raft has confirmed.
-func (q *Quorum) completeReads(states []raft.ReadState, out *Out) {
-	r := &q.reads
+// complete completes the reads that raft has confirmed.
+func (r *reads) complete(states []raft.ReadState, out *Out) {
 	for _, s := range states {
 		context := binary.LittleEndian.Uint64(s.RequestCtx)
 		for len(r.pending) > 0 && r.pending[0].context <= context {
@@ -54,23 +54,21 @@ func (q *Quorum) completeReads(states []raft.ReadState, out *Out) {
 	}
 }
 
-// completeReadsAsSoleVoter completes the reads that wait for voters which have since been
+// completeAsSoleVoter completes the reads that wait for voters which have since been
 // removed.
-func (q *Quorum) completeReadsAsSoleVoter(out *Out) {
-	r := &q.reads
-	if len(r.pending) == 0 || !q.soleVoter() || !q.Leading() {
+func (r *reads) completeAsSoleVoter(out *Out) {
+	if len(r.pending) == 0 || !r.self.soleVoter() || !r.self.leading() {
 		return
 	}
-	commit := Index(q.raft.BasicStatus().GetCommit())
+	commit := Index(r.self.raft.BasicStatus().GetCommit())
 	for _, w := range r.pending {
 		out.Reads = append(out.Reads, Read{w.ticket, commit})
 	}
 	r.pending = r.pending[:0]
 }
 
-// failReads fails all pending reads after a change of leader.
-func (q *Quorum) failReads(out *Out) {
-	r := &q.reads
+// fail fails all pending reads after a change of leader.
+func (r *reads) fail(out *Out) {
 	for _, w := range r.pending {
 		out.LostReads = append(out.LostReads, w.ticket)
 	}

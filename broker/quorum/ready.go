@@ -10,24 +10,19 @@ import (
 // run processes queued messages, queued saves and raft's Readys until there is no work left or
 // a Save is outstanding.
 func (q *Quorum) run(out *Out) {
-	for q.saving == nil {
+	for q.writer.saving == nil {
 		q.drainInbox(out)
 		switch {
-		case q.queuedReset:
-			q.saveReset(out)
-		case q.queuedSnapshot != nil && q.queuedSnapshot.Index <= q.compacted:
-			q.queuedSnapshot = nil // a peer's snapshot came first
-		case q.queuedBootstrap != nil && q.bootstrapped():
-			q.queuedBootstrap = nil // a leader's snapshot came first
-		case q.queuedBootstrap != nil:
-			q.saveBootstrap(out)
-		case q.queuedSnapshot != nil && !q.voteUnsaved() && len(q.initial) == 0:
-			q.saveCompaction(out)
-		case q.raft.HasReady():
-			q.handleReady(q.raft.Ready(), out)
+		case q.writer.processQueued(out):
+		case q.self.raft.HasReady():
+			q.handleReady(q.self.raft.Ready(), out)
 		default:
 			q.reportChanges(out)
-			if !q.advanceRecovery(out) && !q.reconcile(out) {
+			if q.advanceRecovery(out) {
+				continue
+			}
+			q.reads.completeAsSoleVoter(out)
+			if !q.reconfig.reconcile(out) {
 				return
 			}
 		}
@@ -39,13 +34,13 @@ func (q *Quorum) run(out *Out) {
 // it.
 func (q *Quorum) handleReady(ready raft.Ready, out *Out) {
 	if !raft.IsEmptyHardState(ready.HardState) {
-		q.hard = hardStateOf(ready.HardState)
+		q.self.hard = hardStateOf(ready.HardState)
 	}
 	switch {
 	case len(ready.Entries) > 0 || !raft.IsEmptySnap(ready.Snapshot):
-		q.saveReady(ready, out)
-	case q.voteUnsaved() && !(q.soleVoter() && q.hard.vote == q.id && len(ready.Messages) == 0):
-		q.saveReady(ready, out)
+		q.writer.saveReady(ready, out)
+	case q.writer.voteUnsaved() && !(q.self.soleVoter() && q.self.hard.vote == q.self.id && len(ready.Messages) == 0):
+		q.writer.saveReady(ready, out)
 	default:
 		// Either nothing needs saving, or only a sole voter's vote for itself, which no other
 		// node can observe before the entry that follows it is saved.
@@ -53,71 +48,90 @@ func (q *Quorum) handleReady(ready raft.Ready, out *Out) {
 	}
 }
 
+// processQueued starts a queued Save or drops an obsolete one, and reports whether it did either.
+func (w *writer) processQueued(out *Out) bool {
+	switch {
+	case w.queuedReset:
+		w.saveReset(out)
+	case w.queuedSnapshot != nil && w.queuedSnapshot.Index <= w.self.compacted:
+		w.queuedSnapshot = nil // a peer's snapshot came first
+	case w.queuedBootstrap != nil && w.self.bootstrapped():
+		w.queuedBootstrap = nil // a leader's snapshot came first
+	case w.queuedBootstrap != nil:
+		w.saveBootstrap(out)
+	case w.queuedSnapshot != nil && !w.voteUnsaved() && len(w.initial) == 0:
+		w.saveCompaction(out)
+	default:
+		return false
+	}
+	return true
+}
+
 // voteUnsaved reports whether the term or the vote is not in any Save.
-func (q *Quorum) voteUnsaved() bool {
-	return q.hard.term != q.savedHard.term || q.hard.vote != q.savedHard.vote
+func (w *writer) voteUnsaved() bool {
+	return w.self.hard.term != w.savedHard.term || w.self.hard.vote != w.savedHard.vote
 }
 
 // saveReady saves a Ready's snapshot, hard state and entries, in that order.
-func (q *Quorum) saveReady(ready raft.Ready, out *Out) {
-	s := &Save{Records: q.initial, Replace: q.initialReplaces}
-	q.initial, q.initialReplaces = nil, false
-	last := q.lastIndex()
+func (w *writer) saveReady(ready raft.Ready, out *Out) {
+	s := &Save{Records: w.initial, Replace: w.initialReplaces}
+	w.initial, w.initialReplaces = nil, false
+	last := w.self.lastIndex()
 	if !raft.IsEmptySnap(ready.Snapshot) {
 		snapshot, err := snapshotRecordOf(ready.Snapshot)
 		check(err)
 		s.Replace = true
-		s.Records = snapshot.records(q.id)
+		s.Records = snapshot.records(w.self.id)
 		last = snapshot.index
 	}
 	// A crash may leave any prefix of the records. So the commit index may cover only entries
 	// that are already durable and that this Save does not overwrite. A later Save records the
 	// rest.
-	hard := q.hard
+	hard := w.self.hard
 	hard.commit = min(hard.commit, last)
 	if len(ready.Entries) > 0 {
 		hard.commit = min(hard.commit, ready.Entries[0].GetIndex()-1)
 	}
-	if hard != q.savedHard || s.Replace {
+	if hard != w.savedHard || s.Replace {
 		s.Records = append(s.Records, hard.encode())
-		q.savedHard = hard
+		w.savedHard = hard
 	}
 	for _, e := range ready.Entries {
 		s.Records = append(s.Records, encodeEntry(e))
 	}
-	q.startSave(&pendingSave{save: s, ready: &ready}, out)
+	w.startSave(&pendingSave{save: s, ready: &ready}, out)
 }
 
 // startSave issues a Save. All other work waits until it is durable.
-func (q *Quorum) startSave(s *pendingSave, out *Out) {
-	q.saving = s
+func (w *writer) startSave(s *pendingSave, out *Out) {
+	w.saving = s
 	out.Save = s.save
 }
 
 // saveIdentity makes a new node's raft id durable, which must precede its first message.
-func (q *Quorum) saveIdentity(out *Out) {
-	q.startSave(&pendingSave{save: &Save{Records: q.initial}}, out)
-	q.initial = nil
+func (w *writer) saveIdentity(out *Out) {
+	w.startSave(&pendingSave{save: &Save{Records: w.initial}}, out)
+	w.initial = nil
 }
 
 // saveCompaction replaces the saved records with the queued snapshot and the entries after it.
-func (q *Quorum) saveCompaction(out *Out) {
-	c := q.queuedSnapshot
-	q.queuedSnapshot = nil
-	term, err := q.store.Term(uint64(c.Index))
+func (w *writer) saveCompaction(out *Out) {
+	c := w.queuedSnapshot
+	w.queuedSnapshot = nil
+	term, err := w.self.store.Term(uint64(c.Index))
 	check(err)
-	q.savedHard = q.hard
-	q.savedHard.commit = uint64(c.Index) // the hard state precedes the later entries, so it cannot cover them
-	snapshot := snapshotRecord{uint64(c.Index), term, q.membersAt(c.Index), c.Data}
-	s := &Save{Replace: true, Records: append(snapshot.records(q.id), q.savedHard.encode())}
-	if last := q.lastIndex(); last > uint64(c.Index) {
-		entries, err := q.store.Entries(uint64(c.Index)+1, last+1, ^uint64(0))
+	w.savedHard = w.self.hard
+	w.savedHard.commit = uint64(c.Index) // the hard state precedes the later entries, so it cannot cover them
+	snapshot := snapshotRecord{uint64(c.Index), term, w.self.membersAt(c.Index), c.Data}
+	s := &Save{Replace: true, Records: append(snapshot.records(w.self.id), w.savedHard.encode())}
+	if last := w.self.lastIndex(); last > uint64(c.Index) {
+		entries, err := w.self.store.Entries(uint64(c.Index)+1, last+1, ^uint64(0))
 		check(err)
 		for _, e := range entries {
 			s.Records = append(s.Records, encodeEntry(e))
 		}
 	}
-	q.startSave(&pendingSave{save: s, snapshot: c}, out)
+	w.startSave(&pendingSave{save: s, snapshot: c}, out)
 }
 
 // These limits bound the entries before a snapshot that stay in memory. A follower that lags
@@ -128,17 +142,17 @@ const (
 )
 
 // compact trims the in-memory log after a snapshot has become durable.
-func (q *Quorum) compact(c *Snapshot) {
-	ms := q.membersAt(c.Index)
-	_, err := q.store.CreateSnapshot(uint64(c.Index), ms.confState(), append(ms.appendTo(nil), c.Data...))
+func (n *localNode) compact(c *Snapshot) {
+	ms := n.membersAt(c.Index)
+	_, err := n.store.CreateSnapshot(uint64(c.Index), ms.confState(), append(ms.appendTo(nil), c.Data...))
 	check(err)
-	q.compacted = c.Index
-	for len(q.history) > 1 && q.history[1].from <= c.Index {
-		q.history = q.history[1:]
+	n.compacted = c.Index
+	for len(n.history) > 1 && n.history[1].from <= c.Index {
+		n.history = n.history[1:]
 	}
-	first, err := q.store.FirstIndex()
+	first, err := n.store.FirstIndex()
 	check(err)
-	entries, err := q.store.Entries(first, uint64(c.Index)+1, ^uint64(0))
+	entries, err := n.store.Entries(first, uint64(c.Index)+1, ^uint64(0))
 	check(err)
 	keep, size := 0, 0
 	for keep < len(entries) && keep < keptEntries && size < keptBytes {
@@ -146,15 +160,15 @@ func (q *Quorum) compact(c *Snapshot) {
 		size += len(entries[len(entries)-keep].GetData())
 	}
 	if keep < len(entries) {
-		check(q.store.Compact(uint64(c.Index) - uint64(keep)))
+		check(n.store.Compact(uint64(c.Index) - uint64(keep)))
 	}
 }
 
 // membersAt returns the membership at an index between the durable snapshot and the applied
 // index.
-func (q *Quorum) membersAt(index Index) membership {
-	ms := q.history[0].members
-	for _, h := range q.history[1:] {
+func (n *localNode) membersAt(index Index) membership {
+	ms := n.history[0].members
+	for _, h := range n.history[1:] {
 		if h.from <= index {
 			ms = h.members
 		}
@@ -163,19 +177,19 @@ func (q *Quorum) membersAt(index Index) membership {
 }
 
 // lastIndex returns the index of the last durable entry.
-func (q *Quorum) lastIndex() uint64 {
-	last, err := q.store.LastIndex()
+func (n *localNode) lastIndex() uint64 {
+	last, err := n.store.LastIndex()
 	check(err)
 	return last
 }
 
 // storeReady adds a saved Ready's snapshot and entries to the in-memory log.
-func (q *Quorum) storeReady(ready *raft.Ready) {
+func (n *localNode) storeReady(ready *raft.Ready) {
 	if !raft.IsEmptySnap(ready.Snapshot) {
-		check(q.store.ApplySnapshot(ready.Snapshot))
-		q.compacted = Index(ready.Snapshot.GetMetadata().GetIndex())
+		check(n.store.ApplySnapshot(ready.Snapshot))
+		n.compacted = Index(ready.Snapshot.GetMetadata().GetIndex())
 	}
-	check(q.store.Append(ready.Entries))
+	check(n.store.Append(ready.Entries))
 }
 
 // finishReady applies a Ready's committed entries and sends its messages. Its state must be
@@ -187,11 +201,11 @@ func (q *Quorum) finishReady(ready *raft.Ready, out *Out) {
 	for _, e := range ready.CommittedEntries {
 		q.applyEntry(e, out)
 	}
-	q.completeReads(ready.ReadStates, out)
+	q.reads.complete(ready.ReadStates, out)
 	for _, m := range ready.Messages {
-		q.send(m, out)
+		q.sender.send(m, out)
 	}
-	q.raft.Advance(*ready)
+	q.self.raft.Advance(*ready)
 }
 
 // applySnapshot passes a leader's snapshot to the caller. The outcome of proposals up to the
@@ -199,89 +213,83 @@ func (q *Quorum) finishReady(ready *raft.Ready, out *Out) {
 func (q *Quorum) applySnapshot(s *raftpb.Snapshot, out *Out) {
 	r, err := snapshotRecordOf(s)
 	check(err)
-	q.applied, q.appliedTerm = Index(r.index), Term(r.term)
-	q.members = r.members
-	q.history = []membershipAt{{q.applied, q.members}}
-	if q.applied > bootstrapIndex {
+	q.self.applied, q.self.appliedTerm = Index(r.index), Term(r.term)
+	q.self.members = r.members
+	q.self.history = []membershipAt{{q.self.applied, q.self.members}}
+	if q.self.applied > bootstrapIndex {
 		assert.That(len(out.Committed) == 0, "quorum: a snapshot after entries in one step")
-		out.Restore = &Snapshot{q.applied, r.data}
+		out.Restore = &Snapshot{q.self.applied, r.data}
 	}
-	n := 0
-	for n < len(q.pending) && q.pending[n].term <= q.appliedTerm {
-		if t := q.pending[n].ticket; t != 0 {
-			out.Unknown = append(out.Unknown, t)
-		}
-		n++
-	}
-	q.pending = q.pending[n:]
+	out.Unknown = q.proposals.dropBefore(q.self.appliedTerm+1, out.Unknown)
 }
 
-// applyEntry passes a committed entry to the caller, and matches it with its proposal. The
-// proposals of a term commit in order, and none commits after an entry of a later term.
+// applyEntry passes a committed entry to the caller, with the ticket of its proposal.
 func (q *Quorum) applyEntry(e *raftpb.Entry, out *Out) {
-	assert.That(Index(e.GetIndex()) == q.applied+1, "quorum: gap in committed entries")
-	first := q.appliedTerm != Term(e.GetTerm())
-	q.applied, q.appliedTerm = Index(e.GetIndex()), Term(e.GetTerm())
-	entry := Entry{Index: q.applied, Term: q.appliedTerm}
-	for len(q.pending) > 0 && q.pending[0].term < q.appliedTerm {
-		if t := q.pending[0].ticket; t != 0 {
-			out.Lost = append(out.Lost, t)
-		}
-		q.pending = q.pending[1:]
-	}
-	proposedHere := len(q.pending) > 0 && q.pending[0].term == q.appliedTerm
-	q.recordTerm(e)
+	assert.That(Index(e.GetIndex()) == q.self.applied+1, "quorum: gap in committed entries")
+	first := q.self.appliedTerm != Term(e.GetTerm())
+	q.self.applied, q.self.appliedTerm = Index(e.GetIndex()), Term(e.GetTerm())
+	entry := Entry{Index: q.self.applied, Term: q.self.appliedTerm}
+	out.Lost = q.proposals.dropBefore(q.self.appliedTerm, out.Lost)
+	q.self.recordTerm(e)
 	isChange := e.GetType() == raftpb.EntryConfChangeV2
 	if isChange {
-		q.applyChange(e)
+		q.reconfig.apply(e)
 	} else {
 		assert.That(e.GetType() == raftpb.EntryNormal, "quorum: unexpected entry type")
 		entry.Data = e.GetData()
 	}
 	// The empty entry that starts a leader's term has no proposal.
-	if proposedHere && (isChange || len(entry.Data) > 0 || !first) {
-		assert.That(q.pending[0].isChange == isChange, "quorum: raft rejected a membership change")
-		entry.Ticket = q.pending[0].ticket
-		q.pending = q.pending[1:]
+	if isChange || len(entry.Data) > 0 || !first {
+		entry.Ticket = q.proposals.complete(q.self.appliedTerm, isChange)
 	}
 	out.Committed = append(out.Committed, entry)
 }
 
+// sender turns raft's outgoing messages into Messages.
+type sender struct {
+	self      *localNode
+	transfers *transfers
+	election  *election
+
+	heartbeatSent map[uint64]bool // the learners that were sent a heartbeat since the last tick
+}
+
+func (s *sender) tick() { clear(s.heartbeatSent) }
+
 // send adds one of raft's messages to out.
-func (q *Quorum) send(m *raftpb.Message, out *Out) {
-	to := nodeOf(m.GetTo())
-	if to == q.cfg.ID {
+func (s *sender) send(m *raftpb.Message, out *Out) {
+	if nodeOf(m.GetTo()) == s.self.cfg.ID {
 		return // addressed to an earlier incarnation of this node
 	}
 	switch m.GetType() {
 	case raftpb.MsgVoteResp:
 		if !m.GetReject() {
-			q.voteGranted()
+			s.election.voteGranted()
 		}
 	case raftpb.MsgHeartbeat:
-		if !q.needsHeartbeat(m.GetTo()) {
+		if !s.needsHeartbeat(m.GetTo()) {
 			return
 		}
 	case raftpb.MsgSnap:
 		m.Snapshot = snapshotFor(m.GetSnapshot(), m.GetTo())
-		q.sendSnapshot(q.stamp(Message{From: q.cfg.ID, To: to, quorum: q.members.quorum, body: m}), out)
+		s.transfers.sendSnapshot(s.self.stamp(m), out)
 		return
 	}
-	out.Messages = append(out.Messages, q.stamp(Message{From: q.cfg.ID, To: to, quorum: q.members.quorum, body: m}))
+	out.Messages = append(out.Messages, s.self.stamp(m))
 }
 
 // needsHeartbeat limits a learner to one heartbeat per tick. Raft sends one to every member
 // for each read, although only voters confirm it. Since every broker reads several times
 // a second, those messages would grow with the square of the cluster's size.
-func (q *Quorum) needsHeartbeat(id uint64) bool {
-	if q.members.voter(id) {
+func (s *sender) needsHeartbeat(id uint64) bool {
+	if s.self.members.voter(id) {
 		return true
 	}
-	if q.heartbeatSent == nil {
-		q.heartbeatSent = map[uint64]bool{}
+	if s.heartbeatSent == nil {
+		s.heartbeatSent = map[uint64]bool{}
 	}
-	due := !q.heartbeatSent[id]
-	q.heartbeatSent[id] = true
+	due := !s.heartbeatSent[id]
+	s.heartbeatSent[id] = true
 	return due
 }
 
@@ -300,27 +308,28 @@ func snapshotFor(s *raftpb.Snapshot, id uint64) *raftpb.Snapshot {
 // reportChanges sets Out.Leader and Out.Members if they have changed. This node is reported as
 // the leader only once it has applied an entry of its term.
 func (q *Quorum) reportChanges(out *Out) {
-	st := q.raft.BasicStatus()
+	st := q.self.raft.BasicStatus()
 	leader := Leader{Node: NoNode, Term: Term(st.GetTerm())}
-	if st.Lead != raft.None && (st.RaftState != raft.StateLeader || q.appliedTerm == leader.Term) {
+	if st.Lead != raft.None && (st.RaftState != raft.StateLeader || q.self.appliedTerm == leader.Term) {
 		leader.Node = nodeOf(st.Lead)
 	}
-	if leader != q.leader {
-		q.failReads(out)
-		q.leader = leader
-		q.warned = q.warned[:0]
-		q.changing, q.joinRequests, q.duplicates = false, nil, nil
+	if leader != q.self.leader {
+		q.reads.fail(out)
+		q.self.leader = leader
+		q.self.warned = q.self.warned[:0]
+		q.reconfig.leaderChanged()
 		switch leader.Node {
-		case q.cfg.ID:
-			q.listeningSince = q.now
-			q.recordProgress()
+		case q.self.cfg.ID:
+			q.liveness.listeningSince = q.self.now
+			q.liveness.recordProgress()
 		case NoNode: // a follower hears only from the leader, so the others' silence meant nothing
-			q.listeningSince = q.now
+			q.liveness.listeningSince = q.self.now
 		}
 		out.Leader = &leader
 	}
-	if !sameMembers(q.members, q.reportedMembers) {
-		q.reportedMembers, q.superseded = q.members, q.members.hasSuperseded()
+	if !sameMembers(q.self.members, q.reportedMembers) {
+		q.reportedMembers = q.self.members
+		q.reconfig.membersChanged()
 		out.Members = q.Members()
 	}
 }

@@ -23,6 +23,16 @@ const (
 	maxInboxBytes    = 32 << 20
 )
 
+// liveness tracks which members are active and caught up.
+type liveness struct {
+	self *localNode
+
+	activity []activity // at most one per member
+	// listeningSince is when this node started, became the leader or lost its leader. Silence
+	// before that time does not count.
+	listeningSince clock.Instant
+}
+
 // activity is what this node has observed of a member.
 type activity struct {
 	id         uint64
@@ -32,34 +42,34 @@ type activity struct {
 
 // Received handles a message from another node.
 func (q *Quorum) Received(m Message, now clock.Instant, out *Out) {
-	q.now = now
-	if m.To != q.cfg.ID || m.From == q.cfg.ID || !q.hasIdentity {
+	q.self.now = now
+	if m.To != q.self.cfg.ID || m.From == q.self.cfg.ID || !q.self.hasIdentity {
 		return
 	}
-	if q.saving != nil {
-		q.enqueue(m)
+	if q.writer.saving != nil {
+		// A slow disk must not make this node campaign against a working leader.
+		if m.body != nil && q.self.fromLeader(m.body) && m.body.GetTerm() == q.self.raft.BasicStatus().GetTerm() {
+			q.election.resetTimers()
+		}
+		q.inbox.add(m)
 		return
 	}
 	q.handleMessage(m, out)
 	q.run(out)
 }
 
-// enqueue adds a message to the inbox. A message of the leader resets the election timer at
-// once.
-func (q *Quorum) enqueue(m Message) {
+// add queues a message, or drops it if the inbox is full.
+func (b *inbox) add(m Message) {
 	size := 0
 	if m.body != nil {
 		for _, e := range m.body.GetEntries() {
 			size += len(e.GetData())
 		}
 		size += len(m.body.GetSnapshot().GetData())
-		if st := q.raft.BasicStatus(); q.fromLeader(m.body) && m.body.GetTerm() == st.GetTerm() {
-			q.resetTimers()
-		}
 	} else {
 		size = len(m.control.chunk.data)
 	}
-	if b := &q.inbox; len(b.messages) < maxInboxMessages && (b.bytes == 0 || b.bytes+size <= maxInboxBytes) {
+	if len(b.messages) < maxInboxMessages && (b.bytes == 0 || b.bytes+size <= maxInboxBytes) {
 		b.messages = append(b.messages, m)
 		b.bytes += size
 	}
@@ -82,35 +92,35 @@ func (q *Quorum) handleMessage(m Message, out *Out) {
 		q.handleControl(m, out)
 		return
 	}
-	if m.body.GetTo() != q.id || q.queuedReset || !q.sameQuorum(m, out) {
+	if m.body.GetTo() != q.self.id || q.writer.queuedReset || !q.sameQuorum(m, out) {
 		return
 	}
-	q.recordHeard(m.body.GetFrom())
-	if q.fromDeadLeader(m.body) || !q.validInState(m.body) || !q.admit(m, out) || q.rewind(m.body, out) {
+	q.liveness.recordHeard(m.body.GetFrom())
+	if q.election.fromDeadLeader(m.body) || !q.validInState(m.body) || !q.recovery.admit(m, out) || q.self.rewind(m.body, out) {
 		return
 	}
 	if m.body.GetType() == raftpb.MsgHeartbeat {
-		m.body = q.checkHeartbeat(m.body, out)
+		m.body = q.self.checkHeartbeat(m.body, out)
 	}
-	if err := q.raft.Step(m.body); err != nil {
+	if err := q.self.raft.Step(m.body); err != nil {
 		return // raft rejects responses of non-members; treat them as lost
 	}
-	if q.fromLeader(m.body) {
-		q.resetTimers()
+	if q.self.fromLeader(m.body) {
+		q.election.resetTimers()
 	}
 	if m.body.GetType() == raftpb.MsgPreVoteResp && !m.body.GetReject() {
-		q.election.elapsed = 0 // on a slow link the vote needs a timeout of its own
+		q.election.preVoteReceived()
 	}
 	if t := m.body.GetType(); t == raftpb.MsgPreVote || t == raftpb.MsgVote {
-		q.sendCommitIndex(m, out)
+		q.self.sendCommitIndex(m, out)
 	}
 }
 
 // fromLeader reports whether m is an append, heartbeat or snapshot of the current leader.
-func (q *Quorum) fromLeader(m *raftpb.Message) bool {
+func (n *localNode) fromLeader(m *raftpb.Message) bool {
 	switch m.GetType() {
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-		st := q.raft.BasicStatus()
+		st := n.raft.BasicStatus()
 		return st.Lead == m.GetFrom() && st.RaftState != raft.StateLeader
 	}
 	return false
@@ -121,45 +131,45 @@ func (q *Quorum) fromLeader(m *raftpb.Message) bool {
 // appends and heartbeats. If this node's bootstrap has failed, sameQuorum queues a reset.
 func (q *Quorum) sameQuorum(m Message, out *Out) bool {
 	switch {
-	case m.quorum == q.members.quorum:
+	case m.quorum == q.self.members.quorum:
 		return m.quorum != 0
 	case m.quorum == 0:
 		return m.body.GetType() == raftpb.MsgAppResp || m.body.GetType() == raftpb.MsgHeartbeatResp
-	case !q.bootstrapped():
+	case !q.self.bootstrapped():
 		return true
-	case q.mayAbandon(m):
-		q.queuedReset = true
+	case q.bootstrap.mayAbandon(m):
+		q.writer.queuedReset = true
 		return false
 	}
-	q.warn(m.From, warnQuorum, out)
+	q.self.warn(m.From, warnQuorum, out)
 	return false
 }
 
 // recordHeard records that a message of a member has arrived.
-func (q *Quorum) recordHeard(id uint64) {
-	if h := q.activityOf(id); h != nil {
-		h.heardAt = q.now
+func (l *liveness) recordHeard(id uint64) {
+	if h := l.activityOf(id); h != nil {
+		h.heardAt = l.self.now
 	}
 }
 
 // activityOf returns a member's activity, or nil if id is not a member.
-func (q *Quorum) activityOf(id uint64) *activity {
-	for i := range q.activity {
-		if q.activity[i].id == id {
-			return &q.activity[i]
+func (l *liveness) activityOf(id uint64) *activity {
+	for i := range l.activity {
+		if l.activity[i].id == id {
+			return &l.activity[i]
 		}
 	}
-	if _, at := q.members.find(id); at < 0 {
+	if _, at := l.self.members.find(id); at < 0 {
 		return nil
 	}
-	q.activity = append(q.activity, activity{id, never, never})
-	return &q.activity[len(q.activity)-1]
+	l.activity = append(l.activity, activity{id, never, never})
+	return &l.activity[len(l.activity)-1]
 }
 
-// pruneActivity drops the activity of former members.
-func (q *Quorum) pruneActivity() {
-	q.activity = slices.DeleteFunc(q.activity, func(h activity) bool {
-		_, at := q.members.find(h.id)
+// prune drops the activity of former members.
+func (l *liveness) prune() {
+	l.activity = slices.DeleteFunc(l.activity, func(h activity) bool {
+		_, at := l.self.members.find(h.id)
 		return at < 0
 	})
 }

@@ -40,7 +40,11 @@ const (
 	catchingUp               // step 3
 )
 
+// recovery runs the steps above, and responds to the queries of other nodes.
 type recovery struct {
+	self  *localNode
+	forks *forkDetector
+
 	phase     recoveryPhase
 	responses []response // at most one per node
 	ticks     int        // since the start
@@ -83,10 +87,10 @@ func (r *recovery) responseOf(n NodeID) *response {
 	return nil
 }
 
-func (q *Quorum) isQuerying() bool { return q.recovery.phase == querying && q.session.enabled() }
+func (r *recovery) isQuerying() bool { return r.phase == querying && r.self.session.enabled() }
 
 // Recovering reports whether this node depends on other voters because it has restarted.
-func (q *Quorum) Recovering() bool { return q.isQuerying() || q.recovery.phase == catchingUp }
+func (q *Quorum) Recovering() bool { return q.recovery.isQuerying() || q.recovery.phase == catchingUp }
 
 // responseSummary combines the responses with this node's own state.
 type responseSummary struct {
@@ -101,26 +105,26 @@ type responseSummary struct {
 	responded, late int      // how many have, and how many of them to a late query
 }
 
-func (q *Quorum) summarizeResponses() responseSummary {
-	f := responseSummary{voters: q.members.ids(true), applied: position{uint64(q.appliedTerm), uint64(q.applied)}, term: q.hard.term}
-	usable := slices.DeleteFunc(slices.Clone(q.recovery.responses), func(r response) bool { return r.forked || !q.isOurs(&r) })
-	for _, r := range usable {
-		if f.term = max(f.term, r.term); r.log.applied.index > f.applied.index {
-			f.voters, f.applied = r.voters, r.log.applied
+func (r *recovery) summarize() responseSummary {
+	f := responseSummary{voters: r.self.members.ids(true), applied: position{uint64(r.self.appliedTerm), uint64(r.self.applied)}, term: r.self.hard.term}
+	usable := slices.DeleteFunc(slices.Clone(r.responses), func(resp response) bool { return resp.forked || !r.isOurs(&resp) })
+	for _, resp := range usable {
+		if f.term = max(f.term, resp.term); resp.log.applied.index > f.applied.index {
+			f.voters, f.applied = resp.voters, resp.log.applied
 		}
 	}
-	for _, r := range usable {
-		f.hasLeader = f.hasLeader || r.leading && r.term == f.term
-		if slices.Contains(f.voters, r.id) && f.best.before(r.log.last) {
-			f.best, f.holder = r.log.last, nodeOf(r.id)
+	for _, resp := range usable {
+		f.hasLeader = f.hasLeader || resp.leading && resp.term == f.term
+		if slices.Contains(f.voters, resp.id) && f.best.before(resp.log.last) {
+			f.best, f.holder = resp.log.last, nodeOf(resp.id)
 		}
 	}
 	for _, id := range f.voters {
-		switch r := q.recovery.responseOf(nodeOf(id)); {
-		case nodeOf(id) == q.cfg.ID:
-		case r == nil:
+		switch resp := r.responseOf(nodeOf(id)); {
+		case nodeOf(id) == r.self.cfg.ID:
+		case resp == nil:
 			f.absent = append(f.absent, nodeOf(id))
-		case r.late:
+		case resp.late:
 			f.late++
 			fallthrough
 		default:
@@ -137,182 +141,199 @@ func (f responseSummary) complete() bool {
 	return len(f.voters) > 0 && len(f.absent) == 0 || f.late >= majority || f.hasLeader && f.responded >= majority
 }
 
-// startRecovery is called at the first wake.
-func (q *Quorum) startRecovery(out *Out) {
-	if q.soleVoter() {
-		q.endRecovery()
-	} else if q.isQuerying() {
-		q.queryVoters(true, out)
+// start is called at the first wake.
+func (r *recovery) start(out *Out) {
+	if r.self.soleVoter() {
+		r.end()
+	} else if r.isQuerying() {
+		r.queryVoters(true, out)
 	}
 }
 
-func (q *Quorum) endRecovery() { q.recovery.phase, q.recovery.responses = recovered, nil }
+func (r *recovery) end() { r.phase, r.responses = recovered, nil }
 
-// tickRecovery repeats the queries: to the absent voters at every tick, and to the others
+// tick repeats the queries: to the absent voters at every tick, and to the others
 // once per election timeout, since their logs may have shrunk.
-func (q *Quorum) tickRecovery(out *Out) {
-	r := &q.recovery
+func (r *recovery) tick(out *Out) {
 	if r.phase == recovered {
 		return
 	}
 	r.ticks++
-	r.late = r.ticks >= 2*q.cfg.ElectionTicks
-	again := r.ticks%q.cfg.ElectionTicks == 0
+	r.late = r.ticks >= 2*r.self.cfg.ElectionTicks
+	again := r.ticks%r.self.cfg.ElectionTicks == 0
 	switch {
-	case q.fork != nil:
-	case q.isQuerying():
-		q.queryVoters(again, out)
-	case r.phase == catchingUp && again && q.leader.Node == NoNode:
-		q.queryVoters(true, out)
+	case r.forks.fork != nil:
+	case r.isQuerying():
+		r.queryVoters(again, out)
+	case r.phase == catchingUp && again && r.self.leader.Node == NoNode:
+		r.queryVoters(true, out)
 		// The voter with the best log must campaign, but may not know that it is a voter.
-		if f := q.summarizeResponses(); q.lastPosition().before(f.best) {
-			q.sendControl(f.holder, &control{kind: msgCommit, id: q.id, index: f.applied.index, term: f.applied.term}, out)
+		if f := r.summarize(); r.self.lastPosition().before(f.best) {
+			r.self.sendControl(f.holder, &control{kind: msgCommit, id: r.self.id, index: f.applied.index, term: f.applied.term}, out)
 		}
 	}
 }
 
 // queryVoters asks the absent voters, or all. The configured controllers may know of
 // newer voters.
-func (q *Quorum) queryVoters(all bool, out *Out) {
-	f := q.summarizeResponses()
+func (r *recovery) queryVoters(all bool, out *Out) {
+	f := r.summarize()
 	nodes := slices.Clone(f.absent)
 	if all {
-		nodes = slices.Concat(q.configured, q.contacts)
+		nodes = slices.Concat(r.self.configured, r.self.contacts)
 		for _, id := range f.voters {
 			nodes = append(nodes, nodeOf(id))
 		}
 	}
-	for _, r := range q.recovery.responses {
-		if r.leading {
-			nodes = append(nodes, nodeOf(r.id))
+	for _, resp := range r.responses {
+		if resp.leading {
+			nodes = append(nodes, nodeOf(resp.id))
 		}
 	}
 	slices.Sort(nodes)
 	for _, n := range slices.Compact(nodes) {
-		if n != q.cfg.ID {
-			q.query(n, f.absent, out)
+		if n != r.self.cfg.ID {
+			r.query(n, f.absent, out)
 		}
 	}
 }
 
-// advanceRecovery takes the next step, and reports whether raft may have new work. Raft
-// has none when it is called.
+// advanceRecovery takes the next step of recovery, and reports whether raft may have new work.
+// Raft has none when it is called.
 func (q *Quorum) advanceRecovery(out *Out) bool {
-	r := &q.recovery
-	switch {
-	case q.fork != nil || !q.started:
+	if q.forks.fork != nil || !q.started {
 		return false
-	case q.isQuerying():
-		f := q.summarizeResponses()
-		if !f.complete() {
-			if !q.waitExpired(slices.Contains(f.voters, q.id) && f.responded >= len(f.voters)/2) {
-				return false
-			}
-			assert.Reached("quorum: recovery stopped waiting for absent voters")
-			q.warnWith(q.cfg.ID, warnWaitExpired, fmt.Sprintf("no response from voters %v", f.absent), out)
+	}
+	if q.recovery.isQuerying() {
+		f, done := q.recovery.checkResponses(out)
+		if done {
+			q.recovery.rejoin(f)
+			q.election.rejoined(f.hasLeader)
 		}
-		q.rejoin(f)
-		return true
-	case r.phase == catchingUp:
-		if f := q.summarizeResponses(); !q.lastPosition().before(f.best) {
-			q.endRecovery()
-		} else if q.waitExpired(q.leader.Node == NoNode) {
-			q.warnWith(q.cfg.ID, warnWaitExpired, fmt.Sprintf("voter %d has entries up to %d, and this node up to %d", f.holder, f.best.index, q.lastIndex()), out)
-			q.endRecovery()
-		}
+		return done
+	}
+	q.recovery.checkCaughtUp(out)
+	held := q.recovery.releaseHeld()
+	if held != nil {
+		q.handleMessage(*held, out)
+	}
+	return held != nil
+}
+
+// checkResponses reports whether step 1 is over, because enough voters have responded or the
+// wait has expired.
+func (r *recovery) checkResponses(out *Out) (f responseSummary, done bool) {
+	f = r.summarize()
+	if f.complete() {
+		return f, true
+	}
+	if !r.waitExpired(slices.Contains(f.voters, r.self.id) && f.responded >= len(f.voters)/2) {
+		return f, false
+	}
+	assert.Reached("quorum: recovery stopped waiting for absent voters")
+	r.self.warnWith(r.self.cfg.ID, warnWaitExpired, fmt.Sprintf("no response from voters %v", f.absent), out)
+	return f, true
+}
+
+// checkCaughtUp ends step 3 once the log has caught up or the wait has expired.
+func (r *recovery) checkCaughtUp(out *Out) {
+	if r.phase != catchingUp {
+		return
+	}
+	if f := r.summarize(); !r.self.lastPosition().before(f.best) {
+		r.end()
+	} else if r.waitExpired(r.self.leader.Node == NoNode) {
+		detail := fmt.Sprintf("voter %d has entries up to %d, and this node up to %d", f.holder, f.best.index, r.self.lastIndex())
+		r.self.warnWith(r.self.cfg.ID, warnWaitExpired, detail, out)
+		r.end()
+	}
+}
+
+// releaseHeld returns the held message if it should be tried again, and otherwise nil.
+func (r *recovery) releaseHeld() *Message {
+	if !r.release {
+		return nil
 	}
 	held := r.held
-	if !r.release || held == nil {
-		r.release = false
-		return false
-	}
 	r.held, r.release = nil, false
-	q.handleMessage(*held, out)
-	return true
+	return held
 }
 
 // waitExpired reports whether the node has been blocked for Config.RecoveryWait.
-func (q *Quorum) waitExpired(blocked bool) bool {
-	r := &q.recovery
-	if r.blockedAt = min(r.blockedAt, q.now); !blocked {
+func (r *recovery) waitExpired(blocked bool) bool {
+	if r.blockedAt = min(r.blockedAt, r.self.now); !blocked {
 		r.blockedAt = clock.Never
 	}
-	return q.now >= q.waitDeadline()
+	return r.self.now >= r.waitDeadline()
 }
 
-func (q *Quorum) waitDeadline() clock.Instant {
-	if q.recovery.blockedAt == clock.Never || q.cfg.RecoveryWait < 0 {
+func (r *recovery) waitDeadline() clock.Instant {
+	if r.blockedAt == clock.Never || r.self.cfg.RecoveryWait < 0 {
 		return clock.Never
 	}
-	return q.recovery.blockedAt.Add(q.cfg.RecoveryWait)
+	return r.blockedAt.Add(r.self.cfg.RecoveryWait)
 }
 
 // rejoin is step 2. The term is saved before raft's next message is sent.
-func (q *Quorum) rejoin(f responseSummary) {
+func (r *recovery) rejoin(f responseSummary) {
 	assert.Reached("quorum: restarted member rejoined")
-	if f.term > bootstrapTerm && (f.term > q.hard.term || q.hard.vote == raft.None) {
-		q.hard.term, q.hard.vote = f.term, q.id
+	if f.term > bootstrapTerm && (f.term > r.self.hard.term || r.self.hard.vote == raft.None) {
+		r.self.hard.term, r.self.hard.vote = f.term, r.self.id
 	}
-	check(q.startRaft(&q.members))
-	r := &q.recovery
+	check(r.self.startRaft(&r.self.members))
 	r.phase, r.blockedAt, r.release = catchingUp, clock.Never, true
-	if q.election.elapsed = 0; !f.hasLeader && q.isVoter() {
-		q.election.earlyLeft = maxEarlyCampaigns
-		q.scheduleEarlyCampaign(1)
-	}
 }
 
 // mayElect reports whether this node may help to elect a candidate, itself included,
 // whose log ends at last.
-func (q *Quorum) mayElect(last position) bool {
-	if q.recovery.phase == catchingUp && last.before(q.summarizeResponses().best) {
+func (r *recovery) mayElect(last position) bool {
+	if r.phase == catchingUp && last.before(r.summarize().best) {
 		assert.Reached("quorum: vote withheld from a candidate that may lack entries")
 		return false
 	}
-	return q.fork == nil && !q.isQuerying()
+	return r.forks.fork == nil && !r.isQuerying()
 }
 
-func (q *Quorum) mayCampaign() bool { return q.isVoter() && q.mayElect(q.lastPosition()) }
+func (r *recovery) mayCampaign() bool { return r.self.isVoter() && r.mayElect(r.self.lastPosition()) }
 
 // admit reports whether recovery and the fork check let a raft message through.
-func (q *Quorum) admit(m Message, out *Out) bool {
+func (r *recovery) admit(m Message, out *Out) bool {
 	if m.nonce != 0 {
-		q.openSession()
+		r.openSession()
 	}
-	if q.fork != nil {
+	if r.forks.fork != nil {
 		return false
 	}
 	switch m.body.GetType() {
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-		if q.isVerified(m) && !q.isQuerying() {
+		if r.forks.isVerified(m) && !r.isQuerying() {
 			return true
 		}
-		q.hold(m, out)
+		r.hold(m, out)
 		return false
 	case raftpb.MsgPreVote, raftpb.MsgVote:
-		if q.mayElect(position{m.body.GetLogTerm(), m.body.GetIndex()}) && (m.log == nil || q.keepsCommitted(m.log)) {
+		if r.mayElect(position{m.body.GetLogTerm(), m.body.GetIndex()}) && (m.log == nil || r.forks.keepsCommitted(m.log)) {
 			return true
 		}
-		q.sendCommitIndex(m, out)
+		r.self.sendCommitIndex(m, out)
 		return false
 	case raftpb.MsgTimeoutNow:
-		return q.mayCampaign()
+		return r.mayCampaign()
 	}
-	return !q.isQuerying()
+	return !r.isQuerying()
 }
 
 // hold keeps a leader's message and queries the leader, at most once per tick.
-func (q *Quorum) hold(m Message, out *Out) {
-	r := &q.recovery
-	if r.held = &m; q.now < r.queryFrom {
+func (r *recovery) hold(m Message, out *Out) {
+	if r.held = &m; r.self.now < r.queryFrom {
 		return
 	}
-	r.queryFrom = q.now.Add(q.cfg.Tick)
+	r.queryFrom = r.self.now.Add(r.self.cfg.Tick)
 	var absent []NodeID
-	if q.isQuerying() {
-		absent = q.summarizeResponses().absent
+	if r.isQuerying() {
+		absent = r.summarize().absent
 	}
-	q.query(m.From, absent, out)
+	r.query(m.From, absent, out)
 }
 
 // Wait describes what a restarted member waits for before it votes.
@@ -327,13 +348,14 @@ type Wait struct {
 }
 
 // Wait returns what this node waits for, or nil if there would be no majority anyway.
-func (q *Quorum) Wait() *Wait {
-	r := &q.recovery
-	if q.fork != nil || r.phase == recovered || r.blockedAt == clock.Never {
+func (q *Quorum) Wait() *Wait { return q.recovery.wait() }
+
+func (r *recovery) wait() *Wait {
+	if r.forks.fork != nil || r.phase == recovered || r.blockedAt == clock.Never {
 		return nil
 	}
-	f := q.summarizeResponses()
-	w := &Wait{Voters: f.absent, Behind: r.phase == catchingUp, Since: r.blockedAt, Until: q.waitDeadline()}
+	f := r.summarize()
+	w := &Wait{Voters: f.absent, Behind: r.phase == catchingUp, Since: r.blockedAt, Until: r.waitDeadline()}
 	if w.Behind {
 		w.Voters = []NodeID{f.holder}
 	}

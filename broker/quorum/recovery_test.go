@@ -145,7 +145,7 @@ func TestRestartedVoterDoesNotVoteTwice(t *testing.T) {
 	a.restore(before)
 	w.start(a)
 	w.until("it has every response", func() bool { return a.q.recovery.phase != querying })
-	term, far := old.q.hard.term, uint64(1000)
+	term, far := old.q.self.hard.term, uint64(1000)
 	for _, m := range w.hears(a, from(old, a, &raftpb.Message{Type: raftpb.MsgVote.Enum(), Term: &term, LogTerm: &term, Index: &far})) {
 		if _, granted := VoteOf(m.Marshal()); granted {
 			t.Fatalf("it votes again: %v", m)
@@ -214,9 +214,9 @@ func TestResetProgressCommitsNothing(t *testing.T) {
 	applied := l.q.Applied()
 	w.propose(l)
 	w.pass(100 * time.Millisecond)
-	l.q.resetProgress(absent[0].q.id)
+	l.q.self.resetProgress(absent[0].q.self.id)
 	w.pass(300 * time.Millisecond)
-	if p, _ := l.q.progress(absent[0].q.id); p.Match != 0 || l.q.Applied() != applied {
+	if p, _ := l.q.self.progress(absent[0].q.self.id); p.Match != 0 || l.q.Applied() != applied {
 		t.Fatalf("match index %d, applied %d, want 0 and %d", p.Match, l.q.Applied(), applied)
 	}
 }
@@ -243,7 +243,7 @@ func TestRestartTakesNoTimeout(t *testing.T) {
 			c.before(w, l, a)
 			a.restore(a.disk)
 			w.start(a)
-			w.pass(a.q.cfg.Tick + 20*time.Millisecond) // the next heartbeat
+			w.pass(a.q.self.cfg.Tick + 20*time.Millisecond) // the next heartbeat
 			if a.q.Leader().Node != l.id || a.q.recovery.phase != recovered {
 				t.Fatalf("phase %d:\n%s", a.q.recovery.phase, w.show())
 			}

@@ -18,21 +18,21 @@ import (
 // checkHeartbeat returns the heartbeat to pass to raft, which would commit up to its
 // index without comparing entries. If this node cannot tell that it has the leader's
 // entry there, it rejects the index and keeps its own commit index.
-func (q *Quorum) checkHeartbeat(m *raftpb.Message, out *Out) *raftpb.Message {
-	st, commit := q.raft.BasicStatus(), m.GetCommit()
+func (n *localNode) checkHeartbeat(m *raftpb.Message, out *Out) *raftpb.Message {
+	st, commit := n.raft.BasicStatus(), m.GetCommit()
 	if m.GetTerm() < st.GetTerm() || commit <= st.GetCommit() {
 		return m
 	}
-	if term, err := q.store.Term(commit); err == nil && term == m.GetTerm() {
+	if term, err := n.store.Term(commit); err == nil && term == m.GetTerm() {
 		return m
 	}
-	if last := q.lastIndex(); commit > last {
-		q.warnWith(q.cfg.ID, warnLostOwnEntries, fmt.Sprintf("acknowledged entry %d, but the log ends at %d", commit, last), out)
+	if last := n.lastIndex(); commit > last {
+		n.warnWith(n.cfg.ID, warnLostOwnEntries, fmt.Sprintf("acknowledged entry %d, but the log ends at %d", commit, last), out)
 	}
-	q.send(&raftpb.Message{
+	out.Messages = append(out.Messages, n.stamp(&raftpb.Message{
 		Type: raftpb.MsgAppResp.Enum(), From: m.To, To: m.From, Term: m.Term,
-		Reject: new(true), Index: &commit, RejectHint: new(min(commit, q.lastIndex())),
-	}, out)
+		Reject: new(true), Index: &commit, RejectHint: new(min(commit, n.lastIndex())),
+	}))
 	m = proto.CloneOf(m)
 	m.Commit = nil
 	return m
@@ -40,38 +40,38 @@ func (q *Quorum) checkHeartbeat(m *raftpb.Message, out *Out) *raftpb.Message {
 
 // rewind resets a member's progress if m rejects an index that the member has
 // acknowledged, and reports whether it did. A delayed rejection costs one probe.
-func (q *Quorum) rewind(m *raftpb.Message, out *Out) bool {
+func (n *localNode) rewind(m *raftpb.Message, out *Out) bool {
 	if m.GetType() != raftpb.MsgAppResp || !m.GetReject() {
 		return false
 	}
-	st, id := q.raft.BasicStatus(), m.GetFrom()
-	p, ok := q.progress(id)
+	st, id := n.raft.BasicStatus(), m.GetFrom()
+	p, ok := n.progress(id)
 	if st.RaftState != raft.StateLeader || st.GetTerm() != m.GetTerm() || !ok || p.Match == 0 || m.GetIndex() > p.Match {
 		return false
 	}
 	assert.Reached("quorum: match index of a member reset")
 	if m.GetRejectHint() < m.GetIndex() {
-		q.warnWith(nodeOf(id), warnLostEntries, fmt.Sprintf("acknowledged entry %d, but has at most %d", p.Match, m.GetRejectHint()), out)
+		n.warnWith(nodeOf(id), warnLostEntries, fmt.Sprintf("acknowledged entry %d, but has at most %d", p.Match, m.GetRejectHint()), out)
 	}
-	q.resetProgress(id)
+	n.resetProgress(id)
 	return true
 }
 
 // resetProgress makes raft probe a member again. Raft has no call for that, so the
 // member is removed from this node's configuration and added back. Meanwhile a
 // placeholder that acknowledges nothing takes a voter's place, because raft would
-// commit with the smaller majority. The placeholder has this node's node id, so send
-// drops its messages.
-func (q *Quorum) resetProgress(id uint64) {
+// commit with the smaller majority. The placeholder has this node's node id, so the
+// sender drops its messages.
+func (n *localNode) resetProgress(id uint64) {
 	apply := func(kind changeKind, id uint64) {
-		q.raft.ApplyConfChange(&raftpb.ConfChange{Type: kind.Enum(), NodeId: &id})
+		n.raft.ApplyConfChange(&raftpb.ConfChange{Type: kind.Enum(), NodeId: &id})
 	}
-	if !q.members.voter(id) {
+	if !n.members.voter(id) {
 		apply(removeMember, id)
 		apply(addLearner, id)
 		return
 	}
-	placeholder := raftID(q.cfg.ID, 0) // no member has incarnation 0
+	placeholder := raftID(n.cfg.ID, 0) // no member has incarnation 0
 	apply(addVoter, placeholder)
 	apply(removeMember, id)
 	apply(addVoter, id)

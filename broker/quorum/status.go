@@ -37,7 +37,7 @@ type MemberStatus struct {
 // node belongs to a quorum.
 func (q *Quorum) Members() []Member {
 	list := []Member{}
-	for _, m := range q.members.members {
+	for _, m := range q.self.members.members {
 		list = append(list, Member{nodeOf(m.id), incarnationOf(m.id), m.voter})
 	}
 	slices.SortStableFunc(list, func(a, b Member) int { return cmp.Compare(a.Node, b.Node) })
@@ -46,24 +46,24 @@ func (q *Quorum) Members() []Member {
 
 // Status returns this node's view of the quorum.
 func (q *Quorum) Status(now clock.Instant) Status {
-	st := q.raft.BasicStatus()
-	s := Status{Term: q.leader.Term, Leader: q.leader.Node, Commit: Index(st.GetCommit()), Wait: q.Wait(), Fork: q.fork}
+	st := q.self.raft.BasicStatus()
+	s := Status{Term: q.self.leader.Term, Leader: q.self.leader.Node, Commit: Index(st.GetCommit()), Wait: q.Wait(), Fork: q.forks.fork}
 	for _, m := range q.Members() {
 		ms := MemberStatus{Member: m, Heard: never, CaughtUp: never}
 		id := raftID(m.Node, m.Incarnation)
-		if h := q.activityOf(id); h != nil {
+		if h := q.liveness.activityOf(id); h != nil {
 			ms.Heard, ms.CaughtUp = h.heardAt, h.caughtUpAt
 		}
-		if id == q.id {
-			ms.Match, ms.Heard, ms.CaughtUp = Index(q.lastIndex()), now, now
+		if id == q.self.id {
+			ms.Match, ms.Heard, ms.CaughtUp = Index(q.self.lastIndex()), now, now
 		}
-		ms.Active = ms.Heard != never && now.Sub(ms.Heard) < q.cfg.electionTimeout()
+		ms.Active = ms.Heard != never && now.Sub(ms.Heard) < q.self.cfg.electionTimeout()
 		s.Members = append(s.Members, ms)
 	}
 	if st.RaftState != raft.StateLeader {
 		return s
 	}
-	q.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+	q.self.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		for i := range s.Members {
 			if m := &s.Members[i]; raftID(m.Node, m.Incarnation) == id {
 				m.Match = Index(p.Match)
@@ -75,12 +75,12 @@ func (q *Quorum) Status(now clock.Instant) Status {
 }
 
 // LastIndex returns the index of the last durable entry in this node's log.
-func (q *Quorum) LastIndex() Index { return Index(q.lastIndex()) }
+func (q *Quorum) LastIndex() Index { return Index(q.self.lastIndex()) }
 
 // Unapplied returns the data of the durable entries after the applied index, omitting the
 // quorum's internal entries.
 func (q *Quorum) Unapplied() (data [][]byte) {
-	for _, e := range q.unapplied() {
+	for _, e := range q.self.unapplied() {
 		if e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0 {
 			data = append(data, e.GetData())
 		}
@@ -88,18 +88,18 @@ func (q *Quorum) Unapplied() (data [][]byte) {
 	return data
 }
 
-func (q *Quorum) unapplied() []*raftpb.Entry {
-	if q.lastIndex() <= uint64(q.applied) {
+func (n *localNode) unapplied() []*raftpb.Entry {
+	if n.lastIndex() <= uint64(n.applied) {
 		return nil
 	}
-	entries, err := q.store.Entries(uint64(q.applied)+1, q.lastIndex()+1, math.MaxUint64)
+	entries, err := n.store.Entries(uint64(n.applied)+1, n.lastIndex()+1, math.MaxUint64)
 	check(err)
 	return entries
 }
 
 // Vote returns the candidate that this node voted for in the current term, or NoNode.
 func (q *Quorum) Vote() NodeID {
-	if st := q.raft.BasicStatus(); st.GetVote() != raft.None {
+	if st := q.self.raft.BasicStatus(); st.GetVote() != raft.None {
 		return nodeOf(st.GetVote())
 	}
 	return NoNode
@@ -115,30 +115,30 @@ type Absence struct {
 // configured controllers. It explains why there is no leader. On a node that follows a leader
 // it returns nil.
 func (q *Quorum) Missing(now clock.Instant) []Absence {
-	timeout := q.cfg.electionTimeout()
+	timeout := q.self.cfg.electionTimeout()
 	if !q.Leading() {
-		if q.leader.Node != NoNode {
+		if q.self.leader.Node != NoNode {
 			return nil
 		}
 		timeout *= 3 // without a leader, voters exchange messages only during campaigns
 	}
 	var missing []Absence
 	consider := func(n NodeID, at clock.Instant) {
-		at = max(at, q.listeningSince)
-		if n != q.cfg.ID && now.Sub(at) >= timeout {
+		at = max(at, q.liveness.listeningSince)
+		if n != q.self.cfg.ID && now.Sub(at) >= timeout {
 			missing = append(missing, Absence{n, at})
 		}
 	}
-	if !q.bootstrapped() {
-		for _, v := range q.configured {
-			if p := q.peer(v); p != nil {
+	if !q.self.bootstrapped() {
+		for _, v := range q.self.configured {
+			if p := q.bootstrap.peer(v); p != nil {
 				consider(v, p.heardAt)
 			}
 		}
 		return missing
 	}
 	for _, m := range q.Members() {
-		if h := q.activityOf(raftID(m.Node, m.Incarnation)); m.Voter && h != nil {
+		if h := q.liveness.activityOf(raftID(m.Node, m.Incarnation)); m.Voter && h != nil {
 			consider(m.Node, h.heardAt)
 		}
 	}

@@ -108,16 +108,16 @@ func (d *decoder) termHistory() (h termHistory) {
 // markTerm returns the term marker if it is due: the change by which a leader records its
 // nonce. It changes no member. A sole member needs none, as it has no log to compare its own
 // with.
-func (q *Quorum) markTerm(*Out) (change, bool) {
-	due := q.session.marksTerms && !q.soleMember() && !q.members.terms.marked(uint64(q.leader.Term))
-	return change{kind: keepMembers, id: q.id, nonce: q.session.nonce}, due
+func (r *reconfigurer) markTerm(*Out) (change, bool) {
+	due := r.self.session.marksTerms && !r.self.soleMember() && !r.self.members.terms.marked(uint64(r.self.leader.Term))
+	return change{kind: keepMembers, id: r.self.id, nonce: r.self.session.nonce}, due
 }
 
 // recordTerm adds a committed entry to the term history.
-func (q *Quorum) recordTerm(e *raftpb.Entry) {
-	if terms, changed := q.members.terms.after(e); changed {
-		q.members.terms = terms
-		q.history = append(q.history, membershipAt{Index(e.GetIndex()), q.members})
+func (n *localNode) recordTerm(e *raftpb.Entry) {
+	if terms, changed := n.members.terms.after(e); changed {
+		n.members.terms = terms
+		n.history = append(n.history, membershipAt{Index(e.GetIndex()), n.members})
 	}
 }
 
@@ -135,15 +135,15 @@ type logSummary struct {
 	terms         termHistory // up to last
 }
 
-func (q *Quorum) lastPosition() position {
-	term, err := q.store.Term(q.lastIndex())
+func (n *localNode) lastPosition() position {
+	term, err := n.store.Term(n.lastIndex())
 	check(err)
-	return position{term, q.lastIndex()}
+	return position{term, n.lastIndex()}
 }
 
-func (q *Quorum) summary() *logSummary {
-	s := &logSummary{position{uint64(q.appliedTerm), uint64(q.applied)}, q.lastPosition(), q.members.terms}
-	for _, e := range q.unapplied() {
+func (n *localNode) summary() *logSummary {
+	s := &logSummary{position{uint64(n.appliedTerm), uint64(n.applied)}, n.lastPosition(), n.members.terms}
+	for _, e := range n.unapplied() {
 		s.terms, _ = s.terms.after(e)
 	}
 	return s

@@ -52,7 +52,10 @@ type incomingSnapshot struct {
 	idleTicks int
 }
 
+// transfers sends and receives snapshots.
 type transfers struct {
+	self *localNode
+
 	enabled  bool
 	outgoing []*outgoingSnapshot // at most one per member
 	incoming incomingSnapshot
@@ -62,35 +65,36 @@ type transfers struct {
 // can read them.
 func (q *Quorum) EnableSnapshotChunks() { q.transfers.enabled = true }
 
-func (q *Quorum) sendSnapshot(m Message, out *Out) {
-	t, to, snapshot := &q.transfers, m.body.GetTo(), m.body.GetSnapshot()
+func (t *transfers) sendSnapshot(m Message, out *Out) {
+	to, snapshot := m.body.GetTo(), m.body.GetSnapshot()
 	t.outgoing = slices.DeleteFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == to })
-	if limit := q.cfg.SnapshotChunkBytes; !t.enabled || limit == 0 || len(snapshot.GetData()) <= limit {
+	if limit := t.self.cfg.SnapshotChunkBytes; !t.enabled || limit == 0 || len(snapshot.GetData()) <= limit {
 		// If it is lost, the follower rejects the next append and gets another.
-		q.raft.ReportSnapshot(to, raft.SnapshotFinish)
+		t.self.raft.ReportSnapshot(to, raft.SnapshotFinish)
 		out.Messages = append(out.Messages, m)
 		return
 	}
 	s := &outgoingSnapshot{to: to, data: m.Marshal()}
 	s.id = transferID{m.body.GetTerm(), snapshot.GetMetadata().GetIndex(), uint64(len(s.data)), uint64(crc32.ChecksumIEEE(s.data))}
 	t.outgoing = append(t.outgoing, s)
-	q.sendChunk(s, out)
+	t.sendChunk(s, out)
 }
 
-func (q *Quorum) sendChunk(s *outgoingSnapshot, out *Out) {
-	end := min(s.offset+uint64(q.cfg.SnapshotChunkBytes), s.id.size)
+func (t *transfers) sendChunk(s *outgoingSnapshot, out *Out) {
+	end := min(s.offset+uint64(t.self.cfg.SnapshotChunkBytes), s.id.size)
 	data := s.data[s.offset:secret.Boundary(s.data, int(end))] // the flight recorder redacts each chunk alone
-	q.sendControl(nodeOf(s.to), &control{kind: msgChunk, id: q.id, chunk: chunk{id: s.id, offset: s.offset, data: data}}, out)
+	t.self.sendControl(nodeOf(s.to), &control{kind: msgChunk, id: t.self.id, chunk: chunk{id: s.id, offset: s.offset, data: data}}, out)
 }
 
-func (q *Quorum) handleChunk(m Message, out *Out) {
-	c, in := m.control.chunk, &q.transfers.incoming
-	if st := q.raft.BasicStatus(); st.Lead != m.control.id || st.GetTerm() != c.id.term {
-		return
+// handleChunk stores and acknowledges a chunk. After the last it returns the whole MsgSnap.
+func (t *transfers) handleChunk(m Message, out *Out) (Message, bool) {
+	c, in := m.control.chunk, &t.incoming
+	if st := t.self.raft.BasicStatus(); st.Lead != m.control.id || st.GetTerm() != c.id.term {
+		return Message{}, false
 	}
 	if c.id != in.id {
 		if c.id.term == in.id.term && c.id.index < in.id.index {
-			return // a late chunk of an older snapshot
+			return Message{}, false // a late chunk of an older snapshot
 		}
 		*in = incomingSnapshot{id: c.id}
 	}
@@ -99,46 +103,46 @@ func (q *Quorum) handleChunk(m Message, out *Out) {
 		in.data = append(in.data, c.data...)
 	}
 	data := in.data
-	q.sendControl(m.From, &control{kind: msgChunkAck, id: q.id, chunk: chunk{id: c.id, offset: c.offset, next: uint64(len(data))}}, out)
+	t.self.sendControl(m.From, &control{kind: msgChunkAck, id: t.self.id, chunk: chunk{id: c.id, offset: c.offset, next: uint64(len(data))}}, out)
 	if uint64(len(data)) < c.id.size {
-		return
+		return Message{}, false
 	}
 	*in = incomingSnapshot{}
 	if uint64(crc32.ChecksumIEEE(data)) != c.id.checksum {
-		return
+		return Message{}, false
 	}
 	if whole, err := UnmarshalMessage(data); err == nil && whole.body.GetType() == raftpb.MsgSnap && whole.body.GetFrom() == m.control.id {
 		assert.Reached("quorum: snapshot received in chunks")
-		q.handleMessage(whole, out)
+		return whole, true
 	}
+	return Message{}, false
 }
 
-func (q *Quorum) handleChunkAck(c *control, out *Out) {
-	t, ack := &q.transfers, c.chunk
+func (t *transfers) handleChunkAck(c *control, out *Out) {
+	ack := c.chunk
 	i := slices.IndexFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == c.id && s.id == ack.id && s.offset == ack.offset })
 	if i < 0 {
 		return
 	}
 	s := t.outgoing[i]
 	if s.offset, s.idleTicks = ack.next, 0; s.offset < s.id.size {
-		q.sendChunk(s, out)
+		t.sendChunk(s, out)
 		return
 	}
 	t.outgoing = slices.Delete(t.outgoing, i, i+1)
-	q.raft.ReportSnapshot(s.to, raft.SnapshotFinish)
+	t.self.raft.ReportSnapshot(s.to, raft.SnapshotFinish)
 }
 
-// tickTransfers abandons stalled transfers.
-func (q *Quorum) tickTransfers() {
-	t := &q.transfers
-	if t.incoming.idleTicks++; t.incoming.idleTicks > partialSnapshotTimeouts*q.cfg.ElectionTicks {
+// tick abandons stalled transfers.
+func (t *transfers) tick() {
+	if t.incoming.idleTicks++; t.incoming.idleTicks > partialSnapshotTimeouts*t.self.cfg.ElectionTicks {
 		t.incoming = incomingSnapshot{}
 	}
 	t.outgoing = slices.DeleteFunc(t.outgoing, func(s *outgoingSnapshot) bool {
-		if s.idleTicks++; s.idleTicks <= q.cfg.ElectionTicks {
+		if s.idleTicks++; s.idleTicks <= t.self.cfg.ElectionTicks {
 			return false
 		}
-		q.raft.ReportSnapshot(s.to, raft.SnapshotFailure)
+		t.self.raft.ReportSnapshot(s.to, raft.SnapshotFailure)
 		return true
 	})
 }

@@ -86,15 +86,15 @@ func (q *Quorum) validInState(m *raftpb.Message) bool {
 	switch m.GetType() {
 	case raftpb.MsgVote, raftpb.MsgPreVote:
 		// A node that belongs to no quorum does not vote.
-		return q.bootstrapped()
+		return q.self.bootstrapped()
 	case raftpb.MsgTimeoutNow:
-		st := q.raft.BasicStatus()
-		return st.Lead == m.GetFrom() && st.GetTerm() == m.GetTerm() && q.isVoter()
+		st := q.self.raft.BasicStatus()
+		return st.Lead == m.GetFrom() && st.GetTerm() == m.GetTerm() && q.self.isVoter()
 	case raftpb.MsgAppResp:
-		return m.GetReject() || m.GetIndex() <= q.lastIndex()
+		return m.GetReject() || m.GetIndex() <= q.self.lastIndex()
 	case raftpb.MsgHeartbeatResp:
 		c := m.GetContext()
-		return len(c) == 0 || q.Leading() && Term(m.GetTerm()) == q.leader.Term && binary.LittleEndian.Uint64(c) <= q.reads.requested
+		return len(c) == 0 || q.Leading() && Term(m.GetTerm()) == q.self.leader.Term && binary.LittleEndian.Uint64(c) <= q.reads.requested
 	}
 	return true
 }

@@ -259,7 +259,7 @@ func (w *world) act(a *actor, out *Out) {
 	}
 	if out.Members != nil {
 		w.moves++
-		w.founded[a.q.members.quorum] = true
+		w.founded[a.q.self.members.quorum] = true
 	}
 	if a.q.Fork() != nil && !w.calm {
 		w.t.Errorf("node %d reports a fork: %+v", a.id, a.q.Fork())
@@ -312,7 +312,7 @@ func (w *world) elected(a *actor, term Term) {
 	}
 	w.leaders[term] = a.id
 	w.reigns++
-	w.reigning[a.q.members.quorum] = true
+	w.reigning[a.q.self.members.quorum] = true
 	if len(w.reigning) > 1 {
 		w.t.Errorf("node %d leads a second quorum", a.id)
 	}
@@ -421,7 +421,7 @@ func (w *world) deliver(b []byte) {
 // mayBeSaid checks that what a message promises is on its sender's disk.
 func (w *world) mayBeSaid(a *actor, m Message) {
 	past := a.past
-	if past.id != a.q.id {
+	if past.id != a.q.self.id {
 		w.t.Errorf("node %d says %v, and on disk it is %x", a.id, m, past.id)
 	}
 	if m.quorum != past.snapshot.members.quorum && (m.control == nil || m.control.kind != msgJoin) {
@@ -435,7 +435,7 @@ func (w *world) mayBeSaid(a *actor, m Message) {
 	ok := true
 	switch m.body.GetType() {
 	case raftpb.MsgVote:
-		ok = hard.term > term || hard.term == term && hard.vote == a.q.id
+		ok = hard.term > term || hard.term == term && hard.vote == a.q.self.id
 	case raftpb.MsgVoteResp:
 		ok = m.body.GetReject() || hard.term > term || hard.term == term && hard.vote == m.body.GetTo()
 	case raftpb.MsgAppResp:
@@ -522,8 +522,8 @@ func (w *world) operate() {
 	w.call(l, func(q *Quorum, out *Out) {
 		var ticket Ticket
 		var err error
-		if m, ok := q.members.newest(a.id); ok && m.voter {
-			if len(q.members.ids(true)) <= 3 {
+		if m, ok := q.self.members.newest(a.id); ok && m.voter {
+			if len(q.self.members.ids(true)) <= 3 {
 				return
 			}
 			ticket, err = q.RemoveVoter(a.id, out)
@@ -620,20 +620,20 @@ func (w *world) suspect(a *actor, spread time.Duration) {
 // enough of them, whatever of the latest changes comes to be.
 func (w *world) spare(a *actor) bool {
 	l := w.leader()
-	if l == nil || l == a || l.q.changing || l.q.Applied() < w.top {
+	if l == nil || l == a || l.q.reconfig.changing || l.q.Applied() < w.top {
 		return false
 	}
-	for _, id := range l.q.members.ids(true) {
-		if n := w.nodes[nodeOf(id)]; n.q == nil || n.q.id != id {
+	for _, id := range l.q.self.members.ids(true) {
+		if n := w.nodes[nodeOf(id)]; n.q == nil || n.q.self.id != id {
 			return false
 		}
 	}
 	for _, b := range w.nodes { // nobody is somewhere else
-		if b.q == nil || b.q.bootstrapped() && !sameMembers(b.q.members, l.q.members) {
+		if b.q == nil || b.q.self.bootstrapped() && !sameMembers(b.q.self.members, l.q.self.members) {
 			return false
 		}
 	}
-	return len(l.q.members.ids(true)) >= 3
+	return len(l.q.self.members.ids(true)) >= 3
 }
 
 // settle ends all faults and waits until the quorum is as it should be, and a
@@ -674,7 +674,7 @@ func (w *world) wrong() string {
 		if a.q == nil {
 			return fmt.Sprintf("node %d is down", a.id)
 		}
-		vote, wished := l.q.members.assignedRole(a.id)
+		vote, wished := l.q.self.members.assignedRole(a.id)
 		if !wished {
 			vote = int(a.id) < w.plan.voters
 		}
@@ -708,7 +708,7 @@ func (w *world) verify(l *actor) {
 		if !slices.Equal(a.state[:n], l.state[:n]) || len(l.state)-n > 20 {
 			w.t.Fatalf("node %d has %d of %d:\n%s", a.id, n, len(l.state), w.show())
 		}
-		if !sameMembers(a.q.members, l.q.members) {
+		if !sameMembers(a.q.self.members, l.q.self.members) {
 			w.t.Fatalf("node %d has other members:\n%s", a.id, w.show())
 		}
 		if len(a.reads) > 5 || len(a.proposals) > 20 {
@@ -724,9 +724,9 @@ func (w *world) show() string {
 			fmt.Fprintf(&b, "node %d is down\n", a.id)
 			continue
 		}
-		st := a.q.raft.BasicStatus()
-		fmt.Fprintf(&b, "node %d: id=%s %v term=%d lead=%s applied=%d last=%d saving=%t cut=%t %v\n", a.id, formatID(a.q.id),
-			st.RaftState, st.GetTerm(), formatID(st.Lead), a.q.applied, a.q.lastIndex(), a.q.saving != nil, a.cut, a.q.members)
+		st := a.q.self.raft.BasicStatus()
+		fmt.Fprintf(&b, "node %d: id=%s %v term=%d lead=%s applied=%d last=%d saving=%t cut=%t %v\n", a.id, formatID(a.q.self.id),
+			st.RaftState, st.GetTerm(), formatID(st.Lead), a.q.self.applied, a.q.self.lastIndex(), a.q.writer.saving != nil, a.cut, a.q.self.members)
 	}
 	return b.String()
 }
