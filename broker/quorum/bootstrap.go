@@ -3,11 +3,9 @@ package quorum
 import (
 	"slices"
 
-	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/storage/assert"
 )
 
 // Several configured controllers bootstrap one quorum as follows.
@@ -123,38 +121,6 @@ func (b *bootstrap) sendJoin(out *Out) {
 	}
 }
 
-func (n *localNode) sendControl(to NodeID, c *control, out *Out) {
-	out.Messages = append(out.Messages, Message{From: n.cfg.ID, To: to, quorum: n.members.quorum, control: c})
-}
-
-func (q *Quorum) handleControl(m Message, out *Out) {
-	q.liveness.recordHeard(m.control.id)
-	switch m.control.kind {
-	case msgHello:
-		q.bootstrap.handleHello(m, out)
-	case msgBootstrap:
-		q.bootstrap.handleBootstrap(m.control)
-	case msgJoin:
-		q.reconfig.handleJoin(m, out)
-	case msgReject:
-		q.bootstrap.handleReject(m, out)
-	case msgCommit:
-		if q.forks.fork == nil {
-			q.self.handleCommitIndex(m)
-		}
-	case msgChunk:
-		if whole, ok := q.transfers.handleChunk(m, out); ok {
-			q.handleMessage(whole, out)
-		}
-	case msgChunkAck:
-		q.transfers.handleChunkAck(m.control, out)
-	case msgQuery:
-		q.recovery.handleQuery(m, out)
-	case msgResponse:
-		q.recovery.handleResponse(m, out)
-	}
-}
-
 func (b *bootstrap) handleHello(m Message, out *Out) {
 	hello, p := m.control, b.peer(m.From)
 	if p == nil || !slices.Equal(hello.voters, b.self.configured) {
@@ -222,16 +188,6 @@ func (b *bootstrap) handleBootstrap(c *control) {
 	b.writer.queuedBootstrap = &ms
 }
 
-func (w *writer) saveBootstrap(out *Out) {
-	ms := *w.queuedBootstrap
-	w.queuedBootstrap = nil
-	s := &Save{Replace: true, Records: [][]byte{encodeIdentity(w.self.id), bootstrapSnapshot(ms).encode()}}
-	hard := hardState{max(w.self.hard.term, bootstrapTerm), w.self.hard.vote, bootstrapIndex}
-	w.savedHard = hard
-	s.Records = append(s.Records, hard.encode())
-	w.startSave(&pendingSave{save: s, bootstrap: &ms}, out)
-}
-
 // finish starts raft once the initial membership is durable. The founder, which knows
 // that all voters are up, announces it and campaigns early.
 func (b *bootstrap) finish(ms membership, out *Out) {
@@ -253,47 +209,6 @@ func (b *bootstrap) mayAbandon(m Message) bool {
 		return b.self.hard.vote == 0 && b.self.hard.term == bootstrapTerm && b.self.lastIndex() == bootstrapIndex && !b.self.raft.HasReady()
 	}
 	return false
-}
-
-// saveReset discards everything but this node's identity.
-func (w *writer) saveReset(out *Out) {
-	assert.Reached("quorum: failed bootstrap abandoned")
-	w.queuedReset = false
-	w.savedHard = hardState{}
-	w.startSave(&pendingSave{save: &Save{Replace: true, Records: [][]byte{encodeIdentity(w.self.id)}}, reset: true}, out)
-}
-
-// handleJoin queues a join request on the leader. A follower relays it to the leader.
-func (r *reconfigurer) handleJoin(m Message, out *Out) {
-	join := m.control
-	st := r.self.raft.BasicStatus()
-	node := nodeOf(join.id)
-	switch {
-	case !r.self.bootstrapped() || node == r.self.cfg.ID && join.id == r.self.id:
-		return
-	case !r.self.leading():
-		if leader := nodeOf(st.Lead); st.Lead != raft.None && m.From == node && leader != r.self.cfg.ID && leader != node {
-			out.Joining = append(out.Joining, Joining{node, join.address})
-			out.Messages = append(out.Messages, Message{From: r.self.cfg.ID, To: leader, quorum: m.quorum, control: join})
-		}
-		return
-	case m.quorum != 0 && m.quorum != r.self.members.quorum:
-		r.self.warn(node, warnQuorum, out)
-		r.rejectJoin(join.id, rejectedOtherQuorum, out)
-		return
-	}
-	if node != r.self.cfg.ID {
-		out.Joining = append(out.Joining, Joining{node, join.address})
-	}
-	if _, at := r.self.members.find(join.id); at < 0 && !slices.Contains(r.joinRequests, join.id) && len(r.joinRequests) < maxConfigured {
-		r.joinRequests = append(r.joinRequests, join.id)
-	}
-}
-
-func (r *reconfigurer) rejectJoin(id uint64, reason rejectReason, out *Out) {
-	if nodeOf(id) != r.self.cfg.ID {
-		r.self.sendControl(nodeOf(id), &control{kind: msgReject, id: id, reason: reason}, out)
-	}
 }
 
 func (b *bootstrap) handleReject(m Message, out *Out) {

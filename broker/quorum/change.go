@@ -7,7 +7,6 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/pawlbroker/pawl/storage/assert"
 )
@@ -302,69 +301,48 @@ func (r *reconfigurer) rejectDuplicate(id, other uint64, out *Out) {
 	}
 }
 
-// isActive reports whether a member was heard from within an election timeout. A new leader
-// assumes so for its first election timeout.
-func (l *liveness) isActive(id uint64) bool {
-	return l.recentlyHeard(id) || l.self.now.Sub(l.listeningSince) < l.self.cfg.electionTimeout()
+// handleJoin queues a join request on the leader. A follower relays it to the leader.
+func (r *reconfigurer) handleJoin(m Message, out *Out) {
+	join := m.control
+	st := r.self.raft.BasicStatus()
+	node := nodeOf(join.id)
+	switch {
+	case !r.self.bootstrapped() || node == r.self.cfg.ID && join.id == r.self.id:
+		return
+	case !r.self.leading():
+		if leader := nodeOf(st.Lead); st.Lead != raft.None && m.From == node && leader != r.self.cfg.ID && leader != node {
+			out.Joining = append(out.Joining, Joining{node, join.address})
+			out.Messages = append(out.Messages, Message{From: r.self.cfg.ID, To: leader, quorum: m.quorum, control: join})
+		}
+		return
+	case m.quorum != 0 && m.quorum != r.self.members.quorum:
+		r.self.warn(node, warnQuorum, out)
+		r.rejectJoin(join.id, rejectedOtherQuorum, out)
+		return
+	}
+	if node != r.self.cfg.ID {
+		out.Joining = append(out.Joining, Joining{node, join.address})
+	}
+	if _, at := r.self.members.find(join.id); at < 0 && !slices.Contains(r.joinRequests, join.id) && len(r.joinRequests) < maxConfigured {
+		r.joinRequests = append(r.joinRequests, join.id)
+	}
 }
 
-func (l *liveness) recentlyHeard(id uint64) bool {
-	h := l.activityOf(id)
-	return id == l.self.id || h != nil && h.heardAt != never && l.self.now.Sub(h.heardAt) < l.self.cfg.electionTimeout()
+func (r *reconfigurer) rejectJoin(id uint64, reason rejectReason, out *Out) {
+	if nodeOf(id) != r.self.cfg.ID {
+		r.self.sendControl(nodeOf(id), &control{kind: msgReject, id: id, reason: reason}, out)
+	}
 }
 
-// hasMajorityWithout reports whether the voters would have an active majority without id.
-func (l *liveness) hasMajorityWithout(id uint64) bool {
-	return l.hasMajority(slices.DeleteFunc(l.self.members.ids(true), func(v uint64) bool { return v == id }))
-}
-
-// hasMajorityWith reports whether the voters would have an active majority with id.
-func (l *liveness) hasMajorityWith(id uint64) bool {
-	return l.hasMajority(append(l.self.members.ids(true), id))
-}
-
-// hasMajority counts only voters that were really heard from, unlike isActive, because a
-// quorum cannot undo a change that costs it its majority.
-func (l *liveness) hasMajority(voters []uint64) bool {
-	active := 0
-	for _, v := range voters {
-		if l.recentlyHeard(v) {
-			active++
+// transferLeadership starts a transfer to the active voter with the highest match index.
+func (r *reconfigurer) transferLeadership() {
+	var to, match uint64
+	for _, id := range r.self.members.ids(true) {
+		if p, ok := r.self.progress(id); ok && r.liveness.isActive(id) && p.Match > match && nodeOf(id) != r.self.cfg.ID {
+			to, match = id, p.Match
 		}
 	}
-	return active > len(voters)/2
-}
-
-// progress returns raft's replication progress for a member. It is meaningful only on the
-// leader.
-func (n *localNode) progress(id uint64) (p tracker.Progress, ok bool) {
-	n.raft.WithProgress(func(of uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if of == id {
-			p, ok = pr, true
-		}
-	})
-	return p, ok
-}
-
-// caughtUp reports whether a learner could vote without delaying commits.
-func (l *liveness) caughtUp(id uint64) bool {
-	p, ok := l.self.progress(id)
-	h := l.activityOf(id)
-	return ok && p.State == tracker.StateReplicate && p.Match+caughtUpEntries >= l.self.lastIndex() &&
-		h != nil && h.heardAt != never && l.isActive(id)
-}
-
-// recordProgress records which members have every committed entry.
-func (l *liveness) recordProgress() {
-	commit := l.self.raft.BasicStatus().GetCommit()
-	l.self.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
-		if h := l.activityOf(id); h != nil && p.Match >= commit {
-			h.caughtUpAt = l.self.now
-		}
-	})
-}
-
-// sameMembers reports whether a and b have the same members.
-func sameMembers(a, b membership) bool {
-	return a.quorum == b.quorum && slices.Equal(a.members, b.members)
+	if to != 0 && r.self.raft.BasicStatus().LeadTransferee == raft.None {
+		r.self.raft.TransferLeader(to)
+	}
 }

@@ -91,19 +91,6 @@ func (q *Quorum) Resign(now clock.Instant, out *Out) {
 	q.run(out)
 }
 
-// transferLeadership starts a transfer to the active voter with the highest match index.
-func (r *reconfigurer) transferLeadership() {
-	var to, match uint64
-	for _, id := range r.self.members.ids(true) {
-		if p, ok := r.self.progress(id); ok && r.liveness.isActive(id) && p.Match > match && nodeOf(id) != r.self.cfg.ID {
-			to, match = id, p.Match
-		}
-	}
-	if to != 0 && r.self.raft.BasicStatus().LeadTransferee == raft.None {
-		r.self.raft.TransferLeader(to)
-	}
-}
-
 // suspect forgets the leader and schedules an early campaign, if node is the leader.
 func (e *election) suspect(node NodeID) {
 	st := e.self.raft.BasicStatus()

@@ -337,3 +337,8 @@ func (ms membership) String() string {
 	}
 	return s
 }
+
+// sameMembers reports whether a and b have the same members.
+func sameMembers(a, b membership) bool {
+	return a.quorum == b.quorum && slices.Equal(a.members, b.members)
+}

@@ -1,5 +1,7 @@
 package quorum
 
+import ()
+
 // Out collects the effects of a call. The caller acts on the fields in order, and resets it.
 type Out struct {
 	// Save must be made durable. The caller then calls Saved or SaveFailed.
@@ -98,19 +100,3 @@ const (
 	warnWaitExpired    = "pawl.recovery.wait.ms has passed: voting without the absent voters; if this node's files were restored or damaged, metadata changes may be lost"
 	warnMinorityFork   = "ignoring a controller with another metadata history: its data directory is from before the other voters were added; stop it and start it with an empty directory"
 )
-
-// warn adds a warning, unless it was already given under the current leader.
-func (n *localNode) warn(node NodeID, text string, out *Out) { n.warnWith(node, text, "", out) }
-
-func (n *localNode) warnWith(node NodeID, text, detail string, out *Out) {
-	w := Warning{node, text, detail}
-	for _, old := range n.warned {
-		if old.Node == node && old.Text == text {
-			return
-		}
-	}
-	if len(n.warned) < maxConfigured {
-		n.warned = append(n.warned, w)
-		out.Warnings = append(out.Warnings, w)
-	}
-}

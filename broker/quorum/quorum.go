@@ -30,10 +30,8 @@ package quorum
 import (
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
-	"time"
 
 	"go.etcd.io/raft/v3"
 
@@ -51,85 +49,6 @@ var (
 	// ErrOtherNode means that the records were saved under another node id.
 	ErrOtherNode = errors.New("the data belongs to another node")
 )
-
-// Config configures a Quorum.
-type Config struct {
-	ID NodeID
-	// Voters are the configured controllers. They bootstrap the quorum; one that joins later
-	// is promoted once it has caught up. ID need not be among them.
-	Voters []NodeID
-	// JoinOnly is set in place of Voters. The node never bootstraps a quorum, and
-	// asks the nodes given to AddContact to join theirs.
-	JoinOnly bool
-	// NoBootstrap keeps a node that belongs to no quorum from helping to bootstrap one, because
-	// it has data of an existing cluster.
-	NoBootstrap bool
-	// Address is where other nodes reach this one. It is opaque to this package, which passes
-	// it to the leader's Out.Joining when this node joins.
-	Address string
-	// Tick is the heartbeat interval and the unit of the election timers. Kafka's
-	// controller.quorum.election.timeout.ms corresponds to ElectionTicks times Tick.
-	Tick time.Duration
-	// ElectionTicks is the election timeout. A follower campaigns after one to two timeouts
-	// without a leader, and a leader steps down if it has not heard from a majority for one.
-	ElectionTicks int
-	// RetryAfter is the delay before retrying a Save that failed for lack of space.
-	RetryAfter time.Duration
-	// RecoveryWait is how long a restarted voter waits for absent voters before it
-	// trusts its own files. Zero does not wait, and a negative value has no limit.
-	RecoveryWait time.Duration
-	// MaxProposalBytes is the size of the largest proposal.
-	MaxProposalBytes int
-	// MaxLogBytes is how many bytes of entries the caller applies before it calls
-	// Compact; zero is no limit. Kafka:
-	// metadata.log.max.record.bytes.between.snapshots.
-	MaxLogBytes int64
-	// SnapshotChunkBytes is how much of a snapshot one message carries after
-	// EnableSnapshotChunks; zero is no limit.
-	SnapshotChunkBytes int
-	// Log receives raft's own log lines, for debugging. It may be nil.
-	Log func(line string) `json:"-"`
-}
-
-// DefaultConfig returns the configuration of a sole voter. Elections take one to two seconds,
-// as Kafka's do.
-func DefaultConfig(id NodeID) Config {
-	return Config{
-		ID: id, Voters: []NodeID{id}, Tick: 100 * time.Millisecond, ElectionTicks: 10,
-		RetryAfter: 100 * time.Millisecond, RecoveryWait: 45 * time.Second, MaxProposalBytes: 8 << 20,
-		MaxLogBytes: 20 << 20, SnapshotChunkBytes: 256 << 10,
-	}
-}
-
-// Validate returns an error that names the first field out of range.
-func (c Config) Validate() error {
-	switch {
-	case c.ID < 0:
-		return fmt.Errorf("quorum: id %d, want at least 0", c.ID)
-	case c.JoinOnly && len(c.Voters) > 0:
-		return errors.New("quorum: a node that only joins has no configured voters")
-	case len(c.Voters) == 0 && !c.JoinOnly || len(c.Voters) > maxConfigured:
-		return fmt.Errorf("quorum: %d voters, want 1 to %d", len(c.Voters), maxConfigured)
-	case c.Tick <= 0 || c.RetryAfter <= 0:
-		return fmt.Errorf("quorum: tick %v and retry %v must be positive", c.Tick, c.RetryAfter)
-	case c.ElectionTicks < 3:
-		return fmt.Errorf("quorum: election after %d ticks, want at least 3", c.ElectionTicks)
-	case c.MaxProposalBytes < 1:
-		return fmt.Errorf("quorum: largest proposal %d bytes, want at least 1", c.MaxProposalBytes)
-	case c.MaxLogBytes < 0 || c.SnapshotChunkBytes < 0:
-		return fmt.Errorf("quorum: log limit %d and snapshot chunk size %d, want at least 0", c.MaxLogBytes, c.SnapshotChunkBytes)
-	case len(c.Address) > maxAddress:
-		return fmt.Errorf("quorum: address of %d bytes, want at most %d", len(c.Address), maxAddress)
-	}
-	for i, v := range c.Voters {
-		if v < 0 || slices.Contains(c.Voters[:i], v) {
-			return fmt.Errorf("quorum: voter %d is negative or named twice", v)
-		}
-	}
-	return nil
-}
-
-func (c Config) electionTimeout() time.Duration { return time.Duration(c.ElectionTicks) * c.Tick }
 
 // Quorum is one node's member of the Raft group that replicates the metadata log. It routes
 // calls, messages and raft's Readys to its components, none of which refers back to it.
@@ -176,118 +95,6 @@ func newQuorum(cfg Config, rng *rand.Rand) *Quorum {
 	return q
 }
 
-// localNode is the state that the components of a Quorum share: this node's identity, its raft
-// instance and its log.
-//
-// Invariants: compacted <= applied <= lastIndex(). The store holds exactly what is durable,
-// except that a sole voter's bootstrap snapshot goes with its first Save.
-type localNode struct {
-	cfg        Config
-	configured []NodeID // cfg.Voters, ascending
-	contacts   []NodeID // see Quorum.AddContact
-	rand       *rand.Rand
-	now        clock.Instant // from the latest call that passed a time
-
-	id          uint64 // see raftID
-	hasIdentity bool   // id is durable, so this node may send messages
-	session     session
-
-	raft  *raft.RawNode // replaced by startRaft, so it must not be retained
-	store *raft.MemoryStorage
-	hard  hardState // the latest from raft, which may not be durable yet
-
-	compacted   Index // of the latest durable snapshot
-	applied     Index // of the last entry that was passed to the caller
-	appliedTerm Term
-	members     membership     // at applied
-	history     []membershipAt // the memberships since compacted; the last is members
-
-	// leader is the latest value of Out.Leader. It may lag behind raft's own state.
-	leader Leader
-	warned []Warning // since leader last changed
-}
-
-// membershipAt is a membership and the index from which it is in effect.
-type membershipAt struct {
-	from    Index
-	members membership
-}
-
-// proposals matches this process's proposals with their outcomes. The proposals of a term
-// commit in order, and none commits after an entry of a later term.
-type proposals struct {
-	pending    []proposal // by term, then in order of proposal
-	lastTicket Ticket
-}
-
-func (p *proposals) nextTicket() Ticket {
-	p.lastTicket++
-	return p.lastTicket
-}
-
-func (p *proposals) add(next proposal) { p.pending = append(p.pending, next) }
-
-// dropBefore removes the proposals of the terms before term, and appends their tickets to tickets.
-func (p *proposals) dropBefore(term Term, tickets []Ticket) []Ticket {
-	for len(p.pending) > 0 && p.pending[0].term < term {
-		if t := p.pending[0].ticket; t != 0 {
-			tickets = append(tickets, t)
-		}
-		p.pending = p.pending[1:]
-	}
-	return tickets
-}
-
-// complete removes the proposal of a committed entry and returns its ticket, or returns 0 if
-// another process proposed the entry. The proposals of earlier terms must have been dropped.
-func (p *proposals) complete(term Term, isChange bool) Ticket {
-	if len(p.pending) == 0 || p.pending[0].term != term {
-		return 0
-	}
-	done := p.pending[0]
-	assert.That(done.isChange == isChange, "quorum: raft rejected a membership change")
-	p.pending = p.pending[1:]
-	return done.ticket
-}
-
-// proposal is an entry that this process has proposed and whose outcome is open.
-type proposal struct {
-	term     Term
-	ticket   Ticket // 0 for a change that the quorum proposed by itself
-	isChange bool
-}
-
-// writer builds the Saves, and keeps at most one outstanding.
-type writer struct {
-	self *localNode
-
-	saving  *pendingSave  // nil unless a Save is outstanding
-	retryAt clock.Instant // when to issue saving again after SaveFailed, or clock.Never
-
-	// savedHard is the latest hard state in a Save. Its term and vote equal raft's before any
-	// message that depends on them is sent. Its commit index may lag.
-	savedHard hardState
-	// initial has a new node's identity and a sole voter's bootstrap snapshot until the first
-	// Save, which starts with them. If initialReplaces, that Save replaces all saved records.
-	initial         [][]byte
-	initialReplaces bool
-
-	// These wait for processQueued. Each replaces all saved records.
-	queuedReset     bool        // abandon a failed bootstrap
-	queuedBootstrap *membership // the initial membership
-	queuedSnapshot  *Snapshot   // from Quorum.Compact
-}
-
-// pendingSave is an outstanding Save and the action that follows once it is durable. At most
-// one field besides save is set. If none is, the Save holds only the node's identity.
-type pendingSave struct {
-	save      *Save
-	ready     *raft.Ready // to finish
-	snapshot  *Snapshot   // to compact the log to
-	bootstrap *membership // to start raft with
-	reset     bool        // the node restarts without a quorum
-}
-
 // New restores a Quorum from its saved records, oldest first, and puts the entries that are
 // known to be committed in out. A node that belongs to no quorum bootstraps one if it is the
 // only configured voter, and otherwise looks for the other nodes. The first Woken is due at
@@ -329,46 +136,6 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) 
 	q.election.timeout = q.election.randomTimeout()
 	q.run(out)
 	return q, nil
-}
-
-// load starts raft from state that is durable, or will be with the next Save.
-func (n *localNode) load(p savedState, out *Out) error {
-	n.hard = p.hard
-	n.store = raft.NewMemoryStorage()
-	n.members = p.snapshot.members
-	n.applied, n.appliedTerm, n.compacted = 0, 0, 0
-	n.history = []membershipAt{{Index(p.snapshot.index), n.members}}
-	if p.bootstrapped() {
-		check(n.store.ApplySnapshot(p.snapshot.proto()))
-		n.applied, n.appliedTerm = Index(p.snapshot.index), Term(p.snapshot.term)
-		n.compacted = n.applied
-		if n.applied > bootstrapIndex {
-			out.Restore = &Snapshot{n.applied, p.snapshot.data}
-		}
-	}
-	check(n.store.Append(p.entries))
-	return n.startRaft(nil)
-}
-
-// startRaft replaces the raft node. With a nil membership, raft starts at the snapshot and
-// returns the committed entries after it. Otherwise it resumes at the applied index.
-func (n *localNode) startRaft(ms *membership) error {
-	check(n.store.SetHardState(n.hard.proto()))
-	cfg := &raft.Config{
-		ID: n.id, Storage: n.store, ElectionTick: n.cfg.ElectionTicks, HeartbeatTick: 1,
-		PreVote: true, CheckQuorum: true, DisableProposalForwarding: true, StepDownOnRemoval: true,
-		MaxSizePerMsg: 1 << 20, MaxCommittedSizePerReady: math.MaxUint64, MaxInflightMsgs: 256, MaxInflightBytes: 16 << 20,
-		Logger: logger{n.cfg.Log},
-	}
-	if ms != nil {
-		cfg.Storage, cfg.Applied = resumedStorage{n.store, ms.confState()}, uint64(n.applied)
-	}
-	node, err := raft.NewRawNode(cfg)
-	if err != nil {
-		return fmt.Errorf("quorum: %w", err)
-	}
-	n.raft = node
-	return nil
 }
 
 // NextWake returns when Woken is due, or clock.Never.
@@ -528,20 +295,6 @@ func (q *Quorum) Incarnation() uint32 { return incarnationOf(q.self.id) }
 
 // Lone reports whether this node is the only voter.
 func (q *Quorum) Lone() bool { return q.self.soleVoter() }
-
-// leading reports whether Out.Leader has named this node.
-func (n *localNode) leading() bool { return n.leader.Node == n.cfg.ID }
-
-// bootstrapped reports whether this node belongs to a quorum.
-func (n *localNode) bootstrapped() bool { return n.members.quorum != 0 }
-
-func (n *localNode) soleVoter() bool { return n.members.soleVoter(n.id) }
-
-// soleMember reports whether this node is the only member.
-func (n *localNode) soleMember() bool { return len(n.members.members) == 1 && n.soleVoter() }
-
-// isVoter reports whether this node is a voter in the applied membership.
-func (n *localNode) isVoter() bool { return n.members.voter(n.id) }
 
 // check panics on an error that only a bug in this package can cause.
 func check(err error) {

@@ -1,9 +1,6 @@
 package quorum
 
 import (
-	"slices"
-
-	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -22,23 +19,6 @@ const (
 	maxInboxMessages = 4096
 	maxInboxBytes    = 32 << 20
 )
-
-// liveness tracks which members are active and caught up.
-type liveness struct {
-	self *localNode
-
-	activity []activity // at most one per member
-	// listeningSince is when this node started, became the leader or lost its leader. Silence
-	// before that time does not count.
-	listeningSince clock.Instant
-}
-
-// activity is what this node has observed of a member.
-type activity struct {
-	id         uint64
-	heardAt    clock.Instant
-	caughtUpAt clock.Instant // when it last had every committed entry; known only to the leader
-}
 
 // Received handles a message from another node.
 func (q *Quorum) Received(m Message, now clock.Instant, out *Out) {
@@ -116,16 +96,6 @@ func (q *Quorum) handleMessage(m Message, out *Out) {
 	}
 }
 
-// fromLeader reports whether m is an append, heartbeat or snapshot of the current leader.
-func (n *localNode) fromLeader(m *raftpb.Message) bool {
-	switch m.GetType() {
-	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-		st := n.raft.BasicStatus()
-		return st.Lead == m.GetFrom() && st.RaftState != raft.StateLeader
-	}
-	return false
-}
-
 // sameQuorum reports whether a raft message may cross from the sender's quorum to this node's.
 // A node that belongs to none accepts any leader, and that leader accepts its responses to
 // appends and heartbeats. If this node's bootstrap has failed, sameQuorum queues a reset.
@@ -145,34 +115,30 @@ func (q *Quorum) sameQuorum(m Message, out *Out) bool {
 	return false
 }
 
-// recordHeard records that a message of a member has arrived.
-func (l *liveness) recordHeard(id uint64) {
-	if h := l.activityOf(id); h != nil {
-		h.heardAt = l.self.now
-	}
-}
-
-// activityOf returns a member's activity, or nil if id is not a member.
-func (l *liveness) activityOf(id uint64) *activity {
-	for i := range l.activity {
-		if l.activity[i].id == id {
-			return &l.activity[i]
+func (q *Quorum) handleControl(m Message, out *Out) {
+	q.liveness.recordHeard(m.control.id)
+	switch m.control.kind {
+	case msgHello:
+		q.bootstrap.handleHello(m, out)
+	case msgBootstrap:
+		q.bootstrap.handleBootstrap(m.control)
+	case msgJoin:
+		q.reconfig.handleJoin(m, out)
+	case msgReject:
+		q.bootstrap.handleReject(m, out)
+	case msgCommit:
+		if q.forks.fork == nil {
+			q.self.handleCommitIndex(m)
 		}
+	case msgChunk:
+		if whole, ok := q.transfers.handleChunk(m, out); ok {
+			q.handleMessage(whole, out)
+		}
+	case msgChunkAck:
+		q.transfers.handleChunkAck(m.control, out)
+	case msgQuery:
+		q.recovery.handleQuery(m, out)
+	case msgResponse:
+		q.recovery.handleResponse(m, out)
 	}
-	if _, at := l.self.members.find(id); at < 0 {
-		return nil
-	}
-	l.activity = append(l.activity, activity{id, never, never})
-	return &l.activity[len(l.activity)-1]
 }
-
-// prune drops the activity of former members.
-func (l *liveness) prune() {
-	l.activity = slices.DeleteFunc(l.activity, func(h activity) bool {
-		_, at := l.self.members.find(h.id)
-		return at < 0
-	})
-}
-
-// never is the time of an event that has not happened.
-const never clock.Instant = -1

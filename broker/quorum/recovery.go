@@ -198,28 +198,6 @@ func (r *recovery) queryVoters(all bool, out *Out) {
 	}
 }
 
-// advanceRecovery takes the next step of recovery, and reports whether raft may have new work.
-// Raft has none when it is called.
-func (q *Quorum) advanceRecovery(out *Out) bool {
-	if q.forks.fork != nil || !q.started {
-		return false
-	}
-	if q.recovery.isQuerying() {
-		f, done := q.recovery.checkResponses(out)
-		if done {
-			q.recovery.rejoin(f)
-			q.election.rejoined(f.hasLeader)
-		}
-		return done
-	}
-	q.recovery.checkCaughtUp(out)
-	held := q.recovery.releaseHeld()
-	if held != nil {
-		q.handleMessage(*held, out)
-	}
-	return held != nil
-}
-
 // checkResponses reports whether step 1 is over, because enough voters have responded or the
 // wait has expired.
 func (r *recovery) checkResponses(out *Out) (f responseSummary, done bool) {

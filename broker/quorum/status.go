@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
 	"go.etcd.io/raft/v3"
@@ -86,15 +85,6 @@ func (q *Quorum) Unapplied() (data [][]byte) {
 		}
 	}
 	return data
-}
-
-func (n *localNode) unapplied() []*raftpb.Entry {
-	if n.lastIndex() <= uint64(n.applied) {
-		return nil
-	}
-	entries, err := n.store.Entries(uint64(n.applied)+1, n.lastIndex()+1, math.MaxUint64)
-	check(err)
-	return entries
 }
 
 // Vote returns the candidate that this node voted for in the current term, or NoNode.

@@ -1,0 +1,63 @@
+package quorum
+
+import "go.etcd.io/raft/v3/raftpb"
+
+// sender turns raft's outgoing messages into Messages.
+type sender struct {
+	self      *localNode
+	transfers *transfers
+	election  *election
+
+	heartbeatSent map[uint64]bool // the learners that were sent a heartbeat since the last tick
+}
+
+func (s *sender) tick() { clear(s.heartbeatSent) }
+
+// send adds one of raft's messages to out.
+func (s *sender) send(m *raftpb.Message, out *Out) {
+	if nodeOf(m.GetTo()) == s.self.cfg.ID {
+		return // addressed to an earlier incarnation of this node
+	}
+	switch m.GetType() {
+	case raftpb.MsgVoteResp:
+		if !m.GetReject() {
+			s.election.voteGranted()
+		}
+	case raftpb.MsgHeartbeat:
+		if !s.needsHeartbeat(m.GetTo()) {
+			return
+		}
+	case raftpb.MsgSnap:
+		m.Snapshot = snapshotFor(m.GetSnapshot(), m.GetTo())
+		s.transfers.sendSnapshot(s.self.stamp(m), out)
+		return
+	}
+	out.Messages = append(out.Messages, s.self.stamp(m))
+}
+
+// needsHeartbeat limits a learner to one heartbeat per tick. Raft sends one to every member
+// for each read, although only voters confirm it. Since every broker reads several times
+// a second, those messages would grow with the square of the cluster's size.
+func (s *sender) needsHeartbeat(id uint64) bool {
+	if s.self.members.voter(id) {
+		return true
+	}
+	if s.heartbeatSent == nil {
+		s.heartbeatSent = map[uint64]bool{}
+	}
+	due := !s.heartbeatSent[id]
+	s.heartbeatSent[id] = true
+	return due
+}
+
+// snapshotFor adds the receiver to a snapshot's membership if it joined after the snapshot's
+// index. Raft ignores a snapshot that does not list the node restoring it.
+func snapshotFor(s *raftpb.Snapshot, id uint64) *raftpb.Snapshot {
+	r, err := snapshotRecordOf(s)
+	check(err)
+	if _, at := r.members.find(id); at >= 0 {
+		return s
+	}
+	r.members = r.members.withLearner(id)
+	return r.proto()
+}

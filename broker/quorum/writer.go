@@ -1,0 +1,143 @@
+package quorum
+
+import (
+	"go.etcd.io/raft/v3"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// writer builds the Saves, and keeps at most one outstanding.
+type writer struct {
+	self *localNode
+
+	saving  *pendingSave  // nil unless a Save is outstanding
+	retryAt clock.Instant // when to issue saving again after SaveFailed, or clock.Never
+
+	// savedHard is the latest hard state in a Save. Its term and vote equal raft's before any
+	// message that depends on them is sent. Its commit index may lag.
+	savedHard hardState
+	// initial has a new node's identity and a sole voter's bootstrap snapshot until the first
+	// Save, which starts with them. If initialReplaces, that Save replaces all saved records.
+	initial         [][]byte
+	initialReplaces bool
+
+	// These wait for processQueued. Each replaces all saved records.
+	queuedReset     bool        // abandon a failed bootstrap
+	queuedBootstrap *membership // the initial membership
+	queuedSnapshot  *Snapshot   // from Quorum.Compact
+}
+
+// pendingSave is an outstanding Save and the action that follows once it is durable. At most
+// one field besides save is set. If none is, the Save holds only the node's identity.
+type pendingSave struct {
+	save      *Save
+	ready     *raft.Ready // to finish
+	snapshot  *Snapshot   // to compact the log to
+	bootstrap *membership // to start raft with
+	reset     bool        // the node restarts without a quorum
+}
+
+// startSave issues a Save. All other work waits until it is durable.
+func (w *writer) startSave(s *pendingSave, out *Out) {
+	w.saving = s
+	out.Save = s.save
+}
+
+// processQueued starts a queued Save or drops an obsolete one, and reports whether it did either.
+func (w *writer) processQueued(out *Out) bool {
+	switch {
+	case w.queuedReset:
+		w.saveReset(out)
+	case w.queuedSnapshot != nil && w.queuedSnapshot.Index <= w.self.compacted:
+		w.queuedSnapshot = nil // a peer's snapshot came first
+	case w.queuedBootstrap != nil && w.self.bootstrapped():
+		w.queuedBootstrap = nil // a leader's snapshot came first
+	case w.queuedBootstrap != nil:
+		w.saveBootstrap(out)
+	case w.queuedSnapshot != nil && !w.voteUnsaved() && len(w.initial) == 0:
+		w.saveCompaction(out)
+	default:
+		return false
+	}
+	return true
+}
+
+// voteUnsaved reports whether the term or the vote is not in any Save.
+func (w *writer) voteUnsaved() bool {
+	return w.self.hard.term != w.savedHard.term || w.self.hard.vote != w.savedHard.vote
+}
+
+// saveReady saves a Ready's snapshot, hard state and entries, in that order.
+func (w *writer) saveReady(ready raft.Ready, out *Out) {
+	s := &Save{Records: w.initial, Replace: w.initialReplaces}
+	w.initial, w.initialReplaces = nil, false
+	last := w.self.lastIndex()
+	if !raft.IsEmptySnap(ready.Snapshot) {
+		snapshot, err := snapshotRecordOf(ready.Snapshot)
+		check(err)
+		s.Replace = true
+		s.Records = snapshot.records(w.self.id)
+		last = snapshot.index
+	}
+	// A crash may leave any prefix of the records. So the commit index may cover only entries
+	// that are already durable and that this Save does not overwrite. A later Save records the
+	// rest.
+	hard := w.self.hard
+	hard.commit = min(hard.commit, last)
+	if len(ready.Entries) > 0 {
+		hard.commit = min(hard.commit, ready.Entries[0].GetIndex()-1)
+	}
+	if hard != w.savedHard || s.Replace {
+		s.Records = append(s.Records, hard.encode())
+		w.savedHard = hard
+	}
+	for _, e := range ready.Entries {
+		s.Records = append(s.Records, encodeEntry(e))
+	}
+	w.startSave(&pendingSave{save: s, ready: &ready}, out)
+}
+
+// saveIdentity makes a new node's raft id durable, which must precede its first message.
+func (w *writer) saveIdentity(out *Out) {
+	w.startSave(&pendingSave{save: &Save{Records: w.initial}}, out)
+	w.initial = nil
+}
+
+// saveCompaction replaces the saved records with the queued snapshot and the entries after it.
+func (w *writer) saveCompaction(out *Out) {
+	c := w.queuedSnapshot
+	w.queuedSnapshot = nil
+	term, err := w.self.store.Term(uint64(c.Index))
+	check(err)
+	w.savedHard = w.self.hard
+	w.savedHard.commit = uint64(c.Index) // the hard state precedes the later entries, so it cannot cover them
+	snapshot := snapshotRecord{uint64(c.Index), term, w.self.membersAt(c.Index), c.Data}
+	s := &Save{Replace: true, Records: append(snapshot.records(w.self.id), w.savedHard.encode())}
+	if last := w.self.lastIndex(); last > uint64(c.Index) {
+		entries, err := w.self.store.Entries(uint64(c.Index)+1, last+1, ^uint64(0))
+		check(err)
+		for _, e := range entries {
+			s.Records = append(s.Records, encodeEntry(e))
+		}
+	}
+	w.startSave(&pendingSave{save: s, snapshot: c}, out)
+}
+
+func (w *writer) saveBootstrap(out *Out) {
+	ms := *w.queuedBootstrap
+	w.queuedBootstrap = nil
+	s := &Save{Replace: true, Records: [][]byte{encodeIdentity(w.self.id), bootstrapSnapshot(ms).encode()}}
+	hard := hardState{max(w.self.hard.term, bootstrapTerm), w.self.hard.vote, bootstrapIndex}
+	w.savedHard = hard
+	s.Records = append(s.Records, hard.encode())
+	w.startSave(&pendingSave{save: s, bootstrap: &ms}, out)
+}
+
+// saveReset discards everything but this node's identity.
+func (w *writer) saveReset(out *Out) {
+	assert.Reached("quorum: failed bootstrap abandoned")
+	w.queuedReset = false
+	w.savedHard = hardState{}
+	w.startSave(&pendingSave{save: &Save{Replace: true, Records: [][]byte{encodeIdentity(w.self.id)}}, reset: true}, out)
+}
