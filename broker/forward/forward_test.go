@@ -12,23 +12,23 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// door forwards one client's request, and is the controller's side of the wire.
-type door struct {
+// harness forwards one client's request, and is the controller's side of the wire.
+type harness struct {
 	t   *testing.T
 	tab *Table
 	out Out
 	now clock.Instant
 }
 
-func open(t *testing.T) *door { return &door{t: t, tab: New(DefaultConfig())} }
+func open(t *testing.T) *harness { return &harness{t: t, tab: New(DefaultConfig())} }
 
-func (d *door) request(asker string) {
+func (d *harness) request(asker string) {
 	body := kmsg.NewPtrDeleteTopicsRequest()
 	body.Version = 6
 	d.tab.Request(&wire.Request{Body: body, Peer: wire.NoPeer, ClientID: "c"}, asker, d.now, &d.out)
 }
 
-func (d *door) call() Call {
+func (d *harness) call() Call {
 	d.t.Helper()
 	if len(d.out.Calls) != 1 {
 		d.t.Fatalf("calls %v, want one", d.out.Calls)
@@ -39,7 +39,7 @@ func (d *door) call() Call {
 }
 
 // answer is what the controller's node sends.
-func (d *door) answer(c Call, r wire.Response) {
+func (d *harness) answer(c Call, r wire.Response) {
 	d.t.Helper()
 	var f wire.Frame
 	if err := f.AppendForwarded(1, r); err != nil {
@@ -52,13 +52,13 @@ func (d *door) answer(c Call, r wire.Response) {
 	d.tab.Answer(c.Seq, resp, nil, d.now, &d.out)
 }
 
-func (d *door) deleted(at metadata.Offset) wire.Response {
+func (d *harness) deleted(at metadata.Offset) wire.Response {
 	resp := kmsg.NewPtrDeleteTopicsResponse()
 	resp.Version = 6
 	return wire.Response{Body: resp, Offset: at}
 }
 
-func (d *door) answers(want int) []Answer {
+func (d *harness) answers(want int) []Answer {
 	d.t.Helper()
 	if len(d.out.Answers) != want {
 		d.t.Fatalf("%d answers, want %d", len(d.out.Answers), want)
@@ -68,7 +68,7 @@ func (d *door) answers(want int) []Answer {
 	return a
 }
 
-func TestAnAnswerWaitsForTheImage(t *testing.T) {
+func TestResponseWaitsForTheImage(t *testing.T) {
 	d := open(t)
 	d.tab.Leader(2, &d.out)
 	d.request("a")
@@ -86,7 +86,7 @@ func TestAnAnswerWaitsForTheImage(t *testing.T) {
 	}
 }
 
-func TestTheNextControllerIsAskedOnlyIfTheLastWasNone(t *testing.T) {
+func TestRetryOnlyAfterNotController(t *testing.T) {
 	d := open(t)
 	d.tab.Leader(2, &d.out)
 	d.request("a")
@@ -108,7 +108,7 @@ func TestTheNextControllerIsAskedOnlyIfTheLastWasNone(t *testing.T) {
 	}
 }
 
-func TestWhatNeverLeftIsSentAgain(t *testing.T) {
+func TestUnsentRequestIsRetried(t *testing.T) {
 	d := open(t)
 	d.tab.Leader(2, &d.out)
 	d.request("a")
@@ -154,7 +154,7 @@ func TestARefusalWhileNobodyLeadsWaitsForALeader(t *testing.T) {
 	}
 }
 
-func TestNobodyWaitsForEverForAController(t *testing.T) {
+func TestTimeoutWithoutAController(t *testing.T) {
 	d := open(t)
 	d.request("a")
 	if len(d.out.Calls) != 0 {
@@ -167,7 +167,7 @@ func TestNobodyWaitsForEverForAController(t *testing.T) {
 	}
 }
 
-func TestOwnQuestionsAreAskedAsTheyAre(t *testing.T) {
+func TestOwnRequestsHaveNoEnvelope(t *testing.T) {
 	ids, topics := kmsg.NewPtrAllocateProducerIDsResponse(), kmsg.NewPtrCreateTopicsResponse()
 	ids.ErrorCode = wire.Code(metadata.ErrNotController)
 	topics.Topics = []kmsg.CreateTopicsResponseTopic{{ErrorCode: ids.ErrorCode}}
@@ -199,7 +199,7 @@ func TestOwnQuestionsAreAskedAsTheyAre(t *testing.T) {
 }
 
 // A controller whose machine has lost power says nothing, and its connection does not break soon.
-func TestOwnQuestionsAreAskedAgainOfANewController(t *testing.T) {
+func TestOwnRequestsAreResentToANewController(t *testing.T) {
 	d := open(t)
 	d.tab.Leader(2, &d.out)
 	d.tab.Ask(kmsg.NewPtrAllocateProducerIDsRequest(), "own", d.now, &d.out)
@@ -211,7 +211,7 @@ func TestOwnQuestionsAreAskedAgainOfANewController(t *testing.T) {
 		t.Fatal("a call to nobody")
 	}
 	d.tab.Leader(3, &d.out)
-	c := d.call() // and not what a client has asked for: that may be done
+	c := d.call() // a client's request is not resent, since it may have been applied
 	if c.To != 3 || c.Req != old.Req {
 		t.Errorf("call %+v", c)
 	}
@@ -225,9 +225,9 @@ func TestOwnQuestionsAreAskedAgainOfANewController(t *testing.T) {
 	d.answers(1)
 }
 
-// A request has its own time limit to find a controller, and DescribeQuorum a
-// glance; what is asked for without a limit has the table's.
-func TestARequestWaitsNoLongerForAControllerThanItSays(t *testing.T) {
+// The wait for a controller ends at the request's own timeout, at Glance for DescribeQuorum,
+// and otherwise at Config.Timeout.
+func TestRequestTimeoutBoundsTheWaitForAController(t *testing.T) {
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.TimeoutMillis = 3000
 	for _, x := range []struct {
@@ -251,9 +251,9 @@ func TestARequestWaitsNoLongerForAControllerThanItSays(t *testing.T) {
 	}
 }
 
-// A controller may be there and not answer: it is cut off, or hangs. Whoever asked is told in the
-// time that the request gives.
-func TestARequestWaitsNoLongerForAnAnswerThanItSays(t *testing.T) {
+// A controller that is isolated or hangs does not respond. The client still gets a response
+// within the request's timeout.
+func TestRequestTimeoutBoundsTheWaitForAResponse(t *testing.T) {
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.TimeoutMillis = 300
 	cfg := DefaultConfig()

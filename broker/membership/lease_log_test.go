@@ -9,8 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// told empties out and returns its lines.
-func told(out *Out) (lines []string) {
+// takeLines empties out and returns its lines.
+func takeLines(out *Out) (lines []string) {
 	for _, l := range out.Lines {
 		lines = append(lines, fmt.Sprint(l.Text, l.Attrs))
 	}
@@ -18,16 +18,15 @@ func told(out *Out) (lines []string) {
 	return lines
 }
 
-// TestALapseOfTheLeaseIsToldOnceAndItsEndToo: not the short ones of every election,
-// and not each of many.
-func TestALapseOfTheLeaseIsToldOnceAndItsEndToo(t *testing.T) {
+// Short expiries, as in every election, are not logged, and repeated ones are rate-limited.
+func TestLeaseExpiryAndRenewalAreLoggedOnce(t *testing.T) {
 	const over = "lease expired: the active controller responds slowly or not at all; reads need an extra round trip"
 	m, beatCall := joinedMember(t)
 	var out Out
 	m.Answer(beatCall.Seq, beat(10), nil, 0, &out) // the lease is over at 450 ms
 	expect := func(what string, want ...string) {
 		t.Helper()
-		if got := told(&out); fmt.Sprint(got) != fmt.Sprint(want) {
+		if got := takeLines(&out); fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("%s: %q, want %q", what, got, want)
 		}
 	}
@@ -68,19 +67,19 @@ func TestALapseOfTheLeaseIsToldOnceAndItsEndToo(t *testing.T) {
 	}
 }
 
-// TestWhoeverLeavesHasNoLapse: nor who never had a lease.
-func TestWhoeverLeavesHasNoLapse(t *testing.T) {
+// A broker that never had a lease does not warn either.
+func TestNoLeaseWarningDuringShutdown(t *testing.T) {
 	m, _ := joinedMember(t)
 	var out Out
 	m.Wake(10_000*ms, &out)
 	seq := out.Calls[0].Seq
-	if got := told(&out); len(got) > 0 {
+	if got := takeLines(&out); len(got) > 0 {
 		t.Errorf("before its first lease it says %q", got)
 	}
 	m.Answer(seq, beat(10), nil, 10_000*ms, &out)
 	m.Shutdown(10_000*ms, &out)
 	m.Wake(20_000*ms, &out)
-	if got := told(&out); len(got) > 0 {
+	if got := takeLines(&out); len(got) > 0 {
 		t.Errorf("while it leaves it says %q", got)
 	}
 }

@@ -106,7 +106,7 @@ func TestAFailedHeartbeatIsRetriedBeforeTheInterval(t *testing.T) {
 	one(t, &out)
 }
 
-func TestALeaseCountsOnlyForAnImageThatHasComeAsFar(t *testing.T) {
+func TestLeaseWaitsForTheReadIndex(t *testing.T) {
 	m, first := joinedMember(t)
 	var out Out
 	m.Answer(first.Seq, beat(12), nil, ms, &out)
@@ -134,7 +134,7 @@ func TestNoLeaseOfAFencedBroker(t *testing.T) {
 	}
 }
 
-func TestAnswersOfAnEarlierControllerAreWorthNothing(t *testing.T) {
+func TestResponsesOfAnEarlierControllerAreIgnored(t *testing.T) {
 	m, first := joinedMember(t)
 	var out Out
 	m.Leader(3, 50*ms, &out)
@@ -148,9 +148,8 @@ func TestAnswersOfAnEarlierControllerAreWorthNothing(t *testing.T) {
 	}
 }
 
-// The controller is told which logs were lost until it has answered, and who comes
-// after it is told again.
-func TestLostLogsAreToldUntilTheControllerAnswers(t *testing.T) {
+// Damaged logs are reported until a heartbeat succeeds, also to the next controller.
+func TestDamageIsReportedUntilAcknowledged(t *testing.T) {
 	m, first := joinedMember(t)
 	var out Out
 	told := func(c Call) (indexes []int32) {
@@ -197,7 +196,7 @@ func TestLostLogsAreToldUntilTheControllerAnswers(t *testing.T) {
 }
 
 // A node that is the whole quorum has no other reason for a heartbeat.
-func TestALoneNodeTellsItselfOfLostLogs(t *testing.T) {
+func TestSingleNodeReportsDamage(t *testing.T) {
 	m, _ := joinedMember(t)
 	var out Out
 	m.Lone(true, 1*ms, &out)
@@ -342,8 +341,8 @@ func TestALoneNodesLeaseHasNoEnd(t *testing.T) {
 	}
 }
 
-// Whatever is answered, late, twice or never: the lease is never longer than
-// what some answered heartbeat of the present controller allows.
+// With late, duplicated or lost responses, the lease never exceeds what a response of the
+// current controller allows.
 func TestLeaseProperty(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		m, first := joinedMember(t)
@@ -388,8 +387,8 @@ func TestLeaseProperty(t *testing.T) {
 	})
 }
 
-// KAFKA-15586: who did not end as it should does not say which process it was.
-func TestOnlyACleanEndIsToldInTheRegistration(t *testing.T) {
+// KAFKA-15586: after an unclean shutdown the registration omits the previous broker epoch.
+func TestPreviousEpochOnlyAfterACleanShutdown(t *testing.T) {
 	for _, clean := range []bool{true, false} {
 		var out Out
 		m := New(testConfig())

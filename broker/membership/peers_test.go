@@ -11,7 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-func TestWhereNodesAre(t *testing.T) {
+func TestPeerAddresses(t *testing.T) {
 	m, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
 		&metadata.RegisterBroker{Node: 1, Epoch: 1, PeerHost: "a", PeerPort: 1},
 		&metadata.RegisterBroker{Node: 2, Epoch: 2, PeerHost: "registered", PeerPort: 22},
@@ -36,7 +36,7 @@ func TestWhereNodesAre(t *testing.T) {
 	}
 }
 
-func TestANodeThatJoinsSaysWhereItIs(t *testing.T) {
+func TestJoiningNodeAnnouncesItsAddress(t *testing.T) {
 	var known Acquaintances
 	now := clock.Instant(0)
 	for _, address := range []string{"host:1", "nonsense", "host:70000", ":x", "[::1]:9093"} {
@@ -57,9 +57,9 @@ func TestANodeThatJoinsSaysWhereItIs(t *testing.T) {
 	}
 }
 
-// Two nodes of one id that ask every 300 ms are followed ever more rarely, and each
-// time that they would not be, one line says so.
-func TestTwoNodesOfOneIDAreNotFollowedToAndFro(t *testing.T) {
+// If two nodes with one id announce themselves every 300 ms, the hold-down time grows, and
+// each hold-down logs one warning.
+func TestFlappingAddressIsHeldDown(t *testing.T) {
 	var known Acquaintances
 	moves, lines := 0, 0
 	now, end := clock.Instant(0), clock.Instant(0).Add(time.Hour)

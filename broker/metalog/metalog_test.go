@@ -8,16 +8,16 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 )
 
-// lone is the log of a node that is the whole quorum, and its disk.
-type lone struct {
+// soleVoterLog is the log of a node that is the whole quorum, and its disk.
+type soleVoterLog struct {
 	t     *testing.T
 	log   *Log
 	out   Out
 	saved [][]byte
 }
 
-func open(t *testing.T, saved [][]byte, snapshotEvery uint64) *lone {
-	l := &lone{t: t, saved: saved}
+func open(t *testing.T, saved [][]byte, snapshotEvery uint64) *soleVoterLog {
+	l := &soleVoterLog{t: t, saved: saved}
 	log, err := New(quorum.DefaultConfig(1), rand.New(rand.NewPCG(1, 2)), saved, snapshotEvery, &l.out)
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ func open(t *testing.T, saved [][]byte, snapshotEvery uint64) *lone {
 }
 
 // sync makes everything durable that is to be.
-func (l *lone) sync() {
+func (l *soleVoterLog) sync() {
 	for l.out.Save != nil {
 		if l.out.Save.Replace {
 			l.saved = nil
@@ -52,13 +52,13 @@ func topic(b byte) []metadata.Record {
 	}
 }
 
-func TestAPromiseIsKeptOnceItIsDurable(t *testing.T) {
+func TestProposalCompletesOnceDurable(t *testing.T) {
 	l := open(t, nil, 1000)
 	l.log.Propose([][]metadata.Record{topic(1)}, 7, &l.out)
 	if len(l.out.Kept) != 0 || l.log.Image().TopicCount() != 0 || l.log.Scratch().TopicCount() != 1 {
 		t.Fatalf("before it is durable: kept %v, %d topics, %d to decide on", l.out.Kept, l.log.Image().TopicCount(), l.log.Scratch().TopicCount())
 	}
-	// An answer without records waits for what it may have been decided on.
+	// A decision without records waits for the earlier proposals that it may depend on.
 	l.log.Propose(nil, 8, &l.out)
 	if len(l.out.Kept) != 0 {
 		t.Fatalf("kept %v before what came first", l.out.Kept)
@@ -102,7 +102,7 @@ func TestALongLogBecomesASnapshot(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeReadStopsTheNode(t *testing.T) {
+func TestUndecodableEntryStopsTheNode(t *testing.T) {
 	l := open(t, nil, 1000)
 	ticket, err := l.log.quorum.Propose([]byte("no records"), &l.log.out)
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// A node whose voters are not there says so after a while, names them with their
-// addresses, and again a minute later.
-func TestWhoIsMissingIsSaidByName(t *testing.T) {
+// A node without a controller warns after a delay, names the missing voters with their
+// addresses, and repeats that a minute later.
+func TestLeaderlessWarningNamesMissingVoters(t *testing.T) {
 	c := testConfig(1, 2, 3)
 	c.Controllers = []wire.Peer{{ID: 1, Host: "a", Port: 1}, {ID: 2, Host: "b", Port: 2}, {ID: 3, Host: "c", Port: 3}}
 	var out Out

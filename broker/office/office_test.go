@@ -51,7 +51,7 @@ func register() *kmsg.BrokerRegistrationRequest {
 	return req
 }
 
-func TestAnAnswerWaitsUntilItIsTrue(t *testing.T) {
+func TestResponseWaitsForCommit(t *testing.T) {
 	o, out := open(t, 1)
 	sync(o, out)
 	*out = Out{}
@@ -72,7 +72,7 @@ func TestAnAnswerWaitsUntilItIsTrue(t *testing.T) {
 	}
 }
 
-func TestAHeartbeatSaysHowFarTheLogIs(t *testing.T) {
+func TestHeartbeatResponseHasReadIndex(t *testing.T) {
 	o, out := open(t, 1)
 	sync(o, out)
 	o.Request(wire.Caller{}, &wire.Request{Body: register(), Peer: 1}, controller.View{}, 0, 0, out)
@@ -92,9 +92,9 @@ func TestAHeartbeatSaysHowFarTheLogIs(t *testing.T) {
 	}
 }
 
-// A heartbeat's answer is a lease: a controller that cannot ask the others
-// whether it still is one must not give it.
-func TestWhatChangesNothingIsAnsweredOnlyOnceAMajorityHasConfirmed(t *testing.T) {
+// A heartbeat response grants a lease, so a controller that cannot confirm its leadership must
+// not send one.
+func TestResponseWithoutRecordsConfirmsLeadership(t *testing.T) {
 	seats, cut := map[quorum.NodeID]*Office{}, false
 	now := clock.Instant(0)
 	out := Out{}
@@ -181,7 +181,8 @@ func TestWhatChangesNothingIsAnsweredOnlyOnceAMajorityHasConfirmed(t *testing.T)
 			}
 		}
 	}
-	// If nobody does, nothing was done, and the next controller may be asked.
+	// Without confirmation nothing was applied, so the request may be retried on the next
+	// controller.
 	out.Replies, cut = nil, true
 	var got Out
 	seats[leader].Request(wire.Caller{}, &wire.Request{Body: gone, Peer: 2, Forwarded: true}, controller.View{}, now, 0, &got)
@@ -192,7 +193,7 @@ func TestWhatChangesNothingIsAnsweredOnlyOnceAMajorityHasConfirmed(t *testing.T)
 	if len(out.Replies) != 1 || !errors.Is(out.Replies[0].Response.Err, metadata.ErrNotController) {
 		t.Errorf("answers once it does not lead: %+v", out.Replies)
 	}
-	// Nor does who asked after something that may yet be done wait for whoever leads next.
+	// A request behind an uncommitted proposal does not wait for the next leader either.
 	for leader, cut = 0, false; leader == 0; {
 		turn()
 	}

@@ -6,10 +6,9 @@ import (
 	"time"
 )
 
-// However often the founders crash, lose messages or, less than half of them,
-// their disks while they found a quorum, one gets a leader, and in the end
-// everybody is in it.
-func TestOneQuorumIsFounded(t *testing.T) {
+// Despite crashes, lost messages and a minority of lost disks during the bootstrap, exactly
+// one quorum gets a leader, and all nodes end up in it.
+func TestBootstrapFormsOneQuorum(t *testing.T) {
 	seeds := uint64(150)
 	if testing.Short() {
 		seeds = 60
@@ -18,12 +17,12 @@ func TestOneQuorumIsFounded(t *testing.T) {
 	for seed := range seeds {
 		h := fnv.New64a()
 		w := newWorld(t, seed, plan{voters: 2 + int(seed%4), others: int(seed % 2), storm: true}, h)
-		w.pass(time.Duration(1+seed%6) * time.Second)
+		w.advance(time.Duration(1+seed%6) * time.Second)
 		w.settle()
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
-		if len(w.founded) > 1 {
+		if len(w.quorums) > 1 {
 			twice++
 		}
 		wipes += w.wipes

@@ -13,34 +13,33 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// quiet is a test in which the world may fail.
-type quiet struct {
+// failureRecorder records the world's errors instead of failing the test.
+type failureRecorder struct {
 	testing.TB
 	failures []string
 }
 
-func (q *quiet) Errorf(format string, args ...any) {
+func (q *failureRecorder) Errorf(format string, args ...any) {
 	q.failures = append(q.failures, fmt.Sprintf(format, args...))
 }
-func (q *quiet) Failed() bool { return false }
+func (q *failureRecorder) Failed() bool { return false }
 
-// calmWorld is one without faults, but for those that the test makes, in which
-// everybody is where he is to be.
+// calmWorld returns a healthy world that has no faults except those that the test injects.
 func calmWorld(t testing.TB, p plan) *world {
 	p.reliable, p.idle = true, true
 	w := newWorld(t, 4, p, io.Discard)
-	w.until("it is settled", func() bool { return w.leader() != nil && w.wrong() == "" })
+	w.until("it is settled", func() bool { return w.leader() != nil && w.problem() == "" })
 	return w
 }
 
-// until lets time pass until something is so.
+// until advances time until a condition holds.
 func (w *world) until(what string, so func() bool) {
 	w.t.Helper()
 	for range 10_000 {
 		if so() {
 			return
 		}
-		w.pass(10 * time.Millisecond)
+		w.advance(10 * time.Millisecond)
 	}
 	w.t.Fatalf("it never comes to pass that %s:\n%s", what, w.show())
 }
@@ -56,7 +55,7 @@ func (w *world) commit(data string) {
 		}
 		l.proposals[ticket] = data
 	})
-	w.until(data+" is committed", func() bool { return slices.Contains(w.promise, data) })
+	w.until(data+" is committed", func() bool { return slices.Contains(w.acknowledged, data) })
 }
 
 func (w *world) votes(l *actor, id NodeID) bool {
@@ -64,7 +63,7 @@ func (w *world) votes(l *actor, id NodeID) bool {
 	return m.voter
 }
 
-// others are the voters that do not lead, by id.
+// others returns the voters other than the leader, by id.
 func (w *world) others(l *actor) []*actor {
 	var list []*actor
 	for _, a := range w.nodes {
@@ -75,10 +74,10 @@ func (w *world) others(l *actor) []*actor {
 	return list
 }
 
-// An entry is committed by the leader and one of two followers. The follower
-// loses its disk, and the leader its connections. If the follower were taken for
-// the voter it was, it would elect the one who does not have the entry.
-func TestVoterWithoutDiskDoesNotVoteAsItDid(t *testing.T) {
+// The leader and one of two followers commit an entry. That follower loses its disk, and the
+// leader is isolated. If the follower kept its identity, it would elect the node that lacks
+// the entry.
+func TestWipedVoterLosesItsVote(t *testing.T) {
 	lose := func(t testing.TB, as func(old [][]byte) [][]byte) *world {
 		w := calmWorld(t, plan{voters: 3})
 		l := w.leader()
@@ -86,14 +85,14 @@ func TestVoterWithoutDiskDoesNotVoteAsItDid(t *testing.T) {
 		lacks.cut = true
 		w.commit("precious")
 		has.disk = as(has.disk)
-		has.past = savedState{}
+		has.saved = savedState{}
 		for i, r := range has.disk {
-			check(has.past.add(r, i))
+			check(has.saved.add(r, i))
 		}
 		has.q, has.save = nil, nil
 		l.cut, lacks.cut = true, false
 		w.start(has)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		return w
 	}
 	w := lose(t, func([][]byte) [][]byte { return nil })
@@ -103,25 +102,25 @@ func TestVoterWithoutDiskDoesNotVoteAsItDid(t *testing.T) {
 	for _, a := range w.nodes {
 		a.cut = false
 	}
-	w.settle0()
+	w.awaitHealthy()
 	if !slices.Contains(w.leader().state, "precious") {
 		t.Fatal("what was promised is gone")
 	}
 
-	q := &quiet{TB: t}
-	lose(q, func(old [][]byte) [][]byte { return old[:1] }) // it still has its name
+	q := &failureRecorder{TB: t}
+	lose(q, func(old [][]byte) [][]byte { return old[:1] }) // it keeps its identity
 	if len(q.failures) == 0 {
 		t.Fatal("with the name it had it did no harm, so the story shows nothing")
 	}
 }
 
-// settle0 waits until everything is as it should be.
-func (w *world) settle0() {
+// awaitHealthy waits until there is a leader and all members have caught up.
+func (w *world) awaitHealthy() {
 	w.t.Helper()
-	w.until("all is well", func() bool { return w.leader() != nil && w.wrong() == "" })
+	w.until("all is well", func() bool { return w.leader() != nil && w.problem() == "" })
 }
 
-func TestNewDiskTakesThePlaceOfTheOld(t *testing.T) {
+func TestNewIncarnationReplacesTheOld(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		w := calmWorld(t, plan{voters: 3})
 		l := w.leader()
@@ -131,9 +130,9 @@ func TestNewDiskTakesThePlaceOfTheOld(t *testing.T) {
 		}
 		w.commit("before")
 		old := a.q.Incarnation()
-		a.q, a.save, a.disk, a.past = nil, nil, nil, savedState{}
+		a.q, a.save, a.disk, a.saved = nil, nil, nil, savedState{}
 		w.start(a)
-		w.settle0()
+		w.awaitHealthy()
 		l = w.leader()
 		if len(l.q.Members()) != 3 || a.q.Incarnation() == old || !w.votes(l, a.id) || !slices.Contains(a.state, "before") {
 			t.Fatalf("leads=%t: it is not a voter as before:\n%s", leads, w.show())
@@ -151,7 +150,7 @@ func TestTwoNodesWithOneID(t *testing.T) {
 	if len(out.Warnings)+len(out.Messages) != 0 {
 		t.Fatalf("it might have lost its disk just now, and the leader says %s", showOut(&out))
 	}
-	w.pass(200 * time.Millisecond) // the member is heard
+	w.advance(200 * time.Millisecond) // the member is heard
 	out = Out{}
 	l.q.Received(join, w.now, &out)
 	if len(out.Warnings) != 1 || out.Warnings[0] != (Warning{Node: 3, Text: warnDuplicate}) || len(out.Messages) != 1 || out.Messages[0].control.kind != msgReject {
@@ -170,17 +169,17 @@ func TestTwoNodesWithOneID(t *testing.T) {
 		t.Fatalf("the second time it says %s", showOut(&out))
 	}
 	w.nodes[3].q = nil // its machine is replaced
-	w.pass(1100 * time.Millisecond)
+	w.advance(1100 * time.Millisecond)
 	w.call(w.leader(), func(q *Quorum, out *Out) { q.Received(join, w.now, out) })
 	w.until("the new one is a member", func() bool {
 		return slices.Contains(w.leader().q.Members(), Member{3, 77, false})
 	})
 }
 
-// A controller that is alone is joined by others, and then by more controllers.
+// Observers join a sole controller, and then more controllers do.
 func TestControllersAreAddedByConfiguration(t *testing.T) {
 	w := newWorld(t, 2, plan{voters: 1, others: 2, reliable: true, idle: true}, io.Discard)
-	w.settle0()
+	w.awaitHealthy()
 	w.commit("alone")
 	for id := range NodeID(3) {
 		a := w.nodes[id]
@@ -189,7 +188,7 @@ func TestControllersAreAddedByConfiguration(t *testing.T) {
 		w.start(a)
 	}
 	w.plan.voters = 3
-	w.settle0()
+	w.awaitHealthy()
 	w.commit("together")
 	w.nodes[0].cut = true
 	w.until("another leads", func() bool { l := w.leader(); return l != nil && l.id != 0 })
@@ -217,8 +216,8 @@ func TestRemovedVoterStaysRemoved(t *testing.T) {
 	for _, a := range w.nodes {
 		w.crash(a)
 	}
-	w.pass(20 * time.Second)
-	w.settle0()
+	w.advance(20 * time.Second)
+	w.awaitHealthy()
 	l = w.leader()
 	if w.votes(l, gone.id) {
 		t.Fatal("it votes again, and nobody asked for it")
@@ -232,7 +231,7 @@ func TestRemovedVoterStaysRemoved(t *testing.T) {
 		t.Fatalf("forget it while it is there: %v", err)
 	}
 	gone.q = nil
-	w.pass(2 * time.Second)
+	w.advance(2 * time.Second)
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.Forget(gone.id, out) })
 	if m := w.leader().q.Members(); len(m) != 3 {
 		t.Fatalf("it is forgotten, and the members are %v", m)
@@ -283,7 +282,7 @@ func TestVotersThatAreNeededStay(t *testing.T) {
 	l := w.leader()
 	dead, alive := w.others(l)[0], w.others(l)[1]
 	dead.q = nil
-	w.pass(1100 * time.Millisecond)
+	w.advance(1100 * time.Millisecond)
 	var out Out
 	if _, err := l.q.RemoveVoter(alive.id, &out); !errors.Is(err, ErrTooFew) {
 		t.Fatalf("with one dead of three: %v", err)
@@ -299,14 +298,14 @@ func TestVotersThatAreNeededStay(t *testing.T) {
 	w.commit("alone")
 }
 
-// A leader that is new has heard nobody who is dead, and does not take him for alive: without a majority
-// the quorum would be lost for good.
+// A new leader must not assume that a dead voter is active: a quorum that loses its majority
+// by a change cannot recover.
 func TestANewLeaderKeepsTheVotersThatAreNeeded(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3})
 	old := w.leader()
 	dead := w.others(old)[0]
 	dead.q = nil
-	w.pass(1100 * time.Millisecond)
+	w.advance(1100 * time.Millisecond)
 	w.call(old, func(q *Quorum, out *Out) { q.Resign(w.now, out) })
 	w.until("another leads", func() bool { n := w.leader(); return n != nil && n != old })
 	w.call(w.leader(), func(q *Quorum, out *Out) {
@@ -356,8 +355,8 @@ func TestLearnersAreNotCounted(t *testing.T) {
 		}
 		l.proposals[ticket] = "by learners"
 	})
-	w.pass(5 * time.Second)
-	if len(w.promise) > 0 || w.leader() != nil {
+	w.advance(5 * time.Second)
+	if len(w.acknowledged) > 0 || w.leader() != nil {
 		t.Fatalf("one voter and four learners agreed on something, or think that they can:\n%s", w.show())
 	}
 	if missing := l.q.Missing(w.now); len(missing) != 2 || missing[0].Node == l.id || missing[1].Node == l.id {
@@ -365,29 +364,28 @@ func TestLearnersAreNotCounted(t *testing.T) {
 	}
 }
 
-// stuck keeps what fills a node's log from it.
+// stuck returns a filter that keeps a node's log from catching up.
 func stuck(id NodeID) func(Message) bool {
 	return func(m Message) bool {
 		return m.To != id || m.body == nil || m.body.GetType() != raftpb.MsgApp && m.body.GetType() != raftpb.MsgSnap
 	}
 }
 
-// A voter gives way to its new disk only when that has all, and a learner is
-// promoted only then.
-func TestNobodyVotesWhoHasNotCaughtUp(t *testing.T) {
+// A voter's new incarnation replaces it, and a learner is promoted, only after catching up.
+func TestPromotionWaitsForCatchUp(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3})
 	l := w.leader()
 	a := w.others(l)[0]
 	old := a.q.Incarnation()
-	a.q, a.save, a.disk, a.past = nil, nil, nil, savedState{}
-	w.saying = stuck(a.id)
+	a.q, a.save, a.disk, a.saved = nil, nil, nil, savedState{}
+	w.filter = stuck(a.id)
 	w.start(a)
-	w.pass(10 * time.Second)
+	w.advance(10 * time.Second)
 	want := []Member{{a.id, old, true}, {a.id, a.q.Incarnation(), false}}
 	if got := w.leader().q.Members(); len(got) != 4 || !slices.Contains(got, want[0]) || !slices.Contains(got, want[1]) {
 		t.Fatalf("members are %v, want %v among them", got, want)
 	}
-	w.saying = func(m Message) bool { // the old one is not dead after all
+	w.filter = func(m Message) bool { // the old one is not dead after all
 		if m.From == a.id && m.body != nil && m.body.GetTo() == w.leader().q.self.id {
 			twin := from(a, w.leader(), &raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum()})
 			id := raftID(a.id, old)
@@ -396,38 +394,38 @@ func TestNobodyVotesWhoHasNotCaughtUp(t *testing.T) {
 		}
 		return true
 	}
-	w.pass(5 * time.Second)
+	w.advance(5 * time.Second)
 	if got := w.leader().q.Members(); len(got) != 4 || !slices.Contains(got, want[0]) || !slices.Contains(got, want[1]) {
 		t.Fatalf("two answer by one name, and members are %v, want %v among them", got, want)
 	}
-	w.saying = nil
-	w.settle0()
+	w.filter = nil
+	w.awaitHealthy()
 
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(a.id, out) })
-	w.saying = stuck(a.id)
+	w.filter = stuck(a.id)
 	for range caughtUpEntries + 1 {
 		w.commit("x")
-		w.promise = nil
+		w.acknowledged = nil
 	}
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.AddVoter(a.id, out) })
-	w.pass(5 * time.Second)
+	w.advance(5 * time.Second)
 	if w.votes(w.leader(), a.id) {
 		t.Fatal("it votes, and has nothing")
 	}
-	w.saying = nil
-	w.settle0()
+	w.filter = nil
+	w.awaitHealthy()
 }
 
-// The new disk of a voter was let in because the old was silent; if the old
-// comes back it goes on voting.
+// A voter's new incarnation was added because the old one was silent. If the old one returns,
+// it remains the voter.
 func TestOldDiskThatComesBackVotes(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3})
 	l := w.leader()
 	a := w.others(l)[0]
 	old := *a
 	oldID := a.q.self.id
-	a.q, a.save, a.disk, a.past = nil, nil, nil, savedState{}
-	w.saying = stuck(a.id)
+	a.q, a.save, a.disk, a.saved = nil, nil, nil, savedState{}
+	w.filter = stuck(a.id)
 	w.start(a)
 	w.until("it is a learner", func() bool { return len(w.leader().q.Members()) == 4 })
 	newID := a.q.self.id
@@ -436,31 +434,30 @@ func TestOldDiskThatComesBackVotes(t *testing.T) {
 	*a = old
 	a.run, a.wakeAt = run, clock.Never
 	a.q = nil
-	w.saying = nil
+	w.filter = nil
 	w.start(a)
-	w.pass(10 * time.Second)
+	w.advance(10 * time.Second)
 	if got := w.leader().q.Members(); len(got) != 3 || !slices.Contains(got, Member{a.id, incarnationOf(oldID), true}) {
 		t.Fatalf("it is not as it was, without %s:\n%s", formatID(newID), w.show())
 	}
 }
 
-// A voter that is not configured as one, any more, is one also after it lost its
-// disk: only an operator removes voters.
+// A voter that is no longer configured as one still votes after losing its disk. Only an
+// operator removes voters.
 func TestVoterWithANewDiskVotesThoughNotConfigured(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3})
 	for _, a := range w.nodes {
 		a.q, a.save = nil, nil
 		a.voters = []NodeID{0, 1}
 		if a.id == 2 {
-			a.disk, a.past = nil, savedState{}
+			a.disk, a.saved = nil, savedState{}
 		}
 		w.start(a)
 	}
-	w.settle0()
+	w.awaitHealthy()
 }
 
-// A join that was passed on is not passed on again.
-func TestJoinsArePassedOnOnce(t *testing.T) {
+func TestJoinIsRelayedOnce(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3})
 	l := w.leader()
 	a, b := w.others(l)[0], w.others(l)[1]
@@ -482,7 +479,7 @@ func TestJoinsArePassedOnOnce(t *testing.T) {
 	}
 }
 
-// A change that was lost with the lead does not stand in the way of others.
+// A change that was lost with the leadership does not block later ones.
 func TestLostChangeIsForgotten(t *testing.T) {
 	w := calmWorld(t, plan{voters: 4})
 	l := w.leader()

@@ -19,7 +19,7 @@ func TestSuspectedLeaderIsReplacedSoon(t *testing.T) {
 		var took []time.Duration
 		for seed := range uint64(150) {
 			w := newWorld(t, seed, plan{voters: 3 + 2*int(seed%2), others: int(seed % 3), reliable: true, idle: true}, io.Discard)
-			w.settle0()
+			w.awaitHealthy()
 			w.commit("before")
 			l := w.leader()
 			at := w.now
@@ -36,13 +36,13 @@ func TestSuspectedLeaderIsReplacedSoon(t *testing.T) {
 	}
 }
 
-// What a dead leader said last may come after the news of its death.
-func TestLastWordsOfADeadLeader(t *testing.T) {
+// A dead leader's last messages may arrive after the report of its death.
+func TestLateMessagesOfADeadLeader(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3})
 	l := w.leader()
 	a := w.others(l)[0]
 	var last []Message
-	w.saying = func(m Message) bool {
+	w.filter = func(m Message) bool {
 		if m.body != nil && m.body.GetType() == raftpb.MsgHeartbeat && m.To == a.id {
 			last = append(last, m)
 		}
@@ -71,15 +71,14 @@ func TestWrongSuspicionChangesNothing(t *testing.T) {
 	for _, a := range w.others(l)[:2] {
 		w.call(a, func(q *Quorum, out *Out) { q.Suspect(l.id, w.now, out) })
 	}
-	w.pass(3 * time.Second)
+	w.advance(3 * time.Second)
 	if w.leader() != l || l.q.Leader().Term != term {
 		t.Fatalf("two of five replaced it:\n%s", w.show())
 	}
 }
 
-// A leader that is cut off does not know it yet. What is read of it must not be
-// answered, for another may lead and have committed more.
-func TestReadsOfALeaderThatIsNoneAreLost(t *testing.T) {
+// An isolated leader must not complete reads, since another leader may have committed more.
+func TestReadsOfADeposedLeaderFail(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3})
 	old := w.leader()
 	w.commit("before")
@@ -93,7 +92,7 @@ func TestReadsOfALeaderThatIsNoneAreLost(t *testing.T) {
 	if !old.q.Leading() && len(old.reads) > 0 {
 		t.Fatal("it knows that it does not lead, and keeps who reads waiting")
 	}
-	w.pass(3 * time.Second)
+	w.advance(3 * time.Second)
 	if len(old.reads) > 0 || w.reads > 0 {
 		t.Fatalf("%d reads wait, %d were answered", len(old.reads), w.reads)
 	}
@@ -104,11 +103,11 @@ func TestReadsOfALeaderThatIsNoneAreLost(t *testing.T) {
 	}
 }
 
-// A read that waits for another voter is answered when that one is none any more.
+// A read that waits for another voter completes when that voter is removed.
 func TestReadsOfTheLastVoterAreAnswered(t *testing.T) {
 	w := calmWorld(t, plan{voters: 2})
 	l, other := w.leader(), w.others(w.leader())[0]
-	w.saying = func(m Message) bool { return m.body == nil || m.body.GetType() != raftpb.MsgHeartbeatResp }
+	w.filter = func(m Message) bool { return m.body == nil || m.body.GetType() != raftpb.MsgHeartbeatResp }
 	w.read(l)
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(other.id, out) })
 	if !l.q.Lone() || w.reads != 1 || len(l.reads) > 0 {
@@ -120,7 +119,7 @@ func TestStatusAndMissing(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3, others: 1})
 	l := w.leader()
 	w.commit("x")
-	w.pass(time.Second)
+	w.advance(time.Second)
 	s := l.q.Status(w.now)
 	if s.Leader != l.id || s.Commit != w.top || len(s.Members) != 4 {
 		t.Fatalf("status %+v", s)
@@ -137,9 +136,9 @@ func TestStatusAndMissing(t *testing.T) {
 	a.q = nil
 	for range 5 {
 		w.commit("more")
-		w.promise = w.promise[:1]
+		w.acknowledged = w.acknowledged[:1]
 	}
-	w.pass(2 * time.Second)
+	w.advance(2 * time.Second)
 	if m := l.q.Missing(w.now); len(m) != 1 || m[0].Node != a.id || w.now.Sub(m[0].Since) < time.Second {
 		t.Fatalf("%v are missing, not node %d", m, a.id)
 	}
@@ -155,7 +154,7 @@ func TestStatusAndMissing(t *testing.T) {
 func TestMissingFounders(t *testing.T) {
 	w := newWorld(t, 1, plan{voters: 3, reliable: true, idle: true}, io.Discard)
 	w.nodes[2].cut = true
-	w.pass(10 * time.Second)
+	w.advance(10 * time.Second)
 	for _, a := range w.nodes[:2] {
 		if m := a.q.Missing(w.now); len(m) != 1 || m[0].Node != 2 {
 			t.Fatalf("to node %d %v are missing", a.id, m)
@@ -165,11 +164,11 @@ func TestMissingFounders(t *testing.T) {
 		}
 	}
 	w.nodes[2].cut = false
-	w.settle0()
+	w.awaitHealthy()
 }
 
-// Who is a little behind when the log is compacted is sent entries; who is far
-// behind, or new, a snapshot.
+// After a compaction, a follower that lags slightly gets entries, and a new or distant one a
+// snapshot.
 func TestSnapshotsAreForThoseFarBehind(t *testing.T) {
 	for _, c := range []struct {
 		entries, restores int
@@ -180,10 +179,10 @@ func TestSnapshotsAreForThoseFarBehind(t *testing.T) {
 		a.q = nil
 		for range c.entries {
 			w.commit("x")
-			w.promise = w.promise[:0]
+			w.acknowledged = w.acknowledged[:0]
 		}
 		w.call(l, func(q *Quorum, out *Out) { q.Compact(q.Applied(), []byte(`["x"]`), out) })
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.start(a)
 		w.until("it has all", func() bool { return a.q.Applied() == w.top })
 		if w.restores != c.restores {
@@ -196,7 +195,7 @@ func TestSilentLeaderIsReplacedAfterOneTimeout(t *testing.T) {
 	var took []time.Duration
 	for seed := range uint64(50) {
 		w := newWorld(t, seed, plan{voters: 3, reliable: true, idle: true}, io.Discard)
-		w.settle0()
+		w.awaitHealthy()
 		w.commit("before")
 		l, at := w.leader(), w.now
 		l.q, l.save = nil, nil

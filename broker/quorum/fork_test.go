@@ -24,7 +24,7 @@ func (w *world) restartAll(nodes ...*actor) {
 // stops the others with their disks from before.
 func (w *world) restoreAllBut(restarts int) (newer *actor, restored []*actor) {
 	w.commit("shared")
-	w.pass(time.Second)
+	w.advance(time.Second)
 	newer, restored = w.nodes[len(w.nodes)-1], w.nodes[:len(w.nodes)-1]
 	var copies [][][]byte
 	for _, a := range restored {
@@ -36,7 +36,7 @@ func (w *world) restoreAllBut(restarts int) (newer *actor, restored []*actor) {
 	for i := range 5 {
 		w.commit(fmt.Sprint("newer", i))
 	}
-	w.pass(time.Second)
+	w.advance(time.Second)
 	newer.cut = true
 	for i, a := range restored {
 		a.restore(copies[i])
@@ -50,9 +50,9 @@ func TestNewerNodeWinsIfItReturnsInTime(t *testing.T) {
 	for _, a := range restored {
 		w.start(a)
 	}
-	w.pass(30 * time.Second)
+	w.advance(30 * time.Second)
 	newer.cut = false
-	w.settle0()
+	w.awaitHealthy()
 	w.verify(w.leader())
 }
 
@@ -76,7 +76,7 @@ func TestNewerNodeDoesNotFollowARestoredMajority(t *testing.T) {
 			if c.plan.recovery = true; c.plan.voters == 0 {
 				c.plan.voters = 3
 			}
-			w := calmWorld(&quiet{TB: t}, c.plan) // the world's checks see two histories
+			w := calmWorld(&failureRecorder{TB: t}, c.plan) // the world's checks see two histories
 			w.wait = time.Second
 			newer, restored := w.restoreAllBut(c.newerRestarts)
 			for range 1 + c.restarts {
@@ -90,13 +90,13 @@ func TestNewerNodeDoesNotFollowARestoredMajority(t *testing.T) {
 				data, _ := json.Marshal(l.state)
 				w.call(l, func(q *Quorum, out *Out) { q.Compact(q.Applied(), data, out) })
 			}
-			w.pass(3 * time.Second)
+			w.advance(3 * time.Second)
 			before, led := slices.Clone(newer.disk), l.q.Leader()
 			if newer.cut = false; !c.running {
 				newer.restore(newer.disk)
 				w.start(newer)
 			}
-			w.pass(10 * time.Second)
+			w.advance(10 * time.Second)
 			if f := newer.q.Fork(); f == nil || f.Leader != l.id || newer.q.Leader().Node != NoNode {
 				t.Fatalf("fork %+v:\n%s", f, w.show())
 			}
@@ -115,7 +115,7 @@ func TestNewerNodeDoesNotFollowARestoredMajority(t *testing.T) {
 
 // A voter that went back to when it was the only one elects itself.
 func TestFormerSoleVoterDoesNotStopTheMajority(t *testing.T) {
-	w := calmWorld(&quiet{TB: t}, plan{voters: 1, others: 2, recovery: true})
+	w := calmWorld(&failureRecorder{TB: t}, plan{voters: 1, others: 2, recovery: true})
 	w.commit("shared")
 	first := w.nodes[0]
 	before := slices.Clone(first.disk)
@@ -126,7 +126,7 @@ func TestFormerSoleVoterDoesNotStopTheMajority(t *testing.T) {
 		})
 	}
 	w.commit("newer")
-	w.pass(time.Second)
+	w.advance(time.Second)
 	first.restore(before)
 	w.start(first)
 	w.until("it finds the fork", func() bool { return first.q.Fork() != nil })

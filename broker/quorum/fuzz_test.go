@@ -46,7 +46,7 @@ func examples(f testing.TB) []Message {
 	var list []Message
 	seen := map[int]bool{}
 	w := newWorld(f, 3, plan{voters: 3, others: 1, recovery: true}, io.Discard)
-	w.saying = func(m Message) bool {
+	w.filter = func(m Message) bool {
 		kind := SortOf(m.Marshal())
 		if m.body != nil && len(m.body.GetEntries()) > 0 {
 			kind += 100
@@ -60,7 +60,7 @@ func examples(f testing.TB) []Message {
 		}
 		return true
 	}
-	w.pass(40 * time.Second)
+	w.advance(40 * time.Second)
 	if len(list) < 10 {
 		f.Fatalf("only %d kinds of messages", len(list))
 	}
@@ -87,8 +87,8 @@ func FuzzMessage(f *testing.F) {
 	})
 }
 
-// A victim is a node that is told lies. Its disk is a list of records, and what
-// it saves can always be read.
+// victim is a node that receives corrupt messages. Its disk is a list of records, which must
+// always replay.
 type victim struct {
 	q    *Quorum
 	past savedState
@@ -97,7 +97,7 @@ type victim struct {
 	said []Message
 }
 
-// elect lets time pass, and the others tell the truth, until it leads.
+// elect advances time, with correct responses from the others, until the node leads.
 func (v *victim) elect(t testing.TB) {
 	for range 40 {
 		v.now = v.now.Add(100 * time.Millisecond)
@@ -148,9 +148,9 @@ func (v *victim) do(t testing.TB, f func(q *Quorum, out *Out)) {
 	}
 }
 
-// FuzzReceived has a node of three, in one of the states of its life, be told
-// anything. It must not panic, and what it saves must be readable. The bytes say
-// which messages of a real quorum it is told, and how they are changed.
+// FuzzReceived sends arbitrary messages to one of three nodes, in one of several states. The
+// node must not panic, and its records must replay. The input selects messages of a real
+// quorum and how they are changed.
 func FuzzReceived(f *testing.F) {
 	told := examples(f)
 	disks, ids := states(f)
@@ -166,12 +166,12 @@ func FuzzReceived(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, script []byte) {
 		if len(script) > 0 {
-			tellLies(t, script, told, disks, ids)
+			feedCorruptMessages(t, script, told, disks, ids)
 		}
 	})
 }
 
-func TestLiesEndNoProcess(t *testing.T) {
+func TestCorruptMessagesDoNotPanic(t *testing.T) {
 	told := examples(t)
 	disks, ids := states(t)
 	rng := rand.New(rand.NewPCG(7, 7))
@@ -190,12 +190,12 @@ func TestLiesEndNoProcess(t *testing.T) {
 					t.Fatalf("run %d: %v\n%s", run, p, debug.Stack())
 				}
 			}()
-			tellLies(t, script, told, disks, ids)
+			feedCorruptMessages(t, script, told, disks, ids)
 		}()
 	}
 }
 
-func tellLies(t *testing.T, script []byte, told []Message, disks [][][]byte, ids []uint64) {
+func feedCorruptMessages(t *testing.T, script []byte, told []Message, disks [][][]byte, ids []uint64) {
 	s := script[1:]
 	next := func() byte {
 		if len(s) == 0 {
@@ -239,7 +239,7 @@ func tellLies(t *testing.T, script []byte, told []Message, disks [][][]byte, ids
 			})
 			continue
 		}
-		m, err := UnmarshalMessage(lie(told[int(next())%len(told)], v.q, next).Marshal())
+		m, err := UnmarshalMessage(corruptMessage(told[int(next())%len(told)], v.q, next).Marshal())
 		if err == nil {
 			v.do(t, func(q *Quorum, out *Out) { q.Received(m, v.now, out) })
 		}
@@ -248,8 +248,8 @@ func tellLies(t *testing.T, script []byte, told []Message, disks [][][]byte, ids
 	q.Missing(v.now)
 }
 
-// lie changes a message so that the victim listens, and a few of its numbers.
-func lie(m Message, q *Quorum, next func() byte) Message {
+// corruptMessage addresses a message to the victim and changes a few of its numbers.
+func corruptMessage(m Message, q *Quorum, next func() byte) Message {
 	if m.control != nil {
 		w := *m.control
 		m.control = &w
@@ -333,15 +333,15 @@ func someID(q *Quorum, k byte) uint64 {
 	return ids[int(k)%len(ids)]
 }
 
-// states are what is on disk at moments of a quorum's life.
+// states returns disk contents from different stages of a quorum's life.
 func states(f testing.TB) (disks [][][]byte, ids []uint64) {
 	w := newWorld(f, 5, plan{voters: 3, others: 1}, io.Discard)
 	for _, d := range []time.Duration{300 * time.Millisecond, time.Second, 3 * time.Second, 20 * time.Second} {
-		w.pass(d)
+		w.advance(d)
 		for _, a := range w.nodes {
-			if a.past.id != 0 {
+			if a.saved.id != 0 {
 				disks = append(disks, slices.Clone(a.disk))
-				ids = append(ids, a.past.id)
+				ids = append(ids, a.saved.id)
 			}
 		}
 	}

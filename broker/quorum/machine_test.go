@@ -11,17 +11,17 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// A loneMachine is one voter with a disk that loses what it has not been told
-// is saved. Its model is the list of what was handed out.
+// loneMachine is a sole voter whose disk loses unfinished saves in a crash. Its model is the
+// list of applied entries.
 type loneMachine struct {
 	q        *Quorum
 	disk     [][]byte
 	save     *Save
 	now      clock.Instant
 	started  uint64
-	state    []string          // what the entries come to
-	durable  []string          // the longest state that was handed out, ever
-	proposed map[Ticket]string // not come back
+	state    []string          // the applied entries
+	durable  []string          // the longest state ever applied
+	proposed map[Ticket]string // without an outcome yet
 	next     int
 }
 

@@ -8,9 +8,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Whatever changes are made of a membership, raft has the same members, it can
-// be written and read, and its invariants hold.
-func TestMembershipIsAsRaftHasIt(t *testing.T) {
+// After any sequence of changes, a membership matches raft's, survives encoding and keeps its
+// invariants.
+func TestMembershipMatchesRaft(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		id := rapid.Custom(func(t *rapid.T) uint64 {
 			return raftID(NodeID(rapid.IntRange(0, 3).Draw(t, "node")), uint32(rapid.IntRange(1, 3).Draw(t, "incarnation")))
@@ -57,8 +57,7 @@ func TestMembershipIsAsRaftHasIt(t *testing.T) {
 	})
 }
 
-// The last voter cannot be removed.
-func TestSomebodyVotes(t *testing.T) {
+func TestLastVoterCannotBeRemoved(t *testing.T) {
 	self := raftID(0, 1)
 	ms := initialMembership(self, []uint64{self})
 	for _, c := range []change{{removeMember, self, keepRole, 0}, {addLearner, self, keepRole, 0}} {

@@ -22,7 +22,7 @@ func TestMarshalledMessagesAreToldApart(t *testing.T) {
 		}
 		var want Vote
 		switch from := m.body.GetFrom(); {
-		case kind == raftpb.MsgVote: // who asks for votes has its own
+		case kind == raftpb.MsgVote: // a candidate votes for itself
 			want = Vote{from, from, Term(m.body.GetTerm())}
 		case kind == raftpb.MsgVoteResp && !m.body.GetReject():
 			want = Vote{from, m.body.GetTo(), Term(m.body.GetTerm())}

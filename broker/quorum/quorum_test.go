@@ -13,7 +13,7 @@ import (
 func leaderOfThree(t testing.TB) (*Quorum, Out) {
 	w := newWorld(t, 1, plan{voters: 3, reliable: true}, io.Discard)
 	for range 100 {
-		w.pass(100 * time.Millisecond)
+		w.advance(100 * time.Millisecond)
 		if l := w.leader(); l != nil && l.q.writer.saving == nil {
 			var out Out
 			if _, err := l.q.Propose([]byte("x"), &out); err != nil {

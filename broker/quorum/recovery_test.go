@@ -13,23 +13,23 @@ import (
 
 // restore stops a node and replaces its disk.
 func (a *actor) restore(disk [][]byte) {
-	a.q, a.save, a.disk, a.past = nil, nil, slices.Clone(disk), savedState{}
+	a.q, a.save, a.disk, a.saved = nil, nil, slices.Clone(disk), savedState{}
 	for i, r := range disk {
-		check(a.past.add(r, i))
+		check(a.saved.add(r, i))
 	}
 }
 
-// forget is the rollback fault. It puts back an earlier copy of one node's disk, or cuts
+// injectRollback is the rollback fault. It puts back an earlier copy of one node's disk, or cuts
 // records off it, sometimes with a crash of all nodes. Meanwhile another node is often cut
 // off, so that the forgetful one matters to every majority.
-func (w *world) forget() {
+func (w *world) injectRollback() {
 	if w.calm {
 		return
 	}
-	w.after(w.upTo(4*time.Second), w.forget)
-	a := w.forgetful
+	w.after(w.upTo(4*time.Second), w.injectRollback)
+	a := w.rollbackNode
 	w.copies = append(w.copies, slices.Clone(a.disk))
-	if slices.ContainsFunc(w.nodes, func(b *actor) bool { return b.past.hard.commit < levelIndex }) {
+	if slices.ContainsFunc(w.nodes, func(b *actor) bool { return b.saved.hard.commit < levelIndex }) {
 		return
 	}
 	lagging := w.any()
@@ -63,7 +63,7 @@ func (w *world) forget() {
 func loseAcknowledgement(t testing.TB, wait time.Duration, records func(before [][]byte) [][]byte) (w *world, leader, forgetful *actor) {
 	w = calmWorld(t, plan{voters: 3, recovery: true})
 	w.commit("first")
-	w.pass(time.Second)
+	w.advance(time.Second)
 	leader = w.leader()
 	forgetful, lagging := w.others(leader)[0], w.others(leader)[1]
 	before := slices.Clone(forgetful.disk)
@@ -88,7 +88,7 @@ func TestVoterThatLostAnEntryWaitsForIt(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w, leader, forgetful := loseAcknowledgement(t, -1, c.records)
-			w.pass(time.Minute)
+			w.advance(time.Minute)
 			if l := w.leader(); l != nil {
 				t.Fatalf("node %d leads", l.id)
 			}
@@ -96,20 +96,20 @@ func TestVoterThatLostAnEntryWaitsForIt(t *testing.T) {
 				t.Fatalf("it waits for %+v, want node %d without limit", wait, leader.id)
 			}
 			leader.cut = false
-			w.settle0()
+			w.awaitHealthy()
 			w.verify(w.leader())
 		})
 	}
 }
 
 func TestRecoveryWaitExpires(t *testing.T) {
-	q := &quiet{TB: t}
+	q := &failureRecorder{TB: t}
 	w, _, _ := loseAcknowledgement(q, 10*time.Second, wholeCopy)
-	w.pass(9 * time.Second)
+	w.advance(9 * time.Second)
 	if w.leader() != nil || w.warnings[warnWaitExpired] != 0 {
 		t.Fatalf("it did not wait:\n%s", w.show())
 	}
-	w.pass(3 * time.Second)
+	w.advance(3 * time.Second)
 	if w.leader() == nil || w.warnings[warnWaitExpired] != 1 {
 		t.Fatalf("warnings %v:\n%s", w.warnings, w.show())
 	}
@@ -119,14 +119,14 @@ func TestRecoveryWaitExpires(t *testing.T) {
 }
 
 // The voter with the entry responds and is cut off again.
-func TestVoterElectsNobodyBehindTheBestLog(t *testing.T) {
-	q := &quiet{TB: t}
+func TestNoVoteForACandidateBehindTheBestLog(t *testing.T) {
+	q := &failureRecorder{TB: t}
 	w, leader, forgetful := loseAcknowledgement(q, 20*time.Second, wholeCopy)
 	leader.cut = false
-	w.saying = func(m Message) bool { return m.From != leader.id || m.control != nil }
+	w.filter = func(m Message) bool { return m.From != leader.id || m.control != nil }
 	w.until("it has every response", func() bool { return forgetful.q.recovery.phase == catchingUp })
 	leader.cut = true
-	w.pass(19 * time.Second)
+	w.advance(19 * time.Second)
 	if wait := forgetful.q.Wait(); w.leader() != nil || wait == nil || !wait.Behind || wait.Voters[0] != leader.id || len(q.failures) > 0 {
 		t.Fatalf("it waits for %+v; failures %v:\n%s", wait, q.failures, w.show())
 	}
@@ -141,18 +141,18 @@ func TestRestartedVoterDoesNotVoteTwice(t *testing.T) {
 	before := slices.Clone(a.disk)
 	w.call(old, func(q *Quorum, out *Out) { q.Resign(w.now, out) })
 	w.until("another leads", func() bool { return w.leader() != nil && w.leader() != old })
-	w.saying = func(m Message) bool { return m.To != a.id || m.control != nil }
+	w.filter = func(m Message) bool { return m.To != a.id || m.control != nil }
 	a.restore(before)
 	w.start(a)
 	w.until("it has every response", func() bool { return a.q.recovery.phase != querying })
 	term, far := old.q.self.hard.term, uint64(1000)
-	for _, m := range w.hears(a, from(old, a, &raftpb.Message{Type: raftpb.MsgVote.Enum(), Term: &term, LogTerm: &term, Index: &far})) {
+	for _, m := range w.receive(a, from(old, a, &raftpb.Message{Type: raftpb.MsgVote.Enum(), Term: &term, LogTerm: &term, Index: &far})) {
 		if _, granted := VoteOf(m.Marshal()); granted {
 			t.Fatalf("it votes again: %v", m)
 		}
 	}
-	if a.past.hard.term != term {
-		t.Fatalf("it has saved term %d, want %d", a.past.hard.term, term)
+	if a.saved.hard.term != term {
+		t.Fatalf("it has saved term %d, want %d", a.saved.hard.term, term)
 	}
 }
 
@@ -168,10 +168,10 @@ func TestMemberWithAShortLogCatchesUp(t *testing.T) {
 				}
 				before := slices.Clone(a.disk)
 				w.commit("x")
-				w.pass(time.Second)
+				w.advance(time.Second)
 				a.restore(before)
 				w.start(a)
-				w.pass(300 * time.Millisecond)
+				w.advance(300 * time.Millisecond)
 				if !slices.Contains(a.state, "x") || l.q.Leader() != (Leader{l.id, term}) {
 					t.Fatalf("it has not caught up in the same term:\n%s", w.show())
 				}
@@ -196,10 +196,10 @@ func TestHeartbeatDoesNotCommitAReplacedTail(t *testing.T) {
 	before := slices.Clone(old.disk)
 	old.cut = false
 	w.commit("x")
-	w.pass(time.Second)
+	w.advance(time.Second)
 	old.restore(before)
 	w.start(old)
-	w.pass(time.Second)
+	w.advance(time.Second)
 	if !slices.Equal(old.state, []string{"first", "x"}) {
 		t.Fatalf("it has applied %v", old.state)
 	}
@@ -213,9 +213,9 @@ func TestResetProgressCommitsNothing(t *testing.T) {
 	absent[0].cut, absent[1].cut = true, true
 	applied := l.q.Applied()
 	w.propose(l)
-	w.pass(100 * time.Millisecond)
+	w.advance(100 * time.Millisecond)
 	l.q.self.resetProgress(absent[0].q.self.id)
-	w.pass(300 * time.Millisecond)
+	w.advance(300 * time.Millisecond)
 	if p, _ := l.q.self.progress(absent[0].q.self.id); p.Match != 0 || l.q.Applied() != applied {
 		t.Fatalf("match index %d, applied %d, want 0 and %d", p.Match, l.q.Applied(), applied)
 	}
@@ -231,7 +231,7 @@ func TestRestartTakesNoTimeout(t *testing.T) {
 		{"three voters", plan{voters: 3}, func(*world, *actor, *actor) {}},
 		{"one of five is down", plan{voters: 5}, func(w *world, l, _ *actor) { w.others(l)[1].q = nil }},
 		{"it reaches only the leader", plan{voters: 3}, func(w *world, l, a *actor) {
-			w.saying = func(m Message) bool { return m.From == l.id || m.To == l.id }
+			w.filter = func(m Message) bool { return m.From == l.id || m.To == l.id }
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -243,7 +243,7 @@ func TestRestartTakesNoTimeout(t *testing.T) {
 			c.before(w, l, a)
 			a.restore(a.disk)
 			w.start(a)
-			w.pass(a.q.self.cfg.Tick + 20*time.Millisecond) // the next heartbeat
+			w.advance(a.q.self.cfg.Tick + 20*time.Millisecond) // the next heartbeat
 			if a.q.Leader().Node != l.id || a.q.recovery.phase != recovered {
 				t.Fatalf("phase %d:\n%s", a.q.recovery.phase, w.show())
 			}
@@ -265,7 +265,7 @@ func TestRestartOfAllVoters(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w := calmWorld(t, plan{voters: c.voters, recovery: true})
 			w.commit("x")
-			w.pass(time.Second)
+			w.advance(time.Second)
 			for _, a := range w.nodes {
 				a.restore(a.disk)
 			}
@@ -273,7 +273,7 @@ func TestRestartOfAllVoters(t *testing.T) {
 			for _, a := range w.nodes[1:] {
 				w.start(a)
 			}
-			if w.pass(c.within); w.leader() == nil {
+			if w.advance(c.within); w.leader() == nil {
 				t.Fatalf("no leader after %v:\n%s", c.within, w.show())
 			}
 		})

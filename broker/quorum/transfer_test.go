@@ -14,15 +14,15 @@ func catchUp(t *testing.T, chunks bool, drop func(w *world, sent int) bool) (sen
 	w := newWorld(t, 1, plan{voters: 1, others: 1, reliable: true, idle: true, chunks: chunks}, io.Discard)
 	leader, learner := w.nodes[0], w.nodes[1]
 	learner.cut = true
-	w.pass(time.Second)
+	w.advance(time.Second)
 	w.propose(leader)
-	w.pass(time.Second)
+	w.advance(time.Second)
 	state := strings.Repeat("x", 10*testChunkBytes)
 	w.call(leader, func(q *Quorum, out *Out) {
 		q.Compact(q.Applied(), []byte(`["`+state+`"]`), out)
 	})
-	w.pass(time.Second)
-	w.saying = func(m Message) bool {
+	w.advance(time.Second)
+	w.filter = func(m Message) bool {
 		if size := len(m.Marshal()); chunks && size > testChunkBytes+64 {
 			t.Errorf("%v has %d bytes", m, size)
 		}
@@ -33,7 +33,7 @@ func catchUp(t *testing.T, chunks bool, drop func(w *world, sent int) bool) (sen
 		return drop == nil || !drop(w, sent)
 	}
 	learner.cut = false
-	w.pass(30 * time.Second)
+	w.advance(30 * time.Second)
 	if !slices.Equal(learner.state, []string{state}) {
 		t.Fatalf("snapshot not restored:\n%s", w.show())
 	}

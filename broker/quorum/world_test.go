@@ -29,32 +29,32 @@ type world struct {
 	nodes  []*actor // by id
 	queue  events
 	seq    uint64
-	saying func(Message) bool // told every message, and whether it is sent; or nil
+	filter func(Message) bool // sees every message and decides whether it is sent; may be nil
 	now    clock.Instant
 	calm   bool // no more faults
 
-	leaders  map[Term]NodeID
-	reigning map[uint64]bool // quorums that had a leader
-	founded  map[uint64]bool // quorums that somebody belonged to
-	chosen   map[Index]string
-	top      Index    // the highest that was handed out, by anyone
-	promise  []string // data whose ticket came back
-	lost     map[string]bool
-	made     int
-	warnings map[string]int
+	leaders           map[Term]NodeID
+	quorumsWithLeader map[uint64]bool // quorums that had a leader
+	quorums           map[uint64]bool // quorums that any node has belonged to
+	chosen            map[Index]string
+	top               Index    // the highest index that any node has applied
+	acknowledged      []string // proposals that committed with their ticket
+	lost              map[string]bool
+	proposed          int
+	warnings          map[string]int
 
-	wait      time.Duration // Config.RecoveryWait
-	forgetful *actor        // the node whose disk goes back
-	copies    [][][]byte    // of its disk
+	wait         time.Duration // Config.RecoveryWait
+	rollbackNode *actor        // the node whose disk goes back
+	copies       [][][]byte    // of its disk
 
-	rollbacks                                      int
-	crashes, wipes, reigns, restores, reads, moves int
+	rollbacks                                                 int
+	crashes, wipes, elections, restores, reads, memberChanges int
 }
 
-// plan is what a world has and what befalls it.
+// plan selects a world's size and faults.
 type plan struct {
 	voters, others     int
-	wipes, ops, cramps bool // lost disks; operators who add and remove voters; slow disks and networks
+	wipes, ops, delays bool // lost disks; operators who add and remove voters; slow disks and networks
 	reliable           bool // no message is lost, and nothing crashes
 	idle               bool // no client does anything
 	storm              bool // much goes wrong at once, and some nodes lose their disks again and again
@@ -74,12 +74,12 @@ type actor struct {
 	q         *Quorum // nil while it is down
 	run       int     // which process it is
 	disk      [][]byte
-	past      savedState // what the disk comes to
+	saved     savedState // disk, replayed
 	save      *Save
 	state     []string
 	at        []Index // of each in state, or of the snapshot that it was in
 	proposals map[Ticket]string
-	reads     map[Ticket]Index // what was committed when it was asked for
+	reads     map[Ticket]Index
 	lastRead  Ticket
 	cut       bool
 	voters    []NodeID // that it is configured with, unless nil
@@ -109,7 +109,7 @@ func (e *events) Pop() any {
 
 func newWorld(t testing.TB, seed uint64, p plan, trace io.Writer) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 7)), trace: trace, plan: p, calm: p.reliable, wait: -1,
-		leaders: map[Term]NodeID{}, reigning: map[uint64]bool{}, founded: map[uint64]bool{}, chosen: map[Index]string{}, lost: map[string]bool{}, warnings: map[string]int{}}
+		leaders: map[Term]NodeID{}, quorumsWithLeader: map[uint64]bool{}, quorums: map[uint64]bool{}, chosen: map[Index]string{}, lost: map[string]bool{}, warnings: map[string]int{}}
 	for id := range NodeID(p.voters + p.others) {
 		a := &actor{id: id}
 		w.nodes = append(w.nodes, a)
@@ -121,13 +121,13 @@ func newWorld(t testing.TB, seed uint64, p plan, trace io.Writer) *world {
 			i := slices.Index(order, 0)
 			order[0], order[i] = 0, order[0]
 		}
-		w.after(0, func() { w.rage(order) })
+		w.after(0, func() { w.injectStormFault(order) })
 	} else {
-		w.after(w.upTo(time.Second), w.mischief)
+		w.after(w.upTo(time.Second), w.injectFault)
 	}
 	if p.rollbacks {
-		w.forgetful = w.nodes[w.rng.IntN(min(p.voters+1, len(w.nodes)))]
-		w.after(0, w.forget)
+		w.rollbackNode = w.nodes[w.rng.IntN(min(p.voters+1, len(w.nodes)))]
+		w.after(0, w.injectRollback)
 	}
 	if !p.idle {
 		w.after(w.upTo(time.Second), w.work)
@@ -144,8 +144,8 @@ func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.rng
 
 func (w *world) chance(percent int) bool { return w.rng.IntN(100) < percent }
 
-// pass lets time pass.
-func (w *world) pass(d time.Duration) {
+// advance runs the events of the next d.
+func (w *world) advance(d time.Duration) {
 	for end := w.now.Add(d); ; {
 		if len(w.queue) == 0 || w.queue[0].at > end {
 			w.now = end
@@ -207,7 +207,7 @@ func (w *world) call(a *actor, do func(q *Quorum, out *Out)) {
 }
 
 func (w *world) act(a *actor, out *Out) {
-	w.note(a, out)
+	w.record(a, out)
 	if w.plan.recovery && a.q.Applied() >= levelIndex {
 		a.q.EnableRecovery()
 	}
@@ -249,8 +249,8 @@ func (w *world) act(a *actor, out *Out) {
 		delete(a.reads, ticket)
 	}
 	for _, m := range out.Messages {
-		w.mayBeSaid(a, m)
-		if w.saying == nil || w.saying(m) {
+		w.checkDurable(a, m)
+		if w.filter == nil || w.filter(m) {
 			w.send(m)
 		}
 	}
@@ -258,8 +258,8 @@ func (w *world) act(a *actor, out *Out) {
 		w.elected(a, out.Leader.Term)
 	}
 	if out.Members != nil {
-		w.moves++
-		w.founded[a.q.self.members.quorum] = true
+		w.memberChanges++
+		w.quorums[a.q.self.members.quorum] = true
 	}
 	if a.q.Fork() != nil && !w.calm {
 		w.t.Errorf("node %d reports a fork: %+v", a.id, a.q.Fork())
@@ -267,11 +267,11 @@ func (w *world) act(a *actor, out *Out) {
 	for _, warning := range out.Warnings {
 		w.warnings[warning.Text]++
 	}
-	w.rewake(a)
+	w.scheduleWake(a)
 }
 
-// note writes down what came out, for comparing.
-func (w *world) note(a *actor, out *Out) {
+// record writes a node's output to the trace.
+func (w *world) record(a *actor, out *Out) {
 	fmt.Fprintln(w.trace, w.now, a.id, out.Committed, out.Lost, out.Unknown, out.Reads, out.LostReads, out.Leader == nil, out.Members, out.Joining, out.Warnings)
 	if out.Save != nil {
 		for _, r := range out.Save.Records {
@@ -302,7 +302,7 @@ func (w *world) committed(a *actor, e Entry) {
 	}
 	delete(a.proposals, e.Ticket)
 	if data != "" {
-		w.promise = append(w.promise, data)
+		w.acknowledged = append(w.acknowledged, data)
 	}
 }
 
@@ -311,20 +311,20 @@ func (w *world) elected(a *actor, term Term) {
 		w.t.Errorf("term %d has two leaders: %d and %d", term, other, a.id)
 	}
 	w.leaders[term] = a.id
-	w.reigns++
-	w.reigning[a.q.self.members.quorum] = true
-	if len(w.reigning) > 1 {
+	w.elections++
+	w.quorumsWithLeader[a.q.self.members.quorum] = true
+	if len(w.quorumsWithLeader) > 1 {
 		w.t.Errorf("node %d leads a second quorum", a.id)
 	}
-	for _, data := range w.promise {
+	for _, data := range w.acknowledged {
 		if !slices.Contains(a.state, data) {
 			w.t.Errorf("node %d leads term %d without %q, which was promised", a.id, term, data)
 		}
 	}
 }
 
-// rewake has the node woken when it wants to be.
-func (w *world) rewake(a *actor) {
+// scheduleWake schedules the node's next Woken.
+func (w *world) scheduleWake(a *actor) {
 	at := a.q.NextWake()
 	if at == clock.Never || at >= a.wakeAt && a.wakeAt > w.now {
 		return
@@ -347,7 +347,7 @@ func (w *world) write(a *actor, s *Save) {
 	}
 	a.save = s
 	run, delay := a.run, w.upTo(10*time.Millisecond)
-	if w.plan.cramps && !w.calm && w.chance(2) {
+	if w.plan.delays && !w.calm && w.chance(2) {
 		delay = w.upTo(3 * time.Second)
 	}
 	w.after(delay, func() {
@@ -356,7 +356,7 @@ func (w *world) write(a *actor, s *Save) {
 		}
 		if !w.calm && w.chance(2) {
 			a.q.SaveFailed(w.now)
-			w.rewake(a)
+			w.scheduleWake(a)
 			return
 		}
 		a.put(len(s.Records))
@@ -372,10 +372,10 @@ func (a *actor) put(n int) {
 		return
 	}
 	if s.Replace {
-		a.disk, a.past = nil, savedState{}
+		a.disk, a.saved = nil, savedState{}
 	}
 	for _, r := range s.Records[:n] {
-		if err := a.past.add(r, len(a.disk)); err != nil {
+		if err := a.saved.add(r, len(a.disk)); err != nil {
 			panic(fmt.Sprintf("node %d saves %s: %v", a.id, showRecord(r), err))
 		}
 		a.disk = append(a.disk, r)
@@ -398,7 +398,7 @@ func (w *world) send(m Message) {
 				copies++
 			case w.chance(4):
 				delay = w.upTo(200 * time.Millisecond)
-			case w.plan.cramps && w.chance(2):
+			case w.plan.delays && w.chance(2):
 				delay = w.upTo(20 * time.Second)
 			}
 		}
@@ -418,9 +418,9 @@ func (w *world) deliver(b []byte) {
 	w.call(to, func(q *Quorum, out *Out) { q.Received(m, w.now, out) })
 }
 
-// mayBeSaid checks that what a message promises is on its sender's disk.
-func (w *world) mayBeSaid(a *actor, m Message) {
-	past := a.past
+// checkDurable checks that the state which a message depends on is on its sender's disk.
+func (w *world) checkDurable(a *actor, m Message) {
+	past := a.saved
 	if past.id != a.q.self.id {
 		w.t.Errorf("node %d says %v, and on disk it is %x", a.id, m, past.id)
 	}
@@ -441,7 +441,7 @@ func (w *world) mayBeSaid(a *actor, m Message) {
 	case raftpb.MsgAppResp:
 		ok = m.body.GetReject() || hard.term > term || last >= m.body.GetIndex() && hard.term >= term
 	case raftpb.MsgApp:
-		ok = hard.term > term || last >= m.body.GetIndex()+uint64(len(m.body.GetEntries())) // one that no longer leads may say what it did not keep
+		ok = hard.term > term || last >= m.body.GetIndex()+uint64(len(m.body.GetEntries())) // a deposed leader may have lost the entries since
 	}
 	if !ok {
 		w.t.Errorf("node %d says %v, and has %+v and entries up to %d on disk", a.id, m, hard, last)
@@ -482,9 +482,9 @@ func (w *world) compact(a *actor) {
 
 func (w *world) propose(a *actor) {
 	w.call(a, func(q *Quorum, out *Out) {
-		data := fmt.Sprintf("p%d", w.made)
+		data := fmt.Sprintf("p%d", w.proposed)
 		if ticket, err := q.Propose([]byte(data), out); err == nil {
-			w.made++
+			w.proposed++
 			a.proposals[ticket] = data
 		} else if !errors.Is(err, ErrNotLeader) {
 			w.t.Fatal(err)
@@ -502,7 +502,7 @@ func (w *world) read(a *actor) {
 	})
 }
 
-// leader is who leads, or nil.
+// leader returns the leader with the highest term, or nil.
 func (w *world) leader() *actor {
 	var leads *actor
 	for _, a := range w.nodes {
@@ -538,8 +538,8 @@ func (w *world) operate() {
 	})
 }
 
-// mischief is what goes wrong.
-func (w *world) mischief() {
+// injectFault injects a random fault and schedules the next.
+func (w *world) injectFault() {
 	if w.calm {
 		return
 	}
@@ -556,18 +556,17 @@ func (w *world) mischief() {
 			w.call(l, func(q *Quorum, out *Out) { q.Resign(w.now, out) })
 		}
 	case 7, 8:
-		if w.plan.wipes && w.spare(a) {
+		if w.plan.wipes && w.canLoseDisk(a) {
 			w.wipes++
 			w.crash(a)
-			a.disk, a.past = nil, savedState{}
+			a.disk, a.saved = nil, savedState{}
 		}
 	}
-	w.after(w.upTo(4*time.Second), w.mischief)
+	w.after(w.upTo(4*time.Second), w.injectFault)
 }
 
-// rage is what goes wrong in a storm: also that any of the first few of a shuffle
-// of the voters, less than half, loses its disk at any moment.
-func (w *world) rage(order []int) {
+// injectStormFault crashes a node, and may wipe it if it is in a fixed minority of the voters.
+func (w *world) injectStormFault(order []int) {
 	if w.calm {
 		return
 	}
@@ -579,9 +578,9 @@ func (w *world) rage(order []int) {
 	w.crash(a)
 	if wipe && a.q == nil {
 		w.wipes++
-		a.disk, a.past = nil, savedState{}
+		a.disk, a.saved = nil, savedState{}
 	}
-	w.after(w.upTo(200*time.Millisecond), func() { w.rage(order) })
+	w.after(w.upTo(200*time.Millisecond), func() { w.injectStormFault(order) })
 }
 
 // crash ends a process in the middle of what it writes.
@@ -615,10 +614,9 @@ func (w *world) suspect(a *actor, spread time.Duration) {
 	}
 }
 
-// spare reports whether a node can lose its disk, and the quorum go on without
-// losing anything: every voter has the disk that it is counted for, and there are
-// enough of them, whatever of the latest changes comes to be.
-func (w *world) spare(a *actor) bool {
+// canLoseDisk reports whether the quorum survives the loss of a node's disk: there are enough
+// voters, each has its current disk, and no membership change is pending.
+func (w *world) canLoseDisk(a *actor) bool {
 	l := w.leader()
 	if l == nil || l == a || l.q.reconfig.changing || l.q.Applied() < w.top {
 		return false
@@ -628,7 +626,7 @@ func (w *world) spare(a *actor) bool {
 			return false
 		}
 	}
-	for _, b := range w.nodes { // nobody is somewhere else
+	for _, b := range w.nodes { // all nodes agree on the membership
 		if b.q == nil || b.q.self.bootstrapped() && !sameMembers(b.q.self.members, l.q.self.members) {
 			return false
 		}
@@ -636,35 +634,34 @@ func (w *world) spare(a *actor) bool {
 	return len(l.q.self.members.ids(true)) >= 3
 }
 
-// settle ends all faults and waits until the quorum is as it should be, and a
-// new proposal is everywhere.
+// settle ends all faults, and waits until the quorum is healthy and commits again.
 func (w *world) settle() {
 	w.calm = true
 	for _, a := range w.nodes {
 		a.cut = false
 		w.start(a)
 	}
-	w.pass(5 * time.Second) // what is slow ends
+	w.advance(5 * time.Second) // what is slow ends
 	var wrong string
 	for range 60 {
-		w.pass(time.Second)
-		if wrong = w.wrong(); wrong == "" {
+		w.advance(time.Second)
+		if wrong = w.problem(); wrong == "" {
 			break
 		}
 	}
 	if wrong != "" {
 		w.t.Fatalf("a minute after the last fault %s:\n%s", wrong, w.show())
 	}
-	made := len(w.promise)
-	w.pass(2 * time.Second)
-	if len(w.promise) == made {
+	made := len(w.acknowledged)
+	w.advance(2 * time.Second)
+	if len(w.acknowledged) == made {
 		w.t.Fatalf("nothing is agreed on any more:\n%s", w.show())
 	}
 	w.verify(w.leader())
 }
 
-// wrong is what is not as it should be in the end.
-func (w *world) wrong() string {
+// problem describes why the quorum is not healthy, or returns "".
+func (w *world) problem() string {
 	l := w.leader()
 	if l == nil {
 		return "nobody leads"
@@ -691,9 +688,9 @@ func (w *world) wrong() string {
 	return ""
 }
 
-// verify compares what everybody has.
+// verify compares every node's state with the leader's.
 func (w *world) verify(l *actor) {
-	for _, data := range w.promise {
+	for _, data := range w.acknowledged {
 		if !slices.Contains(l.state, data) {
 			w.t.Fatalf("%q was promised and is gone", data)
 		}
@@ -744,16 +741,16 @@ func TestWorlds(t *testing.T) {
 		{"five voters", plan{voters: 5}},
 		{"lost disks", plan{voters: 3, others: 1, wipes: true}},
 		{"lost disks of five", plan{voters: 5, wipes: true}},
-		{"learners", plan{voters: 3, others: 3, cramps: true}},
+		{"learners", plan{voters: 3, others: 3, delays: true}},
 		{"one voter and learners", plan{voters: 1, others: 2}},
 		{"operators", plan{voters: 3, others: 3, ops: true}},
-		{"snapshot chunks", plan{voters: 3, others: 2, wipes: true, cramps: true, chunks: true}},
-		{"everything", plan{voters: 4, others: 2, ops: true, wipes: true, cramps: true}},
-		{"everything with recovery", plan{voters: 4, others: 2, ops: true, wipes: true, cramps: true, chunks: true, recovery: true}},
+		{"snapshot chunks", plan{voters: 3, others: 2, wipes: true, delays: true, chunks: true}},
+		{"everything", plan{voters: 4, others: 2, ops: true, wipes: true, delays: true}},
+		{"everything with recovery", plan{voters: 4, others: 2, ops: true, wipes: true, delays: true, chunks: true, recovery: true}},
 		{"one voter with recovery", plan{voters: 1, others: 2, recovery: true}},
 		{"rollbacks", plan{voters: 3, others: 1, recovery: true, rollbacks: true}},
 		{"rollbacks of five", plan{voters: 5, recovery: true, rollbacks: true}},
-		{"rollbacks with operators", plan{voters: 3, others: 3, ops: true, cramps: true, chunks: true, recovery: true, rollbacks: true}},
+		{"rollbacks with operators", plan{voters: 3, others: 3, ops: true, delays: true, chunks: true, recovery: true, rollbacks: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			seeds := *worldSeeds
@@ -771,11 +768,11 @@ func TestWorlds(t *testing.T) {
 					h := fnv.New64a()
 					w := newWorld(t, seed, c.plan, h)
 					t.Logf("seed %d", seed)
-					w.pass(60 * time.Second)
+					w.advance(60 * time.Second)
 					w.settle()
 					sums[i] = h.Sum64()
-					sum.crashes, sum.wipes, sum.reigns, sum.restores = sum.crashes+w.crashes, sum.wipes+w.wipes, sum.reigns+w.reigns, sum.restores+w.restores
-					sum.reads, sum.moves, sum.made = sum.reads+w.reads, sum.moves+w.moves, sum.made+len(w.promise)
+					sum.crashes, sum.wipes, sum.elections, sum.restores = sum.crashes+w.crashes, sum.wipes+w.wipes, sum.elections+w.elections, sum.restores+w.restores
+					sum.reads, sum.memberChanges, sum.proposed = sum.reads+w.reads, sum.memberChanges+w.memberChanges, sum.proposed+len(w.acknowledged)
 					sum.rollbacks += w.rollbacks
 				}
 				if sums[0] != sums[1] {
@@ -783,8 +780,8 @@ func TestWorlds(t *testing.T) {
 				}
 			}
 			t.Logf("%d crashes, %d lost disks, %d reigns, %d promises, %d reads, %d snapshots restored, %d memberships",
-				sum.crashes, sum.wipes, sum.reigns, sum.made, sum.reads, sum.restores, sum.moves)
-			if sum.crashes == 0 || sum.reigns == 0 || sum.made == 0 || sum.reads == 0 || c.plan.rollbacks && sum.rollbacks == 0 {
+				sum.crashes, sum.wipes, sum.elections, sum.proposed, sum.reads, sum.restores, sum.memberChanges)
+			if sum.crashes == 0 || sum.elections == 0 || sum.proposed == 0 || sum.reads == 0 || c.plan.rollbacks && sum.rollbacks == 0 {
 				t.Fatal("the seeds do not try everything")
 			}
 		})

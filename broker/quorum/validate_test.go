@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// from is what a node says to another, in the first's quorum and the second's term.
+// from returns a message from a to another node, in a's quorum and the receiver's term.
 func from(a, to *actor, m *raftpb.Message) Message {
 	if m.Term == nil {
 		term := to.q.self.raft.BasicStatus().GetTerm()
@@ -20,8 +20,8 @@ func from(a, to *actor, m *raftpb.Message) Message {
 	return Message{From: a.id, To: to.id, quorum: a.q.self.members.quorum, body: m}
 }
 
-// heard is what a node says to a message, once it has saved what it must.
-func (w *world) hears(a *actor, m Message) []Message {
+// receive delivers a message, completes the node's saves, and returns what it sends.
+func (w *world) receive(a *actor, m Message) []Message {
 	w.until("it saves nothing", func() bool { return a.save == nil })
 	var out Out
 	a.q.Received(m, w.now, &out)
@@ -37,9 +37,9 @@ func (w *world) hears(a *actor, m Message) []Message {
 	return said
 }
 
-// Followers cannot confirm reads that nobody asked for, nor claim to have what
-// the leader has not.
-func TestLiesToALeader(t *testing.T) {
+// A follower can neither confirm a read that was not requested nor acknowledge entries that
+// the leader lacks.
+func TestLeaderIgnoresImpossibleResponses(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3})
 	l := w.leader()
 	a, b := w.others(l)[0], w.others(l)[1]
@@ -47,9 +47,9 @@ func TestLiesToALeader(t *testing.T) {
 	w.until("it is answered", func() bool { return w.reads == 1 })
 	many := uint64(1) << 40
 	for _, x := range []*actor{a, b} {
-		w.hears(l, from(x, l, &raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), Context: binary.LittleEndian.AppendUint64(nil, many)}))
+		w.receive(l, from(x, l, &raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), Context: binary.LittleEndian.AppendUint64(nil, many)}))
 	}
-	w.hears(l, from(a, l, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), Index: &many}))
+	w.receive(l, from(a, l, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), Index: &many}))
 	for _, m := range l.q.Status(w.now).Members {
 		if m.Match > Index(l.q.self.lastIndex()) {
 			t.Fatalf("it believes that node %d has entry %d", m.Node, m.Match)
@@ -60,16 +60,15 @@ func TestLiesToALeader(t *testing.T) {
 	w.until("it is answered", func() bool { return w.reads == 2 })
 }
 
-// Who is in no quorum has no vote, and takes no entries before it was told who
-// the members are.
-func TestNewcomerHasNoSay(t *testing.T) {
+// A node without a quorum does not vote, and accepts no entries before it has the membership.
+func TestNodeWithoutAQuorumDoesNotVote(t *testing.T) {
 	w := newWorld(t, 1, plan{voters: 3, others: 1, reliable: true, idle: true}, io.Discard)
-	w.saying = func(m Message) bool { return m.control == nil || m.control.kind != msgJoin }
+	w.filter = func(m Message) bool { return m.control == nil || m.control.kind != msgJoin }
 	w.until("a quorum is founded", func() bool { return w.leader() != nil && w.nodes[3].q != nil && w.nodes[3].save == nil })
 	l, a := w.leader(), w.nodes[3]
 	term, index := uint64(9), uint64(100)
 	for _, kind := range []raftpb.MessageType{raftpb.MsgVote, raftpb.MsgPreVote} {
-		if said := w.hears(a, from(l, a, &raftpb.Message{Type: kind.Enum(), Term: &term, LogTerm: &term, Index: &index})); len(said) > 0 {
+		if said := w.receive(a, from(l, a, &raftpb.Message{Type: kind.Enum(), Term: &term, LogTerm: &term, Index: &index})); len(said) > 0 {
 			t.Fatalf("it was asked for its vote, and says %v", said)
 		}
 	}
@@ -87,9 +86,8 @@ func TestNewcomerHasNoSay(t *testing.T) {
 	}
 }
 
-// A node believes nothing of another quorum, and leaves its own only if it never
-// voted in it.
-func TestOtherQuorumIsNotBelieved(t *testing.T) {
+// A node ignores another quorum, and abandons its own only if it has never voted in it.
+func TestOtherQuorumIsIgnored(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3})
 	l := w.leader()
 	a := w.others(l)[0]
@@ -106,7 +104,7 @@ func TestOtherQuorumIsNotBelieved(t *testing.T) {
 		}
 	}
 	join := Message{From: 3, To: l.id, quorum: raftID(0, 12345), control: &control{kind: msgJoin, id: raftID(3, 5)}}
-	if said := w.hears(l, join); len(said) != 1 || said[0].control.reason != rejectedOtherQuorum {
+	if said := w.receive(l, join); len(said) != 1 || said[0].control.reason != rejectedOtherQuorum {
 		t.Fatalf("who belongs to another quorum asks to join, and it says %v", said)
 	}
 }
@@ -133,26 +131,26 @@ func TestLoneVoterSavesItsVoteForAnother(t *testing.T) {
 	out = Out{}
 	a.q.Saved(&out)
 	for _, m := range append(said, out.Messages...) {
-		w.mayBeSaid(a, m)
+		w.checkDurable(a, m)
 	}
-	if a.past.hard.vote != b.q.self.id {
-		t.Fatalf("on disk is %+v", a.past.hard)
+	if a.saved.hard.vote != b.q.self.id {
+		t.Fatalf("on disk is %+v", a.saved.hard)
 	}
 }
 
-// A founder that lost its disk does not take for an answer what the others said
-// to the one it was, nor they its last words for the new one's.
+// A founder with a new disk ignores hellos addressed to its old incarnation, and the others
+// ignore the old incarnation's announcement.
 func TestFounderWithANewDiskAsksAnew(t *testing.T) {
 	founder := func(incarnation uint64) (*Quorum, [2]Message) {
 		w := newWorld(t, incarnation, plan{voters: 3, reliable: true, idle: true}, io.Discard)
 		var hellos [2]Message
-		w.saying = func(m Message) bool {
+		w.filter = func(m Message) bool {
 			if m.control != nil && m.control.kind == msgHello && m.To == 0 && m.quorum == 0 && m.control.seen != 0 {
 				hellos[m.From-1] = m
 			}
 			return m.control == nil || m.control.kind != msgBootstrap
 		}
-		w.pass(time.Second)
+		w.advance(time.Second)
 		if !w.nodes[0].q.self.bootstrapped() || w.nodes[1].q.self.bootstrapped() {
 			t.Fatalf("only the first is to be in the quorum:\n%s", w.show())
 		}
@@ -160,10 +158,10 @@ func TestFounderWithANewDiskAsksAnew(t *testing.T) {
 	}
 	_, stale := founder(1)
 	w := newWorld(t, 2, plan{voters: 3, reliable: true, idle: true}, io.Discard)
-	w.saying = func(Message) bool { return false }
-	w.pass(time.Second)
+	w.filter = func(Message) bool { return false }
+	w.advance(time.Second)
 	for _, m := range stale {
-		w.hears(w.nodes[0], m)
+		w.receive(w.nodes[0], m)
 	}
 	if w.nodes[0].q.self.bootstrapped() {
 		t.Fatal("it founded a quorum on what was not said to it")
@@ -172,8 +170,8 @@ func TestFounderWithANewDiskAsksAnew(t *testing.T) {
 	old, _ := founder(1)
 	a := w.nodes[1]
 	ms := initialMembership(old.self.id, []uint64{old.self.id, a.q.self.id, w.nodes[2].q.self.id})
-	w.hears(a, Message{From: 0, To: 1, control: &control{kind: msgHello, id: w.nodes[0].q.self.id, voters: []NodeID{0, 1, 2}}})
-	w.hears(a, Message{From: 0, To: 1, quorum: old.self.id, control: &control{kind: msgBootstrap, id: old.self.id, members: ms}})
+	w.receive(a, Message{From: 0, To: 1, control: &control{kind: msgHello, id: w.nodes[0].q.self.id, voters: []NodeID{0, 1, 2}}})
+	w.receive(a, Message{From: 0, To: 1, quorum: old.self.id, control: &control{kind: msgBootstrap, id: old.self.id, members: ms}})
 	if a.q.self.bootstrapped() {
 		t.Fatal("it adopts a quorum of a founder that is no more")
 	}

@@ -19,18 +19,18 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// government is several seats whose disks and networks take no time: 1 to 3 are
-// configured controllers, and the others follow.
-type government struct {
-	seats []*Office // seats[i] is node i+1's
-	now   clock.Instant
-	apart []quorum.NodeID // who hears only each other
-	text  strings.Builder
-	told  string // who leads, and who votes
+// testCluster is a set of nodes with instant disks and network. Nodes 1 to 3 are configured
+// controllers, and the others observers.
+type testCluster struct {
+	nodes      []*Office // nodes[i] is node i+1
+	now        clock.Instant
+	isolated   []quorum.NodeID // these reach only each other
+	text       strings.Builder
+	lastStatus string // the last output of printStatus
 }
 
-func govern(t *testing.T, nodes int) *government {
-	g := &government{}
+func newTestCluster(t *testing.T, nodes int) *testCluster {
+	g := &testCluster{}
 	for id := quorum.NodeID(1); int(id) <= nodes; id++ {
 		c := testConfig(1, 2, 3)
 		c.Node, c.Quorum.ID, c.Controller.Node, c.VoterTimeout = metadata.NodeID(id), id, metadata.NodeID(id), 5*time.Second
@@ -38,14 +38,14 @@ func govern(t *testing.T, nodes int) *government {
 		if err != nil {
 			t.Fatal(err)
 		}
-		g.seats = append(g.seats, o)
+		g.nodes = append(g.nodes, o)
 	}
 	return g
 }
 
 // deliver has everything saved, and every message arrive that can.
-func (g *government) deliver(from quorum.NodeID, got *Out) {
-	sync(g.seats[from-1], got)
+func (g *testCluster) deliver(from quorum.NodeID, got *Out) {
+	sync(g.nodes[from-1], got)
 	messages := got.Messages
 	for _, r := range got.Replies {
 		code := int16(0)
@@ -64,19 +64,19 @@ func (g *government) deliver(from quorum.NodeID, got *Out) {
 	}
 	*got = Out{}
 	for _, m := range messages {
-		if slices.Contains(g.apart, from) != slices.Contains(g.apart, m.To) {
+		if slices.Contains(g.isolated, from) != slices.Contains(g.isolated, m.To) {
 			continue
 		}
 		var next Out
-		g.seats[m.To-1].Received(&wire.QuorumMessages{From: metadata.NodeID(from), Messages: [][]byte{m.Marshal()}}, g.now, &next)
+		g.nodes[m.To-1].Received(&wire.QuorumMessages{From: metadata.NodeID(from), Messages: [][]byte{m.Marshal()}}, g.now, &next)
 		g.deliver(m.To, &next)
 	}
 }
 
-// tell says who leads, and who votes as far as those know.
-func (g *government) tell() {
+// printStatus prints the leaders and the voters that they know.
+func (g *testCluster) printStatus() {
 	now := ""
-	for i, o := range g.seats {
+	for i, o := range g.nodes {
 		if o.log.Leading() {
 			now += fmt.Sprintf("  node %d leads;", i+1)
 			for _, m := range o.members() {
@@ -87,17 +87,17 @@ func (g *government) tell() {
 			now += " vote\n"
 		}
 	}
-	if now != g.told {
-		g.told = now
+	if now != g.lastStatus {
+		g.lastStatus = now
 		g.text.WriteString(now)
 	}
 }
 
-// pass has time pass, until done, which may be nil, says so.
-func (g *government) pass(d time.Duration, done func() bool) {
+// advance advances time by d, or until done, which may be nil, returns true.
+func (g *testCluster) advance(d time.Duration, done func() bool) {
 	for end := g.now.Add(d); done == nil || !done(); {
 		next := clock.Never
-		for _, o := range g.seats {
+		for _, o := range g.nodes {
 			next = min(next, o.NextWake())
 		}
 		if next > end {
@@ -105,38 +105,38 @@ func (g *government) pass(d time.Duration, done func() bool) {
 			return
 		}
 		g.now = max(g.now, next)
-		for i, o := range g.seats {
+		for i, o := range g.nodes {
 			if o.NextWake() <= g.now {
 				var out Out
 				o.Wake(g.now, &out)
 				g.deliver(quorum.NodeID(i+1), &out)
-				g.tell()
+				g.printStatus()
 			}
 		}
 	}
 }
 
-func (g *government) leader() quorum.NodeID {
-	for i, o := range g.seats {
-		if o.log.Leading() && !slices.Contains(g.apart, quorum.NodeID(i+1)) {
+func (g *testCluster) leader() quorum.NodeID {
+	for i, o := range g.nodes {
+		if o.log.Leading() && !slices.Contains(g.isolated, quorum.NodeID(i+1)) {
 			return quorum.NodeID(i + 1)
 		}
 	}
 	return 0
 }
 
-func (g *government) ask(at quorum.NodeID, conn uint64, body kmsg.Request) {
+func (g *testCluster) ask(at quorum.NodeID, conn uint64, body kmsg.Request) {
 	var out Out
-	g.seats[at-1].Request(wire.Caller{Conn: conn}, &wire.Request{Body: body, Peer: wire.NoPeer}, controller.View{}, g.now, 0, &out)
+	g.nodes[at-1].Request(wire.Caller{Conn: conn}, &wire.Request{Body: body, Peer: wire.NoPeer}, controller.View{}, g.now, 0, &out)
 	g.deliver(at, &out)
-	g.tell()
+	g.printStatus()
 }
 
-func (g *government) directory(n quorum.NodeID) [16]byte { return g.seats[n-1].Directory() }
+func (g *testCluster) directory(n quorum.NodeID) [16]byte { return g.nodes[n-1].Directory() }
 
-func TestVoterStories(t *testing.T) {
+func TestVoterScripts(t *testing.T) {
 	scripttest.Walk(t, "testdata", func(t *testing.T, path string) {
-		var g *government
+		var g *testCluster
 		conn := uint64(0)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			node := func(s string) quorum.NodeID {
@@ -146,25 +146,25 @@ func TestVoterStories(t *testing.T) {
 			}
 			switch d.Cmd {
 			case "nodes": // so many, which have time to find each other
-				g = govern(t, int(node(d.CmdArgs[0].Key)))
-				g.pass(20*time.Second, func() bool {
+				g = newTestCluster(t, int(node(d.CmdArgs[0].Key)))
+				g.advance(20*time.Second, func() bool {
 					l := g.leader()
-					return l != 0 && len(g.seats[l-1].members()) == len(g.seats)
+					return l != 0 && len(g.nodes[l-1].members()) == len(g.nodes)
 				})
-				g.pass(2*time.Second, nil)
+				g.advance(2*time.Second, nil)
 				g.text.Reset()
-				g.text.WriteString(g.told)
+				g.text.WriteString(g.lastStatus)
 			case "cut": // these from all others
-				g.apart = nil
+				g.isolated = nil
 				for _, a := range d.CmdArgs {
-					g.apart = append(g.apart, node(a.Key))
+					g.isolated = append(g.isolated, node(a.Key))
 				}
 			case "heal":
-				g.apart = nil
+				g.isolated = nil
 			case "pass": // so many milliseconds
-				g.pass(time.Duration(node(d.CmdArgs[0].Key))*time.Millisecond, nil)
+				g.advance(time.Duration(node(d.CmdArgs[0].Key))*time.Millisecond, nil)
 			case "members": // as the leader has them
-				for _, m := range g.seats[g.leader()-1].members() {
+				for _, m := range g.nodes[g.leader()-1].members() {
 					fmt.Fprintf(&g.text, "%d ", m.Node)
 				}
 				g.text.WriteByte('\n')
@@ -194,27 +194,27 @@ func TestVoterStories(t *testing.T) {
 	})
 }
 
-// What a controller has to do by itself waits while it hands over: it may have to go
-// on, and would never do what was refused.
-func TestAControllerWhoseHandoverFailedDoesWhatWasDue(t *testing.T) {
-	g := govern(t, 3)
+// A controller defers its own proposals during a leadership transfer. The transfer may fail,
+// and a rejected proposal would never be repeated.
+func TestDueWorkRunsAfterAFailedTransfer(t *testing.T) {
+	g := newTestCluster(t, 3)
 	cfg := testConfig(1, 2, 3).Controller
 	broker, err := metadata.NewBrokerConfig([]metadata.Config{{Name: "min.insync.replicas", Value: "2"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	cfg.Broker = broker
-	for _, o := range g.seats {
+	for _, o := range g.nodes {
 		o.controller = controller.New(cfg)
 	}
-	g.pass(time.Minute, func() bool { return g.leader() != 0 })
-	o := g.seats[g.leader()-1]
+	g.advance(time.Minute, func() bool { return g.leader() != 0 })
+	o := g.nodes[g.leader()-1]
 	var lost Out
 	o.Resign(g.now, &lost)
 	if sync(o, &lost); o.log.Quorum().Deciding() {
 		t.Fatal("it does not hand over")
 	}
-	g.pass(10*time.Second, nil)
+	g.advance(10*time.Second, nil)
 	if !o.log.Leading() {
 		t.Fatal("another one leads")
 	}
@@ -224,15 +224,15 @@ func TestAControllerWhoseHandoverFailedDoesWhatWasDue(t *testing.T) {
 }
 
 // A node that has lost its disk is a member twice until it was heard again.
-func TestWhoLeavesTheClusterLeavesTheQuorumWithAllItWas(t *testing.T) {
-	g := govern(t, 4)
-	g.pass(time.Minute, func() bool { return g.leader() != 0 && len(g.seats[g.leader()-1].members()) == 4 })
+func TestUnregisteringRemovesEveryIncarnation(t *testing.T) {
+	g := newTestCluster(t, 4)
+	g.advance(time.Minute, func() bool { return g.leader() != 0 && len(g.nodes[g.leader()-1].members()) == 4 })
 	leader := g.leader()
 	is := register()
 	is.BrokerID = 4
 	g.ask(leader, 1, is)
-	g.apart = []quorum.NodeID{4}
-	g.pass(2*time.Second, nil)
+	g.isolated = []quorum.NodeID{4}
+	g.advance(2*time.Second, nil)
 	cfg := testConfig(1, 2, 3)
 	cfg.Node, cfg.Quorum.ID = 4, 4
 	again, err := New(cfg, rand.New(rand.NewPCG(9, 9)), nil, &Out{})
@@ -244,17 +244,17 @@ func TestWhoLeavesTheClusterLeavesTheQuorumWithAllItWas(t *testing.T) {
 	sync(again, &said)
 	for _, m := range said.Messages {
 		if m.To == leader {
-			g.seats[leader-1].Received(&wire.QuorumMessages{From: 4, Messages: [][]byte{m.Marshal()}}, g.now, &heard)
+			g.nodes[leader-1].Received(&wire.QuorumMessages{From: 4, Messages: [][]byte{m.Marshal()}}, g.now, &heard)
 		}
 	}
 	g.deliver(leader, &heard)
-	if n := len(g.seats[leader-1].members()); n != 5 {
+	if n := len(g.nodes[leader-1].members()); n != 5 {
 		t.Fatalf("%d members, want the node twice", n)
 	}
-	g.pass(2*time.Second, nil)
+	g.advance(2*time.Second, nil)
 	g.ask(leader, 2, &kmsg.UnregisterBrokerRequest{BrokerID: 4})
-	g.pass(5*time.Second, nil)
-	if list := g.seats[leader-1].members(); len(list) != 3 {
+	g.advance(5*time.Second, nil)
+	if list := g.nodes[leader-1].members(); len(list) != 3 {
 		t.Errorf("members %+v", list)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// A story is told to one node, whose disk is a list of records.
-func TestStories(t *testing.T) {
+// Each script drives one node, whose disk is a list of records.
+func TestSingleNodeScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/one", func(t *testing.T, path string) {
 		var (
 			q    *Quorum

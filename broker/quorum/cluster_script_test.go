@@ -13,25 +13,25 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// A conversation is a story of several nodes. What a node wants saved is saved at
-// once; what it says is on its way until it is delivered. Incarnations are drawn
-// with the node's id as the seed, and another for every disk.
-type conversation struct {
+// clusterScript drives several nodes. Saves complete at once, and messages stay in flight
+// until the script delivers them. Incarnations are seeded by the node id and differ for every
+// disk.
+type clusterScript struct {
 	voters []NodeID
-	nodes  map[NodeID]*speaker
+	nodes  map[NodeID]*scriptNode
 	way    []Message
 	now    clock.Instant
 }
 
-type speaker struct {
+type scriptNode struct {
 	q     *Quorum
 	disk  [][]byte
 	disks uint64
 }
 
-func TestConversations(t *testing.T) {
+func TestClusterScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/several", func(t *testing.T, path string) {
-		c := &conversation{nodes: map[NodeID]*speaker{}}
+		c := &clusterScript{nodes: map[NodeID]*scriptNode{}}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			var text strings.Builder
 			nodes := func() (ids []NodeID) {
@@ -54,13 +54,13 @@ func TestConversations(t *testing.T) {
 				for _, id := range nodes() {
 					c.do(id, &text, func(q *Quorum, out *Out) { q.Woken(c.now, out) })
 				}
-			case "pass": // until somebody says something else than that it is there, or asks to join
+			case "pass": // until a node sends something other than a heartbeat or a join
 				c.pass(&text)
-			case "live": // so many milliseconds, in which all is delivered
+			case "live": // for this many milliseconds, delivering everything
 				var millis int
 				d.ScanArgs(t, "millis", &millis)
 				c.live(time.Duration(millis)*time.Millisecond, &text)
-			case "deliver": // all that is on its way, or what is said in answer too
+			case "deliver": // the messages in flight, and optionally their responses
 				for rounds := 1; rounds > 0 && len(c.way) > 0; {
 					if !d.HasArg("all") {
 						rounds--
@@ -100,10 +100,10 @@ func TestConversations(t *testing.T) {
 	})
 }
 
-func (c *conversation) start(t *testing.T, id NodeID, text *strings.Builder) {
+func (c *clusterScript) start(t *testing.T, id NodeID, text *strings.Builder) {
 	s := c.nodes[id]
 	if s == nil {
-		s = &speaker{}
+		s = &scriptNode{}
 		c.nodes[id] = s
 	}
 	s.disks++
@@ -120,11 +120,11 @@ func (c *conversation) start(t *testing.T, id NodeID, text *strings.Builder) {
 	c.do(id, text, func(q *Quorum, out *Out) { q.Woken(c.now, out) })
 }
 
-func (c *conversation) do(id NodeID, text *strings.Builder, f func(q *Quorum, out *Out)) {
+func (c *clusterScript) do(id NodeID, text *strings.Builder, f func(q *Quorum, out *Out)) {
 	c.quietly(id, text, false, f)
 }
 
-func (c *conversation) quietly(id NodeID, text *strings.Builder, quiet bool, f func(q *Quorum, out *Out)) {
+func (c *clusterScript) quietly(id NodeID, text *strings.Builder, quiet bool, f func(q *Quorum, out *Out)) {
 	if c.nodes[id] == nil || c.nodes[id].q == nil {
 		return
 	}
@@ -133,11 +133,11 @@ func (c *conversation) quietly(id NodeID, text *strings.Builder, quiet bool, f f
 	c.act(id, &out, text, quiet)
 }
 
-func (c *conversation) act(id NodeID, out *Out, text *strings.Builder, quiet bool) {
+func (c *clusterScript) act(id NodeID, out *Out, text *strings.Builder, quiet bool) {
 	s := c.nodes[id]
 	c.way = append(c.way, out.Messages...)
 	for _, line := range strings.Split(strings.TrimSpace(showOut(out)), "\n") {
-		if line = strings.TrimSpace(line); line != "" && !(quiet && !news(line)) {
+		if line = strings.TrimSpace(line); line != "" && !(quiet && !isSignificant(line)) {
 			fmt.Fprintf(text, "%d: %s\n", id, line)
 		}
 	}
@@ -150,8 +150,8 @@ func (c *conversation) act(id NodeID, out *Out, text *strings.Builder, quiet boo
 	}
 }
 
-// news reports whether a line says something that a caller acts on.
-func news(line string) bool {
+// isSignificant reports whether a line shows output that a caller acts on.
+func isSignificant(line string) bool {
 	for _, head := range []string{"restore", "committed", "lost", "read", "members", "leader", "warning"} {
 		if strings.HasPrefix(line, head+" ") {
 			return true
@@ -160,8 +160,7 @@ func news(line string) bool {
 	return false
 }
 
-// deliver delivers what is on its way.
-func (c *conversation) deliver(text *strings.Builder, quiet bool) {
+func (c *clusterScript) deliver(text *strings.Builder, quiet bool) {
 	way := c.way
 	c.way = nil
 	for _, m := range way {
@@ -169,8 +168,8 @@ func (c *conversation) deliver(text *strings.Builder, quiet bool) {
 	}
 }
 
-// pass lets time pass until a node says something that matters.
-func (c *conversation) pass(text *strings.Builder) {
+// pass advances time until a node has significant output.
+func (c *clusterScript) pass(text *strings.Builder) {
 	for range 100 {
 		var ids []NodeID
 		next := clock.Never
@@ -198,8 +197,8 @@ func (c *conversation) pass(text *strings.Builder) {
 	text.WriteString("nothing happens\n")
 }
 
-// live lets time pass, and delivers what is said at once.
-func (c *conversation) live(d time.Duration, text *strings.Builder) {
+// live advances time and delivers every message at once.
+func (c *clusterScript) live(d time.Duration, text *strings.Builder) {
 	for end := c.now.Add(d); c.now < end; {
 		next := end
 		for id := range NodeID(10) {
