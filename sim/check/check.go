@@ -18,15 +18,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Violation is something that was not true.
+// Violation is a broken invariant.
 type Violation struct {
-	Check string // which of the checks
+	Check string // the name of the check
 	Text  string
-	About []any // what Text speaks of, partitions and nodes among it
+	About []any // the arguments of Text, which may include partitions and nodes
 }
 
-// Class is what makes two violations the same: the check, and what it found, but for
-// numbers and particulars.
+// Class returns a key that is equal for violations of the same kind: the check and its
+// message without numbers and details.
 func (v *Violation) Class() string {
 	text := v.Text
 	if v.Check != "assertion" && v.Check != "no panic" {
@@ -39,23 +39,23 @@ func (v *Violation) Class() string {
 	return strings.Join(append([]string{v.Check + ":"}, words...), " ")
 }
 
-// Checker watches one run. It keeps the first violation.
+// Checker checks one run. It keeps only the first violation.
 type Checker struct {
-	first *Violation
-	parts map[history.Partition]*log
-	ids   map[record.ProducerID]record.ProducerEpoch
-	nodes []*node
+	first      *Violation
+	clientLogs map[history.Partition]*clientLog
+	ids        map[record.ProducerID]record.ProducerEpoch
+	nodes      []*node
 
-	truths  map[storage.LogID]*truth
-	names   map[history.Partition]storage.LogID // latest
-	lax     map[history.Partition]bool          // may be led by who lacks something
-	loose   map[history.Partition]bool          // may, if that is the power's doing and nobody else is left
-	single  map[history.Partition]bool          // see SingleCopy
-	offsets map[metadata.TopicID]bool           // are __consumer_offsets
-	hashes  map[metadata.Offset]uint64          // of images
-	newest  metadata.Image                      // that any node has had
-	terms   map[quorum.Term]metadata.NodeID     // who has led the cluster
-	votes   map[quorum.Vote]uint64              // the candidate, by votes without one
+	partitions     map[storage.LogID]*partitionModel
+	names          map[history.Partition]storage.LogID // the latest log with each name
+	uncleanAllowed map[history.Partition]bool          // see Lax
+	unsynced       map[history.Partition]bool          // see Loose
+	singleCopy     map[history.Partition]bool          // see SingleCopy
+	offsetsTopics  map[metadata.TopicID]bool           // the ids that __consumer_offsets has had
+	hashes         map[metadata.Offset]uint64          // of metadata images, by offset
+	newest         metadata.Image                      // the newest that any node has had
+	terms          map[quorum.Term]metadata.NodeID     // the Raft leader of each term
+	votes          map[quorum.Vote]uint64              // the candidate, by voter and term
 
 	lostOffset metadata.Offset // see QuorumLost
 	lostTerm   quorum.Term
@@ -64,63 +64,64 @@ type Checker struct {
 	// spaceWasLow says that some node has measured less than twice its reserve.
 	spaceWasLow bool
 
-	changed []storage.LogID // by metadata that Image has not seen; only if Incremental
+	changed []storage.LogID // by metadata changes that Image has not seen; only if Incremental
 
 	// Incremental makes Image check only the partitions that have changed.
 	Incremental bool
 	// Host is needed to check retention and compaction.
 	Host Host
-	// Say, if not nil, is told of every change of a partition, in words.
+	// Say, if set, receives a description of every change of a partition.
 	Say func(string)
-	// Damage is what is damaged beyond repair, by partition; such a partition may
-	// lose what it had, but not serve anything else in its place. With more than
-	// one replica nothing is.
+	// Damage describes the unrepairable corruption of each partition. Such a partition may
+	// lose records, but must not serve others in their place. With more than one replica
+	// nothing is unrepairable.
 	Damage map[history.Partition]string
-	// Unclean is how often a leader was elected that may have lacked something.
+	// Unclean counts unclean leader elections.
 	Unclean int64
-	// Shortened is how often the power took the end of a log that is not synced, and
-	// Forgone how often what was committed was lost by that.
+	// Shortened counts power losses that dropped the unsynced tail of a log, and Forgone
+	// the elections that lost committed records as a result.
 	Shortened, Forgone int64
-	// Losses is how often a node has lost what was durable.
+	// Losses counts the times that a node lost durable data.
 	Losses int64
-	// Heard says whether the active controller must have heard from a node in time. It may be nil.
+	// Heard, if set, reports whether a node's heartbeats must have reached the active
+	// controller in time.
 	Heard func(metadata.NodeID) bool
-	// Peace says whether nothing has been in anybody's way for so long that who was behind has caught
-	// up. It may be nil.
+	// Peace, if set, reports whether there has been no fault for long enough that every
+	// replica must have caught up.
 	Peace func() bool
-	// Beyond says that clocks were beyond the bound that reads rest on.
+	// Beyond means that clocks exceeded the drift bound on which linearizable reads rely.
 	Beyond bool
-	// Rotten says that bits were flipped, or sectors broken, on a running
-	// machine, so that bytes may go bad after the node has checked them.
+	// Rotten means that bits were flipped or sectors broken on a running machine, so bytes
+	// may become corrupt after the node has verified them.
 	Rotten bool
-	// Changed are the files whose durable bytes were changed on a running machine.
+	// Changed lists the files whose durable bytes were changed on a running machine.
 	Changed []string
-	// Dropped says that a node has read bytes to send which a failed sync may have
-	// made the page cache forget, before it could know.
+	// Dropped means that a node read bytes to send that a failed sync may have dropped from
+	// the page cache, before it knew of the failure.
 	Dropped bool
-	// Gone says that several faults at once took all that there was of a partition.
+	// Gone means that simultaneous faults destroyed every electable copy of a partition.
 	Gone bool
-	// ReadErrors says that a read may have failed which would succeed again. The
-	// node may take a log for damaged over it, until it is started anew.
+	// ReadErrors means that a read may have failed transiently. The node may then treat the
+	// log as corrupt until it restarts.
 	ReadErrors bool
-	// Replayed is how often groups were held against a replay of their log.
+	// Replayed counts comparisons of group state with a replay of its log.
 	Replayed int64
-	// Refusals is how often a producer was told that its sequence is wrong.
+	// Refusals counts the sequence errors that producers received.
 	Refusals int64
 }
 
-// log is what one partition's log has been seen to hold.
-type log struct {
-	batches map[record.Offset]batch // by base offset
-	acked   record.Offset           // everything below was acknowledged or served
-	asked   record.Offset           // everything below may be deleted: somebody has asked for that
-	all     bool                    // or for the end of everything that is committed
-	start   record.Offset           // everything below is deleted: somebody was told so
-	rebuilt bool                    // a replica has begun anew where another began
+// clientLog is what clients have observed of one partition.
+type clientLog struct {
+	batches            map[record.Offset]batchID // by base offset
+	acked              record.Offset             // everything below it was acknowledged or served
+	deleteRequested    record.Offset             // a client has requested deletion below it
+	deleteAllRequested bool                      // a client has requested deletion of all committed records
+	start              record.Offset             // a response has confirmed deletion below it
+	rebuilt            bool                      // a replica was rebuilt from a nonzero start or reset to its leader's
 }
 
-// batch is what tells a batch from every other.
-type batch struct {
+// batchID distinguishes a batch from every other.
+type batchID struct {
 	next     record.Offset
 	producer record.ProducerID
 	epoch    record.ProducerEpoch
@@ -130,93 +131,93 @@ type batch struct {
 	control  bool // a transaction marker
 }
 
-func identify(b record.Batch, base record.Offset) batch {
-	return batch{
+func identify(b record.Batch, base record.Offset) batchID {
+	return batchID{
 		next: base + record.Offset(b.LastOffsetDelta()) + 1, producer: b.ProducerID(), epoch: b.ProducerEpoch(),
 		sequence: b.BaseSequence(), crc: logmodel.Checksum(b), count: b.Count(), control: b.Control(),
 	}
 }
 
-// New returns a checker of a run with so many nodes.
+// New returns a checker for a cluster of the given size.
 func New(nodes int) *Checker {
 	c := &Checker{
-		parts: map[history.Partition]*log{}, ids: map[record.ProducerID]record.ProducerEpoch{},
-		truths: map[storage.LogID]*truth{}, names: map[history.Partition]storage.LogID{}, modelled: map[metadata.TopicID]bool{},
-		lax: map[history.Partition]bool{}, loose: map[history.Partition]bool{}, single: map[history.Partition]bool{}, offsets: map[metadata.TopicID]bool{}, hashes: map[metadata.Offset]uint64{}, terms: map[quorum.Term]metadata.NodeID{}, votes: map[quorum.Vote]uint64{}, Damage: map[history.Partition]string{},
+		clientLogs: map[history.Partition]*clientLog{}, ids: map[record.ProducerID]record.ProducerEpoch{},
+		partitions: map[storage.LogID]*partitionModel{}, names: map[history.Partition]storage.LogID{}, modelled: map[metadata.TopicID]bool{},
+		uncleanAllowed: map[history.Partition]bool{}, unsynced: map[history.Partition]bool{}, singleCopy: map[history.Partition]bool{}, offsetsTopics: map[metadata.TopicID]bool{}, hashes: map[metadata.Offset]uint64{}, terms: map[quorum.Term]metadata.NodeID{}, votes: map[quorum.Vote]uint64{}, Damage: map[history.Partition]string{},
 	}
 	for i := range nodes {
-		c.nodes = append(c.nodes, &node{id: metadata.NodeID(i + 1), lives: map[storage.LogID]*life{}})
+		c.nodes = append(c.nodes, &node{id: metadata.NodeID(i + 1), replicas: map[storage.LogID]*replicaState{}})
 	}
 	return c
 }
 
-// lone says whether a node is the whole cluster.
-func (c *Checker) lone() bool { return len(c.nodes) == 1 }
+func (c *Checker) singleNode() bool { return len(c.nodes) == 1 }
 
-// Violate records a violation, unless there is one.
+// Violate records a violation, unless one is already recorded.
 func (c *Checker) Violate(check, format string, args ...any) {
 	if c.first == nil && !slices.Contains(blind, check) {
 		c.first = &Violation{check, fmt.Sprintf(format, args...), args}
 	}
 }
 
-// First is the first violation, or nil.
+// First returns the first violation, or nil.
 func (c *Checker) First() *Violation { return c.first }
 
-func (c *Checker) log(p history.Partition) *log {
-	l := c.parts[p]
+func (c *Checker) clientLog(p history.Partition) *clientLog {
+	l := c.clientLogs[p]
 	if l == nil {
-		l = &log{batches: map[record.Offset]batch{}}
-		c.parts[p] = l
+		l = &clientLog{batches: map[record.Offset]batchID{}}
+		c.clientLogs[p] = l
 	}
 	return l
 }
 
-// Served is a batch that a client was served. It implements client.Watcher, as
-// do those after it, and those in deletion.go.
+// Served checks a batch that a client fetched, and reports whether the client may use it.
+// It implements client.Watcher, as do the other client callbacks here and in deletion.go.
 func (c *Checker) Served(p history.Partition, b record.Batch) bool {
 	if c.Model(p) != nil {
 		return c.servedModelled(p, b)
 	}
 	base := b.BaseOffset()
-	if c.moved(p, base, identify(b, base)) {
+	if c.hasCorruptBaseOffset(p, base, identify(b, base)) {
 		return false
 	}
-	c.agree("served", p, base, identify(b, base))
+	c.checkObserved("served", p, base, identify(b, base))
 	return true
 }
 
-// moved says whether a batch is a committed one but for its base offset, and bytes of its log have
-// changed on a disk. No CRC covers the base offset, so no client could tell.
-func (c *Checker) moved(p history.Partition, base record.Offset, b batch) bool {
+// hasCorruptBaseOffset reports whether a batch equals a committed one except for its base
+// offset, and a fault has changed its log's files. No CRC covers the base offset, so no
+// client could detect that.
+func (c *Checker) hasCorruptBaseOffset(p history.Partition, base record.Offset, b batchID) bool {
 	id := c.names[p]
-	t := c.truths[id]
-	if t == nil || !slices.ContainsFunc(c.Changed, func(file string) bool { return isOf(file, id) }) {
+	t := c.partitions[id]
+	if t == nil || !slices.ContainsFunc(c.Changed, func(file string) bool { return isLogFile(file, id) }) {
 		return false
 	}
 	return slices.ContainsFunc(t.eras, func(e *era) bool {
 		return slices.ContainsFunc(e.committed, func(was entry) bool {
-			there := was.id
-			there.next += base - was.base
-			return was.base != base && there == b
+			shifted := was.id
+			shifted.next += base - was.base
+			return was.base != base && shifted == b
 		})
 	})
 }
 
-// Acked is a batch that a client was told is at base.
+// Acked checks a batch that was acknowledged at base.
 func (c *Checker) Acked(p history.Partition, base record.Offset, b record.Batch) {
-	c.agree("acknowledged", p, base, identify(b, base))
+	c.checkObserved("acknowledged", p, base, identify(b, base))
 }
 
-// known holds what a client was told against what is committed.
-func (c *Checker) known(how string, p history.Partition, base record.Offset, b batch) {
-	t := c.truths[c.names[p]]
+// checkCommitted checks that a batch that a client observed is committed.
+func (c *Checker) checkCommitted(how string, p history.Partition, base record.Offset, b batchID) {
+	t := c.partitions[c.names[p]]
 	if t == nil {
-		return // before any node has shown the partition
+		return // no node has reported the partition yet
 	}
 	for _, e := range t.eras[:len(t.eras)-1] {
 		if i, ok := find(e.committed, base); ok && e.committed[i].id == b {
-			return // by who led then
+			return // committed in an earlier era
 		}
 	}
 	e := t.eras[len(t.eras)-1]
@@ -229,11 +230,12 @@ func (c *Checker) known(how string, p history.Partition, base record.Offset, b b
 	}
 }
 
-// agree holds one sight of a batch against all the others.
-func (c *Checker) agree(how string, p history.Partition, base record.Offset, b batch) {
-	l := c.log(p)
-	if c.uncleanly(p) {
-		c.known(how, p, base, b)
+// checkObserved compares an observation of a batch with all others at its offset, and with
+// the committed records.
+func (c *Checker) checkObserved(how string, p history.Partition, base record.Offset, b batchID) {
+	l := c.clientLog(p)
+	if c.hadUncleanElection(p) {
+		c.checkCommitted(how, p, base, b)
 		return
 	}
 	if old, ok := l.batches[base]; ok && old != b {
@@ -242,53 +244,54 @@ func (c *Checker) agree(how string, p history.Partition, base record.Offset, b b
 	}
 	l.batches[base] = b
 	l.acked = max(l.acked, b.next)
-	c.known(how, p, base, b)
+	c.checkCommitted(how, p, base, b)
 }
 
-// Spoiled is what a client got that was no batch.
+// Spoiled reports that a client received bytes that are not a valid batch.
 func (c *Checker) Spoiled(p history.Partition, at record.Offset, what string) {
 	if !c.Rotten && !c.Dropped {
 		c.Violate("only produced records are served", "%s at %d: %s", p, at, what)
 	}
 }
 
-// OutOfRange is an answer that makes a client lose its place: for an offset that
-// it knows from the node it must never come, however little the node knows as
-// yet, unless it may have been deleted.
+// OutOfRange checks an OFFSET_OUT_OF_RANGE response, which makes a consumer lose its
+// position. A node must never return it for an offset that clients have seen, however stale
+// the node is, unless the offset may have been deleted.
 func (c *Checker) OutOfRange(p history.Partition, at record.Offset) {
-	l := c.log(p)
+	l := c.clientLog(p)
 	if known := l.acked; at <= known && at >= c.deletable(p) && c.Damage[p] == "" {
 		c.Violate("an offset that was served is in range", "%s: %d is out of range, but clients saw offset %d and deleted only below %d", p, at, known, c.deletable(p))
 	}
 }
 
-// Known is an offset below which clients know of all records.
-func (c *Checker) Known(p history.Partition) record.Offset { return c.log(p).acked }
+// Known returns the end of the records that clients have seen or had acknowledged.
+func (c *Checker) Known(p history.Partition) record.Offset { return c.clientLog(p).acked }
 
-// Ends is where a leader says that a log ends, to who asked when clients knew of what is below an
-// offset.
+// Ends checks the end offset that a leader returned. known is the result of Known when the
+// request was sent.
 func (c *Checker) Ends(p history.Partition, known, end record.Offset) {
 	if end < known && !c.Beyond && !c.Gone && c.Damage[p] == "" {
 		c.Violate("no stale reads", "%s ends at %d, but clients already saw end offset %d", p, end, known)
 	}
 }
 
-// Severed is an answer that makes a client believe that its log was cut, over which it loses its
-// place too. No CRC covers the leader epoch that it goes by.
+// Severed checks a response that tells a consumer that the log was truncated, which also
+// makes it lose its position. Corruption excuses it, because no CRC covers a batch's leader
+// epoch.
 func (c *Checker) Severed(p history.Partition, at record.Offset) {
 	if !c.Rotten {
 		c.OutOfRange(p, at)
 	}
 }
 
-// Missed is a record that was not found by its time.
+// Missed reports that a lookup by timestamp did not find a record.
 func (c *Checker) Missed(p history.Partition, what string) {
 	if !c.Rotten && !c.Beyond && c.Damage[p] == "" {
 		c.Violate("timestamp lookups are correct", "%s: %s", p, what)
 	}
 }
 
-// Issued is an id that a producer was given.
+// Issued checks that a producer id was not issued before.
 func (c *Checker) Issued(id record.ProducerID, epoch record.ProducerEpoch) {
 	if before, ok := c.ids[id]; ok {
 		c.Violate("producer ids are unique", "id %d was issued with epoch %d and again with %d", id, before, epoch)
@@ -296,8 +299,7 @@ func (c *Checker) Issued(id record.ProducerID, epoch record.ProducerEpoch) {
 	c.ids[id] = epoch
 }
 
-// Refused is an answer that a correct node does not give to a producer that
-// numbers its batches as it should.
+// Refused reports that a producer with correct sequence numbers received a sequence error.
 func (c *Checker) Refused(p history.Partition, what string) {
 	c.Refusals++
 	// Once a producer has expired, a delayed retry can set its sequence back.
@@ -306,11 +308,11 @@ func (c *Checker) Refused(p history.Partition, what string) {
 	}
 }
 
-// Finish looks at the whole: every producer's sequences are stored once and in
-// order, and no two batches overlap.
+// Finish runs the checks that need the whole run: each producer's sequences are stored once
+// and in order, and no two batches overlap.
 func (c *Checker) Finish() {
-	for _, p := range slices.SortedFunc(maps.Keys(c.parts), history.Partition.Compare) { //pawl:total-order keys of a map are unique
-		c.idempotent(p, c.parts[p])
+	for _, p := range slices.SortedFunc(maps.Keys(c.clientLogs), history.Partition.Compare) { //pawl:total-order keys of a map are unique
+		c.checkSequences(p, c.clientLogs[p])
 	}
 }
 
@@ -319,23 +321,23 @@ type producer struct {
 	epoch record.ProducerEpoch
 }
 
-// Forgotten says whether who wrote what is at an offset may be known to nobody any more: it
-// was deleted, and a replica was built anew, as a leader's log was that began later. Then
-// a batch that is sent again is stored again.
+// Forgotten reports whether the brokers may have lost the state of the producer that wrote
+// an offset: the record may be deleted, and a replica was rebuilt from a later log start. A
+// retried batch may then be stored twice.
 func (c *Checker) Forgotten(p history.Partition, at record.Offset) bool {
-	return c.log(p).rebuilt && at < c.deletable(p)
+	return c.clientLog(p).rebuilt && at < c.deletable(p)
 }
 
-func (c *Checker) idempotent(p history.Partition, l *log) {
+func (c *Checker) checkSequences(p history.Partition, l *clientLog) {
 	next, last := map[producer]record.Sequence{}, map[producer]record.Offset{}
 	end := record.Offset(0)
-	whole := true // nothing was left out up to here
+	gapless := true // every batch up to here was observed
 	for _, base := range slices.Sorted(maps.Keys(l.batches)) {
 		b := l.batches[base]
 		if base < end {
 			c.Violate("batches do not overlap", "%s: a batch ends at %d, the next begins at %d", p, end, base)
 		}
-		whole = whole && base == end
+		gapless = gapless && base == end
 		end = b.next
 		if b.producer == record.NoProducer || b.control {
 			continue
@@ -343,7 +345,7 @@ func (c *Checker) idempotent(p history.Partition, l *log) {
 		id := producer{b.producer, b.epoch}
 		want, known := next[id]
 		forgotten := known && c.Forgotten(p, last[id]-1)
-		if !forgotten && (b.sequence < want || whole && b.sequence != want) && !(known && c.producerMayHaveExpired(p, last[id]-1, base)) {
+		if !forgotten && (b.sequence < want || gapless && b.sequence != want) && !(known && c.producerMayHaveExpired(p, last[id]-1, base)) {
 			c.Violate("sequences are stored once, in order", "%s offset %d: producer %d epoch %d sequence %d, want %d (known %t)", p, base, id.id, id.epoch, b.sequence, want, known)
 		}
 		next[id], last[id] = b.sequence.Add(b.count), b.next

@@ -30,7 +30,7 @@ func TestWrongBaseOffsetIsExcusedOnlyByCorruption(t *testing.T) {
 	} {
 		c := New(1)
 		c.names[p] = id
-		c.truth(id).eras[0].committed = []entry{newEntry(at(15, "a"))}
+		c.partition(id).eras[0].committed = []entry{newEntry(at(15, "a"))}
 		c.Changed = []string{"logs/" + tc.changed.String() + ".00000000000000000000.0.log"}
 		if accepted := c.Served(p, tc.b); accepted != tc.accepted || (c.First() != nil) != tc.violation {
 			t.Errorf("%s: taken %t, %+v", tc.what, accepted, c.First())

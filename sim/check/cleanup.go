@@ -49,7 +49,7 @@ func (c *Checker) model(id storage.LogID) *logmodel.Log {
 	if !c.modelled[id.Topic] {
 		return nil
 	}
-	t := c.truth(id)
+	t := c.partition(id)
 	if t.model == nil {
 		t.model = logmodel.New(c.Host.Clock)
 	}
@@ -67,14 +67,14 @@ func (c *Checker) producerMayHaveExpired(p history.Partition, earlier, later rec
 // report records a failure of the model's checks, if there is one.
 func (c *Checker) report(n *node, id storage.LogID, f *logmodel.Failure) {
 	if f != nil {
-		c.Violate(f.Check, "%s; %s on node %d", f.Text, n.life(id).name(id), n.id)
+		c.Violate(f.Check, "%s; %s on node %d", f.Text, n.replica(id).name(id), n.id)
 	}
 }
 
 // misplaced reports whether a failure is explained by injected corruption of the
 // header fields that a batch's CRC does not cover.
 func (c *Checker) misplaced(id storage.LogID, b record.Batch) bool {
-	return slices.ContainsFunc(c.Changed, func(file string) bool { return isOf(file, id) }) && c.model(id).Misplaced(b)
+	return slices.ContainsFunc(c.Changed, func(file string) bool { return isLogFile(file, id) }) && c.model(id).Misplaced(b)
 }
 
 // originals returns the batches of an append as their leaders wrote them.
@@ -105,7 +105,7 @@ func isData(b record.Batch) bool { return !b.Control() }
 
 // appending records an append that a node has submitted.
 func (c *Checker) appending(n *node, j job.Append) {
-	l := n.life(j.Log)
+	l := n.replica(j.Log)
 	if n.full && !j.Fetched && l.topic != "" && !metadata.IsInternal(l.topic) && slices.ContainsFunc(j.Batches, isData) {
 		c.Violate("produce requests leave the disk reserve alone", "a full disk takes client data: %s on node %d", l.name(j.Log), n.id)
 	}
@@ -116,10 +116,10 @@ func (c *Checker) appending(n *node, j job.Append) {
 	}
 	var rewritten bool
 	j.Batches, rewritten = c.originals(n, j)
-	l.ghost.compacted = l.ghost.compacted || rewritten
-	l.ghost.submitted(j.Batches, j.PageCache)
-	c.note(&l.ghost, j)
-	c.truth(j.Log).remember(l.ghost.flying[len(l.ghost.flying)-len(j.Batches):], false)
+	l.log.compacted = l.log.compacted || rewritten
+	l.log.submitted(j.Batches, j.PageCache)
+	c.recordGroupRecords(&l.log, j)
+	c.partition(j.Log).remember(l.log.inFlight[len(l.log.inFlight)-len(j.Batches):], false)
 }
 
 // servedModelled is Served for a partition with a model.
@@ -133,7 +133,7 @@ func (c *Checker) servedModelled(p history.Partition, b record.Batch) bool {
 	}
 	for _, original := range s.Originals {
 		base := original.Bytes.BaseOffset()
-		c.agree("served", p, base, identify(original.Bytes, base))
+		c.checkObserved("served", p, base, identify(original.Bytes, base))
 	}
 	return true
 }
@@ -184,20 +184,20 @@ func (c *Checker) compacting(n *node, id storage.LogID, j job.Job) {
 	c.requireLevel(n, j)
 	m, config := c.model(id), c.Host.TopicConfig(n.index(), id.Topic)
 	if m == nil || !config.Compact {
-		c.Violate(logmodel.CheckPolicy, "cleanup.policy does not include compact: %s on node %d: %v", n.life(id).name(id), n.id, j)
+		c.Violate(logmodel.CheckPolicy, "cleanup.policy does not include compact: %s on node %d: %v", n.replica(id).name(id), n.id, j)
 		return
 	}
 	if step, ok := j.(job.Compact); ok && step.Plan != nil {
 		m.Compacting(config)
-		t := c.truth(id)
-		t.compactedAt = max(t.compactedAt, n.life(id).logEnd)
+		t := c.partition(id)
+		t.compactedAt = max(t.compactedAt, n.replica(id).logEnd)
 	}
 }
 
 // audit reads a replica's segment files and checks them against the model. It
 // returns nil if there is no model or the files cannot be checked.
 func (c *Checker) audit(n *node, id storage.LogID, view storage.View) *logmodel.Replica {
-	m, l := c.model(id), n.life(id)
+	m, l := c.model(id), n.replica(id)
 	if m == nil {
 		return nil
 	}
@@ -209,7 +209,7 @@ func (c *Checker) audit(n *node, id storage.LogID, view storage.View) *logmodel.
 			b, rest, err := record.Cut(data)
 			if err != nil {
 				// A later job may have run already, and faults destroy bytes.
-				if m.Unobserved = true; len(l.cutting)+len(l.ghost.raising) == 0 && !l.deleting && !n.unsynced && !c.Rotten && !n.altered {
+				if m.Unobserved = true; len(l.truncations)+len(l.log.pendingStarts) == 0 && !l.deleting && !n.unsynced && !c.Rotten && !n.altered {
 					c.Violate(logmodel.CheckUnchanged, "a segment is corrupt: %s on node %d: %v", name, n.id, err)
 				}
 				return nil
@@ -221,7 +221,7 @@ func (c *Checker) audit(n *node, id storage.LogID, view storage.View) *logmodel.
 				}
 				return nil
 			}
-			l.ghost.compacted = l.ghost.compacted || s.Rewritten
+			l.log.compacted = l.log.compacted || s.Rewritten
 			replica.Batches, data, size = append(replica.Batches, s), rest, size-int64(len(b))
 		}
 	}
@@ -231,8 +231,8 @@ func (c *Checker) audit(n *node, id storage.LogID, view storage.View) *logmodel.
 
 // swapped checks a log in which compaction or a split has replaced segments.
 func (c *Checker) swapped(n *node, id storage.LogID, view storage.View) {
-	if l := n.life(id); view.Start() != l.ghost.start || view.End() != l.ghost.end() {
-		c.Violate("compaction keeps the offsets of a log", "%s on node %d: [%d, %d) became [%d, %d)", l.name(id), n.id, l.ghost.start, l.ghost.end(), view.Start(), view.End())
+	if l := n.replica(id); view.Start() != l.log.start || view.End() != l.log.end() {
+		c.Violate("compaction keeps the offsets of a log", "%s on node %d: [%d, %d) became [%d, %d)", l.name(id), n.id, l.log.start, l.log.end(), view.Start(), view.End())
 	}
 	c.audit(n, id, view)
 }

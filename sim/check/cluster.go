@@ -14,13 +14,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// truth is the cluster-wide model of a partition. There is one history of committed
+// partitionModel is the cluster-wide model of a partition. There is one history of committed
 // records, and every state of every replica must agree with it. Only an unclean election
 // can fork that history, by starting a new era.
 //
 // Sources: the state checker of TigerBeetle's simulator; the invariants of Kafka's
 // replication in Vanlightly's TLA+ specifications.
-type truth struct {
+type partitionModel struct {
 	eras      []*era // sorted by firstEpoch; never empty
 	leaders   map[record.LeaderEpoch]metadata.NodeID
 	chains    map[batchKey]uint64 // chain hash of every batch that was ever durable on a replica
@@ -40,38 +40,38 @@ type batchKey struct {
 	base  record.Offset
 }
 
-func (c *Checker) truth(id storage.LogID) *truth {
-	t := c.truths[id]
+func (c *Checker) partition(id storage.LogID) *partitionModel {
+	t := c.partitions[id]
 	if t == nil {
-		t = &truth{eras: []*era{{begun: true}}, leaders: map[record.LeaderEpoch]metadata.NodeID{}, chains: map[batchKey]uint64{}, written: map[batchKey]written{}, producers: map[uint64]uint64{}}
+		t = &partitionModel{eras: []*era{{begun: true}}, leaders: map[record.LeaderEpoch]metadata.NodeID{}, chains: map[batchKey]uint64{}, written: map[batchKey]written{}, producers: map[uint64]uint64{}}
 		t.groups.sums = map[uint64]uint64{}
-		c.truths[id] = t
+		c.partitions[id] = t
 	}
 	return t
 }
 
-// matches checks the log matching property for a replica's entries from index first on: two
+// checkLogMatching checks the log matching property for a replica's entries from index first on: two
 // logs with a batch of the same leader epoch at the same offset are identical up to it.
-func (c *Checker) matches(n *node, id storage.LogID, l *life, first int) {
-	t := c.truth(id)
-	t.remember(l.ghost.entries[min(first, len(l.ghost.entries)):], true)
-	for _, e := range l.ghost.entries[min(first, len(l.ghost.entries)):] {
+func (c *Checker) checkLogMatching(n *node, id storage.LogID, l *replicaState, first int) {
+	t := c.partition(id)
+	t.remember(l.log.entries[min(first, len(l.log.entries)):], true)
+	for _, e := range l.log.entries[min(first, len(l.log.entries)):] {
 		at := batchKey{e.epoch, e.base}
-		if chain, ok := t.chains[at]; ok && chain != e.chain && (n.lost == whole || n.altered) {
+		if chain, ok := t.chains[at]; ok && chain != e.chain && (n.lost == intact || n.altered) {
 			c.Violate("logs match", "%s on node %d: the log up to offset %d of epoch %d differs from another replica's", l.name(id), n.id, e.base, e.epoch)
 		}
 		t.chains[at] = e.chain
 	}
 }
 
-// derives checks that replicas with the same log and the same origin have the same producer
+// checkProducerState checks that replicas with the same log and the same origin have the same producer
 // state.
-func (c *Checker) derives(n *node, l *life, id storage.LogID, end record.Offset, hash uint64) {
-	if len(l.cutting) > 0 || l.ghost.end() != end || end == 0 || l.ghost.relearned || c.Host.ProducerExpiryMillis > 0 {
+func (c *Checker) checkProducerState(n *node, l *replicaState, id storage.LogID, end record.Offset, hash uint64) {
+	if len(l.truncations) > 0 || l.log.end() != end || end == 0 || l.log.relearned || c.Host.ProducerExpiryMillis > 0 {
 		return
 	}
-	t, chain := c.truth(id), l.ghost.chain()+uint64(l.ghost.origin)
-	if l.ghost.compacted && end < t.compactedAt {
+	t, chain := c.partition(id), l.log.chain()+uint64(l.log.origin)
+	if l.log.compacted && end < t.compactedAt {
 		return // compaction keeps the headers that the state at its own log end needs
 	}
 	if other, ok := t.producers[chain]; ok && other != hash {
@@ -80,26 +80,26 @@ func (c *Checker) derives(n *node, l *life, id storage.LogID, end record.Offset,
 	t.producers[chain] = hash
 }
 
-// committed checks a replica whose high watermark has advanced. Its log must agree with the
+// advanceCommitted checks a replica whose high watermark has advanced. Its log must agree with the
 // committed records, and extends them if it is ahead.
-func (c *Checker) committed(n *node, l *life, id storage.LogID, p history.Partition) {
-	t, at := c.truth(id).eras[l.era], l.highWatermark
+func (c *Checker) advanceCommitted(n *node, l *replicaState, id storage.LogID, p history.Partition) {
+	t, at := c.partition(id).eras[l.era], l.highWatermark
 	known := min(at, t.highWatermark)
-	if !l.holds(t, known) {
+	if !l.hasCommitted(t, known) {
 		c.Violate("replicas agree on committed records", "%s on node %d: the log differs from the committed records below %d", p, n.id, known)
 		return
 	}
 	if at >= t.highWatermark {
-		l.short, l.incomplete = false, false
+		l.tailLost, l.incomplete = false, false
 	}
 	if at <= t.highWatermark {
 		return
 	}
-	i, ok := find(l.ghost.entries, t.highWatermark)
-	for ; ok && i < len(l.ghost.entries) && l.ghost.entries[i].id.next <= at; i++ {
-		t.committed = append(t.committed, l.ghost.entries[i])
+	i, ok := find(l.log.entries, t.highWatermark)
+	for ; ok && i < len(l.log.entries) && l.log.entries[i].id.next <= at; i++ {
+		t.committed = append(t.committed, l.log.entries[i])
 		if m := c.model(id); m != nil {
-			if b := m.Commit(l.ghost.entries[i].epoch, l.ghost.entries[i].base); b != nil && c.Host.Replicated != nil {
+			if b := m.Commit(l.log.entries[i].epoch, l.log.entries[i].base); b != nil && c.Host.Replicated != nil {
 				c.Host.Replicated(p, b)
 			}
 		}
@@ -107,16 +107,16 @@ func (c *Checker) committed(n *node, l *life, id storage.LogID, p history.Partit
 	t.highWatermark = at
 	t.recordHighWatermark(l.epoch)
 	if !ok || len(t.committed) == 0 || t.committed[len(t.committed)-1].id.next != at {
-		c.Violate("committed records are durable", "%s on node %d: high watermark %d exceeds the synced offset %d", p, n.id, at, l.ghost.end())
+		c.Violate("committed records are durable", "%s on node %d: high watermark %d exceeds the synced offset %d", p, n.id, at, l.log.end())
 		return
 	}
-	c.candidates(id, p)
+	c.checkElectable(id, p)
 }
 
-// leads checks a node that becomes leader: it must be the only leader of its epoch, and
+// checkNewLeader checks a node that becomes leader: it must be the only leader of its epoch, and
 // have every record committed in earlier epochs.
-func (c *Checker) leads(n *node, l *life, id storage.LogID, p history.Partition) {
-	t := c.truth(id)
+func (c *Checker) checkNewLeader(n *node, l *replicaState, id storage.LogID, p history.Partition) {
+	t := c.partition(id)
 	if other, ok := t.leaders[l.epoch]; ok && other != n.id {
 		c.Violate("one leader per epoch", "%s: node %d leads epoch %d, as node %d did", p, n.id, l.epoch, other)
 	}
@@ -125,33 +125,33 @@ func (c *Checker) leads(n *node, l *life, id storage.LogID, p history.Partition)
 	if !t.eras[i].begun {
 		c.beginEra(t, i, l, p)
 	}
-	l.enters(t, l.epoch, l.ghost.end(), false)
-	if at := t.eras[i].committedBefore(l.epoch); !l.holds(t.eras[i], at) {
-		c.Violate("leaders have all committed records", "%s: node %d leads epoch %d with log end %d, below the committed offset %d", p, n.id, l.epoch, l.ghost.end(), at)
+	l.enterEra(t, l.epoch, l.log.end(), false)
+	if at := t.eras[i].committedBefore(l.epoch); !l.hasCommitted(t.eras[i], at) {
+		c.Violate("leaders have all committed records", "%s: node %d leads epoch %d with log end %d, below the committed offset %d", p, n.id, l.epoch, l.log.end(), at)
 	}
 }
 
-// holds reports whether a replica has all committed records below an offset, except those
+// hasCommitted reports whether a replica has all committed records below an offset, except those
 // it has deleted. The offset may be inside a batch, if it is a high watermark that came
 // from a log start offset.
-func (l *life) holds(t *era, at record.Offset) bool {
+func (l *replicaState) hasCommitted(t *era, at record.Offset) bool {
 	if i := sort.Search(len(t.committed), func(i int) bool { return t.committed[i].id.next >= at }); i < len(t.committed) && t.committed[i].id.next > at {
 		at = t.committed[i].base
 	}
-	at = max(at, l.ghost.firstBatchOffset())
-	return chainAt(l.ghost.entries, l.ghost.base, at) == chainAt(t.committed, 0, at)
+	at = max(at, l.log.firstBatchOffset())
+	return chainAt(l.log.entries, l.log.base, at) == chainAt(t.committed, 0, at)
 }
 
-// candidates checks that every ISR and ELR member has all committed records.
-func (c *Checker) candidates(id storage.LogID, p history.Partition) {
-	if c.lone() {
+// checkElectable checks that every ISR and ELR member has all committed records.
+func (c *Checker) checkElectable(id storage.LogID, p history.Partition) {
+	if c.singleNode() {
 		return
 	}
 	part, ok := c.newest.Partition(id.Topic, id.Partition)
 	if !ok {
 		return
 	}
-	all := c.truth(id)
+	all := c.partition(id)
 	t := all.eras[all.eraOf(part.LeaderEpoch)]
 	if t.highWatermark == 0 {
 		return
@@ -161,44 +161,44 @@ func (c *Checker) candidates(id storage.LogID, p history.Partition) {
 		for _, member := range list {
 			n := c.nodes[member-1]
 			if n.altered && slices.Contains(part.Restarted, member) {
-				continue // it must not be elected, which leads checks
+				continue // it must not be elected, which checkNewLeader verifies
 			}
-			if n.lost == whole && !(n.cutShort && n.life(id).short) && !n.life(id).holds(t, t.highWatermark) {
+			if n.lost == intact && !(n.tailLost && n.replica(id).tailLost) && !n.replica(id).hasCommitted(t, t.highWatermark) {
 				c.Violate("ISR and ELR have all committed records", "%s: node %d is electable with log end %d, below the committed offset %d; %v",
-					p, member, n.life(id).ghost.end(), t.highWatermark, part)
+					p, member, n.replica(id).log.end(), t.highWatermark, part)
 			}
 		}
 	}
 }
 
-// cut checks a follower's truncation in a leader epoch, and applies it to the model.
+// truncated checks a follower's truncation in a leader epoch, and applies it to the model.
 //
 // It must drop nothing committed before that epoch, because the leader has all of that. It
 // may drop records committed since: by this leader, if they were still on their way to its
 // disk when it told the follower to truncate, or by a later one. The follower must then be
-// outside the ISR, which candidates checks.
-func (c *Checker) cut(n *node, id storage.LogID, end record.Offset, epoch record.LeaderEpoch) {
-	l := n.life(id)
-	l.enters(c.truth(id), epoch, end, true)
-	c.severed(n, id, end, epoch)
-	l.ghost.cut(end)
+// outside the ISR, which checkElectable verifies.
+func (c *Checker) truncated(n *node, id storage.LogID, end record.Offset, epoch record.LeaderEpoch) {
+	l := n.replica(id)
+	l.enterEra(c.partition(id), epoch, end, true)
+	c.checkDroppedTail(n, id, end, epoch)
+	l.log.truncate(end)
 	if l.hashedAt > end {
 		l.hashedAt = -1
 	}
-	c.candidates(id, l.name(id))
+	c.checkElectable(id, l.name(id))
 }
 
-// severed checks that the records that a replica drops from end on were not committed
+// checkDroppedTail checks that the records that a replica drops from end on were not committed
 // before epoch.
-func (c *Checker) severed(n *node, id storage.LogID, end record.Offset, epoch record.LeaderEpoch) {
-	l, all := n.life(id), c.truth(id)
+func (c *Checker) checkDroppedTail(n *node, id storage.LogID, end record.Offset, epoch record.LeaderEpoch) {
+	l, all := n.replica(id), c.partition(id)
 	t := all.eras[all.eraOf(epoch)]
 	committed := t.committedBefore(epoch)
-	for _, e := range l.ghost.entries {
+	for _, e := range l.log.entries {
 		if e.id.next <= end || e.id.next > committed {
 			continue
 		}
-		if i, ok := find(t.committed, e.base); ok && t.committed[i].chain == e.chain && (n.lost == whole || n.altered) && !l.damaged {
+		if i, ok := find(t.committed, e.base); ok && t.committed[i].chain == e.chain && (n.lost == intact || n.altered) && !l.damaged {
 			c.Violate("committed records are not truncated", "%s on node %d: truncated to %d in epoch %d, below the committed offset %d", l.name(id), n.id, end, epoch, committed)
 			break
 		}
@@ -244,9 +244,9 @@ func (c *Checker) Image(node int, m metadata.Image) (moved bool) {
 			c.checkISRShrink(name, old, p)
 		}
 	}
-	if !c.lone() {
+	if !c.singleNode() {
 		for name, p := range c.partitionsToCheck(m) {
-			c.candidates(storage.LogID{Topic: p.Topic, Partition: p.Index}, name)
+			c.checkElectable(storage.LogID{Topic: p.Topic, Partition: p.Index}, name)
 		}
 	}
 	c.changed = c.changed[:0]
@@ -326,7 +326,7 @@ func (c *Checker) checkPartitionState(m metadata.Image, name history.Partition, 
 	case len(p.ISR) >= m.EffectiveMinISR(p) && len(p.ELR) > 0:
 		c.Violate("ELR is empty at min ISR", "%s: %v, want %d in sync", name, p, m.EffectiveMinISR(p))
 	}
-	if c.lone() {
+	if c.singleNode() {
 		return
 	}
 	for _, n := range p.ISR {
@@ -382,7 +382,7 @@ func (c *Checker) checkISRShrink(name history.Partition, old, p *metadata.Partit
 // committed: it was created while its other replicas were fenced, and then a disk was
 // replaced. An operator must delete the topic or force an unclean election.
 func (c *Checker) lostWhileEmpty(p *metadata.Partition) bool {
-	return c.Losses > 0 && len(p.ISR)+len(p.ELR) == 0 && c.truth(storage.LogID{Topic: p.Topic, Partition: p.Index}).newest().highWatermark == 0
+	return c.Losses > 0 && len(p.ISR)+len(p.ELR) == 0 && c.partition(storage.LogID{Topic: p.Topic, Partition: p.Index}).newest().highWatermark == 0
 }
 
 // Apart describes a way in which the nodes have not converged, or returns "". Converged
@@ -404,17 +404,17 @@ func (c *Checker) Apart() string {
 				return fmt.Sprintf("%s: %v", name, p)
 			}
 			id := storage.LogID{Topic: t.ID, Partition: p.Index}
-			all := c.truth(id)
+			all := c.partition(id)
 			current := all.eras[all.eraOf(p.LeaderEpoch)]
 			for _, r := range p.Replicas {
 				if !c.startCaughtUp(id, p.Leader, r) {
-					return fmt.Sprintf("%s begins at %d on node %d, at %d on the leader %d", name, c.nodes[r-1].life(id).ghost.start, r, c.nodes[p.Leader-1].life(id).ghost.start, p.Leader)
+					return fmt.Sprintf("%s begins at %d on node %d, at %d on the leader %d", name, c.nodes[r-1].replica(id).log.start, r, c.nodes[p.Leader-1].replica(id).log.start, p.Leader)
 				}
 			}
 			for _, r := range p.Replicas {
-				l := c.nodes[r-1].life(id)
-				if l.ghost.end() != current.highWatermark || !l.holds(current, current.highWatermark) || l.highWatermark != current.highWatermark {
-					return fmt.Sprintf("%s on node %d: log end %d, high watermark %d, committed offset %d", name, r, l.ghost.end(), l.highWatermark, current.highWatermark)
+				l := c.nodes[r-1].replica(id)
+				if l.log.end() != current.highWatermark || !l.hasCommitted(current, current.highWatermark) || l.highWatermark != current.highWatermark {
+					return fmt.Sprintf("%s on node %d: log end %d, high watermark %d, committed offset %d", name, r, l.log.end(), l.highWatermark, current.highWatermark)
 				}
 			}
 		}

@@ -6,9 +6,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 )
 
-// waits checks a node's delayed client fetches. A fetch may wait only if it has less than
+// checkDelayedFetches checks a node's delayed client fetches. A fetch may wait only if it has less than
 // MinBytes and more data could still fit in its response.
-func (c *Checker) waits(n *node, t *partition.Table) {
+func (c *Checker) checkDelayedFetches(n *node, t *partition.Table) {
 	t.Waits(func(w partition.Wait) {
 		available, canGrow := int64(0), false
 		for _, a := range w.For {
@@ -27,7 +27,7 @@ func (c *Checker) waits(n *node, t *partition.Table) {
 			}
 			limit := min(int64(a.MaxBytes), w.MaxBytes-available)
 			r, hot := g.View.Find(a.Offset, end, limit)
-			if !hot && (end < g.LogEnd || n.life(g.Log).wasCut) { // a segment has rolled since, or the log was truncated
+			if !hot && (end < g.LogEnd || n.replica(g.Log).wasTruncated) { // a segment has rolled since, or the log was truncated
 				canGrow = true
 				continue
 			}

@@ -23,13 +23,13 @@ type groupReplays struct {
 	at    uint64
 }
 
-// note stores the records of a submitted append to __consumer_offsets in its in-flight
+// recordGroupRecords stores the records of a submitted append to __consumer_offsets in its in-flight
 // entries.
-func (c *Checker) note(g *ghost, j job.Append) {
-	if !c.offsets[j.Log.Topic] {
+func (c *Checker) recordGroupRecords(g *logModel, j job.Append) {
+	if !c.offsetsTopics[j.Log.Topic] {
 		return
 	}
-	submitted := g.flying[len(g.flying)-len(j.Batches):]
+	submitted := g.inFlight[len(g.inFlight)-len(j.Batches):]
 	for i, b := range j.Batches {
 		for r, err := range codec.Records(slices.Clone(b), math.MaxInt32) {
 			if err != nil {
@@ -47,7 +47,7 @@ func (c *Checker) note(g *ghost, j job.Append) {
 func (c *Checker) Groups(node int, co *coordinator.Coordinator, all bool) {
 	n := c.nodes[node]
 	co.Glances(func(g coordinator.Glance) {
-		if l := n.life(g.Log); all || l.groupsAt != l.logEnd {
+		if l := n.replica(g.Log); all || l.groupsAt != l.logEnd {
 			l.groupsAt = l.logEnd
 			c.checkGroupShard(n, g)
 		}
@@ -55,21 +55,21 @@ func (c *Checker) Groups(node int, co *coordinator.Coordinator, all bool) {
 }
 
 func (c *Checker) checkGroupShard(n *node, g coordinator.Glance) {
-	l := n.life(g.Log)
+	l := n.replica(g.Log)
 	if !l.leads || l.epoch != g.Epoch {
 		return // the coordinator has not seen the leader change yet
 	}
 	inFlight, chain, ok := l.inFlightToEnd()
-	if !ok || l.ghost.start > 0 || l.ghost.origin > 0 {
+	if !ok || l.log.start > 0 || l.log.origin > 0 {
 		// Compaction leaves the log start alone, and the entries hold the records it
 		// removed: a shard loaded from a compacted log must equal a replay of them all.
 		return
 	}
 	c.Replayed++
-	t := c.truth(g.Log)
+	t := c.partition(g.Log)
 	want, ok := t.groups.sums[chain]
 	if !ok {
-		want = t.groups.replay(slices.Concat(l.ghost.entries, inFlight), chain)
+		want = t.groups.replay(slices.Concat(l.log.entries, inFlight), chain)
 		t.groups.sums[chain] = want
 	}
 	if got := g.Groups.Sum(); got != want {
@@ -81,25 +81,25 @@ func (c *Checker) checkGroupShard(n *node, g coordinator.Glance) {
 // inFlightToEnd returns the in-flight entries up to the log end, in order, and the chain
 // hash there. It returns false if some were rejected or are in doubt, or a truncation is
 // pending.
-func (l *life) inFlightToEnd() ([]entry, uint64, bool) {
+func (l *replicaState) inFlightToEnd() ([]entry, uint64, bool) {
 	var inFlight []entry
-	end, chain := l.ghost.end(), l.ghost.chain()
+	end, chain := l.log.end(), l.log.chain()
 	for end < l.logEnd {
 		// Of two batches at one offset, the earlier was rejected and its result is
 		// outstanding.
-		i := len(l.ghost.flying) - 1
-		for i >= 0 && l.ghost.flying[i].base != end {
+		i := len(l.log.inFlight) - 1
+		for i >= 0 && l.log.inFlight[i].base != end {
 			i--
 		}
 		if i < 0 {
 			return nil, 0, false
 		}
-		e := l.ghost.flying[i]
+		e := l.log.inFlight[i]
 		e.chain, end = e.chainAfter(chain), e.id.next
 		chain = e.chain
 		inFlight = append(inFlight, e)
 	}
-	return inFlight, chain, len(l.cutting) == 0 && end == l.logEnd
+	return inFlight, chain, len(l.truncations) == 0 && end == l.logEnd
 }
 
 // replay returns the state hash for a log. It continues from the previous call if that

@@ -5,11 +5,11 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/txnmodel"
 )
 
-// lastStable checks a replica's last stable offset against the committed markers. A replica
+// checkLastStable checks a replica's last stable offset against the committed markers. A replica
 // that was rebuilt need not know of open records that retention has deleted.
-func (c *Checker) lastStable(n *node, g partition.Glance) {
-	m, l := c.model(g.Log), n.life(g.Log)
-	if m == nil || m.Diverged || len(l.cutting) > 0 {
+func (c *Checker) checkLastStable(n *node, g partition.Glance) {
+	m, l := c.model(g.Log), n.replica(g.Log)
+	if m == nil || m.Diverged || len(l.truncations) > 0 {
 		return
 	}
 	if atMost := m.LastStable(g.LogStart); g.LastStable > atMost {

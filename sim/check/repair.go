@@ -33,8 +33,8 @@ func (c *Checker) repairDone(n *node, r job.Result) {
 // repaired compares the valid batches in a log's files with those that were appended to it.
 // Logs that may be compacted are left to audit.
 func (c *Checker) repaired(n *node, id storage.LogID, view storage.View) {
-	l := n.life(id)
-	if c.model(id) != nil || c.Host.ReadFile == nil || len(l.cutting) > 0 || l.unknown {
+	l := n.replica(id)
+	if c.model(id) != nil || c.Host.ReadFile == nil || len(l.truncations) > 0 || l.unknown {
 		return
 	}
 	for _, name := range view.Files() {
@@ -44,7 +44,7 @@ func (c *Checker) repaired(n *node, id storage.LogID, view storage.View) {
 				break // other damage may remain
 			}
 			data = rest
-			entries := l.ghost.entries
+			entries := l.log.entries
 			i := sort.Search(len(entries), func(i int) bool { return entries[i].base >= b.BaseOffset() })
 			// No CRC covers the base offset, so a batch with a damaged one equals some other entry.
 			same := func(e entry) bool { return e.id == identify(b, e.base) }

@@ -10,17 +10,17 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// ghost is the model of one replica's log: what its disk must hold, according to the jobs
+// logModel is the model of one replica's log: what its disk must hold, according to the jobs
 // that wrote it. The entries are contiguous, and the first may begin below start.
-type ghost struct {
+type logModel struct {
 	// start is the log start offset.
-	start   record.Offset
-	base    uint64          // the chain hash before the first entry
-	origin  record.Offset   // the offset at which the log was last empty; the replica never had earlier records
-	entries []entry         // completed appends, and batches found by recovery
-	flying  []entry         // submitted appends without a result; their chains are unset
-	inDoubt []entry         // appends that failed but may have reached the disk
-	raising []record.Offset // submitted log start offsets that are pending or in doubt
+	start         record.Offset
+	base          uint64          // the chain hash before the first entry
+	origin        record.Offset   // the offset at which the log was last empty; the replica never had earlier records
+	entries       []entry         // completed appends, and batches found by recovery
+	inFlight      []entry         // submitted appends without a result; their chains are unset
+	inDoubt       []entry         // appends that failed but may have reached the disk
+	pendingStarts []record.Offset // submitted log start offsets that are pending or in doubt
 
 	// beforeOrigin is the chain hash before the batch that contains origin, if there is
 	// one.
@@ -31,12 +31,12 @@ type ghost struct {
 
 // entry is one batch of a model log.
 type entry struct {
-	base    record.Offset
-	epoch   record.LeaderEpoch
-	id      batch
-	chain   uint64 // hash of this batch and all before it; equal chains mean equal logs
-	visible bool   // in flight but already readable, so followers may have it
-	loose   bool   // written without a sync, so a power loss may drop it
+	base     record.Offset
+	epoch    record.LeaderEpoch
+	id       batchID
+	chain    uint64 // hash of this batch and all before it; equal chains mean equal logs
+	visible  bool   // in flight but already readable, so followers may have it
+	unsynced bool   // written without a sync, so a power loss may drop it
 
 	groups []group.Record // its records, if the log is of __consumer_offsets
 }
@@ -57,7 +57,7 @@ func newEntry(b record.Batch) entry {
 	return entry{base: b.BaseOffset(), epoch: b.LeaderEpoch(), id: identify(b, b.BaseOffset())}
 }
 
-func (g *ghost) end() record.Offset {
+func (g *logModel) end() record.Offset {
 	if n := len(g.entries); n > 0 {
 		return g.entries[n-1].id.next
 	}
@@ -65,7 +65,7 @@ func (g *ghost) end() record.Offset {
 }
 
 // chain returns the chain hash of the whole log.
-func (g *ghost) chain() uint64 {
+func (g *logModel) chain() uint64 {
 	if n := len(g.entries); n > 0 {
 		return g.entries[n-1].chain
 	}
@@ -74,12 +74,12 @@ func (g *ghost) chain() uint64 {
 
 // beginsWithin reports whether the log is empty and was reset to an offset within e.
 // Only a gap batch can be appended from there.
-func (g *ghost) beginsWithin(e entry) bool {
+func (g *logModel) beginsWithin(e entry) bool {
 	return g.compacted && len(g.entries) == 0 && e.base < g.origin && g.origin < e.id.next
 }
 
 // add appends an entry. It returns false if the entry does not start at the log end.
-func (g *ghost) add(e entry) bool {
+func (g *logModel) add(e entry) bool {
 	if g.beginsWithin(e) {
 		g.base, e.chain = g.beforeOrigin, e.chainAfter(g.beforeOrigin)
 		g.entries = append(g.entries, e)
@@ -97,19 +97,19 @@ func (g *ghost) add(e entry) bool {
 }
 
 // submitted records the batches of an append as in flight.
-func (g *ghost) submitted(batches []record.Batch, loose bool) {
+func (g *logModel) submitted(batches []record.Batch, unsynced bool) {
 	for _, b := range batches {
 		e := newEntry(b)
-		e.loose = loose
-		g.flying = append(g.flying, e)
+		e.unsynced = unsynced
+		g.inFlight = append(g.inFlight, e)
 	}
 }
 
-// shorten models a power loss that leaves the log ending at end, and reports whether it
+// dropUnsynced models a power loss that leaves the log ending at end, and reports whether it
 // dropped anything. It drops nothing if that would lose a synced batch or split a batch.
-func (g *ghost) shorten(end record.Offset) bool {
+func (g *logModel) dropUnsynced(end record.Offset) bool {
 	n := len(g.entries)
-	for n > 0 && g.entries[n-1].id.next > end && g.entries[n-1].loose {
+	for n > 0 && g.entries[n-1].id.next > end && g.entries[n-1].unsynced {
 		n--
 	}
 	if n == len(g.entries) || n > 0 && g.entries[n-1].id.next != end {
@@ -120,34 +120,34 @@ func (g *ghost) shorten(end record.Offset) bool {
 }
 
 // dropInFlight removes the n oldest in-flight entries.
-func (g *ghost) dropInFlight(n int) {
-	g.flying = g.flying[:copy(g.flying, g.flying[min(n, len(g.flying)):])]
+func (g *logModel) dropInFlight(n int) {
+	g.inFlight = g.inFlight[:copy(g.inFlight, g.inFlight[min(n, len(g.inFlight)):])]
 }
 
-// show marks the newest in-flight copy of the last of batches as visible, with the
+// markVisible marks the newest in-flight copy of the last of batches as visible, with the
 // contiguous entries before it. Older in-flight entries at the same offsets belong to
 // appends that will be rejected.
-func (g *ghost) show(batches []record.Batch) {
+func (g *logModel) markVisible(batches []record.Batch) {
 	last := newEntry(batches[len(batches)-1])
-	i := len(g.flying) - 1
-	for i >= 0 && (g.flying[i].base != last.base || g.flying[i].epoch != last.epoch || g.flying[i].id != last.id) {
+	i := len(g.inFlight) - 1
+	for i >= 0 && (g.inFlight[i].base != last.base || g.inFlight[i].epoch != last.epoch || g.inFlight[i].id != last.id) {
 		i--
 	}
 	for ; i >= 0; i-- {
-		g.flying[i].visible = true
-		if i > 0 && g.flying[i-1].id.next != g.flying[i].base {
+		g.inFlight[i].visible = true
+		if i > 0 && g.inFlight[i-1].id.next != g.inFlight[i].base {
 			break
 		}
 	}
 }
 
-// refused removes the batches of a failed append from those in flight, and reports whether
+// failed removes the batches of a failed append from those in flight, and reports whether
 // any was visible. inDoubt means that recovery may still find them.
-func (g *ghost) refused(batches []record.Batch, inDoubt bool) (visible bool) {
-	n := min(len(batches), len(g.flying))
-	visible = slices.ContainsFunc(g.flying[:n], func(e entry) bool { return e.visible })
+func (g *logModel) failed(batches []record.Batch, inDoubt bool) (visible bool) {
+	n := min(len(batches), len(g.inFlight))
+	visible = slices.ContainsFunc(g.inFlight[:n], func(e entry) bool { return e.visible })
 	if inDoubt {
-		g.inDoubt = append(g.inDoubt, g.flying[:n]...)
+		g.inDoubt = append(g.inDoubt, g.inFlight[:n]...)
 	}
 	g.dropInFlight(len(batches))
 	return visible
@@ -155,13 +155,13 @@ func (g *ghost) refused(batches []record.Batch, inDoubt bool) (visible bool) {
 
 // written moves the batches of a completed append into the log. It returns false if they
 // are not contiguous with it.
-func (g *ghost) written(batches []record.Batch) bool {
-	done := slices.Clone(g.flying[:min(len(batches), len(g.flying))])
+func (g *logModel) written(batches []record.Batch) bool {
+	done := slices.Clone(g.inFlight[:min(len(batches), len(g.inFlight))])
 	g.dropInFlight(len(batches))
 	for i, b := range batches {
 		e := newEntry(b)
 		if i < len(done) {
-			e.groups, e.loose = done[i].groups, done[i].loose
+			e.groups, e.unsynced = done[i].groups, done[i].unsynced
 		}
 		if !g.add(e) {
 			return false
@@ -170,8 +170,8 @@ func (g *ghost) written(batches []record.Batch) bool {
 	return true
 }
 
-// cut removes the entries that extend beyond end.
-func (g *ghost) cut(end record.Offset) {
+// truncate removes the entries that extend beyond end.
+func (g *logModel) truncate(end record.Offset) {
 	n := len(g.entries)
 	for n > 0 && g.entries[n-1].id.next > end {
 		n--
@@ -180,7 +180,7 @@ func (g *ghost) cut(end record.Offset) {
 }
 
 // firstBatchOffset returns the base offset of the first entry, or start if there is none.
-func (g *ghost) firstBatchOffset() record.Offset {
+func (g *logModel) firstBatchOffset() record.Offset {
 	if len(g.entries) > 0 {
 		return g.entries[0].base
 	}
@@ -188,7 +188,7 @@ func (g *ghost) firstBatchOffset() record.Offset {
 }
 
 // raiseStart advances the log start offset and drops the entries entirely below it.
-func (g *ghost) raiseStart(start record.Offset) {
+func (g *logModel) raiseStart(start record.Offset) {
 	n := 0
 	for n < len(g.entries) && g.entries[n].id.next <= start {
 		g.base = g.entries[n].chain
@@ -201,14 +201,14 @@ func (g *ghost) raiseStart(start record.Offset) {
 // recovered checks a log that recovery found at [start, end). It must hold every completed
 // append, and may continue with those that were in flight or in doubt, which are added to
 // the model. The result describes the mismatch, or is "".
-func (g *ghost) recovered(start, end record.Offset) string {
-	pending := append(g.inDoubt, g.flying...)
-	g.inDoubt, g.flying = nil, nil
+func (g *logModel) recovered(start, end record.Offset) string {
+	pending := append(g.inDoubt, g.inFlight...)
+	g.inDoubt, g.inFlight = nil, nil
 	if durable := g.end(); end < durable {
 		return fmt.Sprintf("the log ends at %d, %d was durable", end, durable)
 	}
-	raising := g.raising
-	g.raising = nil
+	raising := g.pendingStarts
+	g.pendingStarts = nil
 	if len(g.entries) > 0 && start != g.start && !slices.Contains(raising, start) {
 		return fmt.Sprintf("the log begins at %d, not at %d, nor at one of %v", start, g.start, raising)
 	}
@@ -233,14 +233,14 @@ func (g *ghost) recovered(start, end record.Offset) string {
 	return ""
 }
 
-// lives reports whether a log that recovery found at [start, end) can be this one, possibly
+// survives reports whether a log that recovery found at [start, end) can be this one, possibly
 // extended by pending appends, rather than a successor created after its deletion.
-func (g *ghost) lives(start, end record.Offset) bool {
+func (g *logModel) survives(start, end record.Offset) bool {
 	at := g.end()
 	if start >= at && end > start {
 		return false // it has none of this log's records
 	}
-	for _, e := range slices.Concat(g.inDoubt, g.flying) {
+	for _, e := range slices.Concat(g.inDoubt, g.inFlight) {
 		if e.base == at && at < end {
 			at = e.id.next
 		}

@@ -51,7 +51,7 @@ func (e *era) committedBefore(epoch record.LeaderEpoch) (at record.Offset) {
 }
 
 // eraOf returns the index in eras of the era that contains a leader epoch.
-func (t *truth) eraOf(epoch record.LeaderEpoch) int {
+func (t *partitionModel) eraOf(epoch record.LeaderEpoch) int {
 	i := len(t.eras) - 1
 	for i > 0 && t.eras[i].firstEpoch > epoch {
 		i--
@@ -59,16 +59,16 @@ func (t *truth) eraOf(epoch record.LeaderEpoch) int {
 	return i
 }
 
-// passed reports whether a node's election started an era strictly between the indexes
+// electedBetween reports whether a node's election started an era strictly between the indexes
 // after and before. A node that applies its own election and its successor's in one step
 // has still led alone in between, and may have committed records that no other node ever
 // saw.
-func (t *truth) passed(node metadata.NodeID, after, before int) bool {
+func (t *partitionModel) electedBetween(node metadata.NodeID, after, before int) bool {
 	return after+1 < before && slices.ContainsFunc(t.eras[after+1:before], func(e *era) bool { return e.elected == node })
 }
 
 // newest returns the latest era that has begun.
-func (t *truth) newest() *era {
+func (t *partitionModel) newest() *era {
 	i := len(t.eras) - 1
 	for !t.eras[i].begun {
 		i--
@@ -80,7 +80,7 @@ func (t *truth) newest() *era {
 // records of the previous one as far as that log has them. Unless unclean election was
 // allowed or the replica was altered, only a power loss with no better candidate excuses
 // losing the rest.
-func (c *Checker) beginEra(t *truth, i int, l *life, p history.Partition) {
+func (c *Checker) beginEra(t *partitionModel, i int, l *replicaState, p history.Partition) {
 	e := t.eras[i]
 	previous := i - 1
 	for !t.eras[previous].begun {
@@ -88,7 +88,7 @@ func (c *Checker) beginEra(t *truth, i int, l *life, p history.Partition) {
 	}
 	e.begun = true
 	for _, old := range t.eras[previous].committed {
-		if at, ok := find(l.ghost.entries, old.base); !ok || l.ghost.entries[at].chain != old.chain {
+		if at, ok := find(l.log.entries, old.base); !ok || l.log.entries[at].chain != old.chain {
 			break
 		}
 		e.committed = append(e.committed, old)
@@ -96,40 +96,40 @@ func (c *Checker) beginEra(t *truth, i int, l *life, p history.Partition) {
 	}
 	e.recordHighWatermark(e.firstEpoch - 1)
 	previousHighWatermark := t.eras[previous].highWatermark
-	if e.highWatermark == previousHighWatermark || c.lax[p] || e.ofAlteredCopy {
+	if e.highWatermark == previousHighWatermark || c.uncleanAllowed[p] || e.ofAlteredCopy {
 		return
 	}
-	if c.Forgone++; !l.short || len(e.alternatives) > 0 {
+	if c.Forgone++; !l.tailLost || len(e.alternatives) > 0 {
 		c.Violate("unsynced records survive while a replica has them", "%s: node %d leads epoch %d with log end %d, below the committed offset %d; tail lost in a power cut: %t; other candidates: %v",
-			p, e.elected, e.firstEpoch, e.highWatermark, previousHighWatermark, l.short, e.alternatives)
+			p, e.elected, e.firstEpoch, e.highWatermark, previousHighWatermark, l.tailLost, e.alternatives)
 	}
 }
 
-// enters moves a replica to the era of a leader epoch, once it leads or agrees with its
+// enterEra moves a replica to the era of a leader epoch, once it leads or agrees with its
 // leader. It may have lost the committed records from end on. unsure means that it has
 // truncated its log, and may truncate again before a leader of the era tells it the high
 // watermark.
-func (l *life) enters(t *truth, epoch record.LeaderEpoch, end record.Offset, unsure bool) {
+func (l *replicaState) enterEra(t *partitionModel, epoch record.LeaderEpoch, end record.Offset, unsure bool) {
 	if i := t.eraOf(epoch); i > l.era || i == l.era && l.unsure {
 		l.era, l.unsure = i, unsure
 		l.highWatermark, l.committed = min(l.highWatermark, end), min(l.committed, end)
 	}
 }
 
-// uncleanly reports whether a partition has had more than one era. An offset may then have
+// hadUncleanElection reports whether a partition has had more than one era. An offset may then have
 // held different batches over time.
-func (c *Checker) uncleanly(p history.Partition) bool {
-	t := c.truths[c.names[p]]
+func (c *Checker) hadUncleanElection(p history.Partition) bool {
+	t := c.partitions[c.names[p]]
 	return t != nil && len(t.eras) > 1
 }
 
 // Lax records that unclean leader election is allowed for a partition, by its topic's
 // configuration or at an operator's request.
-func (c *Checker) Lax(p history.Partition) { c.lax[p] = true }
+func (c *Checker) Lax(p history.Partition) { c.uncleanAllowed[p] = true }
 
 // Loose records that a partition's appends are not synced. A power loss may drop the tail
 // of a log, and that replica may be elected if no other candidate is left.
-func (c *Checker) Loose(p history.Partition) { c.loose[p] = true }
+func (c *Checker) Loose(p history.Partition) { c.unsynced[p] = true }
 
 // cleanCandidates returns the ISR and ELR members that could have been elected instead of
 // next.Leader. It excludes those that restarted after a crash or were unregistered, since
@@ -139,7 +139,7 @@ func (c *Checker) cleanCandidates(old, next *metadata.Partition) (nodes []metada
 		return nil
 	}
 	for _, n := range slices.Concat(old.ISR, old.ELR) {
-		if _, ok := c.newest.Broker(n); ok && n != next.Leader && !c.nodes[n-1].abrupt {
+		if _, ok := c.newest.Broker(n); ok && n != next.Leader && !c.nodes[n-1].uncleanStart {
 			nodes = append(nodes, n)
 		}
 	}
@@ -152,11 +152,11 @@ func (c *Checker) Applied(d metadata.Delta) {
 	for _, t := range d.Created {
 		c.modelled[t.ID] = c.Host.Modelled != nil && c.Host.Modelled(t.Name)
 		if t.Name == metadata.ConsumerOffsets {
-			c.offsets[t.ID] = true
+			c.offsetsTopics[t.ID] = true
 		}
 	}
 	for _, p := range d.Partitions {
-		t := c.truth(storage.LogID{Topic: p.Topic, Partition: p.Index})
+		t := c.partition(storage.LogID{Topic: p.Topic, Partition: p.Index})
 		old := t.state
 		if old != nil && p.Epoch <= old.Epoch {
 			continue // another node has already applied this change
@@ -180,7 +180,7 @@ func (c *Checker) Applied(d metadata.Delta) {
 		}
 		t.eras = append(t.eras, &era{firstEpoch: p.LeaderEpoch, elected: p.Leader, alternatives: c.cleanCandidates(old, p)})
 		c.Unclean++
-		if !c.lax[name] && !c.loose[name] {
+		if !c.uncleanAllowed[name] && !c.unsynced[name] {
 			c.Violate("no unrequested unclean election", "%s: from %v to %v", name, old, p)
 		}
 	}

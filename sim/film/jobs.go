@@ -9,15 +9,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// outstanding is disk work that a node has not been told the end of.
-type outstanding struct {
-	job  int // its place in the film
-	name string
+// pendingJob is a disk job whose result the node has not received.
+type pendingJob struct {
+	job int // index in Film.Jobs
+	key string
 }
 
-// nameOf is what tells a job from the others that a node waits for, unless they are
-// told of in the order in which they were submitted.
-func nameOf(j job.Job) string {
+// jobKey matches a result with its job. Jobs with equal keys complete in the order of their
+// submission.
+func jobKey(j job.Job) string {
 	switch j := j.(type) {
 	case job.Read:
 		return fmt.Sprintf("ticket %d", j.Ticket)
@@ -29,7 +29,7 @@ func nameOf(j job.Job) string {
 	return j.String()
 }
 
-// Submit says that a node has work for its disk.
+// Submit records that node i has submitted a disk job.
 func (c *Camera) Submit(i int, j job.Job) {
 	if c == nil {
 		return
@@ -42,33 +42,33 @@ func (c *Camera) Submit(i int, j job.Job) {
 		for _, b := range j.Batches {
 			f.Bytes += len(b)
 		}
-		c.on(&f, j.Log, fmt.Sprintf("[%d,%d)", j.Batches[0].BaseOffset(), j.Batches[len(j.Batches)-1].NextOffset()))
+		c.setLog(&f, j.Log, fmt.Sprintf("[%d,%d)", j.Batches[0].BaseOffset(), j.Batches[len(j.Batches)-1].NextOffset()))
 	case job.Truncate:
-		c.on(&f, j.Log, fmt.Sprintf("to %d", j.End))
+		c.setLog(&f, j.Log, fmt.Sprintf("to %d", j.End))
 	case job.Reset:
-		c.on(&f, j.Log, fmt.Sprintf("to start offset %d", j.Start))
+		c.setLog(&f, j.Log, fmt.Sprintf("to start offset %d", j.Start))
 	case job.RaiseStart:
-		c.on(&f, j.Log, fmt.Sprintf("start offset to %d", j.Start))
+		c.setLog(&f, j.Log, fmt.Sprintf("start offset to %d", j.Start))
 	case job.Delete:
-		c.on(&f, j.Log, "")
+		c.setLog(&f, j.Log, "")
 	case job.Roll:
-		c.on(&f, j.Log, "")
+		c.setLog(&f, j.Log, "")
 	case job.Scrub:
-		c.on(&f, j.Log, fmt.Sprintf("from %d", j.From))
+		c.setLog(&f, j.Log, fmt.Sprintf("from %d", j.From))
 	case job.Swap:
-		c.on(&f, j.Log, "")
+		c.setLog(&f, j.Log, "")
 	case job.FindExpired:
-		c.on(&f, j.Log, "")
+		c.setLog(&f, j.Log, "")
 	case job.CopyTail:
-		c.on(&f, j.Log, "")
+		c.setLog(&f, j.Log, "")
 	case job.Split:
-		c.on(&f, j.Log, "")
+		c.setLog(&f, j.Log, "")
 	case job.Compact:
-		if c.on(&f, j.Log, ""); j.Plan != nil {
+		if c.setLog(&f, j.Log, ""); j.Plan != nil {
 			f.Text += fmt.Sprintf(" below %d", j.Plan.Limit)
 		}
 	case job.Load:
-		c.on(&f, j.Region.Log, "")
+		c.setLog(&f, j.Region.Log, "")
 		f.Bytes = int(j.Region.Len)
 	case job.SaveQuorum:
 		f.Kind, f.Text, f.Partitions = "save", fmt.Sprintf("%d records", len(j.Records)), []int{metadataLog}
@@ -77,20 +77,20 @@ func (c *Camera) Submit(i int, j job.Job) {
 		}
 	}
 	n := &c.nodes[i]
-	n.jobs = append(n.jobs, outstanding{len(c.film.Jobs), nameOf(j)})
+	n.jobs = append(n.jobs, pendingJob{len(c.film.Jobs), jobKey(j)})
 	c.film.Jobs = append(c.film.Jobs, f)
 }
 
-// on says which log a job is about.
-func (c *Camera) on(f *Job, log storage.LogID, text string) {
+// setLog sets the partition and description of a job.
+func (c *Camera) setLog(f *Job, log storage.LogID, text string) {
 	name := fmt.Sprintf("%s-%d", c.topics[log.Topic], log.Partition)
 	f.Partitions, f.Text = []int{c.Partition(name)}, strings.TrimSpace(name+" "+text)
 }
 
-// done is the job whose result a node is told.
-func (c *Camera) done(n *node, r *job.Result) Cause {
-	name := nameOf(r.Job)
-	i := slices.IndexFunc(n.jobs, func(o outstanding) bool { return o.name == name })
+// jobCause records a job's result and returns the job as a Cause.
+func (c *Camera) jobCause(n *nodeState, r *job.Result) Cause {
+	key := jobKey(r.Job)
+	i := slices.IndexFunc(n.jobs, func(o pendingJob) bool { return o.key == key })
 	if i < 0 {
 		return 0
 	}
@@ -102,7 +102,7 @@ func (c *Camera) done(n *node, r *job.Result) Cause {
 	}
 	f.Until = c.k.Now()
 	if j, ok := r.Job.(job.Read); ok && r.Region.Len > 0 {
-		c.on(f, r.Region.Log, fmt.Sprintf("[%d,%d)", j.From, j.Limit)) // a view does not say of which log it is
+		c.setLog(f, r.Region.Log, fmt.Sprintf("[%d,%d)", j.From, j.Limit)) // the job's view does not identify its log
 	}
 	if r.Err != nil {
 		f.Error = r.Err.Error()
@@ -111,9 +111,9 @@ func (c *Camera) done(n *node, r *job.Result) Cause {
 	return -Cause(at + 1)
 }
 
-// abandon ends what a process had its disk do: what it comes to is for the next to
-// find out.
-func (c *Camera) abandon(n *node) {
+// abandonJobs ends the pending jobs of a process that has exited. Only the next recovery
+// shows whether they took effect.
+func (c *Camera) abandonJobs(n *nodeState) {
 	for _, o := range n.jobs {
 		f := &c.film.Jobs[o.job]
 		f.Until, f.Error = c.k.Now(), "process exited"

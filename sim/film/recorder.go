@@ -28,7 +28,7 @@ type Camera struct {
 
 	partitionIndex map[string]int              // index in film.Partitions, by name
 	topics         map[metadata.TopicID]string // every topic that any node has known
-	nodes          []node
+	nodes          []nodeState
 	image          metadata.Image // the newest that any node has applied
 	conns          map[simnet.ConnID]*conn
 
@@ -48,13 +48,13 @@ type Config struct {
 	MaxDelay       time.Duration         // maximum message delay without faults
 }
 
-// node is what was last recorded for a node, so that only changes are appended.
-type node struct {
+// nodeState is what was last recorded for a node, so that only changes are appended.
+type nodeState struct {
 	state    State
 	stopping bool
 	replicas map[int]Replica // by partition index; At and Cause are zero
 	disk     Disk            // At is zero
-	jobs     []outstanding   // incomplete disk jobs, oldest first
+	jobs     []pendingJob    // incomplete disk jobs, oldest first
 }
 
 // Mind is the part of *broker.Node from which a Camera reads the node's state.
@@ -72,7 +72,7 @@ const metadataLog = 0
 func New(f *Film, k *kernel.Kernel, cfg Config) *Camera {
 	c := &Camera{
 		film: f, k: k, cfg: cfg, partitionIndex: map[string]int{}, topics: map[metadata.TopicID]string{},
-		nodes: make([]node, cfg.Nodes), conns: map[simnet.ConnID]*conn{}, operationIndex: map[operationKey]int{}, steppingNode: -1,
+		nodes: make([]nodeState, cfg.Nodes), conns: map[simnet.ConnID]*conn{}, operationIndex: map[operationKey]int{}, steppingNode: -1,
 	}
 	*f = Film{Seed: k.Seed(), Nodes: cfg.Nodes}
 	for i := range cfg.Nodes {
@@ -118,7 +118,7 @@ func (c *Camera) Process(i int, s State, why string) {
 	c.film.Lives = append(c.film.Lives, Life{i, c.k.Now(), s, why})
 	n.state, n.stopping = s, s == Stopping
 	if s == Down {
-		c.abandon(n)
+		c.abandonJobs(n)
 		n.replicas = nil
 	}
 }
@@ -161,7 +161,7 @@ func (c *Camera) Step(i int, ev broker.Event) {
 	case broker.Request:
 		c.cause = c.requestCause(ev)
 	case broker.JobDone:
-		c.cause = c.done(&c.nodes[i], &ev.Result)
+		c.cause = c.jobCause(&c.nodes[i], &ev.Result)
 	case broker.PeerReply:
 		c.cause, c.nextReplyCause = c.nextReplyCause, 0
 	}
