@@ -167,7 +167,22 @@ func replay(records [][]byte) (savedState, error) {
 			return savedState{}, fmt.Errorf("%w: record %d of %d: %w", ErrDamaged, i+1, len(records), err)
 		}
 	}
+	p.hard.commit = max(p.hard.commit, p.impliedCommit())
 	return p, nil
+}
+
+// impliedCommit returns the index of the last change but one, or 0. A leader proposes a change
+// only after it has applied all earlier ones, so that one is committed even if the saved commit
+// index lags. Raft relies on this: a node whose membership is two changes old could be elected
+// by a majority that does not intersect the current one.
+func (p *savedState) impliedCommit() uint64 {
+	var previous, last uint64
+	for _, e := range p.entries {
+		if e.GetType() == raftpb.EntryConfChangeV2 {
+			previous, last = last, e.GetIndex()
+		}
+	}
+	return previous
 }
 
 func (p *savedState) bootstrapped() bool { return p.snapshot.index > 0 }

@@ -23,8 +23,8 @@ import (
 //     campaigns nor votes for a candidate that is behind that log.
 //
 // With five or more voters, one that has not responded may still be collecting a majority
-// that includes a forgotten vote or acknowledgement. So unless all voters or the leader
-// have responded, only queries sent two election timeouts after the start count. By then
+// that includes a forgotten vote or acknowledgement. So unless all voters have
+// responded, only queries sent two election timeouts after the start count. By then
 // that node has given up, unless its process was paused.
 //
 // Steps 1 and 3 each end after Config.RecoveryWait, because an absent node may never return.
@@ -60,15 +60,16 @@ type recovery struct {
 	queryFrom clock.Instant // when a held message may cause the next query
 }
 
-// add keeps a node's latest response. Any response of an intact node has every entry
-// that was committed before the start, so of two from one directory the shorter log counts.
+// add keeps a node's latest response. Of two late ones from one directory the shorter log
+// counts, since each has every entry that this node may have helped to commit. An early one
+// may lack an entry that a forgotten acknowledgement committed afterwards.
 func (r *recovery) add(next response) {
 	at := slices.IndexFunc(r.responses, func(old response) bool { return nodeOf(old.id) == nodeOf(next.id) })
 	switch {
 	case r.phase == recovered:
 	case at >= 0:
 		old := r.responses[at]
-		if old.id == next.id && old.quorum == next.quorum && old.log.last.before(next.log.last) {
+		if old.id == next.id && old.quorum == next.quorum && old.late && (!next.late || old.log.last.before(next.log.last)) {
 			next.log = &logSummary{applied: next.log.applied, last: old.log.last}
 		}
 		next.late = next.late || old.late
@@ -138,7 +139,7 @@ func (r *recovery) summarize() responseSummary {
 // complete reports whether enough voters have responded.
 func (f responseSummary) complete() bool {
 	majority := len(f.voters)/2 + 1
-	return len(f.voters) > 0 && len(f.absent) == 0 || f.late >= majority || f.hasLeader && f.responded >= majority
+	return len(f.voters) > 0 && len(f.absent) == 0 || f.late >= majority
 }
 
 // start is called at the first wake.

@@ -229,7 +229,7 @@ func TestRestartTakesNoTimeout(t *testing.T) {
 		before func(w *world, l, a *actor)
 	}{
 		{"three voters", plan{voters: 3}, func(*world, *actor, *actor) {}},
-		{"one of five is down", plan{voters: 5}, func(w *world, l, _ *actor) { w.others(l)[1].q = nil }},
+		{"five voters", plan{voters: 5}, func(*world, *actor, *actor) {}},
 		{"it reaches only the leader", plan{voters: 3}, func(w *world, l, a *actor) {
 			w.filter = func(m Message) bool { return m.From == l.id || m.To == l.id }
 		}},
