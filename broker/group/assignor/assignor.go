@@ -15,13 +15,14 @@ const (
 	Range   = "range"
 )
 
-// TopicPartitions are partitions of one topic, ascending.
+// TopicPartitions lists partitions of one topic in ascending order.
 type TopicPartitions struct {
 	Topic      metadata.TopicID
 	Partitions []int32
 }
 
-// Assignment is by topic id. No topic is in it without partitions.
+// Assignment is a set of partitions, sorted by topic id. Every entry has at least one
+// partition.
 type Assignment []TopicPartitions
 
 // Equal reports whether two assignments are the same.
@@ -31,7 +32,7 @@ func (a Assignment) Equal(b Assignment) bool {
 	})
 }
 
-// Of is the partitions of one topic.
+// Of returns the assigned partitions of one topic.
 func (a Assignment) Of(topic metadata.TopicID) []int32 {
 	i, ok := slices.BinarySearchFunc(a, topic, func(t TopicPartitions, id metadata.TopicID) int {
 		return slices.Compare(t.Topic[:], id[:])
@@ -42,72 +43,73 @@ func (a Assignment) Of(topic metadata.TopicID) []int32 {
 	return a[i].Partitions
 }
 
-// Topic is one that somebody subscribes to.
+// Topic is a topic that at least one member subscribes to.
 type Topic struct {
 	ID         metadata.TopicID
-	Partitions int32 // numbered from 0
+	Partitions int32 // the partition count
 }
 
 // Member is one member of a group.
 type Member struct {
 	ID       string
 	Instance string     // group.instance.id, or empty
-	Topics   []int32    // it subscribes to: indexes of Group.Topics, ascending
-	Owned    Assignment // what it was to have before
+	Topics   []int32    // the subscribed topics, as ascending indexes into Group.Topics
+	Owned    Assignment // the member's previous target assignment
 }
 
-// Group is what is to be assigned.
+// Group is the input of an assignor.
 type Group struct {
-	Topics  []Topic  // by id
-	Members []Member // by id
+	Topics  []Topic  // sorted by id
+	Members []Member // sorted by id
 }
 
 // Known reports whether there is an assignor of that name.
 func Known(name string) bool { return name == Uniform || name == Range }
 
-// Assign says what each member is to have, in the order of g.Members: every partition of
-// every topic that has a subscriber has exactly one owner, which subscribes to it.
+// Assign runs the named assignor, and returns each member's assignment in the order of
+// g.Members. Every partition of a topic with subscribers is assigned to exactly one of them.
 func Assign(name string, g Group) []Assignment {
-	w := newWork(g)
+	w := newWorkspace(g)
 	switch {
 	case len(g.Members) == 0:
 	case name == Range:
-		w.ranges()
-	case w.alike():
-		w.keep()
-		w.level()
+		w.assignRanges()
+	case w.homogeneous():
+		w.retainOwned()
+		w.assignHomogeneous()
 	default:
-		w.keep()
-		w.balance()
+		w.retainOwned()
+		w.assignHeterogeneous()
 	}
 	return w.assignments()
 }
 
-// nobody owns a partition that has not been given away yet.
-const nobody = -1
+// unassigned is the owner of a partition that has not been assigned yet.
+const unassigned = -1
 
-// work is an assignment in the making. Partitions of all topics are numbered through.
-type work struct {
+// workspace holds an assignment while it is computed. It numbers the partitions of all topics
+// consecutively.
+type workspace struct {
 	Group
-	first []int32 // number of each topic's partition 0, and at the end how many there are
-	owner []int32 // of each partition: an index of Members, or nobody
-	load  []int32 // how many partitions each member owns
+	first []int32 // the number of each topic's partition 0, followed by the total
+	owner []int32 // for each partition, an index into Members, or unassigned
+	load  []int32 // the number of partitions that each member owns
 }
 
-func newWork(g Group) *work {
-	w := &work{Group: g, first: make([]int32, len(g.Topics)+1), load: make([]int32, len(g.Members))}
+func newWorkspace(g Group) *workspace {
+	w := &workspace{Group: g, first: make([]int32, len(g.Topics)+1), load: make([]int32, len(g.Members))}
 	for i, t := range g.Topics {
 		w.first[i+1] = w.first[i] + t.Partitions
 	}
 	w.owner = make([]int32, w.first[len(g.Topics)])
 	for p := range w.owner {
-		w.owner[p] = nobody
+		w.owner[p] = unassigned
 	}
 	return w
 }
 
-// alike reports whether all members subscribe to the same, and to all there is.
-func (w *work) alike() bool {
+// homogeneous reports whether every member subscribes to every topic.
+func (w *workspace) homogeneous() bool {
 	first := w.Members[0].Topics
 	for i := range w.Members[1:] {
 		other := w.Members[i+1].Topics
@@ -118,46 +120,47 @@ func (w *work) alike() bool {
 	return len(first) == len(w.Topics)
 }
 
-func (w *work) give(p, member int32) {
-	assert.That(w.owner[p] == nobody, "assignor: a partition is given away twice")
+func (w *workspace) assign(p, member int32) {
+	assert.That(w.owner[p] == unassigned, "assignor: a partition is given away twice")
 	w.owner[p] = member
 	w.load[member]++
 }
 
-func (w *work) take(p int32) {
+func (w *workspace) unassign(p int32) {
 	w.load[w.owner[p]]--
-	w.owner[p] = nobody
+	w.owner[p] = unassigned
 }
 
-// keep lets members have what they had, as far as it is there and they subscribe to it.
-func (w *work) keep() {
+// retainOwned assigns to each member its previous partitions that still exist and that it still
+// subscribes to.
+func (w *workspace) retainOwned() {
 	for i := range w.Members {
 		w.eachOwned(int32(i), func(p int32) bool {
-			if w.owner[p] == nobody {
-				w.give(p, int32(i))
+			if w.owner[p] == unassigned {
+				w.assign(p, int32(i))
 			}
 			return true
 		})
 	}
 }
 
-// eachOwned runs over the partitions that a member had and could have again, until do
+// eachOwned calls do for each of a member's previous partitions that it may keep, until do
 // returns false.
-func (w *work) eachOwned(member int32, do func(p int32) bool) {
+func (w *workspace) eachOwned(member int32, do func(p int32) bool) {
 	m := &w.Members[member]
 	topics := m.Topics
-	for _, had := range m.Owned {
-		for len(topics) > 0 && slices.Compare(w.Topics[topics[0]].ID[:], had.Topic[:]) < 0 {
+	for _, owned := range m.Owned {
+		for len(topics) > 0 && slices.Compare(w.Topics[topics[0]].ID[:], owned.Topic[:]) < 0 {
 			topics = topics[1:]
 		}
 		if len(topics) == 0 {
 			return
 		}
 		t := topics[0]
-		if w.Topics[t].ID != had.Topic {
+		if w.Topics[t].ID != owned.Topic {
 			continue
 		}
-		for _, index := range had.Partitions {
+		for _, index := range owned.Partitions {
 			if index < 0 || index >= w.Topics[t].Partitions {
 				continue
 			}
@@ -168,41 +171,42 @@ func (w *work) eachOwned(member int32, do func(p int32) bool) {
 	}
 }
 
-// assignments are what the owners make. It costs O(partitions + members).
-func (w *work) assignments() []Assignment {
-	runs, last := make([]int32, len(w.Members)), make([]int32, len(w.Members))
+// assignments converts the owners to one Assignment per member. It costs O(partitions +
+// members).
+func (w *workspace) assignments() []Assignment {
+	topicCounts, last := make([]int32, len(w.Members)), make([]int32, len(w.Members))
 	for m := range last {
 		last[m] = -1
 	}
 	total := int32(0)
 	for t := range w.Topics {
 		for p := w.first[t]; p < w.first[t+1]; p++ {
-			if m := w.owner[p]; m != nobody && last[m] != int32(t) {
+			if m := w.owner[p]; m != unassigned && last[m] != int32(t) {
 				last[m] = int32(t)
-				runs[m]++
+				topicCounts[m]++
 				total++
 			}
 		}
 	}
 	all, topics := make([]int32, len(w.owner)), make([]TopicPartitions, total)
 	result := make([]Assignment, len(w.Members))
-	room := make([][]int32, len(w.Members))
+	partitions := make([][]int32, len(w.Members))
 	for m := range result {
-		room[m], all = all[:0:w.load[m]], all[w.load[m]:]
-		result[m], topics = topics[:0:runs[m]], topics[runs[m]:]
+		partitions[m], all = all[:0:w.load[m]], all[w.load[m]:]
+		result[m], topics = topics[:0:topicCounts[m]], topics[topicCounts[m]:]
 	}
 	for t := range w.Topics {
 		for p := w.first[t]; p < w.first[t+1]; p++ {
 			m := w.owner[p]
-			if m == nobody {
+			if m == unassigned {
 				continue
 			}
 			a := &result[m]
 			if n := len(*a); n == 0 || (*a)[n-1].Topic != w.Topics[t].ID {
-				used := len(room[m])
-				*a = append(*a, TopicPartitions{w.Topics[t].ID, room[m][used:used]})
+				used := len(partitions[m])
+				*a = append(*a, TopicPartitions{w.Topics[t].ID, partitions[m][used:used]})
 			}
-			room[m] = append(room[m], p-w.first[t])
+			partitions[m] = append(partitions[m], p-w.first[t])
 			last := &(*a)[len(*a)-1]
 			last.Partitions = last.Partitions[:len(last.Partitions)+1]
 		}

@@ -5,28 +5,28 @@ import (
 	"slices"
 )
 
-// passes is how often all topics are looked at at most. Where subscriptions overlap in
-// chains, one topic's balance is undone by the next one's; each pass about halves what is
-// left of that.
-const passes = 16
+// maxBalancePasses bounds the passes over all topics. When subscriptions overlap in a chain,
+// balancing one topic unbalances the next, and each pass roughly halves the remaining
+// imbalance.
+const maxBalancePasses = 16
 
-// balance is for members that subscribe to different topics. First whatever nobody has
-// goes to the subscriber with the least, the topics with few subscribers first. Then each
-// topic's partitions move from the subscribers with the most to those with the least, as
-// long as that makes a difference, until no topic has any that should.
+// assignHeterogeneous is the uniform assignor for members with different subscriptions. It
+// first gives each unassigned partition to the least loaded subscriber, taking the topics in
+// topicOrder. It then moves each topic's partitions from the most to the least loaded
+// subscribers, until no move improves the balance.
 //
 // A pass costs O((subscriptions + partitions) log members).
-func (w *work) balance() {
+func (w *workspace) assignHeterogeneous() {
 	subscribers := w.subscribers()
-	order := w.order(subscribers)
+	order := w.topicOrder(subscribers)
 	for _, t := range order {
-		w.handOut(t, subscribers[t])
+		w.assignUnowned(t, subscribers[t])
 	}
 	head, next := make([]int32, len(w.Members)), make([]int32, len(w.owner))
-	for range passes {
+	for range maxBalancePasses {
 		moved := false
 		for _, t := range order {
-			moved = w.even(t, subscribers[t], head, next) || moved
+			moved = w.balanceTopic(t, subscribers[t], head, next) || moved
 		}
 		if !moved {
 			return
@@ -34,8 +34,8 @@ func (w *work) balance() {
 	}
 }
 
-// subscribers are the members that subscribe to each topic.
-func (w *work) subscribers() [][]int32 {
+// subscribers returns the members that subscribe to each topic.
+func (w *workspace) subscribers() [][]int32 {
 	lists := make([][]int32, len(w.Topics))
 	for m := range w.Members {
 		for _, t := range w.Members[m].Topics {
@@ -45,9 +45,9 @@ func (w *work) subscribers() [][]int32 {
 	return lists
 }
 
-// order is that of the topics somebody subscribes to: those first that have most
-// partitions for each subscriber.
-func (w *work) order(subscribers [][]int32) []int32 {
+// topicOrder returns the topics that have subscribers, those with the most partitions per
+// subscriber first.
+func (w *workspace) topicOrder(subscribers [][]int32) []int32 {
 	var order []int32
 	for t := range w.Topics {
 		if len(subscribers[t]) > 0 {
@@ -62,31 +62,31 @@ func (w *work) order(subscribers [][]int32) []int32 {
 	return order
 }
 
-// handOut gives what nobody has of a topic to the subscribers with the least.
-func (w *work) handOut(t int32, subscribers []int32) {
+// assignUnowned gives each unassigned partition of a topic to its least loaded subscriber.
+func (w *workspace) assignUnowned(t int32, subscribers []int32) {
 	var least heap
 	for p := w.first[t]; p < w.first[t+1]; p++ {
-		if w.owner[p] != nobody {
+		if w.owner[p] != unassigned {
 			continue
 		}
 		if least == nil {
 			least = w.byLoad(subscribers, 1)
 		}
 		m := least[0].member
-		w.give(p, m)
+		w.assign(p, m)
 		least[0].key++
 		least.down(0)
 	}
 }
 
-// even moves partitions of one topic until none of its subscribers that has any of them
-// has two partitions more than another subscriber. head and next are room to work in: the
-// partitions of the topic that each member has, as lists.
-func (w *work) even(t int32, subscribers, head, next []int32) (moved bool) {
+// balanceTopic moves a topic's partitions until none of their owners has two partitions more
+// than another subscriber. head and next are scratch space for a linked list of each member's
+// partitions of the topic.
+func (w *workspace) balanceTopic(t int32, subscribers, head, next []int32) (moved bool) {
 	low, high := w.load[subscribers[0]], w.load[subscribers[0]]
 	for _, m := range subscribers {
 		low, high = min(low, w.load[m]), max(high, w.load[m])
-		head[m] = nobody
+		head[m] = unassigned
 	}
 	if high-low < 2 {
 		return false
@@ -94,7 +94,7 @@ func (w *work) even(t int32, subscribers, head, next []int32) (moved bool) {
 	var owners []int32
 	for p := w.first[t+1] - 1; p >= w.first[t]; p-- {
 		m := w.owner[p]
-		if head[m] == nobody {
+		if head[m] == unassigned {
 			owners = append(owners, m)
 		}
 		next[p], head[m] = head[m], p
@@ -102,11 +102,11 @@ func (w *work) even(t int32, subscribers, head, next []int32) (moved bool) {
 	least, most := w.byLoad(subscribers, 1), w.byLoad(owners, -1)
 	for len(most) > 0 {
 		if most[0].key != -w.load[most[0].member] {
-			most.pop() // as it was before it lost one
+			most.pop() // a stale entry
 			continue
 		}
 		for least[0].key != w.load[least[0].member] {
-			least.pop() // as it was before it lost one
+			least.pop() // a stale entry
 		}
 		from, to := most[0].member, least[0].member
 		if w.load[from]-w.load[to] < 2 {
@@ -114,13 +114,13 @@ func (w *work) even(t int32, subscribers, head, next []int32) (moved bool) {
 		}
 		p := head[from]
 		head[from] = next[p]
-		w.take(p)
-		w.give(p, to)
+		w.unassign(p)
+		w.assign(p, to)
 		moved = true
 		least[0].key++
 		least.down(0)
 		least.push(entry{w.load[from], from})
-		if head[from] == nobody {
+		if head[from] == unassigned {
 			most.pop()
 		} else {
 			most[0].key++
@@ -135,12 +135,12 @@ type entry struct{ key, member int32 }
 
 func (e entry) before(f entry) bool { return e.key < f.key || e.key == f.key && e.member < f.member }
 
-// heap has the smallest entry first. A member may be in it several times: only the entry
-// with its present load counts.
+// heap is a min-heap. A member may have several entries, of which only the one with its current
+// load is valid.
 type heap []entry
 
-// byLoad is a heap of members by sign times their load.
-func (w *work) byLoad(members []int32, sign int32) heap {
+// byLoad returns a heap of members, keyed by sign times their load.
+func (w *workspace) byLoad(members []int32, sign int32) heap {
 	h := make(heap, len(members))
 	for i, m := range members {
 		h[i] = entry{sign * w.load[m], m}

@@ -1,65 +1,65 @@
 package assignor
 
-// level is for members that all subscribe to the same: nobody has more than one
-// partition more than another, and as few partitions as possible move. What is given
-// away goes around, so that the partitions of a topic go to many members.
+// assignHomogeneous is the uniform assignor for members with identical subscriptions. Loads
+// differ by at most one, and as few partitions as possible move. Unassigned partitions are
+// dealt round-robin, which spreads each topic over many members.
 //
 // It costs O(partitions + members).
-func (w *work) level() {
+func (w *workspace) assignHomogeneous() {
 	n := int32(len(w.Members))
-	quota, extra := int32(len(w.owner))/n, int32(len(w.owner))%n // extra members have one more
-	most := make([]int32, n)
-	for m := range most {
-		most[m] = quota
+	quota, extra := int32(len(w.owner))/n, int32(len(w.owner))%n // extra members get quota+1
+	limit := make([]int32, n)
+	for m := range limit {
+		limit[m] = quota
 		if w.load[m] > quota && extra > 0 {
-			most[m]++
+			limit[m]++
 			extra--
 		}
 	}
-	for m := range most {
-		if most[m] == quota && extra > 0 {
-			most[m]++
+	for m := range limit {
+		if limit[m] == quota && extra > 0 {
+			limit[m]++
 			extra--
 		}
 	}
-	w.trim(most)
+	w.revokeSurplus(limit)
 	unfilled := make([]int32, 0, n)
-	for m := range most {
-		if w.load[m] < most[m] {
+	for m := range limit {
+		if w.load[m] < limit[m] {
 			unfilled = append(unfilled, int32(m))
 		}
 	}
 	next := 0
 	for p, owner := range w.owner {
-		if owner != nobody {
+		if owner != unassigned {
 			continue
 		}
 		if next == len(unfilled) {
 			next = 0
 			kept := unfilled[:0]
 			for _, m := range unfilled {
-				if w.load[m] < most[m] {
+				if w.load[m] < limit[m] {
 					kept = append(kept, m)
 				}
 			}
 			unfilled = kept
 		}
-		w.give(int32(p), unfilled[next])
+		w.assign(int32(p), unfilled[next])
 		next++
 	}
 }
 
-// trim takes partitions from whoever has more than most.
-func (w *work) trim(most []int32) {
-	for m := range most {
-		if surplus := w.load[m] - most[m]; surplus > 0 {
+// revokeSurplus unassigns the partitions that each member has beyond its limit.
+func (w *workspace) revokeSurplus(limit []int32) {
+	for m := range limit {
+		if surplus := w.load[m] - limit[m]; surplus > 0 {
 			kept := int32(0)
 			w.eachOwned(int32(m), func(p int32) bool {
 				if w.owner[p] != int32(m) {
 					return true
 				}
-				if kept++; kept > most[m] {
-					w.take(p)
+				if kept++; kept > limit[m] {
+					w.unassign(p)
 				}
 				return true
 			})

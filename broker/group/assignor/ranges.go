@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// ranges gives every subscriber of a topic partitions that follow one another, the first
-// ones one more if they cannot all have the same number. Members are in the same order for
-// all topics, static members first: topics with equally many partitions and the same
-// subscribers are co-partitioned.
+// assignRanges gives each subscriber of a topic a contiguous range of its partitions. If they
+// do not divide evenly, the first subscribers get one more. Members are in the same order for
+// all topics, static members first, so topics with the same partition count and subscribers are
+// co-partitioned.
 //
 // It costs O(members log members + subscriptions + partitions).
-func (w *work) ranges() {
+func (w *workspace) assignRanges() {
 	members := make([]int32, len(w.Members))
 	subscribers := make([]int32, len(w.Topics))
 	for m := range members {
@@ -24,16 +24,16 @@ func (w *work) ranges() {
 		x, y := &w.Members[a], &w.Members[b]
 		return cmp.Or(staticFirst(x.Instance, y.Instance), cmp.Compare(x.Instance, y.Instance), cmp.Compare(x.ID, y.ID))
 	})
-	next, came := make([]int32, len(w.Topics)), make([]int32, len(w.Topics))
+	next, served := make([]int32, len(w.Topics)), make([]int32, len(w.Topics))
 	for _, m := range members {
 		for _, t := range w.Members[m].Topics {
 			n := w.Topics[t].Partitions / subscribers[t]
-			if came[t] < w.Topics[t].Partitions%subscribers[t] {
+			if served[t] < w.Topics[t].Partitions%subscribers[t] {
 				n++
 			}
-			came[t]++
+			served[t]++
 			for range n {
-				w.give(w.first[t]+next[t], m)
+				w.assign(w.first[t]+next[t], m)
 				next[t]++
 			}
 		}
