@@ -229,7 +229,7 @@ func (s *stranger) step() {
 		s.w.settle(&out)
 	}
 	for _, g := range s.w.shard.classic {
-		g.check()
+		g.checkInvariants()
 	}
 }
 

@@ -13,156 +13,169 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// classicState is what a classic group is doing. A group that is dead is not there.
+// classicState is the state of a classic group. Kafka's Dead state has no constant, because a
+// dead group is removed from the shard.
 type classicState uint8
 
 const (
-	classicEmpty      classicState = iota // nobody is a member
-	classicPreparing                      // members join for the next generation
+	classicEmpty      classicState = iota // the group has no members
+	classicPreparing                      // members are joining the next generation
 	classicCompleting                     // members wait for the leader's assignments
 	classicStable                         // members have their assignments
 )
 
-// dead is the state of a group that is not there.
+// dead is the state reported for a group that does not exist.
 const dead = "Dead"
 
-// String is Kafka's name.
+// String returns Kafka's name for the state.
 func (s classicState) String() string {
 	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"}[s]
 }
 
-// classic is a group whose members share out partitions, or whatever it is that they
-// share, among themselves: one of them, the leader, decides. The coordinator has them
-// agree on who they are, and hands on what the leader decides.
+// classic is a group that uses the classic rebalance protocol. One member, the leader, assigns
+// partitions or other resources. The coordinator only establishes the membership of each
+// generation and distributes the leader's assignments.
 //
-// What is recorded is the last generation that was Stable or Empty. Until then, members
-// have a new generation that a new coordinator would know nothing of, and they join again.
+// The group's record holds the last generation that was Stable or Empty. A new coordinator
+// knows nothing of a generation that is still rebalancing, so its members rejoin.
 //
 // Sources: KIP-62 (rebalance timeout), KIP-134 (initial delay), KIP-345 (static members),
-// KIP-394 (member ids are given out first), KIP-559 (protocol in SyncGroup), KIP-800
-// (reasons), KIP-814 (static leaders).
+// KIP-394 (member id required to join), KIP-559 (protocol in SyncGroup), KIP-800 (reasons),
+// KIP-814 (static leaders).
 type classic struct {
 	id string
 
-	// recorded is the hash of the group's last record, if it has one. Only replay
-	// changes it.
-	recorded  uint64
-	hasRecord bool
-	// ids are the member ids of the instances in the last record, and value is that
-	// record, if there are any.
-	ids   map[string]string
-	value []byte
-	// live says that the group is led by this coordinator: what follows may be ahead of
-	// the record. Otherwise it is what the record says.
+	// recordHash is the hash of the group's last record, if hasRecord is set. Only replay
+	// changes the two.
+	recordHash uint64
+	hasRecord  bool
+	// recordedIDs maps the instance ids in the last record to their member ids, and
+	// recordValue is that record's value. Both are nil if it has no static members.
+	recordedIDs map[string]string
+	recordValue []byte
+	// live is set once this coordinator serves the group. The fields below may then be
+	// ahead of the record, and replay does not overwrite them. Until then they equal it.
 	live bool
-	// decided says that a record was: the group may not just be forgotten any more.
-	decided bool
-	// unled says that nobody has led the generation: it was a group of KIP-848, and the
-	// record names no leader. A coordinator that loads it has the members join.
-	unled bool
-	// unaware says that the leader may not know that it is one, see classic_growth.go.
-	unaware bool
+	// recordWritten is set once this coordinator has produced a record of the group, even
+	// if it is not replayed yet. From then on only a tombstone removes the group.
+	recordWritten bool
+	// downgraded means that the generation was converted from a consumer group and has
+	// never had a leader. Its record names none, and a coordinator that loads such a
+	// record starts a rebalance.
+	downgraded bool
+	// leaderUnaware means that the leader is a static member that may have restarted
+	// without learning that it leads. See classic_new_partitions.go.
+	leaderUnaware bool
 
-	state        classicState
-	initial      bool             // classicPreparing for the first generation after classicEmpty
-	since        record.Timestamp // of state, or NoTimestamp
-	generation   int32
-	protocolType string // the members', opaque; "" if none ever had one
-	protocol     string // what this generation's members agree on; "" if there are none
-	leader       *classicMember
+	state classicState
+	// initialRebalance is set while the state is classicPreparing after classicEmpty.
+	initialRebalance bool
+	// stateTimestamp is when the group entered its state, or NoTimestamp.
+	stateTimestamp record.Timestamp
+	generation     int32
+	protocolType   string // opaque, and common to all members; "" until a member has joined
+	protocol       string // selected for this generation; "" if it has no members
+	// leader is one of members, and nil exactly if there are none.
+	leader *classicMember
 
-	members   []*classicMember          // by who came first
-	byID      map[string]*classicMember // members, and those who were told an id to join with
-	instances map[string]*classicMember // static members, by group.instance.id
-	supported map[string]int            // how many members support a protocol
-	waiting   int                       // members that wait in JoinGroup
-	owing     int                       // members that have not sent SyncGroup yet
+	members        []*classicMember          // in the order in which they joined
+	byID           map[string]*classicMember // members and pending members
+	instances      map[string]*classicMember // static members, by group.instance.id
+	protocolCounts map[string]int            // the number of members that support each protocol
+	awaitingJoin   int                       // the number of members with join.waiting
+	pendingSyncs   int                       // the number of members with syncPending
 
-	topics     map[string]struct{} // what members subscribe to; nil if they do not tell
-	rebalances []wire.Rebalance    // the last ones
+	topics     map[string]struct{} // the members' subscribed topics; nil if unknown
+	rebalances []wire.Rebalance    // the most recent, oldest first
 
-	// deadline is when the state has lasted long enough, or Never: joining ends then, or
-	// whoever has not sent SyncGroup is out.
-	deadline, armed clock.Instant
-	grew            bool          // somebody joined since the initial delay began
-	left            time.Duration // what the initial delay may be extended by
+	// deadline is when the current phase times out, or Never. In classicPreparing the join
+	// phase then ends; in later states, members with syncPending are removed.
+	// Invariant: unless deadline is Never, the heap has a timer at timerAt <= deadline.
+	deadline, timerAt clock.Instant
+	newMemberAdded    bool          // a member joined during the current initial delay
+	delayRemaining    time.Duration // how much further the initial delay may be extended
 }
 
-// classicMember is a member of a classic group, or somebody who was told an id.
+// classicMember is a member or a pending member of a classic group.
 type classicMember struct {
 	group        *classic
 	id           string
 	instance     *string // group.instance.id of a static member
 	client, host string
 
-	session, rebalance time.Duration
-	protocols          []kmsg.JoinGroupRequestProtocol // it supports, the best first; no name twice
-	assignment         []byte                          // the leader's, opaque
+	sessionTimeout, rebalanceTimeout time.Duration
+	// protocols are those that the member supports, preferred first. Their names are unique.
+	protocols []kmsg.JoinGroupRequestProtocol
+	// assignment comes from the leader, and is opaque.
+	assignment []byte
 
-	pending bool // was told an id, and is no member yet
-	fresh   bool // has not got an answer to its first JoinGroup yet
-	owes    bool // a SyncGroup
-	gone    bool // out of the group
-	join    waiter
-	sync    waiter
+	// pending means that the client has been given this id but has not joined with it
+	// (KIP-394). A pending member is in the group's byID only.
+	pending     bool
+	isNew       bool   // the member's first JoinGroup has had no response yet
+	syncPending bool   // the member has not sent SyncGroup in this generation
+	removed     bool   // the member is no longer in the group, so its timers do nothing
+	join        waiter // the deferred JoinGroup; only in classicPreparing
+	sync        waiter // the deferred SyncGroup; only in classicCompleting
 
-	// deadline is when the session ends, unless something is heard of the member.
-	// Invariant: a member that does not wait has a timer in the heap at armed, which is
-	// not after deadline.
-	deadline, armed clock.Instant
+	// deadline is when the member's session expires unless it is renewed.
+	// Invariant: a member that is new or has no deferred request has a timer in the heap at
+	// timerAt <= deadline.
+	deadline, timerAt clock.Instant
 }
 
-// waiter is who waits for an answer in which version.
+// waiter identifies a request whose response may be deferred. The zero value is no request.
 type waiter struct {
-	c       wire.Caller
+	caller  wire.Caller
 	version int16
-	waits   bool
+	waiting bool
 }
 
 const (
-	// firstJoin is how long a member waits for the answer to its first JoinGroup. Until
-	// then it does not know its id, and if it asks again it is somebody else.
-	firstJoin = 5 * time.Minute
-	// lookAgain is how long a timer of a member lies in the heap at most, so that those
-	// of members that are long gone do not pile up.
-	lookAgain = time.Minute
+	// newMemberJoinTimeout bounds how long a new member waits for its first JoinGroup response.
+	// The client does not know its id until then, so a retry adds another member.
+	newMemberJoinTimeout = 5 * time.Minute
+	// maxTimerDelay bounds how far ahead a timer is scheduled, so that the timers of removed
+	// members do not accumulate in the heap.
+	maxTimerDelay = time.Minute
 )
 
 func newClassic(id string) *classic {
 	return &classic{
-		id: id, since: record.NoTimestamp, deadline: clock.Never, armed: clock.Never,
-		byID: map[string]*classicMember{}, instances: map[string]*classicMember{}, supported: map[string]int{},
+		id: id, stateTimestamp: record.NoTimestamp, deadline: clock.Never, timerAt: clock.Never,
+		byID: map[string]*classicMember{}, instances: map[string]*classicMember{}, protocolCounts: map[string]int{},
 	}
 }
 
 func newClassicMember(g *classic, id string) *classicMember {
-	return &classicMember{group: g, id: id, deadline: clock.Never, armed: clock.Never}
+	return &classicMember{group: g, id: id, deadline: clock.Never, timerAt: clock.Never}
 }
 
-// loadedClassic begins the sessions of the members of a log that was replayed.
+// loadedClassic completes the loading of classic groups and starts their members' sessions.
 func (s *Shard) loadedClassic(at Moment, out *Out) {
 	for _, id := range slices.Sorted(maps.Keys(s.classic)) {
 		g := s.classic[id]
 		g.live = true
 		for _, m := range g.members {
-			s.touch(m, at)
+			s.renewSession(m, at)
 		}
 		if g.state == classicEmpty {
-			s.emptiedAt(g, at)
+			s.restoreEmptySince(g, at)
 		}
-		if g.unled {
-			s.prepareRebalance(g, why{reason: "group downgraded from the consumer protocol"}, at, out)
+		if g.downgraded {
+			s.prepareRebalance(g, rebalanceCause{reason: "group downgraded from the consumer protocol"}, at, out)
 		} else if len(g.members) > s.cfg.MaxSize {
-			s.prepareRebalance(g, why{reason: "group exceeds group.max.size"}, at, out)
+			s.prepareRebalance(g, rebalanceCause{reason: "group exceeds group.max.size"}, at, out)
 		}
-		g.unaware = g.leader != nil && g.leader.instance != nil
-		s.lookForGrowth(g, at, out)
+		g.leaderUnaware = g.leader != nil && g.leader.instance != nil
+		s.checkUnawareLeader(g, at, out)
 	}
-	s.timer.Add(at.Now.Add(s.lookForEmpty()), emptyCheck{})
+	s.timer.Add(at.Now.Add(s.lookForEmpty()), emptyClassicCheck{})
 }
 
-// validate is the member of an id, or why it may not do what it asks for.
-func (g *classic) validate(member string, instance *string) (*classicMember, error) {
+// validateMember returns the member with the given ids, or an error if it is unknown, pending
+// or fenced.
+func (g *classic) validateMember(member string, instance *string) (*classicMember, error) {
 	if instance != nil {
 		switch m := g.instances[*instance]; {
 		case m == nil:
@@ -178,7 +191,7 @@ func (g *classic) validate(member string, instance *string) (*classicMember, err
 	return m, nil
 }
 
-// add makes m a member.
+// add adds m to the members. The first member becomes the leader.
 func (g *classic) add(m *classicMember) {
 	m.pending = false
 	g.members = append(g.members, m)
@@ -189,136 +202,137 @@ func (g *classic) add(m *classicMember) {
 	if g.leader == nil {
 		g.leader = m
 	}
-	g.support(m.protocols, 1)
+	g.countProtocols(m.protocols, 1)
 }
 
-// remove takes m out: its requests, if it has any, must have been answered.
+// remove removes a member or pending member, which must have no deferred request.
 func (g *classic) remove(m *classicMember) {
 	pending := m.pending
-	g.forget(m)
+	g.unindex(m)
 	if !pending {
 		i := slices.Index(g.members, m)
 		g.members = slices.Delete(g.members, i, i+1)
 	}
 	if g.leader == m {
-		g.leader = g.first()
+		g.leader = g.firstMember()
 	}
 }
 
-// removeAll takes those out that out picks, in one pass.
-func (g *classic) removeAll(picks func(*classicMember) bool) (removed []*classicMember) {
+// removeFunc removes the members for which del returns true, in one pass, and returns them.
+func (g *classic) removeFunc(del func(*classicMember) bool) (removed []*classicMember) {
 	g.members = slices.DeleteFunc(g.members, func(m *classicMember) bool {
-		if !picks(m) {
+		if !del(m) {
 			return false
 		}
-		g.forget(m)
+		g.unindex(m)
 		removed = append(removed, m)
 		return true
 	})
-	if g.leader != nil && g.leader.gone {
-		g.leader = g.first()
+	if g.leader != nil && g.leader.removed {
+		g.leader = g.firstMember()
 	}
 	return removed
 }
 
-func (g *classic) first() *classicMember {
+func (g *classic) firstMember() *classicMember {
 	if len(g.members) == 0 {
 		return nil
 	}
 	return g.members[0]
 }
 
-// forget takes m out of everything but members and leader.
-func (g *classic) forget(m *classicMember) {
-	assert.That(!m.join.waits && !m.sync.waits, "group: removed member has a pending request")
+// unindex removes m from the group's indexes and counts. The caller updates members and leader.
+func (g *classic) unindex(m *classicMember) {
+	assert.That(!m.join.waiting && !m.sync.waiting, "group: removed member has a pending request")
 	delete(g.byID, m.id)
 	if !m.pending {
-		g.support(m.protocols, -1)
-		g.synced(m)
+		g.countProtocols(m.protocols, -1)
+		g.clearPendingSync(m)
 		if m.instance != nil && g.instances[*m.instance] == m {
 			delete(g.instances, *m.instance)
 		}
 	}
-	// A timer may hold the member for a while.
-	m.gone, m.protocols, m.assignment = true, nil, nil
+	// A timer may keep the member reachable for a while, so release its buffers.
+	m.removed, m.protocols, m.assignment = true, nil, nil
 }
 
-// pendings is how many were told an id and have not joined with it yet.
-func (g *classic) pendings() int { return len(g.byID) - len(g.members) }
+// numPending returns the number of pending members.
+func (g *classic) numPending() int { return len(g.byID) - len(g.members) }
 
-// allJoined reports whether nobody is missing in the next generation.
-func (g *classic) allJoined() bool { return g.waiting == len(g.members) && g.pendings() == 0 }
+// allJoined reports whether every member has rejoined and no member is pending.
+func (g *classic) allJoined() bool { return g.awaitingJoin == len(g.members) && g.numPending() == 0 }
 
-// synced notes that a member owes no SyncGroup.
-func (g *classic) synced(m *classicMember) {
-	if m.owes {
-		m.owes = false
-		g.owing--
+// clearPendingSync stops expecting a SyncGroup from m.
+func (g *classic) clearPendingSync(m *classicMember) {
+	if m.syncPending {
+		m.syncPending = false
+		g.pendingSyncs--
 	}
 }
 
-// rebalanceTimeout is the largest of the members', and a moment at least: what is decided
-// is replayed by then.
+// rebalanceTimeout returns the longest of the members' rebalance timeouts. It is at least a
+// millisecond, so that the current operation's records are replayed before it expires.
 func (g *classic) rebalanceTimeout() time.Duration {
-	most := time.Millisecond
+	longest := time.Millisecond
 	for _, m := range g.members {
-		most = max(most, m.rebalance)
+		longest = max(longest, m.rebalanceTimeout)
 	}
-	return most
+	return longest
 }
 
 func (g *classic) transition(to classicState, at Moment) {
-	g.initial = to == classicPreparing && g.state == classicEmpty
-	g.state, g.since = to, at.Wall
+	g.initialRebalance = to == classicPreparing && g.state == classicEmpty
+	g.state, g.stateTimestamp = to, at.Wall
 }
 
-// log adds a line about the group.
+// log adds a log line about the group.
 func (g *classic) log(out *Out, level slog.Level, text string, attrs ...slog.Attr) {
 	out.Lines = append(out.Lines, Line{level, text, append([]slog.Attr{slog.String("group", g.id)}, attrs...)})
 }
 
-// check fails if the group's counts are not those of its members.
-func (g *classic) check() {
-	waiting, owing, statics := 0, 0, 0
+// checkInvariants asserts that the group's indexes, counts and deadlines agree with its members
+// and state.
+func (g *classic) checkInvariants() {
+	waiting, pendingSyncs, statics := 0, 0, 0
 	supported := map[string]int{}
 	for _, m := range g.members {
-		assert.That(g.byID[m.id] == m && !m.pending && !m.gone && m.group == g, "group: member is missing from the index")
-		assert.That(!m.join.waits || g.state == classicPreparing, "group: pending JoinGroup outside a rebalance")
-		assert.That(!m.sync.waits || g.state == classicCompleting && !m.owes, "group: pending SyncGroup outside CompletingRebalance")
-		assert.That(m.join.waits && !m.fresh || m.sync.waits || m.armed <= m.deadline && m.armed != clock.Never,
+		assert.That(g.byID[m.id] == m && !m.pending && !m.removed && m.group == g, "group: member is missing from the index")
+		assert.That(!m.join.waiting || g.state == classicPreparing, "group: pending JoinGroup outside a rebalance")
+		assert.That(!m.sync.waiting || g.state == classicCompleting && !m.syncPending, "group: pending SyncGroup outside CompletingRebalance")
+		assert.That(m.join.waiting && !m.isNew || m.sync.waiting || m.timerAt <= m.deadline && m.timerAt != clock.Never,
 			"group: idle member has no session deadline")
 		for _, p := range m.protocols {
 			supported[p.Name]++
 		}
-		if m.join.waits {
+		if m.join.waiting {
 			waiting++
 		}
-		if m.owes {
-			owing++
+		if m.syncPending {
+			pendingSyncs++
 		}
 		if m.instance != nil {
 			statics++
 			assert.That(g.instances[*m.instance] == m, "group: static member is missing from the instance index")
 		}
 	}
-	assert.That(g.waiting == waiting && g.owing == owing && len(g.instances) == statics && maps.Equal(g.supported, supported),
+	assert.That(g.awaitingJoin == waiting && g.pendingSyncs == pendingSyncs && len(g.instances) == statics && maps.Equal(g.protocolCounts, supported),
 		"group: inconsistent member counts")
-	assert.That(g.owing == 0 || g.state == classicCompleting || g.state == classicStable, "group: SyncGroup expected before the join phase ended")
+	assert.That(g.pendingSyncs == 0 || g.state == classicCompleting || g.state == classicStable, "group: SyncGroup expected before the join phase ended")
 	assert.That((g.leader == nil) == (len(g.members) == 0), "group: leader and member list are inconsistent")
 	assert.That(g.leader == nil || g.byID[g.leader.id] == g.leader, "group: the leader is not a member")
 	assert.That(g.state != classicEmpty || len(g.members) == 0, "group: empty group has members")
 	assert.That(g.state != classicStable && g.state != classicCompleting || len(g.members) > 0, "group: generation has no members")
-	assert.That(g.state != classicPreparing && g.owing == 0 || g.deadline != clock.Never, "group: rebalance has no deadline")
-	assert.That(g.deadline == clock.Never || g.armed <= g.deadline, "group: rebalance outlived its deadline")
+	assert.That(g.state != classicPreparing && g.pendingSyncs == 0 || g.deadline != clock.Never, "group: rebalance has no deadline")
+	assert.That(g.deadline == clock.Never || g.timerAt <= g.deadline, "group: rebalance outlived its deadline")
 }
 
-// settle is called at the end of whatever changed a group: one that nobody is in, and that
-// no record is of, is forgotten.
-func (s *Shard) settle(g *classic) {
+// dropIfUnused must end every operation that changes a group. It removes the group from the
+// shard if it has no members, no pending members and no record.
+func (s *Shard) dropIfUnused(g *classic) {
 	if assert.Slow {
-		g.check()
+		g.checkInvariants()
 	}
-	if g.state == classicEmpty && len(g.byID) == 0 && !g.hasRecord && !g.decided && s.classic[g.id] == g {
+	if g.state == classicEmpty && len(g.byID) == 0 && !g.hasRecord && !g.recordWritten && s.classic[g.id] == g {
 		delete(s.classic, g.id)
 	}
 }

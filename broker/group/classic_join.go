@@ -12,8 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// asks is a JoinGroup on its way.
-type asks struct {
+// joinRequest is a JoinGroup request with its caller and time of arrival.
+type joinRequest struct {
 	*kmsg.JoinGroupRequest
 	from         waiter
 	client, host string
@@ -27,148 +27,149 @@ func init() {
 }
 
 func (s *Shard) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRequest, at Moment, out *Out) {
-	a := asks{body, waiter{c, body.Version, true}, r.ClientID, r.ClientHost, at}
-	if a.host != "" {
-		a.host = "/" + a.host // as Kafka's clients and tools know it
+	req := joinRequest{body, waiter{c, body.Version, true}, r.ClientID, r.ClientHost, at}
+	if req.host != "" {
+		req.host = "/" + req.host // the form that Kafka's clients and tools expect
 	}
-	a.Protocols = unrepeated(a.Protocols)
-	if err := s.wellFormed(a); err != nil {
-		a.from.refuseJoin(body.MemberID, err, out)
+	req.Protocols = uniqueProtocols(req.Protocols)
+	if err := s.validateJoin(req); err != nil {
+		req.from.rejectJoin(body.MemberID, err, out)
 		return
 	}
 	if k, ok := s.consumer[body.Group]; ok {
 		if k.state() != classicEmpty.String() {
-			s.joinConsumer(k, a, out)
+			s.joinConsumer(k, req, out)
 			return
 		}
 	}
 	g := s.classic[body.Group]
 	if g == nil {
 		if body.MemberID != "" {
-			a.from.refuseJoin(body.MemberID, wire.ErrUnknownMember, out)
+			req.from.rejectJoin(body.MemberID, wire.ErrUnknownMember, out)
 			return
 		}
 		g = newClassic(body.Group)
 		g.live = true
 	}
-	s.joinClassic(g, a, out)
-	s.settle(g)
+	s.joinClassic(g, req, out)
+	s.dropIfUnused(g)
 }
 
-// wellFormed reports what is wrong with a JoinGroup in any group.
-func (s *Shard) wellFormed(a asks) error {
-	if a.Group == "" || !fitsString(a.Group) {
+// validateJoin makes the checks that do not depend on the group's state.
+func (s *Shard) validateJoin(req joinRequest) error {
+	if req.Group == "" || !fitsString(req.Group) {
 		return wire.ErrInvalidGroupID
 	}
-	if session := time.Duration(a.SessionTimeoutMillis) * time.Millisecond; session < s.cfg.MinSession || session > s.cfg.MaxSession {
+	if session := time.Duration(req.SessionTimeoutMillis) * time.Millisecond; session < s.cfg.MinSession || session > s.cfg.MaxSession {
 		return fmt.Errorf("%w: %v is outside the allowed range %v to %v", wire.ErrInvalidSession, session, s.cfg.MinSession, s.cfg.MaxSession)
 	}
 	instance := ""
-	if a.InstanceID != nil {
-		instance = *a.InstanceID
+	if req.InstanceID != nil {
+		instance = *req.InstanceID
 	}
 	const id = "-00000000-0000-0000-0000-000000000000"
-	if !fitsString(a.MemberID, a.ProtocolType, a.client+id, a.host, instance+id) {
+	if !fitsString(req.MemberID, req.ProtocolType, req.client+id, req.host, instance+id) {
 		return wire.ErrInvalidName
 	}
-	for i := range a.Protocols {
-		if !fitsString(a.Protocols[i].Name) {
+	for i := range req.Protocols {
+		if !fitsString(req.Protocols[i].Name) {
 			return wire.ErrInvalidName
 		}
 	}
 	return nil
 }
 
-func (s *Shard) joinClassic(g *classic, a asks, out *Out) {
-	m := g.byID[a.MemberID]
-	if !s.hasRoom(g, m, a) {
+func (s *Shard) joinClassic(g *classic, req joinRequest, out *Out) {
+	m := g.byID[req.MemberID]
+	if !s.acceptsMember(g, m, req) {
 		if m != nil {
 			g.remove(m)
-			s.maybeComplete(g, a.at, out)
+			s.maybeCompleteJoin(g, req.at, out)
 		}
-		a.from.refuseJoin("", wire.ErrGroupFull, out)
+		req.from.rejectJoin("", wire.ErrGroupFull, out)
 		return
 	}
-	if !g.supports(a.ProtocolType, a.Protocols) {
-		a.from.refuseJoin(a.MemberID, wire.ErrInconsistentProtocol, out)
+	if !g.supportsProtocols(req.ProtocolType, req.Protocols) {
+		req.from.rejectJoin(req.MemberID, wire.ErrInconsistentProtocol, out)
 		return
 	}
 	switch {
-	case a.MemberID == "":
+	case req.MemberID == "":
 		if s.consumer[g.id] != nil {
 			s.forgetConsumer(g.id, out)
 		}
 		s.classic[g.id] = g
-		s.joinNew(g, a, out)
-	case m != nil && m.pending && a.InstanceID == nil:
-		s.joinFirst(g, m, a, out)
+		s.joinWithoutID(g, req, out)
+	case m != nil && m.pending && req.InstanceID == nil:
+		s.addMember(g, m, req, out)
 	default:
-		m, err := g.validate(a.MemberID, a.InstanceID)
+		m, err := g.validateMember(req.MemberID, req.InstanceID)
 		if err != nil {
-			a.from.refuseJoin(a.MemberID, err, out)
+			req.from.rejectJoin(req.MemberID, err, out)
 			return
 		}
-		s.joinAgain(g, m, a, out)
+		s.rejoin(g, m, req, out)
 	}
 }
 
-// hasRoom reports whether somebody who joins may be in the group; m is who has the member
-// id, or nil. While members join, who comes first is in, so that a group that is too
-// large gets smaller.
-func (s *Shard) hasRoom(g *classic, m *classicMember, a asks) bool {
-	if a.MemberID == "" && a.InstanceID != nil && g.instances[*a.InstanceID] != nil {
-		m = g.instances[*a.InstanceID] // who is replaced
+// acceptsMember reports whether group.max.size admits a joining client. m is the member with
+// the request's id, or nil. During a rebalance the first members to rejoin are admitted, so
+// that an oversized group shrinks.
+func (s *Shard) acceptsMember(g *classic, m *classicMember, req joinRequest) bool {
+	if req.MemberID == "" && req.InstanceID != nil && g.instances[*req.InstanceID] != nil {
+		m = g.instances[*req.InstanceID] // the static member that the request replaces
 	}
-	in := m != nil && !m.pending
+	isMember := m != nil && !m.pending
 	switch g.state {
 	case classicEmpty:
 		return true
 	case classicPreparing:
-		return in && m.join.waits || g.waiting < s.cfg.MaxSize
+		return isMember && m.join.waiting || g.awaitingJoin < s.cfg.MaxSize
 	default:
-		return in || len(g.members) < s.cfg.MaxSize
+		return isMember || len(g.members) < s.cfg.MaxSize
 	}
 }
 
-// joinNew is about somebody who has no member id yet.
-func (s *Shard) joinNew(g *classic, a asks, out *Out) {
-	if a.InstanceID != nil && g.instances[*a.InstanceID] != nil {
-		s.replace(g, g.instances[*a.InstanceID], a, out)
+// joinWithoutID handles a JoinGroup that has no member id.
+func (s *Shard) joinWithoutID(g *classic, req joinRequest, out *Out) {
+	if req.InstanceID != nil && g.instances[*req.InstanceID] != nil {
+		s.replaceStaticMember(g, g.instances[*req.InstanceID], req, out)
 		return
 	}
-	m := newClassicMember(g, s.memberID(a))
-	if a.InstanceID != nil || a.Version < 4 {
-		s.joinFirst(g, m, a, out)
+	m := newClassicMember(g, s.newMemberID(req))
+	if req.InstanceID != nil || req.Version < 4 {
+		s.addMember(g, m, req, out)
 		return
 	}
-	// Who never sees the answer would be a member that the group waits for (KIP-394).
+	// Make the client join again with its id. Otherwise a client that missed the response would
+	// leave behind a member that rebalances wait for (KIP-394).
 	m.pending = true
 	g.byID[m.id] = m
-	s.expect(m, time.Duration(a.SessionTimeoutMillis)*time.Millisecond, a.at)
-	a.from.refuseJoin(m.id, wire.ErrMemberIDRequired, out)
+	s.expireAfter(m, time.Duration(req.SessionTimeoutMillis)*time.Millisecond, req.at)
+	req.from.rejectJoin(m.id, wire.ErrMemberIDRequired, out)
 }
 
-// joinFirst makes m, which has an id, a member.
-func (s *Shard) joinFirst(g *classic, m *classicMember, a asks, out *Out) {
-	a.update(m)
-	m.instance, m.fresh = a.InstanceID, true
+// addMember adds m to the group, and defers its response until the join phase ends.
+func (s *Shard) addMember(g *classic, m *classicMember, req joinRequest, out *Out) {
+	req.applyTo(m)
+	m.instance, m.isNew = req.InstanceID, true
 	if len(g.members) == 0 {
-		g.protocolType = a.ProtocolType
+		g.protocolType = req.ProtocolType
 	}
 	g.add(m)
-	g.recordInstance(m, out)
-	s.expect(m, firstJoin, a.at)
+	g.persistStaticMemberID(m, out)
+	s.expireAfter(m, newMemberJoinTimeout, req.at)
 	if g.state == classicPreparing {
-		g.grew = true
+		g.newMemberAdded = true
 	}
-	a.wait(m, out)
-	s.rebalanceOrComplete(g, a.why("member joined", m), a.at, out)
+	req.deferResponse(m, out)
+	s.rebalanceOrComplete(g, req.cause("member joined", m), req.at, out)
 }
 
-// joinAgain is about a member that joins the next generation, or asks again what its
-// answer was.
-func (s *Shard) joinAgain(g *classic, m *classicMember, a asks, out *Out) {
-	same := sameProtocols(m.protocols, a.Protocols)
+// rejoin handles a JoinGroup of an existing member. The member either joins the next
+// generation, or is sent the response for the current one again.
+func (s *Shard) rejoin(g *classic, m *classicMember, req joinRequest, out *Out) {
+	same := sameProtocols(m.protocols, req.Protocols)
 	reason := ""
 	switch {
 	case g.state == classicPreparing:
@@ -176,154 +177,154 @@ func (s *Shard) joinAgain(g *classic, m *classicMember, a asks, out *Out) {
 	case !same:
 		reason = "member changed its protocols or subscription"
 	case g.state == classicStable && m == g.leader:
-		// It may want to give out what there is anew, which only it knows of.
+		// The leader may need to reassign for a reason that the coordinator cannot see.
 		reason = "leader rejoined"
 	default:
-		g.join(m, a.from, false, out)
+		g.replyJoin(m, req.from, false, out)
 		return
 	}
-	g.support(m.protocols, -1)
-	a.update(m)
-	g.support(m.protocols, 1)
-	a.wait(m, out)
-	s.rebalanceOrComplete(g, a.why(reason, m), a.at, out)
+	g.countProtocols(m.protocols, -1)
+	req.applyTo(m)
+	g.countProtocols(m.protocols, 1)
+	req.deferResponse(m, out)
+	s.rebalanceOrComplete(g, req.cause(reason, m), req.at, out)
 }
 
-// replace makes a static member somebody with another member id, which the instance has
-// after it was started anew. Who still uses the old id is fenced.
+// replaceStaticMember gives a restarted static member a new member id, and fences the old one.
 //
 // Source: KIP-345.
-func (s *Shard) replace(g *classic, old *classicMember, a asks, out *Out) {
+func (s *Shard) replaceStaticMember(g *classic, old *classicMember, req joinRequest, out *Out) {
 	before := old.metadata(g.protocol)
-	goesOn := g.protocolType != consumerType || !gaveUp(before, old.assignment)
-	m := newClassicMember(g, s.memberID(a))
-	m.instance, m.assignment, m.owes = old.instance, old.assignment, old.owes
-	a.update(m)
-	old.answerJoin(old.id, wire.ErrFencedInstance, out)
-	old.answerSync(wire.ErrFencedInstance, out)
+	keepsAssignment := g.protocolType != consumerProtocolType || !hasRevokedPartitions(before, old.assignment)
+	m := newClassicMember(g, s.newMemberID(req))
+	m.instance, m.assignment, m.syncPending = old.instance, old.assignment, old.syncPending
+	req.applyTo(m)
+	old.failPendingJoin(old.id, wire.ErrFencedInstance, out)
+	old.failPendingSync(wire.ErrFencedInstance, out)
 	for i := range g.members {
 		if g.members[i] == old {
 			g.members[i] = m
 		}
 	}
-	g.support(old.protocols, -1)
-	g.support(m.protocols, 1)
+	g.countProtocols(old.protocols, -1)
+	g.countProtocols(m.protocols, 1)
 	delete(g.byID, old.id)
 	g.byID[m.id], g.instances[*m.instance] = m, m
-	led := g.leader == old
-	if led {
+	wasLeader := g.leader == old
+	if wasLeader {
 		g.leader = m
 	}
-	old.gone, old.protocols, old.assignment = true, nil, nil
-	s.touch(m, a.at)
+	old.removed, old.protocols, old.assignment = true, nil, nil
+	s.renewSession(m, req.at)
 
-	// What is stable goes on. A leader that is about to give out does not know the new id.
-	if g.state == classicStable && goesOn && g.choose() == g.protocol && g.sameSubscription(before, m) {
+	// Only a stable group can avoid a rebalance: a leader that is computing assignments does
+	// not know the new id.
+	if g.state == classicStable && keepsAssignment && g.selectProtocol() == g.protocol && g.sameSubscription(before, m) {
 		if r := g.record(); r.bytesInBatch() <= s.maxBatchBytes() {
-			g.append(r, out)
-			g.log(out, slog.LevelInfo, "static member replaced without a rebalance", why{who: m}.attrs()...)
-			g.joinReplaced(m, old.id, led, a.from, out)
-			if led || g.unaware { // one that knows that it leads does not know what came while it was away
-				s.outgrown(g, a.at, out)
+			g.appendRecord(r, out)
+			g.log(out, slog.LevelInfo, "static member replaced without a rebalance", rebalanceCause{member: m}.attrs()...)
+			g.replyToReplacement(m, old.id, wasLeader, req.from, out)
+			if wasLeader || g.leaderUnaware { // even a leader that knows its role missed the partitions added while it was down
+				s.rebalanceIfUnassigned(g, req.at, out)
 			}
 			return
 		}
 	}
-	g.recordInstance(m, out)
-	a.wait(m, out)
-	s.rebalanceOrComplete(g, a.why("static member replaced", m), a.at, out)
+	g.persistStaticMemberID(m, out)
+	req.deferResponse(m, out)
+	s.rebalanceOrComplete(g, req.cause("static member replaced", m), req.at, out)
 }
 
-// sameSubscription reports whether a member subscribes to what it did before, as far as
-// the coordinator can tell.
+// sameSubscription reports whether m's subscription has the same topics as before.
+// Subscriptions that the coordinator cannot decode count as the same.
 func (g *classic) sameSubscription(before []byte, m *classicMember) bool {
-	return g.protocolType != consumerType || sameTopics(before, m.metadata(g.protocol))
+	return g.protocolType != consumerProtocolType || sameTopics(before, m.metadata(g.protocol))
 }
 
-// joinReplaced answers a static member that goes on with the assignment it had. Before
-// version 9 a leader is told that somebody else is the leader, or it would give out
-// assignments, which nobody waits for.
+// replyToReplacement responds to a static member that keeps its assignment. Before version 9,
+// which has SkipAssignment, a leader is told that its old id leads. It would otherwise compute
+// assignments that no member receives.
 //
 // Source: KIP-814.
-func (g *classic) joinReplaced(m *classicMember, old string, led bool, w waiter, out *Out) {
-	if w.version >= 9 || !led {
-		g.unaware = g.unaware && !led
-		g.join(m, w, led, out)
+func (g *classic) replyToReplacement(m *classicMember, old string, wasLeader bool, w waiter, out *Out) {
+	if w.version >= 9 || !wasLeader {
+		g.leaderUnaware = g.leaderUnaware && !wasLeader
+		g.replyJoin(m, w, wasLeader, out)
 		return
 	}
-	resp := g.joined(m, w)
+	resp := g.joinResponse(m, w)
 	resp.LeaderID = old
-	g.unaware = true
-	out.reply(w.c, resp)
+	g.leaderUnaware = true
+	out.reply(w.caller, resp)
 }
 
-// join tells a member what the generation is.
-func (g *classic) join(m *classicMember, w waiter, skip bool, out *Out) {
-	resp := g.joined(m, w)
+// replyJoin sends m the current generation. The leader also receives the members.
+func (g *classic) replyJoin(m *classicMember, w waiter, skipAssignment bool, out *Out) {
+	resp := g.joinResponse(m, w)
 	if m == g.leader {
-		resp.SkipAssignment = skip
+		resp.SkipAssignment = skipAssignment
 		resp.Members = make([]kmsg.JoinGroupResponseMember, len(g.members))
 		for i, m := range g.members {
 			resp.Members[i] = kmsg.JoinGroupResponseMember{MemberID: m.id, InstanceID: m.instance, ProtocolMetadata: m.metadata(g.protocol)}
 		}
 	}
-	out.reply(w.c, resp)
+	out.reply(w.caller, resp)
 }
 
-func (g *classic) joined(m *classicMember, w waiter) *kmsg.JoinGroupResponse {
+func (g *classic) joinResponse(m *classicMember, w waiter) *kmsg.JoinGroupResponse {
 	resp := kmsg.NewPtrJoinGroupResponse()
 	resp.Version, resp.Generation, resp.LeaderID, resp.MemberID = w.version, g.generation, g.leader.id, m.id
-	resp.ProtocolType, resp.Protocol = g.names()
+	resp.ProtocolType, resp.Protocol = g.protocolNames()
 	return resp
 }
 
-// names are copies of the protocol's type and name: the group may have others before an
-// answer is sent.
-func (g *classic) names() (protocolType, protocol *string) {
+// protocolNames returns copies of the protocol type and name, because the group's may change
+// before the response is sent.
+func (g *classic) protocolNames() (protocolType, protocol *string) {
 	t, p := g.protocolType, g.protocol
 	return &t, &p
 }
 
-func (w waiter) refuseJoin(member string, err error, out *Out) {
+func (w waiter) rejectJoin(member string, err error, out *Out) {
 	resp := kmsg.NewPtrJoinGroupResponse()
 	resp.Version, resp.ErrorCode, resp.Generation, resp.MemberID = w.version, wire.Code(err), -1, member
-	out.reply(w.c, resp)
+	out.reply(w.caller, resp)
 }
 
-// answerJoin refuses the JoinGroup that a member waits in, if it does.
-func (m *classicMember) answerJoin(id string, err error, out *Out) {
-	if m.join.waits {
-		m.join.refuseJoin(id, err, out)
+// failPendingJoin rejects the member's deferred JoinGroup, if it has one.
+func (m *classicMember) failPendingJoin(id string, err error, out *Out) {
+	if m.join.waiting {
+		m.join.rejectJoin(id, err, out)
 		m.join = waiter{}
-		m.group.waiting--
+		m.group.awaitingJoin--
 	}
 }
 
-// wait makes a member wait for the answer. If it waits already then it has sent the
-// request again, and nobody is interested in the answer to the first.
-func (a asks) wait(m *classicMember, out *Out) {
-	m.answerJoin(m.id, wire.ErrRebalanceInProgress, out)
-	m.join = a.from
-	m.group.waiting++
+// deferResponse makes the request m's deferred JoinGroup. If m already has one, the client has
+// retried and abandoned it, so that one is rejected.
+func (req joinRequest) deferResponse(m *classicMember, out *Out) {
+	m.failPendingJoin(m.id, wire.ErrRebalanceInProgress, out)
+	m.join = req.from
+	m.group.awaitingJoin++
 }
 
-// update makes a member what it says that it is.
-func (a asks) update(m *classicMember) {
-	m.client, m.host = a.client, a.host
-	m.session = time.Duration(a.SessionTimeoutMillis) * time.Millisecond
-	m.rebalance = max(time.Duration(a.RebalanceTimeoutMillis)*time.Millisecond, 0)
-	if a.Version == 0 {
-		m.rebalance = m.session
+// applyTo copies the request's client, timeouts and protocols to m.
+func (req joinRequest) applyTo(m *classicMember) {
+	m.client, m.host = req.client, req.host
+	m.sessionTimeout = time.Duration(req.SessionTimeoutMillis) * time.Millisecond
+	m.rebalanceTimeout = max(time.Duration(req.RebalanceTimeoutMillis)*time.Millisecond, 0)
+	if req.Version == 0 {
+		m.rebalanceTimeout = m.sessionTimeout
 	}
-	m.protocols = keptProtocols(a.Protocols)
+	m.protocols = cloneProtocols(req.Protocols)
 }
 
-// memberID draws an id that nobody has had: the client's or the instance's name and a
+// newMemberID returns a unique member id: the instance id or client id, followed by a random
 // UUID.
-func (s *Shard) memberID(a asks) string {
-	name := a.client
-	if a.InstanceID != nil {
-		name = *a.InstanceID
+func (s *Shard) newMemberID(req joinRequest) string {
+	name := req.client
+	if req.InstanceID != nil {
+		name = *req.InstanceID
 	}
 	var b [16]byte
 	for i := range b {

@@ -23,7 +23,7 @@ func (s *Shard) leaveGroup(c wire.Caller, _ *wire.Request, body *kmsg.LeaveGroup
 	case body.Group == "":
 		resp.ErrorCode = wire.Code(wire.ErrInvalidGroupID)
 	case body.Version < 3:
-		// Before version 3 (KIP-345) a member left for itself.
+		// Before version 3 (KIP-345), the request names a single member.
 		one := kmsg.NewLeaveGroupRequestMember()
 		one.MemberID = body.MemberID
 		resp.ErrorCode = s.leave(g, body.Group, []kmsg.LeaveGroupRequestMember{one}, at, out)[0].ErrorCode
@@ -32,66 +32,67 @@ func (s *Shard) leaveGroup(c wire.Caller, _ *wire.Request, body *kmsg.LeaveGroup
 	}
 	out.reply(c, resp)
 	if g != nil {
-		s.settle(g)
+		s.dropIfUnused(g)
 	}
 }
 
-// leave takes members out of a group, which may be nil.
+// leave removes members from a group, and returns a result for each. g may be nil.
 func (s *Shard) leave(g *classic, group string, members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
 	if k := s.consumer[group]; k != nil {
 		return s.leaveConsumer(k, members, at, out)
 	}
-	answers := make([]kmsg.LeaveGroupResponseMember, len(members))
-	w := why{reason: "member left"}
+	results := make([]kmsg.LeaveGroupResponseMember, len(members))
+	cause := rebalanceCause{reason: "member left"}
 	leaving := make(map[*classicMember]struct{}, len(members))
 	left := false
 	for i := range members {
 		l := &members[i]
-		answers[i] = kmsg.LeaveGroupResponseMember{MemberID: l.MemberID, InstanceID: l.InstanceID}
-		m, err := g.leaver(l)
-		if _, again := leaving[m]; again {
+		results[i] = kmsg.LeaveGroupResponseMember{MemberID: l.MemberID, InstanceID: l.InstanceID}
+		m, err := g.leavingMember(l)
+		if _, duplicate := leaving[m]; duplicate {
 			err = wire.ErrUnknownMember
 		}
 		switch {
 		case err != nil:
-			answers[i].ErrorCode = wire.Code(err)
+			results[i].ErrorCode = wire.Code(err)
 		case m.pending:
 			left = true
 			g.remove(m)
 		default:
 			left = true
 			leaving[m] = struct{}{}
-			w.who, w.said = m, cut(l.Reason)
-			m.answerJoin("", wire.ErrUnknownMember, out)
-			m.answerSync(wire.ErrUnknownMember, out)
+			cause.member, cause.clientReason = m, truncateReason(l.Reason)
+			m.failPendingJoin("", wire.ErrUnknownMember, out)
+			m.failPendingSync(wire.ErrUnknownMember, out)
 		}
 	}
 	if !left {
-		return answers
+		return results
 	}
 	if len(leaving) > 0 {
-		g.removeAll(func(m *classicMember) bool {
+		g.removeFunc(func(m *classicMember) bool {
 			_, ok := leaving[m]
 			return ok
 		})
 	}
 	if len(leaving) > 1 {
-		w = why{reason: "members left", said: w.said}
+		cause = rebalanceCause{reason: "members left", clientReason: cause.clientReason}
 	}
 	switch {
 	case g.state == classicPreparing:
 		if len(leaving) > 0 {
-			g.log(out, slog.LevelInfo, w.reason, w.attrs()...)
+			g.log(out, slog.LevelInfo, cause.reason, cause.attrs()...)
 		}
-		s.maybeComplete(g, at, out)
+		s.maybeCompleteJoin(g, at, out)
 	case len(leaving) > 0:
-		s.prepareRebalance(g, w, at, out)
+		s.prepareRebalance(g, cause, at, out)
 	}
-	return answers
+	return results
 }
 
-// leaver is who is to leave: an administrator knows the instance only.
-func (g *classic) leaver(l *kmsg.LeaveGroupRequestMember) (*classicMember, error) {
+// leavingMember returns the member that an entry of LeaveGroup names. An administrator gives
+// only the instance id. g may be nil.
+func (g *classic) leavingMember(l *kmsg.LeaveGroupRequestMember) (*classicMember, error) {
 	switch {
 	case g == nil:
 		return nil, wire.ErrUnknownMember
@@ -104,5 +105,5 @@ func (g *classic) leaver(l *kmsg.LeaveGroupRequestMember) (*classicMember, error
 	if m := g.byID[l.MemberID]; m != nil && m.pending {
 		return m, nil
 	}
-	return g.validate(l.MemberID, l.InstanceID)
+	return g.validateMember(l.MemberID, l.InstanceID)
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// In a classic group it is the leader that notices when a topic has more partitions. One
-// that was started anew cannot be told that it leads before version 9 of JoinGroup, so in
-// Kafka nobody notices until something else makes the group rebalance (KAFKA-13435,
-// KIP-814). Here the coordinator does.
+// In a classic group, the leader notices new partitions and starts a rebalance. Before
+// JoinGroup version 9, a static leader that restarts cannot be told that it leads, so in Kafka
+// new partitions stay unassigned until some other rebalance (KAFKA-13435, KIP-814). Here the
+// coordinator starts the rebalance instead.
 
-// partitionsAdded looks after the groups whose leader may not know that it is one.
+// partitionsAdded checks the groups with an unaware leader if d adds any partition.
 func (s *Shard) partitionsAdded(was metadata.Image, d metadata.Delta, at Moment, out *Out) {
 	added := slices.ContainsFunc(d.Partitions, func(p *metadata.Partition) bool {
 		_, old := was.Partition(p.Topic, p.Index)
@@ -24,39 +24,40 @@ func (s *Shard) partitionsAdded(was metadata.Image, d metadata.Delta, at Moment,
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.classic)) {
-		s.lookForGrowth(s.classic[id], at, out)
+		s.checkUnawareLeader(s.classic[id], at, out)
 	}
 }
 
-// lookForGrowth looks after a group whose leader may not know that it is one.
-func (s *Shard) lookForGrowth(g *classic, at Moment, out *Out) {
-	if g.unaware {
-		s.outgrown(g, at, out)
+// checkUnawareLeader looks for unassigned partitions on behalf of a leader that may not know
+// that it leads.
+func (s *Shard) checkUnawareLeader(g *classic, at Moment, out *Out) {
+	if g.leaderUnaware {
+		s.rebalanceIfUnassigned(g, at, out)
 	}
 }
 
-// outgrown has a group rebalance if nobody has a partition that it subscribes to.
-func (s *Shard) outgrown(g *classic, at Moment, out *Out) {
-	if g.state == classicStable && g.leavesOut(s.image) {
-		s.prepareRebalance(g, why{reason: "partitions added to a subscribed topic"}, at, out)
+// rebalanceIfUnassigned starts a rebalance of a stable group that has unassigned partitions.
+func (s *Shard) rebalanceIfUnassigned(g *classic, at Moment, out *Out) {
+	if g.state == classicStable && g.hasUnassignedPartitions(s.image) {
+		s.prepareRebalance(g, rebalanceCause{reason: "partitions added to a subscribed topic"}, at, out)
 	}
 }
 
-// leavesOut reports whether nobody has some partition of the topics that members subscribe
-// to.
-func (g *classic) leavesOut(image metadata.Image) bool {
-	given := map[string]int{}
+// hasUnassignedPartitions reports whether a subscribed topic has more partitions than are
+// assigned. It returns false if an assignment cannot be decoded.
+func (g *classic) hasUnassignedPartitions(image metadata.Image) bool {
+	assigned := map[string]int{}
 	for _, m := range g.members {
 		a := kmsg.NewConsumerMemberAssignment()
 		if len(m.assignment) > 0 && a.ReadFrom(m.assignment) != nil {
 			return false
 		}
 		for _, t := range a.Topics {
-			given[t.Topic] += len(t.Partitions)
+			assigned[t.Topic] += len(t.Partitions)
 		}
 	}
-	for name := range g.topics { //pawl:unordered whether there is one
-		if t, ok := image.Topic(name); ok && given[name] < int(t.Partitions) {
+	for name := range g.topics { //pawl:unordered any match suffices
+		if t, ok := image.Topic(name); ok && assigned[name] < int(t.Partitions) {
 			return true
 		}
 	}

@@ -9,24 +9,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// consumerType is the protocol type of consumers; what their protocols' metadata is, the
-// coordinator knows. Everybody else's is opaque.
-const consumerType = "consumer"
+// consumerProtocolType is the protocol type of consumers. The coordinator decodes their
+// protocol metadata; that of other protocol types is opaque.
+const consumerProtocolType = "consumer"
 
-// unrepeated are protocols without the names that come again.
-func unrepeated(given []kmsg.JoinGroupRequestProtocol) []kmsg.JoinGroupRequestProtocol {
-	seen := make(map[string]struct{}, len(given))
-	return slices.DeleteFunc(given, func(p kmsg.JoinGroupRequestProtocol) bool {
-		_, again := seen[p.Name]
+// uniqueProtocols keeps the first protocol of each name. It modifies its argument.
+func uniqueProtocols(protocols []kmsg.JoinGroupRequestProtocol) []kmsg.JoinGroupRequestProtocol {
+	seen := make(map[string]struct{}, len(protocols))
+	return slices.DeleteFunc(protocols, func(p kmsg.JoinGroupRequestProtocol) bool {
+		_, duplicate := seen[p.Name]
 		seen[p.Name] = struct{}{}
-		return again
+		return duplicate
 	})
 }
 
-// keptProtocols is a copy: what a request has shares memory with all of the request.
-func keptProtocols(given []kmsg.JoinGroupRequestProtocol) []kmsg.JoinGroupRequestProtocol {
-	kept := make([]kmsg.JoinGroupRequestProtocol, len(given))
-	for i, p := range given {
+// cloneProtocols returns a deep copy, because the original shares the buffer of the whole
+// request.
+func cloneProtocols(protocols []kmsg.JoinGroupRequestProtocol) []kmsg.JoinGroupRequestProtocol {
+	kept := make([]kmsg.JoinGroupRequestProtocol, len(protocols))
+	for i, p := range protocols {
 		kept[i] = kmsg.JoinGroupRequestProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)}
 	}
 	return kept
@@ -44,18 +45,18 @@ func sameProtocols(a, b []kmsg.JoinGroupRequestProtocol) bool {
 	return true
 }
 
-// support counts a member's protocols.
-func (g *classic) support(protocols []kmsg.JoinGroupRequestProtocol, n int) {
+// countProtocols adds n to the count of each of the protocols.
+func (g *classic) countProtocols(protocols []kmsg.JoinGroupRequestProtocol, n int) {
 	for _, p := range protocols {
-		if g.supported[p.Name] += n; g.supported[p.Name] == 0 {
-			delete(g.supported, p.Name)
+		if g.protocolCounts[p.Name] += n; g.protocolCounts[p.Name] == 0 {
+			delete(g.protocolCounts, p.Name)
 		}
 	}
 }
 
-// supports reports whether somebody with these protocols may be a member: there must be
-// one that everybody supports.
-func (g *classic) supports(protocolType string, protocols []kmsg.JoinGroupRequestProtocol) bool {
+// supportsProtocols reports whether a client with these protocols may join: at least one of
+// them must be supported by every member.
+func (g *classic) supportsProtocols(protocolType string, protocols []kmsg.JoinGroupRequestProtocol) bool {
 	if protocolType == "" || len(protocols) == 0 {
 		return false
 	}
@@ -66,20 +67,20 @@ func (g *classic) supports(protocolType string, protocols []kmsg.JoinGroupReques
 		return false
 	}
 	for _, p := range protocols {
-		if g.supported[p.Name] == len(g.members) {
+		if g.protocolCounts[p.Name] == len(g.members) {
 			return true
 		}
 	}
 	return false
 }
 
-// choose is the protocol that most members like best of those that all support. If there
-// are several, it is the one that the first member likes best.
-func (g *classic) choose() string {
+// selectProtocol holds a vote among the protocols that all members support. Each member votes
+// for the one that it prefers, and the first member's preference breaks a tie.
+func (g *classic) selectProtocol() string {
 	votes := map[string]int{}
 	for _, m := range g.members {
 		for _, p := range m.protocols {
-			if g.supported[p.Name] == len(g.members) {
+			if g.protocolCounts[p.Name] == len(g.members) {
 				votes[p.Name]++
 				break
 			}
@@ -94,7 +95,7 @@ func (g *classic) choose() string {
 	return best
 }
 
-// metadata is what a member says with a protocol.
+// metadata returns the member's metadata for a protocol, or nil.
 func (m *classicMember) metadata(protocol string) []byte {
 	for _, p := range m.protocols {
 		if p.Name == protocol {
@@ -104,10 +105,11 @@ func (m *classicMember) metadata(protocol string) []byte {
 	return nil
 }
 
-// learnTopics finds out what the members subscribe to.
-func (g *classic) learnTopics() {
+// updateSubscribedTopics sets g.topics from the members' subscriptions, or to nil if one cannot
+// be decoded.
+func (g *classic) updateSubscribedTopics() {
 	g.topics = nil
-	if g.protocolType != consumerType {
+	if g.protocolType != consumerProtocolType {
 		return
 	}
 	topics := map[string]struct{}{}
@@ -124,8 +126,8 @@ func (g *classic) learnTopics() {
 	g.topics = topics
 }
 
-// eachTopic reads the beginning of a consumer's subscription, which is the same in all
-// versions, and reports whether it is one.
+// eachTopic calls do for each topic of an encoded consumer subscription, and reports whether it
+// could be decoded. It reads only the prefix that all versions share.
 //
 // Source: ConsumerProtocolSubscription.json.
 func eachTopic(b []byte, do func(name []byte)) bool {
@@ -151,8 +153,8 @@ func eachTopic(b []byte, do func(name []byte)) bool {
 	return true
 }
 
-// sameTopics reports whether two subscriptions are to the same topics, or nobody can
-// tell. The other things in them change with every generation.
+// sameTopics reports whether two subscriptions have the same topics, or either cannot be
+// decoded. It ignores their other fields, which change with every generation.
 func sameTopics(a, b []byte) bool {
 	topics := map[string]bool{}
 	if !eachTopic(a, func(name []byte) { topics[string(name)] = false }) {
@@ -172,11 +174,12 @@ func sameTopics(a, b []byte) bool {
 	return same || !ok
 }
 
-// gaveUp reports whether a member came to its generation with a partition that it has not
-// got there. Nobody else has it either before that member joins again, without it.
+// hasRevokedPartitions reports whether a member joined its generation owning a partition that
+// it was then not assigned. Such a partition stays unassigned until the member rejoins without
+// it.
 //
 // Source: KIP-429.
-func gaveUp(subscription, assignment []byte) bool {
+func hasRevokedPartitions(subscription, assignment []byte) bool {
 	sub, got := kmsg.NewConsumerMemberMetadata(), kmsg.NewConsumerMemberAssignment()
 	if sub.ReadFrom(subscription) != nil || len(assignment) > 0 && got.ReadFrom(assignment) != nil {
 		return false
@@ -195,16 +198,16 @@ func gaveUp(subscription, assignment []byte) bool {
 	return false
 }
 
-// hasMembers reports whether somebody is in the group, or joining it.
-func (g *classic) hasMembers() bool { return g.state != classicEmpty || g.pendings() > 0 }
+// hasMembers reports whether the group has members or pending members, or is rebalancing.
+func (g *classic) hasMembers() bool { return g.state != classicEmpty || g.numPending() > 0 }
 
-// tellsTopics reports whether the members are consumers.
-func (g *classic) tellsTopics() bool { return g.protocolType == consumerType }
+// usesConsumerProtocol reports whether the members are consumers.
+func (g *classic) usesConsumerProtocol() bool { return g.protocolType == consumerProtocolType }
 
-// subscribes reports whether a member subscribes to a topic, or may: who is joining has
-// yet to say.
+// subscribes reports whether a member may subscribe to a topic. It is true for every topic
+// while the subscriptions are unknown, as during a rebalance.
 func (g *classic) subscribes(topic string) bool {
-	if g.protocolType != consumerType || !g.hasMembers() {
+	if g.protocolType != consumerProtocolType || !g.hasMembers() {
 		return false
 	}
 	if g.state != classicStable || g.topics == nil {

@@ -11,42 +11,43 @@ import (
 )
 
 const (
-	keptRebalances = 5
-	maxSaid        = 255 // bytes of a client's reason that are kept
+	maxRebalanceHistory  = 5
+	maxClientReasonBytes = 255
 )
 
-// keep adds a rebalance to the last ones of a group, the first one first.
-func keep(list []wire.Rebalance, r wire.Rebalance) []wire.Rebalance {
-	if len(list) == keptRebalances {
+// appendRebalance appends r to a group's rebalance history, and drops the oldest entry if the
+// history is full.
+func appendRebalance(list []wire.Rebalance, r wire.Rebalance) []wire.Rebalance {
+	if len(list) == maxRebalanceHistory {
 		list = slices.Delete(list, 0, 1)
 	}
 	return append(list, r)
 }
 
-// why is the reason for a rebalance.
-type why struct {
-	reason string
-	said   string
-	who    *classicMember // or nil
+// rebalanceCause says why a rebalance started.
+type rebalanceCause struct {
+	reason       string
+	clientReason string         // given by the client (KIP-800), and truncated
+	member       *classicMember // the member that caused it, or nil
 }
 
-func (a asks) why(reason string, m *classicMember) why {
-	return why{reason, cut(a.Reason), m}
+func (req joinRequest) cause(reason string, m *classicMember) rebalanceCause {
+	return rebalanceCause{reason, truncateReason(req.Reason), m}
 }
 
-// cut is as much of a client's reason as is kept.
-func cut(said *string) string {
-	if said == nil {
+// truncateReason returns a copy of at most maxClientReasonBytes of a client's reason.
+func truncateReason(reason *string) string {
+	if reason == nil {
 		return ""
 	}
-	return strings.ToValidUTF8(strings.Clone((*said)[:min(len(*said), maxSaid)]), "")
+	return strings.ToValidUTF8(strings.Clone((*reason)[:min(len(*reason), maxClientReasonBytes)]), "")
 }
 
-func (w why) attrs() (attrs []slog.Attr) {
-	if w.said != "" {
-		attrs = append(attrs, slog.String("client_reason", w.said))
+func (cause rebalanceCause) attrs() (attrs []slog.Attr) {
+	if cause.clientReason != "" {
+		attrs = append(attrs, slog.String("client_reason", cause.clientReason))
 	}
-	if m := w.who; m != nil {
+	if m := cause.member; m != nil {
 		attrs = append(attrs, slog.String("member", m.id), slog.String("client", m.client), slog.String("host", m.host))
 		if m.instance != nil {
 			attrs = append(attrs, slog.String("instance", *m.instance))
@@ -55,107 +56,113 @@ func (w why) attrs() (attrs []slog.Attr) {
 	return attrs
 }
 
-func (g *classic) keep(w why, at Moment) {
-	r := wire.Rebalance{At: int64(at.Wall), Generation: g.generation, Reason: w.reason, Said: w.said}
-	if w.who != nil {
-		r.Member, r.Client, r.Host = w.who.id, w.who.client, w.who.host
+// noteRebalance adds an entry to the rebalance history.
+func (g *classic) noteRebalance(cause rebalanceCause, at Moment) {
+	r := wire.Rebalance{At: int64(at.Wall), Generation: g.generation, Reason: cause.reason, Said: cause.clientReason}
+	if cause.member != nil {
+		r.Member, r.Client, r.Host = cause.member.id, cause.member.client, cause.member.host
 	}
-	g.rebalances = keep(g.rebalances, r)
+	g.rebalances = appendRebalance(g.rebalances, r)
 }
 
-// rebalanceOrComplete begins a rebalance, or ends the one that is under way if everybody
-// has joined now. The first generation's members are waited for as long as it is said.
-func (s *Shard) rebalanceOrComplete(g *classic, w why, at Moment, out *Out) {
+// rebalanceOrComplete starts a rebalance or, if one is in progress, tries to complete its join
+// phase.
+func (s *Shard) rebalanceOrComplete(g *classic, cause rebalanceCause, at Moment, out *Out) {
 	if g.state != classicPreparing {
-		s.prepareRebalance(g, w, at, out)
+		s.prepareRebalance(g, cause, at, out)
 		return
 	}
-	s.maybeComplete(g, at, out)
+	s.maybeCompleteJoin(g, at, out)
 }
 
-func (s *Shard) maybeComplete(g *classic, at Moment, out *Out) {
-	if !g.initial && g.allJoined() {
+// maybeCompleteJoin ends the join phase if every member has joined. An initial rebalance always
+// waits for its delay.
+func (s *Shard) maybeCompleteJoin(g *classic, at Moment, out *Out) {
+	if !g.initialRebalance && g.allJoined() {
 		s.completeJoin(g, at, out)
 	}
 }
 
-// prepareRebalance makes the members join for a new generation.
-func (s *Shard) prepareRebalance(g *classic, w why, at Moment, out *Out) {
+// prepareRebalance starts the join phase of a new generation.
+func (s *Shard) prepareRebalance(g *classic, cause rebalanceCause, at Moment, out *Out) {
 	for _, m := range g.members {
-		g.synced(m)
-		if m.answerSync(wire.ErrRebalanceInProgress, out) {
-			s.touch(m, at)
+		g.clearPendingSync(m)
+		if m.failPendingSync(wire.ErrRebalanceInProgress, out) {
+			s.renewSession(m, at)
 		}
 	}
 	g.log(out, slog.LevelInfo, "rebalancing group", append([]slog.Attr{
-		slog.String("reason", w.reason), slog.String("state", g.state.String()), slog.Int("generation", int(g.generation)),
-	}, w.attrs()...)...)
-	g.keep(w, at)
+		slog.String("reason", cause.reason), slog.String("state", g.state.String()), slog.Int("generation", int(g.generation)),
+	}, cause.attrs()...)...)
+	g.noteRebalance(cause, at)
 	g.transition(classicPreparing, at)
-	if !g.initial {
+	if !g.initialRebalance {
 		if g.allJoined() {
 			s.completeJoin(g, at, out)
 		} else {
-			s.lasts(g, g.rebalanceTimeout(), at)
+			s.setDeadline(g, g.rebalanceTimeout(), at)
 		}
 		return
 	}
-	g.grew = false
-	g.left = max(g.rebalanceTimeout()-s.cfg.InitialDelay, 0)
-	s.lasts(g, s.cfg.InitialDelay, at)
+	g.newMemberAdded = false
+	g.delayRemaining = max(g.rebalanceTimeout()-s.cfg.InitialDelay, 0)
+	s.setDeadline(g, s.cfg.InitialDelay, at)
 }
 
-// completeJoin ends the time to join: who did not is out, unless it is static and its
-// session lasts, and the others are the next generation.
+// completeJoin ends the join phase. It removes the dynamic members that have not rejoined;
+// static members stay until their sessions expire. The remaining members form the next
+// generation.
 func (s *Shard) completeJoin(g *classic, at Moment, out *Out) {
-	g.unled, g.unaware = false, false
+	g.downgraded, g.leaderUnaware = false, false
 	g.deadline = clock.Never
-	late := g.removeAll(func(m *classicMember) bool { return !m.join.waits && m.instance == nil })
+	late := g.removeFunc(func(m *classicMember) bool { return !m.join.waiting && m.instance == nil })
 	if len(late) > 0 {
 		g.log(out, slog.LevelInfo, "removing members that did not rejoin within the rebalance timeout", slog.Int("members", len(late)), slog.String("member", late[0].id))
 	}
 	if len(g.members) == 0 {
 		g.generation++
 		g.protocol, g.leader = "", nil
-		g.learnTopics()
+		g.updateSubscribedTopics()
 		g.transition(classicEmpty, at)
-		g.append(g.record(), out)
-		s.emptied(g.id, at)
+		g.appendRecord(g.record(), out)
+		s.markEmpty(g.id, at)
 		g.log(out, slog.LevelInfo, "group is empty", slog.Int("generation", int(g.generation)))
 		return
 	}
-	if !g.lead() {
-		// Static members only, and none of them there. Sooner or later their sessions end.
-		s.lasts(g, g.rebalanceTimeout(), at)
+	if !g.electLeader() {
+		// Only static members remain, and none has rejoined. Wait until one does, or their
+		// sessions expire.
+		s.setDeadline(g, g.rebalanceTimeout(), at)
 		return
 	}
 	g.generation++
-	g.protocol = g.choose()
-	g.learnTopics()
+	g.protocol = g.selectProtocol()
+	g.updateSubscribedTopics()
 	g.transition(classicCompleting, at)
 	g.log(out, slog.LevelInfo, "group generation started", slog.Int("generation", int(g.generation)),
 		slog.Int("members", len(g.members)), slog.String("protocol", g.protocol), slog.String("leader", g.leader.id))
 	for _, m := range g.members {
-		if m.join.waits {
+		if m.join.waiting {
 			w := m.join
 			m.join = waiter{}
-			g.waiting--
-			g.join(m, w, false, out)
+			g.awaitingJoin--
+			g.replyJoin(m, w, false, out)
 		}
-		m.fresh, m.owes = false, true
-		s.touch(m, at)
+		m.isNew, m.syncPending = false, true
+		s.renewSession(m, at)
 	}
-	g.owing = len(g.members)
-	s.lasts(g, g.rebalanceTimeout(), at)
+	g.pendingSyncs = len(g.members)
+	s.setDeadline(g, g.rebalanceTimeout(), at)
 }
 
-// lead makes somebody who has joined the leader, and reports whether there is anybody.
-func (g *classic) lead() bool {
-	if g.leader.join.waits {
+// electLeader ensures that the leader is a member that has rejoined. It returns false if there
+// is no such member.
+func (g *classic) electLeader() bool {
+	if g.leader.join.waiting {
 		return true
 	}
 	for _, m := range g.members {
-		if m.join.waits {
+		if m.join.waiting {
 			g.leader = m
 			return true
 		}
@@ -163,13 +170,13 @@ func (g *classic) lead() bool {
 	return false
 }
 
-// expireSync takes those out who have not sent SyncGroup in time.
+// expireSync removes the members that have not sent SyncGroup in time, and starts a rebalance.
 func (s *Shard) expireSync(g *classic, at Moment, out *Out) {
-	late := g.removeAll(func(m *classicMember) bool { return m.owes })
+	late := g.removeFunc(func(m *classicMember) bool { return m.syncPending })
 	assert.That(len(late) > 0, "group: sync deadline without a pending member")
-	w := why{reason: "members timed out before SyncGroup"}
+	cause := rebalanceCause{reason: "members timed out before SyncGroup"}
 	if len(late) == 1 {
-		w = why{reason: "member timed out before SyncGroup", who: late[0]}
+		cause = rebalanceCause{reason: "member timed out before SyncGroup", member: late[0]}
 	}
-	s.prepareRebalance(g, w, at, out)
+	s.prepareRebalance(g, cause, at, out)
 }

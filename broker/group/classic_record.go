@@ -13,50 +13,51 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// classicVersion of the record is the last that Kafka writes.
+// classicVersion is the latest version of GroupMetadataValue that Kafka writes.
 const classicVersion = 3
 
 func encodeClassicKey(group string) []byte {
 	k := kmsg.NewGroupMetadataKey()
-	k.Version, k.Group = classicKey, group
+	k.Version, k.Group = classicKeyVersion, group
 	return k.AppendTo(nil)
 }
 
-// record is the group as it is now.
+// record encodes the group's current state.
 func (g *classic) record() Record {
 	v := kmsg.NewGroupMetadataValue()
-	v.Version, v.ProtocolType, v.Generation, v.CurrentStateTimestamp = classicVersion, g.protocolType, g.generation, int64(g.since)
+	v.Version, v.ProtocolType, v.Generation, v.CurrentStateTimestamp = classicVersion, g.protocolType, g.generation, int64(g.stateTimestamp)
 	if g.leader != nil {
 		v.Protocol, v.Leader = &g.protocol, &g.leader.id
 	}
-	if g.unled {
+	if g.downgraded {
 		v.Leader = new(string)
 	}
 	v.Members = make([]kmsg.GroupMetadataValueMember, len(g.members))
 	for i, m := range g.members {
 		v.Members[i] = kmsg.GroupMetadataValueMember{
 			MemberID: m.id, InstanceID: m.instance, ClientID: m.client, ClientHost: m.host,
-			RebalanceTimeoutMillis: int32(m.rebalance.Milliseconds()), SessionTimeoutMillis: int32(m.session.Milliseconds()),
+			RebalanceTimeoutMillis: int32(m.rebalanceTimeout.Milliseconds()), SessionTimeoutMillis: int32(m.sessionTimeout.Milliseconds()),
 			Subscription: m.metadata(g.protocol), Assignment: m.assignment,
 		}
 	}
 	return Record{encodeClassicKey(g.id), v.AppendTo(nil)}
 }
 
-// bytesInBatch is at most how large a batch becomes with the record in it.
+// bytesInBatch is an upper bound on the size of a batch that holds only r.
 func (r Record) bytesInBatch() int { return len(r.Key) + len(r.Value) + 100 }
 
-// dropClassic forgets a classic group, if there is one. Nobody waits for its members any more.
+// dropClassic removes a classic group from the shard, if it exists, and disables its members'
+// timers.
 func (s *Shard) dropClassic(id string) {
 	if g := s.classic[id]; g != nil {
-		for _, m := range g.byID { //pawl:unordered each by itself
-			m.gone = true
+		for _, m := range g.byID { //pawl:unordered each entry is updated independently
+			m.removed = true
 		}
 	}
 	delete(s.classic, id)
 }
 
-func (k classicOf) replay(s *Shard, value []byte) error {
+func (k classicKey) replay(s *Shard, value []byte) error {
 	g := s.classic[k.group]
 	if value == nil {
 		s.dropClassic(k.group)
@@ -70,33 +71,33 @@ func (k classicOf) replay(s *Shard, value []byte) error {
 		s.classic[k.group] = g
 	} else {
 		if assert.Slow && (g.state == classicStable || g.state == classicEmpty) {
-			g.agrees(value)
+			g.checkMatchesRecord(value)
 		}
-		if len(g.instances) > 0 || len(g.ids) > 0 {
-			h, err := decodeClassic(k.group, value)
+		if len(g.instances) > 0 || len(g.recordedIDs) > 0 {
+			decoded, err := decodeClassic(k.group, value)
 			if err != nil {
 				return err
 			}
-			g.ids, g.value = h.ids, h.value
+			g.recordedIDs, g.recordValue = decoded.recordedIDs, decoded.recordValue
 		}
 	}
-	g.hasRecord, g.recorded = true, hashBytes(value)
+	g.hasRecord, g.recordHash = true, hashBytes(value)
 	return nil
 }
 
-// recordInstance makes the record say which member id an instance has that has joined
-// anew, and nothing else: what is live is not stable. A new coordinator would take the
-// member for somebody else otherwise, and fence it, after which a client gives up.
-func (g *classic) recordInstance(m *classicMember, out *Out) {
+// persistStaticMemberID rewrites the group's last record with the new member id of a static
+// member. It changes nothing else, because the live state is not stable. Without this record, a
+// new coordinator would fence the member, which is fatal to the client.
+func (g *classic) persistStaticMemberID(m *classicMember, out *Out) {
 	if m.instance == nil {
 		return
 	}
-	old, ok := g.ids[*m.instance]
+	old, ok := g.recordedIDs[*m.instance]
 	if !ok || old == m.id {
 		return
 	}
 	v := kmsg.NewGroupMetadataValue()
-	err := v.ReadFrom(g.value)
+	err := v.ReadFrom(g.recordValue)
 	assert.That(err == nil, "group: a record that was replayed is malformed")
 	for i := range v.Members {
 		if r := &v.Members[i]; r.MemberID == old {
@@ -106,12 +107,12 @@ func (g *classic) recordInstance(m *classicMember, out *Out) {
 	if v.Leader != nil && *v.Leader == old {
 		v.Leader = &m.id
 	}
-	g.append(Record{encodeClassicKey(g.id), v.AppendTo(nil)}, out)
+	g.appendRecord(Record{encodeClassicKey(g.id), v.AppendTo(nil)}, out)
 }
 
-// foundClassic makes a group of another kind a classic one: stable, or empty, as v says.
-// Its members have a session from now on.
-func (s *Shard) foundClassic(id string, v *kmsg.GroupMetadataValue, at Moment, out *Out) error {
+// createClassic creates a stable or empty classic group from v, in place of a group of another
+// type. It starts the members' sessions and appends the group's record.
+func (s *Shard) createClassic(id string, v *kmsg.GroupMetadataValue, at Moment, out *Out) error {
 	v.Version = classicVersion
 	g, err := decodeClassic(id, v.AppendTo(nil))
 	if err != nil {
@@ -120,18 +121,18 @@ func (s *Shard) foundClassic(id string, v *kmsg.GroupMetadataValue, at Moment, o
 	g.live = true
 	s.classic[id] = g
 	for _, m := range g.members {
-		s.touch(m, at)
+		s.renewSession(m, at)
 	}
-	g.append(g.record(), out)
+	g.appendRecord(g.record(), out)
 	return nil
 }
 
-func (g *classic) append(r Record, out *Out) {
-	g.decided = true
+func (g *classic) appendRecord(r Record, out *Out) {
+	g.recordWritten = true
 	out.Records = append(out.Records, r)
 }
 
-// decodeClassic is the group that a record is of.
+// decodeClassic builds a group from the value of its record.
 func decodeClassic(id string, value []byte) (*classic, error) {
 	v := kmsg.NewGroupMetadataValue()
 	if err := v.ReadFrom(value); err != nil {
@@ -141,7 +142,7 @@ func decodeClassic(id string, value []byte) (*classic, error) {
 		return nil, fmt.Errorf("%w: classic group of version %d", errUnknownKey, v.Version)
 	}
 	g := newClassic(id)
-	g.generation, g.protocolType, g.since = v.Generation, v.ProtocolType, record.Timestamp(v.CurrentStateTimestamp)
+	g.generation, g.protocolType, g.stateTimestamp = v.Generation, v.ProtocolType, record.Timestamp(v.CurrentStateTimestamp)
 	if len(v.Members) == 0 {
 		return g, nil
 	}
@@ -153,7 +154,7 @@ func decodeClassic(id string, value []byte) (*classic, error) {
 		return nil, fmt.Errorf("%w: classic group: %w", errMalformed, wire.ErrInvalidName)
 	}
 	for i := range v.Members {
-		m := loadedMember(g, &v.Members[i])
+		m := decodeClassicMember(g, &v.Members[i])
 		if !fitsString(m.id, m.client, m.host) || m.instance != nil && !fitsString(*m.instance) {
 			return nil, fmt.Errorf("%w: classic group: %w", errMalformed, wire.ErrInvalidName)
 		}
@@ -162,44 +163,44 @@ func decodeClassic(id string, value []byte) (*classic, error) {
 		}
 		g.add(m)
 		if m.instance != nil {
-			if g.ids == nil {
-				g.ids, g.value = map[string]string{}, bytes.Clone(value)
+			if g.recordedIDs == nil {
+				g.recordedIDs, g.recordValue = map[string]string{}, bytes.Clone(value)
 			}
-			g.ids[*m.instance] = m.id
+			g.recordedIDs[*m.instance] = m.id
 		}
 	}
 	if v.Leader != nil && g.byID[*v.Leader] != nil {
 		g.leader = g.byID[*v.Leader]
 	}
-	g.unled = v.Leader != nil && *v.Leader == ""
-	g.learnTopics()
+	g.downgraded = v.Leader != nil && *v.Leader == ""
+	g.updateSubscribedTopics()
 	return g, nil
 }
 
-func loadedMember(g *classic, v *kmsg.GroupMetadataValueMember) *classicMember {
+func decodeClassicMember(g *classic, v *kmsg.GroupMetadataValueMember) *classicMember {
 	m := newClassicMember(g, v.MemberID)
 	m.instance, m.client, m.host = v.InstanceID, v.ClientID, v.ClientHost
-	m.session = time.Duration(v.SessionTimeoutMillis) * time.Millisecond
-	m.rebalance = time.Duration(v.RebalanceTimeoutMillis) * time.Millisecond
-	if v.RebalanceTimeoutMillis == -1 { // of version 0
-		m.rebalance = m.session
+	m.sessionTimeout = time.Duration(v.SessionTimeoutMillis) * time.Millisecond
+	m.rebalanceTimeout = time.Duration(v.RebalanceTimeoutMillis) * time.Millisecond
+	if v.RebalanceTimeoutMillis == -1 { // a record of version 0
+		m.rebalanceTimeout = m.sessionTimeout
 	}
 	m.protocols = []kmsg.JoinGroupRequestProtocol{{Name: g.protocol, Metadata: bytes.Clone(v.Subscription)}}
 	m.assignment = bytes.Clone(v.Assignment)
 	return m
 }
 
-// agrees fails unless the group is what a new coordinator would make of its record.
-func (g *classic) agrees(value []byte) {
-	h, err := decodeClassic(g.id, value)
+// checkMatchesRecord asserts that a new coordinator would load the same group from value.
+func (g *classic) checkMatchesRecord(value []byte) {
+	decoded, err := decodeClassic(g.id, value)
 	assert.That(err == nil, "group: a classic group's own record is malformed")
-	assert.That(g.state == h.state && g.generation == h.generation && g.protocolType == h.protocolType && g.protocol == h.protocol,
+	assert.That(g.state == decoded.state && g.generation == decoded.generation && g.protocolType == decoded.protocolType && g.protocol == decoded.protocol,
 		"group: a classic group is not what its record says")
-	assert.That(len(g.members) == len(h.members), "group: members differ from the record")
+	assert.That(len(g.members) == len(decoded.members), "group: members differ from the record")
 	for i, m := range g.members {
-		n := h.members[i]
-		assert.That(m.id == n.id && (m == g.leader) == (n == h.leader) && bytes.Equal(m.assignment, n.assignment) &&
-			bytes.Equal(m.metadata(g.protocol), n.metadata(g.protocol)) && m.session == n.session && m.rebalance == n.rebalance &&
+		n := decoded.members[i]
+		assert.That(m.id == n.id && (m == g.leader) == (n == decoded.leader) && bytes.Equal(m.assignment, n.assignment) &&
+			bytes.Equal(m.metadata(g.protocol), n.metadata(g.protocol)) && m.sessionTimeout == n.sessionTimeout && m.rebalanceTimeout == n.rebalanceTimeout &&
 			(m.instance == nil) == (n.instance == nil) && (m.instance == nil || *m.instance == *n.instance),
 			"group: a member is not what the record says")
 	}
@@ -213,7 +214,7 @@ func hashBytes(b []byte) uint64 {
 	return uint64(h)
 }
 
-// fitsString reports whether the strings fit a record.
+// fitsString reports whether each string fits the int16 length of a record's string field.
 func fitsString(strings ...string) bool {
 	for _, s := range strings {
 		if len(s) > math.MaxInt16 {

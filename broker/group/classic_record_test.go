@@ -40,7 +40,7 @@ func TestClassicRecordsOfAllVersions(t *testing.T) {
 		if version == 0 {
 			rebalance = 200 * time.Millisecond
 		}
-		if g.state != classicStable || g.generation != 7 || g.leader.id != "b" || len(g.members) != 2 || g.members[0].rebalance != rebalance ||
+		if g.state != classicStable || g.generation != 7 || g.leader.id != "b" || len(g.members) != 2 || g.members[0].rebalanceTimeout != rebalance ||
 			string(g.members[0].assignment) != "x" || version >= 3 && g.instances["i"] != g.leader {
 			t.Errorf("version %d: %+v", version, g)
 		}
@@ -74,17 +74,17 @@ func FuzzClassicRecord(f *testing.F) {
 			return
 		}
 		again := g.record()
-		g.agrees(again.Value)
+		g.checkMatchesRecord(again.Value)
 		h, err := decodeClassic("g", again.Value)
 		if err != nil || !bytes.Equal(h.record().Value, again.Value) {
 			t.Fatalf("%x is not its own record: %v", again.Value, err)
 		}
 		var out Out
 		s.Loaded(Moment{}, &out)
-		g.check()
+		g.checkInvariants()
 		for range 4 {
 			s.Wake(Moment{Now: min(s.NextWake(), clock.Never-1)}, &out)
-			g.check()
+			g.checkInvariants()
 		}
 	})
 }
@@ -171,11 +171,11 @@ func TestSubscriptions(t *testing.T) {
 		}
 	}
 	g := newClassic("g")
-	g.state, g.protocolType, g.protocol = classicStable, consumerType, "range"
+	g.state, g.protocolType, g.protocol = classicStable, consumerProtocolType, "range"
 	m := newClassicMember(g, "m")
 	m.protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: []byte("?")}}
 	g.add(m)
-	g.learnTopics()
+	g.updateSubscribedTopics()
 	if !g.subscribes("t") {
 		t.Error("a group that does not tell its topics must be taken to subscribe to all")
 	}
@@ -189,11 +189,11 @@ func TestGroupBecomesClassic(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out Out
-	if err := w.shard.foundClassic("g", &v, w.at(), &out); err != nil {
+	if err := w.shard.createClassic("g", &v, w.at(), &out); err != nil {
 		t.Fatal(err)
 	}
 	w.settle(&out)
-	if g := w.shard.classic["g"]; len(w.log) != 1 || g.state != classicStable || g.generation != 7 || g.ids["i"] != "b" {
+	if g := w.shard.classic["g"]; len(w.log) != 1 || g.state != classicStable || g.generation != 7 || g.recordedIDs["i"] != "b" {
 		t.Fatalf("%+v", g)
 	}
 	w.pass(time.Second, func(*Out) {})

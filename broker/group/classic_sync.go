@@ -24,33 +24,33 @@ func (s *Shard) syncGroup(c wire.Caller, r *wire.Request, body *kmsg.SyncGroupRe
 		s.syncConsumer(k, w, body, at, out)
 		return
 	}
-	g, m, err := s.maySync(body)
+	g, m, err := s.validateSync(body)
 	if err != nil {
-		w.refuseSync(err, out)
+		w.rejectSync(err, out)
 		return
 	}
-	s.touch(m, at)
+	s.renewSession(m, at)
 	switch g.state {
 	case classicCompleting:
-		m.answerSync(wire.ErrRebalanceInProgress, out) // it has sent the request again
+		m.failPendingSync(wire.ErrRebalanceInProgress, out) // the client has retried
 		m.sync = w
-		s.hasSynced(g, m)
+		s.markSynced(g, m)
 		if m == g.leader {
-			s.assign(g, body, at, out)
+			s.applyAssignment(g, body, at, out)
 		}
 	case classicStable:
-		s.hasSynced(g, m)
-		g.assigned(m, w, out)
+		s.markSynced(g, m)
+		g.replySync(m, w, out)
 	default:
-		w.refuseSync(wire.ErrRebalanceInProgress, out)
+		w.rejectSync(wire.ErrRebalanceInProgress, out)
 	}
-	s.settle(g)
+	s.dropIfUnused(g)
 }
 
-// maySync is the member that a SyncGroup is of, or why it may not have an assignment.
+// validateSync returns the group and member of a SyncGroup, or the error that rejects it.
 //
 // Source: KIP-559 (protocol type and name, from version 5).
-func (s *Shard) maySync(body *kmsg.SyncGroupRequest) (*classic, *classicMember, error) {
+func (s *Shard) validateSync(body *kmsg.SyncGroupRequest) (*classic, *classicMember, error) {
 	if body.Version >= 5 && (body.ProtocolType == nil || body.Protocol == nil) {
 		return nil, nil, wire.ErrInconsistentProtocol
 	}
@@ -61,7 +61,7 @@ func (s *Shard) maySync(body *kmsg.SyncGroupRequest) (*classic, *classicMember, 
 	if g == nil {
 		return nil, nil, wire.ErrUnknownMember
 	}
-	m, err := g.validate(body.MemberID, body.InstanceID)
+	m, err := g.validateMember(body.MemberID, body.InstanceID)
 	switch {
 	case err != nil:
 		return nil, nil, err
@@ -73,15 +73,16 @@ func (s *Shard) maySync(body *kmsg.SyncGroupRequest) (*classic, *classicMember, 
 	return g, m, nil
 }
 
-// hasSynced notes that a member has sent SyncGroup.
-func (s *Shard) hasSynced(g *classic, m *classicMember) {
-	if g.synced(m); g.owing == 0 {
+// markSynced notes that m has sent SyncGroup, and cancels the deadline once all members have.
+func (s *Shard) markSynced(g *classic, m *classicMember) {
+	if g.clearPendingSync(m); g.pendingSyncs == 0 {
 		g.deadline = clock.Never
 	}
 }
 
-// assign gives out what the leader says, and nothing to whom it does not mention.
-func (s *Shard) assign(g *classic, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
+// applyAssignment stores the leader's assignments, makes the group stable and completes the
+// deferred SyncGroup requests. A member that the leader omits gets an empty assignment.
+func (s *Shard) applyAssignment(g *classic, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
 	size := 0
 	for i := range body.GroupAssignment {
 		size += len(body.GroupAssignment[i].MemberAssignment)
@@ -89,7 +90,7 @@ func (s *Shard) assign(g *classic, body *kmsg.SyncGroupRequest, at Moment, out *
 	for _, m := range g.members {
 		m.assignment = nil
 	}
-	all := make([]byte, 0, size) // of its own: the request's bytes are more
+	all := make([]byte, 0, size) // a copy, so as not to retain the whole request
 	for i := range body.GroupAssignment {
 		a := &body.GroupAssignment[i]
 		if m := g.byID[a.MemberID]; m != nil && !m.pending {
@@ -102,45 +103,45 @@ func (s *Shard) assign(g *classic, body *kmsg.SyncGroupRequest, at Moment, out *
 	if r.bytesInBatch() > s.maxBatchBytes() {
 		g.log(out, slog.LevelError, "group metadata exceeds the maximum record size", slog.Int("bytes", len(r.Value)), slog.Int("max_bytes", s.maxBatchBytes()))
 		for _, m := range g.members {
-			if m.answerSync(wire.ErrUnknown, out) {
-				s.touch(m, at)
+			if m.failPendingSync(wire.ErrUnknown, out) {
+				s.renewSession(m, at)
 			}
 		}
-		s.prepareRebalance(g, why{reason: "group metadata too large"}, at, out)
+		s.prepareRebalance(g, rebalanceCause{reason: "group metadata too large"}, at, out)
 		return
 	}
-	g.append(r, out)
+	g.appendRecord(r, out)
 	g.transition(classicStable, at)
 	for _, m := range g.members {
-		if m.sync.waits {
+		if m.sync.waiting {
 			w := m.sync
 			m.sync = waiter{}
-			g.assigned(m, w, out)
-			s.touch(m, at)
+			g.replySync(m, w, out)
+			s.renewSession(m, at)
 		}
 	}
 }
 
-// assigned tells a member what it has.
-func (g *classic) assigned(m *classicMember, w waiter, out *Out) {
+// replySync sends m its assignment.
+func (g *classic) replySync(m *classicMember, w waiter, out *Out) {
 	resp := kmsg.NewPtrSyncGroupResponse()
 	resp.Version, resp.MemberAssignment = w.version, m.assignment
-	resp.ProtocolType, resp.Protocol = g.names()
-	out.reply(w.c, resp)
+	resp.ProtocolType, resp.Protocol = g.protocolNames()
+	out.reply(w.caller, resp)
 }
 
-func (w waiter) refuseSync(err error, out *Out) {
+func (w waiter) rejectSync(err error, out *Out) {
 	resp := kmsg.NewPtrSyncGroupResponse()
 	resp.Version, resp.ErrorCode = w.version, wire.Code(err)
-	out.reply(w.c, resp)
+	out.reply(w.caller, resp)
 }
 
-// answerSync refuses the SyncGroup that a member waits in, and reports whether it does.
-func (m *classicMember) answerSync(err error, out *Out) bool {
-	if !m.sync.waits {
+// failPendingSync rejects the member's deferred SyncGroup, and reports whether it had one.
+func (m *classicMember) failPendingSync(err error, out *Out) bool {
+	if !m.sync.waiting {
 		return false
 	}
-	m.sync.refuseSync(err, out)
+	m.sync.rejectSync(err, out)
 	m.sync = waiter{}
 	return true
 }
@@ -155,39 +156,39 @@ func init() {
 
 func (s *Shard) heartbeat(c wire.Caller, _ *wire.Request, body *kmsg.HeartbeatRequest, at Moment, out *Out) {
 	resp := kmsg.NewPtrHeartbeatResponse()
-	resp.Version, resp.ErrorCode = body.Version, wire.Code(s.beat(body, at))
+	resp.Version, resp.ErrorCode = body.Version, wire.Code(s.classicHeartbeat(body, at))
 	out.reply(c, resp)
 }
 
-// beat lets a member's session go on, and is what the member is to be told.
-func (s *Shard) beat(body *kmsg.HeartbeatRequest, at Moment) error {
+// classicHeartbeat renews a member's session, and returns the error of the response.
+func (s *Shard) classicHeartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
 	if body.Group == "" {
 		return wire.ErrInvalidGroupID
 	}
 	if k := s.consumer[body.Group]; k != nil {
-		return s.beatConsumer(k, body, at)
+		return s.heartbeatConsumer(k, body, at)
 	}
 	g := s.classic[body.Group]
 	if g == nil {
 		return wire.ErrUnknownMember
 	}
-	m, err := g.validate(body.MemberID, body.InstanceID)
+	m, err := g.validateMember(body.MemberID, body.InstanceID)
 	if err != nil {
 		return err
 	}
 	if body.Generation != g.generation {
 		return wire.ErrIllegalGeneration
 	}
-	s.touch(m, at)
+	s.renewSession(m, at)
 	if g.state == classicPreparing {
 		return wire.ErrRebalanceInProgress
 	}
 	return nil
 }
 
-// mayCommitClassic reports why a member of a classic group may not commit offsets: nil
-// if it may, or if there is no such group and none is meant (generation below 0). Who may
-// is alive.
+// mayCommitClassic validates an offset commit to a classic group, and renews the member's
+// session if it is valid. A negative generation is valid if the group is empty or does not
+// exist.
 func (s *Shard) mayCommitClassic(group, member string, instance *string, generation int32, at Moment) error {
 	g := s.classic[group]
 	switch {
@@ -196,15 +197,15 @@ func (s *Shard) mayCommitClassic(group, member string, instance *string, generat
 	case g == nil:
 		return wire.ErrIllegalGeneration
 	}
-	m, err := g.validate(member, instance)
+	m, err := g.validateMember(member, instance)
 	switch {
 	case err != nil:
 		return err
 	case generation != g.generation:
 		return wire.ErrIllegalGeneration
 	case g.state == classicCompleting:
-		return wire.ErrRebalanceInProgress // it may not have what it commits for any more
+		return wire.ErrRebalanceInProgress // the member may have lost the partitions
 	}
-	s.touch(m, at)
+	s.renewSession(m, at)
 	return nil
 }

@@ -83,7 +83,7 @@ func (w *classicWorld) settle(out *Out) {
 		w.t.Fatalf("hash of the shard is %x, of its log %x", want, got)
 	}
 	for id, g := range w.shard.classic {
-		g.check()
+		g.checkInvariants()
 		if len(g.byID) == 0 && !g.hasRecord && g.state == classicEmpty {
 			w.t.Fatalf("group %s is nothing, and is there", id)
 		}
@@ -97,7 +97,7 @@ func (w *classicWorld) settle(out *Out) {
 		case g.hasRecord != (h != nil):
 			w.t.Fatalf("group %s: recorded is %v, and in the log is %v", id, g.hasRecord, h != nil)
 		case h != nil && (g.state == classicStable || g.state == classicEmpty):
-			g.agrees(h.record().Value)
+			g.checkMatchesRecord(h.record().Value)
 		case h != nil && h.generation > g.generation:
 			w.t.Fatalf("group %s is of generation %d, and its record of %d", id, g.generation, h.generation)
 		}
@@ -217,7 +217,7 @@ func (w *classicWorld) command(t *testing.T, d *datadriven.TestData) string {
 		w.shard.SetImage(image, delta, w.at(), &out)
 		w.print(&b, &out)
 	case "offsets": // of a group, as if it had committed some
-		w.shard.offsets[arg(t, d, "group", "g")] = &offsets{}
+		w.shard.offsets[arg(t, d, "group", "g")] = &groupOffsets{}
 	case "no-offsets":
 		delete(w.shard.offsets, arg(t, d, "group", "g"))
 	case "commit":
@@ -231,7 +231,7 @@ func (w *classicWorld) command(t *testing.T, d *datadriven.TestData) string {
 		return fmt.Sprintf("%v\n", err)
 	case "subscribes":
 		g := w.shard.classic[arg(t, d, "group", "g")]
-		return fmt.Sprintf("members=%v tells=%v %v\n", g.hasMembers(), g.tellsTopics(), g.subscribes(arg(t, d, "topic", "")))
+		return fmt.Sprintf("members=%v tells=%v %v\n", g.hasMembers(), g.usesConsumerProtocol(), g.subscribes(arg(t, d, "topic", "")))
 	case "list":
 		states, types := vals(d, "states"), vals(d, "types")
 		resp := kmsg.NewListGroupsResponse()
@@ -256,7 +256,7 @@ func (w *classicWorld) command(t *testing.T, d *datadriven.TestData) string {
 		if g == nil {
 			return "none\n"
 		}
-		fmt.Fprintf(&b, "%v gen=%d waiting=%d owing=%d pending=%d members=%d\n", g.state, g.generation, g.waiting, g.owing, g.pendings(), len(g.members))
+		fmt.Fprintf(&b, "%v gen=%d waiting=%d owing=%d pending=%d members=%d\n", g.state, g.generation, g.awaitingJoin, g.pendingSyncs, g.numPending(), len(g.members))
 	default:
 		t.Fatalf("unknown command %s", d.Cmd)
 	}

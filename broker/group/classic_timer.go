@@ -10,131 +10,132 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// touch gives a member a session from now on.
-func (s *Shard) touch(m *classicMember, at Moment) { s.expect(m, m.session, at) }
+// renewSession restarts m's session timeout.
+func (s *Shard) renewSession(m *classicMember, at Moment) { s.expireAfter(m, m.sessionTimeout, at) }
 
-// expect makes a member expire unless it is heard of within d. Mostly the timer that the
-// member has is early enough, and this costs nothing.
-func (s *Shard) expect(m *classicMember, d time.Duration, at Moment) {
+// expireAfter sets m's deadline to d from now. The member's existing timer is usually early
+// enough, so the heap rarely changes.
+func (s *Shard) expireAfter(m *classicMember, d time.Duration, at Moment) {
 	m.deadline = at.Now.Add(d)
-	if m.deadline < m.armed {
-		s.arm(m, at)
+	if m.deadline < m.timerAt {
+		s.scheduleMemberTimer(m, at)
 	}
 }
 
-func (s *Shard) arm(m *classicMember, at Moment) {
-	m.armed = min(m.deadline, at.Now.Add(lookAgain))
-	s.timer.Add(m.armed, m)
+func (s *Shard) scheduleMemberTimer(m *classicMember, at Moment) {
+	m.timerAt = min(m.deadline, at.Now.Add(maxTimerDelay))
+	s.timer.Add(m.timerAt, m)
 }
 
-// due is called when a timer of the member comes out. One that is not the last that was
-// put in comes out before armed, or the member would have expired.
+// due expires the member if its deadline has passed. A timer that fires before timerAt has been
+// superseded, and is ignored.
 func (m *classicMember) due(s *Shard, at Moment, out *Out) {
 	switch {
-	case m.gone || at.Now < m.armed:
+	case m.removed || at.Now < m.timerAt:
 		return
 	case at.Now < m.deadline:
-		s.arm(m, at)
+		s.scheduleMemberTimer(m, at)
 		return
 	}
-	m.armed = clock.Never
-	if !m.fresh && (m.join.waits || m.sync.waits) {
-		return // the answer begins a session
+	m.timerAt = clock.Never
+	if !m.isNew && (m.join.waiting || m.sync.waiting) {
+		return // the response will renew the session
 	}
 	g := m.group
 	if m.pending {
 		g.log(out, slog.LevelDebug, "pending member id expired", slog.String("member", m.id))
 		g.remove(m)
 		if g.state == classicPreparing {
-			s.maybeComplete(g, at, out)
+			s.maybeCompleteJoin(g, at, out)
 		}
 	} else {
-		s.drop(m, out)
-		s.dropped(g, why{reason: "member session expired", who: m}, at, out)
+		s.evict(m, out)
+		s.memberRemoved(g, rebalanceCause{reason: "member session expired", member: m}, at, out)
 	}
-	s.settle(g)
+	s.dropIfUnused(g)
 }
 
-// drop takes a member out, and answers what it waits for. The group is to be asked
-// whether that changes something.
-func (s *Shard) drop(m *classicMember, out *Out) {
-	m.answerJoin("", wire.ErrUnknownMember, out)
-	m.answerSync(wire.ErrUnknownMember, out)
+// evict fails m's deferred requests and removes it. The caller must then call memberRemoved.
+func (s *Shard) evict(m *classicMember, out *Out) {
+	m.failPendingJoin("", wire.ErrUnknownMember, out)
+	m.failPendingSync(wire.ErrUnknownMember, out)
 	m.group.remove(m)
 }
 
-// dropped goes on after a member was taken out.
-func (s *Shard) dropped(g *classic, w why, at Moment, out *Out) {
+// memberRemoved starts a rebalance after a member was removed, or tries to complete the one in
+// progress.
+func (s *Shard) memberRemoved(g *classic, cause rebalanceCause, at Moment, out *Out) {
 	switch g.state {
 	case classicCompleting, classicStable:
-		s.prepareRebalance(g, w, at, out)
+		s.prepareRebalance(g, cause, at, out)
 	case classicPreparing:
-		g.log(out, slog.LevelInfo, w.reason, w.attrs()...)
-		s.maybeComplete(g, at, out)
+		g.log(out, slog.LevelInfo, cause.reason, cause.attrs()...)
+		s.maybeCompleteJoin(g, at, out)
 	}
 }
 
-// lasts lets the group's state end after d.
-func (s *Shard) lasts(g *classic, d time.Duration, at Moment) {
+// setDeadline makes the group's current phase time out after d.
+func (s *Shard) setDeadline(g *classic, d time.Duration, at Moment) {
 	g.deadline = at.Now.Add(d)
-	if g.deadline < g.armed {
-		s.armGroup(g, at)
+	if g.deadline < g.timerAt {
+		s.scheduleGroupTimer(g, at)
 	}
 }
 
-func (s *Shard) armGroup(g *classic, at Moment) {
-	g.armed = min(g.deadline, at.Now.Add(lookAgain))
-	s.timer.Add(g.armed, g)
+func (s *Shard) scheduleGroupTimer(g *classic, at Moment) {
+	g.timerAt = min(g.deadline, at.Now.Add(maxTimerDelay))
+	s.timer.Add(g.timerAt, g)
 }
 
-// due is called when a timer of the group comes out; see classicMember.due.
+// due ends the group's current phase if its deadline has passed. See classicMember.due.
 func (g *classic) due(s *Shard, at Moment, out *Out) {
-	if s.classic[g.id] != g || at.Now < g.armed {
+	if s.classic[g.id] != g || at.Now < g.timerAt {
 		return
 	}
-	g.armed = clock.Never
+	g.timerAt = clock.Never
 	switch {
 	case g.deadline == clock.Never:
 		return
 	case at.Now < g.deadline:
-		s.armGroup(g, at)
+		s.scheduleGroupTimer(g, at)
 		return
 	}
 	g.deadline = clock.Never
 	switch {
-	case g.state == classicPreparing && g.initial:
-		s.initialDelayOver(g, at, out)
+	case g.state == classicPreparing && g.initialRebalance:
+		s.initialDelayExpired(g, at, out)
 	case g.state == classicPreparing:
 		s.completeJoin(g, at, out)
 	default:
 		s.expireSync(g, at, out)
 	}
-	s.settle(g)
+	s.dropIfUnused(g)
 }
 
-// initialDelayOver ends the join of a new group's first members, or waits on if there came
-// more of them, for at most the rebalance timeout in all.
+// initialDelayExpired ends the join phase of an initial rebalance. If members joined during the
+// delay, it extends the delay instead, up to the rebalance timeout in total.
 //
 // Source: KIP-134.
-func (s *Shard) initialDelayOver(g *classic, at Moment, out *Out) {
-	if !g.grew || g.left == 0 {
+func (s *Shard) initialDelayExpired(g *classic, at Moment, out *Out) {
+	if !g.newMemberAdded || g.delayRemaining == 0 {
 		s.completeJoin(g, at, out)
 		return
 	}
-	g.grew = false
-	more := min(s.cfg.InitialDelay, g.left)
-	g.left -= more
-	s.lasts(g, more, at)
+	g.newMemberAdded = false
+	more := min(s.cfg.InitialDelay, g.delayRemaining)
+	g.delayRemaining -= more
+	s.setDeadline(g, more, at)
 }
 
-// emptyCheck is when groups are looked for that nobody is in and that have committed
-// nothing.
-type emptyCheck struct{}
+// emptyClassicCheck is the periodic timer that deletes classic groups without members and
+// offsets.
+type emptyClassicCheck struct{}
 
+// lookForEmpty returns the interval between the checks for empty groups.
 func (s *Shard) lookForEmpty() time.Duration { return max(s.cfg.RetentionCheck, time.Second) }
 
-func (emptyCheck) due(s *Shard, at Moment, out *Out) {
-	if s.postponed(emptyCheck{}, at) {
+func (emptyClassicCheck) due(s *Shard, at Moment, out *Out) {
+	if s.postponed(emptyClassicCheck{}, at) {
 		return
 	}
 	var ids []string
@@ -144,7 +145,7 @@ func (emptyCheck) due(s *Shard, at Moment, out *Out) {
 		}
 	}
 	slices.Sort(ids)
-	// Half a batch at a time: others have things to append, too.
+	// Use at most half a batch, to leave room for the records of other timers.
 	wait, size := s.lookForEmpty(), 0
 	for i, id := range ids {
 		r := Record{Key: encodeClassicKey(id)}
@@ -154,13 +155,14 @@ func (emptyCheck) due(s *Shard, at Moment, out *Out) {
 		}
 		out.Records = append(out.Records, r)
 	}
-	s.timer.Add(at.Now.Add(wait), emptyCheck{})
+	s.timer.Add(at.Now.Add(wait), emptyClassicCheck{})
 }
 
-// emptiedAt tells the offsets of a group since when it is empty.
-func (s *Shard) emptiedAt(g *classic, at Moment) {
-	if g.since != record.NoTimestamp {
-		at.Wall, at.WallUnverified = g.since, false
+// restoreEmptySince starts the retention of a loaded empty group's offsets at the time in its
+// record, or now if the record has none.
+func (s *Shard) restoreEmptySince(g *classic, at Moment) {
+	if g.stateTimestamp != record.NoTimestamp {
+		at.Wall, at.WallUnverified = g.stateTimestamp, false
 	}
-	s.emptied(g.id, at)
+	s.markEmpty(g.id, at)
 }

@@ -99,8 +99,8 @@ func checkEmpty(t fataler, s *Shard, log []Record) {
 	}
 	idle := New(s.cfg, nil, s.image)
 	idle.Loaded(Moment{}, &Out{})
-	if len(s.ids()) > 0 || len(s.upkeep.names) > 0 || s.timer.Len() != idle.timer.Len() {
-		t.Fatalf("shard retains groups %q, topics %v and %d timers", s.ids(), s.upkeep.names, s.timer.Len())
+	if len(s.ids()) > 0 || len(s.cleanup.deletedTopics) > 0 || s.timer.Len() != idle.timer.Len() {
+		t.Fatalf("shard retains groups %q, topics %v and %d timers", s.ids(), s.cleanup.deletedTopics, s.timer.Len())
 	}
 }
 
@@ -110,17 +110,17 @@ func (w *modernWorld) checkLiveKeys() {
 		k, _ := decodeKey(r.Key)
 		live := false
 		switch k := k.(type) {
-		case offsetOf:
+		case offsetKey:
 			live = w.shard.offsets[k.group].get(k.topic, k.partition) != nil
-		case classicOf:
+		case classicKey:
 			live = w.shard.classic[k.group] != nil && w.shard.consumer[k.group] == nil
-		case consumerOf:
+		case consumerKey:
 			switch g := w.shard.consumer[k.group]; {
 			case g == nil:
 			case k.kind == regexKey:
-				live = g.regexes[k.name] > 0
+				live = g.regexCounts[k.name] > 0
 			default:
-				live = !named(k.kind) || g.byID[k.name] != nil
+				live = !keyHasName(k.kind) || g.byID[k.name] != nil
 			}
 		}
 		if !live {
@@ -176,15 +176,15 @@ func (w *modernWorld) drawRecord(t *rapid.T) Record {
 	m := member{
 		instance: rapid.Ptr(rapid.SampledFrom([]string{"i", "j"}), true).Draw(t, "instance"),
 		regex:    rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "regex"),
-		assigned: holding{}.add(topic.ID, rapid.Int32Range(0, 2).Draw(t, "partition"), 0),
+		assigned: partitionSet{}.add(topic.ID, rapid.Int32Range(0, 2).Draw(t, "partition"), 0),
 	}
 	r := rapid.SampledFrom([]Record{
-		consumerOf{memberKey, "g", id}.record(m.encode()),
-		consumerOf{currentKey, "g", id}.record(m.encodeCurrent()),
+		consumerKey{memberKey, "g", id}.record(m.encode()),
+		consumerKey{currentKey, "g", id}.record(m.encodeCurrent()),
 		groupRecord("g"),
-		consumerOf{targetMemberKey, "g", id}.record(encodeTarget(m.assigned.target())),
-		consumerOf{kind: targetEpochKey, group: "g"}.record(encodeEpochValue(0)),
-		consumerOf{regexKey, "g", id}.record((&matched{}).encode()),
+		consumerKey{targetMemberKey, "g", id}.record(encodeTarget(m.assigned.toTarget())),
+		consumerKey{kind: targetEpochKey, group: "g"}.record(encodeEpochValue(0)),
+		consumerKey{regexKey, "g", id}.record((&resolvedRegex{}).encode()),
 		newClassic("g").record(),
 		w.offsetRecord("g"),
 	}).Draw(t, "record")

@@ -7,7 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Config of the groups of a node, by the names that Kafka has for it.
+// Config configures the group coordinator. The comments name Kafka's settings.
 type Config struct {
 	MinSession   time.Duration // group.min.session.timeout.ms
 	MaxSession   time.Duration // group.max.session.timeout.ms
@@ -23,16 +23,16 @@ type Config struct {
 	MaxMetadata       int           // offset.metadata.max.bytes
 	Retention         time.Duration // offsets.retention.minutes
 	RetentionCheck    time.Duration // offsets.retention.check.interval.ms
-	MaxRecordBytes    int           // what fits a batch of the topic, unless its max.message.bytes is higher
+	MaxRecordBytes    int           // the batch size limit, unless the topic's max.message.bytes is higher
 
-	// Broker has the bounds on the overrides of a group.
+	// Broker bounds the settings that a group may override.
 	Broker metadata.BrokerConfig
 
 	// MayDescribe, if set, limits the topics that a member's regular expression matches.
 	MayDescribe func(client wire.RequestContext, topic string) bool
 }
 
-// DefaultConfig is Kafka's.
+// DefaultConfig returns Kafka's defaults.
 func DefaultConfig() Config {
 	return Config{
 		MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, InitialDelay: 3 * time.Second, MaxSize: 1<<31 - 1,
@@ -45,15 +45,16 @@ func DefaultConfig() Config {
 
 // consumerSession is the session timeout of a KIP-848 group.
 func (s *Shard) consumerSession(group string) time.Duration {
-	return s.override(group, "consumer.session.timeout.ms", s.cfg.ConsumerSession)
+	return s.durationOverride(group, "consumer.session.timeout.ms", s.cfg.ConsumerSession)
 }
 
 // consumerHeartbeatInterval is the heartbeat interval of a KIP-848 group.
 func (s *Shard) consumerHeartbeatInterval(group string) time.Duration {
-	return s.override(group, "consumer.heartbeat.interval.ms", s.cfg.ConsumerHeartbeat)
+	return s.durationOverride(group, "consumer.heartbeat.interval.ms", s.cfg.ConsumerHeartbeat)
 }
 
-func (s *Shard) override(group, name string, fallback time.Duration) time.Duration {
+// durationOverride returns a group's own value of a setting in milliseconds, or fallback.
+func (s *Shard) durationOverride(group, name string, fallback time.Duration) time.Duration {
 	if millis, ok := s.image.GroupOverride(group, name, s.cfg.Broker); ok {
 		return time.Duration(millis) * time.Millisecond
 	}
@@ -63,7 +64,7 @@ func (s *Shard) override(group, name string, fallback time.Duration) time.Durati
 // maxBatchBytes bounds the records of one request, which cannot be split into batches.
 func (s *Shard) maxBatchBytes() int { return max(s.cfg.MaxRecordBytes, s.topicBatchBytes) }
 
-// readTopicLimit updates topicBatchBytes if __consumer_offsets differs from that of was.
+// readTopicLimit updates topicBatchBytes if __consumer_offsets has changed since the image was.
 func (s *Shard) readTopicLimit(was metadata.Image) {
 	t, ok := s.image.Topic(metadata.ConsumerOffsets)
 	if old, _ := was.Topic(metadata.ConsumerOffsets); ok && (t != old || s.topicBatchBytes == 0) {

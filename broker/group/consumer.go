@@ -17,111 +17,118 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// consumer is a group to whose members the coordinator gives partitions. Whenever members
-// or topics change the group has another epoch, and a target assignment for it. Each
-// member comes to the target in its own time: it first gives up what somebody else is to
-// have, and gets what is free.
+// consumer is a group that uses the consumer rebalance protocol, in which the coordinator
+// assigns the partitions. Each change of members or topics increments the group epoch, and the
+// coordinator computes a target assignment for that epoch. Every member converges on its target
+// independently: it first revokes the partitions that it loses, and then receives those that
+// their previous owners have released.
 //
-// Sources: KIP-848, KIP-1251 (commits of older epochs).
+// Sources: KIP-848, KIP-1251 (commits with older epochs).
 type consumer struct {
 	id string
 
-	// What records say. Only replay changes it.
-	exists  bool // there is a record of it
-	epoch   int32
-	target  int32                          // epoch of the target assignment; not above epoch
-	hash    int64                          // of the topics, at epoch
-	members []*member                      // by id
-	targets map[string]assignor.Assignment // by member id
-	matches map[string]*matched            // by regular expression
+	// Durable state, which only replay changes.
+	exists          bool                           // a record of the group has been replayed
+	epoch           int32                          // the group epoch
+	target          int32                          // the epoch of the target assignment; at most epoch
+	topicsHash      int64                          // of the subscribed topics' metadata at epoch
+	members         []*member                      // sorted by id
+	targets         map[string]assignor.Assignment // the target assignment, by member id
+	resolvedRegexes map[string]*resolvedRegex      // by regular expression
 
 	hasEpoch, hasTarget bool // whether groupKey and targetEpochKey have a value
 
-	// epochAt is the timestamp of the groupKey record that was loaded, if positive. The last
-	// member's departure writes that record.
-	epochAt record.Timestamp
+	// epochTimestamp is the timestamp of the groupKey record that was loaded, if positive. The
+	// last member's departure writes that record.
+	epochTimestamp record.Timestamp
 
 	// loading is set until the end of the log. Members may meanwhile share a partition or an
 	// instance id, so owners and instances are unreliable until reindex.
 	loading bool
 
-	// What follows from that.
+	// Indexes of members, which replaceMember maintains.
 	byID      map[string]*member
-	instances map[string]string    // member ids, by group.instance.id
-	owners    map[partition]string // member ids: who has it, or has yet to give it up
-	subs      map[string]*interest // by key
-	votes     map[string]int       // how many members want an assignor
-	regexes   map[string]int       // how many members subscribe by an expression
-	classics  int                  // members of the classic protocol
+	instances map[string]string // member ids, by group.instance.id
+	// owners maps a partition to the id of the member that is assigned it or has yet to
+	// revoke it. There is at most one such member.
+	owners         map[partition]string
+	subscriptions  map[string]*subscription // by subscriptionKey
+	assignorVotes  map[string]int           // the number of members that request each assignor
+	regexCounts    map[string]int           // the number of subscribers of each regular expression
+	classicMembers int                      // the number of members that use the classic protocol
 
-	// What is lost with the coordinator.
-	sessions   map[string]*session        // by member id
-	stale      bool                       // topics may have changed since hash
-	rematch    bool                       // topics came or went since the expressions were matched
-	matchAt    clock.Instant              // not before
-	counts     map[metadata.TopicID]int32 // partitions of the topics, as they went into hash
-	rebalances []wire.Rebalance           // the last ones
+	// Transient state, which is lost when the coordinator moves.
+	sessions         map[string]*session        // by member id
+	topicsStale      bool                       // topicsHash may be out of date
+	regexesStale     bool                       // resolvedRegexes may be out of date
+	nextRegexRefresh clock.Instant              // the earliest time to resolve them again
+	partitionCounts  map[metadata.TopicID]int32 // of the topics in topicsHash
+	rebalances       []wire.Rebalance           // the most recent, oldest first
 }
 
-// memberState is what a member has to do next.
+// memberState is a member's progress towards its target assignment.
 type memberState int8
 
-// Kafka's numbers.
+// The values are those of Kafka's records.
 const (
-	memberStable     memberState = 0 // nothing
-	memberUnrevoked  memberState = 1 // give up partitions
-	memberUnreleased memberState = 2 // wait for partitions that others have to give up
+	memberStable     memberState = 0 // the member has its whole target assignment for its epoch
+	memberUnrevoked  memberState = 1 // the member must revoke partitions
+	memberUnreleased memberState = 2 // the member waits for other members to revoke partitions
 )
 
-// member is a member of a group. It never changes: replay puts another one in its place.
+// member is a member of a consumer group. It is immutable once it is in the group: replay
+// replaces it with a modified copy.
 type member struct {
-	id             string
-	instance, rack *string
-	client, host   string
-	names          []string // of topics, in order
-	regex          string   // that topics' names match, or empty
-	rebalance      int32    // within how many milliseconds it gives up partitions
-	assignor       *string
-	classic        *classicFacts // of a member that uses the classic protocol, or nil
+	id string
 
-	epoch, previous int32
-	state           memberState
-	assigned        holding
-	revoking        holding // what it has to give up
+	// The fields of the memberKey record.
+	instance, rack  *string
+	client, host    string
+	names           []string         // the subscribed topics, sorted
+	regex           string           // the subscribed regular expression, or empty
+	rebalanceMillis int32            // the time allowed for revoking partitions
+	assignor        *string          // the requested server-side assignor, or nil
+	classic         *classicMetadata // nil unless the member uses the classic protocol
+
+	// The fields of the currentKey record. epoch is at most the group's target.
+	epoch, previousEpoch int32
+	state                memberState
+	assigned             partitionSet
+	revoking             partitionSet // disjoint from assigned; empty unless memberUnrevoked
 
 	hasMetadata, hasCurrent bool // whether memberKey and currentKey have a value
 
-	sub *interest
+	subscription *subscription // the group's entry for names and regex
 }
 
-// classicFacts are what only the classic protocol has.
-type classicFacts struct {
-	session   int32 // timeout in milliseconds
-	protocols []kmsg.JoinGroupRequestProtocol
+// classicMetadata holds the fields that only a member of the classic protocol has.
+type classicMetadata struct {
+	sessionMillis int32 // the session timeout
+	protocols     []kmsg.JoinGroupRequestProtocol
 }
 
-// Epochs by which members say that they leave.
+// Member epochs that a heartbeat uses to leave the group.
 const (
-	epochLeaves       = -1
-	epochStaticLeaves = -2 // and will be back
+	leaveEpoch       = -1
+	staticLeaveEpoch = -2 // a static member leaves temporarily, and keeps its partitions
 )
 
-// interest is what members subscribe to that subscribe to the same.
-type interest struct {
-	names   []string // in order
+// subscription is shared by all members with the same topic names and regular expression.
+type subscription struct {
+	names   []string // sorted
 	regex   string
-	members int
+	members int // the reference count
 }
 
 func newConsumer(id string) *consumer {
 	return &consumer{
-		id: id, targets: map[string]assignor.Assignment{}, matches: map[string]*matched{}, byID: map[string]*member{},
-		instances: map[string]string{}, owners: map[partition]string{}, subs: map[string]*interest{},
-		votes: map[string]int{}, regexes: map[string]int{}, sessions: map[string]*session{}, stale: true,
+		id: id, targets: map[string]assignor.Assignment{}, resolvedRegexes: map[string]*resolvedRegex{}, byID: map[string]*member{},
+		instances: map[string]string{}, owners: map[partition]string{}, subscriptions: map[string]*subscription{},
+		assignorVotes: map[string]int{}, regexCounts: map[string]int{}, sessions: map[string]*session{}, topicsStale: true,
 	}
 }
 
-// state is Kafka's name for what the group is doing.
+// state returns Kafka's name for the group's state.
 func (g *consumer) state() string {
 	switch {
 	case len(g.members) == 0:
@@ -130,15 +137,15 @@ func (g *consumer) state() string {
 		return "Assigning"
 	}
 	for _, m := range g.members {
-		if !m.settled(g.target) {
+		if !m.reconciledTo(g.target) {
 			return "Reconciling"
 		}
 	}
 	return "Stable"
 }
 
-// settled reports whether the member has all that it is to have at an epoch.
-func (m *member) settled(epoch int32) bool { return m.state == memberStable && m.epoch == epoch }
+// reconciledTo reports whether the member has its whole target assignment of an epoch.
+func (m *member) reconciledTo(epoch int32) bool { return m.state == memberStable && m.epoch == epoch }
 
 func (m *member) instanceID() string {
 	if m.instance == nil {
@@ -147,24 +154,23 @@ func (m *member) instanceID() string {
 	return *m.instance
 }
 
-// hasMembers reports whether somebody is in the group.
 func (g *consumer) hasMembers() bool { return len(g.members) > 0 }
 
-// speaksConsumer reports whether a member, if there is one of that id, uses the requests
-// of KIP-848 itself rather than those of the classic protocol.
-func (g *consumer) speaksConsumer(id string) bool {
+// isConsumerMember reports whether the member exists and uses the consumer protocol, not the
+// classic one.
+func (g *consumer) isConsumerMember(id string) bool {
 	m := g.byID[id]
 	return m != nil && m.classic == nil
 }
 
 // subscribes reports whether a member subscribes to a topic.
 func (g *consumer) subscribes(topic string) bool {
-	for _, sub := range g.subs { //pawl:unordered any of them will do
+	for _, sub := range g.subscriptions { //pawl:unordered any match suffices
 		if _, ok := slices.BinarySearch(sub.names, topic); ok {
 			return true
 		}
-		if x := g.matches[sub.regex]; x != nil {
-			if _, ok := slices.BinarySearch(x.topics, topic); ok {
+		if resolved := g.resolvedRegexes[sub.regex]; resolved != nil {
+			if _, ok := slices.BinarySearch(resolved.topics, topic); ok {
 				return true
 			}
 		}
@@ -182,23 +188,23 @@ func subscriptionKey(names []string, regex string) string {
 	return b.String()
 }
 
-// owner is the id of the member that has a partition, or has yet to give it up; "" if
-// nobody has.
+// owner returns the id of the member that is assigned p or has yet to revoke it, or "".
 func (g *consumer) owner(p partition) string { return g.owners[p] }
 
-// put replaces what the group knows of old by m; one of them may be nil.
-func (g *consumer) put(old, m *member) {
+// replaceMember replaces old with m, and updates the indexes. old is nil to add a member, and m
+// is nil to remove one.
+func (g *consumer) replaceMember(old, m *member) {
 	if old != nil {
-		g.forgetFacts(old)
+		g.unindexMetadata(old)
 		if m == nil || !sameSlices(old.assigned, m.assigned) || !sameSlices(old.revoking, m.revoking) {
-			g.let(old.assigned)
-			g.let(old.revoking)
+			g.release(old.assigned)
+			g.release(old.revoking)
 		}
 	}
 	id := ""
 	if m != nil {
 		id = m.id
-		g.learnFacts(m)
+		g.indexMetadata(m)
 		if old == nil || !sameSlices(old.assigned, m.assigned) || !sameSlices(old.revoking, m.revoking) {
 			g.claim(m.assigned, id)
 			g.claim(m.revoking, id)
@@ -220,94 +226,96 @@ func (g *consumer) put(old, m *member) {
 	}
 }
 
-func sameSlices(a, b holding) bool {
+// sameSlices reports whether a and b are the same slice in memory.
+func sameSlices(a, b partitionSet) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }
 
-func (g *consumer) claim(h holding, id string) {
-	h.each(func(p partition) bool {
+func (g *consumer) claim(set partitionSet, id string) {
+	set.each(func(p partition) bool {
 		g.owners[p] = id
 		return true
 	})
 }
 
-func (g *consumer) let(h holding) {
-	h.each(func(p partition) bool {
+func (g *consumer) release(set partitionSet) {
+	set.each(func(p partition) bool {
 		delete(g.owners, p)
 		return true
 	})
 }
 
-// mayHave reports whether nobody but a member has anything of h.
-func (g *consumer) mayHave(h holding, id string) bool {
-	return h.each(func(p partition) bool {
+// mayOwn reports whether no other member than id owns a partition of set.
+func (g *consumer) mayOwn(set partitionSet, id string) bool {
+	return set.each(func(p partition) bool {
 		owner := g.owners[p]
 		return owner == "" || owner == id
 	})
 }
 
-func (g *consumer) learnFacts(m *member) {
+func (g *consumer) indexMetadata(m *member) {
 	key := subscriptionKey(m.names, m.regex)
-	if g.subs[key] == nil {
-		g.subs[key] = &interest{names: m.names, regex: m.regex}
+	if g.subscriptions[key] == nil {
+		g.subscriptions[key] = &subscription{names: m.names, regex: m.regex}
 	}
-	m.sub = g.subs[key]
-	m.sub.members++
-	m.names, m.regex = m.sub.names, m.sub.regex // share them
+	m.subscription = g.subscriptions[key]
+	m.subscription.members++
+	m.names, m.regex = m.subscription.names, m.subscription.regex // one copy for all its members
 	if m.regex != "" {
-		g.regexes[m.regex]++
+		g.regexCounts[m.regex]++
 	}
 	if m.assignor != nil {
-		g.votes[*m.assignor]++
+		g.assignorVotes[*m.assignor]++
 	}
 	if m.classic != nil {
-		g.classics++
+		g.classicMembers++
 	}
 	if m.instance != nil {
 		g.instances[*m.instance] = m.id
 	}
 }
 
-func (g *consumer) forgetFacts(m *member) {
-	if m.sub.members--; m.sub.members == 0 {
-		delete(g.subs, subscriptionKey(m.names, m.regex))
+func (g *consumer) unindexMetadata(m *member) {
+	if m.subscription.members--; m.subscription.members == 0 {
+		delete(g.subscriptions, subscriptionKey(m.names, m.regex))
 	}
-	uncount(g.regexes, m.regex)
+	decrement(g.regexCounts, m.regex)
 	if m.assignor != nil {
-		uncount(g.votes, *m.assignor)
+		decrement(g.assignorVotes, *m.assignor)
 	}
 	if m.classic != nil {
-		g.classics--
+		g.classicMembers--
 	}
 	if m.instance != nil && g.instances[*m.instance] == m.id {
 		delete(g.instances, *m.instance)
 	}
 }
 
-func uncount(counts map[string]int, what string) {
-	if n := counts[what]; n > 1 {
-		counts[what] = n - 1
+func decrement(counts map[string]int, key string) {
+	if n := counts[key]; n > 1 {
+		counts[key] = n - 1
 	} else {
-		delete(counts, what)
+		delete(counts, key)
 	}
 }
 
-// log adds a line about the group.
+// log adds a log line about the group.
 func (g *consumer) log(out *Out, level slog.Level, text string, attrs ...slog.Attr) {
 	out.Lines = append(out.Lines, Line{level, text, append([]slog.Attr{slog.String("group", g.id)}, attrs...)})
 }
 
-// check fails unless the group is consistent: above all, no two members have a partition.
-func (g *consumer) check() {
+// checkInvariants asserts that the group is consistent, above all that no partition has two
+// owners.
+func (g *consumer) checkInvariants() {
 	owners := map[partition]string{}
 	classics, regexes := 0, 0
 	for i, m := range g.members {
 		assert.That(g.byID[m.id] == m && (i == 0 || g.members[i-1].id < m.id), "group: members out of order")
 		assert.That(m.epoch <= g.target || m.epoch <= 0, "group: a member is ahead of the target assignment")
 		assert.That(m.state == memberUnrevoked || len(m.revoking) == 0, "group: member state disagrees with its pending revocations")
-		assert.That(m.sub != nil && g.subs[subscriptionKey(m.names, m.regex)] == m.sub, "group: subscription has no members")
-		for _, h := range []holding{m.assigned, m.revoking} {
-			h.each(func(p partition) bool {
+		assert.That(m.subscription != nil && g.subscriptions[subscriptionKey(m.names, m.regex)] == m.subscription, "group: subscription has no members")
+		for _, set := range []partitionSet{m.assigned, m.revoking} {
+			set.each(func(p partition) bool {
 				assert.That(owners[p] == "", "group: two members have one partition")
 				owners[p] = m.id
 				return true
@@ -324,9 +332,9 @@ func (g *consumer) check() {
 		}
 	}
 	assert.That(maps.Equal(owners, g.owners), "group: owner index has stale entries")
-	assert.That(len(g.byID) == len(g.members) && classics == g.classics, "group: inconsistent member counts")
+	assert.That(len(g.byID) == len(g.members) && classics == g.classicMembers, "group: inconsistent member counts")
 	assert.That(g.target <= g.epoch, "group: a target assignment ahead of its group")
-	for _, n := range g.regexes { //pawl:unordered a sum
+	for _, n := range g.regexCounts { //pawl:unordered a sum
 		regexes -= n
 	}
 	assert.That(regexes == 0, "group: inconsistent regex counts")

@@ -13,78 +13,80 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Members of the classic protocol may be in a group of KIP-848, so that a group's consumers
-// can be moved from one to the other, one by one. To such a member the epoch is a
-// generation, and a rebalance of the group is one of its own: it joins again whenever the
-// group has another epoch, or it has something to give up or to get. Nobody of them leads.
+// A consumer group may contain members that use the classic protocol, so that an application
+// can migrate one consumer at a time. Such a member sees its member epoch as the generation,
+// and rebalances on its own: it is told to rejoin whenever the group epoch advances, or it has
+// partitions to revoke or receive. None of these members is a leader.
 //
 // Source: KIP-848, "Upgrade/Downgrade".
 
-// migrates reports whether group.consumer.migration.policy is one of these or bidirectional.
-func (s *Shard) migrates(policy string) bool {
+// migrationAllows reports whether group.consumer.migration.policy allows "upgrade" or
+// "downgrade".
+func (s *Shard) migrationAllows(policy string) bool {
 	set := strings.ToLower(s.cfg.ConsumerMigration)
 	return set == policy || set == "bidirectional"
 }
 
-// upgrade is the group of KIP-848 that a classic group of consumers becomes when a member
-// of KIP-848 joins. Its records are decided; nothing else is changed.
-func (s *Shard) upgrade(k *classic, at Moment, out *Out) (*consumer, error) {
-	refuse := func(why string) error {
-		return fmt.Errorf("%w: %q is a classic group: %s", wire.ErrGroupNotFound, k.id, why)
+// upgrade converts a classic group when a member of the consumer protocol joins it. It appends
+// the records and returns the new group, but does not change the shard.
+func (s *Shard) upgrade(old *classic, at Moment, out *Out) (*consumer, error) {
+	reject := func(reason string) error {
+		return fmt.Errorf("%w: %q is a classic group: %s", wire.ErrGroupNotFound, old.id, reason)
 	}
 	switch {
-	case !s.migrates("upgrade"):
-		return nil, refuse("online upgrades are disabled")
-	case k.protocolType != consumerType:
-		return nil, refuse("its protocol type is not consumer")
-	case len(k.members) > s.cfg.ConsumerMaxSize:
-		return nil, refuse("its metadata is too large to upgrade")
+	case !s.migrationAllows("upgrade"):
+		return nil, reject("online upgrades are disabled")
+	case old.protocolType != consumerProtocolType:
+		return nil, reject("its protocol type is not consumer")
+	case len(old.members) > s.cfg.ConsumerMaxSize:
+		return nil, reject("its metadata is too large to upgrade")
 	}
-	g := newConsumer(k.id)
-	records := []Record{{Key: encodeClassicKey(k.id)}}
-	record := func(c consumerOf, value []byte) error {
+	g := newConsumer(old.id)
+	records := []Record{{Key: encodeClassicKey(old.id)}}
+	record := func(c consumerKey, value []byte) error {
 		records = append(records, c.record(value))
-		return g.learn(c, value)
+		return g.applyValue(c, value)
 	}
-	err := record(consumerOf{kind: groupKey, group: g.id}, groupValue{k.generation, 0}.encode())
+	err := record(consumerKey{kind: groupKey, group: g.id}, groupValue{old.generation, 0}.encode())
 	if err == nil {
-		err = record(consumerOf{kind: targetEpochKey, group: g.id}, encodeEpochValue(k.generation))
+		err = record(consumerKey{kind: targetEpochKey, group: g.id}, encodeEpochValue(old.generation))
 	}
-	// Those come first of whom the leader has said what they have.
-	members := slices.Clone(k.members)
+	// Members with an assignment from the leader come first, so that they win a disputed
+	// partition.
+	members := slices.Clone(old.members)
 	slices.SortStableFunc(members, func(a, b *classicMember) int { return min(len(b.assignment), 1) - min(len(a.assignment), 1) })
 	for _, c := range members {
-		m, merr := s.upgraded(g, k, c)
+		m, merr := s.upgradeMember(g, old, c)
 		if merr != nil {
-			return nil, refuse(merr.Error())
+			return nil, reject(merr.Error())
 		}
 		for _, x := range []struct {
 			kind  uint16
 			value []byte
-		}{{memberKey, m.encode()}, {targetMemberKey, encodeTarget(m.assigned.target())}, {currentKey, m.encodeCurrent()}} {
+		}{{memberKey, m.encode()}, {targetMemberKey, encodeTarget(m.assigned.toTarget())}, {currentKey, m.encodeCurrent()}} {
 			if err == nil {
-				err = record(consumerOf{x.kind, g.id, m.id}, x.value)
+				err = record(consumerKey{x.kind, g.id, m.id}, x.value)
 			}
 		}
 	}
 	if err != nil {
-		return nil, refuse(err.Error())
+		return nil, reject(err.Error())
 	}
 	out.Records = append(out.Records, records...)
 	return g, nil
 }
 
-// upgraded is a classic member as a member of KIP-848: it has what its leader gave it, as
-// far as that is there and nobody else has it. If the leader has not come to that, it has
-// what it said when it joined: a cooperative consumer goes on with that.
-func (s *Shard) upgraded(g *consumer, k *classic, c *classicMember) (*member, error) {
+// upgradeMember converts a classic member. It keeps the partitions that the leader assigned to
+// it, if they exist and have no other owner. If the leader has assigned it nothing yet, it
+// keeps those that it owned when it joined, which a cooperative consumer is still consuming.
+func (s *Shard) upgradeMember(g *consumer, old *classic, c *classicMember) (*member, error) {
 	sub, err := readSubscription(c.protocols)
 	if err != nil {
 		return nil, err
 	}
-	m := &member{id: c.id, instance: c.instance, rack: sub.Rack, client: c.client, host: c.host, names: sorted(sub.Topics),
-		rebalance: int32(c.rebalance.Milliseconds()), epoch: k.generation, previous: k.generation,
-		classic: &classicFacts{int32(c.session.Milliseconds()), c.protocols}}
+	m := &member{id: c.id, instance: c.instance, rack: sub.Rack, client: c.client, host: c.host, names: sortedUnique(sub.Topics),
+		rebalanceMillis: int32(c.rebalanceTimeout.Milliseconds()), epoch: old.generation, previousEpoch: old.generation,
+		classic: &classicMetadata{int32(c.sessionTimeout.Milliseconds()), c.protocols}}
 	a := kmsg.NewConsumerMemberAssignment()
 	if len(c.assignment) > 0 {
 		if err := a.ReadFrom(c.assignment); err != nil {
@@ -95,54 +97,55 @@ func (s *Shard) upgraded(g *consumer, k *classic, c *classicMember) (*member, er
 			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic(t))
 		}
 	}
-	var has holding
+	var has partitionSet
 	for _, t := range a.Topics {
 		topic, ok := s.image.Topic(t.Topic)
 		if !ok {
 			continue
 		}
-		for _, index := range sortedInts(t.Partitions) {
+		for _, index := range sortedUniqueInts(t.Partitions) {
 			if index >= 0 && index < topic.Partitions && g.owner(partition{topic.ID, index}) == "" {
-				has = has.add(topic.ID, index, k.generation)
+				has = has.add(topic.ID, index, old.generation)
 			}
 		}
 	}
-	m.assigned = has.ordered()
+	m.assigned = has.normalized()
 	return m, nil
 }
 
-// target is what is held as a target assignment.
-func (h holding) target() (a assignor.Assignment) {
-	for _, t := range h {
+// toTarget converts the set to a target assignment.
+func (set partitionSet) toTarget() (a assignor.Assignment) {
+	for _, t := range set {
 		a = append(a, assignor.TopicPartitions{Topic: t.topic, Partitions: t.partitions})
 	}
 	return a
 }
 
-func sortedInts(list []int32) []int32 {
+func sortedUniqueInts(list []int32) []int32 {
 	list = slices.Clone(list)
 	slices.Sort(list)
 	return slices.Compact(list)
 }
 
-// hasUpgraded ends the life of the classic group: who waits for a generation of it joins
-// again. All have a session from now on.
-func (s *Shard) hasUpgraded(k *classic, g *consumer, at Moment, out *Out) {
-	for _, c := range k.members {
-		c.answerJoin(c.id, wire.ErrRebalanceInProgress, out)
-		c.answerSync(wire.ErrRebalanceInProgress, out)
+// completeUpgrade makes the members with a deferred request to the classic group rejoin, and
+// starts the sessions of all members in the consumer group.
+func (s *Shard) completeUpgrade(old *classic, g *consumer, at Moment, out *Out) {
+	for _, c := range old.members {
+		c.failPendingJoin(c.id, wire.ErrRebalanceInProgress, out)
+		c.failPendingSync(wire.ErrRebalanceInProgress, out)
 	}
 	for _, m := range g.members {
-		s.expectConsumer(g, m, at)
+		s.renewDeadlines(g, m, at)
 	}
 	for _, r := range g.rebalances {
-		k.rebalances = keep(k.rebalances, r)
+		old.rebalances = appendRebalance(old.rebalances, r)
 	}
-	g.rebalances = k.rebalances
-	g.log(out, slog.LevelInfo, "upgrading classic group to the consumer protocol", slog.Int("members", len(g.members)), slog.Int("generation", int(k.generation)))
+	g.rebalances = old.rebalances
+	g.log(out, slog.LevelInfo, "upgrading classic group to the consumer protocol", slog.Int("members", len(g.members)), slog.Int("generation", int(old.generation)))
 }
 
-// readSubscription is what a classic consumer subscribes to: the same in all its protocols.
+// readSubscription decodes a classic consumer's subscription, which is the same in all its
+// protocols.
 func readSubscription(protocols []kmsg.JoinGroupRequestProtocol) (kmsg.ConsumerMemberMetadata, error) {
 	sub := kmsg.NewConsumerMemberMetadata()
 	if len(protocols) == 0 {
@@ -157,25 +160,29 @@ func readSubscription(protocols []kmsg.JoinGroupRequestProtocol) (kmsg.ConsumerM
 	return sub, nil
 }
 
-// maybeDowngrade makes the group classic again a moment later, if only members of the
-// classic protocol are left. What is decided is replayed by then.
-func (s *Shard) maybeDowngrade(g *consumer, at Moment) { s.timer.Add(at.Now+1, onlyClassics{g.id}) }
+// scheduleDowngrade schedules a downgradeCheck for the next instant, by when the current
+// operation's records have been replayed.
+func (s *Shard) scheduleDowngrade(g *consumer, at Moment) {
+	s.timer.Add(at.Now+1, downgradeCheck{g.id})
+}
 
-type onlyClassics struct{ group string }
+// downgradeCheck is the timer that converts a consumer group to a classic group if all its
+// members use the classic protocol.
+type downgradeCheck struct{ group string }
 
-func (o onlyClassics) due(s *Shard, at Moment, out *Out) {
+func (o downgradeCheck) due(s *Shard, at Moment, out *Out) {
 	g := s.consumer[o.group]
-	if g == nil || !g.hasMembers() || g.classics < len(g.members) || len(g.members) > s.cfg.MaxSize || !s.migrates("downgrade") {
+	if g == nil || !g.hasMembers() || g.classicMembers < len(g.members) || len(g.members) > s.cfg.MaxSize || !s.migrationAllows("downgrade") {
 		return
 	}
 	if len(out.Records) > 0 {
-		s.maybeDowngrade(g, at) // what else is decided at this moment may be about the group
+		s.scheduleDowngrade(g, at) // the records not yet replayed may change the group
 		return
 	}
 	from := len(out.Records)
 	s.forgetConsumer(g.id, out)
-	err := s.foundClassic(g.id, s.asClassic(g), at, out)
-	k := s.classic[g.id]
+	err := s.createClassic(g.id, s.classicRecordValue(g), at, out)
+	downgraded := s.classic[g.id]
 	if err != nil || !s.fitsBatch(out.Records) {
 		if err == nil {
 			s.dropClassic(g.id)
@@ -186,18 +193,19 @@ func (o onlyClassics) due(s *Shard, at Moment, out *Out) {
 	}
 	g.log(out, slog.LevelInfo, "downgrading consumer group to the classic protocol", slog.Int("members", len(g.members)))
 	clear(g.sessions) // an expiry later in this Wake would write records after the tombstones
-	k.rebalances = g.rebalances
-	s.prepareRebalance(k, why{reason: "the last member of the consumer protocol left"}, at, out)
-	s.settle(k)
+	downgraded.rebalances = g.rebalances
+	s.prepareRebalance(downgraded, rebalanceCause{reason: "the last member of the consumer protocol left"}, at, out)
+	s.dropIfUnused(downgraded)
 }
 
-// asClassic is the record of the classic group. Its generation is the last epoch that a
-// member knows of: for those who have come that far it goes on. What a member is still to
-// give up it has: the group may be one of KIP-848 again before it has done that.
-func (s *Shard) asClassic(g *consumer) *kmsg.GroupMetadataValue {
+// classicRecordValue returns the record of the classic group that g becomes. Its generation is
+// the highest member epoch, so that it stays valid for the members at that epoch. A member's
+// assignment includes the partitions that it has yet to revoke, because the group may be
+// upgraded again before it has revoked them.
+func (s *Shard) classicRecordValue(g *consumer) *kmsg.GroupMetadataValue {
 	v := kmsg.NewGroupMetadataValue()
 	name := g.commonProtocol()
-	v.ProtocolType, v.Protocol, v.Leader = consumerType, &name, new(string)
+	v.ProtocolType, v.Protocol, v.Leader = consumerProtocolType, &name, new(string)
 	for _, m := range g.members {
 		v.Generation = max(v.Generation, m.epoch)
 		metadata := []byte(nil)
@@ -208,15 +216,15 @@ func (s *Shard) asClassic(g *consumer) *kmsg.GroupMetadataValue {
 		}
 		v.Members = append(v.Members, kmsg.GroupMetadataValueMember{
 			MemberID: m.id, InstanceID: m.instance, ClientID: m.client, ClientHost: m.host,
-			RebalanceTimeoutMillis: m.rebalance, SessionTimeoutMillis: m.classic.session,
+			RebalanceTimeoutMillis: m.rebalanceMillis, SessionTimeoutMillis: m.classic.sessionMillis,
 			Subscription: metadata, Assignment: s.classicAssignment(m, m.assigned.merged(m.revoking)),
 		})
 	}
 	return &v
 }
 
-// commonProtocol is the first one of the first classic member that all of them support.
-// There is one: nobody is let in otherwise.
+// commonProtocol returns the first classic member's most preferred protocol among those that
+// all classic members support. One exists, because a join is rejected otherwise.
 func (g *consumer) commonProtocol() string {
 	for _, m := range g.members {
 		if m.classic == nil {
@@ -232,13 +240,13 @@ func (g *consumer) commonProtocol() string {
 	return ""
 }
 
-// supportsClassic reports whether all members of the classic protocol, but for one, support
-// one of these.
-func (g *consumer) supportsClassic(protocols []kmsg.JoinGroupRequestProtocol, but string) bool {
+// supportsClassic reports whether one of the protocols is supported by every classic member
+// other than except.
+func (g *consumer) supportsClassic(protocols []kmsg.JoinGroupRequestProtocol, except string) bool {
 	for _, p := range protocols {
 		all := true
 		for _, m := range g.members {
-			if m.classic != nil && m.id != but {
+			if m.classic != nil && m.id != except {
 				all = all && slices.ContainsFunc(m.classic.protocols, func(q kmsg.JoinGroupRequestProtocol) bool { return q.Name == p.Name })
 			}
 		}
@@ -249,8 +257,8 @@ func (g *consumer) supportsClassic(protocols []kmsg.JoinGroupRequestProtocol, bu
 	return false
 }
 
-// classicAssignment is what a member has, as classic consumers are told.
-func (s *Shard) classicAssignment(m *member, has holding) []byte {
+// classicAssignment encodes partitions as the assignment of a classic consumer.
+func (s *Shard) classicAssignment(m *member, has partitionSet) []byte {
 	a := kmsg.NewConsumerMemberAssignment()
 	if sub, err := readSubscription(m.classic.protocols); err == nil {
 		a.Version = max(0, sub.Version)
@@ -263,102 +271,104 @@ func (s *Shard) classicAssignment(m *member, has holding) []byte {
 	return a.AppendTo(nil)
 }
 
-// joinConsumer is about a JoinGroup in a group of KIP-848. It is answered at once: the
-// member gets what there is for it with SyncGroup.
-func (s *Shard) joinConsumer(g *consumer, a asks, out *Out) {
+// joinConsumer handles a JoinGroup for a consumer group. It responds at once, and the member
+// fetches its assignment with SyncGroup.
+func (s *Shard) joinConsumer(g *consumer, req joinRequest, out *Out) {
 	from := len(out.Records)
-	t := s.newTurn(g, a.at, out)
-	if err := s.joinTurn(t, a); err != nil {
+	u := s.newMemberUpdate(g, req.at, out)
+	if err := s.runClassicJoin(u, req); err != nil {
 		out.Records = out.Records[:from]
-		a.from.refuseJoin(t.m.id, err, out)
+		req.from.rejectJoin(u.m.id, err, out)
 		return
 	}
-	t.rebalanced()
-	x := g.session(t.m.id)
-	x.join, x.sync = clock.Never, a.at.Now.Add(t.m.rebalanceTimeout())
-	s.expectConsumer(g, &t.m, a.at)
-	if t.gone != nil && t.gone.id != t.m.id {
-		delete(g.sessions, t.gone.id)
+	u.noteRebalance()
+	sess := g.session(u.m.id)
+	sess.joinBy, sess.syncBy = clock.Never, req.at.Now.Add(u.m.rebalanceTimeout())
+	s.renewDeadlines(g, &u.m, req.at)
+	if u.replaced != nil && u.replaced.id != u.m.id {
+		delete(g.sessions, u.replaced.id)
 	}
-	if t.gone != nil {
-		s.maybeDowngrade(g, a.at)
+	if u.replaced != nil {
+		s.scheduleDowngrade(g, req.at)
 	}
 	resp := kmsg.NewPtrJoinGroupResponse()
-	kind, name := consumerType, strings.Clone(t.m.classic.protocols[0].Name)
-	resp.Version, resp.MemberID, resp.Generation, resp.ProtocolType, resp.Protocol = a.Version, t.m.id, t.m.epoch, &kind, &name
-	out.reply(a.from.c, resp)
+	kind, name := consumerProtocolType, strings.Clone(u.m.classic.protocols[0].Name)
+	resp.Version, resp.MemberID, resp.Generation, resp.ProtocolType, resp.Protocol = req.Version, u.m.id, u.m.epoch, &kind, &name
+	out.reply(req.from.caller, resp)
 }
 
-func (s *Shard) joinTurn(t *turn, a asks) error {
-	g, id := t.g, a.MemberID
-	t.m.id = id
-	if !g.hasRoom(s.cfg.ConsumerMaxSize, id, a.InstanceID) {
+// runClassicJoin validates a JoinGroup and runs its update. After an error, the caller must
+// discard the records that it appended.
+func (s *Shard) runClassicJoin(u *memberUpdate, req joinRequest) error {
+	g, id := u.g, req.MemberID
+	u.m.id = id
+	if !g.acceptsMember(s.cfg.ConsumerMaxSize, id, req.InstanceID) {
 		return wire.ErrGroupFull
 	}
-	if a.ProtocolType != consumerType || len(a.Protocols) == 0 || !g.supportsClassic(a.Protocols, id) {
+	if req.ProtocolType != consumerProtocolType || len(req.Protocols) == 0 || !g.supportsClassic(req.Protocols, id) {
 		return wire.ErrInconsistentProtocol
 	}
-	sub, err := readSubscription(a.Protocols)
+	sub, err := readSubscription(req.Protocols)
 	if err != nil {
 		return err
 	}
 	if id == "" {
-		id = s.memberID(a)
-		t.m.id = id
-		if a.Version >= 4 && a.InstanceID == nil {
+		id = s.newMemberID(req)
+		u.m.id = id
+		if req.Version >= 4 && req.InstanceID == nil {
 			return wire.ErrMemberIDRequired
 		}
 	}
 	m := g.byID[id]
-	if a.InstanceID != nil {
-		static := g.byID[g.instances[*a.InstanceID]]
+	if req.InstanceID != nil {
+		static := g.byID[g.instances[*req.InstanceID]]
 		switch {
-		case static == nil && a.MemberID != "":
+		case static == nil && req.MemberID != "":
 			return wire.ErrUnknownMember
-		case static != nil && a.MemberID != "" && static.id != id:
+		case static != nil && req.MemberID != "" && static.id != id:
 			return wire.ErrFencedInstance
-		case static != nil && a.MemberID == "":
-			t.takeOver(static, id)
+		case static != nil && req.MemberID == "":
+			u.replaceStaticMember(static, id)
 		default:
-			t.as(m, id)
+			u.setMember(m, id)
 		}
 	} else {
-		if m == nil && a.MemberID != "" && len(sub.OwnedPartitions) > 0 {
-			// Its session ended and it has not noticed. A new member has nothing yet.
+		if m == nil && req.MemberID != "" && len(sub.OwnedPartitions) > 0 {
+			// The client has not noticed that its session expired. A new member owns nothing.
 			return wire.ErrUnknownMember
 		}
-		t.as(m, id)
+		u.setMember(m, id)
 	}
-	t.joins(a, sub)
-	if err := t.run(s.ownedOf(sub), true); err != nil {
+	u.applyJoin(req, sub)
+	if err := u.run(s.ownedPartitions(sub), true); err != nil {
 		return err
 	}
-	if !s.fitsBatch(t.out.Records) {
-		g.stale, g.rematch = true, true
+	if !s.fitsBatch(u.out.Records) {
+		g.topicsStale, g.regexesStale = true, true
 		return wire.ErrUnknown
 	}
 	return nil
 }
 
-// joins makes the member what it says that it is.
-func (t *turn) joins(a asks, sub kmsg.ConsumerMemberMetadata) {
-	m := &t.m
-	if a.InstanceID != nil {
-		m.instance = a.InstanceID
+// applyJoin copies the fields of a JoinGroup to the member.
+func (u *memberUpdate) applyJoin(req joinRequest, sub kmsg.ConsumerMemberMetadata) {
+	m := &u.m
+	if req.InstanceID != nil {
+		m.instance = req.InstanceID
 	}
 	if sub.Rack != nil {
 		m.rack = sub.Rack
 	}
-	m.rebalance = a.RebalanceTimeoutMillis
-	if a.Version == 0 {
-		m.rebalance = a.SessionTimeoutMillis
+	m.rebalanceMillis = req.RebalanceTimeoutMillis
+	if req.Version == 0 {
+		m.rebalanceMillis = req.SessionTimeoutMillis
 	}
-	m.names, m.regex, m.client, m.host = sorted(sub.Topics), "", a.client, a.host
-	m.classic = &classicFacts{a.SessionTimeoutMillis, keptProtocols(a.Protocols)}
+	m.names, m.regex, m.client, m.host = sortedUnique(sub.Topics), "", req.client, req.host
+	m.classic = &classicMetadata{req.SessionTimeoutMillis, cloneProtocols(req.Protocols)}
 }
 
-// ownedOf is what a classic consumer says that it has.
-func (s *Shard) ownedOf(sub kmsg.ConsumerMemberMetadata) (owned []kmsg.ConsumerGroupHeartbeatRequestTopic) {
+// ownedPartitions returns the partitions of existing topics that a classic consumer reports.
+func (s *Shard) ownedPartitions(sub kmsg.ConsumerMemberMetadata) (owned []kmsg.ConsumerGroupHeartbeatRequestTopic) {
 	for _, t := range sub.OwnedPartitions {
 		if topic, ok := s.image.Topic(t.Topic); ok {
 			owned = append(owned, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: topic.ID, Partitions: t.Partitions})
@@ -367,8 +377,9 @@ func (s *Shard) ownedOf(sub kmsg.ConsumerMemberMetadata) (owned []kmsg.ConsumerG
 	return owned
 }
 
-// classicOne is the member of the classic protocol that a request is of.
-func (g *consumer) classicOne(id string, instance *string) (*member, error) {
+// validateClassicMember returns the classic member with the given ids, or an error if it is
+// unknown or fenced.
+func (g *consumer) validateClassicMember(id string, instance *string) (*member, error) {
 	m := g.byID[id]
 	if instance != nil {
 		switch m = g.byID[g.instances[*instance]]; {
@@ -384,65 +395,68 @@ func (g *consumer) classicOne(id string, instance *string) (*member, error) {
 	return m, nil
 }
 
-// toJoin gives a member as long to join again as it says it may take.
-func (s *Shard) toJoin(x *session, m *member, at Moment) {
-	if x.join == clock.Never {
-		x.join = at.Now.Add(m.rebalanceTimeout())
-		s.armSession(x, at)
+// expectRejoin gives a member its rebalance timeout to rejoin, unless that deadline is already
+// set.
+func (s *Shard) expectRejoin(sess *session, m *member, at Moment) {
+	if sess.joinBy == clock.Never {
+		sess.joinBy = at.Now.Add(m.rebalanceTimeout())
+		s.scheduleSessionTimer(sess, at)
 	}
 }
 
-// syncConsumer is about a SyncGroup in a group of KIP-848.
+// syncConsumer handles a SyncGroup for a consumer group.
 func (s *Shard) syncConsumer(g *consumer, w waiter, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
-	m, err := g.classicOne(body.MemberID, body.InstanceID)
+	m, err := g.validateClassicMember(body.MemberID, body.InstanceID)
 	switch {
 	case err != nil:
 	case body.Version >= 5 && (body.ProtocolType == nil || body.Protocol == nil):
 		err = wire.ErrInconsistentProtocol
 	case body.Generation != m.epoch:
 		err = wire.ErrIllegalGeneration
-	case body.ProtocolType != nil && *body.ProtocolType != consumerType, body.Protocol != nil && *body.Protocol != m.classic.protocols[0].Name:
+	case body.ProtocolType != nil && *body.ProtocolType != consumerProtocolType, body.Protocol != nil && *body.Protocol != m.classic.protocols[0].Name:
 		err = wire.ErrInconsistentProtocol
 	case g.epoch > m.epoch && m.state != memberUnrevoked:
-		// Who has to give something up first has it done by joining again.
+		// A member that must revoke partitions is exempt: it needs its assignment to do so, and
+		// then rejoins.
 		err = wire.ErrRebalanceInProgress
-		s.toJoin(g.session(m.id), m, at)
+		s.expectRejoin(g.session(m.id), m, at)
 	}
 	if err != nil {
-		w.refuseSync(err, out)
+		w.rejectSync(err, out)
 		return
 	}
-	x := g.session(m.id)
-	x.sync = clock.Never
-	s.attend(x, s.sessionOf(g, m), at)
+	sess := g.session(m.id)
+	sess.syncBy = clock.Never
+	s.extendSession(sess, s.sessionTimeout(g, m), at)
 	resp := kmsg.NewPtrSyncGroupResponse()
-	kind, name := consumerType, m.classic.protocols[0].Name
+	kind, name := consumerProtocolType, m.classic.protocols[0].Name
 	resp.Version, resp.ProtocolType, resp.Protocol, resp.MemberAssignment = w.version, &kind, &name, s.classicAssignment(m, m.assigned)
-	out.reply(w.c, resp)
+	out.reply(w.caller, resp)
 }
 
-// beatConsumer is about a Heartbeat in a group of KIP-848: the member joins again if the
-// group has another epoch, or it has something to give up, or to get.
-func (s *Shard) beatConsumer(g *consumer, body *kmsg.HeartbeatRequest, at Moment) error {
-	m, err := g.classicOne(body.MemberID, body.InstanceID)
+// heartbeatConsumer handles a Heartbeat for a consumer group. It tells the member to rejoin if
+// the group epoch has advanced, or the member has partitions to revoke or receive.
+func (s *Shard) heartbeatConsumer(g *consumer, body *kmsg.HeartbeatRequest, at Moment) error {
+	m, err := g.validateClassicMember(body.MemberID, body.InstanceID)
 	switch {
 	case err != nil:
 		return err
 	case body.Generation != m.epoch:
 		return wire.ErrIllegalGeneration
 	}
-	x := g.session(m.id)
-	s.attend(x, s.sessionOf(g, m), at)
-	if m.epoch < g.epoch || m.state == memberUnrevoked || m.state == memberUnreleased && g.hasFor(m) || g.stale {
-		s.toJoin(x, m, at)
+	sess := g.session(m.id)
+	s.extendSession(sess, s.sessionTimeout(g, m), at)
+	if m.epoch < g.epoch || m.state == memberUnrevoked || m.state == memberUnreleased && g.targetReleased(m) || g.topicsStale {
+		s.expectRejoin(sess, m, at)
 		return wire.ErrRebalanceInProgress
 	}
-	x.join = clock.Never // if it was told to, then for nothing that is left
+	sess.joinBy = clock.Never // any earlier reason to rejoin is gone
 	return nil
 }
 
-// hasFor reports whether a member that waits for partitions need not wait any more.
-func (g *consumer) hasFor(m *member) bool {
+// targetReleased reports whether other members have released all the partitions that m is
+// waiting for.
+func (g *consumer) targetReleased(m *member) bool {
 	free := true
 	m.assigned.compare(g.targets[m.id], func(p partition, _ int32, has, wanted bool) {
 		if wanted && !has && g.owner(p) != "" {
@@ -452,32 +466,32 @@ func (g *consumer) hasFor(m *member) bool {
 	return free
 }
 
-// leaveConsumer is about members that leave a group of KIP-848 by LeaveGroup.
+// leaveConsumer handles a LeaveGroup for a consumer group.
 func (s *Shard) leaveConsumer(g *consumer, members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
-	answers := make([]kmsg.LeaveGroupResponseMember, len(members))
-	var gone []*member
+	results := make([]kmsg.LeaveGroupResponseMember, len(members))
+	var removed []*member
 	for i := range members {
 		l := &members[i]
-		answers[i] = kmsg.LeaveGroupResponseMember{MemberID: l.MemberID, InstanceID: l.InstanceID}
+		results[i] = kmsg.LeaveGroupResponseMember{MemberID: l.MemberID, InstanceID: l.InstanceID}
 		id := l.MemberID
-		if l.InstanceID != nil && id == "" { // an administrator knows the instance only
+		if l.InstanceID != nil && id == "" { // an administrator gives only the instance id
 			id = g.instances[*l.InstanceID]
 		}
-		m, err := g.classicOne(id, l.InstanceID)
-		if err == nil && slices.Contains(gone, m) {
+		m, err := g.validateClassicMember(id, l.InstanceID)
+		if err == nil && slices.Contains(removed, m) {
 			err = wire.ErrUnknownMember
 		}
 		if err != nil {
-			answers[i].ErrorCode = wire.Code(err)
+			results[i].ErrorCode = wire.Code(err)
 			continue
 		}
-		answers[i].MemberID = m.id
-		g.log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("client_reason", cut(l.Reason)))
-		gone = append(gone, m)
-		g.keep("member left", l.Reason, m, at)
+		results[i].MemberID = m.id
+		g.log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("client_reason", truncateReason(l.Reason)))
+		removed = append(removed, m)
+		g.noteRebalance("member left", l.Reason, m, at)
 	}
-	if len(gone) > 0 {
-		s.fence(g, gone, at, out)
+	if len(removed) > 0 {
+		s.fenceMembers(g, removed, at, out)
 	}
-	return answers
+	return results
 }

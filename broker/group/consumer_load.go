@@ -22,17 +22,17 @@ func (s *Shard) loadedConsumer(at Moment, out *Out) {
 		g.tombstoneUnused(out)
 		if len(conflicting) > 0 {
 			g.log(out, slog.LevelError, "fencing members that share a partition or instance id", slog.Int("members", len(conflicting)))
-			s.fence(g, conflicting, at, out)
+			s.fenceMembers(g, conflicting, at, out)
 		}
 		for _, m := range g.members {
-			s.expectConsumer(g, m, at)
+			s.renewDeadlines(g, m, at)
 		}
-		if !g.hasMembers() && g.epochAt > 0 { // otherwise loadedOffsets counts from now
-			s.emptied(id, Moment{Wall: g.epochAt})
+		if !g.hasMembers() && g.epochTimestamp > 0 { // otherwise loadedOffsets counts from now
+			s.markEmpty(id, Moment{Wall: g.epochTimestamp})
 		}
-		g.stale, g.rematch = true, true
-		if g.classics > 0 {
-			s.maybeDowngrade(g, at)
+		g.topicsStale, g.regexesStale = true, true
+		if g.classicMembers > 0 {
+			s.scheduleDowngrade(g, at)
 		}
 	}
 	s.timer.Add(at.Now.Add(s.lookForEmpty()), emptyConsumers{})
@@ -72,12 +72,12 @@ func (g *consumer) reindex() (conflicting []*member) {
 func (g *consumer) tombstoneUnused(out *Out) {
 	for _, id := range slices.Sorted(maps.Keys(g.targets)) {
 		if g.byID[id] == nil {
-			out.Records = append(out.Records, consumerOf{targetMemberKey, g.id, id}.tombstone())
+			out.Records = append(out.Records, consumerKey{targetMemberKey, g.id, id}.tombstone())
 		}
 	}
-	for _, regex := range slices.Sorted(maps.Keys(g.matches)) {
-		if g.regexes[regex] == 0 {
-			out.Records = append(out.Records, consumerOf{regexKey, g.id, regex}.tombstone())
+	for _, regex := range slices.Sorted(maps.Keys(g.resolvedRegexes)) {
+		if g.regexCounts[regex] == 0 {
+			out.Records = append(out.Records, consumerKey{regexKey, g.id, regex}.tombstone())
 		}
 	}
 }

@@ -182,11 +182,11 @@ func (m *modernMachine) check(t *rapid.T) {
 	owners := map[partition]string{}
 	for _, c := range m.clients {
 		member := g.byID[c.id]
-		if member == nil || c.gone && member.epoch != epochStaticLeaves {
+		if member == nil || c.gone && member.epoch != staticLeaveEpoch {
 			continue
 		}
 		// ValidMemberEpoch. A classic member may know of a generation that no record is of.
-		if c.epoch > member.epoch && member.epoch != epochStaticLeaves {
+		if c.epoch > member.epoch && member.epoch != staticLeaveEpoch {
 			t.Fatalf("%s thinks it is at %d, and is at %d", c.id, c.epoch, member.epoch)
 		}
 		for p := range c.owns {
@@ -207,7 +207,7 @@ func (m *modernMachine) check(t *rapid.T) {
 	}
 	// ValidPartitionEpoch
 	for _, member := range g.members {
-		for _, h := range []holding{member.assigned, member.revoking} {
+		for _, h := range []partitionSet{member.assigned, member.revoking} {
 			for _, held := range h {
 				for _, epoch := range held.epochs {
 					if epoch > member.epoch && member.epoch >= 0 {
@@ -226,13 +226,13 @@ func (w *modernWorld) exists(p partition) bool {
 
 // legal is LegalTargetAssignment: what is to be had has one owner, which subscribes to it.
 func (m *modernMachine) legal(t *rapid.T, g *consumer) {
-	if g.epoch != g.target || g.stale || g.rematch || len(g.members) == 0 {
+	if g.epoch != g.target || g.topicsStale || g.regexesStale || len(g.members) == 0 {
 		return
 	}
-	turn := m.w.shard.newTurn(g, m.w.at(), &Out{})
+	turn := m.w.shard.newMemberUpdate(g, m.w.at(), &Out{})
 	wanted := map[partition]int{}
 	for _, member := range g.members {
-		for _, topic := range turn.find(member) {
+		for _, topic := range turn.topicsOf(member) {
 			for i := range topic.Partitions {
 				wanted[partition{topic.ID, i}] = 0
 			}
@@ -244,7 +244,7 @@ func (m *modernMachine) legal(t *rapid.T, g *consumer) {
 			t.Fatalf("target of nobody: %s", id)
 		}
 		for _, tp := range a {
-			if !slices.ContainsFunc(turn.find(member), func(x *metadata.Topic) bool { return x.ID == tp.Topic }) {
+			if !slices.ContainsFunc(turn.topicsOf(member), func(x *metadata.Topic) bool { return x.ID == tp.Topic }) {
 				t.Fatalf("%s is to have what it does not subscribe to", id)
 			}
 			for _, i := range tp.Partitions {
@@ -400,9 +400,9 @@ func (m *modernMachine) calm(t *rapid.T) {
 	if alive != len(g.members) {
 		t.Fatalf("%d alive, %d members", alive, len(g.members))
 	}
-	turn := m.w.shard.newTurn(g, m.w.at(), &Out{})
+	turn := m.w.shard.newMemberUpdate(g, m.w.at(), &Out{})
 	for _, member := range g.members {
-		for _, topic := range turn.find(member) {
+		for _, topic := range turn.topicsOf(member) {
 			for i := range topic.Partitions {
 				if n := owned[partition{topic.ID, i}]; n != 1 {
 					t.Fatalf("%s:%d has %d owners", topic.Name, i, n)
@@ -412,7 +412,7 @@ func (m *modernMachine) calm(t *rapid.T) {
 	}
 }
 
-func set(h holding) map[partition]bool {
+func set(h partitionSet) map[partition]bool {
 	all := map[partition]bool{}
 	h.each(func(p partition) bool {
 		all[p] = true

@@ -7,21 +7,21 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// held is partitions of one topic that a member has, ascending, and the epoch at which it
-// got each of them.
-type held struct {
+// assignedTopic holds a member's partitions of one topic.
+type assignedTopic struct {
 	topic      metadata.TopicID
-	partitions []int32
-	epochs     []int32
+	partitions []int32 // ascending
+	epochs     []int32 // the member epoch at which each partition was assigned (KIP-1251)
 }
 
-// holding is what a member has, by topic. Nothing in it ever changes: members share it.
-type holding []held
+// partitionSet is a set of assigned partitions, sorted by topic id, with no empty topics. A set
+// is immutable once built, because copies of a member share it.
+type partitionSet []assignedTopic
 
-// ordered is h in order, whatever order it came in.
-func (h holding) ordered() holding {
-	for i := range h {
-		if t := &h[i]; !ascending(t.partitions) {
+// normalized sorts the set in place, and removes duplicates and empty topics.
+func (set partitionSet) normalized() partitionSet {
+	for i := range set {
+		if t := &set[i]; !ascending(t.partitions) {
 			both := make([][2]int32, len(t.partitions))
 			for j := range both {
 				both[j] = [2]int32{t.partitions[j], t.epochs[j]}
@@ -34,9 +34,9 @@ func (h holding) ordered() holding {
 			}
 		}
 	}
-	slices.SortStableFunc(h, func(a, b held) int { return compareTopics(a.topic, b.topic) })
-	h = slices.CompactFunc(h, func(a, b held) bool { return a.topic == b.topic })
-	return slices.DeleteFunc(h, func(t held) bool { return len(t.partitions) == 0 })
+	slices.SortStableFunc(set, func(a, b assignedTopic) int { return compareTopics(a.topic, b.topic) })
+	set = slices.CompactFunc(set, func(a, b assignedTopic) bool { return a.topic == b.topic })
+	return slices.DeleteFunc(set, func(t assignedTopic) bool { return len(t.partitions) == 0 })
 }
 
 func ascending(list []int32) bool {
@@ -48,17 +48,17 @@ func ascending(list []int32) bool {
 	return true
 }
 
-func (h holding) find(topic metadata.TopicID) (held, bool) {
-	i, ok := slices.BinarySearchFunc(h, topic, func(t held, id metadata.TopicID) int { return compareTopics(t.topic, id) })
+func (set partitionSet) find(topic metadata.TopicID) (assignedTopic, bool) {
+	i, ok := slices.BinarySearchFunc(set, topic, func(t assignedTopic, id metadata.TopicID) int { return compareTopics(t.topic, id) })
 	if !ok {
-		return held{}, false
+		return assignedTopic{}, false
 	}
-	return h[i], true
+	return set[i], true
 }
 
-// epochOf is the epoch at which a partition was given.
-func (h holding) epochOf(topic metadata.TopicID, index int32) (epoch int32, ok bool) {
-	t, _ := h.find(topic)
+// epochOf returns the epoch at which a partition was assigned.
+func (set partitionSet) epochOf(topic metadata.TopicID, index int32) (epoch int32, ok bool) {
+	t, _ := set.find(topic)
 	i, ok := slices.BinarySearch(t.partitions, index)
 	if !ok {
 		return 0, false
@@ -66,74 +66,75 @@ func (h holding) epochOf(topic metadata.TopicID, index int32) (epoch int32, ok b
 	return t.epochs[i], true
 }
 
-func (h holding) has(topic metadata.TopicID, index int32) bool {
-	_, ok := h.epochOf(topic, index)
+func (set partitionSet) has(topic metadata.TopicID, index int32) bool {
+	_, ok := set.epochOf(topic, index)
 	return ok
 }
 
-// samePartitions reports whether two holdings are the same but for epochs.
-func (h holding) samePartitions(o holding) bool {
-	return slices.EqualFunc(h, o, func(a, b held) bool { return a.topic == b.topic && slices.Equal(a.partitions, b.partitions) })
+// samePartitions reports whether two sets are equal, ignoring epochs.
+func (set partitionSet) samePartitions(other partitionSet) bool {
+	return slices.EqualFunc(set, other, func(a, b assignedTopic) bool { return a.topic == b.topic && slices.Equal(a.partitions, b.partitions) })
 }
 
-func (h holding) equal(o holding) bool {
-	return slices.EqualFunc(h, o, func(a, b held) bool {
+func (set partitionSet) equal(other partitionSet) bool {
+	return slices.EqualFunc(set, other, func(a, b assignedTopic) bool {
 		return a.topic == b.topic && slices.Equal(a.partitions, b.partitions) && slices.Equal(a.epochs, b.epochs)
 	})
 }
 
-// add appends a partition, which comes after all that are in h.
-func (h holding) add(topic metadata.TopicID, index, epoch int32) holding {
-	if n := len(h); n == 0 || h[n-1].topic != topic {
-		h = append(h, held{topic: topic})
+// add appends a partition, which must sort after all those in the set.
+func (set partitionSet) add(topic metadata.TopicID, index, epoch int32) partitionSet {
+	if n := len(set); n == 0 || set[n-1].topic != topic {
+		set = append(set, assignedTopic{topic: topic})
 	}
-	t := &h[len(h)-1]
+	t := &set[len(set)-1]
 	t.partitions, t.epochs = append(t.partitions, index), append(t.epochs, epoch)
-	return h
+	return set
 }
 
-// merged is what is in h or in o, or in both.
-func (h holding) merged(o holding) holding {
-	if len(o) == 0 {
-		return h
+// merged returns the union of two sets.
+func (set partitionSet) merged(other partitionSet) partitionSet {
+	if len(other) == 0 {
+		return set
 	}
-	all := make(holding, 0, len(h)+len(o))
-	for _, t := range h {
-		if u, ok := o.find(t.topic); ok {
-			t = held{t.topic, slices.Concat(t.partitions, u.partitions), slices.Concat(t.epochs, u.epochs)}
+	all := make(partitionSet, 0, len(set)+len(other))
+	for _, t := range set {
+		if u, ok := other.find(t.topic); ok {
+			t = assignedTopic{t.topic, slices.Concat(t.partitions, u.partitions), slices.Concat(t.epochs, u.epochs)}
 		}
 		all = append(all, t)
 	}
-	for _, u := range o {
-		if _, ok := h.find(u.topic); !ok {
+	for _, u := range other {
+		if _, ok := set.find(u.topic); !ok {
 			all = append(all, u)
 		}
 	}
-	return all.ordered()
+	return all.normalized()
 }
 
-// at is h with all of it given at one epoch.
-func (h holding) at(epoch int32) holding {
-	all := make(holding, len(h))
-	for i, t := range h {
+// withEpoch returns a copy of the set in which every partition has the given epoch.
+func (set partitionSet) withEpoch(epoch int32) partitionSet {
+	all := make(partitionSet, len(set))
+	for i, t := range set {
 		epochs := make([]int32, len(t.partitions))
 		for j := range epochs {
 			epochs[j] = epoch
 		}
-		all[i] = held{t.topic, t.partitions, epochs}
+		all[i] = assignedTopic{t.topic, t.partitions, epochs}
 	}
 	return all
 }
 
-// partition is one partition.
+// partition identifies a partition.
 type partition struct {
 	topic metadata.TopicID
 	index int32
 }
 
-// each runs over the partitions, until do returns false, and reports whether it did not.
-func (h holding) each(do func(partition) bool) bool {
-	for _, t := range h {
+// each calls do for each partition until it returns false, and reports whether it always
+// returned true.
+func (set partitionSet) each(do func(partition) bool) bool {
+	for _, t := range set {
 		for _, index := range t.partitions {
 			if !do(partition{t.topic, index}) {
 				return false
@@ -143,23 +144,24 @@ func (h holding) each(do func(partition) bool) bool {
 	return true
 }
 
-// compare runs over what is in h, in a, or in both, in order.
-func (h holding) compare(a assignor.Assignment, do func(p partition, epoch int32, has, wanted bool)) {
-	for len(h) > 0 || len(a) > 0 {
+// compare calls do, in order, for each partition that is in the set (has), in a (wanted), or in
+// both.
+func (set partitionSet) compare(a assignor.Assignment, do func(p partition, epoch int32, has, wanted bool)) {
+	for len(set) > 0 || len(a) > 0 {
 		order := 0
 		switch {
-		case len(h) == 0:
+		case len(set) == 0:
 			order = 1
 		case len(a) == 0:
 			order = -1
 		default:
-			order = compareTopics(h[0].topic, a[0].Topic)
+			order = compareTopics(set[0].topic, a[0].Topic)
 		}
-		var t held
+		var t assignedTopic
 		var wanted []int32
 		topic := metadata.TopicID{}
 		if order <= 0 {
-			t, h, topic = h[0], h[1:], h[0].topic
+			t, set, topic = set[0], set[1:], set[0].topic
 		}
 		if order >= 0 {
 			topic, wanted, a = a[0].Topic, a[0].Partitions, a[1:]

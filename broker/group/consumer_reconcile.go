@@ -7,36 +7,35 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// reconciling is what a member comes to a target by.
-type reconciling struct {
-	epoch      int32 // of the target
+// reconciler moves one member towards its target assignment.
+type reconciler struct {
+	epoch      int32 // of the target assignment
 	target     assignor.Assignment
 	subscribes func(metadata.TopicID) bool
 	owner      func(partition) string
-	owned      []kmsg.ConsumerGroupHeartbeatRequestTopic // what the member says that it has
-	told       bool                                      // whether it says
+	owned      []kmsg.ConsumerGroupHeartbeatRequestTopic // the partitions that the member reports
+	ownedKnown bool                                      // whether the request reports them
 }
 
-// reconcile is what a member becomes. It keeps what it has and is to keep. What it is not
-// to keep it has to give up first: until it says that it has, it stays at its epoch. Then
-// it is at the target's epoch, and gets of the rest what nobody else has; nobody else gets
-// that as long as the member has it.
-func (r *reconciling) reconcile(was member) member {
-	if was.settled(r.epoch) {
+// reconcile returns the member's next state. The member first revokes the partitions that are
+// not in its target, and stays at its epoch until it reports that it has. It then moves to the
+// target's epoch, and is assigned each remaining partition once no other member owns it.
+func (r *reconciler) reconcile(was member) member {
+	if was.reconciledTo(r.epoch) {
 		return was
 	}
 	m := r.next(was)
 	if !m.sameCurrent(&was) {
-		m.previous = was.epoch
+		m.previousEpoch = was.epoch
 	}
 	return m
 }
 
-func (r *reconciling) next(m member) member {
+func (r *reconciler) next(m member) member {
 	if m.state == memberUnrevoked && r.owns(m.revoking) {
 		return r.unsubscribe(m)
 	}
-	var assigned, kept, revoking holding
+	var assigned, kept, revoking partitionSet
 	unreleased := false
 	m.assigned.compare(r.target, func(p partition, epoch int32, has, target bool) {
 		target = target && r.subscribes(p.topic)
@@ -47,7 +46,7 @@ func (r *reconciling) next(m member) member {
 			revoking = revoking.add(p.topic, p.index, epoch)
 		case !target:
 		case r.owner(p) == "" || m.revoking.has(p.topic, p.index):
-			// What it was still to give up it has itself.
+			// A partition that the member was revoking has no other owner.
 			assigned = assigned.add(p.topic, p.index, r.epoch)
 		default:
 			unreleased = true
@@ -65,10 +64,9 @@ func (r *reconciling) next(m member) member {
 	return m
 }
 
-// unsubscribe has a member that has not given up what it has to give up more: all of the
-// topics that it does not subscribe to any more.
-func (r *reconciling) unsubscribe(m member) member {
-	var kept, more holding
+// unsubscribe adds to a pending revocation the topics that the member no longer subscribes to.
+func (r *reconciler) unsubscribe(m member) member {
+	var kept, more partitionSet
 	for _, t := range m.assigned {
 		if r.subscribes(t.topic) {
 			kept = append(kept, t)
@@ -82,14 +80,14 @@ func (r *reconciling) unsubscribe(m member) member {
 	return m
 }
 
-// owns reports whether the member has any of h, as far as anybody knows.
-func (r *reconciling) owns(h holding) bool {
-	if !r.told {
+// owns reports whether the member may still own a partition of set.
+func (r *reconciler) owns(set partitionSet) bool {
+	if !r.ownedKnown {
 		return true
 	}
 	for i := range r.owned {
 		for _, index := range r.owned[i].Partitions {
-			if h.has(r.owned[i].TopicID, index) {
+			if set.has(r.owned[i].TopicID, index) {
 				return true
 			}
 		}
@@ -97,11 +95,11 @@ func (r *reconciling) owns(h holding) bool {
 	return false
 }
 
-// within reports whether all that a member says that it has is in h.
-func within(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, h holding) bool {
+// ownsOnly reports whether every partition in owned is in set.
+func ownsOnly(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, set partitionSet) bool {
 	for i := range owned {
 		for _, index := range owned[i].Partitions {
-			if !h.has(owned[i].TopicID, index) {
+			if !set.has(owned[i].TopicID, index) {
 				return false
 			}
 		}

@@ -13,42 +13,42 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// Keys of the records of groups of KIP-848.
+// Key versions of the records of consumer groups.
 const (
-	groupKey        = 3 // the group's epoch
-	topicsKey       = 4 // what Kafka knew of the topics, until 4.1
-	memberKey       = 5 // what a member is and subscribes to
-	targetEpochKey  = 6 // the epoch of the target assignment
-	targetMemberKey = 7 // what a member is to have
-	currentKey      = 8 // what a member has
+	groupKey             = 3 // the group epoch
+	partitionMetadataKey = 4 // topic metadata, which Kafka wrote until 4.1
+	memberKey            = 5 // a member's metadata and subscription
+	targetEpochKey       = 6 // the epoch of the target assignment
+	targetMemberKey      = 7 // a member's target assignment
+	currentKey           = 8 // a member's epoch and current assignment
 )
 
-// consumerOf is the key of a record of a group of KIP-848.
-type consumerOf struct {
+// consumerKey is the key of a record of a consumer group.
+type consumerKey struct {
 	kind  uint16
 	group string
 	name  string // a member id, or a regular expression
 }
 
-// named reports whether keys of a kind have a second name.
-func named(kind uint16) bool {
+// keyHasName reports whether keys of a kind have a name after the group id.
+func keyHasName(kind uint16) bool {
 	return kind == memberKey || kind == targetMemberKey || kind == currentKey || kind == regexKey
 }
 
-func (k consumerOf) encode() []byte {
+func (k consumerKey) encode() []byte {
 	b := binary.BigEndian.AppendUint16(make([]byte, 0, 6+len(k.group)+len(k.name)), k.kind)
 	b = kbin.AppendString(b, k.group)
-	if named(k.kind) {
+	if keyHasName(k.kind) {
 		b = kbin.AppendString(b, k.name)
 	}
 	return b
 }
 
-func decodeConsumerKey(b []byte) (key, error) {
+func decodeConsumerKey(b []byte) (recordKey, error) {
 	r := kbin.Reader{Src: b}
-	k := consumerOf{kind: r.Uint16()}
+	k := consumerKey{kind: r.Uint16()}
 	k.group = r.String()
-	if named(k.kind) {
+	if keyHasName(k.kind) {
 		k.name = r.String()
 	}
 	if r.Complete() != nil || len(r.Src) > 0 {
@@ -57,23 +57,22 @@ func decodeConsumerKey(b []byte) (key, error) {
 	return k, nil
 }
 
-// tombstone is the record that buries what k is the key of.
-func (k consumerOf) tombstone() Record { return Record{Key: k.encode()} }
+func (k consumerKey) tombstone() Record { return Record{Key: k.encode()} }
 
-func (k consumerOf) record(value []byte) Record { return Record{k.encode(), value} }
+func (k consumerKey) record(value []byte) Record { return Record{k.encode(), value} }
 
-// Every value begins with its version, which is 0, and ends with tagged fields.
+// newValue starts a value with its version, 0. The caller appends the fields, and then the
+// tagged fields.
+func newValue() []byte { return make([]byte, 2, 64) }
 
-func value() []byte { return make([]byte, 2, 64) }
-
-// groupValue is a ConsumerGroupMetadataValue. The hash is of Kafka 4.1.
+// groupValue is a ConsumerGroupMetadataValue. Kafka 4.1 added the hash.
 type groupValue struct {
 	epoch int32
 	hash  int64
 }
 
 func (v groupValue) encode() []byte {
-	b := kbin.AppendInt32(value(), v.epoch)
+	b := kbin.AppendInt32(newValue(), v.epoch)
 	if v.hash == 0 {
 		return append(b, 0)
 	}
@@ -91,28 +90,28 @@ func decodeGroupValue(b []byte) (v groupValue, err error) {
 	return v, err
 }
 
-func encodeEpochValue(epoch int32) []byte { return append(kbin.AppendInt32(value(), epoch), 0) }
+func encodeEpochValue(epoch int32) []byte { return append(kbin.AppendInt32(newValue(), epoch), 0) }
 
 func decodeEpochValue(b []byte) (epoch int32, err error) {
 	err = decodeValue(b, func(r *kbin.Reader) { epoch = r.Int32() }, nil)
 	return epoch, err
 }
 
-// encode is a ConsumerGroupMemberMetadataValue.
+// encode returns a ConsumerGroupMemberMetadataValue.
 func (m *member) encode() []byte {
-	b := kbin.AppendCompactNullableString(value(), m.instance)
+	b := kbin.AppendCompactNullableString(newValue(), m.instance)
 	b = kbin.AppendCompactNullableString(b, m.rack)
 	b = kbin.AppendCompactString(b, m.client)
 	b = kbin.AppendCompactString(b, m.host)
 	b = appendStrings(b, m.names)
 	b = kbin.AppendCompactString(b, m.regex)
-	b = kbin.AppendInt32(b, m.rebalance)
+	b = kbin.AppendInt32(b, m.rebalanceMillis)
 	b = kbin.AppendCompactNullableString(b, m.assignor)
 	if m.classic == nil {
 		return append(b, 0)
 	}
-	c := append([]byte{}, 1) // there is one
-	c = kbin.AppendInt32(c, m.classic.session)
+	c := append([]byte{}, 1) // the nullable struct is present
+	c = kbin.AppendInt32(c, m.classic.sessionMillis)
 	c = kbin.AppendCompactArrayLen(c, len(m.classic.protocols))
 	for _, p := range m.classic.protocols {
 		c = kbin.AppendCompactString(c, p.Name)
@@ -123,7 +122,7 @@ func (m *member) encode() []byte {
 	return append(b, c...)
 }
 
-// decode makes m what a ConsumerGroupMemberMetadataValue says.
+// decode sets m's metadata from a ConsumerGroupMemberMetadataValue.
 func (m *member) decode(b []byte) error {
 	m.classic = nil
 	err := decodeValue(b, func(r *kbin.Reader) {
@@ -136,13 +135,13 @@ func (m *member) decode(b []byte) error {
 		if regex := r.CompactNullableString(); regex != nil {
 			m.regex = *regex
 		}
-		m.rebalance = r.Int32()
+		m.rebalanceMillis = r.Int32()
 		m.assignor = r.CompactNullableString()
 	}, func(tag uint32, r *kbin.Reader) {
 		if tag != 0 || r.Int8() < 0 {
 			return
 		}
-		m.classic = &classicFacts{session: r.Int32()}
+		m.classic = &classicMetadata{sessionMillis: r.Int32()}
 		for range r.CompactArrayLen() {
 			p := kmsg.JoinGroupRequestProtocol{Name: r.CompactString(), Metadata: slices.Clone(r.CompactBytes())}
 			skipTags(r)
@@ -150,30 +149,30 @@ func (m *member) decode(b []byte) error {
 		}
 		skipTags(r)
 	})
-	m.names = sorted(m.names)
+	m.names = sortedUnique(m.names)
 	return err
 }
 
-// encodeCurrent is a ConsumerGroupCurrentMemberAssignmentValue. The epochs at which partitions
-// were given are of KIP-1251.
+// encodeCurrent returns a ConsumerGroupCurrentMemberAssignmentValue, with the assignment epochs
+// of KIP-1251.
 func (m *member) encodeCurrent() []byte {
-	b := kbin.AppendInt32(value(), m.epoch)
-	b = kbin.AppendInt32(b, m.previous)
+	b := kbin.AppendInt32(newValue(), m.epoch)
+	b = kbin.AppendInt32(b, m.previousEpoch)
 	b = append(b, byte(m.state))
 	return append(m.revoking.encode(m.assigned.encode(b)), 0)
 }
 
 func (m *member) decodeCurrent(b []byte) error {
 	return decodeValue(b, func(r *kbin.Reader) {
-		m.epoch, m.previous, m.state = r.Int32(), r.Int32(), memberState(r.Int8())
-		m.assigned = readHolding(r)
-		m.revoking = readHolding(r)
+		m.epoch, m.previousEpoch, m.state = r.Int32(), r.Int32(), memberState(r.Int8())
+		m.assigned = readPartitionSet(r)
+		m.revoking = readPartitionSet(r)
 	}, nil)
 }
 
-func (h holding) encode(b []byte) []byte {
-	b = kbin.AppendCompactArrayLen(b, len(h))
-	for _, t := range h {
+func (set partitionSet) encode(b []byte) []byte {
+	b = kbin.AppendCompactArrayLen(b, len(set))
+	for _, t := range set {
 		b = kbin.AppendUuid(b, t.topic)
 		b = appendInts(b, t.partitions)
 		epochs := appendInts(nil, t.epochs)
@@ -183,11 +182,11 @@ func (h holding) encode(b []byte) []byte {
 	return b
 }
 
-func readHolding(r *kbin.Reader) holding {
+func readPartitionSet(r *kbin.Reader) partitionSet {
 	n := r.CompactArrayLen()
-	var h holding
+	var set partitionSet
 	for range n {
-		t := held{topic: r.Uuid(), partitions: readInts(r)}
+		t := assignedTopic{topic: r.Uuid(), partitions: readInts(r)}
 		eachTag(r, func(tag uint32, r *kbin.Reader) {
 			if tag == 0 {
 				t.epochs = readInts(r)
@@ -199,14 +198,14 @@ func readHolding(r *kbin.Reader) holding {
 		if !r.Ok() {
 			return nil
 		}
-		h = append(h, t)
+		set = append(set, t)
 	}
-	return h.ordered()
+	return set.normalized()
 }
 
-// encodeTarget is a ConsumerGroupTargetAssignmentMemberValue.
+// encodeTarget returns a ConsumerGroupTargetAssignmentMemberValue.
 func encodeTarget(a assignor.Assignment) []byte {
-	b := kbin.AppendCompactArrayLen(value(), len(a))
+	b := kbin.AppendCompactArrayLen(newValue(), len(a))
 	for _, t := range a {
 		b = append(appendInts(kbin.AppendUuid(b, t.Topic), t.Partitions), 0)
 	}
@@ -214,28 +213,28 @@ func encodeTarget(a assignor.Assignment) []byte {
 }
 
 func decodeTarget(b []byte) (a assignor.Assignment, err error) {
-	var h holding
-	err = decodeValue(b, func(r *kbin.Reader) { h = readHolding(r) }, nil)
-	for _, t := range h {
+	var set partitionSet
+	err = decodeValue(b, func(r *kbin.Reader) { set = readPartitionSet(r) }, nil)
+	for _, t := range set {
 		a = append(a, assignor.TopicPartitions{Topic: t.topic, Partitions: t.partitions})
 	}
 	return a, err
 }
 
-// encode is a ConsumerGroupRegularExpressionValue.
-func (x *matched) encode() []byte {
-	b := appendStrings(value(), x.topics)
-	b = kbin.AppendInt64(b, x.version)
-	return append(kbin.AppendInt64(b, x.timestamp), 0)
+// encode returns a ConsumerGroupRegularExpressionValue.
+func (resolved *resolvedRegex) encode() []byte {
+	b := appendStrings(newValue(), resolved.topics)
+	b = kbin.AppendInt64(b, resolved.version)
+	return append(kbin.AppendInt64(b, resolved.timestamp), 0)
 }
 
-func decodeMatched(b []byte) (*matched, error) {
-	var x matched
+func decodeResolvedRegex(b []byte) (*resolvedRegex, error) {
+	var resolved resolvedRegex
 	err := decodeValue(b, func(r *kbin.Reader) {
-		x.topics, x.version, x.timestamp = readStrings(r), r.Int64(), r.Int64()
+		resolved.topics, resolved.version, resolved.timestamp = readStrings(r), r.Int64(), r.Int64()
 	}, nil)
-	x.topics = sorted(x.topics)
-	return &x, err
+	resolved.topics = sortedUnique(resolved.topics)
+	return &resolved, err
 }
 
 // decodeValue reads a value: its version, fields, and tagged fields.
@@ -252,8 +251,8 @@ func decodeValue(b []byte, fields func(*kbin.Reader), tag func(uint32, *kbin.Rea
 	return nil
 }
 
-// eachTag runs over tagged fields. One that do does not read to its end makes r bad only
-// if it is too short.
+// eachTag calls do, if it is not nil, for each tagged field. do may leave part of a field
+// unread, but reading past the field's end makes r fail.
 func eachTag(r *kbin.Reader, do func(uint32, *kbin.Reader)) {
 	for n := r.Uvarint(); n > 0 && r.Ok(); n-- {
 		tag := r.Uvarint()
@@ -314,9 +313,9 @@ func readStrings(r *kbin.Reader) []string {
 	return list
 }
 
-// sorted is a sorted copy without repetitions. Its strings are copies, too: those of a
-// request share memory with all of it.
-func sorted(list []string) []string {
+// sortedUnique returns a sorted copy without duplicates. It also copies the strings, which
+// share the buffer of the whole request.
+func sortedUnique(list []string) []string {
 	if len(list) == 0 {
 		return nil
 	}

@@ -17,19 +17,19 @@ import (
 func TestConsumerRecordsAreKafkas(t *testing.T) {
 	id := metadata.TopicID{15: 9}
 	instance := "i"
-	m := &member{id: "m", instance: &instance, client: "c", host: "/h", names: []string{"a", "b"}, rebalance: 5,
-		epoch: 7, previous: 6, state: memberUnrevoked,
-		assigned: holding{{id, []int32{1, 2}, []int32{3, 4}}}, revoking: holding{{id, []int32{0}, []int32{3}}}}
-	classic := &member{client: "c", host: "", rebalance: -1,
-		classic: &classicFacts{session: 10, protocols: []kmsg.JoinGroupRequestProtocol{{Name: "r", Metadata: []byte{1, 2}}}}}
+	m := &member{id: "m", instance: &instance, client: "c", host: "/h", names: []string{"a", "b"}, rebalanceMillis: 5,
+		epoch: 7, previousEpoch: 6, state: memberUnrevoked,
+		assigned: partitionSet{{id, []int32{1, 2}, []int32{3, 4}}}, revoking: partitionSet{{id, []int32{0}, []int32{3}}}}
+	classic := &member{client: "c", host: "", rebalanceMillis: -1,
+		classic: &classicMetadata{sessionMillis: 10, protocols: []kmsg.JoinGroupRequestProtocol{{Name: "r", Metadata: []byte{1, 2}}}}}
 	const uuid = "00000000000000000000000000000009"
 	for name, c := range map[string]struct {
 		got  []byte
 		want string
 	}{
-		"group key":      {consumerOf{kind: groupKey, group: "g"}.encode(), "0003 0001 67"},
-		"member key":     {consumerOf{memberKey, "g", "m"}.encode(), "0005 0001 67 0001 6d"},
-		"regex key":      {consumerOf{regexKey, "g", ".*"}.encode(), "0010 0001 67 0002 2e2a"},
+		"group key":      {consumerKey{kind: groupKey, group: "g"}.encode(), "0003 0001 67"},
+		"member key":     {consumerKey{memberKey, "g", "m"}.encode(), "0005 0001 67 0001 6d"},
+		"regex key":      {consumerKey{regexKey, "g", ".*"}.encode(), "0010 0001 67 0002 2e2a"},
 		"group":          {groupValue{5, 0}.encode(), "0000 00000005 00"},
 		"group of 4.1":   {groupValue{5, 258}.encode(), "0000 00000005 01 00 08 0000000000000102"},
 		"member":         {m.encode(), "0000 02 69 00 02 63 03 2f68 03 02 61 02 62 01 00000005 00 00"},
@@ -40,7 +40,7 @@ func TestConsumerRecordsAreKafkas(t *testing.T) {
 		"current": {m.encodeCurrent(), "0000 00000007 00000006 01" +
 			"02 " + uuid + " 03 00000001 00000002 01 00 09 03 00000003 00000004" +
 			"02 " + uuid + " 02 00000000 01 00 05 02 00000003 00"},
-		"matches": {(&matched{[]string{"a"}, 1, 2}).encode(), "0000 02 02 61 0000000000000001 0000000000000002 00"},
+		"matches": {(&resolvedRegex{[]string{"a"}, 1, 2}).encode(), "0000 02 02 61 0000000000000001 0000000000000002 00"},
 	} {
 		want, err := hex.DecodeString(strings.ReplaceAll(c.want, " ", ""))
 		if err != nil {
@@ -70,11 +70,11 @@ func TestConsumerRecordsOfOtherKafkas(t *testing.T) {
 	}
 	s := New(DefaultConfig(), nil, metadata.Image{})
 	for name, r := range map[string]Record{
-		"another version":   {consumerOf{kind: groupKey, group: "g"}.encode(), unhex(t, "0001 00000005 00")},
-		"too long":          {consumerOf{kind: groupKey, group: "g"}.encode(), unhex(t, "0000 00000005 00 00")},
-		"too short":         {consumerOf{kind: groupKey, group: "g"}.encode(), unhex(t, "0000 000000")},
-		"state":             {consumerOf{currentKey, "g", "m"}.encode(), unhex(t, "0000 00000007 00000006 09 01 01 00")},
-		"key too long":      {append(consumerOf{kind: groupKey, group: "g"}.encode(), 0), nil},
+		"another version":   {consumerKey{kind: groupKey, group: "g"}.encode(), unhex(t, "0001 00000005 00")},
+		"too long":          {consumerKey{kind: groupKey, group: "g"}.encode(), unhex(t, "0000 00000005 00 00")},
+		"too short":         {consumerKey{kind: groupKey, group: "g"}.encode(), unhex(t, "0000 000000")},
+		"state":             {consumerKey{currentKey, "g", "m"}.encode(), unhex(t, "0000 00000007 00000006 09 01 01 00")},
+		"key too long":      {append(consumerKey{kind: groupKey, group: "g"}.encode(), 0), nil},
 		"key without names": {unhex(t, "0005 0001"), nil},
 	} {
 		if err := s.Replay(r); err == nil {
@@ -95,8 +95,8 @@ func TestPartitionOfTwoMembersIsNotReplayed(t *testing.T) {
 	s := New(DefaultConfig(), nil, metadata.Image{})
 	s.Loaded(Moment{}, &Out{})
 	has := func(id string, partitions ...int32) Record {
-		m := member{assigned: holding{{metadata.TopicID{1}, partitions, make([]int32, len(partitions))}}}
-		return consumerOf{currentKey, "g", id}.record(m.encodeCurrent())
+		m := member{assigned: partitionSet{{metadata.TopicID{1}, partitions, make([]int32, len(partitions))}}}
+		return consumerKey{currentKey, "g", id}.record(m.encodeCurrent())
 	}
 	if err := s.Replay(has("a", 0, 1)); err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func TestPartitionOfTwoMembersIsNotReplayed(t *testing.T) {
 	if err := s.Replay(has("b", 1, 2)); err != nil {
 		t.Fatal(err)
 	}
-	s.consumer["g"].check()
+	s.consumer["g"].checkInvariants()
 }
 
 // TestConsumerInstanceLeadsToWhoCameLast: after a log was compacted, the member that was replaced
@@ -120,16 +120,16 @@ func TestConsumerInstanceLeadsToWhoCameLast(t *testing.T) {
 	instance := "i"
 	m := member{instance: &instance}
 	for _, r := range []Record{
-		consumerOf{memberKey, "g", "a"}.record(m.encode()),
-		consumerOf{memberKey, "g", "b"}.record(m.encode()),
-		consumerOf{memberKey, "g", "a"}.tombstone(),
+		consumerKey{memberKey, "g", "a"}.record(m.encode()),
+		consumerKey{memberKey, "g", "b"}.record(m.encode()),
+		consumerKey{memberKey, "g", "a"}.tombstone(),
 	} {
 		if err := s.Replay(r); err != nil {
 			t.Fatal(err)
 		}
 	}
 	g := s.consumer["g"]
-	g.check()
+	g.checkInvariants()
 	if got := g.instances["i"]; got != "b" {
 		t.Fatalf("the instance leads to %q", got)
 	}
@@ -148,13 +148,13 @@ func unhex(t *testing.T, text string) []byte {
 // groups consistent. What was understood is encoded as it was.
 func FuzzConsumerRecords(f *testing.F) {
 	id := metadata.TopicID{15: 9}
-	m := member{epoch: 2, state: memberUnrevoked, assigned: holding{{id, []int32{1}, []int32{2}}}, revoking: holding{{id, []int32{2}, []int32{1}}}, names: []string{"t"}}
-	f.Add(consumerOf{memberKey, "g", "m"}.encode(), m.encode())
-	f.Add(consumerOf{currentKey, "g", "m"}.encode(), m.encodeCurrent())
-	f.Add(consumerOf{targetMemberKey, "g", "m"}.encode(), encodeTarget(assignor.Assignment{{Topic: id, Partitions: []int32{1}}}))
-	f.Add(consumerOf{kind: groupKey, group: "g"}.encode(), groupValue{3, 4}.encode())
-	f.Add(consumerOf{kind: targetEpochKey, group: "g"}.encode(), encodeEpochValue(3))
-	f.Add(consumerOf{regexKey, "g", "."}.encode(), (&matched{topics: []string{"a"}}).encode())
+	m := member{epoch: 2, state: memberUnrevoked, assigned: partitionSet{{id, []int32{1}, []int32{2}}}, revoking: partitionSet{{id, []int32{2}, []int32{1}}}, names: []string{"t"}}
+	f.Add(consumerKey{memberKey, "g", "m"}.encode(), m.encode())
+	f.Add(consumerKey{currentKey, "g", "m"}.encode(), m.encodeCurrent())
+	f.Add(consumerKey{targetMemberKey, "g", "m"}.encode(), encodeTarget(assignor.Assignment{{Topic: id, Partitions: []int32{1}}}))
+	f.Add(consumerKey{kind: groupKey, group: "g"}.encode(), groupValue{3, 4}.encode())
+	f.Add(consumerKey{kind: targetEpochKey, group: "g"}.encode(), encodeEpochValue(3))
+	f.Add(consumerKey{regexKey, "g", "."}.encode(), (&resolvedRegex{topics: []string{"a"}}).encode())
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		s := New(DefaultConfig(), nil, metadata.Image{})
 		r := Record{key, value}
@@ -172,7 +172,7 @@ func FuzzConsumerRecords(f *testing.F) {
 		for _, g := range s.consumer {
 			for _, m := range g.members {
 				again := member{}
-				if again.decode(m.encode()) != nil || !again.sameFacts(m) || again.decodeCurrent(m.encodeCurrent()) != nil || !again.sameCurrent(m) {
+				if again.decode(m.encode()) != nil || !again.sameMetadata(m) || again.decodeCurrent(m.encodeCurrent()) != nil || !again.sameCurrent(m) {
 					t.Fatalf("%+v becomes %+v", m, again)
 				}
 			}

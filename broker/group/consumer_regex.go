@@ -10,102 +10,104 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// matched is the topics whose names match an expression.
-type matched struct {
-	topics    []string // in order
-	version   int64    // of the metadata
-	timestamp int64    // of the coordinator, in milliseconds
+// resolvedRegex holds the topics that match a subscribed regular expression.
+type resolvedRegex struct {
+	topics    []string // sorted
+	version   int64    // the offset of the metadata image
+	timestamp int64    // when it was resolved, in Unix milliseconds
 }
 
-// rematchAfter is how often expressions are matched again at most. Kafka:
-// REGEX_BATCH_REFRESH_MIN_INTERVAL_MS.
-const rematchAfter = 10 * time.Second
+// regexRefreshInterval is the minimum time between refreshes of a group's regular expressions.
+// Kafka: REGEX_BATCH_REFRESH_MIN_INTERVAL_MS.
+const regexRefreshInterval = 10 * time.Second
 
-// compile understands an expression of RE2, which matches whole names.
-func compile(regex string) (*regexp.Regexp, error) {
+// compileRegex compiles an RE2 expression so that it matches whole names.
+func compileRegex(regex string) (*regexp.Regexp, error) {
 	if _, err := regexp.Compile(regex); err != nil {
 		return nil, fmt.Errorf("%w: `%s`: %w", wire.ErrInvalidRegex, regex, err)
 	}
 	return regexp.MustCompile(`\A(?:` + regex + `)\z`), nil
 }
 
-// match finds the topics that match an expression, and records them if they are others
-// than they were. It costs a look at every topic. As in Kafka, the result is shared by the
-// group and has the topics that the member whose request this is may describe.
-func (s *Shard) match(t *turn, regex string) error {
-	re, err := compile(regex)
+// resolveRegex matches an expression against every topic, and appends a record if the result
+// has changed. As in Kafka, the whole group shares the result, which has only the topics that
+// the requesting member may describe.
+func (s *Shard) resolveRegex(u *memberUpdate, regex string) error {
+	re, err := compileRegex(regex)
 	if err != nil {
 		return err
 	}
-	t.g.matchAt = t.at.Now.Add(rematchAfter)
-	x := &matched{version: int64(s.image.Offset()), timestamp: int64(t.at.Wall)}
+	u.g.nextRegexRefresh = u.at.Now.Add(regexRefreshInterval)
+	resolved := &resolvedRegex{version: int64(s.image.Offset()), timestamp: int64(u.at.Wall)}
 	for topic := range s.image.Topics() {
-		if re.MatchString(topic.Name) && (s.cfg.MayDescribe == nil || s.cfg.MayDescribe(*t.client, topic.Name)) {
-			x.topics = append(x.topics, topic.Name)
+		if re.MatchString(topic.Name) && (s.cfg.MayDescribe == nil || s.cfg.MayDescribe(*u.client, topic.Name)) {
+			resolved.topics = append(resolved.topics, topic.Name)
 		}
 	}
-	if old := t.matchesOf(regex); old == nil || !slices.Equal(old.topics, x.topics) {
-		t.matched(regex, x)
+	if old := u.resolved(regex); old == nil || !slices.Equal(old.topics, resolved.topics) {
+		u.setResolved(regex, resolved)
 	}
 	return nil
 }
 
-func (t *turn) matched(regex string, x *matched) {
-	if t.matches == nil {
-		t.matches = map[string]*matched{}
+// setResolved appends the record of an expression, or its tombstone if resolved is nil.
+func (u *memberUpdate) setResolved(regex string, resolved *resolvedRegex) {
+	if u.resolvedRegexes == nil {
+		u.resolvedRegexes = map[string]*resolvedRegex{}
 	}
-	t.matches[regex] = x
-	k := consumerOf{regexKey, t.g.id, regex}
-	if x == nil {
-		t.add(k.tombstone())
+	u.resolvedRegexes[regex] = resolved
+	k := consumerKey{regexKey, u.g.id, regex}
+	if resolved == nil {
+		u.appendRecord(k.tombstone())
 	} else {
-		t.add(k.record(x.encode()))
+		u.appendRecord(k.record(resolved.encode()))
 	}
 }
 
-// releaseRegex tombstones the expression of a member that this turn overwrites, unless it
+// releaseRegex tombstones the expression of a member that this update overwrites, unless it
 // still has a subscriber afterwards.
-func (t *turn) releaseRegex(displaced *member) {
+func (u *memberUpdate) releaseRegex(displaced *member) {
 	regex := displaced.regex
-	if regex != "" && !slices.ContainsFunc(t.everybody(), func(m *member) bool { return m.regex == regex }) {
-		t.matched(regex, nil)
+	if regex != "" && !slices.ContainsFunc(u.membersAfter(), func(m *member) bool { return m.regex == regex }) {
+		u.setResolved(regex, nil)
 	}
 }
 
-// matchesOf is what an expression matches as far as anybody has looked, or nil.
-func (t *turn) matchesOf(regex string) *matched {
-	if x, ok := t.matches[regex]; ok {
-		return x
+// resolved returns the latest resolution of an expression, including those of this update, or
+// nil.
+func (u *memberUpdate) resolved(regex string) *resolvedRegex {
+	if resolved, ok := u.resolvedRegexes[regex]; ok {
+		return resolved
 	}
-	return t.g.matches[regex]
+	return u.g.resolvedRegexes[regex]
 }
 
-// rematch looks whether expressions match other topics than they did, after topics came or
-// went: not more often than Kafka does. It reports whether they do.
-func (t *turn) rematch() (changed bool) {
-	g := t.g
-	if !g.rematch || t.at.Now < g.matchAt {
+// refreshRegexes resolves the group's expressions again if they are stale and
+// regexRefreshInterval has passed. It reports whether any result changed.
+func (u *memberUpdate) refreshRegexes() (changed bool) {
+	g := u.g
+	if !g.regexesStale || u.at.Now < g.nextRegexRefresh {
 		return false
 	}
-	if t.client == nil && t.s.cfg.MayDescribe != nil {
+	if u.client == nil && u.s.cfg.MayDescribe != nil {
 		return false
 	}
-	g.rematch = false
-	for _, regex := range slices.Sorted(maps.Keys(g.matches)) {
-		if t.matchesOf(regex) == nil {
-			continue // it was just buried
+	g.regexesStale = false
+	for _, regex := range slices.Sorted(maps.Keys(g.resolvedRegexes)) {
+		if u.resolved(regex) == nil {
+			continue // this update tombstoned it
 		}
-		n := len(t.out.Records)
-		if err := t.s.match(t, regex); err == nil && len(t.out.Records) > n {
+		n := len(u.out.Records)
+		if err := u.s.resolveRegex(u, regex); err == nil && len(u.out.Records) > n {
 			changed = true
 		}
 	}
 	return changed
 }
 
-// aclsChanged makes the groups match their expressions again.
+// aclsChanged marks the resolved expressions of all groups as stale.
 func (s *Shard) aclsChanged() {
 	for _, g := range s.consumer { //pawl:unordered each group is marked alone
-		g.rematch = g.rematch || len(g.matches) > 0
+		g.regexesStale = g.regexesStale || len(g.resolvedRegexes) > 0
 	}
 }

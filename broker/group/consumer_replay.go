@@ -9,16 +9,16 @@ import (
 // replay applies a record to the state of its own key only, so that the result depends on
 // nothing but the last record of each key. A group or member exists while any of its keys
 // has a value.
-func (k consumerOf) replay(s *Shard, value []byte) error {
+func (k consumerKey) replay(s *Shard, value []byte) error {
 	g := s.consumer[k.group]
 	switch {
-	case k.kind == topicsKey:
-		return nil // the hash says whether topics have changed
+	case k.kind == partitionMetadataKey:
+		return nil // topicsHash replaces this record
 	case value == nil && g == nil:
 		return nil
 	case value == nil:
-		g.bury(k)
-		if !g.hasEpoch && !g.hasTarget && len(g.members)+len(g.targets)+len(g.matches) == 0 {
+		g.applyTombstone(k)
+		if !g.hasEpoch && !g.hasTarget && len(g.members)+len(g.targets)+len(g.resolvedRegexes) == 0 {
 			delete(s.consumer, k.group)
 		}
 		return nil
@@ -27,7 +27,7 @@ func (k consumerOf) replay(s *Shard, value []byte) error {
 		g = newConsumer(k.group)
 		g.loading = !s.loaded
 	}
-	if err := g.learn(k, value); err != nil {
+	if err := g.applyValue(k, value); err != nil {
 		return err
 	}
 	g.exists = true
@@ -35,20 +35,20 @@ func (k consumerOf) replay(s *Shard, value []byte) error {
 	return nil
 }
 
-// bury applies a tombstone: the state becomes what it would be had the key never been written.
-func (g *consumer) bury(k consumerOf) {
+// applyTombstone resets the state of a key to what it would be had the key never been written.
+func (g *consumer) applyTombstone(k consumerKey) {
 	switch k.kind {
 	case groupKey:
-		g.epoch, g.hash, g.epochAt, g.hasEpoch = 0, 0, 0, false
+		g.epoch, g.topicsHash, g.epochTimestamp, g.hasEpoch = 0, 0, 0, false
 	case targetEpochKey:
 		g.target, g.hasTarget = 0, false
 	case targetMemberKey:
 		delete(g.targets, k.name)
 	case regexKey:
-		delete(g.matches, k.name)
+		delete(g.resolvedRegexes, k.name)
 	case memberKey, currentKey:
 		if old := g.byID[k.name]; old != nil {
-			g.put(old, old.without(k.kind))
+			g.replaceMember(old, old.without(k.kind))
 		}
 	}
 }
@@ -60,23 +60,24 @@ func (m *member) without(kind uint16) *member {
 	case kind == currentKey && m.hasMetadata:
 		rest := *m
 		rest.hasCurrent = false
-		rest.epoch, rest.previous, rest.state, rest.assigned, rest.revoking = 0, 0, memberStable, nil, nil
+		rest.epoch, rest.previousEpoch, rest.state, rest.assigned, rest.revoking = 0, 0, memberStable, nil, nil
 		return &rest
 	case kind == memberKey && m.hasCurrent:
 		return &member{
-			id: m.id, rebalance: -1, hasCurrent: true,
-			epoch: m.epoch, previous: m.previous, state: m.state, assigned: m.assigned, revoking: m.revoking,
+			id: m.id, rebalanceMillis: -1, hasCurrent: true,
+			epoch: m.epoch, previousEpoch: m.previousEpoch, state: m.state, assigned: m.assigned, revoking: m.revoking,
 		}
 	}
 	return nil
 }
 
-func (g *consumer) learn(k consumerOf, value []byte) (err error) {
+// applyValue decodes and applies the value of a key. After an error the group is unchanged.
+func (g *consumer) applyValue(k consumerKey, value []byte) (err error) {
 	switch k.kind {
 	case groupKey:
 		var v groupValue
 		if v, err = decodeGroupValue(value); err == nil {
-			g.epoch, g.hash, g.hasEpoch = v.epoch, v.hash, true
+			g.epoch, g.topicsHash, g.hasEpoch = v.epoch, v.hash, true
 		}
 	case targetEpochKey:
 		var epoch int32
@@ -90,20 +91,20 @@ func (g *consumer) learn(k consumerOf, value []byte) (err error) {
 		}
 		g.targets[k.name] = a
 	case regexKey:
-		x, err := decodeMatched(value)
+		resolved, err := decodeResolvedRegex(value)
 		if err != nil {
 			return err
 		}
-		g.matches[k.name] = x
+		g.resolvedRegexes[k.name] = resolved
 	case memberKey, currentKey:
-		return g.learnMember(k, value)
+		return g.applyMemberValue(k, value)
 	}
 	return err
 }
 
-func (g *consumer) learnMember(k consumerOf, value []byte) (err error) {
+func (g *consumer) applyMemberValue(k consumerKey, value []byte) (err error) {
 	old := g.byID[k.name]
-	m := &member{id: k.name, rebalance: -1}
+	m := &member{id: k.name, rebalanceMillis: -1}
 	if old != nil {
 		*m = *old
 	}
@@ -118,35 +119,35 @@ func (g *consumer) learnMember(k consumerOf, value []byte) (err error) {
 	case m.state < memberStable || m.state > memberUnreleased:
 		return fmt.Errorf("%w: member state %d", errUnknownKey, m.state)
 	case g.loading: // compaction may have removed the record that released a partition
-	case !g.mayHave(m.assigned, m.id) || !g.mayHave(m.revoking, m.id):
+	case !g.mayOwn(m.assigned, m.id) || !g.mayOwn(m.revoking, m.id):
 		return fmt.Errorf("%w: group %s assigns a partition to two members", errMalformed, g.id)
 	}
-	g.put(old, m)
+	g.replaceMember(old, m)
 	return nil
 }
 
-// forgetConsumer appends tombstones of all that is recorded of a group.
+// forgetConsumer appends a tombstone for every key of a consumer group.
 func (s *Shard) forgetConsumer(group string, out *Out) {
 	g := s.consumer[group]
 	if g == nil {
 		return
 	}
 	for _, m := range g.members {
-		out.Records = append(out.Records, consumerOf{currentKey, group, m.id}.tombstone())
+		out.Records = append(out.Records, consumerKey{currentKey, group, m.id}.tombstone())
 	}
 	for _, id := range slices.Sorted(maps.Keys(g.targets)) {
-		out.Records = append(out.Records, consumerOf{targetMemberKey, group, id}.tombstone())
+		out.Records = append(out.Records, consumerKey{targetMemberKey, group, id}.tombstone())
 	}
 	for _, m := range g.members {
-		out.Records = append(out.Records, consumerOf{memberKey, group, m.id}.tombstone())
+		out.Records = append(out.Records, consumerKey{memberKey, group, m.id}.tombstone())
 	}
-	for _, regex := range slices.Sorted(maps.Keys(g.matches)) {
-		out.Records = append(out.Records, consumerOf{regexKey, group, regex}.tombstone())
+	for _, regex := range slices.Sorted(maps.Keys(g.resolvedRegexes)) {
+		out.Records = append(out.Records, consumerKey{regexKey, group, regex}.tombstone())
 	}
-	out.Records = append(out.Records, consumerOf{kind: targetEpochKey, group: group}.tombstone(), consumerOf{kind: groupKey, group: group}.tombstone())
+	out.Records = append(out.Records, consumerKey{kind: targetEpochKey, group: group}.tombstone(), consumerKey{kind: groupKey, group: group}.tombstone())
 }
 
-// sumConsumer is a hash of all that is recorded of groups of KIP-848.
+// sumConsumer returns a hash of the durable state of the consumer groups.
 func (s *Shard) sumConsumer() uint64 {
 	h := fnv(14695981039346656037)
 	for _, id := range slices.Sorted(maps.Keys(s.consumer)) {
@@ -158,15 +159,15 @@ func (s *Shard) sumConsumer() uint64 {
 }
 
 func (g *consumer) sum(h fnv) fnv {
-	h = h.num(int64(g.epoch)).num(g.hash).num(int64(g.target)).num(int64(len(g.members)))
+	h = h.num(int64(g.epoch)).num(g.topicsHash).num(int64(g.target)).num(int64(len(g.members)))
 	for _, m := range g.members {
 		h = h.str(m.id).str(string(m.encode())).str(string(m.encodeCurrent()))
 	}
 	for _, id := range slices.Sorted(maps.Keys(g.targets)) {
 		h = h.str(id).str(string(encodeTarget(g.targets[id])))
 	}
-	for _, regex := range slices.Sorted(maps.Keys(g.matches)) {
-		h = h.str(regex).str(string(g.matches[regex].encode()))
+	for _, regex := range slices.Sorted(maps.Keys(g.resolvedRegexes)) {
+		h = h.str(regex).str(string(g.resolvedRegexes[regex].encode()))
 	}
 	return h
 }

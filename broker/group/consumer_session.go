@@ -10,167 +10,177 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// session is how long a member is waited for.
+// session holds the deadlines of a consumer group's member, which is removed when any of them
+// passes. A deadline that does not apply is Never.
 type session struct {
 	group, member string
-	// until is when the member expires if nothing is heard of it, and revoke when it must
-	// have given up what it has to, which is revoking at epoch, or Never. A member of the classic protocol is
-	// waited for until join once it was told to join, and until sync once it has.
-	until, revoke clock.Instant
-	join, sync    clock.Instant
-	epoch         int32
-	revoking      holding
-	// armed is when the one timer comes out that counts; others are left over.
-	armed clock.Instant
+
+	// expiresAt is the end of the session timeout.
+	expiresAt clock.Instant
+	// revokeBy is when a member of the consumer protocol must have revoked the partitions
+	// in revoking, which it was asked to do at epoch.
+	revokeBy clock.Instant
+	epoch    int32
+	revoking partitionSet
+	// joinBy is when a classic member that was told to rejoin must have sent JoinGroup, and
+	// syncBy when one that has joined must have sent SyncGroup.
+	joinBy, syncBy clock.Instant
+
+	// timerAt is when the session's current timer fires. Any other timer is superseded.
+	timerAt clock.Instant
 	// newestConn is the latest connection on which the member joined or changed.
 	newestConn uint64
 }
 
-// deadline is when the first of the times is over.
-func (x *session) deadline() clock.Instant { return min(x.until, x.revoke, x.join, x.sync) }
+// deadline returns the earliest of the session's deadlines.
+func (sess *session) deadline() clock.Instant {
+	return min(sess.expiresAt, sess.revokeBy, sess.joinBy, sess.syncBy)
+}
 
-// session is that of a member, which replay may not have put in yet.
+// session returns a member's session, and creates it if necessary. The member's records need
+// not have been replayed yet.
 func (g *consumer) session(id string) *session {
-	x := g.sessions[id]
-	if x == nil {
-		x = &session{group: g.id, member: id, until: clock.Never, revoke: clock.Never, join: clock.Never, sync: clock.Never, armed: clock.Never}
-		g.sessions[id] = x
+	sess := g.sessions[id]
+	if sess == nil {
+		sess = &session{group: g.id, member: id, expiresAt: clock.Never, revokeBy: clock.Never, joinBy: clock.Never, syncBy: clock.Never, timerAt: clock.Never}
+		g.sessions[id] = sess
 	}
-	return x
+	return sess
 }
 
-// attend gives a member a session from now on. Mostly the timer that it has is early
-// enough, and this costs nothing.
-func (s *Shard) attend(x *session, timeout time.Duration, at Moment) {
-	x.until = at.Now.Add(timeout)
-	s.armSession(x, at)
+// extendSession restarts the session timeout. The existing timer is usually early enough, so
+// the heap rarely changes.
+func (s *Shard) extendSession(sess *session, timeout time.Duration, at Moment) {
+	sess.expiresAt = at.Now.Add(timeout)
+	s.scheduleSessionTimer(sess, at)
 }
 
-// armSession puts a timer in the heap if there is none that is early enough.
-func (s *Shard) armSession(x *session, at Moment) {
-	if d := x.deadline(); d < x.armed {
-		x.armed = min(d, at.Now.Add(lookAgain))
-		s.timer.Add(x.armed, x)
+// scheduleSessionTimer adds a timer unless the current one fires by the session's deadline.
+func (s *Shard) scheduleSessionTimer(sess *session, at Moment) {
+	if d := sess.deadline(); d < sess.timerAt {
+		sess.timerAt = min(d, at.Now.Add(maxTimerDelay))
+		s.timer.Add(sess.timerAt, sess)
 	}
 }
 
-// sessionOf is how long a member may be silent.
-func (s *Shard) sessionOf(g *consumer, m *member) time.Duration {
+// sessionTimeout returns m's session timeout. Only a classic member chooses its own.
+func (s *Shard) sessionTimeout(g *consumer, m *member) time.Duration {
 	if m.classic != nil {
-		return time.Duration(m.classic.session) * time.Millisecond
+		return time.Duration(m.classic.sessionMillis) * time.Millisecond
 	}
 	return s.consumerSession(g.id)
 }
 
-// expectConsumer watches over what a member has to do next.
-func (s *Shard) expectConsumer(g *consumer, m *member, at Moment) {
-	x := g.session(m.id)
+// renewDeadlines renews m's session, and starts or cancels its revocation deadline.
+func (s *Shard) renewDeadlines(g *consumer, m *member, at Moment) {
+	sess := g.session(m.id)
 	switch {
 	case m.classic != nil || m.state != memberUnrevoked:
-		x.revoke = clock.Never
-	case x.revoke == clock.Never || x.epoch != m.epoch || !x.revoking.equal(m.revoking):
-		// It has given up what it had to, and has to give up more.
-		x.revoke, x.epoch, x.revoking = at.Now.Add(m.rebalanceTimeout()), m.epoch, m.revoking
+		sess.revokeBy = clock.Never
+	case sess.revokeBy == clock.Never || sess.epoch != m.epoch || !sess.revoking.equal(m.revoking):
+		// This is a new revocation, which gets the full timeout.
+		sess.revokeBy, sess.epoch, sess.revoking = at.Now.Add(m.rebalanceTimeout()), m.epoch, m.revoking
 	}
-	s.attend(x, s.sessionOf(g, m), at)
+	s.extendSession(sess, s.sessionTimeout(g, m), at)
 }
 
 func (m *member) rebalanceTimeout() time.Duration {
-	return max(0, time.Duration(m.rebalance)*time.Millisecond)
+	return max(0, time.Duration(m.rebalanceMillis)*time.Millisecond)
 }
 
-// due is called when a timer of the session comes out.
-func (x *session) due(s *Shard, at Moment, out *Out) {
-	g := s.consumer[x.group]
-	if g == nil || g.sessions[x.member] != x || at.Now < x.armed {
+// due expires members if one of the session's deadlines has passed.
+func (sess *session) due(s *Shard, at Moment, out *Out) {
+	g := s.consumer[sess.group]
+	if g == nil || g.sessions[sess.member] != sess || at.Now < sess.timerAt {
 		return
 	}
-	x.armed = clock.Never
-	if g.byID[x.member] == nil {
-		delete(g.sessions, x.member) // it never became a member
+	sess.timerAt = clock.Never
+	if g.byID[sess.member] == nil {
+		delete(g.sessions, sess.member) // the member's records were never replayed
 		return
 	}
-	if at.Now < x.deadline() {
-		s.armSession(x, at)
+	if at.Now < sess.deadline() {
+		s.scheduleSessionTimer(sess, at)
 		return
 	}
-	s.expire(g, at, out)
+	s.expireMembers(g, at, out)
 }
 
-// muchAtOnce bounds the records of what expires at one time. The rest has to wait for the
-// next, a moment later.
+// muchAtOnce bounds the number of records that expiry produces in one Wake. The remaining work
+// is rescheduled.
 const muchAtOnce = 1000
 
-// expire takes out all members of a group whose time is over, in one go: what is decided
-// here is not replayed before the shard is done with this moment.
-func (s *Shard) expire(g *consumer, at Moment, out *Out) {
+// expireMembers removes the group's members whose deadlines have passed. It removes them
+// together, because no record is replayed before Wake returns, so separate removals would each
+// see the old group.
+func (s *Shard) expireMembers(g *consumer, at Moment, out *Out) {
 	size := batchBytes(out.Records)
-	var gone []*member
+	var removed []*member
 	for _, m := range g.members {
-		x := g.sessions[m.id]
-		if x == nil || at.Now < x.deadline() {
+		sess := g.sessions[m.id]
+		if sess == nil || at.Now < sess.deadline() {
 			continue
 		}
 		size += 3 * (100 + len(g.id) + len(m.id) + 6)
-		if len(out.Records)+3*len(gone) > muchAtOnce || size > s.cfg.MaxRecordBytes/2 && len(out.Records)+len(gone) > 0 {
-			x.armed = at.Now + 1
-			s.timer.Add(x.armed, x)
+		if len(out.Records)+3*len(removed) > muchAtOnce || size > s.cfg.MaxRecordBytes/2 && len(out.Records)+len(removed) > 0 {
+			sess.timerAt = at.Now + 1
+			s.timer.Add(sess.timerAt, sess)
 			continue
 		}
-		x.armed = clock.Never // whatever timer it has is left over
-		gone = append(gone, m)
-		g.log(out, slog.LevelInfo, x.reason(at), slog.String("member", m.id), slog.String("client", m.client), slog.String("host", m.host), slog.Int("epoch", int(m.epoch)))
+		sess.timerAt = clock.Never // supersedes the session's timers
+		removed = append(removed, m)
+		g.log(out, slog.LevelInfo, sess.expiryReason(at), slog.String("member", m.id), slog.String("client", m.client), slog.String("host", m.host), slog.Int("epoch", int(m.epoch)))
 	}
-	if len(gone) == 0 {
+	if len(removed) == 0 {
 		return
 	}
-	reason, who := g.sessions[gone[0].id].reason(at), gone[0]
-	if len(gone) > 1 {
-		reason, who = fmt.Sprintf("%s, and %d more", reason, len(gone)-1), nil
+	reason, culprit := g.sessions[removed[0].id].expiryReason(at), removed[0]
+	if len(removed) > 1 {
+		reason, culprit = fmt.Sprintf("%s, and %d more", reason, len(removed)-1), nil
 	}
-	g.keep(reason, nil, who, at)
-	s.fence(g, gone, at, out)
-	for _, m := range gone {
+	g.noteRebalance(reason, nil, culprit, at)
+	s.fenceMembers(g, removed, at, out)
+	for _, m := range removed {
 		delete(g.sessions, m.id)
 	}
 }
 
-func (x *session) reason(at Moment) string {
+func (sess *session) expiryReason(at Moment) string {
 	switch {
-	case at.Now >= x.until:
+	case at.Now >= sess.expiresAt:
 		return "member session expired"
-	case at.Now >= x.revoke:
+	case at.Now >= sess.revokeBy:
 		return "member did not revoke partitions within the rebalance timeout"
-	case at.Now >= x.join:
+	case at.Now >= sess.joinBy:
 		return "member did not rejoin within the rebalance timeout"
 	}
 	return "member timed out before SyncGroup"
 }
 
-// topicsChanged has groups look, at their members' next heartbeat, whether the topics that
-// they subscribe to are others than they were.
+// topicsChanged marks the consumer groups whose subscribed topics may have changed. Each checks
+// them at its next heartbeat.
 func (s *Shard) topicsChanged(d metadata.Delta, at Moment, out *Out) {
-	came := len(d.Created)+len(d.Deleted) > 0
-	var grown []metadata.TopicID
+	createdOrDeleted := len(d.Created)+len(d.Deleted) > 0
+	var changed []metadata.TopicID
 	for _, p := range d.Partitions {
-		if n := len(grown); n == 0 || grown[n-1] != p.Topic {
-			grown = append(grown, p.Topic)
+		if n := len(changed); n == 0 || changed[n-1] != p.Topic {
+			changed = append(changed, p.Topic)
 		}
 	}
-	if !came && len(grown) == 0 {
+	if !createdOrDeleted && len(changed) == 0 {
 		return
 	}
-	for _, g := range s.consumer { //pawl:unordered each by itself
-		g.rematch = g.rematch || came
+	for _, g := range s.consumer { //pawl:unordered each entry is updated independently
+		g.regexesStale = g.regexesStale || createdOrDeleted
 		// A stale group makes its classic members rejoin, so they need the precise check.
-		if came && (g.classics == 0 || len(g.regexes) > 0 || s.subscribedTopicsChanged(g, grown)) {
-			g.stale = true
+		if createdOrDeleted && (g.classicMembers == 0 || len(g.regexCounts) > 0 || s.subscribedTopicsChanged(g, changed)) {
+			g.topicsStale = true
 			continue
 		}
-		for _, id := range grown {
-			if n, counted := g.counts[id]; counted && !g.stale {
+		for _, id := range changed {
+			if n, counted := g.partitionCounts[id]; counted && !g.topicsStale {
 				t, ok := s.image.TopicByID(id)
-				g.stale = !ok || t.Partitions != n
+				g.topicsStale = !ok || t.Partitions != n
 			}
 		}
 	}
@@ -179,13 +189,13 @@ func (s *Shard) topicsChanged(d metadata.Delta, at Moment, out *Out) {
 // subscribedTopicsChanged reports whether a topic of the group was deleted, or one of the
 // changed topics is new to it.
 func (s *Shard) subscribedTopicsChanged(g *consumer, changed []metadata.TopicID) bool {
-	for id := range g.counts { //pawl:unordered any deleted topic suffices
+	for id := range g.partitionCounts { //pawl:unordered any deleted topic suffices
 		if _, ok := s.image.TopicByID(id); !ok {
 			return true
 		}
 	}
 	return slices.ContainsFunc(changed, func(id metadata.TopicID) bool {
-		_, counted := g.counts[id]
+		_, counted := g.partitionCounts[id]
 		t, exists := s.image.TopicByID(id)
 		return !counted && exists && g.subscribes(t.Name)
 	})

@@ -88,12 +88,12 @@ func (w *modernWorld) settle(out *Out) {
 		w.t.Fatalf("hash of the shard is %x, of its log %x", want, got)
 	}
 	for _, g := range w.shard.consumer {
-		g.check()
+		g.checkInvariants()
 		if !g.exists {
 			w.t.Fatalf("group %s is there and no record is", g.id)
 		}
 		for _, m := range g.members {
-			if x := g.sessions[m.id]; x == nil || x.armed > max(x.deadline(), clock.Instant(w.now))+1 || x.until == clock.Never {
+			if x := g.sessions[m.id]; x == nil || x.timerAt > max(x.deadline(), clock.Instant(w.now))+1 || x.expiresAt == clock.Never {
 				w.t.Fatalf("member %s never expires: %+v", m.id, x)
 			}
 		}
@@ -317,7 +317,7 @@ func (w *modernWorld) command(d *datadriven.TestData) string {
 		return fmt.Sprintf("%v\n", kerr.ErrorForCode(code))
 	case "subscribes":
 		g := w.shard.consumer[group]
-		return fmt.Sprintf("members=%v %v speaks=%v\n", g.hasMembers(), g.subscribes(w.arg(d, "topic", "t")), g.speaksConsumer(w.arg(d, "member", "")))
+		return fmt.Sprintf("members=%v %v speaks=%v\n", g.hasMembers(), g.subscribes(w.arg(d, "topic", "t")), g.isConsumerMember(w.arg(d, "member", "")))
 	case "group":
 		w.printGroup(&b, group)
 	default:
@@ -363,7 +363,7 @@ func (w *modernWorld) name(id metadata.TopicID) string {
 }
 
 // holding is partitions as topic:index@epoch.
-func (w *modernWorld) holding(h holding) string {
+func (w *modernWorld) holding(h partitionSet) string {
 	var list []string
 	for _, t := range h {
 		for i, p := range t.partitions {
@@ -403,7 +403,7 @@ func (w *modernWorld) record(r Record) string {
 	if err != nil {
 		return err.Error()
 	}
-	c, ok := k.(consumerOf)
+	c, ok := k.(consumerKey)
 	if !ok {
 		word := "put"
 		if r.Value == nil {
@@ -443,7 +443,7 @@ func (w *modernWorld) record(r Record) string {
 			text += " assignor=" + *m.assignor
 		}
 		if m.classic != nil {
-			text += fmt.Sprintf(" classic session=%d protocols=%d", m.classic.session, len(m.classic.protocols))
+			text += fmt.Sprintf(" classic session=%d protocols=%d", m.classic.sessionMillis, len(m.classic.protocols))
 		}
 		return text
 	case targetMemberKey:
@@ -452,9 +452,9 @@ func (w *modernWorld) record(r Record) string {
 	case currentKey:
 		m := member{}
 		_ = m.decodeCurrent(r.Value)
-		return fmt.Sprintf("%s epoch=%d previous=%d %s%s", kind, m.epoch, m.previous, m.state.word(), w.holdings(&m))
+		return fmt.Sprintf("%s epoch=%d previous=%d %s%s", kind, m.epoch, m.previousEpoch, m.state.word(), w.holdings(&m))
 	case regexKey:
-		x, _ := decodeMatched(r.Value)
+		x, _ := decodeResolvedRegex(r.Value)
 		return fmt.Sprintf("%s %v version=%d", kind, x.topics, x.version)
 	}
 	return kind

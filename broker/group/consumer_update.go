@@ -14,9 +14,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// turn is what one request of a member changes in its group. Nothing is changed before the
-// records are replayed: what the request has decided so far is here.
-type turn struct {
+// memberUpdate computes the records for one heartbeat or JoinGroup of a member. The group's
+// durable state changes only when they are replayed, so the update holds the new values until
+// then.
+type memberUpdate struct {
 	s   *Shard
 	g   *consumer
 	at  Moment
@@ -24,237 +25,243 @@ type turn struct {
 
 	client *wire.RequestContext // of a ConsumerGroupHeartbeat, and otherwise nil
 
-	before *member // as the member was, perhaps under another id; nil if it is new
-	gone   *member // the static member that it takes the place of, or nil
-	m      member  // as it will be
+	before   *member // the member before the update, perhaps under another id; nil if it is new
+	replaced *member // the static member that the update replaces, or nil
+	m        member  // the member after the update
 
-	matches map[string]*matched // expressions matched in this turn; nil for those buried
-	epoch   int32
-	target  int32
-	mine    assignor.Assignment // the member's target
-	topics  *subscribed         // or nil
-	reason  string              // why the group has another epoch, if it has
-	cause   *member             // the member, if it is the reason, or nil
+	// resolvedRegexes overrides the group's entries. A nil value is a tombstoned expression.
+	resolvedRegexes map[string]*resolvedRegex
+	epoch           int32               // the group epoch after the update
+	targetEpoch     int32               // the epoch of the target assignment after the update
+	memberTarget    assignor.Assignment // m's part of that assignment
+	topics          *subscribedTopics   // cached by subscribedTopics
+	reason          string              // why the group epoch is incremented, if it is
+	cause           *member             // &m if the member caused that, and otherwise nil
 }
 
-func (s *Shard) newTurn(g *consumer, at Moment, out *Out) *turn {
-	return &turn{s: s, g: g, at: at, out: out, epoch: g.epoch, target: g.target}
+func (s *Shard) newMemberUpdate(g *consumer, at Moment, out *Out) *memberUpdate {
+	return &memberUpdate{s: s, g: g, at: at, out: out, epoch: g.epoch, targetEpoch: g.target}
 }
 
-func (t *turn) add(r Record) { t.out.Records = append(t.out.Records, r) }
+func (u *memberUpdate) appendRecord(r Record) { u.out.Records = append(u.out.Records, r) }
 
-// as makes the turn that of a member of the group, or of a new one.
-func (t *turn) as(m *member, id string) {
+// setMember makes the update apply to m, or to a new member with the given id if m is nil.
+func (u *memberUpdate) setMember(m *member, id string) {
 	if m == nil {
-		t.m = member{id: id, rebalance: -1}
+		u.m = member{id: id, rebalanceMillis: -1}
 		return
 	}
-	t.before, t.m = m, *m
+	u.before, u.m = m, *m
 }
 
-// takeOver makes the turn that of a new member id, which takes the place of a static
-// member: it is to have, and has, what that had.
-func (t *turn) takeOver(old *member, id string) {
-	t.before, t.gone = old, old
-	t.m = *old
-	t.m.id, t.m.epoch, t.m.previous = id, 0, 0
+// replaceStaticMember makes the update apply to a new member id, which inherits the current and
+// target assignments of a static member.
+func (u *memberUpdate) replaceStaticMember(old *member, id string) {
+	u.before, u.replaced = old, old
+	u.m = *old
+	u.m.id, u.m.epoch, u.m.previousEpoch = id, 0, 0
 	if id != old.id {
-		t.g.remove(old, t.out)
+		u.g.tombstoneMember(old, u.out)
 	}
-	// That the member itself is recorded, too, is left to run: it has other facts.
-	t.add(consumerOf{targetMemberKey, t.g.id, id}.record(encodeTarget(t.g.targets[old.id])))
+	// run writes the member's other records, once the request has updated its metadata.
+	u.appendRecord(consumerKey{targetMemberKey, u.g.id, id}.record(encodeTarget(u.g.targets[old.id])))
 }
 
-// remove appends the tombstones of a member.
-func (g *consumer) remove(m *member, out *Out) {
-	out.Records = append(out.Records, consumerOf{currentKey, g.id, m.id}.tombstone(),
-		consumerOf{targetMemberKey, g.id, m.id}.tombstone(), consumerOf{memberKey, g.id, m.id}.tombstone())
+// tombstoneMember appends the tombstones of a member.
+func (g *consumer) tombstoneMember(m *member, out *Out) {
+	out.Records = append(out.Records, consumerKey{currentKey, g.id, m.id}.tombstone(),
+		consumerKey{targetMemberKey, g.id, m.id}.tombstone(), consumerKey{memberKey, g.id, m.id}.tombstone())
 }
 
-// run brings the group and the member on: the group has another epoch if the member's
-// subscription or its topics have changed, then another target assignment, and the member
-// comes as near to that as it can.
-func (t *turn) run(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, told bool) error {
-	g := t.g
-	if t.gone != nil || t.before == nil || !t.m.sameFacts(t.before) {
-		t.add(consumerOf{memberKey, g.id, t.m.id}.record(t.m.encode()))
+// run appends the update's records. It increments the group epoch if a subscription or a
+// subscribed topic has changed, computes a target assignment if the epoch has none, and
+// reconciles the member with its target. owned lists the partitions that the member reports, if
+// ownedKnown is set.
+func (u *memberUpdate) run(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, ownedKnown bool) error {
+	g := u.g
+	if u.replaced != nil || u.before == nil || !u.m.sameMetadata(u.before) {
+		u.appendRecord(consumerKey{memberKey, g.id, u.m.id}.record(u.m.encode()))
 	}
-	bump, err := t.subscription()
+	bump, err := u.updateSubscription()
 	if err != nil {
 		return err
 	}
-	if bump || g.stale || g.epoch == 0 {
-		t.bump(bump || g.epoch == 0)
+	if bump || g.topicsStale || g.epoch == 0 {
+		u.bumpGroupEpoch(bump || g.epoch == 0)
 	}
-	if t.target < t.epoch {
-		t.assign()
+	if u.targetEpoch < u.epoch {
+		u.computeTarget()
 	} else {
-		t.mine = g.targets[t.m.id]
-		if t.gone != nil {
-			t.mine = g.targets[t.gone.id]
+		u.memberTarget = g.targets[u.m.id]
+		if u.replaced != nil {
+			u.memberTarget = g.targets[u.replaced.id]
 		}
 	}
-	was := t.m
-	t.reconcile(owned, told)
-	if t.gone != nil || !t.m.sameCurrent(&was) {
-		t.add(consumerOf{currentKey, g.id, t.m.id}.record(t.m.encodeCurrent()))
+	was := u.m
+	u.reconcile(owned, ownedKnown)
+	if u.replaced != nil || !u.m.sameCurrent(&was) {
+		u.appendRecord(consumerKey{currentKey, g.id, u.m.id}.record(u.m.encodeCurrent()))
 	}
 	return nil
 }
 
-// sameFacts reports whether what a member record says is the same of both.
-func (m *member) sameFacts(o *member) bool {
-	return same(m.instance, o.instance) && same(m.rack, o.rack) && same(m.assignor, o.assignor) && m.client == o.client &&
-		m.host == o.host && m.regex == o.regex && m.rebalance == o.rebalance && slices.Equal(m.names, o.names) && m.classic.same(o.classic)
+// sameMetadata reports whether two members have the same memberKey record.
+func (m *member) sameMetadata(o *member) bool {
+	return equalOptional(m.instance, o.instance) && equalOptional(m.rack, o.rack) && equalOptional(m.assignor, o.assignor) && m.client == o.client &&
+		m.host == o.host && m.regex == o.regex && m.rebalanceMillis == o.rebalanceMillis && slices.Equal(m.names, o.names) && m.classic.same(o.classic)
 }
 
-func (c *classicFacts) same(o *classicFacts) bool {
-	return c == o || c != nil && o != nil && c.session == o.session && sameProtocols(c.protocols, o.protocols)
+func (c *classicMetadata) same(o *classicMetadata) bool {
+	return c == o || c != nil && o != nil && c.sessionMillis == o.sessionMillis && sameProtocols(c.protocols, o.protocols)
 }
 
+// sameCurrent reports whether two members have the same currentKey record.
 func (m *member) sameCurrent(o *member) bool {
-	return m.epoch == o.epoch && m.previous == o.previous && m.state == o.state && m.assigned.equal(o.assigned) && m.revoking.equal(o.revoking)
+	return m.epoch == o.epoch && m.previousEpoch == o.previousEpoch && m.state == o.state && m.assigned.equal(o.assigned) && m.revoking.equal(o.revoking)
 }
 
-func same(a, b *string) bool { return a == b || a != nil && b != nil && *a == *b }
+func equalOptional(a, b *string) bool { return a == b || a != nil && b != nil && *a == *b }
 
-// rebalanced remembers why the group has another epoch, once that is decided.
-func (t *turn) rebalanced() {
-	if t.epoch > t.g.epoch {
-		t.g.keep(t.reason, nil, t.cause, t.at)
+// noteRebalance adds an entry to the rebalance history if the update increments the group
+// epoch. Call it only once the update can no longer fail.
+func (u *memberUpdate) noteRebalance() {
+	if u.epoch > u.g.epoch {
+		u.g.noteRebalance(u.reason, nil, u.cause, u.at)
 	}
 }
 
-// keep remembers why the group is to have another epoch, and who is the reason, or nil.
-func (g *consumer) keep(reason string, said *string, m *member, at Moment) {
-	r := wire.Rebalance{At: int64(at.Wall), Generation: g.epoch, Reason: reason, Said: cut(said)}
+// noteRebalance adds an entry to the rebalance history. m is the member that caused the
+// rebalance, or nil.
+func (g *consumer) noteRebalance(reason string, clientReason *string, m *member, at Moment) {
+	r := wire.Rebalance{At: int64(at.Wall), Generation: g.epoch, Reason: reason, Said: truncateReason(clientReason)}
 	if m != nil {
 		r.Member, r.Client, r.Host = strings.Clone(m.id), strings.Clone(m.client), strings.Clone(m.host)
 	}
-	g.rebalances = keep(g.rebalances, r)
+	g.rebalances = appendRebalance(g.rebalances, r)
 }
 
-// subscription looks at what the member subscribes to, and reports whether the target
-// assignment is one of other subscriptions.
-func (t *turn) subscription() (bump bool, err error) {
+// updateSubscription resolves or tombstones regular expressions as the member's subscription
+// requires. It reports whether the group needs a new target assignment, because a subscription,
+// the preferred assignor or the topics of an expression changed.
+func (u *memberUpdate) updateSubscription() (bump bool, err error) {
 	names, regex := []string(nil), ""
-	if t.before != nil {
-		names, regex = t.before.names, t.before.regex
+	if u.before != nil {
+		names, regex = u.before.names, u.before.regex
 	}
-	bump = !slices.Equal(names, t.m.names)
-	if regex != t.m.regex {
+	bump = !slices.Equal(names, u.m.names)
+	if regex != u.m.regex {
 		bump = true
-		if regex != "" && t.g.regexes[regex] == 1 {
-			t.matched(regex, nil)
+		if regex != "" && u.g.regexCounts[regex] == 1 {
+			u.setResolved(regex, nil)
 		}
-		if t.m.regex != "" && t.g.matches[t.m.regex] == nil {
-			if err := t.s.match(t, t.m.regex); err != nil {
+		if u.m.regex != "" && u.g.resolvedRegexes[u.m.regex] == nil {
+			if err := u.s.resolveRegex(u, u.m.regex); err != nil {
 				return false, err
 			}
 		}
 	}
-	if displaced := t.g.byID[t.m.id]; displaced != nil && displaced != t.before {
+	if displaced := u.g.byID[u.m.id]; displaced != nil && displaced != u.before {
 		// A static member returned under the id of another member, which it overwrites.
 		bump = true
-		t.releaseRegex(displaced)
+		u.releaseRegex(displaced)
 	}
 	switch {
-	case t.before == nil:
-		t.reason, t.cause = "member joined", &t.m
+	case u.before == nil:
+		u.reason, u.cause = "member joined", &u.m
 	case bump:
-		t.reason, t.cause = "member changed its subscription", &t.m
+		u.reason, u.cause = "member changed its subscription", &u.m
 	}
-	if t.assignor() != t.s.preferred(t.g) {
+	if u.preferredAssignor() != u.s.preferred(u.g) {
 		bump = true
-		t.reason = cmp.Or(t.reason, "preferred assignor changed")
+		u.reason = cmp.Or(u.reason, "preferred assignor changed")
 	}
-	if t.rematch() {
+	if u.refreshRegexes() {
 		bump = true
-		t.reason = cmp.Or(t.reason, "topics matching a subscribed regex changed")
+		u.reason = cmp.Or(u.reason, "topics matching a subscribed regex changed")
 	}
 	return bump, nil
 }
 
-// bump gives the group another epoch, if must is set or the topics are others than they
-// were.
-func (t *turn) bump(must bool) {
-	topics := t.subscribed()
+// bumpGroupEpoch increments the group epoch if force is set or the subscribed topics' metadata
+// has changed.
+func (u *memberUpdate) bumpGroupEpoch(force bool) {
+	topics := u.subscribedTopics()
 	hash := topics.hash()
-	t.g.stale, t.g.counts = false, topics.counts()
-	if !must && hash == t.g.hash {
+	u.g.topicsStale, u.g.partitionCounts = false, topics.partitionCounts()
+	if !force && hash == u.g.topicsHash {
 		return
 	}
-	if must || t.epoch == t.target { // or else nobody has seen a target of the epoch yet
-		assert.That(t.epoch < 1<<31-1, "group: group epoch overflow")
-		t.epoch++
-		t.reason = cmp.Or(t.reason, "subscribed topic metadata changed")
+	if force || u.epoch == u.targetEpoch { // otherwise the epoch has no target assignment yet, and can be reused
+		assert.That(u.epoch < 1<<31-1, "group: group epoch overflow")
+		u.epoch++
+		u.reason = cmp.Or(u.reason, "subscribed topic metadata changed")
 	}
-	t.add(consumerOf{kind: groupKey, group: t.g.id}.record(groupValue{t.epoch, hash}.encode()))
+	u.appendRecord(consumerKey{kind: groupKey, group: u.g.id}.record(groupValue{u.epoch, hash}.encode()))
 }
 
-// everybody is the members that there will be, by id.
-func (t *turn) everybody() []*member {
-	all := make([]*member, 0, len(t.g.members)+1)
+// membersAfter returns the group's members after the update, sorted by id.
+func (u *memberUpdate) membersAfter() []*member {
+	all := make([]*member, 0, len(u.g.members)+1)
 	placed := false
-	for _, m := range t.g.members {
-		if !placed && m.id >= t.m.id {
-			all, placed = append(all, &t.m), true
+	for _, m := range u.g.members {
+		if !placed && m.id >= u.m.id {
+			all, placed = append(all, &u.m), true
 		}
-		if m.id != t.m.id && m != t.gone {
+		if m.id != u.m.id && m != u.replaced {
 			all = append(all, m)
 		}
 	}
 	if !placed {
-		all = append(all, &t.m)
+		all = append(all, &u.m)
 	}
 	return all
 }
 
-// assign makes a target assignment for the group's epoch.
-func (t *turn) assign() {
-	g, topics := t.g, t.subscribed()
-	name := t.assignor()
+// computeTarget runs the assignor for the new group epoch, and appends a record for each member
+// whose target changes.
+func (u *memberUpdate) computeTarget() {
+	g, topics := u.g, u.subscribedTopics()
+	name := u.preferredAssignor()
 	group := assignor.Group{Topics: topics.topics, Members: make([]assignor.Member, len(topics.members))}
 	for i, m := range topics.members {
 		owned := g.targets[m.id]
-		if m == &t.m && t.gone != nil {
-			owned = g.targets[t.gone.id]
+		if m == &u.m && u.replaced != nil {
+			owned = g.targets[u.replaced.id]
 		}
-		group.Members[i] = assignor.Member{ID: m.id, Instance: m.instanceID(), Topics: topics.of[i], Owned: owned}
+		group.Members[i] = assignor.Member{ID: m.id, Instance: m.instanceID(), Topics: topics.byMember[i], Owned: owned}
 	}
 	for i, a := range assignor.Assign(name, group) {
 		m := topics.members[i]
 		had, known := group.Members[i].Owned, true
-		if m != &t.m || t.gone == nil {
+		if m != &u.m || u.replaced == nil {
 			_, known = g.targets[m.id]
 		}
 		if !known || !a.Equal(had) {
-			t.add(consumerOf{targetMemberKey, g.id, m.id}.record(encodeTarget(a)))
+			u.appendRecord(consumerKey{targetMemberKey, g.id, m.id}.record(encodeTarget(a)))
 		}
-		if m == &t.m {
-			t.mine = a
+		if m == &u.m {
+			u.memberTarget = a
 		}
 	}
-	t.target = t.epoch
-	t.add(consumerOf{kind: targetEpochKey, group: g.id}.record(encodeEpochValue(t.target)))
-	g.log(t.out, slog.LevelInfo, "rebalancing group", slog.Int("epoch", int(t.epoch)), slog.Int("members", len(topics.members)),
-		slog.String("assignor", name), slog.String("member", t.m.id))
+	u.targetEpoch = u.epoch
+	u.appendRecord(consumerKey{kind: targetEpochKey, group: g.id}.record(encodeEpochValue(u.targetEpoch)))
+	g.log(u.out, slog.LevelInfo, "rebalancing group", slog.Int("epoch", int(u.epoch)), slog.Int("members", len(topics.members)),
+		slog.String("assignor", name), slog.String("member", u.m.id))
 }
 
-// assignor is what most members want, of those who want a certain one; the first one of
-// the configuration if there are several, or none.
-func (t *turn) assignor() string {
+// preferredAssignor is like Shard.preferred, but counts the votes after the update.
+func (u *memberUpdate) preferredAssignor() string {
 	vote := func(m *member, name string) int {
 		if m != nil && m.assignor != nil && *m.assignor == name {
 			return 1
 		}
 		return 0
 	}
-	best, most := t.s.defaultAssignor(), 0
-	for _, name := range t.s.cfg.ConsumerAssignors {
-		votes := t.g.votes[name] - vote(t.before, name) + vote(&t.m, name)
-		if votes > most && assignor.Known(name) {
-			best, most = name, votes
+	best, maxVotes := u.s.defaultAssignor(), 0
+	for _, name := range u.s.cfg.ConsumerAssignors {
+		votes := u.g.assignorVotes[name] - vote(u.before, name) + vote(&u.m, name)
+		if votes > maxVotes && assignor.Known(name) {
+			best, maxVotes = name, votes
 		}
 	}
 	return best
@@ -269,90 +276,92 @@ func (s *Shard) defaultAssignor() string {
 	return assignor.Uniform
 }
 
-// preferred is the assignor that the group uses.
+// preferred returns the assignor that most members request. The order of
+// group.consumer.assignors breaks ties, and decides if no member requests one.
 func (s *Shard) preferred(g *consumer) string {
-	best, most := s.defaultAssignor(), 0
+	best, maxVotes := s.defaultAssignor(), 0
 	for _, name := range s.cfg.ConsumerAssignors {
-		if votes := g.votes[name]; votes > most && assignor.Known(name) {
-			best, most = name, votes
+		if votes := g.assignorVotes[name]; votes > maxVotes && assignor.Known(name) {
+			best, maxVotes = name, votes
 		}
 	}
 	return best
 }
 
-func (t *turn) reconcile(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, told bool) {
-	if t.m.settled(t.target) {
+func (u *memberUpdate) reconcile(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, ownedKnown bool) {
+	if u.m.reconciledTo(u.targetEpoch) {
 		return
 	}
-	r := reconciling{
-		epoch: t.target, target: t.mine, owned: owned, told: told,
-		subscribes: t.subscribes, owner: t.g.owner,
+	r := reconciler{
+		epoch: u.targetEpoch, target: u.memberTarget, owned: owned, ownedKnown: ownedKnown,
+		subscribes: u.subscribes, owner: u.g.owner,
 	}
-	had := t.m
-	t.m = r.reconcile(t.m)
-	t.m.assigned.each(func(p partition) bool {
-		owner := t.g.owner(p)
-		assert.That(owner == "" || owner == t.m.id || owner == t.goneID(), "group: a partition is given to a second member")
+	had := u.m
+	u.m = r.reconcile(u.m)
+	u.m.assigned.each(func(p partition) bool {
+		owner := u.g.owner(p)
+		assert.That(owner == "" || owner == u.m.id || owner == u.replacedID(), "group: a partition is given to a second member")
 		return true
 	})
-	if assert.Slow && t.m.state != memberStable {
-		assert.That(t.m.epoch >= had.epoch, "group: member epoch decreased")
+	if assert.Slow && u.m.state != memberStable {
+		assert.That(u.m.epoch >= had.epoch, "group: member epoch decreased")
 	}
 }
 
-func (t *turn) goneID() string {
-	if t.gone == nil {
-		return t.m.id
+// replacedID returns the id under which the member owned partitions before the update.
+func (u *memberUpdate) replacedID() string {
+	if u.replaced == nil {
+		return u.m.id
 	}
-	return t.gone.id
+	return u.replaced.id
 }
 
-// subscribes reports whether the member subscribes to a topic that is there.
-func (t *turn) subscribes(id metadata.TopicID) bool {
-	topic, ok := t.s.image.TopicByID(id)
+// subscribes reports whether a topic exists and the member subscribes to it.
+func (u *memberUpdate) subscribes(id metadata.TopicID) bool {
+	topic, ok := u.s.image.TopicByID(id)
 	if !ok {
 		return false
 	}
-	if _, ok = slices.BinarySearch(t.m.names, topic.Name); ok || t.m.regex == "" {
+	if _, ok = slices.BinarySearch(u.m.names, topic.Name); ok || u.m.regex == "" {
 		return ok
 	}
-	if x := t.matchesOf(t.m.regex); x != nil {
-		_, ok = slices.BinarySearch(x.topics, topic.Name)
+	if resolved := u.resolved(u.m.regex); resolved != nil {
+		_, ok = slices.BinarySearch(resolved.topics, topic.Name)
 	}
 	return ok
 }
 
-// subscribed is what members subscribe to, of what is there.
-type subscribed struct {
-	topics  []assignor.Topic // by id
-	members []*member        // by id
-	of      [][]int32        // indexes of topics, for each of members
+// subscribedTopics lists the existing topics that the members subscribe to.
+type subscribedTopics struct {
+	topics   []assignor.Topic // sorted by id
+	members  []*member        // sorted by id
+	byMember [][]int32        // for each of members, ascending indexes into topics
 }
 
-// subscribed is worked out once in a turn: it costs O(members) and what it takes to look
-// up what each different subscription is to.
-func (t *turn) subscribed() *subscribed {
-	if t.topics != nil {
-		return t.topics
+// subscribedTopics returns the subscribed topics after the update, and caches them. It costs
+// O(members), plus the topic lookups of each distinct subscription.
+func (u *memberUpdate) subscribedTopics() *subscribedTopics {
+	if u.topics != nil {
+		return u.topics
 	}
-	all := &subscribed{members: t.everybody()}
-	index := map[string]int{} // of each subscription, by key
+	all := &subscribedTopics{members: u.membersAfter()}
+	index := map[string]int{} // positions in found, by subscriptionKey
 	which := make([]int, len(all.members))
-	known := map[*interest]int{}
+	known := map[*subscription]int{}
 	var found [][]*metadata.Topic
 	for i, m := range all.members {
 		n, ok := 0, false
-		if m != &t.m {
-			n, ok = known[m.sub]
+		if m != &u.m {
+			n, ok = known[m.subscription]
 		}
 		if !ok {
 			key := subscriptionKey(m.names, m.regex)
 			if n, ok = index[key]; !ok {
 				n = len(found)
-				index[key], found = n, append(found, t.find(m))
+				index[key], found = n, append(found, u.topicsOf(m))
 			}
-			if m != &t.m {
-				known[m.sub] = n
+			if m != &u.m {
+				known[m.subscription] = n
 			}
 		}
 		which[i] = n
@@ -377,47 +386,48 @@ func (t *turn) subscribed() *subscribed {
 		slices.Sort(indexes[n])
 		indexes[n] = slices.Compact(indexes[n])
 	}
-	all.of = make([][]int32, len(all.members))
+	all.byMember = make([][]int32, len(all.members))
 	for i, n := range which {
-		all.of[i] = indexes[n]
+		all.byMember[i] = indexes[n]
 	}
-	t.topics = all
+	u.topics = all
 	return all
 }
 
-// find is the topics that a member subscribes to.
-func (t *turn) find(m *member) (topics []*metadata.Topic) {
+// topicsOf returns the existing topics that m subscribes to. It may list a topic twice.
+func (u *memberUpdate) topicsOf(m *member) (topics []*metadata.Topic) {
 	look := func(names []string) {
 		for _, name := range names {
-			if topic, ok := t.s.image.Topic(name); ok {
+			if topic, ok := u.s.image.Topic(name); ok {
 				topics = append(topics, topic)
 			}
 		}
 	}
 	look(m.names)
 	if m.regex != "" {
-		if x := t.matchesOf(m.regex); x != nil {
-			look(x.topics)
+		if resolved := u.resolved(m.regex); resolved != nil {
+			look(resolved.topics)
 		}
 	}
 	return topics
 }
 
-// hash is a number that differs if the topics do. It is 0 if there are none, as in Kafka.
-func (x *subscribed) hash() int64 {
-	if len(x.topics) == 0 {
+// hash returns a hash of the topics' ids and partition counts. As in Kafka, it is 0 if there
+// are no topics.
+func (st *subscribedTopics) hash() int64 {
+	if len(st.topics) == 0 {
 		return 0
 	}
 	h := fnv(14695981039346656037)
-	for _, topic := range x.topics {
+	for _, topic := range st.topics {
 		h = h.str(string(topic.ID[:])).num(int64(topic.Partitions))
 	}
 	return int64(h)
 }
 
-func (x *subscribed) counts() map[metadata.TopicID]int32 {
-	counts := make(map[metadata.TopicID]int32, len(x.topics))
-	for _, topic := range x.topics {
+func (st *subscribedTopics) partitionCounts() map[metadata.TopicID]int32 {
+	counts := make(map[metadata.TopicID]int32, len(st.topics))
+	for _, topic := range st.topics {
 		counts[topic.ID] = topic.Partitions
 	}
 	return counts
@@ -430,5 +440,5 @@ func batchBytes(records []Record) (size int) {
 	return size
 }
 
-// fitsBatch reports whether records fit a batch.
+// fitsBatch reports whether records fit in one batch.
 func (s *Shard) fitsBatch(records []Record) bool { return batchBytes(records) <= s.maxBatchBytes() }

@@ -12,12 +12,12 @@ func (w *modernWorld) advance(d time.Duration) { w.pass(d, func(*Out) {}) }
 // offsetRecord is a commit for partition 0 of topic t at the current time.
 func (w *modernWorld) offsetRecord(group string) Record {
 	topic, _ := w.image.Topic("t")
-	c := committed{topic: topic.ID, at: w.at().Wall, expires: record.NoTimestamp}
-	return Record{encodeOffsetKey(offsetOf{group, "t", 0}), encodeOffset(&c)}
+	c := committedOffset{topic: topic.ID, commitTime: w.at().Wall, expireTime: record.NoTimestamp}
+	return Record{encodeOffsetKey(offsetKey{group, "t", 0}), encodeOffset(&c)}
 }
 
 func groupRecord(group string) Record {
-	return consumerOf{kind: groupKey, group: group}.record(groupValue{epoch: 1}.encode())
+	return consumerKey{kind: groupKey, group: group}.record(groupValue{epoch: 1}.encode())
 }
 
 // newExpiryWorld has a topic t and retains offsets for an hour.
@@ -68,7 +68,7 @@ func TestRetentionOfEmptyConsumerGroupSurvivesReload(t *testing.T) {
 	w.settle(&Out{Records: []Record{w.offsetRecord("g")}})
 	w.now += w.cfg.Retention
 	w.join("a", nil, "t")
-	w.leave("a", nil, epochLeaves)
+	w.leave("a", nil, leaveEpoch)
 	left := w.at().Wall
 	for i, want := range []bool{true, true, false} {
 		w.shard = New(w.cfg, w.rng, w.image)

@@ -10,7 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/coordination"
 )
 
-// Types of groups, by Kafka's names.
+// Group types, as ListGroups reports them.
 const (
 	typeClassic  = "classic"
 	typeConsumer = "consumer"
@@ -28,8 +28,8 @@ func listGroups(shards []coordination.Shard, req *kmsg.ListGroupsRequest, _ coor
 	return resp
 }
 
-// List adds the shard's groups to an answer, by id: those of the given states and types,
-// or of all if none is given.
+// List appends the shard's groups to resp, sorted by id. It includes only groups of the given
+// states and types; an empty filter matches all.
 //
 // Source: KIP-518 (states), KIP-848 (types).
 func (s *Shard) List(states, types []string, resp *kmsg.ListGroupsResponse) {
@@ -41,17 +41,17 @@ func (s *Shard) List(states, types []string, resp *kmsg.ListGroupsResponse) {
 		l := kmsg.NewListGroupsResponseGroup()
 		l.Group, l.GroupType, l.GroupState = id, typeClassic, classicEmpty.String()
 		if k := s.consumer[id]; k != nil {
-			l.GroupType, l.GroupState, l.ProtocolType = typeConsumer, k.state(), consumerType
+			l.GroupType, l.GroupState, l.ProtocolType = typeConsumer, k.state(), consumerProtocolType
 		} else if g := s.classic[id]; g != nil {
 			l.GroupState, l.ProtocolType = g.state.String(), g.protocolType
 		}
-		if among(states, l.GroupState) && among(types, l.GroupType) {
+		if matchesFilter(states, l.GroupState) && matchesFilter(types, l.GroupType) {
 			resp.Groups = append(resp.Groups, l)
 		}
 	}
 }
 
-// ids are the groups there are, in order.
+// ids returns the sorted ids of all groups, including simple groups, which have only offsets.
 func (s *Shard) ids() []string {
 	ids := make([]string, 0, len(s.classic)+len(s.consumer))
 	for id := range s.classic { //pawl:unordered sorted below
@@ -77,17 +77,17 @@ func lowerCase(words []string) []string {
 	return lower
 }
 
-func among(words []string, word string) bool {
+func matchesFilter(words []string, word string) bool {
 	return len(words) == 0 || slices.Contains(words, strings.ToLower(word))
 }
 
-// Sum is a hash of everything that Replay changes: it is the same for whoever has
-// replayed the same records.
+// Sum returns a hash of the durable state. Shards that have replayed the same records have the
+// same sum.
 func (s *Shard) Sum() uint64 {
 	h := fnv(14695981039346656037)
 	for _, id := range slices.Sorted(maps.Keys(s.classic)) {
 		if g := s.classic[id]; g.hasRecord {
-			h = h.str(id).num(int64(g.recorded))
+			h = h.str(id).num(int64(g.recordHash))
 		}
 	}
 	return uint64(h.num(int64(s.sumConsumer())).num(int64(s.sumOffsets())))

@@ -14,7 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// What a batch and a record need besides keys and values, at most.
+// Upper bounds on the bytes that a batch and a record need besides keys and values.
 const (
 	batchOverhead  = 61
 	recordOverhead = 32
@@ -23,12 +23,13 @@ const (
 // sizeInBatch is an upper bound of what a record adds to a batch.
 func (r Record) sizeInBatch() int { return recordOverhead + len(r.Key) + len(r.Value) }
 
-// Batches are records in order, in as many batches as they need if one has room for most bytes.
-// What must be done whole is decided so that it fits one. All that a group has committed may not.
-func Batches(records []Record, most int) (batches [][]Record) {
+// Batches splits records, in order, into batches of at most maxBytes. A larger record gets a
+// batch of its own. An operation that must be atomic limits its records to one batch; others,
+// such as deleting all offsets of a group, may span several.
+func Batches(records []Record, maxBytes int) (batches [][]Record) {
 	from, size := 0, batchOverhead
 	for i, r := range records {
-		if size += r.sizeInBatch(); size > most && i > from {
+		if size += r.sizeInBatch(); size > maxBytes && i > from {
 			batches = append(batches, records[from:i])
 			from, size = i, batchOverhead+r.sizeInBatch()
 		}
@@ -49,8 +50,8 @@ func init() {
 // only that partition. Any other error fails all partitions that exist.
 func (s *Shard) offsetCommit(c wire.Caller, _ *wire.Request, body *kmsg.OffsetCommitRequest, at Moment, out *Out) {
 	resp := body.ResponseKind().(*kmsg.OffsetCommitResponse)
-	refusal := s.kindOf(body.Group).mayCommit(body.Version, body.MemberID, body.InstanceID, body.Generation, at)
-	records, err := s.commit(body, resp, refusal, at)
+	memberErr := s.kindOf(body.Group).validateCommit(body.Version, body.MemberID, body.InstanceID, body.Generation, at)
+	records, err := s.commit(body, resp, memberErr, at)
 	if err != nil {
 		for i := range resp.Topics {
 			for j := range resp.Topics[i].Partitions {
@@ -69,32 +70,32 @@ func isUnknownPartition(code int16) bool {
 	return code == wire.Code(metadata.ErrUnknownTopic) || code == wire.Code(metadata.ErrUnknownTopicID)
 }
 
-// commit fills in the response and returns the records. refusal is the result of validating
+// commit fills in the response and returns the records. memberErr is the result of validating
 // the member. An error rejects the whole request.
-func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, refusal error, at Moment) ([]Record, error) {
-	fillCommit(body, resp)
+func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, memberErr error, at Moment) ([]Record, error) {
+	initCommitResponse(body, resp)
 	if !fitsKey(body.Group) {
 		return nil, wire.ErrInvalidGroupID
 	}
 	// An older member epoch suffices if the member has owned every partition since (KIP-1251).
-	olderSuffices := s.isOlderEpoch(body.Group, body.MemberID, body.Generation) && !errors.Is(refusal, wire.ErrOldCommit)
+	olderSuffices := s.isOlderEpoch(body.Group, body.MemberID, body.Generation) && !errors.Is(memberErr, wire.ErrOldCommit)
 	var records []Record
 	known, size := false, batchOverhead
 	for i := range body.Topics {
 		t, unknown := s.topicOf(body.Version >= 10, body.Topics[i].TopicID, body.Topics[i].Topic)
 		for j := range body.Topics[i].Partitions {
-			p, answer := &body.Topics[i].Partitions[j], &resp.Topics[i].Partitions[j]
+			p, result := &body.Topics[i].Partitions[j], &resp.Topics[i].Partitions[j]
 			switch {
 			case t == nil:
-				answer.ErrorCode = wire.Code(unknown)
+				result.ErrorCode = wire.Code(unknown)
 				continue
 			case !validPartition(t, p.Partition):
-				answer.ErrorCode = wire.Code(metadata.ErrUnknownTopic)
+				result.ErrorCode = wire.Code(metadata.ErrUnknownTopic)
 				continue
 			}
 			known = true
 			if p.Metadata != nil && s.isMetadataTooLarge(*p.Metadata) {
-				answer.ErrorCode = wire.Code(wire.ErrMetadataTooLarge)
+				result.ErrorCode = wire.Code(wire.ErrMetadataTooLarge)
 				continue
 			}
 			olderSuffices = olderSuffices && s.mayCommitOlder(body.Group, body.MemberID, body.Generation, t.ID, p.Partition)
@@ -104,10 +105,10 @@ func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitRe
 		}
 	}
 	if !known {
-		return nil, nil // whoever asks: there is nothing to commit
+		return nil, nil // no partition exists, so memberErr is irrelevant
 	}
-	if refusal != nil && !olderSuffices {
-		return nil, refusal
+	if memberErr != nil && !olderSuffices {
+		return nil, memberErr
 	}
 	if size > s.maxBatchBytes() {
 		return nil, wire.ErrCommitTooLarge
@@ -127,8 +128,8 @@ func (s *Shard) isMetadataTooLarge(text string) bool {
 	return units > s.cfg.MaxMetadata || !fitsString(text)
 }
 
-// fillCommit names in the answer what the request names.
-func fillCommit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
+// initCommitResponse copies the request's topics and partitions to the response.
+func initCommitResponse(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(body.Topics))
 	for i := range body.Topics {
 		t := &resp.Topics[i]
@@ -140,7 +141,8 @@ func fillCommit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse)
 	}
 }
 
-// topicOf is the topic that a request names by id or by name, or why there is none.
+// topicOf looks up a topic by id or by name, and returns the matching error if it does not
+// exist.
 func (s *Shard) topicOf(byID bool, id metadata.TopicID, name string) (*metadata.Topic, error) {
 	if byID {
 		if t, ok := s.image.TopicByID(id); ok {
@@ -155,31 +157,33 @@ func (s *Shard) topicOf(byID bool, id metadata.TopicID, name string) (*metadata.
 }
 
 func commitRecord(body *kmsg.OffsetCommitRequest, t *metadata.Topic, p *kmsg.OffsetCommitRequestTopicPartition, at Moment) Record {
-	c := committed{
-		topic: t.ID, offset: record.Offset(p.Offset), epoch: record.LeaderEpoch(p.LeaderEpoch),
-		at: at.Wall, expires: record.NoTimestamp,
+	c := committedOffset{
+		topic: t.ID, offset: record.Offset(p.Offset), leaderEpoch: record.LeaderEpoch(p.LeaderEpoch),
+		commitTime: at.Wall, expireTime: record.NoTimestamp,
 	}
 	if p.Metadata != nil {
 		c.metadata = *p.Metadata
 	}
 	if body.Version == 1 && p.Timestamp >= 0 {
-		c.at = record.Timestamp(p.Timestamp)
+		c.commitTime = record.Timestamp(p.Timestamp)
 	}
 	if body.Version >= 2 && body.Version <= 4 && body.RetentionTimeMillis >= 0 {
-		c.expires = later(at.Wall, body.RetentionTimeMillis)
+		c.expireTime = addMillis(at.Wall, body.RetentionTimeMillis)
 	}
-	return Record{Key: encodeOffsetKey(offsetOf{body.Group, t.Name, p.Partition}), Value: encodeOffset(&c)}
+	return Record{Key: encodeOffsetKey(offsetKey{body.Group, t.Name, p.Partition}), Value: encodeOffset(&c)}
 }
 
-// never is later than every time of the wall clock.
+// never is later than any wall time.
 const never record.Timestamp = math.MaxInt64
 
-// later is t and some milliseconds more, or never if that is too far away.
-func later(t record.Timestamp, millis int64) record.Timestamp {
+// addMillis returns t + millis, or never on overflow.
+func addMillis(t record.Timestamp, millis int64) record.Timestamp {
 	if t > 0 && millis > int64(never-t) {
 		return never
 	}
 	return t + record.Timestamp(millis)
 }
 
-func after(t record.Timestamp, d time.Duration) record.Timestamp { return later(t, d.Milliseconds()) }
+func addDuration(t record.Timestamp, d time.Duration) record.Timestamp {
+	return addMillis(t, d.Milliseconds())
+}

@@ -9,36 +9,37 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// OffsetStats is how many offsets are committed, and what became of others.
+// OffsetStats counts a shard's committed offsets.
 type OffsetStats struct {
-	Committed int    // there are
-	Expired   uint64 // since the shard was loaded
-	Orphaned  uint64 // lost their topic, since the shard was loaded
+	Committed int    // currently stored
+	Expired   uint64 // deleted by retention since the shard was loaded
+	Orphaned  uint64 // deleted with their topic since the shard was loaded
 }
 
-// OffsetStats is the shard's.
-func (s *Shard) OffsetStats() OffsetStats { return s.upkeep.stats }
+// OffsetStats returns the shard's counts.
+func (s *Shard) OffsetStats() OffsetStats { return s.cleanup.stats }
 
-// upkeep is what a shard needs to know in order to bury offsets. All of it is soft.
-type upkeep struct {
+// offsetCleanup is the transient state for deleting expired and orphaned offsets. An offset is
+// orphaned when its topic is deleted.
+type offsetCleanup struct {
 	stats OffsetStats
-	kinds func(group string) kind // a test's groups, or nil
+	kinds func(group string) kind // substitutes groups in tests; otherwise nil
 
-	names map[string]struct{} // of deleted topics whose offsets may not all be buried
-	all   bool                // topics may have been deleted while nobody looked
+	deletedTopics map[string]struct{} // names of deleted topics that may still have offsets
+	scanAll       bool                // topics may have been deleted before the shard was loaded
 }
 
-// soon is when a shard goes on that has more to bury than it may append at once.
-const soon = time.Millisecond
+// cleanupResumeDelay is the pause before a cleanup continues after reaching its size limit.
+const cleanupResumeDelay = time.Millisecond
 
-// emptied says that a group has no members any more: what it committed expires after a
-// while, if nobody comes. Who knows after Loaded that a group was empty before, and since
-// when, says so with that time; otherwise it is as if the last member had left just then.
-func (s *Shard) emptied(group string, at Moment) {
+// markEmpty starts the retention period of a group's offsets at the given time, when its last
+// member left. While loading, a caller that knows that time passes it; otherwise loadedOffsets
+// counts from the load.
+func (s *Shard) markEmpty(group string, at Moment) {
 	if o := s.offsets[group]; o != nil {
-		o.emptied = at.Wall
+		o.emptySince = at.Wall
 		if at.WallUnverified {
-			o.emptied = never // set by the next expiry check
+			o.emptySince = never // set by the next expiry check
 		}
 	}
 }
@@ -55,106 +56,107 @@ func (s *Shard) postponed(check timer, at Moment) bool {
 	return at.WallUnverified
 }
 
-// loadedOffsets begins the upkeep of the offsets of a log that was replayed.
+// loadedOffsets deletes the orphaned offsets of a loaded shard, and starts the periodic expiry
+// check.
 func (s *Shard) loadedOffsets(at Moment, out *Out) {
-	for id, o := range s.offsets { //pawl:unordered each by itself
-		if k := s.kindOf(id); o.emptied == 0 && !k.simple() && !k.hasMembers() {
-			s.emptied(id, at)
+	for id, o := range s.offsets { //pawl:unordered each entry is updated independently
+		if k := s.kindOf(id); o.emptySince == 0 && !k.simple() && !k.hasMembers() {
+			s.markEmpty(id, at)
 		}
 	}
-	s.upkeep.all = true
-	s.buryOrphans(at, out)
-	s.timer.Add(at.Now.Add(max(s.cfg.RetentionCheck, soon)), expiryCheck{})
+	s.cleanup.scanAll = true
+	s.deleteOrphans(at, out)
+	s.timer.Add(at.Now.Add(max(s.cfg.RetentionCheck, cleanupResumeDelay)), expiryCheck{})
 }
 
-// dropDeleted buries the offsets of topics that were deleted.
-func (s *Shard) dropDeleted(d metadata.Delta, at Moment, out *Out) {
+// topicsDeleted starts to delete the offsets of the topics that d deletes.
+func (s *Shard) topicsDeleted(d metadata.Delta, at Moment, out *Out) {
 	if len(d.Deleted) == 0 {
 		return
 	}
-	if s.upkeep.names == nil {
-		s.upkeep.names = map[string]struct{}{}
+	if s.cleanup.deletedTopics == nil {
+		s.cleanup.deletedTopics = map[string]struct{}{}
 	}
 	for _, t := range d.Deleted {
-		s.upkeep.names[t.Name] = struct{}{}
+		s.cleanup.deletedTopics[t.Name] = struct{}{}
 	}
-	s.buryOrphans(at, out)
+	s.deleteOrphans(at, out)
 }
 
-// orphansLeft goes on to bury offsets of deleted topics.
-type orphansLeft struct{}
+// orphanCheck is the timer that continues an unfinished deleteOrphans.
+type orphanCheck struct{}
 
-func (orphansLeft) due(s *Shard, at Moment, out *Out) { s.buryOrphans(at, out) }
+func (orphanCheck) due(s *Shard, at Moment, out *Out) { s.deleteOrphans(at, out) }
 
-func (s *Shard) buryOrphans(at Moment, out *Out) {
-	n, done := s.bury(out, func(id string, o *offsets, dead func(t *topicOffsets, c *committed) bool) {
+func (s *Shard) deleteOrphans(at Moment, out *Out) {
+	n, done := s.tombstoneOffsets(out, func(id string, o *groupOffsets, del func(t *topicOffsets, c *committedOffset) bool) {
 		for i := range o.topics {
 			t := &o.topics[i]
-			_, named := s.upkeep.names[t.name]
-			if !named && !s.upkeep.all {
+			_, nameDeleted := s.cleanup.deletedTopics[t.name]
+			if !nameDeleted && !s.cleanup.scanAll {
 				continue
 			}
 			for j := range t.partitions {
-				if c := &t.partitions[j]; s.orphan(t.name, named, c) && !dead(t, c) {
+				if c := &t.partitions[j]; s.isOrphan(t.name, nameDeleted, c) && !del(t, c) {
 					return
 				}
 			}
 		}
 	})
-	s.upkeep.stats.Orphaned += uint64(n.offsets)
+	s.cleanup.stats.Orphaned += uint64(n.offsets)
 	if !done {
-		s.timer.Add(at.Now.Add(soon), orphansLeft{})
+		s.timer.Add(at.Now.Add(cleanupResumeDelay), orphanCheck{})
 		return
 	}
-	s.upkeep.names, s.upkeep.all = nil, false
+	s.cleanup.deletedTopics, s.cleanup.scanAll = nil, false
 }
 
-// orphan reports whether the topic that c was committed for was deleted; named says that
-// a topic of its name was. A topic that the image does not know may be one that the image
-// has forgotten: those offsets are only hidden, until they expire.
-func (s *Shard) orphan(name string, named bool, c *committed) bool {
+// isOrphan reports whether the topic that c was committed for has been deleted. nameDeleted
+// means that a topic of that name has. The image may have forgotten a deleted topic's id; the
+// offsets of an unknown id are only hidden, until they expire.
+func (s *Shard) isOrphan(name string, nameDeleted bool, c *committedOffset) bool {
 	if c.topic == (metadata.TopicID{}) {
 		_, ok := s.image.Topic(name)
-		return named || !ok
+		return nameDeleted || !ok
 	}
 	return s.image.Deleted(c.topic)
 }
 
-// expiryCheck is when expired offsets are looked for.
+// expiryCheck is the periodic timer that deletes expired offsets.
 type expiryCheck struct{}
 
 func (expiryCheck) due(s *Shard, at Moment, out *Out) {
 	if s.postponed(expiryCheck{}, at) {
 		return
 	}
-	n, done := s.bury(out, func(id string, o *offsets, dead func(t *topicOffsets, c *committed) bool) {
-		if o.emptied == never {
-			o.emptied = at.Wall
+	n, done := s.tombstoneOffsets(out, func(id string, o *groupOffsets, del func(t *topicOffsets, c *committedOffset) bool) {
+		if o.emptySince == never {
+			o.emptySince = at.Wall
 		}
-		s.expiries(id, o, func(t *topicOffsets, c *committed, expires record.Timestamp) bool {
-			return expires > at.Wall || dead(t, c)
+		s.eachExpiry(id, o, func(t *topicOffsets, c *committedOffset, expires record.Timestamp) bool {
+			return expires > at.Wall || del(t, c)
 		})
 	})
 	if n.offsets > 0 {
-		s.upkeep.stats.Expired += uint64(n.offsets)
+		s.cleanup.stats.Expired += uint64(n.offsets)
 		out.Lines = append(out.Lines, Line{slog.LevelInfo, "committed offsets expired", []slog.Attr{
-			slog.Int("offsets", n.offsets), slog.Int("groups", n.groups), slog.String("group", n.first),
+			slog.Int("offsets", n.offsets), slog.Int("groups", n.groups), slog.String("group", n.firstGroup),
 		}})
 	}
-	wait := max(s.cfg.RetentionCheck, soon)
+	wait := max(s.cfg.RetentionCheck, cleanupResumeDelay)
 	if done {
 		s.shrink()
 	} else {
-		wait = soon
+		wait = cleanupResumeDelay
 	}
 	s.timer.Add(at.Now.Add(wait), expiryCheck{})
 }
 
-// expiry is when the first offset of a group expires if nothing happens, or never.
-func (s *Shard) expiry(id string) record.Timestamp {
+// firstExpiry returns when a group's first offset expires if nothing changes, or never.
+func (s *Shard) firstExpiry(id string) record.Timestamp {
 	first := never
 	if o := s.offsets[id]; o != nil {
-		s.expiries(id, o, func(_ *topicOffsets, _ *committed, expires record.Timestamp) bool {
+		s.eachExpiry(id, o, func(_ *topicOffsets, _ *committedOffset, expires record.Timestamp) bool {
 			first = min(first, expires)
 			return true
 		})
@@ -162,19 +164,19 @@ func (s *Shard) expiry(id string) record.Timestamp {
 	return first
 }
 
-// expiries tells when each offset of a group expires that ever does, as long as more
-// returns true.
+// eachExpiry calls yield with the expiry time of each offset of a group that can expire, until
+// yield returns false.
 //
-// What a client asked for counts first (before version 5 of OffsetCommit). Other offsets
-// are kept for offsets.retention.minutes after their commit, and in a group that has had
-// members also that long after the last of them left. As long as it has members, only
-// those of topics expire that none of them subscribes to.
+// A retention time that the client requested (OffsetCommit before version 5) takes precedence.
+// Other offsets are kept for offsets.retention.minutes after their commit, or after the group's
+// last member left if that is later. While the group has members, only the offsets of topics
+// without a subscriber expire.
 //
 // Source: KIP-211.
-func (s *Shard) expiries(id string, o *offsets, more func(t *topicOffsets, c *committed, expires record.Timestamp) bool) {
+func (s *Shard) eachExpiry(id string, o *groupOffsets, yield func(t *topicOffsets, c *committedOffset, expires record.Timestamp) bool) {
 	k := s.kindOf(id)
 	members := k.hasMembers()
-	if members && !k.tellsTopics() {
+	if members && !k.usesConsumerProtocol() {
 		return
 	}
 	for i := range o.topics {
@@ -183,52 +185,52 @@ func (s *Shard) expiries(id string, o *offsets, more func(t *topicOffsets, c *co
 		subscribed := members && k.subscribes(t.name)
 		for j := range t.partitions {
 			c := &t.partitions[j]
-			if subscribed && c.of(topic) || o.isUnstable(t.name, c.index) {
+			if subscribed && c.belongsTo(topic) || o.isUnstable(t.name, c.index) {
 				continue
 			}
-			from := c.at
+			from := c.commitTime
 			if !members {
-				from = max(from, o.emptied)
+				from = max(from, o.emptySince)
 			}
-			expires := after(from, s.cfg.Retention)
-			if c.expires != record.NoTimestamp {
-				expires = c.expires
+			expires := addDuration(from, s.cfg.Retention)
+			if c.expireTime != record.NoTimestamp {
+				expires = c.expireTime
 			}
-			if !more(t, c, expires) {
+			if !yield(t, c, expires) {
 				return
 			}
 		}
 	}
 }
 
-// buried is what bury did.
-type buried struct {
+// deletedOffsets counts the tombstones of one call of tombstoneOffsets.
+type deletedOffsets struct {
 	offsets, groups int
-	first           string // group
+	firstGroup      string // the lowest id of the affected groups
 }
 
-// bury appends tombstones of all that find finds dead in the groups: by group, topic and
-// partition. It stops, and is not done, when they are as much as half a batch holds: they
-// need not be in one, and others have things to append, too. find goes on as long as dead
-// returns true.
-func (s *Shard) bury(out *Out, find func(id string, o *offsets, dead func(t *topicOffsets, c *committed) bool)) (n buried, done bool) {
+// tombstoneOffsets appends a tombstone for each offset that find passes to del, ordered by
+// group, topic and partition. find must stop when del returns false. At half a batch,
+// tombstoneOffsets stops and reports that it is not done: the deletion need not be atomic, and
+// other operations need room too.
+func (s *Shard) tombstoneOffsets(out *Out, find func(id string, o *groupOffsets, del func(t *topicOffsets, c *committedOffset) bool)) (n deletedOffsets, done bool) {
 	var ids []string
 	for id, o := range s.offsets { //pawl:unordered sorted below
-		find(id, o, func(*topicOffsets, *committed) bool {
+		find(id, o, func(*topicOffsets, *committedOffset) bool {
 			ids = append(ids, id)
 			return false
 		})
 	}
 	if len(ids) == 0 {
-		return buried{}, true
+		return deletedOffsets{}, true
 	}
 	slices.Sort(ids)
-	n.first = ids[0]
+	n.firstGroup = ids[0]
 	size := batchOverhead
 	for _, id := range ids {
 		before := n.offsets
-		find(id, s.offsets[id], func(t *topicOffsets, c *committed) bool {
-			r := Record{Key: encodeOffsetKey(offsetOf{id, t.name, c.index})}
+		find(id, s.offsets[id], func(t *topicOffsets, c *committedOffset) bool {
+			r := Record{Key: encodeOffsetKey(offsetKey{id, t.name, c.index})}
 			if size += r.sizeInBatch(); size > s.cfg.MaxRecordBytes/2 && n.offsets > 0 {
 				return false
 			}

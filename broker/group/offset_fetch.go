@@ -29,12 +29,11 @@ func init() {
 	})
 }
 
-// offsetFetch says what groups have committed. That there is no such group is no error:
-// it has committed nothing.
+// offsetFetch returns committed offsets. An unknown group is not an error; it has no offsets.
 func (s *Shard) offsetFetch(c wire.Caller, _ *wire.Request, body *kmsg.OffsetFetchRequest, at Moment, out *Out) {
 	resp := body.ResponseKind().(*kmsg.OffsetFetchResponse)
 	if body.Version < 8 {
-		out.reply(c, s.fetchOne(body, resp, at))
+		out.reply(c, s.fetchSingleGroup(body, resp, at))
 		return
 	}
 	resp.Groups = make([]kmsg.OffsetFetchResponseGroup, len(body.Groups))
@@ -44,18 +43,18 @@ func (s *Shard) offsetFetch(c wire.Caller, _ *wire.Request, body *kmsg.OffsetFet
 	out.reply(c, resp)
 }
 
-// fetchOne answers a request of before groups could be asked about together (KIP-709).
-func (s *Shard) fetchOne(body *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse, at Moment) *kmsg.OffsetFetchResponse {
-	ask := kmsg.NewOffsetFetchRequestGroup()
-	ask.Group = body.Group
+// fetchSingleGroup handles the versions before 8, which name only one group (KIP-709).
+func (s *Shard) fetchSingleGroup(body *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse, at Moment) *kmsg.OffsetFetchResponse {
+	req := kmsg.NewOffsetFetchRequestGroup()
+	req.Group = body.Group
 	if body.Topics != nil {
-		ask.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, len(body.Topics))
+		req.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, len(body.Topics))
 		for i, t := range body.Topics {
-			ask.Topics[i].Topic, ask.Topics[i].Partitions = t.Topic, t.Partitions
+			req.Topics[i].Topic, req.Topics[i].Partitions = t.Topic, t.Partitions
 		}
 	}
-	// Nobody says who asks, so that the group has no reason to refuse.
-	g := s.fetchOffsets(body, &ask, at)
+	// These versions name no member, so validation cannot fail.
+	g := s.fetchOffsets(body, &req, at)
 	resp.Topics = make([]kmsg.OffsetFetchResponseTopic, len(g.Topics))
 	for i, t := range g.Topics {
 		resp.Topics[i].Topic = t.Topic
@@ -67,41 +66,41 @@ func (s *Shard) fetchOne(body *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchRe
 	return resp
 }
 
-// fetchOffsets answers for one group.
-func (s *Shard) fetchOffsets(body *kmsg.OffsetFetchRequest, ask *kmsg.OffsetFetchRequestGroup, at Moment) kmsg.OffsetFetchResponseGroup {
+// fetchOffsets returns the response for one group.
+func (s *Shard) fetchOffsets(body *kmsg.OffsetFetchRequest, req *kmsg.OffsetFetchRequestGroup, at Moment) kmsg.OffsetFetchResponseGroup {
 	g := kmsg.NewOffsetFetchResponseGroup()
-	g.Group = ask.Group
-	o := s.offsets[ask.Group]
-	if err := s.kindOf(ask.Group).mayFetch(ask.MemberID, ask.MemberEpoch, at); err != nil {
+	g.Group = req.Group
+	o := s.offsets[req.Group]
+	if err := s.kindOf(req.Group).validateFetch(req.MemberID, req.MemberEpoch, at); err != nil {
 		g.ErrorCode = wire.Code(err)
 		return g
 	}
-	if ask.Topics == nil {
+	if req.Topics == nil {
 		g.Topics = s.fetchAll(o, body.RequireStable)
-		if at := s.expiry(ask.Group); at != never {
+		if at := s.firstExpiry(req.Group); at != never {
 			wire.SetTag(&g.UnknownTags, wire.TagExpiry, int64(at))
 		}
 		return g
 	}
 	byID := body.Version >= 10
-	g.Topics = make([]kmsg.OffsetFetchResponseGroupTopic, len(ask.Topics))
-	for i := range ask.Topics {
-		a, answer := &ask.Topics[i], &g.Topics[i]
-		answer.Topic, answer.TopicID = a.Topic, a.TopicID
-		answer.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(a.Partitions))
+	g.Topics = make([]kmsg.OffsetFetchResponseGroupTopic, len(req.Topics))
+	for i := range req.Topics {
+		a, result := &req.Topics[i], &g.Topics[i]
+		result.Topic, result.TopicID = a.Topic, a.TopicID
+		result.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(a.Partitions))
 		t, err := s.topicOf(byID, a.TopicID, a.Topic)
 		for j, index := range a.Partitions {
-			answer.Partitions[j] = fetchOffset(o, t, index, body.RequireStable)
+			result.Partitions[j] = fetchOffset(o, t, index, body.RequireStable)
 			if byID && t == nil {
-				answer.Partitions[j].ErrorCode = wire.Code(err)
+				result.Partitions[j].ErrorCode = wire.Code(err)
 			}
 		}
 	}
 	return g
 }
 
-// fetchAll is everything that a group has committed of topics that exist.
-func (s *Shard) fetchAll(o *offsets, stable bool) []kmsg.OffsetFetchResponseGroupTopic {
+// fetchAll returns all of a group's offsets for topics that exist.
+func (s *Shard) fetchAll(o *groupOffsets, stable bool) []kmsg.OffsetFetchResponseGroupTopic {
 	topics := []kmsg.OffsetFetchResponseGroupTopic{}
 	if o == nil {
 		return topics
@@ -114,19 +113,19 @@ func (s *Shard) fetchAll(o *offsets, stable bool) []kmsg.OffsetFetchResponseGrou
 		if n := len(topics); n == 0 || topics[n-1].Topic != t.Name {
 			topics = append(topics, kmsg.OffsetFetchResponseGroupTopic{Topic: t.Name, TopicID: t.ID})
 		}
-		answer := &topics[len(topics)-1]
+		result := &topics[len(topics)-1]
 		for j := range o.topics[i].partitions {
-			if c := &o.topics[i].partitions[j]; c.of(t) {
-				answer.Partitions = append(answer.Partitions, fetchOffset(o, t, c.index, stable))
+			if c := &o.topics[i].partitions[j]; c.belongsTo(t) {
+				result.Partitions = append(result.Partitions, fetchOffset(o, t, c.index, stable))
 			}
 		}
 	}
 	return slices.DeleteFunc(topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool { return len(t.Partitions) == 0 })
 }
 
-// fetchOffset answers for one partition of a topic, which is nil if it does not exist:
-// offset -1 if nothing is committed of it.
-func fetchOffset(o *offsets, t *metadata.Topic, index int32, stable bool) kmsg.OffsetFetchResponseGroupTopicPartition {
+// fetchOffset returns the response for one partition, with offset -1 if it has no committed
+// offset. t is nil if the topic does not exist.
+func fetchOffset(o *groupOffsets, t *metadata.Topic, index int32, stable bool) kmsg.OffsetFetchResponseGroupTopicPartition {
 	p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 	p.Partition, p.Offset, p.Metadata = index, -1, new(string)
 	if t == nil {
@@ -136,8 +135,8 @@ func fetchOffset(o *offsets, t *metadata.Topic, index int32, stable bool) kmsg.O
 		p.ErrorCode = wire.Code(wire.ErrUnstableOffset)
 		return p
 	}
-	if c := o.get(t.Name, index); c != nil && c.of(t) {
-		p.Offset, p.LeaderEpoch = int64(c.offset), int32(c.epoch)
+	if c := o.get(t.Name, index); c != nil && c.belongsTo(t) {
+		p.Offset, p.LeaderEpoch = int64(c.offset), int32(c.leaderEpoch)
 		metadata := c.metadata
 		p.Metadata = &metadata
 	}

@@ -7,30 +7,30 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// kind is what the offsets of a group need to know of the group.
+// kind is the view of a group that the offset APIs and offset expiry need.
 type kind interface {
-	// exists reports whether there is such a group, be it only because it has offsets.
+	// exists reports whether the group exists, if only because it has offsets.
 	exists() bool
-	// mayCommit reports why a commit in a version of OffsetCommit is refused.
-	mayCommit(version int16, member string, instance *string, generation int32, at Moment) error
-	// mayFetch reports why a member may not fetch offsets. Nobody has to say who it is.
-	mayFetch(member *string, epoch int32, at Moment) error
-	// hasMembers reports whether somebody is in the group, or joining it.
+	// validateCommit checks the member of an OffsetCommit of the given version.
+	validateCommit(version int16, member string, instance *string, generation int32, at Moment) error
+	// validateFetch checks the member of an OffsetFetch. Naming a member is optional.
+	validateFetch(member *string, epoch int32, at Moment) error
+	// hasMembers reports whether the group has members, including those still joining.
 	hasMembers() bool
-	// subscribes reports whether a member subscribes to a topic, or may: a group that is
-	// about to find out who subscribes to what says that somebody does.
+	// subscribes reports whether a member may subscribe to a topic. It is true for every topic
+	// while the subscriptions are unknown.
 	subscribes(topic string) bool
-	// tellsTopics reports whether the members are consumers, who say which topics they
-	// subscribe to. The members of Kafka Connect, say, do not.
-	tellsTopics() bool
-	// simple reports whether it is no more than a name that somebody commits under.
+	// usesConsumerProtocol reports whether the members are consumers, whose subscriptions the
+	// coordinator can read. Kafka Connect's workers, for example, are not.
+	usesConsumerProtocol() bool
+	// simple reports whether the group is only an id under which clients commit offsets.
 	simple() bool
 }
 
-// kindOf finds out what kind of group there is of an id.
+// kindOf returns the view of a group, which need not exist.
 func (s *Shard) kindOf(group string) kind {
-	if s.upkeep.kinds != nil {
-		if k := s.upkeep.kinds(group); k != nil {
+	if s.cleanup.kinds != nil {
+		if k := s.cleanup.kinds(group); k != nil {
 			return k
 		}
 	}
@@ -52,14 +52,14 @@ type classicKind struct {
 	g  *classic
 }
 
-func (k classicKind) exists() bool                        { return true }
-func (k classicKind) simple() bool                        { return false }
-func (k classicKind) hasMembers() bool                    { return k.g.hasMembers() }
-func (k classicKind) subscribes(topic string) bool        { return k.g.subscribes(topic) }
-func (k classicKind) tellsTopics() bool                   { return k.g.tellsTopics() }
-func (classicKind) mayFetch(*string, int32, Moment) error { return nil }
+func (k classicKind) exists() bool                             { return true }
+func (k classicKind) simple() bool                             { return false }
+func (k classicKind) hasMembers() bool                         { return k.g.hasMembers() }
+func (k classicKind) subscribes(topic string) bool             { return k.g.subscribes(topic) }
+func (k classicKind) usesConsumerProtocol() bool               { return k.g.usesConsumerProtocol() }
+func (classicKind) validateFetch(*string, int32, Moment) error { return nil }
 
-func (k classicKind) mayCommit(_ int16, member string, instance *string, generation int32, at Moment) error {
+func (k classicKind) validateCommit(_ int16, member string, instance *string, generation int32, at Moment) error {
 	return k.s.mayCommitClassic(k.id, member, instance, generation, at)
 }
 
@@ -71,18 +71,18 @@ type consumerKind struct {
 
 func (k consumerKind) exists() bool                 { return true }
 func (k consumerKind) simple() bool                 { return false }
-func (k consumerKind) tellsTopics() bool            { return true }
+func (k consumerKind) usesConsumerProtocol() bool   { return true }
 func (k consumerKind) hasMembers() bool             { return k.g.hasMembers() }
 func (k consumerKind) subscribes(topic string) bool { return k.g.subscribes(topic) }
 
-func (k consumerKind) mayCommit(version int16, member string, _ *string, generation int32, at Moment) error {
-	if version < 9 && k.g.speaksConsumer(member) {
+func (k consumerKind) validateCommit(version int16, member string, _ *string, generation int32, at Moment) error {
+	if version < 9 && k.g.isConsumerMember(member) {
 		return wire.ErrOldCommit
 	}
 	return k.s.mayCommitConsumer(k.id, member, generation, at)
 }
 
-func (k consumerKind) mayFetch(member *string, epoch int32, at Moment) error {
+func (k consumerKind) validateFetch(member *string, epoch int32, at Moment) error {
 	switch {
 	case member == nil && epoch < 0:
 		return nil // an administrator
@@ -92,19 +92,19 @@ func (k consumerKind) mayFetch(member *string, epoch int32, at Moment) error {
 	return k.s.mayCommitConsumer(k.id, *member, epoch, at)
 }
 
-// simpleKind is a group that nobody is a member of.
+// simpleKind is a group id that has at most offsets.
 type simpleKind struct{ known bool }
 
-func (k simpleKind) exists() bool                        { return k.known }
-func (simpleKind) simple() bool                          { return true }
-func (simpleKind) hasMembers() bool                      { return false }
-func (simpleKind) subscribes(string) bool                { return false }
-func (simpleKind) tellsTopics() bool                     { return false }
-func (simpleKind) mayFetch(*string, int32, Moment) error { return nil }
+func (k simpleKind) exists() bool                             { return k.known }
+func (simpleKind) simple() bool                               { return true }
+func (simpleKind) hasMembers() bool                           { return false }
+func (simpleKind) subscribes(string) bool                     { return false }
+func (simpleKind) usesConsumerProtocol() bool                 { return false }
+func (simpleKind) validateFetch(*string, int32, Moment) error { return nil }
 
-// mayCommit lets those commit who claim to be of no generation. From version 9 on a
-// member learns that its group is gone, and before that it has to join anew.
-func (k simpleKind) mayCommit(version int16, _ string, _ *string, generation int32, _ Moment) error {
+// validateCommit accepts only commits without a generation. From version 9 a member is told
+// that its group is gone; earlier versions make it rejoin.
+func (k simpleKind) validateCommit(version int16, _ string, _ *string, generation int32, _ Moment) error {
 	switch {
 	case generation < 0:
 		return nil
@@ -116,10 +116,10 @@ func (k simpleKind) mayCommit(version int16, _ string, _ *string, generation int
 	return wire.ErrIllegalGeneration
 }
 
-// validPartition is the topic of a name if it has a partition of that index.
+// validPartition reports whether t, which may be nil, has a partition of that index.
 func validPartition(t *metadata.Topic, index int32) bool {
 	return t != nil && index >= 0 && index < t.Partitions
 }
 
-// fitsKey reports whether a group's id fits the key of a record.
+// fitsKey reports whether a group id fits in a record key.
 func fitsKey(group string) bool { return len(group) <= math.MaxInt16 }

@@ -19,7 +19,7 @@ import (
 // obvious way.
 type offsetMachine struct {
 	*offsetWorld
-	kept map[offsetOf]keptOffset
+	kept map[offsetKey]keptOffset
 	left map[string]record.Timestamp // when the last member of a group left
 	from record.Timestamp            // when the shard was loaded
 
@@ -46,7 +46,7 @@ func newOffsetMachine(t *rapid.T) *offsetMachine {
 	cfg.MaxMetadata = 3
 	cfg.Retention, cfg.RetentionCheck = 60*time.Minute, 10*time.Minute
 	cfg.MaxRecordBytes = rapid.SampledFrom([]int{600, 1 << 20}).Draw(t, "batch")
-	m := &offsetMachine{offsetWorld: newOffsetWorld(t, cfg), kept: map[offsetOf]keptOffset{}, left: map[string]record.Timestamp{}}
+	m := &offsetMachine{offsetWorld: newOffsetWorld(t, cfg), kept: map[offsetKey]keptOffset{}, left: map[string]record.Timestamp{}}
 	for _, name := range offsetTopics {
 		m.setImage(&Out{}, m.created(name, offsetPartitions)...)
 	}
@@ -66,13 +66,13 @@ func (m *offsetMachine) lived(d time.Duration) {
 // expire is what may and what must have been expired by now. An offset lives on until the
 // next check, and a little longer if much has to go at once.
 func (m *offsetMachine) expire(gone []Record) {
-	tombstones := map[offsetOf]bool{}
+	tombstones := map[offsetKey]bool{}
 	for _, r := range gone {
 		k, err := decodeKey(r.Key)
 		if err != nil || r.Value != nil {
 			m.t.Fatalf("record %x = %x of time: %v", r.Key, r.Value, err)
 		}
-		tombstones[k.(offsetOf)] = true
+		tombstones[k.(offsetKey)] = true
 	}
 	for k, v := range m.kept {
 		expires, ever := m.expires(k, v)
@@ -81,7 +81,7 @@ func (m *offsetMachine) expire(gone []Record) {
 			m.t.Fatalf("%v of %v expired at %v, before %v", k, v, m.at().Wall, expires)
 		case buried:
 			delete(m.kept, k)
-		case ever && after(max(expires, m.from), m.cfg.RetentionCheck+time.Second) < m.at().Wall:
+		case ever && addDuration(max(expires, m.from), m.cfg.RetentionCheck+time.Second) < m.at().Wall:
 			m.t.Fatalf("%v of %v is there at %v, and expired at %v", k, v, m.at().Wall, expires)
 		}
 		delete(tombstones, k)
@@ -91,7 +91,7 @@ func (m *offsetMachine) expire(gone []Record) {
 	}
 }
 
-func (m *offsetMachine) expires(k offsetOf, v keptOffset) (record.Timestamp, bool) {
+func (m *offsetMachine) expires(k offsetKey, v keptOffset) (record.Timestamp, bool) {
 	g := m.groups[k.group]
 	if g != nil && len(g.members) > 0 && (g.silent || slices.Contains(g.topics, k.topic)) {
 		return 0, false
@@ -128,7 +128,7 @@ func (m *offsetMachine) Leave(t *rapid.T) {
 	if g := m.groups[id]; g != nil && len(g.members) > 0 {
 		g.members = nil
 		m.left[id] = m.at().Wall
-		m.shard.emptied(id, m.at())
+		m.shard.markEmpty(id, m.at())
 	}
 }
 
@@ -148,7 +148,7 @@ func (m *offsetMachine) Commit(t *rapid.T) {
 		req.RetentionTimeMillis = int64(rapid.IntRange(0, 100).Draw(t, "minutes")) * time.Minute.Milliseconds()
 	}
 	type change struct {
-		k offsetOf
+		k offsetKey
 		v keptOffset
 	}
 	var changes []change
@@ -175,7 +175,7 @@ func (m *offsetMachine) Commit(t *rapid.T) {
 		if req.Version >= 2 && req.Version <= 4 && req.RetentionTimeMillis >= 0 {
 			v.expires = m.at().Wall + record.Timestamp(req.RetentionTimeMillis)
 		}
-		changes = append(changes, change{offsetOf{req.Group, topic, p.Partition}, v})
+		changes = append(changes, change{offsetKey{req.Group, topic, p.Partition}, v})
 	}
 	req.Topics = []kmsg.OffsetCommitRequestTopic{ask}
 	read := kmsg.NewPtrOffsetCommitRequest() // what the shard sees
@@ -227,7 +227,7 @@ func (m *offsetMachine) Delete(t *rapid.T) {
 	case members && slices.Contains(g.topics, topic):
 		want = 86
 	default:
-		delete(m.kept, offsetOf{req.Group, topic, index})
+		delete(m.kept, offsetKey{req.Group, topic, index})
 	}
 	if resp.ErrorCode != wantAll || wantAll == 0 && resp.Topics[0].Partitions[0].ErrorCode != want {
 		t.Fatalf("%+v, want %d %d", resp, wantAll, want)
@@ -245,7 +245,7 @@ func (m *offsetMachine) Forget(t *rapid.T) {
 	var out Out
 	m.shard.forgetOffsets(id, &out)
 	m.settle(&out)
-	maps.DeleteFunc(m.kept, func(k offsetOf, _ keptOffset) bool { return k.group == id })
+	maps.DeleteFunc(m.kept, func(k offsetKey, _ keptOffset) bool { return k.group == id })
 }
 
 // Topics deletes topics or makes them, or both at once, with or without the shard.
@@ -264,7 +264,7 @@ func (m *offsetMachine) Topics(t *rapid.T) {
 		if _, ok := m.ids[name]; ok {
 			id := m.ids[name]
 			records = append(records, m.deleted(name))
-			maps.DeleteFunc(m.kept, func(_ offsetOf, v keptOffset) bool { return v.topic == id })
+			maps.DeleteFunc(m.kept, func(_ offsetKey, v keptOffset) bool { return v.topic == id })
 		}
 		if len(records) == 0 || rapid.Bool().Draw(t, "again") {
 			records = append(records, m.created(name, offsetPartitions)...)
@@ -325,18 +325,18 @@ func (m *offsetMachine) check(t *rapid.T, id string) {
 				ask.Topics = nil
 			}
 			req.Groups = []kmsg.OffsetFetchRequestGroup{ask}
-			got := map[offsetOf]string{}
+			got := map[offsetKey]string{}
 			resp := m.handle(req, &Out{}).(*kmsg.OffsetFetchResponse)
 			for _, topic := range resp.Groups[0].Topics {
 				for _, p := range topic.Partitions {
 					if p.Offset >= 0 {
-						got[offsetOf{id, m.nameOf(topic), p.Partition}] = fmt.Sprint(p.Offset, p.LeaderEpoch, *p.Metadata)
+						got[offsetKey{id, m.nameOf(topic), p.Partition}] = fmt.Sprint(p.Offset, p.LeaderEpoch, *p.Metadata)
 					} else if all {
 						t.Fatalf("%+v among all", p)
 					}
 				}
 			}
-			want := map[offsetOf]string{}
+			want := map[offsetKey]string{}
 			for k, v := range m.kept {
 				if k.group == id {
 					want[k] = fmt.Sprint(v.offset, v.epoch, v.metadata)
@@ -379,9 +379,9 @@ func TestOffsetsAreAMap(t *testing.T) {
 
 // FuzzOffsetRecord replays anything.
 func FuzzOffsetRecord(f *testing.F) {
-	key := encodeOffsetKey(offsetOf{"g", "t", 1})
-	f.Add(key, encodeOffset(&committed{topic: metadata.TopicID{1}, offset: 5, at: 7, expires: record.NoTimestamp, metadata: "m", epoch: 3}))
-	f.Add(key, encodeOffset(&committed{offset: 5, at: 7, expires: 9, epoch: -1}))
+	key := encodeOffsetKey(offsetKey{"g", "t", 1})
+	f.Add(key, encodeOffset(&committedOffset{topic: metadata.TopicID{1}, offset: 5, commitTime: 7, expireTime: record.NoTimestamp, metadata: "m", leaderEpoch: 3}))
+	f.Add(key, encodeOffset(&committedOffset{offset: 5, commitTime: 7, expireTime: 9, leaderEpoch: -1}))
 	for version := int16(-1); version <= 5; version++ {
 		v := kmsg.NewOffsetCommitValue()
 		v.Version, v.Metadata, v.ExpireTimestamp = version, "x", 8
@@ -395,7 +395,7 @@ func FuzzOffsetRecord(f *testing.F) {
 		s := New(DefaultConfig(), nil, metadata.Image{})
 		err := s.Replay(Record{key, value})
 		k, keyErr := decodeKey(key)
-		of, ok := k.(offsetOf)
+		of, ok := k.(offsetKey)
 		if keyErr != nil || !ok {
 			return
 		}

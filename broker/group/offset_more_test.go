@@ -23,8 +23,8 @@ func manyOffsets(groups, topics, partitions int) []Record {
 	for g := range groups {
 		for t := range topics {
 			for p := range partitions {
-				c := committed{topic: metadata.TopicID{byte(t)}, offset: record.Offset(p), at: 7, expires: record.NoTimestamp, metadata: strings.Repeat("x", manyMetadata)}
-				k := offsetOf{fmt.Sprintf("group-%08d", g), fmt.Sprintf("a-topic-with-a-name-%d", t), int32(p)}
+				c := committedOffset{topic: metadata.TopicID{byte(t)}, offset: record.Offset(p), commitTime: 7, expireTime: record.NoTimestamp, metadata: strings.Repeat("x", manyMetadata)}
+				k := offsetKey{fmt.Sprintf("group-%08d", g), fmt.Sprintf("a-topic-with-a-name-%d", t), int32(p)}
 				records = append(records, Record{encodeOffsetKey(k), encodeOffset(&c)})
 			}
 		}
@@ -98,11 +98,11 @@ func TestATopicMayHaveManyPartitions(t *testing.T) {
 	w.setImage(&Out{}, w.created("b", 1)...)
 	var out Out
 	for i := range 201 {
-		k := offsetOf{"g", "a", int32(i * 77 % 200)} // every one, in no order
+		k := offsetKey{"g", "a", int32(i * 77 % 200)} // every one, in no order
 		if i == 200 {
-			k = offsetOf{"g", "b", 0}
+			k = offsetKey{"g", "b", 0}
 		}
-		c := committed{offset: record.Offset(k.partition), expires: record.NoTimestamp}
+		c := committedOffset{offset: record.Offset(k.partition), expireTime: record.NoTimestamp}
 		out.Records = append(out.Records, Record{encodeOffsetKey(k), encodeOffset(&c)})
 	}
 	w.settle(&out)
@@ -152,9 +152,9 @@ func TestOffsetsOfAForgottenTopicExpire(t *testing.T) {
 	w.setImage(&Out{}, w.created("a", 1)...)
 	w.groups["g"] = &toldGroup{members: []string{"m"}, topics: []string{"a"}}
 	for i, id := range []metadata.TopicID{{99}, w.ids["a"]} {
-		c := committed{topic: id, at: w.at().Wall, expires: record.NoTimestamp, epoch: record.NoEpoch, metadata: "x"}
+		c := committedOffset{topic: id, commitTime: w.at().Wall, expireTime: record.NoTimestamp, leaderEpoch: record.NoEpoch, metadata: "x"}
 		var out Out
-		out.Records = []Record{{encodeOffsetKey(offsetOf{"g", "a", 0}), encodeOffset(&c)}}
+		out.Records = []Record{{encodeOffsetKey(offsetKey{"g", "a", 0}), encodeOffset(&c)}}
 		w.settle(&out)
 		w.load(&Out{})
 		if w.shard.OffsetStats().Committed != 1 {
@@ -183,13 +183,13 @@ func TestALoadedGroupIsEmptySinceItsRecordSaysSo(t *testing.T) {
 	w := newOffsetWorld(t, DefaultConfig())
 	w.setImage(&Out{}, w.created("a", 1)...)
 	w.groups["g"] = &toldGroup{}
-	c := committed{topic: w.ids["a"], at: w.at().Wall, expires: record.NoTimestamp}
-	w.log = []Record{{encodeOffsetKey(offsetOf{"g", "a", 0}), encodeOffset(&c)}}
+	c := committedOffset{topic: w.ids["a"], commitTime: w.at().Wall, expireTime: record.NoTimestamp}
+	w.log = []Record{{encodeOffsetKey(offsetKey{"g", "a", 0}), encodeOffset(&c)}}
 	w.now += time.Hour
 	left := w.at()
 	w.now += w.cfg.Retention / 2
 	w.shard = w.replayed(w.log)
-	w.shard.emptied("g", left)
+	w.shard.markEmpty("g", left)
 	w.shard.Loaded(w.at(), &Out{})
 	w.pass(w.cfg.Retention/2-w.cfg.RetentionCheck, &Out{})
 	if !w.shard.hasOffsets("g") {
@@ -213,11 +213,11 @@ func TestNobodyFetchesAsAMemberOfAnEmptyConsumerGroup(t *testing.T) {
 		epoch  int32
 		want   error
 	}{{nil, -1, nil}, {nil, 0, wire.ErrUnknownMember}, {&member, -1, wire.ErrUnknownMember}, {&member, 3, wire.ErrUnknownMember}} {
-		if err := k.mayFetch(c.member, c.epoch, Moment{}); err != c.want {
+		if err := k.validateFetch(c.member, c.epoch, Moment{}); err != c.want {
 			t.Errorf("%v at %d: %v, want %v", c.member, c.epoch, err, c.want)
 		}
 	}
-	if !k.exists() || k.simple() || k.hasMembers() || s.subscribes("g", "a") || mayDelete(k) != nil {
+	if !k.exists() || k.simple() || k.hasMembers() || s.subscribes("g", "a") || validateOffsetDelete(k) != nil {
 		t.Errorf("%+v", k)
 	}
 }

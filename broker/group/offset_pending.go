@@ -21,7 +21,7 @@ type TxnRecords struct {
 
 // pendingOffset is an offset commit of an open transaction.
 type pendingOffset struct {
-	committed
+	committedOffset
 	producer record.ProducerID
 	// superseded means that a later record of the key has taken effect. Compaction
 	// keeps that record, so this one must lose even if its marker comes last.
@@ -61,14 +61,14 @@ func (s *Shard) ReplayTransactional(id record.ProducerID, control bool, r Record
 	if i := o.pendingOf(tp, id); i >= 0 {
 		o.unstable[tp] = slices.Delete(o.unstable[tp], i, i+1)
 	} else {
-		s.pending[id] = append(s.pending[id], k)
+		s.pendingTxns[id] = append(s.pendingTxns[id], k)
 	}
-	o.unstable[tp] = append(o.unstable[tp], pendingOffset{committed: c, producer: id})
+	o.unstable[tp] = append(o.unstable[tp], pendingOffset{committedOffset: c, producer: id})
 	return nil
 }
 
 // pendingOf returns the position of a producer's pending offset, or -1.
-func (o *offsets) pendingOf(tp topicPartition, id record.ProducerID) int {
+func (o *groupOffsets) pendingOf(tp topicPartition, id record.ProducerID) int {
 	if o == nil {
 		return -1
 	}
@@ -76,7 +76,7 @@ func (o *offsets) pendingOf(tp topicPartition, id record.ProducerID) int {
 }
 
 func (s *Shard) endTransaction(id record.ProducerID, commit bool) {
-	for _, k := range s.pending[id] {
+	for _, k := range s.pendingTxns[id] {
 		o, tp := s.offsets[k.group], topicPartition{k.topic, k.partition}
 		i := o.pendingOf(tp, id)
 		if i < 0 {
@@ -84,18 +84,18 @@ func (s *Shard) endTransaction(id record.ProducerID, commit bool) {
 		}
 		pending := o.unstable[tp]
 		if commit && !pending[i].superseded {
-			s.putOffset(k, pending[i].committed)
+			s.putOffset(k, pending[i].committedOffset)
 			supersede(pending[:i])
 		}
 		if o.unstable[tp] = slices.Delete(pending, i, i+1); len(pending) == 1 {
 			s.removePending(k)
 		}
 	}
-	delete(s.pending, id)
+	delete(s.pendingTxns, id)
 }
 
 // removePending drops all pending offsets of a key.
-func (s *Shard) removePending(k offsetOf) {
+func (s *Shard) removePending(k offsetKey) {
 	o := s.offsets[k.group]
 	if o == nil {
 		return
@@ -108,14 +108,14 @@ func (s *Shard) removePending(k offsetOf) {
 }
 
 // unstablePartitions returns the partitions with pending offsets, in order.
-func (o *offsets) unstablePartitions() []topicPartition {
+func (o *groupOffsets) unstablePartitions() []topicPartition {
 	//pawl:total-order keys of one map differ
 	return slices.SortedFunc(maps.Keys(o.unstable), func(a, b topicPartition) int {
 		return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.index, b.index))
 	})
 }
 
-func (o *offsets) sumPending(h fnv) fnv {
+func (o *groupOffsets) sumPending(h fnv) fnv {
 	for _, tp := range o.unstablePartitions() {
 		for _, p := range o.unstable[tp] {
 			h = h.str(tp.topic).num(int64(tp.index)).num(int64(p.producer)).num(int64(p.offset))

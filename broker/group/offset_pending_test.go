@@ -31,7 +31,7 @@ func TestPendingOffsetsFollowTheLog(t *testing.T) {
 			"commit": func(t *rapid.T) {
 				last++
 				l := logged{rapid.Int32Range(0, 1).Draw(t, "partition"), last, record.ProducerID(rapid.IntRange(0, 3).Draw(t, "producer"))}
-				r := Record{encodeOffsetKey(offsetOf{"g", "t", l.partition}), encodeOffset(&committed{offset: last})}
+				r := Record{encodeOffsetKey(offsetKey{"g", "t", l.partition}), encodeOffset(&committedOffset{offset: last})}
 				if log = append(log, l); l.open == 0 {
 					must(s.Replay(r))
 				} else {
@@ -87,14 +87,14 @@ func TestPendingOffsetsFollowTheLog(t *testing.T) {
 
 // FuzzReplayTransactional checks that an abort leaves nothing of any record.
 func FuzzReplayTransactional(f *testing.F) {
-	f.Add(false, encodeOffsetKey(offsetOf{"g", "t", 0}), encodeOffset(&committed{}))
+	f.Add(false, encodeOffsetKey(offsetKey{"g", "t", 0}), encodeOffset(&committedOffset{}))
 	f.Add(true, []byte{0, 0, 0, 1}, []byte{})
 	f.Fuzz(func(t *testing.T, control bool, key, value []byte) {
 		s := New(DefaultConfig(), nil, metadata.Image{})
 		if err := s.ReplayTransactional(1, control, Record{key, value}); (err == nil && !control) != (len(s.offsets) > 0) {
 			t.Fatalf("error %v with %d groups", err, len(s.offsets))
 		}
-		if err := s.ReplayTransactional(1, true, Record{Key: make([]byte, 4)}); err != nil || len(s.offsets)+len(s.pending) > 0 {
+		if err := s.ReplayTransactional(1, true, Record{Key: make([]byte, 4)}); err != nil || len(s.offsets)+len(s.pendingTxns) > 0 {
 			t.Fatalf("after the abort: error %v, groups %v", err, s.ids())
 		}
 	})

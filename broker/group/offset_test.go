@@ -59,7 +59,7 @@ func (w *offsetWorld) load(out *Out) {
 
 func (w *offsetWorld) replayed(log []Record) *Shard {
 	s := New(w.cfg, rand.New(rand.NewPCG(1, 2)), w.image)
-	s.upkeep.kinds = func(group string) kind {
+	s.cleanup.kinds = func(group string) kind {
 		if g, ok := w.groups[group]; ok {
 			return g
 		}
@@ -173,10 +173,10 @@ type toldGroup struct {
 	consumer   bool // of KIP-848
 }
 
-func (g *toldGroup) exists() bool      { return true }
-func (g *toldGroup) simple() bool      { return false }
-func (g *toldGroup) hasMembers() bool  { return len(g.members) > 0 }
-func (g *toldGroup) tellsTopics() bool { return !g.silent }
+func (g *toldGroup) exists() bool               { return true }
+func (g *toldGroup) simple() bool               { return false }
+func (g *toldGroup) hasMembers() bool           { return len(g.members) > 0 }
+func (g *toldGroup) usesConsumerProtocol() bool { return !g.silent }
 
 func (g *toldGroup) subscribes(topic string) bool {
 	for _, t := range g.topics {
@@ -187,7 +187,7 @@ func (g *toldGroup) subscribes(topic string) bool {
 	return false
 }
 
-func (g *toldGroup) mayCommit(_ int16, member string, _ *string, generation int32, _ Moment) error {
+func (g *toldGroup) validateCommit(_ int16, member string, _ *string, generation int32, _ Moment) error {
 	if generation < 0 && !g.hasMembers() {
 		return nil
 	}
@@ -202,14 +202,14 @@ func (g *toldGroup) mayCommit(_ int16, member string, _ *string, generation int3
 	return wire.ErrUnknownMember
 }
 
-func (g *toldGroup) mayFetch(member *string, epoch int32, at Moment) error {
+func (g *toldGroup) validateFetch(member *string, epoch int32, at Moment) error {
 	if !g.consumer || member == nil && epoch < 0 {
 		return nil
 	}
 	if member == nil {
 		return wire.ErrUnknownMember
 	}
-	return g.mayCommit(9, *member, nil, epoch, at)
+	return g.validateCommit(9, *member, nil, epoch, at)
 }
 
 // offsetStory tells a world what to do and prints what comes of it.
@@ -253,7 +253,7 @@ func (s *offsetStory) command(out *Out) {
 		s.group()
 	case "empty": // empty g
 		s.groups[s.d.CmdArgs[0].Key].members = nil
-		s.shard.emptied(s.d.CmdArgs[0].Key, s.at())
+		s.shard.markEmpty(s.d.CmdArgs[0].Key, s.at())
 	case "commit": // commit g [version=9] [member=m] [generation=3] [retention=5] with lines a-0 offset=5 [metadata=x] [epoch=2] [timestamp=5]
 		s.commit(out)
 	case "fetch": // fetch [version=9] [stable] with lines g: [member=m] [epoch=3] a-0 a-1, or g: all
@@ -475,7 +475,7 @@ func (s *offsetStory) record(out *Out) {
 	s.d.MaybeScanArgs(s.t.(*testing.T), "offset", &v.Offset)
 	s.d.MaybeScanArgs(s.t.(*testing.T), "expires", &v.ExpireTimestamp)
 	v.Version, v.CommitTimestamp, v.LeaderEpoch = int16(version), int64(s.at().Wall), 4
-	out.Records = append(out.Records, Record{encodeOffsetKey(offsetOf{s.d.CmdArgs[0].Key, topic, index}), v.AppendTo(nil)})
+	out.Records = append(out.Records, Record{encodeOffsetKey(offsetKey{s.d.CmdArgs[0].Key, topic, index}), v.AppendTo(nil)})
 	if s.shard == nil {
 		s.log = append(s.log, out.Records...)
 		return
@@ -488,7 +488,7 @@ func (s *offsetStory) printRecord(r Record) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	key := k.(offsetOf)
+	key := k.(offsetKey)
 	fmt.Fprintf(&s.sb, "record %s %s-%d = ", key.group, key.topic, key.partition)
 	if r.Value == nil {
 		fmt.Fprintln(&s.sb, "tombstone")

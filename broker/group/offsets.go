@@ -11,42 +11,42 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// offsets are what is committed of one group.
-type offsets struct {
-	topics []topicOffsets // by name and block
+// groupOffsets holds the committed and pending offsets of one group.
+type groupOffsets struct {
+	topics []topicOffsets // sorted by name and block
 
-	// emptied is when the group lost its last member, as far as the shard knows; 0
-	// before, and never until there is a verified wall time to count from. It is soft: Sum
-	// does not count it.
-	emptied record.Timestamp
+	// emptySince is when the group lost its last member. It is 0 if the shard knows of no such
+	// time, and never while the shard waits for a verified wall time to count from. It is
+	// transient, so Sum ignores it.
+	emptySince record.Timestamp
 
 	// unstable holds the offsets of open transactions, in log order (KIP-447).
 	unstable map[topicPartition][]pendingOffset
 }
 
-// topicOffsets are what is committed of one topic's name, or of a block of its
-// partitions: no more than can be moved at no cost when one more comes. They may be of
-// several topics that had the name one after the other, until the older ones' are buried.
+// topicOffsets holds the offsets of one block of partitions of a topic name. Blocks are small,
+// so that an insertion is cheap. After a topic is recreated, a block may mix offsets of several
+// topic ids until the old ones are tombstoned.
 type topicOffsets struct {
 	name       string
-	block      int32       // of every index in partitions
-	partitions []committed // by index; not empty
+	block      int32             // blockOf of every index in partitions
+	partitions []committedOffset // sorted by index; not empty
 }
 
 const blockBits = 6
 
-// blockOf is the block of a partition.
+// blockOf returns the block of a partition index.
 func blockOf(index int32) int32 { return index >> blockBits }
 
-// committed is the offset of one partition at which a group goes on.
-type committed struct {
-	topic    metadata.TopicID // zero if the record does not say
-	offset   record.Offset
-	at       record.Timestamp // of the commit
-	expires  record.Timestamp // as the client asked, or NoTimestamp
-	metadata string           // the client's
-	index    int32
-	epoch    record.LeaderEpoch // of the last record before offset, or NoEpoch
+// committedOffset is the position at which a group resumes consuming one partition.
+type committedOffset struct {
+	topic       metadata.TopicID // zero if the record has no topic id
+	offset      record.Offset
+	commitTime  record.Timestamp
+	expireTime  record.Timestamp // requested by the client, or NoTimestamp
+	metadata    string           // opaque, from the client
+	index       int32
+	leaderEpoch record.LeaderEpoch // of the last record before offset, or NoEpoch
 }
 
 type topicPartition struct {
@@ -54,13 +54,13 @@ type topicPartition struct {
 	index int32
 }
 
-// of reports whether c was committed for a topic. What a record of an old version says is
-// of whatever topic has the name.
-func (c *committed) of(t *metadata.Topic) bool {
+// belongsTo reports whether c was committed for t, which may be nil. An offset without a topic
+// id, from an old record version, belongs to any topic of its name.
+func (c *committedOffset) belongsTo(t *metadata.Topic) bool {
 	return t != nil && (c.topic == t.ID || c.topic == metadata.TopicID{})
 }
 
-func (k offsetOf) replay(s *Shard, value []byte) error {
+func (k offsetKey) replay(s *Shard, value []byte) error {
 	if value == nil {
 		s.removePending(k)
 		s.removeOffset(k)
@@ -72,23 +72,23 @@ func (k offsetOf) replay(s *Shard, value []byte) error {
 	}
 	c.index = k.partition
 	s.putOffset(k, c)
-	if len(s.pending) > 0 {
+	if len(s.pendingTxns) > 0 {
 		supersede(s.offsets[k.group].unstable[topicPartition{k.topic, k.partition}])
 	}
 	return nil
 }
 
 // offsetsOf returns a group's offsets, and adds them if there are none.
-func (s *Shard) offsetsOf(group string) *offsets {
+func (s *Shard) offsetsOf(group string) *groupOffsets {
 	o := s.offsets[group]
 	if o == nil {
-		o = &offsets{}
+		o = &groupOffsets{}
 		s.offsets[strings.Clone(group)] = o
 	}
 	return o
 }
 
-func (s *Shard) putOffset(k offsetOf, c committed) {
+func (s *Shard) putOffset(k offsetKey, c committedOffset) {
 	o := s.offsetsOf(k.group)
 	i, ok := o.find(k.topic, k.partition)
 	if !ok {
@@ -107,10 +107,10 @@ func (s *Shard) putOffset(k offsetOf, c committed) {
 		return
 	}
 	t.partitions = insert(t.partitions, j, c)
-	s.upkeep.stats.Committed++
+	s.cleanup.stats.Committed++
 }
 
-func (s *Shard) removeOffset(k offsetOf) {
+func (s *Shard) removeOffset(k offsetKey) {
 	o := s.offsets[k.group]
 	i, ok := o.find(k.topic, k.partition)
 	if !ok {
@@ -121,7 +121,7 @@ func (s *Shard) removeOffset(k offsetOf) {
 	if !ok {
 		return
 	}
-	s.upkeep.stats.Committed--
+	s.cleanup.stats.Committed--
 	t.partitions = deleteAt(t.partitions, j)
 	if len(t.partitions) == 0 {
 		o.topics = deleteAt(o.topics, i)
@@ -131,8 +131,8 @@ func (s *Shard) removeOffset(k offsetOf) {
 	}
 }
 
-// insert is slices.Insert with less room to spare: most groups never have more
-// partitions than they have after a minute.
+// insert is slices.Insert with less spare capacity, because most groups stop gaining partitions
+// soon after they start.
 func insert[T any](s []T, i int, v T) []T {
 	if len(s) == cap(s) {
 		s = append(make([]T, 0, len(s)+len(s)/8+1), s...)
@@ -140,9 +140,9 @@ func insert[T any](s []T, i int, v T) []T {
 	return slices.Insert(s, i, v)
 }
 
-// find is where the block of a partition is or belongs, and whether it is there. A group
-// that never committed is nil.
-func (o *offsets) find(topic string, index int32) (int, bool) {
+// find returns the position of a partition's block, or where to insert it, and whether it
+// exists. o may be nil.
+func (o *groupOffsets) find(topic string, index int32) (int, bool) {
 	if o == nil {
 		return 0, false
 	}
@@ -168,11 +168,11 @@ func (t *topicOffsets) find(index int32) (int, bool) {
 	if i := int(index - t.block<<blockBits); i < len(t.partitions) && t.partitions[i].index == index {
 		return i, true
 	}
-	return slices.BinarySearchFunc(t.partitions, index, func(c committed, index int32) int { return cmp.Compare(c.index, index) })
+	return slices.BinarySearchFunc(t.partitions, index, func(c committedOffset, index int32) int { return cmp.Compare(c.index, index) })
 }
 
-// get is what is committed of a partition, or nil.
-func (o *offsets) get(topic string, index int32) *committed {
+// get returns the committed offset of a partition, or nil. o may be nil.
+func (o *groupOffsets) get(topic string, index int32) *committedOffset {
 	i, ok := o.find(topic, index)
 	if !ok {
 		return nil
@@ -184,7 +184,7 @@ func (o *offsets) get(topic string, index int32) *committed {
 	return &o.topics[i].partitions[j]
 }
 
-func (o *offsets) isUnstable(topic string, index int32) bool {
+func (o *groupOffsets) isUnstable(topic string, index int32) bool {
 	if o == nil {
 		return false
 	}
@@ -192,10 +192,10 @@ func (o *offsets) isUnstable(topic string, index int32) bool {
 	return ok
 }
 
-// hasOffsets reports whether a group has committed anything that is still there.
+// hasOffsets reports whether a group has a committed or pending offset.
 func (s *Shard) hasOffsets(group string) bool { return s.offsets[group] != nil }
 
-// forgetOffsets appends tombstones of all that a group committed.
+// forgetOffsets appends a tombstone for every committed or pending offset of a group.
 func (s *Shard) forgetOffsets(group string, out *Out) {
 	o := s.offsets[group]
 	if o == nil {
@@ -204,17 +204,17 @@ func (s *Shard) forgetOffsets(group string, out *Out) {
 	for i := range o.topics {
 		t := &o.topics[i]
 		for j := range t.partitions {
-			out.Records = append(out.Records, Record{Key: encodeOffsetKey(offsetOf{group, t.name, t.partitions[j].index})})
+			out.Records = append(out.Records, Record{Key: encodeOffsetKey(offsetKey{group, t.name, t.partitions[j].index})})
 		}
 	}
 	for _, tp := range o.unstablePartitions() {
 		if o.get(tp.topic, tp.index) == nil {
-			out.Records = append(out.Records, Record{Key: encodeOffsetKey(offsetOf{group, tp.topic, tp.index})})
+			out.Records = append(out.Records, Record{Key: encodeOffsetKey(offsetKey{group, tp.topic, tp.index})})
 		}
 	}
 }
 
-// sumOffsets is a hash of all that is committed.
+// sumOffsets returns a hash of all committed and pending offsets.
 func (s *Shard) sumOffsets() uint64 {
 	h := fnv(14695981039346656037)
 	for _, id := range slices.Sorted(maps.Keys(s.offsets)) {
@@ -225,15 +225,15 @@ func (s *Shard) sumOffsets() uint64 {
 	return uint64(h)
 }
 
-func (o *offsets) sum(h fnv) fnv {
+func (o *groupOffsets) sum(h fnv) fnv {
 	h = h.num(int64(len(o.topics)))
 	for i := range o.topics {
 		t := &o.topics[i]
 		h = h.str(t.name).num(int64(len(t.partitions)))
 		for j := range t.partitions {
 			c := &t.partitions[j]
-			h = h.num(int64(c.index)).str(string(c.topic[:])).num(int64(c.offset)).num(int64(c.epoch)).
-				num(int64(c.at)).num(int64(c.expires)).str(c.metadata)
+			h = h.num(int64(c.index)).str(string(c.topic[:])).num(int64(c.offset)).num(int64(c.leaderEpoch)).
+				num(int64(c.commitTime)).num(int64(c.expireTime)).str(c.metadata)
 		}
 	}
 	return h

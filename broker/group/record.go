@@ -8,16 +8,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Versions of a key say what the record is of. They are Kafka's, so that its tools read
-// the topic.
+// The version at the start of a key identifies the record type. The formats are Kafka's, so
+// that its tools can read the topic.
 //
 // Source: OffsetCommitKey.json, GroupMetadataKey.json, ConsumerGroup*Key.json.
 const (
-	offsetKey        = 1 // 0 is the same, of older brokers
-	classicKey       = 2
-	consumerKeyFirst = 3
-	consumerKeyLast  = 8
-	regexKey         = 16
+	offsetKeyVersion  = 1 // older brokers write version 0, which has the same format
+	classicKeyVersion = 2
+	firstConsumerKey  = 3
+	lastConsumerKey   = 8
+	regexKey          = 16
 )
 
 var (
@@ -25,37 +25,37 @@ var (
 	errMalformed  = errors.New("malformed record")
 )
 
-// key is what a record is of.
-type key interface {
-	// replay makes the shard what the record says. A nil value is a tombstone.
+// recordKey is the decoded key of a record.
+type recordKey interface {
+	// replay applies the key's new value to the shard. A nil value is a tombstone.
 	replay(s *Shard, value []byte) error
 }
 
-func decodeKey(b []byte) (key, error) {
+func decodeKey(b []byte) (recordKey, error) {
 	if len(b) < 2 {
 		return nil, fmt.Errorf("%w: key of %d bytes", errMalformed, len(b))
 	}
 	switch v := binary.BigEndian.Uint16(b); {
-	case v <= offsetKey:
+	case v <= offsetKeyVersion:
 		return decodeOffsetKey(b)
-	case v == classicKey:
+	case v == classicKeyVersion:
 		k := kmsg.NewGroupMetadataKey()
 		if err := k.ReadFrom(b); err != nil {
 			return nil, fmt.Errorf("%w: %w", errMalformed, err)
 		}
-		return classicOf{k.Group}, nil
-	case v >= consumerKeyFirst && v <= consumerKeyLast || v == regexKey:
+		return classicKey{k.Group}, nil
+	case v >= firstConsumerKey && v <= lastConsumerKey || v == regexKey:
 		return decodeConsumerKey(b)
 	default:
 		return nil, fmt.Errorf("%w: %d", errUnknownKey, v)
 	}
 }
 
-// offsetOf is the key of a committed offset.
-type offsetOf struct {
+// offsetKey is the key of a committed offset.
+type offsetKey struct {
 	group, topic string
 	partition    int32
 }
 
-// classicOf is the key of a classic group's metadata.
-type classicOf struct{ group string }
+// classicKey is the key of a classic group's metadata.
+type classicKey struct{ group string }

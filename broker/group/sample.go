@@ -18,7 +18,7 @@ func (s *Shard) Sample(out *telemetry.Sample) {
 			g.State, g.Members, g.Epoch = c.state.String(), len(c.members), c.generation
 			g.Rebalances = slices.Clone(c.rebalances)
 		}
-		if at := s.expiry(id); at != never {
+		if at := s.firstExpiry(id); at != never {
 			g.ExpiryMillis = int64(at)
 		}
 		if o := s.offsets[id]; o != nil {
@@ -29,12 +29,12 @@ func (s *Shard) Sample(out *telemetry.Sample) {
 }
 
 // sampleOffsets omits the offsets of deleted topics.
-func (s *Shard) sampleOffsets(o *offsets) (list []telemetry.GroupOffset) {
+func (s *Shard) sampleOffsets(o *groupOffsets) (list []telemetry.GroupOffset) {
 	for _, block := range o.topics {
 		topic, _ := s.image.Topic(block.name)
 		for i := range block.partitions {
-			if c := &block.partitions[i]; c.of(topic) {
-				list = append(list, telemetry.GroupOffset{Topic: topic.Name, Partition: c.index, Offset: int64(c.offset), CommitMillis: int64(c.at)})
+			if c := &block.partitions[i]; c.belongsTo(topic) {
+				list = append(list, telemetry.GroupOffset{Topic: topic.Name, Partition: c.index, Offset: int64(c.offset), CommitMillis: int64(c.commitTime)})
 			}
 		}
 	}

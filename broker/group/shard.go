@@ -18,11 +18,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Record is one record of __consumer_offsets. Without a Value it is a tombstone.
+// Record is one record of __consumer_offsets. A nil Value is a tombstone.
 type Record struct{ Key, Value []byte }
 
-// Out is what a call decided. An answer counts only once every record that was
-// decided before it, in this Out or an earlier one, is committed.
+// Out collects the effects of a call. The caller must not send a reply until every record
+// produced before it, in this Out or an earlier one, has committed.
 type Out struct {
 	Records []Record
 	Replies []wire.Reply
@@ -31,7 +31,7 @@ type Out struct {
 	Transactional []TxnRecords
 }
 
-// Line is one line for the operator.
+// Line is a log line.
 type Line struct {
 	Level slog.Level
 	Text  string
@@ -51,10 +51,10 @@ type Moment struct {
 	WallUnverified bool
 }
 
-// Shard is the groups of one partition of __consumer_offsets.
+// Shard holds the groups and committed offsets of one partition of __consumer_offsets.
 type Shard struct {
 	cfg   Config
-	rng   *rand.Rand
+	rng   *rand.Rand // the source of member ids
 	image metadata.Image
 	timer timers
 
@@ -62,26 +62,31 @@ type Shard struct {
 
 	topicBatchBytes int // max.message.bytes of __consumer_offsets; 0 before SetImage
 
-	classic  map[string]*classic  // classic groups, by id
-	consumer map[string]*consumer // groups of KIP-848, by id
-	offsets  map[string]*offsets  // what is committed, by group id
-	upkeep   upkeep               // of offsets
+	// classic and consumer hold the groups of each type, by group id. An id is in both only
+	// until the records that convert the group from one type to the other are replayed.
+	classic  map[string]*classic
+	consumer map[string]*consumer
 
-	// pending lists the keys that each open transaction has written.
-	pending map[record.ProducerID][]offsetOf
+	// offsets has an entry for each group id with a committed or pending offset. The id
+	// need not belong to a group of any type.
+	offsets map[string]*groupOffsets
+	cleanup offsetCleanup
+
+	// pendingTxns lists the keys that each open transaction has written.
+	pendingTxns map[record.ProducerID][]offsetKey
 }
 
 // New returns a shard without groups.
 func New(cfg Config, rng *rand.Rand, image metadata.Image) *Shard {
 	return &Shard{
 		cfg: cfg, rng: rng, image: image,
-		pending: map[record.ProducerID][]offsetOf{},
-		classic: map[string]*classic{}, consumer: map[string]*consumer{}, offsets: map[string]*offsets{},
+		pendingTxns: map[record.ProducerID][]offsetKey{},
+		classic:     map[string]*classic{}, consumer: map[string]*consumer{}, offsets: map[string]*groupOffsets{},
 	}
 }
 
-// Replay applies a record of the log. An error says that it is of no known form: it is
-// left out, as Kafka does with records of a newer version.
+// Replay applies a record of the log. It returns an error for a malformed record or an unknown
+// type or version. The caller skips such a record, as Kafka does with those of a newer release.
 //
 // The log may be compacted to any degree: only the last record of each key matters.
 func (s *Shard) Replay(r Record) error {
@@ -107,14 +112,14 @@ func (s *Shard) ReplayAt(r Record, written record.Timestamp) error {
 		return err
 	}
 	key, err := decodeKey(r.Key)
-	if k, ok := key.(consumerOf); ok && k.kind == groupKey {
-		s.consumer[k.group].epochAt = written
+	if k, ok := key.(consumerKey); ok && k.kind == groupKey {
+		s.consumer[k.group].epochTimestamp = written
 	}
 	return err
 }
 
-// Loaded begins the life of a shard whose log was replayed: its members have a session
-// from now on. It must be called before Handle and Wake.
+// Loaded must be called once the log has been replayed, before Handle and Wake. It starts the
+// members' sessions and the periodic checks.
 func (s *Shard) Loaded(at Moment, out *Out) {
 	s.loaded = true
 	s.loadedClassic(at, out)
@@ -122,7 +127,8 @@ func (s *Shard) Loaded(at Moment, out *Out) {
 	s.loadedOffsets(at, out)
 }
 
-// SetImage tells the shard what the cluster is now: topics may have gone, come or grown.
+// SetImage reports a change of the cluster's metadata, such as created or deleted topics and
+// added partitions.
 func (s *Shard) SetImage(image metadata.Image, d metadata.Delta, at Moment, out *Out) {
 	was := s.image
 	s.image = image
@@ -132,13 +138,14 @@ func (s *Shard) SetImage(image metadata.Image, d metadata.Delta, at Moment, out 
 	}
 	s.topicsChanged(d, at, out)
 	s.partitionsAdded(was, d, at, out)
-	s.dropDeleted(d, at, out)
+	s.topicsDeleted(d, at, out)
 }
 
-// NextWake is when the shard wants to be woken, or clock.Never.
+// NextWake returns when Wake is due, or clock.Never.
 func (s *Shard) NextWake() clock.Instant { return s.timer.Next() }
 
-// Wake does what is due, as far as it fits a batch: what is due after it is a moment later.
+// Wake runs the timers that are due. It stops once their records fill half a batch, and leaves
+// the remaining timers to the next call.
 func (s *Shard) Wake(at Moment, out *Out) {
 	for size, seen := 0, 0; size <= s.cfg.MaxRecordBytes/2; {
 		t, ok := s.timer.Due(at.Now)
@@ -150,7 +157,8 @@ func (s *Shard) Wake(at Moment, out *Out) {
 	}
 }
 
-// timer is something that is due at its time, unless it has become meaningless.
+// timer is an entry of the shard's timer heap. Timers are never cancelled, so due must check
+// that its timer still applies.
 type timer interface {
 	due(s *Shard, at Moment, out *Out)
 }

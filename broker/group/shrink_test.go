@@ -25,7 +25,7 @@ func TestExpiredGroupsReleaseMemory(t *testing.T) {
 	before := liveHeap()
 	for i := range groups {
 		id := strconv.Itoa(i)
-		replay(groupRecord(id), consumerOf{memberKey, id, "m"}.record(new(member).encode()), w.offsetRecord(id))
+		replay(groupRecord(id), consumerKey{memberKey, id, "m"}.record(new(member).encode()), w.offsetRecord(id))
 		replay(newClassic("classic-" + id).record())
 	}
 	s.Loaded(w.at(), &Out{})

@@ -34,13 +34,13 @@ func TestSessionExpiryDoesNotRecreateDowngradedGroup(t *testing.T) {
 	w := newExpiryWorld(t)
 	w.join("a", nil, "t")
 	r := kmsg.NewPtrJoinGroupRequest()
-	r.Group, r.ProtocolType, r.SessionTimeoutMillis = "g", consumerType, 6000
+	r.Group, r.ProtocolType, r.SessionTimeoutMillis = "g", consumerProtocolType, 6000
 	sub := kmsg.ConsumerMemberMetadata{Topics: []string{"t"}}
 	r.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: sub.AppendTo(nil)}}
 	var out Out
 	w.ask(r, &out)
 	w.settle(&out)
-	w.leave("a", nil, epochLeaves)
+	w.leave("a", nil, leaveEpoch)
 	w.now += 7 * time.Second // the downgrade and the session are due in the same Wake
 	w.advance(0)
 	if w.shard.classic["g"] == nil || w.shard.consumer["g"] != nil {
@@ -55,7 +55,7 @@ func TestRegexOfDisplacedMemberIsTombstoned(t *testing.T) {
 			w, instance := newExpiryWorld(t), "i"
 			w.join("a", &instance, "t")
 			w.join("b", nil, displaced)
-			w.leave("a", &instance, epochStaticLeaves)
+			w.leave("a", &instance, staticLeaveEpoch)
 			w.join("b", &instance, next)
 			w.checkLiveKeys()
 			if got := set(w.shard.consumer["g"].byID["b"].assigned); len(got) != 2 {

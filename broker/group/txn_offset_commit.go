@@ -25,7 +25,7 @@ func init() {
 // caller has verified the transaction.
 func (s *Shard) txnOffsetCommit(c wire.Caller, _ *wire.Request, req *kmsg.TxnOffsetCommitRequest, at Moment, out *Out) {
 	plain, result := plainCommit(req), &kmsg.OffsetCommitResponse{}
-	records, err := s.commit(plain, result, s.mayCommitInTransaction(plain, at), at)
+	records, err := s.commit(plain, result, s.validateTxnCommit(plain, at), at)
 	resp := &kmsg.TxnOffsetCommitResponse{Version: req.Version}
 	for _, t := range result.Topics {
 		rt := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
@@ -75,9 +75,10 @@ func plainCommit(req *kmsg.TxnOffsetCommitRequest) *kmsg.OffsetCommitRequest {
 	return plain
 }
 
-// mayCommitInTransaction fences by generation or member epoch (KIP-447). Unlike a plain
-// commit, it passes without a member and during a rebalance, and is no heartbeat.
-func (s *Shard) mayCommitInTransaction(req *kmsg.OffsetCommitRequest, at Moment) error {
+// validateTxnCommit fences by generation or member epoch (KIP-447). Unlike a plain commit, a
+// transactional one is valid without a member and during a rebalance, and does not renew the
+// session.
+func (s *Shard) validateTxnCommit(req *kmsg.OffsetCommitRequest, at Moment) error {
 	g := s.classic[req.Group]
 	switch {
 	case req.Generation < 0 && req.MemberID == "" && req.InstanceID == nil:
@@ -85,9 +86,9 @@ func (s *Shard) mayCommitInTransaction(req *kmsg.OffsetCommitRequest, at Moment)
 	case s.consumer[req.Group] != nil:
 		return s.mayCommitConsumer(req.Group, req.MemberID, req.Generation, at)
 	case g == nil || g.state == classicEmpty:
-		return s.kindOf(req.Group).mayCommit(req.Version, req.MemberID, req.InstanceID, req.Generation, at)
+		return s.kindOf(req.Group).validateCommit(req.Version, req.MemberID, req.InstanceID, req.Generation, at)
 	}
-	if _, err := g.validate(req.MemberID, req.InstanceID); err != nil {
+	if _, err := g.validateMember(req.MemberID, req.InstanceID); err != nil {
 		return err
 	}
 	if req.Generation != g.generation {
