@@ -43,7 +43,8 @@ func (s classicState) String() string {
 // KIP-394 (member id required to join), KIP-559 (protocol in SyncGroup), KIP-800 (reasons),
 // KIP-814 (static leaders).
 type classic struct {
-	id string
+	shard *Shard
+	id    string
 
 	// recordHash is the hash of the group's last record, if hasRecord is set. Only replay
 	// changes the two.
@@ -140,9 +141,9 @@ const (
 	maxTimerDelay = time.Minute
 )
 
-func newClassic(id string) *classic {
+func newClassic(s *Shard, id string) *classic {
 	return &classic{
-		id: id, stateTimestamp: record.NoTimestamp, deadline: clock.Never, timerAt: clock.Never,
+		shard: s, id: id, stateTimestamp: record.NoTimestamp, deadline: clock.Never, timerAt: clock.Never,
 		byID: map[string]*classicMember{}, instances: map[string]*classicMember{}, protocolCounts: map[string]int{},
 	}
 }
@@ -157,18 +158,18 @@ func (s *Shard) loadedClassic(at Moment, out *Out) {
 		g := s.classic[id]
 		g.live = true
 		for _, m := range g.members {
-			s.renewSession(m, at)
+			m.renewSession(at)
 		}
 		if g.state == classicEmpty {
-			s.restoreEmptySince(g, at)
+			g.restoreEmptySince(at)
 		}
 		if g.downgraded {
-			s.prepareRebalance(g, rebalanceCause{reason: "group downgraded from the consumer protocol"}, at, out)
+			g.prepareRebalance(rebalanceCause{reason: "group downgraded from the consumer protocol"}, at, out)
 		} else if len(g.members) > s.cfg.MaxSize {
-			s.prepareRebalance(g, rebalanceCause{reason: "group exceeds group.max.size"}, at, out)
+			g.prepareRebalance(rebalanceCause{reason: "group exceeds group.max.size"}, at, out)
 		}
 		g.leaderUnaware = g.leader != nil && g.leader.instance != nil
-		s.checkUnawareLeader(g, at, out)
+		g.checkUnawareLeader(at, out)
 	}
 	s.timer.Add(at.Now.Add(s.lookForEmpty()), emptyClassicCheck{})
 }
@@ -328,11 +329,11 @@ func (g *classic) checkInvariants() {
 
 // dropIfUnused must end every operation that changes a group. It removes the group from the
 // shard if it has no members, no pending members and no record.
-func (s *Shard) dropIfUnused(g *classic) {
+func (g *classic) dropIfUnused() {
 	if assert.Slow {
 		g.checkInvariants()
 	}
-	if g.state == classicEmpty && len(g.byID) == 0 && !g.hasRecord && !g.recordWritten && s.classic[g.id] == g {
-		delete(s.classic, g.id)
+	if g.state == classicEmpty && len(g.byID) == 0 && !g.hasRecord && !g.recordWritten && g.shard.classic[g.id] == g {
+		delete(g.shard.classic, g.id)
 	}
 }

@@ -38,7 +38,7 @@ func (s *Shard) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRe
 	}
 	if k, ok := s.consumer[body.Group]; ok {
 		if k.state() != classicEmpty.String() {
-			s.joinConsumer(k, req, out)
+			k.join(req, out)
 			return
 		}
 	}
@@ -48,11 +48,11 @@ func (s *Shard) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRe
 			req.from.rejectJoin(body.MemberID, wire.ErrUnknownMember, out)
 			return
 		}
-		g = newClassic(body.Group)
+		g = newClassic(s, body.Group)
 		g.live = true
 	}
-	s.joinClassic(g, req, out)
-	s.dropIfUnused(g)
+	g.join(req, out)
+	g.dropIfUnused()
 }
 
 // validateJoin makes the checks that do not depend on the group's state.
@@ -79,12 +79,12 @@ func (s *Shard) validateJoin(req joinRequest) error {
 	return nil
 }
 
-func (s *Shard) joinClassic(g *classic, req joinRequest, out *Out) {
+func (g *classic) join(req joinRequest, out *Out) {
 	m := g.byID[req.MemberID]
-	if !s.acceptsMember(g, m, req) {
+	if !g.acceptsMember(m, req) {
 		if m != nil {
 			g.remove(m)
-			s.maybeCompleteJoin(g, req.at, out)
+			g.maybeCompleteJoin(req.at, out)
 		}
 		req.from.rejectJoin("", wire.ErrGroupFull, out)
 		return
@@ -95,27 +95,27 @@ func (s *Shard) joinClassic(g *classic, req joinRequest, out *Out) {
 	}
 	switch {
 	case req.MemberID == "":
-		if s.consumer[g.id] != nil {
-			s.forgetConsumer(g.id, out)
+		if g.shard.consumer[g.id] != nil {
+			g.shard.forgetConsumer(g.id, out)
 		}
-		s.classic[g.id] = g
-		s.joinWithoutID(g, req, out)
+		g.shard.classic[g.id] = g
+		g.joinWithoutID(req, out)
 	case m != nil && m.pending && req.InstanceID == nil:
-		s.addMember(g, m, req, out)
+		g.addMember(m, req, out)
 	default:
 		m, err := g.validateMember(req.MemberID, req.InstanceID)
 		if err != nil {
 			req.from.rejectJoin(req.MemberID, err, out)
 			return
 		}
-		s.rejoin(g, m, req, out)
+		g.rejoin(m, req, out)
 	}
 }
 
 // acceptsMember reports whether group.max.size admits a joining client. m is the member with
 // the request's id, or nil. During a rebalance the first members to rejoin are admitted, so
 // that an oversized group shrinks.
-func (s *Shard) acceptsMember(g *classic, m *classicMember, req joinRequest) bool {
+func (g *classic) acceptsMember(m *classicMember, req joinRequest) bool {
 	if req.MemberID == "" && req.InstanceID != nil && g.instances[*req.InstanceID] != nil {
 		m = g.instances[*req.InstanceID] // the static member that the request replaces
 	}
@@ -124,33 +124,33 @@ func (s *Shard) acceptsMember(g *classic, m *classicMember, req joinRequest) boo
 	case classicEmpty:
 		return true
 	case classicPreparing:
-		return isMember && m.join.waiting || g.awaitingJoin < s.cfg.MaxSize
+		return isMember && m.join.waiting || g.awaitingJoin < g.shard.cfg.MaxSize
 	default:
-		return isMember || len(g.members) < s.cfg.MaxSize
+		return isMember || len(g.members) < g.shard.cfg.MaxSize
 	}
 }
 
 // joinWithoutID handles a JoinGroup that has no member id.
-func (s *Shard) joinWithoutID(g *classic, req joinRequest, out *Out) {
+func (g *classic) joinWithoutID(req joinRequest, out *Out) {
 	if req.InstanceID != nil && g.instances[*req.InstanceID] != nil {
-		s.replaceStaticMember(g, g.instances[*req.InstanceID], req, out)
+		g.replaceStaticMember(g.instances[*req.InstanceID], req, out)
 		return
 	}
-	m := newClassicMember(g, s.newMemberID(req))
+	m := newClassicMember(g, g.shard.newMemberID(req))
 	if req.InstanceID != nil || req.Version < 4 {
-		s.addMember(g, m, req, out)
+		g.addMember(m, req, out)
 		return
 	}
 	// Make the client join again with its id. Otherwise a client that missed the response would
 	// leave behind a member that rebalances wait for (KIP-394).
 	m.pending = true
 	g.byID[m.id] = m
-	s.expireAfter(m, time.Duration(req.SessionTimeoutMillis)*time.Millisecond, req.at)
+	m.expireAfter(time.Duration(req.SessionTimeoutMillis)*time.Millisecond, req.at)
 	req.from.rejectJoin(m.id, wire.ErrMemberIDRequired, out)
 }
 
 // addMember adds m to the group, and defers its response until the join phase ends.
-func (s *Shard) addMember(g *classic, m *classicMember, req joinRequest, out *Out) {
+func (g *classic) addMember(m *classicMember, req joinRequest, out *Out) {
 	req.applyTo(m)
 	m.instance, m.isNew = req.InstanceID, true
 	if len(g.members) == 0 {
@@ -158,17 +158,17 @@ func (s *Shard) addMember(g *classic, m *classicMember, req joinRequest, out *Ou
 	}
 	g.add(m)
 	g.persistStaticMemberID(m, out)
-	s.expireAfter(m, newMemberJoinTimeout, req.at)
+	m.expireAfter(newMemberJoinTimeout, req.at)
 	if g.state == classicPreparing {
 		g.newMemberAdded = true
 	}
 	req.deferResponse(m, out)
-	s.rebalanceOrComplete(g, req.cause("member joined", m), req.at, out)
+	g.rebalanceOrComplete(req.cause("member joined", m), req.at, out)
 }
 
 // rejoin handles a JoinGroup of an existing member. The member either joins the next
 // generation, or is sent the response for the current one again.
-func (s *Shard) rejoin(g *classic, m *classicMember, req joinRequest, out *Out) {
+func (g *classic) rejoin(m *classicMember, req joinRequest, out *Out) {
 	same := sameProtocols(m.protocols, req.Protocols)
 	reason := ""
 	switch {
@@ -187,16 +187,16 @@ func (s *Shard) rejoin(g *classic, m *classicMember, req joinRequest, out *Out) 
 	req.applyTo(m)
 	g.countProtocols(m.protocols, 1)
 	req.deferResponse(m, out)
-	s.rebalanceOrComplete(g, req.cause(reason, m), req.at, out)
+	g.rebalanceOrComplete(req.cause(reason, m), req.at, out)
 }
 
 // replaceStaticMember gives a restarted static member a new member id, and fences the old one.
 //
 // Source: KIP-345.
-func (s *Shard) replaceStaticMember(g *classic, old *classicMember, req joinRequest, out *Out) {
+func (g *classic) replaceStaticMember(old *classicMember, req joinRequest, out *Out) {
 	before := old.metadata(g.protocol)
 	keepsAssignment := g.protocolType != consumerProtocolType || !hasRevokedPartitions(before, old.assignment)
-	m := newClassicMember(g, s.newMemberID(req))
+	m := newClassicMember(g, g.shard.newMemberID(req))
 	m.instance, m.assignment, m.syncPending = old.instance, old.assignment, old.syncPending
 	req.applyTo(m)
 	old.failPendingJoin(old.id, wire.ErrFencedInstance, out)
@@ -215,24 +215,24 @@ func (s *Shard) replaceStaticMember(g *classic, old *classicMember, req joinRequ
 		g.leader = m
 	}
 	old.removed, old.protocols, old.assignment = true, nil, nil
-	s.renewSession(m, req.at)
+	m.renewSession(req.at)
 
 	// Only a stable group can avoid a rebalance: a leader that is computing assignments does
 	// not know the new id.
 	if g.state == classicStable && keepsAssignment && g.selectProtocol() == g.protocol && g.sameSubscription(before, m) {
-		if r := g.record(); r.bytesInBatch() <= s.maxBatchBytes() {
+		if r := g.record(); r.bytesInBatch() <= g.shard.maxBatchBytes() {
 			g.appendRecord(r, out)
 			g.log(out, slog.LevelInfo, "static member replaced without a rebalance", rebalanceCause{member: m}.attrs()...)
 			g.replyToReplacement(m, old.id, wasLeader, req.from, out)
 			if wasLeader || g.leaderUnaware { // even a leader that knows its role missed the partitions added while it was down
-				s.rebalanceIfUnassigned(g, req.at, out)
+				g.rebalanceIfUnassigned(req.at, out)
 			}
 			return
 		}
 	}
 	g.persistStaticMemberID(m, out)
 	req.deferResponse(m, out)
-	s.rebalanceOrComplete(g, req.cause("static member replaced", m), req.at, out)
+	g.rebalanceOrComplete(req.cause("static member replaced", m), req.at, out)
 }
 
 // sameSubscription reports whether m's subscription has the same topics as before.

@@ -32,14 +32,14 @@ func (s *Shard) leaveGroup(c wire.Caller, _ *wire.Request, body *kmsg.LeaveGroup
 	}
 	out.reply(c, resp)
 	if g != nil {
-		s.dropIfUnused(g)
+		g.dropIfUnused()
 	}
 }
 
 // leave removes members from a group, and returns a result for each. g may be nil.
 func (s *Shard) leave(g *classic, group string, members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
 	if k := s.consumer[group]; k != nil {
-		return s.leaveConsumer(k, members, at, out)
+		return k.leave(members, at, out)
 	}
 	results := make([]kmsg.LeaveGroupResponseMember, len(members))
 	cause := rebalanceCause{reason: "member left"}
@@ -83,9 +83,9 @@ func (s *Shard) leave(g *classic, group string, members []kmsg.LeaveGroupRequest
 		if len(leaving) > 0 {
 			g.log(out, slog.LevelInfo, cause.reason, cause.attrs()...)
 		}
-		s.maybeCompleteJoin(g, at, out)
+		g.maybeCompleteJoin(at, out)
 	case len(leaving) > 0:
-		s.prepareRebalance(g, cause, at, out)
+		g.prepareRebalance(cause, at, out)
 	}
 	return results
 }

@@ -24,22 +24,22 @@ func (s *Shard) partitionsAdded(was metadata.Image, d metadata.Delta, at Moment,
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.classic)) {
-		s.checkUnawareLeader(s.classic[id], at, out)
+		s.classic[id].checkUnawareLeader(at, out)
 	}
 }
 
 // checkUnawareLeader looks for unassigned partitions on behalf of a leader that may not know
 // that it leads.
-func (s *Shard) checkUnawareLeader(g *classic, at Moment, out *Out) {
+func (g *classic) checkUnawareLeader(at Moment, out *Out) {
 	if g.leaderUnaware {
-		s.rebalanceIfUnassigned(g, at, out)
+		g.rebalanceIfUnassigned(at, out)
 	}
 }
 
 // rebalanceIfUnassigned starts a rebalance of a stable group that has unassigned partitions.
-func (s *Shard) rebalanceIfUnassigned(g *classic, at Moment, out *Out) {
-	if g.state == classicStable && g.hasUnassignedPartitions(s.image) {
-		s.prepareRebalance(g, rebalanceCause{reason: "partitions added to a subscribed topic"}, at, out)
+func (g *classic) rebalanceIfUnassigned(at Moment, out *Out) {
+	if g.state == classicStable && g.hasUnassignedPartitions(g.shard.image) {
+		g.prepareRebalance(rebalanceCause{reason: "partitions added to a subscribed topic"}, at, out)
 	}
 }
 

@@ -67,28 +67,28 @@ func (g *classic) noteRebalance(cause rebalanceCause, at Moment) {
 
 // rebalanceOrComplete starts a rebalance or, if one is in progress, tries to complete its join
 // phase.
-func (s *Shard) rebalanceOrComplete(g *classic, cause rebalanceCause, at Moment, out *Out) {
+func (g *classic) rebalanceOrComplete(cause rebalanceCause, at Moment, out *Out) {
 	if g.state != classicPreparing {
-		s.prepareRebalance(g, cause, at, out)
+		g.prepareRebalance(cause, at, out)
 		return
 	}
-	s.maybeCompleteJoin(g, at, out)
+	g.maybeCompleteJoin(at, out)
 }
 
 // maybeCompleteJoin ends the join phase if every member has joined. An initial rebalance always
 // waits for its delay.
-func (s *Shard) maybeCompleteJoin(g *classic, at Moment, out *Out) {
+func (g *classic) maybeCompleteJoin(at Moment, out *Out) {
 	if !g.initialRebalance && g.allJoined() {
-		s.completeJoin(g, at, out)
+		g.completeJoin(at, out)
 	}
 }
 
 // prepareRebalance starts the join phase of a new generation.
-func (s *Shard) prepareRebalance(g *classic, cause rebalanceCause, at Moment, out *Out) {
+func (g *classic) prepareRebalance(cause rebalanceCause, at Moment, out *Out) {
 	for _, m := range g.members {
 		g.clearPendingSync(m)
 		if m.failPendingSync(wire.ErrRebalanceInProgress, out) {
-			s.renewSession(m, at)
+			m.renewSession(at)
 		}
 	}
 	g.log(out, slog.LevelInfo, "rebalancing group", append([]slog.Attr{
@@ -98,21 +98,21 @@ func (s *Shard) prepareRebalance(g *classic, cause rebalanceCause, at Moment, ou
 	g.transition(classicPreparing, at)
 	if !g.initialRebalance {
 		if g.allJoined() {
-			s.completeJoin(g, at, out)
+			g.completeJoin(at, out)
 		} else {
-			s.setDeadline(g, g.rebalanceTimeout(), at)
+			g.setDeadline(g.rebalanceTimeout(), at)
 		}
 		return
 	}
 	g.newMemberAdded = false
-	g.delayRemaining = max(g.rebalanceTimeout()-s.cfg.InitialDelay, 0)
-	s.setDeadline(g, s.cfg.InitialDelay, at)
+	g.delayRemaining = max(g.rebalanceTimeout()-g.shard.cfg.InitialDelay, 0)
+	g.setDeadline(g.shard.cfg.InitialDelay, at)
 }
 
 // completeJoin ends the join phase. It removes the dynamic members that have not rejoined;
 // static members stay until their sessions expire. The remaining members form the next
 // generation.
-func (s *Shard) completeJoin(g *classic, at Moment, out *Out) {
+func (g *classic) completeJoin(at Moment, out *Out) {
 	g.downgraded, g.leaderUnaware = false, false
 	g.deadline = clock.Never
 	late := g.removeFunc(func(m *classicMember) bool { return !m.join.waiting && m.instance == nil })
@@ -125,14 +125,14 @@ func (s *Shard) completeJoin(g *classic, at Moment, out *Out) {
 		g.updateSubscribedTopics()
 		g.transition(classicEmpty, at)
 		g.appendRecord(g.record(), out)
-		s.markEmpty(g.id, at)
+		g.shard.markEmpty(g.id, at)
 		g.log(out, slog.LevelInfo, "group is empty", slog.Int("generation", int(g.generation)))
 		return
 	}
 	if !g.electLeader() {
 		// Only static members remain, and none has rejoined. Wait until one does, or their
 		// sessions expire.
-		s.setDeadline(g, g.rebalanceTimeout(), at)
+		g.setDeadline(g.rebalanceTimeout(), at)
 		return
 	}
 	g.generation++
@@ -149,10 +149,10 @@ func (s *Shard) completeJoin(g *classic, at Moment, out *Out) {
 			g.replyJoin(m, w, false, out)
 		}
 		m.isNew, m.syncPending = false, true
-		s.renewSession(m, at)
+		m.renewSession(at)
 	}
 	g.pendingSyncs = len(g.members)
-	s.setDeadline(g, g.rebalanceTimeout(), at)
+	g.setDeadline(g.rebalanceTimeout(), at)
 }
 
 // electLeader ensures that the leader is a member that has rejoined. It returns false if there
@@ -171,12 +171,12 @@ func (g *classic) electLeader() bool {
 }
 
 // expireSync removes the members that have not sent SyncGroup in time, and starts a rebalance.
-func (s *Shard) expireSync(g *classic, at Moment, out *Out) {
+func (g *classic) expireSync(at Moment, out *Out) {
 	late := g.removeFunc(func(m *classicMember) bool { return m.syncPending })
 	assert.That(len(late) > 0, "group: sync deadline without a pending member")
 	cause := rebalanceCause{reason: "members timed out before SyncGroup"}
 	if len(late) == 1 {
 		cause = rebalanceCause{reason: "member timed out before SyncGroup", member: late[0]}
 	}
-	s.prepareRebalance(g, cause, at, out)
+	g.prepareRebalance(cause, at, out)
 }

@@ -65,7 +65,7 @@ func (k classicKey) replay(s *Shard, value []byte) error {
 	}
 	if g == nil || !g.live {
 		var err error
-		if g, err = decodeClassic(k.group, value); err != nil {
+		if g, err = decodeClassic(s, k.group, value); err != nil {
 			return err
 		}
 		s.classic[k.group] = g
@@ -74,7 +74,7 @@ func (k classicKey) replay(s *Shard, value []byte) error {
 			g.checkMatchesRecord(value)
 		}
 		if len(g.instances) > 0 || len(g.recordedIDs) > 0 {
-			decoded, err := decodeClassic(k.group, value)
+			decoded, err := decodeClassic(s, k.group, value)
 			if err != nil {
 				return err
 			}
@@ -114,14 +114,14 @@ func (g *classic) persistStaticMemberID(m *classicMember, out *Out) {
 // type. It starts the members' sessions and appends the group's record.
 func (s *Shard) createClassic(id string, v *kmsg.GroupMetadataValue, at Moment, out *Out) error {
 	v.Version = classicVersion
-	g, err := decodeClassic(id, v.AppendTo(nil))
+	g, err := decodeClassic(s, id, v.AppendTo(nil))
 	if err != nil {
 		return err
 	}
 	g.live = true
 	s.classic[id] = g
 	for _, m := range g.members {
-		s.renewSession(m, at)
+		m.renewSession(at)
 	}
 	g.appendRecord(g.record(), out)
 	return nil
@@ -133,7 +133,7 @@ func (g *classic) appendRecord(r Record, out *Out) {
 }
 
 // decodeClassic builds a group from the value of its record.
-func decodeClassic(id string, value []byte) (*classic, error) {
+func decodeClassic(s *Shard, id string, value []byte) (*classic, error) {
 	v := kmsg.NewGroupMetadataValue()
 	if err := v.ReadFrom(value); err != nil {
 		return nil, fmt.Errorf("%w: classic group: %w", errMalformed, err)
@@ -141,7 +141,7 @@ func decodeClassic(id string, value []byte) (*classic, error) {
 	if v.Version < 0 || v.Version > 4 {
 		return nil, fmt.Errorf("%w: classic group of version %d", errUnknownKey, v.Version)
 	}
-	g := newClassic(id)
+	g := newClassic(s, id)
 	g.generation, g.protocolType, g.stateTimestamp = v.Generation, v.ProtocolType, record.Timestamp(v.CurrentStateTimestamp)
 	if len(v.Members) == 0 {
 		return g, nil
@@ -192,7 +192,7 @@ func decodeClassicMember(g *classic, v *kmsg.GroupMetadataValueMember) *classicM
 
 // checkMatchesRecord asserts that a new coordinator would load the same group from value.
 func (g *classic) checkMatchesRecord(value []byte) {
-	decoded, err := decodeClassic(g.id, value)
+	decoded, err := decodeClassic(g.shard, g.id, value)
 	assert.That(err == nil, "group: a classic group's own record is malformed")
 	assert.That(g.state == decoded.state && g.generation == decoded.generation && g.protocolType == decoded.protocolType && g.protocol == decoded.protocol,
 		"group: a classic group is not what its record says")

@@ -75,7 +75,7 @@ func FuzzClassicRecord(f *testing.F) {
 		}
 		again := g.record()
 		g.checkMatchesRecord(again.Value)
-		h, err := decodeClassic("g", again.Value)
+		h, err := decodeClassic(nil, "g", again.Value)
 		if err != nil || !bytes.Equal(h.record().Value, again.Value) {
 			t.Fatalf("%x is not its own record: %v", again.Value, err)
 		}
@@ -170,7 +170,7 @@ func TestSubscriptions(t *testing.T) {
 			t.Errorf("%x and %x: %v", c.a, c.b, got)
 		}
 	}
-	g := newClassic("g")
+	g := newClassic(nil, "g")
 	g.state, g.protocolType, g.protocol = classicStable, consumerProtocolType, "range"
 	m := newClassicMember(g, "m")
 	m.protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: []byte("?")}}

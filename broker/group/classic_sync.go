@@ -21,7 +21,7 @@ func init() {
 func (s *Shard) syncGroup(c wire.Caller, r *wire.Request, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
 	w := waiter{c, body.Version, true}
 	if k := s.consumer[body.Group]; k != nil {
-		s.syncConsumer(k, w, body, at, out)
+		k.sync(w, body, at, out)
 		return
 	}
 	g, m, err := s.validateSync(body)
@@ -29,22 +29,22 @@ func (s *Shard) syncGroup(c wire.Caller, r *wire.Request, body *kmsg.SyncGroupRe
 		w.rejectSync(err, out)
 		return
 	}
-	s.renewSession(m, at)
+	m.renewSession(at)
 	switch g.state {
 	case classicCompleting:
 		m.failPendingSync(wire.ErrRebalanceInProgress, out) // the client has retried
 		m.sync = w
-		s.markSynced(g, m)
+		g.markSynced(m)
 		if m == g.leader {
-			s.applyAssignment(g, body, at, out)
+			g.applyAssignment(body, at, out)
 		}
 	case classicStable:
-		s.markSynced(g, m)
+		g.markSynced(m)
 		g.replySync(m, w, out)
 	default:
 		w.rejectSync(wire.ErrRebalanceInProgress, out)
 	}
-	s.dropIfUnused(g)
+	g.dropIfUnused()
 }
 
 // validateSync returns the group and member of a SyncGroup, or the error that rejects it.
@@ -74,7 +74,7 @@ func (s *Shard) validateSync(body *kmsg.SyncGroupRequest) (*classic, *classicMem
 }
 
 // markSynced notes that m has sent SyncGroup, and cancels the deadline once all members have.
-func (s *Shard) markSynced(g *classic, m *classicMember) {
+func (g *classic) markSynced(m *classicMember) {
 	if g.clearPendingSync(m); g.pendingSyncs == 0 {
 		g.deadline = clock.Never
 	}
@@ -82,7 +82,7 @@ func (s *Shard) markSynced(g *classic, m *classicMember) {
 
 // applyAssignment stores the leader's assignments, makes the group stable and completes the
 // deferred SyncGroup requests. A member that the leader omits gets an empty assignment.
-func (s *Shard) applyAssignment(g *classic, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
+func (g *classic) applyAssignment(body *kmsg.SyncGroupRequest, at Moment, out *Out) {
 	size := 0
 	for i := range body.GroupAssignment {
 		size += len(body.GroupAssignment[i].MemberAssignment)
@@ -100,14 +100,14 @@ func (s *Shard) applyAssignment(g *classic, body *kmsg.SyncGroupRequest, at Mome
 		}
 	}
 	r := g.record()
-	if r.bytesInBatch() > s.maxBatchBytes() {
-		g.log(out, slog.LevelError, "group metadata exceeds the maximum record size", slog.Int("bytes", len(r.Value)), slog.Int("max_bytes", s.maxBatchBytes()))
+	if r.bytesInBatch() > g.shard.maxBatchBytes() {
+		g.log(out, slog.LevelError, "group metadata exceeds the maximum record size", slog.Int("bytes", len(r.Value)), slog.Int("max_bytes", g.shard.maxBatchBytes()))
 		for _, m := range g.members {
 			if m.failPendingSync(wire.ErrUnknown, out) {
-				s.renewSession(m, at)
+				m.renewSession(at)
 			}
 		}
-		s.prepareRebalance(g, rebalanceCause{reason: "group metadata too large"}, at, out)
+		g.prepareRebalance(rebalanceCause{reason: "group metadata too large"}, at, out)
 		return
 	}
 	g.appendRecord(r, out)
@@ -117,7 +117,7 @@ func (s *Shard) applyAssignment(g *classic, body *kmsg.SyncGroupRequest, at Mome
 			w := m.sync
 			m.sync = waiter{}
 			g.replySync(m, w, out)
-			s.renewSession(m, at)
+			m.renewSession(at)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func (s *Shard) classicHeartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
 		return wire.ErrInvalidGroupID
 	}
 	if k := s.consumer[body.Group]; k != nil {
-		return s.heartbeatConsumer(k, body, at)
+		return k.heartbeat(body, at)
 	}
 	g := s.classic[body.Group]
 	if g == nil {
@@ -179,7 +179,7 @@ func (s *Shard) classicHeartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
 	if body.Generation != g.generation {
 		return wire.ErrIllegalGeneration
 	}
-	s.renewSession(m, at)
+	m.renewSession(at)
 	if g.state == classicPreparing {
 		return wire.ErrRebalanceInProgress
 	}
@@ -206,6 +206,6 @@ func (s *Shard) mayCommitClassic(group, member string, instance *string, generat
 	case g.state == classicCompleting:
 		return wire.ErrRebalanceInProgress // the member may have lost the partitions
 	}
-	s.renewSession(m, at)
+	m.renewSession(at)
 	return nil
 }

@@ -11,30 +11,30 @@ import (
 )
 
 // renewSession restarts m's session timeout.
-func (s *Shard) renewSession(m *classicMember, at Moment) { s.expireAfter(m, m.sessionTimeout, at) }
+func (m *classicMember) renewSession(at Moment) { m.expireAfter(m.sessionTimeout, at) }
 
 // expireAfter sets m's deadline to d from now. The member's existing timer is usually early
 // enough, so the heap rarely changes.
-func (s *Shard) expireAfter(m *classicMember, d time.Duration, at Moment) {
+func (m *classicMember) expireAfter(d time.Duration, at Moment) {
 	m.deadline = at.Now.Add(d)
 	if m.deadline < m.timerAt {
-		s.scheduleMemberTimer(m, at)
+		m.scheduleTimer(at)
 	}
 }
 
-func (s *Shard) scheduleMemberTimer(m *classicMember, at Moment) {
+func (m *classicMember) scheduleTimer(at Moment) {
 	m.timerAt = min(m.deadline, at.Now.Add(maxTimerDelay))
-	s.timer.Add(m.timerAt, m)
+	m.group.shard.timer.Add(m.timerAt, m)
 }
 
 // due expires the member if its deadline has passed. A timer that fires before timerAt has been
 // superseded, and is ignored.
-func (m *classicMember) due(s *Shard, at Moment, out *Out) {
+func (m *classicMember) due(_ *Shard, at Moment, out *Out) {
 	switch {
 	case m.removed || at.Now < m.timerAt:
 		return
 	case at.Now < m.deadline:
-		s.scheduleMemberTimer(m, at)
+		m.scheduleTimer(at)
 		return
 	}
 	m.timerAt = clock.Never
@@ -46,17 +46,17 @@ func (m *classicMember) due(s *Shard, at Moment, out *Out) {
 		g.log(out, slog.LevelDebug, "pending member id expired", slog.String("member", m.id))
 		g.remove(m)
 		if g.state == classicPreparing {
-			s.maybeCompleteJoin(g, at, out)
+			g.maybeCompleteJoin(at, out)
 		}
 	} else {
-		s.evict(m, out)
-		s.memberRemoved(g, rebalanceCause{reason: "member session expired", member: m}, at, out)
+		m.evict(out)
+		g.memberRemoved(rebalanceCause{reason: "member session expired", member: m}, at, out)
 	}
-	s.dropIfUnused(g)
+	g.dropIfUnused()
 }
 
 // evict fails m's deferred requests and removes it. The caller must then call memberRemoved.
-func (s *Shard) evict(m *classicMember, out *Out) {
+func (m *classicMember) evict(out *Out) {
 	m.failPendingJoin("", wire.ErrUnknownMember, out)
 	m.failPendingSync(wire.ErrUnknownMember, out)
 	m.group.remove(m)
@@ -64,27 +64,27 @@ func (s *Shard) evict(m *classicMember, out *Out) {
 
 // memberRemoved starts a rebalance after a member was removed, or tries to complete the one in
 // progress.
-func (s *Shard) memberRemoved(g *classic, cause rebalanceCause, at Moment, out *Out) {
+func (g *classic) memberRemoved(cause rebalanceCause, at Moment, out *Out) {
 	switch g.state {
 	case classicCompleting, classicStable:
-		s.prepareRebalance(g, cause, at, out)
+		g.prepareRebalance(cause, at, out)
 	case classicPreparing:
 		g.log(out, slog.LevelInfo, cause.reason, cause.attrs()...)
-		s.maybeCompleteJoin(g, at, out)
+		g.maybeCompleteJoin(at, out)
 	}
 }
 
 // setDeadline makes the group's current phase time out after d.
-func (s *Shard) setDeadline(g *classic, d time.Duration, at Moment) {
+func (g *classic) setDeadline(d time.Duration, at Moment) {
 	g.deadline = at.Now.Add(d)
 	if g.deadline < g.timerAt {
-		s.scheduleGroupTimer(g, at)
+		g.scheduleTimer(at)
 	}
 }
 
-func (s *Shard) scheduleGroupTimer(g *classic, at Moment) {
+func (g *classic) scheduleTimer(at Moment) {
 	g.timerAt = min(g.deadline, at.Now.Add(maxTimerDelay))
-	s.timer.Add(g.timerAt, g)
+	g.shard.timer.Add(g.timerAt, g)
 }
 
 // due ends the group's current phase if its deadline has passed. See classicMember.due.
@@ -97,34 +97,34 @@ func (g *classic) due(s *Shard, at Moment, out *Out) {
 	case g.deadline == clock.Never:
 		return
 	case at.Now < g.deadline:
-		s.scheduleGroupTimer(g, at)
+		g.scheduleTimer(at)
 		return
 	}
 	g.deadline = clock.Never
 	switch {
 	case g.state == classicPreparing && g.initialRebalance:
-		s.initialDelayExpired(g, at, out)
+		g.initialDelayExpired(at, out)
 	case g.state == classicPreparing:
-		s.completeJoin(g, at, out)
+		g.completeJoin(at, out)
 	default:
-		s.expireSync(g, at, out)
+		g.expireSync(at, out)
 	}
-	s.dropIfUnused(g)
+	g.dropIfUnused()
 }
 
 // initialDelayExpired ends the join phase of an initial rebalance. If members joined during the
 // delay, it extends the delay instead, up to the rebalance timeout in total.
 //
 // Source: KIP-134.
-func (s *Shard) initialDelayExpired(g *classic, at Moment, out *Out) {
+func (g *classic) initialDelayExpired(at Moment, out *Out) {
 	if !g.newMemberAdded || g.delayRemaining == 0 {
-		s.completeJoin(g, at, out)
+		g.completeJoin(at, out)
 		return
 	}
 	g.newMemberAdded = false
-	more := min(s.cfg.InitialDelay, g.delayRemaining)
+	more := min(g.shard.cfg.InitialDelay, g.delayRemaining)
 	g.delayRemaining -= more
-	s.setDeadline(g, more, at)
+	g.setDeadline(more, at)
 }
 
 // emptyClassicCheck is the periodic timer that deletes classic groups without members and
@@ -160,9 +160,9 @@ func (emptyClassicCheck) due(s *Shard, at Moment, out *Out) {
 
 // restoreEmptySince starts the retention of a loaded empty group's offsets at the time in its
 // record, or now if the record has none.
-func (s *Shard) restoreEmptySince(g *classic, at Moment) {
+func (g *classic) restoreEmptySince(at Moment) {
 	if g.stateTimestamp != record.NoTimestamp {
 		at.Wall, at.WallUnverified = g.stateTimestamp, false
 	}
-	s.markEmpty(g.id, at)
+	g.shard.markEmpty(g.id, at)
 }

@@ -185,7 +185,7 @@ func (w *modernWorld) drawRecord(t *rapid.T) Record {
 		consumerKey{targetMemberKey, "g", id}.record(encodeTarget(m.assigned.toTarget())),
 		consumerKey{kind: targetEpochKey, group: "g"}.record(encodeEpochValue(0)),
 		consumerKey{regexKey, "g", id}.record((&resolvedRegex{}).encode()),
-		newClassic("g").record(),
+		newClassic(nil, "g").record(),
 		w.offsetRecord("g"),
 	}).Draw(t, "record")
 	if rapid.IntRange(0, 2).Draw(t, "tombstone") == 2 {

@@ -25,7 +25,8 @@ import (
 //
 // Sources: KIP-848, KIP-1251 (commits with older epochs).
 type consumer struct {
-	id string
+	shard *Shard
+	id    string
 
 	// Durable state, which only replay changes.
 	exists          bool                           // a record of the group has been replayed
@@ -120,9 +121,10 @@ type subscription struct {
 	members int // the reference count
 }
 
-func newConsumer(id string) *consumer {
+func newConsumer(s *Shard, id string) *consumer {
 	return &consumer{
-		id: id, targets: map[string]assignor.Assignment{}, resolvedRegexes: map[string]*resolvedRegex{}, byID: map[string]*member{},
+		shard: s, id: id,
+		targets: map[string]assignor.Assignment{}, resolvedRegexes: map[string]*resolvedRegex{}, byID: map[string]*member{},
 		instances: map[string]string{}, owners: map[partition]string{}, subscriptions: map[string]*subscription{},
 		assignorVotes: map[string]int{}, regexCounts: map[string]int{}, sessions: map[string]*session{}, topicsStale: true,
 	}

@@ -41,7 +41,7 @@ func (s *Shard) upgrade(old *classic, at Moment, out *Out) (*consumer, error) {
 	case len(old.members) > s.cfg.ConsumerMaxSize:
 		return nil, reject("its metadata is too large to upgrade")
 	}
-	g := newConsumer(old.id)
+	g := newConsumer(s, old.id)
 	records := []Record{{Key: encodeClassicKey(old.id)}}
 	record := func(c consumerKey, value []byte) error {
 		records = append(records, c.record(value))
@@ -56,7 +56,7 @@ func (s *Shard) upgrade(old *classic, at Moment, out *Out) (*consumer, error) {
 	members := slices.Clone(old.members)
 	slices.SortStableFunc(members, func(a, b *classicMember) int { return min(len(b.assignment), 1) - min(len(a.assignment), 1) })
 	for _, c := range members {
-		m, merr := s.upgradeMember(g, old, c)
+		m, merr := g.upgradeMember(old, c)
 		if merr != nil {
 			return nil, reject(merr.Error())
 		}
@@ -79,7 +79,7 @@ func (s *Shard) upgrade(old *classic, at Moment, out *Out) (*consumer, error) {
 // upgradeMember converts a classic member. It keeps the partitions that the leader assigned to
 // it, if they exist and have no other owner. If the leader has assigned it nothing yet, it
 // keeps those that it owned when it joined, which a cooperative consumer is still consuming.
-func (s *Shard) upgradeMember(g *consumer, old *classic, c *classicMember) (*member, error) {
+func (g *consumer) upgradeMember(old *classic, c *classicMember) (*member, error) {
 	sub, err := readSubscription(c.protocols)
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func (s *Shard) upgradeMember(g *consumer, old *classic, c *classicMember) (*mem
 	}
 	var has partitionSet
 	for _, t := range a.Topics {
-		topic, ok := s.image.Topic(t.Topic)
+		topic, ok := g.shard.image.Topic(t.Topic)
 		if !ok {
 			continue
 		}
@@ -129,13 +129,13 @@ func sortedUniqueInts(list []int32) []int32 {
 
 // completeUpgrade makes the members with a deferred request to the classic group rejoin, and
 // starts the sessions of all members in the consumer group.
-func (s *Shard) completeUpgrade(old *classic, g *consumer, at Moment, out *Out) {
+func (g *consumer) completeUpgrade(old *classic, at Moment, out *Out) {
 	for _, c := range old.members {
 		c.failPendingJoin(c.id, wire.ErrRebalanceInProgress, out)
 		c.failPendingSync(wire.ErrRebalanceInProgress, out)
 	}
 	for _, m := range g.members {
-		s.renewDeadlines(g, m, at)
+		g.renewDeadlines(m, at)
 	}
 	for _, r := range g.rebalances {
 		old.rebalances = appendRebalance(old.rebalances, r)
@@ -162,8 +162,8 @@ func readSubscription(protocols []kmsg.JoinGroupRequestProtocol) (kmsg.ConsumerM
 
 // scheduleDowngrade schedules a downgradeCheck for the next instant, by when the current
 // operation's records have been replayed.
-func (s *Shard) scheduleDowngrade(g *consumer, at Moment) {
-	s.timer.Add(at.Now+1, downgradeCheck{g.id})
+func (g *consumer) scheduleDowngrade(at Moment) {
+	g.shard.timer.Add(at.Now+1, downgradeCheck{g.id})
 }
 
 // downgradeCheck is the timer that converts a consumer group to a classic group if all its
@@ -176,12 +176,12 @@ func (o downgradeCheck) due(s *Shard, at Moment, out *Out) {
 		return
 	}
 	if len(out.Records) > 0 {
-		s.scheduleDowngrade(g, at) // the records not yet replayed may change the group
+		g.scheduleDowngrade(at) // the records not yet replayed may change the group
 		return
 	}
 	from := len(out.Records)
 	s.forgetConsumer(g.id, out)
-	err := s.createClassic(g.id, s.classicRecordValue(g), at, out)
+	err := s.createClassic(g.id, g.classicRecordValue(), at, out)
 	downgraded := s.classic[g.id]
 	if err != nil || !s.fitsBatch(out.Records) {
 		if err == nil {
@@ -194,15 +194,15 @@ func (o downgradeCheck) due(s *Shard, at Moment, out *Out) {
 	g.log(out, slog.LevelInfo, "downgrading consumer group to the classic protocol", slog.Int("members", len(g.members)))
 	clear(g.sessions) // an expiry later in this Wake would write records after the tombstones
 	downgraded.rebalances = g.rebalances
-	s.prepareRebalance(downgraded, rebalanceCause{reason: "the last member of the consumer protocol left"}, at, out)
-	s.dropIfUnused(downgraded)
+	downgraded.prepareRebalance(rebalanceCause{reason: "the last member of the consumer protocol left"}, at, out)
+	downgraded.dropIfUnused()
 }
 
 // classicRecordValue returns the record of the classic group that g becomes. Its generation is
 // the highest member epoch, so that it stays valid for the members at that epoch. A member's
 // assignment includes the partitions that it has yet to revoke, because the group may be
 // upgraded again before it has revoked them.
-func (s *Shard) classicRecordValue(g *consumer) *kmsg.GroupMetadataValue {
+func (g *consumer) classicRecordValue() *kmsg.GroupMetadataValue {
 	v := kmsg.NewGroupMetadataValue()
 	name := g.commonProtocol()
 	v.ProtocolType, v.Protocol, v.Leader = consumerProtocolType, &name, new(string)
@@ -217,7 +217,7 @@ func (s *Shard) classicRecordValue(g *consumer) *kmsg.GroupMetadataValue {
 		v.Members = append(v.Members, kmsg.GroupMetadataValueMember{
 			MemberID: m.id, InstanceID: m.instance, ClientID: m.client, ClientHost: m.host,
 			RebalanceTimeoutMillis: m.rebalanceMillis, SessionTimeoutMillis: m.classic.sessionMillis,
-			Subscription: metadata, Assignment: s.classicAssignment(m, m.assigned.merged(m.revoking)),
+			Subscription: metadata, Assignment: g.shard.classicAssignment(m, m.assigned.merged(m.revoking)),
 		})
 	}
 	return &v
@@ -271,12 +271,12 @@ func (s *Shard) classicAssignment(m *member, has partitionSet) []byte {
 	return a.AppendTo(nil)
 }
 
-// joinConsumer handles a JoinGroup for a consumer group. It responds at once, and the member
+// join handles a JoinGroup for a consumer group. It responds at once, and the member
 // fetches its assignment with SyncGroup.
-func (s *Shard) joinConsumer(g *consumer, req joinRequest, out *Out) {
+func (g *consumer) join(req joinRequest, out *Out) {
 	from := len(out.Records)
-	u := s.newMemberUpdate(g, req.at, out)
-	if err := s.runClassicJoin(u, req); err != nil {
+	u := g.newMemberUpdate(req.at, out)
+	if err := u.runClassicJoin(req); err != nil {
 		out.Records = out.Records[:from]
 		req.from.rejectJoin(u.m.id, err, out)
 		return
@@ -284,12 +284,12 @@ func (s *Shard) joinConsumer(g *consumer, req joinRequest, out *Out) {
 	u.noteRebalance()
 	sess := g.session(u.m.id)
 	sess.joinBy, sess.syncBy = clock.Never, req.at.Now.Add(u.m.rebalanceTimeout())
-	s.renewDeadlines(g, &u.m, req.at)
+	g.renewDeadlines(&u.m, req.at)
 	if u.replaced != nil && u.replaced.id != u.m.id {
 		delete(g.sessions, u.replaced.id)
 	}
 	if u.replaced != nil {
-		s.scheduleDowngrade(g, req.at)
+		g.scheduleDowngrade(req.at)
 	}
 	resp := kmsg.NewPtrJoinGroupResponse()
 	kind, name := consumerProtocolType, strings.Clone(u.m.classic.protocols[0].Name)
@@ -299,10 +299,10 @@ func (s *Shard) joinConsumer(g *consumer, req joinRequest, out *Out) {
 
 // runClassicJoin validates a JoinGroup and runs its update. After an error, the caller must
 // discard the records that it appended.
-func (s *Shard) runClassicJoin(u *memberUpdate, req joinRequest) error {
+func (u *memberUpdate) runClassicJoin(req joinRequest) error {
 	g, id := u.g, req.MemberID
 	u.m.id = id
-	if !g.acceptsMember(s.cfg.ConsumerMaxSize, id, req.InstanceID) {
+	if !g.acceptsMember(u.s.cfg.ConsumerMaxSize, id, req.InstanceID) {
 		return wire.ErrGroupFull
 	}
 	if req.ProtocolType != consumerProtocolType || len(req.Protocols) == 0 || !g.supportsClassic(req.Protocols, id) {
@@ -313,7 +313,7 @@ func (s *Shard) runClassicJoin(u *memberUpdate, req joinRequest) error {
 		return err
 	}
 	if id == "" {
-		id = s.newMemberID(req)
+		id = u.s.newMemberID(req)
 		u.m.id = id
 		if req.Version >= 4 && req.InstanceID == nil {
 			return wire.ErrMemberIDRequired
@@ -340,10 +340,10 @@ func (s *Shard) runClassicJoin(u *memberUpdate, req joinRequest) error {
 		u.setMember(m, id)
 	}
 	u.applyJoin(req, sub)
-	if err := u.run(s.ownedPartitions(sub), true); err != nil {
+	if err := u.run(u.s.ownedPartitions(sub), true); err != nil {
 		return err
 	}
-	if !s.fitsBatch(u.out.Records) {
+	if !u.s.fitsBatch(u.out.Records) {
 		g.topicsStale, g.regexesStale = true, true
 		return wire.ErrUnknown
 	}
@@ -397,15 +397,15 @@ func (g *consumer) validateClassicMember(id string, instance *string) (*member, 
 
 // expectRejoin gives a member its rebalance timeout to rejoin, unless that deadline is already
 // set.
-func (s *Shard) expectRejoin(sess *session, m *member, at Moment) {
+func (g *consumer) expectRejoin(sess *session, m *member, at Moment) {
 	if sess.joinBy == clock.Never {
 		sess.joinBy = at.Now.Add(m.rebalanceTimeout())
-		s.scheduleSessionTimer(sess, at)
+		g.scheduleSessionTimer(sess, at)
 	}
 }
 
-// syncConsumer handles a SyncGroup for a consumer group.
-func (s *Shard) syncConsumer(g *consumer, w waiter, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
+// sync handles a SyncGroup for a consumer group.
+func (g *consumer) sync(w waiter, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
 	m, err := g.validateClassicMember(body.MemberID, body.InstanceID)
 	switch {
 	case err != nil:
@@ -419,7 +419,7 @@ func (s *Shard) syncConsumer(g *consumer, w waiter, body *kmsg.SyncGroupRequest,
 		// A member that must revoke partitions is exempt: it needs its assignment to do so, and
 		// then rejoins.
 		err = wire.ErrRebalanceInProgress
-		s.expectRejoin(g.session(m.id), m, at)
+		g.expectRejoin(g.session(m.id), m, at)
 	}
 	if err != nil {
 		w.rejectSync(err, out)
@@ -427,16 +427,16 @@ func (s *Shard) syncConsumer(g *consumer, w waiter, body *kmsg.SyncGroupRequest,
 	}
 	sess := g.session(m.id)
 	sess.syncBy = clock.Never
-	s.extendSession(sess, s.sessionTimeout(g, m), at)
+	g.extendSession(sess, m, at)
 	resp := kmsg.NewPtrSyncGroupResponse()
 	kind, name := consumerProtocolType, m.classic.protocols[0].Name
-	resp.Version, resp.ProtocolType, resp.Protocol, resp.MemberAssignment = w.version, &kind, &name, s.classicAssignment(m, m.assigned)
+	resp.Version, resp.ProtocolType, resp.Protocol, resp.MemberAssignment = w.version, &kind, &name, g.shard.classicAssignment(m, m.assigned)
 	out.reply(w.caller, resp)
 }
 
-// heartbeatConsumer handles a Heartbeat for a consumer group. It tells the member to rejoin if
+// heartbeat handles a Heartbeat for a consumer group. It tells the member to rejoin if
 // the group epoch has advanced, or the member has partitions to revoke or receive.
-func (s *Shard) heartbeatConsumer(g *consumer, body *kmsg.HeartbeatRequest, at Moment) error {
+func (g *consumer) heartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
 	m, err := g.validateClassicMember(body.MemberID, body.InstanceID)
 	switch {
 	case err != nil:
@@ -445,9 +445,9 @@ func (s *Shard) heartbeatConsumer(g *consumer, body *kmsg.HeartbeatRequest, at M
 		return wire.ErrIllegalGeneration
 	}
 	sess := g.session(m.id)
-	s.extendSession(sess, s.sessionTimeout(g, m), at)
+	g.extendSession(sess, m, at)
 	if m.epoch < g.epoch || m.state == memberUnrevoked || m.state == memberUnreleased && g.targetReleased(m) || g.topicsStale {
-		s.expectRejoin(sess, m, at)
+		g.expectRejoin(sess, m, at)
 		return wire.ErrRebalanceInProgress
 	}
 	sess.joinBy = clock.Never // any earlier reason to rejoin is gone
@@ -466,8 +466,8 @@ func (g *consumer) targetReleased(m *member) bool {
 	return free
 }
 
-// leaveConsumer handles a LeaveGroup for a consumer group.
-func (s *Shard) leaveConsumer(g *consumer, members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
+// leave handles a LeaveGroup for a consumer group.
+func (g *consumer) leave(members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
 	results := make([]kmsg.LeaveGroupResponseMember, len(members))
 	var removed []*member
 	for i := range members {
@@ -491,7 +491,7 @@ func (s *Shard) leaveConsumer(g *consumer, members []kmsg.LeaveGroupRequestMembe
 		g.noteRebalance("member left", l.Reason, m, at)
 	}
 	if len(removed) > 0 {
-		s.fenceMembers(g, removed, at, out)
+		g.fenceMembers(removed, at, out)
 	}
 	return results
 }

@@ -48,14 +48,14 @@ func (s *Shard) fastHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeartbeat
 		m.classic != nil || m.client != r.ClientID || strings.TrimPrefix(m.host, "/") != r.ClientHost {
 		return false
 	}
-	s.renewDeadlines(g, m, at)
-	s.fillHeartbeatResponse(g, m, resp)
+	g.renewDeadlines(m, at)
+	g.fillHeartbeatResponse(m, resp)
 	return true
 }
 
-func (s *Shard) fillHeartbeatResponse(g *consumer, m *member, resp *kmsg.ConsumerGroupHeartbeatResponse) {
+func (g *consumer) fillHeartbeatResponse(m *member, resp *kmsg.ConsumerGroupHeartbeatResponse) {
 	resp.MemberID, resp.MemberEpoch = &m.id, m.epoch
-	resp.HeartbeatIntervalMillis = int32(s.consumerHeartbeatInterval(g.id).Milliseconds())
+	resp.HeartbeatIntervalMillis = int32(g.shard.consumerHeartbeatInterval(g.id).Milliseconds())
 }
 
 // invalidRequest returns an INVALID_REQUEST error.
@@ -121,7 +121,7 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 	if err != nil {
 		return err
 	}
-	u := s.newMemberUpdate(g, at, out)
+	u := g.newMemberUpdate(at, out)
 	u.client = new(r.Context())
 	if err := u.resolveMember(body); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 	if !s.fitsBatch(out.Records) {
 		g.topicsStale, g.regexesStale = true, true
 		if m := g.byID[u.m.id]; m != nil {
-			s.extendSession(g.session(m.id), s.sessionTimeout(g, m), at) // the member is alive, and expiring it would not help
+			g.extendSession(g.session(m.id), m, at) // the member is alive, and expiring it would not help
 		}
 		g.log(out, slog.LevelError, "group update exceeds the maximum batch size", slog.Int("records", len(out.Records)), slog.Int("max_bytes", s.maxBatchBytes()))
 		return wire.ErrUnknown
@@ -147,15 +147,15 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 	u.noteRebalance()
 	s.consumer[g.id] = g
 	if old := s.classic[g.id]; old != nil && len(old.members) > 0 {
-		s.completeUpgrade(old, g, at, out)
+		g.completeUpgrade(old, at, out)
 	}
 	if u.replaced != nil && u.replaced.id != u.m.id {
 		delete(g.sessions, u.replaced.id)
 	}
-	s.renewDeadlines(g, &u.m, at)
+	g.renewDeadlines(&u.m, at)
 	sess = g.session(u.m.id)
 	sess.newestConn = max(sess.newestConn, c.Conn)
-	s.fillHeartbeatResponse(g, &u.m, resp)
+	g.fillHeartbeatResponse(&u.m, resp)
 	full := body.RebalanceTimeoutMillis != -1 && (body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil) && body.Topics != nil
 	if body.MemberEpoch == 0 || full || !was.assigned.samePartitions(u.m.assigned) {
 		resp.Assignment = u.m.assigned.toResponse()
@@ -191,7 +191,7 @@ func (s *Shard) getOrCreateConsumer(id string, joins bool, at Moment, out *Out) 
 	default:
 		return s.upgrade(old, at, out)
 	}
-	return newConsumer(strings.Clone(id)), nil
+	return newConsumer(s, strings.Clone(id)), nil
 }
 
 // acceptsMember reports whether a group limited to maxSize admits a member. An existing member
@@ -311,12 +311,12 @@ func (s *Shard) consumerLeave(body *kmsg.ConsumerGroupHeartbeatRequest, at Momen
 			absent.state = memberStable // it has nothing left to revoke
 		}
 		out.Records = append(out.Records, consumerKey{currentKey, g.id, m.id}.record(absent.encodeCurrent()))
-		s.renewDeadlines(g, &absent, at)
+		g.renewDeadlines(&absent, at)
 		g.log(out, slog.LevelInfo, "static member left temporarily", slog.String("member", m.id), slog.String("instance", m.instanceID()))
 	default:
 		g.log(out, slog.LevelInfo, "member left", slog.String("member", m.id), slog.String("client", m.client), slog.String("host", m.host))
 		g.noteRebalance("member left", nil, m, at)
-		s.fenceMembers(g, []*member{m}, at, out)
+		g.fenceMembers([]*member{m}, at, out)
 	}
 	id := body.MemberID
 	resp.MemberID, resp.MemberEpoch = &id, body.MemberEpoch
@@ -325,7 +325,7 @@ func (s *Shard) consumerLeave(body *kmsg.ConsumerGroupHeartbeatRequest, at Momen
 
 // fenceMembers removes members and increments the group epoch. The next heartbeat computes the
 // new target assignment.
-func (s *Shard) fenceMembers(g *consumer, removed []*member, at Moment, out *Out) {
+func (g *consumer) fenceMembers(removed []*member, at Moment, out *Out) {
 	leaving := map[string]int{}
 	for _, m := range removed {
 		g.tombstoneMember(m, out)
@@ -339,9 +339,9 @@ func (s *Shard) fenceMembers(g *consumer, removed []*member, at Moment, out *Out
 	out.Records = append(out.Records, consumerKey{kind: groupKey, group: g.id}.record(groupValue{g.epoch + 1, g.topicsHash}.encode()))
 	g.topicsStale = true // some topics may have lost their last subscriber
 	if len(removed) == len(g.members) {
-		s.markEmpty(g.id, at)
+		g.shard.markEmpty(g.id, at)
 	} else if g.classicMembers > 0 {
-		s.scheduleDowngrade(g, at)
+		g.scheduleDowngrade(at)
 	}
 }
 

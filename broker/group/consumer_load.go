@@ -22,17 +22,17 @@ func (s *Shard) loadedConsumer(at Moment, out *Out) {
 		g.tombstoneUnused(out)
 		if len(conflicting) > 0 {
 			g.log(out, slog.LevelError, "fencing members that share a partition or instance id", slog.Int("members", len(conflicting)))
-			s.fenceMembers(g, conflicting, at, out)
+			g.fenceMembers(conflicting, at, out)
 		}
 		for _, m := range g.members {
-			s.renewDeadlines(g, m, at)
+			g.renewDeadlines(m, at)
 		}
 		if !g.hasMembers() && g.epochTimestamp > 0 { // otherwise loadedOffsets counts from now
 			s.markEmpty(id, Moment{Wall: g.epochTimestamp})
 		}
 		g.topicsStale, g.regexesStale = true, true
 		if g.classicMembers > 0 {
-			s.scheduleDowngrade(g, at)
+			g.scheduleDowngrade(at)
 		}
 	}
 	s.timer.Add(at.Now.Add(s.lookForEmpty()), emptyConsumers{})

@@ -229,7 +229,7 @@ func (m *modernMachine) legal(t *rapid.T, g *consumer) {
 	if g.epoch != g.target || g.topicsStale || g.regexesStale || len(g.members) == 0 {
 		return
 	}
-	turn := m.w.shard.newMemberUpdate(g, m.w.at(), &Out{})
+	turn := g.newMemberUpdate(m.w.at(), &Out{})
 	wanted := map[partition]int{}
 	for _, member := range g.members {
 		for _, topic := range turn.topicsOf(member) {
@@ -400,7 +400,7 @@ func (m *modernMachine) calm(t *rapid.T) {
 	if alive != len(g.members) {
 		t.Fatalf("%d alive, %d members", alive, len(g.members))
 	}
-	turn := m.w.shard.newMemberUpdate(g, m.w.at(), &Out{})
+	turn := g.newMemberUpdate(m.w.at(), &Out{})
 	for _, member := range g.members {
 		for _, topic := range turn.topicsOf(member) {
 			for i := range topic.Partitions {

@@ -32,15 +32,15 @@ func compileRegex(regex string) (*regexp.Regexp, error) {
 // resolveRegex matches an expression against every topic, and appends a record if the result
 // has changed. As in Kafka, the whole group shares the result, which has only the topics that
 // the requesting member may describe.
-func (s *Shard) resolveRegex(u *memberUpdate, regex string) error {
+func (u *memberUpdate) resolveRegex(regex string) error {
 	re, err := compileRegex(regex)
 	if err != nil {
 		return err
 	}
 	u.g.nextRegexRefresh = u.at.Now.Add(regexRefreshInterval)
-	resolved := &resolvedRegex{version: int64(s.image.Offset()), timestamp: int64(u.at.Wall)}
-	for topic := range s.image.Topics() {
-		if re.MatchString(topic.Name) && (s.cfg.MayDescribe == nil || s.cfg.MayDescribe(*u.client, topic.Name)) {
+	resolved := &resolvedRegex{version: int64(u.s.image.Offset()), timestamp: int64(u.at.Wall)}
+	for topic := range u.s.image.Topics() {
+		if re.MatchString(topic.Name) && (u.s.cfg.MayDescribe == nil || u.s.cfg.MayDescribe(*u.client, topic.Name)) {
 			resolved.topics = append(resolved.topics, topic.Name)
 		}
 	}
@@ -98,7 +98,7 @@ func (u *memberUpdate) refreshRegexes() (changed bool) {
 			continue // this update tombstoned it
 		}
 		n := len(u.out.Records)
-		if err := u.s.resolveRegex(u, regex); err == nil && len(u.out.Records) > n {
+		if err := u.resolveRegex(regex); err == nil && len(u.out.Records) > n {
 			changed = true
 		}
 	}

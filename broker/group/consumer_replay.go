@@ -24,7 +24,7 @@ func (k consumerKey) replay(s *Shard, value []byte) error {
 		return nil
 	}
 	if g == nil {
-		g = newConsumer(k.group)
+		g = newConsumer(s, k.group)
 		g.loading = !s.loaded
 	}
 	if err := g.applyValue(k, value); err != nil {

@@ -48,31 +48,31 @@ func (g *consumer) session(id string) *session {
 	return sess
 }
 
-// extendSession restarts the session timeout. The existing timer is usually early enough, so
+// extendSession restarts m's session timeout. The existing timer is usually early enough, so
 // the heap rarely changes.
-func (s *Shard) extendSession(sess *session, timeout time.Duration, at Moment) {
-	sess.expiresAt = at.Now.Add(timeout)
-	s.scheduleSessionTimer(sess, at)
+func (g *consumer) extendSession(sess *session, m *member, at Moment) {
+	sess.expiresAt = at.Now.Add(g.sessionTimeout(m))
+	g.scheduleSessionTimer(sess, at)
 }
 
 // scheduleSessionTimer adds a timer unless the current one fires by the session's deadline.
-func (s *Shard) scheduleSessionTimer(sess *session, at Moment) {
+func (g *consumer) scheduleSessionTimer(sess *session, at Moment) {
 	if d := sess.deadline(); d < sess.timerAt {
 		sess.timerAt = min(d, at.Now.Add(maxTimerDelay))
-		s.timer.Add(sess.timerAt, sess)
+		g.shard.timer.Add(sess.timerAt, sess)
 	}
 }
 
 // sessionTimeout returns m's session timeout. Only a classic member chooses its own.
-func (s *Shard) sessionTimeout(g *consumer, m *member) time.Duration {
+func (g *consumer) sessionTimeout(m *member) time.Duration {
 	if m.classic != nil {
 		return time.Duration(m.classic.sessionMillis) * time.Millisecond
 	}
-	return s.consumerSession(g.id)
+	return g.shard.consumerSession(g.id)
 }
 
 // renewDeadlines renews m's session, and starts or cancels its revocation deadline.
-func (s *Shard) renewDeadlines(g *consumer, m *member, at Moment) {
+func (g *consumer) renewDeadlines(m *member, at Moment) {
 	sess := g.session(m.id)
 	switch {
 	case m.classic != nil || m.state != memberUnrevoked:
@@ -81,7 +81,7 @@ func (s *Shard) renewDeadlines(g *consumer, m *member, at Moment) {
 		// This is a new revocation, which gets the full timeout.
 		sess.revokeBy, sess.epoch, sess.revoking = at.Now.Add(m.rebalanceTimeout()), m.epoch, m.revoking
 	}
-	s.extendSession(sess, s.sessionTimeout(g, m), at)
+	g.extendSession(sess, m, at)
 }
 
 func (m *member) rebalanceTimeout() time.Duration {
@@ -100,10 +100,10 @@ func (sess *session) due(s *Shard, at Moment, out *Out) {
 		return
 	}
 	if at.Now < sess.deadline() {
-		s.scheduleSessionTimer(sess, at)
+		g.scheduleSessionTimer(sess, at)
 		return
 	}
-	s.expireMembers(g, at, out)
+	g.expireMembers(at, out)
 }
 
 // muchAtOnce bounds the number of records that expiry produces in one Wake. The remaining work
@@ -113,7 +113,7 @@ const muchAtOnce = 1000
 // expireMembers removes the group's members whose deadlines have passed. It removes them
 // together, because no record is replayed before Wake returns, so separate removals would each
 // see the old group.
-func (s *Shard) expireMembers(g *consumer, at Moment, out *Out) {
+func (g *consumer) expireMembers(at Moment, out *Out) {
 	size := batchBytes(out.Records)
 	var removed []*member
 	for _, m := range g.members {
@@ -122,9 +122,9 @@ func (s *Shard) expireMembers(g *consumer, at Moment, out *Out) {
 			continue
 		}
 		size += 3 * (100 + len(g.id) + len(m.id) + 6)
-		if len(out.Records)+3*len(removed) > muchAtOnce || size > s.cfg.MaxRecordBytes/2 && len(out.Records)+len(removed) > 0 {
+		if len(out.Records)+3*len(removed) > muchAtOnce || size > g.shard.cfg.MaxRecordBytes/2 && len(out.Records)+len(removed) > 0 {
 			sess.timerAt = at.Now + 1
-			s.timer.Add(sess.timerAt, sess)
+			g.shard.timer.Add(sess.timerAt, sess)
 			continue
 		}
 		sess.timerAt = clock.Never // supersedes the session's timers
@@ -139,7 +139,7 @@ func (s *Shard) expireMembers(g *consumer, at Moment, out *Out) {
 		reason, culprit = fmt.Sprintf("%s, and %d more", reason, len(removed)-1), nil
 	}
 	g.noteRebalance(reason, nil, culprit, at)
-	s.fenceMembers(g, removed, at, out)
+	g.fenceMembers(removed, at, out)
 	for _, m := range removed {
 		delete(g.sessions, m.id)
 	}
@@ -173,7 +173,7 @@ func (s *Shard) topicsChanged(d metadata.Delta, at Moment, out *Out) {
 	for _, g := range s.consumer { //pawl:unordered each entry is updated independently
 		g.regexesStale = g.regexesStale || createdOrDeleted
 		// A stale group makes its classic members rejoin, so they need the precise check.
-		if createdOrDeleted && (g.classicMembers == 0 || len(g.regexCounts) > 0 || s.subscribedTopicsChanged(g, changed)) {
+		if createdOrDeleted && (g.classicMembers == 0 || len(g.regexCounts) > 0 || g.subscribedTopicsChanged(changed)) {
 			g.topicsStale = true
 			continue
 		}
@@ -188,15 +188,15 @@ func (s *Shard) topicsChanged(d metadata.Delta, at Moment, out *Out) {
 
 // subscribedTopicsChanged reports whether a topic of the group was deleted, or one of the
 // changed topics is new to it.
-func (s *Shard) subscribedTopicsChanged(g *consumer, changed []metadata.TopicID) bool {
+func (g *consumer) subscribedTopicsChanged(changed []metadata.TopicID) bool {
 	for id := range g.partitionCounts { //pawl:unordered any deleted topic suffices
-		if _, ok := s.image.TopicByID(id); !ok {
+		if _, ok := g.shard.image.TopicByID(id); !ok {
 			return true
 		}
 	}
 	return slices.ContainsFunc(changed, func(id metadata.TopicID) bool {
 		_, counted := g.partitionCounts[id]
-		t, exists := s.image.TopicByID(id)
+		t, exists := g.shard.image.TopicByID(id)
 		return !counted && exists && g.subscribes(t.Name)
 	})
 }

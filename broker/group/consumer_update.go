@@ -39,8 +39,8 @@ type memberUpdate struct {
 	cause           *member             // &m if the member caused that, and otherwise nil
 }
 
-func (s *Shard) newMemberUpdate(g *consumer, at Moment, out *Out) *memberUpdate {
-	return &memberUpdate{s: s, g: g, at: at, out: out, epoch: g.epoch, targetEpoch: g.target}
+func (g *consumer) newMemberUpdate(at Moment, out *Out) *memberUpdate {
+	return &memberUpdate{s: g.shard, g: g, at: at, out: out, epoch: g.epoch, targetEpoch: g.target}
 }
 
 func (u *memberUpdate) appendRecord(r Record) { u.out.Records = append(u.out.Records, r) }
@@ -155,7 +155,7 @@ func (u *memberUpdate) updateSubscription() (bump bool, err error) {
 			u.setResolved(regex, nil)
 		}
 		if u.m.regex != "" && u.g.resolvedRegexes[u.m.regex] == nil {
-			if err := u.s.resolveRegex(u, u.m.regex); err != nil {
+			if err := u.resolveRegex(u.m.regex); err != nil {
 				return false, err
 			}
 		}

@@ -31,7 +31,7 @@ func newExpiryWorld(t *testing.T) *modernWorld {
 
 func TestUnverifiedWallTimePostponesExpiry(t *testing.T) {
 	w := newExpiryWorld(t)
-	w.log = []Record{w.offsetRecord("simple"), groupRecord("consumer"), newClassic("classic").record()}
+	w.log = []Record{w.offsetRecord("simple"), groupRecord("consumer"), newClassic(nil, "classic").record()}
 	w.load(&Out{})
 	w.skew = 24 * time.Hour
 	w.advance(w.cfg.Retention + time.Minute)

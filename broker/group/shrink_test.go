@@ -26,7 +26,7 @@ func TestExpiredGroupsReleaseMemory(t *testing.T) {
 	for i := range groups {
 		id := strconv.Itoa(i)
 		replay(groupRecord(id), consumerKey{memberKey, id, "m"}.record(new(member).encode()), w.offsetRecord(id))
-		replay(newClassic("classic-" + id).record())
+		replay(newClassic(nil, "classic-"+id).record())
 	}
 	s.Loaded(w.at(), &Out{})
 	start, end := w.at(), w.cfg.Retention+4*w.cfg.RetentionCheck
