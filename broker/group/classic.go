@@ -152,28 +152,6 @@ func newClassicMember(g *classic, id string) *classicMember {
 	return &classicMember{group: g, id: id, deadline: clock.Never, timerAt: clock.Never}
 }
 
-// loadedClassic completes the loading of classic groups and starts their members' sessions.
-func (s *Shard) loadedClassic(at Moment, out *Out) {
-	for _, id := range slices.Sorted(maps.Keys(s.classic)) {
-		g := s.classic[id]
-		g.live = true
-		for _, m := range g.members {
-			m.renewSession(at)
-		}
-		if g.state == classicEmpty {
-			g.restoreEmptySince(at)
-		}
-		if g.downgraded {
-			g.prepareRebalance(rebalanceCause{reason: "group downgraded from the consumer protocol"}, at, out)
-		} else if len(g.members) > s.cfg.MaxSize {
-			g.prepareRebalance(rebalanceCause{reason: "group exceeds group.max.size"}, at, out)
-		}
-		g.leaderUnaware = g.leader != nil && g.leader.instance != nil
-		g.checkUnawareLeader(at, out)
-	}
-	s.timer.Add(at.Now.Add(s.lookForEmpty()), emptyClassicCheck{})
-}
-
 // validateMember returns the member with the given ids, or an error if it is unknown, pending
 // or fenced.
 func (g *classic) validateMember(member string, instance *string) (*classicMember, error) {
@@ -190,6 +168,15 @@ func (g *classic) validateMember(member string, instance *string) (*classicMembe
 		return nil, wire.ErrUnknownMember
 	}
 	return m, nil
+}
+
+// validateGeneration is like validateMember, and also requires the current generation.
+func (g *classic) validateGeneration(member string, instance *string, generation int32) (*classicMember, error) {
+	m, err := g.validateMember(member, instance)
+	if err == nil && generation != g.generation {
+		return nil, wire.ErrIllegalGeneration
+	}
+	return m, err
 }
 
 // add adds m to the members. The first member becomes the leader.

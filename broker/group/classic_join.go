@@ -36,21 +36,28 @@ func (s *Shard) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRe
 		req.from.rejectJoin(body.MemberID, err, out)
 		return
 	}
-	if k, ok := s.consumer[body.Group]; ok {
-		if k.state() != classicEmpty.String() {
-			k.join(req, out)
+	switch g := s.lookup(body.Group).(type) {
+	case *classic:
+		g.join(req, out)
+		g.dropIfUnused()
+		return
+	case *consumer:
+		if g.hasMembers() {
+			g.join(req, out)
 			return
 		}
+		// A new classic group replaces an empty consumer group.
+	case nil:
+	default:
+		req.from.rejectJoin(body.MemberID, wire.ErrInconsistentProtocol, out)
+		return
 	}
-	g := s.classic[body.Group]
-	if g == nil {
-		if body.MemberID != "" {
-			req.from.rejectJoin(body.MemberID, wire.ErrUnknownMember, out)
-			return
-		}
-		g = newClassic(s, body.Group)
-		g.live = true
+	if body.MemberID != "" {
+		req.from.rejectJoin(body.MemberID, wire.ErrUnknownMember, out)
+		return
 	}
+	g := newClassic(s, body.Group)
+	g.live = true
 	g.join(req, out)
 	g.dropIfUnused()
 }
@@ -79,6 +86,7 @@ func (s *Shard) validateJoin(req joinRequest) error {
 	return nil
 }
 
+// join handles a JoinGroup. It adds a new group to the shard once the request is valid.
 func (g *classic) join(req joinRequest, out *Out) {
 	m := g.byID[req.MemberID]
 	if !g.acceptsMember(m, req) {

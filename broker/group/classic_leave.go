@@ -18,7 +18,6 @@ func init() {
 func (s *Shard) leaveGroup(c wire.Caller, _ *wire.Request, body *kmsg.LeaveGroupRequest, at Moment, out *Out) {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Version = body.Version
-	g := s.classic[body.Group]
 	switch {
 	case body.Group == "":
 		resp.ErrorCode = wire.Code(wire.ErrInvalidGroupID)
@@ -26,21 +25,26 @@ func (s *Shard) leaveGroup(c wire.Caller, _ *wire.Request, body *kmsg.LeaveGroup
 		// Before version 3 (KIP-345), the request names a single member.
 		one := kmsg.NewLeaveGroupRequestMember()
 		one.MemberID = body.MemberID
-		resp.ErrorCode = s.leave(g, body.Group, []kmsg.LeaveGroupRequestMember{one}, at, out)[0].ErrorCode
+		resp.ErrorCode = s.leave(body.Group, []kmsg.LeaveGroupRequestMember{one}, at, out)[0].ErrorCode
 	default:
-		resp.Members = s.leave(g, body.Group, body.Members, at, out)
+		resp.Members = s.leave(body.Group, body.Members, at, out)
 	}
 	out.reply(c, resp)
-	if g != nil {
-		g.dropIfUnused()
-	}
 }
 
-// leave removes members from a group, and returns a result for each. g may be nil.
-func (s *Shard) leave(g *classic, group string, members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
-	if k := s.consumer[group]; k != nil {
-		return k.leave(members, at, out)
+// leave removes members from a group, which need not exist, and returns a result for each.
+func (s *Shard) leave(group string, members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
+	if g, ok := s.lookup(group).(classicAPI); ok {
+		return g.leave(members, at, out)
 	}
+	results := make([]kmsg.LeaveGroupResponseMember, len(members))
+	for i, l := range members {
+		results[i] = kmsg.LeaveGroupResponseMember{MemberID: l.MemberID, InstanceID: l.InstanceID, ErrorCode: wire.Code(wire.ErrUnknownMember)}
+	}
+	return results
+}
+
+func (g *classic) leave(members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
 	results := make([]kmsg.LeaveGroupResponseMember, len(members))
 	cause := rebalanceCause{reason: "member left"}
 	leaving := make(map[*classicMember]struct{}, len(members))
@@ -87,16 +91,14 @@ func (s *Shard) leave(g *classic, group string, members []kmsg.LeaveGroupRequest
 	case len(leaving) > 0:
 		g.prepareRebalance(cause, at, out)
 	}
+	g.dropIfUnused()
 	return results
 }
 
 // leavingMember returns the member that an entry of LeaveGroup names. An administrator gives
-// only the instance id. g may be nil.
+// only the instance id.
 func (g *classic) leavingMember(l *kmsg.LeaveGroupRequestMember) (*classicMember, error) {
-	switch {
-	case g == nil:
-		return nil, wire.ErrUnknownMember
-	case l.MemberID == "":
+	if l.MemberID == "" {
 		if l.InstanceID != nil && g.instances[*l.InstanceID] != nil {
 			return g.instances[*l.InstanceID], nil
 		}

@@ -14,8 +14,8 @@ import (
 // new partitions stay unassigned until some other rebalance (KAFKA-13435, KIP-814). Here the
 // coordinator starts the rebalance instead.
 
-// partitionsAdded checks the groups with an unaware leader if d adds any partition.
-func (s *Shard) partitionsAdded(was metadata.Image, d metadata.Delta, at Moment, out *Out) {
+// imageChanged checks the groups with an unaware leader if d adds any partition.
+func (t *classicGroups) imageChanged(_ *Shard, was metadata.Image, d metadata.Delta, at Moment, out *Out) {
 	added := slices.ContainsFunc(d.Partitions, func(p *metadata.Partition) bool {
 		_, old := was.Partition(p.Topic, p.Index)
 		return !old
@@ -23,8 +23,8 @@ func (s *Shard) partitionsAdded(was metadata.Image, d metadata.Delta, at Moment,
 	if !added {
 		return
 	}
-	for _, id := range slices.Sorted(maps.Keys(s.classic)) {
-		s.classic[id].checkUnawareLeader(at, out)
+	for _, id := range slices.Sorted(maps.Keys(*t)) {
+		(*t)[id].checkUnawareLeader(at, out)
 	}
 }
 

@@ -197,22 +197,3 @@ func hasRevokedPartitions(subscription, assignment []byte) bool {
 	}
 	return false
 }
-
-// hasMembers reports whether the group has members or pending members, or is rebalancing.
-func (g *classic) hasMembers() bool { return g.state != classicEmpty || g.numPending() > 0 }
-
-// usesConsumerProtocol reports whether the members are consumers.
-func (g *classic) usesConsumerProtocol() bool { return g.protocolType == consumerProtocolType }
-
-// subscribes reports whether a member may subscribe to a topic. It is true for every topic
-// while the subscriptions are unknown, as during a rebalance.
-func (g *classic) subscribes(topic string) bool {
-	if g.protocolType != consumerProtocolType || !g.hasMembers() {
-		return false
-	}
-	if g.state != classicStable || g.topics == nil {
-		return true
-	}
-	_, ok := g.topics[topic]
-	return ok
-}

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,11 +21,15 @@ func init() {
 
 func (s *Shard) syncGroup(c wire.Caller, r *wire.Request, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
 	w := waiter{c, body.Version, true}
-	if k := s.consumer[body.Group]; k != nil {
-		k.sync(w, body, at, out)
+	if g, ok := s.lookup(body.Group).(classicAPI); ok {
+		g.sync(w, body, at, out)
 		return
 	}
-	g, m, err := s.validateSync(body)
+	w.rejectSync(cmp.Or[error](validateSyncRequest(body), wire.ErrUnknownMember), out)
+}
+
+func (g *classic) sync(w waiter, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
+	m, err := g.validateSync(body)
 	if err != nil {
 		w.rejectSync(err, out)
 		return
@@ -47,30 +52,32 @@ func (s *Shard) syncGroup(c wire.Caller, r *wire.Request, body *kmsg.SyncGroupRe
 	g.dropIfUnused()
 }
 
-// validateSync returns the group and member of a SyncGroup, or the error that rejects it.
+// validateSyncRequest makes the checks that do not depend on the group's state.
 //
 // Source: KIP-559 (protocol type and name, from version 5).
-func (s *Shard) validateSync(body *kmsg.SyncGroupRequest) (*classic, *classicMember, error) {
-	if body.Version >= 5 && (body.ProtocolType == nil || body.Protocol == nil) {
-		return nil, nil, wire.ErrInconsistentProtocol
+func validateSyncRequest(body *kmsg.SyncGroupRequest) error {
+	switch {
+	case body.Version >= 5 && (body.ProtocolType == nil || body.Protocol == nil):
+		return wire.ErrInconsistentProtocol
+	case body.Group == "":
+		return wire.ErrInvalidGroupID
 	}
-	if body.Group == "" {
-		return nil, nil, wire.ErrInvalidGroupID
+	return nil
+}
+
+// validateSync returns the member that sent a SyncGroup, or the error that rejects it.
+func (g *classic) validateSync(body *kmsg.SyncGroupRequest) (*classicMember, error) {
+	if err := validateSyncRequest(body); err != nil {
+		return nil, err
 	}
-	g := s.classic[body.Group]
-	if g == nil {
-		return nil, nil, wire.ErrUnknownMember
-	}
-	m, err := g.validateMember(body.MemberID, body.InstanceID)
+	m, err := g.validateGeneration(body.MemberID, body.InstanceID, body.Generation)
 	switch {
 	case err != nil:
-		return nil, nil, err
-	case body.Generation != g.generation:
-		return nil, nil, wire.ErrIllegalGeneration
+		return nil, err
 	case body.ProtocolType != nil && *body.ProtocolType != g.protocolType || g.protocol != "" && body.Protocol != nil && *body.Protocol != g.protocol:
-		return nil, nil, wire.ErrInconsistentProtocol
+		return nil, wire.ErrInconsistentProtocol
 	}
-	return g, m, nil
+	return m, nil
 }
 
 // markSynced notes that m has sent SyncGroup, and cancels the deadline once all members have.
@@ -155,57 +162,28 @@ func init() {
 }
 
 func (s *Shard) heartbeat(c wire.Caller, _ *wire.Request, body *kmsg.HeartbeatRequest, at Moment, out *Out) {
+	var err error
+	switch g, ok := s.lookup(body.Group).(classicAPI); {
+	case body.Group == "":
+		err = wire.ErrInvalidGroupID
+	case !ok:
+		err = wire.ErrUnknownMember
+	default:
+		err = g.heartbeat(body, at)
+	}
 	resp := kmsg.NewPtrHeartbeatResponse()
-	resp.Version, resp.ErrorCode = body.Version, wire.Code(s.classicHeartbeat(body, at))
+	resp.Version, resp.ErrorCode = body.Version, wire.Code(err)
 	out.reply(c, resp)
 }
 
-// classicHeartbeat renews a member's session, and returns the error of the response.
-func (s *Shard) classicHeartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
-	if body.Group == "" {
-		return wire.ErrInvalidGroupID
-	}
-	if k := s.consumer[body.Group]; k != nil {
-		return k.heartbeat(body, at)
-	}
-	g := s.classic[body.Group]
-	if g == nil {
-		return wire.ErrUnknownMember
-	}
-	m, err := g.validateMember(body.MemberID, body.InstanceID)
+func (g *classic) heartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
+	m, err := g.validateGeneration(body.MemberID, body.InstanceID, body.Generation)
 	if err != nil {
 		return err
-	}
-	if body.Generation != g.generation {
-		return wire.ErrIllegalGeneration
 	}
 	m.renewSession(at)
 	if g.state == classicPreparing {
 		return wire.ErrRebalanceInProgress
 	}
-	return nil
-}
-
-// mayCommitClassic validates an offset commit to a classic group, and renews the member's
-// session if it is valid. A negative generation is valid if the group is empty or does not
-// exist.
-func (s *Shard) mayCommitClassic(group, member string, instance *string, generation int32, at Moment) error {
-	g := s.classic[group]
-	switch {
-	case generation < 0 && (g == nil || g.state == classicEmpty):
-		return nil
-	case g == nil:
-		return wire.ErrIllegalGeneration
-	}
-	m, err := g.validateMember(member, instance)
-	switch {
-	case err != nil:
-		return err
-	case generation != g.generation:
-		return wire.ErrIllegalGeneration
-	case g.state == classicCompleting:
-		return wire.ErrRebalanceInProgress // the member may have lost the partitions
-	}
-	m.renewSession(at)
 	return nil
 }

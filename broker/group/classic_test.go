@@ -227,7 +227,8 @@ func (w *classicWorld) command(t *testing.T, d *datadriven.TestData) string {
 		}
 		generation := -1
 		d.MaybeScanArgs(t, "gen", &generation)
-		err := w.shard.mayCommitClassic(arg(t, d, "group", "g"), w.member(arg(t, d, "member", "")), instance, int32(generation), w.at())
+		req := &kmsg.OffsetCommitRequest{Version: 8, MemberID: w.member(arg(t, d, "member", "")), InstanceID: instance, Generation: int32(generation)}
+		err := w.shard.lookupOrSimple(arg(t, d, "group", "g")).validateCommit(req, w.at())
 		return fmt.Sprintf("%v\n", err)
 	case "subscribes":
 		g := w.shard.classic[arg(t, d, "group", "g")]

@@ -156,28 +156,11 @@ func (m *member) instanceID() string {
 	return *m.instance
 }
 
-func (g *consumer) hasMembers() bool { return len(g.members) > 0 }
-
 // isConsumerMember reports whether the member exists and uses the consumer protocol, not the
 // classic one.
 func (g *consumer) isConsumerMember(id string) bool {
 	m := g.byID[id]
 	return m != nil && m.classic == nil
-}
-
-// subscribes reports whether a member subscribes to a topic.
-func (g *consumer) subscribes(topic string) bool {
-	for _, sub := range g.subscriptions { //pawl:unordered any match suffices
-		if _, ok := slices.BinarySearch(sub.names, topic); ok {
-			return true
-		}
-		if resolved := g.resolvedRegexes[sub.regex]; resolved != nil {
-			if _, ok := slices.BinarySearch(resolved.topics, topic); ok {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 func subscriptionKey(names []string, regex string) string {

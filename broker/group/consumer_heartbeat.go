@@ -185,6 +185,8 @@ func (s *Shard) getOrCreateConsumer(id string, joins bool, at Moment, out *Out) 
 		// The member was absent for so long that its group was deleted, and must rejoin. Kafka
 		// returns GROUP_ID_NOT_FOUND, which is fatal to clients.
 		return nil, fmt.Errorf("%w: there is no consumer group %q", wire.ErrUnknownMember, id)
+	case old == nil && s.lookup(id) != nil:
+		return nil, fmt.Errorf("%w: %q is not a consumer group", wire.ErrGroupNotFound, id)
 	case old == nil:
 	case len(old.members) == 0:
 		out.Records = append(out.Records, Record{Key: encodeClassicKey(id)})

@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// loadedConsumer completes the loading of KIP-848 groups and starts their members' sessions.
-func (s *Shard) loadedConsumer(at Moment, out *Out) {
-	for _, id := range s.consumerIDs() {
-		g := s.consumer[id]
+// loaded completes the loading of consumer groups and starts their members' sessions.
+func (t *consumerGroups) loaded(s *Shard, at Moment, out *Out) {
+	for _, id := range slices.Sorted(maps.Keys(*t)) {
+		g := (*t)[id]
 		conflicting := g.reindex()
 		if s.classic[id] != nil {
 			g.log(out, slog.LevelWarn, "removing duplicate of a group recorded as both classic and consumer")

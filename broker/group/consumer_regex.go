@@ -106,8 +106,8 @@ func (u *memberUpdate) refreshRegexes() (changed bool) {
 }
 
 // aclsChanged marks the resolved expressions of all groups as stale.
-func (s *Shard) aclsChanged() {
-	for _, g := range s.consumer { //pawl:unordered each group is marked alone
+func (t *consumerGroups) aclsChanged() {
+	for _, g := range *t { //pawl:unordered each group is marked alone
 		g.regexesStale = g.regexesStale || len(g.resolvedRegexes) > 0
 	}
 }

@@ -147,17 +147,6 @@ func (s *Shard) forgetConsumer(group string, out *Out) {
 	out.Records = append(out.Records, consumerKey{kind: targetEpochKey, group: group}.tombstone(), consumerKey{kind: groupKey, group: group}.tombstone())
 }
 
-// sumConsumer returns a hash of the durable state of the consumer groups.
-func (s *Shard) sumConsumer() uint64 {
-	h := fnv(14695981039346656037)
-	for _, id := range slices.Sorted(maps.Keys(s.consumer)) {
-		if g := s.consumer[id]; g.exists {
-			h = g.sum(h.str(id))
-		}
-	}
-	return uint64(h)
-}
-
 func (g *consumer) sum(h fnv) fnv {
 	h = h.num(int64(g.epoch)).num(g.topicsHash).num(int64(g.target)).num(int64(len(g.members)))
 	for _, m := range g.members {

@@ -3,11 +3,9 @@ package group
 import (
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // session holds the deadlines of a consumer group's member, which is removed when any of them
@@ -155,48 +153,4 @@ func (sess *session) expiryReason(at Moment) string {
 		return "member did not rejoin within the rebalance timeout"
 	}
 	return "member timed out before SyncGroup"
-}
-
-// topicsChanged marks the consumer groups whose subscribed topics may have changed. Each checks
-// them at its next heartbeat.
-func (s *Shard) topicsChanged(d metadata.Delta, at Moment, out *Out) {
-	createdOrDeleted := len(d.Created)+len(d.Deleted) > 0
-	var changed []metadata.TopicID
-	for _, p := range d.Partitions {
-		if n := len(changed); n == 0 || changed[n-1] != p.Topic {
-			changed = append(changed, p.Topic)
-		}
-	}
-	if !createdOrDeleted && len(changed) == 0 {
-		return
-	}
-	for _, g := range s.consumer { //pawl:unordered each entry is updated independently
-		g.regexesStale = g.regexesStale || createdOrDeleted
-		// A stale group makes its classic members rejoin, so they need the precise check.
-		if createdOrDeleted && (g.classicMembers == 0 || len(g.regexCounts) > 0 || g.subscribedTopicsChanged(changed)) {
-			g.topicsStale = true
-			continue
-		}
-		for _, id := range changed {
-			if n, counted := g.partitionCounts[id]; counted && !g.topicsStale {
-				t, ok := s.image.TopicByID(id)
-				g.topicsStale = !ok || t.Partitions != n
-			}
-		}
-	}
-}
-
-// subscribedTopicsChanged reports whether a topic of the group was deleted, or one of the
-// changed topics is new to it.
-func (g *consumer) subscribedTopicsChanged(changed []metadata.TopicID) bool {
-	for id := range g.partitionCounts { //pawl:unordered any deleted topic suffices
-		if _, ok := g.shard.image.TopicByID(id); !ok {
-			return true
-		}
-	}
-	return slices.ContainsFunc(changed, func(id metadata.TopicID) bool {
-		_, counted := g.partitionCounts[id]
-		t, exists := g.shard.image.TopicByID(id)
-		return !counted && exists && g.subscribes(t.Name)
-	})
 }

@@ -1,19 +1,12 @@
 package group
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/coordination"
-)
-
-// Group types, as ListGroups reports them.
-const (
-	typeClassic  = "classic"
-	typeConsumer = "consumer"
 )
 
 func init() {
@@ -38,35 +31,13 @@ func (s *Shard) List(states, types []string, resp *kmsg.ListGroupsResponse) {
 		states[i] = strings.TrimSpace(states[i])
 	}
 	for _, id := range s.ids() {
+		g := s.lookupOrSimple(id).summary()
 		l := kmsg.NewListGroupsResponseGroup()
-		l.Group, l.GroupType, l.GroupState = id, typeClassic, classicEmpty.String()
-		if k := s.consumer[id]; k != nil {
-			l.GroupType, l.GroupState, l.ProtocolType = typeConsumer, k.state(), consumerProtocolType
-		} else if g := s.classic[id]; g != nil {
-			l.GroupState, l.ProtocolType = g.state.String(), g.protocolType
-		}
+		l.Group, l.GroupType, l.GroupState, l.ProtocolType = id, g.typeName, g.state, g.protocolType
 		if matchesFilter(states, l.GroupState) && matchesFilter(types, l.GroupType) {
 			resp.Groups = append(resp.Groups, l)
 		}
 	}
-}
-
-// ids returns the sorted ids of all groups, including simple groups, which have only offsets.
-func (s *Shard) ids() []string {
-	ids := make([]string, 0, len(s.classic)+len(s.consumer))
-	for id := range s.classic { //pawl:unordered sorted below
-		ids = append(ids, id)
-	}
-	for id := range s.consumer { //pawl:unordered sorted below
-		ids = append(ids, id)
-	}
-	for id := range s.offsets { //pawl:unordered sorted below
-		if s.simple(id) {
-			ids = append(ids, id)
-		}
-	}
-	slices.Sort(ids)
-	return ids
 }
 
 func lowerCase(words []string) []string {
@@ -85,10 +56,8 @@ func matchesFilter(words []string, word string) bool {
 // same sum.
 func (s *Shard) Sum() uint64 {
 	h := fnv(14695981039346656037)
-	for _, id := range slices.Sorted(maps.Keys(s.classic)) {
-		if g := s.classic[id]; g.hasRecord {
-			h = h.str(id).num(int64(g.recordHash))
-		}
+	for _, t := range s.types {
+		h = t.sum(h)
 	}
-	return uint64(h.num(int64(s.sumConsumer())).num(int64(s.sumOffsets())))
+	return uint64(h.num(int64(s.sumOffsets())))
 }

@@ -50,7 +50,7 @@ func init() {
 // only that partition. Any other error fails all partitions that exist.
 func (s *Shard) offsetCommit(c wire.Caller, _ *wire.Request, body *kmsg.OffsetCommitRequest, at Moment, out *Out) {
 	resp := body.ResponseKind().(*kmsg.OffsetCommitResponse)
-	memberErr := s.kindOf(body.Group).validateCommit(body.Version, body.MemberID, body.InstanceID, body.Generation, at)
+	memberErr := s.lookupOrSimple(body.Group).validateCommit(body, at)
 	records, err := s.commit(body, resp, memberErr, at)
 	if err != nil {
 		for i := range resp.Topics {
@@ -74,7 +74,7 @@ func isUnknownPartition(code int16) bool {
 // the member. An error rejects the whole request.
 func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, memberErr error, at Moment) ([]Record, error) {
 	initCommitResponse(body, resp)
-	if !fitsKey(body.Group) {
+	if !fitsString(body.Group) {
 		return nil, wire.ErrInvalidGroupID
 	}
 	// An older member epoch suffices if the member has owned every partition since (KIP-1251).
@@ -154,6 +154,11 @@ func (s *Shard) topicOf(byID bool, id metadata.TopicID, name string) (*metadata.
 		return t, nil
 	}
 	return nil, metadata.ErrUnknownTopic
+}
+
+// validPartition reports whether t, which may be nil, has a partition of that index.
+func validPartition(t *metadata.Topic, index int32) bool {
+	return t != nil && index >= 0 && index < t.Partitions
 }
 
 func commitRecord(body *kmsg.OffsetCommitRequest, t *metadata.Topic, p *kmsg.OffsetCommitRequestTopicPartition, at Moment) Record {

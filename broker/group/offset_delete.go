@@ -19,8 +19,8 @@ func init() {
 // Source: KIP-496.
 func (s *Shard) offsetDelete(c wire.Caller, _ *wire.Request, body *kmsg.OffsetDeleteRequest, at Moment, out *Out) {
 	resp := body.ResponseKind().(*kmsg.OffsetDeleteResponse)
-	k := s.kindOf(body.Group)
-	if err := validateOffsetDelete(k); err != nil {
+	g := s.lookupOrSimple(body.Group)
+	if err := validateOffsetDelete(g); err != nil {
 		resp.ErrorCode = wire.Code(err)
 		out.reply(c, resp)
 		return
@@ -31,7 +31,7 @@ func (s *Shard) offsetDelete(c wire.Caller, _ *wire.Request, body *kmsg.OffsetDe
 		result.Topic = req.Topic
 		result.Partitions = make([]kmsg.OffsetDeleteResponseTopicPartition, len(req.Partitions))
 		t, _ := s.image.Topic(req.Topic)
-		subscribed := k.subscribes(req.Topic)
+		subscribed := g.subscribes(req.Topic)
 		for j, p := range req.Partitions {
 			result.Partitions[j].Partition = p.Partition
 			result.Partitions[j].ErrorCode = wire.Code(s.deleteOffset(body.Group, t, p.Partition, subscribed, out))
@@ -41,11 +41,11 @@ func (s *Shard) offsetDelete(c wire.Caller, _ *wire.Request, body *kmsg.OffsetDe
 }
 
 // validateOffsetDelete makes the checks that apply to the whole group.
-func validateOffsetDelete(k kind) error {
+func validateOffsetDelete(g anyGroup) error {
 	switch {
-	case !k.exists():
+	case g == simpleGroup{exists: false}:
 		return wire.ErrGroupNotFound
-	case k.hasMembers() && !k.usesConsumerProtocol():
+	case g.hasMembers() && !g.usesConsumerProtocol():
 		return wire.ErrNonEmptyGroup
 	}
 	return nil

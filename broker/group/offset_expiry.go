@@ -23,7 +23,6 @@ func (s *Shard) OffsetStats() OffsetStats { return s.cleanup.stats }
 // orphaned when its topic is deleted.
 type offsetCleanup struct {
 	stats OffsetStats
-	kinds func(group string) kind // substitutes groups in tests; otherwise nil
 
 	deletedTopics map[string]struct{} // names of deleted topics that may still have offsets
 	scanAll       bool                // topics may have been deleted before the shard was loaded
@@ -60,7 +59,7 @@ func (s *Shard) postponed(check timer, at Moment) bool {
 // check.
 func (s *Shard) loadedOffsets(at Moment, out *Out) {
 	for id, o := range s.offsets { //pawl:unordered each entry is updated independently
-		if k := s.kindOf(id); o.emptySince == 0 && !k.simple() && !k.hasMembers() {
+		if g := s.lookup(id); o.emptySince == 0 && g != nil && !g.hasMembers() {
 			s.markEmpty(id, at)
 		}
 	}
@@ -174,15 +173,15 @@ func (s *Shard) firstExpiry(id string) record.Timestamp {
 //
 // Source: KIP-211.
 func (s *Shard) eachExpiry(id string, o *groupOffsets, yield func(t *topicOffsets, c *committedOffset, expires record.Timestamp) bool) {
-	k := s.kindOf(id)
-	members := k.hasMembers()
-	if members && !k.usesConsumerProtocol() {
+	g := s.lookupOrSimple(id)
+	members := g.hasMembers()
+	if members && !g.usesConsumerProtocol() {
 		return
 	}
 	for i := range o.topics {
 		t := &o.topics[i]
 		topic, _ := s.image.Topic(t.name)
-		subscribed := members && k.subscribes(t.name)
+		subscribed := members && g.subscribes(t.name)
 		for j := range t.partitions {
 			c := &t.partitions[j]
 			if subscribed && c.belongsTo(topic) || o.isUnstable(t.name, c.index) {

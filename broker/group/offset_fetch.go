@@ -71,7 +71,7 @@ func (s *Shard) fetchOffsets(body *kmsg.OffsetFetchRequest, req *kmsg.OffsetFetc
 	g := kmsg.NewOffsetFetchResponseGroup()
 	g.Group = req.Group
 	o := s.offsets[req.Group]
-	if err := s.kindOf(req.Group).validateFetch(req.MemberID, req.MemberEpoch, at); err != nil {
+	if err := s.lookupOrSimple(req.Group).validateFetch(req.MemberID, req.MemberEpoch, at); err != nil {
 		g.ErrorCode = wire.Code(err)
 		return g
 	}

@@ -115,7 +115,7 @@ func (m *offsetMachine) Pass(t *rapid.T) {
 // Join makes a group one with members, and Leave lets them go.
 func (m *offsetMachine) Join(t *rapid.T) {
 	m.t = t
-	m.groups[drawOffsetGroup(t)] = &toldGroup{
+	m.groups[drawOffsetGroup(t)] = &fakeGroup{
 		members: []string{"m"}, generation: int32(rapid.IntRange(0, 2).Draw(t, "generation")),
 		topics: rapid.SliceOfDistinct(rapid.SampledFrom(offsetTopics), rapid.ID[string]).Draw(t, "topics"),
 		silent: rapid.IntRange(0, 3).Draw(t, "silent") == 0,
@@ -373,6 +373,7 @@ func TestOffsetsAreAMap(t *testing.T) {
 			m.setImage(&Out{}, m.deleted(name))
 		}
 		m.pass(time.Second, &Out{})
+		clear(m.groups) // fake groups never expire
 		checkEmpty(t, m.shard, m.history)
 	})
 }

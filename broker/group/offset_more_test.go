@@ -150,7 +150,7 @@ func TestALongGroupIDIsRefused(t *testing.T) {
 func TestOffsetsOfAForgottenTopicExpire(t *testing.T) {
 	w := newOffsetWorld(t, DefaultConfig())
 	w.setImage(&Out{}, w.created("a", 1)...)
-	w.groups["g"] = &toldGroup{members: []string{"m"}, topics: []string{"a"}}
+	w.groups["g"] = &fakeGroup{members: []string{"m"}, topics: []string{"a"}}
 	for i, id := range []metadata.TopicID{{99}, w.ids["a"]} {
 		c := committedOffset{topic: id, commitTime: w.at().Wall, expireTime: record.NoTimestamp, leaderEpoch: record.NoEpoch, metadata: "x"}
 		var out Out
@@ -182,7 +182,7 @@ func TestOffsetsOfAForgottenTopicExpire(t *testing.T) {
 func TestALoadedGroupIsEmptySinceItsRecordSaysSo(t *testing.T) {
 	w := newOffsetWorld(t, DefaultConfig())
 	w.setImage(&Out{}, w.created("a", 1)...)
-	w.groups["g"] = &toldGroup{}
+	w.groups["g"] = &fakeGroup{}
 	c := committedOffset{topic: w.ids["a"], commitTime: w.at().Wall, expireTime: record.NoTimestamp}
 	w.log = []Record{{encodeOffsetKey(offsetKey{"g", "a", 0}), encodeOffset(&c)}}
 	w.now += time.Hour
@@ -205,8 +205,8 @@ func TestALoadedGroupIsEmptySinceItsRecordSaysSo(t *testing.T) {
 // says to be a member.
 func TestNobodyFetchesAsAMemberOfAnEmptyConsumerGroup(t *testing.T) {
 	s := New(DefaultConfig(), nil, metadata.Image{})
-	s.consumer["g"] = &consumer{}
-	k := s.kindOf("g")
+	s.consumer["g"] = newConsumer(s, "g")
+	k := s.lookup("g")
 	member := "m"
 	for _, c := range []struct {
 		member *string
@@ -217,7 +217,7 @@ func TestNobodyFetchesAsAMemberOfAnEmptyConsumerGroup(t *testing.T) {
 			t.Errorf("%v at %d: %v, want %v", c.member, c.epoch, err, c.want)
 		}
 	}
-	if !k.exists() || k.simple() || k.hasMembers() || s.subscribes("g", "a") || validateOffsetDelete(k) != nil {
+	if k.hasMembers() || k.subscribes("a") || validateOffsetDelete(k) != nil {
 		t.Errorf("%+v", k)
 	}
 }

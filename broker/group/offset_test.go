@@ -27,7 +27,7 @@ type offsetWorld struct {
 	image  metadata.Image
 	ids    map[string]metadata.TopicID
 	made   byte
-	groups map[string]*toldGroup
+	groups map[string]*fakeGroup
 	now    time.Duration // since both clocks' beginning
 
 	history []Record // the log without compaction
@@ -41,7 +41,7 @@ type offsetTester interface {
 }
 
 func newOffsetWorld(t offsetTester, cfg Config) *offsetWorld {
-	w := &offsetWorld{t: t, cfg: cfg, ids: map[string]metadata.TopicID{}, groups: map[string]*toldGroup{}}
+	w := &offsetWorld{t: t, cfg: cfg, ids: map[string]metadata.TopicID{}, groups: map[string]*fakeGroup{}}
 	w.load(&Out{})
 	return w
 }
@@ -59,12 +59,7 @@ func (w *offsetWorld) load(out *Out) {
 
 func (w *offsetWorld) replayed(log []Record) *Shard {
 	s := New(w.cfg, rand.New(rand.NewPCG(1, 2)), w.image)
-	s.cleanup.kinds = func(group string) kind {
-		if g, ok := w.groups[group]; ok {
-			return g
-		}
-		return nil
-	}
+	s.types = append(s.types, fakeGroups(w.groups))
 	for _, r := range log {
 		if err := s.Replay(r); err != nil {
 			w.t.Fatalf("replay of %x = %x: %v", r.Key, r.Value, err)
@@ -164,8 +159,25 @@ func (w *offsetWorld) handle(req kmsg.Request, out *Out) wire.Body {
 	return read
 }
 
-// toldGroup is a group with members at one generation.
-type toldGroup struct {
+// fakeGroups is a third groupType, whose groups a test defines directly.
+type fakeGroups map[string]*fakeGroup
+
+func (t fakeGroups) lookup(id string) anyGroup {
+	if g := t[id]; g != nil {
+		return g
+	}
+	return nil
+}
+
+func (t fakeGroups) appendIDs(ids []string) []string { return appendKeys(ids, t) }
+func (fakeGroups) loaded(*Shard, Moment, *Out)       {}
+func (fakeGroups) sum(h fnv) fnv                     { return h }
+func (fakeGroups) shrink()                           {}
+
+func (fakeGroups) imageChanged(*Shard, metadata.Image, metadata.Delta, Moment, *Out) {}
+
+// fakeGroup is a group with members at one generation.
+type fakeGroup struct {
 	members    []string
 	generation int32
 	topics     []string
@@ -173,12 +185,14 @@ type toldGroup struct {
 	consumer   bool // of KIP-848
 }
 
-func (g *toldGroup) exists() bool               { return true }
-func (g *toldGroup) simple() bool               { return false }
-func (g *toldGroup) hasMembers() bool           { return len(g.members) > 0 }
-func (g *toldGroup) usesConsumerProtocol() bool { return !g.silent }
+func (g *fakeGroup) summary() groupSummary {
+	return groupSummary{typeName: "fake", members: len(g.members), epoch: g.generation}
+}
 
-func (g *toldGroup) subscribes(topic string) bool {
+func (g *fakeGroup) hasMembers() bool           { return len(g.members) > 0 }
+func (g *fakeGroup) usesConsumerProtocol() bool { return !g.silent }
+
+func (g *fakeGroup) subscribes(topic string) bool {
 	for _, t := range g.topics {
 		if t == topic && g.hasMembers() {
 			return true
@@ -187,7 +201,15 @@ func (g *toldGroup) subscribes(topic string) bool {
 	return false
 }
 
-func (g *toldGroup) validateCommit(_ int16, member string, _ *string, generation int32, _ Moment) error {
+func (g *fakeGroup) validateCommit(req *kmsg.OffsetCommitRequest, _ Moment) error {
+	return g.validateMember(req.MemberID, req.Generation)
+}
+
+func (g *fakeGroup) validateTxnCommit(req *kmsg.OffsetCommitRequest, _ Moment) error {
+	return g.validateMember(req.MemberID, req.Generation)
+}
+
+func (g *fakeGroup) validateMember(member string, generation int32) error {
 	if generation < 0 && !g.hasMembers() {
 		return nil
 	}
@@ -202,14 +224,14 @@ func (g *toldGroup) validateCommit(_ int16, member string, _ *string, generation
 	return wire.ErrUnknownMember
 }
 
-func (g *toldGroup) validateFetch(member *string, epoch int32, at Moment) error {
+func (g *fakeGroup) validateFetch(member *string, epoch int32, at Moment) error {
 	if !g.consumer || member == nil && epoch < 0 {
 		return nil
 	}
 	if member == nil {
 		return wire.ErrUnknownMember
 	}
-	return g.validateCommit(9, *member, nil, epoch, at)
+	return g.validateMember(*member, epoch)
 }
 
 // offsetStory tells a world what to do and prints what comes of it.
@@ -314,7 +336,7 @@ func (s *offsetStory) topics(out *Out) {
 }
 
 func (s *offsetStory) group() {
-	g := &toldGroup{silent: s.d.HasArg("silent"), consumer: s.d.HasArg("consumer")}
+	g := &fakeGroup{silent: s.d.HasArg("silent"), consumer: s.d.HasArg("consumer")}
 	for _, a := range s.d.CmdArgs {
 		switch a.Key {
 		case "members":

@@ -10,13 +10,10 @@ import (
 // have not committed yet.
 func (s *Shard) Sample(out *telemetry.Sample) {
 	for _, id := range s.ids() {
-		g := telemetry.Group{ID: id, State: classicEmpty.String()}
-		if c := s.consumer[id]; c != nil {
-			g.State, g.Members, g.Epoch = c.state(), len(c.members), c.epoch
-			g.Rebalances = slices.Clone(c.rebalances)
-		} else if c := s.classic[id]; c != nil {
-			g.State, g.Members, g.Epoch = c.state.String(), len(c.members), c.generation
-			g.Rebalances = slices.Clone(c.rebalances)
+		summary := s.lookupOrSimple(id).summary()
+		g := telemetry.Group{
+			ID: id, State: summary.state, Members: summary.members, Epoch: summary.epoch,
+			Rebalances: slices.Clone(summary.rebalances),
 		}
 		if at := s.firstExpiry(id); at != never {
 			g.ExpiryMillis = int64(at)

@@ -62,10 +62,12 @@ type Shard struct {
 
 	topicBatchBytes int // max.message.bytes of __consumer_offsets; 0 before SetImage
 
-	// classic and consumer hold the groups of each type, by group id. An id is in both only
-	// until the records that convert the group from one type to the other are replayed.
-	classic  map[string]*classic
-	consumer map[string]*consumer
+	// types has the groups of every type, in the order in which they finish loading. An id
+	// belongs to two types only until the records that convert its group are replayed.
+	types []groupType
+	// classic and consumer are the entries of types, for the code of those two protocols.
+	classic  classicGroups
+	consumer consumerGroups
 
 	// offsets has an entry for each group id with a committed or pending offset. The id
 	// need not belong to a group of any type.
@@ -78,11 +80,13 @@ type Shard struct {
 
 // New returns a shard without groups.
 func New(cfg Config, rng *rand.Rand, image metadata.Image) *Shard {
-	return &Shard{
+	s := &Shard{
 		cfg: cfg, rng: rng, image: image,
-		pendingTxns: map[record.ProducerID][]offsetKey{},
-		classic:     map[string]*classic{}, consumer: map[string]*consumer{}, offsets: map[string]*groupOffsets{},
+		classic: classicGroups{}, consumer: consumerGroups{},
+		offsets: map[string]*groupOffsets{}, pendingTxns: map[record.ProducerID][]offsetKey{},
 	}
+	s.types = []groupType{&s.classic, &s.consumer}
+	return s
 }
 
 // Replay applies a record of the log. It returns an error for a malformed record or an unknown
@@ -122,8 +126,9 @@ func (s *Shard) ReplayAt(r Record, written record.Timestamp) error {
 // members' sessions and the periodic checks.
 func (s *Shard) Loaded(at Moment, out *Out) {
 	s.loaded = true
-	s.loadedClassic(at, out)
-	s.loadedConsumer(at, out)
+	for _, t := range s.types {
+		t.loaded(s, at, out)
+	}
 	s.loadedOffsets(at, out)
 }
 
@@ -133,11 +138,9 @@ func (s *Shard) SetImage(image metadata.Image, d metadata.Delta, at Moment, out 
 	was := s.image
 	s.image = image
 	s.readTopicLimit(was)
-	if image.ACLs() != was.ACLs() {
-		s.aclsChanged()
+	for _, t := range s.types {
+		t.imageChanged(s, was, d, at, out)
 	}
-	s.topicsChanged(d, at, out)
-	s.partitionsAdded(was, d, at, out)
 	s.topicsDeleted(d, at, out)
 }
 

@@ -10,7 +10,10 @@ import (
 // shrink reallocates the group maps and the timer heap, which otherwise keep their peak
 // capacity. It runs after an expiry check, which also visits every group.
 func (s *Shard) shrink() {
-	s.classic, s.consumer, s.offsets = resized(s.classic), resized(s.consumer), resized(s.offsets)
+	for _, t := range s.types {
+		t.shrink()
+	}
+	s.offsets = resized(s.offsets)
 	var pending timers
 	for s.timer.Len() > 0 {
 		at := s.timer.Next()

@@ -75,24 +75,11 @@ func plainCommit(req *kmsg.TxnOffsetCommitRequest) *kmsg.OffsetCommitRequest {
 	return plain
 }
 
-// validateTxnCommit fences by generation or member epoch (KIP-447). Unlike a plain commit, a
-// transactional one is valid without a member and during a rebalance, and does not renew the
-// session.
+// validateTxnCommit fences by generation or member epoch (KIP-447). Unlike a plain commit,
+// a transactional one need not name a member, even if the group has some.
 func (s *Shard) validateTxnCommit(req *kmsg.OffsetCommitRequest, at Moment) error {
-	g := s.classic[req.Group]
-	switch {
-	case req.Generation < 0 && req.MemberID == "" && req.InstanceID == nil:
+	if req.Generation < 0 && req.MemberID == "" && req.InstanceID == nil {
 		return nil
-	case s.consumer[req.Group] != nil:
-		return s.mayCommitConsumer(req.Group, req.MemberID, req.Generation, at)
-	case g == nil || g.state == classicEmpty:
-		return s.kindOf(req.Group).validateCommit(req.Version, req.MemberID, req.InstanceID, req.Generation, at)
 	}
-	if _, err := g.validateMember(req.MemberID, req.InstanceID); err != nil {
-		return err
-	}
-	if req.Generation != g.generation {
-		return wire.ErrIllegalGeneration
-	}
-	return nil
+	return s.lookupOrSimple(req.Group).validateTxnCommit(req, at)
 }

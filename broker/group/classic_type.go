@@ -1,0 +1,109 @@
+package group
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// classicGroups is the groupType of classic groups.
+type classicGroups map[string]*classic
+
+func (t *classicGroups) lookup(id string) anyGroup {
+	if g := (*t)[id]; g != nil {
+		return g
+	}
+	return nil
+}
+
+func (t *classicGroups) appendIDs(ids []string) []string { return appendKeys(ids, *t) }
+
+func (t *classicGroups) shrink() { *t = resized(*t) }
+
+func (t *classicGroups) loaded(s *Shard, at Moment, out *Out) {
+	for _, id := range slices.Sorted(maps.Keys(*t)) {
+		g := (*t)[id]
+		g.live = true
+		for _, m := range g.members {
+			m.renewSession(at)
+		}
+		if g.state == classicEmpty {
+			g.restoreEmptySince(at)
+		}
+		if g.downgraded {
+			g.prepareRebalance(rebalanceCause{reason: "group downgraded from the consumer protocol"}, at, out)
+		} else if len(g.members) > s.cfg.MaxSize {
+			g.prepareRebalance(rebalanceCause{reason: "group exceeds group.max.size"}, at, out)
+		}
+		g.leaderUnaware = g.leader != nil && g.leader.instance != nil
+		g.checkUnawareLeader(at, out)
+	}
+	s.timer.Add(at.Now.Add(s.lookForEmpty()), emptyClassicCheck{})
+}
+
+func (t *classicGroups) sum(h fnv) fnv {
+	for _, id := range slices.Sorted(maps.Keys(*t)) {
+		if g := (*t)[id]; g.hasRecord {
+			h = h.str(id).num(int64(g.recordHash))
+		}
+	}
+	return h
+}
+
+func (g *classic) summary() groupSummary {
+	return groupSummary{
+		typeName: typeClassic, state: g.state.String(), protocolType: g.protocolType,
+		members: len(g.members), epoch: g.generation, rebalances: g.rebalances,
+	}
+}
+
+// hasMembers reports whether the group has members or pending members, or is rebalancing.
+func (g *classic) hasMembers() bool { return g.state != classicEmpty || g.numPending() > 0 }
+
+// usesConsumerProtocol reports whether the members are consumers.
+func (g *classic) usesConsumerProtocol() bool { return g.protocolType == consumerProtocolType }
+
+// subscribes reports whether a member may subscribe to a topic. It is true for every topic
+// while the subscriptions are unknown, as during a rebalance.
+func (g *classic) subscribes(topic string) bool {
+	if g.protocolType != consumerProtocolType || !g.hasMembers() {
+		return false
+	}
+	if g.state != classicStable || g.topics == nil {
+		return true
+	}
+	_, ok := g.topics[topic]
+	return ok
+}
+
+// validateCommit renews the member's session if the commit is valid. An empty group accepts
+// commits without a generation.
+func (g *classic) validateCommit(req *kmsg.OffsetCommitRequest, at Moment) error {
+	if req.Generation < 0 && g.state == classicEmpty {
+		return nil
+	}
+	m, err := g.validateGeneration(req.MemberID, req.InstanceID, req.Generation)
+	switch {
+	case err != nil:
+		return err
+	case g.state == classicCompleting:
+		return wire.ErrRebalanceInProgress // the member may have lost the partitions
+	}
+	m.renewSession(at)
+	return nil
+}
+
+// validateTxnCommit differs from validateCommit in that it accepts a commit during a
+// rebalance, and does not renew the session.
+func (g *classic) validateTxnCommit(req *kmsg.OffsetCommitRequest, _ Moment) error {
+	if req.Generation < 0 && g.state == classicEmpty {
+		return nil
+	}
+	_, err := g.validateGeneration(req.MemberID, req.InstanceID, req.Generation)
+	return err
+}
+
+func (g *classic) validateFetch(*string, int32, Moment) error { return nil }

@@ -1,0 +1,135 @@
+package group
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// consumerGroups is the groupType of consumer groups.
+type consumerGroups map[string]*consumer
+
+func (t *consumerGroups) lookup(id string) anyGroup {
+	if g := (*t)[id]; g != nil {
+		return g
+	}
+	return nil
+}
+
+func (t *consumerGroups) appendIDs(ids []string) []string { return appendKeys(ids, *t) }
+
+func (t *consumerGroups) shrink() { *t = resized(*t) }
+
+func (t *consumerGroups) sum(h fnv) fnv {
+	groups := fnv(14695981039346656037)
+	for _, id := range slices.Sorted(maps.Keys(*t)) {
+		if g := (*t)[id]; g.exists {
+			groups = g.sum(groups.str(id))
+		}
+	}
+	return h.num(int64(groups))
+}
+
+func (t *consumerGroups) imageChanged(s *Shard, was metadata.Image, d metadata.Delta, _ Moment, _ *Out) {
+	if s.image.ACLs() != was.ACLs() {
+		t.aclsChanged()
+	}
+	t.topicsChanged(s.image, d)
+}
+
+// topicsChanged marks the consumer groups whose subscribed topics may have changed. Each checks
+// them at its next heartbeat.
+func (t *consumerGroups) topicsChanged(image metadata.Image, d metadata.Delta) {
+	createdOrDeleted := len(d.Created)+len(d.Deleted) > 0
+	var changed []metadata.TopicID
+	for _, p := range d.Partitions {
+		if n := len(changed); n == 0 || changed[n-1] != p.Topic {
+			changed = append(changed, p.Topic)
+		}
+	}
+	if !createdOrDeleted && len(changed) == 0 {
+		return
+	}
+	for _, g := range *t { //pawl:unordered each entry is updated independently
+		g.regexesStale = g.regexesStale || createdOrDeleted
+		// A stale group makes its classic members rejoin, so they need the precise check.
+		if createdOrDeleted && (g.classicMembers == 0 || len(g.regexCounts) > 0 || g.subscribedTopicsChanged(changed)) {
+			g.topicsStale = true
+			continue
+		}
+		for _, id := range changed {
+			if n, counted := g.partitionCounts[id]; counted && !g.topicsStale {
+				topic, ok := image.TopicByID(id)
+				g.topicsStale = !ok || topic.Partitions != n
+			}
+		}
+	}
+}
+
+// subscribedTopicsChanged reports whether a topic of the group was deleted, or one of the
+// changed topics is new to it.
+func (g *consumer) subscribedTopicsChanged(changed []metadata.TopicID) bool {
+	for id := range g.partitionCounts { //pawl:unordered any deleted topic suffices
+		if _, ok := g.shard.image.TopicByID(id); !ok {
+			return true
+		}
+	}
+	return slices.ContainsFunc(changed, func(id metadata.TopicID) bool {
+		_, counted := g.partitionCounts[id]
+		t, exists := g.shard.image.TopicByID(id)
+		return !counted && exists && g.subscribes(t.Name)
+	})
+}
+
+func (g *consumer) summary() groupSummary {
+	return groupSummary{
+		typeName: typeConsumer, state: g.state(), protocolType: consumerProtocolType,
+		members: len(g.members), epoch: g.epoch, rebalances: g.rebalances,
+	}
+}
+
+func (g *consumer) hasMembers() bool { return len(g.members) > 0 }
+
+func (g *consumer) usesConsumerProtocol() bool { return true }
+
+// subscribes reports whether a member subscribes to a topic.
+func (g *consumer) subscribes(topic string) bool {
+	for _, sub := range g.subscriptions { //pawl:unordered any match suffices
+		if _, ok := slices.BinarySearch(sub.names, topic); ok {
+			return true
+		}
+		if resolved := g.resolvedRegexes[sub.regex]; resolved != nil {
+			if _, ok := slices.BinarySearch(resolved.topics, topic); ok {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// validateCommit requires version 9, the first with member epochs, from a member of the
+// consumer protocol.
+func (g *consumer) validateCommit(req *kmsg.OffsetCommitRequest, at Moment) error {
+	if req.Version < 9 && g.isConsumerMember(req.MemberID) {
+		return wire.ErrOldCommit
+	}
+	return g.shard.mayCommitConsumer(g.id, req.MemberID, req.Generation, at)
+}
+
+func (g *consumer) validateTxnCommit(req *kmsg.OffsetCommitRequest, at Moment) error {
+	return g.shard.mayCommitConsumer(g.id, req.MemberID, req.Generation, at)
+}
+
+func (g *consumer) validateFetch(member *string, epoch int32, at Moment) error {
+	switch {
+	case member == nil && epoch < 0:
+		return nil // an administrator
+	case member == nil || !g.hasMembers():
+		return wire.ErrUnknownMember
+	}
+	return g.shard.mayCommitConsumer(g.id, *member, epoch, at)
+}
