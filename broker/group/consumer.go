@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/group/assignor"
+	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -67,16 +68,6 @@ type consumer struct {
 	rebalances       []wire.Rebalance           // the most recent, oldest first
 }
 
-// memberState is a member's progress towards its target assignment.
-type memberState int8
-
-// The values are those of Kafka's records.
-const (
-	memberStable     memberState = 0 // the member has its whole target assignment for its epoch
-	memberUnrevoked  memberState = 1 // the member must revoke partitions
-	memberUnreleased memberState = 2 // the member waits for other members to revoke partitions
-)
-
 // member is a member of a consumer group. It is immutable once it is in the group: replay
 // replaces it with a modified copy.
 type member struct {
@@ -93,9 +84,9 @@ type member struct {
 
 	// The fields of the currentKey record. epoch is at most the group's target.
 	epoch, previousEpoch int32
-	state                memberState
+	state                reconcile.State
 	assigned             partitionSet
-	revoking             partitionSet // disjoint from assigned; empty unless memberUnrevoked
+	revoking             partitionSet // disjoint from assigned; empty unless reconcile.Unrevoked
 
 	hasMetadata, hasCurrent bool // whether memberKey and currentKey have a value
 
@@ -139,15 +130,12 @@ func (g *consumer) state() string {
 		return "Assigning"
 	}
 	for _, m := range g.members {
-		if !m.reconciledTo(g.target) {
+		if !m.progress().Reconciled(g.target) {
 			return "Reconciling"
 		}
 	}
 	return "Stable"
 }
-
-// reconciledTo reports whether the member has its whole target assignment of an epoch.
-func (m *member) reconciledTo(epoch int32) bool { return m.state == memberStable && m.epoch == epoch }
 
 func (m *member) instanceID() string {
 	if m.instance == nil {
@@ -297,7 +285,7 @@ func (g *consumer) checkInvariants() {
 	for i, m := range g.members {
 		assert.That(g.byID[m.id] == m && (i == 0 || g.members[i-1].id < m.id), "group: members out of order")
 		assert.That(m.epoch <= g.target || m.epoch <= 0, "group: a member is ahead of the target assignment")
-		assert.That(m.state == memberUnrevoked || len(m.revoking) == 0, "group: member state disagrees with its pending revocations")
+		assert.That(m.state == reconcile.Unrevoked || len(m.revoking) == 0, "group: member state disagrees with its pending revocations")
 		assert.That(m.subscription != nil && g.subscriptions[subscriptionKey(m.names, m.regex)] == m.subscription, "group: subscription has no members")
 		for _, set := range []partitionSet{m.assigned, m.revoking} {
 			set.each(func(p partition) bool {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/group/assignor"
+	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -415,7 +416,7 @@ func (g *consumer) sync(w waiter, body *kmsg.SyncGroupRequest, at Moment, out *O
 		err = wire.ErrIllegalGeneration
 	case body.ProtocolType != nil && *body.ProtocolType != consumerProtocolType, body.Protocol != nil && *body.Protocol != m.classic.protocols[0].Name:
 		err = wire.ErrInconsistentProtocol
-	case g.epoch > m.epoch && m.state != memberUnrevoked:
+	case g.epoch > m.epoch && m.state != reconcile.Unrevoked:
 		// A member that must revoke partitions is exempt: it needs its assignment to do so, and
 		// then rejoins.
 		err = wire.ErrRebalanceInProgress
@@ -446,7 +447,7 @@ func (g *consumer) heartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
 	}
 	sess := g.session(m.id)
 	g.extendSession(sess, m, at)
-	if m.epoch < g.epoch || m.state == memberUnrevoked || m.state == memberUnreleased && g.targetReleased(m) || g.topicsStale {
+	if m.epoch < g.epoch || m.state == reconcile.Unrevoked || m.state == reconcile.Unreleased && g.targetReleased(m) || g.topicsStale {
 		g.expectRejoin(sess, m, at)
 		return wire.ErrRebalanceInProgress
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/group/assignor"
+	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 	"github.com/pawlbroker/pawl/broker/internal/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -44,7 +45,7 @@ func (s *Shard) fastHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeartbeat
 		return false
 	}
 	m := g.byID[body.MemberID]
-	if m == nil || body.MemberEpoch != m.epoch || !m.reconciledTo(g.target) || body.InstanceID != nil && !equalOptional(body.InstanceID, m.instance) ||
+	if m == nil || body.MemberEpoch != m.epoch || !m.progress().Reconciled(g.target) || body.InstanceID != nil && !equalOptional(body.InstanceID, m.instance) ||
 		m.classic != nil || m.client != r.ClientID || strings.TrimPrefix(m.host, "/") != r.ClientHost {
 		return false
 	}
@@ -242,13 +243,10 @@ func (u *memberUpdate) resolveMember(body *kmsg.ConsumerGroupHeartbeatRequest) e
 	return nil
 }
 
-// validateEpoch checks the member epoch of a heartbeat. The previous epoch is valid if the
-// response with the new one may have been lost, which requires that the member owns only
-// partitions still assigned to it. Epoch 0 is valid because a fenced member rejoins with it,
-// owning nothing (KAFKA-19233).
+// validateEpoch checks the member epoch of a heartbeat.
 func (m *member) validateEpoch(body *kmsg.ConsumerGroupHeartbeatRequest) error {
 	claimed := body.MemberEpoch
-	if claimed == m.epoch || claimed == 0 || claimed < m.epoch && claimed == m.previousEpoch && body.Topics != nil && ownsOnly(body.Topics, m.assigned) {
+	if m.progress().AcceptsEpoch(claimed, func(set partitionSet) bool { return body.Topics != nil && ownsOnly(body.Topics, set) }) {
 		return nil
 	}
 	word := "less"
@@ -309,8 +307,8 @@ func (s *Shard) consumerLeave(body *kmsg.ConsumerGroupHeartbeatRequest, at Momen
 	case body.MemberEpoch == staticLeaveEpoch:
 		absent := *m
 		absent.epoch, absent.revoking, absent.assigned = staticLeaveEpoch, nil, m.assigned.withEpoch(0)
-		if absent.state == memberUnrevoked {
-			absent.state = memberStable // it has nothing left to revoke
+		if absent.state == reconcile.Unrevoked {
+			absent.state = reconcile.Stable // it has nothing left to revoke
 		}
 		out.Records = append(out.Records, consumerKey{currentKey, g.id, m.id}.record(absent.encodeCurrent()))
 		g.renewDeadlines(&absent, at)

@@ -15,7 +15,8 @@ type assignedTopic struct {
 }
 
 // partitionSet is a set of assigned partitions, sorted by topic id, with no empty topics. A set
-// is immutable once built, because copies of a member share it.
+// is immutable once built, because copies of a member share it. It
+// implements reconcile.Assignment.
 type partitionSet []assignedTopic
 
 // normalized sorts the set in place, and removes duplicates and empty topics.
@@ -76,7 +77,9 @@ func (set partitionSet) samePartitions(other partitionSet) bool {
 	return slices.EqualFunc(set, other, func(a, b assignedTopic) bool { return a.topic == b.topic && slices.Equal(a.partitions, b.partitions) })
 }
 
-func (set partitionSet) equal(other partitionSet) bool {
+func (set partitionSet) Empty() bool { return len(set) == 0 }
+
+func (set partitionSet) Equal(other partitionSet) bool {
 	return slices.EqualFunc(set, other, func(a, b assignedTopic) bool {
 		return a.topic == b.topic && slices.Equal(a.partitions, b.partitions) && slices.Equal(a.epochs, b.epochs)
 	})

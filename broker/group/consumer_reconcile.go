@@ -4,90 +4,76 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/group/assignor"
+	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// reconciler moves one member towards its target assignment.
-type reconciler struct {
-	epoch      int32 // of the target assignment
-	target     assignor.Assignment
+// progress is a member's state of reconciliation: the fields of its currentKey record.
+type progress = reconcile.Member[partitionSet]
+
+func (m *member) progress() progress {
+	return progress{Epoch: m.epoch, PreviousEpoch: m.previousEpoch, State: m.state, Assigned: m.assigned, Revoking: m.revoking}
+}
+
+func (m *member) setProgress(p progress) {
+	m.epoch, m.previousEpoch, m.state, m.assigned, m.revoking = p.Epoch, p.PreviousEpoch, p.State, p.Assigned, p.Revoking
+}
+
+// partitionTarget is the reconcile.Target of a consumer group's member.
+type partitionTarget struct {
+	epoch      int32
+	partitions assignor.Assignment
 	subscribes func(metadata.TopicID) bool
 	owner      func(partition) string
 	owned      []kmsg.ConsumerGroupHeartbeatRequestTopic // the partitions that the member reports
 	ownedKnown bool                                      // whether the request reports them
 }
 
-// reconcile returns the member's next state. The member first revokes the partitions that are
-// not in its target, and stays at its epoch until it reports that it has. It then moves to the
-// target's epoch, and is assigned each remaining partition once no other member owns it.
-func (r *reconciler) reconcile(was member) member {
-	if was.reconciledTo(r.epoch) {
-		return was
-	}
-	m := r.next(was)
-	if !m.sameCurrent(&was) {
-		m.previousEpoch = was.epoch
-	}
-	return m
-}
+func (t *partitionTarget) Epoch() int32 { return t.epoch }
 
-func (r *reconciler) next(m member) member {
-	if m.state == memberUnrevoked && r.owns(m.revoking) {
-		return r.unsubscribe(m)
-	}
-	var assigned, kept, revoking partitionSet
-	unreleased := false
-	m.assigned.compare(r.target, func(p partition, epoch int32, has, target bool) {
-		target = target && r.subscribes(p.topic)
+// Diff ignores the target's partitions of topics that the member does not subscribe to.
+func (t *partitionTarget) Diff(m progress) (d reconcile.Diff[partitionSet]) {
+	m.Assigned.compare(t.partitions, func(p partition, epoch int32, has, wanted bool) {
+		wanted = wanted && t.subscribes(p.topic)
 		switch {
-		case has && target:
-			kept, assigned = kept.add(p.topic, p.index, epoch), assigned.add(p.topic, p.index, epoch)
+		case has && wanted:
+			d.Kept, d.Available = d.Kept.add(p.topic, p.index, epoch), d.Available.add(p.topic, p.index, epoch)
 		case has:
-			revoking = revoking.add(p.topic, p.index, epoch)
-		case !target:
-		case r.owner(p) == "" || m.revoking.has(p.topic, p.index):
+			d.Lost = d.Lost.add(p.topic, p.index, epoch)
+		case !wanted:
+		case t.owner(p) == "" || m.Revoking.has(p.topic, p.index):
 			// A partition that the member was revoking has no other owner.
-			assigned = assigned.add(p.topic, p.index, r.epoch)
+			d.Available = d.Available.add(p.topic, p.index, t.epoch)
 		default:
-			unreleased = true
+			d.Blocked = true
 		}
 	})
-	if len(revoking) > 0 && r.owns(revoking) {
-		m.state, m.assigned, m.revoking = memberUnrevoked, kept, revoking
-		return m
-	}
-	m.state = memberStable
-	if unreleased {
-		m.state = memberUnreleased
-	}
-	m.assigned, m.revoking, m.epoch = assigned, nil, r.epoch
-	return m
+	return d
 }
 
-// unsubscribe adds to a pending revocation the topics that the member no longer subscribes to.
-func (r *reconciler) unsubscribe(m member) member {
-	var kept, more partitionSet
-	for _, t := range m.assigned {
-		if r.subscribes(t.topic) {
-			kept = append(kept, t)
+// ExtendRevocation revokes the topics that the member no longer subscribes to.
+func (t *partitionTarget) ExtendRevocation(m progress) (assigned, revoking partitionSet) {
+	var kept, lost partitionSet
+	for _, topic := range m.Assigned {
+		if t.subscribes(topic.topic) {
+			kept = append(kept, topic)
 		} else {
-			more = append(more, t)
+			lost = append(lost, topic)
 		}
 	}
-	if len(more) > 0 {
-		m.assigned, m.revoking = kept, m.revoking.merged(more)
+	if len(lost) == 0 {
+		return m.Assigned, m.Revoking
 	}
-	return m
+	return kept, m.Revoking.merged(lost)
 }
 
-// owns reports whether the member may still own a partition of set.
-func (r *reconciler) owns(set partitionSet) bool {
-	if !r.ownedKnown {
+func (t *partitionTarget) MayOwn(set partitionSet) bool {
+	if !t.ownedKnown {
 		return true
 	}
-	for i := range r.owned {
-		for _, index := range r.owned[i].Partitions {
-			if set.has(r.owned[i].TopicID, index) {
+	for i := range t.owned {
+		for _, index := range t.owned[i].Partitions {
+			if set.has(t.owned[i].TopicID, index) {
 				return true
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/group/assignor"
+	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
@@ -164,7 +165,7 @@ func (m *member) encodeCurrent() []byte {
 
 func (m *member) decodeCurrent(b []byte) error {
 	return decodeValue(b, func(r *kbin.Reader) {
-		m.epoch, m.previousEpoch, m.state = r.Int32(), r.Int32(), memberState(r.Int8())
+		m.epoch, m.previousEpoch, m.state = r.Int32(), r.Int32(), reconcile.State(r.Int8())
 		m.assigned = readPartitionSet(r)
 		m.revoking = readPartitionSet(r)
 	}, nil)

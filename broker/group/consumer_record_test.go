@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/group/assignor"
+	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
@@ -18,7 +19,7 @@ func TestConsumerRecordsAreKafkas(t *testing.T) {
 	id := metadata.TopicID{15: 9}
 	instance := "i"
 	m := &member{id: "m", instance: &instance, client: "c", host: "/h", names: []string{"a", "b"}, rebalanceMillis: 5,
-		epoch: 7, previousEpoch: 6, state: memberUnrevoked,
+		epoch: 7, previousEpoch: 6, state: reconcile.Unrevoked,
 		assigned: partitionSet{{id, []int32{1, 2}, []int32{3, 4}}}, revoking: partitionSet{{id, []int32{0}, []int32{3}}}}
 	classic := &member{client: "c", host: "", rebalanceMillis: -1,
 		classic: &classicMetadata{sessionMillis: 10, protocols: []kmsg.JoinGroupRequestProtocol{{Name: "r", Metadata: []byte{1, 2}}}}}
@@ -148,7 +149,7 @@ func unhex(t *testing.T, text string) []byte {
 // groups consistent. What was understood is encoded as it was.
 func FuzzConsumerRecords(f *testing.F) {
 	id := metadata.TopicID{15: 9}
-	m := member{epoch: 2, state: memberUnrevoked, assigned: partitionSet{{id, []int32{1}, []int32{2}}}, revoking: partitionSet{{id, []int32{2}, []int32{1}}}, names: []string{"t"}}
+	m := member{epoch: 2, state: reconcile.Unrevoked, assigned: partitionSet{{id, []int32{1}, []int32{2}}}, revoking: partitionSet{{id, []int32{2}, []int32{1}}}, names: []string{"t"}}
 	f.Add(consumerKey{memberKey, "g", "m"}.encode(), m.encode())
 	f.Add(consumerKey{currentKey, "g", "m"}.encode(), m.encodeCurrent())
 	f.Add(consumerKey{targetMemberKey, "g", "m"}.encode(), encodeTarget(assignor.Assignment{{Topic: id, Partitions: []int32{1}}}))
@@ -172,7 +173,7 @@ func FuzzConsumerRecords(f *testing.F) {
 		for _, g := range s.consumer {
 			for _, m := range g.members {
 				again := member{}
-				if again.decode(m.encode()) != nil || !again.sameMetadata(m) || again.decodeCurrent(m.encodeCurrent()) != nil || !again.sameCurrent(m) {
+				if again.decode(m.encode()) != nil || !again.sameMetadata(m) || again.decodeCurrent(m.encodeCurrent()) != nil || !again.progress().Equal(m.progress()) {
 					t.Fatalf("%+v becomes %+v", m, again)
 				}
 			}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 )
 
 // replay applies a record to the state of its own key only, so that the result depends on
@@ -60,7 +62,7 @@ func (m *member) without(kind uint16) *member {
 	case kind == currentKey && m.hasMetadata:
 		rest := *m
 		rest.hasCurrent = false
-		rest.epoch, rest.previousEpoch, rest.state, rest.assigned, rest.revoking = 0, 0, memberStable, nil, nil
+		rest.epoch, rest.previousEpoch, rest.state, rest.assigned, rest.revoking = 0, 0, reconcile.Stable, nil, nil
 		return &rest
 	case kind == memberKey && m.hasCurrent:
 		return &member{
@@ -116,7 +118,7 @@ func (g *consumer) applyMemberValue(k consumerKey, value []byte) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case m.state < memberStable || m.state > memberUnreleased:
+	case m.state < reconcile.Stable || m.state > reconcile.Unreleased:
 		return fmt.Errorf("%w: member state %d", errUnknownKey, m.state)
 	case g.loading: // compaction may have removed the record that released a partition
 	case !g.mayOwn(m.assigned, m.id) || !g.mayOwn(m.revoking, m.id):

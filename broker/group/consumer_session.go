@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 )
 
 // session holds the deadlines of a consumer group's member, which is removed when any of them
@@ -73,9 +74,9 @@ func (g *consumer) sessionTimeout(m *member) time.Duration {
 func (g *consumer) renewDeadlines(m *member, at Moment) {
 	sess := g.session(m.id)
 	switch {
-	case m.classic != nil || m.state != memberUnrevoked:
+	case m.classic != nil || m.state != reconcile.Unrevoked:
 		sess.revokeBy = clock.Never
-	case sess.revokeBy == clock.Never || sess.epoch != m.epoch || !sess.revoking.equal(m.revoking):
+	case sess.revokeBy == clock.Never || sess.epoch != m.epoch || !sess.revoking.Equal(m.revoking):
 		// This is a new revocation, which gets the full timeout.
 		sess.revokeBy, sess.epoch, sess.revoking = at.Now.Add(m.rebalanceTimeout()), m.epoch, m.revoking
 	}

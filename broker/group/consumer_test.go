@@ -16,6 +16,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/group/assignor"
+	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -339,11 +340,11 @@ func (w *modernWorld) printGroup(b *strings.Builder, id string) {
 	}
 	fmt.Fprintf(b, "%s epoch=%d target=%d\n", g.state(), g.epoch, g.target)
 	for _, m := range g.members {
-		fmt.Fprintf(b, "  %s epoch=%d %s%s\n", m.id, m.epoch, m.state.word(), w.holdings(m))
+		fmt.Fprintf(b, "  %s epoch=%d %s%s\n", m.id, m.epoch, stateName(m.state), w.holdings(m))
 	}
 }
 
-func (s memberState) word() string {
+func stateName(s reconcile.State) string {
 	return [...]string{"stable", "unrevoked", "unreleased"}[s]
 }
 
@@ -452,7 +453,7 @@ func (w *modernWorld) record(r Record) string {
 	case currentKey:
 		m := member{}
 		_ = m.decodeCurrent(r.Value)
-		return fmt.Sprintf("%s epoch=%d previous=%d %s%s", kind, m.epoch, m.previousEpoch, m.state.word(), w.holdings(&m))
+		return fmt.Sprintf("%s epoch=%d previous=%d %s%s", kind, m.epoch, m.previousEpoch, stateName(m.state), w.holdings(&m))
 	case regexKey:
 		x, _ := decodeResolvedRegex(r.Value)
 		return fmt.Sprintf("%s %v version=%d", kind, x.topics, x.version)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/group/assignor"
+	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -97,9 +98,9 @@ func (u *memberUpdate) run(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, owne
 			u.memberTarget = g.targets[u.replaced.id]
 		}
 	}
-	was := u.m
+	before := u.m.progress()
 	u.reconcile(owned, ownedKnown)
-	if u.replaced != nil || !u.m.sameCurrent(&was) {
+	if u.replaced != nil || !u.m.progress().Equal(before) {
 		u.appendRecord(consumerKey{currentKey, g.id, u.m.id}.record(u.m.encodeCurrent()))
 	}
 	return nil
@@ -113,11 +114,6 @@ func (m *member) sameMetadata(o *member) bool {
 
 func (c *classicMetadata) same(o *classicMetadata) bool {
 	return c == o || c != nil && o != nil && c.sessionMillis == o.sessionMillis && sameProtocols(c.protocols, o.protocols)
-}
-
-// sameCurrent reports whether two members have the same currentKey record.
-func (m *member) sameCurrent(o *member) bool {
-	return m.epoch == o.epoch && m.previousEpoch == o.previousEpoch && m.state == o.state && m.assigned.equal(o.assigned) && m.revoking.equal(o.revoking)
 }
 
 func equalOptional(a, b *string) bool { return a == b || a != nil && b != nil && *a == *b }
@@ -288,23 +284,24 @@ func (s *Shard) preferred(g *consumer) string {
 	return best
 }
 
+// reconcile moves the member as close to its target assignment as is safe.
 func (u *memberUpdate) reconcile(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, ownedKnown bool) {
-	if u.m.reconciledTo(u.targetEpoch) {
+	if u.m.progress().Reconciled(u.targetEpoch) {
 		return
 	}
-	r := reconciler{
-		epoch: u.targetEpoch, target: u.memberTarget, owned: owned, ownedKnown: ownedKnown,
+	target := partitionTarget{
+		epoch: u.targetEpoch, partitions: u.memberTarget, owned: owned, ownedKnown: ownedKnown,
 		subscribes: u.subscribes, owner: u.g.owner,
 	}
-	had := u.m
-	u.m = r.reconcile(u.m)
+	before := u.m.progress()
+	u.m.setProgress(before.Advance(&target))
 	u.m.assigned.each(func(p partition) bool {
 		owner := u.g.owner(p)
 		assert.That(owner == "" || owner == u.m.id || owner == u.replacedID(), "group: a partition is given to a second member")
 		return true
 	})
-	if assert.Slow && u.m.state != memberStable {
-		assert.That(u.m.epoch >= had.epoch, "group: member epoch decreased")
+	if assert.Slow && u.m.state != reconcile.Stable {
+		assert.That(u.m.epoch >= before.Epoch, "group: member epoch decreased")
 	}
 }
 
