@@ -24,15 +24,14 @@ import (
 
 var topicID = metadata.TopicID{7}
 
-// story is a coordinator, and the log of its one partition, which is written by nobody
-// else.
+// story is a coordinator and the log of its only partition, which has no other writer.
 type story struct {
 	t     *testing.T
 	c     *Coordinator
 	image metadata.Image
 	now   time.Duration
 	seq   uint64
-	log   []codec.Entry // all that was appended
+	log   []codec.Entry // every appended record
 	calls map[string]uint64
 	sb    strings.Builder
 }
@@ -79,7 +78,7 @@ func (s *story) command(d *datadriven.TestData, out *Out) {
 		s.c.Lease(clock.Instant(s.now+time.Duration(num("ms", 500))*time.Millisecond), s.at(), out)
 	case "pass":
 		s.pass(time.Duration(num("ms", 0))*time.Millisecond, out)
-	case "fetched": // of a log that is committed so far
+	case "fetched": // completes a fetch of the committed log
 		end := int64(len(s.log))
 		from := num("from", 0)
 		f := Fetched{Start: record.Offset(num("start", 0)), Committed: record.Offset(num("committed", end)), End: record.Offset(num("end", end))}
@@ -99,7 +98,7 @@ func (s *story) command(d *datadriven.TestData, out *Out) {
 		s.c.Appended(seq, s.error(d), s.at(), out)
 	case "failed":
 		s.c.Failed(s.calls[d.CmdArgs[0].Key], errors.New("gone"), s.at(), out)
-	case "batches": // have room for so much
+	case "batches": // sets the batch size limit
 		cfg := DefaultConfig()
 		cfg.Group.MaxRecordBytes = int(num("bytes", 0))
 		s.c = New(cfg, 1, rand.New(rand.NewPCG(1, 2)))
@@ -193,7 +192,7 @@ func (s *story) pass(d time.Duration, out *Out) {
 	s.now = until
 }
 
-// print tells what was decided, and appends what is to be.
+// print prints the coordinator's output, and adds its appends to the log.
 func (s *story) print(out *Out) {
 	for _, f := range out.Fetches {
 		s.calls["fetch"] = f.Seq

@@ -13,13 +13,13 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// stranger sends requests that no client would: of members that there are, were, or never
-// were, who say anything.
-type stranger struct {
+// arbitraryClient sends requests that no real client would, with arbitrary fields, on behalf of
+// current, former and unknown members.
+type arbitraryClient struct {
 	*rand.Rand
-	w     *modernWorld
-	known []credentials            // of the last answers
-	next  []*kmsg.SyncGroupRequest // as it should be sent
+	w     *consumerWorld
+	known []credentials            // from the latest responses
+	next  []*kmsg.SyncGroupRequest // valid requests to send next
 	said  []string
 }
 
@@ -29,9 +29,9 @@ type credentials struct {
 	instance  *string
 }
 
-func pick[T any](s *stranger, of ...T) T { return of[s.IntN(len(of))] }
+func pick[T any](s *arbitraryClient, of ...T) T { return of[s.IntN(len(of))] }
 
-func (s *stranger) who() credentials {
+func (s *arbitraryClient) who() credentials {
 	text := kmsg.StringPtr
 	any := credentials{pick(s, "g", "g", "g", "h", ""), pick(s, "", "", "", "a", "b"), pick[int32](s, 0, 0, 0, -1, -2, 1), pick(s, nil, nil, nil, text("i"), text("j"), text(""))}
 	if len(s.known) == 0 || s.IntN(5) == 0 {
@@ -55,9 +55,9 @@ func (s *stranger) who() credentials {
 	return c
 }
 
-func (s *stranger) topic() string { return pick(s, "t", "t", "u", "gone") }
+func (s *arbitraryClient) topic() string { return pick(s, "t", "t", "u", "gone") }
 
-func (s *stranger) owned() (topics []kmsg.ConsumerMemberMetadataOwnedPartition) {
+func (s *arbitraryClient) owned() (topics []kmsg.ConsumerMemberMetadataOwnedPartition) {
 	for range pick(s, 0, 1, 1, 2) {
 		topics = append(topics, kmsg.ConsumerMemberMetadataOwnedPartition{Topic: s.topic(),
 			Partitions: pick(s, []int32{0}, []int32{0, 1}, []int32{1}, []int32{1, 0}, []int32{0, 0}, []int32{-1, 7}, nil)})
@@ -65,7 +65,7 @@ func (s *stranger) owned() (topics []kmsg.ConsumerMemberMetadataOwnedPartition) 
 	return topics
 }
 
-func (s *stranger) subscription() []byte {
+func (s *arbitraryClient) subscription() []byte {
 	sub := kmsg.NewConsumerMemberMetadata()
 	sub.Version, sub.Generation = pick(s, int16(0), 1, 2, 3, 3, 3), pick(s, int32(-1), 0, 1, 2)
 	sub.Topics, sub.OwnedPartitions = pick(s, []string{"t"}, []string{"t"}, []string{"t", "u"}, []string{"u", "t", "t"}, nil), s.owned()
@@ -78,7 +78,7 @@ func (s *stranger) subscription() []byte {
 	return sub.AppendTo(nil)
 }
 
-func (s *stranger) assignment() []byte {
+func (s *arbitraryClient) assignment() []byte {
 	a := kmsg.NewConsumerMemberAssignment()
 	for _, o := range s.owned() {
 		a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic(o))
@@ -89,7 +89,7 @@ func (s *stranger) assignment() []byte {
 	return a.AppendTo(nil)
 }
 
-func (s *stranger) request() (kmsg.Request, credentials) {
+func (s *arbitraryClient) request() (kmsg.Request, credentials) {
 	c := s.who()
 	if n := len(s.next); n > 0 && s.IntN(3) > 0 {
 		r := s.next[n-1]
@@ -170,8 +170,8 @@ func (s *stranger) request() (kmsg.Request, credentials) {
 	return r, c
 }
 
-// hears remembers what an answer says.
-func (s *stranger) hears(c credentials, resp kmsg.Response) {
+// remember keeps the member id and epoch of a response.
+func (s *arbitraryClient) remember(c credentials, resp kmsg.Response) {
 	switch r := resp.(type) {
 	case *kmsg.JoinGroupResponse:
 		c.id, c.epoch = r.MemberID, max(r.Generation, 0)
@@ -197,7 +197,7 @@ func (s *stranger) hears(c credentials, resp kmsg.Response) {
 	s.known = s.known[max(0, len(s.known)-6):]
 }
 
-func (s *stranger) step() {
+func (s *arbitraryClient) step() {
 	switch s.IntN(12) {
 	case 0:
 		d := pick(s, time.Millisecond, time.Second, 3*time.Second, 3*time.Second, 7*time.Second, time.Minute, 11*time.Minute)
@@ -223,7 +223,7 @@ func (s *stranger) step() {
 		s.said = append(s.said, fmt.Sprintf("%T%+v", req, req))
 		s.w.waits[s.w.asked+1] = func(resp kmsg.Response) {
 			s.said = append(s.said, fmt.Sprintf("  %T%+v", resp, resp))
-			s.hears(c, resp)
+			s.remember(c, resp)
 		}
 		s.w.ask(req, &out)
 		s.w.settle(&out)
@@ -233,18 +233,18 @@ func (s *stranger) step() {
 	}
 }
 
-func TestStrangersDoNoHarm(t *testing.T) {
+func TestArbitraryRequestsKeepInvariants(t *testing.T) {
 	for seed := range uint64(60) {
-		s := &stranger{Rand: rand.New(rand.NewPCG(seed, 0))}
+		s := &arbitraryClient{Rand: rand.New(rand.NewPCG(seed, 0))}
 		cfg := DefaultConfig()
 		cfg.MaxSize, cfg.ConsumerMaxSize, cfg.MaxRecordBytes = pick(s, 2, 100), pick(s, 2, 100), pick(s, 700, 1<<20)
-		s.w = newModernWorld(t, cfg)
+		s.w = newConsumerWorld(t, cfg)
 		s.w.waits = map[uint64]func(kmsg.Response){}
 		s.live(t, seed)
 	}
 }
 
-func (s *stranger) live(t *testing.T, seed uint64) {
+func (s *arbitraryClient) live(t *testing.T, seed uint64) {
 	defer func() {
 		if wrong := recover(); wrong != nil || t.Failed() {
 			t.Fatalf("seed %d: %v\n%s", seed, wrong, strings.Join(s.said, "\n"))

@@ -12,19 +12,19 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// crowd is a group of many members, whose requests are made in advance.
-type crowd struct {
+// classicBenchGroup is a large group whose requests are built in advance.
+type classicBenchGroup struct {
 	s          *Shard
 	at         Moment
 	out        Out
-	ids        []string // of members, the leader's first
+	ids        []string // member ids, the leader's first
 	generation int32
 }
 
-func newCrowd(b *testing.B, n int) *crowd {
+func newCrowd(b *testing.B, n int) *classicBenchGroup {
 	cfg := DefaultConfig()
 	cfg.MaxRecordBytes = 8 << 20
-	c := &crowd{s: New(cfg, rand.New(rand.NewPCG(1, 2)), metadata.Image{}), at: Moment{Now: 1, Wall: 1}}
+	c := &classicBenchGroup{s: New(cfg, rand.New(rand.NewPCG(1, 2)), metadata.Image{}), at: Moment{Now: 1, Wall: 1}}
 	c.s.Loaded(c.at, &c.out)
 	for i := range n {
 		c.join(i)
@@ -39,7 +39,7 @@ func newCrowd(b *testing.B, n int) *crowd {
 	return c
 }
 
-func (c *crowd) join(i int) {
+func (c *classicBenchGroup) join(i int) {
 	r := kmsg.NewPtrJoinGroupRequest()
 	r.Version, r.Group, r.ProtocolType, r.SessionTimeoutMillis, r.RebalanceTimeoutMillis = 3, "g", "consumer", 45_000, 60_000
 	r.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscriptionOf("topic")}, {Name: "sticky", Metadata: subscriptionOf("topic")}}
@@ -49,12 +49,12 @@ func (c *crowd) join(i int) {
 	c.handle(i, r)
 }
 
-func (c *crowd) handle(i int, r kmsg.Request) {
+func (c *classicBenchGroup) handle(i int, r kmsg.Request) {
 	c.s.Handle(wire.Caller{Conn: uint64(i)}, &wire.Request{Body: r, ClientID: "client"}, c.at, &c.out)
 }
 
-// joined takes what the members are told.
-func (c *crowd) joined(b *testing.B, n int) {
+// joined processes the JoinGroup responses.
+func (c *classicBenchGroup) joined(b *testing.B, n int) {
 	c.ids = c.ids[:0]
 	for _, r := range c.out.Replies {
 		j, ok := r.Response.Body.(*kmsg.JoinGroupResponse)
@@ -69,7 +69,7 @@ func (c *crowd) joined(b *testing.B, n int) {
 	c.out = Out{}
 }
 
-func (c *crowd) sync(b *testing.B) {
+func (c *classicBenchGroup) sync(b *testing.B) {
 	for i := len(c.ids) - 1; i >= 0; i-- {
 		r := kmsg.NewPtrSyncGroupRequest()
 		r.Version, r.Group, r.MemberID, r.Generation = 3, "g", c.ids[i], c.generation
@@ -89,7 +89,8 @@ func (c *crowd) sync(b *testing.B) {
 	c.out = Out{}
 }
 
-// BenchmarkRebalance is a rebalance of a group: all join, all sync, one record.
+// BenchmarkRebalance measures a whole rebalance: every JoinGroup, every SyncGroup and one
+// record.
 func BenchmarkRebalance(b *testing.B) {
 	for _, n := range []int{100, 1000, 4000} {
 		b.Run(fmt.Sprintf("members=%d", n), func(b *testing.B) {
@@ -108,7 +109,7 @@ func BenchmarkRebalance(b *testing.B) {
 	}
 }
 
-// BenchmarkExpireAll is all members of a group gone at once.
+// BenchmarkExpireAll measures the expiry of all members of a group at once.
 func BenchmarkExpireAll(b *testing.B) {
 	for _, n := range []int{1000, 4000} {
 		b.Run(fmt.Sprintf("members=%d", n), func(b *testing.B) {
@@ -126,7 +127,7 @@ func BenchmarkExpireAll(b *testing.B) {
 	}
 }
 
-// BenchmarkHeartbeat is a heartbeat in a large group.
+// BenchmarkHeartbeat measures a heartbeat in a large group.
 func BenchmarkHeartbeat(b *testing.B) {
 	c := newCrowd(b, 4000)
 	r := kmsg.NewPtrHeartbeatRequest()

@@ -11,8 +11,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// modelClient is a consumer that does what consumers do: it joins, syncs, and beats, and
-// begins anew when it is told to.
+// modelClient is a well-behaved consumer: it joins, syncs and heartbeats, and rejoins when told
+// to.
 type modelClient struct {
 	name     string
 	group    string
@@ -21,25 +21,25 @@ type modelClient struct {
 	topics   string
 	session  int32 // millis
 
-	alive      bool
-	deaf       bool // the next answer is lost
-	member     string
-	generation int32
-	joined     bool   // knows its generation
-	synced     bool   // knows its assignment
-	waits      uint64 // for the answer to this request, or 0
-	since      time.Duration
-	assignment string
-	given      []kmsg.SyncGroupRequestGroupAssignment // to give out, of a leader
-	leads      bool
+	alive            bool
+	dropNextResponse bool
+	member           string
+	generation       int32
+	joined           bool   // knows its generation
+	synced           bool   // knows its assignment
+	waits            uint64 // the request whose response it awaits, or 0
+	since            time.Duration
+	assignment       string
+	given            []kmsg.SyncGroupRequestGroupAssignment // the assignments that it sends if it leads
+	leads            bool
 }
 
-// TestClassicGroupsConverge lets consumers come, go, crash and miss answers, and
-// coordinators fail over. Whatever happens: what a new coordinator would know is what the
-// one there is has told (settle checks that after each step), an assignment is the one that
-// the log has, at most one member of a generation gives out, nobody is fenced who came
-// last, and once they are left alone, all who live are members of a stable group. Once
-// nobody lives, nobody is a member.
+// TestClassicGroupsConverge lets consumers join, leave, crash and miss responses, and
+// coordinators fail over. It checks that a new coordinator would load what the current one has
+// told the members (in settle, after each step), that each assignment is in the log, that a
+// generation has at most one leader, and that the latest incarnation of a static member is
+// never fenced. Once the faults stop, the live consumers must form a stable group, and once
+// none is alive, the group must be empty.
 func TestClassicGroupsConverge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := DefaultConfig()
@@ -59,7 +59,7 @@ func TestClassicGroupsConverge(t *testing.T) {
 			"start": func(t *rapid.T) { m.start(m.draw(t)) },
 			"crash": func(t *rapid.T) { m.draw(t).alive = false },
 			"leave": func(t *rapid.T) { m.leave(m.draw(t)) },
-			"deaf":  func(t *rapid.T) { m.draw(t).deaf = true },
+			"deaf":  func(t *rapid.T) { m.draw(t).dropNextResponse = true },
 			"subscribe": func(t *rapid.T) {
 				m.draw(t).topics = rapid.SampledFrom([]string{"t", "t/u"}).Draw(t, "topics")
 			},
@@ -82,15 +82,15 @@ type classicModel struct {
 	t       *rapid.T
 	w       *classicWorld
 	clients []*modelClient
-	leaders map[string]string // who gives out in a generation of a group
-	epoch   int               // of coordinators
+	leaders map[string]string // the leader of each generation of each group
+	epoch   int               // the number of coordinator changes
 }
 
 func (m *classicModel) draw(t *rapid.T) *modelClient {
 	return rapid.SampledFrom(m.clients).Draw(t, "client")
 }
 
-// start starts a client, or starts it anew if it runs.
+// start starts or restarts a client.
 func (m *classicModel) start(c *modelClient) {
 	*c = modelClient{name: c.name, group: c.group, instance: c.instance, version: c.version, topics: c.topics, session: c.session, alive: true}
 	m.act(c)
@@ -111,7 +111,7 @@ func (m *classicModel) leave(c *modelClient) {
 
 func (m *classicModel) pass(d time.Duration) { m.w.pass(d, m.deliver) }
 
-// tick lets every client do something, and time go by.
+// tick runs a step of every client, and advances time.
 func (m *classicModel) tick(d time.Duration) {
 	for _, c := range m.clients {
 		m.act(c)
@@ -141,7 +141,7 @@ func (m *classicModel) ask(c *modelClient, req kmsg.Request) {
 	m.w.settle(&out)
 }
 
-// act does what is next for a client.
+// act sends a client's next request.
 func (m *classicModel) act(c *modelClient) {
 	if !c.alive || c.waits != 0 && m.w.now-c.since < 30*time.Second {
 		return
@@ -167,13 +167,13 @@ func (m *classicModel) act(c *modelClient) {
 	}
 }
 
-// deliver gives clients their answers, unless they are lost.
+// deliver passes the responses that are not lost to their clients.
 func (m *classicModel) deliver(out *Out) {
 	for _, r := range out.Replies {
 		for _, c := range m.clients {
 			if c.alive && c.waits == r.Caller.Seq && c.waits != 0 {
-				if c.deaf {
-					c.deaf = false
+				if c.dropNextResponse {
+					c.dropNextResponse = false
 					continue
 				}
 				c.waits = 0

@@ -16,8 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// aRecord is of a group of two members, in a version of the record.
-func aRecord(version int16) []byte {
+// twoMemberRecord returns the record of a group with two members, in the given version.
+func twoMemberRecord(version int16) []byte {
 	protocol, leader, instance := "range", "b", "i"
 	v := kmsg.NewGroupMetadataValue()
 	v.Version, v.ProtocolType, v.Generation, v.Protocol, v.Leader, v.CurrentStateTimestamp = version, "consumer", 7, &protocol, &leader, 5
@@ -28,11 +28,11 @@ func aRecord(version int16) []byte {
 	return v.AppendTo(nil)
 }
 
-// Records of all versions are known, whoever wrote them.
+// Every version of the record can be replayed.
 func TestClassicRecordsOfAllVersions(t *testing.T) {
 	for version := int16(0); version <= 4; version++ {
 		s := New(DefaultConfig(), rand.New(rand.NewPCG(1, 2)), metadata.Image{})
-		if err := s.Replay(Record{encodeClassicKey("g"), aRecord(version)}); err != nil {
+		if err := s.Replay(Record{encodeClassicKey("g"), twoMemberRecord(version)}); err != nil {
 			t.Fatalf("version %d: %v", version, err)
 		}
 		g := s.classic["g"]
@@ -46,7 +46,7 @@ func TestClassicRecordsOfAllVersions(t *testing.T) {
 		}
 	}
 	s := New(DefaultConfig(), rand.New(rand.NewPCG(1, 2)), metadata.Image{})
-	if err := s.Replay(Record{encodeClassicKey("g"), aRecord(5)}); !errors.Is(err, errUnknownKey) {
+	if err := s.Replay(Record{encodeClassicKey("g"), twoMemberRecord(5)}); !errors.Is(err, errUnknownKey) {
 		t.Errorf("version 5: %v", err)
 	}
 	if len(s.classic) != 0 {
@@ -54,11 +54,11 @@ func TestClassicRecordsOfAllVersions(t *testing.T) {
 	}
 }
 
-// FuzzClassicRecord replays anything: it is refused, or it is a group that can be loaded,
-// and whose record says what it is.
+// FuzzClassicRecord checks that any value is either rejected, or gives a group that loads and
+// agrees with its own record.
 func FuzzClassicRecord(f *testing.F) {
 	for version := int16(0); version <= 4; version++ {
-		f.Add(aRecord(version))
+		f.Add(twoMemberRecord(version))
 	}
 	f.Fuzz(func(t *testing.T, value []byte) {
 		s := New(DefaultConfig(), rand.New(rand.NewPCG(1, 2)), metadata.Image{})
@@ -89,7 +89,7 @@ func FuzzClassicRecord(f *testing.F) {
 	})
 }
 
-// FuzzSubscription reads anything as what a consumer subscribes to.
+// FuzzSubscription decodes arbitrary bytes as a consumer's subscription.
 func FuzzSubscription(f *testing.F) {
 	f.Add(subscriptionOf("t/u"), subscriptionOf("u/t"))
 	f.Add([]byte{0, 0}, []byte{})
@@ -100,8 +100,8 @@ func FuzzSubscription(f *testing.F) {
 	})
 }
 
-// What a group is called, or what is in it, fits its record, or is refused.
-func TestNamesThatFitNoRecord(t *testing.T) {
+// A group id or member field that does not fit in the record is rejected.
+func TestOverlongNamesAreRejected(t *testing.T) {
 	long := strings.Repeat("x", math.MaxInt16+1)
 	w := newClassicWorld(t, DefaultConfig())
 	for what, change := range map[string]func(*kmsg.JoinGroupRequest){
@@ -131,17 +131,17 @@ func TestNamesThatFitNoRecord(t *testing.T) {
 	}
 }
 
-// A record that no coordinator writes is left out.
+// A malformed record is skipped.
 func TestMalformedClassicRecords(t *testing.T) {
 	twice := kmsg.NewGroupMetadataValue()
-	if err := twice.ReadFrom(aRecord(3)); err != nil {
+	if err := twice.ReadFrom(twoMemberRecord(3)); err != nil {
 		t.Fatal(err)
 	}
 	none := twice
 	none.Protocol = nil
 	twice.Members = append(twice.Members, twice.Members[0])
 	for what, value := range map[string][]byte{
-		"short": aRecord(3)[:20], "empty": {}, "a member twice": twice.AppendTo(nil), "no protocol": none.AppendTo(nil),
+		"short": twoMemberRecord(3)[:20], "empty": {}, "a member twice": twice.AppendTo(nil), "no protocol": none.AppendTo(nil),
 	} {
 		s := New(DefaultConfig(), rand.New(rand.NewPCG(1, 2)), metadata.Image{})
 		if err := s.Replay(Record{encodeClassicKey("g"), value}); !errors.Is(err, errMalformed) || len(s.classic) != 0 {
@@ -150,7 +150,7 @@ func TestMalformedClassicRecords(t *testing.T) {
 	}
 }
 
-// Whatever the metadata of a consumer is, it is read as far as it makes sense.
+// A consumer's metadata is decoded as far as it is well formed.
 func TestSubscriptions(t *testing.T) {
 	good := subscriptionOf("t/u")
 	for _, c := range []struct {
@@ -160,7 +160,7 @@ func TestSubscriptions(t *testing.T) {
 		{good, subscriptionOf("u/t"), true},
 		{good, subscriptionOf("t"), false},
 		{subscriptionOf("t"), good, false},
-		{good, good[:8], true}, // nobody can tell
+		{good, good[:8], true}, // cannot be decoded
 		{[]byte("?"), good, true},
 		{good, []byte("?"), true},
 		{good, append([]byte{0xff}, good[1:]...), true},
@@ -181,11 +181,11 @@ func TestSubscriptions(t *testing.T) {
 	}
 }
 
-// A group of another kind that becomes classic is one at once, and in the log.
+// A group that is converted to the classic type changes at once, both in memory and in the log.
 func TestGroupBecomesClassic(t *testing.T) {
 	w := newClassicWorld(t, DefaultConfig())
 	v := kmsg.NewGroupMetadataValue()
-	if err := v.ReadFrom(aRecord(3)); err != nil {
+	if err := v.ReadFrom(twoMemberRecord(3)); err != nil {
 		t.Fatal(err)
 	}
 	var out Out
@@ -202,11 +202,11 @@ func TestGroupBecomesClassic(t *testing.T) {
 	}
 }
 
-// Once a group is something else, or is no more, its members' sessions mean nothing.
+// The sessions of a converted or deleted group have no effect.
 func TestTombstoneOfClassicGroup(t *testing.T) {
 	w := newClassicWorld(t, DefaultConfig())
 	nothing := w.shard.Sum()
-	w.log = append(w.log, Record{encodeClassicKey("g"), aRecord(3)})
+	w.log = append(w.log, Record{encodeClassicKey("g"), twoMemberRecord(3)})
 	w.load(&Out{})
 	w.settle(&Out{Records: []Record{{Key: encodeClassicKey("g")}}})
 	if w.shard.Sum() != nothing || len(w.shard.classic) != 0 {
@@ -219,7 +219,7 @@ func TestTombstoneOfClassicGroup(t *testing.T) {
 	})
 }
 
-// The hash differs by all that is recorded.
+// The hash covers every recorded field.
 func TestSumOfClassicGroups(t *testing.T) {
 	sum := func(id string, value []byte) uint64 {
 		s := New(DefaultConfig(), rand.New(rand.NewPCG(1, 2)), metadata.Image{})
@@ -228,7 +228,7 @@ func TestSumOfClassicGroups(t *testing.T) {
 		}
 		return s.Sum()
 	}
-	if a, b, c := sum("g", aRecord(3)), sum("h", aRecord(3)), sum("g", aRecord(2)); a == b || a == c || a != sum("g", aRecord(3)) {
+	if a, b, c := sum("g", twoMemberRecord(3)), sum("h", twoMemberRecord(3)), sum("g", twoMemberRecord(2)); a == b || a == c || a != sum("g", twoMemberRecord(3)) {
 		t.Fatalf("%x %x %x", a, b, c)
 	}
 }

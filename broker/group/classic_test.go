@@ -27,12 +27,12 @@ type classicWorld struct {
 	shard *Shard
 	log   []Record
 	image metadata.Image
-	now   time.Duration // since both clocks' beginning
+	now   time.Duration // elapsed on both clocks
 	rng   *rand.Rand
 
 	names []string          // of member ids: m1 is names[0]
 	asked uint64            // requests so far
-	open  map[uint64]string // who asked and has no answer yet
+	open  map[uint64]string // the senders of requests without a response
 }
 
 type fataler interface {
@@ -50,7 +50,7 @@ func (w *classicWorld) at() Moment {
 	return Moment{Now: clock.Instant(w.now), Wall: record.Timestamp(1_000_000 + w.now.Milliseconds())}
 }
 
-// load is what a new coordinator does: it knows what is in the log.
+// load replaces the shard with one loaded from the log, as after a failover.
 func (w *classicWorld) load(out *Out) {
 	clear(w.open)
 	w.shard = w.replayed()
@@ -68,8 +68,7 @@ func (w *classicWorld) replayed() *Shard {
 	return s
 }
 
-// settle replays what was decided, as the coordinator does, and checks what must be true
-// after every step.
+// settle replays the new records, as the runtime does, and checks the invariants.
 func (w *classicWorld) settle(out *Out) {
 	w.t.Helper()
 	for _, r := range out.Records {
@@ -115,7 +114,7 @@ func (w *classicWorld) settle(out *Out) {
 	}
 }
 
-// pass lets time go by.
+// pass advances time.
 func (w *classicWorld) pass(d time.Duration, each func(*Out)) {
 	until := w.now + d
 	for {
@@ -335,7 +334,7 @@ func (w *classicWorld) request(t *testing.T, d *datadriven.TestData) kmsg.Reques
 	return nil
 }
 
-// print tells what was decided.
+// print prints the shard's output.
 func (w *classicWorld) print(b *strings.Builder, out *Out) {
 	for _, l := range out.Lines {
 		if l.Level < slog.LevelInfo {
@@ -445,7 +444,7 @@ func errorName(code int16) string {
 	return strconv.Itoa(int(code))
 }
 
-// subscriptionOf is a consumer's, of version 3, to topics with a / between them.
+// subscriptionOf encodes a version 3 consumer subscription to topics separated by slashes.
 func subscriptionOf(topics string) []byte {
 	var names []string
 	if topics != "" {
@@ -459,7 +458,7 @@ func subscriptionOf(topics string) []byte {
 	return binary.BigEndian.AppendUint32(b, 0xffffffff)
 }
 
-// owning is a subscription of somebody who has partitions of the topic t, as 0/1.
+// owning encodes a subscription that owns partitions of topic t, given as 0/1.
 func owning(subscription []byte, partitions string) []byte {
 	b := binary.BigEndian.AppendUint32(subscription, 1)
 	b = partitionsOf(b, partitions)
@@ -467,8 +466,8 @@ func owning(subscription []byte, partitions string) []byte {
 	return binary.BigEndian.AppendUint16(b, 0xffff) // no rack
 }
 
-// assignmentOf is a consumer's assignment of partitions 0 and 1 of the topic t for t/0/1, and the
-// text itself for any other.
+// assignmentOf encodes t/0/1 as a consumer's assignment of partitions 0 and 1 of topic t. It
+// returns any other text unchanged.
 func assignmentOf(text string) []byte {
 	partitions, ok := strings.CutPrefix(text, "t/")
 	if !ok {

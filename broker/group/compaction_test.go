@@ -81,13 +81,13 @@ func dumpShard(s *Shard) string {
 
 // checkCompaction checks the log and a prefix of it. A decision that spans several batches
 // can be interrupted, so the prefix may end at any record.
-func (w *modernWorld) checkCompaction(t *rapid.T) {
+func (w *consumerWorld) checkCompaction(t *rapid.T) {
 	checkCompaction(t, w.cfg, w.image, w.log)
 	checkCompaction(t, w.cfg, w.image, w.log[:len(w.log)-rapid.IntRange(0, len(w.log)).Draw(t, "records lost")])
 }
 
 // checkDrains lets all sessions, offsets and groups expire, and checks that nothing remains.
-func (w *modernWorld) checkDrains() {
+func (w *consumerWorld) checkDrains() {
 	w.advance(w.cfg.Retention + 4*w.cfg.RetentionCheck)
 	checkEmpty(w.t, w.shard, w.log)
 }
@@ -105,7 +105,7 @@ func checkEmpty(t fataler, s *Shard, log []Record) {
 }
 
 // checkLiveKeys checks that every key without a tombstone belongs to something that exists.
-func (w *modernWorld) checkLiveKeys() {
+func (w *consumerWorld) checkLiveKeys() {
 	for _, r := range fullyCompacted(w.log) {
 		k, _ := decodeKey(r.Key)
 		live := false
@@ -133,10 +133,10 @@ func (w *modernWorld) checkLiveKeys() {
 // and late wake-ups, at which several timers fire before any of their records is replayed.
 func TestCompactionWithArbitraryRequests(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := &stranger{Rand: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))}
+		s := &arbitraryClient{Rand: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))}
 		cfg := DefaultConfig()
 		cfg.Retention, cfg.MaxRecordBytes = 20*time.Minute, pick(s, 1500, 1<<20)
-		w := newModernWorld(t, cfg)
+		w := newConsumerWorld(t, cfg)
 		s.w, w.waits = w, map[uint64]func(kmsg.Response){}
 		w.topic("t", 2)
 		for range 4 {
@@ -160,7 +160,7 @@ func TestCompactionWithArbitraryRecords(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := DefaultConfig()
 		cfg.Retention = time.Minute
-		w := newModernWorld(t, cfg)
+		w := newConsumerWorld(t, cfg)
 		w.topic("t", 3)
 		w.log = slices.Concat(rapid.SliceOf(rapid.SliceOf(rapid.Custom(w.drawRecord))).Draw(t, "log")...)
 		w.checkCompaction(t)
@@ -170,7 +170,7 @@ func TestCompactionWithArbitraryRecords(t *testing.T) {
 	})
 }
 
-func (w *modernWorld) drawRecord(t *rapid.T) Record {
+func (w *consumerWorld) drawRecord(t *rapid.T) Record {
 	topic, _ := w.image.Topic("t")
 	id := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "name")
 	m := member{

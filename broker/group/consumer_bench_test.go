@@ -15,7 +15,7 @@ import (
 
 // benchGroup is a shard with a stable group of n members and 2n partitions of 10 topics.
 func benchGroup(b *testing.B, n int) (*Shard, func(id int, epoch int32, join bool) int32) {
-	w := newModernWorld(b, DefaultConfig())
+	w := newConsumerWorld(b, DefaultConfig())
 	var names []string
 	var records []metadata.Record
 	for i := range 10 {
@@ -52,7 +52,8 @@ func benchGroup(b *testing.B, n int) (*Shard, func(id int, epoch int32, join boo
 	return s, beat
 }
 
-// BenchmarkConsumerHeartbeat is what most requests are.
+// BenchmarkConsumerHeartbeat measures a heartbeat that changes nothing, the most common
+// request.
 func BenchmarkConsumerHeartbeat(b *testing.B) {
 	s, beat := benchGroup(b, 100)
 	epoch := beat(1, 0, true)
@@ -72,8 +73,7 @@ func BenchmarkConsumerHeartbeat(b *testing.B) {
 	}
 }
 
-// BenchmarkConsumerRebalance is a member that joins a group of n members: all that follows
-// from that in one step.
+// BenchmarkConsumerRebalance measures the step in which a member joins a group of n members.
 func BenchmarkConsumerRebalance(b *testing.B) {
 	for _, n := range []int{1000, 4000} {
 		b.Run(fmt.Sprint("members=", n), func(b *testing.B) {

@@ -11,8 +11,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// subscribesTo is what a classic consumer says with its protocol.
-func (w *modernWorld) subscribesTo(topics []string, owned []kmsg.ConsumerGroupHeartbeatRequestTopic) []byte {
+// subscribesTo encodes the protocol metadata of a classic consumer.
+func (w *consumerWorld) subscribesTo(topics []string, owned []kmsg.ConsumerGroupHeartbeatRequestTopic) []byte {
 	sub := kmsg.NewConsumerMemberMetadata()
 	sub.Version, sub.Topics = 1, topics
 	for _, t := range owned {
@@ -23,7 +23,7 @@ func (w *modernWorld) subscribesTo(topics []string, owned []kmsg.ConsumerGroupHe
 
 // classicRequest is a request of the classic protocol: join-group, sync-group, heartbeat,
 // leave-group.
-func (w *modernWorld) classicRequest(d *datadriven.TestData) kmsg.Request {
+func (w *consumerWorld) classicRequest(d *datadriven.TestData) kmsg.Request {
 	group, member, instance := w.arg(d, "group", "g"), w.arg(d, "member", ""), w.maybe(d, "instance")
 	generation := int32(w.number(d, "gen", -1))
 	switch d.Cmd {
@@ -68,7 +68,7 @@ func (w *modernWorld) classicRequest(d *datadriven.TestData) kmsg.Request {
 	return nil
 }
 
-func (w *modernWorld) printClassicReply(b *strings.Builder, body wire.Body) {
+func (w *consumerWorld) printClassicReply(b *strings.Builder, body wire.Body) {
 	switch r := body.(type) {
 	case *kmsg.JoinGroupResponse:
 		fmt.Fprintf(b, "joined %s member=%s gen=%d", errorName(r.ErrorCode), r.MemberID, r.Generation)
@@ -90,7 +90,7 @@ func (w *modernWorld) printClassicReply(b *strings.Builder, body wire.Body) {
 	b.WriteByte('\n')
 }
 
-// assigned is a classic assignment in words.
+// assigned formats a classic assignment.
 func assigned(b []byte) string {
 	a := kmsg.NewConsumerMemberAssignment()
 	if err := a.ReadFrom(b); err != nil {
@@ -104,7 +104,7 @@ func assigned(b []byte) string {
 	return "[" + strings.Join(list, " ") + "]"
 }
 
-// classicPhase is what a classic client does next.
+// classicPhase is the next request of a classic client.
 type classicPhase int
 
 const (
@@ -113,7 +113,7 @@ const (
 	beats
 )
 
-// classicClient is what a classic client knows besides.
+// classicClient is the additional state of a client of the classic protocol.
 type classicClient struct {
 	phase   classicPhase
 	member  string // its member id
@@ -123,9 +123,9 @@ type classicClient struct {
 	waits   bool
 }
 
-// classicBeat is one step of a cooperative classic client. Lost is whether it never sees
-// the answer: it joins again.
-func (m *modernMachine) classicBeat(c *modernClient, lost bool) {
+// classicStep runs one step of a cooperative classic client. If the response is lost, the
+// client rejoins.
+func (m *consumerMachine) classicStep(c *consumerClient, lost bool) {
 	k := c.classic
 	if k.waits {
 		return
@@ -168,7 +168,7 @@ func (m *modernMachine) classicBeat(c *modernClient, lost bool) {
 	m.w.settle(&out)
 }
 
-func (m *modernMachine) classicAnswer(c *modernClient, resp kmsg.Response) {
+func (m *consumerMachine) classicAnswer(c *consumerClient, resp kmsg.Response) {
 	k := c.classic
 	code := int16(0)
 	switch r := resp.(type) {
@@ -202,7 +202,7 @@ func (m *modernMachine) classicAnswer(c *modernClient, resp kmsg.Response) {
 				}
 			}
 			if c.owns = owns; kept < had {
-				k.phase = joins // somebody waits for what it has given up
+				k.phase = joins // another member waits for the revoked partitions
 			}
 		}
 	case *kmsg.HeartbeatResponse:
@@ -224,8 +224,9 @@ func (m *modernMachine) classicAnswer(c *modernClient, resp kmsg.Response) {
 	}
 }
 
-// lead is what a cooperative leader decides: nobody gets what another has not given up.
-func (m *modernMachine) lead(members []kmsg.JoinGroupResponseMember) (all []kmsg.SyncGroupRequestGroupAssignment) {
+// lead assigns like a cooperative leader: a partition moves only after its owner has revoked
+// it.
+func (m *consumerMachine) lead(members []kmsg.JoinGroupResponseMember) (all []kmsg.SyncGroupRequestGroupAssignment) {
 	slices.SortFunc(members, func(a, b kmsg.JoinGroupResponseMember) int { return strings.Compare(a.MemberID, b.MemberID) })
 	has := map[string]string{} // topic:index, member
 	subs := make([]kmsg.ConsumerMemberMetadata, len(members))

@@ -13,8 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// modernClient is what a member's process knows.
-type modernClient struct {
+// consumerClient is the state of a member's process.
+type consumerClient struct {
 	id       string
 	instance *string
 	names    []string
@@ -22,25 +22,25 @@ type modernClient struct {
 	classic  *classicClient // or nil
 
 	epoch  int32
-	owns   map[partition]bool // what it consumes
-	wants  map[partition]bool // what it was told to have, and has not come to yet; or nil
-	told   bool               // whether it has said what it owns since that changed
-	full   bool               // whether it is to say all that it knows
+	owns   map[partition]bool // the partitions that it consumes
+	wants  map[partition]bool // an assignment that it has not applied yet, or nil
+	told   bool               // whether it has reported owns since that changed
+	full   bool               // whether its next heartbeat sets every field
 	gone   bool               // it has left, or its process is dead
 	joined bool
 }
 
-// modernMachine has random clients talk to a shard.
-type modernMachine struct {
-	w       *modernWorld
+// consumerMachine runs random clients against a shard.
+type consumerMachine struct {
+	w       *consumerWorld
 	t       *rapid.T
-	clients []*modernClient
+	clients []*consumerClient
 	born    int
 	mixed   bool // classic clients, too
 }
 
-func (m *modernMachine) pick(t *rapid.T, of func(*modernClient) bool) *modernClient {
-	var list []*modernClient
+func (m *consumerMachine) pick(t *rapid.T, of func(*consumerClient) bool) *consumerClient {
+	var list []*consumerClient
 	for _, c := range m.clients {
 		if of(c) {
 			list = append(list, c)
@@ -52,9 +52,9 @@ func (m *modernMachine) pick(t *rapid.T, of func(*modernClient) bool) *modernCli
 	return list[rapid.IntRange(0, len(list)-1).Draw(t, "client")]
 }
 
-func (c *modernClient) alive() bool { return !c.gone }
+func (c *consumerClient) alive() bool { return !c.gone }
 
-func (m *modernMachine) subscribe(t *rapid.T, c *modernClient) {
+func (m *consumerMachine) subscribe(t *rapid.T, c *consumerClient) {
 	c.names, c.regex = []string{}, ""
 	for _, name := range []string{"t", "u", "v"} {
 		if rapid.IntRange(0, 2).Draw(t, "subscribes "+name) > 0 {
@@ -66,18 +66,18 @@ func (m *modernMachine) subscribe(t *rapid.T, c *modernClient) {
 	}
 }
 
-// start is a new process. It may be of an instance that there was before.
-func (m *modernMachine) start(t *rapid.T) {
+// start starts a client process, which may reuse an earlier instance id.
+func (m *consumerMachine) start(t *rapid.T) {
 	if len(m.clients) > 5 {
 		t.Skip()
 	}
 	m.born++
-	c := &modernClient{id: fmt.Sprintf("c%02d", m.born), owns: map[partition]bool{}, full: true}
+	c := &consumerClient{id: fmt.Sprintf("c%02d", m.born), owns: map[partition]bool{}, full: true}
 	if rapid.IntRange(0, 2).Draw(t, "static") == 0 {
 		instance := rapid.SampledFrom([]string{"i", "j"}).Draw(t, "instance")
 		for _, other := range m.clients {
 			if other.instance != nil && *other.instance == instance && !other.gone {
-				t.Skip() // an instance is there once
+				t.Skip() // an instance id has one live process
 			}
 		}
 		c.instance = &instance
@@ -89,10 +89,10 @@ func (m *modernMachine) start(t *rapid.T) {
 	m.clients = append(m.clients, c)
 }
 
-// beat is a heartbeat. Lost is whether nobody sees the answer.
-func (m *modernMachine) beat(c *modernClient, lost bool) {
+// heartbeat sends a client's heartbeat, whose response may be lost.
+func (m *consumerMachine) heartbeat(c *consumerClient, lost bool) {
 	if c.classic != nil {
-		m.classicBeat(c, lost)
+		m.classicStep(c, lost)
 		return
 	}
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
@@ -104,8 +104,8 @@ func (m *modernMachine) beat(c *modernClient, lost bool) {
 		r.RebalanceTimeoutMillis, r.SubscribedTopicNames, r.SubscribedTopicRegex = 20_000, c.names, &c.regex
 	}
 	if c.full || !c.told {
-		// Whoever says what it has must not begin with something else before the answer: to
-		// the coordinator it has given that up.
+		// A client that has reported its partitions must not take others before the response,
+		// because the coordinator considers those revoked.
 		r.Topics, c.wants = c.says(), nil
 	}
 	var out Out
@@ -129,7 +129,7 @@ func (m *modernMachine) beat(c *modernClient, lost bool) {
 				}
 			}
 		}
-	case 25, 110, 111, 82: // it has to give everything up, and joins again
+	case 25, 110, 111, 82: // it revokes everything, and rejoins
 		c.abandon()
 		if code == 82 {
 			c.gone = true
@@ -143,11 +143,11 @@ func (m *modernMachine) beat(c *modernClient, lost bool) {
 	}
 }
 
-func (c *modernClient) abandon() {
+func (c *consumerClient) abandon() {
 	c.epoch, c.owns, c.wants, c.full, c.told = 0, map[partition]bool{}, nil, true, false
 }
 
-func (c *modernClient) says() []kmsg.ConsumerGroupHeartbeatRequestTopic {
+func (c *consumerClient) says() []kmsg.ConsumerGroupHeartbeatRequestTopic {
 	topics := []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	for p := range c.owns {
 		topics = append(topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: p.topic, Partitions: []int32{p.index}})
@@ -155,14 +155,15 @@ func (c *modernClient) says() []kmsg.ConsumerGroupHeartbeatRequestTopic {
 	return topics
 }
 
-// come has a client give up what it is not to have, and begin with what it is.
-func (c *modernClient) come() {
+// applyAssignment makes a client revoke the partitions that it lost, and start consuming the
+// new ones.
+func (c *consumerClient) applyAssignment() {
 	if c.wants != nil {
 		c.owns, c.wants, c.told = c.wants, nil, false
 	}
 }
 
-func (m *modernMachine) leave(c *modernClient, epoch int32) {
+func (m *consumerMachine) leave(c *consumerClient, epoch int32) {
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	r.Version, r.Group, r.MemberID, r.MemberEpoch, r.InstanceID = 1, "g", c.id, epoch, c.instance
 	c.abandon()
@@ -172,20 +173,20 @@ func (m *modernMachine) leave(c *modernClient, epoch int32) {
 	m.w.settle(&out)
 }
 
-// check is what must be true after every step, besides what the world checks.
-func (m *modernMachine) check(t *rapid.T) {
+// check checks the invariants that the world does not.
+func (m *consumerMachine) check(t *rapid.T) {
 	g := m.w.shard.consumer["g"]
 	if g == nil {
 		return
 	}
-	m.legal(t, g)
+	m.checkTargetAssignment(t, g)
 	owners := map[partition]string{}
 	for _, c := range m.clients {
 		member := g.byID[c.id]
 		if member == nil || c.gone && member.epoch != staticLeaveEpoch {
 			continue
 		}
-		// ValidMemberEpoch. A classic member may know of a generation that no record is of.
+		// ValidMemberEpoch. A classic member may know of a generation that has no record.
 		if c.epoch > member.epoch && member.epoch != staticLeaveEpoch {
 			t.Fatalf("%s thinks it is at %d, and is at %d", c.id, c.epoch, member.epoch)
 		}
@@ -198,7 +199,7 @@ func (m *modernMachine) check(t *rapid.T) {
 			if c.epoch == 0 || c.classic != nil || !m.w.exists(p) {
 				continue
 			}
-			// Who consumes may commit (KIP-1251).
+			// A member may commit the partitions that it consumes (KIP-1251).
 			err := m.w.shard.mayCommitConsumer("g", c.id, c.epoch, m.w.at())
 			if err != nil && !m.w.shard.mayCommitOlder("g", c.id, c.epoch, p.topic, p.index) {
 				t.Fatalf("%s consumes %v at %d and may not commit: %v", c.id, p, c.epoch, err)
@@ -219,13 +220,14 @@ func (m *modernMachine) check(t *rapid.T) {
 	}
 }
 
-func (w *modernWorld) exists(p partition) bool {
+func (w *consumerWorld) exists(p partition) bool {
 	t, ok := w.image.TopicByID(p.topic)
 	return ok && p.index < t.Partitions
 }
 
-// legal is LegalTargetAssignment: what is to be had has one owner, which subscribes to it.
-func (m *modernMachine) legal(t *rapid.T, g *consumer) {
+// checkTargetAssignment is LegalTargetAssignment: each partition has one owner, which
+// subscribes to it.
+func (m *consumerMachine) checkTargetAssignment(t *rapid.T, g *consumer) {
 	if g.epoch != g.target || g.topicsStale || g.regexesStale || len(g.members) == 0 {
 		return
 	}
@@ -259,46 +261,46 @@ func (m *modernMachine) legal(t *rapid.T, g *consumer) {
 	}
 }
 
-func TestConsumerModel(t *testing.T) { checkModern(t, false) }
+func TestConsumerModel(t *testing.T) { checkConsumerModel(t, false) }
 
-// TestConsumerMigrationModel: with members of both protocols.
-func TestConsumerMigrationModel(t *testing.T) { checkModern(t, true) }
+// TestConsumerMigrationModel has members of both protocols.
+func TestConsumerMigrationModel(t *testing.T) { checkConsumerModel(t, true) }
 
-func checkModern(t *testing.T, mixed bool) {
+func checkConsumerModel(t *testing.T, mixed bool) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := DefaultConfig()
 		cfg.InitialDelay, cfg.Retention = 0, time.Minute
-		m := &modernMachine{w: newModernWorld(t, cfg), t: t, mixed: mixed}
+		m := &consumerMachine{w: newConsumerWorld(t, cfg), t: t, mixed: mixed}
 		m.w.topic("t", 3)
 		t.Repeat(map[string]func(*rapid.T){
 			"":      m.check,
 			"start": m.start,
 			"beat": func(t *rapid.T) {
-				m.beat(m.pick(t, (*modernClient).alive), rapid.IntRange(0, 3).Draw(t, "lost") == 0)
+				m.heartbeat(m.pick(t, (*consumerClient).alive), rapid.IntRange(0, 3).Draw(t, "lost") == 0)
 			},
-			"beat again": func(t *rapid.T) { m.beat(m.pick(t, (*modernClient).alive), false) },
-			"come":       func(t *rapid.T) { m.pick(t, func(c *modernClient) bool { return c.wants != nil }).come() },
+			"beat again": func(t *rapid.T) { m.heartbeat(m.pick(t, (*consumerClient).alive), false) },
+			"come":       func(t *rapid.T) { m.pick(t, func(c *consumerClient) bool { return c.wants != nil }).applyAssignment() },
 			"resubscribe": func(t *rapid.T) {
-				c := m.pick(t, func(c *modernClient) bool { return !c.gone && (c.classic == nil || !c.classic.waits) })
+				c := m.pick(t, func(c *consumerClient) bool { return !c.gone && (c.classic == nil || !c.classic.waits) })
 				m.subscribe(t, c)
 				if c.full = true; c.classic != nil {
 					c.classic.phase = joins
 				}
 			},
 			"leave": func(t *rapid.T) {
-				m.leave(m.pick(t, func(c *modernClient) bool { return !c.gone && c.joined && c.classic == nil }), -1)
+				m.leave(m.pick(t, func(c *consumerClient) bool { return !c.gone && c.joined && c.classic == nil }), -1)
 			},
 			"leave for a while": func(t *rapid.T) {
-				m.leave(m.pick(t, func(c *modernClient) bool { return !c.gone && c.joined && c.instance != nil && c.classic == nil }), -2)
+				m.leave(m.pick(t, func(c *consumerClient) bool { return !c.gone && c.joined && c.instance != nil && c.classic == nil }), -2)
 			},
 			"die": func(t *rapid.T) {
-				c := m.pick(t, (*modernClient).alive)
+				c := m.pick(t, (*consumerClient).alive)
 				c.abandon()
 				c.gone = true
 			},
 			"bury": func(t *rapid.T) {
-				m.pick(t, func(c *modernClient) bool { return c.gone })
-				m.clients = slices.DeleteFunc(m.clients, func(c *modernClient) bool { return c.gone })
+				m.pick(t, func(c *consumerClient) bool { return c.gone })
+				m.clients = slices.DeleteFunc(m.clients, func(c *consumerClient) bool { return c.gone })
 			},
 			"pass": func(t *rapid.T) {
 				m.w.pass(time.Duration(rapid.SampledFrom([]int{1, 5, 15, 30}).Draw(t, "seconds"))*time.Second, func(*Out) {})
@@ -337,7 +339,7 @@ func checkModern(t *testing.T, mixed bool) {
 			},
 		})
 		m.w.checkCompaction(t)
-		m.calm(t)
+		m.converge(t)
 		m.w.checkCompaction(t)
 		m.w.checkLiveKeys()
 		m.w.checkDrains()
@@ -345,19 +347,19 @@ func checkModern(t *testing.T, mixed bool) {
 	})
 }
 
-// calm has all clients that are alive do what they should, until nothing can be left to do.
-// Then everybody is stable, and everything is owned once.
-func (m *modernMachine) calm(t *rapid.T) {
+// converge runs the live clients without faults until nothing changes. Every member must then
+// be stable, and every partition have one owner.
+func (m *consumerMachine) converge(t *rapid.T) {
 	for _, c := range m.clients {
 		if c.classic != nil && !c.classic.waits {
-			c.classic.phase = joins // a leader sees that topics have grown, and joins again
+			c.classic.phase = joins // a leader notices new partitions, and rejoins
 		}
 	}
 	for range 80 {
 		for _, c := range m.clients {
 			if !c.gone {
-				c.come()
-				m.beat(c, false)
+				c.applyAssignment()
+				m.heartbeat(c, false)
 				m.check(t)
 			}
 		}
@@ -365,7 +367,7 @@ func (m *modernMachine) calm(t *rapid.T) {
 	}
 	g := m.w.shard.consumer["g"]
 	if k := m.w.shard.classic["g"]; k != nil && len(k.members) > 0 {
-		m.calmClassic(t, k)
+		m.checkConvergedClassic(t, k)
 		return
 	}
 	if g == nil || len(g.members) == 0 {
@@ -421,8 +423,9 @@ func set(h partitionSet) map[partition]bool {
 	return all
 }
 
-// calmClassic is what is left of the group if nobody of KIP-848 is alive.
-func (m *modernMachine) calmClassic(t *rapid.T, k *classic) {
+// checkConvergedClassic checks the classic group that remains when no member of the consumer
+// protocol is alive.
+func (m *consumerMachine) checkConvergedClassic(t *rapid.T, k *classic) {
 	alive := 0
 	owned := map[partition]int{}
 	for _, c := range m.clients {

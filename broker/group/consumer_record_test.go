@@ -14,8 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// TestConsumerRecordsAreKafkas compares records with model-derived encodings of Kafka's schemas.
-func TestConsumerRecordsAreKafkas(t *testing.T) {
+// TestConsumerRecordsMatchKafka compares records with model-derived encodings of Kafka's
+// schemas.
+func TestConsumerRecordsMatchKafka(t *testing.T) {
 	id := metadata.TopicID{15: 9}
 	instance := "i"
 	m := &member{id: "m", instance: &instance, client: "c", host: "/h", names: []string{"a", "b"}, rebalanceMillis: 5,
@@ -53,9 +54,9 @@ func TestConsumerRecordsAreKafkas(t *testing.T) {
 	}
 }
 
-// TestConsumerRecordsOfOtherKafkas: before 4.3 partitions have no epochs, and a newer one
-// may have fields that nobody here knows.
-func TestConsumerRecordsOfOtherKafkas(t *testing.T) {
+// TestConsumerRecordsOfOtherKafkaVersions covers records from before 4.3, whose partitions have
+// no epochs, and newer ones with unknown fields.
+func TestConsumerRecordsOfOtherKafkaVersions(t *testing.T) {
 	const uuid = "00000000000000000000000000000009"
 	m := member{}
 	old := unhex(t, "0000 00000007 00000006 00 02 "+uuid+" 03 00000002 00000001 00 01 00")
@@ -85,7 +86,7 @@ func TestConsumerRecordsOfOtherKafkas(t *testing.T) {
 	if len(s.consumer) != 0 {
 		t.Fatalf("%v", s.consumer)
 	}
-	// What Kafka knew of topics until 4.1 is left out, and is no error.
+	// The topic metadata that Kafka wrote until 4.1 is skipped without an error.
 	if err := s.Replay(Record{unhex(t, "0004 0001 67"), []byte{1, 2, 3}}); err != nil || len(s.consumer) != 0 {
 		t.Fatal(err)
 	}
@@ -114,9 +115,9 @@ func TestPartitionOfTwoMembersIsNotReplayed(t *testing.T) {
 	s.consumer["g"].checkInvariants()
 }
 
-// TestConsumerInstanceLeadsToWhoCameLast: after a log was compacted, the member that was replaced
-// may be buried after the one that took its place has come.
-func TestConsumerInstanceLeadsToWhoCameLast(t *testing.T) {
+// TestInstanceIDMapsToLatestMember covers a compacted log in which the tombstone of a replaced
+// static member follows the record of its replacement.
+func TestInstanceIDMapsToLatestMember(t *testing.T) {
 	s := New(DefaultConfig(), nil, metadata.Image{})
 	instance := "i"
 	m := member{instance: &instance}
@@ -145,8 +146,8 @@ func unhex(t *testing.T, text string) []byte {
 	return b
 }
 
-// FuzzConsumerRecords: whatever is in a log, it is replayed without a panic, and leaves the
-// groups consistent. What was understood is encoded as it was.
+// FuzzConsumerRecords checks that any record is replayed without a panic and leaves the groups
+// consistent, and that a decoded record survives a round trip.
 func FuzzConsumerRecords(f *testing.F) {
 	id := metadata.TopicID{15: 9}
 	m := member{epoch: 2, state: reconcile.Unrevoked, assigned: partitionSet{{id, []int32{1}, []int32{2}}}, revoking: partitionSet{{id, []int32{2}, []int32{1}}}, names: []string{"t"}}
@@ -160,7 +161,7 @@ func FuzzConsumerRecords(f *testing.F) {
 		s := New(DefaultConfig(), nil, metadata.Image{})
 		r := Record{key, value}
 		if len(key) >= 2 && key[0] == 0 && key[1] <= 2 {
-			return // not of a group of KIP-848
+			return // not a consumer group's key
 		}
 		err := s.Replay(r)
 		sum := s.Sum()

@@ -22,9 +22,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// modernWorld is a shard, its log, and the topics of the cluster.
-type modernWorld struct {
-	t     modernFataler
+// consumerWorld is a shard, its log, and the topics of the cluster.
+type consumerWorld struct {
+	t     consumerFataler
 	cfg   Config
 	shard *Shard
 	log   []Record
@@ -33,27 +33,27 @@ type modernWorld struct {
 	rng   *rand.Rand
 	asked uint64
 	conn  uint64
-	waits map[uint64]func(kmsg.Response) // who wants the answer to a request
+	waits map[uint64]func(kmsg.Response) // response callbacks, by request
 
 	skew time.Duration // error of the wall clock, which is unverified unless this is zero
 }
 
-type modernFataler interface {
+type consumerFataler interface {
 	Helper()
 	Fatalf(string, ...any)
 }
 
-func newModernWorld(t modernFataler, cfg Config) *modernWorld {
-	w := &modernWorld{t: t, cfg: cfg, rng: rand.New(rand.NewPCG(1, 2))}
+func newConsumerWorld(t consumerFataler, cfg Config) *consumerWorld {
+	w := &consumerWorld{t: t, cfg: cfg, rng: rand.New(rand.NewPCG(1, 2))}
 	w.load(&Out{})
 	return w
 }
 
-func (w *modernWorld) at() Moment {
+func (w *consumerWorld) at() Moment {
 	return Moment{Now: clock.Instant(w.now), Wall: record.Timestamp(1_000_000 + (w.now + w.skew).Milliseconds()), WallUnverified: w.skew != 0}
 }
 
-func (w *modernWorld) replayed() *Shard {
+func (w *consumerWorld) replayed() *Shard {
 	s := New(w.cfg, w.rng, w.image)
 	for _, r := range w.log {
 		if err := s.Replay(r); err != nil {
@@ -63,15 +63,14 @@ func (w *modernWorld) replayed() *Shard {
 	return s
 }
 
-func (w *modernWorld) load(out *Out) {
+func (w *consumerWorld) load(out *Out) {
 	w.shard = w.replayed()
 	w.shard.Loaded(w.at(), out)
 	w.settle(out)
 }
 
-// settle replays what was decided, as the coordinator does, and checks what must be true
-// after every step.
-func (w *modernWorld) settle(out *Out) {
+// settle replays the new records, as the runtime does, and checks the invariants.
+func (w *consumerWorld) settle(out *Out) {
 	w.t.Helper()
 	for _, r := range out.Records {
 		if err := w.shard.Replay(r); err != nil {
@@ -104,7 +103,7 @@ func (w *modernWorld) settle(out *Out) {
 	}
 }
 
-func (w *modernWorld) ask(req kmsg.Request, out *Out) kmsg.Response {
+func (w *consumerWorld) ask(req kmsg.Request, out *Out) kmsg.Response {
 	w.t.Helper()
 	w.asked++
 	n := len(out.Replies)
@@ -115,7 +114,7 @@ func (w *modernWorld) ask(req kmsg.Request, out *Out) kmsg.Response {
 	return out.Replies[len(out.Replies)-1].Response.Body.(kmsg.Response)
 }
 
-func (w *modernWorld) pass(d time.Duration, each func(*Out)) {
+func (w *consumerWorld) pass(d time.Duration, each func(*Out)) {
 	until := w.now + d
 	for {
 		next := w.shard.NextWake()
@@ -131,8 +130,8 @@ func (w *modernWorld) pass(d time.Duration, each func(*Out)) {
 	}
 }
 
-// change makes the cluster another one.
-func (w *modernWorld) change(records ...metadata.Record) {
+// change applies metadata records.
+func (w *consumerWorld) change(records ...metadata.Record) {
 	image, d, err := metadata.Apply(w.image, w.image.Offset()+1, records)
 	if err != nil {
 		w.t.Fatalf("%v", err)
@@ -144,9 +143,9 @@ func (w *modernWorld) change(records ...metadata.Record) {
 }
 
 // topic makes a topic have n partitions.
-func (w *modernWorld) topic(name string, n int32) { w.change(topicWith(w.image, name, n)...) }
+func (w *consumerWorld) topic(name string, n int32) { w.change(topicWith(w.image, name, n)...) }
 
-// topicWith is what makes a topic have n partitions.
+// topicWith returns the metadata records that give a topic n partitions.
 func topicWith(image metadata.Image, name string, n int32) (records []metadata.Record) {
 	t, ok := image.Topic(name)
 	if !ok {
@@ -162,7 +161,7 @@ func topicWith(image metadata.Image, name string, n int32) (records []metadata.R
 
 func TestConsumerStories(t *testing.T) {
 	datadriven.Walk(t, "testdata/consumer", func(t *testing.T, path string) {
-		w := newModernWorld(t, DefaultConfig())
+		w := newConsumerWorld(t, DefaultConfig())
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			w.t = t
 			return w.command(d)
@@ -170,14 +169,14 @@ func TestConsumerStories(t *testing.T) {
 	})
 }
 
-func (w *modernWorld) arg(d *datadriven.TestData, name, other string) string {
+func (w *consumerWorld) arg(d *datadriven.TestData, name, other string) string {
 	if v := w.maybe(d, name); v != nil {
 		return *v
 	}
 	return other
 }
 
-func (w *modernWorld) maybe(d *datadriven.TestData, name string) *string {
+func (w *consumerWorld) maybe(d *datadriven.TestData, name string) *string {
 	for _, a := range d.CmdArgs {
 		if a.Key == name {
 			v := ""
@@ -190,7 +189,7 @@ func (w *modernWorld) maybe(d *datadriven.TestData, name string) *string {
 	return nil
 }
 
-func (w *modernWorld) number(d *datadriven.TestData, name string, other int) int {
+func (w *consumerWorld) number(d *datadriven.TestData, name string, other int) int {
 	v := w.maybe(d, name)
 	if v == nil {
 		return other
@@ -202,7 +201,7 @@ func (w *modernWorld) number(d *datadriven.TestData, name string, other int) int
 	return n
 }
 
-func (w *modernWorld) vals(d *datadriven.TestData, name string) (vals []string) {
+func (w *consumerWorld) vals(d *datadriven.TestData, name string) (vals []string) {
 	for _, a := range d.CmdArgs {
 		if a.Key == name {
 			vals = append([]string{}, a.Vals...)
@@ -211,8 +210,8 @@ func (w *modernWorld) vals(d *datadriven.TestData, name string) (vals []string) 
 	return slices.DeleteFunc(vals, func(v string) bool { return v == "" })
 }
 
-// beat is a heartbeat. "join" is one that has all that a member says when it joins.
-func (w *modernWorld) beat(d *datadriven.TestData) *kmsg.ConsumerGroupHeartbeatRequest {
+// heartbeatRequest builds a heartbeat. For "join" it sets every field that joining requires.
+func (w *consumerWorld) heartbeatRequest(d *datadriven.TestData) *kmsg.ConsumerGroupHeartbeatRequest {
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	r.Version = int16(w.number(d, "version", 1))
 	r.Group, r.MemberID = w.arg(d, "group", "g"), w.arg(d, "member", "")
@@ -226,8 +225,8 @@ func (w *modernWorld) beat(d *datadriven.TestData) *kmsg.ConsumerGroupHeartbeatR
 	return r
 }
 
-// owned is what a member says that it has: owned=(t:0,t:1), or owned=() for nothing.
-func (w *modernWorld) owned(d *datadriven.TestData) []kmsg.ConsumerGroupHeartbeatRequestTopic {
+// owned parses the partitions that a member reports: owned=(t:0,t:1), or owned=() for none.
+func (w *consumerWorld) owned(d *datadriven.TestData) []kmsg.ConsumerGroupHeartbeatRequestTopic {
 	vals := w.vals(d, "owned")
 	if w.maybe(d, "owned") == nil {
 		return nil
@@ -245,7 +244,7 @@ func (w *modernWorld) owned(d *datadriven.TestData) []kmsg.ConsumerGroupHeartbea
 	return topics
 }
 
-func (w *modernWorld) command(d *datadriven.TestData) string {
+func (w *consumerWorld) command(d *datadriven.TestData) string {
 	var out Out
 	var b strings.Builder
 	group := w.arg(d, "group", "g")
@@ -269,14 +268,14 @@ func (w *modernWorld) command(d *datadriven.TestData) string {
 	case "delete-topic":
 		t, _ := w.image.Topic(w.arg(d, "name", "t"))
 		w.change(&metadata.RemoveTopic{ID: t.ID})
-	case "isr": // a change of a partition that nobody here cares about
+	case "isr": // a partition change that does not affect groups
 		t, _ := w.image.Topic(w.arg(d, "name", "t"))
 		p, _ := w.image.Partition(t.ID, 0)
 		q := *p
 		q.LeaderEpoch, q.Epoch = q.LeaderEpoch+1, q.Epoch+1
 		w.change(&q)
 	case "join", "beat":
-		w.ask(w.beat(d), &out)
+		w.ask(w.heartbeatRequest(d), &out)
 		w.print(&b, &out)
 		w.settle(&out)
 	case "pass":
@@ -327,7 +326,7 @@ func (w *modernWorld) command(d *datadriven.TestData) string {
 	return b.String()
 }
 
-func (w *modernWorld) printGroup(b *strings.Builder, id string) {
+func (w *consumerWorld) printGroup(b *strings.Builder, id string) {
 	if k := w.shard.classic[id]; k != nil {
 		fmt.Fprintf(b, "classic %v generation=%d\n", k.state, k.generation)
 		for _, m := range k.members {
@@ -348,7 +347,7 @@ func stateName(s reconcile.State) string {
 	return [...]string{"stable", "unrevoked", "unreleased"}[s]
 }
 
-func (w *modernWorld) holdings(m *member) string {
+func (w *consumerWorld) holdings(m *member) string {
 	text := " has=" + w.holding(m.assigned)
 	if len(m.revoking) > 0 {
 		text += " revoking=" + w.holding(m.revoking)
@@ -356,15 +355,15 @@ func (w *modernWorld) holdings(m *member) string {
 	return text
 }
 
-func (w *modernWorld) name(id metadata.TopicID) string {
+func (w *consumerWorld) name(id metadata.TopicID) string {
 	if t, ok := w.image.TopicByID(id); ok {
 		return t.Name
 	}
 	return "deleted"
 }
 
-// holding is partitions as topic:index@epoch.
-func (w *modernWorld) holding(h partitionSet) string {
+// holding formats partitions as topic:index@epoch.
+func (w *consumerWorld) holding(h partitionSet) string {
 	var list []string
 	for _, t := range h {
 		for i, p := range t.partitions {
@@ -374,7 +373,7 @@ func (w *modernWorld) holding(h partitionSet) string {
 	return "[" + strings.Join(list, " ") + "]"
 }
 
-func (w *modernWorld) assignment(a assignor.Assignment) string {
+func (w *consumerWorld) assignment(a assignor.Assignment) string {
 	var list []string
 	for _, t := range a {
 		list = append(list, fmt.Sprintf("%s:%v", w.name(t.Topic), t.Partitions))
@@ -382,7 +381,7 @@ func (w *modernWorld) assignment(a assignor.Assignment) string {
 	return "[" + strings.Join(list, " ") + "]"
 }
 
-func (w *modernWorld) print(b *strings.Builder, out *Out) {
+func (w *consumerWorld) print(b *strings.Builder, out *Out) {
 	for _, r := range out.Records {
 		fmt.Fprintf(b, "record %s\n", w.record(r))
 	}
@@ -398,8 +397,8 @@ func (w *modernWorld) print(b *strings.Builder, out *Out) {
 	}
 }
 
-// record is a record in words.
-func (w *modernWorld) record(r Record) string {
+// record formats a record.
+func (w *consumerWorld) record(r Record) string {
 	k, err := decodeKey(r.Key)
 	if err != nil {
 		return err.Error()
@@ -461,7 +460,7 @@ func (w *modernWorld) record(r Record) string {
 	return kind
 }
 
-func (w *modernWorld) printReply(b *strings.Builder, body wire.Body) {
+func (w *consumerWorld) printReply(b *strings.Builder, body wire.Body) {
 	switch r := body.(type) {
 	case *kmsg.ConsumerGroupHeartbeatResponse:
 		if r.ErrorCode != 0 {

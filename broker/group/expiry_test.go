@@ -7,10 +7,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-func (w *modernWorld) advance(d time.Duration) { w.pass(d, func(*Out) {}) }
+func (w *consumerWorld) advance(d time.Duration) { w.pass(d, func(*Out) {}) }
 
 // offsetRecord is a commit for partition 0 of topic t at the current time.
-func (w *modernWorld) offsetRecord(group string) Record {
+func (w *consumerWorld) offsetRecord(group string) Record {
 	topic, _ := w.image.Topic("t")
 	c := committedOffset{topic: topic.ID, commitTime: w.at().Wall, expireTime: record.NoTimestamp}
 	return Record{encodeOffsetKey(offsetKey{group, "t", 0}), encodeOffset(&c)}
@@ -21,10 +21,10 @@ func groupRecord(group string) Record {
 }
 
 // newExpiryWorld has a topic t and retains offsets for an hour.
-func newExpiryWorld(t *testing.T) *modernWorld {
+func newExpiryWorld(t *testing.T) *consumerWorld {
 	cfg := DefaultConfig()
 	cfg.Retention = time.Hour
-	w := newModernWorld(t, cfg)
+	w := newConsumerWorld(t, cfg)
 	w.topic("t", 2)
 	return w
 }

@@ -10,8 +10,8 @@ import (
 )
 
 // newWorldWithFakeGroup returns a world whose group g has a third type and the member m.
-func newWorldWithFakeGroup(t *testing.T) *modernWorld {
-	w := newModernWorld(t, DefaultConfig())
+func newWorldWithFakeGroup(t *testing.T) *consumerWorld {
+	w := newConsumerWorld(t, DefaultConfig())
 	w.shard.types = append(w.shard.types, fakeGroups{"g": {members: []string{"m"}, generation: 3}})
 	return w
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// offsetMachine does anything to a world, and remembers what groups committed, the
-// obvious way.
+// offsetMachine applies random operations to a world, and keeps a simple model of the committed
+// offsets.
 type offsetMachine struct {
 	*offsetWorld
 	kept map[offsetKey]keptOffset
@@ -31,7 +31,7 @@ type keptOffset struct {
 	epoch    int32
 	metadata string
 	at       record.Timestamp
-	expires  record.Timestamp // as the client asked, or NoTimestamp
+	expires  record.Timestamp // requested by the client, or NoTimestamp
 }
 
 const offsetPartitions = 3
@@ -56,15 +56,15 @@ func newOffsetMachine(t *rapid.T) *offsetMachine {
 func drawOffsetGroup(t *rapid.T) string { return rapid.SampledFrom(offsetGroups).Draw(t, "group") }
 func drawOffsetTopic(t *rapid.T) string { return rapid.SampledFrom(offsetTopics).Draw(t, "topic") }
 
-// lived lets the world's time go by and what is due be done.
+// lived advances time, and runs the timers that are due.
 func (m *offsetMachine) lived(d time.Duration) {
 	var out Out
 	m.pass(d, &out)
 	m.expire(out.Records)
 }
 
-// expire is what may and what must have been expired by now. An offset lives on until the
-// next check, and a little longer if much has to go at once.
+// expire works out which offsets may have expired by now, and which must have. An offset
+// survives until the next check, and a little longer if many expire at once.
 func (m *offsetMachine) expire(gone []Record) {
 	tombstones := map[offsetKey]bool{}
 	for _, r := range gone {
@@ -106,13 +106,13 @@ func (m *offsetMachine) expires(k offsetKey, v keptOffset) (record.Timestamp, bo
 	return from + record.Timestamp(m.cfg.Retention.Milliseconds()), true
 }
 
-// Pass lets time go by.
+// Pass advances time.
 func (m *offsetMachine) Pass(t *rapid.T) {
 	m.t = t
 	m.lived(time.Duration(rapid.IntRange(1, 80).Draw(t, "minutes")) * time.Minute)
 }
 
-// Join makes a group one with members, and Leave lets them go.
+// Join gives a group members, and Leave removes them.
 func (m *offsetMachine) Join(t *rapid.T) {
 	m.t = t
 	m.groups[drawOffsetGroup(t)] = &fakeGroup{
@@ -132,7 +132,7 @@ func (m *offsetMachine) Leave(t *rapid.T) {
 	}
 }
 
-// Commit commits anything of two topics.
+// Commit commits random offsets of two topics.
 func (m *offsetMachine) Commit(t *rapid.T) {
 	m.t = t
 	req := kmsg.NewPtrOffsetCommitRequest()
@@ -234,7 +234,7 @@ func (m *offsetMachine) Delete(t *rapid.T) {
 	}
 }
 
-// Forget is what deletes a group.
+// Forget deletes a group's offsets, as deleting the group does.
 func (m *offsetMachine) Forget(t *rapid.T) {
 	m.t = t
 	id := drawOffsetGroup(t)
@@ -248,7 +248,7 @@ func (m *offsetMachine) Forget(t *rapid.T) {
 	maps.DeleteFunc(m.kept, func(k offsetKey, _ keptOffset) bool { return k.group == id })
 }
 
-// Topics deletes topics or makes them, or both at once, with or without the shard.
+// Topics deletes topics, creates them or both, while the shard is loaded or not.
 func (m *offsetMachine) Topics(t *rapid.T) {
 	m.t = t
 	away := rapid.Bool().Draw(t, "away")
@@ -278,7 +278,7 @@ func (m *offsetMachine) Topics(t *rapid.T) {
 	m.lived(time.Second)
 }
 
-// Reload is another coordinator.
+// Reload simulates a coordinator failover.
 func (m *offsetMachine) Reload(t *rapid.T) {
 	m.t = t
 	m.reload()
@@ -295,7 +295,7 @@ func (m *offsetMachine) reload() {
 	m.load(&Out{})
 }
 
-// Check asks for everything, by name, by id, and without a name.
+// Check fetches all offsets: by topic name, by topic id, and without naming topics.
 func (m *offsetMachine) Check(t *rapid.T) {
 	m.t = t
 	for _, id := range offsetGroups {
@@ -361,9 +361,9 @@ func (m *offsetMachine) nameOf(t kmsg.OffsetFetchResponseGroupTopic) string {
 	return "?"
 }
 
-// TestOffsetsAreAMap checks that a shard keeps what groups commit like a map from group,
-// topic and partition, whoever coordinates, until it is deleted, its topic is, or it
-// expires. The world checks that a replay makes the same shard of the log at every step.
+// TestOffsetsAreAMap checks that a shard stores offsets like a map from group, topic and
+// partition, across failovers, until an offset or its topic is deleted or it expires. At every
+// step, the world checks that replaying the log gives the same shard.
 func TestOffsetsAreAMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newOffsetMachine(t)
@@ -378,7 +378,7 @@ func TestOffsetsAreAMap(t *testing.T) {
 	})
 }
 
-// FuzzOffsetRecord replays anything.
+// FuzzOffsetRecord replays arbitrary records.
 func FuzzOffsetRecord(f *testing.F) {
 	key := encodeOffsetKey(offsetKey{"g", "t", 1})
 	f.Add(key, encodeOffset(&committedOffset{topic: metadata.TopicID{1}, offset: 5, commitTime: 7, expireTime: record.NoTimestamp, metadata: "m", leaderEpoch: 3}))

@@ -15,7 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-const manyMetadata = 32 // bytes: a size that allocations have, too
+const manyMetadata = 32 // an allocation size class
 
 // manyOffsets are the records of 100,000 commits, in no order.
 func manyOffsets(groups, topics, partitions int) []Record {
@@ -90,8 +90,7 @@ func BenchmarkExpiryCheckOf100kOffsets(b *testing.B) {
 	}
 }
 
-// A topic may have more partitions than a block: they come in order all the same, as one
-// topic.
+// The offsets of a topic that spans several blocks are returned in order, as one topic.
 func TestATopicMayHaveManyPartitions(t *testing.T) {
 	w := newOffsetWorld(t, DefaultConfig())
 	w.setImage(&Out{}, w.created("a", 200)...)
@@ -125,9 +124,9 @@ func TestATopicMayHaveManyPartitions(t *testing.T) {
 	}
 }
 
-// A group's id can be longer than a record's key takes. The log must not hold what nobody
-// can read.
-func TestALongGroupIDIsRefused(t *testing.T) {
+// A group id may be too long for a record's key. Such a record would be unreadable, so it must
+// not be written.
+func TestOverlongGroupIDIsRejected(t *testing.T) {
 	w := newOffsetWorld(t, DefaultConfig())
 	w.setImage(&Out{}, w.created("a", 1)...)
 	for _, c := range []struct {
@@ -145,8 +144,8 @@ func TestALongGroupIDIsRefused(t *testing.T) {
 	}
 }
 
-// A topic that the image does not know may have been deleted so long ago that the image
-// has forgotten it. Its offsets are nobody's, and go when they expire.
+// A topic that the image does not know may have been deleted so long ago that the image has
+// forgotten it. Its offsets are hidden, and deleted when they expire.
 func TestOffsetsOfAForgottenTopicExpire(t *testing.T) {
 	w := newOffsetWorld(t, DefaultConfig())
 	w.setImage(&Out{}, w.created("a", 1)...)
@@ -178,8 +177,9 @@ func TestOffsetsOfAForgottenTopicExpire(t *testing.T) {
 	}
 }
 
-// Who knows since when a group is empty says so before the offsets are looked at.
-func TestALoadedGroupIsEmptySinceItsRecordSaysSo(t *testing.T) {
+// A group type that knows when a loaded group became empty reports that before loadedOffsets
+// runs.
+func TestRetentionStartsAtRecordedEmptyTime(t *testing.T) {
 	w := newOffsetWorld(t, DefaultConfig())
 	w.setImage(&Out{}, w.created("a", 1)...)
 	w.groups["g"] = &fakeGroup{}
@@ -201,9 +201,9 @@ func TestALoadedGroupIsEmptySinceItsRecordSaysSo(t *testing.T) {
 	}
 }
 
-// A group of KIP-848 without members lets administrators fetch and commit, and nobody who
-// says to be a member.
-func TestNobodyFetchesAsAMemberOfAnEmptyConsumerGroup(t *testing.T) {
+// An empty consumer group lets administrators fetch offsets, and rejects a request that names a
+// member.
+func TestEmptyConsumerGroupRejectsMemberFetch(t *testing.T) {
 	s := New(DefaultConfig(), nil, metadata.Image{})
 	s.consumer["g"] = newConsumer(s, "g")
 	k := s.lookup("g")
@@ -222,8 +222,8 @@ func TestNobodyFetchesAsAMemberOfAnEmptyConsumerGroup(t *testing.T) {
 	}
 }
 
-// Every version of OffsetCommit and OffsetFetch is answered in kind.
-func TestRequestsAreAnsweredInTheirVersion(t *testing.T) {
+// Every version of OffsetCommit and OffsetFetch gets a response of that version.
+func TestResponsesHaveRequestVersion(t *testing.T) {
 	w := newOffsetWorld(t, DefaultConfig())
 	w.setImage(&Out{}, w.created("a", 1)...)
 	for v := int16(0); v <= 10; v++ {

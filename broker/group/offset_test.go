@@ -17,8 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// offsetWorld is a shard, its log, the topics of the cluster, and groups whose members
-// do as they are told.
+// offsetWorld is a shard, its log, the topics of the cluster, and fake groups.
 type offsetWorld struct {
 	t      offsetTester
 	cfg    Config
@@ -28,12 +27,12 @@ type offsetWorld struct {
 	ids    map[string]metadata.TopicID
 	made   byte
 	groups map[string]*fakeGroup
-	now    time.Duration // since both clocks' beginning
+	now    time.Duration // elapsed on both clocks
 
 	history []Record // the log without compaction
 }
 
-// offsetTester is a test or a rapid one.
+// offsetTester is a testing.T or a rapid.T.
 type offsetTester interface {
 	Helper()
 	Fatal(...any)
@@ -50,7 +49,7 @@ func (w *offsetWorld) at() Moment {
 	return Moment{Now: clock.Instant(w.now), Wall: record.Timestamp(1_000_000 + w.now.Milliseconds())}
 }
 
-// load is what a new coordinator does: it knows what is in the log.
+// load replaces the shard with one loaded from the log, as after a failover.
 func (w *offsetWorld) load(out *Out) {
 	w.shard = w.replayed(w.log)
 	w.shard.Loaded(w.at(), out)
@@ -68,8 +67,8 @@ func (w *offsetWorld) replayed(log []Record) *Shard {
 	return s
 }
 
-// settle appends what was decided, and compares the shard with one that a new coordinator
-// would make of the log, compacted or not.
+// settle replays and appends the new records, and compares the shard with one loaded from the
+// log, both compacted and not.
 func (w *offsetWorld) settle(out *Out) {
 	for _, r := range out.Records {
 		if err := w.shard.Replay(r); err != nil {
@@ -118,7 +117,7 @@ func (w *offsetWorld) deleted(name string) metadata.Record {
 	return &metadata.RemoveTopic{ID: id}
 }
 
-// pass lets time go by.
+// pass advances time.
 func (w *offsetWorld) pass(d time.Duration, out *Out) {
 	until := w.now + d
 	for {
@@ -138,7 +137,7 @@ func (w *offsetWorld) pass(d time.Duration, out *Out) {
 	}
 }
 
-// handle asks, and returns the answer.
+// handle sends a request, and returns its response.
 func (w *offsetWorld) handle(req kmsg.Request, out *Out) wire.Body {
 	w.t.Helper()
 	w.shard.Handle(wire.Caller{Conn: 7, Seq: 9}, &wire.Request{Body: req}, w.at(), out)
@@ -181,8 +180,8 @@ type fakeGroup struct {
 	members    []string
 	generation int32
 	topics     []string
-	silent     bool // does not say which topics
-	consumer   bool // of KIP-848
+	silent     bool // the members are not consumers
+	consumer   bool // a consumer group, which validates fetches
 }
 
 func (g *fakeGroup) summary() groupSummary {
@@ -234,7 +233,7 @@ func (g *fakeGroup) validateFetch(member *string, epoch int32, at Moment) error 
 	return g.validateMember(*member, epoch)
 }
 
-// offsetStory tells a world what to do and prints what comes of it.
+// offsetStory runs a script's commands on a world, and prints the results.
 type offsetStory struct {
 	*offsetWorld
 	d  *datadriven.TestData
@@ -288,7 +287,7 @@ func (s *offsetStory) command(out *Out) {
 	case "transaction": // transaction g a-0: one is open
 		topic, index := s.partition(s.d.CmdArgs[1].Key)
 		s.shard.offsets[s.d.CmdArgs[0].Key].unstable = map[topicPartition][]pendingOffset{{topic, index}: {}}
-	case "record": // record g a-0 version=1 offset=5 [expires=7]: somebody wrote it
+	case "record": // record g a-0 version=1 offset=5 [expires=7]: add it to the log directly
 		s.record(out)
 	case "pass": // pass 10m
 		d, err := time.ParseDuration(s.d.CmdArgs[0].Key)
@@ -296,7 +295,7 @@ func (s *offsetStory) command(out *Out) {
 			s.t.Fatal(err)
 		}
 		s.pass(d, out)
-	case "unload": // the shard is nobody's
+	case "unload": // no coordinator has the shard
 		s.shard = nil
 	case "load":
 		s.load(out)

@@ -6,20 +6,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// decides is a timer that decides a record.
-type decides struct{}
+// recordTimer is a timer that produces one record.
+type recordTimer struct{}
 
-func (decides) due(_ *Shard, _ Moment, out *Out) {
+func (recordTimer) due(_ *Shard, _ Moment, out *Out) {
 	out.Records = append(out.Records, Record{Key: make([]byte, 300)})
 }
 
-func TestWhatIsDueFitsABatch(t *testing.T) {
+func TestWakeFitsOneBatch(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.MaxRecordBytes = 1000
 	s := New(cfg, nil, metadata.Image{})
 	const timers = 20
 	for range timers {
-		s.timer.Add(5, decides{})
+		s.timer.Add(5, recordTimer{})
 	}
 	records := 0
 	for s.NextWake() <= 5 {

@@ -8,20 +8,20 @@ import (
 )
 
 // join adds a member to group g that subscribes by regular expression.
-func (w *modernWorld) join(id string, instance *string, regex string) {
+func (w *consumerWorld) join(id string, instance *string, regex string) {
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	r.MemberID, r.InstanceID, r.SubscribedTopicRegex = id, instance, &regex
 	r.RebalanceTimeoutMillis, r.Topics = 1000, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	w.mustHeartbeat(r)
 }
 
-func (w *modernWorld) leave(id string, instance *string, epoch int32) {
+func (w *consumerWorld) leave(id string, instance *string, epoch int32) {
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	r.MemberID, r.InstanceID, r.MemberEpoch = id, instance, epoch
 	w.mustHeartbeat(r)
 }
 
-func (w *modernWorld) mustHeartbeat(r *kmsg.ConsumerGroupHeartbeatRequest) {
+func (w *consumerWorld) mustHeartbeat(r *kmsg.ConsumerGroupHeartbeatRequest) {
 	var out Out
 	r.Version, r.Group = 1, "g"
 	if resp := w.ask(r, &out).(*kmsg.ConsumerGroupHeartbeatResponse); resp.ErrorCode != 0 {

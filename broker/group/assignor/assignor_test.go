@@ -17,7 +17,7 @@ func topicID(n int) (id metadata.TopicID) {
 	return id
 }
 
-// drawGroup is a group of which nobody has anything yet.
+// drawGroup draws a group whose members own nothing.
 func drawGroup(t *rapid.T, alike bool) Group {
 	var g Group
 	for i := range rapid.IntRange(0, 6).Draw(t, "topics") {
@@ -47,8 +47,7 @@ func drawGroup(t *rapid.T, alike bool) Group {
 	return g
 }
 
-// check fails unless the assignment is legal: every partition that can have an owner has
-// one, which subscribes to it.
+// check fails unless every partition of a topic with subscribers is assigned to one of them.
 func check(t interface {
 	Fatalf(string, ...any)
 }, g Group, got []Assignment) {
@@ -111,7 +110,7 @@ func moves(was, is []Assignment) (n int) {
 	return n
 }
 
-// change is a group after something happened to it, and what its members had.
+// change returns the group after a random change, with its members' previous assignments.
 func change(t *rapid.T, g Group, had []Assignment) (Group, []Assignment) {
 	next := Group{Topics: slices.Clone(g.Topics)}
 	for i := range next.Topics {
@@ -134,7 +133,7 @@ func change(t *rapid.T, g Group, had []Assignment) (Group, []Assignment) {
 	return next, was
 }
 
-func TestUniformIsLevelAndMovesNoMoreThanItMust(t *testing.T) {
+func TestUniformIsBalancedWithMinimalMovement(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := drawGroup(t, true)
 		got := Assign(Uniform, g)
@@ -155,7 +154,7 @@ func TestUniformIsLevelAndMovesNoMoreThanItMust(t *testing.T) {
 				return
 			}
 			got, g = Assign(Uniform, next), next
-			// What must move: what nobody had, and what is above everybody's share.
+			// Only unassigned partitions and those above a member's quota must move.
 			total = 0
 			for _, topic := range g.Topics {
 				total += int(topic.Partitions)
@@ -182,7 +181,8 @@ func TestUniformOfDifferentSubscriptionsIsBalancedAndSticky(t *testing.T) {
 		got := Assign(Uniform, g)
 		for range 3 {
 			check(t, g, got)
-			// Nobody has two more than another who could have one of them.
+			// No member has two partitions more than another member that could take one of
+			// them.
 			for m, a := range got {
 				for _, tp := range a {
 					for o := range got {
@@ -210,7 +210,7 @@ func TestUniformOfDifferentSubscriptionsIsBalancedAndSticky(t *testing.T) {
 	})
 }
 
-func TestRangeIsInRangesAndCoPartitioned(t *testing.T) {
+func TestRangeIsContiguousAndCoPartitioned(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := drawGroup(t, rapid.Bool().Draw(t, "alike"))
 		got := Assign(Range, g)
@@ -253,8 +253,8 @@ func sameSubscribers(g Group, a, b int32) bool {
 	return true
 }
 
-// TestRangeKeepsStaticMembersInPlace: a static member that comes with another id has what
-// it had, and static members come first.
+// TestRangeKeepsStaticMembersInPlace checks that static members come first, and keep their
+// partitions under a new member id.
 func TestRangeKeepsStaticMembersInPlace(t *testing.T) {
 	topics := []Topic{{topicID(1), 3}, {topicID(2), 3}}
 	members := func(ids ...string) []Assignment {
@@ -276,7 +276,7 @@ func TestRangeKeepsStaticMembersInPlace(t *testing.T) {
 	}
 }
 
-// TestChainsAreBalanced: a chain of members that each share a topic with the next.
+// TestChainsAreBalanced uses a chain of members, each of which shares a topic with the next.
 func TestChainsAreBalanced(t *testing.T) {
 	g := Group{}
 	const n = 8
@@ -301,8 +301,8 @@ func TestChainsAreBalanced(t *testing.T) {
 	}
 }
 
-// large is a group whose members subscribe to the same 10 topics, or of 40 to 10 that
-// differ. One member has just come.
+// large returns a group whose members subscribe to the same 10 topics, or to different sets of
+// 10 out of 40. One member has just joined.
 func large(n int, alike bool) Group {
 	g := Group{}
 	topics := 10
