@@ -101,6 +101,12 @@ func (s *story) command(d *datadriven.TestData, out *Out) {
 	case "batches": // sets the batch size limit
 		cfg := DefaultConfig()
 		cfg.Group.MaxRecordBytes = int(num("bytes", 0))
+		// The limit is the higher of MaxRecordBytes and the topic's max.message.bytes.
+		broker, err := metadata.NewBrokerConfig([]metadata.Config{{Name: "message.max.bytes", Value: fmt.Sprint(cfg.Group.MaxRecordBytes)}})
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		cfg.Group.Broker = broker
 		s.c = New(cfg, 1, rand.New(rand.NewPCG(1, 2)))
 	case "delete":
 		req := kmsg.NewPtrDeleteGroupsRequest()
