@@ -24,12 +24,9 @@ const (
 	classicStable                         // members have their assignments
 )
 
-// dead is the state reported for a group that does not exist.
-const dead = "Dead"
-
 // String returns Kafka's name for the state.
 func (s classicState) String() string {
-	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"}[s]
+	return [...]string{stateEmpty, "PreparingRebalance", "CompletingRebalance", "Stable"}[s]
 }
 
 // classic is a group that uses the classic rebalance protocol. One member, the leader, assigns

@@ -2,7 +2,6 @@ package group
 
 import (
 	"fmt"
-	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -31,11 +30,11 @@ func (s *Shard) describeGroups(c wire.Caller, _ *wire.Request, body *kmsg.Descri
 	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(body.Groups))
 	for i, id := range body.Groups {
 		d := kmsg.NewDescribeGroupsResponseGroup()
-		d.Group, d.State = id, dead
+		d.Group, d.State = id, stateDead
 		if g := s.classic[id]; g != nil {
 			g.describe(&d)
-		} else if s.simple(id) {
-			d.State = classicEmpty.String()
+		} else if s.lookupOrSimple(id) == (simpleGroup{exists: true}) {
+			d.State = stateEmpty
 		} else if body.Version >= 6 {
 			err := fmt.Errorf("%w: no classic group %q", wire.ErrGroupNotFound, id)
 			d.ErrorCode, d.ErrorMessage = wire.Code(err), wire.Message(err)
@@ -46,12 +45,6 @@ func (s *Shard) describeGroups(c wire.Caller, _ *wire.Request, body *kmsg.Descri
 		resp.Groups[i] = d
 	}
 	out.reply(c, resp)
-}
-
-// simple reports whether there is nothing of a group but offsets that somebody committed
-// in its name.
-func (s *Shard) simple(id string) bool {
-	return s.classic[id] == nil && s.consumer[id] == nil && s.hasOffsets(id)
 }
 
 func (g *classic) describe(d *kmsg.DescribeGroupsResponseGroup) {
@@ -70,57 +63,4 @@ func (g *classic) describe(d *kmsg.DescribeGroupsResponseGroup) {
 		}
 		d.Members[i] = dm
 	}
-}
-
-func init() {
-	register((*Shard).deleteGroups, coordination.Routing[*kmsg.DeleteGroupsRequest, *kmsg.DeleteGroupsResponse]{
-		Key: func(r *kmsg.DeleteGroupsRequest) (string, error) { return r.Groups[0], nil },
-		Split: func(r *kmsg.DeleteGroupsRequest) []*kmsg.DeleteGroupsRequest {
-			unique := *r
-			unique.Groups = withoutRepeats(r.Groups)
-			return coordination.SplitBy(&unique, func(r *kmsg.DeleteGroupsRequest) *[]string { return &r.Groups })
-		},
-		Merge: func(whole, part *kmsg.DeleteGroupsResponse) { whole.Groups = append(whole.Groups, part.Groups...) },
-	})
-}
-
-// withoutRepeats returns the first occurrence of each id.
-func withoutRepeats(ids []string) (unique []string) {
-	seen := make(map[string]bool, len(ids))
-	for _, id := range ids {
-		if !seen[id] {
-			seen[id], unique = true, append(unique, id)
-		}
-	}
-	return unique
-}
-
-func (s *Shard) deleteGroups(c wire.Caller, _ *wire.Request, body *kmsg.DeleteGroupsRequest, at Moment, out *Out) {
-	resp := kmsg.NewPtrDeleteGroupsResponse()
-	resp.Version = body.Version
-	for _, id := range withoutRepeats(body.Groups) {
-		d := kmsg.NewDeleteGroupsResponseGroup()
-		err := s.deleteGroup(id, out)
-		d.Group, d.ErrorCode, d.ErrorMessage = id, wire.Code(err), wire.Message(err)
-		resp.Groups = append(resp.Groups, d)
-	}
-	out.reply(c, resp)
-}
-
-// deleteGroup buries a group that nobody is in, and what it has committed.
-func (s *Shard) deleteGroup(id string, out *Out) error {
-	g, k := s.classic[id], s.consumer[id]
-	switch {
-	case g != nil && g.state != classicEmpty, k != nil && k.state() != classicEmpty.String():
-		return wire.ErrNonEmptyGroup
-	case g != nil:
-		out.Records = append(out.Records, Record{Key: encodeClassicKey(id)})
-	case k != nil:
-		s.forgetConsumer(id, out)
-	case !s.hasOffsets(id):
-		return wire.ErrGroupNotFound
-	}
-	s.forgetOffsets(id, out)
-	out.Lines = append(out.Lines, Line{slog.LevelInfo, "group deleted", []slog.Attr{slog.String("group", id)}})
-	return nil
 }

@@ -103,8 +103,8 @@ func (g *classic) join(req joinRequest, out *Out) {
 	}
 	switch {
 	case req.MemberID == "":
-		if g.shard.consumer[g.id] != nil {
-			g.shard.forgetConsumer(g.id, out)
+		if empty := g.shard.consumer[g.id]; empty != nil {
+			empty.tombstone(out)
 		}
 		g.shard.classic[g.id] = g
 		g.joinWithoutID(req, out)

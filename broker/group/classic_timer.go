@@ -131,11 +131,11 @@ func (g *classic) initialDelayExpired(at Moment, out *Out) {
 // offsets.
 type emptyClassicCheck struct{}
 
-// lookForEmpty returns the interval between the checks for empty groups.
-func (s *Shard) lookForEmpty() time.Duration { return max(s.cfg.RetentionCheck, time.Second) }
+// emptyCheckInterval returns the interval between the checks for empty groups.
+func (s *Shard) emptyCheckInterval() time.Duration { return max(s.cfg.RetentionCheck, time.Second) }
 
 func (emptyClassicCheck) due(s *Shard, at Moment, out *Out) {
-	if s.postponed(emptyClassicCheck{}, at) {
+	if s.postponeIfUnverified(emptyClassicCheck{}, at) {
 		return
 	}
 	var ids []string
@@ -146,7 +146,7 @@ func (emptyClassicCheck) due(s *Shard, at Moment, out *Out) {
 	}
 	slices.Sort(ids)
 	// Use at most half a batch, to leave room for the records of other timers.
-	wait, size := s.lookForEmpty(), 0
+	wait, size := s.emptyCheckInterval(), 0
 	for i, id := range ids {
 		r := Record{Key: encodeClassicKey(id)}
 		if size += r.bytesInBatch(); size > s.cfg.MaxRecordBytes/2 && i > 0 {

@@ -41,7 +41,7 @@ func (t *classicGroups) loaded(s *Shard, at Moment, out *Out) {
 		g.leaderUnaware = g.leader != nil && g.leader.instance != nil
 		g.checkUnawareLeader(at, out)
 	}
-	s.timer.Add(at.Now.Add(s.lookForEmpty()), emptyClassicCheck{})
+	s.timer.Add(at.Now.Add(s.emptyCheckInterval()), emptyClassicCheck{})
 }
 
 func (t *classicGroups) sum(h fnv) fnv {
@@ -106,4 +106,8 @@ func (g *classic) validateTxnCommit(req *kmsg.OffsetCommitRequest, _ Moment) err
 	return err
 }
 
-func (g *classic) validateFetch(*string, int32, Moment) error { return nil }
+func (g *classic) validateFetch(*string, int32) error { return nil }
+
+func (g *classic) tombstone(out *Out) {
+	out.Records = append(out.Records, Record{Key: encodeClassicKey(g.id)})
+}

@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -70,7 +71,7 @@ func checkCompaction(t *rapid.T, cfg Config, image metadata.Image, log []Record)
 
 func dumpShard(s *Shard) string {
 	text := fmt.Sprintf("groups %q, sum %x\n", s.ids(), s.Sum())
-	for _, id := range s.consumerIDs() {
+	for _, id := range slices.Sorted(maps.Keys(s.consumer)) {
 		text += fmt.Sprintf("%+v\n", *s.consumer[id])
 		for _, m := range s.consumer[id].members {
 			text += fmt.Sprintf("  %+v\n", *m)

@@ -32,7 +32,7 @@ type consumer struct {
 	// Durable state, which only replay changes.
 	exists          bool                           // a record of the group has been replayed
 	epoch           int32                          // the group epoch
-	target          int32                          // the epoch of the target assignment; at most epoch
+	targetEpoch     int32                          // the epoch of the target assignment; at most epoch
 	topicsHash      int64                          // of the subscribed topics' metadata at epoch
 	members         []*member                      // sorted by id
 	targets         map[string]assignor.Assignment // the target assignment, by member id
@@ -76,13 +76,13 @@ type member struct {
 	// The fields of the memberKey record.
 	instance, rack  *string
 	client, host    string
-	names           []string         // the subscribed topics, sorted
+	topicNames      []string         // the subscribed topics, sorted
 	regex           string           // the subscribed regular expression, or empty
 	rebalanceMillis int32            // the time allowed for revoking partitions
 	assignor        *string          // the requested server-side assignor, or nil
 	classic         *classicMetadata // nil unless the member uses the classic protocol
 
-	// The fields of the currentKey record. epoch is at most the group's target.
+	// The fields of the currentKey record. epoch is at most the group's targetEpoch.
 	epoch, previousEpoch int32
 	state                reconcile.State
 	assigned             partitionSet
@@ -90,7 +90,7 @@ type member struct {
 
 	hasMetadata, hasCurrent bool // whether memberKey and currentKey have a value
 
-	subscription *subscription // the group's entry for names and regex
+	subscription *subscription // the group's entry for topicNames and regex
 }
 
 // classicMetadata holds the fields that only a member of the classic protocol has.
@@ -125,12 +125,12 @@ func newConsumer(s *Shard, id string) *consumer {
 func (g *consumer) state() string {
 	switch {
 	case len(g.members) == 0:
-		return "Empty"
-	case g.epoch > g.target:
+		return stateEmpty
+	case g.epoch > g.targetEpoch:
 		return "Assigning"
 	}
 	for _, m := range g.members {
-		if !m.progress().Reconciled(g.target) {
+		if !m.progress().Reconciled(g.targetEpoch) {
 			return "Reconciling"
 		}
 	}
@@ -227,13 +227,13 @@ func (g *consumer) mayOwn(set partitionSet, id string) bool {
 }
 
 func (g *consumer) indexMetadata(m *member) {
-	key := subscriptionKey(m.names, m.regex)
+	key := subscriptionKey(m.topicNames, m.regex)
 	if g.subscriptions[key] == nil {
-		g.subscriptions[key] = &subscription{names: m.names, regex: m.regex}
+		g.subscriptions[key] = &subscription{names: m.topicNames, regex: m.regex}
 	}
 	m.subscription = g.subscriptions[key]
 	m.subscription.members++
-	m.names, m.regex = m.subscription.names, m.subscription.regex // one copy for all its members
+	m.topicNames, m.regex = m.subscription.names, m.subscription.regex // one copy for all its members
 	if m.regex != "" {
 		g.regexCounts[m.regex]++
 	}
@@ -250,7 +250,7 @@ func (g *consumer) indexMetadata(m *member) {
 
 func (g *consumer) unindexMetadata(m *member) {
 	if m.subscription.members--; m.subscription.members == 0 {
-		delete(g.subscriptions, subscriptionKey(m.names, m.regex))
+		delete(g.subscriptions, subscriptionKey(m.topicNames, m.regex))
 	}
 	decrement(g.regexCounts, m.regex)
 	if m.assignor != nil {
@@ -284,9 +284,9 @@ func (g *consumer) checkInvariants() {
 	classics, regexes := 0, 0
 	for i, m := range g.members {
 		assert.That(g.byID[m.id] == m && (i == 0 || g.members[i-1].id < m.id), "group: members out of order")
-		assert.That(m.epoch <= g.target || m.epoch <= 0, "group: a member is ahead of the target assignment")
+		assert.That(m.epoch <= g.targetEpoch || m.epoch <= 0, "group: a member is ahead of the target assignment")
 		assert.That(m.state == reconcile.Unrevoked || len(m.revoking) == 0, "group: member state disagrees with its pending revocations")
-		assert.That(m.subscription != nil && g.subscriptions[subscriptionKey(m.names, m.regex)] == m.subscription, "group: subscription has no members")
+		assert.That(m.subscription != nil && g.subscriptions[subscriptionKey(m.topicNames, m.regex)] == m.subscription, "group: subscription has no members")
 		for _, set := range []partitionSet{m.assigned, m.revoking} {
 			set.each(func(p partition) bool {
 				assert.That(owners[p] == "", "group: two members have one partition")
@@ -306,7 +306,7 @@ func (g *consumer) checkInvariants() {
 	}
 	assert.That(maps.Equal(owners, g.owners), "group: owner index has stale entries")
 	assert.That(len(g.byID) == len(g.members) && classics == g.classicMembers, "group: inconsistent member counts")
-	assert.That(g.target <= g.epoch, "group: a target assignment ahead of its group")
+	assert.That(g.targetEpoch <= g.epoch, "group: a target assignment ahead of its group")
 	for _, n := range g.regexCounts { //pawl:unordered a sum
 		regexes -= n
 	}

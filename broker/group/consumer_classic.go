@@ -85,7 +85,7 @@ func (g *consumer) upgradeMember(old *classic, c *classicMember) (*member, error
 	if err != nil {
 		return nil, err
 	}
-	m := &member{id: c.id, instance: c.instance, rack: sub.Rack, client: c.client, host: c.host, names: sortedUnique(sub.Topics),
+	m := &member{id: c.id, instance: c.instance, rack: sub.Rack, client: c.client, host: c.host, topicNames: sortedUnique(sub.Topics),
 		rebalanceMillis: int32(c.rebalanceTimeout.Milliseconds()), epoch: old.generation, previousEpoch: old.generation,
 		classic: &classicMetadata{int32(c.sessionTimeout.Milliseconds()), c.protocols}}
 	a := kmsg.NewConsumerMemberAssignment()
@@ -181,7 +181,7 @@ func (o downgradeCheck) due(s *Shard, at Moment, out *Out) {
 		return
 	}
 	from := len(out.Records)
-	s.forgetConsumer(g.id, out)
+	g.tombstone(out)
 	err := s.createClassic(g.id, g.classicRecordValue(), at, out)
 	downgraded := s.classic[g.id]
 	if err != nil || !s.fitsBatch(out.Records) {
@@ -364,7 +364,7 @@ func (u *memberUpdate) applyJoin(req joinRequest, sub kmsg.ConsumerMemberMetadat
 	if req.Version == 0 {
 		m.rebalanceMillis = req.SessionTimeoutMillis
 	}
-	m.names, m.regex, m.client, m.host = sortedUnique(sub.Topics), "", req.client, req.host
+	m.topicNames, m.regex, m.client, m.host = sortedUnique(sub.Topics), "", req.client, req.host
 	m.classic = &classicMetadata{req.SessionTimeoutMillis, cloneProtocols(req.Protocols)}
 }
 

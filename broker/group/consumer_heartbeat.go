@@ -41,11 +41,11 @@ func (s *Shard) consumerGroupHeartbeat(c wire.Caller, r *wire.Request, body *kms
 func (s *Shard) fastHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at Moment, resp *kmsg.ConsumerGroupHeartbeatResponse) bool {
 	g := s.consumer[body.Group]
 	if g == nil || body.MemberEpoch <= 0 || body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil ||
-		body.ServerAssignor != nil || body.RackID != nil || body.RebalanceTimeoutMillis != -1 || g.topicsStale || g.regexesStale || g.epoch != g.target {
+		body.ServerAssignor != nil || body.RackID != nil || body.RebalanceTimeoutMillis != -1 || g.topicsStale || g.regexesStale || g.epoch != g.targetEpoch {
 		return false
 	}
 	m := g.byID[body.MemberID]
-	if m == nil || body.MemberEpoch != m.epoch || !m.progress().Reconciled(g.target) || body.InstanceID != nil && !equalOptional(body.InstanceID, m.instance) ||
+	if m == nil || body.MemberEpoch != m.epoch || !m.progress().Reconciled(g.targetEpoch) || body.InstanceID != nil && !equalOptional(body.InstanceID, m.instance) ||
 		m.classic != nil || m.client != r.ClientID || strings.TrimPrefix(m.host, "/") != r.ClientHost {
 		return false
 	}
@@ -272,7 +272,7 @@ func (u *memberUpdate) applyHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupH
 		m.rebalanceMillis = body.RebalanceTimeoutMillis
 	}
 	if body.SubscribedTopicNames != nil {
-		m.names = sortedUnique(body.SubscribedTopicNames)
+		m.topicNames = sortedUnique(body.SubscribedTopicNames)
 	}
 	if body.SubscribedTopicRegex != nil {
 		m.regex = *body.SubscribedTopicRegex

@@ -14,7 +14,7 @@ func (t *consumerGroups) loaded(s *Shard, at Moment, out *Out) {
 		if s.classic[id] != nil {
 			g.log(out, slog.LevelWarn, "removing duplicate of a group recorded as both classic and consumer")
 			if !g.hasMembers() {
-				s.forgetConsumer(id, out)
+				g.tombstone(out)
 				continue
 			}
 			out.Records = append(out.Records, Record{Key: encodeClassicKey(id)})
@@ -35,7 +35,7 @@ func (t *consumerGroups) loaded(s *Shard, at Moment, out *Out) {
 			g.scheduleDowngrade(at)
 		}
 	}
-	s.timer.Add(at.Now.Add(s.lookForEmpty()), emptyConsumers{})
+	s.timer.Add(at.Now.Add(s.emptyCheckInterval()), emptyConsumerCheck{})
 }
 
 // reindex ends loading by rebuilding owners and instances from the members. It returns the

@@ -200,8 +200,9 @@ func (m *consumerMachine) check(t *rapid.T) {
 				continue
 			}
 			// A member may commit the partitions that it consumes (KIP-1251).
-			err := m.w.shard.mayCommitConsumer("g", c.id, c.epoch, m.w.at())
-			if err != nil && !m.w.shard.mayCommitOlder("g", c.id, c.epoch, p.topic, p.index) {
+			err := m.w.shard.lookupOrSimple("g").validateCommit(&kmsg.OffsetCommitRequest{Version: 9, MemberID: c.id, Generation: c.epoch}, m.w.at())
+			stale := m.w.shard.consumer.staleMember("g", c.id, c.epoch)
+			if err != nil && (stale == nil || !stale.ownedSince(c.epoch, p.topic, p.index)) {
 				t.Fatalf("%s consumes %v at %d and may not commit: %v", c.id, p, c.epoch, err)
 			}
 		}
@@ -228,7 +229,7 @@ func (w *consumerWorld) exists(p partition) bool {
 // checkTargetAssignment is LegalTargetAssignment: each partition has one owner, which
 // subscribes to it.
 func (m *consumerMachine) checkTargetAssignment(t *rapid.T, g *consumer) {
-	if g.epoch != g.target || g.topicsStale || g.regexesStale || len(g.members) == 0 {
+	if g.epoch != g.targetEpoch || g.topicsStale || g.regexesStale || len(g.members) == 0 {
 		return
 	}
 	turn := g.newMemberUpdate(m.w.at(), &Out{})

@@ -104,7 +104,7 @@ func (m *member) encode() []byte {
 	b = kbin.AppendCompactNullableString(b, m.rack)
 	b = kbin.AppendCompactString(b, m.client)
 	b = kbin.AppendCompactString(b, m.host)
-	b = appendStrings(b, m.names)
+	b = appendStrings(b, m.topicNames)
 	b = kbin.AppendCompactString(b, m.regex)
 	b = kbin.AppendInt32(b, m.rebalanceMillis)
 	b = kbin.AppendCompactNullableString(b, m.assignor)
@@ -131,7 +131,7 @@ func (m *member) decode(b []byte) error {
 		m.rack = r.CompactNullableString()
 		m.client = r.CompactString()
 		m.host = r.CompactString()
-		m.names = readStrings(r)
+		m.topicNames = readStrings(r)
 		m.regex = ""
 		if regex := r.CompactNullableString(); regex != nil {
 			m.regex = *regex
@@ -150,7 +150,7 @@ func (m *member) decode(b []byte) error {
 		}
 		skipTags(r)
 	})
-	m.names = sortedUnique(m.names)
+	m.topicNames = sortedUnique(m.topicNames)
 	return err
 }
 

@@ -19,7 +19,7 @@ import (
 func TestConsumerRecordsMatchKafka(t *testing.T) {
 	id := metadata.TopicID{15: 9}
 	instance := "i"
-	m := &member{id: "m", instance: &instance, client: "c", host: "/h", names: []string{"a", "b"}, rebalanceMillis: 5,
+	m := &member{id: "m", instance: &instance, client: "c", host: "/h", topicNames: []string{"a", "b"}, rebalanceMillis: 5,
 		epoch: 7, previousEpoch: 6, state: reconcile.Unrevoked,
 		assigned: partitionSet{{id, []int32{1, 2}, []int32{3, 4}}}, revoking: partitionSet{{id, []int32{0}, []int32{3}}}}
 	classic := &member{client: "c", host: "", rebalanceMillis: -1,
@@ -150,7 +150,7 @@ func unhex(t *testing.T, text string) []byte {
 // consistent, and that a decoded record survives a round trip.
 func FuzzConsumerRecords(f *testing.F) {
 	id := metadata.TopicID{15: 9}
-	m := member{epoch: 2, state: reconcile.Unrevoked, assigned: partitionSet{{id, []int32{1}, []int32{2}}}, revoking: partitionSet{{id, []int32{2}, []int32{1}}}, names: []string{"t"}}
+	m := member{epoch: 2, state: reconcile.Unrevoked, assigned: partitionSet{{id, []int32{1}, []int32{2}}}, revoking: partitionSet{{id, []int32{2}, []int32{1}}}, topicNames: []string{"t"}}
 	f.Add(consumerKey{memberKey, "g", "m"}.encode(), m.encode())
 	f.Add(consumerKey{currentKey, "g", "m"}.encode(), m.encodeCurrent())
 	f.Add(consumerKey{targetMemberKey, "g", "m"}.encode(), encodeTarget(assignor.Assignment{{Topic: id, Partitions: []int32{1}}}))

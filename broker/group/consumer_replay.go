@@ -43,7 +43,7 @@ func (g *consumer) applyTombstone(k consumerKey) {
 	case groupKey:
 		g.epoch, g.topicsHash, g.epochTimestamp, g.hasEpoch = 0, 0, 0, false
 	case targetEpochKey:
-		g.target, g.hasTarget = 0, false
+		g.targetEpoch, g.hasTarget = 0, false
 	case targetMemberKey:
 		delete(g.targets, k.name)
 	case regexKey:
@@ -84,7 +84,7 @@ func (g *consumer) applyValue(k consumerKey, value []byte) (err error) {
 	case targetEpochKey:
 		var epoch int32
 		if epoch, err = decodeEpochValue(value); err == nil {
-			g.target, g.hasTarget = epoch, true
+			g.targetEpoch, g.hasTarget = epoch, true
 		}
 	case targetMemberKey:
 		a, err := decodeTarget(value)
@@ -128,29 +128,24 @@ func (g *consumer) applyMemberValue(k consumerKey, value []byte) (err error) {
 	return nil
 }
 
-// forgetConsumer appends a tombstone for every key of a consumer group.
-func (s *Shard) forgetConsumer(group string, out *Out) {
-	g := s.consumer[group]
-	if g == nil {
-		return
-	}
+func (g *consumer) tombstone(out *Out) {
 	for _, m := range g.members {
-		out.Records = append(out.Records, consumerKey{currentKey, group, m.id}.tombstone())
+		out.Records = append(out.Records, consumerKey{currentKey, g.id, m.id}.tombstone())
 	}
 	for _, id := range slices.Sorted(maps.Keys(g.targets)) {
-		out.Records = append(out.Records, consumerKey{targetMemberKey, group, id}.tombstone())
+		out.Records = append(out.Records, consumerKey{targetMemberKey, g.id, id}.tombstone())
 	}
 	for _, m := range g.members {
-		out.Records = append(out.Records, consumerKey{memberKey, group, m.id}.tombstone())
+		out.Records = append(out.Records, consumerKey{memberKey, g.id, m.id}.tombstone())
 	}
 	for _, regex := range slices.Sorted(maps.Keys(g.resolvedRegexes)) {
-		out.Records = append(out.Records, consumerKey{regexKey, group, regex}.tombstone())
+		out.Records = append(out.Records, consumerKey{regexKey, g.id, regex}.tombstone())
 	}
-	out.Records = append(out.Records, consumerKey{kind: targetEpochKey, group: group}.tombstone(), consumerKey{kind: groupKey, group: group}.tombstone())
+	out.Records = append(out.Records, consumerKey{kind: targetEpochKey, group: g.id}.tombstone(), consumerKey{kind: groupKey, group: g.id}.tombstone())
 }
 
 func (g *consumer) sum(h fnv) fnv {
-	h = h.num(int64(g.epoch)).num(g.topicsHash).num(int64(g.target)).num(int64(len(g.members)))
+	h = h.num(int64(g.epoch)).num(g.topicsHash).num(int64(g.targetEpoch)).num(int64(len(g.members)))
 	for _, m := range g.members {
 		h = h.str(m.id).str(string(m.encode())).str(string(m.encodeCurrent()))
 	}

@@ -105,9 +105,9 @@ func (sess *session) due(s *Shard, at Moment, out *Out) {
 	g.expireMembers(at, out)
 }
 
-// muchAtOnce bounds the number of records that expiry produces in one Wake. The remaining work
+// maxExpiryRecords bounds the number of records that expiry produces in one Wake. The remaining work
 // is rescheduled.
-const muchAtOnce = 1000
+const maxExpiryRecords = 1000
 
 // expireMembers removes the group's members whose deadlines have passed. It removes them
 // together, because no record is replayed before Wake returns, so separate removals would each
@@ -121,7 +121,7 @@ func (g *consumer) expireMembers(at Moment, out *Out) {
 			continue
 		}
 		size += 3 * (100 + len(g.id) + len(m.id) + 6)
-		if len(out.Records)+3*len(removed) > muchAtOnce || size > g.shard.cfg.MaxRecordBytes/2 && len(out.Records)+len(removed) > 0 {
+		if len(out.Records)+3*len(removed) > maxExpiryRecords || size > g.shard.cfg.MaxRecordBytes/2 && len(out.Records)+len(removed) > 0 {
 			sess.timerAt = at.Now + 1
 			g.shard.timer.Add(sess.timerAt, sess)
 			continue

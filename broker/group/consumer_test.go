@@ -337,7 +337,7 @@ func (w *consumerWorld) printGroup(b *strings.Builder, id string) {
 	if g == nil {
 		return
 	}
-	fmt.Fprintf(b, "%s epoch=%d target=%d\n", g.state(), g.epoch, g.target)
+	fmt.Fprintf(b, "%s epoch=%d target=%d\n", g.state(), g.epoch, g.targetEpoch)
 	for _, m := range g.members {
 		fmt.Fprintf(b, "  %s epoch=%d %s%s\n", m.id, m.epoch, stateName(m.state), w.holdings(m))
 	}
@@ -432,7 +432,7 @@ func (w *consumerWorld) record(r Record) string {
 	case memberKey:
 		m := member{}
 		_ = m.decode(r.Value)
-		text := fmt.Sprintf("%s topics=%v", kind, m.names)
+		text := fmt.Sprintf("%s topics=%v", kind, m.topicNames)
 		if m.regex != "" {
 			text += " regex=" + m.regex
 		}

@@ -1,8 +1,10 @@
 package group
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -85,6 +87,29 @@ func (g *consumer) subscribedTopicsChanged(changed []metadata.TopicID) bool {
 	})
 }
 
+// emptyConsumerCheck is the periodic timer that deletes consumer groups without members and
+// offsets.
+type emptyConsumerCheck struct{}
+
+func (emptyConsumerCheck) due(s *Shard, at Moment, out *Out) {
+	if s.postponeIfUnverified(emptyConsumerCheck{}, at) {
+		return
+	}
+	wait := s.emptyCheckInterval()
+	for _, id := range slices.Sorted(maps.Keys(s.consumer)) {
+		g := s.consumer[id]
+		if !g.exists || g.hasMembers() || s.hasOffsets(id) {
+			continue
+		}
+		if len(out.Records) > maxExpiryRecords || batchBytes(out.Records) > s.cfg.MaxRecordBytes/2 {
+			wait = time.Second
+			break
+		}
+		g.tombstone(out)
+	}
+	s.timer.Add(at.Now.Add(wait), emptyConsumerCheck{})
+}
+
 func (g *consumer) summary() groupSummary {
 	return groupSummary{
 		typeName: typeConsumer, state: g.state(), protocolType: consumerProtocolType,
@@ -113,23 +138,64 @@ func (g *consumer) subscribes(topic string) bool {
 
 // validateCommit requires version 9, the first with member epochs, from a member of the
 // consumer protocol.
-func (g *consumer) validateCommit(req *kmsg.OffsetCommitRequest, at Moment) error {
+func (g *consumer) validateCommit(req *kmsg.OffsetCommitRequest, _ Moment) error {
 	if req.Version < 9 && g.isConsumerMember(req.MemberID) {
 		return wire.ErrOldCommit
 	}
-	return g.shard.mayCommitConsumer(g.id, req.MemberID, req.Generation, at)
+	return g.validateMemberEpoch(req.MemberID, req.Generation)
 }
 
-func (g *consumer) validateTxnCommit(req *kmsg.OffsetCommitRequest, at Moment) error {
-	return g.shard.mayCommitConsumer(g.id, req.MemberID, req.Generation, at)
+func (g *consumer) validateTxnCommit(req *kmsg.OffsetCommitRequest, _ Moment) error {
+	return g.validateMemberEpoch(req.MemberID, req.Generation)
 }
 
-func (g *consumer) validateFetch(member *string, epoch int32, at Moment) error {
+func (g *consumer) validateFetch(member *string, epoch int32) error {
 	switch {
 	case member == nil && epoch < 0:
 		return nil // an administrator
 	case member == nil || !g.hasMembers():
 		return wire.ErrUnknownMember
 	}
-	return g.shard.mayCommitConsumer(g.id, *member, epoch, at)
+	return g.validateMemberEpoch(*member, epoch)
+}
+
+// validateMemberEpoch requires a member's current epoch, or no epoch if the group is empty.
+// A commit that it rejects may still be valid; see ownedSince.
+func (g *consumer) validateMemberEpoch(member string, epoch int32) error {
+	if epoch < 0 && !g.hasMembers() {
+		return nil
+	}
+	m := g.byID[member]
+	switch {
+	case m == nil:
+		return fmt.Errorf("%w: %s", wire.ErrUnknownMember, member)
+	case epoch == m.epoch:
+		return nil
+	case m.classic != nil:
+		return wire.ErrIllegalGeneration
+	}
+	return fmt.Errorf("%w: got %d, current member epoch is %d", wire.ErrStaleMemberEpoch, epoch, m.epoch)
+}
+
+// staleMember returns the member of a consumer group if its epoch is later than the one
+// that it claims, and otherwise nil.
+func (t *consumerGroups) staleMember(group, id string, claimed int32) *member {
+	if g := (*t)[group]; g != nil {
+		if m := g.byID[id]; m != nil && claimed < m.epoch {
+			return m
+		}
+	}
+	return nil
+}
+
+// ownedSince reports whether m has owned a partition continuously since an epoch. It may
+// then commit the partition's offset with that epoch.
+//
+// Source: KIP-1251.
+func (m *member) ownedSince(epoch int32, topic metadata.TopicID, index int32) bool {
+	since, ok := m.assigned.epochOf(topic, index)
+	if !ok {
+		since, ok = m.revoking.epochOf(topic, index)
+	}
+	return ok && since <= epoch
 }

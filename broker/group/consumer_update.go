@@ -41,7 +41,7 @@ type memberUpdate struct {
 }
 
 func (g *consumer) newMemberUpdate(at Moment, out *Out) *memberUpdate {
-	return &memberUpdate{s: g.shard, g: g, at: at, out: out, epoch: g.epoch, targetEpoch: g.target}
+	return &memberUpdate{s: g.shard, g: g, at: at, out: out, epoch: g.epoch, targetEpoch: g.targetEpoch}
 }
 
 func (u *memberUpdate) appendRecord(r Record) { u.out.Records = append(u.out.Records, r) }
@@ -109,7 +109,7 @@ func (u *memberUpdate) run(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, owne
 // sameMetadata reports whether two members have the same memberKey record.
 func (m *member) sameMetadata(o *member) bool {
 	return equalOptional(m.instance, o.instance) && equalOptional(m.rack, o.rack) && equalOptional(m.assignor, o.assignor) && m.client == o.client &&
-		m.host == o.host && m.regex == o.regex && m.rebalanceMillis == o.rebalanceMillis && slices.Equal(m.names, o.names) && m.classic.same(o.classic)
+		m.host == o.host && m.regex == o.regex && m.rebalanceMillis == o.rebalanceMillis && slices.Equal(m.topicNames, o.topicNames) && m.classic.same(o.classic)
 }
 
 func (c *classicMetadata) same(o *classicMetadata) bool {
@@ -142,9 +142,9 @@ func (g *consumer) noteRebalance(reason string, clientReason *string, m *member,
 func (u *memberUpdate) updateSubscription() (bump bool, err error) {
 	names, regex := []string(nil), ""
 	if u.before != nil {
-		names, regex = u.before.names, u.before.regex
+		names, regex = u.before.topicNames, u.before.regex
 	}
-	bump = !slices.Equal(names, u.m.names)
+	bump = !slices.Equal(names, u.m.topicNames)
 	if regex != u.m.regex {
 		bump = true
 		if regex != "" && u.g.regexCounts[regex] == 1 {
@@ -167,7 +167,7 @@ func (u *memberUpdate) updateSubscription() (bump bool, err error) {
 	case bump:
 		u.reason, u.cause = "member changed its subscription", &u.m
 	}
-	if u.preferredAssignor() != u.s.preferred(u.g) {
+	if u.preferredAssignor() != u.g.preferredAssignor() {
 		bump = true
 		u.reason = cmp.Or(u.reason, "preferred assignor changed")
 	}
@@ -245,7 +245,7 @@ func (u *memberUpdate) computeTarget() {
 		slog.String("assignor", name), slog.String("member", u.m.id))
 }
 
-// preferredAssignor is like Shard.preferred, but counts the votes after the update.
+// preferredAssignor is like the group's, but counts the votes after the update.
 func (u *memberUpdate) preferredAssignor() string {
 	vote := func(m *member, name string) int {
 		if m != nil && m.assignor != nil && *m.assignor == name {
@@ -272,11 +272,11 @@ func (s *Shard) defaultAssignor() string {
 	return assignor.Uniform
 }
 
-// preferred returns the assignor that most members request. The order of
+// preferredAssignor returns the assignor that most members request. The order of
 // group.consumer.assignors breaks ties, and decides if no member requests one.
-func (s *Shard) preferred(g *consumer) string {
-	best, maxVotes := s.defaultAssignor(), 0
-	for _, name := range s.cfg.ConsumerAssignors {
+func (g *consumer) preferredAssignor() string {
+	best, maxVotes := g.shard.defaultAssignor(), 0
+	for _, name := range g.shard.cfg.ConsumerAssignors {
 		if votes := g.assignorVotes[name]; votes > maxVotes && assignor.Known(name) {
 			best, maxVotes = name, votes
 		}
@@ -319,7 +319,7 @@ func (u *memberUpdate) subscribes(id metadata.TopicID) bool {
 	if !ok {
 		return false
 	}
-	if _, ok = slices.BinarySearch(u.m.names, topic.Name); ok || u.m.regex == "" {
+	if _, ok = slices.BinarySearch(u.m.topicNames, topic.Name); ok || u.m.regex == "" {
 		return ok
 	}
 	if resolved := u.resolved(u.m.regex); resolved != nil {
@@ -352,7 +352,7 @@ func (u *memberUpdate) subscribedTopics() *subscribedTopics {
 			n, ok = known[m.subscription]
 		}
 		if !ok {
-			key := subscriptionKey(m.names, m.regex)
+			key := subscriptionKey(m.topicNames, m.regex)
 			if n, ok = index[key]; !ok {
 				n = len(found)
 				index[key], found = n, append(found, u.topicsOf(m))
@@ -400,7 +400,7 @@ func (u *memberUpdate) topicsOf(m *member) (topics []*metadata.Topic) {
 			}
 		}
 	}
-	look(m.names)
+	look(m.topicNames)
 	if m.regex != "" {
 		if resolved := u.resolved(m.regex); resolved != nil {
 			look(resolved.topics)

@@ -15,6 +15,12 @@ const (
 	typeConsumer = "consumer"
 )
 
+// States that groups of all types share.
+const (
+	stateEmpty = "Empty"
+	stateDead  = "Dead" // reported for a group that does not exist
+)
+
 // groupType holds a shard's groups of one type. The code that all types share reaches
 // them only through this interface and anyGroup. DESIGN.md says how to add a type.
 type groupType interface {
@@ -50,7 +56,9 @@ type anyGroup interface {
 	// validateTxnCommit checks the member that a TxnOffsetCommit names.
 	validateTxnCommit(req *kmsg.OffsetCommitRequest, at Moment) error
 	// validateFetch checks the member that an OffsetFetch names, if any.
-	validateFetch(member *string, epoch int32, at Moment) error
+	validateFetch(member *string, epoch int32) error
+	// tombstone appends a tombstone for every key of the group, except those of its offsets.
+	tombstone(out *Out)
 }
 
 // classicAPI is implemented by the groups that can have members of the classic protocol.

@@ -78,7 +78,8 @@ func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitRe
 		return nil, wire.ErrInvalidGroupID
 	}
 	// An older member epoch suffices if the member has owned every partition since (KIP-1251).
-	olderSuffices := s.isOlderEpoch(body.Group, body.MemberID, body.Generation) && !errors.Is(memberErr, wire.ErrOldCommit)
+	stale := s.consumer.staleMember(body.Group, body.MemberID, body.Generation)
+	olderSuffices := stale != nil && !errors.Is(memberErr, wire.ErrOldCommit)
 	var records []Record
 	known, size := false, batchOverhead
 	for i := range body.Topics {
@@ -98,7 +99,7 @@ func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitRe
 				result.ErrorCode = wire.Code(wire.ErrMetadataTooLarge)
 				continue
 			}
-			olderSuffices = olderSuffices && s.mayCommitOlder(body.Group, body.MemberID, body.Generation, t.ID, p.Partition)
+			olderSuffices = olderSuffices && stale.ownedSince(body.Generation, t.ID, p.Partition)
 			r := commitRecord(body, t, p, at)
 			records = append(records, r)
 			size += r.sizeInBatch()

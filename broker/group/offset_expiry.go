@@ -46,9 +46,9 @@ func (s *Shard) markEmpty(group string, at Moment) {
 // unverifiedRetry is how long an expiry check waits when the wall time is unverified.
 const unverifiedRetry = time.Second
 
-// postponed reschedules an expiry check if the wall time is unverified, and reports
+// postponeIfUnverified reschedules an expiry check if the wall time is unverified, and reports
 // whether it did.
-func (s *Shard) postponed(check timer, at Moment) bool {
+func (s *Shard) postponeIfUnverified(check timer, at Moment) bool {
 	if at.WallUnverified {
 		s.timer.Add(at.Now.Add(unverifiedRetry), check)
 	}
@@ -125,7 +125,7 @@ func (s *Shard) isOrphan(name string, nameDeleted bool, c *committedOffset) bool
 type expiryCheck struct{}
 
 func (expiryCheck) due(s *Shard, at Moment, out *Out) {
-	if s.postponed(expiryCheck{}, at) {
+	if s.postponeIfUnverified(expiryCheck{}, at) {
 		return
 	}
 	n, done := s.tombstoneOffsets(out, func(id string, o *groupOffsets, del func(t *topicOffsets, c *committedOffset) bool) {

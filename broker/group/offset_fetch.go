@@ -33,18 +33,18 @@ func init() {
 func (s *Shard) offsetFetch(c wire.Caller, _ *wire.Request, body *kmsg.OffsetFetchRequest, at Moment, out *Out) {
 	resp := body.ResponseKind().(*kmsg.OffsetFetchResponse)
 	if body.Version < 8 {
-		out.reply(c, s.fetchSingleGroup(body, resp, at))
+		out.reply(c, s.fetchSingleGroup(body, resp))
 		return
 	}
 	resp.Groups = make([]kmsg.OffsetFetchResponseGroup, len(body.Groups))
 	for i := range body.Groups {
-		resp.Groups[i] = s.fetchOffsets(body, &body.Groups[i], at)
+		resp.Groups[i] = s.fetchOffsets(body, &body.Groups[i])
 	}
 	out.reply(c, resp)
 }
 
 // fetchSingleGroup handles the versions before 8, which name only one group (KIP-709).
-func (s *Shard) fetchSingleGroup(body *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse, at Moment) *kmsg.OffsetFetchResponse {
+func (s *Shard) fetchSingleGroup(body *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) *kmsg.OffsetFetchResponse {
 	req := kmsg.NewOffsetFetchRequestGroup()
 	req.Group = body.Group
 	if body.Topics != nil {
@@ -54,7 +54,7 @@ func (s *Shard) fetchSingleGroup(body *kmsg.OffsetFetchRequest, resp *kmsg.Offse
 		}
 	}
 	// These versions name no member, so validation cannot fail.
-	g := s.fetchOffsets(body, &req, at)
+	g := s.fetchOffsets(body, &req)
 	resp.Topics = make([]kmsg.OffsetFetchResponseTopic, len(g.Topics))
 	for i, t := range g.Topics {
 		resp.Topics[i].Topic = t.Topic
@@ -67,11 +67,11 @@ func (s *Shard) fetchSingleGroup(body *kmsg.OffsetFetchRequest, resp *kmsg.Offse
 }
 
 // fetchOffsets returns the response for one group.
-func (s *Shard) fetchOffsets(body *kmsg.OffsetFetchRequest, req *kmsg.OffsetFetchRequestGroup, at Moment) kmsg.OffsetFetchResponseGroup {
+func (s *Shard) fetchOffsets(body *kmsg.OffsetFetchRequest, req *kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
 	g := kmsg.NewOffsetFetchResponseGroup()
 	g.Group = req.Group
 	o := s.offsets[req.Group]
-	if err := s.lookupOrSimple(req.Group).validateFetch(req.MemberID, req.MemberEpoch, at); err != nil {
+	if err := s.lookupOrSimple(req.Group).validateFetch(req.MemberID, req.MemberEpoch); err != nil {
 		g.ErrorCode = wire.Code(err)
 		return g
 	}

@@ -243,7 +243,7 @@ func (m *offsetMachine) Forget(t *rapid.T) {
 	}
 	delete(m.groups, id)
 	var out Out
-	m.shard.forgetOffsets(id, &out)
+	m.shard.tombstoneAllOffsets(id, &out)
 	m.settle(&out)
 	maps.DeleteFunc(m.kept, func(k offsetKey, _ keptOffset) bool { return k.group == id })
 }

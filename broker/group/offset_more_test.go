@@ -117,7 +117,7 @@ func TestATopicMayHaveManyPartitions(t *testing.T) {
 		}
 	}
 	out = Out{}
-	w.shard.forgetOffsets("g", &out)
+	w.shard.tombstoneAllOffsets("g", &out)
 	w.settle(&out)
 	if len(out.Records) != 201 || len(w.log) != 0 || w.shard.hasOffsets("g") {
 		t.Errorf("%d tombstones, %d records left", len(out.Records), len(w.log))
@@ -213,7 +213,7 @@ func TestEmptyConsumerGroupRejectsMemberFetch(t *testing.T) {
 		epoch  int32
 		want   error
 	}{{nil, -1, nil}, {nil, 0, wire.ErrUnknownMember}, {&member, -1, wire.ErrUnknownMember}, {&member, 3, wire.ErrUnknownMember}} {
-		if err := k.validateFetch(c.member, c.epoch, Moment{}); err != c.want {
+		if err := k.validateFetch(c.member, c.epoch); err != c.want {
 			t.Errorf("%v at %d: %v, want %v", c.member, c.epoch, err, c.want)
 		}
 	}

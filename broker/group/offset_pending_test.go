@@ -53,7 +53,7 @@ func TestPendingOffsetsFollowTheLog(t *testing.T) {
 					return
 				}
 				var out Out
-				s.forgetOffsets("g", &out)
+				s.tombstoneAllOffsets("g", &out)
 				for _, r := range out.Records {
 					must(s.Replay(r))
 				}

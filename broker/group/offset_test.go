@@ -188,6 +188,7 @@ func (g *fakeGroup) summary() groupSummary {
 	return groupSummary{typeName: "fake", members: len(g.members), epoch: g.generation}
 }
 
+func (g *fakeGroup) tombstone(*Out)             {}
 func (g *fakeGroup) hasMembers() bool           { return len(g.members) > 0 }
 func (g *fakeGroup) usesConsumerProtocol() bool { return !g.silent }
 
@@ -223,7 +224,7 @@ func (g *fakeGroup) validateMember(member string, generation int32) error {
 	return wire.ErrUnknownMember
 }
 
-func (g *fakeGroup) validateFetch(member *string, epoch int32, at Moment) error {
+func (g *fakeGroup) validateFetch(member *string, epoch int32) error {
 	if !g.consumer || member == nil && epoch < 0 {
 		return nil
 	}
@@ -282,7 +283,7 @@ func (s *offsetStory) command(out *Out) {
 	case "delete": // delete g a-0 a-1
 		s.delete(out)
 	case "forget": // forget g
-		s.shard.forgetOffsets(s.d.CmdArgs[0].Key, out)
+		s.shard.tombstoneAllOffsets(s.d.CmdArgs[0].Key, out)
 		s.settle(out)
 	case "transaction": // transaction g a-0: one is open
 		topic, index := s.partition(s.d.CmdArgs[1].Key)

@@ -195,8 +195,8 @@ func (o *groupOffsets) isUnstable(topic string, index int32) bool {
 // hasOffsets reports whether a group has a committed or pending offset.
 func (s *Shard) hasOffsets(group string) bool { return s.offsets[group] != nil }
 
-// forgetOffsets appends a tombstone for every committed or pending offset of a group.
-func (s *Shard) forgetOffsets(group string, out *Out) {
+// tombstoneAllOffsets appends a tombstone for every committed or pending offset of a group.
+func (s *Shard) tombstoneAllOffsets(group string, out *Out) {
 	o := s.offsets[group]
 	if o == nil {
 		return

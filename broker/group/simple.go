@@ -13,13 +13,14 @@ type simpleGroup struct {
 }
 
 func (simpleGroup) summary() groupSummary {
-	return groupSummary{typeName: typeClassic, state: classicEmpty.String()}
+	return groupSummary{typeName: typeClassic, state: stateEmpty}
 }
 
-func (simpleGroup) hasMembers() bool                           { return false }
-func (simpleGroup) usesConsumerProtocol() bool                 { return false }
-func (simpleGroup) subscribes(string) bool                     { return false }
-func (simpleGroup) validateFetch(*string, int32, Moment) error { return nil }
+func (simpleGroup) tombstone(*Out)                     {}
+func (simpleGroup) hasMembers() bool                   { return false }
+func (simpleGroup) usesConsumerProtocol() bool         { return false }
+func (simpleGroup) subscribes(string) bool             { return false }
+func (simpleGroup) validateFetch(*string, int32) error { return nil }
 
 // validateCommit accepts only commits without a generation. From version 9 a member is told
 // that its group is gone; earlier versions make it rejoin.

@@ -1,0 +1,60 @@
+package group
+
+import (
+	"log/slog"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordination"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+func init() {
+	register((*Shard).deleteGroups, coordination.Routing[*kmsg.DeleteGroupsRequest, *kmsg.DeleteGroupsResponse]{
+		Key: func(r *kmsg.DeleteGroupsRequest) (string, error) { return r.Groups[0], nil },
+		Split: func(r *kmsg.DeleteGroupsRequest) []*kmsg.DeleteGroupsRequest {
+			unique := *r
+			unique.Groups = uniqueIDs(r.Groups)
+			return coordination.SplitBy(&unique, func(r *kmsg.DeleteGroupsRequest) *[]string { return &r.Groups })
+		},
+		Merge: func(whole, part *kmsg.DeleteGroupsResponse) { whole.Groups = append(whole.Groups, part.Groups...) },
+	})
+}
+
+// uniqueIDs returns the first occurrence of each id.
+func uniqueIDs(ids []string) (unique []string) {
+	seen := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		if !seen[id] {
+			seen[id], unique = true, append(unique, id)
+		}
+	}
+	return unique
+}
+
+func (s *Shard) deleteGroups(c wire.Caller, _ *wire.Request, body *kmsg.DeleteGroupsRequest, at Moment, out *Out) {
+	resp := kmsg.NewPtrDeleteGroupsResponse()
+	resp.Version = body.Version
+	for _, id := range uniqueIDs(body.Groups) {
+		d := kmsg.NewDeleteGroupsResponseGroup()
+		err := s.deleteGroup(id, out)
+		d.Group, d.ErrorCode, d.ErrorMessage = id, wire.Code(err), wire.Message(err)
+		resp.Groups = append(resp.Groups, d)
+	}
+	out.reply(c, resp)
+}
+
+// deleteGroup appends the tombstones of an empty group and its offsets.
+func (s *Shard) deleteGroup(id string, out *Out) error {
+	g := s.lookupOrSimple(id)
+	switch {
+	case g == simpleGroup{exists: false}:
+		return wire.ErrGroupNotFound
+	case g.summary().state != stateEmpty:
+		return wire.ErrNonEmptyGroup
+	}
+	g.tombstone(out)
+	s.tombstoneAllOffsets(id, out)
+	out.Lines = append(out.Lines, Line{slog.LevelInfo, "group deleted", []slog.Attr{slog.String("group", id)}})
+	return nil
+}
