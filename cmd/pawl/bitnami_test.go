@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/security/securitytest"
 )
 
@@ -112,11 +111,9 @@ func TestBitnamiEnvironmentWithoutAQuorumEnforcesSASL(t *testing.T) {
 func TestCertificateWithOnlyACommonNameFormsACluster(t *testing.T) {
 	e := emptyExample(t)
 	addr := e.bitnamiCluster("localhost", func(c *x509.Certificate) { c.DNSNames, c.IPAddresses = nil, nil })
-	cfg, mechanism, err := security.Client(security.Properties{
-		"security.protocol": "SASL_SSL", "ssl.truststore.location": filepath.Join(e.secrets, "kafka.truststore.jks"),
-		"sasl.mechanism": "PLAIN", "sasl.username": "alice", "sasl.password": "alice-secret",
-	})
-	e.check(err)
-	admin := kadm.NewClient(e.dial(addr, kgo.DialTLSConfig(security.ForHost(cfg, "localhost")), kgo.SASL(mechanism)))
-	e.await(func() error { _, err := admin.CreateTopic(e.ctx, 1, 3, nil, "t"); return err })
+	cmd := program(e.ctx, t, "topic", "list", "--brokers", addr, "--timeout", "1m", "-X", "security.protocol=SASL_SSL",
+		"-X", "sasl.username=alice", "-X", "sasl.password=alice-secret", "-X", "ssl.truststore.location="+filepath.Join(e.secrets, "kafka.truststore.jks"))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
 }

@@ -5,10 +5,10 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 // The text output has at most this many causes and rows for the partitions of one kind of problem.
@@ -34,7 +34,7 @@ func (r *healthReport) print(w io.Writer) {
 		if n.Kind != upgradePending {
 			n.Text = fmt.Sprintf("%s, %s: %s", n.Kind, n.Name(), n.Text)
 		}
-		fmt.Fprintln(w, "notice:", oneLine(n.Text))
+		fmt.Fprintln(w, "notice:", terminal.Quote(n.Text))
 	}
 	if r.Omitted > 0 {
 		fmt.Fprintf(w, "%d more are not listed\n", r.Omitted)
@@ -68,11 +68,11 @@ func distinctCauses(problems []problem) (first []problem) {
 }
 
 func printCause(w io.Writer, p problem) {
-	fmt.Fprintf(w, "%s, %s\n  cause: %s\n", p.Kind, p.Name(), oneLine(p.Cause))
+	fmt.Fprintf(w, "%s, %s\n  cause: %s\n", p.Kind, terminal.Quote(p.Name()), terminal.Quote(p.Cause))
 	if len(p.Evidence) > 0 {
-		fmt.Fprintln(w, "  evidence:", oneLine(strings.Join(p.Evidence, "; ")))
+		fmt.Fprintln(w, "  evidence:", terminal.Quote(strings.Join(p.Evidence, "; ")))
 	}
-	fmt.Fprintln(w, "  next step:", oneLine(p.NextStep))
+	fmt.Fprintln(w, "  next step:", terminal.Quote(p.NextStep))
 }
 
 // printProblems writes a table of problems, which are ordered by kind.
@@ -92,7 +92,7 @@ func printProblems(w io.Writer, problems []problem) {
 				cli.Row(w, kind, fmt.Sprintf("%d more", count-i), "--json lists them")
 				break
 			}
-			cli.Row(w, kind, p.Name(), oneLine(p.Text))
+			cli.Row(w, kind, p.Name(), p.Text)
 		}
 		problems = problems[count:]
 	}
@@ -106,14 +106,4 @@ func rowRank(p problem) int {
 		return 1
 	}
 	return 2
-}
-
-// oneLine keeps text from clients from breaking a table or controlling the terminal.
-func oneLine(text string) string {
-	return strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) {
-			return '?'
-		}
-		return r
-	}, text)
 }
