@@ -18,11 +18,11 @@ func isLogger(r kmsg.IncrementalAlterConfigsRequestResource) bool {
 // alterLoggers handles the BROKER_LOGGER resources of a request, and forwards any others.
 // As in Kafka, a level is not stored and needs no controller.
 func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest) {
-	rest, times := *req, map[string]int{}
+	rest, occurrences := *req, map[string]int{}
 	rest.Resources = slices.DeleteFunc(slices.Clone(req.Resources), isLogger)
 	for _, resource := range req.Resources {
 		if isLogger(resource) {
-			times[resource.ResourceName]++
+			occurrences[resource.ResourceName]++
 		}
 	}
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
@@ -32,8 +32,8 @@ func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest
 		switch {
 		case !isLogger(resource):
 			forwarded = append(forwarded, i)
-		case times[resource.ResourceName] > 1:
-			err = fmt.Errorf("%w: the resource occurs %d times in the request", metadata.ErrInvalidRequest, times[resource.ResourceName])
+		case occurrences[resource.ResourceName] > 1:
+			err = fmt.Errorf("%w: the resource occurs %d times in the request", metadata.ErrInvalidRequest, occurrences[resource.ResourceName])
 		default:
 			err = n.alterLogger(r, &resource, req.ValidateOnly)
 		}
@@ -46,8 +46,8 @@ func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest
 		return
 	}
 	r.Body = &rest
-	n.forwardThen(r, func(answer kmsg.Response) {
-		results := answer.(*kmsg.IncrementalAlterConfigsResponse).Resources
+	n.forwardThen(r, func(forwardedResp kmsg.Response) {
+		results := forwardedResp.(*kmsg.IncrementalAlterConfigsResponse).Resources
 		for i := range min(len(forwarded), len(results)) {
 			resp.Resources[forwarded[i]] = results[i]
 		}
@@ -60,7 +60,7 @@ func (n *Node) alterLogger(r *Request, resource *kmsg.IncrementalAlterConfigsReq
 	if err != nil || validateOnly || level == n.logLevel {
 		return err
 	}
-	n.line(slog.LevelWarn, "log level changed", slog.String("from", n.logLevel), slog.String("to", level))
+	n.log(slog.LevelWarn, "log level changed", slog.String("from", n.logLevel), slog.String("to", level))
 	if n.logLevel = level; n.env.SetLogLevel != nil {
 		n.env.SetLogLevel(level)
 	}

@@ -14,11 +14,11 @@ func init() { handle(handleQuorumMessages) }
 // while the node recovers or closes; Raft sends them again.
 func handleQuorumMessages(n *Node, r *Request, req *wire.QuorumMessages) {
 	if c := &n.cluster; c.office != nil && n.phase != closing {
-		n.met(r.Peer, req.Address)
+		n.learnPeerAddress(r.Peer, req.Address)
 		// A process with a duplicate node id is not a member, and sends no Raft messages.
 		if n.Leader() == metadata.NoNode && slices.ContainsFunc(req.Messages, isRaftMessage) {
 			if b, ok := c.image().Broker(r.Peer); ok {
-				c.known.Electing(b, req.Address)
+				c.knownPeers.Electing(b, req.Address)
 			}
 		}
 		c.office.Received(req, n.env.Clock.Now(), &c.officeOut)

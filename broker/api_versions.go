@@ -24,7 +24,7 @@ func handleAPIVersions(n *Node, r *Request, req *kmsg.ApiVersionsRequest) {
 	if n.phase < serving && api.AnyWithheld(level) && !(req.ClientSoftwareName == health.ClientSoftware && n.cannotJoin()) {
 		// The level may be stale, and the client would keep the lower versions for
 		// the life of its connection.
-		n.early = append(n.early, *r)
+		n.deferred = append(n.deferred, *r)
 		return
 	}
 	resp := wire.APIVersionsAt(req.Version, level)

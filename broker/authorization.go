@@ -107,7 +107,7 @@ func (z *authorization) imageChanged(d metadata.Delta) {
 	case z.enabled && z.acls != before:
 		n.table.Reauthorize(n.moment(), &n.out)
 	case before.Len() == 0 && z.acls.Len() > 0:
-		n.line(slog.LevelWarn, "the cluster has ACLs that this node does not enforce; set authorizer.class.name")
+		n.log(slog.LevelWarn, "the cluster has ACLs that this node does not enforce; set authorizer.class.name")
 	}
 }
 

@@ -40,14 +40,14 @@ type checkpointer struct {
 
 	bytes, appends int64 // since the last checkpoint began
 	replayBytes    int64 // bytes, weighted by their cost in a replay
-	lastSize       int64
-	forced         bool // one is due however little was appended
+	lastSize       int64 // of the last checkpoint, in bytes
+	forced         bool  // a checkpoint is due however little was appended
 	running        bool
 	level          metadata.FeatureLevel // zero until the node has opened its partitions
 	upgraded       bool                  // the store was told to use the newest format
-	retryAt        clock.Instant         // after one that found no space
-	freeAt         clock.Instant         // when deleted segments must be removed
-	covers         []storage.LogID       // logs whose producer state is in the running one
+	retryAt        clock.Instant         // of a checkpoint that failed for lack of space, or clock.Never
+	freeAt         clock.Instant         // when the files of deleted segments must be removed, or clock.Never
+	covers         []storage.LogID       // logs whose producer state is in the running checkpoint
 }
 
 func newCheckpointer(disk Disk, table *partition.Table, intervalBytes int64) checkpointer {

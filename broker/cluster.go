@@ -24,56 +24,60 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// cluster is the node's part in the cluster: the deciders that are about more
-// than one node, and what they decided last.
+// cluster holds the components that deal with other nodes, and their pending output.
 type cluster struct {
-	office       *office.Office // nil while the node recovers
+	office       *office.Office // the metadata log and controller runtime; nil during recovery
 	member       *membership.Member
 	forward      *forward.Table
 	fetcher      *fetcher.Fetcher
 	coordinators coordinators
 	transactions transactions
 
+	// Each component appends to its Out, and flushCluster drains them.
 	officeOut  office.Out
 	memberOut  membership.Out
 	forwardOut forward.Out
 	fetcherOut fetcher.Out
 
-	progress progressQueue
-	altering partition.Alterations    // asked of the controller
-	known    membership.Acquaintances // nodes that may not be registered
+	progress          progressQueue
+	pendingISRChanges partition.Alterations    // AlterPartition requests in flight
+	knownPeers        membership.Acquaintances // addresses of nodes that may not be registered
 
-	opened      bool     // the partitions of the image are open
-	joinRecords [][]byte // see leaveSupersededQuorum
+	partitionsOpen bool     // the node has joined, and the table follows the image from then on
+	joinRecords    [][]byte // see leaveSupersededQuorum
 
-	broker  metadata.BrokerConfig // this one's, with what was set in the cluster
-	typedOf *metadata.Topic       // which never changes; most partitions are of the topic of the one before
-	typed   partition.Topic
+	broker metadata.BrokerConfig // this broker's static configuration with the dynamic settings applied
+
+	// cachedTopic is the result of partitionTopic for cachedFor, which is immutable. One
+	// entry suffices, because consecutive partitions mostly belong to the same topic.
+	cachedFor   *metadata.Topic
+	cachedTopic partition.Topic
 }
 
-// Who made a call, in the low bits of its id.
+// The components that call other nodes. A CallID is seq*numCallers + component, where seq is
+// the component's own sequence number, so a response is routed without a lookup table.
 const (
-	byMember CallID = iota
-	byForward
-	byFetcher
-	byTable
-	byOffice
-	byCoordinator
-	callers
+	fromMembership CallID = iota
+	fromForwarder
+	fromFetcher
+	fromTable
+	fromController
+	fromCoordinator
+	numCallers
 )
 
-// ownConn is the connection of the node with itself.
-const ownConn = ^uint64(0)
+// localConn is the connection id of the requests that a node sends to itself.
+const localConn = ^uint64(0)
 
 func (c *cluster) init(cfg Config, env Env) {
 	c.member = membership.New(cfg.member(env.Rand))
 	c.forward = forward.New(forward.DefaultConfig())
 	c.fetcher = fetcher.New(cfg.fetcher())
-	c.known.Self, c.known.Configured = wire.Peer{ID: cfg.ID, Host: cfg.PeerHost, Port: cfg.PeerPort}, cfg.Controllers
+	c.knownPeers.Self, c.knownPeers.Configured = wire.Peer{ID: cfg.ID, Host: cfg.PeerHost, Port: cfg.PeerPort}, cfg.Controllers
 	c.broker = cfg.Broker
 }
 
-// image is what is committed of the cluster's metadata, as far as the node knows.
+// image returns the committed metadata that the node has applied. It is empty during recovery.
 func (c *cluster) image() metadata.Image {
 	if c.office == nil {
 		return metadata.Image{}
@@ -110,8 +114,9 @@ func (c *cluster) wake(now clock.Instant, diskStalled bool) {
 	c.transactions.wake(now)
 }
 
-// restore goes on with the metadata log that was saved.
-func (n *Node) restore(rec *storage.Recovered) {
+// restoreCluster restores the metadata log from the recovered state, and starts the monitor
+// and the broker's registration.
+func (n *Node) restoreCluster(rec *storage.Recovered) {
 	c := &n.cluster
 	cfg := n.cfg.office()
 	cfg.Quorum.NoBootstrap = slices.ContainsFunc(rec.Logs, func(l storage.RecoveredLog) bool { return l.ID != storage.MissingLogs() })
@@ -125,7 +130,7 @@ func (n *Node) restore(rec *storage.Recovered) {
 		n.stop(err)
 		return
 	}
-	n.introduce()
+	n.updatePeers()
 	n.startMonitor(rec.Clean)
 	n.meters.quorum.Restored(n.Quorum().LastIndex())
 	var damaged []storage.LogID
@@ -139,7 +144,7 @@ func (n *Node) restore(rec *storage.Recovered) {
 	c.member.Recovered(o.Directory(), damagedLogs(damaged), rec.Clean, n.env.Clock.Now(), &c.memberOut)
 }
 
-// damagedLogs is how logs are named to the controller.
+// damagedLogs converts log ids to the form in which they are reported to the controller.
 func damagedLogs(ids []storage.LogID) []wire.DamagedLog {
 	var logs []wire.DamagedLog
 	for _, id := range ids {
@@ -148,21 +153,22 @@ func damagedLogs(ids []storage.LogID) []wire.DamagedLog {
 	return logs
 }
 
-// actCluster does what the cluster's deciders decided, and reports whether they
-// decided anything.
-func (n *Node) actCluster() bool {
+// flushCluster drains the output of the cluster components, and reports whether there was any.
+// The flush methods that it calls do the same for one component each.
+func (n *Node) flushCluster() bool {
 	if n.cluster.office == nil {
 		return false
 	}
-	a := n.actOffice()
+	controllerBusy := n.flushController()
 	if n.phase >= closing {
 		return true
 	}
-	b, c, d, e := n.actMember(), n.actForward(), n.actFetcher(), n.cluster.coordinators.act()
-	return n.cluster.transactions.act() || a || b || c || d || e
+	memberBusy, forwardBusy, fetcherBusy := n.flushMembership(), n.flushForwarder(), n.flushFetcher()
+	coordinatorsBusy := n.cluster.coordinators.flush()
+	return n.cluster.transactions.flush() || controllerBusy || memberBusy || forwardBusy || fetcherBusy || coordinatorsBusy
 }
 
-func (n *Node) actOffice() bool {
+func (n *Node) flushController() bool {
 	c, now := &n.cluster, n.env.Clock.Now()
 	out := c.officeOut
 	c.officeOut = office.Out{}
@@ -171,20 +177,20 @@ func (n *Node) actOffice() bool {
 		n.env.Disk.Submit(job.SaveQuorum{Records: out.Save.Records, Replace: out.Save.Replace})
 	}
 	for _, j := range out.Joining {
-		n.met(metadata.NodeID(j.Node), j.Address)
+		n.learnPeerAddress(metadata.NodeID(j.Node), j.Address)
 	}
 	n.sendQuorum(out.Messages)
 	for _, d := range out.Deltas {
 		if n.env.Applied != nil {
 			n.env.Applied(d)
 		}
-		n.follow(d)
+		n.applyDelta(d)
 	}
 	if len(out.Deltas) > 0 || out.Leader != nil {
 		n.monitorApplied(out.Deltas)
 	}
 	for _, l := range out.Lines {
-		n.line(l.Level, l.Text, l.Attrs...)
+		n.log(l.Level, l.Text, l.Attrs...)
 	}
 	if out.Err != nil {
 		n.stop(out.Err)
@@ -195,7 +201,7 @@ func (n *Node) actOffice() bool {
 		return true
 	}
 	log := c.office.Log()
-	if f := log.Quorum().Fork(); f != nil && c.opened { // a node that has not served stays up, to report it
+	if f := log.Quorum().Fork(); f != nil && c.partitionsOpen { // a node that has not served stays up, to report it
 		n.stop(fmt.Errorf("%s; %s", f.Cause(), f.NextStep()))
 		return true
 	}
@@ -207,17 +213,18 @@ func (n *Node) actOffice() bool {
 	if out.Leader != nil {
 		c.member.Leader(*out.Leader, now, &c.memberOut)
 		c.forward.Leader(*out.Leader, &c.forwardOut)
-		c.altering.Moved(n.table, n.moment(), &n.out)
-		n.introduce()
+		c.pendingISRChanges.Moved(n.table, n.moment(), &n.out)
+		n.updatePeers()
 	}
 	n.out.Replies = append(n.out.Replies, out.Replies...)
 	for _, call := range out.Calls {
-		n.call(byOffice, call.To, call.Seq, call.Req)
+		n.call(fromController, call.To, call.Seq, call.Req)
 	}
 	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Calls)+len(out.Deltas)+len(out.Replies)+len(out.Lines) > 0
 }
 
-// sendQuorum sends messages of the quorum, those to one node together.
+// sendQuorum sends Raft messages. Consecutive messages to one node share a request. The sends
+// are deferred until the requests are complete, so the last request goes first.
 func (n *Node) sendQuorum(messages []quorum.Message) {
 	var last *wire.QuorumMessages
 	for i, m := range messages {
@@ -229,15 +236,15 @@ func (n *Node) sendQuorum(messages []quorum.Message) {
 	}
 }
 
-func (n *Node) actMember() bool {
+func (n *Node) flushMembership() bool {
 	c := &n.cluster
 	out := c.memberOut
 	c.memberOut = membership.Out{}
 	for _, call := range out.Calls {
-		n.call(byMember, call.To, call.Seq, call.Req)
+		n.call(fromMembership, call.To, call.Seq, call.Req)
 	}
 	for _, l := range out.Lines {
-		n.line(l.Level, l.Text, l.Attrs...)
+		n.log(l.Level, l.Text, l.Attrs...)
 	}
 	if out.Lease != nil {
 		n.meters.lease.Set(*out.Lease, n.env.Clock.Now())
@@ -258,7 +265,7 @@ func (n *Node) actMember() bool {
 	return out.Lease != nil || out.Joined || out.Released || out.Err != nil || len(out.Calls)+len(out.Lines) > 0
 }
 
-func (n *Node) actForward() bool {
+func (n *Node) flushForwarder() bool {
 	c := &n.cluster
 	out := c.forwardOut
 	c.forwardOut = forward.Out{}
@@ -266,36 +273,36 @@ func (n *Node) actForward() bool {
 		if call.To == n.cfg.ID && call.Inner != nil {
 			inner := *call.Inner
 			inner.Forwarded = true
-			n.loop(byForward, call.Seq, inner)
+			n.callLocal(fromForwarder, call.Seq, inner)
 			continue
 		}
-		n.call(byForward, call.To, call.Seq, call.Req)
+		n.call(fromForwarder, call.To, call.Seq, call.Req)
 	}
 	for _, a := range out.Answers {
-		a.Asker.(onAnswer)(a)
+		a.Asker.(responseCallback)(a)
 	}
 	return len(out.Calls)+len(out.Answers) > 0
 }
 
-func (n *Node) actFetcher() bool {
+func (n *Node) flushFetcher() bool {
 	c := &n.cluster
 	out := c.fetcherOut
 	c.fetcherOut = fetcher.Out{}
 	for _, call := range out.Calls {
-		n.call(byFetcher, call.To, call.Seq, call.Req)
+		n.call(fromFetcher, call.To, call.Seq, call.Req)
 	}
 	for _, r := range out.Received {
 		n.table.Received(r.From, r.LeaderEpoch, &r.FetchedPartition, n.moment(), &n.out)
 	}
 	for _, l := range out.Lines {
-		n.line(l.Level, l.Text, l.Attrs...)
+		n.log(l.Level, l.Text, l.Attrs...)
 	}
 	return len(out.Calls)+len(out.Received)+len(out.Lines) > 0
 }
 
-// actReplication takes to others what the table decided about replicas, and
-// reports whether it was anything.
-func (n *Node) actReplication() bool {
+// flushReplication passes the table's replication output to the fetcher, the membership, the
+// controller and other brokers. It reports whether flush needs another pass.
+func (n *Node) flushReplication() bool {
 	c, out := &n.cluster, &n.out
 	busy := len(out.AlterISR)+len(out.Follow)+len(out.Progress) > 0
 	for _, f := range out.Follow {
@@ -324,37 +331,38 @@ func (n *Node) actReplication() bool {
 	}
 	if proposals := out.AlterISR; len(proposals) > 0 {
 		out.AlterISR = nil
-		seq, req := c.altering.Ask(n.cfg.ID, c.member.Epoch(), proposals)
+		seq, req := c.pendingISRChanges.Ask(n.cfg.ID, c.member.Epoch(), proposals)
 		if leader := c.office.Log().Leader(); leader != metadata.NoNode {
-			n.call(byTable, leader, seq, req)
+			n.call(fromTable, leader, seq, req)
 		} else {
-			c.altering.Altered(n.table, seq, nil, metadata.ErrNotController, n.moment(), out)
+			c.pendingISRChanges.Altered(n.table, seq, nil, metadata.ErrNotController, n.moment(), out)
 		}
 	}
 	return busy
 }
 
-// call sends a request to a node, which may be this one.
-func (n *Node) call(by CallID, to metadata.NodeID, seq uint64, req kmsg.Request) {
+// call sends a request on behalf of a component to a node, which may be this one.
+// dispatchResponse returns the result to that component with the same seq.
+func (n *Node) call(component CallID, to metadata.NodeID, seq uint64, req kmsg.Request) {
 	switch {
 	case to == n.cfg.ID:
-		n.loop(by, seq, wire.Request{Body: req})
+		n.callLocal(component, seq, wire.Request{Body: req})
 	case n.env.Peers == nil:
-		n.answered(by, PeerReply{From: to, Call: CallID(seq), Err: wire.ErrPeerGone})
+		n.dispatchResponse(component, PeerReply{From: to, Call: CallID(seq), Err: wire.ErrPeerGone})
 	default:
-		n.env.Peers.Call(to, CallID(seq)*callers+by, req)
+		n.env.Peers.Call(to, CallID(seq)*numCallers+component, req)
 	}
 }
 
-// loop handles a request of this node to itself.
-func (n *Node) loop(by CallID, seq uint64, r wire.Request) {
+// callLocal dispatches a request from this node to itself, without the network.
+func (n *Node) callLocal(component CallID, seq uint64, r wire.Request) {
 	r.Peer = n.cfg.ID
 	r.SetContext(wire.AttachedContext(r.Body)) // no effect on a forwarded request
-	n.request(Request{Caller: Caller{Conn: ownConn, Seq: uint64(CallID(seq)*callers + by)}, Request: r})
+	n.request(Request{Caller: Caller{Conn: localConn, Seq: uint64(CallID(seq)*numCallers + component)}, Request: r})
 }
 
-// ownReply takes this node's answer to itself.
-func (n *Node) ownReply(r wire.Reply) {
+// localReply handles the response to a request from callLocal.
+func (n *Node) localReply(r wire.Reply) {
 	reply := PeerReply{From: n.cfg.ID, Call: CallID(r.Caller.Seq), Response: r.Response.Body, Err: r.Response.Err}
 	if r.Response.Close {
 		reply.Err = wire.ErrPeerGone
@@ -362,41 +370,44 @@ func (n *Node) ownReply(r wire.Reply) {
 	n.peerReply(reply)
 }
 
-// send sends a request that has no answer.
+// send sends a one-way request to another node. A request to this node is dropped.
 func (n *Node) send(to metadata.NodeID, req kmsg.Request) {
 	if n.env.Peers != nil && to != n.cfg.ID {
 		n.env.Peers.Call(to, 0, req)
 	}
 }
 
-// peerReply takes the answer to a call to whoever made it.
+// peerReply splits a call id into its component and sequence number, and dispatches the
+// response.
 func (n *Node) peerReply(r PeerReply) {
-	by := r.Call % callers
-	r.Call /= callers
-	n.answered(by, r)
+	component := r.Call % numCallers
+	r.Call /= numCallers
+	n.dispatchResponse(component, r)
 }
 
-func (n *Node) answered(by CallID, r PeerReply) {
+// dispatchResponse passes a response to the component that made the call. r.Call is the
+// component's sequence number.
+func (n *Node) dispatchResponse(component CallID, r PeerReply) {
 	c, now, seq := &n.cluster, n.env.Clock.Now(), uint64(r.Call)
-	switch by {
-	case byMember:
+	switch component {
+	case fromMembership:
 		c.member.Answer(seq, r.Response, r.Err, now, &c.memberOut)
-	case byForward:
+	case fromForwarder:
 		c.forward.Answer(seq, r.Response, r.Err, now, &c.forwardOut)
-	case byFetcher:
+	case fromFetcher:
 		fetched, _ := r.Response.(*wire.Fetched)
 		c.fetcher.Answer(r.From, seq, fetched, r.Err, now, &c.fetcherOut)
-	case byOffice:
+	case fromController:
 		c.office.Answer(seq, r.Response)
-	case byTable:
+	case fromTable:
 		resp, _ := r.Response.(*kmsg.AlterPartitionResponse)
-		c.altering.Altered(n.table, seq, resp, r.Err, n.moment(), &n.out)
-	case byCoordinator:
+		c.pendingISRChanges.Altered(n.table, seq, resp, r.Err, n.moment(), &n.out)
+	case fromCoordinator:
 		c.coordinators.callDone(r)
 	}
 }
 
-// peerDown takes the hint that a node's process has ended.
+// peerDown handles the hint that another node's process has exited.
 func (n *Node) peerDown(peer metadata.NodeID) {
 	if n.monitor != nil {
 		n.monitor.PeerDown(peer)
@@ -406,8 +417,8 @@ func (n *Node) peerDown(peer metadata.NodeID) {
 	}
 }
 
-// saved says what became of the quorum's save.
-func (n *Node) saved(err error) {
+// quorumSaved handles the result of a job.SaveQuorum.
+func (n *Node) quorumSaved(err error) {
 	c, now := &n.cluster, n.env.Clock.Now()
 	if errors.Is(err, storage.ErrNoSpace) {
 		assert.Reached("broker: no space for metadata")
@@ -418,15 +429,15 @@ func (n *Node) saved(err error) {
 	n.meters.quorum.Saved(n.Quorum().Leading(), n.Quorum().LastIndex())
 }
 
-// joined begins to serve: the image has this process's registration. It opens
-// the partitions of which this node has a replica, the first time.
+// joined starts serving once the image contains this process's registration. It runs again
+// after each new registration, but only the first call opens the local replicas.
 func (n *Node) joined() {
 	c := &n.cluster
-	n.tellBrokers()
+	n.updateBrokers()
 	c.fetcher.Register(c.member.Epoch())
-	if !c.opened {
-		c.opened = true
-		n.configure()
+	if !c.partitionsOpen {
+		c.partitionsOpen = true
+		n.applyBrokerConfig()
 		n.table.SetImage(c.image())
 		n.checkpoints.observeLevel(c.image().FeatureLevel())
 		n.markMissingLogs()
@@ -442,30 +453,31 @@ func (n *Node) joined() {
 		return
 	}
 	n.phase = serving
-	n.line(slog.LevelInfo, "serving", slog.Int("node", int(n.cfg.ID)), slog.String("cluster", n.cfg.ClusterID))
-	early := n.early
-	n.early = nil
-	for _, r := range early {
+	n.log(slog.LevelInfo, "serving", slog.Int("node", int(n.cfg.ID)), slog.String("cluster", n.cfg.ClusterID))
+	deferred := n.deferred
+	n.deferred = nil
+	for _, r := range deferred {
 		n.request(r)
 	}
 }
 
-// follow makes the node what the image says.
-func (n *Node) follow(d metadata.Delta) {
+// applyDelta applies a committed metadata change to the components. Until the partitions are
+// open it only updates the peers, because joined starts from the whole image.
+func (n *Node) applyDelta(d metadata.Delta) {
 	c, at := &n.cluster, n.moment()
 	if len(d.Brokers)+len(d.BrokerConfigs) > 0 {
-		n.introduce()
+		n.updatePeers()
 	}
-	if !c.opened {
+	if !c.partitionsOpen {
 		return
 	}
 	if len(d.BrokerConfigs) > 0 {
-		n.configure()
+		n.applyBrokerConfig()
 	}
 	n.table.SetImage(c.image())
 	n.checkpoints.observeLevel(c.image().FeatureLevel())
 	if len(d.Brokers) > 0 {
-		n.tellBrokers()
+		n.updateBrokers()
 	}
 	for _, t := range d.Deleted {
 		n.table.Deleted(t.Name)
@@ -484,28 +496,31 @@ func (n *Node) follow(d metadata.Delta) {
 		configured = c.image().Topics()
 	}
 	for t := range configured {
-		n.table.Configure(t.Name, n.topic(t).Config, at, &n.out)
+		n.table.Configure(t.Name, n.partitionTopic(t).Config, at, &n.out)
 	}
 	c.coordinators.setImage(c.image(), d)
 	n.authorization.imageChanged(d)
 }
 
-// configure takes over what is set for this broker in the cluster (KIP-226).
-func (n *Node) configure() {
+// applyBrokerConfig applies the image's dynamic configuration of this broker (KIP-226).
+func (n *Node) applyBrokerConfig() {
 	c := &n.cluster
-	c.broker, c.typedOf = n.cfg.Broker.On(c.image(), n.cfg.ID), nil
+	c.broker, c.cachedFor = n.cfg.Broker.On(c.image(), n.cfg.ID), nil
 	n.table.SetBrokerConfig(c.broker, n.moment())
 }
 
-func (n *Node) topic(t *metadata.Topic) partition.Topic {
+// partitionTopic converts a topic for the table, resolving its configuration against the
+// broker's defaults.
+func (n *Node) partitionTopic(t *metadata.Topic) partition.Topic {
 	c := &n.cluster
-	if c.typedOf != t {
-		c.typedOf, c.typed = t, partition.Topic{ID: t.ID, Name: t.Name, Config: t.Config(c.broker)}
+	if c.cachedFor != t {
+		c.cachedFor, c.cachedTopic = t, partition.Topic{ID: t.ID, Name: t.Name, Config: t.Config(c.broker)}
 	}
-	return c.typed
+	return c.cachedTopic
 }
 
-// assign gives the table one partition as the image has it.
+// assign passes a partition's state to the table, or drops the local replica if the partition
+// is not assigned to this node.
 func (n *Node) assign(p *metadata.Partition) {
 	image := n.cluster.image()
 	id := storage.LogID{Topic: p.Topic, Partition: p.Index}
@@ -523,46 +538,46 @@ func (n *Node) assign(p *metadata.Partition) {
 		// p had. Nothing may be committed without the eligible leaders.
 		minISR = max(minISR, len(p.ISR)+1)
 	}
-	n.table.Assign(partition.Assignment{Topic: n.topic(t), Partition: p, MinISR: minISR}, n.recovered[id], n.moment(), &n.out)
+	n.table.Assign(partition.Assignment{Topic: n.partitionTopic(t), Partition: p, MinISR: minISR}, n.recovered[id], n.moment(), &n.out)
 	delete(n.recovered, id)
 }
 
-// tellBrokers tells the table who the brokers are.
-func (n *Node) tellBrokers() {
+// updateBrokers passes the image's brokers and this broker's epoch to the table.
+func (n *Node) updateBrokers() {
 	c := &n.cluster
 	n.table.SetBrokers(n.cfg.ID, c.member.Epoch(), partition.Brokers(c.image()), n.moment(), &n.out)
 }
 
-// introduce tells the network which other nodes there are.
-func (n *Node) introduce() {
+// updatePeers passes the addresses of all known nodes to the host.
+func (n *Node) updatePeers() {
 	if c := &n.cluster; n.env.Peers != nil {
-		n.env.Peers.SetPeers(membership.Peers(c.image(), &c.known, n.cfg.ID, c.office.Log().Leader() != metadata.NoNode))
+		n.env.Peers.SetPeers(membership.Peers(c.image(), &c.knownPeers, n.cfg.ID, c.office.Log().Leader() != metadata.NoNode))
 	}
 }
 
-// met takes note of where a node says that it listens.
-func (n *Node) met(node metadata.NodeID, address string) {
-	news, line := n.cluster.known.Met(node, address, n.env.Clock.Now())
-	if news {
-		n.introduce()
+// learnPeerAddress records the peer address that a node has reported for itself.
+func (n *Node) learnPeerAddress(node metadata.NodeID, address string) {
+	changed, line := n.cluster.knownPeers.Met(node, address, n.env.Clock.Now())
+	if changed {
+		n.updatePeers()
 	}
 	if line != nil {
-		n.line(line.Level, line.Text, line.Attrs...)
+		n.log(line.Level, line.Text, line.Attrs...)
 	}
 }
 
-// dropStrays deletes what is left of deleted topics. A log of a topic that the
-// image has never heard of is kept: better to waste space than to take a lost
-// image for an order to delete.
+// dropStrays deletes the recovered logs of deleted topics, and of partitions that were
+// reassigned to other nodes. It keeps the logs of topics that the image does not know: the
+// metadata may have been lost, and wasting space is better than deleting records.
 func (n *Node) dropStrays() {
 	image := n.cluster.image()
 	for _, id := range sortedLogs(n.recovered) {
-		_, known := image.Partition(id.Topic, id.Partition) // with other replicas: those of this node are open
+		_, known := image.Partition(id.Topic, id.Partition) // if so, it is assigned elsewhere: assign has taken the local replicas
 		if known || image.Deleted(id.Topic) {
 			assert.Reached("broker: log of a deleted topic removed at start")
 			n.out.Jobs = append(n.out.Jobs, job.Delete{Log: id})
 		} else {
-			n.line(slog.LevelWarn, "keeping a stray log of an unknown topic; it is not served", slog.String("log", id.String()))
+			n.log(slog.LevelWarn, "keeping a stray log of an unknown topic; it is not served", slog.String("log", id.String()))
 		}
 	}
 	clear(n.recovered)

@@ -26,45 +26,45 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Config of a node. Start from DefaultConfig; the zero value is not valid.
+// Config is the configuration of a node. Start from DefaultConfig; the zero value is not
+// valid.
 type Config struct {
-	// ID is the node's own. Kafka: node.id.
+	// ID identifies the node in the cluster. Kafka: node.id.
 	ID metadata.NodeID
 	// ClusterID is 22 characters of URL-safe base64. Kafka: cluster.id.
 	ClusterID string
-	// Host and Port are where clients are told to connect to. If Port is 0 they
-	// are told the address they came to. Kafka: advertised.listeners.
+	// Host and Port are the address advertised to clients. If Port is 0, each client is given
+	// the address that it connected to. Kafka: advertised.listeners.
 	Host string
 	Port int32
-	// DataDir is where the logs are, as the operator calls it. Kafka: log.dirs.
+	// DataDir is the path of the data directory, for messages and responses. Kafka: log.dirs.
 	DataDir string
-	// Rack is where the node stands, or empty. Kafka: broker.rack.
+	// Rack is the node's rack, or empty. Kafka: broker.rack.
 	Rack string
-	// PeerHost and PeerPort are where other nodes reach this one. Without a port
-	// none can.
+	// PeerHost and PeerPort are the address advertised to other nodes. If PeerPort is 0, other
+	// nodes cannot reach this one.
 	PeerHost string
 	PeerPort int32
-	// Controllers are the nodes that the quorum's voters are, and where they
-	// listen for nodes. Empty if the node is alone. Kafka:
-	// controller.quorum.voters.
+	// Controllers are the voters of the metadata quorum, with their peer addresses. A single
+	// node needs none. Kafka: controller.quorum.voters.
 	Controllers []wire.Peer
 	// Role restricts the node to being a broker or a controller. Kafka: process.roles.
 	Role metadata.Role
-	// Membership has how often the node says that it lives.
+	// Membership configures the broker's heartbeats and lease.
 	Membership membership.Config
-	// Fetcher is how the node follows other nodes' partitions.
+	// Fetcher configures replication from partition leaders.
 	Fetcher fetcher.Config
-	// Broker is Kafka's broker configuration, by Kafka's names.
+	// Broker holds the static broker settings, under Kafka's names.
 	Broker metadata.BrokerConfig
-	// Partition is how partitions are served.
+	// Partition configures the local replicas and their APIs.
 	Partition partition.Config
-	// Quorum is how the metadata log is kept.
+	// Quorum configures Raft for the metadata log.
 	Quorum quorum.Config
-	// CheckpointBytes is how much may be appended between two checkpoints, and
-	// so about how much is replayed after a crash.
+	// CheckpointBytes is the number of appended bytes that triggers a checkpoint, and so
+	// roughly the amount replayed after a crash. The interval is up to eight times as long
+	// when checkpoints are expensive or replay is cheap.
 	CheckpointBytes int64
-	// SnapshotEntries is how long the metadata log grows before it is replaced
-	// by a snapshot.
+	// SnapshotEntries is the number of metadata log entries between snapshots.
 	SnapshotEntries uint64
 	// MaxLevel is the highest feature level that this node supports. Zero means
 	// metadata.NewestLevel.
@@ -86,7 +86,7 @@ type Config struct {
 	Monitor health.Options
 }
 
-// DefaultConfig is for one node that is its own cluster.
+// DefaultConfig returns the configuration of a single-node cluster.
 func DefaultConfig(id metadata.NodeID, clusterID string) Config {
 	return Config{
 		ID: id, ClusterID: clusterID,
@@ -135,10 +135,10 @@ func (c Config) Validate() error {
 	return c.office().Quorum.Validate()
 }
 
-// member is the configuration of this process's membership.
+// member returns the membership configuration, with a new incarnation id.
 func (c Config) member(rng *rand.Rand) membership.Config {
 	m := c.Membership
-	m.Node, m.ClusterID, m.Incarnation = c.ID, c.ClusterID, incarnation(rng)
+	m.Node, m.ClusterID, m.Incarnation = c.ID, c.ClusterID, newIncarnationID(rng)
 	m.Host, m.Port, m.Rack, m.PeerHost, m.PeerPort = c.Host, c.Port, c.Rack, c.PeerHost, c.PeerPort
 	m.MaxLevel, m.Role = c.maxLevel(), c.Role
 	return m
@@ -146,7 +146,7 @@ func (c Config) member(rng *rand.Rand) membership.Config {
 
 func (c Config) maxLevel() metadata.FeatureLevel { return cmp.Or(c.MaxLevel, metadata.NewestLevel) }
 
-// office is the configuration of this node's seat in the quorum.
+// office returns the configuration of the metadata log and the controller runtime.
 func (c Config) office() office.Config {
 	o := office.Config{
 		Node: c.ID, Quorum: c.Quorum, Controller: controller.DefaultConfig(), SnapshotEntries: c.SnapshotEntries,
@@ -169,21 +169,21 @@ func (c Config) office() office.Config {
 	return o
 }
 
-// incarnation draws a name for this run of the process.
-func incarnation(rng *rand.Rand) (id metadata.IncarnationID) {
+// newIncarnationID returns a random id for this run of the process.
+func newIncarnationID(rng *rand.Rand) (id metadata.IncarnationID) {
 	binary.LittleEndian.PutUint64(id[:8], rng.Uint64())
 	binary.LittleEndian.PutUint64(id[8:], rng.Uint64())
 	return id
 }
 
-// fetcher is the configuration of what follows other nodes' partitions.
+// fetcher returns the configuration of the replica fetcher.
 func (c Config) fetcher() fetcher.Config {
 	f := c.Fetcher
 	f.Self = c.ID
 	return f
 }
 
-// coordinator is how groups are served.
+// coordinator returns the configuration of the group coordinator.
 func (c Config) coordinator() coordinator.Config {
 	b := c.Broker
 	millis := func(name string) time.Duration { return time.Duration(b.Int(name)) * time.Millisecond }
@@ -224,7 +224,7 @@ func (c Config) transactionRuntime() coordination.Config {
 	}
 }
 
-// peerAddress is where other nodes reach this one, or empty.
+// peerAddress returns the address advertised to other nodes, or "" if there is none.
 func (c Config) peerAddress() string {
 	if c.PeerPort == 0 {
 		return ""

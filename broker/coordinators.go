@@ -26,7 +26,7 @@ type coordinators struct {
 	lastAppend uint64
 }
 
-// hostedCoordinator is one coordinator and the work that it has asked for.
+// hostedCoordinator is one coordinator and its pending output.
 type hostedCoordinator struct {
 	*coordination.Runtime
 	route api.Route
@@ -84,7 +84,7 @@ func (cs *coordinators) moment() coordination.Moment {
 	return coordination.Moment{Now: n.env.Clock.Now(), Wall: wall, WallUnverified: !ok}
 }
 
-// request reports whether a coordinator took the request.
+// request passes r to the coordinator that serves route, and reports whether there is one.
 func (cs *coordinators) request(route api.Route, r *Request) bool {
 	c := cs.byRoute(route)
 	if c != nil {
@@ -119,8 +119,8 @@ func (cs *coordinators) wake() {
 	}
 }
 
-// act does the work that the coordinators have asked for, and reports whether there was any.
-func (cs *coordinators) act() (busy bool) {
+// flush drains the output of the coordinators, and reports whether there was any.
+func (cs *coordinators) flush() (busy bool) {
 	n := cs.node
 	for i, c := range cs.list {
 		if c.out.Empty() {
@@ -131,7 +131,7 @@ func (cs *coordinators) act() (busy bool) {
 		c.out, busy = coordination.Out{}, true
 		n.out.Replies = append(n.out.Replies, out.Replies...)
 		for _, l := range out.Lines {
-			n.line(l.Level, l.Text, l.Attrs...)
+			n.log(l.Level, l.Text, l.Attrs...)
 		}
 		for _, l := range out.Loads {
 			l.Ticket = job.Ticket(cs.id(i, uint64(l.Ticket)))
@@ -145,7 +145,7 @@ func (cs *coordinators) act() (busy bool) {
 			n.table.Confirm(c.Topic(), index, n.moment(), &n.out)
 		}
 		for _, call := range out.Calls {
-			n.call(byCoordinator, call.To, cs.id(i, call.Seq), call.Request)
+			n.call(fromCoordinator, call.To, cs.id(i, call.Seq), call.Request)
 		}
 	}
 	return busy

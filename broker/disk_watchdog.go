@@ -8,13 +8,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// A diskWatchdog is the node's Disk. It notices when writes to the logs have stopped
+// A diskWatchdog wraps the node's Disk. It detects that writes to the logs have stopped
 // completing, which heartbeats alone would hide.
 type diskWatchdog struct {
 	Disk
 	now         func() clock.Instant
 	detector    accrual.Detector
-	outstanding int
+	outstanding int           // watched jobs without a final result
 	since       clock.Instant // of the last result, or of the submission to an idle disk
 }
 
@@ -40,6 +40,7 @@ func (w *diskWatchdog) done(res job.Result) {
 	}
 }
 
+// lap returns the time elapsed since w.since, and resets w.since to now.
 func (w *diskWatchdog) lap() time.Duration {
 	previous := w.since
 	w.since = w.now()

@@ -16,33 +16,31 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Env is everything a node may ask of the world. A host supplies it: real
-// goroutines, sockets and files in production, a seeded simulation in tests.
+// Env is a node's only access to the outside. The host supplies it: goroutines, sockets and
+// files in production, a seeded simulation in tests.
 //
-// No method blocks, and none calls back into the node: answers arrive later,
-// as events.
+// No method blocks or calls back into the node. Results arrive later, as events.
 type Env struct {
 	Clock   Clock
 	Disk    Disk
 	Network Network
-	Peers   Peers      // nil if the node is alone
-	Rand    *rand.Rand // seeded PCG; by the operating system in production
+	Peers   Peers      // nil for a single node without a peer listener
+	Rand    *rand.Rand // a PCG generator, which the operating system seeds in production
 	Log     Logger
-	// Applied, unless it is nil, is told of every change of the metadata, change by
-	// change, before the node acts on it.
+	// Applied, unless it is nil, is called with each metadata delta in order, before the node
+	// acts on it.
 	Applied func(metadata.Delta)
 	// Monitored, unless it is nil, receives the monitor's history and notifications.
 	Monitored func(*health.Output)
 	// SetLogLevel, unless it is nil, is called when a client changes the level of the
 	// broker logger. The level is a Log4j name, such as DEBUG.
 	SetLogLevel func(level string)
-	// Stop ends the node for good: nothing may be stepped after it. The reason
-	// is nil after a clean shutdown that was asked for.
+	// Stop is called when the node has stopped. The host must not call Step afterwards. The
+	// reason is nil after a requested shutdown.
 	Stop func(reason error)
 }
 
-// Clock tells the time of the event being handled. It does not move during a
-// Step.
+// Clock gives the time of the current event. It does not advance during a Step.
 type Clock interface {
 	Now() clock.Instant     // monotonic
 	Wall() record.Timestamp // may jump either way
@@ -50,16 +48,15 @@ type Clock interface {
 
 // Disk runs jobs.
 type Disk interface {
-	// Submit queues a job. Its result comes back as a JobDone event; results
-	// of one lane come back in the order the jobs were submitted, except for
-	// the lane of reads.
+	// Submit queues a job, whose result arrives as a JobDone event. The results of one I/O
+	// queue (job.Lane) arrive in submission order, except for those of job.Reads.
 	Submit(job.Job)
 }
 
-// Network carries answers.
+// Network sends responses.
 type Network interface {
-	// Reply answers a client. The host puts replies of one connection in the
-	// order of their requests. If the connection is gone it does nothing.
+	// Reply sends the response to a request. The host sends the responses of a connection in
+	// request order, and drops them if the connection is closed.
 	Reply(Caller, wire.Response)
 }
 
@@ -71,57 +68,56 @@ type Releaser interface {
 	Release(Caller)
 }
 
-// Peers carries requests to other nodes. What they ask in return comes as
-// Request events with a Peer, and is answered through the Network.
+// Peers sends requests to other nodes. Requests from other nodes arrive as Request events with
+// Peer set, and their responses go through the Network.
 type Peers interface {
-	// SetPeers says whom there is to call, and where. Connections to nodes that
-	// are not named are closed.
+	// SetPeers replaces the set of known nodes and their addresses. The host closes its
+	// connections to all other nodes.
 	SetPeers([]wire.Peer)
-	// Call sends a request. Exactly one PeerReply comes back, unless the request
-	// is one-way: then none does, and the request may be lost.
+	// Call sends a request. Exactly one PeerReply follows, unless the request is one-way. A
+	// one-way request gets no PeerReply and may be lost.
 	Call(to metadata.NodeID, id CallID, req kmsg.Request)
 }
 
-// CallID names one call to another node. The node never uses one twice.
+// CallID identifies a call to another node. A Node never reuses one, except that all one-way
+// requests have id 0.
 type CallID uint64
 
-// Logger takes a line for the operator: a constant message and typed
-// attributes.
+// Logger writes to the operator's log. Messages are constant; values go in attributes.
 type Logger interface {
 	Log(level slog.Level, msg string, attrs ...slog.Attr)
 }
 
-// Event is something that happened to a node. Exactly these types are events.
+// Event is an input of Node.Step. Only the types in this package implement it.
 type Event interface {
 	event()
 	fmt.Stringer
 }
 
-// Caller names one request on one client connection.
+// Caller identifies one request on one connection.
 type Caller = wire.Caller
 
 type (
-	// Request is a decoded client request.
+	// Request is a decoded request from a client or another node.
 	Request struct {
 		Caller Caller
 		wire.Request
-		// Host and Port are where the client reached this node; what it is told
-		// to connect to, unless the node was given an address to advertise.
+		// Host and Port are the address at which the client reached this node. The node
+		// advertises them if Config.Port is 0.
 		Host string
 		Port int32
 	}
 	// JobDone is the result of a disk job.
 	JobDone struct{ job.Result }
-	// Wake says the deadline from NextWake has come.
+	// Wake signals that the deadline from NextWake has passed.
 	Wake struct{}
-	// Shutdown asks the node to finish what is in flight, sync, leave the clean
-	// mark and stop.
+	// Shutdown starts a controlled shutdown: the node completes the work in flight, syncs,
+	// writes the clean-shutdown marker and stops.
 	Shutdown struct{}
-	// ConnClosed says a client connection is gone; its parked requests can be
-	// dropped.
+	// ConnClosed reports a closed client connection, whose delayed requests can be dropped.
 	ConnClosed struct{ Conn uint64 }
-	// PeerReply answers a call. Response is a kmsg.Response, or a *wire.Fetched
-	// if the call was a Fetch, or nil if there is an Err, which matches
+	// PeerReply is the result of Peers.Call. Response is a *wire.Fetched for a Fetch and
+	// otherwise a kmsg.Response. If the call failed, Response is nil and Err matches
 	// wire.ErrPeerGone.
 	PeerReply struct {
 		From     metadata.NodeID
@@ -129,11 +125,11 @@ type (
 		Response any
 		Err      error
 	}
-	// PeerDown says a connection to another node was refused or reset, as
-	// happens when its process ends. It is a hint; silence never leads to it.
+	// PeerDown reports that a connection to another node was refused or reset, as happens when
+	// its process exits. It is only a hint, and a timeout never causes it.
 	PeerDown struct{ Peer metadata.NodeID }
-	// ReadFailed says that a region of a log could not be read when it was to be
-	// sent; the connection it was for is closed.
+	// ReadFailed reports that the host could not read a log region while sending a response.
+	// The host has closed that connection.
 	ReadFailed struct{ *storage.RegionError }
 )
 

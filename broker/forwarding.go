@@ -12,8 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// onAnswer is the forward.Asker of every request to the active controller.
-type onAnswer func(forward.Answer)
+// responseCallback receives the result of a request to the active controller. The node passes
+// one as the forward.Asker of every such request.
+type responseCallback func(forward.Answer)
 
 // controllerCall sends a request of this broker to the active controller, perhaps more
 // than once. It returns before done is called; the response is nil if there was none.
@@ -22,7 +23,7 @@ type controllerCall func(req kmsg.Request, done func(kmsg.Response))
 // callController is the node's controllerCall.
 func (n *Node) callController(req kmsg.Request, done func(kmsg.Response)) {
 	c := &n.cluster
-	c.forward.Ask(req, onAnswer(func(a forward.Answer) { done(a.Response) }), n.env.Clock.Now(), &c.forwardOut)
+	c.forward.Ask(req, responseCallback(func(a forward.Answer) { done(a.Response) }), n.env.Clock.Now(), &c.forwardOut)
 }
 
 // forward sends a client's request to the active controller and relays the response.
@@ -38,7 +39,7 @@ func (n *Node) forward(r *Request) {
 func (n *Node) forwardThen(r *Request, done func(kmsg.Response)) {
 	c := &n.cluster
 	relay := func(a forward.Answer) { done(n.forwardedResponse(r, a)) }
-	c.forward.Request(&r.Request, onAnswer(relay), n.env.Clock.Now(), &c.forwardOut)
+	c.forward.Request(&r.Request, responseCallback(relay), n.env.Clock.Now(), &c.forwardOut)
 }
 
 func (n *Node) forwardedResponse(r *Request, a forward.Answer) kmsg.Response {

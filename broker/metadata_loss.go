@@ -48,11 +48,11 @@ func (n *Node) checkMetadataLoss(rec *storage.Recovered) error {
 			path.Join(n.cfg.DataDir, "quorum"), len(topics), soleVoterNextStep)
 	}
 	if d := rec.QuorumDamage; d != nil {
-		n.line(slog.LevelError, "the metadata log is corrupt; rejoining the quorum with a new directory id, and keeping the partition logs; check the disk",
+		n.log(slog.LevelError, "the metadata log is corrupt; rejoining the quorum with a new directory id, and keeping the partition logs; check the disk",
 			slog.String("file", d.File), slog.Int64("position", d.Pos), slog.String("err", d.What),
 			slog.String("replaced_files", path.Join(n.cfg.DataDir, rec.QuorumBackup)))
 	} else if len(rec.Quorum) == 0 && !rec.Missing && !c.office.Lone() {
-		n.line(slog.LevelWarn, "the metadata log is missing or empty; joining the quorum with a new directory id, and keeping the partition logs",
+		n.log(slog.LevelWarn, "the metadata log is missing or empty; joining the quorum with a new directory id, and keeping the partition logs",
 			slog.Int("logs", len(topics)))
 	}
 	// Only a registered node creates logs, so these are from before the new directory id.

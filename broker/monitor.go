@@ -12,9 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// joinPatience is how long a starting node looks for a controller before it reports that
+// joinReportDelay is how long a starting node waits for a controller before it reports that
 // there is none.
-const joinPatience = 5 * time.Second
+const joinReportDelay = 5 * time.Second
 
 func init() { handle(handleHealthReport) }
 
@@ -73,9 +73,9 @@ func (n *Node) wakeMonitor() {
 	n.publish(out)
 	n.reportDegradation()
 	if n.phase == joining { // health requests may have waited long enough
-		early := n.early
-		n.early = nil
-		for _, r := range early {
+		deferred := n.deferred
+		n.deferred = nil
+		for _, r := range deferred {
 			n.request(r)
 		}
 	}
@@ -83,7 +83,7 @@ func (n *Node) wakeMonitor() {
 
 // monitorApplied reports changes of the metadata, except those that a starting node replays.
 func (n *Node) monitorApplied(deltas []metadata.Delta) {
-	if n.monitor != nil && n.cluster.opened {
+	if n.monitor != nil && n.cluster.partitionsOpen {
 		n.monitor.Applied(n.Image(), deltas, n.Leader(), int64(n.env.Clock.Wall()))
 	}
 }
@@ -97,7 +97,7 @@ func (n *Node) stopMonitor() {
 func (n *Node) publish(out *health.Output) {
 	for _, e := range out.Events {
 		if e.Kind == "alert" && out.Status.Notifier == int32(n.cfg.ID) {
-			n.line(slog.LevelInfo, "alert state changed", slog.String("resource", e.Name()), slog.String("alert", e.Text))
+			n.log(slog.LevelInfo, "alert state changed", slog.String("resource", e.Name()), slog.String("alert", e.Text))
 		}
 	}
 	if n.env.Monitored != nil {
@@ -105,16 +105,16 @@ func (n *Node) publish(out *health.Output) {
 	}
 }
 
-// describesEarly reports whether r asks for the health of a node that cannot finish
-// starting because there is no controller.
-func (n *Node) describesEarly(r *Request) bool {
+// servedBeforeJoin reports whether r is a health request to a node that cannot finish starting
+// because there is no controller. Such a request is not deferred.
+func (n *Node) servedBeforeJoin(r *Request) bool {
 	return health.IsRequest(r.Body) && n.cannotJoin()
 }
 
 // cannotJoin reports whether a starting node with a monitor has given up on finding a controller soon.
 func (n *Node) cannotJoin() bool {
 	now := n.env.Clock.Now()
-	return n.monitor != nil && n.Leader() == metadata.NoNode && (now.Sub(n.meters.started) >= joinPatience || n.cluster.office.Outsiders().Loss(now) != nil)
+	return n.monitor != nil && n.Leader() == metadata.NoNode && (now.Sub(n.meters.started) >= joinReportDelay || n.cluster.office.Outsiders().Loss(now) != nil)
 }
 
 // Forecasts returns the latest forecasts of all nodes that report.

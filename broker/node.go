@@ -23,35 +23,43 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// phase is how far a node has come.
+// phase is the stage of a node's life cycle. It only advances, and may skip stages.
 type phase uint8
 
 const (
-	recovering phase = iota // reading what is on disk
-	joining                 // until it is registered and its image says so
-	serving
-	leaving  // has others lead in its place
-	stopping // answers nothing that is new
-	closing  // waits for the jobs that are under way, and asks for no more
-	stopped
+	recovering phase = iota // waits for job.Recover
+	joining                 // waits until its image contains this process's registration
+	serving                 // handles client requests
+	leaving                 // controlled shutdown: still serves while the controller moves its leaderships
+	stopping                // rejects new requests and completes those in flight
+	closing                 // waits for its last disk job; timers and cluster components no longer run
+	stopped                 // has called Env.Stop
 )
 
 func (p phase) String() string {
 	return [...]string{"recovering", "joining", "serving", "leaving", "stopping", "closing", "stopped"}[p]
 }
 
-// Node is one broker. Only Step, NextWake and the queries below may be called,
-// and never concurrently.
+// Node is the state machine of one broker, controller or both. Step is the only method that
+// changes it. No two methods may be called concurrently.
 type Node struct {
 	cfg   Config
 	env   Env
 	phase phase
-	out   partition.Out // used again by every Step
-	spare []partition.Reply
 
-	table     *partition.Table
-	recovered map[storage.LogID]*storage.RecoveredLog // not opened yet
-	early     []Request                               // came before the node served
+	// out collects the output of the partition table, and the responses and log lines of
+	// the other components. flush drains it, and every Step reuses its slices.
+	out partition.Out
+	// spareReplies is an empty slice that replaces out.Replies while those are sent,
+	// because a response to a local call can produce further responses.
+	spareReplies []partition.Reply
+
+	table *partition.Table
+	// recovered holds the logs found on disk that the table has not opened yet. It is empty
+	// once the node has served.
+	recovered map[storage.LogID]*storage.RecoveredLog
+	// deferred holds the client requests that wait for the serving phase, in arrival order.
+	deferred []Request
 
 	cluster      cluster
 	producerIDs  producerIDAllocator
@@ -68,11 +76,10 @@ type Node struct {
 
 	logLevel string // of the broker logger root
 
-	full bool // the last write found no space
+	diskFull bool // a write has failed for lack of space, and no append has succeeded since
 }
 
-// New returns a node that has begun to recover. Its first job is submitted
-// before New returns.
+// New returns a node in the recovering phase. It submits job.Recover before it returns.
 func New(cfg Config, env Env) *Node {
 	cfg = cfg.withTiming()
 	meters := newMeters(&env)
@@ -90,7 +97,7 @@ func New(cfg Config, env Env) *Node {
 	n.cluster.init(cfg, env)
 	n.cluster.transactions.init(n)
 	n.cluster.coordinators.init(n)
-	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.member.Epoch, call: n.callController, log: n.line}
+	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.member.Epoch, call: n.callController, log: n.log}
 	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}
 	n.checkpoints = newCheckpointer(env.Disk, n.table, cfg.CheckpointBytes)
 	n.deletes = deleteRetrier{disk: env.Disk, table: n.table}
@@ -121,10 +128,10 @@ func (n *Node) Step(ev Event) {
 	case Shutdown:
 		n.shutdown()
 	}
-	n.act()
+	n.flush()
 }
 
-// NextWake is when the node wants a Wake, or clock.Never.
+// NextWake returns when the host must deliver the next Wake event, or clock.Never.
 func (n *Node) NextWake() clock.Instant {
 	if n.phase == closing {
 		return clock.Never
@@ -145,6 +152,7 @@ func (n *Node) wake() {
 	n.wakeMonitor()
 }
 
+// moment returns the current time as the partition table takes it.
 func (n *Node) moment() partition.Moment {
 	at := partition.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall()}
 	if now, ok := n.ClusterTime(); ok {
@@ -153,22 +161,23 @@ func (n *Node) moment() partition.Moment {
 	return at
 }
 
-// act does what was decided. It is the only place where decisions become
-// effects. What one decider decided may have others decide more.
-func (n *Node) act() {
-	for n.phase != stopped && (n.phase != closing && n.actCluster() || n.actPartitions()) {
+// flush passes the output of all components to the Env or to other components. The output of
+// one can make another produce more, so it repeats until none is left. It then advances a
+// shutdown, or begins a checkpoint that is due.
+func (n *Node) flush() {
+	for n.phase != stopped && (n.phase != closing && n.flushCluster() || n.flushPartitions()) {
 	}
 	switch {
 	case n.phase == stopping:
-		n.finish()
+		n.maybeClose()
 	case n.phase == serving && n.checkpoints.due():
 		n.checkpoints.begin(n.Image().FeatureLevel(), n.moment())
 	}
 }
 
-// actPartitions does what the table decided, and reports whether it decided
-// anything.
-func (n *Node) actPartitions() bool {
+// flushPartitions drains n.out, and reports whether flush needs another pass. Every response
+// leaves the node here, after authorization, auditing and quotas have seen it.
+func (n *Node) flushPartitions() bool {
 	out := &n.out
 	busy := len(out.Jobs)+len(out.Replies)+len(out.Lines) > 0
 	n.submit(out.Jobs)
@@ -176,7 +185,7 @@ func (n *Node) actPartitions() bool {
 		n.env.Log.Log(l.Level, l.Text, l.Attrs...)
 	}
 	for _, c := range out.Released {
-		if r, ok := n.env.Network.(Releaser); ok && c.Conn != ownConn {
+		if r, ok := n.env.Network.(Releaser); ok && c.Conn != localConn {
 			r.Release(c)
 		}
 	}
@@ -184,29 +193,29 @@ func (n *Node) actPartitions() bool {
 	replies := out.Replies
 	clear(out.Jobs)
 	clear(out.Lines)
-	out.Jobs, out.Replies, out.Lines = out.Jobs[:0], n.spare, out.Lines[:0]
+	out.Jobs, out.Replies, out.Lines = out.Jobs[:0], n.spareReplies, out.Lines[:0]
 	for _, r := range replies {
 		n.authorization.finish(&r)
 		n.auditor.finish(&r)
 		n.quotas.finish(&r)
-		if r.Caller.Conn == ownConn {
-			n.ownReply(r)
+		if r.Caller.Conn == localConn {
+			n.localReply(r)
 			continue
 		}
 		n.meters.replied(r.Caller, r.Response.Body)
 		n.env.Network.Reply(r.Caller, r.Response)
 	}
 	clear(replies)
-	n.spare = replies[:0]
+	n.spareReplies = replies[:0]
 	busy = n.cluster.coordinators.takeResults(out) || busy
-	return n.phase != closing && n.actReplication() || busy
+	return n.phase != closing && n.flushReplication() || busy
 }
 
 // submit hands the table's jobs to the disk. A follower alternates appends and log
 // start changes; moving the latter behind the appends lets each kind share a sync.
 func (n *Node) submit(jobs []job.Job) {
 	var raises []job.Job
-	flush := func() {
+	submitRaises := func() {
 		for _, j := range raises {
 			n.env.Disk.Submit(j)
 		}
@@ -220,15 +229,15 @@ func (n *Node) submit(jobs []job.Job) {
 		case job.Append:
 			n.checkpoints.appended(&a.Write)
 		default:
-			flush()
+			submitRaises()
 		}
 		n.env.Disk.Submit(j)
 	}
-	flush()
+	submitRaises()
 }
 
-// jobDone takes the result of a job. An error that leaves the disk in doubt
-// stops the node: a failed sync is never tried again.
+// jobDone passes a job's result to the component that submitted the job. An error that leaves
+// the state of the disk unknown stops the node: a failed sync is never retried.
 func (n *Node) jobDone(res job.Result) {
 	if res.Err != nil && !survivable(res) {
 		n.stop(fmt.Errorf("disk: %v: %w", res.Job, adviseMetadataLoss(n.adviseSalvage(res))))
@@ -238,7 +247,7 @@ func (n *Node) jobDone(res job.Result) {
 	case job.Recover:
 		n.recover(res.Recovered)
 	case job.Append:
-		n.noteSpace(res.Err)
+		n.updateDiskFull(res.Err)
 		n.table.Done(res, n.moment(), &n.out)
 	case job.Read, job.Lookup, job.Recompress, job.FindInvalid, job.Scrub, job.Compact, job.StopCompaction, job.Roll,
 		job.Inspect, job.ReadCopy, job.Patch, job.Rewrite, job.StopRewrite, job.FindExpired, job.CopyTail:
@@ -247,57 +256,58 @@ func (n *Node) jobDone(res job.Result) {
 		n.table.Done(res, n.moment(), &n.out)
 		n.cluster.member.DiskFull(n.table.Disk().Full, n.env.Clock.Now(), &n.cluster.memberOut)
 	case job.Truncate:
-		n.shrunk(j.Log, res)
+		n.shrinkDone(j.Log, res)
 	case job.Reset:
-		n.shrunk(j.Log, res)
+		n.shrinkDone(j.Log, res)
 	case job.RaiseStart:
-		n.shrunk(j.Log, res)
+		n.shrinkDone(j.Log, res)
 	case job.Swap:
-		n.shrunk(j.Log, res)
+		n.shrinkDone(j.Log, res)
 	case job.SwapRewrite:
-		n.shrunk(j.Log, res)
-	case job.Split: // its checkpoint may have taken the place of another, and failed
-		n.shrunk(j.Log, res)
+		n.shrinkDone(j.Log, res)
+	case job.Split: // its checkpoint may have replaced a running one, and then failed
+		n.shrinkDone(j.Log, res)
 	case job.Delete:
 		if errors.Is(res.Err, storage.ErrNoSpace) {
-			n.noteSpace(res.Err)
+			n.updateDiskFull(res.Err)
 			n.deletes.add(j.Log, n.env.Clock.Now())
 		}
-		n.freeSpace(j.Log)
+		n.scheduleFileRemoval(j.Log)
 	case job.Load:
 		n.cluster.coordinators.loadDone(res)
 	case job.SaveQuorum:
 		if res.Err != nil { // a success proves nothing: the quorum's journal is preallocated
-			n.noteSpace(res.Err)
+			n.updateDiskFull(res.Err)
 		}
 		if !n.leftQuorum(j, res.Err) {
-			n.saved(res.Err)
+			n.quorumSaved(res.Err)
 		}
 	case job.BeginCheckpoint, job.FinishCheckpoint:
 		if res.Err != nil {
-			n.noteSpace(res.Err)
+			n.updateDiskFull(res.Err)
 		}
 		n.checkpoints.done(res, n.env.Clock.Now())
 	case job.Close:
 		if res.Err != nil {
-			n.line(slog.LevelWarn, "no space for the clean-shutdown marker; the next start replays the journal")
+			n.log(slog.LevelWarn, "no space for the clean-shutdown marker; the next start replays the journal")
 		}
 		n.stop(nil)
 	}
 }
 
-// shrunk takes the result of a job that may have deleted segments of a log.
-func (n *Node) shrunk(id storage.LogID, res job.Result) {
-	n.freeSpace(id)
+// shrinkDone handles the result of a job that may have deleted segments of a log.
+func (n *Node) shrinkDone(id storage.LogID, res job.Result) {
+	n.scheduleFileRemoval(id)
 	n.table.Done(res, n.moment(), &n.out)
 }
 
-func (n *Node) freeSpace(id storage.LogID) {
-	n.checkpoints.segmentsDeleted(id, n.cluster.broker, n.full, n.env.Clock.Now())
+// scheduleFileRemoval schedules the checkpoint that removes the files of a log's deleted
+// segments.
+func (n *Node) scheduleFileRemoval(id storage.LogID) {
+	n.checkpoints.segmentsDeleted(id, n.cluster.broker, n.diskFull, n.env.Clock.Now())
 }
 
-// survivable reports whether the disk can be used further after a result's
-// error.
+// survivable reports whether the store is still usable after a job has failed with res.Err.
 func survivable(res job.Result) bool {
 	switch res.Job.(type) {
 	case job.Read, job.Lookup, job.Load, job.Space, job.Scrub, job.Recompress, job.FindInvalid, job.Inspect, job.ReadCopy, job.FindExpired:
@@ -320,49 +330,49 @@ func survivable(res job.Result) bool {
 	return false
 }
 
-// noteSpace writes one line when the disk fills up and one when it has space
-// again.
-func (n *Node) noteSpace(err error) {
-	if full := errors.Is(err, storage.ErrNoSpace); full != n.full && (full || err == nil) {
-		n.full = full
+// updateDiskFull updates n.diskFull from the result of a write, and logs each change.
+func (n *Node) updateDiskFull(err error) {
+	if full := errors.Is(err, storage.ErrNoSpace); full != n.diskFull && (full || err == nil) {
+		n.diskFull = full
 		if full {
-			n.line(slog.LevelError, "disk full; writes fail until space is freed")
+			n.log(slog.LevelError, "disk full; writes fail until space is freed")
 		} else {
-			n.line(slog.LevelInfo, "disk has space again")
+			n.log(slog.LevelInfo, "disk has space again")
 		}
 	}
 }
 
-// recover takes over what was found on disk.
+// recover handles the result of job.Recover and enters the joining phase.
 func (n *Node) recover(rec *storage.Recovered) {
 	for i := range rec.Logs {
 		n.recovered[rec.Logs[i].ID] = &rec.Logs[i]
 	}
 	n.logSalvage(rec)
-	n.line(slog.LevelInfo, "recovered", slog.Int("logs", len(rec.Logs)), slog.Bool("clean", rec.Clean),
+	n.log(slog.LevelInfo, "recovered", slog.Int("logs", len(rec.Logs)), slog.Bool("clean", rec.Clean),
 		slog.Int64("replayed_bytes", rec.Bytes), slog.Int64("replayed_groups", rec.Groups))
 	n.phase = joining
-	n.restore(rec)
-	if rec.Groups > 0 { // which may have deleted something
-		n.freeSpace(storage.LogID{})
+	n.restoreCluster(rec)
+	if rec.Groups > 0 { // the replayed commit groups may have deleted segments
+		n.scheduleFileRemoval(storage.LogID{})
 	}
 }
 
-// shutdown begins a clean stop.
+// shutdown begins a controlled shutdown. A node that has not served yet stops at once.
 func (n *Node) shutdown() {
 	switch n.phase {
 	case leaving, stopping, closing:
 		return
 	case recovering, joining:
-		n.stop(nil) // nothing was acknowledged by this process
+		n.stop(nil) // this process has acknowledged nothing
 		return
 	}
 	n.phase = leaving
 	n.cluster.member.Shutdown(n.env.Clock.Now(), &n.cluster.memberOut)
 }
 
-// finish ends a clean stop once nothing is in flight.
-func (n *Node) finish() {
+// maybeClose enters the closing phase and closes the store, unless a checkpoint, controller
+// work or compaction is still in flight.
+func (n *Node) maybeClose() {
 	if n.checkpoints.running || n.cluster.office.Busy() || n.table.Compacting() {
 		return
 	}
@@ -372,28 +382,30 @@ func (n *Node) finish() {
 	n.checkpoints.closeStore(n.Image().FeatureLevel(), n.moment())
 }
 
-// stop ends the node.
+// stop enters the final phase. reason is nil after a requested shutdown.
 func (n *Node) stop(reason error) {
 	n.phase = stopped
 	n.env.Stop(reason)
 }
 
-func (n *Node) line(level slog.Level, text string, attrs ...slog.Attr) {
+// log queues a log message behind those that the components have already produced.
+func (n *Node) log(level slog.Level, text string, attrs ...slog.Attr) {
 	n.out.Lines = append(n.out.Lines, partition.Line{Level: level, Text: text, Attrs: attrs})
 }
 
-// Ready reports whether the node serves clients, and if not, what is missing.
+// Ready reports whether the node is in the serving phase. missing is the name of its current
+// phase.
 func (n *Node) Ready() (missing string, ok bool) { return n.phase.String(), n.phase == serving }
 
-// Leased reports whether the node may answer consumers: nobody can have taken its
-// place.
+// Leased reports whether the node holds a valid lease. If so, the controller cannot have
+// fenced it and elected other leaders, so it may serve consumers.
 func (n *Node) Leased() bool { return n.cluster.member.Leased(n.env.Clock.Now()) }
 
 // Connected reports whether the active controller has recently confirmed the node's
 // metadata. Over a slow link it does so too late for a lease.
 func (n *Node) Connected() bool { return n.table.MetadataRecent(n.env.Clock.Now()) }
 
-// Leader is the active controller as far as the node knows, or metadata.NoNode.
+// Leader returns the active controller that the node knows of, or metadata.NoNode.
 func (n *Node) Leader() metadata.NodeID {
 	if n.cluster.office == nil {
 		return metadata.NoNode
@@ -401,14 +413,14 @@ func (n *Node) Leader() metadata.NodeID {
 	return n.cluster.office.Log().Leader()
 }
 
-// Stats counts what the node did with records.
+// Stats returns the counters of the node's partitions.
 func (n *Node) Stats() partition.Stats { return n.table.Stats }
 
-// Image is what the node knows of the cluster.
+// Image returns the committed metadata that the node has applied.
 func (n *Node) Image() metadata.Image { return n.cluster.image() }
 
-// Quorum is the node's seat in the quorum, or nil while it recovers. It is for
-// looking at, by checkers.
+// Quorum returns the node's member of the metadata quorum, or nil during recovery. It is for
+// checkers, which must not modify it.
 func (n *Node) Quorum() *quorum.Quorum {
 	if n.cluster.office == nil {
 		return nil
@@ -416,8 +428,8 @@ func (n *Node) Quorum() *quorum.Quorum {
 	return n.cluster.office.Log().Quorum()
 }
 
-// Coordinator is the node's coordinator of groups. It is for looking at, by checkers.
+// Coordinator returns the group coordinator. It is for checkers, which must not modify it.
 func (n *Node) Coordinator() *coordinator.Coordinator { return n.cluster.coordinators.groups }
 
-// Table is the node's partitions. It is for looking at, by checkers.
+// Table returns the node's partitions. It is for checkers, which must not modify it.
 func (n *Node) Table() *partition.Table { return n.table }

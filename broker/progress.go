@@ -6,9 +6,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 )
 
-// progressQueue holds a follower's synced offsets until the next Wake, which it asks for
-// at once. A host steps all results of a commit group before that, so each leader gets
-// one message for the group instead of one for each partition.
+// progressQueue holds a follower's synced offsets until the next Wake, which it schedules
+// immediately. A host delivers all results of a commit group before that Wake, so each leader
+// gets one message per group instead of one per partition.
 type progressQueue struct {
 	pending []partition.ProgressTo
 	epoch   metadata.BrokerEpoch // under which they were queued

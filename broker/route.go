@@ -25,15 +25,15 @@ func handle[R kmsg.Request](h func(*Node, *Request, R)) {
 func (n *Node) request(r Request) {
 	a, fromClient := api.Lookup(r.Body.Key()), r.Peer == wire.NoPeer
 	switch {
-	case !a.AnyPhase && fromClient && n.phase < serving && !n.describesEarly(&r):
-		n.early = append(n.early, r)
+	case !a.AnyPhase && fromClient && n.phase < serving && !n.servedBeforeJoin(&r):
+		n.deferred = append(n.deferred, r)
 	case !a.AnyPhase && (n.phase == recovering || n.phase >= stopping):
 		n.reject(&r)
 	case fromClient && a.Withheld(r.Body.GetVersion(), n.Image().FeatureLevel()):
 		n.reject(&r) // like any other version that was not advertised
 	case !n.admit(a, &r):
 	case !n.dispatch(a.RouteOf(r.Body), &r):
-		n.line(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
+		n.log(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
 		n.reject(&r)
 	}
 }

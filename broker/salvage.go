@@ -20,10 +20,10 @@ func (n *Node) adviseSalvage(res job.Result) error {
 	return res.Err
 }
 
-// logSalvage reports a salvage that the start has made.
+// logSalvage logs an error if recovery had to salvage the logs.
 func (n *Node) logSalvage(rec *storage.Recovered) {
 	if d := rec.SalvageCause; d != nil {
-		n.line(slog.LevelError, "rebuilt the logs because the checkpoint or journal is corrupt; check the disk",
+		n.log(slog.LevelError, "rebuilt the logs because the checkpoint or journal is corrupt; check the disk",
 			slog.String("file", d.File), slog.Int64("position", d.Pos), slog.String("err", d.What),
 			slog.String("replaced_files", path.Join(n.cfg.DataDir, rec.SalvageDir)))
 	}
@@ -31,7 +31,7 @@ func (n *Node) logSalvage(rec *storage.Recovered) {
 
 // markMissingLogs handles a salvage after which whole logs may be gone. A partition without a
 // log is either empty or lost, so it goes offline if no other replica has the committed
-// records. The store keeps its mark for as long as there is such a partition.
+// records. The store keeps the storage.MissingLogs marker while there is such a partition.
 func (n *Node) markMissingLogs() {
 	missing := n.recovered[storage.MissingLogs()]
 	if missing == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// Why a node stops after `pawl recover quorum` was run on another node.
+// The errors with which a node stops after `pawl recover quorum` was run on another node.
 var (
 	// ErrSuperseded says that the node has metadata from before the recovery.
 	ErrSuperseded = errors.New("the metadata quorum was recovered without this node")
@@ -22,7 +22,7 @@ var (
 )
 
 // leaveSupersededQuorum stops the node, so that the cluster cannot have two histories. A quorum
-// without topics, such as one that empty nodes have bootstrapped, is given up. Any other
+// without topics, such as one that empty nodes have bootstrapped, is discarded. Any other
 // metadata may be newer than the successor's, so only an operator discards it.
 func (n *Node) leaveSupersededQuorum(s *quorum.Successor) {
 	if n.Image().TopicCount() > 0 {
@@ -32,7 +32,7 @@ func (n *Node) leaveSupersededQuorum(s *quorum.Successor) {
 		return
 	}
 	assert.Reached("broker: quorum without topics given up for a recovered one")
-	n.line(slog.LevelWarn, "leaving a metadata quorum without topics to join the recovered one", slog.Int("peer", int(s.Node)))
+	n.log(slog.LevelWarn, "leaving a metadata quorum without topics to join the recovered one", slog.Int("peer", int(s.Node)))
 	n.phase, n.cluster.joinRecords = closing, s.JoinRecords()
 	n.env.Disk.Submit(job.SaveQuorum{Records: n.cluster.joinRecords, Replace: true})
 }

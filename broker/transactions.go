@@ -32,8 +32,8 @@ func (t *transactions) wake(now clock.Instant) {
 	t.markers.Wake(now)
 }
 
-// act sends the outstanding verifications, and reports whether there were any.
-func (t *transactions) act() bool {
+// flush sends the outstanding verifications, and reports whether there were any.
+func (t *transactions) flush() bool {
 	n := t.node
 	wanted := n.out.Verify
 	if len(wanted) == 0 && !t.verifier.Queued() {
