@@ -25,44 +25,45 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// town is a cluster of nodes in one goroutine: jobs take a millisecond, and so
-// does what nodes say to each other, as the frames it would be on a socket.
-type town struct {
+// testCluster runs several nodes in one goroutine, in virtual time. Each disk job and each
+// message takes a millisecond. Messages are encoded and decoded as on a socket.
+type testCluster struct {
 	t      *testing.T
 	now    clock.Instant
-	queue  []due // by time, then in order
-	nodes  map[metadata.NodeID]*resident
+	queue  []scheduledEvent // sorted by time, then by insertion
+	nodes  map[metadata.NodeID]*testNode
 	voters int
 
 	options []func(*broker.Config)                                 // applied at every start
 	onCall  func(to metadata.NodeID, req kmsg.Request) (lost bool) // may be nil
 }
 
-type due struct {
+type scheduledEvent struct {
 	at clock.Instant
 	do func()
 }
 
-type resident struct {
-	*town
-	id     metadata.NodeID
-	disk   *simdisk.Disk
-	holder *job.Holder
-	node   *broker.Node
-	life   int // of which process something is
-	down   bool
-	dark   bool // its machine is off: nobody is told
-	conns  map[broker.Caller]func(wire.Response)
-	seq    uint64
+// testNode is one node of a testCluster, and implements its Env.
+type testNode struct {
+	*testCluster
+	id          metadata.NodeID
+	disk        *simdisk.Disk
+	holder      *job.Holder
+	node        *broker.Node
+	incarnation int // changes at each start and crash, which invalidates scheduled events
+	down        bool
+	unreachable bool // calls to the node time out instead of being refused
+	conns       map[broker.Caller]func(wire.Response)
+	seq         uint64
 }
 
-const hop = clock.Instant(time.Millisecond)
+const latency = clock.Instant(time.Millisecond)
 
-func newTown(t *testing.T, voters, nodes int, options ...func(*broker.Config)) *town {
-	w := &town{t: t, nodes: make(map[metadata.NodeID]*resident), voters: voters, options: options}
+func newTestCluster(t *testing.T, voters, nodes int, options ...func(*broker.Config)) *testCluster {
+	w := &testCluster{t: t, nodes: make(map[metadata.NodeID]*testNode), voters: voters, options: options}
 	for i := range nodes {
 		id := metadata.NodeID(i + 1)
-		w.nodes[id] = &resident{town: w, id: id, disk: simdisk.New(), down: true}
+		w.nodes[id] = &testNode{testCluster: w, id: id, disk: simdisk.New(), down: true}
 	}
 	for _, n := range w.list() {
 		n.start()
@@ -70,41 +71,41 @@ func newTown(t *testing.T, voters, nodes int, options ...func(*broker.Config)) *
 	return w
 }
 
-func (w *town) list() []*resident {
-	var all []*resident
+func (w *testCluster) list() []*testNode {
+	var all []*testNode
 	for _, n := range w.nodes {
 		all = append(all, n)
 	}
-	slices.SortFunc(all, func(a, b *resident) int { return cmp.Compare(a.id, b.id) })
+	slices.SortFunc(all, func(a, b *testNode) int { return cmp.Compare(a.id, b.id) })
 	return all
 }
 
-func (w *town) later(d clock.Instant, do func()) {
+func (w *testCluster) later(d clock.Instant, do func()) {
 	at := w.now + d
-	i, _ := slices.BinarySearchFunc(w.queue, at, func(e due, at clock.Instant) int {
+	i, _ := slices.BinarySearchFunc(w.queue, at, func(e scheduledEvent, at clock.Instant) int {
 		if e.at <= at {
 			return -1
 		}
 		return 1
 	})
-	w.queue = slices.Insert(w.queue, i, due{at, do})
+	w.queue = slices.Insert(w.queue, i, scheduledEvent{at, do})
 }
 
-// until runs the town until it is so; for a minute at most.
-func (w *town) until(what string, ok func() bool) {
+// until runs the cluster until ok returns true, and fails the test after a virtual minute.
+func (w *testCluster) until(what string, ok func() bool) {
 	w.t.Helper()
 	end := w.now + clock.Instant(time.Minute)
 	for !ok() {
 		if w.now > end {
-			w.report()
+			w.logState()
 			w.t.Fatalf("not within a minute: %s", what)
 		}
-		w.turn()
+		w.advance()
 	}
 }
 
-// report tells the state of everything.
-func (w *town) report() {
+// logState logs the metadata and the replicas of every running node.
+func (w *testCluster) logState() {
 	for _, n := range w.list() {
 		if n.down {
 			continue
@@ -125,7 +126,8 @@ func (w *town) report() {
 	}
 }
 
-func (w *town) turn() {
+// advance moves the clock to the next event or wake deadline, and runs all that are due.
+func (w *testCluster) advance() {
 	next := clock.Never
 	if len(w.queue) > 0 {
 		next = w.queue[0].at
@@ -148,7 +150,7 @@ func (w *town) turn() {
 	}
 }
 
-func (n *resident) start() {
+func (n *testNode) start() {
 	cfg := broker.DefaultConfig(n.id, "town")
 	cfg.Quorum.Voters = nil
 	for i := range n.voters {
@@ -169,12 +171,12 @@ func (n *resident) start() {
 	if err := cfg.Validate(); err != nil {
 		n.t.Fatal(err)
 	}
-	n.life++
-	n.down, n.dark = false, false
+	n.incarnation++
+	n.down, n.unreachable = false, false
 	n.conns = make(map[broker.Caller]func(wire.Response))
 	n.holder = job.NewHolder(n.disk, storage.DefaultConfig())
 	n.node = broker.New(cfg, broker.Env{
-		Clock: n, Disk: n, Network: n, Peers: n, Log: n, Rand: rand.New(rand.NewPCG(uint64(n.id), uint64(n.life))),
+		Clock: n, Disk: n, Network: n, Peers: n, Log: n, Rand: rand.New(rand.NewPCG(uint64(n.id), uint64(n.incarnation))),
 		Stop: func(reason error) {
 			if reason != nil {
 				n.t.Errorf("node %d stopped: %v", n.id, reason)
@@ -184,18 +186,18 @@ func (n *resident) start() {
 	})
 }
 
-// kill ends the process; the others' connections to it are reset.
-func (n *resident) kill() {
+// kill ends the process, which resets the other nodes' connections to it.
+func (n *testNode) kill() {
 	n.down = true
-	n.life++
+	n.incarnation++
 	for _, c := range slices.SortedFunc(maps.Keys(n.conns), func(a, b broker.Caller) int { return cmp.Compare(a.Seq, b.Seq) }) {
 		n.Reply(c, wire.Response{Close: true})
 	}
 	for _, o := range n.list() {
 		if o != n && !o.down {
-			life := o.life
-			n.later(hop, func() {
-				if o.life == life && !o.down {
+			incarnation := o.incarnation
+			n.later(latency, func() {
+				if o.incarnation == incarnation && !o.down {
 					o.node.Step(broker.ConnClosed{Conn: uint64(1000 + n.id)})
 					o.node.Step(broker.PeerDown{Peer: n.id})
 				}
@@ -204,22 +206,22 @@ func (n *resident) kill() {
 	}
 }
 
-// lose ends the machine's power: calls to it have no answer until that takes too long.
-func (n *resident) lose() {
-	n.down, n.dark = true, true
-	n.life++
+// powerOff stops the node without resetting its connections, so calls to it time out.
+func (n *testNode) powerOff() {
+	n.down, n.unreachable = true, true
+	n.incarnation++
 }
 
-func (n *resident) Now() clock.Instant     { return n.now }
-func (n *resident) Wall() record.Timestamp { return 1_700_000_000_000 }
-func (n *resident) Log(l slog.Level, text string, attrs ...slog.Attr) {
+func (n *testNode) Now() clock.Instant     { return n.now }
+func (n *testNode) Wall() record.Timestamp { return 1_700_000_000_000 }
+func (n *testNode) Log(l slog.Level, text string, attrs ...slog.Attr) {
 	n.t.Logf("%8.3f node %d %v %s %v", float64(n.now)/1e9, n.id, l, text, attrs)
 }
 
-func (n *resident) Submit(j job.Job) {
-	life := n.life
-	n.later(hop, func() {
-		if n.life != life || n.down {
+func (n *testNode) Submit(j job.Job) {
+	incarnation := n.incarnation
+	n.later(latency, func() {
+		if n.incarnation != incarnation || n.down {
 			return
 		}
 		for _, res := range job.Run(n.holder, []job.Job{j}) {
@@ -230,45 +232,45 @@ func (n *resident) Submit(j job.Job) {
 	})
 }
 
-func (n *resident) Reply(c broker.Caller, r wire.Response) {
-	if answer := n.conns[c]; answer != nil {
+func (n *testNode) Reply(c broker.Caller, r wire.Response) {
+	if deliver := n.conns[c]; deliver != nil {
 		delete(n.conns, c)
-		answer(r)
+		deliver(r)
 	}
 }
 
-func (n *resident) SetPeers([]wire.Peer) {}
+func (n *testNode) SetPeers([]wire.Peer) {}
 
-// Call carries a request as bytes, and its answer.
-func (n *resident) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
+// Call implements broker.Peers. It encodes and decodes both the request and the response.
+func (n *testNode) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
 	if n.onCall != nil && n.onCall(to, req) {
 		return
 	}
 	frame := wire.AppendRequest(nil, 1, "node", req)[wire.PrefixSize:]
-	there := n.nodes[to]
-	life := n.life
-	answer := func(r broker.PeerReply) {
-		n.later(hop, func() {
-			if n.life == life && !n.down && !wire.OneWay(req) {
+	target := n.nodes[to]
+	incarnation := n.incarnation
+	deliver := func(r broker.PeerReply) {
+		n.later(latency, func() {
+			if n.incarnation == incarnation && !n.down && !wire.OneWay(req) {
 				n.node.Step(r)
 			}
 		})
 	}
-	if there.down && !there.dark {
-		answer(broker.PeerReply{From: to, Call: id, Err: wire.ErrNotSent})
+	if target.down && !target.unreachable {
+		deliver(broker.PeerReply{From: to, Call: id, Err: wire.ErrNotSent})
 		return
 	}
 	gone := broker.PeerReply{From: to, Call: id, Err: wire.ErrPeerGone}
-	n.later(hop, func() {
-		if n.life != life || n.down {
+	n.later(latency, func() {
+		if n.incarnation != incarnation || n.down {
 			return
 		}
-		if there.dark {
-			n.later(clock.Instant(10*time.Second), func() { answer(gone) })
+		if target.unreachable {
+			n.later(clock.Instant(10*time.Second), func() { deliver(gone) })
 			return
 		}
-		if there.down {
-			answer(gone)
+		if target.down {
+			deliver(gone)
 			return
 		}
 		r, early, err := wire.DecodePeer(frame, n.id, 1<<20)
@@ -278,7 +280,7 @@ func (n *resident) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) 
 		}
 		respond := func(resp wire.Response) {
 			if resp.Close {
-				answer(gone)
+				deliver(gone)
 				return
 			}
 			if resp.Body == nil && resp.Err == nil {
@@ -293,29 +295,29 @@ func (n *resident) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) 
 			if err != nil {
 				n.t.Errorf("answer of node %d to %d: %v", to, n.id, err)
 			}
-			decoded, err := wire.DecodeResponse(req, filled(n.t, &f)[wire.PrefixSize:])
+			decoded, err := wire.DecodeResponse(req, frameBytes(n.t, &f)[wire.PrefixSize:])
 			if err != nil {
 				n.t.Errorf("answer of node %d to %d: %v", to, n.id, err)
 			}
-			answer(broker.PeerReply{From: to, Call: id, Response: decoded})
+			deliver(broker.PeerReply{From: to, Call: id, Response: decoded})
 		}
 		if early != nil {
 			respond(*early)
 			return
 		}
-		there.seq++
+		target.seq++
 		if wire.OneWay(req) {
-			there.node.Step(broker.Request{Caller: broker.Caller{Conn: uint64(1000 + n.id), Seq: there.seq}, Request: r})
+			target.node.Step(broker.Request{Caller: broker.Caller{Conn: uint64(1000 + n.id), Seq: target.seq}, Request: r})
 			return
 		}
-		caller := broker.Caller{Conn: uint64(1000 + n.id), Seq: there.seq}
-		there.conns[caller] = respond
-		there.node.Step(broker.Request{Caller: caller, Request: r})
+		caller := broker.Caller{Conn: uint64(1000 + n.id), Seq: target.seq}
+		target.conns[caller] = respond
+		target.node.Step(broker.Request{Caller: caller, Request: r})
 	})
 }
 
-// filled is a frame with its holes filled.
-func filled(t *testing.T, f *wire.Frame) []byte {
+// frameBytes returns a frame with its log regions copied in.
+func frameBytes(t *testing.T, f *wire.Frame) []byte {
 	var b []byte
 	at := 0
 	for _, h := range f.Holes {
@@ -330,8 +332,8 @@ func filled(t *testing.T, f *wire.Frame) []byte {
 	return append(b, f.Bytes[at:]...)
 }
 
-// ask sends a client's request and waits for the answer.
-func (n *resident) ask(req wire.Request) wire.Response {
+// roundTrip sends a client request and waits for the response.
+func (n *testNode) roundTrip(req wire.Request) wire.Response {
 	n.t.Helper()
 	req.Peer = wire.NoPeer
 	n.seq++
@@ -346,7 +348,7 @@ func (n *resident) ask(req wire.Request) wire.Response {
 	return *got
 }
 
-func (w *town) ready() {
+func (w *testCluster) ready() {
 	w.t.Helper()
 	for _, n := range w.list() {
 		w.until(fmt.Sprintf("node %d serves", n.id), func() bool {
@@ -357,32 +359,32 @@ func (w *town) ready() {
 	}
 }
 
-// create makes a topic with three replicas, through node n.
-func (n *resident) create(name string, partitions int32) {
+// create creates a topic with three replicas, through node n.
+func (n *testNode) create(name string, partitions int32) {
 	n.t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version = 7
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, partitions, 3
 	req.Topics = append(req.Topics, topic)
-	resp, ok := n.ask(wire.Request{Body: req}).Body.(*kmsg.CreateTopicsResponse)
+	resp, ok := n.roundTrip(wire.Request{Body: req}).Body.(*kmsg.CreateTopicsResponse)
 	if !ok || resp.Topics[0].ErrorCode != 0 {
 		n.t.Fatalf("create %s: %+v", name, resp)
 	}
 }
 
 // produce appends a batch, retrying as a client does, and returns its offset.
-func (w *town) produce(topic string, index int32) record.Offset {
+func (w *testCluster) produce(topic string, index int32) record.Offset {
 	w.t.Helper()
 	last := int16(-1)
 	for end := w.now + clock.Instant(30*time.Second); w.now < end; {
 		leader := w.leader(topic, index)
 		if leader == nil {
-			w.turn()
+			w.advance()
 			continue
 		}
 		r := produceRequest(topic, index, batchOf(1))
-		resp, ok := leader.ask(r).Body.(*kmsg.ProduceResponse)
+		resp, ok := leader.roundTrip(r).Body.(*kmsg.ProduceResponse)
 		if !ok {
 			continue
 		}
@@ -391,17 +393,17 @@ func (w *town) produce(topic string, index int32) record.Offset {
 			return record.Offset(p.BaseOffset)
 		}
 		last = p.ErrorCode
-		w.turn()
+		w.advance()
 	}
-	w.report()
-	w.t.Fatalf("%s-%d takes nothing: error %d", topic, index, last)
+	w.logState()
+	w.t.Fatalf("cannot produce to %s-%d: error %d", topic, index, last)
 	return 0
 }
 
-// leader is the node that the newest image names and that is there.
-func (w *town) leader(topic string, index int32) *resident {
+// leader returns a partition's leader according to the newest image, or nil if it is down.
+func (w *testCluster) leader(topic string, index int32) *testNode {
 	var best metadata.Offset
-	var leader *resident
+	var leader *testNode
 	for _, n := range w.list() {
 		if n.down {
 			continue
@@ -423,8 +425,8 @@ func (w *town) leader(topic string, index int32) *resident {
 	return leader
 }
 
-func TestAClusterKeepsWhatItAcknowledged(t *testing.T) {
-	w := newTown(t, 3, 3)
+func TestAcknowledgedRecordsSurviveFailover(t *testing.T) {
+	w := newTestCluster(t, 3, 3)
 	w.ready()
 	w.nodes[2].create("t", 6)
 	for i := range int32(6) {
@@ -449,7 +451,7 @@ func TestAClusterKeepsWhatItAcknowledged(t *testing.T) {
 			got := w.produce("t", i)
 			next = max(next, got+1)
 		}
-		w.until("everybody is in sync", func() bool {
+		w.until("all replicas are in sync", func() bool {
 			image := n.node.Image()
 			top, _ := image.Topic("t")
 			for p := range image.Partitions(top.ID) {
@@ -462,8 +464,8 @@ func TestAClusterKeepsWhatItAcknowledged(t *testing.T) {
 	}
 }
 
-// controller is the node that leads the quorum, if there is one.
-func (w *town) controller() *resident {
+// controller returns the active controller, or nil.
+func (w *testCluster) controller() *testNode {
 	for _, n := range w.list() {
 		if !n.down && n.node.Quorum() != nil && n.node.Quorum().Leading() {
 			return n
@@ -472,28 +474,28 @@ func (w *town) controller() *resident {
 	return nil
 }
 
-func TestAControllerThatIsToldToStopHasAnotherLeadFirst(t *testing.T) {
-	w := newTown(t, 3, 3)
+func TestControllerTransfersLeadershipOnShutdown(t *testing.T) {
+	w := newTestCluster(t, 3, 3)
 	w.ready()
 	n := w.controller()
 	n.node.Step(broker.Shutdown{})
 	w.until("the node has stopped", func() bool { return n.down })
 	stopped := w.now
 	w.until("another leads", func() bool { return w.controller() != nil })
-	// Nobody tells the others that its connections have ended: without being told
-	// before, they wait an election timeout.
-	if d := time.Duration(w.now - stopped); d > 10*time.Duration(hop) {
-		t.Errorf("nobody led for %v", d)
+	// The other nodes get no PeerDown here. Without a leadership transfer they would wait for
+	// an election timeout.
+	if d := time.Duration(w.now - stopped); d > 10*time.Duration(latency) {
+		t.Errorf("no controller for %v", d)
 	}
 }
 
-// A leader that asked a controller whose machine lost power asks the next one, and
-// does not wait for an answer that cannot come.
-func TestAnISRThatADeadControllerWasAskedForIsAskedForAgain(t *testing.T) {
-	w := newTown(t, 3, 4)
+// A leader whose AlterPartition went to a controller that lost power sends it to the next
+// controller, without waiting for the first call to time out.
+func TestAlterPartitionIsRetriedAtTheNextController(t *testing.T) {
+	w := newTestCluster(t, 3, 4)
 	w.ready()
 	c := w.controller()
-	var others []*resident
+	var others []*testNode
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "t", -1, -1
 	assigned := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
@@ -505,34 +507,34 @@ func TestAnISRThatADeadControllerWasAskedForIsAskedForAgain(t *testing.T) {
 	topic.ReplicaAssignment = append(topic.ReplicaAssignment, assigned)
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Version, create.Topics = 7, append(create.Topics, topic)
-	if resp := others[0].ask(wire.Request{Body: create}).Body.(*kmsg.CreateTopicsResponse); resp.Topics[0].ErrorCode != 0 {
+	if resp := others[0].roundTrip(wire.Request{Body: create}).Body.(*kmsg.CreateTopicsResponse); resp.Topics[0].ErrorCode != 0 {
 		t.Fatalf("%+v", resp)
 	}
 	w.produce("t", 0)
-	leader, back := others[0], others[1]
+	leader, follower := others[0], others[1]
 	inSync := func() bool {
 		image := leader.node.Image()
 		t, _ := image.Topic("t")
 		p, _ := image.Partition(t.ID, 0)
-		return slices.Contains(p.ISR, back.id)
+		return slices.Contains(p.ISR, follower.id)
 	}
-	back.kill()
+	follower.kill()
 	w.until("it is not in sync", func() bool { return !inSync() })
-	back.start()
-	w.until("it may be again", func() bool {
-		b, _ := leader.node.Image().Broker(back.id)
+	follower.start()
+	w.until("the follower is active again", func() bool {
+		b, _ := leader.node.Image().Broker(follower.id)
 		return b.Active()
 	})
-	c.lose()
-	w.until("another controls", func() bool { return w.controller() != nil })
+	c.powerOff()
+	w.until("another controller is elected", func() bool { return w.controller() != nil })
 	since := w.now
 	if w.until("it is in sync again", inSync); w.now-since > clock.Instant(3*time.Second) {
 		t.Errorf("that took %v", time.Duration(w.now-since))
 	}
 }
 
-func TestANodeThatIsUnregisteredLeavesTheQuorum(t *testing.T) {
-	w := newTown(t, 3, 4)
+func TestUnregisteredNodeLeavesTheQuorum(t *testing.T) {
+	w := newTestCluster(t, 3, 4)
 	w.ready()
 	member := func() bool {
 		return slices.ContainsFunc(w.nodes[1].node.Quorum().Members(), func(m quorum.Member) bool { return m.Node == 4 })
@@ -547,15 +549,15 @@ func TestANodeThatIsUnregisteredLeavesTheQuorum(t *testing.T) {
 	})
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = 4
-	if resp := w.nodes[1].ask(wire.Request{Body: req}).Body.(*kmsg.UnregisterBrokerResponse); resp.ErrorCode != 0 {
+	if resp := w.nodes[1].roundTrip(wire.Request{Body: req}).Body.(*kmsg.UnregisterBrokerResponse); resp.ErrorCode != 0 {
 		t.Fatalf("%+v", resp)
 	}
 	w.until("the quorum has forgotten node 4", func() bool { return !member() })
 }
 
-// Who asks for something when the active controller dies is answered, and not cut
-// off, which clients take for a refusal of themselves.
-func TestWhoAsksWhenTheControllerDiesIsAnswered(t *testing.T) {
+// A client whose request is in flight when the active controller dies gets an error response.
+// Clients would take a closed connection as a rejection of themselves.
+func TestRequestsGetAResponseWhenTheControllerDies(t *testing.T) {
 	named := kmsg.NewMetadataRequestTopic()
 	named.Topic = kmsg.StringPtr("automatic")
 	metadataOf := kmsg.NewPtrMetadataRequest()
@@ -574,12 +576,12 @@ func TestWhoAsksWhenTheControllerDiesIsAnswered(t *testing.T) {
 		"a topic to be found":    {metadataOf, func(b wire.Body) int16 { return b.(*kmsg.MetadataResponse).Topics[0].ErrorCode }, metadata.ErrUnknownTopic},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newTown(t, 3, 3)
+			w := newTestCluster(t, 3, 3)
 			w.ready()
 			n := w.controller()
 			other := w.nodes[n.id%3+1]
-			w.later(hop/2, n.kill)
-			resp := other.ask(wire.Request{Body: x.req})
+			w.later(latency/2, n.kill)
+			resp := other.roundTrip(wire.Request{Body: x.req})
 			if resp.Close {
 				t.Fatal("the connection was closed")
 			}
@@ -588,17 +590,18 @@ func TestWhoAsksWhenTheControllerDiesIsAnswered(t *testing.T) {
 			}
 			n.start()
 			w.until("the next controller does it", func() bool {
-				code := x.code(other.ask(wire.Request{Body: x.req}).Body)
+				code := x.code(other.roundTrip(wire.Request{Body: x.req}).Body)
 				return code == 0 || code == wire.Code(metadata.ErrTopicExists)
 			})
 		})
 	}
 }
 
-// Who waits for a controller is served by the node that was asked, if that is elected. If it leads
-// no more before all is done, the next one may not be asked: it may find it done.
-func TestWhatAControllerHasBegunIsNotAskedForAgain(t *testing.T) {
-	w := newTown(t, 3, 3)
+// A request that waits for a controller is handled locally if its node is elected. If that
+// node loses leadership before the commit, the request must time out instead of going to the
+// next controller, which may already have applied it.
+func TestProposedChangeIsNotRetried(t *testing.T) {
+	w := newTestCluster(t, 3, 3)
 	w.ready()
 	first := w.controller()
 	first.kill()
@@ -607,26 +610,26 @@ func TestWhatAControllerHasBegunIsNotAskedForAgain(t *testing.T) {
 		if n == first {
 			continue
 		}
-		w.until("nobody leads", func() bool { return n.node.Quorum().Leader().Node == quorum.NoNode })
-		req := creation(fmt.Sprint("of-", n.id))
+		w.until("no leader is known", func() bool { return n.node.Quorum().Leader().Node == quorum.NoNode })
+		req := createTopicRequest(fmt.Sprint("of-", n.id))
 		caller := broker.Caller{Conn: 1, Seq: 1}
 		n.conns[caller] = func(r wire.Response) { codes[n.id] = r.Body.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode }
 		n.node.Step(broker.Request{Caller: caller, Request: wire.Request{Body: req, Peer: wire.NoPeer}})
 	}
-	w.until("another controls", func() bool { return w.controller() != nil })
+	w.until("another controller is elected", func() bool { return w.controller() != nil })
 	second := w.controller()
-	second.dark = true // it is heard, and hears nobody
+	second.unreachable = true // it can send, but receives no requests
 	first.start()
-	w.until("a third controls", func() bool { c := w.controller(); return c != nil && c != second })
-	second.dark = false
+	w.until("a third controller is elected", func() bool { c := w.controller(); return c != nil && c != second })
+	second.unreachable = false
 	w.until("both are answered", func() bool { return len(codes) == 2 })
 	if got := codes[second.id]; got != wire.Code(wire.ErrTimedOut) {
 		t.Errorf("error %d", got)
 	}
 }
 
-// creation asks for a topic with one replica.
-func creation(name string) *kmsg.CreateTopicsRequest {
+// createTopicRequest returns a request for a topic with one replica.
+func createTopicRequest(name string) *kmsg.CreateTopicsRequest {
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 1, 1
 	req := kmsg.NewPtrCreateTopicsRequest()
@@ -634,16 +637,16 @@ func creation(name string) *kmsg.CreateTopicsRequest {
 	return req
 }
 
-// A controller that stops is replaced without anybody's noticing who asks for something: he is
-// answered, or the next one is asked.
-func TestWhatIsAskedForWhileAControllerStopsIsDone(t *testing.T) {
-	w := newTown(t, 3, 3)
+// A controlled shutdown of the controller is invisible to clients: each request is either
+// completed by it or retried at the next controller.
+func TestRequestsSucceedDuringControllerShutdown(t *testing.T) {
+	w := newTestCluster(t, 3, 3)
 	w.ready()
 	c := w.controller()
 	other := w.nodes[c.id%3+1]
 	c.node.Step(broker.Shutdown{})
 	for i := 0; !c.down || w.controller() == nil; i++ {
-		resp := other.ask(wire.Request{Body: creation(fmt.Sprint("topic-", i))}).Body.(*kmsg.CreateTopicsResponse)
+		resp := other.roundTrip(wire.Request{Body: createTopicRequest(fmt.Sprint("topic-", i))}).Body.(*kmsg.CreateTopicsResponse)
 		if got := &resp.Topics[0]; got.ErrorCode != 0 {
 			t.Fatalf("%s: error %d, %s", got.Topic, got.ErrorCode, *got.ErrorMessage)
 		}
@@ -652,17 +655,17 @@ func TestWhatIsAskedForWhileAControllerStopsIsDone(t *testing.T) {
 	w.ready()
 	c = w.controller()
 	c.node.Step(broker.Shutdown{})
-	w.until("it does nothing more", func() bool { phase, _ := c.node.Ready(); return phase == "closing" })
+	w.until("the controller is closing", func() bool { phase, _ := c.node.Ready(); return phase == "closing" })
 	late, got := broker.Caller{Conn: 1000, Seq: 1}, wire.Response{}
 	c.conns[late] = func(r wire.Response) { got = r }
-	c.node.Step(broker.Request{Caller: late, Request: wire.Request{Body: creation("late"), Peer: other.id, Forwarded: true}})
+	c.node.Step(broker.Request{Caller: late, Request: wire.Request{Body: createTopicRequest("late"), Peer: other.id, Forwarded: true}})
 	if !errors.Is(got.Err, metadata.ErrNotController) {
 		t.Errorf("answer %+v", got)
 	}
 }
 
-func TestWhatIsAskedForWhileAControllerHandsOverIsDone(t *testing.T) {
-	w := newTown(t, 3, 3)
+func TestRequestsSucceedDuringLeadershipTransfer(t *testing.T) {
+	w := newTestCluster(t, 3, 3)
 	w.ready()
 	c := w.controller()
 	remove := kmsg.NewPtrRemoveRaftVoterRequest()
@@ -675,7 +678,7 @@ func TestWhatIsAskedForWhileAControllerHandsOverIsDone(t *testing.T) {
 	c.node.Step(broker.Request{Caller: broker.Caller{Conn: 2}, Request: wire.Request{Body: remove, Peer: wire.NoPeer}})
 	for i := 0; w.controller() == nil || w.controller() == c; i++ {
 		for _, n := range w.list() {
-			resp := n.ask(wire.Request{Body: creation(fmt.Sprint("topic-", n.id, "-", i))}).Body.(*kmsg.CreateTopicsResponse)
+			resp := n.roundTrip(wire.Request{Body: createTopicRequest(fmt.Sprint("topic-", n.id, "-", i))}).Body.(*kmsg.CreateTopicsResponse)
 			if got := &resp.Topics[0]; got.ErrorCode != 0 {
 				t.Fatalf("%s, at %d: error %d, %s", got.Topic, c.id, got.ErrorCode, *got.ErrorMessage)
 			}
@@ -683,17 +686,18 @@ func TestWhatIsAskedForWhileAControllerHandsOverIsDone(t *testing.T) {
 	}
 }
 
-// Whoever asks the controller itself hears no more of a change than others.
-func TestWhatADeposedControllerHasNotDoneTheNextOneIsAskedFor(t *testing.T) {
-	w := newTown(t, 3, 3)
+// A client of a deposed controller gets the same result as a client of any other broker: its
+// request is retried at the next controller.
+func TestDeposedControllerRetriesAtItsSuccessor(t *testing.T) {
+	w := newTestCluster(t, 3, 3)
 	w.ready()
 	c := w.controller()
-	if resp := c.ask(wire.Request{Body: creation("t")}).Body.(*kmsg.CreateTopicsResponse); resp.Topics[0].ErrorCode != 0 {
+	if resp := c.roundTrip(wire.Request{Body: createTopicRequest("t")}).Body.(*kmsg.CreateTopicsResponse); resp.Topics[0].ErrorCode != 0 {
 		t.Fatalf("%+v", resp)
 	}
-	c.dark = true // it is heard, and hears nobody
-	w.later(clock.Instant(5*time.Second), func() { c.dark = false })
-	resp := c.ask(wire.Request{Body: creation("t")}).Body.(*kmsg.CreateTopicsResponse)
+	c.unreachable = true // it can send, but receives no requests
+	w.later(clock.Instant(5*time.Second), func() { c.unreachable = false })
+	resp := c.roundTrip(wire.Request{Body: createTopicRequest("t")}).Body.(*kmsg.CreateTopicsResponse)
 	if got := resp.Topics[0].ErrorCode; got != wire.Code(metadata.ErrTopicExists) {
 		t.Errorf("error %d", got)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // What nodes could not agree on is refused before it does harm.
-func TestConfigurationThatCannotBeIsRefused(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	for want, spoil := range map[string]func(*broker.Config){
 		"node.id":                   func(c *broker.Config) { c.ID = -1 },
 		"cluster.id":                func(c *broker.Config) { c.ClusterID = "" },

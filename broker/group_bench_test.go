@@ -18,22 +18,22 @@ import (
 // crowded is a node that coordinates groups. What their members ask goes the way of all
 // requests, and what is decided is on the disk before they hear of it.
 type crowded struct {
-	*bench
+	*singleNode
 	tb testing.TB
 }
 
 func newCrowded(tb testing.TB, partitions int) *crowded {
-	c := &crowded{newBench(tb, simdisk.New(), metadata.Config{Name: "group.initial.rebalance.delay.ms", Value: "0"}), tb}
+	c := &crowded{newSingleNode(tb, simdisk.New(), metadata.Config{Name: "group.initial.rebalance.delay.ms", Value: "0"}), tb}
 	c.createTopic(tb, "t", int32(partitions))
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.Version, find.CoordinatorKey = 2, "g"
-	c.ask(find)
+	c.roundTrip(find)
 	return c
 }
 
 // ask has requests come at one time, and returns the answers in the order in which
 // they are given.
-func (c *crowded) ask(requests ...kmsg.Request) []wire.Response {
+func (c *crowded) roundTrip(requests ...kmsg.Request) []wire.Response {
 	c.replies = c.replies[:0]
 	for i, r := range requests {
 		c.request(uint64(i), asked(r))
@@ -86,7 +86,7 @@ func (g *classics) rebalance(c *crowded) {
 		r.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: []byte{0, 0, 0, 0, 0, 1, 0, 1, 't', 0, 0, 0, 0}}}
 		requests[i] = r
 	}
-	for i, r := range c.ask(requests...) {
+	for i, r := range c.roundTrip(requests...) {
 		joined := r.Body.(*kmsg.JoinGroupResponse)
 		if joined.ErrorCode != 0 {
 			c.tb.Fatalf("%+v", joined)
@@ -103,7 +103,7 @@ func (g *classics) rebalance(c *crowded) {
 		}
 		requests[i] = r
 	}
-	for _, r := range c.ask(requests...) {
+	for _, r := range c.roundTrip(requests...) {
 		if synced := r.Body.(*kmsg.SyncGroupResponse); synced.ErrorCode != 0 {
 			c.tb.Fatalf("%+v", synced)
 		}
@@ -137,7 +137,7 @@ func (g *consumers) rebalance(c *crowded) {
 	if g.ids[0] != "" {
 		leave := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 		leave.Version, leave.Group, leave.MemberID, leave.MemberEpoch = 1, g.group, g.ids[0], -1
-		c.ask(leave)
+		c.roundTrip(leave)
 		g.ids[0] = ""
 	}
 	for i, id := range g.ids {
@@ -149,7 +149,7 @@ func (g *consumers) rebalance(c *crowded) {
 	for settled := false; !settled; {
 		settled = true
 		requests := g.beats()
-		for i, r := range c.ask(requests...) {
+		for i, r := range c.roundTrip(requests...) {
 			beat := r.Body.(*kmsg.ConsumerGroupHeartbeatResponse)
 			if beat.ErrorCode != 0 {
 				c.tb.Fatalf("%+v, %s", beat, *beat.ErrorMessage)

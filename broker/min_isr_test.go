@@ -15,10 +15,10 @@ import (
 // A leader that catches up on metadata must not combine a later, lower minimum with an
 // earlier ISR. That would commit records which an eligible leader lacks.
 func TestALaterMinISRDoesNotApplyToAnEarlierISR(t *testing.T) {
-	w := newTown(t, 3, 6)
+	w := newTestCluster(t, 3, 6)
 	w.ready()
 	leader := w.nodes[4]
-	leader.ask(wire.Request{Body: &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 5000, Topics: []kmsg.CreateTopicsRequestTopic{{
+	leader.roundTrip(wire.Request{Body: &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 5000, Topics: []kmsg.CreateTopicsRequestTopic{{
 		Topic: "t", NumPartitions: -1, ReplicationFactor: -1,
 		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{4, 5, 6}}},
 		Configs:           []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: new("3")}},
@@ -40,7 +40,7 @@ func TestALaterMinISRDoesNotApplyToAnEarlierISR(t *testing.T) {
 	kill(6)
 	r := produceRequest("t", 0, batchOf(1))
 	r.Body.(*kmsg.ProduceRequest).Acks = 1
-	leader.ask(r)
+	leader.roundTrip(r)
 	elapse(w, 50*time.Millisecond) // node 5 reports the record
 	kill(5)
 	configure(w, "t", "min.insync.replicas=2")

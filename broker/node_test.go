@@ -22,8 +22,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// bench is the smallest host: jobs run when they are asked to.
-type bench struct {
+// singleNode is a minimal host for one node. Disk jobs run only when the test calls run.
+type singleNode struct {
 	node    *broker.Node
 	holder  *job.Holder
 	jobs    [job.Lanes][]job.Job
@@ -33,7 +33,7 @@ type bench struct {
 	reason  error
 }
 
-func newBench(tb testing.TB, disk *simdisk.Disk, set ...metadata.Config) *bench {
+func newSingleNode(tb testing.TB, disk *simdisk.Disk, set ...metadata.Config) *singleNode {
 	cfg := broker.DefaultConfig(1, "bench")
 	var err error
 	if cfg.Broker, err = metadata.NewBrokerConfig(set); err != nil {
@@ -42,7 +42,7 @@ func newBench(tb testing.TB, disk *simdisk.Disk, set ...metadata.Config) *bench 
 	if err := cfg.Validate(); err != nil {
 		tb.Fatal(err)
 	}
-	b := &bench{holder: job.NewHolder(disk, storage.DefaultConfig())}
+	b := &singleNode{holder: job.NewHolder(disk, storage.DefaultConfig())}
 	b.node = broker.New(cfg, broker.Env{
 		Clock: b, Disk: b, Network: b, Log: b, Rand: rand.New(rand.NewPCG(1, 2)),
 		Stop: func(reason error) { b.stopped, b.reason = true, reason },
@@ -59,17 +59,17 @@ func newBench(tb testing.TB, disk *simdisk.Disk, set ...metadata.Config) *bench 
 	return b
 }
 
-func (b *bench) Now() clock.Instant                     { return b.now }
-func (b *bench) Wall() record.Timestamp                 { return 1_700_000_000_000 }
-func (b *bench) Submit(j job.Job)                       { b.jobs[j.Lane()] = append(b.jobs[j.Lane()], j) }
-func (b *bench) Reply(_ broker.Caller, r wire.Response) { b.replies = append(b.replies, r) }
-func (b *bench) Log(slog.Level, string, ...slog.Attr)   {}
-func (b *bench) request(seq uint64, req wire.Request) {
+func (b *singleNode) Now() clock.Instant                     { return b.now }
+func (b *singleNode) Wall() record.Timestamp                 { return 1_700_000_000_000 }
+func (b *singleNode) Submit(j job.Job)                       { b.jobs[j.Lane()] = append(b.jobs[j.Lane()], j) }
+func (b *singleNode) Reply(_ broker.Caller, r wire.Response) { b.replies = append(b.replies, r) }
+func (b *singleNode) Log(slog.Level, string, ...slog.Attr)   {}
+func (b *singleNode) request(seq uint64, req wire.Request) {
 	b.node.Step(broker.Request{Caller: broker.Caller{Conn: 1, Seq: seq}, Request: req})
 }
 
-// run does every job that was submitted, lane by lane.
-func (b *bench) run() {
+// run executes all submitted jobs, one I/O queue after another.
+func (b *singleNode) run() {
 	for lane := range b.jobs {
 		jobs := b.jobs[lane]
 		b.jobs[lane] = nil
@@ -81,8 +81,8 @@ func (b *bench) run() {
 	}
 }
 
-// createTopic makes a topic and waits for it.
-func (b *bench) createTopic(tb testing.TB, name string, partitions int32) {
+// createTopic creates a topic and waits until it exists.
+func (b *singleNode) createTopic(tb testing.TB, name string, partitions int32) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version = 5
 	topic := kmsg.NewCreateTopicsRequestTopic()
@@ -121,11 +121,11 @@ func batchOf(n int) record.Batch {
 	return builder.Build(record.Options{})
 }
 
-// BenchmarkProduce is what one produce costs the loop: the request, its part of
-// a commit group of 16, and the answer. Neither disk nor sockets are in it. The
-// goal is at most 2 microseconds and 4 allocations.
+// BenchmarkProduce measures what one produce costs the event loop: the request, its share of a
+// commit group of 16, and the response. It excludes the disk and the sockets. The goal is at
+// most 2 microseconds and 4 allocations.
 func BenchmarkProduce(b *testing.B) {
-	n := newBench(b, simdisk.New())
+	n := newSingleNode(b, simdisk.New())
 	const partitions = 1000
 	n.createTopic(b, "t", partitions)
 	requests := make([]wire.Request, partitions)
@@ -141,7 +141,7 @@ func BenchmarkProduce(b *testing.B) {
 		ends[p]++
 		if seq++; seq%16 == 0 {
 			for _, j := range n.jobs[job.Logs] {
-				if _, ok := j.(job.Append); ok { // the disk's answer, without the disk
+				if _, ok := j.(job.Append); ok { // fake the result without running the job
 					n.node.Step(broker.JobDone{Result: job.Result{Job: j}})
 				}
 			}
@@ -152,9 +152,9 @@ func BenchmarkProduce(b *testing.B) {
 	}
 }
 
-func TestCleanShutdownLeavesTheMark(t *testing.T) {
+func TestCleanShutdownWritesTheMarker(t *testing.T) {
 	disk := simdisk.New()
-	n := newBench(t, disk)
+	n := newSingleNode(t, disk)
 	n.createTopic(t, "t", 1)
 	n.request(1, produceRequest("t", 0, batchOf(3)))
 	n.node.Step(broker.Shutdown{})
@@ -183,9 +183,9 @@ func TestCleanShutdownLeavesTheMark(t *testing.T) {
 	}
 }
 
-func TestStopOnAFullDiskIsStillAStop(t *testing.T) {
+func TestShutdownSucceedsOnAFullDisk(t *testing.T) {
 	disk := simdisk.New()
-	n := newBench(t, disk)
+	n := newSingleNode(t, disk)
 	n.createTopic(t, "t", 1)
 	n.request(1, produceRequest("t", 0, batchOf(3)))
 	n.run()
@@ -204,10 +204,10 @@ func TestStopOnAFullDiskIsStillAStop(t *testing.T) {
 	}
 }
 
-// What the quorum has no space for is not durable, and nobody was told that it is.
-func TestWhatTheQuorumHasNoSpaceForDoesNotKeepANodeFromStopping(t *testing.T) {
+// Metadata that could not be saved was never acknowledged, so a shutdown need not wait for it.
+func TestUnsavedMetadataDoesNotBlockShutdown(t *testing.T) {
 	disk := simdisk.New()
-	n := newBench(t, disk)
+	n := newSingleNode(t, disk)
 	disk.SetCapacity(disk.Used())
 	for i := range 100 { // some fit
 		topic := kmsg.NewCreateTopicsRequestTopic()
@@ -232,7 +232,7 @@ func TestWhatTheQuorumHasNoSpaceForDoesNotKeepANodeFromStopping(t *testing.T) {
 
 func TestFailedSyncStopsTheNode(t *testing.T) {
 	disk := simdisk.New()
-	n := newBench(t, disk)
+	n := newSingleNode(t, disk)
 	n.createTopic(t, "t", 1)
 	n.request(1, produceRequest("t", 0, batchOf(1)))
 	disk.FailSync(1, 0, false)
@@ -247,9 +247,10 @@ func TestFailedSyncStopsTheNode(t *testing.T) {
 	}
 }
 
-// What the disk does not give of one log is no reason to stop: the next process would, too.
-func TestALogThatCannotBeCutDoesNotStopTheNode(t *testing.T) {
-	n := newBench(t, simdisk.New())
+// A read error in one log must not stop the node, since a restart would hit it again. A write
+// error must.
+func TestReadErrorInTruncationDoesNotStopTheNode(t *testing.T) {
+	n := newSingleNode(t, simdisk.New())
 	unread := fmt.Errorf("%w: %w", storage.ErrUnread, syscall.EIO)
 	n.node.Step(broker.JobDone{Result: job.Result{Job: job.Truncate{Log: storage.LogID{Partition: 9}, End: 1}, Err: unread}})
 	if n.stopped {
@@ -261,12 +262,11 @@ func TestALogThatCannotBeCutDoesNotStopTheNode(t *testing.T) {
 	}
 }
 
-// TestDeletedTopicLeavesNothing deletes a topic and makes one of the same name,
-// with a restart at every point on the way.
+// TestDeletedTopicLeavesNothing deletes and re-creates a topic, with a restart at each step.
 func TestDeletedTopicLeavesNothing(t *testing.T) {
 	for crash := range 3 {
 		disk := simdisk.New()
-		n := newBench(t, disk)
+		n := newSingleNode(t, disk)
 		n.createTopic(t, "t", 1)
 		n.request(1, produceRequest("t", 0, batchOf(3)))
 		n.run()
@@ -281,10 +281,10 @@ func TestDeletedTopicLeavesNothing(t *testing.T) {
 			for _, res := range job.Run(n.holder, jobs) {
 				n.node.Step(broker.JobDone{Result: res})
 			}
-			n = newBench(t, disk)
+			n = newSingleNode(t, disk)
 		case 1:
 			n.run()
-			n = newBench(t, disk)
+			n = newSingleNode(t, disk)
 		case 2:
 			n.run()
 			n.run()
@@ -303,7 +303,7 @@ func TestDeletedTopicLeavesNothing(t *testing.T) {
 }
 
 // deleteTopic deletes a topic.
-func (b *bench) deleteTopic(name string) {
+func (b *singleNode) deleteTopic(name string) {
 	del := kmsg.NewPtrDeleteTopicsRequest()
 	del.Version, del.TopicNames = 4, []string{name}
 	b.request(2, wire.Request{Body: del})
@@ -312,10 +312,10 @@ func (b *bench) deleteTopic(name string) {
 	}
 }
 
-// Who deletes a topic because the disk is full must not end the node by that: the journal may have
-// no space to say so. It is tried again.
-func TestADeletionThatFindsNoSpaceIsTriedAgain(t *testing.T) {
-	n := newBench(t, simdisk.New())
+// An operator may delete a topic because the disk is full, when the journal has no space to
+// record the deletion. The node must retry instead of stopping.
+func TestDeletionIsRetriedOnAFullDisk(t *testing.T) {
+	n := newSingleNode(t, simdisk.New())
 	n.createTopic(t, "t", 1)
 	n.request(1, produceRequest("t", 0, batchOf(3)))
 	n.run()
@@ -350,12 +350,12 @@ func TestADeletionThatFindsNoSpaceIsTriedAgain(t *testing.T) {
 	}
 }
 
-// What was deleted takes up space until the next checkpoint. That must not wait for as much to be
-// appended as there usually is between two, nor need space that there is not.
+// Deleted logs take up space until the next checkpoint. That checkpoint must not wait for
+// further appends, and must succeed on a full disk.
 func TestADeletedTopicGivesItsSpaceBack(t *testing.T) {
 	for _, full := range []bool{false, true} {
 		disk := simdisk.New()
-		n := newBench(t, disk)
+		n := newSingleNode(t, disk)
 		n.createTopic(t, "t", 1)
 		n.request(1, produceRequest("t", 0, batchOf(3)))
 		n.run()
@@ -376,8 +376,8 @@ func TestADeletedTopicGivesItsSpaceBack(t *testing.T) {
 	}
 }
 
-// configure sets a configuration of all brokers.
-func (b *bench) configure(name, value string) {
+// configure sets a cluster-wide dynamic broker setting.
+func (b *singleNode) configure(name, value string) {
 	config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 	config.Name, config.Value = name, &value
 	all := kmsg.NewIncrementalAlterConfigsRequestResource()
@@ -388,10 +388,9 @@ func (b *bench) configure(name, value string) {
 	b.run()
 }
 
-// A configuration that is set for all brokers while they run is the default of topics from
-// then on (KIP-226).
-func TestTopicsFollowWhatIsSetForAllBrokers(t *testing.T) {
-	n := newBench(t, simdisk.New())
+// A cluster-wide dynamic setting becomes the default of existing topics (KIP-226).
+func TestTopicsFollowDynamicBrokerDefaults(t *testing.T) {
+	n := newSingleNode(t, simdisk.New())
 	n.createTopic(t, "t", 1)
 	appended := func() int64 {
 		n.replies = nil
@@ -408,8 +407,8 @@ func TestTopicsFollowWhatIsSetForAllBrokers(t *testing.T) {
 	}
 }
 
-func TestProducersAreRememberedForAsLongAsIsSet(t *testing.T) {
-	n := newBench(t, simdisk.New())
+func TestProducerExpirationIsDynamic(t *testing.T) {
+	n := newSingleNode(t, simdisk.New())
 	n.createTopic(t, "t", 1)
 	n.request(2, produceRequest("t", 0, record.NewBuilder().Append(1, nil, nil).Build(record.Options{Producer: &record.Producer{ID: 7}})))
 	n.run()
@@ -428,10 +427,10 @@ func TestProducersAreRememberedForAsLongAsIsSet(t *testing.T) {
 	}
 }
 
-// The topic of groups may have been created by hand, with room for less than what is decided
-// about a group at once.
-func TestWhatIsDecidedAboutAGroupIsNeverTooLarge(t *testing.T) {
-	n := newBench(t, simdisk.New())
+// A user may have created __consumer_offsets with a max.message.bytes below the size of one
+// batch of the group coordinator. The commit must still succeed.
+func TestOffsetCommitMayExceedMaxMessageBytes(t *testing.T) {
+	n := newSingleNode(t, simdisk.New())
 	n.createTopic(t, "t", 300)
 	n.createTopic(t, metadata.ConsumerOffsets, 1)
 	for range 3 { // the coordinator loads it

@@ -17,20 +17,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// stranger sends requests of every kind, well formed and with fields that may be anything:
-// what answers had in a field of that name, what makes sense there, or what does not.
-type stranger struct {
+// requestFuzzer sends well-formed requests of every API with random field values. A value is
+// one that a response had in a field of the same name, a plausible one, or an invalid one.
+type requestFuzzer struct {
 	*rand.Rand
-	w       *town
-	odd     float64                    // how often a field of this request makes no sense
-	heard   map[string][]reflect.Value // in answers, by the field's name
-	said    []string
-	waiting int // for answers
+	w           *testCluster
+	invalidRate float64                    // probability of an invalid value in each field of the current request
+	seenValues  map[string][]reflect.Value // values from responses, by field name
+	sent        []string
+	waiting     int // requests without a response yet
 }
 
-func pick[T any](s *stranger, of ...T) T { return of[s.IntN(len(of))] }
+func pick[T any](s *requestFuzzer, of ...T) T { return of[s.IntN(len(of))] }
 
-// numbers make sense in fields of those names. The others are left as they are by default.
+// numbers lists plausible values by field name. Other numeric fields keep their defaults.
 var numbers = map[string][]int64{
 	"Acks": {-1, -1, 1, 0}, "Count": {3, 4, 5}, "CoordinatorType": {0}, "CurrentLeaderEpoch": {-1, 0}, "ElectionType": {0, 0, 1}, "FetchOffset": {0, 0, 1, 2},
 	"Generation": {0}, "LeaderEpoch": {-1, 0}, "MaxBytes": {1 << 20}, "MaxWaitMillis": {100}, "MemberEpoch": {0}, "MinBytes": {0, 1, 100}, "NumPartitions": {1, 2, 3},
@@ -46,43 +46,43 @@ var texts = map[string][]string{
 	"Topic": {"t", "t", "t", "u", "v"}, "Value": {"1", "2", "1000000", "compact", "delete"},
 }
 
-func (s *stranger) fill(v reflect.Value, field string) {
-	odd := s.Float64() < s.odd
-	if old := s.heard[field]; len(old) > 0 && s.IntN(2) == 0 {
-		if is := pick(s, old...); is.Type() == v.Type() {
-			v.Set(is)
+func (s *requestFuzzer) fill(v reflect.Value, field string) {
+	invalid := s.Float64() < s.invalidRate
+	if old := s.seenValues[field]; len(old) > 0 && s.IntN(2) == 0 {
+		if value := pick(s, old...); value.Type() == v.Type() {
+			v.Set(value)
 			return
 		}
 	}
 	switch v.Kind() {
 	case reflect.Bool:
-		v.SetBool(odd)
+		v.SetBool(invalid)
 	case reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		if odd {
+		if invalid {
 			n := pick[int64](s, 0, 1, 2, 3, 7, 1000, -1, -2, math.MaxInt64, math.MinInt64)
 			v.SetInt(n >> (64 - v.Type().Bits()) << (64 - v.Type().Bits()) >> (64 - v.Type().Bits()))
-		} else if some := numbers[field]; some != nil {
-			v.SetInt(pick(s, some...))
+		} else if plausible := numbers[field]; plausible != nil {
+			v.SetInt(pick(s, plausible...))
 		}
 	case reflect.String:
-		if some := texts[field]; odd || some == nil {
+		if plausible := texts[field]; invalid || plausible == nil {
 			v.SetString(pick(s, "", "t", "__consumer_offsets", "a b", "-1", "("))
 		} else {
-			v.SetString(pick(s, some...))
+			v.SetString(pick(s, plausible...))
 		}
 	case reflect.Pointer:
-		if odd || field == "Topic" || field == "Value" || field == "InstanceID" && s.IntN(3) == 0 {
+		if invalid || field == "Topic" || field == "Value" || field == "InstanceID" && s.IntN(3) == 0 {
 			v.Set(reflect.New(v.Type().Elem()))
 			s.fill(v.Elem(), field)
 		}
 	case reflect.Array:
 		for t := range s.w.nodes[1].node.Image().Topics() {
-			if !odd && s.IntN(2) == 0 {
+			if !invalid && s.IntN(2) == 0 {
 				v.Set(reflect.ValueOf(t.ID).Convert(v.Type()))
 			}
 		}
 	case reflect.Slice:
-		s.list(v, field, odd)
+		s.list(v, field, invalid)
 	case reflect.Struct:
 		if d, ok := v.Addr().Interface().(interface{ Default() }); ok {
 			d.Default()
@@ -95,19 +95,19 @@ func (s *stranger) fill(v reflect.Value, field string) {
 	}
 }
 
-func (s *stranger) list(v reflect.Value, field string, odd bool) {
+func (s *requestFuzzer) list(v reflect.Value, field string, invalid bool) {
 	if v.Type().Elem().Kind() == reflect.Uint8 {
 		sub := kmsg.NewConsumerMemberMetadata()
 		sub.Topics = []string{"t"}
 		what := map[string][]byte{"Records": batchOf(1 + s.IntN(3)), "Metadata": sub.AppendTo(nil)}[field]
-		if odd {
+		if invalid {
 			what = pick(s, nil, []byte("what"), make([]byte, 100))
 		}
 		v.SetBytes(what)
 		return
 	}
 	n := pick(s, 1, 1, 1, 2)
-	if odd {
+	if invalid {
 		n = s.IntN(4)
 	}
 	v.Set(reflect.MakeSlice(v.Type(), n, n))
@@ -116,50 +116,50 @@ func (s *stranger) list(v reflect.Value, field string, odd bool) {
 	}
 }
 
-// hears remembers what there is in an answer.
-func (s *stranger) hears(v reflect.Value, field string) {
+// collect remembers the latest values of each field of a response.
+func (s *requestFuzzer) collect(v reflect.Value, field string) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			s.hears(v.Elem(), field)
+			s.collect(v.Elem(), field)
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if f := v.Type().Field(i); f.IsExported() && !slices.Contains([]string{"ErrorCode", "Partition", "Topic", "Version"}, f.Name) {
-				s.hears(v.Field(i), f.Name)
+				s.collect(v.Field(i), f.Name)
 			}
 		}
 	case reflect.Slice:
 		for i := range min(v.Len(), 5) {
-			s.hears(v.Index(i), field)
+			s.collect(v.Index(i), field)
 		}
 	case reflect.String, reflect.Int16, reflect.Int32, reflect.Int64:
-		is := reflect.New(v.Type()).Elem()
-		is.Set(v)
-		all := append(s.heard[field], is)
-		s.heard[field] = all[max(0, len(all)-6):]
+		value := reflect.New(v.Type()).Elem()
+		value.Set(v)
+		all := append(s.seenValues[field], value)
+		s.seenValues[field] = all[max(0, len(all)-6):]
 	}
 }
 
-func (s *stranger) request() kmsg.Request {
+func (s *requestFuzzer) request() kmsg.Request {
 	api := pick(s, wire.APIs()...)
 	switch api.Key {
-	case kmsg.DeleteTopics, kmsg.UnregisterBroker, kmsg.RemoveRaftVoter: // or there is soon nothing left
+	case kmsg.DeleteTopics, kmsg.UnregisterBroker, kmsg.RemoveRaftVoter: // kept rare, or the cluster would soon be empty
 		if s.IntN(10) > 0 {
 			return s.request()
 		}
 	}
 	req := api.Key.Request()
-	s.odd = pick(s, 0, 0, 0.05, 0.2, 1)
+	s.invalidRate = pick(s, 0, 0, 0.05, 0.2, 1)
 	s.fill(reflect.ValueOf(req).Elem(), "")
 	req.SetVersion(api.Min + int16(s.IntN(int(api.Max-api.Min)+1)))
 	return req
 }
 
-// send has a node take a request as bytes.
-func (s *stranger) send(n *resident, req kmsg.Request) {
+// send encodes and decodes a request, and passes it to a node.
+func (s *requestFuzzer) send(n *testNode, req kmsg.Request) {
 	what := fmt.Sprintf("node %d: %T%+v", n.id, req, req)
-	s.said = append(s.said, what)
+	s.sent = append(s.sent, what)
 	r, answer, err := wire.Decode(wire.AppendRequest(nil, 1, "stranger", req)[wire.PrefixSize:], 1<<20)
 	if err != nil || answer != nil {
 		return
@@ -172,7 +172,7 @@ func (s *stranger) send(n *resident, req kmsg.Request) {
 		if resp.Body == nil {
 			return
 		}
-		s.hears(reflect.ValueOf(resp.Body), "")
+		s.collect(reflect.ValueOf(resp.Body), "")
 		var f wire.Frame
 		if err := f.Append(1, resp.Body); err != nil {
 			s.w.t.Errorf("answer to %s: %v", what, err)
@@ -181,29 +181,29 @@ func (s *stranger) send(n *resident, req kmsg.Request) {
 	n.node.Step(broker.Request{Caller: caller, Request: r})
 }
 
-// Each of them has an answer, and those who come after them are served.
-func TestStrangersBringNobodyDown(t *testing.T) {
+// Every random request gets a response, and the cluster still serves afterwards.
+func TestRandomRequestsGetResponses(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			s := &stranger{Rand: rand.New(rand.NewPCG(seed, 0)), w: newTown(t, 3, 3), heard: map[string][]reflect.Value{}}
+			s := &requestFuzzer{Rand: rand.New(rand.NewPCG(seed, 0)), w: newTestCluster(t, 3, 3), seenValues: map[string][]reflect.Value{}}
 			defer func() {
 				if t.Failed() || s.waiting > 0 {
-					t.Log(strings.Join(s.said[max(0, len(s.said)-30):], "\n"))
+					t.Log(strings.Join(s.sent[max(0, len(s.sent)-30):], "\n"))
 				}
 			}()
 			s.w.ready()
 			s.w.nodes[1].create("t", 2)
 			for range 300 {
 				req := s.request()
-				for _, n := range s.w.list() { // one of them leads what it is about
+				for _, n := range s.w.list() { // one of them is the leader or coordinator
 					s.send(n, req)
 				}
 				for range s.IntN(40) {
-					s.w.turn()
+					s.w.advance()
 				}
 			}
 			for end := s.w.now + clock.Instant(6*time.Minute); s.waiting > 0 && s.w.now < end; {
-				s.w.turn()
+				s.w.advance()
 			}
 			if s.waiting > 0 {
 				t.Errorf("%d requests are never answered", s.waiting)

@@ -18,15 +18,15 @@ import (
 )
 
 // balance sends a planning request to the controller.
-func balance(w *town, r wire.BalanceRequest) (*wire.BalancePlan, error) {
-	resp := w.controller().ask(wire.Request{Body: r.Request()}).Body.(*kmsg.AlterPartitionAssignmentsResponse)
+func balance(w *testCluster, r wire.BalanceRequest) (*wire.BalancePlan, error) {
+	resp := w.controller().roundTrip(wire.Request{Body: r.Request()}).Body.(*kmsg.AlterPartitionAssignmentsResponse)
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return nil, fmt.Errorf("%w: %s", err, *resp.ErrorMessage)
 	}
 	return wire.BalancePlanOf(resp)
 }
 
-func mustBalance(w *town, r wire.BalanceRequest) *wire.BalancePlan {
+func mustBalance(w *testCluster, r wire.BalanceRequest) *wire.BalancePlan {
 	w.t.Helper()
 	plan, err := balance(w, r)
 	if plan == nil {
@@ -36,7 +36,7 @@ func mustBalance(w *town, r wire.BalanceRequest) *wire.BalancePlan {
 }
 
 // configure sets key=value pairs of the topic "t", a broker, or all brokers.
-func configure(w *town, name string, pairs ...string) {
+func configure(w *testCluster, name string, pairs ...string) {
 	w.t.Helper()
 	r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: name}
 	if name == "t" {
@@ -47,14 +47,14 @@ func configure(w *town, name string, pairs ...string) {
 		r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Value: &value})
 	}
 	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{r}}
-	if got := w.controller().ask(wire.Request{Body: req}).Body.(*kmsg.IncrementalAlterConfigsResponse).Resources[0]; got.ErrorCode != 0 {
+	if got := w.controller().roundTrip(wire.Request{Body: req}).Body.(*kmsg.IncrementalAlterConfigsResponse).Resources[0]; got.ErrorCode != 0 {
 		w.t.Fatalf("%v: %s", pairs, *got.ErrorMessage)
 	}
 }
 
 // withEmptyNode returns four nodes, with the topic "t" on the first three.
-func withEmptyNode(t *testing.T, partitions int32, options ...func(*broker.Config)) *town {
-	w := newTown(t, 3, 4, options...)
+func withEmptyNode(t *testing.T, partitions int32, options ...func(*broker.Config)) *testCluster {
+	w := newTestCluster(t, 3, 4, options...)
 	w.ready()
 	configure(w, "4", "cordoned.log.dirs=*")
 	w.controller().create("t", partitions)
@@ -73,7 +73,7 @@ func replicaCounts(m metadata.Image) (counts [4]int) {
 }
 
 // awaitPlacement waits until nothing moves and the nodes hold so many replicas.
-func awaitPlacement(w *town, want [4]int) {
+func awaitPlacement(w *testCluster, want [4]int) {
 	w.t.Helper()
 	w.until(fmt.Sprint("replica counts ", want), func() bool {
 		m := w.nodes[4].node.Image()
@@ -81,7 +81,7 @@ func awaitPlacement(w *town, want [4]int) {
 	})
 }
 
-func elapse(w *town, d time.Duration) {
+func elapse(w *testCluster, d time.Duration) {
 	end := w.now.Add(d)
 	w.until("time passes", func() bool { return w.now >= end })
 }
@@ -118,7 +118,7 @@ func TestADrainIncludesTopicsCreatedDuringPlanning(t *testing.T) {
 		w := withEmptyNode(t, 8, slicePlans)
 		c := w.controller()
 		for i := range topics {
-			w.later(clock.Instant(6+5*i)*hop, func() {
+			w.later(clock.Instant(6+5*i)*latency, func() {
 				create := kmsg.CreateTopicsRequestTopic{Topic: fmt.Sprint("new-", i), NumPartitions: 4, ReplicationFactor: 3}
 				c.node.Step(broker.Request{
 					Caller:  broker.Caller{Conn: 2, Seq: uint64(i)},
@@ -197,12 +197,12 @@ func TestContinuousModeFillsNewNodesAndReplacesDeadOnes(t *testing.T) {
 }
 
 func TestInternalTopicsGrow(t *testing.T) {
-	w := newTown(t, 3, 4)
+	w := newTestCluster(t, 3, 4)
 	w.ready()
 	for _, node := range []string{"1", "2", "3"} {
 		configure(w, node, "cordoned.log.dirs=*")
 	}
-	w.controller().ask(wire.Request{Body: &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}})
+	w.controller().roundTrip(wire.Request{Body: &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}})
 	awaitPlacement(w, [4]int{0, 0, 0, 50})
 	configure(w, "1", "cordoned.log.dirs=")
 	awaitPlacement(w, [4]int{50, 0, 0, 50})

@@ -12,7 +12,7 @@ import (
 
 func TestIdleRaftMessagesGrowLinearlyWithBrokers(t *testing.T) {
 	perBroker := func(brokers int) int {
-		w, messages := newTown(t, 3, brokers), 0
+		w, messages := newTestCluster(t, 3, brokers), 0
 		w.ready()
 		w.onCall = func(_ metadata.NodeID, req kmsg.Request) bool {
 			if raft, ok := req.(*wire.QuorumMessages); ok {
