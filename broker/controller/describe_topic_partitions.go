@@ -14,34 +14,33 @@ import (
 // DescribeTopicPartitions
 //
 // Behavior:
-//   - Topics are answered by name, whatever the order of the request, each once
-//     (KIP-966). No topics asks for all.
-//   - At most max.request.partition.size.limit partitions are answered, or as
-//     many as the asker wants, but at least one. If there are more, the cursor
-//     says where to go on.
-//   - A cursor that is not among the topics that are asked for, or has a
-//     negative partition, makes the request invalid: every topic of it is
-//     INVALID_REQUEST.
-//   - Eligible and last known leader replicas are told, and offline replicas as
-//     in Metadata.
+//   - Topics are sorted by name and deduplicated, whatever the order of the request
+//     (KIP-966). An empty list means all topics.
+//   - The page size, in partitions, is the lower of max.request.partition.size.limit
+//     and the request's limit, but at least one. If more remain, NextCursor points
+//     at the next page.
+//   - If the cursor's topic is not among the requested ones, or its partition is
+//     negative, every requested topic gets INVALID_REQUEST.
+//   - Partitions include their eligible leader replicas (ELR) and last known ELR.
+//     Offline replicas are reported as in Metadata.
 
 func init() { handleView((*View).DescribeTopicPartitions) }
 
-// DescribeTopicPartitions answers a DescribeTopicPartitions request.
+// DescribeTopicPartitions handles a DescribeTopicPartitions request.
 func (v *View) DescribeTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest) *kmsg.DescribeTopicPartitionsResponse {
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.DescribeTopicPartitionsResponseTopic{}
-	names, from, err := v.namesFrom(req)
+	names, from, err := v.topicsFromCursor(req)
 	if err != nil {
 		for i := range req.Topics {
 			resp.Topics = append(resp.Topics, undescribed(req.Topics[i].Topic, err))
 		}
 		return resp
 	}
-	left := max(1, min(int32(v.Config.Int("max.request.partition.size.limit")), req.ResponsePartitionLimit))
+	remaining := max(1, min(int32(v.Config.Int("max.request.partition.size.limit")), req.ResponsePartitionLimit))
 	for _, name := range names {
-		if left == 0 {
+		if remaining == 0 {
 			resp.NextCursor = cursor(name, 0)
 			break
 		}
@@ -53,10 +52,10 @@ func (v *View) DescribeTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest)
 			from = 0 // the cursor's topic may have been deleted since the previous page
 			continue
 		}
-		dt := v.describeTopic(t, from, left)
+		dt := v.describeTopic(t, from, remaining)
 		resp.Topics = append(resp.Topics, dt)
 		n := int32(len(dt.Partitions))
-		left -= n
+		remaining -= n
 		if next := from + n; next < t.Partitions {
 			resp.NextCursor = cursor(name, next)
 			break
@@ -66,9 +65,9 @@ func (v *View) DescribeTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest)
 	return resp
 }
 
-// namesFrom returns the names of the topics to answer, in order, and the
-// partition of the first to begin with.
-func (v *View) namesFrom(req *kmsg.DescribeTopicPartitionsRequest) (names []string, from int32, err error) {
+// topicsFromCursor returns the sorted names of the requested topics, starting at the cursor,
+// and the partition at which to start in the first of them.
+func (v *View) topicsFromCursor(req *kmsg.DescribeTopicPartitionsRequest) (names []string, from int32, err error) {
 	all := len(req.Topics) == 0
 	if all {
 		for t := range v.Image.Topics() {
@@ -116,6 +115,7 @@ func (v *View) describeTopic(t *metadata.Topic, from, limit int32) kmsg.Describe
 	return dt
 }
 
+// undescribed returns the response entry of a topic that has an error.
 func undescribed(name string, err error) kmsg.DescribeTopicPartitionsResponseTopic {
 	dt := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	dt.ErrorCode, dt.Topic = wire.Code(err), &name

@@ -13,32 +13,33 @@ import (
 // Metadata
 //
 // Behavior:
-//   - Topics are listed by name if all are asked for, else in the order of the
-//     request, each once.
-//   - An invalid name is INVALID_TOPIC_EXCEPTION, an unknown one
-//     UNKNOWN_TOPIC_OR_PARTITION, an unknown id UNKNOWN_TOPIC_ID.
-//   - An unknown name that may be created (auto.create.topics.enable, and the
-//     asker allows it) is reported to the caller, who has it created and asks
-//     again with what was refused.
-//   - Brokers that are fenced are not listed; one that is shutting down is.
-//   - A partition whose leader is not in the list of brokers has no leader, and
-//     LEADER_NOT_AVAILABLE: clients loop on a leader they cannot find. From v6 it is
-//     LISTENER_NOT_FOUND if the leader only lacks the caller's listener.
-//   - Replicas on brokers that are fenced, or not registered, are offline.
+//   - A request for all topics lists them sorted by name. Otherwise topics are in
+//     request order, without duplicates.
+//   - An invalid name gets INVALID_TOPIC_EXCEPTION, an unknown name
+//     UNKNOWN_TOPIC_OR_PARTITION, and an unknown id UNKNOWN_TOPIC_ID.
+//   - An unknown topic is auto-created if auto.create.topics.enable is set and the
+//     request allows it.
+//   - Fenced brokers are not listed. A broker in controlled shutdown is.
+//   - A partition whose leader is not listed is reported without a leader and with
+//     LEADER_NOT_AVAILABLE, because clients loop on a leader that they cannot find.
+//     From v6 the error is LISTENER_NOT_FOUND if the leader only lacks the client's
+//     listener.
+//   - Replicas on fenced or unregistered brokers are offline.
 //   - Authorized operations are reported on request.
 //
 // Versions:
-//   - v0: an empty list asks for all topics; from v1 null does, and an empty
-//     list asks for none. Replicas that are offline are left out, and make the
-//     partition REPLICA_NOT_AVAILABLE.
-//   - v0-v3 have no say about creation, and always allow it.
+//   - In v0 an empty list means all topics. From v1 null means all, and an empty
+//     list means none.
+//   - v0 omits offline replicas, and gives their partition REPLICA_NOT_AVAILABLE.
+//   - v0-v3 have no AllowAutoTopicCreation field, and always allow auto-creation.
 //   - v10 adds topic ids to the response, v12 to the request (KIP-516).
-//   - v13 adds an error for clients to start over with (KIP-1102). There is none.
+//   - v13 adds a top-level error that makes clients rebootstrap (KIP-1102).
+//     Metadata never asks for that.
 
-// Metadata answers a Metadata request. The names in create do not exist and may
-// be created; they have an error in the answer, which is that of refused if it
-// has one.
-func (v *View) Metadata(req *kmsg.MetadataRequest, refused []Refusal) (resp *kmsg.MetadataResponse, create []string) {
+// Metadata handles a Metadata request. create lists the missing topics that may be
+// auto-created; they have an error in resp. The caller creates them and calls Metadata again
+// with the controller's rejections, whose errors then appear in the response.
+func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *kmsg.MetadataResponse, create []string) {
 	if err := wire.ValidateMetadata(req); err != nil {
 		return wire.ErrorResponse(req, err).(*kmsg.MetadataResponse), nil
 	}
@@ -70,10 +71,10 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, refused []Refusal) (resp *kms
 		}
 		return resp, nil
 	}
-	creates := v.Config.AutoCreateTopics() && (req.Version < 4 || req.AllowAutoTopicCreation)
+	autoCreate := v.Config.AutoCreateTopics() && (req.Version < 4 || req.AllowAutoTopicCreation)
 	seen := map[metadataKey]bool{}
 	for i := range req.Topics {
-		key := keyOf(&req.Topics[i])
+		key := metadataKeyOf(&req.Topics[i])
 		if seen[key] {
 			continue
 		}
@@ -83,9 +84,9 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, refused []Refusal) (resp *kms
 			resp.Topics = append(resp.Topics, v.metadataTopic(t, operations, req.Version))
 			continue
 		}
-		if reason := refusal(refused, key.name); reason != nil && key.byName {
+		if reason := autoCreateError(rejected, key.name); reason != nil && key.byName {
 			err = reason
-		} else if creates && key.byName && metadata.ValidateTopicName(key.name) == nil {
+		} else if autoCreate && key.byName && metadata.ValidateTopicName(key.name) == nil {
 			create = append(create, key.name)
 		}
 		mt := kmsg.NewMetadataResponseTopic()
@@ -100,14 +101,14 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, refused []Refusal) (resp *kms
 	return resp, create
 }
 
-// metadataKey is how a request names a topic: by id if it has one.
+// metadataKey identifies a requested topic: by id if the request gives one, otherwise by name.
 type metadataKey struct {
 	byName bool
 	name   string
 	id     metadata.TopicID
 }
 
-func keyOf(t *kmsg.MetadataRequestTopic) metadataKey {
+func metadataKeyOf(t *kmsg.MetadataRequestTopic) metadataKey {
 	if t.TopicID != [16]byte{} || t.Topic == nil {
 		return metadataKey{id: t.TopicID}
 	}
@@ -130,8 +131,10 @@ func (v *View) findTopic(key metadataKey) (*metadata.Topic, error) {
 	return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, key.name)
 }
 
-func refusal(refused []Refusal, name string) error {
-	for _, r := range refused {
+// autoCreateError returns the error with which the controller rejected the creation of a
+// topic, or nil.
+func autoCreateError(rejected []Refusal, name string) error {
+	for _, r := range rejected {
 		if r.Name == name {
 			return r.Err
 		}
