@@ -6,12 +6,13 @@ import (
 	"strings"
 )
 
-// On returns the configuration of a broker that was started with b, with what
-// was set in the cluster since (KIP-226): for that broker, and for every broker.
-// For EveryBroker it is with the latter alone.
+// On returns the static configuration b with the image's dynamic settings applied (KIP-226):
+// those of node, and the cluster-wide defaults. If node is EveryBroker, only the defaults
+// apply.
 //
-// min.insync.replicas cannot differ from one broker to another, because the
-// controller acts on it; so it is the image's even where b has another.
+// min.insync.replicas must be the same on all brokers, because the controller acts on it. The
+// active controller's static value, which the image stores under OwnFile, therefore replaces
+// that of b.
 func (b BrokerConfig) On(m Image, node NodeID) BrokerConfig {
 	b.level = m.FeatureLevel()
 	if m.brokerConfigs == nil {
@@ -35,13 +36,13 @@ func (b BrokerConfig) On(m Image, node NodeID) BrokerConfig {
 
 const minISR = "min.insync.replicas"
 
-// level is one of the places where a broker's configuration can be set.
+// level is one source of broker settings.
 type level struct {
 	configs []Config
 	source  ConfigSource
 }
 
-// levels are the places, the one that comes before the others first.
+// levels returns the sources in order of precedence, highest first.
 func (b BrokerConfig) levels() [3]level {
 	return [...]level{{b.own, FromDynamicBroker}, {b.all, FromEveryBroker}, {b.set, FromBroker}}
 }
