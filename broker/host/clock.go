@@ -7,7 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// wallClock is the Env's clock: the machine's, read once before each Step.
+// wallClock implements broker.Clock. It caches the system time, which the event loop reads
+// once before each Step.
 type wallClock struct {
 	start time.Time
 	now   clock.Instant
@@ -16,8 +17,8 @@ type wallClock struct {
 
 func newClock() wallClock { return wallClock{start: time.Now()} }
 
-// fix reads the machine's clocks. One reading gives both times.
-func (c *wallClock) fix() clock.Instant {
+// refresh reads the system clock. One reading gives both the monotonic and the wall time.
+func (c *wallClock) refresh() clock.Instant {
 	t := time.Now()
 	c.now = clock.Instant(t.Sub(c.start)) // monotonic
 	c.wall = record.Timestamp(t.UnixMilli())

@@ -22,51 +22,53 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// ErrDirectory says a data directory belongs to another node or cluster, or
-// cannot be understood.
+// ErrDirectory means that a data directory belongs to another node or cluster, or that its
+// identity cannot be parsed.
 var ErrDirectory = errors.New("data directory does not belong to this node")
 
 var errMetaVersion = errors.New("unsupported version")
 
-// metaName is the file that says whose a data directory is. Its name and form
-// are Kafka's.
+// metaName is the file that holds a data directory's Identity. It has Kafka's name and
+// format.
 const (
 	metaName    = "meta.properties"
 	metaTemp    = metaName + ".tmp"
 	metaVersion = "1"
 )
 
-// Identity is whose a data directory is.
+// Identity names a data directory, and the node and cluster that own it.
 type Identity struct {
 	ClusterID   string // 22 characters of URL-safe base64, Kafka's form of a UUID
 	Node        metadata.NodeID
-	DirectoryID string // likewise; drawn when the directory is first used
+	DirectoryID string // in the same form; generated when the directory is first used
 	// QuorumID is the directory's id in the metadata quorum, or empty if the node has
 	// not been in a cluster. In meta.properties it takes the key directory.id, and
 	// DirectoryID moves to pawl.directory.id.
 	QuorumID string
 }
 
-// Directory is a data directory that this process owns.
+// Directory is a data directory that this process has locked.
 type Directory struct {
 	FS vfs.FS
 	Identity
-	First bool // it had not been used before
-	// Restored says what was wrong with meta.properties, if it was written again.
+	First bool // the directory was new, and OpenDirectory formatted it
+	// Restored describes what was wrong with meta.properties, if it had to be rewritten.
 	Restored string
 
 	lock io.Closer
 }
 
-// OpenDirectory takes the data directory root for node, and writes down there
-// whose it is if nobody did before. That is durable once a store was opened in
-// it, which comes before anything that a client is told. A clusterID that is
-// empty means the one in the directory; if there is none either it is fresh, and
-// if that is empty too a new one is drawn. An error matches vfs.ErrLocked if
-// another process has the directory and ErrDirectory if another node or Apache
-// Kafka does.
-func OpenDirectory(root string, node metadata.NodeID, clusterID, fresh string) (*Directory, error) {
-	return openDirectory(root, vfs.OS(root), node, clusterID, fresh)
+// OpenDirectory locks the data directory root for node, and writes its identity if it has
+// none. The identity is durable once a store has been opened in the directory, which happens
+// before any response to a client.
+//
+// The cluster id is the first of these that is not empty: clusterID, the id stored in the
+// directory, defaultClusterID, and a random id.
+//
+// The error matches vfs.ErrLocked if another process has locked the directory. It matches
+// ErrDirectory if the directory belongs to another node, another cluster or Apache Kafka.
+func OpenDirectory(root string, node metadata.NodeID, clusterID, defaultClusterID string) (*Directory, error) {
+	return openDirectory(root, vfs.OS(root), node, clusterID, defaultClusterID)
 }
 
 // Formatted reports whether root is a data directory that has been used before.
@@ -78,48 +80,48 @@ func Formatted(root string) bool {
 	return err == nil
 }
 
-func openDirectory(root string, fsys vfs.FS, node metadata.NodeID, clusterID, fresh string) (*Directory, error) {
+func openDirectory(root string, fsys vfs.FS, node metadata.NodeID, clusterID, defaultClusterID string) (*Directory, error) {
 	if err := rejectKafkaDirectory(fsys); errors.Is(err, ErrDirectory) {
 		return nil, fmt.Errorf("%s: %w", root, err)
 	} else if err != nil {
-		return nil, unusable(root, err)
+		return nil, withRemedy(root, err)
 	}
 	lock, err := vfs.Lock(root)
 	if err != nil {
-		return nil, unusable(root, err)
+		return nil, withRemedy(root, err)
 	}
 	d := &Directory{FS: fsys, lock: lock}
-	if err := d.identify(node, clusterID, fresh); err != nil {
+	if err := d.identify(node, clusterID, defaultClusterID); err != nil {
 		lock.Close()
-		if cured := unusable(root, err); cured != err {
-			return nil, cured
+		if advised := withRemedy(root, err); advised != err {
+			return nil, advised
 		}
 		return nil, fmt.Errorf("%s: %w", root, err)
 	}
 	return d, nil
 }
 
-// unusable says of an error about a data directory what to do, if it is one that
-// an operator can end.
-func unusable(root string, err error) error {
-	cure := ""
+// withRemedy adds advice to an error about a data directory, if an operator can fix its cause.
+// It returns any other error unchanged.
+func withRemedy(root string, err error) error {
+	remedy := ""
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
 		return fmt.Errorf("%w; stop that process, or choose another directory with --data-dir", err)
 	case errors.Is(err, vfs.ErrNoSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		cure = "its file system is full: free some space"
+		remedy = "its file system is full: free some space"
 	case errors.Is(err, syscall.EROFS):
-		cure = "its file system is read-only: remount it read-write"
+		remedy = "its file system is read-only: remount it read-write"
 	case errors.Is(err, fs.ErrPermission):
-		cure = fmt.Sprintf("user %d has no write permission: change its owner or mode", os.Getuid())
+		remedy = fmt.Sprintf("user %d has no write permission: change its owner or mode", os.Getuid())
 	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.EISDIR):
-		cure = "the path is not a pawl data directory: move it away"
+		remedy = "the path is not a pawl data directory: move it away"
 	case errors.Is(err, fs.ErrNotExist):
-		cure = "it cannot be created: check the path"
+		remedy = "it cannot be created: check the path"
 	default:
 		return err
 	}
-	return fmt.Errorf("data directory %s cannot be used: %w; %s, or choose another with --data-dir", root, err, cure)
+	return fmt.Errorf("data directory %s cannot be used: %w; %s, or choose another with --data-dir", root, err, remedy)
 }
 
 // WriteQuorumID records the directory's id in the metadata quorum, unless meta.properties
@@ -135,19 +137,19 @@ func (d *Directory) WriteQuorumID(quorumID [16]byte) error {
 	return saveCopy(d.FS, id)
 }
 
-// Close gives the directory up.
+// Close releases the directory's lock.
 func (d *Directory) Close() error { return d.lock.Close() }
 
 // identify reads the directory's identity, or gives it one. A directory with data gets a
 // new identity only from an explicit cluster id.
-func (d *Directory) identify(node metadata.NodeID, clusterID, fresh string) (err error) {
+func (d *Directory) identify(node metadata.NodeID, clusterID, defaultClusterID string) (err error) {
 	d.Identity, d.Restored, err = CheckIdentity(d.FS)
 	if errors.Is(err, errNoIdentity) {
 		var used bool
 		if used, err = hasData(d.FS); used && clusterID == "" {
 			return errNoIdentity
 		}
-		d.Identity = Identity{ClusterID: cmp.Or(clusterID, fresh, newID()), Node: node, DirectoryID: newID()}
+		d.Identity = Identity{ClusterID: cmp.Or(clusterID, defaultClusterID, newID()), Node: node, DirectoryID: newID()}
 		if d.First = !used; used {
 			d.Restored = "missing, and so is its copy"
 		}
@@ -167,7 +169,7 @@ func (d *Directory) identify(node metadata.NodeID, clusterID, fresh string) (err
 	return saveCopy(d.FS, d.Identity)
 }
 
-// String is the identity as it stands in meta.properties.
+// String returns the contents of meta.properties.
 func (id Identity) String() string {
 	text := fmt.Sprintf("cluster.id=%s\nnode.id=%d\ndirectory.id=%s\nversion=%s\n", id.ClusterID, id.Node, cmp.Or(id.QuorumID, id.DirectoryID), metaVersion)
 	if id.QuorumID != "" {
@@ -199,8 +201,8 @@ func parseIdentity(text []byte) (Identity, error) {
 	return id, nil
 }
 
-// format writes the identity so that it is there whole or not at all. It leaves
-// the sync of the directory to storage.Open, which never goes without one.
+// format replaces meta.properties atomically. It does not sync the directory, because
+// storage.Open always does.
 func format(fsys vfs.FS, id Identity) error {
 	if err := fsys.Remove(metaTemp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -232,39 +234,39 @@ func readFile(fsys vfs.FS, name string) ([]byte, error) {
 	return io.ReadAll(io.NewSectionReader(f, 0, size))
 }
 
-// newID draws a random UUID in Kafka's form.
+// newID returns a random UUID in Kafka's base64 form.
 func newID() string {
 	for {
 		var id [16]byte
 		rand.Read(id[:]) // never fails
-		if s, ok := textOf(id, 4); ok {
+		if s, ok := encodeUUID(id, 4); ok {
 			return s
 		}
 	}
 }
 
-// textOf makes bytes a UUID of the given version in Kafka's form, unless it would
-// begin with '-': Kafka's tools would take it for an option.
-func textOf(id [16]byte, version byte) (string, bool) {
+// encodeUUID sets the version and variant bits of id and returns it in Kafka's base64 form. It
+// reports false if the text begins with '-', which Kafka's tools would parse as an option.
+func encodeUUID(id [16]byte, version byte) (string, bool) {
 	id[6] = id[6]&0x0f | version<<4
 	id[8] = id[8]&0x3f | 0x80
 	s := base64.RawURLEncoding.EncodeToString(id[:])
 	return s, s[0] != '-'
 }
 
-// DeriveClusterID makes a cluster's id of what all of its nodes are told alike,
-// so that they agree on it before they know each other.
-func DeriveClusterID(told string) string {
+// DeriveClusterID derives a cluster id from a string that is configured identically on all
+// nodes, so that they agree on the id before they have connected.
+func DeriveClusterID(seed string) string {
 	for n := 0; ; n++ {
-		sum := sha256.Sum256(fmt.Appendf(nil, "pawl cluster %d %s", n, told))
-		if s, ok := textOf([16]byte(sum[:16]), 8); ok {
+		sum := sha256.Sum256(fmt.Appendf(nil, "pawl cluster %d %s", n, seed))
+		if s, ok := encodeUUID([16]byte(sum[:16]), 8); ok {
 			return s
 		}
 	}
 }
 
-// Bytes is the directory's id as it goes over the wire. An id that is not 16
-// bytes in Kafka's form, which only another program can have written, is made so.
+// Bytes returns DirectoryID as the 16 bytes that the protocol carries. An id in any other
+// form, which only another program can have written, is hashed to 16 bytes.
 func (id Identity) Bytes() [16]byte {
 	p, err := base64.RawURLEncoding.DecodeString(id.DirectoryID)
 	if err != nil || len(p) != 16 {

@@ -21,69 +21,69 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// ErrCrashed says the node or a lane panicked: an assertion failed. Nothing it
-// says can be trusted from then on, so the process must end.
+// ErrCrashed means that the event loop or an I/O queue panicked, usually on a failed
+// assertion. The node's state can no longer be trusted, so the process must exit.
 var ErrCrashed = errors.New("node crashed")
 
-// Node is what a host runs. Its methods are called by one goroutine.
+// Node is the state machine that a host runs. Only the event loop calls its methods.
 type Node interface {
 	Step(broker.Event)
 	NextWake() clock.Instant
 }
 
-// Network takes a node's answers. Only the loop calls it, and it must not
-// block.
+// Network sends a node's responses. Only the event loop calls it, and it must not block.
 type Network interface {
 	broker.Network
-	// Flush comes after the last Reply of a run of Steps: what was replied may
-	// be sent.
+	// Flush is called after each batch of steps. The responses passed to Reply may then be
+	// sent.
 	Flush()
 }
 
-// Peers carries a node's requests to other nodes, whose answers go where Open
-// says; it comes before anything else.
+// Peers sends a node's requests to other nodes. Open is called before any other method, with
+// the function that posts the responses to the event loop.
 type Peers interface {
 	broker.Peers
 	Open(post func(...broker.Event))
 }
 
-// Config is what a host needs.
+// Config configures a Host.
 type Config struct {
-	// Run does jobs of one lane, in order, and returns a result for each. Jobs of
-	// the lane Reads come one by one and on several goroutines, those of any
-	// other lane on one.
+	// Run executes jobs of one I/O queue in order, and returns a result for each. Jobs of
+	// job.Reads are passed one at a time, from several goroutines. Every other queue calls Run
+	// from a single goroutine.
 	Run func([]job.Job) []job.Result
-	// Begin starts the first jobs of the lane of logs as one commit group, and
-	// returns the jobs behind, if such groups may overlap; else it returns nil
-	// and all the jobs. It does not keep them. A nil Begin overlaps nothing.
+	// Begin starts a prefix of the jobs of job.Logs as one commit group, and returns the group
+	// and the remaining jobs. If the first jobs cannot overlap with other groups, it returns
+	// nil and all the jobs. It must not retain the slice. If Begin is nil, groups never
+	// overlap.
 	Begin func([]job.Job) (Flight, []job.Job)
-	// Readers is how many goroutines look things up in logs.
+	// Readers is the number of goroutines that run the jobs of job.Reads.
 	Readers int
 	Network Network
-	Peers   Peers // nil for a node that is alone
+	Peers   Peers // nil for a single node without a peer listener
 	Logger  *slog.Logger
 	Rand    *rand.Rand // nil for one seeded by the operating system
 }
 
-// Flight is a commit group that was begun.
+// Flight is a commit group that has begun and is not yet durable.
 type Flight interface {
-	Early() []job.Result  // what can be said at once
-	Large() bool          // SyncSegments takes a while
-	SyncSegments()        // may run beside other flights
-	Finish() []job.Result // after the flights begun before
+	Early() []job.Result  // the results that are known before the sync
+	Large() bool          // whether SyncSegments will be slow
+	SyncSegments()        // may run concurrently with other groups
+	Finish() []job.Result // must be called after all earlier groups have finished
 }
 
 // Host is a running node.
 type Host struct {
-	cfg   Config
-	inbox inbox
-	lanes [job.Lanes]*lane
-	clock wallClock
-	jobs  [job.Lanes][]job.Job // submitted in this run of Steps
-	idle  time.Duration        // spent waiting for events
+	cfg    Config
+	inbox  inbox
+	queues [job.Lanes]*ioQueue
+	clock  wallClock
+	jobs   [job.Lanes][]job.Job // submitted in the current batch of steps, and not queued yet
+	idle   time.Duration        // spent waiting for events
 
-	stopped bool  // Env.Stop was called; the loop's
-	reason  error // why; the loop's until done is closed
+	stopped bool  // Env.Stop was called; owned by the event loop
+	reason  error // why the node stopped; owned by the event loop until done is closed
 
 	crash struct {
 		sync.Mutex
@@ -92,8 +92,8 @@ type Host struct {
 	done chan struct{}
 }
 
-// Start makes a node with newNode, on the loop's goroutine, and runs it until
-// it stops.
+// Start starts the event loop and the I/O queues. The loop creates the node by calling
+// newNode, and runs it until it stops.
 func Start(cfg Config, newNode func(broker.Env) Node) *Host {
 	h := &Host{cfg: cfg, clock: newClock(), done: make(chan struct{})}
 	h.inbox.wake = make(chan struct{}, 1)
@@ -103,9 +103,9 @@ func Start(cfg Config, newNode func(broker.Env) Node) *Host {
 	if cfg.Peers != nil {
 		cfg.Peers.Open(h.Post)
 	}
-	var lanes sync.WaitGroup
-	for i := range h.lanes {
-		h.lanes[i] = newLane()
+	var running sync.WaitGroup
+	for i := range h.queues {
+		h.queues[i] = newIOQueue()
 		work, workers := h.runAll, 1
 		switch job.Lane(i) {
 		case job.Reads:
@@ -114,16 +114,16 @@ func Start(cfg Config, newNode func(broker.Env) Node) *Host {
 			work = h.runLogs
 		}
 		for range workers {
-			lanes.Go(func() { work(h.lanes[i]) })
+			running.Go(func() { work(h.queues[i]) })
 		}
 	}
 	go func() {
 		defer close(h.done)
 		h.loop(newNode)
-		for _, l := range h.lanes {
-			l.close()
+		for _, q := range h.queues {
+			q.close()
 		}
-		lanes.Wait()
+		running.Wait()
 		if err := h.crashed(); err != nil {
 			h.reason = err
 		}
@@ -131,20 +131,19 @@ func Start(cfg Config, newNode func(broker.Env) Node) *Host {
 	return h
 }
 
-// Post gives the node an event. It never blocks. Events of one goroutine are
-// stepped in the order of their Posts; what is posted after the node stopped is
-// forgotten.
+// Post queues events for the node, and never blocks. The events of one goroutine are delivered
+// in order. Events posted after the node has stopped are dropped.
 func (h *Host) Post(events ...broker.Event) { h.inbox.post(events) }
 
-// Shutdown asks the node to stop in good order; Wait says when it has.
+// Shutdown starts a controlled shutdown. Use Wait to wait for its end.
 func (h *Host) Shutdown() { h.Post(broker.Shutdown{}) }
 
 // Done is closed once the node has stopped and no job is running.
 func (h *Host) Done() <-chan struct{} { return h.done }
 
-// Wait returns once the node has stopped and no job is running. It returns nil
-// after a shutdown that was asked for and otherwise why the node gave up; the
-// process should then end with a non-zero status.
+// Wait blocks until the node has stopped and no job is running. It returns nil after a
+// requested shutdown. Otherwise it returns the node's failure, and the process should exit
+// with a non-zero status.
 func (h *Host) Wait() error {
 	<-h.done
 	return h.reason
@@ -153,46 +152,46 @@ func (h *Host) Wait() error {
 func (h *Host) loop(newNode func(broker.Env) Node) {
 	defer h.recoverCrash("loop")
 	defer h.inbox.close()
-	h.clock.fix()
+	h.clock.refresh()
 	node := newNode(h.env())
 	var events []broker.Event
 	for {
-		h.handOn()
+		h.flush()
 		if h.stopped || h.crashed() != nil {
 			return
 		}
 		idleSince := clock.Never
 		events = h.inbox.take(events, func() (clock.Instant, clock.Instant) {
-			idleSince = h.clock.fix()
+			idleSince = h.clock.refresh()
 			return idleSince, node.NextWake()
 		})
 		if idleSince != clock.Never {
-			h.idle += h.clock.fix().Sub(idleSince)
+			h.idle += h.clock.refresh().Sub(idleSince)
 		}
 		for i, ev := range events {
 			if h.stopped {
 				break
 			}
 			events[i] = nil
-			h.clock.fix()
+			h.clock.refresh()
 			if in, ok := ev.(inspection); ok {
 				in.run()
 			} else {
 				node.Step(ev)
 			}
 		}
-		if !h.stopped && node.NextWake() <= h.clock.fix() {
+		if !h.stopped && node.NextWake() <= h.clock.refresh() {
 			node.Step(broker.Wake{})
 		}
 	}
 }
 
-// handOn passes on what the Steps since the last call asked for. Jobs of a node
-// that has stopped are not run.
-func (h *Host) handOn() {
+// flush queues the jobs and sends the responses of the steps since its last call. The jobs of
+// a stopped node are not run.
+func (h *Host) flush() {
 	for i := range h.jobs {
 		if len(h.jobs[i]) > 0 && !h.stopped {
-			h.lanes[i].add(h.jobs[i])
+			h.queues[i].add(h.jobs[i])
 			clear(h.jobs[i])
 			h.jobs[i] = h.jobs[i][:0]
 		}
@@ -200,7 +199,7 @@ func (h *Host) handOn() {
 	h.cfg.Network.Flush()
 }
 
-// recoverCrash turns a panic of the goroutine into the end of the node.
+// recoverCrash stops the node if the calling goroutine is panicking. It must be deferred.
 func (h *Host) recoverCrash(where string) {
 	v := recover()
 	if v == nil {
@@ -213,7 +212,7 @@ func (h *Host) recoverCrash(where string) {
 		h.crash.err = err
 	}
 	h.crash.Unlock()
-	h.inbox.nudge()
+	h.inbox.interrupt()
 }
 
 func (h *Host) crashed() error {
@@ -225,7 +224,7 @@ func (h *Host) crashed() error {
 func (h *Host) env() broker.Env {
 	var peers broker.Peers
 	if h.cfg.Peers != nil {
-		peers = h.cfg.Peers // and not an interface that holds nil
+		peers = h.cfg.Peers // otherwise Env.Peers must be a nil interface
 	}
 	return broker.Env{
 		Clock:   &h.clock,
@@ -242,7 +241,7 @@ func (h *Host) env() broker.Env {
 	}
 }
 
-// disk is the Env's. Only the loop calls it.
+// disk implements broker.Disk. Only the event loop calls it.
 type disk struct{ h *Host }
 
 func (d disk) Submit(j job.Job) { d.h.jobs[j.Lane()] = append(d.h.jobs[j.Lane()], j) }
@@ -253,10 +252,10 @@ func (l logger) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 	l.l.LogAttrs(context.Background(), level, msg, attrs...)
 }
 
-// Nowhere is a Network for a node that nobody talks to.
+// Nowhere is a Network that discards all responses, for a node without clients.
 type Nowhere struct{}
 
-// Reply forgets the answer.
+// Reply discards the response.
 func (Nowhere) Reply(wire.Caller, wire.Response) {}
 
 // Flush does nothing.

@@ -189,11 +189,11 @@ func TestFailedAssertionEndsTheNodeWithAnError(t *testing.T) {
 func TestNudgeBeforeTheLoopFallsAsleepIsNotLost(t *testing.T) {
 	q := inbox{wake: make(chan struct{}, 1)}
 	never := func() (now, wake clock.Instant) { return 0, clock.Never }
-	q.nudge() // a lane crashed just after the loop had looked
+	q.interrupt() // an I/O queue crashed just after the loop had checked
 	if events := q.take(nil, never); len(events) != 0 {
 		t.Errorf("%v", events)
 	}
-	falling := func() (now, wake clock.Instant) { q.nudge(); return 0, clock.Never }
+	falling := func() (now, wake clock.Instant) { q.interrupt(); return 0, clock.Never }
 	if events := q.take(nil, falling); len(events) != 0 {
 		t.Errorf("%v", events)
 	}

@@ -8,17 +8,17 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// inbox is the loop's queue. It is never full: bounds stand at the door, where
-// requests are admitted. The loop takes everything that is there at once, which
-// is what makes a mutex cheaper here than a channel.
+// inbox is the event loop's queue. It is unbounded, because admission control limits requests
+// before they are posted. The loop takes all queued events at once, which makes a mutex
+// cheaper than a channel.
 type inbox struct {
-	mu     sync.Mutex
-	events []broker.Event
-	asleep bool // the loop waits for wake
-	nudged bool // the next take does not wait
-	closed bool
+	mu          sync.Mutex
+	events      []broker.Event
+	asleep      bool // the loop waits on wake; a poster that clears this must send on wake
+	interrupted bool // the next take must not wait
+	closed      bool
 
-	wake  chan struct{} // holds one
+	wake  chan struct{} // capacity 1
 	timer *time.Timer
 }
 
@@ -37,33 +37,33 @@ func (q *inbox) post(events []broker.Event) {
 	}
 }
 
-// nudge ends a take that waits, or else keeps the next one from waiting.
-func (q *inbox) nudge() {
+// interrupt makes a waiting take return, or keeps the next take from waiting.
+func (q *inbox) interrupt() {
 	q.mu.Lock()
-	q.nudged = true
+	q.interrupted = true
 	q.mu.Unlock()
 	q.post(nil)
 }
 
-// take returns all events, or none once the time for a wake has come or after a
-// nudge. spare is memory to use again. times says what the time is and when the
-// wake is due.
+// take waits for events and returns all of them. It returns none if the node's wake deadline
+// passes or interrupt is called first. It reuses the memory of spare. times returns the
+// current time and the wake deadline.
 func (q *inbox) take(spare []broker.Event, times func() (now, wake clock.Instant)) []broker.Event {
 	q.mu.Lock()
-	if len(q.events) > 0 || q.nudged {
+	if len(q.events) > 0 || q.interrupted {
 		defer q.mu.Unlock()
 		return q.swap(spare)
 	}
 	q.mu.Unlock()
 
-	// Looked at only when there is nothing to do, and before falling asleep, so
-	// that the mutex is held for no longer than a swap.
+	// The deadline is computed only when the queue is empty, and outside the mutex, so that
+	// the mutex is never held for longer than a swap.
 	now, due := times()
 	if due <= now {
 		return spare[:0]
 	}
 	q.mu.Lock()
-	if len(q.events) > 0 || q.nudged {
+	if len(q.events) > 0 || q.interrupted {
 		defer q.mu.Unlock()
 		return q.swap(spare)
 	}
@@ -75,7 +75,7 @@ func (q *inbox) take(spare []broker.Event, times func() (now, wake clock.Instant
 		if q.asleep {
 			q.asleep = false
 		} else {
-			<-q.wake // a poster saw the loop asleep and is about to say so
+			<-q.wake // a poster has cleared asleep; consume the signal that it sends
 		}
 		q.mu.Unlock()
 	}
@@ -84,7 +84,7 @@ func (q *inbox) take(spare []broker.Event, times func() (now, wake clock.Instant
 	return q.swap(spare)
 }
 
-// sleep waits to be woken until due, and reports whether it was.
+// sleep waits for a signal on wake until due, and reports whether one arrived.
 func (q *inbox) sleep(now, due clock.Instant) bool {
 	if due == clock.Never {
 		<-q.wake
@@ -106,11 +106,11 @@ func (q *inbox) sleep(now, due clock.Instant) bool {
 
 func (q *inbox) swap(spare []broker.Event) []broker.Event {
 	events := q.events
-	q.events, q.nudged = spare[:0], false
+	q.events, q.interrupted = spare[:0], false
 	return events
 }
 
-// close makes the inbox forget what comes.
+// close drops the queued events, and all that are posted later.
 func (q *inbox) close() {
 	q.mu.Lock()
 	q.closed, q.events = true, nil

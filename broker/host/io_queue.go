@@ -8,84 +8,84 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// lane is a queue of jobs and those who wait for them.
-type lane struct {
-	mu     sync.Mutex
-	some   sync.Cond
-	jobs   []job.Job
-	closed bool
+// ioQueue holds the jobs of one job.Lane until a worker goroutine takes them.
+type ioQueue struct {
+	mu       sync.Mutex
+	nonEmpty sync.Cond // signalled when jobs are added or the queue is closed
+	jobs     []job.Job
+	closed   bool
 }
 
-func newLane() *lane {
-	l := &lane{}
-	l.some.L = &l.mu
-	return l
+func newIOQueue() *ioQueue {
+	q := &ioQueue{}
+	q.nonEmpty.L = &q.mu
+	return q
 }
 
-func (l *lane) add(jobs []job.Job) {
-	l.mu.Lock()
-	l.jobs = append(l.jobs, jobs...)
-	l.mu.Unlock()
+func (q *ioQueue) add(jobs []job.Job) {
+	q.mu.Lock()
+	q.jobs = append(q.jobs, jobs...)
+	q.mu.Unlock()
 	for range jobs {
-		l.some.Signal()
+		q.nonEmpty.Signal()
 	}
 }
 
-// close ends the lane. Jobs that were not taken are never run: the node is
-// gone, and nothing it wanted was promised to anyone.
-func (l *lane) close() {
-	l.mu.Lock()
-	l.closed, l.jobs = true, nil
-	l.mu.Unlock()
-	l.some.Broadcast()
+// close stops the workers. Queued jobs are never run: the node has stopped, and has
+// acknowledged nothing that depends on them.
+func (q *ioQueue) close() {
+	q.mu.Lock()
+	q.closed, q.jobs = true, nil
+	q.mu.Unlock()
+	q.nonEmpty.Broadcast()
 }
 
-// takeAll waits for jobs and returns all there are, or none once the lane is
-// closed. spare is memory to use again.
-func (l *lane) takeAll(spare []job.Job) []job.Job {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for len(l.jobs) == 0 && !l.closed {
-		l.some.Wait()
+// takeAll waits for jobs and returns all of them, or none once the queue is closed. It reuses
+// the memory of spare.
+func (q *ioQueue) takeAll(spare []job.Job) []job.Job {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for len(q.jobs) == 0 && !q.closed {
+		q.nonEmpty.Wait()
 	}
-	jobs := l.jobs
-	l.jobs = spare[:0]
+	jobs := q.jobs
+	q.jobs = spare[:0]
 	return jobs
 }
 
-// takeOne waits for a job.
-func (l *lane) takeOne() (job.Job, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for len(l.jobs) == 0 && !l.closed {
-		l.some.Wait()
+// takeOne waits for a job. It reports false once the queue is closed.
+func (q *ioQueue) takeOne() (job.Job, bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for len(q.jobs) == 0 && !q.closed {
+		q.nonEmpty.Wait()
 	}
-	if l.closed {
+	if q.closed {
 		return nil, false
 	}
-	j := l.jobs[0]
-	l.jobs[0] = nil
-	l.jobs = l.jobs[1:]
+	j := q.jobs[0]
+	q.jobs[0] = nil
+	q.jobs = q.jobs[1:]
 	return j, true
 }
 
-// takeMore adds what has come meanwhile to jobs.
-func (l *lane) takeMore(jobs []job.Job) []job.Job {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	jobs = append(jobs, l.jobs...)
-	clear(l.jobs)
-	l.jobs = l.jobs[:0]
+// takeMore appends the queued jobs to jobs, without waiting.
+func (q *ioQueue) takeMore(jobs []job.Job) []job.Job {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	jobs = append(jobs, q.jobs...)
+	clear(q.jobs)
+	q.jobs = q.jobs[:0]
 	return jobs
 }
 
-// runAll runs a lane whose jobs are one sequence: what has queued up while
-// others ran is one group.
-func (h *Host) runAll(l *lane) {
+// runAll is the only worker of an ordered queue. The jobs that arrive while one batch runs
+// form the next batch.
+func (h *Host) runAll(q *ioQueue) {
 	defer h.recoverCrash("I/O queue")
 	var jobs []job.Job
 	for {
-		jobs = l.takeAll(jobs)
+		jobs = q.takeAll(jobs)
 		if len(jobs) == 0 {
 			return
 		}
@@ -111,19 +111,19 @@ func (h *Host) report(results []job.Result) {
 	h.inbox.post(events)
 }
 
-// runLogs runs the lane of logs. Commit groups overlap, if Begin lets them: while
-// one is being synced, the next is written, and what is early is told of. They are
-// finished in order, and nothing else runs before they are.
-func (h *Host) runLogs(l *lane) {
+// runLogs is the worker of job.Logs. If Config.Begin allows it, commit groups overlap: while
+// one is being synced, the next is written and its early results are reported. Groups finish
+// in order, and any other job waits until all of them have finished.
+func (h *Host) runLogs(q *ioQueue) {
 	defer h.recoverCrash("log I/O queue")
-	var flying sync.WaitGroup
-	defer flying.Wait()
-	slots, heavy := make(chan struct{}, job.MaxFlights), make(chan struct{}, job.MaxLargeFlights)
-	landed := make(chan struct{}) // closed when the newest flight has landed
-	close(landed)
+	var inFlight sync.WaitGroup
+	defer inFlight.Wait()
+	slots, largeSlots := make(chan struct{}, job.MaxFlights), make(chan struct{}, job.MaxLargeFlights)
+	lastDone := make(chan struct{}) // closed when the newest commit group has finished
+	close(lastDone)
 	var jobs []job.Job
 	for {
-		jobs = l.takeAll(jobs)
+		jobs = q.takeAll(jobs)
 		if len(jobs) == 0 {
 			return
 		}
@@ -131,7 +131,7 @@ func (h *Host) runLogs(l *lane) {
 			var f Flight
 			if h.cfg.Begin != nil {
 				slots <- struct{}{}
-				all := l.takeMore(rest)
+				all := q.takeMore(rest)
 				if f, rest = h.cfg.Begin(all); f == nil {
 					<-slots
 				} else {
@@ -139,28 +139,28 @@ func (h *Host) runLogs(l *lane) {
 				}
 			}
 			if f == nil {
-				<-landed
-				rest = l.takeMore(rest)
+				<-lastDone
+				rest = q.takeMore(rest)
 				h.run(rest)
 				clear(rest)
 				break
 			}
 			h.report(f.Early())
-			before, done := landed, make(chan struct{})
-			landed = done
+			previousDone, done := lastDone, make(chan struct{})
+			lastDone = done
 			large := f.Large()
 			if large {
-				heavy <- struct{}{}
+				largeSlots <- struct{}{}
 			}
-			flying.Go(func() {
+			inFlight.Go(func() {
 				defer h.recoverCrash("commit group")
 				defer close(done)
 				defer func() { <-slots }()
 				if large {
-					defer func() { <-heavy }()
+					defer func() { <-largeSlots }()
 				}
 				f.SyncSegments()
-				<-before
+				<-previousDone
 				h.report(f.Finish())
 			})
 		}
@@ -168,11 +168,11 @@ func (h *Host) runLogs(l *lane) {
 	}
 }
 
-// runOne runs jobs that do not depend on each other.
-func (h *Host) runOne(l *lane) {
+// runOne is one of several workers of a queue whose jobs are independent.
+func (h *Host) runOne(q *ioQueue) {
 	defer h.recoverCrash("I/O queue")
 	for {
-		j, ok := l.takeOne()
+		j, ok := q.takeOne()
 		if !ok {
 			return
 		}

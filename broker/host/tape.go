@@ -15,57 +15,57 @@ import (
 )
 
 const (
-	// tapeEvery is how long items are gathered for a block, and so how much of its last
-	// moments is missing of a process that was killed.
-	tapeEvery = 20 * time.Millisecond
-	// tapeBacklog is how many bytes of items may wait for the disk.
-	tapeBacklog = 32 << 20
+	// tapeFlushInterval is how long items are collected for a block. The recording of a killed
+	// process therefore lacks about this much of its end.
+	tapeFlushInterval = 20 * time.Millisecond
+	// tapeMaxBufferBytes limits the items that wait to be written.
+	tapeMaxBufferBytes = 32 << 20
 )
 
-// Tape is where a node's recording goes: a file for each process. The loop writes to it
-// and never waits. If the disk is too slow, or there is no room, the recording ends, and
-// the node goes on.
+// Tape writes a node's flight recording, one file per process. The event loop writes to it
+// without blocking. If the disk is too slow or the size limit is reached, the recording ends
+// and the node keeps running.
 type Tape struct {
 	file    *os.File
 	log     *slog.Logger
-	limit   int64 // bytes of all recordings of the node
-	written int64 // bytes of this one
-	others  []old // recordings, oldest first
+	limit   int64          // on the bytes of all recordings of the node
+	written int64          // bytes of this recording
+	older   []oldRecording // oldest first
 
 	mu     sync.Mutex
-	items  []byte // that are not in the file yet
-	closed bool   // no more are taken
+	items  []byte // buffered, not yet written
+	closed bool   // Write rejects further items
 
-	some chan struct{} // holds one: there are items, or the tape is closed
-	done chan struct{} // closed once nothing is written any more
+	signal chan struct{} // capacity 1; signals that there are items or the tape is closed
+	done   chan struct{} // closed when run has returned
 }
 
-// old is the recording of an earlier process.
-type old struct {
+// oldRecording is the recording of an earlier process.
+type oldRecording struct {
 	name string
 	size int64
 }
 
 var (
-	errSlow = errors.New("recording buffer overflowed: the disk is too slow")
-	errRoom = errors.New("recording reached pawl.record.max.bytes")
+	errOverflow  = errors.New("recording buffer overflowed: the disk is too slow")
+	errSizeLimit = errors.New("recording reached pawl.record.max.bytes")
 )
 
-// NewTape begins a recording in dir, which is made if it is not there. What node has
-// there takes at most limit bytes: recordings of earlier processes make room, oldest
+// NewTape starts a recording in dir, which it creates if necessary. All recordings of node in
+// dir take at most limit bytes; those of earlier processes are deleted to make room, oldest
 // first.
 func NewTape(dir string, node metadata.NodeID, limit int64, log *slog.Logger) (*Tape, error) {
-	file, others, err := newRecording(dir, fmt.Sprintf("node-%d-", node))
+	file, older, err := newRecording(dir, fmt.Sprintf("node-%d-", node))
 	if err != nil {
 		return nil, fmt.Errorf("cannot write recordings to %s: %w", dir, err)
 	}
 	log.Info("recording node events", slog.String("file", file.Name()))
-	return newTape(file, limit, log, others...), nil
+	return newTape(file, limit, log, older...), nil
 }
 
-// newRecording makes a file in dir whose name begins with prefix, and sorts behind the
-// others of that kind.
-func newRecording(dir, prefix string) (file *os.File, others []old, err error) {
+// newRecording creates a file in dir, named by prefix and the current time so that it sorts
+// last. It also returns the existing recordings with that prefix.
+func newRecording(dir, prefix string) (file *os.File, older []oldRecording, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, err
 	}
@@ -78,59 +78,60 @@ func newRecording(dir, prefix string) (file *os.File, others []old, err error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		others = append(others, old{name, info.Size()})
+		older = append(older, oldRecording{name, info.Size()})
 	}
 	for at := time.Now().UTC(); ; at = at.Add(time.Millisecond) {
 		name := filepath.Join(dir, prefix+at.Format("20060102T150405.000")+recording.Suffix)
 		file, err = os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if !errors.Is(err, fs.ErrExist) {
-			return file, others, err
+			return file, older, err
 		}
 	}
 }
 
-func newTape(file *os.File, limit int64, log *slog.Logger, others ...old) *Tape {
-	t := &Tape{file: file, limit: limit, log: log, others: others, some: make(chan struct{}, 1), done: make(chan struct{})}
+func newTape(file *os.File, limit int64, log *slog.Logger, older ...oldRecording) *Tape {
+	t := &Tape{file: file, limit: limit, log: log, older: older, signal: make(chan struct{}, 1), done: make(chan struct{})}
 	go t.run()
 	return t
 }
 
-// Write takes items, or returns an error if the recording has ended. It never blocks.
+// Write buffers encoded items, or returns an error if the recording has ended. It never
+// blocks.
 func (t *Tape) Write(items []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
 	case t.closed:
 		return 0, fs.ErrClosed
-	case len(t.items)+len(items) > tapeBacklog:
-		t.end(errSlow)
-		return 0, errSlow
+	case len(t.items)+len(items) > tapeMaxBufferBytes:
+		t.abort(errOverflow)
+		return 0, errOverflow
 	case len(t.items) == 0:
-		t.nudge()
+		t.notify()
 	}
 	t.items = append(t.items, items...)
 	return len(items), nil
 }
 
-func (t *Tape) nudge() {
+func (t *Tape) notify() {
 	select {
-	case t.some <- struct{}{}:
+	case t.signal <- struct{}{}:
 	default:
 	}
 }
 
-// end takes no more items, and forgets those there are. The caller holds mu.
-func (t *Tape) end(why error) {
+// abort ends the recording and discards the buffered items. The caller must hold mu.
+func (t *Tape) abort(cause error) {
 	t.closed, t.items = true, nil
-	t.log.Warn("recording stopped; the broker continues", slog.Any("err", why), slog.String("file", t.file.Name()))
+	t.log.Warn("recording stopped; the broker continues", slog.Any("err", cause), slog.String("file", t.file.Name()))
 }
 
-// Close ends the recording when all that was written is in the file.
+// Close writes the buffered items and closes the file.
 func (t *Tape) Close() error {
 	t.mu.Lock()
 	t.closed = true
 	t.mu.Unlock()
-	t.nudge()
+	t.notify()
 	<-t.done
 	return t.file.Close()
 }
@@ -140,8 +141,8 @@ func (t *Tape) run() {
 	defer close(t.done)
 	var items, block []byte
 	for closed := false; !closed; {
-		<-t.some
-		time.Sleep(tapeEvery)
+		<-t.signal
+		time.Sleep(tapeFlushInterval)
 		t.mu.Lock()
 		items, t.items, closed = t.items, items[:0], t.closed
 		t.mu.Unlock()
@@ -149,29 +150,29 @@ func (t *Tape) run() {
 			continue
 		}
 		block = recording.AppendBlock(block[:0], items)
-		if err := t.put(block); err != nil {
+		if err := t.writeBlock(block); err != nil {
 			t.mu.Lock()
-			t.end(err)
+			t.abort(err)
 			t.mu.Unlock()
 			return
 		}
 	}
 }
 
-// put writes a block to the file, if there is room for it.
-func (t *Tape) put(block []byte) error {
+// writeBlock appends a block to the file, after deleting old recordings as the limit requires.
+func (t *Tape) writeBlock(block []byte) error {
 	need := t.written + int64(len(block))
-	for _, o := range t.others {
+	for _, o := range t.older {
 		need += o.size
 	}
-	for ; need > t.limit && len(t.others) > 0; t.others = t.others[1:] {
-		if err := os.Remove(t.others[0].name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	for ; need > t.limit && len(t.older) > 0; t.older = t.older[1:] {
+		if err := os.Remove(t.older[0].name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		need -= t.others[0].size
+		need -= t.older[0].size
 	}
 	if need > t.limit {
-		return errRoom
+		return errSizeLimit
 	}
 	n, err := t.file.Write(block)
 	t.written += int64(n)

@@ -72,12 +72,12 @@ func TestATapeDoesNotWaitForTheDisk(t *testing.T) {
 	}
 	var log bytes.Buffer
 	tape := newTape(w, 1<<40, slog.New(slog.NewTextHandler(&log, nil)))
-	p := items(tapeBacklog / 4)
+	p := items(tapeMaxBufferBytes / 4)
 	n := 0
 	for ; err == nil && n < 20; n++ { // one backlog may be on its way, and another waits
 		_, err = tape.Write(p)
 	}
-	if err != errSlow || n <= 4 {
+	if err != errOverflow || n <= 4 {
 		t.Errorf("after %d writes: %v", n, err)
 	}
 	read := make(chan int64)
