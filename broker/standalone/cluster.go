@@ -15,29 +15,28 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Cluster is what a broker is told of the cluster it belongs to. The zero value
-// is a broker that is a cluster of its own.
+// Cluster configures a broker's membership in a cluster. The zero value means a single-node
+// cluster.
 type Cluster struct {
-	// Controllers are the nodes that vote in the metadata quorum; every node is
-	// told the same ones. Kafka: controller.quorum.voters.
+	// Controllers are the voters of the metadata quorum. They must be the same on every node.
+	// Kafka: controller.quorum.voters.
 	Controllers []wire.Peer
 	// BootstrapServers, set in place of Controllers, are peer listeners of an existing
 	// cluster to join. They need Listen, and Config.Discover before the first start.
 	// Kafka: controller.quorum.bootstrap.servers.
 	BootstrapServers []string
-	// Listen is where other nodes connect. Empty is the place that Controllers
-	// has for this node.
+	// Listen is the address of the peer listener. It defaults to this node's entry in
+	// Controllers.
 	Listen string
-	// Host and Port are where other nodes are told to connect to. If Port is 0
-	// they are told this node's entry in Controllers, or else the bound port on Host
-	// or on the host of Listen.
+	// Host and Port are the address advertised to other nodes. If Port is 0, the node
+	// advertises its entry in Controllers. Without an entry it advertises the bound port, with
+	// Host or else the host of Listen.
 	Host string
 	Port int32
 }
 
-// alone reports whether the node has no others: it is the only controller, and
-// listens for nobody.
-func (c *Cluster) alone(self metadata.NodeID) bool {
+// singleNode reports whether the node is the only controller and has no peer listener.
+func (c *Cluster) singleNode(self metadata.NodeID) bool {
 	switch len(c.Controllers) {
 	case 0:
 		return c.Listen == "" && len(c.BootstrapServers) == 0
@@ -47,8 +46,8 @@ func (c *Cluster) alone(self metadata.NodeID) bool {
 	return false
 }
 
-// own is the place that Controllers has for a node.
-func (c *Cluster) own(self metadata.NodeID) (wire.Peer, bool) {
+// controller returns a node's entry in Controllers.
+func (c *Cluster) controller(self metadata.NodeID) (wire.Peer, bool) {
 	i := slices.IndexFunc(c.Controllers, func(p wire.Peer) bool { return p.ID == self })
 	if i < 0 {
 		return wire.Peer{}, false
@@ -56,66 +55,65 @@ func (c *Cluster) own(self metadata.NodeID) (wire.Peer, bool) {
 	return c.Controllers[i], true
 }
 
-// clusterID is what all nodes with these controllers take for the cluster's id
-// unless they are told another; empty if there is nobody to agree with.
+// clusterID returns the default cluster id, on which all nodes with these controllers agree.
+// It returns "" if there are fewer than two controllers.
 func (c *Cluster) clusterID() string {
 	if len(c.Controllers) < 2 {
 		return ""
 	}
-	told := make([]string, 0, len(c.Controllers))
+	entries := make([]string, 0, len(c.Controllers))
 	for _, p := range slices.SortedFunc(slices.Values(c.Controllers), func(a, b wire.Peer) int { return cmp.Compare(a.ID, b.ID) }) {
-		told = append(told, p.String())
+		entries = append(entries, p.String())
 	}
-	return host.DeriveClusterID(strings.Join(told, ","))
+	return host.DeriveClusterID(strings.Join(entries, ","))
 }
 
-// listen opens the listener for nodes and settles where they are told to
-// connect.
+// listen opens the peer listener, and sets Host and Port to the address to advertise.
 func (c *Cluster) listen(self metadata.NodeID) (*net.TCPListener, error) {
-	own, named := c.own(self)
-	at := c.Listen
-	if at == "" {
-		if !named {
+	entry, isController := c.controller(self)
+	addr := c.Listen
+	if addr == "" {
+		if !isController {
 			return nil, fmt.Errorf("node %d is not in --controllers and has no peer listener: set --peer-listen", self)
 		}
-		at = net.JoinHostPort(own.Host, strconv.Itoa(int(own.Port)))
+		addr = net.JoinHostPort(entry.Host, strconv.Itoa(int(entry.Port)))
 	}
-	l, err := peer.Listen(at)
+	l, err := peer.Listen(addr)
 	if err != nil {
 		return nil, fmt.Errorf("%w; set --peer-listen to an address of this machine", err)
 	}
 	if c.Port != 0 {
 		return l, nil
 	}
-	if named {
-		c.Host, c.Port = own.Host, own.Port
+	if isController {
+		c.Host, c.Port = entry.Host, entry.Port
 		return l, nil
 	}
 	if c.Host != "" {
 		c.Port = int32(l.Addr().(*net.TCPAddr).Port)
 		return l, nil
 	}
-	if c.Host, c.Port, err = reachable(at, l.Addr()); err != nil {
+	if c.Host, c.Port, err = routableAddress(addr, l.Addr()); err != nil {
 		l.Close()
-		return nil, fmt.Errorf("cannot advertise %s to peers: %w; set --peer-advertise", at, err)
+		return nil, fmt.Errorf("cannot advertise %s to peers: %w; set --peer-advertise", addr, err)
 	}
 	return l, nil
 }
 
-// reachable is where a listener is that was asked for as asked: a host that is
-// named, and the port that it got.
-func reachable(asked string, got net.Addr) (host string, port int32, err error) {
-	host, _, err = net.SplitHostPort(asked)
+// routableAddress returns the address to advertise for a listener: its configured host and its
+// bound port. A wildcard host is an error.
+func routableAddress(configured string, bound net.Addr) (host string, port int32, err error) {
+	host, _, err = net.SplitHostPort(configured)
 	if err != nil {
 		return "", 0, err
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		return "", 0, fmt.Errorf("a wildcard address is not routable")
 	}
-	return host, int32(got.(*net.TCPAddr).Port), nil
+	return host, int32(bound.(*net.TCPAddr).Port), nil
 }
 
-// attr is the cluster as it is logged.
+// attr describes the peer configuration for the log.
 func (c *Cluster) attr(l net.Listener) slog.Attr {
 	controllers := make([]string, len(c.Controllers))
 	for i, p := range c.Controllers {

@@ -205,7 +205,7 @@ func TestControllersInAnyOrderAreOneCluster(t *testing.T) {
 		{Cluster{}, true}, {Cluster{Controllers: []wire.Peer{a}}, true}, {Cluster{Controllers: []wire.Peer{b}}, false},
 		{Cluster{Controllers: []wire.Peer{a, b}}, false}, {Cluster{Listen: ":1"}, false}, {Cluster{Controllers: []wire.Peer{a}, Listen: ":1"}, false},
 	} {
-		if got := x.cluster.alone(1); got != x.want {
+		if got := x.cluster.singleNode(1); got != x.want {
 			t.Errorf("%+v: alone %t", x.cluster, got)
 		}
 	}
@@ -242,7 +242,7 @@ func TestAddressesThatLeadNowhereAreOneLine(t *testing.T) {
 		"loopback":         {l.Addr().String(), []wire.Peer{{Host: "192.0.2.1", Port: 9093}}, "the controller at 192.0.2.1:9093 is on another"},
 	} {
 		var h heard
-		checkReach(context.Background(), slog.New(slog.NewTextHandler(&h, nil)), map[string]string{"clients": x.addr}, x.controllers)
+		checkReachability(context.Background(), slog.New(slog.NewTextHandler(&h, nil)), map[string]string{"clients": x.addr}, x.controllers)
 		if lines := strings.Count(h.String(), "\n"); (x.want == "") != (lines == 0) || !strings.Contains(h.String(), x.want) {
 			t.Errorf("%s: %s", name, h.String())
 		}
@@ -250,7 +250,7 @@ func TestAddressesThatLeadNowhereAreOneLine(t *testing.T) {
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	var h heard
-	checkReach(ended, slog.New(slog.NewTextHandler(&h, nil)), map[string]string{"clients": nowhere}, nil)
+	checkReachability(ended, slog.New(slog.NewTextHandler(&h, nil)), map[string]string{"clients": nowhere}, nil)
 	if h.String() != "" {
 		t.Errorf("after the end: %s", h.String())
 	}

@@ -19,7 +19,7 @@ const overridesKey = "max.connections.per.ip.overrides"
 
 // connectionLimits reads the connection limits, which may change while the node runs.
 type connectionLimits struct {
-	node   *watched
+	node   *observedNode
 	static metadata.BrokerConfig
 	log    *slog.Logger
 	// initial is max.connections at startup, and ceiling the most that the descriptors allow.
@@ -33,7 +33,7 @@ type connectionLimits struct {
 
 // total implements tcp.Listener.MaxConnections.
 func (l *connectionLimits) total() int {
-	_, image, _ := l.node.look()
+	_, image, _ := l.node.snapshot()
 	for _, node := range [...]metadata.NodeID{l.node.self, metadata.EveryBroker} {
 		if value, ok := image.BrokerConfig(node, "max.connections"); ok {
 			n, _ := strconv.Atoi(strings.TrimSpace(value)) // the controller has validated it
@@ -49,7 +49,7 @@ func (l *connectionLimits) total() int {
 
 // of implements tcp.Listener.Limits.
 func (l *connectionLimits) of(address string) (perAddress, perSecond int) {
-	_, image, _ := l.node.look()
+	_, image, _ := l.node.snapshot()
 	cfg := l.static.On(image, l.node.self)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -79,7 +79,7 @@ func (b *Broker) Bars(address string) bool {
 // parseOverrides resolves a list of host:count that package metadata has validated. With
 // an error it returns the other hosts.
 func parseOverrides(text string) (byAddress map[string]int, failed error) {
-	ctx, cancel := context.WithTimeout(context.Background(), reachTime)
+	ctx, cancel := context.WithTimeout(context.Background(), addressCheckTimeout)
 	defer cancel()
 	byAddress = map[string]int{}
 	for item := range strings.SplitSeq(text, ",") {

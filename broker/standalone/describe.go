@@ -2,7 +2,7 @@ package standalone
 
 import "github.com/pawlbroker/pawl/broker/metadata"
 
-// Identity is what does not change while a broker runs.
+// Identity holds the properties of a broker that do not change while it runs.
 type Identity struct {
 	Node      metadata.NodeID
 	ClusterID string
@@ -17,6 +17,6 @@ func (b *Broker) Identity() Identity { return *b.identity }
 // Metadata returns the node's latest image and the voters of the quorum, without waiting
 // for the event loop. The caller must not modify the voters.
 func (b *Broker) Metadata() (metadata.Image, []metadata.NodeID) {
-	_, image, voters := b.node.look()
+	_, image, voters := b.node.snapshot()
 	return image, voters
 }

@@ -54,7 +54,7 @@ func (b *Broker) dialInternal(ctx context.Context, _, addr string) (conn net.Con
 }
 
 func (b *Broker) isPeerAddress(addr string) bool {
-	_, image, _ := b.node.look()
+	_, image, _ := b.node.snapshot()
 	for other := range image.Brokers() {
 		if addr == joinAddress(other.PeerHost, other.PeerPort) {
 			return true

@@ -42,7 +42,7 @@ func joinAddress(host string, port int32) string {
 
 // listen opens the client listeners and tells the node their addresses.
 func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
-	alone, limits := cfg.Cluster.alone(cfg.Node.ID), &connectionLimits{node: b.node, static: cfg.Node.Broker, log: log}
+	singleNode, limits := cfg.Cluster.singleNode(cfg.Node.ID), &connectionLimits{node: b.node, static: cfg.Node.Broker, log: log}
 	b.limits = limits
 	limits.initial, limits.ceiling = cfg.TCP.MaxConnections, cfg.maxClients(descriptorLimit())
 	_, err := parseOverrides(cfg.Node.Broker.Text(overridesKey))
@@ -59,38 +59,38 @@ func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
 		if open.Socket, err = net.ListenTCP("tcp", addr); err != nil {
 			return fmt.Errorf("listen on %s: %w; is another broker running there?", l.Listen, err)
 		}
-		open.Host, open.Port, err = l.advertised(open.Socket.Addr(), alone, len(cfg.Listeners) > 0)
+		open.Host, open.Port, err = l.advertised(open.Socket.Addr(), singleNode, len(cfg.Listeners) > 0)
 		if *b.listeners = append(*b.listeners, open); err != nil {
 			return fmt.Errorf("cannot advertise %s to clients: %w; set --advertise", l.Listen, err)
 		}
 		endpoints = append(endpoints, listeners.Endpoint{Name: open.Security.Name, Host: open.Host, Port: open.Port, Plaintext: open.Security.Protocol == security.Plaintext})
 	}
 	// A single node with several listeners responds with the address of each connection.
-	if cfg.Node.Host, cfg.Node.Port = "", 0; len(endpoints) == 0 || alone && len(endpoints) > 1 {
+	if cfg.Node.Host, cfg.Node.Port = "", 0; len(endpoints) == 0 || singleNode && len(endpoints) > 1 {
 		return nil
 	}
 	// Nodes of older releases give the registered address to their plaintext clients.
 	registered := endpoints[max(slices.IndexFunc(endpoints, func(e listeners.Endpoint) bool { return e.Plaintext }), 0)]
-	if cfg.Node.Host, cfg.Node.Port = registered.Host, registered.Port; !alone {
+	if cfg.Node.Host, cfg.Node.Port = registered.Host, registered.Port; !singleNode {
 		cfg.Node.Membership.Listeners = listeners.Encode(endpoints)
 	}
 	return nil
 }
 
 // advertised returns the listener's address for clients. A single node may have none.
-func (l Listener) advertised(bound net.Addr, alone, named bool) (host string, port int32, err error) {
+func (l Listener) advertised(bound net.Addr, singleNode, named bool) (host string, port int32, err error) {
 	switch {
 	case l.Advertise != "":
 		host, text, err := net.SplitHostPort(l.Advertise)
 		port, portErr := strconv.ParseUint(text, 10, 16)
 		return host, int32(port), cmp.Or(err, portErr)
-	case alone:
+	case singleNode:
 		return "", 0, nil
 	case named && strings.HasPrefix(l.Listen, ":"): // as in Kafka
 		host, err = os.Hostname()
 		return host, int32(bound.(*net.TCPAddr).Port), err
 	}
-	return reachable(l.Listen, bound)
+	return routableAddress(l.Listen, bound)
 }
 
 // allListeners returns the client listeners and the peer listener.

@@ -11,28 +11,28 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// reachTime is how long the check of an advertised address may take.
-const reachTime = 3 * time.Second
+// addressCheckTimeout limits the check of the advertised addresses, and the lookup of the
+// hosts in per-IP connection limits.
+const addressCheckTimeout = 3 * time.Second
 
-// checkReach finds out whether the addresses that a broker tells others lead
-// anywhere, and says so in one line each. To be reached from here proves little,
-// but most mistakes show: a name that is none, a port that is another's, a
-// loopback address in a cluster of several machines.
-func checkReach(ctx context.Context, log *slog.Logger, advertised map[string]string, controllers []wire.Peer) {
-	limited, cancel := context.WithTimeout(ctx, reachTime)
+// checkReachability connects to each advertised address, and logs a warning for each that
+// fails. Success from this host proves little, but the check finds most mistakes: a name that
+// does not resolve, a wrong port, or a loopback address in a cluster of several hosts.
+func checkReachability(ctx context.Context, log *slog.Logger, advertised map[string]string, controllers []wire.Peer) {
+	limited, cancel := context.WithTimeout(ctx, addressCheckTimeout)
 	defer cancel()
-	for _, what := range []string{"clients", "peers"} {
-		addr, told := advertised[what]
-		if !told {
+	for _, listener := range []string{"clients", "peers"} {
+		addr, ok := advertised[listener]
+		if !ok {
 			continue
 		}
-		if err := reach(limited, addr, controllers); err != nil && ctx.Err() == nil {
-			log.Warn("advertised address may be unreachable", slog.String("listener", what), slog.String("address", addr), slog.Any("err", err))
+		if err := probeAddress(limited, addr, controllers); err != nil && ctx.Err() == nil {
+			log.Warn("advertised address may be unreachable", slog.String("listener", listener), slog.String("address", addr), slog.Any("err", err))
 		}
 	}
 }
 
-func reach(ctx context.Context, addr string, controllers []wire.Peer) error {
+func probeAddress(ctx context.Context, addr string, controllers []wire.Peer) error {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -43,16 +43,16 @@ func reach(ctx context.Context, addr string, controllers []wire.Peer) error {
 		return nil
 	}
 	for _, p := range controllers {
-		if !onThisMachine(ctx, p.Host) {
+		if !isLoopbackHost(ctx, p.Host) {
 			return fmt.Errorf("it is a loopback address, but the controller at %s is on another host", net.JoinHostPort(p.Host, strconv.Itoa(int(p.Port))))
 		}
 	}
 	return nil
 }
 
-// onThisMachine reports whether a host is a loopback address; one that has no
-// address yet is given the benefit of the doubt.
-func onThisMachine(ctx context.Context, host string) bool {
+// isLoopbackHost reports whether host resolves to a loopback address. It also reports true for
+// a host that does not resolve yet, to avoid a false warning.
+func isLoopbackHost(ctx context.Context, host string) bool {
 	addrs, err := net.DefaultResolver.LookupIPAddr(ctx, host)
 	if err != nil || len(addrs) == 0 {
 		return true

@@ -14,7 +14,7 @@ import (
 func (c *Config) loadSecurity(store *scramStore, log *slog.Logger) (*security.Node, error) {
 	settings := c.Node.Broker
 	o := security.Options{
-		Properties: c.Security, Log: log, Clustered: !c.Cluster.alone(c.Node.ID), Controllers: c.Cluster.controllerAddrs(),
+		Properties: c.Security, Log: log, Clustered: !c.Cluster.singleNode(c.Node.ID), Controllers: c.Cluster.controllerAddrs(),
 		BrokerOnly: c.Node.Role == metadata.BrokerRole, Controller: c.Node.Role == metadata.ControllerRole,
 		DeniesByDefault: settings.Text("authorizer.class.name") != "" && !settings.Bool("allow.everyone.if.no.acl.found"),
 	}
@@ -70,13 +70,13 @@ func (b *Broker) Security() *security.Node { return b.security }
 
 // scramStore reads SCRAM credentials from the node's latest metadata image.
 type scramStore struct {
-	node        *watched
+	node        *observedNode
 	directoryID string
 }
 
 // Lookup implements security.SCRAMStore.
 func (s scramStore) Lookup(mechanism, user string) (security.SCRAMCredential, bool) {
-	_, image, _ := s.node.look()
+	_, image, _ := s.node.snapshot()
 	for _, m := range []metadata.SCRAMMechanism{metadata.SCRAMSHA256, metadata.SCRAMSHA512} {
 		if c, ok := image.SCRAMCredential(user, m); ok && m.String() == mechanism {
 			return security.SCRAMCredential{Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: int(c.Iterations)}, true
@@ -89,7 +89,7 @@ func (s scramStore) Lookup(mechanism, user string) (security.SCRAMCredential, bo
 // random, outlast restarts and are not shown to unauthenticated clients. A registered one
 // has only 31 bits, so it takes several, or the full id of a single node.
 func (s scramStore) Decoy(mechanism string) (secret []byte, like security.SCRAMCredential) {
-	_, image, _ := s.node.look()
+	_, image, _ := s.node.snapshot()
 	for b := range image.Brokers() {
 		if secret = append(secret, b.Directory[:]...); len(secret) == 3*len(b.Directory) {
 			break

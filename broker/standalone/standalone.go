@@ -29,11 +29,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Config of a broker. Start from DefaultConfig; the zero value is not valid.
+// Config is the configuration of a broker. Start from DefaultConfig; the zero value is not
+// valid.
 type Config struct {
-	// DataDir is made if it is not there. Kafka: log.dirs.
+	// DataDir is the data directory, which is created if necessary. Kafka: log.dirs.
 	DataDir string
-	// Listen is where clients connect. Port 0 takes a free one. Kafka: listeners.
+	// Listen is the address of the client listener. Port 0 selects a free port. Kafka:
+	// listeners.
 	Listen string
 	// Listeners, if there are any, replace Listen, Node.Host and Node.Port.
 	Listeners []Listener
@@ -41,35 +43,35 @@ type Config struct {
 	// listener.security.protocol.map and the listener.name overrides. The node and its
 	// recordings never see them.
 	Security map[string]string
-	// ClusterID is taken from the data directory if it is empty. In a fresh
-	// directory it is then made of the controllers, so that all nodes agree on it,
-	// or drawn if the broker is alone.
+	// ClusterID defaults to the id in the data directory. For a new directory, it is derived
+	// from Cluster.Controllers so that all nodes agree on it, or is random if there are fewer
+	// than two controllers.
 	ClusterID string
-	// Cluster is who else there is.
+	// Cluster describes how to reach the other nodes.
 	Cluster Cluster
-	// Version is what other nodes are told that this one runs.
+	// Version is the software version that this node reports to other nodes.
 	Version string
-	// Readers is how many goroutines look for records that are not in memory.
+	// Readers is the number of goroutines that run read jobs.
 	Readers int
 	// MaxOpenFiles is how many files of the data directory are open at most. Zero
 	// derives it from RLIMIT_NOFILE, leaving room for connections.
 	MaxOpenFiles int
-	// Record is where everything goes that the node is told, to be replayed elsewhere.
+	// Record configures the flight recorder, which saves the node's events for replay.
 	Record Record
 
-	Node    broker.Config // what it has of the cluster is set by Start
+	Node    broker.Config // Start sets its cluster id, controllers and peer address
 	TCP     tcp.Config
 	Peer    peer.Config
 	Storage storage.Config
 }
 
-// Record is where recordings go.
+// Record configures the flight recorder.
 type Record struct {
-	Dir      string // empty: there are none
-	MaxBytes int64  // of all that this node has there
+	Dir      string // empty disables recording
+	MaxBytes int64  // limit on all recordings of this node in Dir
 }
 
-// DefaultConfig is a broker with Kafka's defaults that is its own cluster.
+// DefaultConfig returns the configuration of a single-node cluster with Kafka's defaults.
 func DefaultConfig(id metadata.NodeID) Config {
 	return Config{
 		DataDir: "pawl-data",
@@ -89,7 +91,7 @@ type Broker struct {
 	logLevel  *logLevel
 	dir       *host.Directory
 	files     *vfs.Cache
-	uncached  vfs.FS // below files
+	uncached  vfs.FS // the file system beneath files
 	syncs     syncMeter
 	store     *job.Holder
 	server    *tcp.Server
@@ -98,23 +100,23 @@ type Broker struct {
 	limits    *connectionLimits
 	security  *security.Node
 	peers     peers
-	node      *watched
+	node      *observedNode
 	monitor   *monitorHost
 	tape      *host.Tape    // nil if the node is not recorded
-	stopped   chan struct{} // closed once nothing runs any more
+	stopped   chan struct{} // closed once all goroutines have ended and the directory is released
 	err       error         // why it stopped; set before stopped is closed
 }
 
-// peers is what a broker of a cluster has for other nodes; of one that is alone
-// it is empty.
+// peers holds the broker's connections to other nodes. It is zero for a single node without a
+// peer listener.
 type peers struct {
 	carrier  *peer.Carrier
 	listener *net.TCPListener
 	self     wire.PeerHello
 }
 
-// Start makes a broker and returns once it accepts connections. They are
-// answered once it is ready.
+// Start starts a broker and returns once it accepts connections. Client requests wait until it
+// is ready.
 func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 	if cfg.needsDiscovery() {
 		return nil, errors.New("the cluster id of the bootstrap servers is unknown: call Config.Discover first")
@@ -153,7 +155,7 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 	if err := errors.Join(cfg.Node.Validate(), cfg.Storage.Validate()); err != nil {
 		return err
 	}
-	b.node = newWatched(cfg.Node.ID)
+	b.node = newObservedNode(cfg.Node.ID)
 	if b.security, err = cfg.loadSecurity(&scramStore{b.node, b.dir.DirectoryID}, log); err != nil {
 		return err
 	}
@@ -163,7 +165,7 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 	if err := b.listen(&cfg, log); err != nil {
 		return err
 	}
-	if !cfg.Cluster.alone(cfg.Node.ID) {
+	if !cfg.Cluster.singleNode(cfg.Node.ID) {
 		if err := b.startPeers(&cfg, log); err != nil {
 			return err
 		}
@@ -189,14 +191,14 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 		Begin: func(jobs []job.Job) (host.Flight, []job.Job) {
 			f, rest := job.Begin(b.store, jobs)
 			if f == nil {
-				return nil, rest // and not an interface that holds nil
+				return nil, rest // a nil interface, not one that holds a nil pointer
 			}
 			return f, rest
 		},
 		Readers: cfg.Readers, Network: b.server, Logger: log,
 	}
 	if b.peers.carrier != nil {
-		hosted.Peers = b.peers.carrier // and not an interface that holds nil
+		hosted.Peers = b.peers.carrier // otherwise it must stay a nil interface
 	}
 	if cfg.Record.Dir != "" {
 		if b.tape, err = host.NewTape(cfg.Record.Dir, cfg.Node.ID, cfg.Record.MaxBytes, log); err != nil {
@@ -206,14 +208,14 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 	b.host = host.Start(hosted, func(env broker.Env) host.Node {
 		env.Monitored = func(out *health.Output) { b.monitor.publish(out, b.node.Forecasts()) }
 		env.SetLogLevel = b.logLevel.set
-		b.node.make(cfg.Node, env, b.tape)
+		b.node.create(cfg.Node, env, b.tape)
 		return b.node
 	})
 	go b.run(cfg, log)
 	return nil
 }
 
-// startPeers makes what a broker of a cluster has for other nodes.
+// startPeers opens the peer listener and prepares the outbound connections to other nodes.
 func (b *Broker) startPeers(cfg *Config, log *slog.Logger) (err error) {
 	if b.peers.listener, err = cfg.Cluster.listen(cfg.Node.ID); err != nil {
 		return err
@@ -246,7 +248,7 @@ func (b *Broker) run(cfg Config, log *slog.Logger) {
 		served.Go(func() { b.introduceBootstrapServers(ctx, servers, log) })
 	}
 	if advertised := cfg.advertised(); len(advertised) > 0 {
-		served.Go(func() { checkReach(ctx, log, advertised, cfg.Cluster.Controllers) })
+		served.Go(func() { checkReachability(ctx, log, advertised, cfg.Cluster.Controllers) })
 	}
 	served.Go(func() { b.monitor.run(ctx, b.host.Post, b.hostReport) })
 	b.err = b.host.Wait()
@@ -262,16 +264,16 @@ func (b *Broker) run(cfg Config, log *slog.Logger) {
 	b.err = errors.Join(b.err, b.files.Close(), b.dir.Close())
 }
 
-// advertised is what clients and nodes are told to connect to.
+// advertised returns the addresses that are advertised to "clients" and to "peers".
 func (c *Config) advertised() map[string]string {
-	told := map[string]string{}
+	addrs := map[string]string{}
 	if c.Node.Port != 0 && len(c.Listeners) < 2 { // further listeners serve other networks
-		told["clients"] = net.JoinHostPort(c.Node.Host, strconv.Itoa(int(c.Node.Port)))
+		addrs["clients"] = net.JoinHostPort(c.Node.Host, strconv.Itoa(int(c.Node.Port)))
 	}
 	if c.Node.PeerPort != 0 {
-		told["peers"] = net.JoinHostPort(c.Node.PeerHost, strconv.Itoa(int(c.Node.PeerPort)))
+		addrs["peers"] = net.JoinHostPort(c.Node.PeerHost, strconv.Itoa(int(c.Node.PeerPort)))
 	}
-	return told
+	return addrs
 }
 
 func (b *Broker) serve(ctx context.Context, l tcp.Listener, log *slog.Logger) {
@@ -287,7 +289,7 @@ func (b *Broker) serve(ctx context.Context, l tcp.Listener, log *slog.Logger) {
 	}
 }
 
-// PeerAddr is where other nodes connect; empty for a broker that is alone.
+// PeerAddr returns the address of the peer listener, or "" if there is none.
 func (b *Broker) PeerAddr() string {
 	if b.peers.listener == nil {
 		return ""
@@ -295,32 +297,32 @@ func (b *Broker) PeerAddr() string {
 	return b.peers.listener.Addr().String()
 }
 
-// Ready is closed once the broker answers clients.
+// Ready returns a channel that is closed once the broker serves clients.
 func (b *Broker) Ready() <-chan struct{} { return b.node.ready }
 
-// Done is closed once the broker has stopped.
+// Done returns a channel that is closed once the broker has stopped.
 func (b *Broker) Done() <-chan struct{} { return b.stopped }
 
-// drainTime is how long a broker that is shut down waits for what clients have
-// under way.
-const drainTime = 5 * time.Second
+// drainTimeout is how long a shutdown waits for client requests in flight.
+const drainTimeout = 5 * time.Second
 
-// Shutdown stops in good order: it has others lead in its place while it goes on
-// serving, then reads no more requests, answers those it has read, checkpoints and
-// leaves the clean mark. It returns why the broker stopped, nil if it was this.
+// Shutdown performs a controlled shutdown. The broker keeps serving while the controller moves
+// its leaderships. It then stops reading requests, responds to those it has read, writes a
+// checkpoint and leaves the clean-shutdown marker. The result is that of Wait.
 func (b *Broker) Shutdown() error {
 	b.host.Shutdown()
 	select {
-	case <-b.node.left:
+	case <-b.node.handedOver:
 	case <-b.stopped:
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), drainTime)
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
-	b.server.Shutdown(ctx) // an error means that some clients were cut off
+	b.server.Shutdown(ctx) // an error only means that some connections were closed early
 	return b.Wait()
 }
 
-// Wait returns once the broker has stopped, and why.
+// Wait blocks until the broker has stopped. It returns nil after a requested shutdown, and
+// otherwise the failure that stopped the broker.
 func (b *Broker) Wait() error {
 	<-b.stopped
 	return b.err

@@ -13,20 +13,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Status is a node as of its last event.
+// Status is the state of a node after its last event.
 type Status struct {
-	Phase      string // what it is doing: "serving" once it is ready
+	Phase      string // the stage of its life cycle; "serving" once it is ready
 	Ready      bool
-	Fenced     bool            // the controller has given its place to others
-	Controller bool            // it is the active controller
-	Leader     metadata.NodeID // the active controller as far as it knows, or metadata.NoNode
-	Leased     bool            // nobody can have taken its place
+	Fenced     bool            // the controller has fenced this broker
+	Controller bool            // this node is the active controller
+	Leader     metadata.NodeID // the active controller that this node knows of, or metadata.NoNode
+	Leased     bool            // the node holds a valid lease, so it cannot have been fenced
 	Stats      partition.Stats
-	Brokers    int // of the cluster, as the next four
+	Brokers    int // this and the next four count the whole cluster
 	Topics     int
 	Partitions int
-	Leaderless int // partitions
-	Moving     int // partitions
+	Leaderless int // partitions without a leader
+	Moving     int // partitions that are being reassigned
 	Disk       vfs.Counts
 	OpenFiles  int // descriptors held for the data directory
 
@@ -36,17 +36,17 @@ type Status struct {
 	OldestTransaction time.Duration // age of the oldest open transaction in a local replica
 }
 
-// Health is how the partitions of a node are.
+// Health counts a node's replicas by their replication state.
 type Health struct {
 	Replicas        int // on this node
-	Leads           int // of them
-	UnderReplicated int // of those that it leads
-	UnderMinISR     int // likewise
+	Leads           int // partitions that this node leads
+	UnderReplicated int // led partitions with a replica outside the ISR, not counting replicas being added
+	UnderMinISR     int // led partitions whose ISR is smaller than min.insync.replicas
 }
 
-// Status is what the node is doing, for operators.
+// Status returns the node's status without waiting for the event loop.
 func (b *Broker) Status() Status {
-	s, _, _ := b.node.look()
+	s, _, _ := b.node.snapshot()
 	s.OpenFiles = b.files.OpenFiles()
 	if c, ok := b.dir.FS.(vfs.Counted); ok {
 		s.Disk = c.Counts()
@@ -54,21 +54,21 @@ func (b *Broker) Status() Status {
 	return s
 }
 
-// NotReady says why clients should not be sent to the node at the moment, or is
-// empty. The monitor decides whether a node that has lost the controller stays ready.
+// NotReady returns the reason why clients should not be sent to the node now, or "" if it is
+// ready. The monitor decides whether a node that has lost the controller stays ready.
 func (b *Broker) NotReady() string {
 	s := b.Status()
 	if s.Ready && !s.Fenced && b.ClusterHealth().Ready {
 		return ""
 	}
-	twin := ""
+	duplicateAddr := ""
 	if b.peers.carrier != nil {
-		twin = b.peers.carrier.Twin()
+		duplicateAddr = b.peers.carrier.Twin()
 	}
-	return notReady(s, twin)
+	return notReady(s, duplicateAddr)
 }
 
-func notReady(s Status, twin string) string {
+func notReady(s Status, duplicateAddr string) string {
 	leaderless := "no active controller is known: a majority of the voters must be connected"
 	switch {
 	case s.Ready && s.Leader == metadata.NoNode:
@@ -79,8 +79,8 @@ func notReady(s Status, twin string) string {
 		return fmt.Sprintf("lease expired: the active controller, node %d, is not responding", s.Leader)
 	case s.Ready:
 		return ""
-	case s.Phase == "joining" && twin != "":
-		return "joining: duplicate node id, also used by the process at " + twin
+	case s.Phase == "joining" && duplicateAddr != "":
+		return "joining: duplicate node id, also used by the process at " + duplicateAddr
 	case s.Phase == "joining" && s.Leader == metadata.NoNode:
 		return "joining: " + leaderless
 	case s.Phase == "joining":
@@ -91,9 +91,9 @@ func notReady(s Status, twin string) string {
 	return s.Phase
 }
 
-// Health looks at every partition of the node.
+// Health returns the replica counts of the node. It visits every local replica.
 func (b *Broker) Health() Health {
-	_, image, _ := b.node.look()
+	_, image, _ := b.node.snapshot()
 	var h Health
 	for p := range image.PartitionsOf(b.node.self) {
 		h.Replicas++
@@ -111,109 +111,112 @@ func (b *Broker) Health() Health {
 	return h
 }
 
-// UnsafeToRestart says why the node should not be stopped at the moment: what
-// would be out of reach without it and would not be if one waited. At most limit
-// lines are returned, and none if it may be stopped.
+// UnsafeToRestart returns the reasons not to stop the node now: what would become unavailable
+// without it, but would not if the operator waited. The list is cut short after limit reasons,
+// and is empty if the node may be stopped.
 func (b *Broker) UnsafeToRestart(limit int) []string {
-	status, image, voters := b.node.look()
-	return unsafe(b.node.self, status, image, voters, limit)
+	status, image, voters := b.node.snapshot()
+	return restartRisks(b.node.self, status, image, voters, limit)
 }
 
-func unsafe(self metadata.NodeID, status Status, image metadata.Image, voters []metadata.NodeID, limit int) (reasons []string) {
+func restartRisks(self metadata.NodeID, status Status, image metadata.Image, voters []metadata.NodeID, limit int) (reasons []string) {
 	if !status.Ready {
 		reasons = append(reasons, "this node is "+status.Phase+", not serving")
 	} else if status.Leader == metadata.NoNode {
 		reasons = append(reasons, "there is no active controller, so this node could neither hand over its partitions nor rejoin")
 	}
-	votes, others := false, 0
+	isVoter, others := false, 0
 	for _, v := range voters {
 		if v == self {
-			votes = true
+			isVoter = true
 		} else if r, ok := image.Broker(v); ok && r.Active() {
 			others++
 		}
 	}
-	if votes && len(voters) > 1 && others < len(voters)/2+1 {
+	if isVoter && len(voters) > 1 && others < len(voters)/2+1 {
 		reasons = append(reasons, fmt.Sprintf("without this node %d of %d voters would be left, which is not a majority", others, len(voters)))
 	}
 	for p := range image.PartitionsOf(self) {
 		if len(reasons) >= limit {
 			return reasons
 		}
-		if r := needed(self, image, p); r != "" {
+		if r := minISRRisk(self, image, p); r != "" {
 			reasons = append(reasons, r)
 		}
 	}
 	return reasons
 }
 
-// needed is why a partition cannot do without a node that others could stand in
-// for, or empty.
-func needed(self metadata.NodeID, image metadata.Image, p *metadata.Partition) string {
-	left, counts := 0, false
+// minISRRisk returns a message if stopping self would take p below min.insync.replicas, and
+// otherwise "". The minimum is capped at the number of other replicas, since waiting cannot
+// bring more than those into the ISR.
+func minISRRisk(self metadata.NodeID, image metadata.Image, p *metadata.Partition) string {
+	othersInISR, inISR := 0, false
 	for _, n := range p.ISR {
 		if n == self {
-			counts = true
+			inISR = true
 		} else {
-			left++
+			othersInISR++
 		}
 	}
-	possible := len(p.Replicas) - len(p.Adding) - 1 // at the best of times
-	if least := min(image.EffectiveMinISR(p), possible); counts && left < least {
+	possible := len(p.Replicas) - len(p.Adding) - 1 // the ISR without self when all replicas are in sync
+	if required := min(image.EffectiveMinISR(p), possible); inISR && othersInISR < required {
 		t, _ := image.TopicByID(p.Topic)
-		return fmt.Sprintf("%s/%d would have %d in-sync replicas, below min.insync.replicas=%d", t.Name, p.Index, left, least)
+		return fmt.Sprintf("%s/%d would have %d in-sync replicas, below min.insync.replicas=%d", t.Name, p.Index, othersInISR, required)
 	}
 	return ""
 }
 
-// watched is a node that tells other goroutines how it is.
-type watched struct {
+// observedNode wraps a node, and publishes its state to other goroutines after each step.
+type observedNode struct {
 	*broker.Node
-	step  func(broker.Event) // the node's
-	self  metadata.NodeID
-	ready chan struct{} // closed once it serves
-	left  chan struct{} // closed once it serves no more, and others lead in its place
+	step       func(broker.Event) // Node.Step, or the recorder's wrapper of it
+	self       metadata.NodeID
+	ready      chan struct{} // closed once the node serves
+	handedOver chan struct{} // closed once the node has handed over its leaderships, or has stopped
 
 	directoryID [16]byte // set before ready is closed
 
+	// mu guards the fields below. The event loop is their only writer, and so may read them
+	// without it.
 	mu     sync.Mutex
 	last   Status
 	image  metadata.Image
 	voters []metadata.NodeID
 }
 
-func newWatched(self metadata.NodeID) *watched {
-	return &watched{self: self, ready: make(chan struct{}), left: make(chan struct{})}
+func newObservedNode(self metadata.NodeID) *observedNode {
+	return &observedNode{self: self, ready: make(chan struct{}), handedOver: make(chan struct{})}
 }
 
-// make makes the node, which is recorded if there is a tape.
-func (w *watched) make(cfg broker.Config, env broker.Env, tape *host.Tape) {
+// create creates the node. Its events are recorded if tape is not nil.
+func (o *observedNode) create(cfg broker.Config, env broker.Env, tape *host.Tape) {
 	if tape != nil {
 		r := recording.New(tape, cfg, env)
-		w.Node, w.step = r.Node, r.Step
+		o.Node, o.step = r.Node, r.Step
 		return
 	}
-	w.Node = broker.New(cfg, env)
-	w.step = w.Node.Step
+	o.Node = broker.New(cfg, env)
+	o.step = o.Node.Step
 }
 
 // Step implements host.Node.
-func (w *watched) Step(ev broker.Event) {
-	w.step(ev)
-	phase, ok := w.Node.Ready()
-	image := w.Node.Image()
+func (o *observedNode) Step(ev broker.Event) {
+	o.step(ev)
+	phase, ok := o.Node.Ready()
+	image := o.Node.Image()
 	now := Status{
-		Phase: phase, Ready: ok, Stats: w.Node.Stats(), Brokers: image.BrokerCount(), Topics: image.TopicCount(),
+		Phase: phase, Ready: ok, Stats: o.Node.Stats(), Brokers: image.BrokerCount(), Topics: image.TopicCount(),
 		Partitions: image.PartitionCount(), Leaderless: image.LeaderlessCount(), Moving: image.ReassigningCount(),
-		Fenced: w.last.Fenced, Leader: w.Node.Leader(), Leased: w.Node.Leased(), Connected: w.Node.Connected(),
-		Space: w.Node.Table().Disk(), FeatureLevel: image.FeatureLevel(), OldestTransaction: w.Node.Table().OldestTransaction(),
+		Fenced: o.last.Fenced, Leader: o.Node.Leader(), Leased: o.Node.Leased(), Connected: o.Node.Connected(),
+		Space: o.Node.Table().Disk(), FeatureLevel: image.FeatureLevel(), OldestTransaction: o.Node.Table().OldestTransaction(),
 	}
-	q := w.Node.Quorum()
+	q := o.Node.Quorum()
 	now.Controller = q != nil && q.Leading()
-	changed := image.Offset() != w.image.Offset() // the loop's own to read
+	changed := image.Offset() != o.image.Offset()
 	var voters []metadata.NodeID
 	if changed {
-		r, known := image.Broker(w.self)
+		r, known := image.Broker(o.self)
 		now.Fenced = known && r.Fenced
 		if q != nil {
 			for _, m := range q.Members() {
@@ -223,44 +226,44 @@ func (w *watched) Step(ev broker.Event) {
 			}
 		}
 	}
-	w.mu.Lock()
-	before := w.last.Phase
-	if w.last = now; changed {
-		w.image, w.voters = image, voters
+	o.mu.Lock()
+	before := o.last.Phase
+	if o.last = now; changed {
+		o.image, o.voters = image, voters
 	}
-	w.mu.Unlock()
+	o.mu.Unlock()
 	if phase != before {
-		w.entered(phase, ok)
+		o.phaseChanged(phase, ok)
 	}
 }
 
-// entered tells those who wait for a phase that it has come.
-func (w *watched) entered(phase string, ready bool) {
+// phaseChanged closes the channel, if any, that waits for the new phase.
+func (o *observedNode) phaseChanged(phase string, ready bool) {
 	switch {
 	case ready:
-		w.directoryID = w.Node.DirectoryID()
-		close(w.ready)
+		o.directoryID = o.Node.DirectoryID()
+		close(o.ready)
 	case phase == "stopping" || phase == "closing" || phase == "stopped":
 		select {
-		case <-w.left:
+		case <-o.handedOver:
 		default:
-			close(w.left)
+			close(o.handedOver)
 		}
 	}
 }
 
-// look returns the node's status, its image and who votes on it.
-func (w *watched) look() (Status, metadata.Image, []metadata.NodeID) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.last, w.image, w.voters
+// snapshot returns the node's latest status and image, and the voters of the quorum.
+func (o *observedNode) snapshot() (Status, metadata.Image, []metadata.NodeID) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.last, o.image, o.voters
 }
 
 // caughtUp reports whether the node has replayed the metadata log. Until then its image may
 // have revoked credentials and ACLs.
-func (w *watched) caughtUp() bool {
+func (o *observedNode) caughtUp() bool {
 	select {
-	case <-w.ready:
+	case <-o.ready:
 		return true
 	default:
 		return false

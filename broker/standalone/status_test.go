@@ -50,12 +50,12 @@ func TestWhatStandsAgainstARestart(t *testing.T) {
 		"it does not serve": {Status{Phase: "joining"}, clusterOf(t, nil, nodes(2, 3)), nodes(1, 2, 3),
 			[]string{"this node is joining, not serving"}},
 	} {
-		if got := unsafe(1, x.status, x.image, x.voters, 10); fmt.Sprint(got) != fmt.Sprint(x.want) {
+		if got := restartRisks(1, x.status, x.image, x.voters, 10); fmt.Sprint(got) != fmt.Sprint(x.want) {
 			t.Errorf("%s: %q, want %q", name, got, x.want)
 		}
 	}
 	many := clusterOf(t, nil, nodes(1, 2), nodes(1, 2), nodes(1, 2))
-	if got := unsafe(1, serving, many, nil, 2); len(got) != 2 {
+	if got := restartRisks(1, serving, many, nil, 2); len(got) != 2 {
 		t.Errorf("%d reasons, want 2 of 3", len(got))
 	}
 }
