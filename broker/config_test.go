@@ -9,7 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/controller"
 )
 
-// What nodes could not agree on is refused before it does harm.
+// Validate rejects settings that the nodes could not agree on.
 func TestInvalidConfigIsRejected(t *testing.T) {
 	for want, spoil := range map[string]func(*broker.Config){
 		"node.id":                   func(c *broker.Config) { c.ID = -1 },

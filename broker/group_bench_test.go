@@ -132,7 +132,7 @@ func newConsumers(group string, members int) crowd {
 	return &consumers{group: group, ids: make([]string, members), epoch: make([]int32, members), has: make([][]kmsg.ConsumerGroupHeartbeatRequestTopic, members)}
 }
 
-// rebalance has the first member leave and another come, or all if nobody has been there.
+// rebalance replaces the first member with a new one. If the group is empty, all members join.
 func (g *consumers) rebalance(c *crowded) {
 	if g.ids[0] != "" {
 		leave := kmsg.NewPtrConsumerGroupHeartbeatRequest()
@@ -183,7 +183,7 @@ var protocols = []struct {
 	make func(group string, members int) crowd
 }{{"classic", newClassics}, {"consumer", newConsumers}}
 
-// cpuTime is how long this process has had a processor, whoever else wanted one.
+// cpuTime returns the CPU time of this process, which other processes do not affect.
 func cpuTime(tb testing.TB) time.Duration {
 	var used syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {

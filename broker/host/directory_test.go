@@ -141,8 +141,7 @@ func (r refusing) Create(name string) (vfs.File, error) {
 	return nil, &fs.PathError{Op: "open", Path: name, Err: r.errno}
 }
 
-// TestADirectoryThatCannotBeUsedIsNamedWithTheCure: in one line, and whoever calls
-// can still tell what it was.
+// The error about an unusable directory gives the remedy in one line, and wraps its cause.
 func TestADirectoryThatCannotBeUsedIsNamedWithTheCure(t *testing.T) {
 	for errno, cure := range map[syscall.Errno]string{
 		syscall.ENOSPC: "its file system is full: free some space, or choose another with --data-dir",

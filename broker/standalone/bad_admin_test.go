@@ -168,9 +168,8 @@ func TestTopicOfTheSameNameHasNothingOfTheOld(t *testing.T) {
 	check(dial(t, b), 1)
 }
 
-// TestMetadataCreatesTopics: always in versions 0 to 3, which cannot say
-// otherwise, then for those who allow it, and for nobody where
-// auto.create.topics.enable is false.
+// Versions 0 to 3 always allow auto-creation, and later ones only on request. Nothing is
+// created if auto.create.topics.enable is false.
 func TestMetadataCreatesTopics(t *testing.T) {
 	never := configured(t, metadata.Config{Name: "auto.create.topics.enable", Value: "false"})
 	for _, c := range []struct {

@@ -165,8 +165,7 @@ func TestBadEntryDoesNotTakeTheOthersWithIt(t *testing.T) {
 	}
 }
 
-// TestRecordWithoutKeyIsNamed: who writes to a compacted topic learns which
-// record of the batch was wrong (KIP-467).
+// A producer to a compacted topic learns which record of its batch lacks a key (KIP-467).
 func TestRecordWithoutKeyIsNamed(t *testing.T) {
 	w := dial(t, serve(t))
 	w.topic("compacted", "cleanup.policy", "compact")

@@ -110,8 +110,7 @@ func TestGarbageDoesNotStopTheBroker(t *testing.T) {
 	dial(t, b).alive()
 }
 
-// TestHalfAFrameThenSilence: who does not finish a request is cut off in time,
-// and nobody else waits for it.
+// A connection with an incomplete request times out, and does not delay other connections.
 func TestHalfAFrameThenSilence(t *testing.T) {
 	b := serve(t, func(c *standalone.Config) { c.TCP.FrameTimeout, c.TCP.MinBytesPerSecond = 300*time.Millisecond, 1<<40 })
 	for _, n := range []int{2, 5, 12} {

@@ -52,7 +52,7 @@ func startAs(t *testing.T, i int, controllers []wire.Peer, dirs []string, listen
 	t.Helper()
 	cfg := DefaultConfig(controllers[i].ID)
 	cfg.DataDir, cfg.Listen, cfg.Cluster.Controllers = dirs[i], listen, controllers
-	cfg.Node.Membership.ShutdownTimeout = time.Second // the last ones have nobody to hand over to
+	cfg.Node.Membership.ShutdownTimeout = time.Second // the last nodes to stop cannot hand over their leaderships
 	b, err := Start(cfg, slog.New(slog.NewTextHandler(io.Discard, nil)))
 	if err != nil {
 		t.Fatal(err)

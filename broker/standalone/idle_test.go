@@ -9,8 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestIdlePartitionIsSmall: a broker with many partitions that nobody uses any
-// more keeps little of each, whatever was written to them.
+// An idle partition takes little memory, whatever was written to it.
 func TestIdlePartitionIsSmall(t *testing.T) {
 	const (
 		partitions = 4000 // enough for buffers and one-time allocations not to count

@@ -98,7 +98,7 @@ func TestFetchAtTheEndWaits(t *testing.T) {
 	if p := w.response(req).(*kmsg.FetchResponse).Topics[0].Partitions[0]; p.ErrorCode != 0 || len(p.RecordBatches) == 0 {
 		t.Errorf("error %d, %d bytes", p.ErrorCode, len(p.RecordBatches))
 	}
-	// Who waits for a topic learns that it is gone.
+	// A delayed fetch learns that its topic was deleted.
 	req.Topics[0].Partitions[0].FetchOffset = 1
 	w.put(w.frame(req))
 	writer.remove("t")
