@@ -100,7 +100,9 @@ func TestLeaderDoesNotEndRecoveryWhileACandidateHoldsAForgottenVote(t *testing.T
 		}
 		return m.From != d.id && m.To != d.id || m.From == a.id || m.To == a.id
 	}
-	w.call(d, func(q *Quorum, out *Out) { q.Received(from(l, d, &raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}), w.now, out) })
+	w.call(d, func(q *Quorum, out *Out) {
+		q.Received(from(l, d, &raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}), w.now, out)
+	})
 	w.until("A votes for D", func() bool { return a.saved.hard.vote == d.q.self.id && a.saved.hard.term > l.saved.hard.term })
 	w.advance(10 * time.Millisecond)
 	w.filter = func(m Message) bool { return m.From != d.id && m.To != d.id }
