@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// sectorSize is what a disk writes whole or not at all. Every group starts on
-// such a boundary, so a torn write of one group never damages another.
+// sectorSize is the unit that a disk writes atomically. Every group starts on a sector boundary, so
+// a torn write of one group never corrupts another.
 const sectorSize = 512
 
 // Layout of a file's first sector. All integers are big endian.
@@ -32,31 +32,32 @@ const (
 	countAt        = 12         // uint32, records
 	flagsAt        = 16         // uint32
 	escapesAt      = 20         // uint32, sectors escaped
-	seqAt          = 24         // uint64, the file's sequence: a recycled file's old groups are not taken for new
-	numberAt       = 32         // uint64, continues over files
+	seqAt          = 24         // uint64, the file's Seq, which exposes stale groups in a recycled file
+	numberAt       = 32         // uint64, counted across files
 	durableAt      = 40         // uint64, the last group known to be synced when this one was written
 	groupHeader    = 48
 	recordOverhead = 4 // uint32, bytes of the record that follows
 )
 
-const flagReset = 1 // the records take the place of everything before
+const flagReset = 1 // the group replaces all earlier ones
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errBad says that bytes are no group. What that means is for the caller.
-var errBad = errors.New("incomplete journal group")
+// errInvalidGroup means that bytes are not a valid group. The caller decides whether that is a torn
+// write or corruption.
+var errInvalidGroup = errors.New("incomplete journal group")
 
 // Seq numbers a journal's files, from 1.
 type Seq uint64
 
-// Group is what was appended at once.
+// A Group is a list of records that were appended atomically.
 type Group struct {
 	Seq     Seq
 	Number  uint64 // from 1
 	Pos     int64  // in the file
 	Size    int64  // bytes on disk, padding included
 	Durable uint64 // the last group known to be synced when this one was written
-	Reset   bool   // takes the place of everything before
+	Reset   bool   // the group replaces all earlier ones
 	Records [][]byte
 }
 
@@ -90,7 +91,7 @@ func decodeFileHeader(b []byte) (seq Seq, first uint64, ok bool) {
 	return Seq(binary.BigEndian.Uint64(b[fileSeqAt:])), binary.BigEndian.Uint64(b[fileFirstAt:]), true
 }
 
-// headerFault is what is wrong with a file's header.
+// headerFault describes why a file's header is invalid.
 func headerFault(b []byte) string {
 	if n := len(fileMagic) - 1; len(b) >= sectorSize && string(b[:n]) == fileMagic[:n] && b[n] != fileMagic[n] {
 		return fmt.Sprintf("unsupported format version %q, want %q: run the release that wrote it", b[n:n+1], fileMagic[n:])
@@ -121,7 +122,7 @@ func seal(buf []byte, count int, flags uint32, seq Seq, number, durable uint64) 
 	return pad(buf)
 }
 
-// unseal makes a group that was sealed what it was before.
+// unseal reverses seal, so that a draft can be appended again.
 func unseal(buf []byte) []byte {
 	body := groupHeader + int(binary.BigEndian.Uint32(buf[lengthAt:]))
 	escapes := int(binary.BigEndian.Uint32(buf[escapesAt:]))
@@ -131,11 +132,10 @@ func unseal(buf []byte) []byte {
 	return buf[:body]
 }
 
-// escape makes sure that no sector of a group but the first starts with the
-// magic, whatever a client put into its records: recovery looks for groups at
-// every sector, and must not be shown forged ones. A sector's number is below
-// 2^23, so every number in the list has a zero byte, and the magic has none: the
-// list needs no escaping itself.
+// escape ensures that only a group's first sector starts with the magic, whatever a client has put
+// in its records. Recovery searches every sector for groups, and must not find forged ones. The
+// list of escaped sectors needs no escaping itself: a sector number is below 2^23, so it has a zero
+// byte, and the magic has none.
 func escape(buf []byte) ([]byte, int) {
 	end, n := len(buf), 0
 	for at := sectorSize; at+4 <= end; at += sectorSize {
@@ -157,19 +157,19 @@ func pad(buf []byte) []byte {
 	return buf
 }
 
-// decodeGroup reads the group at the start of buf. The records share buf unless
-// the group was escaped.
+// decodeGroup decodes the group at the start of buf. Its records alias buf unless the group was
+// escaped.
 func decodeGroup(buf []byte, seq Seq) (Group, error) {
 	if !startsGroup(buf, seq) {
-		return Group{}, errBad
+		return Group{}, errInvalidGroup
 	}
 	length := int64(binary.BigEndian.Uint32(buf[lengthAt:]))
 	escapes := int64(binary.BigEndian.Uint32(buf[escapesAt:]))
 	whole := groupHeader + length + 4*escapes
 	size := (whole + sectorSize - 1) / sectorSize * sectorSize
-	if size > int64(len(buf)) || // without its padding it was not synced
+	if size > int64(len(buf)) || // a group that lacks its padding was never synced
 		crc32.Checksum(buf[lengthAt:whole], castagnoli) != binary.BigEndian.Uint32(buf[crcAt:]) {
-		return Group{}, errBad
+		return Group{}, errInvalidGroup
 	}
 	flags := binary.BigEndian.Uint32(buf[flagsAt:])
 	g := Group{
@@ -185,7 +185,7 @@ func decodeGroup(buf []byte, seq Seq) (Group, error) {
 		for list := buf[groupHeader+length : whole]; len(list) > 0; list = list[4:] {
 			at := int64(binary.BigEndian.Uint32(list)) * sectorSize
 			if at < sectorSize || at+4 > int64(len(body)) {
-				return Group{}, errBad
+				return Group{}, errInvalidGroup
 			}
 			binary.BigEndian.PutUint32(body[at:], groupMagic)
 		}
@@ -193,17 +193,17 @@ func decodeGroup(buf []byte, seq Seq) (Group, error) {
 	rest := body[groupHeader:]
 	for n := binary.BigEndian.Uint32(buf[countAt:]); n > 0; n-- {
 		if len(rest) < recordOverhead {
-			return Group{}, errBad
+			return Group{}, errInvalidGroup
 		}
 		end := recordOverhead + int64(binary.BigEndian.Uint32(rest))
 		if end > int64(len(rest)) {
-			return Group{}, errBad
+			return Group{}, errInvalidGroup
 		}
 		g.Records = append(g.Records, rest[recordOverhead:end:end])
 		rest = rest[end:]
 	}
 	if len(rest) > 0 || flags&^flagReset != 0 {
-		return Group{}, errBad
+		return Group{}, errInvalidGroup
 	}
 	return g, nil
 }

@@ -21,22 +21,25 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Config of a journal.
+// Config configures a Journal.
 type Config struct {
-	// FileBytes is when a file is full. A larger group has a file to itself.
+	// FileBytes is the size at which the journal rotates. A larger group gets a file of its own.
 	FileBytes int64
-	// GrowBytes is how much a file grows at a time; a quarter of it is zeroed
-	// ahead of any group that is not larger. Zero writes nothing ahead.
+	// GrowBytes is how much is preallocated with zeros at a time. A file grows when less than a
+	// quarter of that is left after a group of at most GrowBytes. Zero disables preallocation.
 	GrowBytes int64
-	// Spares is how many files that are not needed are kept for reuse.
+	// Spares is the number of obsolete files to keep for reuse.
 	Spares int
 }
 
-// Journal appends groups. All methods but Recycle and Room belong to one goroutine
-// at a time; those may run beside them.
+// Journal is an open journal. Only one goroutine at a time may call its methods, except for Recycle
+// and Room, which may run concurrently with the others.
 //
-// Invariant: durable < next; pos is a multiple of the sector size, at most size;
-// between calls room is what is there between pos and both size and FileBytes.
+// Invariants:
+//   - durable < next.
+//   - pos is a multiple of the sector size, and at most size.
+//   - Between calls, room is max(0, min(size, FileBytes) - pos).
+//   - Every file before the current one is completely synced.
 type Journal struct {
 	fs  vfs.FS
 	dir string
@@ -44,40 +47,40 @@ type Journal struct {
 
 	file    vfs.File
 	seq     Seq
-	pos     int64  // where the next group goes
+	pos     int64  // position of the next group
 	size    int64  // of the file
 	next    uint64 // number of the next group
 	durable uint64 // every group up to this one is synced
-	full    bool   // writing ahead found no space; not tried again in this file
+	full    bool   // preallocation hit a full disk, and is not retried in this file
 	room    atomic.Int64
-	err     error // not nil once the journal cannot be trusted
+	err     error // the first fatal error; Append, Sync and Rotate return it from then on
 
 	syncedSize int64 // as written in the file's header sector
 
 	mu     sync.Mutex
-	old    []Seq // finished files, ascending
-	spares []Seq // files that nothing needs
+	old    []Seq // earlier files that recovery may need, ascending; guarded by mu
+	spares []Seq // obsolete files kept for reuse; guarded by mu
 }
 
-// A Draft is a group that is being built. It may be used again once the group
-// was appended. The zero Draft is usable.
+// A Draft is a group under construction. It may be reused once it has been appended. The zero Draft
+// is ready for Begin.
 type Draft struct {
 	buf   []byte
 	count int // records in it
 }
 
-// Begin empties the draft. sizeBytes is a guess at what it will hold.
+// Begin empties the draft. sizeBytes is an estimate of its final size.
 func (d *Draft) Begin(sizeBytes int) {
-	const keep = 16 << 20 // do not hold on to the buffer of one huge group
+	const keep = 16 << 20 // a larger buffer is released when groups are small again
 	if need := groupHeader + sizeBytes; cap(d.buf) < need || cap(d.buf) > keep && sizeBytes < keep/4 {
 		d.buf = make([]byte, groupHeader, need*5/4+2*sectorSize)
 	}
 	d.buf, d.count = d.buf[:groupHeader], 0
 }
 
-// Add gives room for a record of n bytes in the group. The slice is good until
-// the group is appended, if Begin's guess was enough for the whole group;
-// else until the next Add.
+// Add adds a record of n bytes and returns the slice for the caller to fill. If Begin's estimate
+// covers the whole group, the slice is valid until the group is appended; otherwise only until the
+// next Add.
 func (d *Draft) Add(n int) []byte {
 	d.buf = binary.BigEndian.AppendUint32(d.buf, uint32(n))
 	at := len(d.buf)
@@ -86,22 +89,20 @@ func (d *Draft) Add(n int) []byte {
 	return d.buf[at : at+n : at+n]
 }
 
-// Room is how many bytes of a journal's file the group takes at most.
+// Room returns an upper bound of the group's size in a journal file.
 func (d *Draft) Room() int64 {
 	n := int64(len(d.buf))
 	return n + n/sectorSize*4 + slack // every sector may have to be escaped
 }
 
-// slack is what a group takes beside its records and header: padding, and a few
-// escapes.
+// slack is the allowance for a group's padding and a few escapes.
 const slack = 2 * sectorSize
 
-// RecordOverhead is how many bytes a record costs beside its own.
+// RecordOverhead is the size of a record's length prefix.
 const RecordOverhead = recordOverhead
 
-// Append writes a group. It is durable after Sync. On ErrNoSpace nothing of
-// the group is left, the journal can be used further, and the draft is what it
-// was: it may be appended again.
+// Append writes a group, which is durable after the next Sync. On ErrNoSpace the journal and the
+// draft are unchanged, so the draft may be appended again.
 func (j *Journal) Append(d *Draft) error { return j.append(d, 0) }
 
 func (j *Journal) append(d *Draft, flags uint32) error {
@@ -117,43 +118,42 @@ func (j *Journal) append(d *Draft, flags uint32) error {
 	if _, err := j.file.WriteAt(d.buf, j.pos); err != nil {
 		if errors.Is(err, vfs.ErrNoSpace) {
 			d.buf = unseal(d.buf)
-			return j.cutBack(err)
+			return j.rollBack(err)
 		}
 		return j.fail(err)
 	}
 	j.next++
 	j.pos += int64(len(d.buf))
 	j.size = max(j.size, j.pos)
-	err := j.writeAhead(int64(len(d.buf)))
-	j.measure()
+	err := j.preallocate(int64(len(d.buf)))
+	j.updateRoom()
 	return err
 }
 
-// Room is how many bytes of groups the journal takes without asking the file
-// system for space. Appending takes away from it what Draft.Room says at most. It
-// is never negative.
+// Room returns how many bytes of groups fit without allocating disk space. An append reduces it by
+// at most Draft.Room. It is never negative.
 func (j *Journal) Room() int64 { return j.room.Load() }
 
-// measure brings room up to date.
-func (j *Journal) measure() { j.room.Store(max(0, min(j.size, j.cfg.FileBytes)-j.pos)) }
+// updateRoom recomputes room.
+func (j *Journal) updateRoom() { j.room.Store(max(0, min(j.size, j.cfg.FileBytes)-j.pos)) }
 
-// cutBack drops what a group that found no space left behind. The caller is
-// going to promise that nothing of it exists, so the cut must survive a crash.
-func (j *Journal) cutBack(cause error) error {
+// rollBack removes the partial write of a group that hit a full disk. The caller will report that
+// the group was not written, so the truncation must be durable.
+func (j *Journal) rollBack(cause error) error {
 	assert.Reached("journal: commit group rolled back on a full disk")
 	if err := j.truncate(); err != nil {
 		return j.fail(err)
 	}
-	j.measure()
+	j.updateRoom()
 	if err := j.Sync(); err != nil {
 		return err
 	}
 	return fmt.Errorf("append to %s: %w", name(j.dir, j.seq), cause)
 }
 
-// writeAhead preallocates after a group, unless another of its size would grow the file
-// all the same.
-func (j *Journal) writeAhead(groupBytes int64) error {
+// preallocate extends the file with zeros after a group, unless another group of that size would
+// grow the file anyway.
+func (j *Journal) preallocate(groupBytes int64) error {
 	if j.full || j.size-j.pos >= j.cfg.GrowBytes/4 || j.size >= j.cfg.FileBytes || groupBytes > j.cfg.GrowBytes {
 		return nil
 	}
@@ -174,8 +174,8 @@ func (j *Journal) writeAhead(groupBytes int64) error {
 	return nil
 }
 
-// Sync makes every group appended so far durable. If it fails the journal
-// refuses everything after: nothing is known about the file.
+// Sync makes every appended group durable. A failure is permanent, because the contents of the file
+// are then unknown.
 func (j *Journal) Sync() error {
 	if j.err != nil {
 		return j.err
@@ -193,8 +193,9 @@ func (j *Journal) Sync() error {
 	return nil
 }
 
-// Rotate makes every group durable and starts the next file, unless it has one without
-// groups and none with more room. On ErrNoSpace the journal goes on in the file it has.
+// Rotate syncs the journal and starts the next file. It does nothing if the current file is empty
+// and there is no spare, which might have more room. On ErrNoSpace the journal continues in the
+// current file.
 func (j *Journal) Rotate() error {
 	j.mu.Lock()
 	spares := len(j.spares)
@@ -221,12 +222,12 @@ func (j *Journal) Rotate() error {
 	j.old = append(j.old, j.seq)
 	j.mu.Unlock()
 	j.file, j.seq, j.pos, j.size, j.syncedSize, j.full = file, j.seq+1, sectorSize, size, 0, false
-	j.measure()
+	j.updateRoom()
 	return nil
 }
 
-// nextFile makes a file ready for groups from first on, and durable. Its name
-// exists only once its header does, or the header is all that is missing.
+// nextFile durably creates the file seq, whose first group has the number first. After a crash, a
+// file with that name has a valid header or no groups.
 func (j *Journal) nextFile(seq Seq, first uint64) (vfs.File, int64, error) {
 	j.mu.Lock()
 	var spare Seq
@@ -248,14 +249,14 @@ func (j *Journal) nextFile(seq Seq, first uint64) (vfs.File, int64, error) {
 	return file, size, err
 }
 
-// reuse makes a spare file that file.
+// reuse turns a spare file into the file seq.
 func (j *Journal) reuse(spare, seq Seq, first uint64) (vfs.File, int64, error) {
 	file, err := j.fs.Open(name(j.dir, spare))
 	if err != nil {
 		return nil, 0, err
 	}
 	size, err := file.Size()
-	if err == nil && size > j.cfg.FileBytes { // an oversized group must not hold its space for ever
+	if err == nil && size > j.cfg.FileBytes { // release the space of an oversized group
 		size, err = j.cfg.FileBytes, file.Truncate(j.cfg.FileBytes)
 	}
 	if err != nil {
@@ -291,8 +292,7 @@ func (j *Journal) create(seq Seq, first uint64) (vfs.File, error) {
 	return file, j.fs.SyncDir(j.dir)
 }
 
-// Replace makes a group durable in the place of everything before it, and
-// removes the files that held that.
+// Replace durably writes a group that replaces all earlier ones, and removes their files.
 func (j *Journal) Replace(d *Draft) error {
 	if err := j.Rotate(); err != nil {
 		return err
@@ -312,8 +312,8 @@ func (j *Journal) Replace(d *Draft) error {
 	return nil
 }
 
-// Recycle says that no file before seq is needed. The caller must have made
-// sure, durably, that recovery will not ask for one.
+// Recycle releases the files below before, for reuse or removal. The caller must have durably
+// ensured that recovery will not need them.
 func (j *Journal) Recycle(before Seq) error {
 	j.mu.Lock()
 	var drop []Seq
@@ -334,7 +334,7 @@ func (j *Journal) Recycle(before Seq) error {
 	return nil
 }
 
-// Close closes the file. It syncs nothing.
+// Close closes the current file without syncing it.
 func (j *Journal) Close() error {
 	if j.err == nil {
 		j.err = errors.New("journal is closed")
@@ -342,14 +342,13 @@ func (j *Journal) Close() error {
 	return j.file.Close()
 }
 
-// Seq is the sequence of the file that the next group goes to, unless it does
-// not fit.
+// Seq returns the number of the current file. The next group goes there if it fits.
 func (j *Journal) Seq() Seq { return j.seq }
 
-// Last is the number of the last group appended.
+// Last returns the number of the last group appended.
 func (j *Journal) Last() uint64 { return j.next - 1 }
 
-// Pos is where in its file the next group goes, in bytes.
+// Pos returns the position of the next group in the current file.
 func (j *Journal) Pos() int64 { return j.pos }
 
 func (j *Journal) fail(err error) error {

@@ -11,46 +11,46 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// From says where recovery starts and what is known beforehand.
+// From tells a scan where to start, and what the caller knows about the journal.
 type From struct {
-	// Seq is the first file that is needed. Zero starts at the newest group
-	// that replaced all before it, or at the very first.
+	// Seq is the first file to read. Zero selects the newest group that replaced all earlier ones,
+	// or else the journal's first group.
 	Seq Seq
-	// Durable is a group that is known to have been synced, with all before
-	// it. If Exact, it is also known to be the last.
+	// Durable is the number of a group known to be synced, along with all earlier ones. If Exact is
+	// set, it is also known to be the last.
 	Durable uint64
 	Exact   bool
-	// Begun says that the first file is known to have been created.
+	// Begun is set if the first file is known to have been created.
 	Begun bool
 }
 
-// End is where a scan ended.
+// End describes the end of a scanned journal.
 type End struct {
 	Seq     Seq
-	Pos     int64  // where the next group goes
+	Pos     int64  // position of the next group
 	Size    int64  // of the file
 	Next    uint64 // number of the next group
-	Torn    bool   // bytes of a group that was cut short lie at Pos or behind it
-	Suspect int64  // what is from here to Pos is not known to be synced
+	Torn    bool   // the remains of an incomplete group lie at or after Pos
+	Suspect int64  // the bytes in [Suspect, Pos) are not known to be synced
 
-	tail       []byte // those bytes
-	syncedSize int64  // according to the file's header sector
-	stillborn  Seq    // a file that was being created, or 0
-	old        []Seq  // files that are read but not the last
-	unneeded   []Seq  // files before the first that is needed
+	tail           []byte // those bytes
+	syncedSize     int64  // according to the file's header sector
+	incompleteFile Seq    // a file whose creation was interrupted, or 0
+	old            []Seq  // the scanned files before the last one
+	unneeded       []Seq  // the files before the first scanned one
 }
 
-// Scan reads a journal without changing it and gives every group to f in
-// order. A group's records are good until f returns. A journal without files is
-// an End with Seq 0. Damage is a *vfs.DamageError.
+// Scan calls f with every group of a journal in order, without changing any file. A group's records
+// are valid until f returns. End.Seq is 0 for a journal without files. Corruption is reported as a
+// *vfs.DamageError.
 func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) {
 	seqs, err := list(fsys, dir)
 	if err != nil {
 		return End{}, err
 	}
-	vouched := from.Seq // a checkpoint comes after its journal file, but for the very first
+	durableFile := from.Seq // a checkpoint is written after its journal file, except at the first start
 	if from.Durable == 0 {
-		vouched = 0
+		durableFile = 0
 	}
 	if from.Seq == 0 {
 		if from.Seq, err = newestReset(fsys, dir, seqs); err != nil {
@@ -66,9 +66,9 @@ func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) 
 		}
 		return end, nil
 	}
-	s := scanner{fs: fsys, dir: dir, from: from, emit: f, end: end, vouched: vouched}
+	s := scanner{fs: fsys, dir: dir, from: from, emit: f, end: end, durableFile: durableFile}
 	if len(seqs) == 0 && len(end.unneeded) == 0 && from.Seq == 1 && from.Durable == 0 && !from.Begun {
-		return end, nil // never begun
+		return end, nil // the first file was never created
 	}
 	for i, want := 0, from.Seq; i < len(seqs) || i == 0; i, want = i+1, want+1 {
 		if i == len(seqs) || seqs[i] != want {
@@ -103,7 +103,7 @@ func list(fsys vfs.FS, dir string) ([]Seq, error) {
 	return seqs, nil
 }
 
-// newestReset finds where a journal that is not told otherwise starts.
+// newestReset returns the file at which a scan starts if From.Seq is 0.
 func newestReset(fsys vfs.FS, dir string, seqs []Seq) (Seq, error) {
 	if len(seqs) == 0 {
 		return 0, nil
@@ -125,7 +125,7 @@ func newestReset(fsys vfs.FS, dir string, seqs []Seq) (Seq, error) {
 		}
 	}
 	if _, ok, _ := readHeader(fsys, dir, seqs[0]); !ok && len(seqs) == 1 && seqs[0] == 1 {
-		return seqs[0], nil // the very first file, still being created
+		return seqs[0], nil // the creation of the first file was interrupted
 	}
 	return 0, damage(dir, seqs[0], 0, "no file holds the start of the journal")
 }
@@ -169,11 +169,11 @@ type scanner struct {
 	emit func(Group) error
 	end  End
 
-	vouched Seq // a file that the caller knows to exist durably, or 0
+	durableFile Seq // a file that the caller knows to exist durably, or 0
 }
 
-// file reads one file's groups. It reports false if the file was only being
-// created when the machine went down, and the journal ends before it.
+// file scans the groups of one file. It reports false if a crash interrupted the file's creation,
+// in which case the journal ends in the previous file.
 func (s *scanner) file(seq Seq, first, last bool) (more bool, err error) {
 	buf, err := readFile(s.fs, name(s.dir, seq))
 	if err != nil {
@@ -182,8 +182,8 @@ func (s *scanner) file(seq Seq, first, last bool) (more bool, err error) {
 	got, number, ok := decodeFileHeader(buf)
 	ok = ok && got == seq
 	switch {
-	case !ok && last && !evidence(buf, seq, 0) && (first && seq == 1 && s.from.Durable == 0 && !s.from.Begun || !first && s.from.Durable < s.end.Next):
-		s.end.stillborn = seq
+	case !ok && last && !provesSynced(buf, seq, 0) && (first && seq == 1 && s.from.Durable == 0 && !s.from.Begun || !first && s.from.Durable < s.end.Next):
+		s.end.incompleteFile = seq
 		return false, nil
 	case !ok:
 		return false, damage(s.dir, seq, 0, headerFault(buf))
@@ -196,8 +196,8 @@ func (s *scanner) file(seq Seq, first, last bool) (more bool, err error) {
 	}
 	durable := s.from.Durable
 	if !last {
-		// A file is begun only after the one before it was synced, and has what
-		// follows; only the last is the caller's to vouch for.
+		// A file is created only after the previous one is synced, so the next header proves which
+		// groups are durable. The caller's knowledge applies only to the last file.
 		durable = 0
 		if next, ok, err := readHeader(s.fs, s.dir, seq+1); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return false, err
@@ -234,7 +234,7 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 		return damage(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
 	}
 	exact := s.from.Exact && s.end.Next == s.from.Durable+1
-	if !exact && evidence(buf[min(pos, int64(len(buf))):], seq, s.end.Next) {
+	if !exact && provesSynced(buf[min(pos, int64(len(buf))):], seq, s.end.Next) {
 		return damage(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
 	}
 	if last && !exact {
@@ -249,18 +249,18 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 			break
 		}
 	}
-	if known < first && s.vouched != seq {
-		suspect = 0 // not even that the file was begun is known
+	if known < first && s.durableFile != seq {
+		suspect = 0 // even the file's creation is not known to be durable
 	}
 	s.end.Seq, s.end.Pos, s.end.Size, s.end.syncedSize = seq, pos, int64(len(buf)), decodeSyncedSize(buf)
 	s.end.Suspect, s.end.tail = suspect, buf[min(suspect, int64(len(buf))):min(pos, int64(len(buf)))]
-	s.end.Torn = !exact && remains(buf, pos, seq)
+	s.end.Torn = !exact && hasGroupRemains(buf, pos, seq)
 	return nil
 }
 
-// evidence reports whether a group in buf, behind the first sector, proves that
-// group number had been synced. Number 0 asks for any group at all.
-func evidence(buf []byte, seq Seq, number uint64) bool {
+// provesSynced reports whether a group after the first sector of buf proves that the group number
+// was synced. For number 0, any valid group does.
+func provesSynced(buf []byte, seq Seq, number uint64) bool {
 	for at := sectorSize; at+groupHeader <= len(buf); at += sectorSize {
 		if !startsGroup(buf[at:], seq) {
 			continue
@@ -272,9 +272,9 @@ func evidence(buf []byte, seq Seq, number uint64) bool {
 	return false
 }
 
-// remains reports whether anything from pos on could be taken for a group of
-// seq once what is before it is written anew.
-func remains(buf []byte, pos int64, seq Seq) bool {
+// hasGroupRemains reports whether any sector from pos on could be mistaken for a group of seq once
+// new groups are written before it.
+func hasGroupRemains(buf []byte, pos int64, seq Seq) bool {
 	for at := pos; at+groupHeader <= int64(len(buf)); at += sectorSize {
 		if startsGroup(buf[at:], seq) {
 			return true
@@ -283,19 +283,18 @@ func remains(buf []byte, pos int64, seq Seq) bool {
 	return false
 }
 
-// Open reads a journal as Scan does, drops what a crash left behind, and makes
-// every group it gave to f durable. A journal without files is begun at
-// from.Seq, or at 1.
+// Open scans a journal like Scan, removes what a crash left incomplete, and syncs every group that
+// it passed to f. If there are no files, it creates the file from.Seq, or 1.
 func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (*Journal, error) {
 	end, err := Scan(fsys, dir, from, f)
 	if err != nil {
 		return nil, err
 	}
 	j := &Journal{fs: fsys, dir: dir, cfg: cfg, old: end.old}
-	if end.stillborn != 0 {
+	if end.incompleteFile != 0 {
 		assert.Reached("journal: incomplete file removed")
-		if err := fsys.Remove(name(dir, end.stillborn)); err != nil {
-			return nil, fmt.Errorf("remove %s: %w", name(dir, end.stillborn), err)
+		if err := fsys.Remove(name(dir, end.incompleteFile)); err != nil {
+			return nil, fmt.Errorf("remove %s: %w", name(dir, end.incompleteFile), err)
 		}
 	}
 	if end.Seq == 0 {
@@ -309,9 +308,8 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 	}
 	j.seq, j.pos, j.size, j.next = end.Seq, end.Pos, end.Size, end.Next
 	if len(end.tail) > 0 {
-		// This can be read, but perhaps only from the page cache of a process that
-		// died between its write and its sync, or whose sync failed. Writing it
-		// again makes the sync mean something.
+		// These groups may exist only in the page cache, if the last process died before its sync
+		// or that sync failed. Writing them again ensures that the next sync reaches the disk.
 		assert.Reached("journal: unsynced tail rewritten")
 		if _, err := j.file.WriteAt(end.tail, end.Suspect); err != nil {
 			return nil, fmt.Errorf("rewrite %s: %w", name(dir, j.seq), err)
@@ -337,14 +335,14 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 			return nil, fmt.Errorf("sync %s: %w", dir, err)
 		}
 	}
-	j.measure()
-	return j, j.sweep(end.unneeded) // not before what replaced them is durable
+	j.updateRoom()
+	return j, j.collectSpares(end.unneeded) // only now is their replacement durable
 }
 
-// sweep keeps some of the files that nothing needs for reuse. One whose header
-// is not its own was being renamed when the machine went down, and may be there
-// under two names: it goes. So does one that cannot be read.
-func (j *Journal) sweep(unneeded []Seq) error {
+// collectSpares keeps some obsolete files for reuse, and removes the others. It never keeps an
+// unreadable file, or one whose header has another number: a crash interrupted its rename, so it
+// may exist under two names.
+func (j *Journal) collectSpares(unneeded []Seq) error {
 	for _, seq := range unneeded {
 		if _, ok, err := readHeader(j.fs, j.dir, seq); err == nil && ok && len(j.spares) < j.cfg.Spares {
 			j.spares = append(j.spares, seq)
@@ -360,8 +358,8 @@ func (j *Journal) sweep(unneeded []Seq) error {
 	return nil
 }
 
-// DecodeFile tells f of the groups in a file's bytes, as far as they can be
-// read. It returns the file's sequence and the number of its first group.
+// DecodeFile calls f with each group in the bytes of a file, up to the first invalid one. It
+// returns the file's number and that of its first group.
 func DecodeFile(b []byte, f func(Group) error) (seq Seq, first uint64, err error) {
 	seq, first, ok := decodeFileHeader(b)
 	if !ok {
