@@ -12,23 +12,24 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Lane is a queue of jobs. Jobs of one lane run in the order they were
-// submitted and their results come back in that order; lanes run side by side.
+// Lane identifies an I/O queue. The jobs of one lane run, and return their results, in the order of
+// submission. Different lanes run concurrently.
 type Lane uint8
 
 const (
-	// Logs runs everything that changes a log. What has queued up runs as one
-	// commit group, with one sync.
+	// Logs runs every job that changes a log. Queued appends run as one commit group, with one
+	// sync.
 	Logs Lane = iota
 	// Quorum runs the metadata log's writes.
 	Quorum
-	// Background runs the slow half of checkpoints, removals and compaction.
+	// Background runs the slow half of checkpoints, file removals and compaction.
 	Background
-	// Reads runs lookups and work on produced batches. Its results come in any order.
+	// Reads runs lookups and work on produced batches. Unlike those of other lanes, its results may
+	// return in any order.
 	Reads
 )
 
-// Lanes is how many lanes there are.
+// Lanes is the number of lanes.
 const Lanes = 4
 
 // Job is one piece of blocking work.
@@ -37,15 +38,14 @@ type Job interface {
 	fmt.Stringer
 }
 
-// Ticket is an opaque number that stands for a promise. It comes back exactly
-// once.
+// Ticket is an opaque id that matches a result to the request waiting for it. Each ticket returns
+// exactly once.
 type Ticket uint64
 
-// The kinds of job there are.
+// The basic kinds of job.
 type (
-	// Recover opens the store and reads what is there. It is the first job. Now
-	// dates the segments whose append times were not recovered. Salvage selects
-	// storage.OpenOrSalvage.
+	// Recover opens and recovers the store. It must be the first job. Now dates the segments whose
+	// append times were not recovered. Salvage selects storage.OpenOrSalvage.
 	Recover struct {
 		Now     record.Timestamp
 		Salvage bool
@@ -53,17 +53,16 @@ type (
 		ReplaceCorruptQuorum bool
 	}
 
-	// Append writes batches to a log. They belong to the job until its result
-	// is seen.
+	// Append writes batches to a log. The job owns the batches until its result is delivered.
 	Append struct {
 		storage.Write
-		Fetched bool // they come from the partition's leader
-		Early   bool // an early result is of use
+		Fetched bool // the batches were fetched from the partition's leader
+		Early   bool // the caller wants an early result; see Result
 	}
 
-	// Truncate drops every batch that reaches past End. If Replay is not 0, its
-	// result says what producer state can be made of, with so many batches of each
-	// producer; that may take a while.
+	// Truncate removes every batch that extends beyond End. If Replay is not 0, the result also has
+	// the input for rebuilding producer state, with Replay batches per producer. Collecting that
+	// may be slow.
 	Truncate struct {
 		Log       storage.LogID
 		End       record.Offset
@@ -71,31 +70,28 @@ type (
 		Committed record.Offset // the high watermark; see storage.Store.ProducerHistory
 	}
 
-	// Reset drops everything of a log, damage included, and lets it begin anew at
-	// Start, empty.
+	// Reset discards the contents of a log, even a corrupt one, and leaves it empty at Start.
 	Reset struct {
 		Log   storage.LogID
 		Start record.Offset
 	}
 
-	// RaiseStart has a log begin at Start, and drops the files that are wholly
-	// below it. Start is at most the log's end. Deleted is the snapshot of what was
-	// before.
+	// RaiseStart advances the log start offset to Start, which is at most the log end offset, and
+	// drops the segments wholly below it. Deleted is the partition snapshot at Start.
 	RaiseStart struct {
 		Log     storage.LogID
 		Start   record.Offset
 		Deleted []byte
 	}
 
-	// Delete drops a log and everything it holds. Its files go later.
+	// Delete deletes a log. The next checkpoint removes its files.
 	Delete struct{ Log storage.LogID }
 
-	// BeginCheckpoint fixes what the next checkpoint holds: the logs as they
-	// are, and a snapshot for each log that changed since the last one.
+	// BeginCheckpoint encodes the current state of the logs for the next checkpoint. Snapshots has
+	// an element for each log that changed since the last one.
 	BeginCheckpoint struct{ Snapshots []storage.Snapshot }
 
-	// FinishCheckpoint makes the begun checkpoint durable and frees the journal
-	// before it.
+	// FinishCheckpoint makes the pending checkpoint durable and recycles the journal before it.
 	FinishCheckpoint struct{}
 
 	// Read finds the bytes to send for one partition of a fetch.
@@ -110,8 +106,8 @@ type (
 		Aborted  *storage.AbortIndex
 	}
 
-	// Lookup finds the first record, below Limit, whose timestamp is at least
-	// Timestamp; or, if Latest, the first of those with the greatest.
+	// Lookup finds the first record below Limit whose timestamp is at least Timestamp or, if Latest
+	// is set, the first with the greatest timestamp.
 	Lookup struct {
 		Ticket    Ticket
 		View      storage.View
@@ -120,8 +116,8 @@ type (
 		Limit     record.Offset // exclusive
 	}
 
-	// Load reads the records of a region whose first batch holds From. Those of one
-	// batch may be MaxBytes.
+	// Load decodes the records of a region whose first batch holds From. MaxBytes bounds the
+	// decompressed size of each batch.
 	Load struct {
 		Ticket   Ticket
 		Region   storage.Region
@@ -130,15 +126,14 @@ type (
 		Markers  bool // include the records of control batches
 	}
 
-	// SaveQuorum appends records to the quorum's journal, durably. If Replace,
-	// they take the place of everything in it.
+	// SaveQuorum durably appends records to the quorum journal. If Replace is set, they replace all
+	// earlier records.
 	SaveQuorum struct {
 		Records [][]byte
 		Replace bool
 	}
 
-	// Close checkpoints everything and leaves the clean mark. It is the last
-	// job.
+	// Close writes a checkpoint and the clean-shutdown marker. It must be the last job.
 	Close struct{ Snapshots []storage.Snapshot }
 )
 
@@ -186,22 +181,23 @@ func (j SaveQuorum) String() string {
 }
 func (j Close) String() string { return "close" }
 
-// Result is what a job found or did. If Err is not nil the job did nothing,
-// and unless Err matches storage.ErrNoSpace, storage.ErrNotNext or (for Reads)
-// anything at all, the disk cannot be trusted and the node must stop.
+// Result is the outcome of a job. If Err is not nil, the job had no effect. The node must then
+// stop, because the disk cannot be trusted, unless the error is survivable: storage.ErrNoSpace,
+// storage.ErrNotNext, any error on the Reads lane, or one that the job's Store method documents as
+// such.
 //
-// An early result may come before the one of an Append that asks for it: what was
-// appended is in View and can be read, and is not durable. It will be, unless the
-// node has to stop: the append is not refused any more. Early results come in the
-// order of their jobs too, but may overtake the results of jobs before theirs.
+// An Append with Early may produce an early result before its final one. View then includes the
+// batches, which can be read but are not durable. The append can no longer be rejected: it becomes
+// durable, or the node stops. Early results keep the order of their jobs, but may overtake the
+// final results of earlier jobs.
 type Result struct {
 	Job        Job
 	Err        error
-	Early      bool                       // of an Append: another result follows
+	Early      bool                       // Append: the final result follows
 	Recovered  *storage.Recovered         // Recover
 	View       storage.View               // Append, Truncate, Reset, RaiseStart, Roll, Swap, Patch, SwapRewrite, Split: the log afterwards
-	Snapshot   []byte                     // Truncate with Replay: what a checkpoint was given for the log
-	After      []storage.BatchInfo        // Truncate with Replay: batches behind what Snapshot covers
+	Snapshot   []byte                     // Truncate with Replay: the log's partition snapshot
+	After      []storage.BatchInfo        // Truncate with Replay: the batches after Snapshot
 	Region     storage.Region             // Read
 	Aborted    []storage.AbortedTxn       // Read
 	Found      storage.TimestampOffset    // Lookup; Offset is -1 if there is none

@@ -5,6 +5,6 @@ package job
 const (
 	// MaxFlights is how many commit groups may be in flight.
 	MaxFlights = 32
-	// MaxLargeFlights is how many large ones may be syncing.
+	// MaxLargeFlights is how many groups may be syncing their segments at once.
 	MaxLargeFlights = 4
 )

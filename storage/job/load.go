@@ -49,8 +49,8 @@ func (j Load) run() Result {
 	return res
 }
 
-// holds says whether an offset is in a batch, and is its first unless others may come before.
-// Nothing else protects a batch's offsets.
+// holds reports whether b starts at offset or, if within is set, contains it. No checksum protects
+// a batch's base offset, so this is the only check of it.
 func holds(b record.Batch, offset record.Offset, within bool) bool {
 	if b.Count() == 0 && b.ProducerID() == record.NoProducer && !b.IsGap() {
 		return false

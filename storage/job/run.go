@@ -11,8 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Holder is what jobs run on: a data directory, and its store once Recover has
-// opened it.
+// Holder is the state that jobs share: a data directory, and its store once Recover has opened it.
 type Holder struct {
 	fs    vfs.FS
 	cfg   storage.Config
@@ -24,12 +23,12 @@ func NewHolder(fs vfs.FS, cfg storage.Config) *Holder { return &Holder{fs: fs, c
 
 var errNoStore = errors.New("store is not open")
 
-// groupBytes is how many bytes of batches one commit group takes, about.
+// groupBytes is the approximate maximum size of a commit group's batches.
 const groupBytes = 8 << 20
 
-// Run does jobs of one lane, in order, and gives a result for each. Appends that
-// follow one another are one commit group, and so are deletions and rolls. Different lanes may run at the same
-// time, and Reads beside Reads; but Recover runs alone, before all others.
+// Run runs jobs of one lane in order, and returns a result for each. Consecutive appends form one
+// commit group, as do consecutive deletions and rolls. Different lanes may run concurrently, and so
+// may several calls for Reads. Recover must run alone, before all other jobs.
 func Run(h *Holder, jobs []Job) []Result {
 	var out []Result
 	for len(jobs) > 0 {
@@ -48,7 +47,7 @@ func Run(h *Holder, jobs []Job) []Result {
 	return out
 }
 
-// appends is how many of the first jobs make one commit group.
+// appends returns how many of the leading jobs form one commit group.
 func appends(jobs []Job) int {
 	bytes := 0
 	for i, j := range jobs {
@@ -72,18 +71,17 @@ func commit(h *Holder, jobs []Job, out []Result) []Result {
 	return append(out, f.Finish()...)
 }
 
-// A Flight is a commit group of the lane of logs whose segments are written. It
-// must be finished, after the flights that were begun before it.
+// A Flight is a commit group in flight: its segments are written, but its journal group is not.
+// Every flight must be finished, in the order of the Begin calls.
 type Flight struct {
 	jobs  []Job
 	group *storage.Group // nil if there is no store
 }
 
-// Begin is for hosts that overlap commit groups: it begins the group that the
-// first jobs make, if that is worth it, and returns the jobs behind. A group is
-// worth it that is large, or is of partitions with several replicas: then others
-// wait for it. Otherwise it returns no flight and all the jobs, which are to be Run
-// when every flight has been finished. It does not keep jobs.
+// Begin lets a host overlap commit groups. It begins a group with the leading appends, and returns
+// the remaining jobs. Overlapping pays only if the group is large, or if it is for replicated
+// partitions, where other replicas wait for it. Otherwise Begin returns nil and all the jobs, which
+// the host must pass to Run once every flight has finished. Begin does not retain the slice.
 func Begin(h *Holder, jobs []Job) (*Flight, []Job) {
 	n := appends(jobs)
 	bytes, shared := int64(0), false
@@ -112,8 +110,8 @@ func begin(h *Holder, jobs []Job) *Flight {
 	return f
 }
 
-// Early returns the early results that the group's jobs ask for, and can have. It
-// comes before Finish.
+// Early returns the early results that the group's jobs ask for, if the group can have any. It must
+// be called before Finish.
 func (f *Flight) Early() []Result {
 	if f.group == nil {
 		return nil
@@ -127,11 +125,10 @@ func (f *Flight) Early() []Result {
 	return out
 }
 
-// Large reports whether SyncSegments has something to do.
+// Large reports whether SyncSegments has any files to sync.
 func (f *Flight) Large() bool { return f.group != nil && f.group.Large() }
 
-// SyncSegments makes durable what went to segments alone. It may run beside
-// other flights.
+// SyncSegments syncs the segments of large appends. It may run concurrently with other flights.
 func (f *Flight) SyncSegments() {
 	if f.group != nil {
 		f.group.SyncSegments()
@@ -241,8 +238,8 @@ func (j Lookup) run() (storage.TimestampOffset, error) {
 	return j.View.OffsetForTimestamp(j.Timestamp, j.Limit)
 }
 
-// open recovers the store. A second Recover is refused: two stores in one
-// directory would write over each other.
+// open recovers the store. It rejects a second Recover, because two stores in one directory would
+// overwrite each other's files.
 func (h *Holder) open(j Recover) (*storage.Recovered, error) {
 	if h.store.Load() != nil {
 		return nil, errors.New("store is already open")
