@@ -22,7 +22,7 @@ const (
 	headerSize = 20
 )
 
-// Suffix is added to a file's name while it is written.
+// Suffix is appended to a file's name while the file is being written.
 const Suffix = ".tmp"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -56,8 +56,8 @@ func Write(fsys vfs.FS, name string, payload []byte) error {
 	return nil
 }
 
-// Read returns what was written last. If there is no file the error matches
-// fs.ErrNotExist; if it is damaged it is a *vfs.DamageError.
+// Read returns the payload that was written last. The error matches fs.ErrNotExist if the file is
+// missing, and is a *vfs.DamageError if it is corrupt.
 func Read(fsys vfs.FS, name string) ([]byte, error) {
 	file, err := fsys.Open(name)
 	if err != nil {
@@ -95,7 +95,7 @@ func encode(payload []byte) []byte {
 	return b
 }
 
-// Decode checks a file's bytes and returns its contents.
+// Decode verifies the bytes of a file and returns its payload.
 func Decode(b []byte) ([]byte, error) {
 	if n := len(magic) - 1; len(b) >= headerSize && string(b[:n]) == magic[:n] && b[n] != magic[n] {
 		return nil, fmt.Errorf("unsupported format version %q, want %q: run the release that wrote it", b[n:n+1], magic[n:])
