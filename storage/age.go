@@ -51,7 +51,7 @@ func (s *Store) Stamp(now record.Timestamp) {
 
 // aged reports whether the active segment spans too much time to take b. The
 // jitter is a hash of the segment's name, so replicas tend to roll together.
-func (s *snapshot) aged(b record.Batch, w *Write) bool {
+func (s *logState) aged(b record.Batch, w *Write) bool {
 	at := b.MaxTimestamp()
 	if at <= 0 {
 		at = w.Now

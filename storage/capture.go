@@ -18,23 +18,24 @@ const (
 	quorumDir      = "quorum"
 )
 
-// A capture is a checkpoint on its way: all logs as they were, and what must be
-// synced before that may be believed.
-type capture struct {
+// A pendingCheckpoint is a checkpoint that has begun and is not durable yet. It holds the encoded
+// logs, the segments to sync before it is written, and the files to remove afterwards.
+type pendingCheckpoint struct {
 	payload  []byte
-	seq      journal.Seq // the first journal file that it needs
+	seq      journal.Seq // the first journal file to replay after it
 	dirty    []*segment
 	obsolete []obsoleteFile
 	number   checkpointNumber
-	// deletesLogs says that the removals must be durable. A deleted log's id may come back
-	// with generation 0, and its old segments would then look like later ones.
+	// deletesLogs is set if the removals must be durable. A deleted log's id may be used again with
+	// generation 0, and its old segments would then look newer than the new ones.
 	deletesLogs bool
 }
 
-// BeginCheckpoint fixes what the next checkpoint holds: every log as it is, and
-// the given snapshots in the place of older ones. A begun checkpoint that was
-// not finished is forgotten. On ErrNoSpace nothing has begun, nor while a log was
-// not read at recovery.
+// BeginCheckpoint encodes the current state of every log for FinishCheckpoint to write. The given
+// snapshots replace the older ones of their logs. The checkpoint supersedes any that has begun and
+// not finished.
+//
+// No checkpoint begins on ErrNoSpace, or while a log that recovery could not read still exists.
 func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	if err := s.usable(); err != nil {
 		return err
@@ -45,7 +46,7 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	if abandoned != nil {
 		var err error
 		if abandoned.obsolete, err = s.reclaim(abandoned.obsolete); err != nil {
-			return s.unlessFull(err)
+			return s.failUnlessFull(err)
 		}
 	}
 	if err := s.journal.Rotate(); err != nil {
@@ -55,20 +56,20 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 				err = failed
 			}
 		}
-		return s.unlessFull(err)
+		return s.failUnlessFull(err)
 	}
 	for _, snap := range snapshots {
 		if l := s.logs[snap.Log]; l != nil {
-			l.snapshot, l.upTo = snap.Data, l.view.end
+			l.snapshot, l.snapshotEnd = snap.Data, l.view.end
 		}
 	}
-	if s.waiting() {
+	if s.hasUnreadableLog() {
 		var err error
 		s.obsolete, err = s.reclaim(s.obsolete)
-		return s.unlessFull(err)
+		return s.failUnlessFull(err)
 	}
 	s.lastBegun++
-	c := &capture{payload: s.encode(), seq: s.journal.Seq(), dirty: s.dirty, obsolete: s.obsolete, number: s.lastBegun}
+	c := &pendingCheckpoint{payload: s.encode(), seq: s.journal.Seq(), dirty: s.dirty, obsolete: s.obsolete, number: s.lastBegun}
 	s.checkpointBytes = int64(len(c.payload))
 	for _, g := range s.dirty {
 		g.dirty = false
@@ -78,21 +79,21 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.finished {
-		maps.DeleteFunc(s.graves, func(id LogID, g uint32) bool { return s.buried[id] == g })
+		maps.DeleteFunc(s.deletedGenerations, func(id LogID, g uint32) bool { return s.deletedAtCheckpoint[id] == g })
 	}
 	maps.DeleteFunc(s.unsynced, func(_ LogID, until checkpointNumber) bool { return until <= s.lastFinished })
-	s.finished, s.buried = false, maps.Clone(s.graves)
-	c.deletesLogs = len(s.graves) > 0
+	s.finished, s.deletedAtCheckpoint = false, maps.Clone(s.deletedGenerations)
+	c.deletesLogs = len(s.deletedGenerations) > 0
 	c.inherit(s.begun)
 	c.inherit(s.abandoned)
 	s.begun, s.abandoned = c, nil
 	return nil
 }
 
-// waiting reports whether the disk did not give some log to this process. What that
-// log is only the last checkpoint and the journal since can tell, so that both stay
-// for the next start, or until the log is reset or deleted.
-func (s *Store) waiting() bool {
+// hasUnreadableLog reports whether an I/O error kept recovery from reading some log. Only the last
+// checkpoint and the journal after it describe that log, so both must be kept for the next start,
+// or until the log is reset or deleted.
+func (s *Store) hasUnreadableLog() bool {
 	for _, l := range s.logs { //pawl:unordered whether there is one
 		if l.view.unread {
 			return true
@@ -101,21 +102,21 @@ func (s *Store) waiting() bool {
 	return false
 }
 
-// CheckpointBytes is the size of the last checkpoint that was begun.
+// CheckpointBytes returns the size of the last checkpoint that was begun.
 func (s *Store) CheckpointBytes() int64 { return s.checkpointBytes }
 
-// inherit takes over what a checkpoint that came to nothing had to do.
-func (c *capture) inherit(from *capture) {
+// inherit takes over the syncs and removals of a checkpoint that will not finish.
+func (c *pendingCheckpoint) inherit(from *pendingCheckpoint) {
 	if from != nil {
 		c.dirty = append(c.dirty, from.dirty...)
 		c.obsolete = append(c.obsolete, from.obsolete...)
 	}
 }
 
-// FinishCheckpoint makes the begun checkpoint durable, frees the journal before
-// it and removes files that no log has any more. It may run beside everything
-// else. With no checkpoint begun it does nothing. On ErrNoSpace the checkpoint is
-// given up, and the one before it stands.
+// FinishCheckpoint makes the pending checkpoint durable, recycles the journal files before it and
+// removes obsolete files. It may run concurrently with any other method, and does nothing if no
+// checkpoint is pending. On ErrNoSpace the checkpoint is abandoned, and the previous one remains
+// valid.
 func (s *Store) FinishCheckpoint() error {
 	if err := s.usable(); err != nil {
 		return err
@@ -144,10 +145,10 @@ func (s *Store) finishBegun() error {
 		s.abandoned = c
 	}
 	s.mu.Unlock()
-	return s.unlessFull(err)
+	return s.failUnlessFull(err)
 }
 
-func (s *Store) finish(c *capture) error {
+func (s *Store) finish(c *pendingCheckpoint) error {
 	files := c.files()
 	if err := s.fs.SyncFiles(files); err != nil {
 		return fmt.Errorf("sync %d files: %w", len(files), err)
@@ -159,7 +160,7 @@ func (s *Store) finish(c *capture) error {
 		return err
 	}
 	if err := s.journal.Recycle(c.seq); err != nil {
-		return notSpace(err)
+		return hideNoSpace(err)
 	}
 	for _, f := range c.obsolete {
 		if err := s.removeAll([]string{f.name}); err != nil {
@@ -172,10 +173,10 @@ func (s *Store) finish(c *capture) error {
 	return nil
 }
 
-// files are the open files behind the dirty segments. A segment that was cut
-// since is one of them: the checkpoint vouches for the part that is left. What
-// has no open file was taken back.
-func (c *capture) files() (files []vfs.File) {
+// files returns the open files of the dirty segments. That includes segments truncated since,
+// because the checkpoint describes their remaining part. A segment without an open file was rolled
+// back.
+func (c *pendingCheckpoint) files() (files []vfs.File) {
 	for _, g := range c.dirty {
 		if f := g.file.Load(); f != nil {
 			files = append(files, *f)
@@ -187,8 +188,8 @@ func (c *capture) files() (files []vfs.File) {
 	return files
 }
 
-// Close checkpoints everything and leaves the clean mark, if a checkpoint may be
-// made. On ErrNoSpace the store stays open; nothing is lost by not closing it.
+// Close writes a checkpoint and the clean-shutdown marker, unless an unreadable log prevents
+// checkpoints. On ErrNoSpace the store stays open; exiting without closing it loses no data.
 func (s *Store) Close(snapshots []Snapshot) error {
 	if err := s.StopCompaction(); err != nil {
 		return err
@@ -202,9 +203,9 @@ func (s *Store) Close(snapshots []Snapshot) error {
 	if err := s.FinishCheckpoint(); err != nil {
 		return err
 	}
-	if !s.waiting() {
+	if !s.hasUnreadableLog() {
 		if err := checkpoint.Write(s.fs, cleanName, cleanMark{s.journal.Last(), s.quorum.Last()}.encode()); err != nil {
-			return s.unlessFull(err)
+			return s.failUnlessFull(err)
 		}
 	}
 	err := errors.Join(s.journal.Close(), s.quorum.Close())

@@ -12,12 +12,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// A Finding is something wrong with a data directory.
+// A Finding is an inconsistency or corruption in a data directory.
 type Finding = DamageError
 
-// Check verifies every checksum and every rule of a data directory that no
-// process has open, and changes nothing. What recovery would repair without
-// loss, such as a torn journal tail, is no finding. The error is the disk's.
+// Check verifies every checksum and invariant of a data directory that no process has open, without
+// changing it. It does not report what recovery would repair without loss, such as a torn journal
+// tail. The error is an I/O error.
 func Check(fsys vfs.FS) ([]Finding, error) {
 	c := checker{s: &Store{fs: fsys}}
 	err := c.run()
@@ -29,11 +29,11 @@ type checker struct {
 	found []Finding
 }
 
-// note files a finding. Any other error is returned.
+// note records err as a finding if it is a DamageError, and returns it otherwise.
 func (c *checker) note(err error) error {
 	var d *DamageError
 	if errors.As(err, &d) {
-		if !slices.Contains(c.found, *d) { // a segment and its index may tell of the same bytes
+		if !slices.Contains(c.found, *d) { // a segment and its index may report the same bytes
 			c.found = append(c.found, *d)
 		}
 		return nil
@@ -90,10 +90,10 @@ func (c *checker) log(l *replayed) error {
 		p := l.view.part(i)
 		m, ok := l.indexes[p.seg]
 		if !ok {
-			m = missing{onFile: p.indexed, entries: p.pending}
+			m = indexState{onFile: p.indexed, entries: p.pending}
 		}
-		if p.size == 0 || p.seg.untrusted == 0 {
-			continue // all of it is in the journal
+		if p.size == 0 || p.seg.verifyBelow == 0 {
+			continue // the journal holds the whole segment
 		}
 		if err := c.note(c.part(p, m)); err != nil {
 			return err
@@ -102,8 +102,9 @@ func (c *checker) log(l *replayed) error {
 	return nil
 }
 
-// part checks one segment up to where the journal takes over, and its index.
-func (c *checker) part(p part, m missing) error {
+// part checks a segment's index, and its batches up to those that recovery restores from the
+// journal.
+func (c *checker) part(p part, m indexState) error {
 	g := p.seg
 	f, err := g.open()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -116,8 +117,8 @@ func (c *checker) part(p part, m missing) error {
 	if err != nil {
 		return fmt.Errorf("size of %s: %w", g.name(), err)
 	}
-	if size < g.untrusted {
-		return &DamageError{File: g.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", g.untrusted)}
+	if size < g.verifyBelow {
+		return &DamageError{File: g.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", g.verifyBelow)}
 	}
 	entries, err := c.index(g, m.onFile)
 	if err != nil {
@@ -134,7 +135,7 @@ func (c *checker) part(p part, m missing) error {
 			return &DamageError{File: g.indexName(), What: fmt.Sprintf("entry for position %d, want %d", e.pos, end)}
 		}
 		end = e.end()
-		if end > g.untrusted {
+		if end > g.verifyBelow {
 			break // partly in the journal: the batches are checked below
 		}
 		if err := c.note(p.verify(e)); err != nil {
@@ -163,14 +164,14 @@ func (c *checker) index(g *segment, n int64) (entries []indexEntry, err error) {
 	return entries, nil
 }
 
-// batches checks every batch's own CRC, and that offsets continue.
+// batches checks the CRC of every batch, and that offsets are contiguous.
 func (c *checker) batches(p part) error {
 	f, err := p.seg.open()
 	if err != nil {
 		return err
 	}
 	next := p.seg.base
-	w := walker{file: f, name: p.seg.name(), end: p.seg.untrusted}
+	w := walker{file: f, name: p.seg.name(), end: p.seg.verifyBelow}
 	for w.pos < w.end {
 		b, err := w.batch()
 		if err == nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A cleanMark says where both journals end.
+// A cleanMark is the clean-shutdown marker. It records where both journals end.
 type cleanMark struct {
 	journal uint64 // number of the last group
 	quorum  uint64
@@ -119,7 +119,7 @@ func (l *Log) appendTo(b []byte) []byte {
 		u32(uint32(e.Epoch))
 		u64(int64(e.Start))
 	}
-	u64(int64(l.upTo))
+	u64(int64(l.snapshotEnd))
 	if l.snapshot == nil {
 		b = append(b, 0)
 	} else {
@@ -130,15 +130,15 @@ func (l *Log) appendTo(b []byte) []byte {
 	return b
 }
 
-// A captured is a decoded checkpoint.
-type captured struct {
+// A decodedCheckpoint is the contents of the checkpoint file.
+type decodedCheckpoint struct {
 	interval int64
 	seq      journal.Seq
-	last     uint64 // journal group
+	last     uint64 // number of the last journal group that it includes
 	logs     []*Log
 }
 
-// reader takes a payload apart. After an overrun everything is zero and bad.
+// A reader decodes a payload. After reading past the end, it sets bad and returns zeros.
 type reader struct {
 	b   []byte
 	bad bool
@@ -160,19 +160,19 @@ func (r *reader) bytes() []byte { return slices.Clone(r.take(int(r.u32()))) }
 
 var errCheckpoint = errors.New("malformed checkpoint")
 
-func (s *Store) decode(b []byte) (captured, error) {
+func (s *Store) decode(b []byte) (decodedCheckpoint, error) {
 	r := &reader{b: b}
 	version := r.u32()
 	if version < 1 || version > checkpointVersion {
-		return captured{}, fmt.Errorf("%w: version %d, but this release reads 1 to %d; use the release that wrote it", errCheckpoint, version, checkpointVersion)
+		return decodedCheckpoint{}, fmt.Errorf("%w: version %d, but this release reads 1 to %d; use the release that wrote it", errCheckpoint, version, checkpointVersion)
 	}
-	c := captured{interval: r.u64(), seq: journal.Seq(r.u64()), last: uint64(r.u64())}
+	c := decodedCheckpoint{interval: r.u64(), seq: journal.Seq(r.u64()), last: uint64(r.u64())}
 	s.volume, s.upgraded = &volume{s.fs, c.interval}, version > baseCheckpointVersion
 	for n := r.u32(); n > 0 && !r.bad; n-- {
 		c.logs = append(c.logs, s.decodeLog(r, version))
 	}
 	if r.bad || len(r.b) > 0 {
-		return captured{}, errCheckpoint
+		return decodedCheckpoint{}, errCheckpoint
 	}
 	return c, nil
 }
@@ -181,19 +181,19 @@ func (s *Store) decodeLog(r *reader, version uint32) *Log {
 	var id LogID
 	copy(id.Topic[:], r.take(16))
 	id.Partition = int32(r.u32())
-	v := &snapshot{log: id, start: record.Offset(r.u64()), end: record.Offset(r.u64()), generation: r.u32()}
+	v := &logState{log: id, start: record.Offset(r.u64()), end: record.Offset(r.u64()), generation: r.u32()}
 	if r.u8() != 0 {
 		v.damage = &DamageError{File: string(r.bytes()), Pos: r.u64(), What: string(r.bytes())}
 	}
 	for n := r.u32(); n > 0 && !r.bad; n-- {
 		g := s.newSegment(id, record.Offset(r.u64()), r.u32())
 		g.size, g.next, g.entries, g.maxTime = r.u64(), record.Offset(r.u64()), r.u64(), record.Timestamp(r.u64())
-		g.untrusted = g.size
+		g.verifyBelow = g.size
 		v.segments = append(v.segments, g)
 	}
 	v.active = s.newSegment(id, record.Offset(r.u64()), r.u32())
 	v.size, v.indexed, v.maxTime = r.u64(), r.u64(), record.Timestamp(r.u64())
-	v.active.untrusted, v.active.size = v.size, v.size
+	v.active.verifyBelow, v.active.size = v.size, v.size
 	if version > 1 {
 		for n := r.u32(); n > 0 && !r.bad; n-- {
 			e, err := decodeEntry(r.take(entrySize))
@@ -206,7 +206,7 @@ func (s *Store) decodeLog(r *reader, version uint32) *Log {
 	for n := r.u32(); n > 0 && !r.bad; n-- {
 		v.epochs = append(v.epochs, EpochStart{record.LeaderEpoch(r.u32()), record.Offset(r.u64())})
 	}
-	l := &Log{view: v, upTo: record.Offset(r.u64())}
+	l := &Log{view: v, snapshotEnd: record.Offset(r.u64())}
 	if v.damage != nil && v.damage.File == markFile {
 		l.setMark(v.damage)
 		v.damage = nil

@@ -9,57 +9,58 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Committed is what became of one Write.
+// Committed is the result of one Write.
 type Committed struct {
 	View View // the log after the group
 	Err  error
 }
 
-// A stage is what a commit group does to one log.
+// A stage holds the changes of one commit group to one log.
 type stage struct {
 	log     *Log
-	prev    *snapshot // the log before the group
-	next    *snapshot
+	prev    *logState // the log before the group
+	next    *logState
 	isNew   bool
 	durable bool // some write of the log must be durable
 	journal bool // some write of the log does not have SkipJournal
 	bytes   int64
 	batches []record.Batch
 	pieces  []piece
-	sealed  []sealing
+	sealed  []sealedSegment
 	earlier []*segment // have unsynced extents, and are synced with the group
 }
 
-// A piece is consecutive batches of a stage that go to one segment.
+// A piece is the consecutive batches of a stage that go to one segment.
 type piece struct {
 	seg      *segment
 	pos      int64
-	from, to int // in batches
+	from, to int // indexes into stage.batches
 	bytes    int64
 	file     vfs.File
-	copy     []byte // its place in the journal's group, unless it is an extent
+	copy     []byte // its bytes in the journal draft; nil for an extent
 }
 
-// A sealing is a segment that the group fills, with the entries that its index
-// lacks.
-type sealing struct {
+// A sealedSegment is a segment that the commit group rolls, with the entries that its index file
+// still lacks, starting at entry number at.
+type sealedSegment struct {
 	seg     *segment
 	at      int64
 	entries []indexEntry
 }
 
-// Commit appends writes as one group, with one sync of the journal, and one of
-// all large appends' files together. Writes of one log are appended in order.
-// On ErrNoSpace nothing was appended anywhere. ErrNotNext is one write's alone.
-// Any other error is final, unless it is a *DamageError: the store refuses
-// everything after it.
+// Commit appends writes as one commit group. It syncs the segments of all large appends together,
+// and then the journal once. Writes to one log are appended in order.
+//
+// On ErrNoSpace nothing was appended to any log. ErrNotNext affects only its own write. Any other
+// error, except a *DamageError, fails the store permanently.
 func (s *Store) Commit(writes []Write) []Committed {
 	g := s.Begin(writes)
 	g.SyncSegments()
 	return g.Finish()
 }
 
-// stageWrite adds a write to its log's stage, unless it does not continue the log.
+// stageWrite adds a write to its log's stage and returns the stage's index. It rejects a write that
+// does not start at the log end offset.
 func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int, error) {
 	i, err := s.stageOf(stages, index, w)
 	if err != nil {
@@ -67,14 +68,14 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 	}
 	st := &(*stages)[i]
 	end := st.next.end
-	if st.isNew && len(st.batches) == 0 { // a log begins wherever its first append does
+	if st.isNew && len(st.batches) == 0 { // the first append sets the log start offset
 		end = w.Batches[0].BaseOffset()
-		if at, ok := s.unborn[w.Log]; ok && at != end {
+		if at, ok := s.failedFirstAppends[w.Log]; ok && at != end {
 			assert.Reached("storage: append to a new log behind one that hit a full disk")
 			return 0, fmt.Errorf("append offset %d to log %s with start offset %d: %w", end, w.Log, at, ErrNotNext)
 		}
-		st.next = newSnapshot(s.newSegment(w.Log, end, s.graves[w.Log]))
-		st.log.upTo = end
+		st.next = newLogState(s.newSegment(w.Log, end, s.deletedGenerations[w.Log]))
+		st.log.snapshotEnd = end
 	}
 	for _, b := range w.Batches {
 		if b.BaseOffset() != end {
@@ -100,9 +101,9 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 	return i, nil
 }
 
-// stageOf finds or begins the stage of a write's log.
+// stageOf returns the index of the stage for a write's log, adding one if necessary.
 func (s *Store) stageOf(stages *[]stage, index *map[LogID]int, w *Write) (int, error) {
-	const few = 8 // stages, among which looking is cheaper than a map
+	const few = 8 // up to this many stages, a linear search is cheaper than a map
 	all := *stages
 	if *index == nil {
 		for i := range all {
@@ -131,7 +132,7 @@ func (s *Store) stageOf(stages *[]stage, index *map[LogID]int, w *Write) (int, e
 	st := &all[len(all)-1]
 	*st = stage{log: l, batches: st.batches[:0], pieces: st.pieces[:0], sealed: st.sealed[:0]}
 	if l == nil {
-		st.next, st.isNew = newSnapshot(s.newSegment(w.Log, 0, 0)), true
+		st.next, st.isNew = newLogState(s.newSegment(w.Log, 0, 0)), true
 		st.log = &Log{view: st.next}
 	} else {
 		copied := *l.view
@@ -150,7 +151,7 @@ func (s *Store) stageBatch(st *stage, b record.Batch, w *Write) {
 	if n.full(b, w.SegmentBytes) || n.aged(b, w) {
 		old, at := n.active, n.indexed
 		entries := n.roll(s.newSegment(n.log, n.end, n.generation))
-		st.sealed = append(st.sealed, sealing{old, at, entries})
+		st.sealed = append(st.sealed, sealedSegment{old, at, entries})
 	}
 	if k := len(st.pieces); k == 0 || st.pieces[k-1].seg != n.active {
 		st.pieces = append(st.pieces, piece{seg: n.active, pos: n.size, from: len(st.batches), to: len(st.batches)})
@@ -164,8 +165,9 @@ func (s *Store) stageBatch(st *stage, b record.Batch, w *Write) {
 	st.bytes += int64(len(b))
 }
 
-// notSpace hides that there was no space, where that cannot be survived.
-func notSpace(err error) error {
+// hideNoSpace returns an error that no longer matches ErrNoSpace, for steps at which a full disk is
+// fatal.
+func hideNoSpace(err error) error {
 	if errors.Is(err, ErrNoSpace) {
 		return errors.New(err.Error())
 	}
@@ -179,8 +181,8 @@ func writeSegment(f vfs.File, g *segment, b []byte, pos int64) error {
 	return nil
 }
 
-// undo removes what a group's stages have written. Nothing vouches
-// for those bytes, so they need not be gone durably.
+// undo removes the bytes that a group's stages have written. No journal record refers to them, so
+// the removal need not be durable.
 func (s *Store) undo(stages []stage) error {
 	for i := range stages {
 		st := &stages[i]
@@ -190,13 +192,13 @@ func (s *Store) undo(stages []stage) error {
 			if p.seg == v.active {
 				keep, entries = v.size, v.indexed
 			}
-			if err := s.cutBack(p.seg, keep, entries); err != nil {
+			if err := s.restoreSize(p.seg, keep, entries); err != nil {
 				return err
 			}
 		}
 		for _, c := range st.sealed {
 			if c.seg == v.active {
-				if err := s.cutBack(c.seg, v.size, v.indexed); err != nil {
+				if err := s.restoreSize(c.seg, v.size, v.indexed); err != nil {
 					return err
 				}
 			}
@@ -205,8 +207,9 @@ func (s *Store) undo(stages []stage) error {
 	return nil
 }
 
-// cutBack cuts a segment and its index to what they were, or removes them.
-func (s *Store) cutBack(g *segment, size, entries int64) error {
+// restoreSize truncates a segment and its index to their earlier sizes, and removes a file that was
+// empty.
+func (s *Store) restoreSize(g *segment, size, entries int64) error {
 	if f := g.file.Load(); f != nil {
 		if size == 0 {
 			if err := s.fs.Remove(g.name()); err != nil {

@@ -35,14 +35,15 @@ type CompactionPlan struct {
 // CompactionProgress is the result of one step of a pass.
 type CompactionProgress struct {
 	ReadBytes, WrittenBytes int64
-	// Swap says that Store.Swap must be called before the next step.
+	// Swap is set if Store.Swap must be called before the next step.
 	Swap bool
-	// Done says that no step follows.
+	// Done is set after the last step.
 	Done bool
 }
 
-// A pass is a compaction in progress. It works on an immutable view, so appends
-// and deletions go on beside it; Swap finds out whether its results still apply.
+// A pass is a compaction in progress. It reads an immutable view, so appends and deletions can
+// continue; Swap checks whether its output still applies. The first phase builds the offset map,
+// and the second rewrites the segments.
 type pass struct {
 	store    *Store
 	plan     CompactionPlan
@@ -66,12 +67,11 @@ const (
 
 var errNoPass = errors.New("no compaction is in progress")
 
-// Compact does a bounded step of a compaction pass. A plan starts a new pass and
-// nil continues the current one. It may run beside everything except Swap,
-// StopCompaction and Close.
+// Compact does a bounded step of a compaction pass. A plan starts a new pass and nil continues the
+// current one. It may run concurrently with any method except Swap, StopCompaction and Close.
 //
-// An error ends the pass and leaves the log as the last Swap did. The store stays
-// usable after ErrNoSpace, ErrUnread and a *DamageError.
+// An error ends the pass and leaves the log as the last Swap did. The store stays usable after
+// ErrNoSpace, ErrUnread and a *DamageError.
 func (s *Store) Compact(plan *CompactionPlan) (CompactionProgress, error) {
 	if err := s.usable(); err != nil {
 		return CompactionProgress{}, err
@@ -218,7 +218,7 @@ func unreadable(err error) error {
 	return fmt.Errorf("%w: %w", ErrUnread, err)
 }
 
-// index does a part of the first phase.
+// index adds the next buffer of input to the offset map.
 func (p *pass) index() error {
 	if !p.more() || p.cleaner.End() < p.inputs[len(p.inputs)-1].next {
 		p.indexing, p.next = false, 0
@@ -232,7 +232,7 @@ func (p *pass) index() error {
 	return err
 }
 
-// rewrite does a part of the second phase.
+// rewrite filters the next buffer of input into the output.
 func (p *pass) rewrite() error {
 	in := p.inputs[p.next]
 	if p.output == nil {

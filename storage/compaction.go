@@ -2,12 +2,11 @@ package storage
 
 import "github.com/pawlbroker/pawl/storage/record"
 
-// Compaction says what compaction has done to a log, on this replica or on those
-// that its batches were copied from. It is zero for a log that was never
-// compacted.
+// Compaction records how far a log has been compacted, on this replica or on those that its batches
+// were copied from. It is zero for a log that was never compacted.
 //
-// Invariant: Purged is at most Clean and at most the log end. Clean and Reach
-// exceed the log end while a follower is copying a compacted log.
+// Invariant: Purged is at most Clean and at most the log end. Clean and Reach exceed the log end
+// while a follower is copying a compacted log.
 type Compaction struct {
 	// Clean is the offset below which no record supersedes a record of this log,
 	// and no data batch is transactional.

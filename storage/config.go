@@ -7,18 +7,17 @@ import (
 	"strings"
 )
 
-// Config of a store. Start from DefaultConfig; the zero value is not valid.
+// Config configures a Store. Start from DefaultConfig; the zero value is not valid.
 type Config struct {
-	// LargeAppend is how many bytes one commit group must add to one log for
-	// them to go to its segment alone; what is smaller goes through the journal.
+	// LargeAppend is the number of bytes, per log and commit group, from which batches are synced
+	// in their segment instead of being copied to the journal.
 	LargeAppend int64
-	// JournalFileBytes is when a journal file is full.
+	// JournalFileBytes is the size at which the journal rotates to a new file.
 	JournalFileBytes int64
-	// JournalGrowBytes is how much of a journal file is zeroed ahead at a time.
+	// JournalGrowBytes is how much of a journal file is preallocated with zeros at a time.
 	JournalGrowBytes int64
-	// IndexIntervalBytes is how many bytes of batches share an index entry, at
-	// least. A data directory keeps the one it was made with.
-	// Kafka: log.index.interval.bytes.
+	// IndexIntervalBytes is the minimum number of bytes per index entry. A data directory keeps the
+	// value that it was created with. Kafka: log.index.interval.bytes.
 	IndexIntervalBytes int64
 	// ExtraJournals is how many journal files are kept for reuse beyond the usual two.
 	// Overwriting a file is cheaper than growing a new one.
@@ -28,7 +27,7 @@ type Config struct {
 	ReplaceCorruptQuorum bool
 }
 
-// DefaultConfig is what a broker runs with if told nothing.
+// DefaultConfig returns the broker's default storage configuration.
 func DefaultConfig() Config {
 	return Config{LargeAppend: 128 << 10, JournalFileBytes: 64 << 20, JournalGrowBytes: 256 << 10, IndexIntervalBytes: 4096}
 }
@@ -60,7 +59,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// String is the configuration as name=value, separated by spaces.
+// String formats the configuration as name=value pairs separated by spaces.
 func (c Config) String() string {
 	var out []string
 	for _, f := range c.fields() {
@@ -69,7 +68,7 @@ func (c Config) String() string {
 	return strings.Join(out, " ")
 }
 
-// ParseConfig reads what String prints. What is not named has its default.
+// ParseConfig parses the output of String. Omitted fields keep their defaults.
 func ParseConfig(text string) (Config, error) {
 	c := DefaultConfig()
 	for _, word := range strings.Fields(text) {

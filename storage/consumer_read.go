@@ -35,7 +35,7 @@ func (v View) ReadForConsumer(from, limit record.Offset, maxBytes int64, ix Abor
 }
 
 // avoidGaps narrows the range of a read as ReadForConsumer describes.
-func (s *snapshot) avoidGaps(from, limit record.Offset, maxBytes int64) (record.Offset, record.Offset, error) {
+func (s *logState) avoidGaps(from, limit record.Offset, maxBytes int64) (record.Offset, record.Offset, error) {
 	begun, afterEmpty, segmentEnd := false, false, limit
 	err := s.each(from, false, func(b record.Batch) (bool, error) {
 		empty := b.Count() == 0

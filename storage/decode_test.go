@@ -11,7 +11,7 @@ import (
 
 func someLog() *Log {
 	g := &segment{base: 3, generation: 1}
-	v := newSnapshot(g)
+	v := newLogState(g)
 	b := record.NewBuilder().Append(5, nil, []byte("v")).Build(record.Options{})
 	b.Assign(3, 2)
 	v.add(b, 1)
@@ -19,7 +19,7 @@ func someLog() *Log {
 	v.roll(&segment{base: 4, generation: 1})
 	b.Assign(4, 2)
 	v.add(b, 4096)
-	return &Log{view: v, snapshot: []byte("snapshot"), upTo: 4}
+	return &Log{view: v, snapshot: []byte("snapshot"), snapshotEnd: 4}
 }
 
 // FuzzCheckpoint: a checkpoint's contents decode or are refused, and what they
@@ -119,10 +119,10 @@ func TestSegmentNamesParse(t *testing.T) {
 func TestOlderCheckpoints(t *testing.T) {
 	s := &Store{volume: &volume{interval: 100}, logs: map[LogID]*Log{}}
 	id := LogID{Topic: [16]byte{7}, Partition: 3}
-	v := newSnapshot(s.newSegment(id, 5, 2))
+	v := newLogState(s.newSegment(id, 5, 2))
 	v.end, v.size, v.indexed = 9, 400, 2
 	v.pending = []indexEntry{{first: 7, pos: 200, len: 200, batches: 1}}
-	s.logs[id] = &Log{view: v, upTo: 5, rare: &rareLogState{deleted: []byte("before")}}
+	s.logs[id] = &Log{view: v, snapshotEnd: 5, rare: &rareLogState{deleted: []byte("before")}}
 	head := encodeCheckpointHead(100, 1, 0, 1)
 	three := s.logs[id].appendTo(slices.Clone(head))
 	c, err := s.decode(three)
@@ -140,7 +140,7 @@ func TestOlderCheckpoints(t *testing.T) {
 	one := slices.Delete(slices.Clone(two), at, at+4+entrySize)
 	binary.BigEndian.PutUint32(one, 1)
 	c, err = s.decode(one)
-	if err != nil || len(c.logs[0].view.pending) > 0 || c.logs[0].view.end != 9 || c.logs[0].upTo != 5 {
+	if err != nil || len(c.logs[0].view.pending) > 0 || c.logs[0].view.end != 9 || c.logs[0].snapshotEnd != 5 {
 		t.Fatal(c, err)
 	}
 	two[at+4] ^= 1

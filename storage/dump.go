@@ -11,9 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Dump writes a file of a data directory as text. quorum describes a record of
-// the quorum's journal. A file that can only be read in part is dumped up to
-// there, and the error says where that is.
+// Dump writes a file of a data directory as text. The function quorum formats a record of the
+// quorum journal. A partly corrupt file is dumped up to the corruption, whose position is in the
+// error.
 func Dump(fsys vfs.FS, name string, w io.Writer, quorum func([]byte) string) error {
 	switch {
 	case name == checkpointName:
@@ -79,7 +79,7 @@ func dumpJournal(fsys vfs.FS, name string, w io.Writer, describe func([]byte) st
 	return err
 }
 
-// describeRecord is a record of the logs' journal as text.
+// describeRecord formats a record of the log journal.
 func describeRecord(b []byte) string {
 	r, err := decodeRecord(b)
 	if err != nil {
@@ -156,7 +156,7 @@ func dumpSegment(fsys vfs.FS, name string, w io.Writer) error {
 	return nil
 }
 
-// describeCompacted says what compaction has done to a batch, if anything.
+// describeCompacted formats the changes that compaction has made to a batch, if any.
 func describeCompacted(b record.Batch) (text string) {
 	if b.IsGap() {
 		return " gap"
@@ -187,7 +187,7 @@ func dumpCheckpoint(fsys vfs.FS, w io.Writer) error {
 	fmt.Fprintf(w, "journal from file %d, group %d; an index entry per %d bytes\n", c.seq, c.last+1, c.interval)
 	for _, l := range c.logs {
 		v := l.view
-		fmt.Fprintf(w, "log=%s offsets=[%d,%d) generation=%d epochs=%v snapshot=%d bytes at %d deleted=%d bytes", v.log, v.start, v.end, v.generation, v.epochs, len(l.snapshot), l.upTo, len(l.deletedSnapshot()))
+		fmt.Fprintf(w, "log=%s offsets=[%d,%d) generation=%d epochs=%v snapshot=%d bytes at %d deleted=%d bytes", v.log, v.start, v.end, v.generation, v.epochs, len(l.snapshot), l.snapshotEnd, len(l.deletedSnapshot()))
 		if v.compaction != (Compaction{}) {
 			fmt.Fprintf(w, " %s", v.compaction.describe())
 		}

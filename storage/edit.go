@@ -15,7 +15,7 @@ type Edits struct {
 	s       *Store
 	records []logRecord
 	results []Committed
-	apply   []func() View // by result; nil if there is nothing to change
+	apply   []func() View // one per result; nil if there is nothing to change
 	syncs   segmentSyncs  // must precede the records
 }
 
@@ -37,7 +37,7 @@ func (e *Edits) Commit() []Committed {
 	failed := e.s.usable()
 	err := failed
 	if err == nil && len(e.records) > 0 {
-		err = e.s.unlessFull(e.s.journalAfter(&e.syncs, e.records...))
+		err = e.s.failUnlessFull(e.s.syncAndCommitRecords(&e.syncs, e.records...))
 	}
 	for i, apply := range e.apply {
 		switch {
@@ -64,11 +64,10 @@ func (e *Edits) log(id LogID) *Log {
 	return nil
 }
 
-// Delete deletes a log; an unknown log is no error. Its files go with the next
-// checkpoint.
+// Delete deletes a log; an unknown log is not an error. The next checkpoint removes its files.
 func (e *Edits) Delete(id LogID) {
 	s := e.s
-	delete(s.unborn, id)
+	delete(s.failedFirstAppends, id)
 	l := s.logs[id]
 	if l == nil {
 		e.unchanged(View{}, nil)
@@ -76,17 +75,17 @@ func (e *Edits) Delete(id LogID) {
 	}
 	e.change(func() View {
 		s.dropAll(l.view)
-		// The id may come back before the files are gone, and must not reuse their names.
-		s.graves[id] = l.view.generation + 1
+		// The id may be used again before the files are removed, and must not reuse their names.
+		s.deletedGenerations[id] = l.view.generation + 1
 		delete(s.logs, id)
 		s.ids = nil
 		return View{}
 	}, logRecord{kind: kindDelete, place: place{log: id}})
 }
 
-// RaiseStart advances the log start offset and drops the segments wholly below
-// it, including the active one. deleted is the snapshot of the log up to start,
-// which recovery needs once those batches cannot be read.
+// RaiseStart advances the log start offset and drops the segments wholly below it, including the
+// active one. deleted is the partition snapshot at start, which recovery needs because it can no
+// longer read the earlier batches.
 func (e *Edits) RaiseStart(id LogID, start record.Offset, deleted []byte) {
 	l := e.log(id)
 	switch {
@@ -110,7 +109,7 @@ func (e *Edits) RaiseStart(id LogID, start record.Offset, deleted []byte) {
 	}
 	e.change(func() View {
 		e.s.drop(dropped)
-		l.begin(after, deleted)
+		l.advanceStart(after, deleted)
 		return View{after}
 	}, records...)
 }
@@ -129,7 +128,7 @@ func (e *Edits) Roll(id LogID) {
 	after.finishRun()
 	// Entries beyond those that the log counts are harmless if the roll fails.
 	if err := s.writeIndex(after.active, after.indexed, after.pending); err != nil {
-		e.unchanged(View{}, s.unlessFull(err))
+		e.unchanged(View{}, s.failUnlessFull(err))
 		return
 	}
 	e.change(func() View {
@@ -156,7 +155,7 @@ func (s *Store) RaiseStart(id LogID, start record.Offset, deleted []byte) (View,
 }
 
 // raised returns the log after its start offset has advanced.
-func (s *snapshot) raised(start record.Offset) (after *snapshot, dropped []*segment) {
+func (s *logState) raised(start record.Offset) (after *logState, dropped []*segment) {
 	if start <= s.start {
 		return s, nil
 	}

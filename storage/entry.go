@@ -8,14 +8,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// What a journal record says. Every record starts with its kind and a log.
+// Kinds of journal record. Every record starts with its kind and a log id; see FORMAT.md.
 const (
-	kindBatches  = 1 // batches, and where in their segment they go
-	kindExtent   = 2 // where batches are that went to their segment alone
+	kindBatches  = 1 // batches and their place in a segment
+	kindExtent   = 2 // the place of batches that were synced in their segment
 	kindTruncate = 3
 	kindDelete   = 4
-	kindStart    = 5 // the log start moved up, and what is to be known of what was before it
-	kindReset    = 6 // everything is gone, and the log begins anew
+	kindStart    = 5 // the new log start offset, and the partition snapshot at it
+	kindReset    = 6 // the log is empty and starts at a new offset
 
 	// The following kinds occur only in an upgraded store.
 	kindRoll       = 7 // the active segment is sealed; the place is the next one
@@ -27,7 +27,7 @@ const (
 	kindSynced   = 11 // the segments that begin below the offset were synced
 )
 
-// place is where in which file bytes go.
+// A place is a byte position in a segment.
 type place struct {
 	log        LogID
 	base       record.Offset // of the segment
@@ -35,8 +35,7 @@ type place struct {
 	pos        int64
 }
 
-// logRecord is a journal record in memory. Which fields mean something depends
-// on kind.
+// A logRecord is a decoded journal record. Its kind determines which fields are valid.
 type logRecord struct {
 	kind byte
 	place
@@ -52,12 +51,11 @@ type logRecord struct {
 	// after a kindStart, and both after a kindReset.
 	offset record.Offset
 
-	deleted []byte // kindStart: the snapshot of what was deleted
+	deleted []byte // kindStart: the partition snapshot at the new log start
 
-	// next is the generation of the file that comes next, of a kindTruncate and a
-	// kindReset. The others are of a kindTruncate and say of the
-	// file that was cut, if cut: place says which and at what position, entries
-	// how many index entries it has left, and last what the last one is.
+	// next is the generation of the new active segment after a kindTruncate or kindReset. If a
+	// kindTruncate ends inside a segment, cut is set: place is then the segment's new end, entries
+	// is the number of index entries that it keeps, and last is the last of those.
 	next    uint32
 	cut     bool
 	entries int64
@@ -98,7 +96,8 @@ func putPlace(b []byte, kind byte, p place) {
 	binary.BigEndian.PutUint64(b[logHead+12:], uint64(p.pos))
 }
 
-// encode is the record without batches: those are put in place by Commit.
+// encode serializes the record. Commit groups bypass it for batches, which they copy directly into
+// the journal draft.
 func (r logRecord) encode() []byte {
 	switch r.kind {
 	case kindDelete:

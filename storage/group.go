@@ -13,59 +13,60 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// A Group is a commit group on its way. It is committed in three steps, so that
-// large groups can overlap: while the segments of one are being synced, those of
-// the next are written.
+// A Group is a commit group in flight. It is committed in three steps, so that the segments of one
+// large group can be written while those of the previous one are synced.
 //
-//	Begin         on the lane of logs: offsets are checked, segments written
-//	SyncSegments  anywhere: what a large append wrote is made durable
-//	Finish        in the order of the Begins: the journal, which is what counts
+//	Begin         on the log writer: checks offsets and writes the segments
+//	SyncSegments  on any goroutine: syncs the segments of large appends
+//	Finish        in the order of the Begin calls: writes and syncs the journal, which commits
 //
-// A group that was begun is what the next one continues, before it is durable.
-// If it then finds no space in the journal, those begun after it are taken back
-// with it; but none of them is early. What is early may be shown to others between
-// Begin and Finish: from then on it becomes durable, or the process ends.
+// Each group builds on the previous one before that is durable. If the journal has no space for a
+// group, it is rolled back together with all later ones.
+//
+// A group is early if the journal has preallocated space for it and for all groups before it. Its
+// batches may be sent to followers between Begin and Finish, so it is never rolled back: it becomes
+// durable, or the store fails.
 type Group struct {
 	s      *Store
 	stages []stage
-	which  []int // stage of each write
+	which  []int // index of each write's stage
 	out    []Committed
 	draft  journal.Draft
 
-	large   []vfs.File // to be synced before the journal may tell of them
-	names   bool       // and the directory
-	durable bool       // some write must be durable
-	room    int64      // that it takes in the journal at most, in bytes
-	early   bool       // the journal has room for it and all before it
-	empty   bool       // nothing is left to write
-	undone  bool       // taken back; under Store.begin
+	large      []vfs.File // segments to sync before the journal may refer to them
+	syncDir    bool       // the logs directory must be synced with them
+	durable    bool       // some write must be durable
+	room       int64      // upper bound of its size in the journal, in bytes
+	early      bool       // see the type's comment
+	empty      bool       // nothing is left to write
+	rolledBack bool       // guarded by Store.begin
 
-	synced   atomic.Bool // what a large append wrote is durable
-	finished bool        // with one before it; the finisher's
+	synced   atomic.Bool // the files in large are durable
+	finished bool        // an earlier group's Finish has journaled it; used only by Finish
 }
 
-// flights are the groups that were begun and not finished.
-type flights struct {
+// inFlightGroups is the queue of groups between Begin and the end of Finish.
+type inFlightGroups struct {
 	mu     sync.Mutex
 	groups []*Group  // oldest first
-	spare  sync.Pool // of *Group, so that an idle store gives up their buffers
+	spare  sync.Pool // of *Group; a pool lets an idle store release their buffers
 }
 
-func (f *flights) take() *Group {
+func (f *inFlightGroups) take() *Group {
 	if g, ok := f.spare.Get().(*Group); ok {
 		return g
 	}
 	return &Group{}
 }
 
-func (f *flights) add(g *Group) {
+func (f *inFlightGroups) add(g *Group) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.groups = append(f.groups, g)
 }
 
-// room is how much the groups take in the journal at most, in bytes.
-func (f *flights) room() (n int64) {
+// room returns an upper bound of the groups' total size in the journal, in bytes.
+func (f *inFlightGroups) room() (n int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, g := range f.groups {
@@ -74,15 +75,15 @@ func (f *flights) room() (n int64) {
 	return n
 }
 
-// early reports whether one of the groups may have been shown to others.
-func (f *flights) early() bool {
+// early reports whether any of the groups may already be visible to followers.
+func (f *inFlightGroups) early() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.ContainsFunc(f.groups, func(g *Group) bool { return g.early })
 }
 
-// behind is the group that was begun after g, or nil.
-func (f *flights) behind(g *Group) *Group {
+// after returns the group that was begun after g, or nil.
+func (f *inFlightGroups) after(g *Group) *Group {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if i := slices.Index(f.groups, g) + 1; i < len(f.groups) {
@@ -91,8 +92,8 @@ func (f *flights) behind(g *Group) *Group {
 	return nil
 }
 
-// land drops the oldest group.
-func (f *flights) land(g *Group) {
+// removeOldest removes g, which must be the oldest group, and recycles it.
+func (f *inFlightGroups) removeOldest(g *Group) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	assert.That(len(f.groups) > 0 && f.groups[0] == g, "storage: commit groups finished out of order")
@@ -100,18 +101,18 @@ func (f *flights) land(g *Group) {
 	f.spare.Put(g)
 }
 
-// Begin writes a commit group to the segments. Each write continues its log, or
-// is refused alone with ErrNotNext. What became of the writes is known after
-// Finish, which must be called whatever happens.
+// Begin writes a commit group to the segments. A write that does not start at its log's end offset
+// is rejected with ErrNotNext, without affecting the others. Finish returns the results, and must
+// always be called.
 func (s *Store) Begin(writes []Write) *Group {
-	g := s.flights.take()
+	g := s.inFlight.take()
 	*g = Group{s: s, stages: g.stages[:0], which: slices.Grow(g.which[:0], len(writes)), draft: g.draft, large: g.large[:0],
 		out: make([]Committed, len(writes))}
 	s.begin.Lock()
 	defer s.begin.Unlock()
-	defer s.flights.add(g)
+	defer s.inFlight.add(g)
 	if err := s.usable(); err != nil {
-		g.refuse(err)
+		g.reject(err)
 		return g
 	}
 	var index map[LogID]int
@@ -122,8 +123,8 @@ func (s *Store) Begin(writes []Write) *Group {
 		g.durable = g.durable || err == nil && !writes[i].PageCache
 	}
 	if err := g.write(); err != nil {
-		g.unbear()
-		g.refuse(err)
+		g.noteFailedFirstAppends()
+		g.reject(err)
 		return g
 	}
 	for i := range g.stages {
@@ -133,7 +134,7 @@ func (s *Store) Begin(writes []Write) *Group {
 			if st.isNew {
 				s.logs[st.next.log] = st.log
 				s.ids = nil
-				delete(s.unborn, st.next.log)
+				delete(s.failedFirstAppends, st.next.log)
 			}
 		}
 	}
@@ -144,15 +145,17 @@ func (s *Store) Begin(writes []Write) *Group {
 	}
 	if !g.empty {
 		g.room = g.draft.Room()
-		flying := s.flights.room() // before the journal's: what lands in between counts twice, and not never
-		g.early = flying+g.room <= s.journal.Room()
+		// Read this before the journal's room, so that a group that finishes in between is counted
+		// twice instead of being missed.
+		inFlightBytes := s.inFlight.room()
+		g.early = inFlightBytes+g.room <= s.journal.Room()
 	}
 	return g
 }
 
-// Early is what becomes of the group's writes, before it is durable, or nil if
-// that is not certain yet: the journal may have no space for it. It must be asked
-// for before Finish; what it says of a write without an error can be read.
+// Early returns the results of the group's writes before they are durable, or nil if the journal
+// may have no space for the group. The views of successful writes can be read at once. Early must
+// be called before Finish.
 func (g *Group) Early() []Committed {
 	if !g.early {
 		return nil
@@ -160,8 +163,8 @@ func (g *Group) Early() []Committed {
 	return slices.Clone(g.out)
 }
 
-// refuse makes err the fate of every write that has none yet.
-func (g *Group) refuse(err error) {
+// reject fails every write that has no error yet with err.
+func (g *Group) reject(err error) {
 	g.empty = true
 	for i := range g.out {
 		if g.out[i].Err == nil {
@@ -170,17 +173,17 @@ func (g *Group) refuse(err error) {
 	}
 }
 
-// Large reports whether SyncSegments has something to do.
+// Large reports whether SyncSegments has any files to sync.
 func (g *Group) Large() bool { return len(g.large) > 0 && !g.empty }
 
-// SyncSegments makes what large appends wrote durable, all files together. It
-// may run beside anything.
+// SyncSegments syncs the segments of the group's large appends together. It may run concurrently
+// with any other method.
 func (g *Group) SyncSegments() {
 	if !g.Large() {
 		return
 	}
 	err := g.s.fs.SyncFiles(g.large)
-	if err == nil && g.names {
+	if err == nil && g.syncDir {
 		err = g.s.fs.SyncDir(logsDir)
 	}
 	if err != nil {
@@ -190,12 +193,12 @@ func (g *Group) SyncSegments() {
 	g.synced.Store(true)
 }
 
-// Finish commits the group, if it still can be, and says what became of its
-// writes. The group must not be used any more.
+// Finish commits the group, unless it has failed or was rolled back, and returns the result of each
+// write. The group must not be used afterwards.
 func (g *Group) Finish() []Committed {
 	s, out := g.s, g.out
 	if err := g.finish(); err != nil {
-		g.refuse(err)
+		g.reject(err)
 	}
 	for i := range g.stages {
 		st := &g.stages[i]
@@ -205,7 +208,7 @@ func (g *Group) Finish() []Committed {
 		st.log, st.prev, st.next, st.earlier = nil, nil, nil, nil
 	}
 	clear(g.large)
-	s.flights.land(g)
+	s.inFlight.removeOldest(g)
 	return out
 }
 
@@ -221,23 +224,23 @@ func (g *Group) finish() error {
 		assert.Reached("storage: commit group finished with the one before it")
 		return nil
 	}
-	if g.undone {
+	if g.rolledBack {
 		assert.That(!g.early, "storage: rollback of an append already visible to followers")
 		return fmt.Errorf("an earlier commit group failed: %w", ErrNoSpace)
 	}
 	err := s.journal.Append(&g.draft)
-	if errors.Is(err, ErrNoSpace) && s.flights.early() {
-		return s.fail(fmt.Errorf("commit group already visible to followers failed: %w", notSpace(err)))
+	if errors.Is(err, ErrNoSpace) && s.inFlight.early() {
+		return s.fail(fmt.Errorf("commit group already visible to followers failed: %w", hideNoSpace(err)))
 	}
 	if errors.Is(err, ErrNoSpace) {
 		assert.Reached("storage: commit group found no space")
-		if undo := s.takeBack(g); undo != nil {
+		if undo := s.rollBack(g); undo != nil {
 			return s.fail(undo)
 		}
 		return err
 	}
 	if err == nil && g.durable {
-		err = g.lead()
+		err = g.appendReadyGroups()
 	}
 	if err == nil && g.durable {
 		err = s.journal.Sync()
@@ -245,11 +248,11 @@ func (g *Group) finish() error {
 	return s.fail(err)
 }
 
-// lead appends the groups that are ready behind g, so that one sync is for them
-// all. One that finds no space tries again when its turn comes.
-func (g *Group) lead() error {
+// appendReadyGroups journals the groups after g whose segments are synced, so that they share g's
+// journal sync. A group that hits a full disk tries again in its own Finish.
+func (g *Group) appendReadyGroups() error {
 	s := g.s
-	for n := s.flights.behind(g); n != nil; n = s.flights.behind(n) {
+	for n := s.inFlight.after(g); n != nil; n = s.inFlight.after(n) {
 		if n.empty {
 			continue
 		}
@@ -267,13 +270,13 @@ func (g *Group) lead() error {
 	return nil
 }
 
-// takeBack undoes a group, and those begun after it, newest first.
-func (s *Store) takeBack(oldest *Group) error {
+// rollBack undoes a group and all later ones, newest first.
+func (s *Store) rollBack(oldest *Group) error {
 	s.begin.Lock()
 	defer s.begin.Unlock()
-	s.flights.mu.Lock()
-	groups := slices.Clone(s.flights.groups)
-	s.flights.mu.Unlock()
+	s.inFlight.mu.Lock()
+	groups := slices.Clone(s.inFlight.groups)
+	s.inFlight.mu.Unlock()
 	for _, g := range slices.Backward(groups) {
 		if g.empty {
 			continue
@@ -295,22 +298,22 @@ func (s *Store) takeBack(oldest *Group) error {
 		if err := s.undo(g.stages); err != nil {
 			return err
 		}
-		g.unbear()
-		g.undone = true
+		g.noteFailedFirstAppends()
+		g.rolledBack = true
 	}
 	return nil
 }
 
-// unbear remembers where the logs begin that were to begin with this group. What
-// was submitted behind it must not be taken for their first append.
-func (g *Group) unbear() {
+// noteFailedFirstAppends records the base offset of each log that this group would have created.
+// Otherwise an append queued after the group would create the log at a later offset.
+func (g *Group) noteFailedFirstAppends() {
 	for i := range g.stages {
 		st := &g.stages[i]
 		if st.isNew && len(st.batches) > 0 {
-			if g.s.unborn == nil {
-				g.s.unborn = map[LogID]record.Offset{}
+			if g.s.failedFirstAppends == nil {
+				g.s.failedFirstAppends = map[LogID]record.Offset{}
 			}
-			g.s.unborn[st.next.log] = st.batches[0].BaseOffset()
+			g.s.failedFirstAppends[st.next.log] = st.batches[0].BaseOffset()
 		}
 	}
 }

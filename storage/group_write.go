@@ -13,7 +13,7 @@ import (
 const (
 	// workerBytes is the least work for which another goroutine writes segments.
 	workerBytes = 512 << 10
-	// writeCallBytes is the cost of a write call, as bytes copied in the same time.
+	// writeCallBytes is the cost of a write call, expressed as bytes copied in the same time.
 	writeCallBytes = 16 << 10
 	// joinBytes is the size up to which batches are joined for one write.
 	joinBytes = 256 << 10
@@ -67,7 +67,7 @@ func (g *Group) write() error {
 			return g.s.fail(undo)
 		}
 	}
-	return g.s.unlessFull(err)
+	return g.s.failUnlessFull(err)
 }
 
 // writeStages does the bookkeeping in order, and copies the batches of different logs
@@ -88,8 +88,8 @@ func (s *Store) writeStages(g *Group) error {
 			return err
 		}
 	}
-	if len(g.large) > 0 && s.newNames {
-		g.names, s.newNames = true, false
+	if len(g.large) > 0 && s.logsDirDirty {
+		g.syncDir, s.logsDirDirty = true, false
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (s *Store) openPiece(p *piece) (err error) {
 	return err
 }
 
-// writeStage copies the batches of one stage. It may run beside those of other stages.
+// writeStage writes the batches of one stage. It may run concurrently for different stages.
 func (g *Group) writeStage(i int) error {
 	st := &g.stages[i]
 	for _, p := range st.pieces {

@@ -7,9 +7,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Since returns what a log's producer state can be rebuilt from: its last snapshot,
-// and of the later batches the last few of each producer, in order. Without a
-// snapshot it reads the whole log.
+// Since returns the input for rebuilding a log's producer state: its last partition snapshot and,
+// of the later batches, the last few of each producer, in order. Without a snapshot it reads the
+// whole log.
 func (s *Store) Since(id LogID, few int) (snapshot []byte, after []BatchInfo, err error) {
 	return s.since(id, history{window: few})
 }
@@ -27,7 +27,7 @@ func (s *Store) since(id LogID, h history) ([]byte, []BatchInfo, error) {
 		return nil, nil, err
 	}
 	h.producers = map[record.ProducerID]*producerHistory{}
-	err := unread(View{l.view}.Batches(max(l.upTo, l.view.start), h.add))
+	err := unread(View{l.view}.Batches(max(l.snapshotEnd, l.view.start), h.add))
 	if err != nil && !errors.As(err, new(*DamageError)) && !errors.Is(err, ErrUnread) {
 		return nil, nil, s.fail(err)
 	}
@@ -39,7 +39,7 @@ type history struct {
 	window    int
 	stable    record.Offset
 	keepNext  bool
-	kept      []BatchInfo // the bounds of the transactions that matter
+	kept      []BatchInfo // first batches and markers of the transactions that affect the state
 	producers map[record.ProducerID]*producerHistory
 }
 

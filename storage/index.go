@@ -10,11 +10,11 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// An indexEntry describes a run: consecutive batches of a segment that share an
-// entry of its index.
+// An indexEntry describes a run: the consecutive batches of a segment that share one entry of its
+// index.
 //
-// Its checksum is over the frames of the run's batches. It is what protects base
-// offset, length and leader epoch, which a batch's own CRC leaves out.
+// Its checksum covers each batch's frame, and so protects the base offset, length and leader epoch,
+// which the batch's own CRC omits.
 type indexEntry struct {
 	first   record.Offset    // base offset of the run's first batch
 	pos     int64            // of that batch, in bytes
@@ -77,11 +77,11 @@ func encodeEntries(entries []indexEntry) []byte {
 	return b
 }
 
-// A run is the unfinished entry at a segment's end. It reaches to the end.
+// A run is the unfinished index entry that covers the last batches of a segment.
 type run struct {
 	first   record.Offset
 	pos     int64
-	batches uint32 // none: there is no unfinished run
+	batches uint32 // 0 if there is no unfinished run
 	frames  uint32
 }
 
@@ -93,7 +93,7 @@ func (r *run) add(b record.Batch, pos int64) {
 	r.frames = crc32.Update(r.frames, castagnoli, b.Frame())
 }
 
-// finished is the run as an entry, if the segment ends at size.
+// finished returns the run's index entry, given that the segment ends at size.
 func (r run) finished(size int64, maxTime record.Timestamp) indexEntry {
 	return indexEntry{r.first, r.pos, size - r.pos, maxTime, r.batches, r.frames}
 }

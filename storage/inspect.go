@@ -32,7 +32,7 @@ type RepairProgress struct {
 	Rewrite bool
 	// Swap says that the replacement is complete, and Store.SwapRewrite must be called.
 	Swap bool
-	// Unrepairable says that recovery could not tell what the log should hold.
+	// Unrepairable is set if recovery could not determine what the log should hold.
 	Unrepairable bool
 	// CopiedBytes is how much was taken from a Copy, and WrittenBytes how much was written.
 	CopiedBytes, WrittenBytes int64
@@ -76,7 +76,7 @@ func (v View) Inspect(from record.Offset, near *DamageError) (RepairProgress, er
 	return progress, err
 }
 
-func (s *snapshot) inspect(r *runReader, from record.Offset, pos int64) (progress RepairProgress, damage error) {
+func (s *logState) inspect(r *runReader, from record.Offset, pos int64) (progress RepairProgress, damage error) {
 	span, more := r.seek(from, pos), true
 	progress.From = max(span.first, s.start)
 	for first := span; more && span.pos-first.pos < inspectBytes; span, more = r.after(span) {
@@ -88,7 +88,7 @@ func (s *snapshot) inspect(r *runReader, from record.Offset, pos int64) (progres
 			break
 		}
 		if progress.Next = span.next; r.failure() == nil {
-			r.part.seg.clearBroken(span.pos, span.end())
+			r.part.seg.clearCorrupt(span.pos, span.end())
 		}
 	}
 	if err := r.failure(); err != nil {
@@ -155,11 +155,11 @@ func (v View) ReadCopy(from, to record.Offset) (Copy, error) {
 	return c, nil
 }
 
-// clearBroken forgets the damage that reads have found in [from, to), which is intact now.
-func (s *segment) clearBroken(from, to int64) {
+// clearCorrupt forgets the corruption that reads have found in [from, to), which is now intact.
+func (s *segment) clearCorrupt(from, to int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f := s.found; f != nil {
-		f.broken = slices.DeleteFunc(f.broken, func(b brokenSpan) bool { return b.from < to && from < b.to })
+		f.corrupt = slices.DeleteFunc(f.corrupt, func(b corruptSpan) bool { return b.from < to && from < b.to })
 	}
 }

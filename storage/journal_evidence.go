@@ -10,7 +10,7 @@ import (
 )
 
 // journalStart returns where replay begins, and what is known of the journal beforehand.
-func journalStart(fsys vfs.FS, c captured, mark cleanMark, clean bool) (journal.From, error) {
+func journalStart(fsys vfs.FS, c decodedCheckpoint, mark cleanMark, clean bool) (journal.From, error) {
 	from := journal.From{Seq: c.seq, Durable: max(mark.journal, c.last), Exact: clean && mark.journal >= c.last}
 	if from.Durable > 0 {
 		return from, nil

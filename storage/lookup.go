@@ -8,11 +8,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// maxBatchBytes bounds what a stored batch may decompress to. It is the format's limit,
-// since the batch was validated under the settings of its time.
+// maxBatchBytes bounds the decompressed size of a stored batch. It is the limit of the format,
+// because the batch may have been accepted under different settings.
 const maxBatchBytes = 1<<31 - 1
 
-// notFound is what a lookup gives when no record matches.
+// notFound is the result of a lookup that matches no record.
 var notFound = TimestampOffset{Offset: -1, Timestamp: record.NoTimestamp, Epoch: record.NoEpoch}
 
 // OffsetForTimestamp finds the first record whose timestamp is at least at and
@@ -79,8 +79,8 @@ func (p part) firstAtLeast(at record.Timestamp, start, limit record.Offset) (Tim
 	return found, err
 }
 
-// MaxTimestamp finds, of the records below limit that have the greatest
-// timestamp, the first. Offset is -1 if there is no record.
+// MaxTimestamp finds the first record below limit that has the greatest timestamp. Offset is -1 if
+// there is no record.
 //
 // Source: KIP-734.
 func (v View) MaxTimestamp(limit record.Offset) (TimestampOffset, error) {
@@ -112,7 +112,7 @@ func (v View) MaxTimestamp(limit record.Offset) (TimestampOffset, error) {
 	return v.OffsetForTimestamp(greatest, limit)
 }
 
-// greatest is the greatest timestamp of the part's records in [start, limit).
+// greatest returns the greatest timestamp of the segment's records in [start, limit).
 func (p part) greatest(start, limit record.Offset) (record.Timestamp, error) {
 	greatest, from := record.NoTimestamp, max(start, p.seg.base)
 	if start <= p.seg.base {
@@ -149,7 +149,7 @@ func (p part) greatest(start, limit record.Offset) (record.Timestamp, error) {
 	return greatest, err
 }
 
-// eachRecord tells f every record's offset and timestamp.
+// eachRecord calls f with the offset and timestamp of every record.
 func eachRecord(b record.Batch, f func(record.Offset, record.Timestamp)) error {
 	payload := b.Payload()
 	if b.Codec() != 0 {

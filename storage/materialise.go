@@ -15,8 +15,8 @@ type segmentKey struct {
 	generation uint32
 }
 
-// materialise makes the files what the replay says they are.
-func (r *replay) materialise(from journal.From) error {
+// reconcileFiles makes the files in the logs directory match the replayed state.
+func (r *replay) reconcileFiles(from journal.From) error {
 	names, err := r.s.fs.List(logsDir)
 	if err != nil {
 		return fmt.Errorf("list %s: %w", logsDir, err)
@@ -29,7 +29,7 @@ func (r *replay) materialise(from journal.From) error {
 			l.setDamage(l.hole)
 		}
 	}
-	if r.small {
+	if r.hasBatches {
 		if err := r.rewrite(from); err != nil {
 			return err
 		}
@@ -38,7 +38,7 @@ func (r *replay) materialise(from journal.From) error {
 	for _, id := range r.s.sorted() {
 		l := r.logs[id]
 		if l.view.damage == nil {
-			if err := r.settle(l, present, wanted); err != nil {
+			if err := r.reconcileLog(l, present, wanted); err != nil {
 				return err
 			}
 		}
@@ -47,12 +47,12 @@ func (r *replay) materialise(from journal.From) error {
 	if err := r.preserveBatches(from); err != nil {
 		return err
 	}
-	return r.sweep(names, wanted)
+	return r.removeOrphans(names, wanted)
 }
 
-// rewrite puts the journal's batches where they belong. It writes them even if
-// they are there: a process whose sync failed may have left pages that the
-// system takes for clean, and that only a write makes it look at again.
+// rewrite writes the journal's batches to their segments, even if they are already there. After a
+// failed sync the kernel may mark unwritten pages clean, and only another write makes them dirty
+// again.
 func (r *replay) rewrite(from journal.From) error {
 	parts := map[segmentKey]part{}
 	for _, id := range r.s.sorted() {
@@ -87,8 +87,8 @@ func (r *replay) rewrite(from journal.From) error {
 	return err
 }
 
-// put writes one record's batches. A file that is too short to hold them lost
-// bytes that were durable, which settle reports.
+// put writes one record's batches. It skips a file that ends before their position: that file has
+// lost durable bytes, which reconcileLog reports.
 func (r *replay) put(p part, rec logRecord, sizes map[*segment]int64) error {
 	size, known := sizes[p.seg]
 	if !known {
@@ -126,16 +126,16 @@ func (r *replay) put(p part, rec logRecord, sizes map[*segment]int64) error {
 	return nil
 }
 
-// settle checks the sizes of a log's files, cuts what is too long and completes
-// the indexes. A file that nothing was replayed into is not kept open.
-func (r *replay) settle(l *replayed, present, wanted map[string]bool) error {
+// reconcileLog checks the sizes of a log's files, truncates those that are too long, and completes
+// the indexes. It closes the files that replay did not use.
+func (r *replay) reconcileLog(l *replayed, present, wanted map[string]bool) error {
 	for i := range l.view.parts() {
 		p := l.view.part(i)
 		if p.size == 0 {
 			continue
 		}
 		wanted[p.seg.name()], wanted[p.seg.indexName()] = true, true
-		err := r.settlePart(l, i, present)
+		err := r.reconcileSegment(l, i, present)
 		switch {
 		case errors.As(err, new(*DamageError)):
 			l.noteLost(p, err)
@@ -154,7 +154,7 @@ func (r *replay) settle(l *replayed, present, wanted map[string]bool) error {
 	return nil
 }
 
-func (r *replay) settlePart(l *replayed, i int, present map[string]bool) error {
+func (r *replay) reconcileSegment(l *replayed, i int, present map[string]bool) error {
 	p := l.view.part(i)
 	g := p.seg
 	idle := g.file.Load() == nil
@@ -179,11 +179,11 @@ func (r *replay) settlePart(l *replayed, i int, present map[string]bool) error {
 		}
 		r.s.markDirty(g)
 	}
-	m := missing{onFile: p.indexed}
+	m := indexState{onFile: p.indexed}
 	if found, ok := l.indexes[g]; ok {
 		m = found
 	}
-	if err := r.settleIndex(l, p, m, present[base(g.indexName())]); err != nil {
+	if err := r.reconcileIndex(l, p, m, present[base(g.indexName())]); err != nil {
 		return err
 	}
 	if idle && !g.dirty {
@@ -192,7 +192,7 @@ func (r *replay) settlePart(l *replayed, i int, present map[string]bool) error {
 	return nil
 }
 
-// closeIdle closes files that nobody can have seen yet.
+// closeIdle closes the files of a segment that no reader can be using.
 func closeIdle(g *segment) error {
 	f, x := g.file.Swap(nil), g.index.Swap(nil)
 	err := (*f).Close()
@@ -204,17 +204,17 @@ func closeIdle(g *segment) error {
 
 func base(name string) string { return name[len(logsDir)+1:] }
 
-// settleIndex makes an index file hold just the entries it should.
-func (r *replay) settleIndex(l *replayed, p part, m missing, there bool) error {
+// reconcileIndex makes an index file hold exactly the entries that m describes.
+func (r *replay) reconcileIndex(l *replayed, p part, m indexState, exists bool) error {
 	g := p.seg
-	if there && m.onFile+int64(len(m.entries)) == 0 { // else it is written anew, for which a full disk has space
+	if exists && m.onFile+int64(len(m.entries)) == 0 { // an index with entries is overwritten instead, which works on a full disk
 		if err := r.s.fs.Remove(g.indexName()); err != nil {
 			return fmt.Errorf("remove %s: %w", g.indexName(), err)
 		}
-		there = false
+		exists = false
 	}
-	short := !there && m.onFile > 0
-	if there {
+	short := !exists && m.onFile > 0
+	if exists {
 		f, err := g.openIndex()
 		if err != nil {
 			return err
@@ -239,7 +239,7 @@ func (r *replay) settleIndex(l *replayed, p part, m missing, there bool) error {
 	if err != nil {
 		return err
 	}
-	if there {
+	if exists {
 		if err := r.s.fs.Remove(g.indexName()); err != nil {
 			return fmt.Errorf("remove %s: %w", g.indexName(), err)
 		}
@@ -248,10 +248,9 @@ func (r *replay) settleIndex(l *replayed, p part, m missing, there bool) error {
 	return r.s.writeIndex(g, 0, entries)
 }
 
-// sweep removes the files of logs and segments that are no more; what the
-// journal still points into goes with the next checkpoint. Those of a damaged
-// log stay, all of them, for as long as it does.
-func (r *replay) sweep(names []string, wanted map[string]bool) error {
+// removeOrphans removes the files that belong to no log. Those that the journal still refers to are
+// left to the next checkpoint, and those of a corrupt log are kept with it.
+func (r *replay) removeOrphans(names []string, wanted map[string]bool) error {
 	deletedLog := false
 	for _, n := range names {
 		id, at, generation, _, ok := parseSegmentName(n)
@@ -259,8 +258,8 @@ func (r *replay) sweep(names []string, wanted map[string]bool) error {
 		if !ok || wanted[logsDir+"/"+n] {
 			continue
 		}
-		if l := r.logs[id]; l != nil && l.view.damage != nil && l.spares(at) {
-			r.s.spared[id] = append(r.s.spared[id], logsDir+"/"+n)
+		if l := r.logs[id]; l != nil && l.view.damage != nil && l.keepsFile(at) {
+			r.s.keptFiles[id] = append(r.s.keptFiles[id], logsDir+"/"+n)
 			continue
 		}
 		if r.extents[logsDir+"/"+n] {
@@ -268,12 +267,12 @@ func (r *replay) sweep(names []string, wanted map[string]bool) error {
 			continue
 		}
 		assert.Reached("storage: leftover file removed")
-		r.s.newNames, deletedLog = true, deletedLog || r.logs[id] == nil
+		r.s.logsDirDirty, deletedLog = true, deletedLog || r.logs[id] == nil
 		if err := r.s.fs.Remove(logsDir + "/" + n); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove %s: %w", n, err)
 		}
 	}
-	if deletedLog { // see capture.deletesLogs
+	if deletedLog { // see pendingCheckpoint.deletesLogs
 		return syncDirs(r.s.fs, logsDir)
 	}
 	return nil

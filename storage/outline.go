@@ -10,24 +10,22 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// An outline is what a View answers from memory, as bytes: from where to where
-// the log goes, its epochs, its size, and where its last batches are. Who keeps
-// the outlines of a log's views, one after the other, can make the views again
-// where the log's files are not.
+// An outline serializes the in-memory part of a View: its offsets, leader epochs, sizes, and the
+// positions of its last batches. A recording stores the outlines of a log's successive views, so
+// that a replay can rebuild them without the log's files.
 
-// The kinds of outline. From outlineGrown on, it is the log before and so many
-// batches more.
+// Kinds of outline. The value outlineGrown+n means the previous view with n+1 batches appended.
 const (
-	outlineSame  = iota // the log before
-	outlineNone         // no log
-	outlineWhole        // everything
+	outlineSame  = iota // the previous view
+	outlineNone         // the zero View
+	outlineWhole        // a complete outline follows
 	outlineGrown
 )
 
 var errOutline = errors.New("malformed log outline")
 
-// AppendOutline adds v's outline to b. before is the view of the log whose outline
-// came last, or the zero View.
+// AppendOutline appends v's outline to b. before is the view of the log's previous outline, or the
+// zero View.
 func (v View) AppendOutline(b []byte, before View) []byte {
 	s := v.s
 	switch {
@@ -53,9 +51,8 @@ func (v View) AppendOutline(b []byte, before View) []byte {
 	return binary.AppendVarint(b, int64(s.times.modified-before.s.times.modified))
 }
 
-// since is the batches that s has behind those of an earlier snapshot, if nothing
-// else has changed.
-func (s *snapshot) since(before *snapshot) []tailEntry {
+// since returns the batches appended since an earlier state, or nil if anything else has changed.
+func (s *logState) since(before *logState) []tailEntry {
 	if before == nil || s.active != before.active || s.start != before.start || len(s.epochs) != len(before.epochs) || s.damage != before.damage {
 		return nil
 	}
@@ -70,7 +67,7 @@ func (s *snapshot) since(before *snapshot) []tailEntry {
 	return s.tail[i:]
 }
 
-func (s *snapshot) appendWhole(b []byte) []byte {
+func (s *logState) appendWhole(b []byte) []byte {
 	num := func(n int64) { b = binary.AppendVarint(b, n) }
 	num(int64(s.start))
 	num(int64(s.end))
@@ -110,9 +107,9 @@ func (s *snapshot) appendWhole(b []byte) []byte {
 	return b
 }
 
-// CutOutline makes a view of the log id from the outline that b begins with, and
-// returns what follows it. before is what the outline before it has given. Nothing
-// can be read through such a view, and the regions it finds have no file.
+// CutOutline decodes the outline at the start of b as a view of the log id, and returns the
+// remaining bytes. before is the view decoded from the log's previous outline. Such a view cannot
+// read batches, and the regions that it finds have no file.
 func CutOutline(b []byte, id LogID, before View) (v View, rest []byte, err error) {
 	r := outlineReader{b: b}
 	switch kind := r.uint(); {
@@ -134,7 +131,7 @@ func CutOutline(b []byte, id LogID, before View) (v View, rest []byte, err error
 	return v, r.b, nil
 }
 
-// outlineReader takes an outline apart. After an overrun everything is zero and bad.
+// An outlineReader decodes an outline. After reading past the end, it sets bad and returns zeros.
 type outlineReader struct {
 	b   []byte
 	bad bool
@@ -160,7 +157,7 @@ func (r *outlineReader) int() int64 {
 	return n
 }
 
-// count is how many pairs of numbers follow.
+// count validates n as the number of integer pairs that follow.
 func (r *outlineReader) count(n uint64) int {
 	if n > uint64(len(r.b)/2) {
 		r.b, r.bad = nil, true
@@ -169,7 +166,7 @@ func (r *outlineReader) count(n uint64) int {
 	return int(n)
 }
 
-func (r *outlineReader) grown(s snapshot, batches uint64) *snapshot {
+func (r *outlineReader) grown(s logState, batches uint64) *logState {
 	for range r.count(batches) {
 		s.addTail(s.end)
 		s.end += record.Offset(r.uint())
@@ -182,8 +179,8 @@ func (r *outlineReader) grown(s snapshot, batches uint64) *snapshot {
 
 func (r *outlineReader) time() record.Timestamp { return record.Timestamp(r.int()) }
 
-func (r *outlineReader) whole(id LogID) *snapshot {
-	s := &snapshot{log: id, start: record.Offset(r.int()), end: record.Offset(r.int())}
+func (r *outlineReader) whole(id LogID) *logState {
+	s := &logState{log: id, start: record.Offset(r.int()), end: record.Offset(r.int())}
 	s.active = &segment{log: id, base: record.Offset(r.int())}
 	s.active.file.Store(new(vfs.File))
 	s.size = r.int()

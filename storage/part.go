@@ -12,7 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// A part is one segment as one view sees it.
+// A part is a segment together with its size and index state in one view. It lets readers treat
+// sealed and active segments alike.
 type part struct {
 	seg     *segment
 	size    int64
@@ -24,8 +25,8 @@ type part struct {
 	times   segmentTimes
 }
 
-// part is the i-th segment; the active one comes last.
-func (s *snapshot) part(i int) part {
+// part returns the i-th segment; the active one comes last.
+func (s *logState) part(i int) part {
 	if i < len(s.segments) {
 		g := s.segments[i]
 		return part{seg: g, size: g.size, next: g.next, maxTime: g.maxTime, indexed: g.entries, times: g.times}
@@ -33,15 +34,15 @@ func (s *snapshot) part(i int) part {
 	return part{s.active, s.size, s.end, s.maxTime, s.indexed, s.pending, s.run, s.times}
 }
 
-func (s *snapshot) parts() int { return len(s.segments) + 1 }
+func (s *logState) parts() int { return len(s.segments) + 1 }
 
 // An indexReader reads a part's entries, a block at a time.
 type indexReader struct {
 	part
 	block   []byte
-	first   int64        // entry at the start of block
-	rebuilt []indexEntry // in place of the file's entries, which are damaged, or
-	unread  error        // why the disk does not give them
+	first   int64        // number of the entry at the start of block
+	rebuilt []indexEntry // replaces the entries of a corrupt or unreadable index file
+	unread  error        // the I/O error of reading that file, if any
 	strict  bool         // a corrupt index is an error, and is not rebuilt
 }
 
@@ -49,7 +50,7 @@ const blockEntries = 102 // 4080 bytes
 
 func (p part) reader() *indexReader { return &indexReader{part: p} }
 
-// total is how many entries there are, the unfinished run included.
+// total returns the number of entries, including the unfinished run.
 func (r *indexReader) total() int64 {
 	n := r.indexed + int64(len(r.pending))
 	if r.run.batches > 0 {
@@ -111,9 +112,8 @@ func (r *indexReader) load(i int64) (indexEntry, error) {
 	return decodeEntry(r.block[at : at+entrySize])
 }
 
-// rebuild makes the entries anew from the segment, which is checked on the way.
-// Entries depend on nothing but the batches and the interval, so these are the
-// ones that were lost.
+// rebuild verifies the segment and recomputes its index entries. They depend only on the batches
+// and the index interval, so they equal the lost ones.
 func (r *indexReader) rebuild() error {
 	assert.Reached("storage: corrupt index rebuilt for a read")
 	r.rebuilt = r.seg.rebuiltIndex()
@@ -129,7 +129,7 @@ func (r *indexReader) rebuild() error {
 	return nil
 }
 
-// indexedEnd is where the batches end that the index file describes.
+// indexedEnd returns the end position of the batches that the index file describes.
 func (p part) indexedEnd() int64 {
 	switch {
 	case len(p.pending) > 0:
@@ -146,7 +146,7 @@ func (p part) scan(end int64) ([]indexEntry, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := newSnapshot(&segment{base: p.seg.base})
+	s := newLogState(&segment{base: p.seg.base})
 	w := walker{file: f, name: p.seg.name(), end: end}
 	for w.pos < end {
 		b, err := w.batch()
@@ -170,8 +170,8 @@ func (p part) scan(end int64) ([]indexEntry, error) {
 	return s.pending, nil
 }
 
-// damaged turns what is wrong at pos into a DamageError, remembered for [pos, end),
-// unless it is an error of the disk or the bytes are legally gone.
+// damaged returns a DamageError for cause at pos, and remembers it for [pos, end). It returns
+// ErrGone instead if the segment was dropped, and cause itself if that is an I/O error.
 func (p part) damaged(pos, end int64, cause error) error {
 	if p.seg.gone.Load() {
 		return ErrGone
@@ -181,17 +181,17 @@ func (p part) damaged(pos, end int64, cause error) error {
 	}
 	assert.Reached("storage: corruption found by a read")
 	err := &DamageError{File: p.seg.name(), Pos: pos, What: cause.Error()}
-	p.seg.setBroken(pos, end, err)
+	p.seg.setCorrupt(pos, end, err)
 	return err
 }
 
-// An ioError is the disk's, as opposed to what the bytes say.
+// An ioError is a failed read, as opposed to corrupt contents.
 type ioError struct{ error }
 
 func (e *ioError) Unwrap() error { return e.error }
 
-// readAt reads, and tries once more if the disk fails: if that was for a moment
-// nobody need hear of it. Its error is io.EOF or an ioError.
+// readAt reads, and retries once so that a transient failure is not reported. Its error is io.EOF
+// or an ioError.
 func readAt(f vfs.File, b []byte, pos int64) (int, error) {
 	n, err := f.ReadAt(b, pos)
 	if err != nil && err != io.EOF {
@@ -203,10 +203,10 @@ func readAt(f vfs.File, b []byte, pos int64) (int, error) {
 	return n, err
 }
 
-// isDiskError tells an error of the disk from bytes that are not there or wrong.
+// isDiskError reports whether err is a failed read, rather than missing or corrupt bytes.
 func isDiskError(err error) bool { return !errors.Is(err, io.EOF) && errors.As(err, new(*ioError)) }
 
-// unread makes an error of the disk that kept a log from being read one that says so.
+// unread wraps a failed read in ErrUnread, and returns other errors unchanged.
 func unread(err error) error {
 	if isDiskError(err) {
 		return fmt.Errorf("%w: %w", ErrUnread, err)
@@ -284,8 +284,8 @@ func (r *indexReader) firstWhere(holds func(indexEntry) bool) (i int64, found in
 	return i, found, err
 }
 
-// lastWithin is the last entry, from i on, that ends at most at pos end and
-// offset limit; or i-1 if there is none.
+// lastWithin returns the last entry from i on whose run ends at or before both the position end and
+// the offset limit, or i-1 if there is none.
 func (r *indexReader) lastWithin(i, end int64, limit record.Offset) (int64, error) {
 	var err error
 	n := r.total()
@@ -314,7 +314,7 @@ type walker struct {
 	file vfs.File
 	name string
 	pos  int64 // of the next batch
-	end  int64 // nothing from here on is looked at
+	end  int64 // position at which reading stops
 	buf  []byte
 	at   int64 // position of buf
 
@@ -322,12 +322,12 @@ type walker struct {
 }
 
 const (
-	walkChunk   = 4 << 10   // bytes read at once, at least
+	walkChunk   = 4 << 10   // minimum size of a read
 	streamChunk = 256 << 10 // the same for a caller that reads whole batches
 )
 
-// header returns the next batch's header alone, as a Batch whose records are
-// missing, and its size. It checks that the batch ends in bounds.
+// header returns the next batch's header, as a Batch without records, and the batch's size. It
+// checks that the batch ends at or before w.end.
 func (w *walker) header() (record.Batch, int64, error) {
 	h, err := w.bytes(record.HeaderSize)
 	if err != nil {
@@ -340,7 +340,7 @@ func (w *walker) header() (record.Batch, int64, error) {
 	return record.Batch(h), size, err
 }
 
-// batch returns the next batch whole. It is good until the next call.
+// batch returns the next whole batch, which is valid until the next call.
 func (w *walker) batch() (record.Batch, error) {
 	_, size, err := w.header()
 	if err != nil {
@@ -350,7 +350,7 @@ func (w *walker) batch() (record.Batch, error) {
 	return record.Batch(b), err
 }
 
-// verified is batch with a checksum test.
+// verified is like batch, but also checks the CRC.
 func (w *walker) verified() (record.Batch, error) {
 	b, err := w.batch()
 	if err == nil {
@@ -379,7 +379,7 @@ func (w *walker) bytes(n int64) ([]byte, error) {
 	return w.buf[:n:n], nil
 }
 
-// batchSize is the length a header claims.
+// batchSize returns the size of a batch according to its header.
 func batchSize(h []byte) (int64, error) {
 	size := int64(int32(binary.BigEndian.Uint32(h[8:]))) + 12
 	if size < record.HeaderSize {

@@ -37,7 +37,7 @@ func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProg
 	after.damage, after.incomplete = nil, false
 	if p.seg == v.active {
 		if err := s.sealDamaged(&after); err != nil {
-			return View{}, RepairProgress{}, s.unlessFull(err)
+			return View{}, RepairProgress{}, s.failUnlessFull(err)
 		}
 	}
 	l.view = &after
@@ -46,7 +46,7 @@ func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProg
 
 // overwrite restores the runs from the batch at from on, for as long as the batches of the
 // copy make them match their index entries.
-func (s *Store) overwrite(v *snapshot, p part, from record.Offset, copied []byte) (progress RepairProgress, err error) {
+func (s *Store) overwrite(v *logState, p part, from record.Offset, copied []byte) (progress RepairProgress, err error) {
 	r := v.newRunReader(p, cached)
 	r.noRebuild = true
 	span, more := r.seek(from, -1), true
@@ -68,7 +68,7 @@ func (s *Store) overwrite(v *snapshot, p part, from record.Offset, copied []byte
 			break
 		}
 		if err := writeSegment(r.file, p.seg, run, span.pos); err != nil {
-			return progress, s.unlessFull(err)
+			return progress, s.failUnlessFull(err)
 		}
 		copied = copied[n:]
 		progress.CopiedBytes += int64(n)
@@ -88,13 +88,13 @@ func (s *Store) overwrite(v *snapshot, p part, from record.Offset, copied []byte
 }
 
 // sealDamaged rolls the active segment, whose index may be missing or short.
-func (s *Store) sealDamaged(v *snapshot) error {
+func (s *Store) sealDamaged(v *logState) error {
 	v.finishRun()
 	// Entries that cannot be written are only more damage in a segment that is to be replaced.
 	if err := s.writeIndex(v.active, v.indexed, v.pending); errors.Is(err, ErrNoSpace) {
 		return err
 	}
-	if err := s.journalOne(logRecord{kind: kindRoll, place: place{v.log, v.end, v.generation, 0}}); err != nil {
+	if err := s.commitRecords(logRecord{kind: kindRoll, place: place{v.log, v.end, v.generation, 0}}); err != nil {
 		return err
 	}
 	v.roll(s.newSegment(v.log, v.end, v.generation))
@@ -102,15 +102,15 @@ func (s *Store) sealDamaged(v *snapshot) error {
 	return nil
 }
 
-// mayDiffer reports whether compaction on either replica may have changed batches from an
-// offset on. Otherwise a true copy has the very same bytes.
-func (s *snapshot) mayDiffer(c Copy, from record.Offset) bool {
+// mayDiffer reports whether compaction on either replica may have changed batches from an offset
+// on. Otherwise a correct copy is identical byte for byte.
+func (s *logState) mayDiffer(c Copy, from record.Offset) bool {
 	return from < max(s.compaction.Reach, c.Compaction.Reach)
 }
 
-// maySplice reports whether the offsets [from, to) of a log that was compacted like c's
-// source can stand in this log without losing a key or resurrecting one.
-func (s *snapshot) maySplice(c Copy, from, to record.Offset) bool {
+// maySplice reports whether this log can take the offsets [from, to) from c's source, given how
+// each was compacted, without losing a key or resurrecting one.
+func (s *logState) maySplice(c Copy, from, to record.Offset) bool {
 	own, source := s.compaction, c.Compaction
 	switch {
 	case from < own.Clean && source.Clean < own.Clean:

@@ -26,7 +26,7 @@ func (r *replay) preserveBatches(from journal.From) (err error) {
 		l := r.logs[id]
 		return l != nil && l.view.damage != nil && !l.view.unread
 	}
-	if !r.small || !slices.ContainsFunc(r.s.sorted(), corrupt) {
+	if !r.hasBatches || !slices.ContainsFunc(r.s.sorted(), corrupt) {
 		return nil
 	}
 	targets := map[segmentKey]*preservedFile{}
@@ -93,7 +93,7 @@ func (r *replay) openPreserved(rec logRecord) (*preservedFile, error) {
 	if f, err = openOrCreate(r.s.fs, name); err != nil {
 		return nil, err
 	}
-	r.s.spared[rec.log] = append(r.s.spared[rec.log], name)
+	r.s.keptFiles[rec.log] = append(r.s.keptFiles[rec.log], name)
 	return &preservedFile{File: f, from: rec.pos, to: rec.pos}, nil
 }
 

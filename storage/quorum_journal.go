@@ -14,8 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// quorumGrowBytes is how much of the quorum's journal is zeroed ahead at a time,
-// at most. Metadata is little, and its first save is part of every first start.
+// quorumGrowBytes bounds how much of the quorum journal is preallocated at a time. It is small
+// because metadata is small, and every first start waits for the first write.
 const quorumGrowBytes = 32 << 10
 
 func (c Config) quorum() journal.Config {
@@ -32,7 +32,7 @@ const quorumBackupPrefix = "quorum.corrupt-"
 func (s *Store) openQuorum(mark cleanMark, out *Recovered) error {
 	from := journal.From{Durable: mark.quorum, Exact: out.Clean}
 	err := s.replayQuorum(from, out)
-	if s.cfg.ReplaceCorruptQuorum && quorumReadError(err) != nil { // only a lasting error is worth a new identity
+	if s.cfg.ReplaceCorruptQuorum && quorumReadError(err) != nil { // only a persistent error justifies a new voter identity
 		out.Quorum = nil
 		err = s.replayQuorum(from, out)
 		if d := quorumReadError(err); d != nil {

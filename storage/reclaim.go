@@ -31,13 +31,13 @@ func (s *Store) drop(segments []*segment) {
 
 // dropAll drops every file of a log, including the unknown ones that were kept
 // because the log was corrupt when the store was opened.
-func (s *Store) dropAll(v *snapshot) {
+func (s *Store) dropAll(v *logState) {
 	s.drop(v.segments)
 	s.drop([]*segment{v.active})
-	for _, name := range s.spared[v.log] {
+	for _, name := range s.keptFiles[v.log] {
 		s.obsolete = append(s.obsolete, obsoleteFile{name, 1})
 	}
-	delete(s.spared, v.log)
+	delete(s.keptFiles, v.log)
 }
 
 // reclaim removes obsolete files when no checkpoint can be made. It keeps those

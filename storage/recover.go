@@ -13,21 +13,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-const spareJournals = 2 // files kept for reuse, at least
+const spareJournals = 2 // minimum number of journal files kept for reuse
 
 func (c Config) journal() journal.Config {
 	return journal.Config{FileBytes: c.JournalFileBytes, GrowBytes: c.JournalGrowBytes, Spares: spareJournals + int(c.ExtraJournals)}
 }
 
-// Open recovers the store of a data directory: the last checkpoint, and the
-// journal since. Damage to the checkpoint or the journal is an error; damage to
-// one log is in its RecoveredLog, and so is an error of the disk where that log is:
-// the next Open tries to read it again. Opening again after a crash in the middle
-// comes to the same.
+// Open recovers the store of a data directory from the last checkpoint and the journal after it.
+// Corruption of the checkpoint or the journal is an error. Corruption of a single log is reported
+// in its RecoveredLog, as is an I/O error in reading it; the next Open tries that log again.
+// Recovery is idempotent, so a crash during Open is safe.
 func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
-	s := &Store{fs: fsys, cfg: cfg, logs: map[LogID]*Log{}, graves: map[LogID]uint32{}, spared: map[LogID][]string{},
+	s := &Store{fs: fsys, cfg: cfg, logs: map[LogID]*Log{}, deletedGenerations: map[LogID]uint32{}, keptFiles: map[LogID][]string{},
 		unsynced: map[LogID]checkpointNumber{}}
-	s.newNames = true // a process that was killed may have left some
+	s.logsDirDirty = true // a killed process may have left unsynced entries
 	var out Recovered
 	if err := completeSalvage(fsys); err != nil {
 		return nil, out, err
@@ -59,7 +58,7 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err := r.checkGenerations(s.journal.Seq(), s.journal.Pos()); err != nil {
 		return nil, out, err
 	}
-	out.Clean = clean && mark.journal == s.journal.Last() // else it is from an earlier copy
+	out.Clean = clean && mark.journal == s.journal.Last() // otherwise the marker is stale
 	if err := s.openQuorum(mark, &out); err != nil {
 		return nil, out, err
 	}
@@ -67,10 +66,10 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err := removeClean(fsys); err != nil {
 		return nil, out, err
 	}
-	if err := r.materialise(from); err != nil {
+	if err := r.reconcileFiles(from); err != nil {
 		return nil, out, err
 	}
-	if err := r.settleUnsynced(); err != nil {
+	if err := r.recoverUnsynced(); err != nil {
 		return nil, out, err
 	}
 	out.Groups, out.Bytes = r.groups, r.bytes
@@ -80,10 +79,9 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	return s, out, nil
 }
 
-// firstStart makes an empty directory a data directory. The checkpoint is there
-// before anything that it could vouch for, so that one that is missing later is
-// known to be lost. One sync makes it, the directories and what the host wrote
-// beside them durable.
+// firstStart initializes an empty directory. It writes the checkpoint before any data, so that data
+// without a checkpoint proves that the checkpoint was lost. One directory sync covers the
+// checkpoint, the subdirectories and the files that the host has written next to them.
 func firstStart(fsys vfs.FS, cfg Config) ([]byte, error) {
 	if err := requireUnused(fsys); err != nil {
 		return nil, err
@@ -111,14 +109,14 @@ func requireUnused(fsys vfs.FS) error {
 	return err
 }
 
-// laterStart readies a directory that has a checkpoint.
+// laterStart prepares a directory that already has a checkpoint.
 func laterStart(fsys vfs.FS, cfg Config) error {
 	if err := fsys.Remove(checkpointName + checkpoint.Suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove incomplete checkpoint: %w", err)
 	}
-	// A crash in the first start may have left the checkpoint and not all of the
-	// directories. Once there is a file in one of them they are all durable, and one
-	// that is missing is lost. Only a node with other voters can do without its metadata.
+	// A crash during the first start may have left the checkpoint without all subdirectories. Once
+	// any of them has a file they are all durable, so a missing one was lost. Only a node with
+	// other voters can start without its metadata log.
 	used, err := usedDirectory(fsys)
 	if err == nil && used != "" && used != quorumDir && !cfg.ReplaceCorruptQuorum {
 		var names []string
@@ -132,16 +130,15 @@ func laterStart(fsys vfs.FS, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	// The checkpoint may be there by a rename that was never synced. What is done
-	// from here on, above all the reuse of journal files, must not meet the one
-	// before it again.
+	// The rename of the checkpoint may never have been synced. The previous checkpoint must not
+	// reappear once the store changes, in particular once it recycles journal files.
 	if err := fsys.SyncDir(""); err != nil {
 		return fmt.Errorf("sync the data directory: %w", err)
 	}
 	return nil
 }
 
-// usedDirectory is a directory that has files in it, or "".
+// usedDirectory returns a subdirectory that contains files, or "".
 func usedDirectory(fsys vfs.FS) (string, error) {
 	for _, dir := range []string{quorumDir, journalDir, logsDir} {
 		names, err := fsys.List(dir)
@@ -164,7 +161,7 @@ func makeDirectories(fsys vfs.FS) error {
 	return nil
 }
 
-// readClean reads the clean-shutdown marker. One that cannot be read is none.
+// readClean reads the clean-shutdown marker. An unreadable marker counts as missing.
 func readClean(fsys vfs.FS) (mark cleanMark, clean bool) {
 	b, err := checkpoint.Read(fsys, cleanName)
 	if err == nil {
@@ -188,8 +185,8 @@ func removeClean(fsys vfs.FS) error {
 	return nil
 }
 
-// recovered describes the logs. What was appended after a snapshot was taken is
-// mostly known from the journal; the rest is read.
+// recovered describes the recovered logs. The batches after a partition snapshot mostly come from
+// the journal; the rest are read from the segments.
 func (r *replay) recovered() ([]RecoveredLog, error) {
 	var out []RecoveredLog
 	for _, id := range r.s.sorted() {
@@ -209,13 +206,13 @@ func (r *replay) recovered() ([]RecoveredLog, error) {
 	return out, nil
 }
 
-// afterSnapshot is what was appended to the log since its snapshot. Damage found
-// on the way takes the log out of service, and so does what the disk does not give.
+// afterSnapshot returns the batches appended since the log's partition snapshot. Corruption or an
+// I/O error takes the log offline.
 func (l *replayed) afterSnapshot() ([]BatchInfo, error) {
 	var before condensedBatches
-	if l.upTo < l.afterFrom && l.upTo < l.view.end {
+	if l.snapshotEnd < l.afterFrom && l.snapshotEnd < l.view.end {
 		assert.Reached("storage: batches since an older snapshot read from segments")
-		err := View{l.view}.Batches(l.upTo, func(b BatchInfo) bool {
+		err := View{l.view}.Batches(l.snapshotEnd, func(b BatchInfo) bool {
 			if b.BaseOffset < l.afterFrom {
 				before.add(b)
 			}
@@ -229,13 +226,13 @@ func (l *replayed) afterSnapshot() ([]BatchInfo, error) {
 			return nil, fmt.Errorf("batches of log %s: %w", l.view.log, err)
 		}
 	}
-	for len(l.after) > 0 && l.after[0].LastOffset < l.upTo {
+	for len(l.after) > 0 && l.after[0].LastOffset < l.snapshotEnd {
 		l.after = l.after[1:]
 	}
 	return append(before.list(), l.after...), nil
 }
 
-// setDamage takes a log out of service.
+// setDamage takes a log offline. It keeps the first cause.
 func (l *replayed) setDamage(err error) {
 	if l.view.damage != nil {
 		return
@@ -255,7 +252,7 @@ func (l *replayed) setDamage(err error) {
 	l.view = &v
 }
 
-// removeAll removes files; what is gone already is no error.
+// removeAll removes files, ignoring those that do not exist.
 func (s *Store) removeAll(names []string) error {
 	for _, name := range names {
 		if err := s.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {

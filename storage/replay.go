@@ -12,34 +12,33 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A replay works out, from a checkpoint and the journal since, what every log
-// is; then it makes the files that way. It reads the journal twice, so that no
-// more of it than a file is in memory, and no byte is written that a later
-// record took back.
+// A replay computes the state of every log from a checkpoint and the journal after it, and then
+// makes the files match. It reads the journal twice, so that at most one journal file is in memory
+// and no batch is written that a later record truncates.
 type replay struct {
-	s      *Store
-	logs   map[LogID]*replayed
-	groups int64
-	bytes  int64
-	small  bool // the journal holds batches
-	// extents are the files that the journal points into. Replaying it again
-	// needs them, even those that no log has any more.
+	s          *Store
+	logs       map[LogID]*replayed
+	groups     int64
+	bytes      int64
+	hasBatches bool // the journal has a kindBatches record
+	// extents holds the names of the segments that extent records refer to. Another replay needs
+	// them, even if they no longer belong to a log.
 	extents map[string]bool
 	at      journal.Group
 }
 
-// replayed is a log during recovery.
+// replayed is the state of one log during recovery.
 type replayed struct {
 	*Log
-	after     []BatchInfo   // of every batch from afterFrom on
+	after     []BatchInfo   // every batch from afterFrom on
 	afterFrom record.Offset // the log end at the checkpoint, unless truncated below it
-	// missing batches: the log cannot be followed further than view.end, until
-	// a truncation takes it back to there.
+	// hole is set if an extent's batches are missing or unreadable. Replay then skips the log's
+	// appends, until a truncation to view.end or below makes the hole irrelevant.
 	hole      error
-	raised    logRecord       // the last kindStart meanwhile
-	skipped   []record.Offset // bases of compacted segments that could not be applied meanwhile
-	indexes   map[*segment]missing
-	lost      error // the first lack of bytes in its files; see markIncomplete
+	raised    logRecord       // the last kindStart that was skipped because of the hole
+	skipped   []record.Offset // base offsets of the kindReplace records skipped because of it
+	indexes   map[*segment]indexState
+	lost      error // the first short or missing file; see markIncomplete
 	lostParts []part
 
 	// tailLost says that the hole is in an unsynced extent, which begins at lostFrom in the
@@ -51,17 +50,18 @@ type replayed struct {
 	unsyncedFrom map[segmentKey]int64
 }
 
-// missing are entries that a sealed segment's index file may lack.
-type missing struct {
+// An indexState describes what an index must hold: the first onFile entries of its file, followed
+// by entries, which the file may lack.
+type indexState struct {
 	onFile  int64
 	entries []indexEntry
 }
 
-func newReplay(s *Store, c captured) *replay {
+func newReplay(s *Store, c decodedCheckpoint) *replay {
 	r := &replay{s: s, logs: map[LogID]*replayed{}, extents: map[string]bool{}, at: journal.Group{Number: c.last}}
 	for _, l := range c.logs {
 		s.logs[l.view.log] = l
-		r.logs[l.view.log] = &replayed{Log: l, afterFrom: l.view.end, indexes: map[*segment]missing{}}
+		r.logs[l.view.log] = &replayed{Log: l, afterFrom: l.view.end, indexes: map[*segment]indexState{}}
 	}
 	return r
 }
@@ -70,14 +70,14 @@ func newReplay(s *Store, c captured) *replay {
 func (r *replay) group(g journal.Group) error {
 	previous := r.at.Number
 	if r.at = g; g.Number != previous+1 {
-		return r.misfit(fmt.Sprintf("the checkpoint ends with group %d", previous))
+		return r.inconsistent(fmt.Sprintf("the checkpoint ends with group %d", previous))
 	}
 	r.groups++
 	r.bytes += g.Size
 	for _, b := range g.Records {
 		rec, err := decodeRecord(b)
 		if err != nil {
-			return r.misfit(err.Error())
+			return r.inconsistent(err.Error())
 		}
 		if err := r.apply(rec); err != nil {
 			return err
@@ -86,9 +86,9 @@ func (r *replay) group(g journal.Group) error {
 	return nil
 }
 
-// misfit is the error for a group that is intact but does not follow from what
-// was before it: some durable thing is missing.
-func (r *replay) misfit(what string) error {
+// inconsistent returns the error for an intact group that does not follow from the state before it,
+// which means that durable data is missing.
+func (r *replay) inconsistent(what string) error {
 	return &DamageError{File: journalName(r.at.Seq), Pos: r.at.Pos,
 		What: fmt.Sprintf("group %d: %s", r.at.Number, what)}
 }
@@ -98,7 +98,7 @@ func (r *replay) apply(rec logRecord) error {
 	r.s.upgraded = r.s.upgraded || rec.kind >= kindRoll
 	switch {
 	case rec.kind == kindDelete && l != nil:
-		r.s.graves[rec.log] = l.view.generation + 1
+		r.s.deletedGenerations[rec.log] = l.view.generation + 1
 		delete(r.logs, rec.log)
 		delete(r.s.logs, rec.log)
 		return nil
@@ -106,11 +106,11 @@ func (r *replay) apply(rec logRecord) error {
 		r.reset(l, rec)
 		return nil
 	case l == nil && (rec.kind == kindBatches || rec.isExtent()) && rec.pos == 0:
-		v := newSnapshot(r.s.newSegment(rec.log, rec.base, rec.generation))
-		l = &replayed{Log: &Log{view: v, upTo: rec.base}, afterFrom: rec.base, indexes: map[*segment]missing{}}
+		v := newLogState(r.s.newSegment(rec.log, rec.base, rec.generation))
+		l = &replayed{Log: &Log{view: v, snapshotEnd: rec.base}, afterFrom: rec.base, indexes: map[*segment]indexState{}}
 		r.logs[rec.log], r.s.logs[rec.log] = l, l.Log
 	case l == nil:
-		return r.misfit("log " + rec.log.String() + " is unknown")
+		return r.inconsistent("log " + rec.log.String() + " is unknown")
 	}
 	l.clearMark()
 	l.noteSynced(rec)
@@ -118,7 +118,7 @@ func (r *replay) apply(rec logRecord) error {
 	case rec.kind == kindSynced:
 		return nil
 	case l.view.damage != nil:
-		l.pass(rec)
+		l.skip(rec)
 		return nil
 	case rec.kind == kindTruncate:
 		return r.truncate(l, rec)
@@ -131,7 +131,7 @@ func (r *replay) apply(rec logRecord) error {
 		if rec.kind == kindStart {
 			l.raised = rec
 		}
-		l.pass(rec)
+		l.skip(rec)
 		return nil
 	case rec.kind == kindStart:
 		l.raise(rec)
@@ -145,14 +145,14 @@ func (r *replay) grow(l *replayed, rec logRecord) error {
 	v := l.view
 	if v.active.base != rec.base || v.active.generation != rec.generation {
 		if rec.pos != 0 || rec.base != v.end || v.size == 0 {
-			return r.misfit(fmt.Sprintf("log %s: no segment %d.%d", rec.log, rec.base, rec.generation))
+			return r.inconsistent(fmt.Sprintf("log %s: no segment %d.%d", rec.log, rec.base, rec.generation))
 		}
 		old, onFile := v.active, v.indexed
 		entries := v.roll(r.s.newSegment(rec.log, rec.base, rec.generation))
-		l.indexes[old] = missing{onFile, entries}
+		l.indexes[old] = indexState{onFile, entries}
 	}
 	if v.size != rec.pos {
-		return r.misfit(fmt.Sprintf("log %s: write at position %d, want %d", rec.log, rec.pos, v.size))
+		return r.inconsistent(fmt.Sprintf("log %s: write at position %d, want %d", rec.log, rec.pos, v.size))
 	}
 	if rec.kind == kindRoll {
 		return nil
@@ -162,12 +162,12 @@ func (r *replay) grow(l *replayed, rec logRecord) error {
 		r.extents[v.active.name()] = true
 		return l.growExtent(rec)
 	}
-	r.small = true
+	r.hasBatches = true
 	for rest := rec.batches; len(rest) > 0; {
 		var b record.Batch
 		var err error
 		if b, rest, err = record.Cut(rest); err != nil {
-			return r.misfit(err.Error())
+			return r.inconsistent(err.Error())
 		}
 		l.add(b)
 	}
@@ -180,15 +180,14 @@ func (l *replayed) add(b record.Batch) {
 	l.after = append(l.after, infoOf(b))
 }
 
-// growExtent adds batches that went to their segment alone. If a synced extent is not
-// there, a later truncation must have taken it; an unsynced one may also have been lost
-// with the page cache. A disk error proves neither: this process cannot follow the log
-// further.
+// growExtent adds the batches of an extent, which only its segment holds. If a synced extent is
+// missing, a later truncation must have removed it; an unsynced one may also have been lost with
+// the page cache. An I/O error proves neither, so this process cannot replay the log further.
 func (l *replayed) growExtent(rec logRecord) error {
 	v := l.view
 	f, err := v.active.open()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err // of this process, perhaps: it may not have more files open
+		return err // may not be specific to the log, such as too many open files
 	}
 	w := walker{file: f, name: v.active.name(), pos: rec.pos, end: rec.pos + rec.len}
 	if rec.kind == kindUnsynced {
@@ -198,7 +197,7 @@ func (l *replayed) growExtent(rec logRecord) error {
 	if err == nil {
 		err = l.addExtent(rec, &w)
 	}
-	v.active.untrusted, v.tail = w.pos, nil
+	v.active.verifyBelow, v.tail = w.pos, nil
 	switch {
 	case err == nil:
 	case isDiskError(err):
@@ -252,25 +251,25 @@ func (l *replayed) addHeader(h record.Batch, size int64) {
 func (r *replay) truncate(l *replayed, rec logRecord) error {
 	if l.hole != nil {
 		if rec.offset > l.view.end || len(l.skipped) > 0 && rec.offset > slices.Min(l.skipped) {
-			l.pass(rec)
+			l.skip(rec)
 			return nil
 		}
 		l.hole, l.skipped, l.tailLost = nil, nil, false
 	}
 	v := l.view
 	if rec.offset > v.end || rec.offset == v.end && v.size > 0 && v.start < v.end && !rec.cut {
-		return r.misfit(fmt.Sprintf("log %s: truncated to %d, ends at %d", rec.log, rec.offset, v.end))
+		return r.inconsistent(fmt.Sprintf("log %s: truncated to %d, ends at %d", rec.log, rec.offset, v.end))
 	}
 	after, _, cut := v.truncated(rec)
 	if (cut != nil) != rec.cut {
-		return r.misfit(fmt.Sprintf("log %s: no segment %d.%d to truncate", rec.log, rec.base, rec.generation))
+		return r.inconsistent(fmt.Sprintf("log %s: no segment %d.%d to truncate", rec.log, rec.base, rec.generation))
 	}
 	if cut != nil {
 		m, sealed := l.indexes[cut]
 		if cut == v.active {
-			m = missing{v.indexed, v.pending}
+			m = indexState{v.indexed, v.pending}
 		} else if !sealed {
-			m = missing{onFile: cut.entries}
+			m = indexState{onFile: cut.entries}
 		}
 		switch k := rec.entries - 1 - m.onFile; {
 		case k < 0:
@@ -278,7 +277,7 @@ func (r *replay) truncate(l *replayed, rec logRecord) error {
 		case k <= int64(len(m.entries)):
 			m.entries = append(m.entries[:k:k], rec.last)
 		default:
-			return r.misfit(fmt.Sprintf("log %s: index is truncated", rec.log))
+			return r.inconsistent(fmt.Sprintf("log %s: index is truncated", rec.log))
 		}
 		l.indexes[after.segments[len(after.segments)-1]] = m
 	}
@@ -302,6 +301,6 @@ func (l *replayed) trimAfter() {
 func (l *replayed) raise(rec logRecord) {
 	if rec.offset > l.view.start {
 		after, _ := l.view.raised(min(rec.offset, l.view.end))
-		l.begin(after, rec.deleted)
+		l.advanceStart(after, rec.deleted)
 	}
 }

@@ -5,26 +5,25 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Reset gives up everything that a log holds, durably, damage included; it is
-// empty and begins at start from then on. A log that was unknown is there
-// afterwards. On ErrNoSpace nothing is done.
+// Reset durably discards the contents of a log, even a corrupt one, and leaves it empty at the
+// offset start. It creates an unknown log. On ErrNoSpace nothing has changed.
 //
-// The old files go with the next checkpoint, and new ones have other names:
-// bytes that a reader may be sending are gone or the same, never different.
+// The next checkpoint removes the old files. New files have a new generation, so bytes that a
+// reader is sending may disappear but never change.
 func (s *Store) Reset(id LogID, start record.Offset) (View, error) {
 	if err := s.usable(); err != nil {
 		return View{}, err
 	}
-	r := logRecord{kind: kindReset, place: place{log: id}, offset: start, next: s.graves[id]}
+	r := logRecord{kind: kindReset, place: place{log: id}, offset: start, next: s.deletedGenerations[id]}
 	l := s.logs[id]
 	if l != nil {
 		r.next = l.view.generation + 1
 	}
-	if err := s.journalOne(r); err != nil {
-		return View{}, s.unlessFull(err)
+	if err := s.commitRecords(r); err != nil {
+		return View{}, s.failUnlessFull(err)
 	}
 	assert.Reached("storage: log reset")
-	delete(s.unborn, id)
+	delete(s.failedFirstAppends, id)
 	if l == nil {
 		l = &Log{}
 		s.logs[id] = l
@@ -32,31 +31,30 @@ func (s *Store) Reset(id LogID, start record.Offset) (View, error) {
 	} else {
 		s.dropAll(l.view)
 	}
-	l.view = newSnapshot(s.newSegment(id, start, r.next))
-	l.snapshot, l.upTo = nil, start
+	l.view = newLogState(s.newSegment(id, start, r.next))
+	l.snapshot, l.snapshotEnd = nil, start
 	l.setDeletedSnapshot(nil)
 	return View{l.view}, nil
 }
 
-// reset applies a kindReset to a log that may be unknown, damaged, or lack
-// batches: none of that matters any more.
+// reset applies a kindReset. The log may be unknown (l is nil), corrupt, or have a hole.
 func (r *replay) reset(l *replayed, rec logRecord) {
-	v := newSnapshot(r.s.newSegment(rec.log, rec.offset, rec.next))
+	v := newLogState(r.s.newSegment(rec.log, rec.offset, rec.next))
 	if l == nil {
 		l = &replayed{Log: &Log{}}
 		r.logs[rec.log], r.s.logs[rec.log] = l, l.Log
 		r.s.ids = nil
 	}
-	l.view, l.snapshot, l.upTo = v, nil, rec.offset
+	l.view, l.snapshot, l.snapshotEnd = v, nil, rec.offset
 	l.setDeletedSnapshot(nil)
 	l.after, l.afterFrom, l.hole, l.raised = nil, rec.offset, nil, logRecord{}
 	l.skipped, l.tailLost, l.unsyncedFrom = nil, false, nil
-	l.indexes = map[*segment]missing{}
+	l.indexes = map[*segment]indexState{}
 }
 
-// pass notes a record of a log that is out of service: nothing is done, but the
-// names of files that it speaks of are used.
-func (l *replayed) pass(rec logRecord) {
+// skip ignores a record of a log that is corrupt or has a hole. It only advances the generation,
+// because the file names that the record implies may be in use.
+func (l *replayed) skip(rec logRecord) {
 	g := rec.next
 	if rec.generation < compactedGeneration {
 		g = max(g, rec.generation)

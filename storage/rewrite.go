@@ -14,23 +14,23 @@ const rewriteStepBytes = 4 << 20
 // A rewrite builds the replacement of a damaged segment from its intact runs and from
 // copies of the others. As with compaction, no log refers to the output before the swap.
 type rewrite struct {
-	log    *snapshot
+	log    *logState
 	reader *runReader
 	span   runSpan // holds the end of the output
 	done   bool    // the output has every span
 	output *segmentWriter
-	state  Compaction // what the copies add to the log's
+	state  Compaction // what the copies add to the log's compaction state
 	step   RepairProgress
 }
 
 var errNoRewrite = errors.New("no rewrite is in progress")
 
-// Rewrite does a bounded step of replacing a sealed segment. A view begins with the segment
-// that holds from, and the zero View continues. If the result has a range of offsets, the
+// Rewrite does a bounded step of replacing a corrupt sealed segment. Passing a view starts on the
+// segment that holds from, and the zero View continues. If the result has a range of offsets, the
 // next step needs a copy of it; a result without CopiedBytes rejects that copy.
 //
-// It may run beside everything except SwapRewrite, StopRewrite, Compact and Close. An error
-// ends the rewrite. The store stays usable after ErrGone, ErrNoSpace and ErrUnread.
+// It may run concurrently with any method except SwapRewrite, StopRewrite, Compact and Close. An
+// error ends the rewrite. The store stays usable after ErrGone, ErrNoSpace and ErrUnread.
 func (s *Store) Rewrite(v View, from record.Offset, c Copy) (RepairProgress, error) {
 	if err := s.usable(); err != nil {
 		return RepairProgress{}, err
@@ -113,15 +113,15 @@ func (w *rewrite) add(batches []byte) error {
 	return nil
 }
 
-// skipDeleted stands a gap batch in for damaged offsets below the log start, which other
-// replicas need not have.
+// skipDeleted writes a gap batch for corrupt offsets below the log start, which other replicas may
+// no longer have.
 func (w *rewrite) skipDeleted(to record.Offset) error {
 	return w.add(record.Gap(w.end(), to, w.log.epochAt(to-1)))
 }
 
-// splice appends the leading batches of a copy that are proved right. A run that matches its
-// index entry is. Where the entry is lost, or compaction may have changed the bytes, the
-// proof is the leader epoch: an offset and an epoch identify a batch (KIP-101).
+// splice appends the leading batches of a copy that can be proved correct. The proof is a run's
+// index entry. If the entry is lost, or compaction may have changed the bytes, it is the leader
+// epoch: an offset and an epoch identify a batch (KIP-101).
 func (w *rewrite) splice(c Copy) (err error) {
 	for rest := c.Batches; len(rest) > 0 && !w.done && err == nil; {
 		span, from := w.span, w.end()
@@ -178,7 +178,7 @@ func (s *Store) SwapRewrite() (View, error) {
 	view, err := s.swap(p, &swap{segment: w.output.state.active, last: w.reader.part.seg, generation: w.log.generation, state: w.state})
 	if err == nil {
 		assert.Reached("storage: damaged segment replaced")
-		s.dropSpared(w.reader.part.seg)
+		s.dropKeptFiles(w.reader.part.seg)
 	} else if s.usable() == nil {
 		if failed := s.fail(p.discardOutput()); failed != nil {
 			err = failed

@@ -19,7 +19,7 @@ const readAheadBytes = 512 << 10
 // A runReader reads the runs of a segment whose files may be corrupt, short, unreadable or
 // missing. It verifies every byte, whatever earlier reads have found.
 type runReader struct {
-	log       *snapshot
+	log       *logState
 	part      part
 	index     *indexReader // of a copy of the segment, so that its findings are not shared
 	file      vfs.File     // nil if the segment is missing
@@ -28,7 +28,7 @@ type runReader struct {
 	rebuilt   []indexEntry
 
 	indexDamage error // the first that was found
-	err         error // the first error that says nothing about the files
+	err         error // the first error that is not evidence of corruption
 
 	buf    []byte
 	bufPos int64
@@ -50,7 +50,7 @@ func isDamage(err error) bool {
 		errors.Is(err, io.EOF) || errors.Is(err, syscall.EIO)
 }
 
-func (s *snapshot) newRunReader(p part, wrap func(vfs.File) vfs.File) *runReader {
+func (s *logState) newRunReader(p part, wrap func(vfs.File) vfs.File) *runReader {
 	r, g := &runReader{log: s, part: p}, p.seg
 	p.seg = &segment{volume: g.volume, log: g.log, generation: g.generation, base: g.base}
 	r.index = &indexReader{part: p, strict: true}
@@ -191,7 +191,7 @@ func (r *runReader) read(s runSpan) runContent {
 		c.intact, c.next = buf, s.next
 		return c
 	}
-	// A rebuilt index has taken the leader epochs on trust, so they are checked here too.
+	// A rebuilt index was computed from unverified leader epochs, so they are checked here.
 	c.intact, c.next = r.log.validPrefix(buf, s.first)
 	switch whole := int64(len(c.intact)) == s.len; {
 	case whole && c.damage != nil: // valid batches, but not those that were written
@@ -204,7 +204,7 @@ func (r *runReader) read(s runSpan) runContent {
 
 // validPrefix returns the leading batches of buf that have a valid checksum, continue from
 // offset and have the leader epochs of this log, and the offset after them.
-func (s *snapshot) validPrefix(buf []byte, offset record.Offset) ([]byte, record.Offset) {
+func (s *logState) validPrefix(buf []byte, offset record.Offset) ([]byte, record.Offset) {
 	rest := buf
 	for len(rest) > 0 {
 		b, after, err := record.Cut(rest)
@@ -218,12 +218,12 @@ func (s *snapshot) validPrefix(buf []byte, offset record.Offset) ([]byte, record
 
 // hasEpochOf reports whether this log has b's leader epoch at b's offsets. The epochs of
 // deleted records are not known.
-func (s *snapshot) hasEpochOf(b record.Batch) bool {
+func (s *logState) hasEpochOf(b record.Batch) bool {
 	return b.NextOffset() <= s.start || s.epochAt(max(b.BaseOffset(), s.start)) == b.LeaderEpoch()
 }
 
 // epochAt returns the leader epoch of the record at an offset, or NoEpoch.
-func (s *snapshot) epochAt(offset record.Offset) record.LeaderEpoch {
+func (s *logState) epochAt(offset record.Offset) record.LeaderEpoch {
 	i := sort.Search(len(s.epochs), func(i int) bool { return s.epochs[i].Start > offset })
 	if i == 0 || offset >= s.end {
 		return record.NoEpoch

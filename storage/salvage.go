@@ -198,7 +198,7 @@ func replayReadOnly(fsys vfs.FS) (*replay, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{fs: fsys, logs: map[LogID]*Log{}, graves: map[LogID]uint32{}}
+	s := &Store{fs: fsys, logs: map[LogID]*Log{}, deletedGenerations: map[LogID]uint32{}}
 	c, err := s.decode(payload)
 	if err != nil {
 		return nil, &DamageError{File: checkpointName, What: err.Error()}

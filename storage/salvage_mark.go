@@ -13,8 +13,8 @@ const (
 	markAccepted   = 4 // an operator has accepted the loss
 )
 
-// MissingLogs is the id of an empty log whose presence says that whole logs may be gone.
-// Deleting it withdraws that.
+// MissingLogs returns the id of an empty placeholder log. While that log exists, whole logs may
+// have been lost in a salvage.
 func MissingLogs() LogID { return LogID{Partition: -1} }
 
 // A SalvageMark says how a salvaged log may return to service, which takes Edits.Resume.

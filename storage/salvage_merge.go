@@ -90,11 +90,11 @@ func (l *logMetadata) usableSources() []*source {
 		if s.compacted() {
 			continue
 		}
-		c := cut{s.seg.generation, s.seg.base}
+		c := truncation{s.seg.generation, s.seg.base}
 		if !s.live && l.hasGeneration && c.generation > l.generation {
 			l.truncate(c)
-		} else if !slices.ContainsFunc(l.cuts, func(old cut) bool { return old.generation >= c.generation && old.offset <= c.offset }) {
-			l.cuts = append(l.cuts, c)
+		} else if !slices.ContainsFunc(l.truncations, func(old truncation) bool { return old.generation >= c.generation && old.offset <= c.offset }) {
+			l.truncations = append(l.truncations, c)
 		}
 		newest = max(newest, c.generation)
 	}
@@ -111,7 +111,7 @@ func (l *logMetadata) limit(s *source) record.Offset {
 	if s.compacted() && !s.live {
 		limit = min(limit, l.compactedLimit)
 	}
-	for _, c := range l.cuts {
+	for _, c := range l.truncations {
 		if s.seg.generation < c.generation {
 			limit = min(limit, c.offset)
 		}
@@ -181,8 +181,8 @@ func (l *SalvagedLog) finish() {
 	default:
 		m.compaction = Compaction{}
 	}
-	if m.upTo < l.Start || m.upTo > l.End {
-		m.snapshot, m.upTo = m.deletedSnapshot, l.Start
+	if m.snapshotEnd < l.Start || m.snapshotEnd > l.End {
+		m.snapshot, m.snapshotEnd = m.deletedSnapshot, l.Start
 	}
 }
 

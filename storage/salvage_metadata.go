@@ -45,21 +45,21 @@ type logMetadata struct {
 	generation    uint32 // of the next file
 	hasGeneration bool
 
-	live    []*source // the segments that the metadata names, ascending
-	sources map[segmentKey]*source
-	cuts    []cut
+	live        []*source // the segments that the metadata names, ascending
+	sources     map[segmentKey]*source
+	truncations []truncation
 	// compactedLimit is where the compacted segments that are not live are stale from.
 	compactedLimit record.Offset
 
 	snapshot, deletedSnapshot []byte
-	upTo                      record.Offset
+	snapshotEnd               record.Offset
 	compaction                Compaction
 
 	damage *DamageError // as in the checkpoint, or the mark of an earlier salvage
 }
 
-// A cut says that segments of lower generations are stale from an offset on.
-type cut struct {
+// A truncation means that segments of lower generations are stale from an offset on.
+type truncation struct {
 	generation uint32
 	offset     record.Offset
 }
@@ -136,7 +136,7 @@ func metadataOf(log *Log) *logMetadata {
 	v, l := log.view, newLogMetadata(log.view.log)
 	l.exact, l.hasStart, l.endKnown, l.hasGeneration = true, true, true, true
 	l.start, l.end, l.generation, l.compaction = v.start, v.end, v.generation, v.compaction
-	l.snapshot, l.upTo, l.deletedSnapshot, l.damage = log.snapshot, log.upTo, log.deletedSnapshot(), log.reportedDamage()
+	l.snapshot, l.snapshotEnd, l.deletedSnapshot, l.damage = log.snapshot, log.snapshotEnd, log.deletedSnapshot(), log.reportedDamage()
 	for i := range v.parts() {
 		p := v.part(i)
 		s := l.addLive(p.seg.base, p.seg.generation)
@@ -236,7 +236,7 @@ func (m *salvageMetadata) apply(rec logRecord) {
 			l.start, l.hasStart, l.deletedSnapshot, l.end = rec.offset, true, rec.deleted, max(l.end, rec.offset)
 		}
 	case kindTruncate:
-		l.truncate(cut{rec.next, rec.offset})
+		l.truncate(truncation{rec.next, rec.offset})
 		l.addLive(rec.offset, rec.next)
 		l.end, l.endKnown, l.compactedLimit = rec.offset, true, min(l.compactedLimit, rec.offset)
 	case kindCompaction:
@@ -252,8 +252,8 @@ func (m *salvageMetadata) apply(rec logRecord) {
 func (m *salvageMetadata) create(id LogID, start record.Offset, generation uint32) *logMetadata {
 	l := newLogMetadata(id)
 	l.exact, l.hasStart, l.endKnown, l.hasGeneration = true, true, true, true
-	l.start, l.end, l.upTo, l.generation = start, start, start, generation
-	l.cuts, l.compactedLimit = []cut{{generation, math.MinInt64}}, math.MinInt64
+	l.start, l.end, l.snapshotEnd, l.generation = start, start, start, generation
+	l.truncations, l.compactedLimit = []truncation{{generation, math.MinInt64}}, math.MinInt64
 	l.addLive(start, generation)
 	m.logs[id] = l
 	return l
@@ -263,7 +263,7 @@ func (m *salvageMetadata) create(id LogID, start record.Offset, generation uint3
 func (m *salvageMetadata) discover(id LogID) *logMetadata {
 	l := newLogMetadata(id)
 	if old := m.logs[id]; old != nil && old.hasGeneration {
-		l.cuts, l.compactedLimit = []cut{{old.generation + 1, math.MinInt64}}, math.MinInt64
+		l.truncations, l.compactedLimit = []truncation{{old.generation + 1, math.MinInt64}}, math.MinInt64
 	}
 	m.logs[id] = l
 	return l
@@ -291,22 +291,22 @@ func (l *logMetadata) addLive(base record.Offset, generation uint32) *source {
 	return s
 }
 
-func (l *logMetadata) truncate(c cut) {
-	l.cuts, l.generation, l.hasGeneration = append(l.cuts, c), c.generation, true
+func (l *logMetadata) truncate(c truncation) {
+	l.truncations, l.generation, l.hasGeneration = append(l.truncations, c), c.generation, true
 	for _, s := range l.live {
 		s.limit = min(s.limit, c.offset)
 	}
 	l.start, l.end, l.compaction = min(l.start, c.offset), min(l.end, c.offset), l.compaction.truncated(c.offset)
-	if l.upTo > c.offset {
+	if l.snapshotEnd > c.offset {
 		l.forgetSnapshot()
 	}
 }
 
-func (l *logMetadata) forgetSnapshot() { l.snapshot, l.upTo = l.deletedSnapshot, l.start }
+func (l *logMetadata) forgetSnapshot() { l.snapshot, l.snapshotEnd = l.deletedSnapshot, l.start }
 
 func (l *logMetadata) append(rec logRecord) {
 	if l.hasGeneration && rec.generation > l.generation { // the truncation is in a missing group
-		l.truncate(cut{rec.generation, rec.base})
+		l.truncate(truncation{rec.generation, rec.base})
 	}
 	l.generation, l.hasGeneration, l.endKnown = rec.generation, true, true
 	s := l.addLive(rec.base, rec.generation)

@@ -49,7 +49,7 @@ func (p *Salvage) stage(opts SalvageOptions) (replaced []string, err error) {
 		}
 	}
 	if p.LogsMayBeMissing && opts.Accept == nil {
-		l := &Log{view: newSnapshot(w.store.newSegment(MissingLogs(), 0, 0))}
+		l := &Log{view: newLogState(w.store.newSegment(MissingLogs(), 0, 0))}
 		l.setMark(&DamageError{File: markFile, What: "whole logs may be lost" + w.because()})
 		w.store.logs[MissingLogs()] = l
 	}
@@ -101,7 +101,7 @@ func (w *salvageWriter) replacedFiles() (replaced []string, err error) {
 func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 	m, accepted := l.metadata, w.opts.Accept != nil && w.opts.Accept(l)
 	active := w.store.newSegment(l.ID, l.End, m.generation+1)
-	v := newSnapshot(w.store.newSegment(l.ID, l.Start, 0))
+	v := newLogState(w.store.newSegment(l.ID, l.Start, 0))
 	for _, r := range l.pieces {
 		if err := w.writeHole(v, r.first, r.epoch, accepted); err != nil {
 			return err
@@ -116,7 +116,7 @@ func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 	v.begin(active)
 	v.generation, v.compaction, v.epochs = active.generation, m.compaction, raiseEpochs(v.epochs, v.start)
 	dateGaps(v.segments)
-	log := &Log{view: v, snapshot: m.snapshot, upTo: m.upTo, rare: &rareLogState{deleted: m.deletedSnapshot}}
+	log := &Log{view: v, snapshot: m.snapshot, snapshotEnd: m.snapshotEnd, rare: &rareLogState{deleted: m.deletedSnapshot}}
 	if mark := w.mark(l, accepted); mark != nil {
 		log.setMark(mark)
 	}
@@ -170,7 +170,7 @@ func (w *salvageWriter) newSegment(id LogID, base record.Offset) *segment {
 
 // writeHole covers the offsets from the log end up to next with segments of one gap batch
 // each. Unless the loss is accepted they get no files, so the log cannot be served.
-func (w *salvageWriter) writeHole(v *snapshot, next record.Offset, epoch record.LeaderEpoch, accepted bool) error {
+func (w *salvageWriter) writeHole(v *logState, next record.Offset, epoch record.LeaderEpoch, accepted bool) error {
 	if n := len(v.epochs); n > 0 {
 		epoch = v.epochs[n-1].Epoch
 	}
@@ -207,7 +207,7 @@ func dateGaps(segments []*segment) {
 }
 
 // writePiece appends a range to the log as one sealed segment.
-func (w *salvageWriter) writePiece(v *snapshot, r intactRange) error {
+func (w *salvageWriter) writePiece(v *logState, r intactRange) error {
 	s := r.source
 	g := w.store.newSegment(v.log, s.seg.base, s.seg.generation)
 	if r.from > 0 {

@@ -12,21 +12,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// A segment is one file of a log, and its index. Views share segments, so what
-// is in a file never changes: a segment grows at its end while it is the active
-// one, and is sealed once it is not. To cut a segment is to make a new one,
-// sealed, over the same file; the old one is gone from then on.
+// A segment is one file of a log, and its index. Views share segments, so written bytes never
+// change: a segment grows only while it is active, and is then sealed. A truncation creates a new
+// sealed segment over the same file and marks the old one as gone.
 //
-// A file is opened on first use. Its descriptor belongs to the vfs.Cache under the
-// store, which closes it on eviction or removal; a Region holds only a handle.
+// Files are opened on first use. Their descriptors belong to the vfs.Cache under the store, which
+// closes them on eviction or removal; a Region holds only a handle.
 type segment struct {
 	*volume
 	log        LogID
-	generation uint32 // how often the log had been truncated when the file was made
+	generation uint32 // the log's generation when the file was created, or see compactedGeneration
 	base       record.Offset
 
-	// Of a sealed segment. They do not change, and views in which the segment
-	// is the active one do not look at them.
+	// These fields are fixed when the segment is sealed. Views in which it is still active use
+	// their own copies in logState.
 	size    int64
 	next    record.Offset
 	entries int64 // in the index
@@ -39,37 +38,37 @@ type segment struct {
 	file  atomic.Pointer[vfs.File]
 	index atomic.Pointer[vfs.File]
 
-	// untrusted is where the bytes that this process wrote begin. What is
-	// before it is checked before it is given out for the first time.
-	untrusted int64
+	// verifyBelow is the position at which this process's own writes begin. Earlier bytes are
+	// verified before they are first served.
+	verifyBelow int64
 
 	mu    sync.Mutex
 	found *findings // nil while there are none; most segments never have any
 
-	gone  atomic.Bool // truncated, deleted or below the log start: anything may be missing
-	dirty bool        // waits for the next checkpoint to sync it; the lane's
+	gone  atomic.Bool // truncated, deleted or below the log start, so reads may fail
+	dirty bool        // the next checkpoint must sync it; belongs to the log writer
 
-	// unsynced says that the file has batches without a durable copy, unless the
-	// checkpoint neededUntil is finished.
+	// unsynced is set if the file has batches without a durable copy. It is meaningless once the
+	// checkpoint neededUntil has finished.
 	unsynced bool
 }
 
-// volume is what all segments of a store share.
+// A volume holds what all segments of a store share.
 type volume struct {
 	fs       vfs.FS
-	interval int64 // bytes of an index entry, at least
+	interval int64 // minimum bytes per index entry
 }
 
-// findings is what reads found out about the bytes of an earlier process.
+// findings caches the results of verifying a segment.
 type findings struct {
-	checked []span       // intact, sorted, apart; below untrusted
-	broken  []brokenSpan // as found
-	rebuilt []indexEntry // in place of a damaged index
+	checked []span        // intact ranges below verifyBelow, sorted and disjoint
+	corrupt []corruptSpan // in the order of discovery
+	rebuilt []indexEntry  // replaces a corrupt index
 }
 
 type span struct{ from, to int64 }
 
-type brokenSpan struct {
+type corruptSpan struct {
 	span
 	err *DamageError
 }
@@ -79,8 +78,8 @@ const logsDir = "logs"
 func (s *segment) name() string      { return s.named(".log") }
 func (s *segment) indexName() string { return s.named(".index") }
 
-// named is the file's name with a suffix. Recovery makes two for every segment
-// there is, so it does not go through fmt.
+// named returns the segment's file name with a suffix. It avoids fmt, because recovery calls it
+// twice for every segment.
 func (s *segment) named(suffix string) string {
 	const digits = "00000000000000000000"
 	b := make([]byte, 0, 96)
@@ -120,7 +119,7 @@ func parseSegmentName(base string) (id LogID, at record.Offset, generation uint3
 	return id, record.Offset(o), uint32(g), parts[3] == "index", true
 }
 
-// open returns the segment's file, opening it if need be.
+// open returns the segment's file, opening it on first use.
 func (s *segment) open() (vfs.File, error) { return s.lazily(&s.file, (*segment).name) }
 
 func (s *segment) openIndex() (vfs.File, error) { return s.lazily(&s.index, (*segment).indexName) }
@@ -142,23 +141,23 @@ func (s *segment) lazily(p *atomic.Pointer[vfs.File], name func(*segment) string
 	return f, nil
 }
 
-// cutTo is the segment that holds the first size bytes of this one.
-func (s *segment) cutTo(size int64, next record.Offset, entries int64, maxTime record.Timestamp, times segmentTimes) *segment {
+// truncatedTo returns a sealed segment for the first size bytes of the same file.
+func (s *segment) truncatedTo(size int64, next record.Offset, entries int64, maxTime record.Timestamp, times segmentTimes) *segment {
 	c := &segment{volume: s.volume, log: s.log, base: s.base, generation: s.generation, size: size, next: next,
-		entries: entries, maxTime: maxTime, times: times, neededUntil: s.neededUntil, unsynced: s.unsynced, untrusted: min(s.untrusted, size)}
+		entries: entries, maxTime: maxTime, times: times, neededUntil: s.neededUntil, unsynced: s.unsynced, verifyBelow: min(s.verifyBelow, size)}
 	c.file.Store(s.file.Load())
 	c.index.Store(s.index.Load())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f := s.found; f != nil {
-		c.found = &findings{checked: slices.Clone(f.checked), broken: slices.Clone(f.broken)}
+		c.found = &findings{checked: slices.Clone(f.checked), corrupt: slices.Clone(f.corrupt)}
 	}
 	return c
 }
 
-// verdict reports what is known of the bytes of a run.
-func (s *segment) verdict(e indexEntry) (intact bool, err *DamageError) {
-	if e.pos >= s.untrusted {
+// verified reports whether a run is known to be intact, or returns its known corruption.
+func (s *segment) verified(e indexEntry) (intact bool, err *DamageError) {
+	if e.pos >= s.verifyBelow {
 		return true, nil
 	}
 	s.mu.Lock()
@@ -167,13 +166,13 @@ func (s *segment) verdict(e indexEntry) (intact bool, err *DamageError) {
 	if f == nil {
 		return false, nil
 	}
-	for _, b := range f.broken {
+	for _, b := range f.corrupt {
 		if b.from < e.end() && e.pos < b.to {
 			return false, b.err
 		}
 	}
 	i, _ := slices.BinarySearchFunc(f.checked, e.pos, func(c span, pos int64) int { return cmp(c.to, pos) })
-	return i < len(f.checked) && f.checked[i].from <= e.pos && min(e.end(), s.untrusted) <= f.checked[i].to, nil
+	return i < len(f.checked) && f.checked[i].from <= e.pos && min(e.end(), s.verifyBelow) <= f.checked[i].to, nil
 }
 
 func cmp(a, b int64) int {
@@ -183,7 +182,7 @@ func cmp(a, b int64) int {
 	return 1
 }
 
-// setIntact remembers that [from, to) was checked.
+// setIntact records that [from, to) was verified.
 func (s *segment) setIntact(from, to int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -199,15 +198,15 @@ func (s *segment) setIntact(from, to int64) {
 	f.checked = slices.Replace(f.checked, i, k, span{from, to})
 }
 
-// setBroken remembers damage.
-func (s *segment) setBroken(from, to int64, err *DamageError) {
+// setCorrupt records corruption in [from, to).
+func (s *segment) setCorrupt(from, to int64, err *DamageError) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.findings()
-	f.broken = append(f.broken, brokenSpan{span{from, to}, err})
+	f.corrupt = append(f.corrupt, corruptSpan{span{from, to}, err})
 }
 
-// rebuiltIndex is the entries that were made in place of a damaged index, or nil.
+// rebuiltIndex returns the entries that replace a corrupt index, or nil.
 func (s *segment) rebuiltIndex() []indexEntry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -223,7 +222,7 @@ func (s *segment) setRebuiltIndex(entries []indexEntry) {
 	s.findings().rebuilt = entries
 }
 
-// findings is where to note something. The caller holds mu.
+// findings returns s.found, allocating it if necessary. The caller holds mu.
 func (s *segment) findings() *findings {
 	if s.found == nil {
 		s.found = &findings{}

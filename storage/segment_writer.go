@@ -9,16 +9,16 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// compactedGeneration marks the generations of segments written by compaction.
-// They are numbered per store, apart from the generations that count a log's
-// truncations, so an output has its final name from the start.
+// compactedGeneration is set in the generation of every segment that compaction, a repair, a split
+// or a salvage writes. These are numbered per store, independently of the generations that count a
+// log's truncations, so an output has its final name from the start.
 const compactedGeneration = 1 << 31
 
-// A segmentWriter writes the output of compaction and its index. No log refers
-// to the files before Swap, so recovery removes them after a crash.
+// A segmentWriter writes a new segment and its index, for compaction, a repair or a split. No log
+// refers to the files until they are committed, so recovery removes them after a crash.
 type segmentWriter struct {
 	store       *Store
-	state       *snapshot // a log whose active segment is the output
+	state       *logState // a log whose active segment is the output
 	buffer      []byte    // the end of the output, not written yet
 	bufferBytes int64
 	written     *int64 // counts bytes written
@@ -34,11 +34,11 @@ type segmentWriter struct {
 
 func (s *Store) newSegmentWriter(first *segment, buffer []byte, bufferBytes int64, written *int64) *segmentWriter {
 	s.lastCompacted = (s.lastCompacted + 1) | compactedGeneration
-	state := newSnapshot(s.newSegment(first.log, first.base, s.lastCompacted))
+	state := newLogState(s.newSegment(first.log, first.base, s.lastCompacted))
 	return &segmentWriter{store: s, state: state, buffer: buffer, bufferBytes: bufferBytes, written: written}
 }
 
-// add appends what remains of the batch in, which is nil if nothing does.
+// add appends kept, which is what remains of the batch in, or nil if nothing remains.
 func (w *segmentWriter) add(in, kept record.Batch) error {
 	// A gap never spans leader epochs, because followers derive them from batches.
 	if kept != nil || in.LeaderEpoch() != w.gapEpoch {

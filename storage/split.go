@@ -30,7 +30,7 @@ const (
 type split struct {
 	input  *segment
 	output *segmentWriter
-	// last is the entry of the last run that stays in the input, which has entries runs then.
+	// The input keeps its first entries runs, and last is the index entry of the last of them.
 	last    indexEntry
 	entries int64
 	align   int64 // the input file is truncated to a multiple of it
@@ -38,12 +38,13 @@ type split struct {
 
 var errNoSplit = errors.New("no split is in progress")
 
-// CopyTail copies about maxBytes of retained batches from the end of the first segment of v, if
-// that is sealed and its deleted records are worth the copying. Any are if urgent is set. When the
-// result has Swap, Split must be called next.
+// CopyTail copies about maxBytes of retained batches from the end of the first segment of v to a
+// new segment. It does so only if the segment is sealed and has deleted records, and, unless urgent
+// is set, only if those are worth the copying (see splitCostRatio). If the result has Swap, Split
+// must be called next.
 //
-// It may run beside everything except Compact, Rewrite, Split and Close. The store stays usable
-// after ErrGone, ErrNoSpace, ErrUnread and a *DamageError.
+// It may run concurrently with any method except Compact, Rewrite, Split and Close. The store stays
+// usable after ErrGone, ErrNoSpace, ErrUnread and a *DamageError.
 func (s *Store) CopyTail(v View, maxBytes int64, urgent bool) (progress CompactionProgress, err error) {
 	if err := s.usable(); err != nil || v.s == nil || len(v.s.segments) == 0 {
 		return progress, err
@@ -158,20 +159,21 @@ func (s *Store) Split() (View, error) {
 	return View{s.logs[sp.input.log].view}, nil
 }
 
-// commitSplit returns what is left of the input, or nil if all of that is deleted.
+// commitSplit installs the split and writes a checkpoint. It returns the remainder of the input, or
+// nil if that holds only deleted records.
 func (s *Store) commitSplit(sp *split) (head *segment, err error) {
 	in, tail := sp.input, sp.output.state.active
 	l := s.logs[in.log]
 	if l == nil || l.view.damage != nil || len(l.view.segments) == 0 || l.view.segments[0] != in {
 		return nil, fmt.Errorf("split %s: %w", in.name(), ErrGone)
 	}
-	if s.waiting() {
+	if s.hasUnreadableLog() {
 		return nil, fmt.Errorf("split %s: no checkpoint is possible: %w", in.name(), ErrUnread)
 	}
 	before, after := l.view, *l.view
 	after.segments = slices.Concat([]*segment{tail}, before.segments[1:])
 	if tail.base > after.start {
-		head = in.cutTo(sp.last.end(), tail.base, sp.entries, sp.last.maxTime, in.times)
+		head = in.truncatedTo(sp.last.end(), tail.base, sp.entries, sp.last.maxTime, in.times)
 		after.segments = slices.Insert(after.segments, 0, head)
 	}
 	// The lock keeps a concurrent FinishCheckpoint from taking this checkpoint and its outcome.
@@ -187,7 +189,8 @@ func (s *Store) commitSplit(sp *split) (head *segment, err error) {
 	return head, err
 }
 
-// shorten frees the ends of a segment's files. Recovery does the same, so it needs no sync.
+// shorten truncates a segment's files to its size, rounded up to align. Recovery repeats the
+// truncation, so it needs no sync.
 func shorten(g *segment, align int64) error {
 	if err := truncateFile(g.open, (g.size+align-1)/align*align); err != nil {
 		return fmt.Errorf("truncate %s: %w", g.name(), err)
@@ -198,7 +201,7 @@ func shorten(g *segment, align int64) error {
 	return nil
 }
 
-// truncateFile leaves a file that is missing or shorter than size to the scrub.
+// truncateFile ignores a file that is missing or shorter than size; the scrubber reports those.
 func truncateFile(open func() (vfs.File, error), size int64) error {
 	f, err := open()
 	if errors.Is(err, fs.ErrNotExist) {

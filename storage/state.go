@@ -7,43 +7,45 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A snapshot is a log at one moment: what a View points to. Nothing in it
-// changes once it is published. Its slices may share arrays with the next
-// snapshot, which only appends behind what this one sees.
+// A logState is a log at one moment, and is what a View points to. It is immutable once published.
+// Its slices may share arrays with the next state, which only appends beyond their lengths.
 //
-// Invariants: segments are ascending and touch, active.base is the last one's
-// next; none is wholly below start; start <= end; pending and run continue the active segment's index.
-type snapshot struct {
+// Invariants:
+//   - start <= end.
+//   - The sealed segments are ascending and contiguous, and active.base is the last one's next.
+//   - No sealed segment is wholly below start.
+//   - The active segment's index is its file's first indexed entries, then pending, then run.
+type logState struct {
 	log        LogID
 	generation uint32 // of the next file
 	start      record.Offset
 	end        record.Offset
-	epochs     []EpochStart // ascending in both
+	epochs     []EpochStart // ascending by epoch and by offset
 
 	compaction Compaction
 
 	segments []*segment // sealed
 	active   *segment   // has no file before its first byte
 
-	// Of the active segment.
+	// These fields describe the active segment.
 	size    int64
 	maxTime record.Timestamp // greatest in the segment
 	times   segmentTimes
 	indexed int64        // entries in the index file
-	pending []indexEntry // entries that follow those
-	run     run          // batches that follow those
-	tail    []tailEntry  // the last batches, up to the end; perhaps none
+	pending []indexEntry // finished entries that are not in the file yet
+	run     run          // the unfinished entry after those
+	tail    []tailEntry  // positions of the last batches, for Find; may be empty
 
 	damage *DamageError // not nil if the log must not be used
-	// unread says that this is because the disk did not give the log to this process.
-	// It is written nowhere: see Store.waiting.
+	// unread is set if damage is an I/O error during recovery. It is not persisted; see
+	// Store.hasUnreadableLog.
 	unread bool
-	// incomplete says that the files only lack bytes which the rest of the snapshot describes,
-	// so that Patch can repair the log. It is not written either: every Open finds it again.
+	// incomplete is set if the files only lack bytes that this state describes, so that Patch can
+	// repair the log. It is not persisted either: every Open detects it again.
 	incomplete bool
 }
 
-// A tailEntry is one batch: 8 bytes, so that an idle log costs little.
+// A tailEntry locates one batch. It takes only 8 bytes, so that an idle log costs little memory.
 type tailEntry struct {
 	delta uint32 // base offset relative to the segment's
 	pos   uint32
@@ -51,24 +53,24 @@ type tailEntry struct {
 
 const (
 	maxTail       = 64            // entries
-	maxDelta      = math.MaxInt32 // of offsets in one segment. Kafka's limit too
-	flushEntries  = 16            // pending index entries that are worth a write
+	maxDelta      = math.MaxInt32 // largest offset relative to a segment's base, as in Kafka
+	flushEntries  = 16            // pending index entries are written once there are this many
 	firstTailSize = 2
 )
 
-func newSnapshot(seg *segment) *snapshot {
-	return &snapshot{log: seg.log, start: seg.base, end: seg.base, active: seg, generation: seg.generation, maxTime: record.NoTimestamp}
+func newLogState(seg *segment) *logState {
+	return &logState{log: seg.log, start: seg.base, end: seg.base, active: seg, generation: seg.generation, maxTime: record.NoTimestamp}
 }
 
 // add appends a batch to the active segment.
-func (s *snapshot) add(b record.Batch, interval int64) {
+func (s *logState) add(b record.Batch, interval int64) {
 	s.addTail(b.BaseOffset())
 	s.run.add(b, s.size)
 	s.grow(b, int64(len(b)), interval)
 }
 
-// grow counts a batch, of which no more than the header is looked at.
-func (s *snapshot) grow(b record.Batch, size, interval int64) {
+// grow accounts for an appended batch of size bytes. It reads only the header.
+func (s *logState) grow(b record.Batch, size, interval int64) {
 	s.size += size
 	s.end = b.NextOffset()
 	s.maxTime = max(s.maxTime, b.MaxTimestamp())
@@ -77,12 +79,12 @@ func (s *snapshot) grow(b record.Batch, size, interval int64) {
 		s.finishRun()
 	}
 	if n := len(s.epochs); n == 0 || s.epochs[n-1].Epoch < b.LeaderEpoch() {
-		s.epochs = append(cutEpochs(s.epochs, b.BaseOffset()), EpochStart{b.LeaderEpoch(), b.BaseOffset()})
+		s.epochs = append(truncateEpochs(s.epochs, b.BaseOffset()), EpochStart{b.LeaderEpoch(), b.BaseOffset()})
 	}
 }
 
 // addTail adds the batch that begins at base and the end of the segment.
-func (s *snapshot) addTail(base record.Offset) {
+func (s *logState) addTail(base record.Offset) {
 	if len(s.tail) == maxTail {
 		s.tail = append(make([]tailEntry, 0, maxTail), s.tail[maxTail/2:]...)
 	} else if len(s.tail) == cap(s.tail) {
@@ -91,7 +93,7 @@ func (s *snapshot) addTail(base record.Offset) {
 	s.tail = append(s.tail, tailEntry{uint32(base - s.active.base), uint32(s.size)})
 }
 
-func (s *snapshot) finishRun() {
+func (s *logState) finishRun() {
 	if s.run.batches > 0 {
 		s.pending = append(s.pending, s.run.finished(s.size, s.maxTime))
 		s.run = run{}
@@ -99,14 +101,14 @@ func (s *snapshot) finishRun() {
 }
 
 // full reports whether b must go to a new segment.
-func (s *snapshot) full(b record.Batch, segmentBytes int64) bool {
+func (s *logState) full(b record.Batch, segmentBytes int64) bool {
 	return s.size > 0 && (s.size >= segmentBytes || b.NextOffset()-s.active.base > maxDelta ||
 		s.size+int64(len(b)) > math.MaxUint32)
 }
 
 // roll seals the active segment and makes next the active one. It returns the
 // entries that the sealed one's index file lacks.
-func (s *snapshot) roll(next *segment) []indexEntry {
+func (s *logState) roll(next *segment) []indexEntry {
 	s.finishRun()
 	missing := s.pending
 	a := s.active
@@ -119,19 +121,19 @@ func (s *snapshot) roll(next *segment) []indexEntry {
 	return missing
 }
 
-func (s *snapshot) begin(active *segment) {
+func (s *logState) begin(active *segment) {
 	s.active, s.times = active, segmentTimes{}
 	s.size, s.maxTime, s.indexed, s.pending, s.run, s.tail = 0, record.NoTimestamp, 0, nil, run{}, nil
 }
 
-// find is the part that holds offset.
-func (s *snapshot) find(offset record.Offset) part {
+// find returns the segment that holds offset.
+func (s *logState) find(offset record.Offset) part {
 	i := sort.Search(len(s.segments), func(i int) bool { return s.segments[i].next > offset })
 	return s.part(i)
 }
 
 // cutEpochs drops the epochs that start at end or later.
-func cutEpochs(epochs []EpochStart, end record.Offset) []EpochStart {
+func truncateEpochs(epochs []EpochStart, end record.Offset) []EpochStart {
 	n := sort.Search(len(epochs), func(i int) bool { return epochs[i].Start >= end })
 	if n == len(epochs) {
 		return epochs
@@ -139,8 +141,8 @@ func cutEpochs(epochs []EpochStart, end record.Offset) []EpochStart {
 	return epochs[:n:n]
 }
 
-// raiseEpochs drops the epochs that end before start. That of the record before
-// start stays: who has the log up to there is asked for it.
+// raiseEpochs drops the epochs that end before start. It keeps the epoch of the record just before
+// start, which a replica whose log ends there needs to check for divergence.
 func raiseEpochs(epochs []EpochStart, start record.Offset) []EpochStart {
 	n := sort.Search(len(epochs), func(i int) bool { return epochs[i].Start >= start })
 	return epochs[max(n-1, 0):]

@@ -1,12 +1,11 @@
-// Package storage keeps partition logs in files. Its code blocks; hosts run it
-// off the event loop, as jobs (package storage/job).
+// Package storage keeps partition logs in files. Its functions block, so hosts run them off the
+// event loop, as jobs (package storage/job).
 //
-// One journal makes a whole commit group durable with one sync, whatever the
-// number of logs in it; segments are written through the page cache and synced
-// by checkpoints. FORMAT.md describes every file and what recovery does.
+// All logs share one write-ahead journal, so one sync makes a commit group durable however many
+// logs it appends to. Segments are written through the page cache and synced by checkpoints.
+// FORMAT.md describes every file and the recovery procedure.
 //
-// Sources: ARIES (PAPERS.md) for journal, checkpoint and replay; KIP-101 for
-// leader epochs.
+// Sources: ARIES (PAPERS.md) for journal, checkpoint and replay; KIP-101 for leader epochs.
 package storage
 
 import (
@@ -23,12 +22,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Log is one partition's records, as the lane of logs knows it.
+// Log is the writer's mutable state of one partition's log. Readers use a View instead.
 type Log struct {
-	view     *snapshot
-	snapshot []byte        // opaque, of the node's
-	upTo     record.Offset // the log end that snapshot belongs to
-	rare     *rareLogState // nil in most logs
+	view *logState
+	// snapshot is the partition snapshot (producer state and high watermark), which is opaque to
+	// storage. It describes the log below snapshotEnd.
+	snapshot    []byte
+	snapshotEnd record.Offset
+	rare        *rareLogState // nil in most logs
 }
 
 // rareLogState is immutable, since copies of a Log share it.
@@ -50,43 +51,76 @@ func (l *Log) setRareState(deleted []byte, mark *logMark) {
 	}
 }
 
-// deletedSnapshot returns the snapshot of what was before the log start.
+// deletedSnapshot returns the partition snapshot at the log start offset. It replaces snapshot when
+// a truncation invalidates that.
 func (l *Log) deletedSnapshot() []byte { return l.rareState().deleted }
 
 func (l *Log) setDeletedSnapshot(deleted []byte) { l.setRareState(deleted, l.rareState().mark) }
 
 func (l *Log) clearMark() { l.setRareState(l.deletedSnapshot(), nil) }
 
-// Store is all logs of a data directory and the quorum's journal.
+// Store holds the partition logs of a data directory and the journal of the metadata quorum.
 //
-// Begin, Commit, Truncate, Reset, Since, Delete, RaiseStart, Edit, Swap, Patch, SwapRewrite,
-// Split, Flush, Upgrade, BeginCheckpoint, Close and View
-// belong to one goroutine at a time: the lane of logs. Groups that were begun may
-// be finished on others, in order; all but Begin want them finished before.
-// FinishCheckpoint, Compact and SaveQuorum may each run on another. Views are free.
+// # Concurrency
+//
+// The log writer (the job.Logs queue) is the one goroutine at a time that may call Begin, Commit,
+// Truncate, Reset, Since, Delete, RaiseStart, Edit, Swap, Patch, SwapRewrite, Split, Flush,
+// Upgrade, BeginCheckpoint, Close and View. Other goroutines may finish commit groups, in the order
+// of their Begin calls. Every method in that list except Begin requires that no group is in flight.
+// FinishCheckpoint, Compact and SaveQuorum may each run on another goroutine. A View may be used on
+// any goroutine.
+//
+// # Invariants
+//
+//   - The last durable checkpoint and the journal after it determine every log. Each change is
+//     committed by one journal group, except for a split, which is committed by a checkpoint.
+//   - A journal file is recycled only after a durable checkpoint has superseded it. A checkpoint
+//     is written only after the segments that it describes are synced.
+//   - A segment is removed only when replay no longer reads it for an existing log.
+//   - Bytes that a View exposes may disappear, but never change, except that Patch restores
+//     corrupt ones. After a truncation, reset or deletion, appends go to a file of a new
+//     generation.
+//   - The in-memory logs include the commit groups in flight, so they may be ahead of the journal.
+//   - ErrNoSpace leaves the logs unchanged and the store usable. Any other failed write or sync
+//     fails the store permanently.
 type Store struct {
 	fs     vfs.FS
 	cfg    Config
 	volume *volume
 
-	// The lane of logs'.
-	journal  *journal.Journal
-	logs     map[LogID]*Log
-	ids      []LogID          // of logs, sorted; nil when out of date
-	newNames bool             // files were created in logs since it was synced
-	dirty    []*segment       // written since the last checkpoint began
-	obsolete []obsoleteFile   // files dropped since then
-	graves   map[LogID]uint32 // next generation of logs that were deleted
-	buried   map[LogID]uint32 // graves when the last checkpoint began
+	// The fields from here to checkpointBytes belong to the log writer.
+	journal *journal.Journal
+	logs    map[LogID]*Log
+	// ids caches the sorted keys of logs. Adding or deleting a log must reset it to nil.
+	ids []LogID
+	// logsDirDirty is set if the logs directory may have entries that are not synced.
+	logsDirDirty bool
+	// dirty lists the segments written since the last checkpoint began. A segment is in it while
+	// its dirty flag is set.
+	dirty []*segment
+	// obsolete lists the files dropped since the last checkpoint began. The next checkpoint removes
+	// them.
+	obsolete []obsoleteFile
+	// deletedGenerations holds the generation with which a deleted log starts if its id is used
+	// again, so that it does not reuse the names of files that still exist. An entry stays until a
+	// checkpoint has durably removed those files.
+	deletedGenerations map[LogID]uint32
+	// deletedAtCheckpoint is a copy of deletedGenerations from when the last checkpoint began. Its
+	// entries can be dropped once that checkpoint has finished.
+	deletedAtCheckpoint map[LogID]uint32
 
-	spared map[LogID][]string      // files that damaged logs had when the store was opened
-	unborn map[LogID]record.Offset // where logs begin whose first append found no space
+	// keptFiles lists the unreferenced files of logs that were corrupt when the store was opened.
+	// They are kept for a salvage until the log is repaired, reset or deleted.
+	keptFiles map[LogID][]string
+	// failedFirstAppends holds the base offset of each new log whose first append hit a full disk.
+	// Such a log is not in logs, and may be created by an append only at that offset.
+	failedFirstAppends map[LogID]record.Offset
 
-	// unsynced has the logs that may have unsynced segments, each with the checkpoint
-	// that syncs the last of them.
+	// unsynced holds the logs that may have unsynced extents, each with the checkpoint that will
+	// sync the last of them.
 	unsynced map[LogID]checkpointNumber
 
-	upgraded        bool // checkpoints have the newest format
+	upgraded        bool // checkpoints use the newest format; never reset
 	lastBegun       checkpointNumber
 	checkpointBytes int64 // size of the last checkpoint begun
 
@@ -98,23 +132,25 @@ type Store struct {
 	rewrite *rewrite // owned by the caller of Rewrite, SwapRewrite and StopRewrite
 	split   *split   // owned by the caller of CopyTail and Split
 
-	quorum *journal.Journal // the lane of the quorum's
+	quorum *journal.Journal // belongs to the caller of SaveQuorum
 
-	begin   sync.Mutex // held by Begin, and by what takes back groups that were begun
-	flights flights
+	begin    sync.Mutex // held by Begin and rollBack
+	inFlight inFlightGroups
 
-	finishing sync.Mutex // held by FinishCheckpoint, Split and Close
-	mu        sync.Mutex
+	finishing sync.Mutex // held while a checkpoint is written; acquired before mu
+	// mu guards the fields below.
+	mu sync.Mutex
+	// failed is the first fatal error. Once set, it never changes.
 	failed    error
-	begun     *capture // a checkpoint that is not finished
-	abandoned *capture // one that found no space
-	finished  bool     // the last checkpoint begun was finished
+	begun     *pendingCheckpoint // waits for FinishCheckpoint, or nil
+	abandoned *pendingCheckpoint // hit a full disk; the next checkpoint inherits its work
+	finished  bool               // the last attempt to finish one succeeded; reset when one begins
 
-	lastFinished checkpointNumber // guarded by mu
+	lastFinished checkpointNumber // the last durable checkpoint; at most lastBegun
 }
 
-// View is the log as it is. A log that was never appended to, or was deleted,
-// gives ErrUnknownLog.
+// View returns the current state of a log. It returns ErrUnknownLog for a log that was never
+// appended to, or was deleted.
 func (s *Store) View(id LogID) (View, error) {
 	l := s.logs[id]
 	if l == nil {
@@ -123,12 +159,13 @@ func (s *Store) View(id LogID) (View, error) {
 	return View{l.view}, nil
 }
 
-// Upgrade switches checkpoints to the newest format for good. Until it is called,
-// or compaction is used, the directory stays readable by the previous release.
+// Upgrade permanently switches checkpoints to the newest format. Until it is called, or compaction
+// is used, the previous release can read the directory.
 func (s *Store) Upgrade() { s.upgraded = true }
 
-// fail makes the store refuse everything from here on. After a failed write or
-// sync nothing is known about the files, and trying again proves nothing.
+// fail makes the store reject all further operations, unless err is nil, and returns err. After a
+// failed write or sync the contents of the files are unknown, and a successful retry would not
+// prove otherwise.
 func (s *Store) fail(err error) error {
 	if err == nil {
 		return nil
@@ -142,15 +179,15 @@ func (s *Store) fail(err error) error {
 	return err
 }
 
-// unlessFull is fail, except for a full disk, which is survivable.
-func (s *Store) unlessFull(err error) error {
+// failUnlessFull calls fail unless err is ErrNoSpace, which the store survives.
+func (s *Store) failUnlessFull(err error) error {
 	if errors.Is(err, ErrNoSpace) {
 		return err
 	}
 	return s.fail(err)
 }
 
-// usable is the error that everything is refused with, if there is one.
+// usable returns an error if the store has failed or is closed.
 func (s *Store) usable() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,7 +197,7 @@ func (s *Store) usable() error {
 	return nil
 }
 
-// sorted lists the logs by id.
+// sorted returns the ids of all logs in ascending order.
 func (s *Store) sorted() []LogID {
 	if s.ids == nil {
 		s.ids = sortedIDs(s.logs)
@@ -177,18 +214,18 @@ func sortedIDs[V any](byID map[LogID]V) []LogID {
 	})
 }
 
-// newSegment is a file that does not exist yet.
+// newSegment returns a segment without creating or opening its files.
 func (s *Store) newSegment(id LogID, base record.Offset, generation uint32) *segment {
 	return &segment{volume: s.volume, log: id, base: base, generation: generation}
 }
 
-// create makes a segment's file, or that of its index.
+// create creates a segment file or an index file.
 func (s *Store) create(name string) (*vfs.File, error) {
 	f, err := s.fs.Create(name)
 	if err != nil {
 		return nil, fmt.Errorf("create %s: %w", name, err)
 	}
-	s.newNames = true
+	s.logsDirDirty = true
 	return &f, nil
 }
 
@@ -200,7 +237,7 @@ func (s *Store) markDirty(g *segment) {
 	}
 }
 
-// writeIndex puts entries into a segment's index from entry at on.
+// writeIndex writes entries to a segment's index, starting at entry number at.
 func (s *Store) writeIndex(g *segment, at int64, entries []indexEntry) error {
 	if len(entries) == 0 {
 		return nil
@@ -223,8 +260,8 @@ func (s *Store) writeIndex(g *segment, at int64, entries []indexEntry) error {
 	return nil
 }
 
-// SaveQuorum appends records to the quorum's journal, durably. If replace, they
-// take the place of everything in it.
+// SaveQuorum durably appends records to the quorum journal. If replace is set, they replace all
+// earlier records.
 func (s *Store) SaveQuorum(records [][]byte, replace bool) error {
 	if err := s.usable(); err != nil {
 		return err
@@ -239,10 +276,10 @@ func (s *Store) SaveQuorum(records [][]byte, replace bool) error {
 		copy(d.Add(len(r)), r)
 	}
 	if replace {
-		return s.unlessFull(s.quorum.Replace(&d))
+		return s.failUnlessFull(s.quorum.Replace(&d))
 	}
 	if err := s.quorum.Append(&d); err != nil {
-		return s.unlessFull(err)
+		return s.failUnlessFull(err)
 	}
 	return s.fail(s.quorum.Sync())
 }

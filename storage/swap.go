@@ -15,11 +15,11 @@ type swap struct {
 	state      Compaction
 }
 
-// Swap durably replaces segments by the output of the last compaction step, with
-// one journal group. The old files go with the next checkpoint.
+// Swap durably replaces segments by the output of the last compaction step, with one journal group.
+// The next checkpoint removes the old files.
 //
-// It returns ErrGone if the log was truncated, reset or deleted since the pass
-// began. After that or ErrNoSpace the log is unchanged and the pass has ended.
+// It returns ErrGone if the log was truncated, reset or deleted since the pass began. After that or
+// ErrNoSpace the log is unchanged and the pass has ended.
 func (s *Store) Swap() (View, error) {
 	if err := s.usable(); err != nil {
 		return View{}, err
@@ -63,8 +63,8 @@ func (s *Store) swap(p *pass, sw *swap) (View, error) {
 	// append, so a crash cannot lose both the old and the new value of a key.
 	var syncs segmentSyncs
 	syncs.add(s, l.view, l.view.end)
-	if err := s.journalAfter(&syncs, records...); err != nil {
-		return View{}, s.unlessFull(err)
+	if err := s.syncAndCommitRecords(&syncs, records...); err != nil {
+		return View{}, s.failUnlessFull(err)
 	}
 	assert.Reached("storage: log compacted")
 	p.takeOutput()
@@ -76,7 +76,7 @@ func (s *Store) swap(p *pass, sw *swap) (View, error) {
 // replace puts g in the place of the sealed segments within its offset range and
 // returns them. It changes nothing and returns nil if the boundaries do not match.
 // g may begin before the first segment, if the log start has moved up meanwhile.
-func (s *snapshot) replace(g *segment) (dropped []*segment) {
+func (s *logState) replace(g *segment) (dropped []*segment) {
 	from := slices.IndexFunc(s.segments, func(old *segment) bool { return old.next > g.base })
 	to := slices.IndexFunc(s.segments, func(old *segment) bool { return old.next == g.next }) + 1
 	if from < 0 || to <= from || s.segments[from].base < g.base {
@@ -90,13 +90,13 @@ func (s *snapshot) replace(g *segment) (dropped []*segment) {
 // replace applies a kindReplace.
 func (r *replay) replace(l *replayed, rec logRecord) error {
 	g := r.s.newSegment(rec.log, rec.base, rec.generation)
-	g.size, g.untrusted, g.next, g.entries, g.maxTime, g.times = rec.pos, rec.pos, rec.offset, rec.entries, rec.maxTime, rec.times
+	g.size, g.verifyBelow, g.next, g.entries, g.maxTime, g.times = rec.pos, rec.pos, rec.offset, rec.entries, rec.maxTime, rec.times
 	switch {
 	case len(l.view.replace(g)) > 0:
 	case l.hole != nil:
 		l.skipped = append(l.skipped, rec.base)
 	default:
-		return r.misfit(fmt.Sprintf("log %s: no segments for offsets [%d,%d) to replace", rec.log, g.base, g.next))
+		return r.inconsistent(fmt.Sprintf("log %s: no segments for offsets [%d,%d) to replace", rec.log, g.base, g.next))
 	}
 	return nil
 }

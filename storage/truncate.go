@@ -9,8 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// journalOne makes one record durable by itself, or several as one.
-func (s *Store) journalOne(records ...logRecord) error {
+// commitRecords appends records to the journal as one group, and syncs it.
+func (s *Store) commitRecords(records ...logRecord) error {
 	var d journal.Draft
 	d.Begin(0)
 	for _, r := range records {
@@ -23,11 +23,12 @@ func (s *Store) journalOne(records ...logRecord) error {
 	return s.journal.Sync()
 }
 
-// Truncate drops every batch that reaches past end, durably. A log that is no
-// longer than end, or unknown, stays as it is. On ErrNoSpace, ErrUnread and damage nothing is done.
+// Truncate durably removes every batch that extends beyond end. It does nothing to a log that is
+// unknown or ends at or before end. After ErrNoSpace, ErrUnread or a *DamageError nothing has
+// changed.
 //
-// The file that is cut is sealed and the log goes on in a new one: bytes that a
-// reader may be sending are gone or the same, never different.
+// The truncated segment is sealed and the log continues in a new file, so bytes that a reader is
+// sending may disappear but never change.
 func (s *Store) Truncate(id LogID, end record.Offset) (View, error) {
 	if err := s.usable(); err != nil {
 		return View{}, err
@@ -45,11 +46,11 @@ func (s *Store) Truncate(id LogID, end record.Offset) (View, error) {
 	if err != nil {
 		return View{}, unread(err)
 	}
-	if err := s.prepareCut(l.view, r); err != nil {
-		return View{}, s.unlessFull(err)
+	if err := s.prepareTruncate(l.view, r); err != nil {
+		return View{}, s.failUnlessFull(err)
 	}
-	if err := s.journalOne(r); err != nil {
-		return View{}, s.unlessFull(err)
+	if err := s.commitRecords(r); err != nil {
+		return View{}, s.failUnlessFull(err)
 	}
 	assert.Reached("storage: log truncated")
 	if err := s.applyTruncate(l, r); err != nil {
@@ -65,7 +66,7 @@ func (s *Store) applyTruncate(l *Log, r logRecord) error {
 	if cut != nil {
 		cut.gone.Store(true)
 		kept := after.segments[len(after.segments)-1]
-		if err := s.cutFiles(kept, r); err != nil {
+		if err := s.truncateFiles(kept, r); err != nil {
 			return err
 		}
 	}
@@ -74,28 +75,30 @@ func (s *Store) applyTruncate(l *Log, r logRecord) error {
 	return nil
 }
 
-// forgetSnapshot drops a snapshot of what was truncated.
+// forgetSnapshot falls back to the snapshot at the log start if the partition snapshot covers
+// truncated batches.
 func (l *Log) forgetSnapshot() {
-	if l.upTo > l.view.end {
-		l.snapshot, l.upTo = l.deletedSnapshot(), l.view.start
+	if l.snapshotEnd > l.view.end {
+		l.snapshot, l.snapshotEnd = l.deletedSnapshot(), l.view.start
 	}
 }
 
-// begin makes the log one that begins where after does, by a raise.
-func (l *Log) begin(after *snapshot, deleted []byte) {
+// advanceStart installs a state with a higher log start offset, and the partition snapshot at that
+// offset.
+func (l *Log) advanceStart(after *logState, deleted []byte) {
 	l.view = after
 	l.setDeletedSnapshot(deleted)
-	if l.upTo < after.start {
-		l.snapshot, l.upTo = deleted, after.start
+	if l.snapshotEnd < after.start {
+		l.snapshot, l.snapshotEnd = deleted, after.start
 	}
 }
 
-// planTruncate finds where the log is to be cut. At the log end that only seals the
-// active segment.
-func (s *snapshot) planTruncate(end record.Offset) (logRecord, error) {
+// planTruncate returns the journal record for a truncation to end. A truncation to the log end
+// offset only seals the active segment.
+func (s *logState) planTruncate(end record.Offset) (logRecord, error) {
 	r := logRecord{kind: kindTruncate, place: place{log: s.log}, offset: end, next: s.generation + 1}
 	if end <= s.start {
-		return r, nil // everything goes, and the log starts anew at end
+		return r, nil // the log becomes empty and starts at end
 	}
 	p := s.find(end)
 	if p.seg.base == end {
@@ -106,7 +109,7 @@ func (s *snapshot) planTruncate(end record.Offset) (logRecord, error) {
 	if err != nil {
 		return r, p.unlessGone(err)
 	}
-	// However often these bytes were found good, what is dropped now is dropped for ever.
+	// Verify the run even if it was verified before, because a truncation cannot be undone.
 	if err := p.check(e); err != nil {
 		return r, err
 	}
@@ -118,7 +121,7 @@ func (s *snapshot) planTruncate(end record.Offset) (logRecord, error) {
 	} else {
 		last.maxTime = record.NoTimestamp
 	}
-	if ix.unread != nil { // nor, perhaps, does it take what is to be written there
+	if ix.unread != nil { // an index file that cannot be read may not be writable either
 		return r, ix.unread
 	}
 	f, err := p.seg.open()
@@ -153,10 +156,10 @@ func (s *snapshot) planTruncate(end record.Offset) (logRecord, error) {
 	return r, nil
 }
 
-// prepareCut makes sure that the index file has an entry, perhaps another one,
-// wherever the cut segment will need one. It precedes the journal record, so that a
-// full disk cannot stop a truncation half way.
-func (s *Store) prepareCut(v *snapshot, r logRecord) error {
+// prepareTruncate extends the index file to the length that the truncated segment needs; the
+// entries may be overwritten later. It runs before the journal record is written, so that a full
+// disk cannot interrupt a committed truncation.
+func (s *Store) prepareTruncate(v *logState, r logRecord) error {
 	if !r.cut || r.base != v.active.base || r.entries <= v.indexed {
 		return nil
 	}
@@ -165,8 +168,8 @@ func (s *Store) prepareCut(v *snapshot, r logRecord) error {
 	return s.writeIndex(v.active, v.indexed, entries)
 }
 
-// cutFiles cuts the files of a segment to what kept says.
-func (s *Store) cutFiles(kept *segment, r logRecord) error {
+// truncateFiles truncates a segment and its index to the sizes in kept.
+func (s *Store) truncateFiles(kept *segment, r logRecord) error {
 	f, err := kept.open()
 	if err != nil {
 		return err
@@ -188,13 +191,13 @@ func (s *Store) cutFiles(kept *segment, r logRecord) error {
 	return nil
 }
 
-// truncated is the log after a truncation, with the segments that it drops, and
-// the one that it replaces by a shorter one. It touches no file.
-func (s *snapshot) truncated(r logRecord) (after *snapshot, dropped []*segment, cut *segment) {
+// truncated returns the state after a truncation, the segments that it drops, and the segment that
+// it replaces by a shorter one, if any. It does no I/O.
+func (s *logState) truncated(r logRecord) (after *logState, dropped []*segment, cut *segment) {
 	a := *s
 	a.end, a.start = r.offset, min(s.start, r.offset)
 	a.generation = r.next
-	a.epochs = cutEpochs(s.epochs, r.offset)
+	a.epochs = truncateEpochs(s.epochs, r.offset)
 	a.compaction = s.compaction.truncated(r.offset)
 	a.segments = nil
 	for i := range s.parts() {
@@ -202,7 +205,7 @@ func (s *snapshot) truncated(r logRecord) (after *snapshot, dropped []*segment, 
 		switch {
 		case r.cut && p.seg.base == r.base && p.seg.generation == r.generation:
 			cut = p.seg
-			a.segments = append(a.segments, cut.cutTo(r.pos, r.offset, r.entries, r.last.maxTime, p.times))
+			a.segments = append(a.segments, cut.truncatedTo(r.pos, r.offset, r.entries, r.last.maxTime, p.times))
 		case p.size > 0 && p.next <= r.offset && p.next > a.start:
 			a.segments = append(a.segments, p.seg)
 		default:
@@ -216,7 +219,7 @@ func (s *snapshot) truncated(r logRecord) (after *snapshot, dropped []*segment, 
 	return &a, dropped, cut
 }
 
-// headersOf is the checksum of batches' headers.
+// headersOf returns the checksum of the batches' headers.
 func headersOf(batches []record.Batch) (sum uint32) {
 	for _, b := range batches {
 		sum = crc32.Update(sum, castagnoli, b[:record.HeaderSize])

@@ -11,36 +11,36 @@ import (
 )
 
 var (
-	// ErrOutOfRange says an offset is below the log start or above the log end.
+	// ErrOutOfRange means that an offset is below the log start or above the log end.
 	ErrOutOfRange = errors.New("offset out of range")
-	// ErrNoSpace says the disk is full. Nothing was appended: every log is as
-	// it was, and the store can be used further.
+	// ErrNoSpace means that the disk is full. Every log is unchanged, and the store is still
+	// usable.
 	ErrNoSpace = vfs.ErrNoSpace
-	// ErrNotNext says an append does not continue its log, because an append
-	// before it found no space. Nothing was appended.
+	// ErrNotNext means that an append does not start at the log end offset, because an earlier
+	// append hit a full disk. Nothing was appended.
 	ErrNotNext = errors.New("append is not at the log end offset")
-	// ErrGone says that what a view shows was truncated or deleted since it was
-	// taken. A newer view has an answer.
+	// ErrGone means that the data of a view was truncated or deleted after the view was taken. The
+	// caller can retry with a newer view.
 	ErrGone = errors.New("log was truncated or deleted during the read")
-	// ErrUnread says that the disk did not give what of a log it takes to change it. Nothing
-	// was changed.
+	// ErrUnread means that an I/O error prevented a read that a change to the log requires. The log
+	// is unchanged.
 	ErrUnread = errors.New("log cannot be read")
-	// ErrUnknownLog says the log was never appended to, or was deleted.
+	// ErrUnknownLog means that the log was never appended to, or was deleted.
 	ErrUnknownLog = errors.New("unknown log")
 )
 
-// A DamageError says that bytes which were durable are not what was written.
-// The log that holds them refuses to serve them.
+// A DamageError reports corruption: durable bytes differ from what was written. A log never serves
+// such bytes.
 type DamageError = vfs.DamageError
 
-// LogID names a partition's log for ever: the topic's id, not its name, so that
-// a topic created under the name of a deleted one has nothing of it.
+// LogID identifies a partition's log. It uses the topic id instead of the name, so that a
+// re-created topic shares nothing with the deleted one.
 type LogID struct {
 	Topic     [16]byte
 	Partition int32
 }
 
-// String is the id as it appears in file names.
+// String returns the id as it appears in file names.
 func (id LogID) String() string { return string(id.append(nil)) }
 
 func (id LogID) append(b []byte) []byte {
@@ -56,8 +56,8 @@ func (id LogID) Less(other LogID) bool {
 	return id.Partition < other.Partition
 }
 
-// A Region is a run of whole batches in a file. It may disappear, but its bytes
-// are never different.
+// A Region is a range of whole batches in a segment file. Its bytes may disappear, but never
+// change.
 type Region struct {
 	Log  LogID
 	File vfs.File
@@ -65,8 +65,8 @@ type Region struct {
 	Len  int64 // bytes
 }
 
-// A RegionError says that bytes of a region could not be read when they were to be
-// sent. That a file is shorter by now is none: regions may disappear.
+// A RegionError reports that a region could not be read while it was being sent. A file that has
+// become shorter is not a RegionError, since regions may disappear.
 type RegionError struct {
 	Region Region
 	Err    error
@@ -78,12 +78,12 @@ func (e *RegionError) Error() string {
 
 func (e *RegionError) Unwrap() error { return e.Err }
 
-// A Write is what one Append job adds to one log. Offsets and epochs are
-// assigned already and continue the log.
+// A Write is the batches that one Append job adds to one log. Their offsets and leader epochs are
+// already assigned, and start at the log end offset.
 type Write struct {
 	Log     LogID
 	Batches []record.Batch
-	// SegmentBytes is when the log rolls to a new file. Kafka: segment.bytes.
+	// SegmentBytes is the size at which the log rolls to a new segment. Kafka: segment.bytes.
 	SegmentBytes int64
 	// PageCache acknowledges once the bytes are in the page cache, as Kafka
 	// does. Otherwise the write is durable when Commit returns.
@@ -104,13 +104,13 @@ type Write struct {
 	Source Compaction
 }
 
-// EpochStart is the first offset a leader epoch wrote.
+// EpochStart is a leader epoch and the first offset written in it.
 type EpochStart struct {
 	Epoch record.LeaderEpoch
 	Start record.Offset
 }
 
-// Recovered is what a store found when it opened its directory.
+// Recovered describes the contents of a data directory after recovery.
 type Recovered struct {
 	// QuorumDamage is why the quorum's journal was moved to the directory QuorumBackup, or nil.
 	QuorumDamage *DamageError
@@ -132,17 +132,17 @@ type Recovered struct {
 type RecoveredLog struct {
 	ID       LogID
 	View     View
-	Snapshot []byte       // what the last checkpoint was given for this log
+	Snapshot []byte       // the partition snapshot in the last checkpoint
 	After    []BatchInfo  // the batches appended after Snapshot was taken, in order
 	Damage   *DamageError // not nil if the log must not be served
-	Unread   bool         // because the disk did not give it: the next Open may find it whole
-	TailLost bool         // this Open truncated it, because appends that were not synced are lost
-	// Incomplete says that Damage is only a lack of bytes, which Store.Patch can restore. The
-	// other fields are valid.
+	Unread   bool         // Damage is an I/O error, so the next Open may find the log intact
+	TailLost bool         // this Open truncated the log, because unsynced appends were lost
+	// Incomplete is set if Damage is only missing bytes, which Store.Patch can restore. The other
+	// fields are valid.
 	Incomplete bool
 }
 
-// BatchInfo is the part of a batch that producer state is made of.
+// BatchInfo holds the fields of a batch from which producer state is built.
 type BatchInfo struct {
 	BaseOffset    record.Offset
 	LastOffset    record.Offset
@@ -157,14 +157,14 @@ type BatchInfo struct {
 	Marker        record.Marker
 }
 
-// Snapshot is opaque state that belongs to a log at its end, kept by the next
-// checkpoint and given back at recovery.
+// Snapshot is a partition's state at its log end offset, opaque to storage. The next checkpoint
+// stores it, and recovery returns it.
 type Snapshot struct {
 	Log  LogID
 	Data []byte
 }
 
-// TimestampOffset is where a timestamp was found.
+// TimestampOffset is the result of a lookup by timestamp.
 type TimestampOffset struct {
 	Offset    record.Offset
 	Timestamp record.Timestamp

@@ -16,7 +16,7 @@ import (
 )
 
 // unsyncedSegments returns the unsynced segments of a log that begin below end.
-func (s *Store) unsyncedSegments(v *snapshot, end record.Offset) (segments []*segment) {
+func (s *Store) unsyncedSegments(v *logState, end record.Offset) (segments []*segment) {
 	if _, ok := s.unsynced[v.log]; !ok {
 		return nil
 	}
@@ -36,30 +36,30 @@ type segmentSyncs struct {
 }
 
 // add collects the segments that hold a log's batches below end.
-func (y *segmentSyncs) add(s *Store, v *snapshot, end record.Offset) {
+func (y *segmentSyncs) add(s *Store, v *logState, end record.Offset) {
 	if segments := s.unsyncedSegments(v, end); len(segments) > 0 {
 		y.segments = append(y.segments, segments...)
 		y.records = append(y.records, logRecord{kind: kindSynced, place: place{log: v.log}, offset: end})
 	}
 }
 
-// journalAfter syncs segments, and then is journalOne.
-func (s *Store) journalAfter(y *segmentSyncs, records ...logRecord) error {
+// syncAndCommitRecords syncs the segments in y, and then commits y's records and the given ones.
+func (s *Store) syncAndCommitRecords(y *segmentSyncs, records ...logRecord) error {
 	if len(y.segments) == 0 {
-		return s.journalOne(records...)
+		return s.commitRecords(records...)
 	}
 	assert.Reached("storage: unsynced extents synced on demand")
 	files, err := filesOf(y.segments)
 	if err == nil {
 		err = s.fs.SyncFiles(files)
 	}
-	if err == nil && s.newNames {
-		err, s.newNames = s.fs.SyncDir(logsDir), false
+	if err == nil && s.logsDirDirty {
+		err, s.logsDirDirty = s.fs.SyncDir(logsDir), false
 	}
 	if err != nil {
 		return fmt.Errorf("sync %d segments: %w", len(y.segments), err)
 	}
-	if err := s.journalOne(append(y.records, records...)...); err != nil {
+	if err := s.commitRecords(append(y.records, records...)...); err != nil {
 		return err // the segments stay marked, so that a retry has the records again
 	}
 	for _, g := range y.segments {
@@ -79,7 +79,7 @@ func filesOf(segments []*segment) ([]vfs.File, error) {
 	return files, nil
 }
 
-// Flush makes every append durable that was acknowledged from the page cache.
+// Flush syncs every append that was acknowledged from the page cache.
 func (s *Store) Flush() error {
 	if err := s.usable(); err != nil {
 		return err
@@ -95,8 +95,8 @@ func (s *Store) flush() error {
 		}
 	}
 	if len(syncs.segments) > 0 {
-		// Without space for the records the segments are synced all the same.
-		if err := s.journalAfter(&syncs); !errors.Is(err, ErrNoSpace) {
+		// The segments are synced even if the journal has no space for the records.
+		if err := s.syncAndCommitRecords(&syncs); !errors.Is(err, ErrNoSpace) {
 			clear(s.unsynced)
 			return err
 		}
@@ -115,7 +115,7 @@ func (l *replayed) noteUnsynced(rec logRecord) {
 	}
 }
 
-// noteSynced takes what a record proves about the log's earlier unsynced extents.
+// noteSynced applies what a record proves about the syncs of the log's earlier extents.
 func (l *replayed) noteSynced(rec logRecord) {
 	switch rec.kind {
 	case kindBatches, kindExtent:
@@ -126,16 +126,16 @@ func (l *replayed) noteSynced(rec logRecord) {
 	}
 }
 
-// settleUnsynced truncates the logs that lost unsynced extents, and syncs the extents
-// that survived. Everything that Open returns is then durable.
-func (r *replay) settleUnsynced() error {
+// recoverUnsynced truncates the logs that lost unsynced extents, and syncs the extents that
+// survived. Everything that Open returns is then durable.
+func (r *replay) recoverUnsynced() error {
 	var truncations []logRecord
 	for _, id := range r.s.sorted() {
 		l := r.logs[id]
 		if l.view.damage != nil {
 			continue
 		}
-		rec, err := r.settleExtents(l)
+		rec, err := r.rewriteExtents(l)
 		switch {
 		case errors.As(err, new(*DamageError)) || isDiskError(err):
 			l.setDamage(err)
@@ -147,7 +147,7 @@ func (r *replay) settleUnsynced() error {
 	}
 	if len(truncations) > 0 {
 		assert.Reached("storage: unsynced extent lost")
-		if err := r.s.journalOne(truncations...); err != nil {
+		if err := r.s.commitRecords(truncations...); err != nil {
 			return err
 		}
 	}
@@ -164,9 +164,9 @@ func (r *replay) settleUnsynced() error {
 	return r.s.flush()
 }
 
-// settleExtents writes a log's unsynced extents again, because a failed sync may have left
-// pages that the kernel takes for clean. It returns the truncation of a lost tail.
-func (r *replay) settleExtents(l *replayed) (truncation logRecord, err error) {
+// rewriteExtents writes a log's unsynced extents again, because a failed sync may have left
+// unwritten pages marked clean. It returns the truncation record for a lost tail.
+func (r *replay) rewriteExtents(l *replayed) (truncation logRecord, err error) {
 	for i := 0; i < l.view.parts() && len(l.unsyncedFrom) > 0; i++ {
 		p := l.view.part(i)
 		from, ok := l.unsyncedFrom[segmentKey{p.seg.log, int64(p.seg.base), p.seg.generation}]
@@ -185,7 +185,7 @@ func (r *replay) settleExtents(l *replayed) (truncation logRecord, err error) {
 	if truncation, err = l.view.planTruncate(l.lostFrom); err != nil {
 		return truncation, err
 	}
-	return truncation, r.s.prepareCut(l.view, truncation)
+	return truncation, r.s.prepareTruncate(l.view, truncation)
 }
 
 // rewriteFrom overwrites a segment with its own bytes from pos on.
@@ -207,7 +207,7 @@ func (s *Store) rewriteFrom(p part, pos int64) error {
 	return nil
 }
 
-// trackUnsynced updates the marks of segments for a stage that was written.
+// trackUnsynced updates the unsynced flags of a log's segments after its stage was written.
 func (s *Store) trackUnsynced(st *stage) {
 	if st.kind(s.cfg.LargeAppend) == kindUnsynced {
 		for _, p := range st.pieces {

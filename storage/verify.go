@@ -14,11 +14,11 @@ const verifyBytes = 1<<20 + 64<<10
 
 var verifyBuffers = sync.Pool{New: func() any { return new([verifyBytes]byte) }}
 
-// verify checks a run, if that was not done since the process started.
+// verify checks a run, unless this process has written or already verified it.
 func (p part) verify(e indexEntry) error {
-	intact, broken := p.seg.verdict(e)
-	if broken != nil {
-		return broken
+	intact, corrupt := p.seg.verified(e)
+	if corrupt != nil {
+		return corrupt
 	}
 	if intact {
 		return nil
@@ -33,7 +33,7 @@ func (r *indexReader) verifyThrough(i int64, first indexEntry, last int64) (inde
 	if err != nil {
 		return e, err
 	}
-	if intact, _ := r.seg.verdict(indexEntry{pos: first.pos, len: e.end() - first.pos}); intact {
+	if intact, _ := r.seg.verified(indexEntry{pos: first.pos, len: e.end() - first.pos}); intact {
 		return e, nil
 	}
 	return e, r.verifyRange(i+1, last+1)
@@ -47,18 +47,18 @@ func (r *indexReader) verifyRange(from, to int64) error {
 		if err != nil {
 			return err
 		}
-		if e.pos >= r.seg.untrusted {
+		if e.pos >= r.seg.verifyBelow {
 			break
 		}
-		intact, broken := r.seg.verdict(e)
-		if n := len(runs); n > 0 && (intact || broken != nil || e.pos != runs[n-1].end() || e.end()-runs[0].pos > verifyBytes) {
+		intact, corrupt := r.seg.verified(e)
+		if n := len(runs); n > 0 && (intact || corrupt != nil || e.pos != runs[n-1].end() || e.end()-runs[0].pos > verifyBytes) {
 			if err := r.verifyRuns(runs); err != nil {
 				return err
 			}
 			runs = runs[:0]
 		}
-		if broken != nil {
-			return broken
+		if corrupt != nil {
+			return corrupt
 		}
 		if !intact {
 			runs = append(runs, e)

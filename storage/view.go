@@ -9,7 +9,7 @@ import (
 
 // View is an immutable snapshot of a log. It is a pointer's size, and readers
 // on any goroutine may use it without locks. The zero View is an empty log.
-type View struct{ s *snapshot }
+type View struct{ s *logState }
 
 // Start is the log start offset.
 func (v View) Start() record.Offset {
@@ -35,7 +35,7 @@ func (v View) Epochs() []EpochStart {
 	return v.s.epochs
 }
 
-// Size is how many bytes of batches the log's files hold.
+// Size returns the total size of the log's segments in bytes.
 func (v View) Size() int64 {
 	if v.s == nil {
 		return 0
@@ -47,8 +47,8 @@ func (v View) Size() int64 {
 	return n
 }
 
-// Find is Read for the hot tail: it looks at memory only, and reports false if
-// the answer is not there.
+// Find is Read for the most recent batches. It does no I/O, and reports false if the result cannot
+// be determined from memory.
 func (v View) Find(from, limit record.Offset, maxBytes int64) (Region, bool) {
 	s := v.s
 	if s == nil || s.damage != nil || from < s.start || from > s.end {
@@ -81,13 +81,13 @@ func (v View) Find(from, limit record.Offset, maxBytes int64) (Region, bool) {
 	return r, true
 }
 
-// Read returns the whole batches from the one that holds from up to, and not
-// reaching past, limit. It gives at most maxBytes, but always one batch if there
-// is one, and never crosses files: the next call continues.
+// Read returns the region of whole batches that starts with the batch holding from and ends at or
+// before limit. The region has at most maxBytes, except that a first batch is returned whatever its
+// size. It never spans segments; the next call continues in the next one.
 //
-// Bytes that this process did not write are checked before they are given out
-// for the first time. It returns ErrOutOfRange below the start and above the
-// end, ErrGone if the bytes went since the view was taken, and a *DamageError.
+// Bytes that this process did not write are verified before they are first returned. The error is
+// ErrOutOfRange if from is outside the log, ErrGone if the bytes were removed after the view was
+// taken, or a *DamageError.
 func (v View) Read(from, limit record.Offset, maxBytes int64) (Region, error) {
 	if from < v.Start() || from > v.End() {
 		return Region{}, fmt.Errorf("read offset %d in [%d, %d]: %w", from, v.Start(), v.End(), ErrOutOfRange)
@@ -103,7 +103,7 @@ func (v View) Read(from, limit record.Offset, maxBytes int64) (Region, error) {
 	return r, p.unlessGone(err)
 }
 
-// unlessGone is ErrGone in the place of an error that truncation explains.
+// unlessGone replaces an error by ErrGone if the segment was truncated or deleted.
 func (p part) unlessGone(err error) error {
 	if err != nil && p.seg.gone.Load() {
 		return fmt.Errorf("%s: %w", p.seg.name(), ErrGone)
@@ -130,8 +130,9 @@ func (p part) read(from, limit record.Offset, maxBytes int64) (Region, error) {
 		return Region{}, p.damaged(w.pos, e.end(), err)
 	}
 	if first.NextOffset() > limit {
-		// It reaches past what may be read, or its header has changed since it was found good.
-		// Then who asks would get nothing for ever, and no error.
+		// Either the batch extends beyond the limit, or its header was corrupted after it was
+		// verified. Without this check, the latter would give empty responses forever, and no
+		// error.
 		return Region{}, p.check(e)
 	}
 	r := Region{Log: p.seg.log, File: f, Pos: w.pos, Len: size}
@@ -152,7 +153,7 @@ func (p part) read(from, limit record.Offset, maxBytes int64) (Region, error) {
 		if e, err = ix.entry(i); err != nil {
 			return Region{}, err
 		}
-		if e.batches == 1 { // it does not fit
+		if e.batches == 1 { // its only batch does not fit
 			return r, nil
 		}
 		w.pos, w.end = e.pos, e.end()
@@ -160,7 +161,7 @@ func (p part) read(from, limit record.Offset, maxBytes int64) (Region, error) {
 	return p.extend(r, w, e, limit, maxBytes)
 }
 
-// extend adds batches of the run e, from where w stands.
+// extend grows r by the batches of the run e that fit, starting at w's position.
 func (p part) extend(r Region, w walker, e indexEntry, limit record.Offset, maxBytes int64) (Region, error) {
 	for w.pos < e.end() {
 		if r.Pos+maxBytes < w.pos+record.HeaderSize {
@@ -193,8 +194,7 @@ func (w *walker) seek(offset record.Offset) (record.Batch, int64, error) {
 	}
 }
 
-// Batches tells f of every batch from the one that holds from up to the end, in
-// order, until f returns false.
+// Batches calls f with every batch from the one that holds from, in order, until f returns false.
 func (v View) Batches(from record.Offset, f func(BatchInfo) bool) error {
 	if from < v.Start() || from > v.End() {
 		return fmt.Errorf("batches from offset %d in [%d, %d]: %w", from, v.Start(), v.End(), ErrOutOfRange)
@@ -215,9 +215,9 @@ func infoOf(b record.Batch) BatchInfo {
 	}
 }
 
-// each calls f with every batch from the one that holds from on, until it says
-// false. Data batches are headers only unless whole, and valid until f returns.
-func (s *snapshot) each(from record.Offset, whole bool, f func(record.Batch) (bool, error)) error {
+// each calls f with every batch from the one that holds from, until f returns false. Unless whole
+// is set, data batches have only their headers. A batch is valid until f returns.
+func (s *logState) each(from record.Offset, whole bool, f func(record.Batch) (bool, error)) error {
 	if s.damage != nil {
 		return s.damage
 	}
