@@ -15,9 +15,8 @@ import (
 // first record.
 const HeaderSize = 61
 
-// FrameSize is how many bytes of the header the batch's own CRC does not
-// protect by content: everything up to and including the CRC field. A storage
-// engine checksums them itself.
+// FrameSize is the length of a batch's frame: the header up to and including the CRC field. The
+// batch's CRC does not cover these bytes, so storage checksums them separately.
 const FrameSize = 21
 
 // Positions in the header. All integers are big endian.
@@ -54,14 +53,14 @@ const (
 const LogAppendTimeAttribute = logAppendTimeBit
 
 var (
-	// ErrCorrupt says the bytes are not a whole, intact record batch.
+	// ErrCorrupt means that the bytes are not a whole, intact record batch.
 	ErrCorrupt = errors.New("corrupt record batch")
-	// ErrShort says the buffer ends inside a batch that may be good.
+	// ErrShort means that the buffer ends inside a batch, which may otherwise be valid.
 	ErrShort = fmt.Errorf("%w: truncated", ErrCorrupt)
-	// ErrOffsetRange says an intact batch has a negative last offset delta, as one
-	// without records does.
+	// ErrOffsetRange means that an intact batch has a negative last offset delta, as a produced
+	// batch without records does.
 	ErrOffsetRange = fmt.Errorf("%w: last offset delta", ErrCorrupt)
-	// ErrMagic says the batch is of a format that pawl does not store.
+	// ErrMagic means that the batch has a message format that pawl does not store.
 	ErrMagic = errors.New("unsupported message format")
 )
 
@@ -98,14 +97,14 @@ func (b Batch) CRC() uint32 { return binary.BigEndian.Uint32(b[crcAt:]) }
 // Attributes is the batch's bit field.
 func (b Batch) Attributes() int16 { return int16(binary.BigEndian.Uint16(b[attributesAt:])) }
 
-// DeleteHorizon reports whether BaseTimestamp is the time from which the
-// cleaner may drop the batch's tombstones and markers. Only the cleaner says so.
+// DeleteHorizon reports whether BaseTimestamp is the time from which the cleaner may drop the
+// batch's tombstones and markers. Only the cleaner sets this attribute.
 //
 // Source: KIP-534.
 func (b Batch) DeleteHorizon() bool { return b.Attributes()&deleteHorizonBit != 0 }
 
-// Codec is the number of the compression codec: 0 none, 1 gzip, 2 snappy, 3
-// lz4, 4 zstd; 5 to 7 mean nothing.
+// Codec is the id of the compression codec: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd. The values 5
+// to 7 are undefined.
 func (b Batch) Codec() int8 { return int8(b.Attributes() & codecMask) }
 
 // LogAppendTime reports whether MaxTimestamp is the time of every record.
@@ -114,7 +113,7 @@ func (b Batch) LogAppendTime() bool { return b.Attributes()&logAppendTimeBit != 
 // Transactional reports whether the batch is part of a transaction.
 func (b Batch) Transactional() bool { return b.Attributes()&transactionalBit != 0 }
 
-// Control reports whether the records are markers and not a user's.
+// Control reports whether the batch holds control records, such as transaction markers.
 func (b Batch) Control() bool { return b.Attributes()&controlBit != 0 }
 
 // BaseTimestamp is what the records' timestamp deltas are relative to.
@@ -162,8 +161,7 @@ func (b Batch) Assign(base Offset, epoch LeaderEpoch) {
 	binary.BigEndian.PutUint32(b[leaderEpochAt:], uint32(epoch))
 }
 
-// SetLogAppendTime makes t the timestamp of every record, in place, and
-// computes the CRC anew.
+// SetLogAppendTime makes t the timestamp of every record, in place, and recomputes the CRC.
 //
 // Source: KIP-32.
 func (b Batch) SetLogAppendTime(t Timestamp) {
@@ -172,8 +170,7 @@ func (b Batch) SetLogAppendTime(t Timestamp) {
 	b.seal()
 }
 
-// SetMaxTimestamp corrects the header's max timestamp, in place, and computes
-// the CRC anew.
+// SetMaxTimestamp sets the header's max timestamp, in place, and recomputes the CRC.
 func (b Batch) SetMaxTimestamp(t Timestamp) {
 	binary.BigEndian.PutUint64(b[maxTimestampAt:], uint64(t))
 	b.seal()
@@ -195,10 +192,9 @@ func (b Batch) seal() {
 	binary.BigEndian.PutUint32(b[crcAt:], crc32.Checksum(b[attributesAt:], castagnoli))
 }
 
-// Peek returns the first batch in buf by its length alone, and what follows
-// it. It returns ErrShort when buf ends inside the batch and ErrCorrupt when
-// the length cannot be true. Nothing else is checked: use it on bytes that were
-// checked before.
+// Peek splits the first batch off buf, using only its length field. It returns ErrShort if buf ends
+// inside the batch, and ErrCorrupt if the length is impossible. It checks nothing else, so it is
+// for bytes that are already verified.
 func Peek(buf []byte) (b Batch, rest []byte, err error) {
 	if len(buf) < HeaderSize {
 		return nil, buf, fmt.Errorf("%w: %d bytes, header needs %d", ErrShort, len(buf), HeaderSize)
@@ -214,8 +210,8 @@ func Peek(buf []byte) (b Batch, rest []byte, err error) {
 	return Batch(buf[:size:size]), buf[size:], nil
 }
 
-// Cut is Peek that also checks the magic, the CRC and that the last offset
-// delta is not negative. Everything the CRC covers can be trusted after it.
+// Cut is like Peek, but also checks the magic, the CRC, and that the last offset delta is not
+// negative. The fields that the CRC covers can then be trusted.
 func Cut(buf []byte) (b Batch, rest []byte, err error) {
 	b, rest, err = Peek(buf)
 	if err != nil {

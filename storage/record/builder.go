@@ -15,7 +15,7 @@ type Producer struct {
 	BaseSequence Sequence
 }
 
-// Options are what a batch's header says beyond its records.
+// Options are the header fields of a batch that do not follow from its records.
 type Options struct {
 	Producer      *Producer // nil for a batch that is not idempotent
 	Transactional bool
@@ -25,8 +25,8 @@ type Options struct {
 // A Compressor appends src, compressed by the codec of that number, to dst.
 type Compressor func(codec int8, dst, src []byte) ([]byte, error)
 
-// A Builder makes one batch out of records, as a producer does: base offset 0,
-// no leader epoch, offset deltas from 0. A batch stays below 2 GiB.
+// A Builder encodes records as one batch, as a producer does: with base offset 0, no leader epoch,
+// and offset deltas from 0. The batch must stay below 2 GiB.
 type Builder struct {
 	records   []byte // in wire form, not compressed
 	body      []byte // scratch
@@ -69,20 +69,19 @@ func appendField(dst, f []byte) []byte {
 	return append(AppendVarint(dst, int32(len(f))), f...)
 }
 
-// Count is how many records were appended.
+// Count returns the number of records appended.
 func (b *Builder) Count() int32 { return b.count }
 
-// Size is how many bytes the batch has so far, not compressed.
+// Size returns the uncompressed size of the batch so far, in bytes.
 func (b *Builder) Size() int { return HeaderSize + len(b.records) }
 
-// Build returns the batch, not compressed. The builder may go on.
+// Build returns the uncompressed batch. The caller may append more records afterwards.
 func (b *Builder) Build(o Options) Batch {
 	batch := make(Batch, HeaderSize, b.Size())
 	return b.finish(append(batch, b.records...), 0, o)
 }
 
-// Compressed returns the batch with its records compressed by compress, whose
-// errors are the only ones.
+// Compressed returns the batch with its records compressed. It fails only if compress does.
 func (b *Builder) Compressed(o Options, codec int8, compress Compressor) (Batch, error) {
 	batch, err := compress(codec, make(Batch, HeaderSize, HeaderSize+len(b.records)/2), b.records)
 	if err != nil {

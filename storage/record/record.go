@@ -6,17 +6,16 @@ import (
 	"math"
 )
 
-// ErrInvalid says the records of an intact batch are malformed: the CRC is
-// right, so whoever made the batch made it wrong, and sending it again cannot
-// help. It wraps ErrCorrupt, so look for it first.
+// ErrInvalid means that the records of an intact batch are malformed. The CRC is correct, so the
+// producer encoded them wrongly and a retry cannot help. It wraps ErrCorrupt, so test for it first.
 var ErrInvalid = fmt.Errorf("%w: invalid records", ErrCorrupt)
 
 // Record is one record of a batch. Its slices share the batch's bytes.
 type Record struct {
-	Attributes     int8  // no bit has a meaning yet
-	OffsetDelta    int32 // to the batch's base offset
+	Attributes     int8  // unused by the protocol
+	OffsetDelta    int32 // relative to the batch's base offset
 	HeaderCount    int32
-	TimestampDelta int64  // milliseconds, to the batch's base timestamp
+	TimestampDelta int64  // milliseconds, relative to the batch's base timestamp
 	Key, Value     []byte // nil when null
 	RawHeaders     []byte // HeaderCount headers in wire form, checked
 }
@@ -39,12 +38,11 @@ func (r Record) Headers() iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// Walk calls fn for each of the count records in payload, which is not
-// compressed. It stops at the first error of fn and returns it as it is.
+// Walk calls fn for each of the count records in the uncompressed payload. It stops at the first
+// error of fn and returns it unwrapped.
 //
-// It returns ErrInvalid when payload is anything but exactly count well-formed
-// records whose offset deltas grow. Deltas may have gaps, as compaction leaves
-// them; Inspect is for batches that may not.
+// It returns ErrInvalid unless payload is exactly count well-formed records with increasing offset
+// deltas. It allows the gaps that compaction leaves; Inspect does not.
 func Walk(payload []byte, count int32, fn func(Record) error) error {
 	if count < 0 {
 		return fmt.Errorf("%w: count %d", ErrInvalid, count)
@@ -67,10 +65,9 @@ func Walk(payload []byte, count int32, fn func(Record) error) error {
 	return nothingLeft(payload, count)
 }
 
-// Inspect is the check of records that a producer sent: payload, which is not
-// compressed, must be exactly count well-formed records with the offset deltas
-// 0, 1, 2 and so on. It returns ErrInvalid when it is not. base is the batch's
-// base timestamp.
+// Inspect validates the records that a producer sent. It returns ErrInvalid unless the uncompressed
+// payload is exactly count well-formed records with the offset deltas 0, 1, 2 and so on. base is
+// the batch's base timestamp.
 func Inspect(payload []byte, count int32, base Timestamp) (Facts, error) {
 	facts, _, err := Measure(payload, count, base)
 	return facts, err
@@ -119,8 +116,8 @@ func nothingLeft(payload []byte, count int32) error {
 	return nil
 }
 
-// next reads one record from the front of p into r. flaw is what is wrong with
-// it, or empty.
+// next decodes the record at the start of p into r. flaw describes why the record is malformed, and
+// is empty if it is valid.
 func next(p []byte, r *Record) (rest []byte, flaw string) {
 	u, n := oneByte(p)
 	if n == 0 {
@@ -187,9 +184,8 @@ func headerFlaw(p []byte, count int32) string {
 	return ""
 }
 
-// field reads a length and as many bytes from the front of p; n is how many it
-// took in all, or 0 when they are not there. Length -1 is null and gives nil; an
-// empty field is not nil.
+// field decodes the length-prefixed bytes at the start of p. n is the number of bytes consumed, or
+// 0 if the field is malformed. A null field (length -1) is nil; an empty one is not.
 func field(p []byte) (f []byte, n int) {
 	u, n := oneByte(p)
 	if n == 0 {

@@ -4,17 +4,16 @@ package record
 // written has offset 0.
 type Offset int64
 
-// LeaderEpoch numbers the reigns of a partition's leaders; it only grows.
+// LeaderEpoch is a partition's leader epoch. It increases with every change of leader (KIP-101).
 type LeaderEpoch int32
 
-// NoEpoch is the leader epoch of what has none.
+// NoEpoch means that the leader epoch is unknown or not assigned.
 const NoEpoch LeaderEpoch = -1
 
-// Timestamp is wall-clock time in milliseconds since the Unix epoch. It may
-// jump either way.
+// Timestamp is wall-clock time in milliseconds since the Unix epoch. It is not monotonic.
 type Timestamp int64
 
-// NoTimestamp is the timestamp of what has none.
+// NoTimestamp means that there is no timestamp.
 const NoTimestamp Timestamp = -1
 
 // ProducerID names an idempotent producer. The cluster never issues one twice.

@@ -1,9 +1,8 @@
 package record
 
-// Zig-zag varints, as records use them for every length and delta. A decoder
-// returns how many bytes it took, or 0 when the bytes end inside the number or
-// the number does not fit its type. Encodings longer than need be are accepted,
-// as Kafka does.
+// Records encode every length and delta as a zig-zag varint. A decoder returns the number of bytes
+// consumed, or 0 if the input is truncated or the value overflows its type. Like Kafka, the
+// decoders accept encodings that are longer than necessary.
 
 // Varint reads an int32 from the front of p.
 func Varint(p []byte) (v int32, n int) { return signed32(uvarint(p)) }
@@ -20,7 +19,7 @@ func signed32(u uint64, n int) (int32, int) {
 
 func signed64(u uint64, n int) (int64, int) { return int64(u>>1) ^ -int64(u&1), n }
 
-// uvarint reads a number that is still in zig-zag order.
+// uvarint reads a varint without undoing the zig-zag encoding.
 func uvarint(p []byte) (u uint64, n int) {
 	if u, n = oneByte(p); n == 0 {
 		return longUvarint(p)
@@ -28,8 +27,8 @@ func uvarint(p []byte) (u uint64, n int) {
 	return u, n
 }
 
-// oneByte is uvarint for the usual case, small enough to be inlined. Reading
-// records tries it itself, which makes a record a third cheaper.
+// oneByte is the fast path of uvarint, small enough to be inlined. The record decoder calls it
+// directly, which makes a record a third cheaper.
 func oneByte(p []byte) (u uint64, n int) {
 	if len(p) > 0 && p[0] < 0x80 {
 		return uint64(p[0]), 1
@@ -72,7 +71,7 @@ func AppendVarlong(dst []byte, v int64) []byte {
 	return append(dst, byte(u))
 }
 
-// VarintSize is how many bytes AppendVarlong appends for v.
+// VarintSize returns the number of bytes that AppendVarlong appends for v.
 func VarintSize(v int64) int {
 	n := 1
 	for u := uint64(v)<<1 ^ uint64(v>>63); u >= 0x80; u >>= 7 {
