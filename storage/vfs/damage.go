@@ -2,8 +2,8 @@ package vfs
 
 import "fmt"
 
-// A DamageError says that bytes which were durable are not what was written.
-// Whatever holds them refuses to serve them.
+// A DamageError reports corruption: durable bytes differ from what was written. Such bytes are
+// never served.
 type DamageError struct {
 	File string // relative to the data directory
 	Pos  int64  // bytes from the start of File

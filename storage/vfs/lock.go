@@ -12,12 +12,12 @@ import (
 	"syscall"
 )
 
-// ErrLocked says another process uses the data directory.
+// ErrLocked means that another process is using the data directory.
 var ErrLocked = errors.New("data directory is in use")
 
-// Lock makes the directory root if need be, and keeps other processes out of it
-// until the result is closed or this process ends, however it ends. If another
-// process has it, the error matches ErrLocked and names its pid.
+// Lock creates the directory root if necessary, and locks it against other processes until the
+// result is closed or this process ends for any reason. If another process holds the lock, the
+// error matches ErrLocked and includes its pid.
 func Lock(root string) (io.Closer, error) {
 	if err := makeAll(filepath.Clean(root)); err != nil {
 		return nil, err
@@ -42,11 +42,10 @@ func Lock(root string) (io.Closer, error) {
 		f.Close()
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
-	return f, nil // the lock goes with the descriptor; the file stays, since removing it would race
+	return f, nil // closing releases the lock; the file stays, since removing it would race
 }
 
-// makeAll makes a directory and those above it, durably: each new one's name is
-// synced in the one above.
+// makeAll durably creates a directory and its parents, by syncing the parent of each new one.
 func makeAll(dir string) error {
 	st, err := os.Stat(dir)
 	switch {

@@ -4,6 +4,6 @@ package vfs
 
 import "os"
 
-// lockFile does nothing: this system has no lock that ends with the process.
-// Two processes on one directory are not kept apart.
+// lockFile does nothing, because this system has no lock that is released when the process ends.
+// Two processes can therefore open the same directory.
 func lockFile(*os.File) error { return nil }

@@ -15,15 +15,14 @@ import (
 // lockName is the file that Lock locks. List does not show it.
 const lockName = ".lock"
 
-// OS is the FS of the directory root, which must exist. Files it opens
+// OS returns the operating system's FS for the directory root, which must exist. Its files
 // implement OSFile.
 func OS(root string) FS { return &osFS{root: root} }
 
-// OSFile is implemented by files that the kernel can send by itself.
+// OSFile is implemented by files that have a descriptor, as sendfile requires.
 type OSFile interface {
 	File
-	// OSFile is the file underneath. It must not be closed, and its shared
-	// position must not be used.
+	// OSFile returns the underlying file. The caller must not close it or use its shared position.
 	OSFile() *os.File
 }
 
@@ -43,13 +42,13 @@ func WithOSFile(f File, use func(*os.File) error) error {
 	return errors.ErrUnsupported
 }
 
-// Counts is what an FS was asked to do since it was made.
+// Counts holds the I/O totals of an FS since its creation.
 type Counts struct {
 	Syncs        int64 // of files and directories
 	BytesWritten int64
 }
 
-// Counted is implemented by what OS returns.
+// Counted is implemented by the FS that OS returns.
 type Counted interface{ Counts() Counts }
 
 type osFS struct {
@@ -59,9 +58,9 @@ type osFS struct {
 	written atomic.Int64
 	onSync  func(time.Duration) // or nil
 
-	// failed is the error of the first sync that failed, if one has. The kernel
-	// tells each open file of a failed write once, whichever sync asks first; so
-	// all later ones are told here. Nothing is known of the disk any more.
+	// failed is the error of the first failed sync, or nil. The kernel reports a failed write only
+	// once per open file, so every later sync returns this error instead: the contents of the disk
+	// are unknown.
 	failed atomic.Pointer[error]
 }
 
@@ -145,7 +144,8 @@ func (o *osFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, o.named(err)
 }
 
-// named puts a file's name into an error, in the place of its directory's.
+// named sets the path in an error to the file's, since openFile may have named it after its
+// directory.
 func (o *osFile) named(err error) error {
 	if e, ok := err.(*os.PathError); ok {
 		e.Path = nameOf(o.f)

@@ -10,10 +10,10 @@ import (
 
 const errQuota = syscall.EDQUOT
 
-// openFile opens a file under the name dir. A broker has a file open for every
-// partition that was written, and its name is a third of what that costs: the
-// kernel knows it, see nameOf. Nor does this ask, as os.OpenFile does with five
-// system calls, whether a file can be polled.
+// openFile opens path, but names the os.File dir. A broker has an open file for every partition
+// that it has written, and the path would be a third of that file's memory; nameOf gets it from the
+// kernel instead. openFile also avoids the five system calls with which os.OpenFile tests whether a
+// file can be polled.
 func openFile(path string, flag int, dir string) (*os.File, error) {
 	for {
 		fd, err := unix.Open(path, flag|unix.O_CLOEXEC, 0o644)
@@ -27,8 +27,7 @@ func openFile(path string, flag int, dir string) (*os.File, error) {
 	}
 }
 
-// nameOf is the path of an open file, or of its directory if the kernel does not
-// tell.
+// nameOf returns the path of an open file, or that of its directory if /proc is unavailable.
 func nameOf(f *os.File) string {
 	name := f.Name()
 	_ = control(f, func(fd int) error {
@@ -66,8 +65,7 @@ func writePages(f *os.File, pos, n int64) error {
 	})
 }
 
-// control runs a system call on f's descriptor, again if a signal interrupts
-// it.
+// control runs a system call on f's descriptor, and retries it after EINTR.
 func control(f *os.File, call func(fd int) error) error {
 	conn, err := f.SyscallConn()
 	if err != nil {
@@ -81,7 +79,7 @@ func control(f *os.File, call func(fd int) error) error {
 			}
 		}
 	})
-	if err != nil { // it can only be closed
+	if err != nil { // Control fails only for a closed file
 		return &os.PathError{Op: "sync", Path: f.Name(), Err: os.ErrClosed}
 	}
 	if callErr != nil {
