@@ -127,6 +127,9 @@ func (sp *split) copy(s *Store, p part, progress *CompactionProgress) error {
 // Split durably makes the output of CopyTail a segment of its log, and frees the bytes that it
 // replaces. No journal record describes that change, so it is committed by a checkpoint.
 //
+// The caller must not continue a compaction pass over the log that began before the split. The
+// pass would take the replaced segment for deleted, and leave its records uncompacted.
+//
 // After ErrGone, ErrNoSpace or ErrUnread the log is unchanged. The split has ended either way.
 func (s *Store) Split() (View, error) {
 	if err := s.usable(); err != nil {
