@@ -181,6 +181,8 @@ func (f *Fetcher) Follow(p Follow, now clock.Instant) {
 	at := placeOf(p)
 	if !k.want.same(at) {
 		k.failures, k.retryAt = 0, 0
+		// A partition that returns to its position needs a response to know that the logs still match.
+		k.missed = k.missed || k.inTold && k.told.same(at)
 	}
 	k.want, k.paused, k.held = at, p.Paused, false
 	k.changed(f, now)

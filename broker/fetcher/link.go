@@ -41,7 +41,7 @@ type link struct {
 
 	told     place // what the leader's session has, or will have if the Fetch arrives
 	inTold   bool  // it has the partition
-	missed   bool  // an answer was dropped: the leader thinks that its news are known
+	missed   bool  // the follower needs a response that the leader believes it has had
 	counted  bool  // in leader.active
 	dirty    bool
 	answered uint64 // by which answer last

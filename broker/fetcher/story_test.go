@@ -42,6 +42,11 @@ func TestStories(t *testing.T) {
 			switch d.Cmd {
 			case "follow":
 				s.follow(d)
+			case "bounce": // as a log that goes offline and returns before the next Fetch
+				for _, a := range d.CmdArgs {
+					s.f.Follow(Follow{Log: logID(t, a.Key), Leader: 2, LeaderEpoch: 1, Offset: -1, LastFetchedEpoch: -1}, s.now)
+				}
+				s.follow(d)
 			case "unfollow":
 				for _, a := range d.CmdArgs {
 					s.f.Follow(Follow{Log: logID(t, a.Key), Leader: metadata.NoNode}, s.now)

@@ -114,7 +114,12 @@ func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *O
 		p.replica.Raised(p.view.Start(), epochsOf(p.view)) // records may have been deleted meanwhile
 		f.table.apply(p, was, &ro, at, out)
 		f.updatePosition(p, at, out)
-		f.table.readFailed(p, res.Err, at, out)
+		if d := p.damage(); d != nil && d.stalled && errors.Is(res.Err, storage.ErrUnread) {
+			// The damaged run includes the diverging records, which no other replica can supply.
+			f.table.markOffline(p, res.Err, at, out)
+		} else {
+			f.table.readFailed(p, res.Err, at, out)
+		}
 		return
 	}
 	if isCut && cut.Replay == 0 && !p.producers.Exact(res.View.End()) {

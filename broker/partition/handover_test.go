@@ -3,12 +3,14 @@ package partition
 import (
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
 )
 
 // script runs the commands of the data-driven tests, one per line.
@@ -68,5 +70,27 @@ fetch node=2`, epoch))
 		if n := c.nodes[1]; n.table.Status()[0].HighWatermark != 1 || n.wantsCheckpoint != want {
 			t.Errorf("epoch %d: checkpoint %t after\n%s", epoch, n.wantsCheckpoint, &c.sb)
 		}
+	}
+}
+
+// The unreadable run includes the records to truncate, so the leader has no copy of it.
+func TestFollowerThatCanNeitherTruncateNorRepairCopiesItsLog(t *testing.T) {
+	c := newCluster(t)
+	c.script(`
+assign leader=1 isr=1,2
+produce acks=1 records=2
+run
+assign leader=2 epoch=1 state=1 isr=2 elr=1 nodes=1,2
+produce node=2
+run node=2
+fetch`)
+	n, unreadable := c.nodes[1], fmt.Errorf("%w: %w", storage.ErrUnread, syscall.EIO)
+	p := n.table.partition(clusterLog)
+	n.table.repairs.suspect(p, p.wholeLog(), unreadable, c.at)
+	p.damage().stalled = true
+	var out Out
+	n.table.Done(job.Result{Job: n.queue[0].(job.Truncate), View: p.view, Err: unreadable}, c.at, &out)
+	if p.offline == nil || !p.damage().wantsRecopy || len(out.Damaged) != 1 {
+		t.Errorf("offline: %v, %d reports to the controller", p.offline, len(out.Damaged))
 	}
 }
