@@ -251,6 +251,11 @@ func (r *replay) reconcileIndex(l *replayed, p part, m indexState, exists bool) 
 // removeOrphans removes the files that belong to no log. Those that the journal still refers to are
 // left to the next checkpoint, and those of a corrupt log are kept with it.
 func (r *replay) removeOrphans(names []string, wanted map[string]bool) error {
+	for _, l := range r.logs { //pawl:unordered a maximum
+		for _, g := range l.view.segments { // its files may be missing, and its repair needs a new name
+			r.s.lastCompacted = max(r.s.lastCompacted, g.generation)
+		}
+	}
 	deletedLog := false
 	for _, n := range names {
 		id, at, generation, _, ok := parseSegmentName(n)

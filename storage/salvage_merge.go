@@ -26,7 +26,7 @@ func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 		if !s.live && s.compacted() && len(out.pieces) > 0 && l.hasGeneration {
 			limit = min(limit, max(out.End, out.pieces[len(out.pieces)-1].next))
 		}
-		if limit <= s.seg.base || l.hasStart && limit <= l.start {
+		if limit <= s.seg.base || l.hasStart && limit <= l.start || l.superseded(s) {
 			continue
 		}
 		scan, err := scanSource(fsys, s, limit)
@@ -100,6 +100,16 @@ func (l *logMetadata) usableSources() []*source {
 	}
 	l.generation = newest
 	return sources
+}
+
+// superseded reports whether a source is the input of a finished compaction. It may have aborted
+// records and deleted keys whose markers and tombstones are gone.
+func (l *logMetadata) superseded(s *source) bool {
+	if s.live || s.seg.base >= l.compaction.Clean {
+		return false
+	}
+	i := sort.Search(len(l.live), func(i int) bool { return l.live[i].seg.base > s.seg.base }) - 1
+	return i >= 0 && l.live[i].compacted() && s.seg.generation < l.live[i].seg.generation
 }
 
 // limit returns the offset from which a source's batches are stale.

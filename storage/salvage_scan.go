@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"hash/crc32"
+	"io"
 	"io/fs"
 	"slices"
 	"sort"
@@ -154,7 +155,10 @@ func resynchronize(w *walker, low, limit record.Offset) record.Batch {
 			return b
 		}
 	}
-	w.pos = corrupt + 1
+	w.pos = corrupt
+	if b := skipCorruptBatch(w, low, limit); b != nil {
+		return b
+	}
 	for b := searchBatch(w, low, limit); b != nil; {
 		at, end, next := w.pos, w.pos+int64(len(b)), b.NextOffset()
 		w.pos = end
@@ -164,6 +168,31 @@ func resynchronize(w *walker, low, limit record.Offset) record.Batch {
 			return intactBatch(w, low, limit, limit)
 		}
 	}
+	return nil
+}
+
+// skipCorruptBatch moves a walker to where the search for the next batch begins. If the corrupt
+// batch has the expected offset, its header is believed, and the search skips its records. The
+// exception is a batch whose CRC shows that only its length is wrong: the result is then its successor.
+func skipCorruptBatch(w *walker, low, limit record.Offset) record.Batch {
+	const crcFrom = 21
+	corrupt := w.pos
+	header, err := w.bytes(record.HeaderSize)
+	if w.pos++; err != nil {
+		return nil
+	}
+	size, err := batchSize(header)
+	if h := record.Batch(header); err != nil || h.BaseOffset() != low-1 || h.Magic() != 2 {
+		return nil
+	}
+	want, sum, summed := record.Batch(header).CRC(), crc32.New(castagnoli), corrupt+crcFrom
+	for w.pos = corrupt + record.HeaderSize; searchBatch(w, low, limit) != nil && w.pos < corrupt+size; w.pos++ {
+		io.Copy(sum, io.NewSectionReader(w.file, summed, w.pos-summed)) // the file keeps a read error
+		if summed = w.pos; sum.Sum32() == want {
+			return intactBatch(w, low, limit, limit)
+		}
+	}
+	w.pos = min(corrupt+size, w.end)
 	return nil
 }
 

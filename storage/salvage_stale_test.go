@@ -1,0 +1,87 @@
+package storage_test
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+func newEmptyLog(t *testing.T) *keyedLog {
+	l := newKeyedLog(t, 1)
+	l.id.Partition++
+	return l
+}
+
+func batchAt(offset record.Offset, value []byte, o record.Options) record.Batch {
+	b := record.NewBuilder().Append(1000, []byte{byte(offset)}, value).Build(o)
+	b.Assign(offset, 0)
+	return b
+}
+
+func (l *keyedLog) appendBatches(batches ...record.Batch) {
+	l.must(l.store.Commit([]storage.Write{{Log: l.id, SegmentBytes: 1 << 30, AppendTime: record.NoTimestamp, Batches: batches}})[0].Err)
+}
+
+// salvagedBytes returns the batches that a salvage finds.
+func (l *keyedLog) salvagedBytes() (all []byte) {
+	plan, err := storage.PlanSalvage(l.disk, l.cfg, func(id storage.LogID) bool { return id == l.id })
+	l.must(err)
+	l.must(plan.Batches(&plan.Logs[0], func(_ string, b record.Batch) error {
+		all = append(all, b...)
+		return nil
+	}))
+	return all
+}
+
+// The input of the compaction is still on disk, because no checkpoint has followed.
+func TestSalvageDoesNotReviveAbortedRecords(t *testing.T) {
+	l := newEmptyLog(t)
+	marker := record.NewMarker(7, 0, record.Marker{}, 1000)
+	marker.Assign(1, 0)
+	l.appendBatches(batchAt(0, []byte("aborted"), record.Options{Producer: &record.Producer{ID: 7}, Transactional: true}), marker, batchAt(2, []byte("kept"), record.Options{}))
+	l.must(errors.Join(l.roll(), l.checkpoint()))
+	l.plan.Aborted = storage.AbortIndex{Entries: []storage.AbortedTxn{{Producer: 7, First: 0, Marker: 1}}}
+	l.must(l.pass())
+	output := l.view().Files()[0]
+	l.disk = l.disk.Kill()
+	l.disk.FlipBit(output, 30, 0)
+	if got := l.salvagedBytes(); bytes.Contains(got, []byte("aborted")) || !bytes.Contains(got, []byte("kept")) {
+		t.Errorf("salvaged %q", got)
+	}
+}
+
+func TestSalvageIgnoresABatchInsideATornOne(t *testing.T) {
+	l := newEmptyLog(t)
+	first, forged := batchAt(0, []byte("real"), record.Options{}), slices.Concat(batchAt(5, nil, record.Options{}), batchAt(6, nil, record.Options{}))
+	l.appendBatches(first, batchAt(1, append(forged, make([]byte, 2000)...), record.Options{}))
+	name := l.view().Files()[0]
+	l.disk = l.disk.Kill()
+	f, err := l.disk.Open(name)
+	l.must(err)
+	l.must(errors.Join(f.Truncate(1024), l.disk.Remove("checkpoint")))
+	if got := l.salvagedBytes(); !bytes.Equal(got, first) {
+		t.Errorf("salvaged %d bytes, want the %d of the first batch", len(got), len(first))
+	}
+}
+
+// A new segment with the missing one's name would be removed as obsolete.
+func TestRepairedSplitSegmentSurvivesACheckpoint(t *testing.T) {
+	r, source := newRepairReplica(t, 60, 30<<10, 1), newRepairReplica(t, 60, 30<<10, 1)
+	_, err := r.store.RaiseStart(repairLog, 10, nil)
+	r.must(err)
+	_, err = splitStep(r.store, repairLog, 1<<20)
+	r.must(err)
+	r.changeFiles(func(r *repairReplica, segments []string) {
+		r.must(errors.Join(r.disk.Remove(segments[0]), r.disk.Remove(strings.Replace(segments[0], ".log", ".index", 1))))
+	})
+	r.must(r.repairFrom(source))
+	r.must(errors.Join(r.store.BeginCheckpoint(nil), r.store.FinishCheckpoint()))
+	if _, err := r.disk.Open(r.view().Files()[0]); err != nil {
+		t.Error(err)
+	}
+}
