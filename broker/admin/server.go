@@ -41,7 +41,7 @@ func Serve(b *standalone.Broker, addr string, cfg Config, log *slog.Logger) (*ht
 			return nil, errors.New("pawl.http.auth=required needs a SASL listener, or pawl.http.tls with ssl.client.auth")
 		}
 		if !cfg.PublicMetrics {
-			log.Warn("no HTTP client can log in; set pawl.http.tls and ssl.client.auth, or pawl.http.metrics.public for metrics alone")
+			log.Warn("no HTTP client can log in; that needs both pawl.http.tls and ssl.client.auth, or pawl.http.metrics.public for metrics alone")
 		}
 	}
 	server, bound, err := listenAndServe(addr, tlsConfig, routes(b, cfg, users, log), log)

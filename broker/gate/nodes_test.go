@@ -64,7 +64,7 @@ func TestNodePasswordIsRotated(t *testing.T) {
 			if mechanism != "PLAIN" {
 				setPassword(nodes, "node", "old")
 				setPassword(nodes, "node", "new")
-				nodes[1].awaitLog("restart each node with the new password and previous_password")
+				nodes[1].awaitLog("is not the stored one of its SCRAM user")
 			}
 			for _, options := range []string{`password="new" previous_password="old"`, `password="new"`} {
 				for _, n := range nodes {
@@ -88,6 +88,34 @@ func TestNodePasswordIsRotated(t *testing.T) {
 			start(nodes[0])
 			nodes[0].awaitLog("keep the old one as previous_password")
 		})
+	}
+}
+
+// The operator changes the configured passwords, but not the stored ones, and then follows the advice.
+func TestConfiguredPasswordsThatDifferFromStoredOnesAreReported(t *testing.T) {
+	t.Parallel()
+	const jaas = "listener.name.controller.scram-sha-256.sasl.jaas.config"
+	nodes := newCluster(t, 1, threeNodes[:1], props{
+		"listener.security.protocol.map": "CLIENT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT", "sasl.mechanism.controller.protocol": "SCRAM-SHA-256",
+		jaas: scramModule + `username="node" password="new" previous.password="old";`,
+	}, "pawl.bootstrap.scram.users=SCRAM-SHA-256=[name=alice,password=same];SCRAM-SHA-512=[name=node,password=new]")
+	n := nodes[0]
+	if err := n.tryStart(); err == nil || !strings.Contains(err.Error(), "want previous_password") {
+		t.Fatalf("a misspelled option: %v", err)
+	}
+	n.cfg.Security[jaas] = scramModule + `username="node" password="new";`
+	start(n)
+	awaitReady(n)
+	setPassword(nodes, "alice", "same")
+	setPassword(nodes, "node", "old")
+	n.stop()
+	start(n)
+	n.awaitLog(`outdated entries","users":"node"`)
+	n.awaitLog("If the stored one is the old one, run pawl user update")
+	setPassword(nodes, "node", "new")
+	_, err := loginAt(t, n.PeerAddr(), credential{mechanism: "SCRAM-SHA-256", user: "node", secret: "old"}, true)
+	if state := n.Security().Peer.PasswordState(); state != security.PasswordCurrent || !errors.Is(err, kerr.SaslAuthenticationFailed) {
+		t.Errorf("state %d, and the old password: %v", state, err)
 	}
 }
 

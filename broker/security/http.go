@@ -58,7 +58,8 @@ func (n *Node) CheckToken(token string) (Identity, error) {
 }
 
 // loginHTTP tries every mechanism of the listeners that need no certificate. It fails with
-// gate.ErrUnavailable if one of them could not decide, and with ErrCredentials otherwise.
+// gate.ErrUnavailable if one of them could not decide, with the gate's reason if that rejects
+// a valid credential, and with ErrCredentials otherwise.
 func (n *Node) loginHTTP(verify func(verifier) (Identity, error)) (Identity, error) {
 	failure, claimed := ErrCredentials, ""
 	for _, l := range n.httpListeners() {
@@ -67,13 +68,14 @@ func (n *Node) loginHTTP(verify func(verifier) (Identity, error)) (Identity, err
 		}
 		for _, mechanism := range l.Mechanisms {
 			id, err := verify(l.verifiers[mechanism])
-			if err == nil {
+			verified := err == nil
+			if verified {
 				id, err = n.admitHTTP(id)
 			}
 			if err == nil {
 				return id, nil
 			}
-			if errors.Is(err, gate.ErrUnavailable) {
+			if errors.Is(err, gate.ErrUnavailable) || verified && !errors.Is(failure, gate.ErrUnavailable) {
 				failure = err
 			}
 			if principal := ClaimedPrincipal(err); principal != "" {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -55,6 +57,11 @@ func newNodeCredentials(s settings, mechanismKey string, log *slog.Logger) (*nod
 		c.login.passwords = []string{self.password}
 	}
 	options, _ := s.jaasOptions() // parsed above
+	for _, name := range slices.Sorted(maps.Keys(options)) {
+		if name != previousPasswordOption && strings.HasPrefix(strings.ToLower(name), "previous") {
+			return nil, s.errorf(s.scoped("sasl.jaas.config"), "unknown option %s; want %s", name, previousPasswordOption)
+		}
+	}
 	password, rotating := options[previousPasswordOption]
 	switch {
 	case !rotating:
@@ -87,6 +94,9 @@ func (c *nodeCredentials) authenticate(ctx context.Context, conn net.Conn, host 
 	c.next[addr] = (i + 1) % len(c.mechanisms)
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
 		return fmt.Errorf("the peer rejects the password of %s; %s", c.login.user, rotationAdvice)
+	}
+	if errors.Is(err, io.EOF) {
+		return fmt.Errorf("the peer closed the connection during the login of %s; if the nodes' passwords differ, its log says so", c.login.user)
 	}
 	return err
 }

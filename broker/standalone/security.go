@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/internal/scram"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
 )
@@ -59,8 +60,22 @@ func (b *Broker) watchNodePassword(ctx context.Context, log *slog.Logger) {
 			stored, warnedAt = true, time.Time{}
 		case (stored || state == security.PasswordOutdated) && time.Since(warnedAt) >= warnEvery:
 			warnedAt = time.Now()
-			log.Warn("the nodes' SCRAM user was changed or deleted, but the password in this node's JAAS entry still admits peers; " +
-				"restart each node with the new password and previous_password, then again without the latter (docs/security.md)")
+			log.Warn("the password in this node's JAAS entry is not the stored one of its SCRAM user, and both admit peers. " +
+				"If the stored one is the old one, run pawl user update. Otherwise restart each node with the new password and previous_password, " +
+				"then again without the latter (docs/security.md)")
+		}
+	}
+}
+
+// checkBootstrapUsers warns if an operator has changed a password that applies only to a new cluster.
+func (b *Broker) checkBootstrapUsers(ctx context.Context, text string, log *slog.Logger) {
+	select {
+	case <-ctx.Done():
+	case <-b.Ready():
+		_, image, _ := b.node.snapshot()
+		if users := scram.Differing(text, image); len(users) > 0 {
+			log.Warn("pawl.bootstrap.scram.users and KAFKA_CLIENT_PASSWORDS do not change stored SCRAM passwords; run pawl user update, or remove the outdated entries",
+				slog.String("users", strings.Join(users, ",")))
 		}
 	}
 }

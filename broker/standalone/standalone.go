@@ -244,6 +244,7 @@ func (b *Broker) run(cfg Config, log *slog.Logger) {
 	if b.peers.listener != nil && b.security.Peer.Listener.NeedsMetadata() {
 		served.Go(func() { b.watchNodePassword(ctx, log) })
 	}
+	served.Go(func() { b.checkBootstrapUsers(ctx, cfg.Node.Broker.Text("pawl.bootstrap.scram.users"), log) })
 	if servers := cfg.Cluster.BootstrapServers; len(servers) > 0 {
 		served.Go(func() { b.introduceBootstrapServers(ctx, servers, log) })
 	}

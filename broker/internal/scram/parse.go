@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -35,22 +36,44 @@ func ParseUsers(text string, random io.Reader) (users []metadata.SCRAMCredential
 	for text = strings.TrimSpace(text); text != ""; {
 		match := entryPattern.FindStringSubmatch(text)
 		if match == nil {
-			return nil, fmt.Errorf("entry %d: want SCRAM-SHA-256=[name=NAME,password=PASSWORD], or the same with SCRAM-SHA-512", len(users)+1)
+			return nil, fmt.Errorf("entry %d: want SCRAM-SHA-256=[name=NAME,password=PASSWORD], or the same with SCRAM-SHA-512, separated by semicolons", len(users)+1)
 		}
 		if len(users) == maxBootstrapUsers {
 			return nil, fmt.Errorf("more than %d entries", maxBootstrapUsers)
 		}
-		mechanism := metadata.SCRAMSHA256
-		if match[1] == "512" {
-			mechanism = metadata.SCRAMSHA512
-		}
-		user, err := parseUser(mechanism, match[2], random)
+		user, err := parseUser(mechanismOf(match[1]), match[2], random)
 		if err != nil {
 			return nil, fmt.Errorf("entry %d: %w", len(users)+1, err)
 		}
 		users, text = append(users, user), text[len(match[0]):]
 	}
 	return users, nil
+}
+
+// Differing returns the users of a valid text whose stored passwords are not the ones in it.
+func Differing(text string, image metadata.Image) (users []string) {
+	for match := entryPattern.FindStringSubmatch(strings.TrimSpace(text)); match != nil; match = entryPattern.FindStringSubmatch(text) {
+		text = strings.TrimSpace(text)[len(match[0]):]
+		mechanism := mechanismOf(match[1])
+		named, _ := parseUser(mechanism, match[2]+",salt=AAAA", nil)
+		stored, ok := image.SCRAMCredential(named.User, mechanism)
+		if !ok {
+			continue
+		}
+		// Later fields replace earlier ones.
+		like := fmt.Sprintf("%s,salt=%s,iterations=%d", match[2], base64.StdEncoding.EncodeToString(stored.Salt), stored.Iterations)
+		if c, _ := parseUser(mechanism, like, nil); !slices.Equal(c.StoredKey, stored.StoredKey) && !slices.Contains(users, c.User) {
+			users = append(users, c.User)
+		}
+	}
+	return users
+}
+
+func mechanismOf(bits string) metadata.SCRAMMechanism {
+	if bits == "512" {
+		return metadata.SCRAMSHA512
+	}
+	return metadata.SCRAMSHA256
 }
 
 func parseUser(mechanism metadata.SCRAMMechanism, text string, random io.Reader) (none metadata.SCRAMCredential, err error) {
