@@ -109,7 +109,7 @@ func (l *logMetadata) superseded(s *source) bool {
 		return false
 	}
 	i := sort.Search(len(l.live), func(i int) bool { return l.live[i].seg.base > s.seg.base }) - 1
-	return i >= 0 && l.live[i].compacted() && s.seg.generation < l.live[i].seg.generation
+	return i >= 0 && s.seg.base < l.live[i].limit && l.live[i].compacted() && s.seg.generation < l.live[i].seg.generation
 }
 
 // limit returns the offset from which a source's batches are stale.
