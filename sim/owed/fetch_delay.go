@@ -50,6 +50,7 @@ func (c *Customer) checkFetchDelays() {
 				return errorFor(got.ErrorCode)
 			case len(got.RecordBatches) != int(availableBytes):
 				return notYet(len(got.RecordBatches), availableBytes)
+			case delayed && availableBytes > 0 && c.MayRoll: // as in Kafka, a fetch from an older segment does not wait
 			case delayed != (took > wait*4/5): // the margin allows for clock drift
 				return notYet(took, fmt.Sprintf("delayed=%v", delayed))
 			}

@@ -36,6 +36,8 @@ type Customer struct {
 	Nodes   []metadata.NodeID // the nodes that are running
 	Wall    record.Timestamp  // timestamp of offset 0; each later offset adds 1 ms
 	Limit   time.Duration     // deadline of each check while a node is down
+	// MayRoll says that the nodes may roll a segment without an append, as when space is low.
+	MayRoll bool
 
 	stopped    bool // a check has failed
 	backingOff bool

@@ -73,7 +73,7 @@ func ObsoleteFile(c *cluster.Cluster, m *cluster.Machine) string {
 		switch live, compacted := segments[log]; {
 		case !intact: // a corrupt log keeps its files
 		case compacted && f.Size > 0 && !slices.Contains(live, f.Name):
-			return fmt.Sprintf("%s has %s, which is no segment of its log", m.Name, f.Name)
+			return fmt.Sprintf("%s has %s of %d bytes, which is no segment of its log", m.Name, f.Name, f.Size)
 		case start == end:
 			return fmt.Sprintf("%s has %s, but the log is empty", m.Name, f.Name)
 		case log == previousLog && baseOffset <= start:

@@ -54,15 +54,17 @@ func (c *salvage) Finish(*history.History) {
 	if c.files == nil {
 		return
 	}
-	want, err := readLogs(simdisk.New().Restore(c.files))
+	segments := map[string]bool{}
+	want, err := readLogs(simdisk.New().Restore(c.files), segments)
 	if err != nil {
 		return // a failed sync has left the copy corrupt
 	}
 	damaged := damageCopy(c.files, c.rng)
+	damaged.segments = segments
 	plan, disk, err := c.salvageWithPowerCuts(damaged.disk)
 	var got map[storage.LogID][]record.Batch
 	if err == nil {
-		got, err = readLogs(disk)
+		got, err = readLogs(disk, map[string]bool{})
 	}
 	if err == nil && len(c.Machines) == 1 {
 		err = serveSalvaged(disk.Kill(), c.node, c.Clocks.Now(), plan)
@@ -139,8 +141,8 @@ func (c *salvage) compare(l *storage.SalvagedLog, want, got []record.Batch, dama
 	}
 }
 
-// readLogs opens a store and reads every log.
-func readLogs(disk *simdisk.Disk) (map[storage.LogID][]record.Batch, error) {
+// readLogs opens a store and reads every log. It adds the names of their segments to a set.
+func readLogs(disk *simdisk.Disk, segments map[string]bool) (map[storage.LogID][]record.Batch, error) {
 	_, recovered, err := storage.Open(disk, storage.DefaultConfig())
 	if err != nil {
 		return nil, err
@@ -149,6 +151,9 @@ func readLogs(disk *simdisk.Disk) (map[storage.LogID][]record.Batch, error) {
 	for _, l := range recovered.Logs {
 		if mark, _ := l.SalvageMark(); l.Damage != nil && !mark.Accepted {
 			return nil, l.Damage
+		}
+		for _, name := range l.View.Files() {
+			segments[name] = true
 		}
 		for at := l.View.Start(); at < l.View.End(); {
 			region, err := l.View.Read(at, l.View.End(), 1)
@@ -170,7 +175,9 @@ type damagedCopy struct {
 	disk    *simdisk.Disk
 	files   simdisk.Contents // as far as they can be read
 	changes []string
-	journal bool // a file of the journal is among them
+	// segments are the files that the logs used. The others, such as the input of a finished compaction, may be stale.
+	segments map[string]bool
+	journal  bool // a file of the journal is among them
 }
 
 func (d *damagedCopy) String() string { return strings.Join(d.changes, " and ") }
@@ -219,7 +226,7 @@ func damageCopy(original simdisk.Contents, rng *rand.Rand) *damagedCopy {
 // hasIntact reports whether a segment of the log still has the batch.
 func (d *damagedCopy) hasIntact(id storage.LogID, b record.Batch) bool {
 	for name, data := range d.files { //pawl:unordered whether there is one
-		if strings.HasPrefix(name, "logs/"+id.String()+".") && bytes.Contains(data, b) {
+		if d.segments[name] && strings.HasPrefix(name, "logs/"+id.String()+".") && bytes.Contains(data, b) {
 			return true
 		}
 	}

@@ -17,15 +17,22 @@ func reclaimSpace(e *env) {
 		return
 	}
 	obsolete := ""
-	if !e.RunUntil(cluster.SettleTime+cluster.Millis(e.Config.FreeMillis), e.Sampled(func() bool {
+	clean := e.Sampled(func() bool {
 		for _, m := range e.Machines {
 			if obsolete = checker.ObsoleteFile(e.Cluster, m); obsolete != "" {
 				return false
 			}
 		}
 		return true
-	})) && !e.LivenessWaived() {
-		e.Check.Violate("deletion frees disk space", "%s", obsolete)
+	})
+	// The output of a slow compaction is no segment yet either, but it keeps changing.
+	period, previous := cluster.SettleTime+cluster.Millis(e.Config.FreeMillis), ""
+	for waited := period; !e.RunUntil(period, clean) && !e.LivenessWaived(); waited += period {
+		if obsolete == previous || waited >= cluster.HealLimit {
+			e.Check.Violate("deletion frees disk space", "%s", obsolete)
+			return
+		}
+		previous = obsolete
 	}
 }
 

@@ -133,7 +133,7 @@ func (e *env) newProbe() *owed.Customer {
 	}
 	return &owed.Customer{
 		Kernel: e.Kernel, Cluster: (*client.Cluster)(e.Probe), Wait: e.RunUntil, Violate: e.Check.Violate, Watch: e.Check, Limit: cluster.HealLimit,
-		Topic: client.NewTopic(topic), Nodes: e.NodeIDs(), Wall: e.Clocks.Now(),
+		Topic: client.NewTopic(topic), Nodes: e.NodeIDs(), Wall: e.Clocks.Now(), MayRoll: e.Config.Cleanup.LowSpace == 1,
 	}
 }
 
