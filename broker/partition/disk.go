@@ -88,7 +88,7 @@ func (d *diskGuard) checkProduce(p *Partition, own bool) error {
 	if full == metadata.NoNode {
 		return nil
 	}
-	return fmt.Errorf("disk full on broker %d (delete topics, lower retention or add space): %w", full, storage.ErrNoSpace)
+	return fmt.Errorf("disk full on broker %d (delete topics, lower retention or add space; if pawl.disk.max.bytes is the limit, raise it and restart the broker): %w", full, storage.ErrNoSpace)
 }
 
 // hasRoomToFollow reports whether fetched batches may be appended. An in-sync

@@ -72,7 +72,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has a full disk and takes no produced records."
-          description: "Delete topics, lower retention or add space."
+          description: "Delete topics, lower retention or add space. If pawl.disk.max.bytes is the limit, raise it and restart the node."
 
       - alert: PawlDiskLow
         expr: pawl_disk_free_bytes / pawl_disk_size_bytes < 0.15 unless pawl_disk_full == 1

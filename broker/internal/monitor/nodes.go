@@ -95,7 +95,7 @@ func nodeProblems(v *view, b *metadata.Broker) (problems []health.Problem) {
 			Kind: health.DiskFull, Resource: nodeResource(b.Node), Text: fmt.Sprintf("disk full on node %d", b.Node),
 			Cause: "free space has reached pawl.disk.reserve.bytes; the node is in no topic's ISR, so no produce request depends on it",
 			NextStep: "add space, lower a topic's retention.ms or retention.bytes, or use pawl topic trim or pawl topic delete; " +
-				"writes resume without a restart",
+				"writes then resume by themselves; if pawl.disk.max.bytes is the limit, adding space means raising it and restarting the node",
 		}
 		if n := rejectingPartitions(v.Image, b.Node); n > 0 {
 			p.AffectsClients = true

@@ -68,7 +68,7 @@ func TestProduceNamesFullDisk(t *testing.T) {
 		return nil
 	})
 	code, _, text := p.run("a line\n", "produce", "orders", "--timeout", "2s")
-	if code != ExitFailure || !strings.Contains(text, "disk full on node 0 (data)") {
+	if code != ExitFailure || !strings.Contains(text, "disk full on node 0 (data)") || !strings.Contains(text, "pawl.disk.max.bytes") {
 		t.Errorf("exit %d: %s", code, text)
 	}
 }

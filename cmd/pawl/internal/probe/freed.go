@@ -48,23 +48,25 @@ type Freed struct {
 	Bytes          int64 `json:"freed_bytes"`
 	RemainingBytes int64 `json:"remaining_bytes"`
 	Replicas       int   `json:"replicas"`
+
+	stillFull bool // a replica that has records is on a full disk
 }
 
 // Freed measures the replicas again, after records were deleted. It returns nil if no replica
 // responded both times.
 func (before Sizes) Freed(ctx context.Context, admin *kadm.Client) (freed *Freed) {
 	for deadline := time.Now().Add(freeWait); len(before.byNode) > 0; {
-		f, pending := Freed{}, false
+		var f Freed
 		for node, now := range MeasureReplicas(ctx, admin, before.topic, before.partition).byNode {
 			if was, ok := before.byNode[node]; ok {
-				f = Freed{f.Bytes + max(was.bytes-now.bytes, 0), f.RemainingBytes + now.bytes, f.Replicas + 1}
-				pending = pending || now.diskFull && now.bytes > 0
+				f = Freed{f.Bytes + max(was.bytes-now.bytes, 0), f.RemainingBytes + now.bytes, f.Replicas + 1,
+					f.stillFull || now.diskFull && now.bytes > 0}
 			}
 		}
 		if f.Replicas > 0 {
 			freed = &f
 		}
-		if !pending || time.Now().After(deadline) {
+		if !f.stillFull || time.Now().After(deadline) {
 			break
 		}
 		select {
@@ -75,11 +77,18 @@ func (before Sizes) Freed(ctx context.Context, admin *kadm.Client) (freed *Freed
 	return freed
 }
 
-// String says what was freed and, if nothing was, when that will happen.
+// String says what was freed and, if that is not enough, what to do or to wait for.
 func (f *Freed) String() string {
 	const mib = 1 << 20
-	if f.Bytes == 0 && f.RemainingBytes > 0 {
+	const trimMore = "a replica's disk is still full: trim more, with a higher --before or in other partitions"
+	text := fmt.Sprintf("freed %.1f MiB, and %.1f MiB remain (replicas: %d)", float64(f.Bytes)/mib, float64(f.RemainingBytes)/mib, f.Replicas)
+	switch {
+	case f.stillFull && f.Bytes == 0:
+		return "freed nothing yet, and " + trimMore
+	case f.stillFull:
+		return text + "; " + trimMore
+	case f.Bytes == 0 && f.RemainingBytes > 0:
 		return "freed nothing yet: deleted records are freed with their whole segment, or sooner by a broker whose disk is nearly full"
 	}
-	return fmt.Sprintf("freed %.1f MiB, and %.1f MiB remain (replicas: %d)", float64(f.Bytes)/mib, float64(f.RemainingBytes)/mib, f.Replicas)
+	return text
 }

@@ -49,7 +49,8 @@ type FullDisk struct {
 // String describes the problem and the remedies.
 func (d FullDisk) String() string {
 	return fmt.Sprintf("disk full on node %d (%s): add space, lower a topic's retention.ms or retention.bytes, "+
-		"or use pawl topic trim or pawl topic delete; writes resume without a restart", d.Node, d.Dir)
+		"or use pawl topic trim or pawl topic delete; writes then resume by themselves; "+
+		"if pawl.disk.max.bytes is the limit, adding space means raising it and restarting the node", d.Node, d.Dir)
 }
 
 // FullDisks returns the full disks of those nodes that respond within Timeout.
