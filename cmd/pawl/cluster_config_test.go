@@ -52,6 +52,6 @@ func TestClusterConfig(t *testing.T) {
 	}
 	says(t, "delete", config("--node 1 --delete log.retention.bytes --json"), `{"node":1,"set":[],"deleted":["log.retention.bytes"]}`)
 	expect("1000 dynamic_default_broker_config", "cluster", "config")
-	config("--delete log.retention.bytes")
+	config("--unset log.retention.bytes")
 	expect("-1 default_config", "cluster", "config", "--node", "1")
 }

@@ -252,7 +252,7 @@ func TestClusterOutlivesItsController(t *testing.T) {
 		t.Errorf("consumed %d bytes, which are not what was produced", len(got))
 	}
 	back := d.again(leader)
-	d.until("healthy: 3 nodes, 1 partitions", "cluster", "health")
+	d.until("healthy: 3 nodes, 1 partition\n", "cluster", "health")
 	d.converge()
 	d.ok(numbered(1000, 100), "produce", "orders")
 	d.change("cluster", "leaders", "--rebalance")
@@ -389,7 +389,7 @@ func TestNodeThatMovesIsFoundAgain(t *testing.T) {
 			}
 			return append(args, "--cluster-id", info.ClusterID) // which is made of --controllers, and not known to an empty disk
 		})
-		d.until("healthy: 3 nodes, 1 partitions", "cluster", "health")
+		d.until("healthy: 3 nodes, 1 partition\n", "cluster", "health")
 		d.converge()
 		d.change("cluster", "move", "orders", "0", "--to", strconv.Itoa(moves))
 		if got := d.ok("", "consume", "orders", "--from", "start", "--count", "100"); got != numbered(0, 100) {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/txnbench"
 )
 
@@ -40,7 +41,7 @@ throughput of 1 KiB records with a commit every 100 ms beside that of an idempot
 			}
 			return a.Print(r, func(w io.Writer) {
 				fmt.Fprintf(w, "small transactions, 1 producer\t%.0f/s\n", r.SerialPerSecond)
-				fmt.Fprintf(w, "small transactions, %s\t%.0f/s\n", count(int64(cfg.Producers), "producer"), r.ConcurrentPerSecond)
+				fmt.Fprintf(w, "small transactions, %s\t%.0f/s\n", plural.Count(int64(cfg.Producers), "producer"), r.ConcurrentPerSecond)
 				fmt.Fprintf(w, "commit to visibility\tp50 %v, p99 %v\n", r.VisibilityP50.Round(time.Microsecond), r.VisibilityP99.Round(time.Microsecond))
 				fmt.Fprintf(w, "idempotent producer\t%.1f MB/s\n", r.IdempotentMBPerSecond)
 				fmt.Fprintf(w, "100 ms transactions\t%.1f MB/s\n", r.TransactionalMBPerSecond)

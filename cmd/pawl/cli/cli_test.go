@@ -194,10 +194,10 @@ func TestGroupsRememberWhatWasConsumed(t *testing.T) {
 	if got := p.ok("", "consume", "orders", "--group", "billing", "--count", "2"); got != "b\nc\n" {
 		t.Errorf("after seek: %q", got)
 	}
-	if got := p.ok("", "group", "delete", "billing", "--dry-run"); got != "would delete group billing and its 1 committed offsets\n" {
+	if got := p.ok("", "group", "delete", "billing", "--dry-run"); got != "would delete group billing and its 1 committed offset\n" {
 		t.Errorf("delete, dry: %q", got)
 	}
-	if got := p.ok("", "group", "delete", "billing"); got != "deleted group billing and its 1 committed offsets\n" {
+	if got := p.ok("", "group", "delete", "billing"); got != "deleted group billing and its 1 committed offset\n" {
 		t.Errorf("delete: %q", got)
 	}
 	if code, _, err := p.run("", "group", "delete", "billing"); code != ExitFailure || !strings.Contains(err, "group billing: unknown") {

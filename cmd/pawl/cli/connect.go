@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -22,6 +23,9 @@ const (
 	seedDelay = 250 * time.Millisecond
 	// Retries are frequent, so that a command continues soon after a failover.
 	retryStep, maxRetryBackoff = 100 * time.Millisecond, 500 * time.Millisecond
+	// hungRefreshInterval exceeds the backoffs of the four attempts that franz-go gives to a metadata
+	// lookup. Each refresh shuffles the brokers, so more of them could send every attempt to the hung one.
+	hungRefreshInterval = 8 * retryStep
 )
 
 // dialOptions returns the options by which a client reaches a broker and logs in.
@@ -33,12 +37,23 @@ func (a *App) dialOptions(abortRequests bool) ([]kgo.Opt, error) {
 
 // hungHook refreshes a client's metadata when it meets a hung broker. Otherwise the client would
 // keep that broker as a coordinator after the cluster has fenced it.
-type hungHook struct{ client *kgo.Client }
+type hungHook struct {
+	client *kgo.Client
+
+	mu          sync.Mutex
+	lastRefresh time.Time
+}
 
 func (h *hungHook) OnNewClient(client *kgo.Client) { h.client = client }
 
 func (h *hungHook) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
-	if broker.NodeID >= 0 && errors.Is(err, dialer.ErrHung) { // seeds have negative ids
+	if broker.NodeID < 0 || !errors.Is(err, dialer.ErrHung) { // seeds have negative ids
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if time.Since(h.lastRefresh) >= hungRefreshInterval {
+		h.lastRefresh = time.Now()
 		h.client.ForceMetadataRefresh()
 	}
 }
@@ -86,6 +101,11 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 			return nil, "", err
 		}
 	}
+	// The diagnosis overlaps the end of the wait, so that it barely delays the error.
+	diagnosisCtx, stopDiagnosis := context.WithCancel(ctx)
+	diagnosis := a.diagnose(diagnosisCtx, max(a.timeout.Duration-diagnosisTime*3/4, a.timeout.Duration/2))
+	defer diagnosis()
+	defer stopDiagnosis()
 	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 	defer cancel()
 	type attempt struct {
@@ -114,7 +134,10 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 			return client, a.brokers[done.seed], nil
 		}
 	}
-	return nil, "", a.explainBootstrap(failures)
+	if ctx.Err() == nil { // the attempts failed early, so the diagnosis may be far off
+		return nil, "", a.explainBootstrap(failures, func() []NodeReport { return a.diagnose(diagnosisCtx, 0)() })
+	}
+	return nil, "", a.explainBootstrap(failures, diagnosis)
 }
 
 // connect returns a client for a command that runs long enough for a broker to hang meanwhile.
@@ -132,9 +155,12 @@ func (a *App) connect(ctx context.Context, extra ...kgo.Opt) (*kgo.Client, error
 	return a.newClient([]string{seed}, dial, extra...)
 }
 
-// isFailover reports whether err comes from a hung broker or from a change of leader.
+// isFailover reports whether err comes from a hung broker or from a change of leader or coordinator.
 func isFailover(err error) bool {
-	return errors.Is(err, dialer.ErrHung) || errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.OffsetNotAvailable)
+	return slices.ContainsFunc([]error{
+		dialer.ErrHung, kerr.NotLeaderForPartition, kerr.OffsetNotAvailable,
+		kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.NotCoordinator,
+	}, func(target error) bool { return errors.Is(err, target) })
 }
 
 // retryFailover repeats f while its error is that of a failover. franz-go does not retry the lookup

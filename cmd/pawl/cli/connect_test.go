@@ -5,11 +5,15 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 )
 
 // hungAddress accepts connections, in the kernel, and never responds.
@@ -62,8 +66,8 @@ func TestErrorsNameOnlyTheBrokerAtFault(t *testing.T) {
 	const login = " -X security.protocol=SASL_PLAINTEXT -X sasl.username=bob -X sasl.password="
 	var commands sync.WaitGroup
 	for _, c := range []struct{ brokers, line, want, blameless string }{
-		{hung + "," + healthy, "topic create t --timeout 2s" + login + "right", "no response from " + hung + " within", healthy},
-		{healthy + "," + hung, "group list --timeout 2s" + login + "right", "no response from " + hung + " within", healthy},
+		{hung + "," + healthy, "topic create t --timeout 2s" + login + "right", "no response from " + hung + " ", healthy},
+		{healthy + "," + hung, "group list --timeout 2s" + login + "right", "no response from " + hung + " ", healthy},
 		{hung + "," + healthy, "topic list" + login + "wrong", healthy, hung},
 		{hung + "," + other, "topic list --timeout 300ms", "no response from " + hung + "," + other, healthy},
 	} {
@@ -98,4 +102,69 @@ func TestOffsetsAreListedAcrossAChangeOfLeader(t *testing.T) {
 			t.Errorf("pawl %s: got %q, want %q", line, got, want)
 		}
 	}
+}
+
+// franz-go gives a metadata lookup four attempts, each at a random broker.
+func TestTopicListAvoidsHungBrokers(t *testing.T) {
+	var advertised atomic.Pointer[[]string]
+	p := scripted(t, func(req kmsg.Request) kmsg.Response {
+		resp, ok := req.ResponseKind().(*kmsg.MetadataResponse)
+		if !ok {
+			return nil
+		}
+		for id, addr := range *advertised.Load() {
+			tcp, _ := net.ResolveTCPAddr("tcp", addr) // it is a listener's
+			resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: int32(id), Host: tcp.IP.String(), Port: int32(tcp.Port)})
+		}
+		return resp
+	})
+	// With one address for most brokers, four attempts in a row often go to it.
+	hung := hungAddress(t)
+	advertised.Store(&[]string{p.brokers, hung, hung, hung, hung, hung})
+	var commands sync.WaitGroup
+	for range 20 {
+		commands.Go(func() {
+			if code, _, err := p.run("", "topic", "list", "--timeout", "1m"); code != ExitOK {
+				t.Error(err)
+			}
+		})
+	}
+	commands.Wait()
+}
+
+func TestEarlyFailureClaimsNoWait(t *testing.T) {
+	a := &App{timeout: timeoutFlag{Duration: time.Minute}, dialer: dialer.New(time.Minute)}
+	defer a.dialer.Close()
+	for _, op := range []string{"dial", "read"} {
+		err := a.explain(&net.OpError{Op: op, Addr: &net.TCPAddr{}, Err: dialer.ErrHung}, "")
+		if strings.Contains(err.Error(), "within") {
+			t.Error(err)
+		}
+	}
+}
+
+func TestTimeoutIsNotSpentTwice(t *testing.T) {
+	t.Parallel()
+	start := time.Now()
+	pawl{t, hungAddress(t)}.refused(ExitFailure, "within 3s", "topic", "list", "--timeout", "3s")
+	if took := time.Since(start); took >= 6*time.Second {
+		t.Errorf("took %v", took)
+	}
+}
+
+func TestSeekWaitsForCoordinator(t *testing.T) {
+	var failures atomic.Int32
+	p := scripted(t, func(req kmsg.Request) kmsg.Response {
+		find, ok := req.(*kmsg.FindCoordinatorRequest)
+		if !ok || failures.Add(-1) < 0 {
+			return nil
+		}
+		return &kmsg.FindCoordinatorResponse{Version: find.Version, Coordinators: []kmsg.FindCoordinatorResponseCoordinator{
+			{Key: "g", NodeID: -1, ErrorCode: kerr.CoordinatorNotAvailable.Code},
+		}}
+	})
+	p.ok("a\n", "produce", "orders")
+	p.ok("", "consume", "orders", "--group", "g", "--count", "1")
+	failures.Store(3)
+	p.ok("", "group", "seek", "g", "--topic", "orders", "--to", "end")
 }

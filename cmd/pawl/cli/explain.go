@@ -17,7 +17,7 @@ var errNotServed = errors.New("the request is not supported by the broker")
 
 // explainBootstrap reports the most telling of the failures, and names only the brokers that
 // failed in that way.
-func (a *App) explainBootstrap(failures []seedFailure) error {
+func (a *App) explainBootstrap(failures []seedFailure, diagnosis func() []NodeReport) error {
 	const rejected, disconnected, silent, unreachable = 0, 1, 2, 3
 	kind := func(f seedFailure) int {
 		network, ok := errors.AsType[*net.OpError](f.err)
@@ -37,7 +37,7 @@ func (a *App) explainBootstrap(failures []seedFailure) error {
 	}), ",")
 	switch kind(first) {
 	case silent:
-		if err := a.explainNoController(first.err); err != nil {
+		if err := explainNoController(first.err, diagnosis()); err != nil {
 			return err
 		}
 		return a.noResponse(where, first.err)
@@ -66,11 +66,11 @@ func (a *App) explainAt(where string, err error, topic string) error {
 	var broker *kerr.Error
 	if isTimeout(err) || errors.Is(err, kerr.RequestTimedOut) || errors.Is(err, kgo.ErrRecordTimeout) {
 		silent := a.dialer.Silent()
-		if explained := a.explainNoController(err); explained != nil {
+		if explained := explainNoController(err, a.diagnose(context.Background(), 0)()); explained != nil {
 			return explained
 		}
 		if len(silent) > 0 {
-			return fmt.Errorf("%s%w", prefix(topic), a.noResponse(strings.Join(silent, ","), context.DeadlineExceeded))
+			return fmt.Errorf("%s%w", prefix(topic), a.noResponse(strings.Join(silent, ","), err))
 		}
 	}
 	switch {
@@ -90,6 +90,8 @@ func (a *App) explainAt(where string, err error, topic string) error {
 		return fmt.Errorf("%s%w (brokers %s): %s", prefix(topic), err, where, securityAdvice(err))
 	case errors.As(err, &network) && network.Addr != nil && network.Op == "dial" && network.Timeout():
 		return a.noResponse(network.Addr.String(), err)
+	case isTimeout(err) && !timeoutElapsed(err):
+		return fmt.Errorf("%sa request timed out (%w): %s", prefix(topic), err, timeoutAdvice)
 	case isTimeout(err): // the broker may be healthy and waiting for another, so its address is left out
 		return fmt.Errorf("%sthe command did not complete within %v (%w): %s", prefix(topic), a.timeout.Duration, context.DeadlineExceeded, timeoutAdvice)
 	case errors.As(err, &broker):
@@ -102,8 +104,17 @@ func (a *App) explainAt(where string, err error, topic string) error {
 
 const timeoutAdvice = "try again, give a longer --timeout, or look at pawl cluster health"
 
+// timeoutElapsed reports whether err comes after the whole of --timeout. The dialer, franz-go and
+// the broker each have shorter limits.
+func timeoutElapsed(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, kgo.ErrRecordTimeout)
+}
+
 func (a *App) noResponse(where string, err error) error {
-	return fmt.Errorf("no response from %s within %v (%w): %s", where, a.timeout.Duration, err, timeoutAdvice)
+	if !timeoutElapsed(err) {
+		return fmt.Errorf("no response from %s (%w): %s", where, err, timeoutAdvice)
+	}
+	return fmt.Errorf("no response from %s within %v (%w): %s", where, a.timeout.Duration, context.DeadlineExceeded, timeoutAdvice)
 }
 
 func noBroker(where string, err error) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
@@ -96,7 +97,7 @@ func (a *App) groupSeek() *cobra.Command {
 func withoutMembers(ctx context.Context, client *kgo.Client, group string) (*describedGroup, error) {
 	d, _, err := describeMembers(ctx, client, group)
 	if err == nil && len(d.Members) > 0 {
-		err = fmt.Errorf("group %s: has %d members: stop them first, and see them with: pawl group describe %s", group, len(d.Members), group)
+		err = fmt.Errorf("group %s: has %s: stop its consumers first, and see them with: pawl group describe %s", group, plural.Count(len(d.Members), "member"), group)
 	}
 	return d, err
 }
@@ -192,6 +193,6 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string,
 		Done    string `json:"done"`
 	}{group, len(commits.Sorted()), done}
 	return a.Print(result, func(w io.Writer) {
-		fmt.Fprintf(w, "%s group %s and its %d committed offsets\n", done, terminal.Quote(group), result.Offsets)
+		fmt.Fprintf(w, "%s group %s and its %s\n", done, terminal.Quote(group), plural.Count(result.Offsets, "committed offset"))
 	})
 }

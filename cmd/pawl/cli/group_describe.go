@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
@@ -68,7 +69,7 @@ func (a *App) groupDescribe() *cobra.Command {
 }
 
 func (d *describedGroup) write(w io.Writer) {
-	fmt.Fprintf(w, "group %s, %s, %s, %d members, coordinator %d, lag %d\n", terminal.Quote(d.Group), d.Type, d.State, len(d.Members), d.Coordinator, d.Lag)
+	fmt.Fprintf(w, "group %s, %s, %s, %s, coordinator %d, lag %d\n", terminal.Quote(d.Group), d.Type, d.State, plural.Count(len(d.Members), "member"), d.Coordinator, d.Lag)
 	if d.Expires != nil {
 		fmt.Fprintf(w, "committed offsets start to expire at %s unless a member joins or commits\n", d.Expires.Format(time.RFC3339))
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 )
 
 // The timestamps that ask ListOffsets for the ends of a log.
@@ -35,7 +37,7 @@ func selectPartitions(ctx context.Context, client *kgo.Client, topic string, nam
 	}
 	for _, p := range named {
 		if _, ok := detail.Partitions[p]; !ok {
-			return partitionSet{}, Usage("--partition %d: topic %s has %d partitions", p, topic, len(detail.Partitions))
+			return partitionSet{}, Usage("--partition %d: topic %s has %s", p, topic, plural.Count(len(detail.Partitions), "partition"))
 		}
 	}
 	partitions := named

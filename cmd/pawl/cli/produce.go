@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
 )
 
@@ -32,9 +33,14 @@ type produceFlags struct {
 
 func (f produceFlags) fromFile() bool { return f.file != "" && f.file != "-" }
 
-// isJSON reports whether a line, or the start of one, is a record in JSON.
+// mayBeJSON reports whether a line with this start can be a record in JSON.
+func (f produceFlags) mayBeJSON(start []byte) bool {
+	return f.records || f.exported && f.separator == "" && bytes.HasPrefix(bytes.TrimSpace(start), []byte("{"))
+}
+
+// isJSON reports whether a line is a record in JSON.
 func (f produceFlags) isJSON(line []byte) bool {
-	return f.records || f.exported && f.separator == "" && recordjson.Tagged(line)
+	return f.records || f.mayBeJSON(line) && recordjson.Tagged(line)
 }
 
 func (a *App) produce() *cobra.Command {
@@ -177,7 +183,7 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 		return err
 	}
 	defer p.close()
-	lines := newLineReader(in, f, p.maxRecordBytes())
+	lines := newLineReader(in, f, func() int { return p.maxRecordBytes(ctx) })
 	readErr := lines.each(func(line []byte, number int64) error {
 		r, err := f.record(line, number)
 		if err != nil {
@@ -187,10 +193,10 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 	})
 	flushErr := p.flush(ctx)
 	if err := cmp.Or(p.failure(ctx), readErr, flushErr); err != nil {
-		return fmt.Errorf("%s acknowledged before the error: %w", count(p.result.acknowledged(), "record"), err)
+		return fmt.Errorf("%s acknowledged before the error: %w", plural.Count(p.result.acknowledged(), "record"), err)
 	}
 	lines.warn(a.Err)
 	return a.Print(&p.result, func(w io.Writer) {
-		fmt.Fprintf(w, "produced %s, %s, to topic %s\n", count(p.result.Records, "record"), count(p.result.Bytes, "byte"), topic)
+		fmt.Fprintf(w, "produced %s, %s, to topic %s\n", plural.Count(p.result.Records, "record"), plural.Count(p.result.Bytes, "byte"), topic)
 	})
 }

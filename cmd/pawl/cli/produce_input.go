@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pawlbroker/pawl/broker/textfile"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 )
 
 // jsonExpansion is how much larger than a record its JSON can be: a control character takes six bytes.
@@ -18,7 +19,7 @@ const jsonExpansion = 6
 type lineReader struct {
 	in             *bufio.Reader
 	flags          produceFlags
-	maxRecordBytes int
+	maxRecordBytes func() int // at least mostBatchBytes; see fits
 	skipBlank      bool
 	checkUTF8      bool
 
@@ -26,7 +27,7 @@ type lineReader struct {
 	firstNonUTF8 int64 // line number, or 0
 }
 
-func newLineReader(in io.Reader, f produceFlags, maxRecordBytes int) *lineReader {
+func newLineReader(in io.Reader, f produceFlags, maxRecordBytes func() int) *lineReader {
 	r := &lineReader{flags: f, maxRecordBytes: maxRecordBytes}
 	if !f.raw && !f.whole {
 		in = textfile.NewReader(in)
@@ -40,8 +41,13 @@ func newLineReader(in io.Reader, f produceFlags, maxRecordBytes int) *lineReader
 // With --whole, the input is the only line.
 func (r *lineReader) each(f func(line []byte, number int64) error) error {
 	if r.flags.whole {
-		all, err := io.ReadAll(io.LimitReader(r.in, int64(r.maxRecordBytes)+1))
-		if len(all) > r.maxRecordBytes {
+		all, err := io.ReadAll(io.LimitReader(r.in, mostBatchBytes+1))
+		if err == nil && len(all) > mostBatchBytes {
+			var rest []byte
+			rest, err = io.ReadAll(io.LimitReader(r.in, int64(r.maxRecordBytes()+1-len(all))))
+			all = append(all, rest...)
+		}
+		if !r.fits(len(all)) {
 			err = r.tooLong()
 		}
 		if err != nil {
@@ -72,24 +78,30 @@ func (r *lineReader) each(f func(line []byte, number int64) error) error {
 }
 
 func (r *lineReader) readLine() (line []byte, err error) {
-	for len(line) <= r.maxRecordBytes || r.flags.isJSON(line) && len(line)/jsonExpansion <= r.maxRecordBytes {
+	for r.fits(len(line)) || r.flags.mayBeJSON(line) && r.fits(len(line)/jsonExpansion) {
 		part, err := r.in.ReadSlice('\n')
 		if line = append(line, part...); err != bufio.ErrBufferFull {
-			return bytes.TrimSuffix(line, []byte("\n")), err
+			if line = bytes.TrimSuffix(line, []byte("\n")); r.fits(len(line)) || r.flags.isJSON(line) {
+				return line, err
+			}
+			break
 		}
 	}
 	return nil, r.tooLong()
 }
 
+// fits calls maxRecordBytes, which may send a request, only for a very large record.
+func (r *lineReader) fits(size int) bool { return size <= mostBatchBytes || size <= r.maxRecordBytes() }
+
 func (r *lineReader) tooLong() error {
 	return fmt.Errorf("longer than the maximum record size of %d MiB; a larger max.message.bytes of the topic raises it, up to %d MiB",
-		r.maxRecordBytes>>20, maxFrameBytes>>20)
+		r.maxRecordBytes()>>20, maxFrameBytes>>20)
 }
 
 // warn reports input that the user may not have expected.
 func (r *lineReader) warn(w io.Writer) {
 	if r.skipped > 0 {
-		fmt.Fprintf(w, "skipped %s\n", count(r.skipped, "blank line"))
+		fmt.Fprintf(w, "skipped %s\n", plural.Count(r.skipped, "blank line"))
 	}
 	if r.firstNonUTF8 > 0 {
 		fmt.Fprintf(w, "line %d is the first that is not UTF-8; such lines were produced without conversion\n", r.firstNonUTF8)

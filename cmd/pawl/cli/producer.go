@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
@@ -80,12 +81,20 @@ type producer struct {
 	app     *App
 	admin   *kgo.Client
 	opts    []kgo.Opt
-	clients map[sendMode]*kgo.Client
+	clients map[clientKey]*kgo.Client
 	current *kgo.Client // nil before the first record
-	// maxMessageBytes is the topic's max.message.bytes.
+	// maxMessageBytes is the topic's max.message.bytes, or its default until limitLoaded.
 	maxMessageBytes int
+	limitLoaded     bool
+	sentBytes       int  // an upper bound on any batch; counted until limitLoaded
 	dated           bool // some record has brought its own timestamp
 	result          produced
+}
+
+// clientKey is what the options of a producer's clients differ in.
+type clientKey struct {
+	mode       sendMode
+	batchBytes int
 }
 
 type sendMode int
@@ -104,14 +113,35 @@ func (a *App) newProducer(ctx context.Context, topic string, opts []kgo.Opt) (*p
 		return nil, err
 	}
 	return &producer{
-		app: a, admin: admin, opts: opts, clients: map[sendMode]*kgo.Client{}, maxMessageBytes: a.maxMessageBytes(ctx, admin, topic),
+		app: a, admin: admin, opts: opts, clients: map[clientKey]*kgo.Client{}, maxMessageBytes: usualBatchBytes,
 		result: produced{Topic: topic, Partitions: map[int32]*span{}},
 	}, nil
+}
+
+// loadLimit looks up the topic's max.message.bytes, once.
+func (p *producer) loadLimit(ctx context.Context) {
+	if !p.limitLoaded {
+		p.maxMessageBytes, p.limitLoaded = p.app.maxMessageBytes(ctx, p.admin, p.result.Topic), true
+	}
+}
+
+// mayDescribeConfigs reports false if the broker would deny DescribeConfigs, and log that denial.
+func mayDescribeConfigs(ctx context.Context, client *kgo.Client, topic string) bool {
+	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}, IncludeTopicAuthorizedOperations: true}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil || len(resp.Topics) != 1 || resp.Topics[0].ErrorCode != 0 {
+		return false
+	}
+	operations := resp.Topics[0].AuthorizedOperations
+	return operations == math.MinInt32 || operations&(1<<kmsg.ACLOperationDescribeConfigs) != 0 // MinInt32 is unknown
 }
 
 func (a *App) maxMessageBytes(ctx context.Context, client *kgo.Client, topic string) int {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 	defer cancel()
+	if !mayDescribeConfigs(ctx, client, topic) {
+		return usualBatchBytes
+	}
 	configs, _ := a.Admin(client).DescribeTopicConfigs(ctx, topic)
 	for _, resource := range configs {
 		for _, c := range resource.Configs {
@@ -120,7 +150,7 @@ func (a *App) maxMessageBytes(ctx context.Context, client *kgo.Client, topic str
 			}
 		}
 	}
-	return usualBatchBytes // there is no such topic yet, or it may not be seen
+	return usualBatchBytes
 }
 
 func (p *producer) close() {
@@ -130,8 +160,9 @@ func (p *producer) close() {
 	}
 }
 
-// maxRecordBytes bounds the memory for one record of the input.
-func (p *producer) maxRecordBytes() int {
+// maxRecordBytes bounds the memory for a record of the input that exceeds mostBatchBytes.
+func (p *producer) maxRecordBytes(ctx context.Context) int {
+	p.loadLimit(ctx)
 	return min(max(p.maxMessageBytes, mostBatchBytes), maxFrameBytes)
 }
 
@@ -151,6 +182,11 @@ func batchBytesOf(r *kgo.Record) int {
 
 // send returns an error once any record has failed.
 func (p *producer) send(ctx context.Context, r *kgo.Record) error {
+	if !p.limitLoaded {
+		if p.sentBytes += batchBytesOf(r); p.sentBytes > leastBatchBytes {
+			p.loadLimit(ctx)
+		}
+	}
 	mode := sendPlain
 	if p.dated = p.dated || !r.Timestamp.IsZero(); batchBytesOf(r) > p.batchBytes() {
 		mode = sendAlone
@@ -182,7 +218,8 @@ func (p *producer) send(ctx context.Context, r *kgo.Record) error {
 }
 
 func (p *producer) client(ctx context.Context, mode sendMode) (client *kgo.Client, err error) {
-	if client = p.clients[mode]; client != nil {
+	key := clientKey{mode, p.batchBytes()}
+	if client = p.clients[key]; client != nil {
 		return client, nil
 	}
 	// Without cancellation, a record whose response is lost would never time out.
@@ -196,7 +233,7 @@ func (p *producer) client(ctx context.Context, mode sendMode) (client *kgo.Clien
 		opts = append(opts, kgo.RecordDeliveryTimeout(p.app.timeout.Duration))
 	}
 	if client, err = p.app.connect(ctx, opts...); err == nil {
-		p.clients[mode] = client
+		p.clients[key] = client
 	}
 	return client, err
 }
@@ -217,6 +254,9 @@ func (p *producer) failure(ctx context.Context) error {
 		return nil
 	}
 	topic, r := p.result.Topic, p.result.failedRecord
+	if errors.Is(err, kerr.MessageTooLarge) {
+		p.loadLimit(ctx)
+	}
 	if size := batchBytesOf(r); errors.Is(err, kerr.MessageTooLarge) && size > p.maxMessageBytes {
 		return fmt.Errorf("topic %s: a record of about %d bytes is too large (%s): allow it with: pawl topic config %[1]s --set max.message.bytes=%[4]d",
 			topic, size, kerr.MessageTooLarge.Message, min(size+size/100, math.MaxInt32))

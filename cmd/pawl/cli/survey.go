@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -78,12 +79,31 @@ func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
 	return nil
 }
 
+// diagnosisTime limits the survey that explains a timeout, which a hung node would prolong.
+const diagnosisTime = time.Second
+
+// diagnose surveys the bootstrap brokers after delay, unless ctx ends first. wait returns the reports.
+func (a *App) diagnose(ctx context.Context, delay time.Duration) (wait func() []NodeReport) {
+	reports := make(chan []NodeReport, 1)
+	go func() {
+		defer close(reports)
+		select {
+		case <-ctx.Done():
+		case <-time.After(delay):
+			ctx, cancel := context.WithTimeout(ctx, diagnosisTime)
+			defer cancel()
+			reports <- a.Survey(ctx, a.brokers)
+		}
+	}()
+	return sync.OnceValue(func() []NodeReport { return <-reports })
+}
+
 // explainNoController returns an error that names the missing controller if that is why a request
 // timed out, and otherwise nil.
-func (a *App) explainNoController(err error) error {
+func explainNoController(err error, reports []NodeReport) error {
 	var best *health.Status
 	var problem health.Problem
-	for _, r := range a.Survey(context.Background(), a.brokers) {
+	for _, r := range reports {
 		if r.Status == nil {
 			continue
 		}

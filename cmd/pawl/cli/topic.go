@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
@@ -147,7 +148,11 @@ func (a *App) topicList() *cobra.Command {
 				if internal {
 					list = admin.ListTopicsWithInternal
 				}
-				topics, err := list(ctx)
+				var topics kadm.TopicDetails
+				err := retryFailover(ctx, func() (err error) {
+					topics, err = list(ctx)
+					return err
+				})
 				if err != nil {
 					return err
 				}
@@ -213,7 +218,11 @@ func (a *App) topicDescribe() *cobra.Command {
 
 // lookup finds a topic, or says that it is unknown.
 func lookup(ctx context.Context, admin *kadm.Client, name string) (kadm.TopicDetail, error) {
-	topics, err := admin.ListTopicsWithInternal(ctx, name)
+	var topics kadm.TopicDetails
+	err := retryFailover(ctx, func() (err error) {
+		topics, err = admin.ListTopicsWithInternal(ctx, name)
+		return err
+	})
 	if err != nil {
 		return kadm.TopicDetail{}, err
 	}
@@ -279,7 +288,7 @@ func tooManyInSync(least int, partitions []describedPartition) string {
 	for _, p := range partitions {
 		if n := len(p.Replicas); n < least {
 			return fmt.Sprintf("min.insync.replicas is %d, but partition %d has %s: acks=all needs all of them, and is rejected while one is out of sync; set it to at most %d, or add replicas",
-				least, p.Partition, count(int64(n), "replica"), max(1, n-1))
+				least, p.Partition, plural.Count(int64(n), "replica"), max(1, n-1))
 		}
 	}
 	return ""
@@ -295,7 +304,7 @@ func (a *App) warnInSync(ctx context.Context, admin *kadm.Client, name string) {
 }
 
 func (d described) write(w io.Writer) {
-	fmt.Fprintf(w, "topic %s, id %s, %s\n", d.Topic, d.ID, count(int64(len(d.Partitions)), "partition"))
+	fmt.Fprintf(w, "topic %s, id %s, %s\n", d.Topic, d.ID, plural.Count(int64(len(d.Partitions)), "partition"))
 	for _, key := range slices.Sorted(maps.Keys(d.Config)) {
 		fmt.Fprintf(w, "config %s=%s\n", key, terminal.Quote(d.Config[key]))
 	}
@@ -343,8 +352,8 @@ func (a *App) topicAddPartitions() *cobra.Command {
 				if r := responses[args[0]]; r.Err != nil {
 					return Because(r.Err, r.ErrMessage)
 				}
-				return a.Print(said{args[0], "added " + count(int64(add), "partition")}, func(w io.Writer) {
-					fmt.Fprintf(w, "added %s to topic %s\n", count(int64(add), "partition"), args[0])
+				return a.Print(said{args[0], "added " + plural.Count(int64(add), "partition")}, func(w io.Writer) {
+					fmt.Fprintf(w, "added %s to topic %s\n", plural.Count(int64(add), "partition"), args[0])
 				})
 			})
 		},
@@ -390,6 +399,7 @@ func (a *App) topicConfig() *cobra.Command {
 	}
 	cmd.Flags().StringArrayVar(&set, "set", nil, "set key=value")
 	cmd.Flags().StringArrayVar(&unset, "unset", nil, "reset a key to the broker's default")
+	cmd.Flags().Var(cmd.Flags().Lookup("unset").Value, "delete", "same as --unset")
 	return cmd
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/hanging"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
@@ -88,7 +89,7 @@ func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string)
 		return err
 	}
 	return fmt.Errorf("%s: abort the first with: pawl txn abort --topic %s --partition %d --start-offset %d",
-		count(int64(len(txns)), "hanging transaction"), txns[0].Topic, txns[0].Partition, txns[0].StartOffset)
+		plural.Count(int64(len(txns)), "hanging transaction"), txns[0].Topic, txns[0].Partition, txns[0].StartOffset)
 }
 
 func txnAbort(a *App) *cobra.Command {
@@ -167,7 +168,7 @@ func abortHanging(ctx context.Context, a *App, client *kgo.Client, where topicPa
 		return err
 	}
 	if _, ok := topic.Partitions[where.Partition]; !ok {
-		return Usage("--partition %d: topic %s has %d partitions", where.Partition, where.Topic, len(topic.Partitions))
+		return Usage("--partition %d: topic %s has %s", where.Partition, where.Topic, plural.Count(len(topic.Partitions), "partition"))
 	}
 	found, err := findHanging(ctx, client, kadm.TopicsSet{where.Topic: {where.Partition: {}}})
 	if err != nil {

@@ -115,7 +115,7 @@ func TestUnhealthyIsAnExitCode(t *testing.T) {
 		return resp, nil, true
 	})
 	code, out, err := p.run("health")
-	if code != cli.ExitFailure || !strings.Contains(out, "node-fenced  node 2") || !strings.Contains(err, "not healthy: 1 problems") {
+	if code != cli.ExitFailure || !strings.Contains(out, "node-fenced  node 2") || !strings.Contains(err, "not healthy: 1 problem\n") {
 		t.Errorf("exit %d, %s, %s", code, out, err)
 	}
 	code, out, _ = p.run("health", "--json")

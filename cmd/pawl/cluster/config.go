@@ -81,6 +81,7 @@ Without --set and --delete, the command lists what is set for the whole cluster,
 	cmd.Flags().Int32Var(&node, "node", 0, "the node (default the whole cluster)")
 	cmd.Flags().StringArrayVar(&set, "set", nil, "set key=value; may be repeated")
 	cmd.Flags().StringArrayVar(&remove, "delete", nil, "delete the dynamic value of a key; may be repeated")
+	cmd.Flags().Var(cmd.Flags().Lookup("delete").Value, "unset", "same as --delete")
 	return cmd
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 )
 
 func elect(a *cli.App) *cobra.Command {
@@ -101,10 +102,12 @@ func electAll(ctx context.Context, a *cli.App, admin *kadm.Client) error {
 	if err := a.Print(struct {
 		Elected []string `json:"elected"`
 		Failed  []string `json:"failed"`
-	}{elected, failed}, func(w io.Writer) { fmt.Fprintf(w, "elected a leader for %d partitions\n", len(elected)) }); err != nil || len(failed) == 0 {
+	}{elected, failed}, func(w io.Writer) {
+		fmt.Fprintf(w, "elected a leader for %s\n", plural.Count(len(elected), "partition"))
+	}); err != nil || len(failed) == 0 {
 		return err
 	}
-	return fmt.Errorf("%d elections failed, first %s", len(failed), failed[0])
+	return fmt.Errorf("%s failed, first %s", plural.Count(len(failed), "election"), failed[0])
 }
 
 // checkChoiceSupported rejects a cluster that would ignore wire.TagReplica.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 )
 
 // errUnwell is the negative result of cluster health.
@@ -48,7 +49,7 @@ One responsive broker in --brokers is enough, even without a quorum.`,
 				return a.Print(r, r.print)
 			})
 			if err == nil && !r.Healthy {
-				err = fmt.Errorf("%w: %d problems", errUnwell, len(r.Problems))
+				err = fmt.Errorf("%w: %s", errUnwell, plural.Count(len(r.Problems), "problem"))
 			}
 			return err
 		},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
@@ -20,7 +21,7 @@ const (
 // print writes the causes with their next steps, and then what they affect.
 func (r *healthReport) print(w io.Writer) {
 	if r.Healthy {
-		fmt.Fprintf(w, "healthy: %d nodes, %d partitions\n", r.brokers, r.partitions)
+		fmt.Fprintf(w, "healthy: %s, %s\n", plural.Count(r.brokers, "node"), plural.Count(r.partitions, "partition"))
 	} else {
 		// A partition's problem is mostly the effect of one of a node or of the cluster.
 		effects := slices.DeleteFunc(slices.Clone(r.Problems), func(p problem) bool { return !isEffect(p) })

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
@@ -58,7 +59,7 @@ func remainingRoles(ctx context.Context, client *kgo.Client, node int32) (warnin
 		}
 	}
 	if replicas > 0 {
-		warnings = append(warnings, fmt.Sprintf("node %d is still a replica of %d partitions; add a node if the others are too few, and run pawl cluster drain %[1]d", node, replicas))
+		warnings = append(warnings, fmt.Sprintf("node %d is still a replica of %s; add a node if the others are too few, and run pawl cluster drain %[1]d", node, plural.Count(replicas, "partition")))
 	}
 	if s.quorum != nil && slices.ContainsFunc(s.quorum.voters, func(m member) bool { return m.id == node }) {
 		warnings = append(warnings, fmt.Sprintf("node %d is still a voter, so the quorum tolerates one failure less; run pawl cluster voters remove %[1]d", node))

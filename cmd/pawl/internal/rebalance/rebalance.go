@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 )
 
 // ErrUnsupported is returned by a cluster whose controller does not plan moves.
@@ -91,7 +92,7 @@ func printPlan(w io.Writer, plan wire.BalancePlan, outcome string) {
 		cli.Row(w, n.Node, change(n.Before.Replicas, n.After.Replicas), change(n.Before.Leaders, n.After.Leaders),
 			change(mebibytes(n.Before.Bytes), mebibytes(n.After.Bytes)))
 	}
-	fmt.Fprintf(w, "\n%d partitions, %d replicas to copy, %s: %s\n", len(plan.Moves), copies, mebibytes(bytesLeft(plan.Moves)), outcome)
+	fmt.Fprintf(w, "\n%s, %s to copy, %s: %s\n", plural.Count(len(plan.Moves), "partition"), plural.Count(copies, "replica"), mebibytes(bytesLeft(plan.Moves)), outcome)
 }
 
 func bytesLeft(moves []wire.BalanceMove) (total int64) {

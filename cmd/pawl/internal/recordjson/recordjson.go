@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"reflect"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -18,7 +20,7 @@ import (
 // Record is one line of JSON. Bytes that are not UTF-8 are given in base64, and their
 // text field is null.
 type Record struct {
-	// Tag is TagValue, and may be absent from input. It comes first; see Tagged.
+	// Tag is TagValue, and may be absent from input. See Tagged.
 	Tag         int      `json:"pawl_record,omitempty"`
 	Topic       string   `json:"topic"`
 	Partition   int32    `json:"partition"`
@@ -46,7 +48,26 @@ const TagValue = 1
 const MaxTimestamp = math.MaxInt64 / 1_000_000
 
 // Tagged reports whether a line is an exported record rather than a value that happens to be JSON.
-func Tagged(line []byte) bool { return bytes.HasPrefix(line, []byte(`{"pawl_record":`)) }
+// That is an object with a pawl_record field at its top level, even if it is malformed after that field.
+func Tagged(line []byte) bool {
+	if !bytes.Contains(line, []byte(`"pawl_record"`)) {
+		return false
+	}
+	decoder := json.NewDecoder(bytes.NewReader(line))
+	if open, err := decoder.Token(); err != nil || open != json.Delim('{') {
+		return false
+	}
+	for decoder.More() {
+		name, err := decoder.Token()
+		if name == "pawl_record" {
+			return true
+		}
+		if err != nil || decoder.Decode(new(json.RawMessage)) != nil {
+			break
+		}
+	}
+	return false
+}
 
 // From converts a record. The result shares its bytes.
 func From(r *kgo.Record) Record {
@@ -76,7 +97,7 @@ func Parse(line []byte) (*kgo.Record, error) {
 	decoder.DisallowUnknownFields()
 	switch err := decoder.Decode(&j); {
 	case err != nil:
-		return nil, err
+		return nil, explain(err)
 	case !utf8.Valid(line):
 		return nil, errors.New("not UTF-8")
 	case len(bytes.TrimSpace(line[decoder.InputOffset():])) > 0 || bytes.TrimSpace(line)[0] != '{':
@@ -97,6 +118,28 @@ func Parse(line []byte) (*kgo.Record, error) {
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(bytesOf(&h.Key, h.KeyBase64)), Value: bytesOf(h.Value, h.ValueBase64)})
 	}
 	return r, nil
+}
+
+// explain restates a type error without Go's types.
+func explain(err error) error {
+	mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok {
+		return err
+	}
+	want := "an integer in range"
+	switch field := mismatch.Field; {
+	case field == "":
+		return errors.New("not a single JSON object")
+	case strings.HasSuffix(field, "_base64"):
+		want = "a string in base64"
+	case mismatch.Type.Kind() == reflect.String && strings.HasSuffix(field, "value"):
+		want = `a string or null; write JSON as a string, as in "value":"{\"id\":7}"`
+	case mismatch.Type.Kind() == reflect.String:
+		want = "a string or null"
+	case strings.HasPrefix(field, "headers"):
+		want = "a list of objects with a key and a value"
+	}
+	return fmt.Errorf("%s is a JSON %s, want %s", mismatch.Field, mismatch.Value, want)
 }
 
 func bytesOf(text *string, binary []byte) []byte {

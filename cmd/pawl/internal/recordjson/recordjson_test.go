@@ -3,6 +3,7 @@ package recordjson
 import (
 	"encoding/json"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -51,4 +52,16 @@ func TestParseRejects(t *testing.T) {
 			t.Errorf("%q gives %+v", line, r)
 		}
 	}
+}
+
+func FuzzTagged(f *testing.F) {
+	f.Add(`{"key":null, "pawl_record":1}`)
+	f.Add(`{"a":{"pawl_record":1}}`)
+	f.Fuzz(func(t *testing.T, line string) {
+		var fields map[string]json.RawMessage
+		tagged := Tagged([]byte(line))
+		if json.Unmarshal([]byte(line), &fields) == nil && !strings.Contains(line, `\u`) && tagged != (fields["pawl_record"] != nil) {
+			t.Errorf("%s: got %v", line, tagged)
+		}
+	})
 }
