@@ -84,7 +84,7 @@ func (f *Freed) String() string {
 	text := fmt.Sprintf("freed %.1f MiB, and %.1f MiB remain (replicas: %d)", float64(f.Bytes)/mib, float64(f.RemainingBytes)/mib, f.Replicas)
 	switch {
 	case f.stillFull && f.Bytes == 0:
-		return "freed nothing yet, and " + trimMore
+		return "freed nothing yet, and " + trimMore + "; if that frees nothing either, trim a partition to its end or delete a topic"
 	case f.stillFull:
 		return text + "; " + trimMore
 	case f.Bytes == 0 && f.RemainingBytes > 0:
