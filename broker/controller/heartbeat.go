@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -95,7 +96,7 @@ func (s *sequence) removeLostReplicas(n metadata.NodeID, logs []wire.DamagedLog)
 	for _, l := range logs {
 		p, ok := s.image.Partition(l.Topic, l.Index)
 		self := []metadata.NodeID{n}
-		if !ok || seen[l] || l.Epoch != p.Epoch || len(without(p.ISR, self))+len(without(p.ELR, self)) == 0 {
+		if !ok || seen[l] || l.Epoch != p.Epoch || len(without(p.ISR, self))+len(without(p.ELR, self)) == 0 && !s.mayReplaceUncleanLeader(p, n) {
 			continue
 		}
 		assert.Reached("controller: live broker reports a lost log")
@@ -104,6 +105,14 @@ func (s *sequence) removeLostReplicas(n metadata.NodeID, logs []wire.DamagedLog)
 		to.ISR, to.ELR = without(p.ISR, self), without(p.ELR, self)
 		s.addChange(p, to, online, incompleteReplica{n, true})
 	}
+}
+
+// mayReplaceUncleanLeader reports whether n has won an automatic unclean election without ever
+// serving, and another replica can be elected in the same way.
+func (s *sequence) mayReplaceUncleanLeader(p *metadata.Partition, n metadata.NodeID) bool {
+	t, _ := s.image.TopicByID(p.Topic)
+	return p.Recovering && p.Leader == n && s.image.FeatureLevel() >= metadata.LevelRecovery && t.Config(s.broker()).UncleanLeaderAllowed &&
+		slices.ContainsFunc(p.Replicas, func(other metadata.NodeID) bool { return other != n && active(s.image, other) })
 }
 
 // controlledShutdown moves leadership off a broker that wants to shut down. It reports

@@ -168,6 +168,7 @@ func (d *draft) elect(p, to *metadata.Partition, mode election, leaving metadata
 // electUnclean elects a replica that may lack committed records, if the mode or the topic
 // allows that. It prefers an ELR member, then the last leader, which lacks the least
 // (KAFKA-19522), then the first active replica with disk space, then any active replica.
+// It passes over the current leader, which is active here only if it has reported a lost log.
 func (d *draft) electUnclean(p, to *metadata.Partition, mode election) (metadata.NodeID, bool) {
 	t, ok := d.image.TopicByID(p.Topic)
 	assert.That(ok, "controller: partition without a topic")
@@ -187,12 +188,12 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode election) (metadata
 	}
 	if all {
 		for _, n := range to.Replicas {
-			if active(d.image, n) && !diskFull(d.image, n) {
+			if n != p.Leader && active(d.image, n) && !diskFull(d.image, n) {
 				return n, true
 			}
 		}
 		for _, n := range to.Replicas {
-			if active(d.image, n) {
+			if n != p.Leader && active(d.image, n) {
 				return n, true
 			}
 		}

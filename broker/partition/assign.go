@@ -94,6 +94,7 @@ func (t *Table) Assign(a Assignment, rec *storage.RecoveredLog, at Moment, out *
 	t.candidacies.assigned(p, mp, at.Now)
 	if mp.LeaderEpoch >= p.replica.Epoch() && mp.Epoch >= p.replica.PartitionEpoch() {
 		p.expendable = !slices.Contains(mp.ISR, t.node.Self) && !slices.Contains(mp.ELR, t.node.Self) && mp.Leader != t.node.Self
+		p.uncleanLeader = mp.Recovering && mp.Leader == t.node.Self
 	}
 	if p.offline != nil && mp.Leader == t.node.Self {
 		p.resumeAsLeader(out)

@@ -45,6 +45,7 @@ type damage struct {
 	leaderCheck               leaderVerification
 
 	reportedEpoch metadata.PartitionEpoch // of the last report to the controller, or -1
+	resignAt      clock.Instant           // when resignIfSalvaged reports next, or 0
 	withheld      *replica.Proposal       // made while the partition was offline
 }
 

@@ -49,9 +49,9 @@ func (t *Table) readFailed(p *Partition, err error, at Moment, out *Out) {
 }
 
 // reportOffline tells the controller that the log is corrupt. Assign repeats the
-// report for every new partition epoch.
+// report for every new partition epoch. For an unclean leader, see resignIfSalvaged.
 func (p *Partition) reportOffline(out *Out) {
-	if epoch, d := p.replica.PartitionEpoch(), p.damage(); epoch >= 0 && !d.repaired() {
+	if epoch, d := p.replica.PartitionEpoch(), p.damage(); epoch >= 0 && !d.repaired() && !p.uncleanLeader {
 		d.reportedEpoch = epoch
 		out.Damaged = append(out.Damaged, wire.DamagedLog{Topic: p.topic.ID, Index: p.index, Epoch: epoch})
 	}

@@ -31,21 +31,22 @@ type topic struct {
 
 // A Partition is this broker's replica of one partition.
 type Partition struct {
-	topic       *topic
-	replica     replica.Replica
-	producers   producer.State
-	view        storage.View
-	offline     error         // why the partition is not served, or nil
-	rare        *rareState    // nil in most partitions
-	watch       session.Watch // the fetch session entries for this partition
-	leaderStart record.Offset // log start offset last reported by a leader
-	reviewAt    clock.Instant // deadline in isrManager.reviews, or clock.Never
-	index       int32
-	listIndex   int32 // position in isrManager.underReplicated, or -1
-	dirty       bool  // changed since the last checkpoint began
-	fetched     bool  // the fetcher is replicating it
-	expendable  bool  // neither leader nor in the ISR or ELR, so its log may be discarded
-	resetting   bool  // a truncation or reset is outstanding
+	topic         *topic
+	replica       replica.Replica
+	producers     producer.State
+	view          storage.View
+	offline       error         // why the partition is not served, or nil
+	rare          *rareState    // nil in most partitions
+	watch         session.Watch // the fetch session entries for this partition
+	leaderStart   record.Offset // log start offset last reported by a leader
+	reviewAt      clock.Instant // deadline in isrManager.reviews, or clock.Never
+	index         int32
+	listIndex     int32 // position in isrManager.underReplicated, or -1
+	dirty         bool  // changed since the last checkpoint began
+	fetched       bool  // the fetcher is replicating it
+	uncleanLeader bool  // it has won an unclean election, and is still recovering (KIP-704)
+	expendable    bool  // neither leader nor in the ISR or ELR, so its log may be discarded
+	resetting     bool  // a truncation or reset is outstanding
 
 	ledISRSize    int32 // in the last assignment, or 0 if another node leads
 	appendedBytes int64 // since the partition was opened

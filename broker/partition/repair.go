@@ -95,6 +95,7 @@ func (r *repairer) review(p *Partition, at Moment, out *Out) {
 	if t.mustGoOffline(p, at.Now) {
 		t.takeOffline(p, d.cause, at, out)
 	}
+	p.resignIfSalvaged(at.Now, out)
 	for _, due := range [...]clock.Instant{at.Now.Add(repairTick), d.offlineAt, d.retryAt} {
 		if due > at.Now {
 			r.wakeAt = min(r.wakeAt, due)

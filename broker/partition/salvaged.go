@@ -11,7 +11,9 @@ package partition
 import (
 	"errors"
 	"log/slog"
+	"time"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -56,6 +58,26 @@ func (p *Partition) resumeAsLeader(out *Out) {
 	if p.salvageMark().Accepted {
 		assert.Reached("partition: salvaged log leads")
 		p.resume("serving a log that pawl recover logs has rebuilt", out)
+	}
+}
+
+// resignEvery paces the elections if every replica's log is salvaged.
+const resignEvery = 2 * time.Second
+
+// resignIfSalvaged keeps reporting a log that has won an unclean election and cannot serve, so
+// that the controller elects another replica once one is running. A log that a repair could
+// return to service is not reported, since the controller would not wait for its lease.
+func (p *Partition) resignIfSalvaged(now clock.Instant, out *Out) {
+	d := p.damage()
+	if !p.uncleanLeader || !errors.As(p.offline, new(*salvagedError)) {
+		d.resignAt = 0
+		return
+	}
+	if d.resignAt != 0 && now >= d.resignAt {
+		out.Damaged = append(out.Damaged, wire.DamagedLog{Topic: p.topic.ID, Index: p.index, Epoch: p.replica.PartitionEpoch()})
+	}
+	if now >= d.resignAt {
+		d.resignAt = now.Add(resignEvery)
 	}
 }
 
