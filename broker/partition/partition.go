@@ -48,7 +48,7 @@ type Partition struct {
 	expendable    bool  // neither leader nor in the ISR or ELR, so its log may be discarded
 	resetting     bool  // a truncation or reset is outstanding
 
-	ledISRSize    int32 // in the last assignment, or 0 if another node leads
+	ledISRSize    int16 // in the last assignment, or 0 if another node leads
 	appendedBytes int64 // since the partition was opened
 }
 

@@ -62,7 +62,7 @@ func (c *counters) assigned(p *Partition, next *metadata.Partition, self metadat
 	if p.ledISRSize = 0; next.Leader != self {
 		return
 	}
-	p.ledISRSize = int32(len(next.ISR))
+	p.ledISRSize = int16(len(next.ISR))
 	switch after := int64(len(next.ISR)); {
 	case before > 0:
 		c.replicas.ISRExpands += max(0, after-before)
