@@ -81,7 +81,7 @@ func (n *nodes) stop(name string, pid int) error {
 	}
 	n.pids[name] = 0
 	id := strings.TrimPrefix(name, "kafka-")
-	_, n.revival[name], _ = strings.Cut(n.log.await("node "+id+" has died", patience), "start it with: pawl ")
+	_, n.revival[name], _ = strings.Cut(n.log.await("node "+id+" exited", patience), "start it with: pawl ")
 	if n.revival[name] == "" {
 		return fmt.Errorf("%s does not stop", name)
 	}
