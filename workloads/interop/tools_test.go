@@ -5,9 +5,11 @@ package interop
 import (
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
@@ -141,8 +143,9 @@ func clusterTools(sh toolShell, c *testcluster.Cluster) {
 }
 
 func featureTools(sh toolShell, _ *testcluster.Cluster) {
-	sh.await("features describe", `metadata.version SupportedMinVersion: 4.4-IV2 SupportedMaxVersion: 4.4-IV2 FinalizedVersionLevel: 4.4-IV2 .* pawl.version .* FinalizedVersionLevel: 6`)
-	sh.run("features upgrade --feature pawl.version=6 --feature group.version=1 --feature metadata.version=33", "group.version was upgraded to 1")
+	level := strconv.Itoa(int(metadata.NewestLevel))
+	sh.await("features describe", `metadata.version SupportedMinVersion: 4.4-IV2 SupportedMaxVersion: 4.4-IV2 FinalizedVersionLevel: 4.4-IV2 .* pawl.version .* FinalizedVersionLevel: `+level)
+	sh.run("features upgrade --feature pawl.version="+level+" --feature group.version=1 --feature metadata.version=33", "group.version was upgraded to 1")
 	sh.fail("features upgrade --feature pawl.version=99 --dry-run", "supports at most level")
 	sh.fail("features upgrade --release-version 4.4", "supports only level 0 of s") // it includes share groups and streams groups
 	sh.fail("features downgrade --feature pawl.version=5", "cannot be downgraded")
