@@ -7,6 +7,8 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/spf13/cobra"
+
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/cluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/dev"
@@ -21,9 +23,14 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	app := cli.New(os.Stdin, os.Stdout, os.Stderr, os.Getenv)
+	os.Exit(app.Execute(ctx, rootCommand(app), os.Args[1:]))
+}
+
+// rootCommand returns the tree of all commands.
+func rootCommand(app *cli.App) *cobra.Command {
 	root := app.Root()
 	root.AddCommand(serve.Command(app), dev.Command(app), cluster.Command(app), offline.Check(app), offline.Dump(app), offline.Recover(app))
 	topic, _, _ := root.Find([]string{"topic"}) // Root has it
 	topic.AddCommand(rebalance.ReplicasCommand(app))
-	os.Exit(app.Execute(ctx, root, os.Args[1:]))
+	return root
 }
