@@ -23,6 +23,13 @@ AVAIL    ?=
 BENCH     ?=
 BENCH_TXN ?= --warmup 3s --duration 3s
 
+PREFIX     ?= /usr/local
+DIST       ?= dist
+PLATFORMS  ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
+REQUESTS   ?= 100000
+SIZES      ?= 50x10000,50x100000
+MEMORY_MIB ?= 12000
+
 # The releases whose API, data directories and clusters must keep working. RELEASE=commit picks one.
 RELEASES ?= 11fe048 f139664
 
@@ -49,19 +56,18 @@ for release in $(or $(RELEASE),$(RELEASES)); do echo "$@: release $$release"; .c
 	{ status=$$?; printf '\nTo repeat this: make $@ RELEASE=%s\n' $$release >&2; exit $$status; }; done
 endef
 
-.PHONY: help build run test test-long apidiff check race race-hosts sim exhaust determinism fuzz rapid maelstrom interop console-check monitoring bench bench-plot bench-txn bench-tls microbench zoo mutate playground kill9 upgrade fixtures soak scale availability
+##@ Build and run
+.PHONY: help build run install dist playground
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s:\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## build all binaries into ./bin
 	@mkdir -p bin
 	@$(call again,CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./cmd/pawl*)
 
-.PHONY: install dist test-packaging test-deb
-PREFIX    ?= /usr/local
-DIST      ?= dist
-PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
+run: build ## run a single node on 127.0.0.1:9092 with data in ./pawl-data
+	./bin/pawl serve --listen 127.0.0.1:9092 --data-dir ./pawl-data
 
 install: ## install pawl into PREFIX/bin (PREFIX=/usr/local)
 	CGO_ENABLED=0 $(GO) build -o "$(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX))/bin/pawl" ./cmd/pawl
@@ -69,14 +75,11 @@ install: ## install pawl into PREFIX/bin (PREFIX=/usr/local)
 dist: ## build archives and Debian packages into ./dist (VERSION, PLATFORMS)
 	GO=$(GO) deploy/dist.sh "$(DIST)" $(PLATFORMS)
 
-test-packaging: ## test the archive, make install, and the container files as plain processes (Linux)
-	@$(call again,$(GO) -C workloads/internal/packaging test -count=1 -v -timeout 30m)
+playground: build ## build the browser playground, a static site, into docs/playground
+	@$(call again,.ci/playground docs/playground)
 
-test-deb: ## install the Debian package on this machine, test it and remove it (needs root and systemd-analyze)
-	@$(call again,$(GO) -C workloads/internal/packaging test -count=1 -v -timeout 30m -tags deb -run TestDebianPackage)
-
-run: build ## run a single node on 127.0.0.1:9092 with data in ./pawl-data
-	./bin/pawl serve --listen 127.0.0.1:9092 --data-dir ./pawl-data
+##@ Checks before a commit, and in CI
+.PHONY: test test-long check check-plot console-check apidiff
 
 test: check build ## what every commit needs: static checks, all Go tests and a few simulation seeds
 	@$(call again,$(GO) test -timeout 30m ./...)
@@ -91,9 +94,6 @@ test-long: build apidiff check-plot upgrade race-hosts monitoring ## the rest of
 	@$(MAKE) --no-print-directory test-packaging
 	@$(MAKE) --no-print-directory conformance REQUESTS=$(CI_REQUESTS)
 
-apidiff: ## the exported Go API must be compatible with each of RELEASES, or with RELEASE (needs the git history)
-	@$(call each-release,$(GO) run ./cmd/pawlvet/internal/apicheck "$$RELEASE_SOURCE" .)
-
 check: ## gofmt, vet, staticcheck, pawlvet
 	@unformatted=$$(gofmt -l $(SOURCES)); if [ -n "$$unformatted" ]; then \
 		printf 'not formatted:\n%s\nTo fix this: gofmt -w %s\n' "$$unformatted" "$$(echo $$unformatted)" >&2; exit 1; fi
@@ -101,16 +101,18 @@ check: ## gofmt, vet, staticcheck, pawlvet
 	@$(call again,$(GO) tool staticcheck -tags $(TAGS) ./...)
 	@$(call again,$(GO) run ./cmd/pawlvet ./...)
 
-.PHONY: check-plot
 check-plot: ## vet and staticcheck for the benchmark plot, which is a module of its own
 	@$(call again,$(GO) -C workloads/internal/bench/plot vet ./...)
 	@$(call again,staticcheck=$$($(GO) tool -n staticcheck) && (cd workloads/internal/bench/plot && $$staticcheck ./...))
 
-race: ## all tests with the race detector and the expensive assertions
-	@$(call again,CGO_ENABLED=1 $(GO) test -race ./...)
+console-check: ## ESLint and type checks of the console's JavaScript (needs Node.js 20 and npm)
+	@$(call again,cd broker/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
 
-race-hosts: ## the race detector on the packages of pawl that may use goroutines or are not simulated, with fewer generated cases (needs a C compiler)
-	@$(call again,packages=$$($(GO) run ./cmd/pawlvet/internal/racelist) && CGO_ENABLED=1 $(GO) test -race -short -timeout 30m $$packages)
+apidiff: ## the exported Go API must be compatible with each of RELEASES, or with RELEASE (needs the git history)
+	@$(call each-release,$(GO) run ./cmd/pawlvet/internal/apicheck "$$RELEASE_SOURCE" .)
+
+##@ Simulation
+.PHONY: sim exhaust determinism zoo mutate maelstrom
 
 sim: build ## simulate single nodes and clusters; 1,000 or more seeds must hit every fault and coverage point (SEEDS=1-1000)
 	@$(call again,bin/pawlsim sweep --seeds $(SEEDS))
@@ -123,6 +125,28 @@ exhaust: build ## inject a fault at each call of a short run, then a second powe
 
 determinism: ## compare trace hashes across six builds, including WebAssembly under Node.js (SEEDS=1-1000)
 	@$(call again,.ci/determinism $(SEEDS))
+
+zoo: build ## apply each known-bug mutant; the simulator must kill it within its seed budget
+	@$(call again,bin/pawlsim zoo)
+
+mutate: build ## mutation testing of the core state machines (an hour or more; resumes if interrupted)
+	@$(call again,bin/pawlsim mutate)
+
+maelstrom: build ## run under Maelstrom (MAELSTROM=path to its launcher), or else the built-in harness (TIME=30s SEED=1)
+ifdef MAELSTROM
+	@$(call again,MAELSTROM=$(MAELSTROM) maelstrom/run.sh bin/pawlmaelstrom)
+else
+	@$(call again,$(GO) test -count=1 -v -timeout 1h -run "^(TestNodeUnderFaults|TestClusterInVirtualTime|TestSlowNetworkInVirtualTime)$$" ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
+endif
+
+##@ Longer Go tests
+.PHONY: race race-hosts fuzz rapid
+
+race: ## all tests with the race detector and the expensive assertions
+	@$(call again,CGO_ENABLED=1 $(GO) test -race ./...)
+
+race-hosts: ## the race detector on the packages of pawl that may use goroutines or are not simulated, with fewer generated cases (needs a C compiler)
+	@$(call again,packages=$$($(GO) run ./cmd/pawlvet/internal/racelist) && CGO_ENABLED=1 $(GO) test -race -short -timeout 30m $$packages)
 
 fuzz: ## every fuzz target in turn (FUZZTIME=20s each)
 	@for file in $$(grep -rlE --include='*_test.go' '^func Fuzz' $(SOURCES) | sort); do \
@@ -138,30 +162,46 @@ rapid: ## all property tests with more cases than the default 100 (CHECKS=20000)
 		echo "$$cmd"; $$cmd || { printf '\nTo repeat this: %s\n' "$$cmd" >&2; exit 1; }; \
 	done
 
-maelstrom: build ## run under Maelstrom (MAELSTROM=path to its launcher), or else the built-in harness (TIME=30s SEED=1)
-ifdef MAELSTROM
-	@$(call again,MAELSTROM=$(MAELSTROM) maelstrom/run.sh bin/pawlmaelstrom)
-else
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -run "^(TestNodeUnderFaults|TestClusterInVirtualTime|TestSlowNetworkInVirtualTime)$$" ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
-endif
+##@ Tests with real processes
+.PHONY: interop conformance kill9 upgrade fixtures monitoring availability soak test-packaging test-deb
 
 interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/interop)
 
-.PHONY: conformance
-REQUESTS ?= 100000
-
 conformance: ## compare responses with Apache Kafka's, with and without an authorizer (needs a JDK and Maven; REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
 	@$(call again,$(GO) -C workloads/interop test -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
 
-console-check: ## ESLint and type checks of the console's JavaScript (needs Node.js 20 and npm)
-	@$(call again,cd broker/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
+kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all)
+	@$(call again,$(GO) test -count=1 -timeout 1h -v ./workloads/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED))
+	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
+
+upgrade: ## upgrade a three-node cluster of each of RELEASES, or of RELEASE, node by node under load (needs the git history)
+	@$(call each-release,$(GO) test -count=1 -v -timeout 30m -tags upgrade -run ^TestRollingUpgrade ./workloads/internal/upgrade)
+
+fixtures: ## write the data directories of RELEASE that the tests open (once per release)
+	$(if $(RELEASE),,$(error name the release: make fixtures RELEASE=commit))
+	.ci/with-release $(RELEASE) '$(GO) test -count=1 -tags upgrade -run ^TestWriteFixtures ./workloads/internal/upgrade -fixtures $(RELEASE)'
 
 monitoring: console-check ## metrics, alerts and the console against Prometheus, Alertmanager and Chromium (.ci/run names the packages)
 	@files=$$(grep -rlE --include='*_test.go' '^//go:build monitoring' $(SOURCES)); \
 	tests=$$(sed -nE 's/^func (Test[A-Za-z0-9_]*)\(.*/\1/p' $$files | paste -sd '|' -); \
 	dirs=$$(printf './%s\n' $$files | xargs -n1 dirname | sort -u); \
 	set -x; $(GO) test -count=1 -timeout 30m -tags monitoring -run "^($$tests)\$$" $$dirs
+
+availability: build ## real processes with slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
+	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags availability ./workloads/internal/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))
+
+soak: ## three nodes on small disks under load, topic churn and kill -9; Linux only (SOAK="-partitions 1000 -budget-mib 128 -rounds 20 -round 15s")
+	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak ./workloads/internal/soak $(SOAK))
+
+test-packaging: ## test the archive, make install, and the container files as plain processes (Linux)
+	@$(call again,$(GO) -C workloads/internal/packaging test -count=1 -v -timeout 30m)
+
+test-deb: ## install the Debian package on this machine, test it and remove it (needs root and systemd-analyze)
+	@$(call again,$(GO) -C workloads/internal/packaging test -count=1 -v -timeout 30m -tags deb -run TestDebianPackage)
+
+##@ Benchmarks
+.PHONY: bench bench-plot bench-txn bench-tls microbench scale-sim scale-connections scale
 
 bench: bin/bench $(if $(KAFKA),bin/kafka) $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl beside the null broker, Apache Kafka (KAFKA=1; needs a JDK and Maven) and a commit (BASELINE=); Linux only; BENCH holds flags
 	bin/bench --out bin/bench.jsonl $(if $(KAFKA),--kafka 'bin/kafka/*') $(if $(BASELINE),--baseline bin/pawl-$(BASELINE)) $(BENCH)
@@ -193,30 +233,6 @@ microbench: ## Go benchmarks, written to bin/bench.txt for benchstat (COUNT=6)
 	@mkdir -p bin
 	@$(call again,$(GO) test -run ^$$ -bench . -benchmem -count $(COUNT) ./broker/... ./storage/... ./sim/... | tee bin/bench.txt)
 
-zoo: build ## apply each known-bug mutant; the simulator must kill it within its seed budget
-	@$(call again,bin/pawlsim zoo)
-
-mutate: build ## mutation testing of the core state machines (an hour or more; resumes if interrupted)
-	@$(call again,bin/pawlsim mutate)
-
-playground: build ## build the browser playground, a static site, into docs/playground
-	@$(call again,.ci/playground docs/playground)
-
-kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all)
-	@$(call again,$(GO) test -count=1 -timeout 1h -v ./workloads/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED))
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
-
-upgrade: ## upgrade a three-node cluster of each of RELEASES, or of RELEASE, node by node under load (needs the git history)
-	@$(call each-release,$(GO) test -count=1 -v -timeout 30m -tags upgrade -run ^TestRollingUpgrade ./workloads/internal/upgrade)
-
-fixtures: ## write the data directories of RELEASE that the tests open (once per release)
-	$(if $(RELEASE),,$(error name the release: make fixtures RELEASE=commit))
-	.ci/with-release $(RELEASE) '$(GO) test -count=1 -tags upgrade -run ^TestWriteFixtures ./workloads/internal/upgrade -fixtures $(RELEASE)'
-
-.PHONY: scale-sim scale-connections
-SIZES ?= 50x10000,50x100000
-MEMORY_MIB ?= 12000
-
 scale-sim: build ## cost of each phase of a large simulated cluster beside a tenth of it; needs 13 GB of memory (SIZES=50x10000,50x100000 MEMORY_MIB=12000)
 	@$(call again,bin/pawlsim scale --sizes $(SIZES) --memory-mib $(MEMORY_MIB))
 
@@ -225,9 +241,3 @@ scale-connections: build ## CPU and memory of a real broker with 1,000 and 10,00
 
 scale: ## three nodes grown to six and back under load: moves against the minimum, and produce p99
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags scale ./workloads/internal/scale $(SCALE))
-
-soak: ## three nodes on small disks under load, topic churn and kill -9; Linux only (SOAK="-partitions 1000 -budget-mib 128 -rounds 20 -round 15s")
-	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags soak ./workloads/internal/soak $(SOAK))
-
-availability: build ## real processes with slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
-	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags availability ./workloads/internal/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))
