@@ -42,6 +42,9 @@ SOURCES = broker cmd linearizability maelstrom sim storage workloads
 # Lets builds and tests share their compiled packages.
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS))
 
+# By default a program that is built with -race sleeps for a second at exit, and some tests run hundreds.
+export GORACE ?= atexit_sleep_ms=0
+
 # Clock drift beyond the lease bound: reads may be stale, but all other guarantees hold.
 BEYOND = clock-beyond,kill,isolate,partition,pause
 
