@@ -23,6 +23,7 @@ type Report struct {
 	ruleHits    map[string]int
 	unexplained map[string]*finding // by field and kind of values
 	errors      []string
+	repeats     []string // the sequences that ran again because Kafka stalled
 }
 
 type suiteTotals struct {
@@ -107,6 +108,12 @@ func (r *Report) addError(message string) {
 	r.errors = append(r.errors, message)
 }
 
+func (r *Report) addRepeat(message string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.repeats = append(r.repeats, message)
+}
+
 func (r *Report) errorCount() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -169,6 +176,9 @@ func (r *Report) String() string {
 		}
 	}
 	fmt.Fprintf(w, "\n%d requests compared, %d kinds of unexplained difference\n", total, len(r.unexplained))
+	for _, repeat := range r.repeats {
+		fmt.Fprintln(w, repeat)
+	}
 	w.Flush()
 	return text.String()
 }

@@ -122,8 +122,17 @@ func (r *run) suite(suite Suite, requests int) {
 
 // sequence runs one sequence and returns the number of requests that it compared.
 func (r *run) sequence(suite Suite, seed uint64) int {
+	s := r.attempt(suite, seed, false)
+	if s.kafkaStall != nil {
+		r.report.addRepeat(fmt.Sprintf("sequence %s was repeated: Kafka: %v", s.id, s.kafkaStall))
+		s = r.attempt(suite, seed, true)
+	}
+	return s.compared
+}
+
+func (r *run) attempt(suite Suite, seed uint64, repeated bool) *Sequence {
 	s := &Sequence{
-		Rand: rand.New(rand.NewPCG(seed, 0)), run: r, symbols: newSymbols(),
+		Rand: rand.New(rand.NewPCG(seed, 0)), run: r, symbols: newSymbols(), repeated: repeated,
 		id: fmt.Sprint(suite.Name, "/", seed), prefix: fmt.Sprintf("%s-%06d-", r.id, r.sequences.Add(1)),
 	}
 	s.Cleanup(s.deleteTopics)
@@ -134,7 +143,7 @@ func (r *run) sequence(suite Suite, seed uint64) int {
 		runToExit(cleanup)
 	}
 	s.disconnect()
-	return s.compared
+	return s
 }
 
 // runToExit calls f, which may call runtime.Goexit.

@@ -26,6 +26,8 @@ type Sequence struct {
 	symbols     symbols
 	compared    int
 	cleanups    []func()
+	repeated    bool  // this is the second attempt with the seed
+	kafkaStall  error // why the first attempt gave up waiting for Kafka
 }
 
 // scopedName matches the prefix that [Sequence.Name] adds.
@@ -101,8 +103,14 @@ func (s *Sequence) Start(req kmsg.Request) *Call {
 }
 
 // Await repeats a request on each broker until its response satisfies done. It compares nothing.
+//
+// Kafka occasionally leaves a transaction in PrepareAbort for good. If Kafka does not get there,
+// the sequence is therefore repeated once, with new names. Pawl gets no second attempt.
 func (s *Sequence) Await(req kmsg.Request, done func(kmsg.Response) bool) {
-	if err := s.kafka.poll(req, done); err != nil {
+	if err := s.kafka.poll(req, done); err != nil && !s.repeated {
+		s.kafkaStall = err
+		s.Stop()
+	} else if err != nil {
 		s.Fatalf("Kafka: %v", err)
 	}
 	if err := s.pawl.poll(s.translated(req), done); err != nil {
