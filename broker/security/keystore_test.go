@@ -25,7 +25,7 @@ const storePassword, keyPassword = "store-secret", "key-secret"
 func shell(t *testing.T, dir, command string) []byte {
 	t.Helper()
 	if _, err := exec.LookPath(strings.Fields(command)[0]); err != nil {
-		t.Skip(err)
+		t.Skipf("this test needs openssl and a JDK's keytool, which .ci/run installs: %v", err)
 	}
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", command)
