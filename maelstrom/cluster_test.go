@@ -83,7 +83,7 @@ func TestClusterInVirtualTime(t *testing.T) {
 func TestCheckerDetectsDataLoss(t *testing.T) {
 	early, wiped := faultyRun(3, harness.Partition), faultyRun(3, harness.KillAll)
 	early.acks, wiped.wiped = 1, []string{"n0", "n1", "n2"}
-	for name, c := range map[string]inProcessRun{"what only a leader had": early, "what nobody has": wiped} {
+	for name, c := range map[string]inProcessRun{"acks=1": early, "all disks wiped": wiped} {
 		t.Run(name, func(t *testing.T) {
 			// Offset commits always use acks=all.
 			writes, commits := false, c.acks != acksAll

@@ -187,7 +187,7 @@ func TestSendErrorIsDefiniteOnlyIfNothingWasAppended(t *testing.T) {
 		{name: "appended", code: -1, appended: 1},
 		{name: "leader not available at first", with: fakeBrokers{replyError: []error{kerr.LeaderNotAvailable, kerr.LeaderNotAvailable}}, code: -1, appended: 1},
 		{name: "leader never available", with: fakeBrokers{replyError: always(kerr.LeaderNotAvailable)}, code: protocol.TemporarilyUnavailable},
-		{name: "nobody leads", with: fakeBrokers{leader: -1}, code: protocol.TemporarilyUnavailable},
+		{name: "no leader", with: fakeBrokers{leader: -1}, code: protocol.TemporarilyUnavailable},
 		{name: "the leader is out of reach", with: fakeBrokers{leader: 1, unreachable: []metadata.NodeID{1}}, code: protocol.TemporarilyUnavailable},
 		{name: "this node does not serve", with: fakeBrokers{unreachable: []metadata.NodeID{0}}, code: protocol.TemporarilyUnavailable},
 		{name: "another leads than it was thought", with: fakeBrokers{leader: 2, stale: []metadata.NodeID{0, 1}}, code: -1, appended: 1},

@@ -13,7 +13,7 @@ import (
 func TestIdlePartitionIsSmall(t *testing.T) {
 	const (
 		partitions = 4000 // enough for buffers and one-time allocations not to count
-		limit      = 1700 // bytes of live heap; 1340 to 1470 when this was written, as a checkpoint is under way or not
+		limit      = 1700 // bytes of live heap
 	)
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		t.Skip("the race detector pads small allocations; the ordinary build checks this limit")

@@ -386,7 +386,7 @@ func TestMoreInSyncThanReplicasIsAllowedAndWarnedOf(t *testing.T) {
 	if err != nil || strings.Contains(errs, "warning") {
 		t.Errorf("config: %v: %s", err, errs)
 	}
-	says(t, "health", d.ok("", "cluster", "health"), "healthy: 1 node, 2 partitions") // nobody is missing
+	says(t, "health", d.ok("", "cluster", "health"), "healthy: 1 node, 2 partitions") // no node is reported missing
 }
 
 // TestMoreReplicasThanBrokersAreRefused: with both numbers, and who is not there.

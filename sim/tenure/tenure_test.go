@@ -89,7 +89,7 @@ func TestOwnershipRules(t *testing.T) {
 			f.holds(s2, 1, 3, 0)
 			f.Holds(s1, tenure.Told{Generation: 1, Asked: second(2), Heard: second(5), Lasts: time.Second}, []int32{0})
 		}, nil},
-		"an instance that is started anew, and may be out": {func(f *fixture) {
+		"a restarted static member may have lost its partitions": {func(f *fixture) {
 			f.holds(s1, 1, 1, 0)
 			f.Replaces(s2)
 			f.holds(a, 2, 3, 0)
@@ -127,7 +127,7 @@ func TestOwnershipRules(t *testing.T) {
 			f.holds(b, 2, 20, 0)
 			f.Commits(a, told(1, 1), 0, second(21))
 		}, []string{"former owners cannot commit"}},
-		"a commit of the owner before, sent when nobody knew of the next": {func(f *fixture) {
+		"the previous owner commits before the next one has its assignment": {func(f *fixture) {
 			f.holds(a, 1, 1, 0)
 			f.holds(b, 2, 20, 0)
 			f.Commits(a, told(1, 1), 0, second(19))
