@@ -58,6 +58,13 @@ func (e *election) tickFollower() {
 	}
 }
 
+// hasLeaderOtherThan reports whether this node leads, or has heard from a leader other than id
+// within an election timeout.
+func (e *election) hasLeaderOtherThan(id uint64) bool {
+	leader := e.self.raft.BasicStatus().Lead
+	return leader != raft.None && leader != id && e.sinceLeader < e.self.cfg.ElectionTicks
+}
+
 // isSuccessor reports whether this node is the last voter other than the leader. It
 // campaigns as soon as the others may vote, since a random delay lengthens the outage.
 func (e *election) isSuccessor() bool {

@@ -39,7 +39,8 @@ func (q *Quorum) Fork() *Fork { return q.forks.fork }
 
 // forkDetector decides which leaders this node may follow.
 type forkDetector struct {
-	self *localNode
+	self     *localNode
+	election *election
 
 	verified []leaderSession // the latest leaders that passed the check, oldest first
 	fork     *Fork           // never cleared once it is set
@@ -108,6 +109,11 @@ func (f *forkDetector) checkLeader(r *response, out *Out) {
 	})
 	if len(others) > len(voters)/2 {
 		f.self.warn(nodeOf(r.id), warnMinorityFork, out)
+		return
+	}
+	// Two leaders of the same voters cannot both keep a majority. The one without steps down
+	// within an election timeout, and its side then finds the fork.
+	if len(others) == 0 && len(r.voters) == len(voters) && f.election.hasLeaderOtherThan(r.id) {
 		return
 	}
 	assert.Reached("quorum: forked history detected")

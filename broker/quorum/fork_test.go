@@ -10,6 +10,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"pgregory.net/rapid"
+
+	"github.com/pawlbroker/pawl/broker/clock"
 )
 
 func (w *world) restartAll(nodes ...*actor) {
@@ -110,6 +112,34 @@ func TestNewerNodeDoesNotFollowARestoredMajority(t *testing.T) {
 			w.wait = -1
 			w.restartAll(restored...)
 		})
+	}
+}
+
+// The old leader still believes that it leads, since its clock stood still.
+func TestPausedLeaderDoesNotStopARestoredMajority(t *testing.T) {
+	w := calmWorld(&failureRecorder{TB: t}, plan{voters: 3, recovery: true})
+	w.wait = time.Second
+	w.commit("shared")
+	w.advance(time.Second)
+	old := w.leader()
+	restored := slices.DeleteFunc(slices.Clone(w.nodes), func(a *actor) bool { return a == old })
+	copies := [][][]byte{slices.Clone(restored[0].disk), slices.Clone(restored[1].disk)}
+	w.commit("newer")
+	w.advance(time.Second)
+	paused := old.q
+	old.q = nil
+	for i, a := range restored {
+		a.restore(copies[i])
+	}
+	w.restartAll(restored...)
+	for i := range 5 {
+		w.commit(fmt.Sprint("other", i))
+	}
+	old.q, old.wakeAt = paused, clock.Never
+	w.scheduleWake(old)
+	w.advance(10 * time.Second)
+	if old.q.Fork() == nil || restored[0].q.Fork() != nil || restored[1].q.Fork() != nil {
+		t.Fatalf("only the old leader should have stopped:\n%s", w.show())
 	}
 }
 

@@ -89,6 +89,7 @@ func newQuorum(cfg Config, rng *rand.Rand) *Quorum {
 	}
 	q.recovery = &recovery{self: self, forks: q.forks}
 	q.election = &election{self: self, writer: q.writer, recovery: q.recovery, earlyAt: clock.Never}
+	q.forks.election = q.election
 	q.bootstrap = &bootstrap{self: self, writer: q.writer, forks: q.forks, election: q.election}
 	q.reconfig = &reconfigurer{self: self, proposals: q.proposals, liveness: q.liveness}
 	q.sender = &sender{self: self, transfers: q.transfers, election: q.election}
