@@ -7,7 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/check"
+	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -25,7 +25,7 @@ type Result struct {
 	// Plan holds every decision of the run, and repeats it.
 	Plan         plan.Plan
 	Verdict      string // OK, Violation or Stuck
-	Violation    *check.Violation
+	Violation    *replication.Violation
 	At           clock.Instant // when the violation was detected
 	Hash         uint64        // of the trace
 	Simulated    time.Duration
@@ -93,7 +93,7 @@ func (w *World) result() Result {
 		r.Verdict, r.Violation = Violation, v
 	case c.Stuck != "" && !c.Aborted:
 		c.TraceState()
-		r.Verdict, r.Violation = Stuck, &check.Violation{Check: "operations complete", Text: c.Stuck}
+		r.Verdict, r.Violation = Stuck, &replication.Violation{Check: "operations complete", Text: c.Stuck}
 	}
 	return r
 }

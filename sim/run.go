@@ -2,12 +2,13 @@
 // same seed and configuration always give the same run. The node, storage and the wire
 // codec are production code; their environment is simulated and fails as FAULTS.md says.
 //
-// This package assembles a run from those under internal, which import only upwards here:
+// This package assembles a run from those under internal, which import only upwards here,
+// except that clients and the cluster report to the checkers' models:
 //
 //	client/...  simulated Kafka clients, one package per role
 //	cluster     machines, processes, disk I/O and connections
 //	fault       fault injection and repair
-//	checker     checks that observe the cluster
+//	checker/... the checkers, one package per subject
 //	workload    the clients and topics of a run
 //	scenario    the phases of a run, and scripted liveness checks
 package sim
@@ -18,9 +19,9 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/sim/check"
 	"github.com/pawlbroker/pawl/sim/film"
-	"github.com/pawlbroker/pawl/sim/internal/checker"
+	"github.com/pawlbroker/pawl/sim/internal/checker/observer"
+	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/internal/scenario"
@@ -52,7 +53,7 @@ type World struct {
 	cluster  *cluster.Cluster
 	load     *workload.Set
 	faults   *fault.Injector
-	checkers []checker.Checker
+	checkers []observer.Checker
 }
 
 // Run executes a plan. A process can have only one run at a time, because coverage
@@ -66,7 +67,7 @@ func newWorld(p plan.Plan) *World {
 	}
 	c := cluster.New(p.Seed, cfg)
 	load := workload.New(c)
-	return &World{plan: p, cluster: c, load: load, faults: fault.NewInjector(c, load), checkers: checker.Attach(c)}
+	return &World{plan: p, cluster: c, load: load, faults: fault.NewInjector(c, load), checkers: observer.Attach(c)}
 }
 
 func (w *World) run(o Options) (Result, error) {
@@ -88,7 +89,7 @@ func (w *World) run(o Options) (Result, error) {
 	}
 	r := w.result()
 	if c.Camera != nil {
-		v := cmp.Or(r.Violation, &check.Violation{})
+		v := cmp.Or(r.Violation, &replication.Violation{})
 		c.Camera.End(r.Verdict, v.Check, v.Text, v.About...)
 	}
 	return r, c.Kernel.Trace.Flush()

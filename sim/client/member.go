@@ -3,18 +3,18 @@ package client
 import (
 	"time"
 
+	"github.com/pawlbroker/pawl/sim/internal/checker/ownership"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/member"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/kernel"
-	"github.com/pawlbroker/pawl/sim/tenure"
 )
 
 // Member is a consumer in a group.
 type Member member.Member
 
 // NewMember starts a member.
-func NewMember(k *kernel.Kernel, fast, slow *Cluster, turns *Turns, number int, cfg MemberConfig, judge *tenure.Judge) *Member {
+func NewMember(k *kernel.Kernel, fast, slow *Cluster, turns *Turns, number int, cfg MemberConfig, judge *ownership.Judge) *Member {
 	return (*Member)(member.New(k, (*kafka.Cluster)(fast), (*kafka.Cluster)(slow), (*schedule.Turns)(turns), number, cfg.internal(), judge))
 }
 

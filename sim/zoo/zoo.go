@@ -152,7 +152,7 @@ func (m Mutant) WithoutAssertions() Mutant {
 
 // blinding is the edit that keeps checks from looking.
 func blinding(checks []string) Edit {
-	return Edit{File: "sim/check/blind.go", Old: "var blind = []string{}\n", New: fmt.Sprintf("var blind = %#v\n", checks)}
+	return Edit{File: "sim/internal/checker/replication/blind.go", Old: "var blind = []string{}\n", New: fmt.Sprintf("var blind = %#v\n", checks)}
 }
 
 // Overlay writes the changed files of a mutant to dir, and the file for go

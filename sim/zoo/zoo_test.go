@@ -80,7 +80,7 @@ func TestChecksCanBeMadeBlindAndAssertionsDeaf(t *testing.T) {
 		t.Fatal(err)
 	}
 	for file, want := range map[string]string{
-		"sim/check/blind.go": `var blind = []string{"a", "b"}`, "storage/assert/assert.go": "if false && !ok {",
+		"sim/internal/checker/replication/blind.go": `var blind = []string{"a", "b"}`, "storage/assert/assert.go": "if false && !ok {",
 	} {
 		text, err := os.ReadFile(files.Replace[filepath.Join(root, file)])
 		if err != nil || !strings.Contains(string(text), want) {

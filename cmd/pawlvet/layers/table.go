@@ -87,17 +87,22 @@ var may = map[string]string{
 	"sim/simnet":  "broker/clock sim/kernel",
 	"sim/film":    "broker broker/clock broker/metadata broker/partition broker/quorum broker/wire linearizability linearizability/anomaly linearizability/history sim/kernel sim/simnet storage storage/job storage/record workloads",
 	"sim/report":  "broker/clock sim/film",
-	"sim/client":  "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/tenure storage/assert storage/codec storage/record workloads",
-	"sim/check":   "broker broker/coordinator broker/group broker/metadata broker/partition broker/quorum linearizability/history sim/digest storage storage/codec storage/job storage/record",
-	"sim":         "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/check sim/client sim/digest sim/film sim/kernel sim/owed sim/plan sim/simdisk sim/simnet sim/swarm sim/tenure storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate",
-	"sim/tenure":  "broker/clock",
-	"sim/owed":    "broker/metadata linearizability/history sim/client sim/kernel storage/record",
+	"sim/client":  "broker/clock broker/metadata linearizability/history sim/kernel sim/plan sim/simnet sim/internal/checker/ownership storage/assert storage/codec storage/record workloads",
+	"sim":         "broker broker/clock broker/coordinator broker/metadata broker/partition broker/quorum broker/survivor broker/transport broker/wire linearizability linearizability/anomaly linearizability/history sim/internal/checker/replication sim/client sim/digest sim/film sim/kernel sim/internal/checker/liveness sim/plan sim/simdisk sim/simnet sim/swarm sim/internal/checker/ownership storage storage/assert storage/codec storage/job storage/record storage/vfs workloads workloads/admin workloads/appendlog workloads/offsets broker/telemetry broker/health broker/predict broker/gate",
 	"sim/zoo":     "",
 	"sim/shrink":  "sim/plan sim/swarm",
 	"sim/mutate":  "sim/mutate/lever",
 	"sim/cli":     "broker/clock broker/recording sim sim/film sim/kernel sim/mutate sim/mutate/lever sim/plan sim/report sim/shrink sim/swarm sim/zoo broker/predict broker/textfile",
 
 	"sim/mutate/lever": "",
+
+	// Checkers that may import less than the rest of the simulator, and their deprecated aliases.
+	"sim/internal/checker/replication": "broker broker/coordinator broker/group broker/metadata broker/partition broker/quorum linearizability/history sim/digest storage storage/codec storage/job storage/record",
+	"sim/internal/checker/liveness":    "broker/metadata linearizability/history sim/client sim/kernel storage/record",
+	"sim/internal/checker/ownership":   "broker/clock",
+	"sim/check":                        "sim/internal/checker/replication",
+	"sim/owed":                         "sim/internal/checker/liveness",
+	"sim/tenure":                       "sim/internal/checker/ownership",
 
 	// The simulator in a browser.
 	"sim/playground": "broker/clock sim sim/film sim/plan sim/report sim/swarm",

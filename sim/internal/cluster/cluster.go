@@ -13,8 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/transport"
-	"github.com/pawlbroker/pawl/sim/check"
 	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -38,7 +38,7 @@ type Cluster struct {
 	Machines []*Machine
 	Clocks   WallClocks
 	// Check is the model of what the nodes must hold. It keeps the first violation.
-	Check *check.Checker
+	Check *replication.Checker
 	// Camera records the timeline. It may be nil, which most of its methods accept.
 	Camera *film.Camera
 
@@ -95,7 +95,7 @@ type PowerCut struct {
 // New returns a cluster whose machines are not started.
 func New(seed uint64, cfg swarm.Config) *Cluster {
 	c := &Cluster{
-		Config: cfg, Kernel: kernel.New(seed), Check: check.New(int(cfg.Nodes)),
+		Config: cfg, Kernel: kernel.New(seed), Check: replication.New(int(cfg.Nodes)),
 		NewNode:        func(cfg broker.Config, env broker.Env) Node { return broker.New(cfg, env) },
 		BeforePeerSend: func(simnet.ConnID, kmsg.Request) {},
 		LossyTopics:    map[string]bool{}, CleanupTopics: map[string]bool{metadata.ConsumerOffsets: true, metadata.TransactionState: true},

@@ -8,7 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/sim/check"
+	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -112,8 +112,8 @@ func controlPlane(ev broker.Event) bool {
 }
 
 // checkerHost gives the model access to the machines.
-func checkerHost(c *Cluster) check.Host {
-	return check.Host{
+func checkerHost(c *Cluster) replication.Host {
+	return replication.Host{
 		Modelled:             func(topic string) bool { return c.CleanupTopics[topic] },
 		ProducerExpiryMillis: c.Config.Cleanup.ProducerExpiryMillis,
 		ReserveBytes:         c.Config.Cleanup.ReserveBytes,

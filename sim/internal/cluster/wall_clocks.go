@@ -54,7 +54,7 @@ func (c *WallClocks) Step(m *Machine, millis int64) {
 // trust records that a node has no way to tell that its wall clock is wrong.
 func (c *WallClocks) trust(m *Machine) { c.ahead[m.Index] = max(c.ahead[m.Index], m.wallOffsetMillis) }
 
-// bounds implements logmodel.Clock.
+// bounds implements cleanup.Clock.
 func (c *WallClocks) bounds() (earliest, latest record.Timestamp) {
 	if c.cluster.Check.Beyond {
 		return 0, math.MaxInt64 / 2

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/sim/internal/checker"
+	"github.com/pawlbroker/pawl/sim/internal/checker/observer"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
@@ -198,7 +198,7 @@ func (s *scenario) deleteTopics() error {
 	s.RunFor(cluster.Millis(s.Config.FreeMillis))
 	return s.await(func() string {
 		for _, m := range s.Machines {
-			if obsolete := checker.ObsoleteFile(s.Cluster, m); obsolete != "" {
+			if obsolete := observer.ObsoleteFile(s.Cluster, m); obsolete != "" {
 				return obsolete
 			}
 		}

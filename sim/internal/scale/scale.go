@@ -11,7 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
-	"github.com/pawlbroker/pawl/sim/internal/checker"
+	"github.com/pawlbroker/pawl/sim/internal/checker/observer"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
@@ -82,7 +82,7 @@ func Run(seed uint64, size Size, o Options) error {
 	c := cluster.New(seed, runConfig(size))
 	c.Settings = []metadata.Config{cluster.Setting("pawl.monitor.interval.ms", 5000)} // the default
 	c.CheckIncrementally(size.Partitions * replicationFactor / size.Brokers)
-	checker.Attach(c)
+	observer.Attach(c)
 	m := attachMeter(c, o.CPU)
 	s := &scenario{Cluster: c, size: size, client: newClient(c)}
 	for _, phase := range phases {

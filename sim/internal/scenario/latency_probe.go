@@ -8,17 +8,17 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
-	"github.com/pawlbroker/pawl/sim/owed"
 )
 
 // latencyProbe is the only client of a cluster, so no later request can hide a missed
 // wake-up. It bounds the time of each operation, retries included.
 type latencyProbe struct {
 	*env
-	client    *owed.Customer
+	client    *liveness.Customer
 	rng       *rand.Rand
 	condition string
 	// healthy lists the nodes that must not be fenced. The first serves metadata.

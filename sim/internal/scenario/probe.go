@@ -7,8 +7,8 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/owed"
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
@@ -66,7 +66,7 @@ func exerciseAPIs(e *env, rng *rand.Rand) {
 }
 
 // resetPeerConnections checks that replication resumes on new connections.
-func resetPeerConnections(e *env, probe *owed.Customer) {
+func resetPeerConnections(e *env, probe *liveness.Customer) {
 	for _, m := range e.Machines {
 		for _, id := range e.Net.Open(m.Host(), simnet.PeerPort) {
 			e.Net.Reset(id)
@@ -78,7 +78,7 @@ func resetPeerConnections(e *env, probe *owed.Customer) {
 
 // fillFollowerDisk checks that a follower resumes after a briefly full disk, without
 // having to leave the ISR first.
-func fillFollowerDisk(e *env, probe *owed.Customer) {
+func fillFollowerDisk(e *env, probe *liveness.Customer) {
 	const duration = 300 * time.Millisecond
 	// The probe's produce may time out. Its retry is deduplicated only if the producer's
 	// state outlasts that.
@@ -104,8 +104,8 @@ func fillFollowerDisk(e *env, probe *owed.Customer) {
 }
 
 // actualState is what the describe APIs must report.
-func actualState(e *env) owed.Truth {
-	return owed.Truth{
+func actualState(e *env) liveness.Truth {
+	return liveness.Truth{
 		Image:  e.Check.Newest,
 		Voters: e.Machines[0].Voters,
 		Controller: func() metadata.NodeID {

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pawlbroker/pawl/sim/internal/checker"
+	"github.com/pawlbroker/pawl/sim/internal/checker/observer"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
@@ -19,7 +19,7 @@ func reclaimSpace(e *env) {
 	obsolete := ""
 	clean := e.Sampled(func() bool {
 		for _, m := range e.Machines {
-			if obsolete = checker.ObsoleteFile(e.Cluster, m); obsolete != "" {
+			if obsolete = observer.ObsoleteFile(e.Cluster, m); obsolete != "" {
 				return false
 			}
 		}
@@ -58,7 +58,7 @@ func findLeaks(e *env) {
 			return
 		}
 		for i, m := range e.Machines {
-			now, grown := checker.Footprint(m.Node), map[string]int{}
+			now, grown := observer.Footprint(m.Node), map[string]int{}
 			for field, n := range now { //pawl:unordered the fields are independent
 				if round >= warmUp && n > sizes[i][field] {
 					grown[field] = growth[i][field] + 1

@@ -10,12 +10,12 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 	"github.com/pawlbroker/pawl/sim/kernel"
-	"github.com/pawlbroker/pawl/sim/owed"
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
@@ -125,13 +125,13 @@ func restartAll(e *env) {
 }
 
 // newProbe returns a probe client with a topic and a group of its own.
-func (e *env) newProbe() *owed.Customer {
+func (e *env) newProbe() *liveness.Customer {
 	e.probes++
 	topic := e.NewTopic(fmt.Sprintf("owed.%d", e.probes), 2)
 	if e.Config.Compression > 0 {
 		topic.Configs["compression.type"] = "producer" // the probe predicts the sizes of responses
 	}
-	return &owed.Customer{
+	return &liveness.Customer{
 		Kernel: e.Kernel, Cluster: (*client.Cluster)(e.Probe), Wait: e.RunUntil, Violate: e.Check.Violate, Watch: e.Check, Limit: cluster.HealLimit,
 		Topic: client.NewTopic(topic), Nodes: e.NodeIDs(), Wall: e.Clocks.Now(), MayRoll: e.Config.Cleanup.LowSpace == 1,
 	}

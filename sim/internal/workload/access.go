@@ -3,18 +3,18 @@ package workload
 import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/sim/internal/accessmodel"
+	"github.com/pawlbroker/pawl/sim/internal/checker/access"
 	"github.com/pawlbroker/pawl/sim/internal/client/tenant"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// access turns the authorizer on, and adds tenants and their administrator.
-func access(s *Set) hooks {
+// accessControl turns the authorizer on, and adds tenants and their administrator.
+func accessControl(s *Set) hooks {
 	cfg := s.Config.Access
 	if cfg.Tenants == 0 {
 		return hooks{}
 	}
-	accessmodel.Attach(s.Cluster)
+	access.Attach(s.Cluster)
 	admin := &tenant.Admin{Tenants: int(cfg.Tenants), Quotas: cfg.Quotas == 1, SharedResources: cfg.AllowIfNoACL == 0, Passwords: tenant.Passwords{}}
 	others := metadata.Config{Name: "super.users", Value: wire.Anonymous.String()}
 	if cfg.AllowIfNoACL == 1 {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
-	"github.com/pawlbroker/pawl/sim/internal/logmodel"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -26,7 +26,7 @@ type cleanupWorkload struct {
 	load keyed.Workload
 }
 
-func cleanup(s *Set) hooks {
+func logCleanup(s *Set) hooks {
 	c, cfg := &cleanupWorkload{s: s}, s.Config.Cleanup
 	c.load = c.newLoad()
 	for i := range cfg.Topics {
@@ -114,7 +114,7 @@ func (c *cleanupWorkload) start() {
 	}
 }
 
-func (c *cleanupWorkload) found(p history.Partition, target record.Timestamp, known record.Offset, f logmodel.Found) {
+func (c *cleanupWorkload) found(p history.Partition, target record.Timestamp, known record.Offset, f cleanup.Found) {
 	if checker := c.s.Check; !checker.Rotten && !checker.Beyond {
 		c.report(p, checker.Model(p).VerifyLookup(target, known, f))
 	}
@@ -124,7 +124,7 @@ func (c *cleanupWorkload) skipped(p history.Partition, from, to record.Offset) {
 	c.report(p, c.s.Check.Model(p).VerifySkipped(from, to))
 }
 
-func (c *cleanupWorkload) report(p history.Partition, f *logmodel.Failure) {
+func (c *cleanupWorkload) report(p history.Partition, f *cleanup.Failure) {
 	if f != nil {
 		c.s.Check.Violate(f.Check, "%s; %s as served", f.Text, p)
 	}

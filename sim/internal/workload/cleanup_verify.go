@@ -7,10 +7,10 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/internal/logmodel"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -108,7 +108,7 @@ func (c *cleanupWorkload) scan(t keyed.Topic) {
 	// Another leader may have other records, and other segments for retention by size.
 	began := epoch()
 	interrupted := func() bool { return s.LivenessWaived() || epoch() != began }
-	model, read := s.Check.Model(p), logmodel.Replica{Fetched: true, Start: c.lookup(p, kafka.Earliest).Offset}
+	model, read := s.Check.Model(p), cleanup.Replica{Fetched: true, Start: c.lookup(p, kafka.Earliest).Offset}
 	for at, end := read.Start, c.lookup(p, kafka.Latest).Offset; at < end; {
 		resp, ok := s.requestUntil(interrupted, &p, t.Fetch(at, 1<<20)).(*kmsg.FetchResponse)
 		if !ok || interrupted() {
@@ -124,17 +124,17 @@ func (c *cleanupWorkload) scan(t keyed.Topic) {
 	loadBegan := cluster.WallTime(s.LoadStart)
 	for _, target := range []record.Timestamp{kafka.Greatest, 0, loadBegan + record.Timestamp(rng.Int64N(s.Config.DurationMillis))} {
 		if got, want := c.lookup(p, target), read.Lookup(target); got != want && !interrupted() {
-			s.Check.Violate(logmodel.CheckLookup, "a lookup differs: %s, target %d gives %+v, want %+v", p, target, got, want)
+			s.Check.Violate(cleanup.CheckLookup, "a lookup differs: %s, target %d gives %+v, want %+v", p, target, got, want)
 		}
 	}
 	s.Count("cleanup: final scan")
 }
 
-func (c *cleanupWorkload) lookup(p history.Partition, target record.Timestamp) logmodel.Found {
+func (c *cleanupWorkload) lookup(p history.Partition, target record.Timestamp) cleanup.Found {
 	resp, ok := c.s.request(&p, kafka.ListOffset(p, target, -1)).(*kmsg.ListOffsetsResponse)
 	if !ok {
-		return logmodel.Found{}
+		return cleanup.Found{}
 	}
 	got := resp.Topics[0].Partitions[0]
-	return logmodel.Found{Offset: record.Offset(got.Offset), Timestamp: record.Timestamp(got.Timestamp)}
+	return cleanup.Found{Offset: record.Offset(got.Offset), Timestamp: record.Timestamp(got.Timestamp)}
 }

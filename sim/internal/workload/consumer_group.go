@@ -7,11 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/checker/ownership"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/member"
 	"github.com/pawlbroker/pawl/sim/internal/client/txn"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/tenure"
 )
 
 // GroupID is the id of the consumer group.
@@ -33,7 +33,7 @@ type Group struct {
 	TopicsRequested, TopicsCreated int
 
 	set       *Set
-	ownership *tenure.Judge
+	ownership *ownership.Judge
 }
 
 func consumerGroup(s *Set) hooks {
@@ -91,7 +91,7 @@ func (s *Set) configureGroups() {
 // start starts the members. Some are static, and two of those may share an instance id.
 func (g *Group) start() {
 	s, run := g.set, &g.set.Config
-	g.ownership = tenure.New(func(check, format string, args ...any) {
+	g.ownership = ownership.New(func(check, format string, args ...any) {
 		if !s.OffsetsCorrupt() {
 			s.Check.Violate(check, format, args...)
 		}

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/owed"
 )
 
 // monitor calls the describe APIs during the faults, in a third of the runs.
@@ -14,7 +14,7 @@ func monitor(s *Set) hooks {
 		return hooks{}
 	}
 	return hooks{start: func() {
-		m := &owed.Inquirer{Kernel: s.Kernel, Cluster: (*client.Cluster)(s.Probe), Every: time.Second, Topic: cluster.MainTopic, Broken: s.protocolViolation}
+		m := &liveness.Inquirer{Kernel: s.Kernel, Cluster: (*client.Cluster)(s.Probe), Every: time.Second, Topic: cluster.MainTopic, Broken: s.protocolViolation}
 		s.background = append(s.background, m)
 		m.Begin()
 	}}

@@ -13,15 +13,15 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
+	"github.com/pawlbroker/pawl/sim/internal/checker/ownership"
+	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/client/member"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/client/txn"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/internal/txnmodel"
-	"github.com/pawlbroker/pawl/sim/owed"
-	"github.com/pawlbroker/pawl/sim/tenure"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -37,14 +37,14 @@ type txnWorkload struct {
 	ids         []string // the transactional ids in use
 }
 
-func transactions(s *Set) hooks {
+func transactional(s *Set) hooks {
 	w, cfg := &txnWorkload{s: s}, s.Config.Transactions
 	if cfg.Writers == 0 {
 		return hooks{}
 	}
 	w.load = txn.Workload{
 		Workload: (&cleanupWorkload{s: s}).newLoad(),
-		Ledger:   txnmodel.New(record.ProducerEpoch(cmp.Or(cfg.MaxEpoch, math.MaxInt16-1)), s.Check.Model, w.violate),
+		Ledger:   transactions.New(record.ProducerEpoch(cmp.Or(cfg.MaxEpoch, math.MaxInt16-1)), s.Check.Model, w.violate),
 		Inputs:   []history.Partition{{Topic: txnInput}, {Topic: txnInput, Index: 1}}, Scratch: s.NewTopic("txn-scratch", 1),
 		Connect: w.connect, TransactionTimeout: cluster.Millis(cmp.Or(cfg.TimeoutMillis, 1000)), LatePercent: int(cfg.LatePercent),
 		Turns:      func(name string) *schedule.Turns { return s.schedule.Of(name) },
@@ -95,7 +95,7 @@ func (w *txnWorkload) Starting(_ *cluster.Machine, c *broker.Config) {
 // violate reports a violation. With clocks beyond their bound a deposed coordinator may
 // respond, which leaves only the guarantees of single partitions.
 func (w *txnWorkload) violate(check, format string, args ...any) {
-	if !w.s.Check.Beyond || check == txnmodel.CheckAborted || check == txnmodel.CheckUncommitted {
+	if !w.s.Check.Beyond || check == transactions.CheckAborted || check == transactions.CheckUncommitted {
 		w.s.Check.Violate(check, format, args...)
 	}
 }
@@ -109,7 +109,7 @@ func (w *txnWorkload) count(event string) {
 
 func (w *txnWorkload) connect() *kafka.Cluster {
 	if w.s.FaultsEnded {
-		return w.connectFrom(w.s.probeHost(), owed.Patience)
+		return w.connectFrom(w.s.probeHost(), liveness.Patience)
 	}
 	return w.connectFrom(w.connections%len(w.s.Shared), 2*w.load.Timeout)
 }
@@ -170,11 +170,11 @@ func (w *txnWorkload) startMembers() (members []*member.Member) {
 		Catalogue:   kafka.NewCatalogue(input.ID, func([16]byte) string { return txnInput }),
 		Cooperative: s.Kernel.Stream("processors").IntN(2) == 0, Mixed: run.MemberKind == MixedProtocols, Session: session, Rebalance: session,
 	}
-	ownership := tenure.New(w.violate, w.load.StaleReads)
+	owners := ownership.New(w.violate, w.load.StaleReads)
 	for i, name := range numbered("txn-member", run.Transactions.Processors) {
 		cfg.Consumer = run.MemberKind == ConsumerProtocol || cfg.Mixed && i%2 == 0
 		fast, slow := w.connectFrom(s.probeHost(), session), w.connectFrom(s.probeHost(), session+2*time.Second)
-		m := member.New(s.Kernel, fast, slow, s.schedule.Of(name), w.connections, cfg, ownership)
+		m := member.New(s.Kernel, fast, slow, s.schedule.Of(name), w.connections, cfg, owners)
 		m.StopConsuming()
 		members = append(members, m)
 	}

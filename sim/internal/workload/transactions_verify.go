@@ -7,10 +7,10 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
+	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 	"github.com/pawlbroker/pawl/sim/internal/client/txn"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/internal/txnmodel"
-	"github.com/pawlbroker/pawl/sim/owed"
 )
 
 // verify checks that abandoned transactions end without a client's help, that every id can
@@ -20,25 +20,25 @@ func (w *txnWorkload) verify() {
 	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelTransactions {
 		return
 	}
-	w.load.Timeout = owed.Patience / 2
-	w.await(txnmodel.CheckEnds, w.openTransaction)
+	w.load.Timeout = liveness.Patience / 2
+	w.await(transactions.CheckEnds, w.openTransaction)
 	w.runWithoutFaults()
 	var writers []*txn.Client
 	for i, id := range w.ids {
 		writers = append(writers, w.load.CommitOnce(w.producer("final-"+id, id, i)))
 	}
 	for i, c := range writers {
-		w.awaitClient(txnmodel.CheckIDsAvailable, "no transaction commits: "+w.ids[i], c)
+		w.awaitClient(transactions.CheckIDsAvailable, "no transaction commits: "+w.ids[i], c)
 	}
-	w.await(txnmodel.CheckEnds, w.openTransaction)
+	w.await(transactions.CheckEnds, w.openTransaction)
 	if cfg.Processors > 0 {
-		w.awaitClient(txnmodel.CheckOffsets, "the offsets do not become stable", w.load.AuditOutputs())
+		w.awaitClient(transactions.CheckOffsets, "the offsets do not become stable", w.load.AuditOutputs())
 	}
 	if !s.Check.Rotten {
-		w.awaitClient(txnmodel.CheckLastStable, "a consumer does not reach the end", w.load.Scan())
+		w.awaitClient(transactions.CheckLastStable, "a consumer does not reach the end", w.load.Scan())
 	}
 	if cfg.ExpiryMillis > 0 && s.Clocks.Reliable() {
-		w.await(txnmodel.CheckIDsExpire, func() string { return w.findID(func(string) bool { return true }) })
+		w.await(transactions.CheckIDsExpire, func() string { return w.findID(func(string) bool { return true }) })
 	}
 	s.AwaitConvergence()
 }

@@ -4,13 +4,13 @@ package workload
 
 import (
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/client/actor"
 	"github.com/pawlbroker/pawl/sim/internal/client/consumer"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/producer"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/owed"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/workloads"
 )
@@ -52,11 +52,11 @@ var registry = []func(*Set) hooks{
 	consumerGroup,
 	monitor,
 	upgrade,
-	transactions, // takes no ids; cleanup verifies its topics too
-	cleanup,
+	transactional, // takes no ids; logCleanup verifies its topics too
+	logCleanup,
 	rebalance,
 	discovery,
-	access,
+	accessControl,
 }
 
 // Set is the workloads of one run.
@@ -86,7 +86,7 @@ func New(c *cluster.Cluster) *Set {
 	for i := range int(c.Config.Sessions) {
 		s.Shared = append(s.Shared, s.connect(i, i, s.timeout()))
 	}
-	s.Probe = s.connect(s.probeHost(), probeConnections, owed.Patience)
+	s.Probe = s.connect(s.probeHost(), probeConnections, liveness.Patience)
 	for _, newWorkload := range registry {
 		h := newWorkload(s)
 		s.hooks, c.Settings = append(s.hooks, h), append(c.Settings, h.settings...)

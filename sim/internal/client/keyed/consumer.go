@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
-	"github.com/pawlbroker/pawl/sim/internal/logmodel"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -54,7 +54,7 @@ func (positions consumer) seek(c *Client, t Topic, target record.Timestamp) {
 		case target == kafka.Latest:
 			c.Watcher.Ends(p, known, offset)
 		default:
-			c.Found(p, target, known, logmodel.Found{Offset: offset, Timestamp: record.Timestamp(got.Timestamp)})
+			c.Found(p, target, known, cleanup.Found{Offset: offset, Timestamp: record.Timestamp(got.Timestamp)})
 		}
 		if offset >= 0 {
 			positions[t] = offset + record.Offset(c.rng.Int64N(1+int64(min(3, max(0, known-offset)))))

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
-	"github.com/pawlbroker/pawl/sim/internal/logmodel"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -23,7 +23,7 @@ type Workload struct {
 	Watcher kafka.Watcher
 	// Found receives the result of a timestamp lookup that was sent when clients
 	// knew of the offsets below known.
-	Found func(p history.Partition, target record.Timestamp, known record.Offset, f logmodel.Found)
+	Found func(p history.Partition, target record.Timestamp, known record.Offset, f cleanup.Found)
 	// Skipped receives the offsets between a fetch offset and the first batch returned.
 	Skipped func(p history.Partition, from, to record.Offset)
 	Wall    func() record.Timestamp

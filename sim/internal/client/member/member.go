@@ -12,10 +12,10 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/ownership"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/kernel"
-	"github.com/pawlbroker/pawl/sim/tenure"
 )
 
 // Member is a consumer in a group. It joins, reads and commits. Until StopMisbehaving it also stalls
@@ -29,16 +29,16 @@ type Member struct {
 	turns   *schedule.Turns
 	rng     *rand.Rand // of this turn
 	cfg     Config
-	checker *tenure.Judge
+	checker *ownership.Judge
 
 	number        int
 	incarnation   int
-	identity      tenure.Member
+	identity      ownership.Member
 	state         memberState
 	generation    int32
-	confirmed     tenure.Told // the response that last confirmed owned; zero if it must rejoin
-	owned         []int32     // sorted, numbered by the Catalogue
-	revoking      []int32     // of owned, under KIP-848
+	confirmed     ownership.Told // the response that last confirmed owned; zero if it must rejoin
+	owned         []int32        // sorted, numbered by the Catalogue
+	revoking      []int32        // of owned, under KIP-848
 	revokeAt      clock.Instant
 	revocations   int           // counts revocations
 	lost          int           // requests without a response since the last confirmation
@@ -98,7 +98,7 @@ func (s memberState) String() string {
 }
 
 // New starts a member. It must be the only user of fast and slow.
-func New(k *kernel.Kernel, fast, slow *kafka.Cluster, turns *schedule.Turns, number int, cfg Config, checker *tenure.Judge) *Member {
+func New(k *kernel.Kernel, fast, slow *kafka.Cluster, turns *schedule.Turns, number int, cfg Config, checker *ownership.Judge) *Member {
 	m := &Member{k: k, fast: fast, slow: slow, turns: turns, rng: turns.Random(), cfg: cfg, checker: checker, number: number,
 		Done: map[string]int64{}, subscription: Subscribe("", cfg.Topic)}
 	fast.FailFast()
@@ -154,9 +154,9 @@ func (m *Member) Happen(_ kernel.What, arg uint64) {
 
 // begin starts a process.
 func (m *Member) begin() {
-	m.identity = tenure.Member{Group: m.cfg.Group, Instance: m.cfg.Instance, Twin: m.cfg.Twin, Mixed: m.cfg.Mixed}
+	m.identity = ownership.Member{Group: m.cfg.Group, Instance: m.cfg.Instance, Twin: m.cfg.Twin, Mixed: m.cfg.Mixed}
 	m.newID()
-	m.unanswered, m.rebalanceFrom, m.confirmed = m.k.Now(), m.k.Now(), tenure.Told{}
+	m.unanswered, m.rebalanceFrom, m.confirmed = m.k.Now(), m.k.Now(), ownership.Told{}
 	m.owned, m.revoking, m.positions, m.committed, m.generation = nil, nil, map[int32]int64{}, map[int32]int64{}, -1
 	m.choose()
 	m.state = memberJoining
@@ -244,7 +244,7 @@ func (m *Member) die() {
 func (m *Member) lose() {
 	m.drop(m.owned)
 	m.checker.Leaves(m.identity)
-	m.state, m.revoking, m.plan, m.generation, m.confirmed = memberJoining, nil, nil, -1, tenure.Told{}
+	m.state, m.revoking, m.plan, m.generation, m.confirmed = memberJoining, nil, nil, -1, ownership.Told{}
 	if m.cfg.Consumer && m.cfg.Instance != "" {
 		m.newID() // another process may have used the instance id meanwhile
 	}
@@ -270,7 +270,7 @@ func (m *Member) lasts(asked clock.Instant) time.Duration {
 
 // holds reports a confirmed assignment to the checker.
 func (m *Member) holds(asked clock.Instant, of []int32) {
-	m.confirmed = tenure.Told{Generation: m.generation, Asked: asked, Heard: m.k.Now(), Lasts: m.lasts(asked)}
+	m.confirmed = ownership.Told{Generation: m.generation, Asked: asked, Heard: m.k.Now(), Lasts: m.lasts(asked)}
 	m.lost = 0
 	m.checker.Holds(m.identity, m.confirmed, of)
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
-	"github.com/pawlbroker/pawl/sim/internal/logmodel"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/workloads"
@@ -275,7 +275,7 @@ func (p *TopicChurn) matches() bool {
 	rest, at := p.read, record.Offset(0)
 	for i := 0; len(rest) > 0; i++ {
 		b, after, err := record.Cut(rest)
-		if err == nil && (i >= len(p.batches) || b.BaseOffset() != at || logmodel.Checksum(b) != logmodel.Checksum(p.batches[i])) {
+		if err == nil && (i >= len(p.batches) || b.BaseOffset() != at || cleanup.Checksum(b) != cleanup.Checksum(p.batches[i])) {
 			err = errNotWritten
 		}
 		if err != nil {

@@ -1,5 +1,5 @@
 // Package tenant has clients that try operations whatever their ACLs and quotas, and the
-// administrator who keeps changing those. Package accessmodel checks the outcomes.
+// administrator who keeps changing those. Package access checks the outcomes.
 package tenant
 
 import (

@@ -1,6 +1,6 @@
 // Package txn holds the transactional clients: writers of multi-partition transactions,
 // consume-transform-produce processors, read_committed consumers and an administrator.
-// They report to a txnmodel.Ledger.
+// They report to a transactions.Ledger.
 package txn
 
 import (
@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
-	"github.com/pawlbroker/pawl/sim/internal/txnmodel"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
@@ -27,7 +27,7 @@ const Group = "processors"
 type Workload struct {
 	// Workload has the topics that expire or are compacted.
 	keyed.Workload
-	Ledger *txnmodel.Ledger
+	Ledger *transactions.Ledger
 	// Processors read Inputs and write Outputs. Writers write to both.
 	Inputs, Outputs []history.Partition
 	// Scratch is deleted and created again while transactions include it.

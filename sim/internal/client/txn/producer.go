@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
-	"github.com/pawlbroker/pawl/sim/internal/txnmodel"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -31,8 +31,8 @@ type producer struct {
 	// wellBehaved turns off stalls, crashes, voluntary aborts and late requests.
 	wellBehaved bool
 
-	grant     *txnmodel.Grant // nil in a new process
-	mustBump  bool            // the epoch is unusable after an error (KIP-360)
+	grant     *transactions.Grant // nil in a new process
+	mustBump  bool                // the epoch is unusable after an error (KIP-360)
 	sequences map[history.Partition]record.Sequence
 	commits   int
 }
@@ -122,7 +122,7 @@ func (p *producer) prepare(careless bool, next func()) {
 }
 
 func (p *producer) granted(id int64, epoch int16, fences int) {
-	grant, newID := p.Ledger.Granted(p.TransactionalID, txnmodel.Producer{ID: record.ProducerID(id), Epoch: record.ProducerEpoch(epoch)}, fences)
+	grant, newID := p.Ledger.Granted(p.TransactionalID, transactions.Producer{ID: record.ProducerID(id), Epoch: record.ProducerEpoch(epoch)}, fences)
 	if newID {
 		p.Watcher.Issued(grant.ID, grant.Epoch)
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/member"
-	"github.com/pawlbroker/pawl/sim/internal/txnmodel"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -20,7 +20,7 @@ const slowdown = 10 * time.Millisecond
 // transaction is a producer's transaction in progress.
 type transaction struct {
 	*producer
-	model   *txnmodel.Transaction
+	model   *transactions.Transaction
 	steps   []func() // each sends requests in parallel
 	waiting int      // requests of the current step
 	failed  bool
@@ -82,7 +82,7 @@ func (t *transaction) addOffsets() {
 }
 
 // produce sends a batch of keyed records and tombstones.
-func (t *transaction) produce(p history.Partition, records int) *txnmodel.Write {
+func (t *transaction) produce(p history.Partition, records int) *transactions.Write {
 	b, sequence := record.NewBuilder(), t.sequences[p]
 	for range records {
 		var value []byte

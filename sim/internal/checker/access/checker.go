@@ -1,0 +1,240 @@
+package access
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/client/tenant"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+const (
+	checkNoEffect  = "denied requests have no effect"
+	checkResponses = "responses follow the ACLs"
+	checkLoaded    = "ACLs are loaded before they are used"
+	checkQuotas    = "clients are throttled to their quotas"
+)
+
+// Checker implements cluster.Observer and cluster.Tap.
+type Checker struct {
+	cluster.NopObserver
+	*cluster.Cluster
+	processes []process
+	names     topicNames
+	created   []*metadata.Topic // by tenants, and not deleted yet
+	permitted map[string]bool   // the effects of allowed requests
+	// reauthAfter is connections.max.reauth.ms.
+	reauthAfter time.Duration
+}
+
+// process is the checker's state for one run of a node.
+type process struct {
+	startedAt  metadata.Offset // of the cluster's metadata
+	before     metadata.ACLSet // as of the start of the current step
+	pending    map[broker.Caller]*exchange
+	undecided  []*exchange      // they arrived before the node served
+	sessions   map[int32]string // the topic of each fetch session
+	mutedUntil map[uint64]clock.Instant
+	meters     meters
+	logins     map[uint64]session // by connection
+	audited    []auditedChange    // since the latest response
+}
+
+// exchange is a tenant's request at a node.
+type exchange struct {
+	broker.Request
+	items  []item
+	policy policy            // when the node took the request up
+	quotas metadata.QuotaSet // likewise
+}
+
+// Attach adds a checker to a cluster that has not booted.
+func Attach(c *cluster.Cluster) {
+	checker := &Checker{Cluster: c, processes: make([]process, len(c.Machines)), names: topicNames{}, permitted: map[string]bool{}}
+	checker.reauthAfter = time.Duration(c.Kernel.Stream("access reauthentication").IntN(3)) * 400 * time.Millisecond
+	c.SASL = checker.SASL
+	c.Observers, c.Taps = append(c.Observers, checker), append(c.Taps, checker)
+}
+
+// Starting implements cluster.Observer.
+func (c *Checker) Starting(m *cluster.Machine, _ *broker.Config) {
+	c.processes[m.Index] = process{
+		startedAt: c.Check.Newest().Offset(), pending: map[broker.Caller]*exchange{},
+		logins: map[uint64]session{}, sessions: map[int32]string{}, mutedUntil: map[uint64]clock.Instant{}, meters: meters{byKey: map[meterKey]*meter{}},
+	}
+}
+
+// Stepping implements cluster.Tap.
+func (c *Checker) Stepping(m *cluster.Machine, ev broker.Event) {
+	p := &c.processes[m.Index]
+	p.before = m.Node.Image().ACLs()
+	switch ev := ev.(type) {
+	case broker.JobDone:
+		if j, ok := ev.Job.(job.Append); ok {
+			for _, batch := range j.Batches {
+				c.took(m, tenant.Effects(batch)...)
+			}
+		}
+	case broker.Request:
+		if ev.Peer == wire.NoPeer {
+			c.checkSession(m, &ev)
+		}
+		if ev.Peer != wire.NoPeer || ev.Principal == wire.Anonymous || ev.Body.Key() == kmsg.ApiVersions.Int16() {
+			return
+		}
+		if early := p.mutedUntil[ev.Caller.Conn].Sub(c.Kernel.Now()); early > 0 {
+			c.Check.Violate(checkQuotas, "%s admits a request of %s %v before its throttle time ends", m.Name, ev.Principal, early)
+		}
+		x := &exchange{Request: ev, items: itemsOf(&ev, c.names)}
+		p.pending[ev.Caller], p.undecided = x, append(p.undecided, x)
+		c.decide(m)
+	}
+}
+
+// Stepped implements cluster.Observer.
+func (c *Checker) Stepped(m *cluster.Machine, _ broker.Event) { c.decide(m) }
+
+// decide evaluates the waiting requests once the node has started.
+func (c *Checker) decide(m *cluster.Machine) {
+	p := &c.processes[m.Index]
+	if len(p.undecided) == 0 {
+		return
+	}
+	if phase, _ := m.Node.Ready(); phase != "serving" && phase != "leaving" {
+		return
+	}
+	for _, x := range p.undecided {
+		x.policy = policy{m.Node.Image().ACLs(), x.Context(), c.Config.Access.AllowIfNoACL == 1}
+		for _, it := range x.items {
+			c.permitted[it.effect] = c.permitted[it.effect] || it.allowed(x.policy)
+		}
+		p.meters.arrived(m, x)
+	}
+	p.undecided = nil
+}
+
+// took checks that allowed requests account for some effects.
+func (c *Checker) took(m *cluster.Machine, effects ...string) {
+	for _, effect := range effects {
+		if !c.permitted[effect] {
+			c.Check.Violate(checkNoEffect, "%s has applied %s", m.Name, effect)
+		}
+	}
+}
+
+// ImageChanged implements cluster.Observer.
+func (c *Checker) ImageChanged(m *cluster.Machine) {
+	image := m.Node.Image()
+	for t := range image.Topics() {
+		if effects := tenant.Effects([]byte(t.Name)); len(effects) > 0 && c.names[t.ID] == "" {
+			c.took(m, effects...)
+			c.created = append(c.created, t)
+		}
+		c.names[t.ID] = t.Name
+	}
+	c.created = slices.DeleteFunc(c.created, func(t *metadata.Topic) bool {
+		if image.Deleted(t.ID) {
+			c.took(m, deletionOf(t.Name))
+		}
+		return image.Deleted(t.ID)
+	})
+	for a := range image.ACLs().All() {
+		c.took(m, tenant.Effects([]byte(a.Name))...)
+	}
+}
+
+// Replied implements cluster.Tap.
+func (c *Checker) Replied(m *cluster.Machine, to broker.Caller, r wire.Response) {
+	c.decide(m)
+	p := &c.processes[m.Index]
+	x, audited := p.pending[to], p.audited
+	p.audited = nil
+	if delete(p.pending, to); x == nil || r.Body == nil {
+		return
+	}
+	if at := m.Node.Image().Offset(); slices.Contains(p.undecided, x) || at < p.startedAt && !c.LivenessWaived() {
+		c.Check.Violate(checkLoaded, "%s responds at metadata offset %d; the cluster was at %d when it started", m.Name, at, p.startedAt)
+	}
+	switch resp := r.Body.(type) {
+	case *wire.FetchResponse:
+		c.checkFetch(m, x, resp)
+	case *kmsg.MetadataResponse:
+		c.checkListing(m, x, resp)
+		c.checkAddresses(m, resp)
+	case kmsg.Response:
+		codes, forwarded := codesOf(resp, c.names)
+		for _, it := range x.items {
+			code, ok := codes[it.name]
+			if !ok {
+				c.Check.Violate(checkResponses, "%s omits %q from %s", m.Name, it.name, kmsg.NameForKey(resp.Key()))
+			}
+			allowed := it.allowed(x.policy)
+			c.checkCode(m, x, it.name, code, allowed, !allowed || forwarded) // the controller may have other ACLs
+			if forwarded && code == 0 {
+				c.checkAudit(m, x, audited)
+			}
+		}
+	}
+	if problem := p.meters.replied(m, x, r); problem != "" {
+		c.Check.Violate(checkQuotas, "%s, %s of %s: %s", m.Name, kmsg.NameForKey(r.Body.Key()), x.Principal, problem)
+	}
+	if r.Mute > 0 {
+		p.mutedUntil[to.Conn] = c.Kernel.Now().Add(r.Mute)
+		c.Count("access: throttled " + kmsg.NameForKey(r.Body.Key()))
+	}
+}
+
+func (c *Checker) checkCode(m *cluster.Machine, x *exchange, name string, code int16, mayAllow, mayDeny bool) {
+	api := kmsg.Key(x.Body.Key())
+	denied := code == kerr.TopicAuthorizationFailed.Code || code == kerr.GroupAuthorizationFailed.Code || code == kerr.ClusterAuthorizationFailed.Code
+	switch {
+	case code == kerr.UnknownTopicID.Code, api == kmsg.DeleteTopics && code == kerr.UnknownTopicOrPartition.Code: // these take precedence
+	case denied && !mayDeny, !denied && !mayAllow:
+		c.Check.Violate(checkResponses, "%s returns code %d for %s of %q by %s; allowed: %t", m.Name, code, api.Name(), name, x.Principal, mayAllow)
+	case denied:
+		c.Count("access: denied " + api.Name())
+	case code == 0:
+		c.Count("access: allowed " + api.Name())
+	}
+}
+
+// checkFetch applies the ACLs as of the response. A partition that an incremental response
+// omits counts as served.
+func (c *Checker) checkFetch(m *cluster.Machine, x *exchange, resp *wire.FetchResponse) {
+	p, req := &c.processes[m.Index], x.Body.(*kmsg.FetchRequest)
+	if resp.ErrorCode != 0 || len(resp.Topics) == 0 && resp.ThrottleMillis > 0 {
+		return
+	}
+	topic, code := p.sessions[req.SessionID], int16(0)
+	if len(req.Topics) > 0 {
+		topic = c.names.of(req.Topics[0].Topic, req.Topics[0].TopicID)
+		p.sessions[resp.SessionID] = topic
+	}
+	if len(resp.Topics) > 0 {
+		code = resp.Topics[0].Partitions[0].ErrorCode
+	}
+	before, now := x.policy, x.policy
+	before.acls, now.acls = p.before, m.Node.Image().ACLs()
+	was, is := before.topic(read, topic), now.topic(read, topic)
+	if !is && x.policy.topic(read, topic) {
+		c.Count("access: revoked during a fetch")
+	}
+	c.checkCode(m, x, topic, code, was || is, !was || !is)
+}
+
+func (c *Checker) checkListing(m *cluster.Machine, x *exchange, resp *kmsg.MetadataResponse) {
+	for t := range m.Node.Image().Topics() {
+		listed := slices.ContainsFunc(resp.Topics, func(l kmsg.MetadataResponseTopic) bool { return *l.Topic == t.Name })
+		if listed != x.policy.topic(describe, t.Name) {
+			c.Check.Violate(checkResponses, "%s lists %s to %s: %t", m.Name, t.Name, x.Principal, listed)
+		}
+	}
+}

@@ -1,0 +1,135 @@
+package access
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/gate"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/transport"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/client/tenant"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+const (
+	checkSessions    = "requests need a live session"
+	checkCredentials = "only current credentials log in"
+	checkListeners   = "clients get their own listener's addresses"
+)
+
+// session is the latest login on a connection, as the model sees it.
+type session struct {
+	principal wire.Principal
+	expires   clock.Instant
+	// forbidden is why the login must not be served as a client, or empty.
+	forbidden string
+}
+
+// SASL implements cluster.Cluster.SASL. It takes the place of package security: it verifies a
+// model of each mechanism, and passes the result through the real gate and transport.
+func (c *Checker) SASL(m *cluster.Machine, conn uint64, peerListener bool) *transport.SASL {
+	g := gate.Gate{Nodes: []string{"User:" + tenant.User(0)}, NodesOnly: peerListener && c.Config.Access.AllowIfNoACL == 1}
+	begin := func(mechanism string, _ wire.Principal) transport.SASLExchange {
+		return func(message []byte) (transport.SASLStep, error) {
+			login, forbidden, err := c.verify(m, mechanism, message, peerListener)
+			var granted gate.Session
+			if err == nil {
+				granted, err = g.Admit(login, c.reauthAfter)
+			}
+			if err != nil {
+				c.countFailure(err)
+				return transport.SASLStep{}, err
+			}
+			s := session{wire.Principal(login.Principal), clock.Never, forbidden}
+			for _, limit := range []time.Duration{login.Lifetime, c.reauthAfter} {
+				if limit > 0 {
+					s.expires = min(s.expires, c.Kernel.Now().Add(limit))
+				}
+			}
+			if _, again := c.processes[m.Index].logins[conn]; again {
+				c.Count("access: re-authenticated")
+			}
+			c.processes[m.Index].logins[conn] = s
+			c.Count("access: login by " + mechanism)
+			return transport.SASLStep{Principal: s.principal, Lifetime: granted.Lifetime, NotClient: granted.NotClient}, nil
+		}
+	}
+	return &transport.SASL{Mechanisms: []string{tenant.Plain, tenant.SCRAM, tenant.OAuth}, MaxFrameBytes: 1 << 10, Begin: begin}
+}
+
+func (c *Checker) countFailure(err error) {
+	if errors.Is(err, gate.ErrUnavailable) {
+		c.Count("access: login deferred")
+	} else {
+		c.Count("access: login failed")
+	}
+}
+
+// verify checks a credential. forbidden is the model's own reason to reject the login.
+func (c *Checker) verify(m *cluster.Machine, mechanism string, message []byte, peerListener bool) (l gate.Login, forbidden string, err error) {
+	user, secret, _ := strings.Cut(string(message), "\x00")
+	l.Principal = "User:" + user
+	isNode := peerListener && user == tenant.User(0)
+	if peerListener && !isNode && c.Config.Access.AllowIfNoACL == 1 {
+		forbidden = "is not a node, and ACLs do not deny by default"
+	}
+	switch image := m.Node.Image(); {
+	case mechanism == tenant.OAuth:
+		l.Lifetime, err = time.ParseDuration(secret)
+	case mechanism == tenant.Plain && secret == tenant.NodePassword && isNode:
+		l.NodePassword, forbidden = true, "has the nodes' password"
+	case mechanism == tenant.Plain && secret == tenant.Password:
+	case mechanism == tenant.SCRAM && isStored(image, user, secret):
+		phase, _ := m.Node.Ready()
+		l.Stale = phase == "recovering" || phase == "joining"
+		if image.Offset() < c.processes[m.Index].startedAt && !c.LivenessWaived() {
+			forbidden = "was verified with metadata from before the node's start"
+		}
+	default:
+		err = errors.New("invalid credentials")
+	}
+	return l, forbidden, err
+}
+
+// isStored reports whether a salted password is the user's (RFC 5802).
+func isStored(image metadata.Image, user, saltedPassword string) bool {
+	stored, ok := image.SCRAMCredential(user, metadata.SCRAMSHA256)
+	clientKey := hmac.New(sha256.New, []byte(saltedPassword))
+	clientKey.Write([]byte("Client Key"))
+	return ok && sha256.Sum256(clientKey.Sum(nil)) == [sha256.Size]byte(stored.StoredKey)
+}
+
+// checkSession verifies that a request on a listener with SASL has the right to be there.
+func (c *Checker) checkSession(m *cluster.Machine, r *broker.Request) {
+	if r.Listener != cluster.SASLListener && r.Listener != wire.ControllerListener {
+		return
+	}
+	switch s, ok := c.processes[m.Index].logins[r.Caller.Conn]; {
+	case r.Principal == wire.Anonymous && r.Body.Key() == kmsg.ApiVersions.Int16():
+	case !ok || s.principal != r.Principal:
+		c.Check.Violate(checkSessions, "%s admits a request of %s, who has not logged in", m.Name, r.Principal)
+	case c.Kernel.Now() > s.expires:
+		c.Check.Violate(checkSessions, "%s admits a request of %s %v after the session's end", m.Name, r.Principal, c.Kernel.Now().Sub(s.expires))
+	case s.forbidden != "":
+		c.Check.Violate(checkCredentials, "%s admits a request of %s on listener %s, but the login %s", m.Name, r.Principal, r.Listener, s.forbidden)
+	default:
+		c.Count("access: request on listener " + r.Listener)
+	}
+}
+
+// checkAddresses verifies the brokers in a tenant's metadata.
+func (c *Checker) checkAddresses(m *cluster.Machine, resp *kmsg.MetadataResponse) {
+	for _, b := range resp.Brokers {
+		if b.Port != cluster.SASLPort || b.Host != c.Machines[b.NodeID-1].Name {
+			c.Check.Violate(checkListeners, "%s gives %s:%d for node %d on listener %s", m.Name, b.Host, b.Port, b.NodeID, cluster.SASLListener)
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package access
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+const (
+	produceKey, fetchKey = "producer_byte_rate", "consumer_byte_rate"
+
+	burst              = time.Second // the default quota.window.size.seconds
+	rounding           = 2 * time.Millisecond
+	fetchOverheadBytes = 100 // more than a response has besides records
+)
+
+// meters bounds the throttle times of one process.
+type meters struct{ byKey map[meterKey]*meter }
+
+type meterKey struct {
+	client wire.Principal
+	quota  string
+}
+
+// meter is a client's usage of one byte rate.
+type meter struct {
+	quotas     metadata.QuotaSet
+	usage      []usage // since the quotas last changed
+	totalBytes int64   // since the process started
+}
+
+type usage struct {
+	at    clock.Instant
+	bytes int64
+}
+
+// rateOf returns the most specific quota that covers a request, in millionths, or 0.
+func rateOf(m *cluster.Machine, x *exchange, key string) (rate int64) {
+	score := func(n metadata.QuotaName, name string) int {
+		switch {
+		case !n.Present:
+			return 0
+		case n.Default:
+			return 1
+		case n.Name == name:
+			return 2
+		}
+		return -100
+	}
+	best := 0
+	for q := range m.Node.Image().Quotas().All() {
+		s := 3*score(q.Entity.User, strings.TrimPrefix(string(x.Principal), "User:")) + score(q.Entity.ClientID, x.ClientID)
+		if q.Key == key && s > best {
+			best, rate = s, q.Millionths()
+		}
+	}
+	return rate
+}
+
+func (ms meters) add(m *cluster.Machine, x *exchange, key string, bytes int64) *meter {
+	k := meterKey{x.Principal, key}
+	if ms.byKey[k] == nil {
+		ms.byKey[k] = &meter{}
+	}
+	mt := ms.byKey[k]
+	if quotas := m.Node.Image().Quotas(); quotas != mt.quotas {
+		mt.quotas, mt.usage = quotas, nil
+	}
+	if mt.totalBytes += bytes; x.quotas == mt.quotas {
+		mt.usage = append(mt.usage, usage{m.Now(), bytes})
+	}
+	return mt
+}
+
+func (ms meters) arrived(m *cluster.Machine, x *exchange) {
+	if x.quotas = m.Node.Image().Quotas(); x.Produce != nil {
+		ms.add(m, x, produceKey, x.Size)
+	}
+}
+
+// replied returns what is wrong with a response's throttle time, or "". It must be long
+// enough that no interval, extended by it and one burst, exceeds the rate.
+func (ms meters) replied(m *cluster.Machine, x *exchange, r wire.Response) string {
+	var mt *meter
+	var millis int32
+	key := produceKey
+	switch resp := r.Body.(type) {
+	case *kmsg.ProduceResponse:
+		mt, millis = ms.add(m, x, key, 0), resp.ThrottleMillis
+	case *wire.FetchResponse:
+		var bytes int64
+		for _, t := range resp.Topics {
+			bytes += t.Partitions[0].Records.Len
+		}
+		key = fetchKey
+		mt, millis = ms.add(m, x, key, bytes), resp.ThrottleMillis
+		mt.totalBytes += fetchOverheadBytes
+	default:
+		return ""
+	}
+	var least, most time.Duration
+	if rate := time.Duration(rateOf(m, x, key) / 1e6); rate > 0 {
+		most = time.Duration(mt.totalBytes) * time.Second / rate
+		var bytes int64
+		for i := len(mt.usage) - 1; i >= 0 && x.quotas == mt.quotas; i-- {
+			bytes += mt.usage[i].bytes
+			least = max(least, time.Duration(bytes)*time.Second/rate-burst-m.Now().Sub(mt.usage[i].at))
+		}
+	}
+	if rateOf(m, x, "request_percentage") > 0 {
+		most = max(most, burst)
+	}
+	if r.Mute != cluster.Millis(int64(millis)) || r.Mute < least-rounding || r.Mute > most {
+		return fmt.Sprintf("throttle time of %d ms and muted for %v, want %v to %v", millis, r.Mute, least, most)
+	}
+	return ""
+}

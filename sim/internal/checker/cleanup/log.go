@@ -1,0 +1,196 @@
+// Package cleanup is the reference model for retention and compaction. It keeps
+// every record that a leader appended to a partition, and decides whether a
+// replica or a fetch response may lack one. It shares no code with the cleaner.
+package cleanup
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/pawlbroker/pawl/sim/digest"
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// The names of the checks.
+const (
+	CheckUnchanged    = "surviving records are unchanged"
+	CheckLatest       = "the latest value of each key survives"
+	CheckCommitted    = "only committed records are removed"
+	CheckPolicy       = "only compacted topics are compacted"
+	CheckLag          = "records stay for the minimum compaction lag"
+	CheckTombstone    = "tombstones stay for their retention"
+	CheckResurrection = "a deleted key stays deleted"
+	CheckClean        = "the clean part of a log has no duplicates"
+	CheckRetention    = "nothing expires early"
+	CheckOutcome      = "compaction preserves transaction outcomes"
+	CheckLookup       = "timestamp lookups agree with a scan"
+)
+
+// Failure is a check that failed.
+type Failure struct{ Check, Text string }
+
+func fail(check, format string, args ...any) *Failure {
+	return &Failure{check, fmt.Sprintf(format, args...)}
+}
+
+// Clock returns the bounds of what a correct node may take for the current time.
+// Both are the true time unless wall clocks are wrong.
+type Clock func() (earliest, latest record.Timestamp)
+
+// Log is the model of one partition, shared by all its replicas.
+type Log struct {
+	// Deletable is the offset below which records have expired, or a client has
+	// asked to delete them.
+	Deletable record.Offset
+	// Diverged is set after an unclean election. The partition then has several
+	// histories, and checks that need a single one do not apply.
+	Diverged bool
+	// Unobserved is set once a replica's files could not be audited, so that the
+	// model may have missed a removal or a delete horizon.
+	Unobserved bool
+	// Superseded and Purged count removed records: those with a later record of
+	// their key, and expired tombstones.
+	Superseded, Purged int64
+	// Expired counts the offsets that retention has deleted.
+	Expired int64
+
+	clock     Clock
+	originals map[position]*Batch
+	contents  map[digest.Digest]bool          // of every record
+	committed []*Record                       // in commit order
+	latest    map[string]*Record              // visible, by key
+	open      map[record.ProducerID][]*Record // committed, and not followed by a marker
+	verified  map[version]*Stored
+	passes    []pass
+}
+
+// position identifies an original batch: a leader appends one batch at an offset.
+type position struct {
+	epoch record.LeaderEpoch
+	base  record.Offset
+}
+
+// Batch is a batch as its leader appended it.
+type Batch struct {
+	Bytes   record.Batch
+	Records []Record
+}
+
+// Record is one record of a Batch.
+type Record struct {
+	codec.Entry
+	// State is set when the record is committed.
+	State State
+
+	epoch       record.LeaderEpoch
+	appendedAt  [2]record.Timestamp // by the earliest and the latest clock
+	commitIndex int                 // position in Log.committed, from 1; 0 if uncommitted
+	committedAt record.Timestamp    // by the earliest clock
+	horizon     record.Timestamp    // earliest delete horizon on any replica; 0 if none
+	removed     bool                // by compaction, on some replica
+}
+
+// New returns the model of an empty partition.
+func New(clock Clock) *Log {
+	return &Log{
+		clock: clock, originals: map[position]*Batch{}, contents: map[digest.Digest]bool{},
+		latest: map[string]*Record{}, verified: map[version]*Stored{}, open: map[record.ProducerID][]*Record{},
+	}
+}
+
+// Append records a batch that a leader submits to its disk. It replaces an earlier
+// one at the same position, which the disk must have rejected.
+func (l *Log) Append(b record.Batch) *Failure {
+	earliest, latest := l.clock()
+	original := &Batch{Bytes: slices.Clone(b), Records: make([]Record, 0, b.Count())}
+	for e, err := range codec.Records(original.Bytes, math.MaxInt32) {
+		if err != nil {
+			return fail(CheckUnchanged, "a leader appends a malformed batch: offset %d: %v", b.BaseOffset(), err)
+		}
+		original.Records = append(original.Records, Record{Entry: e, epoch: b.LeaderEpoch(), appendedAt: [2]record.Timestamp{earliest, latest}})
+		l.contents[content(e)] = true
+	}
+	at := position{b.LeaderEpoch(), b.BaseOffset()}
+	l.originals[at] = original
+	delete(l.verified, version{at, b.CRC()})
+	return nil
+}
+
+// Commit records that a high watermark has passed a batch, and returns the batch if that is new.
+func (l *Log) Commit(epoch record.LeaderEpoch, base record.Offset) (committed *Batch) {
+	b := l.originals[position{epoch, base}]
+	if b == nil {
+		return nil // Verify has failed for it
+	}
+	now, _ := l.clock()
+	for i := range b.Records {
+		r := &b.Records[i]
+		if r.commitIndex > 0 {
+			continue
+		}
+		l.committed = append(l.committed, r)
+		r.commitIndex, r.committedAt = len(l.committed), now
+		l.track(b.Bytes, r)
+		committed = b
+	}
+	return committed
+}
+
+// MillisBetween bounds from above the time between the appends of two committed records.
+func (l *Log) MillisBetween(earlier, later record.Offset) int64 {
+	var from, to record.Timestamp
+	for _, r := range l.committed {
+		switch r.Offset {
+		case earlier:
+			from = r.appendedAt[0]
+		case later:
+			to = r.appendedAt[1]
+		}
+	}
+	return int64(to - from)
+}
+
+// Misplaced reports whether every record of b was produced to the partition, at
+// any offset. That holds if only the base offset or the leader epoch is corrupt,
+// which the CRC does not cover.
+func (l *Log) Misplaced(b record.Batch) bool {
+	for e, err := range codec.Records(b, math.MaxInt32) {
+		if err != nil || !l.contents[content(e)] {
+			return false
+		}
+	}
+	return true
+}
+
+// content hashes everything in a record but its offset.
+func content(e codec.Entry) digest.Digest {
+	var d digest.Digest
+	field := func(p []byte) {
+		if p == nil {
+			d.Word(math.MaxUint64)
+		}
+		d.Word(uint64(len(p)))
+		d.Bytes(p)
+	}
+	d.Word(uint64(e.Timestamp))
+	field(e.Key)
+	field(e.Value)
+	for key, value := range e.Headers() {
+		field(key)
+		field(value)
+	}
+	return d
+}
+
+// superseded reports whether a later record with r's key is visible.
+func (l *Log) superseded(r *Record) bool {
+	last := l.latest[string(r.Key)]
+	return r.Key != nil && last != nil && last.Offset > r.Offset
+}
+
+// mayBeCompacted reports whether some replica may have compacted r away.
+func (l *Log) mayBeCompacted(r *Record) bool {
+	return r.removed || l.Unobserved && len(l.passes) > 0 && (r.State == Aborted || r.State == Marker || r.Key == nil || r.Value == nil || l.superseded(r))
+}

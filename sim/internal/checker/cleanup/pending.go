@@ -1,0 +1,54 @@
+package cleanup
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+// The functions in this file describe what cleanup must still do to an idle log,
+// given enough time. They return "" if nothing is left.
+
+// PendingRetention applies to the leader's log.
+func PendingRetention(view storage.View, c metadata.TopicConfig) string {
+	switch after := bytesAfter(view, view.Start()); {
+	case !c.Delete || view.Start() == view.End():
+	case c.RetentionMillis >= 0:
+		return fmt.Sprintf("expired records remain: [%d, %d), retention is %d ms", view.Start(), view.End(), c.RetentionMillis)
+	case c.RetentionBytes >= 0 && after >= c.RetentionBytes:
+		return fmt.Sprintf("the log is too large: %d bytes follow its first segment, retention is %d", after, c.RetentionBytes)
+	}
+	return ""
+}
+
+// PendingByRatio applies to a compacted log without a maximum lag.
+func PendingByRatio(view storage.View, c metadata.TopicConfig) string {
+	var dirty, sealed int64
+	for s := range view.Segments() {
+		if s.Active {
+			break
+		}
+		if sealed += s.Bytes; s.Base >= view.Compaction().Clean {
+			dirty += s.Bytes
+		}
+	}
+	if dirty*1_000_000 > sealed*c.MinDirtyMillionths {
+		return fmt.Sprintf("the dirty ratio is too high: %d of %d bytes", dirty, sealed)
+	}
+	return ""
+}
+
+// PendingCompaction applies to a compacted log with a maximum lag.
+func (c *Replica) PendingCompaction() string {
+	if what := c.duplicate(math.MaxInt64); what != "" {
+		return "a superseded record remains: " + what
+	}
+	for r := range c.records() {
+		if r.Value == nil {
+			return fmt.Sprintf("a tombstone remains: %q at offset %d", r.Key, r.Offset)
+		}
+	}
+	return ""
+}

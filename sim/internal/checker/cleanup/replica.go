@@ -1,0 +1,96 @@
+package cleanup
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"sort"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Replica is the content of one replica's log, or of a consumer's scan of it.
+type Replica struct {
+	Start   record.Offset
+	Batches []*Stored
+	// Fetched says that this is a scan, which may lack empty batches.
+	Fetched bool
+}
+
+// records yields the records from the log start on.
+func (c *Replica) records() iter.Seq[*Record] {
+	return func(yield func(*Record) bool) {
+		for _, s := range c.Batches {
+			for _, r := range s.present {
+				if r.Offset >= c.Start && !yield(r) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// lacks reports whether the replica has r's batch without r.
+func (c *Replica) lacks(r *Record) bool {
+	i := sort.Search(len(c.Batches), func(i int) bool { return c.Batches[i].next > r.Offset })
+	return i < len(c.Batches) && c.Batches[i].epoch == r.epoch && !slices.Contains(c.Batches[i].present, r)
+}
+
+// duplicate describes a record that another below limit supersedes, or returns "".
+func (c *Replica) duplicate(limit record.Offset) string {
+	seen := map[string]record.Offset{}
+	for r := range c.records() {
+		if r.Offset >= limit {
+			break
+		}
+		if r.Key == nil || r.State == Marker {
+			continue
+		}
+		if before, ok := seen[string(r.Key)]; ok {
+			return fmt.Sprintf("key %q is at offsets %d and %d", r.Key, before, r.Offset)
+		}
+		seen[string(r.Key)] = r.Offset
+	}
+	return ""
+}
+
+// Audit checks what Verify cannot see in a single batch. The replica claims to be
+// compacted below clean.
+func (l *Log) Audit(c *Replica, clean record.Offset) *Failure {
+	for i := 1; i < len(c.Batches); i++ {
+		// A consumer may see a gap batch grow over offsets that it has passed.
+		if end, base := c.Batches[i-1].next, c.Batches[i].base; end < base && !c.Fetched || end > base && len(c.Batches[i].present) > 0 {
+			return fail(CheckUnchanged, "offsets are not contiguous: a batch ends at %d, the next begins at %d", end, base)
+		}
+	}
+	for r := range c.records() {
+		if r.Value == nil || r.State != Visible || r.Offset < l.Deletable || l.Diverged || !l.superseded(r) {
+			continue
+		}
+		if last := l.latest[string(r.Key)]; last.removed && c.lacks(last) {
+			return fail(CheckResurrection, "a value has outlived its tombstone: %q at offset %d, deleted at %d", r.Key, r.Offset, last.Offset)
+		}
+	}
+	if what := c.duplicate(clean); what != "" {
+		return fail(CheckClean, "a superseded record was skipped: %s, clean below %d", what, clean)
+	}
+	return nil
+}
+
+// MayNeedRecopy reports whether a replica whose log ends at end has a reason to discard
+// it: it lacks a tombstone or marker that may be purged, or it compacted a history that an
+// unclean election has replaced.
+func (l *Log) MayNeedRecopy(end record.Offset) bool {
+	missed := func(r *Record) bool { return (r.Value == nil || r.State == Marker) && r.Offset >= end }
+	return len(l.passes) > 0 && (l.Diverged || slices.ContainsFunc(l.committed, missed))
+}
+
+// VerifySkipped checks that a fetch response has left out no record in [from, to).
+func (l *Log) VerifySkipped(from, to record.Offset) *Failure {
+	for _, r := range l.committed {
+		if r.Offset >= max(from, l.Deletable) && r.Offset < to && !l.mayBeCompacted(r) && !l.Diverged {
+			return fail(CheckLatest, "a fetch skips a record: %q at offset %d, within [%d, %d)", r.Key, r.Offset, from, to)
+		}
+	}
+	return nil
+}

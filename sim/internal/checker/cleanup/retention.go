@@ -1,0 +1,47 @@
+package cleanup
+
+import (
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Expire checks a leader's decision to delete everything below start. Each record
+// must be older than retention.ms, or the segments after its own must hold at
+// least retention.bytes. If part of a segment may expire, retainedBytes is the size of the
+// log from start on, which counts too.
+func (l *Log) Expire(start record.Offset, c metadata.TopicConfig, view storage.View, retainedBytes int64) *Failure {
+	if start <= l.Deletable {
+		return nil
+	}
+	if !c.Delete {
+		return fail(CheckRetention, "cleanup.policy does not include delete: log start %d", start)
+	}
+	if n := len(l.committed); n == 0 || start > l.committed[n-1].Offset+1 {
+		return fail(CheckCommitted, "the log start passes the high watermark: %d", start)
+	}
+	_, now := l.clock()
+	for _, r := range l.committed {
+		age := int64(now - r.Timestamp)
+		if r.Offset < l.Deletable || r.Offset >= start || l.mayBeCompacted(r) || c.RetentionMillis >= 0 && age >= c.RetentionMillis {
+			continue
+		}
+		if after := max(bytesAfter(view, r.Offset), retainedBytes); c.RetentionBytes < 0 || after < c.RetentionBytes {
+			return fail(CheckRetention, "a record within retention is deleted: offset %d is %d ms old with %d bytes after its segment, retention is %d ms and %d bytes",
+				r.Offset, age, after, c.RetentionMillis, c.RetentionBytes)
+		}
+	}
+	l.Expired += int64(start - l.Deletable)
+	l.Deletable = start
+	return nil
+}
+
+// bytesAfter is the size of the segments after the one that holds an offset.
+func bytesAfter(view storage.View, offset record.Offset) (n int64) {
+	for s := range view.Segments() {
+		if s.Base > offset {
+			n += s.Bytes
+		}
+	}
+	return n
+}

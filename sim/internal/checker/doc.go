@@ -1,0 +1,14 @@
+// Package checker groups the simulator's checkers by subject. sim/CHECKS.md describes
+// each check.
+//
+//	replication   safety after every event: leaders, replicas, storage, the quorum, groups
+//	cleanup       the reference model of retention and compaction
+//	transactions  atomicity, isolation, fencing and exactly-once processing
+//	ownership     partition ownership in consumer groups, as the members see it
+//	access        authorization and quotas
+//	liveness      a probe client that requires each API to work on a healed cluster
+//	observer      small checks that observe the cluster, one per file
+//
+// Properties of the operation history are checked by package linearizability, which also
+// runs against real clusters.
+package checker

@@ -1,0 +1,146 @@
+package liveness
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// configureTopic sets and deletes a topic config, and checks it on every node.
+func (c *Customer) configureTopic() {
+	c.configure(kmsg.ConfigResourceTypeTopic, c.Topic.Name, "delete.retention.ms", func(value string) {
+		for _, n := range c.Nodes {
+			c.awaitConfig(n, kmsg.ConfigResourceTypeTopic, c.Topic.Name, "delete.retention.ms", value, kmsg.ConfigSourceDynamicTopicConfig)
+		}
+	})
+}
+
+// configureBroker sets and deletes a config of one broker, and checks that the others do
+// not get it.
+func (c *Customer) configureBroker() {
+	one := c.Nodes[0]
+	c.configure(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(one)), "background.threads", func(value string) {
+		for _, n := range c.Nodes {
+			c.awaitConfig(n, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(n)), "background.threads", value, kmsg.ConfigSourceDynamicBrokerConfig)
+			value = ""
+		}
+	})
+}
+
+// configureBrokerDefault sets and deletes a cluster-wide broker default. Every node must
+// report it both as the default and for itself.
+func (c *Customer) configureBrokerDefault() {
+	c.configure(kmsg.ConfigResourceTypeBroker, "", "log.cleaner.threads", func(value string) {
+		for _, n := range c.Nodes {
+			for _, name := range []string{"", strconv.Itoa(int(n))} {
+				c.awaitConfig(n, kmsg.ConfigResourceTypeBroker, name, "log.cleaner.threads", value, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+			}
+		}
+	})
+}
+
+// configure calls configureAs with an arbitrary number as the value.
+func (c *Customer) configure(kind kmsg.ConfigResourceType, name, key string, verify func(value string)) {
+	c.configureAs(kind, name, key, "77", verify)
+}
+
+// configureAs sets a config with IncrementalAlterConfigs and then deletes it. It calls
+// verify after each change, the second time with "".
+func (c *Customer) configureAs(kind kmsg.ConfigResourceType, name, key, to string, verify func(value string)) {
+	for _, value := range []string{to, ""} {
+		config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
+		config.Name, config.Value = key, &value
+		if value == "" {
+			config.Op, config.Value = kmsg.IncrementalAlterConfigOpDelete, nil
+		}
+		resource := kmsg.NewIncrementalAlterConfigsRequestResource()
+		resource.ResourceType, resource.ResourceName, resource.Configs = kind, name, append(resource.Configs, config)
+		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		req.Resources = append(req.Resources, resource)
+		eventually(c, "set "+key+" to "+value, c.anyBroker, req, func(r *kmsg.IncrementalAlterConfigsResponse) error {
+			return errorFor(r.Resources[0].ErrorCode)
+		})
+		verify(value)
+	}
+}
+
+// replaceTopicConfig uses AlterConfigs to replace the topic's whole configuration, first
+// with compaction settings and then with none.
+func (c *Customer) replaceTopicConfig() {
+	all := map[string]string{"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": "0.25", "min.compaction.lag.ms": "31536000000"}
+	keys := slices.Sorted(maps.Keys(all))
+	for _, some := range [][]string{keys, nil} {
+		resource := kmsg.NewAlterConfigsRequestResource()
+		resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, c.Topic.Name
+		for _, key := range some {
+			resource.Configs = append(resource.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: key, Value: kmsg.StringPtr(all[key])})
+		}
+		req := kmsg.NewPtrAlterConfigsRequest()
+		req.Resources = append(req.Resources, resource)
+		eventually(c, "set "+fmt.Sprint(some)+" and nothing else", c.anyBroker, req, func(r *kmsg.AlterConfigsResponse) error {
+			return errorFor(r.Resources[0].ErrorCode)
+		})
+		for _, key := range keys {
+			value := all[key]
+			if some == nil {
+				value = ""
+			}
+			// Wait for every node: one that still compacts would reject the probe's next
+			// records, which have no keys.
+			for _, n := range c.Nodes {
+				c.awaitConfig(n, kmsg.ConfigResourceTypeTopic, c.Topic.Name, key, value, kmsg.ConfigSourceDynamicTopicConfig)
+			}
+		}
+	}
+}
+
+// awaitConfig waits until a node reports a config with the given value and source, or
+// without a dynamic value if value is empty. It also checks the synonyms.
+func (c *Customer) awaitConfig(n metadata.NodeID, kind kmsg.ConfigResourceType, name, key, value string, source kmsg.ConfigSource) {
+	resource := kmsg.NewDescribeConfigsRequestResource()
+	resource.ResourceType, resource.ResourceName, resource.ConfigNames = kind, name, []string{key}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.IncludeSynonyms, req.Resources = true, append(req.Resources, resource)
+	want := ""
+	if value != "" {
+		want = formatConfig(&value, source)
+	}
+	eventually(c, fmt.Sprintf("%s of %v %q has the configured value", key, kind, name), c.node(n), req, func(r *kmsg.DescribeConfigsResponse) error {
+		got := ""
+		for _, config := range r.Resources[0].Configs {
+			if duplicate := duplicateSynonym(config.ConfigSynonyms); duplicate != "" {
+				return fmt.Errorf("%s is listed twice", duplicate)
+			}
+			if config.Source == kmsg.ConfigSourceDefaultConfig || config.Source == kmsg.ConfigSourceStaticBrokerConfig {
+				continue
+			}
+			got = formatConfig(config.Value, config.Source)
+			if s := config.ConfigSynonyms; len(s) > 0 && formatConfig(s[0].Value, s[0].Source) != got {
+				return fmt.Errorf("value is %s, but its first synonym is %s", got, formatConfig(s[0].Value, s[0].Source))
+			}
+		}
+		return expectEqual(r.Resources[0].ErrorCode, got, want)
+	})
+}
+
+func formatConfig(value *string, source kmsg.ConfigSource) string {
+	return fmt.Sprint(*value, " from ", source)
+}
+
+// duplicateSynonym returns a name and source that occur twice in the list, or "".
+func duplicateSynonym(list []kmsg.DescribeConfigsResponseResourceConfigConfigSynonym) string {
+	var seen []string
+	for _, s := range list {
+		one := formatConfig(&s.Name, s.Source)
+		if slices.Contains(seen, one) {
+			return one
+		}
+		seen = append(seen, one)
+	}
+	return ""
+}

@@ -1,0 +1,69 @@
+package liveness
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/client"
+)
+
+// offsetsPartition is a partition of an internal topic, which clients must not write to.
+var offsetsPartition = history.Partition{Topic: metadata.ConsumerOffsets}
+
+// expectRejection requires that an invalid request fails with the given error.
+func (c *Customer) expectRejection(what string, to route, req kmsg.Request, wantErr *kerr.Error) {
+	eventually(c, what+" is rejected", to, req, func(r kmsg.Response) error {
+		switch codes := client.Errors(r); {
+		case len(codes) == 0:
+			return errors.New("the request succeeded")
+		case codes[0] != wantErr.Code:
+			return fmt.Errorf("%w, want %s", kerr.ErrorForCode(codes[0]), wantErr.Message)
+		}
+		return nil
+	})
+}
+
+// checkInvalidRequests checks the error codes of a range of invalid requests.
+func (c *Customer) checkInvalidRequests() {
+	colliding := c.Topic
+	colliding.Name = strings.ReplaceAll(colliding.Name, ".", "_")
+	first, unknown := c.partition(0), c.partition(len(c.assignment))
+	topic := c.Topic.Name
+	c.renewProducer()
+	c.expectRejection("a batch with a sequence gap", c.leader(first), c.produceRequest(first, c.ends[0]+1), kerr.OutOfOrderSequenceNumber)
+	for _, x := range []struct {
+		what    string
+		to      route
+		req     kmsg.Request
+		wantErr *kerr.Error
+	}{
+		{"creating an existing topic", c.anyBroker, c.Topic.Request(), kerr.TopicAlreadyExists},
+		{"creating a topic with a colliding name", c.anyBroker, colliding.Request(), kerr.InvalidTopicException},
+		{"adding zero partitions", c.anyBroker, &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
+			Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: unknown.Index}}}, kerr.InvalidPartitions},
+		{"producing to an unknown partition", c.leader(first), c.produceRequest(unknown, 0), kerr.UnknownTopicOrPartition},
+		{"fetching from an unknown partition", c.leader(first), c.fetchRequest(unknown, 0), kerr.UnknownTopicOrPartition},
+		{"listing offsets of an unknown partition", c.leader(first), client.ListOffset(unknown, client.Latest, -1), kerr.UnknownTopicOrPartition},
+		{"electing a leader of an unknown partition", c.anyBroker, &kmsg.ElectLeadersRequest{TimeoutMillis: 1000,
+			Topics: []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{unknown.Index}}}}, kerr.UnknownTopicOrPartition},
+		{"fetching beyond the log end", c.leader(first), c.fetchRequest(first, c.ends[0]+1), kerr.OffsetOutOfRange},
+		{"deleting beyond the log end", c.leader(first), deleteRecordsRequest(first, c.ends[0]+1), kerr.OffsetOutOfRange},
+		{"cancelling a nonexistent reassignment", c.anyBroker, &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 1000,
+			Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{}}}}},
+			kerr.NoReassignmentInProgress},
+		{"an unknown member", c.coordinator, &kmsg.LeaveGroupRequest{Group: c.group(), MemberID: "nobody",
+			Members: []kmsg.LeaveGroupRequestMember{{MemberID: "nobody"}}}, kerr.UnknownMemberID},
+		{"producing to an internal topic", c.leader(offsetsPartition), c.produceRequest(offsetsPartition, 0), kerr.InvalidTopicException},
+		{"deleting records of an internal topic", c.leader(offsetsPartition), deleteRecordsRequest(offsetsPartition, 0), kerr.InvalidTopicException},
+		{"adding partitions to the offsets topic", c.anyBroker, &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
+			Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: metadata.ConsumerOffsets, Count: 100}}}, kerr.InvalidPartitions},
+	} {
+		c.expectRejection(x.what, x.to, x.req, x.wantErr)
+	}
+}

@@ -1,0 +1,37 @@
+package liveness
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// WriteWith changes a setting of the probe's topic or of all brokers, produces, and reverts
+// it. Meanwhile batches must be rejected with the given error, or accepted if that is nil.
+func (c *Customer) WriteWith(kind kmsg.ConfigResourceType, key, value string, rejection *kerr.Error) {
+	name, source := "", kmsg.ConfigSourceDynamicDefaultBrokerConfig
+	if kind == kmsg.ConfigResourceTypeTopic {
+		name, source = c.Topic.Name, kmsg.ConfigSourceDynamicTopicConfig
+	}
+	c.configureAs(kind, name, key, value, func(value string) {
+		for _, n := range c.Nodes {
+			c.awaitConfig(n, kind, name, key, value, source)
+		}
+		what := fmt.Sprintf("a batch with %s=%s", key, cmp.Or(value, "the default"))
+		leader, req := c.leader(c.partition(0)), c.produceRequest(c.partition(0), c.ends[0])
+		if value != "" && rejection != nil {
+			c.expectRejection(what, leader, req, rejection)
+			return
+		}
+		eventually(c, what, leader, req, func(r *kmsg.ProduceResponse) error {
+			got := &r.Topics[0].Partitions[0]
+			if got.ErrorCode == 0 && (got.LogAppendTime >= 0) != (value == "LogAppendTime") {
+				return fmt.Errorf("the log append time is %d", got.LogAppendTime)
+			}
+			return errorFor(got.ErrorCode)
+		})
+		c.ends[0] += batchRecords
+	})
+}

@@ -1,0 +1,207 @@
+package liveness
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// assignNextPartition chooses the replicas of a new partition and adds it to the expected
+// state. Leaders rotate over the nodes.
+func (c *Customer) assignNextPartition() []int32 {
+	replicas := make([]int32, c.Topic.Replication)
+	for i := range replicas {
+		replicas[i] = int32(c.Nodes[(len(c.assignment)+i)%len(c.Nodes)])
+	}
+	c.assignment = append(c.assignment, replicas)
+	c.ends, c.epochs = append(c.ends, 0), append(c.epochs, 0)
+	return replicas
+}
+
+// Open creates the topic with a manual assignment, waits until every node reports that
+// assignment, and obtains a producer id.
+func (c *Customer) Open() {
+	req := c.Topic.Request()
+	topic := &req.Topics[0]
+	req.TimeoutMillis, topic.NumPartitions, topic.ReplicationFactor = 1000, -1, -1
+	for i := range c.Topic.Partitions {
+		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
+		a.Partition, a.Replicas = i, c.assignNextPartition()
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment, a)
+	}
+	eventually(c, "create a topic with a manual assignment", c.anyBroker, req, func(r *kmsg.CreateTopicsResponse) error {
+		return errorFor(r.Topics[0].ErrorCode, kerr.TopicAlreadyExists)
+	})
+	c.SeePlaced()
+	init := kmsg.NewPtrInitProducerIDRequest()
+	eventually(c, "a producer id", c.anyBroker, init, func(r *kmsg.InitProducerIDResponse) error {
+		c.producer = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
+		return errorFor(r.ErrorCode)
+	})
+}
+
+// Touch auto-creates the topic with a Metadata request, waits until its partitions have
+// leaders, and deletes it.
+func (c *Customer) Touch() {
+	topic := kmsg.NewMetadataRequestTopic()
+	topic.Topic = kmsg.StringPtr(c.Topic.Name)
+	req := kmsg.NewPtrMetadataRequest()
+	req.AllowAutoTopicCreation, req.Topics = true, append(req.Topics, topic)
+	eventually(c, "auto-create a topic", c.anyBroker, req, func(r *kmsg.MetadataResponse) error {
+		t := &r.Topics[0]
+		for i := range t.Partitions {
+			if p := &t.Partitions[i]; p.ErrorCode != 0 || p.Leader < 0 {
+				return notYet(p.Leader, "a leader")
+			}
+		}
+		return errorFor(t.ErrorCode)
+	})
+	c.Close()
+}
+
+// SeePlaced waits until every node reports the expected replicas for each partition, all of
+// them in sync and the first as the leader.
+func (c *Customer) SeePlaced() {
+	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	req.ResponsePartitionLimit = 100
+	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: c.Topic.Name}}
+	for _, n := range c.Nodes {
+		eventually(c, "replicas match the assignment", c.node(n), req, func(r *kmsg.DescribeTopicPartitionsResponse) error {
+			got := r.Topics[0].Partitions
+			if len(got) != len(c.assignment) {
+				return notYet(len(got), len(c.assignment))
+			}
+			for i, p := range got {
+				c.epochs[i] = p.LeaderEpoch
+				if !slices.Equal(p.Replicas, c.assignment[i]) || p.LeaderID != c.assignment[i][0] || len(p.ISR) != len(p.Replicas) {
+					return notYet(fmt.Sprint(p.Replicas, p.ISR, p.LeaderID), c.assignment[i])
+				}
+			}
+			return errorFor(r.Topics[0].ErrorCode)
+		})
+	}
+}
+
+// Close deletes the topic and waits until no node knows it.
+func (c *Customer) Close() {
+	name := c.Topic.Name
+	if len(c.ends) > 0 {
+		c.parkFetch(c.partition(0), c.ends[0])
+	}
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	req.TimeoutMillis, req.TopicNames = 1000, []string{name}
+	req.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: &name}}
+	eventually(c, "delete a topic", c.anyBroker, req, func(r *kmsg.DeleteTopicsResponse) error {
+		return errorFor(r.Topics[0].ErrorCode, kerr.UnknownTopicOrPartition)
+	})
+	c.expectRejection("deleting a deleted topic", c.anyBroker, req, kerr.UnknownTopicOrPartition)
+	describe := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	describe.ResponsePartitionLimit = 1
+	describe.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: name}}
+	for _, n := range c.Nodes {
+		eventually(c, "a deleted topic is unknown", c.node(n), describe, func(r *kmsg.DescribeTopicPartitionsResponse) error {
+			if got := r.Topics[0].ErrorCode; got != kerr.UnknownTopicOrPartition.Code {
+				return notYet(got, kerr.UnknownTopicOrPartition.Code)
+			}
+			return nil
+		})
+	}
+}
+
+// batchRecords is the number of records in each of the probe's batches.
+const batchRecords = 3
+
+// Write appends a batch to each partition with acks=all, reads it back, and checks the end
+// offset.
+func (c *Customer) Write() {
+	for i := range c.assignment {
+		c.appendTo(i)
+		c.read(i)
+		c.ends[i] += batchRecords
+		c.SeeOffset(c.partition(i), client.Latest, c.ends[i])
+	}
+}
+
+// renewProducer appends to partition 0, whose state for the probe's producer may have
+// expired.
+func (c *Customer) renewProducer() {
+	c.appendTo(0)
+	c.ends[0] += batchRecords
+}
+
+func (c *Customer) appendTo(i int) {
+	eventually(c, "append to "+c.partition(i).String(), c.leader(c.partition(i)), c.produceRequest(c.partition(i), c.ends[i]), func(r *kmsg.ProduceResponse) error {
+		return errorFor(r.Topics[0].Partitions[0].ErrorCode)
+	})
+}
+
+// produceRequest builds the batch that belongs at an offset. The probe is the only
+// producer, so sequence numbers equal offsets.
+func (c *Customer) produceRequest(p history.Partition, at record.Offset) *kmsg.ProduceRequest {
+	b := record.NewBuilder()
+	for j := range batchRecords {
+		b.Append(c.Wall+record.Timestamp(int(at)+j), nil, []byte("owed"))
+	}
+	id := c.producer
+	id.BaseSequence = record.Sequence(at)
+	part := kmsg.NewProduceRequestTopicPartition()
+	part.Partition, part.Records = p.Index, b.Build(record.Options{Producer: &id})
+	topic := kmsg.NewProduceRequestTopic()
+	topic.Topic, topic.Partitions = p.Topic, append(topic.Partitions, part)
+	req := kmsg.NewPtrProduceRequest()
+	req.Acks, req.TimeoutMillis, req.Topics = -1, 1000, append(req.Topics, topic)
+	return req
+}
+
+func (c *Customer) fetchRequest(p history.Partition, from record.Offset) *kmsg.FetchRequest {
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.Partition, part.FetchOffset, part.PartitionMaxBytes, part.CurrentLeaderEpoch = p.Index, int64(from), 1<<20, -1
+	topic := kmsg.NewFetchRequestTopic()
+	topic.Topic, topic.Partitions = p.Topic, append(topic.Partitions, part)
+	req := kmsg.NewPtrFetchRequest()
+	req.ReplicaID, req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = -1, 100, 1, 1<<20, -1
+	req.Topics = append(req.Topics, topic)
+	return req
+}
+
+// parkFetch leaves a fetch waiting at the end of a partition and ignores its response. Any
+// change to the partition must complete it at once, which the simulator's check of all
+// delayed fetches verifies.
+func (c *Customer) parkFetch(p history.Partition, next record.Offset) {
+	req := c.fetchRequest(p, next)
+	req.MaxWaitMillis = 1500
+	c.leader(p)(req, func(kmsg.Response, error) {})
+}
+
+// read fetches the batch that was just appended at ends[i].
+func (c *Customer) read(i int) {
+	eventually(c, "read "+c.partition(i).String(), c.leader(c.partition(i)), c.fetchRequest(c.partition(i), c.ends[i]), func(r *kmsg.FetchResponse) error {
+		if len(r.Topics) == 0 { // a top-level error
+			return errorFor(r.ErrorCode)
+		}
+		got := &r.Topics[0].Partitions[0]
+		if b, _, err := record.Cut(got.RecordBatches); got.ErrorCode == 0 && (err != nil || b.BaseOffset() != c.ends[i]) {
+			return notYet("no batch", c.ends[i])
+		}
+		return errorFor(got.ErrorCode)
+	})
+}
+
+// SeeOffset waits until ListOffsets on the partition's leader returns offset for the
+// timestamp at.
+func (c *Customer) SeeOffset(p history.Partition, at record.Timestamp, offset record.Offset) {
+	eventually(c, "the offset of "+strconv.Itoa(int(at))+" in "+p.String(), c.leader(p), client.ListOffset(p, at, -1), func(r *kmsg.ListOffsetsResponse) error {
+		got := &r.Topics[0].Partitions[0]
+		if got.ErrorCode == 0 && got.Offset != int64(offset) {
+			return notYet(got.Offset, offset)
+		}
+		return errorFor(got.ErrorCode)
+	})
+}

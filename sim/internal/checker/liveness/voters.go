@@ -1,0 +1,94 @@
+package liveness
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/client"
+)
+
+// voter identifies a member of the metadata quorum by its node and data directory.
+type voter struct {
+	node      int32
+	directory [16]byte
+}
+
+// Revote removes a random voter from the metadata quorum and adds it again. It does nothing
+// if there are fewer than two voters.
+func (c *Customer) Revote() {
+	voters := c.voters()
+	if len(voters) < 2 {
+		return
+	}
+	i := c.Kernel.Stream("revote").IntN(len(voters))
+	v := voters[i]
+	remove := kmsg.NewPtrRemoveRaftVoterRequest()
+	remove.VoterID, remove.VoterDirectoryID = v.node, v.directory
+	other := *remove
+	other.ClusterID = kmsg.StringPtr("another")
+	c.expectRejection("removing a voter of another cluster", c.anyBroker, &other, kerr.InconsistentClusterID)
+	eventually(c, "remove a voter", c.anyBroker, remove, func(r *kmsg.RemoveRaftVoterResponse) error {
+		return errorFor(r.ErrorCode, kerr.VoterNotFound)
+	})
+	c.requireVoters(slices.Delete(slices.Clone(voters), i, i+1))
+	c.expectRejection("removing a non-voter", c.anyBroker, remove, kerr.VoterNotFound)
+	add := kmsg.NewPtrAddRaftVoterRequest()
+	add.TimeoutMillis, add.VoterID, add.VoterDirectoryID = 1000, v.node, v.directory
+	eventually(c, "add a voter", c.anyBroker, add, func(r *kmsg.AddRaftVoterResponse) error {
+		return errorFor(r.ErrorCode, kerr.DuplicateVoter)
+	})
+	c.requireVoters(voters)
+	c.expectRejection("adding a duplicate voter", c.anyBroker, add, kerr.DuplicateVoter)
+}
+
+// voters returns the current voters, or nil if no connection has a version of
+// DescribeQuorum that includes directory ids.
+func (c *Customer) voters() (list []voter) {
+	for _, n := range c.Nodes {
+		eventually(c, "describe the voters", c.node(n), client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
+			p, err := quorumState(r)
+			for _, v := range p.CurrentVoters {
+				if r.Version >= 2 {
+					list = append(list, voter{v.ReplicaID, v.ReplicaDirectoryID})
+				}
+			}
+			return err
+		})
+		if len(list) > 0 {
+			break
+		}
+	}
+	return list
+}
+
+// requireVoters checks the voter set. A mismatch is not retried, because a change must be
+// visible as soon as it is acknowledged.
+func (c *Customer) requireVoters(voters []voter) {
+	var want []int32
+	for _, v := range voters {
+		want = append(want, v.node)
+	}
+	eventually(c, "the voter set is as requested", c.anyBroker, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
+		p, err := quorumState(r)
+		var got []int32
+		for _, v := range p.CurrentVoters {
+			got = append(got, v.ReplicaID)
+		}
+		if err == nil && !slices.Equal(got, want) {
+			return fmt.Errorf("voters are %v, want %v", got, want)
+		}
+		return err
+	})
+}
+
+// quorumState returns the metadata partition of a response, and its error.
+func quorumState(r *kmsg.DescribeQuorumResponse) (p kmsg.DescribeQuorumResponseTopicPartition, err error) {
+	if r.ErrorCode == 0 {
+		p = r.Topics[0].Partitions[0]
+		return p, errorFor(p.ErrorCode)
+	}
+	return p, errorFor(r.ErrorCode)
+}

@@ -1,0 +1,52 @@
+package observer
+
+import (
+	"log/slog"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// compression checks the codec of the batches that leaders append.
+type compression struct{ base }
+
+func newCompression(b base) compression {
+	b.Taps = append(b.Taps, compression{b})
+	return compression{b}
+}
+
+func (compression) Replied(*cluster.Machine, broker.Caller, wire.Response) {}
+
+// Stepping sees a batch before the node releases its memory.
+func (c compression) Stepping(m *cluster.Machine, ev broker.Event) {
+	done, _ := ev.(broker.JobDone)
+	j, ok := done.Job.(job.Append)
+	if !ok || j.Fetched || c.Config.Compression == 0 {
+		return
+	}
+	// A topic with a setting of its own may have changed it since the batch arrived.
+	topic, ok := m.Node.Image().TopicByID(j.Log.Topic)
+	if !ok || metadata.IsInternal(topic.Name) || slices.ContainsFunc(topic.Configs, func(c metadata.Config) bool { return c.Name == "compression.type" }) {
+		return
+	}
+	for _, node := range []metadata.NodeID{metadata.EveryBroker, m.NodeID()} {
+		if _, overridden := m.Node.Image().BrokerConfig(node, "compression.type"); overridden {
+			return
+		}
+	}
+	want, _ := codec.Parse(c.Config.CompressionType()) // uncompressed gives None
+	for _, b := range j.Batches {
+		if !b.Control() && b.Codec() != want {
+			c.Check.Violate("batches are stored in their topic's codec", "%s: %s at offset %d is %s, want %s",
+				m.Name, topic.Name, b.BaseOffset(), codec.Name(b.Codec()), codec.Name(want))
+		}
+	}
+}
+
+// Logged implements cluster.Tap.
+func (compression) Logged(*cluster.Machine, []slog.Attr) {}

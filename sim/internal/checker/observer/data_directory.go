@@ -1,0 +1,85 @@
+package observer
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// maxJournals counts the active journal file and those kept for reuse by default.
+const maxJournals = 3
+
+// dataDirectory checks the files that a clean shutdown leaves.
+type dataDirectory struct{ base }
+
+func (c dataDirectory) StoppedCleanly(m *cluster.Machine) {
+	journals := 0
+	for _, f := range m.Disk.Files() {
+		if strings.HasPrefix(f.Name, "journal/") {
+			journals++
+		}
+	}
+	obsolete := ObsoleteFile(c.Cluster, m)
+	if journals > maxJournals+int(c.Config.Cleanup.ExtraJournals) && !c.Check.CheckpointsSuspended(m.Index) {
+		obsolete = fmt.Sprintf("%s has %d journals", m.Name, journals)
+	}
+	if obsolete != "" {
+		c.Check.Violate("clean shutdown leaves no orphaned files", "%s", obsolete)
+	}
+	files := m.NewFileSystem()
+	defer files.Close()
+	if found, err := storage.Check(files); !c.Check.Rotten && !c.Check.WasAltered(m.Index) && (err != nil || len(found) > 0) {
+		c.Check.Violate("data directories pass pawl check", "%s: %v %v", m.Name, found, err)
+	}
+}
+
+// ObsoleteFile describes a file that takes space although no log needs it, or returns "".
+func ObsoleteFile(c *cluster.Cluster, m *cluster.Machine) string {
+	if n := m.Disk.UnlinkedBytes(); n > 0 {
+		return fmt.Sprintf("%s keeps %d bytes of deleted files open", m.Name, n)
+	}
+	logs := map[string]storage.LogID{}
+	segments := map[string][]string{} // of the logs that may be compacted
+	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {
+		id := storage.LogID{Topic: p.Topic, Partition: p.Index}
+		logs[id.String()] = id
+		if t, _ := c.Check.Newest().TopicByID(p.Topic); c.CleanupTopics[t.Name] && m.Serving() {
+			segments[id.String()] = m.View(id).Files()
+		}
+	}
+	previousLog, previousFile := "", ""
+	for _, f := range m.Disk.Files() { // sorted by name, and so by offset
+		name, ok := strings.CutPrefix(f.Name, "logs/")
+		if !ok {
+			continue
+		}
+		log, rest, _ := strings.Cut(name, ".")
+		id, assigned := logs[log]
+		if !assigned && len(c.Machines) > 1 && c.DataLost() { // the node may not know of the deletion
+			continue
+		}
+		if !assigned {
+			return fmt.Sprintf("%s has %s, of a partition that is not assigned to it", m.Name, f.Name)
+		}
+		var baseOffset record.Offset
+		if _, err := fmt.Sscanf(rest, "%d", &baseOffset); err != nil || !strings.HasSuffix(name, ".log") {
+			continue
+		}
+		start, end, intact := c.Check.Extent(m.Index, id)
+		switch live, compacted := segments[log]; {
+		case !intact: // a corrupt log keeps its files
+		case compacted && f.Size > 0 && !slices.Contains(live, f.Name):
+			return fmt.Sprintf("%s has %s of %d bytes, which is no segment of its log", m.Name, f.Name, f.Size)
+		case start == end:
+			return fmt.Sprintf("%s has %s, but the log is empty", m.Name, f.Name)
+		case log == previousLog && baseOffset <= start:
+			return fmt.Sprintf("%s has %s, but the log is [%d, %d)", m.Name, previousFile, start, end)
+		}
+		previousLog, previousFile = log, f.Name
+	}
+	return ""
+}

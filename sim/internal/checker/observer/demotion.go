@@ -1,0 +1,77 @@
+package observer
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// demotion checks how leadership leaves a degrading node.
+type demotion struct {
+	base
+	previous   metadata.Image
+	degradedAt []clock.Instant // when the node first predicted its failure, or 0
+	moves      []int64
+}
+
+func newDemotion(b base) *demotion {
+	return &demotion{base: b, degradedAt: make([]clock.Instant, len(b.Machines)), moves: make([]int64, len(b.Machines))}
+}
+
+func (c *demotion) Stepped(m *cluster.Machine, _ broker.Event) {
+	if p := m.Node.Predictor(); p != nil && c.Config.Degradation.DemotionMillis > 0 && c.degradedAt[m.Index] == 0 && p.Degraded() {
+		c.degradedAt[m.Index] = c.Kernel.Now()
+	}
+}
+
+func (c *demotion) ImageChanged(m *cluster.Machine) {
+	before, after := c.previous, m.Node.Image()
+	if after.Offset() <= before.Offset() {
+		return
+	}
+	c.previous = after
+	switch node := after.Demoted(); {
+	case node == metadata.NoNode:
+	case node != before.Demoted():
+		if c.Count("demotion: node demoted"); c.degradedAt[c.Machine(node).Index] == 0 {
+			c.Check.Violate("only a degraded node is demoted, and only if enabled", "node %d", node)
+		}
+	case after.Offset() == before.Offset()+1: // several decisions cannot be told apart
+		c.checkDecision(before, after, node)
+	}
+}
+
+func (c *demotion) checkDecision(before, after metadata.Image, node metadata.NodeID) {
+	moves := int64(0)
+	for p := range after.PartitionsOf(node) {
+		old, ok := before.Partition(p.Topic, p.Index)
+		if !ok || old.Leader == p.Leader || !couldKeepLeader(after, old, p) {
+			continue
+		}
+		if p.Leader == node {
+			c.Check.Violate("a demoted node displaces no leader", "%v became %v", old, p)
+		}
+		if old.Leader != node || p.Leader == p.Replicas[0] { // that may be a preferred election
+			continue
+		}
+		c.Count("demotion: leader moved")
+		if moves++; len(p.ISR) != len(old.ISR) || len(p.ISR) < after.EffectiveMinISR(p) {
+			c.Check.Violate("demotion respects the minimum ISR", "%v became %v", old, p)
+		}
+	}
+	i := c.Machine(node).Index
+	c.moves[i] += moves
+	elapsed := c.Kernel.Now().Sub(c.degradedAt[i])
+	if moves > 1 || cluster.Millis(c.moves[i]*c.Config.Degradation.DemotionMillis) > elapsed*5/4 { // clocks drift
+		c.Check.Violate("demotion is rate-limited", "node %d lost %d leaders at once and %d in %v", node, moves, c.moves[i], elapsed)
+	}
+}
+
+// couldKeepLeader reports whether no failure, shutdown or reassignment forced an election.
+func couldKeepLeader(image metadata.Image, old, p *metadata.Partition) bool {
+	b, ok := image.Broker(old.Leader)
+	return ok && b.Active() && !b.DiskFull && slices.Contains(p.ISR, old.Leader) && len(old.Adding)+len(old.Removing)+len(p.Adding)+len(p.Removing) == 0
+}

@@ -1,0 +1,74 @@
+package observer
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// Footprint counts the elements of the maps and slices that are reachable from a node,
+// by the struct field that holds them. It follows unexported fields.
+func Footprint(node cluster.Node) map[string]int {
+	w := heapWalker{counts: map[string]int{}, visited: map[typedPointer]bool{}}
+	w.walk("", reflect.ValueOf(node))
+	delete(w.counts, "partition.firstSequences.deleted") // cleared at 1,000 names
+	return w.counts
+}
+
+type heapWalker struct {
+	counts  map[string]int
+	visited map[typedPointer]bool
+}
+
+// skippedTypes belong to the simulator, or grow up to a bound of their own: logs,
+// recordings, timers, counters per API, a week of written bytes, and the metadata, which remembers deletions.
+var skippedTypes = []string{"cluster.", "simdisk.", "vfs.", "storage.View", "quorum.", "metadata.Image", "clock.Deadlines", "recording.", "meter.apiMeter", "predict.writeHistory"}
+
+// typedPointer includes the type because a struct shares its address with its first field.
+type typedPointer struct {
+	address uintptr
+	typ     reflect.Type
+}
+
+func (w *heapWalker) walk(field string, v reflect.Value) {
+	if !v.IsValid() || slices.ContainsFunc(skippedTypes, func(name string) bool { return strings.Contains(v.Type().String(), name) }) {
+		return
+	}
+	switch v.Kind() {
+	case reflect.Interface:
+		w.walk(field, v.Elem())
+	case reflect.Pointer:
+		if p := (typedPointer{v.Pointer(), v.Type()}); !v.IsNil() && !w.visited[p] {
+			w.visited[p] = true
+			w.walk(field, v.Elem())
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			w.walk(v.Type().String()+"."+v.Type().Field(i).Name, v.Field(i))
+		}
+	case reflect.Map:
+		w.counts[field] += v.Len()
+		for i := v.MapRange(); i.Next(); { //pawl:unordered the result is a sum
+			w.walk(field+"[]", i.Value())
+		}
+	case reflect.Slice, reflect.Array:
+		nested := composite(v.Type().Elem())
+		if nested || v.Kind() == reflect.Slice {
+			w.counts[field] += v.Len()
+		}
+		for i := 0; nested && i < v.Len(); i++ {
+			w.walk(field+"[]", v.Index(i))
+		}
+	}
+}
+
+// composite reports whether a value of a type can lead to other values.
+func composite(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Interface, reflect.Pointer, reflect.Struct, reflect.Map, reflect.Slice, reflect.Array:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,46 @@
+// Package observer holds the checks that observe a simulated cluster, one per file. The
+// replication and storage invariants share a model of every log and are in package replication.
+package observer
+
+import (
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// A Checker observes a run and reports through Check.Violate.
+type Checker interface {
+	cluster.Observer
+	// Finish is called with the clients' operations if the run ends without a violation.
+	Finish(*history.History)
+}
+
+// base is embedded by every checker, which overrides the methods that it needs.
+type base struct {
+	cluster.NopObserver
+	*cluster.Cluster
+}
+
+// Finish implements Checker.
+func (base) Finish(*history.History) {}
+
+// Attach registers every checker with a cluster that has not booted, and returns them.
+func Attach(c *cluster.Cluster) []Checker {
+	b := base{Cluster: c}
+	all := []Checker{
+		newReachability(b),
+		handover{b},
+		newHealthReports(b),
+		openFiles{b},
+		metrics{b, map[int]*delivered{}},
+		&placement{base: b},
+		newDemotion(b),
+		dataDirectory{b},
+		newCompression(b),
+		linearizable{b},
+		newSalvage(b),
+	}
+	for _, checker := range all {
+		c.Observers = append(c.Observers, checker)
+	}
+	return all
+}

@@ -1,0 +1,12 @@
+package observer
+
+import "github.com/pawlbroker/pawl/sim/internal/cluster"
+
+// openFiles checks that a process stays within its descriptor cache.
+type openFiles struct{ base }
+
+func (c openFiles) Exiting(m *cluster.Machine) {
+	if peak := m.Disk.PeakOpenFiles(); peak > c.MaxOpenFiles() {
+		c.Check.Violate("open files are bounded", "%s had %d files open, the limit is %d", m.Name, peak, c.MaxOpenFiles())
+	}
+}

@@ -1,0 +1,36 @@
+package observer
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// placement checks that cordoned nodes get no new replicas.
+type placement struct {
+	base
+	previous metadata.Image
+}
+
+// ImageChanged compares images that are at most two log entries apart. With three, a
+// cordon could have been lifted, used and set again.
+func (c *placement) ImageChanged(m *cluster.Machine) {
+	before, after := c.previous, m.Node.Image()
+	if after.Offset() <= before.Offset() {
+		return
+	}
+	if c.previous = after; after.Offset()-before.Offset() > 2 {
+		return
+	}
+	for b := range after.Brokers() {
+		if !before.Cordoned(b.Node) || !after.Cordoned(b.Node) {
+			continue
+		}
+		for p := range after.PartitionsOf(b.Node) {
+			if old, ok := before.Partition(p.Topic, p.Index); !ok || !slices.Contains(old.Replicas, b.Node) {
+				c.Check.Violate("a cordoned node gets no new replicas", "node %d: %v", b.Node, p)
+			}
+		}
+	}
+}

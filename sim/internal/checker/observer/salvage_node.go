@@ -1,0 +1,75 @@
+package observer
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// maxStartSteps bounds the events of a single node's start.
+const maxStartSteps = 5000
+
+// isolatedHost runs a single node outside the simulation, without clients or faults.
+type isolatedHost struct {
+	now  clock.Instant
+	wall record.Timestamp
+	jobs []job.Job
+}
+
+func (h *isolatedHost) Now() clock.Instant                 { return h.now }
+func (h *isolatedHost) Wall() record.Timestamp             { return h.wall }
+func (h *isolatedHost) Submit(j job.Job)                   { h.jobs = append(h.jobs, j) }
+func (*isolatedHost) Reply(broker.Caller, wire.Response)   {}
+func (*isolatedHost) Log(slog.Level, string, ...slog.Attr) {}
+
+// serveSalvaged starts a single node on a salvaged disk. It must lead every partition, with
+// the whole planned log below the high watermark.
+func serveSalvaged(disk *simdisk.Disk, cfg broker.Config, wall record.Timestamp, plan *storage.Salvage) (err error) {
+	defer func() {
+		//pawl:allow recover this is a host, and it reports the panic as a violation
+		if p := recover(); p != nil {
+			err = fmt.Errorf("the node panics: %v", p)
+		}
+	}()
+	h, store := &isolatedHost{wall: wall}, job.NewHolder(disk, storage.DefaultConfig())
+	cfg.Monitor = health.Options{}
+	node := broker.New(cfg, broker.Env{Clock: h, Disk: h, Network: h, Log: h, Rand: rand.New(rand.NewPCG(1, 1)), Stop: func(reason error) {
+		err = errors.Join(errors.New("the node stops"), reason)
+	}})
+	ready := false
+	for steps := 0; steps < maxStartSteps && err == nil && (!ready || len(h.jobs) > 0); steps++ {
+		if len(h.jobs) == 0 {
+			h.now = max(h.now, node.NextWake())
+			node.Step(broker.Wake{})
+		} else {
+			result := job.Run(store, h.jobs[:1])[0]
+			h.jobs = h.jobs[1:]
+			node.Step(broker.JobDone{Result: result})
+		}
+		_, ready = node.Ready()
+	}
+	if err != nil {
+		return err
+	}
+	if !ready {
+		return errors.New("the node does not become ready")
+	}
+	for _, s := range node.Table().Status() {
+		i := slices.IndexFunc(plan.Logs, func(l storage.SalvagedLog) bool { return l.ID == s.Log })
+		if s.Damage != nil || !s.Leads || i >= 0 && s.HighWatermark < plan.Logs[i].End {
+			return fmt.Errorf("%s-%d has high watermark %d, leads=%t, corruption=%v", s.Topic, s.Log.Partition, s.HighWatermark, s.Leads, s.Damage)
+		}
+	}
+	return nil
+}

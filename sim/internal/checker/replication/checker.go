@@ -1,0 +1,353 @@
+// Package replication verifies the safety invariants that hold after every event of a
+// simulated run. It observes client responses, node state, disk jobs and the
+// results of recovery. Properties of the operation history are checked by
+// package linearizability.
+package replication
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Violation is a broken invariant.
+type Violation struct {
+	Check string // the name of the check
+	Text  string
+	About []any // the arguments of Text, which may include partitions and nodes
+}
+
+// Class returns a key that is equal for violations of the same kind: the check and its
+// message without numbers and details.
+func (v *Violation) Class() string {
+	text := v.Text
+	if v.Check != "assertion" && v.Check != "no panic" {
+		if i := strings.IndexAny(text, ":;"); i >= 0 {
+			text = text[:i]
+		}
+	}
+	words := strings.Fields(text)
+	words = slices.DeleteFunc(words, func(w string) bool { return strings.ContainsAny(w, "0123456789") })
+	return strings.Join(append([]string{v.Check + ":"}, words...), " ")
+}
+
+// Checker checks one run. It keeps only the first violation.
+type Checker struct {
+	first      *Violation
+	clientLogs map[history.Partition]*clientLog
+	ids        map[record.ProducerID]record.ProducerEpoch
+	nodes      []*node
+
+	partitions     map[storage.LogID]*partitionModel
+	names          map[history.Partition]storage.LogID // the latest log with each name
+	uncleanAllowed map[history.Partition]bool          // see Lax
+	unsynced       map[history.Partition]bool          // see Loose
+	singleCopy     map[history.Partition]bool          // see SingleCopy
+	offsetsTopics  map[metadata.TopicID]bool           // the ids that __consumer_offsets has had
+	hashes         map[metadata.Offset]uint64          // of metadata images, by offset
+	newest         metadata.Image                      // the newest that any node has had
+	terms          map[quorum.Term]metadata.NodeID     // the Raft leader of each term
+	votes          map[quorum.Vote]uint64              // the candidate, by voter and term
+
+	lostOffset metadata.Offset // see QuorumLost
+	lostTerm   quorum.Term
+
+	modelled map[metadata.TopicID]bool // see Host.Modelled
+	// spaceWasLow says that some node has measured less than twice its reserve.
+	spaceWasLow bool
+
+	changed []storage.LogID // by metadata changes that Image has not seen; only if Incremental
+
+	// Incremental makes Image check only the partitions that have changed.
+	Incremental bool
+	// Host is needed to check retention and compaction.
+	Host Host
+	// Say, if set, receives a description of every change of a partition.
+	Say func(string)
+	// Damage describes the unrepairable corruption of each partition. Such a partition may
+	// lose records, but must not serve others in their place. With more than one replica
+	// nothing is unrepairable.
+	Damage map[history.Partition]string
+	// Unclean counts unclean leader elections.
+	Unclean int64
+	// Shortened counts power losses that dropped the unsynced tail of a log, and Forgone
+	// the elections that lost committed records as a result.
+	Shortened, Forgone int64
+	// Losses counts the times that a node lost durable data.
+	Losses int64
+	// Heard, if set, reports whether a node's heartbeats must have reached the active
+	// controller in time.
+	Heard func(metadata.NodeID) bool
+	// Peace, if set, reports whether there has been no fault for long enough that every
+	// replica must have caught up.
+	Peace func() bool
+	// Beyond means that clocks exceeded the drift bound on which linearizable reads rely.
+	Beyond bool
+	// Rotten means that bits were flipped or sectors broken on a running machine, so bytes
+	// may become corrupt after the node has verified them.
+	Rotten bool
+	// Changed lists the files whose durable bytes were changed on a running machine.
+	Changed []string
+	// Dropped means that a node read bytes to send that a failed sync may have dropped from
+	// the page cache, before it knew of the failure.
+	Dropped bool
+	// Gone means that simultaneous faults destroyed every electable copy of a partition.
+	Gone bool
+	// ReadErrors means that a read may have failed transiently. The node may then treat the
+	// log as corrupt until it restarts.
+	ReadErrors bool
+	// Replayed counts comparisons of group state with a replay of its log.
+	Replayed int64
+	// Refusals counts the sequence errors that producers received.
+	Refusals int64
+}
+
+// clientLog is what clients have observed of one partition.
+type clientLog struct {
+	batches            map[record.Offset]batchID // by base offset
+	acked              record.Offset             // everything below it was acknowledged or served
+	deleteRequested    record.Offset             // a client has requested deletion below it
+	deleteAllRequested bool                      // a client has requested deletion of all committed records
+	start              record.Offset             // a response has confirmed deletion below it
+	rebuilt            bool                      // a replica was rebuilt from a nonzero start or reset to its leader's
+}
+
+// batchID distinguishes a batch from every other.
+type batchID struct {
+	next     record.Offset
+	producer record.ProducerID
+	epoch    record.ProducerEpoch
+	sequence record.Sequence
+	crc      uint32 // without compression
+	count    int32
+	control  bool // a transaction marker
+}
+
+func identify(b record.Batch, base record.Offset) batchID {
+	return batchID{
+		next: base + record.Offset(b.LastOffsetDelta()) + 1, producer: b.ProducerID(), epoch: b.ProducerEpoch(),
+		sequence: b.BaseSequence(), crc: cleanup.Checksum(b), count: b.Count(), control: b.Control(),
+	}
+}
+
+// New returns a checker for a cluster of the given size.
+func New(nodes int) *Checker {
+	c := &Checker{
+		clientLogs: map[history.Partition]*clientLog{}, ids: map[record.ProducerID]record.ProducerEpoch{},
+		partitions: map[storage.LogID]*partitionModel{}, names: map[history.Partition]storage.LogID{}, modelled: map[metadata.TopicID]bool{},
+		uncleanAllowed: map[history.Partition]bool{}, unsynced: map[history.Partition]bool{}, singleCopy: map[history.Partition]bool{}, offsetsTopics: map[metadata.TopicID]bool{}, hashes: map[metadata.Offset]uint64{}, terms: map[quorum.Term]metadata.NodeID{}, votes: map[quorum.Vote]uint64{}, Damage: map[history.Partition]string{},
+	}
+	for i := range nodes {
+		c.nodes = append(c.nodes, &node{id: metadata.NodeID(i + 1), replicas: map[storage.LogID]*replicaState{}})
+	}
+	return c
+}
+
+func (c *Checker) singleNode() bool { return len(c.nodes) == 1 }
+
+// Violate records a violation, unless one is already recorded.
+func (c *Checker) Violate(check, format string, args ...any) {
+	if c.first == nil && !slices.Contains(blind, check) {
+		c.first = &Violation{check, fmt.Sprintf(format, args...), args}
+	}
+}
+
+// First returns the first violation, or nil.
+func (c *Checker) First() *Violation { return c.first }
+
+func (c *Checker) clientLog(p history.Partition) *clientLog {
+	l := c.clientLogs[p]
+	if l == nil {
+		l = &clientLog{batches: map[record.Offset]batchID{}}
+		c.clientLogs[p] = l
+	}
+	return l
+}
+
+// Served checks a batch that a client fetched, and reports whether the client may use it.
+// It implements client.Watcher, as do the other client callbacks here and in deletion.go.
+func (c *Checker) Served(p history.Partition, b record.Batch) bool {
+	if c.Model(p) != nil {
+		return c.servedModelled(p, b)
+	}
+	base := b.BaseOffset()
+	if c.hasCorruptBaseOffset(p, base, identify(b, base)) {
+		return false
+	}
+	c.checkObserved("served", p, base, identify(b, base))
+	return true
+}
+
+// hasCorruptBaseOffset reports whether a batch equals a committed one except for its base
+// offset, and a fault has changed its log's files. No CRC covers the base offset, so no
+// client could detect that.
+func (c *Checker) hasCorruptBaseOffset(p history.Partition, base record.Offset, b batchID) bool {
+	id := c.names[p]
+	t := c.partitions[id]
+	if t == nil || !slices.ContainsFunc(c.Changed, func(file string) bool { return isLogFile(file, id) }) {
+		return false
+	}
+	return slices.ContainsFunc(t.eras, func(e *era) bool {
+		return slices.ContainsFunc(e.committed, func(was entry) bool {
+			shifted := was.id
+			shifted.next += base - was.base
+			return was.base != base && shifted == b
+		})
+	})
+}
+
+// Acked checks a batch that was acknowledged at base.
+func (c *Checker) Acked(p history.Partition, base record.Offset, b record.Batch) {
+	c.checkObserved("acknowledged", p, base, identify(b, base))
+}
+
+// checkCommitted checks that a batch that a client observed is committed.
+func (c *Checker) checkCommitted(how string, p history.Partition, base record.Offset, b batchID) {
+	t := c.partitions[c.names[p]]
+	if t == nil {
+		return // no node has reported the partition yet
+	}
+	for _, e := range t.eras[:len(t.eras)-1] {
+		if i, ok := find(e.committed, base); ok && e.committed[i].id == b {
+			return // committed in an earlier era
+		}
+	}
+	e := t.eras[len(t.eras)-1]
+	i, ok := find(e.committed, base)
+	switch {
+	case !ok:
+		c.Violate("clients see only committed records", "%s: %s [%d, %d), but the committed offset is %d", p, how, base, b.next, e.highWatermark)
+	case e.committed[i].id != b:
+		c.Violate("one batch per offset", "%s offset %d: committed is %+v, %s %+v", p, base, e.committed[i].id, how, b)
+	}
+}
+
+// checkObserved compares an observation of a batch with all others at its offset, and with
+// the committed records.
+func (c *Checker) checkObserved(how string, p history.Partition, base record.Offset, b batchID) {
+	l := c.clientLog(p)
+	if c.hadUncleanElection(p) {
+		c.checkCommitted(how, p, base, b)
+		return
+	}
+	if old, ok := l.batches[base]; ok && old != b {
+		c.Violate("one batch per offset", "%s offset %d: was %+v, is now %s as %+v", p, base, old, how, b)
+		return
+	}
+	l.batches[base] = b
+	l.acked = max(l.acked, b.next)
+	c.checkCommitted(how, p, base, b)
+}
+
+// Spoiled reports that a client received bytes that are not a valid batch.
+func (c *Checker) Spoiled(p history.Partition, at record.Offset, what string) {
+	if !c.Rotten && !c.Dropped {
+		c.Violate("only produced records are served", "%s at %d: %s", p, at, what)
+	}
+}
+
+// OutOfRange checks an OFFSET_OUT_OF_RANGE response, which makes a consumer lose its
+// position. A node must never return it for an offset that clients have seen, however stale
+// the node is, unless the offset may have been deleted.
+func (c *Checker) OutOfRange(p history.Partition, at record.Offset) {
+	l := c.clientLog(p)
+	if known := l.acked; at <= known && at >= c.deletable(p) && c.Damage[p] == "" {
+		c.Violate("an offset that was served is in range", "%s: %d is out of range, but clients saw offset %d and deleted only below %d", p, at, known, c.deletable(p))
+	}
+}
+
+// Known returns the end of the records that clients have seen or had acknowledged.
+func (c *Checker) Known(p history.Partition) record.Offset { return c.clientLog(p).acked }
+
+// Ends checks the end offset that a leader returned. known is the result of Known when the
+// request was sent.
+func (c *Checker) Ends(p history.Partition, known, end record.Offset) {
+	if end < known && !c.Beyond && !c.Gone && c.Damage[p] == "" {
+		c.Violate("no stale reads", "%s ends at %d, but clients already saw end offset %d", p, end, known)
+	}
+}
+
+// Severed checks a response that tells a consumer that the log was truncated, which also
+// makes it lose its position. Corruption excuses it, because no CRC covers a batch's leader
+// epoch.
+func (c *Checker) Severed(p history.Partition, at record.Offset) {
+	if !c.Rotten {
+		c.OutOfRange(p, at)
+	}
+}
+
+// Missed reports that a lookup by timestamp did not find a record.
+func (c *Checker) Missed(p history.Partition, what string) {
+	if !c.Rotten && !c.Beyond && c.Damage[p] == "" {
+		c.Violate("timestamp lookups are correct", "%s: %s", p, what)
+	}
+}
+
+// Issued checks that a producer id was not issued before.
+func (c *Checker) Issued(id record.ProducerID, epoch record.ProducerEpoch) {
+	if before, ok := c.ids[id]; ok {
+		c.Violate("producer ids are unique", "id %d was issued with epoch %d and again with %d", id, before, epoch)
+	}
+	c.ids[id] = epoch
+}
+
+// Refused reports that a producer with correct sequence numbers received a sequence error.
+func (c *Checker) Refused(p history.Partition, what string) {
+	c.Refusals++
+	// Once a producer has expired, a delayed retry can set its sequence back.
+	if c.Damage[p] == "" && c.Host.ProducerExpiryMillis == 0 {
+		c.Violate("in-order sequences are accepted", "%s: %s", p, what)
+	}
+}
+
+// Finish runs the checks that need the whole run: each producer's sequences are stored once
+// and in order, and no two batches overlap.
+func (c *Checker) Finish() {
+	for _, p := range slices.SortedFunc(maps.Keys(c.clientLogs), history.Partition.Compare) { //pawl:total-order keys of a map are unique
+		c.checkSequences(p, c.clientLogs[p])
+	}
+}
+
+type producer struct {
+	id    record.ProducerID
+	epoch record.ProducerEpoch
+}
+
+// Forgotten reports whether the brokers may have lost the state of the producer that wrote
+// an offset: the record may be deleted, and a replica was rebuilt from a later log start. A
+// retried batch may then be stored twice.
+func (c *Checker) Forgotten(p history.Partition, at record.Offset) bool {
+	return c.clientLog(p).rebuilt && at < c.deletable(p)
+}
+
+func (c *Checker) checkSequences(p history.Partition, l *clientLog) {
+	next, last := map[producer]record.Sequence{}, map[producer]record.Offset{}
+	end := record.Offset(0)
+	gapless := true // every batch up to here was observed
+	for _, base := range slices.Sorted(maps.Keys(l.batches)) {
+		b := l.batches[base]
+		if base < end {
+			c.Violate("batches do not overlap", "%s: a batch ends at %d, the next begins at %d", p, end, base)
+		}
+		gapless = gapless && base == end
+		end = b.next
+		if b.producer == record.NoProducer || b.control {
+			continue
+		}
+		id := producer{b.producer, b.epoch}
+		want, known := next[id]
+		forgotten := known && c.Forgotten(p, last[id]-1)
+		if !forgotten && (b.sequence < want || gapless && b.sequence != want) && !(known && c.producerMayHaveExpired(p, last[id]-1, base)) {
+			c.Violate("sequences are stored once, in order", "%s offset %d: producer %d epoch %d sequence %d, want %d (known %t)", p, base, id.id, id.epoch, b.sequence, want, known)
+		}
+		next[id], last[id] = b.sequence.Add(b.count), b.next
+	}
+}

@@ -1,0 +1,48 @@
+package replication
+
+import (
+	"math"
+
+	"github.com/pawlbroker/pawl/broker/partition"
+)
+
+// checkDelayedFetches checks a node's delayed client fetches. A fetch may wait only if it has less than
+// MinBytes and more data could still fit in its response.
+func (c *Checker) checkDelayedFetches(n *node, t *partition.Table) {
+	t.Waits(func(w partition.Wait) {
+		available, canGrow := int64(0), false
+		for _, a := range w.For {
+			g := &a.Glance
+			if !a.Here || g.Leader != n.id && !w.Follower {
+				c.Violate("a fetch does not wait with an error", "node %d does not lead one of %d partitions", n.id, len(w.For))
+				return
+			}
+			end := g.HighWatermark
+			if w.ReadCommitted {
+				end = g.LastStable
+			}
+			if a.Offset >= end || g.Leader == n.id && !g.Settled {
+				canGrow = true
+				continue
+			}
+			limit := min(int64(a.MaxBytes), w.MaxBytes-available)
+			r, hot := g.View.Find(a.Offset, end, limit)
+			if !hot && (end < g.LogEnd || n.replica(g.Log).wasTruncated) { // a segment has rolled since, or the log was truncated
+				canGrow = true
+				continue
+			}
+			if !hot {
+				c.Violate("fetch waits only for missing data", "%s-%d on node %d has to be read from %d", g.Topic, g.Log.Partition, n.id, a.Offset)
+				return
+			}
+			all, _ := g.View.Find(a.Offset, end, math.MaxInt64)
+			if available > 0 && r.Len > limit {
+				r.Len = 0
+			}
+			available, canGrow = available+r.Len, canGrow || r.Len == all.Len
+		}
+		if available >= w.MinBytes || !canGrow {
+			c.Violate("fetch waits only for missing data", "%d bytes are available; the fetch wants %d to %d from %d partitions", available, w.MinBytes, w.MaxBytes, len(w.For))
+		}
+	})
+}

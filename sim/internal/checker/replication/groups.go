@@ -1,0 +1,127 @@
+package replication
+
+import (
+	"math"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/coordinator"
+	"github.com/pawlbroker/pawl/broker/group"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/codec"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// groupReplays computes the expected group state of a __consumer_offsets partition: the
+// hash of a shard that has only replayed the log. Logs with the same chain hash are
+// identical, so every coordinator that ever had such a log is compared with one hash.
+//
+// The shard gets no cluster metadata, because replay must not depend on it.
+type groupReplays struct {
+	sums  map[uint64]uint64 // state hash, by chain hash
+	shard *group.Shard      // has replayed the log whose chain hash is at
+	at    uint64
+}
+
+// recordGroupRecords stores the records of a submitted append to __consumer_offsets in its in-flight
+// entries.
+func (c *Checker) recordGroupRecords(g *logModel, j job.Append) {
+	if !c.offsetsTopics[j.Log.Topic] {
+		return
+	}
+	submitted := g.inFlight[len(g.inFlight)-len(j.Batches):]
+	for i, b := range j.Batches {
+		for r, err := range codec.Records(slices.Clone(b), math.MaxInt32) {
+			if err != nil {
+				c.Violate("group records can be decoded", "offset %d of partition %d: %v", b.BaseOffset(), j.Log.Partition, err)
+				return
+			}
+			submitted[i].groups = append(submitted[i].groups, group.Record{Key: r.Key, Value: r.Value})
+		}
+	}
+}
+
+// Groups checks the group shards that a node serves. Each must equal a replay of its log up
+// to the log end: a shard replays its own records at once, and stops serving if their
+// append fails. Unless all is set, Groups checks only the shards whose log end has changed.
+func (c *Checker) Groups(node int, co *coordinator.Coordinator, all bool) {
+	n := c.nodes[node]
+	co.Glances(func(g coordinator.Glance) {
+		if l := n.replica(g.Log); all || l.groupsAt != l.logEnd {
+			l.groupsAt = l.logEnd
+			c.checkGroupShard(n, g)
+		}
+	})
+}
+
+func (c *Checker) checkGroupShard(n *node, g coordinator.Glance) {
+	l := n.replica(g.Log)
+	if !l.leads || l.epoch != g.Epoch {
+		return // the coordinator has not seen the leader change yet
+	}
+	inFlight, chain, ok := l.inFlightToEnd()
+	if !ok || l.log.start > 0 || l.log.origin > 0 {
+		// Compaction leaves the log start alone, and the entries hold the records it
+		// removed: a shard loaded from a compacted log must equal a replay of them all.
+		return
+	}
+	c.Replayed++
+	t := c.partition(g.Log)
+	want, ok := t.groups.sums[chain]
+	if !ok {
+		want = t.groups.replay(slices.Concat(l.log.entries, inFlight), chain)
+		t.groups.sums[chain] = want
+	}
+	if got := g.Groups.Sum(); got != want {
+		c.Violate("group state matches its log", "%s on node %d in epoch %d at %d: %#x, but replay gives %#x",
+			l.name(g.Log), n.id, g.Epoch, l.logEnd, got, want)
+	}
+}
+
+// inFlightToEnd returns the in-flight entries up to the log end, in order, and the chain
+// hash there. It returns false if some were rejected or are in doubt, or a truncation is
+// pending.
+func (l *replicaState) inFlightToEnd() ([]entry, uint64, bool) {
+	var inFlight []entry
+	end, chain := l.log.end(), l.log.chain()
+	for end < l.logEnd {
+		// Of two batches at one offset, the earlier was rejected and its result is
+		// outstanding.
+		i := len(l.log.inFlight) - 1
+		for i >= 0 && l.log.inFlight[i].base != end {
+			i--
+		}
+		if i < 0 {
+			return nil, 0, false
+		}
+		e := l.log.inFlight[i]
+		e.chain, end = e.chainAfter(chain), e.id.next
+		chain = e.chain
+		inFlight = append(inFlight, e)
+	}
+	return inFlight, chain, len(l.truncations) == 0 && end == l.logEnd
+}
+
+// replay returns the state hash for a log. It continues from the previous call if that
+// replayed a prefix of this log.
+func (r *groupReplays) replay(log []entry, chain uint64) uint64 {
+	i := len(log)
+	for i > 0 && log[i-1].chain != r.at {
+		i--
+	}
+	if i == 0 {
+		r.shard = group.New(group.DefaultConfig(), nil, metadata.Image{})
+	}
+	for _, e := range log[i:] {
+		for _, rec := range e.groups {
+			// A coordinator also skips the records that it cannot decode.
+			if e.id.producer == record.NoProducer {
+				_ = r.shard.Replay(rec)
+			} else {
+				_ = r.shard.ReplayTransactional(e.id.producer, e.id.control, rec)
+			}
+		}
+	}
+	r.at = chain
+	return r.shard.Sum()
+}

@@ -1,0 +1,56 @@
+package replication
+
+import (
+	"errors"
+	"slices"
+	"sort"
+
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// repairDone checks the result of a job that repairs a log. A repair changes bytes and never
+// records, so the model of the replica stays as it is and the files must match it again.
+func (c *Checker) repairDone(n *node, r job.Result) {
+	switch j := r.Job.(type) {
+	case job.Inspect, job.ReadCopy:
+		if errors.As(r.Err, new(*storage.DamageError)) && !c.Rotten && !n.altered && !c.Dropped && !c.ReadErrors && !n.unsynced { // a failed sync may drop pages
+			c.Violate("no spurious corruption", "node %d: %v: %v", n.id, j, r.Err)
+		}
+	case job.Patch:
+		if r.Err == nil && r.Repair.CopiedBytes > 0 {
+			c.repaired(n, j.Log, r.View)
+		}
+	case job.SwapRewrite:
+		if r.Err == nil {
+			c.swapped(n, j.Log, r.View)
+			c.repaired(n, j.Log, r.View)
+		}
+	}
+}
+
+// repaired compares the valid batches in a log's files with those that were appended to it.
+// Logs that may be compacted are left to audit.
+func (c *Checker) repaired(n *node, id storage.LogID, view storage.View) {
+	l := n.replica(id)
+	if c.model(id) != nil || c.Host.ReadFile == nil || len(l.truncations) > 0 || l.unknown {
+		return
+	}
+	for _, name := range view.Files() {
+		for data := c.Host.ReadFile(n.index(), name); ; {
+			b, rest, err := record.Cut(data)
+			if err != nil {
+				break // other damage may remain
+			}
+			data = rest
+			entries := l.log.entries
+			i := sort.Search(len(entries), func(i int) bool { return entries[i].base >= b.BaseOffset() })
+			// No CRC covers the base offset, so a batch with a damaged one equals some other entry.
+			same := func(e entry) bool { return e.id == identify(b, e.base) }
+			if i < len(entries) && entries[i].base == b.BaseOffset() && b.BaseOffset() >= view.Start() && !slices.ContainsFunc(entries, same) {
+				c.Violate("a repair restores the original batches", "%s on node %d: offset %d in %s", l.name(id), n.id, b.BaseOffset(), name)
+			}
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package transactions
+
+import (
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Read checks a data batch in a read_committed response. dropped says that the response's
+// list of aborted transactions made the consumer discard it.
+func (l *Ledger) Read(p history.Partition, base record.Offset, dropped bool) {
+	switch records := l.log(p).From(base); {
+	case len(records) == 0 || records[0].State == cleanup.Open:
+		l.violate(CheckUncommitted, "an undecided record is served: %s offset %d", p, base)
+	case records[0].State == cleanup.Aborted && !dropped:
+		l.violate(CheckAborted, "an aborted record is delivered: %s offset %d", p, base)
+	case records[0].State == cleanup.Visible && dropped:
+		l.violate(CheckAborted, "a committed record is listed as aborted: %s offset %d", p, base)
+	}
+}
+
+// LastStable returns the lowest last stable offset that a leader may report from now on.
+func (l *Ledger) LastStable(p history.Partition) record.Offset { return l.log(p).LastStable(0) }
+
+// ReadLastStable checks a reported last stable offset. It may pass deleted open records.
+func (l *Ledger) ReadLastStable(p history.Partition, got, atLeast record.Offset) {
+	if log := l.log(p); got > log.LastStable(log.Deletable) {
+		l.violate(CheckUncommitted, "the last stable offset passes an undecided record: %s has %d, want at most %d", p, got, log.LastStable(log.Deletable))
+	} else if got < atLeast {
+		l.violate(CheckLastStable, "it is behind the decided transactions: %s has %d, want at least %d", p, got, atLeast)
+	}
+}
+
+// Consumed returns the highest offset that an acknowledged transaction has committed.
+func (l *Ledger) Consumed(p history.Partition) record.Offset { return l.consumed[p] }
+
+// ReadOffset checks the result of an OffsetFetch with RequireStable, which is -1 if there
+// is none. atLeast is the value of Consumed when the request was sent.
+func (l *Ledger) ReadOffset(p history.Partition, got record.Offset, metadata string, atLeast record.Offset) {
+	if w := l.commits[metadata]; got >= 0 && (w == nil || w.partition != p || w.offset != got || !w.visible()) {
+		l.violate(CheckOffsets, "no committed transaction has this offset: %s at %d, metadata %q", p, got, metadata)
+	} else if max(got, 0) < atLeast {
+		l.violate(CheckOffsets, "a stable offset is stale: %s at %d, %d was committed", p, got, atLeast)
+	}
+}

@@ -1,0 +1,111 @@
+package transactions
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+type partitionProducer struct {
+	partition history.Partition
+	id        record.ProducerID
+}
+
+// producerState is what a partition has committed of one producer id.
+type producerState struct {
+	epoch record.ProducerEpoch // the highest
+	open  []*Write             // since the last marker
+}
+
+// Replicated checks a batch that a high watermark has passed.
+func (l *Ledger) Replicated(p history.Partition, b *cleanup.Batch) {
+	if !b.Bytes.Transactional() {
+		return
+	}
+	key, epoch, first := partitionProducer{p, b.Bytes.ProducerID()}, b.Bytes.ProducerEpoch(), &b.Records[0]
+	if l.producers[key] == nil {
+		l.producers[key] = &producerState{}
+	}
+	state := l.producers[key]
+	if state.epoch = max(state.epoch, epoch); b.Bytes.Control() {
+		for _, w := range state.open {
+			l.checkAtomic(w.txn)
+		}
+		state.open = nil
+		return
+	}
+	switch w := l.find(p, b); {
+	case w == nil:
+		l.violate(CheckAtomic, "no client sent this batch: %s offset %d", p, first.Offset)
+	case w.fenced || epoch < state.epoch:
+		l.violate(CheckFencing, "a fenced producer writes: %v at %s offset %d", w.txn, p, first.Offset)
+	case len(state.open) > 0 && state.open[0].txn.Grant != w.txn.Grant:
+		l.violate(CheckEnds, "a transaction outlives its epoch: %v has no marker in %s before offset %d", state.open[0].txn, p, first.Offset)
+	default:
+		w.copies, state.open = append(w.copies, first), append(state.open, w)
+	}
+}
+
+func (l *Ledger) find(p history.Partition, b *cleanup.Batch) *Write {
+	if p.Topic != metadata.ConsumerOffsets {
+		return l.batches[batchID{p, Producer{b.Bytes.ProducerID(), b.Bytes.ProducerEpoch()}, b.Bytes.BaseSequence()}]
+	}
+	var value kmsg.OffsetCommitValue
+	if value.ReadFrom(b.Records[0].Value) != nil {
+		return nil
+	}
+	return l.commits[value.Metadata]
+}
+
+func (w *Write) has(state cleanup.State) bool {
+	return slices.ContainsFunc(w.copies, func(r *cleanup.Record) bool { return r.State == state })
+}
+
+func (w *Write) visible() bool { return w.has(cleanup.Visible) }
+
+// checkAtomic runs whenever the client or a partition learns a transaction's outcome.
+func (l *Ledger) checkAtomic(t *Transaction) {
+	if t.Ambiguous || !t.committed && !slices.ContainsFunc(t.writes, (*Write).visible) {
+		return
+	}
+	if !t.commitRequested {
+		l.violate(CheckAtomic, "committed without a request: %v", t)
+	}
+	for _, w := range t.writes {
+		if !w.visible() && !w.has(cleanup.Open) {
+			l.violate(CheckAtomic, "a write of a committed transaction is lost: %v, %s (offset commit: %t, commit acknowledged: %t)", t, w.partition, w.isOffset, t.committed)
+		}
+	}
+}
+
+// CheckOutputs checks, when no transaction is open, that the visible records of an input
+// partition have one visible output below its committed offset, and all others have none.
+// It returns the number of outputs.
+func (l *Ledger) CheckOutputs(source history.Partition, committed record.Offset) int {
+	outputs := map[record.Offset][]*Transaction{}
+	for _, t := range l.transactions {
+		for _, w := range t.writes {
+			if w.Source == source && w.visible() {
+				for _, input := range w.Inputs {
+					outputs[input] = append(outputs[input], t)
+				}
+			}
+		}
+	}
+	for _, r := range l.log(source).From(0) {
+		switch got, wanted := outputs[r.Offset], r.State == cleanup.Visible && r.Offset < committed; {
+		case len(got) > 1:
+			l.violate(CheckExactlyOnce, "duplicated output: %s offset %d, by %v", source, r.Offset, got)
+		case len(got) == 0 && wanted:
+			l.violate(CheckExactlyOnce, "lost output: %s offset %d, committed offset %d", source, r.Offset, committed)
+		case len(got) == 1 && !wanted:
+			l.violate(CheckExactlyOnce, "output of an unconsumed record: %s offset %d, committed offset %d, by %v", source, r.Offset, committed, got)
+		}
+	}
+	return len(outputs)
+}
