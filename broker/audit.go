@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/internal/apiauth"
-	"github.com/pawlbroker/pawl/broker/internal/audit"
+	"github.com/pawlbroker/pawl/broker/internal/access/apiauth"
+	"github.com/pawlbroker/pawl/broker/internal/access/audit"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 

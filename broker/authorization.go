@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/internal/api"
-	"github.com/pawlbroker/pawl/broker/internal/apiauth"
-	"github.com/pawlbroker/pawl/broker/internal/authorizer"
+	"github.com/pawlbroker/pawl/broker/internal/access/apiauth"
+	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
+	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )

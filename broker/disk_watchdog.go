@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/internal/accrual"
+	"github.com/pawlbroker/pawl/broker/internal/control/accrual"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/health"
-	"github.com/pawlbroker/pawl/broker/internal/monitor"
+	"github.com/pawlbroker/pawl/broker/internal/monitoring/monitor"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/predict"
 	"github.com/pawlbroker/pawl/broker/wire"

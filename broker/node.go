@@ -14,7 +14,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/coordinator"
-	"github.com/pawlbroker/pawl/broker/internal/monitor"
+	"github.com/pawlbroker/pawl/broker/internal/monitoring/monitor"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"

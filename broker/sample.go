@@ -8,7 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/group"
-	"github.com/pawlbroker/pawl/broker/internal/meter"
+	"github.com/pawlbroker/pawl/broker/internal/monitoring/meter"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"

@@ -4,8 +4,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/internal/api"
-	"github.com/pawlbroker/pawl/broker/internal/transaction"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction"
+	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

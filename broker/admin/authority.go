@@ -8,7 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 	"github.com/pawlbroker/pawl/broker/gate"
-	"github.com/pawlbroker/pawl/broker/internal/authorizer"
+	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/standalone"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/internal/balance"
+	"github.com/pawlbroker/pawl/broker/internal/control/balance"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/assert"
 )

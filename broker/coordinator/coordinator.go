@@ -2,7 +2,7 @@
 // broker's coordinator runtime. It loads the partitions of __consumer_offsets that this
 // node leads, routes requests to them, and defers responses until their records commit.
 //
-// The types here are a thin public layer over broker/internal/coordination, which
+// The types here are a thin public layer over broker/internal/coordinators/coordination, which
 // documents the behaviour.
 package coordinator
 
@@ -14,8 +14,8 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/group"
-	"github.com/pawlbroker/pawl/broker/internal/api"
-	"github.com/pawlbroker/pawl/broker/internal/coordination"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"

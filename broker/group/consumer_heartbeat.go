@@ -10,7 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/group/assignor"
 	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
-	"github.com/pawlbroker/pawl/broker/internal/coordination"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/internal/coordination"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 )
 
 func init() {

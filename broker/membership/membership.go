@@ -27,8 +27,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/internal/candidate"
-	"github.com/pawlbroker/pawl/broker/internal/listeners"
+	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
+	"github.com/pawlbroker/pawl/broker/internal/protocol/listeners"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"

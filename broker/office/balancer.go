@@ -10,7 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/controller"
-	"github.com/pawlbroker/pawl/broker/internal/balance"
+	"github.com/pawlbroker/pawl/broker/internal/control/balance"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"

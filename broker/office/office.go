@@ -19,7 +19,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/controller"
-	"github.com/pawlbroker/pawl/broker/internal/candidate"
+	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/metalog"
 	"github.com/pawlbroker/pawl/broker/quorum"

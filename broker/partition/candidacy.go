@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/internal/candidate"
+	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage/record"

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/internal/diskspace"
+	"github.com/pawlbroker/pawl/broker/internal/disk/diskspace"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage"

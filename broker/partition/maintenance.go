@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/internal/cleanup"
+	"github.com/pawlbroker/pawl/broker/internal/disk/cleanup"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/job"
 )

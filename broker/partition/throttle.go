@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/internal/quota"
+	"github.com/pawlbroker/pawl/broker/internal/access/quota"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"

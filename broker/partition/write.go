@@ -3,7 +3,7 @@ package partition
 import (
 	"errors"
 
-	"github.com/pawlbroker/pawl/broker/internal/cleanup"
+	"github.com/pawlbroker/pawl/broker/internal/disk/cleanup"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/replica"

@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/pawlbroker/pawl/broker/internal/secret"
+	"github.com/pawlbroker/pawl/broker/internal/access/secret"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 

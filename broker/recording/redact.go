@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
-	"github.com/pawlbroker/pawl/broker/internal/secret"
+	"github.com/pawlbroker/pawl/broker/internal/access/secret"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pawlbroker/pawl/broker/internal/listeners"
+	"github.com/pawlbroker/pawl/broker/internal/protocol/listeners"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/tcp"

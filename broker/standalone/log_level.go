@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"github.com/pawlbroker/pawl/broker/internal/audit"
+	"github.com/pawlbroker/pawl/broker/internal/access/audit"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/health"
-	"github.com/pawlbroker/pawl/broker/internal/history"
+	"github.com/pawlbroker/pawl/broker/internal/monitoring/history"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/predict"
 	"github.com/pawlbroker/pawl/broker/security"

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/health"
-	"github.com/pawlbroker/pawl/broker/internal/history"
+	"github.com/pawlbroker/pawl/broker/internal/monitoring/history"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security/securitytest"
 )

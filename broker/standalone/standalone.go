@@ -18,7 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/host"
-	"github.com/pawlbroker/pawl/broker/internal/scram"
+	"github.com/pawlbroker/pawl/broker/internal/access/scram"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/peer"
 	"github.com/pawlbroker/pawl/broker/security"

@@ -13,7 +13,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/internal/audit"
+	"github.com/pawlbroker/pawl/broker/internal/access/audit"
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"

@@ -31,7 +31,7 @@ const module = "github.com/pawlbroker/pawl/"
 // crash.
 func Packages() []string {
 	return []string{
-		"broker/controller", "broker/internal/coordination", "broker/fetcher", "broker/forward", "broker/group", "broker/group/assignor",
+		"broker/controller", "broker/internal/coordinators/coordination", "broker/fetcher", "broker/forward", "broker/group", "broker/group/assignor",
 		"broker/membership", "broker/metadata", "broker/metalog", "broker/office", "broker/partition", "broker/producer",
 		"broker/quorum", "broker/replica", "broker/session", "storage", "storage/checkpoint", "storage/journal",
 	}

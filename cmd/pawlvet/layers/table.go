@@ -54,10 +54,10 @@ var may = map[string]string{
 	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs broker/gate",
 	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
-	"broker/standalone": "broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/history",
-	"broker/admin":      "broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/history broker/gate broker/clock",
+	"broker/standalone": "broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history",
+	"broker/admin":      "broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock",
 
-	"broker/internal/history": "broker/health storage/vfs",
+	"broker/internal/monitoring/history": "broker/health storage/vfs",
 
 	// The judge, who does not know the accused, and what clients do.
 	"linearizability/history":   "",

@@ -49,7 +49,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	if len(c.Machines) > 1 {
 		cfg.Host, cfg.Port = m.Name, clientPort
 		cfg.PeerHost, cfg.PeerPort = m.Name, m.peerAddress().Port
-		if c.SASL != nil { // the format of broker/internal/listeners
+		if c.SASL != nil { // the format of broker/internal/protocol/listeners
 			cfg.Membership.Listeners = fmt.Sprintf("*PLAINTEXT://%s:%d,%s://%[1]s:%[4]d", m.Name, clientPort, SASLListener, SASLPort)
 		}
 		cfg.Rack = kafka.Rack(m.Index)

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/internal/audit"
+	"github.com/pawlbroker/pawl/broker/internal/access/audit"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/gate"
-	"github.com/pawlbroker/pawl/broker/internal/audit"
+	"github.com/pawlbroker/pawl/broker/internal/access/audit"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/admin/internal/access"
 	"github.com/pawlbroker/pawl/broker/health"
-	"github.com/pawlbroker/pawl/broker/internal/history"
+	"github.com/pawlbroker/pawl/broker/internal/monitoring/history"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/predict"
 )

@@ -3,7 +3,7 @@ package console
 import (
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/internal/balance"
+	"github.com/pawlbroker/pawl/broker/internal/control/balance"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 

@@ -1,0 +1,122 @@
+package apiauth
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
+	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+func init() {
+	rule(createTopics)
+	rule(deleteTopics)
+	rule(func(c *check, req *kmsg.CreatePartitionsRequest) {
+		narrow(c, "Topics", req.Topics, func(t *kmsg.CreatePartitionsRequestTopic) error { return c.main(t.Topic) })
+	})
+	rule(func(c *check, req *kmsg.DescribeConfigsRequest) {
+		if !c.require(api.CheckDescribedTypes(req)) {
+			return
+		}
+		narrow(c, "Resources", req.Resources, func(r *kmsg.DescribeConfigsRequestResource) error {
+			return c.configs(r.ResourceType, r.ResourceName)
+		})
+	})
+	rule(func(c *check, req *kmsg.AlterConfigsRequest) {
+		narrow(c, "Resources", req.Resources, func(r *kmsg.AlterConfigsRequestResource) error {
+			return c.configs(r.ResourceType, r.ResourceName)
+		})
+	})
+	rule(func(c *check, req *kmsg.IncrementalAlterConfigsRequest) {
+		narrow(c, "Resources", req.Resources, func(r *kmsg.IncrementalAlterConfigsRequestResource) error {
+			return c.configs(r.ResourceType, r.ResourceName)
+		})
+	})
+	rule(func(c *check, req *kmsg.AlterPartitionAssignmentsRequest) {
+		if balance, _ := wire.BalanceRequestOf(req); balance != nil && balance.Action == wire.BalanceStatus {
+			c.require(c.cluster(describe)) // like ListPartitionReassignments
+		} else {
+			c.require(c.main(authorizer.ClusterName))
+		}
+	})
+}
+
+func (c *check) createTopic(name string) error {
+	if c.access.AllowsCluster(create) {
+		return nil
+	}
+	return c.topic(create, name)
+}
+
+// createTopics also withholds a new topic's settings from a client without DESCRIBE_CONFIGS.
+func createTopics(c *check, req *kmsg.CreateTopicsRequest) {
+	narrow(c, "Topics", req.Topics, func(t *kmsg.CreateTopicsRequestTopic) error { return c.createTopic(t.Topic) })
+	edit(c, func(resp *kmsg.CreateTopicsResponse, access *authorizer.Access) {
+		for i := range resp.Topics {
+			t := &resp.Topics[i]
+			if t.ErrorCode == wire.CodeNone && !access.Allows(kmsg.ACLOperationDescribeConfigs, authorizer.Topic, t.Topic) {
+				t.ConfigErrorCode, t.NumPartitions, t.ReplicationFactor = wire.Code(wire.ErrTopicAuthorization), -1, -1
+				t.Configs = t.Configs[:0]
+			}
+		}
+	})
+}
+
+// deleteTopics needs DESCRIBE as well, which decides whether the client learns that a topic
+// does not exist, or the name that belongs to an id.
+func deleteTopics(c *check, req *kmsg.DeleteTopicsRequest) {
+	if c.access.AllowsCluster(c.acl.Operation) {
+		return
+	}
+	byName := func(name *string) error {
+		if err := c.topic(describe, *name); err != nil {
+			return err
+		}
+		err := c.main(*name)
+		if _, exists := c.image.Topic(*name); err != nil && !exists {
+			return metadata.ErrUnknownTopic
+		}
+		return err
+	}
+	if req.Version < 6 {
+		narrow(c, "TopicNames>Topics", req.TopicNames, byName)
+		return
+	}
+	narrow(c, "Topics", req.Topics, func(t *kmsg.DeleteTopicsRequestTopic) error {
+		switch hasID := t.TopicID != (metadata.TopicID{}); {
+		case hasID == (t.Topic != nil):
+			return fmt.Errorf("%w: want either a topic name or an id", metadata.ErrInvalidRequest)
+		case !hasID:
+			return byName(t.Topic)
+		}
+		if err := c.topicID(describe, t.TopicID); err != nil {
+			return err
+		}
+		return c.topicID(c.acl.Operation, t.TopicID)
+	})
+	image := c.image
+	edit(c, func(resp *kmsg.DeleteTopicsResponse, access *authorizer.Access) {
+		for i := range resp.Topics {
+			result := &resp.Topics[i]
+			if t, ok := image.TopicByID(result.TopicID); ok && result.Topic == nil && access.Allows(describe, authorizer.Topic, t.Name) {
+				result.Topic = &t.Name
+			}
+		}
+	})
+}
+
+// configs authorizes the row's operation on a configuration resource.
+func (c *check) configs(resource kmsg.ConfigResourceType, name string) error {
+	switch resource {
+	case kmsg.ConfigResourceTypeTopic:
+		return c.topic(c.acl.Operation, name)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return c.authorize(c.acl.Operation, authorizer.Group, name)
+	case kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeClientMetrics:
+		return c.cluster(c.acl.Operation)
+	}
+	return fmt.Errorf("%w: unknown resource type %d", metadata.ErrInvalidRequest, resource)
+}

@@ -1,0 +1,134 @@
+package apiauth
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+func init() {
+	rule(metadataRule)
+	rule(describeTopicPartitions)
+	rule(describeCluster)
+}
+
+// metadataRule gives the same error for a denied topic whether or not it exists.
+func metadataRule(c *check, req *kmsg.MetadataRequest) {
+	if !c.require(wire.ValidateMetadata(req)) {
+		return
+	}
+	kept, rejected := split(req.Topics, func(t *kmsg.MetadataRequestTopic) error {
+		if byID(t) {
+			return c.topicID(c.acl.Operation, t.TopicID)
+		}
+		if err := c.main(*t.Topic); err != nil {
+			return err
+		}
+		if _, exists := c.image.Topic(*t.Topic); !exists && c.autoCreate && (req.Version < 4 || req.AllowAutoTopicCreation) {
+			return c.createTopic(*t.Topic)
+		}
+		return nil
+	})
+	if rejected != nil {
+		c.Request = withField(req, "Topics", kept)
+	}
+	edit(c, func(resp *kmsg.MetadataResponse, access *authorizer.Access) {
+		if rejected != nil && len(kept) == 0 {
+			resp.Topics = nil // in version 0 the empty list asked for all topics
+		}
+		resp.Topics = slices.DeleteFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool {
+			return t.Topic != nil && !access.Allows(describe, authorizer.Topic, *t.Topic)
+		})
+		for i := range resp.Topics {
+			if t := &resp.Topics[i]; req.IncludeTopicAuthorizedOperations && t.Topic != nil {
+				t.AuthorizedOperations = access.AuthorizedOperations(authorizer.Topic, *t.Topic)
+			}
+		}
+		type reference struct {
+			name string
+			id   metadata.TopicID
+		}
+		listed := map[reference]bool{}
+		for _, r := range rejected {
+			t, ref := kmsg.NewMetadataResponseTopic(), reference{id: r.entry.TopicID}
+			if t.ErrorCode, t.TopicID = wire.Code(r.err), r.entry.TopicID; !byID(&r.entry) {
+				t.Topic, ref.name = r.entry.Topic, *r.entry.Topic
+			}
+			if !listed[ref] {
+				listed[ref], resp.Topics = true, append(resp.Topics, t)
+			}
+		}
+		if req.IncludeClusterAuthorizedOperations {
+			resp.AuthorizedOperations = clusterOperations(access)
+		}
+	})
+}
+
+func byID(t *kmsg.MetadataRequestTopic) bool {
+	return t.TopicID != metadata.TopicID{} || t.Topic == nil
+}
+
+func clusterOperations(access *authorizer.Access) int32 {
+	if !access.AllowsCluster(describe) {
+		return 0
+	}
+	return access.AuthorizedOperations(authorizer.Cluster, authorizer.ClusterName)
+}
+
+// describeCluster is public, but pawl's tagged fields need DESCRIBE on the cluster.
+func describeCluster(c *check, req *kmsg.DescribeClusterRequest) {
+	if c.listener == wire.ControllerListener && !c.require(c.cluster(kmsg.ACLOperationAlter)) { // KIP-919
+		return
+	}
+	edit(c, func(resp *kmsg.DescribeClusterResponse, access *authorizer.Access) {
+		if req.IncludeClusterAuthorizedOperations && resp.ErrorCode == wire.CodeNone {
+			resp.ClusterAuthorizedOperations = clusterOperations(access)
+		}
+		if !access.AllowsCluster(describe) {
+			resp.UnknownTags = kmsg.Tags{}
+			for i := range resp.Brokers {
+				resp.Brokers[i].UnknownTags = kmsg.Tags{}
+			}
+		}
+	})
+}
+
+// describeTopicPartitions names the permitted topics in the request, so that neither a
+// page nor its cursor reveals another.
+func describeTopicPartitions(c *check, req *kmsg.DescribeTopicPartitionsRequest) {
+	type topic = kmsg.DescribeTopicPartitionsRequestTopic
+	page, first := *req, ""
+	isFirst := func(t topic) bool { return t.Topic == first }
+	if req.Cursor != nil {
+		first = req.Cursor.Topic
+		if req.Cursor.Partition < 0 || len(req.Topics) > 0 && !slices.ContainsFunc(req.Topics, isFirst) {
+			c.require(metadata.ErrInvalidRequest)
+			return
+		}
+	}
+	page.Topics = slices.DeleteFunc(slices.Clone(req.Topics), func(t topic) bool { return t.Topic < first })
+	if len(req.Topics) == 0 {
+		for t := range c.image.Topics() {
+			if t.Name >= first && c.access.Allows(describe, authorizer.Topic, t.Name) {
+				page.Topics = append(page.Topics, topic{Topic: t.Name})
+			}
+		}
+	}
+	if !slices.ContainsFunc(page.Topics, isFirst) || !c.access.Allows(describe, authorizer.Topic, first) {
+		page.Cursor = nil
+	}
+	if c.Request = &page; len(page.Topics) == 0 {
+		c.respond(req.ResponseKind())
+		return
+	}
+	edit(c, func(resp *kmsg.DescribeTopicPartitionsResponse, access *authorizer.Access) {
+		for i := range resp.Topics {
+			resp.Topics[i].AuthorizedOperations = access.AuthorizedOperations(authorizer.Topic, *resp.Topics[i].Topic)
+		}
+	})
+	narrow(c, "Topics", page.Topics, func(t *topic) error { return c.main(t.Topic) })
+}

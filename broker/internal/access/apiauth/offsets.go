@@ -1,0 +1,132 @@
+package apiauth
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+func init() {
+	rule(offsetCommit)
+	rule(offsetDelete)
+	rule(offsetFetch)
+}
+
+// The first versions that batch groups (OffsetFetch) and that name topics by id.
+const (
+	batchedOffsetsVersion = 8
+	offsetTopicIDVersion  = 10
+)
+
+func offsetCommit(c *check, req *kmsg.OffsetCommitRequest) {
+	if !c.require(c.main(req.Group)) {
+		return
+	}
+	narrow(c, "Topics", req.Topics, func(t *kmsg.OffsetCommitRequestTopic) error {
+		if req.Version >= offsetTopicIDVersion {
+			return c.topicID(read, t.TopicID)
+		}
+		return c.topic(read, t.Topic)
+	})
+}
+
+// offsetDelete reaches the coordinator even without topics, since an error of the group takes precedence.
+func offsetDelete(c *check, req *kmsg.OffsetDeleteRequest) {
+	if !c.require(c.main(req.Group)) {
+		return
+	}
+	kept, rejected := split(req.Topics, func(t *kmsg.OffsetDeleteRequestTopic) error { return c.topic(read, t.Topic) })
+	c.Request = withField(req, "Topics", kept)
+	edit(c, func(resp *kmsg.OffsetDeleteResponse, _ *authorizer.Access) {
+		if resp.ErrorCode != wire.CodeNone {
+			return
+		}
+		for _, r := range rejected {
+			t := kmsg.OffsetDeleteResponseTopic{Topic: r.entry.Topic}
+			for _, p := range r.entry.Partitions {
+				t.Partitions = append(t.Partitions, kmsg.OffsetDeleteResponseTopicPartition{Partition: p.Partition, ErrorCode: wire.Code(r.err)})
+			}
+			resp.Topics = append(resp.Topics, t)
+		}
+	})
+}
+
+// offsetFetch changes nothing, so topics are authorized in the response. A denied topic gets
+// an error if the request names it, and is omitted otherwise.
+func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
+	if req.Version < batchedOffsetsVersion {
+		if c.require(c.main(req.Group)) {
+			edit(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
+				hideOffsets(resp, req.Topics == nil, access)
+			})
+		}
+		return
+	}
+	type groupTopic struct {
+		group, topic string
+		id           metadata.TopicID
+	}
+	key := func(group, topic string, id metadata.TopicID) groupTopic {
+		if req.Version >= offsetTopicIDVersion {
+			return groupTopic{group: group, id: id}
+		}
+		return groupTopic{group: group, topic: topic}
+	}
+	named, image := map[groupTopic]bool{}, c.image
+	for _, g := range req.Groups {
+		for _, t := range g.Topics {
+			named[key(g.Group, t.Topic, t.TopicID)] = true
+		}
+	}
+	narrow(c, "Groups", req.Groups, func(g *kmsg.OffsetFetchRequestGroup) error { return c.main(g.Group) })
+	edit(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
+		for i := range resp.Groups {
+			g := &resp.Groups[i]
+			g.Topics = slices.DeleteFunc(g.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool {
+				err := describeOffsets(t, req.Version, image, access)
+				if err == nil {
+					return false
+				}
+				for j, p := range t.Partitions {
+					t.Partitions[j] = kmsg.OffsetFetchResponseGroupTopicPartition(noOffset(p.Partition, err))
+				}
+				return !named[key(g.Group, t.Topic, t.TopicID)]
+			})
+		}
+	})
+}
+
+func describeOffsets(t kmsg.OffsetFetchResponseGroupTopic, version int16, image metadata.Image, access *authorizer.Access) error {
+	if version >= offsetTopicIDVersion {
+		known, ok := image.TopicByID(t.TopicID)
+		if !ok {
+			return metadata.ErrUnknownTopicID
+		}
+		t.Topic = known.Name
+	}
+	if !access.Allows(describe, authorizer.Topic, t.Topic) {
+		return wire.ErrTopicAuthorization
+	}
+	return nil
+}
+
+// hideOffsets edits the response of a version with one group.
+func hideOffsets(resp *kmsg.OffsetFetchResponse, listsAll bool, access *authorizer.Access) {
+	resp.Topics = slices.DeleteFunc(resp.Topics, func(t kmsg.OffsetFetchResponseTopic) bool {
+		if access.Allows(describe, authorizer.Topic, t.Topic) {
+			return false
+		}
+		for j, p := range t.Partitions {
+			t.Partitions[j] = noOffset(p.Partition, wire.ErrTopicAuthorization)
+		}
+		return listsAll
+	})
+}
+
+func noOffset(partition int32, err error) kmsg.OffsetFetchResponseTopicPartition {
+	return kmsg.OffsetFetchResponseTopicPartition{Partition: partition, Offset: -1, LeaderEpoch: -1, Metadata: new(""), ErrorCode: wire.Code(err)}
+}

@@ -1,0 +1,83 @@
+package apiauth
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/access/authorizer"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+func init() {
+	rule(produce)
+	// Each read is authorized instead, because sessions and delayed fetches outlive a request.
+	rule(func(*check, *kmsg.FetchRequest) {})
+	rule(func(c *check, req *kmsg.ListOffsetsRequest) {
+		narrow(c, "Topics", req.Topics, func(t *kmsg.ListOffsetsRequestTopic) error { return c.main(t.Topic) })
+	})
+	rule(func(c *check, req *kmsg.DeleteRecordsRequest) {
+		narrow(c, "Topics", req.Topics, func(t *kmsg.DeleteRecordsRequestTopic) error { return c.main(t.Topic) })
+	})
+	rule(func(c *check, req *kmsg.OffsetForLeaderEpochRequest) {
+		if !c.access.AllowsCluster(clusterAction) {
+			narrow(c, "Topics", req.Topics, func(t *kmsg.OffsetForLeaderEpochRequestTopic) error { return c.main(t.Topic) })
+		}
+	})
+	rule(func(c *check, req *kmsg.DescribeProducersRequest) {
+		narrow(c, "Topics", req.Topics, func(t *kmsg.DescribeProducersRequestTopic) error {
+			if err := metadata.ValidateTopicName(t.Topic); err != nil {
+				return err
+			}
+			return c.main(t.Topic)
+		})
+	})
+}
+
+const produceTopicIDVersion = 13
+
+// produce sets the error of each denied batch. An unknown topic id is left to the handler,
+// which runs on the same metadata and must note the rejected sequence.
+func produce(c *check, req *kmsg.ProduceRequest) {
+	transactional := func(e wire.ProduceEntry) bool { return e.Err == nil && e.Batch.Transactional() }
+	if slices.ContainsFunc(c.batches, transactional) {
+		err := wire.ErrTransactionalIDAuthorization
+		if req.TransactionID != nil {
+			err = c.authorize(write, authorizer.TransactionalID, *req.TransactionID)
+		}
+		if err != nil {
+			failBatches(c.batches, err)
+			return
+		}
+	}
+	batches := c.batches
+	for i := range req.Topics {
+		t := &req.Topics[i]
+		var err error
+		if req.Version >= produceTopicIDVersion {
+			err = c.topicID(c.acl.Operation, t.TopicID)
+		} else {
+			err = c.main(t.Topic)
+		}
+		if err == wire.ErrTopicAuthorization {
+			failBatches(batches[:len(t.Partitions)], err)
+		}
+		batches = batches[len(t.Partitions):]
+	}
+}
+
+func failBatches(batches []wire.ProduceEntry, err error) {
+	for i := range batches {
+		batches[i] = wire.ProduceEntry{Err: err}
+	}
+}
+
+// FetchPermission returns what a client needs to fetch from a topic. One that gives a
+// replica id needs the permission of a broker.
+func FetchPermission(topic string, asReplica bool) Permission {
+	if asReplica {
+		return Permission{clusterAction, authorizer.Cluster, authorizer.ClusterName}
+	}
+	return Permission{read, authorizer.Topic, topic}
+}

@@ -1,0 +1,180 @@
+package transaction
+
+import (
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/producer"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+const (
+	// maxMarkerWait is how long after a Prepare record requests wait for the markers
+	// instead of getting CONCURRENT_TRANSACTIONS. Responses on a connection are ordered,
+	// so a stuck transaction must not hold them for longer.
+	maxMarkerWait = 500 * time.Millisecond
+
+	minMarkerBackoff = 5 * time.Millisecond
+	maxMarkerBackoff = 500 * time.Millisecond
+	// markerWarnAfter is how long markers may fail before that is logged.
+	markerWarnAfter = 10 * time.Second
+)
+
+// completion takes one transaction from its Prepare record to its Complete record.
+type completion struct {
+	shard *shard
+	id    string
+	// unwritten maps each partition that lacks its marker to the broker to which the
+	// marker is in flight, or to NoNode. It is nil until the Prepare record commits.
+	unwritten map[Partition]metadata.NodeID
+
+	backoff         time.Duration
+	retryAt, warnAt clock.Instant // or clock.Never
+
+	waiting   []coordination.Operation // requests to handle again, in order
+	waitUntil clock.Instant
+}
+
+// prepare decides the outcome of a transaction, and returns the producer that owns the
+// id afterwards.
+func (s *shard) prepare(id string, st state, outcome kmsg.TransactionState, version int16, at moment, fx *effects) (Producer, error) {
+	if version >= Version {
+		next, err := s.successor(st.current)
+		if err != nil {
+			return noProducer, err
+		}
+		if next.ID != st.current.ID {
+			st.nextID = next.ID
+		}
+		st.previous = st.current
+		st.current.Epoch++
+	}
+	if st.status != ongoing {
+		st.started = at.Wall
+	}
+	st.status, st.version = outcome, version
+	delete(s.deadlines, id)
+	write(id, st, s.newCompletion(id, at).start, at, fx)
+	return st.settled().current, nil
+}
+
+func (s *shard) newCompletion(id string, at moment) *completion {
+	c := &completion{
+		shard: s, id: strings.Clone(id), backoff: minMarkerBackoff,
+		retryAt: clock.Never, warnAt: at.Now.Add(markerWarnAfter), waitUntil: at.Now.Add(maxMarkerWait),
+	}
+	s.completions[c.id] = c
+	return c
+}
+
+// start runs when the Prepare record has committed.
+func (c *completion) start(at moment, fx *effects) {
+	c.unwritten = map[Partition]metadata.NodeID{}
+	for _, p := range c.shard.ids[c.id].partitions {
+		c.unwritten[p] = metadata.NoNode
+	}
+	c.send(at, fx)
+}
+
+// send makes one call to each leader for the markers that are not in flight to it. A
+// partition without a leader waits for the next image.
+func (c *completion) send(at moment, fx *effects) {
+	s, e := c.shard, c.shard.ids[c.id]
+	byLeader := map[metadata.NodeID][]Partition{}
+	for _, p := range e.partitions {
+		sentTo, unwritten := c.unwritten[p]
+		if !unwritten {
+			continue
+		}
+		// This image is no older than the one that had p when it was added.
+		leader, exists := leaderOf(s.image, p)
+		if !exists {
+			assert.Reached("transaction: marker dropped for a deleted topic")
+			delete(c.unwritten, p)
+		} else if leader != sentTo && leader != metadata.NoNode {
+			c.unwritten[p], byLeader[leader] = leader, append(byLeader[leader], p)
+		}
+	}
+	for _, leader := range slices.Sorted(maps.Keys(byLeader)) {
+		fx.Calls = append(fx.Calls, coordination.Call{
+			To: leader, Request: s.markerRequest(e, byLeader[leader]), Batcher: markerBatcher{},
+			Done: func(resp kmsg.Response, err error, at moment, fx *effects) {
+				c.sent(leader, byLeader[leader], markerResults(resp, err), at, fx)
+			},
+		})
+	}
+	c.finishIfWritten(at, fx)
+}
+
+// sent takes the results of one call. Every failure is retried: a coordinator that is
+// fenced will be unloaded.
+func (c *completion) sent(to metadata.NodeID, partitions []Partition, results results, at moment, fx *effects) {
+	if c.shard.completions[c.id] != c {
+		return // finished through a new leader
+	}
+	for _, p := range partitions {
+		sentTo, unwritten := c.unwritten[p]
+		// A partition with a newer producer epoch has nothing left to end.
+		if err := results.of(p); err == nil || errors.Is(err, producer.ErrFenced) {
+			delete(c.unwritten, p)
+		} else if unwritten && sentTo == to {
+			c.retryLater(p, err, at, fx)
+		}
+	}
+	c.finishIfWritten(at, fx)
+}
+
+func (c *completion) retryLater(p Partition, err error, at moment, fx *effects) {
+	assert.Reached("transaction: marker retried")
+	c.shard.Stats.MarkerRetries++
+	c.unwritten[p], c.retryAt = metadata.NoNode, min(c.retryAt, at.Now.Add(c.backoff))
+	c.shard.completionsAt = min(c.shard.completionsAt, c.retryAt)
+	if at.Now >= c.warnAt {
+		c.warnAt = clock.Never
+		fx.Log(slog.LevelWarn, "cannot write transaction marker; still retrying", slog.String("transactional_id", c.id),
+			slog.String("topic", p.Topic), slog.Int("partition", int(p.Index)), slog.String("err", err.Error()))
+	}
+}
+
+func (c *completion) wake(at moment, fx *effects) {
+	if at.Now >= c.retryAt {
+		c.retryAt, c.backoff = clock.Never, min(2*c.backoff, maxMarkerBackoff)
+		c.send(at, fx)
+	}
+	next := c.retryAt
+	if at.Now >= c.waitUntil {
+		c.release(fx)
+	} else if len(c.waiting) > 0 {
+		next = min(next, c.waitUntil)
+	}
+	c.shard.completionsAt = min(c.shard.completionsAt, next)
+}
+
+// finishIfWritten writes the Complete record. The waiting requests do not wait for its
+// commit, so their records share its sync.
+func (c *completion) finishIfWritten(at moment, fx *effects) {
+	if len(c.unwritten) > 0 {
+		return
+	}
+	s, st := c.shard, c.shard.ids[c.id].settled()
+	counter := &s.Stats.Aborted
+	if st.status == completeCommit {
+		counter = &s.Stats.Committed
+	}
+	if delete(s.completions, c.id); len(s.completions) == 0 {
+		s.completionsAt = clock.Never
+	}
+	write(c.id, st, func(moment, *effects) { *counter++ }, at, fx)
+	c.release(fx)
+}
+
+func (c *completion) release(fx *effects) { fx.Then, c.waiting = append(fx.Then, c.waiting...), nil }

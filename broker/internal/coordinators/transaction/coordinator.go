@@ -1,0 +1,68 @@
+// Package transaction is the transaction coordinator (KIP-98, KIP-360, KIP-890). It keeps
+// the state of each transactional id in __transaction_state and ends a transaction in
+// three steps: it commits a Prepare record, writes a marker to every partition, and
+// writes a Complete record. It runs on the runtime of package coordination.
+//
+// The package also has the two parts that run beside partition leaders: Verifier and
+// MarkerWriter. DESIGN.md describes the protocol and the differences from Kafka.
+package transaction
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Config holds the settings of the coordinator.
+type Config struct {
+	MaxTimeout   time.Duration // transaction.max.timeout.ms
+	TimeoutCheck time.Duration // transaction.abort.timed.out.transaction.cleanup.interval.ms
+	IDExpiration time.Duration // transactional.id.expiration.ms
+	ExpiryCheck  time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms
+	// MaxEpoch is the last epoch that a producer id is used with, at most MaxEpoch.
+	MaxEpoch record.ProducerEpoch
+}
+
+// MaxEpoch is the highest epoch given to a producer. It leaves one for the markers that
+// fence it.
+const MaxEpoch = math.MaxInt16 - 1
+
+// Version is the level of Kafka's feature transaction.version. At level 2 clients let
+// brokers add partitions, and get a new epoch for every transaction.
+const Version = 2
+
+// Stats counts what a node's coordinator has done since the node started.
+type Stats struct {
+	Committed, Aborted int64 // transactions whose Complete record has committed
+	TimedOut           int64 // aborts begun because of transaction.timeout.ms
+	Fenced             int64 // aborts begun by InitProducerId
+	ExpiredIDs         int64
+	MarkerRetries      int64 // markers that failed and were rescheduled
+}
+
+// Coordinator is what the shards of one node share.
+type Coordinator struct {
+	Config Config
+	// NewProducerID returns an unused id, or false if none is available right now.
+	NewProducerID func() (record.ProducerID, bool)
+	Stats         Stats
+}
+
+// Definition describes the coordinator to the runtime.
+func (c *Coordinator) Definition() coordination.Definition {
+	return coordination.Definition{
+		Topic:    metadata.TransactionState,
+		NewShard: c.newShard,
+		Route:    func(req kmsg.Request) coordination.Route { return handlerOf(req).route },
+	}
+}
+
+// errNoProducerID is retriable, as in Kafka.
+var errNoProducerID = fmt.Errorf("%w: waiting for a block of producer ids", wire.ErrCoordinatorLoading)

@@ -1,0 +1,70 @@
+package transaction
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+type (
+	describeRequest  = kmsg.DescribeTransactionsRequest
+	describeResponse = kmsg.DescribeTransactionsResponse
+)
+
+func init() {
+	register((*shard).describeTransactions, coordination.Routing[*describeRequest, *describeResponse]{
+		Key: func(r *describeRequest) (string, error) { return validID(r.TransactionalIDs[0]) },
+		Split: func(r *describeRequest) []*describeRequest {
+			return coordination.SplitBy(r, func(r *describeRequest) *[]string { return &r.TransactionalIDs })
+		},
+		Merge: func(whole, part *describeResponse) {
+			whole.TransactionStates = append(whole.TransactionStates, part.TransactionStates...)
+		},
+	})
+}
+
+// Description is the state of a transactional id. In a Prepare state it lists only the
+// partitions that still lack their marker (KIP-664).
+type Description = kmsg.DescribeTransactionsResponseTransactionState
+
+func (s *shard) describeTransactions(_ *wire.Request, req *describeRequest, _ moment, _ *effects) (*describeResponse, error) {
+	id := req.TransactionalIDs[0]
+	if s.ids[id] == nil {
+		return nil, wire.ErrTransactionalIDNotFound
+	}
+	return &describeResponse{Version: req.Version, TransactionStates: []Description{s.describe(id)}}, nil
+}
+
+func (s *shard) describe(id string) Description {
+	e := s.ids[id]
+	d := Description{
+		TransactionalID: id, State: e.status.String(), TimeoutMillis: e.timeoutMillis, StartTimestamp: int64(e.started),
+		ProducerID: int64(e.current.ID), ProducerEpoch: int16(e.current.Epoch),
+	}
+	partitions := e.partitions
+	if c := s.completions[id]; c != nil && c.unwritten != nil {
+		partitions = slices.DeleteFunc(slices.Clone(partitions), func(p Partition) bool {
+			_, unwritten := c.unwritten[p]
+			return !unwritten
+		})
+	}
+	for topic, indexes := range byTopic(partitions) {
+		d.Topics = append(d.Topics, kmsg.DescribeTransactionsResponseTransactionStateTopic{Topic: topic, Partitions: indexes})
+	}
+	return d
+}
+
+// DescribeAll describes the ids of every active shard, including uncommitted changes.
+func DescribeAll(rt *coordination.Runtime) (all []Description) {
+	for active := range rt.Active() {
+		s := active.Shard.(*shard)
+		for _, id := range slices.Sorted(maps.Keys(s.ids)) {
+			all = append(all, s.describe(id))
+		}
+	}
+	return all
+}

@@ -1,0 +1,67 @@
+package transaction
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+func init() {
+	register((*shard).endTxn, coordination.Routing[*kmsg.EndTxnRequest, *kmsg.EndTxnResponse]{
+		Key: func(r *kmsg.EndTxnRequest) (string, error) { return validID(r.TransactionalID) },
+	})
+}
+
+// endTxn commits or aborts. The response waits for the Prepare record, not for the markers.
+// From version 5 on it has the producer for the next transaction.
+func (s *shard) endTxn(_ *wire.Request, req *kmsg.EndTxnRequest, at moment, fx *effects) (*kmsg.EndTxnResponse, error) {
+	version := int16(classicVersion)
+	if req.Version >= 5 {
+		version = Version
+	}
+	p, err := s.end(req.TransactionalID, producerOf(req.ProducerID, req.ProducerEpoch), req.Commit, version, at, fx)
+	return &kmsg.EndTxnResponse{Version: req.Version, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch)}, fencedSince(2, req, err)
+}
+
+func (s *shard) end(id string, owner Producer, commit bool, version int16, at moment, fx *effects) (Producer, error) {
+	st, err := s.settled(id)
+	if err != nil {
+		return noProducer, err
+	}
+	if st.endedFor(owner, version) {
+		assert.Reached("transaction: EndTxn for a transaction that has ended")
+		if commit != (st.status == completeCommit) {
+			return noProducer, wire.ErrInvalidTxnState
+		}
+		return st.current, nil
+	}
+	if err := st.checkOwner(owner); err != nil {
+		return noProducer, err
+	}
+	// In version 2 a client cannot know whether a failed produce has begun a transaction,
+	// so it may always abort.
+	if st.status != ongoing && (commit || version < Version) {
+		return noProducer, wire.ErrInvalidTxnState
+	}
+	if err := s.checkWritable(id); err != nil {
+		return noProducer, err
+	}
+	outcome := prepareAbort
+	if commit {
+		outcome = prepareCommit
+	}
+	return s.prepare(id, st, outcome, version, at, fx)
+}
+
+// endedFor reports whether an EndTxn from p refers to the transaction that has just ended.
+func (st state) endedFor(p Producer, version int16) bool {
+	switch {
+	case st.status != completeCommit && st.status != completeAbort:
+		return false
+	case version >= Version:
+		return st.version >= Version && p == st.previous
+	}
+	return p == st.current
+}

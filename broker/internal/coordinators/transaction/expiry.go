@@ -1,0 +1,86 @@
+package transaction
+
+import (
+	"log/slog"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	// firstExpiryCheck bounds the time from a load to the first check, so that ids
+	// expire even if the coordinator moves often.
+	firstExpiryCheck = 30 * time.Second
+	// checkRetry is the pause before a check that lacked the cluster time or a producer id.
+	checkRetry = 250 * time.Millisecond
+	// tombstoneBatchBytes is the size of keys at which a batch of tombstones is closed.
+	tombstoneBatchBytes = 256 << 10
+)
+
+// setDeadline starts the timeout of an ongoing transaction. It runs on the monotonic
+// clock; the wall clock only accounts for the time before a load.
+func (s *shard) setDeadline(id string, st state, at moment) {
+	left := int64(st.timeoutMillis)
+	if !at.WallUnverified {
+		left -= min(max(int64(at.Wall-st.started), 0), left)
+	}
+	deadline := at.Now.Add(time.Duration(left) * time.Millisecond)
+	s.deadlines[strings.Clone(id)] = deadline
+	s.deadlinesAt = min(s.deadlinesAt, max(deadline, s.quietUntil))
+}
+
+// abortTimedOut aborts overdue transactions with an epoch bump, which fences their late
+// requests in either protocol. Scans are at least Config.TimeoutCheck apart.
+func (s *shard) abortTimedOut(at moment, fx *effects) {
+	s.quietUntil, s.deadlinesAt = at.Now.Add(s.Config.TimeoutCheck), clock.Never
+	for _, id := range keysWhere(s.deadlines, func(deadline clock.Instant) bool { return deadline <= at.Now }) {
+		st := s.ids[id].state
+		if _, err := s.prepare(id, st, prepareAbort, Version, at, fx); err != nil {
+			s.quietUntil = at.Now.Add(checkRetry)
+			continue
+		}
+		assert.Reached("transaction: timed out")
+		s.Stats.TimedOut++
+		fx.Log(slog.LevelInfo, "aborting timed-out transaction", slog.String("transactional_id", id),
+			slog.Int64("producer_id", int64(st.current.ID)), slog.Int("timeout_ms", int(st.timeoutMillis)))
+	}
+	for _, deadline := range s.deadlines { //pawl:unordered a minimum
+		s.deadlinesAt = min(s.deadlinesAt, max(deadline, s.quietUntil))
+	}
+}
+
+// expireIDs writes tombstones for the ids that have been idle for too long.
+func (s *shard) expireIDs(at moment, fx *effects) {
+	if at.WallUnverified && len(s.ids) > 0 {
+		s.expiryAt = at.Now.Add(checkRetry)
+		return
+	}
+	s.expiryAt = at.Now.Add(s.Config.ExpiryCheck)
+	cutoff := at.Wall - record.Timestamp(s.Config.IDExpiration.Milliseconds())
+	expired := keysWhere(s.ids, func(e *entry) bool { return e.idle() && e.updated <= cutoff })
+	if len(expired) == 0 {
+		return
+	}
+	assert.Reached("transaction: id expired")
+	var batch []coordination.Record
+	size := 0
+	for i, id := range expired {
+		key := encodeKey(id)
+		batch, size = append(batch, coordination.Record{Key: key}), size+len(key)
+		if size >= tombstoneBatchBytes || i == len(expired)-1 {
+			fx.Writes, batch, size = append(fx.Writes, coordination.Write{Records: batch}), nil, 0
+		}
+	}
+	s.Stats.ExpiredIDs += int64(len(expired))
+	fx.Log(slog.LevelInfo, "transactional ids expired", slog.Int("count", len(expired)), slog.String("transactional_id", expired[0]))
+	fx.Then = append(fx.Then, func(moment, *effects) {
+		ids := make(map[string]*entry, len(s.ids)) // a map keeps its peak capacity
+		maps.Copy(ids, s.ids)
+		s.ids = ids
+	})
+}

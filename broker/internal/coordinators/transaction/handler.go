@@ -1,0 +1,85 @@
+package transaction
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/producer"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+type (
+	moment  = coordination.Moment
+	effects = coordination.Effects
+)
+
+// handler is the implementation of one API. If serve returns an error, the request gets
+// the API's error response.
+type handler struct {
+	route coordination.Route
+	serve func(*shard, *wire.Request, moment, *effects) (kmsg.Response, error)
+}
+
+// handlers is filled by the file of each API.
+var handlers api.Registry[handler]
+
+// register adds an API. serve is nil if the route has All.
+func register[Req kmsg.Request, Resp kmsg.Response](serve func(*shard, *wire.Request, Req, moment, *effects) (Resp, error), route coordination.Routing[Req, Resp]) {
+	//pawl:allow global only init functions register handlers
+	handlers.Register(api.KeyOf[Req](), handler{&route, func(s *shard, r *wire.Request, at moment, fx *effects) (kmsg.Response, error) {
+		return serve(s, r, r.Body.(Req), at, fx)
+	}})
+}
+
+func handlerOf(req kmsg.Request) handler {
+	h, ok := handlers.Lookup(req)
+	assert.That(ok, "transaction: request has no handler")
+	return h
+}
+
+// busyError says that a request can proceed only after the markers of the id's last
+// transaction are written.
+type busyError struct{ *completion }
+
+func (busyError) Error() string { return wire.ErrConcurrentTransactions.Error() }
+func (busyError) Unwrap() error { return wire.ErrConcurrentTransactions }
+
+// Handle implements coordination.Shard.
+func (s *shard) Handle(caller wire.Caller, r *wire.Request, at moment, fx *effects) {
+	resp, err := handlerOf(r.Body).serve(s, r, at, fx)
+	if busy, ok := errors.AsType[busyError](err); ok && at.Now < busy.waitUntil {
+		assert.Reached("transaction: request waits for markers")
+		retry := *r
+		busy.waiting = append(busy.waiting, func(at moment, fx *effects) { s.Handle(caller, &retry, at, fx) })
+		s.completionsAt = min(s.completionsAt, busy.waitUntil)
+		return
+	}
+	if err != nil {
+		resp = wire.ErrorResponse(r.Body, err)
+	}
+	fx.Reply(caller, resp)
+}
+
+// validID checks that a transactional id is not empty and fits a record key.
+func validID(id string) (string, error) {
+	if id == "" || len(id) > math.MaxInt16 {
+		return "", fmt.Errorf("%w: transactional id of %d bytes", metadata.ErrInvalidRequest, len(id))
+	}
+	return id, nil
+}
+
+// fencedSince replaces PRODUCER_FENCED in requests older than the version that
+// introduced it (KIP-588).
+func fencedSince(version int16, req kmsg.Request, err error) error {
+	if req.GetVersion() < version && errors.Is(err, wire.ErrProducerFenced) {
+		return producer.ErrFenced
+	}
+	return err
+}

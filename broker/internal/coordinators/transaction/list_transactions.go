@@ -1,0 +1,69 @@
+package transaction
+
+import (
+	"regexp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// maxPatternBytes bounds the work of compiling a pattern on the event loop.
+const maxPatternBytes = 4 << 10
+
+func init() {
+	register(nil, coordination.Routing[*kmsg.ListTransactionsRequest, *kmsg.ListTransactionsResponse]{All: listTransactions})
+}
+
+// listTransactions lists the ids that pass every given filter: state, producer id,
+// duration (KIP-994) and id pattern (KIP-1152).
+func listTransactions(shards []coordination.Shard, req *kmsg.ListTransactionsRequest, at moment) *kmsg.ListTransactionsResponse {
+	resp := &kmsg.ListTransactionsResponse{Version: req.Version}
+	matchesID, err := idMatcher(req.TransactionalIDPattern)
+	if resp.ErrorCode = wire.Code(err); err != nil {
+		return resp
+	}
+	states := map[kmsg.TransactionState]bool{}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(req.StateFilters))) {
+		if status, err := kmsg.ParseTransactionState(name); err == nil && status.String() == name {
+			states[status] = true
+		} else {
+			resp.UnknownStateFilters = append(resp.UnknownStateFilters, name)
+		}
+	}
+	producers := slices.Sorted(slices.Values(req.ProducerIDFilters))
+	matches := func(e *entry) bool {
+		_, listed := slices.BinarySearch(producers, int64(e.current.ID))
+		return (listed || len(producers) == 0) && (states[e.status] || len(req.StateFilters) == 0) &&
+			(req.Version < 1 || req.DurationFilterMillis < 0 || int64(at.Wall-e.started) > req.DurationFilterMillis)
+	}
+	for _, s := range shards {
+		ids := s.(*shard).ids
+		for _, id := range keysWhere(ids, matches) {
+			if e := ids[id]; matchesID(id) {
+				resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
+					TransactionalID: id, ProducerID: int64(e.current.ID), TransactionState: e.status.String(),
+				})
+			}
+		}
+	}
+	return resp
+}
+
+// idMatcher returns a function that reports whether a whole id matches an RE2 pattern.
+func idMatcher(pattern *string) (func(string) bool, error) {
+	if pattern == nil || *pattern == "" {
+		return func(string) bool { return true }, nil
+	}
+	if len(*pattern) > maxPatternBytes {
+		return nil, wire.ErrInvalidRegex
+	}
+	re, err := regexp.Compile(*pattern)
+	if err != nil {
+		return nil, wire.ErrInvalidRegex
+	}
+	re.Longest()
+	return func(id string) bool { return re.FindString(id) == id }, nil
+}

@@ -1,0 +1,84 @@
+package transaction
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const (
+	// coordinatorMarkerTimeout is short because a response that waits for one slow
+	// partition delays those behind it. The coordinator retries.
+	coordinatorMarkerTimeout = time.Second
+	adminMarkerTimeout       = 30 * time.Second
+)
+
+// MarkerWriter serves WriteTxnMarkers on a partition leader.
+type MarkerWriter struct {
+	timeouts
+	// Append appends a marker and calls done once, when it has committed or failed.
+	Append func(p Partition, marker record.Batch, done func(error))
+}
+
+// Write appends the request's markers and calls reply once. Clients may only abort, which
+// is how administrators end a hanging transaction (KIP-664).
+func (w *MarkerWriter) Write(req *kmsg.WriteTxnMarkersRequest, fromClient bool, image metadata.Image, at coordination.Moment, reply func(kmsg.Response)) {
+	wait := coordinatorMarkerTimeout
+	if fromClient {
+		wait = adminMarkerTimeout
+	}
+	resp := wire.ErrorResponse(req, wire.ErrTimedOut).(*kmsg.WriteTxnMarkersResponse)
+	missing, timedOut := 1, false // 1 until all appends have started
+	stop := w.start(at.Now.Add(wait), func() {
+		timedOut = true
+		reply(resp)
+	})
+	countDown := func() {
+		if missing--; missing == 0 && stop() {
+			reply(resp)
+		}
+	}
+	for i, m := range req.Markers {
+		marker, invalid := decodeMarker(&m, fromClient, image)
+		for j, t := range m.Topics {
+			for k, index := range t.Partitions {
+				missing++
+				done := func(err error) {
+					if !timedOut { // otherwise resp belongs to the connection
+						resp.Markers[i].Topics[j].Partitions[k].ErrorCode = wire.Code(err)
+						countDown()
+					}
+				}
+				if p := (Partition{t.Topic, index}); invalid != nil || !known(image, p, &t.UnknownTags) {
+					done(cmp.Or(invalid, metadata.ErrUnknownTopic))
+				} else {
+					w.Append(p, record.NewMarker(record.ProducerID(m.ProducerID), record.ProducerEpoch(m.ProducerEpoch), marker, at.Wall), done)
+				}
+			}
+		}
+	}
+	countDown()
+}
+
+func decodeMarker(m *kmsg.WriteTxnMarkersRequestMarker, fromClient bool, image metadata.Image) (record.Marker, error) {
+	marker := record.Marker{Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch}
+	switch {
+	case image.FeatureLevel() < metadata.LevelTransactions:
+		return marker, replica.ErrNotLeader // this broker's metadata lags
+	case fromClient && m.Committed:
+		return marker, wire.ErrClusterAuthorization
+	case m.ProducerID < 0 || m.ProducerEpoch < 0:
+		return marker, metadata.ErrInvalidRequest
+	case !fromClient:
+		decision, _ := wire.GetTag(&m.UnknownTags, tagDecision)
+		marker.Decision = record.Offset(decision)
+	}
+	return marker, nil
+}

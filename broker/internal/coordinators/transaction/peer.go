@@ -1,0 +1,155 @@
+package transaction
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// Tagged fields that brokers add to their requests.
+const (
+	// tagDecision, on a marker, is record.Marker.Decision.
+	tagDecision = wire.FirstTag
+	// tagTopicID, on a topic, is the sender's id for its name. Without it, brokers that
+	// disagree about a re-created topic could leave a transaction open in the new one.
+	tagTopicID = wire.FirstTag
+)
+
+func topicTags(image metadata.Image, name string) (tags kmsg.Tags) {
+	if t, ok := image.Topic(name); ok {
+		wire.SetTagBytes(&tags, tagTopicID, t.ID[:])
+	}
+	return tags
+}
+
+// known reports whether the image has a partition, in the topic that the sender means.
+func known(image metadata.Image, p Partition, tags *kmsg.Tags) bool {
+	t, ok := image.Topic(p.Topic)
+	id, tagged := wire.GetTagBytes(tags, tagTopicID)
+	return ok && p.Index >= 0 && p.Index < t.Partitions && (!tagged || bytes.Equal(id, t.ID[:]))
+}
+
+func leaderOf(image metadata.Image, p Partition) (leader metadata.NodeID, exists bool) {
+	if t, ok := image.Topic(p.Topic); ok {
+		if state, ok := image.Partition(t.ID, p.Index); ok {
+			return state.Leader, true
+		}
+	}
+	return metadata.NoNode, false
+}
+
+// partitionOfKey returns the partition of a coordinator's topic that holds a key, or false
+// if the topic does not exist.
+func partitionOfKey(image metadata.Image, topic, key string) (Partition, bool) {
+	t, ok := image.Topic(topic)
+	if !ok {
+		return Partition{}, false
+	}
+	return Partition{topic, metadata.GroupPartition(key, t.Partitions)}, true
+}
+
+func peerVersion(key kmsg.Key) int16 { return api.Lookup(key.Int16()).Peer.Version }
+
+var errNoResult = errors.New("partition missing from the response")
+
+// results is the outcome of a call for each of its partitions.
+type results struct {
+	err   error // of the whole call
+	codes map[Partition]int16
+}
+
+func (r results) of(p Partition) error {
+	if code, ok := r.codes[p]; ok {
+		return wire.ErrorOf(code)
+	}
+	return cmp.Or(r.err, errNoResult)
+}
+
+func (s *shard) markerRequest(e *entry, partitions []Partition) *kmsg.WriteTxnMarkersRequest {
+	m := kmsg.WriteTxnMarkersRequestMarker{
+		ProducerID: int64(e.current.ID), ProducerEpoch: int16(e.current.Epoch), Committed: e.status == prepareCommit,
+		CoordinatorEpoch: int32(s.epoch), TransactionVersion: int8(e.version),
+	}
+	wire.SetTag(&m.UnknownTags, tagDecision, int64(e.offset)+1)
+	for topic, indexes := range byTopic(partitions) {
+		m.Topics = append(m.Topics, kmsg.WriteTxnMarkersRequestMarkerTopic{Topic: topic, Partitions: indexes, UnknownTags: topicTags(s.image, topic)})
+	}
+	return &kmsg.WriteTxnMarkersRequest{Version: peerVersion(kmsg.WriteTxnMarkers), Markers: []kmsg.WriteTxnMarkersRequestMarker{m}}
+}
+
+func markerResults(resp kmsg.Response, err error) results {
+	r := results{err, map[Partition]int16{}}
+	if resp, ok := resp.(*kmsg.WriteTxnMarkersResponse); ok && len(resp.Markers) == 1 {
+		for _, t := range resp.Markers[0].Topics {
+			for _, p := range t.Partitions {
+				r.codes[Partition{t.Topic, p.Partition}] = p.ErrorCode
+			}
+		}
+	}
+	return r
+}
+
+// markerBatcher combines WriteTxnMarkers requests of one marker each.
+type markerBatcher struct{}
+
+func (markerBatcher) Combine(requests []kmsg.Request) kmsg.Request {
+	all := &kmsg.WriteTxnMarkersRequest{Version: requests[0].GetVersion()}
+	for _, r := range requests {
+		all.Markers = append(all.Markers, r.(*kmsg.WriteTxnMarkersRequest).Markers...)
+	}
+	return all
+}
+
+func (markerBatcher) Separate(resp kmsg.Response) (parts []kmsg.Response) {
+	for one := range slices.Chunk(resp.(*kmsg.WriteTxnMarkersResponse).Markers, 1) {
+		parts = append(parts, &kmsg.WriteTxnMarkersResponse{Markers: one})
+	}
+	return parts
+}
+
+func verifyRequest(image metadata.Image, c Claim, partitions []Partition) *kmsg.AddPartitionsToTxnRequest {
+	t := kmsg.AddPartitionsToTxnRequestTransaction{
+		TransactionalID: c.TransactionalID, ProducerID: int64(c.Producer.ID), ProducerEpoch: int16(c.Producer.Epoch), VerifyOnly: !c.Add,
+	}
+	for topic, indexes := range byTopic(partitions) {
+		t.Topics = append(t.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: topic, Partitions: indexes, UnknownTags: topicTags(image, topic)})
+	}
+	return &kmsg.AddPartitionsToTxnRequest{Version: peerVersion(kmsg.AddPartitionsToTxn), Transactions: []kmsg.AddPartitionsToTxnRequestTransaction{t}}
+}
+
+func verifyResults(resp kmsg.Response, err error) results {
+	r := results{err, map[Partition]int16{}}
+	if resp, ok := resp.(*kmsg.AddPartitionsToTxnResponse); ok && len(resp.Transactions) == 1 {
+		for _, t := range resp.Transactions[0].Topics {
+			for _, p := range t.Partitions {
+				r.codes[Partition{t.Topic, p.Partition}] = p.ErrorCode
+			}
+		}
+	}
+	return r
+}
+
+// verifyBatcher combines AddPartitionsToTxn requests of one transaction each.
+type verifyBatcher struct{}
+
+func (verifyBatcher) Combine(requests []kmsg.Request) kmsg.Request {
+	all := &kmsg.AddPartitionsToTxnRequest{Version: requests[0].GetVersion()}
+	for _, r := range requests {
+		all.Transactions = append(all.Transactions, r.(*kmsg.AddPartitionsToTxnRequest).Transactions...)
+	}
+	return all
+}
+
+func (verifyBatcher) Separate(resp kmsg.Response) (parts []kmsg.Response) {
+	for one := range slices.Chunk(resp.(*kmsg.AddPartitionsToTxnResponse).Transactions, 1) {
+		parts = append(parts, &kmsg.AddPartitionsToTxnResponse{Transactions: one})
+	}
+	return parts
+}

@@ -1,0 +1,150 @@
+package transaction
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// shard holds the transactional ids of one partition of __transaction_state. An idle id
+// costs only its entry in ids.
+type shard struct {
+	*Coordinator
+	epoch record.LeaderEpoch // the coordinator epoch
+	image metadata.Image
+
+	ids         map[string]*entry
+	deadlines   map[string]clock.Instant // of the ids in Ongoing
+	completions map[string]*completion   // of the ids in a Prepare state
+
+	// When each map is next scanned, or clock.Never.
+	expiryAt, deadlinesAt, completionsAt clock.Instant
+	// quietUntil is the earliest time of the next scan of deadlines.
+	quietUntil clock.Instant
+}
+
+type entry struct {
+	state
+	offset record.Offset // of the record
+}
+
+func (c *Coordinator) newShard(_ int32, epoch record.LeaderEpoch, image metadata.Image) coordination.Shard {
+	return &shard{
+		Coordinator: c, epoch: epoch, image: image,
+		ids: map[string]*entry{}, deadlines: map[string]clock.Instant{}, completions: map[string]*completion{},
+		expiryAt: clock.Never, deadlinesAt: clock.Never, completionsAt: clock.Never,
+	}
+}
+
+// Replay implements coordination.Shard.
+func (s *shard) Replay(e coordination.Entry) error {
+	if e.Txn != nil {
+		return nil // a marker: clients may add any partition to a transaction
+	}
+	id, err := decodeKey(e.Key)
+	if err != nil {
+		return err
+	}
+	if e.Value == nil {
+		delete(s.ids, id)
+		return nil
+	}
+	st, err := decodeState(e.Value)
+	if err == nil {
+		s.ids[id] = &entry{st, e.Offset}
+	}
+	return err
+}
+
+// write records the next state of an id. committed may be nil.
+func write(id string, st state, committed coordination.Operation, at moment, fx *effects) {
+	st.updated = at.Wall
+	fx.Writes = append(fx.Writes, coordination.Write{Records: []coordination.Record{{Key: encodeKey(id), Value: st.encode()}}, Committed: committed})
+}
+
+// Start implements coordination.Shard. It resumes the transactions in progress.
+func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
+	s.image, s.expiryAt = image, at.Now.Add(min(s.Config.ExpiryCheck, firstExpiryCheck))
+	for _, id := range keysWhere(s.ids, func(e *entry) bool { return !e.idle() }) {
+		if e := s.ids[id]; e.prepared() {
+			assert.Reached("transaction: markers resumed after a load")
+			s.newCompletion(id, at).start(at, fx)
+		} else {
+			s.setDeadline(id, e.state, at)
+		}
+	}
+}
+
+// SetImage implements coordination.Shard. Markers follow their partitions' leaders.
+func (s *shard) SetImage(image metadata.Image, _ metadata.Delta, at moment, fx *effects) {
+	s.image = image
+	for _, id := range keysWhere(s.completions, func(c *completion) bool { return c.unwritten != nil }) {
+		s.completions[id].send(at, fx)
+	}
+}
+
+// NextWake implements coordination.Shard.
+func (s *shard) NextWake() clock.Instant { return min(s.completionsAt, s.deadlinesAt, s.expiryAt) }
+
+// Wake implements coordination.Shard. It runs one scan, so that the next sees its records.
+func (s *shard) Wake(at moment, fx *effects) {
+	switch {
+	case at.Now >= s.completionsAt:
+		s.completionsAt = clock.Never
+		for _, id := range slices.Sorted(maps.Keys(s.completions)) {
+			s.completions[id].wake(at, fx)
+		}
+	case at.Now >= s.deadlinesAt:
+		s.abortTimedOut(at, fx)
+	case at.Now >= s.expiryAt:
+		s.expireIDs(at, fx)
+	}
+}
+
+// settled returns the state against which the requests of a producer are validated.
+func (s *shard) settled(id string) (state, error) {
+	if e := s.ids[id]; e != nil {
+		return e.settled(), nil
+	}
+	return state{}, wire.ErrProducerIDMapping
+}
+
+// checkWritable returns a busyError while the id's markers are outstanding.
+func (s *shard) checkWritable(id string) error {
+	if c := s.completions[id]; c != nil {
+		return busyError{c}
+	}
+	return nil
+}
+
+// successor returns the producer that follows p: the next epoch, or a new id.
+func (s *shard) successor(p Producer) (Producer, error) {
+	if p != noProducer {
+		if p.Epoch < s.Config.MaxEpoch {
+			return Producer{p.ID, p.Epoch + 1}, nil
+		}
+		assert.Reached("transaction: producer epoch exhausted")
+	}
+	if id, ok := s.NewProducerID(); ok {
+		return Producer{ID: id}, nil
+	}
+	return noProducer, errNoProducerID
+}
+
+// keysWhere returns the sorted keys of the matching values.
+func keysWhere[K cmp.Ordered, V any](m map[K]V, match func(V) bool) (keys []K) {
+	for k, v := range m { //pawl:unordered sorted below
+		if match(v) {
+			keys = append(keys, k)
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}

@@ -1,0 +1,278 @@
+package monitor
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/predict"
+	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+const long = 7 * time.Minute // more than the For of the rules under test
+
+func TestDeadNodeIsOneAlert(t *testing.T) {
+	c := newCluster(t, 150)
+	c.nodes[1].stopped = true // the notifier
+	c.setISR(2, 3)
+	c.fence(1, true)
+	c.expect(long, "node-fenced/node 1 firing")
+	if p := c.problem(health.UnderReplicated); p.Cause != "node 1 does not respond" {
+		t.Errorf("%+v", p)
+	}
+	s := c.nodes[2].status
+	if a := s.Alerts[1]; a.Count != 150 || a.InhibitedBy != "node-fenced/node 1" || s.Omitted != 150-tickLimit {
+		t.Errorf("%+v, %d omitted", a, s.Omitted)
+	}
+	for _, want := range []string{"node 1: node 1 was fenced", "orders/0: ISR changed from [1,2,3] to [2,3]", "cluster: 130 more isr events"} {
+		if !slices.Contains(c.nodes[2].events, want) {
+			t.Errorf("no event %q in %q", want, c.nodes[2].events)
+		}
+	}
+	c.start(1)
+	c.fence(1, false)
+	c.expect(2*time.Minute, "node-fenced/node 1 resolved")
+	c.expect(long, "under-replicated/cluster firing") // it has not caught up
+}
+
+func TestWarningDoesNotHideAnOutage(t *testing.T) {
+	c := newCluster(t, 2)
+	c.setISR(3)
+	c.fence(1, true)
+	c.fence(2, true)
+	c.expect(long, "under-min-isr/cluster firing", "node-fenced/node 1 firing", "node-fenced/node 2 firing")
+}
+
+func TestFailoversRepeatNothing(t *testing.T) {
+	c := newCluster(t, 2)
+	c.nodes[2].sample.Disk = telemetry.Disk{Full: true, TotalBytes: 100, FreeBytes: 1}
+	c.setISR(1, 3)
+	c.expect(long, "disk-full/node 2 firing")
+	for _, id := range (ids{1, 3, 2}) { // a rolling restart that loses each history
+		c.nodes[id].stopped, c.nodes[id].state, c.controller = true, nil, metadata.NoNode
+		c.expect(10 * time.Second)
+		c.controller = id%3 + 1
+		c.expect(15 * time.Second)
+		c.start(id)
+		c.expect(time.Minute)
+	}
+	for _, id := range (ids{1, 2, 3}) {
+		c.start(id)
+	}
+	c.expect(long)
+	c.nodes[2].sample.Disk = telemetry.Disk{}
+	c.setISR(1, 2, 3)
+	c.expect(long, "disk-full/node 2 resolved")
+}
+
+func TestUndeliveredAlertSurvivesItsNotifier(t *testing.T) {
+	c := newCluster(t, 1)
+	c.set(health.RulesSetting, "voter-silent.enabled=false")
+	c.webhookDown, c.nodes[3].sample.Disk.Full = true, true
+	c.expect(time.Minute)
+	c.webhookDown, c.nodes[1].stopped = false, true
+	c.expect(time.Minute, "disk-full/node 3 firing")
+	c.nodes[1].stopped = false // it was only paused, and has not learned of the delivery
+	c.expect(time.Minute)
+}
+
+func TestLostQuorumIsOneAlertAndResolvesNothing(t *testing.T) {
+	c := newCluster(t, 1)
+	c.nodes[3].sample.Disk.Full = true
+	c.expect(time.Minute, "disk-full/node 3 firing")
+	c.nodes[1].stopped, c.nodes[3].stopped, c.controller = true, true, metadata.NoNode
+	c.expect(long, "no-controller/cluster firing")
+	if p := c.problem(health.NoController); p.Cause != "node 2 cannot reach voters 1,3" {
+		t.Errorf("%+v", p)
+	}
+	c.start(1)
+	c.start(3)
+	c.controller = 1
+	c.expect(long, "no-controller/cluster resolved")
+}
+
+func TestCrashedVotersAreNamedAtOnce(t *testing.T) {
+	c := newCluster(t, 1)
+	c.controller = metadata.NoNode
+	for i, want := range []string{"an election is in progress", "node 2 cannot reach voters 1,3"} {
+		if c.nodes[2].PeerDown(ids{1, 3}[i]); c.problem(health.NoController).Cause != want {
+			t.Errorf("%+v, want %s", c.problem(health.NoController), want)
+		}
+	}
+}
+
+func TestNonVoterNoticesASilentController(t *testing.T) {
+	c := newCluster(t, 1)
+	c.nodes[1].stopped, c.nodes[3].stopped = true, true
+	c.expect(long, "no-controller/cluster firing")
+}
+
+func TestReportShrinksToTheRequestLimit(t *testing.T) {
+	r := report{DiskFull: true, Commits: make([]groupCommits, 1000), Problems: make([]health.Problem, 100)}
+	payload := r.encode(1000)
+	if got := decodeReport(payload); len(payload) > 1000 || !got.DiskFull || len(got.Problems) != 25 || got.Omitted != 75 {
+		t.Errorf("%s", payload)
+	}
+	if payload := r.encode(10); payload != nil {
+		t.Errorf("%s", payload)
+	}
+}
+
+func TestReadiness(t *testing.T) {
+	loseQuorum := func(c *testCluster) {
+		c.nodes[1].stopped, c.nodes[3].stopped, c.controller = true, true, metadata.NoNode
+	}
+	for name, test := range map[string]struct {
+		fault func(*testCluster)
+		ready bool
+	}{
+		"full disk":                     {func(c *testCluster) { c.nodes[2].sample.Disk.Full = true }, true},
+		"no controller anywhere":        {func(c *testCluster) { c.controller = metadata.NoNode }, true},
+		"no quorum, a partition serves": {func(c *testCluster) { c.setISR(2); loseQuorum(c) }, true},
+		"no quorum, nothing serves":     {loseQuorum, false},
+		"only this node is cut off":     {func(c *testCluster) { c.nodes[2].cutOff = true }, false},
+		"fenced":                        {func(c *testCluster) { c.setISR(1, 3); c.fence(2, true) }, false},
+	} {
+		c := newCluster(t, 1)
+		c.webhookDown = true
+		test.fault(c)
+		if c.expect(time.Minute); c.nodes[2].status.Ready != test.ready {
+			t.Errorf("%s: ready is %t", name, !test.ready)
+		}
+	}
+}
+
+func TestSilenceExpires(t *testing.T) {
+	c := newCluster(t, 1)
+	c.set(health.SilencesSetting, health.Silence{ID: "a", Node: new(int32(3)), EndsAt: c.wall() + 90_000}.Encode())
+	c.nodes[2].sample.Disk.Full, c.nodes[3].sample.Disk.Full = true, true
+	c.expect(time.Minute, "disk-full/node 2 firing")
+	c.expect(time.Minute, "disk-full/node 3 firing")
+}
+
+func TestLagAndRebalancesCrossNodes(t *testing.T) {
+	c := newCluster(t, 1)
+	c.nodes[3].sample.Partitions = []telemetry.Partition{{Topic: "orders", Leader: true, HighWatermark: 500, RetentionBytes: -1, RetentionMillis: -1}}
+	c.nodes[1].sample.Groups = []telemetry.Group{{
+		ID: "<b>\n\xff", Offsets: []telemetry.GroupOffset{{Topic: "deleted"}, {Topic: "orders", Offset: 100}}, Rebalances: []wire.Rebalance{{Reason: "a member left"}},
+	}}
+	c.nodes[2].events = nil
+	c.expect(long)
+	if got := c.nodes[2].events; !slices.Equal(got, []string{`group "<b>\n?": rebalance after generation 0: a member left`}) {
+		t.Errorf("%q", got)
+	}
+	if got := c.nodes[2].status.Nodes[2].Series["consumer_lag"]; got != 400 {
+		t.Errorf("lag %d", got)
+	}
+	c.set(health.RulesSetting, "consumer-lag.threshold=399")
+	c.expect(long, `consumer-lag/group "<b>\n?" firing`)
+}
+
+func TestLocalProblemsReachOtherNodes(t *testing.T) {
+	c := newCluster(t, 1)
+	c.webhookDown = true
+	s := &c.nodes[3].sample
+	s.Disk = telemetry.Disk{TotalBytes: 100 << 20, FreeBytes: 14 << 20, CorruptionErrors: 1}
+	s.Replicas.UncleanElections, s.Cleaner.Failures, s.Transactions.OldestOpen = 1, 1, time.Hour
+	c.tell(c.nodes[3], health.HostReport{Certificates: []health.Certificate{{Name: "new", NotAfter: 2e12}, {Name: "old", NotAfter: c.wall() + 1e9}}})
+	c.expect(time.Minute)
+	for kind, text := range map[health.Kind]string{
+		health.DiskLow: "14% of the disk", health.CorruptionRepaired: "replaced", health.UncleanElection: "lost",
+		health.CompactionFailing: "not being cleaned", health.LongTransaction: "1h0m0s", health.CertificateExpiry: "old expires in 11 days",
+	} {
+		if p := c.problem(kind); *p.Node != 3 || !strings.Contains(p.Text, text) {
+			t.Errorf("%+v", p)
+		}
+	}
+	s.Disk.TotalBytes, s.Cleaner.Compactions, s.Transactions.OldestOpen = 0, 1, 0
+	c.tell(c.nodes[3], health.HostReport{})
+	if c.expect(incidentMemory); len(c.nodes[2].status.Notices) > 0 {
+		t.Errorf("%+v", c.nodes[2].status.Notices)
+	}
+}
+
+func TestRatesAndIdleLatencies(t *testing.T) {
+	var m seriesMeter
+	s := telemetry.Sample{Uptime: time.Second, Traffic: telemetry.Traffic{BytesIn: 100}}
+	s.Disk.Commits.Observe(time.Millisecond)
+	if got := m.measure(&s, 0, 0)[health.SyncP99]; got < 512 || got > 1024 {
+		t.Errorf("p99 of %d µs", got)
+	}
+	s.Uptime, s.Traffic.BytesIn = 6*time.Second, 600
+	if got := m.measure(&s, 0, 0); got[health.BytesIn] != 100 || got[health.SyncP99] != health.Missing {
+		t.Errorf("%v", got)
+	}
+}
+
+func TestOlderReleasesGetNoReports(t *testing.T) {
+	c := newCluster(t, 1)
+	records := c.image.Records()[1:]
+	c.image = metadata.Image{}
+	c.apply(records...)
+	if out, messages := c.nodes[1].Tick(c.input(c.nodes[1])); len(messages) > 0 || !out.Status.Partial {
+		t.Errorf("%d messages at level %d", len(messages), c.image.FeatureLevel())
+	}
+	c.setISR()
+	c.expect(long, "no-leader/cluster firing")
+}
+
+func TestRulesAreCompleteAndDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/alerts.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	v := view{rules: health.DefaultRules()}
+	for _, r := range v.rules {
+		if !strings.Contains(string(page), "`"+string(r.Kind)+"`") {
+			t.Errorf("docs/alerts.md lacks %s", r.Kind)
+		}
+	}
+	for kind := range predict.Kinds {
+		if !v.rule(health.Kind(kind.String())).Enabled {
+			t.Errorf("no rule for %s", kind)
+		}
+	}
+}
+
+// FuzzPayload uses the same bytes as a peer's report, the host's report and the saved state.
+func FuzzPayload(f *testing.F) {
+	f.Add([]byte(`{"values":[1,-5],"problems":[{"kind":"corruption","node":3},{"kind":"future"}],"events":[{"kind":"x"}],"silentVoters":[{}]}`))
+	f.Add([]byte(`{"commits":[{"topic":"orders","partitions":[0,1],"offsets":[1]}]}`))
+	f.Add([]byte(`{"at":1000000060000,"log":[{"kind":"future","state":"firing","version":9}],"ballot":{"claims":true,"follows":{"node":7}}}`))
+	f.Fuzz(func(t *testing.T, payload []byte) {
+		c := newCluster(t, 1)
+		n := c.nodes[2]
+		n.state, c.webhookDown = payload, true
+		c.start(2)
+		for _, from := range (ids{9, 2, 3}) {
+			n.Receive(&wire.HealthReport{Node: from, Payload: payload}, c.now, c.wall())
+			c.tick(n)
+		}
+		c.tell(n, health.HostReport{})
+		if c.expect(20 * time.Second); len(n.status.Problems) > 0 {
+			t.Fatalf("the payload has a lasting effect: %+v", n.status.Problems)
+		}
+	})
+}
+
+// BenchmarkTick excludes the node's own sample.
+func BenchmarkTick(b *testing.B) {
+	for _, name := range []string{"healthy", "node down"} {
+		c := newCluster(b, 10_000)
+		if name != "healthy" {
+			c.setISR(1, 3)
+			c.fence(2, true)
+		}
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				c.tick(c.nodes[1])
+			}
+		})
+	}
+}

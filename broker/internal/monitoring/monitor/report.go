@@ -1,0 +1,92 @@
+package monitor
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/internal/monitoring/alert"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+const (
+	maxReportBytes     = 1 << 20
+	maxReportedPerKind = 50
+	maxNameBytes       = 255
+)
+
+// report is the payload of a wire.HealthReport. Receivers ignore unknown fields.
+type report struct {
+	Connected bool    `json:"connected,omitempty"` // to a controller
+	Stalled   bool    `json:"stalled,omitempty"`
+	DiskFull  bool    `json:"diskFull,omitempty"`
+	DataDir   string  `json:"dataDir,omitempty"`
+	Values    []int64 `json:"values"` // as in health.Row
+
+	Abstention *abstention `json:"abstention,omitempty"`
+
+	// Problems are those that only the sender can see.
+	Problems     []health.Problem `json:"problems,omitempty"`
+	Omitted      int              `json:"omitted,omitempty"`
+	SilentVoters []health.Problem `json:"silentVoters,omitempty"` // from the controller
+	Events       []health.Event   `json:"events,omitempty"`
+	Commits      []groupCommits   `json:"commits,omitempty"` // in partitions that the receiver leads
+	predictionReport
+
+	Ballot alert.Ballot  `json:"ballot"`
+	Digest uint64        `json:"digest,omitempty"`
+	Log    []alert.Entry `json:"log,omitempty"` // if the receiver's digest differs
+}
+
+func (r *report) setProblems(problems []health.Problem) {
+	counts := map[health.Kind]int{}
+	for _, p := range problems {
+		if counts[p.Kind]++; counts[p.Kind] > maxReportedPerKind {
+			r.Omitted++
+		} else {
+			r.Problems = append(r.Problems, p)
+		}
+	}
+}
+
+// encode shortens the lists, least important first, until the report fits.
+func (r report) encode(maxBytes int) []byte {
+	slices.SortStableFunc(r.Log, func(a, b alert.Entry) int { return cmp.Compare(b.Version, a.Version) })
+	for total := r.Omitted + len(r.Problems); ; r.Omitted = total - len(r.Problems) {
+		payload, _ := json.Marshal(r) // cannot fail for this type
+		if len(payload) <= maxBytes {
+			return payload
+		}
+		if !halve(&r.Commits) && !halve(&r.Forecasts) && !halve(&r.Events) && !halve(&r.Log) && !halve(&r.Problems) {
+			return nil
+		}
+	}
+}
+
+func halve[T any](list *[]T) bool {
+	n := len(*list)
+	*list = (*list)[:n/2]
+	return n > 0
+}
+
+// decodeReport returns nil for an empty or malformed payload.
+func decodeReport(payload []byte) *report {
+	r := &report{}
+	if len(payload) == 0 || len(payload) > maxReportBytes || json.Unmarshal(payload, r) != nil ||
+		slices.ContainsFunc(r.Commits, func(c groupCommits) bool { return len(c.Partitions) != len(c.Offsets) }) {
+		return nil
+	}
+	r.Values = r.Values[:min(len(r.Values), health.Columns)]
+	return r
+}
+
+// clip bounds a client's text, and makes it survive JSON unchanged.
+func clip(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), maxNameBytes)], "?")
+}
+
+func nodeResource(node metadata.NodeID) health.Resource {
+	return health.Resource{Node: new(int32(node))}
+}
