@@ -75,33 +75,24 @@ func (cs *coordinators) byTopic(topic string) *hostedCoordinator {
 	return nil
 }
 
-func (cs *coordinators) moment() coordination.Moment {
-	n := cs.node
-	wall, ok := n.ClusterTime()
-	if !ok {
-		wall = n.env.Clock.Wall()
-	}
-	return coordination.Moment{Now: n.env.Clock.Now(), Wall: wall, WallUnverified: !ok}
-}
-
 // request passes r to the coordinator that serves route, and reports whether there is one.
 func (cs *coordinators) request(route api.Route, r *Request) bool {
 	c := cs.byRoute(route)
 	if c != nil {
-		c.Request(r.Caller, &r.Request, cs.moment(), &c.out)
+		c.Request(r.Caller, &r.Request, cs.node.moment(), &c.out)
 	}
 	return c != nil
 }
 
 func (cs *coordinators) setImage(image metadata.Image, d metadata.Delta) {
 	for _, c := range cs.list {
-		c.SetImage(image, d, cs.moment(), &c.out)
+		c.SetImage(image, d, cs.node.moment(), &c.out)
 	}
 }
 
 func (cs *coordinators) lease(until clock.Instant) {
 	for _, c := range cs.list {
-		c.Lease(until, cs.moment(), &c.out)
+		c.Lease(until, cs.node.moment(), &c.out)
 	}
 }
 
@@ -113,9 +104,9 @@ func (cs *coordinators) nextWake() clock.Instant {
 	return next
 }
 
-func (cs *coordinators) wake() {
+func (cs *coordinators) wake(clock.Instant) {
 	for _, c := range cs.list {
-		c.Wake(cs.moment(), &c.out)
+		c.Wake(cs.node.moment(), &c.out)
 	}
 }
 
@@ -145,7 +136,7 @@ func (cs *coordinators) flush() (busy bool) {
 			n.table.Confirm(c.Topic(), index, n.moment(), &n.out)
 		}
 		for _, call := range out.Calls {
-			n.call(fromCoordinator, call.To, cs.id(i, call.Seq), call.Request)
+			n.call(cs, call.To, cs.id(i, call.Seq), call.Request)
 		}
 	}
 	return busy
@@ -155,7 +146,7 @@ func (cs *coordinators) flush() (busy bool) {
 func (cs *coordinators) flushAppends(c *hostedCoordinator) {
 	for _, a := range c.out.Appends {
 		seq := a.Seq
-		cs.append(c.Topic(), a.Index, a.Batch, func(err error) { c.AppendDone(seq, err, cs.moment(), &c.out) })
+		cs.append(c.Topic(), a.Index, a.Batch, func(err error) { c.AppendDone(seq, err, cs.node.moment(), &c.out) })
 	}
 	c.out.Appends = nil
 }
@@ -185,7 +176,7 @@ func (cs *coordinators) takeResults(out *partition.Out) bool {
 	for _, r := range reads {
 		c, seq := cs.owner(r.ID)
 		res := coordination.ReadResult{Start: r.Start, Committed: r.HighWatermark, End: r.End, Region: r.Region, Compaction: r.Compaction}
-		c.ReadDone(seq, res, r.Err, cs.moment(), &c.out)
+		c.ReadDone(seq, res, r.Err, cs.node.moment(), &c.out)
 	}
 	for _, a := range appended {
 		done := cs.appends[a.ID]
@@ -202,11 +193,11 @@ func (cs *coordinators) loadDone(res job.Result) {
 		n.table.ReadFailed(bad.Region.Log, bad, n.moment(), &n.out)
 	}
 	c, seq := cs.owner(uint64(res.Job.(job.Load).Ticket))
-	c.LoadDone(seq, res, cs.moment(), &c.out)
+	c.LoadDone(seq, res, cs.node.moment(), &c.out)
 }
 
-func (cs *coordinators) callDone(r PeerReply) {
+func (cs *coordinators) response(r PeerReply) {
 	c, seq := cs.owner(uint64(r.Call))
 	resp, _ := r.Response.(kmsg.Response)
-	c.CallDone(seq, resp, r.Err, cs.moment(), &c.out)
+	c.CallDone(seq, resp, r.Err, cs.node.moment(), &c.out)
 }

@@ -7,10 +7,46 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/forward"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
+
+// forwardingComponent sends requests to the active controller.
+type forwardingComponent struct{ node *Node }
+
+func (fc forwardingComponent) nextWake() clock.Instant { return fc.node.cluster.forward.NextWake() }
+
+func (fc forwardingComponent) wake(now clock.Instant) {
+	c := &fc.node.cluster
+	c.forward.Wake(now, &c.forwardOut)
+}
+
+func (fc forwardingComponent) response(r PeerReply) {
+	c := &fc.node.cluster
+	c.forward.Answer(uint64(r.Call), r.Response, r.Err, fc.node.env.Clock.Now(), &c.forwardOut)
+}
+
+func (fc forwardingComponent) flush() bool {
+	n := fc.node
+	c := &n.cluster
+	out := c.forwardOut
+	c.forwardOut = forward.Out{}
+	for _, call := range out.Calls {
+		if call.To == n.cfg.ID && call.Inner != nil {
+			inner := *call.Inner
+			inner.Forwarded = true
+			n.callLocal(fc, call.Seq, inner)
+			continue
+		}
+		n.call(fc, call.To, call.Seq, call.Req)
+	}
+	for _, a := range out.Answers {
+		a.Asker.(responseCallback)(a)
+	}
+	return len(out.Calls)+len(out.Answers) > 0
+}
 
 // responseCallback receives the result of a request to the active controller. The node passes
 // one as the forward.Asker of every such request.

@@ -4,7 +4,7 @@
 //
 // The node dispatches events to its components (partitions, controller, membership,
 // coordinators) and passes their output to the Env or to each other. Requests are
-// dispatched in route.go, disk results in node.go and cluster events in cluster.go.
+// dispatched in route.go, and component.go lists the components.
 package broker
 
 import (
@@ -61,6 +61,7 @@ type Node struct {
 	// deferred holds the client requests that wait for the serving phase, in arrival order.
 	deferred []Request
 
+	components   []component
 	cluster      cluster
 	producerIDs  producerIDAllocator
 	topicCreator topicCreator
@@ -91,6 +92,7 @@ func New(cfg Config, env Env) *Node {
 		table:     partition.New(cfg.Partition, env.Rand),
 		recovered: make(map[storage.LogID]*storage.RecoveredLog),
 	}
+	n.components = n.newComponents()
 	n.auditor = auditor{node: n, pending: map[Caller]auditedRequest{}}
 	n.authorization.init(n)
 	n.quotas.init(n)
@@ -136,7 +138,11 @@ func (n *Node) NextWake() clock.Instant {
 	if n.phase == closing {
 		return clock.Never
 	}
-	return min(n.table.NextWake(), n.cluster.nextWake(), n.checkpoints.nextWake(), n.deletes.nextWake(), n.nextMonitorTick())
+	next := min(n.table.NextWake(), n.checkpoints.nextWake(), n.deletes.nextWake(), n.nextMonitorTick())
+	for _, c := range n.running() {
+		next = min(next, c.nextWake())
+	}
+	return next
 }
 
 func (n *Node) wake() {
@@ -144,19 +150,22 @@ func (n *Node) wake() {
 		return
 	}
 	n.table.Wake(n.moment(), &n.out)
-	n.sendProgress()
-	n.cluster.wake(n.env.Clock.Now(), n.watchdog.stalled())
 	now := n.env.Clock.Now()
+	for _, c := range n.running() {
+		c.wake(now)
+	}
 	n.checkpoints.wake(now)
 	n.deletes.wake(now)
 	n.wakeMonitor()
 }
 
-// moment returns the current time as the partition table takes it.
+// moment returns the current time.
 func (n *Node) moment() partition.Moment {
 	at := partition.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall()}
 	if now, ok := n.ClusterTime(); ok {
 		at.Cluster = now
+	} else {
+		at.WallUnverified = true
 	}
 	return at
 }
@@ -165,7 +174,7 @@ func (n *Node) moment() partition.Moment {
 // one can make another produce more, so it repeats until none is left. It then advances a
 // shutdown, or begins a checkpoint that is due.
 func (n *Node) flush() {
-	for n.phase != stopped && (n.phase != closing && n.flushCluster() || n.flushPartitions()) {
+	for n.phase != stopped && (n.phase != closing && n.flushComponents() || n.flushPartitions()) {
 	}
 	switch {
 	case n.phase == stopping:

@@ -32,6 +32,9 @@ func (t *transactions) wake(now clock.Instant) {
 	t.markers.Wake(now)
 }
 
+// response is never called, because the transaction coordinator's runtime makes the calls.
+func (t *transactions) response(PeerReply) {}
+
 // flush sends the outstanding verifications, and reports whether there were any.
 func (t *transactions) flush() bool {
 	n := t.node
@@ -72,7 +75,7 @@ func (t *transactions) appendMarker(p transaction.Partition, marker record.Batch
 			done(err)
 			return
 		} else if !duplicate {
-			c.AppendMarker(p.Index, marker, done, cs.moment(), &c.out)
+			c.AppendMarker(p.Index, marker, done, cs.node.moment(), &c.out)
 			cs.flushAppends(c)
 			return
 		}

@@ -34,7 +34,7 @@ func (l *leader) complain(err error, out *Out) {
 		return
 	}
 	l.silent = true
-	out.Lines = append(out.Lines, Line{slog.LevelWarn, "cannot fetch from leader", []slog.Attr{
+	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "cannot fetch from leader", Attrs: []slog.Attr{
 		slog.Int("leader", int(l.node)), slog.Int("partitions", l.followed), slog.String("err", err.Error())}})
 }
 
@@ -56,7 +56,7 @@ func (l *leader) answered(f *Fetcher, seq uint64, resp *wire.Fetched, now clock.
 		return
 	}
 	if l.silent {
-		out.Lines = append(out.Lines, Line{slog.LevelInfo, "resumed fetching from leader", []slog.Attr{slog.Int("leader", int(l.node))}})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "resumed fetching from leader", Attrs: []slog.Attr{slog.Int("leader", int(l.node))}})
 	}
 	l.failures, l.retryAt, l.silent = 0, 0, false
 	switch {

@@ -22,13 +22,13 @@ package fetcher
 
 import (
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
@@ -122,12 +122,8 @@ type Received struct {
 	wire.FetchedPartition
 }
 
-// Line is one line for the operator.
-type Line struct {
-	Level slog.Level
-	Text  string
-	Attrs []slog.Attr
-}
+// Line is a log message.
+type Line = component.Line
 
 // Stats counts what the fetcher did.
 type Stats struct {

@@ -267,12 +267,12 @@ func (g *classic) rebalanceTimeout() time.Duration {
 
 func (g *classic) transition(to classicState, at Moment) {
 	g.initialRebalance = to == classicPreparing && g.state == classicEmpty
-	g.state, g.stateTimestamp = to, at.Wall
+	g.state, g.stateTimestamp = to, at.Time()
 }
 
 // log adds a log line about the group.
 func (g *classic) log(out *Out, level slog.Level, text string, attrs ...slog.Attr) {
-	out.Lines = append(out.Lines, Line{level, text, append([]slog.Attr{slog.String("group", g.id)}, attrs...)})
+	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: append([]slog.Attr{slog.String("group", g.id)}, attrs...)})
 }
 
 // checkInvariants asserts that the group's indexes, counts and deadlines agree with its members

@@ -58,7 +58,7 @@ func (cause rebalanceCause) attrs() (attrs []slog.Attr) {
 
 // noteRebalance adds an entry to the rebalance history.
 func (g *classic) noteRebalance(cause rebalanceCause, at Moment) {
-	r := wire.Rebalance{At: int64(at.Wall), Generation: g.generation, Reason: cause.reason, Said: cause.clientReason}
+	r := wire.Rebalance{At: int64(at.Time()), Generation: g.generation, Reason: cause.reason, Said: cause.clientReason}
 	if cause.member != nil {
 		r.Member, r.Client, r.Host = cause.member.id, cause.member.client, cause.member.host
 	}

@@ -162,7 +162,7 @@ func (emptyClassicCheck) due(s *Shard, at Moment, out *Out) {
 // record, or now if the record has none.
 func (g *classic) restoreEmptySince(at Moment) {
 	if g.stateTimestamp != record.NoTimestamp {
-		at.Wall, at.WallUnverified = g.stateTimestamp, false
+		at = Moment{Now: at.Now, Wall: g.stateTimestamp}
 	}
 	g.shard.markEmpty(g.id, at)
 }

@@ -274,7 +274,7 @@ func decrement(counts map[string]int, key string) {
 
 // log adds a log line about the group.
 func (g *consumer) log(out *Out, level slog.Level, text string, attrs ...slog.Attr) {
-	out.Lines = append(out.Lines, Line{level, text, append([]slog.Attr{slog.String("group", g.id)}, attrs...)})
+	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: append([]slog.Attr{slog.String("group", g.id)}, attrs...)})
 }
 
 // checkInvariants asserts that the group is consistent, above all that no partition has two

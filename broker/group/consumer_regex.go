@@ -38,7 +38,7 @@ func (u *memberUpdate) resolveRegex(regex string) error {
 		return err
 	}
 	u.g.nextRegexRefresh = u.at.Now.Add(regexRefreshInterval)
-	resolved := &resolvedRegex{version: int64(u.s.image.Offset()), timestamp: int64(u.at.Wall)}
+	resolved := &resolvedRegex{version: int64(u.s.image.Offset()), timestamp: int64(u.at.Time())}
 	for topic := range u.s.image.Topics() {
 		if re.MatchString(topic.Name) && (u.s.cfg.MayDescribe == nil || u.s.cfg.MayDescribe(*u.client, topic.Name)) {
 			resolved.topics = append(resolved.topics, topic.Name)

@@ -129,7 +129,7 @@ func (u *memberUpdate) noteRebalance() {
 // noteRebalance adds an entry to the rebalance history. m is the member that caused the
 // rebalance, or nil.
 func (g *consumer) noteRebalance(reason string, clientReason *string, m *member, at Moment) {
-	r := wire.Rebalance{At: int64(at.Wall), Generation: g.epoch, Reason: reason, Said: truncateReason(clientReason)}
+	r := wire.Rebalance{At: int64(at.Time()), Generation: g.epoch, Reason: reason, Said: truncateReason(clientReason)}
 	if m != nil {
 		r.Member, r.Client, r.Host = strings.Clone(m.id), strings.Clone(m.client), strings.Clone(m.host)
 	}

@@ -55,6 +55,6 @@ func (s *Shard) deleteGroup(id string, out *Out) error {
 	}
 	g.tombstone(out)
 	s.tombstoneAllOffsets(id, out)
-	out.Lines = append(out.Lines, Line{slog.LevelInfo, "group deleted", []slog.Attr{slog.String("group", id)}})
+	out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "group deleted", Attrs: []slog.Attr{slog.String("group", id)}})
 	return nil
 }

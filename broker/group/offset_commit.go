@@ -165,7 +165,7 @@ func validPartition(t *metadata.Topic, index int32) bool {
 func commitRecord(body *kmsg.OffsetCommitRequest, t *metadata.Topic, p *kmsg.OffsetCommitRequestTopicPartition, at Moment) Record {
 	c := committedOffset{
 		topic: t.ID, offset: record.Offset(p.Offset), leaderEpoch: record.LeaderEpoch(p.LeaderEpoch),
-		commitTime: at.Wall, expireTime: record.NoTimestamp,
+		commitTime: at.Time(), expireTime: record.NoTimestamp,
 	}
 	if p.Metadata != nil {
 		c.metadata = *p.Metadata
@@ -174,7 +174,7 @@ func commitRecord(body *kmsg.OffsetCommitRequest, t *metadata.Topic, p *kmsg.Off
 		c.commitTime = record.Timestamp(p.Timestamp)
 	}
 	if body.Version >= 2 && body.Version <= 4 && body.RetentionTimeMillis >= 0 {
-		c.expireTime = addMillis(at.Wall, body.RetentionTimeMillis)
+		c.expireTime = addMillis(at.Time(), body.RetentionTimeMillis)
 	}
 	return Record{Key: encodeOffsetKey(offsetKey{body.Group, t.Name, p.Partition}), Value: encodeOffset(&c)}
 }

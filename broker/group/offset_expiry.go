@@ -36,7 +36,7 @@ const cleanupResumeDelay = time.Millisecond
 // counts from the load.
 func (s *Shard) markEmpty(group string, at Moment) {
 	if o := s.offsets[group]; o != nil {
-		o.emptySince = at.Wall
+		o.emptySince = at.Time()
 		if at.WallUnverified {
 			o.emptySince = never // set by the next expiry check
 		}
@@ -130,15 +130,15 @@ func (expiryCheck) due(s *Shard, at Moment, out *Out) {
 	}
 	n, done := s.tombstoneOffsets(out, func(id string, o *groupOffsets, del func(t *topicOffsets, c *committedOffset) bool) {
 		if o.emptySince == never {
-			o.emptySince = at.Wall
+			o.emptySince = at.Time()
 		}
 		s.eachExpiry(id, o, func(t *topicOffsets, c *committedOffset, expires record.Timestamp) bool {
-			return expires > at.Wall || del(t, c)
+			return expires > at.Time() || del(t, c)
 		})
 	})
 	if n.offsets > 0 {
 		s.cleanup.stats.Expired += uint64(n.offsets)
-		out.Lines = append(out.Lines, Line{slog.LevelInfo, "committed offsets expired", []slog.Attr{
+		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "committed offsets expired", Attrs: []slog.Attr{
 			slog.Int("offsets", n.offsets), slog.Int("groups", n.groups), slog.String("group", n.firstGroup),
 		}})
 	}

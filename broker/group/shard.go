@@ -9,10 +9,10 @@
 package group
 
 import (
-	"log/slog"
 	"math/rand/v2"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -31,25 +31,15 @@ type Out struct {
 	Transactional []TxnRecords
 }
 
-// Line is a log line.
-type Line struct {
-	Level slog.Level
-	Text  string
-	Attrs []slog.Attr
-}
+// Line is a log message.
+type Line = component.Line
 
 func (o *Out) reply(c wire.Caller, body wire.Body) {
 	o.Replies = append(o.Replies, wire.Reply{Caller: c, Response: wire.Response{Body: body}})
 }
 
 // Moment is the time of an event.
-type Moment struct {
-	Now  clock.Instant
-	Wall record.Timestamp
-	// WallUnverified means that Wall is this node's own clock, not cluster time. Offsets
-	// and empty groups do not expire at such a moment. Sessions use Now and are unaffected.
-	WallUnverified bool
-}
+type Moment = component.Moment
 
 // Shard holds the groups and committed offsets of one partition of __consumer_offsets.
 type Shard struct {

@@ -70,8 +70,8 @@ func (c *guardedClock) read(now clock.Instant) (record.Timestamp, bool) {
 func (m *Member) ObserveWall(wall record.Timestamp, now clock.Instant, out *Out) {
 	probation := cmp.Or(m.cfg.JumpProbation, defaultJumpProbation)
 	if m.wall.observe(reading{wall, now, true}, m.cfg.MaxDrift, probation) {
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "wall clock jumped forward; expiration ignores the jump for now",
-			[]slog.Attr{slog.Int64("jump_ms", int64(wall-m.wall.trusted.at(now))), slog.Duration("ignored_for", probation)}})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "wall clock jumped forward; expiration ignores the jump for now",
+			Attrs: []slog.Attr{slog.Int64("jump_ms", int64(wall-m.wall.trusted.at(now))), slog.Duration("ignored_for", probation)}})
 	}
 }
 

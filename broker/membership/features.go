@@ -18,8 +18,8 @@ func (m *Member) observeLevel(image metadata.Image, justJoined bool, now clock.I
 	previous := m.level
 	m.level = image.FeatureLevel()
 	if m.joined && !justJoined && m.level > previous {
-		out.Lines = append(out.Lines, Line{slog.LevelInfo, "feature level raised",
-			[]slog.Attr{slog.Int(metadata.FeatureName, int(m.level))}})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "feature level raised",
+			Attrs: []slog.Attr{slog.Int(metadata.FeatureName, int(m.level))}})
 	}
 	switch {
 	case m.level >= m.cfg.MaxLevel:
@@ -41,6 +41,6 @@ func (m *Member) logPendingUpgrade(now clock.Instant, out *Out) {
 	if m.level < metadata.LevelCleanup {
 		message = "upgrade pending: retention and compaction are off; once every node runs this release, see `pawl cluster upgrade --dry-run`"
 	}
-	out.Lines = append(out.Lines, Line{slog.LevelWarn, message,
-		[]slog.Attr{slog.Int(metadata.FeatureName, int(m.level)), slog.Int("supported", int(m.cfg.MaxLevel))}})
+	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: message,
+		Attrs: []slog.Attr{slog.Int(metadata.FeatureName, int(m.level)), slog.Int("supported", int(m.cfg.MaxLevel))}})
 }

@@ -35,8 +35,8 @@ func (m *Member) logLease(now clock.Instant, out *Out) {
 	case m.Leased(now):
 		if l.warned {
 			l.warned = false
-			out.Lines = append(out.Lines, Line{slog.LevelInfo, "lease renewed",
-				[]slog.Attr{slog.Duration("elapsed", now.Sub(l.expiredAt).Round(100*time.Millisecond))}})
+			out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "lease renewed",
+				Attrs: []slog.Attr{slog.Duration("elapsed", now.Sub(l.expiredAt).Round(100*time.Millisecond))}})
 		}
 		if m.lease != clock.Never {
 			l.checkAt = due
@@ -52,7 +52,7 @@ func (m *Member) logLease(now clock.Instant, out *Out) {
 		if m.controller == metadata.NoNode {
 			controller = slog.String("controller", "none")
 		}
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "lease expired: the active controller responds slowly or not at all; reads need an extra round trip",
-			[]slog.Attr{controller, slog.Bool("fenced", m.fenced)}})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "lease expired: the active controller responds slowly or not at all; reads need an extra round trip",
+			Attrs: []slog.Attr{controller, slog.Bool("fenced", m.fenced)}})
 	}
 }

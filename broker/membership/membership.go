@@ -27,6 +27,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/listeners"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -99,19 +100,11 @@ type Out struct {
 	Err      error // the node must stop
 }
 
-// Call is a request to the active controller.
-type Call struct {
-	To  metadata.NodeID
-	Seq uint64 // to pass to Member.Answer
-	Req kmsg.Request
-}
+// Call is a request to the active controller. Pass its response to Member.Answer.
+type Call = component.Call
 
-// Line is a log line.
-type Line struct {
-	Level slog.Level
-	Text  string
-	Attrs []slog.Attr
-}
+// Line is a log message.
+type Line = component.Line
 
 // electionWait is enough time for most controller elections.
 const electionWait = time.Second
@@ -464,7 +457,7 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 
 func (m *Member) call(req kmsg.Request, out *Out) uint64 {
 	m.seq++
-	out.Calls = append(out.Calls, Call{m.controller, m.seq, req})
+	out.Calls = append(out.Calls, Call{To: m.controller, Seq: m.seq, Req: req})
 	return m.seq
 }
 
@@ -585,6 +578,6 @@ func (m *Member) release(out *Out) {
 func (m *Member) warnOnce(text string, out *Out, attrs ...slog.Attr) {
 	if m.lastWarning != text {
 		m.lastWarning = text
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, text, attrs})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: attrs})
 	}
 }

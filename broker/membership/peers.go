@@ -151,7 +151,7 @@ func (a *Acquaintances) holdAddress(from, to wire.Peer, now clock.Instant) (held
 		return true, nil
 	default:
 		m.warned = true
-		return true, &Line{slog.LevelWarn, "duplicate node id; stop one of the nodes or give it another --node-id", []slog.Attr{
+		return true, &Line{Level: slog.LevelWarn, Text: "duplicate node id; stop one of the nodes or give it another --node-id", Attrs: []slog.Attr{
 			slog.Int("node", int(to.ID)), slog.String("address", from.String()), slog.String("other_address", to.String()),
 		}}
 	}

@@ -205,8 +205,8 @@ func (b *balancer) planAutomatically(now clock.Instant, out *Out) bool {
 	res, done := o.controller.TryAutoBalance(o.log.Scratch(), b.round.usage, b.config().Bool("pawl.rebalance.continuous"), dead, &b.round.task)
 	if len(res.Records) > 0 {
 		assert.Reached("office: automatic replica moves planned")
-		out.Lines = append(out.Lines, Line{slog.LevelInfo, "planned automatic replica moves",
-			[]slog.Attr{slog.Int("partitions", len(res.Records)), slog.String("dead_nodes", fmt.Sprint(dead))}})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "planned automatic replica moves",
+			Attrs: []slog.Attr{slog.Int("partitions", len(res.Records)), slog.String("dead_nodes", fmt.Sprint(dead))}})
 		o.propose(res.Batches(), pendingResponse{}, now, out)
 	}
 	return done

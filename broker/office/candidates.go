@@ -39,7 +39,7 @@ func logElection(m metadata.Image, e candidate.Election, out *Out) {
 	warn := func(text string, attrs ...slog.Attr) {
 		t, _ := m.TopicByID(e.Partition.Topic)
 		attrs = append([]slog.Attr{slog.String("topic", t.Name), slog.Int("partition", int(e.Partition.Index))}, attrs...)
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, text, attrs})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: attrs})
 	}
 	best := e.Best[0]
 	if len(e.Best)+len(e.Behind) == 1 {

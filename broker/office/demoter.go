@@ -73,9 +73,9 @@ func (d *demoter) wake(now clock.Instant, out *Out) {
 
 func logDemotion(before, after metadata.NodeID, out *Out) {
 	if before != after && before != metadata.NoNode {
-		out.Lines = append(out.Lines, Line{slog.LevelInfo, "broker is no longer demoted", []slog.Attr{slog.Int("node", int(before))}})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "broker is no longer demoted", Attrs: []slog.Attr{slog.Int("node", int(before))}})
 	}
 	if before != after && after != metadata.NoNode {
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "moving leadership off a degrading broker", []slog.Attr{slog.Int("node", int(after))}})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "moving leadership off a degrading broker", Attrs: []slog.Attr{slog.Int("node", int(after))}})
 	}
 }

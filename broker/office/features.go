@@ -126,7 +126,7 @@ func (o *Office) logUnsupported(req *kmsg.BrokerRegistrationRequest, now clock.I
 	err := o.log.Scratch().FeatureLevel().CheckSupported(wire.SupportedLevel(req))
 	if err != nil && now >= o.nextRejectionLog {
 		o.nextRejectionLog = now.Add(rejectionLogEvery)
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "broker registration rejected",
-			[]slog.Attr{slog.Int("node", int(req.BrokerID)), slog.String("err", err.Error())}})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "broker registration rejected",
+			Attrs: []slog.Attr{slog.Int("node", int(req.BrokerID)), slog.String("err", err.Error())}})
 	}
 }

@@ -73,7 +73,7 @@ func (o *Office) logLeaderless(now clock.Instant, out *Out) {
 	default:
 		text = "no quorum yet: waiting for the controllers to add this node as an observer"
 	}
-	out.Lines = append(out.Lines, Line{slog.LevelWarn, text, []slog.Attr{
+	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: []slog.Attr{
 		slog.Duration("elapsed", round(now.Sub(l.since))), slog.String("unreachable_voters", o.describeMissing(now)),
 	}})
 }
@@ -84,7 +84,7 @@ func (o *Office) endLeaderless(node metadata.NodeID, now clock.Instant, out *Out
 	l := o.leaderless
 	o.leaderless = leaderless{}
 	if l.loggedAt != 0 {
-		out.Lines = append(out.Lines, Line{slog.LevelInfo, "active controller available again", []slog.Attr{
+		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "active controller available again", Attrs: []slog.Attr{
 			slog.Int("node", int(node)), slog.Duration("elapsed", round(now.Sub(l.since))),
 		}})
 	}

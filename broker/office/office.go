@@ -19,6 +19,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/metalog"
@@ -72,12 +73,8 @@ type Out struct {
 	Err error
 }
 
-// Line is a log line.
-type Line struct {
-	Level slog.Level
-	Text  string
-	Attrs []slog.Attr
-}
+// Line is a log message.
+type Line = component.Line
 
 // pendingResponse is a response that waits for a commit, or for confirmation of leadership.
 type pendingResponse struct {
@@ -269,8 +266,8 @@ func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out
 	for _, b := range body.Messages {
 		m, err := quorum.UnmarshalMessage(b)
 		if err != nil {
-			out.Lines = append(out.Lines, Line{slog.LevelWarn, "invalid raft message",
-				[]slog.Attr{slog.Int("peer", int(body.From)), slog.String("err", err.Error())}})
+			out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "invalid raft message",
+				Attrs: []slog.Attr{slog.Int("peer", int(body.From)), slog.String("err", err.Error())}})
 			break
 		}
 		out.Messages = append(out.Messages, o.outsiders.Observe(m, now)...)
@@ -375,7 +372,7 @@ func (o *Office) drain(now clock.Instant, out *Out) {
 			if w.Detail != "" {
 				attrs = append(attrs, slog.String("detail", w.Detail))
 			}
-			out.Lines = append(out.Lines, Line{slog.LevelWarn, w.Text, attrs})
+			out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: w.Text, Attrs: attrs})
 		}
 		if got.Err != nil {
 			out.Err = got.Err
@@ -442,7 +439,7 @@ func (o *Office) leaderChanged(node metadata.NodeID, now clock.Instant, out *Out
 			o.sessions.Suspect(n, at)
 		}
 		clear(o.down)
-		out.Lines = append(out.Lines, Line{slog.LevelInfo, "became the active controller", []slog.Attr{slog.Int("node", int(node))}})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "became the active controller", Attrs: []slog.Attr{slog.Int("node", int(node))}})
 	}
 }
 

@@ -30,7 +30,7 @@ func (o *Office) watchOutsiders(now clock.Instant, out *Out) {
 		return
 	}
 	o.lossLog = lossLog{cause, now}
-	line := Line{slog.LevelWarn, "no active controller: voters have lost their data directories", []slog.Attr{
+	line := Line{Level: slog.LevelWarn, Text: "no active controller: voters have lost their data directories", Attrs: []slog.Attr{
 		slog.String("cause", cause), slog.String("next_step", loss.NextStep()),
 	}}
 	if loss.Majority {

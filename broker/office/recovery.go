@@ -35,7 +35,7 @@ func (o *Office) waitLine(w *quorum.Wait, now clock.Instant) Line {
 	if w.Until != clock.Never {
 		remaining = round(w.Until.Sub(now)).String()
 	}
-	return Line{slog.LevelWarn, text, []slog.Attr{
+	return Line{Level: slog.LevelWarn, Text: text, Attrs: []slog.Attr{
 		slog.String("waiting_for", strings.Join(voters, ", ")), slog.Duration("elapsed", round(now.Sub(w.Since))),
 		slog.String("remaining", remaining), slog.String("setting", "pawl.recovery.wait.ms"),
 	}}
@@ -43,7 +43,7 @@ func (o *Office) waitLine(w *quorum.Wait, now clock.Instant) Line {
 
 // forkLine explains why a node with another metadata history does not serve.
 func forkLine(f *quorum.Fork) Line {
-	return Line{slog.LevelError, "not serving: the controller's metadata history contradicts this node's", []slog.Attr{
+	return Line{Level: slog.LevelError, Text: "not serving: the controller's metadata history contradicts this node's", Attrs: []slog.Attr{
 		slog.String("cause", f.Cause()), slog.String("next_step", f.NextStep()),
 	}}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/control/balance"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
@@ -14,12 +15,8 @@ import (
 // planned for as if it were down.
 const surveyTimeout = 3 * time.Second
 
-// Call is a request of the active controller to a broker. Its result goes to Answer.
-type Call struct {
-	To  metadata.NodeID
-	Seq uint64
-	Req kmsg.Request
-}
+// Call is a request to a broker. Pass its response to Office.Answer.
+type Call = component.Call
 
 // survey collects the brokers' disk usage for one round of planning. Sizes are fetched
 // on demand, so that an idle cluster does not pay for them.
@@ -40,7 +37,7 @@ func (s *survey) start(m metadata.Image, now clock.Instant, out *Out) {
 		if !b.Fenced {
 			s.lastSeq++
 			s.pending[s.lastSeq] = b.Node
-			out.Calls = append(out.Calls, Call{b.Node, s.lastSeq, &kmsg.DescribeLogDirsRequest{Version: 4}})
+			out.Calls = append(out.Calls, Call{To: b.Node, Seq: s.lastSeq, Req: &kmsg.DescribeLogDirsRequest{Version: 4}})
 		}
 	}
 }

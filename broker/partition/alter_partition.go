@@ -80,8 +80,8 @@ func (a *Alterations) Altered(t *Table, seq uint64, resp *kmsg.AlterPartitionRes
 	}
 	delete(a.open, seq)
 	if len(rejected) > 0 { // one message for what may be thousands of partitions
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "controller rejected ISR changes",
-			append(t.partition(rejected[0].Log).attrs(), slog.Int("partitions", len(rejected)), slog.String("err", reason.Error()))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "controller rejected ISR changes",
+			Attrs: append(t.partition(rejected[0].Log).attrs(), slog.Int("partitions", len(rejected)), slog.String("err", reason.Error()))})
 	}
 }
 

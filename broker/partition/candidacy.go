@@ -68,9 +68,9 @@ func (c *candidacies) report(now clock.Instant, out *Out) {
 	c.reportAt = now.Add(reportInterval + time.Duration(len(logs))*reportIntervalPerLog)
 	if first := c.open[0]; !c.warned && now.Sub(first.since) >= candidacyWarnAfter {
 		c.warned = true
-		out.Lines = append(out.Lines, Line{slog.LevelWarn,
-			"partitions have no leader until another eligible replica returns to compare logs, or pawl.recovery.wait.ms passes; see pawl cluster health",
-			append(first.partition.attrs(), slog.Any("eligible", first.state.ELR), slog.Int("partitions", len(c.open)))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn,
+			Text:  "partitions have no leader until another eligible replica returns to compare logs, or pawl.recovery.wait.ms passes; see pawl cluster health",
+			Attrs: append(first.partition.attrs(), slog.Any("eligible", first.state.ELR), slog.Int("partitions", len(c.open)))})
 	}
 }
 

@@ -324,8 +324,8 @@ func (c *logCleaner) finish(out *Out) {
 	}
 	c.pass = nil
 	c.table.Stats.Compactions++
-	out.Lines = append(out.Lines, Line{slog.LevelDebug, "log compacted",
-		append(p.attrs(), slog.Int64("offset", int64(clean)), slog.Int64("bytes", p.view.Size()))})
+	out.Lines = append(out.Lines, Line{Level: slog.LevelDebug, Text: "log compacted",
+		Attrs: append(p.attrs(), slog.Int64("offset", int64(clean)), slog.Int64("bytes", p.view.Size()))})
 }
 
 // fail ends the pass. The next scan tries the log again.
@@ -335,6 +335,6 @@ func (c *logCleaner) fail(err error, at Moment, out *Out) {
 		return
 	}
 	t.Stats.CompactionFailures++
-	out.Lines = append(out.Lines, Line{slog.LevelWarn, "compaction failed", append(p.attrs(), slog.String("err", err.Error()))})
+	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "compaction failed", Attrs: append(p.attrs(), slog.String("err", err.Error()))})
 	t.readFailed(p, err, at, out)
 }

@@ -69,7 +69,7 @@ func (d *diskGuard) measured(res job.Result, at Moment, out *Out) {
 		assert.Reached("partition: disk reserve reached")
 		level, text = slog.LevelError, "disk full; rejecting produce requests until topics are deleted, retention is lowered or space is added"
 	}
-	out.Lines = append(out.Lines, Line{level, text, []slog.Attr{slog.Int64("free_bytes", d.Free()), slog.Int64("reserve_bytes", d.Reserve())}})
+	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: []slog.Attr{slog.Int64("free_bytes", d.Free()), slog.Int64("reserve_bytes", d.Reserve())}})
 }
 
 // checkProduce returns an error unless every in-sync replica has room for a produce.

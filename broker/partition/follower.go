@@ -166,8 +166,8 @@ func (f *follower) extend(p *Partition, got *wire.FetchedPartition, at Moment, o
 		p.replica.Pause(at.Now.Add(spaceRetry))
 		f.table.isr.schedule(p)
 		f.reportCorrupt(p, from, got.Batches, out)
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "received corrupt batches from the leader; refetching",
-			append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.Int64("offset", int64(p.replica.LogEnd())), slog.String("err", bad.Error()))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "received corrupt batches from the leader; refetching",
+			Attrs: append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.Int64("offset", int64(p.replica.LogEnd())), slog.String("err", bad.Error()))})
 	}
 }
 

@@ -18,8 +18,8 @@ func (p *Partition) missedTombstones(got *wire.FetchedPartition) bool {
 // recopy discards the log so that it is fetched again from the leader's log start.
 func (f *follower) recopy(p *Partition, got *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: compacted log copied again")
-	out.Lines = append(out.Lines, Line{slog.LevelInfo, "refetching the whole log because the leader has purged tombstones that this replica missed",
-		append(p.attrs(), slog.Int64("log_end", int64(p.replica.LogEnd())))})
+	out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "refetching the whole log because the leader has purged tombstones that this replica missed",
+		Attrs: append(p.attrs(), slog.Int64("log_end", int64(p.replica.LogEnd())))})
 	f.table.Stats.Truncations++
 	f.reset(p, got.LogStart, out)
 }

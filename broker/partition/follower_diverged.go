@@ -40,9 +40,9 @@ func (f *follower) keepsCommitted(p *Partition, got *wire.FetchedPartition, at M
 		assert.Reached("partition: follower keeps committed records that its leader lacks")
 		kept = &keptRange{from, r.HighWatermark(), r.Epoch()}
 		p.extra().kept = kept
-		out.Lines = append(out.Lines, Line{slog.LevelError,
-			"the leader lacks committed records that this replica has; keeping them and staying out of sync; see pawl cluster health",
-			append(p.attrs(), slog.Int("leader", int(r.Leader())), slog.Int64("from_offset", int64(kept.from)), slog.Int64("to_offset", int64(kept.to)))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelError,
+			Text:  "the leader lacks committed records that this replica has; keeping them and staying out of sync; see pawl cluster health",
+			Attrs: append(p.attrs(), slog.Int("leader", int(r.Leader())), slog.Int64("from_offset", int64(kept.from)), slog.Int64("to_offset", int64(kept.to)))})
 	}
 	r.Pause(at.Now.Add(spaceRetry))
 	t.isr.schedule(p)

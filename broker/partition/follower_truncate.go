@@ -20,8 +20,8 @@ func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment,
 	if err != nil {
 		p.replica.Pause(at.Now.Add(spaceRetry))
 		f.table.isr.schedule(p)
-		out.Lines = append(out.Lines, Line{slog.LevelError, "leader sent an invalid diverging epoch",
-			append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.String("err", err.Error()))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "leader sent an invalid diverging epoch",
+			Attrs: append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.String("err", err.Error()))})
 		return
 	}
 	level, text := slog.LevelInfo, "truncating log that diverges from the leader"
@@ -29,7 +29,7 @@ func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment,
 		assert.Reached("partition: committed records truncated after unclean election")
 		level, text = slog.LevelWarn, "truncating committed records after unclean leader election"
 	}
-	out.Lines = append(out.Lines, Line{level, text, append(p.attrs(), slog.Int64("offset", int64(end)),
+	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: append(p.attrs(), slog.Int64("offset", int64(end)),
 		slog.Int64("log_end", int64(p.replica.LogEnd())), slog.Int("epoch", int(p.replica.Epoch())))})
 	f.table.Stats.Truncations++
 	p.resetting = true
@@ -55,7 +55,7 @@ func (f *follower) discardCorrupt(p *Partition, got *wire.FetchedPartition, out 
 		return false
 	}
 	assert.Reached("partition: corrupt log discarded")
-	out.Lines = append(out.Lines, Line{slog.LevelWarn, "discarding corrupt log to refetch it from the leader", p.attrs()})
+	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "discarding corrupt log to refetch it from the leader", Attrs: p.attrs()})
 	f.reset(p, got.LogStart, out)
 	return true
 }
@@ -85,8 +85,8 @@ func (f *follower) appendFirst(b *firstFetch, p *Partition, ro *replica.Out, at 
 // resetToLeaderStart discards a log that has nothing in common with the leader's.
 func (f *follower) resetToLeaderStart(p *Partition, got *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: log reset to the leader's log start")
-	out.Lines = append(out.Lines, Line{slog.LevelInfo, "log does not overlap the leader's; truncating fully",
-		append(p.attrs(), slog.Int64("offset", int64(got.LogStart)), slog.Int64("log_end", int64(p.replica.LogEnd())))})
+	out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "log does not overlap the leader's; truncating fully",
+		Attrs: append(p.attrs(), slog.Int64("offset", int64(got.LogStart)), slog.Int64("log_end", int64(p.replica.LogEnd())))})
 	f.table.Stats.Truncations++
 	f.reset(p, got.LogStart, out)
 }

@@ -127,5 +127,5 @@ func (t *Table) DateProducers(at Moment) {
 }
 
 func (m *maintenance) dateProducers(p *Partition, at Moment) (changed bool) {
-	return at.Cluster > 0 && m.table.cleanupEnabled() && p.producers.Date(at.Now, at.appendTime())
+	return at.Cluster > 0 && m.table.cleanupEnabled() && p.producers.Date(at.Now, appendTime(at))
 }

@@ -44,7 +44,7 @@ func (t *Table) readFailed(p *Partition, err error, at Moment, out *Out) {
 		t.markOffline(p, err, at, out)
 	case errors.Is(err, storage.ErrOutOfRange), errors.Is(err, storage.ErrGone), errors.Is(err, storage.ErrNoSpace):
 	default:
-		out.Lines = append(out.Lines, Line{slog.LevelError, "read failed", append(p.attrs(), slog.String("err", err.Error()))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "read failed", Attrs: append(p.attrs(), slog.String("err", err.Error()))})
 	}
 }
 
@@ -71,8 +71,8 @@ func (t *Table) takeOffline(p *Partition, err error, at Moment, out *Out) {
 	assert.Reached("partition: log corrupt")
 	p.offline = err
 	p.replica.Doubt()
-	out.Lines = append(out.Lines, Line{slog.LevelError, "partition is offline because its log is corrupt",
-		append(p.damage().attrs(p), slog.String("advice", offlineAdvice))})
+	out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "partition is offline because its log is corrupt",
+		Attrs: append(p.damage().attrs(p), slog.String("advice", offlineAdvice))})
 	p.reportOffline(out)
 	t.fetches.notify(p, false, at, out)
 	t.follower.updatePosition(p, at, out)

@@ -1,22 +1,13 @@
 package partition
 
 import (
-	"log/slog"
-
-	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/job"
-	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Moment is the time of an event.
-type Moment struct {
-	Now  clock.Instant
-	Wall record.Timestamp
-	// Cluster is the wall time that the cluster agrees on, or 0 if it is unknown.
-	// Data expires by it, so that one wrong clock deletes nothing.
-	Cluster record.Timestamp
-}
+type Moment = component.Moment
 
 // Out collects the effects of a call.
 type Out struct {
@@ -48,11 +39,7 @@ type Out struct {
 type Reply = wire.Reply
 
 // Line is a log message.
-type Line struct {
-	Level slog.Level
-	Text  string
-	Attrs []slog.Attr
-}
+type Line = component.Line
 
 func (o *Out) reply(c wire.Caller, r wire.Response) {
 	o.Replies = append(o.Replies, Reply{Caller: c, Response: r})

@@ -117,12 +117,12 @@ func (r *reclaimer) done(res job.Result, at Moment, out *Out) {
 		r.next(at, out)
 	case res.Err != nil:
 		r.scanAt = at.Now.Add(reclaimBackoff)
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "cannot free deleted records; add space, or delete whole segments or topics",
-			append(p.attrs(), slog.String("err", res.Err.Error()))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "cannot free deleted records; add space, or delete whole segments or topics",
+			Attrs: append(p.attrs(), slog.String("err", res.Err.Error()))})
 		t.readFailed(p, res.Err, at, out)
 	default:
 		if freed := p.view.Size() - res.View.Size(); freed > 0 {
-			out.Lines = append(out.Lines, Line{slog.LevelInfo, "freed deleted records", append(p.attrs(), slog.Int64("bytes", freed))})
+			out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "freed deleted records", Attrs: append(p.attrs(), slog.Int64("bytes", freed))})
 		}
 		p.view, r.queue, r.scanAt = res.View, nil, at.Now
 		t.disk.Remeasure(at.Now)

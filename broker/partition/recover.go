@@ -25,7 +25,7 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 	}
 	if rec.TailLost {
 		attrs := append(p.attrs(), slog.Int64("offset", int64(rec.View.End())))
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "truncated records that were not synced before a crash", attrs})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "truncated records that were not synced before a crash", Attrs: attrs})
 	}
 	if rec.Unread {
 		t.cleaner.unreadable = append(t.cleaner.unreadable, p)

@@ -110,10 +110,10 @@ func (r *repairer) finish(p *Partition, at Moment, out *Out) {
 		assert.Reached("partition: log repaired")
 		x.falseAlarms = 0
 		r.table.Stats.Repairs++
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "corrupt log is whole again; check the disk", append(d.attrs(p), slog.Int64("copied_bytes", d.copiedBytes))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "corrupt log is whole again; check the disk", Attrs: append(d.attrs(p), slog.Int64("copied_bytes", d.copiedBytes))})
 	} else {
 		x.falseAlarms++
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "log is intact although a read failed", d.attrs(p)})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "log is intact although a read failed", Attrs: d.attrs(p)})
 	}
 	if p.offline != nil {
 		r.table.bringOnline(p, d.withheld, at, out)
@@ -146,8 +146,8 @@ func (r *repairer) endPass(p *Partition, at Moment, out *Out) {
 	}
 	if !d.stalled && r.table.canCopyRanges(p) {
 		assert.Reached("partition: repair finds no usable copy")
-		out.Lines = append(out.Lines, Line{slog.LevelError, "no reachable replica has a usable copy of the corrupt offsets; retrying",
-			append(d.attrs(p), slog.String("advice", "start the other replicas; if none is intact, run pawl recover logs as pawl cluster health describes"))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "no reachable replica has a usable copy of the corrupt offsets; retrying",
+			Attrs: append(d.attrs(p), slog.String("advice", "start the other replicas; if none is intact, run pawl recover logs as pawl cluster health describes"))})
 	}
 	d.suspects, d.failed, d.stalled = d.failed, nil, true
 	d.backoff = min(max(2*d.backoff, minRepairBackoff), maxRepairBackoff)

@@ -92,7 +92,7 @@ func (rt *repairTurn) done(res job.Result, at Moment, out *Out) {
 		rt.outOfSpace(at, out)
 	case res.Err != nil:
 		if !errors.Is(res.Err, storage.ErrGone) {
-			out.Lines = append(out.Lines, Line{slog.LevelWarn, "repair step failed; retrying", append(p.attrs(), slog.String("err", res.Err.Error()))})
+			out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "repair step failed; retrying", Attrs: append(p.attrs(), slog.String("err", res.Err.Error()))})
 		}
 		rt.damage.retryAt = at.Now.Add(repairTick)
 		rt.end(at, out)
@@ -121,7 +121,7 @@ func (rt *repairTurn) inspected(found storage.RepairProgress, cause error, at Mo
 		d.cause, d.from, d.to = cause, found.From, found.To
 	}
 	if !d.located && t.canCopyRanges(p) {
-		out.Lines = append(out.Lines, Line{slog.LevelError, "log is corrupt; repairing it from other replicas", d.attrs(p)})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "log is corrupt; repairing it from other replicas", Attrs: d.attrs(p)})
 	}
 	found.Rewrite = found.Rewrite || found.From == d.patchedAt // the disk does not keep what is written there
 	d.located, rt.found = true, found

@@ -29,7 +29,7 @@ func (m *maintenance) enforceRetention(at Moment, out *Out) {
 	if n := len(out.Jobs) - jobs; n > 0 {
 		assert.Reached("partition: segments expired")
 		m.table.Stats.RetentionDeletions += int64(n)
-		out.Lines = append(out.Lines, Line{slog.LevelInfo, "deleting expired segments", []slog.Attr{slog.Int("partitions", n)}})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "deleting expired segments", Attrs: []slog.Attr{slog.Int("partitions", n)}})
 	}
 	m.table.expiries.search(at, out)
 }

@@ -47,8 +47,8 @@ func (p *Partition) holdSalvaged(rec *storage.RecoveredLog, out *Out) bool {
 	}
 	p.offline = &salvagedError{mark, rec.Damage}
 	if !mark.Accepted {
-		out.Lines = append(out.Lines, Line{slog.LevelError, "partition is offline because its log may have lost records",
-			append(p.attrs(), slog.String("err", rec.Damage.What), slog.String("advice", offlineAdvice))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "partition is offline because its log may have lost records",
+			Attrs: append(p.attrs(), slog.String("err", rec.Damage.What), slog.String("advice", offlineAdvice))})
 	}
 	return true
 }
@@ -93,7 +93,7 @@ func (p *Partition) resumeAsFollower(got *wire.FetchedPartition, out *Out) bool 
 
 func (p *Partition) resume(text string, out *Out) {
 	p.offline, p.extra().damage = nil, nil
-	out.Lines = append(out.Lines, Line{slog.LevelWarn, text,
-		append(p.attrs(), slog.Int64("log_start", int64(p.view.Start())), slog.Int64("log_end", int64(p.view.End())))})
+	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text,
+		Attrs: append(p.attrs(), slog.Int64("log_start", int64(p.view.Start())), slog.Int64("log_end", int64(p.view.End())))})
 	out.Jobs = append(out.Jobs, job.Resume{Log: p.log()})
 }

@@ -115,7 +115,7 @@ func (s *scrubber) done(j job.Scrub, res job.Result, at Moment, out *Out) {
 		s.corrupt(p, scrubRange{j.Log, j.From, res.Next}, res.Err, at, out)
 	case res.Err != nil:
 		t.Stats.ScrubFailures++
-		out.Lines = append(out.Lines, Line{slog.LevelWarn, "scrub skipped part of a log", append(p.attrs(), slog.String("err", res.Err.Error()))})
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "scrub skipped part of a log", Attrs: append(p.attrs(), slog.String("err", res.Err.Error()))})
 	}
 }
 
@@ -126,7 +126,7 @@ func (s *scrubber) corrupt(p *Partition, r scrubRange, err error, at Moment, out
 		assert.Reached("partition: scrub starts a repair")
 		t.Stats.ScrubRepairs++
 	}
-	out.Lines = append(out.Lines, Line{slog.LevelError, "scrub found corruption",
-		append(p.attrs(), slog.Int64("from_offset", int64(r.from)), slog.Int64("to_offset", int64(r.to)), slog.String("err", err.Error()))})
+	out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "scrub found corruption",
+		Attrs: append(p.attrs(), slog.Int64("from_offset", int64(r.from)), slog.Int64("to_offset", int64(r.to)), slog.String("err", err.Error()))})
 	t.repairs.suspect(p, suspect{from: r.from, to: r.to}, err, at)
 }

@@ -65,7 +65,7 @@ func (pw *partitionWriter) appendMarker(p *Partition, b record.Batch, to waiter,
 	}
 	pw.table.verifier.markerAppended(p, info.ID)
 	// The leader's clock dates the marker, because retention goes by timestamps.
-	pw.append(p, record.NewMarker(info.ID, info.Epoch, info.Marker, at.appendTime()), to, at, out)
+	pw.append(p, record.NewMarker(info.ID, info.Epoch, info.Marker, appendTime(at)), to, at, out)
 	return nil
 }
 

@@ -173,7 +173,7 @@ const (
 )
 
 // appendTime is the time given to what is appended now.
-func (m Moment) appendTime() record.Timestamp {
+func appendTime(m Moment) record.Timestamp {
 	if m.Wall < m.Cluster-maxClockLagMillis || m.Cluster > 0 && m.Wall > m.Cluster+maxClockLeadMillis {
 		return m.Cluster
 	}
@@ -195,7 +195,7 @@ func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source
 	pw.table.disk.Issued(diskCost(batches))
 	w := storage.Write{
 		Log: p.log(), Batches: batches, SegmentBytes: cfg.SegmentBytes, Source: source,
-		PageCache: cfg.PageCache && pw.deferFlush(p, int64(to-from), at), AppendTime: record.NoTimestamp, Now: at.appendTime(),
+		PageCache: cfg.PageCache && pw.deferFlush(p, int64(to-from), at), AppendTime: record.NoTimestamp, Now: appendTime(at),
 	}
 	w.SkipJournal = w.PageCache && pw.table.image.FeatureLevel() >= metadata.LevelCompatibility
 	if pw.table.cleanupEnabled() {

@@ -275,5 +275,5 @@ func (rt *Runtime) describe(p *partition) ActiveShard {
 
 func (rt *Runtime) warn(p *partition, out *Out, text string, err error, attrs ...slog.Attr) {
 	common := []slog.Attr{slog.String("topic", rt.def.Topic), slog.Int("partition", int(p.index)), slog.String("err", err.Error())}
-	out.Lines = append(out.Lines, Line{slog.LevelWarn, text, append(common, attrs...)})
+	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: append(common, attrs...)})
 }

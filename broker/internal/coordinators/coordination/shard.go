@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -37,13 +38,7 @@ type Shard interface {
 }
 
 // Moment is the time of an event.
-type Moment struct {
-	Now  clock.Instant
-	Wall record.Timestamp
-	// WallUnverified means that Wall is this node's own clock, not cluster time.
-	// Nothing should expire by it.
-	WallUnverified bool
-}
+type Moment = component.Moment
 
 // Record is a record of the coordinator's topic. A nil Value is a tombstone.
 type Record struct{ Key, Value []byte }
@@ -99,12 +94,8 @@ type Call struct {
 	Done func(resp kmsg.Response, err error, at Moment, fx *Effects)
 }
 
-// Line is a log line.
-type Line struct {
-	Level slog.Level
-	Text  string
-	Attrs []slog.Attr
-}
+// Line is a log message.
+type Line = component.Line
 
 // Reply adds a response.
 func (fx *Effects) Reply(caller wire.Caller, resp kmsg.Response) {
@@ -113,5 +104,5 @@ func (fx *Effects) Reply(caller wire.Caller, resp kmsg.Response) {
 
 // Log adds a log line.
 func (fx *Effects) Log(level slog.Level, text string, attrs ...slog.Attr) {
-	fx.Lines = append(fx.Lines, Line{level, text, attrs})
+	fx.Lines = append(fx.Lines, Line{Level: level, Text: text, Attrs: attrs})
 }

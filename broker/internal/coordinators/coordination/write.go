@@ -72,7 +72,7 @@ func (rt *Runtime) write(p *partition, w Write, at Moment, out *Out) {
 	b := record.NewBuilder()
 	for _, r := range w.Records {
 		p.replayOwn(r, w.Txn, at)
-		b.Append(at.Wall, r.Key, r.Value)
+		b.Append(at.Time(), r.Key, r.Value)
 	}
 	var options record.Options
 	if t := w.Txn; t != nil {
@@ -101,7 +101,7 @@ func (rt *Runtime) AppendMarker(index int32, marker record.Batch, done func(erro
 }
 
 func (p *partition) replayOwn(r Record, txn *Txn, at Moment) {
-	err := p.shard.Replay(Entry{Record: r, Offset: p.end, Timestamp: at.Wall, Txn: txn})
+	err := p.shard.Replay(Entry{Record: r, Offset: p.end, Timestamp: at.Time(), Txn: txn})
 	assert.That(err == nil, "coordinator: shard cannot replay its own record")
 	p.end++
 }

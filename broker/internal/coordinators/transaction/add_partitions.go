@@ -99,7 +99,7 @@ func (s *shard) add(id string, owner Producer, partitions []Partition, version i
 		return err
 	}
 	if st.status != ongoing {
-		st.status, st.started = ongoing, at.Wall
+		st.status, st.started = ongoing, at.Time()
 		s.setDeadline(id, st, at)
 	} else if !slices.ContainsFunc(partitions, func(p Partition) bool { return !st.includes(p) }) {
 		return nil

@@ -59,7 +59,7 @@ func (s *shard) prepare(id string, st state, outcome kmsg.TransactionState, vers
 		st.current.Epoch++
 	}
 	if st.status != ongoing {
-		st.started = at.Wall
+		st.started = at.Time()
 	}
 	st.status, st.version = outcome, version
 	delete(s.deadlines, id)

@@ -27,7 +27,7 @@ const (
 func (s *shard) setDeadline(id string, st state, at moment) {
 	left := int64(st.timeoutMillis)
 	if !at.WallUnverified {
-		left -= min(max(int64(at.Wall-st.started), 0), left)
+		left -= min(max(int64(at.Time()-st.started), 0), left)
 	}
 	deadline := at.Now.Add(time.Duration(left) * time.Millisecond)
 	s.deadlines[strings.Clone(id)] = deadline
@@ -61,7 +61,7 @@ func (s *shard) expireIDs(at moment, fx *effects) {
 		return
 	}
 	s.expiryAt = at.Now.Add(s.Config.ExpiryCheck)
-	cutoff := at.Wall - record.Timestamp(s.Config.IDExpiration.Milliseconds())
+	cutoff := at.Time() - record.Timestamp(s.Config.IDExpiration.Milliseconds())
 	expired := keysWhere(s.ids, func(e *entry) bool { return e.idle() && e.updated <= cutoff })
 	if len(expired) == 0 {
 		return

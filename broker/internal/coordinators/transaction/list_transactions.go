@@ -37,7 +37,7 @@ func listTransactions(shards []coordination.Shard, req *kmsg.ListTransactionsReq
 	matches := func(e *entry) bool {
 		_, listed := slices.BinarySearch(producers, int64(e.current.ID))
 		return (listed || len(producers) == 0) && (states[e.status] || len(req.StateFilters) == 0) &&
-			(req.Version < 1 || req.DurationFilterMillis < 0 || int64(at.Wall-e.started) > req.DurationFilterMillis)
+			(req.Version < 1 || req.DurationFilterMillis < 0 || int64(at.Time()-e.started) > req.DurationFilterMillis)
 	}
 	for _, s := range shards {
 		ids := s.(*shard).ids

@@ -59,7 +59,7 @@ func (w *MarkerWriter) Write(req *kmsg.WriteTxnMarkersRequest, fromClient bool, 
 				if p := (Partition{t.Topic, index}); invalid != nil || !known(image, p, &t.UnknownTags) {
 					done(cmp.Or(invalid, metadata.ErrUnknownTopic))
 				} else {
-					w.Append(p, record.NewMarker(record.ProducerID(m.ProducerID), record.ProducerEpoch(m.ProducerEpoch), marker, at.Wall), done)
+					w.Append(p, record.NewMarker(record.ProducerID(m.ProducerID), record.ProducerEpoch(m.ProducerEpoch), marker, at.Time()), done)
 				}
 			}
 		}

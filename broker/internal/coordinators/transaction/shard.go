@@ -65,7 +65,7 @@ func (s *shard) Replay(e coordination.Entry) error {
 
 // write records the next state of an id. committed may be nil.
 func write(id string, st state, committed coordination.Operation, at moment, fx *effects) {
-	st.updated = at.Wall
+	st.updated = at.Time()
 	fx.Writes = append(fx.Writes, coordination.Write{Records: []coordination.Record{{Key: encodeKey(id), Value: st.encode()}}, Committed: committed})
 }
 

@@ -1,0 +1,148 @@
+package broker
+
+import (
+	"log/slog"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// joined starts serving once the image contains this process's registration. It runs again
+// after each new registration, but only the first call opens the local replicas.
+func (n *Node) joined() {
+	c := &n.cluster
+	n.updateBrokers()
+	c.fetcher.Register(c.member.Epoch())
+	if !c.partitionsOpen {
+		c.partitionsOpen = true
+		n.applyBrokerConfig()
+		n.table.SetImage(c.image())
+		n.checkpoints.observeLevel(c.image().FeatureLevel())
+		n.markMissingLogs()
+		for p := range c.image().PartitionsOf(n.cfg.ID) {
+			n.assign(p)
+		}
+		n.dropStrays()
+		c.coordinators.setImage(c.image(), metadata.Delta{})
+		n.monitorApplied(nil)
+		n.authorization.imageChanged(metadata.Delta{})
+	}
+	if n.phase != joining {
+		return
+	}
+	n.phase = serving
+	n.log(slog.LevelInfo, "serving", slog.Int("node", int(n.cfg.ID)), slog.String("cluster", n.cfg.ClusterID))
+	deferred := n.deferred
+	n.deferred = nil
+	for _, r := range deferred {
+		n.request(r)
+	}
+}
+
+// applyDelta applies a committed metadata change to the components. Until the partitions are
+// open it only updates the peers, because joined starts from the whole image.
+func (n *Node) applyDelta(d metadata.Delta) {
+	c, at := &n.cluster, n.moment()
+	if len(d.Brokers)+len(d.BrokerConfigs) > 0 {
+		n.updatePeers()
+	}
+	if !c.partitionsOpen {
+		return
+	}
+	if len(d.BrokerConfigs) > 0 {
+		n.applyBrokerConfig()
+	}
+	n.table.SetImage(c.image())
+	n.checkpoints.observeLevel(c.image().FeatureLevel())
+	if len(d.Brokers) > 0 {
+		n.updateBrokers()
+	}
+	for _, t := range d.Deleted {
+		n.table.Deleted(t.Name)
+		for i := range t.Partitions {
+			n.table.Drop(storage.LogID{Topic: t.ID, Partition: i}, true, metadata.ErrUnknownTopic, at, &n.out)
+		}
+	}
+	if len(d.Partitions) > 0 {
+		n.meters.peers.PartitionsChanged()
+	}
+	for _, p := range d.Partitions {
+		n.assign(p)
+	}
+	configured := slices.Values(d.Configured)
+	if len(d.BrokerConfigs) > 0 {
+		configured = c.image().Topics()
+	}
+	for t := range configured {
+		n.table.Configure(t.Name, n.partitionTopic(t).Config, at, &n.out)
+	}
+	c.coordinators.setImage(c.image(), d)
+	n.authorization.imageChanged(d)
+}
+
+// applyBrokerConfig applies the image's dynamic configuration of this broker (KIP-226).
+func (n *Node) applyBrokerConfig() {
+	c := &n.cluster
+	c.broker, c.cachedFor = n.cfg.Broker.On(c.image(), n.cfg.ID), nil
+	n.table.SetBrokerConfig(c.broker, n.moment())
+}
+
+// partitionTopic converts a topic for the table, resolving its configuration against the
+// broker's defaults.
+func (n *Node) partitionTopic(t *metadata.Topic) partition.Topic {
+	c := &n.cluster
+	if c.cachedFor != t {
+		c.cachedFor, c.cachedTopic = t, partition.Topic{ID: t.ID, Name: t.Name, Config: t.Config(c.broker)}
+	}
+	return c.cachedTopic
+}
+
+// assign passes a partition's state to the table, or drops the local replica if the partition
+// is not assigned to this node.
+func (n *Node) assign(p *metadata.Partition) {
+	image := n.cluster.image()
+	id := storage.LogID{Topic: p.Topic, Partition: p.Index}
+	t, ok := image.TopicByID(p.Topic)
+	if !ok {
+		return // deleted by a later record
+	}
+	if !slices.Contains(p.Replicas, n.cfg.ID) {
+		n.table.Drop(id, true, metadata.ErrUnknownTopic, n.moment(), &n.out)
+		return
+	}
+	minISR := image.EffectiveMinISR(p)
+	if len(p.ELR) > 0 {
+		// When several deltas are applied together, the image may have a lower minimum than
+		// p had. Nothing may be committed without the eligible leaders.
+		minISR = max(minISR, len(p.ISR)+1)
+	}
+	n.table.Assign(partition.Assignment{Topic: n.partitionTopic(t), Partition: p, MinISR: minISR}, n.recovered[id], n.moment(), &n.out)
+	delete(n.recovered, id)
+}
+
+// updateBrokers passes the image's brokers and this broker's epoch to the table.
+func (n *Node) updateBrokers() {
+	c := &n.cluster
+	n.table.SetBrokers(n.cfg.ID, c.member.Epoch(), partition.Brokers(c.image()), n.moment(), &n.out)
+}
+
+// dropStrays deletes the recovered logs of deleted topics, and of partitions that were
+// reassigned to other nodes. It keeps the logs of topics that the image does not know: the
+// metadata may have been lost, and wasting space is better than deleting records.
+func (n *Node) dropStrays() {
+	image := n.cluster.image()
+	for _, id := range sortedLogs(n.recovered) {
+		_, known := image.Partition(id.Topic, id.Partition) // if so, it is assigned elsewhere: assign has taken the local replicas
+		if known || image.Deleted(id.Topic) {
+			assert.Reached("broker: log of a deleted topic removed at start")
+			n.out.Jobs = append(n.out.Jobs, job.Delete{Log: id})
+		} else {
+			n.log(slog.LevelWarn, "keeping a stray log of an unknown topic; it is not served", slog.String("log", id.String()))
+		}
+	}
+	clear(n.recovered)
+}

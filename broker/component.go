@@ -1,0 +1,106 @@
+package broker
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// A component connects one state machine to the rest of the node. Components run from the end
+// of recovery until the closing phase.
+type component interface {
+	// nextWake returns when wake is due, or clock.Never.
+	nextWake() clock.Instant
+	wake(now clock.Instant)
+	// flush drains the state machine's output, and reports whether there was any.
+	flush() bool
+	// response takes the result of Node.call. r.Call is the seq that was passed there.
+	response(r PeerReply)
+}
+
+// newComponents lists the node's components, in the order in which they wake and flush.
+func (n *Node) newComponents() []component {
+	return []component{
+		replicationComponent{n},
+		controllerComponent{n},
+		membershipComponent{n},
+		forwardingComponent{n},
+		fetcherComponent{n},
+		&n.cluster.coordinators,
+		&n.cluster.transactions,
+	}
+}
+
+// running returns the components, or none during recovery.
+func (n *Node) running() []component {
+	if n.cluster.office == nil {
+		return nil
+	}
+	return n.components
+}
+
+// flushComponents flushes each component once, and reports whether any had output.
+func (n *Node) flushComponents() (busy bool) {
+	for _, c := range n.running() {
+		if busy = c.flush() || busy; n.phase >= closing {
+			return true
+		}
+	}
+	return busy
+}
+
+// localConn is the connection id of the requests that a node sends to itself.
+const localConn = ^uint64(0)
+
+// call sends a request on behalf of a component to a node, which may be this one.
+func (n *Node) call(from component, to metadata.NodeID, seq uint64, req kmsg.Request) {
+	switch {
+	case to == n.cfg.ID:
+		n.callLocal(from, seq, wire.Request{Body: req})
+	case n.env.Peers == nil:
+		from.response(PeerReply{From: to, Call: CallID(seq), Err: wire.ErrPeerGone})
+	default:
+		n.env.Peers.Call(to, n.callID(from, seq), req)
+	}
+}
+
+// callID combines a component's sequence number with its position, so that a response is
+// routed without a lookup table.
+func (n *Node) callID(from component, seq uint64) CallID {
+	return CallID(seq)*CallID(len(n.components)) + CallID(slices.Index(n.components, from))
+}
+
+// peerReply passes a response to the component that made the call.
+func (n *Node) peerReply(r PeerReply) {
+	count := CallID(len(n.components))
+	from := n.components[r.Call%count]
+	r.Call /= count
+	from.response(r)
+}
+
+// callLocal dispatches a request from this node to itself, without the network.
+func (n *Node) callLocal(from component, seq uint64, r wire.Request) {
+	r.Peer = n.cfg.ID
+	r.SetContext(wire.AttachedContext(r.Body)) // no effect on a forwarded request
+	n.request(Request{Caller: Caller{Conn: localConn, Seq: uint64(n.callID(from, seq))}, Request: r})
+}
+
+// localReply handles the response to a request from callLocal.
+func (n *Node) localReply(r wire.Reply) {
+	reply := PeerReply{From: n.cfg.ID, Call: CallID(r.Caller.Seq), Response: r.Response.Body, Err: r.Response.Err}
+	if r.Response.Close {
+		reply.Err = wire.ErrPeerGone
+	}
+	n.peerReply(reply)
+}
+
+// send sends a one-way request to another node. A request to this node is dropped.
+func (n *Node) send(to metadata.NodeID, req kmsg.Request) {
+	if n.env.Peers != nil && to != n.cfg.ID {
+		n.env.Peers.Call(to, 0, req)
+	}
+}

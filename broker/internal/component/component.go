@@ -1,0 +1,41 @@
+// Package component holds the types that all state machines of a node share.
+package component
+
+import (
+	"cmp"
+	"log/slog"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Line is a log message. Text is constant; values go in Attrs.
+type Line struct {
+	Level slog.Level
+	Text  string
+	Attrs []slog.Attr
+}
+
+// Call is a request to another node, or to this one.
+type Call struct {
+	To  metadata.NodeID
+	Seq uint64 // comes back with the response
+	Req kmsg.Request
+}
+
+// Moment is the time of an event.
+type Moment struct {
+	Now  clock.Instant
+	Wall record.Timestamp // by this node's clock
+	// Cluster is the wall time that the cluster agrees on, or 0 if it is unknown.
+	// Data expires by it, so that one wrong clock deletes nothing.
+	Cluster record.Timestamp
+	// WallUnverified means that the cluster does not confirm Time, so nothing may expire by it.
+	WallUnverified bool
+}
+
+// Time returns the cluster time if it is known, and otherwise Wall.
+func (m Moment) Time() record.Timestamp { return cmp.Or(m.Cluster, m.Wall) }

@@ -1,0 +1,73 @@
+package broker
+
+import (
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/membership"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// membershipComponent runs the broker's registration, heartbeats and lease.
+type membershipComponent struct{ node *Node }
+
+func (mc membershipComponent) nextWake() clock.Instant { return mc.node.cluster.member.NextWake() }
+
+func (mc membershipComponent) wake(now clock.Instant) {
+	c := &mc.node.cluster
+	if c.member.DiskStalled(mc.node.watchdog.stalled(), &c.memberOut) {
+		c.office.Resign(now, &c.officeOut) // a controller never fences its own broker
+	}
+	c.member.Wake(now, &c.memberOut)
+}
+
+func (mc membershipComponent) response(r PeerReply) {
+	c := &mc.node.cluster
+	c.member.Answer(uint64(r.Call), r.Response, r.Err, mc.node.env.Clock.Now(), &c.memberOut)
+}
+
+func (mc membershipComponent) flush() bool {
+	n := mc.node
+	c := &n.cluster
+	out := c.memberOut
+	c.memberOut = membership.Out{}
+	for _, call := range out.Calls {
+		n.call(mc, call.To, call.Seq, call.Req)
+	}
+	for _, l := range out.Lines {
+		n.log(l.Level, l.Text, l.Attrs...)
+	}
+	if out.Lease != nil {
+		n.meters.lease.Set(*out.Lease, n.env.Clock.Now())
+		n.table.Lease(*out.Lease, n.moment(), &n.out)
+		c.coordinators.lease(*out.Lease)
+	}
+	if out.Joined {
+		n.joined()
+	}
+	if out.Released && n.phase == leaving {
+		n.phase = stopping
+		c.office.Resign(n.env.Clock.Now(), &c.officeOut)
+		n.table.Drain(n.moment(), &n.out)
+	}
+	if out.Err != nil {
+		n.stop(out.Err)
+	}
+	return out.Lease != nil || out.Joined || out.Released || out.Err != nil || len(out.Calls)+len(out.Lines) > 0
+}
+
+// updatePeers passes the addresses of all known nodes to the host.
+func (n *Node) updatePeers() {
+	if c := &n.cluster; n.env.Peers != nil {
+		n.env.Peers.SetPeers(membership.Peers(c.image(), &c.knownPeers, n.cfg.ID, c.office.Log().Leader() != metadata.NoNode))
+	}
+}
+
+// learnPeerAddress records the peer address that a node has reported for itself.
+func (n *Node) learnPeerAddress(node metadata.NodeID, address string) {
+	changed, line := n.cluster.knownPeers.Met(node, address, n.env.Clock.Now())
+	if changed {
+		n.updatePeers()
+	}
+	if line != nil {
+		n.log(line.Level, line.Text, line.Attrs...)
+	}
+}

@@ -1,0 +1,120 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/office"
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// controllerComponent runs the metadata log and, on its leader, the controller.
+type controllerComponent struct{ node *Node }
+
+func (cc controllerComponent) nextWake() clock.Instant { return cc.node.cluster.office.NextWake() }
+
+func (cc controllerComponent) wake(now clock.Instant) {
+	c := &cc.node.cluster
+	c.office.Wake(now, &c.officeOut)
+}
+
+func (cc controllerComponent) response(r PeerReply) {
+	cc.node.cluster.office.Answer(uint64(r.Call), r.Response)
+}
+
+func (cc controllerComponent) flush() bool {
+	n := cc.node
+	c, now := &n.cluster, n.env.Clock.Now()
+	out := c.officeOut
+	c.officeOut = office.Out{}
+	if out.Save != nil {
+		n.meters.quorum.Saving(now)
+		n.env.Disk.Submit(job.SaveQuorum{Records: out.Save.Records, Replace: out.Save.Replace})
+	}
+	for _, j := range out.Joining {
+		n.learnPeerAddress(metadata.NodeID(j.Node), j.Address)
+	}
+	n.sendQuorum(out.Messages)
+	for _, d := range out.Deltas {
+		if n.env.Applied != nil {
+			n.env.Applied(d)
+		}
+		n.applyDelta(d)
+	}
+	if len(out.Deltas) > 0 || out.Leader != nil {
+		n.monitorApplied(out.Deltas)
+	}
+	for _, l := range out.Lines {
+		n.log(l.Level, l.Text, l.Attrs...)
+	}
+	if out.Err != nil {
+		n.stop(out.Err)
+		return true
+	}
+	if s := c.office.Outsiders().Successor(); s != nil {
+		n.leaveSupersededQuorum(s)
+		return true
+	}
+	log := c.office.Log()
+	if f := log.Quorum().Fork(); f != nil && c.partitionsOpen { // a node that has not served stays up, to report it
+		n.stop(fmt.Errorf("%s; %s", f.Cause(), f.NextStep()))
+		return true
+	}
+	n.meters.quorum.Applied(log.Quorum().Applied(), now)
+	c.member.ObserveWall(n.env.Clock.Wall(), now, &c.memberOut)
+	c.member.Lone(c.office.Lone(), now, &c.memberOut)
+	c.member.Image(log.Image(), log.Applied(), now, &c.memberOut)
+	c.forward.Applied(log.Applied(), &c.forwardOut)
+	if out.Leader != nil {
+		c.member.Leader(*out.Leader, now, &c.memberOut)
+		c.forward.Leader(*out.Leader, &c.forwardOut)
+		c.pendingISRChanges.Moved(n.table, n.moment(), &n.out)
+		n.updatePeers()
+	}
+	n.out.Replies = append(n.out.Replies, out.Replies...)
+	for _, call := range out.Calls {
+		n.call(cc, call.To, call.Seq, call.Req)
+	}
+	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Calls)+len(out.Deltas)+len(out.Replies)+len(out.Lines) > 0
+}
+
+// sendQuorum sends Raft messages. Consecutive messages to one node share a request. The sends
+// are deferred until the requests are complete, so the last request goes first.
+func (n *Node) sendQuorum(messages []quorum.Message) {
+	var last *wire.QuorumMessages
+	for i, m := range messages {
+		if i == 0 || m.To != messages[i-1].To {
+			last = &wire.QuorumMessages{From: n.cfg.ID, Address: n.cfg.peerAddress()}
+			defer n.send(metadata.NodeID(m.To), last)
+		}
+		last.Messages = append(last.Messages, m.Marshal())
+	}
+}
+
+// quorumSaved handles the result of a job.SaveQuorum.
+func (n *Node) quorumSaved(err error) {
+	c, now := &n.cluster, n.env.Clock.Now()
+	if errors.Is(err, storage.ErrNoSpace) {
+		assert.Reached("broker: no space for metadata")
+		c.office.SaveFailed(now)
+		return
+	}
+	c.office.Saved(now, &c.officeOut)
+	n.meters.quorum.Saved(n.Quorum().Leading(), n.Quorum().LastIndex())
+}
+
+// peerDown handles the hint that another node's process has exited.
+func (n *Node) peerDown(peer metadata.NodeID) {
+	if n.monitor != nil {
+		n.monitor.PeerDown(peer)
+	}
+	if c := &n.cluster; c.office != nil {
+		c.office.Down(peer, n.env.Clock.Now(), &c.officeOut)
+	}
+}

@@ -1,0 +1,133 @@
+package broker
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/fetcher"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/wire"
+)
+
+// replicationComponent carries the table's messages to the controller and to leaders.
+type replicationComponent struct{ node *Node }
+
+func (rc replicationComponent) nextWake() clock.Instant { return rc.node.cluster.progress.nextWake() }
+
+func (rc replicationComponent) wake(clock.Instant) { rc.node.sendProgress() }
+
+// flush does nothing, because flushReplication runs with the rest of the table's output.
+func (rc replicationComponent) flush() bool { return false }
+
+func (rc replicationComponent) response(r PeerReply) {
+	n := rc.node
+	resp, _ := r.Response.(*kmsg.AlterPartitionResponse)
+	n.cluster.pendingISRChanges.Altered(n.table, uint64(r.Call), resp, r.Err, n.moment(), &n.out)
+}
+
+// flushReplication passes the table's replication output to the fetcher, the membership, the
+// controller and other brokers. It reports whether flush needs another pass.
+func (n *Node) flushReplication() bool {
+	c, out := &n.cluster, &n.out
+	busy := len(out.AlterISR)+len(out.Follow)+len(out.Progress) > 0
+	for _, f := range out.Follow {
+		c.fetcher.Follow(fetcher.Follow(f), n.env.Clock.Now())
+	}
+	n.queueProgress(out.Progress)
+	for _, check := range out.Checks {
+		n.send(check.To, check.Req)
+	}
+	for _, m := range out.Repairs {
+		n.send(m.To, m.Req)
+	}
+	out.Follow, out.Progress, out.Checks, out.Repairs = out.Follow[:0], out.Progress[:0], nil, nil
+	if len(out.Damaged) > 0 {
+		busy = true
+		c.member.Damaged(out.Damaged, n.env.Clock.Now(), &c.memberOut)
+		out.Damaged = nil
+	}
+	if out.Checkpoint {
+		out.Checkpoint, n.checkpoints.forced = false, true
+	}
+	if out.Candidacies != nil {
+		busy = true
+		c.member.ReportCandidacies(out.Candidacies, n.env.Clock.Now(), &c.memberOut)
+		out.Candidacies = nil
+	}
+	if proposals := out.AlterISR; len(proposals) > 0 {
+		out.AlterISR = nil
+		seq, req := c.pendingISRChanges.Ask(n.cfg.ID, c.member.Epoch(), proposals)
+		if leader := c.office.Log().Leader(); leader != metadata.NoNode {
+			n.call(replicationComponent{n}, leader, seq, req)
+		} else {
+			c.pendingISRChanges.Altered(n.table, seq, nil, metadata.ErrNotController, n.moment(), out)
+		}
+	}
+	return busy
+}
+
+// progressQueue holds a follower's synced offsets until the next Wake, which it schedules
+// immediately. A host delivers all results of a commit group before that Wake, so each leader
+// gets one message per group instead of one per partition.
+type progressQueue struct {
+	pending []partition.ProgressTo
+	epoch   metadata.BrokerEpoch // under which they were queued
+}
+
+func (q *progressQueue) nextWake() clock.Instant {
+	if len(q.pending) == 0 {
+		return clock.Never
+	}
+	return 0
+}
+
+func (n *Node) queueProgress(progress []partition.ProgressTo) {
+	q := &n.cluster.progress
+	if epoch := n.cluster.member.Epoch(); epoch != q.epoch {
+		n.sendProgress()
+		q.epoch = epoch
+	}
+	q.pending = append(q.pending, progress...)
+}
+
+func (n *Node) sendProgress() {
+	q := &n.cluster.progress
+	for _, r := range partition.Reports(n.cfg.ID, q.epoch, q.pending) {
+		n.send(r.To, r.Req)
+	}
+	q.pending = q.pending[:0]
+}
+
+// fetcherComponent fetches from the leaders of the partitions that this broker follows.
+type fetcherComponent struct{ node *Node }
+
+func (fc fetcherComponent) nextWake() clock.Instant { return fc.node.cluster.fetcher.NextWake() }
+
+func (fc fetcherComponent) wake(now clock.Instant) {
+	c := &fc.node.cluster
+	c.fetcher.Wake(now, &c.fetcherOut)
+}
+
+func (fc fetcherComponent) response(r PeerReply) {
+	c := &fc.node.cluster
+	fetched, _ := r.Response.(*wire.Fetched)
+	c.fetcher.Answer(r.From, uint64(r.Call), fetched, r.Err, fc.node.env.Clock.Now(), &c.fetcherOut)
+}
+
+func (fc fetcherComponent) flush() bool {
+	n := fc.node
+	c := &n.cluster
+	out := c.fetcherOut
+	c.fetcherOut = fetcher.Out{}
+	for _, call := range out.Calls {
+		n.call(fc, call.To, call.Seq, call.Req)
+	}
+	for _, r := range out.Received {
+		n.table.Received(r.From, r.LeaderEpoch, &r.FetchedPartition, n.moment(), &n.out)
+	}
+	for _, l := range out.Lines {
+		n.log(l.Level, l.Text, l.Attrs...)
+	}
+	return len(out.Calls)+len(out.Received)+len(out.Lines) > 0
+}
