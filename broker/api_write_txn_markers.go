@@ -10,7 +10,7 @@ func init() { handle(handleWriteTxnMarkers) }
 
 func handleWriteTxnMarkers(n *Node, r *Request, req *kmsg.WriteTxnMarkersRequest) {
 	c := &n.cluster
-	c.transactions.markers.Write(req, r.Peer == wire.NoPeer, n.Image(), c.coordinators.moment(), func(resp kmsg.Response) {
+	c.transactions.markers.Write(req, r.Peer == wire.NoPeer, n.Image(), n.moment(), func(resp kmsg.Response) {
 		n.reply(r.Caller, resp)
 	})
 }
