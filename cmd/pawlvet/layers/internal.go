@@ -3,13 +3,14 @@ package layers
 import "strings"
 
 // allowedImports returns the table entry that applies to a package. A package
-// under X/internal with no entry of its own may import X and whatever X may.
+// under X/internal with no entry of its own may import X and whatever X may. Those under
+// broker/internal must have an entry, since broker imports nearly everything.
 func allowedImports(name string) (line string, ok bool) {
-	if line, ok = may[name]; ok {
+	if line, ok = importTable[name]; ok {
 		return line, true
 	}
 	parent, ok := internalParent(name)
-	if !ok {
+	if !ok || parent == "broker" {
 		return "", false
 	}
 	if line, _ = allowedImports(parent); line == anything {
@@ -21,7 +22,7 @@ func allowedImports(name string) (line string, ok bool) {
 // internalTo reports whether imp is under X/internal, has no table entry, and
 // importer is X or below X.
 func internalTo(imp, importer string) bool {
-	_, listed := may[imp]
+	_, listed := importTable[imp]
 	parent, ok := internalParent(imp)
 	return !listed && ok && within(importer, parent)
 }

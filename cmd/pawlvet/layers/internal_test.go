@@ -18,7 +18,8 @@ func TestInternalPackagesFollowTheirParent(t *testing.T) {
 		{"storage/internal/a", "storage/job", false},
 		{"storage/internal/a", "broker", false},
 		{"broker", "storage/internal/a", false},
-		{"broker/internal/a", "broker/host", false},
+		{"broker/internal/a", "broker/clock", false},
+		{"broker/internal/control/accrual", "broker/partition", false},
 		{"broker/internal/a", "github.com/spf13/cobra", false},
 		{"storage/internals", "storage/vfs", false},
 	} {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Module is the module whose packages are on the map.
+// Module is the module whose imports are checked.
 const Module = "github.com/pawlbroker/pawl"
 
 // Package is one package of the module and what it imports, as import paths.
@@ -18,7 +18,7 @@ type Package struct {
 	TestImports []string
 }
 
-// Name is the package's place on the map: its path below the module.
+// Name returns a package's path below the module.
 func Name(path string) string { return strings.TrimPrefix(strings.TrimPrefix(path, Module), "/") }
 
 // Check returns a line for every import that the table does not have, every
@@ -53,7 +53,7 @@ func Check(pkgs []Package) []string {
 // tests keep too.
 func forbidden(name string, p Package) (findings []string) {
 	for _, n := range never {
-		if !within(name, n.room) {
+		if !within(name, n.tree) {
 			continue
 		}
 		for _, imp := range own(p.Imports) {
@@ -67,8 +67,8 @@ func forbidden(name string, p Package) (findings []string) {
 			}
 		}
 	}
-	for _, room := range coreRooms {
-		if !within(name, room) || slices.ContainsFunc(hosts, func(host string) bool { return within(name, host) }) {
+	for _, tree := range coreTrees {
+		if !within(name, tree) || slices.ContainsFunc(hosts, func(host string) bool { return within(name, host) }) {
 			continue
 		}
 		for _, imp := range p.Imports {
@@ -81,13 +81,13 @@ func forbidden(name string, p Package) (findings []string) {
 	return findings
 }
 
-// unused reports lines of the map for packages that are gone. Only a whole
+// unused reports lines of the table for packages that are gone. Only a whole
 // module can tell; a few packages alone are checked as they are.
 func unused(found map[string]bool) (findings []string) {
 	if !found["broker"] || !found["storage"] || !found["sim"] {
 		return nil
 	}
-	for name := range may {
+	for name := range importTable {
 		if !found[name] {
 			findings = append(findings, fmt.Sprintf("%s: in the import table, but not in the module: remove its line from cmd/pawlvet/layers/table.go", name))
 		}
@@ -114,5 +114,5 @@ func foreign(imp string) bool {
 	return strings.Contains(first, ".") && !within(imp, Module)
 }
 
-// within reports whether a path is room or below it.
-func within(path, room string) bool { return path == room || strings.HasPrefix(path, room+"/") }
+// within reports whether a path is tree or below it.
+func within(path, tree string) bool { return path == tree || strings.HasPrefix(path, tree+"/") }

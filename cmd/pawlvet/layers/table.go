@@ -3,10 +3,9 @@ package layers
 // anything marks a package that may import every package of ours.
 const anything = "*"
 
-// may is the map of the house: for each package, named by its path below the
-// module, the packages of ours that it may import. Internal packages need no
-// entry; see allowedImports.
-var may = map[string]string{
+// importTable lists the packages of this module that each package may import, by their paths
+// below the module. See allowedImports for internal packages without an entry.
+var importTable = map[string]string{
 	// storage: blocks, and knows no brokers, topics or clients.
 	"storage/assert":     "",
 	"storage/record":     "storage/assert",
@@ -17,24 +16,24 @@ var may = map[string]string{
 	"storage":            "storage/assert storage/checkpoint storage/codec storage/journal storage/record storage/vfs",
 	"storage/job":        "storage storage/assert storage/codec storage/record storage/vfs",
 
-	// Deciders: pure, time passed in.
+	// State machines, which take the time as an argument.
 	"broker/health":         "",
 	"broker/clock":          "storage/assert",
-	"broker/metadata":       "storage/assert storage/record broker/health",
+	"broker/metadata":       "storage/assert storage/record broker/health broker/internal/access/secret",
 	"broker/replica":        "storage storage/assert storage/record broker/clock broker/metadata",
 	"broker/producer":       "storage storage/assert storage/record broker/clock",
-	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health",
-	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire",
-	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire",
-	"broker/partition":      "storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry",
-	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire",
-	"broker/quorum":         "storage/assert broker/clock",
+	"broker/wire":           "storage storage/assert storage/codec storage/record broker/metadata broker/producer broker/replica broker/health broker/internal/protocol/api",
+	"broker/session":        "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/list",
+	"broker/fetcher":        "storage storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/list",
+	"broker/partition":      "storage storage/assert storage/codec storage/job storage/record broker/clock broker/metadata broker/producer broker/replica broker/session broker/wire broker/telemetry broker/internal/access/quota broker/internal/component broker/internal/control/candidate broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/protocol/api broker/internal/protocol/listeners",
+	"broker/controller":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/scram broker/internal/control/accrual broker/internal/control/balance broker/internal/control/candidate broker/internal/protocol/api broker/internal/protocol/listeners",
+	"broker/quorum":         "storage/assert broker/clock broker/internal/access/secret",
 	"broker/metalog":        "storage/assert broker/clock broker/metadata broker/quorum",
-	"broker/membership":     "storage/assert storage/record broker/clock broker/metadata broker/wire",
-	"broker/office":         "storage/assert storage/record broker/clock broker/controller broker/metadata broker/metalog broker/quorum broker/wire",
+	"broker/membership":     "storage/assert storage/record broker/clock broker/metadata broker/wire broker/internal/component broker/internal/control/candidate broker/internal/protocol/listeners",
+	"broker/office":         "storage/assert storage/record broker/clock broker/controller broker/metadata broker/metalog broker/quorum broker/wire broker/internal/component broker/internal/control/balance broker/internal/control/candidate broker/internal/control/demotion broker/internal/protocol/api",
 	"broker/group/assignor": "storage/assert broker/metadata",
-	"broker/group":          "storage/assert storage/record broker/clock broker/group/assignor broker/metadata broker/wire broker/telemetry",
-	"broker/coordinator":    "storage storage/assert storage/codec storage/job storage/record broker/clock broker/group broker/metadata broker/wire",
+	"broker/group":          "storage/assert storage/record broker/clock broker/group/assignor broker/metadata broker/wire broker/telemetry broker/internal/component broker/internal/coordinators/coordination broker/internal/protocol/api",
+	"broker/coordinator":    "storage storage/assert storage/codec storage/job storage/record broker/clock broker/group broker/metadata broker/wire broker/internal/coordinators/coordination broker/internal/protocol/api",
 	"broker/forward":        "storage/assert broker/clock broker/metadata broker/wire",
 
 	// Shared by the broker, the simulator and the commands.
@@ -47,19 +46,42 @@ var may = map[string]string{
 	// Offline tools that the simulator runs too.
 	"broker/survivor": "storage storage/record storage/vfs broker/controller broker/metadata broker/quorum",
 
-	// The switchboard, and the real host.
-	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict",
-	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record",
+	// The dispatcher and the production host.
+	"broker":            "storage storage/assert storage/job storage/record broker/clock broker/controller broker/coordinator broker/fetcher broker/forward broker/group broker/membership broker/metadata broker/office broker/partition broker/producer broker/quorum broker/replica broker/wire broker/telemetry broker/health broker/predict broker/internal/access/apiauth broker/internal/access/audit broker/internal/access/authorizer broker/internal/access/quota broker/internal/access/secret broker/internal/control/accrual broker/internal/coordinators/coordination broker/internal/coordinators/transaction broker/internal/monitoring/meter broker/internal/monitoring/monitor broker/internal/protocol/api",
+	"broker/recording":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/codec storage/job storage/record broker/internal/access/secret",
 	"broker/host":       "broker broker/clock broker/metadata broker/recording broker/wire storage storage/assert storage/checkpoint storage/job storage/record storage/vfs broker/textfile",
-	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs broker/gate",
-	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security",
+	"broker/transport":  "broker broker/clock broker/metadata broker/wire storage storage/assert storage/vfs broker/gate broker/internal/protocol/api",
+	"broker/tcp":        "broker broker/clock broker/metadata broker/transport broker/wire storage storage/assert storage/record storage/vfs broker/telemetry broker/security broker/internal/access/audit",
 	"broker/peer":       "broker broker/clock broker/metadata broker/transport broker/wire storage/assert broker/security",
-	"broker/standalone": "broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history",
-	"broker/admin":      "broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock",
+	"broker/standalone": "broker broker/host broker/metadata broker/partition broker/peer broker/recording broker/tcp broker/wire storage storage/job storage/vfs broker/telemetry broker/health broker/predict broker/transport broker/security broker/internal/monitoring/history broker/internal/access/audit broker/internal/access/scram broker/internal/protocol/listeners",
+	"broker/admin":      "broker/metadata broker/partition broker/standalone broker/tcp broker/wire storage broker/telemetry broker/health broker/predict broker/security storage/record storage/codec broker/internal/monitoring/history broker/gate broker/clock broker/internal/access/authorizer broker/internal/access/audit broker/internal/control/balance broker/internal/protocol/api",
 
-	"broker/internal/monitoring/history": "broker/health storage/vfs",
+	// The internal packages of the core, by subject.
+	"broker/internal/access/apiauth":            "broker/internal/access/authorizer broker/internal/protocol/api broker/metadata broker/wire",
+	"broker/internal/access/audit":              "broker/clock broker/internal/protocol/api broker/metadata broker/wire",
+	"broker/internal/access/authorizer":         "broker/metadata broker/wire",
+	"broker/internal/access/quota":              "broker/clock broker/metadata",
+	"broker/internal/access/scram":              "broker/internal/access/secret broker/metadata broker/wire",
+	"broker/internal/access/secret":             "storage/assert",
+	"broker/internal/component":                 "broker/clock broker/metadata storage/record",
+	"broker/internal/control/accrual":           "",
+	"broker/internal/control/balance":           "broker/metadata",
+	"broker/internal/control/candidate":         "broker/metadata broker/wire storage storage/record",
+	"broker/internal/control/demotion":          "broker/metadata storage/assert",
+	"broker/internal/coordinators/coordination": "broker/clock broker/internal/component broker/metadata broker/replica broker/wire storage storage/assert storage/job storage/record",
+	"broker/internal/coordinators/transaction":  "broker/clock broker/internal/coordinators/coordination broker/internal/protocol/api broker/metadata broker/producer broker/replica broker/wire storage/assert storage/record",
+	"broker/internal/disk/cleanup":              "broker/metadata storage storage/record",
+	"broker/internal/disk/diskspace":            "broker/clock",
+	"broker/internal/list":                      "",
+	"broker/internal/monitoring/alert":          "broker/health",
+	"broker/internal/monitoring/history":        "broker/health storage/vfs",
+	"broker/internal/monitoring/meter":          "broker/clock broker/metadata broker/quorum broker/telemetry broker/wire storage storage/job",
+	"broker/internal/monitoring/monitor":        "broker/clock broker/health broker/internal/monitoring/alert broker/metadata broker/predict broker/quorum broker/telemetry broker/wire",
+	"broker/internal/protocol/api":              "broker/metadata storage/assert",
+	"broker/internal/protocol/listeners":        "broker/metadata broker/wire",
+	"broker/internal/scripttest":                "",
 
-	// The judge, who does not know the accused, and what clients do.
+	// Checkers and workloads, which do not import the broker.
 	"linearizability/history":   "",
 	"linearizability/anomaly":   "linearizability/history",
 	"linearizability/model":     "linearizability/history",
@@ -138,10 +160,10 @@ var may = map[string]string{
 	"cmd/pawlvet/size":        "",
 }
 
-// rule says that no package of a room imports the target room, whatever the
+// rule says that no package of a tree imports the target tree, whatever the
 // map has.
 type rule struct {
-	room   string
+	tree   string
 	target string
 	tests  bool // its tests neither
 	why    string
@@ -173,10 +195,10 @@ var never = []rule{
 	{"maelstrom/checker", "broker", true, "a checker must be independent of the system under test"},
 }
 
-// coreRooms may use only coreDependencies, beside the standard library. Their
+// coreTrees may use only coreDependencies, beside the standard library. Their
 // hosts may use more.
 var (
-	coreRooms = []string{"storage", "broker"}
+	coreTrees = []string{"storage", "broker"}
 	hosts     = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/security"}
 
 	coreDependencies = []string{
