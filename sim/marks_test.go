@@ -17,6 +17,7 @@ import (
 
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/faultspec"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -103,6 +104,12 @@ func TestEveryFaultIsInFaultsMD(t *testing.T) {
 		named, counted := "`"+f.String()+"`", sim.Happened(f)
 		if !strings.Contains(string(text), "| "+named+" | "+counted+" | ") && !strings.Contains(string(text), named+" (counted as: "+counted+")") {
 			t.Errorf("%s, which is counted as %q", named, counted)
+		}
+	}
+	for _, n := range faultspec.All() {
+		row := "| `" + n.Name + "` | " + sim.Happened(swarm.Fault(n.ID)) + " | " + n.Description + " |"
+		if !strings.Contains(string(text), row) {
+			t.Errorf("FAULTS.md lacks this row:\n%s", row)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func Run(p plan.Plan, o Options) (Result, error) { return newWorld(p).run(o) }
 func newWorld(p plan.Plan) *World {
 	cfg := p.Config
 	for _, f := range p.Faults {
-		cfg.Faults[f.Kind] = max(cfg.Faults[f.Kind], 1) // a planned fault is enabled at any rate
+		cfg.SetIntervalMillis(f.Kind, max(cfg.IntervalMillis(f.Kind), 1)) // a planned fault is enabled at any rate
 	}
 	c := cluster.New(p.Seed, cfg)
 	load := workload.New(c)

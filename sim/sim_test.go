@@ -167,10 +167,11 @@ func TestEveryFaultStrikes(t *testing.T) {
 		cfg := swarm.Base()
 		cfg.DurationMillis = 1500
 		list, _ := swarm.ParseFaults(f)
-		cfg.Faults[list[0]] = 100
+		cfg.SetIntervalMillis(list[0], 100)
 		if cfg.Validate() != nil {
 			cfg.Nodes, cfg.Voters, cfg.Replication, cfg.MinISR, cfg.Operators, cfg.OperateMillis = 4, 3, 3, 2, 1, 100
-			cfg.Faults[list[0]], cfg.DurationMillis = 400, 3000
+			cfg.DurationMillis = 3000
+			cfg.SetIntervalMillis(list[0], 400)
 			if list[0] == swarm.Absence {
 				cfg.Operators = 0 // who changes at any moment what a node may be away for
 			}
@@ -187,7 +188,7 @@ func TestEveryFaultStrikes(t *testing.T) {
 		"clean stop", "net: split send", "recovery", "recovery replayed the journal", "stopped over a disk error",
 		"operator: partition moved", "operator: voter added",
 	}
-	for kind := range swarm.FaultKinds {
+	for kind := range swarm.Faults() {
 		wanted = append(wanted, sim.Happened(kind))
 	}
 	for _, name := range wanted {

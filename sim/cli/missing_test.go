@@ -10,9 +10,10 @@ import (
 )
 
 // whole is a sweep in which everything has happened.
-func whole(seeds int) (s summary, wanted [swarm.FaultKinds]bool) {
+func whole(seeds int) (s summary, wanted map[swarm.Fault]bool) {
+	wanted = map[swarm.Fault]bool{}
 	s = summary{Seeds: seeds, Faults: map[string]int64{}, Reached: map[string]int64{}}
-	for kind := range swarm.FaultKinds {
+	for kind := range swarm.Faults() {
 		wanted[kind] = true
 		s.Faults[sim.Happened(kind)] = 1
 		for _, mark := range sim.Strikes(kind) {
@@ -62,7 +63,7 @@ func TestAMarkThatCannotBeReachedMustNotBe(t *testing.T) {
 }
 
 func TestEveryKindOfFaultHasANameInTheTally(t *testing.T) {
-	for kind := range swarm.FaultKinds {
+	for kind := range swarm.Faults() {
 		if sim.Happened(kind) == "" {
 			t.Errorf("%s has none", kind)
 		}
@@ -72,8 +73,8 @@ func TestEveryKindOfFaultHasANameInTheTally(t *testing.T) {
 func TestTheConfigurationsSayWhichFaultsWereWanted(t *testing.T) {
 	cfg := swarm.Base()
 	cfg.Faults[swarm.Cut] = 100
-	var wanted [swarm.FaultKinds]bool
-	if err := want(&wanted, cfg.String()); err != nil || !wanted[swarm.Cut] || wanted[swarm.Kill] {
+	wanted := map[swarm.Fault]bool{}
+	if err := want(wanted, cfg.String()); err != nil || !wanted[swarm.Cut] || wanted[swarm.Kill] {
 		t.Errorf("%v, %v", wanted, err)
 	}
 }

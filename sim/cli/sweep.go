@@ -235,7 +235,7 @@ func (s *sweep) run(stdout, stderr io.Writer) error {
 		defer workers[i].stop()
 	}
 	sum := summary{Faults: map[string]int64{}, Reached: map[string]int64{}}
-	var wanted [swarm.FaultKinds]bool
+	wanted := map[swarm.Fault]bool{}
 	start := time.Now()
 	enc := json.NewEncoder(stdout)
 	progress := newProgress(stderr)
@@ -246,7 +246,7 @@ func (s *sweep) run(stdout, stderr io.Writer) error {
 		}
 		sum.add(&rep)
 		if s.marks {
-			if err := want(&wanted, rep.Config); err != nil {
+			if err := want(wanted, rep.Config); err != nil {
 				return err
 			}
 		}
@@ -325,18 +325,18 @@ const (
 )
 
 // want notes the faults that a run had in its configuration.
-func want(wanted *[swarm.FaultKinds]bool, config string) error {
+func want(wanted map[swarm.Fault]bool, config string) error {
 	cfg, err := swarm.Parse(config)
-	for kind, every := range cfg.Faults {
-		wanted[kind] = wanted[kind] || every > 0
+	for kind := range swarm.Faults() {
+		wanted[kind] = wanted[kind] || cfg.IntervalMillis(kind) > 0
 	}
 	return err
 }
 
 // missing is what has never happened, though it was to.
-func (s *summary) missing(wanted [swarm.FaultKinds]bool) []string {
+func (s *summary) missing(wanted map[swarm.Fault]bool) []string {
 	var out []string
-	for kind := range swarm.FaultKinds {
+	for kind := range swarm.Faults() {
 		if s.Seeds >= seedsForFaults && wanted[kind] && s.Faults[sim.Happened(kind)] == 0 {
 			out = append(out, fmt.Sprintf("fault %s never took effect: no %q", kind, sim.Happened(kind)))
 		}

@@ -115,7 +115,9 @@ func (s *shrinker) cluster() {
 			c.Voters -= 2 // an even number bears no more than one less
 		}
 		c.Replication, c.MinISR = min(c.Replication, n), min(c.MinISR, n)
-		c.Faults = [swarm.FaultKinds]int64{} // they have been drawn
+		for f := range swarm.Faults() {
+			c.SetIntervalMillis(f, 0) // the plan lists the occurrences
+		}
 		p.Faults = slices.DeleteFunc(slices.Clone(p.Faults), func(f plan.Fault) bool { return f.On > n })
 		if s.try(p) {
 			return

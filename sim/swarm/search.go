@@ -64,7 +64,7 @@ func (c *Config) searchFields() []field {
 // milliseconds, and runs that were narrowed to a few faults.
 func (c *Config) drawSearch(seed uint64) {
 	enabled := int64(0)
-	for _, every := range c.Faults {
+	for _, every := range c.Faults { // not the named faults, so that adding one changes no other setting
 		enabled += min(every, 1)
 	}
 	if c.Nodes == 1 || enabled < manyFaults {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pawlbroker/pawl/sim/internal/faultspec"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
@@ -140,134 +141,15 @@ type Config struct {
 	// Transactions configures the transaction workloads.
 	Transactions Transactions
 
-	// Faults is how long it is between two faults of each kind, on average, in
-	// milliseconds; 0 is never.
+	// Faults holds the mean interval of each enumerated fault in milliseconds; 0 is never.
+	// IntervalMillis and SetIntervalMillis also cover the faults registered by name.
 	Faults [FaultKinds]int64
+	// namedFaults holds the intervals of those, in the order of faultspec.All.
+	namedFaults [faultspec.MaxNamed]int64
 }
 
 // MostNodes is how many nodes a run has at most.
 const MostNodes = 7
-
-// Fault is a kind of fault that the run's schedule can have.
-type Fault int
-
-// The faults.
-const (
-	Kill       Fault = iota // the process dies; the page cache stays
-	Power                   // the machine dies between two calls of the file system, or within a write
-	Restart                 // the process is asked to stop, and is started again
-	SyncError               // a sync fails, and what it did not write is lost
-	ReadError               // a read fails
-	WriteError              // a write fails, after a part of it
-	DiskFull                // no room, for a while
-	SlowDisk                // everything on disk takes long, for a while
-	BitRot                  // a durable bit flips
-	BadSector               // a durable sector cannot be read any more
-	Reset                   // a connection is reset
-	HalfOpen                // one direction of a link is silent, for a while
-	Cut                     // both are
-	SlowLink                // a link is slow, for a while
-	LostReply               // a response is lost with its connection
-	Pause                   // the process does not run, for a while
-	WallStep                // the wall clock jumps
-
-	// Those from here on need more than one node.
-
-	Isolate   // a node that leads something is cut off from the other nodes
-	Partition // the nodes are in two parts that do not hear each other
-	Bridge    // only some nodes can hear all others
-	OneWay    // a node does not hear another, but is heard
-	PeerReset // a connection between two nodes is reset
-	SlowPeer  // the way between two nodes is slow, for a while
-	Rolling   // one node after another is asked to stop, and is started again
-	LongPause // a process does not run for longer than its session lasts
-	Drift     // a clock is faster or slower from here on, within the bound
-	Wipe      // a node loses its disk, and is started again without
-
-	Beyond   // a clock is faster or slower than the bound that reads rest on
-	Blackout // the power goes everywhere at once
-	KillAll  // all processes die at once
-
-	// Those from here on do not.
-
-	KillAgain  // a process dies, and those after it while they start
-	Throttle   // a process runs for a part of the time only, for a while
-	Suspend    // a process does not run, for a while, and its clock stands still
-	HungDisk   // nothing on disk ends, for a while
-	SyncFull   // a sync finds the disk full
-	NameError  // creating, removing, renaming or listing files fails
-	ReadOnly   // nothing on disk can be changed, for a while
-	NoFiles    // no file can be opened, for a while
-	LostWrite  // a durable sector was never written
-	StrayWrite // a durable sector was overwritten with another
-	BlackHole  // large packets do not get through, for a while
-	NarrowLink // every byte takes long, for a while
-	Flap       // a link is silent every now and then, for a while
-	Refuse     // a node refuses new connections, for a while
-	ResetAll   // all connections of a node are reset
-
-	Respite // everything is healed, until everybody has what it waits for
-
-	Late // one message between nodes is on its way for long, and what is behind it
-
-	Absence // everything is healed but for one node, which is away
-
-	Rollback   // a data directory, or one of its files, is replaced by an earlier copy
-	FileDamage // a file is cut, emptied, removed or changed while its node is down
-
-	FaultKinds
-)
-
-// ofMany says whether a fault needs more than one node.
-func (f Fault) ofMany() bool {
-	return f >= Isolate && f <= KillAll || f == Late || f == Absence || f.AltersFiles()
-}
-
-// AltersFiles reports whether a fault changes the files of a node while it is down.
-func (f Fault) AltersFiles() bool { return f == Rollback || f == FileDamage }
-
-// byName says whether a fault is never drawn unless it is asked for by its name: it takes
-// clocks out of the bound that reads rest on.
-func (f Fault) byName() bool { return f == Beyond || f == Suspend }
-
-// Destroys says whether a fault takes away what was durable. Only one node of a run has
-// such faults.
-func (f Fault) Destroys() bool {
-	return f == BitRot || f == BadSector || f == Wipe || f == LostWrite || f == StrayWrite || f.AltersFiles()
-}
-
-// OfLinks says whether a fault is about the ways between hosts.
-func (f Fault) OfLinks() bool {
-	switch f {
-	case HalfOpen, Cut, SlowLink, Isolate, Partition, Bridge, OneWay, SlowPeer, BlackHole, NarrowLink, Flap:
-		return true
-	}
-	return false
-}
-
-// AtCalls says whether a fault can strike at a call that is chosen, see plan.Fault.
-func (f Fault) AtCalls() bool {
-	switch f {
-	case Power, SyncError, SyncFull, ReadError, WriteError, DiskFull, Reset:
-		return true
-	}
-	return false
-}
-
-var faultNames = [FaultKinds]string{
-	"kill", "power", "restart", "sync-error", "read-error", "write-error", "disk-full", "slow-disk",
-	"bit-rot", "bad-sector", "reset", "half-open", "cut", "slow-link", "lost-reply", "pause", "wall-step",
-	"isolate", "partition", "bridge", "one-way", "peer-reset", "slow-peer", "rolling", "long-pause", "drift", "wipe", "clock-beyond",
-	"blackout", "kill-all", "kill-again", "throttle", "suspend", "hung-disk", "sync-full", "name-error", "read-only", "no-files",
-	"lost-write", "stray-write", "black-hole", "narrow-link", "flap", "refuse", "reset-all", "respite", "late", "absence",
-	"rollback", "file-damage",
-}
-
-// String is the fault's name on the command line.
-func (f Fault) String() string { return faultNames[f] }
-
-// FaultNames lists every fault by name.
-func FaultNames() []string { return slices.Clone(faultNames[:]) }
 
 // ErrConfig says that a configuration cannot be read or makes no sense.
 var ErrConfig = errors.New("run configuration")
@@ -348,8 +230,8 @@ func (c *Config) fields() []field {
 	out = append(out, c.Degradation.fields()...)
 	out = append(out, c.Access.fields()...)
 	out = append(out, c.Transactions.fields()...)
-	for f := range FaultKinds {
-		out = append(out, field{"every_ms." + f.String(), &c.Faults[f], 0, 1 << 40})
+	for f := range Faults() {
+		out = append(out, field{"every_ms." + f.String(), c.interval(f), 0, 1 << 40})
 	}
 	return append(out, c.searchFields()...)
 }
@@ -405,9 +287,9 @@ func (c Config) Validate() error {
 			return fmt.Errorf("%w: %s=%d, want %d to %d", ErrConfig, f.name, *f.value, f.min, f.max)
 		}
 	}
-	for f, every := range c.Faults {
-		if every > 0 && Fault(f).ofMany() && c.Nodes == 1 {
-			return fmt.Errorf("%w: %s needs more than one node", ErrConfig, Fault(f))
+	for f := range Faults() {
+		if c.IntervalMillis(f) > 0 && f.spec().NeedsPeers && c.Nodes == 1 {
+			return fmt.Errorf("%w: %s needs more than one node", ErrConfig, f)
 		}
 	}
 	switch {
@@ -479,8 +361,8 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 		}
 	}
 	for _, f := range faults {
-		if c.Nodes > 1 || !f.ofMany() {
-			c.Faults[f] = drawRate(seed, f)
+		if c.Nodes > 1 || !f.spec().NeedsPeers {
+			c.SetIntervalMillis(f, drawInterval(seed, f))
 		}
 	}
 	if c.Nodes > 1 {
@@ -561,80 +443,13 @@ func (c *Config) drawFlush(seed uint64) {
 	c.Producers, c.Pipelines, c.Passers, c.Committers, c.Members = 0, 0, 0, 0, 0
 }
 
-// Destroys says whether a run has faults that take away what was durable.
-func (c *Config) Destroys() bool {
-	for f, every := range c.Faults {
-		if every > 0 && Fault(f).Destroys() {
-			return true
-		}
-	}
-	return false
-}
-
-// AltersFiles reports whether a run has faults that change the files of a node while it is down.
-func (c *Config) AltersFiles() bool { return c.Faults[Rollback]+c.Faults[FileDamage] > 0 }
-
 // Bears says whether a run can be expected to survive a fault of a node, from 1.
 func (c *Config) Bears(f Fault, node int64) bool {
 	switch {
 	case c.Nodes == 1:
-		return !f.ofMany()
+		return !f.spec().NeedsPeers
 	case f.Destroys():
 		return min(c.Replication, c.MinISR) > 1 && c.Hasty == 0 && (c.Voters > 1 || node != 1)
 	}
 	return true
-}
-
-// drawRate is how often a fault happens in the run of a seed: in most runs
-// never. It does not depend on which others are allowed.
-func drawRate(seed uint64, f Fault) int64 {
-	rng := kernel.Stream(seed, "swarm fault", uint64(f))
-	seldom := 3
-	if f > Beyond && f != Respite && !f.AltersFiles() {
-		seldom = 6 // with so many there would be nothing else
-	}
-	if rng.IntN(seldom) != 0 {
-		return 0
-	}
-	rates := []int64{100, 300, 600, 1500}
-	switch f {
-	case SyncError, ReadError, WriteError, BitRot, BadSector, SyncFull, NameError, ReadOnly, NoFiles, LostWrite, StrayWrite, KillAgain, Rollback, FileDamage:
-		rates = []int64{600, 1500, 4000}
-	case Reset, LostReply, Late:
-		rates = []int64{50, 150, 500}
-	case PeerReset:
-		rates = []int64{100, 300, 1000}
-	case Isolate, Partition, Bridge, OneWay, SlowPeer, Drift, Beyond, Throttle, BlackHole, NarrowLink, Flap, Refuse, ResetAll:
-		rates = []int64{300, 1000, 3000}
-	case Respite:
-		rates = []int64{500, 2000, 5000}
-	case Absence, Rolling, LongPause, Wipe, Blackout, KillAll, Suspend, HungDisk:
-		rates = []int64{2000, 5000}
-	}
-	return rates[rng.IntN(len(rates))]
-}
-
-// ParseFaults reads a list of fault names, "all" or "none".
-func ParseFaults(text string) ([]Fault, error) {
-	switch text {
-	case "none", "":
-		return nil, nil
-	case "all":
-		var all []Fault
-		for f := range FaultKinds {
-			if !f.byName() {
-				all = append(all, f)
-			}
-		}
-		return all, nil
-	}
-	var out []Fault
-	for name := range strings.SplitSeq(text, ",") {
-		i := slices.Index(faultNames[:], name)
-		if i < 0 {
-			return nil, fmt.Errorf("%w: unknown fault %q; want one of %s", ErrConfig, name, strings.Join(faultNames[:], ", "))
-		}
-		out = append(out, Fault(i))
-	}
-	return out, nil
 }

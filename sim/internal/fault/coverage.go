@@ -17,7 +17,7 @@ func coveragePoint(f swarm.Fault, role string) string { return "fault: " + f.Str
 
 // CoveragePoints returns a fault's coverage points, one for each role of its target.
 func CoveragePoints(f swarm.Fault) (points []string) {
-	if kinds[f].clusterWide {
+	if kindOf(f).clusterWide {
 		return nil
 	}
 	for _, role := range []string{notServing, controller, leader, follower} {

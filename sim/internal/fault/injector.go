@@ -1,5 +1,5 @@
 // Package fault injects faults into a simulated cluster and repairs them. FAULTS.md
-// describes each kind, and kinds.go registers it.
+// describes each kind, and sim/README.md explains how to add one.
 package fault
 
 import (
@@ -100,7 +100,7 @@ func (in *Injector) Start(p *plan.Plan) {
 	}
 	in.pacer.start(in)
 	aimAtTransitions(in)
-	for kind := range swarm.FaultKinds {
+	for kind := range swarm.Faults() {
 		in.schedule(kind)
 	}
 }
@@ -130,7 +130,7 @@ func (in *Injector) stream(kind swarm.Fault, n uint64) *rand.Rand {
 
 // schedule draws the time of the next fault of a kind.
 func (in *Injector) schedule(kind swarm.Fault) {
-	every := cluster.Millis(in.c.Config.Faults[kind])
+	every := cluster.Millis(in.c.Config.IntervalMillis(kind))
 	if every == 0 {
 		return
 	}
@@ -154,7 +154,7 @@ func (in *Injector) injectNext(p plan.Fault) {
 }
 
 func (in *Injector) inject(p plan.Fault) {
-	c, kind := in.c, kinds[p.Kind]
+	c, kind := in.c, kindOf(p.Kind)
 	f := &occurrence{Injector: in, index: len(in.Injected), counter: kind.counter, rng: in.stream(p.Kind, p.N)}
 	f.rng.Uint64() // schedule has used the first number
 	f.m = in.target(p, f.rng)

@@ -30,15 +30,6 @@ type pacer struct {
 	endsAt  clock.Instant // of the faults so far
 }
 
-// disruptive reports whether a fault can make partitions unavailable.
-func disruptive(kind swarm.Fault) bool {
-	switch kind {
-	case swarm.WallStep, swarm.Drift, swarm.Beyond, swarm.Reset, swarm.LostReply, swarm.PeerReset, swarm.Respite, swarm.Absence:
-		return false
-	}
-	return true
-}
-
 func (p *pacer) enabled() bool { return p.in.c.Config.Search.Burst > 0 }
 
 func (p *pacer) start(in *Injector) {
@@ -49,7 +40,7 @@ func (p *pacer) start(in *Injector) {
 
 // hold takes a fault that is due, and reports false if it need not wait.
 func (p *pacer) hold(kind swarm.Fault) bool {
-	if !p.enabled() || !disruptive(kind) {
+	if !p.enabled() || kindOf(kind).unpaced {
 		return false
 	}
 	p.due = append(p.due, kind)

@@ -12,7 +12,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
-	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // Values of swarm.Cleanup.Upgrade.
@@ -59,7 +58,7 @@ func (u *upgrader) Starting(m *cluster.Machine, c *broker.Config) {
 	c.BootstrapLevel = metadata.LevelBase
 	oldPercent := 70
 	switch {
-	case u.raisedAt > 0, s.FaultsEnded, s.Config.Faults == [swarm.FaultKinds]int64{}: // a run without faults has no restarts
+	case u.raisedAt > 0, s.FaultsEnded, !s.Config.HasFaults(): // a run without faults has no restarts
 		oldPercent = 0
 	case u.rolling:
 		oldPercent = 15

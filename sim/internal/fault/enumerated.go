@@ -2,27 +2,8 @@ package fault
 
 import "github.com/pawlbroker/pawl/sim/swarm"
 
-// kind is the implementation of a swarm.Fault.
-type kind struct {
-	inject func(*occurrence)
-	// counter is the name under which the fault's effect is counted.
-	counter string
-	// clusterWide says that the fault has no single target.
-	clusterWide bool
-	// disturbs says which nodes may be unreachable or slow while the fault lasts.
-	disturbs scope
-}
-
-type scope uint8
-
-const (
-	allNodes scope = iota
-	targetNode
-	noNode
-)
-
-// kinds registers every fault.
-var kinds = [...]kind{
+// enumerated implements the faults of swarm's enumeration. New faults call register instead.
+var enumerated = [swarm.FaultKinds]kind{
 	swarm.Kill:      {inject: kill, counter: "kill"},
 	swarm.KillAgain: {inject: killWhileStarting, counter: "kill soon after a kill"},
 	swarm.KillAll:   {inject: killAll, counter: "kill everywhere", clusterWide: true},
@@ -34,9 +15,9 @@ var kinds = [...]kind{
 	swarm.LongPause: {inject: pauseLong, counter: "pause longer than a session", disturbs: targetNode},
 	swarm.Throttle:  {inject: throttle, counter: "process throttled", disturbs: targetNode},
 
-	swarm.WallStep: {inject: stepWallClock, counter: "wall clock step"},
-	swarm.Drift:    {inject: drift, counter: "clock drifts"},
-	swarm.Beyond:   {inject: driftBeyondBound, counter: "clock beyond the bound"},
+	swarm.WallStep: {inject: stepWallClock, counter: "wall clock step", unpaced: true},
+	swarm.Drift:    {inject: drift, counter: "clock drifts", unpaced: true},
+	swarm.Beyond:   {inject: driftBeyondBound, counter: "clock beyond the bound", unpaced: true},
 	swarm.Suspend:  {inject: suspend, counter: "machine suspended"},
 
 	swarm.SyncError:  {inject: failSync, counter: "disk: sync error"},
@@ -58,10 +39,10 @@ var kinds = [...]kind{
 	swarm.Rollback:   {inject: rollBack, counter: "files rolled back"},
 	swarm.FileDamage: {inject: damageFile, counter: "file damaged"},
 
-	swarm.Reset:     {inject: resetClientConnection, counter: "net: connection reset"},
-	swarm.PeerReset: {inject: resetPeerConnection, counter: "connection between nodes reset"},
+	swarm.Reset:     {inject: resetClientConnection, counter: "net: connection reset", unpaced: true},
+	swarm.PeerReset: {inject: resetPeerConnection, counter: "connection between nodes reset", unpaced: true},
 	swarm.ResetAll:  {inject: resetAllConnections, counter: "net: all connections of a node reset"},
-	swarm.LostReply: {inject: loseResponse, counter: "net: lost response"},
+	swarm.LostReply: {inject: loseResponse, counter: "net: lost response", unpaced: true},
 	swarm.Refuse:    {inject: refuseConnections, counter: "net: node refuses connections"},
 	swarm.Late:      {inject: delayMessage, counter: messageDelayed, clusterWide: true},
 
@@ -78,9 +59,6 @@ var kinds = [...]kind{
 	swarm.Partition: {inject: split, counter: "nodes in two parts", clusterWide: true},
 	swarm.Bridge:    {inject: bridge, counter: "nodes with a bridge", clusterWide: true},
 
-	swarm.Respite: {inject: healForAWhile, counter: "respite", clusterWide: true, disturbs: noNode},
-	swarm.Absence: {inject: healBeforeOutage, counter: "one node away, and nothing else wrong", disturbs: noNode},
+	swarm.Respite: {inject: healForAWhile, counter: "respite", clusterWide: true, disturbs: noNode, unpaced: true},
+	swarm.Absence: {inject: healBeforeOutage, counter: "one node away, and nothing else wrong", disturbs: noNode, unpaced: true},
 }
-
-// Counter returns the name under which a fault's effect is counted.
-func Counter(f swarm.Fault) string { return kinds[f].counter }

@@ -1,0 +1,55 @@
+package fault
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/sim/internal/faultspec"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+// kind is the implementation of a swarm.Fault.
+type kind struct {
+	inject func(*occurrence)
+	// counter is the name under which the fault's effect is counted. register defaults it
+	// to the fault's name.
+	counter string
+	// clusterWide says that the fault has no single target.
+	clusterWide bool
+	// disturbs says which nodes may be unreachable or slow while the fault lasts.
+	disturbs scope
+	// unpaced says that the fault cannot make partitions unavailable, so the pacer never
+	// holds it back.
+	unpaced bool
+}
+
+type scope uint8
+
+const (
+	allNodes scope = iota
+	targetNode
+	noNode
+)
+
+var named = map[swarm.Fault]kind{}
+
+// register adds a fault to the command line, to plans and to the swarm. It must be called
+// from an init function.
+func register(spec faultspec.Spec, k kind) {
+	if k.inject == nil || slices.Contains(swarm.FaultNames(), spec.Name) {
+		panic(fmt.Sprintf("register fault %q: it needs an inject function and an unused name", spec.Name))
+	}
+	k.counter = cmp.Or(k.counter, spec.Name)
+	named[swarm.Fault(faultspec.Register(spec))] = k //pawl:global called only from init functions
+}
+
+func kindOf(f swarm.Fault) kind {
+	if f < swarm.FaultKinds {
+		return enumerated[f]
+	}
+	return named[f]
+}
+
+// Counter returns the name under which a fault's effect is counted.
+func Counter(f swarm.Fault) string { return kindOf(f).counter }
