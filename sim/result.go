@@ -50,6 +50,9 @@ type Result struct {
 	Followed []bool
 	// Known says that Options.Cut ended the run.
 	Known bool
+	// LivenessWaived says that some liveness checks were skipped, because faults may have
+	// destroyed more than the cluster can repair.
+	LivenessWaived bool
 }
 
 // Cut describes a power cut and the recovery from it.
@@ -70,7 +73,7 @@ func (w *World) result() Result {
 	r := Result{
 		Plan: w.plan, Verdict: OK, Hash: uint64(k.Trace.Sum()), Simulated: time.Duration(k.Now()), Events: k.Events(), At: k.Now(),
 		Faults: c.Counts, Reached: c.Reached, Recoveries: c.Counts["recovery"],
-		Calls: w.faults.Calls, Followed: c.Net.Followed(), Known: c.Aborted,
+		Calls: w.faults.Calls, Followed: c.Net.Followed(), Known: c.Aborted, LivenessWaived: c.LivenessEverWaived(),
 	}
 	if c.FaultsEnded {
 		r.AfterHealing = k.Now().Sub(c.LoadEnd)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -76,5 +77,26 @@ func TestTheConfigurationsSayWhichFaultsWereWanted(t *testing.T) {
 	wanted := map[swarm.Fault]bool{}
 	if err := want(wanted, cfg.String()); err != nil || !wanted[swarm.Cut] || wanted[swarm.Kill] {
 		t.Errorf("%v, %v", wanted, err)
+	}
+}
+
+func TestShareOfWaivedRunsIsBounded(t *testing.T) {
+	const limit = seedsForMarks * maxWaivedPercent / 100
+	for _, c := range []struct {
+		seeds, waived int
+		fails         bool
+	}{{seedsForMarks, limit, false}, {seedsForMarks, limit + 1, true}, {seedsForMarks - 1, seedsForMarks - 1, false}} {
+		s, wanted := whole(0)
+		for i := range c.seeds {
+			s.add(&report{Verdict: sim.OK, Waived: i < c.waived})
+		}
+		if got := s.missing(wanted); (len(got) > 0) != c.fails {
+			t.Errorf("%d of %d runs waived: %q", c.waived, c.seeds, got)
+		}
+		var text strings.Builder
+		s.print(&text)
+		if line := fmt.Sprintf("liveness waived in %d of %d runs", c.waived, c.seeds); !strings.Contains(text.String(), line) {
+			t.Errorf("the summary lacks %q", line)
+		}
 	}
 }

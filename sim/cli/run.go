@@ -33,6 +33,7 @@ type report struct {
 	Faults      map[string]int64 `json:"faults"`
 	Reached     map[string]int64 `json:"reached"`
 	Repro       string           `json:"repro"`
+	Waived      bool             `json:"liveness_waived"`
 }
 
 type violation struct {
@@ -51,7 +52,7 @@ func reportOf(r *sim.Result, o *options, wall time.Duration) report {
 	out := report{
 		Seed: r.Plan.Seed, Verdict: r.Verdict, TraceHash: fmt.Sprintf("%016x", r.Hash), Config: r.Plan.Config.String(),
 		SimulatedMS: r.Simulated.Milliseconds(), HealedMS: r.AfterHealing.Milliseconds(), WallMS: wall.Milliseconds(), Events: r.Events,
-		Ops: ops{r.OK, r.Failed, r.Unknown}, Faults: r.Faults, Reached: r.Reached,
+		Ops: ops{r.OK, r.Failed, r.Unknown}, Faults: r.Faults, Reached: r.Reached, Waived: r.LivenessWaived,
 		Repro: fmt.Sprintf("pawlsim run --seed %d%s", r.Plan.Seed, o.args()),
 	}
 	if v := r.Violation; v != nil {

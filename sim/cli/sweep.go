@@ -73,7 +73,7 @@ func sweepCommand() *cobra.Command {
 	f.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.BoolVar(&s.keepGoing, "keep-going", false, "continue after a failing seed")
 	f.BoolVar(&s.asJSON, "json", false, "print one JSON object for each seed, and a summary")
-	f.BoolVar(&s.marks, "require-marks", false, fmt.Sprintf("fail if an enabled fault never took effect (from %d seeds) or a coverage point in sim/marks.txt was never reached (from %d seeds)", seedsForFaults, seedsForMarks))
+	f.BoolVar(&s.marks, "require-marks", false, fmt.Sprintf("fail if an enabled fault never took effect (from %d seeds), or if a coverage point in sim/marks.txt was never reached or over %d%% of runs waived liveness (from %d seeds)", seedsForFaults, maxWaivedPercent, seedsForMarks))
 	return cmd
 }
 
@@ -285,17 +285,19 @@ func (s *sweep) run(stdout, stderr io.Writer) error {
 
 // summary is a sweep in numbers.
 type summary struct {
-	Seeds       int              `json:"seeds"`
-	Red         int              `json:"red"`
-	SimulatedMS int64            `json:"simulated_ms"`
-	WallMS      int64            `json:"wall_ms"`
-	CPUMS       int64            `json:"cpu_ms"`
-	Events      int64            `json:"events"`
-	Ops         ops              `json:"ops"`
-	Faults      map[string]int64 `json:"faults"`
-	Reached     map[string]int64 `json:"reached"`
-	RedSeeds    []uint64         `json:"red_seeds"`
-	Missing     []string         `json:"missing,omitempty"` // what --require-marks has not seen
+	Seeds         int              `json:"seeds"`
+	Red           int              `json:"red"`
+	SimulatedMS   int64            `json:"simulated_ms"`
+	WallMS        int64            `json:"wall_ms"`
+	CPUMS         int64            `json:"cpu_ms"`
+	Events        int64            `json:"events"`
+	Ops           ops              `json:"ops"`
+	Faults        map[string]int64 `json:"faults"`
+	Reached       map[string]int64 `json:"reached"`
+	RedSeeds      []uint64         `json:"red_seeds"`
+	Waived        int              `json:"liveness_waived"`         // runs
+	WaivedPercent int              `json:"liveness_waived_percent"` // of Seeds, rounded up
+	Missing       []string         `json:"missing,omitempty"`       // what --require-marks has not seen
 }
 
 func (s *summary) add(r *report) {
@@ -304,6 +306,10 @@ func (s *summary) add(r *report) {
 		s.Red++
 		s.RedSeeds = append(s.RedSeeds, r.Seed)
 	}
+	if r.Waived {
+		s.Waived++
+	}
+	s.WaivedPercent = (100*s.Waived + s.Seeds - 1) / s.Seeds
 	s.SimulatedMS += r.SimulatedMS
 	s.CPUMS += r.CPUMS
 	s.Events += r.Events
@@ -323,6 +329,10 @@ const (
 	seedsForFaults = 500
 	seedsForMarks  = 1000
 )
+
+// maxWaivedPercent bounds the share of runs with liveness waived, from seedsForMarks seeds.
+// sim/CHECKS.md gives the measured share.
+const maxWaivedPercent = 20
 
 // want notes the faults that a run had in its configuration.
 func want(wanted map[swarm.Fault]bool, config string) error {
@@ -354,6 +364,9 @@ func (s *summary) missing(wanted map[swarm.Fault]bool) []string {
 			out = append(out, fmt.Sprintf("coverage point %q was never reached", m.Name))
 		}
 	}
+	if s.Seeds >= seedsForMarks && s.WaivedPercent > maxWaivedPercent {
+		out = append(out, fmt.Sprintf("liveness checks in %d%% of runs; at most %d%% may waive them", s.WaivedPercent, maxWaivedPercent))
+	}
 	return out
 }
 
@@ -362,6 +375,7 @@ func (s *summary) print(w io.Writer) {
 		s.Seeds, s.Red, float64(s.SimulatedMS)/1000, s.Events, s.Ops.OK, s.Ops.Failed, s.Ops.Unknown, float64(s.WallMS)/1000)
 	simulated, cpu, all := float64(s.SimulatedMS), float64(max(s.CPUMS, 1)), float64(s.Ops.OK+s.Ops.Failed+s.Ops.Unknown)
 	fmt.Fprintf(w, "per CPU second: %.0f s simulated at %.0f operations/s, %.1f seeds\n", simulated/cpu, 1000*all/max(simulated, 1), 1000*float64(s.Seeds)/cpu)
+	fmt.Fprintf(w, "liveness waived in %d of %d runs (%d%%)\n", s.Waived, s.Seeds, s.WaivedPercent)
 	for _, part := range []struct {
 		title string
 		m     map[string]int64

@@ -82,6 +82,7 @@ type Cluster struct {
 	steps           int64                 // of all nodes
 	sweepEvery      int64                 // steps of one node; 0 unless CheckIncrementally was called
 	quorumRecovered bool                  // by Machine.RecoverQuorum
+	livenessWaived  bool                  // LivenessWaived has returned true because of a fault
 	lastCopyWiped   bool                  // a replaced disk held the only copy of a partition
 }
 

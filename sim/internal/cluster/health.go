@@ -81,8 +81,17 @@ func (m *Machine) votes() bool {
 // LivenessWaived reports whether progress can no longer be required: the run has failed,
 // or faults have destroyed more than the cluster can repair.
 func (c *Cluster) LivenessWaived() bool {
-	return c.Failed() || c.AnyDead() || c.DataLost() || c.LastCopyCorrupt()
+	if c.Failed() {
+		return true
+	}
+	waived := c.AnyDead() || c.DataLost() || c.LastCopyCorrupt()
+	c.livenessWaived = c.livenessWaived || waived
+	return waived
 }
+
+// LivenessEverWaived reports whether faults have made any caller of LivenessWaived skip a
+// check, even if the cluster was repaired afterwards.
+func (c *Cluster) LivenessEverWaived() bool { return c.livenessWaived }
 
 // DataLost reports whether faults may have destroyed every copy of some data.
 func (c *Cluster) DataLost() bool {
