@@ -1,6 +1,7 @@
 package sim_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -8,8 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
-// holds says whether a run that was red once is green.
-func holds(t *testing.T, text string) {
+// passesAndReaches runs a saved plan. The run must pass and reach a coverage point, because
+// a change in timing can otherwise leave a plan that passes without testing anything.
+func passesAndReaches(t *testing.T, point, text string) {
 	t.Helper()
 	p, err := plan.Read(strings.NewReader(text))
 	if err != nil {
@@ -19,43 +21,52 @@ func holds(t *testing.T, text string) {
 	if err != nil || r.Verdict != sim.OK {
 		t.Fatal(r.Explain(), err)
 	}
+	if r.Reached[point] == 0 {
+		t.Fatalf("the plan no longer reaches %q; adjust its faults until it does", point)
+	}
 }
 
-// Seed 177, shrunk: the leader of an idle partition says only once where its log begins.
+// turns returns plan lines for a client's first count turns, one per millisecond after startMillis.
+func turns(client string, count, startMillis int) string {
+	var b strings.Builder
+	for n := 1; n <= count; n++ {
+		fmt.Fprintf(&b, "turn %s %d at %dms\n", client, n, startMillis+n)
+	}
+	return b.String()
+}
+
+// The leader of an idle partition reports its log start only once, so the follower must retry.
+// The many deletions use up the space that is left in the journal's last sector.
 func TestAFollowerWithAFullDiskDeletesWhenThereIsRoom(t *testing.T) {
-	holds(t, `pawlsim plan 1
-seed 177
-config duration_ms=5 nodes=3 replication=3 idempotent=1 deleters=1 lax=2 lax_replicas=3 journal_file_bytes=1024
-decisions 4
-turn idempotent-0 2 at 1ms # append log-0 values=1 size=51 idempotent=true acks=-1
-fault disk-full 25 at 2ms on n3 for 10ms
-turn gambler 26 at 3ms # append to lax-1
-turn deleter-0 27 at 4ms # deleteRecords log-0 below=-1
-`)
+	passesAndReaches(t, "checker: follower has no space to delete records", `pawlsim plan 1
+seed 3
+config duration_ms=2000 nodes=3 replication=3 idempotent=1 deleters=1 max_batch=16 skip_percent=100
+decisions 313
+fault disk-full 0 at 20ms on n3 call 1
+`+turns("idempotent-0", 12, 0)+turns("deleter-0", 300, 20))
 }
 
-// Seed 547, shrunk: a node hears of its unclean election and of its successor's in one step.
-// In between it led, alone.
+// A node learns of its unclean election and of its successor's in one step. The replicas of
+// lax-0 are n4, n2 and n3. The first two pauses shrink the ISR to n4, which is killed. n2 is
+// elected during its second pause, and n3 once n2 is fenced.
 func TestWhatAnUncleanLeaderCommittedBeforeAnybodyKnewIsNotHeldAgainstIt(t *testing.T) {
-	holds(t, `pawlsim plan 1
+	passesAndReaches(t, "checker: unclean leader replaced before it was seen to lead", `pawlsim plan 1
 seed 547
-config duration_ms=1469 nodes=3 lax=1 lax_replicas=3
-decisions 8
-fault reset-all 3 at 1ms on n2
-fault reset-all 4 at 2ms on n3
-fault pause 2 at 3ms on n1 for 640ms
-turn gambler 16 at 4ms # append to lax-0
-turn gambler 17 at 5ms # append to lax-0
-fault bridge 7 at 748.405801ms for 536.774903ms
-fault rolling 0 at 749.405801ms
-fault reset-all 20 at 962.715472ms on n1
+config duration_ms=4000 nodes=4 lax=1 lax_replicas=3 session_ms=1000 skip_percent=100
+decisions 6
+turn gambler 16 at 1ms # append to lax-0
+turn gambler 17 at 2ms # append to lax-0
+fault pause 0 at 10ms on n2 for 1500ms
+fault pause 1 at 11ms on n3 for 1742ms
+fault kill 0 at 1300ms on n4 for 5s
+fault pause 4 at 1698ms on n2 for 2s
 `)
 }
 
-// Seed 212, shrunk: no CRC covers a batch's base offset. It changes on the disk of a node that
-// has written it, and so does not look at it again.
+// No CRC covers a batch's base offset. The bit flip changes it on the disk of the node that
+// wrote the batch, which does not verify it again.
 func TestABatchThatItsDiskHasMovedIsNotTakenForAnother(t *testing.T) {
-	holds(t, `pawlsim plan 1
+	passesAndReaches(t, "checker: batch served with a corrupt base offset", `pawlsim plan 1
 seed 212
 config duration_ms=5 idempotent=1 lax=3 max_batch=16 large_append=500
 decisions 4

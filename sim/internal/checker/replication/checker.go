@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -180,6 +181,7 @@ func (c *Checker) Served(p history.Partition, b record.Batch) bool {
 	}
 	base := b.BaseOffset()
 	if c.hasCorruptBaseOffset(p, base, identify(b, base)) {
+		assert.Reached("checker: batch served with a corrupt base offset")
 		return false
 	}
 	c.checkObserved("served", p, base, identify(b, base))

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -217,6 +218,7 @@ func (c *Checker) checkReplica(n *node, g partition.Glance) {
 // have advanced in the previous leader epoch.
 func (c *Checker) observeHighWatermark(n *node, l *replicaState, g partition.Glance, p history.Partition, sameEpoch bool) {
 	if t := c.partition(g.Log); !sameEpoch && t.electedBetween(n.id, l.era, t.eraOf(l.epoch)) {
+		assert.Reached("checker: unclean leader replaced before it was seen to lead")
 		l.highWatermark = g.HighWatermark
 		return
 	}
@@ -374,6 +376,9 @@ func (c *Checker) Done(node int, r job.Result) {
 	case job.RaiseStart:
 		if l := n.replica(j.Log); !inDoubt {
 			l.log.pendingStarts = slices.DeleteFunc(l.log.pendingStarts, func(o record.Offset) bool { return o == j.Start })
+		}
+		if errors.Is(r.Err, storage.ErrNoSpace) && !n.replica(j.Log).leads {
+			assert.Reached("checker: follower has no space to delete records")
 		}
 		if r.Err == nil && r.View.Start() > n.replica(j.Log).log.start {
 			c.startRaised(n, j.Log, r.View.Start())
