@@ -3,12 +3,10 @@
 package interop
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -19,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
 // binary is pawl, as built by TestMain.
@@ -39,8 +39,8 @@ func run(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	binary = filepath.Join(dir, "pawl")
-	if out, err := exec.Command("go", "build", "-o", binary, "github.com/pawlbroker/pawl/cmd/pawl").CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build pawl: %v\n%s", err, out)
+	if err := testcluster.BuildTo(binary, "."); err != nil {
+		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return m.Run()
@@ -63,52 +63,33 @@ func serve(t *testing.T, flags ...string) (addr string) {
 
 // broker is one that can be started again with what it had.
 type broker struct {
-	dir   string
-	addr  string // once it has started, with the port
-	flags []string
-	cmd   *exec.Cmd
-	log   *lines
+	dir    string
+	addr   string // once it has started, with the port
+	flags  []string
+	*child // the latest process
 }
 
 func (b *broker) start(t *testing.T) {
 	t.Helper()
-	b.cmd = exec.Command(binary, append([]string{"serve", "--data-dir", b.dir, "--listen", b.addr, "--http", ""}, b.flags...)...)
-	b.log = &lines{}
-	b.cmd.Stderr = b.log
-	out, err := b.cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := b.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ready := bufio.NewScanner(out)
-	if !ready.Scan() || ready.Text() != "ready" {
-		t.Fatalf("pawl serve is not ready: %v\n%s", b.cmd.Wait(), b.log.matching(""))
-	}
-	go io.Copy(io.Discard, out)
-	m := listener.FindStringSubmatch(b.log.await("listener=", patience))
+	var err error
+	b.child, err = launch(t, exec.Command(binary, append([]string{"serve", "--data-dir", b.dir, "--listen", b.addr, "--http", ""}, b.flags...)...))
+	check(t, err)
+	check(t, b.ready())
+	m := listener.FindStringSubmatch(b.logged("listener="))
 	if m == nil {
-		t.Fatalf("no listener in:\n%s", b.log.matching(""))
+		t.Fatalf("no listener in:\n%s", b.Tail(tailBytes))
 	}
 	b.addr = m[1]
 }
 
 // stop ends the broker in good order.
 func (b *broker) stop(t *testing.T) {
-	b.cmd.Process.Signal(syscall.SIGTERM)
-	if err := b.cmd.Wait(); err != nil {
+	if err := b.Stop(patience); err != nil {
 		t.Errorf("pawl serve: %v", err)
 	}
-	if complaints := b.log.matching("level=ERROR"); complaints != "" {
+	if complaints := b.logged("level=ERROR"); complaints != "" {
 		t.Errorf("pawl serve complained:\n%s", complaints)
 	}
-}
-
-// kill ends it without warning.
-func (b *broker) kill() {
-	b.cmd.Process.Kill()
-	b.cmd.Wait() // an error: it was killed
 }
 
 // cluster runs three brokers until the test ends, and returns their addresses. They
@@ -121,13 +102,13 @@ func cluster(t *testing.T, flags ...string) (addrs string) {
 // nodes are the brokers of a `pawl dev`.
 type nodes struct {
 	addrs string
-	log   *lines
+	dev   *child
 
 	// By "kafka-" and node id, as Docker Compose files name them; see compose.
 	mu      sync.Mutex
 	pids    map[string]int
-	revival map[string]string    // arguments that start one that was stopped
-	again   map[string]*exec.Cmd // that were started again
+	revival map[string]string // arguments that start one that was stopped
+	again   map[string]*child // that were started again
 }
 
 // three runs three brokers until the test ends. They must then stop in good order.
@@ -136,21 +117,17 @@ func three(t *testing.T, flags ...string) *nodes {
 	for range 10 { // the ports may be taken
 		cmd := exec.Command(binary, append([]string{"dev", "--json", "--nodes", "3", "--data-dir", t.TempDir(),
 			"--listen", fmt.Sprintf("127.0.0.1:%d", 20000+rand.IntN(10000))}, flags...)...)
-		n := &nodes{log: &lines{}, pids: map[string]int{}, revival: map[string]string{}, again: map[string]*exec.Cmd{}}
-		cmd.Stderr = n.log
+		n := &nodes{pids: map[string]int{}, revival: map[string]string{}, again: map[string]*child{}}
 		out, err := cmd.StdoutPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
+		check(t, err)
+		n.dev, err = launch(t, cmd)
+		check(t, err)
 		var ready struct {
 			Brokers []string
 			Nodes   []struct{ Node, PID int }
 		}
 		if err := json.NewDecoder(out).Decode(&ready); err != nil || len(ready.Brokers) != 3 {
-			t.Logf("pawl dev: %v, %v\n%s", err, cmd.Wait(), n.log.matching(""))
+			t.Logf("pawl dev: %v, %v\n%s", err, n.dev.Stop(patience), n.dev.Tail(tailBytes))
 			continue
 		}
 		for _, node := range ready.Nodes {
@@ -158,11 +135,10 @@ func three(t *testing.T, flags ...string) *nodes {
 		}
 		t.Cleanup(func() {
 			for _, again := range n.again {
-				again.Process.Signal(syscall.SIGTERM)
+				again.Signal(syscall.SIGTERM)
 			}
-			cmd.Process.Signal(syscall.SIGTERM)
-			if err := cmd.Wait(); err != nil {
-				t.Errorf("pawl dev: %v\n%s", err, n.log.matching("level=ERROR"))
+			if err := n.dev.Stop(patience); err != nil {
+				t.Errorf("pawl dev: %v\n%s", err, n.dev.logged("level=ERROR"))
 			}
 			for name, again := range n.again {
 				if err := again.Wait(); err != nil {
@@ -175,57 +151,6 @@ func three(t *testing.T, flags ...string) *nodes {
 	}
 	t.Fatal("no ports for a cluster")
 	return nil
-}
-
-// lines is what a process logs.
-type lines struct {
-	mu      sync.Mutex
-	written bytes.Buffer  // not embedded: its ReadFrom, which io.Copy prefers, takes no lock
-	more    chan struct{} // of who awaits a line, closed with the next
-}
-
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.more != nil {
-		close(l.more)
-		l.more = nil
-	}
-	return l.written.Write(p)
-}
-
-// await is matching, once there is such a line, or nothing if none comes in time.
-func (l *lines) await(s string, most time.Duration) string {
-	late := time.After(most)
-	for {
-		l.mu.Lock()
-		if l.more == nil {
-			l.more = make(chan struct{})
-		}
-		more := l.more
-		l.mu.Unlock()
-		if found := l.matching(s); found != "" {
-			return found
-		}
-		select {
-		case <-more:
-		case <-late:
-			return ""
-		}
-	}
-}
-
-// matching is the lines that have s in them.
-func (l *lines) matching(s string) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var found strings.Builder
-	for line := range strings.Lines(l.written.String()) {
-		if strings.Contains(line, s) {
-			found.WriteString(line)
-		}
-	}
-	return found.String()
 }
 
 // command is a client's program to run.
@@ -285,11 +210,13 @@ func failures(s string) string {
 	return failed.String()
 }
 
+// tailBytes is how much of a long text a failure shows.
+const tailBytes = 6000
+
 // tail is the end of a long text.
 func tail(s string) string {
-	const most = 6000
-	if len(s) > most {
-		return "…" + s[len(s)-most:]
+	if len(s) > tailBytes {
+		return "…" + s[len(s)-tailBytes:]
 	}
 	return s
 }

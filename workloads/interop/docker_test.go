@@ -3,7 +3,7 @@
 package interop
 
 import (
-	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -81,24 +81,20 @@ func (n *nodes) stop(name string, pid int) error {
 	}
 	n.pids[name] = 0
 	id := strings.TrimPrefix(name, "kafka-")
-	_, n.revival[name], _ = strings.Cut(n.log.await("node "+id+" exited", patience), "start it with: pawl ")
-	if n.revival[name] == "" {
-		return fmt.Errorf("%s does not stop", name)
+	ctx, cancel := context.WithTimeout(n.dev.t.Context(), patience)
+	defer cancel()
+	exit, err := n.dev.AwaitLines(ctx, "node "+id+" exited")
+	if _, n.revival[name], _ = strings.Cut(exit, "start it with: pawl "); n.revival[name] == "" {
+		return fmt.Errorf("%s does not stop: %q, %v", name, exit, err)
 	}
 	return nil
 }
 
 func (n *nodes) start(name string) error {
-	cmd := exec.Command(binary, strings.Fields(n.revival[name])...)
-	cmd.Stderr = n.log
-	ready, err := cmd.StdoutPipe()
+	node, err := launch(n.dev.t, exec.Command(binary, strings.Fields(n.revival[name])...))
 	if err != nil {
 		return err
 	}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	n.pids[name], n.again[name] = cmd.Process.Pid, cmd
-	_, err = bufio.NewReader(ready).ReadString('\n')
-	return err
+	n.pids[name], n.again[name] = node.PID(), node
+	return node.ready()
 }

@@ -28,7 +28,7 @@ type exampleRun struct {
 	dir     string // a built copy of the example, and its working directory
 	state   string // the STATE_DIR argument
 	args    []string
-	app     *process
+	app     *child
 
 	// output returns the results that the application has committed.
 	output func() []string
@@ -121,7 +121,7 @@ func (e *exampleRun) killEverything() {
 		e.cluster.AwaitInSync()
 	}
 	e.awaitProgress()
-	e.app.kill()
+	e.app.Kill()
 }
 
 // finish stops the input and requires the output to become exactly expected(input),
@@ -147,7 +147,7 @@ func (e *exampleRun) finish(expected func(lines []string) []string) {
 		return nil
 	}
 	e.app.await(compare)
-	e.app.kill()
+	e.app.Kill()
 	e.cluster.AwaitOutput("no hanging transactions", "txn", "find-hanging")
 	if err := compare(); err != nil {
 		e.t.Error(err)

@@ -71,7 +71,7 @@ func killAtNextCheckpoint(e *exampleRun) {
 	old, deadline := list(), time.Now().Add(patience)
 	for pace := time.Tick(time.Millisecond); time.Now().Before(deadline); <-pace {
 		if slices.ContainsFunc(list(), func(name string) bool { return !slices.Contains(old, name) }) {
-			e.app.kill()
+			e.app.Kill()
 			return
 		}
 	}

@@ -31,7 +31,7 @@ func shareOut(t *testing.T, member func(addr, topic, group string) command) {
 	t.Cleanup(func() {
 		b.stop(t)
 		if t.Failed() {
-			t.Logf("the broker said:\n%s", tail(b.log.matching("group=")))
+			t.Logf("the broker said:\n%s", tail(b.logged("group=")))
 		}
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -93,7 +93,7 @@ func shareOut(t *testing.T, member func(addr, topic, group string) command) {
 	if got := committed(); got != ends {
 		t.Errorf("committed are %v, got was up to %v", got, ends)
 	}
-	b.kill()
+	b.Kill()
 	b.start(t)
 	if got := committed(); got != ends {
 		t.Errorf("after a restart %v are committed, were %v", got, ends)
@@ -130,14 +130,15 @@ type joined struct {
 	ended   chan struct{}
 	leaving bool
 	from    map[int]int64 // the first offset of each partition that it got
-	log     lines
+	// Its stderr, and the lines of its stdout that are not records. Read them after cmd.Wait.
+	stderr, stdout strings.Builder
 }
 
 // join runs a member.
 func (w *watched) join(t *testing.T, name string, c command) *joined {
 	t.Helper()
 	m := &joined{name: name, cmd: exec.Command(c.args[0], c.args[1:]...), ended: make(chan struct{}), from: make(map[int]int64)}
-	m.cmd.Dir, m.cmd.Env, m.cmd.Stderr = c.dir, append(os.Environ(), c.env...), &m.log
+	m.cmd.Dir, m.cmd.Env, m.cmd.Stderr = c.dir, append(os.Environ(), c.env...), &m.stderr
 	var err error
 	if m.stdin, err = m.cmd.StdinPipe(); err != nil {
 		t.Fatal(err)
@@ -157,7 +158,7 @@ func (w *watched) join(t *testing.T, name string, c command) *joined {
 				offset int64
 			)
 			if n, _ := fmt.Sscanf(s.Text(), "got %d %d", &p, &offset); n != 2 || p < 0 || p >= groupPartitions {
-				fmt.Fprintln(&m.log, s.Text())
+				fmt.Fprintln(&m.stdout, s.Text())
 				continue
 			}
 			w.got(m, p, offset)
@@ -174,7 +175,7 @@ func (w *watched) join(t *testing.T, name string, c command) *joined {
 		<-m.ended
 		m.cmd.Wait()
 		if t.Failed() {
-			t.Logf("member %s said:\n%s", name, tail(m.log.matching("")))
+			t.Logf("member %s said:\n%s%s", name, tail(m.stdout.String()), tail(m.stderr.String()))
 		}
 	})
 	return m

@@ -3,7 +3,6 @@
 package interop
 
 import (
-	"bufio"
 	"net"
 	"os"
 	"os/exec"
@@ -44,13 +43,13 @@ func serverProperties(t *testing.T, listeners, settings []string) string {
 }
 
 // startKafka runs one Apache Kafka node until the test ends.
-func startKafka(t *testing.T, jvm, listeners []string, settings ...string) *process {
+func startKafka(t *testing.T, jvm, listeners []string, settings ...string) *child {
 	t.Helper()
 	return startKafkaWithFeatures(t, nil, jvm, listeners, settings...)
 }
 
 // startKafkaWithFeatures formats the node with the given feature levels, each name=level.
-func startKafkaWithFeatures(t *testing.T, features, jvm, listeners []string, settings ...string) *process {
+func startKafkaWithFeatures(t *testing.T, features, jvm, listeners []string, settings ...string) *child {
 	t.Helper()
 	jars, config := fetchJars(t, "testdata/kafka"), serverProperties(t, listeners, settings)
 	format := java(jars, "kafka.tools.StorageTool", "format", "--cluster-id", "cGF3bC1iZW5jaC1rYWZrYQ", "--config", config)
@@ -73,16 +72,9 @@ func startKafkaWithFeatures(t *testing.T, features, jvm, listeners []string, set
 }
 
 // startPawl runs one pawl node with the configuration that startKafka would use.
-func startPawl(t *testing.T, listeners []string, settings ...string) *process {
+func startPawl(t *testing.T, listeners []string, settings ...string) *child {
 	t.Helper()
-	cmd := exec.Command(binary, "serve", "--http=", "--config", serverProperties(t, listeners, settings))
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	pawl := startProcess(t, cmd)
-	if line, err := bufio.NewReader(stdout).ReadString('\n'); line != "ready\n" {
-		t.Fatalf("pawl serve printed %q: %v", line, err)
-	}
+	pawl := startProcess(t, exec.Command(binary, "serve", "--http=", "--config", serverProperties(t, listeners, settings)))
+	check(t, pawl.ready())
 	return pawl
 }

@@ -49,7 +49,7 @@ func TestMigration(t *testing.T) {
 	mirror.await(func() error { return hasTopicConfigs(t.Context(), admin, "max.message.bytes=2000000") })
 	mirror.await(func() error { return hasOffsetsWithin(t.Context(), admin, "current", end, end) })
 	mirror.await(func() error { return hasOffsetsWithin(t.Context(), admin, "lagging", 1, readByLagging) })
-	mirror.kill()
+	mirror.Kill()
 
 	for partition, log := range target.Read(migratedTopic) {
 		if got, want := describeRecords(log.Records), describeRecords(source.records[partition]); !slices.Equal(got, want) {

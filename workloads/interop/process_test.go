@@ -3,65 +3,72 @@
 package interop
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/pawlbroker/pawl/workloads/internal/process"
 )
 
-// process is a program that runs until it is killed or the test ends.
-type process struct {
-	t      *testing.T
-	cmd    *exec.Cmd
-	exited chan struct{}
+// child is a process whose methods fail the test on errors.
+type child struct {
+	*process.Process
+	t *testing.T
 }
 
-// startProcess logs stderr, and stdout unless the caller has taken it.
-func startProcess(t *testing.T, cmd *exec.Cmd) *process {
-	t.Helper()
+// launch starts a process that the caller must stop. The log has stderr, and stdout
+// unless the caller has taken it.
+func launch(t *testing.T, cmd *exec.Cmd) (*child, error) {
 	log, err := os.CreateTemp(t.ArtifactDir(), filepath.Base(cmd.Path)+"-*.log")
 	if err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
-	defer log.Close()
-	if cmd.Stderr = log; cmd.Stdout == nil {
-		cmd.Stdout = log
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	p := &process{t: t, cmd: cmd, exited: make(chan struct{})}
-	go func() {
-		cmd.Wait() // the result is in cmd.ProcessState
-		close(p.exited)
-	}()
-	t.Cleanup(func() {
-		p.kill()
-		if text, _ := os.ReadFile(log.Name()); t.Failed() {
-			t.Logf("end of %s:\n%s", log.Name(), tail(string(text)))
-		}
-	})
-	return p
+	log.Close()
+	p, err := process.Start(cmd, log.Name())
+	return &child{p, t}, err
 }
 
-func (p *process) kill() {
-	p.cmd.Process.Kill() // fails if it has exited
-	<-p.exited
+// startProcess starts a process that runs until it is killed or the test ends.
+func startProcess(t *testing.T, cmd *exec.Cmd) *child {
+	t.Helper()
+	c, err := launch(t, cmd)
+	check(t, err)
+	t.Cleanup(func() {
+		c.Kill()
+		if t.Failed() {
+			t.Logf("end of the log of %s:\n%s", filepath.Base(cmd.Path), c.Tail(tailBytes))
+		}
+	})
+	return c
 }
 
 // await polls condition until it returns nil, and fails the test if the process ends.
-func (p *process) await(condition func() error) {
-	p.t.Helper()
-	const limit = 10 * time.Minute // Spark takes minutes to start on a busy machine
-	timeout := time.After(limit)
-	for err := condition(); err != nil; err = condition() {
-		select {
-		case <-time.After(250 * time.Millisecond):
-		case <-p.exited:
-			p.t.Fatalf("%s ended (%v): %v", p.cmd.Path, p.cmd.ProcessState, err)
-		case <-timeout:
-			p.t.Fatalf("after %v: %v", limit, err)
-		}
+func (c *child) await(condition func() error) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Minute) // Spark takes minutes to start on a busy machine
+	defer cancel()
+	check(c.t, c.Await(ctx, 250*time.Millisecond, condition))
+}
+
+// ready waits until `pawl serve` accepts requests. If it does not, ready kills it.
+func (c *child) ready() error {
+	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	defer cancel()
+	if err := c.AwaitReady(ctx); err != nil {
+		c.Kill()
+		return fmt.Errorf("%w\n%s", err, c.Tail(tailBytes))
 	}
+	return nil
+}
+
+// logged returns the lines of the log that contain text.
+func (c *child) logged(text string) string {
+	c.t.Helper()
+	lines, err := c.Lines(text)
+	check(c.t, err)
+	return lines
 }

@@ -45,7 +45,7 @@ func TestTransactionSpeed(t *testing.T) {
 	})
 	t.Run("kafka", func(t *testing.T) {
 		addr := testcluster.FreeAddress(t)
-		pid := startKafka(t, productionJVM, []string{"PLAINTEXT://" + addr}, syncEveryWrite).cmd.Process.Pid
+		pid := startKafka(t, productionJVM, []string{"PLAINTEXT://" + addr}, syncEveryWrite).PID()
 		kafka = measureTransactions(t, addr, func() float64 {
 			return findNumber(t, `Total +\d+ +(\d+)`, command{args: []string{"jcmd", fmt.Sprint(pid), "GC.class_histogram"}}.output(t))
 		})

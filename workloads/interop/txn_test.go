@@ -133,7 +133,7 @@ func openTransaction(t *testing.T, c *testcluster.Cluster, id, topic, value stri
 
 // driver controls a client program; see the package doc.
 type driver struct {
-	*process
+	*child
 	commands io.Writer
 	replies  *bufio.Scanner
 }
@@ -155,7 +155,7 @@ func startDriver(t *testing.T, c *testcluster.Cluster, program []string) driver 
 
 func (d driver) try(command string) (reply string) {
 	d.t.Helper()
-	defer time.AfterFunc(patience, d.kill).Stop()
+	defer time.AfterFunc(patience, d.Kill).Stop()
 	fmt.Fprintln(d.commands, command)
 	if !d.replies.Scan() {
 		d.t.Fatalf("%s: no reply", command)

@@ -34,9 +34,9 @@ func TestAClusterLosesNothingAcknowledged(t *testing.T) {
 			w.appends(ctx, t, 20)
 			n.start(ctx)
 		case 1:
-			n.cmd.Process.Signal(syscall.SIGSTOP)
+			n.signal(syscall.SIGSTOP)
 			w.appends(ctx, t, 50)
-			n.cmd.Process.Signal(syscall.SIGCONT)
+			n.signal(syscall.SIGCONT)
 		case 2:
 			n.proxy.cut()
 			w.appends(ctx, t, 20)
@@ -62,7 +62,7 @@ type node struct {
 type cluster struct{ nodes []*node }
 
 func newCluster(ctx context.Context, t *testing.T, size int) *cluster {
-	c, binary := &cluster{}, build(t)
+	c, binary := &cluster{}, testcluster.Build(t, ".")
 	var controllers []string
 	for i := range size {
 		p := newProxy(t, testcluster.FreeAddress(t))

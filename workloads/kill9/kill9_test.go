@@ -5,13 +5,14 @@ package kill9
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"flag"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -25,6 +26,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/workloads"
 	"github.com/pawlbroker/pawl/workloads/appendlog"
+	"github.com/pawlbroker/pawl/workloads/internal/process"
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 	"github.com/pawlbroker/pawl/workloads/kafkaclient"
 )
@@ -46,7 +48,7 @@ const (
 func TestKill9LosesNothingAcknowledged(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute+time.Duration(*kills)*20*time.Second)
 	defer cancel()
-	b := newBroker(t, build(t))
+	b := newBroker(t, testcluster.Build(t, "."))
 	b.start(ctx)
 	createTopic(ctx, t, 1, b.addr)
 
@@ -172,26 +174,19 @@ type broker struct {
 	records string // where the recordings of its processes are
 	addr    string
 	args    []string // beside those of every broker
-	cmd     *exec.Cmd
-	log     bytes.Buffer
-}
-
-// build makes the program and returns where it is.
-func build(t *testing.T) string {
-	binary := filepath.Join(t.TempDir(), "pawl")
-	if out, err := exec.Command("go", "build", "-o", binary, "github.com/pawlbroker/pawl/cmd/pawl").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
-	return binary
+	logDir  string
+	runs    []*process.Process // one for each start
 }
 
 func newBroker(t *testing.T, binary string, args ...string) *broker {
-	b := &broker{t: t, binary: binary, dir: t.TempDir(), records: t.TempDir(), addr: testcluster.FreeAddress(t), args: args}
+	b := &broker{t: t, binary: binary, dir: t.TempDir(), records: t.TempDir(), addr: testcluster.FreeAddress(t), args: args, logDir: t.ArtifactDir()}
 	t.Cleanup(func() {
 		b.kill()
 		b.replay()
 		if t.Failed() {
-			t.Logf("the log of the broker at %s:\n%s", b.addr, b.log.Bytes())
+			for i, p := range b.runs {
+				t.Logf("the log of the broker at %s, start %d:\n%s", b.addr, i+1, p.Tail(1<<20))
+			}
 		}
 	})
 	return b
@@ -209,34 +204,33 @@ func (b *broker) launch(ctx context.Context) (ready func()) {
 	b.t.Helper()
 	args := append([]string{"serve", "--data-dir", b.dir, "--listen", b.addr, "--http", "", "--record", b.records,
 		"--set", "pawl.checkpoint.bytes=262144", "--set", "log.segment.bytes=1048576"}, b.args...)
-	b.cmd = exec.CommandContext(ctx, b.binary, args...)
-	b.cmd.Env = os.Environ()
-	b.cmd.Stderr = &b.log
-	out, err := b.cmd.StdoutPipe()
+	logPath := filepath.Join(b.logDir, fmt.Sprintf("%s-start%02d.log", strings.ReplaceAll(b.addr, ":", "-"), len(b.runs)+1))
+	p, err := process.Start(exec.CommandContext(ctx, b.binary, args...), logPath)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	if err := b.cmd.Start(); err != nil {
-		b.t.Fatal(err)
-	}
+	b.runs = append(b.runs, p)
 	return func() {
 		b.t.Helper()
-		line, err := bufio.NewReader(out).ReadString('\n')
-		if line != "ready\n" {
-			b.cmd.Wait()
-			b.t.Fatalf("the broker said %q, %v\n%s", line, err, b.log.Bytes())
+		if err := p.AwaitReady(ctx); err != nil {
+			b.t.Fatalf("the broker at %s: %v", b.addr, err)
 		}
+	}
+}
+
+// signal sends a signal to the latest process.
+func (b *broker) signal(sig os.Signal) {
+	b.t.Helper()
+	if err := b.runs[len(b.runs)-1].Signal(sig); err != nil {
+		b.t.Fatalf("the broker at %s: %v", b.addr, err)
 	}
 }
 
 // kill ends the broker without warning.
 func (b *broker) kill() {
-	if b.cmd == nil {
-		return
+	if len(b.runs) > 0 {
+		b.runs[len(b.runs)-1].Kill()
 	}
-	b.cmd.Process.Kill()
-	b.cmd.Wait() // an error: it was killed
-	b.cmd = nil
 }
 
 // replay has each process of the broker decide again what it has decided.

@@ -17,12 +17,11 @@ import (
 // dumpRecords runs pawl dump --records.
 func dumpRecords(t *testing.T, args ...string) (lines []byte, warnings string, exitCode int) {
 	t.Helper()
-	binary, err := buildOnce()
-	must(t, err)
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), binary, append([]string{"dump", "--records"}, args...)...)
 	cmd.Stderr = &stderr
-	if lines, err = cmd.Output(); !errors.As(err, new(*exec.ExitError)) {
+	lines, err := cmd.Output()
+	if !errors.As(err, new(*exec.ExitError)) {
 		must(t, err)
 	}
 	return lines, stderr.String(), cmd.ProcessState.ExitCode()

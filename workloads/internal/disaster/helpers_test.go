@@ -3,11 +3,9 @@ package disaster
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,31 +13,24 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/testcluster"
 )
 
-var binaryDir string
+// binary is pawl, as built by TestMain.
+var binary string
 
 func TestMain(m *testing.M) {
-	var err error
-	if binaryDir, err = os.MkdirTemp("", "pawl-disaster"); err != nil {
+	dir, err := os.MkdirTemp("", "pawl-disaster")
+	if err != nil {
 		panic(err)
 	}
-	defer os.RemoveAll(binaryDir)
+	defer os.RemoveAll(dir)
+	binary = filepath.Join(dir, "pawl")
+	if err := testcluster.BuildTo(binary, "."); err != nil {
+		panic(err)
+	}
 	m.Run()
 }
 
-// buildOnce compiles pawl for all tests of the package.
-var buildOnce = sync.OnceValues(func() (string, error) {
-	binary := filepath.Join(binaryDir, "pawl")
-	if out, err := exec.Command("go", "build", "-o", binary, "github.com/pawlbroker/pawl/cmd/pawl").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build pawl: %w\n%s", err, out)
-	}
-	return binary, nil
-})
-
 // newCluster configures a cluster of voters without starting it.
 func newCluster(t *testing.T, size int, settings ...string) *testcluster.Cluster {
-	t.Helper()
-	binary, err := buildOnce()
-	must(t, err)
 	return testcluster.New(t, binary, size, settings...)
 }
 

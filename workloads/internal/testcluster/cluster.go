@@ -5,25 +5,11 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
-
-// Build compiles pawl from the source tree that contains dir and returns the path
-// of the binary.
-func Build(t testing.TB, dir string) string {
-	t.Helper()
-	binary := filepath.Join(t.TempDir(), "pawl")
-	cmd := exec.Command("go", "build", "-o", binary, "github.com/pawlbroker/pawl/cmd/pawl")
-	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build pawl in %s: %v\n%s", dir, err, out)
-	}
-	return binary
-}
 
 // Cluster is a set of nodes. Those of New are voters. Its methods fail the test on
 // errors that they do not return.

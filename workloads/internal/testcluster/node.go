@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/pawlbroker/pawl/workloads/internal/process"
 )
 
 // Node is one `pawl serve`, which keeps its address and directory across restarts.
@@ -26,24 +29,22 @@ type Node struct {
 	Settings     []string // key=value; a later one overrides an earlier one
 	MaxOpenFiles int      // as in ulimit -n; 0 inherits the test's limit
 
-	t       testing.TB
-	logDir  string
-	starts  int
-	cmd     *exec.Cmd     // the latest process
-	exited  chan struct{} // closed when cmd has exited
-	livePID atomic.Int64
+	t      testing.TB
+	logDir string
+	starts int
+	latest atomic.Pointer[process.Process] // nil before the first start
 }
 
 func newNode(t testing.TB, id int32, binary string) *Node {
 	n := &Node{ID: id, Addr: FreeAddress(t), PeerAddr: FreeAddress(t), Dir: t.TempDir(), Binary: binary, t: t, logDir: t.ArtifactDir()}
 	t.Cleanup(func() {
-		if n.cmd == nil {
+		p := n.latest.Load()
+		if p == nil {
 			return
 		}
-		n.cmd.Process.Kill() // fails if it has exited
-		<-n.exited
-		if log := n.Log(); t.Failed() {
-			t.Logf("end of the log of node %d (go test -artifacts keeps all logs):\n%s", id, log[max(0, len(log)-4000):])
+		p.Kill()
+		if t.Failed() {
+			t.Logf("end of the log of node %d (go test -artifacts keeps all logs):\n%s", id, p.Tail(4000))
 		}
 	})
 	return n
@@ -82,19 +83,31 @@ func (n *Node) Kill() {
 
 // PID returns the process id, or 0 while the node is down. Unlike the other
 // methods it may be called from any goroutine.
-func (n *Node) PID() int { return int(n.livePID.Load()) }
+func (n *Node) PID() int {
+	if p := n.latest.Load(); p != nil && p.Running() {
+		return p.PID()
+	}
+	return 0
+}
 
 // Log returns the output of the latest process.
 func (n *Node) Log() string {
-	log, err := os.ReadFile(n.logPath())
+	n.t.Helper()
+	log, err := n.process().Log()
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	return string(log)
+	return log
 }
 
-func (n *Node) logPath() string {
-	return filepath.Join(n.logDir, fmt.Sprintf("node%d-start%02d.log", n.ID, n.starts))
+// process returns the latest process, which may have exited.
+func (n *Node) process() *process.Process {
+	n.t.Helper()
+	p := n.latest.Load()
+	if p == nil {
+		n.t.Fatalf("node %d was never started", n.ID)
+	}
+	return p
 }
 
 func (n *Node) launch() {
@@ -110,40 +123,27 @@ func (n *Node) launch() {
 		args = append([]string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, n.MaxOpenFiles), "sh"}, args...)
 	}
 	n.starts++
-	log, err := os.Create(n.logPath())
+	logPath := filepath.Join(n.logDir, fmt.Sprintf("node%d-start%02d.log", n.ID, n.starts))
+	p, err := process.Start(exec.Command(args[0], args[1:]...), logPath)
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	defer log.Close()
-	cmd, exited := exec.Command(args[0], args[1:]...), make(chan struct{})
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, processAttributes()
-	if err := cmd.Start(); err != nil {
-		n.t.Fatal(err)
-	}
-	n.cmd, n.exited = cmd, exited
-	n.livePID.Store(int64(cmd.Process.Pid))
-	go func() {
-		cmd.Wait() // the result is in cmd.ProcessState
-		n.livePID.Store(0)
-		close(exited)
-	}()
+	n.latest.Store(p)
 }
 
 func (n *Node) awaitReady() {
 	n.t.Helper()
-	Await(n.t, func() error {
-		n.mustBeRunning()
-		if !strings.Contains(n.Log(), "\nready\n") {
-			return fmt.Errorf("node %d is not ready", n.ID)
-		}
-		return nil
-	})
+	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
+	defer cancel()
+	if err := n.process().AwaitReady(ctx); err != nil {
+		n.t.Fatalf("node %d: %v", n.ID, err)
+	}
 }
 
 func (n *Node) mustBeRunning() {
 	n.t.Helper()
-	if n.PID() == 0 {
-		n.t.Fatalf("node %d is not running: %v", n.ID, n.cmd.ProcessState)
+	if p := n.process(); !p.Running() {
+		n.t.Fatalf("node %d is not running: exit code %d, error %v", n.ID, p.ExitCode(), p.Wait())
 	}
 }
 
@@ -152,7 +152,7 @@ func (n *Node) terminate() { n.signal(syscall.SIGTERM) }
 func (n *Node) signal(sig os.Signal) {
 	n.t.Helper()
 	n.mustBeRunning()
-	if err := n.cmd.Process.Signal(sig); err != nil {
+	if err := n.process().Signal(sig); err != nil {
 		n.t.Fatalf("node %d: %v", n.ID, err)
 	}
 }
@@ -160,16 +160,16 @@ func (n *Node) signal(sig os.Signal) {
 func (n *Node) awaitExit() int {
 	n.t.Helper()
 	select {
-	case <-n.exited:
+	case <-n.process().Exited():
 	case <-time.After(Timeout):
 		n.t.Fatalf("node %d does not exit", n.ID)
 	}
-	return n.cmd.ProcessState.ExitCode()
+	return n.process().ExitCode()
 }
 
 func (n *Node) awaitCleanExit() {
 	n.t.Helper()
 	if n.awaitExit() != 0 {
-		n.t.Fatalf("node %d did not stop cleanly: %v", n.ID, n.cmd.ProcessState)
+		n.t.Fatalf("node %d did not stop cleanly: %v", n.ID, n.process().Wait())
 	}
 }

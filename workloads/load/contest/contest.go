@@ -166,13 +166,8 @@ func (e Entry) once(ctx context.Context, cfg Config) (s Sample, err error) {
 		return nil, err
 	}
 	s, err = e.Run(ctx, p, cfg)
-	if err != nil {
-		err = p.complaint(err)
-		p.Stop()
-		return nil, err
-	}
-	if err := p.Stop(); err != nil {
-		return nil, p.complaint(err)
+	if err = cmp.Or(err, p.Stop()); err != nil {
+		return nil, p.withLastOutput(err)
 	}
 	return s, nil
 }

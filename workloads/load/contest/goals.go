@@ -3,6 +3,7 @@ package contest
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -307,7 +308,7 @@ func many(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 	}
 	began = time.Now()
 	victim := p.nodes[len(p.nodes)-1]
-	if err := victim.cmd.Process.Kill(); err != nil {
+	if err := victim.process.Signal(os.Kill); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)

@@ -2,7 +2,6 @@ package contest
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,9 +13,9 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
+	"github.com/pawlbroker/pawl/workloads/internal/process"
 	"github.com/pawlbroker/pawl/workloads/internal/procstat"
 	"github.com/pawlbroker/pawl/workloads/load"
 )
@@ -53,13 +52,18 @@ type Process struct {
 // node is one process of a system.
 type node struct {
 	Place
-	cmd  *exec.Cmd
-	said bytes.Buffer // on stderr
+	process    *process.Process
+	lastOutput string // the last line of the log, which Stop empties
 }
 
+func (n *node) logPath() string { return n.Dir + ".log" }
+
 // Start runs a system on free ports of 127.0.0.1, in empty directories below
-// base.
+// base. The processes are stopped when ctx ends.
 func (s System) Start(ctx context.Context, base string) (*Process, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, fmt.Errorf("start %s: %w", s.Name, err)
+	}
 	n := max(s.Nodes, 1)
 	ports, err := freePorts(3 * n)
 	if err != nil {
@@ -77,14 +81,12 @@ func (s System) Start(ctx context.Context, base string) (*Process, error) {
 	p := &Process{Addr: places[0].Listen, stop: stop, started: time.Now()}
 	for i, place := range places {
 		line := s.Command(places, i)
-		node := &node{Place: place, cmd: exec.CommandContext(ctx, line[0], line[1:]...)}
-		node.cmd.Env = append(os.Environ(), s.Env...)
-		node.cmd.Stderr = &node.said
-		node.cmd.Cancel = func() error { return node.cmd.Process.Signal(syscall.SIGTERM) }
-		node.cmd.WaitDelay = stopWithin
-		if err := node.cmd.Start(); err != nil {
+		cmd, node := exec.Command(line[0], line[1:]...), &node{Place: place}
+		cmd.Env = append(os.Environ(), s.Env...)
+		if node.process, err = process.Start(cmd, node.logPath()); err != nil {
 			return nil, errors.Join(fmt.Errorf("start %s: %w", s.Name, err), p.Stop())
 		}
+		context.AfterFunc(ctx, func() { node.process.Stop(stopWithin) })
 		p.nodes = append(p.nodes, node)
 	}
 	return p, nil
@@ -110,15 +112,15 @@ func (p *Process) Stop() error {
 	p.stop()
 	var errs []error
 	for _, n := range p.nodes {
-		err := n.cmd.Wait()
-		var exit *exec.ExitError
-		if errors.Is(err, context.Canceled) || errors.As(err, &exit) && exit.ExitCode() == -1 {
-			err = nil // ended by the signal that was to end it
+		if n.process.ExitCode() != -1 { // -1 is the signal that was to end it
+			errs = append(errs, n.process.Wait())
 		}
-		errs = append(errs, err)
+		if log := strings.TrimSpace(n.process.Tail(4000)); log != "" {
+			n.lastOutput = log[strings.LastIndexByte(log, '\n')+1:]
+		}
 	}
 	for _, n := range p.nodes {
-		errs = append(errs, empty(n.Dir))
+		errs = append(errs, empty(n.Dir), os.Truncate(n.logPath(), 0))
 	}
 	return errors.Join(errs...)
 }
@@ -133,16 +135,10 @@ func empty(dir string) error {
 	})
 }
 
-// complaint adds the last that each process said to an error.
-func (p *Process) complaint(err error) error {
-	if err == nil {
-		return nil
-	}
-	p.stop()
+// withLastOutput adds the last line of each log to an error. Stop must have returned.
+func (p *Process) withLastOutput(err error) error {
 	for _, n := range p.nodes {
-		n.cmd.Wait() // so that nothing is written to said any more
-		lines := strings.Split(strings.TrimSpace(n.said.String()), "\n")
-		err = fmt.Errorf("%w (last output: %s)", err, lines[len(lines)-1])
+		err = fmt.Errorf("%w (last output: %s)", err, n.lastOutput)
 	}
 	return err
 }
@@ -168,13 +164,13 @@ func sum[T int64 | float64 | time.Duration](p *Process, of func(*node) (T, error
 
 // cpu is the processor time that the system has taken.
 func (p *Process) cpu() (time.Duration, error) {
-	return sum(p, func(n *node) (time.Duration, error) { return procstat.CPU(n.cmd.Process.Pid) })
+	return sum(p, func(n *node) (time.Duration, error) { return procstat.CPU(n.process.PID()) })
 }
 
 // memory is what a line of /proc/PID/status says, in bytes: VmRSS for what is
 // resident, VmHWM for the most that ever was.
 func (p *Process) memory(line string) (int64, error) {
-	return sum(p, func(n *node) (int64, error) { return procstat.MemoryBytes(n.cmd.Process.Pid, line) })
+	return sum(p, func(n *node) (int64, error) { return procstat.MemoryBytes(n.process.PID(), line) })
 }
 
 // syncs is how many times the system has synced a file, as its metrics say.

@@ -13,11 +13,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pawlbroker/pawl/workloads/internal/process"
 	"github.com/pawlbroker/pawl/workloads/internal/procstat"
 )
 
@@ -33,12 +33,10 @@ type Node struct {
 
 	peerAddr string
 	dir      string // holds the data directory, the configuration and the output
-	process  *os.Process
-	exited   chan struct{}
+	process  *process.Process
 }
 
-func (n *Node) dataDir() string    { return filepath.Join(n.dir, "data") }
-func (n *Node) outputPath() string { return filepath.Join(n.dir, "output") }
+func (n *Node) dataDir() string { return filepath.Join(n.dir, "data") }
 
 // Cluster is a set of running nodes.
 type Cluster struct {
@@ -79,23 +77,8 @@ func (c *Cluster) launch(ctx context.Context, launcher Launcher, i int) error {
 	if err != nil {
 		return err
 	}
-	output, err := os.Create(n.outputPath())
-	if err != nil {
-		return err
-	}
-	defer output.Close()
-	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stdout, cmd.Stderr = output, output
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	n.process, n.exited = cmd.Process, make(chan struct{})
-	go func() {
-		cmd.Wait() // Err reports the exit
-		close(n.exited)
-	}()
-	return nil
+	n.process, err = process.Start(exec.Command(args[0], args[1:]...), filepath.Join(n.dir, "output"))
+	return err
 }
 
 // freeAddresses picks ports below the kernel's range for outgoing connections, which
@@ -117,11 +100,8 @@ func freeAddresses(n int) (addrs []string, err error) {
 // Err reports a node that has exited, with the end of its output.
 func (c *Cluster) Err() error {
 	for i, n := range c.Nodes {
-		select {
-		case <-n.exited:
-			output, err := os.ReadFile(n.outputPath())
-			return errors.Join(fmt.Errorf("node %d exited: %s", i+1, output[max(0, len(output)-500):]), err)
-		default:
+		if !n.process.Running() {
+			return fmt.Errorf("node %d exited: %s", i+1, n.process.Tail(500))
 		}
 	}
 	return nil
@@ -131,8 +111,7 @@ func (c *Cluster) Err() error {
 func (c *Cluster) Stop() error {
 	for _, n := range c.Nodes {
 		if n.process != nil {
-			n.process.Kill() // fails if it has exited
-			<-n.exited
+			n.process.Kill()
 		}
 	}
 	return os.RemoveAll(c.Dir)
@@ -149,8 +128,8 @@ type Usage struct {
 func (c *Cluster) Usage() (u Usage, err error) {
 	for _, n := range c.Nodes {
 		cpu, cpuErr := n.cpu()
-		read, readErr := procstat.ReadBytes(n.process.Pid)
-		peak, peakErr := procstat.MemoryBytes(n.process.Pid, "VmHWM")
+		read, readErr := procstat.ReadBytes(n.process.PID())
+		peak, peakErr := procstat.MemoryBytes(n.process.PID(), "VmHWM")
 		if err := errors.Join(cpuErr, readErr, peakErr); err != nil {
 			return Usage{}, err
 		}
@@ -164,14 +143,14 @@ func (c *Cluster) Usage() (u Usage, err error) {
 func (n *Node) cpu() (time.Duration, error) {
 	const schedulerClock = 2
 	var t unix.Timespec
-	err := unix.ClockGettime(int32(^n.process.Pid<<3|schedulerClock), &t)
+	err := unix.ClockGettime(int32(^n.process.PID()<<3|schedulerClock), &t)
 	return time.Duration(t.Nano()), os.NewSyscallError("clock_gettime", err)
 }
 
 // ResetPeakMemory starts a new period for Usage.PeakMemoryBytes.
 func (c *Cluster) ResetPeakMemory() (err error) {
 	for _, n := range c.Nodes {
-		err = errors.Join(err, procstat.ResetPeakMemory(n.process.Pid))
+		err = errors.Join(err, procstat.ResetPeakMemory(n.process.PID()))
 	}
 	return err
 }
