@@ -30,6 +30,7 @@ func countInLogs(nodes []*testcluster.Node, text string) (count int) {
 }
 
 func TestNodesReturnAtEachOthersAddresses(t *testing.T) {
+	t.Parallel()
 	for name, from := range map[string][]int{"all rotate": {1, 2, 0}, "two swap": {0, 2, 1}} {
 		t.Run(name, func(t *testing.T) {
 			// A long election timeout keeps a busy machine from causing a second election.
@@ -83,6 +84,7 @@ func countConnections(t *testing.T, addrs []string) (stop func() int64) {
 }
 
 func TestCopyAtOtherAddresses(t *testing.T) {
+	t.Parallel()
 	original := newCluster(t, 3)
 	original.Start()
 	original.CreateTopic("orders", 1)

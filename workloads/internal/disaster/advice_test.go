@@ -21,6 +21,7 @@ func adviceIn(t *testing.T, text, pattern, placeholder, value string) []string {
 }
 
 func TestGroupSeeksBackAfterTheLogEndIsLost(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1, "pawl.monitor.interval.ms=200")
 	n := c.Nodes[0]
 	c.Start()
@@ -44,6 +45,7 @@ func TestGroupSeeksBackAfterTheLogEndIsLost(t *testing.T) {
 
 // TestSoleEligibleReplicaIsOffline loses a segment that the leader wrote while it was alone in the ISR.
 func TestSoleEligibleReplicaIsOffline(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1, "pawl.monitor.interval.ms=200")
 	c.Nodes[0].Settings = append(c.Nodes[0].Settings, "pawl.peer.listen="+c.Nodes[0].PeerAddr)
 	c.Start()

@@ -3,6 +3,7 @@ package disaster
 import "testing"
 
 func TestColdRestore(t *testing.T) {
+	t.Parallel()
 	for name, size := range map[string]int{"single node": 1, "three nodes": 3} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, size)

@@ -76,6 +76,7 @@ func expectRangeRepair(t *testing.T, c *testcluster.Cluster, topic string, value
 }
 
 func TestCorruptLeaderWithLaggingFollower(t *testing.T) {
+	t.Parallel()
 	for name, settings := range map[string][]string{"default scrub": nil, "frequent scrub": {"pawl.scrub.interval.ms=200"}} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 3, settings...)
@@ -97,6 +98,7 @@ func TestCorruptLeaderWithLaggingFollower(t *testing.T) {
 }
 
 func TestReplicasCorruptInDifferentPlaces(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, "pawl.scrub.interval.ms=200")
 	c.Start()
 	c.CreateTopic("t", 1, "min.insync.replicas=2")
@@ -111,6 +113,7 @@ func TestReplicasCorruptInDifferentPlaces(t *testing.T) {
 }
 
 func TestReplicasLoseDifferentSegments(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.Start()
 	c.CreateTopic("t", 1, "min.insync.replicas=2", "segment.bytes=150")
@@ -129,6 +132,7 @@ func TestReplicasLoseDifferentSegments(t *testing.T) {
 // TestLogIsKeptWhileItHasTheOnlyIntactCopy gives a follower damage that needs a whole new copy,
 // and corrupts a range of the leader that no read has reached yet.
 func TestLogIsKeptWhileItHasTheOnlyIntactCopy(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.Start()
 	c.CreateTopic("t", 1, "min.insync.replicas=1", "compression.type=uncompressed")
@@ -153,6 +157,7 @@ func TestLogIsKeptWhileItHasTheOnlyIntactCopy(t *testing.T) {
 var repairLogMiB = flag.Int("repair.log.mib", 16, "size of the log in TestRepairCopiesOneRun")
 
 func TestRepairCopiesOneRun(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for _, n := range c.Nodes {
 		n.HTTP = testcluster.FreeAddress(t)
@@ -200,6 +205,7 @@ func metricValue(t *testing.T, n *testcluster.Node, name string) (value int64) {
 }
 
 func TestCorruptionThatOnlyAConsumerSees(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.Start()
 	c.CreateTopic("t", 1, "min.insync.replicas=2")
@@ -219,6 +225,7 @@ func TestCorruptionThatOnlyAConsumerSees(t *testing.T) {
 }
 
 func TestEveryReplicaCorruptInTheSamePlace(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, "pawl.scrub.interval.ms=200")
 	c.Start()
 	c.CreateTopic("orders", 1, "min.insync.replicas=2")

@@ -40,6 +40,7 @@ func followAdvice(t *testing.T, c *testcluster.Cluster, advice string, want int)
 }
 
 func TestDeadNodeReturnsEmpty(t *testing.T) {
+	t.Parallel()
 	c, values, advice := withDeadNode(t)
 	expectOutput(t, advice, "same --node-id and an empty data directory")
 	c.Nodes[2].Start()
@@ -50,6 +51,7 @@ func TestDeadNodeReturnsEmpty(t *testing.T) {
 }
 
 func TestDeadNodeIsReplacedByANewID(t *testing.T) {
+	t.Parallel()
 	c, values, advice := withDeadNode(t)
 	c.Join(c.Nodes[:2], "pawl.monitor.interval.ms=200")
 	awaitUnfenced(t, c)
@@ -61,6 +63,7 @@ func TestDeadNodeIsReplacedByANewID(t *testing.T) {
 }
 
 func TestDeadNodeIsUnregisteredFirst(t *testing.T) {
+	t.Parallel()
 	for _, move := range []string{"rebalance --wait", "drain 3"} {
 		t.Run(move, func(t *testing.T) {
 			c, values, _ := withDeadNode(t)

@@ -35,6 +35,7 @@ func describeRecords(records []*kgo.Record) (lines []string) {
 }
 
 func TestExportedRecordsRoundTrip(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	n := c.Nodes[0]
 	c.Start()
@@ -84,6 +85,7 @@ func TestExportedRecordsRoundTrip(t *testing.T) {
 }
 
 func TestExportSkipsCorruptBatches(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	n := c.Nodes[0]
 	c.Start()

@@ -71,6 +71,7 @@ func createOn(c *testcluster.Cluster, topic, nodes string) {
 }
 
 func TestTwoOfThreeVotersReturnEmpty(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.Start()
 	c.CreateTopic("orders", 1)
@@ -127,6 +128,7 @@ func TestTwoOfThreeVotersReturnEmpty(t *testing.T) {
 
 // An observer survives all voters, which bootstrap a quorum of their own before it is recovered.
 func TestObserverSurvivesAllVoters(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.Start()
 	voters := c.Nodes
@@ -159,6 +161,7 @@ func TestObserverSurvivesAllVoters(t *testing.T) {
 
 // The survivor has missed records and metadata, and a node that has them returns after the recovery.
 func TestOldMemberReturnsAfterRecovery(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.Start()
 	survivor, old, lost := c.Nodes[0], c.Nodes[1], c.Nodes[2]
@@ -194,6 +197,7 @@ func TestOldMemberReturnsAfterRecovery(t *testing.T) {
 
 // An unclean election must choose the survivor's short replica, and not an empty one.
 func TestSurvivorWasNotInSync(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.Start()
 	survivor := c.Nodes[2]
@@ -243,6 +247,7 @@ func expectRejected(t *testing.T, c *testcluster.Cluster, dir, reason string, fl
 }
 
 func TestQuorumRecoveryIsRejected(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.Start()
 	c.CreateTopic("orders", 1)
@@ -269,6 +274,7 @@ func TestQuorumRecoveryIsRejected(t *testing.T) {
 }
 
 func TestForkIsEndedByRecoveringTheNewerNode(t *testing.T) {
+	t.Parallel()
 	c, early, later := forkCluster(t)
 	newer := c.Nodes[0]
 	newer.Stop()

@@ -29,6 +29,7 @@ func restoreMajority(t *testing.T, halt func(*testcluster.Node), settings ...str
 }
 
 func TestRestoredMajorityWaitsForTheNewerNode(t *testing.T) {
+	t.Parallel()
 	c, _, _ := restoreMajority(t, (*testcluster.Node).Kill, "pawl.recovery.wait.ms=-1")
 	c.Nodes[1].Launch()
 	c.Nodes[2].Launch()
@@ -73,6 +74,7 @@ func forkCluster(t *testing.T) (c *testcluster.Cluster, early, later []string) {
 }
 
 func TestForkKeepsTheMajoritysHistory(t *testing.T) {
+	t.Parallel()
 	c, early, later := forkCluster(t)
 	newer := c.Nodes[0]
 	newer.Stop()
@@ -85,6 +87,7 @@ func TestForkKeepsTheMajoritysHistory(t *testing.T) {
 }
 
 func TestServingNodeStopsAtAFork(t *testing.T) {
+	t.Parallel()
 	c, _, _ := restoreMajority(t, (*testcluster.Node).Pause)
 	runAhead(t, c)
 	c.Nodes[0].Resume()

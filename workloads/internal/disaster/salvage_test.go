@@ -83,6 +83,7 @@ var storeDamages = map[string]func(*testing.T, *testcluster.Node){
 }
 
 func TestSingleNodeWithCorruptStore(t *testing.T) {
+	t.Parallel()
 	for name, damage := range storeDamages {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 1)
@@ -111,6 +112,7 @@ func TestSingleNodeWithCorruptStore(t *testing.T) {
 }
 
 func TestSoleReplicaWithLostSegments(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	n := c.Nodes[0]
 	c.Start()
@@ -149,6 +151,7 @@ func TestSoleReplicaWithLostSegments(t *testing.T) {
 }
 
 func TestReplicatedNodeHealsItsStore(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	n := c.Nodes[0]
 	c.Start()
@@ -178,6 +181,7 @@ func TestReplicatedNodeHealsItsStore(t *testing.T) {
 
 // TestOnlyCopyInAClusterWaitsForTheOperator loses the journal and the segment of one of two sole replicas.
 func TestOnlyCopyInAClusterWaitsForTheOperator(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, "default.replication.factor=1", "min.insync.replicas=1")
 	n := c.Nodes[0]
 	c.Start()
@@ -210,6 +214,7 @@ func TestOnlyCopyInAClusterWaitsForTheOperator(t *testing.T) {
 
 // TestFilledReplicaNeedsAnUncleanElection damages the oldest segment of a replicated partition.
 func TestFilledReplicaNeedsAnUncleanElection(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	n := c.Nodes[0]
 	c.Start()
@@ -238,6 +243,7 @@ func TestFilledReplicaNeedsAnUncleanElection(t *testing.T) {
 }
 
 func TestRecoverLogsRejectsForeignFiles(t *testing.T) {
+	t.Parallel()
 	var nodes []*testcluster.Node
 	var c *testcluster.Cluster
 	for range 2 {

@@ -29,6 +29,7 @@ func placeOn(t *testing.T, c *testcluster.Cluster, topic string, nodes ...int32)
 
 // TestShortJournalLosesNothing damages the journal of the preferred leader after a crash of all nodes.
 func TestShortJournalLosesNothing(t *testing.T) {
+	t.Parallel()
 	for name, damage := range map[string]func([]byte) []byte{
 		"cut": func(journal []byte) []byte { return journal[:min(len(journal), 4096)] },
 		"last group changed": func(journal []byte) []byte {
@@ -108,6 +109,7 @@ func advised(c *testcluster.Cluster, cause string) (commands [][]string) {
 }
 
 func TestRestoredReplicaWaitsForAnIntactOne(t *testing.T) {
+	t.Parallel()
 	r := newRestoredReplica(t, "pawl.recovery.wait.ms=-1")
 	r.restored.Start()
 	r.AwaitOutput("node 3 has restarted, and its log must be compared with that of another eligible replica (2)", "cluster", "health")
@@ -118,6 +120,7 @@ func TestRestoredReplicaWaitsForAnIntactOne(t *testing.T) {
 }
 
 func TestOperatorEndsTheWaitForAReplica(t *testing.T) {
+	t.Parallel()
 	r := newRestoredReplica(t, "pawl.recovery.wait.ms=-1")
 	r.restored.Start()
 	r.MustRun(advised(r.Cluster, "its log must be compared")[0]...)
@@ -129,6 +132,7 @@ func TestOperatorEndsTheWaitForAReplica(t *testing.T) {
 
 // TestFollowerKeepsCommittedRecords lets the wait expire, so that the restored replica leads.
 func TestFollowerKeepsCommittedRecords(t *testing.T) {
+	t.Parallel()
 	for choice, name := range []string{"keep the follower's records", "drop them"} {
 		t.Run(name, func(t *testing.T) {
 			r := newRestoredReplica(t, "pawl.recovery.wait.ms=100", "pawl.monitor.interval.ms=500")
@@ -150,6 +154,7 @@ func TestFollowerKeepsCommittedRecords(t *testing.T) {
 
 // TestTwoOfThreeReturnAfterACrash needs both survivors to stay eligible, whichever becomes the controller.
 func TestTwoOfThreeReturnAfterACrash(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, "pawl.recovery.wait.ms=500")
 	c.Start()
 	c.CreateTopic("orders", 1, "min.insync.replicas=1")

@@ -72,6 +72,7 @@ func expectCatchUp(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
 }
 
 func TestVoterLosesItsLastMetadataWrite(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, fastHealth)
 	c.Start()
 	c.CreateTopic("orders", 1)
@@ -85,6 +86,7 @@ func TestVoterLosesItsLastMetadataWrite(t *testing.T) {
 }
 
 func TestMemberIsRestoredFromAnOldCopy(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, fastHealth)
 	c.Start()
 	c.CreateTopic("orders", 1)
@@ -101,6 +103,7 @@ func TestMemberIsRestoredFromAnOldCopy(t *testing.T) {
 }
 
 func TestLostMetadataLogHeals(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, fastHealth)
 	c.Start()
 	n := c.Nodes[0]
@@ -140,6 +143,7 @@ func TestLostMetadataLogHeals(t *testing.T) {
 }
 
 func TestSoleVoterStopsWithoutItsMetadataLog(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	c.Start()
 	n := c.Nodes[0]
@@ -170,6 +174,7 @@ func TestSoleVoterStopsWithoutItsMetadataLog(t *testing.T) {
 }
 
 func TestRestartedVoterWaitsForAnAbsentOne(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3, fastHealth, "pawl.recovery.wait.ms=-1")
 	c.Start()
 	c.CreateTopic("orders", 1)
@@ -189,6 +194,7 @@ func TestRestartedVoterWaitsForAnAbsentOne(t *testing.T) {
 }
 
 func TestSoleVoterGetsItsMetadataLogFromAnObserver(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1, fastHealth)
 	voter := c.Nodes[0]
 	settings := append(slices.Clone(voter.Settings), "pawl.peer.listen="+voter.PeerAddr)
@@ -212,6 +218,7 @@ func TestSoleVoterGetsItsMetadataLogFromAnObserver(t *testing.T) {
 
 // A node that has partitions and no metadata belongs to an existing cluster.
 func TestNodeWithPartitionsDoesNotBootstrapACluster(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.Start()
 	c.CreateTopic("orders", 1)
