@@ -8,6 +8,7 @@ SHELL       := /bin/bash
 GO       ?= go
 SEEDS    ?= 1-1000
 CI_SEEDS ?= 1-200
+CI_NODES ?= 1 0
 CI_REQUESTS ?= 3000
 CI_ZOO   ?= G06,G11,L-delete,M07,M16,R01,R24,S08b,T05,X06
 FUZZTIME ?= 20s
@@ -36,11 +37,23 @@ RELEASES ?= 11fe048 f139664
 # Build tags of the tests that `go test ./...` leaves out.
 TAGS = availability,interop,monitoring,scale,soak,upgrade
 
+# The packages that make test leaves to make test-long. Those that start processes are listed longest first.
+PROCESS_TESTS = ./cmd/pawl ./workloads/internal/disaster ./workloads/kill9 ./workloads/internal/alerting ./maelstrom \
+	$(addprefix ./workloads/internal/,upgrade limits bench scale prediction)
+SIM_TESTS = ./sim
+
+# The tests that make maelstrom runs when it has no Maelstrom.
+HARNESS_TESTS = ^(TestNodeUnderFaults|TestClusterInVirtualTime|TestSlowNetworkInVirtualTime)$$
+
+# make vet covers this module, so go test need not analyze it and its dependencies again.
+GOTEST = $(GO) test -vet=off
+
 # Source files are found without git, so that a source archive works too.
 SOURCES = broker cmd linearizability maelstrom sim storage workloads
 
-# Lets builds and tests share their compiled packages.
+# Builds and tests share their compiled packages only if these settings are the same.
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS))
+export CGO_ENABLED ?= 0
 
 # By default a program that is built with -race sleeps for a second at exit, and some tests run hundreds.
 export GORACE ?= atexit_sleep_ms=0
@@ -82,27 +95,44 @@ playground: build ## build the browser playground, a static site, into docs/play
 	@$(call again,.ci/playground docs/playground)
 
 ##@ Checks before a commit, and in CI
-.PHONY: test test-long check check-plot console-check apidiff
+.PHONY: test test-long test-unit test-processes test-sim test-seeds test-mutants check vet staticcheck check-plot console-check apidiff
 
-test: check build ## what every commit needs: static checks, all Go tests and a few simulation seeds
-	@$(call again,$(GO) test -timeout 30m ./...)
-	@.ci/seeds 1-20 0
+test: ## what every commit needs: vet, test-unit and 20 simulation seeds
+	@MAKE="$(MAKE)" .ci/steps build vet test-unit "test-seeds CI_SEEDS=1-20 CI_NODES=0"
 
-test-long: build apidiff check-plot upgrade race-hosts monitoring ## the rest of CI: API compatibility, rolling upgrades, race detector, monitoring, seeds (CI_SEEDS=1-200), mutants (CI_ZOO), Maelstrom, a short conformance run
-	@.ci/seeds $(CI_SEEDS) 1
-	@.ci/seeds $(CI_SEEDS) 0
+# The first list mostly waits for timers, and the second only computes.
+test-long: build ## the rest of CI: real processes, upgrades, the race detector, packaging, conformance, monitoring, staticcheck, apidiff, seeds and mutants
+	@MAKE="$(MAKE) --old-file=build" .ci/steps \
+		test-processes upgrade "maelstrom TIME=10s" race-hosts test-packaging "conformance REQUESTS=$(CI_REQUESTS)" monitoring \
+		--background staticcheck check-plot apidiff test-sim test-seeds test-mutants
+
+test-unit: ## the Go tests, except those of test-processes and test-sim
+	@$(call again,packages=$$($(GO) list ./... | grep -vxF "$$($(GO) list $(PROCESS_TESTS) $(SIM_TESTS))") && $(GOTEST) -timeout 30m $$packages)
+
+# Go's test cache does not notice changes to a binary that a test builds, hence -count=1.
+test-processes: ## the Go tests that start brokers as processes, except those of make maelstrom
+	@$(call again,$(GOTEST) -count=1 -p 3 -timeout 30m $(if $(MAELSTROM),,-skip "$(HARNESS_TESTS)") $(PROCESS_TESTS))
+
+test-sim: ## the Go tests that run whole simulations
+	@$(call again,$(GOTEST) -timeout 1h $(SIM_TESTS))
+
+test-seeds: build ## run seeds twice and compare their trace hashes, on one node and as each seed chooses (CI_SEEDS=1-200 CI_NODES="1 0")
+	@for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes; done
+
+test-mutants: build ## a sample of make zoo (CI_ZOO) and of make mutate
 	@$(call again,bin/pawlsim zoo --id $(CI_ZOO))
 	@$(call again,bin/pawlsim mutate --changes 40 --least 40)
-	@$(MAKE) --no-print-directory maelstrom TIME=10s
-	@$(MAKE) --no-print-directory test-packaging
-	@$(MAKE) --no-print-directory conformance REQUESTS=$(CI_REQUESTS)
 
-check: ## gofmt, vet, staticcheck, pawlvet
+check: vet staticcheck ## all static checks of the Go module
+
+vet: ## gofmt, go vet and pawlvet
 	@unformatted=$$(gofmt -l $(SOURCES)); if [ -n "$$unformatted" ]; then \
 		printf 'not formatted:\n%s\nTo fix this: gofmt -w %s\n' "$$unformatted" "$$(echo $$unformatted)" >&2; exit 1; fi
 	@$(call again,$(GO) vet -tags $(TAGS) ./...)
-	@$(call again,$(GO) tool staticcheck -tags $(TAGS) ./...)
 	@$(call again,$(GO) run ./cmd/pawlvet ./...)
+
+staticcheck: ## Staticcheck, which takes minutes the first time
+	@$(call again,$(GO) tool staticcheck -tags $(TAGS) ./...)
 
 check-plot: ## vet and staticcheck for the benchmark plot, which is a module of its own
 	@$(call again,$(GO) -C workloads/internal/bench/plot vet ./...)
@@ -139,7 +169,7 @@ maelstrom: build ## run under Maelstrom (MAELSTROM=path to its launcher), or els
 ifdef MAELSTROM
 	@$(call again,MAELSTROM=$(MAELSTROM) maelstrom/run.sh bin/pawlmaelstrom)
 else
-	@$(call again,$(GO) test -count=1 -v -timeout 1h -run "^(TestNodeUnderFaults|TestClusterInVirtualTime|TestSlowNetworkInVirtualTime)$$" ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
+	@$(call again,$(GOTEST) -count=1 -v -timeout 1h -run "$(HARNESS_TESTS)" ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 endif
 
 ##@ Longer Go tests
@@ -149,7 +179,7 @@ race: ## all tests with the race detector and the expensive assertions
 	@$(call again,CGO_ENABLED=1 $(GO) test -race ./...)
 
 race-hosts: ## the race detector on the packages of pawl that may use goroutines or are not simulated, with fewer generated cases (needs a C compiler)
-	@$(call again,packages=$$($(GO) run ./cmd/pawlvet/internal/racelist) && CGO_ENABLED=1 $(GO) test -race -short -timeout 30m $$packages)
+	@$(call again,packages=$$($(GO) run ./cmd/pawlvet/internal/racelist) && CGO_ENABLED=1 $(GOTEST) -race -short -timeout 30m $$packages)
 
 fuzz: ## every fuzz target in turn (FUZZTIME=20s each)
 	@for file in $$(grep -rlE --include='*_test.go' '^func Fuzz' $(SOURCES) | sort); do \
@@ -172,14 +202,14 @@ interop: ## test third-party Kafka clients against a real broker
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -tags interop ./workloads/interop)
 
 conformance: ## compare responses with Apache Kafka's, with and without an authorizer (needs a JDK and Maven; REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
-	@$(call again,$(GO) -C workloads/interop test -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
+	@$(call again,$(GO) -C workloads/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
 
 kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all)
 	@$(call again,$(GO) test -count=1 -timeout 1h -v ./workloads/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED))
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 
 upgrade: ## upgrade a three-node cluster of each of RELEASES, or of RELEASE, node by node under load (needs the git history)
-	@$(call each-release,$(GO) test -count=1 -v -timeout 30m -tags upgrade -run ^TestRollingUpgrade ./workloads/internal/upgrade)
+	@$(call each-release,$(GOTEST) -count=1 -v -timeout 30m -tags upgrade -run ^TestRollingUpgrade ./workloads/internal/upgrade)
 
 fixtures: ## write the data directories of RELEASE that the tests open (once per release)
 	$(if $(RELEASE),,$(error name the release: make fixtures RELEASE=commit))
@@ -189,7 +219,7 @@ monitoring: console-check ## metrics, alerts and the console against Prometheus,
 	@files=$$(grep -rlE --include='*_test.go' '^//go:build monitoring' $(SOURCES)); \
 	tests=$$(sed -nE 's/^func (Test[A-Za-z0-9_]*)\(.*/\1/p' $$files | paste -sd '|' -); \
 	dirs=$$(printf './%s\n' $$files | xargs -n1 dirname | sort -u); \
-	set -x; $(GO) test -count=1 -timeout 30m -tags monitoring -run "^($$tests)\$$" $$dirs
+	set -x; $(GOTEST) -count=1 -timeout 30m -tags monitoring -run "^($$tests)\$$" $$dirs
 
 availability: build ## real processes with slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
 	@$(call again,$(GO) test -count=1 -v -timeout 0 -tags availability ./workloads/internal/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))

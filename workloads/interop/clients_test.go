@@ -22,7 +22,11 @@ func need(t *testing.T, program, why string) {
 func build(t *testing.T, module string) (program string) {
 	t.Helper()
 	program = filepath.Join(t.TempDir(), module)
-	command{dir: module, env: []string{"GOFLAGS=-mod=readonly", "GOWORK=off"}, args: []string{"go", "build", "-o", program, "."}}.output(t)
+	env := []string{"GOFLAGS=-mod=readonly", "GOWORK=off"}
+	if module == "librdkafka" {
+		env = append(env, "CGO_ENABLED=1") // the Makefile turns it off
+	}
+	command{dir: module, env: env, args: []string{"go", "build", "-o", program, "."}}.output(t)
 	return program
 }
 
