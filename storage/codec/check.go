@@ -9,42 +9,41 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// What a producer may not say in a batch, beside record.ErrInvalid. None of it
-// gets better by trying again.
+// Errors for batches that a producer may not send, in addition to record.ErrInvalid. None
+// is retriable.
 var (
-	// ErrControl says a client sent markers. Kafka: INVALID_RECORD.
+	// ErrControl means that a client sent a control batch. Kafka: INVALID_RECORD.
 	ErrControl = errors.New("control batch from a client")
-	// ErrProducer says producer id, epoch, sequence and the transactional bit do
-	// not go together. Kafka: INVALID_RECORD.
+	// ErrProducer means that the producer id, epoch, sequence and transactional flag are
+	// inconsistent. Kafka: INVALID_RECORD.
 	ErrProducer = errors.New("invalid producer id, epoch or sequence")
-	// ErrTimestampType says a client claims log append time, which only the broker
-	// can give. Kafka: INVALID_TIMESTAMP.
+	// ErrTimestampType means that a client set the LogAppendTime flag, which only the broker
+	// may set. Kafka: INVALID_TIMESTAMP.
 	ErrTimestampType = errors.New("log append time from a client")
 )
 
-// Check validates a produced batch that record.Cut has accepted, and returns what
-// the checks against the topic's configuration need. It is stricter than Decompress:
-// it rejects compressed data that the Java consumer or librdkafka cannot read.
+// Check validates a produced batch that record.Cut has accepted, and returns a summary for
+// the checks against the topic's configuration. It is stricter than Decompress: it rejects
+// compressed data that the Java consumer or librdkafka cannot read.
 //
-// A max timestamp in the header that is not that of the records is corrected, in
-// place, as Kafka does: clients get it wrong (kafkajs, older sarama) and nobody
-// relies on the false one. A batch without a producer id may have any epoch and
-// sequence, which mean nothing: sarama and kafkajs send 0.
+// If the header's max timestamp differs from that of the records, Check corrects it in
+// place, as Kafka does, because kafkajs and older sarama get it wrong. The epoch and
+// sequence of a batch without a producer id are ignored; sarama and kafkajs send 0.
 //
-// The errors are ErrUnknownCodec, ErrTooLarge (of more than maxBytes, which
-// bounds uncompressed records too), ErrControl, ErrProducer, ErrTimestampType and
-// record.ErrInvalid. An uncompressed batch costs no copy and no allocation.
+// The errors are ErrUnknownCodec, ErrTooLarge (if the records exceed maxBytes, whether
+// compressed or not), ErrControl, ErrProducer, ErrTimestampType and record.ErrInvalid. An
+// uncompressed batch is checked without copying or allocating.
 func Check(b record.Batch, maxBytes int) (record.Facts, error) {
 	facts, _, err := Validate(b, maxBytes)
 	return facts, err
 }
 
-// concurrentBytes is the size to which any number of batches may be decompressed for
-// validation at once. Larger ones hold oversized, so that a high maxBytes is not
-// multiplied by the number of processors.
+// concurrentBytes is the decompressed size up to which batches are validated concurrently.
+// Larger batches hold oversizedMu, so that peak memory is not maxBytes times the number of
+// processors.
 const concurrentBytes = 64 << 20
 
-var oversized sync.Mutex
+var oversizedMu sync.Mutex
 
 // Validate is Check that also returns the sizes of the records.
 func Validate(b record.Batch, maxBytes int) (facts record.Facts, sizes record.Sizes, err error) {
@@ -57,8 +56,8 @@ func Validate(b record.Batch, maxBytes int) (facts record.Facts, sizes record.Si
 	}
 	err = withPayload(decompressPortable, b, min(maxBytes, concurrentBytes), measure)
 	if maxBytes > concurrentBytes && errors.Is(err, ErrTooLarge) {
-		oversized.Lock()
-		defer oversized.Unlock()
+		oversizedMu.Lock()
+		defer oversizedMu.Unlock()
 		err = withPayload(decompressPortable, b, maxBytes, measure)
 	}
 	if err != nil {
@@ -99,8 +98,8 @@ func checkHeader(b record.Batch) error {
 	return nil
 }
 
-// keptBytes is the biggest buffer that waits for the next batch.
-const keptBytes = 4 << 20
+// maxPooledBytes is the capacity of the largest buffer that is returned to the pool.
+const maxPooledBytes = 4 << 20
 
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
@@ -127,28 +126,28 @@ func withPayload(decode decoder, b record.Batch, maxBytes int, use func([]byte) 
 	if err != nil {
 		return err
 	}
-	keep(buffer, payload)
+	retainGrown(buffer, payload)
 	return use(payload)
 }
 
-// keep replaces a pooled buffer with the larger one that it has grown into.
-func keep(buffer *[]byte, grown []byte) {
-	if c := cap(grown); c > cap(*buffer) && c <= keptBytes {
+// retainGrown replaces a pooled buffer with its grown version, up to maxPooledBytes.
+func retainGrown(buffer *[]byte, grown []byte) {
+	if c := cap(grown); c > cap(*buffer) && c <= maxPooledBytes {
 		*buffer = grown[:0]
 	}
 }
 
-// Entry is a record and where it stands in its partition.
+// Entry is a record with its absolute offset and timestamp.
 type Entry struct {
 	Offset    record.Offset
-	Timestamp record.Timestamp // with log append time the batch's, else its own
+	Timestamp record.Timestamp // the batch's under LogAppendTime, otherwise the record's
 	record.Record
 }
 
-// Records are the records of b, which record.Cut has passed, in order of their
-// offsets, of which some may be missing. An error is the last element:
-// ErrUnknownCodec, ErrTooLarge or record.ErrInvalid. The entries share memory
-// with b, or if it is compressed with each other, and stay valid.
+// Records iterates in offset order over the records of b, which record.Cut must have
+// accepted. The offsets may have gaps. An error ends the iteration: ErrUnknownCodec,
+// ErrTooLarge or record.ErrInvalid. The entries remain valid afterwards. They alias b, or
+// one shared buffer if b is compressed.
 func Records(b record.Batch, maxBytes int) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		payload, err := Decompress(b.Codec(), b.Payload(), maxBytes)

@@ -25,7 +25,7 @@ func stored(t testing.TB, id int8) record.Batch {
 	return b
 }
 
-// seal makes the CRC right again.
+// seal recomputes the batch's CRC.
 func seal(b record.Batch) record.Batch {
 	binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli)))
 	return b

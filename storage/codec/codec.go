@@ -14,7 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// The codecs, as a batch's attributes number them.
+// The codec ids, as stored in a batch's attributes.
 //
 // Source: KIP-110 (zstd).
 const (
@@ -28,20 +28,20 @@ const (
 var names = [...]string{None: "none", Gzip: "gzip", Snappy: "snappy", LZ4: "lz4", Zstd: "zstd"}
 
 var (
-	// ErrUnknownCodec says a number or a name means no codec. Kafka clients know
-	// it as UNSUPPORTED_COMPRESSION_TYPE, which they do not retry.
+	// ErrUnknownCodec means that a codec id or name is not known. Kafka:
+	// UNSUPPORTED_COMPRESSION_TYPE, which is not retriable.
 	ErrUnknownCodec = errors.New("unknown compression codec")
-	// ErrTooLarge says the records decompress to more than was allowed. Kafka has
-	// no such limit; MESSAGE_TOO_LARGE is right for it, because a producer that
-	// understands it splits the batch.
+	// ErrTooLarge means that the decompressed records exceed the limit. Kafka has no such
+	// limit. It maps to MESSAGE_TOO_LARGE, to which some producers react by splitting the
+	// batch.
 	ErrTooLarge = errors.New("decompressed records too large")
-	// ErrCorrupt says the bytes are not what the codec makes. It wraps
-	// record.ErrInvalid (and so record.ErrCorrupt): in a batch whose CRC is right
-	// it is INVALID_RECORD, since a retry cannot help.
+	// ErrCorrupt means that the compressed data is malformed. It wraps record.ErrInvalid,
+	// and so record.ErrCorrupt. It maps to INVALID_RECORD: the batch's CRC was correct, so a
+	// retry cannot help.
 	ErrCorrupt = fmt.Errorf("%w: compressed data", record.ErrInvalid)
 )
 
-// Name is Kafka's name of a codec, as in compression.type, or its number.
+// Name returns a codec's name as in compression.type, or "codec(N)" for an unknown id.
 func Name(id int8) string {
 	if id < 0 || int(id) >= len(names) {
 		return fmt.Sprintf("codec(%d)", id)
@@ -49,7 +49,7 @@ func Name(id int8) string {
 	return names[id]
 }
 
-// Parse is the codec that Kafka calls name.
+// Parse returns the id of the codec with the given Kafka name.
 func Parse(name string) (int8, error) {
 	for id, n := range names {
 		if n == name {
@@ -59,10 +59,10 @@ func Parse(name string) (int8, error) {
 	return 0, fmt.Errorf("%w: %q", ErrUnknownCodec, name)
 }
 
-// Compress appends src, compressed, to dst. Its only error is ErrUnknownCodec.
-// The same build makes the same bytes of the same src every time.
+// Compress appends the compressed form of src to dst. Its only error is ErrUnknownCodec.
+// The output is deterministic within one build.
 //
-// snappy is one raw block, as librdkafka writes it; lz4 is one frame of
+// Snappy output is one raw block, as librdkafka writes it. LZ4 output is one frame of
 // independent 64 KiB blocks, as the Java client writes it.
 func Compress(id int8, dst, src []byte) ([]byte, error) { return compress(id, 0, dst, src) }
 
@@ -83,19 +83,17 @@ func compress(id int8, level int, dst, src []byte) ([]byte, error) {
 	return dst, fmt.Errorf("%w: %d", ErrUnknownCodec, id)
 }
 
-// Decompress returns what src was before the codec compressed it, in a slice of
-// its own; with None it returns src itself. It understands what Kafka's clients
-// send: gzip of several members, snappy as a raw block or in the Java client's
-// framing, lz4 frames with every option but a dictionary, zstd without a
-// dictionary.
+// Decompress returns the decompressed form of src in a new slice, or src itself for None.
+// It accepts what Kafka clients send: multi-member gzip, snappy as a raw block or in
+// xerial framing, and lz4 and zstd frames without a dictionary.
 //
-// It returns ErrUnknownCodec, ErrTooLarge if the result has more than maxBytes,
-// or ErrCorrupt.
+// It returns ErrUnknownCodec, ErrCorrupt, or ErrTooLarge if the output exceeds maxBytes.
 func Decompress(id int8, src []byte, maxBytes int) ([]byte, error) {
 	return decompress(id, nil, src, maxBytes)
 }
 
-// decompress is Decompress into dst's capacity, if that is enough. dst is empty.
+// decompress is like Decompress, but reuses dst's capacity if it suffices. The contents of
+// dst are ignored.
 func decompress(id int8, dst, src []byte, maxBytes int) ([]byte, error) {
 	maxBytes = max(maxBytes, 0)
 	dst = dst[:0:min(cap(dst), maxBytes)]

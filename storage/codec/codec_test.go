@@ -224,7 +224,7 @@ func bombs(t *testing.T) map[string]bomb {
 		return packed
 	}
 	// One zstd frame of run-length blocks: 128 KiB from four bytes each.
-	runs := append(bytes.Repeat([]byte{0x02, 0x00, 0x10, 0x00}, total/zstdBlock), 0x01, 0x00, 0x00)
+	runs := append(bytes.Repeat([]byte{0x02, 0x00, 0x10, 0x00}, total/zstdMaxBlockBytes), 0x01, 0x00, 0x00)
 	unsized := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x88}, runs...)
 	sized := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0x00, 0x00, 0x00, 0x40}, runs...)
 	chunks := append(xerial(), bytes.Repeat(xerial(zeros)[len(xerial()):], total/len(zeros))...)
@@ -255,7 +255,8 @@ func TestBombsAreRefusedWithinTheirBound(t *testing.T) {
 					t.Errorf("%s of %d bytes: %v", name, len(b.src), err)
 				}
 			})
-			// In all, of which a part at a time; and a decoder, if the pool has none.
+			// The bound covers all buffers, which are not live at once, and a new decoder if the
+			// pool is empty.
 			if took > uint64(4*limit+2<<20) {
 				t.Errorf("%s took %d bytes for at most %d", name, took, limit)
 			}
@@ -263,7 +264,7 @@ func TestBombsAreRefusedWithinTheirBound(t *testing.T) {
 	}
 }
 
-// allocated is how many bytes f takes from the heap.
+// allocated returns the number of heap bytes that f allocates.
 func allocated(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

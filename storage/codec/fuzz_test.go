@@ -11,8 +11,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Whatever the bytes, the result is within the bound, the error is one of three,
-// and what was decompressed survives another round.
+// For any input, the output is within the limit, the error is one of the three documented
+// ones, and the output survives a round trip.
 func FuzzDecompress(f *testing.F) {
 	for _, id := range all {
 		packed, _ := Compress(id, nil, []byte("some some some some bytes"))
@@ -52,7 +52,7 @@ func FuzzDecompress(f *testing.F) {
 	})
 }
 
-// What Check accepts is intact, true to its header, and stays accepted.
+// A batch that Check accepts is intact, matches its header, and is accepted again.
 func FuzzCheck(f *testing.F) {
 	for _, id := range all {
 		f.Add([]byte(stored(f, id)))
@@ -61,7 +61,7 @@ func FuzzCheck(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte) {
 		in = slices.Clone(in)
 		if len(in) >= record.HeaderSize {
-			seal(in) // else hardly an input gets past Cut
+			seal(in) // otherwise almost every input fails the CRC check
 		}
 		b, _, err := record.Cut(in)
 		if err != nil {

@@ -24,13 +24,14 @@ func decompressGzip(dst, src []byte, maxBytes int) ([]byte, error) {
 		return nil, corrupt(Gzip, err)
 	}
 	// The last four bytes are the size of the last member, modulo 2^32.
-	claimed := uint64(binary.LittleEndian.Uint32(src[len(src)-4:]))
-	out, err := readAll(&r.dec, dst, room(claimed, len(src), maxBytes), maxBytes)
-	return out, verdict(Gzip, err)
+	declared := uint64(binary.LittleEndian.Uint32(src[len(src)-4:]))
+	out, err := readAll(&r.dec, dst, initialSize(declared, len(src), maxBytes), maxBytes)
+	return out, decodeError(Gzip, err)
 }
 
-// verdict is what a decoder's error means.
-func verdict(id int8, err error) error {
+// decodeError wraps a decoder's error in ErrCorrupt. It passes nil and ErrTooLarge
+// through.
+func decodeError(id int8, err error) error {
 	if err == nil || errors.Is(err, ErrTooLarge) {
 		return err
 	}
@@ -42,7 +43,7 @@ func compressGzip(dst, src []byte, level int) []byte {
 	w, ok := gzipWriters[level].Get().(*writer[*gzip.Writer])
 	if !ok {
 		enc, err := gzip.NewWriterLevel(io.Discard, cmp.Or(level, gzip.DefaultCompression))
-		mustWrite(err)
+		mustSucceed(err)
 		w = &writer[*gzip.Writer]{enc: enc}
 	}
 	defer gzipWriters[level].Put(w)

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	lz4Magic       = 0x184d2204 // little endian, before every frame
-	lz4HeaderBytes = 7          // the shortest: magic, flags, block size, checksum
-	lz4StoredBit   = 1 << 31    // of a block's length: the block is not compressed
+	lz4Magic       = 0x184d2204 // starts every frame; little endian
+	lz4HeaderBytes = 7          // minimum: magic, flags, block size and checksum
+	lz4StoredBit   = 1 << 31    // set in a block's length if the block is not compressed
 
 	// The flags of a frame.
 	lz4ContentChecksumBit = 1 << 2
@@ -29,7 +29,7 @@ var lz4Readers = sync.Pool{New: func() any { return &reader[*lz4.Reader]{dec: lz
 var lz4Writers = sync.Pool{New: func() any {
 	w := lz4.NewWriter(io.Discard)
 	err := w.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false), lz4.ConcurrencyOption(1))
-	mustWrite(err)
+	mustSucceed(err)
 	return &writer[*lz4.Writer]{enc: w}
 }}
 
@@ -38,9 +38,9 @@ func decompressLZ4(dst, src []byte, maxBytes int) ([]byte, error) {
 	if len(src) < lz4HeaderBytes || binary.LittleEndian.Uint32(src) != lz4Magic {
 		return nil, corrupt(LZ4, "no frame header")
 	}
-	claimed := uint64(4 * len(src))
+	declared := uint64(4 * len(src))
 	if src[4]&lz4SizeBit != 0 && len(src) >= lz4HeaderBytes+8 {
-		claimed = binary.LittleEndian.Uint64(src[6:])
+		declared = binary.LittleEndian.Uint64(src[6:])
 	}
 	r := lz4Readers.Get().(*reader[*lz4.Reader])
 	if src[4]&lz4IndependentBit != 0 { // Reset keeps the window of linked blocks, which the next frame could read
@@ -49,8 +49,8 @@ func decompressLZ4(dst, src []byte, maxBytes int) ([]byte, error) {
 	defer r.src.Reset(nil)
 	r.src.Reset(src)
 	r.dec.Reset(&r.src)
-	out, err := readAll(r.dec, dst, room(claimed, len(src), maxBytes), maxBytes)
-	return out, verdict(LZ4, err)
+	out, err := readAll(r.dec, dst, initialSize(declared, len(src), maxBytes), maxBytes)
+	return out, decodeError(LZ4, err)
 }
 
 func compressLZ4(dst, src []byte, level int) []byte {
@@ -63,7 +63,7 @@ func compressLZ4(dst, src []byte, level int) []byte {
 	defer lz4Writers.Put(w)
 	w.dst.p = dst
 	w.enc.Reset(&w.dst)
-	mustWrite(w.enc.Apply(lz4.CompressionLevelOption(effort)))
+	mustSucceed(w.enc.Apply(lz4.CompressionLevelOption(effort)))
 	_, err := w.enc.Write(src)
 	return w.finish(err, w.enc.Close())
 }

@@ -25,9 +25,10 @@ const (
 
 var lz4Blocks = sync.Pool{New: func() any { return new([lz4CommonBlockBytes]byte) }}
 
-// decompressCommonLZ4 does the work of decompressLZ4 and lz4Flaw in one pass, for a frame
-// with the common header. It reports false for any other frame and for one that may be
-// invalid or too large, which those two functions then decide.
+// decompressCommonLZ4 is a fast path that does the work of decompressLZ4 and lz4Violation
+// in one pass, for a frame with lz4CommonHeader. It reports false for any other frame, and
+// for one that may be invalid or too large. The caller then falls back to those two
+// functions.
 func decompressCommonLZ4(dst, src []byte, maxBytes int) (out []byte, ok bool) {
 	src, ok = bytes.CutPrefix(src, []byte(lz4CommonHeader))
 	for out = dst[:0]; ok && len(src) >= 4; {
@@ -49,12 +50,12 @@ func decompressCommonLZ4(dst, src []byte, maxBytes int) (out []byte, ok bool) {
 	return nil, false
 }
 
-// appendPortableBlock decompresses a block if lz4BlockSize accepts it, usually without
-// that second walk.
+// appendPortableBlock decompresses a block and appends it to dst if lz4BlockSize would
+// accept the block. It can usually avoid calling lz4BlockSize, which is a second pass.
 //
-// It decodes a copy whose last five bytes are zero. If those are literals, only the same
-// five bytes of the output differ. Otherwise the decoder meets an offset of zero or runs
-// out of input, and fails.
+// To check that the block ends in five literals, it decodes a copy whose last five bytes
+// are zero. If they are literals, only the last five bytes of the output differ, and are
+// restored. Otherwise the decoder finds an offset of zero or runs out of input, and fails.
 func appendPortableBlock(dst, block []byte) ([]byte, bool) {
 	if len(block) <= lz4LastLiterals {
 		return nil, false
@@ -73,8 +74,8 @@ func appendPortableBlock(dst, block []byte) ([]byte, bool) {
 	return dst[:len(dst)+size], true
 }
 
-// mayMatchLate reports whether a block of size decompressed bytes, which ends in enough
-// literals, could still break the rule of lz4LastMatch.
+// mayMatchLate reports whether a block that ends in enough literals could still violate
+// lz4LastMatch. size is its decompressed size.
 func mayMatchLate(block []byte, size int) bool {
 	for literals := lz4LastLiterals; size-literals-lz4MinMatch > lz4CommonBlockBytes-lz4LastMatch; literals++ {
 		if token := block[len(block)-literals-1]; int(token>>4) == literals {
@@ -84,8 +85,10 @@ func mayMatchLate(block []byte, size int) bool {
 	return false
 }
 
-// lz4Flaw checks that src is one frame. Java ignores what follows it, and librdkafka fails.
-func lz4Flaw(src []byte, size int) string {
+// lz4Violation describes why some client cannot read src, which decompresses to size
+// bytes, or returns "". src must be exactly one frame: Java ignores trailing bytes, and
+// librdkafka fails on them.
+func lz4Violation(src []byte, size int) string {
 	flags, descriptor := src[4], src[5]
 	switch {
 	case flags&lz4IndependentBit == 0:
@@ -155,7 +158,8 @@ func lz4BlockSize(block []byte, maxBytes int) (size int) {
 	return -1
 }
 
-// lz4Length reads the bytes that continue a length of 15.
+// lz4Length reads the extension bytes of a length whose token field is 15. It returns the
+// length and the position after those bytes.
 func lz4Length(block []byte, at int) (length, next int) {
 	for length = 15; at < len(block); at++ {
 		if length += int(block[at]); block[at] != 255 {

@@ -23,20 +23,20 @@ func decompressPortable(id int8, dst, src []byte, maxBytes int) ([]byte, error) 
 }
 
 // checkPortable returns ErrCorrupt if the Java consumer or librdkafka cannot decompress
-// src, which pawl's decoders have turned into size bytes. They accept more than the
-// clients' do, and must continue to, because stored batches may rely on it.
+// src. The caller has already decompressed src to size bytes. Pawl's decoders are more
+// lenient than the clients', and must stay so to read batches that are already stored.
 func checkPortable(id int8, src []byte, size int) error {
-	var flaw string
+	var violation string
 	switch id {
 	case Gzip:
-		flaw = gzipFlaw(src)
+		violation = gzipViolation(src)
 	case Snappy:
-		flaw = snappyFlaw(src)
+		violation = snappyViolation(src)
 	case LZ4:
-		flaw = lz4Flaw(src, size)
+		violation = lz4Violation(src, size)
 	}
-	if flaw != "" {
-		return corrupt(id, flaw+", which some Kafka consumers cannot read")
+	if violation != "" {
+		return corrupt(id, violation+", which some Kafka consumers cannot read")
 	}
 	return nil
 }
@@ -45,7 +45,7 @@ func checkPortable(id int8, src []byte, size int) error {
 // for each of them, so a long run overflows its stack.
 const maxEmptyGzipMembers = 100
 
-func gzipFlaw(src []byte) string {
+func gzipViolation(src []byte) string {
 	if bytes.Count(src, []byte("\x1f\x8b\x08")) <= maxEmptyGzipMembers {
 		return ""
 	}
@@ -64,9 +64,9 @@ func gzipFlaw(src []byte) string {
 	return ""
 }
 
-func snappyFlaw(src []byte) string {
+func snappyViolation(src []byte) string {
 	if !isXerial(src) {
-		return snappyBlockFlaw(src)
+		return snappyBlockViolation(src)
 	}
 	for src = src[xerialHeaderBytes:]; len(src) > 0; {
 		if isXerial(src) {
@@ -77,17 +77,18 @@ func snappyFlaw(src []byte) string {
 			continue
 		}
 		end := 4 + int(binary.BigEndian.Uint32(src))
-		if flaw := snappyBlockFlaw(src[4:end]); flaw != "" {
-			return flaw
+		if violation := snappyBlockViolation(src[4:end]); violation != "" {
+			return violation
 		}
 		src = src[end:]
 	}
 	return ""
 }
 
-// snappyBlockFlaw looks for S2's extension to snappy: a short copy with offset 0,
-// which repeats the previous offset.
-func snappyBlockFlaw(block []byte) string {
+// snappyBlockViolation describes why a standard snappy decoder would reject block, or
+// returns "". It mainly looks for S2's repeat extension: a short copy with offset 0, which
+// reuses the previous offset.
+func snappyBlockViolation(block []byte) string {
 	_, at := binary.Uvarint(block)
 	if at > binary.MaxVarintLen32 {
 		return "a length of more than five bytes"

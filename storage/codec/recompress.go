@@ -11,13 +11,14 @@ func Recompress(b record.Batch, id int8, level, maxBytes int) (out record.Batch,
 			out = b.WithRecords(None, payload)
 			return nil
 		}
-		// The copy that is returned has no spare capacity, so its length is its cost.
+		// Compress into a pooled buffer and copy the result. The copy has no spare capacity,
+		// so callers can account for its memory by its length.
 		buffer := buffers.Get().(*[]byte)
 		defer buffers.Put(buffer)
 		packed, err := compress(id, level, (*buffer)[:0], payload)
 		if err == nil {
 			out = b.WithRecords(id, packed)
-			keep(buffer, packed)
+			retainGrown(buffer, packed)
 		}
 		return err
 	})

@@ -7,28 +7,28 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// The Java client's framing of snappy, known by its author's name, xerial:
+// The Java client uses the xerial framing of snappy:
 //
 //	magic 8 bytes | version int32 | compatible version int32 | chunks
 //	chunk: length int32 | a raw snappy block of that length
 //
-// All integers are big endian. The header may come again between chunks, when
-// outputs were joined. No raw block starts like the magic: it would copy from
-// before its own start.
+// All integers are big endian. The header may recur between chunks, if streams were
+// concatenated. A raw block cannot begin with the magic, which would decode as a copy
+// from before the start of the output.
 const (
 	xerialMagic       = "\x82SNAPPY\x00"
 	xerialHeaderBytes = len(xerialMagic) + 8
 )
 
-// No three bytes of snappy become more than 64.
-const snappyRatio = 22
+// snappyMaxRatio bounds snappy's expansion: three bytes decode to at most 64.
+const snappyMaxRatio = 22
 
 func decompressSnappy(dst, src []byte, maxBytes int) ([]byte, error) {
 	if !isXerial(src) {
-		return appendBlock(dst, src, maxBytes)
+		return appendSnappyBlock(dst, src, maxBytes)
 	}
-	total, err := eachChunk(src, 0, func(total int, block []byte) (int, error) {
-		n, err := blockSize(block, maxBytes-total)
+	total, err := foldChunks(src, 0, func(total int, block []byte) (int, error) {
+		n, err := snappyBlockSize(block, maxBytes-total)
 		return total + n, err
 	})
 	if err != nil {
@@ -37,8 +37,8 @@ func decompressSnappy(dst, src []byte, maxBytes int) ([]byte, error) {
 	if cap(dst) < total {
 		dst = make([]byte, 0, total)
 	}
-	return eachChunk(src, dst, func(dst, block []byte) ([]byte, error) {
-		return appendBlock(dst, block, maxBytes)
+	return foldChunks(src, dst, func(dst, block []byte) ([]byte, error) {
+		return appendSnappyBlock(dst, block, maxBytes)
 	})
 }
 
@@ -46,8 +46,8 @@ func isXerial(src []byte) bool {
 	return len(src) >= xerialHeaderBytes && strings.HasPrefix(string(src[:len(xerialMagic)]), xerialMagic)
 }
 
-// eachChunk folds step over the chunks of src.
-func eachChunk[T any](src []byte, sum T, step func(T, []byte) (T, error)) (T, error) {
+// foldChunks folds step over the snappy blocks of xerial-framed src.
+func foldChunks[T any](src []byte, sum T, step func(T, []byte) (T, error)) (T, error) {
 	for len(src) > 0 {
 		if isXerial(src) {
 			src = src[xerialHeaderBytes:]
@@ -70,13 +70,14 @@ func eachChunk[T any](src []byte, sum T, step func(T, []byte) (T, error)) (T, er
 	return sum, nil
 }
 
-// blockSize is how many bytes a block says it becomes, if that can be true.
-func blockSize(block []byte, maxBytes int) (int, error) {
+// snappyBlockSize returns a block's declared decompressed size. It fails if that size is
+// impossible for the block or exceeds maxBytes.
+func snappyBlockSize(block []byte, maxBytes int) (int, error) {
 	n, err := s2.DecodedLen(block)
 	switch {
 	case err != nil:
 		return 0, corrupt(Snappy, err)
-	case n > snappyRatio*len(block):
+	case n > snappyMaxRatio*len(block):
 		return 0, corrupt(Snappy, "declared decompressed length is impossible for the block size")
 	case n > maxBytes:
 		return 0, tooLarge(maxBytes)
@@ -84,10 +85,10 @@ func blockSize(block []byte, maxBytes int) (int, error) {
 	return n, nil
 }
 
-// appendBlock decompresses one block to the end of dst, which must not grow past
-// maxBytes.
-func appendBlock(dst, block []byte, maxBytes int) ([]byte, error) {
-	n, err := blockSize(block, maxBytes-len(dst))
+// appendSnappyBlock decompresses one block and appends it to dst. It fails if dst would
+// exceed maxBytes.
+func appendSnappyBlock(dst, block []byte, maxBytes int) ([]byte, error) {
+	n, err := snappyBlockSize(block, maxBytes-len(dst))
 	if err != nil {
 		return nil, err
 	}
@@ -104,10 +105,10 @@ func appendBlock(dst, block []byte, maxBytes int) ([]byte, error) {
 }
 
 func compressSnappy(dst, src []byte) []byte {
-	most := s2.MaxEncodedLen(len(src))
+	maxLen := s2.MaxEncodedLen(len(src))
 	start := len(dst)
-	if cap(dst)-start < most {
-		dst = append(make([]byte, 0, start+most), dst...)
+	if cap(dst)-start < maxLen {
+		dst = append(make([]byte, 0, start+maxLen), dst...)
 	}
-	return dst[:start+len(s2.EncodeSnappy(dst[start:start+most], src))]
+	return dst[:start+len(s2.EncodeSnappy(dst[start:start+maxLen], src))]
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// Coders are big, so they are pooled; none of them starts a goroutine. A bad input
-// never spoils one: Reset makes it as new.
+// Encoders and decoders are large, so they are pooled. None starts a goroutine. Reset
+// makes a decoder reusable even after malformed input.
 
 // A reader pairs a decoder with its source.
 type reader[D any] struct {
@@ -17,56 +17,58 @@ type reader[D any] struct {
 	dec D
 }
 
-// A sink is a slice as a writer.
-type sink struct{ p []byte }
+// A sliceWriter is an io.Writer that appends to a slice.
+type sliceWriter struct{ p []byte }
 
-func (s *sink) Write(p []byte) (int, error) { s.p = append(s.p, p...); return len(p), nil }
+func (s *sliceWriter) Write(p []byte) (int, error) { s.p = append(s.p, p...); return len(p), nil }
 
-// A writer pairs an encoder with what it appends to.
+// A writer pairs an encoder with its output.
 type writer[E any] struct {
-	dst sink
+	dst sliceWriter
 	enc E
 }
 
-// finish gives up the slice. Encoders fail only when their writer does.
+// finish returns the output and drops the writer's reference to it. errs must all be nil:
+// an encoder fails only if its destination does, and a sliceWriter cannot.
 func (w *writer[E]) finish(errs ...error) []byte {
-	mustWrite(errors.Join(errs...))
+	mustSucceed(errors.Join(errs...))
 	p := w.dst.p
 	w.dst.p = nil
 	return p
 }
 
-func mustWrite(err error) {
+func mustSucceed(err error) {
 	assert.That(err == nil, "codec: in-memory encoder failed or has an invalid option")
 }
 
 const (
-	smallest  = 512 // bytes of a first buffer
-	plausible = 64  // no first buffer is more than this many times the input
+	minBufferBytes  = 512 // smallest size to which a buffer grows
+	maxInitialRatio = 64  // limits the initial buffer, relative to the input size
 )
 
-// room is how big a first buffer to take for srcBytes of input that claim to
-// become claimed bytes. A lie costs little.
-func room(claimed uint64, srcBytes, maxBytes int) int {
-	limit := min(maxBytes, smallest+plausible*srcBytes)
-	if claimed > uint64(limit) {
+// initialSize returns the size of the first output buffer for srcBytes of input that
+// declare a decompressed size of declared bytes. It is capped, so that a false declaration
+// cannot force a large allocation.
+func initialSize(declared uint64, srcBytes, maxBytes int) int {
+	limit := min(maxBytes, minBufferBytes+maxInitialRatio*srcBytes)
+	if declared > uint64(limit) {
 		return limit
 	}
-	return int(claimed)
+	return int(declared)
 }
 
-// readAll reads r to its end into dst, or into a bigger buffer, first of size
-// first, never of more than maxBytes.
-func readAll(r io.Reader, dst []byte, first, maxBytes int) ([]byte, error) {
-	if cap(dst) < first {
-		dst = make([]byte, 0, first)
+// readAll reads r to EOF into dst. It starts with a capacity of at least initial and grows
+// the buffer as needed. It returns ErrTooLarge if r has more than maxBytes.
+func readAll(r io.Reader, dst []byte, initial, maxBytes int) ([]byte, error) {
+	if cap(dst) < initial {
+		dst = make([]byte, 0, initial)
 	}
 	for {
 		if len(dst) == cap(dst) {
 			if len(dst) >= maxBytes {
-				return dst, atEnd(r, maxBytes)
+				return dst, expectEOF(r, maxBytes)
 			}
-			grown := make([]byte, len(dst), min(max(2*len(dst), smallest), maxBytes))
+			grown := make([]byte, len(dst), min(max(2*len(dst), minBufferBytes), maxBytes))
 			copy(grown, dst)
 			dst = grown
 		}
@@ -81,7 +83,7 @@ func readAll(r io.Reader, dst []byte, first, maxBytes int) ([]byte, error) {
 	}
 }
 
-func atEnd(r io.Reader, maxBytes int) error {
+func expectEOF(r io.Reader, maxBytes int) error {
 	var one [1]byte
 	for {
 		n, err := r.Read(one[:])

@@ -7,38 +7,38 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// zstdMaxWindow is the window of zstd's highest level, and the most that its own
-// decoder takes without being asked. A window costs nothing here: whole inputs
-// are decoded into the output.
+// zstdMaxWindow is the window of zstd's highest level, and the default limit of the
+// reference decoder. A large window takes no memory here, because DecodeAll uses the
+// output buffer as its window.
 const zstdMaxWindow = 128 << 20
 
 var zstdDecoders = sync.Pool{New: func() any {
 	d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
 		zstd.WithDecoderMaxWindow(zstdMaxWindow), zstd.WithDecodeAllCapLimit(true))
-	mustWrite(err)
+	mustSucceed(err)
 	return d
 }}
 
 // zstdEncoders has a pool for each of the encoder's speeds.
 var zstdEncoders [zstd.SpeedBestCompression + 1]sync.Pool
 
-// zstdBlock is the most that one block becomes, and zstdBlockBytes the least it
-// takes. Where a frame does not say its size, the decoder wants room for a whole
-// block, and calls the input bad when it has not.
+// The largest decompressed size and the smallest encoded size of a zstd block. If a frame
+// does not declare its size, the decoder needs spare capacity for a whole block, and
+// reports corrupt input without it.
 const (
-	zstdBlock      = 128 << 10
-	zstdBlockBytes = 4
+	zstdMaxBlockBytes = 128 << 10
+	zstdMinBlockBytes = 4
 )
 
 func decompressZstd(dst, src []byte, maxBytes int) ([]byte, error) {
-	limit := min(maxBytes, (len(src)/zstdBlockBytes+1)*zstdBlock) + zstdBlock
-	size := room(uint64(4*len(src)), len(src), maxBytes) + zstdBlock
+	limit := min(maxBytes, (len(src)/zstdMinBlockBytes+1)*zstdMaxBlockBytes) + zstdMaxBlockBytes
+	size := initialSize(uint64(4*len(src)), len(src), maxBytes) + zstdMaxBlockBytes
 	var header zstd.Header
 	if err := header.Decode(src); err == nil && header.HasFCS {
 		if header.FrameContentSize > uint64(maxBytes) {
 			return nil, tooLarge(maxBytes)
 		}
-		size = room(header.FrameContentSize, len(src), maxBytes)
+		size = initialSize(header.FrameContentSize, len(src), maxBytes)
 	}
 	if cap(dst) < size {
 		dst = make([]byte, 0, size)
@@ -53,10 +53,10 @@ func decompressZstd(dst, src []byte, maxBytes int) ([]byte, error) {
 			return nil, tooLarge(maxBytes)
 		case err == nil:
 			return out, nil
-		case size < limit && (errors.Is(err, zstd.ErrDecoderSizeExceeded) || size-done < zstdBlock):
-			// Perhaps there was no room for the next block. Decoding cannot go on from
-			// there, so so much more is taken that all the tries together cost little.
-			dst = make([]byte, 0, min(max(4*size, done+2*zstdBlock), limit))
+		case size < limit && (errors.Is(err, zstd.ErrDecoderSizeExceeded) || size-done < zstdMaxBlockBytes):
+			// The buffer may have been too small for the next block. Decoding cannot resume, so
+			// start again. Geometric growth bounds the total cost of the retries.
+			dst = make([]byte, 0, min(max(4*size, done+2*zstdMaxBlockBytes), limit))
 		case errors.Is(err, zstd.ErrDecoderSizeExceeded):
 			return nil, tooLarge(maxBytes)
 		default:
@@ -74,7 +74,7 @@ func compressZstd(dst, src []byte, level int) []byte {
 	if !ok {
 		var err error
 		e, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true), zstd.WithEncoderLevel(speed))
-		mustWrite(err)
+		mustSucceed(err)
 	}
 	defer zstdEncoders[speed].Put(e)
 	return e.EncodeAll(src, dst)
