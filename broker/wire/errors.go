@@ -15,71 +15,71 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Why a node refuses a request, where no package below has the reason for its
-// own.
+// Request errors that no lower-level package defines.
 var (
-	// ErrUnknown is the reason for what ought not to happen.
+	// ErrUnknown is an unexpected failure, Kafka's UNKNOWN_SERVER_ERROR.
 	ErrUnknown = errors.New("unexpected error")
-	// ErrInvalidFetchSize says a fetch asks for a negative number of bytes.
+	// ErrInvalidFetchSize means that a fetch has a negative size limit.
 	ErrInvalidFetchSize = errors.New("invalid fetch size")
-	// ErrTimedOut says the request's own time limit passed.
+	// ErrTimedOut means that the request's own timeout expired.
 	ErrTimedOut = errors.New("request timed out")
-	// ErrMessageTooLarge says a batch is above max.message.bytes.
+	// ErrMessageTooLarge means that a batch exceeds max.message.bytes.
 	ErrMessageTooLarge = errors.New("record batch too large")
-	// ErrNotEnoughReplicas says the in-sync replicas are fewer than
-	// min.insync.replicas; nothing was written.
+	// ErrNotEnoughReplicas means that the ISR is below min.insync.replicas. Nothing was
+	// written.
 	ErrNotEnoughReplicas = errors.New("not enough in-sync replicas")
-	// ErrNotEnoughReplicasAfter is the same found after the write, which may
-	// still become committed.
+	// ErrNotEnoughReplicasAfter means that the ISR fell below min.insync.replicas after the
+	// append. The records may still be committed.
 	ErrNotEnoughReplicasAfter = errors.New("not enough in-sync replicas after the append")
-	// ErrInvalidRequiredAcks says acks is not -1, 0 or 1.
+	// ErrInvalidRequiredAcks means that acks is not -1, 0 or 1.
 	ErrInvalidRequiredAcks = errors.New("invalid required acks")
-	// ErrInvalidTimestamp says a record's time is too far from the broker's.
+	// ErrInvalidTimestamp means that a record's timestamp is too far from the broker's time.
 	ErrInvalidTimestamp = errors.New("invalid timestamp")
-	// ErrUnsupportedVersion says the API, or something in the request, is not
-	// known in that version.
+	// ErrUnsupportedVersion means that the API version is not served, or does not support a
+	// feature that the request uses.
 	ErrUnsupportedVersion = errors.New("unsupported version")
-	// ErrUnsupportedFormat says the log's message format cannot serve the
-	// request.
+	// ErrUnsupportedFormat means that the log's message format cannot serve the request.
 	ErrUnsupportedFormat = errors.New("unsupported for this message format")
-	// ErrDuplicateSequence says a batch was written before, too long ago to say
-	// where.
+	// ErrDuplicateSequence means that a batch is a duplicate whose offset is no longer
+	// known.
 	ErrDuplicateSequence = errors.New("duplicate sequence number")
-	// ErrInvalidTxnState says a transactional request does not fit its
-	// transaction.
+	// ErrInvalidTxnState means that a request is not valid in the transaction's current
+	// state.
 	ErrInvalidTxnState = errors.New("invalid transaction state")
-	// ErrNoTransactionalID says that a request has a transactional batch and no transactional id.
+	// ErrNoTransactionalID means that a request has a transactional batch but no
+	// transactional id.
 	ErrNoTransactionalID = errors.New("transactional batch without a transactional id")
-	// ErrUnknownProducer says nothing is known of a producer id.
+	// ErrUnknownProducer means that there is no state for the producer id.
 	ErrUnknownProducer = errors.New("unknown producer id")
-	// ErrFetchSessionNotFound says there is no such fetch session.
+	// ErrFetchSessionNotFound means that the fetch session does not exist.
 	ErrFetchSessionNotFound = errors.New("fetch session id not found")
-	// ErrInvalidSessionEpoch says a fetch session is at another epoch.
+	// ErrInvalidSessionEpoch means that the request's epoch is not the one that its fetch
+	// session expects.
 	ErrInvalidSessionEpoch = errors.New("invalid fetch session epoch")
-	// ErrSessionTopicID says a fetch session has topic ids and the request does
-	// not, or the other way round.
+	// ErrSessionTopicID means that only one of a request and its fetch session uses topic
+	// ids.
 	ErrSessionTopicID = errors.New("inconsistent use of topic ids in the fetch session")
-	// ErrUnsupportedCompression says the codec is not allowed in that version.
+	// ErrUnsupportedCompression means that the request's version does not allow the codec.
 	ErrUnsupportedCompression = errors.New("unsupported compression type")
-	// ErrOffsetNotAvailable says a new leader's high watermark has not reached
-	// the log end it was elected with.
+	// ErrOffsetNotAvailable means that a new leader's high watermark has not yet reached the
+	// log end offset that it had when it was elected.
 	ErrOffsetNotAvailable = errors.New("offset not available")
-	// ErrInvalidRecord says a record or a batch may not be written.
+	// ErrInvalidRecord means that a record or batch failed validation.
 	ErrInvalidRecord = errors.New("invalid record")
-	// ErrCoordinatorLoading says that whoever coordinates is not ready: the client
-	// is to ask again.
+	// ErrCoordinatorLoading means that the coordinator is still loading its state. It is
+	// retriable.
 	ErrCoordinatorLoading = errors.New("coordinator load in progress")
-	// ErrCoordinatorNotAvailable says that nobody coordinates the group now.
+	// ErrCoordinatorNotAvailable means that the group currently has no coordinator.
 	ErrCoordinatorNotAvailable = errors.New("coordinator not available")
-	// ErrNotCoordinator says that another node coordinates the group.
+	// ErrNotCoordinator means that another node coordinates the group.
 	ErrNotCoordinator = errors.New("not the coordinator")
-	// ErrInvalidGroupID says that a group cannot have that id.
+	// ErrInvalidGroupID means that the group id is not allowed.
 	ErrInvalidGroupID = errors.New("invalid group id")
-	// ErrResourceNotFound says a request names a resource that is not there.
+	// ErrResourceNotFound means that the request names a resource that does not exist.
 	ErrResourceNotFound = errors.New("resource not found")
-	// ErrStorage says another broker's disk fails it.
+	// ErrStorage is a disk error that another broker reported.
 	ErrStorage = errors.New("storage error")
-	// ErrInconsistentTopicID says a topic's name and id do not belong together.
+	// ErrInconsistentTopicID means that a topic's name and id do not match.
 	ErrInconsistentTopicID = errors.New("inconsistent topic id")
 )
 
@@ -182,7 +182,7 @@ var codes = [...]struct {
 	{ErrSubscribed, kerr.GroupSubscribedToTopic},
 	{codec.ErrControl, kerr.InvalidRecord},
 	{codec.ErrProducer, kerr.InvalidRecord},
-	{record.ErrMagic, kerr.InvalidRecord}, // what Kafka says of old formats in Produce 3 and later
+	{record.ErrMagic, kerr.InvalidRecord}, // as Kafka does for old formats in Produce 3 and later
 	{ErrUnstableOffset, kerr.UnstableOffsetCommit},
 	{ErrQuotaExceeded, kerr.ThrottlingQuotaExceeded},
 	{ErrProducerFenced, kerr.ProducerFenced},
@@ -215,8 +215,8 @@ var codes = [...]struct {
 	{ErrUnknown, kerr.UnknownServerError},
 }
 
-// Code is Kafka's number for err: 0 for nil, and UNKNOWN_SERVER_ERROR (-1) for
-// an error that has no number.
+// Code returns the Kafka error code for err: 0 for nil, and UNKNOWN_SERVER_ERROR (-1) for
+// an error without a mapping.
 func Code(err error) int16 {
 	if err == nil {
 		return CodeNone
@@ -234,8 +234,8 @@ func Code(err error) int16 {
 	return kerr.UnknownServerError.Code
 }
 
-// ErrorOf is what a code of another broker means: nil for 0, and ErrUnknown,
-// which tells the number, for a code that pawl never sends.
+// ErrorOf returns the error for a code that another broker sent: nil for 0, and
+// ErrUnknown, wrapped with the number, for a code that pawl never sends.
 func ErrorOf(code int16) error {
 	if code == CodeNone {
 		return nil
@@ -248,9 +248,8 @@ func ErrorOf(code int16) error {
 	return fmt.Errorf("%w: code %d", ErrUnknown, code)
 }
 
-// Message is the text that goes with Code(err) where a response has room for
-// one: what happened in this case, not what the code means in general. It is
-// nil for nil.
+// Message returns the text for a response's error message field, or nil for nil. It
+// describes this particular failure rather than the error code.
 func Message(err error) *string {
 	if err == nil {
 		return nil

@@ -2,56 +2,56 @@ package wire
 
 import "errors"
 
-// Why a coordinator refuses a request of a group or of one of its members.
+// Errors of the group coordinator.
 var (
-	// ErrIllegalGeneration says that a member is of another generation of its group.
+	// ErrIllegalGeneration means that the request's generation is not the group's.
 	ErrIllegalGeneration = errors.New("illegal generation")
-	// ErrInconsistentProtocol says that a member and its group have no protocol in
-	// common, or are not of one type.
+	// ErrInconsistentProtocol means that a member's protocol type differs from the group's,
+	// or that they have no protocol in common.
 	ErrInconsistentProtocol = errors.New("inconsistent group protocol")
-	// ErrUnknownMember says that the group has no member of that id.
+	// ErrUnknownMember means that the group has no member with that id.
 	ErrUnknownMember = errors.New("unknown member id")
-	// ErrInvalidSession says that a session timeout is below group.min.session.timeout.ms
+	// ErrInvalidSession means that a session timeout is below group.min.session.timeout.ms
 	// or above group.max.session.timeout.ms.
 	ErrInvalidSession = errors.New("invalid session timeout")
-	// ErrRebalanceInProgress says that the group is about to have another generation.
+	// ErrRebalanceInProgress means that the group is rebalancing.
 	ErrRebalanceInProgress = errors.New("rebalance in progress")
-	// ErrInvalidName says that a request has a name that no record has room for.
+	// ErrInvalidName means that a name is too long to be stored in a coordinator record.
 	ErrInvalidName = errors.New("name is too long")
-	// ErrNonEmptyGroup says that the group has members.
+	// ErrNonEmptyGroup means that the group still has members.
 	ErrNonEmptyGroup = errors.New("group is not empty")
-	// ErrGroupNotFound says that there is no group of that id.
+	// ErrGroupNotFound means that the group does not exist.
 	ErrGroupNotFound = errors.New("group id not found")
-	// ErrMemberIDRequired says that a member is to join again, with the id that it is
-	// given (KIP-394).
+	// ErrMemberIDRequired means that the member must rejoin with the id in the response
+	// (KIP-394).
 	ErrMemberIDRequired = errors.New("member id required")
-	// ErrGroupFull says that the group has group.max.size members.
+	// ErrGroupFull means that the group already has group.max.size members.
 	ErrGroupFull = errors.New("group max size reached")
-	// ErrFencedInstance says that another member has the group.instance.id (KIP-345).
+	// ErrFencedInstance means that another member has taken over the group.instance.id
+	// (KIP-345).
 	ErrFencedInstance = errors.New("fenced instance id")
-	// ErrFencedMemberEpoch says that a member is at another epoch than it thinks. It has to give
-	// up its partitions and join again.
+	// ErrFencedMemberEpoch means that a heartbeat has the wrong member epoch. The member
+	// must release its partitions and rejoin.
 	ErrFencedMemberEpoch = errors.New("fenced member epoch")
-	// ErrUnreleasedInstance says that another member has the group.instance.id, and has not
+	// ErrUnreleasedInstance means that another member has the group.instance.id and has not
 	// left.
 	ErrUnreleasedInstance = errors.New("unreleased instance id")
-	// ErrUnsupportedAssignor says that there is no assignor of that name.
+	// ErrUnsupportedAssignor means that there is no assignor with that name.
 	ErrUnsupportedAssignor = errors.New("unsupported assignor")
-	// ErrStaleMemberEpoch says that a commit is of another member epoch.
+	// ErrStaleMemberEpoch means that an offset commit has the wrong member epoch.
 	ErrStaleMemberEpoch = errors.New("stale member epoch")
-	// ErrInvalidRegex says that a subscription is no regular expression of RE2's.
+	// ErrInvalidRegex means that a subscription is not a valid RE2 regular expression.
 	ErrInvalidRegex = errors.New("invalid regular expression")
-	// ErrMetadataTooLarge says that a commit's metadata is longer than
-	// offset.metadata.max.bytes.
+	// ErrMetadataTooLarge means that a commit's metadata exceeds offset.metadata.max.bytes.
 	ErrMetadataTooLarge = errors.New("offset metadata too large")
-	// ErrCommitTooLarge says that all of a commit does not fit one batch.
+	// ErrCommitTooLarge means that an offset commit does not fit in one batch.
 	ErrCommitTooLarge = errors.New("offset commit too large")
-	// ErrUnstableOffset says that a transaction which is not over has committed an
-	// offset for the partition (KIP-447).
+	// ErrUnstableOffset means that an open transaction has committed an offset for the
+	// partition (KIP-447).
 	ErrUnstableOffset = errors.New("unstable offset commit")
-	// ErrSubscribed says that a member of the group subscribes to the topic (KIP-496).
+	// ErrSubscribed means that a member of the group subscribes to the topic (KIP-496).
 	ErrSubscribed = errors.New("group is subscribed to the topic")
-	// ErrOldCommit says that a member of a group of KIP-848 commits in a version of
-	// before it.
+	// ErrOldCommit means that a member of a KIP-848 group used an OffsetCommit version that
+	// predates that protocol.
 	ErrOldCommit = errors.New("OffsetCommit version too old for the consumer group protocol")
 )

@@ -7,30 +7,30 @@ import (
 )
 
 var (
-	// ErrForeign says the peer does not speak Kafka's protocol.
+	// ErrForeign means that the peer speaks a protocol other than Kafka's.
 	ErrForeign = errors.New("not the Kafka protocol")
-	// ErrFrameSize says a frame's length is negative, too short for a request
-	// header or above the limit.
+	// ErrFrameSize means that a frame's length is negative, too short for a request header
+	// or above the limit.
 	ErrFrameSize = errors.New("invalid frame size")
 )
 
-// PrefixSize is the length in bytes of what precedes a frame: its length.
+// PrefixSize is the size in bytes of a frame's length prefix.
 const PrefixSize = 4
 
 // minFrame is the shortest request header: key, version, correlation id.
 const minFrame = 8 // bytes
 
-// methods are the first four bytes of what an HTTP client sends.
-var methods = [...]string{"GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC", "CONN", "TRAC", "PRI "}
+// httpMethods holds the possible first four bytes of an HTTP request.
+var httpMethods = [...]string{"GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC", "CONN", "TRAC", "PRI "}
 
-// Hello looks at the first PrefixSize bytes of a connection. It returns
-// ErrForeign, which says what the peer speaks, if that is TLS or HTTP: either
-// would otherwise look like a frame of hundreds of megabytes.
+// Hello inspects the first PrefixSize bytes of a connection. If they are TLS or HTTP, it
+// returns an ErrForeign that names the protocol. Either would otherwise look like a frame
+// of hundreds of megabytes.
 func Hello(prefix []byte) error {
 	if prefix[0] == 0x16 && prefix[1] == 0x03 {
 		return fmt.Errorf("%w: a TLS handshake on a plaintext listener", ErrForeign)
 	}
-	for _, m := range methods {
+	for _, m := range httpMethods {
 		if string(prefix[:PrefixSize]) == m {
 			return fmt.Errorf("%w: an HTTP request", ErrForeign)
 		}
@@ -38,9 +38,8 @@ func Hello(prefix []byte) error {
 	return nil
 }
 
-// FrameSize reads the length in bytes of the frame that follows prefix. It
-// returns ErrFrameSize unless that is at most max, so that nobody allocates
-// what a peer only claims.
+// FrameSize decodes a length prefix. It returns ErrFrameSize if the length exceeds max, so
+// that a peer cannot force a large allocation.
 func FrameSize(prefix []byte, max int) (int, error) { return frameSize(prefix, minFrame, max) }
 
 func frameSize(prefix []byte, min, max int) (int, error) {
@@ -51,24 +50,22 @@ func frameSize(prefix []byte, min, max int) (int, error) {
 	return int(size), nil
 }
 
-// A Splitter cuts a stream of bytes into frames, for a host whose transport
-// hands it pieces of any size.
+// A Splitter splits a byte stream into frames, for a host that receives the stream in
+// chunks of any size.
 type Splitter struct {
 	max     int
 	started bool
-	buf     []byte // what was fed and not taken
+	buf     []byte // bytes that were fed and not yet returned
 }
 
 // NewSplitter returns a splitter for frames of at most max bytes.
 func NewSplitter(max int) *Splitter { return &Splitter{max: max} }
 
-// Feed adds bytes, which are copied.
+// Feed appends a copy of p to the stream.
 func (s *Splitter) Feed(p []byte) { s.buf = append(s.buf, p...) }
 
-// Next takes out the next whole frame, without its length. It returns nil while
-// there is none, and ErrForeign or ErrFrameSize once the stream cannot be
-// understood; it can never be understood again. Nobody else refers to the
-// frame.
+// Next returns the next complete frame without its length prefix, or nil if there is none
+// yet. The caller owns the frame. The errors, ErrForeign and ErrFrameSize, are permanent.
 func (s *Splitter) Next() ([]byte, error) {
 	if len(s.buf) < PrefixSize {
 		return nil, nil

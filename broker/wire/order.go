@@ -2,13 +2,12 @@ package wire
 
 import "github.com/pawlbroker/pawl/storage/assert"
 
-// Order puts the responses of one connection in the order of its requests. T is
-// what the host wants to remember of a request until then. The zero value is a
-// connection that has had no request.
+// Order releases the responses of one connection in request order. T is the host's data
+// for each pending request. The zero value is ready to use.
 //
 // Source: Kafka's protocol guide, "Network": one connection, one order.
 type Order[T any] struct {
-	slots []slot[T] // a ring; slots[head] is the oldest request whose response is not popped
+	slots []slot[T] // ring buffer; slots[head] is the oldest pending request
 	head  int
 	len   int
 	next  uint64 // sequence of the next request
@@ -16,19 +15,19 @@ type Order[T any] struct {
 
 type slot[T any] struct {
 	correlation int32
-	answered    bool
+	complete    bool
 	tag         T
 	resp        Response
 }
 
-// Ready is a response whose turn it is.
+// Ready is a response that can be sent now.
 type Ready[T any] struct {
 	Correlation int32
-	Tag         T // what Expect was given
+	Tag         T // the value passed to Expect
 	Response    Response
 }
 
-// Expect takes note of a request and returns its place in the order.
+// Expect registers a request and returns its sequence number.
 func (o *Order[T]) Expect(correlation int32, tag T) (seq uint64) {
 	if o.len == len(o.slots) {
 		o.grow()
@@ -39,14 +38,14 @@ func (o *Order[T]) Expect(correlation int32, tag T) (seq uint64) {
 	return o.next - 1
 }
 
-// Answer takes the response to a request. Every request has one answer; the
-// zero Response is the one of a request that gets none.
+// Answer stores the response to a request. It must be called exactly once per request,
+// with the zero Response if none is to be sent.
 func (o *Order[T]) Answer(seq uint64, resp Response) {
 	i := seq - (o.next - uint64(o.len))
 	assert.That(i < uint64(o.len), "order: response to an unknown or completed request")
 	s := o.at(int(i))
-	assert.That(!s.answered, "order: duplicate response")
-	s.answered, s.resp = true, resp
+	assert.That(!s.complete, "order: duplicate response")
+	s.complete, s.resp = true, resp
 }
 
 // Tag returns the tag of a request whose response was not popped, or nil. It is valid
@@ -58,7 +57,7 @@ func (o *Order[T]) Tag(seq uint64) *T {
 	return nil
 }
 
-// Pop takes out the oldest request's response, if it was answered.
+// Pop removes and returns the response to the oldest request, if it is available.
 func (o *Order[T]) Pop() (Ready[T], bool) {
 	if !o.Ready() {
 		return Ready[T]{}, false
@@ -70,21 +69,21 @@ func (o *Order[T]) Pop() (Ready[T], bool) {
 	return Ready[T]{s.correlation, s.tag, s.resp}, true
 }
 
-// Ready reports whether Pop has something.
-func (o *Order[T]) Ready() bool { return o.len > 0 && o.at(0).answered }
+// Ready reports whether Pop would succeed.
+func (o *Order[T]) Ready() bool { return o.len > 0 && o.at(0).complete }
 
-// Len is how many requests wait for their response to be popped.
+// Len returns the number of requests whose response has not been popped.
 func (o *Order[T]) Len() int { return o.len }
 
-// All calls fn for each of them, oldest first.
-func (o *Order[T]) All(fn func(seq uint64, tag T, answered bool)) {
+// All calls fn for each request whose response has not been popped, oldest first.
+func (o *Order[T]) All(fn func(seq uint64, tag T, complete bool)) {
 	for i := range o.len {
 		s := o.at(i)
-		fn(o.next-uint64(o.len-i), s.tag, s.answered)
+		fn(o.next-uint64(o.len-i), s.tag, s.complete)
 	}
 }
 
-// at is the slot i places after the oldest.
+// at returns the slot i places after the oldest.
 func (o *Order[T]) at(i int) *slot[T] { return &o.slots[(o.head+i)&(len(o.slots)-1)] }
 
 func (o *Order[T]) grow() {

@@ -12,17 +12,17 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// ErrPeerGone says that a call to another node has no answer: the connection
-// could not be made, or it broke. The other node may have handled the request.
+// ErrPeerGone means that a request to another node got no response, because the connection
+// failed or broke. The other node may have handled the request.
 var ErrPeerGone = errors.New("peer disconnected")
 
-// ErrNotSent is ErrPeerGone of a call that never left, so that the other node knows nothing of it.
+// ErrNotSent is an ErrPeerGone for a request that was never sent, and so had no effect.
 var ErrNotSent = fmt.Errorf("%w: the request was not sent", ErrPeerGone)
 
 // NoPeer is the peer of a request that a client sent.
 const NoPeer metadata.NodeID = -1
 
-// Peer is another node and where it listens for nodes.
+// Peer is another node and the address of its peer listener.
 type Peer struct {
 	ID   metadata.NodeID
 	Host string
@@ -31,15 +31,15 @@ type Peer struct {
 
 func (p Peer) String() string { return fmt.Sprintf("%d@%s:%d", p.ID, p.Host, p.Port) }
 
-// Link is one of the connections that a node has to another. There are several
-// so that much of one kind never delays the others.
+// Link is one of the connections from a node to another. Each class of traffic has its
+// own, to avoid head-of-line blocking.
 type Link uint8
 
 const (
-	// LinkControl carries what keeps the cluster together: short, and never
-	// waiting for anything.
+	// LinkControl carries the cluster's control traffic: small requests that are never
+	// delayed.
 	LinkControl = Link(api.ControlLink)
-	// LinkFetch carries Fetch. Its answers may wait.
+	// LinkFetch carries Fetch requests, whose responses may be delayed.
 	LinkFetch = Link(api.FetchLink)
 	// LinkForward carries clients' requests to the active controller.
 	LinkForward = Link(api.ForwardLink)
@@ -73,13 +73,13 @@ func OneWay(req kmsg.Request) bool {
 	return p != nil && p.OneWay
 }
 
-// Fetched is a leader's answer to a follower's Fetch, with its records cut into
-// batches that are whole and true to their headers.
+// Fetched is a leader's response to a follower's Fetch, with the records split into
+// verified batches.
 type Fetched struct {
 	ErrorCode  int16
 	SessionID  int32
 	Partitions []FetchedPartition
-	Size       int64 // bytes of the frame, which the batches share
+	Size       int64 // size of the frame, which the batches alias
 }
 
 // FetchedPartition is one partition of a Fetched.
@@ -90,19 +90,20 @@ type FetchedPartition struct {
 	HighWatermark record.Offset
 	LogStart      record.Offset
 	Diverging     Divergence
-	// Leader and LeaderEpoch are whom the answer names as the leader (KIP-951);
-	// -1 if it names none.
+	// Leader and LeaderEpoch are the current leader according to the response (KIP-951), or
+	// -1.
 	Leader      metadata.NodeID
 	LeaderEpoch record.LeaderEpoch
 	Batches     []record.Batch
-	Bad         error // what is behind Batches is damaged, or nil
+	Bad         error // set if the bytes after Batches are corrupt
 	// Compaction is the state of the leader's log that Batches belong to.
 	Compaction storage.Compaction
 }
 
-// Divergence says where a follower's log stops being the leader's: Epoch is the
-// largest epoch of the leader's log that is at most the follower's last, and End
-// where it ends there (KIP-595). The epoch is -1 if the logs agree.
+// Divergence locates the point at which a follower's log diverges from the leader's
+// (KIP-595). Epoch is the largest epoch in the leader's log that does not exceed the
+// follower's last epoch, and End is its end offset on the leader. Epoch is -1 if the logs
+// match.
 type Divergence struct {
 	Epoch record.LeaderEpoch
 	End   record.Offset

@@ -13,12 +13,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// MaxHelloFrame is the longest frame with which a connection between nodes may
-// begin, in bytes.
+// MaxHelloFrame is the size limit of the peer handshake frame, in bytes.
 const MaxHelloFrame = 4 << 10
 
-// AppendRequest adds a request, with its length before it. The request's version
-// is set.
+// AppendRequest appends a length-prefixed request to frame. The request's version must be
+// set.
 func AppendRequest(frame []byte, correlation int32, clientID string, req kmsg.Request) []byte {
 	start := len(frame)
 	frame = append(frame, 0, 0, 0, 0)
@@ -27,13 +26,13 @@ func AppendRequest(frame []byte, correlation int32, clientID string, req kmsg.Re
 	return frame
 }
 
-// appendRequest adds the header and the body.
+// appendRequest appends the header and the body.
 func appendRequest(p []byte, correlation int32, clientID string, req kmsg.Request) []byte {
 	be := binary.BigEndian
 	p = be.AppendUint16(p, uint16(req.Key()))
 	p = be.AppendUint16(p, uint16(req.GetVersion()))
 	p = be.AppendUint32(p, uint32(correlation))
-	// Never compact, so that any broker can read it, whatever the version.
+	// The client id is never a compact string, so that a broker of any version can read it.
 	p = kbin.AppendString(p, clientID[:min(len(clientID), math.MaxInt16)])
 	if req.IsFlexible() {
 		p = append(p, 0) // no tags
@@ -41,8 +40,7 @@ func appendRequest(p []byte, correlation int32, clientID string, req kmsg.Reques
 	return req.AppendTo(p)
 }
 
-// DecodeHello reads the frame with which a connection between nodes begins. An
-// error matches ErrMalformed.
+// DecodeHello decodes the peer handshake frame. An error matches ErrMalformed.
 func DecodeHello(frame []byte) (hello *PeerHello, correlation int32, err error) {
 	h, r := readHeader(frame)
 	if !r.Ok() || kmsg.Key(h.key) != keyPeerHello || h.version != 0 {
@@ -57,15 +55,13 @@ func DecodeHello(frame []byte) (hello *PeerHello, correlation int32, err error) 
 	return hello, h.correlation, nil
 }
 
-// DecodePeer is Decode for a frame that another node sent.
+// DecodePeer is like Decode, for a frame that another node sent.
 //
-// A request that the other node forwards comes out of its Envelope: the request
-// is what the client sent, and says Forwarded. Its response, and so the answer
-// that is returned, goes out by Frame.AppendForwarded.
+// A forwarded request is unwrapped from its Envelope and has Forwarded set. Its response,
+// including an early one, must be encoded with Frame.AppendForwarded.
 //
-// An error also says that the sender is not the node it said it was in its
-// hello.
-func DecodePeer(frame []byte, peer metadata.NodeID, maxDecompressed int) (req Request, answer *Response, err error) {
+// It also fails if the request names a sender other than the node of the handshake.
+func DecodePeer(frame []byte, peer metadata.NodeID, maxDecompressed int) (req Request, early *Response, err error) {
 	h, r := readHeader(frame)
 	req = h.request(frame, peer)
 	if !r.Ok() {
@@ -82,7 +78,7 @@ func DecodePeer(frame []byte, peer metadata.NodeID, maxDecompressed int) (req Re
 	if err := readRequest(&r, body, served, h.version, &req); err != nil {
 		return req, nil, err
 	}
-	if from, said := sender(body); said && from != peer {
+	if from, named := sender(body); named && from != peer {
 		return req, nil, fmt.Errorf("%w: %s names node %d but was sent by node %d", ErrMalformed, nameOf(served.Key), from, peer)
 	}
 	req.SetContext(AttachedContext(body))
@@ -93,8 +89,7 @@ func DecodePeer(frame []byte, peer metadata.NodeID, maxDecompressed int) (req Re
 	return req, nil, nil
 }
 
-// tagOffset is the field of an Envelope's response with the position in the
-// metadata log at which the answer is true.
+// tagOffset is the tagged field of an Envelope response that carries Response.Offset.
 const tagOffset = FirstTag
 
 // Envelope wraps a client's request for the active controller.
@@ -107,16 +102,15 @@ func Envelope(r *Request) *kmsg.EnvelopeRequest {
 	return e
 }
 
-// unwrapRequest makes req the request in an Envelope. What is wrong with that
-// request is the forwarding node's to know, and no reason to close the
-// connection.
+// unwrapRequest decodes the request inside an Envelope into req. If that request is
+// invalid, the forwarding node gets an error response and the connection stays open.
 func unwrapRequest(req Request, e *kmsg.EnvelopeRequest, maxDecompressed int) (Request, *Response, error) {
 	req.Forwarded = true
 	h, _ := readHeader(e.RequestData)
 	if k := kmsg.Key(h.key); k == kmsg.Produce || k == kmsg.Fetch {
 		return req, &Response{Err: fmt.Errorf("%w: %s in an envelope", metadata.ErrInvalidRequest, nameOf(k))}, nil
 	}
-	inner, answer, err := Decode(e.RequestData, maxDecompressed)
+	inner, early, err := Decode(e.RequestData, maxDecompressed)
 	if errors.Is(err, ErrMalformed) {
 		err = fmt.Errorf("%w: %w", metadata.ErrInvalidRequest, err)
 	}
@@ -124,19 +118,18 @@ func unwrapRequest(req Request, e *kmsg.EnvelopeRequest, maxDecompressed int) (R
 		return req, &Response{Err: err}, nil
 	}
 	req.ClientID, req.Body = inner.ClientID, inner.Body
-	return req, answer, nil
+	return req, early, nil
 }
 
-// AppendForwarded is Append for the response to a request that was forwarded: it
-// goes out in an Envelope's response. The header in there has correlation id 0,
-// since the Envelope's own counts.
+// AppendForwarded is like Append, but wraps the response in an Envelope response. The
+// inner header has correlation id 0, because only the outer one is used.
 func (f *Frame) AppendForwarded(correlation int32, resp Response) error {
 	e := kmsg.NewPtrEnvelopeResponse()
 	e.ErrorCode = Code(resp.Err)
 	if resp.Err == nil {
 		body, ok := resp.Body.(kmsg.Response)
 		if !ok {
-			e.ErrorCode = kerr.UnknownServerError.Code // nothing that is forwarded is answered with nothing, or with regions
+			e.ErrorCode = kerr.UnknownServerError.Code // forwarded APIs always have a response, and never file regions
 		} else {
 			e.ResponseData = appendResponse(nil, 0, body)
 		}
@@ -145,7 +138,7 @@ func (f *Frame) AppendForwarded(correlation int32, resp Response) error {
 	return f.Append(correlation, e)
 }
 
-// appendResponse adds the header and the body.
+// appendResponse appends the header and the body.
 func appendResponse(p []byte, correlation int32, body kmsg.Response) []byte {
 	p = binary.BigEndian.AppendUint32(p, uint32(correlation))
 	if flexibleHeader(body) {
@@ -154,15 +147,15 @@ func appendResponse(p []byte, correlation int32, body kmsg.Response) []byte {
 	return body.AppendTo(p)
 }
 
-// flexibleHeader reports whether a response's header has tags: ApiVersions'
-// never has, so that a client can read it before it knows the version.
+// flexibleHeader reports whether a response's header has tagged fields. That of
+// ApiVersions never has, so that a client can read it before it knows the version.
 func flexibleHeader(body kmsg.Response) bool {
 	return body.IsFlexible() && body.Key() != kmsg.ApiVersions.Int16()
 }
 
-// Unwrap takes the answer to inner out of an Envelope's response. offset is the
-// position in the metadata log at which it is true. An error is why the other
-// node did not answer, such as metadata.ErrNotController, or ErrMalformed.
+// Unwrap extracts the response to inner from an Envelope response, and the metadata log
+// offset that it reflects. The error is the other node's rejection, such as
+// metadata.ErrNotController, or ErrMalformed.
 func Unwrap(e *kmsg.EnvelopeResponse, inner kmsg.Request) (resp kmsg.Response, offset metadata.Offset, err error) {
 	at, _ := GetTag(&e.UnknownTags, tagOffset)
 	if err := ErrorOf(e.ErrorCode); err != nil {

@@ -11,8 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// The APIs that only pawl's nodes speak, with each other. They have one version,
-// 0, and are not advertised.
+// The private APIs between pawl nodes. They have only version 0 and are not advertised.
 const (
 	keyPeerHello      = api.PeerHello
 	keyQuorumMessages = api.QuorumMessages
@@ -20,18 +19,18 @@ const (
 )
 
 type (
-	// PeerHello is the first frame on every connection between nodes. The answer
-	// is the other node's.
+	// PeerHello is the handshake, the first frame on every connection between nodes. The
+	// other node responds with its own.
 	PeerHello struct {
 		private
 		ClusterID   string
 		Node        metadata.NodeID
 		Incarnation metadata.IncarnationID
-		Version     string // of pawl
-		Address     string // where the node listens for nodes, host:port, or empty
-		Refused     string // in an answer: why the connection is closed, or empty
-		// Twin is, in an answer, where another process is that said hello as the same
-		// node and was heard a moment ago; or empty.
+		Version     string // pawl's version
+		Address     string // the node's peer listener as host:port, or empty
+		Refused     string // in a response: why the connection is rejected, or empty
+		// Twin is set in a response if the node id is a duplicate. It is the address of
+		// another process that recently connected with the same id.
 		Twin string
 	}
 
@@ -39,14 +38,13 @@ type (
 	QuorumMessages struct {
 		private
 		From metadata.NodeID
-		// Address is where From listens for nodes, host:port, for a node that has
-		// just joined and knows nobody but the configured controllers.
+		// Address is the sender's peer listener as host:port. A node that has just joined
+		// needs it, because it knows only the configured controllers.
 		Address  string
 		Messages [][]byte
 	}
 
-	// Progress tells a leader how far followed partitions are on the sender's
-	// disk, and where they begin there.
+	// Progress reports a follower's durable log end and log start offsets to a leader.
 	Progress struct {
 		private
 		Node        metadata.NodeID
@@ -59,12 +57,12 @@ type (
 		Topic       metadata.TopicID
 		Index       int32
 		LeaderEpoch record.LeaderEpoch
-		Durable     record.Offset // log end on disk, as far as it agrees with the leader's log
+		Durable     record.Offset // synced log end offset, as far as the log matches the leader's
 		LogStart    record.Offset
 	}
 )
 
-// private is what requests of pawl's own have in common.
+// private implements the kmsg.Request methods that all private APIs share.
 type private struct{}
 
 func (private) MaxVersion() int16  { return 0 }
@@ -84,7 +82,7 @@ func (*QuorumMessages) ResponseKind() kmsg.Response { return nil }
 // ResponseKind implements kmsg.Request. There is no response.
 func (*Progress) ResponseKind() kmsg.Response { return nil }
 
-// PeerHelloResponse answers a PeerHello.
+// PeerHelloResponse is the response to a PeerHello.
 type PeerHelloResponse struct{ PeerHello }
 
 // RequestKind implements kmsg.Response.
@@ -129,7 +127,7 @@ func (q *QuorumMessages) ReadFrom(src []byte) error {
 	q.From = metadata.NodeID(r.Int32())
 	q.Address = r.String()
 	n := r.ArrayLen()
-	if err := bounded(&r, n, 4); err != nil {
+	if err := checkArrayLen(&r, n, 4); err != nil {
 		return err
 	}
 	q.Messages = make([][]byte, n)
@@ -163,7 +161,7 @@ func (p *Progress) ReadFrom(src []byte) error {
 	p.Node = metadata.NodeID(r.Int32())
 	p.BrokerEpoch = metadata.BrokerEpoch(r.Int64())
 	n := r.ArrayLen()
-	if err := bounded(&r, n, progressPartitionSize); err != nil {
+	if err := checkArrayLen(&r, n, progressPartitionSize); err != nil {
 		return err
 	}
 	p.Partitions = make([]ProgressPartition, n)
@@ -178,9 +176,9 @@ func (p *Progress) ReadFrom(src []byte) error {
 	return r.Complete()
 }
 
-// bounded reports an error unless n elements of at least size bytes can be in
-// what is left.
-func bounded(r *kbin.Reader, n int32, size int) error {
+// checkArrayLen returns an error unless the remaining input can hold n elements of at
+// least size bytes each.
+func checkArrayLen(r *kbin.Reader, n int32, size int) error {
 	if err := r.Complete(); err != nil {
 		return err
 	}

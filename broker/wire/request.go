@@ -10,20 +10,18 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// ErrMalformed says a frame is not a request that pawl can read. As Kafka does,
-// the host closes the connection, since there is nothing to answer in.
+// ErrMalformed means that a frame cannot be decoded. No response can be encoded for it, so
+// the host closes the connection, as Kafka does.
 var ErrMalformed = errors.New("malformed request")
 
-// Decode reads one request from a frame, which is without its length and
-// belongs to the request from then on: the request's slices, and the strings of
-// a Produce, share its bytes. A Produce's batches are checked; each may
-// decompress to at most maxDecompressed bytes.
+// Decode decodes one request from a frame without its length prefix. The request takes
+// ownership of the frame: its slices, and the strings of a Produce, alias it. The batches
+// of a Produce are validated, and each may decompress to at most maxDecompressed bytes.
 //
-// If answer is not nil then that is the response and no node needs to see the
-// request, of which only Correlation and Size are set. An error matches
-// ErrMalformed or ErrUnsupportedVersion and means the connection is to be
-// closed.
-func Decode(frame []byte, maxDecompressed int) (req Request, answer *Response, err error) {
+// If early is not nil, the host sends it as the response without passing the request to
+// the node. Only req.Correlation and req.Size are set then. An error matches ErrMalformed
+// or ErrUnsupportedVersion, and the host must close the connection.
+func Decode(frame []byte, maxDecompressed int) (req Request, early *Response, err error) {
 	h, r := readHeader(frame)
 	req = h.request(frame, NoPeer)
 	if !r.Ok() {
@@ -43,8 +41,8 @@ func Decode(frame []byte, maxDecompressed int) (req Request, answer *Response, e
 	if err := readRequest(&r, body, served, h.version, &req); err != nil {
 		return req, nil, err
 	}
-	if answer := refuse(body, served); answer != nil {
-		return Request{Correlation: req.Correlation, Size: req.Size, Peer: NoPeer}, answer, nil
+	if early := rejectEarly(body, served); early != nil {
+		return Request{Correlation: req.Correlation, Size: req.Size, Peer: NoPeer}, early, nil
 	}
 	req.Body = body
 	if p, ok := body.(*kmsg.ProduceRequest); ok {
@@ -53,7 +51,7 @@ func Decode(frame []byte, maxDecompressed int) (req Request, answer *Response, e
 	return req, nil, nil
 }
 
-// header is the part of a request's header that all versions of it have.
+// header holds the fields that all request header versions have.
 type header struct {
 	key, version int16
 	correlation  int32
@@ -64,7 +62,7 @@ func readHeader(frame []byte) (header, reader) {
 	return header{r.Int16(), r.Int16(), r.Int32()}, r
 }
 
-// request is what is known of the request once its header is.
+// request returns a Request with the fields that the header determines.
 func (h header) request(frame []byte, peer metadata.NodeID) Request {
 	return Request{Correlation: h.correlation, Size: int64(len(frame)), Peer: peer}
 }
@@ -74,8 +72,7 @@ func wrongVersion(served Range, version int16) error {
 		ErrUnsupportedVersion, nameOf(served.Key), version, served.Min, served.Max)
 }
 
-// readRequest reads what follows the header: the client id, which goes into
-// req, and the body.
+// readRequest reads the client id into req, and then the body.
 func readRequest(r *reader, body kmsg.Request, served Range, version int16, req *Request) error {
 	body.SetVersion(version)
 	req.ClientID = r.nullableString()
@@ -92,34 +89,32 @@ func readRequest(r *reader, body kmsg.Request, served Range, version int16, req 
 }
 
 func newRequest(key kmsg.Key) kmsg.Request {
-	if key == kmsg.Produce { // the hot one
+	if key == kmsg.Produce { // fast path
 		return kmsg.NewPtrProduceRequest()
 	}
 	return kmsg.RequestForKey(key.Int16())
 }
 
-// read decodes a body whose version is set. Bytes after it are tolerated, as
-// Kafka does.
+// read decodes a body whose version is set. Like Kafka, it ignores trailing bytes.
 func read(body kmsg.Request, p []byte) error {
 	switch b := body.(type) {
 	case *kmsg.ProduceRequest:
 		if _, err := countProduce(p, b.Version); err != nil {
 			return err
 		}
-		// Its topic names are looked up and not kept, so they need no copies.
+		// Topic names are only looked up, not retained, so they need not be copied.
 		return b.UnsafeReadFrom(p)
 	case *kmsg.MetadataRequest:
 		err := b.ReadFrom(p)
-		// Before version 4 the field is not sent and means true; kmsg says false.
+		// Before version 4 the field is absent and means true, but kmsg decodes it as false.
 		b.AllowAutoTopicCreation = b.AllowAutoTopicCreation || b.Version < 4
 		return err
 	}
 	return body.ReadFrom(p)
 }
 
-// ReadBody is the inverse of a request's AppendTo, for requests of clients and of
-// nodes. Like one that was decoded, it shares p's bytes. An error matches
-// ErrMalformed.
+// ReadBody is the inverse of AppendTo for client and peer requests. The result aliases p.
+// An error matches ErrMalformed.
 func ReadBody(key, version int16, p []byte) (kmsg.Request, error) {
 	body := newPeerRequest(kmsg.Key(key))
 	if body == nil {
@@ -137,15 +132,16 @@ func ReadBody(key, version int16, p []byte) (kmsg.Request, error) {
 	return body, nil
 }
 
-// refuse returns the answer to a request that no node can help.
-func refuse(body kmsg.Request, served Range) *Response {
+// rejectEarly returns the error response to a request that is invalid regardless of the
+// node's state, or nil.
+func rejectEarly(body kmsg.Request, served Range) *Response {
 	switch b := body.(type) {
 	case *kmsg.ProduceRequest:
 		if b.Version < served.Min {
 			return rejectOldProduce(b)
 		}
 	case *kmsg.ApiVersionsRequest:
-		halfTarget := b.Version >= 5 && (b.ClusterID == nil) != (b.NodeID == -1) // KIP-1242 wants both or neither
+		halfTarget := b.Version >= 5 && (b.ClusterID == nil) != (b.NodeID == -1) // KIP-1242 requires both or neither
 		if halfTarget || b.Version >= 3 && !(isSoftwareName(b.ClientSoftwareName) && isSoftwareName(b.ClientSoftwareVersion)) {
 			return &Response{Body: ErrorResponse(b, metadata.ErrInvalidRequest)}
 		}

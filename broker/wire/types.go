@@ -16,90 +16,88 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Caller names one request on one client connection. A host never uses a pair
-// twice in its life.
+// Caller identifies one request on one client connection. A host never reuses a value.
 type Caller struct {
 	Conn uint64
 	Seq  uint64 // position of the request on its connection, from 0
 }
 
-// Request is one decoded request. What is inside has been checked as far as
-// that is possible without knowing the node's state.
+// Request is a decoded request. It has passed all validation that does not need the node's
+// state.
 type Request struct {
 	Correlation int32
 	ClientID    string
 	Listener    string       // see RequestContext
 	ClientHost  string       // see RequestContext
 	Principal   Principal    // see RequestContext
-	Body        kmsg.Request // version set; Body.Key() says what it is
-	Size        int64        // bytes of the frame, which Body's slices share
-	// Produce has the record batches of a Produce request, one element for each
-	// partition of Body in order, which is without them; nil for every other request.
+	Body        kmsg.Request // has its version set
+	Size        int64        // size of the frame, which Body's slices alias
+	// Produce holds the record batches of a Produce request, one element per partition of
+	// Body, in order. They are removed from Body. It is nil for other requests.
 	Produce []ProduceEntry
 	// Peer is the node that sent the request, or NoPeer.
 	Peer metadata.NodeID
-	// Forwarded says that a client sent the request to Peer, and Peer sent it on
-	// to the active controller (KIP-590).
+	// Forwarded is set if Peer forwarded a client's request to the active controller
+	// (KIP-590).
 	Forwarded bool
-	// Own says that the node asks itself, and not as a replica.
+	// Own is set on a request that the node sends to itself, other than as a replica.
 	Own bool
 	// Throttled is set by the node on a Fetch that is far over its quota and gets no records.
 	Throttled bool
 }
 
-// ProduceEntry is what one partition of a Produce request carries: a batch that
-// is whole and true to its header (length, CRC, codec, every record), or the
-// reason to refuse it.
+// ProduceEntry is one partition of a Produce request: either a batch whose length, CRC,
+// codec and records are valid, or the error with which to reject it.
 type ProduceEntry struct {
 	Batch record.Batch
 	Facts record.Facts
 	Err   error
 	Sizes record.Sizes
-	// Unframed says that Err is about the request rather than a batch: it does not have
-	// exactly one that its version allows. Such an error precedes those of the partition.
+	// Unframed is set if Err concerns the request rather than a batch: the partition does
+	// not have exactly one batch of a kind that the version allows. Such an error takes
+	// precedence over the partition's errors.
 	Unframed bool
 }
 
 // Body is a kmsg.Response or a *FetchResponse.
 type Body interface{ Key() int16 }
 
-// Response answers a request. The zero Response sends nothing (acks=0).
+// Response is the response to a request. The zero Response sends nothing (acks=0).
 type Response struct {
 	Body  Body
-	Close bool // close the connection once everything before is sent
-	// InUse says that the request's bytes may be read even after this is sent: a
-	// batch of it is on its way to the disk and nobody waits for it any more.
+	Close bool // close the connection after sending all earlier responses
+	// InUse is set if the request's buffer may still be read after the response is sent,
+	// because the write of one of its batches is still in progress.
 	InUse bool
-	// Err refuses a forwarded request as a whole: the forwarding node is to ask
-	// another controller.
+	// Err rejects a forwarded request as a whole. The forwarding node retries with another
+	// controller.
 	Err error
-	// Offset is the position in the metadata log at which the answer to a
-	// forwarded request is true.
+	// Offset is the metadata log offset that the response to a forwarded request reflects.
 	Offset metadata.Offset
 	// Mute is how long the connection admits no further requests (KIP-219).
 	Mute time.Duration
 }
 
-// Reply is the answer to one request.
+// Reply is a response addressed to its request.
 type Reply struct {
 	Caller   Caller
 	Response Response
 }
 
-// FetchResponse answers a Fetch request.
+// FetchResponse is the response to a Fetch request.
 type FetchResponse struct {
 	Version   int16
 	ErrorCode int16
 	SessionID int32
 	Topics    []FetchTopic
-	// Nodes are the leaders that partitions name in their More (KIP-951, from
+	// Nodes has the endpoints of the leaders that the partitions name in More (KIP-951, from
 	// version 16).
 	Nodes []Node
 	// ThrottleMillis is how long the client must pause to be within its quota.
 	ThrottleMillis int32
 }
 
-// Node is a broker and where clients connect to it.
+// Node is a broker and its client endpoint.
 type Node struct {
 	ID   metadata.NodeID
 	Host string
@@ -122,20 +120,20 @@ type FetchPartition struct {
 	LastStableOffset record.Offset
 	LogStartOffset   record.Offset
 	Records          storage.Region // whole batches; may be empty
-	More             *FetchMore     // what few answers say; usually nil
-	// Compaction is the state of the log that Records belong to. Clients are not told.
+	More             *FetchMore     // rarely used fields; usually nil
+	// Compaction is the state of the log that Records belong to. It is not sent to clients.
 	Compaction storage.Compaction
 	// Aborted lists the aborted transactions in Records. It is nil unless the fetch is read_committed.
 	Aborted *[]storage.AbortedTxn
 }
 
-// FetchMore is what the answer for a partition says beside records.
+// FetchMore holds the rarely used fields of a FetchPartition.
 type FetchMore struct {
 	Diverging   Divergence         // from version 12; its epoch is NoEpoch if there is none
-	Leader      metadata.NodeID    // who leads in fact (KIP-951, from version 12); NoNode if not said
+	Leader      metadata.NodeID    // current leader (KIP-951, from version 12), or NoNode
 	LeaderEpoch record.LeaderEpoch // of Leader
-	ReadReplica metadata.NodeID    // where to fetch from instead (KIP-392, from version 11); NoNode if here
+	ReadReplica metadata.NodeID    // preferred read replica (KIP-392, from version 11), or NoNode
 }
 
-// Key is 1, Fetch.
+// Key returns the API key of Fetch.
 func (*FetchResponse) Key() int16 { return int16(kmsg.Fetch) }
