@@ -21,21 +21,20 @@ const noPeer = wire.NoPeer
 // topicIDs is the first version of Fetch with topic ids.
 const topicIDs = 13
 
-// Config of a Cache.
+// Config configures a Cache.
 type Config struct {
-	// Slots is how many sessions are kept; with 0 there are none. Kafka:
+	// Slots is the maximum number of cached sessions; 0 disables sessions. Kafka:
 	// max.incremental.fetch.session.cache.slots.
 	Slots int
-	// Weight bounds the memory of all sessions: what their partitions, topics and
-	// names weigh together, a partition being 1. Kafka has no such bound.
+	// Weight bounds the memory of all sessions. A partition weighs 1; topics and long names
+	// add to that. Kafka has no such bound.
 	Weight int
-	// EvictAfter is for how long a session is not evicted by an ordinary one
-	// after it began, and how long one may be unused before any may evict it.
-	// Kafka: two minutes.
+	// EvictAfter is both the minimum age at which an unprivileged session may evict a
+	// session, and the idle time after which any session may evict it. Kafka: two minutes.
 	EvictAfter time.Duration
 }
 
-// DefaultConfig is Kafka's, with room for 500,000 partitions.
+// DefaultConfig returns Kafka's defaults, with capacity for 500,000 partitions.
 func DefaultConfig() Config {
 	return Config{Slots: 1000, Weight: 500_000, EvictAfter: 2 * time.Minute}
 }
@@ -53,47 +52,46 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Out is what a call decided.
+// Out is the output of a call.
 type Out struct {
-	// Ended is sessions that are no more. Those whose fetch was being answered
-	// have no entries any more: it cannot be answered as it should.
+	// Ended lists the sessions that were closed or evicted. They have no entries left, so a
+	// fetch that is pending on one cannot complete normally.
 	Ended []*Session
 }
 
-// Stats counts what a cache did, and says what is in it.
+// Stats holds the cache's size and counters.
 type Stats struct {
 	Sessions   int
 	Partitions int
 	Evictions  int64
 }
 
-// Cache is the sessions of one node.
+// Cache holds the fetch sessions of one node.
 //
-// A session that is to begin while there is no room may evict one that
-//   - was not used for EvictAfter; or
-//   - belongs to a client, if the new one is privileged, which those of followers
-//     are; or
-//   - has fewer partitions and was used when it was older than EvictAfter, unless
-//     it is privileged and the new one is not.
+// If the cache is full, a new session may evict a session that
+//   - has been idle for EvictAfter; or
+//   - belongs to a client, if the new one is privileged, that is a follower's; or
+//   - has fewer partitions and was older than EvictAfter at its last use, unless it is
+//     privileged and the new one is not.
 //
-// If there is none, the fetch goes on without a session.
+// If no session can be evicted, the fetch is served without a session.
 //
-// Invariants: weight is the sum of the sessions' held; every session is in the
-// list from oldest to newest, which is by used, and in the trees that its age and
-// owner allow under its rank.
+// Invariants: weight is the sum of the sessions' peakWeight. Every session is in lru,
+// ordered by last use, and is indexed by rank in the trees that its age and privilege
+// allow.
 type Cache struct {
 	cfg      Config
 	rng      *rand.Rand
 	sessions map[int32]*Session
 	weight   int
 	lru      list.List[Session]      // least recently used first
-	byAny    *btree.BTreeG[*Session] // that any session may evict
-	byPeers  *btree.BTreeG[*Session] // that privileged sessions may evict
+	byAny    *btree.BTreeG[*Session] // sessions that any session may evict
+	byPeers  *btree.BTreeG[*Session] // sessions that privileged sessions may evict
 	stats    Stats
 }
 
-// New returns an empty cache. Ids are drawn from rng: a client of an earlier
-// process of this node must not hit another's session.
+// New returns an empty cache. Session ids are drawn from rng, so that a client's id from
+// before a restart does not match another client's session.
 func New(cfg Config, rng *rand.Rand) *Cache {
 	less := func(a, b *Session) bool { return a.rank.compare(b.rank) < 0 }
 	return &Cache{
@@ -107,14 +105,12 @@ func New(cfg Config, rng *rand.Rand) *Cache {
 // Stats returns the counters.
 func (c *Cache) Stats() Stats { return c.stats }
 
-// Begin takes in a Fetch request of a node, or of a client (wire.NoPeer), and
-// returns the session whose ready entries it asks for. If the session was in use
-// already, the fetch that used it is of no use any more and to be answered
-// wire.ErrInvalidSessionEpoch.
+// Begin applies a Fetch request from a peer or a client (wire.NoPeer), and returns the
+// session from whose ready entries to build the response. If an earlier fetch is still
+// pending on that session, the caller must fail it with wire.ErrInvalidSessionEpoch.
 //
-// An error says that the request does not go with any session, and is the answer
-// to it: wire.ErrFetchSessionNotFound, wire.ErrInvalidSessionEpoch or
-// wire.ErrSessionTopicID.
+// An error means that the request matches no session, and is the response:
+// wire.ErrFetchSessionNotFound, wire.ErrInvalidSessionEpoch or wire.ErrSessionTopicID.
 func (c *Cache) Begin(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Out) (*Session, error) {
 	if req.SessionEpoch != fullEpoch && req.SessionEpoch != finalEpoch {
 		return c.next(req, peer, now, out)
@@ -131,8 +127,7 @@ func (c *Cache) Begin(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.In
 	return s, nil
 }
 
-// Ending is the session that a request is going to end because its fetcher says
-// so, or nil.
+// Ending returns the session that the request closes, or nil.
 func (c *Cache) Ending(req *kmsg.FetchRequest, peer metadata.NodeID) *Session {
 	if s := c.sessions[req.SessionID]; s != nil && s.peer == peer && (req.SessionEpoch == fullEpoch || req.SessionEpoch == finalEpoch) {
 		return s
@@ -146,7 +141,7 @@ func (c *Cache) Foreign(id int32, p wire.Principal) bool {
 	return s != nil && s.Owner != p
 }
 
-// fill puts every partition of a request into a session that is in no cache.
+// fill adds all partitions of a request to an uncached session.
 func (s *Session) fill(req *kmsg.FetchRequest) {
 	n := 0
 	for i := range req.Topics {
@@ -172,7 +167,7 @@ func askOf(p *kmsg.FetchRequestTopicPartition) Ask {
 	}
 }
 
-// create makes a session, for which there is room, one of the cache.
+// create adds a session to the cache. The caller has ensured that it fits.
 func (c *Cache) create(s *Session, req *kmsg.FetchRequest, now clock.Instant) {
 	for s.id == 0 || c.sessions[s.id] != nil {
 		s.id = c.rng.Int32()
@@ -185,7 +180,7 @@ func (c *Cache) create(s *Session, req *kmsg.FetchRequest, now clock.Instant) {
 	c.use(s, now)
 }
 
-// next takes in a request of a session that exists.
+// next applies an incremental fetch to its session.
 func (c *Cache) next(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Out) (*Session, error) {
 	s := c.sessions[req.SessionID]
 	switch {
@@ -198,7 +193,7 @@ func (c *Cache) next(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Ins
 	}
 	c.update(s, req)
 	c.forget(s, req)
-	if s.size == 0 { // as Kafka does: the session ends, and this is a fetch without one
+	if s.size == 0 { // as in Kafka, an empty session is closed and the fetch is sessionless
 		c.end(s, out)
 		s = &Session{peer: peer, full: true, isolation: req.IsolationLevel, rack: req.Rack}
 		s.fill(req)
@@ -215,7 +210,7 @@ func (c *Cache) next(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Ins
 		s.isolation, s.rack = req.IsolationLevel, req.Rack
 		s.wakeAll()
 	}
-	s.full, s.waits = false, false
+	s.full, s.delayed = false, false
 	if s.epoch == lastEpoch {
 		s.epoch = firstEpoch
 	} else {
@@ -224,8 +219,8 @@ func (c *Cache) next(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Ins
 	return s, nil
 }
 
-// update takes in what a request names. Of a partition that is named twice the
-// last counts.
+// update adds or updates the partitions that a request lists. If a partition is listed
+// twice, the last occurrence wins.
 func (c *Cache) update(s *Session, req *kmsg.FetchRequest) {
 	before := s.size
 	for i := range req.Topics {
@@ -237,7 +232,7 @@ func (c *Cache) update(s *Session, req *kmsg.FetchRequest) {
 		for j := range t.Partitions {
 			index, ask := t.Partitions[j].Partition, askOf(&t.Partitions[j])
 			if e := topic.entries[index]; e != nil {
-				e.ask(ask)
+				e.update(ask)
 				continue
 			}
 			e := new(Entry)
@@ -246,24 +241,24 @@ func (c *Cache) update(s *Session, req *kmsg.FetchRequest) {
 		}
 	}
 	c.stats.Partitions += s.size - before
-	now := s.size + s.names + len(req.Rack)/nameWeight
-	c.weight += max(now-s.held, 0)
-	s.held = max(now, s.held)
+	now := s.size + s.topicsWeight + len(req.Rack)/nameWeight
+	c.weight += max(now-s.peakWeight, 0)
+	s.peakWeight = max(now, s.peakWeight)
 }
 
-// topic returns a topic of the session, to which it adds it if need be, with
-// room for so many partitions.
+// topic returns the session's topic for key. If there is none, it adds one with capacity
+// for the given number of partitions.
 func (s *Session) topic(key topicKey, partitions int) *Topic {
 	t := s.topics[key]
 	if t == nil {
 		t = &Topic{topicKey: key, entries: make(map[int32]*Entry, partitions)}
 		s.topics[key] = t
-		s.names += key.weight()
+		s.topicsWeight += key.weight()
 	}
 	return t
 }
 
-// forget drops what a request says that its fetcher does not want any more.
+// forget removes the request's forgotten partitions from the session.
 func (c *Cache) forget(s *Session, req *kmsg.FetchRequest) {
 	before := s.size
 	for i := range req.ForgottenTopics {
@@ -280,18 +275,18 @@ func (c *Cache) forget(s *Session, req *kmsg.FetchRequest) {
 		}
 		if len(topic.entries) == 0 {
 			delete(s.topics, topic.topicKey)
-			s.names -= topic.weight()
+			s.topicsWeight -= topic.weight()
 		}
 	}
 	c.stats.Partitions += s.size - before
 }
 
-// nameWeight is how many bytes of a name weigh as much as a partition.
+// nameWeight is the number of name bytes that weigh as much as one partition.
 const nameWeight = 128
 
 func (k topicKey) weight() int { return 1 + len(k.Name)/nameWeight }
 
-// weigh is what a session of a request weighs, in partitions.
+// weigh returns the weight of the session that a request would create.
 func weigh(req *kmsg.FetchRequest) int {
 	n := len(req.Rack) / nameWeight
 	for i := range req.Topics {
@@ -301,7 +296,7 @@ func weigh(req *kmsg.FetchRequest) int {
 	return n
 }
 
-// Close ends a session: its fetch had none, or its fetcher never learned of it.
+// Close closes a session that was temporary, or whose id never reached the fetcher.
 func (c *Cache) Close(s *Session, out *Out) {
 	if s.id != 0 {
 		c.end(s, out)
@@ -310,12 +305,12 @@ func (c *Cache) Close(s *Session, out *Out) {
 	s.end()
 }
 
-// end takes a session out of the cache.
+// end removes a session from the cache.
 func (c *Cache) end(s *Session, out *Out) {
 	assert.That(c.sessions[s.id] == s, "session: closed session is not in the cache")
 	c.stats.Sessions--
 	c.stats.Partitions -= s.size
-	c.weight -= s.held
+	c.weight -= s.peakWeight
 	c.unrank(s)
 	c.lru.Remove(&s.lruLink)
 	delete(c.sessions, s.id)

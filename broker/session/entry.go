@@ -7,14 +7,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Topic is a topic as a fetcher names it: by its id, or below version 13 of
-// Fetch by its name.
+// Topic is a topic as a Fetch identifies it: by id, or by name below version 13.
 type Topic struct {
 	topicKey
-	entries map[int32]*Entry // by index, of a session that is in a cache
+	entries map[int32]*Entry // by partition index; only in cached sessions
 }
 
-// topicKey is a topic's id or its name, and the other one's zero.
+// topicKey holds either a topic's id or its name. The other field is zero.
 type topicKey struct {
 	ID   metadata.TopicID
 	Name string
@@ -27,95 +26,96 @@ func keyOf(version int16, id metadata.TopicID, name string) topicKey {
 	return topicKey{Name: name}
 }
 
-// Ask is what a fetcher wants of a partition.
+// Ask holds the fetch parameters of one partition.
 type Ask struct {
 	Offset           record.Offset
-	LogStart         record.Offset // of a follower; else -1
+	LogStart         record.Offset // a follower's log start offset, or -1
 	MaxBytes         int32
-	LeaderEpoch      record.LeaderEpoch // in which the fetcher thinks it lives, or NoEpoch
+	LeaderEpoch      record.LeaderEpoch // the current leader epoch as the fetcher knows it, or NoEpoch
 	LastFetchedEpoch record.LeaderEpoch // of the record before Offset, or NoEpoch
 }
 
-// room is for how many bytes of records it has room. One batch is given in any case.
-func (a *Ask) room() int64 { return max(int64(a.MaxBytes), 1) }
+// capacity returns the limit on record bytes. It is at least 1, because the first batch is
+// returned regardless of the limit.
+func (a *Ask) capacity() int64 { return max(int64(a.MaxBytes), 1) }
 
-// told is what a fetcher knows of a partition.
-type told struct {
+// sentOffsets holds a partition's offsets as last sent to the fetcher.
+type sentOffsets struct {
 	highWatermark record.Offset
 	logStart      record.Offset
 }
 
-// nothing makes it what no partition has, so that the next answer names it.
-func (t *told) nothing() { t.highWatermark, t.logStart = -2, -2 }
+// invalidate sets impossible offsets, so that the next response includes the partition.
+func (t *sentOffsets) invalidate() { t.highWatermark, t.logStart = -2, -2 }
 
 // Entry is one partition of a session.
 type Entry struct {
 	Ask
-	// Found is for whoever answers the fetch: how many bytes there are for the
-	// entry while the fetch waits.
+	// Found is the number of bytes available for the entry while its fetch is delayed. The
+	// fetch handler maintains it.
 	Found int64
 
-	session   *Session // nil once it is out of it
+	session   *Session // nil after removal
 	topic     *Topic
 	queueLink list.Link[Entry] // in the session's ready or settled
 	watch     *Watch
 	watchLink list.Link[Entry]
-	told      told
+	sent      sentOffsets
 	index     int32
 	ready     bool
 }
 
-// Topic is the topic of the partition.
+// Topic returns the partition's topic.
 func (e *Entry) Topic() *Topic { return e.topic }
 
-// Index is the partition's number.
+// Index returns the partition index.
 func (e *Entry) Index() int32 { return e.index }
 
-// Session is the session that has the entry; nil if none has it any more.
+// Session returns the entry's session, or nil if the entry was removed.
 func (e *Entry) Session() *Session { return e.session }
 
-// Watched reports whether a partition tells the entry its news.
+// Watched reports whether the entry is in a partition's Watch.
 func (e *Entry) Watched() bool { return e.watch != nil }
 
-// News reports whether the fetcher has not been told so of its partition.
+// News reports whether the offsets differ from those last sent to the fetcher.
 func (e *Entry) News(highWatermark, logStart record.Offset) bool {
-	return e.told.highWatermark != highWatermark || e.told.logStart != logStart
+	return e.sent.highWatermark != highWatermark || e.sent.logStart != logStart
 }
 
-// Tell says what the present answer tells the fetcher of the partition, without
-// an error. An entry with records goes to the end of the queue, to be looked at
-// again when all others had their turn.
+// Tell records that the current response includes the partition with these offsets and no
+// error. An entry that returned records moves to the back of the ready queue, for
+// fairness.
 func (e *Entry) Tell(highWatermark, logStart record.Offset, records bool) {
 	assert.That(e.ready, "session: response includes an entry that is not ready")
-	e.told.highWatermark, e.told.logStart = highWatermark, logStart
+	e.sent.highWatermark, e.sent.logStart = highWatermark, logStart
 	if records {
 		e.session.ready.MoveToBack(&e.queueLink)
 	}
 }
 
-// Fail says that the present answer has an error for the partition. The entry
-// stays in the queue, and whatever comes next is news.
-func (e *Entry) Fail() { e.told.nothing() }
+// Fail records that the current response has an error for the partition. The entry stays
+// ready, and is included in the next response.
+func (e *Entry) Fail() { e.sent.invalidate() }
 
-// ask says what the fetcher wants from now on. A follower whose log did not just
-// grow by what it was told has dropped the answer: it is told all anew.
-func (e *Entry) ask(a Ask) {
+// update replaces the fetch parameters. If a follower's offset did not advance, or its
+// leader epoch changed, it has discarded the last response, so the offsets are sent again.
+func (e *Entry) update(a Ask) {
 	if e.session.peer != noPeer && (a.LeaderEpoch != e.LeaderEpoch || a.Offset <= e.Offset) {
-		e.told.nothing()
+		e.sent.invalidate()
 	}
-	e.session.room += a.room() - e.room()
+	e.session.capacity += a.capacity() - e.capacity()
 	e.Ask = a
 	e.session.wake(e)
 }
 
-// Watch is the entries that are about one partition, which holds it. The zero
+// Watch is the set of entries that fetch one partition. The partition owns it. The zero
 // value is empty.
 type Watch struct{ entries list.List[Entry] }
 
-// Empty reports whether nobody fetches the partition.
+// Empty reports whether no session fetches the partition.
 func (w *Watch) Empty() bool { return w.entries.Front() == nil }
 
-// Add makes w tell e its news.
+// Add subscribes e to the partition's changes.
 func (w *Watch) Add(e *Entry) {
 	assert.That(e.watch == nil && e.session != nil, "session: entry is already watched or has no session")
 	e.watch = w
@@ -129,9 +129,9 @@ func (e *Entry) unwatch() {
 	}
 }
 
-// News says that the partition changed: its entries get into their sessions'
-// queues, and those whose fetch waits are appended to woken. What was appended to
-// the log and is not committed is news for followers only.
+// News signals that the partition has changed. Its entries become ready, and those with a
+// delayed fetch are appended to woken. followersOnly is for uncommitted appends, which
+// consumers cannot see.
 func (w *Watch) News(followersOnly bool, woken []*Entry) []*Entry {
 	for e := w.entries.Front(); e != nil; e = e.watchLink.Next() {
 		s := e.session
@@ -139,14 +139,14 @@ func (w *Watch) News(followersOnly bool, woken []*Entry) []*Entry {
 			continue
 		}
 		s.wake(e)
-		if s.waits {
+		if s.delayed {
 			woken = append(woken, e)
 		}
 	}
 	return woken
 }
 
-// Clear lets go of all entries: the partition is none any more.
+// Clear unsubscribes all entries, when the partition is closed.
 func (w *Watch) Clear() {
 	for w.entries.Front() != nil {
 		w.entries.Front().unwatch()

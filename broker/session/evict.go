@@ -9,9 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// rank is the order in which sessions are evicted: least first.
+// rank orders sessions for eviction, lowest first.
 type rank struct {
-	privileged bool // of a follower
+	privileged bool // the session is a follower's
 	size       int
 	id         int32
 }
@@ -26,8 +26,8 @@ func (r rank) compare(q rank) int {
 	return cmp.Or(cmp.Compare(r.size, q.size), cmp.Compare(r.id, q.id))
 }
 
-// admit makes room for a session of what a request names, by evicting others if
-// it may. It reports whether there is room.
+// admit reports whether the session that a request would create fits in the cache. It
+// evicts other sessions where that is needed and allowed.
 func (c *Cache) admit(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Out) bool {
 	weight, size := weigh(req), 0
 	for i := range req.Topics {
@@ -44,7 +44,7 @@ func (c *Cache) admit(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.In
 	return true
 }
 
-// evict ends one session for another one's sake. It reports whether there was
+// evict evicts one session in favour of a session of rank r, and reports whether it found
 // one.
 func (c *Cache) evict(r rank, now clock.Instant, out *Out) bool {
 	victim := c.lru.Front()
@@ -67,7 +67,7 @@ func (c *Cache) evict(r rank, now clock.Instant, out *Out) bool {
 	return true
 }
 
-// use says that a session is used now.
+// use records a use of the session and updates its position in the eviction order.
 func (c *Cache) use(s *Session, now clock.Instant) {
 	c.lru.MoveToBack(&s.lruLink)
 	s.used = now
@@ -76,23 +76,23 @@ func (c *Cache) use(s *Session, now clock.Instant) {
 		s.rank = r
 	}
 	aged := now.Sub(s.created) > c.cfg.EvictAfter
-	if !s.anyMay && aged {
+	if !s.inByAny && aged {
 		c.byAny.ReplaceOrInsert(s)
-		s.anyMay = true
+		s.inByAny = true
 	}
-	if !s.peersMay && (aged || !s.rank.privileged) {
+	if !s.inByPeers && (aged || !s.rank.privileged) {
 		c.byPeers.ReplaceOrInsert(s)
-		s.peersMay = true
+		s.inByPeers = true
 	}
 }
 
-// unrank takes a session out of the trees.
+// unrank removes a session from the eviction trees.
 func (c *Cache) unrank(s *Session) {
-	if s.anyMay {
+	if s.inByAny {
 		c.byAny.Delete(s)
 	}
-	if s.peersMay {
+	if s.inByPeers {
 		c.byPeers.Delete(s)
 	}
-	s.anyMay, s.peersMay = false, false
+	s.inByAny, s.inByPeers = false, false
 }

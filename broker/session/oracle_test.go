@@ -313,7 +313,7 @@ func (m *machine) Check(t *rapid.T) {
 			t.Fatalf("session %d has %d partitions, want %v", id, s.size, w)
 		}
 		s.check()
-		weight += s.held
+		weight += s.peakWeight
 		partitions += s.size
 	}
 	if weight != m.cache.weight || partitions != m.cache.stats.Partitions {
@@ -331,11 +331,11 @@ func (s *Session) check() {
 			assert.That(s.topics == nil || e.topic.entries[e.index] == e, "session: an entry that is not found")
 			last = e
 			n++
-			room += e.room()
+			room += e.capacity()
 		}
 		assert.That(l.Back() == last, "session: a list ends elsewhere")
 	}
-	assert.That(n == s.size && room == s.room, "session: size is not the size")
+	assert.That(n == s.size && room == s.capacity, "session: size is not the size")
 }
 
 // TestLikeKafka compares sessions with an oracle that looks at everything.

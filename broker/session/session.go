@@ -23,68 +23,68 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// epochs of a session's requests. Those of one session count from firstEpoch and
-// return there behind the largest.
+// Fetch session epochs. Those of one session count up from firstEpoch and wrap around
+// after lastEpoch.
 const (
-	fullEpoch  int32 = 0  // name everything, and begin a session
-	finalEpoch int32 = -1 // name everything, without a session
+	fullEpoch  int32 = 0  // a full fetch that creates a session
+	finalEpoch int32 = -1 // a full fetch without a session
 	firstEpoch int32 = 1
 	lastEpoch  int32 = 1<<31 - 1
 )
 
-// Session is the partitions that one fetcher fetches.
+// Session is the set of partitions that one consumer or follower fetches.
 //
-// Invariants: size is how many entries are in ready and settled together, and room
-// the sum of theirs; a session that is in a cache has an id and topics, any other has
+// Invariants: size is the number of entries in ready and settled together, and capacity is
+// the sum of their capacities. A cached session has an id and topics; an uncached one has
 // neither.
 type Session struct {
 	// Owner is the principal that created the session. The caller of Begin sets it.
 	Owner wire.Principal
 
-	id    int32
-	epoch int32 // of the next request
-	peer  metadata.NodeID
-	byID  bool // its topics have ids, not names
-	full  bool // the fetch that is being answered named everything
-	waits bool // that fetch waits for news
+	id      int32
+	epoch   int32 // expected in the next request
+	peer    metadata.NodeID
+	byID    bool // topics are identified by id rather than by name
+	full    bool // the current fetch is a full fetch
+	delayed bool // the current fetch is delayed, waiting for data
 
 	isolation int8
 	rack      string
 
-	topics  map[topicKey]*Topic
-	ready   list.List[Entry] // may have something to tell, in the order of their turns
-	settled list.List[Entry] // have not
-	size    int
-	room    int64 // that the entries have for records, together
-	names   int   // weight of the topics
-	held    int   // most that the session ever weighed: its maps do not shrink
+	topics       map[topicKey]*Topic
+	ready        list.List[Entry] // entries that may have changed, in the order in which they are served
+	settled      list.List[Entry] // all other entries
+	size         int
+	capacity     int64 // sum of the entries' byte limits
+	topicsWeight int   // weight of the topics
+	peakWeight   int   // highest weight so far; it is what counts, because maps do not shrink
 
-	created  clock.Instant
-	used     clock.Instant
-	rank     rank // under which it is evicted, as of used
-	anyMay   bool // it is in the cache's byAny
-	peersMay bool // and in byPeers
-	lruLink  list.Link[Session]
+	created   clock.Instant
+	used      clock.Instant
+	rank      rank // eviction rank at the time of the last use
+	inByAny   bool // whether the session is in Cache.byAny
+	inByPeers bool // whether the session is in Cache.byPeers
+	lruLink   list.Link[Session]
 }
 
-// ID is the session's id; 0 if it is in no cache, or not any more.
+// ID returns the session id, or 0 if the session is not cached.
 func (s *Session) ID() int32 { return s.id }
 
-// Size is how many partitions the session has.
+// Size returns the number of partitions in the session.
 func (s *Session) Size() int { return s.size }
 
-// Room is how many bytes of records an answer may have for all partitions together.
-func (s *Session) Room() int64 { return s.room }
+// Room returns the sum of the partitions' limits on record bytes.
+func (s *Session) Room() int64 { return s.capacity }
 
-// Full reports whether the present fetch named every partition, so that its
-// answer must do so too.
+// Full reports whether the current fetch is a full fetch, whose response must list every
+// partition.
 func (s *Session) Full() bool { return s.full }
 
-// Wait says whether the session's fetch waits for news.
-func (s *Session) Wait(waits bool) { s.waits = waits }
+// Wait records whether the session's current fetch is delayed.
+func (s *Session) Wait(delayed bool) { s.delayed = delayed }
 
-// Ready goes over the entries that may have something to tell, in the order of
-// their turns. Settle and Tell may be called on the way, of the present entry.
+// Ready iterates over the entries that may have changed, in the order in which they are
+// served. The caller may call Settle and Tell on the current entry.
 func (s *Session) Ready() iter.Seq[*Entry] {
 	return func(yield func(*Entry) bool) {
 		last := s.ready.Back()
@@ -98,7 +98,8 @@ func (s *Session) Ready() iter.Seq[*Entry] {
 	}
 }
 
-// Entries goes over all entries, the ready ones first. It is for looking at them.
+// Entries iterates over all entries, the ready ones first. The caller must not modify the
+// session meanwhile.
 func (s *Session) Entries() iter.Seq[*Entry] {
 	return func(yield func(*Entry) bool) {
 		for _, l := range []*list.List[Entry]{&s.ready, &s.settled} {
@@ -111,7 +112,7 @@ func (s *Session) Entries() iter.Seq[*Entry] {
 	}
 }
 
-// Settle takes an entry out of the queue: what it has to tell was told.
+// Settle removes an entry from the ready queue, once the fetcher is up to date with it.
 func (s *Session) Settle(e *Entry) {
 	assert.That(e.session == s && e.ready, "session: settled entry was not ready")
 	s.ready.Remove(&e.queueLink)
@@ -119,7 +120,7 @@ func (s *Session) Settle(e *Entry) {
 	e.ready = false
 }
 
-// wake puts an entry into the queue.
+// wake adds an entry to the ready queue.
 func (s *Session) wake(e *Entry) {
 	if e.ready {
 		return
@@ -129,23 +130,23 @@ func (s *Session) wake(e *Entry) {
 	e.ready = true
 }
 
-// wakeAll puts every entry into the queue.
+// wakeAll adds every entry to the ready queue.
 func (s *Session) wakeAll() {
 	for s.settled.Front() != nil {
 		s.wake(s.settled.Front())
 	}
 }
 
-// add puts an entry into the session, ready.
+// add initializes e and adds it to the session as ready.
 func (s *Session) add(e *Entry, topic *Topic, index int32, ask Ask) {
 	*e = Entry{session: s, topic: topic, index: index, Ask: ask, ready: true}
-	e.told.nothing()
+	e.sent.invalidate()
 	s.ready.PushBack(e, &e.queueLink)
 	s.size++
-	s.room += ask.room()
+	s.capacity += ask.capacity()
 }
 
-// remove takes an entry out of the session.
+// remove removes an entry from the session.
 func (s *Session) remove(e *Entry) {
 	if e.ready {
 		s.ready.Remove(&e.queueLink)
@@ -155,15 +156,15 @@ func (s *Session) remove(e *Entry) {
 	e.unwatch()
 	e.session = nil
 	s.size--
-	s.room -= e.room()
+	s.capacity -= e.capacity()
 }
 
-// end makes a session one that is in no cache, and empties it.
+// end empties the session and marks it as uncached.
 func (s *Session) end() {
 	for _, l := range []*list.List[Entry]{&s.ready, &s.settled} {
 		for l.Front() != nil {
 			s.remove(l.Front())
 		}
 	}
-	s.id, s.topics, s.waits = 0, nil, false
+	s.id, s.topics, s.delayed = 0, nil, false
 }

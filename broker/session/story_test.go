@@ -122,7 +122,7 @@ func (s *story) wake(woken []*Session) {
 
 // tell answers the fetch of a session that waits, if that is possible.
 func (s *story) tell(w *Session, must bool) {
-	if !w.waits {
+	if !w.delayed {
 		return
 	}
 	if answers, ok := s.answer(w, must); ok {
