@@ -12,53 +12,53 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// errAnswer says a leader's answer cannot be one to what it was asked.
-var errAnswer = errors.New("fetch response does not match the request")
+// errBadResponse means that a response is inconsistent with its request.
+var errBadResponse = errors.New("fetch response does not match the request")
 
-// lost takes in that a call has no answer.
-func (l *leader) lost(f *Fetcher, err error, now clock.Instant, out *Out) {
+// handleFailure handles a call that got no usable response.
+func (l *leader) handleFailure(f *Fetcher, err error, now clock.Instant, out *Out) {
 	if l.closing {
 		l.closed()
 		return
 	}
 	f.Stats.Failures++
-	l.sessionEpoch = fullEpoch // the id stays, so that the leader drops what it may have of it
+	l.sessionEpoch = fullEpoch // keep the id, so that the leader closes the old session
 	l.failures++
 	l.retryAt = now.Add(f.backoff(l.failures))
-	l.complain(err, out)
+	l.logFailure(err, out)
 }
 
-// complain tells the operator, once, that a leader cannot be fetched from.
-func (l *leader) complain(err error, out *Out) {
-	if l.silent {
+// logFailure logs the first of a series of failures to fetch from the leader.
+func (l *leader) logFailure(err error, out *Out) {
+	if l.failureLogged {
 		return
 	}
-	l.silent = true
+	l.failureLogged = true
 	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "cannot fetch from leader", Attrs: []slog.Attr{
 		slog.Int("leader", int(l.node)), slog.Int("partitions", l.followed), slog.String("err", err.Error())}})
 }
 
-// answered takes in an answer.
-func (l *leader) answered(f *Fetcher, seq uint64, resp *wire.Fetched, now clock.Instant, out *Out) {
+// handleResponse handles the response to the in-flight Fetch.
+func (l *leader) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched, now clock.Instant, out *Out) {
 	if l.closing {
 		l.closed()
 		return
 	}
 	if resp.ErrorCode != wire.CodeNone {
-		l.refused(f, resp.ErrorCode, now, out)
+		l.handleSessionError(f, resp.ErrorCode, now, out)
 		return
 	}
 	if err := l.verify(seq, resp); err != nil {
 		if resp.SessionID != 0 {
-			l.sessionID = resp.SessionID // which is given up with the next Fetch
+			l.sessionID = resp.SessionID // the next Fetch closes this session
 		}
-		l.lost(f, err, now, out)
+		l.handleFailure(f, err, now, out)
 		return
 	}
-	if l.silent {
+	if l.failureLogged {
 		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "resumed fetching from leader", Attrs: []slog.Attr{slog.Int("leader", int(l.node))}})
 	}
-	l.failures, l.retryAt, l.silent = 0, 0, false
+	l.failures, l.retryAt, l.failureLogged = 0, 0, false
 	switch {
 	case resp.SessionID == 0:
 		l.sessionID, l.sessionEpoch = 0, fullEpoch
@@ -70,12 +70,12 @@ func (l *leader) answered(f *Fetcher, seq uint64, resp *wire.Fetched, now clock.
 	f.Stats.Answered += int64(len(resp.Partitions))
 	for i := range resp.Partitions {
 		p := &resp.Partitions[i]
-		l.links[storage.LogID{Topic: p.Topic, Partition: p.Index}].answer(f, p, now, out)
+		l.links[storage.LogID{Topic: p.Topic, Partition: p.Index}].handlePartition(f, p, now, out)
 	}
 }
 
-// refused takes in an answer that says that the request does not fit a session.
-func (l *leader) refused(f *Fetcher, code int16, now clock.Instant, out *Out) {
+// handleSessionError handles a response with a top-level error, which resets the session.
+func (l *leader) handleSessionError(f *Fetcher, code int16, now clock.Instant, out *Out) {
 	assert.Reached("fetcher: session rejected")
 	f.Stats.Failures++
 	if code == wire.Code(wire.ErrFetchSessionNotFound) {
@@ -83,43 +83,43 @@ func (l *leader) refused(f *Fetcher, code int16, now clock.Instant, out *Out) {
 	}
 	l.sessionEpoch = fullEpoch
 	l.failures++
-	if l.full || l.failures > 1 { // else it is asked in full, at once
+	if l.full || l.failures > 1 { // otherwise retry at once with a full fetch
 		l.retryAt = now.Add(f.backoff(l.failures))
-		l.complain(fmt.Errorf("error code %d", code), out)
+		l.logFailure(fmt.Errorf("error code %d", code), out)
 	}
 }
 
-// verify returns an error unless resp can be an answer to the last Fetch: to a
-// full one with every partition, to another with none that is not in the session,
-// and with none twice. seq is the Fetch's.
+// verify checks resp against the last Fetch, whose call number is seq. The response may
+// list only partitions of the session, each at most once. The response to a full fetch
+// must list all of them.
 func (l *leader) verify(seq uint64, resp *wire.Fetched) error {
 	if !l.full && resp.SessionID != 0 && resp.SessionID != l.sessionID {
-		return fmt.Errorf("%w: session %d, want %d", errAnswer, resp.SessionID, l.sessionID)
+		return fmt.Errorf("%w: session %d, want %d", errBadResponse, resp.SessionID, l.sessionID)
 	}
 	for i := range resp.Partitions {
 		p := &resp.Partitions[i]
 		log := storage.LogID{Topic: p.Topic, Partition: p.Index}
 		k := l.links[log]
-		if k == nil || !k.inTold {
-			return fmt.Errorf("%w: partition %v was not requested", errAnswer, log)
+		if k == nil || !k.inSession {
+			return fmt.Errorf("%w: partition %v was not requested", errBadResponse, log)
 		}
-		if k.answered == seq {
-			return fmt.Errorf("%w: duplicate partition %v", errAnswer, log)
+		if k.lastResponse == seq {
+			return fmt.Errorf("%w: duplicate partition %v", errBadResponse, log)
 		}
-		k.answered = seq
+		k.lastResponse = seq
 	}
 	if l.full && len(resp.Partitions) != l.named {
-		return fmt.Errorf("%w: %d partitions, requested %d", errAnswer, len(resp.Partitions), l.named)
+		return fmt.Errorf("%w: %d partitions, requested %d", errBadResponse, len(resp.Partitions), l.named)
 	}
 	return nil
 }
 
-// answer takes in what the leader said of a partition. It is of no use if the
-// partition is to be fetched from elsewhere by now; the leader tells all of it
-// again if it is named again.
-func (k *link) answer(f *Fetcher, p *wire.FetchedPartition, now clock.Instant, out *Out) {
-	if !k.active() || !k.told.same(k.want) {
-		k.missed = true
+// handlePartition handles one partition of a response. The data is discarded if the
+// partition is inactive or its fetch position has changed. The leader resends it when the
+// partition is next listed in a request.
+func (k *link) handlePartition(f *Fetcher, p *wire.FetchedPartition, now clock.Instant, out *Out) {
+	if !k.active() || !k.sent.same(k.want) {
+		k.needsResend = true
 		k.changed(f, now)
 		return
 	}
@@ -130,8 +130,8 @@ func (k *link) answer(f *Fetcher, p *wire.FetchedPartition, now clock.Instant, o
 		k.retryAt = now.Add(f.backoff(k.failures))
 		f.retries.Add(k.retryAt, k)
 	case moved:
-		k.failures, k.held = 0, true
-		k.leader.order.MoveToBack(&k.position)
+		k.failures, k.awaitingFollow = 0, true
+		k.leader.order.MoveToBack(&k.orderLink)
 	default:
 		k.failures = 0
 	}

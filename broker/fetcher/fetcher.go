@@ -35,31 +35,32 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Config of a Fetcher.
+// Config configures a Fetcher.
 type Config struct {
 	Self metadata.NodeID
 	// MaxWait is how long a Fetch waits at the leader for records. Kafka:
 	// replica.fetch.wait.max.ms.
 	MaxWait time.Duration
-	// MinBytes is how many bytes of records end that wait. Kafka:
+	// MinBytes is the number of record bytes that ends the wait. Kafka:
 	// replica.fetch.min.bytes.
 	MinBytes int32
-	// MaxBytes bounds one answer, but for its first batch. Kafka:
+	// MaxBytes limits the size of a response, except for its first batch. Kafka:
 	// replica.fetch.response.max.bytes.
 	MaxBytes int32
-	// PartitionMaxBytes bounds what one answer has of a partition, likewise.
-	// Kafka: replica.fetch.max.bytes.
+	// PartitionMaxBytes is the same limit for each partition. Kafka:
+	// replica.fetch.max.bytes.
 	PartitionMaxBytes int32
-	// MinBackoff is how long after an error a leader or a partition is tried
-	// again. It doubles with each error in a row, up to MaxBackoff. Kafka has
-	// replica.fetch.backoff.ms, which is MaxBackoff, from the first error on.
+	// MinBackoff is the delay before a leader or partition is retried after an error. It
+	// doubles with each consecutive error, up to MaxBackoff. Kafka's
+	// replica.fetch.backoff.ms sets MaxBackoff; Kafka itself waits that long from the first
+	// error.
 	MinBackoff, MaxBackoff time.Duration
-	// NudgeAfter is how long a partition waits for a Fetch to come back on which
-	// it is not.
+	// NudgeAfter is how long a partition that became fetchable waits for the in-flight Fetch
+	// to return, before the fetcher interrupts that Fetch.
 	NudgeAfter time.Duration
 }
 
-// DefaultConfig is Kafka's, where Kafka has it.
+// DefaultConfig returns the defaults, which are Kafka's where it has the setting.
 func DefaultConfig() Config {
 	return Config{
 		MaxWait: 500 * time.Millisecond, MinBytes: 1, MaxBytes: 10 << 20, PartitionMaxBytes: 1 << 20,
@@ -86,21 +87,20 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Follow is whom a partition is to be fetched from, and from where on. It takes
-// the place of what was said of the partition before; an answer to a Fetch from
-// elsewhere is dropped.
+// Follow sets the leader and the position from which a partition is fetched. It replaces
+// the partition's previous Follow. A response for another position is discarded.
 type Follow struct {
 	Log              storage.LogID
-	Leader           metadata.NodeID // NoNode: from nobody any more
+	Leader           metadata.NodeID // NoNode stops fetching
 	LeaderEpoch      record.LeaderEpoch
 	Offset           record.Offset      // log end offset
 	LastFetchedEpoch record.LeaderEpoch // of the record before Offset, or NoEpoch
 	LogStart         record.Offset
 	HighWatermark    record.Offset
-	Paused           bool // not now; another Follow will come
+	Paused           bool // do not fetch until the next Follow
 }
 
-// Out is what a call decided. The caller acts on it and resets it.
+// Out is the output of a call. The caller acts on it and resets it.
 type Out struct {
 	Calls    []Call
 	Received []Received
@@ -110,12 +110,11 @@ type Out struct {
 // Call is a request to a leader.
 type Call struct {
 	To  metadata.NodeID
-	Seq uint64 // comes back with the answer
+	Seq uint64 // passed to Answer with the response
 	Req *kmsg.FetchRequest
 }
 
-// Received is news of a partition that this node follows, from where its last
-// Follow said.
+// Received is a leader's response for one partition, at the position of its last Follow.
 type Received struct {
 	From        metadata.NodeID
 	LeaderEpoch record.LeaderEpoch // of the Follow
@@ -125,21 +124,21 @@ type Received struct {
 // Line is a log message.
 type Line = component.Line
 
-// Stats counts what the fetcher did.
+// Stats holds the fetcher's counters.
 type Stats struct {
-	Fetches     int64 // that were sent; nudges not among them
-	FullFetches int64 // of those, such as named all their partitions
-	Named       int64 // partitions in them
+	Fetches     int64 // Fetch requests sent, excluding nudges
+	FullFetches int64 // those that were full fetches
+	Named       int64 // partitions listed in requests
 	Forgotten   int64
-	Answered    int64 // partitions in answers
+	Answered    int64 // partitions listed in responses
 	Nudges      int64
-	Failures    int64 // fetches that had no answer, or one that could not be used
+	Failures    int64 // fetches without a usable response
 }
 
-// Fetcher is the partitions that a node follows.
+// Fetcher fetches the partitions that a node follows.
 //
-// Invariants: links has each followed partition's link, which is not gone;
-// leaders ascend by node.
+// Invariants: links has the link of each followed partition, and none that is removed.
+// leaders is sorted by node id.
 type Fetcher struct {
 	cfg     Config
 	epoch   metadata.BrokerEpoch
@@ -151,16 +150,15 @@ type Fetcher struct {
 	Stats Stats
 }
 
-// New returns a fetcher that follows nothing.
+// New returns a fetcher without partitions.
 func New(cfg Config) *Fetcher {
 	return &Fetcher{cfg: cfg, epoch: -1, links: make(map[storage.LogID]*link)}
 }
 
-// Register says under which epoch this node is registered as a broker; -1 if it
-// is not.
+// Register sets this node's broker epoch, or -1 if it is not registered.
 func (f *Fetcher) Register(epoch metadata.BrokerEpoch) { f.epoch = epoch }
 
-// Follow takes in where a partition is to be fetched. Fetches are sent by Wake.
+// Follow updates a partition's leader and fetch position. Requests are sent by Wake.
 func (f *Fetcher) Follow(p Follow, now clock.Instant) {
 	old := f.links[p.Log]
 	if old != nil && old.leader.node != p.Leader {
@@ -174,17 +172,17 @@ func (f *Fetcher) Follow(p Follow, now clock.Instant) {
 	}
 	k := f.leader(p.Leader).follow(p.Log)
 	f.links[p.Log] = k
-	at := placeOf(p)
+	at := positionOf(p)
 	if !k.want.same(at) {
 		k.failures, k.retryAt = 0, 0
 		// A partition that returns to its position needs a response to know that the logs still match.
-		k.missed = k.missed || k.inTold && k.told.same(at)
+		k.needsResend = k.needsResend || k.inSession && k.sent.same(at)
 	}
-	k.want, k.paused, k.held = at, p.Paused, false
+	k.want, k.paused, k.awaitingFollow = at, p.Paused, false
 	k.changed(f, now)
 }
 
-// leader returns a leader, to whom nothing needs to be followed yet.
+// leader returns the state for a leader node, and creates it if necessary.
 func (f *Fetcher) leader(node metadata.NodeID) *leader {
 	i, ok := slices.BinarySearchFunc(f.leaders, node, func(l *leader, n metadata.NodeID) int { return int(l.node) - int(n) })
 	if !ok {
@@ -193,8 +191,7 @@ func (f *Fetcher) leader(node metadata.NodeID) *leader {
 	return f.leaders[i]
 }
 
-// Answer takes in what came of a call: an answer, or an error that says that
-// there is none.
+// Answer handles the result of a call: a response, or the error that prevented one.
 func (f *Fetcher) Answer(from metadata.NodeID, seq uint64, resp *wire.Fetched, err error, now clock.Instant, out *Out) {
 	for _, l := range f.leaders {
 		if l.node != from || l.inFlight != seq {
@@ -202,18 +199,18 @@ func (f *Fetcher) Answer(from metadata.NodeID, seq uint64, resp *wire.Fetched, e
 		}
 		l.inFlight = 0
 		if err == nil && resp == nil {
-			err = errAnswer
+			err = errBadResponse
 		}
 		if err != nil {
-			l.lost(f, err, now, out)
+			l.handleFailure(f, err, now, out)
 		} else {
-			l.answered(f, seq, resp, now, out)
+			l.handleResponse(f, seq, resp, now, out)
 		}
 	}
 }
 
-// NextWake is when the fetcher wants to be woken: at once (0) if there is
-// something to send, and clock.Never if there is nothing to do.
+// NextWake returns when Wake should next be called: 0 if a request can be sent now, and
+// clock.Never if there is nothing to do.
 func (f *Fetcher) NextWake() clock.Instant {
 	next := f.retries.Next()
 	for _, l := range f.leaders {
@@ -222,8 +219,8 @@ func (f *Fetcher) NextWake() clock.Instant {
 	return next
 }
 
-// Wake does what is due, and sends what can be sent. It is called when NextWake
-// says so, and costs little when there is nothing to do.
+// Wake ends expired backoffs and sends the requests that are due. It is cheap if there are
+// none.
 func (f *Fetcher) Wake(now clock.Instant, out *Out) {
 	for {
 		k, ok := f.retries.Due(now)
@@ -251,10 +248,10 @@ func (f *Fetcher) call(to metadata.NodeID, req *kmsg.FetchRequest, out *Out) uin
 	return f.seq
 }
 
-// fetchVersion is the version of Fetch that followers speak.
+// fetchVersion is the Fetch version that followers send.
 const fetchVersion = 17
 
-// backoff is how long to wait after so many failures in a row.
+// backoff returns the delay after the given number of consecutive failures.
 func (f *Fetcher) backoff(failures int) time.Duration {
 	d := f.cfg.MinBackoff
 	for i := 1; i < failures && d < f.cfg.MaxBackoff; i++ {

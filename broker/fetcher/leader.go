@@ -17,64 +17,64 @@ const (
 	lastEpoch  int32 = 1<<31 - 1
 )
 
-// leader is one node that this node fetches from.
+// leader is the fetch state for one leader node.
 //
-// Invariant: links and order hold the same links; followed counts those that are
-// not gone, and active those that are to be fetched.
+// Invariant: links and order hold the same links. followed counts those that are not
+// removed, and active those that are fetchable.
 type leader struct {
 	node     metadata.NodeID
 	links    map[storage.LogID]*link
 	order    list.List[link] // the order of partitions in a full Fetch
-	dirty    []*link         // oldest first
+	dirty    []*link         // links that may need a session update, oldest first
 	active   int
 	followed int
 
 	sessionID    int32
 	sessionEpoch int32         // of the next Fetch
-	inFlight     uint64        // the call that has no answer yet; 0 if there is none
-	full         bool          // it names all partitions
-	named        int           // how many, if so
-	closing      bool          // it ends the session, because nothing is followed any more
-	nudgeAt      clock.Instant // 0: not
+	inFlight     uint64        // number of the call that awaits its response, or 0
+	full         bool          // that call is a full fetch
+	named        int           // number of partitions that it lists
+	closing      bool          // it closes the session, because no partition is followed
+	nudgeAt      clock.Instant // when to interrupt it, or 0
 
-	failures int
-	retryAt  clock.Instant
-	silent   bool // the operator was told that it cannot be fetched from
+	failures      int
+	retryAt       clock.Instant
+	failureLogged bool // a failure was logged, and no fetch has succeeded since
 }
 
-// follow returns the link of a partition, which is followed from now on.
+// follow marks a partition as followed from this leader and returns its link.
 func (l *leader) follow(log storage.LogID) *link {
 	k := l.links[log]
 	switch {
 	case k == nil:
 		k = &link{leader: l, log: log}
 		l.links[log] = k
-		l.order.PushBack(k, &k.position)
-	case !k.gone:
+		l.order.PushBack(k, &k.orderLink)
+	case !k.removed:
 		return k
 	}
-	k.gone = false
+	k.removed = false
 	l.followed++
 	return k
 }
 
-// leave says that a partition is not followed from the leader any more.
+// leave marks a partition as no longer followed from this leader.
 func (l *leader) leave(k *link) {
-	k.gone, k.retryAt, k.failures = true, 0, 0
+	k.removed, k.retryAt, k.failures = true, 0, 0
 	l.followed--
 }
 
-// drop forgets a link that is gone.
+// drop deletes a removed link.
 func (l *leader) drop(k *link) {
-	assert.That(k.gone && l.links[k.log] == k, "fetcher: dropped a partition that is in use")
+	assert.That(k.removed && l.links[k.log] == k, "fetcher: dropped a partition that is in use")
 	delete(l.links, k.log)
-	l.order.Remove(&k.position)
+	l.order.Remove(&k.orderLink)
 }
 
-// done reports whether nothing is followed and nothing is to be cleaned up.
+// done reports whether the leader has no partitions, call or session left.
 func (l *leader) done() bool { return l.followed == 0 && l.inFlight == 0 && l.sessionID == 0 }
 
-// nextWake is when the leader is to be sent something.
+// nextWake returns when the next request to the leader is due.
 func (l *leader) nextWake() clock.Instant {
 	switch {
 	case l.inFlight != 0 && l.nudgeAt == 0:
@@ -89,7 +89,7 @@ func (l *leader) nextWake() clock.Instant {
 	return clock.Never
 }
 
-// send sends what is due.
+// send sends the request that is due.
 func (l *leader) send(f *Fetcher, now clock.Instant, out *Out) {
 	switch {
 	case l.inFlight != 0:
@@ -101,18 +101,18 @@ func (l *leader) send(f *Fetcher, now clock.Instant, out *Out) {
 	}
 }
 
-// fetch sends a Fetch of everything that is to be fetched.
+// fetch sends a full or incremental Fetch for the active partitions.
 func (l *leader) fetch(f *Fetcher, out *Out) {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(f.cfg.MaxWait.Milliseconds()), f.cfg.MinBytes, f.cfg.MaxBytes
 	req.SessionID, req.SessionEpoch = l.sessionID, l.sessionEpoch
 	l.full, l.named, l.nudgeAt = l.sessionEpoch == fullEpoch, 0, 0
-	n := naming{req: req, partitionMaxBytes: f.cfg.PartitionMaxBytes}
+	n := requestBuilder{req: req, partitionMaxBytes: f.cfg.PartitionMaxBytes}
 	if l.full {
-		l.nameAll(&n)
+		l.addAll(&n)
 		f.Stats.FullFetches++
 	} else {
-		l.nameChanged(&n)
+		l.addChanged(&n)
 	}
 	l.named = n.named
 	f.Stats.Fetches++
@@ -121,9 +121,9 @@ func (l *leader) fetch(f *Fetcher, out *Out) {
 	l.inFlight = f.call(l.node, req, out)
 }
 
-// nudge ends the wait of the Fetch that is at the leader. If the leader's machine has lost
-// power there is no answer, and it takes something new to be sent to hear so. Hence it is
-// called back until it comes.
+// nudge makes the leader complete the delayed Fetch. It is repeated until the response
+// arrives: if the leader's machine lost power, only sending more data reveals that the
+// connection is broken.
 func (l *leader) nudge(f *Fetcher, now clock.Instant, out *Out) {
 	assert.Reached("fetcher: delayed fetch interrupted")
 	l.nudgeAt = now.Add(f.cfg.MaxBackoff)
@@ -133,7 +133,7 @@ func (l *leader) nudge(f *Fetcher, now clock.Instant, out *Out) {
 	f.call(l.node, req, out)
 }
 
-// close ends the session with a leader of whom nothing is followed.
+// close closes the session once no partition is followed from the leader.
 func (l *leader) close(f *Fetcher, out *Out) {
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionID, req.SessionEpoch = l.sessionID, finalEpoch
@@ -141,62 +141,62 @@ func (l *leader) close(f *Fetcher, out *Out) {
 	l.inFlight = f.call(l.node, req, out)
 }
 
-// closed says that the session has ended, or that the leader cannot be told so.
+// closed resets the session after the closing request has succeeded or failed.
 func (l *leader) closed() {
 	l.closing, l.sessionID, l.sessionEpoch = false, 0, fullEpoch
 }
 
-// nameAll names every partition that is to be fetched.
-func (l *leader) nameAll(n *naming) {
+// addAll lists every active partition, for a full fetch.
+func (l *leader) addAll(n *requestBuilder) {
 	for k := l.order.Front(); k != nil; {
-		next := k.position.Next()
-		k.dirty, k.missed, k.inTold = false, false, k.active()
+		next := k.orderLink.Next()
+		k.dirty, k.needsResend, k.inSession = false, false, k.active()
 		switch {
-		case k.gone:
+		case k.removed:
 			l.drop(k)
-		case k.inTold:
-			k.told = k.want
-			n.name(k)
+		case k.inSession:
+			k.sent = k.want
+			n.add(k)
 		}
 		k = next
 	}
-	l.undirty()
+	l.clearDirty()
 }
 
-// nameChanged names every partition that the leader's session does not have as it
-// ought to.
-func (l *leader) nameChanged(n *naming) {
+// addChanged lists or forgets the partitions whose state in the leader's session is out of
+// date, for an incremental fetch.
+func (l *leader) addChanged(n *requestBuilder) {
 	for _, k := range l.dirty {
 		k.dirty = false
 		switch {
 		case k.active() && !k.settled():
-			k.told, k.inTold, k.missed = k.want, true, false
-			n.name(k)
-		case !k.active() && k.inTold:
-			k.inTold, k.missed = false, false
+			k.sent, k.inSession, k.needsResend = k.want, true, false
+			n.add(k)
+		case !k.active() && k.inSession:
+			k.inSession, k.needsResend = false, false
 			n.forget(k)
 		}
-		if k.gone {
+		if k.removed {
 			l.drop(k)
 		}
 	}
-	l.undirty()
+	l.clearDirty()
 }
 
-func (l *leader) undirty() {
+func (l *leader) clearDirty() {
 	clear(l.dirty)
 	l.dirty = l.dirty[:0]
 }
 
-// naming puts partitions into a request, by topic.
-type naming struct {
+// requestBuilder adds partitions to a Fetch request, grouped by topic.
+type requestBuilder struct {
 	req               *kmsg.FetchRequest
 	partitionMaxBytes int32
 	named, forgotten  int
-	topics, forgets   map[[16]byte]int // where they are in the request
+	topics, forgets   map[[16]byte]int // index of each topic in req.Topics and req.ForgottenTopics
 }
 
-func (n *naming) name(k *link) {
+func (n *requestBuilder) add(k *link) {
 	if n.topics == nil {
 		n.topics = make(map[[16]byte]int)
 	}
@@ -219,7 +219,7 @@ func (n *naming) name(k *link) {
 	n.named++
 }
 
-func (n *naming) forget(k *link) {
+func (n *requestBuilder) forget(k *link) {
 	if n.forgets == nil {
 		n.forgets = make(map[[16]byte]int)
 	}

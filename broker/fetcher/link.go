@@ -7,60 +7,63 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// place is from where on a partition is fetched.
-type place struct {
+// fetchPosition is the position from which a partition is fetched.
+type fetchPosition struct {
 	offset      record.Offset
 	logStart    record.Offset
 	leaderEpoch record.LeaderEpoch
 	lastEpoch   record.LeaderEpoch // of the record before offset
 }
 
-func placeOf(p Follow) place { return place{p.Offset, p.LogStart, p.LeaderEpoch, p.LastFetchedEpoch} }
+func positionOf(p Follow) fetchPosition {
+	return fetchPosition{p.Offset, p.LogStart, p.LeaderEpoch, p.LastFetchedEpoch}
+}
 
-// same reports whether what is fetched from one place is of use at the other.
-func (p place) same(q place) bool {
+// same reports whether data fetched at p is valid at q. The log start offset does not
+// matter for that.
+func (p fetchPosition) same(q fetchPosition) bool {
 	p.logStart = q.logStart
 	return p == q
 }
 
-// link is one partition of one leader. It outlives the partition's being
-// followed until the leader was told to forget it.
+// link is the fetch state of one partition at one leader. After the partition stops being
+// followed, the link remains until it is removed from the leader's session.
 //
-// Invariant: dirty links are in the leader's dirty, each once; a link that is not
-// is in the leader's session as it ought to be.
+// Invariant: a dirty link is in leader.dirty exactly once. Any other link is up to date in
+// the leader's session.
 type link struct {
-	leader *leader
-	log    storage.LogID
-	want   place
-	gone   bool // not followed from that leader any more
-	paused bool // by the last Follow
-	held   bool // what was received last moved it: the next Follow says where to
+	leader         *leader
+	log            storage.LogID
+	want           fetchPosition
+	removed        bool // no longer followed from this leader
+	paused         bool // set by the last Follow
+	awaitingFollow bool // the last response changed the log; wait for the new position
 
-	failures int           // in a row
+	failures int           // consecutive errors
 	retryAt  clock.Instant // after an error; 0 if it is not backing off
 
-	told     place // what the leader's session has, or will have if the Fetch arrives
-	inTold   bool  // it has the partition
-	missed   bool  // the follower needs a response that the leader believes it has had
-	counted  bool  // in leader.active
-	dirty    bool
-	answered uint64 // by which answer last
+	sent         fetchPosition // position in the leader's session, once the last Fetch has arrived
+	inSession    bool          // the leader's session includes the partition
+	needsResend  bool          // the leader must send its last response for the partition again
+	counted      bool          // included in leader.active
+	dirty        bool
+	lastResponse uint64 // call number of the last response that listed the partition
 
-	position list.Link[link] // in the leader's order
+	orderLink list.Link[link] // in the leader's order
 }
 
-// active reports whether the partition is to be fetched.
-func (k *link) active() bool { return !k.gone && !k.paused && !k.held && k.retryAt == 0 }
+// active reports whether the partition is fetchable.
+func (k *link) active() bool { return !k.removed && !k.paused && !k.awaitingFollow && k.retryAt == 0 }
 
-// settled reports whether the leader's session has the link as it ought to be.
+// settled reports whether the link is up to date in the leader's session.
 func (k *link) settled() bool {
 	if !k.active() {
-		return !k.inTold && !k.gone
+		return !k.inSession && !k.removed
 	}
-	return k.inTold && k.told == k.want && !k.missed
+	return k.inSession && k.sent == k.want && !k.needsResend
 }
 
-// changed is called when anything did that active or settled go by.
+// changed must be called after any change that can affect active or settled.
 func (k *link) changed(f *Fetcher, now clock.Instant) {
 	l := k.leader
 	if a := k.active(); a != k.counted {

@@ -421,7 +421,7 @@ func (w *world) Check(t *rapid.T) {
 		l.check()
 	}
 	for _, k := range w.f.links {
-		if k.gone || k.leader.links[k.log] != k {
+		if k.removed || k.leader.links[k.log] != k {
 			t.Fatalf("%v is followed and gone", k.log)
 		}
 	}
@@ -437,13 +437,13 @@ func (w *world) agree() error {
 		n := 0
 		for e := range v.waiting.session.Entries() {
 			k := l.links[storage.LogID{Topic: e.Topic().ID, Partition: e.Index()}]
-			if k == nil || !k.inTold || k.told != (place{e.Offset, e.LogStart, e.LeaderEpoch, e.LastFetchedEpoch}) {
+			if k == nil || !k.inSession || k.sent != (fetchPosition{e.Offset, e.LogStart, e.LeaderEpoch, e.LastFetchedEpoch}) {
 				return fmt.Errorf("node %d has %v-%d at %d, the follower %+v", l.node, e.Topic().ID, e.Index(), e.Offset, k)
 			}
 			n++
 		}
 		for _, k := range l.links {
-			if k.inTold {
+			if k.inSession {
 				n--
 			}
 		}
@@ -457,9 +457,9 @@ func (w *world) agree() error {
 // check panics unless what is counted is what there is.
 func (l *leader) check() {
 	n, followed, active := 0, 0, 0
-	for k := l.order.Front(); k != nil; k = k.position.Next() {
+	for k := l.order.Front(); k != nil; k = k.orderLink.Next() {
 		n++
-		if !k.gone {
+		if !k.removed {
 			followed++
 		}
 		if k.active() {
