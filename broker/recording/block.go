@@ -10,30 +10,29 @@ import (
 	"github.com/pawlbroker/pawl/storage/codec"
 )
 
-// In a file items stand in blocks, so that a file that ends anywhere is good up to its
-// last whole block:
+// A file stores its items in blocks, so that a truncated file is readable up to its last
+// complete block:
 //
 //	length (4 bytes, big endian) | CRC-32C of what follows the head (4) | CRC-32C of these 8 bytes (4)
 //	items, compressed
 //
-// The head has a checksum of its own so that a length that has changed is not taken for
-// the end of the file.
+// The head has its own checksum, so that a corrupt length is not mistaken for a torn
+// final block.
 const (
 	blockHead = 12
-	maxBlock  = 1 << 30 // bytes of items that are believed
+	maxBlock  = 1 << 30 // limit on the decompressed size of a block
 )
 
-// Suffix is how the names of such files end.
+// Suffix is the file name extension of recordings.
 const Suffix = ".recording"
 
-// ErrDamaged says that a recording is not as it was written.
+// ErrDamaged means that a recording fails its checksums.
 var ErrDamaged = errors.New("corrupt recording")
 
-// errTorn says that a recording ends within a block, as that of a process that was
-// killed may.
+// errTorn means that a recording ends inside a block, as it may if the process was killed.
 var errTorn = errors.New("torn block")
 
-// AppendBlock adds a block of whole items to b.
+// AppendBlock appends a block to b. items must consist of whole items.
 func AppendBlock(b, items []byte) []byte {
 	at := len(b)
 	b = append(b, make([]byte, blockHead)...)
@@ -45,15 +44,15 @@ func AppendBlock(b, items []byte) []byte {
 	return b
 }
 
-// blocks takes a file apart.
-type blocks struct {
+// blockReader reads the blocks of a file.
+type blockReader struct {
 	r   io.Reader
-	pos int64 // of the block that was read last
-	end int64 // of that block
+	pos int64 // start of the last block read
+	end int64 // end of that block
 }
 
 // next returns the items of the next block, io.EOF after the last, or errTorn.
-func (f *blocks) next() ([]byte, error) {
+func (f *blockReader) next() ([]byte, error) {
 	f.pos = f.end
 	var head [blockHead]byte
 	switch _, err := io.ReadFull(f.r, head[:]); {

@@ -10,16 +10,16 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A coder writes what it is shown, or reads into it. One description of an event
-// so serves both ways, and what is read is what was written.
+// A coder either encodes the values that are passed to it or decodes into them. One
+// function per type thus defines both directions, which cannot disagree.
 type coder struct {
-	b       []byte // written so far, or not read yet
+	b       []byte // the output so far, or the remaining input
 	reading bool
-	bad     bool // there was less to read, or something else: what came after is zero
+	bad     bool // the input was short or malformed; later values decode as zero
 
-	views   map[storage.LogID]storage.View // the last of each log
-	from    origin                         // of the last request
-	jobs    *waiting                       // whose results are read
+	views   map[storage.LogID]storage.View // the latest view of each log
+	from    origin                         // origin of the previous request
+	jobs    *pendingJobs                   // when decoding, the jobs that await results
 	scratch []byte
 }
 
@@ -29,21 +29,21 @@ type integer interface {
 	~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64
 }
 
-// number is any integer; small ones, also negative, are short.
+// number codes an integer as a zigzag varint.
 func number[T integer](c *coder, v *T) {
 	if c.reading {
 		*v = T(c.next())
 		return
 	}
 	n := int64(*v)
-	if small := uint64(n<<1) ^ uint64(n>>63); small < 0x80 { // most are, and this is what recording costs
+	if small := uint64(n<<1) ^ uint64(n>>63); small < 0x80 { // fast path for the common case
 		c.b = append(c.b, byte(small))
 		return
 	}
 	c.b = binary.AppendVarint(c.b, n)
 }
 
-// next is the next number, or zero.
+// next decodes a varint. It returns zero on failure.
 func (c *coder) next() int64 {
 	n, size := binary.Varint(c.b)
 	if size <= 0 {
@@ -59,13 +59,13 @@ func (c *coder) flag(v *bool) {
 	case c.reading:
 		*v = c.next() != 0
 	case *v:
-		c.b = append(c.b, 2) // the number 1
+		c.b = append(c.b, 2) // 1 as a zigzag varint
 	default:
 		c.b = append(c.b, 0)
 	}
 }
 
-// take is the next n bytes, or none.
+// take consumes the next n bytes. It returns nil on failure.
 func (c *coder) take(n int) []byte {
 	if n < 0 || n > len(c.b) {
 		c.fail()
@@ -76,7 +76,7 @@ func (c *coder) take(n int) []byte {
 	return p
 }
 
-// fixed is bytes whose number is known.
+// fixed codes a byte string of known length.
 func (c *coder) fixed(p []byte) {
 	if c.reading {
 		copy(p, c.take(len(p)))
@@ -85,8 +85,8 @@ func (c *coder) fixed(p []byte) {
 	}
 }
 
-// bytes may be nil, which is not the same as none. What is read shares memory with
-// the recording.
+// bytes codes a byte string, and distinguishes nil from empty. A decoded slice aliases the
+// recording.
 func (c *coder) bytes(p *[]byte) {
 	n := len(*p)
 	if *p == nil {
@@ -111,8 +111,8 @@ func (c *coder) text(s *string) {
 	}
 }
 
-// list is elements of which each takes at least a byte. It may be nil, which is not
-// the same as empty.
+// list codes a slice, and distinguishes nil from empty. Each element must take at least
+// one byte.
 func list[T any](c *coder, s *[]T, each func(*T)) {
 	n := len(*s)
 	if *s == nil {
@@ -162,8 +162,8 @@ func (c *coder) region(r *storage.Region) {
 // maxBatch is the format's limit on a batch, in bytes.
 const maxBatch = 1<<31 - 1
 
-// batch is a batch's header and length. What is in it the node never looks at; in
-// its place zeros are read.
+// batch codes a batch's header and length. The node does not read user records, so they
+// are omitted and decode as zeros.
 func (c *coder) batch(b *record.Batch) {
 	n := len(*b)
 	number(c, &n)
@@ -179,37 +179,38 @@ func (c *coder) batch(b *record.Batch) {
 	}
 }
 
-// asked are the errors that deciders know. Of any other its Kafka code is enough.
-var asked = [...]error{
+// sentinels are the errors that state machines test for. Any other error is recorded by
+// its Kafka error code.
+var sentinels = [...]error{
 	storage.ErrNoSpace, storage.ErrNotNext, storage.ErrUnknownLog, storage.ErrGone, storage.ErrOutOfRange, storage.ErrUnread, syscall.EIO, wire.ErrNotSent,
 }
 
-// told is an error of a recording: its text, and what it is.
-type told struct {
+// recordedError is a decoded error: its message and the errors that it wraps.
+type recordedError struct {
 	text string
 	is   []error
 }
 
-func (e *told) Error() string   { return e.text }
-func (e *told) Unwrap() []error { return e.is }
+func (e *recordedError) Error() string   { return e.text }
+func (e *recordedError) Unwrap() []error { return e.is }
 
-// Kinds of what an error is, beside the elements of asked.
+// Error kinds that follow the indexes of sentinels.
 const (
-	isCode = len(asked) + iota
+	isCode = len(sentinels) + iota
 	isDamage
 	isRegion
 )
 
-// err is what can be asked of an error, and its text; or nil.
+// err codes an error, which may be nil, as its message and the errors that it matches.
 func (c *coder) err(err *error) {
-	there := *err != nil
-	if c.flag(&there); there {
+	present := *err != nil
+	if c.flag(&present); present {
 		c.someErr(err)
 	}
 }
 
 func (c *coder) someErr(err *error) {
-	e := &told{}
+	e := &recordedError{}
 	var kinds []int
 	if !c.reading {
 		e.text, kinds = (*err).Error(), kindsOf(*err)
@@ -231,8 +232,8 @@ func (c *coder) someErr(err *error) {
 			errors.As(*err, &r)
 			c.regionError(r)
 			e.is = append(e.is, r)
-		case *kind >= 0 && *kind < len(asked):
-			e.is = append(e.is, asked[*kind])
+		case *kind >= 0 && *kind < len(sentinels):
+			e.is = append(e.is, sentinels[*kind])
 		default:
 			c.fail()
 		}
@@ -254,7 +255,7 @@ func (c *coder) regionError(e *storage.RegionError) {
 }
 
 func kindsOf(err error) (kinds []int) {
-	for i, known := range asked {
+	for i, known := range sentinels {
 		if errors.Is(err, known) {
 			kinds = append(kinds, i)
 		}

@@ -14,22 +14,22 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// ears are between a node and its Env: they sum up what the node decides, and pass it
-// on.
-type ears struct{ r *Recorder }
+// tap sits between a node and its Env. It records a checksum of each output and passes the
+// output on.
+type tap struct{ r *Recorder }
 
-// sum begins to sum up a decision.
-func (e ears) sum() *coder {
+// sum returns the empty coder into which the next output is encoded.
+func (e tap) sum() *coder {
 	e.r.sum.b = e.r.sum.b[:0]
 	return &e.r.sum
 }
 
-func (e ears) heard(k kind) { e.r.decided(k, crc32.Checksum(e.r.sum.b, castagnoli)) }
+func (e tap) finishOutput(k kind) { e.r.appendOutput(k, crc32.Checksum(e.r.sum.b, castagnoli)) }
 
 // Submit implements broker.Disk.
-func (e ears) Submit(j job.Job) {
+func (e tap) Submit(j job.Job) {
 	e.sum().job(j)
-	e.heard(submits)
+	e.finishOutput(kindJob)
 	e.r.env.Disk.Submit(j)
 }
 
@@ -56,8 +56,8 @@ func (c *coder) job(j job.Job) {
 	case job.Load:
 		c.region(&j.Region)
 	}
-	n, text := nameOf(j, false), j.String()
-	c.name(&n)
+	n, text := keyOf(j, false), j.String()
+	c.jobKey(&n)
 	c.text(&text)
 }
 
@@ -67,14 +67,14 @@ func (c *coder) snapshot(s *storage.Snapshot) {
 }
 
 // Release implements broker.Releaser. It affects only the host, so it is not recorded.
-func (e ears) Release(c broker.Caller) {
+func (e tap) Release(c broker.Caller) {
 	if r, ok := e.r.env.Network.(broker.Releaser); ok {
 		r.Release(c)
 	}
 }
 
 // Reply implements broker.Network.
-func (e ears) Reply(to broker.Caller, resp wire.Response) {
+func (e tap) Reply(to broker.Caller, resp wire.Response) {
 	c := e.sum()
 	number(c, &to.Conn)
 	number(c, &to.Seq)
@@ -86,7 +86,7 @@ func (e ears) Reply(to broker.Caller, resp wire.Response) {
 	case nil:
 	case kmsg.Response:
 		c.b = body.AppendTo(c.b)
-	default: // a fetch has holes
+	default: // a Fetch response, which has file regions
 		f := &e.r.frame
 		f.Reset()
 		if err := f.Append(0, body); err != nil {
@@ -97,33 +97,33 @@ func (e ears) Reply(to broker.Caller, resp wire.Response) {
 			c.region(&f.Holes[i].Region)
 		}
 	}
-	e.heard(answers)
+	e.finishOutput(kindResponse)
 	e.r.env.Network.Reply(to, resp)
 }
 
 // SetPeers implements broker.Peers.
-func (e ears) SetPeers(peers []wire.Peer) {
+func (e tap) SetPeers(peers []wire.Peer) {
 	c := e.sum()
 	for _, p := range peers {
 		text := p.String()
 		c.text(&text)
 	}
-	e.heard(meets)
+	e.finishOutput(kindPeers)
 	e.r.env.Peers.SetPeers(peers)
 }
 
 // Call implements broker.Peers.
-func (e ears) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
+func (e tap) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
 	c := e.sum()
 	number(c, &to)
 	number(c, &id)
 	c.head(req)
-	e.heard(calls)
+	e.finishOutput(kindCall)
 	e.r.env.Peers.Call(to, id, req)
 }
 
 // Log implements broker.Logger.
-func (e ears) Log(level slog.Level, msg string, attrs ...slog.Attr) {
+func (e tap) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 	c := e.sum()
 	number(c, &level)
 	c.text(&msg)
@@ -131,20 +131,19 @@ func (e ears) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 		text := a.String()
 		c.text(&text)
 	}
-	e.heard(logs)
+	e.finishOutput(kindLog)
 	e.r.env.Log.Log(level, msg, attrs...)
 }
 
-// stop is the Env's Stop.
+// stop implements Env.Stop.
 func (r *Recorder) stop(reason error) {
-	ears{r}.sum().err(&reason)
-	ears{r}.heard(stops)
+	tap{r}.sum().err(&reason)
+	tap{r}.finishOutput(kindStop)
 	r.stopped = true
 	r.env.Stop(reason)
 }
 
-// stateOf sums up a node: the cluster's metadata, and its own partitions with their
-// producers.
+// stateOf returns a checksum of a node's metadata image, partitions and producer state.
 func stateOf(n *broker.Node) uint32 {
 	var c coder
 	image := n.Image().Hash()

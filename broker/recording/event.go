@@ -16,62 +16,62 @@ import (
 func kindOf(ev broker.Event) kind {
 	switch ev.(type) {
 	case broker.Request:
-		return aRequest
+		return kindRequest
 	case broker.JobDone:
-		return aResult
+		return kindResult
 	case broker.Wake:
-		return aWake
+		return kindWake
 	case broker.ConnClosed:
-		return aConnClosed
+		return kindConnClosed
 	case broker.PeerReply:
-		return aPeerReply
+		return kindPeerReply
 	case broker.PeerDown:
-		return aPeerDown
+		return kindPeerDown
 	case broker.ReadFailed:
-		return aReadFailed
+		return kindReadFailed
 	}
-	return aShutdown
+	return kindShutdown
 }
 
 // event writes what is in ev, or reads an event of that kind into it.
 func (c *coder) event(k kind, ev *broker.Event) {
 	switch k {
-	case aRequest:
+	case kindRequest:
 		e, _ := (*ev).(broker.Request)
 		c.request(&e)
 		if c.reading {
 			*ev = e
 		}
-	case aResult:
+	case kindResult:
 		e, _ := (*ev).(broker.JobDone)
 		c.result(&e.Result)
 		if c.reading {
 			*ev = e
 		}
-	case aWake:
+	case kindWake:
 		*ev = broker.Wake{}
-	case aConnClosed:
+	case kindConnClosed:
 		e, _ := (*ev).(broker.ConnClosed)
 		number(c, &e.Conn)
 		*ev = e
-	case aPeerReply:
+	case kindPeerReply:
 		e, _ := (*ev).(broker.PeerReply)
 		c.peerReply(&e)
 		if c.reading {
 			*ev = e
 		}
-	case aPeerDown:
+	case kindPeerDown:
 		e, _ := (*ev).(broker.PeerDown)
 		number(c, &e.Peer)
 		*ev = e
-	case aReadFailed:
+	case kindReadFailed:
 		e, _ := (*ev).(broker.ReadFailed)
 		if c.reading {
 			e.RegionError = new(storage.RegionError)
 		}
 		c.regionError(e.RegionError)
 		*ev = e
-	case aShutdown:
+	case kindShutdown:
 		*ev = broker.Shutdown{}
 	default:
 		c.fail()
@@ -234,10 +234,10 @@ func (c *coder) fetched(f *wire.Fetched) {
 
 // result is what a job has found or done. Which job that is, who submitted it knows.
 func (c *coder) result(r *job.Result) {
-	name := nameOf(r.Job, r.Early)
-	c.name(&name)
+	key := keyOf(r.Job, r.Early)
+	c.jobKey(&key)
 	if c.reading {
-		if r.Job, r.Early = c.jobs.take(name), name.early; r.Job == nil {
+		if r.Job, r.Early = c.jobs.take(key), key.early; r.Job == nil {
 			c.fail()
 			return
 		}

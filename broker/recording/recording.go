@@ -35,49 +35,49 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// kind says what an item of a recording is.
+// kind is the type of an item in a recording.
 type kind uint8
 
 const (
-	aStart kind = 1 + iota // the node is made
-	aRequest
-	aResult
-	aWake
-	aConnClosed
-	aPeerReply
-	aPeerDown
-	aReadFailed
-	aShutdown
+	kindStart kind = 1 + iota // the node is created
+	kindRequest
+	kindResult
+	kindWake
+	kindConnClosed
+	kindPeerReply
+	kindPeerDown
+	kindReadFailed
+	kindShutdown
 
-	// What follows an event: what the node decided, with a checksum.
-	submits
-	answers
-	calls
-	meets
-	logs
-	stops
-	state
-	crashes // without one
+	// The node's outputs, which follow their event. Each has a checksum.
+	kindJob
+	kindResponse
+	kindCall
+	kindPeers
+	kindLog
+	kindStop
+	kindState
+	kindCrash // has no checksum
 )
 
 func (k kind) String() string {
 	return [...]string{"nothing", "start", "request", "result", "wake", "closed connection", "reply", "node down", "failed read", "shutdown",
-		"job", "response", "call", "peer list", "log line", "stop", "state", "crash"}[min(k, crashes)]
+		"job", "response", "call", "peer list", "log line", "stop", "state", "crash"}[min(k, kindCrash)]
 }
 
-// Head is what a recording begins with.
+// Head is the first item of a recording.
 type Head struct {
-	Code   string // that decided; see Code
+	Code   string // the build that made the recording; see Code
 	Config broker.Config
-	Broker []metadata.Config // of Config.Broker, what was set
+	Broker []metadata.Config // the explicitly set values of Config.Broker
 	Seed   [2]uint64
-	Alone  bool             // there is nobody to call
-	Now    clock.Instant    // when the node was made
-	Wall   record.Timestamp // likewise
+	Alone  bool             // the node has no peers
+	Now    clock.Instant    // monotonic time of the node's creation
+	Wall   record.Timestamp // wall time of the node's creation
 }
 
-// Code says what this program was built from, as far as it knows. Only the same code
-// decides the same.
+// Code identifies this build, as far as the build information allows. A recording is only
+// guaranteed to replay on the same build.
 func Code() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -95,14 +95,14 @@ func Code() string {
 	return code
 }
 
-// stateEvery is how many events come between two checksums of the state, at least;
-// and so many for each partition of the cluster, that they cost nothing.
+// The state is checksummed every stateEvery events, or every stateEveryPartition events
+// per partition of the cluster if that is more. This keeps the cost per event negligible.
 const (
 	stateEvery          = 1000
 	stateEveryPartition = 100
 )
 
-// Recorder is a node that is recorded.
+// Recorder wraps a node and records its events and outputs.
 type Recorder struct {
 	*broker.Node
 	env  broker.Env
@@ -111,16 +111,15 @@ type Recorder struct {
 	now  clock.Instant
 	wall record.Timestamp
 
-	sum     coder      // what a decision is summed up from
-	frame   wire.Frame // an answer to a fetch, as it goes over the wire
+	sum     coder      // encodes an output for its checksum
+	frame   wire.Frame // encodes a Fetch response for its checksum
 	left    int        // events until the next checksum of the state
-	stopped bool       // the node has
-	over    bool       // nothing is recorded any more
+	stopped bool       // the node has stopped
+	failed  bool       // recording has ended after a write error
 }
 
-// New makes a node as broker.New does. Everything that it is told and decides goes
-// to w, whole items at a time, which must not block. After an error of w nothing is
-// recorded any more.
+// New is like broker.New, but records the node's events and outputs to w. Each write
+// consists of whole items, and must not block. Recording ends at the first write error.
 func New(w io.Writer, cfg broker.Config, env broker.Env) *Recorder {
 	h := Head{
 		Code: Code(), Config: redactConfig(cfg), Seed: [2]uint64{env.Rand.Uint64(), env.Rand.Uint64()}, Alone: env.Peers == nil,
@@ -140,53 +139,53 @@ func New(w io.Writer, cfg broker.Config, env broker.Env) *Recorder {
 	return newRecorder(w, h, env)
 }
 
-// newRecorder makes the node of a recording.
+// newRecorder creates the node that h describes, and records its start.
 func newRecorder(w io.Writer, h Head, env broker.Env) *Recorder {
 	r := &Recorder{env: env, w: w, now: h.Now, wall: h.Wall}
 	r.c.views = map[storage.LogID]storage.View{}
 	env.Rand = rand.New(rand.NewPCG(h.Seed[0], h.Seed[1]))
-	env.Disk, env.Network, env.Log, env.Stop = ears{r}, ears{r}, ears{r}, r.stop
+	env.Disk, env.Network, env.Log, env.Stop = tap{r}, tap{r}, tap{r}, r.stop
 	if !h.Alone {
-		env.Peers = ears{r}
+		env.Peers = tap{r}
 	}
-	r.step(aStart, nil, func() { r.Node = broker.New(h.Config, env) })
+	r.step(kindStart, nil, func() { r.Node = broker.New(h.Config, env) })
 	return r
 }
 
-// Step has the node handle an event.
+// Step records an event and passes it to the node.
 func (r *Recorder) Step(ev broker.Event) {
 	r.step(kindOf(ev), ev, func() { r.Node.Step(ev) })
 }
 
-// step writes down an event, before the node changes what is in it, and what it makes
-// of it.
-func (r *Recorder) step(k kind, ev broker.Event, decide func()) {
-	if r.over {
-		decide()
+// step records an event, calls handle, and records the outputs. The event is encoded
+// first, because the node may modify it.
+func (r *Recorder) step(k kind, ev broker.Event, handle func()) {
+	if r.failed {
+		handle()
 		return
 	}
 	r.c.b = append(r.c.b[:0], byte(k))
 	r.c.times(&r.now, &r.wall, r.env.Clock)
-	if k != aStart {
+	if k != kindStart {
 		r.c.event(k, &ev)
 	}
 	done := false
 	defer func() {
 		if !done {
-			r.c.b = append(r.c.b, byte(crashes))
+			r.c.b = append(r.c.b, byte(kindCrash))
 		}
 		_, err := r.w.Write(r.c.b)
-		r.over = err != nil
+		r.failed = err != nil
 	}()
-	decide()
+	handle()
 	if r.left--; r.left <= 0 || r.stopped {
 		r.left = max(stateEvery, stateEveryPartition*r.Image().PartitionCount())
-		r.decided(state, stateOf(r.Node))
+		r.appendOutput(kindState, stateOf(r.Node))
 	}
 	done = true
 }
 
-// times is how much later an event came than the one before.
+// times encodes or decodes the time since the previous event, and advances now and wall.
 func (c *coder) times(now *clock.Instant, wall *record.Timestamp, at broker.Clock) {
 	var later clock.Instant
 	var wallLater record.Timestamp
@@ -199,9 +198,9 @@ func (c *coder) times(now *clock.Instant, wall *record.Timestamp, at broker.Cloc
 	*wall += wallLater
 }
 
-// decided writes down a checksum.
-func (r *Recorder) decided(k kind, sum uint32) {
-	if r.over {
+// appendOutput records the kind and checksum of one output.
+func (r *Recorder) appendOutput(k kind, sum uint32) {
+	if r.failed {
 		return
 	}
 	r.c.b = append(r.c.b, byte(k), byte(sum>>24), byte(sum>>16), byte(sum>>8), byte(sum))

@@ -167,11 +167,11 @@ func TestAnotherDecisionIsNamed(t *testing.T) {
 	if !errors.Is(err, ErrDiffers) || !strings.Contains(err.Error(), "decision 0 is a different response: response conn=1 ") || o.Events != at-1 {
 		t.Errorf("after %d events of %d: %v", o.Events, len(p)-1, err)
 	}
-	last[len(last)-decisionSize] = byte(submits)
+	last[len(last)-outputSize] = byte(kindJob)
 	if _, err := p.replay(); err == nil || !strings.Contains(err.Error(), "decision 0 was job, is response") {
 		t.Error(err)
 	}
-	p[at] = last[:len(last)-decisionSize]
+	p[at] = last[:len(last)-outputSize]
 	if _, err := p.replay(); err == nil || !strings.Contains(err.Error(), "decision 0 was nothing, is response") {
 		t.Error(err)
 	}
@@ -278,7 +278,7 @@ func TestErrorsAnswerTheSameQuestions(t *testing.T) {
 		if got.Error() != want.Error() || wire.Code(got) != wire.Code(want) {
 			t.Errorf("%v, code %d, became %v, code %d", want, wire.Code(want), got, wire.Code(got))
 		}
-		for _, known := range asked {
+		for _, known := range sentinels {
 			if errors.Is(got, known) != errors.Is(want, known) {
 				t.Errorf("%v: is %v", want, known)
 			}

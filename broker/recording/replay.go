@@ -23,32 +23,32 @@ import (
 )
 
 var (
-	// ErrDiffers says that the node has decided otherwise than it did when it was
-	// recorded.
+	// ErrDiffers means that the replayed node's output differs from the recorded output.
 	ErrDiffers = errors.New("replay diverged")
-	// ErrMalformed says that something is no recording, or one of other code.
+	// ErrMalformed means that the input is not a recording, or is from an incompatible
+	// build.
 	ErrMalformed = errors.New("malformed recording")
 )
 
-// Outcome is what came of a replay.
+// Outcome is the result of a replay.
 type Outcome struct {
 	Head
-	Events    int           // that were replayed
-	Decisions int           // that were the same
-	Last      clock.Instant // event
-	States    int           // checksums of the state that were the same
+	Events    int           // number of events replayed
+	Decisions int           // number of outputs that matched
+	Last      clock.Instant // time of the last event
+	States    int           // number of state checksums that matched
 	State     uint32        // the last of them
-	End       string        // how the process ended, as far as the recording says
+	End       string        // how the process ended, as far as the recording shows
 }
 
-// Replay has the node of a recording decide everything again, up to where the recording
-// ends. Its error matches ErrDiffers, ErrDamaged, ErrMalformed or is the reader's. If tell
-// is not nil it is told of every event and decision.
-func Replay(r io.Reader, tell func(h Head, at clock.Instant, text string)) (Outcome, error) {
-	p := &player{tell: tell}
-	p.c = coder{reading: true, views: map[storage.LogID]storage.View{}, jobs: &p.waiting}
+// Replay feeds the recorded events to a new node and compares its outputs with the
+// recorded ones. The error matches ErrDiffers, ErrDamaged or ErrMalformed, or comes from
+// r. If trace is not nil, it is called with a description of every event and output.
+func Replay(r io.Reader, trace func(h Head, at clock.Instant, text string)) (Outcome, error) {
+	p := &player{trace: trace}
+	p.c = coder{reading: true, views: map[storage.LogID]storage.View{}, jobs: &p.pending}
 	p.End = "the node was killed or is still running"
-	for file := (blocks{r: r}); ; {
+	for file := (blockReader{r: r}); ; {
 		items, err := file.next()
 		switch {
 		case err == io.EOF:
@@ -65,20 +65,20 @@ func Replay(r io.Reader, tell func(h Head, at clock.Instant, text string)) (Outc
 	}
 }
 
-// player is the world of a node that is replayed. What it has of a Recorder is its
-// writing: the node is recorded again, and the recordings must be the same.
+// player is the host of a replayed node. It records the node again, as the Recorder's
+// writer, and compares the two recordings.
 type player struct {
 	Outcome
-	node    *Recorder
-	c       coder // reads the recording
-	wall    record.Timestamp
-	waiting waiting
-	again   []byte          // what the Recorder has written of this event
-	decided []func() string // in words
-	tell    func(h Head, at clock.Instant, text string)
+	node       *Recorder
+	c          coder // reads the recording
+	wall       record.Timestamp
+	pending    pendingJobs
+	rerecorded []byte          // the Recorder's output for the current event
+	outputs    []func() string // descriptions of the current event's outputs
+	trace      func(h Head, at clock.Instant, text string)
 }
 
-// play replays the events of a block. Before those of the first there is the Head.
+// play replays the events of a block. The first block starts with the Head.
 func (p *player) play(items []byte, first bool) error {
 	p.c.b = items
 	if first {
@@ -94,7 +94,7 @@ func (p *player) play(items []byte, first bool) error {
 	return nil
 }
 
-// head reads what a recording begins with.
+// head decodes the recording's Head.
 func (p *player) head() error {
 	var text []byte
 	p.c.bytes(&text)
@@ -113,50 +113,50 @@ func (p *player) step() error {
 	k := kind(p.c.take(1)[0])
 	p.c.times(&p.Last, &p.wall, nil)
 	var ev broker.Event = start{}
-	if k != aStart {
+	if k != kindStart {
 		p.c.event(k, &ev)
 	}
-	if p.c.bad || (k == aStart) != (p.node == nil) {
+	if p.c.bad || (k == kindStart) != (p.node == nil) {
 		return fmt.Errorf("%w: event %d", ErrMalformed, p.Events)
 	}
-	p.say(ev.String())
+	p.emit(ev.String())
 	event := recorded[:len(recorded)-len(p.c.b)]
-	p.decided = p.decided[:0]
-	p.decide(ev)
-	for _, text := range p.decided {
-		p.say("  " + text())
+	p.outputs = p.outputs[:0]
+	p.handle(ev)
+	for _, text := range p.outputs {
+		p.emit("  " + text())
 	}
-	is, same := bytes.CutPrefix(p.again, event)
+	got, same := bytes.CutPrefix(p.rerecorded, event)
 	if !same {
 		return fmt.Errorf("%w: event %d differs when re-encoded: %s", ErrMalformed, p.Events, ev)
 	}
-	was := decisionsIn(p.c.b)
-	if !bytes.Equal(was, is) {
-		return fmt.Errorf("%w: event %d at %v, %s: %s", ErrDiffers, p.Events, time.Duration(p.Last), ev, p.difference(was, is))
+	want := leadingOutputs(p.c.b)
+	if !bytes.Equal(want, got) {
+		return fmt.Errorf("%w: event %d at %v, %s: %s", ErrDiffers, p.Events, time.Duration(p.Last), ev, p.difference(want, got))
 	}
-	p.count(was)
-	p.c.b = p.c.b[len(was):]
+	p.count(want)
+	p.c.b = p.c.b[len(want):]
 	return nil
 }
 
-// start is the event that makes a node.
+// start is the event that creates the node.
 type start struct{ broker.Event }
 
 func (start) String() string { return "start" }
 
-func (p *player) say(text string) {
-	if p.tell != nil {
-		p.tell(p.Head, p.Last, text)
+func (p *player) emit(text string) {
+	if p.trace != nil {
+		p.trace(p.Head, p.Last, text)
 	}
 }
 
-// decide makes the node, or has it handle an event.
-func (p *player) decide(ev broker.Event) {
+// handle creates the node or passes an event to it. It reports a panic as a crash.
+func (p *player) handle(ev broker.Event) {
 	defer func() {
 		if v := recover(); v != nil { //pawl:allow recover this is a host: it ends the replay
 			p.End = fmt.Sprintf("the node crashed: %v", v)
 			text := p.End + "\n" + string(debug.Stack())
-			p.decided = append(p.decided, func() string { return text })
+			p.outputs = append(p.outputs, func() string { return text })
 		}
 	}()
 	if p.node != nil {
@@ -170,50 +170,50 @@ func (p *player) decide(ev broker.Event) {
 	p.node = newRecorder(p, p.Head, env)
 }
 
-// decisionSize is that of a decision's kind and checksum.
-const decisionSize = 5
+// outputSize is the encoded size of an output: its kind and checksum.
+const outputSize = 5
 
-// decisionsIn is the decisions that b begins with.
-func decisionsIn(b []byte) []byte {
+// leadingOutputs returns the encoded outputs at the start of b.
+func leadingOutputs(b []byte) []byte {
 	n := 0
-	for n < len(b) && kind(b[n]) >= submits && kind(b[n]) < crashes && len(b)-n >= decisionSize {
-		n += decisionSize
+	for n < len(b) && kind(b[n]) >= kindJob && kind(b[n]) < kindCrash && len(b)-n >= outputSize {
+		n += outputSize
 	}
-	if n < len(b) && kind(b[n]) == crashes {
+	if n < len(b) && kind(b[n]) == kindCrash {
 		n++
 	}
 	return b[:n]
 }
 
-func (p *player) count(decisions []byte) {
+func (p *player) count(outputs []byte) {
 	p.Events++
-	for ; len(decisions) >= decisionSize; decisions = decisions[decisionSize:] {
+	for ; len(outputs) >= outputSize; outputs = outputs[outputSize:] {
 		p.Decisions++
-		if kind(decisions[0]) == state {
+		if kind(outputs[0]) == kindState {
 			p.States++
-			p.State = binary.BigEndian.Uint32(decisions[1:])
+			p.State = binary.BigEndian.Uint32(outputs[1:])
 		}
 	}
 }
 
-// difference says which of a step's decisions is the first that is not as it was.
-func (p *player) difference(was, is []byte) string {
+// difference describes the first output of a step that differs from the recording.
+func (p *player) difference(want, got []byte) string {
 	first := func(b []byte) (kind, []byte) {
 		if len(b) == 0 {
 			return 0, nil
 		}
-		return kind(b[0]), b[:min(len(b), decisionSize)]
+		return kind(b[0]), b[:min(len(b), outputSize)]
 	}
 	for i := 0; ; i++ {
-		k, one := first(was)
-		l, other := first(is)
+		k, one := first(want)
+		l, other := first(got)
 		if bytes.Equal(one, other) {
-			was, is = was[len(one):], is[len(other):]
+			want, got = want[len(one):], got[len(other):]
 			continue
 		}
 		text := ""
-		if i < len(p.decided) {
-			text = ": " + p.decided[i]()
+		if i < len(p.outputs) {
+			text = ": " + p.outputs[i]()
 		}
 		if k == l {
 			return fmt.Sprintf("decision %d is a different %v%s", i, k, text)
@@ -222,9 +222,9 @@ func (p *player) difference(was, is []byte) string {
 	}
 }
 
-// Write takes what the node's Recorder writes.
+// Write receives the items from the node's Recorder.
 func (p *player) Write(items []byte) (int, error) {
-	p.again = append(p.again[:0], items...)
+	p.rerecorded = append(p.rerecorded[:0], items...)
 	return len(items), nil
 }
 
@@ -236,30 +236,30 @@ func (p *player) Wall() record.Timestamp { return p.wall }
 
 // Submit implements broker.Disk.
 func (p *player) Submit(j job.Job) {
-	p.waiting.add(j)
-	p.decided = append(p.decided, func() string { return "job " + j.String() })
+	p.pending.add(j)
+	p.outputs = append(p.outputs, func() string { return "job " + j.String() })
 }
 
 // Reply implements broker.Network.
 func (p *player) Reply(to broker.Caller, resp wire.Response) {
-	p.decided = append(p.decided, func() string {
+	p.outputs = append(p.outputs, func() string {
 		return fmt.Sprintf("response conn=%d seq=%d close=%t err=%v %s", to.Conn, int64(to.Seq), resp.Close, resp.Err, content(resp.Body))
 	})
 }
 
 // SetPeers implements broker.Peers.
 func (p *player) SetPeers(peers []wire.Peer) {
-	p.decided = append(p.decided, func() string { return fmt.Sprintf("peer list %v", peers) })
+	p.outputs = append(p.outputs, func() string { return fmt.Sprintf("peer list %v", peers) })
 }
 
 // Call implements broker.Peers.
 func (p *player) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
-	p.decided = append(p.decided, func() string { return fmt.Sprintf("call %d to node %d, key=%d %s", id, to, req.Key(), content(req)) })
+	p.outputs = append(p.outputs, func() string { return fmt.Sprintf("call %d to node %d, key=%d %s", id, to, req.Key(), content(req)) })
 }
 
 // Log implements broker.Logger.
 func (p *player) Log(level slog.Level, msg string, attrs ...slog.Attr) {
-	p.decided = append(p.decided, func() string { return fmt.Sprintf("log %s %s %v", level, msg, attrs) })
+	p.outputs = append(p.outputs, func() string { return fmt.Sprintf("log %s %s %v", level, msg, attrs) })
 }
 
 func (p *player) stop(reason error) {
@@ -267,10 +267,10 @@ func (p *player) stop(reason error) {
 	if reason != nil {
 		p.End = "the node failed: " + reason.Error()
 	}
-	p.decided = append(p.decided, func() string { return fmt.Sprintf("stop: %v", reason) })
+	p.outputs = append(p.outputs, func() string { return fmt.Sprintf("stop: %v", reason) })
 }
 
-// content is what a request or a response says.
+// content formats a request or response for the trace.
 func content(message any) string {
 	text, err := json.Marshal(message)
 	if err != nil {

@@ -8,25 +8,24 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A name says which job a result is of, among those that wait for theirs. Results
-// of a lane come in the order of its jobs, so that the lane is name enough; but for
-// lookups, which have tickets, and for early results, whose appends are known by
-// their batches.
-type name struct {
+// A jobKey identifies the pending job that a result belongs to. An I/O queue completes its
+// jobs in order, so the queue alone usually suffices. Reads also need their ticket, and
+// early results of appends need the log and the offset range.
+type jobKey struct {
 	lane   job.Lane
 	early  bool
 	log    storage.LogID
 	from   record.Offset
 	next   record.Offset
 	ticket job.Ticket
-	loads  bool // tickets of loads are others
+	loads  bool // loads have a separate ticket sequence
 }
 
-func nameOf(j job.Job, early bool) name {
+func keyOf(j job.Job, early bool) jobKey {
 	if j == nil {
-		return name{}
+		return jobKey{}
 	}
-	n := name{lane: j.Lane(), early: early}
+	n := jobKey{lane: j.Lane(), early: early}
 	switch j := j.(type) {
 	case job.Append:
 		if early {
@@ -54,7 +53,7 @@ func nameOf(j job.Job, early bool) name {
 	return n
 }
 
-func (c *coder) name(n *name) {
+func (c *coder) jobKey(n *jobKey) {
 	number(c, &n.lane)
 	switch {
 	case n.lane == job.Reads:
@@ -69,21 +68,21 @@ func (c *coder) name(n *name) {
 	}
 }
 
-// waiting are the jobs without results, by lane and in order.
-type waiting [job.Lanes][]job.Job
+// pendingJobs holds the jobs that await results, by I/O queue and in order of submission.
+type pendingJobs [job.Lanes][]job.Job
 
-func (w *waiting) add(j job.Job) { w[j.Lane()] = append(w[j.Lane()], j) }
+func (w *pendingJobs) add(j job.Job) { w[j.Lane()] = append(w[j.Lane()], j) }
 
-// take is the job of that name, which waits no more unless the result is early; or
-// nil.
-func (w *waiting) take(n name) job.Job {
+// take returns the pending job with the given key, or nil. It removes the job unless the
+// result is an early one.
+func (w *pendingJobs) take(n jobKey) job.Job {
 	if int(n.lane) >= len(w) {
 		return nil
 	}
 	lane := w[n.lane]
 	i := slices.IndexFunc(lane, func(j job.Job) bool {
 		_, appends := j.(job.Append)
-		return (appends || !n.early) && nameOf(j, n.early) == n
+		return (appends || !n.early) && keyOf(j, n.early) == n
 	})
 	if i < 0 {
 		return nil
