@@ -10,26 +10,26 @@ import (
 	"github.com/pawlbroker/pawl/sim/digest"
 )
 
-// Trace is everything that happened: always as a digest, and as text if
-// somebody wants to read it. Both are told the same.
+// Trace records the events of a run. It always updates a digest, and optionally prints the
+// same events as text.
 type Trace struct {
 	now  *clock.Instant
 	sum  digest.Digest
 	text *bufio.Writer
-	only []string // whose lines are printed; everybody's if there is nobody
+	only []string // sources whose lines are printed; empty means all
 }
 
-// Print makes the trace write its lines to w too.
+// Print makes the trace also write its lines to w.
 func (t *Trace) Print(w io.Writer) { t.text = bufio.NewWriterSize(w, 1<<16) }
 
-// Only makes the trace print what some are told, or tell, and nothing else.
-func (t *Trace) Only(who []string) { t.only = who }
+// Only restricts the printed lines to those of the given sources.
+func (t *Trace) Only(source []string) { t.only = source }
 
-func (t *Trace) prints(who string) bool {
-	return t.text != nil && (len(t.only) == 0 || slices.Contains(t.only, who))
+func (t *Trace) prints(source string) bool {
+	return t.text != nil && (len(t.only) == 0 || slices.Contains(t.only, source))
 }
 
-// Flush writes out what was held back.
+// Flush writes the buffered lines.
 func (t *Trace) Flush() error {
 	if t.text == nil {
 		return nil
@@ -37,24 +37,23 @@ func (t *Trace) Flush() error {
 	return t.text.Flush()
 }
 
-// Wanted says whether anybody reads the text, so that a caller need not make
-// it.
+// Wanted reports whether text is printed, so that callers can skip formatting otherwise.
 func (t *Trace) Wanted() bool { return t.text != nil }
 
-// Sum is the digest of everything so far.
+// Sum returns the digest of all events so far.
 func (t *Trace) Sum() digest.Digest { return t.sum }
 
-// Event is one line: who, what, and numbers. The digest gets all of it.
-func (t *Trace) Event(who string, what string, a, b, c uint64) {
+// Event adds an event to the digest and prints it as one line.
+func (t *Trace) Event(source string, event string, a, b, c uint64) {
 	t.sum.Word(uint64(*t.now))
-	t.sum.String(who)
-	t.sum.String(what)
+	t.sum.String(source)
+	t.sum.String(event)
 	t.sum.Word(a)
 	t.sum.Word(b)
 	t.sum.Word(c)
-	if t.prints(who) {
-		t.line(who)
-		fmt.Fprintf(t.text, " %s %d %d %d\n", what, a, b, c)
+	if t.prints(source) {
+		t.line(source)
+		fmt.Fprintf(t.text, " %s %d %d %d\n", event, a, b, c)
 	}
 }
 
@@ -64,24 +63,24 @@ func (t *Trace) Bytes(p []byte) { t.sum.Bytes(p) }
 // Word adds a number to the digest only.
 func (t *Trace) Word(w uint64) { t.sum.Word(w) }
 
-// Text is a line that the digest does not get: it says in words what other
-// calls have summed up.
-func (t *Trace) Text(who string, text fmt.Stringer) {
-	if t.prints(who) {
-		t.line(who)
+// Text prints a line without adding it to the digest. It is for describing content that
+// other calls have added.
+func (t *Trace) Text(source string, text fmt.Stringer) {
+	if t.prints(source) {
+		t.line(source)
 		fmt.Fprintf(t.text, " %s\n", text)
 	}
 }
 
-// Say is Text for a string.
-func (t *Trace) Say(who, text string) {
-	if t.prints(who) {
-		t.line(who)
+// Say is like Text, for a string.
+func (t *Trace) Say(source, text string) {
+	if t.prints(source) {
+		t.line(source)
 		fmt.Fprintf(t.text, " %s\n", text)
 	}
 }
 
-func (t *Trace) line(who string) {
+func (t *Trace) line(source string) {
 	ns := int64(*t.now)
-	fmt.Fprintf(t.text, "%4d.%09d %-8s", ns/1e9, ns%1e9, who)
+	fmt.Fprintf(t.text, "%4d.%09d %-8s", ns/1e9, ns%1e9, source)
 }

@@ -14,52 +14,54 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// Plan is one run. What is not decided on is drawn from the seed, as the configuration
-// says.
+// Plan describes one run. Whatever it does not specify is drawn from the seed, according
+// to the configuration.
 type Plan struct {
 	Seed   uint64
 	Config swarm.Config
-	// Decided says that these faults strike, and no others, and that clients do something
-	// at these turns, and at no others while there is load.
+	// Decided is set if Faults and Turns are exhaustive: no other fault is injected, and
+	// clients start no other operation during the load phase.
 	Decided bool
-	Faults  []Fault // by time
-	Turns   []Turn  // as they were taken
+	Faults  []Fault // in order of time
+	Turns   []Turn  // in order of execution
 }
 
-// Fault is one that strikes.
+// Fault is one injection of a fault.
 type Fault struct {
 	Kind swarm.Fault
-	// N says which of its kind it is, from 0. What it is like is drawn from random
-	// numbers of that name, as far as it is not said here.
+	// N numbers the faults of one kind, from 0. Kind and N select the random stream from
+	// which unspecified parameters are drawn.
 	N uint64
-	// At is when it strikes, since clients and faults began.
+	// At is the time of injection, from the start of the load phase.
 	At time.Duration
-	// On is the node that it strikes, from 1, and For how long it lasts: of kill and power, how
-	// long the node is down at least. Either may be 0.
+	// On is the target node, from 1, and For is the duration. For kill and power, For is the
+	// minimum downtime. Either is drawn if it is 0.
 	On  int64
 	For time.Duration
-	// Call is at which call of the node's file system it strikes, from At on: the first is 1.
-	// Of power all calls count, of an error those that it is about, of a full disk, which stays
-	// full, those that write, and of a reset what arrives anywhere. 0 is for the fault's random numbers to say.
+	// Call selects the file system call of the node at which the fault is injected, counting
+	// from 1 at time At. A power cut counts all calls, an I/O error the calls of its kind,
+	// and a full disk, which then stays full, the writes. A reset counts the packets
+	// delivered anywhere. Call is drawn if it is 0.
 	Call int64
 }
 
-// Turn is one at which a client does something.
+// Turn is one operation of a client.
 type Turn struct {
-	// Client is the client's name. N says which of its turns it is, from 1; what it does
-	// is drawn from random numbers of that name.
+	// Client is the client's name, and N numbers its turns from 1. Together they select the
+	// random stream from which the operation is drawn.
 	Client string
 	N      uint64
-	// At is when, since clients and faults began, or when the client is free after that.
+	// At is the start time, from the start of the load phase. A client that is busy then
+	// starts as soon as it is free.
 	At time.Duration
-	// What it does is for people to read, and may be nil.
+	// What describes the operation for readers of the plan. It may be nil.
 	What fmt.Stringer
 }
 
-// Of is the run of a seed, with everything drawn.
+// Of returns the plan in which every decision is drawn from the seed.
 func Of(seed uint64, cfg swarm.Config) Plan { return Plan{Seed: seed, Config: cfg} }
 
-// Validate returns what is wrong with a plan.
+// Validate returns an error if the plan or its configuration is invalid.
 func (p *Plan) Validate() error {
 	for _, f := range p.Faults {
 		if f.Call != 0 && (f.Call < 0 || !f.Kind.AtCalls()) {
@@ -72,7 +74,7 @@ func (p *Plan) Validate() error {
 	return p.Config.Validate()
 }
 
-// Clients are the names of those who have turns, in alphabetical order.
+// Clients returns the sorted names of the clients that have turns.
 func (p *Plan) Clients() []string {
 	var out []string
 	for _, t := range p.Turns {

@@ -12,25 +12,25 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Fault is a way to fail. Hits counts each.
+// Fault is a kind of disk fault that Hits counts.
 type Fault uint8
 
 const (
-	PowerCut     Fault = iota // the fuse struck
+	PowerCut     Fault = iota // scheduled by SetFuse
 	ReadError                 // EIO
-	WriteError                // EIO after a part of the write
-	SyncError                 // EIO, and what was not written is marked clean
-	NoSpace                   // a write or a new name did not fit
+	WriteError                // EIO after a partial write
+	SyncError                 // EIO; the unwritten pages are marked clean
+	NoSpace                   // a write or a new directory entry did not fit
 	BitFlip                   // a durable bit changed
-	BrokenSector              // a read met a sector that cannot be read
-	NameError                 // EIO from a call that is about names
-	ReadOnly                  // something was to be changed while that was not possible
-	NoFiles                   // a file was to be opened while there were too many
-	FullSync                  // a sync found no space
+	BrokenSector              // a read hit an unreadable sector
+	NameError                 // EIO from a directory operation
+	ReadOnly                  // EROFS
+	NoFiles                   // EMFILE
+	FullSync                  // a sync failed for lack of space
 	LostWrite                 // a durable sector was never written
 	StrayWrite                // a durable sector was overwritten with another
 
-	// Faults is how many there are.
+	// Faults is the number of fault kinds.
 	Faults
 )
 
@@ -39,65 +39,64 @@ var faultNames = [Faults]string{
 	"name error", "read-only", "too many files", "full at a sync", "lost write", "stray write",
 }
 
-// String is the fault in words.
+// String returns the fault's name.
 func (f Fault) String() string { return faultNames[f] }
 
-// Hits is how often f has happened, over all lives of the disk.
+// Hits returns the number of times that f has occurred, including before restarts.
 func (d *Disk) Hits(f Fault) int64 { return d.hits[f] }
 
-// SetFuse makes the power go at the n-th call from here; the next is number 0.
-// A write that is struck leaves a prefix, of a length that tear chooses; tear
-// also orders SyncFiles. A negative n takes the fuse out.
+// SetFuse schedules a power cut at the nth call from now, counting from 0. An interrupted
+// write leaves a prefix. tear determines the length of that prefix and the order of
+// SyncFiles. A negative n cancels the power cut.
 func (d *Disk) SetFuse(n int64, tear uint64) { d.fuse, d.tear = n, tear }
 
-// FailRead makes the n-th read from here fail; the next is number 1.
+// FailRead makes the nth read from now fail, counting from 1.
 func (d *Disk) FailRead(n int64) { d.faults[ReadError] = countdown{left: n} }
 
-// FailWrite makes the n-th write from here fail, after a prefix whose length
-// tear chooses; the next is number 1.
+// FailWrite makes the nth write from now fail, counting from 1. tear determines the length
+// of the prefix that is written.
 func (d *Disk) FailWrite(n int64, tear uint64) { d.faults[WriteError] = countdown{left: n, tear: tear} }
 
-// FillAt makes the disk full from the n-th write from here on, until SetCapacity; the next is
-// number 1.
+// FillAt makes the disk full from the nth write from now, counting from 1, until
+// SetCapacity is called.
 func (d *Disk) FillAt(n int64) { d.faults[NoSpace] = countdown{left: n} }
 
-// FailSync makes the n-th Sync or SyncDir from here fail; the next is number 1.
-// tear chooses what it wrote nevertheless. If drop, the page cache forgets the
-// rest, and reads give what the disk has.
+// FailSync makes the nth Sync or SyncDir from now fail, counting from 1. tear determines
+// which sectors are still written. If drop is set, the others are evicted from the page
+// cache, so that reads return the old contents.
 func (d *Disk) FailSync(n int64, tear uint64, drop bool) {
 	d.faults[SyncError] = countdown{left: n, tear: tear, drop: drop}
 }
 
-// FillSync is FailSync, but the disk is found to be full, as it is by file systems
-// that reserve nothing when a file is written.
+// FillSync is like FailSync, but the error is a lack of space, as on file systems that do
+// not reserve space at the time of a write.
 func (d *Disk) FillSync(n int64, tear uint64) {
 	d.faults[SyncError] = countdown{left: n, tear: tear, full: true}
 }
 
-// FailName makes the n-th call from here fail that creates, removes, renames or lists;
-// the next is number 1. Nothing comes of it.
+// FailName makes the nth create, remove, rename or list from now fail without effect,
+// counting from 1.
 func (d *Disk) FailName(n int64) { d.faults[NameError] = countdown{left: n} }
 
-// SetReadOnly makes everything fail that would change a file or a name, with EROFS, or
-// possible again. What was written before and not synced cannot be synced either.
+// SetReadOnly sets whether all modifications fail with EROFS. Syncs of earlier writes then
+// fail too.
 func (d *Disk) SetReadOnly(on bool) { d.readOnly = on }
 
-// SetNoFiles makes every opening of a file fail, with EMFILE, or possible again.
+// SetNoFiles sets whether opening a file fails with EMFILE.
 func (d *Disk) SetNoFiles(on bool) { d.noFiles = on }
 
-// Drops is how often a file's failed sync made the page cache forget, over all
-// lives of the disk.
+// Drops returns the number of failed syncs that evicted pages, including before restarts.
 func (d *Disk) Drops() int64 { return d.drops }
 
-// Calm takes out the fuse and every fault that waits.
+// Calm cancels all scheduled faults, and undoes SetReadOnly and SetNoFiles.
 func (d *Disk) Calm() {
 	d.fuse = -1
 	d.faults = [Faults]countdown{}
 	d.readOnly, d.noFiles = false, false
 }
 
-// strike counts a call of one kind, and says whether it fails.
-func (d *Disk) strike(f Fault) bool {
+// inject is like due, but also counts the fault in Hits.
+func (d *Disk) inject(f Fault) bool {
 	due := d.due(f)
 	if due {
 		d.hits[f]++
@@ -105,7 +104,7 @@ func (d *Disk) strike(f Fault) bool {
 	return due
 }
 
-// due counts a call of one kind, and says whether it is the one that was waited for.
+// due counts one call towards fault f, and reports whether f is scheduled for this call.
 func (d *Disk) due(f Fault) bool {
 	c := &d.faults[f]
 	if c.left == 0 {
@@ -117,15 +116,15 @@ func (d *Disk) due(f Fault) bool {
 
 func newTear(tear uint64) *rand.Rand { return rand.New(rand.NewPCG(tear, 1)) }
 
-// SetCapacity limits the bytes in files; negative is no limit. It may be below
-// what is used.
+// SetCapacity limits the total size of all files. A negative value means no limit. The
+// limit may be below the current usage.
 func (d *Disk) SetCapacity(bytes int64) { d.capacity = bytes }
 
-// Used is how many bytes files hold that have a name or are open.
+// Used returns the total size of the files that are linked or open.
 func (d *Disk) Used() int64 { return d.used }
 
-// roomForName fails if the disk is so full that not even a directory can grow.
-func (d *Disk) roomForName(op, name string) error {
+// checkEntrySpace fails if the disk is too full for a new directory entry.
+func (d *Disk) checkEntrySpace(op, name string) error {
 	if d.capacity < 0 || d.used+SectorSize <= d.capacity {
 		return nil
 	}
@@ -133,7 +132,7 @@ func (d *Disk) roomForName(op, name string) error {
 	return pathError(op, name, vfs.ErrNoSpace)
 }
 
-// Image is a digest of every name and every byte, as the running system sees them.
+// Image returns a digest of all names and contents, as the running system sees them.
 func (d *Disk) Image() digest.Digest {
 	var sum digest.Digest
 	d.root.image(&sum)
@@ -156,7 +155,7 @@ func (n *inode) image(sum *digest.Digest) {
 type FileInfo struct {
 	Name   string
 	Size   int64
-	Synced int64 // the size a crash keeps for sure
+	Synced int64 // the size that is guaranteed to survive a crash
 }
 
 // Files lists every file, sorted by name.
@@ -180,8 +179,8 @@ func (d *Disk) Files() []FileInfo {
 	return out
 }
 
-// clean returns the file if the byte at pos is durable and nothing newer waits
-// to be written over it.
+// clean returns the file if the byte at pos is durable and has no pending overwrite, and
+// nil otherwise.
 func (d *Disk) clean(name string, pos int64) *inode {
 	n := d.find(name)
 	if n == nil || n.dir || pos < 0 || pos >= int64(len(n.data)) || pos >= n.durableSize {
@@ -193,8 +192,8 @@ func (d *Disk) clean(name string, pos int64) *inode {
 	return n
 }
 
-// FlipBit changes a durable bit, and the page cache with it, and says whether
-// it did: it leaves alone what is not durable or about to be written over.
+// FlipBit flips a durable bit, on disk and in the page cache. It does nothing and returns
+// false if the byte is not durable or has a pending overwrite.
 func (d *Disk) FlipBit(name string, pos int64, bit uint) bool {
 	n := d.clean(name, pos)
 	if n == nil {
@@ -205,8 +204,8 @@ func (d *Disk) FlipBit(name string, pos int64, bit uint) bool {
 	return true
 }
 
-// BreakSector makes the sector at pos unreadable until it is written again, and
-// says whether it did, by the rule of FlipBit.
+// BreakSector makes the sector at pos unreadable until it is rewritten. It returns false
+// under the same conditions as FlipBit.
 func (d *Disk) BreakSector(name string, pos int64) bool {
 	n := d.clean(name, pos)
 	if n == nil {
@@ -219,14 +218,15 @@ func (d *Disk) BreakSector(name string, pos int64) bool {
 	return true
 }
 
-// LoseWrite leaves zeros where the sector at pos is, as if the drive had never written
-// it, and says whether it did, by the rule of FlipBit.
+// LoseWrite zeroes the sector at pos, as if the drive had never written it. It returns
+// false under the same conditions as FlipBit, or if the sector is unchanged.
 func (d *Disk) LoseWrite(name string, pos int64) bool {
 	return d.overwrite(LostWrite, name, pos, make([]byte, SectorSize))
 }
 
-// Stray puts what is in one sector in the place of another, as if the drive had written
-// it there, and says whether it did, by the rule of FlipBit.
+// Stray simulates a misdirected write: it copies the sector at position at of file from
+// over the sector at pos of file name. It returns false under the same conditions as
+// LoseWrite.
 func (d *Disk) Stray(name string, pos int64, from string, at int64) bool {
 	n := d.clean(from, at)
 	if n == nil {
@@ -237,7 +237,7 @@ func (d *Disk) Stray(name string, pos int64, from string, at int64) bool {
 	return d.overwrite(StrayWrite, name, pos, sector)
 }
 
-// overwrite changes a durable sector, and says whether that made a difference.
+// overwrite replaces a durable sector, and reports whether its contents changed.
 func (d *Disk) overwrite(f Fault, name string, pos int64, sector []byte) bool {
 	n := d.clean(name, pos)
 	if n == nil {
@@ -253,20 +253,20 @@ func (d *Disk) overwrite(f Fault, name string, pos int64, sector []byte) bool {
 	return true
 }
 
-// changeable fails if nothing can be changed, or if this call is to fail.
-func (d *Disk) changeable(op, name string) error {
+// checkMutable fails if the disk is read-only or a NameError is due.
+func (d *Disk) checkMutable(op, name string) error {
 	switch {
 	case d.readOnly:
 		d.hits[ReadOnly]++
 		return pathError(op, name, errReadOnly)
-	case d.strike(NameError):
+	case d.inject(NameError):
 		return pathError(op, name, ErrIO)
 	}
 	return nil
 }
 
-// openable fails if no more files can be opened.
-func (d *Disk) openable(op, name string) error {
+// checkOpenable fails if no more files can be opened.
+func (d *Disk) checkOpenable(op, name string) error {
 	if d.noFiles {
 		return d.tooManyFiles(op, name)
 	}
@@ -278,9 +278,9 @@ func (d *Disk) tooManyFiles(op, name string) error {
 	return pathError(op, name, failure{syscall.EMFILE, "too many open files"})
 }
 
-// Followed says whether the byte at pos was durable before the file was last
-// synced with something new in it. What came with the last sync cannot be told,
-// once it has changed, from what a crash has torn.
+// Followed reports whether the byte at pos was already durable before the file's last sync
+// of new data. Corruption of the data of that last sync is indistinguishable from a torn
+// write.
 func (d *Disk) Followed(name string, pos int64) bool {
 	n := d.clean(name, pos)
 	s := sectorOf(pos)

@@ -47,7 +47,7 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	}
 	f.d.stats.Reads++
 	f.d.stats.BytesRead += int64(len(p))
-	if f.d.strike(ReadError) {
+	if f.d.inject(ReadError) {
 		return 0, pathError("read", f.name, ErrIO)
 	}
 	if len(p) == 0 {
@@ -88,7 +88,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	}
 	f.d.stats.Writes++
 	f.d.stats.BytesWritten += int64(len(p))
-	if f.d.strike(WriteError) {
+	if f.d.inject(WriteError) {
 		n := f.d.put(f.n, p[:f.d.faults[WriteError].tear%uint64(len(p)+1)], off)
 		return n, pathError("write", f.name, ErrIO)
 	}
@@ -168,7 +168,7 @@ func (d *Disk) syncable(name string) error {
 	case d.readOnly:
 		d.hits[ReadOnly]++
 		return pathError("sync", name, errReadOnly)
-	case !d.strike(SyncError):
+	case !d.inject(SyncError):
 		return nil
 	case d.faults[SyncError].full:
 		d.hits[FullSync]++

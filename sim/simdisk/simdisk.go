@@ -56,21 +56,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// SectorSize is what the disk writes whole or not at all, in bytes.
+// SectorSize is the unit of atomic writes, in bytes.
 const SectorSize = 512
 
 var (
-	// ErrCrashed is what every call returns once the power is off.
+	// ErrCrashed is returned by every call after a power cut.
 	ErrCrashed = errors.New("the simulated machine has crashed")
-	// ErrIO is what an injected read, write or sync error matches. It matches
-	// syscall.EIO.
+	// ErrIO matches injected read, write and sync errors. It wraps syscall.EIO.
 	ErrIO error = failure{syscall.EIO, "input/output error"}
 
 	errReadOnly = failure{syscall.EROFS, "read-only file system"}
 )
 
-// failure is an error of an operating system, with a text that is the same on all of
-// them: it is part of a run.
+// failure is an errno with a fixed message. Messages appear in traces, so they must not
+// depend on the platform.
 type failure struct {
 	number syscall.Errno
 	text   string
@@ -82,30 +81,30 @@ func (f failure) Unwrap() error { return f.number }
 // Disk implements vfs.FS.
 type Disk struct {
 	root    *inode
-	pending []dirOp // unsynced changes of names, oldest first
+	pending []dirOp // unsynced directory operations, oldest first
 
 	capacity int64 // bytes; -1 means no limit
-	used     int64 // bytes of files that have a name or are open
+	used     int64 // total size of the files that are linked or open
 
 	open     int // descriptors of this process
 	peakOpen int
 	maxOpen  int // 0 means no limit
 
 	crashed bool
-	fuse    int64 // calls until the power goes, or -1
+	fuse    int64 // calls until the power cut, or -1
 	tear    uint64
 	faults  [Faults]countdown
 
-	readOnly bool // nothing can be changed
-	noFiles  bool // nothing can be opened
+	readOnly bool // see SetReadOnly
+	noFiles  bool // see SetNoFiles
 
 	hits  [Faults]int64
-	drops int64 // failed syncs that made the page cache forget
+	drops int64 // failed syncs that evicted pages
 	stats Stats
 	sum   digest.Digest
 }
 
-// What the digest of a disk is told, beside dirOps.
+// Operation codes in a disk's digest, in addition to the kinds of dirOp.
 const (
 	sumWrite = 16 + iota
 	sumTruncate
@@ -113,19 +112,19 @@ const (
 	sumSyncDir
 )
 
-// countdown is a fault that waits for the n-th call of its kind.
+// countdown is a fault that is scheduled for the nth call of its kind.
 type countdown struct {
 	left int64 // 0 if none is set
 	tear uint64
-	drop bool // of a sync: drop the pages too
-	full bool // of a sync: there is no space
+	drop bool // for a sync: also evict the pages
+	full bool // for a sync: fail for lack of space
 }
 
-// Stats counts what was asked of a disk over all its lives.
+// Stats counts a disk's operations, including those before restarts.
 type Stats struct {
 	Calls                   int64
 	Reads, Writes, Syncs    int64
-	BytesRead, BytesWritten int64 // as asked for
+	BytesRead, BytesWritten int64 // as requested
 	BytesSynced             int64 // in whole sectors
 }
 
@@ -134,21 +133,21 @@ func New() *Disk {
 	return &Disk{root: newDir(), capacity: -1, fuse: -1}
 }
 
-// Sum is a digest of everything that was written, cut, synced and named over all
-// lives of the disk.
+// Sum returns a digest of all writes, truncations, syncs and directory operations,
+// including those before restarts.
 func (d *Disk) Sum() digest.Digest { return d.sum }
 
 // Stats returns the counts so far.
 func (d *Disk) Stats() Stats { return d.stats }
 
-// Pending is how many bytes only the page cache has, in whole sectors.
+// Pending returns the number of unsynced bytes, in whole sectors.
 func (d *Disk) Pending() int64 { return d.root.pending() }
 
-// Crashed says whether the fuse has struck.
+// Crashed reports whether calls fail with ErrCrashed.
 func (d *Disk) Crashed() bool { return d.crashed }
 
-// call counts one call and lets the fuse strike. The power goes before the call
-// has any effect, other than what its doc says.
+// call counts one call and cuts the power if that is due. The interrupted call has no
+// effect, unless its documentation says otherwise.
 func (d *Disk) call() error {
 	if d.crashed {
 		return ErrCrashed
@@ -186,13 +185,13 @@ func (d *Disk) Create(name string) (vfs.File, error) {
 	if dir.entries[base] != nil {
 		return nil, pathError("create", name, fs.ErrExist)
 	}
-	if err := d.openable("create", name); err != nil {
+	if err := d.checkOpenable("create", name); err != nil {
 		return nil, err
 	}
-	if err := d.changeable("create", name); err != nil {
+	if err := d.checkMutable("create", name); err != nil {
 		return nil, err
 	}
-	if err := d.roomForName("create", name); err != nil {
+	if err := d.checkEntrySpace("create", name); err != nil {
 		return nil, err
 	}
 	n := &inode{links: 1}
@@ -212,7 +211,7 @@ func (d *Disk) Open(name string) (vfs.File, error) {
 	case n.dir:
 		return nil, pathError("open", name, failure{syscall.EISDIR, "is a directory"})
 	}
-	if err := d.openable("open", name); err != nil {
+	if err := d.checkOpenable("open", name); err != nil {
 		return nil, err
 	}
 	return d.handle(n, name), nil
@@ -231,7 +230,7 @@ func (d *Disk) Remove(name string) error {
 	if n.dir && len(n.entries) > 0 {
 		return pathError("remove", name, failure{syscall.ENOTEMPTY, "directory not empty"})
 	}
-	if err := d.changeable("remove", name); err != nil {
+	if err := d.checkMutable("remove", name); err != nil {
 		return err
 	}
 	d.change(dirOp{kind: opUnlink, dir: dir, name: base, node: n})
@@ -261,7 +260,7 @@ func (d *Disk) Rename(from, to string) error {
 			return pathError("rename", to, failure{syscall.ENOTDIR, "not a directory"})
 		}
 	}
-	if err := d.changeable("rename", from); err != nil {
+	if err := d.checkMutable("rename", from); err != nil {
 		return err
 	}
 	d.change(dirOp{kind: opRename, dir: toDir, name: toBase, node: n, from: fromDir, fromName: fromBase})
@@ -287,10 +286,10 @@ func (d *Disk) Mkdir(name string) error {
 	case dir.entries[base] != nil:
 		return pathError("mkdir", name, fs.ErrExist)
 	}
-	if err := d.changeable("mkdir", name); err != nil {
+	if err := d.checkMutable("mkdir", name); err != nil {
 		return err
 	}
-	if err := d.roomForName("mkdir", name); err != nil {
+	if err := d.checkEntrySpace("mkdir", name); err != nil {
 		return err
 	}
 	d.change(dirOp{kind: opLink, dir: dir, name: base, node: newDir()})
@@ -308,7 +307,7 @@ func (d *Disk) List(dir string) ([]string, error) {
 		return nil, nil
 	case !n.dir:
 		return nil, pathError("list", dir, failure{syscall.ENOTDIR, "not a directory"})
-	case d.strike(NameError):
+	case d.inject(NameError):
 		return nil, pathError("list", dir, ErrIO)
 	}
 	if err := d.belowLimit("list", dir); err != nil {
@@ -338,8 +337,8 @@ func (d *Disk) SyncDir(dir string) error {
 	return nil
 }
 
-// SyncFiles implements vfs.FS. Each file counts as a call, so the power can go
-// between two of them; they are synced in an order the fuse's tear chooses.
+// SyncFiles implements vfs.FS. Each file counts as a call, so the power can fail between
+// two files. The tear argument of SetFuse determines their order.
 func (d *Disk) SyncFiles(files []vfs.File) error {
 	start := 0
 	if len(files) > 0 {
@@ -358,9 +357,9 @@ func (d *Disk) SyncFiles(files []vfs.File) error {
 	return first
 }
 
-// Crash turns the power off and returns the disk that the machine finds when it
-// is back. What was not synced is kept or lost by rng, within the rules. d and
-// its files only return ErrCrashed from then on.
+// Crash cuts the power and returns the disk as it is after the reboot. rng chooses which
+// unsynced changes survive, within the rules of the package. Afterwards, d and its files
+// return only ErrCrashed.
 func (d *Disk) Crash(rng *rand.Rand) *Disk {
 	after := d.next()
 	d.crashNames(rng)
@@ -369,9 +368,8 @@ func (d *Disk) Crash(rng *rand.Rand) *Disk {
 	return after
 }
 
-// Kill ends the process but not the machine: the page cache stays. It returns
-// the disk that the next process finds. d and its files only return ErrCrashed
-// from then on.
+// Kill ends the process but not the machine, so the page cache survives. It returns the
+// disk for the next process. Afterwards, d and its files return only ErrCrashed.
 func (d *Disk) Kill() *Disk {
 	after := d.next()
 	after.root, after.pending, after.readOnly = d.root, d.pending, d.readOnly
@@ -380,12 +378,12 @@ func (d *Disk) Kill() *Disk {
 	return after
 }
 
-// Wipe puts an empty disk in the place of this one. d and its files only return
-// ErrCrashed from then on.
+// Wipe returns an empty disk that replaces d. Afterwards, d and its files return only
+// ErrCrashed.
 func (d *Disk) Wipe() *Disk { return d.next() }
 
-// next returns the disk of the machine's next life, with nothing on it yet.
-// Faults that were set and did not strike are forgotten.
+// next invalidates d and returns an empty disk with the same limits and counters.
+// Scheduled faults are not carried over.
 func (d *Disk) next() *Disk {
 	d.crashed = true
 	after := New()

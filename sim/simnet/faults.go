@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Fault is a way for the network to misbehave by itself. Hits counts each.
+// Fault is a kind of network fault that Hits counts.
 type Fault uint8
 
 const (
@@ -18,64 +18,64 @@ const (
 
 var faultNames = [faults]string{"split send", "connection reset", "lost response"}
 
-// String is the fault in words.
+// String returns the fault's name.
 func (f Fault) String() string { return faultNames[f] }
 
-// Hits is how often f has happened.
+// Hits returns the number of times that f has occurred.
 func (n *Net) Hits(f Fault) int64 { return n.hits[f] }
 
-// Mute makes the way from one host to another silent. What is held back goes on
-// its way after as many calls of Unmute.
-func (n *Net) Mute(from, to Host) { n.path(from, to).silent++ }
+// Mute blocks the link from one host to another. Its packets wait until every Mute is
+// undone by Unmute.
+func (n *Net) Mute(from, to Host) { n.path(from, to).blocked++ }
 
-// Unmute takes back one Mute.
+// Unmute undoes one Mute.
 func (n *Net) Unmute(from, to Host) {
 	p := n.path(from, to)
-	if p.silent > 0 {
-		p.silent--
-		n.kick(p)
+	if p.blocked > 0 {
+		p.blocked--
+		n.resume(p)
 	}
 }
 
-// Slow adds to every delay on the way from one host to another from here on.
-// What is less than zero takes back what was added.
+// Slow adds extra latency to the link from one host to another. A negative value removes
+// latency that was added.
 func (n *Net) Slow(from, to Host, extra time.Duration) {
 	p := n.path(from, to)
 	p.extra = max(0, p.extra+extra)
 }
 
-// Swallow makes the way from one host to another lose large packets, until as many calls
-// of Spit.
-func (n *Net) Swallow(from, to Host) { n.path(from, to).greedy++ }
+// Swallow makes the link from one host to another drop large packets, until every Swallow
+// is undone by Spit.
+func (n *Net) Swallow(from, to Host) { n.path(from, to).blackHoles++ }
 
-// Spit takes back one Swallow.
+// Spit undoes one Swallow.
 func (n *Net) Spit(from, to Host) {
-	if p := n.path(from, to); p.greedy > 0 {
-		p.greedy--
-		n.kick(p)
+	if p := n.path(from, to); p.blackHoles > 0 {
+		p.blackHoles--
+		n.resume(p)
 	}
 }
 
-// Narrow adds to what 1,000 bytes take on the way from one host to another from here on.
-// What is less than zero takes back what was added.
-func (n *Net) Narrow(from, to Host, kilo time.Duration) {
+// Narrow limits the bandwidth from one host to another, by adding perKB to the
+// transmission time of 1,000 bytes. A negative value removes time that was added.
+func (n *Net) Narrow(from, to Host, perKB time.Duration) {
 	p := n.path(from, to)
-	if p.kilo = max(0, p.kilo+kilo); p.kilo == 0 {
-		n.kick(p)
+	if p.perKB = max(0, p.perKB+perKB); p.perKB == 0 {
+		n.resume(p)
 	}
 }
 
-// Refuse makes a host refuse new connections, until as many calls of Accept.
-func (n *Net) Refuse(at Host) { n.host(at).busy++ }
+// Refuse makes a host reject new connections, until every Refuse is undone by Accept.
+func (n *Net) Refuse(at Host) { n.host(at).rejecting++ }
 
-// Accept takes back one Refuse.
+// Accept undoes one Refuse.
 func (n *Net) Accept(at Host) {
-	if h := n.host(at); h.busy > 0 {
-		h.busy--
+	if h := n.host(at); h.rejecting > 0 {
+		h.rejecting--
 	}
 }
 
-// Open lists the connections to a port that a host has open, oldest first.
+// Open lists the open connections that a host has accepted at a port, oldest first.
 func (n *Net) Open(at Host, port Port) []ConnID {
 	h := n.host(at)
 	var out []ConnID
@@ -87,7 +87,7 @@ func (n *Net) Open(at Host, port Port) []ConnID {
 	return out
 }
 
-// Reset ends a connection at both ends; what is on its way is lost.
+// Reset resets a connection at both ends and discards the data in flight.
 func (n *Net) Reset(id ConnID) {
 	if c := n.conns[id]; c != nil {
 		n.hits[Reset]++
@@ -95,71 +95,71 @@ func (n *Net) Reset(id ConnID) {
 	}
 }
 
-// ResetAll ends every connection that a host has, whoever dialled.
+// ResetAll resets all inbound and outbound connections of a host.
 func (n *Net) ResetAll(at Host) {
 	for _, c := range slices.Clone(n.host(at).conns) {
 		n.Reset(c.id)
 	}
 }
 
-// ResetAt loses the nth packet that arrives anywhere from here on, and its connection. It may
-// be called for several.
-func (n *Net) ResetAt(packet int64) { n.fuses = append(n.fuses, n.delivered+packet) }
+// ResetAt drops the nth packet that is delivered from now on, on any connection, and
+// resets that connection. Several resets may be scheduled.
+func (n *Net) ResetAt(packet int64) { n.resetAt = append(n.resetAt, n.delivered+packet) }
 
-// Followed are the packets that have arrived since ResetAt first struck, to the end of faults.
-// It says of each whether it was between the ends of the connection that was lost.
+// Followed has one element for each packet that was delivered between the first reset by
+// ResetAt and Heal. The element is true if the packet belongs to another connection with
+// the same hosts and port, where a retry would be sent.
 func (n *Net) Followed() []bool { return n.followed }
 
-// Delivered is how many packets have arrived.
+// Delivered returns the number of packets that have been delivered.
 func (n *Net) Delivered() int64 { return n.delivered }
 
 func (n *Net) reset(c *conn) {
 	c.loseNext = false
-	for side := range c.ways {
+	for side := range c.streams {
 		n.drop(c, Side(side))
 	}
-	// Each end hears it from the other.
+	// Each end receives a reset from the other.
 	n.post(c, Dialer, packet{kind: fin, why: WasReset})
 	n.post(c, Acceptor, packet{kind: fin, why: WasReset})
 }
 
-// LoseNextResponse resets the connection when its acceptor next sends something,
-// which is lost.
+// LoseNextResponse discards the acceptor's next send and resets the connection.
 func (n *Net) LoseNextResponse(id ConnID) {
 	if c := n.conns[id]; c != nil {
 		c.loseNext = true
 	}
 }
 
-// Hold lets nothing of what one end of a connection sends from now on arrive for a while.
+// Hold delays everything that one end sends from now on until d has passed.
 func (n *Net) Hold(id ConnID, from Side, d time.Duration) {
 	if c := n.conns[id]; c != nil {
-		c.ways[from].lastDue = max(c.ways[from].lastDue, n.k.Now().Add(d))
+		c.streams[from].lastDue = max(c.streams[from].lastDue, n.k.Now().Add(d))
 		n.held = append(n.held, held{c, from})
 	}
 }
 
-// held is what one end of a connection sends, which is late.
+// held is one direction of a connection that Hold has delayed.
 type held struct {
 	c    *conn
 	from Side
 }
 
-// Heal ends everything that lasts.
+// Heal ends all lasting faults.
 func (n *Net) Heal() {
-	n.fuses, n.struck = nil, nil
+	n.resetAt, n.firstReset = nil, nil
 	for _, h := range n.hosts { //pawl:unordered each by itself
-		h.busy = 0
+		h.rejecting = 0
 	}
 	for _, p := range n.order {
-		sound := p.silent+p.greedy == 0 && p.kilo == 0
-		p.silent, p.greedy, p.extra, p.kilo = 0, 0, 0, 0
-		if !sound {
-			n.kick(p)
+		healthy := p.blocked+p.blackHoles == 0 && p.perKB == 0
+		p.blocked, p.blackHoles, p.extra, p.perKB = 0, 0, 0, 0
+		if !healthy {
+			n.resume(p)
 		}
 	}
 	for _, h := range n.held {
-		n.hurry(h.c, h.from)
+		n.expedite(h.c, h.from)
 	}
 	n.held = nil
 }

@@ -29,10 +29,10 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// Host names a machine; who has which number is the world's to say.
+// Host identifies a machine. The caller assigns the numbers.
 type Host int
 
-// Port names what a host can be asked for.
+// Port identifies a listener of a host.
 type Port uint8
 
 // The ports of a node.
@@ -47,10 +47,10 @@ const (
 	ports
 )
 
-// ConnID names a connection; none is used twice in a run. The first is 1.
+// ConnID identifies a connection. Ids start at 1 and are not reused within a run.
 type ConnID uint64
 
-// Side is an end of a connection, and the direction that starts at it.
+// Side is one end of a connection. It also denotes the direction that starts at that end.
 type Side uint8
 
 const (
@@ -60,44 +60,43 @@ const (
 
 func (s Side) other() Side { return 1 - s }
 
-// Reason says why a connection ended.
+// Reason is the cause of a connection's end.
 type Reason string
 
 // The reasons.
 const (
-	Refused    Reason = "refused"  // nobody listened
-	WasReset   Reason = "reset"    // what was on its way is lost
-	PeerClosed Reason = "closed"   // everything sent before has arrived
+	Refused    Reason = "refused"  // there was no listener
+	WasReset   Reason = "reset"    // data in flight was lost
+	PeerClosed Reason = "closed"   // all data sent before the close has arrived
 	PeerIsGone Reason = "dangling" // the peer's machine does not know the connection
 )
 
-// Peer has one end of connections.
+// Peer receives the events at one end of its connections.
 type Peer interface {
-	// Opened says the connection can be used.
+	// Opened reports that the connection is established.
 	Opened(c ConnID)
-	// Received gives bytes, which belong to whoever sent them and are not
-	// changed any more.
+	// Received delivers bytes. They alias the sender's buffer and must not be modified.
 	Received(c ConnID, p []byte)
-	// Closed says the connection has ended at this end.
+	// Closed reports that the connection has ended at this end.
 	Closed(c ConnID, why Reason)
 }
 
-// Config is how the network behaves when nothing is wrong.
+// Config is the network's behaviour without faults.
 type Config struct {
 	MinDelay, MaxDelay time.Duration // one way
-	SplitPercent       int           // how many of 100 sends are cut in pieces
+	SplitPercent       int           // percentage of sends that are split into segments
 }
 
-// A Watcher is told what connections carry. It changes nothing.
+// A Watcher observes the traffic of all connections without affecting it.
 type Watcher interface {
-	// Dialed says between whom a connection is, before anything is sent.
+	// Dialed reports a new connection, before any data is sent on it.
 	Dialed(c ConnID, from, to Host, port Port)
-	// Sent is what one end has given to Send, and does not change.
+	// Sent reports the bytes that one end passed to Send. They must not be modified.
 	Sent(c ConnID, from Side, p []byte)
-	// Arrived says that so many more of the bytes that one end has sent are at the
-	// other, which is about to get them.
+	// Arrived reports the number of further bytes from one end that are about to be
+	// delivered to the other.
 	Arrived(c ConnID, from Side, bytes int)
-	// Lost says that what is still on its way from one end never arrives.
+	// Lost reports that the data in flight from one end is discarded.
 	Lost(c ConnID, from Side)
 }
 
@@ -108,49 +107,49 @@ type Net struct {
 	k     *kernel.Kernel
 	cfg   Config
 	hosts map[Host]*host
-	paths map[[2]Host]*path // by where from and where to
-	order []*path           // as they came
+	paths map[[2]Host]*path // by source and destination
+	order []*path           // in order of creation
 	conns map[ConnID]*conn
 	last  ConnID
 	hits  [faults]int64
 
-	delivered int64   // packets
-	fuses     []int64 // which of them take their connections with them
-	struck    *conn   // the first connection that ended so
-	followed  []bool  // see Followed
-	held      []held  // by Hold, since Heal
+	delivered  int64   // number of packets delivered
+	resetAt    []int64 // numbers of the packets at which ResetAt resets the connection
+	firstReset *conn   // the first connection that ResetAt reset
+	followed   []bool  // see Followed
+	held       []held  // directions delayed by Hold since the last Heal
 }
 
-// host is a machine; it refuses where nobody listens.
+// host is a machine. It rejects connections to ports without a listener.
 type host struct {
-	peers [ports]Peer
-	on    bool    // it has power
-	busy  int     // how many faults make it refuse who dials
-	conns []*conn // that have an end here, oldest first; some may have ended
-	prune int     // when conns is as long as that, those that ended are left out
+	peers     [ports]Peer
+	on        bool    // powered on
+	rejecting int     // number of active faults that make it reject connections
+	conns     []*conn // connections with an end here, oldest first; some may have ended
+	prune     int     // length of conns at which ended connections are removed
 }
 
-// path is the way from one host to another.
+// path is the one-way link from one host to another.
 type path struct {
-	to     *host
-	silent int           // how many faults keep it silent
-	greedy int           // how many faults let it swallow what is large
-	extra  time.Duration // on top of each delay
-	kilo   time.Duration // how long 1,000 bytes take, beside that
-	conns  []*conn       // that use it, oldest first; some may have ended
-	prune  int
-	dials  [ports]uint64 // how many connections were asked for, which names their random numbers
+	to         *host
+	blocked    int           // number of active faults that block it
+	blackHoles int           // number of active faults that drop its large packets
+	extra      time.Duration // added to every delay
+	perKB      time.Duration // transmission time of 1,000 bytes
+	conns      []*conn       // connections that use it, oldest first; some may have ended
+	prune      int
+	dials      [ports]uint64 // connection attempts so far; keys each connection's random stream
 }
 
-func (p *path) open() bool { return p.silent == 0 && p.to.on }
+func (p *path) open() bool { return p.blocked == 0 && p.to.on }
 
-// takes says whether a packet gets through.
-func (p *path) takes(q *packet) bool {
-	return p.open() && (p.greedy == 0 || len(q.data) <= smallPacket)
+// passes reports whether a packet can be delivered now.
+func (p *path) passes(q *packet) bool {
+	return p.open() && (p.blackHoles == 0 || len(q.data) <= smallPacket)
 }
 
-// smallPacket is how many bytes get through where the path between two hosts takes less
-// than they believe, and nobody tells them: what IPv6 promises, less the headers.
+// smallPacket is the largest payload that passes a path MTU black hole: the minimum IPv6
+// MTU minus the headers.
 const smallPacket = 1220
 
 type conn struct {
@@ -158,25 +157,25 @@ type conn struct {
 	hosts    [2]*host
 	port     Port
 	peers    [2]Peer // nil once the end is closed
-	ways     [2]way
+	streams  [2]stream
 	loseNext bool
-	over     bool // it is forgotten
+	ended    bool // removed from Net.conns
 }
 
-// way is one direction of a connection.
-type way struct {
+// stream is one direction of a connection.
+type stream struct {
 	path    *path
 	rng     *rand.Rand
-	queue   []packet // by due; those from head on are on their way
+	queue   []packet // ordered by due time; those from head on are in flight
 	head    int
 	lastDue clock.Instant
 }
 
-func (w *way) empty() bool { return w.head == len(w.queue) }
+func (w *stream) empty() bool { return w.head == len(w.queue) }
 
-func (w *way) front() *packet { return &w.queue[w.head] }
+func (w *stream) front() *packet { return &w.queue[w.head] }
 
-func (w *way) pop() packet {
+func (w *stream) pop() packet {
 	p := w.queue[w.head]
 	w.queue[w.head] = packet{}
 	if w.head++; w.head == len(w.queue) {
@@ -195,10 +194,10 @@ type packet struct {
 type kind uint8
 
 const (
-	syn    kind = iota // the dialer asks
-	synAck             // the acceptor agrees
+	syn    kind = iota // connection request
+	synAck             // connection accepted
 	data
-	fin // Closed at the other end
+	fin // delivered as Closed
 )
 
 // New returns a network without hosts.
@@ -206,42 +205,42 @@ func New(k *kernel.Kernel, cfg Config) *Net {
 	return &Net{k: k, cfg: cfg, hosts: map[Host]*host{}, paths: map[[2]Host]*path{}, conns: map[ConnID]*conn{}}
 }
 
-// Listen makes a host, which has power then, take connections at a port.
+// Listen powers a host on and makes p accept its connections at a port.
 func (n *Net) Listen(at Host, port Port, p Peer) {
 	h := n.host(at)
 	h.peers[port] = p
 	n.powerOn(h)
 }
 
-// Exit ends the process on a host: its connections are reset, and nobody
-// listens. It hears nothing of it itself.
+// Exit simulates the exit of a host's process: its listeners close and its connections are
+// reset. The process itself receives no events.
 func (n *Net) Exit(at Host) {
 	h := n.host(at)
-	n.silence(h, func(c *conn, side Side) { n.post(c, side, packet{kind: fin, why: WasReset}) })
+	n.closeAll(h, func(c *conn, side Side) { n.post(c, side, packet{kind: fin, why: WasReset}) })
 	n.powerOn(h)
 }
 
-// PowerOff ends the process on a host without a word.
+// PowerOff simulates a power cut. Unlike Exit, it does not notify the other ends.
 func (n *Net) PowerOff(at Host) {
 	h := n.host(at)
-	n.silence(h, func(*conn, Side) {})
+	n.closeAll(h, func(*conn, Side) {})
 	h.on = false
 }
 
-func (n *Net) silence(h *host, tell func(*conn, Side)) {
+func (n *Net) closeAll(h *host, notify func(*conn, Side)) {
 	for _, c := range h.conns {
 		for side := range c.peers {
 			if c.hosts[side] == h && c.peers[side] != nil {
 				c.peers[side] = nil
 				n.drop(c, Side(side))
-				tell(c, Side(side))
+				notify(c, Side(side))
 			}
 		}
 	}
 	h.peers, h.conns = [ports]Peer{}, nil
 }
 
-// PowerOn gives a host power again; Listen may come later.
+// PowerOn restores a host's power, without starting any listener.
 func (n *Net) PowerOn(at Host) { n.powerOn(n.host(at)) }
 
 func (n *Net) powerOn(h *host) {
@@ -251,23 +250,23 @@ func (n *Net) powerOn(h *host) {
 	h.on = true
 	for _, p := range n.order {
 		if p.to == h {
-			n.kick(p)
+			n.resume(p)
 		}
 	}
 }
 
-// Dial opens a connection from one host to a port of another. Opened or Closed
-// follows, unless the way is silent or the other host has no power.
+// Dial opens a connection from one host to a port of another. p then receives Opened or
+// Closed, unless the link is blocked or the other host is powered off.
 func (n *Net) Dial(from, to Host, port Port, p Peer) ConnID {
 	n.last++
 	c := &conn{id: n.last, port: port, hosts: [2]*host{n.host(from), n.host(to)}, peers: [2]Peer{Dialer: p}}
-	there := n.path(from, to)
-	there.dials[port]++
-	for side, path := range [2]*path{there, n.path(to, from)} {
-		c.ways[side] = way{path: path, rng: n.k.Stream("link", uint64(from), uint64(to), uint64(port), there.dials[port], uint64(side))}
-		path.conns = remember(path.conns, &path.prune, c)
+	forward := n.path(from, to)
+	forward.dials[port]++
+	for side, path := range [2]*path{forward, n.path(to, from)} {
+		c.streams[side] = stream{path: path, rng: n.k.Stream("link", uint64(from), uint64(to), uint64(port), forward.dials[port], uint64(side))}
+		path.conns = appendConn(path.conns, &path.prune, c)
 	}
-	c.hosts[Dialer].conns = remember(c.hosts[Dialer].conns, &c.hosts[Dialer].prune, c)
+	c.hosts[Dialer].conns = appendConn(c.hosts[Dialer].conns, &c.hosts[Dialer].prune, c)
 	n.conns[c.id] = c
 	if n.Watch != nil {
 		n.Watch.Dialed(c.id, from, to, port)
@@ -276,13 +275,13 @@ func (n *Net) Dial(from, to Host, port Port, p Peer) ConnID {
 	return c.id
 }
 
-// remember adds a connection to a list, and leaves out those that are over when
-// the list has doubled.
-func remember(list []*conn, prune *int, c *conn) []*conn {
+// appendConn appends a connection to a list. Whenever the list has doubled, it first
+// removes the connections that have ended.
+func appendConn(list []*conn, prune *int, c *conn) []*conn {
 	if len(list) >= max(*prune, 16) {
 		alive := list[:0]
 		for _, old := range list {
-			if !old.over {
+			if !old.ended {
 				alive = append(alive, old)
 			}
 		}
@@ -293,7 +292,7 @@ func remember(list []*conn, prune *int, c *conn) []*conn {
 	return append(list, c)
 }
 
-// Send sends p, which must not change any more.
+// Send sends p, which the caller must not modify afterwards.
 func (n *Net) Send(id ConnID, from Side, p []byte) {
 	c := n.conns[id]
 	if c == nil || c.peers[from] == nil || len(p) == 0 {
@@ -307,7 +306,7 @@ func (n *Net) Send(id ConnID, from Side, p []byte) {
 		n.reset(c)
 		return
 	}
-	rng := c.ways[from].rng
+	rng := c.streams[from].rng
 	if kernel.Percent(rng, n.cfg.SplitPercent) {
 		n.hits[Split]++
 		for range 1 + rng.IntN(3) {
@@ -322,8 +321,8 @@ func (n *Net) Send(id ConnID, from Side, p []byte) {
 	n.post(c, from, packet{kind: data, data: p})
 }
 
-// Close ends the connection at one end. The other end gets what was sent
-// before, then Closed.
+// Close closes one end of a connection. The other end receives the data that was already
+// sent, then Closed.
 func (n *Net) Close(id ConnID, from Side) {
 	c := n.conns[id]
 	if c == nil || c.peers[from] == nil {
@@ -334,63 +333,64 @@ func (n *Net) Close(id ConnID, from Side) {
 	n.forget(c)
 }
 
-// drop loses what is on its way from one end.
+// drop discards the packets in flight from one end.
 func (n *Net) drop(c *conn, from Side) {
 	if n.Watch != nil {
 		n.Watch.Lost(c.id, from)
 	}
-	c.ways[from].queue, c.ways[from].head = nil, 0
+	c.streams[from].queue, c.streams[from].head = nil, 0
 }
 
-// post puts a packet on its way.
+// post queues a packet and schedules its delivery.
 func (n *Net) post(c *conn, from Side, p packet) {
-	w := &c.ways[from]
+	w := &c.streams[from]
 	delay := kernel.Skewed(w.rng, n.cfg.MinDelay, n.cfg.MaxDelay) + w.path.extra
-	p.due = max(w.lastDue, n.k.Now().Add(delay)).Add(time.Duration(len(p.data)) * w.path.kilo / 1000)
+	p.due = max(w.lastDue, n.k.Now().Add(delay)).Add(time.Duration(len(p.data)) * w.path.perKB / 1000)
 	w.lastDue = p.due
 	w.queue = append(w.queue, p)
 	n.k.At(p.due, n, kernel.What(from), uint64(c.id))
 }
 
-// kick sends on what waited until a path was open, or wide.
-func (n *Net) kick(p *path) {
+// resume schedules the packets that were waiting for a fault on the path to end.
+func (n *Net) resume(p *path) {
 	if !p.open() {
 		return
 	}
 	for _, c := range p.conns {
-		for side := range c.ways {
-			if w := &c.ways[side]; w.path == p && !w.empty() {
-				n.hurry(c, Side(side))
+		for side := range c.streams {
+			if w := &c.streams[side]; w.path == p && !w.empty() {
+				n.expedite(c, Side(side))
 			}
 		}
 	}
 }
 
-// hurry lets what one end of a connection has sent arrive soon, unless the path is narrow.
-func (n *Net) hurry(c *conn, from Side) {
-	w, soon := &c.ways[from], n.k.Now().Add(n.cfg.MaxDelay)
-	if w.path.kilo == 0 {
-		w.hasten(soon)
+// expedite schedules the packets in flight from one end for delivery within MaxDelay,
+// unless the path's bandwidth is limited.
+func (n *Net) expedite(c *conn, from Side) {
+	w, soon := &c.streams[from], n.k.Now().Add(n.cfg.MaxDelay)
+	if w.path.perKB == 0 {
+		w.capDue(soon)
 	}
 	n.k.At(soon, n, kernel.What(from), uint64(c.id))
 }
 
-// hasten makes everything that is on its way arrive by an instant.
-func (w *way) hasten(by clock.Instant) {
+// capDue makes all packets in flight due at or before the given instant.
+func (w *stream) capDue(by clock.Instant) {
 	for i := range w.queue[w.head:] {
 		w.queue[w.head+i].due = min(w.queue[w.head+i].due, by)
 	}
 	w.lastDue = min(w.lastDue, by)
 }
 
-// Happen delivers what is due on one way of one connection.
+// Happen delivers the packets that are due in one direction of one connection.
 func (n *Net) Happen(from kernel.What, id uint64) {
 	c := n.conns[ConnID(id)]
 	if c == nil {
 		return
 	}
-	w := &c.ways[from]
-	for !w.empty() && w.front().due <= n.k.Now() && w.path.takes(w.front()) {
+	w := &c.streams[from]
+	for !w.empty() && w.front().due <= n.k.Now() && w.path.passes(w.front()) {
 		n.deliver(c, Side(from), w.pop())
 	}
 	n.forget(c)
@@ -398,12 +398,12 @@ func (n *Net) Happen(from kernel.What, id uint64) {
 
 func (n *Net) deliver(c *conn, from Side, p packet) {
 	n.delivered++
-	if n.struck != nil {
-		n.followed = append(n.followed, c != n.struck && c.port == n.struck.port && c.hosts == n.struck.hosts)
+	if n.firstReset != nil {
+		n.followed = append(n.followed, c != n.firstReset && c.port == n.firstReset.port && c.hosts == n.firstReset.hosts)
 	}
-	if slices.Contains(n.fuses, n.delivered) {
-		if n.struck == nil {
-			n.struck = c
+	if slices.Contains(n.resetAt, n.delivered) {
+		if n.firstReset == nil {
+			n.firstReset = c
 		}
 		n.Reset(c.id)
 		return
@@ -415,12 +415,12 @@ func (n *Net) deliver(c *conn, from Side, p packet) {
 	case syn:
 		h := c.hosts[Acceptor]
 		l := h.peers[c.port]
-		if l == nil || h.busy > 0 {
+		if l == nil || h.rejecting > 0 {
 			n.post(c, Acceptor, packet{kind: fin, why: Refused})
 			return
 		}
 		c.peers[Acceptor] = l
-		h.conns = remember(h.conns, &h.prune, c)
+		h.conns = appendConn(h.conns, &h.prune, c)
 		l.Opened(c.id)
 		n.post(c, Acceptor, packet{kind: synAck})
 	case synAck:
@@ -452,23 +452,23 @@ func (n *Net) deliver(c *conn, from Side, p packet) {
 
 var packetNames = [...]string{"syn", "syn-ack", "data", "fin"}
 
-// forget drops a connection that has no end and nothing on its way to one.
+// forget removes a connection once both ends are closed and no packet is in flight.
 func (n *Net) forget(c *conn) {
 	for _, p := range c.peers {
 		if p != nil {
 			return
 		}
 	}
-	if c.ways[Dialer].empty() && c.ways[Acceptor].empty() {
-		c.over = true
+	if c.streams[Dialer].empty() && c.streams[Acceptor].empty() {
+		c.ended = true
 		delete(n.conns, c.id)
 	}
 }
 
-// Carries says whether anything is on its way on a connection to a port.
+// Carries reports whether any connection to a port has packets in flight.
 func (n *Net) Carries(port Port) bool {
 	for _, c := range n.conns { //pawl:unordered whether there is one
-		if c.port == port && !(c.ways[Dialer].empty() && c.ways[Acceptor].empty()) {
+		if c.port == port && !(c.streams[Dialer].empty() && c.streams[Acceptor].empty()) {
 			return true
 		}
 	}

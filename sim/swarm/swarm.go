@@ -17,97 +17,93 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// Config is one run apart from its seed. It prints as name=value words and
-// parses from them, so a run can be repeated from text alone.
+// Config holds all parameters of a run except its seed. Its text form is a list of
+// name=value words, from which the run can be repeated.
 type Config struct {
-	// DurationMillis is how long there is load and faults.
+	// DurationMillis is the length of the phase with load and faults.
 	DurationMillis int64
-	// Nodes is how many nodes there are, the first Voters of which vote.
+	// Nodes is the cluster size. The first Voters nodes are the voters of the metadata
+	// quorum.
 	Nodes, Voters int64
-	// Replication is how many replicas a partition has, MinISR how many of them
-	// must be in sync for what is produced with acks=all. Kafka:
-	// min.insync.replicas.
+	// Replication is the replication factor, and MinISR is min.insync.replicas.
 	Replication, MinISR int64
-	// LagMillis is how long a follower may be behind and in sync. Kafka:
-	// replica.lag.time.max.ms.
+	// LagMillis is replica.lag.time.max.ms.
 	LagMillis int64
-	// SessionMillis is how long a broker may be silent. Kafka:
-	// broker.session.timeout.ms.
+	// SessionMillis is broker.session.timeout.ms.
 	SessionMillis int64
-	// RebalanceSeconds is how often leaders are given back. Kafka:
-	// leader.imbalance.check.interval.seconds.
+	// RebalanceSeconds is leader.imbalance.check.interval.seconds.
 	RebalanceSeconds int64
-	// Producers, Idempotent and Readers are how many clients of each kind.
+	// Producers, Idempotent and Readers are the numbers of plain producers, idempotent
+	// producers and consumers.
 	Producers, Idempotent, Readers int64
-	// Deleters is how many clients delete records of what the others write.
+	// Deleters is the number of clients that send DeleteRecords.
 	Deleters int64
-	// Pipelines is how many idempotent producers there are that send several
-	// batches before the first is answered, to a partition of their own.
+	// Pipelines is the number of idempotent producers with several batches in flight. Each
+	// has its own partition.
 	Pipelines int64
-	// Passers is how many clients create and delete topics of one name: 0 or 1.
+	// Passers is the number of clients that repeatedly create and delete one topic: 0 or 1.
 	Passers int64
-	// Admins is how many clients create, delete and configure topics of few names.
+	// Admins is the number of clients that create, delete and configure a small set of
+	// topics.
 	Admins int64
-	// Committers is how many clients commit and fetch offsets of groups.
+	// Committers is the number of clients that commit and fetch group offsets.
 	Committers int64
-	// Fleeting says whether they commit offsets of the topics of admins, too: 0 or 1.
-	// ForgetPerMille is how often a committer deletes offsets, in a thousand turns.
-	// ExpiryMillis is how often a coordinator looks for offsets that have expired.
-	// Kafka: offsets.retention.check.interval.ms. OperateOffsets is how many of ten
-	// moves of an operator are of __consumer_offsets.
+	// Fleeting is 1 if committers also commit offsets for the admins' topics. ForgetPerMille
+	// is the number of a committer's operations per thousand that delete offsets.
+	// ExpiryMillis is offsets.retention.check.interval.ms. OperateOffsets is the number of
+	// an operator's moves in ten that concern __consumer_offsets.
 	Fleeting, ForgetPerMille, ExpiryMillis, OperateOffsets int64
-	// Members is how many consumers there are in one group, which speak the classic
-	// protocol (MemberKind 0), that of KIP-848 (1), or some of them each (2).
-	// MemberSessionMillis is their session timeout, MemberRebalanceMillis their rebalance
-	// timeout, and MemberDelayMillis group.initial.rebalance.delay.ms.
+	// Members is the size of the consumer group. MemberKind selects its protocol: classic
+	// (0), KIP-848 (1) or a mix (2). MemberSessionMillis and MemberRebalanceMillis are the
+	// members' session and rebalance timeouts. MemberDelayMillis is
+	// group.initial.rebalance.delay.ms.
 	Members, MemberKind, MemberSessionMillis, MemberRebalanceMillis, MemberDelayMillis int64
-	// MemberTopics is how many topics there are beside the one for members of KIP-848 to
-	// choose, who then subscribe to different ones, also by an expression.
+	// MemberTopics is the number of additional topics. KIP-848 members subscribe to
+	// different subsets of them, by name or by regular expression.
 	MemberTopics int64
-	// Operators is how many clients move partitions, leaders and voters: 0 or 1.
-	// OperateMillis is the longest pause of one.
+	// Operators is the number of clients that reassign partitions, elect leaders and change
+	// voters: 0 or 1. OperateMillis is the longest pause between their operations.
 	Operators, OperateMillis int64
-	// Growth is how many partitions they add to the topic.
+	// Growth is the number of partitions that operators add to the main topic.
 	Growth int64
-	// Lax says whether there is a topic that anybody may lead: 1 by its
-	// configuration, 2 because an operator says so. It has LaxReplicas. With 3 the topic
-	// is as others are, but that nothing waits for the disk (pawl.flush=os).
+	// Lax adds a topic that may lose records: 1 enables unclean elections in its config, 2
+	// has an operator request them, and 3 sets pawl.flush=os instead. 0 adds none.
+	// LaxReplicas is its replication factor with 1 or 2.
 	Lax, LaxReplicas int64
-	// Ruin says whether bytes are destroyed on any node, so that all copies may be gone: then
-	// nothing is owed but that nobody is told anything false.
+	// Ruin is 1 if corruption may hit every node, so that all copies of a record may be
+	// lost. The run then checks only that no client receives wrong data.
 	Ruin int64
-	// Hasty is how many operators change who votes without waiting for an answer,
-	// each on its own.
+	// Hasty is the number of operators that change the voter set concurrently, without
+	// waiting for responses.
 	Hasty int64
-	// Sessions is over how many connections they are spread.
+	// Sessions is the number of connections that the clients share.
 	Sessions int64
-	// Partitions of the one topic.
+	// Partitions is the partition count of the main topic.
 	Partitions int64
-	// Acks of the producers that are not idempotent: -1, 0 or 1.
+	// Acks is the acks setting of the non-idempotent producers: -1, 0 or 1.
 	Acks int64
-	// MaxBatch is the most records in a batch, MaxRecord their values' most bytes.
+	// MaxBatch is the maximum number of records in a batch. MaxRecord is the maximum size of
+	// a record's value, in bytes.
 	MaxBatch, MaxRecord int64
-	// ReadBytes is what a read asks for at most. Kafka: max.partition.fetch.bytes.
+	// ReadBytes is the consumers' max.partition.fetch.bytes.
 	ReadBytes int64
-	// ThinkMicros is the longest pause of a client.
+	// ThinkMicros is the longest pause between a client's operations.
 	ThinkMicros int64
-	// PatienceMillis is how long a client waits for an answer.
+	// PatienceMillis is the clients' request timeout.
 	PatienceMillis int64
-	// Compressed is how many of 10 batches are.
+	// Compressed is the number of batches in ten that are compressed.
 	Compressed int64
 
 	// SegmentBytes is the topic's segment.bytes.
 	SegmentBytes int64
-	// LargeAppend, JournalFileBytes, JournalGrowBytes and IndexIntervalBytes are
-	// the store's.
+	// LargeAppend, JournalFileBytes, JournalGrowBytes and IndexIntervalBytes configure the
+	// storage engine.
 	LargeAppend, JournalFileBytes, JournalGrowBytes, IndexIntervalBytes int64
-	// CheckpointBytes is after how many bytes the node begins a checkpoint.
+	// CheckpointBytes is the number of written bytes that triggers a checkpoint.
 	CheckpointBytes int64
-	// FreeMillis is how long files may stay that nothing needs. Kafka:
-	// log.segment.delete.delay.ms.
+	// FreeMillis is log.segment.delete.delay.ms.
 	FreeMillis int64
-	// SnapshotEntries is how long the metadata log becomes before it is replaced by
-	// the image it comes to.
+	// SnapshotEntries is the number of metadata log entries that triggers a snapshot.
 	SnapshotEntries int64
 
 	// Search paces the faults and selects scenarios.
@@ -122,12 +118,13 @@ type Config struct {
 	// Compression selects the brokers' compression.type; see CompressionType.
 	Compression int64
 
-	// NetMicros and DiskMicros are the longest usual delay of a packet, and of a
-	// job that waits for its turn.
+	// NetMicros and DiskMicros are the longest delays of a packet and of a queued disk job,
+	// in the absence of faults.
 	NetMicros, DiskMicros int64
-	// SplitPercent is how many sends arrive in pieces.
+	// SplitPercent is the percentage of sends that arrive in several segments.
 	SplitPercent int64
-	// RestartPercent is how many of an idempotent producer's retries are restarts.
+	// RestartPercent is the percentage of an idempotent producer's retries that are restarts
+	// instead.
 	RestartPercent int64
 
 	// Cleanup configures retention, compaction, upgrades and resource limits.
@@ -148,20 +145,20 @@ type Config struct {
 	namedFaults [faultspec.MaxNamed]int64
 }
 
-// MostNodes is how many nodes a run has at most.
+// MostNodes is the maximum cluster size.
 const MostNodes = 7
 
-// ErrConfig says that a configuration cannot be read or makes no sense.
+// ErrConfig means that a configuration is malformed or invalid.
 var ErrConfig = errors.New("run configuration")
 
-// field is one number by name, with its range.
+// field is one named setting and its valid range.
 type field struct {
 	name     string
 	value    *int64
 	min, max int64
 }
 
-// fields lists everything, in printing order.
+// fields lists all settings in the order in which they are printed.
 func (c *Config) fields() []field {
 	out := []field{
 		{"duration_ms", &c.DurationMillis, 1, 1 << 40},
@@ -236,7 +233,7 @@ func (c *Config) fields() []field {
 	return append(out, c.searchFields()...)
 }
 
-// String is the configuration as words; what is as in Plain is left out.
+// String returns the settings that differ from Plain, as name=value words.
 func (c Config) String() string {
 	var b strings.Builder
 	plain := Plain()
@@ -255,7 +252,7 @@ func (c Config) String() string {
 	return b.String()
 }
 
-// Set changes what text names, as String prints it.
+// Set applies name=value words to c and validates the result.
 func (c *Config) Set(text string) error {
 	fields := c.fields()
 	for _, word := range strings.Fields(text) {
@@ -273,7 +270,7 @@ func (c *Config) Set(text string) error {
 	return c.Validate()
 }
 
-// Parse reads what String prints.
+// Parse is the inverse of String.
 func Parse(text string) (Config, error) {
 	c := Plain()
 	err := c.Set(text)
@@ -301,7 +298,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Base is a small run without faults.
+// Base returns the configuration of a small run without faults.
 func Base() Config {
 	return Config{
 		DurationMillis: 2000, Nodes: 1, Voters: 1, Replication: 1, MinISR: 1, LagMillis: 30_000, SessionMillis: 9000, RebalanceSeconds: 300, Producers: 2, Idempotent: 2, Readers: 2, Deleters: 1, Pipelines: 1, Passers: 1, Admins: 1, Committers: 2, ExpiryMillis: 600_000, MemberSessionMillis: 1000, MemberRebalanceMillis: 1000, OperateMillis: 500, LaxReplicas: 2, Sessions: 6, Partitions: 3, Acks: -1,
@@ -312,9 +309,9 @@ func Base() Config {
 	}
 }
 
-// Draw makes the run of a seed, of a given length; faults are those it may
-// have. If nodes is 0 that is drawn too, and without a duration one node has two
-// seconds and more have ten.
+// Draw derives a configuration from a seed. It enables a random subset of faults. If nodes
+// is 0, the cluster size is drawn too. If duration is 0, it is two seconds for a single
+// node and ten for a cluster.
 func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config {
 	c := Base()
 	c.DurationMillis = duration.Milliseconds()
@@ -378,7 +375,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	return c
 }
 
-// drawCluster draws how many nodes there are, and how many vote.
+// drawCluster draws the numbers of nodes and voters.
 func (c *Config) drawCluster(seed uint64, nodes int64) {
 	rng := kernel.Stream(seed, "swarm cluster")
 	drawn := []int64{1, 2, 3, 3, 3, 3, 4, 5, 7}[rng.IntN(9)]
@@ -392,7 +389,7 @@ func (c *Config) drawCluster(seed uint64, nodes int64) {
 	c.Voters = voters
 }
 
-// drawMembers draws what a consumer group is like, if there is one.
+// drawMembers draws the size and settings of the consumer group.
 func (c *Config) drawMembers(seed uint64) {
 	rng := kernel.Stream(seed, "swarm members")
 	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
@@ -402,15 +399,15 @@ func (c *Config) drawMembers(seed uint64) {
 	c.MemberDelayMillis = one(0, 0, 200)
 	rng = kernel.Stream(seed, "swarm members' patience")
 	if rng.IntN(4) == 0 {
-		c.MemberRebalanceMillis = 20_000 // so that one that lasts as long is seen
+		c.MemberRebalanceMillis = 20_000 // long enough to notice a rebalance that waits for the timeout
 	}
 	if rng = kernel.Stream(seed, "swarm members' choice"); c.MemberKind == 1 {
 		c.MemberTopics = []int64{0, 2, 3}[rng.IntN(3)]
 	}
 }
 
-// drawReplication draws how often things are stored. What destroys a disk is
-// survived only by what is on two.
+// drawReplication draws the replication settings. A run that destroys data gets at least
+// two replicas and a minimum ISR of two, so that acknowledged records survive.
 func (c *Config) drawReplication(seed uint64) {
 	rng := kernel.Stream(seed, "swarm replication")
 	c.Replication = min(c.Nodes, []int64{3, 3, 3, 2, 1}[rng.IntN(5)])
@@ -429,12 +426,13 @@ func (c *Config) drawReplication(seed uint64) {
 			c.Ruin = max(0, kernel.Stream(seed, "swarm ruin").Int64N(4)-2)
 		}
 	} else if rng := kernel.Stream(seed, "swarm hasty"); rng.IntN(2) == 0 {
-		c.Hasty = 2 // so few may vote in the end that one disk less would be too many
+		c.Hasty = 2 // only without data loss: the quorum may become too small to lose a disk
 	}
 }
 
-// drawFlush draws whether there is a topic that is not synced. Then others do little, since
-// their syncs are for everybody. What destroys a disk may take all there is of it.
+// drawFlush draws whether there is a topic with pawl.flush=os. If so, it reduces the other
+// load, whose syncs would make that topic durable too. Clusters with destructive faults
+// are excluded, since those could remove every copy of its records.
 func (c *Config) drawFlush(seed uint64) {
 	if c.Nodes > 1 && c.Destroys() || kernel.Stream(seed, "swarm flush").IntN(8) != 0 {
 		return
