@@ -7,44 +7,45 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Memory that a request takes has two parts, so that a client which sends a big
-// frame slowly holds no more than the frame: its Cost, taken before the body is
-// read, and its Growth, taken before it is decoded. The Growth of a small frame
-// is in its Cost, which spares the second step. Whoever takes them from two
-// budgets in this order cannot get stuck: what holds a Growth waits for nothing.
+// A request reserves memory in two steps, so that a client that sends a large frame slowly
+// holds no more than the frame's size. Cost is reserved before the body is read, and
+// Growth before it is decoded. For a small frame, Cost includes Growth, which saves the
+// second step. Reserving from two separate budgets in this order cannot deadlock, because
+// a request that holds its Growth waits for no more memory.
 
 const (
-	// MaxPlainFrame is the longest frame of any API but Produce and SyncGroup, unless
-	// the request memory allows more. A hundred thousand partitions fit.
+	// MaxPlainFrame is the frame size limit of all APIs except Produce and SyncGroup, unless
+	// the request memory allows more. It fits 100,000 partitions.
 	MaxPlainFrame = 4 << 20 // bytes
-	// CostHeader is how many bytes of a frame Cost looks at.
+	// CostHeader is the number of leading bytes of a frame that Cost needs.
 	CostHeader = 2
 
 	smallFrame = 4 << 10 // bytes
-	// requestCost covers what a request takes beside its frame: its structs, its
-	// slot in the order, its response.
+	// requestCost covers a request's fixed overhead: its structs, its slot in the Order and
+	// its response.
 	requestCost = 1 << 10 // bytes
-	// plainGrowth bounds what decoding makes of one byte of a frame: kmsg takes
-	// two bytes to be an element of at most 64.
+	// plainGrowth bounds the decoded bytes per byte of a frame: kmsg decodes two bytes to an
+	// element of at most 64.
 	plainGrowth = 32
-	// plainHeld is what a well-formed request holds of that while it waits.
+	// plainHeld is the same ratio for a well-formed request, which it holds while it is
+	// pending.
 	plainHeld = 2
-	// elementBytes is the least frame size that makes one topic or partition of
-	// a Produce plausible: a partition has at least a batch with one record.
+	// elementBytes is the minimum number of frame bytes per topic or partition of a Produce.
+	// A partition carries at least one batch with one record.
 	elementBytes = 40
-	// elementCost is what decoding makes of one.
+	// elementCost is the decoded size of one topic or partition.
 	elementCost = 104 // bytes
-	// freeElements are plausible in every Produce.
+	// freeElements is the number of topics and partitions that a Produce of any size may
+	// have.
 	freeElements = 16
-	// produceGrowth bounds what decoding makes of one byte of a Produce that
-	// passed countProduce, beside freeElements.
+	// produceGrowth bounds the decoded bytes per byte of a Produce that passed countProduce,
+	// not counting freeElements.
 	produceGrowth = (elementCost + elementBytes - 1) / elementBytes
 )
 
-// Cost says how much memory, in bytes, a frame of the given size takes from
-// before it is read until its response is sent. header is the first CostHeader
-// bytes of the frame. It returns ErrFrameSize if a frame of that API is never so
-// long.
+// Cost returns the bytes of memory to reserve for a frame of the given size, from before
+// it is read until its response is sent. header is the frame's first CostHeader bytes. It
+// returns ErrFrameSize if the frame exceeds the limit of its API.
 func Cost(header []byte, size int) (int64, error) { return CostWithin(header, size, 0) }
 
 // CostWithin is Cost for a node with memoryBytes of request memory. It also allows a frame
@@ -64,9 +65,9 @@ func CostWithin(header []byte, size int, memoryBytes int64) (int64, error) {
 	return requestCost + freeElements*elementCost + (1+produceGrowth)*int64(size), nil
 }
 
-// Growth says how much memory, in bytes, decoding the frame may take, beside
-// its Cost. It returns ErrMalformed for a Produce of more topics and partitions
-// than fit into its length, and for a SyncGroup of too many assignments.
+// Growth returns the bytes of memory that decoding the frame may need in addition to its
+// Cost. It returns ErrMalformed for a Produce with more topics and partitions than its
+// size allows, and for a SyncGroup with too many assignments.
 func Growth(frame []byte) (int64, error) {
 	if len(frame) <= smallFrame {
 		return 0, nil
@@ -97,8 +98,8 @@ func Growth(frame []byte) (int64, error) {
 	return elementCost * int64(elements), nil
 }
 
-// Held says how much of a frame's Cost and Growth the decoded request still
-// takes. It is never more.
+// Held returns the parts of the frame's Cost and Growth that the decoded request still
+// needs. They never exceed what was reserved.
 func (r *Request) Held() (cost, growth int64) {
 	elements := int64(2 * len(r.Produce))
 	switch produce := r.Produce != nil; {
@@ -118,8 +119,8 @@ const produceFlexible = 9
 // produceTopicID is the first version of Produce that names topics by id.
 const produceTopicID = 13
 
-// countProduce walks a Produce body and counts its topics and partitions. It
-// refuses one with too many for its length, before any memory is made for them.
+// countProduce counts the topics and partitions of a Produce body without decoding it. It
+// rejects a body with too many for its size, before memory is allocated for them.
 func countProduce(p []byte, version int16) (elements int, err error) {
 	flexible := version >= produceFlexible
 	r := newReader(p)
@@ -127,11 +128,11 @@ func countProduce(p []byte, version int16) (elements int, err error) {
 		r.Span(r.size(flexible, 2)) // transactional id
 	}
 	r.Span(2 + 4) // acks, timeout
-	most := freeElements + len(p)/elementBytes
+	limit := freeElements + len(p)/elementBytes
 	topics := r.size(flexible, 4)
 	elements = topics
 	for range topics {
-		if elements > most || !r.Ok() {
+		if elements > limit || !r.Ok() {
 			break
 		}
 		if version >= produceTopicID {
@@ -142,7 +143,7 @@ func countProduce(p []byte, version int16) (elements int, err error) {
 		partitions := r.size(flexible, 4)
 		elements += partitions
 		for range partitions {
-			if elements > most || !r.Ok() {
+			if elements > limit || !r.Ok() {
 				break
 			}
 			r.Span(4)
@@ -155,8 +156,8 @@ func countProduce(p []byte, version int16) (elements int, err error) {
 			r.skipTags()
 		}
 	}
-	if elements > most {
+	if elements > limit {
 		return 0, fmt.Errorf("more topics and partitions than %d bytes can hold", len(p))
 	}
-	return elements, nil // kmsg finds what else is wrong
+	return elements, nil // kmsg detects any other malformation
 }

@@ -6,19 +6,19 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// DamagedLog names a log that has lost records which it acknowledged.
+// DamagedLog identifies a log that has lost acknowledged records.
 type DamagedLog struct {
 	Topic metadata.TopicID
 	Index int32
-	// Epoch is the partition's, as the node knows it that has found the damage. Who has
-	// lost a log is in sync again, if ever, in a later one, with another log. It means
-	// nothing in a registration, before which the node has got nothing from others.
+	// Epoch is the partition epoch that the node knew when it found the loss. The replica
+	// can rejoin the ISR only in a later epoch, with a new log. Epoch is unused in a
+	// registration, since the node has not replicated anything by then.
 	Epoch metadata.PartitionEpoch
 }
 
 const damagedSize = 16 + 4 + 4
 
-// EncodeDamaged returns logs as they are in the tag TagDamaged.
+// EncodeDamaged encodes logs as the value of TagDamaged.
 func EncodeDamaged(logs []DamagedLog) []byte {
 	b := make([]byte, 0, len(logs)*damagedSize)
 	for _, d := range logs {
@@ -29,8 +29,7 @@ func EncodeDamaged(logs []DamagedLog) []byte {
 	return b
 }
 
-// DecodeDamaged reads what EncodeDamaged made. It reports false if b is not
-// that.
+// DecodeDamaged is the inverse of EncodeDamaged. It reports false if b is malformed.
 func DecodeDamaged(b []byte) ([]DamagedLog, bool) {
 	if len(b)%damagedSize != 0 {
 		return nil, false

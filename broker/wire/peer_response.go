@@ -12,21 +12,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// minResponse is the shortest response: its correlation id.
+// minResponse is the size of the shortest response, which is only a correlation id.
 const minResponse = 4 // bytes
 
-// ResponseSize is FrameSize for responses of another node.
+// ResponseSize is like FrameSize, for a response from another node.
 func ResponseSize(prefix []byte, max int) (int, error) {
 	return frameSize(prefix, minResponse, max)
 }
 
-// Correlation is the correlation id of a response, given without its length.
+// Correlation returns the correlation id of a response frame without its length prefix.
 func Correlation(frame []byte) int32 { return int32(binary.BigEndian.Uint32(frame)) }
 
-// DecodeResponse reads the response to req from a frame, which is without its
-// length and belongs to the response from then on. The response is a
-// kmsg.Response, or a *Fetched if req is a Fetch, whose records are checked. An
-// error matches ErrMalformed.
+// DecodeResponse decodes the response to req from a frame without its length prefix, and
+// takes ownership of the frame. The result is a kmsg.Response or, for a Fetch, a *Fetched
+// with verified batches. An error matches ErrMalformed.
 func DecodeResponse(req kmsg.Request, frame []byte) (any, error) {
 	assert.That(!OneWay(req), "wire: response to a one-way request")
 	resp := req.ResponseKind()
@@ -56,7 +55,7 @@ func readResponse(resp kmsg.Response, frame []byte) error {
 	return nil
 }
 
-// fetched cuts the records of a Fetch response into batches.
+// fetched splits the records of a Fetch response into batches and verifies them.
 func fetched(r *kmsg.FetchResponse, size int) *Fetched {
 	f := &Fetched{ErrorCode: r.ErrorCode, SessionID: r.SessionID, Size: int64(size)}
 	n := 0

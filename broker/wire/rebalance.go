@@ -7,37 +7,37 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Rebalance is why a group began to look for another generation, or, if it is one of
-// KIP-848, has another epoch.
+// Rebalance records why a classic group started a rebalance, or why the epoch of a KIP-848
+// group changed.
 type Rebalance struct {
 	At         int64  `json:"at"`             // milliseconds since 1970, by the coordinator's clock
-	Generation int32  `json:"generation"`     // or epoch, that ended
-	Reason     string `json:"reason"`         // as the coordinator sees it
-	Said       string `json:"said,omitempty"` // what the client gave as its reason (KIP-800)
-	// Who caused it, if it was one member.
+	Generation int32  `json:"generation"`     // the generation or epoch that ended
+	Reason     string `json:"reason"`         // according to the coordinator
+	Said       string `json:"said,omitempty"` // the reason that the client gave (KIP-800)
+	// The member that caused the rebalance, if there is one.
 	Member string `json:"member,omitempty"`
 	Client string `json:"client,omitempty"`
 	Host   string `json:"host,omitempty"`
 }
 
-// rebalancesTag is the tagged field (KIP-482) of a group in DescribeGroups and
-// ConsumerGroupDescribe that says why it was rebalanced. Kafka's protocol has no place
-// for that; a client that does not know the field passes it over.
+// rebalancesTag is the tagged field (KIP-482) that carries a group's rebalance history in
+// DescribeGroups and ConsumerGroupDescribe. It is a pawl extension, which other clients
+// ignore.
 const rebalancesTag = 20_848
 
-// PutRebalances adds rebalances to the description of a group.
+// PutRebalances adds a rebalance history to the tags of a group's description.
 func PutRebalances(tags *kmsg.Tags, list []Rebalance) {
 	if len(list) == 0 {
 		return
 	}
 	b, err := json.Marshal(list)
 	if err != nil {
-		panic(err) // the type has nothing that JSON has not
+		panic(err) // Rebalance can always be encoded
 	}
 	tags.Set(rebalancesTag, b)
 }
 
-// RebalancesOf are those in the description of a group, the first one first.
+// RebalancesOf returns the rebalance history in a group's description, oldest first.
 func RebalancesOf(tags *kmsg.Tags) (list []Rebalance, err error) {
 	tags.Each(func(tag uint32, b []byte) {
 		if tag == rebalancesTag {

@@ -14,15 +14,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A Frame is responses as they go over the wire, one after another: bytes, with
-// holes where regions of files go. The zero value is empty.
+// A Frame is a sequence of encoded responses: bytes, with holes that are filled from file
+// regions when it is sent. The zero value is empty.
 type Frame struct {
-	Bytes []byte // everything but what is in the holes
-	Holes []Hole // by At, ascending
+	Bytes []byte // all bytes except those of the holes
+	Holes []Hole // sorted by At
 	size  int64
 }
 
-// A Hole is where a region belongs: before Bytes[At].
+// A Hole is a file region that is sent before Bytes[At].
 type Hole struct {
 	At     int
 	Region storage.Region // not empty
@@ -34,13 +34,12 @@ func (f *Frame) Reset() {
 	f.Bytes, f.Holes, f.size = f.Bytes[:0], f.Holes[:0], 0
 }
 
-// Size is the length of the whole frame in bytes, holes included.
+// Size returns the length of the frame in bytes, including the holes.
 func (f *Frame) Size() int64 { return f.size }
 
-// Append adds the response to the request with the given correlation id, with
-// its length before it. body is a kmsg.Response with its version set, or a
-// *FetchResponse. On an error, which only a response of 2 GiB gives, the frame
-// is as it was.
+// Append appends a length-prefixed response with the given correlation id. body is a
+// kmsg.Response with its version set, or a *FetchResponse. It fails only for a response of
+// 2 GiB or more, and then leaves the frame unchanged.
 func (f *Frame) Append(correlation int32, body Body) error {
 	start, holes := len(f.Bytes), len(f.Holes)
 	f.Bytes = append(f.Bytes, 0, 0, 0, 0)
@@ -67,23 +66,23 @@ func (f *Frame) Append(correlation int32, body Body) error {
 	return nil
 }
 
-// fetchFlexible is the first version of Fetch with compact lengths and tags.
+// The Fetch versions that introduced each feature, and encoding constants.
 const (
 	fetchFlexible     = 12
 	fetchError        = 7  // error code and session id
 	fetchLogStart     = 5  // log start offset
 	fetchReadReplica  = 11 // preferred read replica
 	fetchTopicID      = 13 // topic ids in place of names
-	fetchNodes        = 16 // where the leaders are that partitions name
+	fetchNodes        = 16 // endpoints of the current leaders
 	noReadReplica     = ^uint32(0)
 	nullArray         = ^uint32(0)
 	nullCompactArray  = 0
-	compactLengthBias = 1 // compact lengths are one more than what they mean
+	compactLengthBias = 1 // a compact length is encoded as the length plus one
 )
 
-// appendFetch adds r's header and body, with holes for its regions, whose
-// length it returns. Records are never null: librdkafka takes null for a
-// malformed message set.
+// appendFetch appends r's header and body, with holes for its regions, and returns the
+// total length of those regions. Records are never null, because librdkafka treats null as
+// a malformed message set.
 //
 // Sources: KIP-74 (one batch whatever its size), KIP-227 (sessions), KIP-392
 // (read replica), KIP-516 (topic ids).
@@ -134,7 +133,7 @@ func (f *Frame) appendFetch(r *FetchResponse) (regions int64) {
 	return regions
 }
 
-// appendFetchPartition adds everything up to the records.
+// appendFetchPartition appends the fields that precede a partition's records.
 func appendFetchPartition(p []byte, part *FetchPartition, v int16) []byte {
 	be, flexible := binary.BigEndian, v >= fetchFlexible
 	p = be.AppendUint32(p, uint32(part.Partition))
@@ -172,7 +171,7 @@ func appendAborted(p []byte, list *[]storage.AbortedTxn, flexible bool) []byte {
 	return p
 }
 
-// Tags of a Fetch response, and their sizes in bytes with no tags of their own.
+// Tags of a Fetch response, and the sizes of their values in bytes, without nested tags.
 const (
 	tagDiverging     = 0
 	tagDivergingSize = 4 + 8 + 1
@@ -225,7 +224,7 @@ func appendMore(p []byte, m *FetchMore) []byte {
 	return p
 }
 
-// appendNodes adds the tags of the whole response: where the leaders are that
+// appendNodes appends the response's top-level tags: the endpoints of the leaders that its
 // partitions name.
 //
 // Source: KIP-951.

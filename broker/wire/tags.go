@@ -6,23 +6,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// What pawl's nodes add to Kafka's requests travels as tagged fields, whose
-// numbers begin at FirstTag so that Kafka's own never meet them. A number that
-// is the same in a request and its response has nothing to do with it there.
+// FirstTag is the lowest number of the tagged fields by which pawl extends Kafka's
+// messages. It is high enough to avoid Kafka's own tags. A request and its response have
+// separate tag namespaces.
 //
 // Source: KIP-482.
 const FirstTag uint32 = 10000
 
-// The tagged fields that deciders read and write.
+// The tagged fields that the state machines use.
 const (
-	// TagReadIndex of a heartbeat's answer is how far the metadata log was
-	// committed when it was given.
+	// TagReadIndex of a heartbeat response is the committed offset of the metadata log at
+	// the time of the response.
 	TagReadIndex = FirstTag + 1
-	// TagDamaged of a registration or a heartbeat is the logs that have lost records
-	// which they acknowledged, as EncodeDamaged has them.
+	// TagDamaged of a registration or a heartbeat lists the logs that have lost acknowledged
+	// records; see EncodeDamaged.
 	TagDamaged = FirstTag + 2
-	// TagExpiry of a group in the answer to an OffsetFetch of all that it committed is
-	// when the first of that expires if nothing happens, as a record's timestamp.
+	// TagExpiry of a group, in the response to an OffsetFetch for all its offsets, is the
+	// timestamp at which the first of them is due to expire.
 	TagExpiry = FirstTag + 3
 	// TagMaxLevel of a heartbeat is the highest feature level that the broker supports.
 	TagMaxLevel = FirstTag + 4
@@ -60,12 +60,12 @@ const (
 	tagPrincipal  = FirstTag + 9
 )
 
-// SetTag makes v the value of a tagged field.
+// SetTag sets a tagged field to an integer.
 func SetTag(t *kmsg.Tags, key uint32, v int64) {
 	t.Set(key, binary.BigEndian.AppendUint64(nil, uint64(v)))
 }
 
-// GetTag reads what SetTag wrote, and reports whether it is there.
+// GetTag returns the integer that SetTag stored, and whether it is present.
 func GetTag(t *kmsg.Tags, key uint32) (int64, bool) {
 	p, ok := GetTagBytes(t, key)
 	if !ok || len(p) != 8 {
@@ -74,11 +74,10 @@ func GetTag(t *kmsg.Tags, key uint32) (int64, bool) {
 	return int64(binary.BigEndian.Uint64(p)), true
 }
 
-// SetTagBytes makes v, which belongs to the field from then on, the value of a
-// tagged field.
+// SetTagBytes sets a tagged field to v, and takes ownership of v.
 func SetTagBytes(t *kmsg.Tags, key uint32, v []byte) { t.Set(key, v) }
 
-// GetTagBytes reads what SetTagBytes wrote, and reports whether it is there.
+// GetTagBytes returns the value of a tagged field, and whether it is present.
 func GetTagBytes(t *kmsg.Tags, key uint32) (v []byte, ok bool) {
 	t.Each(func(k uint32, p []byte) {
 		if k == key {
