@@ -65,12 +65,12 @@ func (m *mutateFlags) run(stdout, stderr io.Writer) error {
 			return fmt.Errorf("%w: --packages %s: want some of %s", errUsage, p, strings.Join(mutate.Packages(), ", "))
 		}
 	}
-	h := hunt{mutateFlags: *m, start: time.Now(), progress: newProgress(stderr)}
+	h := mutationRun{mutateFlags: *m, start: time.Now(), progress: newProgress(stderr)}
 	if err := h.begin(); err != nil {
 		return err
 	}
 	defer h.close()
-	err := h.listen()
+	err := h.runBaseline()
 	if err == nil {
 		err = h.try()
 	}
@@ -84,38 +84,38 @@ func (m *mutateFlags) run(stdout, stderr io.Writer) error {
 	return nil
 }
 
-// hunt looks for mutants that survive. It keeps every probe in a file, from which the next
-// hunt in the same code goes on.
-type hunt struct {
+// mutationRun is one invocation of pawlsim mutate. It appends each probe's result to a
+// file, from which a later invocation on the same code resumes.
+type mutationRun struct {
 	mutateFlags
 	start    time.Time
-	fates    []fate // by number, from 1
+	mutants  []mutantState // indexed by mutant number minus 1
 	probers  []*prober
 	progress *progress
 
-	mu    sync.Mutex
-	file  *os.File
-	sound []probe // without a mutant
+	mu       sync.Mutex
+	file     *os.File
+	baseline []probe // runs without a mutant
 }
 
-// fate is what has come of a mutant so far.
-type fate struct {
+// mutantState holds the results of one mutant so far.
+type mutantState struct {
 	mutate.Mutant
-	number  int
-	seeds   []uint64 // it was tried with
-	outside string   // the check that saw it
-	inside  string   // the assertion that failed, or that it panics
+	number      int
+	seeds       []uint64 // seeds that were tried
+	byChecker   string   // the checker that killed it
+	byAssertion string   // the assertion or panic that detected it
 }
 
-// begin builds the simulator with all mutants in it, and reads what was found before.
-func (h *hunt) begin() (err error) {
+// begin builds the simulator with all mutants, and loads the cached results.
+func (h *mutationRun) begin() (err error) {
 	if h.root, err = filepath.Abs(h.root); err != nil {
 		return err
 	}
 	if h.dir, err = filepath.Abs(h.dir); err != nil {
 		return err
 	}
-	rewritten := filepath.Join(h.dir, "_overlay") // where go looks for no packages
+	rewritten := filepath.Join(h.dir, "_overlay") // go ignores directories that begin with _
 	if err := os.MkdirAll(rewritten, 0o755); err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (h *hunt) begin() (err error) {
 		return err
 	}
 	for i, m := range mutants {
-		h.fates = append(h.fates, fate{Mutant: m, number: i + 1})
+		h.mutants = append(h.mutants, mutantState{Mutant: m, number: i + 1})
 	}
 	binary := filepath.Join(h.dir, "pawlsim.exe")
 	if err := build(h.root, binary, "-trimpath", "-buildvcs=false", "-overlay", overlay); err != nil {
@@ -137,8 +137,8 @@ func (h *hunt) begin() (err error) {
 	return h.open(binary)
 }
 
-// open reads the file of probes. There is one for each code.
-func (h *hunt) open(binary string) error {
+// open opens and loads the result cache, which is named after the binary's hash.
+func (h *mutationRun) open(binary string) error {
 	code, err := os.ReadFile(binary)
 	if err != nil {
 		return err
@@ -152,49 +152,49 @@ func (h *hunt) open(binary string) error {
 		if err := in.Decode(&p); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
-			return h.file.Truncate(in.InputOffset()) // what was cut short
+			return h.file.Truncate(in.InputOffset()) // drop a torn last entry
 		}
-		h.note(&p)
+		h.record(&p)
 	}
 }
 
-func (h *hunt) close() {
+func (h *mutationRun) close() {
 	for _, r := range h.probers {
 		r.close()
 	}
-	_ = h.file.Close() // every probe was written
+	_ = h.file.Close() // every result is already written
 }
 
-// note takes what came of a probe.
-func (h *hunt) note(p *probe) {
+// record applies the result of a probe.
+func (h *mutationRun) record(p *probe) {
 	if p.Mutant == 0 {
-		h.sound = append(h.sound, *p)
+		h.baseline = append(h.baseline, *p)
 		return
 	}
-	f := &h.fates[p.Mutant-1]
+	f := &h.mutants[p.Mutant-1]
 	f.seeds = append(f.seeds, p.Seed)
-	f.inside = cmp.Or(f.inside, p.Assertion)
+	f.byAssertion = cmp.Or(f.byAssertion, p.Assertion)
 	if zoo.Inside(p.Check) {
-		f.inside = cmp.Or(f.inside, p.Check)
+		f.byAssertion = cmp.Or(f.byAssertion, p.Check)
 	} else {
-		f.outside = cmp.Or(f.outside, p.Check)
+		f.byChecker = cmp.Or(f.byChecker, p.Check)
 	}
 }
 
-// send has a prober run a probe, and keeps what came of it.
-func (h *hunt) send(r *prober, p probe) error {
+// send runs a probe on a worker, and records and caches its result.
+func (h *mutationRun) send(r *prober, p probe) error {
 	if err := r.try(&p); err != nil {
 		return err
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.note(&p)
+	h.record(&p)
 	return json.NewEncoder(h.file).Encode(&p)
 }
 
-// share does something for every number below n. Each prober takes the next when it is free,
-// and none after an error.
-func (h *hunt) share(n int, what string, do func(r *prober, i int) error) error {
+// parallel calls do for each index below n, on the next free worker. It stops after an
+// error.
+func (h *mutationRun) parallel(n int, what string, do func(r *prober, i int) error) error {
 	var next atomic.Int64
 	var group sync.WaitGroup
 	failed := make([]error, len(h.probers))
@@ -214,40 +214,40 @@ func (h *hunt) share(n int, what string, do func(r *prober, i int) error) error 
 	return errors.Join(failed...)
 }
 
-// The seeds from 1 to pool are run without a mutant, to know which are green and where
-// they get. None takes longer than soundLimitMS.
-const pool, soundLimitMS = 100, 600_000
+// Seeds 1 to baselineSeeds are run without a mutant, to find those that pass and the
+// mutants that they reach. baselineLimitMS is the time limit of each.
+const baselineSeeds, baselineLimitMS = 100, 600_000
 
-func (h *hunt) listen() error {
-	heard := map[uint64]bool{}
-	for _, s := range h.sound {
-		heard[s.Seed] = true
+func (h *mutationRun) runBaseline() error {
+	done := map[uint64]bool{}
+	for _, s := range h.baseline {
+		done[s.Seed] = true
 	}
-	err := h.share(pool, "seeds", func(r *prober, i int) error {
-		if seed := uint64(i) + 1; !heard[seed] {
-			return h.send(r, probe{Seed: seed, LimitMS: soundLimitMS})
+	err := h.parallel(baselineSeeds, "seeds", func(r *prober, i int) error {
+		if seed := uint64(i) + 1; !done[seed] {
+			return h.send(r, probe{Seed: seed, LimitMS: baselineLimitMS})
 		}
 		return nil
 	})
-	h.sound = slices.DeleteFunc(h.sound, func(p probe) bool { return p.Check != "" })
-	slices.SortFunc(h.sound, func(a, b probe) int { return cmp.Compare(a.Seed, b.Seed) })
+	h.baseline = slices.DeleteFunc(h.baseline, func(p probe) bool { return p.Check != "" })
+	slices.SortFunc(h.baseline, func(a, b probe) int { return cmp.Compare(a.Seed, b.Seed) })
 	return err
 }
 
-// try tries the mutants, in an order that has nothing to do with where they are: those that
-// there is time for speak for all.
-func (h *hunt) try() error {
-	rank := func(f *fate) uint64 {
+// try tries the reached mutants in pseudo-random order, so that those tried within a time
+// limit are a representative sample.
+func (h *mutationRun) try() error {
+	rank := func(f *mutantState) uint64 {
 		sum := fnv.New64a()
 		_, _ = io.WriteString(sum, f.Key())
 		return sum.Sum64()
 	}
-	chosen := slices.DeleteFunc(h.wanted(), func(f *fate) bool { return len(h.reach(f)) == 0 })
-	slices.SortFunc(chosen, func(a, b *fate) int { return cmp.Compare(rank(a), rank(b)) })
+	chosen := slices.DeleteFunc(h.wanted(), func(f *mutantState) bool { return len(h.reach(f)) == 0 })
+	slices.SortFunc(chosen, func(a, b *mutantState) int { return cmp.Compare(rank(a), rank(b)) })
 	if h.changes > 0 {
 		chosen = chosen[:min(h.changes, len(chosen))]
 	}
-	return h.share(len(chosen), "changes", func(r *prober, i int) error {
+	return h.parallel(len(chosen), "changes", func(r *prober, i int) error {
 		if h.limit > 0 && time.Since(h.start) > h.limit {
 			return nil
 		}
@@ -255,26 +255,26 @@ func (h *hunt) try() error {
 	})
 }
 
-// wanted is the mutants of the packages that were asked for.
-func (h *hunt) wanted() []*fate {
-	var out []*fate
-	for i := range h.fates {
-		if f := &h.fates[i]; slices.Contains(h.packages, f.Package()) {
+// wanted returns the mutants of the selected packages.
+func (h *mutationRun) wanted() []*mutantState {
+	var out []*mutantState
+	for i := range h.mutants {
+		if f := &h.mutants[i]; slices.Contains(h.packages, f.Package()) {
 			out = append(out, f)
 		}
 	}
 	return out
 }
 
-// tryOne tries a mutant until a check sees it. Seeds come first that are short, and in
-// which it would make a difference often.
-func (h *hunt) tryOne(r *prober, f *fate) error {
+// tryOne tries seeds on a mutant until a checker kills it. It prefers short runs that
+// reach the mutant often.
+func (h *mutationRun) tryOne(r *prober, f *mutantState) error {
 	reach := h.reach(f)
 	slices.SortStableFunc(reach, func(a, b *probe) int {
 		return cmp.Compare(a.Events*int64(b.Asked[f.number]), b.Events*int64(a.Asked[f.number]))
 	})
 	for _, s := range reach {
-		if f.outside != "" || len(f.seeds) >= h.seeds {
+		if f.byChecker != "" || len(f.seeds) >= h.seeds {
 			break
 		}
 		if slices.Contains(f.seeds, s.Seed) {
@@ -287,21 +287,22 @@ func (h *hunt) tryOne(r *prober, f *fate) error {
 	return nil
 }
 
-// reach is the seeds in which a mutant makes a difference, if only where it is.
-func (h *hunt) reach(f *fate) []*probe {
+// reach returns the baseline runs in which the mutant would change the result of its
+// expression.
+func (h *mutationRun) reach(f *mutantState) []*probe {
 	var out []*probe
-	for i := range h.sound {
-		if s := &h.sound[i]; s.Asked[f.number] > 0 {
+	for i := range h.baseline {
+		if s := &h.baseline[i]; s.Asked[f.number] > 0 {
 			out = append(out, s)
 		}
 	}
 	return out
 }
 
-// tally is what came of mutants, in numbers.
-type tally struct{ all, reached, tried, outside, inside, alive int }
+// tally counts mutants by outcome.
+type tally struct{ all, reached, tried, byChecker, byAssertion, survived int }
 
-func (t *tally) count(f *fate, reached bool) {
+func (t *tally) count(f *mutantState, reached bool) {
 	t.all++
 	if reached {
 		t.reached++
@@ -309,21 +310,21 @@ func (t *tally) count(f *fate, reached bool) {
 	switch {
 	case len(f.seeds) == 0:
 		return
-	case f.outside != "":
-		t.outside++
-	case f.inside != "":
-		t.inside++
+	case f.byChecker != "":
+		t.byChecker++
+	case f.byAssertion != "":
+		t.byAssertion++
 	default:
-		t.alive++
+		t.survived++
 	}
 	t.tried++
 }
 
-// score is how many of a hundred were noticed of those that were tried.
-func (t *tally) score() int { return 100 * (t.tried - t.alive) / max(1, t.tried) }
+// score returns the percentage of tried mutants that were killed.
+func (t *tally) score() int { return 100 * (t.tried - t.survived) / max(1, t.tried) }
 
-// print lists who survives, and what came of each package. It returns the score of all.
-func (h *hunt) print(w io.Writer) int {
+// print lists the survivors and each package's totals. It returns the overall score.
+func (h *mutationRun) print(w io.Writer) int {
 	of := map[string]*tally{"all": {}}
 	for _, f := range h.wanted() {
 		if of[f.Package()] == nil {
@@ -332,7 +333,7 @@ func (h *hunt) print(w io.Writer) int {
 		reached := len(h.reach(f)) > 0
 		of[f.Package()].count(f, reached)
 		of["all"].count(f, reached)
-		if len(f.seeds) > 0 && f.outside == "" && f.inside == "" {
+		if len(f.seeds) > 0 && f.byChecker == "" && f.byAssertion == "" {
 			fmt.Fprintf(w, "%s:%d: %s: %s; %d seeds\n", f.File, f.Line, f.Func, f.Change, len(f.seeds))
 		}
 	}
@@ -340,13 +341,13 @@ func (h *hunt) print(w io.Writer) int {
 	fmt.Fprintf(w, "%-22s %8s %8s %8s %8s %8s %8s %8s\n", "", "mutants", "reached", "tried", "checker", "assert", "survived", "score")
 	for _, name := range slices.Sorted(maps.Keys(of)) {
 		t := of[name]
-		fmt.Fprintf(w, "%-22s %8d %8d %8d %8d %8d %8d %7d%%\n", name, t.all, t.reached, t.tried, t.outside, t.inside, t.alive, t.score())
+		fmt.Fprintf(w, "%-22s %8d %8d %8d %8d %8d %8d %7d%%\n", name, t.all, t.reached, t.tried, t.byChecker, t.byAssertion, t.survived, t.score())
 	}
 	return of["all"].score()
 }
 
-// printUnreached lists the functions that are the same to every run whatever is changed.
-func (h *hunt) printUnreached(w io.Writer) {
+// printUnreached lists the functions in which no run reaches any mutant.
+func (h *mutationRun) printUnreached(w io.Writer) {
 	changes, reached := map[string]int{}, map[string]bool{}
 	for _, f := range h.wanted() {
 		name := f.File + ": " + f.Func

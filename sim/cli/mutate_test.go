@@ -14,8 +14,8 @@ func TestAHuntGoesOnWhereTheLastWasCutShort(t *testing.T) {
 	if err := os.WriteFile(binary, []byte("code"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	begin := func() *hunt {
-		h := &hunt{mutateFlags: mutateFlags{dir: dir}, fates: make([]fate, 2)}
+	begin := func() *mutationRun {
+		h := &mutationRun{mutateFlags: mutateFlags{dir: dir}, mutants: make([]mutantState, 2)}
 		if err := h.open(binary); err != nil {
 			t.Fatal(err)
 		}
@@ -28,24 +28,24 @@ func TestAHuntGoesOnWhereTheLastWasCutShort(t *testing.T) {
 	h.close()
 	for range 2 { // the second time nothing is cut short
 		h = begin()
-		if len(h.sound) != 1 || len(h.fates[0].seeds) != 0 || h.fates[1].outside != "linearizable" {
-			t.Fatalf("it has %+v, and %+v", h.sound, h.fates)
+		if len(h.baseline) != 1 || len(h.mutants[0].seeds) != 0 || h.mutants[1].byChecker != "linearizable" {
+			t.Fatalf("it has %+v, and %+v", h.baseline, h.mutants)
 		}
 		h.close()
 	}
 }
 
 func TestAMutantThatOnlyAnAssertionSeesIsNotSeenFromOutside(t *testing.T) {
-	h := hunt{fates: []fate{{Mutant: mutate.Mutant{File: "broker/replica/isr.go"}}}}
-	h.note(&probe{Mutant: 1, Seed: 1, Assertion: "replica: high watermark above the synced offset"})
-	h.note(&probe{Mutant: 1, Seed: 2, Check: "no panic"})
+	h := mutationRun{mutants: []mutantState{{Mutant: mutate.Mutant{File: "broker/replica/isr.go"}}}}
+	h.record(&probe{Mutant: 1, Seed: 1, Assertion: "replica: high watermark above the synced offset"})
+	h.record(&probe{Mutant: 1, Seed: 2, Check: "no panic"})
 	var sum tally
-	if sum.count(&h.fates[0], true); sum != (tally{all: 1, reached: 1, tried: 1, inside: 1}) {
+	if sum.count(&h.mutants[0], true); sum != (tally{all: 1, reached: 1, tried: 1, byAssertion: 1}) {
 		t.Errorf("from inside: %+v", sum)
 	}
-	h.note(&probe{Mutant: 1, Seed: 3, Check: "linearizable"})
+	h.record(&probe{Mutant: 1, Seed: 3, Check: "linearizable"})
 	sum = tally{}
-	if sum.count(&h.fates[0], true); sum != (tally{all: 1, reached: 1, tried: 1, outside: 1}) {
+	if sum.count(&h.mutants[0], true); sum != (tally{all: 1, reached: 1, tried: 1, byChecker: 1}) {
 		t.Errorf("from outside: %+v", sum)
 	}
 }

@@ -15,23 +15,23 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// trial is one of the runs, as its process prints it.
+// trial is the result of one run, as a worker process prints it.
 type trial struct {
-	Fault     string     `json:"fault,omitempty"` // empty: there are no more
-	Line      string     `json:"line,omitempty"`  // the decision
+	Fault     string     `json:"fault,omitempty"` // empty in the worker's final summary
+	Line      string     `json:"line,omitempty"`  // the injected faults, as in a plan
 	Verdict   string     `json:"verdict,omitempty"`
 	Violation *violation `json:"violation,omitempty"`
-	Plan      string     `json:"plan,omitempty"`  // if it is red
-	Known     bool       `json:"known,omitempty"` // it became the same as one before, and was ended
-	Pairs     int        `json:"pairs,omitempty"` // messages that could have been lost after this one
-	Turns     int        `json:"turns,omitempty"` // at the end
+	Plan      string     `json:"plan,omitempty"`  // set if the run failed
+	Known     bool       `json:"known,omitempty"` // ended early, because it reached an earlier run's state
+	Pairs     int        `json:"pairs,omitempty"` // number of later packets that could also be lost
+	Turns     int        `json:"turns,omitempty"` // only in the final summary
 	CPUMS     int64      `json:"cpu_ms,omitempty"`
 }
 
-// pairs is what runs are called in which two messages are lost.
+// pairs is the label of the runs in which two packets are lost.
 const pairs = "pairs of resets"
 
-// tryCommand does one part of the runs of exhaust.
+// tryCommand is the worker of pawlsim exhaust. It executes one share of the runs.
 func tryCommand() *cobra.Command {
 	var e exhaust
 	var part, parts int
@@ -43,9 +43,10 @@ func tryCommand() *cobra.Command {
 				return err
 			}
 			t := trier{e: &e, base: base, enc: json.NewEncoder(cmd.OutOrStdout()), seen: map[cut]bool{}}
-			// What a power cut leaves is often the same for neighbours: they stay together.
-			for chunk := part; chunk*together < len(points); chunk += parts {
-				for _, f := range points[chunk*together : min((chunk+1)*together, len(points))] {
+			// Adjacent power cuts often leave the same disk state. Keeping them in one worker
+			// lets it skip the duplicates.
+			for chunk := part; chunk*chunkSize < len(points); chunk += parts {
+				for _, f := range points[chunk*chunkSize : min((chunk+1)*chunkSize, len(points))] {
 					if err := t.all(f); err != nil {
 						return err
 					}
@@ -60,10 +61,10 @@ func tryCommand() *cobra.Command {
 	return cmd
 }
 
-// together is how many runs in a row one process does.
-const together = 16
+// chunkSize is the number of consecutive injection points that go to one worker.
+const chunkSize = 16
 
-// kinds are those of the faults that are tried.
+// kinds returns the fault kinds to inject.
 func (e *exhaust) kinds() ([]swarm.Fault, error) {
 	kinds, err := swarm.ParseFaults(e.faults)
 	if e.faults == "all" {
@@ -77,10 +78,10 @@ func (e *exhaust) kinds() ([]swarm.Fault, error) {
 	return kinds, err
 }
 
-// busy is a load of many clients that are served together, so that many operations take few
-// calls; and files so small that there are several of each. What is acknowledged is on two
-// disks.
-func (e *exhaust) busy() string {
+// loadSettings returns the settings of the run. Many concurrent clients make group commits
+// large, so that many operations need few file system calls. Files are small, so that
+// there are several of each kind. In a cluster, acknowledged records are on two disks.
+func (e *exhaust) loadSettings() string {
 	const load = "producers=80 idempotent=80 readers=25 deleters=2 admins=2 committers=5 members=0 passers=0 sessions=2 partitions=2 acks=-1 " +
 		"think_us=1000 net_us=5000 disk_us=20000 split_percent=0 restart_percent=0 journal_file_bytes=8192 checkpoint_bytes=8192 "
 	if e.nodes == 0 {
@@ -89,13 +90,13 @@ func (e *exhaust) busy() string {
 	return load + fmt.Sprintf("replication=%d min_isr=%d ", min(e.nodes, 3), min(e.nodes, 2))
 }
 
-// afterwards is how long faults can strike after the last operation has begun.
-const afterwards = 30 * time.Millisecond
+// tailDuration is how long faults are still injected after the last operation starts.
+const tailDuration = 30 * time.Millisecond
 
-// scenario is the run of the seed without a fault, to the last operation that is wanted.
+// scenario runs the seed without faults, up to the requested number of operations.
 func (e *exhaust) scenario() (sim.Result, error) {
 	o := e.options
-	o.faults, o.set = "none", e.busy()+o.set
+	o.faults, o.set = "none", e.loadSettings()+o.set
 	cfg, err := o.config(e.seed)
 	if err != nil {
 		return sim.Result{}, err
@@ -103,7 +104,7 @@ func (e *exhaust) scenario() (sim.Result, error) {
 	r, err := sim.Run(plan.Of(e.seed, cfg), sim.Options{})
 	if p := r.Plan; err == nil && e.operations > 0 && len(p.Turns) > e.operations {
 		p.Turns = p.Turns[:e.operations]
-		p.Config.DurationMillis = min(p.Config.DurationMillis, (p.Turns[e.operations-1].At + afterwards).Milliseconds())
+		p.Config.DurationMillis = min(p.Config.DurationMillis, (p.Turns[e.operations-1].At + tailDuration).Milliseconds())
 		r, err = sim.Run(p, sim.Options{})
 	}
 	if err == nil && r.Verdict != sim.OK {
@@ -112,7 +113,8 @@ func (e *exhaust) scenario() (sim.Result, error) {
 	return r, err
 }
 
-// points runs the seed without a fault, and returns each that could have struck.
+// points runs the seed without faults, and returns its plan and every fault that can be
+// injected into it.
 func (e *exhaust) points() (plan.Plan, []plan.Fault, error) {
 	kinds, err := e.kinds()
 	if err != nil {
@@ -135,7 +137,7 @@ func (e *exhaust) points() (plan.Plan, []plan.Fault, error) {
 	return r.Plan, out, nil
 }
 
-// statesAfter is in how many ways a fault is tried at a call.
+// statesAfter returns the number of variants of a fault to try at each call.
 func (e *exhaust) statesAfter(kind swarm.Fault) uint64 {
 	if kind == swarm.Power {
 		return max(e.states, 1)
@@ -143,7 +145,7 @@ func (e *exhaust) statesAfter(kind swarm.Fault) uint64 {
 	return 1
 }
 
-// trier does runs.
+// trier executes the runs of one worker.
 type trier struct {
 	e    *exhaust
 	base plan.Plan
@@ -151,26 +153,26 @@ type trier struct {
 	seen map[cut]bool
 }
 
-// cut is a power cut by what follows from it: the same run to the same event, and the same
-// disk.
+// cut identifies the state after a power cut: the same run up to the same event, and the
+// same disk contents. Runs with equal cuts continue identically.
 type cut struct {
-	before plan.Fault // another, or nothing
+	before plan.Fault // the earlier fault of the run, if any
 	event  int64
 	left   uint64
 }
 
-// all runs the plan with a fault, and then with others that come after it.
+// all runs the plan with fault f, and then with f and each of its follow-up faults.
 func (t *trier) all(f plan.Fault) error {
 	r, err := t.run(f)
-	for _, again := range t.again(f, &r) {
+	for _, second := range t.followUps(f, &r) {
 		if err == nil {
-			_, err = t.run(f, again)
+			_, err = t.run(f, second)
 		}
 	}
 	return err
 }
 
-// run runs the plan with faults, and says what came of it.
+// run runs the plan with the given faults and prints the result.
 func (t *trier) run(faults ...plan.Fault) (sim.Result, error) {
 	p := t.base
 	p.Faults = faults
@@ -208,24 +210,24 @@ func (t *trier) run(faults ...plan.Fault) (sim.Result, error) {
 	return r, errors.Join(err, t.enc.Encode(out))
 }
 
-// again returns the faults that are tried after one that has struck: other messages that are
-// lost, and power cuts until the node serves again.
-func (t *trier) again(f plan.Fault, r *sim.Result) (again []plan.Fault) {
+// followUps returns the second faults to try after f: further lost packets, or power cuts
+// during recovery.
+func (t *trier) followUps(f plan.Fault, r *sim.Result) (second []plan.Fault) {
 	if f.Kind == swarm.Reset {
 		return t.pairs(f, r.Followed)
 	}
 	for _, cut := range r.Cuts {
 		for call := int64(1); t.e.twice && call <= cut.Calls; call++ {
 			if call%int64(max(t.e.every, 1)) == 0 {
-				again = append(again, plan.Fault{Kind: swarm.Power, N: 1, At: cut.At + 1, On: cut.On, Call: call})
+				second = append(second, plan.Fault{Kind: swarm.Power, N: 1, At: cut.At + 1, On: cut.On, Call: call})
 			}
 		}
 	}
-	return again
+	return second
 }
 
-// pairs chooses among the messages that can be lost after one: every other, as far as there
-// are, between the ends that have lost the first, where it is made good.
+// pairs samples the packets to lose after f. If possible, half of them are between the
+// hosts that lost the first packet, where the retry happens.
 func (t *trier) pairs(f plan.Fault, followed []bool) []plan.Fault {
 	var near, far []plan.Fault
 	for i, same := range followed {
@@ -240,7 +242,7 @@ func (t *trier) pairs(f plan.Fault, followed []bool) []plan.Fault {
 	for _, list := range [][]plan.Fault{near, far} {
 		rng.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	}
-	most := min(max(t.e.pairs, 0), len(followed))
-	some := min(len(near), max(most-most/2, most-len(far)))
-	return slices.Concat(near[:some], far[:most-some])
+	total := min(max(t.e.pairs, 0), len(followed))
+	nearCount := min(len(near), max(total-total/2, total-len(far)))
+	return slices.Concat(near[:nearCount], far[:total-nearCount])
 }

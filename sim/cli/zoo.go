@@ -17,35 +17,35 @@ import (
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
 
-// sight is who saw a mutant, and what it took.
-type sight struct {
+// detection records which check detected a mutant, and the effort that it took.
+type detection struct {
 	Check       string `json:"check"`
 	Seed        uint64 `json:"seed"`
-	Seeds       int    `json:"seeds"` // run until then
+	Seeds       int    `json:"seeds"` // number of seeds run until then
 	SimulatedMS int64  `json:"simulated_ms"`
 	WallMS      int64  `json:"wall_ms"`
 }
 
-func (s *sight) String() string {
+func (s *detection) String() string {
 	return fmt.Sprintf("seed %d, after %d seeds, %.1f s simulated and %d ms, by %q", s.Seed, s.Seeds, float64(s.SimulatedMS)/1000, s.WallMS, s.Check)
 }
 
-// kill is what became of one mutant. It counts if a check saw it that was meant
-// to, in a seed that is green without the mutant; if an assertion came before, then
-// in code without assertions.
+// kill is the result for one mutant. It counts as killed if an expected checker fails on a
+// seed that passes without the mutant. If an assertion fails first, the search is repeated
+// without assertions.
 type kill struct {
-	ID     string   `json:"id"`
-	Title  string   `json:"title"`
-	Killed bool     `json:"killed"`
-	Want   []string `json:"want"`
-	First  *sight   `json:"first,omitempty"` // anything at all
-	By     *sight   `json:"by,omitempty"`    // a check that was meant to
-	Deaf   bool     `json:"deaf,omitempty"`  // By is without assertions
-	Pace   int      `json:"pace,omitempty"`  // seeds for each time that it was seen so, the first of them or, with --save, three
-	Shrunk *shrunk  `json:"shrunk,omitempty"`
-	Seeds  int      `json:"seeds"` // run, all in all
-	WallMS int64    `json:"wall_ms"`
-	Error  string   `json:"error,omitempty"` // it could not be built or run
+	ID     string     `json:"id"`
+	Title  string     `json:"title"`
+	Killed bool       `json:"killed"`
+	Want   []string   `json:"want"`
+	First  *detection `json:"first,omitempty"` // the first failure of any check
+	By     *detection `json:"by,omitempty"`    // the first failure of an expected checker
+	Deaf   bool       `json:"deaf,omitempty"`  // By was found with assertions disabled
+	Pace   int        `json:"pace,omitempty"`  // mean seeds per kill, over one kill or, with --save, three
+	Shrunk *shrunk    `json:"shrunk,omitempty"`
+	Seeds  int        `json:"seeds"` // total number of seeds run
+	WallMS int64      `json:"wall_ms"`
+	Error  string     `json:"error,omitempty"` // why it could not be built or run
 }
 
 type zooFlags struct {
@@ -146,35 +146,35 @@ func (z *zooFlags) run(stdout io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	sound := filepath.Join(dir, "sound.exe")
-	if err := build(root, sound); err != nil {
+	unmutated := filepath.Join(dir, "sound.exe")
+	if err := build(root, unmutated); err != nil {
 		return err
 	}
 	if z.swarm > 0 {
-		return z.runSwarm(stdout, mutants, root, dir, sound)
+		return z.runSwarm(stdout, mutants, root, dir, unmutated)
 	}
-	return z.runDirected(stdout, mutants, root, dir, sound)
+	return z.runDirected(stdout, mutants, root, dir, unmutated)
 }
 
 // runDirected runs each mutant with its own faults and settings.
-func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir, sound string) error {
+func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir, unmutated string) error {
 	pace, err := zoo.Pace(filepath.Join(root, "sim", "zoo"))
 	if err != nil {
 		return err
 	}
-	bad, all := 0, delay{}
+	bad, all := 0, slowdown{}
 	for _, m := range mutants {
-		most := z.seeds
+		maxSeeds := z.seeds
 		took, known := pace[m.ID]
 		if known && !z.save {
-			most = min(most, patience(took))
+			maxSeeds = min(maxSeeds, seedBudget(took))
 		}
-		k := z.hunt(m, root, dir, most)
+		k := z.hunt(m, root, dir, maxSeeds)
 		if k.Killed {
-			k.compare(m, sound)
+			k.compare(m, unmutated)
 		}
 		if known {
-			all.add(cmp.Or(k.Pace, most), took)
+			all.add(cmp.Or(k.Pace, maxSeeds), took)
 		}
 		if k.Killed {
 			pace[m.ID] = k.Pace
@@ -199,39 +199,39 @@ func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir
 	return nil
 }
 
-// patience is how many seeds a mutant may take that usually takes so many. Of one that takes more than
-// a few, three times as many would often be bad luck.
-func patience(usual int) int {
-	if usual <= 5 {
-		return 3*usual + 20
+// seedBudget returns the number of seeds allowed for a mutant with the given baseline.
+// Larger baselines get a wider margin, because chance alone often triples them.
+func seedBudget(baseline int) int {
+	if baseline <= 5 {
+		return 3*baseline + 20
 	}
-	return 20*usual + 20
+	return 20*baseline + 20
 }
 
-// delay is how much longer mutants take to be seen than was written down. Of one that says little:
-// luck alone makes it three times as long once in 20 runs.
-type delay struct {
+// slowdown averages the ratio of seeds needed to baseline over many mutants. A single
+// ratio means little: chance alone makes it 3 in one of 20 runs.
+type slowdown struct {
 	mutants int
-	times   float64 // as many seeds, added up
+	times   float64 // sum of the ratios
 }
 
-func (d *delay) add(seeds, usual int) {
+func (d *slowdown) add(seeds, baseline int) {
 	d.mutants++
-	d.times += float64(seeds) / float64(usual)
+	d.times += float64(seeds) / float64(baseline)
 }
 
-func (d *delay) mean() float64 { return d.times / float64(max(d.mutants, 1)) }
+func (d *slowdown) mean() float64 { return d.times / float64(max(d.mutants, 1)) }
 
-func (d *delay) tooLong() bool { return d.mutants >= 10 && d.mean() > 3 }
+func (d *slowdown) tooLong() bool { return d.mutants >= 10 && d.mean() > 3 }
 
-// hunt looks for a mutant in so many seeds at most, and where an assertion is the first to
-// see it, once more without assertions.
-func (z *zooFlags) hunt(m zoo.Mutant, root, dir string, most int) kill {
+// hunt tries to kill a mutant within maxSeeds seeds. If an assertion fails first, it tries
+// again without assertions.
+func (z *zooFlags) hunt(m zoo.Mutant, root, dir string, maxSeeds int) kill {
 	k := kill{ID: m.ID, Title: m.Title, Want: m.Checkers}
-	err := z.seek(m, root, dir, most, &k)
+	err := z.seek(m, root, dir, maxSeeds, &k)
 	if err == nil && k.By == nil && k.First != nil && zoo.Inside(k.First.Check) {
 		k.Deaf = true
-		err = z.seek(m.WithoutAssertions(), root, dir, most, &k)
+		err = z.seek(m.WithoutAssertions(), root, dir, maxSeeds, &k)
 	}
 	if err != nil {
 		k.Error = err.Error()
@@ -250,17 +250,17 @@ func build(root, binary string, flags ...string) error {
 	return nil
 }
 
-// command is one of the simulator, with runs as a mutant wants them.
+// command returns a simulator command with the mutant's run settings.
 func command(binary string, m zoo.Mutant, args ...string) *exec.Cmd {
 	return exec.Command(binary, append(args, "--json", "--nodes", m.Nodes, "--duration", m.Duration, "--faults", m.Faults, "--set", m.Set)...)
 }
 
-// sweepOf runs seeds.
+// sweepOf returns the command that runs a range of seeds.
 func sweepOf(binary string, m zoo.Mutant, seeds string) *exec.Cmd {
 	return command(binary, m, "sweep", "--once", "--keep-going", "--seeds", seeds)
 }
 
-// shrunkBy has a mutant's simulator find a smaller run.
+// shrunkBy shrinks a failing run with the mutant's binary.
 func (z *zooFlags) shrunkBy(binary string, m zoo.Mutant, seed uint64) (*shrunk, error) {
 	out, err := command(binary, m, "shrink", "--seed", fmt.Sprint(seed), "--runs", fmt.Sprint(z.shrink)).Output()
 	if err != nil {
@@ -270,19 +270,19 @@ func (z *zooFlags) shrunkBy(binary string, m zoo.Mutant, seed uint64) (*shrunk, 
 	return &s, json.Unmarshal(out, &s)
 }
 
-// compare takes a kill back whose seed is red in the sound simulator too: then
-// the check has seen something else.
-func (k *kill) compare(m zoo.Mutant, sound string) {
-	out, err := sweepOf(sound, m, fmt.Sprintf("%d-%[1]d", k.By.Seed)).Output()
+// compare retracts a kill if its seed also fails without the mutant, since the checker
+// then detected a different bug.
+func (k *kill) compare(m zoo.Mutant, unmutated string) {
+	out, err := sweepOf(unmutated, m, fmt.Sprintf("%d-%[1]d", k.By.Seed)).Output()
 	if err != nil {
 		k.Killed = false
 		k.Error = fmt.Sprintf("seed %d also fails without the mutant: %v: %.300s", k.By.Seed, err, out)
 	}
 }
 
-// seek builds the simulator with a mutant in it and runs seeds until a check
-// sees it that is meant to, or an assertion does.
-func (z *zooFlags) seek(m zoo.Mutant, root, dir string, most int, k *kill) error {
+// seek builds the simulator with a mutant, and runs seeds until an expected checker or an
+// assertion fails.
+func (z *zooFlags) seek(m zoo.Mutant, root, dir string, maxSeeds int, k *kill) error {
 	overlay, err := m.Overlay(root, dir)
 	if err != nil {
 		return err
@@ -294,7 +294,7 @@ func (z *zooFlags) seek(m zoo.Mutant, root, dir string, most int, k *kill) error
 	defer os.Remove(binary)
 	start, seeds, times, simulated := time.Now(), 0, 0, int64(0)
 	var stderr strings.Builder
-	run := sweepOf(binary, m, fmt.Sprintf("1-%d", most))
+	run := sweepOf(binary, m, fmt.Sprintf("1-%d", maxSeeds))
 	run.Stderr = &stderr
 	out, err := run.StdoutPipe()
 	if err == nil {
@@ -307,8 +307,8 @@ func (z *zooFlags) seek(m zoo.Mutant, root, dir string, most int, k *kill) error
 	for dec := json.NewDecoder(out); ; {
 		var rep report
 		switch err := dec.Decode(&rep); {
-		case err != nil || rep.Verdict == "": // the end, or the summary before it
-			if err := run.Wait(); err != nil && seeds < most {
+		case err != nil || rep.Verdict == "": // the end of the output, or the final summary
+			if err := run.Wait(); err != nil && seeds < maxSeeds {
 				return fmt.Errorf("%w: %s", err, stderr.String())
 			}
 			if times > 0 {
@@ -321,7 +321,7 @@ func (z *zooFlags) seek(m zoo.Mutant, root, dir string, most int, k *kill) error
 		if rep.Violation == nil {
 			continue
 		}
-		s := &sight{rep.Violation.Check, rep.Seed, seeds, simulated, time.Since(start).Milliseconds()}
+		s := &detection{rep.Violation.Check, rep.Seed, seeds, simulated, time.Since(start).Milliseconds()}
 		k.First = cmp.Or(k.First, s)
 		switch expected := m.Expected(s.Check); {
 		case expected:

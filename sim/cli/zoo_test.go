@@ -4,7 +4,7 @@ import "testing"
 
 func TestWhoIsSeenSoonIsNotGivenLong(t *testing.T) {
 	for usual, want := range map[int]int{1: 23, 5: 35, 6: 140} {
-		if got := patience(usual); got != want {
+		if got := seedBudget(usual); got != want {
 			t.Errorf("%d seeds for one that takes %d, want %d", got, usual, want)
 		}
 	}
@@ -15,7 +15,7 @@ func TestASimulatorThatHasBecomeWeakerShowsInManyMutants(t *testing.T) {
 		mutants, seeds int
 		want           bool
 	}{{9, 40, false}, {10, 30, false}, {10, 31, true}} {
-		var d delay
+		var d slowdown
 		for range c.mutants {
 			d.add(c.seeds, 10)
 		}

@@ -10,16 +10,17 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// What says what happens; each Handler has its own meanings.
+// What is the type of an event. Each Handler defines its own values.
 type What uint32
 
-// A Handler is a thing that things happen to. arg is whatever it scheduled.
+// A Handler receives scheduled events, with the what and arg that were passed to At or
+// After.
 type Handler interface {
 	Happen(what What, arg uint64)
 }
 
-// Kernel runs one simulation. Instants are those of the world, not of any node
-// in it.
+// Kernel runs one simulation. Its instants are global simulated time, from which the
+// nodes' clocks may differ.
 type Kernel struct {
 	Trace Trace
 
@@ -43,21 +44,21 @@ func New(seed uint64) *Kernel {
 	return k
 }
 
-// Now is the world's time.
+// Now returns the simulated time.
 func (k *Kernel) Now() clock.Instant { return k.now }
 
-// Seed is what everything random comes from.
+// Seed returns the seed of all the run's random streams.
 func (k *Kernel) Seed() uint64 { return k.seed }
 
-// Events is how many have happened.
+// Events returns the number of events handled so far.
 func (k *Kernel) Events() int64 { return k.events }
 
-// After makes something happen d from now; not before the present.
+// After schedules an event d from now. A negative d means now.
 func (k *Kernel) After(d time.Duration, to Handler, what What, arg uint64) {
 	k.At(k.now.Add(max(d, 0)), to, what, arg)
 }
 
-// At makes something happen at an instant; not before the present.
+// At schedules an event at an instant. An instant in the past means now.
 func (k *Kernel) At(at clock.Instant, to Handler, what What, arg uint64) {
 	k.queue.Add(max(at, k.now), event{to, arg, what})
 }
@@ -65,7 +66,7 @@ func (k *Kernel) At(at clock.Instant, to Handler, what What, arg uint64) {
 // Next returns the time of the next event, or clock.Never.
 func (k *Kernel) Next() clock.Instant { return k.queue.Next() }
 
-// Step lets the next thing happen. There must be one.
+// Step advances to the next event and handles it. The queue must not be empty.
 func (k *Kernel) Step() {
 	k.now = k.queue.Next()
 	e, _ := k.queue.Due(k.now)
@@ -73,7 +74,7 @@ func (k *Kernel) Step() {
 	e.to.Happen(e.what, e.arg)
 }
 
-// Run lets everything happen that is due up to an instant, and makes it now.
+// Run handles all events that are due at or before until, and advances the time to until.
 func (k *Kernel) Run(until clock.Instant) {
 	for k.Next() <= until {
 		k.Step()

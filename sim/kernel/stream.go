@@ -7,9 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/digest"
 )
 
-// Stream is the random numbers of one purpose. It depends on the seed and on
-// what it is for, and on nothing else: taking one fault out of a run leaves the
-// draws of everything else alone.
+// Stream returns the random number generator for one purpose. It depends only on its
+// arguments, so removing one fault from a run does not change any other draw.
 func Stream(seed uint64, purpose string, index ...uint64) *rand.Rand {
 	var a, b digest.Digest
 	a.Word(seed)
@@ -21,7 +20,7 @@ func Stream(seed uint64, purpose string, index ...uint64) *rand.Rand {
 	return rand.New(rand.NewPCG(uint64(a), uint64(b)))
 }
 
-// Stream is the stream of this run's seed.
+// Stream is like the function Stream, with this run's seed.
 func (k *Kernel) Stream(purpose string, index ...uint64) *rand.Rand {
 	return Stream(k.seed, purpose, index...)
 }
@@ -34,8 +33,8 @@ func Between(rng *rand.Rand, lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(rng.Int64N(int64(hi-lo)))
 }
 
-// Skewed draws a duration in [lo, hi) that is mostly near lo and now and then
-// near hi, as delays are: a half of the draws are in the lowest sixteenth.
+// Skewed draws a long-tailed duration in [lo, hi), as for network and disk delays. About
+// half of the draws are in the lowest sixteenth of the range.
 func Skewed(rng *rand.Rand, lo, hi time.Duration) time.Duration {
 	for range 4 {
 		if rng.IntN(6) == 0 {
@@ -46,5 +45,5 @@ func Skewed(rng *rand.Rand, lo, hi time.Duration) time.Duration {
 	return Between(rng, lo, hi)
 }
 
-// Percent is true in p of 100 draws.
+// Percent returns true with a probability of p percent.
 func Percent(rng *rand.Rand, p int) bool { return p > 0 && rng.IntN(100) < p }

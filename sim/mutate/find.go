@@ -12,24 +12,24 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// finder finds what may be changed in one file.
+// finder finds the mutation sites of one file, and the insertions that implement them.
 type finder struct {
 	pkg     *packages.Package
 	text    []byte
-	name    string // of the file, in the module
+	name    string // file name, relative to the module
 	fn      string
-	stack   []ast.Node        // above the one that is looked at
-	ends    map[ast.Stmt]bool // after which a function ends anyway
-	before  int               // mutants of other files
-	found   []Mutant          // in this one
+	stack   []ast.Node        // ancestors of the current node
+	ends    map[ast.Stmt]bool // statements that end their function
+	before  int               // number of mutants in earlier files
+	found   []Mutant          // mutants in this file
 	inserts []insert
 }
 
-// file looks at every function.
+// file visits every function of a file.
 func (f *finder) file(file *ast.File) {
 	f.ends = map[ast.Stmt]bool{}
 	for _, d := range file.Decls {
-		if fn, ok := d.(*ast.FuncDecl); ok && fn.Body != nil && !quiet(fn) {
+		if fn, ok := d.(*ast.FuncDecl); ok && fn.Body != nil && !isDiagnosticFunc(fn) {
 			f.fn = nameOf(fn)
 			ast.Inspect(fn, f.visit)
 		}
@@ -43,8 +43,9 @@ func nameOf(fn *ast.FuncDecl) string {
 	return strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*") + "." + fn.Name.Name
 }
 
-// quiet says whether a function only says something to people, or only asserts.
-func quiet(fn *ast.FuncDecl) bool {
+// isDiagnosticFunc reports whether a function only formats text or checks invariants. Such
+// functions are not mutated.
+func isDiagnosticFunc(fn *ast.FuncDecl) bool {
 	switch fn.Name.Name {
 	case "String", "Error", "attrs":
 		return true
@@ -66,46 +67,47 @@ func (f *finder) visit(n ast.Node) bool {
 	return true
 }
 
-// above is the node so many levels above the one that is looked at.
-func (f *finder) above(levels int) ast.Node {
+// ancestor returns the node that is the given number of levels above the current one, or
+// nil.
+func (f *finder) ancestor(levels int) ast.Node {
 	if levels > len(f.stack) {
 		return nil
 	}
 	return f.stack[len(f.stack)-levels]
 }
 
-// node looks at one node, and reports whether to look into it.
+// node adds the mutants of one node, and reports whether to visit its children.
 func (f *finder) node(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.FuncDecl:
-		f.last(n.Body.List)
+		f.markTerminating(n.Body.List)
 	case *ast.FuncLit:
-		f.last(n.Body.List)
+		f.markTerminating(n.Body.List)
 	case *ast.IfStmt:
-		if f.spoken(n.Cond) {
+		if f.isDiagnostic(n.Cond) {
 			return false
 		}
 		f.condition(n.Cond)
 	case *ast.CaseClause:
-		if s, ok := f.above(2).(*ast.SwitchStmt); ok && s.Tag == nil {
+		if s, ok := f.ancestor(2).(*ast.SwitchStmt); ok && s.Tag == nil {
 			for _, cond := range n.List {
 				f.condition(cond)
 			}
 		}
 	case *ast.ExprStmt:
-		if f.spoken(n.X) {
+		if f.isDiagnostic(n.X) {
 			return false
 		}
 		f.statement(n)
 	case *ast.AssignStmt:
-		if slices.ContainsFunc(n.Lhs, f.spoken) {
+		if slices.ContainsFunc(n.Lhs, f.isDiagnostic) {
 			return false
 		}
 		if n.Tok != token.DEFINE {
 			f.statement(n)
 		}
 	case *ast.IncDecStmt:
-		if f.spoken(n.X) {
+		if f.isDiagnostic(n.X) {
 			return false
 		}
 		f.statement(n)
@@ -122,17 +124,17 @@ func (f *finder) node(n ast.Node) bool {
 			f.binary(n)
 		}
 	case *ast.CallExpr:
-		if s, ok := n.Fun.(*ast.SelectorExpr); ok && from(f.pkg.TypesInfo.Uses[s.Sel], "fmt", "slog") {
-			return false // a text
+		if s, ok := n.Fun.(*ast.SelectorExpr); ok && declaredIn(f.pkg.TypesInfo.Uses[s.Sel], "fmt", "slog") {
+			return false // only builds a message
 		}
 		f.call(n)
 	}
 	return true
 }
 
-// last notes the statements at the end of a function: a return is not to be missing
-// there.
-func (f *finder) last(list []ast.Stmt) {
+// markTerminating records the statements that end a function. Deleting a return there
+// would not compile.
+func (f *finder) markTerminating(list []ast.Stmt) {
 	if len(list) == 0 {
 		return
 	}
@@ -140,29 +142,30 @@ func (f *finder) last(list []ast.Stmt) {
 	f.ends[s] = true
 	switch s := s.(type) {
 	case *ast.BlockStmt:
-		f.last(s.List)
+		f.markTerminating(s.List)
 	case *ast.LabeledStmt:
-		f.last([]ast.Stmt{s.Stmt})
+		f.markTerminating([]ast.Stmt{s.Stmt})
 	case *ast.IfStmt:
-		f.last(s.Body.List)
+		f.markTerminating(s.Body.List)
 		if s.Else != nil {
-			f.last([]ast.Stmt{s.Else})
+			f.markTerminating([]ast.Stmt{s.Else})
 		}
 	case *ast.SwitchStmt:
-		f.last(s.Body.List)
+		f.markTerminating(s.Body.List)
 		for _, c := range s.Body.List {
-			f.last(c.(*ast.CaseClause).Body)
+			f.markTerminating(c.(*ast.CaseClause).Body)
 		}
 	case *ast.TypeSwitchStmt:
 		for _, c := range s.Body.List {
-			f.last(c.(*ast.CaseClause).Body)
+			f.markTerminating(c.(*ast.CaseClause).Body)
 		}
 	}
 }
 
-// spoken says whether something is about what people are told (assertions, marks, lines
-// of a log, statistics) or about locks, of which a run needs none.
-func (f *finder) spoken(e ast.Expr) bool {
+// isDiagnostic reports whether an expression concerns assertions, coverage points,
+// logging, statistics or locks. Mutating those cannot affect a single-threaded run's
+// results.
+func (f *finder) isDiagnostic(e ast.Expr) bool {
 	found := false
 	ast.Inspect(e, func(n ast.Node) bool {
 		i, ok := n.(*ast.Ident)
@@ -174,42 +177,42 @@ func (f *finder) spoken(e ast.Expr) bool {
 		case *types.Builtin:
 			found = found || i.Name == "panic"
 		case *types.Func:
-			found = found || i.Name == "check" && obj.Signature().Params().Len() == 0 || from(obj, "assert", "sync")
+			found = found || i.Name == "check" && obj.Signature().Params().Len() == 0 || declaredIn(obj, "assert", "sync")
 		case *types.Const:
-			found = found || from(obj, "assert")
+			found = found || declaredIn(obj, "assert")
 		case *types.Var:
-			found = found || strings.EqualFold(i.Name, "stats") || speaks(obj.Type())
+			found = found || strings.EqualFold(i.Name, "stats") || isLogType(obj.Type())
 		}
 		return true
 	})
 	return found
 }
 
-// from says whether something is of one of these packages.
-func from(obj types.Object, packages ...string) bool {
+// declaredIn reports whether obj belongs to a package with one of these names.
+func declaredIn(obj types.Object, packages ...string) bool {
 	return obj != nil && obj.Pkg() != nil && slices.Contains(packages, obj.Pkg().Name())
 }
 
-// speaks says whether a type is of log/slog, or lines of a log.
-func speaks(t types.Type) bool {
+// isLogType reports whether t is a type of log/slog, a log line, or a slice of either.
+func isLogType(t types.Type) bool {
 	if s, ok := t.(*types.Slice); ok {
 		t = s.Elem()
 	}
 	n, ok := types.Unalias(t).(*types.Named)
-	return ok && (from(n.Obj(), "slog") || n.Obj().Name() == "Line")
+	return ok && (declaredIn(n.Obj(), "slog") || n.Obj().Name() == "Line")
 }
 
-// statement is one that may be missing.
+// statement adds the mutant that deletes s.
 func (f *finder) statement(s ast.Stmt) {
-	switch f.above(1).(type) {
+	switch f.ancestor(1).(type) {
 	case *ast.BlockStmt, *ast.CaseClause:
 		n := f.mutant(s, "without %s", f.quote(s))
 		f.wrap(s.Pos(), s.End(), "if !lever.On("+n+") { ", " }")
 	}
 }
 
-// condition may be the other way round. If it has elements, each of them may be missing
-// instead.
+// condition adds the mutant that negates e. It skips chains of && or ||, whose operands
+// are deleted instead.
 func (f *finder) condition(e ast.Expr) {
 	if b, ok := ast.Unparen(e).(*ast.BinaryExpr); ok && logical(b.Op) || !f.boolean(e) {
 		return
@@ -220,7 +223,7 @@ func (f *finder) condition(e ast.Expr) {
 
 func logical(op token.Token) bool { return op == token.LAND || op == token.LOR }
 
-// boolean says whether something is a plain bool, and no constant.
+// boolean reports whether e is a non-constant expression of type bool.
 func (f *finder) boolean(e ast.Expr) bool {
 	t := f.pkg.TypesInfo.Types[e]
 	b, ok := t.Type.(*types.Basic)
@@ -230,20 +233,20 @@ func (f *finder) boolean(e ast.Expr) bool {
 func (f *finder) binary(b *ast.BinaryExpr) {
 	switch b.Op {
 	case token.LAND, token.LOR:
-		f.element(b, b.X)
-		f.element(b, b.Y)
+		f.operand(b, b.X)
+		f.operand(b, b.Y)
 	case token.LSS, token.LEQ, token.GTR, token.GEQ:
 		f.bound(b)
 	case token.EQL, token.NEQ:
-		f.answer(b)
+		f.equality(b)
 	case token.ADD, token.SUB:
 		f.sum(b)
 	}
 }
 
-// element is one of a chain of && or ||, and may be missing, unless it is there to keep
-// what follows from nil.
-func (f *finder) element(chain *ast.BinaryExpr, e ast.Expr) {
+// operand adds the mutant that deletes one operand of a chain of && or ||. It skips nil
+// checks of pointers, whose deletion would only panic.
+func (f *finder) operand(chain *ast.BinaryExpr, e ast.Expr) {
 	if b, ok := e.(*ast.BinaryExpr); ok && (b.Op == chain.Op || f.pointer(b.X) && f.pkg.TypesInfo.Types[b.Y].IsNil()) || !f.boolean(e) {
 		return
 	}
@@ -265,7 +268,7 @@ var bounds = map[token.Token]struct{ name, other, off string }{
 	token.GTR: {"More", ">=", "+ 1"}, token.GEQ: {"AtLeast", ">", "- 1"},
 }
 
-// bound is a comparison with a bound that may be one off, either way.
+// bound adds the two off-by-one mutants of an integer comparison.
 func (f *finder) bound(b *ast.BinaryExpr) {
 	if !f.integer(b.X) || !f.integer(b.Y) {
 		return
@@ -277,10 +280,10 @@ func (f *finder) bound(b *ast.BinaryExpr) {
 	f.wrap(b.OpPos, b.OpPos+token.Pos(len(b.Op.String())), ", /*", "*/")
 }
 
-// answer is a comparison that may be the other way round. Those that are conditions, or
-// elements, are looked at as such.
-func (f *finder) answer(b *ast.BinaryExpr) {
-	switch above := f.above(1).(type) {
+// equality adds the mutant that negates an == or != comparison. It skips conditions and
+// operands of && or ||, which have their own mutants.
+func (f *finder) equality(b *ast.BinaryExpr) {
+	switch above := f.ancestor(1).(type) {
 	case *ast.IfStmt, *ast.ForStmt, *ast.CaseClause:
 		return
 	case *ast.BinaryExpr:
@@ -291,10 +294,10 @@ func (f *finder) answer(b *ast.BinaryExpr) {
 	f.condition(b)
 }
 
-// sum is one that may be one off. One more or less is nothing for a time, which is in
-// nanoseconds, or where it is how much room there is to be.
+// sum adds the off-by-one mutant of an addition or subtraction. It skips times, which are
+// in nanoseconds, and capacity hints, since neither would have an effect.
 func (f *finder) sum(b *ast.BinaryExpr) {
-	if above, ok := f.above(1).(*ast.BinaryExpr); ok && (above.Op == token.ADD || above.Op == token.SUB) || !f.integer(b) || f.time(b) || f.room(b) {
+	if above, ok := f.ancestor(1).(*ast.BinaryExpr); ok && (above.Op == token.ADD || above.Op == token.SUB) || !f.integer(b) || f.time(b) || f.isCapacityHint(b) {
 		return
 	}
 	by, words := "Up", "more"
@@ -315,8 +318,8 @@ func (f *finder) time(e ast.Expr) bool {
 	return ok && (n.Obj().Name() == "Duration" || n.Obj().Name() == "Instant")
 }
 
-func (f *finder) room(e ast.Expr) bool {
-	c, ok := f.above(1).(*ast.CallExpr)
+func (f *finder) isCapacityHint(e ast.Expr) bool {
+	c, ok := f.ancestor(1).(*ast.CallExpr)
 	if !ok || f.builtin(c) != "make" {
 		return false
 	}
@@ -324,7 +327,7 @@ func (f *finder) room(e ast.Expr) bool {
 	return !slice || len(c.Args) == 3 && c.Args[2] == e
 }
 
-// builtin is the name of the builtin function that is called, or empty.
+// builtin returns the name of the builtin function that c calls, or "".
 func (f *finder) builtin(c *ast.CallExpr) string {
 	if i, ok := c.Fun.(*ast.Ident); ok && f.pkg.TypesInfo.Types[i].IsBuiltin() {
 		return i.Name
@@ -332,8 +335,8 @@ func (f *finder) builtin(c *ast.CallExpr) string {
 	return ""
 }
 
-// call is one of which two arguments may be swapped, or a minimum that may be the
-// maximum.
+// call adds the mutants of a call: min and max are exchanged, and other calls have
+// adjacent arguments swapped.
 func (f *finder) call(c *ast.CallExpr) {
 	t := f.pkg.TypesInfo.Types[c.Fun]
 	switch name := f.builtin(c); {
@@ -348,7 +351,8 @@ func (f *finder) call(c *ast.CallExpr) {
 	}
 }
 
-// swap is two arguments that stand side by side. Both are read twice then.
+// swap adds the mutant that swaps two adjacent arguments. They must be variables, because
+// the rewritten code evaluates each twice.
 func (f *finder) swap(c *ast.CallExpr, a, b ast.Expr) {
 	t := f.pkg.TypesInfo.TypeOf(a)
 	if !f.variable(a) || !f.variable(b) || !types.Identical(t, f.pkg.TypesInfo.TypeOf(b)) || !types.Comparable(t) || types.IsInterface(t) || f.quote(a) == f.quote(b) {
@@ -359,7 +363,7 @@ func (f *finder) swap(c *ast.CallExpr, a, b ast.Expr) {
 	f.wrap(b.Pos(), b.End(), "lever.Other("+n+", ", ", "+f.source(a)+")")
 }
 
-// variable says whether something is a variable, or a field of one.
+// variable reports whether e is a variable or a field of one.
 func (f *finder) variable(e ast.Expr) bool {
 	switch e := e.(type) {
 	case *ast.Ident:
@@ -371,7 +375,7 @@ func (f *finder) variable(e ast.Expr) bool {
 	return false
 }
 
-// mutant adds one, and returns its number.
+// mutant registers a mutant and returns its number.
 func (f *finder) mutant(n ast.Node, format string, args ...any) string {
 	m := Mutant{File: f.name, Line: f.pkg.Fset.Position(n.Pos()).Line, Func: f.fn, Change: fmt.Sprintf(format, args...)}
 	f.found = append(f.found, m)
@@ -384,7 +388,7 @@ func (f *finder) source(n ast.Node) string {
 	return string(f.text[f.offset(n.Pos()):f.offset(n.End())])
 }
 
-// quote is the source of a node on one line, and not too long.
+// quote returns a node's source on one line, shortened to 80 characters.
 func (f *finder) quote(n ast.Node) string {
 	s := []rune(strings.Join(strings.Fields(f.source(n)), " "))
 	if len(s) > 80 {

@@ -27,8 +27,8 @@ import (
 
 const module = "github.com/pawlbroker/pawl/"
 
-// Packages are those that decide, and what of storage decides what is there after a
-// crash.
+// Packages returns the packages that can be mutated: most state machines, and the parts of
+// storage that determine what survives a crash.
 func Packages() []string {
 	return []string{
 		"broker/controller", "broker/internal/coordinators/coordination", "broker/fetcher", "broker/forward", "broker/group", "broker/group/assignor",
@@ -37,37 +37,37 @@ func Packages() []string {
 	}
 }
 
-// tools are files that only commands use.
+// tools lists the files that only offline commands use. They are not mutated.
 var tools = []string{"storage/check.go", "storage/dump.go"}
 
-// Mutant is one change of the code.
+// Mutant is one change to the code.
 type Mutant struct {
-	File   string // in the module
+	File   string // relative to the module
 	Line   int
-	Func   string // with the type of its receiver
-	Change string // in words
+	Func   string // includes the receiver type
+	Change string // human-readable description
 }
 
-// Package is where a mutant is, in the module.
+// Package returns the mutant's package path, relative to the module.
 func (m *Mutant) Package() string { return filepath.ToSlash(filepath.Dir(m.File)) }
 
-// Key names a mutant, however its function moves.
+// Key identifies a mutant independently of its line number.
 func (m *Mutant) Key() string { return m.File + " " + m.Func + ": " + m.Change }
 
-// insert is text that is put into a file.
+// insert is text to insert at a byte offset of a file.
 type insert struct {
 	at    int
-	order int // at one place: what ends there, from the inside out, and then what begins
+	order int // at one offset: closing text first, innermost first, then opening text
 	text  string
 }
 
-// wrap puts text around a part of a file. What is wrapped later is further inside.
+// wrap inserts text around a range of the file. Later calls nest inside earlier ones.
 func (f *finder) wrap(from, to token.Pos, before, after string) {
 	n := len(f.inserts) + 1
 	f.inserts = append(f.inserts, insert{f.offset(from), n, before}, insert{f.offset(to), -n, after})
 }
 
-// rewritten is the file with all that was put into it.
+// rewritten returns the file's text with all insertions applied.
 func (f *finder) rewritten() []byte {
 	slices.SortFunc(f.inserts, func(a, b insert) int { return cmp.Or(a.at-b.at, a.order-b.order) })
 	var out []byte
@@ -90,9 +90,9 @@ func (o *overlay) add(name string, text []byte) error {
 	return os.WriteFile(o.Replace[name], text, 0o644)
 }
 
-// Rewrite puts every mutant of some packages into the code, and returns them and the file
-// for go build's -overlay, which is in dir. Mutant i has number i+1. root is the module's
-// directory.
+// Rewrite instruments pkgs with all their mutants. It returns the mutants and the name of
+// the file for go build's -overlay, which it writes to dir. Mutant i has number i+1. root
+// is the module's directory.
 func Rewrite(root, dir string, pkgs []string) ([]Mutant, string, error) {
 	o := overlay{map[string]string{}, dir}
 	var all []Mutant
@@ -136,8 +136,8 @@ func Rewrite(root, dir string, pkgs []string) ([]Mutant, string, error) {
 	if len(all) >= lever.Most {
 		return nil, "", fmt.Errorf("%d mutants exceed lever.Most (%d)", len(all), lever.Most)
 	}
-	number(all)
-	if err := o.silence(root); err != nil {
+	disambiguate(all)
+	if err := o.disableAssertions(root); err != nil {
 		return nil, "", err
 	}
 	text, err := json.Marshal(o)
@@ -148,8 +148,8 @@ func Rewrite(root, dir string, pkgs []string) ([]Mutant, string, error) {
 	return all, name, os.WriteFile(name, text, 0o644)
 }
 
-// number tells mutants of one function apart that read the same.
-func number(all []Mutant) {
+// disambiguate appends a number to mutants that have the same key as an earlier one.
+func disambiguate(all []Mutant) {
 	seen := map[string]int{}
 	for i := range all {
 		m := &all[i]
@@ -162,8 +162,8 @@ func number(all []Mutant) {
 
 var errAssert = errors.New("cannot disable assertions: storage/assert has changed")
 
-// silence makes assertions that fail tell the lever, and nobody else.
-func (o *overlay) silence(root string) error {
+// disableAssertions makes failed assertions report to package lever instead of panicking.
+func (o *overlay) disableAssertions(root string) error {
 	const old = "	if !ok {\n"
 	name := filepath.Join(root, "storage", "assert", "assert.go")
 	text, err := os.ReadFile(name)

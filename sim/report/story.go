@@ -11,33 +11,33 @@ import (
 	"github.com/pawlbroker/pawl/sim/film"
 )
 
-// Chapter is a part of a story.
+// Chapter is one section of a run's summary.
 type Chapter struct {
 	Title string `json:"title"`
 	Lines []Line `json:"lines"`
 }
 
-// Line is something that happened.
+// Line is one event of a chapter.
 type Line struct {
 	At   clock.Instant `json:"at"`
 	Text string        `json:"text"`
 }
 
-// How much of a story is told.
+// Limits on the length of the chapters.
 const (
-	mostEvents  = 20
-	mostReasons = 30
-	mostOrdered = 8
-	// recent is how long before the end of a story a fault may have struck and still be
-	// named as one that was at work.
+	maxEvents  = 20
+	maxReasons = 30
+	maxOrdered = 8
+	// recent is how long before the failure a fault may have been injected and still be
+	// listed as active.
 	recent = 500 * time.Millisecond
 )
 
-// Story tells what a person asks first who has a red seed: what was at work then, what had
-// become of the partition, and what led to it step by step. Of a run that is green it is
-// what became of one partition.
+// Story summarizes a run. For a failure, it lists the active faults, the history of the
+// affected partition, the linearizability result and the causal chain. For a run that
+// passed, it has only the history of one partition.
 func Story(f *film.Film) []Chapter {
-	t := teller{f, f.Verdict.Partition, map[int]bool{}}
+	t := summarizer{f, f.Verdict.Partition, map[int]bool{}}
 	for _, m := range f.Metadata {
 		if m.Partition == t.partition {
 			for _, n := range m.Replicas {
@@ -53,14 +53,14 @@ func Story(f *film.Film) []Chapter {
 	return slices.DeleteFunc(chapters, func(c Chapter) bool { return len(c.Lines) == 0 })
 }
 
-// teller tells of one partition.
-type teller struct {
+// summarizer builds the chapters about one partition.
+type summarizer struct {
 	*film.Film
 	partition int
-	nodes     map[int]bool // that have had a replica of it
+	nodes     map[int]bool // nodes that have held a replica of it
 }
 
-func (t *teller) names(hosts []int) string {
+func (t *summarizer) names(hosts []int) string {
 	var names []string
 	for _, h := range hosts {
 		names = append(names, t.Hosts[h])
@@ -68,12 +68,13 @@ func (t *teller) names(hosts []int) string {
 	return strings.Join(names, " ")
 }
 
-// strikes says whether a fault is about nodes that have the partition.
-func (t *teller) strikes(f film.Fault) bool {
+// affects reports whether a fault is global or involves a node with a replica of the
+// partition.
+func (t *summarizer) affects(f film.Fault) bool {
 	return len(f.Hosts) == 0 || slices.ContainsFunc(f.Hosts, func(h int) bool { return t.nodes[h] })
 }
 
-func (t *teller) fault(f film.Fault) Line {
+func (t *summarizer) fault(f film.Fault) Line {
 	text := fmt.Sprintf("fault %s %d: %s", f.Name, f.N, t.names(f.Hosts))
 	if len(f.Hosts) > 1 {
 		text = fmt.Sprintf("fault %s %d: %s", f.Name, f.N, f.Text)
@@ -84,30 +85,30 @@ func (t *teller) fault(f film.Fault) Line {
 	return Line{At: f.At, Text: text}
 }
 
-// faults are those at work when it went wrong.
-func (t *teller) faults() Chapter {
+// faults lists the faults that were active at the failure.
+func (t *summarizer) faults() Chapter {
 	c := Chapter{Title: "Active faults"}
 	at := t.Verdict.At
 	for _, f := range t.Faults {
-		if f.At <= at && max(f.Until, f.At.Add(recent)) >= at && t.strikes(f) {
+		if f.At <= at && max(f.Until, f.At.Add(recent)) >= at && t.affects(f) {
 			c.Lines = append(c.Lines, t.fault(f))
 		}
 	}
 	return c
 }
 
-// history is what became of the partition, up to the verdict.
-func (t *teller) history() Chapter {
+// history lists the partition's events up to the verdict.
+func (t *summarizer) history() Chapter {
 	var lines []Line
-	say := func(at clock.Instant, format string, args ...any) {
+	add := func(at clock.Instant, format string, args ...any) {
 		lines = append(lines, Line{at, fmt.Sprintf(format, args...)})
 	}
 	for _, m := range t.Metadata {
 		switch {
 		case m.Partition == t.partition:
-			say(m.At, "%s", t.says(m))
+			add(m.At, "%s", t.describeMetadata(m))
 		case m.Partition == 0:
-			say(m.At, "%s is the controller, term %d", t.Hosts[m.Leader], m.Epoch)
+			add(m.At, "%s is the controller, term %d", t.Hosts[m.Leader], m.Epoch)
 		}
 	}
 	state := map[int]film.State{}
@@ -115,10 +116,10 @@ func (t *teller) history() Chapter {
 		was := state[l.Node]
 		text := map[film.State]string{film.Down: l.Text, film.Serving: "is serving", film.Paused: "is paused"}[l.State]
 		if text == "" || was == l.State || !t.nodes[l.Node] {
-			continue // what it comes to is told
+			continue // skip transient states and unrelated nodes
 		}
 		state[l.Node] = l.State
-		say(l.At, "%s %s", t.Hosts[l.Node], text)
+		add(l.At, "%s %s", t.Hosts[l.Node], text)
 	}
 	ends := map[int]int64{}
 	for _, r := range t.Replicas {
@@ -126,26 +127,26 @@ func (t *teller) history() Chapter {
 			continue
 		}
 		if was := ends[r.Node]; r.LogEnd < was {
-			say(r.At, "%s log end offset fell to %d from %d", t.Hosts[r.Node], r.LogEnd, was)
+			add(r.At, "%s log end offset fell to %d from %d", t.Hosts[r.Node], r.LogEnd, was)
 		}
 		ends[r.Node] = r.LogEnd
 	}
 	for _, f := range t.Faults {
-		if t.Verdict.Check != "" && t.strikes(f) {
+		if t.Verdict.Check != "" && t.affects(f) {
 			lines = append(lines, t.fault(f))
 		}
 	}
 	lines = slices.DeleteFunc(lines, func(l Line) bool { return l.At > t.Verdict.At })
 	slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(a.At, b.At) })
 	c := Chapter{Title: "History of " + t.Partitions[t.partition], Lines: lines}
-	if n := len(lines) - mostEvents; n > 0 {
+	if n := len(lines) - maxEvents; n > 0 {
 		c.Title += fmt.Sprintf(" (%d earlier events omitted)", n)
 		c.Lines = lines[n:]
 	}
 	return c
 }
 
-func (t *teller) says(m film.Metadata) string {
+func (t *summarizer) describeMetadata(m film.Metadata) string {
 	if len(m.Replicas) == 0 {
 		return "partition deleted"
 	}
@@ -156,30 +157,30 @@ func (t *teller) says(m film.Metadata) string {
 	return fmt.Sprintf("leader %s, epoch %d, ISR: %s", leader, m.Epoch, cmp.Or(t.names(m.ISR), "none"))
 }
 
-// order is what the judge makes of what clients were told: the order in which it would have
-// the operations take effect, as far as there is one.
-func (t *teller) order() Chapter {
+// order reports the result of the linearizability check: the last operations that could be
+// ordered, and the one that could not.
+func (t *summarizer) order() Chapter {
 	c := Chapter{Title: "Linearizability (Porcupine)"}
-	say := func(at clock.Instant, format string, args ...any) {
+	add := func(at clock.Instant, format string, args ...any) {
 		c.Lines = append(c.Lines, Line{at, fmt.Sprintf(format, args...)})
 	}
 	if len(t.Verdict.Operations) == 0 {
-		ordered, whole := 0, 0
+		ordered, total := 0, 0
 		for _, o := range t.Operations {
 			if o.Partition == t.partition && o.Order > 0 {
-				whole++
+				total++
 				ordered += min(o.Place, 1)
 			}
 		}
-		if whole == 0 {
-			say(t.Verdict.At, "no operation on %s was checked", t.Partitions[t.partition])
+		if total == 0 {
+			add(t.Verdict.At, "no operation on %s was checked", t.Partitions[t.partition])
 		} else {
-			say(t.Verdict.At, "linearized %d of %d operations on %s", ordered, whole, t.Partitions[t.partition])
+			add(t.Verdict.At, "linearized %d of %d operations on %s", ordered, total, t.Partitions[t.partition])
 		}
 		return c
 	}
-	for _, accused := range t.Verdict.Operations {
-		a := &t.Operations[accused]
+	for _, offending := range t.Verdict.Operations {
+		a := &t.Operations[offending]
 		var before []film.Operation
 		for _, o := range t.Operations {
 			if o.Order == a.Order && o.Place > 0 && o.Point <= a.Until {
@@ -187,25 +188,26 @@ func (t *teller) order() Chapter {
 			}
 		}
 		slices.SortStableFunc(before, func(a, b film.Operation) int { return cmp.Compare(a.Place, b.Place) })
-		for _, o := range before[max(0, len(before)-mostOrdered):] {
-			say(o.Point, "%d. client %d  %s", o.Place, o.Client, o.Text)
+		for _, o := range before[max(0, len(before)-maxOrdered):] {
+			add(o.Point, "%d. client %d  %s", o.Place, o.Client, o.Text)
 		}
-		say(a.Until, "not linearizable: client %d  %s", a.Client, a.Text)
+		add(a.Until, "not linearizable: client %d  %s", a.Client, a.Text)
 	}
 	return c
 }
 
-// reasons is what led to the verdict.
-func (t *teller) reasons() Chapter {
+// reasons lists the events that led to the verdict.
+func (t *summarizer) reasons() Chapter {
 	c := Chapter{Title: "Causal chain"}
-	for _, thing := range t.Past(mostReasons) {
+	for _, thing := range t.Past(maxReasons) {
 		c.Lines = append(c.Lines, Line{At: thing.When(), Text: t.thing(thing)})
 	}
 	return c
 }
 
-// relevant is what a message says of the partition, if it speaks of that by name.
-func (t *teller) relevant(text string) string {
+// relevant returns the part of a message's text that names the partition, or all of it if
+// there is none.
+func (t *summarizer) relevant(text string) string {
 	for part := range strings.SplitSeq(text, ", ") {
 		if strings.HasPrefix(part, t.Partitions[t.partition]) {
 			return part
@@ -214,7 +216,7 @@ func (t *teller) relevant(text string) string {
 	return text
 }
 
-func (t *teller) thing(thing film.Thing) string {
+func (t *summarizer) thing(thing film.Thing) string {
 	switch x := thing.(type) {
 	case *film.Message:
 		what := x.Kind

@@ -13,12 +13,12 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// Try runs a plan. It returns what really happened of it, and whether it failed as the
-// first did.
+// Try runs a plan. It returns the decisions that took effect, and whether the run failed
+// the same check as the original.
 type Try func(plan.Plan) (plan.Plan, bool)
 
-// Shrink returns the smallest plan it can find that fails. p is what really happened in
-// a run that did.
+// Shrink returns the smallest failing plan that it finds. p holds the decisions that took
+// effect in a failing run.
 func Shrink(p plan.Plan, try Try) plan.Plan {
 	s := &shrinker{best: p, run: try}
 	s.shorten()
@@ -42,7 +42,8 @@ type shrinker struct {
 	run  Try
 }
 
-// try takes a plan for the best if it fails, and was not bound to.
+// try runs p, and keeps it as the best plan if it fails. It skips invalid plans, and those
+// with a fault that their configuration is not expected to tolerate.
 func (s *shrinker) try(p plan.Plan) bool {
 	if p.Validate() != nil || slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return !p.Config.Bears(f.Kind, f.On) }) {
 		return false
@@ -54,9 +55,10 @@ func (s *shrinker) try(p plan.Plan) bool {
 	return fails
 }
 
-// fewer leaves out as many of some things as it can: all of them, halves, quarters, until
-// each by itself was tried. without returns the best plan without those in [from, next).
-func (s *shrinker) fewer(count func() int, without func(from, next int) plan.Plan) {
+// minimize removes as many of count() items as possible. It tries to remove all, then
+// halves, quarters and so on, down to single items. without returns the best plan without
+// the items in [from, next).
+func (s *shrinker) minimize(count func() int, without func(from, next int) plan.Plan) {
 	for size := count(); size > 0; size /= 2 {
 		for next := count(); next > 0; {
 			from := max(next-size, 0)
@@ -67,7 +69,7 @@ func (s *shrinker) fewer(count func() int, without func(from, next int) plan.Pla
 }
 
 func (s *shrinker) faults() {
-	s.fewer(func() int { return len(s.best.Faults) }, func(from, next int) plan.Plan {
+	s.minimize(func() int { return len(s.best.Faults) }, func(from, next int) plan.Plan {
 		p := s.best
 		p.Faults = slices.Delete(slices.Clone(p.Faults), from, next)
 		return p
@@ -75,16 +77,16 @@ func (s *shrinker) faults() {
 }
 
 func (s *shrinker) turns() {
-	s.fewer(func() int { return len(s.best.Turns) }, func(from, next int) plan.Plan {
+	s.minimize(func() int { return len(s.best.Turns) }, func(from, next int) plan.Plan {
 		p := s.best
 		p.Turns = slices.Delete(slices.Clone(p.Turns), from, next)
 		return p
 	})
 }
 
-// clients leaves out all turns of some clients.
+// clients tries to remove all turns of some clients.
 func (s *shrinker) clients() {
-	s.fewer(func() int { return len(s.best.Clients()) }, func(from, next int) plan.Plan {
+	s.minimize(func() int { return len(s.best.Clients()) }, func(from, next int) plan.Plan {
 		p := s.best
 		gone := p.Clients()[from:next]
 		p.Turns = slices.DeleteFunc(slices.Clone(p.Turns), func(t plan.Turn) bool { return slices.Contains(gone, t.Client) })
@@ -92,27 +94,27 @@ func (s *shrinker) clients() {
 	})
 }
 
-// config makes fields of the configuration plain.
+// config tries to reset settings to their values in swarm.Plain.
 func (s *shrinker) config() {
 	plain := swarm.Plain()
 	unlike := func() []string {
 		return slices.DeleteFunc(s.best.Config.Unlike(plain), func(name string) bool { return name == "duration_ms" })
 	}
-	s.fewer(func() int { return len(unlike()) }, func(from, next int) plan.Plan {
+	s.minimize(func() int { return len(unlike()) }, func(from, next int) plan.Plan {
 		p := s.best
 		p.Config = p.Config.Like(plain, unlike()[from:next])
 		return p
 	})
 }
 
-// cluster has fewer nodes: those that are left are the first.
+// cluster tries to remove the nodes with the highest ids.
 func (s *shrinker) cluster() {
 	for n := int64(1); n < s.best.Config.Nodes; n++ {
 		p := s.best
 		c := &p.Config
 		c.Nodes = n
 		for c.Voters > n {
-			c.Voters -= 2 // an even number bears no more than one less
+			c.Voters -= 2 // keep it odd: an even count tolerates no more failures
 		}
 		c.Replication, c.MinISR = min(c.Replication, n), min(c.MinISR, n)
 		for f := range swarm.Faults() {
@@ -125,12 +127,12 @@ func (s *shrinker) cluster() {
 	}
 }
 
-// shorten ends the load early.
+// shorten halves the load phase for as long as the run still fails.
 func (s *shrinker) shorten() {
 	for {
 		p := s.best
 		p.Config.DurationMillis /= 2
-		end := load(&p)
+		end := loadDuration(&p)
 		p.Faults = slices.DeleteFunc(slices.Clone(p.Faults), func(f plan.Fault) bool { return f.At > end })
 		p.Turns = slices.DeleteFunc(slices.Clone(p.Turns), func(t plan.Turn) bool { return t.At > end })
 		if !s.try(p) {
@@ -139,7 +141,7 @@ func (s *shrinker) shorten() {
 	}
 }
 
-// durations has faults last less long.
+// durations tries to shorten each fault.
 func (s *shrinker) durations() {
 	for i := 0; i < len(s.best.Faults); i++ {
 		for d := 10 * time.Millisecond; i < len(s.best.Faults) && d < s.best.Faults[i].For; d *= 4 {
@@ -153,7 +155,7 @@ func (s *shrinker) durations() {
 	}
 }
 
-// gaps leaves out time in which nothing is decided on.
+// gaps tries to shorten the idle time between decisions.
 func (s *shrinker) gaps() {
 	for i := 0; ; i++ {
 		at := times(&s.best)
@@ -165,21 +167,21 @@ func (s *shrinker) gaps() {
 			gap -= at[i-1]
 		}
 		for _, left := range [...]time.Duration{time.Millisecond, gap / 8, gap / 2} {
-			if left >= time.Millisecond && left < gap && s.try(sooner(s.best, at[i], gap-left)) {
+			if left >= time.Millisecond && left < gap && s.try(shiftEarlier(s.best, at[i], gap-left)) {
 				break
 			}
 		}
 	}
 }
 
-// load is how long there is load.
-func load(p *plan.Plan) time.Duration {
+// loadDuration returns the length of the load phase.
+func loadDuration(p *plan.Plan) time.Duration {
 	return time.Duration(p.Config.DurationMillis) * time.Millisecond
 }
 
-// times are when something happens, and when the load ends, in order.
+// times returns the sorted times of all decisions and of the end of the load phase.
 func times(p *plan.Plan) []time.Duration {
-	out := []time.Duration{load(p)}
+	out := []time.Duration{loadDuration(p)}
 	for _, f := range p.Faults {
 		out = append(out, f.At)
 	}
@@ -190,8 +192,8 @@ func times(p *plan.Plan) []time.Duration {
 	return slices.Compact(out)
 }
 
-// sooner is a plan in which everything from an instant on comes sooner.
-func sooner(p plan.Plan, from, by time.Duration) plan.Plan {
+// shiftEarlier returns p with every decision at or after from moved earlier.
+func shiftEarlier(p plan.Plan, from, by time.Duration) plan.Plan {
 	p.Faults, p.Turns = slices.Clone(p.Faults), slices.Clone(p.Turns)
 	for i := range p.Faults {
 		if f := &p.Faults[i]; f.At >= from {

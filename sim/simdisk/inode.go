@@ -9,22 +9,22 @@ import (
 
 // inode is a file or a directory.
 //
-// Of a sector of a file the disk has: what old says, if it says anything; else
-// nothing, if the sector is dirty or stale; else what data has.
+// The on-disk contents of a file's sector are old[sector] if that exists, otherwise zeros
+// if the sector is dirty or stale, and otherwise the same as in data.
 type inode struct {
 	dir     bool
-	entries map[string]*inode // of a directory: as the running system sees it
-	durable map[string]*inode // as a crash leaves it
+	entries map[string]*inode // a directory's entries as the running system sees them
+	durable map[string]*inode // a directory's entries that are synced
 
-	data        []byte // as the running system sees it
+	data        []byte // a file's contents as the running system sees them
 	durableSize int64
 	sizes       []int64          // sizes since durableSize was set, oldest first
-	old         map[int64][]byte // by sector; what the disk has where data differs
+	old         map[int64][]byte // on-disk contents of the sectors that differ from data
 	dirty       bitset           // sectors that the next sync writes
 	stale       bitset           // sectors that a failed sync marked clean
 	broken      map[int64]bool   // sectors that cannot be read
-	syncs       uint32           // that wrote something
-	synced      []uint32         // by sector: which of them wrote it last
+	syncs       uint32           // number of syncs that wrote data
+	synced      []uint32         // by sector: the number of the sync that last wrote it
 	links       int
 	handles     int
 }
@@ -35,7 +35,7 @@ func newDir() *inode {
 
 func (n *inode) sorted() []string { return slices.Sorted(maps.Keys(n.entries)) }
 
-// bytes is how much n and everything in it holds.
+// bytes returns the total size of n and its descendants.
 func (n *inode) bytes() int64 {
 	total := int64(len(n.data))
 	for _, child := range n.entries { //pawl:unordered sums
@@ -44,7 +44,7 @@ func (n *inode) bytes() int64 {
 	return total
 }
 
-// pending is how many bytes of n and everything in it the disk does not have.
+// pending returns the number of unsynced bytes in n and its descendants.
 func (n *inode) pending() int64 {
 	total := n.dirty.len() + n.stale.len()
 	total *= SectorSize
@@ -54,7 +54,7 @@ func (n *inode) pending() int64 {
 	return total
 }
 
-// closeAll forgets the handles of a process that ended.
+// closeAll drops all open handles when the process ends.
 func (n *inode) closeAll() {
 	n.handles = 0
 	for _, child := range n.entries { //pawl:unordered each is independent
@@ -64,12 +64,11 @@ func (n *inode) closeAll() {
 
 func sectorOf(pos int64) int64 { return pos / SectorSize }
 
-// sectors is how many sectors size bytes touch.
+// sectors returns the number of sectors that size bytes occupy.
 func sectors(size int64) int64 { return (size + SectorSize - 1) / SectorSize }
 
-// touch makes sectors [from, next) dirty, and remembers what the disk has of
-// them.
-func (n *inode) touch(from, next int64) {
+// markDirty marks sectors [from, next) as dirty, and saves their on-disk contents.
+func (n *inode) markDirty(from, next int64) {
 	for s := from; s < next; s++ {
 		if n.dirty.has(s) {
 			continue
@@ -99,7 +98,7 @@ func (n *inode) write(p []byte, at int64) {
 	if len(p) == 0 {
 		return
 	}
-	n.touch(sectorOf(at), sectors(next))
+	n.markDirty(sectorOf(at), sectors(next))
 	if next > int64(len(n.data)) {
 		n.data = append(n.data[:at], p...)
 		n.sizes = append(n.sizes, next)
@@ -112,15 +111,14 @@ func (n *inode) truncate(size int64) {
 	if size == int64(len(n.data)) {
 		return
 	}
-	// The sectors cut off are not written, but if the cut is lost they are there
-	// again, as the disk had them.
-	n.touch(sectorOf(size), sectors(int64(len(n.data))))
+	// Save the truncated sectors: they reappear if a crash loses the truncation.
+	n.markDirty(sectorOf(size), sectors(int64(len(n.data))))
 	n.data = n.data[:size]
 	n.sizes = append(n.sizes, size)
 }
 
-// sync makes everything durable but what is stale. It returns how many bytes
-// went to the disk.
+// sync makes all sectors durable except the stale ones. It returns the number of bytes
+// written.
 func (n *inode) sync() int64 {
 	written := int64(0)
 	end := sectors(int64(len(n.data)))
@@ -152,11 +150,11 @@ func (n *inode) syncSize() {
 			delete(n.old, s)
 		}
 	}
-	n.stale.cut(end)
+	n.stale.truncate(end)
 }
 
-// failSync writes some of the dirty sectors and marks the others clean. If
-// drop, the running system sees those as the disk has them.
+// failSync writes a random subset of the dirty sectors and marks the others as stale. If
+// drop is set, the stale sectors revert to their on-disk contents in data too.
 func (n *inode) failSync(rng *rand.Rand, drop bool) {
 	n.dirty.each(func(s int64) {
 		if rng.IntN(2) == 0 {
@@ -176,8 +174,8 @@ func (n *inode) failSync(rng *rand.Rand, drop bool) {
 	}
 }
 
-// afterCrash returns what is left of n, and for a directory of everything in
-// it. n is used up.
+// afterCrash returns the state of n and its descendants after a crash. n must not be used
+// afterwards.
 func (n *inode) afterCrash(rng *rand.Rand) *inode {
 	if n.dir {
 		after := newDir()
@@ -221,7 +219,7 @@ func (n *inode) afterCrash(rng *rand.Rand) *inode {
 	return after
 }
 
-// sizeAfterCrash chooses among the sizes that may be on the disk.
+// sizeAfterCrash chooses one of the file sizes that a crash may leave.
 func (n *inode) sizeAfterCrash(rng *rand.Rand) int64 {
 	now := int64(len(n.data))
 	if len(n.sizes) == 0 {
@@ -241,8 +239,8 @@ func (n *inode) sizeAfterCrash(rng *rand.Rand) int64 {
 	return now
 }
 
-// keepUpTo leaves sector s as it was when the file was size bytes long and
-// growing: with zeros after, as far as nothing was there before.
+// keepUpTo reverts sector s to its state when the growing file had the given size, by
+// zeroing the rest. It does nothing if that would erase durable bytes.
 func (n *inode) keepUpTo(s, size int64, data []byte) {
 	at := s * SectorSize
 	end := min(at+SectorSize, int64(len(data)))
@@ -251,7 +249,7 @@ func (n *inode) keepUpTo(s, size int64, data []byte) {
 	}
 }
 
-// bitset is a set of small numbers.
+// bitset is a set of small non-negative integers.
 type bitset []uint64
 
 func (b bitset) has(i int64) bool {
@@ -272,8 +270,8 @@ func (b bitset) clear(i int64) {
 	}
 }
 
-// cut removes everything from i on.
-func (b bitset) cut(i int64) {
+// truncate removes all members that are at least i.
+func (b bitset) truncate(i int64) {
 	for w := i / 64; w < int64(len(b)); w++ {
 		if w == i/64 {
 			b[w] &= 1<<(i%64) - 1
@@ -305,7 +303,7 @@ func (b bitset) len() int64 {
 	return int64(n)
 }
 
-// each calls f with every member, ascending.
+// each calls f with every member in ascending order.
 func (b bitset) each(f func(i int64)) {
 	for w, word := range b {
 		for word != 0 {

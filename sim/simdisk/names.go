@@ -10,18 +10,18 @@ import (
 type opKind uint8
 
 const (
-	opLink   opKind = iota // node gets the name
-	opUnlink               // node loses the name
-	opRename               // node has the name from, and gets the name
+	opLink   opKind = iota // link node as name
+	opUnlink               // remove name
+	opRename               // move node from fromName to name
 )
 
-// dirOp is a change of names that is not durable yet.
+// dirOp is a directory operation that is not durable yet.
 type dirOp struct {
 	kind     opKind
 	dir      *inode
 	name     string
 	node     *inode
-	from     *inode // of opRename
+	from     *inode // source directory of an opRename
 	fromName string
 }
 
@@ -36,7 +36,7 @@ func (o dirOp) source() entry { return entry{o.from, o.fromName} }
 
 func isRoot(name string) bool { return name == "." || name == "" }
 
-// find returns what name names, or nil.
+// find returns the inode at a path, or nil.
 func (d *Disk) find(name string) *inode {
 	n := d.root
 	if isRoot(name) {
@@ -53,8 +53,8 @@ func (d *Disk) find(name string) *inode {
 	return n
 }
 
-// locate returns the directory that name is in, or nil if there is none, and
-// the last part of name.
+// locate returns a path's parent directory, or nil if it does not exist, and the path's
+// last element.
 func (d *Disk) locate(name string) (*inode, string) {
 	dir, base := path.Split(name)
 	n := d.find(strings.TrimSuffix(dir, "/"))
@@ -64,8 +64,9 @@ func (d *Disk) locate(name string) (*inode, string) {
 	return n, base
 }
 
-// change makes a change of names that the running system sees at once.
-func (d *Disk) change(o dirOp) {
+// applyDirOp applies a directory operation to the running system's view, and queues it for
+// the next sync.
+func (d *Disk) applyDirOp(o dirOp) {
 	d.pending = append(d.pending, o)
 	d.sum.Word(uint64(o.kind))
 	d.sum.String(o.name)
@@ -80,8 +81,8 @@ func (d *Disk) change(o dirOp) {
 	}
 }
 
-// settle makes a change durable.
-func (o dirOp) settle() {
+// persist makes the operation durable.
+func (o dirOp) persist() {
 	switch o.kind {
 	case opLink:
 		o.dir.durable[o.name] = o.node
@@ -93,8 +94,8 @@ func (o dirOp) settle() {
 	}
 }
 
-// syncNames makes the pending changes in dir durable, and those before them of
-// the same names.
+// syncNames makes the pending operations in dir durable, and the earlier operations on the
+// same entries.
 func (d *Disk) syncNames(dir *inode) {
 	if len(d.pending) == 0 {
 		return
@@ -114,7 +115,7 @@ func (d *Disk) syncNames(dir *inode) {
 	rest := d.pending[:0]
 	for i, o := range d.pending {
 		if chosen[i] {
-			o.settle()
+			o.persist()
 		} else {
 			rest = append(rest, o)
 		}
@@ -123,7 +124,8 @@ func (d *Disk) syncNames(dir *inode) {
 	d.pending = rest
 }
 
-// crashNames keeps some of the pending changes: of every name, the first few.
+// crashNames persists a random prefix of each entry's pending operations, and discards the
+// rest.
 func (d *Disk) crashNames(rng *rand.Rand) {
 	lost := map[entry]bool{}
 	for _, o := range d.pending {
@@ -133,10 +135,10 @@ func (d *Disk) crashNames(rng *rand.Rand) {
 			keep = false
 		}
 		if o.kind == opUnlink && o.node.dir && len(o.node.durable) > 0 {
-			keep = false // something in it could not be removed
+			keep = false // the removal of one of its entries was lost
 		}
 		if keep {
-			o.settle()
+			o.persist()
 			continue
 		}
 		lost[o.to()] = true
@@ -147,7 +149,7 @@ func (d *Disk) crashNames(rng *rand.Rand) {
 	d.pending = nil
 }
 
-// unlink takes one name from n; its bytes go with the last handle.
+// unlink removes one link to n. Its space is freed when it has no links or handles.
 func (d *Disk) unlink(n *inode) {
 	if n.dir {
 		return

@@ -195,7 +195,7 @@ func (d *Disk) Create(name string) (vfs.File, error) {
 		return nil, err
 	}
 	n := &inode{links: 1}
-	d.change(dirOp{kind: opLink, dir: dir, name: base, node: n})
+	d.applyDirOp(dirOp{kind: opLink, dir: dir, name: base, node: n})
 	return d.handle(n, name), nil
 }
 
@@ -233,7 +233,7 @@ func (d *Disk) Remove(name string) error {
 	if err := d.checkMutable("remove", name); err != nil {
 		return err
 	}
-	d.change(dirOp{kind: opUnlink, dir: dir, name: base, node: n})
+	d.applyDirOp(dirOp{kind: opUnlink, dir: dir, name: base, node: n})
 	d.unlink(n)
 	return nil
 }
@@ -263,7 +263,7 @@ func (d *Disk) Rename(from, to string) error {
 	if err := d.checkMutable("rename", from); err != nil {
 		return err
 	}
-	d.change(dirOp{kind: opRename, dir: toDir, name: toBase, node: n, from: fromDir, fromName: fromBase})
+	d.applyDirOp(dirOp{kind: opRename, dir: toDir, name: toBase, node: n, from: fromDir, fromName: fromBase})
 	if replaced != nil {
 		d.unlink(replaced)
 	}
@@ -292,7 +292,7 @@ func (d *Disk) Mkdir(name string) error {
 	if err := d.checkEntrySpace("mkdir", name); err != nil {
 		return err
 	}
-	d.change(dirOp{kind: opLink, dir: dir, name: base, node: newDir()})
+	d.applyDirOp(dirOp{kind: opLink, dir: dir, name: base, node: newDir()})
 	return nil
 }
 

@@ -8,67 +8,68 @@ type Fault int
 
 // The enumerated faults. The list is closed: sim/README.md explains how to add a fault.
 const (
-	Kill       Fault = iota // the process dies; the page cache stays
-	Power                   // the machine dies between two calls of the file system, or within a write
-	Restart                 // the process is asked to stop, and is started again
-	SyncError               // a sync fails, and what it did not write is lost
+	Kill       Fault = iota // the process is killed; the page cache survives
+	Power                   // power fails between two file system calls, or during a write
+	Restart                 // the process shuts down cleanly and restarts
+	SyncError               // a sync fails, and its unwritten data is lost
 	ReadError               // a read fails
-	WriteError              // a write fails, after a part of it
-	DiskFull                // no room, for a while
-	SlowDisk                // everything on disk takes long, for a while
+	WriteError              // a write fails after writing a prefix
+	DiskFull                // the disk is temporarily full
+	SlowDisk                // the disk is temporarily slow
 	BitRot                  // a durable bit flips
-	BadSector               // a durable sector cannot be read any more
+	BadSector               // a durable sector becomes unreadable
 	Reset                   // a connection is reset
-	HalfOpen                // one direction of a link is silent, for a while
-	Cut                     // both are
-	SlowLink                // a link is slow, for a while
+	HalfOpen                // one direction of a link is temporarily blocked
+	Cut                     // both directions of a link are temporarily blocked
+	SlowLink                // a link is temporarily slow
 	LostReply               // a response is lost with its connection
-	Pause                   // the process does not run, for a while
+	Pause                   // the process is paused
 	WallStep                // the wall clock jumps
 
-	// Those from here on need more than one node.
+	// Isolate to KillAll need more than one node.
 
-	Isolate   // a node that leads something is cut off from the other nodes
-	Partition // the nodes are in two parts that do not hear each other
-	Bridge    // only some nodes can hear all others
-	OneWay    // a node does not hear another, but is heard
+	Isolate   // a leader is cut off from the other nodes
+	Partition // the network splits into two parts
+	Bridge    // only some nodes can reach all others
+	OneWay    // traffic between two nodes is blocked in one direction
 	PeerReset // a connection between two nodes is reset
-	SlowPeer  // the way between two nodes is slow, for a while
-	Rolling   // one node after another is asked to stop, and is started again
-	LongPause // a process does not run for longer than its session lasts
-	Drift     // a clock is faster or slower from here on, within the bound
-	Wipe      // a node loses its disk, and is started again without
+	SlowPeer  // the link between two nodes is temporarily slow
+	Rolling   // a rolling restart
+	LongPause // a process is paused for longer than its session timeout
+	Drift     // a clock changes its rate, within the bound that leases assume
+	Wipe      // a node restarts with an empty disk
 
-	Beyond   // a clock is faster or slower than the bound that reads rest on
-	Blackout // the power goes everywhere at once
-	KillAll  // all processes die at once
+	Beyond   // a clock drifts beyond the bound that leases assume
+	Blackout // all nodes lose power at once
+	KillAll  // all processes are killed at once
 
-	// Those from here on do not.
+	// The remaining faults also apply to a single node, except Late, Absence, Rollback and
+	// FileDamage.
 
-	KillAgain  // a process dies, and those after it while they start
-	Throttle   // a process runs for a part of the time only, for a while
-	Suspend    // a process does not run, for a while, and its clock stands still
-	HungDisk   // nothing on disk ends, for a while
-	SyncFull   // a sync finds the disk full
+	KillAgain  // a process is killed, and so are its successors during startup
+	Throttle   // a process temporarily gets only a share of the CPU time
+	Suspend    // a process is paused, and its monotonic clock stops too
+	HungDisk   // disk operations temporarily do not complete
+	SyncFull   // a sync fails for lack of space
 	NameError  // creating, removing, renaming or listing files fails
-	ReadOnly   // nothing on disk can be changed, for a while
-	NoFiles    // no file can be opened, for a while
+	ReadOnly   // the file system is temporarily read-only
+	NoFiles    // opening files temporarily fails
 	LostWrite  // a durable sector was never written
 	StrayWrite // a durable sector was overwritten with another
-	BlackHole  // large packets do not get through, for a while
-	NarrowLink // every byte takes long, for a while
-	Flap       // a link is silent every now and then, for a while
-	Refuse     // a node refuses new connections, for a while
+	BlackHole  // large packets are temporarily dropped
+	NarrowLink // a link's bandwidth is temporarily low
+	Flap       // a link is blocked intermittently
+	Refuse     // a node temporarily rejects new connections
 	ResetAll   // all connections of a node are reset
 
-	Respite // everything is healed, until everybody has what it waits for
+	Respite // all faults are healed until the clients' pending operations complete
 
-	Late // one message between nodes is on its way for long, and what is behind it
+	Late // one message between nodes is delayed, with all those behind it
 
-	Absence // everything is healed but for one node, which is away
+	Absence // all faults are healed, but one node stays away
 
 	Rollback   // a data directory, or one of its files, is replaced by an earlier copy
-	FileDamage // a file is cut, emptied, removed or changed while its node is down
+	FileDamage // a file is truncated, emptied, removed or modified while its node is down
 
 	FaultKinds // the number of enumerated faults
 )

@@ -52,7 +52,7 @@ func (f Fault) Destroys() bool { return f.spec().Destroys }
 // OfLinks reports whether a fault affects links between hosts.
 func (f Fault) OfLinks() bool { return f.spec().OfLinks }
 
-// AtCalls says whether a fault can strike at a call that is chosen, see plan.Fault.
+// AtCalls reports whether a fault can be injected at a chosen call; see plan.Fault.
 func (f Fault) AtCalls() bool {
 	switch f {
 	case Power, SyncError, SyncFull, ReadError, WriteError, DiskFull, Reset:

@@ -2,9 +2,9 @@ package swarm
 
 import "slices"
 
-// Plain is the simplest run there is: one node, a client that reads, no chance where it
-// can be helped, and sizes that nothing comes near. Whatever a run is like is said by how
-// it differs, so that what changes here changes every plan that was kept.
+// Plain returns the simplest configuration: one node, one reader, as little randomness as
+// possible, and limits that are never reached. Plans store only their differences from it,
+// so a change here changes every saved plan.
 func Plain() Config {
 	return Config{
 		DurationMillis: 1000, Nodes: 1, Voters: 1, Replication: 1, MinISR: 1, LagMillis: 30_000, SessionMillis: 9000, RebalanceSeconds: 300,
@@ -15,7 +15,7 @@ func Plain() Config {
 	}
 }
 
-// Unlike names the fields in which c is not as d.
+// Unlike returns the names of the settings in which c differs from d.
 func (c Config) Unlike(d Config) []string {
 	var names []string
 	others := d.fields()
@@ -27,7 +27,7 @@ func (c Config) Unlike(d Config) []string {
 	return names
 }
 
-// Like returns c with some fields as in d.
+// Like returns c with the named settings copied from d.
 func (c Config) Like(d Config, names []string) Config {
 	others := d.fields()
 	for i, f := range c.fields() {

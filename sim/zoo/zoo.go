@@ -31,21 +31,21 @@ import (
 	"strings"
 )
 
-// ErrMutant says that a mutant's file cannot be read or no longer applies.
+// ErrMutant means that a mutant's file is malformed or no longer applies.
 var ErrMutant = errors.New("mutant")
 
-// Mutant is a bug that can be put in.
+// Mutant is a known bug that can be applied to the source.
 type Mutant struct {
 	ID        string
 	Title     string
-	Source    string   // where it was published
-	Mechanism string   // in our own words
-	Faults    string   // that it needs, as pawlsim's --faults
-	Set       string   // what it needs of the run, as pawlsim's --set
-	Nodes     string   // in a run, as pawlsim's --nodes; 1 if it is not said
-	Duration  string   // of a run, as pawlsim's --duration
-	Checkers  []string // that are expected to see it; any of them
-	Blind     []string // checks that do not look
+	Source    string   // where the bug was published
+	Mechanism string   // how the bug causes a failure
+	Faults    string   // value of pawlsim's --faults
+	Set       string   // value of pawlsim's --set
+	Nodes     string   // value of pawlsim's --nodes; 1 by default
+	Duration  string   // value of pawlsim's --duration
+	Checkers  []string // checkers of which any one may kill it
+	Blind     []string // checkers that are disabled
 	Edits     []Edit
 }
 
@@ -102,7 +102,8 @@ func Parse(name, text string) (Mutant, error) {
 	return m, nil
 }
 
-// block returns the lines up to the next that begins with ---, and its place.
+// block returns the text from line i up to the next line that begins with ---, and the
+// index of that line.
 func block(lines []string, i int) (string, int) {
 	start := i
 	for i < len(lines) && !strings.HasPrefix(lines[i], "---") {
@@ -114,7 +115,7 @@ func block(lines []string, i int) (string, int) {
 	return strings.Join(lines[start:i], "\n") + "\n", i
 }
 
-// Load reads every mutant in a directory, by id.
+// Load reads all mutants in a directory, sorted by id.
 func Load(dir string) ([]Mutant, error) {
 	names, err := filepath.Glob(filepath.Join(dir, "*.mutant"))
 	if err != nil {
@@ -136,32 +137,32 @@ func Load(dir string) ([]Mutant, error) {
 	return out, nil
 }
 
-// Inside says whether a check is one of the code's own, which does not count for
-// a mutant: what only an assertion sees, nobody else would see without it.
+// Inside reports whether a check is internal to the broker: an assertion or a panic. Those
+// do not count as kills, because the zoo tests the external checkers.
 func Inside(check string) bool { return check == "assertion" || check == "no panic" }
 
-// deaf makes assertions say nothing.
-var deaf = Edit{File: "storage/assert/assert.go", Old: "	if !ok {\n", New: "	if false && !ok {\n"}
+// disableAssertions is the edit that turns assertions off.
+var disableAssertions = Edit{File: "storage/assert/assert.go", Old: "	if !ok {\n", New: "	if false && !ok {\n"}
 
-// WithoutAssertions is the mutant in code whose assertions say nothing.
+// WithoutAssertions returns the mutant with assertions disabled as well.
 func (m Mutant) WithoutAssertions() Mutant {
-	m.Edits = append(slices.Clone(m.Edits), deaf)
+	m.Edits = append(slices.Clone(m.Edits), disableAssertions)
 	m.ID += "-deaf"
 	return m
 }
 
-// blinding is the edit that keeps checks from looking.
-func blinding(checks []string) Edit {
+// disableCheckers returns the edit that turns the named checkers off.
+func disableCheckers(checks []string) Edit {
 	return Edit{File: "sim/internal/checker/replication/blind.go", Old: "var blind = []string{}\n", New: fmt.Sprintf("var blind = %#v\n", checks)}
 }
 
-// Overlay writes the changed files of a mutant to dir, and the file for go
-// build's -overlay, whose name it returns. root is the module's directory.
+// Overlay writes the mutant's changed files to dir, with a file for go build's -overlay,
+// and returns the name of that file. root is the module's directory.
 func (m Mutant) Overlay(root, dir string) (string, error) {
 	changed := map[string]string{}
 	edits := m.Edits
 	if len(m.Blind) > 0 {
-		edits = append(slices.Clone(edits), blinding(m.Blind))
+		edits = append(slices.Clone(edits), disableCheckers(m.Blind))
 	}
 	for _, e := range edits {
 		path := filepath.Join(root, filepath.FromSlash(e.File))
@@ -196,16 +197,16 @@ func (m Mutant) Overlay(root, dir string) (string, error) {
 	return name, os.WriteFile(name, b, 0o644)
 }
 
-// Expected says whether a check is one that should see the mutant.
+// Expected reports whether check is one of the checkers that should kill the mutant.
 func (m Mutant) Expected(check string) bool { return slices.Contains(m.Checkers, check) }
 
-// pace is the file of what Pace returns.
-const pace = "pace.txt"
+// baselineFile holds the baselines that Pace returns.
+const baselineFile = "pace.txt"
 
-// Pace says how many seeds it takes to see each mutant, by id: the mean of three times,
-// when that was last written down in a directory.
+// Pace returns the baselines that are saved in dir, by mutant id. A baseline is the mean
+// number of seeds needed to kill the mutant, over three kills.
 func Pace(dir string) (map[string]int, error) {
-	text, err := os.ReadFile(filepath.Join(dir, pace))
+	text, err := os.ReadFile(filepath.Join(dir, baselineFile))
 	out := map[string]int{}
 	if errors.Is(err, os.ErrNotExist) {
 		return out, nil
@@ -217,19 +218,19 @@ func Pace(dir string) (map[string]int, error) {
 			continue
 		}
 		if _, err := fmt.Sscan(line, &id, &seeds); err != nil {
-			return nil, fmt.Errorf("%w: %s: %q: %w", ErrMutant, pace, line, err)
+			return nil, fmt.Errorf("%w: %s: %q: %w", ErrMutant, baselineFile, line, err)
 		}
 		out[id] = seeds
 	}
 	return out, err
 }
 
-// SavePace writes down how many seeds it takes to see each mutant.
+// SavePace saves the baselines in dir.
 func SavePace(dir string, seeds map[string]int) error {
 	var b strings.Builder
 	b.WriteString("# Mean number of seeds to kill each mutant. Written by `pawlsim zoo --save`.\n")
 	for _, id := range slices.Sorted(maps.Keys(seeds)) {
 		fmt.Fprintln(&b, id, seeds[id])
 	}
-	return os.WriteFile(filepath.Join(dir, pace), []byte(b.String()), 0o644)
+	return os.WriteFile(filepath.Join(dir, baselineFile), []byte(b.String()), 0o644)
 }

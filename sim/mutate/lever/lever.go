@@ -8,32 +8,32 @@ package lever
 
 import "cmp"
 
-// Most is how many mutants there can be.
+// Most bounds the number of mutants.
 const Most = 1 << 15
 
 var (
-	active int          // the mutant that is the code; 0 is none
-	asked  [Most]uint32 // how often each would have been, while there is none
+	active int          // the active mutant, or 0
+	asked  [Most]uint32 // how often each mutant was queried while none was active
 	failed string
 )
 
-// Set makes one mutant the code, or none, and forgets what was noted. Mutants are
+// Set activates mutant n, or none if n is 0, and resets Asked and Failed. Mutants are
 // numbered from 1.
 func Set(n int) { active, asked, failed = n, [Most]uint32{}, "" }
 
-// Asked is how often each mutant would have made a difference since Set(0).
+// Asked returns how often each mutant would have changed a result since Set(0).
 func Asked() []uint32 { return asked[:] }
 
-// Failed is the first assertion that has failed, or empty.
+// Failed returns the first assertion that failed, or "".
 func Failed() string { return failed }
 
-// Silent takes an assertion that has failed, so that it says nothing.
+// Silent records a failed assertion and returns true, which suppresses its panic.
 func Silent(what string) bool {
 	failed = cmp.Or(failed, what)
 	return true
 }
 
-// On says whether a mutant is the code.
+// On reports whether mutant n is active.
 func On(n int) bool {
 	if active == 0 {
 		asked[n]++
@@ -41,7 +41,7 @@ func On(n int) bool {
 	return n == active
 }
 
-// Integer is what can be one more or less.
+// Integer is the constraint of the off-by-one mutations.
 type Integer interface {
 	~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64
 }
