@@ -16,7 +16,7 @@ import (
 func drainByReassignment(ctx context.Context, a *cli.App, n int32, dryRun, noWait bool) error {
 	var plan []placed
 	err := a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
-		s, err := look(ctx, client)
+		s, err := fetchState(ctx, client)
 		if err != nil {
 			return err
 		}

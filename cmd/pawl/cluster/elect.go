@@ -112,7 +112,7 @@ func electAll(ctx context.Context, a *cli.App, admin *kadm.Client) error {
 
 // checkChoiceSupported rejects a cluster that would ignore wire.TagReplica.
 func checkChoiceSupported(ctx context.Context, client *kgo.Client) error {
-	s, err := look(ctx, client)
+	s, err := fetchState(ctx, client)
 	if err == nil && s.featureLevels(ctx, client).finalized < metadata.LevelRecovery {
 		err = fmt.Errorf("--replica needs %s %d; see pawl cluster upgrade", metadata.FeatureName, metadata.LevelRecovery)
 	}

@@ -21,7 +21,7 @@ const silentAfter = 5 * time.Second
 // deriveHealth finds the problems that Kafka's APIs reveal. It is for clusters that cannot
 // report their own: older releases, those in mid-upgrade and those with the monitor off.
 func deriveHealth(ctx context.Context, client *kgo.Client, admin *kadm.Client) (*healthReport, error) {
-	s, err := look(ctx, client)
+	s, err := fetchState(ctx, client)
 	if err != nil {
 		return nil, err
 	}

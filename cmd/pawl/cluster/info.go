@@ -35,7 +35,7 @@ func info(a *cli.App) *cobra.Command {
 		Example: "  pawl cluster info --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				s, err := look(ctx, client)
+				s, err := fetchState(ctx, client)
 				if err != nil {
 					return err
 				}
@@ -128,7 +128,7 @@ func nodes(a *cli.App) *cobra.Command {
 		Example: "  pawl cluster nodes",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				s, err := look(ctx, client)
+				s, err := fetchState(ctx, client)
 				if err != nil {
 					return err
 				}

@@ -32,7 +32,7 @@ leader election for each, and exits with 1 if any fails, for example because the
 		Example: "  pawl cluster leaders --rebalance",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				s, err := look(ctx, client)
+				s, err := fetchState(ctx, client)
 				if err != nil {
 					return err
 				}

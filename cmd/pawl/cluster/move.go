@@ -214,7 +214,7 @@ func moves(a *cli.App) *cobra.Command {
 		Use: "moves", Short: "List partition reassignments in progress", Args: cli.Positional(), Example: "  pawl cluster moves",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				s, err := look(ctx, client)
+				s, err := fetchState(ctx, client)
 				if err != nil {
 					return err
 				}

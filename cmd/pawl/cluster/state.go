@@ -20,13 +20,13 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
-// state is what a cluster said of itself, piece by piece: it may have changed
-// between them.
+// state is a cluster's description. It is assembled from several requests, so it may be
+// inconsistent if the cluster changed meanwhile.
 type state struct {
 	id         string
 	controller int32 // -1 if there is none
 	brokers    []broker
-	partitions []kadm.PartitionDetail // by topic and number
+	partitions []kadm.PartitionDetail // sorted by topic and index
 	topics     int
 	moving     kadm.ListPartitionReassignmentsResponses
 	quorum     *quorum          // nil if the broker does not serve DescribeQuorum
@@ -38,11 +38,11 @@ type broker struct {
 	id       int32
 	addr     string
 	rack     string
-	fenced   bool // it serves no clients
+	fenced   bool // fenced brokers serve no clients
 	cordoned bool
 }
 
-// quorum is the nodes that keep the metadata log.
+// quorum describes the metadata quorum.
 type quorum struct {
 	leader    int32 // -1 if there is none
 	epoch     int32
@@ -51,21 +51,21 @@ type quorum struct {
 	observers []member
 }
 
-// member is one of them.
+// member is a voter or an observer of the metadata quorum.
 type member struct {
 	id           int32
 	directory    [16]byte
-	end          int64 // of its log; -1 if nobody can say
-	fetched      int64 // when the leader last heard of it, Unix milliseconds; -1 for the leader itself, or never
+	end          int64 // log end offset, or -1 if unknown
+	fetched      int64 // last contact with the leader, in Unix milliseconds; -1 for the leader itself, or never
 	leader       bool
-	addr         string // where it listens for nodes; empty if nobody can say
+	addr         string // peer listener, or empty if unknown
 	host         string
 	port         uint16
 	listenerName string
 }
 
-// look asks a cluster about itself.
-func look(ctx context.Context, client *kgo.Client) (*state, error) {
+// fetchState queries a cluster's brokers, partitions, quorum and reassignments.
+func fetchState(ctx context.Context, client *kgo.Client) (*state, error) {
 	s := &state{}
 	if err := s.describe(ctx, client); err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func look(ctx context.Context, client *kgo.Client) (*state, error) {
 			all.Add(p.Topic, p.Partition)
 		}
 	}
-	if s.quorum, err = lookQuorum(ctx, client); err != nil {
+	if s.quorum, err = fetchQuorum(ctx, client); err != nil {
 		return nil, err
 	}
 	if s.quorum != nil {
@@ -98,11 +98,11 @@ func look(ctx context.Context, client *kgo.Client) (*state, error) {
 	return s, nil
 }
 
-// leaderless reports whether it is known that nobody decides.
+// leaderless reports whether the quorum is known to have no leader.
 func (s *state) leaderless() bool { return s.quorum != nil && s.quorum.leader < 0 }
 
-// silence is what to say of a voter that was not heard of for long; empty of one
-// that was.
+// silence describes a voter that has not been heard from recently. It returns "" for any
+// other.
 func (q *quorum) silence(m member, now time.Time) string {
 	where := "the voter"
 	if m.addr != "" {
@@ -147,12 +147,12 @@ func (s *state) describe(ctx context.Context, client *kgo.Client) error {
 	return nil
 }
 
-// metadataTopic is the name by which clients ask for the metadata log.
+// metadataTopic is the name of the metadata log in DescribeQuorum.
 const metadataTopic = "__cluster_metadata"
 
-// lookQuorum asks who keeps the metadata log. It returns nil, and no error, if the
-// broker cannot say.
-func lookQuorum(ctx context.Context, client *kgo.Client) (*quorum, error) {
+// fetchQuorum describes the metadata quorum. It returns nil and no error if the broker
+// does not serve DescribeQuorum.
+func fetchQuorum(ctx context.Context, client *kgo.Client) (*quorum, error) {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	topic, partition := kmsg.NewDescribeQuorumRequestTopic(), kmsg.NewDescribeQuorumRequestTopicPartition()
 	topic.Topic, topic.Partitions = metadataTopic, append(topic.Partitions, partition)
@@ -196,7 +196,7 @@ func (q *quorum) members(resp *kmsg.DescribeQuorumResponse, replicas []kmsg.Desc
 	return list
 }
 
-// find returns the broker of that id.
+// find returns the broker with the given id.
 func (s *state) find(id int32) (broker, bool) {
 	i := slices.IndexFunc(s.brokers, func(b broker) bool { return b.id == id })
 	if i < 0 {
@@ -216,7 +216,7 @@ func (s *state) unfenced() []int32 {
 	return ids
 }
 
-// role is what a node is to the metadata log.
+// role returns a node's role in the metadata quorum.
 func (s *state) role(id int32) string {
 	is := func(m member) bool { return m.id == id }
 	switch {
@@ -230,20 +230,19 @@ func (s *state) role(id int32) string {
 	return "follower"
 }
 
-// want is how many replicas of a partition ought to be in sync: those that a
-// reassignment is bringing in need not be yet.
+// want returns the expected ISR size of a partition. It excludes the replicas that a
+// reassignment is adding.
 func (s *state) want(p *kadm.PartitionDetail) int {
 	return len(p.Replicas) - len(s.moving[p.Topic][p.Partition].AddingReplicas)
 }
 
-// lagging reports whether replicas of a partition are not in sync that ought to
-// be.
+// lagging reports whether a partition's ISR is smaller than expected.
 func (s *state) lagging(p *kadm.PartitionDetail) bool { return len(p.ISR) < s.want(p) }
 
-// name is a partition as people write it.
+// name formats a partition as topic/index.
 func name(topic string, partition int32) string { return fmt.Sprintf("%s/%d", topic, partition) }
 
-// list writes numbers with commas between them.
+// list formats ids as a comma-separated list.
 func list(ids []int32) string {
 	text := ""
 	for i, id := range ids {

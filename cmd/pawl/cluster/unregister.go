@@ -48,7 +48,7 @@ the node still has replicas or a vote, which it keeps until pawl cluster drain a
 func remainingRoles(ctx context.Context, client *kgo.Client, node int32) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*probe.Timeout)
 	defer cancel()
-	s, err := look(ctx, client)
+	s, err := fetchState(ctx, client)
 	if err != nil {
 		return []string{fmt.Sprintf("cannot tell whether node %d still has replicas or a vote (%v); see pawl cluster health", node, err)}
 	}

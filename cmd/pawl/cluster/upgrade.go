@@ -72,7 +72,7 @@ and changes nothing. Exits with 1 if a node blocks the upgrade.`,
 }
 
 func (r *upgradeResult) run(ctx context.Context, client *kgo.Client, timeoutMillis int32) error {
-	s, err := look(ctx, client)
+	s, err := fetchState(ctx, client)
 	if err != nil {
 		return err
 	}

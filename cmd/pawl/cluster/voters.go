@@ -70,7 +70,7 @@ func orUnknown(n int64) string {
 }
 
 func needQuorum(ctx context.Context, client *kgo.Client) (*quorum, error) {
-	q, err := lookQuorum(ctx, client)
+	q, err := fetchQuorum(ctx, client)
 	if err == nil && q == nil {
 		err = errNoQuorum
 	}

@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// ban is what may not be used of a package.
+// ban restricts the use of a package.
 type ban struct {
-	rule string
-	cure string
-	// allowed names may be used all the same; with none of them even the import
-	// is a finding.
+	rule   string
+	advice string
+	// allowed lists the names that may still be used. If it is empty, the import itself is a
+	// finding.
 	allowed []string
 }
 
-// bans are by import path; a path covers the paths below it.
+// bans is keyed by import path. An entry also covers the packages below its path.
 var bans = map[string]ban{
 	"time": {"clock", "time is passed in, as clock.Instant or record.Timestamp", []string{
 		"Duration", "Nanosecond", "Microsecond", "Millisecond", "Second", "Minute", "Hour", "ParseDuration"}},
@@ -55,10 +55,10 @@ var bans = map[string]ban{
 	"google.golang.org/protobuf/encoding/protowire": {"", "", nil}, // a fixed encoding: allowed
 }
 
-// fmtOutside is what fmt does with the process's own streams.
-var fmtOutside = []string{"Print", "Printf", "Println", "Scan", "Scanf", "Scanln"}
+// fmtStdio lists the functions of fmt that use the standard streams.
+var fmtStdio = []string{"Print", "Printf", "Println", "Scan", "Scanf", "Scanln"}
 
-// floatFree is what math has that is not floating-point arithmetic.
+// floatFree lists the functions of math that do no floating-point arithmetic.
 var floatFree = []string{"Float32bits", "Float32frombits", "Float64bits", "Float64frombits"}
 
 // banOf finds the entry for the longest path that covers the package.
@@ -75,18 +75,18 @@ func banOf(path string) (ban, bool) {
 	}
 }
 
-// imported reports the import of a package of which nothing may be used.
+// imported reports the import of a package that is banned entirely.
 func (c *checker) imported(spec *ast.ImportSpec) {
 	path, err := strconv.Unquote(spec.Path.Value)
 	if err != nil {
 		return
 	}
 	if b, ok := banOf(path); ok && len(b.allowed) == 0 {
-		c.report(spec, b.rule, "import of %s: %s", path, b.cure)
+		c.report(spec, b.rule, "import of %s: %s", path, b.advice)
 	}
 }
 
-// use reports a name of which only some of the package's may be used.
+// use reports a use of a banned name from a package that is partly allowed.
 func (c *checker) use(id *ast.Ident) {
 	obj := c.pass.TypesInfo.Uses[id]
 	if obj == nil || obj.Pkg() == nil || obj.Parent() != obj.Pkg().Scope() {
@@ -97,11 +97,11 @@ func (c *checker) use(id *ast.Ident) {
 		return
 	}
 	if b, ok := banOf(path); ok && len(b.allowed) > 0 && !has(b.allowed, name) {
-		c.report(id, b.rule, "%s.%s: %s", path, name, b.cure)
+		c.report(id, b.rule, "%s.%s: %s", path, name, b.advice)
 	}
 	switch path {
 	case "fmt":
-		if has(fmtOutside, name) {
+		if has(fmtStdio, name) {
 			c.report(id, "os", "fmt.%s uses the process's own streams: use Env.Log, or return a string", name)
 		}
 	case "math":

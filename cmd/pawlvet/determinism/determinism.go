@@ -6,8 +6,8 @@
 // Each finding names the rule and the fix. A line that is safe for a reason
 // the analyzer cannot see says so, at its end or on the line before:
 //
-//	//pawl:unordered <reason>      map order that nobody can observe
-//	//pawl:total-order <reason>    a comparison under which nothing is equal
+//	//pawl:unordered <reason>      map order that is not observable
+//	//pawl:total-order <reason>    a comparison under which no two elements are equal
 //	//pawl:allow <rule> <reason>   any other rule, by name
 //
 // A waiver without a reason, or one that waives nothing, is a finding too.
@@ -26,9 +26,8 @@ import (
 	"golang.org/x/tools/go/ast/inspector"
 )
 
-// Analyzer applies every rule to the package it is given; Covers says which
-// packages of the house it is meant for. Its result is how many waivers the
-// package has.
+// Analyzer applies every rule to a package. Covers reports which packages it is meant for.
+// Its result is the number of waivers in the package.
 var Analyzer = &analysis.Analyzer{
 	Name:       "determinism",
 	Doc:        "report sources of nondeterminism in the broker core and the simulator",
@@ -37,23 +36,24 @@ var Analyzer = &analysis.Analyzer{
 	ResultType: reflect.TypeFor[int](),
 }
 
-// outside are the rooms of broker and sim that touch the real world.
-var outside = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security", "sim/cli", "sim/mutate", "sim/playground", "sim/zoo"}
+// exempt lists the packages under broker and sim that may be nondeterministic, because
+// they do real I/O.
+var exempt = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security", "sim/cli", "sim/mutate", "sim/playground", "sim/zoo"}
 
 // Covers reports whether the package, named relative to the module, must be
 // deterministic.
 func Covers(pkg string) bool {
-	for _, room := range outside {
-		if within(pkg, room) {
+	for _, root := range exempt {
+		if within(pkg, root) {
 			return false
 		}
 	}
 	return within(pkg, "broker") || within(pkg, "sim") || within(pkg, "storage/record")
 }
 
-func within(pkg, room string) bool { return pkg == room || strings.HasPrefix(pkg, room+"/") }
+func within(pkg, root string) bool { return pkg == root || strings.HasPrefix(pkg, root+"/") }
 
-// checker is one package's analysis.
+// checker holds the state of one package's analysis.
 type checker struct {
 	pass    *analysis.Pass
 	waivers waivers
@@ -69,10 +69,10 @@ func run(pass *analysis.Pass) (any, error) {
 		}
 		return true
 	})
-	return c.waivers.complain(pass), nil
+	return c.waivers.reportInvalid(pass), nil
 }
 
-// node looks at one node; stack ends with it.
+// node checks one node, which is the last element of stack.
 func (c *checker) node(n ast.Node, stack []ast.Node) {
 	switch n := n.(type) {
 	case *ast.GoStmt:
@@ -111,8 +111,7 @@ func (c *checker) node(n ast.Node, stack []ast.Node) {
 	}
 }
 
-// call looks at what is called by name: builtins and the functions that have a
-// rule of their own.
+// call checks calls of builtins and of the functions that have their own rule.
 func (c *checker) call(n *ast.CallExpr, stack []ast.Node) {
 	switch obj := c.callee(n).(type) {
 	case *types.Builtin:
@@ -144,13 +143,13 @@ func (c *checker) callee(n *ast.CallExpr) types.Object {
 	return nil
 }
 
-// files looks at what the build decides by the machine it is for.
+// files reports platform-specific files, build constraints and linkname directives.
 func (c *checker) files() {
 	for _, f := range c.pass.Files {
 		if c.inTest(f) {
 			continue
 		}
-		if hostNamed(c.pass.Fset.Position(f.Package).Filename) {
+		if hasPlatformSuffix(c.pass.Fset.Position(f.Package).Filename) {
 			c.report(f.Name, "build", "file for one platform: the core is the same everywhere; move it to the I/O layer")
 		}
 		for _, g := range f.Comments {
@@ -172,8 +171,9 @@ func (c *checker) files() {
 	}
 }
 
-// hostNamed reports whether a file's name ends in a platform.
-func hostNamed(file string) bool {
+// hasPlatformSuffix reports whether a file's name ends in an operating system or
+// architecture.
+func hasPlatformSuffix(file string) bool {
 	base := strings.TrimSuffix(filepath.Base(file), ".go")
 	for _, host := range []string{"linux", "darwin", "windows", "freebsd", "unix", "wasm", "js", "amd64", "arm64", "386"} {
 		if strings.HasSuffix(base, "_"+host) {
@@ -187,7 +187,7 @@ func (c *checker) inTest(n ast.Node) bool {
 	return strings.HasSuffix(c.pass.Fset.Position(n.Pos()).Filename, "_test.go")
 }
 
-// report reports unless a waiver of the rule covers the line.
+// report reports a finding, unless a waiver of the rule covers its line.
 func (c *checker) report(n ast.Node, rule, format string, args ...any) {
 	if c.waivers.waive(c.pass.Fset.Position(n.Pos()), rule) {
 		return

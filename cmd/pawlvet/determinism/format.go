@@ -73,10 +73,10 @@ func verbsOf(format string) []byte {
 	return verbs
 }
 
-// printsAddress reports whether fmt shows an address for a value of type t.
-// Behind an interface it cannot tell.
+// printsAddress reports whether fmt prints an address for a value of type t. It cannot see
+// through interfaces.
 func printsAddress(t types.Type, depth int) bool {
-	if depth > 4 || speaks(t) {
+	if depth > 4 || formatsItself(t) {
 		return false
 	}
 	switch u := t.Underlying().(type) {
@@ -109,8 +109,8 @@ func printsAddress(t types.Type, depth int) bool {
 	return false
 }
 
-// speaks reports whether fmt asks the value itself.
-func speaks(t types.Type) bool {
+// formatsItself reports whether t has a method that fmt uses to format it.
+func formatsItself(t types.Type) bool {
 	for _, name := range []string{"String", "Error", "Format", "GoString"} {
 		if hasMethod(t, name) {
 			return true
@@ -129,7 +129,7 @@ func isProto(t types.Type) bool {
 	return hasMethod(t, "ProtoReflect") || hasMethod(types.NewPointer(t), "ProtoReflect")
 }
 
-// protobuf reports the text of a protobuf message.
+// protobuf reports a call of a protobuf message's String method.
 func (c *checker) protobuf(n *ast.CallExpr, f *types.Func) {
 	if f.Name() != "String" || f.Signature().Recv() == nil {
 		return
@@ -139,8 +139,7 @@ func (c *checker) protobuf(n *ast.CallExpr, f *types.Func) {
 	}
 }
 
-// arithmetic reports floating-point arithmetic that is not done by the
-// compiler.
+// arithmetic reports floating-point arithmetic, except in constant expressions.
 func (c *checker) arithmetic(n *ast.BinaryExpr, op token.Token) {
 	switch op {
 	case token.ADD, token.SUB, token.MUL, token.QUO:

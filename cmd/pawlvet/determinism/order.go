@@ -5,19 +5,18 @@ import (
 	"go/types"
 )
 
-const mapCure = "map order differs in every run: range over slices.Sorted(maps.Keys(m)), or add //pawl:unordered and why the order is unobservable"
+const mapAdvice = "map order differs in every run: range over slices.Sorted(maps.Keys(m)), or add //pawl:unordered and why the order is unobservable"
 
-// rangeOver reports a loop in map order.
+// rangeOver reports a range loop over a map.
 func (c *checker) rangeOver(n *ast.RangeStmt) {
 	if t := c.pass.TypesInfo.TypeOf(n.X); t != nil {
 		if _, ok := core(t).(*types.Map); ok {
-			c.report(n, "unordered", "%s", mapCure)
+			c.report(n, "unordered", "%s", mapAdvice)
 		}
 	}
 }
 
-// core is the type that a value of t has underneath, for a type parameter the
-// one of its constraint.
+// core returns the underlying type of t or, for a type parameter, that of its constraint.
 func core(t types.Type) types.Type {
 	if p, ok := t.(*types.TypeParam); ok {
 		if i, ok := p.Constraint().Underlying().(*types.Interface); ok && i.NumEmbeddeds() == 1 {
@@ -32,13 +31,12 @@ func core(t types.Type) types.Type {
 	return t.Underlying()
 }
 
-// ordered reports calls that hand out map order or that order equal elements
-// as they like.
+// ordered reports calls that expose map order, and unstable sorts.
 func (c *checker) ordered(n *ast.CallExpr, f *types.Func, stack []ast.Node) {
 	switch f.FullName() {
 	case "maps.Keys", "maps.Values", "maps.All":
 		if !c.directlySorted(stack) {
-			c.report(n, "unordered", "maps.%s: %s", f.Name(), mapCure)
+			c.report(n, "unordered", "maps.%s: %s", f.Name(), mapAdvice)
 		}
 	case "(reflect.Value).MapRange", "(reflect.Value).MapKeys":
 		c.report(n, "unordered", "reflect's %s: map order differs in every run; sort by a key, or add //pawl:unordered and why", f.Name())
@@ -51,9 +49,8 @@ func (c *checker) ordered(n *ast.CallExpr, f *types.Func, stack []ast.Node) {
 	}
 }
 
-// directlySorted reports whether the call at the end of the stack is the
-// argument of a sort that leaves no trace of the order it came in: over
-// elements that are wholly compared, or keys (none are equal) by a function.
+// directlySorted reports whether the call at the end of the stack is the argument of a
+// sort whose result does not depend on the input order.
 func (c *checker) directlySorted(stack []ast.Node) bool {
 	if len(stack) < 2 {
 		return false
@@ -68,8 +65,8 @@ func (c *checker) directlySorted(stack []ast.Node) bool {
 	}
 	switch f.FullName() {
 	case "slices.Sorted", "slices.SortedFunc", "slices.SortedStableFunc":
-		// A stable sort keeps the order of equal elements, which is map order;
-		// SortedFunc is reported by itself unless its order is total.
+		// A stable sort leaves equal elements in map order. SortedFunc has its own finding,
+		// unless a waiver states that its order is total.
 		return f.Name() != "SortedStableFunc"
 	}
 	return false

@@ -46,7 +46,7 @@ func (c *checker) typeOf(e ast.Expr) types.Type {
 	return t.Underlying()
 }
 
-// global is the package-level variable that e is a part of, or nil.
+// global returns the package-level variable that e is a part of, or nil.
 func (c *checker) global(e ast.Expr) *types.Var {
 	for {
 		switch x := ast.Unparen(e).(type) {

@@ -15,7 +15,8 @@ type waiver struct {
 	used   bool
 }
 
-// waivers are by file and line; a waiver covers its own line and the next.
+// waivers is indexed by file and line. A waiver covers its own line and the line after its
+// comment group.
 type waivers map[string]map[int][]*waiver
 
 func collectWaivers(pass *analysis.Pass) waivers {
@@ -45,7 +46,7 @@ func collectWaivers(pass *analysis.Pass) waivers {
 	return found
 }
 
-// parseWaiver returns nil if the comment is no waiver.
+// parseWaiver returns nil if the comment is not a waiver.
 func parseWaiver(comment string) *waiver {
 	text, ok := strings.CutPrefix(comment, "//pawl:")
 	if !ok {
@@ -55,7 +56,7 @@ func parseWaiver(comment string) *waiver {
 	if rule == "allow" {
 		rule, reason, _ = strings.Cut(strings.TrimSpace(reason), " ")
 	}
-	// What analysistest expects of a line is written into its comments.
+	// Strip analysistest's expectation, which shares the comment.
 	reason, _, _ = strings.Cut(reason, "// want")
 	return &waiver{rule: rule, reason: strings.TrimSpace(reason)}
 }
@@ -70,9 +71,9 @@ func (ws waivers) waive(at token.Position, rule string) bool {
 	return false
 }
 
-// complain reports the waivers that do not say why, or that waive nothing, and
-// returns how many there are in all.
-func (ws waivers) complain(pass *analysis.Pass) int {
+// reportInvalid reports the waivers that have no reason or are unused. It returns the
+// total number of waivers.
+func (ws waivers) reportInvalid(pass *analysis.Pass) int {
 	seen := map[*waiver]bool{}
 	for _, lines := range ws {
 		for _, onLine := range lines {
