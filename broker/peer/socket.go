@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// Silence is how long a connection between nodes lasts after the other machine
-// has fallen silent: with probes when there is nothing to say, and without
-// acknowledgements when there is. By default it would be minutes, for which a
-// network that works again would go unnoticed.
+// Silence is the time after which a peer connection to an unresponsive machine is closed.
+// It bounds both the keepalive probes of an idle connection and the retransmissions of a
+// busy one. The system defaults are minutes, which would delay reconnecting after the
+// network recovers.
 const Silence = 5 * time.Second
 
 const probes = 4
@@ -26,7 +26,7 @@ var keepAlive = net.KeepAliveConfig{
 // Listen listens for other nodes.
 func Listen(addr string) (*net.TCPListener, error) {
 	cfg := net.ListenConfig{KeepAliveConfig: keepAlive, Control: func(network, addr string, c syscall.RawConn) error {
-		return tune(context.Background(), network, addr, c) // connections take it over from their listener
+		return tune(context.Background(), network, addr, c) // accepted connections inherit the options
 	}}
 	l, err := cfg.Listen(context.Background(), "tcp", addr)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// kindOf is the kind of item that an event is.
+// kindOf returns the item kind of an event.
 func kindOf(ev broker.Event) kind {
 	switch ev.(type) {
 	case broker.Request:
@@ -33,7 +33,7 @@ func kindOf(ev broker.Event) kind {
 	return kindShutdown
 }
 
-// event writes what is in ev, or reads an event of that kind into it.
+// event encodes ev, or decodes an event of kind k into it.
 func (c *coder) event(k kind, ev *broker.Event) {
 	switch k {
 	case kindRequest:
@@ -99,7 +99,7 @@ func (c *coder) request(r *broker.Request) {
 	})
 }
 
-// origin is where a request comes from, mostly from where the one before did.
+// origin identifies the client of a request. It is usually that of the previous request.
 type origin struct {
 	clientID  string
 	context   wire.RequestContext
@@ -129,14 +129,14 @@ func (c *coder) origin(r *broker.Request) {
 	}
 }
 
-// message is what requests and responses of Kafka's have in common.
+// message is the interface that Kafka requests and responses share.
 type message interface {
 	Key() int16
 	GetVersion() int16
 	AppendTo([]byte) []byte
 }
 
-// head is what a message is, and its bytes if it is read.
+// head codes a message's API key, version and bytes. It returns the bytes when decoding.
 func (c *coder) head(m message) (key, version int16, p []byte) {
 	if !c.reading {
 		key, version = m.Key(), m.GetVersion()
@@ -174,7 +174,7 @@ func (c *coder) response(resp *kmsg.Response) {
 	}
 }
 
-// What a reply of another node has.
+// The kinds of response in a peer's reply.
 const (
 	noResponse = iota
 	aResponse
@@ -232,7 +232,8 @@ func (c *coder) fetched(f *wire.Fetched) {
 	})
 }
 
-// result is what a job has found or done. Which job that is, who submitted it knows.
+// result codes the result of a job. The job is recorded only by its key, since the
+// replayed node submits it again.
 func (c *coder) result(r *job.Result) {
 	key := keyOf(r.Job, r.Early)
 	c.jobKey(&key)

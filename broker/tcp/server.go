@@ -27,10 +27,10 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// ErrClosed says the server was shut down or closed.
+// ErrClosed means that the server was shut down or closed.
 var ErrClosed = errors.New("server closed")
 
-// Server is the inbound connections of one node. It is the node's Network.
+// Server manages the inbound connections of one node, and implements its Network.
 type Server struct {
 	cfg      Config
 	log      *slog.Logger
@@ -77,7 +77,7 @@ type reply struct {
 	resp   wire.Response
 }
 
-// New returns a server that reads nothing yet.
+// New returns a server without listeners.
 func New(cfg Config, log *slog.Logger) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -94,17 +94,16 @@ func New(cfg Config, log *slog.Logger) (*Server, error) {
 	return s, nil
 }
 
-// Serve accepts clients' connections of l, which it closes, and gives their
-// requests to post until the server is shut down or closed; then it returns
-// ErrClosed. post must not block. It may be called for several listeners, with
-// one post.
+// Serve accepts client connections on l and passes their requests to post, which must not
+// block. When the server is shut down or closed, it closes l and returns ErrClosed. It may
+// be called for several listeners, all with the same post.
 func (s *Server) Serve(l *net.TCPListener, post func(...broker.Event)) error {
 	return s.ServeListener(Listener{Socket: l}, post)
 }
 
-// ServePeers is Serve for connections of other nodes, which introduce themselves
-// to self. They are served until the server is closed, a shutdown included: who
-// hands over what it has needs them.
+// ServePeers is like Serve, for connections from other nodes. self is this node's
+// handshake. Peers are still served after Shutdown, until Close, because the node needs
+// them to hand over leadership.
 func (s *Server) ServePeers(l *net.TCPListener, self wire.PeerHello, post func(...broker.Event)) error {
 	return s.ServeListener(Listener{Socket: l, Self: &self}, post)
 }
@@ -156,7 +155,7 @@ func (s *Server) ServeListener(cfg Listener, post func(...broker.Event)) error {
 			return ErrClosed
 		case errors.Is(err, net.ErrClosed):
 			return err
-		case err != nil: // too many open files, or the client is gone already
+		case err != nil: // too many open files, or the client has already disconnected
 			s.limited.warn("accept failed", slog.Any("err", err))
 			time.Sleep(acceptPause)
 		default:
@@ -168,7 +167,7 @@ func (s *Server) ServeListener(cfg Listener, post func(...broker.Event)) error {
 	}
 }
 
-// acceptPause is how long to wait until there may be file descriptors again.
+// acceptPause is the delay before Accept is retried, so that descriptors can be freed.
 const acceptPause = 10 * time.Millisecond
 
 func (s *Server) newConn(socket net.Conn, l *listener) (c *conn, e transport.Endpoint, err error) {
@@ -233,7 +232,7 @@ func (s *Server) accept(socket net.Conn, l *listener) error {
 	return nil
 }
 
-// Reply takes the response to a request. Only the event loop calls it and Flush.
+// Reply queues the response to a request until Flush. Only the event loop calls either.
 func (s *Server) Reply(to wire.Caller, resp wire.Response) {
 	s.replies = append(s.replies, reply{to, resp})
 }
@@ -272,9 +271,9 @@ func (s *Server) deliver() {
 	}
 }
 
-// Shutdown stops listening to clients and reading from them, lets what was read
-// be answered, and closes their connections. When ctx ends it closes those that
-// are left and returns its error. The node must go on answering meanwhile.
+// Shutdown stops accepting and reading from clients, waits for the responses to the
+// requests already read, and closes the connections. If ctx ends first, it closes the
+// remaining ones and returns ctx's error. The node must keep handling requests meanwhile.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopReading(&s.closing)
 	stop := context.AfterFunc(ctx, func() {
@@ -309,8 +308,8 @@ func (s *Server) Close() {
 	s.workers.Wait()
 }
 
-// stopReading closes the listeners that end ends, and makes the readers of their
-// connections stop. It returns the connections.
+// stopReading closes the listeners that the flag end governs, and stops the readers of
+// their connections. It returns those connections.
 func (s *Server) stopReading(end *atomic.Bool) []*conn {
 	s.mu.Lock()
 	end.Store(true)

@@ -17,14 +17,13 @@ import (
 )
 
 const (
-	// sendfileFrom is how long a region must be for sendfile to be cheaper than
-	// a read and a copy.
+	// sendfileFrom is the region size from which sendfile is cheaper than a read and a copy.
 	sendfileFrom = 16 << 10 // bytes
-	// pieceBytes is the most that goes out under one deadline.
+	// pieceBytes is the most that is written under one deadline.
 	pieceBytes = 1 << 20
-	// gatherBytes is how much is gathered before it is written.
+	// gatherBytes is the number of buffered bytes that triggers a write.
 	gatherBytes = 256 << 10
-	// keptBytes is the biggest buffer that waits for the next responses.
+	// keptBytes is the size of the largest buffer that is kept for the next responses.
 	keptBytes = 64 << 10
 )
 
@@ -144,7 +143,8 @@ func hasDescriptor(f vfs.File) bool {
 	return vfs.WithOSFile(f, func(*os.File) error { return nil }) == nil
 }
 
-// copyRegion gathers a region's bytes, and writes them when they are many.
+// copyRegion reads a region into the gather buffer, and writes the buffer whenever it is
+// full.
 func (w *writer) copyRegion(r storage.Region) error {
 	for r.Len > 0 {
 		piece := r
@@ -164,8 +164,8 @@ func (w *writer) copyRegion(r storage.Region) error {
 	return nil
 }
 
-// writePieces writes p. more says that something follows at once, so that the
-// kernel need not send a packet yet.
+// writePieces writes p. more tells the kernel that further data follows at once, so that
+// it can delay a partial packet.
 func (w *writer) writePieces(p []byte, more bool) error {
 	for len(p) > 0 {
 		n := min(len(p), pieceBytes)
@@ -188,7 +188,7 @@ func (w *writer) writePiece(p []byte, more bool) error {
 	return err
 }
 
-// sendRegion sends bytes of a file without reading them.
+// sendRegion sends a region with sendfile.
 func (w *writer) sendRegion(r storage.Region) error {
 	for r.Len > 0 {
 		piece := min(r.Len, pieceBytes)
@@ -196,7 +196,7 @@ func (w *writer) sendRegion(r storage.Region) error {
 			return err
 		}
 		switch err := sendFile(w.c.tcp, w.c.raw, r.File, r.Pos, piece); {
-		case errors.Is(err, syscall.EIO): // the file's: sockets give others
+		case errors.Is(err, syscall.EIO): // from the file; sockets return other errors
 			return &storage.RegionError{Region: r, Err: err}
 		case err != nil:
 			return fmt.Errorf("send %s at %d: %w", r.File.Name(), r.Pos, err)
@@ -206,8 +206,8 @@ func (w *writer) sendRegion(r storage.Region) error {
 	return nil
 }
 
-// extend gives the client the time for one more piece. The deadline is moved
-// only when a quarter of it has gone by, since to set it is not free.
+// extend extends the write deadline for one more piece. Setting a deadline has a cost, so
+// it does so only after a quarter of the timeout has passed.
 func (w *writer) extend() error {
 	timeout := w.c.s.cfg.WriteTimeout
 	now := time.Now()

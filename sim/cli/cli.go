@@ -14,18 +14,18 @@ import (
 )
 
 var (
-	// errUsage is a command line that makes no sense: status 2.
+	// errUsage means an invalid command line: exit status 2.
 	errUsage = errors.New("invalid usage")
-	// errRed says that a run was not ok; everything has been said: status 1.
+	// errRed means that a run failed and was already reported: exit status 1.
 	errRed = errors.New("red")
 )
 
-// A process collects garbage anew when it has soft bytes.
+// soft is the soft memory limit of the garbage collector, in bytes.
 const soft = 1 << 30
 
 // Main runs a command line and returns the exit status.
 func Main(args []string, stdout, stderr io.Writer) int {
-	debug.SetGCPercent(2000) // a run is short and small, and most of it is garbage when the next begins
+	debug.SetGCPercent(2000) // runs are short and leave mostly garbage, so collect rarely
 	debug.SetMemoryLimit(soft)
 	root := &cobra.Command{
 		Use:           "pawlsim",
@@ -53,13 +53,13 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	return 1
 }
 
-// isCobraUsage recognises cobra's own complaint, which has no type.
+// isCobraUsage recognises cobra's error for an unknown command, which has no type.
 func isCobraUsage(err error) bool {
 	const unknown = "unknown command"
 	return len(err.Error()) > len(unknown) && err.Error()[:len(unknown)] == unknown
 }
 
-// noArgs is cobra's check, as our error.
+// noArgs is like cobra.NoArgs, but returns errUsage.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return fmt.Errorf("%w: %s takes no arguments, got %q", errUsage, cmd.Name(), args[0])
@@ -67,7 +67,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// options are the flags that say what a run is like.
+// options holds the flags that configure a run.
 type options struct {
 	nodes    int
 	workload string
@@ -85,7 +85,7 @@ func (o *options) flags(cmd *cobra.Command) {
 	f.StringVar(&o.set, "set", "", "space-separated name=value pairs that override the seed's settings")
 }
 
-// config is the run of a seed.
+// config returns the configuration of a seed under these options.
 func (o *options) config(seed uint64) (swarm.Config, error) {
 	switch {
 	case o.nodes < 0 || o.nodes > swarm.MostNodes:
@@ -106,7 +106,7 @@ func (o *options) config(seed uint64) (swarm.Config, error) {
 	return c, nil
 }
 
-// args are the flags again, for a command that repeats a run.
+// args formats the options as flags, for a command line that repeats the run.
 func (o *options) args() string {
 	s := ""
 	if o.nodes != 1 {

@@ -14,11 +14,11 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
-// endless is how long a run may compute: many times as long as any does that ends.
+// endless is the CPU time limit of a run. It is many times what a terminating run takes.
 const endless = 3 * time.Minute
 
-// simulate makes a run. If that does not end, because code of the node goes round in a loop,
-// it says where, and ends the process: nothing else can stop it.
+// simulate executes a run. If the node's code loops forever, it prints the stacks and
+// exits the process, since a goroutine cannot be stopped.
 func simulate(p plan.Plan, o sim.Options) (sim.Result, error) {
 	return simulateWithin(endless, func() {}, p, o)
 }
@@ -51,8 +51,8 @@ func endlessReport(p plan.Plan, o *options, limit time.Duration) report {
 	return rep
 }
 
-// overdue waits until something is done, and reports whether it computes for too long first, or
-// the process has more than so many bytes.
+// overdue waits for done. It returns true early if the process uses more than limit of
+// further CPU time, or more than most bytes of memory.
 func overdue(limit time.Duration, most uint64, done <-chan struct{}) bool {
 	start, tick := cpu(), time.NewTicker(50*time.Millisecond)
 	defer tick.Stop()
@@ -69,7 +69,7 @@ func overdue(limit time.Duration, most uint64, done <-chan struct{}) bool {
 	}
 }
 
-// tellWhere prints what the process is doing.
+// tellWhere prints the stacks of all goroutines.
 func tellWhere(w io.Writer, seed uint64) {
 	stacks := make([]byte, 1<<20)
 	stacks = stacks[:runtime.Stack(stacks, true)]

@@ -18,17 +18,18 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
-// probe is one seed with one mutant. Assertions that fail are noted, and stop nothing.
+// probe is the run of one seed with one mutant. Failed assertions are recorded and do not
+// stop it.
 type probe struct {
-	Mutant    int    `json:"mutant"` // its number; 0 is the code as it is
+	Mutant    int    `json:"mutant"` // mutant number, or 0 for none
 	Seed      uint64 `json:"seed"`
-	LimitMS   int64  `json:"limit_ms"`            // of CPU time
-	Check     string `json:"check,omitempty"`     // that was red
-	Assertion string `json:"assertion,omitempty"` // that failed first
+	LimitMS   int64  `json:"limit_ms"`            // CPU time limit
+	Check     string `json:"check,omitempty"`     // the check that failed
+	Assertion string `json:"assertion,omitempty"` // the first assertion that failed
 	CPUMS     int64  `json:"cpu_ms"`
 	Events    int64  `json:"events"`
-	// Asked is how often each mutant would have made a difference to the code as it
-	// is: how many bits that number has.
+	// Asked has, for each mutant, the bit length of the number of times that it would have
+	// changed a result. It is set only in a run without a mutant.
 	Asked []byte `json:"asked,omitempty"`
 }
 
@@ -56,18 +57,18 @@ func (p *probe) run() error {
 	return nil
 }
 
-// A process of probes ends when it has hard bytes.
+// hard is the memory limit of a probe process, in bytes.
 const hard = 2 << 30
 
-// guard ends the process if a probe takes too much of anything.
+// guard exits the process if a probe exceeds its CPU time or memory limit.
 func guard(limit time.Duration, done <-chan struct{}) {
 	if overdue(limit, hard, done) {
 		os.Exit(1)
 	}
 }
 
-// probeCommand runs the probes that it reads. It is run in a simulator that has all
-// mutants in it.
+// probeCommand is the worker of pawlsim mutate. It runs the probes on its standard input,
+// in a binary that contains all mutants.
 func probeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "probe", Hidden: true, Args: noArgs,
@@ -96,20 +97,19 @@ func probeCommand() *cobra.Command {
 	}
 }
 
-// prober is a process that runs probes, one after the other.
+// prober manages a worker process that runs one probe at a time.
 type prober struct {
 	binary string
-	cmd    *exec.Cmd // nil if it has ended
+	cmd    *exec.Cmd // nil while no process is running
 	to     io.Closer
 	in     *json.Encoder
 	out    *json.Decoder
 }
 
-// noEnd is the check that a run ends by itself: with no more time than it should take, nor
-// memory, nor stack.
+// noEnd names the failure of a run that exceeds its limit on time, memory or stack.
 const noEnd = "every run ends"
 
-// try runs a probe, and notes in it what came of it.
+// try runs a probe and stores the result in it.
 func (r *prober) try(p *probe) error {
 	if r.cmd == nil {
 		if err := r.open(); err != nil {
@@ -119,7 +119,7 @@ func (r *prober) try(p *probe) error {
 	if r.in.Encode(p) == nil && r.out.Decode(p) == nil {
 		return nil
 	}
-	_ = r.cmd.Wait() // its state says more
+	_ = r.cmd.Wait() // ProcessState has the details
 	state := r.cmd.ProcessState
 	r.cmd = nil
 	if !state.Exited() {
@@ -143,7 +143,7 @@ func (r *prober) open() error {
 	return cmd.Start()
 }
 
-// close lets the process end.
+// close ends the worker process.
 func (r *prober) close() {
 	if r.cmd != nil {
 		_ = r.to.Close()

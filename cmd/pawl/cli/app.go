@@ -21,8 +21,8 @@ import (
 // Exit codes of every command.
 const (
 	ExitOK      = 0
-	ExitFailure = 1 // a negative result, or something went wrong
-	ExitUsage   = 2 // the command line makes no sense
+	ExitFailure = 1 // a negative result or an error
+	ExitUsage   = 2 // an invalid command line
 )
 
 // App is one invocation of the program.
@@ -47,8 +47,7 @@ func New(in io.Reader, out, err io.Writer, getenv func(string) string) *App {
 	return &App{In: in, Out: terminal.Guard(out), Err: terminal.Guard(err), Getenv: getenv}
 }
 
-// Root returns the command pawl with the client commands in it. Others are
-// added to it by whoever has them.
+// Root returns the pawl command with the client subcommands. The caller adds the others.
 func (a *App) Root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "pawl",
@@ -71,7 +70,7 @@ func (a *App) Root() *cobra.Command {
 	return root
 }
 
-// Within makes a command that does nothing by itself: it wants a subcommand.
+// Within makes cmd a parent command that requires a subcommand.
 func Within(cmd *cobra.Command) {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -107,16 +106,16 @@ func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) i
 	return code
 }
 
-// usageError is a command line that makes no sense.
+// usageError reports an invalid command line.
 type usageError struct{ text string }
 
 func (e usageError) Error() string { return e.text }
 
-// Usage is an error about the command line; Execute returns ExitUsage for it.
+// Usage returns an error about the command line, for which Execute returns ExitUsage.
 func Usage(format string, args ...any) error { return usageError{fmt.Sprintf(format, args...)} }
 
-// Positional is an argument check: exactly these arguments, by their names in
-// the usage line.
+// Positional returns a check that requires exactly the named arguments. The names are
+// those of the usage line.
 func Positional(names ...string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		switch {
@@ -129,7 +128,7 @@ func Positional(names ...string) cobra.PositionalArgs {
 	}
 }
 
-// Print writes a result: as JSON if that is asked for, as text otherwise.
+// Print writes a result: value as JSON with --json, and otherwise the output of text.
 func (a *App) Print(value any, text func(w io.Writer)) error {
 	if a.json {
 		encoder := json.NewEncoder(a.Out)

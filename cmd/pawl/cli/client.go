@@ -20,13 +20,13 @@ const (
 	defaultTimeout = 10 * time.Second
 )
 
-// timeoutFlag knows whether it was given.
+// timeoutFlag is the value of --timeout, and whether it was set explicitly.
 type timeoutFlag struct {
 	time.Duration
 	given bool
 }
 
-// ClientFlags gives a command, and those below it, the flags of a client.
+// ClientFlags adds the connection and output flags to a command and its subcommands.
 func (a *App) ClientFlags(cmd *cobra.Command) {
 	flags := cmd.PersistentFlags()
 	flags.StringSliceVar(&a.brokers, "brokers", nil,
@@ -47,8 +47,8 @@ func (a *App) ClientFlags(cmd *cobra.Command) {
 	}
 }
 
-// WithSeeds is WithClient with all bootstrap brokers as seeds and without the initial ping,
-// which a broker that has no quorum to join does not answer.
+// WithSeeds is like WithClient, but uses all bootstrap brokers as seeds and skips the
+// initial ping. A broker that has not joined a quorum does not respond to that ping.
 func (a *App) WithSeeds(ctx context.Context, f func(context.Context, *kgo.Client) error) error {
 	dial, err := a.dialOptions(false)
 	if err != nil {
@@ -64,20 +64,21 @@ func (a *App) WithSeeds(ctx context.Context, f func(context.Context, *kgo.Client
 	return a.explainFirstContact(strings.Join(a.brokers, ","), f(ctx, client))
 }
 
-// WithAdmin runs f with a connection, and at most the timeout.
+// WithAdmin calls f with a connected admin client and a context that expires after
+// --timeout.
 func (a *App) WithAdmin(ctx context.Context, topic string, f func(context.Context, *kadm.Client) error) error {
 	return a.WithClient(ctx, topic, func(ctx context.Context, client *kgo.Client) error { return f(ctx, a.Admin(client)) })
 }
 
-// Admin is kadm's client, whose requests have a time limit of their own: a broker
-// that cannot have them done in time says why before the client gives up.
+// Admin returns a kadm client whose requests time out on the broker before they do on the
+// client, so that the broker can report the cause.
 func (a *App) Admin(client *kgo.Client) *kadm.Client {
 	admin := kadm.NewClient(client)
 	admin.SetTimeoutMillis(a.LimitMillis())
 	return admin
 }
 
-// LimitMillis is the time limit of a request, three quarters of the timeout.
+// LimitMillis returns the broker-side timeout of a request: three quarters of --timeout.
 func (a *App) LimitMillis() int32 { return int32(max(a.timeout.Milliseconds()*3/4, 1)) }
 
 // WithClient is WithAdmin for requests that kadm lacks.
@@ -103,8 +104,8 @@ func (a *App) WithController(ctx context.Context, topic string, f func(context.C
 	})
 }
 
-// Watch runs f again and again, a while apart, until it says that it is done.
-// Each time may take the timeout; ctx ends all.
+// Watch polls f with increasing pauses until it reports done or fails, or ctx ends.
+// --timeout applies to each call.
 func (a *App) Watch(ctx context.Context, topic string, f func(context.Context, *kadm.Client) (done bool, err error)) error {
 	client, err := a.connect(ctx)
 	if err != nil {
@@ -126,14 +127,14 @@ func (a *App) Watch(ctx context.Context, topic string, f func(context.Context, *
 	}
 }
 
-// watchFirst and watchLast are how far apart Watch looks, at first and at last.
+// watchFirst and watchLast are the initial and the maximum pause of Watch.
 const (
 	watchFirst = 50 * time.Millisecond
 	watchLast  = time.Second
 )
 
-// Progress writes how far something is to a terminal, over what it wrote before;
-// an empty text erases it. To anything else it writes nothing.
+// Progress replaces the progress line on standard error, if that is a terminal. An empty
+// text erases the line.
 func (a *App) Progress(text string) {
 	if terminal.Is(a.Err) {
 		fmt.Fprintf(terminal.Raw(a.Err), "\r\033[K%s", terminal.Quote(text))

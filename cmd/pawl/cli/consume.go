@@ -59,11 +59,11 @@ Format verbs: ` + formatHelp + `.`,
 	return cmd
 }
 
-// position is where to begin: at an offset, kgo's start or end included, or at
-// the first record of a time.
+// position is where consumption starts: an offset, which may be kgo's start or end, or a
+// timestamp.
 type position struct {
 	kgo.Offset
-	millis int64 // since the Unix epoch; -1: not by time
+	millis int64 // since the Unix epoch, or -1 if Offset applies
 	end    bool
 }
 
@@ -158,8 +158,8 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	return p.run(ctx)
 }
 
-// assign finds the partitions to read and where to begin. With --until-end it
-// also says where to stop, and leaves out partitions with nothing to read.
+// assign returns the partitions to read and their start offsets. With --until-end it also
+// returns their end offsets, and omits partitions with nothing to read.
 func (a *App) assign(ctx context.Context, topic string, f consumeFlags, from position) (ends map[int32]int64, starts map[int32]kgo.Offset, err error) {
 	starts = map[int32]kgo.Offset{}
 	err = a.WithClient(ctx, topic, func(ctx context.Context, client *kgo.Client) error {
@@ -235,7 +235,8 @@ func (p *printer) run(ctx context.Context) error {
 	}
 }
 
-// short judges an end that came before what was asked for.
+// short returns the error, if any, for stopping before --count or --until-end is
+// satisfied.
 func (p *printer) short(why string) error {
 	switch {
 	case p.flags.count > 0:
@@ -246,7 +247,7 @@ func (p *printer) short(why string) error {
 	return nil
 }
 
-// print prints what came, and reports whether that is all that was asked for.
+// print prints fetched records, and reports whether --count or --until-end is satisfied.
 func (p *printer) print(fetches kgo.Fetches) (done bool, err error) {
 	for _, e := range fetches.Errors() {
 		if !errors.Is(e.Err, context.Canceled) && !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, dialer.ErrHung) {

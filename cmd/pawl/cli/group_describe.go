@@ -23,13 +23,13 @@ type describedGroup struct {
 	Group       string            `json:"group"`
 	Type        string            `json:"type"`
 	State       string            `json:"state"`
-	Protocol    string            `json:"protocol"` // or the assignor of the coordinator
+	Protocol    string            `json:"protocol"` // the classic protocol or the server-side assignor
 	Coordinator int32             `json:"coordinator"`
 	Lag         int64             `json:"lag"`
-	Expires     *time.Time        `json:"expires,omitempty"` // the first committed offset, unless somebody joins or commits
+	Expires     *time.Time        `json:"expires,omitempty"` // when the first offset expires, unless a member joins or commits
 	Members     []describedMember `json:"members"`
 	Partitions  []describedCommit `json:"partitions"`
-	// Rebalances are the last ones that the coordinator knows of, the first one first.
+	// Rebalances are the most recent ones that the coordinator knows, oldest first.
 	Rebalances []wire.Rebalance `json:"rebalances"`
 }
 
@@ -38,13 +38,13 @@ type describedMember struct {
 	Instance string `json:"instance,omitempty"`
 	Client   string `json:"client"`
 	Host     string `json:"host"`
-	Has      int    `json:"partitions"` // how many
+	Has      int    `json:"partitions"` // number of assigned partitions
 }
 
 type describedCommit struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Committed int64  `json:"committed"` // -1: nothing
+	Committed int64  `json:"committed"` // -1 if there is no committed offset
 	End       int64  `json:"end"`
 	Lag       int64  `json:"lag"`
 	Member    string `json:"member,omitempty"`
@@ -93,7 +93,7 @@ func (d *describedGroup) write(w io.Writer) {
 	}
 }
 
-// holders is which member has a partition.
+// holders maps a topic and partition to the member that it is assigned to.
 type holders map[string]map[int32]string
 
 func (h holders) add(topic, member string, partitions []int32) {
@@ -105,8 +105,8 @@ func (h holders) add(topic, member string, partitions []int32) {
 	}
 }
 
-// describeMembers asks for a group as one of KIP-848, and as a classic one if it is none.
-// Its state is Dead if there is none.
+// describeMembers describes a group as a KIP-848 group or, failing that, as a classic one.
+// The state of a group that does not exist is Dead.
 func describeMembers(ctx context.Context, client *kgo.Client, group string) (*describedGroup, holders, error) {
 	d := &describedGroup{Group: group, Members: []describedMember{}, Partitions: []describedCommit{}, Rebalances: []wire.Rebalance{}}
 	has, err := d.askConsumer(ctx, client)
@@ -119,7 +119,7 @@ func describeMembers(ctx context.Context, client *kgo.Client, group string) (*de
 	return d, has, nil
 }
 
-// describeGroup is all about a group.
+// describeGroup returns a group's members, committed offsets and lag.
 func describeGroup(ctx context.Context, client *kgo.Client, admin *kadm.Client, group string) (*describedGroup, error) {
 	d, has, err := describeMembers(ctx, client, group)
 	if err != nil {
@@ -142,7 +142,7 @@ func describeGroup(ctx context.Context, client *kgo.Client, admin *kadm.Client, 
 	return d, errors.Join(d.addExpiry(ctx, client), d.addLag(ctx, admin, commits, has))
 }
 
-// addExpiry adds when committed offsets expire, if the broker says so.
+// addExpiry adds the expiry time of the committed offsets, if the broker reports it.
 func (d *describedGroup) addExpiry(ctx context.Context, client *kgo.Client) error {
 	req, all := kmsg.NewPtrOffsetFetchRequest(), kmsg.NewOffsetFetchRequestGroup()
 	all.Group = d.Group
@@ -158,8 +158,8 @@ func (d *describedGroup) addExpiry(ctx context.Context, client *kgo.Client) erro
 	return nil
 }
 
-// addLag adds what is committed, and how much there is beyond: all that the log has, where
-// nothing is committed.
+// addLag adds the committed offsets and their lag. Without a committed offset, the lag is
+// the whole log.
 func (d *describedGroup) addLag(ctx context.Context, admin *kadm.Client, commits kadm.OffsetResponses, has holders) error {
 	if len(commits) == 0 {
 		return nil
@@ -188,7 +188,7 @@ func (d *describedGroup) addLag(ctx context.Context, admin *kadm.Client, commits
 	return nil
 }
 
-// askConsumer asks for the group as one of KIP-848.
+// askConsumer fills in d from ConsumerGroupDescribe (KIP-848).
 func (d *describedGroup) askConsumer(ctx context.Context, client *kgo.Client) (holders, error) {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
 	req.Groups = []string{d.Group}
@@ -213,7 +213,7 @@ func (d *describedGroup) askConsumer(ctx context.Context, client *kgo.Client) (h
 	return has, d.addRebalances(&g.UnknownTags)
 }
 
-// askClassic asks for the group as a classic one.
+// askClassic fills in d from DescribeGroups.
 func (d *describedGroup) askClassic(ctx context.Context, client *kgo.Client) (holders, error) {
 	req := kmsg.NewPtrDescribeGroupsRequest()
 	req.Groups = []string{d.Group}

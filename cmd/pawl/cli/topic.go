@@ -36,7 +36,7 @@ func (a *App) topic() *cobra.Command {
 	return cmd
 }
 
-// said is the JSON of a command that has nothing to tell but that it worked.
+// said is the JSON output of a command that only reports success.
 type said struct {
 	Topic string `json:"topic"`
 	Done  string `json:"done"`
@@ -85,7 +85,7 @@ func (a *App) topicCreate() *cobra.Command {
 	return cmd
 }
 
-// known prints a number that a broker of an old version may not tell.
+// known formats a number that old broker versions do not report.
 func known(n int64) string {
 	if n < 0 {
 		return "by default"
@@ -93,10 +93,10 @@ func known(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// idText writes an id as Kafka's own tools do.
+// idText formats a topic id as Kafka's tools do.
 func idText(id kadm.TopicID) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
-// Because adds the broker's own words to its error code.
+// Because adds the broker's error message to the error for its code.
 func Because(err error, message string) error {
 	if message == "" {
 		return err
@@ -113,8 +113,8 @@ type invalidRequest string
 func (e invalidRequest) Error() string { return kerr.InvalidRequest.Message + " (" + string(e) + ")" }
 func (invalidRequest) Unwrap() error   { return kerr.InvalidRequest }
 
-// OfPartition is an error about one partition of a topic. Brokers say the same of a partition that is
-// not there as of such a topic.
+// OfPartition explains an error about one partition. Brokers return the same error for an
+// unknown partition as for an unknown topic.
 func OfPartition(ctx context.Context, admin *kadm.Client, topic string, partition int32, err error) error {
 	if !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return err
@@ -183,7 +183,7 @@ type described struct {
 	Topic      string               `json:"topic"`
 	ID         string               `json:"id"`
 	Partitions []describedPartition `json:"partitions"`
-	Config     map[string]string    `json:"config,omitempty"` // what is set for the topic itself
+	Config     map[string]string    `json:"config,omitempty"` // the topic's own overrides
 	Warning    string               `json:"warning,omitempty"`
 }
 
@@ -216,7 +216,7 @@ func (a *App) topicDescribe() *cobra.Command {
 	}
 }
 
-// lookup finds a topic, or says that it is unknown.
+// lookup returns a topic's metadata, or an error if it does not exist.
 func lookup(ctx context.Context, admin *kadm.Client, name string) (kadm.TopicDetail, error) {
 	var topics kadm.TopicDetails
 	err := retryFailover(ctx, func() (err error) {
@@ -230,8 +230,8 @@ func lookup(ctx context.Context, admin *kadm.Client, name string) (kadm.TopicDet
 	return topic, topic.Err
 }
 
-// describe adds the configuration to what metadata tells. A broker that does
-// not tell it leaves it out: the rest is worth showing.
+// describe combines a topic's metadata with its configuration. The configuration is
+// omitted if the broker does not return it.
 func describe(ctx context.Context, admin *kadm.Client, topic kadm.TopicDetail) described {
 	d := described{Topic: topic.Topic, ID: idText(topic.ID)}
 	for _, p := range topic.Partitions.Sorted() {
@@ -281,9 +281,8 @@ func (d *described) addOffsets(ctx context.Context, client *kgo.Client) {
 	}
 }
 
-// tooManyInSync is a line about a min.insync.replicas that a topic has too few
-// replicas for, or empty. Kafka lets it be as well: all of them must be in sync
-// then, and when one is missing nothing is written with acks=all.
+// tooManyInSync returns a warning if min.insync.replicas exceeds a partition's replica
+// count, or "". Like Kafka, pawl allows that: acks=all then needs every replica in sync.
 func tooManyInSync(least int, partitions []describedPartition) string {
 	for _, p := range partitions {
 		if n := len(p.Replicas); n < least {
@@ -294,7 +293,7 @@ func tooManyInSync(least int, partitions []describedPartition) string {
 	return ""
 }
 
-// warnInSync writes that line for a topic that was changed, if it can be known.
+// warnInSync prints that warning for a changed topic, if it can look the topic up.
 func (a *App) warnInSync(ctx context.Context, admin *kadm.Client, name string) {
 	if topic, err := lookup(ctx, admin, name); err == nil {
 		if text := describe(ctx, admin, topic).Warning; text != "" {

@@ -18,7 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
-// placed is where a partition is to be.
+// placed is one partition's reassignment.
 type placed struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
@@ -26,10 +26,10 @@ type placed struct {
 	To        []int32 `json:"to"`
 }
 
-// finished is what a command prints that moves partitions.
+// finished is the output of a command that reassigns partitions.
 type finished struct {
 	Moves []placed `json:"moves"`
-	Done  bool     `json:"done"` // false: it goes on by itself
+	Done  bool     `json:"done"` // false if the reassignments continue in the background
 }
 
 func move(a *cli.App) *cobra.Command {
@@ -68,7 +68,7 @@ blocks it. If it is interrupted, the reassignment continues; see pawl cluster mo
 	return cmd
 }
 
-// numbers reads 1,2,3.
+// numbers parses a comma-separated list of node ids.
 func numbers(text string) (ids []int32, err error) {
 	for _, one := range strings.Split(text, ",") {
 		n, err := strconv.ParseInt(strings.TrimSpace(one), 10, 32)
@@ -83,8 +83,7 @@ func numbers(text string) (ids []int32, err error) {
 	return ids, nil
 }
 
-// carryOut asks for moves, waits until they are done unless noWait, and prints
-// them.
+// carryOut starts reassignments, waits for them unless noWait is set, and prints them.
 func carryOut(ctx context.Context, a *cli.App, moves []placed, noWait bool) error {
 	if err := a.WithAdmin(ctx, topicOf(moves), func(ctx context.Context, admin *kadm.Client) error { return ask(ctx, admin, moves) }); err != nil {
 		return err
@@ -103,7 +102,8 @@ func carryOut(ctx context.Context, a *cli.App, moves []placed, noWait bool) erro
 	})
 }
 
-// topicOf is the topic that errors are about.
+// topicOf returns the topic of all the moves, for error messages, or "" if there are
+// several.
 func topicOf(moves []placed) string {
 	if len(moves) > 0 && !slices.ContainsFunc(moves, func(m placed) bool { return m.Topic != moves[0].Topic }) {
 		return moves[0].Topic
@@ -111,7 +111,7 @@ func topicOf(moves []placed) string {
 	return ""
 }
 
-// ask has the controller begin the moves. It fills in where the partitions are.
+// ask submits the reassignments to the controller, and fills in their current replicas.
 func ask(ctx context.Context, admin *kadm.Client, moves []placed) error {
 	var topics []string
 	for _, m := range moves {
@@ -152,7 +152,7 @@ func ask(ctx context.Context, admin *kadm.Client, moves []placed) error {
 // blockedCheckEvery is the shortest pause between two searches for blocked moves.
 const blockedCheckEvery = time.Second
 
-// await waits until none of the moves is under way, and says what blocks them.
+// await waits until the reassignments have ended, and reports what blocks them.
 func await(ctx context.Context, a *cli.App, moves []placed) error {
 	var set kadm.TopicsSet
 	for _, m := range moves {

@@ -18,7 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
-// errNoQuorum says nobody can tell about the metadata quorum.
+// errNoQuorum means that the cluster does not serve DescribeQuorum.
 var errNoQuorum = errors.New("this cluster did not describe its metadata quorum")
 
 // memberLine is one node in cluster voters.
@@ -27,8 +27,8 @@ type memberLine struct {
 	Role      string `json:"role"` // leader, voter or observer
 	Directory string `json:"directory"`
 	Address   string `json:"address"`
-	End       int64  `json:"end"` // of its log; -1: not known
-	Lag       int64  `json:"lag"` // -1: not known
+	End       int64  `json:"end"` // log end offset, or -1 if unknown
+	Lag       int64  `json:"lag"` // -1 if unknown
 	HeardMs   int64  `json:"heardMillisAgo"`
 }
 
@@ -142,7 +142,7 @@ func removeVoter(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return changeVoters(cmd.Context(), a, args[0], "removed", func(ctx context.Context, client *kgo.Client, q *quorum, node int32) error {
 				m, no := pick(q.voters, node, q.observers, "is not a voter")
-				if no != nil { // it may be about to
+				if no != nil { // it may be an observer that is being promoted
 					var err error
 					if m, err = pick(q.observers, node, nil, ""); err != nil {
 						return err
@@ -163,7 +163,8 @@ func removeVoter(a *cli.App) *cobra.Command {
 	}
 }
 
-// pick returns a node of one kind, and otherwise says that it is of the other.
+// pick finds node in of. If the node is in others instead, the error has the text
+// otherwise.
 func pick(of []member, node int32, others []member, otherwise string) (member, error) {
 	is := func(m member) bool { return m.id == node }
 	if i := slices.IndexFunc(of, is); i >= 0 {
@@ -175,7 +176,7 @@ func pick(of []member, node int32, others []member, otherwise string) (member, e
 	return member{}, fmt.Errorf("node %d: no such node in the metadata quorum: see pawl cluster voters", node)
 }
 
-// worded is an error code with the broker's own words.
+// worded returns the error for a code, with the broker's message if there is one.
 func worded(code int16, message *string) error {
 	err := kerr.ErrorForCode(code)
 	if err != nil && message != nil {
@@ -201,7 +202,7 @@ func changeVoters(ctx context.Context, a *cli.App, node, done string, change fun
 	})
 }
 
-// printDone says what was done with a node.
+// printDone prints the result of a voter change.
 func printDone(a *cli.App, node int32, done, where string) error {
 	return a.Print(struct {
 		Node int32  `json:"node"`

@@ -10,9 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/security"
 )
 
-// hostKeys are the keys that the process around the node reads: our own, and
-// Kafka's that the node by itself has no use for. Where a name is also in the
-// node's table, this line is what holds.
+// hostKeys are the keys that the host process reads rather than the node: pawl's own, and
+// some of Kafka's. An entry here overrides one with the same name in the node's table.
 var hostKeys = []*metadata.ConfigDef{
 	{Name: "cluster.id", Type: metadata.StringConfig, Check: clusterID,
 		Doc: "Cluster id, 22 characters of URL-safe base64. Defaults to the id in the data directory, then to the variable CLUSTER_ID. Otherwise a new cluster derives it from controller.quorum.voters; a single node generates it."},
@@ -56,7 +55,7 @@ var families = []string{
 	"rlmm.config.", "rsm.config.", "share.coordinator.", "share.fetch.", "telemetry.", "zookeeper.",
 }
 
-// find returns what is known of a key; def is nil for a key of a family.
+// find returns a key's definition. def is nil for a key that only matches one of families.
 func find(name string) (def *metadata.ConfigDef, known bool) {
 	for _, table := range [][]*metadata.ConfigDef{hostKeys, metadata.BrokerConfigs()} {
 		for _, d := range table {
@@ -68,7 +67,7 @@ func find(name string) (def *metadata.ConfigDef, known bool) {
 	return nil, security.Owns(name) || strings.HasPrefix(name, "listener.name.") || missingProtection(name) != "" || slices.ContainsFunc(families, func(f string) bool { return strings.HasPrefix(name, f) })
 }
 
-// isHostKey reports whether the node knows nothing of a key.
+// isHostKey reports whether a key is absent from the node's table.
 func isHostKey(name string) bool {
 	return !slices.ContainsFunc(metadata.BrokerConfigs(), func(d *metadata.ConfigDef) bool { return d.Name == name })
 }
@@ -82,7 +81,8 @@ func suggest(name string) string {
 	return metadata.SuggestConfig(name, keys)
 }
 
-// didYouMean is suggest as a question. It is empty for a known key too.
+// didYouMean formats the result of suggest for an error message. It returns "" if there is
+// no suggestion or the key is known.
 func didYouMean(name string) string {
 	if near := suggest(name); near != "" && near != name {
 		return "did you mean " + near + "?"

@@ -27,8 +27,8 @@ func splitList(list string) []string {
 	return strings.Fields(strings.ReplaceAll(list, ",", " "))
 }
 
-// protocol is what listener.security.protocol.map says of a listener, or its
-// own name.
+// protocol returns a listener's entry in listener.security.protocol.map, or else the
+// protocol with the listener's name.
 func (l *loader) protocol(listener string) security.Protocol {
 	const key = "listener.security.protocol.map"
 	protocol, _ := security.Properties{key: l.text(key)}.Protocol(listener)
@@ -50,7 +50,7 @@ func hostPort(addr string) error {
 	return nil
 }
 
-// place checks a host:port that can be connected to.
+// place checks that addr is a host:port that can be dialed.
 func place(addr string) error {
 	if addr == "" {
 		return nil
@@ -59,7 +59,7 @@ func place(addr string) error {
 	return err
 }
 
-// splitPlace is the host and the port of an address that can be connected to.
+// splitPlace splits an address that can be dialed into its host and port.
 func splitPlace(addr string) (host string, port int32, err error) {
 	if err := hostPort(addr); err != nil {
 		return "", 0, err
@@ -106,7 +106,7 @@ func parseControllers(text string) (controllers []Controller, err error) {
 	return controllers, nil
 }
 
-// maxControllers is how many nodes may vote on the metadata log.
+// maxControllers is the maximum size of the metadata quorum.
 const maxControllers = 9
 
 // clusterID checks a cluster's id.
@@ -117,7 +117,7 @@ func clusterID(id string) error {
 	return nil
 }
 
-// checkCluster finds out whether the node can be reached by the others.
+// checkCluster checks that the node has an address at which its peers can reach it.
 func (s *Serve) checkCluster() error {
 	if len(s.Controllers) == 0 || s.PeerListen != "" {
 		return nil
@@ -130,7 +130,7 @@ func (s *Serve) checkCluster() error {
 	return fmt.Errorf("%w: node %d is not in controller.quorum.voters, so it has no peer listener: set --peer-listen", ErrValue, s.NodeID)
 }
 
-// doubts are lines about what works and is hardly meant.
+// doubts returns warnings about settings that are valid but probably unintended.
 func (s *Serve) doubts() (lines []string) {
 	if n := len(s.Controllers); n > 0 && n%2 == 0 {
 		lines = append(lines, fmt.Sprintf("%d controllers tolerate no more failures than %d: use an odd number", n, n-1))

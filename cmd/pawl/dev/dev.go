@@ -80,7 +80,7 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
 	return cmd
 }
 
-// cluster is the processes of one `pawl dev`.
+// cluster manages the processes of one `pawl dev`.
 type cluster struct {
 	program  string
 	nodes    []node
@@ -91,17 +91,17 @@ type cluster struct {
 	security *securityFiles // nil without --secure
 
 	running  map[int]*process // by index in nodes
-	told     bool             // what to connect to was printed
+	told     bool             // the addresses have been printed
 	stopping bool
 	failed   error
 	chaos    chaos
 }
 
-// run starts the nodes and waits until they have stopped: all by themselves, which
-// is an error, or because ctx ended.
+// run starts the nodes and waits until all have exited. It is an error if they exit before
+// ctx ends.
 func (c *cluster) run(ctx context.Context) error {
-	// A node is told when the thread that started it ends, which must be with
-	// the program and not before.
+	// A child gets its parent-death signal when the thread that started it exits, so that
+	// thread must live as long as the program.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	var watchers sync.WaitGroup
@@ -144,7 +144,7 @@ func (c *cluster) run(ctx context.Context) error {
 	return c.failed
 }
 
-// stop asks every node to stop; err, if there is one, is why.
+// stop signals every node to shut down. err, if not nil, is the reason.
 func (c *cluster) stop(err error) {
 	c.stopping, c.failed = true, errors.Join(c.failed, err)
 	for _, p := range c.running {
@@ -152,7 +152,7 @@ func (c *cluster) stop(err error) {
 	}
 }
 
-// killLate ends the nodes that were asked to stop and have not.
+// killLate kills the nodes that did not shut down in time.
 func (c *cluster) killLate() {
 	for i, p := range c.running {
 		if c.stopping {
@@ -162,7 +162,7 @@ func (c *cluster) killLate() {
 	}
 }
 
-// died takes note that a node has ended.
+// died handles the exit of a node.
 func (c *cluster) died(d death) {
 	delete(c.running, d.node)
 	if c.chaos.caused(d, c.stopping) {
@@ -178,15 +178,15 @@ func (c *cluster) died(d death) {
 		c.failed = errors.New("all nodes have exited; see the log above")
 		return
 	}
-	c.tell() // if the others waited for it
+	c.tell() // it may have been the last one that was not ready
 }
 
-// commandLine is how to start a node by hand.
+// commandLine returns the command that starts a node manually.
 func (c *cluster) commandLine(i int) string {
 	return strings.Join(append([]string{"pawl"}, arguments(c.nodes, i, c.set)...), " ")
 }
 
-// tell prints what to connect to, once, when every node that runs is ready.
+// tell prints the addresses once, when all running nodes are ready.
 func (c *cluster) tell() {
 	if c.told || c.stopping || !c.allReady() {
 		return

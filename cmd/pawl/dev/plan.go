@@ -13,16 +13,16 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
-// maxNodes is how many nodes there may be: more are not more of a cluster.
+// maxNodes is the limit of --nodes.
 const maxNodes = 9
 
-// The ports of node n are those of the first listener plus n-1, and plus these.
+// Node n's client port is that of --listen plus n-1. Its other ports add these offsets.
 const (
-	peerPorts = 100 // where nodes connect
+	peerPorts = 100 // peer listener
 	httpPorts = 200 // metrics and health
 )
 
-// maxVoters is how many of the nodes vote on the metadata log.
+// maxVoters is the maximum size of the metadata quorum.
 const maxVoters = 5
 
 // node is one process of the cluster.
@@ -38,7 +38,7 @@ type node struct {
 	proxied string // the peer listener, if a proxy listens on Peers
 }
 
-// plan lays out n nodes, the first of which listens there.
+// plan assigns ports and directories to n nodes. The first listens on listen.
 func plan(n int, listen, dataDir string) ([]node, error) {
 	if n < 1 || n > maxNodes {
 		return nil, cli.Usage("--nodes %d: want 1 to %d", n, maxNodes)
@@ -62,14 +62,14 @@ func plan(n int, listen, dataDir string) ([]node, error) {
 	return nodes, nil
 }
 
-// voters are those that vote: an odd number, since one more would survive no
-// more.
+// voters returns the nodes of the metadata quorum. Their number is odd, since an even
+// number tolerates no more failures.
 func voters(nodes []node) []node {
 	n := min(len(nodes), maxVoters)
 	return nodes[:n-(n+1)%2]
 }
 
-// arguments are the command line of a node.
+// arguments returns the command line of node i.
 func arguments(nodes []node, i int, set []string) []string {
 	n := &nodes[i]
 	args := []string{"serve", "--node-id", strconv.Itoa(n.ID), "--data-dir", n.DataDir, "--listen", n.Listen, "--http", n.HTTP}
@@ -95,7 +95,7 @@ func arguments(nodes []node, i int, set []string) []string {
 	return args
 }
 
-// defaults are what makes topics of a cluster outlive one of its nodes.
+// defaults returns the replication settings for a cluster of the given size.
 func defaults(nodes int) []string {
 	replicas := min(nodes, 3)
 	return []string{

@@ -17,10 +17,10 @@ type process struct {
 	cmd   *exec.Cmd
 	out   io.Reader
 	lines *line
-	ready bool // it serves
+	ready bool // it has printed "ready"
 }
 
-// death is the end of a process.
+// death reports the exit of a process.
 type death struct {
 	node int
 	err  error // nil if clean shutdown
@@ -45,7 +45,7 @@ func start(program string, args []string, index int, log *prefixed) (*process, e
 	return p, p.cmd.Start()
 }
 
-// watch says when the process is ready and when it has ended.
+// watch reports when the process becomes ready and when it exits.
 func (p *process) watch(ready chan<- int, ended chan<- death) {
 	for s := bufio.NewScanner(p.out); s.Scan(); {
 		if s.Text() == "ready" {
@@ -60,19 +60,19 @@ func (p *process) watch(ready chan<- int, ended chan<- death) {
 	ended <- death{p.index, err}
 }
 
-// stop asks the process to stop in good order.
+// stop requests a clean shutdown.
 func (p *process) stop() { p.cmd.Process.Signal(syscall.SIGTERM) }
 
 func (p *process) kill() { p.cmd.Process.Signal(os.Kill) }
 
-// prefixed writes lines of several processes, each whole and with who wrote it
-// before it.
+// prefixed interleaves the output of several processes by whole lines, each prefixed with
+// its source.
 type prefixed struct {
 	mu sync.Mutex
 	w  io.Writer
 }
 
-// say writes a line of pawl dev itself.
+// say logs a line from pawl dev itself.
 func (p *prefixed) say(format string, args ...any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -81,14 +81,14 @@ func (p *prefixed) say(format string, args ...any) {
 
 func (p *prefixed) of(node int) *line { return &line{to: p, prefix: fmt.Sprintf("node %d | ", node)} }
 
-// line is what one process writes.
+// line is the line-buffered writer of one process.
 type line struct {
 	to     *prefixed
 	prefix string
-	begun  []byte // a line without its end
+	begun  []byte // the incomplete last line
 }
 
-// maxLine is how much of a line is kept until its end comes.
+// maxLine is the size at which an incomplete line is flushed.
 const maxLine = 64 << 10 // bytes
 
 // Write implements io.Writer.
@@ -108,7 +108,7 @@ func (l *line) Write(p []byte) (int, error) {
 	}
 }
 
-// flush writes what has no end.
+// flush writes the incomplete last line.
 func (l *line) flush() {
 	if len(l.begun) > 0 {
 		l.write(l.begun)

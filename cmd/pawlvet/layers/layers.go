@@ -21,8 +21,8 @@ type Package struct {
 // Name returns a package's path below the module.
 func Name(path string) string { return strings.TrimPrefix(strings.TrimPrefix(path, Module), "/") }
 
-// Check returns a line for every import that the table does not have, every
-// package that is not in it, and every line of it without a package.
+// Check returns a finding for every import that the table does not allow, every package
+// that it does not list, and every entry without a package.
 func Check(pkgs []Package) []string {
 	var findings []string
 	found := map[string]bool{}
@@ -49,8 +49,7 @@ func Check(pkgs []Package) []string {
 	return append(findings, unused(found)...)
 }
 
-// forbidden applies the rules that no line of the table may break, and that
-// tests keep too.
+// forbidden applies the rules that override the table. Some also apply to tests.
 func forbidden(name string, p Package) (findings []string) {
 	for _, n := range never {
 		if !within(name, n.tree) {
@@ -81,8 +80,8 @@ func forbidden(name string, p Package) (findings []string) {
 	return findings
 }
 
-// unused reports lines of the table for packages that are gone. Only a whole
-// module can tell; a few packages alone are checked as they are.
+// unused reports table entries for packages that no longer exist. It does nothing unless
+// the whole module was loaded.
 func unused(found map[string]bool) (findings []string) {
 	if !found["broker"] || !found["storage"] || !found["sim"] {
 		return nil
@@ -96,7 +95,7 @@ func unused(found map[string]bool) (findings []string) {
 	return findings
 }
 
-// own lists the imports that are of this module, by name.
+// own returns the sorted names of the imports that belong to this module.
 func own(imports []string) (names []string) {
 	for _, imp := range imports {
 		if within(imp, Module) {
@@ -107,8 +106,7 @@ func own(imports []string) (names []string) {
 	return slices.Compact(names)
 }
 
-// foreign reports whether an import is neither ours nor of the standard
-// library.
+// foreign reports whether an import is a third-party package.
 func foreign(imp string) bool {
 	first, _, _ := strings.Cut(imp, "/")
 	return strings.Contains(first, ".") && !within(imp, Module)
