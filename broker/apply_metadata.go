@@ -21,7 +21,7 @@ func (n *Node) joined() {
 		c.partitionsOpen = true
 		n.applyBrokerConfig()
 		n.table.SetImage(c.image())
-		n.checkpoints.observeLevel(c.image().FeatureLevel())
+		n.observeLevel()
 		n.markMissingLogs()
 		for p := range c.image().PartitionsOf(n.cfg.ID) {
 			n.assign(p)
@@ -57,7 +57,7 @@ func (n *Node) applyDelta(d metadata.Delta) {
 		n.applyBrokerConfig()
 	}
 	n.table.SetImage(c.image())
-	n.checkpoints.observeLevel(c.image().FeatureLevel())
+	n.observeLevel()
 	if len(d.Brokers) > 0 {
 		n.updateBrokers()
 	}

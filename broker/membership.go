@@ -13,7 +13,7 @@ func (mc membershipComponent) nextWake() clock.Instant { return mc.node.cluster.
 
 func (mc membershipComponent) wake(now clock.Instant) {
 	c := &mc.node.cluster
-	if c.member.DiskStalled(mc.node.watchdog.stalled(), &c.memberOut) {
+	if c.member.DiskStalled(mc.node.diskStalled(), &c.memberOut) {
 		c.office.Resign(now, &c.officeOut) // a controller never fences its own broker
 	}
 	c.member.Wake(now, &c.memberOut)

@@ -4,23 +4,22 @@
 //
 // The node dispatches events to its components (partitions, controller, membership,
 // coordinators) and passes their output to the Env or to each other. Requests are
-// dispatched in route.go, and component.go lists the components.
+// dispatched in route.go and disk results in disk.go; component.go lists the components.
 package broker
 
 import (
-	"errors"
-	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/coordinator"
+	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
 	"github.com/pawlbroker/pawl/broker/internal/monitoring/monitor"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
-	"github.com/pawlbroker/pawl/storage/job"
 )
 
 // phase is the stage of a node's life cycle. It only advances, and may skip stages.
@@ -65,9 +64,7 @@ type Node struct {
 	cluster      cluster
 	producerIDs  producerIDAllocator
 	topicCreator topicCreator
-	checkpoints  checkpointer
-	deletes      deleteRetrier
-	watchdog     *diskWatchdog
+	dirs         []*logdir.Dir // by job.Dir
 	meters       *meters
 	monitor      *monitor.Monitor // nil while the node recovers, or if it is off
 
@@ -76,19 +73,14 @@ type Node struct {
 	quotas        clientQuotas
 
 	logLevel string // of the broker logger root
-
-	diskFull bool // a write has failed for lack of space, and no append has succeeded since
 }
 
 // New returns a node in the recovering phase. It submits job.Recover before it returns.
 func New(cfg Config, env Env) *Node {
 	cfg = cfg.withTiming()
 	meters := newMeters(&env)
-	watchdog := &diskWatchdog{Disk: env.Disk, now: env.Clock.Now}
-	watchdog.detector.Min, watchdog.detector.Max = 2*cfg.millis("pawl.session.min.timeout.ms"), cfg.millis("broker.session.timeout.ms")
-	env.Disk = watchdog
 	n := &Node{
-		cfg: cfg, env: env, watchdog: watchdog, meters: meters, logLevel: cfg.Broker.Text("pawl.log.level"),
+		cfg: cfg, env: env, meters: meters, logLevel: cfg.Broker.Text("pawl.log.level"),
 		table:     partition.New(cfg.Partition, env.Rand),
 		recovered: make(map[storage.LogID]*storage.RecoveredLog),
 	}
@@ -101,9 +93,7 @@ func New(cfg Config, env Env) *Node {
 	n.cluster.coordinators.init(n)
 	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.member.Epoch, call: n.callController, log: n.log}
 	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}
-	n.checkpoints = newCheckpointer(env.Disk, n.table, cfg.CheckpointBytes)
-	n.deletes = deleteRetrier{disk: env.Disk, table: n.table}
-	env.Disk.Submit(job.Recover{Now: env.Clock.Wall(), Salvage: env.Peers != nil, ReplaceCorruptQuorum: cfg.hasOtherVoters()})
+	n.openDirs()
 	return n
 }
 
@@ -115,7 +105,6 @@ func (n *Node) Step(ev Event) {
 	case Request:
 		n.request(ev)
 	case JobDone:
-		n.watchdog.done(ev.Result)
 		n.jobDone(ev.Result)
 	case Wake:
 		n.wake()
@@ -138,7 +127,10 @@ func (n *Node) NextWake() clock.Instant {
 	if n.phase == closing {
 		return clock.Never
 	}
-	next := min(n.table.NextWake(), n.checkpoints.nextWake(), n.deletes.nextWake(), n.nextMonitorTick())
+	next := min(n.table.NextWake(), n.nextMonitorTick())
+	for _, d := range n.dirs {
+		next = min(next, d.NextWake())
+	}
 	for _, c := range n.running() {
 		next = min(next, c.nextWake())
 	}
@@ -154,8 +146,9 @@ func (n *Node) wake() {
 	for _, c := range n.running() {
 		c.wake(now)
 	}
-	n.checkpoints.wake(now)
-	n.deletes.wake(now)
+	for _, d := range n.dirs {
+		d.Wake(now)
+	}
 	n.wakeMonitor()
 }
 
@@ -179,8 +172,8 @@ func (n *Node) flush() {
 	switch {
 	case n.phase == stopping:
 		n.maybeClose()
-	case n.phase == serving && n.checkpoints.due():
-		n.checkpoints.begin(n.Image().FeatureLevel(), n.moment())
+	case n.phase == serving:
+		n.beginCheckpoints()
 	}
 }
 
@@ -220,152 +213,6 @@ func (n *Node) flushPartitions() bool {
 	return n.phase != closing && n.flushReplication() || busy
 }
 
-// submit hands the table's jobs to the disk. A follower alternates appends and log
-// start changes; moving the latter behind the appends lets each kind share a sync.
-func (n *Node) submit(jobs []job.Job) {
-	var raises []job.Job
-	submitRaises := func() {
-		for _, j := range raises {
-			n.env.Disk.Submit(j)
-		}
-		raises = raises[:0]
-	}
-	for _, j := range jobs {
-		switch a := j.(type) {
-		case job.RaiseStart:
-			raises = append(raises, j)
-			continue
-		case job.Append:
-			n.checkpoints.appended(&a.Write)
-		default:
-			submitRaises()
-		}
-		n.env.Disk.Submit(j)
-	}
-	submitRaises()
-}
-
-// jobDone passes a job's result to the component that submitted the job. An error that leaves
-// the state of the disk unknown stops the node: a failed sync is never retried.
-func (n *Node) jobDone(res job.Result) {
-	if res.Err != nil && !survivable(res) {
-		n.stop(fmt.Errorf("disk: %v: %w", res.Job, adviseMetadataLoss(n.adviseSalvage(res))))
-		return
-	}
-	switch j := res.Job.(type) {
-	case job.Recover:
-		n.recover(res.Recovered)
-	case job.Append:
-		n.updateDiskFull(res.Err)
-		n.table.Done(res, n.moment(), &n.out)
-	case job.Read, job.Lookup, job.Recompress, job.FindInvalid, job.Scrub, job.Compact, job.StopCompaction, job.Roll,
-		job.Inspect, job.ReadCopy, job.Patch, job.Rewrite, job.StopRewrite, job.FindExpired, job.CopyTail:
-		n.table.Done(res, n.moment(), &n.out)
-	case job.Space:
-		n.table.Done(res, n.moment(), &n.out)
-		n.cluster.member.DiskFull(n.table.Disk().Full, n.env.Clock.Now(), &n.cluster.memberOut)
-	case job.Truncate:
-		n.shrinkDone(j.Log, res)
-	case job.Reset:
-		n.shrinkDone(j.Log, res)
-	case job.RaiseStart:
-		n.shrinkDone(j.Log, res)
-	case job.Swap:
-		n.shrinkDone(j.Log, res)
-	case job.SwapRewrite:
-		n.shrinkDone(j.Log, res)
-	case job.Split: // its checkpoint may have replaced a running one, and then failed
-		n.shrinkDone(j.Log, res)
-	case job.Delete:
-		if errors.Is(res.Err, storage.ErrNoSpace) {
-			n.updateDiskFull(res.Err)
-			n.deletes.add(j.Log, n.env.Clock.Now())
-		}
-		n.scheduleFileRemoval(j.Log)
-	case job.Load:
-		n.cluster.coordinators.loadDone(res)
-	case job.SaveQuorum:
-		if res.Err != nil { // a success proves nothing: the quorum's journal is preallocated
-			n.updateDiskFull(res.Err)
-		}
-		if !n.leftQuorum(j, res.Err) {
-			n.quorumSaved(res.Err)
-		}
-	case job.BeginCheckpoint, job.FinishCheckpoint:
-		if res.Err != nil {
-			n.updateDiskFull(res.Err)
-		}
-		n.checkpoints.done(res, n.env.Clock.Now())
-	case job.Close:
-		if res.Err != nil {
-			n.log(slog.LevelWarn, "no space for the clean-shutdown marker; the next start replays the journal")
-		}
-		n.stop(nil)
-	}
-}
-
-// shrinkDone handles the result of a job that may have deleted segments of a log.
-func (n *Node) shrinkDone(id storage.LogID, res job.Result) {
-	n.scheduleFileRemoval(id)
-	n.table.Done(res, n.moment(), &n.out)
-}
-
-// scheduleFileRemoval schedules the checkpoint that removes the files of a log's deleted
-// segments.
-func (n *Node) scheduleFileRemoval(id storage.LogID) {
-	n.checkpoints.segmentsDeleted(id, n.cluster.broker, n.diskFull, n.env.Clock.Now())
-}
-
-// survivable reports whether the store is still usable after a job has failed with res.Err.
-func survivable(res job.Result) bool {
-	switch res.Job.(type) {
-	case job.Read, job.Lookup, job.Load, job.Space, job.Scrub, job.Recompress, job.FindInvalid, job.Inspect, job.ReadCopy, job.FindExpired:
-		return true
-	case job.CopyTail:
-		return errors.Is(res.Err, storage.ErrGone) || errors.Is(res.Err, storage.ErrNoSpace) || errors.Is(res.Err, storage.ErrUnread) ||
-			errors.As(res.Err, new(*storage.DamageError))
-	case job.Patch, job.Rewrite, job.SwapRewrite, job.Split:
-		return errors.Is(res.Err, storage.ErrGone) || errors.Is(res.Err, storage.ErrNoSpace) || errors.Is(res.Err, storage.ErrUnread)
-	case job.Append, job.Truncate, job.Reset, job.RaiseStart, job.Roll, job.Resume, job.Compact:
-		var damage *storage.DamageError
-		return errors.Is(res.Err, storage.ErrNoSpace) || errors.Is(res.Err, storage.ErrNotNext) || errors.Is(res.Err, storage.ErrUnread) || errors.As(res.Err, &damage)
-	case job.Delete:
-		return errors.Is(res.Err, storage.ErrUnknownLog) || errors.Is(res.Err, storage.ErrNoSpace)
-	case job.Swap:
-		return errors.Is(res.Err, storage.ErrGone) || errors.Is(res.Err, storage.ErrNoSpace)
-	case job.SaveQuorum, job.BeginCheckpoint, job.FinishCheckpoint, job.Close:
-		return errors.Is(res.Err, storage.ErrNoSpace)
-	}
-	return false
-}
-
-// updateDiskFull updates n.diskFull from the result of a write, and logs each change.
-func (n *Node) updateDiskFull(err error) {
-	if full := errors.Is(err, storage.ErrNoSpace); full != n.diskFull && (full || err == nil) {
-		n.diskFull = full
-		if full {
-			n.log(slog.LevelError, "disk full; writes fail until space is freed")
-		} else {
-			n.log(slog.LevelInfo, "disk has space again")
-		}
-	}
-}
-
-// recover handles the result of job.Recover and enters the joining phase.
-func (n *Node) recover(rec *storage.Recovered) {
-	for i := range rec.Logs {
-		n.recovered[rec.Logs[i].ID] = &rec.Logs[i]
-	}
-	n.logSalvage(rec)
-	n.log(slog.LevelInfo, "recovered", slog.Int("logs", len(rec.Logs)), slog.Bool("clean", rec.Clean),
-		slog.Int64("replayed_bytes", rec.Bytes), slog.Int64("replayed_groups", rec.Groups))
-	n.phase = joining
-	n.restoreCluster(rec)
-	if rec.Groups > 0 { // the replayed commit groups may have deleted segments
-		n.scheduleFileRemoval(storage.LogID{})
-	}
-}
-
 // shutdown begins a controlled shutdown. A node that has not served yet stops at once.
 func (n *Node) shutdown() {
 	switch n.phase {
@@ -382,13 +229,14 @@ func (n *Node) shutdown() {
 // maybeClose enters the closing phase and closes the store, unless a checkpoint, controller
 // work or compaction is still in flight.
 func (n *Node) maybeClose() {
-	if n.checkpoints.running || n.cluster.office.Busy() || n.table.Compacting() {
+	if slices.ContainsFunc(n.dirs, (*logdir.Dir).Checkpointing) || n.cluster.office.Busy() || n.table.Compacting() {
 		return
 	}
-	n.deletes.retry(n.env.Clock.Now())
 	n.stopMonitor()
 	n.phase = closing
-	n.checkpoints.closeStore(n.Image().FeatureLevel(), n.moment())
+	for _, d := range n.dirs {
+		d.Close(n.Image().FeatureLevel(), n.moment())
+	}
 }
 
 // stop enters the final phase. reason is nil after a requested shutdown.

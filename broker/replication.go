@@ -47,9 +47,6 @@ func (n *Node) flushReplication() bool {
 		c.member.Damaged(out.Damaged, n.env.Clock.Now(), &c.memberOut)
 		out.Damaged = nil
 	}
-	if out.Checkpoint {
-		out.Checkpoint, n.checkpoints.forced = false, true
-	}
 	if out.Candidacies != nil {
 		busy = true
 		c.member.ReportCandidacies(out.Candidacies, n.env.Clock.Now(), &c.memberOut)

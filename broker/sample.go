@@ -104,7 +104,7 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	m.peers.Sample(&s)
 	m.quorum.Sample(&s, n.Quorum(), now)
 	m.disk.Sample(&s)
-	s.Disk.Stalled = n.watchdog.stalled()
+	s.Disk.Stalled = n.diskStalled()
 	n.table.Sample(&s, detail)
 	if detail&telemetry.WithGroups != 0 {
 		for active := range n.Coordinator().Runtime().Active() {

@@ -28,13 +28,21 @@ var ErrCorruptQuorum = errors.New("corrupt metadata log")
 // quorumBackupPrefix starts the name of a directory that has a corrupt quorum journal.
 const quorumBackupPrefix = "quorum.corrupt-"
 
-// openQuorum opens the quorum's journal and puts its records in out.
-func (s *Store) openQuorum(mark cleanMark, out *Recovered) error {
+// quorumJournal holds the records of the metadata quorum. It shares only its directory and the
+// clean-shutdown marker with the partition logs.
+type quorumJournal struct {
+	fs  vfs.FS
+	cfg Config
+	*journal.Journal
+}
+
+// open opens the journal and puts its records in out.
+func (q *quorumJournal) open(mark cleanMark, out *Recovered) error {
 	from := journal.From{Durable: mark.quorum, Exact: out.Clean}
-	err := s.replayQuorum(from, out)
-	if s.cfg.ReplaceCorruptQuorum && quorumReadError(err) != nil { // only a persistent error justifies a new voter identity
+	err := q.replay(from, out)
+	if q.cfg.ReplaceCorruptQuorum && quorumReadError(err) != nil { // only a persistent error justifies a new voter identity
 		out.Quorum = nil
-		err = s.replayQuorum(from, out)
+		err = q.replay(from, out)
 		if d := quorumReadError(err); d != nil {
 			err = d
 		}
@@ -43,15 +51,15 @@ func (s *Store) openQuorum(mark cleanMark, out *Recovered) error {
 	switch {
 	case !errors.As(err, &damage):
 		return err
-	case !s.cfg.ReplaceCorruptQuorum:
+	case !q.cfg.ReplaceCorruptQuorum:
 		return fmt.Errorf("%w: %w", ErrCorruptQuorum, err)
 	}
 	assert.Reached("storage: corrupt quorum journal set aside")
 	out.Quorum, out.QuorumDamage = nil, damage
-	if out.QuorumBackup, err = setQuorumAside(s.fs); err != nil {
+	if out.QuorumBackup, err = setQuorumAside(q.fs); err != nil {
 		return fmt.Errorf("move the metadata log aside after %v: %w", damage, err)
 	}
-	return s.replayQuorum(journal.From{}, out)
+	return q.replay(journal.From{}, out)
 }
 
 // quorumReadError returns an I/O error of a read as corruption, and nil for any other.
@@ -62,8 +70,8 @@ func quorumReadError(err error) *DamageError {
 	return nil
 }
 
-func (s *Store) replayQuorum(from journal.From, out *Recovered) (err error) {
-	s.quorum, err = journal.Open(s.fs, quorumDir, s.cfg.quorum(), from, func(g journal.Group) error {
+func (q *quorumJournal) replay(from journal.From, out *Recovered) (err error) {
+	q.Journal, err = journal.Open(q.fs, quorumDir, q.cfg.quorum(), from, func(g journal.Group) error {
 		if g.Reset {
 			out.Quorum = nil
 		}
@@ -101,4 +109,37 @@ func setQuorumAside(fsys vfs.FS) (backup string, err error) {
 		}
 	}
 	return backup, nil
+}
+
+// save durably appends records, or replaces all records with them. If the disk was too full to
+// begin, the journal is unchanged and still usable.
+func (q *quorumJournal) save(records [][]byte, replace bool) (unchanged bool, err error) {
+	size := 0
+	for _, r := range records {
+		size += len(r) + journal.RecordOverhead
+	}
+	var d journal.Draft
+	d.Begin(size)
+	for _, r := range records {
+		copy(d.Add(len(r)), r)
+	}
+	if replace {
+		err = q.Replace(&d)
+	} else if err = q.Append(&d); err == nil {
+		return false, q.Sync()
+	}
+	return errors.Is(err, ErrNoSpace), err
+}
+
+// SaveQuorum durably appends records to the quorum journal. If replace is set, they replace all
+// earlier records.
+func (s *Store) SaveQuorum(records [][]byte, replace bool) error {
+	if err := s.usable(); err != nil {
+		return err
+	}
+	unchanged, err := s.quorum.save(records, replace)
+	if unchanged {
+		return err
+	}
+	return s.fail(err)
 }

@@ -25,7 +25,7 @@ func (c Config) journal() journal.Config {
 // Recovery is idempotent, so a crash during Open is safe.
 func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	s := &Store{fs: fsys, cfg: cfg, logs: map[LogID]*Log{}, deletedGenerations: map[LogID]uint32{}, keptFiles: map[LogID][]string{},
-		unsynced: map[LogID]checkpointNumber{}}
+		unsynced: map[LogID]checkpointNumber{}, quorum: quorumJournal{fs: fsys, cfg: cfg}}
 	s.logsDirDirty = true // a killed process may have left unsynced entries
 	var out Recovered
 	if err := completeSalvage(fsys); err != nil {
@@ -59,7 +59,7 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 		return nil, out, err
 	}
 	out.Clean = clean && mark.journal == s.journal.Last() // otherwise the marker is stale
-	if err := s.openQuorum(mark, &out); err != nil {
+	if err := s.quorum.open(mark, &out); err != nil {
 		return nil, out, err
 	}
 	// Until here a failed start has kept the marker, as evidence for the next one.

@@ -132,7 +132,7 @@ type Store struct {
 	rewrite *rewrite // owned by the caller of Rewrite, SwapRewrite and StopRewrite
 	split   *split   // owned by the caller of CopyTail and Split
 
-	quorum *journal.Journal // belongs to the caller of SaveQuorum
+	quorum quorumJournal // belongs to the caller of SaveQuorum
 
 	begin    sync.Mutex // held by Begin and rollBack
 	inFlight inFlightGroups
@@ -258,28 +258,4 @@ func (s *Store) writeIndex(g *segment, at int64, entries []indexEntry) error {
 		return fmt.Errorf("write %s: %w", g.indexName(), err)
 	}
 	return nil
-}
-
-// SaveQuorum durably appends records to the quorum journal. If replace is set, they replace all
-// earlier records.
-func (s *Store) SaveQuorum(records [][]byte, replace bool) error {
-	if err := s.usable(); err != nil {
-		return err
-	}
-	size := 0
-	for _, r := range records {
-		size += len(r) + journal.RecordOverhead
-	}
-	var d journal.Draft
-	d.Begin(size)
-	for _, r := range records {
-		copy(d.Add(len(r)), r)
-	}
-	if replace {
-		return s.failUnlessFull(s.quorum.Replace(&d))
-	}
-	if err := s.quorum.Append(&d); err != nil {
-		return s.failUnlessFull(err)
-	}
-	return s.fail(s.quorum.Sync())
 }

@@ -57,12 +57,35 @@ type Config struct {
 	// nil and all the jobs. It must not retain the slice. If Begin is nil, groups never
 	// overlap.
 	Begin func([]job.Job) (Flight, []job.Job)
+	// MoreDirs run the jobs of the data directories from job.Dir 1 on. Run and Begin are for
+	// directory 0.
+	MoreDirs []DirRunner
 	// Readers is the number of goroutines that run the jobs of job.Reads.
 	Readers int
 	Network Network
 	Peers   Peers // nil for a single node without a peer listener
 	Logger  *slog.Logger
 	Rand    *rand.Rand // nil for one seeded by the operating system
+}
+
+// DirRunner runs the jobs of one data directory. Its fields are as in Config.
+type DirRunner struct {
+	Run   func([]job.Job) []job.Result
+	Begin func([]job.Job) (Flight, []job.Job)
+}
+
+// RunnerOf returns the runner of a holder's jobs.
+func RunnerOf(h *job.Holder) DirRunner {
+	return DirRunner{
+		Run: func(jobs []job.Job) []job.Result { return job.Run(h, jobs) },
+		Begin: func(jobs []job.Job) (Flight, []job.Job) {
+			f, rest := job.Begin(h, jobs)
+			if f == nil {
+				return nil, rest // a nil interface, not one that holds a nil pointer
+			}
+			return f, rest
+		},
+	}
 }
 
 // Flight is a commit group that has begun and is not yet durable.
@@ -75,12 +98,11 @@ type Flight interface {
 
 // Host is a running node.
 type Host struct {
-	cfg    Config
-	inbox  inbox
-	queues [job.Lanes]*ioQueue
-	clock  wallClock
-	jobs   [job.Lanes][]job.Job // submitted in the current batch of steps, and not queued yet
-	idle   time.Duration        // spent waiting for events
+	cfg   Config
+	inbox inbox
+	io    *ioQueues
+	clock wallClock
+	idle  time.Duration // spent waiting for events
 
 	stopped bool  // Env.Stop was called; owned by the event loop
 	reason  error // why the node stopped; owned by the event loop until done is closed
@@ -103,27 +125,11 @@ func Start(cfg Config, newNode func(broker.Env) Node) *Host {
 	if cfg.Peers != nil {
 		cfg.Peers.Open(h.Post)
 	}
-	var running sync.WaitGroup
-	for i := range h.queues {
-		h.queues[i] = newIOQueue()
-		work, workers := h.runAll, 1
-		switch job.Lane(i) {
-		case job.Reads:
-			work, workers = h.runOne, max(1, cfg.Readers)
-		case job.Logs:
-			work = h.runLogs
-		}
-		for range workers {
-			running.Go(func() { work(h.queues[i]) })
-		}
-	}
+	h.io = startIO(h)
 	go func() {
 		defer close(h.done)
 		h.loop(newNode)
-		for _, q := range h.queues {
-			q.close()
-		}
-		running.Wait()
+		h.io.stop()
 		if err := h.crashed(); err != nil {
 			h.reason = err
 		}
@@ -189,12 +195,8 @@ func (h *Host) loop(newNode func(broker.Env) Node) {
 // flush queues the jobs and sends the responses of the steps since its last call. The jobs of
 // a stopped node are not run.
 func (h *Host) flush() {
-	for i := range h.jobs {
-		if len(h.jobs[i]) > 0 && !h.stopped {
-			h.queues[i].add(h.jobs[i])
-			clear(h.jobs[i])
-			h.jobs[i] = h.jobs[i][:0]
-		}
+	if !h.stopped {
+		h.io.flush()
 	}
 	h.cfg.Network.Flush()
 }
@@ -228,7 +230,7 @@ func (h *Host) env() broker.Env {
 	}
 	return broker.Env{
 		Clock:   &h.clock,
-		Disk:    disk{h},
+		Disk:    h.io,
 		Network: h.cfg.Network,
 		Peers:   peers,
 		Rand:    h.cfg.Rand,
@@ -240,11 +242,6 @@ func (h *Host) env() broker.Env {
 		},
 	}
 }
-
-// disk implements broker.Disk. Only the event loop calls it.
-type disk struct{ h *Host }
-
-func (d disk) Submit(j job.Job) { d.h.jobs[j.Lane()] = append(d.h.jobs[j.Lane()], j) }
 
 type logger struct{ l *slog.Logger }
 

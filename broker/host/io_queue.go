@@ -1,6 +1,7 @@
 package host
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -8,176 +9,198 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// ioQueue holds the jobs of one job.Lane until a worker goroutine takes them.
-type ioQueue struct {
+// ioQueues runs a node's disk jobs. Each data directory has a goroutine per ordered queue, so
+// that a slow disk does not delay writes to the others.
+type ioQueues struct {
+	host    *Host
+	dirs    []DirRunner
+	ordered [][job.Reads]*orderedQueue // by directory and lane
+	reads   readQueue
+	workers sync.WaitGroup
+}
+
+// orderedQueue is a job.Queue with its worker's lock.
+type orderedQueue struct {
+	dir       job.Dir
+	submitted []job.Job // in the current batch of steps; owned by the event loop
+
 	mu       sync.Mutex
-	nonEmpty sync.Cond // signalled when jobs are added or the queue is closed
+	runnable sync.Cond
+	queue    job.Queue
+	closed   bool
+}
+
+// readQueue holds the jobs of job.Reads, which several workers take one at a time.
+type readQueue struct {
+	submitted []job.Job // in the current batch of steps; owned by the event loop
+
+	mu       sync.Mutex
+	nonEmpty sync.Cond
 	jobs     []job.Job
 	closed   bool
 }
 
-func newIOQueue() *ioQueue {
-	q := &ioQueue{}
-	q.nonEmpty.L = &q.mu
-	return q
+func startIO(h *Host) *ioQueues {
+	s := &ioQueues{host: h, dirs: append([]DirRunner{{h.cfg.Run, h.cfg.Begin}}, h.cfg.MoreDirs...)}
+	s.ordered = make([][job.Reads]*orderedQueue, len(s.dirs))
+	for dir := range s.dirs {
+		for lane := range job.Reads {
+			q := &orderedQueue{dir: job.Dir(dir)}
+			q.runnable.L, s.ordered[dir][lane] = &q.mu, q
+			s.workers.Go(func() { s.runOrdered(q, lane) })
+		}
+	}
+	s.reads.nonEmpty.L = &s.reads.mu
+	for range max(1, h.cfg.Readers) {
+		s.workers.Go(s.runReads)
+	}
+	return s
 }
 
-func (q *ioQueue) add(jobs []job.Job) {
-	q.mu.Lock()
-	q.jobs = append(q.jobs, jobs...)
-	q.mu.Unlock()
-	for range jobs {
-		q.nonEmpty.Signal()
+// Submit implements broker.Disk. Only the event loop calls it.
+func (s *ioQueues) Submit(j job.Job) {
+	if j.Lane() == job.Reads {
+		s.reads.submitted = append(s.reads.submitted, j)
+		return
+	}
+	dir, j := job.Unwrap(j)
+	q := s.ordered[dir][j.Lane()]
+	q.submitted = append(q.submitted, j)
+}
+
+// flush passes the submitted jobs to the workers.
+func (s *ioQueues) flush() {
+	for dir := range s.ordered {
+		for _, q := range s.ordered[dir] {
+			if len(q.submitted) > 0 {
+				q.update(func() { q.queue.Add(q.submitted...) })
+				q.submitted = slices.Delete(q.submitted, 0, len(q.submitted))
+			}
+		}
+	}
+	if q := &s.reads; len(q.submitted) > 0 {
+		q.mu.Lock()
+		q.jobs = append(q.jobs, q.submitted...)
+		q.mu.Unlock()
+		for range q.submitted {
+			q.nonEmpty.Signal()
+		}
+		q.submitted = slices.Delete(q.submitted, 0, len(q.submitted))
 	}
 }
 
-// close stops the workers. Queued jobs are never run: the node has stopped, and has
-// acknowledged nothing that depends on them.
-func (q *ioQueue) close() {
-	q.mu.Lock()
-	q.closed, q.jobs = true, nil
-	q.mu.Unlock()
-	q.nonEmpty.Broadcast()
+// stop waits for the jobs that are running. Queued jobs are never run: the node has stopped, and
+// has acknowledged nothing that depends on them.
+func (s *ioQueues) stop() {
+	for dir := range s.ordered {
+		for _, q := range s.ordered[dir] {
+			q.update(func() { q.closed = true })
+		}
+	}
+	s.reads.mu.Lock()
+	s.reads.closed = true
+	s.reads.mu.Unlock()
+	s.reads.nonEmpty.Broadcast()
+	s.workers.Wait()
 }
 
-// takeAll waits for jobs and returns all of them, or none once the queue is closed. It reuses
-// the memory of spare.
-func (q *ioQueue) takeAll(spare []job.Job) []job.Job {
+// update changes the queue under its lock, and wakes the worker if it has something to do.
+func (q *orderedQueue) update(change func()) {
+	q.mu.Lock()
+	change()
+	wake := q.closed || q.queue.Runnable()
+	q.mu.Unlock()
+	if wake {
+		q.runnable.Signal()
+	}
+}
+
+// take waits for jobs and returns all of them, or none once the queue is closed.
+func (q *orderedQueue) take() []job.Job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for len(q.jobs) == 0 && !q.closed {
-		q.nonEmpty.Wait()
+	for !q.closed {
+		if !q.queue.Runnable() {
+			q.runnable.Wait()
+		} else if jobs := q.queue.Take(); len(jobs) > 0 {
+			return jobs
+		}
 	}
-	jobs := q.jobs
-	q.jobs = spare[:0]
-	return jobs
+	return nil
 }
 
-// takeOne waits for a job. It reports false once the queue is closed.
-func (q *ioQueue) takeOne() (job.Job, bool) {
+// runOrdered is the only worker of an ordered queue. While one commit group is being synced, it
+// writes the next and reports its early results. Groups finish in order.
+func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
+	defer s.host.recoverCrash("I/O queue")
+	lastDone := make(chan struct{}) // closed when the newest commit group has finished
+	close(lastDone)
+	for jobs := q.take(); jobs != nil; jobs = q.take() {
+		var f Flight
+		var rest []job.Job
+		if begin := s.dirs[q.dir].Begin; begin != nil && lane == job.Logs {
+			f, rest = begin(jobs)
+		}
+		if f == nil {
+			alone := false
+			if q.update(func() { alone = q.queue.RunsAlone(jobs) }); alone {
+				s.run(q.dir, jobs)
+			}
+			continue
+		}
+		s.report(q.dir, f.Early())
+		q.update(func() { q.queue.Began(f.Large(), rest) })
+		previousDone, done := lastDone, make(chan struct{})
+		lastDone = done
+		s.workers.Go(func() {
+			defer s.host.recoverCrash("commit group")
+			defer close(done)
+			f.SyncSegments()
+			<-previousDone
+			s.report(q.dir, f.Finish())
+			q.update(q.queue.Finished)
+		})
+	}
+}
+
+// runReads is one of the workers of job.Reads.
+func (s *ioQueues) runReads() {
+	defer s.host.recoverCrash("I/O queue")
+	for j := s.reads.take(); j != nil; j = s.reads.take() {
+		dir, j := job.Unwrap(j)
+		s.run(dir, []job.Job{j})
+	}
+}
+
+// take waits for a job. It returns nil once the queue is closed.
+func (q *readQueue) take() job.Job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for len(q.jobs) == 0 && !q.closed {
 		q.nonEmpty.Wait()
 	}
 	if q.closed {
-		return nil, false
+		return nil
 	}
 	j := q.jobs[0]
-	q.jobs[0] = nil
-	q.jobs = q.jobs[1:]
-	return j, true
+	q.jobs[0], q.jobs = nil, q.jobs[1:]
+	return j
 }
 
-// takeMore appends the queued jobs to jobs, without waiting.
-func (q *ioQueue) takeMore(jobs []job.Job) []job.Job {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	jobs = append(jobs, q.jobs...)
-	clear(q.jobs)
-	q.jobs = q.jobs[:0]
-	return jobs
-}
-
-// runAll is the only worker of an ordered queue. The jobs that arrive while one batch runs
-// form the next batch.
-func (h *Host) runAll(q *ioQueue) {
-	defer h.recoverCrash("I/O queue")
-	var jobs []job.Job
-	for {
-		jobs = q.takeAll(jobs)
-		if len(jobs) == 0 {
-			return
-		}
-		h.run(jobs)
-		clear(jobs)
-	}
-}
-
-func (h *Host) run(jobs []job.Job) {
-	results := h.cfg.Run(jobs)
+func (s *ioQueues) run(dir job.Dir, jobs []job.Job) {
+	results := s.dirs[dir].Run(jobs)
 	assert.That(len(results) == len(jobs), "host: not one result for each job")
-	h.report(results)
+	s.report(dir, results)
 }
 
-func (h *Host) report(results []job.Result) {
+func (s *ioQueues) report(dir job.Dir, results []job.Result) {
 	if len(results) == 0 {
 		return
 	}
 	events := make([]broker.Event, len(results))
 	for i, r := range results {
+		r.Dir = dir
 		events[i] = broker.JobDone{Result: r}
 	}
-	h.inbox.post(events)
-}
-
-// runLogs is the worker of job.Logs. If Config.Begin allows it, commit groups overlap: while
-// one is being synced, the next is written and its early results are reported. Groups finish
-// in order, and any other job waits until all of them have finished.
-func (h *Host) runLogs(q *ioQueue) {
-	defer h.recoverCrash("log I/O queue")
-	var inFlight sync.WaitGroup
-	defer inFlight.Wait()
-	slots, largeSlots := make(chan struct{}, job.MaxFlights), make(chan struct{}, job.MaxLargeFlights)
-	lastDone := make(chan struct{}) // closed when the newest commit group has finished
-	close(lastDone)
-	var jobs []job.Job
-	for {
-		jobs = q.takeAll(jobs)
-		if len(jobs) == 0 {
-			return
-		}
-		for rest := jobs; len(rest) > 0; {
-			var f Flight
-			if h.cfg.Begin != nil {
-				slots <- struct{}{}
-				all := q.takeMore(rest)
-				if f, rest = h.cfg.Begin(all); f == nil {
-					<-slots
-				} else {
-					clear(all[:len(all)-len(rest)])
-				}
-			}
-			if f == nil {
-				<-lastDone
-				rest = q.takeMore(rest)
-				h.run(rest)
-				clear(rest)
-				break
-			}
-			h.report(f.Early())
-			previousDone, done := lastDone, make(chan struct{})
-			lastDone = done
-			large := f.Large()
-			if large {
-				largeSlots <- struct{}{}
-			}
-			inFlight.Go(func() {
-				defer h.recoverCrash("commit group")
-				defer close(done)
-				defer func() { <-slots }()
-				if large {
-					defer func() { <-largeSlots }()
-				}
-				f.SyncSegments()
-				<-previousDone
-				h.report(f.Finish())
-			})
-		}
-		clear(jobs)
-	}
-}
-
-// runOne is one of several workers of a queue whose jobs are independent.
-func (h *Host) runOne(q *ioQueue) {
-	defer h.recoverCrash("I/O queue")
-	for {
-		j, ok := q.takeOne()
-		if !ok {
-			return
-		}
-		results := h.cfg.Run([]job.Job{j})
-		assert.That(len(results) == 1, "host: not one result for each job")
-		h.Post(broker.JobDone{Result: results[0]})
-	}
+	s.host.inbox.post(events)
 }

@@ -20,6 +20,8 @@ type Assignment struct {
 	Partition *metadata.Partition
 	// MinISR is min.insync.replicas. It is capped at the number of replicas.
 	MinISR int
+	// Dir holds the log. Only the first assignment uses it.
+	Dir job.Dir
 }
 
 // BrokerInfo describes a broker to the table.
@@ -86,7 +88,7 @@ func (t *Table) Assign(a Assignment, rec *storage.RecoveredLog, at Moment, out *
 	id := storage.LogID{Topic: a.Topic.ID, Partition: a.Partition.Index}
 	p := t.partition(id)
 	if p == nil {
-		p = t.open(a.Topic, id, rec, at, out)
+		p = t.open(a.Topic, id, a.Dir, rec, at, out)
 	}
 	was := p.observe()
 	mp := a.Partition
@@ -113,7 +115,7 @@ func (t *Table) Assign(a Assignment, rec *storage.RecoveredLog, at Moment, out *
 }
 
 // open creates the state of a newly assigned partition.
-func (t *Table) open(top Topic, id storage.LogID, rec *storage.RecoveredLog, at Moment, out *Out) *Partition {
+func (t *Table) open(top Topic, id storage.LogID, dir job.Dir, rec *storage.RecoveredLog, at Moment, out *Out) *Partition {
 	tp := t.topics[top.Name]
 	if tp == nil {
 		tp = &topic{Topic: top}
@@ -124,7 +126,7 @@ func (t *Table) open(top Topic, id storage.LogID, rec *storage.RecoveredLog, at 
 	if n := int(id.Partition) + 1 - len(tp.partitions); n > 0 {
 		tp.partitions = append(tp.partitions, make([]*Partition, n)...)
 	}
-	p := &Partition{index: id.Partition, topic: tp, listIndex: -1, reviewAt: clock.Never}
+	p := &Partition{index: id.Partition, topic: tp, dir: dir, listIndex: -1, reviewAt: clock.Never}
 	tp.partitions[id.Partition] = p
 	tp.open++
 	if m := &t.maintenance; m.expireAt == clock.Never {
@@ -180,7 +182,7 @@ func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *O
 		delete(t.ids, tp.ID)
 	}
 	if n := p.replica.InFlight() + t.deletions.forget(p); n > 0 {
-		t.staleResults[id] += n
+		t.dirOf(p).staleResults[id] += n
 	}
 	var ro replica.Out
 	p.replica.Resign(err, &ro)
@@ -191,6 +193,6 @@ func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *O
 	t.fetches.notify(p, false, at, out)
 	p.watch.Clear()
 	if remove {
-		out.Jobs = append(out.Jobs, job.Delete{Log: id})
+		t.submit(p, job.Delete{Log: id}, out)
 	}
 }

@@ -36,8 +36,8 @@ type logCleaner struct {
 	rolling    []*Partition  // logs with an outstanding job.Roll, in order
 	pass       *cleanerPass  // nil between passes
 	busy       bool          // a Compact, Swap or StopCompaction is outstanding
-	active     bool          // the store holds memory or files for compaction
-	unreadable []*Partition  // logs that had a read error at startup
+	active     bool          // a store holds memory or files for compaction
+	dir        job.Dir       // of that store
 }
 
 // cleanerPass is the compaction of one log.
@@ -100,7 +100,7 @@ func (c *logCleaner) wake(at Moment, out *Out) {
 	case running:
 		c.step(nil, at, out)
 		return
-	case stale && c.allowed():
+	case stale && slices.ContainsFunc(c.table.dirs, c.allowed):
 		c.sleep(at.Now.Add(retryDelay), out)
 		return
 	}
@@ -111,6 +111,10 @@ func (c *logCleaner) wake(at Moment, out *Out) {
 	}
 	for len(c.queue) > 0 {
 		p := c.queue[0]
+		if c.active && p.dir != c.dir {
+			c.sleep(at.Now, out) // one store at a time holds the cleaner's memory
+			return
+		}
 		c.queue, c.progressed = c.queue[1:], c.progressed || !metadata.IsInternal(p.topic.Name)
 		if limit := c.due(p, at).Limit; limit > 0 {
 			c.start(p, limit, at, out)
@@ -130,35 +134,23 @@ func (c *logCleaner) sleep(until clock.Instant, out *Out) {
 
 func (c *logCleaner) submit(j job.Job, out *Out) {
 	c.busy = true
-	out.Jobs = append(out.Jobs, j)
+	out.Jobs = append(out.Jobs, job.In(c.dir, j))
 }
 
-// allowed reports whether the node may compact at all.
-func (c *logCleaner) allowed() bool {
+// allowed reports whether the node may compact in a directory.
+func (c *logCleaner) allowed(d *directory) bool {
 	t := c.table
-	return c.enabled && !t.maintenance.stopped && t.cleanupEnabled() && t.disk.Allows(true) && !c.filesPinned()
-}
-
-// filesPinned reports whether a log is still unreadable. Until it is reset or deleted the
-// store removes no file, so compaction would only use more space.
-func (c *logCleaner) filesPinned() bool {
-	for len(c.unreadable) > 0 {
-		if p := c.unreadable[0]; p.offline != nil && c.table.partition(p.log()) == p {
-			return true
-		}
-		c.unreadable = c.unreadable[1:]
-	}
-	return false
+	return c.enabled && !t.maintenance.stopped && t.cleanupEnabled() && d.Space.Allows(true) && !d.filesPinned()
 }
 
 func (c *logCleaner) eligible(p *Partition) bool {
 	return p.topic.Config.Compact && p.offline == nil && !p.resetting && !c.table.repairs.rewrites(p) && c.table.reclaimer.current != p &&
-		c.table.partition(p.log()) == p && c.allowed()
+		c.table.partition(p.log()) == p && c.allowed(c.table.dirOf(p))
 }
 
 // continues reports whether there is a pass, after abandoning one that must not go on.
 func (c *logCleaner) continues(at Moment, out *Out) bool {
-	if disk := &c.table.disk; c.pass != nil && !disk.Allows(true) && c.pass.outputBytes > c.pass.freeBytes/3 {
+	if c.pass != nil && !c.table.dirs[c.dir].Space.Allows(true) && c.pass.outputBytes > c.pass.freeBytes/3 {
 		c.outOfSpace(at, out)
 	}
 	if s := c.pass; s != nil && (s.abandoned || !c.eligible(s.partition) || s.config != s.partition.topic.Config) {
@@ -180,10 +172,10 @@ func (c *logCleaner) outOfSpace(at Moment, out *Out) {
 }
 
 func (c *logCleaner) due(p *Partition, at Moment) cleanup.Work {
-	if x := p.rare; !c.eligible(p) || x != nil && at.Now < x.compactAfter && c.table.disk.Free() < x.compactFreeBytes {
+	if x := p.rare; !c.eligible(p) || x != nil && at.Now < x.compactAfter && c.table.spaceOf(p).Free() < x.compactFreeBytes {
 		return cleanup.Work{}
 	}
-	return p.cleanupLog().Compaction(at.Cluster, c.purgeLimit(p), c.table.disk.Full())
+	return p.cleanupLog().Compaction(at.Cluster, c.purgeLimit(p), c.table.spaceOf(p).Full())
 }
 
 // scan queues the logs that are due and rolls the active segments that are overdue.
@@ -207,7 +199,7 @@ func (c *logCleaner) scan(at Moment, out *Out) {
 			continue
 		case metadata.IsInternal(p.topic.Name):
 			priority[p] = math.MaxInt64
-		case c.table.disk.Low():
+		case c.table.spaceOf(p).Low():
 			priority[p] = work.DirtyBytes
 		default:
 			priority[p] = max(priority[p], work.DirtyMillionths)
@@ -251,7 +243,8 @@ func (c *logCleaner) start(p *Partition, limit record.Offset, at Moment, out *Ou
 		// Old records would never expire if they kept being merged with new ones.
 		plan.MergeMillis = min(cfg.SegmentMillis, cfg.RetentionMillis)
 	}
-	c.pass, c.active = &cleanerPass{partition: p, config: cfg, limit: limit, freeBytes: c.table.disk.Free()}, true
+	c.pass, c.active = &cleanerPass{partition: p, config: cfg, limit: limit, freeBytes: c.table.spaceOf(p).Free()}, true
+	c.dir = p.dir
 	c.step(plan, at, out)
 }
 
@@ -288,13 +281,14 @@ func (c *logCleaner) done(res job.Result, at Moment, out *Out) {
 // roll seals the active segment of p.
 func (c *logCleaner) roll(p *Partition, out *Out) {
 	c.rolling = append(c.rolling, p)
-	out.Jobs = append(out.Jobs, job.Roll{Log: p.log()})
+	c.table.submit(p, job.Roll{Log: p.log()}, out)
 }
 
 // rolled takes the result of a job.Roll.
 func (c *logCleaner) rolled(res job.Result, at Moment) {
-	c.adopt(c.rolling[0], res)
-	c.rolling[0], c.rolling, c.wakeAt = nil, c.rolling[1:], max(c.wakeAt, at.Now)
+	i := slices.IndexFunc(c.rolling, func(p *Partition) bool { return p.dir == res.Dir })
+	c.adopt(c.rolling[i], res)
+	c.rolling, c.wakeAt = slices.Delete(c.rolling, i, i+1), max(c.wakeAt, at.Now)
 }
 
 // adopt takes the view that a roll or a swap has left.
@@ -310,8 +304,8 @@ func (c *logCleaner) account(progress storage.CompactionProgress, at Moment) {
 	t.Stats.CleanerReadBytes += progress.ReadBytes
 	t.Stats.CleanerWrittenBytes += progress.WrittenBytes
 	c.pass.outputBytes += progress.WrittenBytes
-	t.disk.Issued(progress.WrittenBytes)
-	t.disk.Completed(progress.WrittenBytes, at.Now)
+	t.dirs[c.dir].Space.Issued(progress.WrittenBytes)
+	t.dirs[c.dir].Space.Completed(progress.WrittenBytes, at.Now)
 	micros := (progress.ReadBytes + progress.WrittenBytes) * 1_000_000 / c.bytesPerSecond
 	c.wakeAt = max(at.Now, c.pass.stepAt.Add(time.Duration(micros)*time.Microsecond))
 }

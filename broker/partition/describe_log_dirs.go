@@ -33,8 +33,8 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, dir LogDir, ou
 	resp.SetVersion(body.Version)
 	rd := kmsg.NewDescribeLogDirsResponseDir()
 	rd.Dir, rd.TotalBytes, rd.UsableBytes, rd.IsCordoned = dir.Path, dir.Total, dir.Usable, dir.Cordoned
-	if dir.Total < 0 && t.disk.Total() > 0 {
-		rd.TotalBytes, rd.UsableBytes = t.disk.Total(), t.disk.Usable()
+	if space := &t.dirs[0].Space; dir.Total < 0 && space.Total() > 0 {
+		rd.TotalBytes, rd.UsableBytes = space.Total(), space.Usable()
 	}
 	requested := map[string]map[int32]bool{}
 	for i := range body.Topics {

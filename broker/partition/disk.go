@@ -3,9 +3,10 @@ package partition
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/internal/disk/diskspace"
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage"
@@ -16,8 +17,7 @@ import (
 
 // diskGuard keeps writes out of the disk reserve. Package diskspace has the thresholds.
 type diskGuard struct {
-	table *Table
-	diskspace.Monitor
+	table       *Table
 	fullBrokers int // brokers whose disk is full
 }
 
@@ -30,10 +30,38 @@ type DiskStatus struct {
 	Full         bool // produce requests are rejected
 }
 
-// Disk returns the state of the node's disk.
+// Disk returns the state of the node's disk that has the least usable space.
 func (t *Table) Disk() DiskStatus {
-	d := &t.disk
+	d := &t.dirs[0].Space
+	for _, other := range t.dirs[1:] {
+		if s := &other.Space; s.Total() > 0 && (d.Total() == 0 || s.Usable() < d.Usable()) {
+			d = s
+		}
+	}
 	return DiskStatus{TotalBytes: d.Total(), FreeBytes: d.Free(), ReserveBytes: d.Reserve(), Low: d.Low(), Full: d.Full()}
+}
+
+// anyLow reports whether space should be reclaimed in some directory.
+func (g *diskGuard) anyLow() bool {
+	return slices.ContainsFunc(g.table.dirs, func(d *directory) bool { return d.Space.Low() })
+}
+
+func (g *diskGuard) nextMeasurement() clock.Instant {
+	next := clock.Never
+	for _, d := range g.table.dirs {
+		next = min(next, d.Space.NextMeasurement())
+	}
+	return next
+}
+
+// measure submits the measurements that are due.
+func (g *diskGuard) measure(now clock.Instant, out *Out) {
+	for _, d := range g.table.dirs {
+		if now >= d.Space.NextMeasurement() {
+			d.Space.Measuring(now)
+			out.Jobs = append(out.Jobs, job.In(d.Index, job.Space{}))
+		}
+	}
 }
 
 // FileDeleteDelay returns file.delete.delay.ms of a log's topic, if the log is open.
@@ -53,13 +81,15 @@ func diskCost(batches []record.Batch) (bytes int64) {
 }
 
 // measured takes the result of a job.Space. After an error the last figures stand.
-func (d *diskGuard) measured(res job.Result, at Moment, out *Out) {
+func (g *diskGuard) measured(res job.Result, at Moment, out *Out) {
+	dir := g.table.dirs[res.Dir]
+	d := &dir.Space
 	wasFull := d.Full()
 	if res.Err != nil {
 		res.Space.Total, res.Space.Free = d.Total(), d.Free()
 	}
-	if d.Measured(res.Space.Total, res.Space.Free); d.Low() || d.fullBrokers > 0 {
-		d.table.maintenance.retentionAt = min(d.table.maintenance.retentionAt, at.Now.Add(time.Second))
+	if d.Measured(res.Space.Total, res.Space.Free); d.Low() || g.fullBrokers > 0 {
+		g.table.maintenance.retentionAt = min(g.table.maintenance.retentionAt, at.Now.Add(time.Second))
 	}
 	if d.Full() == wasFull {
 		return
@@ -69,18 +99,18 @@ func (d *diskGuard) measured(res job.Result, at Moment, out *Out) {
 		assert.Reached("partition: disk reserve reached")
 		level, text = slog.LevelError, "disk full; rejecting produce requests until topics are deleted, retention is lowered or space is added"
 	}
-	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: []slog.Attr{slog.Int64("free_bytes", d.Free()), slog.Int64("reserve_bytes", d.Reserve())}})
+	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: []slog.Attr{slog.Int64("free_bytes", d.Free()), slog.Int64("reserve_bytes", d.Reserve()), dir.Attr()}})
 }
 
 // checkProduce returns an error unless every in-sync replica has room for a produce.
 // The node's own writes, which are offset commits, may use part of the reserve.
-func (d *diskGuard) checkProduce(p *Partition, own bool) error {
+func (g *diskGuard) checkProduce(p *Partition, own bool) error {
 	full := metadata.NoNode
-	if !d.Allows(own) {
-		full = d.table.node.Self
-	} else if !own && d.fullBrokers > 0 {
+	if !g.table.spaceOf(p).Allows(own) {
+		full = g.table.node.Self
+	} else if !own && g.fullBrokers > 0 {
 		p.replica.Lags(func(l replica.Lag) {
-			if b := d.table.broker(l.Node); l.InSync && b != nil && b.DiskFull {
+			if b := g.table.broker(l.Node); l.InSync && b != nil && b.DiskFull {
 				full = l.Node
 			}
 		})
@@ -93,6 +123,6 @@ func (d *diskGuard) checkProduce(p *Partition, own bool) error {
 
 // hasRoomToFollow reports whether fetched batches may be appended. An in-sync
 // follower uses part of the reserve, so that what its leader accepted can commit.
-func (d *diskGuard) hasRoomToFollow(p *Partition) bool {
-	return d.Allows(p.replica.InSync() || metadata.IsInternal(p.topic.Name))
+func (g *diskGuard) hasRoomToFollow(p *Partition) bool {
+	return g.table.spaceOf(p).Allows(p.replica.InSync() || metadata.IsInternal(p.topic.Name))
 }

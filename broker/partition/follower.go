@@ -182,6 +182,6 @@ func (f *follower) append(p *Partition, batches []record.Batch, source storage.C
 	f.table.Stats.ReplicatedBatches += int64(len(batches))
 	f.table.Stats.ReplicatedBytes += bytes
 	p.appendedBytes += bytes
-	f.table.changed.add(p)
-	out.Jobs = append(out.Jobs, job.Append{Write: write, Fetched: true})
+	f.table.markChanged(p)
+	f.table.submit(p, job.Append{Write: write, Fetched: true}, out)
 }

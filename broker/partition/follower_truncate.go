@@ -36,10 +36,10 @@ func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment,
 	if p.expendable && end < max(p.compaction().Reach, f.table.cleaner.reach(p)) {
 		// Compaction has removed older values in favour of records that are lost now.
 		assert.Reached("partition: truncation below compacted records")
-		out.Jobs = append(out.Jobs, job.Reset{Log: p.log(), Start: got.LogStart})
+		f.table.submit(p, job.Reset{Log: p.log(), Start: got.LogStart}, out)
 		return
 	}
-	out.Jobs = append(out.Jobs, job.Truncate{Log: p.log(), End: end})
+	f.table.submit(p, job.Truncate{Log: p.log(), End: end}, out)
 }
 
 // discardCorrupt resets a corrupt log once the leader allows it, and reports whether
@@ -95,13 +95,13 @@ func (f *follower) resetToLeaderStart(p *Partition, got *wire.FetchedPartition, 
 func (f *follower) reset(p *Partition, start record.Offset, out *Out) {
 	p.replica.Reset()
 	p.resetting = true
-	out.Jobs = append(out.Jobs, job.Reset{Log: p.log(), Start: start})
+	f.table.submit(p, job.Reset{Log: p.log(), Start: start}, out)
 }
 
 // truncated takes the result of a truncation or a reset.
 func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *Out) {
 	p := f.table.partition(id)
-	if f.table.discardStale(id) || p == nil {
+	if f.table.dirs[res.Dir].discardStale(id) || p == nil {
 		return
 	}
 	was := p.observe()
@@ -125,7 +125,7 @@ func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *O
 	if isCut && cut.Replay == 0 && !p.producers.Exact(res.View.End()) {
 		assert.Reached("partition: producers rebuilt from the log")
 		p.view, p.resetting = res.View, true
-		out.Jobs = append(out.Jobs, job.Truncate{Log: id, End: res.View.End(), Replay: producer.Window, Committed: min(p.replica.HighWatermark(), res.View.End())})
+		f.table.submit(p, job.Truncate{Log: id, End: res.View.End(), Replay: producer.Window, Committed: min(p.replica.HighWatermark(), res.View.End())}, out)
 		return
 	}
 	err := res.Err
@@ -138,7 +138,7 @@ func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *O
 	}
 	p.view = res.View
 	p.replica.Truncated(res.View.Start(), res.View.End(), epochsOf(res.View), &ro)
-	f.table.changed.add(p)
+	f.table.markChanged(p)
 	f.table.settle(p)
 	f.appendFirst(firstFetch, p, &ro, at, out)
 	f.table.apply(p, was, &ro, at, out)

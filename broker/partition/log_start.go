@@ -37,7 +37,7 @@ func (ds *deletions) advanceStart(p *Partition, start record.Offset, out *Out) {
 		ds.raising = make(map[*Partition]raising)
 	}
 	ds.raising[p] = raising{start, r.jobs + 1}
-	out.Jobs = append(out.Jobs, job.RaiseStart{Log: p.log(), Start: start, Deleted: p.deletion(start)})
+	ds.table.submit(p, job.RaiseStart{Log: p.log(), Start: start, Deleted: p.deletion(start)}, out)
 }
 
 // followStart adopts the leader's log start offset, up to the follower's high
@@ -51,7 +51,7 @@ func (ds *deletions) followStart(p *Partition, out *Out) {
 // startAdvanced takes the result of a RaiseStart job.
 func (ds *deletions) startAdvanced(j job.RaiseStart, res job.Result, at Moment, out *Out) {
 	p := ds.table.partition(j.Log)
-	if ds.table.discardStale(j.Log) || p == nil {
+	if ds.table.dirs[res.Dir].discardStale(j.Log) || p == nil {
 		return
 	}
 	if r := ds.raising[p]; r.jobs > 1 {

@@ -27,6 +27,7 @@ const expireEvery = 10 * time.Minute
 type maintenance struct {
 	table                          *Table
 	producerExpiration             time.Duration
+	fileDeleteDelay                time.Duration // the broker's default
 	retentionEvery, expireEvery    time.Duration
 	retentionAt, expireAt, flushAt clock.Instant
 	stopped                        bool // the node is shutting down
@@ -50,10 +51,19 @@ func (t *Table) SetBrokerConfig(b metadata.BrokerConfig, at Moment) {
 	m.retentionEvery = max(millis(b.Int("log.retention.check.interval.ms")), minInterval)
 	m.expireAt = min(m.expireAt, at.Now.Add(min(m.expireEvery, initialDelay)))
 	m.retentionAt = min(m.retentionAt, at.Now.Add(min(m.retentionEvery, initialDelay)))
-	t.disk.Configure(b.Int("pawl.disk.reserve.bytes"), at.Now)
+	t.SetFileDeleteDelay(b)
+	for _, d := range t.dirs {
+		d.Space.Configure(b.Int("pawl.disk.reserve.bytes"), at.Now)
+	}
 	t.cleaner.configure(b, at.Now)
 	t.throttles.configure(b, at.Now)
 	t.scrubber.configure(b, at.Now)
+}
+
+// SetFileDeleteDelay applies log.segment.delete.delay.ms alone, which recovery needs before
+// SetBrokerConfig may be called.
+func (t *Table) SetFileDeleteDelay(b metadata.BrokerConfig) {
+	t.maintenance.fileDeleteDelay = millis(b.Int("log.segment.delete.delay.ms"))
 }
 
 func (m *maintenance) nextWake() clock.Instant {
@@ -61,22 +71,23 @@ func (m *maintenance) nextWake() clock.Instant {
 		return clock.Never
 	}
 	return min(m.retentionAt, m.expireAt, m.flushAt, m.table.cleaner.nextWake(), m.table.scrubber.nextWake(), m.table.repairs.nextWake(),
-		m.table.disk.NextMeasurement())
+		m.table.disk.nextMeasurement())
 }
 
 func (m *maintenance) wake(at Moment, out *Out) {
 	if m.stopped {
 		return
 	}
-	if at.Now >= m.table.disk.NextMeasurement() {
-		m.table.disk.Measuring(at.Now)
-		out.Jobs = append(out.Jobs, job.Space{})
+	if at.Now >= m.table.disk.nextMeasurement() {
+		m.table.disk.measure(at.Now, out)
 		m.measureTransactions(at.Now)
 		m.table.produces.first.expire(at.Now)
 	}
 	if at.Now >= m.flushAt {
 		m.flushAt = clock.Never
-		out.Jobs = append(out.Jobs, job.Flush{})
+		for _, d := range m.table.dirs {
+			out.Jobs = append(out.Jobs, job.In(d.Index, job.Flush{}))
+		}
 	}
 	if at.Now >= m.expireAt {
 		m.expireProducers(at)
@@ -113,16 +124,18 @@ func (m *maintenance) expireProducers(at Moment) {
 			p.producers.ExpireRestored(at.Cluster, m.producerExpiration)
 		}
 		if m.dateProducers(p, at) || p.producers.Len() < known {
-			m.table.changed.add(p)
+			m.table.markChanged(p)
 		}
 	}
 }
 
 // DateProducers records when the producers in the next Snapshots last wrote, so
 // that a restart does not postpone their expiry.
-func (t *Table) DateProducers(at Moment) {
-	for _, p := range t.changed.partitions {
-		t.maintenance.dateProducers(p, at)
+func (t *Table) DateProducers(at Moment) { t.dirs[0].dateProducers(at) }
+
+func (d *directory) dateProducers(at Moment) {
+	for _, p := range d.changed {
+		d.table.maintenance.dateProducers(p, at)
 	}
 }
 

@@ -39,7 +39,7 @@ func TestCompactionThatDoesNotFitWaitsForSpace(t *testing.T) {
 	for i := range 1000 {
 		s.produce(fmt.Sprint(i), record.Options{})
 	}
-	s.table.disk.Configure(10_000, s.at.Now)
+	s.table.dirs[0].Space.Configure(10_000, s.at.Now)
 	s.disk.SetCapacity(s.disk.Used() + 40_000)
 	for range 5 {
 		s.wait(2000)
@@ -71,10 +71,10 @@ func TestReadErrorAtStartupSuspendsCompaction(t *testing.T) {
 		rec := s.start()
 		rec.Damage, rec.Unread = &storage.DamageError{}, readError
 		s.assign(rec)
-		if got := s.table.cleaner.allowed(); got == readError {
+		if got := s.table.cleaner.allowed(s.table.dirs[0]); got == readError {
 			t.Errorf("read error: %t, compaction allowed: %t", readError, got)
 		}
-		if s.partition().offline = nil; !s.table.cleaner.allowed() {
+		if s.partition().offline = nil; !s.table.cleaner.allowed(s.table.dirs[0]) {
 			t.Error("compaction does not resume after the repair")
 		}
 	}

@@ -29,7 +29,7 @@ type Out struct {
 	Checks   []Check           // for other replicas
 	Repairs  []RepairTo        // for other replicas
 	Damaged  []wire.DamagedLog // corrupt logs, which can neither lead nor be in sync
-	// Checkpoint asks for a checkpoint, to save a high watermark.
+	// Checkpoint says that a checkpoint was requested, to save a high watermark.
 	Checkpoint bool
 	// Candidacies, if not nil, is a value of candidate.TagLogs for the controller.
 	Candidacies []byte

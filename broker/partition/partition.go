@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -41,12 +42,13 @@ type Partition struct {
 	leaderStart   record.Offset // log start offset last reported by a leader
 	reviewAt      clock.Instant // deadline in isrManager.reviews, or clock.Never
 	index         int32
-	listIndex     int32 // position in isrManager.underReplicated, or -1
-	dirty         bool  // changed since the last checkpoint began
-	fetched       bool  // the fetcher is replicating it
-	uncleanLeader bool  // it has won an unclean election, and is still recovering (KIP-704)
-	expendable    bool  // neither leader nor in the ISR or ELR, so its log may be discarded
-	resetting     bool  // a truncation or reset is outstanding
+	listIndex     int32   // position in isrManager.underReplicated, or -1
+	dirty         bool    // changed since the last checkpoint began
+	fetched       bool    // the fetcher is replicating it
+	uncleanLeader bool    // it has won an unclean election, and is still recovering (KIP-704)
+	expendable    bool    // neither leader nor in the ISR or ELR, so its log may be discarded
+	resetting     bool    // a truncation or reset is outstanding
+	dir           job.Dir // holds the log
 
 	ledISRSize    int16 // in the last assignment, or 0 if another node leads
 	appendedBytes int64 // since the partition was opened

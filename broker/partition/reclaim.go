@@ -31,10 +31,12 @@ type reclaimer struct {
 	current *Partition // the log with an outstanding CopyTail or Split
 }
 
+func (d *directory) needsReclaim() bool { return d.Space.Low() && !d.filesPinned() }
+
 // next starts a step if one is due.
 func (r *reclaimer) next(at Moment, out *Out) {
 	t := r.table
-	if !t.disk.Low() || t.maintenance.stopped || !t.cleanupEnabled() || t.cleaner.filesPinned() {
+	if !slices.ContainsFunc(t.dirs, (*directory).needsReclaim) || t.maintenance.stopped || !t.cleanupEnabled() {
 		r.queue = nil
 		return
 	}
@@ -54,7 +56,7 @@ func (r *reclaimer) next(at Moment, out *Out) {
 		} else {
 			r.current, r.queue = p, r.queue[1:]
 			t.cleaner.abandon(p)
-			out.Jobs = append(out.Jobs, job.CopyTail{Log: p.log(), View: p.view, MaxBytes: r.stepBytes(), Urgent: t.disk.Full()})
+			t.submit(p, job.CopyTail{Log: p.log(), View: p.view, MaxBytes: r.stepBytes(p), Urgent: t.spaceOf(p).Full()}, out)
 			return
 		}
 	}
@@ -75,7 +77,7 @@ func (r *reclaimer) scan(now clock.Instant) {
 
 // partlyDeleted returns the first segment of p, if it can be split and the log starts within it.
 func (r *reclaimer) partlyDeleted(p *Partition) (storage.SegmentInfo, bool) {
-	if r.table.partition(p.log()) == p && p.offline == nil && !p.resetting && p.damage() == nil {
+	if r.table.partition(p.log()) == p && p.offline == nil && !p.resetting && p.damage() == nil && r.table.dirOf(p).needsReclaim() {
 		for first := range p.view.Segments() {
 			return first, first.Base < p.view.Start() && p.view.Start() < first.Next
 		}
@@ -85,8 +87,8 @@ func (r *reclaimer) partlyDeleted(p *Partition) (storage.SegmentInfo, bool) {
 
 // stepBytes is how much a step may copy. A step can hold twice that. It leaves half of the space
 // on a full disk for offset commits, and avoids filling one that is only low.
-func (r *reclaimer) stepBytes() int64 {
-	d := &r.table.disk
+func (r *reclaimer) stepBytes(p *Partition) int64 {
+	d := r.table.spaceOf(p)
 	room := d.Free() / 4
 	if !d.Full() {
 		room = max(d.Usable()/2, d.Reserve()/16)
@@ -107,7 +109,7 @@ func (r *reclaimer) rolled(res job.Result, at Moment, out *Out) {
 func (r *reclaimer) done(res job.Result, at Moment, out *Out) {
 	t, p := r.table, r.current
 	if res.Err == nil && res.Progress.Swap {
-		out.Jobs = append(out.Jobs, job.Split{Log: p.log()}) // even if p was dropped: it removes the copy then
+		t.submit(p, job.Split{Log: p.log()}, out) // even if p was dropped: it removes the copy then
 		return
 	}
 	r.current = nil
@@ -125,6 +127,6 @@ func (r *reclaimer) done(res job.Result, at Moment, out *Out) {
 			out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "freed deleted records", Attrs: append(p.attrs(), slog.Int64("bytes", freed))})
 		}
 		p.view, r.queue, r.scanAt = res.View, nil, at.Now
-		t.disk.Remeasure(at.Now)
+		t.spaceOf(p).Remeasure(at.Now)
 	}
 }

@@ -25,7 +25,7 @@ func TestRemediesFreeAFullDiskWithOneSegment(t *testing.T) {
 			s.out.Jobs = append(s.out.Jobs, job.BeginCheckpoint{}, job.FinishCheckpoint{}, job.BeginCheckpoint{}, job.FinishCheckpoint{})
 			s.run()
 			size := s.partition().view.Size()
-			s.table.disk.Configure(reserve, s.at.Now)
+			s.table.dirs[0].Space.Configure(reserve, s.at.Now)
 			s.disk.SetCapacity(s.disk.Used() + reserve)
 			s.wait(100)
 			s.out.Replies = nil
@@ -49,7 +49,7 @@ func TestRemediesFreeAFullDiskWithOneSegment(t *testing.T) {
 func TestSegmentsStayWholeWhileThereIsSpace(t *testing.T) {
 	s := newSingle(t, "retention.bytes=500")
 	s.partition().topic.Config.SegmentBytes = 1 << 30
-	s.table.disk.Configure(10_000, s.at.Now)
+	s.table.dirs[0].Space.Configure(10_000, s.at.Now)
 	s.disk.SetCapacity(1 << 20)
 	for range 100 {
 		s.produce("key", record.Options{})

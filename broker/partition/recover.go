@@ -21,14 +21,14 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 		t.settle(p)
 	}
 	if err == nil && len(rec.After) > 0 {
-		t.changed.add(p) // so that the next start does not replay these producers as new
+		t.markChanged(p) // so that the next start does not replay these producers as new
 	}
 	if rec.TailLost {
 		attrs := append(p.attrs(), slog.Int64("offset", int64(rec.View.End())))
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "truncated records that were not synced before a crash", Attrs: attrs})
 	}
 	if rec.Unread {
-		t.cleaner.unreadable = append(t.cleaner.unreadable, p)
+		t.dirOf(p).unreadable = append(t.dirOf(p).unreadable, p)
 	}
 	if err == nil && p.holdSalvaged(rec, out) {
 		t.repairs.giveUp(p, p.offline, at)

@@ -56,7 +56,7 @@ func (rt *repairTurn) inspect(out *Out) {
 
 func (rt *repairTurn) write(j job.Job, out *Out) {
 	rt.writing = true
-	out.Jobs = append(out.Jobs, j)
+	rt.repairer.table.submit(rt.partition, j, out)
 }
 
 // done takes the result of the turn's job.
@@ -74,8 +74,8 @@ func (rt *repairTurn) done(res job.Result, at Moment, out *Out) {
 		}
 	case job.Rewrite:
 		rt.rewriting = res.Err == nil
-		t.disk.Issued(res.Repair.WrittenBytes)
-		t.disk.Completed(res.Repair.WrittenBytes, at.Now)
+		t.spaceOf(p).Issued(res.Repair.WrittenBytes)
+		t.spaceOf(p).Completed(res.Repair.WrittenBytes, at.Now)
 	}
 	t.Stats.RepairedBytes += res.Repair.CopiedBytes
 	if res.Repair.CopiedBytes > 0 {
@@ -145,7 +145,7 @@ func (rt *repairTurn) written(res job.Result, at Moment, out *Out) {
 			rt.end(at, out) // the next inspection confirms it
 		case !step.Rewrite:
 			rt.unusable(at, out)
-		case !t.disk.Allows(true):
+		case !t.spaceOf(p).Allows(true):
 			rt.outOfSpace(at, out)
 		default:
 			t.cleaner.abandon(p)
@@ -156,7 +156,7 @@ func (rt *repairTurn) written(res job.Result, at Moment, out *Out) {
 		switch {
 		case step.Swap:
 			rt.write(job.SwapRewrite{Log: p.log()}, out)
-		case !t.disk.Allows(true):
+		case !t.spaceOf(p).Allows(true):
 			rt.outOfSpace(at, out)
 		case len(j.Copy.Batches) > 0 && step.CopiedBytes == 0:
 			rt.unusable(at, out)

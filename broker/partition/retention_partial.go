@@ -29,12 +29,12 @@ func searchOf(p *Partition) expirySearch { return expirySearch{p, p.replica.Epoc
 // search submits a job for each led log that may have expired records, unless the last are outstanding.
 func (x *partialExpiries) search(at Moment, out *Out) {
 	t := x.table
-	if x.outstanding > 0 || !t.disk.Low() && t.disk.fullBrokers == 0 {
+	if x.outstanding > 0 || !t.disk.anyLow() && t.disk.fullBrokers == 0 {
 		return
 	}
 	for _, p := range t.sorted() {
 		_, deleting := t.deletions.raising[p]
-		if !p.replica.Leads() || p.offline != nil || deleting || !t.disk.Low() && !x.hasFullFollower(p) {
+		if !p.replica.Leads() || p.offline != nil || deleting || !t.spaceOf(p).Low() && !x.hasFullFollower(p) {
 			continue
 		}
 		if before, retainBytes, ok := p.cleanupLog().PartlyExpired(at.Cluster); ok {

@@ -95,5 +95,5 @@ func (p *Partition) resume(text string, out *Out) {
 	p.offline, p.extra().damage = nil, nil
 	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text,
 		Attrs: append(p.attrs(), slog.Int64("log_start", int64(p.view.Start())), slog.Int64("log_end", int64(p.view.End())))})
-	out.Jobs = append(out.Jobs, job.Resume{Log: p.log()})
+	out.Jobs = append(out.Jobs, job.In(p.dir, job.Resume{Log: p.log()}))
 }

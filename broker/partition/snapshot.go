@@ -20,35 +20,40 @@ const (
 	snapshotHead      = 1 + 8
 )
 
-// changedSet lists the partitions that the next checkpoint needs a snapshot of.
-type changedSet struct{ partitions []*Partition }
-
-// add marks a partition as changed.
-func (s *changedSet) add(p *Partition) {
+// markChanged includes a partition in the next checkpoint of its directory.
+func (t *Table) markChanged(p *Partition) {
 	if !p.dirty {
-		p.dirty = true
-		s.partitions = append(s.partitions, p)
+		d := t.dirOf(p)
+		p.dirty, d.changed = true, append(d.changed, p)
 	}
 }
 
-// Snapshots returns a snapshot of every partition that changed since the last call.
-// Each describes its log after all appends submitted so far.
-func (t *Table) Snapshots() []storage.Snapshot {
+// Snapshots returns a snapshot of every partition in the first directory that changed since the
+// last call. Each describes its log after all appends submitted so far.
+func (t *Table) Snapshots() []storage.Snapshot { return t.dirs[0].takeSnapshots() }
+
+// Snapshots implements logdir.Logs.
+func (d *directory) Snapshots(at Moment) []storage.Snapshot {
+	d.dateProducers(at)
+	return d.takeSnapshots()
+}
+
+func (d *directory) takeSnapshots() []storage.Snapshot {
 	var out []storage.Snapshot
-	dirty := t.changed.partitions
-	t.changed.partitions = t.changed.partitions[:0]
+	dirty := d.changed
+	d.changed = d.changed[:0]
 	for _, p := range dirty {
 		p.dirty = false
 		switch {
-		case t.partition(p.log()) != p:
+		case d.table.partition(p.log()) != p:
 		case p.resetting: // its producer state is about to change
 			p.dirty = true
-			t.changed.partitions = append(t.changed.partitions, p)
+			d.changed = append(d.changed, p)
 		default:
 			out = append(out, storage.Snapshot{Log: p.log(), Data: p.snapshot()})
 		}
 	}
-	clear(dirty[len(t.changed.partitions):])
+	clear(dirty[len(d.changed):])
 	slices.SortFunc(out, func(a, b storage.Snapshot) int { //pawl:total-order by log, which is unique
 		if a.Log.Topic != b.Log.Topic {
 			return cmp.Compare(string(a.Log.Topic[:]), string(b.Log.Topic[:]))
@@ -59,13 +64,19 @@ func (t *Table) Snapshots() []storage.Snapshot {
 }
 
 // ChangedLogs returns about how many snapshots the next call of Snapshots takes.
-func (t *Table) ChangedLogs() int { return len(t.changed.partitions) }
+func (t *Table) ChangedLogs() int { return t.dirs[0].Changed() }
+
+// Changed implements logdir.Logs.
+func (d *directory) Changed() int { return len(d.changed) }
+
+// Touch implements logdir.Logs.
+func (d *directory) Touch(logs []storage.LogID) { d.table.Touch(logs) }
 
 // Touch includes logs in the next Snapshots, after their checkpoint has failed.
 func (t *Table) Touch(logs []storage.LogID) {
 	for _, id := range logs {
 		if p := t.partition(id); p != nil {
-			t.changed.add(p)
+			t.markChanged(p)
 		}
 	}
 }

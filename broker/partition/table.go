@@ -4,12 +4,12 @@ import (
 	"math/rand/v2"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
-	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
@@ -41,10 +41,9 @@ type Table struct {
 	repairs      repairer
 	repairSource repairSource
 	disk         diskGuard
-	changed      changedSet
+	dirs         []*directory // by job.Dir
 
-	lastTicket   job.Ticket
-	staleResults map[storage.LogID]int // outstanding jobs of dropped partitions
+	lastTicket job.Ticket
 
 	// AuthorizeFetch, if set, reports whether a client may fetch from a topic now. asReplica
 	// means that its request has a replica id.
@@ -58,7 +57,8 @@ type Table struct {
 
 // New returns an empty table. Fetch session ids are drawn from rng.
 func New(cfg Config, rng *rand.Rand) *Table {
-	t := &Table{cfg: cfg, staleResults: map[storage.LogID]int{}}
+	t := &Table{cfg: cfg}
+	t.SetDirs([]*logdir.Dir{{}})
 	t.catalog = catalog{
 		topics: map[string]*topic{}, ids: map[metadata.TopicID]*topic{},
 		node: replica.Node{Self: metadata.NoNode, MaxLag: cfg.MaxLag, Retry: cfg.Retry},
@@ -104,7 +104,7 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 			return
 		}
 		t.writer.synced(j, res, at, out)
-		t.writer.unpinRequest(j, out)
+		t.writer.unpinRequest(t.dirs[res.Dir], j, out)
 	case job.Read:
 		if !t.local.readDone(j, res, at, out) {
 			t.fetches.readDone(j, res, at, out)
@@ -144,22 +144,6 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 		t.disk.measured(res, at, out)
 		t.reclaimer.next(at, out)
 	}
-}
-
-// discardStale reports whether a job result belongs to a replica that was dropped, and
-// counts it. The broker may have a new replica of the partition by now.
-func (t *Table) discardStale(id storage.LogID) bool {
-	n := t.staleResults[id]
-	switch {
-	case n == 0:
-		return false
-	case n == 1:
-		delete(t.staleResults, id)
-	default:
-		t.staleResults[id] = n - 1
-	}
-	assert.Reached("partition: job result for a removed replica")
-	return true
 }
 
 // NextWake returns when Wake must be called, or clock.Never.
@@ -226,9 +210,12 @@ func (t *Table) apply(p *Partition, was observedState, ro *replica.Out, at Momen
 	}
 	if is.highWatermark != was.highWatermark {
 		t.settle(p)
-		t.changed.add(p)
+		t.markChanged(p)
 		t.deletions.followStart(p, out)
-		out.Checkpoint = out.Checkpoint || p.committedOldTail(at.Now)
+		if p.committedOldTail(at.Now) {
+			out.Checkpoint = true
+			t.dirOf(p).RequestCheckpoint()
+		}
 	}
 	// An append alone does not concern consumers.
 	committed := was

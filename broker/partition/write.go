@@ -19,8 +19,6 @@ type partitionWriter struct {
 	table   *Table
 	waiters []waiter // by ticket
 	free    []replica.Ticket
-	// pinned has the batch of each outstanding leader append, in order; zero for a local one.
-	pinned []batchUse
 }
 
 // A waiter awaits an append: a partition of a Produce request, or a LocalAppend.
@@ -53,9 +51,9 @@ func (pw *partitionWriter) append(p *Partition, b record.Batch, to waiter, at Mo
 		w.AppendTime, info.AppendTime = w.Now, w.Now
 	}
 	p.producers.Add(info, at.Now)
-	out.Jobs = append(out.Jobs, job.Append{Write: w, Early: p.replica.Followed()})
-	t.changed.add(p)
-	if pw.pinned = append(pw.pinned, to.slot.use()); !to.local {
+	t.submitUsing(p, job.Append{Write: w, Early: p.replica.Followed()}, to.slot.use(), out)
+	t.markChanged(p)
+	if !to.local {
 		to.slot.pin()
 	}
 	t.Stats.BatchesIn++
@@ -68,16 +66,16 @@ func (pw *partitionWriter) append(p *Partition, b record.Batch, to waiter, at Mo
 }
 
 // unpinRequest notes that storage no longer uses the batch of a completed append.
-func (pw *partitionWriter) unpinRequest(j job.Append, out *Out) {
+func (pw *partitionWriter) unpinRequest(d *directory, j job.Append, out *Out) {
 	if j.Fetched {
 		return
 	}
-	use := pw.pinned[0]
-	if pw.pinned[0], pw.pinned = (batchUse{}), pw.pinned[1:]; use.request != nil {
+	use := d.pinned[0]
+	if d.pinned[0], d.pinned = (batchUse{}), d.pinned[1:]; use.request != nil {
 		pw.table.produces.unpin(use, out)
 	}
-	if len(pw.pinned) == 0 {
-		pw.pinned = nil // frees the array of a burst
+	if len(d.pinned) == 0 {
+		d.pinned = nil // frees the array of a burst
 	}
 }
 
@@ -109,7 +107,7 @@ func (pw *partitionWriter) acknowledge(done []replica.Done, out *Out) {
 // written takes the early result of an append, which followers may read before it is
 // synced.
 func (pw *partitionWriter) written(j job.Append, res job.Result, at Moment, out *Out) {
-	if pw.table.staleResults[j.Log] > 0 {
+	if pw.table.dirs[res.Dir].staleResults[j.Log] > 0 {
 		assert.Reached("partition: early append result for a removed replica")
 		return
 	}
@@ -135,10 +133,10 @@ func (pw *partitionWriter) synced(j job.Append, res job.Result, at Moment, out *
 			pw.table.follower.pendingBytes -= int64(len(b))
 		}
 	}
-	pw.table.disk.Completed(diskCost(j.Batches), at.Now)
+	pw.table.dirs[res.Dir].Space.Completed(diskCost(j.Batches), at.Now)
 	pw.table.follower.unthrottle(at, out)
 	p := pw.table.partition(j.Log)
-	if pw.table.discardStale(j.Log) || p == nil {
+	if pw.table.dirs[res.Dir].discardStale(j.Log) || p == nil {
 		return // the partition was dropped, which failed its waiters
 	}
 	was := p.observe()
@@ -192,7 +190,6 @@ func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source
 	if state = state.Extended(source, from, to, from == p.replica.LogStart()); p.rare != nil || state != (storage.Compaction{}) {
 		p.extra().copied = state
 	}
-	pw.table.disk.Issued(diskCost(batches))
 	w := storage.Write{
 		Log: p.log(), Batches: batches, SegmentBytes: cfg.SegmentBytes, Source: source,
 		PageCache: cfg.PageCache && pw.deferFlush(p, int64(to-from), at), AppendTime: record.NoTimestamp, Now: appendTime(at),

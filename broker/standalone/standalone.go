@@ -186,17 +186,8 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 	logListeners(b.allListeners(), log)
 	b.identity = &Identity{cfg.Node.ID, cfg.Node.ClusterID, cfg.Node.Host, cfg.Node.Role, cfg.Node.Broker}
 	b.store = job.NewHolder(b.files, cfg.Storage)
-	hosted := host.Config{
-		Run: func(jobs []job.Job) []job.Result { return job.Run(b.store, jobs) },
-		Begin: func(jobs []job.Job) (host.Flight, []job.Job) {
-			f, rest := job.Begin(b.store, jobs)
-			if f == nil {
-				return nil, rest // a nil interface, not one that holds a nil pointer
-			}
-			return f, rest
-		},
-		Readers: cfg.Readers, Network: b.server, Logger: log,
-	}
+	runner := host.RunnerOf(b.store)
+	hosted := host.Config{Run: runner.Run, Begin: runner.Begin, Readers: cfg.Readers, Network: b.server, Logger: log}
 	if b.peers.carrier != nil {
 		hosted.Peers = b.peers.carrier // otherwise it must stay a nil interface
 	}

@@ -50,10 +50,6 @@ type InvalidRecord struct {
 	Timestamp record.Timestamp
 }
 
-// Lane implements Job.
-func (Recompress) Lane() Lane  { return Reads }
-func (FindInvalid) Lane() Lane { return Reads }
-
 func (j Recompress) String() string {
 	return fmt.Sprintf("recompress ticket=%d from=%s to=%s level=%d", j.Ticket, codec.Name(j.Batch.Codec()), codec.Name(j.Codec), j.Level)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Lane identifies an I/O queue. The jobs of one lane run, and return their results, in the order of
+// Lane identifies an I/O queue of a directory. The jobs of one lane run, and return their results, in the order of
 // submission. Different lanes run concurrently.
 type Lane uint8
 
@@ -137,21 +137,6 @@ type (
 	Close struct{ Snapshots []storage.Snapshot }
 )
 
-// Lane implements Job.
-func (Recover) Lane() Lane          { return Logs }
-func (Append) Lane() Lane           { return Logs }
-func (Truncate) Lane() Lane         { return Logs }
-func (Reset) Lane() Lane            { return Logs }
-func (RaiseStart) Lane() Lane       { return Logs }
-func (Delete) Lane() Lane           { return Logs }
-func (BeginCheckpoint) Lane() Lane  { return Logs }
-func (FinishCheckpoint) Lane() Lane { return Background }
-func (Read) Lane() Lane             { return Reads }
-func (Lookup) Lane() Lane           { return Reads }
-func (Load) Lane() Lane             { return Reads }
-func (SaveQuorum) Lane() Lane       { return Quorum }
-func (Close) Lane() Lane            { return Logs }
-
 func (Recover) String() string { return "recover" }
 func (j Append) String() string {
 	last := j.Batches[len(j.Batches)-1]
@@ -181,10 +166,8 @@ func (j SaveQuorum) String() string {
 }
 func (j Close) String() string { return "close" }
 
-// Result is the outcome of a job. If Err is not nil, the job had no effect. The node must then
-// stop, because the disk cannot be trusted, unless the error is survivable: storage.ErrNoSpace,
-// storage.ErrNotNext, any error on the Reads lane, or one that the job's Store method documents as
-// such.
+// Result is the outcome of a job. If Err is not nil, the job had no effect, unless the error is
+// Fatal.
 //
 // An Append with Early may produce an early result before its final one. View then includes the
 // batches, which can be read but are not durable. The append can no longer be rejected: it becomes
@@ -192,6 +175,7 @@ func (j Close) String() string { return "close" }
 // final results of earlier jobs.
 type Result struct {
 	Job        Job
+	Dir        Dir // set by the host
 	Err        error
 	Early      bool                       // Append: the final result follows
 	Recovered  *storage.Recovered         // Recover

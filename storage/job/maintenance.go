@@ -39,16 +39,6 @@ type (
 	Space struct{}
 )
 
-// Lane implements Job.
-func (Compact) Lane() Lane        { return Background }
-func (Swap) Lane() Lane           { return Logs }
-func (StopCompaction) Lane() Lane { return Background }
-func (Roll) Lane() Lane           { return Logs }
-func (Resume) Lane() Lane         { return Logs }
-func (Flush) Lane() Lane          { return Logs }
-func (Upgrade) Lane() Lane        { return Logs }
-func (Space) Lane() Lane          { return Reads }
-
 func (j Compact) String() string {
 	if j.Plan == nil {
 		return fmt.Sprintf("compact log=%s", j.Log)

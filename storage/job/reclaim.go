@@ -31,11 +31,6 @@ type (
 	Split struct{ Log storage.LogID }
 )
 
-// Lane implements Job.
-func (FindExpired) Lane() Lane { return Reads }
-func (CopyTail) Lane() Lane    { return Background }
-func (Split) Lane() Lane       { return Logs }
-
 func (j FindExpired) String() string {
 	return fmt.Sprintf("expire log=%s before=%d retain=%d", j.Log, j.Before, j.RetainBytes)
 }

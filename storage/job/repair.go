@@ -49,14 +49,6 @@ type (
 	StopRewrite struct{}
 )
 
-// Lane implements Job.
-func (Inspect) Lane() Lane     { return Reads }
-func (ReadCopy) Lane() Lane    { return Reads }
-func (Patch) Lane() Lane       { return Logs }
-func (Rewrite) Lane() Lane     { return Background }
-func (SwapRewrite) Lane() Lane { return Logs }
-func (StopRewrite) Lane() Lane { return Background }
-
 func (j Inspect) String() string { return fmt.Sprintf("inspect log=%s from=%d", j.Log, j.From) }
 func (j ReadCopy) String() string {
 	return fmt.Sprintf("copy log=%s offsets=[%d,%d)", j.Log, j.From, j.To)

@@ -16,9 +16,6 @@ type Scrub struct {
 	MaxBytes int64
 }
 
-// Lane implements Job.
-func (Scrub) Lane() Lane { return Reads }
-
 func (j Scrub) String() string {
 	return fmt.Sprintf("scrub log=%s from=%d max=%d", j.Log, j.From, j.MaxBytes)
 }

@@ -15,32 +15,23 @@ import (
 // diskIO runs the disk jobs of one process. It runs everything in a queue at one instant
 // and delivers the results later. The power may fail at any file-system call.
 type diskIO struct {
-	m      *Machine
-	store  *job.Holder
-	queues [job.Lanes]ioQueue
-	reads  map[uint64]job.Result // completed and not delivered
-	lastID uint64                // of a read or a commit group
+	m           *Machine
+	store       *job.Holder
+	queues      [job.Reads]ioQueue
+	queuedReads []job.Job
+	reads       map[uint64]job.Result // completed and not delivered
+	lastID      uint64                // of a read or a commit group
 }
 
-// ioQueue is one queue of jobs. Commit groups overlap and finish in order. Any other
-// job waits until they have finished.
+// ioQueue is one queue of jobs, with the state of its worker.
 type ioQueue struct {
-	jobs         []job.Job
-	scheduled    bool // runQueue will be called
-	running      bool // the results of the last jobs are not delivered
-	blocked      blockReason
+	job.Queue
+	scheduled    bool         // runQueue will be called
+	running      bool         // the results of the last jobs are not delivered
 	commits      []*commit    // in flight, oldest first
 	completions  []completion // in the order of delivery
 	lastDelivery clock.Instant
 }
-
-type blockReason uint8
-
-const (
-	notBlocked blockReason = iota
-	untilOneCommit
-	untilAllCommits
-)
 
 type completion struct {
 	results  []job.Result
@@ -48,19 +39,9 @@ type completion struct {
 }
 
 type commit struct {
-	id            uint64
-	group         *job.Flight
-	large, synced bool
-}
-
-func (q *ioQueue) full() bool {
-	large := 0
-	for _, c := range q.commits {
-		if c.large {
-			large++
-		}
-	}
-	return len(q.commits) == job.MaxFlights || large > job.MaxLargeFlights
+	id     uint64
+	group  *job.Flight
+	synced bool
 }
 
 func (q *ioQueue) canFinish() bool { return len(q.commits) > 0 && q.commits[0].synced }
@@ -70,7 +51,7 @@ func newDiskIO(m *Machine) *diskIO {
 }
 
 func (d *diskIO) busy() bool {
-	return slices.ContainsFunc(d.queues[:], func(q ioQueue) bool { return len(q.jobs)+len(q.commits)+len(q.completions) > 0 })
+	return len(d.queuedReads) > 0 || slices.ContainsFunc(d.queues[:], func(q ioQueue) bool { return !q.Idle() || len(q.completions) > 0 })
 }
 
 // Submit implements broker.Disk.
@@ -78,16 +59,17 @@ func (d *diskIO) Submit(j job.Job) {
 	m, lane := d.m, j.Lane()
 	m.cluster.Check.Submitted(m.Index, j)
 	m.cluster.Camera.Submit(m.Index, j)
-	d.queues[lane].jobs = append(d.queues[lane].jobs, j)
 	if lane == job.Reads {
+		d.queuedReads = append(d.queuedReads, j)
 		m.after(d.readDelay(), whatRead, 0)
 	} else {
+		d.queues[lane].Add(j)
 		d.schedule(lane)
 	}
 }
 
 func (d *diskIO) schedule(lane job.Lane) {
-	if q := &d.queues[lane]; !q.scheduled && !q.running && q.blocked == notBlocked && len(q.jobs) > 0 {
+	if q := &d.queues[lane]; !q.scheduled && !q.running && q.Runnable() {
 		q.scheduled = true
 		d.m.after(d.delay(), whatRunQueue, uint64(lane))
 	}
@@ -111,13 +93,9 @@ func (d *diskIO) readDelay() time.Duration {
 // runQueue begins the commit groups at the head of a queue, or runs its jobs together.
 func (d *diskIO) runQueue(lane job.Lane) {
 	q := &d.queues[lane]
-	jobs := q.jobs
-	q.jobs, q.scheduled = nil, false
+	q.scheduled = false
+	jobs := q.Take()
 	for lane == job.Logs && len(jobs) > 0 {
-		if q.full() {
-			q.jobs, q.blocked = jobs, untilOneCommit
-			return
-		}
 		var group *job.Flight
 		var rest []job.Job
 		if !d.call("begin", lane, len(jobs), func() { group, rest = job.Begin(d.store, jobs) }) {
@@ -127,19 +105,16 @@ func (d *diskIO) runQueue(lane job.Lane) {
 			break
 		}
 		d.lastID++
-		q.commits = append(q.commits, &commit{id: d.lastID, group: group, large: group.Large()})
+		q.commits = append(q.commits, &commit{id: d.lastID, group: group})
+		q.Began(group.Large(), rest)
 		if early := group.Early(); len(early) > 0 {
 			d.m.cluster.Count("append shown early")
 			d.complete(lane, completion{early, true})
 		}
 		d.m.after(d.delay()+d.m.cluster.SyncDelay+d.m.CommitDelay, whatSync, d.lastID)
-		jobs = rest
+		jobs = q.Take()
 	}
-	switch {
-	case len(jobs) == 0:
-	case len(q.commits) > 0:
-		q.jobs, q.blocked = jobs, untilAllCommits
-	default:
+	if len(jobs) > 0 && q.RunsAlone(jobs) {
 		if results, ok := d.run(jobs); ok {
 			q.running = true
 			d.complete(lane, completion{results: results})
@@ -180,10 +155,8 @@ func (d *diskIO) finishCommit() {
 	d.m.cluster.Count("commit group overlapped")
 	d.complete(job.Logs, completion{results, true})
 	d.scheduleFinish()
-	if q.blocked == untilOneCommit || len(q.commits) == 0 {
-		q.blocked = notBlocked
-		d.schedule(job.Logs)
-	}
+	q.Finished()
+	d.schedule(job.Logs)
 }
 
 // run runs jobs, and reports whether the process has survived them.
@@ -267,9 +240,8 @@ func (d *diskIO) checkRecovery(r *storage.Recovered) {
 
 // runRead runs one read. Reads may overtake each other.
 func (d *diskIO) runRead() {
-	q := &d.queues[job.Reads]
-	next := q.jobs[:1:1]
-	q.jobs = q.jobs[1:]
+	next := d.queuedReads[:1:1]
+	d.queuedReads = d.queuedReads[1:]
 	if results, ok := d.run(next); ok && len(results) == 1 {
 		d.lastID++
 		d.reads[d.lastID] = d.withLowSpace(results[0])

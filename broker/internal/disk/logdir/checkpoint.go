@@ -1,11 +1,11 @@
-package broker
+package logdir
 
 import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -34,8 +34,7 @@ const (
 // checkpointer schedules and runs checkpoints, which shorten the journal and remove
 // the files of deleted segments. At most one runs at a time.
 type checkpointer struct {
-	disk          Disk
-	table         *partition.Table
+	dir           *Dir
 	intervalBytes int64 // Config.CheckpointBytes
 
 	bytes, appends int64 // since the last checkpoint began
@@ -48,10 +47,7 @@ type checkpointer struct {
 	retryAt        clock.Instant         // of a checkpoint that failed for lack of space, or clock.Never
 	freeAt         clock.Instant         // when the files of deleted segments must be removed, or clock.Never
 	covers         []storage.LogID       // logs whose producer state is in the running checkpoint
-}
-
-func newCheckpointer(disk Disk, table *partition.Table, intervalBytes int64) checkpointer {
-	return checkpointer{disk: disk, table: table, intervalBytes: intervalBytes, retryAt: clock.Never, freeAt: clock.Never}
+	begun, durable int64                 // the numbers of the last checkpoint that began, and of the last that finished
 }
 
 // observeLevel forces a checkpoint when the feature level is raised. An older release
@@ -99,26 +95,24 @@ func (c *checkpointer) due() bool {
 	if c.running || c.retryAt != clock.Never {
 		return false
 	}
-	disk, journal := c.table.Disk(), c.bytes+c.appends*journalPadding
-	return c.forced || disk.Low && c.freeAt != clock.Never ||
-		c.intervalOver(c.table.ChangedLogs()) ||
-		disk.TotalBytes > 0 && journal > max(disk.TotalBytes/journalShare, c.lastSize)
+	space, journal := &c.dir.Space, c.bytes+c.appends*journalPadding
+	return c.forced || space.Low() && c.freeAt != clock.Never ||
+		c.intervalOver(c.dir.Logs.Changed()) ||
+		space.Total() > 0 && journal > max(space.Total()/journalShare, c.lastSize)
 }
 
-func (c *checkpointer) begin(level metadata.FeatureLevel, at partition.Moment) {
+func (c *checkpointer) begin(level metadata.FeatureLevel, at component.Moment) {
 	c.running, c.forced, c.freeAt = true, false, clock.Never
 	c.bytes, c.appends, c.replayBytes = 0, 0, 0
-	c.disk.Submit(job.BeginCheckpoint{Snapshots: c.snapshots(level, at)})
+	c.begun++
+	c.dir.Submit(job.BeginCheckpoint{Snapshots: c.snapshots(level, at)})
 }
 
 // segmentsDeleted schedules the checkpoint that removes a log's deleted segments. A full
-// disk does not wait. Kafka: file.delete.delay.ms.
-func (c *checkpointer) segmentsDeleted(id storage.LogID, defaults metadata.BrokerConfig, diskFull bool, now clock.Instant) {
-	delay, ok := c.table.FileDeleteDelay(id)
-	if !ok {
-		delay = time.Duration(min(defaults.Int("log.segment.delete.delay.ms"), maxDeleteDelay.Milliseconds())) * time.Millisecond
-	}
-	if diskFull {
+// disk does not wait.
+func (c *checkpointer) segmentsDeleted(id storage.LogID, now clock.Instant) {
+	delay := c.dir.Logs.FileDeleteDelay(id)
+	if c.dir.outOfSpace {
 		delay = 0
 	}
 	c.freeAt = min(c.freeAt, now.Add(min(delay, maxDeleteDelay)))
@@ -126,13 +120,12 @@ func (c *checkpointer) segmentsDeleted(id storage.LogID, defaults metadata.Broke
 
 // snapshots takes the producer states for a checkpoint and remembers their logs.
 // Once the feature level allows it, it first switches the store's format.
-func (c *checkpointer) snapshots(level metadata.FeatureLevel, at partition.Moment) []storage.Snapshot {
+func (c *checkpointer) snapshots(level metadata.FeatureLevel, at component.Moment) []storage.Snapshot {
 	if !c.upgraded && level >= metadata.LevelCleanup {
 		c.upgraded = true
-		c.disk.Submit(job.Upgrade{})
+		c.dir.Submit(job.Upgrade{})
 	}
-	c.table.DateProducers(at)
-	snaps := c.table.Snapshots()
+	snaps := c.dir.Logs.Snapshots(at)
 	c.covers = c.covers[:0]
 	for _, s := range snaps {
 		c.covers = append(c.covers, s.Log)
@@ -147,16 +140,11 @@ func (c *checkpointer) done(res job.Result, now clock.Instant) {
 	case res.Err != nil:
 		assert.Reached("broker: no space for a checkpoint")
 		c.running, c.retryAt = false, now.Add(noSpaceRetry)
-		c.table.Touch(c.covers)
+		c.dir.Logs.Touch(c.covers)
 	case begun:
 		c.lastSize = res.Bytes
-		c.disk.Submit(job.FinishCheckpoint{})
+		c.dir.Submit(job.FinishCheckpoint{})
 	default:
-		c.running = false
+		c.running, c.durable = false, c.begun
 	}
-}
-
-// closeStore writes the last checkpoint and the clean-shutdown marker.
-func (c *checkpointer) closeStore(level metadata.FeatureLevel, at partition.Moment) {
-	c.disk.Submit(job.Close{Snapshots: c.snapshots(level, at)})
 }

@@ -1,8 +1,7 @@
-package broker
+package logdir
 
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -10,8 +9,7 @@ import (
 
 // deleteRetrier retries the log deletions that failed for lack of journal space.
 type deleteRetrier struct {
-	disk    Disk
-	table   *partition.Table
+	dir     *Dir
 	pending []storage.LogID
 	retryAt clock.Instant // valid while pending is not empty
 }
@@ -43,12 +41,12 @@ func (d *deleteRetrier) retry(now clock.Instant) {
 	ids := d.pending
 	d.pending = nil
 	for _, id := range ids {
-		switch {
-		case d.table.OnDisk(id) > 0: // the new replica has replaced the old log
-		case d.table.LogEnd(id) > 0: // its first append is in flight
+		switch written, writing := d.dir.Logs.InUse(id); {
+		case written: // the new replica has replaced the old log
+		case writing:
 			d.add(id, now)
 		default:
-			d.disk.Submit(job.Delete{Log: id})
+			d.dir.Submit(job.Delete{Log: id})
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package broker
+package logdir
 
 import (
 	"time"
@@ -8,11 +8,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// A diskWatchdog wraps the node's Disk. It detects that writes to the logs have stopped
-// completing, which heartbeats alone would hide.
-type diskWatchdog struct {
-	Disk
-	now         func() clock.Instant
+// watchdog detects that writes to a directory's logs have stopped completing, which heartbeats
+// alone would hide.
+type watchdog struct {
 	detector    accrual.Detector
 	outstanding int           // watched jobs without a final result
 	since       clock.Instant // of the last result, or of the submission to an idle disk
@@ -23,30 +21,28 @@ func watched(j job.Job) bool {
 	return j.Lane() == job.Logs && !recovery
 }
 
-// Submit implements Disk.
-func (w *diskWatchdog) Submit(j job.Job) {
+func (w *watchdog) submitted(j job.Job, now clock.Instant) {
 	if watched(j) {
 		if w.outstanding++; w.outstanding == 1 {
-			w.detector.Age(w.lap())
+			w.detector.Age(w.lap(now))
 		}
 	}
-	w.Disk.Submit(j)
 }
 
-func (w *diskWatchdog) done(res job.Result) {
+func (w *watchdog) done(res *job.Result, now clock.Instant) {
 	if watched(res.Job) && !res.Early {
 		w.outstanding--
-		w.detector.Observe(w.lap())
+		w.detector.Observe(w.lap(now))
 	}
 }
 
 // lap returns the time elapsed since w.since, and resets w.since to now.
-func (w *diskWatchdog) lap() time.Duration {
+func (w *watchdog) lap(now clock.Instant) time.Duration {
 	previous := w.since
-	w.since = w.now()
-	return w.since.Sub(previous)
+	w.since = now
+	return now.Sub(previous)
 }
 
-func (w *diskWatchdog) stalled() bool {
-	return w.outstanding > 0 && w.now().Sub(w.since) > w.detector.Timeout()
+func (w *watchdog) stalled(now clock.Instant) bool {
+	return w.outstanding > 0 && now.Sub(w.since) > w.detector.Timeout()
 }

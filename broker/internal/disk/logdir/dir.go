@@ -1,0 +1,167 @@
+// Package logdir holds the state of a node's data directories. A Dir owns the checkpoints, delete
+// retries, watchdog, disk reserve and offline state of one store.
+package logdir
+
+import (
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
+	"github.com/pawlbroker/pawl/broker/internal/disk/diskspace"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// Config configures a Dir.
+type Config struct {
+	Index job.Dir
+	Path  string
+	// CheckpointBytes is the number of appended bytes that triggers a checkpoint.
+	CheckpointBytes int64
+	// MinStall and MaxStall bound how long a write may take before the disk counts as stalled.
+	MinStall, MaxStall time.Duration
+}
+
+// Env is what a Dir needs of its node.
+type Env struct {
+	Submit func(job.Job)
+	Now    func() clock.Instant
+	Log    func(level slog.Level, text string, attrs ...slog.Attr)
+}
+
+// Logs is what a Dir needs to know about the replicas in it.
+type Logs interface {
+	// Snapshots returns a snapshot of every log that changed since the last call, and Changed
+	// about how many that would be.
+	Snapshots(at component.Moment) []storage.Snapshot
+	Changed() int
+	// Touch includes logs in the next Snapshots, after their checkpoint has failed.
+	Touch([]storage.LogID)
+	// InUse reports whether a replica has written a log, or is writing its first records.
+	InUse(storage.LogID) (written, writing bool)
+	// FileDeleteDelay returns file.delete.delay.ms for a log.
+	FileDeleteDelay(storage.LogID) time.Duration
+}
+
+// Dir is one data directory. All its jobs pass through Submit, and their results through Done.
+type Dir struct {
+	Config
+	Logs  Logs // set by the partition table
+	Space diskspace.Monitor
+
+	env         Env
+	checkpoints checkpointer
+	deletes     deleteRetrier
+	watchdog    watchdog
+	outOfSpace  bool // a write has failed for lack of space, and no append has succeeded since
+}
+
+// New returns a directory whose store is not open yet.
+func New(cfg Config, env Env) *Dir {
+	d := &Dir{Config: cfg, env: env}
+	d.checkpoints = checkpointer{dir: d, intervalBytes: cfg.CheckpointBytes, retryAt: clock.Never, freeAt: clock.Never}
+	d.deletes.dir = d
+	d.watchdog.detector.Min, d.watchdog.detector.Max = cfg.MinStall, cfg.MaxStall
+	return d
+}
+
+// Attr identifies the directory in a log message.
+func (d *Dir) Attr() slog.Attr { return slog.String("log_dir", d.Path) }
+
+// Submit queues a job for this directory.
+func (d *Dir) Submit(j job.Job) {
+	if a, ok := j.(job.Append); ok {
+		d.checkpoints.appended(&a.Write)
+	}
+	d.watchdog.submitted(j, d.env.Now())
+	d.env.Submit(job.In(d.Index, j))
+}
+
+// Done takes the result of every job of this directory.
+func (d *Dir) Done(res *job.Result) {
+	now := d.env.Now()
+	if d.watchdog.done(res, now); res.Fatal() {
+		return
+	}
+	switch j := res.Job.(type) {
+	case job.Append:
+		d.wrote(res.Err)
+	case job.Delete:
+		if errors.Is(res.Err, storage.ErrNoSpace) {
+			d.wrote(res.Err)
+			d.deletes.add(j.Log, now)
+		}
+	case job.SaveQuorum:
+		if res.Err != nil { // a success proves nothing: the quorum's journal is preallocated
+			d.wrote(res.Err)
+		}
+	case job.BeginCheckpoint, job.FinishCheckpoint:
+		if res.Err != nil {
+			d.wrote(res.Err)
+		}
+		d.checkpoints.done(*res, now)
+	}
+	if id, ok := job.DropsSegments(res.Job); ok {
+		d.checkpoints.segmentsDeleted(id, now)
+	}
+}
+
+// wrote updates outOfSpace from the result of a write, and logs each change.
+func (d *Dir) wrote(err error) {
+	if full := errors.Is(err, storage.ErrNoSpace); full != d.outOfSpace && (full || err == nil) {
+		if d.outOfSpace = full; full {
+			d.env.Log(slog.LevelError, "disk full; writes fail until space is freed", d.Attr())
+		} else {
+			d.env.Log(slog.LevelInfo, "disk has space again", d.Attr())
+		}
+	}
+}
+
+// Replayed schedules the removal of the segments that a replay of the journal may have deleted.
+func (d *Dir) Replayed() { d.checkpoints.segmentsDeleted(storage.LogID{}, d.env.Now()) }
+
+// NextWake returns when Wake must be called, or clock.Never.
+func (d *Dir) NextWake() clock.Instant { return min(d.checkpoints.nextWake(), d.deletes.nextWake()) }
+
+// Wake runs the timers that are due.
+func (d *Dir) Wake(now clock.Instant) {
+	d.checkpoints.wake(now)
+	d.deletes.wake(now)
+}
+
+// Stalled reports whether writes have stopped completing.
+func (d *Dir) Stalled() bool { return d.watchdog.stalled(d.env.Now()) }
+
+// ObserveLevel takes the cluster's feature level.
+func (d *Dir) ObserveLevel(level metadata.FeatureLevel) { d.checkpoints.observeLevel(level) }
+
+// RequestCheckpoint makes a checkpoint due. It returns the value that Checkpointed must reach
+// before the results of the jobs so far are in a durable checkpoint.
+func (d *Dir) RequestCheckpoint() int64 {
+	d.checkpoints.forced = true
+	return d.checkpoints.begun + 1
+}
+
+// Checkpointed returns the number of the last durable checkpoint of this process.
+func (d *Dir) Checkpointed() int64 { return d.checkpoints.durable }
+
+// CheckpointDue reports whether BeginCheckpoint should be called.
+func (d *Dir) CheckpointDue() bool { return d.checkpoints.due() }
+
+// BeginCheckpoint begins a checkpoint.
+func (d *Dir) BeginCheckpoint(level metadata.FeatureLevel, at component.Moment) {
+	d.checkpoints.begin(level, at)
+}
+
+// Checkpointing reports whether a checkpoint is running.
+func (d *Dir) Checkpointing() bool { return d.checkpoints.running }
+
+// Close submits the pending deletions, and then the job that writes the last checkpoint and the
+// clean-shutdown marker.
+func (d *Dir) Close(level metadata.FeatureLevel, at component.Moment) {
+	d.deletes.retry(at.Now)
+	d.Submit(job.Close{Snapshots: d.checkpoints.snapshots(level, at)})
+}

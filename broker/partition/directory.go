@@ -1,0 +1,96 @@
+package partition
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/internal/disk/diskspace"
+	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// directory is the table's state for one data directory. The results of its jobs arrive in order,
+// but those of different directories do not.
+type directory struct {
+	*logdir.Dir
+	table *Table
+
+	changed []*Partition // need a snapshot in the next checkpoint
+	// pinned has the batch of each outstanding leader append, in order; zero for a local one.
+	pinned       []batchUse
+	staleResults map[storage.LogID]int // outstanding jobs of dropped partitions
+	unreadable   []*Partition          // logs that had a read error at startup
+}
+
+// SetDirs replaces the table's one directory. It must be called before any other method.
+func (t *Table) SetDirs(dirs []*logdir.Dir) {
+	t.dirs = nil
+	for _, d := range dirs {
+		dir := &directory{Dir: d, table: t, staleResults: map[storage.LogID]int{}}
+		d.Logs, t.dirs = dir, append(t.dirs, dir)
+	}
+}
+
+func (t *Table) dirOf(p *Partition) *directory { return t.dirs[p.dir] }
+
+// spaceOf returns the free space of the disk that holds a partition.
+func (t *Table) spaceOf(p *Partition) *diskspace.Monitor { return &t.dirs[p.dir].Space }
+
+// submit queues a job that changes a partition's log.
+func (t *Table) submit(p *Partition, j job.Job, out *Out) { t.submitUsing(p, j, batchUse{}, out) }
+
+// submitUsing is submit for a job that may use the batch of a produce request.
+func (t *Table) submitUsing(p *Partition, j job.Job, use batchUse, out *Out) {
+	d := t.dirOf(p)
+	if a, ok := j.(job.Append); ok {
+		if d.Space.Issued(diskCost(a.Batches)); !a.Fetched {
+			d.pinned = append(d.pinned, use)
+		}
+	}
+	out.Jobs = append(out.Jobs, job.In(p.dir, j))
+}
+
+// discardStale reports whether a job result belongs to a replica that was dropped, and
+// counts it. The broker may have a new replica of the partition by now.
+func (d *directory) discardStale(id storage.LogID) bool {
+	n := d.staleResults[id]
+	switch {
+	case n == 0:
+		return false
+	case n == 1:
+		delete(d.staleResults, id)
+	default:
+		d.staleResults[id] = n - 1
+	}
+	assert.Reached("partition: job result for a removed replica")
+	return true
+}
+
+// filesPinned reports whether a log is still unreadable. Until it is reset or deleted the
+// store removes no file, so compaction would only use more space.
+func (d *directory) filesPinned() bool {
+	for len(d.unreadable) > 0 {
+		if p := d.unreadable[0]; p.offline != nil && d.table.partition(p.log()) == p {
+			return true
+		}
+		d.unreadable = d.unreadable[1:]
+	}
+	return false
+}
+
+// InUse implements logdir.Logs.
+func (d *directory) InUse(id storage.LogID) (written, writing bool) {
+	if p := d.table.partition(id); p != nil && p.dir == d.Index {
+		return p.replica.OnDisk() > 0, p.replica.LogEnd() > 0
+	}
+	return false, false
+}
+
+// FileDeleteDelay implements logdir.Logs. A log that is not open gets the broker's default.
+func (d *directory) FileDeleteDelay(id storage.LogID) time.Duration {
+	if delay, ok := d.table.FileDeleteDelay(id); ok {
+		return delay
+	}
+	return d.table.maintenance.fileDeleteDelay
+}

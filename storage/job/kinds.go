@@ -1,0 +1,137 @@
+package job
+
+import (
+	"errors"
+
+	"github.com/pawlbroker/pawl/storage"
+)
+
+// Each kind of job declares its I/O queue here, and the errors that leave the store usable. A job
+// of Reads survives every error; any other without a survives method survives none.
+
+func (Recover) Lane() Lane { return Logs }
+
+func (Append) Lane() Lane         { return Logs }
+func (Append) survives() errorSet { return logErrors }
+
+func (Truncate) Lane() Lane         { return Logs }
+func (Truncate) survives() errorSet { return logErrors }
+
+func (Reset) Lane() Lane         { return Logs }
+func (Reset) survives() errorSet { return logErrors }
+
+func (RaiseStart) Lane() Lane         { return Logs }
+func (RaiseStart) survives() errorSet { return logErrors }
+
+func (Roll) Lane() Lane         { return Logs }
+func (Roll) survives() errorSet { return logErrors }
+
+func (Resume) Lane() Lane         { return Logs }
+func (Resume) survives() errorSet { return logErrors }
+
+func (Delete) Lane() Lane         { return Logs }
+func (Delete) survives() errorSet { return noSpace | unknownLog }
+
+func (Flush) Lane() Lane { return Logs }
+
+func (Upgrade) Lane() Lane { return Logs }
+
+func (BeginCheckpoint) Lane() Lane         { return Logs }
+func (BeginCheckpoint) survives() errorSet { return noSpace }
+
+func (FinishCheckpoint) Lane() Lane         { return Background }
+func (FinishCheckpoint) survives() errorSet { return noSpace }
+
+func (Close) Lane() Lane         { return Logs }
+func (Close) survives() errorSet { return noSpace }
+
+func (SaveQuorum) Lane() Lane         { return Quorum }
+func (SaveQuorum) survives() errorSet { return noSpace }
+
+func (Compact) Lane() Lane         { return Background }
+func (Compact) survives() errorSet { return logErrors }
+
+func (Swap) Lane() Lane         { return Logs }
+func (Swap) survives() errorSet { return noSpace | gone }
+
+func (StopCompaction) Lane() Lane { return Background }
+
+func (CopyTail) Lane() Lane         { return Background }
+func (CopyTail) survives() errorSet { return rewriteErrors | corrupt }
+
+func (Split) Lane() Lane         { return Logs }
+func (Split) survives() errorSet { return rewriteErrors }
+
+func (Patch) Lane() Lane         { return Logs }
+func (Patch) survives() errorSet { return rewriteErrors }
+
+func (Rewrite) Lane() Lane         { return Background }
+func (Rewrite) survives() errorSet { return rewriteErrors }
+
+func (SwapRewrite) Lane() Lane         { return Logs }
+func (SwapRewrite) survives() errorSet { return rewriteErrors }
+
+func (StopRewrite) Lane() Lane { return Background }
+
+func (Read) Lane() Lane        { return Reads }
+func (Lookup) Lane() Lane      { return Reads }
+func (Load) Lane() Lane        { return Reads }
+func (Space) Lane() Lane       { return Reads }
+func (Scrub) Lane() Lane       { return Reads }
+func (Recompress) Lane() Lane  { return Reads }
+func (FindInvalid) Lane() Lane { return Reads }
+func (FindExpired) Lane() Lane { return Reads }
+func (Inspect) Lane() Lane     { return Reads }
+func (ReadCopy) Lane() Lane    { return Reads }
+
+// errorSet is a set of storage errors.
+type errorSet uint8
+
+const (
+	noSpace errorSet = 1 << iota
+	notNext
+	unread
+	gone
+	unknownLog
+	corrupt
+
+	logErrors     = noSpace | notNext | unread | corrupt
+	rewriteErrors = noSpace | unread | gone
+)
+
+func (s errorSet) has(err error) bool {
+	is := func(member errorSet, target error) bool { return s&member != 0 && errors.Is(err, target) }
+	return is(noSpace, storage.ErrNoSpace) || is(notNext, storage.ErrNotNext) || is(unread, storage.ErrUnread) ||
+		is(gone, storage.ErrGone) || is(unknownLog, storage.ErrUnknownLog) || s&corrupt != 0 && errors.As(err, new(*storage.DamageError))
+}
+
+// Fatal reports whether the job has failed in a way that leaves the state of its directory
+// unknown. No later write to that directory can be trusted.
+func (r *Result) Fatal() bool {
+	if r.Err == nil || r.Job.Lane() == Reads {
+		return false
+	}
+	j, ok := r.Job.(interface{ survives() errorSet })
+	return !ok || !j.survives().has(r.Err)
+}
+
+// DropsSegments returns the log of a job that may leave files for the next checkpoint to remove.
+func DropsSegments(j Job) (storage.LogID, bool) {
+	switch j := j.(type) {
+	case Truncate:
+		return j.Log, true
+	case Reset:
+		return j.Log, true
+	case RaiseStart:
+		return j.Log, true
+	case Delete:
+		return j.Log, true
+	case Swap:
+		return j.Log, true
+	case SwapRewrite:
+		return j.Log, true
+	case Split: // its checkpoint may have replaced a running one, and then failed
+		return j.Log, true
+	}
+	return storage.LogID{}, false
+}

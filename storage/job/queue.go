@@ -1,0 +1,85 @@
+package job
+
+import "slices"
+
+// Limits on overlapping commit groups. A write shares the next sync only if its group has begun,
+// so many small groups must fit.
+const (
+	// MaxFlights is how many commit groups may be in flight.
+	MaxFlights = 32
+	// MaxLargeFlights is how many groups that sync their segments may be in flight when
+	// another group begins.
+	MaxLargeFlights = 4
+)
+
+// Queue schedules the jobs of one ordered I/O queue. Commit groups overlap within the limits above,
+// and any other job waits until all of them have finished. It does no I/O and no locking, so the
+// production host and the simulator both use it. The zero Queue is empty.
+//
+// A worker calls Take, and then either begins a commit group and calls Began, or calls RunsAlone.
+type Queue struct {
+	jobs     []Job
+	inFlight []bool // whether each commit group is large, oldest first
+	large    int    // how many of them are
+	waitsFor waitReason
+}
+
+type waitReason uint8
+
+const (
+	nothing waitReason = iota
+	oneCommit
+	allCommits
+)
+
+// Add appends jobs to the queue.
+func (q *Queue) Add(jobs ...Job) { q.jobs = append(q.jobs, jobs...) }
+
+// Runnable reports whether a worker should call Take.
+func (q *Queue) Runnable() bool { return len(q.jobs) > 0 && q.waitsFor == nothing }
+
+// Idle reports whether no job is queued and no commit group is in flight.
+func (q *Queue) Idle() bool { return len(q.jobs)+len(q.inFlight) == 0 }
+
+// Take removes and returns all queued jobs. It returns none if no commit group may begin.
+func (q *Queue) Take() []Job {
+	if len(q.jobs) > 0 && (len(q.inFlight) == MaxFlights || q.large > MaxLargeFlights) {
+		q.waitsFor = oneCommit
+		return nil
+	}
+	jobs := q.jobs
+	q.jobs = nil
+	return jobs
+}
+
+// Began records that a prefix of the taken jobs is in flight as a commit group, and puts the rest
+// back.
+func (q *Queue) Began(large bool, rest []Job) {
+	if q.inFlight = append(q.inFlight, large); large {
+		q.large++
+	}
+	q.putBack(rest)
+}
+
+// RunsAlone reports whether taken jobs that cannot overlap with commit groups may run now. If not,
+// it puts them back.
+func (q *Queue) RunsAlone(jobs []Job) bool {
+	if len(q.inFlight) == 0 {
+		return true
+	}
+	q.waitsFor = allCommits
+	q.putBack(jobs)
+	return false
+}
+
+// Finished records that the oldest commit group has finished.
+func (q *Queue) Finished() {
+	if q.inFlight[0] {
+		q.large--
+	}
+	if q.inFlight = slices.Delete(q.inFlight, 0, 1); q.waitsFor == oneCommit || len(q.inFlight) == 0 {
+		q.waitsFor = nothing
+	}
+}
+
+func (q *Queue) putBack(jobs []Job) { q.jobs = slices.Insert(q.jobs, 0, jobs...) }
