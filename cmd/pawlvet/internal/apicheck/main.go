@@ -2,8 +2,8 @@
 // exits with 1 if the second is incompatible with the first, and with 2 if it
 // cannot load either.
 //
-// The rules are apidiff's, with two exceptions: a type may move to another package
-// if it leaves an alias, and the constants listed in counts may grow.
+// The rules are apidiff's, with three exceptions: a type may move to another package
+// if it leaves an alias, an internal package may move, and the constants listed in counts may grow.
 package main
 
 import (

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"go/token"
 	"go/types"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // move is a current type that released names in other packages are aliases of.
@@ -26,9 +28,9 @@ type releasedName struct {
 func findMoves(released, current tree) (moves []*move) {
 	byType := map[*types.TypeName]*move{}
 	for _, path := range slices.Sorted(maps.Keys(released)) {
-		pkg := released[path].Types
+		pkg, now := released[path].Types, current.successor(released, path)
 		for _, name := range pkg.Scope().Names() {
-			before, after := definedType(pkg.Scope().Lookup(name)), definedType(current.lookup(path, name))
+			before, after := definedType(pkg.Scope().Lookup(name)), definedType(current.lookup(now, name))
 			if before == nil || after == nil || !released.defines(before) {
 				continue
 			}
@@ -38,9 +40,9 @@ func findMoves(released, current tree) (moves []*move) {
 				byType[after.Obj()], moves = m, append(moves, m)
 			}
 			m.released = append(m.released, before.Obj())
-			m.names = append(m.names, releasedName{name, pkg, current[path].Types})
+			m.names = append(m.names, releasedName{name, pkg, current[now].Types})
 			// apidiff cannot match a generic type with a generic alias of it.
-			for obj, t := range map[types.Object]*types.Named{pkg.Scope().Lookup(name): before, current.lookup(path, name): after} {
+			for obj, t := range map[types.Object]*types.Named{pkg.Scope().Lookup(name): before, current.lookup(now, name): after} {
 				if alias := obj.(*types.TypeName); alias.IsAlias() && t.TypeParams().Len() > 0 {
 					*alias = *types.NewTypeName(alias.Pos(), alias.Pkg(), name, t)
 				}
@@ -48,8 +50,26 @@ func findMoves(released, current tree) (moves []*move) {
 		}
 	}
 	return slices.DeleteFunc(moves, func(m *move) bool {
-		return !slices.ContainsFunc(m.names, func(n releasedName) bool { return n.after != m.current.Pkg() })
+		return !slices.ContainsFunc(m.names, func(n releasedName) bool { return n.after != m.current.Pkg() || n.before.Path() != n.after.Path() })
 	})
+}
+
+// successor returns the current path of a released package. No user can import an internal one, so
+// it may have moved to the only new package that has all its exported types.
+func (t tree) successor(released tree, path string) string {
+	if t[path] != nil || !strings.Contains("/"+path+"/", "/internal/") {
+		return path
+	}
+	scope := released[path].Types.Scope()
+	candidates := slices.DeleteFunc(slices.Sorted(maps.Keys(t)), func(other string) bool {
+		return released[other] != nil || slices.ContainsFunc(scope.Names(), func(name string) bool {
+			return token.IsExported(name) && definedType(scope.Lookup(name)) != nil && t.lookup(other, name) == nil
+		})
+	})
+	if len(candidates) != 1 {
+		return path
+	}
+	return candidates[0]
 }
 
 func (t tree) defines(named *types.Named) bool {
@@ -87,6 +107,10 @@ func definedType(obj types.Object) *types.Named {
 // undo gives the type one qualified name in both trees, for the comparison of
 // the released package before. It prefers a name in that package.
 func (m *move) undo(before *types.Package) {
+	if n := m.names[0]; n.before.Path() != n.after.Path() { // an internal package has moved
+		*m.released[0] = *types.NewTypeName(m.released[0].Pos(), n.after, n.name, m.released[0].Type())
+		return
+	}
 	home := m.names[max(0, slices.IndexFunc(m.names, func(n releasedName) bool { return n.before == before }))]
 	for _, obj := range m.released {
 		*obj = *types.NewTypeName(obj.Pos(), home.before, home.name, obj.Type())
