@@ -5,14 +5,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
 )
 
 func init() { handle(handleAlterReplicaLogDirs) }
 
-// handleAlterReplicaLogDirs confirms that replicas are in the node's only data directory
-// (KIP-113). The rollback files of kafka-reassign-partitions name each replica's directory.
+// handleAlterReplicaLogDirs queues moves of replicas between the node's data directories
+// (KIP-113), and responds without waiting for them. DescribeLogDirs shows their progress.
 // If a partition occurs more than once, the last occurrence counts.
 func handleAlterReplicaLogDirs(n *Node, r *Request, req *kmsg.AlterReplicaLogDirsRequest) {
 	type partition struct {
@@ -34,7 +37,7 @@ func handleAlterReplicaLogDirs(n *Node, r *Request, req *kmsg.AlterReplicaLogDir
 				}
 				result := &resp.Topics[topicAt[t.Topic]]
 				result.Partitions = append(result.Partitions, kmsg.AlterReplicaLogDirsResponseTopicPartition{
-					Partition: index, ErrorCode: wire.Code(checkReplicaDir(n, dir.Dir, t.Topic, index)),
+					Partition: index, ErrorCode: wire.Code(n.moveReplica(dir.Dir, t.Topic, index)),
 				})
 			}
 		}
@@ -42,8 +45,9 @@ func handleAlterReplicaLogDirs(n *Node, r *Request, req *kmsg.AlterReplicaLogDir
 	n.reply(r.Caller, resp)
 }
 
-func checkReplicaDir(n *Node, dir, topic string, index int32) error {
-	if dir != n.cfg.DataDir {
+func (n *Node) moveReplica(path, topic string, index int32) error {
+	to := slices.IndexFunc(n.dirs.All, func(d *logdir.Dir) bool { return d.Path == path && !d.MetadataOnly })
+	if to < 0 {
 		return wire.ErrLogDirNotFound
 	}
 	t, ok := n.Image().Topic(topic)
@@ -55,6 +59,8 @@ func checkReplicaDir(n *Node, dir, topic string, index int32) error {
 		return metadata.ErrUnknownTopic
 	case !slices.Contains(p.Replicas, n.cfg.ID):
 		return metadata.ErrReplicaNotAvailable
+	case n.Image().Offline(n.cfg.ID, p):
+		return wire.ErrStorage
 	}
-	return nil
+	return n.table.Move(storage.LogID{Topic: t.ID, Partition: index}, job.Dir(to), n.moment(), &n.out)
 }

@@ -9,7 +9,7 @@ import (
 
 func init() { handle(handleDescribeLogDirs) }
 
-// handleDescribeLogDirs adds the data directory's path, which the partitions do not know.
+// handleDescribeLogDirs adds whether the broker is cordoned.
 // It also answers health requests, which travel in this API.
 func handleDescribeLogDirs(n *Node, r *Request, _ *kmsg.DescribeLogDirsRequest) {
 	if n.monitor != nil && health.IsRequest(r.Body) {

@@ -7,7 +7,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/storage"
-	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
@@ -22,11 +21,16 @@ func (n *Node) joined() {
 		n.applyBrokerConfig()
 		n.table.SetImage(c.image())
 		n.observeLevel()
-		n.markMissingLogs()
+		n.dirs.MarkMissingLogs(c.image())
 		for p := range c.image().PartitionsOf(n.cfg.ID) {
 			n.assign(p)
 		}
-		n.dropStrays()
+		n.dirs.DropStrays(c.image())
+		n.dirs.ImageChanged()
+		if len(n.dirs.All) > 1 && c.image().FeatureLevel() < metadata.LevelLogDirs && !c.image().NeverRestarted() {
+			n.log(slog.LevelWarn, "the directories after the first get no replicas until the feature level is raised; run pawl cluster upgrade",
+				slog.Int("needed", int(metadata.LevelLogDirs)))
+		}
 		c.coordinators.setImage(c.image(), metadata.Delta{})
 		n.monitorApplied(nil)
 		n.authorization.imageChanged(metadata.Delta{})
@@ -57,14 +61,17 @@ func (n *Node) applyDelta(d metadata.Delta) {
 		n.applyBrokerConfig()
 	}
 	n.table.SetImage(c.image())
+	n.table.CompleteMove(&n.out)
+	n.dirs.ImageChanged()
 	n.observeLevel()
-	if len(d.Brokers) > 0 {
+	if len(d.Brokers)+len(d.LogDirs) > 0 {
 		n.updateBrokers()
 	}
 	for _, t := range d.Deleted {
 		n.table.Deleted(t.Name)
 		for i := range t.Partitions {
 			n.table.Drop(storage.LogID{Topic: t.ID, Partition: i}, true, metadata.ErrUnknownTopic, at, &n.out)
+			n.dirs.Forget(storage.LogID{Topic: t.ID, Partition: i})
 		}
 	}
 	if len(d.Partitions) > 0 {
@@ -72,6 +79,9 @@ func (n *Node) applyDelta(d metadata.Delta) {
 	}
 	for _, p := range d.Partitions {
 		n.assign(p)
+	}
+	if d.FeatureLevel != 0 || slices.Contains(d.LogDirs, n.cfg.ID) {
+		n.assignWaiting()
 	}
 	configured := slices.Values(d.Configured)
 	if len(d.BrokerConfigs) > 0 {
@@ -112,7 +122,20 @@ func (n *Node) assign(p *metadata.Partition) {
 	}
 	if !slices.Contains(p.Replicas, n.cfg.ID) {
 		n.table.Drop(id, true, metadata.ErrUnknownTopic, n.moment(), &n.out)
+		n.dirs.Forget(id)
 		return
+	}
+	if n.table.Misplaced(id) {
+		n.table.Drop(id, true, metadata.ErrUnknownTopic, n.moment(), &n.out)
+	}
+	var dir job.Dir
+	var recovered *storage.RecoveredLog
+	if !n.table.IsOpen(id) {
+		d, rec := n.dirs.Open(image, id)
+		if d == nil {
+			return
+		}
+		dir, recovered = d.Index, rec
 	}
 	minISR := image.EffectiveMinISR(p)
 	if len(p.ELR) > 0 {
@@ -120,29 +143,20 @@ func (n *Node) assign(p *metadata.Partition) {
 		// p had. Nothing may be committed without the eligible leaders.
 		minISR = max(minISR, len(p.ISR)+1)
 	}
-	n.table.Assign(partition.Assignment{Topic: n.partitionTopic(t), Partition: p, MinISR: minISR}, n.recovered[id], n.moment(), &n.out)
-	delete(n.recovered, id)
+	n.table.Assign(partition.Assignment{Topic: n.partitionTopic(t), Partition: p, MinISR: minISR, Dir: dir}, recovered, n.moment(), &n.out)
+}
+
+// assignWaiting opens the replicas whose directories have become known.
+func (n *Node) assignWaiting() {
+	for _, id := range n.dirs.Waiting() {
+		if p, ok := n.Image().Partition(id.Topic, id.Partition); ok {
+			n.assign(p)
+		}
+	}
 }
 
 // updateBrokers passes the image's brokers and this broker's epoch to the table.
 func (n *Node) updateBrokers() {
 	c := &n.cluster
 	n.table.SetBrokers(n.cfg.ID, c.member.Epoch(), partition.Brokers(c.image()), n.moment(), &n.out)
-}
-
-// dropStrays deletes the recovered logs of deleted topics, and of partitions that were
-// reassigned to other nodes. It keeps the logs of topics that the image does not know: the
-// metadata may have been lost, and wasting space is better than deleting records.
-func (n *Node) dropStrays() {
-	image := n.cluster.image()
-	for _, id := range sortedLogs(n.recovered) {
-		_, known := image.Partition(id.Topic, id.Partition) // if so, it is assigned elsewhere: assign has taken the local replicas
-		if known || image.Deleted(id.Topic) {
-			assert.Reached("broker: log of a deleted topic removed at start")
-			n.out.Jobs = append(n.out.Jobs, job.Delete{Log: id})
-		} else {
-			n.log(slog.LevelWarn, "keeping a stray log of an unknown topic; it is not served", slog.String("log", id.String()))
-		}
-	}
-	clear(n.recovered)
 }

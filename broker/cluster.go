@@ -1,10 +1,6 @@
 package broker
 
 import (
-	"fmt"
-	"maps"
-	"slices"
-
 	"github.com/pawlbroker/pawl/broker/fetcher"
 	"github.com/pawlbroker/pawl/broker/forward"
 	"github.com/pawlbroker/pawl/broker/membership"
@@ -12,7 +8,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/office"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -66,55 +61,6 @@ func (c *cluster) image() metadata.Image {
 // expire now. See membership.Member.ClusterTime.
 func (n *Node) ClusterTime() (record.Timestamp, bool) {
 	return n.cluster.member.ClusterTime(n.env.Clock.Now())
-}
-
-// restoreCluster restores the metadata log from the recovered state, and starts the monitor
-// and the broker's registration.
-func (n *Node) restoreCluster(rec *storage.Recovered) {
-	c := &n.cluster
-	cfg := n.cfg.office()
-	cfg.Quorum.NoBootstrap = slices.ContainsFunc(rec.Logs, func(l storage.RecoveredLog) bool { return l.ID != storage.MissingLogs() })
-	o, err := office.New(cfg, n.env.Rand, rec.Quorum, &c.officeOut)
-	if err != nil {
-		n.stop(fmt.Errorf("metadata log: %w", err))
-		return
-	}
-	c.office = o
-	if err := n.checkMetadataLoss(rec); err != nil {
-		n.stop(err)
-		return
-	}
-	n.updatePeers()
-	n.startMonitor(rec.Clean)
-	n.meters.quorum.Restored(n.Quorum().LastIndex())
-	var damaged []storage.LogID
-	for _, id := range sortedLogs(n.recovered) {
-		// An incomplete log is reported once it is open. That never removes the last eligible
-		// replica, which can then repair itself from the others.
-		if l := n.recovered[id]; l.Damage != nil && !l.Incomplete && id != storage.MissingLogs() {
-			damaged = append(damaged, id)
-		}
-	}
-	c.member.Recovered(o.Directory(), damagedLogs(damaged), rec.Clean, n.env.Clock.Now(), &c.memberOut)
-}
-
-// damagedLogs converts log ids to the form in which they are reported to the controller.
-func damagedLogs(ids []storage.LogID) []wire.DamagedLog {
-	var logs []wire.DamagedLog
-	for _, id := range ids {
-		logs = append(logs, wire.DamagedLog{Topic: id.Topic, Index: id.Partition})
-	}
-	return logs
-}
-
-func sortedLogs(m map[storage.LogID]*storage.RecoveredLog) []storage.LogID {
-	//pawl:total-order ids are the keys of a map
-	return slices.SortedFunc(maps.Keys(m), func(a, b storage.LogID) int {
-		if a.Less(b) {
-			return -1
-		}
-		return 1
-	})
 }
 
 // DirectoryID identifies the node's data directory in the metadata quorum (KIP-853). The

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -23,6 +24,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -37,8 +39,15 @@ type Config struct {
 	// the address that it connected to. Kafka: advertised.listeners.
 	Host string
 	Port int32
-	// DataDir is the path of the data directory, for messages and responses. Kafka: log.dirs.
+	// DataDir is the path of the data directory that holds the metadata log, for messages and
+	// responses. Kafka: metadata.log.dir, or the first of log.dirs.
 	DataDir string
+	// DataDirID identifies that directory. It is needed once a node has had MoreDirs.
+	DataDirID metadata.DirID
+	// MetadataOnly keeps new replicas out of DataDir. It needs MoreDirs.
+	MetadataOnly bool
+	// MoreDirs are the other data directories, from job.Dir 1 on.
+	MoreDirs []Dir
 	// Rack is the node's rack, or empty. Kafka: broker.rack.
 	Rack string
 	// PeerHost and PeerPort are the address advertised to other nodes. If PeerPort is 0, other
@@ -86,6 +95,14 @@ type Config struct {
 	Monitor health.Options
 }
 
+// Dir is a data directory other than the first.
+type Dir struct {
+	Path string
+	ID   metadata.DirID // zero only with a Failure
+	// Failure, unless it is empty, is why the host cannot use the directory. It then gets no jobs.
+	Failure string
+}
+
 // DefaultConfig returns the configuration of a single-node cluster.
 func DefaultConfig(id metadata.NodeID, clusterID string) Config {
 	return Config{
@@ -117,6 +134,9 @@ func (c Config) Validate() error {
 		return fmt.Errorf("maximum producer epoch %d, want 0 to %d", c.MaxProducerEpoch, transaction.MaxEpoch)
 	case c.Membership.Lease > controller.LongestLease:
 		return fmt.Errorf("lease of %v, want at most %v, after which the controller may fence the broker", c.Membership.Lease, controller.LongestLease)
+	}
+	if err := c.validateDirs(); err != nil {
+		return err
 	}
 	for _, u := range c.BootstrapUsers {
 		if max(len(u.Salt), len(u.StoredKey), len(u.ServerKey)) > secret.MaxBytes {
@@ -230,4 +250,26 @@ func (c Config) peerAddress() string {
 		return ""
 	}
 	return fmt.Sprintf("%s:%d", c.PeerHost, c.PeerPort)
+}
+
+func (c Config) validateDirs() error {
+	switch {
+	case len(c.MoreDirs) >= job.MaxDirs:
+		return fmt.Errorf("%d data directories, want at most %d", 1+len(c.MoreDirs), job.MaxDirs)
+	case len(c.MoreDirs) == 0 && c.MetadataOnly:
+		return errors.New("no data directory accepts replicas")
+	case len(c.MoreDirs) > 0 && c.DataDirID == metadata.DirID{}:
+		return fmt.Errorf("data directory %s has no id", c.DataDir)
+	}
+	paths := map[metadata.DirID]string{c.DataDirID: c.DataDir}
+	for _, d := range c.MoreDirs {
+		switch other, repeated := paths[d.ID]; {
+		case d.ID == metadata.DirID{} && d.Failure == "":
+			return fmt.Errorf("data directory %s has no id", d.Path)
+		case d.ID != metadata.DirID{} && repeated:
+			return fmt.Errorf("data directories %s and %s have the same id: one is a copy of the other", other, d.Path)
+		}
+		paths[d.ID] = d.Path
+	}
+	return nil
 }

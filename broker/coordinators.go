@@ -164,8 +164,13 @@ func (cs *coordinators) append(topic string, index int32, b record.Batch, done f
 func (cs *coordinators) takeResults(out *partition.Out) bool {
 	reads, appended := out.Reads, out.Appended
 	out.Reads, out.Appended = nil, nil
-	confirmed := out.Confirmed
-	out.Confirmed = nil
+	confirmed, unavailable := out.Confirmed, out.Unavailable
+	out.Confirmed, out.Unavailable = nil, nil
+	for _, u := range unavailable {
+		if c := cs.byTopic(u.Topic); c != nil {
+			c.Unavailable(u.Partition, cs.node.moment(), &c.out)
+		}
+	}
 	for _, got := range confirmed {
 		for _, c := range cs.list {
 			if c.Topic() == got.Topic {
@@ -183,7 +188,7 @@ func (cs *coordinators) takeResults(out *partition.Out) bool {
 		delete(cs.appends, a.ID)
 		done(a.Err)
 	}
-	return len(confirmed)+len(reads)+len(appended) > 0
+	return len(unavailable)+len(confirmed)+len(reads)+len(appended) > 0
 }
 
 // loadDone takes the result of a job.Load. The partition learns of an unreadable log.

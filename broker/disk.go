@@ -6,21 +6,9 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
-	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 )
-
-// openDirs creates the node's directories and submits their recovery.
-func (n *Node) openDirs() {
-	cfg := &n.cfg
-	n.dirs = []*logdir.Dir{logdir.New(logdir.Config{
-		Path: cfg.DataDir, CheckpointBytes: cfg.CheckpointBytes,
-		MinStall: 2 * cfg.millis("pawl.session.min.timeout.ms"), MaxStall: cfg.millis("broker.session.timeout.ms"),
-	}, logdir.Env{Submit: n.env.Disk.Submit, Now: n.env.Clock.Now, Log: n.log})}
-	n.table.SetDirs(n.dirs)
-	n.table.SetFileDeleteDelay(cfg.Broker)
-	n.dirs[0].Submit(job.Recover{Now: n.env.Clock.Wall(), Salvage: n.env.Peers != nil, ReplaceCorruptQuorum: cfg.hasOtherVoters()})
-}
 
 // submit hands the table's jobs to their directories. A follower alternates appends and log
 // start changes; moving the latter behind the appends lets each kind share a sync.
@@ -29,7 +17,7 @@ func (n *Node) submit(jobs []job.Job) {
 	submitRaises := func() {
 		for _, j := range raises {
 			dir, j := job.Unwrap(j)
-			n.dirs[dir].Submit(j)
+			n.dirs.All[dir].Submit(j)
 		}
 		raises = raises[:0]
 	}
@@ -43,21 +31,26 @@ func (n *Node) submit(jobs []job.Job) {
 		default:
 			submitRaises()
 		}
-		n.dirs[dir].Submit(j)
+		n.dirs.All[dir].Submit(j)
 	}
 	submitRaises()
 }
 
 // jobDone passes a job's result to its directory and to the component that submitted the job. An
-// error that leaves the state of the disk unknown stops the node: a failed sync is never retried.
+// error that leaves the state of a disk unknown takes its directory offline: a failed sync is never
+// retried.
 func (n *Node) jobDone(res job.Result) {
-	if n.dirs[res.Dir].Done(&res); res.Fatal() {
-		n.stop(fmt.Errorf("disk: %v: %w", res.Job, adviseMetadataLoss(n.adviseSalvage(res))))
-		return
+	d := n.dirs.All[res.Dir]
+	if d.Done(&res); res.Fatal() && d.Online() {
+		if n.failDir(d, fmt.Errorf("%v: %w", res.Job, adviseMetadataLoss(adviseSalvage(res, d.Path)))); n.phase == stopped {
+			return
+		}
 	}
 	switch j := res.Job.(type) {
 	case job.Recover:
-		n.recover(res.Recovered)
+		if n.recoveries[res.Dir] = res.Recovered; n.arrived(res.Dir) {
+			n.recover()
+		}
 	case job.Load:
 		n.cluster.coordinators.loadDone(res)
 	case job.SaveQuorum:
@@ -65,21 +58,56 @@ func (n *Node) jobDone(res job.Result) {
 			n.quorumSaved(res.Err)
 		}
 	case job.Close:
-		if res.Err != nil {
-			n.log(slog.LevelWarn, "no space for the clean-shutdown marker; the next start replays the journal")
+		if res.Err != nil && d.Online() {
+			n.log(slog.LevelWarn, "no space for the clean-shutdown marker; the next start replays the journal", d.Attr())
 		}
-		n.stop(nil)
+		if n.arrived(res.Dir) {
+			n.stop(nil)
+		}
 	case job.Space:
-		n.table.Done(res, n.moment(), &n.out)
-		n.cluster.member.DiskFull(n.table.Disk().Full, n.env.Clock.Now(), &n.cluster.memberOut)
+		first := !d.Space.Known()
+		if n.table.Done(res, n.moment(), &n.out); first && n.phase < closing {
+			n.assignWaiting()
+		}
+		n.cluster.member.DiskFull(n.dirs.Full(), n.env.Clock.Now(), &n.cluster.memberOut)
 	default:
 		n.table.Done(res, n.moment(), &n.out)
 	}
 }
 
+// arrived removes a directory from n.awaited, and reports whether it was the last.
+func (n *Node) arrived(dir job.Dir) bool {
+	n.awaited = slices.DeleteFunc(n.awaited, func(other job.Dir) bool { return other == dir })
+	return len(n.awaited) == 0
+}
+
+// failDir takes a directory offline and closes its replicas. The node stops if the directory has
+// the metadata log, or was the last one for replicas.
+func (n *Node) failDir(d *logdir.Dir, err error) {
+	if d.Index == 0 {
+		n.stop(fmt.Errorf("disk: %w", err))
+		return
+	}
+	d.Fail(err)
+	if len(slices.Collect(n.dirs.ForReplicas)) == 0 {
+		n.stop(fmt.Errorf("disk: all of log.dirs are offline; %s: %w", d.Path, err))
+		return
+	}
+	assert.Reached("broker: data directory taken offline")
+	closed := n.table.CloseDir(d.Index, n.moment(), &n.out)
+	for _, id := range closed {
+		n.dirs.Close(id)
+	}
+	n.log(slog.LevelError, "data directory is offline, and so are its replicas; repair or replace the disk, and restart the node",
+		d.Attr(), slog.Int("replicas", len(closed)), slog.String("err", err.Error()))
+	if n.phase < closing {
+		n.assignWaiting()
+	}
+}
+
 // beginCheckpoints begins the checkpoints that are due.
 func (n *Node) beginCheckpoints() {
-	for _, d := range n.dirs {
+	for _, d := range n.dirs.All {
 		if d.CheckpointDue() {
 			d.BeginCheckpoint(n.Image().FeatureLevel(), n.moment())
 		}
@@ -88,25 +116,10 @@ func (n *Node) beginCheckpoints() {
 
 // observeLevel passes the feature level to the directories.
 func (n *Node) observeLevel() {
-	for _, d := range n.dirs {
+	for _, d := range n.dirs.All {
 		d.ObserveLevel(n.Image().FeatureLevel())
 	}
 }
 
 // diskStalled reports whether writes to some directory have stopped completing.
-func (n *Node) diskStalled() bool { return slices.ContainsFunc(n.dirs, (*logdir.Dir).Stalled) }
-
-// recover handles the result of job.Recover and enters the joining phase.
-func (n *Node) recover(rec *storage.Recovered) {
-	for i := range rec.Logs {
-		n.recovered[rec.Logs[i].ID] = &rec.Logs[i]
-	}
-	n.logSalvage(rec)
-	n.log(slog.LevelInfo, "recovered", slog.Int("logs", len(rec.Logs)), slog.Bool("clean", rec.Clean),
-		slog.Int64("replayed_bytes", rec.Bytes), slog.Int64("replayed_groups", rec.Groups))
-	n.phase = joining
-	n.restoreCluster(rec)
-	if rec.Groups > 0 { // the replayed commit groups may have deleted segments
-		n.dirs[0].Replayed()
-	}
-}
+func (n *Node) diskStalled() bool { return slices.ContainsFunc(n.dirs.All, (*logdir.Dir).Stalled) }

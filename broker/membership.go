@@ -27,6 +27,9 @@ func (mc membershipComponent) response(r PeerReply) {
 func (mc membershipComponent) flush() bool {
 	n := mc.node
 	c := &n.cluster
+	if n.dirs.Changed() {
+		n.reportDirs()
+	}
 	out := c.memberOut
 	c.memberOut = membership.Out{}
 	for _, call := range out.Calls {
@@ -52,6 +55,12 @@ func (mc membershipComponent) flush() bool {
 		n.stop(out.Err)
 	}
 	return out.Lease != nil || out.Joined || out.Released || out.Err != nil || len(out.Calls)+len(out.Lines) > 0
+}
+
+// reportDirs passes the state of the data directories to the next registration or heartbeat.
+func (n *Node) reportDirs() {
+	report, pending := n.dirs.Report(n.Image())
+	n.cluster.member.ReportDirs(report, pending, n.env.Clock.Now(), &n.cluster.memberOut)
 }
 
 // updatePeers passes the addresses of all known nodes to the host.

@@ -35,16 +35,10 @@ func adviseMetadataLoss(err error) error {
 
 // checkMetadataLoss reports a metadata log that did not survive, before anything is saved.
 // An error means that the node must stop.
-func (n *Node) checkMetadataLoss(rec *storage.Recovered) error {
+func (n *Node) checkMetadataLoss(rec *storage.Recovered, topics []metadata.TopicID) error {
 	c := &n.cluster
-	var topics []metadata.TopicID
-	for _, l := range rec.Logs {
-		if l.ID != storage.MissingLogs() {
-			topics = append(topics, l.ID.Topic)
-		}
-	}
 	if len(topics) > 0 && c.office.Lone() && !c.office.Log().KnowsTopics(topics) {
-		return fmt.Errorf("the metadata log in %s is missing or truncated: it has no topic, but the directory has %d partition logs; %s",
+		return fmt.Errorf("the metadata log in %s is missing or truncated: it has no topic, but the node has %d partition logs; %s",
 			path.Join(n.cfg.DataDir, "quorum"), len(topics), soleVoterNextStep)
 	}
 	if d := rec.QuorumDamage; d != nil {
@@ -56,7 +50,7 @@ func (n *Node) checkMetadataLoss(rec *storage.Recovered) error {
 			slog.Int("logs", len(topics)))
 	}
 	// Only a registered node creates logs, so these are from before the new directory id.
-	if b, ok := c.image().Broker(n.cfg.ID); len(topics) > 0 && (!ok || b.Directory != c.office.Directory()) {
+	if b, ok := c.image().Broker(n.cfg.ID); len(topicsOf(rec)) > 0 && (!ok || b.Directory != c.office.Directory()) {
 		assert.Reached("broker: partition logs outlast the metadata log")
 		c.member.KeptLogs()
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
 )
 
 // phase is the stage of a node's life cycle. It only advances, and may skip stages.
@@ -54,9 +55,10 @@ type Node struct {
 	spareReplies []partition.Reply
 
 	table *partition.Table
-	// recovered holds the logs found on disk that the table has not opened yet. It is empty
-	// once the node has served.
-	recovered map[storage.LogID]*storage.RecoveredLog
+	// recoveries holds the results of job.Recover by directory, during the recovering phase.
+	recoveries []*storage.Recovered
+	// awaited has the directories whose job.Recover or job.Close is outstanding.
+	awaited []job.Dir
 	// deferred holds the client requests that wait for the serving phase, in arrival order.
 	deferred []Request
 
@@ -64,7 +66,7 @@ type Node struct {
 	cluster      cluster
 	producerIDs  producerIDAllocator
 	topicCreator topicCreator
-	dirs         []*logdir.Dir // by job.Dir
+	dirs         *logdir.Set
 	meters       *meters
 	monitor      *monitor.Monitor // nil while the node recovers, or if it is off
 
@@ -81,8 +83,7 @@ func New(cfg Config, env Env) *Node {
 	meters := newMeters(&env)
 	n := &Node{
 		cfg: cfg, env: env, meters: meters, logLevel: cfg.Broker.Text("pawl.log.level"),
-		table:     partition.New(cfg.Partition, env.Rand),
-		recovered: make(map[storage.LogID]*storage.RecoveredLog),
+		table: partition.New(cfg.Partition, env.Rand),
 	}
 	n.components = n.newComponents()
 	n.auditor = auditor{node: n, pending: map[Caller]auditedRequest{}}
@@ -128,7 +129,7 @@ func (n *Node) NextWake() clock.Instant {
 		return clock.Never
 	}
 	next := min(n.table.NextWake(), n.nextMonitorTick())
-	for _, d := range n.dirs {
+	for _, d := range n.dirs.All {
 		next = min(next, d.NextWake())
 	}
 	for _, c := range n.running() {
@@ -146,7 +147,7 @@ func (n *Node) wake() {
 	for _, c := range n.running() {
 		c.wake(now)
 	}
-	for _, d := range n.dirs {
+	for _, d := range n.dirs.All {
 		d.Wake(now)
 	}
 	n.wakeMonitor()
@@ -229,13 +230,16 @@ func (n *Node) shutdown() {
 // maybeClose enters the closing phase and closes the store, unless a checkpoint, controller
 // work or compaction is still in flight.
 func (n *Node) maybeClose() {
-	if slices.ContainsFunc(n.dirs, (*logdir.Dir).Checkpointing) || n.cluster.office.Busy() || n.table.Compacting() {
+	if slices.ContainsFunc(n.dirs.All, (*logdir.Dir).Checkpointing) || n.cluster.office.Busy() || n.table.Compacting() {
 		return
 	}
 	n.stopMonitor()
 	n.phase = closing
-	for _, d := range n.dirs {
-		d.Close(n.Image().FeatureLevel(), n.moment())
+	for _, d := range n.dirs.All {
+		if d.Online() {
+			n.awaited = append(n.awaited, d.Index)
+			d.Close(n.Image().FeatureLevel(), n.moment())
+		}
 	}
 }
 

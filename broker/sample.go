@@ -106,6 +106,9 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	m.disk.Sample(&s)
 	s.Disk.Stalled = n.diskStalled()
 	n.table.Sample(&s, detail)
+	for i, d := range n.dirs.All {
+		s.Dirs[i].Stalled = d.Stalled()
+	}
 	if detail&telemetry.WithGroups != 0 {
 		for active := range n.Coordinator().Runtime().Active() {
 			group.ShardOf(active.Shard).Sample(&s)

@@ -65,7 +65,7 @@ func (l *Log) clearMark() { l.setRareState(l.deletedSnapshot(), nil) }
 //
 // The log writer (the job.Logs queue) is the one goroutine at a time that may call Begin, Commit,
 // Truncate, Reset, Since, Delete, RaiseStart, Edit, Swap, Patch, SwapRewrite, Split, Flush,
-// Upgrade, BeginCheckpoint, Close and View. Other goroutines may finish commit groups, in the order
+// Upgrade, Export, Import, BeginCheckpoint, Close and View. Other goroutines may finish commit groups, in the order
 // of their Begin calls. Every method in that list except Begin requires that no group is in flight.
 // FinishCheckpoint, Compact and SaveQuorum may each run on another goroutine. A View may be used on
 // any goroutine.

@@ -180,6 +180,8 @@ func (s *sequence) ineligible(p *metadata.Partition, n metadata.NodeID, epoch me
 		return "not registered"
 	case b.Fenced:
 		return "fenced"
+	case s.image.Offline(n, p):
+		return "offline, with its data directory"
 	case b.InShutdown && !slices.Contains(p.ISR, n):
 		return "shutting down"
 	case epoch != -1 && epoch != b.Epoch:

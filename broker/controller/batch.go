@@ -39,17 +39,17 @@ func (b *batch) find(name partitionName) (*metadata.Topic, *metadata.Partition, 
 	return nil, nil, fmt.Errorf("%w: %s-%d", metadata.ErrUnknownTopic, name.topic, name.index)
 }
 
-// add appends a record, or returns an error if the batch would exceed the limits. The
+// add appends records, or returns an error if the batch would exceed the limits. The
 // caller adds at most one Partition record per partition.
-func (b *batch) add(r metadata.Record) error {
-	if n := len(b.records) + 1; n > b.cfg.MaxRecords {
+func (b *batch) add(records ...metadata.Record) error {
+	if n := len(b.records) + len(records); n > b.cfg.MaxRecords {
 		return fmt.Errorf("%w: the request generates more than %d metadata records", metadata.ErrPolicyViolation, b.cfg.MaxRecords)
 	}
-	size := len(metadata.Encode([]metadata.Record{r}))
+	size := len(metadata.Encode(records))
 	if n := b.bytes + size; n > b.cfg.MaxBytes {
 		return fmt.Errorf("%w: the request generates more than %d bytes of metadata records", metadata.ErrPolicyViolation, b.cfg.MaxBytes)
 	}
-	b.records = append(b.records, r)
+	b.records = append(b.records, records...)
 	b.bytes += size
 	return nil
 }

@@ -109,7 +109,7 @@ func (v *View) describeTopic(t *metadata.Topic, from, limit int32) kmsg.Describe
 		dp.LeaderID, dp.LeaderEpoch = int32(v.leader(p)), int32(p.LeaderEpoch)
 		dp.Replicas, dp.ISR = nodes(p.Replicas), nodes(p.ISR)
 		dp.EligibleLeaderReplicas, dp.LastKnownELR = nodes(p.ELR), nodes(p.LastKnownELR)
-		dp.OfflineReplicas = nodes(v.offline(p.Replicas))
+		dp.OfflineReplicas = nodes(v.offline(p))
 		dt.Partitions = append(dt.Partitions, dp)
 	}
 	return dt

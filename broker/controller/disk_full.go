@@ -25,7 +25,7 @@ func (s *sequence) setDiskFull(b *metadata.Broker, full bool) {
 	amended.DiskFull = full
 	s.preview(&amended)
 	for p := range s.image.PartitionsOf(b.Node) {
-		if diskFull(s.image, p.Leader) {
+		if replicaFull(s.image, p, p.Leader) {
 			s.addChange(p, *p, online)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
 )
 
 // ElectLeaders
@@ -120,7 +121,7 @@ func (b *batch) electPreferred(_ *metadata.Topic, p *metadata.Partition) error {
 	if p.Leader == first {
 		return metadata.ErrElectionNotNeeded
 	}
-	if diskFull(b.image, first) {
+	if replicaFull(b.image, p, first) {
 		return fmt.Errorf("%w: the disk of broker %d is full", metadata.ErrPreferredLeaderNotAvailable, first)
 	}
 	if first == b.image.Demoted() {
@@ -141,13 +142,16 @@ func (b *batch) electUncleanly(_ *metadata.Topic, p *metadata.Partition) error {
 	}
 	q := b.change(p, *p, unclean)
 	if q == nil || q.Leader == metadata.NoNode {
+		if i := slices.IndexFunc(p.Replicas, func(n metadata.NodeID) bool { return active(b.image, n) && b.image.Offline(n, p) }); i >= 0 {
+			return b.electReplica(p, p.Replicas[i])
+		}
 		return fmt.Errorf("%w: the brokers of all replicas, %v, are fenced or shutting down", metadata.ErrEligibleLeadersNotAvailable, p.Replicas)
 	}
 	return b.add(q)
 }
 
 // electReplica makes a replica the leader by an unclean election. If it leads already, only
-// the leader epoch changes.
+// the leader epoch changes. An offline replica starts empty in another directory.
 func (b *batch) electReplica(p *metadata.Partition, node metadata.NodeID) error {
 	switch {
 	case b.image.FeatureLevel() < metadata.LevelRecovery:
@@ -162,6 +166,10 @@ func (b *batch) electReplica(p *metadata.Partition, node metadata.NodeID) error 
 	if node != p.Leader {
 		q.Leader, q.ISR, q.Recovering = node, []metadata.NodeID{node}, true
 		q.ELR, q.Restarted, q.LastKnownELR = nil, nil, nil
+	}
+	if b.image.Offline(node, p) {
+		assert.Reached("controller: unclean election gives up an offline directory's log")
+		return b.add(&metadata.ReplicaDir{Node: node, Topic: p.Topic, Index: p.Index}, &q)
 	}
 	return b.add(&q)
 }

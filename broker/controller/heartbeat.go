@@ -49,11 +49,13 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 	resp.IsCaughtUp = req.CurrentMetadataOffset >= int64(b.ChangedAt())
 	resp.IsFenced = b.Fenced
 	damaged, ok := damagedLogs(&req.UnknownTags)
+	dirs, dirsOK := dirReport(m, &req.UnknownTags)
 	switch {
-	case !ok:
+	case !ok || !dirsOK:
 		resp.ErrorCode = wire.Code(metadata.ErrInvalidRequest)
 	case len(damaged) > 0: // the next heartbeat repeats the broker's other requests
 		s.removeLostReplicas(b.Node, damaged)
+	case s.applyDirReport(b.Node, dirs):
 	case reportsDiskFull(m, req) != b.DiskFull && !req.WantShutdown && !req.WantFence:
 		s.setDiskFull(b, !b.DiskFull)
 	case b.Fenced && req.WantShutdown:
@@ -112,7 +114,7 @@ func (s *sequence) removeLostReplicas(n metadata.NodeID, logs []wire.DamagedLog)
 func (s *sequence) mayReplaceUncleanLeader(p *metadata.Partition, n metadata.NodeID) bool {
 	t, _ := s.image.TopicByID(p.Topic)
 	return p.Recovering && p.Leader == n && s.image.FeatureLevel() >= metadata.LevelRecovery && t.Config(s.broker()).UncleanLeaderAllowed &&
-		slices.ContainsFunc(p.Replicas, func(other metadata.NodeID) bool { return other != n && active(s.image, other) })
+		slices.ContainsFunc(p.Replicas, func(other metadata.NodeID) bool { return other != n && mayLead(s.image, p, other) })
 }
 
 // controlledShutdown moves leadership off a broker that wants to shut down. It reports

@@ -153,7 +153,7 @@ func (v *View) metadataTopic(t *metadata.Topic, operations int32, version int16)
 		mp.Partition = p.Index
 		mp.Leader, mp.LeaderEpoch = int32(v.leader(p)), int32(p.LeaderEpoch)
 		mp.Replicas, mp.ISR = nodes(p.Replicas), nodes(p.ISR)
-		offline := v.offline(p.Replicas)
+		offline := v.offline(p)
 		mp.OfflineReplicas = nodes(offline)
 		if version == 0 && len(offline) > 0 {
 			mp.Replicas, mp.ISR = nodes(without(p.Replicas, offline)), nodes(without(p.ISR, offline))

@@ -55,6 +55,7 @@ func nodesOf(all []incompleteReplica, onlyLost bool) (nodes []metadata.NodeID) {
 //     serve reads until its lease expires. Another leader is elected first. For the same
 //     reason a reassignment does not complete while a replica that it removes is in sync
 //     and unfenced, since that replica may have led recently. Finish completes it later.
+//   - A replica in an offline directory is not in the ISR, even if it was the leader.
 //   - The leader epoch increases when the leader changes, including to none, and when
 //     replicas are removed, which fences them (KAFKA-9212). It does not increase when the
 //     ISR shrinks (KAFKA-15021).
@@ -62,6 +63,7 @@ func nodesOf(all []incompleteReplica, onlyLost bool) (nodes []metadata.NodeID) {
 // Source: KIP-497, KIP-704, KIP-841, KIP-966.
 func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode election, incomplete ...incompleteReplica) *metadata.Partition {
 	leaving := metadata.NoNode
+	to.ISR = d.withoutOffline(p, to.ISR)
 	if done, ok := completeReassignment(to); ok {
 		switch {
 		case !slices.ContainsFunc(without(to.ISR, done.ISR), d.unfenced):
@@ -76,6 +78,7 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode electi
 	if d.leaderMayServe(p) && !slices.Contains(to.Replicas, p.Leader) {
 		leaving = p.Leader
 		to = retainRemoved(p, to)
+		to.ISR = d.withoutOffline(p, to.ISR)
 	}
 	to.ISR = intersect(to.Replicas, to.ISR)
 	to.ELR = candidateELR(p, &to, nodesOf(incomplete, false))
@@ -125,10 +128,10 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode electi
 // among those with space, but keeps what it leads: package demotion paces those moves.
 func (d *draft) elect(p, to *metadata.Partition, mode election, leaving metadata.NodeID) (leader metadata.NodeID, wasUnclean bool) {
 	electable := func(n metadata.NodeID) bool {
-		return n != leaving && active(d.image, n) &&
+		return n != leaving && mayLead(d.image, p, n) &&
 			(slices.Contains(to.ISR, n) || len(to.ISR) == 0 && slices.Contains(to.ELR, n) && !d.unverified(to, n))
 	}
-	hasSpace := func(n metadata.NodeID) bool { return electable(n) && !diskFull(d.image, n) }
+	hasSpace := func(n metadata.NodeID) bool { return electable(n) && !replicaFull(d.image, p, n) }
 	healthy := func(n metadata.NodeID) bool { return hasSpace(n) && n != d.image.Demoted() }
 	if mode == preferred && healthy(to.Replicas[0]) {
 		return to.Replicas[0], false
@@ -175,25 +178,25 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode election) (metadata
 	cfg := t.Config(d.broker())
 	all := mode == unclean || mode == online && cfg.UncleanLeaderAllowed
 	for _, n := range slices.Concat(intersect(p.LastKnownELR, to.ELR), to.ELR) {
-		if all && active(d.image, n) { // it awaits a log comparison and is probably complete
+		if all && mayLead(d.image, p, n) { // it awaits a log comparison and is probably complete
 			return n, true
 		}
 	}
 	for _, n := range p.LastKnownELR {
 		// A topic with pawl.flush=os accepts that a power failure loses records, so its
 		// last leader is elected anyway. Kafka does this for all topics.
-		if (all || cfg.PageCache && len(to.ISR)+len(to.ELR) == 0) && active(d.image, n) && slices.Contains(to.Replicas, n) {
+		if (all || cfg.PageCache && len(to.ISR)+len(to.ELR) == 0) && mayLead(d.image, p, n) && slices.Contains(to.Replicas, n) {
 			return n, true
 		}
 	}
 	if all {
 		for _, n := range to.Replicas {
-			if n != p.Leader && active(d.image, n) && !diskFull(d.image, n) {
+			if n != p.Leader && mayLead(d.image, p, n) && !replicaFull(d.image, p, n) {
 				return n, true
 			}
 		}
 		for _, n := range to.Replicas {
-			if n != p.Leader && active(d.image, n) {
+			if n != p.Leader && mayLead(d.image, p, n) {
 				return n, true
 			}
 		}
@@ -216,7 +219,9 @@ func (d *draft) unfenced(n metadata.NodeID) bool {
 }
 
 // leaderMayServe reports whether the partition's leader may be serving reads.
-func (d *draft) leaderMayServe(p *metadata.Partition) bool { return d.unfenced(p.Leader) }
+func (d *draft) leaderMayServe(p *metadata.Partition) bool {
+	return d.unfenced(p.Leader) && !d.image.Offline(p.Leader, p)
+}
 
 // retainRemoved adds the replicas of p that to omits back to it, as Removing. Those that
 // were in p.Adding stay in Adding, so that they do not count as original replicas.

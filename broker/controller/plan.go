@@ -84,7 +84,7 @@ func (pl *planning) plan(opts balance.Options, elect bool) error {
 	}
 	for i, target := range targets {
 		p := pl.current[i]
-		displaced := elect && !p.Reassigning() && p.Leader != target[0] && slices.Contains(p.ISR, target[0]) && !diskFull(pl.image, target[0])
+		displaced := elect && !p.Reassigning() && p.Leader != target[0] && slices.Contains(p.ISR, target[0]) && !replicaFull(pl.image, p, target[0])
 		if displaced || !slices.Equal(target, pl.partitions[i].Replicas) {
 			pl.records = append(pl.records, &metadata.PlannedMove{Topic: p.Topic, Index: p.Index, Replicas: target})
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/control/dirreport"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -33,6 +34,7 @@ import (
 //     has a different data directory (KAFKA-14139), or if the topic has pawl.flush=os and
 //     the shutdown was unclean. A shutdown was unclean if the request's previous broker
 //     epoch is not the registered one (KAFKA-15586).
+//   - With several data directories, "different" refers to the first; see log_dirs.go for the others.
 //   - A partition with a single replica keeps its leader even if the log is corrupt,
 //     since there is no alternative. That does not apply to a different data directory.
 //   - However, a leader exposes unsynced records to its followers, and with pawl.flush=os
@@ -49,8 +51,9 @@ const peerListener = "PEER"
 type registration struct {
 	metadata.RegisterBroker
 	damaged  []wire.DamagedLog
-	clean    bool // the previous process shut down cleanly
-	keptLogs bool // see wire.TagKeptLogs
+	clean    bool              // the previous process shut down cleanly
+	keptLogs bool              // see wire.TagKeptLogs
+	dirs     *dirreport.Report // nil if there is none
 }
 
 func init() { handle((*Controller).RegisterBroker) }
@@ -106,10 +109,16 @@ func (c *Controller) registration(m metadata.Image, req *kmsg.BrokerRegistration
 	if r.damaged, ok = damagedLogs(&req.UnknownTags); !ok {
 		return r, fmt.Errorf("%w: broker %d sent a malformed list of corrupt logs", metadata.ErrInvalidRegistration, r.Node)
 	}
+	if r.dirs, ok = dirReport(m, &req.UnknownTags); !ok {
+		return r, fmt.Errorf("%w: broker %d sent a malformed list of directories", metadata.ErrInvalidRegistration, r.Node)
+	}
 	old, ok := m.Broker(r.Node)
 	r.clean = ok && req.PreviousBrokerEpoch == int64(old.Epoch)
 	_, kept := wire.GetTag(&req.UnknownTags, wire.TagKeptLogs)
 	r.keptLogs = kept && m.FeatureLevel() >= metadata.LevelRecovery // elections then compare the logs
+	if before := m.LogDirs(r.Node); before != nil && r.dirs != nil && before.Dirs[0].ID != r.dirs.Dirs[0].ID {
+		r.keptLogs = false // they are those of a directory that was not the first
+	}
 	return r, nil
 }
 
@@ -149,15 +158,16 @@ func (s *sequence) replace(r *registration, old *metadata.Broker) {
 	b.Epoch, b.Fenced = s.image.NextBrokerEpoch(), true
 	r.Epoch = b.Epoch
 	s.preview(&b)
+	dirs := s.registeredDirs(r.Node, r.dirs)
 	changes := s.changesForRestart(r, old)
 	if r.Node != s.cfg.Node {
-		s.records = append(append(s.records, changes...), &b)
+		s.records = append(slices.Concat(s.records, changes, dirs), &b)
 		return
 	}
 	registered := b
 	registered.Fenced = false
 	s.preview(&metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch})
-	elections := s.withElections(b.Node, changes)
+	elections := append(s.withElections(b.Node, changes), dirs...)
 	if old != nil && !old.Fenced {
 		s.records = append(append(s.records, elections...), &registered)
 	} else {
@@ -173,9 +183,9 @@ func (s *sequence) changesForRestart(r *registration, old *metadata.Broker) []me
 	var records []metadata.Record
 	for p := range s.image.PartitionsOf(r.Node) {
 		single := len(origin(p)) == 1 && len(without(slices.Concat(p.ISR, p.ELR), node)) == 0
-		lost := wiped || !single && r.isDamaged(p)
+		lost := wiped && s.image.AssignedDir(r.Node, p.Topic, p.Index) == metadata.DirID{} || !single && r.isDamaged(p)
 		incomplete := lost || !r.clean && s.ackedWithoutSync(p)
-		if single && !incomplete && len(p.Replicas) == 1 {
+		if single && !incomplete && len(p.Replicas) == 1 && !s.image.Offline(r.Node, p) {
 			continue
 		}
 		to := *p

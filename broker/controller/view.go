@@ -86,6 +86,6 @@ func nodes(list []metadata.NodeID) []int32 {
 }
 
 // offline returns the nodes of list that are fenced or not registered.
-func (v *View) offline(list []metadata.NodeID) []metadata.NodeID {
-	return slices.DeleteFunc(slices.Clone(list), v.alive)
+func (v *View) offline(p *metadata.Partition) []metadata.NodeID {
+	return slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return v.alive(n) && !v.Image.Offline(n, p) })
 }

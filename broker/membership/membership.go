@@ -29,6 +29,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
+	"github.com/pawlbroker/pawl/broker/internal/control/dirreport"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/listeners"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -162,6 +163,8 @@ type Member struct {
 	newDamage   []wire.DamagedLog
 	damageAcked int
 	candidacies []byte // for the next heartbeat, or nil
+	dirs        []byte // see ReportDirs
+	dirsPending bool
 	degraded    bool
 	diskFull    bool
 	stalled     bool // see DiskStalled
@@ -214,6 +217,16 @@ func (m *Member) ReportCandidacies(logs []byte, now clock.Instant, out *Out) {
 	}
 }
 
+// ReportDirs sets the value of dirreport.Tag for the registration and, while pending is set, for
+// every heartbeat.
+func (m *Member) ReportDirs(report []byte, pending bool, now clock.Instant, out *Out) {
+	changed := pending && (!m.dirsPending || !slices.Equal(report, m.dirs))
+	if m.dirs, m.dirsPending = report, pending; changed && m.joined {
+		m.sendAt = min(m.sendAt, now)
+		m.Wake(now, out)
+	}
+}
+
 // DiskFull sets whether the node's disk is full, which every heartbeat reports.
 func (m *Member) DiskFull(full bool, now clock.Instant, out *Out) {
 	if full == m.diskFull {
@@ -236,7 +249,7 @@ func (m *Member) singleNode() bool { return m.soleVoter && m.brokers <= 1 }
 // lease nor the controller's time, so it sends them only to report a change.
 func (m *Member) needsHeartbeat() bool {
 	diskChanged := m.diskFull != m.diskFullInImage && m.level >= metadata.LevelCleanup
-	return !m.singleNode() || m.shuttingDown || len(m.newDamage)+len(m.candidacies) > 0 || diskChanged
+	return !m.singleNode() || m.shuttingDown || len(m.newDamage)+len(m.candidacies) > 0 || diskChanged || m.dirsPending
 }
 
 // Epoch returns the broker epoch of this process, or -1.
@@ -410,6 +423,9 @@ func (m *Member) sendRegistration(out *Out) {
 	if len(m.damaged) > 0 {
 		wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, m.damaged)
 	}
+	if m.dirs != nil {
+		wire.SetTagBytes(&req.UnknownTags, dirreport.Tag, m.dirs)
+	}
 	if m.keptLogs {
 		wire.SetTag(&req.UnknownTags, wire.TagKeptLogs, 1)
 	}
@@ -445,6 +461,9 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	if m.candidacies != nil {
 		wire.SetTagBytes(&req.UnknownTags, candidate.TagLogs, m.candidacies)
 		m.candidacies = nil
+	}
+	if m.dirsPending {
+		wire.SetTagBytes(&req.UnknownTags, dirreport.Tag, m.dirs)
 	}
 	if m.degraded {
 		wire.SetTag(&req.UnknownTags, wire.TagDegraded, 1)

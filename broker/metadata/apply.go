@@ -38,6 +38,9 @@ func (m Image) clone() Image {
 	m.brokerConfigs = cloneTree(m.brokerConfigs, byNodeAndName)
 	m.deleted = cloneTree(m.deleted, bySeq)
 	m.deletedIDs = cloneTree(m.deletedIDs, lessID)
+	if m.logDirs != nil {
+		m.logDirs, m.replicaDirs = m.logDirs.Clone(), m.replicaDirs.Clone()
+	}
 	return m
 }
 
@@ -75,6 +78,10 @@ func (m *Image) apply(r Record) error {
 		return m.setCredential(r)
 	case *ClientQuota:
 		return m.setQuota(r)
+	case *LogDirs:
+		return m.setLogDirs(r)
+	case *ReplicaDir:
+		return m.setReplicaDir(r)
 	case *PlannedMove:
 		return m.planMove(r)
 	case *SetFeatureLevel:
@@ -271,6 +278,7 @@ func (m *Image) updateIndexes(before, after *Partition) {
 	for _, n := range from.Replicas {
 		if !slices.Contains(to.Replicas, n) {
 			m.hosted.Delete(keyOf(from.Topic, from.Index).on(n))
+			m.removeReplicaDir(n, from.Topic, from.Index)
 		}
 	}
 	for _, n := range to.Replicas {

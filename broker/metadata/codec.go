@@ -115,6 +115,10 @@ func (d *decoder) record(k kind) Record {
 		return d.clientQuota()
 	case kindConfigureGroup:
 		return &ConfigureGroup{d.string(), d.string(), d.string(), d.bool()}
+	case kindLogDirs:
+		return d.logDirs()
+	case kindReplicaDir:
+		return &ReplicaDir{NodeID(d.int32()), d.id(), d.int32(), d.id()}
 	case kindPlannedMove:
 		return &PlannedMove{d.id(), d.int32(), d.nodes()}
 	case kindFeatureLevel:

@@ -8,7 +8,7 @@ const (
 	noThreadPools      = "Kafka's threads, queues and buffers have no counterpart; pawl.memory.max limits requests."
 	noTieredStorage    = "There is no tiered storage, and no topic can enable it."
 	oneMessageFormat   = "As in Kafka 4, there is only one message format."
-	ownStorageFormat   = "pawl has its own storage format, in one data directory."
+	ownStorageFormat   = "pawl has its own storage format, and its own handling of data directories."
 )
 
 // ignoredBrokerConfigs are the settings of Kafka that have no meaning in pawl, grouped by
@@ -84,7 +84,6 @@ var ignoredBrokerConfigs = slices.Concat(
 		{Name: "log.preallocate", Type: BooleanConfig, Default: "false"},
 		{Name: "num.replica.alter.log.dirs.threads", Type: IntConfig, Null: true, ReadOnly: true},
 		{Name: "offsets.topic.compression.codec", Type: IntConfig, Default: "0", ReadOnly: true},
-		{Name: "replica.alter.log.dirs.io.max.bytes.per.second", Type: LongConfig, Default: maxLong, Check: atLeast(0)},
 		{Name: "replica.high.watermark.checkpoint.interval.ms", Type: LongConfig, Default: "5000", ReadOnly: true},
 	}),
 	ignored("pawl behaves as Kafka 4 does, and pawl.version gates its features.", []*ConfigDef{

@@ -15,6 +15,8 @@ type Delta struct {
 	// BrokerConfigs lists the brokers whose configs were altered, sorted. It may include
 	// EveryBroker and OwnFile.
 	BrokerConfigs []NodeID
+	// LogDirs lists the nodes with a LogDirs or ReplicaDir record, sorted.
+	LogDirs []NodeID
 	// FeatureLevel is the new level if it was raised, and otherwise zero.
 	FeatureLevel FeatureLevel
 }
@@ -53,6 +55,10 @@ func computeDelta(m, next Image, records []Record) Delta {
 			d.Brokers = append(d.Brokers, r.Node)
 		case *ConfigureBroker:
 			d.BrokerConfigs = append(d.BrokerConfigs, r.Node)
+		case *LogDirs:
+			d.LogDirs = append(d.LogDirs, r.Node)
+		case *ReplicaDir:
+			d.LogDirs = append(d.LogDirs, r.Node)
 		case *AddTopic:
 			topic(r.ID)
 		case *RemoveTopic:
@@ -69,6 +75,8 @@ func computeDelta(m, next Image, records []Record) Delta {
 	d.Brokers = slices.Compact(d.Brokers)
 	slices.Sort(d.BrokerConfigs)
 	d.BrokerConfigs = slices.Compact(d.BrokerConfigs)
+	slices.Sort(d.LogDirs)
+	d.LogDirs = slices.Compact(d.LogDirs)
 	slices.SortStableFunc(d.Partitions, comparePartition)
 	d.Partitions = slices.Compact(d.Partitions)
 	return d

@@ -30,11 +30,13 @@ const (
 	// LevelRecovery enables elections that compare logs, the recovery of restarted voters,
 	// and the repair of ranges of a log.
 	LevelRecovery FeatureLevel = 7
+	// LevelLogDirs enables replicas in several data directories of a node.
+	LevelLogDirs FeatureLevel = 8
 )
 
 // NewestLevel is the highest level that this build supports. Its value grows
 // with every release that adds a level.
-const NewestLevel = LevelRecovery
+const NewestLevel = LevelLogDirs
 
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.level, LevelBase) }

@@ -47,6 +47,8 @@ type Image struct {
 	brokerConfigs   *btree.BTreeG[brokerConfig]
 	deleted         *btree.BTreeG[tombstone] // in order of deletion
 	deletedIDs      *btree.BTreeG[TopicID]
+	logDirs         *btree.BTreeG[*LogDirs] // nil until the first record, like replicaDirs
+	replicaDirs     *btree.BTreeG[replicaDir]
 	deletions       uint64 // seq of the next tombstone
 	nextProducerID  record.ProducerID
 	nextEpoch       BrokerEpoch
@@ -261,6 +263,7 @@ func (m Image) Records() []Record {
 			records = append(records, p)
 		}
 	}
+	records = m.appendDirRecords(records)
 	for move := range m.PlannedMoves() {
 		records = append(records, move)
 	}

@@ -68,7 +68,7 @@ func (m Image) PlacementNodes(minNodes int) int {
 
 func allOrNoDirs(value string) error {
 	if value != "" && value != "*" {
-		return errors.New("want * or nothing, since a broker has one log directory")
+		return errors.New("want * or nothing: pawl cordons a whole broker, not single directories")
 	}
 	return nil
 }

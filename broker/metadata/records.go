@@ -190,6 +190,8 @@ const (
 	kindSCRAMCredential  kind = 21
 	kindClientQuota      kind = 22
 	kindConfigureGroup   kind = 23
+	kindLogDirs          kind = 24
+	kindReplicaDir       kind = 25
 )
 
 func (r *RegisterBroker) kind() kind {

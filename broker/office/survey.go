@@ -65,7 +65,7 @@ func (o *Office) Answer(seq uint64, resp any) {
 	s := &o.balancer.survey
 	node, awaited := s.pending[seq]
 	delete(s.pending, seq)
-	if r, ok := resp.(*kmsg.DescribeLogDirsResponse); awaited && ok && len(r.Dirs) == 1 {
-		s.usage[node] = balance.DiskOf(&r.Dirs[0])
+	if r, ok := resp.(*kmsg.DescribeLogDirsResponse); awaited && ok && len(r.Dirs) > 0 {
+		s.usage[node] = balance.DiskOf(r.Dirs...)
 	}
 }

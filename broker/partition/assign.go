@@ -34,13 +34,21 @@ type BrokerInfo struct {
 	Port   int32
 	// DiskFull says that the broker has reached its disk reserve.
 	DiskFull bool
+	// DirFull and DirOffline say that this is so for some of its directories.
+	DirFull, DirOffline bool
 }
 
 // Brokers lists the brokers of an image for SetBrokers.
 func Brokers(m metadata.Image) []BrokerInfo {
 	list := make([]BrokerInfo, 0, m.BrokerCount())
 	for b := range m.Brokers() {
-		list = append(list, BrokerInfo{Node: b.Node, Epoch: b.Epoch, Active: b.Active(), Rack: b.Rack, Host: b.Host, Port: b.Port, DiskFull: b.DiskFull})
+		info := BrokerInfo{Node: b.Node, Epoch: b.Epoch, Active: b.Active(), Rack: b.Rack, Host: b.Host, Port: b.Port, DiskFull: b.DiskFull}
+		if dirs := m.LogDirs(b.Node); dirs != nil {
+			for _, d := range dirs.Dirs {
+				info.DirFull, info.DirOffline = info.DirFull || d.Full, info.DirOffline || d.Offline
+			}
+		}
+		list = append(list, info)
 	}
 	return list
 }
@@ -56,12 +64,13 @@ func (t *Table) SetImage(m metadata.Image) {
 // It must be called before the first Assign and after every change.
 func (t *Table) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, brokers []BrokerInfo, at Moment, out *Out) {
 	again := t.node.Self == self && t.node.Epoch != epoch
-	t.brokers, t.disk.fullBrokers = brokers, 0
+	t.brokers, t.disk.fullBrokers, t.dirFaults = brokers, 0, false
 	t.node.Self, t.node.Epoch, t.node.Brokers = self, epoch, make([]replica.Broker, len(brokers))
 	for i := range brokers {
 		b := &brokers[i]
 		t.node.Brokers[i] = replica.Broker{ID: b.Node, Epoch: b.Epoch, Active: b.Active, DiskFull: b.DiskFull}
-		if b.DiskFull {
+		t.dirFaults = t.dirFaults || b.DirFull || b.DirOffline
+		if b.DiskFull || b.DirFull {
 			t.disk.fullBrokers++
 		}
 	}
@@ -105,7 +114,7 @@ func (t *Table) Assign(a Assignment, rec *storage.RecoveredLog, at Moment, out *
 	p.replica.Assigned(&replica.Term{
 		Leader: mp.Leader, LeaderEpoch: mp.LeaderEpoch, Epoch: mp.Epoch, Replicas: mp.Replicas, ISR: mp.ISR, ELR: mp.ELR,
 		MinISR: max(1, min(a.MinISR, len(mp.Replicas)-len(mp.Adding))), Recovering: mp.Recovering,
-	}, &t.node, at.Now, &ro)
+	}, t.nodeFor(p), at.Now, &ro)
 	if p.offline != nil && !p.expendable {
 		// The replica may have rejoined the ISR or ELR before the last report arrived.
 		p.reportOffline(out)
@@ -129,6 +138,7 @@ func (t *Table) open(top Topic, id storage.LogID, dir job.Dir, rec *storage.Reco
 	p := &Partition{index: id.Partition, topic: tp, dir: dir, listIndex: -1, reviewAt: clock.Never}
 	tp.partitions[id.Partition] = p
 	tp.open++
+	t.dirOf(p).Replicas++
 	if m := &t.maintenance; m.expireAt == clock.Never {
 		m.expireAt = at.Now.Add(m.expireEvery)
 	}
@@ -161,7 +171,7 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 		if mp, ok := t.image.Partition(tp.ID, p.index); ok && mp.Epoch <= p.replica.PartitionEpoch() {
 			was := p.observe()
 			var ro replica.Out
-			p.replica.SetMinISR(max(1, t.image.EffectiveMinISR(mp)), &t.node, at.Now, &ro)
+			p.replica.SetMinISR(max(1, t.image.EffectiveMinISR(mp)), t.nodeFor(p), at.Now, &ro)
 			t.apply(p, was, &ro, at, out)
 		}
 	}
@@ -169,12 +179,14 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 
 // Drop closes a partition and fails its pending requests with err. If remove is set,
 // its log is deleted. Otherwise the log stays, and this process must not assign the
-// partition again.
+// partition to the same directory again.
 func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *Out) {
 	p := t.partition(id)
 	if p == nil {
 		return
 	}
+	t.mover.cancel(p, out)
+	t.dirOf(p).Replicas--
 	tp := p.topic
 	tp.partitions[id.Partition] = nil
 	if tp.open--; tp.open == 0 {

@@ -20,6 +20,9 @@ type catalog struct {
 	brokers []BrokerInfo // ascending by id
 	image   metadata.Image
 	lease   clock.Instant // consumers are served until then
+
+	dirFaults bool         // some broker has a full or offline directory
+	adjusted  replica.Node // the last result of nodeFor
 }
 
 // find returns an open partition. An offline partition comes with its error.
@@ -107,6 +110,36 @@ func (c *catalog) broker(id metadata.NodeID) *BrokerInfo {
 		return nil
 	}
 	return &c.brokers[i]
+}
+
+// brokerOf is broker as it concerns one partition: the broker is not active if its replica is
+// offline, and its disk is full if that replica's is.
+func (c *catalog) brokerOf(p *Partition, id metadata.NodeID) *BrokerInfo {
+	b := c.broker(id)
+	if b == nil || c.image.LogDirs(id) == nil {
+		return b
+	}
+	adjusted, dir := *b, c.image.DirState(id, p.topic.ID, p.index)
+	adjusted.Active, adjusted.DiskFull = b.Active && !dir.Offline, dir.Full
+	return &adjusted
+}
+
+// nodeFor returns the node with the brokers as brokerOf has them. The result is valid until the
+// next call.
+func (c *catalog) nodeFor(p *Partition) *replica.Node {
+	if !c.dirFaults {
+		return &c.node
+	}
+	brokers := append(c.adjusted.Brokers[:0], c.node.Brokers...)
+	for i := range c.brokers {
+		if b := &c.brokers[i]; b.DirFull || b.DirOffline {
+			b = c.brokerOf(p, b.Node)
+			brokers[i].Active, brokers[i].DiskFull = b.Active, b.DiskFull
+		}
+	}
+	c.adjusted = c.node
+	c.adjusted.Brokers = brokers
+	return &c.adjusted
 }
 
 // leased reports whether a read that arrives now needs no confirmation.

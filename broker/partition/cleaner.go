@@ -140,12 +140,12 @@ func (c *logCleaner) submit(j job.Job, out *Out) {
 // allowed reports whether the node may compact in a directory.
 func (c *logCleaner) allowed(d *directory) bool {
 	t := c.table
-	return c.enabled && !t.maintenance.stopped && t.cleanupEnabled() && d.Space.Allows(true) && !d.filesPinned()
+	return c.enabled && !t.maintenance.stopped && t.cleanupEnabled() && d.Online() && d.Space.Allows(true) && !d.filesPinned()
 }
 
 func (c *logCleaner) eligible(p *Partition) bool {
 	return p.topic.Config.Compact && p.offline == nil && !p.resetting && !c.table.repairs.rewrites(p) && c.table.reclaimer.current != p &&
-		c.table.partition(p.log()) == p && c.allowed(c.table.dirOf(p))
+		!c.table.mover.moves(p) && c.table.partition(p.log()) == p && c.allowed(c.table.dirOf(p))
 }
 
 // continues reports whether there is a pass, after abandoning one that must not go on.
@@ -215,7 +215,7 @@ func (c *logCleaner) scan(at Moment, out *Out) {
 func (c *logCleaner) purgeLimit(p *Partition) record.Offset {
 	limit := p.replica.HighWatermark()
 	p.replica.Lags(func(l replica.Lag) {
-		if b := c.table.broker(l.Node); b != nil && b.Active && !b.DiskFull {
+		if b := c.table.brokerOf(p, l.Node); b != nil && b.Active && !b.DiskFull {
 			limit = min(limit, l.Durable)
 		}
 	})

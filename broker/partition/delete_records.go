@@ -146,7 +146,7 @@ func (ds *deletions) validate(name string, requested *kmsg.DeleteRecordsRequestT
 func (ds *deletions) lowWatermark(p *Partition) record.Offset {
 	low := p.replica.LogStart()
 	p.replica.Lags(func(l replica.Lag) {
-		if b := ds.table.broker(l.Node); !l.MayLead && (b == nil || !b.Active) {
+		if b := ds.table.brokerOf(p, l.Node); !l.MayLead && (b == nil || !b.Active) {
 			return
 		}
 		start := l.LogStart

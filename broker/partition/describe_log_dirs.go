@@ -1,22 +1,25 @@
 package partition
 
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
 // DescribeLogDirs (key 35), versions 1 to 5.
 //
 // Behaviour:
-//   - Tells the size, in bytes, of the logs of this node's replicas, and how far
-//     their ends are behind the high watermark. There is one data directory, and
-//     there are no future replicas.
+//   - Lists each data directory with the sizes, in bytes, of its replicas' logs, and how far
+//     their ends are behind the high watermark. A directory that is only for the metadata log is
+//     omitted, and an offline one has KAFKA_STORAGE_ERROR.
+//   - A replica that is moving, or waits to move, is also a future replica in its target. Its lag
+//     there is the offsets that are not copied yet.
 //   - A null topic list requests all replicas. Unknown partitions are omitted.
 //
 // Versions: 2 is flexible, 3 adds an error for the whole, 4 the size of the
 // volume (KIP-827), or -1 if it is unknown. The usable bytes exclude the reserve
 // and are 0 while the disk is full. 5 says whether the broker is cordoned (KIP-1066).
-
-import (
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/pawlbroker/pawl/broker/wire"
-)
 
 // LogDir is a data directory.
 type LogDir struct {
@@ -25,16 +28,13 @@ type LogDir struct {
 	Cordoned      bool  // new replicas are placed elsewhere
 }
 
-// DescribeLogDirs handles a DescribeLogDirs request about the node's data
-// directory.
-func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, dir LogDir, out *Out) {
+// DescribeLogDirs handles a DescribeLogDirs request. first describes the node's first directory;
+// its Cordoned applies to all.
+func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, out *Out) {
 	body := req.Body.(*kmsg.DescribeLogDirsRequest)
-	resp := kmsg.NewPtrDescribeLogDirsResponse()
-	resp.SetVersion(body.Version)
-	rd := kmsg.NewDescribeLogDirsResponseDir()
-	rd.Dir, rd.TotalBytes, rd.UsableBytes, rd.IsCordoned = dir.Path, dir.Total, dir.Usable, dir.Cordoned
-	if space := &t.dirs[0].Space; dir.Total < 0 && space.Total() > 0 {
-		rd.TotalBytes, rd.UsableBytes = space.Total(), space.Usable()
+	dirs := make([]kmsg.DescribeLogDirsResponseDir, len(t.dirs))
+	for i, d := range t.dirs {
+		dirs[i] = d.describe(first)
 	}
 	requested := map[string]map[int32]bool{}
 	for i := range body.Topics {
@@ -46,21 +46,52 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, dir LogDir, ou
 			requested[top.Topic][index] = true
 		}
 	}
-	t.Glances(func(g Glance) {
-		if body.Topics != nil && !requested[g.Topic][g.Log.Partition] {
-			return
+	moves := map[*Partition]*move{}
+	for m := range t.mover.pending {
+		if moves[m.partition] == nil {
+			moves[m.partition] = m
 		}
-		if n := len(rd.Topics); n == 0 || rd.Topics[n-1].Topic != g.Topic {
-			rt := kmsg.NewDescribeLogDirsResponseDirTopic()
-			rt.Topic = g.Topic
-			rd.Topics = append(rd.Topics, rt)
+	}
+	for _, p := range t.sorted() {
+		if body.Topics != nil && !requested[p.topic.Name][p.index] {
+			continue
 		}
-		rp := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
-		rp.Partition, rp.Size = g.Log.Partition, g.View.Size()
-		rp.OffsetLag = max(0, int64(g.HighWatermark-g.LogEnd))
-		rt := &rd.Topics[len(rd.Topics)-1]
-		rt.Partitions = append(rt.Partitions, rp)
-	})
-	resp.Dirs = append(resp.Dirs, rd)
+		r := &p.replica
+		addReplica(&dirs[p.dir], p, p.view.Size(), r.HighWatermark()-r.LogEnd(), false)
+		if m := moves[p]; m != nil && m.target.Online() {
+			addReplica(&dirs[m.target.Index], p, m.copiedBytes, r.LogEnd()-max(m.next, r.LogStart()), true)
+		}
+	}
+	if d := t.dirs[0]; d.MetadataOnly && d.Replicas == 0 {
+		dirs = dirs[1:]
+	}
+	resp := kmsg.NewPtrDescribeLogDirsResponse()
+	resp.Version, resp.Dirs = body.Version, dirs
 	out.reply(c, wire.Response{Body: resp})
+}
+
+func (d *directory) describe(first LogDir) kmsg.DescribeLogDirsResponseDir {
+	rd := kmsg.NewDescribeLogDirsResponseDir()
+	rd.Dir, rd.IsCordoned = d.Path, first.Cordoned
+	if d.Index == 0 {
+		rd.Dir, rd.TotalBytes, rd.UsableBytes = first.Path, first.Total, first.Usable
+	}
+	if rd.TotalBytes < 0 && d.Space.Total() > 0 {
+		rd.TotalBytes, rd.UsableBytes = d.Space.Total(), d.Space.Usable()
+	}
+	if !d.Online() {
+		rd.ErrorCode = wire.Code(wire.ErrStorage)
+	}
+	return rd
+}
+
+// addReplica adds a replica to a directory. Those of a topic must be added consecutively.
+func addReplica(rd *kmsg.DescribeLogDirsResponseDir, p *Partition, size int64, lag record.Offset, future bool) {
+	if n := len(rd.Topics); n == 0 || rd.Topics[n-1].Topic != p.topic.Name {
+		rd.Topics = append(rd.Topics, kmsg.DescribeLogDirsResponseDirTopic{Topic: p.topic.Name})
+	}
+	rt := &rd.Topics[len(rd.Topics)-1]
+	rt.Partitions = append(rt.Partitions, kmsg.DescribeLogDirsResponseDirTopicPartition{
+		Partition: p.index, Size: size, OffsetLag: max(0, int64(lag)), IsFuture: future,
+	})
 }

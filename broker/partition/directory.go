@@ -1,10 +1,12 @@
 package partition
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/internal/disk/diskspace"
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -32,6 +34,32 @@ func (t *Table) SetDirs(dirs []*logdir.Dir) {
 	}
 }
 
+// Misplaced reports whether a partition is open in another directory than the image assigns it to.
+// That means that the replica was removed from this broker, and may have been added again.
+func (t *Table) Misplaced(id storage.LogID) bool {
+	p := t.partition(id)
+	return p != nil && !t.dirOf(p).Is(t.image.AssignedDir(t.node.Self, id.Topic, id.Partition))
+}
+
+// IsOpen reports whether the table has a partition.
+func (t *Table) IsOpen(id storage.LogID) bool { return t.partition(id) != nil }
+
+// CloseDir closes the partitions in a directory that has failed, and returns them.
+func (t *Table) CloseDir(index job.Dir, at Moment, out *Out) (closed []storage.LogID) {
+	d := t.dirs[index]
+	t.mover.dirFailed(d, out)
+	err := fmt.Errorf("%w: its data directory on this broker has failed", replica.ErrNotLeader)
+	for _, p := range t.sorted() {
+		if p.dir == index && !t.mover.hasLeft(p) {
+			closed = append(closed, p.log())
+			out.unavailable(p)
+			t.Drop(p.log(), false, err, at, out)
+		}
+	}
+	d.changed = nil
+	return closed
+}
+
 func (t *Table) dirOf(p *Partition) *directory { return t.dirs[p.dir] }
 
 // spaceOf returns the free space of the disk that holds a partition.
@@ -42,6 +70,9 @@ func (t *Table) submit(p *Partition, j job.Job, out *Out) { t.submitUsing(p, j, 
 
 // submitUsing is submit for a job that may use the batch of a produce request.
 func (t *Table) submitUsing(p *Partition, j job.Job, use batchUse, out *Out) {
+	if t.mover.intercept(p, j, use) {
+		return
+	}
 	d := t.dirOf(p)
 	if a, ok := j.(job.Append); ok {
 		if d.Space.Issued(diskCost(a.Batches)); !a.Fetched {
@@ -83,6 +114,9 @@ func (d *directory) filesPinned() bool {
 func (d *directory) InUse(id storage.LogID) (written, writing bool) {
 	if p := d.table.partition(id); p != nil && p.dir == d.Index {
 		return p.replica.OnDisk() > 0, p.replica.LogEnd() > 0
+	}
+	if m := d.table.mover.current; m != nil && m.target == d && m.partition.log() == id {
+		return m.started, true
 	}
 	return false, false
 }

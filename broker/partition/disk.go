@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -18,7 +19,7 @@ import (
 // diskGuard keeps writes out of the disk reserve. Package diskspace has the thresholds.
 type diskGuard struct {
 	table       *Table
-	fullBrokers int // brokers whose disk is full
+	fullBrokers int // brokers with a full disk
 }
 
 // DiskStatus is the state of the node's disk as last measured.
@@ -83,6 +84,9 @@ func diskCost(batches []record.Batch) (bytes int64) {
 // measured takes the result of a job.Space. After an error the last figures stand.
 func (g *diskGuard) measured(res job.Result, at Moment, out *Out) {
 	dir := g.table.dirs[res.Dir]
+	if !dir.Online() {
+		return
+	}
 	d := &dir.Space
 	wasFull := d.Full()
 	if res.Err != nil {
@@ -105,12 +109,15 @@ func (g *diskGuard) measured(res job.Result, at Moment, out *Out) {
 // checkProduce returns an error unless every in-sync replica has room for a produce.
 // The node's own writes, which are offset commits, may use part of the reserve.
 func (g *diskGuard) checkProduce(p *Partition, own bool) error {
+	if g.table.mover.holdsTooMuch(p) {
+		return fmt.Errorf("%w: the replica is switching to another directory", wire.ErrStorage)
+	}
 	full := metadata.NoNode
 	if !g.table.spaceOf(p).Allows(own) {
 		full = g.table.node.Self
 	} else if !own && g.fullBrokers > 0 {
 		p.replica.Lags(func(l replica.Lag) {
-			if b := g.table.broker(l.Node); l.InSync && b != nil && b.DiskFull {
+			if b := g.table.brokerOf(p, l.Node); l.InSync && b != nil && b.DiskFull {
 				full = l.Node
 			}
 		})
@@ -124,5 +131,5 @@ func (g *diskGuard) checkProduce(p *Partition, own bool) error {
 // hasRoomToFollow reports whether fetched batches may be appended. An in-sync
 // follower uses part of the reserve, so that what its leader accepted can commit.
 func (g *diskGuard) hasRoomToFollow(p *Partition) bool {
-	return g.table.spaceOf(p).Allows(p.replica.InSync() || metadata.IsInternal(p.topic.Name))
+	return !g.table.mover.holdsTooMuch(p) && g.table.spaceOf(p).Allows(p.replica.InSync() || metadata.IsInternal(p.topic.Name))
 }

@@ -18,6 +18,7 @@
 //	follower            the follower's side of replication
 //	maintenance         retention, flushing and producer expiry
 //	logCleaner          compaction
+//	mover               moves between data directories
 //	diskGuard           the disk reserve
 //
 // Packages replica and producer hold the rules for a single partition.

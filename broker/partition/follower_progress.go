@@ -21,7 +21,7 @@ func (f *follower) reportProgress(p *Partition, at Moment, out *Out) {
 	if p.offline != nil {
 		return
 	}
-	if durable, ok := p.replica.Progress(&f.table.node, at.Now); ok {
+	if durable, ok := p.replica.Progress(f.table.nodeFor(p), at.Now); ok {
 		out.Progress = append(out.Progress, ProgressTo{p.replica.Leader(), p.log(), p.replica.Epoch(), durable, p.replica.LogStart()})
 		f.table.isr.schedule(p) // the report may have to be resent
 	}

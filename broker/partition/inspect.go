@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -27,6 +28,7 @@ type Glance struct {
 	LogEnd        record.Offset
 	Epochs        []replica.EpochStart
 	View          storage.View
+	Dir           job.Dir // holds the log
 	Damage        error
 	Repairing     bool // the log is corrupt or suspected to be, whether or not it is offline
 
@@ -75,7 +77,7 @@ func (p *Partition) glance() Glance {
 	return Glance{
 		Topic: p.topic.Name, Log: p.log(), LeaderEpoch: p.replica.Epoch(), LogStart: p.replica.LogStart(),
 		HighWatermark: p.replica.HighWatermark(), OnDisk: p.replica.OnDisk(), LogEnd: p.replica.LogEnd(),
-		Epochs: p.replica.Epochs(), LastStable: p.lastStable(), View: p.view, Damage: p.offline, Repairing: p.damage() != nil,
+		Epochs: p.replica.Epochs(), LastStable: p.lastStable(), View: p.view, Dir: p.dir, Damage: p.offline, Repairing: p.damage() != nil,
 		Leader: p.replica.Leader(), PartitionEpoch: p.replica.PartitionEpoch(),
 		Leads: p.replica.Leads(), Settled: p.replica.Settled(), InSync: p.replica.InSync(),
 	}

@@ -45,7 +45,7 @@ func (t *Table) Progress(from metadata.NodeID, report *wire.Progress, at Moment,
 		var ro replica.Out
 		counts := p.replica.Reported(replica.Report{
 			Node: from, BrokerEpoch: report.BrokerEpoch, LeaderEpoch: q.LeaderEpoch, Durable: q.Durable, LogStart: q.LogStart,
-		}, &t.node, at.Now, &ro)
+		}, t.nodeFor(p), at.Now, &ro)
 		if !counts {
 			t.Stats.StaleReports++
 			continue
@@ -64,7 +64,7 @@ func (t *Table) ISRDecided(decided ISRProposal, err error, at Moment, out *Out) 
 	was := p.observe()
 	var ro replica.Out
 	d := decisionOf(err)
-	p.replica.Decided(&replica.Proposal{LeaderEpoch: decided.LeaderEpoch, Epoch: decided.PartitionEpoch}, d, &t.node, at.Now, &ro)
+	p.replica.Decided(&replica.Proposal{LeaderEpoch: decided.LeaderEpoch, Epoch: decided.PartitionEpoch}, d, t.nodeFor(p), at.Now, &ro)
 	t.apply(p, was, &ro, at, out)
 	return d == replica.Refused
 }
@@ -96,7 +96,7 @@ func (im *isrManager) propose(p *Partition, pr *replica.Proposal, out *Out) {
 
 // schedule updates the partition's timer and its membership of underReplicated.
 func (im *isrManager) schedule(p *Partition) {
-	if at := p.replica.ReviewAt(&im.table.node); at < p.reviewAt {
+	if at := p.replica.ReviewAt(im.table.nodeFor(p)); at < p.reviewAt {
 		p.reviewAt = at
 		im.reviews.Add(at, p)
 	}
@@ -132,7 +132,7 @@ func (im *isrManager) reviewDue(at Moment, out *Out) {
 func (im *isrManager) review(p *Partition, at Moment, out *Out) {
 	was := p.observe()
 	var ro replica.Out
-	resumed := p.replica.Review(&im.table.node, at.Now, &ro)
+	resumed := p.replica.Review(im.table.nodeFor(p), at.Now, &ro)
 	im.table.apply(p, was, &ro, at, out)
 	if resumed {
 		im.table.follower.updatePosition(p, at, out)

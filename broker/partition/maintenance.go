@@ -53,8 +53,11 @@ func (t *Table) SetBrokerConfig(b metadata.BrokerConfig, at Moment) {
 	m.retentionAt = min(m.retentionAt, at.Now.Add(min(m.retentionEvery, initialDelay)))
 	t.SetFileDeleteDelay(b)
 	for _, d := range t.dirs {
-		d.Space.Configure(b.Int("pawl.disk.reserve.bytes"), at.Now)
+		if d.Online() {
+			d.Space.Configure(b.Int("pawl.disk.reserve.bytes"), at.Now)
+		}
 	}
+	t.mover.configure(b, at.Now)
 	t.cleaner.configure(b, at.Now)
 	t.throttles.configure(b, at.Now)
 	t.scrubber.configure(b, at.Now)
@@ -71,7 +74,7 @@ func (m *maintenance) nextWake() clock.Instant {
 		return clock.Never
 	}
 	return min(m.retentionAt, m.expireAt, m.flushAt, m.table.cleaner.nextWake(), m.table.scrubber.nextWake(), m.table.repairs.nextWake(),
-		m.table.disk.nextMeasurement())
+		m.table.mover.wakeAt, m.table.disk.nextMeasurement())
 }
 
 func (m *maintenance) wake(at Moment, out *Out) {
@@ -86,7 +89,9 @@ func (m *maintenance) wake(at Moment, out *Out) {
 	if at.Now >= m.flushAt {
 		m.flushAt = clock.Never
 		for _, d := range m.table.dirs {
-			out.Jobs = append(out.Jobs, job.In(d.Index, job.Flush{}))
+			if d.Online() {
+				out.Jobs = append(out.Jobs, job.In(d.Index, job.Flush{}))
+			}
 		}
 	}
 	if at.Now >= m.expireAt {
@@ -100,6 +105,9 @@ func (m *maintenance) wake(at Moment, out *Out) {
 	}
 	if at.Now >= m.table.repairs.nextWake() {
 		m.table.repairs.wake(at, out)
+	}
+	if at.Now >= m.table.mover.wakeAt {
+		m.table.mover.advance(at, out)
 	}
 	if at.Now >= m.table.cleaner.nextWake() {
 		m.table.cleaner.wake(at, out)

@@ -71,6 +71,7 @@ func (t *Table) takeOffline(p *Partition, err error, at Moment, out *Out) {
 	assert.Reached("partition: log corrupt")
 	p.offline = err
 	p.replica.Doubt()
+	out.unavailable(p)
 	out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "partition is offline because its log is corrupt",
 		Attrs: append(p.damage().attrs(p), slog.String("advice", offlineAdvice))})
 	p.reportOffline(out)
@@ -94,7 +95,7 @@ func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
 	}
 	// The damage may be in uncommitted records that only this leader has. An eligible replica can
 	// then neither supply them nor catch up, but it can lead.
-	canTakeOver := func(n metadata.NodeID) bool { b := t.broker(n); return mayBeIntact(n) && b != nil && b.Active }
+	canTakeOver := func(n metadata.NodeID) bool { b := t.brokerOf(p, n); return mayBeIntact(n) && b != nil && b.Active }
 	if !slices.ContainsFunc(state.ISR, mayBeIntact) && !(p.replica.Leading() && d.stalled && slices.ContainsFunc(state.ELR, canTakeOver)) {
 		return false
 	}
@@ -127,7 +128,7 @@ func (t *Table) bringOnline(p *Partition, withheld *replica.Proposal, at Moment,
 	if withheld != nil {
 		was := p.observe()
 		var ro replica.Out
-		p.replica.Decided(withheld, replica.Refused, &t.node, at.Now, &ro)
+		p.replica.Decided(withheld, replica.Refused, t.nodeFor(p), at.Now, &ro)
 		t.apply(p, was, &ro, at, out)
 	}
 	t.isr.review(p, at, out)

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"github.com/pawlbroker/pawl/broker/internal/component"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -29,10 +30,25 @@ type Out struct {
 	Checks   []Check           // for other replicas
 	Repairs  []RepairTo        // for other replicas
 	Damaged  []wire.DamagedLog // corrupt logs, which can neither lead nor be in sync
+	// Unavailable has the partitions of internal topics that have just gone offline. Another broker
+	// may lead them before this one's lease ends, so their coordinators must stop serving.
+	Unavailable []Unavailable
 	// Checkpoint says that a checkpoint was requested, to save a high watermark.
 	Checkpoint bool
 	// Candidacies, if not nil, is a value of candidate.TagLogs for the controller.
 	Candidacies []byte
+}
+
+// Unavailable names a partition in Out.Unavailable.
+type Unavailable struct {
+	Topic     string
+	Partition int32
+}
+
+func (o *Out) unavailable(p *Partition) {
+	if metadata.IsInternal(p.topic.Name) {
+		o.Unavailable = append(o.Unavailable, Unavailable{p.topic.Name, p.index})
+	}
 }
 
 // Reply is a response with its recipient.

@@ -139,12 +139,12 @@ func (pr *partitionReader) checkFollower(p *Partition, e *session.Entry, a *fetc
 	if err := r.CheckLeader(e.LeaderEpoch); err != nil {
 		return err
 	}
-	if !r.Knows(a.peer, a.process, &pr.table.node) {
+	if !r.Knows(a.peer, a.process, pr.table.nodeFor(p)) {
 		return fmt.Errorf("%w: node %d with broker epoch %d is not a replica", replica.ErrNotLeader, a.peer, a.process)
 	}
 	if e.Offset == corruptLogOffset {
 		var ro replica.Out
-		over := r.Lost(a.peer, a.process, &pr.table.node, at.Now, &ro)
+		over := r.Lost(a.peer, a.process, pr.table.nodeFor(p), at.Now, &ro)
 		if ro.Propose != nil {
 			pr.table.isr.propose(p, ro.Propose, out)
 		}
@@ -254,7 +254,7 @@ func (pr *partitionReader) preferredReplica(p *Partition, offset record.Offset, 
 	}
 	best, most := metadata.NoNode, offset
 	p.replica.Lags(func(l replica.Lag) {
-		if b := pr.table.broker(l.Node); l.InSync && l.Durable >= most && b != nil && b.Active && b.Rack == a.rack && (best == metadata.NoNode || l.Durable > most) {
+		if b := pr.table.brokerOf(p, l.Node); l.InSync && l.Durable >= most && b != nil && b.Active && b.Rack == a.rack && (best == metadata.NoNode || l.Durable > most) {
 			best, most = l.Node, l.Durable
 		}
 	})

@@ -77,7 +77,7 @@ func (r *reclaimer) scan(now clock.Instant) {
 
 // partlyDeleted returns the first segment of p, if it can be split and the log starts within it.
 func (r *reclaimer) partlyDeleted(p *Partition) (storage.SegmentInfo, bool) {
-	if r.table.partition(p.log()) == p && p.offline == nil && !p.resetting && p.damage() == nil && r.table.dirOf(p).needsReclaim() {
+	if r.table.partition(p.log()) == p && p.offline == nil && !p.resetting && p.damage() == nil && r.table.dirOf(p).needsReclaim() && !r.table.mover.moves(p) {
 		for first := range p.view.Segments() {
 			return first, first.Base < p.view.Start() && p.view.Start() < first.Next
 		}

@@ -125,7 +125,7 @@ func (r *repairer) startTurn(p *Partition, at Moment, out *Out) bool {
 	t, d := r.table, p.damage()
 	turn := &repairTurn{repairer: r, partition: p, damage: d, replyBy: clock.Never}
 	switch {
-	case p.resetting || d.repaired():
+	case p.resetting || d.repaired() || t.mover.holds(p):
 	case p.offline != nil && !t.canCopyRanges(p):
 		d.stalled = true
 	case !d.unrepairable && at.Now >= d.retryAt:

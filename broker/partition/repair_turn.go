@@ -174,7 +174,7 @@ func (rt *repairTurn) fetch(need storage.RepairProgress, at Moment, out *Out) {
 	rt.need, rt.sources = need, nil
 	if state, ok := t.image.Partition(p.topic.ID, p.index); ok && t.recoveryEnabled() {
 		for _, n := range slices.Concat([]metadata.NodeID{rt.damage.source}, state.ISR, state.Replicas) {
-			if b := t.broker(n); b != nil && b.Active && n != t.node.Self && !slices.Contains(rt.sources, n) {
+			if b := t.brokerOf(p, n); b != nil && b.Active && n != t.node.Self && !slices.Contains(rt.sources, n) {
 				rt.sources = append(rt.sources, n)
 			}
 		}

@@ -48,7 +48,7 @@ func (x *partialExpiries) search(at Moment, out *Out) {
 
 func (x *partialExpiries) hasFullFollower(p *Partition) (full bool) {
 	p.replica.Lags(func(l replica.Lag) {
-		b := x.table.broker(l.Node)
+		b := x.table.brokerOf(p, l.Node)
 		full = full || b != nil && b.DiskFull
 	})
 	return full

@@ -83,11 +83,19 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 	s.Cleaner = telemetry.Cleaner{Running: t.cleaner.busy, Compactions: t.Stats.Compactions, Failures: t.Stats.CompactionFailures}
 	d := t.Disk()
 	s.Disk.TotalBytes, s.Disk.FreeBytes, s.Disk.ReserveBytes, s.Disk.Low, s.Disk.Full = d.TotalBytes, d.FreeBytes, d.ReserveBytes, d.Low, d.Full
+	s.Dirs = make([]telemetry.Dir, len(t.dirs))
+	for i, d := range t.dirs {
+		s.Dirs[i] = d.sample()
+	}
+	for m := range t.mover.pending {
+		s.Dirs[m.target.Index].FutureReplicas++
+	}
 
 	for _, tp := range t.topics { //pawl:unordered sums and a maximum
 		for _, p := range tp.partitions {
 			if p != nil {
 				p.summarize(&s.Replicas)
+				s.Dirs[p.dir].SizeBytes += p.view.Size()
 			}
 		}
 	}
@@ -112,6 +120,17 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 		}
 		s.Topics = append(s.Topics, top)
 	}
+}
+
+func (d *directory) sample() telemetry.Dir {
+	s := telemetry.Dir{
+		Path: d.Path, ID: d.ID, MetadataOnly: d.MetadataOnly, Replicas: d.Replicas,
+		TotalBytes: d.Space.Total(), FreeBytes: d.Space.Free(), ReserveBytes: d.Space.Reserve(), Low: d.Space.Low(), Full: d.Space.Full(),
+	}
+	if !d.Online() {
+		s.Failure = d.Err.Error()
+	}
+	return s
 }
 
 func (p *Partition) summarize(sum *telemetry.Replicas) {
@@ -145,7 +164,7 @@ func (p *Partition) followerLag(l replica.Lag) int64 {
 func (p *Partition) sample() telemetry.Partition {
 	r, cfg := &p.replica, &p.topic.Config
 	s := telemetry.Partition{
-		Topic: p.topic.Name, TopicID: p.topic.ID, Index: p.index, Leader: r.Leading(),
+		Topic: p.topic.Name, TopicID: p.topic.ID, Index: p.index, Dir: int(p.dir), Leader: r.Leading(),
 		LogStart: int64(r.LogStart()), LastStable: int64(p.lastStable()), HighWatermark: int64(r.HighWatermark()), LogEnd: int64(r.LogEnd()),
 		AppendedBytes: p.appendedBytes, RetentionMillis: -1, RetentionBytes: -1, SegmentBytes: cfg.SegmentBytes, Compacted: cfg.Compact,
 	}

@@ -46,7 +46,7 @@ func (d *directory) takeSnapshots() []storage.Snapshot {
 		p.dirty = false
 		switch {
 		case d.table.partition(p.log()) != p:
-		case p.resetting: // its producer state is about to change
+		case p.resetting || d.table.mover.holds(p): // its producer state does not match its log
 			p.dirty = true
 			d.changed = append(d.changed, p)
 		default:

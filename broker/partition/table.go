@@ -40,6 +40,7 @@ type Table struct {
 	scrubber     scrubber
 	repairs      repairer
 	repairSource repairSource
+	mover        mover
 	disk         diskGuard
 	dirs         []*directory // by job.Dir
 
@@ -91,6 +92,7 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	t.scrubber = scrubber{table: t}
 	t.repairs = repairer{table: t, wakeAt: clock.Never}
 	t.repairSource = repairSource{table: t}
+	t.mover = mover{table: t, wakeAt: clock.Never}
 	t.disk = diskGuard{table: t}
 	return t
 }
@@ -140,6 +142,16 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 		t.repairSource.done(j.Ticket, res, at, out)
 	case job.Patch, job.Rewrite, job.SwapRewrite, job.StopRewrite:
 		t.repairs.turn.done(res, at, out)
+	case job.ReadBatches:
+		t.mover.done(j.Ticket, res, at, out)
+	case job.CopyIn:
+		t.mover.done(j.Ticket, res, at, out)
+	case job.Export:
+		t.mover.done(j.Ticket, res, at, out)
+	case job.Import:
+		t.mover.done(j.Ticket, res, at, out)
+	case job.FinishCheckpoint:
+		t.mover.checkpointed(at, out)
 	case job.Space:
 		t.disk.measured(res, at, out)
 		t.reclaimer.next(at, out)
@@ -180,9 +192,10 @@ func (t *Table) Lease(until clock.Instant, at Moment, out *Out) {
 	t.fetches.leaseRenewed(at, out)
 }
 
-// Drain completes all delayed fetches and stops recompression, retention and compaction.
+// Drain completes all delayed fetches and stops recompression, retention, compaction and moves.
 func (t *Table) Drain(at Moment, out *Out) {
 	t.maintenance.stopped = true
+	t.mover.stop(out)
 	t.recompressor.stop(at, out)
 	t.confirmer.advance(clock.Never, at, out)
 	t.fetches.expire(clock.Never-1, at, out)

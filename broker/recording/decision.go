@@ -34,7 +34,11 @@ func (e tap) Submit(j job.Job) {
 }
 
 func (c *coder) job(j job.Job) {
-	switch j := j.(type) {
+	dir, inner := job.Unwrap(j)
+	if dir != 0 {
+		number(c, &dir)
+	}
+	switch j := inner.(type) {
 	case job.Append:
 		c.log(&j.Log)
 		list(c, &j.Batches, func(b *record.Batch) { c.fixed((*b)[:record.HeaderSize]) })

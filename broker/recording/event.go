@@ -235,10 +235,10 @@ func (c *coder) fetched(f *wire.Fetched) {
 // result codes the result of a job. The job is recorded only by its key, since the
 // replayed node submits it again.
 func (c *coder) result(r *job.Result) {
-	key := keyOf(r.Job, r.Early)
+	key := keyOf(job.In(r.Dir, r.Job), r.Early)
 	c.jobKey(&key)
 	if c.reading {
-		if r.Job, r.Early = c.jobs.take(key), key.early; r.Job == nil {
+		if r.Job, r.Dir, r.Early = c.jobs.take(key), key.dir, key.early; r.Job == nil {
 			c.fail()
 			return
 		}
@@ -311,6 +311,12 @@ func (c *coder) result(r *job.Result) {
 			c.flag(&e.NullKey)
 			number(c, &e.Timestamp)
 		})
+	case job.ReadBatches:
+		list(c, &r.Batches, c.batch)
+	case job.Export:
+		c.view(j.Log, &r.Export.View)
+	case job.Import:
+		c.view(j.Log, &r.View)
 	case job.Space:
 		number(c, &r.Space.Total)
 		number(c, &r.Space.Free)

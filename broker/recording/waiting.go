@@ -12,6 +12,7 @@ import (
 // jobs in order, so the queue alone usually suffices. Reads also need their ticket, and
 // early results of appends need the log and the offset range.
 type jobKey struct {
+	dir    job.Dir
 	lane   job.Lane
 	early  bool
 	log    storage.LogID
@@ -25,7 +26,8 @@ func keyOf(j job.Job, early bool) jobKey {
 	if j == nil {
 		return jobKey{}
 	}
-	n := jobKey{lane: j.Lane(), early: early}
+	dir, j := job.Unwrap(j)
+	n := jobKey{dir: dir, lane: j.Lane(), early: early}
 	switch j := j.(type) {
 	case job.Append:
 		if early {
@@ -47,6 +49,8 @@ func keyOf(j job.Job, early bool) jobKey {
 		n.ticket = j.Ticket
 	case job.FindInvalid:
 		n.ticket = j.Ticket
+	case job.ReadBatches:
+		n.ticket = j.Ticket
 	case job.Load:
 		n.ticket, n.loads = j.Ticket, true
 	}
@@ -54,7 +58,9 @@ func keyOf(j job.Job, early bool) jobKey {
 }
 
 func (c *coder) jobKey(n *jobKey) {
-	number(c, &n.lane)
+	queue := uint8(n.dir)*job.Lanes + uint8(n.lane)
+	number(c, &queue)
+	n.dir, n.lane = job.Dir(queue/job.Lanes), job.Lane(queue%job.Lanes)
 	switch {
 	case n.lane == job.Reads:
 		number(c, &n.ticket)
@@ -76,18 +82,16 @@ func (w *pendingJobs) add(j job.Job) { w[j.Lane()] = append(w[j.Lane()], j) }
 // take returns the pending job with the given key, or nil. It removes the job unless the
 // result is an early one.
 func (w *pendingJobs) take(n jobKey) job.Job {
-	if int(n.lane) >= len(w) {
-		return nil
-	}
 	lane := w[n.lane]
 	i := slices.IndexFunc(lane, func(j job.Job) bool {
-		_, appends := j.(job.Append)
+		_, inner := job.Unwrap(j)
+		_, appends := inner.(job.Append)
 		return (appends || !n.early) && keyOf(j, n.early) == n
 	})
 	if i < 0 {
 		return nil
 	}
-	j := lane[i]
+	_, j := job.Unwrap(lane[i])
 	if !n.early {
 		w[n.lane] = slices.Delete(lane, i, i+1)
 	}

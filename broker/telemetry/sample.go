@@ -35,7 +35,8 @@ type Sample struct {
 	Quorum       Quorum
 	Traffic      Traffic // of all topics, including deleted ones
 	Replicas     Replicas
-	Disk         Disk
+	Disk         Disk  // its space is that of the directory with the least
+	Dirs         []Dir // the first holds the metadata log
 	Cleaner      Cleaner
 	Transactions Transactions
 	Access       Access
@@ -94,6 +95,25 @@ type Replicas struct {
 	ReplicatedBytesIn, ReplicatedBytesOut int64
 	ISRShrinks, ISRExpands                int64 // of partitions that the node leads
 	Elections, UncleanElections           int64 // that made this node the leader
+}
+
+// Dir describes one data directory.
+type Dir struct {
+	Path         string
+	ID           metadata.DirID // zero if it could not be read
+	MetadataOnly bool           // it is metadata.log.dir, and not one of log.dirs
+	Failure      string         // why it is offline, or empty
+
+	TotalBytes   int64 // 0 if unknown
+	FreeBytes    int64 // including the reserve
+	ReserveBytes int64
+	Low          bool
+	Full         bool // produce requests to its replicas are rejected
+	Stalled      bool // writes have stopped completing
+
+	Replicas       int   // open replicas
+	FutureReplicas int   // replicas that are moving here, or wait to
+	SizeBytes      int64 // of the open replicas' logs
 }
 
 // Disk is the state of the data volume.
@@ -187,6 +207,7 @@ type Partition struct {
 	Topic   string
 	TopicID metadata.TopicID
 	Index   int32
+	Dir     int  // index in Sample.Dirs
 	Leader  bool // this node leads it
 	Offline bool
 	// Corruption is why the log is offline or awaits repair, or empty.

@@ -179,7 +179,7 @@ type Result struct {
 	Err        error
 	Early      bool                       // Append: the final result follows
 	Recovered  *storage.Recovered         // Recover
-	View       storage.View               // Append, Truncate, Reset, RaiseStart, Roll, Swap, Patch, SwapRewrite, Split: the log afterwards
+	View       storage.View               // Append, Truncate, Reset, RaiseStart, Roll, Swap, Patch, SwapRewrite, Split, Import: the log afterwards
 	Snapshot   []byte                     // Truncate with Replay: the log's partition snapshot
 	After      []storage.BatchInfo        // Truncate with Replay: the batches after Snapshot
 	Region     storage.Region             // Read
@@ -195,4 +195,6 @@ type Result struct {
 	Repair     storage.RepairProgress     // Inspect, Patch, Rewrite
 	Copy       storage.Copy               // ReadCopy
 	Invalid    []InvalidRecord            // FindInvalid
+	Batches    []record.Batch             // ReadBatches
+	Export     storage.Export             // Export
 }

@@ -73,6 +73,15 @@ func (SwapRewrite) survives() errorSet { return rewriteErrors }
 
 func (StopRewrite) Lane() Lane { return Background }
 
+func (Export) Lane() Lane { return Logs }
+
+func (CopyIn) Lane() Lane         { return Logs }
+func (CopyIn) survives() errorSet { return logErrors }
+
+func (Import) Lane() Lane         { return Logs }
+func (Import) survives() errorSet { return logErrors }
+
+func (ReadBatches) Lane() Lane { return Reads }
 func (Read) Lane() Lane        { return Reads }
 func (Lookup) Lane() Lane      { return Reads }
 func (Load) Lane() Lane        { return Reads }
@@ -125,6 +134,10 @@ func DropsSegments(j Job) (storage.LogID, bool) {
 	case RaiseStart:
 		return j.Log, true
 	case Delete:
+		return j.Log, true
+	case CopyIn:
+		return j.Log, j.Restart
+	case Import:
 		return j.Log, true
 	case Swap:
 		return j.Log, true

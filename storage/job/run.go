@@ -213,6 +213,14 @@ func runOne(h *Holder, j Job) Result {
 		r.Invalid, r.Err = j.run()
 	case Load:
 		r = j.run()
+	case ReadBatches:
+		r.Batches, r.Err = j.View.ReadBatches(j.From, j.MaxBytes)
+	case CopyIn:
+		r.Err = j.run(st)
+	case Export:
+		r.Export, r.Err = st.Export(j.Log)
+	case Import:
+		r.View, r.Err = st.Import(j.Log, j.From)
 	case SaveQuorum:
 		r.Err = st.SaveQuorum(j.Records, j.Replace)
 	case Close:

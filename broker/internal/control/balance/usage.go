@@ -28,17 +28,24 @@ type logSize struct {
 
 func byIndex(a, b logSize) int { return cmp.Compare(a.index, b.index) }
 
-// DiskOf reads a broker's report. A disk of unknown size counts as unlimited.
-func DiskOf(dir *kmsg.DescribeLogDirsResponseDir) Disk {
-	d := Disk{FreeBytes: dir.UsableBytes, logs: map[string][]logSize{}}
-	if d.FreeBytes < 0 {
-		d.FreeBytes = math.MaxInt64
-	}
-	for _, t := range dir.Topics {
-		for _, p := range t.Partitions {
-			d.logs[t.Topic] = append(d.logs[t.Topic], logSize{p.Partition, p.Size})
+// DiskOf reads a broker's report, and adds up its directories. A disk of unknown size counts as
+// unlimited.
+func DiskOf(dirs ...kmsg.DescribeLogDirsResponseDir) Disk {
+	d := Disk{logs: map[string][]logSize{}}
+	for _, dir := range dirs {
+		if dir.UsableBytes >= 0 {
+			d.FreeBytes += min(dir.UsableBytes, math.MaxInt64-d.FreeBytes)
+		} else if dir.ErrorCode == 0 {
+			d.FreeBytes = math.MaxInt64
 		}
-		slices.SortStableFunc(d.logs[t.Topic], byIndex)
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				if !p.IsFuture {
+					d.logs[t.Topic] = append(d.logs[t.Topic], logSize{p.Partition, p.Size})
+				}
+			}
+			slices.SortStableFunc(d.logs[t.Topic], byIndex)
+		}
 	}
 	return d
 }

@@ -7,7 +7,7 @@ import (
 )
 
 func TestUsageFindsPartitionsReportedInAnyOrder(t *testing.T) {
-	usage := Usage{1: DiskOf(&kmsg.DescribeLogDirsResponseDir{Topics: []kmsg.DescribeLogDirsResponseDirTopic{{
+	usage := Usage{1: DiskOf(kmsg.DescribeLogDirsResponseDir{Topics: []kmsg.DescribeLogDirsResponseDirTopic{{
 		Topic:      "a",
 		Partitions: []kmsg.DescribeLogDirsResponseDirTopicPartition{{Partition: 3, Size: 40}, {Partition: 2, Size: 30}, {Partition: 0, Size: 10}},
 	}}})}

@@ -51,6 +51,14 @@ func (rt *Runtime) readLater(p *partition, at Moment) {
 	rt.schedule(p)
 }
 
+// Unavailable discards the shard of a partition that has gone offline, and loads it again once
+// the partition can be read.
+func (rt *Runtime) Unavailable(index int32, at Moment, out *Out) {
+	if p := rt.led[index]; p != nil {
+		rt.reload(p, at, out)
+	}
+}
+
 // reload replaces a shard whose append has failed.
 func (rt *Runtime) reload(p *partition, at Moment, out *Out) {
 	rt.unload(p, out)

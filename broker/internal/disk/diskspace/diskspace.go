@@ -21,10 +21,10 @@ const (
 // A Monitor combines periodic measurements with the writes issued since. The
 // zero Monitor never measures and allows every write.
 type Monitor struct {
-	started     bool
-	configured  int64 // pawl.disk.reserve.bytes
-	total, free int64 // as last measured; total is 0 if unknown
-	full        bool
+	started, known bool
+	configured     int64 // pawl.disk.reserve.bytes
+	total, free    int64 // as last measured; total is 0 if unknown
+	full           bool
 
 	// Running totals of bytes: issued to the disk, completed, completed when the
 	// outstanding measurement began, and included in free.
@@ -38,6 +38,9 @@ type Monitor struct {
 func (m *Monitor) Configure(reserveBytes int64, now clock.Instant) {
 	m.started, m.configured, m.measureAt = true, reserveBytes, now
 }
+
+// Known reports whether a measurement has ended, with or without a result.
+func (m *Monitor) Known() bool { return m.known }
 
 // Total is the size of the disk, or 0 if it is unknown.
 func (m *Monitor) Total() int64 { return m.total }
@@ -104,6 +107,7 @@ func (m *Monitor) Measuring(now clock.Instant) {
 
 // Measured takes the result of the measurement.
 func (m *Monitor) Measured(total, free int64) {
+	m.known = true
 	m.outstanding, m.measured, m.total, m.free = false, m.measuring, total, free
 	threshold := m.Reserve()
 	if m.full {

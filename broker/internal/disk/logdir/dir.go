@@ -1,5 +1,6 @@
 // Package logdir holds the state of a node's data directories. A Dir owns the checkpoints, delete
-// retries, watchdog, disk reserve and offline state of one store.
+// retries, watchdog, disk reserve and offline state of one store. A Set decides which Dir holds each
+// replica, and agrees on that with the controller. DESIGN.md has the reasons.
 package logdir
 
 import (
@@ -19,6 +20,9 @@ import (
 type Config struct {
 	Index job.Dir
 	Path  string
+	ID    metadata.DirID // zero if it could not be read
+	// MetadataOnly keeps new replicas out of the directory.
+	MetadataOnly bool
 	// CheckpointBytes is the number of appended bytes that triggers a checkpoint.
 	CheckpointBytes int64
 	// MinStall and MaxStall bound how long a write may take before the disk counts as stalled.
@@ -51,6 +55,16 @@ type Dir struct {
 	Config
 	Logs  Logs // set by the partition table
 	Space diskspace.Monitor
+	// Replicas counts the open replicas. The partition table maintains it.
+	Replicas int
+	// Err is why the directory is offline, or nil. It stays offline until the node restarts.
+	Err error
+
+	set *Set
+	// unopened has the logs on disk that no open replica uses. A nil value marks one that must
+	// not be opened.
+	unopened  map[storage.LogID]*storage.RecoveredLog
+	requested int // replicas that the controller is asked to assign here
 
 	env         Env
 	checkpoints checkpointer
@@ -61,7 +75,7 @@ type Dir struct {
 
 // New returns a directory whose store is not open yet.
 func New(cfg Config, env Env) *Dir {
-	d := &Dir{Config: cfg, env: env}
+	d := &Dir{Config: cfg, env: env, unopened: map[storage.LogID]*storage.RecoveredLog{}}
 	d.checkpoints = checkpointer{dir: d, intervalBytes: cfg.CheckpointBytes, retryAt: clock.Never, freeAt: clock.Never}
 	d.deletes.dir = d
 	d.watchdog.detector.Min, d.watchdog.detector.Max = cfg.MinStall, cfg.MaxStall
@@ -70,6 +84,25 @@ func New(cfg Config, env Env) *Dir {
 
 // Attr identifies the directory in a log message.
 func (d *Dir) Attr() slog.Attr { return slog.String("log_dir", d.Path) }
+
+// Online reports whether the directory has not failed.
+func (d *Dir) Online() bool { return d.Err == nil }
+
+// Is reports whether id, as metadata.Image.AssignedDir returns it, names this directory.
+func (d *Dir) Is(id metadata.DirID) bool {
+	if id == (metadata.DirID{}) {
+		return d.Index == 0
+	}
+	return id == d.ID
+}
+
+// Fail takes the directory offline. The results of its outstanding jobs still arrive.
+func (d *Dir) Fail(err error) {
+	d.Err, d.Space, d.set.changed = err, diskspace.Monitor{}, true
+	d.checkpoints = checkpointer{dir: d, retryAt: clock.Never, freeAt: clock.Never}
+	d.deletes.pending = nil
+	clear(d.unopened)
+}
 
 // Submit queues a job for this directory.
 func (d *Dir) Submit(j job.Job) {
@@ -83,10 +116,12 @@ func (d *Dir) Submit(j job.Job) {
 // Done takes the result of every job of this directory.
 func (d *Dir) Done(res *job.Result) {
 	now := d.env.Now()
-	if d.watchdog.done(res, now); res.Fatal() {
+	if d.watchdog.done(res, now); res.Fatal() || !d.Online() {
 		return
 	}
 	switch j := res.Job.(type) {
+	case job.Space:
+		d.set.changed = true
 	case job.Append:
 		d.wrote(res.Err)
 	case job.Delete:
@@ -120,8 +155,15 @@ func (d *Dir) wrote(err error) {
 	}
 }
 
-// Replayed schedules the removal of the segments that a replay of the journal may have deleted.
-func (d *Dir) Replayed() { d.checkpoints.segmentsDeleted(storage.LogID{}, d.env.Now()) }
+// Recovered takes the result of job.Recover.
+func (d *Dir) Recovered(rec *storage.Recovered) {
+	for i := range rec.Logs {
+		d.unopened[rec.Logs[i].ID] = &rec.Logs[i]
+	}
+	if rec.Groups > 0 { // the replayed commit groups may have deleted segments
+		d.checkpoints.segmentsDeleted(storage.LogID{}, d.env.Now())
+	}
+}
 
 // NextWake returns when Wake must be called, or clock.Never.
 func (d *Dir) NextWake() clock.Instant { return min(d.checkpoints.nextWake(), d.deletes.nextWake()) }
@@ -133,7 +175,7 @@ func (d *Dir) Wake(now clock.Instant) {
 }
 
 // Stalled reports whether writes have stopped completing.
-func (d *Dir) Stalled() bool { return d.watchdog.stalled(d.env.Now()) }
+func (d *Dir) Stalled() bool { return d.Online() && d.watchdog.stalled(d.env.Now()) }
 
 // ObserveLevel takes the cluster's feature level.
 func (d *Dir) ObserveLevel(level metadata.FeatureLevel) { d.checkpoints.observeLevel(level) }
@@ -149,7 +191,7 @@ func (d *Dir) RequestCheckpoint() int64 {
 func (d *Dir) Checkpointed() int64 { return d.checkpoints.durable }
 
 // CheckpointDue reports whether BeginCheckpoint should be called.
-func (d *Dir) CheckpointDue() bool { return d.checkpoints.due() }
+func (d *Dir) CheckpointDue() bool { return d.Online() && d.checkpoints.due() }
 
 // BeginCheckpoint begins a checkpoint.
 func (d *Dir) BeginCheckpoint(level metadata.FeatureLevel, at component.Moment) {

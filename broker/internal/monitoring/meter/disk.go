@@ -16,22 +16,35 @@ const groupGap = 100 * time.Microsecond
 
 // Disk measures disk jobs.
 type Disk struct {
-	counters       telemetry.Disk
-	appends, saves startTimes
-	lastAppend     clock.Instant // when it completed
+	counters telemetry.Disk
+	saves    startTimes
+	dirs     []dirTimes // by job.Dir
+}
+
+// dirTimes has the outstanding appends of one directory.
+type dirTimes struct {
+	appends    startTimes
+	lastAppend clock.Instant // when it completed
+}
+
+func (m *Disk) dir(index job.Dir) *dirTimes {
+	for int(index) >= len(m.dirs) {
+		m.dirs = append(m.dirs, dirTimes{})
+	}
+	return &m.dirs[index]
 }
 
 // Submitted starts the timer of a job.
 func (m *Disk) Submitted(j job.Job, now clock.Instant) {
-	switch j.(type) {
+	switch dir, j := job.Unwrap(j); j.(type) {
 	case job.Append:
-		m.appends.push(now)
+		m.dir(dir).appends.push(now)
 	case job.SaveQuorum:
 		m.saves.push(now)
 	}
 }
 
-// Done records the result of a job. Writes complete in the order of their submission.
+// Done records the result of a job. The writes of a directory complete in the order of their submission.
 func (m *Disk) Done(res *job.Result, now clock.Instant) {
 	if res.Early {
 		return
@@ -41,8 +54,8 @@ func (m *Disk) Done(res *job.Result, now clock.Instant) {
 	}
 	switch j := res.Job.(type) {
 	case job.Append:
-		if start, ok := m.appends.pop(); ok && res.Err == nil {
-			m.appended(&j, start, now)
+		if start, ok := m.dir(res.Dir).appends.pop(); ok && res.Err == nil {
+			m.appended(m.dir(res.Dir), &j, start, now)
 		}
 	case job.SaveQuorum:
 		if start, ok := m.saves.pop(); ok && res.Err == nil {
@@ -51,15 +64,15 @@ func (m *Disk) Done(res *job.Result, now clock.Instant) {
 	}
 }
 
-func (m *Disk) appended(j *job.Append, start, now clock.Instant) {
+func (m *Disk) appended(d *dirTimes, j *job.Append, start, now clock.Instant) {
 	m.counters.Appends.Observe(now.Sub(start))
 	for _, b := range j.Batches {
 		m.counters.AppendBytes += int64(len(b))
 	}
-	if start >= m.lastAppend || now.Sub(m.lastAppend) > groupGap {
-		m.counters.Commits.Observe(now.Sub(max(start, m.lastAppend)))
+	if start >= d.lastAppend || now.Sub(d.lastAppend) > groupGap {
+		m.counters.Commits.Observe(now.Sub(max(start, d.lastAppend)))
 	}
-	m.lastAppend = now
+	d.lastAppend = now
 }
 
 // Failed counts a disk error by its cause. Errors of normal operation, such as a read

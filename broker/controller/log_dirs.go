@@ -1,0 +1,140 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/internal/control/dirreport"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// Data directories
+//
+// Behavior:
+//   - A replica whose directory has failed or is gone is offline. It is treated like a replica of a
+//     fenced broker: it leaves the ISR, may join the ELR, and is not elected. The election need not
+//     wait for the broker's lease, because the broker has closed the replica before it reports.
+//   - An offline replica that is assigned to another directory starts empty, and leaves the ELR.
+//     The last eligible replica is not reassigned, since its directory may return. Only an
+//     explicit unclean election gives it up.
+//   - A replica in a full directory is treated like one on a broker whose disk is full.
+//   - A report that does not match the image is ignored. The broker repeats it.
+//
+// Source: KIP-858.
+
+// dirReport returns the report in a request, or nil if there is none or the feature level does not
+// allow one. It returns false if the tag is malformed.
+func dirReport(m metadata.Image, tags *kmsg.Tags) (*dirreport.Report, bool) {
+	b, ok := wire.GetTagBytes(tags, dirreport.Tag)
+	if !ok || m.FeatureLevel() < metadata.LevelLogDirs {
+		return nil, true
+	}
+	return dirreport.Decode(b)
+}
+
+// registeredDirs previews and returns the record for the directories of a new process, if it needs
+// one. The caller adds it after the partition changes.
+func (s *sequence) registeredDirs(node metadata.NodeID, r *dirreport.Report) []metadata.Record {
+	old := s.image.LogDirs(node)
+	if r == nil || old == nil && len(r.Dirs) == 1 {
+		return nil
+	}
+	next := &metadata.LogDirs{Node: node, Version: dirsVersion(old) + 1, Dirs: r.Dirs}
+	s.preview(next)
+	return []metadata.Record{next}
+}
+
+func dirsVersion(dirs *metadata.LogDirs) int64 {
+	if dirs == nil {
+		return 0
+	}
+	return dirs.Version
+}
+
+// applyDirReport adds the records for a heartbeat's report, and reports whether there are any.
+//
+// Assignments come first, so that a replica which has moved out of a directory is unaffected by its
+// failure. The new states come last: if only the first batches are committed, the broker repeats
+// them.
+func (s *sequence) applyDirReport(node metadata.NodeID, r *dirreport.Report) bool {
+	old := s.image.LogDirs(node)
+	if r == nil || r.Version != dirsVersion(old) || !s.validAssignments(node, r) {
+		return false
+	}
+	before, version := s.image, r.Version
+	if old == nil || len(r.Assignments) > 0 {
+		version++
+		first := &metadata.LogDirs{Node: node, Version: version, Dirs: r.Dirs}
+		if old != nil {
+			first.Dirs = old.Dirs
+		}
+		s.records = append(s.records, first)
+	}
+	assigned := map[*metadata.Partition]*metadata.ReplicaDir{}
+	var affected []*metadata.Partition
+	s.preview(s.records...)
+	var previews []metadata.Record
+	for _, a := range r.Assignments {
+		p, _ := s.image.Partition(a.Topic, a.Index)
+		assigned[p] = &metadata.ReplicaDir{Node: node, Topic: a.Topic, Index: a.Index, Dir: a.Dir}
+		affected, previews = append(affected, p), append(previews, assigned[p])
+	}
+	var last []metadata.Record
+	if old != nil && !slices.Equal(old.Dirs, r.Dirs) {
+		last = []metadata.Record{&metadata.LogDirs{Node: node, Version: version + 1, Dirs: r.Dirs}}
+		affected = slices.Collect(s.image.PartitionsOf(node))
+	}
+	s.preview(append(previews, last...)...)
+	for _, p := range affected {
+		if to := *p; assigned[p] != nil && before.Offline(node, p) {
+			assert.Reached("controller: offline replica starts empty in another directory")
+			to.ELR = without(p.ELR, []metadata.NodeID{node})
+			s.addChange(p, to, online, incompleteReplica{node, true})
+		} else if s.image.Offline(node, p) || replicaFull(s.image, p, p.Leader) {
+			s.addChange(p, to, online)
+		}
+		if a := assigned[p]; a != nil {
+			s.records = append(s.records, a)
+		}
+	}
+	s.records = append(s.records, last...)
+	return len(s.records) > 0
+}
+
+// validAssignments reports whether every assignment of a report can be applied.
+func (s *sequence) validAssignments(node metadata.NodeID, r *dirreport.Report) bool {
+	seen := map[*metadata.Partition]bool{}
+	for _, a := range r.Assignments {
+		p, ok := s.image.Partition(a.Topic, a.Index)
+		known := a.Dir == metadata.DirID{} || slices.ContainsFunc(r.Dirs, func(d metadata.LogDir) bool { return d.ID == a.Dir })
+		if !ok || !known || seen[p] || p.LeaderEpoch != a.LeaderEpoch || !slices.Contains(p.Replicas, node) ||
+			s.image.Offline(node, p) && !dirreport.MayRefill(p, node) {
+			return false
+		}
+		seen[p] = true
+	}
+	return true
+}
+
+// mayLead reports whether a node's replica of p may become leader or join the ISR.
+func mayLead(m metadata.Image, p *metadata.Partition, n metadata.NodeID) bool {
+	return active(m, n) && !m.Offline(n, p)
+}
+
+// replicaFull reports whether a node's replica of p has no space for produced records.
+func replicaFull(m metadata.Image, p *metadata.Partition, n metadata.NodeID) bool {
+	return m.DirState(n, p.Topic, p.Index).Full
+}
+
+// withoutOffline returns the nodes whose replicas of p are not offline.
+func (d *draft) withoutOffline(p *metadata.Partition, nodes []metadata.NodeID) []metadata.NodeID {
+	offline := func(n metadata.NodeID) bool { return d.image.Offline(n, p) }
+	if !slices.ContainsFunc(nodes, offline) {
+		return nodes
+	}
+	assert.Reached("controller: replica in an offline directory leaves the ISR")
+	return intersect(nodes, slices.DeleteFunc(slices.Clone(nodes), offline))
+}

@@ -1,0 +1,99 @@
+// Package dirreport encodes what a broker tells the controller about its data directories, in a
+// tag of its registration and heartbeats. Kafka uses AssignReplicasToDirs and OfflineLogDirs for
+// this (KIP-858); one message lets the controller apply both in a known order.
+package dirreport
+
+import (
+	"encoding/binary"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Tag holds an encoded Report.
+const Tag = wire.FirstTag + 80
+
+// MaxAssignments bounds the assignments of one report.
+const MaxAssignments = 1000
+
+// Report is a broker's directories and the changes of assignment that it asks for. The controller
+// applies all of it or none.
+type Report struct {
+	// Version is that of the broker's metadata.LogDirs in its image, or 0 if there is none.
+	Version     int64
+	Dirs        []metadata.LogDir // at least one
+	Assignments []Assignment
+}
+
+// Assignment asks for a replica to be assigned to Dir, which is zero for the first directory.
+type Assignment struct {
+	Topic metadata.TopicID
+	Index int32
+	// LeaderEpoch keeps the request from applying to a later replica of the partition.
+	LeaderEpoch record.LeaderEpoch
+	Dir         metadata.DirID
+}
+
+const (
+	headBytes       = 8 + 1
+	dirBytes        = 16 + 1
+	assignmentBytes = 16 + 4 + 4 + 16
+
+	offlineFlag = 1
+	fullFlag    = 2
+)
+
+// Encode returns the value of Tag.
+func (r *Report) Encode() []byte {
+	b := append(binary.BigEndian.AppendUint64(nil, uint64(r.Version)), byte(len(r.Dirs)))
+	for _, d := range r.Dirs {
+		var flags byte
+		if d.Offline {
+			flags |= offlineFlag
+		}
+		if d.Full {
+			flags |= fullFlag
+		}
+		b = append(append(b, d.ID[:]...), flags)
+	}
+	for _, a := range r.Assignments {
+		b = binary.BigEndian.AppendUint32(append(b, a.Topic[:]...), uint32(a.Index))
+		b = append(binary.BigEndian.AppendUint32(b, uint32(a.LeaderEpoch)), a.Dir[:]...)
+	}
+	return b
+}
+
+// Decode is the inverse of Encode. It reports false if b is malformed.
+func Decode(b []byte) (*Report, bool) {
+	if len(b) < headBytes {
+		return nil, false
+	}
+	r, dirs := &Report{Version: int64(binary.BigEndian.Uint64(b))}, int(b[8])
+	b = b[headBytes:]
+	if rest := len(b) - dirs*dirBytes; dirs == 0 || rest < 0 || rest%assignmentBytes != 0 || rest/assignmentBytes > MaxAssignments {
+		return nil, false
+	}
+	for ; len(r.Dirs) < dirs; b = b[dirBytes:] {
+		if b[16] > offlineFlag|fullFlag {
+			return nil, false
+		}
+		r.Dirs = append(r.Dirs, metadata.LogDir{ID: metadata.DirID(b[:16]), Offline: b[16]&offlineFlag != 0, Full: b[16]&fullFlag != 0})
+	}
+	for ; len(b) > 0; b = b[assignmentBytes:] {
+		r.Assignments = append(r.Assignments, Assignment{
+			Topic: metadata.TopicID(b[:16]), Index: int32(binary.BigEndian.Uint32(b[16:])),
+			LeaderEpoch: record.LeaderEpoch(binary.BigEndian.Uint32(b[20:])), Dir: metadata.DirID(b[24:assignmentBytes]),
+		})
+	}
+	if r.Dirs[0].Offline {
+		return nil, false
+	}
+	return r, true
+}
+
+// MayRefill reports whether a node's offline replica may be replaced by an empty one. That is so
+// unless it is the only replica known to have all committed records.
+func MayRefill(p *metadata.Partition, node metadata.NodeID) bool {
+	return len(p.ISR) > 0 || len(p.ELR) != 1 || p.ELR[0] != node
+}

@@ -1,0 +1,98 @@
+package logdir
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/internal/control/dirreport"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+// request asks the controller to assign a replica to d, unless d is nil.
+func (s *Set) request(id storage.LogID, d *Dir) {
+	if d != nil {
+		s.requests[id], s.order, s.changed = d, append(s.order, id), true
+		d.requested++
+	}
+}
+
+func (s *Set) withdraw(id storage.LogID) {
+	if d := s.requests[id]; d != nil {
+		delete(s.requests, id)
+		d.requested--
+		s.changed = true
+	}
+}
+
+// RequestMove asks the controller to assign an open replica to d, which has a complete copy of its
+// log. The request is in every report until EndMove, so that it is applied no later than a failure
+// of the replica's present directory.
+func (d *Dir) RequestMove(id storage.LogID) {
+	s := d.set
+	s.request(id, d)
+	s.order = slices.Insert(s.order, 0, id)
+}
+
+// EndMove withdraws the request of RequestMove, once it has been applied or the replica is gone.
+func (d *Dir) EndMove(id storage.LogID) { d.set.withdraw(id) }
+
+// Abandon records that a log in d is no longer in use. It is deleted when its replica is opened
+// again or removed.
+func (d *Dir) Abandon(id storage.LogID) {
+	if d.Online() {
+		d.unopened[id] = nil
+	}
+}
+
+// Close records that a replica was closed because its directory has failed.
+func (s *Set) Close(id storage.LogID) { s.waiting[id] = struct{}{} }
+
+// ImageChanged makes the next Report examine the image.
+func (s *Set) ImageChanged() { s.changed = true }
+
+// Changed reports whether Report may return something new.
+func (s *Set) Changed() bool { return s.changed }
+
+// Report returns the value of dirreport.Tag, and whether the controller has yet to apply it. It
+// returns nil if the host has given the directories no ids.
+func (s *Set) Report(image metadata.Image) (encoded []byte, pending bool) {
+	if s.changed = false; s.All[0].ID == (metadata.DirID{}) {
+		return nil, false
+	}
+	var r dirreport.Report
+	for _, d := range s.All {
+		if d.ID != (metadata.DirID{}) {
+			r.Dirs = append(r.Dirs, metadata.LogDir{ID: d.ID, Offline: !d.Online(), Full: d.Space.Full() && !d.MetadataOnly})
+		}
+	}
+	recorded := image.LogDirs(s.self)
+	if recorded == nil {
+		pending = len(r.Dirs) > 1
+	} else {
+		r.Version, pending = recorded.Version, !slices.Equal(recorded.Dirs, r.Dirs)
+	}
+	r.Assignments = s.assignments(image)
+	return r.Encode(), image.FeatureLevel() >= metadata.LevelLogDirs && (pending || len(r.Assignments) > 0)
+}
+
+// assignments returns the oldest requests that the image allows and does not have yet.
+func (s *Set) assignments(image metadata.Image) (list []dirreport.Assignment) {
+	seen := map[storage.LogID]bool{}
+	s.order = slices.DeleteFunc(s.order, func(id storage.LogID) bool { return s.requests[id] == nil })
+	for _, id := range s.order {
+		d := s.requests[id]
+		p, ok := image.Partition(id.Topic, id.Partition)
+		if !ok || seen[id] || !slices.Contains(p.Replicas, s.self) || d.Is(image.AssignedDir(s.self, id.Topic, id.Partition)) ||
+			image.Offline(s.self, p) && !dirreport.MayRefill(p, s.self) {
+			continue
+		}
+		a := dirreport.Assignment{Topic: id.Topic, Index: id.Partition, LeaderEpoch: p.LeaderEpoch}
+		if seen[id] = true; d.Index != 0 {
+			a.Dir = d.ID
+		}
+		if list = append(list, a); len(list) == dirreport.MaxAssignments {
+			break
+		}
+	}
+	return list
+}

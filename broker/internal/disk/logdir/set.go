@@ -1,0 +1,243 @@
+package logdir
+
+import (
+	"cmp"
+	"log/slog"
+	"maps"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/internal/control/dirreport"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// Set is the data directories of a node.
+//
+// Invariant: a replica is open only in the directory that the image assigns it to, and only while
+// neither the node nor the image has that directory offline. So when a directory is lost, the
+// controller knows which replicas have lost their logs.
+type Set struct {
+	All []*Dir // by job.Dir
+
+	self metadata.NodeID
+	// waiting has the local replicas that are not open.
+	waiting map[storage.LogID]struct{}
+	// requests has the assignments that the controller is asked for. One is withdrawn only with its
+	// replica, since it may take effect at any time. order has at least their ids.
+	requests map[storage.LogID]*Dir
+	order    []storage.LogID
+	changed  bool // since the last Report
+}
+
+// NewSet returns the set of dirs, of which the first holds the metadata log.
+func NewSet(self metadata.NodeID, dirs []*Dir) *Set {
+	s := &Set{All: dirs, self: self, waiting: map[storage.LogID]struct{}{}, requests: map[storage.LogID]*Dir{}, changed: true}
+	for _, d := range dirs {
+		d.set = s
+	}
+	return s
+}
+
+// ForReplicas iterates over the online directories that accept new replicas.
+func (s *Set) ForReplicas(yield func(*Dir) bool) {
+	for _, d := range s.All {
+		if d.Online() && !d.MetadataOnly && !yield(d) {
+			return
+		}
+	}
+}
+
+// Full reports whether no directory has space for produced records.
+func (s *Set) Full() bool {
+	for d := range s.ForReplicas {
+		if !d.Space.Full() {
+			return false
+		}
+	}
+	return true
+}
+
+// Open returns the directory in which to open a local replica, and its recovered log if it has one.
+// If it returns no directory, the replica waits: see Waiting.
+func (s *Set) Open(image metadata.Image, id storage.LogID) (*Dir, *storage.RecoveredLog) {
+	d := s.locate(image, id)
+	if d == nil {
+		s.waiting[id] = struct{}{}
+		return nil, nil
+	}
+	rec := d.unopened[id]
+	if rec != nil {
+		delete(d.unopened, id)
+	}
+	s.Forget(id)
+	return d, rec
+}
+
+// Waiting returns the replicas to pass to Open again after a change of their directories in the
+// image, of the feature level, or of free space.
+func (s *Set) Waiting() []storage.LogID { return sortedIDs(s.waiting) }
+
+// Forget ends the wait and the request for a replica, and deletes its unopened logs.
+func (s *Set) Forget(id storage.LogID) {
+	delete(s.waiting, id)
+	s.withdraw(id)
+	for _, d := range s.All {
+		if _, ok := d.unopened[id]; ok {
+			delete(d.unopened, id)
+			d.Submit(job.Delete{Log: id})
+		}
+	}
+}
+
+// locate returns the directory of a replica if it may be opened. Otherwise it requests the
+// assignment that would allow that, if there is one.
+func (s *Set) locate(image metadata.Image, id storage.LogID) *Dir {
+	if len(s.All) == 1 && image.LogDirs(s.self) == nil {
+		return s.All[0]
+	}
+	p, ok := image.Partition(id.Topic, id.Partition)
+	if !ok || !slices.Contains(p.Replicas, s.self) {
+		return nil // a later delta removes it
+	}
+	assignedID, offline := image.AssignedDir(s.self, id.Topic, id.Partition), image.Offline(s.self, p)
+	assigned := s.find(func(d *Dir) bool { return d.Is(assignedID) })
+	// A log elsewhere is the rest of an unfinished move, unless the image is from a backup.
+	copied := s.find(func(d *Dir) bool { return d.unopened[id] != nil })
+	switch requested := s.requests[id]; {
+	case requested != nil && requested != assigned:
+	case assigned == nil:
+		// The directory is gone, unless it is one whose id could not be read.
+		if offline && dirreport.MayRefill(p, s.self) && s.find(func(d *Dir) bool { return d.ID == metadata.DirID{} }) == nil {
+			assert.Reached("logdir: replica of a missing directory is refilled")
+			s.request(id, cmp.Or(copied, s.place()))
+		}
+	case offline || !assigned.Online():
+		s.withdraw(id)
+	case assigned.unopened[id] != nil:
+		return assigned
+	case image.FeatureLevel() < metadata.LevelLogDirs:
+		if !assigned.MetadataOnly {
+			return assigned
+		}
+	case copied != nil:
+		s.withdraw(id)
+		s.request(id, copied)
+	case requested != nil || assignedID != metadata.DirID{}:
+		return assigned
+	default:
+		d := s.place()
+		if d == assigned {
+			return d
+		}
+		s.request(id, d)
+	}
+	return nil
+}
+
+func (s *Set) find(match func(*Dir) bool) *Dir {
+	if i := slices.IndexFunc(s.All, match); i >= 0 {
+		return s.All[i]
+	}
+	return nil
+}
+
+// place chooses the directory for a new replica, so that each gets replicas in proportion to its
+// free space. It returns nil until all have been measured.
+func (s *Set) place() (best *Dir) {
+	var bestShare int64
+	for d := range s.ForReplicas {
+		if !d.Space.Known() {
+			return nil
+		}
+		usable := d.Space.Usable()
+		if d.Space.Total() == 0 {
+			usable = unknownUsableBytes
+		}
+		if share := usable / int64(d.Replicas+d.requested+1); best == nil || share > bestShare {
+			best, bestShare = d, share
+		}
+	}
+	return best
+}
+
+// unknownUsableBytes stands for the free space of a file system that does not report it.
+const unknownUsableBytes = 1 << 40
+
+// DropStrays deletes the unopened logs of deleted topics and of replicas that have left the node.
+// It keeps those of topics that the image does not know: the metadata may have been lost, and
+// wasting space is better than deleting records.
+func (s *Set) DropStrays(image metadata.Image) {
+	for _, d := range s.All {
+		for _, id := range sortedIDs(d.unopened) {
+			_, waits := s.waiting[id]
+			switch _, known := image.Partition(id.Topic, id.Partition); {
+			case waits:
+			case known || image.Deleted(id.Topic):
+				assert.Reached("broker: log of a deleted topic removed at start")
+				s.Forget(id)
+			default:
+				delete(d.unopened, id)
+				d.env.Log(slog.LevelWarn, "keeping a stray log of an unknown topic; it is not served", slog.String("log", id.String()), d.Attr())
+			}
+		}
+	}
+}
+
+// Damaged returns the unopened logs of which no directory has an intact copy. An incomplete log is
+// left out, and reported once it is open. That never removes the last eligible replica, which can
+// then repair itself from the others.
+func (s *Set) Damaged() []storage.LogID {
+	damaged := func(l *storage.RecoveredLog) bool { return l.Damage != nil && !l.Incomplete }
+	ids := map[storage.LogID]bool{}
+	for _, d := range s.All {
+		for id, l := range d.unopened { //pawl:unordered fills a set
+			intactIn := func(d *Dir) bool { return d.unopened[id] != nil && !damaged(d.unopened[id]) }
+			if damaged(l) && id != storage.MissingLogs() && !slices.ContainsFunc(s.All, intactIn) {
+				ids[id] = true
+			}
+		}
+	}
+	return sortedIDs(ids)
+}
+
+// MarkMissingLogs handles a salvage after which whole logs may be gone. A partition without a
+// log is either empty or lost, so it goes offline if no other replica has the committed
+// records. The store keeps the storage.MissingLogs marker while there is such a partition.
+func (s *Set) MarkMissingLogs(image metadata.Image) {
+	for _, d := range s.All {
+		missing := d.unopened[storage.MissingLogs()]
+		if missing == nil {
+			continue
+		}
+		delete(d.unopened, missing.ID)
+		needed := false
+		for p := range image.PartitionsOf(s.self) {
+			id := storage.LogID{Topic: p.Topic, Partition: p.Index}
+			if d.unopened[id] == nil && d.Is(image.AssignedDir(s.self, p.Topic, p.Index)) && hasOnlyCopy(p, s.self) {
+				assert.Reached("broker: only copy of a partition may be lost")
+				d.unopened[id], needed = &storage.RecoveredLog{ID: id, Damage: missing.Damage}, true
+			}
+		}
+		if !needed {
+			d.Submit(job.Delete{Log: missing.ID})
+		}
+	}
+}
+
+// hasOnlyCopy reports whether node is the only replica that is known to have all committed records.
+func hasOnlyCopy(p *metadata.Partition, node metadata.NodeID) bool {
+	complete := slices.Concat(p.ISR, p.ELR)
+	return len(p.Replicas) == 1 || len(complete) == 1 && complete[0] == node
+}
+
+func sortedIDs[V any](m map[storage.LogID]V) []storage.LogID {
+	//pawl:total-order ids are the keys of a map
+	return slices.SortedFunc(maps.Keys(m), func(a, b storage.LogID) int {
+		if a.Less(b) {
+			return -1
+		}
+		return 1
+	})
+}

@@ -1,0 +1,183 @@
+package metadata
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/google/btree"
+)
+
+// The data directories of nodes that have several, and the replicas in them (KIP-858).
+//
+// A replica without a ReplicaDir record is in its node's first directory, which also holds the
+// metadata log. So a node with one directory has no records, and gains another without any for
+// its existing replicas. A broker writes to a replica only in the directory that its image names.
+
+// DirID identifies a data directory, whatever its path.
+type DirID [16]byte
+
+// String formats the id as Kafka does, in 22 characters of URL-safe base64.
+func (id DirID) String() string { return IncarnationID(id).String() }
+
+// LogDir is the state of a data directory.
+type LogDir struct {
+	ID      DirID
+	Offline bool // its replicas are closed until the node restarts
+	Full    bool // it has no space for produced records
+}
+
+// LogDirs sets the data directories of a node. It outlives the node's registration, and needs
+// LevelLogDirs.
+type LogDirs struct {
+	Node NodeID
+	// Version increases with every change of the node's directories or their replicas. A broker's
+	// request applies only to the version that the broker has seen.
+	Version int64
+	Dirs    []LogDir // the first holds the metadata log
+}
+
+// ReplicaDir assigns a replica to a directory of its node, or to the first one if Dir is zero.
+// The assignment ends with the replica. The node must have a LogDirs record.
+type ReplicaDir struct {
+	Node  NodeID
+	Topic TopicID
+	Index int32
+	Dir   DirID
+}
+
+// replicaDir is an entry of Image.replicaDirs.
+type replicaDir struct {
+	replica
+	dir DirID
+}
+
+// LogDirs returns a node's directories, or nil if it has never had more than one.
+func (m Image) LogDirs(node NodeID) *LogDirs {
+	if m.logDirs == nil {
+		return nil
+	}
+	dirs, _ := m.logDirs.Get(&LogDirs{Node: node})
+	return dirs
+}
+
+// AssignedDir returns the directory of a replica, or zero for its node's first.
+func (m Image) AssignedDir(node NodeID, topic TopicID, index int32) DirID {
+	r, _ := get(m.replicaDirs, replicaDir{replica: keyOf(topic, index).on(node)})
+	return r.dir
+}
+
+// DirState returns the state of the directory that holds a replica. It is offline if the node no
+// longer has it. Full is also set if all the node's disks are full.
+func (m Image) DirState(node NodeID, topic TopicID, index int32) (state LogDir) {
+	if dirs := m.LogDirs(node); dirs != nil {
+		state = dirs.Find(m.AssignedDir(node, topic, index))
+	}
+	if b, ok := m.Broker(node); ok && b.DiskFull {
+		state.Full = true
+	}
+	return state
+}
+
+// Offline reports whether a node's replica of p is in a directory that has failed or is gone.
+func (m Image) Offline(node NodeID, p *Partition) bool {
+	return m.logDirs != nil && m.DirState(node, p.Topic, p.Index).Offline
+}
+
+// Find returns the directory with an id, or the first for the zero id. An unknown one is offline.
+func (r *LogDirs) Find(id DirID) LogDir {
+	for _, d := range r.Dirs {
+		if d.ID == id || id == (DirID{}) {
+			return d
+		}
+	}
+	return LogDir{ID: id, Offline: true}
+}
+
+func (m *Image) setLogDirs(r *LogDirs) error {
+	switch {
+	case m.FeatureLevel() < LevelLogDirs:
+		return fmt.Errorf("data directories need feature level %d", LevelLogDirs)
+	case r.Node < 0 || len(r.Dirs) == 0 || r.Dirs[0].Offline:
+		return errors.New("want a node whose first directory is online")
+	case m.logDirs == nil:
+		m.logDirs = btree.NewG(32, func(a, b *LogDirs) bool { return a.Node < b.Node })
+		m.replicaDirs = btree.NewG(32, func(a, b replicaDir) bool { return byReplica(a.replica, b.replica) })
+	}
+	if old, ok := m.logDirs.ReplaceOrInsert(r); ok {
+		m.remove(old)
+	}
+	m.add(r)
+	return nil
+}
+
+func (m *Image) setReplicaDir(r *ReplicaDir) error {
+	key := keyOf(r.Topic, r.Index).on(r.Node)
+	if !m.hosted.Has(key) || m.LogDirs(r.Node) == nil {
+		return errors.New("the node has no such replica, or no directories")
+	}
+	m.removeReplicaDir(r.Node, r.Topic, r.Index)
+	if r.Dir != (DirID{}) {
+		m.replicaDirs.ReplaceOrInsert(replicaDir{key, r.Dir})
+		m.add(r)
+	}
+	return nil
+}
+
+func (m *Image) removeReplicaDir(node NodeID, topic TopicID, index int32) {
+	if m.replicaDirs == nil {
+		return
+	}
+	if old, ok := m.replicaDirs.Delete(replicaDir{replica: keyOf(topic, index).on(node)}); ok {
+		m.remove(&ReplicaDir{node, topic, index, old.dir})
+	}
+}
+
+// appendDirRecords adds the records of a snapshot that follow those of the partitions.
+func (m Image) appendDirRecords(records []Record) []Record {
+	for dirs := range all(m.logDirs) {
+		records = append(records, dirs)
+	}
+	for r := range all(m.replicaDirs) {
+		p, _ := lookup(m.partitions, r.key())
+		records = append(records, &ReplicaDir{r.node, p.Topic, p.Index, r.dir})
+	}
+	return records
+}
+
+func (*LogDirs) kind() kind    { return kindLogDirs }
+func (*ReplicaDir) kind() kind { return kindReplicaDir }
+
+func (r *LogDirs) encode(b []byte) []byte {
+	b = binary.AppendVarint(binary.AppendVarint(b, int64(r.Node)), r.Version)
+	b = binary.AppendUvarint(b, uint64(len(r.Dirs)))
+	for _, d := range r.Dirs {
+		b = appendBool(appendBool(append(b, d.ID[:]...), d.Offline), d.Full)
+	}
+	return b
+}
+
+func (d *decoder) logDirs() *LogDirs {
+	r := &LogDirs{Node: NodeID(d.int32()), Version: d.int64()}
+	for range d.length(len(DirID{}) + 2) {
+		r.Dirs = append(r.Dirs, LogDir{d.id(), d.bool(), d.bool()})
+	}
+	return r
+}
+
+func (r *ReplicaDir) encode(b []byte) []byte {
+	b = append(binary.AppendVarint(b, int64(r.Node)), r.Topic[:]...)
+	return append(binary.AppendVarint(b, int64(r.Index)), r.Dir[:]...)
+}
+
+func (r *LogDirs) String() string {
+	s := fmt.Sprintf("log-dirs node=%d version=%d", r.Node, r.Version)
+	for _, d := range r.Dirs {
+		s += fmt.Sprintf(" %s(offline=%t,full=%t)", d.ID, d.Offline, d.Full)
+	}
+	return s
+}
+
+func (r *ReplicaDir) String() string {
+	return fmt.Sprintf("replica-dir node=%d topic=%s index=%d dir=%s", r.Node, r.Topic, r.Index, r.Dir)
+}

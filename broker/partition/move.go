@@ -1,0 +1,369 @@
+package partition
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/disk/cleanup"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// A replica moves to another data directory in four phases (KIP-113):
+//
+//  1. copying: its batches are appended to a log in the target while it keeps serving.
+//  2. finishing: its jobs are held back, and the rest of the log and its snapshots are copied.
+//  3. checkpointing: the target makes the copy durable.
+//  4. assigning: the controller is asked to record the new directory. The move can no longer be
+//     cancelled.
+//
+// Once the image has the assignment, the held jobs run in the target and the original is deleted.
+// After a crash the assignment decides which of the two logs is kept.
+
+const (
+	moveStepBytes = 4 << 20
+	// moveRetry is the pause while something else keeps a move from continuing.
+	moveRetry = 100 * time.Millisecond
+	// maxHold bounds the finishing and checkpointing phases.
+	maxHold = 10 * time.Second
+)
+
+type movePhase uint8
+
+const (
+	copying movePhase = iota
+	finishing
+	checkpointing
+	assigning
+)
+
+// mover moves one replica at a time, with one job at a time.
+type mover struct {
+	table          *Table
+	bytesPerSecond int64 // replica.alter.log.dirs.io.max.bytes.per.second
+	queue          []*move
+	current        *move
+	wakeAt         clock.Instant
+}
+
+type move struct {
+	partition *Partition
+	target    *directory
+	phase     movePhase
+	ticket    job.Ticket // of the job whose result continues the move, or 0
+
+	view        storage.View  // of the original, at the last read
+	started     bool          // the target has a log that ends at next
+	next        record.Offset // the first offset that is not copied
+	copiedBytes int64
+	stepAt      clock.Instant // when the last read was submitted
+	stepBytes   int64         // what it returned
+
+	held       []heldJob
+	heldBytes  int64
+	heldSince  clock.Instant
+	export     storage.Export // of the original, from the finishing phase on
+	imported   storage.View
+	checkpoint int64 // of the target, which must be durable
+}
+
+type heldJob struct {
+	job job.Job
+	use batchUse
+}
+
+func (mv *mover) configure(b metadata.BrokerConfig, now clock.Instant) {
+	if mv.bytesPerSecond = b.Int("replica.alter.log.dirs.io.max.bytes.per.second"); mv.current != nil {
+		mv.wakeAt = now
+	}
+}
+
+// moves reports whether p is being copied. Its segments must not be rewritten meanwhile.
+func (mv *mover) moves(p *Partition) bool { return mv.current != nil && mv.current.partition == p }
+
+// holds reports whether the jobs of p are held back.
+func (mv *mover) holds(p *Partition) bool { return mv.moves(p) && mv.current.phase > copying }
+
+// holdsTooMuch reports whether p must not accept more records until its move ends.
+func (mv *mover) holdsTooMuch(p *Partition) bool {
+	return mv.holds(p) && mv.current.heldBytes > mv.table.cfg.FollowMaxBytes/4
+}
+
+// hasLeft reports whether p no longer depends on its present directory.
+func (mv *mover) hasLeft(p *Partition) bool { return mv.moves(p) && mv.current.phase == assigning }
+
+// intercept sees every job that changes a log, and reports whether it holds the job back.
+func (mv *mover) intercept(p *Partition, j job.Job, use batchUse) bool {
+	m := mv.current
+	if mv.holds(p) {
+		assert.Reached("partition: job held during a move")
+		if a, ok := j.(job.Append); ok {
+			m.heldBytes += diskCost(a.Batches) / 2
+		}
+		m.held = append(m.held, heldJob{j, use})
+		return true
+	}
+	switch j.(type) {
+	case job.Truncate, job.Reset:
+		if mv.moves(p) {
+			m.started, m.ticket, mv.wakeAt = false, 0, 0
+		}
+	}
+	return false
+}
+
+// advance takes the next step of the current move, or begins the next move.
+func (mv *mover) advance(at Moment, out *Out) {
+	t := mv.table
+	mv.wakeAt = clock.Never
+	for mv.current == nil && len(mv.queue) > 0 {
+		if m := mv.queue[0]; m.partition.dir != m.target.Index {
+			mv.current = m
+		}
+		mv.queue = slices.Delete(mv.queue, 0, 1)
+	}
+	m := mv.current
+	if m == nil || m.phase == assigning {
+		return
+	}
+	p := m.partition
+	if err := mv.obstacle(m, at.Now); err != nil {
+		mv.fail(err, out)
+		return
+	}
+	if m.phase > copying {
+		mv.wakeAt = m.heldSince.Add(maxHold)
+	}
+	switch resumeAt := mv.throttledUntil(m); {
+	case m.ticket != 0 || m.phase == checkpointing:
+	case m.phase == finishing:
+		mv.copyFrom(m.export.View, at, out)
+	case p.resetting || t.cleaner.reach(p) > 0 || t.reclaimer.current == p || !t.MetadataRecent(at.Now) && m.caughtUp():
+		mv.wakeAt = at.Now.Add(moveRetry)
+	case at.Now < resumeAt:
+		mv.wakeAt = resumeAt
+	case m.caughtUp() && p.view.Size()-m.view.Size() <= moveStepBytes:
+		m.phase, m.heldSince, mv.wakeAt = finishing, at.Now, at.Now.Add(maxHold)
+		out.Jobs = append(out.Jobs, job.In(p.dir, job.Export{Ticket: mv.ticket(), Log: p.log()}))
+	default:
+		mv.copyFrom(p.view, at, out)
+	}
+}
+
+// caughtUp reports whether the copy has all that the original had at the last read.
+func (m *move) caughtUp() bool { return m.started && m.next == m.view.End() }
+
+// throttledUntil returns when the next step may begin. A rate of 0 pauses moves.
+func (mv *mover) throttledUntil(m *move) clock.Instant {
+	if mv.bytesPerSecond == 0 {
+		return clock.Never
+	}
+	return m.stepAt.Add(time.Duration(m.stepBytes*1_000_000/mv.bytesPerSecond) * time.Microsecond)
+}
+
+// obstacle returns why a move cannot be completed, or nil.
+func (mv *mover) obstacle(m *move, now clock.Instant) error {
+	switch p := m.partition; {
+	case p.offline != nil || p.damage() != nil:
+		return errors.New("the log is corrupt")
+	case !m.target.Online():
+		return errors.New("the target directory is offline")
+	case m.target.filesPinned():
+		return errors.New("the target directory has an unreadable log")
+	case !m.target.Space.Allows(false):
+		return fmt.Errorf("the target directory: %w", storage.ErrNoSpace)
+	case m.phase > copying && now.Sub(m.heldSince) >= maxHold:
+		return fmt.Errorf("the last step took over %v", maxHold)
+	}
+	return nil
+}
+
+func (mv *mover) ticket() job.Ticket {
+	mv.table.lastTicket++
+	mv.current.ticket = mv.table.lastTicket
+	return mv.current.ticket
+}
+
+// copyFrom submits the next job of a copy of view.
+func (mv *mover) copyFrom(view storage.View, at Moment, out *Out) {
+	m := mv.current
+	if m.view, m.stepAt, m.stepBytes = view, at.Now, 0; !m.started || m.next < view.Start() {
+		m.started, m.next, m.copiedBytes = false, view.Start(), 0
+	}
+	switch {
+	case m.next < view.End():
+		stepBytes := min(moveStepBytes, max(mv.bytesPerSecond/4, 1))
+		out.Jobs = append(out.Jobs, job.ReadBatches{Ticket: mv.ticket(), View: view, From: m.next, MaxBytes: stepBytes})
+	case !m.started || m.phase == copying:
+		mv.copyIn(nil, at, out)
+	default:
+		out.Jobs = append(out.Jobs, job.In(m.target.Index, job.Import{Ticket: mv.ticket(), Log: m.partition.log(), From: m.export}))
+	}
+}
+
+// copyIn appends batches of the original to the copy.
+func (mv *mover) copyIn(batches []record.Batch, at Moment, out *Out) {
+	m := mv.current
+	cfg := &m.partition.topic.Config
+	j := job.CopyIn{Ticket: mv.ticket(), Restart: !m.started, Start: m.next, Write: storage.Write{
+		Log: m.partition.log(), Batches: batches, Source: m.view.Compaction(), AppendTime: record.NoTimestamp, Now: appendTime(at),
+		SegmentBytes: cfg.SegmentBytes, SegmentMillis: cleanup.SegmentMillis(cfg), JitterMillis: cfg.SegmentJitterMillis,
+	}}
+	if len(batches) > 0 {
+		j.Start, m.next = batches[0].BaseOffset(), batches[len(batches)-1].NextOffset()
+	}
+	m.stepBytes = diskCost(batches) / 2
+	m.target.Space.Issued(diskCost(batches))
+	out.Jobs = append(out.Jobs, job.In(m.target.Index, j))
+}
+
+// done takes the result of a move's job.
+func (mv *mover) done(ticket job.Ticket, res job.Result, at Moment, out *Out) {
+	if j, ok := res.Job.(job.CopyIn); ok {
+		mv.table.dirs[res.Dir].Space.Completed(diskCost(j.Batches), at.Now)
+	}
+	m := mv.current
+	if m == nil || m.ticket != ticket {
+		return
+	}
+	m.ticket = 0
+	if res.Err != nil {
+		mv.jobFailed(res, at, out)
+		return
+	}
+	switch res.Job.(type) {
+	case job.ReadBatches:
+		mv.copyIn(res.Batches, at, out)
+		return
+	case job.CopyIn:
+		m.started, m.copiedBytes = true, m.copiedBytes+m.stepBytes
+	case job.Export:
+		m.export = res.Export
+	case job.Import:
+		m.phase, m.imported, m.checkpoint = checkpointing, res.View, m.target.RequestCheckpoint()
+	}
+	mv.advance(at, out)
+}
+
+func (mv *mover) jobFailed(res job.Result, at Moment, out *Out) {
+	m := mv.current
+	if m.phase == copying && errors.Is(res.Err, storage.ErrGone) { // retention has overtaken the copy
+		m.started, mv.wakeAt = false, at.Now.Add(moveRetry)
+		return
+	}
+	mv.fail(res.Err, out)
+	if _, read := res.Job.(job.ReadBatches); read {
+		mv.table.readFailed(m.partition, res.Err, at, out)
+	}
+}
+
+// checkpointed asks for the new assignment once the copy is durable.
+func (mv *mover) checkpointed(at Moment, out *Out) {
+	m := mv.current
+	if m == nil || m.phase != checkpointing || m.target.Checkpointed() < m.checkpoint {
+		return
+	}
+	if err := mv.obstacle(m, at.Now); err != nil {
+		mv.fail(err, out)
+		return
+	}
+	m.phase, m.partition.view, mv.wakeAt = assigning, m.imported, clock.Never
+	m.target.RequestMove(m.partition.log())
+}
+
+// CompleteMove ends the current move if the image has its assignment. It must be called after
+// SetImage, before any partition is assigned.
+func (t *Table) CompleteMove(out *Out) {
+	m := t.mover.current
+	if m == nil || m.phase != assigning {
+		return
+	}
+	p, id, source := m.partition, m.partition.log(), t.dirOf(m.partition)
+	if !m.target.Is(t.image.AssignedDir(t.node.Self, id.Topic, id.Partition)) {
+		return
+	}
+	assert.Reached("partition: replica moved to another directory")
+	m.target.EndMove(id)
+	t.mover.switchDir(out)
+	source.delete(id, out)
+	out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "moved a replica to another directory",
+		Attrs: append(p.attrs(), slog.String("from", source.Path), m.target.Attr(), slog.Int64("bytes", m.copiedBytes))})
+}
+
+// switchDir ends the current move with its partition in the target.
+func (mv *mover) switchDir(out *Out) {
+	t, m := mv.table, mv.current
+	p, source := m.partition, t.dirOf(m.partition)
+	source.Replicas--
+	m.target.Replicas++
+	source.changed = slices.DeleteFunc(source.changed, func(other *Partition) bool { return other == p })
+	p.dir, p.dirty = m.target.Index, false
+	t.markChanged(p)
+	t.expiries.cancel(p)
+	mv.release(out)
+}
+
+// release ends the current move, and submits its held jobs to the partition's directory.
+func (mv *mover) release(out *Out) {
+	m := mv.current
+	mv.current, mv.wakeAt = nil, 0
+	for _, h := range m.held {
+		mv.table.submitUsing(m.partition, h.job, h.use, out)
+	}
+}
+
+func (d *directory) delete(id storage.LogID, out *Out) {
+	if d.Online() {
+		out.Jobs = append(out.Jobs, job.In(d.Index, job.Delete{Log: id}))
+	}
+}
+
+// cancel ends the moves of a partition, and deletes its copy. In the assigning phase the partition
+// must be dropped afterwards.
+func (mv *mover) cancel(p *Partition, out *Out) {
+	mv.dequeue(p)
+	if m := mv.current; mv.moves(p) {
+		m.target.EndMove(p.log())
+		m.target.delete(p.log(), out)
+		mv.release(out)
+	}
+}
+
+func (mv *mover) dequeue(p *Partition) {
+	mv.queue = slices.DeleteFunc(mv.queue, func(m *move) bool { return m.partition == p })
+}
+
+func (mv *mover) fail(err error, out *Out) {
+	m := mv.current
+	assert.Reached("partition: move between directories abandoned")
+	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "cannot move a replica to another directory; it stays where it is",
+		Attrs: append(m.partition.attrs(), m.target.Attr(), slog.String("err", err.Error()))})
+	mv.cancel(m.partition, out)
+}
+
+// dirFailed handles the failure of a move's target. In the assigning phase the request may still
+// take effect, so the replica goes offline with the target. The original stays, in case it does not.
+func (mv *mover) dirFailed(d *directory, out *Out) {
+	switch m := mv.current; {
+	case m == nil || m.target != d:
+	case m.phase == assigning:
+		mv.table.dirOf(m.partition).Abandon(m.partition.log())
+		mv.switchDir(out)
+	default:
+		mv.fail(d.Err, out)
+	}
+}
+
+// stop cancels all moves that can be cancelled.
+func (mv *mover) stop(out *Out) {
+	if mv.queue = nil; mv.current != nil && mv.current.phase != assigning {
+		mv.fail(errors.New("the node is stopping"), out)
+	}
+}

@@ -1,0 +1,114 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/office"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// openDirs creates the node's directories and submits their recovery.
+func (n *Node) openDirs() {
+	cfg := &n.cfg
+	var dirs []*logdir.Dir
+	for i, d := range append([]Dir{{Path: cfg.DataDir, ID: cfg.DataDirID}}, cfg.MoreDirs...) {
+		dirs = append(dirs, logdir.New(logdir.Config{
+			Index: job.Dir(i), Path: d.Path, ID: d.ID, MetadataOnly: i == 0 && cfg.MetadataOnly, CheckpointBytes: cfg.CheckpointBytes,
+			MinStall: 2 * cfg.millis("pawl.session.min.timeout.ms"), MaxStall: cfg.millis("broker.session.timeout.ms"),
+		}, logdir.Env{Submit: n.env.Disk.Submit, Now: n.env.Clock.Now, Log: n.log}))
+	}
+	n.dirs, n.recoveries = logdir.NewSet(cfg.ID, dirs), make([]*storage.Recovered, len(dirs))
+	n.table.SetDirs(dirs)
+	n.table.SetFileDeleteDelay(cfg.Broker)
+	for i, d := range dirs {
+		if i == 0 || cfg.MoreDirs[i-1].Failure == "" {
+			n.awaited = append(n.awaited, d.Index)
+			d.Submit(job.Recover{Now: n.env.Clock.Wall(), Salvage: n.env.Peers != nil, ReplaceCorruptQuorum: i > 0 || cfg.hasOtherVoters()})
+		}
+	}
+}
+
+// recover enters the joining phase, once every directory has been recovered or has failed.
+func (n *Node) recover() {
+	for i, d := range n.cfg.MoreDirs {
+		if d.Failure != "" && n.phase != stopped {
+			n.failDir(n.dirs.All[i+1], errors.New(d.Failure))
+		}
+	}
+	recoveries, clean := n.recoveries, true
+	n.recoveries = nil
+	var topics []metadata.TopicID
+	for i, rec := range recoveries {
+		d := n.dirs.All[i]
+		switch {
+		case rec == nil || n.phase == stopped:
+			continue
+		case i > 0 && len(rec.Quorum) > 0:
+			n.stop(fmt.Errorf("%w: %s has it, but it is expected in %s; list %[2]s first in log.dirs, or set metadata.log.dir=%[2]s",
+				ErrMetadataLogElsewhere, d.Path, n.cfg.DataDir))
+			continue
+		}
+		d.Recovered(rec)
+		n.logSalvage(rec, d.Path)
+		n.log(slog.LevelInfo, "recovered", slog.Int("logs", len(rec.Logs)), slog.Bool("clean", rec.Clean),
+			slog.Int64("replayed_bytes", rec.Bytes), slog.Int64("replayed_groups", rec.Groups), d.Attr())
+		clean = clean && (rec.Clean || i > 0 && rec.Missing)
+		topics = append(topics, topicsOf(rec)...)
+	}
+	if n.phase != stopped {
+		n.phase = joining
+		n.restoreCluster(recoveries[0], topics, clean)
+	}
+}
+
+// ErrMetadataLogElsewhere stops a node that finds a metadata log in a directory other than the one
+// configured for it.
+var ErrMetadataLogElsewhere = errors.New("the metadata log is in another data directory")
+
+// topicsOf returns the topic of each recovered log.
+func topicsOf(rec *storage.Recovered) (topics []metadata.TopicID) {
+	for _, l := range rec.Logs {
+		if l.ID != storage.MissingLogs() {
+			topics = append(topics, l.ID.Topic)
+		}
+	}
+	return topics
+}
+
+// restoreCluster restores the metadata log from the recovered state, and starts the monitor
+// and the broker's registration. topics has an element for each log of the node.
+func (n *Node) restoreCluster(rec *storage.Recovered, topics []metadata.TopicID, clean bool) {
+	c := &n.cluster
+	cfg := n.cfg.office()
+	cfg.Quorum.NoBootstrap = len(topics) > 0
+	o, err := office.New(cfg, n.env.Rand, rec.Quorum, &c.officeOut)
+	if err != nil {
+		n.stop(fmt.Errorf("metadata log: %w", err))
+		return
+	}
+	c.office = o
+	if err := n.checkMetadataLoss(rec, topics); err != nil {
+		n.stop(err)
+		return
+	}
+	n.updatePeers()
+	n.startMonitor(clean)
+	n.meters.quorum.Restored(n.Quorum().LastIndex())
+	n.reportDirs()
+	c.member.Recovered(o.Directory(), damagedLogs(n.dirs.Damaged()), clean, n.env.Clock.Now(), &c.memberOut)
+}
+
+// damagedLogs converts log ids to the form in which they are reported to the controller.
+func damagedLogs(ids []storage.LogID) []wire.DamagedLog {
+	var logs []wire.DamagedLog
+	for _, id := range ids {
+		logs = append(logs, wire.DamagedLog{Topic: id.Topic, Index: id.Partition})
+	}
+	return logs
+}

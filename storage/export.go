@@ -1,0 +1,71 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// An Export is the state of a log that its batches do not carry. A log moves to another store by a
+// Reset there, appends of its batches, and an Import of its Export.
+type Export struct {
+	View View // zero for an unknown log
+
+	snapshot, deleted []byte
+	snapshotEnd       record.Offset
+}
+
+// Export returns the current state of a log. Only the log writer may call it.
+func (s *Store) Export(id LogID) (Export, error) {
+	l := s.logs[id]
+	if err := s.usable(); err != nil || l == nil {
+		return Export{}, err
+	}
+	return Export{View{l.view}, l.snapshot, l.deletedSnapshot(), l.snapshotEnd}, nil
+}
+
+// Import gives a copy of a log, which has all its batches, the start offset and the partition
+// snapshots of the original. The snapshots are durable after the next checkpoint. Only the log
+// writer may call it.
+func (s *Store) Import(id LogID, from Export) (View, error) {
+	v, err := s.RaiseStart(id, from.View.Start(), from.deleted)
+	if err != nil {
+		return View{}, err
+	}
+	assert.That(v.Start() == from.View.Start() && v.End() == from.View.End(), "storage: imported log differs from the original")
+	l := s.logs[id]
+	l.snapshot, l.snapshotEnd = from.snapshot, from.snapshotEnd
+	l.setDeletedSnapshot(from.deleted)
+	return v, nil
+}
+
+// ReadBatches returns verified copies of the batches from the one that holds from: at least one
+// unless from is the log end offset, and otherwise at most maxBytes. Its errors are those of Read,
+// or an I/O error.
+func (v View) ReadBatches(from record.Offset, maxBytes int64) ([]record.Batch, error) {
+	region, err := v.Read(from, v.End(), maxBytes)
+	if err != nil || region.Len == 0 {
+		return nil, err
+	}
+	buf := make([]byte, region.Len)
+	if n, err := region.File.ReadAt(buf, region.Pos); n < len(buf) && errors.Is(err, io.EOF) {
+		return nil, ErrGone
+	} else if n < len(buf) {
+		return nil, &RegionError{Region: region, Err: err}
+	}
+	var batches []record.Batch
+	for rest := buf; len(rest) > 0; {
+		b, after, err := record.Cut(rest)
+		if err == nil && (b.BaseOffset() > from || b.NextOffset() <= from || len(batches) > 0 && b.BaseOffset() != from) {
+			err = fmt.Errorf("offsets from %d to %d, want %d", b.BaseOffset(), b.NextOffset()-1, from)
+		}
+		if err != nil {
+			return nil, &DamageError{File: region.File.Name(), Pos: region.Pos + int64(len(buf)-len(rest)), What: err.Error()}
+		}
+		batches, from, rest = append(batches, b), b.NextOffset(), after
+	}
+	return batches, nil
+}

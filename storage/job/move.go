@@ -1,0 +1,63 @@
+package job
+
+import (
+	"fmt"
+
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Jobs that move a log between directories. Export runs in the source; CopyIn and Import run in
+// the target.
+type (
+	// ReadBatches runs View.ReadBatches.
+	ReadBatches struct {
+		Ticket   Ticket
+		View     storage.View
+		From     record.Offset
+		MaxBytes int64
+	}
+
+	// CopyIn appends batches, if there are any, to a copy of a log. If Restart is set, it first
+	// replaces the copy by an empty log at Start.
+	CopyIn struct {
+		Ticket  Ticket
+		Restart bool
+		Start   record.Offset
+		storage.Write
+	}
+
+	// Export runs Store.Export, after all earlier changes to the log.
+	Export struct {
+		Ticket Ticket
+		Log    storage.LogID
+	}
+
+	// Import runs Store.Import.
+	Import struct {
+		Ticket Ticket
+		Log    storage.LogID
+		From   storage.Export
+	}
+)
+
+func (j ReadBatches) String() string {
+	return fmt.Sprintf("read batches from=%d max=%d", j.From, j.MaxBytes)
+}
+func (j CopyIn) String() string {
+	return fmt.Sprintf("copy in log=%s restart=%t start=%d batches=%d", j.Log, j.Restart, j.Start, len(j.Batches))
+}
+func (j Export) String() string { return fmt.Sprintf("export log=%s", j.Log) }
+func (j Import) String() string { return fmt.Sprintf("import log=%s", j.Log) }
+
+func (j CopyIn) run(st *storage.Store) error {
+	if j.Restart {
+		if _, err := st.Reset(j.Log, j.Start); err != nil {
+			return err
+		}
+	}
+	if len(j.Batches) == 0 {
+		return nil
+	}
+	return st.Commit([]storage.Write{j.Write})[0].Err
+}
