@@ -49,11 +49,17 @@ type Identity struct {
 
 // Directory is a data directory that this process has locked.
 type Directory struct {
-	FS vfs.FS
+	Path string
+	FS   vfs.FS
 	Identity
 	First bool // the directory was new, and OpenDirectory formatted it
 	// Restored describes what was wrong with meta.properties, if it had to be rewritten.
 	Restored string
+	// Emptied says that the directory had an identity but no store, and has been given a new id.
+	Emptied bool
+	// Failure is why the directory cannot be used, or nil. It may then be unlocked, and Identity is
+	// zero if it could not be read.
+	Failure error
 
 	lock io.Closer
 }
@@ -90,15 +96,20 @@ func openDirectory(root string, fsys vfs.FS, node metadata.NodeID, clusterID, de
 	if err != nil {
 		return nil, withRemedy(root, err)
 	}
-	d := &Directory{FS: fsys, lock: lock}
+	d := &Directory{Path: root, FS: fsys, lock: lock}
 	if err := d.identify(node, clusterID, defaultClusterID); err != nil {
 		lock.Close()
-		if advised := withRemedy(root, err); advised != err {
-			return nil, advised
-		}
-		return nil, fmt.Errorf("%s: %w", root, err)
+		return nil, directoryError(root, err)
 	}
 	return d, nil
+}
+
+// directoryError names the directory in an error, with a remedy if there is one.
+func directoryError(root string, err error) error {
+	if advised := withRemedy(root, err); advised != err {
+		return advised
+	}
+	return fmt.Errorf("%s: %w", root, err)
 }
 
 // withRemedy adds advice to an error about a data directory, if an operator can fix its cause.
@@ -138,7 +149,12 @@ func (d *Directory) WriteQuorumID(quorumID [16]byte) error {
 }
 
 // Close releases the directory's lock.
-func (d *Directory) Close() error { return d.lock.Close() }
+func (d *Directory) Close() error {
+	if d.lock == nil {
+		return nil
+	}
+	return d.lock.Close()
+}
 
 // identify reads the directory's identity, or gives it one. A directory with data gets a
 // new identity only from an explicit cluster id.
@@ -154,19 +170,26 @@ func (d *Directory) identify(node metadata.NodeID, clusterID, defaultClusterID s
 			d.Restored = "missing, and so is its copy"
 		}
 	}
-	switch {
-	case err != nil:
+	if err := cmp.Or(err, d.checkOwner(node, clusterID)); err != nil {
 		return err
-	case d.Node != node:
-		return fmt.Errorf("%w: it belongs to node %d, not %d; give every node a directory of its own", ErrDirectory, d.Node, node)
-	case clusterID != "" && d.ClusterID != clusterID:
-		return fmt.Errorf("%w: it belongs to cluster %s, not %s", ErrDirectory, d.ClusterID, clusterID)
-	case d.First || d.Restored != "":
+	}
+	if d.First || d.Restored != "" {
 		if err := format(d.FS, d.Identity); err != nil {
 			return err
 		}
 	}
 	return saveCopy(d.FS, d.Identity)
+}
+
+// checkOwner returns an error unless the identity is of node and, if it is given, of clusterID.
+func (id Identity) checkOwner(node metadata.NodeID, clusterID string) error {
+	switch {
+	case id.Node != node:
+		return foreignError{fmt.Errorf("%w: it belongs to node %d, not %d; give every node a directory of its own", ErrDirectory, id.Node, node)}
+	case clusterID != "" && id.ClusterID != clusterID:
+		return foreignError{fmt.Errorf("%w: it belongs to cluster %s, not %s", ErrDirectory, id.ClusterID, clusterID)}
+	}
+	return nil
 }
 
 // String returns the contents of meta.properties.

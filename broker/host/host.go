@@ -1,5 +1,5 @@
 // Package host runs a node in real time. It owns the event loop, the disk I/O
-// queues, the clock and the data directory. Sockets are in packages tcp and peer.
+// queues, the clock and the data directories. Sockets are in packages tcp and peer.
 //
 // One goroutine steps the node; the others post events without blocking. After
 // each batch of steps, the loop submits the jobs and flushes the responses.

@@ -84,10 +84,14 @@ func saveCopy(fsys vfs.FS, id Identity) error {
 	if saved, ok := readCopy(fsys); ok && saved == id {
 		return nil
 	}
-	if err := checkpoint.Write(fsys, copyName, []byte(id.String())); !errors.Is(err, vfs.ErrNoSpace) {
+	if err := writeCopy(fsys, id); !errors.Is(err, vfs.ErrNoSpace) {
 		return err
 	}
 	return nil
+}
+
+func writeCopy(fsys vfs.FS, id Identity) error {
+	return checkpoint.Write(fsys, copyName, []byte(id.String()))
 }
 
 // hasData reports whether a store has written to the directory.

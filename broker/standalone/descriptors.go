@@ -25,6 +25,13 @@ func (c *Config) maxOpenFiles(limit int) int {
 	return min(max(limit-clients-other, minCachedFiles), maxCachedFiles)
 }
 
+// maxOpenFilesPerDir divides maxOpenFiles among the data directories. The lock of each further
+// directory takes one descriptor too.
+func (c *Config) maxOpenFilesPerDir(limit int) int {
+	total, more := c.maxOpenFiles(limit), len(c.MoreDirs)
+	return max((total-more)/(1+more), min(total, minCachedFiles))
+}
+
 // maxClients is how far max.connections can be raised while the descriptor cache keeps its size.
 func (c *Config) maxClients(limit int) int {
 	return max(c.TCP.MaxConnections, min(limit/2, limit-c.maxOpenFiles(limit)-otherDescriptors))

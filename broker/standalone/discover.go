@@ -32,7 +32,9 @@ func (c *Config) needsDiscovery() bool {
 	return len(c.Cluster.BootstrapServers) > 0 && c.lacksClusterID()
 }
 
-func (c *Config) lacksClusterID() bool { return c.ClusterID == "" && !host.Formatted(c.DataDir) }
+func (c *Config) lacksClusterID() bool {
+	return c.ClusterID == "" && !slices.ContainsFunc(c.dirPaths(), host.Formatted)
+}
 
 // WaitsForControllers reports whether Discover needs a response from a controller.
 func (c *Config) WaitsForControllers() bool {

@@ -30,5 +30,5 @@ func (c *Config) openFiles(disk vfs.FS) (*vfs.Cache, vfs.FS, error) {
 		c.Storage.JournalFileBytes = min(c.Storage.JournalFileBytes, max(space.Total/32, minJournalFileBytes))
 		c.Storage.ExtraJournals = cmp.Or(c.Storage.ExtraJournals, min(share/max(c.Storage.JournalFileBytes, 1), maxExtraJournals))
 	}
-	return vfs.NewCache(disk, c.maxOpenFiles(descriptorLimit())), disk, nil
+	return vfs.NewCache(disk, c.maxOpenFilesPerDir(descriptorLimit())), disk, nil
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/telemetry"
-	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // Sample takes the node's measurements on its event loop. It fails if ctx ends or the
@@ -22,9 +21,7 @@ func (b *Broker) Sample(ctx context.Context, detail telemetry.Detail) (telemetry
 		return telemetry.Sample{}, fmt.Errorf("sample node %d: %w", b.node.self, err)
 	}
 	s.Host.Syncs = b.syncs.snapshot()
-	if c, ok := b.dir.FS.(vfs.Counted); ok {
-		s.Host.WrittenBytes = c.Counts().BytesWritten
-	}
+	s.Host.WrittenBytes = b.dirs.counts().BytesWritten
 	return s, nil
 }
 

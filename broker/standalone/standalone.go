@@ -10,8 +10,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -25,15 +25,19 @@ import (
 	"github.com/pawlbroker/pawl/broker/tcp"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
-	"github.com/pawlbroker/pawl/storage/job"
-	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // Config is the configuration of a broker. Start from DefaultConfig; the zero value is not
 // valid.
 type Config struct {
-	// DataDir is the data directory, which is created if necessary. Kafka: log.dirs.
+	// DataDir is the data directory that holds the metadata log. It is created if necessary.
+	// Kafka: metadata.log.dir, or the first of log.dirs.
 	DataDir string
+	// MoreDirs are the other data directories. A missing directory is created only if none has
+	// been used. Kafka: the rest of log.dirs.
+	MoreDirs []string
+	// MetadataOnly keeps new replicas out of DataDir. It needs MoreDirs.
+	MetadataOnly bool
 	// Listen is the address of the client listener. Port 0 selects a free port. Kafka:
 	// listeners.
 	Listen string
@@ -53,13 +57,13 @@ type Config struct {
 	Version string
 	// Readers is the number of goroutines that run read jobs.
 	Readers int
-	// MaxOpenFiles is how many files of the data directory are open at most. Zero
+	// MaxOpenFiles is how many files of all data directories are open at most. Zero
 	// derives it from RLIMIT_NOFILE, leaving room for connections.
 	MaxOpenFiles int
 	// Record configures the flight recorder, which saves the node's events for replay.
 	Record Record
 
-	Node    broker.Config // Start sets its cluster id, controllers and peer address
+	Node    broker.Config // Start sets its cluster id, directories, controllers and peer address
 	TCP     tcp.Config
 	Peer    peer.Config
 	Storage storage.Config
@@ -89,11 +93,9 @@ type Broker struct {
 	identity  *Identity
 	log       *slog.Logger
 	logLevel  *logLevel
-	dir       *host.Directory
-	files     *vfs.Cache
-	uncached  vfs.FS // the file system beneath files
+	dirs      *dataDirs
+	dir       *host.Directory // the first of dirs
 	syncs     syncMeter
-	store     *job.Holder
 	server    *tcp.Server
 	host      *host.Host
 	listeners *[]tcp.Listener // for clients; a pointer keeps Broker comparable
@@ -103,7 +105,7 @@ type Broker struct {
 	node      *observedNode
 	monitor   *monitorHost
 	tape      *host.Tape    // nil if the node is not recorded
-	stopped   chan struct{} // closed once all goroutines have ended and the directory is released
+	stopped   chan struct{} // closed once all goroutines have ended and the directories are released
 	err       error         // why it stopped; set before stopped is closed
 }
 
@@ -126,31 +128,22 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 		return nil, fmt.Errorf("%w: pawl.bootstrap.scram.users: %w", metadata.ErrInvalidConfig, err)
 	}
 	cfg.Node.BootstrapUsers = append(users, cfg.Node.BootstrapUsers...)
-	dir, err := host.OpenDirectory(cfg.DataDir, cfg.Node.ID, cfg.ClusterID, cfg.Cluster.clusterID())
-	if err != nil {
+	b := &Broker{listeners: new([]tcp.Listener), stopped: make(chan struct{})}
+	if b.dirs, err = cfg.openDirs(b.syncs.observe); err != nil {
 		return nil, err
 	}
-	files, uncached, err := cfg.openFiles(dir.FS)
-	if err != nil {
-		return nil, errors.Join(err, dir.Close())
-	}
-	b := &Broker{dir: dir, files: files, uncached: uncached, listeners: new([]tcp.Listener), stopped: make(chan struct{})}
-	vfs.ObserveSyncs(dir.FS, b.syncs.observe)
+	b.dir = b.dirs.all[0].Directory
 	b.log, b.logLevel = withLogLevel(log, cfg.Node.Broker)
 	if err := b.start(cfg, b.log); err != nil {
 		for _, l := range b.allListeners() {
 			l.Socket.Close()
 		}
-		return nil, errors.Join(err, b.files.Close(), dir.Close())
+		return nil, errors.Join(err, b.dirs.close())
 	}
 	return b, nil
 }
 
 func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
-	cfg.Node.ClusterID = b.dir.ClusterID
-	if cfg.Node.DataDir, err = filepath.Abs(cfg.DataDir); err != nil { // Kafka's tools accept only absolute log directories
-		return err
-	}
 	cfg.Node.Quorum.JoinOnly = len(cfg.Cluster.BootstrapServers) > 0
 	if err := errors.Join(cfg.Node.Validate(), cfg.Storage.Validate()); err != nil {
 		return err
@@ -171,23 +164,19 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 		}
 	}
 	attrs := []any{slog.Int("node", int(cfg.Node.ID)), slog.String("cluster", b.dir.ClusterID),
-		slog.String("listener", b.Addr()), slog.String("data_dir", cfg.DataDir), slog.Bool("first_start", b.dir.First)}
+		slog.String("listener", b.Addr()), slog.String("data_dir", strings.Join(cfg.dirPaths(), ",")), slog.Bool("first_start", b.dir.First)}
 	if b.peers.carrier != nil {
 		attrs = append(attrs, cfg.Cluster.attr(b.peers.listener))
 	}
 	log.Info("starting", attrs...)
-	if b.dir.Restored != "" {
-		log.Error("restored meta.properties; check the disk", slog.String("err", b.dir.Restored),
-			slog.Int("node", int(cfg.Node.ID)), slog.String("cluster", b.dir.ClusterID))
-	}
-	if b.monitor, err = newMonitorHost(&cfg.Node, b.uncached, log); err != nil {
+	b.dirs.logRepairs(log)
+	if b.monitor, err = newMonitorHost(&cfg.Node, b.dirs.all[0].uncached, log); err != nil {
 		return err
 	}
 	logListeners(b.allListeners(), log)
 	b.identity = &Identity{cfg.Node.ID, cfg.Node.ClusterID, cfg.Node.Host, cfg.Node.Role, cfg.Node.Broker}
-	b.store = job.NewHolder(b.files, cfg.Storage)
-	runner := host.RunnerOf(b.store)
-	hosted := host.Config{Run: runner.Run, Begin: runner.Begin, Readers: cfg.Readers, Network: b.server, Logger: log}
+	hosted := host.Config{Readers: cfg.Readers, Network: b.server, Logger: log}
+	b.dirs.setRunners(&hosted)
 	if b.peers.carrier != nil {
 		hosted.Peers = b.peers.carrier // otherwise it must stay a nil interface
 	}
@@ -253,7 +242,7 @@ func (b *Broker) run(cfg Config, log *slog.Logger) {
 	if b.tape != nil {
 		b.err = errors.Join(b.err, b.tape.Close())
 	}
-	b.err = errors.Join(b.err, b.files.Close(), b.dir.Close())
+	b.err = errors.Join(b.err, b.dirs.close())
 }
 
 // advertised returns the addresses that are advertised to "clients" and to "peers".

@@ -47,10 +47,7 @@ type Health struct {
 // Status returns the node's status without waiting for the event loop.
 func (b *Broker) Status() Status {
 	s, _, _ := b.node.snapshot()
-	s.OpenFiles = b.files.OpenFiles()
-	if c, ok := b.dir.FS.(vfs.Counted); ok {
-		s.Disk = c.Counts()
-	}
+	s.OpenFiles, s.Disk = b.dirs.openFiles(), b.dirs.counts()
 	return s
 }
 

@@ -1,0 +1,240 @@
+package host
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// ErrDirectoryList means that a node's data directories are too many, or are not distinct.
+var ErrDirectoryList = errors.New("invalid list of data directories")
+
+// OpenDirectories is OpenDirectory for all data directories of a node. The first holds the metadata
+// log. It examines all of them before it changes any, and creates missing ones only if none has
+// been used. An empty directory gets the cluster id of the others.
+//
+// A directory other than the first that cannot be used is returned with a Failure. The error also
+// matches ErrDirectoryList or broker.ErrMetadataLogElsewhere where those apply.
+func OpenDirectories(roots []string, node metadata.NodeID, clusterID, defaultClusterID string) ([]*Directory, error) {
+	if len(roots) == 1 {
+		d, err := OpenDirectory(roots[0], node, clusterID, defaultClusterID)
+		if err != nil {
+			return nil, err
+		}
+		return []*Directory{d}, nil
+	}
+	if err := CheckDistinct(roots); err != nil {
+		return nil, err
+	}
+	dirs := make([]*Directory, len(roots))
+	for i, root := range roots {
+		dirs[i] = &Directory{Path: root, FS: vfs.OS(root)}
+		if err := dirs[i].examine(node, clusterID); err != nil && (i == 0 || isForeign(err)) {
+			return nil, directoryError(root, err)
+		} else if err != nil {
+			dirs[i].Failure = directoryError(root, err)
+		}
+	}
+	sharedID, err := sharedClusterID(dirs)
+	if err := cmp.Or(err, checkMetadataLog(roots), checkPresent(roots)); err != nil {
+		return nil, err
+	}
+	if err := lockAndIdentify(dirs, node, clusterID, cmp.Or(sharedID, defaultClusterID)); err != nil {
+		for _, d := range dirs {
+			d.Close()
+		}
+		return nil, err
+	}
+	return dirs, nil
+}
+
+// CheckDistinct returns ErrDirectoryList if there are too many roots, or if one is the same
+// directory as another or lies within it. The directories need not exist.
+func CheckDistinct(roots []string) error {
+	if len(roots) == 0 || len(roots) > job.MaxDirs {
+		return fmt.Errorf("%w: it has %d, want 1 to %d", ErrDirectoryList, len(roots), job.MaxDirs)
+	}
+	paths, infos := make([]string, len(roots)), make([]fs.FileInfo, len(roots))
+	for i, root := range roots {
+		paths[i] = strings.TrimSuffix(resolve(root), string(filepath.Separator)) + string(filepath.Separator)
+		infos[i], _ = os.Stat(root) // identifies a directory that is mounted twice
+	}
+	for i := range roots {
+		for j := range roots {
+			switch {
+			case i == j:
+			case paths[i] == paths[j] || infos[i] != nil && infos[j] != nil && os.SameFile(infos[i], infos[j]):
+				return fmt.Errorf("%w: %s and %s are the same directory; list it once", ErrDirectoryList, roots[i], roots[j])
+			case strings.HasPrefix(paths[i], paths[j]):
+				return fmt.Errorf("%w: %s is inside %s; use directories that do not contain each other", ErrDirectoryList, roots[i], roots[j])
+			}
+		}
+	}
+	return nil
+}
+
+// resolve returns an absolute path in which the part that exists has no symbolic links.
+func resolve(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs
+	}
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	}
+	if parent := filepath.Dir(path); parent != path {
+		return filepath.Join(resolve(parent), filepath.Base(path))
+	}
+	return path
+}
+
+// examine reads the directory's identity if it has one, and checks its owner. It changes nothing.
+func (d *Directory) examine(node metadata.NodeID, clusterID string) error {
+	if missing(d.Path) {
+		return nil
+	}
+	fsys := ReadOnly(d.Path)
+	id, err := ReadIdentity(fsys)
+	if errors.Is(err, errNoIdentity) {
+		used, err := hasData(fsys)
+		if used && clusterID == "" {
+			return errNoIdentity
+		}
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	d.Identity = id
+	return id.checkOwner(node, clusterID)
+}
+
+// foreignError marks a directory that is intact, but is not this node's to use.
+type foreignError struct{ error }
+
+func (e foreignError) Unwrap() error { return e.error }
+
+func isForeign(err error) bool {
+	return errors.As(err, new(foreignError)) || errors.Is(err, errMetaVersion)
+}
+
+// sharedClusterID returns the cluster id of the directories that have an identity, or "" if none
+// has. They must agree on it, and differ in their own ids.
+func sharedClusterID(dirs []*Directory) (string, error) {
+	known := slices.DeleteFunc(slices.Clone(dirs), func(d *Directory) bool { return d.DirectoryID == "" })
+	if len(known) == 0 {
+		return "", nil
+	}
+	for i, d := range known {
+		if first := known[0]; d.ClusterID != first.ClusterID {
+			return "", fmt.Errorf("%s: %w: it belongs to cluster %s, and %s to cluster %s; remove the wrong one from log.dirs",
+				d.Path, ErrDirectory, d.ClusterID, first.Path, first.ClusterID)
+		}
+		for _, other := range known[:i] {
+			if other.Bytes() == d.Bytes() {
+				return "", fmt.Errorf("%w: %s and %s have the same directory id, so one is a copy of the other; remove the copy from log.dirs, or empty it",
+					ErrDirectoryList, other.Path, d.Path)
+			}
+		}
+	}
+	return known[0].ClusterID, nil
+}
+
+// HoldsMetadataLog reports whether the data directory root has records of the metadata log.
+func HoldsMetadataLog(root string) bool {
+	records, _ := storage.ReadQuorum(ReadOnly(root)) // those before a corruption count
+	return len(records) > 0
+}
+
+// checkMetadataLog rejects a metadata log outside the first directory. The node would too, but only
+// after it had formatted the others and removed the clean-shutdown markers.
+func checkMetadataLog(roots []string) error {
+	i := slices.IndexFunc(roots[1:], HoldsMetadataLog)
+	switch {
+	case i < 0:
+		return nil
+	case HoldsMetadataLog(roots[0]):
+		return fmt.Errorf("%w: %s has one, and so has %s; remove the directory with the outdated log from the configuration, or empty it",
+			broker.ErrMetadataLogElsewhere, roots[1+i], roots[0])
+	}
+	return fmt.Errorf("%w: %s has it, but it is expected in %s; set metadata.log.dir=%[2]s, or unset metadata.log.dir and list %[2]s first in log.dirs",
+		broker.ErrMetadataLogElsewhere, roots[1+i], roots[0])
+}
+
+// checkPresent rejects a missing directory, except on a first start. Its disk may not be mounted.
+func checkPresent(roots []string) error {
+	used := func(root string) bool {
+		data, _ := hasData(vfs.OS(root))
+		return data || Formatted(root)
+	}
+	if i := slices.IndexFunc(roots, missing); i >= 0 && slices.ContainsFunc(roots, used) {
+		return fmt.Errorf("data directory %s does not exist: mount its disk, create it if the disk is new or replaced, or remove it from log.dirs", roots[i])
+	}
+	return nil
+}
+
+func missing(root string) bool {
+	_, err := os.Stat(root)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// lockAndIdentify creates and locks all directories before it formats any, so that the next start
+// finds either all paths or no identity.
+func lockAndIdentify(dirs []*Directory, node metadata.NodeID, clusterID, defaultClusterID string) (err error) {
+	for i, d := range dirs {
+		if d.Failure != nil {
+			continue
+		}
+		if d.lock, err = vfs.Lock(d.Path); err != nil && (i == 0 || errors.Is(err, vfs.ErrLocked) || missing(d.Path)) {
+			return withRemedy(d.Path, err)
+		} else if err != nil {
+			d.Failure = withRemedy(d.Path, err)
+		}
+	}
+	if err := dirs[0].identify(node, clusterID, defaultClusterID); err != nil {
+		return directoryError(dirs[0].Path, err)
+	}
+	for _, d := range dirs[1:] {
+		if d.Failure != nil {
+			continue
+		}
+		stored := d.Identity
+		if err = d.identify(node, dirs[0].ClusterID, ""); err == nil && !d.First {
+			err = d.renewIfEmptied()
+		}
+		if isForeign(err) {
+			return directoryError(d.Path, err)
+		} else if err != nil {
+			d.Identity, d.Failure = stored, directoryError(d.Path, err)
+		}
+	}
+	return nil
+}
+
+// renewIfEmptied gives a new id to a directory that has no store, so that its replicas count as
+// lost. Under the old id they would count as complete and empty.
+func (d *Directory) renewIfEmptied() error {
+	names, err := d.FS.List(".")
+	if err != nil || slices.Contains(names, "checkpoint") {
+		return err
+	}
+	if used, err := hasData(d.FS); used || err != nil {
+		return err
+	}
+	d.DirectoryID, d.QuorumID, d.Emptied = newID(), "", true
+	if err := format(d.FS, d.Identity); err != nil {
+		return err
+	}
+	// Unlike saveCopy, this must fail on a full disk: the old copy would restore the old id.
+	return writeCopy(d.FS, d.Identity)
+}

@@ -1,0 +1,145 @@
+package standalone
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/host"
+	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// dataDirs are the data directories of a broker, by job.Dir.
+type dataDirs struct{ all []dataDir }
+
+// dataDir is one data directory. It has only its Directory if that has a Failure.
+type dataDir struct {
+	*host.Directory
+	files    *vfs.Cache
+	uncached vfs.FS // the file system beneath files
+	runner   host.DirRunner
+}
+
+// dirPaths returns the paths of all data directories, by job.Dir.
+func (c *Config) dirPaths() []string { return append([]string{c.DataDir}, c.MoreDirs...) }
+
+// openDirs opens the data directories, and describes them in c.Node.
+func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
+	opened, err := host.OpenDirectories(c.dirPaths(), c.Node.ID, c.ClusterID, c.Cluster.clusterID())
+	if err != nil {
+		return nil, err
+	}
+	dirs := &dataDirs{all: make([]dataDir, len(opened))}
+	for i, d := range opened {
+		dirs.all[i].Directory = d
+	}
+	unscaled := *c
+	c.Node.ClusterID, c.Node.MetadataOnly, c.Node.MoreDirs = opened[0].ClusterID, c.MetadataOnly, nil
+	for i := range dirs.all {
+		d := &dirs.all[i]
+		path, err := filepath.Abs(d.Path) // Kafka's tools accept only absolute log directories
+		if err == nil && i == 0 {
+			err = d.open(c, observeSync)
+		}
+		if err != nil {
+			return nil, errors.Join(err, dirs.close())
+		}
+		if i == 0 {
+			c.Node.DataDir, c.Node.DataDirID = path, d.Bytes()
+			continue
+		}
+		if own := unscaled; d.Failure == nil {
+			d.Failure = d.open(&own, observeSync)
+		}
+		c.Node.MoreDirs = append(c.Node.MoreDirs, d.describe(path))
+	}
+	return dirs, nil
+}
+
+// open prepares the directory's store, and scales c to its disk.
+func (d *dataDir) open(c *Config, observeSync func(time.Duration)) (err error) {
+	if d.files, d.uncached, err = c.openFiles(d.FS); err != nil {
+		return fmt.Errorf("%s: %w", d.Path, err)
+	}
+	vfs.ObserveSyncs(d.FS, observeSync)
+	d.runner = host.RunnerOf(job.NewHolder(d.files, c.Storage))
+	return nil
+}
+
+func (d *dataDir) describe(path string) broker.Dir {
+	dir := broker.Dir{Path: path}
+	if d.DirectoryID != "" {
+		dir.ID = d.Bytes()
+	}
+	if d.Failure != nil {
+		dir.Failure = d.Failure.Error()
+	}
+	return dir
+}
+
+// logRepairs logs what opening the directories has changed in them.
+func (s *dataDirs) logRepairs(log *slog.Logger) {
+	for i, d := range s.all {
+		dir := slog.String("log_dir", d.Path)
+		switch {
+		case d.Failure != nil: // the node logs it
+		case d.Emptied:
+			log.Warn("the files of a data directory were removed; it has a new id, and its replicas count as lost", dir)
+		case d.Restored != "":
+			log.Error("restored meta.properties; check the disk", slog.String("err", d.Restored),
+				slog.Int("node", int(d.Node)), slog.String("cluster", d.ClusterID), dir)
+		case d.First && i > 0:
+			log.Info("formatted a new data directory", dir)
+		}
+	}
+}
+
+// setRunners gives the host the runner of each directory.
+func (s *dataDirs) setRunners(cfg *host.Config) {
+	cfg.Run, cfg.Begin = s.all[0].runner.Run, s.all[0].runner.Begin
+	for _, d := range s.all[1:] {
+		cfg.MoreDirs = append(cfg.MoreDirs, d.runner)
+	}
+}
+
+// openFiles returns the number of open files in all directories.
+func (s *dataDirs) openFiles() (n int) {
+	for _, d := range s.all {
+		if d.files != nil {
+			n += d.files.OpenFiles()
+		}
+	}
+	return n
+}
+
+// counts returns the I/O totals of all directories.
+func (s *dataDirs) counts() (total vfs.Counts) {
+	for _, d := range s.all {
+		if c, ok := d.FS.(vfs.Counted); ok {
+			counts := c.Counts()
+			total.Syncs += counts.Syncs
+			total.BytesWritten += counts.BytesWritten
+		}
+	}
+	return total
+}
+
+// close closes the files and releases the locks. It reports only errors of the first directory,
+// since the failure of another is not a failure of the node.
+func (s *dataDirs) close() error {
+	for _, d := range s.all[1:] {
+		d.close()
+	}
+	return s.all[0].close()
+}
+
+func (d *dataDir) close() (err error) {
+	if d.files != nil {
+		err = d.files.Close()
+	}
+	return errors.Join(err, d.Close())
+}
