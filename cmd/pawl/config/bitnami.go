@@ -10,8 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/pawlbroker/pawl/broker/host"
 )
 
 // bitnamiPrefix begins the variables that Bitnami's image turns into keys.
@@ -120,7 +118,7 @@ func (b *bitnami) extract(variables map[string]string) []setting {
 // that one has data. Releases that ignored the variables have used it.
 func (l *loader) keepUsedDataDir(before setting) {
 	dir := l.text("log.dirs")
-	if !host.Formatted(before.value) || dir != before.value && host.Formatted(dir) {
+	if !anyFormatted(before.value) || dir != before.value && anyFormatted(dir) {
 		return
 	}
 	if dir != before.value {

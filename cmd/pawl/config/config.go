@@ -36,7 +36,7 @@ var (
 
 // Serve is the configuration of pawl serve.
 type Serve struct {
-	DataDir   string          // log.dirs
+	DataDir   string          // metadata.log.dir, or the first of log.dirs
 	Listen    string          // host:port, of listeners; an empty host is every address
 	Advertise string          // host:port, of advertised.listeners; empty: the address a client came by
 	NodeID    metadata.NodeID // node.id
@@ -44,6 +44,9 @@ type Serve struct {
 	ClusterID string          // cluster.id; empty: the data directory's, or a drawn one
 	HTTP      string          // pawl.http.listen; empty: none
 	RecordDir string          // pawl.record.dir; empty: nothing is recorded
+
+	MoreDirs     []string // log.dirs without DataDir
+	MetadataOnly bool     // DataDir is not one of log.dirs
 
 	// Listeners are the client listeners, unless there is only one named PLAINTEXT. Listen
 	// and Advertise are those of the first.
@@ -106,7 +109,7 @@ type Flags struct {
 
 // flagKeys says which key each flag sets.
 var flagKeys = []struct{ flag, key, prefix, usage string }{
-	{"data-dir", "log.dirs", "", "the data directory"},
+	{"data-dir", "log.dirs", "", "the data directory, or several separated by commas"},
 	{"listen", "listeners", "PLAINTEXT://", "client listener, host:port"},
 	{"advertise", "advertised.listeners", "PLAINTEXT://", "address published to clients, host:port (default the address that the client connected to)"},
 	{"node-id", "node.id", "", "node id, unique in the cluster"},
@@ -257,7 +260,7 @@ func (l *loader) int(key string) int64 {
 }
 
 func (l *loader) serve(memoryLimitBytes int64) (s Serve, err error) {
-	if err := cmp.Or(l.checkProviders(), l.readDataDir(&s)); err != nil {
+	if err := cmp.Or(l.checkProviders(), l.readDataDirs(&s)); err != nil {
 		return Serve{}, err
 	}
 	var set []metadata.Config

@@ -4,18 +4,19 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/host"
 )
 
-// readDataDir chooses among log.dirs, log.dir and metadata.log.dir. It never abandons a
+// readDataDirs chooses among log.dirs, log.dir and metadata.log.dir. It never abandons a
 // directory with data for an empty one.
-func (l *loader) readDataDir(s *Serve) error {
+func (l *loader) readDataDirs(s *Serve) error {
 	dirs, hasDirs := l.values["log.dirs"]
-	if dir, ok := l.values["log.dir"]; ok && filepath.Clean(dir.value) != filepath.Clean(dirs.value) {
+	if dir, ok := l.values["log.dir"]; ok && !slices.EqualFunc(SplitDirs(dir.value), SplitDirs(dirs.value), samePath) {
 		used := dirs
-		if !hasDirs || host.Formatted(dir.value) && !host.Formatted(dirs.value) {
+		if !hasDirs || anyFormatted(dir.value) && !anyFormatted(dirs.value) {
 			used = dir
 		}
 		if hasDirs {
@@ -23,24 +24,61 @@ func (l *loader) readDataDir(s *Serve) error {
 		}
 		l.values["log.dirs"] = used
 	}
-	if s.DataDir = l.text("log.dirs"); strings.Contains(s.DataDir, ",") {
-		return fmt.Errorf("%s: %w: log.dirs has more than one directory; set only one", l.values["log.dirs"].from, ErrUnsupported)
-	}
 	const key = "metadata.log.dir"
-	switch dir := cmp.Or(l.text(key), s.DataDir); {
-	case filepath.Clean(dir) == filepath.Clean(s.DataDir):
-	case l.text("process.roles") == "controller" && !host.Formatted(s.DataDir):
-		s.DataDir, l.values["log.dirs"] = dir, l.values[key]
+	paths := SplitDirs(l.text("log.dirs"))
+	first := cmp.Or(l.text(key), paths[0])
+	switch i := slices.IndexFunc(paths, func(path string) bool { return samePath(path, first) }); {
+	case i >= 0:
+		paths = slices.Concat(paths[i:i+1], paths[:i], paths[i+1:])
+	case l.text("process.roles") == "controller" && !slices.ContainsFunc(paths, host.Formatted):
+		paths, l.values["log.dirs"] = []string{first}, l.values[key]
+	case len(paths) == 1 && !host.Formatted(first) && host.HoldsMetadataLog(paths[0]):
+		// Releases with one data directory have ignored the key, so such a node must still start.
+		l.warnings = append(l.warnings, fmt.Sprintf("%s: %s is not used, because the metadata log is already in %s; remove it", l.values[key].from, key, paths[0]))
 	default:
-		l.misleading = append(l.misleading, fmt.Sprintf("%s: %s is not used, because pawl keeps the metadata log in %s; remove it", l.values[key].from, key, s.DataDir))
+		paths, s.MetadataOnly = slices.Insert(paths, 0, first), true
+	}
+	if s.DataDir = paths[0]; len(paths) > 1 {
+		s.MoreDirs = paths[1:]
+	}
+	if err := host.CheckDistinct(paths); err != nil {
+		return fmt.Errorf("%s: %w: %w", cmp.Or(l.values["log.dirs"].from, l.values[key].from), ErrValue, err)
 	}
 	return nil
+}
+
+// SplitDirs returns the directories in a value of log.dirs. A value that names none stands for the
+// working directory, which it returns as "".
+func SplitDirs(list string) (paths []string) {
+	for path := range strings.SplitSeq(list, ",") {
+		if path = strings.TrimSpace(path); path != "" {
+			paths = append(paths, path)
+		}
+	}
+	if len(paths) == 0 {
+		return []string{""}
+	}
+	return paths
+}
+
+func samePath(a, b string) bool {
+	absA, errA := filepath.Abs(a)
+	absB, errB := filepath.Abs(b)
+	return a == b || errA == nil && errB == nil && absA == absB
+}
+
+// anyFormatted reports whether a node has used any directory in a value of log.dirs.
+func anyFormatted(list string) bool { return slices.ContainsFunc(SplitDirs(list), host.Formatted) }
+
+// formatted reports whether the node has used any of its data directories.
+func (s *Serve) formatted() bool {
+	return host.Formatted(s.DataDir) || slices.ContainsFunc(s.MoreDirs, host.Formatted)
 }
 
 // rejectMisleading stops a new node that has a misleading setting. A node that has data
 // starts with a warning, since it has run with that setting before.
 func (l *loader) rejectMisleading(s *Serve) error {
-	if len(l.misleading) > 0 && !host.Formatted(s.DataDir) {
+	if len(l.misleading) > 0 && !s.formatted() {
 		return fmt.Errorf("%w: %s", ErrUnsupported, l.misleading[0])
 	}
 	l.warnings = append(l.warnings, l.misleading...)

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
 )
@@ -124,7 +123,7 @@ func (s *setting) applyImageConventions(name string) error {
 
 // readImageClusterID applies CLUSTER_ID as Kafka's image does: to a new data directory only.
 func (l *loader) readImageClusterID(s *Serve) {
-	if s.ClusterID != "" || host.Formatted(s.DataDir) {
+	if s.ClusterID != "" || s.formatted() {
 		return
 	}
 	if err := clusterID(l.imageClusterID); err != nil {

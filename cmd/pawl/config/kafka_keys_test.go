@@ -12,6 +12,9 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
+
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 func TestEveryKeyOfKafkaIsKnownAndItsDefaultAccepted(t *testing.T) {
@@ -78,13 +81,40 @@ func TestValuesHaveKafkasMeaning(t *testing.T) {
 	}
 }
 
+func TestSeveralDirectories(t *testing.T) {
+	for _, c := range []struct {
+		file, variable, want string
+		metadataOnly         bool
+	}{
+		{file: "log.dirs=/a, /b,", want: "/a /b"},
+		{file: "log.dir=/a,/b", want: "/a /b"},
+		{variable: "KAFKA_LOG_DIRS=/a,/b", want: "/a /b"},
+		{variable: "KAFKA_CFG_LOG_DIRS=/a,/b", want: "/a /b"},
+		{file: "log.dirs=/a,/b,/c\nmetadata.log.dir=/b/", want: "/b /a /c"},
+		{file: "log.dirs=/a", variable: "PAWL_METADATA_LOG_DIR=/m", want: "/m /a", metadataOnly: true},
+		{file: "metadata.log.dir=/m\nprocess.roles=controller", want: "/m"},
+	} {
+		s, err := load(t, c.file, strings.Fields(c.variable))
+		if got := strings.Join(append([]string{s.DataDir}, s.MoreDirs...), " "); err != nil || got != c.want || s.MetadataOnly != c.metadataOnly {
+			t.Errorf("%q %s: directories %s, metadata only %t, %v", c.file, c.variable, got, s.MetadataOnly, err)
+		}
+	}
+}
+
 func TestADirectoryWithDataIsKept(t *testing.T) {
 	const id = "MkU3OEVBNTcwNTJENDM2Qg"
 	used, empty, other := t.TempDir(), t.TempDir(), t.TempDir()
 	if err := os.WriteFile(filepath.Join(used, "meta.properties"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.Mkdir(filepath.Join(used, "quorum"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := storage.ReplaceQuorum(vfs.OS(used), [][]byte{[]byte("entry")}, "backup"); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct{ fields, dir, clusterID string }{
+		{"log.dirs=" + empty + "," + used, empty, ""},
 		{"log.dir=" + other, other, id},
 		{"log.dirs=" + empty + " log.dir=" + other, empty, id},
 		{"log.dirs=" + empty + " log.dir=" + used, used, ""},

@@ -1,12 +1,15 @@
 package serve
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"os"
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/config"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/brokerconfig"
@@ -20,7 +23,7 @@ func Command(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a broker",
-		Long: `Run a broker in the foreground. It formats its data directory on first start, prints "ready" once it accepts requests, and
+		Long: `Run a broker in the foreground. It formats its data directories on first start, prints "ready" once it accepts requests, and
 shuts down cleanly on SIGTERM.
 
 Configuration keys have Kafka's names (docs/configuration.md). In order of precedence: flags, --set, the environment
@@ -53,7 +56,11 @@ Configuration keys have Kafka's names (docs/configuration.md). In order of prece
 			for _, w := range c.Warnings {
 				log.Warn(w)
 			}
-			return run(cmd.Context(), o, out.stdout, log)
+			err = run(cmd.Context(), o, out.stdout, log)
+			if errors.Is(err, broker.ErrMetadataLogElsewhere) || errors.Is(err, host.ErrDirectoryList) {
+				return cli.Usage("%v", err)
+			}
+			return err
 		},
 	}
 	flags.Register(cmd.Flags())

@@ -48,7 +48,9 @@ func runBroker(ctx context.Context, o options, out io.Writer, log *slog.Logger) 
 	begun := time.Now()
 	limitMemory(o)
 	o.broker.TCP.MaxConnections = limitClients(o.broker.TCP.MaxConnections, openFiles(), log)
-	warnIfTemporary(o.broker.DataDir, os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(os.Getpid()), log)
+	for _, dir := range append([]string{o.broker.DataDir}, o.broker.MoreDirs...) {
+		warnIfTemporary(dir, os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(os.Getpid()), log)
+	}
 	if err := discover(ctx, &o, log); errors.Is(err, context.Canceled) {
 		return nil
 	} else if err != nil {

@@ -18,6 +18,7 @@ import (
 func From(c config.Serve) (b standalone.Config, err error) {
 	b = standalone.DefaultConfig(c.NodeID)
 	b.DataDir, b.Listen, b.ClusterID = c.DataDir, c.Listen, c.ClusterID
+	b.MoreDirs, b.MetadataOnly = c.MoreDirs, c.MetadataOnly
 	if b.Node.Host, b.Node.Port, err = advertised("--advertise", c.Advertise); err != nil {
 		return b, err
 	}
