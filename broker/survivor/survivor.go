@@ -72,7 +72,7 @@ func (d *Directory) CheckRecoverable() error {
 
 // Complete reports whether the node has all committed records of p, as far as it knows.
 func (d *Directory) Complete(p *metadata.Partition) bool {
-	return slices.Contains(p.ISR, d.Node()) || slices.Contains(p.ELR, d.Node())
+	return (slices.Contains(p.ISR, d.Node()) || slices.Contains(p.ELR, d.Node())) && !d.Image.Offline(d.Node(), p)
 }
 
 // Recover makes the node the only voter of a new quorum, which supersedes the old one and
