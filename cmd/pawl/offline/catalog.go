@@ -2,9 +2,12 @@ package offline
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
 
+	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/survivor"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -15,14 +18,26 @@ type catalog struct {
 	image metadata.Image
 	node  metadata.NodeID
 	err   error // why the metadata log is unreadable, which leaves the image empty
+	// inCluster says that the node has, or may have, been in a cluster with others.
+	inCluster bool
 }
 
 func readCatalog(fsys vfs.FS) catalog {
 	d, err := survivor.Read(fsys)
+	identity, _, _ := host.CheckIdentity(fsys)
+	// Only the directory with the metadata log records a quorum id.
+	inCluster := identity.QuorumID != "" || errors.Is(err, quorum.ErrNoLog)
 	if err != nil {
-		return catalog{err: err}
+		return catalog{err: err, inCluster: inCluster}
 	}
-	return catalog{image: d.Image, node: d.Node()}
+	return catalog{image: d.Image, node: d.Node(), inCluster: inCluster}
+}
+
+// assigned reports whether a log belongs in a directory. first says that the directory has the
+// metadata log.
+func (c catalog) assigned(id storage.LogID, dir host.Identity, first bool) bool {
+	assigned := c.image.AssignedDir(c.node, id.Topic, id.Partition)
+	return assigned == dir.Bytes() || first && assigned == metadata.DirID{}
 }
 
 // topicName returns the name of a log's topic or, if that is unknown, its id as in file names.

@@ -9,11 +9,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
 	"github.com/pawlbroker/pawl/storage"
@@ -44,16 +47,20 @@ type exporter struct {
 }
 
 func dumpRecords(a *cli.App, path string, flags recordFlags) error {
-	info, err := os.Stat(path)
+	paths, err := splitDirs(path)
 	if err != nil {
-		return fmt.Errorf("%s: %w", path, reason(err))
+		return err
+	}
+	info, err := os.Stat(paths[0])
+	if err != nil {
+		return fmt.Errorf("%s: %w", paths[0], reason(err))
 	}
 	out := bufio.NewWriter(a.Out)
 	e := &exporter{recordFlags: flags, out: json.NewEncoder(out), warnings: a.Err}
 	e.out.SetEscapeHTML(false)
 	switch {
-	case info.IsDir():
-		err = e.exportDirectory(path)
+	case info.IsDir() || len(paths) > 1:
+		err = e.exportDirectories(paths)
 	case flags.topic != "" || flags.partition >= 0:
 		return cli.Usage("--topic and --partition need a data directory, not a segment")
 	default:
@@ -65,32 +72,66 @@ func dumpRecords(a *cli.App, path string, flags recordFlags) error {
 	return err
 }
 
-func (e *exporter) exportDirectory(dir string) error {
-	fsys, unlock, err := openForExport(dir)
+func (e *exporter) exportDirectories(paths []string) error {
+	dirs, unlock, err := openAll(paths, openForExport)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	if e.catalog = readCatalog(fsys); e.catalog.err != nil {
+	if e.catalog = readCatalog(dirs[0].files); e.catalog.err != nil {
 		fmt.Fprintf(e.warnings, "topics are named by their ids, because the metadata log is unreadable: %v\n", e.catalog.err)
 	}
-	plan, err := e.plan(fsys, e.selected)
+	if errors.Is(e.catalog.err, quorum.ErrNoLog) {
+		fmt.Fprintln(e.warnings, "if the node has several data directories, list all of them, separated by commas")
+	}
+	logs, err := e.findLogs(dirs)
 	if err != nil {
 		return err
 	}
-	if len(plan.Logs) == 0 && (e.topic != "" || e.partition >= 0) {
-		return fmt.Errorf("%s has no log that matches --topic and --partition", dir)
+	if len(logs) == 0 && (e.topic != "" || e.partition >= 0) {
+		return fmt.Errorf("%s has no log that matches --topic and --partition", strings.Join(paths, ","))
 	}
-	for i := range plan.Logs {
-		l := &plan.Logs[i]
-		if _, err := e.exportLog(plan, l, ""); err != nil {
+	for _, l := range logs {
+		if _, err := e.exportLog(l.plan, l.SalvagedLog, ""); err != nil {
 			return err
 		}
-		if e.reportLost(l, l.Start, l.End); l.EndUnknown {
+		if e.reportLost(l.SalvagedLog, l.Start, l.End); l.EndUnknown {
 			fmt.Fprintf(e.warnings, "%s: the end is unknown: records from offset %d on may be lost\n", e.catalog.partitionName(l.ID), l.End)
 		}
 	}
 	return nil
+}
+
+// foundLog is a log with the plan of its directory.
+type foundLog struct {
+	*storage.SalvagedLog
+	plan     *storage.Salvage
+	assigned bool // the metadata names this directory
+}
+
+// findLogs returns the selected logs. An interrupted move leaves a log in two directories, of which
+// the assigned one counts, or else the one that ends later.
+func (e *exporter) findLogs(dirs []directory) (logs []foundLog, err error) {
+	positions := map[storage.LogID]int{}
+	for i, d := range dirs {
+		plan, err := e.plan(d.files, e.selected)
+		if err != nil && len(dirs) > 1 {
+			err = fmt.Errorf("%s: %w", d.path, err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		identity, _, _ := host.CheckIdentity(d.files) // records are exported without it too
+		for j := range plan.Logs {
+			l := foundLog{&plan.Logs[j], plan, e.catalog.err == nil && e.catalog.assigned(plan.Logs[j].ID, identity, i == 0)}
+			if at, ok := positions[l.ID]; !ok {
+				positions[l.ID], logs = len(logs), append(logs, l)
+			} else if l.assigned || !logs[at].assigned && l.End > logs[at].End {
+				logs[at] = l
+			}
+		}
+	}
+	return logs, nil
 }
 
 // selected applies the filters. Internal and deleted topics are exported only if they are named.

@@ -3,7 +3,6 @@
 package offline
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
@@ -29,61 +27,8 @@ const metaName = "meta.properties"
 // identityName is its checksummed copy.
 const identityName = "identity"
 
-// errFound is the negative result of a check; the findings are its text.
-var errFound = errors.New("the data directory is corrupt")
-
 // maxOpenFiles is small because these commands read one segment at a time.
 const maxOpenFiles = 8
-
-// Check is `pawl check`.
-func Check(a *cli.App) *cobra.Command {
-	var dir string
-	var asJSON bool
-	cmd := &cobra.Command{
-		Use:   "check",
-		Short: "Verify every byte of a stopped broker's data directory",
-		Long: `Verify every checksum, index and invariant in the data directory of a stopped broker, without changing it. Each
-corruption is reported on one line with its file and position, and the exit status is 1.`,
-		Example: "  pawl check --data-dir /var/lib/pawl",
-		Args:    cli.Positional(),
-		RunE: func(*cobra.Command, []string) error {
-			files, unlock, err := lockDirectory(dir)
-			if err != nil {
-				return err
-			}
-			defer unlock()
-			found, err := storage.Check(files)
-			if err != nil {
-				return fmt.Errorf("%s: %w", dir, err)
-			}
-			if _, damage, err := host.CheckIdentity(files); err != nil {
-				found = append(found, storage.Finding{File: metaName, What: err.Error()})
-			} else if damage != "" {
-				found = append(found, storage.Finding{File: metaName, What: damage + "; the next start restores it"})
-			}
-			if asJSON {
-				err = json.NewEncoder(a.Out).Encode(struct {
-					OK       bool              `json:"ok"`
-					Findings []storage.Finding `json:"findings"`
-				}{len(found) == 0, append([]storage.Finding{}, found...)})
-			} else {
-				for i := range found {
-					fmt.Fprintln(a.Out, &found[i])
-				}
-				if len(found) == 0 {
-					_, err = fmt.Fprintln(a.Out, "ok")
-				}
-			}
-			if err == nil && len(found) > 0 {
-				err = fmt.Errorf("%s: %w (findings: %d)", dir, errFound, len(found))
-			}
-			return err
-		},
-	}
-	cmd.Flags().StringVar(&dir, "data-dir", "./pawl-data", "the data directory")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	return cmd
-}
 
 // Dump is `pawl dump`.
 func Dump(a *cli.App) *cobra.Command {
@@ -99,7 +44,8 @@ In a compacted segment, "gap" marks a range of removed offsets, "records" is how
 "delete_horizon" is the time after which its tombstones may be removed.
 
 With --records, PATH is a segment or the data directory of a stopped node, and its records are printed as the JSON lines
-that pawl produce --json reads. Aborted transactions are left out. So is corrupt data, which makes the exit status 1.`,
+that pawl produce --json reads. Aborted transactions are left out. So is corrupt data, which makes the exit status 1.
+For a node with several directories, separate them by commas; topic names come from the one with the metadata log.`,
 		Example: "  pawl dump pawl-data/checkpoint\n  pawl dump pawl-data/quorum/00000000000000000001.journal\n" +
 			"  pawl dump --records pawl-data --topic orders | pawl produce orders-copy --json",
 		Args: cli.Positional("PATH"),

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
@@ -23,39 +24,15 @@ func openForExport(dir string) (fsys vfs.FS, unlock func(), err error) {
 	if errors.Is(err, vfs.ErrLocked) {
 		return nil, nil, fmt.Errorf("%w; stop the broker first, or use pawl consume --json", err)
 	}
-	return readOnlyFS{vfs.OS(dir), dir}, func() {
+	return host.ReadOnly(dir), func() {
 		if err == nil {
 			lock.Close()
 		}
 	}, nil
 }
 
-// readOnlyFS opens files without write permission.
-type readOnlyFS struct {
-	vfs.FS
-	root string
-}
-
-func (r readOnlyFS) Open(name string) (vfs.File, error) {
-	return openReadOnly(filepath.Join(r.root, name))
-}
-
-type readOnlyFile struct{ *os.File }
-
 func openReadOnly(path string) (vfs.File, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	return readOnlyFile{f}, nil
-}
-
-func (f readOnlyFile) Size() (int64, error) {
-	info, err := f.Stat()
-	if err != nil {
-		return 0, err
-	}
-	return info.Size(), nil
+	return host.ReadOnly(filepath.Dir(path)).Open(filepath.Base(path))
 }
 
 // singleSegmentFS presents a file as a data directory that has only this segment. It

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // Recover is `pawl recover`.
@@ -38,31 +37,35 @@ type recoveryPlan interface {
 	apply() (next string, err error)
 }
 
-// A planner inspects the locked data directory dir, whose files are in fsys, and changes nothing.
-// Its error rejects the recovery.
-type planner func(dir string, fsys vfs.FS) (recoveryPlan, error)
+// A planner inspects the locked data directories of a node, and changes nothing. The first has the
+// metadata log, if any has. Its error names a directory, and rejects the recovery.
+type planner func(dirs []directory) (recoveryPlan, error)
 
 var errNotConfirmed = errors.New("not confirmed, and nothing was changed; enter yes, or add --yes")
 
 // recoveryCommand gives cmd the flags and the steps that all recoveries share: lock the
-// directory, print the plan, ask for confirmation, and apply the plan.
+// directories, print the plan, ask for confirmation, and apply the plan.
 func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Command {
-	var dir string
+	var flags dirFlags
 	var dryRun, yes, asJSON bool
-	cmd.Flags().StringVar(&dir, "data-dir", "./pawl-data", "the data directory")
+	flags.register(cmd)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the plan without changing anything")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	cmd.Args = cli.Positional()
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		files, unlock, err := lockDirectory(dir)
+		paths, err := flags.paths()
+		if err != nil {
+			return err
+		}
+		dirs, unlock, err := openAll(paths, lockDirectory)
 		if err != nil {
 			return err
 		}
 		defer unlock()
-		plan, err := newPlan(dir, files)
+		plan, err := newPlan(dirs)
 		if err != nil {
-			return fmt.Errorf("%s: %w", dir, err)
+			return err
 		}
 		ask := !dryRun && !yes
 		if !asJSON {
@@ -76,7 +79,7 @@ func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Com
 		next := "Nothing was changed. Run the command without --dry-run to apply this plan."
 		if !dryRun {
 			if next, err = plan.apply(); err != nil {
-				return fmt.Errorf("%s: %w; correct the cause and run the command again", dir, err)
+				return fmt.Errorf("%s: %w; correct the cause and run the command again", strings.Join(paths, ","), err)
 			}
 		}
 		if asJSON {

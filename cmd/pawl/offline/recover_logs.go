@@ -12,13 +12,17 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-var errLogsHealthy = errors.New("the logs are intact, so there is nothing to recover")
+var (
+	errLogsHealthy = errors.New("the logs are intact, so there is nothing to recover")
+	errReplicated  = errors.New("has other replicas")
+)
 
 func recoverLogs(a *cli.App) *cobra.Command {
 	var lastCopy bool
@@ -29,11 +33,14 @@ func recoverLogs(a *cli.App) *cobra.Command {
 intact batch keeps its offset, and consumers skip the lost offsets. The replaced files are kept in the directory "salvaged".
 
 A partition that has other replicas is copied from its leader instead, so its lost offsets are left unfilled. If all
-other replicas are lost or corrupt, add --last-copy; the rebuilt replica then leads only after an unclean election.`,
+other replicas are lost or corrupt, add --last-copy; the rebuilt replica then leads only after an unclean election.
+
+For a node with several directories, list all of them. Without the one that has the metadata log, topics are named by their
+ids, and every partition is assumed to have other replicas.`,
 		Example: "  pawl recover logs --data-dir /var/lib/pawl --dry-run\n  pawl recover logs --data-dir /var/lib/pawl --yes",
 	}
 	cmd.Flags().BoolVar(&lastCopy, "last-copy", false, "also rebuild partitions with other replicas, because those are lost or corrupt")
-	return recoveryCommand(a, cmd, func(dir string, fsys vfs.FS) (recoveryPlan, error) { return planLogs(dir, fsys, lastCopy) })
+	return recoveryCommand(a, cmd, func(dirs []directory) (recoveryPlan, error) { return planNodeLogs(dirs, lastCopy) })
 }
 
 // logsPlan is the plan of `pawl recover logs`.
@@ -76,7 +83,9 @@ type offsetRange struct {
 	Last  record.Offset `json:"last"`
 }
 
-func planLogs(dir string, fsys vfs.FS, lastCopy bool) (recoveryPlan, error) {
+// planLogs plans the recovery of one directory. first says that c was read from it.
+func planLogs(d directory, c catalog, first, lastCopy bool) (*logsPlan, error) {
+	dir, fsys := d.path, d.files
 	identity, err := host.ReadIdentity(fsys)
 	if err != nil {
 		return nil, err
@@ -92,23 +101,26 @@ func planLogs(dir string, fsys vfs.FS, lastCopy bool) (recoveryPlan, error) {
 	if salvage.Cause != nil {
 		p.Cause = salvage.Cause.Error()
 	}
-	c := readCatalog(fsys)
 	if err := rejectForeignFiles(c, identity, salvage); err != nil {
 		return nil, err
 	}
 	for i := range salvage.Logs {
-		if err := p.addLog(c, &salvage.Logs[i], identity.QuorumID != "", lastCopy); err != nil {
+		if err := p.addLog(c, &salvage.Logs[i], lastCopy); err != nil {
 			return nil, err
 		}
 	}
 	if salvage.LogsMayBeMissing {
-		p.listPartitionsWithoutFiles(c)
+		p.listPartitionsWithoutFiles(c, identity, first)
 	} else if p.Cause == "" && len(p.Partitions) == 0 {
 		return p, p.findOtherDamage(fsys)
 	}
 	if p.Cause == "" && !salvage.LogsMayBeMissing && !slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return l.Rebuilt }) {
-		return nil, fmt.Errorf("every damaged partition, such as %s, has other replicas: start the node, which copies it from the leader, "+
-			"or add --last-copy if all of them are lost or corrupt", c.partitionName(p.Partitions[0].id))
+		if errors.Is(c.err, quorum.ErrNoLog) {
+			return nil, fmt.Errorf("only the metadata log tells whether a damaged partition such as %s %w: list all of the node's directories in --data-dir, "+
+				"or add --last-copy if no other replica is intact", c.partitionName(p.Partitions[0].id), errReplicated)
+		}
+		return nil, fmt.Errorf("every damaged partition, such as %s, %w: start the node, which copies it from the leader, "+
+			"or add --last-copy if all of them are lost or corrupt", c.partitionName(p.Partitions[0].id), errReplicated)
 	}
 	return p, nil
 }
@@ -137,7 +149,7 @@ func rejectForeignFiles(c catalog, identity host.Identity, salvage *storage.Salv
 	return nil
 }
 
-func (p *logsPlan) addLog(c catalog, l *storage.SalvagedLog, inCluster, lastCopy bool) error {
+func (p *logsPlan) addLog(c catalog, l *storage.SalvagedLog, lastCopy bool) error {
 	if !l.Damaged && !l.EndUnknown && !l.StartUnknown || l.Accepted {
 		p.IntactPartitions++
 		return nil
@@ -146,7 +158,7 @@ func (p *logsPlan) addLog(c catalog, l *storage.SalvagedLog, inCluster, lastCopy
 		return nil // the start removes it
 	}
 	loss := partitionLoss{id: l.ID, Topic: c.topicName(l.ID), Partition: l.ID.Partition, Start: l.Start, End: l.End,
-		Lost: []offsetRange{}, EndUnknown: l.EndUnknown, StartUnknown: l.StartUnknown, Replicated: inCluster}
+		Lost: []offsetRange{}, EndUnknown: l.EndUnknown, StartUnknown: l.StartUnknown, Replicated: c.inCluster}
 	if state, ok := c.image.Partition(l.ID.Topic, l.ID.Partition); ok {
 		loss.Replicated = !slices.Equal(state.Replicas, []metadata.NodeID{c.node})
 	}
@@ -166,13 +178,13 @@ func (p *logsPlan) addLog(c catalog, l *storage.SalvagedLog, inCluster, lastCopy
 	return nil
 }
 
-func (p *logsPlan) listPartitionsWithoutFiles(c catalog) {
+func (p *logsPlan) listPartitionsWithoutFiles(c catalog, dir host.Identity, first bool) {
 	found := map[storage.LogID]bool{}
 	for _, l := range p.salvage.Logs {
 		found[l.ID] = true
 	}
 	for state := range c.image.PartitionsOf(c.node) {
-		if id := (storage.LogID{Topic: state.Topic, Partition: state.Index}); !found[id] {
+		if id := (storage.LogID{Topic: state.Topic, Partition: state.Index}); !found[id] && c.assigned(id, dir, first) {
 			p.WithoutFiles = append(p.WithoutFiles, c.partitionName(id))
 		}
 	}
@@ -239,17 +251,11 @@ func (l *partitionLoss) describe(w io.Writer) {
 func (p *logsPlan) apply() (string, error) {
 	var report strings.Builder
 	p.describe(&report)
-	rebuilt, next := map[storage.LogID]bool{}, "Recovered. Start the node."
+	rebuilt := map[storage.LogID]bool{}
 	for _, l := range p.Partitions {
 		rebuilt[l.id] = l.Rebuilt
 	}
-	if slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return l.Replicated && l.Rebuilt }) {
-		next += " For each replicated partition that no other replica has intact, run pawl cluster elect TOPIC PARTITION --unclean --replica NODE."
-	}
-	if slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return len(l.Transactions) > 0 }) {
-		next += " Then look for transactions without a marker with pawl txn find-hanging."
-	}
-	return next, p.salvage.Apply(storage.SalvageOptions{Report: report.String(), Accept: func(l *storage.SalvagedLog) bool {
+	return stepsAfter(p.Partitions), p.salvage.Apply(storage.SalvageOptions{Report: report.String(), Accept: func(l *storage.SalvagedLog) bool {
 		accepted, listed := rebuilt[l.ID]
 		return accepted || !listed
 	}})

@@ -27,7 +27,7 @@ recover the one with the highest last term and, among those, the highest last en
 their usual flags. Changes that the node had not received are lost.
 
 Any other node that still has its directory exits when it meets the new quorum. While the recovered node runs, --rejoin
-discards such a node's metadata log and keeps its partitions.
+discards such a node's metadata log and keeps its partitions. Of several directories, only the one with the metadata log changes.
 
 The command first asks the nodes at their registered addresses and at --brokers whether the quorum still works. A cluster
 with TLS or SASL needs --command-config for that.`,
@@ -39,7 +39,7 @@ with TLS or SASL needs --command-config for that.`,
 	cmd.Flags().BoolVar(&rejoin, "rejoin", false, "join a quorum that was recovered on another node")
 	a.ClientFlags(cmd)
 	cmd.Flag("brokers").Usage = "more running nodes to ask, host:port,... (default PAWL_BROKERS)"
-	return recoveryCommand(a, cmd, func(dir string, fsys vfs.FS) (recoveryPlan, error) {
+	plan := func(dir string, fsys vfs.FS) (recoveryPlan, error) {
 		identity, node, err := readSurvivor(fsys)
 		if err != nil {
 			return nil, err
@@ -65,6 +65,13 @@ with TLS or SASL needs --command-config for that.`,
 			return nil, err
 		}
 		return newQuorumPlan(dir, node, running), nil
+	}
+	return recoveryCommand(a, cmd, func(dirs []directory) (recoveryPlan, error) {
+		p, err := plan(dirs[0].path, dirs[0].files)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", dirs[0].path, err)
+		}
+		return p, nil
 	})
 }
 
@@ -76,7 +83,7 @@ func readSurvivor(fsys vfs.FS) (host.Identity, *survivor.Directory, error) {
 	node, err := survivor.Read(fsys)
 	switch {
 	case errors.Is(err, quorum.ErrNoLog):
-		err = fmt.Errorf("%w; it joins a recovered quorum as it is, and cannot be the source of one", err)
+		err = fmt.Errorf("%w; it joins a recovered quorum as it is, and cannot be the source of one; if it has several data directories, list all of them", err)
 	case errors.Is(err, quorum.ErrDamaged), errors.As(err, new(*storage.DamageError)):
 		err = fmt.Errorf("%w; recover the quorum on another node or from a backup", err)
 	case err == nil && node.Node() != identity.Node:

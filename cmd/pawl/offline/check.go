@@ -1,0 +1,106 @@
+package offline
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/broker/host"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/vfs"
+)
+
+// errFound is the negative result of a check; the findings are its text.
+var errFound = errors.New("the data directory is corrupt")
+
+// Check is `pawl check`.
+func Check(a *cli.App) *cobra.Command {
+	var flags dirFlags
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "check",
+		Short: "Verify every byte of a stopped broker's data directory",
+		Long: `Verify every checksum, index and invariant in the data directory of a stopped broker, without changing it. Each
+corruption is reported on one line with its file and position, and the exit status is 1. With several directories, each
+file is named with its directory.`,
+		Example: "  pawl check --data-dir /var/lib/pawl\n  pawl check --config /etc/pawl/server.properties",
+		Args:    cli.Positional(),
+		RunE: func(*cobra.Command, []string) error {
+			paths, err := flags.paths()
+			if err != nil {
+				return err
+			}
+			text := a.Out
+			if asJSON {
+				text = io.Discard
+			}
+			found, corrupt, err := checkAll(paths, text)
+			if err == nil && asJSON {
+				err = json.NewEncoder(a.Out).Encode(struct {
+					OK       bool              `json:"ok"`
+					Findings []storage.Finding `json:"findings"`
+				}{len(found) == 0, append([]storage.Finding{}, found...)})
+			}
+			if err == nil && len(found) > 0 {
+				err = fmt.Errorf("%s: %w (findings: %d)", strings.Join(corrupt, ", "), errFound, len(found))
+			}
+			return err
+		},
+	}
+	flags.register(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+// checkAll checks each directory and prints its result. Among several directories, one that cannot
+// be read is a finding, so that the others are still checked.
+func checkAll(paths []string, w io.Writer) (all []storage.Finding, corrupt []string, err error) {
+	for _, dir := range paths {
+		found, err := checkDirectory(dir)
+		if err != nil && (len(paths) == 1 || errors.Is(err, vfs.ErrLocked)) {
+			return nil, nil, err
+		} else if err != nil {
+			found = []storage.Finding{{What: strings.TrimPrefix(err.Error(), dir+": ")}}
+		}
+		ok := "ok"
+		if len(paths) > 1 {
+			ok = dir + ": ok"
+			for i := range found {
+				found[i].File = filepath.Join(dir, found[i].File)
+			}
+		}
+		for i := range found {
+			fmt.Fprintln(w, &found[i])
+		}
+		if len(found) > 0 {
+			all, corrupt = append(all, found...), append(corrupt, dir)
+		} else if _, err := fmt.Fprintln(w, ok); err != nil {
+			return nil, nil, err
+		}
+	}
+	return all, corrupt, nil
+}
+
+func checkDirectory(dir string) ([]storage.Finding, error) {
+	files, unlock, err := lockDirectory(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	found, err := storage.Check(files)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", dir, err)
+	}
+	if _, damage, err := host.CheckIdentity(files); err != nil {
+		found = append(found, storage.Finding{File: metaName, What: err.Error()})
+	} else if damage != "" {
+		found = append(found, storage.Finding{File: metaName, What: damage + "; the next start restores it"})
+	}
+	return found, nil
+}

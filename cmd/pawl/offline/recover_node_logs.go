@@ -1,0 +1,82 @@
+package offline
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+)
+
+// nodeLogsPlan is the plan of `pawl recover logs` for several directories.
+type nodeLogsPlan struct {
+	Directories []directoryPlan `json:"directories"`
+}
+
+type directoryPlan struct {
+	Directory string    `json:"directory"`
+	Plan      *logsPlan `json:"plan,omitempty"`
+	// Unchanged is why the directory has no plan.
+	Unchanged string `json:"unchanged,omitempty"`
+}
+
+// planNodeLogs plans the recovery of each directory. It fails if none needs one.
+func planNodeLogs(dirs []directory, lastCopy bool) (recoveryPlan, error) {
+	c := readCatalog(dirs[0].files)
+	var node nodeLogsPlan
+	var unchanged []error
+	for i, d := range dirs {
+		plan, err := planLogs(d, c, i == 0, lastCopy)
+		switch {
+		case err == nil && len(dirs) == 1:
+			return plan, nil
+		case err == nil:
+			node.Directories = append(node.Directories, directoryPlan{Directory: d.path, Plan: plan})
+		case errors.Is(err, errLogsHealthy) || errors.Is(err, errReplicated):
+			node.Directories = append(node.Directories, directoryPlan{Directory: d.path, Unchanged: err.Error()})
+			unchanged = append(unchanged, fmt.Errorf("%s: %w", d.path, err))
+		default:
+			return nil, fmt.Errorf("%s: %w", d.path, err)
+		}
+	}
+	if len(unchanged) == len(dirs) {
+		return nil, errors.Join(unchanged...)
+	}
+	return &node, nil
+}
+
+func (p *nodeLogsPlan) describe(w io.Writer) {
+	for _, d := range p.Directories {
+		if d.Plan == nil {
+			fmt.Fprintf(w, "%s: %s\n", d.Directory, d.Unchanged)
+			continue
+		}
+		fmt.Fprintf(w, "%s:\n", d.Directory)
+		d.Plan.describe(w)
+	}
+}
+
+func (p *nodeLogsPlan) apply() (string, error) {
+	var losses []partitionLoss
+	for _, d := range p.Directories {
+		if d.Plan == nil {
+			continue
+		}
+		if _, err := d.Plan.apply(); err != nil {
+			return "", fmt.Errorf("%s: %w", d.Directory, err)
+		}
+		losses = append(losses, d.Plan.Partitions...)
+	}
+	return stepsAfter(losses), nil
+}
+
+// stepsAfter returns what the operator has to do after a recovery with these losses.
+func stepsAfter(losses []partitionLoss) string {
+	next := "Recovered. Start the node."
+	if slices.ContainsFunc(losses, func(l partitionLoss) bool { return l.Replicated && l.Rebuilt }) {
+		next += " For each replicated partition that no other replica has intact, run pawl cluster elect TOPIC PARTITION --unclean --replica NODE."
+	}
+	if slices.ContainsFunc(losses, func(l partitionLoss) bool { return len(l.Transactions) > 0 }) {
+		next += " Then look for transactions without a marker with pawl txn find-hanging."
+	}
+	return next
+}
