@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -265,7 +266,8 @@ func (p *producer) failure(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 		defer cancel()
 		if detail, err := lookup(ctx, p.app.Admin(p.admin), topic); err == nil {
-			if full := probe.FullDisks(ctx, p.admin, detail.Partitions[r.Partition].ISR); len(full) > 0 {
+			disks := probe.DescribeDisks(ctx, p.admin, detail.Partitions[r.Partition].ISR, kadm.TopicsSet{topic: {r.Partition: {}}})
+			if full := disks.FullFor(topic, r.Partition); len(full) > 0 {
 				return fmt.Errorf("topic %s: partition %d: %v", topic, r.Partition, full[0])
 			}
 			if problem := probe.PartitionProblem(ctx, p.admin, detail.Partitions[r.Partition].Replicas, topic, r.Partition); problem != nil {

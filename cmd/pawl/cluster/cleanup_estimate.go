@@ -170,8 +170,9 @@ func (s *state) logSizes(ctx context.Context, client *kgo.Client) (map[topicPart
 		for _, dir := range r.Response.Dirs {
 			for _, t := range dir.Topics {
 				for _, p := range t.Partitions {
-					key := topicPartition{t.Topic, p.Partition}
-					sizes[key] = max(sizes[key], p.Size)
+					if key := (topicPartition{t.Topic, p.Partition}); !p.IsFuture {
+						sizes[key] = max(sizes[key], p.Size)
+					}
 				}
 			}
 		}

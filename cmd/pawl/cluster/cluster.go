@@ -21,6 +21,6 @@ func Command(a *cli.App) *cobra.Command {
 	cli.Within(cmd)
 	a.ClientFlags(cmd)
 	cmd.AddCommand(info(a), healthCommand(a), alerts(a), nodes(a), move(a), moves(a), drain(a), leaders(a), elect(a), voters(a), unregister(a), upgrade(a))
-	cmd.AddCommand(rebalance.Command(a), cordon(a), uncordon(a), config(a))
+	cmd.AddCommand(rebalance.Command(a), cordon(a), uncordon(a), config(a), dirs(a))
 	return cmd
 }

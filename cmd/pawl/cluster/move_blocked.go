@@ -20,13 +20,17 @@ func (s *state) blockers(ctx context.Context, client *kgo.Client) (causes []stri
 	if len(moving) == 0 {
 		return nil
 	}
-	full := probe.FullDisks(ctx, client, s.unfenced())
+	var set kadm.TopicsSet
+	for _, m := range moving {
+		set.Add(m.Topic, m.Partition)
+	}
+	disks := probe.DescribeDisks(ctx, client, s.unfenced(), set)
 	partitions := map[string]*kadm.PartitionDetail{}
 	for i := range s.partitions {
 		partitions[name(s.partitions[i].Topic, s.partitions[i].Partition)] = &s.partitions[i]
 	}
 	for _, m := range moving {
-		causes = append(causes, s.blocker(partitions[name(m.Topic, m.Partition)], m.RemovingReplicas, full))
+		causes = append(causes, s.blocker(partitions[name(m.Topic, m.Partition)], m.RemovingReplicas, disks.FullFor(m.Topic, m.Partition)))
 	}
 	return causes
 }

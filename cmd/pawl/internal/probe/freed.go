@@ -36,7 +36,7 @@ func MeasureReplicas(ctx context.Context, admin *kadm.Client, topic string, part
 	all, _ := admin.DescribeAllLogDirs(ctx, set) // it has the responses of the other brokers
 	s := Sizes{topic, partition, map[int32]replicaSize{}}
 	all.Each(func(dir kadm.DescribedLogDir) {
-		if p, ok := dir.Topics.Lookup(topic, partition); ok {
+		if p, ok := dir.Topics.Lookup(topic, partition); ok && !p.IsFuture {
 			s.byNode[dir.Broker] = replicaSize{p.Size, dir.UsableBytes == 0}
 		}
 	})

@@ -4,9 +4,11 @@ package probe
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -54,22 +56,58 @@ func (d FullDisk) String() string {
 }
 
 // FullDisks returns the full disks of those nodes that respond within Timeout.
-func FullDisks(ctx context.Context, client *kgo.Client, nodes []int32) []FullDisk {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
-	defer cancel()
-	results := Each[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, func() kmsg.Request {
-		return &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}} // nil would list every partition
-	})
-	var full []FullDisk
-	for _, r := range results {
-		if r.Err != nil {
-			continue
-		}
+func FullDisks(ctx context.Context, client *kgo.Client, nodes []int32) (full []FullDisk) {
+	for _, r := range DescribeDisks(ctx, client, nodes, nil) {
 		for _, dir := range r.Response.Dirs {
-			if dir.ErrorCode == 0 && dir.UsableBytes == 0 { // -1 if unknown
+			if isFull(dir) {
 				full = append(full, FullDisk{r.Node, dir.Dir})
 			}
 		}
 	}
 	return full
+}
+
+// Disks are the data directories of several nodes.
+type Disks []Result[*kmsg.DescribeLogDirsResponse]
+
+// DescribeDisks returns the directories of those nodes that respond within Timeout, with their
+// replicas of the given partitions.
+func DescribeDisks(ctx context.Context, client *kgo.Client, nodes []int32, partitions kadm.TopicsSet) Disks {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	topics := []kmsg.DescribeLogDirsRequestTopic{} // nil would list every partition
+	for _, t := range partitions.Sorted() {
+		topics = append(topics, kmsg.DescribeLogDirsRequestTopic{Topic: t.Topic, Partitions: t.Partitions})
+	}
+	results := Each[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, func() kmsg.Request { return &kmsg.DescribeLogDirsRequest{Topics: topics} })
+	return slices.DeleteFunc(results, func(r Result[*kmsg.DescribeLogDirsResponse]) bool { return r.Err != nil })
+}
+
+// FullFor returns the full disks that affect a partition: those that hold a replica of it, and
+// those of nodes that have no space in any directory.
+func (d Disks) FullFor(topic string, partition int32) (full []FullDisk) {
+	for _, r := range d {
+		hasSpace := slices.ContainsFunc(r.Response.Dirs, func(dir kmsg.DescribeLogDirsResponseDir) bool { return dir.ErrorCode == 0 && !isFull(dir) })
+		for _, dir := range r.Response.Dirs {
+			if isFull(dir) && (!hasSpace || holds(dir, topic, partition)) {
+				full = append(full, FullDisk{r.Node, dir.Dir})
+			}
+		}
+	}
+	return full
+}
+
+func isFull(dir kmsg.DescribeLogDirsResponseDir) bool {
+	return dir.ErrorCode == 0 && dir.UsableBytes == 0 // -1 if unknown
+}
+
+func holds(dir kmsg.DescribeLogDirsResponseDir, topic string, partition int32) bool {
+	for _, t := range dir.Topics {
+		for _, p := range t.Partitions {
+			if t.Topic == topic && p.Partition == partition && !p.IsFuture {
+				return true
+			}
+		}
+	}
+	return false
 }

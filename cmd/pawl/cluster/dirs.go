@@ -1,0 +1,151 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+)
+
+// dirLine is one data directory in cluster dirs. The byte counts of its disk are -1 if unknown.
+type dirLine struct {
+	Node        int32        `json:"node"`
+	Dir         string       `json:"dir"`
+	State       string       `json:"state"` // online, full or offline
+	TotalBytes  int64        `json:"total_bytes"`
+	UsableBytes int64        `json:"usable_bytes"`
+	Replicas    []dirReplica `json:"replicas"`
+	// Incoming are the copies that are being made, or are queued, for moves to this directory.
+	Incoming []dirReplica `json:"incoming"`
+}
+
+type dirReplica struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Bytes     int64  `json:"bytes"`
+	OffsetLag int64  `json:"offset_lag"`
+}
+
+func dirs(a *cli.App) *cobra.Command {
+	var node int32
+	var replicas bool
+	cmd := &cobra.Command{
+		Use: "dirs", Short: "List the nodes' data directories", Args: cli.Positional(),
+		Long: `List the data directories of the nodes that serve clients, with their state, free space, replicas and the moves to them. A
+directory is online, full or offline. The replicas of an offline directory are not listed.`,
+		Example: `  pawl cluster dirs
+  pawl cluster dirs --node 2 --replicas
+  pawl cluster dirs move orders 0 --node 2 --to /mnt/disk2/pawl`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				s := &state{}
+				if err := s.describe(ctx, client); err != nil {
+					return err
+				}
+				ids := s.unfenced()
+				if cmd.Flags().Changed("node") {
+					if !slices.Contains(ids, node) {
+						return fmt.Errorf("node %d is down or unknown; see pawl cluster nodes", node)
+					}
+					ids = []int32{node}
+				}
+				lines, failed := describeDirs(ctx, client, ids, nil)
+				print := printDirs
+				if replicas {
+					print = printDirReplicas
+				}
+				return errors.Join(a.Print(lines, func(w io.Writer) { print(w, lines) }), failed)
+			})
+		},
+	}
+	cmd.Flags().Int32Var(&node, "node", 0, "only this node")
+	cmd.Flags().BoolVar(&replicas, "replicas", false, "list each replica with its directory")
+	cmd.AddCommand(moveToDir(a))
+	return cmd
+}
+
+// describeDirs returns the directories of the nodes that respond, and the errors of the others. If
+// topics is nil, it lists all replicas.
+func describeDirs(ctx context.Context, client *kgo.Client, nodes []int32, topics []kmsg.DescribeLogDirsRequestTopic) (lines []dirLine, failed error) {
+	lines = []dirLine{}
+	request := func() kmsg.Request { return &kmsg.DescribeLogDirsRequest{Topics: topics} }
+	for _, r := range probe.Each[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, request) {
+		if r.Err == nil {
+			r.Err = kerr.ErrorForCode(r.Response.ErrorCode)
+		}
+		if r.Err != nil {
+			failed = errors.Join(failed, fmt.Errorf("directories of node %d: %w", r.Node, r.Err))
+			continue
+		}
+		for i := range r.Response.Dirs {
+			lines = append(lines, newDirLine(r.Node, &r.Response.Dirs[i]))
+		}
+	}
+	return lines, failed
+}
+
+func newDirLine(node int32, d *kmsg.DescribeLogDirsResponseDir) dirLine {
+	l := dirLine{node, d.Dir, "online", d.TotalBytes, d.UsableBytes, []dirReplica{}, []dirReplica{}}
+	if d.ErrorCode != 0 {
+		l.State = "offline"
+	} else if d.UsableBytes == 0 {
+		l.State = "full"
+	}
+	for _, t := range d.Topics {
+		for _, p := range t.Partitions {
+			if r := (dirReplica{t.Topic, p.Partition, p.Size, p.OffsetLag}); p.IsFuture {
+				l.Incoming = append(l.Incoming, r)
+			} else {
+				l.Replicas = append(l.Replicas, r)
+			}
+		}
+	}
+	return l
+}
+
+func printDirs(w io.Writer, lines []dirLine) {
+	cli.Row(w, "NODE", "DIRECTORY", "STATE", "FREE", "TOTAL", "REPLICAS", "SIZE", "MOVING IN")
+	for _, l := range lines {
+		if l.State == "offline" {
+			cli.Row(w, l.Node, l.Dir, l.State, "-", "-", "-", "-", "-")
+			continue
+		}
+		var size int64
+		for _, r := range l.Replicas {
+			size += r.Bytes
+		}
+		cli.Row(w, l.Node, l.Dir, l.State, sizeText(l.UsableBytes), sizeText(l.TotalBytes), len(l.Replicas), sizeText(size), len(l.Incoming))
+	}
+}
+
+func printDirReplicas(w io.Writer, lines []dirLine) {
+	cli.Row(w, "NODE", "DIRECTORY", "PARTITION", "SIZE", "MOVE")
+	for _, l := range lines {
+		for _, r := range l.Replicas {
+			cli.Row(w, l.Node, l.Dir, name(r.Topic, r.Partition), sizeText(r.Bytes), "-")
+		}
+		for _, r := range l.Incoming {
+			cli.Row(w, l.Node, l.Dir, name(r.Topic, r.Partition), sizeText(r.Bytes), fmt.Sprintf("moving in, offset lag %d", r.OffsetLag))
+		}
+	}
+}
+
+// sizeText formats a number of bytes, which is negative if it is unknown.
+func sizeText(bytes int64) string {
+	switch {
+	case bytes < 0:
+		return "-"
+	case bytes < 1<<30:
+		return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
+	}
+	return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
+}

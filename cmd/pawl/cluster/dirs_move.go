@@ -1,0 +1,196 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+)
+
+// dirMove is the move of a replica between two data directories of its node.
+type dirMove struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Node      int32  `json:"node"` // negative until it is known
+	From      string `json:"from"`
+	To        string `json:"to"`   // empty, to cancel, until From is known
+	Done      bool   `json:"done"` // false if the move continues in the background
+
+	bytes int64 // of the replica when the move began
+}
+
+func moveToDir(a *cli.App) *cobra.Command {
+	var m dirMove
+	var cancel, noWait bool
+	cmd := &cobra.Command{
+		Use: "move TOPIC PARTITION --to DIRECTORY", Short: "Move a replica to another data directory of its node",
+		Long: `Move a replica to another data directory of the same node. The replica keeps serving while it is copied. The command waits
+for completion. If it is interrupted, the move continues; see pawl cluster dirs. A restart of the node cancels the move.`,
+		Args: cli.Positional("TOPIC", "PARTITION"),
+		Example: `  pawl cluster dirs move orders 0 --node 2 --to /mnt/disk2/pawl
+  pawl cluster dirs move orders 0 --node 2 --cancel`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			partition, err := strconv.ParseInt(args[1], 10, 32)
+			switch {
+			case err != nil || partition < 0:
+				return cli.Usage("PARTITION %s: want a number", args[1])
+			case (m.To == "") != cancel:
+				return cli.Usage("want either --to or --cancel")
+			case m.Node < 0:
+				return cli.Usage("--node %d: want a node id", m.Node)
+			case !cmd.Flags().Changed("node"):
+				m.Node = -1
+			}
+			m.Topic, m.Partition = args[0], int32(partition)
+			if err := a.WithClient(cmd.Context(), m.Topic, m.begin); err != nil {
+				return err
+			}
+			if m.Done = !noWait; m.Done {
+				if err := m.await(cmd.Context(), a); err != nil {
+					return err
+				}
+			}
+			return a.Print(m, func(w io.Writer) {
+				if cancel {
+					fmt.Fprintf(w, "cancelled the move of %s on node %d; it stays in %s\n", m.name(), m.Node, m.To)
+					return
+				}
+				cli.Row(w, "PARTITION", "NODE", "FROM", "TO")
+				cli.Row(w, m.name(), m.Node, m.From, m.To)
+			})
+		},
+	}
+	cmd.Flags().Int32Var(&m.Node, "node", 0, "node of the replica (default the only replica's)")
+	cmd.Flags().StringVar(&m.To, "to", "", "target directory, as pawl cluster dirs prints it")
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel the move and keep the replica where it is")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait for the move to complete")
+	return cmd
+}
+
+func (m *dirMove) name() string { return name(m.Topic, m.Partition) }
+
+// begin fills in the node and the present directory, and asks the node for the move.
+func (m *dirMove) begin(ctx context.Context, client *kgo.Client) error {
+	if err := m.findNode(ctx, kadm.NewClient(client)); err != nil {
+		return err
+	}
+	lines, err := describeDirs(ctx, client, []int32{m.Node}, []kmsg.DescribeLogDirsRequestTopic{{Topic: m.Topic, Partitions: []int32{m.Partition}}})
+	if err != nil {
+		return err
+	}
+	var paths []string
+	moving := false
+	for _, l := range lines {
+		if paths, moving = append(paths, l.Dir), moving || len(l.Incoming) > 0; len(l.Replicas) > 0 {
+			m.From, m.bytes = l.Dir, l.Replicas[0].Bytes
+		}
+	}
+	switch {
+	case m.From == "":
+		return fmt.Errorf("the replica of %s on node %d is offline or not open yet; see pawl cluster health", m.name(), m.Node)
+	case m.To == "" && !moving:
+		return fmt.Errorf("%s: nothing to cancel on node %d", m.name(), m.Node)
+	case m.To == "":
+		m.To = m.From
+	case !slices.Contains(paths, m.To):
+		m.To = path.Clean(m.To)
+	}
+	i := slices.Index(paths, m.To)
+	if i < 0 {
+		return fmt.Errorf("node %d has no data directory %s, only %s", m.Node, m.To, strings.Join(paths, ", "))
+	}
+	if err := m.request(ctx, client); err != nil {
+		return fmt.Errorf("cannot move %s to %s on node %d: %w", m.name(), m.To, m.Node, m.explain(err, &lines[i]))
+	}
+	return nil
+}
+
+// findNode checks that the node has a replica, or chooses the node of the only one.
+func (m *dirMove) findNode(ctx context.Context, admin *kadm.Client) error {
+	topics, err := admin.ListTopicsWithInternal(ctx, m.Topic)
+	if err == nil {
+		err = topics.Error()
+	}
+	if err != nil {
+		return err
+	}
+	switch p, ok := topics[m.Topic].Partitions[m.Partition]; {
+	case !ok:
+		return fmt.Errorf("%s: no such partition: the topic has %d", m.name(), len(topics[m.Topic].Partitions))
+	case m.Node < 0 && len(p.Replicas) == 1:
+		m.Node = p.Replicas[0]
+	case m.Node < 0:
+		return fmt.Errorf("%s has replicas on nodes %s; choose one with --node", m.name(), list(p.Replicas))
+	case !slices.Contains(p.Replicas, m.Node):
+		return fmt.Errorf("%s has no replica on node %d, only on %s", m.name(), m.Node, list(p.Replicas))
+	}
+	return nil
+}
+
+func (m *dirMove) request(ctx context.Context, client *kgo.Client) error {
+	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
+	req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{
+		Dir: m.To, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: m.Topic, Partitions: []int32{m.Partition}}},
+	}}
+	resp, err := req.RequestWith(ctx, client.Broker(int(m.Node)))
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return errors.New("the response has no result")
+	}
+	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+}
+
+// explain adds the cause of a rejection, since the response has no error message.
+func (m *dirMove) explain(err error, target *dirLine) error {
+	switch {
+	case !errors.Is(err, kerr.KafkaStorageError):
+		return err
+	case target.State == "offline":
+		return errors.New("the directory is offline")
+	case target.UsableBytes >= 0 && m.bytes >= target.UsableBytes:
+		return fmt.Errorf("the replica has %s, and the directory %s free", sizeText(m.bytes), sizeText(target.UsableBytes))
+	}
+	return fmt.Errorf("%w; see pawl cluster health", err)
+}
+
+// await waits until the node has no move of the replica, and fails unless it is then in the target.
+func (m *dirMove) await(ctx context.Context, a *cli.App) error {
+	var set kadm.TopicsSet
+	set.Add(m.Topic, m.Partition)
+	defer a.Progress("")
+	arrived := false
+	err := a.Watch(ctx, m.Topic, func(ctx context.Context, admin *kadm.Client) (bool, error) {
+		described, err := admin.DescribeBrokerLogDirs(ctx, m.Node, set)
+		moving := false
+		described.EachPartition(func(p kadm.DescribedLogDirPartition) {
+			if !p.IsFuture {
+				arrived = p.Dir == m.To
+				return
+			}
+			moving = true
+			a.Progress(fmt.Sprintf("%s of %s copied", sizeText(p.Size), sizeText(max(m.bytes, p.Size))))
+		})
+		return !moving, err
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w; the move may continue: see pawl cluster dirs", err)
+	case !arrived:
+		return fmt.Errorf("%s is not in %s: the move was cancelled or has failed; see the log of node %d", m.name(), m.To, m.Node)
+	}
+	return nil
+}
