@@ -39,7 +39,7 @@ TAGS = availability,interop,monitoring,scale,soak,upgrade
 
 # The packages that make test leaves to make test-long. Those that start processes are listed longest first.
 PROCESS_TESTS = ./cmd/pawl ./workloads/internal/disaster ./workloads/kill9 ./workloads/internal/alerting ./maelstrom \
-	$(addprefix ./workloads/internal/,upgrade limits bench scale prediction)
+	$(addprefix ./workloads/internal/,upgrade limits disks bench scale prediction)
 SIM_TESTS = ./sim
 
 # The tests that make maelstrom runs when it has no Maelstrom.

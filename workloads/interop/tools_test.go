@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -128,6 +129,57 @@ func reassignmentTools(sh toolShell, c *testcluster.Cluster) {
 	sh.await("reassign-partitions --list", "large-0: replicas: .* adding: 3. removing: 2.")
 	sh.await("reassign-partitions --cancel"+stuck, "Successfully cancelled.*Clearing")
 	sh.await("topics --describe --topic large", "Leader: 1 Replicas: 1,2 ")
+}
+
+// TestLogDirTools moves a replica between the two data directories of a node.
+func TestLogDirTools(t *testing.T) {
+	c := testcluster.New(t, binary, 1)
+	n := c.Nodes[0]
+	n.MoreDirs = []string{t.TempDir()}
+	c.Start()
+	c.CreateTopic("orders", 1)
+	sh := toolShell{t: t, jvm: startToolJVM(t), bootstrap: "--bootstrap-server " + n.Addr}
+	sh.run("producer-perf-test --topic orders --num-records 200 --record-size 100000 --throughput -1", "200 records sent")
+	plan := func(dir string) string {
+		return " --reassignment-json-file " + sh.file(fmt.Sprintf(`{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1],"log_dirs":[%q]}]}`, dir))
+	}
+	// awaitReplica waits until kafka-log-dirs shows the replica, or its copy, in a directory.
+	awaitReplica := func(dir string, future bool) {
+		testcluster.Await(t, func() error {
+			output := sh.run("log-dirs --describe --topic-list orders", `"brokers"`)
+			var report struct {
+				Brokers []struct {
+					LogDirs []struct {
+						LogDir     string
+						Partitions []struct{ IsFuture bool }
+					}
+				}
+			}
+			check(t, json.Unmarshal([]byte(output[strings.Index(output, "{"):]), &report))
+			for _, d := range report.Brokers[0].LogDirs {
+				if d.LogDir == dir && len(d.Partitions) == 1 && d.Partitions[0].IsFuture == future {
+					return nil
+				}
+			}
+			return fmt.Errorf("%s has no replica with isFuture=%t", dir, future)
+		})
+	}
+	sh.run("reassign-partitions --execute"+plan(n.Dir), "Successfully started")
+	awaitReplica(n.Dir, false)
+
+	// At this throttle the move would take hours.
+	move := plan(n.MoreDirs[0])
+	sh.run("reassign-partitions --execute --replica-alter-log-dirs-throttle 1000"+move, "Successfully started moving log directory")
+	awaitReplica(n.MoreDirs[0], true)
+	sh.run("reassign-partitions --verify"+move, "Reassignment of replica orders-0-1 is still in progress")
+	sh.run("reassign-partitions --execute --additional --replica-alter-log-dirs-throttle 1000000000"+move, "throttle limit was set to 1000000000")
+	sh.await("reassign-partitions --verify"+move, "orders-0-1 completed successfully.*Clearing broker-level throttles")
+	sh.await("configs --describe --broker 1", "are:$")
+	awaitReplica(n.MoreDirs[0], false)
+	if got := len(c.Read("orders")[0].Records); got != 200 {
+		t.Errorf("got %d records, want 200", got)
+	}
+	c.StopAndCheck()
 }
 
 func clusterTools(sh toolShell, c *testcluster.Cluster) {

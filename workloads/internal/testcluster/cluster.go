@@ -74,7 +74,7 @@ func (c *Cluster) StopAndCheck() {
 	}
 	for _, n := range c.Nodes {
 		n.awaitCleanExit()
-		c.MustRun("check", "--data-dir", n.Dir)
+		c.MustRun("check", "--data-dir", n.DataDirs())
 	}
 }
 

@@ -24,6 +24,7 @@ type Node struct {
 	Dir      string
 
 	// These take effect at the next start.
+	MoreDirs     []string // data directories after Dir
 	Binary       string
 	HTTP         string   // address of the HTTP server; empty for none
 	Settings     []string // key=value; a later one overrides an earlier one
@@ -49,6 +50,9 @@ func newNode(t testing.TB, id int32, binary string) *Node {
 	})
 	return n
 }
+
+// DataDirs returns the value of log.dirs.
+func (n *Node) DataDirs() string { return strings.Join(append([]string{n.Dir}, n.MoreDirs...), ",") }
 
 // Start starts the node and waits until it serves.
 func (n *Node) Start() {
@@ -112,7 +116,7 @@ func (n *Node) process() *process.Process {
 
 func (n *Node) launch() {
 	n.t.Helper()
-	args := []string{n.Binary, "serve", "--node-id", fmt.Sprint(n.ID), "--data-dir", n.Dir, "--http=" + n.HTTP}
+	args := []string{n.Binary, "serve", "--node-id", fmt.Sprint(n.ID), "--data-dir", n.DataDirs(), "--http=" + n.HTTP}
 	if !slices.ContainsFunc(n.Settings, func(s string) bool { return strings.HasPrefix(s, "listeners=") }) {
 		args = append(args, "--listen", n.Addr)
 	}

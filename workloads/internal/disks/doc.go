@@ -1,0 +1,3 @@
+// Package disks tests, with real processes, nodes that have several data directories, and the
+// procedures of docs/disks.md.
+package disks
