@@ -32,7 +32,7 @@ func (l *loader) readDataDirs(s *Serve) error {
 		paths = slices.Concat(paths[i:i+1], paths[:i], paths[i+1:])
 	case l.text("process.roles") == "controller" && !slices.ContainsFunc(paths, host.Formatted):
 		paths, l.values["log.dirs"] = []string{first}, l.values[key]
-	case len(paths) == 1 && !host.Formatted(first) && host.HoldsMetadataLog(paths[0]):
+	case len(paths) == 1 && host.HoldsMetadataLog(paths[0]) && !host.HoldsMetadataLog(first):
 		// Releases with one data directory have ignored the key, so such a node must still start.
 		l.warnings = append(l.warnings, fmt.Sprintf("%s: %s is not used, because the metadata log is already in %s; remove it", l.values[key].from, key, paths[0]))
 	default:
