@@ -212,3 +212,47 @@ func TestFullDirectory(t *testing.T) {
 	}
 	c.StopAndCheck()
 }
+
+// TestReplacedFirstDirectory replaces the directory with the metadata log. Of the node's sole
+// replicas, only the one that was in that directory is lost.
+func TestReplacedFirstDirectory(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3)
+	n := c.Nodes[0]
+	c.start("min.insync.replicas=1")
+	for p := range int32(2) {
+		c.MustRun("cluster", "move", topic, fmt.Sprint(p), "--to", "1")
+		c.produce(p, 0, 10)
+	}
+	n.Stop()
+	empty(t, n.Dir)
+	n.Start()
+	c.produce(1, 10, 20)
+	c.awaitNoLeader(0)
+	c.MustRun("cluster", "elect", topic, "0", "--unclean")
+	c.wantRecords(0, 20)
+	c.StopAndCheck()
+}
+
+func TestSingleNodeNeedsItsMetadataLog(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	n := c.Nodes[0]
+	c.start()
+	c.produce(1, 0, 10)
+	n.Stop()
+	first := n.Dir
+	n.Dir = t.TempDir()
+	if status := n.RunUntilExit(); status != 1 {
+		t.Errorf("exit status %d, want 1", status)
+	}
+	wantText(t, n.Log(), "is missing or truncated")
+	n.Dir, n.MoreDirs = n.MoreDirs[0], nil // the first directory is left out of log.dirs
+	if status := n.RunUntilExit(); status != 1 {
+		t.Errorf("exit status %d, want 1", status)
+	}
+	n.Dir, n.MoreDirs = first, []string{n.Dir}
+	n.Start()
+	c.wantRecords(0, 10)
+	c.StopAndCheck()
+}
