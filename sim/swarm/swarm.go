@@ -131,6 +131,8 @@ type Config struct {
 	Cleanup Cleanup
 	// Scaling configures rebalancing and quorum discovery.
 	Scaling Scaling
+	// Disks configures data directories.
+	Disks Disks
 	// Degradation configures gradual faults and leadership demotion.
 	Degradation Degradation
 	// Access configures ACLs and quotas.
@@ -224,6 +226,7 @@ func (c *Config) fields() []field {
 	}
 	out = append(out, c.Cleanup.fields()...)
 	out = append(out, c.Scaling.fields()...)
+	out = append(out, c.Disks.fields()...)
 	out = append(out, c.Degradation.fields()...)
 	out = append(out, c.Access.fields()...)
 	out = append(out, c.Transactions.fields()...)
@@ -287,6 +290,9 @@ func (c Config) Validate() error {
 	for f := range Faults() {
 		if c.IntervalMillis(f) > 0 && f.spec().NeedsPeers && c.Nodes == 1 {
 			return fmt.Errorf("%w: %s needs more than one node", ErrConfig, f)
+		}
+		if c.IntervalMillis(f) > 0 && f.spec().NeedsDisks && c.Disks.More == 0 {
+			return fmt.Errorf("%w: %s needs more_disks", ErrConfig, f)
 		}
 	}
 	switch {
@@ -372,6 +378,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	c.drawTransactions(seed)
 	c.drawSearch(seed)
 	c.drawDegradation(seed)
+	c.drawDisks(seed)
 	return c
 }
 
@@ -444,6 +451,8 @@ func (c *Config) drawFlush(seed uint64) {
 // Bears says whether a run can be expected to survive a fault of a node, from 1.
 func (c *Config) Bears(f Fault, node int64) bool {
 	switch {
+	case f.spec().NeedsDisks && c.Disks.More == 0:
+		return false
 	case c.Nodes == 1:
 		return !f.spec().NeedsPeers
 	case f.Destroys():

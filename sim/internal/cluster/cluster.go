@@ -108,6 +108,7 @@ func New(seed uint64, cfg swarm.Config) *Cluster {
 	c.Clocks, c.Check.Host = WallClocks{cluster: c, ahead: make([]int64, cfg.Nodes)}, checkerHost(c)
 	for i := range int(cfg.Nodes) {
 		c.Machines = append(c.Machines, &Machine{cluster: c, Index: i, Name: nodeName(metadata.NodeID(i + 1)), Disk: simdisk.New()})
+		c.Machines[i].initDrives()
 	}
 	return c
 }

@@ -16,8 +16,8 @@ import (
 // and delivers the results later. The power may fail at any file-system call.
 type diskIO struct {
 	m           *Machine
-	store       *job.Holder
-	queues      [job.Reads]ioQueue
+	stores      []*job.Holder // by job.Dir
+	queues      []ioQueue     // the ordered ones; see ioQueue.id
 	queuedReads []job.Job
 	reads       map[uint64]job.Result // completed and not delivered
 	lastID      uint64                // of a read or a commit group
@@ -26,6 +26,8 @@ type diskIO struct {
 // ioQueue is one queue of jobs, with the state of its worker.
 type ioQueue struct {
 	job.Queue
+	dir          job.Dir
+	lane         job.Lane
 	scheduled    bool         // runQueue will be called
 	running      bool         // the results of the last jobs are not delivered
 	commits      []*commit    // in flight, oldest first
@@ -46,32 +48,45 @@ type commit struct {
 
 func (q *ioQueue) canFinish() bool { return len(q.commits) > 0 && q.commits[0].synced }
 
-func newDiskIO(m *Machine) *diskIO {
-	return &diskIO{m: m, store: job.NewHolder(m.NewFileSystem(), storageConfig(&m.cluster.Config)), reads: map[uint64]job.Result{}}
-}
+// id is the queue's position in diskIO.queues.
+func (q *ioQueue) id() uint64 { return uint64(q.dir)*uint64(job.Reads) + uint64(q.lane) }
 
-func (d *diskIO) busy() bool {
-	return len(d.queuedReads) > 0 || slices.ContainsFunc(d.queues[:], func(q ioQueue) bool { return !q.Idle() || len(q.completions) > 0 })
-}
+func (d *diskIO) queue(id uint64) *ioQueue { return &d.queues[id] }
 
-// Submit implements broker.Disk.
-func (d *diskIO) Submit(j job.Job) {
-	m, lane := d.m, j.Lane()
-	m.cluster.Check.Submitted(m.Index, j)
-	m.cluster.Camera.Submit(m.Index, j)
-	if lane == job.Reads {
-		d.queuedReads = append(d.queuedReads, j)
-		m.after(d.readDelay(), whatRead, 0)
-	} else {
-		d.queues[lane].Add(j)
-		d.schedule(lane)
+// open prepares the jobs of the first disks.
+func (d *diskIO) open(disks int) {
+	for dir := range job.Dir(disks) {
+		d.stores = append(d.stores, job.NewHolder(d.m.NewFileSystem(dir), storageConfig(&d.m.cluster.Config)))
+		for lane := range job.Reads {
+			d.queues = append(d.queues, ioQueue{dir: dir, lane: lane})
+		}
 	}
 }
 
-func (d *diskIO) schedule(lane job.Lane) {
-	if q := &d.queues[lane]; !q.scheduled && !q.running && q.Runnable() {
+func (d *diskIO) busy() bool {
+	return len(d.queuedReads) > 0 || slices.ContainsFunc(d.queues, func(q ioQueue) bool { return !q.Idle() || len(q.completions) > 0 })
+}
+
+// Submit implements broker.Disk.
+func (d *diskIO) Submit(addressed job.Job) {
+	m := d.m
+	dir, j := job.Unwrap(addressed)
+	m.cluster.Check.Submitted(m.Index, addressed)
+	m.cluster.Camera.Submit(m.Index, j)
+	if j.Lane() == job.Reads {
+		d.queuedReads = append(d.queuedReads, addressed)
+		m.after(d.readDelay(), whatRead, 0)
+		return
+	}
+	q := d.queue((&ioQueue{dir: dir, lane: j.Lane()}).id())
+	q.Add(j)
+	d.schedule(q)
+}
+
+func (d *diskIO) schedule(q *ioQueue) {
+	if !q.scheduled && !q.running && q.Runnable() {
 		q.scheduled = true
-		d.m.after(d.delay(), whatRunQueue, uint64(lane))
+		d.m.after(d.delay(), whatRunQueue, q.id())
 	}
 }
 
@@ -91,14 +106,13 @@ func (d *diskIO) readDelay() time.Duration {
 }
 
 // runQueue begins the commit groups at the head of a queue, or runs its jobs together.
-func (d *diskIO) runQueue(lane job.Lane) {
-	q := &d.queues[lane]
+func (d *diskIO) runQueue(q *ioQueue) {
 	q.scheduled = false
 	jobs := q.Take()
-	for lane == job.Logs && len(jobs) > 0 {
+	for q.lane == job.Logs && len(jobs) > 0 {
 		var group *job.Flight
 		var rest []job.Job
-		if !d.call("begin", lane, len(jobs), func() { group, rest = job.Begin(d.store, jobs) }) {
+		if !d.call("begin", q.dir, q.lane, len(jobs), func() { group, rest = job.Begin(d.stores[q.dir], jobs) }) {
 			return
 		}
 		if group == nil {
@@ -109,62 +123,60 @@ func (d *diskIO) runQueue(lane job.Lane) {
 		q.Began(group.Large(), rest)
 		if early := group.Early(); len(early) > 0 {
 			d.m.cluster.Count("append shown early")
-			d.complete(lane, completion{early, true})
+			d.complete(q, completion{early, true})
 		}
 		d.m.after(d.delay()+d.m.cluster.SyncDelay+d.m.CommitDelay, whatSync, d.lastID)
 		jobs = q.Take()
 	}
 	if len(jobs) > 0 && q.RunsAlone(jobs) {
-		if results, ok := d.run(jobs); ok {
+		if results, ok := d.run(q.dir, jobs); ok {
 			q.running = true
-			d.complete(lane, completion{results: results})
+			d.complete(q, completion{results: results})
 		}
 	}
 }
 
 // syncCommit makes the segments of a commit group durable.
 func (d *diskIO) syncCommit(id uint64) {
-	for _, c := range d.queues[job.Logs].commits {
-		if c.id == id {
-			if !d.call("sync", job.Logs, 0, c.group.SyncSegments) {
-				return
+	for i := range d.queues {
+		for _, c := range d.queues[i].commits {
+			if q := &d.queues[i]; c.id == id && d.call("sync", q.dir, job.Logs, 0, c.group.SyncSegments) {
+				c.synced = true
+				d.scheduleFinish(q)
 			}
-			c.synced = true
 		}
 	}
-	d.scheduleFinish()
 }
 
-func (d *diskIO) scheduleFinish() {
-	if d.queues[job.Logs].canFinish() {
-		d.m.after(d.delay()/4, whatFinish, 0)
+func (d *diskIO) scheduleFinish(q *ioQueue) {
+	if q.canFinish() {
+		d.m.after(d.delay()/4, whatFinish, q.id())
 	}
 }
 
-func (d *diskIO) finishCommit() {
-	q := &d.queues[job.Logs]
+func (d *diskIO) finishCommit(q *ioQueue) {
 	if !q.canFinish() {
 		return
 	}
 	oldest := q.commits[0]
 	q.commits = q.commits[1:]
 	var results []job.Result
-	if !d.call("finish", job.Logs, 0, func() { results = oldest.group.Finish() }) {
+	if !d.call("finish", q.dir, job.Logs, 0, func() { results = oldest.group.Finish() }) {
 		return
 	}
 	d.m.cluster.Count("commit group overlapped")
-	d.complete(job.Logs, completion{results, true})
-	d.scheduleFinish()
+	d.complete(q, completion{results, true})
+	d.scheduleFinish(q)
 	q.Finished()
-	d.schedule(job.Logs)
+	d.schedule(q)
 }
 
 // run runs jobs, and reports whether the process has survived them.
-func (d *diskIO) run(jobs []job.Job) (results []job.Result, ok bool) {
+func (d *diskIO) run(dir job.Dir, jobs []job.Job) (results []job.Result, ok bool) {
 	if _, closes := jobs[len(jobs)-1].(job.Close); closes {
-		d.m.storeClosing = true
+		d.m.drives[dir].storeClosing = true
 	}
-	if !d.call("ran", jobs[0].Lane(), len(jobs), func() { results = job.Run(d.store, jobs) }) {
+	if !d.call("ran", dir, jobs[0].Lane(), len(jobs), func() { results = job.Run(d.stores[dir], jobs) }) {
 		return nil, false
 	}
 	if len(results) != len(jobs) {
@@ -174,20 +186,23 @@ func (d *diskIO) run(jobs []job.Job) (results []job.Result, ok bool) {
 }
 
 // call runs storage code, and reports whether the process has survived it.
-func (d *diskIO) call(what string, lane job.Lane, jobs int, f func()) bool {
+func (d *diskIO) call(what string, dir job.Dir, lane job.Lane, jobs int, f func()) bool {
 	m, c := d.m, d.m.cluster
-	before := failedSyncs(m.Disk)
+	disk, drive := m.DiskAt(dir), &m.drives[dir]
+	before := failedSyncs(disk)
 	m.guard(f)
-	if m.syncFailedAt == 0 && failedSyncs(m.Disk) > before {
-		m.syncFailedAt = max(c.Kernel.Now(), m.DiskHungUntil) // the node cannot learn of it earlier
+	if drive.syncFailedAt == 0 && failedSyncs(disk) > before {
+		if !drive.failed {
+			drive.syncFailedAt = max(c.Kernel.Now(), m.DiskHungUntil) // the node cannot learn of it earlier
+		}
 		c.Check.Unsynced(m.Index)
 	}
-	c.Check.ReadErrors = c.Check.ReadErrors || m.Disk.Hits(simdisk.ReadError) > 0
-	c.Kernel.Trace.Event(m.Name, what, uint64(lane), uint64(jobs), uint64(m.Disk.Sum()))
+	c.Check.ReadErrors = c.Check.ReadErrors || m.sumDisks(func(disk *simdisk.Disk) int64 { return disk.Hits(simdisk.ReadError) }) > 0
+	c.Kernel.Trace.Event(m.Name, what, uint64(dir)*job.Lanes+uint64(lane), uint64(jobs), uint64(disk.Sum()))
 	if c.Camera != nil {
-		c.Camera.Disk(m.Index, m.Disk.Used(), m.Disk.Pending())
+		c.Camera.Disk(m.Index, m.sumDisks((*simdisk.Disk).Used), m.sumDisks((*simdisk.Disk).Pending))
 	}
-	if m.Disk.Crashed() {
+	if m.powerLost() {
 		m.PowerOff()
 	}
 	return m.Node != nil
@@ -198,24 +213,23 @@ func failedSyncs(disk *simdisk.Disk) int64 {
 }
 
 // complete schedules the delivery of results, in the order of their queue.
-func (d *diskIO) complete(lane job.Lane, done completion) {
-	q, k := &d.queues[lane], d.m.cluster.Kernel
+func (d *diskIO) complete(q *ioQueue, done completion) {
+	k := d.m.cluster.Kernel
 	q.completions = append(q.completions, done)
 	delay := d.delay()
 	if !done.ofCommit {
 		delay += d.m.cluster.SyncDelay
 	}
 	q.lastDelivery = max(q.lastDelivery, k.Now().Add(delay))
-	d.m.after(q.lastDelivery.Sub(k.Now()), whatResults, uint64(lane))
+	d.m.after(q.lastDelivery.Sub(k.Now()), whatResults, q.id())
 }
 
-func (d *diskIO) deliver(lane job.Lane) {
-	q := &d.queues[lane]
+func (d *diskIO) deliver(q *ioQueue) {
 	done := q.completions[0]
 	q.completions = q.completions[1:]
 	for _, r := range done.results {
-		if r.Recovered != nil {
-			d.checkRecovery(r.Recovered)
+		if r.Dir = q.dir; r.Recovered != nil {
+			d.checkRecovery(q.dir, r.Recovered)
 		}
 		if d.m.step(broker.JobDone{Result: r}); d.m.Node == nil {
 			return
@@ -224,14 +238,15 @@ func (d *diskIO) deliver(lane job.Lane) {
 	if !done.ofCommit {
 		q.running = false
 	}
-	d.schedule(lane)
+	d.schedule(q)
 }
 
-func (d *diskIO) checkRecovery(r *storage.Recovered) {
+func (d *diskIO) checkRecovery(dir job.Dir, r *storage.Recovered) {
 	m, c := d.m, d.m.cluster
-	markerReadable := m.diskErrors() == m.errorsAtBoot
-	c.Check.Recovered(m.Index, r, m.afterCleanStop && markerReadable, m.storeClosing || m.afterCleanStop)
-	m.storeClosing = false
+	drive := &m.drives[dir]
+	closed, markerReadable := m.afterCleanStop && drive.wasClosed, diskErrors(m.DiskAt(dir)) == drive.errorsAtBoot
+	c.Check.DirRecovered(m.Index, dir, r, closed && markerReadable, drive.storeClosing || closed)
+	drive.storeClosing = false
 	c.Count("recovery")
 	if r.Groups > 0 {
 		c.Count("recovery replayed the journal")
@@ -240,9 +255,10 @@ func (d *diskIO) checkRecovery(r *storage.Recovered) {
 
 // runRead runs one read. Reads may overtake each other.
 func (d *diskIO) runRead() {
-	next := d.queuedReads[:1:1]
+	dir, next := job.Unwrap(d.queuedReads[0])
 	d.queuedReads = d.queuedReads[1:]
-	if results, ok := d.run(next); ok && len(results) == 1 {
+	if results, ok := d.run(dir, []job.Job{next}); ok && len(results) == 1 {
+		results[0].Dir = dir
 		d.lastID++
 		d.reads[d.lastID] = d.withLowSpace(results[0])
 		d.m.after(d.readDelay(), whatReadDone, d.lastID)

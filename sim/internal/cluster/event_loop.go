@@ -32,6 +32,7 @@ const (
 	whatPeerTimer
 	whatPeerEvents
 	whatWebhookResponse
+	whatDiskRepair
 )
 
 type timer struct {
@@ -62,13 +63,13 @@ func (m *Machine) Happen(what kernel.What, arg uint64) {
 func (m *Machine) fire(what kernel.What, n uint64) {
 	switch what {
 	case whatRunQueue:
-		m.io.runQueue(job.Lane(n))
+		m.io.runQueue(m.io.queue(n))
 	case whatSync:
 		m.io.syncCommit(n)
 	case whatFinish:
-		m.io.finishCommit()
+		m.io.finishCommit(m.io.queue(n))
 	case whatResults:
-		m.io.deliver(job.Lane(n))
+		m.io.deliver(m.io.queue(n))
 	case whatRead:
 		m.io.runRead()
 	case whatReadDone:
@@ -85,6 +86,8 @@ func (m *Machine) fire(what kernel.What, n uint64) {
 		m.peers.links[n].expire()
 	case whatPeerEvents:
 		m.peers.events()
+	case whatDiskRepair:
+		m.restartForDisks()
 	case whatWebhookResponse:
 		m.webhookResponded()
 	}
@@ -180,9 +183,7 @@ func (m *Machine) step(ev broker.Event) {
 	c := m.cluster
 	traceEvent(&c.Kernel.Trace, m.Name, ev)
 	if done, ok := ev.(broker.JobDone); ok {
-		if _, ok := done.Job.(job.Close); ok && done.Err != nil {
-			m.canStopCleanly = false // it stops without the clean-shutdown marker
-		}
+		m.jobDone(&done.Result)
 		c.Check.Done(m.Index, done.Result)
 	}
 	for _, tap := range c.Taps {
@@ -198,7 +199,20 @@ func (m *Machine) step(ev broker.Event) {
 	c.inspect(m, ev)
 }
 
-// syncFailureLimit bounds how long a node keeps running after a failed sync.
+// jobDone follows the state of a disk through the results of its jobs.
+func (m *Machine) jobDone(r *job.Result) {
+	d := &m.drives[r.Dir]
+	if _, ok := r.Job.(job.Close); ok {
+		d.closed = r.Err == nil // otherwise there is no clean-shutdown marker
+	}
+	if r.Dir > 0 && r.Fatal() && !d.failed {
+		d.failed, d.syncFailedAt = true, 0
+		m.checkDiskFailure(r.Dir, fmt.Errorf("disk: %v: %w", r.Job, r.Err))
+		m.scheduleDiskRepair()
+	}
+}
+
+// syncFailureLimit bounds how long a node keeps using a disk after a failed sync.
 const syncFailureLimit = time.Second
 
 // afterStep ends the process if the node has stopped, and otherwise sets its timer.
@@ -211,8 +225,10 @@ func (m *Machine) afterStep() {
 		return
 	}
 	c := m.cluster
-	if m.syncFailedAt > 0 && c.Kernel.Now().Sub(max(m.syncFailedAt, m.DiskHungUntil, m.DiskSlowUntil, m.PausedUntil)) > syncFailureLimit {
-		c.Check.Violate("a node whose sync failed stops", "%s is still running after %v", m.Name, syncFailureLimit)
+	for dir := range m.drives {
+		if at := m.drives[dir].syncFailedAt; at > 0 && c.Kernel.Now().Sub(max(at, m.DiskHungUntil, m.DiskSlowUntil, m.PausedUntil)) > syncFailureLimit {
+			c.Check.Violate("a node whose sync failed stops", "%s still uses disk %d after %v", m.Name, dir, syncFailureLimit)
+		}
 	}
 	if m.Serving() {
 		m.failedStarts = 0

@@ -10,10 +10,10 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// AllServing reports whether every node is ready, registered and unfenced.
+// AllServing reports whether every node is ready, registered and unfenced, and has its disks.
 func (c *Cluster) AllServing() bool {
 	for _, m := range c.Machines {
-		if !m.Serving() {
+		if !m.Serving() || m.lacksDisk() {
 			return false
 		}
 		if b, ok := c.Check.Newest().Broker(m.NodeID()); !ok || b.Fenced {
@@ -134,7 +134,8 @@ func (m *Machine) HoldsLastCopy() bool {
 			continue
 		}
 		intact := func(n metadata.NodeID) bool {
-			return n != m.NodeID() && !c.Machine(n).logOffline(storage.LogID{Topic: p.Topic, Partition: p.Index})
+			_, hasDisk := c.Machine(n).AssignedDir(c.Check.Newest(), storage.LogID{Topic: p.Topic, Partition: p.Index})
+			return n != m.NodeID() && hasDisk && !c.Machine(n).logOffline(storage.LogID{Topic: p.Topic, Partition: p.Index})
 		}
 		if !slices.ContainsFunc(p.ISR, intact) && !slices.ContainsFunc(p.ELR, intact) {
 			return true

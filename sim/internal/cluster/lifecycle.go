@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
 )
 
 const (
@@ -42,10 +44,10 @@ func (m *Machine) boot() {
 	m.Generation++
 	m.process = process{
 		clock: monotonicClock{world: c.Kernel.Now(), ppm: m.driftPPM}, wakeAt: clock.Never, delays: m.stream("disk"),
-		afterCleanStop: m.stoppedCleanly, errorsAtBoot: m.diskErrors(), dropsAtBoot: m.Disk.Drops(),
+		afterCleanStop: m.stoppedCleanly, dropsAtBoot: m.sumDisks((*simdisk.Disk).Drops),
 	}
 	m.Stopping, m.stoppedCleanly = false, false
-	m.io, m.server = newDiskIO(m), newServer(m)
+	m.io, m.server = &diskIO{m: m, reads: map[uint64]job.Result{}}, newServer(m)
 	c.Kernel.Trace.Event(m.Name, "boot", m.Generation, 0, 0)
 	c.Camera.Process(m.Index, film.Recovering, "")
 	env := broker.Env{
@@ -63,32 +65,50 @@ func (m *Machine) boot() {
 		m.server.listen(simnet.SASLPort)
 		m.server.listen(simnet.ControllerPort)
 	}
-	m.guard(func() { m.Node = c.NewNode(c.nodeConfig(m), env) })
+	m.guard(func() {
+		cfg := c.nodeConfig(m)
+		m.io.open(m.configureDirs(&cfg))
+		m.Node = c.NewNode(cfg, env)
+	})
 	if m.Node != nil && c.Check.Incremental {
 		c.Check.Track(m.Index, m.Node.Table())
 	}
 	m.afterStep()
 }
 
-// diskErrors counts the injected errors that justify a node's exit.
-func (m *Machine) diskErrors() (n int64) {
+// diskErrors counts the injected errors that justify giving up a disk.
+func diskErrors(disk *simdisk.Disk) (n int64) {
 	for _, f := range []simdisk.Fault{
 		simdisk.ReadError, simdisk.WriteError, simdisk.SyncError, simdisk.BrokenSector, simdisk.NameError, simdisk.ReadOnly, simdisk.NoFiles, simdisk.FullSync,
 	} {
-		n += m.Disk.Hits(f)
+		n += disk.Hits(f)
 	}
 	return n
 }
 
 // checkExit checks that a request or an injected fault explains why the node stopped.
 func (m *Machine) checkExit(reason error) {
-	var pathErr *fs.PathError
 	switch c := m.cluster; {
 	case reason == nil && m.Stopping:
 		c.Count("clean stop")
 	case reason == nil:
 		c.Check.Violate("a node stops only when asked", "%s stopped without an error or a request", m.Name)
 	case c.quorumRecovered && (errors.Is(reason, broker.ErrSuperseded) || errors.Is(reason, broker.ErrRestart)):
+	case m.OldRelease && errors.Is(reason, metadata.ErrUnsupportedLevel): // it started while the level was being raised
+		c.Count("upgrade: old release rejected")
+	case strings.HasPrefix(reason.Error(), "disk: all of log.dirs are offline"):
+		if !c.MetadataOnly() || slices.ContainsFunc(m.drives[1:], func(d drive) bool { return !d.failed && d.found != Unconfigured }) {
+			c.Check.Violate("a failed disk affects only its replicas", "%s stopped: %v", m.Name, reason)
+		}
+	default:
+		m.checkDiskFailure(0, reason)
+	}
+}
+
+// checkDiskFailure checks that an injected fault explains why a node has given up a disk.
+func (m *Machine) checkDiskFailure(dir job.Dir, reason error) {
+	var pathErr *fs.PathError
+	switch c := m.cluster; {
 	case errors.As(reason, new(*storage.DamageError)):
 		c.Count("stopped over damage")
 		switch {
@@ -102,9 +122,7 @@ func (m *Machine) checkExit(reason error) {
 		c.Check.Violate("a read error affects only its log", "%s stopped: %v", m.Name, reason)
 	case errors.Is(reason, storage.ErrNoSpace) && !strings.HasPrefix(reason.Error(), "disk: recover"):
 		c.Check.Violate("a serving node survives a full disk", "%s stopped: %v", m.Name, reason)
-	case m.OldRelease && errors.Is(reason, metadata.ErrUnsupportedLevel): // it started while the level was being raised
-		c.Count("upgrade: old release rejected")
-	case m.diskErrors() > m.errorsAtBoot, m.Corrupted, errors.Is(reason, storage.ErrNoSpace) && m.DiskWasFull:
+	case diskErrors(m.DiskAt(dir)) > m.drives[dir].errorsAtBoot, m.Corrupted, errors.Is(reason, storage.ErrNoSpace) && m.DiskWasFull:
 		c.Count("stopped over a disk error")
 	default:
 		c.Check.Violate("no crash without a disk fault", "stopped: %v", reason)
@@ -126,9 +144,9 @@ func (m *Machine) exit(reason error) {
 	// After a disk error either the machine reboots, or only the process restarts and
 	// reads unsynced data from the page cache.
 	if reason != nil && m.stream("exit").IntN(2) == 0 {
-		m.crashDisk()
+		m.crashDisks()
 	} else {
-		m.Disk = m.Disk.Kill()
+		m.killDisks()
 	}
 	if errors.Is(reason, broker.ErrSuperseded) {
 		m.rejoin()
@@ -170,15 +188,9 @@ func (m *Machine) scheduleBoot() {
 	m.MinDowntime = 0
 }
 
-// crashDisk discards a random part of what is not synced.
-func (m *Machine) crashDisk() {
-	m.cluster.Check.Unsynced(m.Index)
-	m.Disk = m.Disk.Crash(m.cluster.Kernel.Stream("crash", uint64(m.Index), m.Generation+m.CrashVariant<<32))
-}
-
 // PowerOff cuts the power. The machine boots again after a while.
 func (m *Machine) PowerOff() {
-	if m.Node == nil && !m.Disk.Crashed() {
+	if m.Node == nil && !m.powerLost() {
 		return
 	}
 	c := m.cluster
@@ -186,7 +198,7 @@ func (m *Machine) PowerOff() {
 	c.Kernel.Trace.Event(m.Name, "power off", 0, 0, 0)
 	m.endProcess("power cut")
 	c.Net.PowerOff(m.Host())
-	m.crashDisk()
+	m.crashDisks()
 	c.PowerCuts = append(c.PowerCuts, PowerCut{On: int64(m.NodeID()), At: c.Kernel.Now().Sub(c.LoadStart)})
 	m.recoveringFrom, m.callsAtPowerCut = len(c.PowerCuts), m.Disk.Stats().Calls
 	c.Aborted = c.Aborted || c.OnPowerCut != nil && !c.OnPowerCut(c.Kernel.Events(), uint64(m.Disk.Image()))
@@ -203,27 +215,29 @@ func (m *Machine) Kill() {
 	c.Kernel.Trace.Event(m.Name, "kill", 0, 0, 0)
 	m.endProcess("killed")
 	c.Net.Exit(m.Host())
-	m.Disk = m.Disk.Kill()
+	m.killDisks()
 	m.scheduleBoot()
 }
 
-// ReplaceDisk ends the process, if any. Another starts on an empty disk after a while.
+// ReplaceDisk ends the process, if any. Another starts on empty disks after a while.
 func (m *Machine) ReplaceDisk() {
 	c := m.cluster
 	c.Kernel.Trace.Event(m.Name, "disk replaced", 0, 0, 0)
 	m.endProcess("disk replaced")
 	c.Net.Exit(m.Host())
-	m.Disk = m.Disk.Wipe()
-	m.stoppedCleanly, m.storeClosing, m.failedStarts = false, false, 0
-	m.wiped, m.Corrupted, m.monitorState = true, false, nil
+	for dir := range m.Disks {
+		m.wipe(dir)
+	}
+	m.stoppedCleanly, m.failedStarts = false, 0
+	m.wiped, m.Corrupted = true, false
 	c.Check.Wiped(m.Index)
 	m.scheduleBoot()
 }
 
-// ReplaceFiles changes the files of a machine on which no process runs.
-func (m *Machine) ReplaceFiles(files simdisk.Contents) {
-	m.Disk = m.Disk.Restore(files)
-	m.stoppedCleanly, m.storeClosing = false, true // a copy may have a clean-shutdown marker
+// ReplaceFiles changes the files on a disk of a machine on which no process runs.
+func (m *Machine) ReplaceFiles(dir job.Dir, files simdisk.Contents) {
+	*m.slot(dir) = m.DiskAt(dir).Restore(files)
+	m.stoppedCleanly, m.drives[dir].storeClosing = false, true // a copy may have a clean-shutdown marker
 	m.cluster.Check.Altered(m.Index)
 }
 

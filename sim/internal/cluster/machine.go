@@ -43,7 +43,8 @@ type Node interface {
 type Machine struct {
 	Index int    // in Cluster.Machines
 	Name  string // in traces, and as a host name
-	// Disk is replaced by another value whenever a process ends.
+	// Disk is the first disk, which holds the metadata log. It is replaced by another value
+	// whenever a process ends.
 	Disk *simdisk.Disk
 	// Node is nil while no process runs.
 	Node Node
@@ -63,6 +64,7 @@ type Machine struct {
 	DiskWasFull                  bool
 	Corrupted                    bool // durable bytes were changed or made unreadable
 	OldRelease                   bool // the latest process supports only the base feature level
+	HoldDiskRepair               bool // no restart is scheduled when a directory goes offline
 	HeldDown                     bool // no process starts until Release
 	// Moves is how often the machine's peer address has changed. It may change only while no
 	// process runs on any machine.
@@ -73,7 +75,7 @@ type Machine struct {
 	wallOffsetMillis int64
 	readUntil        clock.Instant // when the latest read completes
 	stoppedCleanly   bool          // the last process did, and no other has started
-	storeClosing     bool          // Close was attempted since the store was last opened
+	drives           []drive       // by job.Dir
 	failedStarts     int           // consecutive processes that failed without serving
 	dead             bool          // no process can be started any more
 	wiped            bool          // the disk was replaced at some time
@@ -103,13 +105,11 @@ type process struct {
 	heldArrivals    []arrival // while paused
 	heldTimers      []timer   // while paused
 
-	afterCleanStop bool          // the previous process stopped cleanly
-	canStopCleanly bool          // it was serving when asked to stop, and Close has not failed
-	exiting        bool          // Env.Stop was called
-	exitReason     error         // the argument of Env.Stop
-	errorsAtBoot   int64         // of diskErrors
-	dropsAtBoot    int64         // of Disk.Drops
-	syncFailedAt   clock.Instant // of the first failed sync, or 0
+	afterCleanStop bool  // the previous process stopped cleanly
+	canStopCleanly bool  // it was serving when asked to stop
+	exiting        bool  // Env.Stop was called
+	exitReason     error // the argument of Env.Stop
+	dropsAtBoot    int64 // of Disk.Drops
 }
 
 // NodeID returns the node's id. Ids start at 1.
@@ -164,8 +164,10 @@ func (m *Machine) SetDrift(ppm int64) {
 
 // Heal ends the faults of the machine's disk, clocks and process. Corruption stays.
 func (m *Machine) Heal() {
-	m.Disk.Calm()
-	m.Disk.SetCapacity(-1)
+	for _, disk := range m.Disks {
+		disk.Calm()
+		disk.SetCapacity(-1)
+	}
 	m.DiskSlowUntil, m.DiskHungUntil, m.CommitDelay, m.wallOffsetMillis = 0, 0, 0, 0
 	if m.driftPPM != 0 {
 		m.SetDrift(0)

@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
@@ -113,9 +114,9 @@ func (c *Cluster) MaxOpenFiles() int {
 	return cmp.Or(int(c.Config.Cleanup.OpenFiles), defaultOpenFiles)
 }
 
-// NewFileSystem returns the file system of a new process. The disk allows one descriptor
+// NewFileSystem returns a new process's file system of a disk. The disk allows one descriptor
 // more than the cache may use, so that an excess shows in PeakOpenFiles.
-func (m *Machine) NewFileSystem() *vfs.Cache {
-	m.Disk.SetMaxOpen(m.cluster.MaxOpenFiles() + 1)
-	return vfs.NewCache(m.Disk, m.cluster.MaxOpenFiles())
+func (m *Machine) NewFileSystem(dir job.Dir) *vfs.Cache {
+	m.DiskAt(dir).SetMaxOpen(m.cluster.MaxOpenFiles() + 1)
+	return vfs.NewCache(m.DiskAt(dir), m.cluster.MaxOpenFiles())
 }

@@ -127,9 +127,13 @@ func checkerHost(c *Cluster) replication.Host {
 			}
 			return config
 		},
-		ReadFile: func(node int, name string) []byte {
-			data, _ := c.Machines[node].Disk.Peek(name)
+		ReadFileIn: func(node int, dir job.Dir, name string) []byte {
+			data, _ := c.Machines[node].DiskAt(dir).Peek(name)
 			return data
 		},
+		AssignedDir: func(node int, image metadata.Image, id storage.LogID) (job.Dir, bool) {
+			return c.Machines[node].AssignedDir(image, id)
+		},
+		Image: func(node int) metadata.Image { return c.Machines[node].Node.Image() },
 	}
 }

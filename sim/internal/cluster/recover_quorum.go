@@ -38,7 +38,7 @@ func (m *Machine) runOffline(rng *rand.Rand, done error, change func(*survivor.D
 		if cuts > 0 {
 			m.Disk.SetFuse(rng.Int64N(maxRecoveryCalls), rng.Uint64())
 		}
-		files := m.NewFileSystem()
+		files := m.NewFileSystem(0)
 		d, err := survivor.Read(files)
 		if err == nil {
 			err = change(d)
@@ -47,7 +47,7 @@ func (m *Machine) runOffline(rng *rand.Rand, done error, change func(*survivor.D
 		if m.Disk.Crashed() {
 			c.Count("power cut during an offline recovery")
 			c.Check.Unsynced(m.Index)
-			m.Disk, interrupted, m.stoppedCleanly, m.storeClosing = m.Disk.Crash(rng), true, false, true
+			m.Disk, interrupted, m.stoppedCleanly, m.drives[0].storeClosing = m.Disk.Crash(rng), true, false, true
 			continue
 		}
 		if err != nil && !(interrupted && errors.Is(err, done)) {

@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/storage"
 )
@@ -263,12 +264,12 @@ func (s *server) send(c *serverConn, r *transport.Response) bool {
 			p, err = transport.Flatten(&f)
 		}
 	})
-	if len(f.Holes) > 0 && m.Disk.Drops() > m.dropsAtBoot {
+	if len(f.Holes) > 0 && m.sumDisks((*simdisk.Disk).Drops) > m.dropsAtBoot {
 		m.cluster.Check.Dropped = true // the node is about to learn of it and stop
 		m.cluster.Count("region sent after a failed sync")
 	}
 	switch {
-	case m.Disk.Crashed():
+	case m.powerLost():
 		m.PowerOff()
 	case m.Node == nil:
 	case err != nil:

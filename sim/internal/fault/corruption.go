@@ -11,7 +11,7 @@ import (
 
 // corrupt destroys durable bytes of a random file.
 func corrupt(f *occurrence) {
-	disk, rng, files := f.m.Disk, f.rng, f.m.Disk.Files()
+	disk, rng, files := f.disk(), f.rng, f.disk().Files()
 	if len(files) == 0 {
 		return
 	}

@@ -7,16 +7,16 @@ import (
 )
 
 func failSync(f *occurrence) {
-	f.m.Disk.FailSync(1+f.rng.Int64N(4), f.rng.Uint64(), f.rng.IntN(2) == 0)
+	f.disk().FailSync(1+f.rng.Int64N(4), f.rng.Uint64(), f.rng.IntN(2) == 0)
 }
 
-func fillAtSync(f *occurrence) { f.m.Disk.FillSync(1+f.rng.Int64N(4), f.rng.Uint64()) }
+func fillAtSync(f *occurrence) { f.disk().FillSync(1+f.rng.Int64N(4), f.rng.Uint64()) }
 
-func failRead(f *occurrence) { f.m.Disk.FailRead(1 + f.rng.Int64N(10)) }
+func failRead(f *occurrence) { f.disk().FailRead(1 + f.rng.Int64N(10)) }
 
-func failWrite(f *occurrence) { f.m.Disk.FailWrite(1+f.rng.Int64N(10), f.rng.Uint64()) }
+func failWrite(f *occurrence) { f.disk().FailWrite(1+f.rng.Int64N(10), f.rng.Uint64()) }
 
-func failDirectoryCall(f *occurrence) { f.m.Disk.FailName(1 + f.rng.Int64N(4)) }
+func failDirectoryCall(f *occurrence) { f.disk().FailName(1 + f.rng.Int64N(4)) }
 
 func fillDisk(f *occurrence) {
 	free, d := f.rng.Int64N(4000), kernel.Between(f.rng, 50*time.Millisecond, 600*time.Millisecond)
@@ -24,18 +24,18 @@ func fillDisk(f *occurrence) {
 		free, d = free+reserve, 6*d // writes reach the reserve, and the node has time to react
 	}
 	f.m.DiskWasFull = true
-	f.m.Disk.SetCapacity(f.m.Disk.Used() + free)
-	f.undoAt(f.until(d), func() { f.m.Disk.SetCapacity(-1) })
+	f.disk().SetCapacity(f.disk().Used() + free)
+	f.undoAt(f.until(d), func() { f.disk().SetCapacity(-1) })
 }
 
 func remountReadOnly(f *occurrence) {
-	f.m.Disk.SetReadOnly(true)
-	f.undoAt(f.until(kernel.Skewed(f.rng, 50*time.Millisecond, 3*time.Second)), func() { f.m.Disk.SetReadOnly(false) })
+	f.disk().SetReadOnly(true)
+	f.undoAt(f.until(kernel.Skewed(f.rng, 50*time.Millisecond, 3*time.Second)), func() { f.disk().SetReadOnly(false) })
 }
 
 func exhaustDescriptors(f *occurrence) {
-	f.m.Disk.SetNoFiles(true)
-	f.undoAt(f.until(kernel.Skewed(f.rng, 50*time.Millisecond, 3*time.Second)), func() { f.m.Disk.SetNoFiles(false) })
+	f.disk().SetNoFiles(true)
+	f.undoAt(f.until(kernel.Skewed(f.rng, 50*time.Millisecond, 3*time.Second)), func() { f.disk().SetNoFiles(false) })
 }
 
 func slowDisk(f *occurrence) {

@@ -35,7 +35,7 @@ func rollBack(f *occurrence) {
 	if f.rng.IntN(3) == 0 { // a copy of a stopped node rather than a volume snapshot
 		f.m.Kill()
 	}
-	earlier := f.m.Disk.Contents()
+	earlier := f.disk().Contents()
 	f.after(f.duration(kernel.Skewed(f.rng, 50*time.Millisecond, 4*time.Second)), func() {
 		f.changeFiles(func(files simdisk.Contents) string {
 			if f.rng.IntN(2) == 0 {
@@ -134,11 +134,11 @@ func (f *occurrence) changeFiles(change func(simdisk.Contents) string) {
 		}
 	}
 	stop(f.m)
-	files := f.m.Disk.Contents()
+	files := f.disk().Contents()
 	if what := change(files); what != "" {
 		f.count()
 		c.Kernel.Trace.Say("fault", f.m.Name+": "+what)
-		f.m.ReplaceFiles(files)
+		f.m.ReplaceFiles(f.dir(), files)
 	}
 	c.Disturb(0)
 }

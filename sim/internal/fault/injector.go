@@ -218,9 +218,11 @@ func (in *Injector) heal() {
 // AddCounts adds how often the disks and the network have failed a call.
 func (in *Injector) AddCounts(counts map[string]int64) {
 	for _, m := range in.c.Machines {
-		for kind := range simdisk.Faults {
-			if n := m.Disk.Hits(kind); n > 0 {
-				counts["disk: "+kind.String()] += n
+		for _, disk := range m.Disks {
+			for kind := range simdisk.Faults {
+				if n := disk.Hits(kind); n > 0 {
+					counts["disk: "+kind.String()] += n
+				}
 			}
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/plan"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage/job"
 )
 
 // occurrence is one fault that is being injected.
@@ -21,6 +23,17 @@ type occurrence struct {
 
 // planned returns the fault's entry in the plan.
 func (f *occurrence) planned() *plan.Fault { return &f.Injected[f.index] }
+
+// dir returns the disk of the target that the fault hits.
+func (f *occurrence) dir() job.Dir {
+	if f.m.DiskCount() == 1 {
+		return 0
+	}
+	return job.Dir(f.c.Kernel.Stream("fault disk", uint64(f.planned().Kind), f.planned().N).IntN(f.m.DiskCount()))
+}
+
+// disk returns that disk. It is another value after each end of a process.
+func (f *occurrence) disk() *simdisk.Disk { return f.m.DiskAt(f.dir()) }
 
 // count records that the fault has had its effect. The disk, the network and the machine
 // count the effects that they produce themselves.

@@ -37,7 +37,7 @@ func cutPower(f *occurrence) {
 	if f.rng.IntN(4) == 0 {
 		f.m.PowerOff()
 	} else {
-		f.m.Disk.SetFuse(f.rng.Int64N(40), f.rng.Uint64())
+		f.disk().SetFuse(f.rng.Int64N(40), f.rng.Uint64())
 	}
 }
 

@@ -24,6 +24,8 @@ type Spec struct {
 	OptIn bool
 	// NeedsPeers says that the fault needs more than one node.
 	NeedsPeers bool
+	// NeedsDisks says that the fault needs nodes with several disks, which a run then gets.
+	NeedsDisks bool
 	// Destroys says that the fault destroys durable data. A cluster with such a fault is
 	// drawn with enough replicas, and the fault hits only one of its nodes.
 	Destroys bool

@@ -75,6 +75,6 @@ func storedBatches(v storage.View, start record.Offset) (batches []record.Batch)
 // damageBatch flips a bit of the batch at an offset.
 func damageBatch(m *cluster.Machine, id storage.LogID, offset record.Offset, rng *rand.Rand) {
 	if region, b := storedBatch(m.View(id), offset); b != nil {
-		m.Disk.FlipBit(region.File.Name(), region.Pos+rng.Int64N(region.Len), uint(rng.IntN(8)))
+		m.DiskOf(id).FlipBit(region.File.Name(), region.Pos+rng.Int64N(region.Len), uint(rng.IntN(8)))
 	}
 }

@@ -27,6 +27,7 @@ var afterFaults = []func(*env){
 	groupLifecycle,
 	reclaimSpace,
 	notifierOutage,
+	failedDisk,
 	restartAll,
 	changeAddresses,
 	silentCorruption,

@@ -40,7 +40,7 @@ func silentCorruption(e *env) {
 		return
 	}
 	pos, before := region.Pos+rng.Int64N(region.Len), table.Stats
-	if !m.Disk.FlipBit(region.File.Name(), pos, 0) {
+	if !m.DiskAt(g.Dir).FlipBit(region.File.Name(), pos, 0) {
 		return
 	}
 	e.Count("silent corruption")
@@ -59,7 +59,7 @@ func silentCorruption(e *env) {
 				e.Check.Violate("the scrub leaves a sole replica in service", "%s: %v", m.Name, now.Damage)
 			}
 		})
-		m.Disk.FlipBit(region.File.Name(), pos, 0)
+		m.DiskAt(g.Dir).FlipBit(region.File.Name(), pos, 0)
 	default:
 		if !e.RunUntil(scrubLimit, e.Sampled(func() bool {
 			_, now := storedBatch(m.View(g.Log), offset)

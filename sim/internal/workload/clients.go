@@ -16,10 +16,11 @@ import (
 // The first numbers of dedicated connections. A number names the client in traces and
 // selects its random streams, so it must be unique.
 const (
-	memberConnections = 1000
-	probeConnections  = 2000
-	keyedConnections  = 3000
-	txnConnections    = 4000
+	memberConnections   = 1000
+	probeConnections    = 2000
+	keyedConnections    = 3000
+	txnConnections      = 4000
+	diskMoveConnections = 9000
 )
 
 // maxSearchedOperations bounds the operations of a client whose history is checked by search.

@@ -40,6 +40,7 @@ type hooks struct {
 var registry = []func(*Set) hooks{
 	reconfigure, // takes no id, and restores the settings before the others verify
 	degradation, // likewise
+	diskMoves,   // takes no id, and its moves end before the others verify
 	appendLog,
 	pipelinedProducers,
 	tailConsumer,

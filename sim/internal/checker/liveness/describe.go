@@ -36,7 +36,7 @@ func (c *Customer) Describe(t Truth) {
 			return expectEqual(r.ErrorCode, fmt.Sprint(got, r.ControllerID), fmt.Sprint(want, t.Controller()))
 		})
 		eventually(c, "DescribeLogDirs is accurate", c.node(n), kmsg.NewPtrDescribeLogDirsRequest(), func(r *kmsg.DescribeLogDirsResponse) error {
-			return expectEqual(r.ErrorCode, formatLogDirs(r), t.Logs(n))
+			return expectEqual(r.ErrorCode, formatLogDirs(r), slices.Sorted(slices.Values(t.Logs(n))))
 		})
 		c.checkPagination(n, t)
 	}
@@ -152,7 +152,7 @@ func formatPartitions(m metadata.Image) (list []string) {
 	return list
 }
 
-// formatLogDirs formats the logs of a response like Truth.Logs.
+// formatLogDirs formats the logs of a response like Truth.Logs, and sorts them.
 func formatLogDirs(r *kmsg.DescribeLogDirsResponse) (list []string) {
 	for _, d := range r.Dirs {
 		for _, t := range d.Topics {
@@ -161,6 +161,7 @@ func formatLogDirs(r *kmsg.DescribeLogDirsResponse) (list []string) {
 			}
 		}
 	}
+	slices.Sort(list)
 	return list
 }
 

@@ -83,7 +83,7 @@ func inconsistency(resp kmsg.Response, nodes int) string {
 		for _, d := range r.Dirs {
 			for _, t := range d.Topics {
 				for _, p := range t.Partitions {
-					if p.Size < 0 || p.OffsetLag < 0 || p.IsFuture {
+					if p.Size < 0 || p.OffsetLag < 0 || p.IsFuture && len(r.Dirs) == 1 {
 						return fmt.Sprintf("%s-%d has %d bytes and lags %d", t.Topic, p.Partition, p.Size, p.OffsetLag)
 					}
 				}

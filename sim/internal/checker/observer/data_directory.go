@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -17,20 +18,28 @@ const maxJournals = 3
 type dataDirectory struct{ base }
 
 func (c dataDirectory) StoppedCleanly(m *cluster.Machine) {
+	for dir := range m.Disks {
+		if m.Closed(dir) || dir == 0 {
+			c.check(m, dir)
+		}
+	}
+}
+
+func (c dataDirectory) check(m *cluster.Machine, dir job.Dir) {
 	journals := 0
-	for _, f := range m.Disk.Files() {
+	for _, f := range m.DiskAt(dir).Files() {
 		if strings.HasPrefix(f.Name, "journal/") {
 			journals++
 		}
 	}
-	obsolete := ObsoleteFile(c.Cluster, m)
+	obsolete := obsoleteFileIn(c.Cluster, m, dir)
 	if journals > maxJournals+int(c.Config.Cleanup.ExtraJournals) && !c.Check.CheckpointsSuspended(m.Index) {
 		obsolete = fmt.Sprintf("%s has %d journals", m.Name, journals)
 	}
 	if obsolete != "" {
 		c.Check.Violate("clean shutdown leaves no orphaned files", "%s", obsolete)
 	}
-	files := m.NewFileSystem()
+	files := m.NewFileSystem(dir)
 	defer files.Close()
 	if found, err := storage.Check(files); !c.Check.Rotten && !c.Check.WasAltered(m.Index) && (err != nil || len(found) > 0) {
 		c.Check.Violate("data directories pass pawl check", "%s: %v %v", m.Name, found, err)
@@ -39,20 +48,32 @@ func (c dataDirectory) StoppedCleanly(m *cluster.Machine) {
 
 // ObsoleteFile describes a file that takes space although no log needs it, or returns "".
 func ObsoleteFile(c *cluster.Cluster, m *cluster.Machine) string {
-	if n := m.Disk.UnlinkedBytes(); n > 0 {
+	for dir := range m.Disks {
+		if what := obsoleteFileIn(c, m, dir); what != "" {
+			return what
+		}
+	}
+	return ""
+}
+
+func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir) string {
+	if n := m.DiskAt(dir).UnlinkedBytes(); n > 0 {
 		return fmt.Sprintf("%s keeps %d bytes of deleted files open", m.Name, n)
 	}
 	logs := map[string]storage.LogID{}
 	segments := map[string][]string{} // of the logs that may be compacted
 	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {
 		id := storage.LogID{Topic: p.Topic, Partition: p.Index}
+		if assigned, ok := m.AssignedDir(c.Check.Newest(), id); ok && assigned != dir {
+			continue
+		}
 		logs[id.String()] = id
 		if t, _ := c.Check.Newest().TopicByID(p.Topic); c.CleanupTopics[t.Name] && m.Serving() {
 			segments[id.String()] = m.View(id).Files()
 		}
 	}
 	previousLog, previousFile := "", ""
-	for _, f := range m.Disk.Files() { // sorted by name, and so by offset
+	for _, f := range m.DiskAt(dir).Files() { // sorted by name, and so by offset
 		name, ok := strings.CutPrefix(f.Name, "logs/")
 		if !ok {
 			continue
@@ -63,7 +84,7 @@ func ObsoleteFile(c *cluster.Cluster, m *cluster.Machine) string {
 			continue
 		}
 		if !assigned {
-			return fmt.Sprintf("%s has %s, of a partition that is not assigned to it", m.Name, f.Name)
+			return fmt.Sprintf("%s has %s, of a partition that is not assigned to its disk %d", m.Name, f.Name, dir)
 		}
 		var baseOffset record.Offset
 		if _, err := fmt.Sscanf(rest, "%d", &baseOffset); err != nil || !strings.HasSuffix(name, ".log") {

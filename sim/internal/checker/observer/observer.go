@@ -35,6 +35,7 @@ func Attach(c *cluster.Cluster) []Checker {
 		&placement{base: b},
 		newDemotion(b),
 		dataDirectory{b},
+		directories{b},
 		newCompression(b),
 		linearizable{b},
 		newSalvage(b),

@@ -6,7 +6,9 @@ import "github.com/pawlbroker/pawl/sim/internal/cluster"
 type openFiles struct{ base }
 
 func (c openFiles) Exiting(m *cluster.Machine) {
-	if peak := m.Disk.PeakOpenFiles(); peak > c.MaxOpenFiles() {
-		c.Check.Violate("open files are bounded", "%s had %d files open, the limit is %d", m.Name, peak, c.MaxOpenFiles())
+	for _, disk := range m.Disks {
+		if peak := disk.PeakOpenFiles(); peak > c.MaxOpenFiles() {
+			c.Check.Violate("open files are bounded", "%s had %d files open, the limit is %d", m.Name, peak, c.MaxOpenFiles())
+		}
 	}
 }

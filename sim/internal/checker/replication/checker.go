@@ -147,7 +147,8 @@ func New(nodes int) *Checker {
 		uncleanAllowed: map[history.Partition]bool{}, unsynced: map[history.Partition]bool{}, singleCopy: map[history.Partition]bool{}, offsetsTopics: map[metadata.TopicID]bool{}, hashes: map[metadata.Offset]uint64{}, terms: map[quorum.Term]metadata.NodeID{}, votes: map[quorum.Vote]uint64{}, Damage: map[history.Partition]string{},
 	}
 	for i := range nodes {
-		c.nodes = append(c.nodes, &node{id: metadata.NodeID(i + 1), replicas: map[storage.LogID]*replicaState{}})
+		c.nodes = append(c.nodes, &node{id: metadata.NodeID(i + 1), replicas: map[storage.LogID]*replicaState{},
+			unmodelled: map[logInDir]int{}, copies: map[logInDir]*storage.RecoveredLog{}})
 	}
 	return c
 }

@@ -40,6 +40,15 @@ type Host struct {
 	TopicConfig func(node int, id metadata.TopicID) metadata.TopicConfig
 	// ReadFile returns a file's content without a call to the node's disk.
 	ReadFile func(node int, name string) []byte
+
+	// A host whose nodes have several disks must set the following.
+
+	// ReadFileIn replaces ReadFile.
+	ReadFileIn func(node int, dir job.Dir, name string) []byte
+	// AssignedDir is the disk that an image assigns to a replica, unless it is gone.
+	AssignedDir func(node int, image metadata.Image, id storage.LogID) (job.Dir, bool)
+	// Image is a running node's metadata.
+	Image func(node int) metadata.Image
 }
 
 // Model returns the model of a partition, or nil if it has none.
@@ -106,7 +115,7 @@ func isData(b record.Batch) bool { return !b.Control() }
 // appending records an append that a node has submitted.
 func (c *Checker) appending(n *node, j job.Append) {
 	l := n.replica(j.Log)
-	if n.full && !j.Fetched && l.topic != "" && !metadata.IsInternal(l.topic) && slices.ContainsFunc(j.Batches, isData) {
+	if n.dirs[l.dir].full && !j.Fetched && l.topic != "" && !metadata.IsInternal(l.topic) && slices.ContainsFunc(j.Batches, isData) {
 		c.Violate("produce requests leave the disk reserve alone", "a full disk takes client data: %s on node %d", l.name(j.Log), n.id)
 	}
 	if m := c.model(j.Log); m != nil && !j.Fetched {
@@ -154,7 +163,7 @@ func (c *Checker) expiring(n *node, j job.RaiseStart) {
 	c.requireLevel(n, j)
 	view, retainedBytes := c.Host.View(n.index(), j.Log), int64(0)
 	if c.spaceWasLow { // otherwise only whole segments expire by size
-		retainedBytes = c.bytesFrom(n, view, j.Start)
+		retainedBytes = c.bytesFrom(n, j.Log, view, j.Start)
 	}
 	c.report(n, j.Log, m.Expire(j.Start, c.Host.TopicConfig(n.index(), j.Log.Topic), view, retainedBytes))
 }
@@ -163,7 +172,7 @@ func (c *Checker) expiring(n *node, j job.RaiseStart) {
 const reserveChangeBytes = 2000
 
 // bytesFrom is the size of a log without the batches that its files show to be below an offset.
-func (c *Checker) bytesFrom(n *node, view storage.View, offset record.Offset) (size int64) {
+func (c *Checker) bytesFrom(n *node, id storage.LogID, view storage.View, offset record.Offset) (size int64) {
 	files := view.Files()
 	for i, s := range slices.Collect(view.Segments()) {
 		if s.Next <= offset {
@@ -172,7 +181,7 @@ func (c *Checker) bytesFrom(n *node, view storage.View, offset record.Offset) (s
 		if size += s.Bytes; s.Base >= offset {
 			continue
 		}
-		for b, rest, err := record.Cut(c.Host.ReadFile(n.index(), files[i])); err == nil && b.NextOffset() <= offset; b, rest, err = record.Cut(rest) {
+		for b, rest, err := record.Cut(c.readFile(n, id, files[i])); err == nil && b.NextOffset() <= offset; b, rest, err = record.Cut(rest) {
 			size -= int64(len(b))
 		}
 	}
@@ -204,12 +213,12 @@ func (c *Checker) audit(n *node, id storage.LogID, view storage.View) *cleanup.R
 	replica := &cleanup.Replica{Start: view.Start()}
 	segments := slices.Collect(view.Segments())
 	for i, name := range view.Files() {
-		data, size := c.Host.ReadFile(n.index(), name), segments[i].Bytes
+		data, size := c.readFile(n, id, name), segments[i].Bytes
 		for size > 0 {
 			b, rest, err := record.Cut(data)
 			if err != nil {
 				// A later job may have run already, and faults destroy bytes.
-				if m.Unobserved = true; len(l.truncations)+len(l.log.pendingStarts) == 0 && !l.deleting && !n.unsynced && !c.Rotten && !n.altered {
+				if m.Unobserved = true; len(l.truncations)+len(l.log.pendingStarts) == 0 && !l.deleting && !n.dirs[l.dir].unsynced && !c.Rotten && !n.altered {
 					c.Violate(cleanup.CheckUnchanged, "a segment is corrupt: %s on node %d: %v", name, n.id, err)
 				}
 				return nil

@@ -163,7 +163,7 @@ func (c *Checker) checkElectable(id storage.LogID, p history.Partition) {
 			if n.altered && slices.Contains(part.Restarted, member) {
 				continue // it must not be elected, which checkNewLeader verifies
 			}
-			if n.lost == intact && !(n.tailLost && n.replica(id).tailLost) && !n.replica(id).hasCommitted(t, t.highWatermark) {
+			if n.lost == intact && c.modelApplies(n, part) && !(n.tailLost && n.replica(id).tailLost) && !n.replica(id).hasCommitted(t, t.highWatermark) {
 				c.Violate("ISR and ELR have all committed records", "%s: node %d is electable with log end %d, below the committed offset %d; %v",
 					p, member, n.replica(id).log.end(), t.highWatermark, part)
 			}
@@ -326,6 +326,9 @@ func (c *Checker) checkPartitionState(m metadata.Image, name history.Partition, 
 	case len(p.ISR) >= m.EffectiveMinISR(p) && len(p.ELR) > 0:
 		c.Violate("ELR is empty at min ISR", "%s: %v, want %d in sync", name, p, m.EffectiveMinISR(p))
 	}
+	if slices.ContainsFunc(p.ISR, func(n metadata.NodeID) bool { return m.Offline(n, p) }) {
+		c.Violate("ISR members are not offline", "%s: %v", name, p)
+	}
 	if c.singleNode() {
 		return
 	}
@@ -382,7 +385,8 @@ func (c *Checker) checkISRShrink(name history.Partition, old, p *metadata.Partit
 // committed: it was created while its other replicas were fenced, and then a disk was
 // replaced. An operator must delete the topic or force an unclean election.
 func (c *Checker) lostWhileEmpty(p *metadata.Partition) bool {
-	return c.Losses > 0 && len(p.ISR)+len(p.ELR) == 0 && c.partition(storage.LogID{Topic: p.Topic, Partition: p.Index}).newest().highWatermark == 0
+	online := func(n metadata.NodeID) bool { return !c.newest.Offline(n, p) }
+	return c.Losses > 0 && len(p.ISR) == 0 && !slices.ContainsFunc(p.ELR, online) && c.partition(storage.LogID{Topic: p.Topic, Partition: p.Index}).newest().highWatermark == 0
 }
 
 // Apart describes a way in which the nodes have not converged, or returns "". Converged

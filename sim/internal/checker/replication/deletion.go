@@ -63,7 +63,7 @@ func (c *Checker) checkElectableStarts(id storage.LogID, p history.Partition) {
 	}
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		n := c.nodes[member-1]
-		if l := n.replica(id); n.lost == intact && !(n.altered && slices.Contains(part.Restarted, member)) && !l.damaged && l.log.start < start && c.Damage[p] == "" {
+		if l := n.replica(id); c.modelApplies(n, part) && n.lost == intact && !(n.altered && slices.Contains(part.Restarted, member)) && !l.damaged && l.log.start < start && c.Damage[p] == "" {
 			c.Violate("deleted records stay deleted", "%s: node %d is electable with log start %d, but clients saw log start %d; %v",
 				p, member, l.log.start, start, part)
 		}
@@ -96,4 +96,6 @@ func (c *Checker) startCaughtUp(id storage.LogID, leader metadata.NodeID, replic
 
 // CheckpointsSuspended reports whether a node's latest process could not read one of its
 // logs at recovery. It then keeps the journal for the next start.
-func (c *Checker) CheckpointsSuspended(node int) bool { return c.nodes[node].logUnread }
+func (c *Checker) CheckpointsSuspended(node int) bool {
+	return slices.ContainsFunc(c.nodes[node].dirs[:], func(d dirState) bool { return d.logUnread })
+}

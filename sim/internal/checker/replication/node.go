@@ -29,16 +29,19 @@ type node struct {
 	lost loss
 	// altered says that its files were changed at some time; see Altered.
 	altered bool
-	// logUnread means that the latest process could not read a log during recovery.
-	logUnread bool
-	// unsynced means that writes without a sync may have been lost. uncleanStart means that
-	// the latest process started after an unclean shutdown.
-	unsynced, uncleanStart bool
+	// uncleanStart means that the latest process started after an unclean shutdown, and
+	// recovering that it has not recovered a directory yet.
+	uncleanStart, recovering bool
 	// tailLost means that a power loss dropped the tail of some log. The cluster does not
 	// know that until a process serves.
 	tailLost bool
-	// full says that the running process last measured less free space than the reserve.
-	full bool
+
+	dirs     [maxDirs]dirState
+	usedDirs int // how many of them were ever recovered
+	// unmodelled counts the outstanding jobs of logs that no model describes. copies has such
+	// logs as the running process has recovered them.
+	unmodelled map[logInDir]int
+	copies     map[logInDir]*storage.RecoveredLog
 }
 
 // loss is whether a node has lost durable data that the cluster does not know about.
@@ -55,6 +58,10 @@ const (
 type replicaState struct {
 	topic string
 	log   logModel
+
+	dir         job.Dir      // holds the log
+	outstanding int          // modelled jobs without a final result
+	imported    *importedLog // by the running process, or nil
 
 	highWatermark record.Offset
 	committed     record.Offset // the highest high watermark of all processes
@@ -142,7 +149,7 @@ func (c *Checker) Touched(node int, t *partition.Table) {
 // the log's start or end, so it is not compared.
 func sameStatus(a, b *partition.Glance) bool {
 	return a.Log == b.Log && a.LeaderEpoch == b.LeaderEpoch && a.LogStart == b.LogStart && a.HighWatermark == b.HighWatermark &&
-		a.LastStable == b.LastStable && a.OnDisk == b.OnDisk && a.LogEnd == b.LogEnd && a.View == b.View && a.Damage == b.Damage && a.Repairing == b.Repairing && a.Leads == b.Leads
+		a.LastStable == b.LastStable && a.OnDisk == b.OnDisk && a.LogEnd == b.LogEnd && a.View == b.View && a.Dir == b.Dir && a.Damage == b.Damage && a.Repairing == b.Repairing && a.Leads == b.Leads
 }
 
 // Table runs the checks of Step on all of a node's partitions, and also the expensive ones:
@@ -163,7 +170,7 @@ func (c *Checker) Table(node int, t *partition.Table) {
 // checkReplica checks a replica's status against its previous one and the models.
 func (c *Checker) checkReplica(n *node, g partition.Glance) {
 	p := history.Partition{Topic: g.Topic, Index: g.Log.Partition}
-	l := n.replica(g.Log)
+	l := c.relocate(n, g.Log, g.Dir)
 	if l.topic == "" {
 		l.topic = g.Topic
 		c.names[p] = g.Log
@@ -277,6 +284,13 @@ func (c *Checker) noIntactCandidate(n *node, id storage.LogID) bool {
 
 // Submitted must be called for each disk job that a node submits.
 func (c *Checker) Submitted(node int, j job.Job) {
+	dir, j := job.Unwrap(j)
+	if d, ok := j.(job.Delete); ok {
+		delete(c.nodes[node].copies, logInDir{dir, d.Log})
+	}
+	if !c.followSubmission(c.nodes[node], dir, j) {
+		return
+	}
 	switch j := j.(type) {
 	case job.Append:
 		c.appending(c.nodes[node], j)
@@ -307,7 +321,11 @@ func (c *Checker) Submitted(node int, j job.Job) {
 // Done must be called with each job's result, before the node receives it.
 func (c *Checker) Done(node int, r job.Result) {
 	n := c.nodes[node]
+	if !c.followResult(n, &r) {
+		return
+	}
 	switch r.Job.(type) {
+	case job.ReadBatches: // its move may have been cancelled
 	case job.Scrub: // it may leave a corrupt log in service
 		if errors.As(r.Err, new(*storage.DamageError)) && !c.Rotten && !n.altered && !c.Dropped {
 			c.Violate("the scrub reports only real corruption", "node %d: %v", n.id, r.Err)
@@ -347,12 +365,12 @@ func (c *Checker) Done(node int, r job.Result) {
 		}
 	case job.Space:
 		if r.Err == nil {
-			n.full = r.Space.Total > 0 && r.Space.Free < c.Host.ReserveBytes
+			n.dirs[r.Dir].full = r.Space.Total > 0 && r.Space.Free < c.Host.ReserveBytes
 			c.spaceWasLow = c.spaceWasLow || r.Space.Total > 0 && r.Space.Free/2 < c.Host.ReserveBytes+reserveChangeBytes
 		}
 	case job.Flush:
 		if r.Err == nil {
-			n.flushed()
+			n.flushed(r.Dir)
 		}
 	case job.Swap:
 		if r.Err == nil {
@@ -390,11 +408,11 @@ func (c *Checker) Done(node int, r job.Result) {
 	}
 }
 
-// flushed records that a power loss can no longer take any completed append.
-func (n *node) flushed() {
+// flushed records that a power loss can no longer take any completed append in a directory.
+func (n *node) flushed(dir job.Dir) {
 	for _, l := range n.replicas { //pawl:unordered entries are independent
-		for i := range l.log.entries {
-			l.log.entries[i].unsynced = false
+		if l.dir == dir {
+			l.log.flushed()
 		}
 	}
 }
@@ -429,12 +447,18 @@ func (l *replicaState) truncationDone(inDoubt bool) record.LeaderEpoch {
 // Ended records that a node's process has exited.
 func (c *Checker) Ended(node int) {
 	n := c.nodes[node]
-	n.image, n.seen, n.full = 0, n.seen[:0], false
+	n.image, n.seen, n.recovering = 0, n.seen[:0], true
+	for i := range n.dirs {
+		n.dirs[i].full = false
+	}
+	clear(n.unmodelled)
+	clear(n.copies)
 	if n.lost == lostWhileRunning {
 		n.lost = lostUnreported
 	}
 	for _, l := range n.replicas { //pawl:unordered entries are independent
 		l.leads, l.damaged, l.leftDamaged, l.foundDamage = false, false, l.damaged, ""
+		l.outstanding, l.imported = 0, nil
 		if !c.singleNode() {
 			l.highWatermark, l.epoch = 0, 0
 		}
@@ -454,12 +478,16 @@ func (c *Checker) Wiped(node int) {
 
 // Unsynced records that a node may have lost its unsynced writes, by a power loss or a
 // failed sync.
-func (c *Checker) Unsynced(node int) { c.nodes[node].unsynced = true }
+func (c *Checker) Unsynced(node int) {
+	for i := range maxDirs {
+		c.nodes[node].dirs[i].unsynced = true
+	}
+}
 
 // allowTailLoss shortens the model to a recovered log end, if lost unsynced writes explain
 // the difference.
 func (c *Checker) allowTailLoss(n *node, l *replicaState, end record.Offset) {
-	if n.unsynced && l.log.dropUnsynced(end) {
+	if n.dirs[l.dir].unsynced && l.log.dropUnsynced(end) {
 		c.Shortened++
 		l.tailLost, n.tailLost = true, true
 		l.highWatermark, l.committed = min(l.highWatermark, end), min(l.committed, end)
@@ -480,16 +508,27 @@ func (c *Checker) Serves(node int) {
 // Recovered checks what a node found on its disk. clean means that the previous process
 // shut down cleanly, and stopping that it had begun to.
 func (c *Checker) Recovered(node int, r *storage.Recovered, clean, stopping bool) {
+	c.DirRecovered(node, 0, r, clean, stopping)
+}
+
+// DirRecovered is Recovered for one of several disks.
+func (c *Checker) DirRecovered(node int, dir job.Dir, r *storage.Recovered, clean, stopping bool) {
 	n := c.nodes[node]
+	d := &n.dirs[dir]
+	n.usedDirs = max(n.usedDirs, int(dir)+1)
 	if r.Clean && !clean && !stopping {
 		c.Violate("unclean shutdown is detected", "the store reports a clean shutdown")
 	}
-	clean = clean && !n.logUnread // with an unread log, shutdown writes no clean marker
-	n.logUnread = slices.ContainsFunc(r.Logs, func(l storage.RecoveredLog) bool { return l.Unread })
+	clean = clean && !d.logUnread // with an unread log, shutdown writes no clean marker
+	d.logUnread = slices.ContainsFunc(r.Logs, func(l storage.RecoveredLog) bool { return l.Unread })
 	for i := range r.Logs {
 		l := &r.Logs[i]
-		if n.altered && n.replicas[l.ID] == nil { // from a copy of an earlier disk
-			n.replica(l.ID).unknown = true
+		if n.replicas[l.ID] == nil { // from a copy of an earlier disk
+			n.replica(l.ID).unknown, n.replica(l.ID).dir = n.altered, dir
+		}
+		if n.replica(l.ID).dir != dir {
+			n.copies[logInDir{dir, l.ID}] = l
+			continue
 		}
 		state, end := n.replica(l.ID), l.View.End()
 		state.leftDamaged, state.wasTruncated = false, false
@@ -536,8 +575,9 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, stopping bool
 			c.Violate("replayed producer state matches live state", "%s at %d: %#x, was %#x", p, end, hash, state.producers)
 		}
 	}
-	c.checkMissingLogs(n, r)
-	n.unsynced, n.uncleanStart = false, !r.Clean
+	c.checkMissingLogs(n, dir, r)
+	n.uncleanStart = !n.recovering && n.uncleanStart || !r.Clean && (dir == 0 || !r.Missing)
+	d.unsynced, n.recovering = false, false
 	if clean && !r.Clean && !c.Rotten && !n.altered {
 		c.Violate("clean shutdown is detected", "the store reports an unclean shutdown")
 	}
@@ -598,13 +638,13 @@ func (l *replicaState) deleted() {
 }
 
 // checkMissingLogs checks the logs that recovery did not find.
-func (c *Checker) checkMissingLogs(n *node, r *storage.Recovered) {
+func (c *Checker) checkMissingLogs(n *node, dir job.Dir, r *storage.Recovered) {
 	found := map[storage.LogID]bool{}
 	for i := range r.Logs {
 		found[r.Logs[i].ID] = true
 	}
 	for id, l := range n.replicas { //pawl:unordered any of them is a violation
-		if found[id] {
+		if found[id] || l.dir != dir {
 			continue
 		}
 		c.allowTailLoss(n, l, 0)
@@ -623,7 +663,7 @@ func (c *Checker) checkMissingLogs(n *node, r *storage.Recovered) {
 		present := slices.ContainsFunc(r.Logs, func(l storage.RecoveredLog) bool {
 			return l.ID.Partition == p.Index && n.replica(l.ID).topic == p.Topic
 		})
-		if acked := c.clientLogs[p].acked; acked > 0 && !present && !c.unsynced[p] && c.Damage[p] == "" {
+		if acked := c.clientLogs[p].acked; acked > 0 && !present && n.replica(c.names[p]).dir == dir && !c.unsynced[p] && c.Damage[p] == "" {
 			c.Violate("acknowledged records survive a crash", "%s is gone; acknowledged was %d", p, acked)
 		}
 	}

@@ -15,30 +15,36 @@ import (
 func (c *Checker) repairDone(n *node, r job.Result) {
 	switch j := r.Job.(type) {
 	case job.Inspect, job.ReadCopy:
-		if errors.As(r.Err, new(*storage.DamageError)) && !c.Rotten && !n.altered && !c.Dropped && !c.ReadErrors && !n.unsynced { // a failed sync may drop pages
+		if errors.As(r.Err, new(*storage.DamageError)) && !c.Rotten && !n.altered && !c.Dropped && !c.ReadErrors && !n.anyUnsynced() { // a failed sync may drop pages
 			c.Violate("no spurious corruption", "node %d: %v: %v", n.id, j, r.Err)
 		}
 	case job.Patch:
 		if r.Err == nil && r.Repair.CopiedBytes > 0 {
-			c.repaired(n, j.Log, r.View)
+			c.compareFiles(n, j.Log, r.View, checkRepair)
 		}
 	case job.SwapRewrite:
 		if r.Err == nil {
 			c.swapped(n, j.Log, r.View)
-			c.repaired(n, j.Log, r.View)
+			c.compareFiles(n, j.Log, r.View, checkRepair)
 		}
 	}
 }
 
-// repaired compares the valid batches in a log's files with those that were appended to it.
+const checkRepair = "a repair restores the original batches"
+
+func (n *node) anyUnsynced() bool {
+	return slices.ContainsFunc(n.dirs[:n.usedDirs], func(d dirState) bool { return d.unsynced })
+}
+
+// compareFiles compares the valid batches in a log's files with those that were appended to it.
 // Logs that may be compacted are left to audit.
-func (c *Checker) repaired(n *node, id storage.LogID, view storage.View) {
+func (c *Checker) compareFiles(n *node, id storage.LogID, view storage.View, check string) {
 	l := n.replica(id)
-	if c.model(id) != nil || c.Host.ReadFile == nil || len(l.truncations) > 0 || l.unknown {
+	if c.model(id) != nil || len(l.truncations) > 0 || l.unknown {
 		return
 	}
 	for _, name := range view.Files() {
-		for data := c.Host.ReadFile(n.index(), name); ; {
+		for data := c.readFile(n, id, name); ; {
 			b, rest, err := record.Cut(data)
 			if err != nil {
 				break // other damage may remain
@@ -49,7 +55,7 @@ func (c *Checker) repaired(n *node, id storage.LogID, view storage.View) {
 			// No CRC covers the base offset, so a batch with a damaged one equals some other entry.
 			same := func(e entry) bool { return e.id == identify(b, e.base) }
 			if i < len(entries) && entries[i].base == b.BaseOffset() && b.BaseOffset() >= view.Start() && !slices.ContainsFunc(entries, same) {
-				c.Violate("a repair restores the original batches", "%s on node %d: offset %d in %s", l.name(id), n.id, b.BaseOffset(), name)
+				c.Violate(check, "%s on node %d: offset %d in %s", l.name(id), n.id, b.BaseOffset(), name)
 			}
 		}
 	}

@@ -105,6 +105,13 @@ func (g *logModel) submitted(batches []record.Batch, unsynced bool) {
 	}
 }
 
+// flushed records that all completed appends are durable.
+func (g *logModel) flushed() {
+	for i := range g.entries {
+		g.entries[i].unsynced = false
+	}
+}
+
 // dropUnsynced models a power loss that leaves the log ending at end, and reports whether it
 // dropped anything. It drops nothing if that would lose a synced batch or split a batch.
 func (g *logModel) dropUnsynced(end record.Offset) bool {

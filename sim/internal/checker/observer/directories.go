@@ -1,0 +1,39 @@
+package observer
+
+import (
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+// directories checks that nodes keep their replicas where the metadata says.
+type directories struct{ base }
+
+// ImageChanged checks the node against its own image, and every node against the newest. The
+// controller may elect other leaders as soon as a replica is offline there.
+func (c directories) ImageChanged(m *cluster.Machine) {
+	if m.DiskCount() == 1 {
+		return
+	}
+	image := m.Node.Image()
+	m.Node.Table().Glances(func(g partition.Glance) {
+		if dir, ok := m.AssignedDir(image, g.Log); !ok || dir != g.Dir {
+			c.Check.Violate("replicas are open only in their assigned directories", "%s-%d is on disk %d of %s, and assigned to %s",
+				g.Topic, g.Log.Partition, g.Dir, m.Name, image.AssignedDir(m.NodeID(), g.Log.Topic, g.Log.Partition))
+		}
+	})
+	newest := c.Check.Newest()
+	if image.Offset() < newest.Offset() {
+		return
+	}
+	for _, other := range c.Machines {
+		if other.Node == nil || c.Check.BeforeRecovery(other.Node.Image().Offset()) {
+			continue
+		}
+		for p := range newest.PartitionsOf(other.NodeID()) {
+			if newest.Offline(other.NodeID(), p) && other.Node.Table().IsOpen(storage.LogID{Topic: p.Topic, Partition: p.Index}) {
+				c.Check.Violate("offline replicas are closed", "%s has %v open", other.Name, p)
+			}
+		}
+	}
+}

@@ -1,0 +1,173 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// The model of a replica describes its log in one data directory. Logs of the partition in other
+// directories are the copies of a move, or leftovers; their jobs are not modelled.
+
+// dirState is what the checker has observed of one data directory.
+type dirState struct {
+	logUnread bool // the latest process could not read a log during recovery
+	unsynced  bool // writes without a sync may have been lost
+	full      bool // the running process last measured less free space than the reserve
+}
+
+// logInDir identifies a log in one directory of a node.
+type logInDir struct {
+	dir job.Dir
+	log storage.LogID
+}
+
+// maxDirs is the most directories that a simulated node has.
+const maxDirs = 4
+
+// modelledLog returns the log whose model a job changes or is checked against.
+func modelledLog(j job.Job) (storage.LogID, bool) {
+	switch j := j.(type) {
+	case job.Append:
+		return j.Log, true
+	case job.Patch:
+		return j.Log, true
+	case job.CopyIn, job.Import:
+		return storage.LogID{}, false
+	}
+	return job.DropsSegments(j)
+}
+
+// followSubmission keeps the model with the log that a job is for, and reports whether the job is
+// modelled.
+func (c *Checker) followSubmission(n *node, dir job.Dir, j job.Job) bool {
+	id, ok := modelledLog(j)
+	if !ok {
+		return true
+	}
+	l := n.replica(id)
+	switch j.(type) {
+	case job.Delete:
+		if l.imported != nil && dir == l.dir {
+			if to, ok := c.Host.AssignedDir(n.index(), c.Host.Image(n.index()), id); ok && to == l.imported.dir && c.hosts(n, id) {
+				l = c.relocate(n, id, to)
+			}
+		}
+		if l.imported != nil && l.imported.dir == dir {
+			l.imported = nil
+		}
+	case job.Append, job.Truncate, job.Reset, job.RaiseStart:
+		l = c.relocate(n, id, dir)
+	}
+	if dir != l.dir {
+		n.unmodelled[logInDir{dir, id}]++
+		return false
+	}
+	l.outstanding++
+	return true
+}
+
+// hosts reports whether a node's own image has it as a replica of a partition.
+func (c *Checker) hosts(n *node, id storage.LogID) bool {
+	p, ok := c.Host.Image(n.index()).Partition(id.Topic, id.Partition)
+	return ok && slices.Contains(p.Replicas, n.id)
+}
+
+// followResult is followSubmission for a job's result.
+func (c *Checker) followResult(n *node, r *job.Result) bool {
+	if j, ok := r.Job.(job.Import); ok && r.Err == nil {
+		n.replica(j.Log).imported = &importedLog{r.Dir, r.View}
+	}
+	id, ok := modelledLog(r.Job)
+	if !ok {
+		return true
+	}
+	key := logInDir{r.Dir, id}
+	modelled := n.unmodelled[key] == 0
+	switch {
+	case r.Early:
+	case modelled:
+		n.replica(id).outstanding--
+	default:
+		n.unmodelled[key]--
+	}
+	return modelled
+}
+
+// importedLog is the complete copy of a log that is moving.
+type importedLog struct {
+	dir  job.Dir
+	view storage.View
+}
+
+// relocate returns the model of a replica that is open in a directory. If that has changed, either
+// a move has ended, whose copy must equal the log, or the node has another log for the partition.
+func (c *Checker) relocate(n *node, id storage.LogID, dir job.Dir) *replicaState {
+	l := n.replica(id)
+	switch {
+	case l.dir == dir:
+		return l
+	case l.imported != nil && l.imported.dir == dir:
+		view := l.imported.view
+		if l.dir, l.imported = dir, nil; l.outstanding > 0 || !l.unknown && (view.Start() != l.log.start || view.End() != l.log.end()) {
+			c.Violate(checkMove, "%s on node %d: [%d, %d) with %d jobs outstanding became [%d, %d)",
+				l.name(id), n.id, l.log.start, l.log.end(), l.outstanding, view.Start(), view.End())
+		}
+		l.log.flushed()
+		c.audit(n, id, view)
+		c.compareFiles(n, id, view, checkMove)
+		return l
+	}
+	n.unmodelled[logInDir{l.dir, id}] += l.outstanding
+	l = &replicaState{topic: l.topic, damageEpoch: -1, dir: dir, incomplete: l.incomplete, tailLost: l.tailLost}
+	n.replicas[id] = l
+	if rec := n.copies[logInDir{dir, id}]; rec != nil {
+		assert.Reached("checker: a log is opened in another directory after a restart")
+		if l.unknown = true; rec.Damage == nil || rec.Incomplete {
+			c.relearn(n, id, rec.View)
+			c.checkLogMatching(n, id, l, 0)
+		}
+	}
+	return l
+}
+
+const checkMove = "a move keeps the log"
+
+// modelApplies reports whether the model of a replica describes the log that the newest image
+// assigns to it. Otherwise the node has yet to open that log, or cannot.
+func (c *Checker) modelApplies(n *node, p *metadata.Partition) bool {
+	if c.newest.LogDirs(n.id) == nil {
+		return true
+	}
+	id := storage.LogID{Topic: p.Topic, Partition: p.Index}
+	dir, ok := c.Host.AssignedDir(n.index(), c.newest, id)
+	l := n.replica(id)
+	return ok && (dir == l.dir || l.imported != nil && dir == l.imported.dir)
+}
+
+// DirWiped records that one of a node's disks was replaced with an empty one.
+func (c *Checker) DirWiped(node int, dir job.Dir) {
+	n := c.nodes[node]
+	for id, l := range n.replicas { //pawl:unordered entries are independent
+		if l.dir == dir {
+			c.Gone = c.Gone || !c.singleNode() && c.noIntactCandidate(n, id)
+			n.replicas[id] = &replicaState{topic: l.topic, damageEpoch: -1, dir: dir}
+		}
+	}
+	n.lost, n.dirs[dir] = lostUnreported, dirState{}
+	c.Losses++
+}
+
+// readFile returns a file of a replica's log.
+func (c *Checker) readFile(n *node, id storage.LogID, name string) []byte {
+	if c.Host.ReadFileIn != nil {
+		return c.Host.ReadFileIn(n.index(), n.replica(id).dir, name)
+	}
+	if c.Host.ReadFile != nil {
+		return c.Host.ReadFile(n.index(), name)
+	}
+	return nil
+}

@@ -1,0 +1,88 @@
+package ops
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/kernel"
+)
+
+// DirMover moves replicas between the data directories of their nodes. It does not wait for a move,
+// so it also redirects and cancels them.
+type DirMover struct {
+	cluster *kafka.Cluster
+	turns   *schedule.Turns
+	every   time.Duration
+	rng     *rand.Rand // of this turn
+
+	retired  bool
+	inFlight int
+
+	// Accepted counts the replicas whose move was accepted.
+	Accepted int64
+}
+
+// NewDirMover starts a client whose longest pause is every.
+func NewDirMover(c *kafka.Cluster, turns *schedule.Turns, every time.Duration) *DirMover {
+	m := &DirMover{cluster: c, turns: turns, every: every, rng: turns.Random()}
+	m.scheduleTurn()
+	return m
+}
+
+// Retire makes the client begin no more operations.
+func (m *DirMover) Retire() { m.retired = true }
+
+// Idle reports whether no request is in flight.
+func (m *DirMover) Idle() bool { return m.inFlight == 0 }
+
+func (m *DirMover) scheduleTurn() { m.turns.Schedule(kernel.Between(m.rng, 0, m.every), m, 0) }
+
+// Happen implements kernel.Handler.
+func (m *DirMover) Happen(kernel.What, uint64) {
+	if m.retired {
+		return
+	}
+	rng := m.turns.Begin()
+	m.rng = rng
+	m.turns.Describe("move replicas between disks")
+	if node := rng.IntN(m.cluster.Nodes()); m.inFlight < m.cluster.Nodes() {
+		m.ask(node, kmsg.NewPtrDescribeLogDirsRequest(), func(resp kmsg.Response) {
+			m.move(node, resp.(*kmsg.DescribeLogDirsResponse).Dirs, rng)
+		})
+	}
+	m.scheduleTurn()
+}
+
+func (m *DirMover) ask(node int, req kmsg.Request, done func(kmsg.Response)) {
+	m.inFlight++
+	m.cluster.AskNode(node, req, func(resp kmsg.Response, err error) {
+		if m.inFlight--; err == nil && !m.retired {
+			done(resp)
+		}
+	})
+}
+
+// move sends a few of a node's replicas to one of its directories. It prefers those with records.
+func (m *DirMover) move(node int, dirs []kmsg.DescribeLogDirsResponseDir, rng *rand.Rand) {
+	var replicas []kmsg.AlterReplicaLogDirsRequestDirTopic
+	for _, d := range dirs {
+		for _, t := range d.Topics {
+			for _, p := range t.Partitions {
+				if p.Size > 0 || rng.IntN(8) == 0 {
+					replicas = append(replicas, kmsg.AlterReplicaLogDirsRequestDirTopic{Topic: t.Topic, Partitions: []int32{p.Partition}})
+				}
+			}
+		}
+	}
+	if len(dirs) < 2 || len(replicas) == 0 {
+		return
+	}
+	rng.Shuffle(len(replicas), func(i, j int) { replicas[i], replicas[j] = replicas[j], replicas[i] })
+	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
+	req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: dirs[rng.IntN(len(dirs))].Dir, Topics: replicas[:min(len(replicas), 1+rng.IntN(3))]}}
+	m.ask(node, req, func(resp kmsg.Response) { m.Accepted += int64(len(req.Dirs[0].Topics) - len(kafka.Errors(resp))) })
+}

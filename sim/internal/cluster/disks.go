@@ -1,0 +1,235 @@
+package cluster
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// drive is what a machine knows of one of its disks.
+type drive struct {
+	disk *simdisk.Disk // nil in the first drive, whose disk is Machine.Disk
+	id   metadata.DirID
+
+	storeClosing bool // Close was attempted since the store was last opened
+	closed       bool // the latest process has closed the store
+	wasClosed    bool // the process before it had
+
+	// next is how the next process finds the disk, and found how the latest did.
+	next, found  Presence
+	failed       bool          // the running process has had a fatal error from it
+	syncFailedAt clock.Instant // of the first failed sync that the process does not know of, or 0
+	errorsAtBoot int64         // of diskErrors
+}
+
+// Presence is how a process finds a disk other than the first.
+type Presence uint8
+
+const (
+	Usable       Presence = iota
+	Unusable              // its id can be read, but nothing else
+	Unidentified          // nothing can be read
+	Unconfigured          // it is left out of log.dirs, and so are the disks after it
+)
+
+func (m *Machine) initDrives() {
+	m.drives = make([]drive, 1+m.cluster.Config.Disks.More)
+	for dir := range m.drives {
+		if dir > 0 {
+			m.drives[dir].disk = simdisk.New()
+		}
+		m.drives[dir].id = m.newDirID(job.Dir(dir))
+	}
+	if cfg := &m.cluster.Config; len(m.drives) > 1 && cfg.Disks.Late == 1 && !m.cluster.MetadataOnly() {
+		m.drives[1].next = Unconfigured
+	}
+}
+
+// MetadataOnly reports whether the first disk of each machine gets no replicas.
+func (c *Cluster) MetadataOnly() bool {
+	return c.Config.Disks.More > 0 && c.Config.Disks.MetadataOnly == 1 && c.Config.Cleanup.Upgrade == 0
+}
+
+func (m *Machine) newDirID(dir job.Dir) (id metadata.DirID) {
+	id[0], id[1] = byte(m.NodeID()), byte(dir)
+	binary.BigEndian.PutUint64(id[8:], m.Generation)
+	return id
+}
+
+// DirPath returns the path of a data directory on any machine with several.
+func DirPath(dir job.Dir) string { return fmt.Sprintf("/disk%d", dir) }
+
+// DiskCount returns the number of the machine's disks.
+func (m *Machine) DiskCount() int { return len(m.drives) }
+
+// DiskAt returns one of the machine's disks. Like Disk, it is valid until the process ends.
+func (m *Machine) DiskAt(dir job.Dir) *simdisk.Disk { return *m.slot(dir) }
+
+func (m *Machine) slot(dir job.Dir) **simdisk.Disk {
+	if dir == 0 {
+		return &m.Disk
+	}
+	return &m.drives[dir].disk
+}
+
+// Disks iterates over the machine's disks.
+func (m *Machine) Disks(yield func(job.Dir, *simdisk.Disk) bool) {
+	for dir := range job.Dir(len(m.drives)) {
+		if !yield(dir, m.DiskAt(dir)) {
+			return
+		}
+	}
+}
+
+// sumDisks adds up a figure of all the machine's disks.
+func (m *Machine) sumDisks(figure func(*simdisk.Disk) int64) (sum int64) {
+	for _, disk := range m.Disks {
+		sum += figure(disk)
+	}
+	return sum
+}
+
+// powerLost reports whether a call to any disk has met a power cut.
+func (m *Machine) powerLost() bool {
+	for _, disk := range m.Disks {
+		if disk.Crashed() {
+			return true
+		}
+	}
+	return false
+}
+
+// killDisks ends a process's use of the disks, which keep their page caches.
+func (m *Machine) killDisks() {
+	for dir, disk := range m.Disks {
+		*m.slot(dir) = disk.Kill()
+	}
+}
+
+// crashDisks discards a random part of what is not synced.
+func (m *Machine) crashDisks() {
+	m.cluster.Check.Unsynced(m.Index)
+	rng := m.cluster.Kernel.Stream("crash", uint64(m.Index), m.Generation+m.CrashVariant<<32)
+	for dir, disk := range m.Disks {
+		*m.slot(dir) = disk.Crash(rng)
+	}
+}
+
+// wipe replaces a disk with an empty one.
+func (m *Machine) wipe(dir job.Dir) {
+	*m.slot(dir) = m.DiskAt(dir).Wipe()
+	d := &m.drives[dir]
+	*d = drive{disk: d.disk, id: m.newDirID(dir)}
+	if dir == 0 {
+		m.monitorState = nil
+	}
+}
+
+// ReplaceOneDisk ends the process, if any. Another starts after a while, with one disk empty.
+func (m *Machine) ReplaceOneDisk(dir job.Dir) {
+	c := m.cluster
+	c.Kernel.Trace.Event(m.Name, "disk replaced", uint64(dir), 1, 0)
+	m.endProcess("disk replaced")
+	c.Net.Exit(m.Host())
+	m.killDisks()
+	m.wipe(dir)
+	m.wiped, m.stoppedCleanly = true, false
+	c.Check.DirWiped(m.Index, dir)
+	m.scheduleBoot()
+}
+
+// SetPresence sets how the next process finds a disk other than the first. The one after it finds
+// the disk usable again.
+func (m *Machine) SetPresence(dir job.Dir, p Presence) { m.drives[dir].next = p }
+
+// configureDirs adds the disks to the configuration of a process that starts, and returns how many
+// it has. An old release has one, without an id.
+func (m *Machine) configureDirs(cfg *broker.Config) int {
+	configured := len(m.drives) > 1 && !m.OldRelease
+	if configured {
+		cfg.DataDir, cfg.DataDirID, cfg.MetadataOnly = DirPath(0), m.drives[0].id, m.cluster.MetadataOnly()
+	}
+	for dir, disk := range m.Disks {
+		d := &m.drives[dir]
+		if configured = configured && d.next != Unconfigured; !configured && dir > 0 {
+			d.next = Unconfigured
+		}
+		d.found, d.next, d.wasClosed, d.closed = d.next, Usable, d.closed, false
+		d.failed, d.syncFailedAt, d.errorsAtBoot = d.found == Unusable || d.found == Unidentified, 0, diskErrors(disk)
+		if dir == 0 || !configured {
+			continue
+		}
+		more := broker.Dir{Path: DirPath(dir), ID: d.id}
+		if d.failed {
+			more.Failure = "input/output error"
+		}
+		if d.found == Unidentified {
+			more.ID = metadata.DirID{}
+		}
+		cfg.MoreDirs = append(cfg.MoreDirs, more)
+	}
+	if m.lacksDisk() {
+		m.scheduleDiskRepair()
+	}
+	return 1 + len(cfg.MoreDirs)
+}
+
+// lacksDisk reports whether the running process does not use a disk that has had replicas or has
+// failed.
+func (m *Machine) lacksDisk() bool {
+	return slices.ContainsFunc(m.drives, func(d drive) bool {
+		return d.failed || d.found == Unconfigured && m.Generation > 1 && !m.OldRelease
+	})
+}
+
+// scheduleDiskRepair has an operator restart the node soon, which brings its directories back.
+func (m *Machine) scheduleDiskRepair() {
+	if m.HoldDiskRepair {
+		m.cluster.Disturb(SettleTime)
+		return
+	}
+	delay := kernel.Skewed(m.stream("disk repair"), 100*time.Millisecond, 4*time.Second)
+	m.cluster.Disturb(delay)
+	m.after(delay, whatDiskRepair, 0)
+}
+
+func (m *Machine) restartForDisks() {
+	if m.cluster.Count("restart to bring a directory back"); m.stream("repair by").IntN(2) == 0 && m.Serving() {
+		m.Shutdown()
+	} else {
+		m.Kill()
+	}
+}
+
+// dirOf returns the disk that has a directory id, as an image assigns it to a replica.
+func (m *Machine) dirOf(id metadata.DirID) (job.Dir, bool) {
+	if id == (metadata.DirID{}) {
+		return 0, true
+	}
+	i := slices.IndexFunc(m.drives, func(d drive) bool { return d.id == id })
+	return job.Dir(i), i >= 0
+}
+
+// AssignedDir returns the disk that an image assigns to one of the node's replicas, unless that
+// disk is gone.
+func (m *Machine) AssignedDir(image metadata.Image, id storage.LogID) (job.Dir, bool) {
+	return m.dirOf(image.AssignedDir(m.NodeID(), id.Topic, id.Partition))
+}
+
+// DiskOf returns the disk that holds a log of the running node.
+func (m *Machine) DiskOf(id storage.LogID) *simdisk.Disk {
+	g, _ := m.Node.Table().Glance(id)
+	return m.DiskAt(g.Dir)
+}
+
+// Closed reports whether the latest process has closed the store on a disk.
+func (m *Machine) Closed(dir job.Dir) bool { return m.drives[dir].closed }

@@ -1,0 +1,40 @@
+package fault
+
+import (
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/faultspec"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+func init() {
+	register(faultspec.Spec{
+		Name:        "disk-missing",
+		Description: "A node is killed, and starts with one data disk unusable until its next restart",
+		OneIn:       16, IntervalsMillis: []int64{1500, 4000}, NeedsDisks: true,
+	}, kind{inject: loseAccessToDisk})
+	register(faultspec.Spec{
+		Name:        "disk-swap",
+		Description: "One of a node's disks is replaced with an empty one, or is left out of `log.dirs` until the next restart",
+		OneIn:       16, IntervalsMillis: []int64{2000, 5000}, NeedsDisks: true, NeedsPeers: true, Destroys: true,
+	}, kind{inject: swapDisk})
+}
+
+func loseAccessToDisk(f *occurrence) {
+	f.count()
+	f.m.SetPresence(max(f.dir(), 1), []cluster.Presence{cluster.Unusable, cluster.Unidentified}[f.rng.IntN(2)])
+	f.m.Kill()
+}
+
+func swapDisk(f *occurrence) {
+	if f.m.HoldsLastCopy() {
+		return
+	}
+	f.count()
+	if last := job.Dir(f.m.DiskCount() - 1); f.rng.IntN(3) == 0 && !(last == 1 && f.c.MetadataOnly()) {
+		f.m.SetPresence(last, cluster.Unconfigured)
+		f.c.Check.Losses++
+		f.m.Kill()
+	} else {
+		f.m.ReplaceOneDisk(f.dir())
+	}
+}

@@ -1,0 +1,89 @@
+package scenario
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage/job"
+)
+
+// failedDisk moves a replica to a data disk, and then moves another there after the disk has
+// stopped taking writes. The node must keep running, and only the replicas on that disk may go
+// offline or leave their ISRs.
+func failedDisk(e *env) {
+	rng := e.Kernel.Stream("failed disk")
+	m := e.Machines[rng.IntN(len(e.Machines))]
+	if e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() || e.HasOperators() || e.Check.Newest().FeatureLevel() < metadata.LevelLogDirs {
+		return
+	}
+	dirs := m.Node.Sample(0).Dirs
+	if len(dirs) < 2 || len(dirs) == 2 && e.MetadataOnly() || e.Config.Cleanup.LowSpace == 1 {
+		return
+	}
+	dir, process := job.Dir(len(dirs)-1), m.Generation
+	var elsewhere []partition.Glance
+	m.Node.Table().Glances(func(g partition.Glance) {
+		if g.Dir != dir && g.Damage == nil {
+			elsewhere = append(elsewhere, g)
+		}
+	})
+	if len(elsewhere) < 2 {
+		return
+	}
+	rng.Shuffle(len(elsewhere), func(i, j int) { elsewhere[i], elsewhere[j] = elsewhere[j], elsewhere[i] })
+	e.Count("failed disk")
+	moved := elsewhere[0]
+	requestMove(e, m, moved, dir)
+	e.AwaitMoves()
+	if now, _ := m.Node.Table().Glance(moved.Log); now.Dir != dir && !e.Failed() {
+		e.Check.Violate("a requested move completes", "%s-%d on %s", moved.Topic, moved.Log.Partition, m.Name)
+	}
+
+	m.DiskAt(dir).SetReadOnly(true)
+	m.HoldDiskRepair = true
+	requestMove(e, m, elsewhere[1], dir)
+	state := func(g partition.Glance) *metadata.Partition {
+		p, _ := e.Check.Newest().Partition(g.Log.Topic, g.Log.Partition)
+		return p
+	}
+	if !e.RunUntil(cluster.HealLimit, func() bool { return e.Check.Newest().Offline(m.NodeID(), state(moved)) }) && !e.Failed() {
+		e.Stuck = "the controller does not learn of a failed disk"
+	}
+	e.RunFor(cluster.SettleTime)
+	if p := state(moved); !e.Failed() && (p.Leader == metadata.NoNode) != (len(p.Replicas) == 1) {
+		e.Check.Violate("replicas on other nodes take over from a failed disk", "%v", p)
+	}
+	for _, g := range elsewhere[1:] {
+		if p := state(g); !e.Failed() && (m.Generation != process || !slices.Contains(p.ISR, m.NodeID()) || !m.Node.Table().IsOpen(g.Log)) {
+			e.Check.Violate("a failed disk affects only its replicas", "%s: %v", m.Name, p)
+		}
+	}
+	m.HoldDiskRepair = false
+	m.DiskAt(dir).SetReadOnly(false)
+	m.Kill()
+	e.AwaitConvergence()
+}
+
+// requestMove asks a node to move a replica, until it responds.
+func requestMove(e *env, m *cluster.Machine, g partition.Glance, to job.Dir) {
+	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
+	req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{
+		Dir: cluster.DirPath(to), Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: g.Topic, Partitions: []int32{g.Log.Partition}}},
+	}}
+	responded := false
+	var ask func()
+	ask = func() {
+		e.Probe.AskNode(m.Index, req, func(_ kmsg.Response, err error) {
+			if responded = err == nil; !responded {
+				ask()
+			}
+		})
+	}
+	if ask(); !e.RunUntil(cluster.HealLimit, func() bool { return responded }) && !e.Failed() {
+		e.Stuck = "AlterReplicaLogDirs gets no response"
+	}
+}

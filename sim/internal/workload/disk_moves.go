@@ -1,0 +1,52 @@
+package workload
+
+import (
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/ops"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+)
+
+// diskMoves moves replicas between the disks of their nodes, and checks that all moves end.
+func diskMoves(s *Set) hooks {
+	cfg := &s.Config.Disks
+	if cfg.More == 0 || cfg.MoveMillis == 0 {
+		return hooks{}
+	}
+	var mover *ops.DirMover
+	h := hooks{
+		start: func() {
+			mover = ops.NewDirMover(s.connect(0, diskMoveConnections, s.timeout()), s.schedule.Of("disk mover"), cluster.Millis(cfg.MoveMillis))
+			s.background = append(s.background, mover)
+		},
+		verify: s.AwaitMoves,
+		count: func(counts map[string]int64) {
+			if mover != nil {
+				counts["operator: move between disks"] += mover.Accepted
+			}
+		},
+	}
+	if cfg.MoveBytesPerSecond > 0 {
+		h.settings = []metadata.Config{cluster.Setting("replica.alter.log.dirs.io.max.bytes.per.second", cfg.MoveBytesPerSecond)}
+	}
+	return h
+}
+
+// AwaitMoves waits until no replica is moving between disks. Each minute must complete some.
+func (s *Set) AwaitMoves() {
+	pending := func() (moves int) {
+		for _, m := range s.Machines {
+			if m.Node != nil {
+				for _, d := range m.Node.Sample(0).Dirs {
+					moves += d.FutureReplicas
+				}
+			}
+		}
+		return moves
+	}
+	for before := pending(); before > 0 && !s.LivenessWaived(); before = pending() {
+		if !s.RunUntil(cluster.HealLimit, s.Sampled(func() bool { return pending() < before })) && !s.LivenessWaived() {
+			s.Stuck = "moves between disks do not end"
+			return
+		}
+	}
+}

@@ -1,0 +1,44 @@
+package swarm
+
+import "github.com/pawlbroker/pawl/sim/kernel"
+
+// Disks configures the data directories of every node. Zero means one.
+type Disks struct {
+	// More is the number of disks beside the one that holds the metadata log.
+	More int64
+	// MetadataOnly keeps replicas off the first disk: 0 or 1. It does not apply to runs that start
+	// at the base feature level.
+	MetadataOnly int64
+	// Late adds the other disks at a node's first restart: 0 or 1. It does not apply with
+	// MetadataOnly.
+	Late int64
+	// MoveMillis is the longest pause between two requests to move replicas between disks.
+	MoveMillis int64
+	// MoveBytesPerSecond is replica.alter.log.dirs.io.max.bytes.per.second; 0 is unlimited.
+	MoveBytesPerSecond int64
+}
+
+func (d *Disks) fields() []field {
+	return []field{
+		{"more_disks", &d.More, 0, 3},
+		{"metadata_disk", &d.MetadataOnly, 0, 1},
+		{"late_disks", &d.Late, 0, 1},
+		{"disk_move_ms", &d.MoveMillis, 0, 1 << 30},
+		{"disk_move_rate", &d.MoveBytesPerSecond, 0, 1 << 40},
+	}
+}
+
+// drawDisks gives several disks to one run in four, and to every run with a fault that needs them.
+func (c *Config) drawDisks(seed uint64) {
+	rng := kernel.Stream(seed, "swarm disks")
+	several := rng.IntN(4) == 0
+	for f := range Faults() {
+		several = several || c.IntervalMillis(f) > 0 && f.spec().NeedsDisks
+	}
+	if one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }; several {
+		c.Disks = Disks{
+			More: one(1, 1, 2), MetadataOnly: one(0, 0, 0, 1), Late: one(0, 0, 1),
+			MoveMillis: one(0, 100, 300, 1500), MoveBytesPerSecond: one(0, 0, 64<<10),
+		}
+	}
+}
