@@ -172,10 +172,11 @@ func (c *logCleaner) outOfSpace(at Moment, out *Out) {
 }
 
 func (c *logCleaner) due(p *Partition, at Moment) cleanup.Work {
-	if x := p.rare; !c.eligible(p) || x != nil && at.Now < x.compactAfter && c.table.spaceOf(p).Free() < x.compactFreeBytes {
+	space := c.table.spaceOf(p)
+	if x := p.rare; !c.eligible(p) || x != nil && at.Now < x.compactAfter && space.Total() > 0 && space.Free() < x.compactFreeBytes {
 		return cleanup.Work{}
 	}
-	return p.cleanupLog().Compaction(at.Cluster, c.purgeLimit(p), c.table.spaceOf(p).Full())
+	return p.cleanupLog().Compaction(at.Cluster, c.purgeLimit(p), space.Full())
 }
 
 // scan queues the logs that are due and rolls the active segments that are overdue.
