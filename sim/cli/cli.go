@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -82,7 +83,7 @@ func (o *options) flags(cmd *cobra.Command) {
 	f.StringVar(&o.workload, "workload", "all", "client workload: all or appendlog")
 	f.DurationVar(&o.duration, "duration", 0, "simulated time with load and faults; 0 is 2s, or 10s with more than one node")
 	f.StringVar(&o.faults, "faults", "all", "faults to allow: all, none, or comma-separated names")
-	f.StringVar(&o.set, "set", "", "space-separated name=value pairs that override the seed's settings")
+	f.Var((*settingsFlag)(&o.set), "set", "space-separated name=value pairs that override the seed's settings; may be repeated")
 }
 
 // config returns the configuration of a seed under these options.
@@ -122,4 +123,15 @@ func (o *options) args() string {
 		s += fmt.Sprintf(" --set %q", o.set)
 	}
 	return s
+}
+
+// settingsFlag collects the values of a flag that may be repeated.
+type settingsFlag string
+
+func (s *settingsFlag) String() string { return string(*s) }
+func (s *settingsFlag) Type() string   { return "string" }
+
+func (s *settingsFlag) Set(value string) error {
+	*s = settingsFlag(strings.TrimSpace(string(*s) + " " + value))
+	return nil
 }

@@ -88,7 +88,7 @@ func zooCommand() *cobra.Command {
 	f.BoolVar(&z.save, "save", false, "kill each mutant three times within --seeds and save the mean as its baseline")
 	f.IntVar(&z.shrink, "shrink", 0, "shrink each failing run with up to this many attempts")
 	f.DurationVar(&z.swarm, "swarm", 0, "run the default swarm for this much CPU time per mutant")
-	f.StringVar(&z.set, "set", "", "with --swarm, name=value pairs that override every seed's settings")
+	f.Var((*settingsFlag)(&z.set), "set", "with --swarm, name=value pairs that override every seed's settings")
 	f.IntVar(&z.sample, "sample", 0, "run a random sample of this many mutants")
 	f.Uint64Var(&z.sampleSeed, "sample-seed", 1, "random seed of --sample")
 	f.BoolVar(&z.asJSON, "json", false, "print one JSON object for each mutant")

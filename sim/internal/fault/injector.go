@@ -190,7 +190,7 @@ func (in *Injector) target(p plan.Fault, rng *rand.Rand) *cluster.Machine {
 	switch {
 	case p.On > 0:
 		return c.Machines[p.On-1]
-	case p.Kind == swarm.Wipe, p.Kind.AltersFiles(), p.Kind.Destroys() && c.Config.Ruin == 0, p.Kind == swarm.WallStep && c.Config.Cleanup.OneWrongClock > 0:
+	case p.Kind == swarm.Wipe, kindOf(p.Kind).oneVictim, p.Kind.AltersFiles(), p.Kind.Destroys() && c.Config.Ruin == 0, p.Kind == swarm.WallStep && c.Config.Cleanup.OneWrongClock > 0:
 		return in.victim
 	case p.Kind == swarm.ReadError && c.Config.AltersFiles(): // it makes a log count as corrupt
 		return in.victim

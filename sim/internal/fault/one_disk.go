@@ -16,7 +16,7 @@ func init() {
 		Name:        "disk-swap",
 		Description: "One of a node's disks is replaced with an empty one, or is left out of `log.dirs` until the next restart",
 		OneIn:       16, IntervalsMillis: []int64{2000, 5000}, NeedsDisks: true, NeedsPeers: true, Destroys: true,
-	}, kind{inject: swapDisk})
+	}, kind{inject: swapDisk, oneVictim: true})
 }
 
 func loseAccessToDisk(f *occurrence) {

@@ -19,6 +19,8 @@ type kind struct {
 	clusterWide bool
 	// disturbs says which nodes may be unreachable or slow while the fault lasts.
 	disturbs scope
+	// oneVictim says that the fault hits the same node every time, even in a run that corrupts several.
+	oneVictim bool
 	// unpaced says that the fault cannot make partitions unavailable, so the pacer never
 	// holds it back.
 	unpaced bool
