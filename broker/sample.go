@@ -106,6 +106,7 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	m.disk.Sample(&s)
 	s.Disk.Stalled = n.diskStalled()
 	n.table.Sample(&s, detail)
+	m.disk.SampleDirs(s.Dirs)
 	for i, d := range n.dirs.All {
 		s.Dirs[i].Stalled = d.Stalled()
 	}

@@ -17,8 +17,7 @@ type diskDetector struct {
 	peersPercent int64
 	trigger      Trigger
 	// slow finds a large slowdown, without waiting to see whether it lasts as trigger does.
-	slow      Trigger
-	slowLevel int64
+	slow Trigger
 }
 
 const (
@@ -29,7 +28,7 @@ const (
 	slowHold = 4
 )
 
-func (d *diskDetector) observe(w window, disk *telemetry.Disk, peers []Summary, t Threshold) int64 {
+func (d *diskDetector) observe(w window, disk *telemetry.Dir, peers []Summary, t Threshold, slowLevel int64) int64 {
 	score, load := int64(NoScore), w.perSecond(disk.AppendBytes-d.bytes)
 	d.bytes = disk.AppendBytes
 	if d.latency.observe(w, disk.Commits.Count, disk.Commits.SumMicros, load) {
@@ -43,26 +42,27 @@ func (d *diskDetector) observe(w window, disk *telemetry.Disk, peers []Summary, 
 		score = discount(d.latency.percent, d.peersPercent)
 	}
 	d.trigger.Observe(score, t)
-	d.slow.Observe(score, Threshold{Level: d.slowLevel, Hold: slowHold})
+	d.slow.Observe(score, Threshold{Level: slowLevel, Hold: slowHold})
 	return score
 }
 
-func (d *diskDetector) describe(node metadata.NodeID) []Forecast {
-	if d.latency.percent == 0 && !d.trigger.firing {
+func (d *directory) describeLatency(node metadata.NodeID) []Forecast {
+	if d.disk.latency.percent == 0 && !d.disk.trigger.firing {
 		return nil
 	}
-	return []Forecast{d.forecast(node, &d.trigger)}
+	return []Forecast{d.latencyForecast(node, &d.disk.trigger)}
 }
 
-func (d *diskDetector) forecast(node metadata.NodeID, t *Trigger) Forecast {
+func (d *directory) latencyForecast(node metadata.NodeID, t *Trigger) Forecast {
+	latency := &d.disk.latency
 	f := Forecast{
-		Kind: SlowDisk, Node: node, Firing: t.firing, ETAMillis: -1,
-		Cause:    fmt.Sprintf("the disk of node %d %s", node, d.latency.verdict()),
+		Kind: SlowDisk, Node: node, LogDir: d.path, Firing: t.firing, ETAMillis: -1,
+		Cause:    d.diskName(node) + " " + latency.verdict(),
 		NextStep: fmt.Sprintf("check the device, its I/O limits and other processes that use it; before replacing it, run `pawl cluster drain %d`", node),
-		Evidence: d.latency.evidence(d.peersPercent),
+		Evidence: latency.evidence(d.disk.peersPercent),
 	}
-	if t.recovering && d.latency.percent <= abnormalPercent {
-		f.recovered("a disk was slow", fmt.Sprintf("the disk of node %d has recovered from a slowdown", node))
+	if t.recovering && latency.percent <= abnormalPercent {
+		f.recovered("a disk was slow", d.diskName(node)+" has recovered from a slowdown")
 	}
 	return f
 }

@@ -43,11 +43,13 @@ func (k *Kind) UnmarshalText(text []byte) error {
 
 // Forecast is the finding of one detector.
 type Forecast struct {
-	Kind   Kind            `json:"kind"`
-	Node   metadata.NodeID `json:"node"`
-	Group  string          `json:"group,omitempty"`
-	Topic  string          `json:"topic,omitempty"`
-	Firing bool            `json:"firing"`
+	Kind  Kind            `json:"kind"`
+	Node  metadata.NodeID `json:"node"`
+	Group string          `json:"group,omitempty"`
+	Topic string          `json:"topic,omitempty"`
+	// LogDir is the path of the data directory, if the node has several.
+	LogDir string `json:"log_dir,omitempty"`
+	Firing bool   `json:"firing"`
 	// ETAMillis is the time until the failure, or -1 if none is forecast.
 	ETAMillis int64 `json:"eta_ms"`
 	// Headline replaces the description of the alert once the failure has happened or the signs

@@ -56,13 +56,14 @@ type Predictor struct {
 	started  bool
 	observed time.Duration // uptime at the start of the current window
 
+	dirs     []directory // at least one; as in Sample.Dirs after the first Observe
 	space    spaceForecaster
 	lag      lagForecaster
-	disk     diskDetector
 	links    linkDetector
 	ioErrors incidentDetector
 	crashes  incidentDetector
 
+	slowLevel  int64
 	errorCount int64
 	burstEnd   time.Duration // uptime from which an I/O error is a new incident
 	scores     Scores
@@ -70,7 +71,7 @@ type Predictor struct {
 
 // New returns a Predictor without history.
 func New(cfg Config) *Predictor {
-	p := &Predictor{cfg: cfg, disk: diskDetector{slowLevel: DefaultSlowDiskPercent}}
+	p := &Predictor{cfg: cfg, dirs: make([]directory, 1), slowLevel: DefaultSlowDiskPercent}
 	for kind := range p.scores {
 		p.scores[kind] = NoScore
 	}
@@ -81,12 +82,22 @@ func New(cfg Config) *Predictor {
 func (p *Predictor) SetThresholds(t Thresholds) { p.cfg.Thresholds = t }
 
 // SetSlowDiskPercent replaces the level of SlowDisk from the next window on.
-func (p *Predictor) SetSlowDiskPercent(percent int64) { p.disk.slowLevel = percent }
+func (p *Predictor) SetSlowDiskPercent(percent int64) { p.slowLevel = percent }
 
 // SetDiskFull keeps the forecast of disk space true between two windows. It reports whether
-// the forecast has changed.
+// the forecast has changed. It is for a node with one data directory; see SetFullDirs.
 func (p *Predictor) SetDiskFull(full bool) (changed bool) {
-	changed, p.space.full = p.space.full != full, full
+	return p.dirs[0].space.setFull(full)
+}
+
+// SetFullDirs is like SetDiskFull for all data directories of a sample.
+func (p *Predictor) SetFullDirs(s *telemetry.Sample) (changed bool) {
+	if len(s.Dirs) <= 1 {
+		return p.SetDiskFull(s.Disk.Full)
+	}
+	for i := range min(len(s.Dirs), len(p.dirs)) {
+		changed = p.dirs[i].space.setFull(s.Dirs[i].Full) || changed
+	}
 	return changed
 }
 
@@ -110,9 +121,16 @@ func (p *Predictor) Observe(in Input) {
 		p.ioErrors.add()
 	}
 	p.errorCount = errorCount
-	p.scores[DiskFull] = p.space.observe(w, s, t[DiskFull])
+	dirs := dirsOf(s)
+	p.matchDirs(dirs)
+	p.scores[DiskFull] = p.space.observe(w, s.Partitions, dirs, p.dirs, t[DiskFull])
 	p.scores[RetentionLoss] = p.lag.observe(w, s, in.Commits, t[RetentionLoss])
-	p.scores[SlowDisk] = p.disk.observe(w, &s.Disk, in.Peers, t[SlowDisk])
+	p.scores[SlowDisk] = NoScore
+	for i := range dirs {
+		if dirs[i].Failure == "" {
+			p.scores[SlowDisk] = max(p.scores[SlowDisk], p.dirs[i].disk.observe(w, &dirs[i], in.Peers, t[SlowDisk], p.slowLevel))
+		}
+	}
 	p.scores[SlowLink] = p.links.observe(w, p.cfg.Node, in, t[SlowLink])
 	p.scores[IOErrors] = p.ioErrors.observe(t[IOErrors])
 	p.scores[Restarts] = p.crashes.observe(t[Restarts])
@@ -126,14 +144,20 @@ func (p *Predictor) Scores() Scores { return p.scores }
 
 // Summary returns what the node tells its peers.
 func (p *Predictor) Summary() Summary {
-	return Summary{Node: p.cfg.Node, Disk: p.disk.latency.recentPercent(), BestLink: p.links.best}
+	var percents []int64
+	for i := range p.dirs {
+		if percent := p.dirs[i].disk.latency.recentPercent(); percent > 0 {
+			percents = append(percents, percent)
+		}
+	}
+	return Summary{Node: p.cfg.Node, Disk: lowerMedian(percents), BestLink: p.links.best}
 }
 
 // Firing reports whether there is a warning of a kind.
 func (p *Predictor) Firing(kind Kind) bool {
 	return [Kinds]bool{
-		DiskFull: p.space.trigger.firing, RetentionLoss: p.lag.firing,
-		SlowDisk: p.disk.trigger.firing, SlowLink: p.links.anyLink.firing,
+		DiskFull: p.anyDir(func(d *directory) bool { return d.space.trigger.firing }), RetentionLoss: p.lag.firing,
+		SlowDisk: p.anyDir(func(d *directory) bool { return d.disk.trigger.firing }), SlowLink: p.links.anyLink.firing,
 		IOErrors: p.ioErrors.trigger.firing, Restarts: p.crashes.trigger.firing,
 	}[kind]
 }
@@ -141,10 +165,20 @@ func (p *Predictor) Firing(kind Kind) bool {
 // SlowDisk reports whether the disk has been many times slower than expected for a few windows.
 // That is a measurement and no prediction: the slowdown may be brief, so it does not count as Degraded.
 func (p *Predictor) SlowDisk() (Forecast, bool) {
-	if !p.disk.slow.firing {
-		return Forecast{}, false
+	if slow := p.SlowDisks(); len(slow) > 0 {
+		return slow[0], true
 	}
-	return p.disk.forecast(p.cfg.Node, &p.disk.slow), true
+	return Forecast{}, false
+}
+
+// SlowDisks is like SlowDisk, with a forecast for each slow data directory.
+func (p *Predictor) SlowDisks() (slow []Forecast) {
+	for i := range p.dirs {
+		if d := &p.dirs[i]; d.disk.slow.firing {
+			slow = append(slow, d.latencyForecast(p.cfg.Node, &d.disk.slow))
+		}
+	}
+	return slow
 }
 
 // Degraded reports whether another node would be a better leader. A single slow link
@@ -156,9 +190,18 @@ func (p *Predictor) Degraded() bool {
 // Forecasts returns what each detector has found, whether or not it is firing.
 func (p *Predictor) Forecasts() []Forecast {
 	node := p.cfg.Node
-	all := p.space.describe(node, p.cfg.Window)
+	var all []Forecast
+	for i := range p.dirs {
+		d := &p.dirs[i]
+		for _, f := range d.space.describe(d.diskName(node), p.cfg.Window) {
+			f.LogDir = d.path
+			all = append(all, f)
+		}
+	}
 	all = append(all, p.lag.describe(p.cfg.Window)...)
-	all = append(all, p.disk.describe(node)...)
+	for i := range p.dirs {
+		all = append(all, p.dirs[i].describeLatency(node)...)
+	}
 	all = append(all, p.links.describe(node)...)
 	all = append(all, p.ioErrors.describe(IOErrors, node, p.cfg.Window)...)
 	all = append(all, p.crashes.describe(Restarts, node, p.cfg.Window)...)

@@ -2,31 +2,60 @@ package predict
 
 import (
 	"encoding/binary"
-	"fmt"
 	"maps"
+	"slices"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// spaceForecaster forecasts when the disk reaches its reserve. It projects each log under
-// its retention limits. Compacted logs and all other files follow their net growth.
+// spaceForecaster forecasts when each data directory reaches its reserve. It projects each log
+// under its retention limits. Compacted logs and all other files follow their net growth.
+//
+// The rates of the logs and the write history belong to the node, so they stay valid when a
+// replica moves to another directory.
 type spaceForecaster struct {
-	logs       map[logKey]*logRate
-	round      int64
-	other      steadyRate
-	history    writeHistory
-	otherBytes int64
-	totalBytes int64
-	trigger    Trigger
-	full       bool // now, which may be later than the latest forecast
+	logs    map[logKey]*logRate
+	round   int64
+	history writeHistory
+	moving  bool // a replica was moving between directories at the end of the last window
+}
+
+// dirSpace is the forecast of one directory.
+type dirSpace struct {
+	other   steadyRate
+	trigger Trigger
+	full    bool // now, which may be later than the latest forecast
+
+	// The latest measurement. totalBytes is 0 before the first.
+	otherBytes, totalBytes   int64
+	replicas, futureReplicas int
 
 	// The latest forecast.
 	eta, usableBytes, writeRate int64
 	growthBytes                 int64 // over span
 	wasFull                     bool
 	fastestTopic                string
+}
+
+// dirLogs is the tracked logs of a directory in one window.
+type dirLogs struct {
+	models          []logModel
+	size, writeRate int64
+
+	topic, fastestTopic     string
+	topicGrowth, mostGrowth int64
+}
+
+// add takes the logs in the order of their topics.
+func (l *dirLogs) add(topic string, m logModel) {
+	l.models, l.writeRate, l.size = append(l.models, m), min(l.writeRate+m.rate, maxValue), l.size+m.size
+	if topic != l.topic {
+		l.topic, l.topicGrowth = topic, 0
+	}
+	if l.topicGrowth += m.sizeAt(slowMemory) - m.size; l.topicGrowth > l.mostGrowth {
+		l.fastestTopic, l.mostGrowth = topic, l.topicGrowth
+	}
 }
 
 // logKey abbreviates a topic id, which is random, and a partition index.
@@ -42,33 +71,48 @@ type logRate struct {
 	round         int64 // in which the log was last seen; 0 if it was restored
 }
 
-func (f *spaceForecaster) observe(w window, s *telemetry.Sample, t Threshold) int64 {
-	f.eta, f.full, f.wasFull = NoScore, s.Disk.Full, s.Disk.Full
-	if s.Disk.TotalBytes > 0 {
-		models := f.measure(w, s)
-		f.eta = firstWindow(func(t int64) bool { return f.growth(models, t) >= f.usableBytes })
-		f.growthBytes = f.growth(models, f.span())
+// observe returns the score of the directory that fills first. dirs and states correspond.
+func (f *spaceForecaster) observe(w window, partitions []telemetry.Partition, dirs []telemetry.Dir, states []directory, t Threshold) int64 {
+	var logs []dirLogs
+	if slices.ContainsFunc(dirs, func(d telemetry.Dir) bool { return d.TotalBytes > 0 }) {
+		logs = f.measureLogs(w, partitions, len(dirs))
 	}
-	f.trigger.Observe(f.eta, t)
-	return f.eta
+	score, wasMoving := int64(NoScore), f.moving
+	f.moving = false
+	for i := range dirs {
+		dir, d := &dirs[i], &states[i].space
+		d.eta, d.full, d.wasFull = NoScore, dir.Full, dir.Full
+		f.moving = f.moving || dir.FutureReplicas > 0
+		if dir.TotalBytes > 0 {
+			d.measure(w, dir, &logs[i], wasMoving)
+			d.eta = firstWindow(func(t int64) bool { return d.growth(logs[i].models, t) >= d.usableBytes })
+			d.growthBytes = d.growth(logs[i].models, d.span())
+			if score == NoScore || d.eta < score {
+				score = d.eta
+			}
+		}
+		d.trigger.Observe(d.eta, t)
+	}
+	return score
+}
+
+func (d *dirSpace) setFull(full bool) (changed bool) {
+	changed, d.full = d.full != full, full
+	return changed
 }
 
 // span is the number of windows that the latest forecast covers.
-func (f *spaceForecaster) span() int64 { return max(min(f.eta, horizon), 1) }
+func (d *dirSpace) span() int64 { return max(min(d.eta, horizon), 1) }
 
 // minTrackedBytes keeps nearly empty logs from costing memory. They count as other files.
 const minTrackedBytes = 256
 
-func (f *spaceForecaster) measure(w window, s *telemetry.Sample) (models []logModel) {
+// measureLogs returns the logs of each directory.
+func (f *spaceForecaster) measureLogs(w window, partitions []telemetry.Partition, dirs int) []dirLogs {
 	f.round++
-	f.writeRate, f.fastestTopic = 0, ""
-	// Only changes of otherBytes matter. It ignores the total, which shrinks on pooled
-	// storage when other volumes grow.
-	otherBytes := -s.Disk.FreeBytes
-	var topic string
-	var topicGrowth, mostGrowth, written int64
-	for i := range s.Partitions {
-		p := &s.Partitions[i]
+	logs, written := make([]dirLogs, dirs), int64(0)
+	for i := range partitions {
+		p := &partitions[i]
 		if p.Compacted || max(p.SizeBytes, p.AppendedBytes) < minTrackedBytes {
 			continue
 		}
@@ -77,26 +121,32 @@ func (f *spaceForecaster) measure(w window, s *telemetry.Sample) (models []logMo
 		if m.history = &f.history; m.maxAge >= 0 {
 			written += bytes
 		}
-		models, f.writeRate, otherBytes = append(models, m), min(f.writeRate+m.rate, maxValue), otherBytes-p.SizeBytes
-		if p.Topic != topic {
-			topic, topicGrowth = p.Topic, 0
-		}
-		if topicGrowth += m.sizeAt(slowMemory) - m.size; topicGrowth > mostGrowth {
-			f.fastestTopic, mostGrowth = topic, topicGrowth
-		}
+		logs[p.Dir].add(p.Topic, m)
 	}
 	f.history.add(written)
 	if f.round > warmup { // by now the logs with restored rates are open
 		maps.DeleteFunc(f.logs, func(_ logKey, l *logRate) bool { return l.round != f.round })
 	}
-	if enlarged := s.Disk.TotalBytes-f.totalBytes > f.totalBytes/4; f.round > 1 && !enlarged {
-		f.other.observe(w.perWindow(otherBytes - f.otherBytes))
+	return logs
+}
+
+// measure takes the space of a directory. wasMoving says whether any replica of the node was
+// moving when the window began.
+func (d *dirSpace) measure(w window, dir *telemetry.Dir, logs *dirLogs, wasMoving bool) {
+	// Only changes of otherBytes matter. It ignores the total, which shrinks on pooled
+	// storage when other volumes grow.
+	otherBytes := -dir.FreeBytes - logs.size
+	enlarged := dir.TotalBytes-d.totalBytes > d.totalBytes/4
+	// The copy of a moving replica and its leftover original are not growth that continues.
+	moved := dir.FutureReplicas+d.futureReplicas > 0 || wasMoving && dir.Replicas < d.replicas
+	if d.totalBytes > 0 && !enlarged && !moved {
+		d.other.observe(w.perWindow(otherBytes - d.otherBytes))
 	}
-	f.otherBytes, f.totalBytes, f.usableBytes = otherBytes, s.Disk.TotalBytes, max(s.Disk.FreeBytes-s.Disk.ReserveBytes, 0)
-	if s.Disk.Full { // it takes no writes until it has more space than the reserve
-		f.usableBytes = 0
+	d.otherBytes, d.totalBytes, d.replicas, d.futureReplicas = otherBytes, dir.TotalBytes, dir.Replicas, dir.FutureReplicas
+	d.writeRate, d.fastestTopic, d.usableBytes = logs.writeRate, logs.fastestTopic, max(dir.FreeBytes-dir.ReserveBytes, 0)
+	if dir.Full { // it takes no writes until it has more space than the reserve
+		d.usableBytes = 0
 	}
-	return models
 }
 
 // appended returns the rate at which a log is written, and the bytes of this window.
@@ -139,44 +189,44 @@ func diskModel(w window, p *telemetry.Partition, rate int64) logModel {
 }
 
 // growth returns how many more bytes are in use after t windows.
-func (f *spaceForecaster) growth(models []logModel, t int64) int64 {
-	bytes := mulDiv(f.other.sustained(), t, unit)
+func (d *dirSpace) growth(models []logModel, t int64) int64 {
+	bytes := mulDiv(d.other.sustained(), t, unit)
 	for i := range models {
 		bytes = min(bytes+models[i].sizeAt(t)-models[i].size, maxValue)
 	}
 	return bytes
 }
 
-func (f *spaceForecaster) describe(node metadata.NodeID, window time.Duration) []Forecast {
-	if f.round == 0 || f.eta == NoScore || f.other.count < warmup && !f.trigger.firing {
+func (d *dirSpace) describe(diskName string, window time.Duration) []Forecast {
+	if d.totalBytes == 0 || d.eta == NoScore || d.other.count < warmup && !d.trigger.firing {
 		return nil
 	}
 	evidence := []Evidence{
-		{"usable space", formatBytes(f.usableBytes) + " of " + formatBytes(f.totalBytes)},
-		{"log writes", formatBytes(perSecond(f.writeRate, window)) + "/s"},
-		{"growth of compacted logs and other files", formatBytes(perSecond(f.other.sustained(), window)) + "/s"},
-		{"net growth after retention", formatBytes(max(f.growthBytes, 0)) + " in " + formatWindows(f.span(), window)},
+		{"usable space", formatBytes(d.usableBytes) + " of " + formatBytes(d.totalBytes)},
+		{"log writes", formatBytes(perSecond(d.writeRate, window)) + "/s"},
+		{"growth of compacted logs and other files", formatBytes(perSecond(d.other.sustained(), window)) + "/s"},
+		{"net growth after retention", formatBytes(max(d.growthBytes, 0)) + " in " + formatWindows(d.span(), window)},
 	}
-	if f.fastestTopic != "" {
-		evidence = append(evidence, Evidence{"fastest growing topic", f.fastestTopic})
+	if d.fastestTopic != "" {
+		evidence = append(evidence, Evidence{"fastest growing topic", d.fastestTopic})
 	}
-	subject := fmt.Sprintf("the disk of node %d ", node)
+	subject := diskName + " "
 	forecast := Forecast{
-		Kind: DiskFull, Firing: f.trigger.firing, ETAMillis: etaMillis(f.eta, window), Evidence: evidence,
-		Cause:    subject + "will be full in about " + formatWindows(f.eta, window),
+		Kind: DiskFull, Firing: d.trigger.firing, ETAMillis: etaMillis(d.eta, window), Evidence: evidence,
+		Cause:    subject + "will be full in about " + formatWindows(d.eta, window),
 		NextStep: "lower retention.ms or retention.bytes, add space, or add a node and run `pawl cluster rebalance`",
 	}
-	if f.eta == Never {
+	if d.eta == Never {
 		forecast.Cause = subject + "will not fill within " + formatWindows(horizon, window) + " at the current rate"
 	}
 	switch {
-	case f.full || f.eta == 0 && !f.wasFull:
+	case d.full || d.eta == 0 && !d.wasFull:
 		forecast.Headline, forecast.Cause, forecast.ETAMillis = "a disk is full", subject+"is full", 0
-		evidence[0].Value = "none of " + formatBytes(f.totalBytes)
-	case f.eta == 0:
+		evidence[0].Value = "none of " + formatBytes(d.totalBytes)
+	case d.eta == 0:
 		forecast.ETAMillis, forecast.Evidence = -1, evidence[1:]
 		forecast.recovered("a disk was full", subject+"has space again")
-	case f.trigger.recovering:
+	case d.trigger.recovering:
 		forecast.recovered("a disk was filling up", forecast.Cause)
 	}
 	return []Forecast{forecast}

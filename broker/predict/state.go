@@ -12,10 +12,12 @@ import (
 )
 
 // The saved state is a sequence of varints, in the order of stateCodec.predictor. It stays
-// below 64 KiB. The history store adds the checksum.
+// below 64 KiB, plus 1 KiB for each data directory after the first. The history store adds the
+// checksum.
 const (
 	stateVersion = 1
 	maxSavedLogs = 600
+	maxSavedDirs = 64
 )
 
 var errState = errors.New("saved prediction state is malformed or of an unknown version")
@@ -62,17 +64,43 @@ func (c *stateCodec) value(v, least, most int64) int64 {
 func (c *stateCodec) predictor(p *Predictor) {
 	c.value(stateVersion, stateVersion, stateVersion)
 	window := c.value(int64(p.cfg.Window), 1, maxValue)
-	for _, t := range []*Trigger{&p.space.trigger, &p.disk.trigger, &p.links.anyLink, &p.links.allLinks, &p.ioErrors.trigger, &p.crashes.trigger} {
+	first := &p.dirs[0]
+	for _, t := range []*Trigger{&first.space.trigger, &first.disk.trigger, &p.links.anyLink, &p.links.allLinks, &p.ioErrors.trigger, &p.crashes.trigger} {
 		c.trigger(t)
 	}
 	for _, d := range []*incidentDetector{&p.ioErrors, &p.crashes} {
 		d.recent, d.longTerm = c.value(d.recent, 0, maxValue), c.value(d.longTerm, 0, maxValue)
 	}
-	c.baseline(&p.disk.latency.baseline)
+	c.baseline(&first.disk.latency.baseline)
 	c.links(&p.links)
+	c.steadyRate(&first.space.other)
 	c.space(&p.space)
+	c.furtherDirs(p)
 	if window != int64(p.cfg.Window) { // the rates are per window
 		p.space = spaceForecaster{}
+		for i := range p.dirs {
+			p.dirs[i].space = dirSpace{}
+		}
+	}
+}
+
+// furtherDirs visits the directories after the first. The state of a node with one directory ends
+// before them, so that it is the same in releases that know no others.
+func (c *stateCodec) furtherDirs(p *Predictor) {
+	if c.reading && len(c.data) == 0 || !c.reading && len(p.dirs) == 1 {
+		return
+	}
+	n := c.value(int64(min(len(p.dirs)-1, maxSavedDirs)), 1, maxSavedDirs)
+	if c.reading {
+		p.dirs = append(p.dirs, make([]directory, n)...)
+	}
+	for i := range n {
+		d := &p.dirs[i+1]
+		d.key = dirKey(c.value(int64(d.key), 0, maxValue))
+		c.trigger(&d.space.trigger)
+		c.trigger(&d.disk.trigger)
+		c.steadyRate(&d.space.other)
+		c.baseline(&d.disk.latency.baseline)
 	}
 }
 
@@ -100,11 +128,14 @@ func (c *stateCodec) links(d *linkDetector) {
 	}
 }
 
-func (c *stateCodec) space(f *spaceForecaster) {
-	c.rate(&f.other.rate)
-	for i, v := range f.other.blocks {
-		f.other.blocks[i] = c.value(v, -maxValue, maxValue)
+func (c *stateCodec) steadyRate(r *steadyRate) {
+	c.rate(&r.rate)
+	for i, v := range r.blocks {
+		r.blocks[i] = c.value(v, -maxValue, maxValue)
 	}
+}
+
+func (c *stateCodec) space(f *spaceForecaster) {
 	c.history(&f.history)
 	keys := slices.Sorted(maps.Keys(f.logs))
 	slices.SortStableFunc(keys, func(a, b logKey) int { return cmp.Compare(f.logs[b].slow, f.logs[a].slow) })

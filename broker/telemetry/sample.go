@@ -114,6 +114,10 @@ type Dir struct {
 	Replicas       int   // open replicas
 	FutureReplicas int   // replicas that are moving here, or wait to
 	SizeBytes      int64 // of the open replicas' logs
+
+	// The directory's shares of Disk.Commits and Disk.AppendBytes.
+	Commits     Histogram
+	AppendBytes int64
 }
 
 // Disk is the state of the data volume.
@@ -135,7 +139,7 @@ type Disk struct {
 	// MetadataSyncs has the latency of the small synced writes of the metadata log.
 	MetadataSyncs Histogram
 
-	// Failed disk jobs, by cause. A failed write or sync stops the node instead.
+	// Failed disk jobs, by cause. A failed write or sync stops the node or takes its directory offline instead.
 	IOErrors, CorruptionErrors, NoSpaceErrors int64
 }
 

@@ -21,10 +21,12 @@ type Disk struct {
 	dirs     []dirTimes // by job.Dir
 }
 
-// dirTimes has the outstanding appends of one directory.
+// dirTimes has the outstanding appends and the counters of one directory.
 type dirTimes struct {
-	appends    startTimes
-	lastAppend clock.Instant // when it completed
+	appends     startTimes
+	lastAppend  clock.Instant // when it completed
+	commits     telemetry.Histogram
+	appendBytes int64
 }
 
 func (m *Disk) dir(index job.Dir) *dirTimes {
@@ -68,9 +70,12 @@ func (m *Disk) appended(d *dirTimes, j *job.Append, start, now clock.Instant) {
 	m.counters.Appends.Observe(now.Sub(start))
 	for _, b := range j.Batches {
 		m.counters.AppendBytes += int64(len(b))
+		d.appendBytes += int64(len(b))
 	}
 	if start >= d.lastAppend || now.Sub(d.lastAppend) > groupGap {
-		m.counters.Commits.Observe(now.Sub(max(start, d.lastAppend)))
+		service := now.Sub(max(start, d.lastAppend))
+		m.counters.Commits.Observe(service)
+		d.commits.Observe(service)
 	}
 	d.lastAppend = now
 }
@@ -90,6 +95,13 @@ func (m *Disk) Failed(err error) {
 
 // Sample sets s.Disk to the counters.
 func (m *Disk) Sample(s *telemetry.Sample) { s.Disk = m.counters }
+
+// SampleDirs sets the counters of each directory.
+func (m *Disk) SampleDirs(dirs []telemetry.Dir) {
+	for i := range min(len(dirs), len(m.dirs)) {
+		dirs[i].Commits, dirs[i].AppendBytes = m.dirs[i].commits, m.dirs[i].appendBytes
+	}
+}
 
 // startTimes is a FIFO queue that reuses its memory.
 type startTimes struct {

@@ -72,6 +72,22 @@ func TestCommitGroupsExcludeQueueing(t *testing.T) {
 	}
 }
 
+func TestCommitsAreCountedPerDirectory(t *testing.T) {
+	var m Disk
+	j := job.Append{Write: storage.Write{Batches: []record.Batch{make([]byte, 100)}}}
+	m.Submitted(j, 10*ms)
+	m.Submitted(job.In(1, j), 10*ms)
+	m.Done(&job.Result{Job: j, Dir: 1}, 12*ms)
+	m.Done(&job.Result{Job: j}, 19*ms)
+	dirs := make([]telemetry.Dir, 3)
+	m.SampleDirs(dirs)
+	wantHistogram(t, "first directory", dirs[0].Commits, 1, 9)
+	wantHistogram(t, "second directory", dirs[1].Commits, 1, 2)
+	if dirs[1].AppendBytes != 100 || dirs[2].AppendBytes != 0 {
+		t.Errorf("directories are %+v", dirs)
+	}
+}
+
 func TestRoundTripsExcludeLongPollsAndBackoff(t *testing.T) {
 	var m Peers
 	fetch := &wire.Request{Body: &kmsg.FetchRequest{SessionEpoch: 1}, Peer: 2}

@@ -1,0 +1,66 @@
+package predict
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
+)
+
+// directory has the detectors of one data directory.
+type directory struct {
+	key   dirKey // unused for the node's first directory
+	path  string // empty if it is the node's only one
+	space dirSpace
+	disk  diskDetector
+}
+
+// dirKey abbreviates a directory id, which is random.
+type dirKey int64
+
+// dirsOf returns the directories of a sample. A node's only one is described by Sample.Disk.
+func dirsOf(s *telemetry.Sample) []telemetry.Dir {
+	if len(s.Dirs) > 1 {
+		return s.Dirs
+	}
+	d := &s.Disk
+	return []telemetry.Dir{{
+		TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes, ReserveBytes: d.ReserveBytes, Full: d.Full, Commits: d.Commits, AppendBytes: d.AppendBytes,
+	}}
+}
+
+// matchDirs gives p.dirs the order of dirs, which may have changed in a restart. It forgets
+// the directories that are offline or gone, and so ends their warnings.
+func (p *Predictor) matchDirs(dirs []telemetry.Dir) {
+	known := p.dirs[1:]
+	p.dirs = append(make([]directory, 0, len(dirs)), p.dirs[0])
+	p.dirs[0].path = dirs[0].Path
+	for i := range dirs[1:] {
+		dir := &dirs[i+1]
+		d := directory{key: dirKey(binary.BigEndian.Uint64(dir.ID[8:]) % maxValue)}
+		if j := slices.IndexFunc(known, func(k directory) bool { return k.key == d.key }); j >= 0 && dir.Failure == "" {
+			d = known[j]
+		}
+		d.path = dir.Path
+		p.dirs = append(p.dirs, d)
+	}
+}
+
+// diskName names the directory's disk in a forecast.
+func (d *directory) diskName(node metadata.NodeID) string {
+	if d.path == "" {
+		return fmt.Sprintf("the disk of node %d", node)
+	}
+	return fmt.Sprintf("the disk of %s on node %d", d.path, node)
+}
+
+func (p *Predictor) anyDir(holds func(*directory) bool) bool {
+	for i := range p.dirs {
+		if holds(&p.dirs[i]) {
+			return true
+		}
+	}
+	return false
+}
