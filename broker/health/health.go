@@ -49,6 +49,9 @@ func (r Resource) Name() string {
 type Problem struct {
 	Kind Kind `json:"kind"`
 	Resource
+	// LogDir is the data directory concerned, if the node has several: its path, or else its id. It
+	// is not part of the Resource, since all releases must agree on the keys of alerts.
+	LogDir   string   `json:"logDir,omitempty"`
 	Severity Severity `json:"severity,omitempty"`
 	Text     string   `json:"text"` // what is wrong
 	Cause    string   `json:"cause,omitempty"`
@@ -103,6 +106,20 @@ type Node struct {
 	// ReportedAt is when its last report arrived, or 0. Series has that report's values.
 	ReportedAt int64            `json:"reportedAt,omitempty"`
 	Series     map[string]int64 `json:"series,omitempty"`
+	// LogDirs is empty for a node with one data directory. The first holds the metadata log.
+	LogDirs []LogDir `json:"logDirs,omitempty"`
+}
+
+// LogDir is a data directory of a node that has several.
+type LogDir struct {
+	ID      string `json:"id,omitempty"`   // empty if it could not be read
+	Path    string `json:"path,omitempty"` // empty until the node has reported
+	Offline bool   `json:"offline,omitempty"`
+	Failure string `json:"failure,omitempty"` // why it is offline, if known
+	Full    bool   `json:"full,omitempty"`
+	Stalled bool   `json:"stalled,omitempty"` // writes have stopped completing
+	// Replicas counts the open replicas as of the node's report, or the offline ones.
+	Replicas int `json:"replicas"`
 }
 
 // Status is one node's view of the whole cluster. It is immutable.

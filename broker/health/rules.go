@@ -26,6 +26,7 @@ const (
 	NoLeader           Kind = "no-leader"
 	UnderMinISR        Kind = "under-min-isr"
 	DiskFull           Kind = "disk-full"
+	LogDirOffline      Kind = "log-dir-offline"
 	Corruption         Kind = "corruption"
 	ReplicaDiverged    Kind = "replica-diverged"
 	VoterSilent        Kind = "voter-silent"
@@ -73,6 +74,8 @@ func DefaultRules() []Rule {
 		{Kind: NoLeader, Severity: Critical, ForMs: 30 * second, Doc: "a partition has no leader"},
 		{Kind: UnderMinISR, Severity: Critical, ForMs: 30 * second, Doc: "a partition has fewer in-sync replicas than min.insync.replicas"},
 		{Kind: DiskFull, Severity: Critical, Doc: "a node has no space for produced records"},
+		// The wait lets the node's report, which has the cause, catch up with the metadata.
+		{Kind: LogDirOffline, Severity: Critical, ForMs: 10 * second, Doc: "a data directory has failed, and its replicas are offline"},
 		{Kind: Corruption, Severity: Critical, Doc: "a replica is corrupt or unreadable"},
 		{Kind: ReplicaDiverged, Severity: Critical, Doc: "a follower has committed records that its leader lacks"},
 		{Kind: VoterSilent, ForMs: minute, Doc: "a voter of the metadata quorum is unreachable"},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -35,7 +36,7 @@ func healthCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "health", Short: "Check the health of a cluster", Args: cli.Positional(),
 		Long: `Print the causes of a cluster's problems with their next steps, and then list the problems, most severe first: no active controller, offline partitions,
-partitions under min ISR, full disks, corruption, unreachable voters, fenced brokers and under-replicated partitions.
+partitions under min ISR, full disks, offline data directories, corruption, unreachable voters, fenced brokers and under-replicated partitions.
 Exits with 1 if there are any. Notices, such as low disk space, predictions and a pending upgrade, do not change the exit code.
 One responsive broker in --brokers is enough, even without a quorum.`,
 		Example: "  pawl cluster health --json",
@@ -73,7 +74,8 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 		}
 	}
 	if r.brokers = len(s.brokers); status.Controller >= 0 {
-		r.Notices = append(r.Notices, s.featureLevels(ctx, client).notices()...)
+		severalDirs := slices.ContainsFunc(status.Nodes, func(n health.Node) bool { return len(n.LogDirs) > 1 })
+		r.Notices = append(r.Notices, s.featureLevels(ctx, client).notices(severalDirs)...)
 	}
 	return r, nil
 }

@@ -29,9 +29,9 @@ func deriveHealth(ctx context.Context, client *kgo.Client, admin *kadm.Client) (
 	if err != nil {
 		return nil, err
 	}
-	s.fullDisks = probe.FullDisks(ctx, client, s.unfenced())
+	s.fullDisks, s.offlineDirs = probe.FaultyDirs(ctx, client, s.unfenced())
 	return &healthReport{
-		Problems: append([]problem{}, s.problems(least, time.Now())...), Notices: s.featureLevels(ctx, client).notices(),
+		Problems: append([]problem{}, s.problems(least, time.Now())...), Notices: s.featureLevels(ctx, client).notices(false),
 		brokers: len(s.brokers), partitions: len(s.partitions),
 	}, nil
 }
@@ -107,6 +107,9 @@ func (s *state) problems(least map[string]int, now time.Time) (found []problem) 
 	}
 	for _, d := range s.fullDisks {
 		found = append(found, problem{Kind: health.DiskFull, Resource: health.Resource{Node: &d.Node}, Text: d.String()})
+	}
+	for _, d := range s.offlineDirs {
+		found = append(found, problem{Kind: health.LogDirOffline, Resource: health.Resource{Node: &d.Node}, LogDir: d.Dir, Text: d.String()})
 	}
 	if s.quorum != nil {
 		for _, m := range s.quorum.voters {

@@ -23,14 +23,15 @@ import (
 // state is a cluster's description. It is assembled from several requests, so it may be
 // inconsistent if the cluster changed meanwhile.
 type state struct {
-	id         string
-	controller int32 // -1 if there is none
-	brokers    []broker
-	partitions []kadm.PartitionDetail // sorted by topic and index
-	topics     int
-	moving     kadm.ListPartitionReassignmentsResponses
-	quorum     *quorum          // nil if the broker does not serve DescribeQuorum
-	fullDisks  []probe.FullDisk // set by health only
+	id          string
+	controller  int32 // -1 if there is none
+	brokers     []broker
+	partitions  []kadm.PartitionDetail // sorted by topic and index
+	topics      int
+	moving      kadm.ListPartitionReassignmentsResponses
+	quorum      *quorum            // nil if the broker does not serve DescribeQuorum
+	fullDisks   []probe.FullDisk   // set by health only
+	offlineDirs []probe.OfflineDir // likewise
 }
 
 // broker is a node as clients see it.

@@ -172,8 +172,9 @@ func (s *state) featureLevels(ctx context.Context, client *kgo.Client) featureLe
 	return levels
 }
 
-// notices returns a notice if a broker supports a higher level than the cluster's.
-func (l featureLevels) notices() []problem {
+// notices returns a notice if a broker supports a higher level than the cluster's. severalDirs
+// says that a node is known to have more than one data directory.
+func (l featureLevels) notices(severalDirs bool) []problem {
 	newest := l.finalized
 	for _, level := range l.supported {
 		newest = max(newest, level)
@@ -184,6 +185,8 @@ func (l featureLevels) notices() []problem {
 	text := fmt.Sprintf("upgrade pending from %s %d to %d", metadata.FeatureName, l.finalized, newest)
 	if l.finalized < metadata.LevelCleanup {
 		text += ", so retention and compaction are off"
+	} else if severalDirs && l.finalized < metadata.LevelLogDirs {
+		text += ", so only the first data directory of a node gets replicas"
 	}
 	return []problem{{Kind: upgradePending, Text: text + ": see pawl cluster upgrade --dry-run"}}
 }

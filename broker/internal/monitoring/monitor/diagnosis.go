@@ -16,6 +16,7 @@ type diagnosis struct {
 	onNode   map[nodeFault]bool
 	corrupt  map[replicaID]bool
 	diverged map[replicaID]bool
+	dirs     map[metadata.NodeID]dirList // of the nodes that have several
 }
 
 // findings is the problems of one kind.
@@ -41,13 +42,21 @@ type replicaID struct {
 
 func diagnose(v *view, limit int) *diagnosis {
 	d := &diagnosis{view: v, limit: limit, byKind: map[health.Kind]*findings{}, onNode: map[nodeFault]bool{}, corrupt: map[replicaID]bool{},
-		diverged: map[replicaID]bool{}}
+		diverged: map[replicaID]bool{}, dirs: map[metadata.NodeID]dirList{}}
 	for _, r := range v.rules {
 		d.byKind[r.Kind] = &findings{}
 	}
 	d.add(quorumProblems(v)...)
 	for b := range v.Image.Brokers() {
-		d.add(nodeProblems(v, b)...)
+		if dirs := v.logDirs(b); dirs != nil {
+			d.dirs[b.Node] = dirs
+			d.add(dirs.problems(b.Node)...)
+		} else if v.diskFull(b.Node) {
+			d.add(fullDisk(v, b.Node))
+		}
+		if b.Fenced {
+			d.add(fencedNode(v, b.Node))
+		}
 		if r := v.report(b.Node); r != nil {
 			d.add(r.Problems...)
 			d.omitted += r.Omitted

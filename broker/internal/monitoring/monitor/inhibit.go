@@ -29,6 +29,10 @@ func (d *diagnosis) inhibitor(a *health.Alert) string {
 	case a.Kind == health.VoterSilent || !d.reachable(node) && (d.exchanges() || d.fenced(node)):
 		return cmp.Or(noController, d.nodeAlert(nodeFault{health.NodeFenced, node}))
 	case a.Kind == health.DiskLow || a.Kind == health.DiskFilling || a.Kind == health.CompactionFailing:
+		// The alert has its first problem, and those of full directories come last.
+		if a.LogDir != "" && !isFull(d.dirs[node].status(), a.LogDir) {
+			return ""
+		}
 		return d.nodeAlert(nodeFault{health.DiskFull, node})
 	}
 	return ""

@@ -46,11 +46,7 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 		add(health.UncleanElection, "acknowledged records may have been lost", "the node became leader of a partition without being in sync",
 			"find the partition in the event timeline, and tell its users")
 	}
-	if d, percent := &v.Disk, v.rule(health.DiskLow).Threshold; d.FreeBytes*100 < d.TotalBytes*percent {
-		add(health.DiskLow, fmt.Sprintf("%d%% of the disk is free (%d MiB), below %d%%", d.FreeBytes*100/d.TotalBytes, d.FreeBytes>>20, percent),
-			fmt.Sprintf("partitions use %d of %d MiB", v.Replicas.SizeBytes>>20, d.TotalBytes>>20),
-			"add space, lower a topic's retention, or run pawl cluster rebalance")
-	}
+	problems = append(problems, lowDisks(v)...)
 	if age := v.Transactions.OldestOpen; int64(age/time.Second) > v.rule(health.LongTransaction).Threshold {
 		add(health.LongTransaction, fmt.Sprintf("a transaction has blocked read_committed consumers for %v", age.Round(time.Second)),
 			"neither its producer nor its coordinator has ended it", "run pawl txn find-hanging")
@@ -75,6 +71,32 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	}
 	for _, p := range host.Problems {
 		add(p.Kind, p.Text, p.Cause, p.NextStep)
+	}
+	return problems
+}
+
+func lowDisks(v *view) (problems []health.Problem) {
+	dirs, percent := v.Dirs, v.rule(health.DiskLow).Threshold
+	if len(dirs) <= 1 {
+		dirs = []telemetry.Dir{{TotalBytes: v.Disk.TotalBytes, FreeBytes: v.Disk.FreeBytes, SizeBytes: v.Replicas.SizeBytes}}
+	}
+	for i := range dirs {
+		d := &dirs[i]
+		if d.FreeBytes*100 >= d.TotalBytes*percent {
+			continue
+		}
+		p := health.Problem{
+			Kind: health.DiskLow, Resource: nodeResource(v.Node), LogDir: clipTo(d.Path, maxPathBytes),
+			Cause:    fmt.Sprintf("partitions use %d of %d MiB", d.SizeBytes>>20, d.TotalBytes>>20),
+			NextStep: "add space, lower a topic's retention, or run pawl cluster rebalance",
+		}
+		disk := "the disk"
+		if p.LogDir != "" {
+			disk += " of " + p.LogDir
+			p.NextStep = "add space, lower a topic's retention, move replicas to another directory, or run pawl cluster rebalance"
+		}
+		p.Text = fmt.Sprintf("%d%% of %s is free (%d MiB), below %d%%", d.FreeBytes*100/d.TotalBytes, disk, d.FreeBytes>>20, percent)
+		problems = append(problems, p)
 	}
 	return problems
 }

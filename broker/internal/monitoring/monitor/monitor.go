@@ -197,10 +197,10 @@ func (m *Monitor) observe(v *view, in Input, commits []groupCommits) {
 	m.own = report{
 		Connected: v.connected(), Stalled: v.Disk.Stalled, DiskFull: v.Disk.Full, DataDir: m.cfg.DataDir,
 		Values: m.series.measure(&v.Sample, lag, m.host.Connections),
-		Events: m.rebalances.observe(v.Groups), Abstention: v.abstention,
+		Events: m.rebalances.observe(v.Groups), Abstention: v.abstention, Dirs: reportDirs(v.Dirs),
 	}
 	warnings := m.predictions.observe(v, commits, &m.own)
-	m.own.setProblems(slices.Concat(m.checks.run(v, &m.host), lagging, warnings))
+	m.own.setProblems(fullDirsLast(slices.Concat(m.checks.run(v, &m.host), lagging, warnings), m.own.Dirs))
 	if v.controller == v.Node {
 		m.own.SilentVoters = silentVoters(v)
 	}
@@ -266,6 +266,9 @@ func (m *Monitor) status(v *view, found *diagnosis) *health.Status {
 		Node: int32(v.Node), At: v.WallMillis, Controller: int32(v.controller), Notifier: m.election.Notifier(),
 		Partial: !v.exchanges(), Ready: ready(v, m.disconnectedAt, m.cfg.Interval), Nodes: v.nodes(), Partitions: v.Image.PartitionCount(),
 		Omitted: found.omitted, Alerts: m.alerts.Alerts(), Silences: v.silences, Rules: v.rules,
+	}
+	for i := range s.Nodes {
+		s.Nodes[i].LogDirs = found.dirs[metadata.NodeID(s.Nodes[i].ID)].status()
 	}
 	s.Quorum = uint64(v.quorumID)
 	s.Problems, s.Notices = found.lists()

@@ -242,6 +242,7 @@ func TestRulesAreCompleteAndDocumented(t *testing.T) {
 // FuzzPayload uses the same bytes as a peer's report, the host's report and the saved state.
 func FuzzPayload(f *testing.F) {
 	f.Add([]byte(`{"values":[1,-5],"problems":[{"kind":"corruption","node":3},{"kind":"future"}],"events":[{"kind":"x"}],"silentVoters":[{}]}`))
+	f.Add([]byte(`{"dirs":[{"offline":true,"replicas":-1},{"id":"x","full":true},{"id":"x"}]}`))
 	f.Add([]byte(`{"commits":[{"topic":"orders","partitions":[0,1],"offsets":[1]}]}`))
 	f.Add([]byte(`{"at":1000000060000,"log":[{"kind":"future","state":"firing","version":9}],"ballot":{"claims":true,"follows":{"node":7}}}`))
 	f.Fuzz(func(t *testing.T, payload []byte) {

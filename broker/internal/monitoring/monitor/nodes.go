@@ -89,41 +89,48 @@ func silentVoters(v *view) (problems []health.Problem) {
 	return problems
 }
 
-func nodeProblems(v *view, b *metadata.Broker) (problems []health.Problem) {
-	if v.diskFull(b.Node) {
-		p := health.Problem{
-			Kind: health.DiskFull, Resource: nodeResource(b.Node), Text: fmt.Sprintf("disk full on node %d", b.Node),
-			Cause: "free space has reached pawl.disk.reserve.bytes; the node is in no topic's ISR, so no produce request depends on it",
-			NextStep: "add space, lower a topic's retention.ms or retention.bytes, or use pawl topic trim or pawl topic delete; " +
-				"writes then resume by themselves; if pawl.disk.max.bytes is the limit, adding space means raising it and restarting the node",
-		}
-		if n := rejectingPartitions(v.Image, b.Node); n > 0 {
-			p.AffectsClients = true
-			p.Cause = fmt.Sprintf("free space has reached pawl.disk.reserve.bytes, so produce requests are rejected where the node is in the ISR (partitions: %d)", n)
-		}
-		if r := v.report(b.Node); r != nil && r.DataDir != "" {
-			p.Text += " (" + r.DataDir + ")"
-		}
-		problems = append(problems, p)
+func fencedNode(v *view, node metadata.NodeID) health.Problem {
+	cause, next := whyAbsent(v, node)
+	return health.Problem{
+		Kind: health.NodeFenced, Resource: nodeResource(node), Text: "the broker is down or cannot reach the controller", Cause: cause, NextStep: next,
 	}
-	if b.Fenced {
-		cause, next := whyAbsent(v, b.Node)
-		problems = append(problems, health.Problem{
-			Kind: health.NodeFenced, Resource: nodeResource(b.Node), Text: "the broker is down or cannot reach the controller", Cause: cause, NextStep: next,
-		})
+}
+
+const freeSpaceAdvice = "add space, lower a topic's retention.ms or retention.bytes, or use pawl topic trim or pawl topic delete; " +
+	"writes then resume by themselves; if pawl.disk.max.bytes is the limit, adding space means raising it and restarting the node"
+
+// fullDisk is for a node with one data directory.
+func fullDisk(v *view, node metadata.NodeID) health.Problem {
+	p := health.Problem{
+		Kind: health.DiskFull, Resource: nodeResource(node), Text: fmt.Sprintf("disk full on node %d", node),
+		Cause:    "free space has reached pawl.disk.reserve.bytes; the node is in no topic's ISR, so no produce request depends on it",
+		NextStep: freeSpaceAdvice,
 	}
-	return problems
+	if n := rejectingPartitions(v.Image, node); n > 0 {
+		p.AffectsClients = true
+		p.Cause = fmt.Sprintf("free space has reached pawl.disk.reserve.bytes, so produce requests are rejected where the node is in the ISR (partitions: %d)", n)
+	}
+	if r := v.report(node); r != nil && r.DataDir != "" {
+		p.Text += " (" + r.DataDir + ")"
+	}
+	return p
 }
 
 // rejectingPartitions counts the partitions that take no records while a node's disk is full.
-// Internal topics may use the reserve.
 func rejectingPartitions(m metadata.Image, node metadata.NodeID) (n int) {
 	for p := range m.PartitionsOf(node) {
-		if t, ok := m.TopicByID(p.Topic); ok && !metadata.IsInternal(t.Name) && slices.Contains(p.ISR, node) {
+		if rejectsWhenFull(m, p, node) {
 			n++
 		}
 	}
 	return n
+}
+
+// rejectsWhenFull reports whether p takes no records while its replica on a node has no space.
+// Internal topics may use the reserve.
+func rejectsWhenFull(m metadata.Image, p *metadata.Partition, node metadata.NodeID) bool {
+	t, ok := m.TopicByID(p.Topic)
+	return ok && !metadata.IsInternal(t.Name) && slices.Contains(p.ISR, node)
 }
 
 // whyAbsent explains why the controller does not hear from a node.
@@ -134,6 +141,9 @@ func whyAbsent(v *view, node metadata.NodeID) (cause, next string) {
 	case !registered && slices.Contains(v.Quorum.Voters, node):
 		return fmt.Sprintf("node %d is not registered, but still a voter", node), fmt.Sprintf("start it, or run pawl cluster voters remove %d", node)
 	case r != nil && r.Stalled:
+		if i := slices.IndexFunc(r.Dirs, func(d health.LogDir) bool { return d.Stalled }); i >= 0 {
+			return fmt.Sprintf("the disk of %s on node %d has stopped completing writes, which holds up the whole node", r.Dirs[i].Path, node), "check that disk"
+		}
 		return fmt.Sprintf("the disk of node %d has stopped completing writes", node), "check that disk"
 	case p != nil && p.down:
 		return fmt.Sprintf("node %d is not running", node), "start it; " + replacementAdvice(v, node)

@@ -52,7 +52,7 @@ func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata
 	})
 	f, fault := d.byKind[kind], nodeFault{}
 	for _, node := range missing {
-		own := replicaFault(d, replicaID{node, t.Name, p.Index})
+		own := replicaFault(d, replicaID{node, t.Name, p.Index}, p)
 		if own.kind == "" && d.corrupt[replicaID{p.Leader, t.Name, p.Index}] { // a follower cannot copy past the damage
 			own = nodeFault{health.Corruption, p.Leader}
 		}
@@ -69,21 +69,35 @@ func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata
 		return
 	}
 	problem := health.Problem{Kind: kind, Resource: health.Resource{Topic: t.Name, Partition: new(p.Index)}, AffectsClients: kind != health.UnderReplicated}
-	problem.Cause, problem.NextStep = describeFault(d.view, fault)
+	problem.Cause, problem.NextStep = describeFault(d, fault, p)
 	switch kind {
 	case health.NoLeader:
 		problem.Text = fmt.Sprintf("the partition is offline; its replicas are %s", list(p.Replicas))
 		const elect = "accept data loss with pawl cluster elect TOPIC PARTITION --unclean"
-		absent := slices.DeleteFunc(slices.Clone(p.ELR), func(n metadata.NodeID) bool { return !d.fenced(n) })
-		if present := slices.DeleteFunc(slices.Clone(p.Restarted), d.fenced); len(present) == 1 && len(absent) > 0 {
+		offline := func(n metadata.NodeID) bool { return d.Image.Offline(n, p) }
+		unavailable := func(n metadata.NodeID) bool { return d.fenced(n) || offline(n) }
+		absent := slices.DeleteFunc(slices.Clone(p.ELR), func(n metadata.NodeID) bool { return !unavailable(n) })
+		if present := slices.DeleteFunc(slices.Clone(p.Restarted), unavailable); len(present) == 1 && len(absent) > 0 {
 			problem.Cause = fmt.Sprintf("node %d has restarted, and its log must be compared with that of another eligible replica (%s)", present[0], list(absent))
-			problem.NextStep = fmt.Sprintf("start one of those nodes; otherwise node %d is elected after pawl.recovery.wait.ms, or at once by pawl cluster elect %s %d --unclean",
-				present[0], t.Name, p.Index)
+			restore := "start one of those nodes"
+			if slices.ContainsFunc(absent, offline) {
+				restore = "start one of those nodes with the data directory that holds its replica"
+			}
+			problem.NextStep = fmt.Sprintf("%s; otherwise node %d is elected after pawl.recovery.wait.ms, or at once by pawl cluster elect %s %d --unclean",
+				restore, present[0], t.Name, p.Index)
 		} else if len(present) > 1 {
 			problem.Cause, problem.NextStep = "the controller is comparing the logs of the restarted replicas", "if this lasts, check their disks"
 		} else if eligible := slices.Concat(p.ISR, p.ELR); len(eligible) > 0 {
 			problem.Cause = fmt.Sprintf("every replica with all committed records (%s) is unavailable", list(eligible))
 			problem.NextStep = "restore one of those nodes, or " + elect
+			if i := slices.IndexFunc(eligible, offline); i >= 0 {
+				where := d.describeOfflineDir(eligible[i], p)
+				if problem.Cause += "; " + where + ", and holds one of them"; len(eligible) == 1 {
+					problem.Cause = where + ", and holds the last replica with all committed records"
+				}
+				problem.NextStep = fmt.Sprintf("restore that directory and restart node %d, or %s, which elects another replica or else starts the partition empty",
+					eligible[i], elect)
+			}
 		} else if fault.kind == "" {
 			problem.Cause = "the replicas are running, but each may have lost committed records, as when its disk was replaced"
 			problem.NextStep = elect
@@ -97,7 +111,8 @@ func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata
 }
 
 // replicaFault returns what keeps a replica out of the ISR, if that is known.
-func replicaFault(d *diagnosis, r replicaID) nodeFault {
+func replicaFault(d *diagnosis, r replicaID, p *metadata.Partition) nodeFault {
+	dir := d.dirs[r.node].holding(d.Image, r.node, p)
 	switch {
 	case d.corrupt[r]:
 		return nodeFault{health.Corruption, r.node}
@@ -105,25 +120,38 @@ func replicaFault(d *diagnosis, r replicaID) nodeFault {
 		return nodeFault{health.ReplicaDiverged, r.node}
 	case d.fenced(r.node):
 		return nodeFault{health.NodeFenced, r.node}
-	case d.onNode[nodeFault{health.DiskFull, r.node}]:
+	case d.Image.Offline(r.node, p) || dir != nil && dir.Offline:
+		if dir == nil {
+			return nodeFault{dirGone, r.node}
+		}
+		return nodeFault{health.LogDirOffline, r.node}
+	case d.onNode[nodeFault{health.DiskFull, r.node}] && (dir == nil || dir.Full):
 		return nodeFault{health.DiskFull, r.node}
 	}
 	return nodeFault{}
 }
 
-func describeFault(v *view, f nodeFault) (cause, next string) {
+// describeFault says how a fault affects the node's replica of p.
+func describeFault(d *diagnosis, f nodeFault, p *metadata.Partition) (cause, next string) {
 	switch f.kind {
 	case health.Corruption:
 		return fmt.Sprintf("the replica on node %d is corrupt", f.node), "see the corruption problem of that node"
 	case health.ReplicaDiverged:
 		return fmt.Sprintf("the replica on node %d has committed records that the leader lacks", f.node), "see the replica-diverged problem of that node"
+	case health.LogDirOffline:
+		return d.describeOfflineDir(f.node, p), "see the log-dir-offline problem of that node"
+	case dirGone:
+		return d.describeOfflineDir(f.node, p), "wait for the node to copy the replica into another directory"
 	case health.DiskFull:
+		if dir := d.dirs[f.node].holding(d.Image, f.node, p); dir != nil {
+			return fmt.Sprintf("data directory %s of node %d is full", dir.name(), f.node), "free space in that directory"
+		}
 		return fmt.Sprintf("the disk of node %d is full", f.node), "free space on that node"
 	case health.NodeFenced:
-		if _, ok := v.Image.Broker(f.node); !ok {
+		if _, ok := d.Image.Broker(f.node); !ok {
 			return fmt.Sprintf("node %d is not registered", f.node), fmt.Sprintf("add a node if the others are too few, and run pawl cluster drain %d", f.node)
 		}
-		return whyAbsent(v, f.node)
+		return whyAbsent(d.view, f.node)
 	}
 	return "a follower is catching up or cannot keep up", "if this lasts, check its disk, its network and the replication throttles"
 }

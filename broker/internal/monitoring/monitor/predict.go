@@ -47,14 +47,14 @@ func (p *predictions) observe(v *view, commits []groupCommits, own *report) []he
 		p.predictor.SetSlowDiskPercent(min(v.rule(health.DiskSlow).Threshold, predict.Never/2))
 		p.predictor.Observe(predictorInput(v, commits))
 	}
-	if p.predictor.SetDiskFull(v.Disk.Full) || due {
+	if p.predictor.SetFullDirs(&v.Sample) || due {
 		p.report, p.warnings = predictionReport{p.predictor.Summary(), p.predictor.Forecasts()}, nil
 		for _, f := range p.report.Forecasts {
 			if f.Firing {
 				p.warnings = append(p.warnings, warning(v, health.Kind(f.Kind.String()), f))
 			}
 		}
-		if f, slow := p.predictor.SlowDisk(); slow {
+		for _, f := range p.predictor.SlowDisks() {
 			p.warnings = append(p.warnings, warning(v, health.DiskSlow, f))
 		}
 	}
@@ -64,7 +64,7 @@ func (p *predictions) observe(v *view, commits []groupCommits, own *report) []he
 
 func warning(v *view, kind health.Kind, f predict.Forecast) health.Problem {
 	problem := health.Problem{Kind: kind, Resource: nodeResource(f.Node), Text: cmp.Or(f.Headline, v.rule(kind).Doc), Cause: f.Cause, NextStep: f.NextStep}
-	problem.Group, problem.Topic = f.Group, f.Topic
+	problem.Group, problem.Topic, problem.LogDir = f.Group, f.Topic, clipTo(f.LogDir, maxPathBytes)
 	for _, e := range f.Evidence {
 		problem.Evidence = append(problem.Evidence, e.Name+": "+e.Value)
 	}

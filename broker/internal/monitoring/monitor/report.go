@@ -15,6 +15,7 @@ const (
 	maxReportBytes     = 1 << 20
 	maxReportedPerKind = 50
 	maxNameBytes       = 255
+	maxPathBytes       = 1024 // also of a failure, which may contain paths
 )
 
 // report is the payload of a wire.HealthReport. Receivers ignore unknown fields.
@@ -24,6 +25,10 @@ type report struct {
 	DiskFull  bool    `json:"diskFull,omitempty"`
 	DataDir   string  `json:"dataDir,omitempty"`
 	Values    []int64 `json:"values"` // as in health.Row
+
+	// Dirs is empty for a node with one data directory. Stalled and DiskFull are set if they hold
+	// for any of them.
+	Dirs []health.LogDir `json:"dirs,omitempty"`
 
 	Abstention *abstention `json:"abstention,omitempty"`
 
@@ -59,7 +64,7 @@ func (r report) encode(maxBytes int) []byte {
 		if len(payload) <= maxBytes {
 			return payload
 		}
-		if !halve(&r.Commits) && !halve(&r.Forecasts) && !halve(&r.Events) && !halve(&r.Log) && !halve(&r.Problems) {
+		if !halve(&r.Commits) && !halve(&r.Forecasts) && !halve(&r.Events) && !halve(&r.Log) && !halve(&r.Problems) && !halve(&r.Dirs) {
 			return nil
 		}
 	}
@@ -83,8 +88,10 @@ func decodeReport(payload []byte) *report {
 }
 
 // clip bounds a client's text, and makes it survive JSON unchanged.
-func clip(text string) string {
-	return strings.ToValidUTF8(text[:min(len(text), maxNameBytes)], "?")
+func clip(text string) string { return clipTo(text, maxNameBytes) }
+
+func clipTo(text string, maxBytes int) string {
+	return strings.ToValidUTF8(text[:min(len(text), maxBytes)], "?")
 }
 
 func nodeResource(node metadata.NodeID) health.Resource {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -55,16 +56,29 @@ func (d FullDisk) String() string {
 		"if pawl.disk.max.bytes is the limit, adding space means raising it and restarting the node", d.Node, d.Dir)
 }
 
-// FullDisks returns the full disks of those nodes that respond within Timeout.
-func FullDisks(ctx context.Context, client *kgo.Client, nodes []int32) (full []FullDisk) {
+// OfflineDir is a data directory that has failed.
+type OfflineDir struct {
+	Node int32
+	Dir  string
+}
+
+// String describes the problem and the remedies.
+func (d OfflineDir) String() string {
+	return fmt.Sprintf("data directory %s of node %d is offline: repair or replace the disk, or remove it from log.dirs, and restart the node", d.Dir, d.Node)
+}
+
+// FaultyDirs returns the full and the offline data directories of those nodes that respond within Timeout.
+func FaultyDirs(ctx context.Context, client *kgo.Client, nodes []int32) (full []FullDisk, offline []OfflineDir) {
 	for _, r := range DescribeDisks(ctx, client, nodes, nil) {
 		for _, dir := range r.Response.Dirs {
-			if isFull(dir) {
+			if dir.ErrorCode == kerr.KafkaStorageError.Code {
+				offline = append(offline, OfflineDir{r.Node, dir.Dir})
+			} else if isFull(dir) {
 				full = append(full, FullDisk{r.Node, dir.Dir})
 			}
 		}
 	}
-	return full
+	return full, offline
 }
 
 // Disks are the data directories of several nodes.

@@ -1,0 +1,215 @@
+package monitor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
+)
+
+// dirGone is the fault of a replica whose directory was replaced or removed from log.dirs. It has
+// no rule and inhibits nothing, since removing a directory is a way to end log-dir-offline.
+const dirGone health.Kind = "log-dir-gone"
+
+// logDir is what the image and a node's report say about one of its data directories.
+type logDir struct {
+	health.LogDir
+	id metadata.DirID // zero unless the image has the directory
+
+	// These count its replicas while it is offline or full.
+	rejecting   int // see rejectsWhenFull
+	unavailable int // of partitions that cannot serve acks=all without it
+	leaderless  int // of partitions that have no leader, and for which it is eligible
+}
+
+func (d *logDir) name() string { return cmp.Or(d.Path, d.ID) }
+
+// dirList is the directories of a node. The first holds the metadata log.
+type dirList []logDir
+
+// reportDirs returns the value of report.Dirs.
+func reportDirs(dirs []telemetry.Dir) (reported []health.LogDir) {
+	if len(dirs) <= 1 {
+		return nil
+	}
+	for i := range dirs {
+		d := &dirs[i]
+		r := health.LogDir{
+			Path: clipTo(d.Path, maxPathBytes), Offline: d.Failure != "", Failure: clipTo(d.Failure, maxPathBytes),
+			Full: d.Full, Stalled: d.Stalled, Replicas: d.Replicas,
+		}
+		if d.ID != (metadata.DirID{}) {
+			r.ID = d.ID.String()
+		}
+		reported = append(reported, r)
+	}
+	return reported
+}
+
+// lastDirs returns the directories in a node's last report, and whether that is recent.
+func (v *view) lastDirs(node metadata.NodeID) (dirs []health.LogDir, recent bool) {
+	if node == v.Node {
+		return reportDirs(v.Dirs), true
+	}
+	if p := v.peers.find(node); p != nil && p.report != nil {
+		return p.report.Dirs, v.peers.fresh(p, v.now)
+	}
+	return nil, false
+}
+
+// logDirs returns the directories of a node, or nil if it has only one. The image lacks their paths
+// and those whose id is unreadable, and is not updated without a controller. A node that is down
+// sends no report. So a directory is offline or full if either says so.
+func (v *view) logDirs(b *metadata.Broker) (dirs dirList) {
+	if recorded := v.Image.LogDirs(b.Node); recorded != nil {
+		current := b.Node != v.Node && !b.Fenced && v.connected() // as in diskFull
+		for _, d := range recorded.Dirs {
+			dirs = append(dirs, logDir{id: d.ID, LogDir: health.LogDir{ID: d.ID.String(), Offline: d.Offline, Full: d.Full && current}})
+		}
+	}
+	reported, recent := v.lastDirs(b.Node)
+	for _, r := range reported {
+		i := slices.IndexFunc(dirs, func(d logDir) bool { return r.ID != "" && d.ID == r.ID })
+		switch {
+		case i >= 0 && recent:
+			r.Offline, r.Full = r.Offline || dirs[i].Offline, r.Full || dirs[i].Full
+			dirs[i].LogDir = r
+		case i >= 0:
+			if dirs[i].Path = r.Path; dirs[i].Offline {
+				dirs[i].Failure = r.Failure
+			}
+		case recent:
+			dirs = append(dirs, logDir{LogDir: r})
+		}
+	}
+	if len(dirs) <= 1 {
+		return nil
+	}
+	dirs.count(v.Image, b.Node)
+	return dirs
+}
+
+// count visits the node's replicas, but only if a directory is offline or full.
+func (l dirList) count(m metadata.Image, node metadata.NodeID) {
+	faulty := false
+	for i := range l {
+		if faulty = faulty || l[i].Offline || l[i].Full; l[i].Offline {
+			l[i].Replicas, l[i].Full = 0, false
+		}
+	}
+	if !faulty {
+		return
+	}
+	for p := range m.PartitionsOf(node) {
+		switch d := l.holding(m, node, p); {
+		case d == nil:
+		case d.Offline:
+			d.Replicas++
+			if len(p.ISR) < m.EffectiveMinISR(p) || slices.Contains(p.ISR, node) {
+				d.unavailable++
+			}
+			if p.Leader == metadata.NoNode && slices.Contains(p.ELR, node) {
+				d.leaderless++
+			}
+		case d.Full && rejectsWhenFull(m, p, node):
+			d.rejecting++
+		}
+	}
+}
+
+// holding returns the directory of a node's replica, or nil if that is gone or l is empty. A
+// directory whose id is unreadable is taken for the missing one, as the node does.
+func (l dirList) holding(m metadata.Image, node metadata.NodeID, p *metadata.Partition) *logDir {
+	if len(l) == 0 {
+		return nil
+	}
+	id := m.AssignedDir(node, p.Topic, p.Index)
+	if id == (metadata.DirID{}) {
+		return &l[0]
+	}
+	var unreadable *logDir
+	for i := range l {
+		if d := &l[i]; d.id == id {
+			return d
+		} else if d.ID == "" && d.Offline && unreadable == nil {
+			unreadable = d
+		}
+	}
+	return unreadable
+}
+
+func (l dirList) status() (dirs []health.LogDir) {
+	for i := range l {
+		dirs = append(dirs, l[i].LogDir)
+	}
+	return dirs
+}
+
+func (l dirList) problems(node metadata.NodeID) (problems []health.Problem) {
+	for i := range l {
+		if d := &l[i]; d.Offline {
+			problems = append(problems, d.offlineProblem(node))
+		} else if d.Full {
+			problems = append(problems, d.fullProblem(node))
+		}
+	}
+	return problems
+}
+
+func (d *logDir) offlineProblem(node metadata.NodeID) health.Problem {
+	p := health.Problem{
+		Kind: health.LogDirOffline, Resource: nodeResource(node), LogDir: d.name(), AffectsClients: d.unavailable > 0,
+		Text:  fmt.Sprintf("data directory %s of node %d is offline (replicas: %d)", d.name(), node, d.Replicas),
+		Cause: cmp.Or(d.Failure, "a write or sync has failed; the node's log has the error"),
+		NextStep: fmt.Sprintf("repair or replace the disk and restart node %d, or remove the directory from log.dirs and restart it; "+
+			"lost replicas are then copied from their leaders", node),
+	}
+	if d.leaderless > 0 { // this alert inhibits no-leader
+		p.Text = fmt.Sprintf("data directory %s of node %d is offline (replicas: %d, partitions without a leader: %d)", d.name(), node, d.Replicas, d.leaderless)
+		p.NextStep += "; keep the disk, since the partitions without a leader may have no other complete replica"
+	}
+	return p
+}
+
+func (d *logDir) fullProblem(node metadata.NodeID) health.Problem {
+	p := health.Problem{
+		Kind: health.DiskFull, Resource: nodeResource(node), LogDir: d.name(), Text: fmt.Sprintf("disk full on node %d (%s)", node, d.name()),
+		Cause:    fmt.Sprintf("free space in %s has reached pawl.disk.reserve.bytes", d.name()),
+		NextStep: "move replicas to another directory, " + freeSpaceAdvice, AffectsClients: d.rejecting > 0,
+	}
+	if p.AffectsClients {
+		p.Cause += fmt.Sprintf(", so produce requests are rejected where its replicas are in the ISR (partitions: %d)", d.rejecting)
+	} else {
+		p.Cause += "; none of its replicas is in a topic's ISR, so no produce request depends on it"
+	}
+	return p
+}
+
+// describeOfflineDir says what has happened to the directory of an offline replica.
+func (d *diagnosis) describeOfflineDir(node metadata.NodeID, p *metadata.Partition) string {
+	if dir := d.dirs[node].holding(d.Image, node, p); dir != nil {
+		return fmt.Sprintf("data directory %s of node %d is offline", dir.name(), node)
+	}
+	return fmt.Sprintf("data directory %s of node %d is gone", d.Image.AssignedDir(node, p.Topic, p.Index), node)
+}
+
+func isFull(dirs []health.LogDir, path string) bool {
+	return slices.ContainsFunc(dirs, func(d health.LogDir) bool { return d.Full && d.Path == path })
+}
+
+// fullDirsLast moves the problems of full directories to the end. An alert then describes one that
+// disk-full does not explain, if it has any.
+func fullDirsLast(problems []health.Problem, dirs []health.LogDir) []health.Problem {
+	var last []health.Problem
+	first := slices.DeleteFunc(problems, func(p health.Problem) bool {
+		full := isFull(dirs, p.LogDir)
+		if full {
+			last = append(last, p)
+		}
+		return full
+	})
+	return append(first, last...)
+}
