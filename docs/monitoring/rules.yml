@@ -67,27 +67,37 @@ groups:
           summary: "{{ $labels.instance }} keeps losing its lease."
           description: "Compare pawl_heartbeat_duration_seconds with pawl.lease.ms."
 
-      - alert: PawlDiskFull
-        expr: pawl_disk_full == 1
+      - alert: PawlLogDirOffline
+        expr: pawl_log_dir_offline == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has a full disk and takes no produced records."
+          summary: "Data directory {{ $labels.log_dir }} on {{ $labels.instance }} is offline."
+          description: "Run pawl cluster health for the cause. Repair or replace the disk, or remove it from log.dirs, and restart the node."
+
+      # The next three rules fall back on the node's own series for releases without the log_dir label.
+      - alert: PawlDiskFull
+        expr: pawl_log_dir_full == 1 or ignoring (log_dir) pawl_disk_full == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a full disk{{ with $labels.log_dir }} ({{ . }}){{ end }}, which takes no produced records."
           description: "Delete topics, lower retention or add space. If pawl.disk.max.bytes is the limit, raise it and restart the node."
 
       - alert: PawlDiskLow
-        expr: pawl_disk_free_bytes / pawl_disk_size_bytes < 0.15 unless pawl_disk_full == 1
+        expr: |
+          (pawl_log_dir_free_bytes / pawl_log_dir_size_bytes < 0.15 unless pawl_log_dir_full == 1)
+          or ignoring (log_dir) (pawl_disk_free_bytes / pawl_disk_size_bytes < 0.15 unless pawl_disk_full == 1)
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk free."
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk{{ with $labels.log_dir }} ({{ . }}){{ end }} free."
           description: "Lower retention, add space or add a node."
 
       - alert: PawlDiskStalled
-        expr: kafka_log_logmanager_offlinelogdirectorycount > 0
+        expr: pawl_log_dir_stalled == 1 or (kafka_log_logmanager_offlinelogdirectorycount > 0 unless ignoring (log_dir) pawl_log_dir_stalled)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Writes on {{ $labels.instance }} do not complete."
+          summary: "Writes on {{ $labels.instance }}{{ with $labels.log_dir }} ({{ . }}){{ end }} do not complete."
           description: "Check the volume and the kernel log."
 
       - alert: PawlDiskSlow

@@ -40,6 +40,11 @@ var alertInputs = map[string][]input{
 		{"kafka_controller_controllerstats_uncleanleaderelections_total", "", "1+0", "1+0"},
 		{"process_start_time_seconds", "", "0+0", "1700+0"},
 	},
+	"PawlLogDirOffline": {
+		{"pawl_log_dir_offline", `log_dir="/b"`, "0+0", "1+0"},
+		{"pawl_log_dir_stalled", `log_dir="/b"`, "0+0", "0+0"},
+		{"kafka_log_logmanager_offlinelogdirectorycount", "", "0+0", "1+0"},
+	},
 	"PawlDiskSlow": {
 		{"pawl_storage_sync_duration_seconds_bucket", `le="0.524288"`, "0+1000", "0+900"},
 		{"pawl_storage_sync_duration_seconds_bucket", `le="0.262144"`, "0+999", "0+900"},
@@ -51,6 +56,16 @@ var alertInputs = map[string][]input{
 	},
 }
 
+// logDirInputs has further inputs, from a release that exports each data directory.
+var logDirInputs = map[string][]input{
+	"PawlDiskFull": {{"pawl_log_dir_full", `log_dir="/b"`, "0+0", "1+0"}, {"pawl_disk_full", "", "0+0", "1+0"}},
+	"PawlDiskLow": { // the node's own series are those of a smaller disk
+		{"pawl_log_dir_free_bytes", `log_dir="/b"`, "160+0", "140+0"}, {"pawl_log_dir_size_bytes", `log_dir="/b"`, "1000+0", "1000+0"},
+		{"pawl_disk_free_bytes", "", "50+0", "50+0"}, {"pawl_disk_size_bytes", "", "100+0", "100+0"},
+	},
+	"PawlDiskStalled": {{"pawl_log_dir_stalled", `log_dir="/b"`, "0+0", "1+0"}, {"kafka_log_logmanager_offlinelogdirectorycount", "", "0+0", "1+0"}},
+}
+
 func TestEachAlertFiresOnlyForItsFault(t *testing.T) {
 	rules := docsPath(t, "monitoring/rules.yml")
 	alerts := regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(readFile(t, rules), -1)
@@ -58,17 +73,23 @@ func TestEachAlertFiresOnlyForItsFault(t *testing.T) {
 		t.Errorf("%d alerts, but inputs for %d", len(alerts), len(alertInputs))
 	}
 	var tests []object
-	for _, match := range alerts {
+	add := func(alert string, inputs []input) {
 		var series []object
-		for _, in := range alertInputs[match[1]] {
+		for _, in := range inputs {
 			for job, values := range map[string]string{"pawl-healthy": in.healthy, "pawl-faulty": in.faulty} {
 				series = append(series, object{"series": fmt.Sprintf("%s{job=%q,%s}", in.metric, job, in.labels), "values": values + "x30"})
 			}
 		}
-		firing := object{"labels": fmt.Sprintf(`{alertname=%q,alertstate="firing",job="pawl-faulty"}`, match[1]), "value": 1}
+		firing := object{"labels": fmt.Sprintf(`{alertname=%q,alertstate="firing",job="pawl-faulty"}`, alert), "value": 1}
 		tests = append(tests, object{"interval": "1m", "input_series": series, "promql_expr_test": []object{
 			{"expr": "count by (alertname, alertstate, job) (ALERTS)", "eval_time": "30m", "exp_samples": []object{firing}},
 		}})
+	}
+	for _, match := range alerts {
+		add(match[1], alertInputs[match[1]])
+	}
+	for alert, inputs := range logDirInputs {
+		add(alert, inputs)
 	}
 	file := writeYAML(t, object{"rule_files": []string{rules}, "tests": tests})
 	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", file).CombinedOutput(); err != nil {

@@ -6,7 +6,7 @@ func writeDisk(w *writer, s *telemetry.Sample) {
 	d := &s.Disk
 	w.histogram("pawl_storage_sync_duration_seconds", "Duration of fsync and fdatasync calls. Kafka: LogFlushRateAndTimeMs.").buckets("", s.Host.Syncs)
 	w.histogram("pawl_storage_append_duration_seconds", "Time to queue, write and sync an append.").buckets("", d.Appends)
-	w.counter("pawl_storage_errors_total", "Failed disk operations. A failed write or sync stops the node instead.")
+	w.counter("pawl_storage_errors_total", "Failed disk operations. A failed write or sync stops the node or takes its directory offline instead.")
 	w.int(label("cause", "corruption"), d.CorruptionErrors)
 	w.int(label("cause", "io"), d.IOErrors)
 	w.int(label("cause", "no_space"), d.NoSpaceErrors)
@@ -14,7 +14,7 @@ func writeDisk(w *writer, s *telemetry.Sample) {
 	w.gauge("pawl_log_size_bytes", "Size of all replicas on this node.").int("", s.Replicas.SizeBytes)
 	w.gauge("pawl_corrupt_replicas", "Replicas that are offline or await repair because of corruption.").int("", int64(s.Replicas.Corrupt))
 	w.gauge("pawl_cleaner_running", "1 during a compaction pass.").int("", flag(s.Cleaner.Running))
-	w.gauge("kafka_log_logmanager_offlinelogdirectorycount", "1 if writes to the data directory have stopped completing.").int("", flag(d.Stalled))
+	writeLogDirs(w, s.Dirs)
 }
 
 func writeReplication(w *writer, s *telemetry.Sample) {

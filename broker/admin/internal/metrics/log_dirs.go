@@ -1,0 +1,30 @@
+package metrics
+
+import "github.com/pawlbroker/pawl/broker/telemetry"
+
+// writeLogDirs writes the series of each data directory. One whose space is unknown, as when it is
+// offline, has no series of its space.
+func writeLogDirs(w *writer, dirs []telemetry.Dir) {
+	const prefix = "pawl_log_dir_"
+	type dir = *telemetry.Dir
+	var all, measured rows[dir]
+	var unwritable int64
+	for i := range dirs {
+		d := &dirs[i]
+		l := label("log_dir", d.Path)
+		if all.add(l, d); d.TotalBytes > 0 {
+			measured.add(l, d)
+		}
+		unwritable += flag(d.Failure != "" || d.Stalled)
+	}
+	measured.write(w.gauge(prefix+"size_bytes", "Size of a data directory's volume, or pawl.disk.max.bytes if that is less."), func(d dir) int64 { return d.TotalBytes })
+	measured.write(w.gauge(prefix+"free_bytes", "Free space of a data directory, including the reserve."), func(d dir) int64 { return d.FreeBytes })
+	measured.write(w.gauge(prefix+"reserve_bytes", "Free space below which a data directory is full."), func(d dir) int64 { return d.ReserveBytes })
+	all.write(w.gauge(prefix+"offline", "1 if a data directory has failed."), func(d dir) int64 { return flag(d.Failure != "") })
+	all.write(w.gauge(prefix+"full", "1 if a data directory has reached its reserve."), func(d dir) int64 { return flag(d.Full) })
+	all.write(w.gauge(prefix+"stalled", "1 if writes to a data directory have stopped completing."), func(d dir) int64 { return flag(d.Stalled) })
+	all.write(w.gauge(prefix+"replicas", "Open replicas in a data directory."), func(d dir) int64 { return int64(d.Replicas) })
+	all.write(w.gauge(prefix+"future_replicas", "Replicas that are moving to a data directory, or wait to."), func(d dir) int64 { return int64(d.FutureReplicas) })
+	all.write(w.gauge(prefix+"log_bytes", "Size of the open replicas in a data directory."), func(d dir) int64 { return d.SizeBytes })
+	w.gauge("kafka_log_logmanager_offlinelogdirectorycount", "Data directories that are offline, or whose writes have stopped completing.").int("", unwritable)
+}
