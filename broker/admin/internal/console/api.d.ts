@@ -44,9 +44,25 @@ declare namespace API {
     voter: boolean;
     replicas: number;
     leaders: number;
+    /** These three are sums over the data directories that are online. */
     logBytes: number | null;
     diskTotalBytes: number | null;
     diskUsableBytes: number | null;
+    /** Empty if the node did not respond. */
+    logDirs: LogDir[];
+  }
+
+  interface LogDir {
+    path: string;
+    state: "online" | "full" | "stalled" | "offline";
+    /** Why it is offline. */
+    failure?: string;
+    replicas: number | null;
+    /** Replicas that are moving here, or wait to. */
+    futureReplicas: number;
+    logBytes: number | null;
+    totalBytes: number | null;
+    usableBytes: number | null;
   }
 
   interface Topic {
@@ -70,6 +86,8 @@ declare namespace API {
     leaderEpoch: number;
     replicas: number[];
     isr: number[];
+    /** Those whose data directory has failed or is gone. */
+    offlineReplicas: number[];
     startOffset: number | null;
     endOffset: number | null;
     sizeBytes: number | null;
@@ -170,6 +188,8 @@ declare namespace API {
 
   interface Problem extends Resource {
     kind: string;
+    /** The data directory concerned, if the node has several. */
+    logDir?: string;
     severity?: "critical" | "warning";
     text: string;
     cause?: string;
@@ -190,7 +210,13 @@ declare namespace API {
   interface Health {
     /** When the node evaluated it, or 0 if it has not. */
     at: number;
-    nodes: { id: number; reachable: boolean; series?: Record<string, number> }[];
+    nodes: {
+      id: number;
+      reachable: boolean;
+      series?: Record<string, number>;
+      /** Only for a node with several data directories. */
+      logDirs?: { id?: string; path?: string; offline?: boolean; failure?: string; full?: boolean; stalled?: boolean; replicas: number }[];
+    }[];
     /** Problems make the cluster unhealthy; notices do not. */
     problems: Problem[];
     notices: Problem[];
@@ -216,6 +242,7 @@ declare namespace API {
 
   interface Forecast extends Resource {
     kind: string;
+    logDir?: string;
     firing: boolean;
     /** Time until the failure, or -1 if none is forecast. */
     etaMs: number;

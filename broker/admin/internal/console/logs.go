@@ -107,7 +107,7 @@ func replicaSizes(r *request, partitions []*metadata.Partition) map[replica]int6
 		for _, dir := range resp.Dirs {
 			for _, t := range dir.Topics {
 				for _, entry := range t.Partitions {
-					if p, ok := r.partition(t.Topic, entry.Partition); ok {
+					if p, ok := r.partition(t.Topic, entry.Partition); ok && !entry.IsFuture {
 						sizes[replica{p, node}] = entry.Size
 					}
 				}

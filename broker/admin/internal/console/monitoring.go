@@ -65,6 +65,7 @@ type forecast struct {
 	Node      metadata.NodeID    `json:"node"`
 	Group     string             `json:"group,omitempty"`
 	Topic     string             `json:"topic,omitempty"`
+	LogDir    string             `json:"logDir,omitempty"`
 	Firing    bool               `json:"firing"`
 	ETAMillis int64              `json:"etaMs"`
 	Cause     string             `json:"cause"`
@@ -77,7 +78,7 @@ func listForecasts(r *request) (any, error) {
 	onlyFiring := r.query.bool("firing")
 	var firing, others []forecast
 	for _, f := range r.node.Forecasts() {
-		view := forecast{f.Kind, f.Node, f.Group, f.Topic, f.Firing, f.ETAMillis, f.Cause, f.NextStep, list(f.Evidence)}
+		view := forecast{f.Kind, f.Node, f.Group, f.Topic, f.LogDir, f.Firing, f.ETAMillis, f.Cause, f.NextStep, list(f.Evidence)}
 		switch {
 		case !r.mayDescribeBoth(f.Group, f.Topic):
 		case f.Firing:

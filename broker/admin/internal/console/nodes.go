@@ -61,6 +61,7 @@ type nodeSummary struct {
 	LogBytes        *int64          `json:"logBytes"`
 	DiskTotalBytes  *int64          `json:"diskTotalBytes"`
 	DiskUsableBytes *int64          `json:"diskUsableBytes"`
+	LogDirs         []logDirSummary `json:"logDirs"`
 }
 
 func listNodes(r *request) (any, error) {
@@ -81,24 +82,13 @@ func listNodes(r *request) (any, error) {
 				n.Leaders++
 			}
 		}
-		if resp := dirs[b.Node]; resp != nil && len(resp.Dirs) > 0 {
-			n.setStorage(&resp.Dirs[0])
+		if resp := dirs[b.Node]; resp != nil {
+			n.setStorage(resp.Dirs, monitoredDirs(r.node.ClusterHealth(), b.Node))
 		}
+		n.LogDirs = list(n.LogDirs)
 		nodes = append(nodes, n)
 	}
 	return nodes, nil
-}
-
-func (n *nodeSummary) setStorage(dir *kmsg.DescribeLogDirsResponseDir) {
-	if dir.TotalBytes > 0 {
-		n.DiskTotalBytes, n.DiskUsableBytes = &dir.TotalBytes, &dir.UsableBytes
-	}
-	n.LogBytes = new(int64)
-	for _, t := range dir.Topics {
-		for _, p := range t.Partitions {
-			*n.LogBytes += p.Size
-		}
-	}
 }
 
 func nodeState(r *request, b *metadata.Broker) string {

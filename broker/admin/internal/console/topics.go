@@ -20,14 +20,15 @@ type topicSummary struct {
 }
 
 type partitionSummary struct {
-	Partition   int32             `json:"partition"`
-	Leader      metadata.NodeID   `json:"leader"`
-	LeaderEpoch int32             `json:"leaderEpoch"`
-	Replicas    []metadata.NodeID `json:"replicas"`
-	ISR         []metadata.NodeID `json:"isr"`
-	StartOffset *int64            `json:"startOffset"`
-	EndOffset   *int64            `json:"endOffset"`
-	SizeBytes   *int64            `json:"sizeBytes"`
+	Partition       int32             `json:"partition"`
+	Leader          metadata.NodeID   `json:"leader"`
+	LeaderEpoch     int32             `json:"leaderEpoch"`
+	Replicas        []metadata.NodeID `json:"replicas"`
+	ISR             []metadata.NodeID `json:"isr"`
+	OfflineReplicas []metadata.NodeID `json:"offlineReplicas"`
+	StartOffset     *int64            `json:"startOffset"`
+	EndOffset       *int64            `json:"endOffset"`
+	SizeBytes       *int64            `json:"sizeBytes"`
 }
 
 func listTopics(r *request) (any, error) {
@@ -94,6 +95,7 @@ func listPartitions(r *request) (any, error) {
 	starts, ends := logBounds(r, selected.Items)
 	return mapPage(selected, func(p *metadata.Partition) partitionSummary {
 		return partitionSummary{Partition: p.Index, Leader: p.Leader, LeaderEpoch: int32(p.LeaderEpoch), Replicas: p.Replicas, ISR: list(p.ISR),
-			StartOffset: lookup(starts, p), EndOffset: lookup(ends, p), SizeBytes: lookup(sizes, replica{p, p.Leader})}
+			OfflineReplicas: list(offlineReplicas(r.image, p)),
+			StartOffset:     lookup(starts, p), EndOffset: lookup(ends, p), SizeBytes: lookup(sizes, replica{p, p.Leader})}
 	}), nil
 }

@@ -46,7 +46,7 @@ const tones = {
   good: ["online", "Stable", "CompleteCommit", "resolved"],
   info: ["Ongoing", "PrepareCommit", "copying", "controller"],
   warning: ["warning", "pending", "blocked", "cordoned", "stopping", "PreparingRebalance", "CompletingRebalance", "Reconciling", "Assigning", "PrepareAbort"],
-  critical: ["critical", "firing", "fenced", "unreachable", "disk full"],
+  critical: ["critical", "firing", "fenced", "unreachable", "disk full", "full", "stalled", "offline"],
 };
 
 /**

@@ -51,6 +51,12 @@ export function topicPage(view) {
   ];
 }
 
+/** @type {(partition: API.Partition, id: number) => HTMLElement} */
+function replicaBadge({ isr, offlineReplicas }, id) {
+  if (offlineReplicas.includes(id)) return badge(`${id} offline`, "critical");
+  return isr.includes(id) ? badge(String(id), "good") : badge(`${id} out of sync`, "critical");
+}
+
 /** @type {(view: View, name: string, path: string) => HTMLElement} */
 const partitionPanel = (view, name, path) => view.region(async (get) => {
   /** @type {API.Page<API.Partition>} */
@@ -58,7 +64,7 @@ const partitionPanel = (view, name, path) => view.region(async (get) => {
   return card("", table(page.items, "This page has no partitions.", [
     ["Partition", (p) => link("topic", { name, partition: p.partition }, String(p.partition))],
     ["Leader", (p) => nodeLink(p.leader)],
-    ["Replicas", (p) => inline(p.replicas.map((id) => (p.isr.includes(id) ? badge(String(id), "good") : badge(`${id} out of sync`, "critical"))))],
+    ["Replicas", (p) => inline(p.replicas.map((id) => replicaBadge(p, id)))],
     ["Leader epoch", (p) => p.leaderEpoch, "number"],
     ["Start offset", (p) => count(p.startOffset), "number"],
     ["End offset", (p) => count(p.endOffset), "number"],
