@@ -28,3 +28,15 @@ func writeLogDirs(w *writer, dirs []telemetry.Dir) {
 	all.write(w.gauge(prefix+"log_bytes", "Size of the open replicas in a data directory."), func(d dir) int64 { return d.SizeBytes })
 	w.gauge("kafka_log_logmanager_offlinelogdirectorycount", "Data directories that are offline, or whose writes have stopped completing.").int("", unwritable)
 }
+
+// replicasInLostDirs counts the local replicas whose directory has failed or is gone. They are
+// closed, so Sample.Replicas lacks them.
+func replicasInLostDirs(s *telemetry.Sample) (n int64) {
+	if s.Image.LogDirs(s.Node) == nil {
+		return 0
+	}
+	for p := range s.Image.PartitionsOf(s.Node) {
+		n += flag(s.Image.Offline(s.Node, p))
+	}
+	return n
+}

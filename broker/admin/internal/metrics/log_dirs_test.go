@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
@@ -37,5 +38,27 @@ func TestLogDirs(t *testing.T) {
 	}
 	if strings.Contains(text.String(), `free_bytes{log_dir="/failed"}`) {
 		t.Error("an offline directory has free space")
+	}
+}
+
+func TestOfflineReplicasIncludeThoseOfFailedDirs(t *testing.T) {
+	topic, failed, self := metadata.TopicID{15: 9}, metadata.DirID{15: 2}, []metadata.NodeID{1}
+	image, _, err := metadata.Apply(metadata.Image{}, metadata.Image{}.Offset()+1, []metadata.Record{
+		&metadata.SetFeatureLevel{Level: metadata.LevelLogDirs},
+		&metadata.RegisterBroker{Node: 1, Epoch: 1, Host: "h", Port: 1},
+		&metadata.AddTopic{ID: topic, Name: "t"},
+		&metadata.Partition{Topic: topic, Replicas: self, ISR: self, Leader: 1},
+		&metadata.Partition{Topic: topic, Index: 1, Replicas: self, ELR: self, Leader: metadata.NoNode},
+		&metadata.LogDirs{Node: 1, Dirs: []metadata.LogDir{{ID: metadata.DirID{15: 1}}, {ID: failed, Offline: true}}},
+		&metadata.ReplicaDir{Node: 1, Topic: topic, Index: 1, Dir: failed},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var text strings.Builder
+	w := &writer{out: bufio.NewWriter(&text)}
+	writeReplication(w, &telemetry.Sample{Node: 1, Image: image, Replicas: telemetry.Replicas{Offline: 2}})
+	if w.out.Flush(); !strings.Contains(text.String(), "_offlinereplicacount 3\n") {
+		t.Error(text.String())
 	}
 }

@@ -22,7 +22,7 @@ func writeReplication(w *writer, s *telemetry.Sample) {
 	r := &s.Replicas
 	w.gauge(prefix+"partitioncount", "Replicas on this node.").int("", int64(r.Count))
 	w.gauge(prefix+"leadercount", "Partitions that this node leads.").int("", int64(r.Leaders))
-	w.gauge(prefix+"offlinereplicacount", "Offline replicas on this node.").int("", int64(r.Offline))
+	w.gauge(prefix+"offlinereplicacount", "Offline replicas on this node.").int("", int64(r.Offline)+replicasInLostDirs(s))
 	w.gauge(prefix+"underreplicatedpartitions", "Led partitions with replicas that are not in sync.").int("", int64(r.UnderReplicated))
 	w.gauge(prefix+"atminisrpartitioncount", "Led partitions with exactly min.insync.replicas in sync.").int("", int64(r.AtMinISR))
 	w.gauge(prefix+"underminisrpartitioncount", "Led partitions with fewer than min.insync.replicas in sync.").int("", int64(r.UnderMinISR))
