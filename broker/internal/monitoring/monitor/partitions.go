@@ -73,41 +73,46 @@ func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata
 	switch kind {
 	case health.NoLeader:
 		problem.Text = fmt.Sprintf("the partition is offline; its replicas are %s", list(p.Replicas))
-		const elect = "accept data loss with pawl cluster elect TOPIC PARTITION --unclean"
-		offline := func(n metadata.NodeID) bool { return d.Image.Offline(n, p) }
-		unavailable := func(n metadata.NodeID) bool { return d.fenced(n) || offline(n) }
-		absent := slices.DeleteFunc(slices.Clone(p.ELR), func(n metadata.NodeID) bool { return !unavailable(n) })
-		if present := slices.DeleteFunc(slices.Clone(p.Restarted), unavailable); len(present) == 1 && len(absent) > 0 {
-			problem.Cause = fmt.Sprintf("node %d has restarted, and its log must be compared with that of another eligible replica (%s)", present[0], list(absent))
-			restore := "start one of those nodes"
-			if slices.ContainsFunc(absent, offline) {
-				restore = "start one of those nodes with the data directory that holds its replica"
-			}
-			problem.NextStep = fmt.Sprintf("%s; otherwise node %d is elected after pawl.recovery.wait.ms, or at once by pawl cluster elect %s %d --unclean",
-				restore, present[0], t.Name, p.Index)
-		} else if len(present) > 1 {
-			problem.Cause, problem.NextStep = "the controller is comparing the logs of the restarted replicas", "if this lasts, check their disks"
-		} else if eligible := slices.Concat(p.ISR, p.ELR); len(eligible) > 0 {
-			problem.Cause = fmt.Sprintf("every replica with all committed records (%s) is unavailable", list(eligible))
-			problem.NextStep = "restore one of those nodes, or " + elect
-			if i := slices.IndexFunc(eligible, offline); i >= 0 {
-				where := d.describeOfflineDir(eligible[i], p)
-				if problem.Cause += "; " + where + ", and holds one of them"; len(eligible) == 1 {
-					problem.Cause = where + ", and holds the last replica with all committed records"
-				}
-				problem.NextStep = fmt.Sprintf("restore that directory and restart node %d, or %s, which elects another replica or else starts the partition empty",
-					eligible[i], elect)
-			}
-		} else if fault.kind == "" {
-			problem.Cause = "the replicas are running, but each may have lost committed records, as when its disk was replaced"
-			problem.NextStep = elect
-		}
+		explainNoLeader(d, &problem, t, p, fault)
 	case health.UnderMinISR:
 		problem.Text = fmt.Sprintf("%d in sync (%s), acks=all needs %d: produce requests are rejected", len(p.ISR), list(p.ISR), d.Image.EffectiveMinISR(p))
 	default:
 		problem.Text = "not in sync: " + list(missing)
 	}
 	d.add(problem)
+}
+
+// explainNoLeader replaces the cause and the next step of fault where the eligible replicas say more.
+func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p *metadata.Partition, fault nodeFault) {
+	const elect = "accept data loss with pawl cluster elect TOPIC PARTITION --unclean"
+	offline := func(n metadata.NodeID) bool { return d.Image.Offline(n, p) }
+	unavailable := func(n metadata.NodeID) bool { return d.fenced(n) || offline(n) }
+	absent := slices.DeleteFunc(slices.Clone(p.ELR), func(n metadata.NodeID) bool { return !unavailable(n) })
+	if present := slices.DeleteFunc(slices.Clone(p.Restarted), unavailable); len(present) == 1 && len(absent) > 0 {
+		problem.Cause = fmt.Sprintf("node %d has restarted, and its log must be compared with that of another eligible replica (%s)", present[0], list(absent))
+		restore := "start one of those nodes"
+		if slices.ContainsFunc(absent, offline) {
+			restore = "start one of those nodes with the data directory that holds its replica"
+		}
+		problem.NextStep = fmt.Sprintf("%s; otherwise node %d is elected after pawl.recovery.wait.ms, or at once by pawl cluster elect %s %d --unclean",
+			restore, present[0], t.Name, p.Index)
+	} else if len(present) > 1 {
+		problem.Cause, problem.NextStep = "the controller is comparing the logs of the restarted replicas", "if this lasts, check their disks"
+	} else if eligible := slices.Concat(p.ISR, p.ELR); len(eligible) > 0 {
+		problem.Cause = fmt.Sprintf("every replica with all committed records (%s) is unavailable", list(eligible))
+		problem.NextStep = "restore one of those nodes, or " + elect
+		if i := slices.IndexFunc(eligible, offline); i >= 0 {
+			where := d.describeOfflineDir(eligible[i], p)
+			if problem.Cause += "; " + where + ", and holds one of them"; len(eligible) == 1 {
+				problem.Cause = where + ", and holds the last replica with all committed records"
+			}
+			problem.NextStep = fmt.Sprintf("restore that directory and restart node %d, or %s, which elects another replica or else starts the partition empty",
+				eligible[i], elect)
+		}
+	} else if fault.kind == "" {
+		problem.Cause = "the replicas are running, but each may have lost committed records, as when its disk was replaced"
+		problem.NextStep = elect
+	}
 }
 
 // replicaFault returns what keeps a replica out of the ISR, if that is known.
