@@ -168,6 +168,9 @@ func TestEveryFaultStrikes(t *testing.T) {
 		cfg.DurationMillis = 1500
 		list, _ := swarm.ParseFaults(f)
 		cfg.SetIntervalMillis(list[0], 100)
+		if f == "disk-missing" || f == "disk-swap" {
+			cfg.Disks.More = 1
+		}
 		if cfg.Validate() != nil {
 			cfg.Nodes, cfg.Voters, cfg.Replication, cfg.MinISR, cfg.Operators, cfg.OperateMillis = 4, 3, 3, 2, 1, 100
 			cfg.DurationMillis = 3000

@@ -20,13 +20,16 @@ func init() {
 }
 
 func loseAccessToDisk(f *occurrence) {
+	if f.m.DiskCount() == 1 { // in a plan that was shrunk
+		return
+	}
 	f.count()
 	f.m.SetPresence(max(f.dir(), 1), []cluster.Presence{cluster.Unusable, cluster.Unidentified}[f.rng.IntN(2)])
 	f.m.Kill()
 }
 
 func swapDisk(f *occurrence) {
-	if f.m.HoldsLastCopy() {
+	if f.m.DiskCount() == 1 || f.m.HoldsLastCopy() {
 		return
 	}
 	f.count()
