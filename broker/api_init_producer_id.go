@@ -18,6 +18,7 @@ func handleInitProducerID(n *Node, r *Request, req *kmsg.InitProducerIDRequest) 
 		n.reply(r.Caller, wire.ErrorResponse(req, metadata.ErrInvalidRequest))
 		return
 	}
+	n.producerIDs.dropUsedBlock()
 	if req.TransactionalID == nil {
 		if resp, ok := n.producerIDs.block.InitProducerID(req); ok {
 			n.reply(r.Caller, resp)

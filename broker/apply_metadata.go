@@ -80,6 +80,11 @@ func (n *Node) applyDelta(d metadata.Delta) {
 	for _, p := range d.Partitions {
 		n.assign(p)
 	}
+	for _, r := range d.ReplicaDirs {
+		if p, ok := c.image().Partition(r.Topic, r.Index); ok && r.Node == n.cfg.ID {
+			n.assign(p)
+		}
+	}
 	if d.FeatureLevel != 0 || slices.Contains(d.LogDirs, n.cfg.ID) {
 		n.assignWaiting()
 	}

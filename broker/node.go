@@ -92,7 +92,7 @@ func New(cfg Config, env Env) *Node {
 	n.cluster.init(cfg, env)
 	n.cluster.transactions.init(n)
 	n.cluster.coordinators.init(n)
-	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.member.Epoch, call: n.callController, log: n.log}
+	n.producerIDs = producerIDAllocator{node: cfg.ID, epoch: n.cluster.member.Epoch, call: n.callController, floor: n.table.ProducerIDFloor, log: n.log}
 	n.topicCreator = topicCreator{call: n.callController, voters: len(cfg.Controllers)}
 	n.openDirs()
 	return n

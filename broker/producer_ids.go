@@ -16,6 +16,7 @@ type producerIDAllocator struct {
 	node  metadata.NodeID
 	epoch func() metadata.BrokerEpoch
 	call  controllerCall
+	floor func() record.ProducerID // see partition.Table.ProducerIDFloor
 	log   func(slog.Level, string, ...slog.Attr)
 
 	block   controller.ProducerIDs
@@ -24,6 +25,7 @@ type producerIDAllocator struct {
 
 // take returns an id. If none is left it reports false and requests a new block.
 func (a *producerIDAllocator) take() (record.ProducerID, bool) {
+	a.dropUsedBlock()
 	id, ok := a.block.Take()
 	if !ok && len(a.waiters) == 0 {
 		a.refill(func(bool) {})
@@ -31,17 +33,36 @@ func (a *producerIDAllocator) take() (record.ProducerID, bool) {
 	return id, ok
 }
 
+// dropUsedBlock discards a block whose ids are already in the logs, and reports whether it did. A
+// new producer with such an id would have its first batches taken for duplicates.
+func (a *producerIDAllocator) dropUsedBlock() bool {
+	block := a.block
+	if next, ok := block.Take(); !ok || next >= a.floor() {
+		return false
+	}
+	a.block = controller.ProducerIDs{}
+	return true
+}
+
 // refill requests a new block and calls done with whether one arrived. Earlier waiters
 // may have used it up by then.
 func (a *producerIDAllocator) refill(done func(ok bool)) {
 	if a.waiters = append(a.waiters, done); len(a.waiters) == 1 {
-		a.call(&kmsg.AllocateProducerIDsRequest{BrokerID: int32(a.node), BrokerEpoch: int64(a.epoch())}, a.refilled)
+		a.request()
 	}
+}
+
+func (a *producerIDAllocator) request() {
+	a.call(&kmsg.AllocateProducerIDsRequest{BrokerID: int32(a.node), BrokerEpoch: int64(a.epoch())}, a.refilled)
 }
 
 func (a *producerIDAllocator) refilled(resp kmsg.Response) {
 	if allocated, ok := resp.(*kmsg.AllocateProducerIDsResponse); ok {
 		a.block = controller.ProducerIDsOf(allocated)
+	}
+	if a.dropUsedBlock() {
+		a.request()
+		return
 	}
 	waiters, ok := a.waiters, a.block.Left() > 0
 	a.waiters = nil

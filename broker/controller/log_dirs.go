@@ -18,7 +18,7 @@ import (
 //     fenced broker: it leaves the ISR, may join the ELR, and is not elected. The election need not
 //     wait for the broker's lease, because the broker has closed the replica before it reports.
 //   - An offline replica that is assigned to another directory starts empty, and leaves the ELR.
-//     The last eligible replica is not reassigned, since its directory may return. Only an
+//     That needs another eligible replica, since its directory may return. Otherwise only an
 //     explicit unclean election gives it up.
 //   - A replica in a full directory is treated like one on a broker whose disk is full.
 //   - A report that does not match the image is ignored. The broker repeats it.

@@ -184,8 +184,9 @@ func (s *sequence) changesForRestart(r *registration, old *metadata.Broker) []me
 	for p := range s.image.PartitionsOf(r.Node) {
 		single := len(origin(p)) == 1 && len(without(slices.Concat(p.ISR, p.ELR), node)) == 0
 		lost := wiped && s.image.AssignedDir(r.Node, p.Topic, p.Index) == metadata.DirID{} || !single && r.isDamaged(p)
-		incomplete := lost || !r.clean && s.ackedWithoutSync(p)
-		if single && !incomplete && len(p.Replicas) == 1 && !s.image.Offline(r.Node, p) {
+		offline := s.image.Offline(r.Node, p) // its unsynced records are judged when its directory returns
+		incomplete := lost || !r.clean && !offline && s.ackedWithoutSync(p)
+		if single && !incomplete && len(p.Replicas) == 1 && !offline {
 			continue
 		}
 		to := *p

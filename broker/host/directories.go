@@ -164,7 +164,8 @@ func checkMetadataLog(roots []string) error {
 	case i < 0:
 		return nil
 	case HoldsMetadataLog(roots[0]):
-		return fmt.Errorf("%w: %s has one, and so has %s; remove the directory with the outdated log from the configuration, or empty it",
+		return fmt.Errorf("%w: %s has one, and so has %s; rename the folder quorum in the one that was started without the other, "+
+			"and keep both directories, since they may hold replicas; the first must keep its metadata log",
 			broker.ErrMetadataLogElsewhere, roots[1+i], roots[0])
 	}
 	return fmt.Errorf("%w: %s has it, but it is expected in %s; set metadata.log.dir=%[2]s, or unset metadata.log.dir and list %[2]s first in log.dirs",

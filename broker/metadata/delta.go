@@ -15,8 +15,10 @@ type Delta struct {
 	// BrokerConfigs lists the brokers whose configs were altered, sorted. It may include
 	// EveryBroker and OwnFile.
 	BrokerConfigs []NodeID
-	// LogDirs lists the nodes with a LogDirs or ReplicaDir record, sorted.
+	// LogDirs lists the nodes whose directories have changed in number or state, sorted.
 	LogDirs []NodeID
+	// ReplicaDirs names the replicas whose directory has changed, possibly more than once.
+	ReplicaDirs []*ReplicaDir
 	// FeatureLevel is the new level if it was raised, and otherwise zero.
 	FeatureLevel FeatureLevel
 }
@@ -56,9 +58,13 @@ func computeDelta(m, next Image, records []Record) Delta {
 		case *ConfigureBroker:
 			d.BrokerConfigs = append(d.BrokerConfigs, r.Node)
 		case *LogDirs:
-			d.LogDirs = append(d.LogDirs, r.Node)
+			if before := m.LogDirs(r.Node); before == nil || !slices.Equal(before.Dirs, next.LogDirs(r.Node).Dirs) {
+				d.LogDirs = append(d.LogDirs, r.Node)
+			}
 		case *ReplicaDir:
-			d.LogDirs = append(d.LogDirs, r.Node)
+			if m.AssignedDir(r.Node, r.Topic, r.Index) != next.AssignedDir(r.Node, r.Topic, r.Index) {
+				d.ReplicaDirs = append(d.ReplicaDirs, r)
+			}
 		case *AddTopic:
 			topic(r.ID)
 		case *RemoveTopic:

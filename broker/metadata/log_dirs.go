@@ -138,6 +138,10 @@ func (m Image) appendDirRecords(records []Record) []Record {
 	for dirs := range all(m.logDirs) {
 		records = append(records, dirs)
 	}
+	return m.appendReplicaDirs(records)
+}
+
+func (m Image) appendReplicaDirs(records []Record) []Record {
 	for r := range all(m.replicaDirs) {
 		p, _ := lookup(m.partitions, r.key())
 		records = append(records, &ReplicaDir{r.node, p.Topic, p.Index, r.dir})

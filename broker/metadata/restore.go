@@ -25,6 +25,7 @@ func Restore(m Image, offset Offset, records []Record) (Image, Delta, error) {
 	for c := range all(m.brokerConfigs) {
 		changed = append(changed, &ConfigureBroker{Node: c.node})
 	}
+	changed = m.appendReplicaDirs(changed)
 	d := computeDelta(m, next, changed)
 	// A snapshot also repeats everything that is unchanged.
 	d.Partitions = slices.DeleteFunc(d.Partitions, func(p *Partition) bool {

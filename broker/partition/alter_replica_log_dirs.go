@@ -2,7 +2,6 @@ package partition
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -18,7 +17,7 @@ func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
 	case p == nil:
 		return metadata.ErrReplicaNotAvailable
 	case mv.moves(p) && mv.current.target == target:
-		mv.dequeue(p)
+		p.unqueueMove()
 		return nil
 	case p.dir == to:
 	case t.image.FeatureLevel() < metadata.LevelLogDirs:
@@ -30,18 +29,33 @@ func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
 	if err := mv.obstacle(m, at.Now); err != nil && p.dir != to {
 		return fmt.Errorf("%w: %w", wire.ErrStorage, err)
 	}
-	if mv.dequeue(p); !mv.hasLeft(p) {
+	if p.unqueueMove(); !mv.hasLeft(p) {
 		mv.cancel(p, out)
 	}
 	if p.dir != to || mv.hasLeft(p) {
-		mv.queue, mv.wakeAt = append(mv.queue, m), at.Now
+		if p.extra().queuedMove == nil {
+			mv.queue = append(mv.queue, p)
+		}
+		p.rare.queuedMove, mv.wakeAt = m, at.Now
 	}
 	return nil
 }
 
+// unqueueMove cancels the partition's move that has not begun, if it has one.
+func (p *Partition) unqueueMove() {
+	if p.rare != nil && p.rare.queuedMove != nil {
+		p.rare.queuedMove.target = nil
+	}
+}
+
 // pending iterates over the current move and those in the queue.
 func (mv *mover) pending(yield func(*move) bool) {
-	if mv.current == nil || yield(mv.current) {
-		slices.Values(mv.queue)(yield)
+	if mv.current != nil && !yield(mv.current) {
+		return
+	}
+	for _, p := range mv.queue {
+		if m := p.rare.queuedMove; m.target != nil && !yield(m) {
+			return
+		}
 	}
 }

@@ -47,15 +47,15 @@ const (
 // mover moves one replica at a time, with one job at a time.
 type mover struct {
 	table          *Table
-	bytesPerSecond int64 // replica.alter.log.dirs.io.max.bytes.per.second
-	queue          []*move
+	bytesPerSecond int64        // replica.alter.log.dirs.io.max.bytes.per.second
+	queue          []*Partition // have a queuedMove, unless it was cancelled
 	current        *move
 	wakeAt         clock.Instant
 }
 
 type move struct {
 	partition *Partition
-	target    *directory
+	target    *directory // nil if it was cancelled in the queue
 	phase     movePhase
 	ticket    job.Ticket // of the job whose result continues the move, or 0
 
@@ -124,10 +124,11 @@ func (mv *mover) advance(at Moment, out *Out) {
 	t := mv.table
 	mv.wakeAt = clock.Never
 	for mv.current == nil && len(mv.queue) > 0 {
-		if m := mv.queue[0]; m.partition.dir != m.target.Index {
+		p := mv.queue[0]
+		if m := p.rare.queuedMove; m.target != nil && m.target.Index != p.dir {
 			mv.current = m
 		}
-		mv.queue = slices.Delete(mv.queue, 0, 1)
+		p.rare.queuedMove, mv.queue[0], mv.queue = nil, nil, mv.queue[1:]
 	}
 	m := mv.current
 	if m == nil || m.phase == assigning {
@@ -328,16 +329,12 @@ func (d *directory) delete(id storage.LogID, out *Out) {
 // cancel ends the moves of a partition, and deletes its copy. In the assigning phase the partition
 // must be dropped afterwards.
 func (mv *mover) cancel(p *Partition, out *Out) {
-	mv.dequeue(p)
+	p.unqueueMove()
 	if m := mv.current; mv.moves(p) {
 		m.target.EndMove(p.log())
 		m.target.delete(p.log(), out)
 		mv.release(out)
 	}
-}
-
-func (mv *mover) dequeue(p *Partition) {
-	mv.queue = slices.DeleteFunc(mv.queue, func(m *move) bool { return m.partition == p })
 }
 
 func (mv *mover) fail(err error, out *Out) {
@@ -363,7 +360,10 @@ func (mv *mover) dirFailed(d *directory, out *Out) {
 
 // stop cancels all moves that can be cancelled.
 func (mv *mover) stop(out *Out) {
-	if mv.queue = nil; mv.current != nil && mv.current.phase != assigning {
+	for _, p := range mv.queue {
+		p.unqueueMove()
+	}
+	if mv.current != nil && mv.current.phase != assigning {
 		mv.fail(errors.New("the node is stopping"), out)
 	}
 }

@@ -63,6 +63,8 @@ type rareState struct {
 	unflushed  int64              // records appended since flush.messages was last reached
 	backlogEnd record.Offset      // the leader's high watermark when a planned copy began
 
+	queuedMove *move // set while the partition is in mover.queue
+
 	damage      *damage // nil unless the log is corrupt or suspected to be
 	falseAlarms int     // read failures in a row for which no damage was found
 

@@ -19,6 +19,7 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 		p.producers = state
 		replay(&p.producers, rec.View, rec.After, p.replica.HighWatermark(), at.Now)
 		t.settle(p)
+		t.noteUnallocatedProducers(p)
 	}
 	if err == nil && len(rec.After) > 0 {
 		t.markChanged(p) // so that the next start does not replay these producers as new
@@ -42,6 +43,23 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 	}
 	if err != nil {
 		t.markOffline(p, err, at, out)
+	}
+}
+
+// maxProducerIDSkip bounds how far ProducerIDFloor exceeds the allocated ids, since a client can
+// write any id.
+const maxProducerIDSkip = 1 << 20
+
+// ProducerIDFloor returns the lowest producer id that may be given out. It is 0 unless a recovered
+// log has ids that the metadata has not allocated, which means that the metadata is from a backup.
+func (t *Table) ProducerIDFloor() record.ProducerID { return t.producerIDFloor }
+
+func (t *Table) noteUnallocatedProducers(p *Partition) {
+	next := t.image.NextProducerID()
+	for _, a := range p.producers.Active() {
+		if a.ID >= next && a.ID-next < maxProducerIDSkip {
+			t.producerIDFloor = max(t.producerIDFloor, a.ID+1)
+		}
 	}
 }
 

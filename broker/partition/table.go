@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Table holds the partitions of one broker and dispatches events to its components.
@@ -44,7 +45,8 @@ type Table struct {
 	disk         diskGuard
 	dirs         []*directory // by job.Dir
 
-	lastTicket job.Ticket
+	producerIDFloor record.ProducerID
+	lastTicket      job.Ticket
 
 	// AuthorizeFetch, if set, reports whether a client may fetch from a topic now. asReplica
 	// means that its request has a replica id.

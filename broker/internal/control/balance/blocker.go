@@ -17,7 +17,9 @@ func Blocker(m metadata.Image, p *metadata.Partition, target []metadata.NodeID) 
 		case slices.Contains(p.ISR, n):
 		case !registered || !b.Active():
 			return fmt.Sprintf("node %d is down", n)
-		case b.DiskFull:
+		case m.Offline(n, p):
+			return fmt.Sprintf("directory offline on node %d", n)
+		case m.DirState(n, p.Topic, p.Index).Full:
 			return fmt.Sprintf("disk full on node %d", n)
 		}
 	}

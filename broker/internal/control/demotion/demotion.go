@@ -67,7 +67,7 @@ func moveLeaders(m metadata.Image, reports Reports, from metadata.NodeID, maxMov
 		}
 		healthy := slices.DeleteFunc(slices.Clone(p.ISR), func(n metadata.NodeID) bool {
 			b, ok := m.Broker(n)
-			return n == from || !ok || !b.Active() || b.DiskFull || reports[n]
+			return n == from || !ok || !b.Active() || m.DirState(n, p.Topic, p.Index).Full || reports[n]
 		})
 		if len(healthy) == 0 {
 			continue

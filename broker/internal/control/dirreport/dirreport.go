@@ -5,6 +5,7 @@ package dirreport
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -92,8 +93,8 @@ func Decode(b []byte) (*Report, bool) {
 	return r, true
 }
 
-// MayRefill reports whether a node's offline replica may be replaced by an empty one. That is so
-// unless it is the only replica known to have all committed records.
+// MayRefill reports whether a node's offline replica may be replaced by an empty one, which needs
+// another replica that is known to have all committed records.
 func MayRefill(p *metadata.Partition, node metadata.NodeID) bool {
-	return len(p.ISR) > 0 || len(p.ELR) != 1 || p.ELR[0] != node
+	return len(p.ISR) > 0 || slices.ContainsFunc(p.ELR, func(other metadata.NodeID) bool { return other != node })
 }

@@ -106,8 +106,11 @@ func (d *Dir) Fail(err error) {
 
 // Submit queues a job for this directory.
 func (d *Dir) Submit(j job.Job) {
-	if a, ok := j.(job.Append); ok {
-		d.checkpoints.appended(&a.Write)
+	switch j := j.(type) {
+	case job.Append:
+		d.checkpoints.appended(&j.Write)
+	case job.CopyIn:
+		d.checkpoints.appended(&j.Write)
 	}
 	d.watchdog.submitted(j, d.env.Now())
 	d.env.Submit(job.In(d.Index, j))

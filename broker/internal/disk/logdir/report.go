@@ -36,8 +36,8 @@ func (d *Dir) RequestMove(id storage.LogID) {
 // EndMove withdraws the request of RequestMove, once it has been applied or the replica is gone.
 func (d *Dir) EndMove(id storage.LogID) { d.set.withdraw(id) }
 
-// Abandon records that a log in d is no longer in use. It is deleted when its replica is opened
-// again or removed.
+// Abandon records that a log in d must not be opened by this process. It is deleted when its replica
+// is opened again or removed.
 func (d *Dir) Abandon(id storage.LogID) {
 	if d.Online() {
 		d.unopened[id] = nil

@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Set is the data directories of a node.
@@ -71,12 +72,44 @@ func (s *Set) Open(image metadata.Image, id storage.LogID) (*Dir, *storage.Recov
 	if rec != nil {
 		delete(d.unopened, id)
 	}
-	s.Forget(id)
+	for _, other := range s.All {
+		switch copied := other.unopened[id]; {
+		case copied == nil:
+		case endOf(copied) > endOf(rec):
+			other.Abandon(id)
+			other.env.Log(slog.LevelWarn, "keeping a longer log of a replica outside its assigned directory; it is not served, and a later start deletes it once the replica has caught up",
+				slog.String("log", id.String()), other.Attr(), slog.Int64("log_end", int64(endOf(copied))), slog.Int64("replica_log_end", int64(endOf(rec))))
+			continue
+		default:
+			other.env.Log(slog.LevelInfo, "deleting an outdated copy of a replica", slog.String("log", id.String()), other.Attr())
+		}
+		other.deleteUnopened(id)
+	}
+	delete(s.waiting, id)
+	s.withdraw(id)
 	return d, rec
 }
 
-// Waiting returns the replicas to pass to Open again after a change of their directories in the
-// image, of the feature level, or of free space.
+func endOf(l *storage.RecoveredLog) record.Offset {
+	if l == nil {
+		return 0
+	}
+	return l.View.End()
+}
+
+// supersedes reports whether l continues other: it is longer, and not from an earlier leader epoch.
+func supersedes(l, other *storage.RecoveredLog) bool {
+	lastEpoch := func(l *storage.RecoveredLog) record.LeaderEpoch {
+		if epochs := l.View.Epochs(); len(epochs) > 0 {
+			return epochs[len(epochs)-1].Epoch
+		}
+		return record.NoEpoch
+	}
+	return l != nil && endOf(l) > endOf(other) && lastEpoch(l) >= lastEpoch(other)
+}
+
+// Waiting returns the replicas to pass to Open again after a change of the node's directories, of
+// the feature level, or of free space.
 func (s *Set) Waiting() []storage.LogID { return sortedIDs(s.waiting) }
 
 // Forget ends the wait and the request for a replica, and deletes its unopened logs.
@@ -84,10 +117,14 @@ func (s *Set) Forget(id storage.LogID) {
 	delete(s.waiting, id)
 	s.withdraw(id)
 	for _, d := range s.All {
-		if _, ok := d.unopened[id]; ok {
-			delete(d.unopened, id)
-			d.Submit(job.Delete{Log: id})
-		}
+		d.deleteUnopened(id)
+	}
+}
+
+func (d *Dir) deleteUnopened(id storage.LogID) {
+	if _, ok := d.unopened[id]; ok {
+		delete(d.unopened, id)
+		d.Submit(job.Delete{Log: id})
 	}
 }
 
@@ -116,9 +153,16 @@ func (s *Set) locate(image metadata.Image, id storage.LogID) *Dir {
 	case offline || !assigned.Online():
 		s.withdraw(id)
 	case assigned.unopened[id] != nil:
-		return assigned
+		// A sole replica is never truncated or refilled, so a log that continues the assigned one is
+		// from after a move that the image lacks.
+		later := s.find(func(d *Dir) bool { return supersedes(d.unopened[id], assigned.unopened[id]) })
+		if later == nil || len(p.Replicas) > 1 || image.FeatureLevel() < metadata.LevelLogDirs {
+			return assigned
+		}
+		s.withdraw(id)
+		s.request(id, later)
 	case image.FeatureLevel() < metadata.LevelLogDirs:
-		if !assigned.MetadataOnly {
+		if !assigned.MetadataOnly && copied == nil {
 			return assigned
 		}
 	case copied != nil:

@@ -60,11 +60,12 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir) string 
 	if n := m.DiskAt(dir).UnlinkedBytes(); n > 0 {
 		return fmt.Sprintf("%s keeps %d bytes of deleted files open", m.Name, n)
 	}
-	logs := map[string]storage.LogID{}
+	logs, kept := map[string]storage.LogID{}, map[string]bool{}
 	segments := map[string][]string{} // of the logs that may be compacted
 	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {
 		id := storage.LogID{Topic: p.Topic, Partition: p.Index}
 		if assigned, ok := m.AssignedDir(c.Check.Newest(), id); ok && assigned != dir {
+			kept[id.String()] = c.Check.MayKeepCopy(m.Index, dir, id)
 			continue
 		}
 		logs[id.String()] = id
@@ -80,7 +81,7 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir) string 
 		}
 		log, rest, _ := strings.Cut(name, ".")
 		id, assigned := logs[log]
-		if !assigned && len(c.Machines) > 1 && c.DataLost() { // the node may not know of the deletion
+		if kept[log] || !assigned && len(c.Machines) > 1 && c.DataLost() { // the node may not know of the deletion
 			continue
 		}
 		if !assigned {

@@ -148,7 +148,7 @@ func New(nodes int) *Checker {
 	}
 	for i := range nodes {
 		c.nodes = append(c.nodes, &node{id: metadata.NodeID(i + 1), replicas: map[storage.LogID]*replicaState{},
-			unmodelled: map[logInDir]int{}, copies: map[logInDir]*storage.RecoveredLog{}})
+			unmodelled: map[logInDir]int{}, copies: map[logInDir]*storage.RecoveredLog{}, longerCopies: map[logInDir]bool{}})
 	}
 	return c
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // The model of a replica describes its log in one data directory. Logs of the partition in other
@@ -170,4 +171,19 @@ func (c *Checker) readFile(n *node, id storage.LogID, name string) []byte {
 		return c.Host.ReadFile(n.index(), name)
 	}
 	return nil
+}
+
+// MayKeepCopy reports whether a node has found a log outside its replica's directory that is longer
+// than the log that it has opened.
+func (c *Checker) MayKeepCopy(node int, dir job.Dir, id storage.LogID) bool {
+	return c.nodes[node].longerCopies[logInDir{dir, id}]
+}
+
+// opened notes the copies that are longer than a log that the running process has opened.
+func (n *node) opened(id storage.LogID, dir job.Dir, end record.Offset) {
+	for other := range job.Dir(maxDirs) {
+		if key := (logInDir{other, id}); other != dir && n.copies[key] != nil && n.copies[key].View.End() > end {
+			n.longerCopies[key] = true
+		}
+	}
 }

@@ -38,10 +38,11 @@ type node struct {
 
 	dirs     [maxDirs]dirState
 	usedDirs int // how many of them were ever recovered
-	// unmodelled counts the outstanding jobs of logs that no model describes. copies has such
-	// logs as the running process has recovered them.
-	unmodelled map[logInDir]int
-	copies     map[logInDir]*storage.RecoveredLog
+	// unmodelled counts the outstanding jobs of logs that no model describes. copies has all
+	// logs as the running process has recovered them, until it deletes them.
+	unmodelled   map[logInDir]int
+	copies       map[logInDir]*storage.RecoveredLog
+	longerCopies map[logInDir]bool // see MayKeepCopy
 }
 
 // loss is whether a node has lost durable data that the cluster does not know about.
@@ -61,6 +62,7 @@ type replicaState struct {
 
 	dir         job.Dir      // holds the log
 	outstanding int          // modelled jobs without a final result
+	seenOpen    bool         // in the running process
 	imported    *importedLog // by the running process, or nil
 
 	highWatermark record.Offset
@@ -171,6 +173,10 @@ func (c *Checker) Table(node int, t *partition.Table) {
 func (c *Checker) checkReplica(n *node, g partition.Glance) {
 	p := history.Partition{Topic: g.Topic, Index: g.Log.Partition}
 	l := c.relocate(n, g.Log, g.Dir)
+	if !l.seenOpen {
+		l.seenOpen = true
+		n.opened(g.Log, g.Dir, g.View.End())
+	}
 	if l.topic == "" {
 		l.topic = g.Topic
 		c.names[p] = g.Log
@@ -458,7 +464,7 @@ func (c *Checker) Ended(node int) {
 	}
 	for _, l := range n.replicas { //pawl:unordered entries are independent
 		l.leads, l.damaged, l.leftDamaged, l.foundDamage = false, false, l.damaged, ""
-		l.outstanding, l.imported = 0, nil
+		l.outstanding, l.imported, l.seenOpen = 0, nil, false
 		if !c.singleNode() {
 			l.highWatermark, l.epoch = 0, 0
 		}
@@ -515,6 +521,9 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, stopping bool
 func (c *Checker) DirRecovered(node int, dir job.Dir, r *storage.Recovered, clean, stopping bool) {
 	n := c.nodes[node]
 	d := &n.dirs[dir]
+	if n.recovering {
+		clear(n.longerCopies)
+	}
 	n.usedDirs = max(n.usedDirs, int(dir)+1)
 	if r.Clean && !clean && !stopping {
 		c.Violate("unclean shutdown is detected", "the store reports a clean shutdown")
@@ -526,8 +535,7 @@ func (c *Checker) DirRecovered(node int, dir job.Dir, r *storage.Recovered, clea
 		if n.replicas[l.ID] == nil { // from a copy of an earlier disk
 			n.replica(l.ID).unknown, n.replica(l.ID).dir = n.altered, dir
 		}
-		if n.replica(l.ID).dir != dir {
-			n.copies[logInDir{dir, l.ID}] = l
+		if n.copies[logInDir{dir, l.ID}] = l; n.replica(l.ID).dir != dir {
 			continue
 		}
 		state, end := n.replica(l.ID), l.View.End()
