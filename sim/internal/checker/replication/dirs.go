@@ -127,7 +127,8 @@ func (c *Checker) relocate(n *node, id storage.LogID, dir job.Dir) *replicaState
 	n.replicas[id] = l
 	if rec := n.copies[logInDir{dir, id}]; rec != nil {
 		assert.Reached("checker: a log is opened in another directory after a restart")
-		if l.unknown = true; rec.Damage == nil || rec.Incomplete {
+		mark, _ := rec.SalvageMark()
+		if l.unknown = true; rec.Damage == nil || rec.Incomplete || mark.Prefix {
 			c.relearn(n, id, rec.View)
 			c.checkLogMatching(n, id, l, 0)
 		}

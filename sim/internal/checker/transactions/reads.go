@@ -20,7 +20,12 @@ func (l *Ledger) Read(p history.Partition, base record.Offset, dropped bool) {
 }
 
 // LastStable returns the lowest last stable offset that a leader may report from now on.
-func (l *Ledger) LastStable(p history.Partition) record.Offset { return l.log(p).LastStable(0) }
+func (l *Ledger) LastStable(p history.Partition) record.Offset {
+	if log := l.log(p); log != nil {
+		return log.LastStable(0)
+	}
+	return 0 // no node has opened the partition yet
+}
 
 // ReadLastStable checks a reported last stable offset. It may pass deleted open records.
 func (l *Ledger) ReadLastStable(p history.Partition, got, atLeast record.Offset) {
