@@ -73,7 +73,7 @@ var importTable = map[string]string{
 	"broker/internal/coordinators/transaction":  "broker/clock broker/internal/coordinators/coordination broker/internal/protocol/api broker/metadata broker/producer broker/replica broker/wire storage/assert storage/record",
 	"broker/internal/disk/cleanup":              "broker/metadata storage storage/record",
 	"broker/internal/disk/diskspace":            "broker/clock",
-	"broker/internal/disk/logdir":               "broker/clock broker/internal/component broker/internal/control/accrual broker/internal/disk/diskspace broker/metadata storage storage/assert storage/job broker/internal/control/dirreport",
+	"broker/internal/disk/logdir":               "broker/clock broker/internal/component broker/internal/control/accrual broker/internal/disk/diskspace broker/metadata storage storage/assert storage/job broker/internal/control/dirreport storage/record",
 	"broker/internal/list":                      "",
 	"broker/internal/monitoring/alert":          "broker/health",
 	"broker/internal/monitoring/history":        "broker/health storage/vfs",
