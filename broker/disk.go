@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"slices"
 
@@ -65,7 +67,13 @@ func (n *Node) jobDone(res job.Result) {
 			n.stop(nil)
 		}
 	case job.Space:
-		first := !d.Space.Known()
+		// Writes to the open files of a removed directory still succeed, and are lost.
+		if errors.Is(res.Err, fs.ErrNotExist) && d.Index > 0 && d.Online() {
+			if n.failDir(d, res.Err); n.phase == stopped {
+				return
+			}
+		}
+		first := d.Online() && !d.Space.Known()
 		if n.table.Done(res, n.moment(), &n.out); first && n.phase < closing {
 			n.assignWaiting()
 		}
@@ -94,12 +102,11 @@ func (n *Node) failDir(d *logdir.Dir, err error) {
 		return
 	}
 	assert.Reached("broker: data directory taken offline")
-	closed := n.table.CloseDir(d.Index, n.moment(), &n.out)
-	for _, id := range closed {
+	for _, id := range n.table.CloseDir(d.Index, n.moment(), &n.out) {
 		n.dirs.Close(id)
 	}
 	n.log(slog.LevelError, "data directory is offline, and so are its replicas; repair or replace the disk, and restart the node",
-		d.Attr(), slog.Int("replicas", len(closed)), slog.String("err", err.Error()))
+		d.Attr(), slog.String("err", err.Error()))
 	if n.phase < closing {
 		n.assignWaiting()
 	}

@@ -3,6 +3,7 @@ package disks
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -46,6 +47,45 @@ func TestRestoredFirstDirectoryKeepsAMovedReplica(t *testing.T) {
 	c.produce(0, 20, 30)
 	c.wantRecords(30, 0)
 	c.StopAndCheck()
+}
+
+func TestLongerLogOutlastsAnUncleanElection(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	n := c.Nodes[0]
+	second := n.MoreDirs
+	c.start()
+	c.produce(1, 0, 50)
+	n.Stop()
+	n.MoreDirs = nil
+	n.Start()
+	c.awaitNoLeader(1)
+	c.MustRun("cluster", "elect", topic, "1", "--unclean")
+	c.produce(1, 0, 3)
+	n.Stop()
+
+	n.MoreDirs = second
+	n.Start()
+	c.wantRecords(0, 3)
+	wantText(t, n.Log(), "keeping a longer log")
+	n.Stop()
+	if got := strings.Count(c.MustRun("dump", "--records", second[0]), `"offset":`); got != 50 {
+		t.Errorf("the directory has %d records after a shutdown, want 50", got)
+	}
+}
+
+func TestRemovedDirectoryGoesOffline(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []string{"-1", "1000000000"} {
+		c := newCluster(t, 1, "pawl.disk.max.bytes="+limit)
+		n := c.Nodes[0]
+		c.start()
+		c.produce(1, 0, 10)
+		must(t, os.RemoveAll(n.MoreDirs[0]))
+		c.awaitStates(n, "online", "offline")
+		c.awaitNoLeader(1)
+		c.produce(0, 0, 10)
+	}
 }
 
 func TestSecondMetadataLogIsSetAside(t *testing.T) {

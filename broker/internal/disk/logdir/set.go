@@ -217,7 +217,7 @@ func (s *Set) DropStrays(image metadata.Image) {
 		for _, id := range sortedIDs(d.unopened) {
 			_, waits := s.waiting[id]
 			switch _, known := image.Partition(id.Topic, id.Partition); {
-			case waits:
+			case waits || d.unopened[id] == nil:
 			case known || image.Deleted(id.Topic):
 				assert.Reached("broker: log of a deleted topic removed at start")
 				s.Forget(id)
