@@ -1,5 +1,7 @@
 package host
 
+// This file opens the data directories of a node that has several, and checks that they belong together.
+
 import (
 	"cmp"
 	"errors"
@@ -152,7 +154,7 @@ func sharedClusterID(dirs []*Directory) (string, error) {
 
 // HoldsMetadataLog reports whether the data directory root has records of the metadata log.
 func HoldsMetadataLog(root string) bool {
-	records, _ := storage.ReadQuorum(ReadOnly(root)) // those before a corruption count
+	records, _ := storage.ReadQuorum(ReadOnly(root)) // on corruption it still returns the records before it
 	return len(records) > 0
 }
 
@@ -172,7 +174,8 @@ func checkMetadataLog(roots []string) error {
 		broker.ErrMetadataLogElsewhere, roots[1+i], roots[0])
 }
 
-// checkPresent rejects a missing directory, except on a first start. Its disk may not be mounted.
+// checkPresent rejects a directory that does not exist, because its disk may not be mounted. On a first
+// start, when no directory has been used, missing ones are allowed.
 func checkPresent(roots []string) error {
 	used := func(root string) bool {
 		data, _ := hasData(vfs.OS(root))
@@ -189,8 +192,9 @@ func missing(root string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// lockAndIdentify creates and locks all directories before it formats any, so that the next start
-// finds either all paths or no identity.
+// lockAndIdentify locks every usable directory, and then reads or writes its identity. It creates all
+// directories before it formats any. Otherwise a crash could leave one formatted and another missing,
+// which checkPresent would reject at the next start.
 func lockAndIdentify(dirs []*Directory, node metadata.NodeID, clusterID, defaultClusterID string) (err error) {
 	for i, d := range dirs {
 		if d.Failure != nil {
@@ -222,8 +226,8 @@ func lockAndIdentify(dirs []*Directory, node metadata.NodeID, clusterID, default
 	return nil
 }
 
-// renewIfEmptied gives a new id to a directory that has no store, so that its replicas count as
-// lost. Under the old id they would count as complete and empty.
+// renewIfEmptied gives a new id to a directory that has an identity but whose data is gone, so that the
+// controller treats its replicas as lost. Under the old id they would count as complete and empty.
 func (d *Directory) renewIfEmptied() error {
 	names, err := d.FS.List(".")
 	if err != nil || slices.Contains(names, "checkpoint") {

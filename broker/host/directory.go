@@ -1,5 +1,7 @@
 package host
 
+// This file locks one data directory, and reads and writes its identity in meta.properties.
+
 import (
 	"bufio"
 	"bytes"
@@ -156,8 +158,8 @@ func (d *Directory) Close() error {
 	return d.lock.Close()
 }
 
-// identify reads the directory's identity, or gives it one. A directory with data gets a
-// new identity only from an explicit cluster id.
+// identify reads the directory's identity, or creates one, and rewrites meta.properties if it is new or
+// damaged. A directory that has data but no identity is rejected unless clusterID is given.
 func (d *Directory) identify(node metadata.NodeID, clusterID, defaultClusterID string) (err error) {
 	d.Identity, d.Restored, err = CheckIdentity(d.FS)
 	if errors.Is(err, errNoIdentity) {

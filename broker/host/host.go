@@ -52,8 +52,8 @@ type Config struct {
 	// job.Reads are passed one at a time, from several goroutines. Every other queue calls Run
 	// from a single goroutine.
 	Run func([]job.Job) []job.Result
-	// Begin starts a prefix of the jobs of job.Logs as one commit group, and returns the group
-	// and the remaining jobs. If the first jobs cannot overlap with other groups, it returns
+	// Begin starts a prefix of the jobs of job.Logs as one commit group (writes that share a sync).
+	// It returns the group and the other jobs. If the first jobs cannot overlap with other groups, it returns
 	// nil and all the jobs. It must not retain the slice. If Begin is nil, groups never
 	// overlap.
 	Begin func([]job.Job) (Flight, []job.Job)
@@ -74,7 +74,7 @@ type DirRunner struct {
 	Begin func([]job.Job) (Flight, []job.Job)
 }
 
-// RunnerOf returns the runner of a holder's jobs.
+// RunnerOf returns a DirRunner that runs jobs on the store that h holds.
 func RunnerOf(h *job.Holder) DirRunner {
 	return DirRunner{
 		Run: func(jobs []job.Job) []job.Result { return job.Run(h, jobs) },

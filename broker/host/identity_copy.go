@@ -55,7 +55,8 @@ func CheckIdentity(fsys vfs.FS) (id Identity, damage string, err error) {
 		"remove the one that was copied here", ErrDirectory, metaName, id.Node, id.ClusterID, copyName, saved.Node, saved.ClusterID)
 }
 
-// changedKeys compares what never changes in a directory, which the quorum id does.
+// changedKeys returns the keys of meta.properties in which a and b differ. It ignores the quorum id,
+// which may legitimately change during the life of a directory.
 func changedKeys(a, b Identity) (keys []string) {
 	if a.ClusterID != b.ClusterID {
 		keys = append(keys, "cluster.id")
@@ -78,8 +79,8 @@ func readCopy(fsys vfs.FS) (Identity, bool) {
 	return id, err == nil
 }
 
-// saveCopy writes the copy unless it is up to date. A full disk must not stop a start, so
-// that leaves it to the next one.
+// saveCopy writes the copy unless it is up to date. It ignores a full disk, which must not keep the node
+// from starting; the next start tries again.
 func saveCopy(fsys vfs.FS, id Identity) error {
 	if saved, ok := readCopy(fsys); ok && saved == id {
 		return nil

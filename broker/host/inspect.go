@@ -10,7 +10,8 @@ import (
 
 var errStopped = errors.New("node has stopped")
 
-// inspection is a function in the event queue. The node never sees it.
+// inspection is a function that the event loop runs instead of stepping the node. It embeds broker.Wake
+// only to implement broker.Event.
 type inspection struct {
 	broker.Wake
 	run func()

@@ -9,12 +9,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// ioQueues runs a node's disk jobs. Each data directory has a goroutine per ordered queue, so
-// that a slow disk does not delay writes to the others.
+// ioQueues runs a node's disk jobs. Every job belongs to a job.Lane. Reads run in any order on a shared
+// pool of workers. Each other lane has an ordered queue and a goroutine per data directory, so that a
+// slow disk does not delay writes to the others.
 type ioQueues struct {
 	host    *Host
 	dirs    []DirRunner
-	ordered [][job.Reads]*orderedQueue // by directory and lane
+	ordered [][job.Reads]*orderedQueue // by directory and lane; job.Reads is the last lane
 	reads   readQueue
 	workers sync.WaitGroup
 }
@@ -129,8 +130,9 @@ func (q *orderedQueue) take() []job.Job {
 	return nil
 }
 
-// runOrdered is the only worker of an ordered queue. While one commit group is being synced, it
-// writes the next and reports its early results. Groups finish in order.
+// runOrdered is the only worker of an ordered queue. It overlaps commit groups, which are writes that
+// share a sync: while one is being synced, it writes the next and reports the results that are known
+// before the sync. Groups finish in order.
 func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
 	defer s.host.recoverCrash("I/O queue")
 	lastDone := make(chan struct{}) // closed when the newest commit group has finished
@@ -142,6 +144,8 @@ func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
 			f, rest = begin(jobs)
 		}
 		if f == nil {
+			// These jobs cannot overlap with a commit group. If they may not run yet, RunsAlone puts
+			// them back in the queue.
 			alone := false
 			if q.update(func() { alone = q.queue.RunsAlone(jobs) }); alone {
 				s.run(q.dir, jobs)

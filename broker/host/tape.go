@@ -22,9 +22,10 @@ const (
 	tapeMaxBufferBytes = 32 << 20
 )
 
-// Tape writes a node's flight recording, one file per process. The event loop writes to it
-// without blocking. If the disk is too slow or the size limit is reached, the recording ends
-// and the node keeps running.
+// Tape writes a node's flight recording, from which its run can be replayed (see package recording).
+// There is one file per process. The event loop writes encoded items to it without blocking, and a
+// goroutine appends them in blocks. If the disk is too slow or the size limit is reached, the recording
+// ends and the node keeps running.
 type Tape struct {
 	file    *os.File
 	log     *slog.Logger

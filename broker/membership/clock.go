@@ -1,5 +1,8 @@
 package membership
 
+// This file provides the cluster time, by which data expires, and guards it against jumps of the wall
+// clock.
+
 import (
 	"cmp"
 	"log/slog"
@@ -38,8 +41,9 @@ func (r reading) predicts(later reading, driftPercent int) bool {
 	return max(diff, -diff) <= tolerance.Milliseconds()
 }
 
-// guardedClock is the node's wall clock with forward jumps delayed by
-// a probation. A backward jump takes effect at once, and so does its reversal.
+// guardedClock is the node's wall clock, protected against forward jumps, which would expire data early.
+// It ignores such a jump until the clock has run steadily for a probation period. A backward jump takes
+// effect at once, and so does a jump back to the trusted time.
 type guardedClock struct {
 	latest   reading
 	trusted  reading // equals latest, except during the probation after a jump

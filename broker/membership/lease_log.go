@@ -41,7 +41,7 @@ func (m *Member) logLease(now clock.Instant, out *Out) {
 		if m.lease != clock.Never {
 			l.checkAt = due
 		}
-	case m.lease == 0 || l.warned || !m.joined || m.shuttingDown:
+	case m.lease == 0 || l.warned || !m.joined || m.shuttingDown: // no lease is expected, or already logged
 	case l.warnedAt != 0 && now.Sub(l.warnedAt) < leaseLogEvery:
 		l.checkAt = max(due, l.warnedAt.Add(leaseLogEvery))
 	case now < due:

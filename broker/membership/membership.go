@@ -9,7 +9,7 @@
 // valid only once the broker's image has reached that offset, because an earlier record
 // may have moved its leadership.
 //
-// A lease that has expired by then is still of use: it covers the reads that arrived
+// A lease that expires before the image gets there is still of use: it covers the reads that arrived
 // before its end.
 //
 // A node that is the only voter needs no lease, since nothing commits without it.
@@ -162,7 +162,7 @@ type Member struct {
 	// acknowledged. damageAcked counts those that it has.
 	newDamage   []wire.DamagedLog
 	damageAcked int
-	candidacies []byte // for the next heartbeat, or nil
+	candidacies []byte // see ReportCandidacies; for the next heartbeat, or nil
 	dirs        []byte // see ReportDirs
 	dirsPending bool
 	degraded    bool
@@ -209,7 +209,8 @@ func (m *Member) Damaged(logs []wire.DamagedLog, now clock.Instant, out *Out) {
 	m.Wake(now, out)
 }
 
-// ReportCandidacies sends the controller a value of candidate.TagLogs, once.
+// ReportCandidacies sends the controller, in the next heartbeat only, the state of this broker's logs
+// for leaderless partitions that it could lead. logs is a value of candidate.TagLogs.
 func (m *Member) ReportCandidacies(logs []byte, now clock.Instant, out *Out) {
 	if m.candidacies = logs; len(logs) > 0 {
 		m.sendAt = min(m.sendAt, now)
@@ -217,8 +218,8 @@ func (m *Member) ReportCandidacies(logs []byte, now clock.Instant, out *Out) {
 	}
 }
 
-// ReportDirs sets the value of dirreport.Tag for the registration and, while pending is set, for
-// every heartbeat.
+// ReportDirs sets the encoded report about the node's data directories (dirreport.Tag). The registration
+// carries it, and so does every heartbeat while pending says that the controller has yet to apply it.
 func (m *Member) ReportDirs(report []byte, pending bool, now clock.Instant, out *Out) {
 	changed := pending && (!m.dirsPending || !slices.Equal(report, m.dirs))
 	if m.dirs, m.dirsPending = report, pending; changed && m.joined {
@@ -586,6 +587,7 @@ func (m *Member) scheduleRelease(now clock.Instant) {
 	}
 }
 
+// release lets a controlled shutdown proceed.
 func (m *Member) release(out *Out) {
 	m.releaseAt = clock.Never
 	if !m.released {

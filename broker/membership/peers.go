@@ -25,11 +25,13 @@ import (
 func Peers(image metadata.Image, known *Acquaintances, self metadata.NodeID, hasController bool) []wire.Peer {
 	var peers []wire.Peer
 	own, ok := image.Broker(self)
+	// inPlace means that this node is registered at its own address, or has no address.
 	inPlace := known.Self.Port == 0 || ok && registeredPeer(own) == known.Self
 	for b := range image.Brokers() {
 		if b.Node == self || b.PeerPort == 0 || !inPlace || image.StaleAddress(b) {
 			continue
 		}
+		// The node has used another address during an election, so its registration is out of date.
 		if epoch, ok := known.outdated[b.Node]; ok && epoch == b.Epoch {
 			continue
 		}

@@ -6,9 +6,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// DiskStalled sets whether the node's disk has stopped completing writes, and reports
-// whether heartbeats are suspended for that. The controller then fences the node like
-// any other silent one. The only voter is exempt, because it is the controller.
+// DiskStalled sets whether the node's disk has stopped completing writes, and reports whether heartbeats
+// are suspended as a result. Without heartbeats the controller fences the node and moves its
+// leaderships. The only voter keeps sending them, because it is the controller itself.
 func (m *Member) DiskStalled(stalled bool, out *Out) bool {
 	if stalled = stalled && m.joined && !m.soleVoter; stalled == m.stalled {
 		return stalled

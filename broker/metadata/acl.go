@@ -92,7 +92,9 @@ func (s ACLSet) Patterns(resource kmsg.ACLResourceType, name string) (found []Re
 			found = append(found, p)
 		}
 	}
-	// Any shorter prefix of the name is also a prefix of its predecessor in the set.
+	// Find the prefixed patterns, longest first. floor is the greatest pattern name that is at most
+	// p.Name. Every stored prefix of p.Name is also a prefix of floor, so the search continues from
+	// their common prefix.
 	for p := (ResourcePattern{resource, kmsg.ACLResourcePatternTypePrefixed, name}); p.Name != ""; {
 		floor, ok := s.floor(p)
 		if !ok || floor == "" {
@@ -106,7 +108,8 @@ func (s ACLSet) Patterns(resource kmsg.ACLResourceType, name string) (found []Re
 	return found
 }
 
-// floor returns the greatest name, at most p's, among patterns of p's types.
+// floor returns the greatest pattern name that is at most p.Name, among the patterns with p's resource
+// type and pattern type.
 func (s ACLSet) floor(p ResourcePattern) (name string, ok bool) {
 	if s.tree != nil {
 		p.Name += "\x00"
@@ -134,6 +137,7 @@ func byACL(a, b *ACL) bool {
 		cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Permission, b.Permission)) < 0
 }
 
+// changeACL applies an ACLChange record.
 func (m *Image) changeACL(r *ACLChange) error {
 	if m.FeatureLevel() < LevelOperations {
 		return fmt.Errorf("an ACL needs feature level %d", LevelOperations)

@@ -51,7 +51,8 @@ func cloneTree[T any](t *btree.BTreeG[T], less btree.LessFunc[T]) *btree.BTreeG[
 	return t.Clone()
 }
 
-// apply applies one record to m, which must be a clone that is not yet shared.
+// apply applies one record to m, which must be a clone that is not yet shared. The calls of m.add and
+// m.remove in this file only keep the image's Hash up to date.
 func (m *Image) apply(r Record) error {
 	switch r := r.(type) {
 	case *RegisterBroker:

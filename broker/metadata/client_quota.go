@@ -74,6 +74,8 @@ func (r *ClientQuota) String() string {
 // Millionths returns the magnitude of the value times a million. Values above 2^40 count
 // as 2^40.
 func (r *ClientQuota) Millionths() int64 {
+	// Decode the float with integer arithmetic, which gives the same result on every machine. Keep 40
+	// bits of the fraction, so that the product fits in 64 bits, and round to nearest.
 	const fractionBits, bias, keptBits = 52, 1023, 40
 	exponent := int(r.ValueBits>>fractionBits&0x7ff) - bias
 	if exponent >= keptBits {

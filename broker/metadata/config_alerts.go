@@ -1,5 +1,7 @@
 package metadata
 
+// This file has the ConfigDef.Check functions of the monitoring settings.
+
 import (
 	"errors"
 

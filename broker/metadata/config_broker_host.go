@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The process around the node reads some broker settings at startup, such as those of TLS,
+// The host, which is the process that runs the node, reads some broker settings at startup, such as those of TLS,
 // SASL and HTTP. They are not in brokerConfigs, but clients may ask to change them.
 
 // hostPrefixes begin the names of those settings.
@@ -68,8 +68,8 @@ var ignoredHostConfigs = hidden(slices.Concat(
 	}),
 ))
 
-// hidden makes settings appear only once they are set, since the node does not know their
-// static values.
+// hidden makes DescribeConfigs list these settings only once they are set dynamically. The node does not
+// know their static values, which only the host reads.
 func hidden(defs []*ConfigDef) []*ConfigDef {
 	for _, d := range defs {
 		d.Hidden, d.Null = true, true

@@ -1,5 +1,7 @@
 package metadata
 
+// This file has the functions that validate the values of settings, for ConfigDef.Check.
+
 import (
 	"errors"
 	"fmt"

@@ -1,5 +1,8 @@
 package metadata
 
+// This file resolves the effective values of settings, with their sources and synonyms, for
+// DescribeConfigs.
+
 import "slices"
 
 // Describe returns the broker's settings, sorted by name.
@@ -18,7 +21,7 @@ func (b BrokerConfig) Describe() []ConfigValue {
 	return values
 }
 
-// DescribeEvery returns the dynamic defaults of all brokers, sorted by name.
+// DescribeEvery returns the cluster-wide dynamic defaults, sorted by name.
 func (b BrokerConfig) DescribeEvery() []ConfigValue {
 	var values []ConfigValue
 	for _, c := range b.all {

@@ -11,7 +11,7 @@ import (
 // apply.
 //
 // min.insync.replicas must be the same on all brokers, because the controller acts on it. The
-// active controller's static value, which the image stores under OwnFile, therefore replaces
+// active controller's static value, which the image stores under the pseudo-node OwnFile, replaces
 // that of b.
 func (b BrokerConfig) On(m Image, node NodeID) BrokerConfig {
 	b.level = m.FeatureLevel()

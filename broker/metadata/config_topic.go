@@ -17,8 +17,8 @@ const (
 	unlimitedRecordBytes = 2147483639 // the default of max.decompressed.message.bytes
 )
 
-// topicConfigs is every configuration a topic may have, by name. Names, types
-// and defaults are Kafka's; those that begin with "pawl." are our own.
+// topicConfigs defines every topic setting, sorted by name. Names, types and defaults are Kafka's,
+// except for the settings that begin with "pawl.".
 var topicConfigs = []*ConfigDef{
 	{Name: "cleanup.policy", Type: ListConfig, Default: "delete", Check: cleanupPolicy, Inherits: same("log.cleanup.policy"),
 		Doc: "delete removes old segments by age and size; compact keeps the latest record of each key and rejects records without a key. Both may be listed. With neither, nothing is removed."},
@@ -109,9 +109,10 @@ var topicConfigs = []*ConfigDef{
 		Doc: "Whether an out-of-sync replica may be elected leader as a last resort, which can lose committed records."},
 }
 
+// same returns the Inherits of a setting whose default is one broker setting in the same unit.
 func same(name string) []Synonym { return []Synonym{{Name: name}} }
 
-// throttled is for lists of replicas: empty, "*", or partition:broker each.
+// throttled checks a list of throttled replicas: empty, "*", or partition:broker pairs.
 func throttled(value string) error {
 	if value == "" || value == "*" {
 		return nil
@@ -125,12 +126,12 @@ func throttled(value string) error {
 	return nil
 }
 
-// TopicConfigs is every configuration a topic may have, by name. It must not be
-// changed.
+// TopicConfigs returns the definitions of all topic settings, sorted by name. The caller must not modify
+// them.
 func TopicConfigs() []*ConfigDef { return topicConfigs }
 
-// ValidateTopicConfigs returns configs sorted by name, or an ErrInvalidConfig that
-// names the first unknown or invalid one. Of two with one name the later counts.
+// ValidateTopicConfigs returns configs sorted by name, or an ErrInvalidConfig that names the first
+// unknown or invalid one. If a name is repeated, the last value wins.
 func ValidateTopicConfigs(configs []Config, b BrokerConfig) ([]Config, error) {
 	sorted, err := validateConfigs("topic", topicConfigs, configs, b.level)
 	if err != nil {
@@ -143,8 +144,8 @@ func ValidateTopicConfigs(configs []Config, b BrokerConfig) ([]Config, error) {
 	return sorted, nil
 }
 
-// scaled is the value of a broker's configuration in the unit of the topic's.
-// Negative values are not amounts, and stay.
+// scaled converts the value of a broker setting to the unit of the topic setting. A negative value, such
+// as -1 for no limit, is returned unchanged.
 func (s Synonym) scaled(value string) string {
 	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
 	if s.Scale == 0 || err != nil || n < 0 {
@@ -153,17 +154,17 @@ func (s Synonym) scaled(value string) string {
 	return strconv.FormatInt(n*s.Scale, 10)
 }
 
-// TimestampType says whose time a topic's records carry.
+// TimestampType is the source of the timestamps of a topic's records.
 type TimestampType int8
 
-// The types there are, by Kafka's numbers.
+// The timestamp types, numbered as in Kafka.
 const (
 	CreateTime    TimestampType = 0 // the producer's
 	LogAppendTime TimestampType = 1 // the broker's
 )
 
-// TopicConfig is what a topic's configurations, the broker's and the defaults
-// come to, as far as brokers act on it.
+// TopicConfig holds the parsed, effective values of the topic settings that brokers act on. Each comes
+// from the topic's override, or else the broker's setting, or else the default.
 type TopicConfig struct {
 	SegmentBytes         int64
 	MaxMessageBytes      int32
@@ -176,7 +177,7 @@ type TopicConfig struct {
 	CompressionType      string // "producer" to keep what the producer chose
 	RetentionBytes       int64  // -1 for no limit
 	RetentionMillis      int64  // -1 for no limit
-	PageCache            bool   // pawl.flush=os: written is what the operating system has
+	PageCache            bool   // pawl.flush=os: a write is acknowledged before it is synced
 	UncleanLeaderAllowed bool
 
 	SegmentMillis          int64
@@ -196,8 +197,8 @@ type TopicConfig struct {
 	MaxDecompressedMessageBytes int32 // 0 for no limit
 }
 
-// Config is the topic's configuration on a broker. An internal topic is always
-// compacted and never expires, even if it was created with other settings.
+// Config returns the topic's effective configuration on a broker. An internal topic is always compacted
+// and never expires, even if it was created with other settings.
 func (t *Topic) Config(b BrokerConfig) TopicConfig {
 	c := TypedTopicConfig(t.Configs, b)
 	if IsInternal(t.Name) {
@@ -206,7 +207,7 @@ func (t *Topic) Config(b BrokerConfig) TopicConfig {
 	return c
 }
 
-// TypedTopicConfig is the configuration of a topic that has configs set.
+// TypedTopicConfig returns the effective configuration of a topic with the overrides in configs.
 func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
 	policy := splitList(text(configs, b, "cleanup.policy"))
 	c := TopicConfig{
@@ -249,7 +250,7 @@ func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
 	return c
 }
 
-// text is the value of one configuration, which exists.
+// text returns the effective value of a topic setting, which must be defined.
 func text(configs []Config, b BrokerConfig, name string) string {
 	d, ok := findConfig(topicConfigs, name)
 	assert.That(ok, "metadata: no such topic configuration")
@@ -257,6 +258,7 @@ func text(configs []Config, b BrokerConfig, name string) string {
 	return strings.TrimSpace(value)
 }
 
+// long is text for an integer setting.
 func long(configs []Config, b BrokerConfig, name string) int64 {
 	n, err := strconv.ParseInt(text(configs, b, name), 10, 64)
 	assert.That(err == nil, "metadata: a configuration was not validated")

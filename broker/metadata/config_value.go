@@ -1,5 +1,7 @@
 package metadata
 
+// This file parses the values of settings, and formats them as Kafka does.
+
 import (
 	"cmp"
 	"fmt"

@@ -2,8 +2,8 @@ package metadata
 
 import "strconv"
 
-// demotedConfig holds the id of the demoted broker. It is stored under OwnFile, which only
-// the controller writes, so it outlives registrations and AlterConfigs cannot change it.
+// demotedConfig holds the id of the demoted broker. It is stored as a config of the pseudo-node OwnFile,
+// which only the controller writes, so it outlives registrations and AlterConfigs cannot change it.
 const demotedConfig = "pawl.demoted.broker"
 
 // Demoted returns the broker that avoids leadership because it is degrading, or NoNode.

@@ -36,7 +36,7 @@ type Image struct {
 	offset          Offset
 	byName          *btree.BTreeG[namedTopic]
 	byID            *btree.BTreeG[keyed[Topic]]
-	byFolded        *btree.BTreeG[foldedName]
+	byFolded        *btree.BTreeG[foldedName]       // by name with '.' replaced by '_', for Collides
 	partitions      *btree.BTreeG[keyed[Partition]] // by topic id, then index
 	hosted          *btree.BTreeG[replica]          // one entry per replica, by node, for PartitionsOf
 	leaderless      *btree.BTreeG[keyed[Partition]]
@@ -67,7 +67,8 @@ type tombstone struct {
 	id  TopicID
 }
 
-// brokerConfig is one dynamic setting of a broker, of EveryBroker or of OwnFile.
+// brokerConfig is one dynamic setting. Its node is a broker, EveryBroker for the cluster-wide defaults,
+// or OwnFile for the values from the active controller's static configuration.
 type brokerConfig struct {
 	node        NodeID
 	name, value string

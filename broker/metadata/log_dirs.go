@@ -11,7 +11,7 @@ import (
 // The data directories of nodes that have several, and the replicas in them (KIP-858).
 //
 // A replica without a ReplicaDir record is in its node's first directory, which also holds the
-// metadata log. So a node with one directory has no records, and gains another without any for
+// metadata log. So a node with one directory has no records, and adding a directory needs none for
 // its existing replicas. A broker writes to a replica only in the directory that its image names.
 
 // DirID identifies a data directory, whatever its path.

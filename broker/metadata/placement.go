@@ -66,6 +66,7 @@ func (m Image) PlacementNodes(minNodes int) int {
 	return nodes
 }
 
+// allOrNoDirs checks a value of cordoned.log.dirs.
 func allOrNoDirs(value string) error {
 	if value != "" && value != "*" {
 		return errors.New("want * or nothing: pawl cordons a whole broker, not single directories")

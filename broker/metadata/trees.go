@@ -32,7 +32,7 @@ func (k treeKey) less(other treeKey) bool {
 	return k.index < other.index
 }
 
-// keyed is a value of a partition or, with index 0, of a topic.
+// keyed is a tree entry whose value belongs to a partition or, with index 0, to a topic.
 type keyed[T any] struct {
 	key   treeKey
 	value *T
@@ -45,9 +45,8 @@ type namedTopic struct {
 	topic *Topic
 }
 
-// replica is an entry of Image.hosted: a partition key under the id of a node that hosts
-// it. It repeats the fields of treeKey, because embedding one would add a third in
-// padding.
+// replica is an entry of Image.hosted: a partition key under the id of a node that hosts it. It repeats
+// the fields of treeKey, because with an embedded treeKey padding would make it a third larger.
 type replica struct {
 	high, low uint64
 	index     int32

@@ -100,8 +100,8 @@ func (l *Log) Image() metadata.Image { return l.image }
 // controller decides on it.
 func (l *Log) Scratch() metadata.Image { return l.scratch }
 
-// KnowsTopics reports whether the log has any topic, also in entries that are not known to
-// be committed, or the deletion of one of ids.
+// KnowsTopics reports whether the log has any topic, or records the deletion of one of ids. It also
+// looks at entries that are not known to be committed.
 func (l *Log) KnowsTopics(ids []metadata.TopicID) bool {
 	image := l.image
 	for _, data := range l.quorum.Unapplied() {

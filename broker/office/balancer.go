@@ -33,20 +33,23 @@ const (
 // plan is in the metadata log; a failover loses only the timers here.
 type balancer struct {
 	office   *Office
-	survey   survey
+	survey   survey           // collects the brokers' disk usage, which planning needs
 	requests []balanceRequest // wait for the survey
-	auto     bool             // so does automatic planning
+	auto     bool             // automatic planning waits for the survey
 	round    *planRound       // nil unless planning is under way
 
-	advanced    uint64 // hash of the image at the last pass over the plan
-	advancedAt  clock.Instant
-	pausedUntil clock.Instant // no disruptive move starts before; 0 once a pass has seen it end
+	advanced   uint64 // hash of the image at the last call of advance
+	advancedAt clock.Instant
+	// pausedUntil is the earliest start of the next move that changes a leader epoch. advance resets it
+	// to 0 once it has passed.
+	pausedUntil clock.Instant
 	autoEvery   time.Duration // 0 if there is nothing to plan automatically
 	autoAt      clock.Instant // when automatic planning last began
 	fencedSince map[metadata.NodeID]clock.Instant
 }
 
-// planRound serves everything that waited for one survey.
+// planRound is the planning for all requests that waited for one survey. It runs in slices of bounded
+// work, so that it does not block the event loop.
 type planRound struct {
 	usage    balance.Usage
 	requests []balanceRequest    // not decided yet, oldest first
@@ -72,9 +75,12 @@ func (b *balancer) supported() bool {
 	return b.office.log.Image().FeatureLevel() >= metadata.LevelAvailability
 }
 
+// active reports whether the feature level allows plans, and this node is the controller and accepts
+// proposals.
 func (b *balancer) active() bool { return b.supported() && b.office.log.Quorum().Deciding() }
 
-// request takes a request if it carries a BalanceRequest.
+// request queues a request that carries a BalanceRequest, and starts a survey for it. It reports false
+// for any other request, which the caller must then handle.
 func (b *balancer) request(p pendingResponse, now clock.Instant, out *Out) bool {
 	switch body, err := wire.BalanceRequestOf(p.request.Body); {
 	case err != nil:
@@ -133,7 +139,8 @@ func (b *balancer) wake(now clock.Instant, out *Out) {
 	}
 }
 
-// advance reacts to a changed image.
+// advance makes one pass over the plan, after the image has changed or a pause has ended. It retires the
+// finished moves, starts as many as the pace allows, and updates the interval of automatic planning.
 func (b *balancer) advance(now clock.Instant, out *Out) {
 	o := b.office
 	m := o.log.Scratch()
@@ -199,7 +206,7 @@ func (b *balancer) plan(now clock.Instant, out *Out) {
 	}
 }
 
-// planAutomatically reports whether it has finished.
+// planAutomatically runs one slice of automatic planning, and reports whether that has finished.
 func (b *balancer) planAutomatically(now clock.Instant, out *Out) bool {
 	o, dead := b.office, b.deadNodes(now)
 	res, done := o.controller.TryAutoBalance(o.log.Scratch(), b.round.usage, b.config().Bool("pawl.rebalance.continuous"), dead, &b.round.task)

@@ -6,10 +6,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// withBootstrapUsers adds the configured credentials to the decision about a registration or
-// heartbeat, if the cluster has never had one. A deleted user therefore stays deleted.
+// withBootstrapUsers adds the configured SCRAM credentials to the records of a registration or
+// heartbeat. It does so only if the cluster has never had a credential, so a deleted user stays deleted.
 func (o *Office) withBootstrapUsers(batches [][]metadata.Record) [][]metadata.Record {
-	m := o.log.Scratch()
+	m := o.log.Scratch() // the image including uncommitted proposals
+	// Deciding is false during a leadership transfer, when no records can be proposed.
 	if len(o.cfg.BootstrapUsers) == 0 || m.HadSCRAMCredentials() || !o.log.Quorum().Deciding() || len(batches) > 1 {
 		return batches
 	}

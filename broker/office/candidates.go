@@ -13,10 +13,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// compareLogs takes the logs that a heartbeat reports, and elects the leaders that they
-// determine. See package candidate.
+// compareLogs elects leaders for leaderless partitions whose eligible replicas have restarted. It stores
+// the log positions that a heartbeat reports, and elects the replica with the most advanced log once
+// enough have reported.
 func (o *Office) compareLogs(req *kmsg.BrokerHeartbeatRequest, now clock.Instant, out *Out) {
-	if !o.log.Quorum().Deciding() {
+	if !o.log.Quorum().Deciding() { // not the leader, or transferring leadership
 		return
 	}
 	node := metadata.NodeID(req.BrokerID)
@@ -24,7 +25,7 @@ func (o *Office) compareLogs(req *kmsg.BrokerHeartbeatRequest, now clock.Instant
 		logs, _ := candidate.Decode(tag) // a malformed report counts as an empty one
 		o.candidates.Put(node, metadata.BrokerEpoch(req.BrokerEpoch), logs)
 	}
-	image := o.log.Scratch()
+	image := o.log.Scratch() // includes uncommitted proposals
 	elections := o.candidates.Compare(image, node, o.recoveryWait)
 	if len(elections) == 0 {
 		return
@@ -35,6 +36,7 @@ func (o *Office) compareLogs(req *kmsg.BrokerHeartbeatRequest, now clock.Instant
 	o.propose(o.controller.ElectCandidates(image, elections).Batches(), pendingResponse{}, now, out)
 }
 
+// logElection warns about an election without a comparison, and about replicas that have lost records.
 func logElection(m metadata.Image, e candidate.Election, out *Out) {
 	warn := func(text string, attrs ...slog.Attr) {
 		t, _ := m.TopicByID(e.Partition.Topic)

@@ -12,8 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// demoter paces the rounds of package demotion on the active controller. A heartbeat
-// schedules the next round a full interval ahead, so failovers cannot raise the rate.
+// demoter moves leadership off a broker that predicts its own failure. It runs the rounds of package
+// demotion on the active controller. A heartbeat schedules the next round a full interval ahead, so
+// failovers cannot raise the rate.
 type demoter struct {
 	office   *Office
 	reports  demotion.Reports
@@ -24,6 +25,7 @@ type demoter struct {
 // reset forgets the reports when the active controller changes.
 func (d *demoter) reset() { *d = demoter{office: d.office, reports: demotion.Reports{}} }
 
+// observe records whether a heartbeat reports degradation, and schedules a round if one is needed.
 func (d *demoter) observe(req kmsg.Request, now clock.Instant) {
 	heartbeat, ok := req.(*kmsg.BrokerHeartbeatRequest)
 	if !ok {
@@ -66,6 +68,8 @@ func (d *demoter) wake(now clock.Instant, out *Out) {
 		o.propose([][]metadata.Record{records}, pendingResponse{}, now, out)
 		logDemotion(m.Demoted(), o.log.Scratch().Demoted(), out)
 	case m.Demoted() == o.cfg.Controller.Node && !d.resigned:
+		// This node is the demoted one and has no more partitions to hand over, so it gives up the
+		// controller role too.
 		d.resigned = true
 		o.Resign(now, out)
 	}

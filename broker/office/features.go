@@ -1,5 +1,8 @@
 package office
 
+// This file raises the cluster's feature level: for an UpdateFeatures request, and when a new cluster
+// forms.
+
 import (
 	"cmp"
 	"log/slog"
@@ -32,8 +35,8 @@ func (o *Office) maxLevel() metadata.FeatureLevel {
 	return cmp.Or(o.cfg.MaxLevel, metadata.NewestLevel)
 }
 
-// support lists the brokers of m and the members of the quorum by id, with the
-// levels that they have reported after since.
+// support lists the brokers of m and the members of the quorum by id, each with the highest feature
+// level that it supports. The level is 0 for a node that has not reported one after since.
 func (o *Office) support(m metadata.Image, since clock.Instant) []controller.NodeSupport {
 	var nodes []metadata.NodeID
 	for b := range m.Brokers() {
@@ -70,7 +73,7 @@ func (o *Office) decideUpgrades(now clock.Instant, out *Out) {
 	queued := o.upgrades
 	o.upgrades = nil
 	for _, u := range queued {
-		if !o.log.Quorum().Deciding() {
+		if !o.log.Quorum().Deciding() { // not the leader, or transferring leadership
 			out.Replies = append(out.Replies, wire.Reply{Caller: u.caller, Response: notController(u.request)})
 			continue
 		}
@@ -108,7 +111,8 @@ func (o *Office) withBootstrapLevel(batches [][]metadata.Record, now clock.Insta
 	return [][]metadata.Record{append(records, &metadata.SetFeatureLevel{Level: level})}
 }
 
-// isNewCluster reports whether no broker has restarted, counting the records.
+// isNewCluster reports whether no broker has ever restarted, according to m and to the records that are
+// about to be proposed.
 func isNewCluster(m metadata.Image, records []metadata.Record) bool {
 	for _, r := range records {
 		if b, ok := r.(*metadata.RegisterBroker); ok {

@@ -43,6 +43,7 @@ func (o *Office) logLeaderless(now clock.Instant, out *Out) {
 	if !l.active {
 		*l = leaderless{active: true, since: now, checkAt: now.Add(leaderlessAfter)}
 	}
+	// If voters have lost their data directories, watchOutsiders logs that instead.
 	if now < l.checkAt || o.lossLog.cause != "" {
 		return
 	}

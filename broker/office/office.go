@@ -107,13 +107,15 @@ type Office struct {
 	expireAt    clock.Instant // at or before the earliest deadline in pending
 	lastWake    clock.Instant // an active controller with peers is woken at every quorum tick
 
+	// previous lets a new controller count its predecessor's session timeout from when that fell silent.
 	previous   formerLeader
 	balancer   balancer
 	demoter    demoter
 	leaderless leaderless
-	outsiders  *quorum.Outsiders
-	lossLog    lossLog
-	change     *voterChange // the voter change in progress, or nil
+	// outsiders tracks nodes that are not in this quorum, such as voters that have lost their data.
+	outsiders *quorum.Outsiders
+	lossLog   lossLog
+	change    *voterChange // the voter change in progress, or nil
 
 	candidates   candidate.Reports
 	recoveryWait time.Duration // pawl.recovery.wait.ms
@@ -162,6 +164,7 @@ func (o *Office) NextWake() clock.Instant {
 	for _, u := range o.upgrades {
 		at = min(at, u.decideAt)
 	}
+	// Deciding means that this node is the leader and is not transferring leadership.
 	if o.log.Quorum().Deciding() {
 		at = min(at, o.sessions.NextWake())
 	}
@@ -171,6 +174,7 @@ func (o *Office) NextWake() clock.Instant {
 // Wake runs the timers that are due. On the active controller that includes fencing silent
 // brokers and electing preferred leaders.
 func (o *Office) Wake(now clock.Instant, out *Out) {
+	// After a pause of this process, heartbeats may be waiting unread, so extend the sessions.
 	if now.Sub(o.lastWake) > controller.Hearing {
 		o.sessions.Overslept(now)
 	}
@@ -303,7 +307,7 @@ func (o *Office) SaveFailed(now clock.Instant) { o.log.SaveFailed(now) }
 // full.
 func (o *Office) Busy() bool {
 	q := o.log.Quorum()
-	if q.Refused() {
+	if q.Refused() { // the save failed for lack of space
 		return false
 	}
 	for _, p := range o.pending { //pawl:unordered any match gives the same result
@@ -389,7 +393,7 @@ func (o *Office) drain(now clock.Instant, out *Out) {
 		for _, p := range got.Broken {
 			o.fail(p, out)
 		}
-		if len(got.Kept) == 0 { // only complete can produce more output
+		if len(got.Kept) == 0 { // only o.complete can have produced more output
 			o.completeChange(out)
 			return
 		}

@@ -8,16 +8,19 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// Outsiders is what this node knows of nodes that are not in its quorum.
+// Outsiders returns what this node knows of nodes that are not members of its quorum, such as voters
+// that have returned with empty data directories.
 func (o *Office) Outsiders() *quorum.Outsiders { return o.outsiders }
 
-// lossLog is the last line about voters that have returned empty.
+// lossLog is the last logged warning about voters that have lost their data directories. It limits
+// repetitions.
 type lossLog struct {
 	cause    string
 	loggedAt clock.Instant
 }
 
-// watchOutsiders sends the notices that are due, and logs a loss of voters.
+// watchOutsiders sends the due notices, which tell nodes outside the quorum that it was lost or rebuilt.
+// It also logs when voters have lost their data directories.
 func (o *Office) watchOutsiders(now clock.Instant, out *Out) {
 	out.Messages = append(out.Messages, o.outsiders.Announce(now, o.registeredNodes)...)
 	loss := o.outsiders.Loss(now)

@@ -9,8 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 )
 
-// recoveryLine says why the quorum's recovery keeps this node without a controller, or
-// returns nil.
+// recoveryLine returns a log message if this node stays out of the metadata quorum to protect committed
+// metadata, or else nil. Either its history contradicts the leader's (a fork), or it has restarted and
+// waits for the other voters.
 func (o *Office) recoveryLine(now clock.Instant) *Line {
 	if f := o.log.Quorum().Fork(); f != nil {
 		return new(forkLine(f))

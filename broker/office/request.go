@@ -21,6 +21,8 @@ var handlers api.Registry[func(o *Office, p pendingResponse, view controller.Vie
 // NOT_CONTROLLER if this node is not the active controller, or if it would change the
 // metadata during a leadership transfer.
 func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.View, now clock.Instant, wall record.Timestamp, out *Out) {
+	// The registration of the controller's own broker is postponed until the other brokers have been
+	// heard from or have timed out. Scratch is the image including uncommitted proposals.
 	if !o.log.Leading() || o.sessions.Postpones(o.log.Scratch(), r.Body) {
 		out.Replies = append(out.Replies, wire.Reply{Caller: caller, Response: notController(r)})
 		return
@@ -34,6 +36,7 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 	if o.balancer.request(p, now, out) {
 		return
 	}
+	// Try the handlers that change metadata, then the read-only ones, then those of this package.
 	c := o.controller.WithContext(r.Context())
 	c.AdmitMutation = view.AdmitMutation
 	if res, ok := c.Decide(o.log.Scratch(), r.Body, o.rand); ok {
@@ -56,11 +59,11 @@ func (o *Office) commit(p pendingResponse, res controller.Result, now clock.Inst
 		o.logUnsupported(req, now, out)
 	}
 	batches := res.Batches()
-	if len(batches) > 0 && !o.log.Quorum().Deciding() {
+	if len(batches) > 0 && !o.log.Quorum().Deciding() { // leadership is being transferred
 		out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: notController(p.request)})
 		return
 	}
-	if o.reports.observe(p.request.Body, res.Response, now) {
+	if o.reports.observe(p.request.Body, res.Response, now) { // an accepted registration or heartbeat
 		batches = o.withBootstrapUsers(o.withBootstrapLevel(batches, now))
 	}
 	p.response = res.Response

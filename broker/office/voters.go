@@ -82,8 +82,8 @@ func (o *Office) beginChange(c *controller.VoterChange) error {
 	return nil
 }
 
-// changeCommitted runs when a change's role assignment has committed. That is enough for a
-// request that waits only for the change to begin.
+// changeCommitted runs when the entry that assigns the node its new role has committed. The membership
+// may not reflect it yet, but that is enough for a request that waits only for the change to begin.
 func (o *Office) changeCommitted(c *voterChange, out *Out) {
 	c.committed = true
 	if c.Begun {

@@ -1,5 +1,7 @@
 package apiauth
 
+// This file has the authorization rules of the APIs that administer topics, configs and reassignments.
+
 import (
 	"fmt"
 
@@ -15,7 +17,7 @@ func init() {
 	rule(createTopics)
 	rule(deleteTopics)
 	rule(func(c *check, req *kmsg.CreatePartitionsRequest) {
-		narrow(c, "Topics", req.Topics, func(t *kmsg.CreatePartitionsRequestTopic) error { return c.main(t.Topic) })
+		narrow(c, "Topics", req.Topics, func(t *kmsg.CreatePartitionsRequestTopic) error { return c.tableACL(t.Topic) })
 	})
 	rule(func(c *check, req *kmsg.DescribeConfigsRequest) {
 		if !c.require(api.CheckDescribedTypes(req)) {
@@ -39,11 +41,12 @@ func init() {
 		if balance, _ := wire.BalanceRequestOf(req); balance != nil && balance.Action == wire.BalanceStatus {
 			c.require(c.cluster(describe)) // like ListPartitionReassignments
 		} else {
-			c.require(c.main(authorizer.ClusterName))
+			c.require(c.tableACL(authorizer.ClusterName))
 		}
 	})
 }
 
+// createTopic authorizes the creation of a topic, which needs CREATE on the cluster or on the topic.
 func (c *check) createTopic(name string) error {
 	if c.access.AllowsCluster(create) {
 		return nil
@@ -65,8 +68,8 @@ func createTopics(c *check, req *kmsg.CreateTopicsRequest) {
 	})
 }
 
-// deleteTopics needs DESCRIBE as well, which decides whether the client learns that a topic
-// does not exist, or the name that belongs to an id.
+// deleteTopics needs DELETE on the cluster, or else DELETE and DESCRIBE on each topic. Only a client
+// with DESCRIBE learns that a topic does not exist, or which name belongs to an id.
 func deleteTopics(c *check, req *kmsg.DeleteTopicsRequest) {
 	if c.access.AllowsCluster(c.acl.Operation) {
 		return
@@ -75,7 +78,7 @@ func deleteTopics(c *check, req *kmsg.DeleteTopicsRequest) {
 		if err := c.topic(describe, *name); err != nil {
 			return err
 		}
-		err := c.main(*name)
+		err := c.tableACL(*name)
 		if _, exists := c.image.Topic(*name); err != nil && !exists {
 			return metadata.ErrUnknownTopic
 		}
@@ -108,7 +111,8 @@ func deleteTopics(c *check, req *kmsg.DeleteTopicsRequest) {
 	})
 }
 
-// configs authorizes the row's operation on a configuration resource.
+// configs authorizes the API's operation, DESCRIBE_CONFIGS or ALTER_CONFIGS, on a configuration
+// resource.
 func (c *check) configs(resource kmsg.ConfigResourceType, name string) error {
 	switch resource {
 	case kmsg.ConfigResourceTypeTopic:

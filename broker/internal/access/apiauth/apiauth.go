@@ -56,7 +56,7 @@ func (k *Checker) Check(a *api.API, r *wire.Request, access *authorizer.Access, 
 		rule(c)
 	case a.ACL.Public:
 	case a.ACL.Resource == authorizer.Cluster:
-		c.require(c.main(authorizer.ClusterName))
+		c.require(c.tableACL(authorizer.ClusterName))
 	default:
 		c.require(wire.ErrClusterAuthorization)
 	}
@@ -73,9 +73,10 @@ func rule[R kmsg.Request](f func(*check, R)) {
 	rules.Register(api.KeyOf[R](), func(c *check) { f(c, c.Request.(R)) })
 }
 
-// single registers an API that needs only its row's permission, on one resource.
+// single registers an API that needs only the permission in the API table, on the one resource that name
+// extracts from the request.
 func single[R kmsg.Request](name func(R) string) {
-	rule(func(c *check, req R) { c.require(c.main(name(req))) })
+	rule(func(c *check, req R) { c.require(c.tableACL(name(req))) })
 }
 
 const (
@@ -90,7 +91,7 @@ const (
 type check struct {
 	Decision
 	autoCreate bool
-	acl        api.ACL
+	acl        api.ACL // the permission that the API table lists for this API
 	access     *authorizer.Access
 	image      metadata.Image
 	batches    []wire.ProduceEntry
@@ -116,8 +117,11 @@ func (c *check) authorize(op kmsg.ACLOperation, resource kmsg.ACLResourceType, n
 	return wire.ErrClusterAuthorization
 }
 
-// main is authorize for the permission in the API's row.
-func (c *check) main(name string) error { return c.authorize(c.acl.Operation, c.acl.Resource, name) }
+// tableACL checks the permission that the API table lists for the request's API (c.acl), on the named
+// resource.
+func (c *check) tableACL(name string) error {
+	return c.authorize(c.acl.Operation, c.acl.Resource, name)
+}
 
 func (c *check) cluster(op kmsg.ACLOperation) error {
 	return c.authorize(op, authorizer.Cluster, authorizer.ClusterName)
@@ -127,7 +131,8 @@ func (c *check) topic(op kmsg.ACLOperation, name string) error {
 	return c.authorize(op, authorizer.Topic, name)
 }
 
-// topicID rejects an unknown id, since the handler may run on newer metadata that has it.
+// topicID authorizes an operation on the topic with an id. It rejects an unknown id, since the handler
+// may run on newer metadata in which the topic exists.
 func (c *check) topicID(op kmsg.ACLOperation, id metadata.TopicID) error {
 	t, ok := c.image.TopicByID(id)
 	if !ok {
@@ -136,7 +141,7 @@ func (c *check) topicID(op kmsg.ACLOperation, id metadata.TopicID) error {
 	return c.topic(op, t.Name)
 }
 
-// require rejects the whole request unless err is nil, and reports whether it is.
+// require reports whether err is nil. If it is not, it rejects the whole request with err.
 func (c *check) require(err error) bool {
 	if err != nil {
 		c.respond(wire.ErrorResponse(c.Request, err))
@@ -144,9 +149,10 @@ func (c *check) require(err error) bool {
 	return err == nil
 }
 
+// respond answers the request with resp, so that its handler does not run.
 func (c *check) respond(resp kmsg.Response) { c.Request, c.Response = nil, resp }
 
-// edit adds a change to the response.
+// edit registers a function that changes the response before it is sent.
 func edit[R kmsg.Response](c *check, f func(R, *authorizer.Access)) {
 	access := c.access
 	c.Edits = append(c.Edits, func(resp kmsg.Response) { f(resp.(R), access) })

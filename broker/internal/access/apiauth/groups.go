@@ -1,5 +1,7 @@
 package apiauth
 
+// This file has the authorization rules of FindCoordinator and the consumer group APIs.
+
 import (
 	"slices"
 
@@ -22,8 +24,9 @@ func init() {
 	rule(consumerGroupDescribe)
 }
 
+// narrowGroups removes from the request the groups on which the client lacks the API's permission.
 func (c *check) narrowGroups(groups []string) {
-	narrow(c, "Groups", groups, func(group *string) error { return c.main(*group) })
+	narrow(c, "Groups", groups, func(group *string) error { return c.tableACL(*group) })
 }
 
 func findCoordinator(c *check, req *kmsg.FindCoordinatorRequest) {
@@ -69,10 +72,11 @@ func describeGroups(c *check, req *kmsg.DescribeGroupsRequest) {
 	})
 }
 
-// consumerGroupHeartbeat leaves regular expressions to the coordinator, which matches them
-// only against topics that the member may describe.
+// consumerGroupHeartbeat needs READ on the group and DESCRIBE on each topic that is subscribed by name.
+// It leaves regular expressions to the coordinator, which matches them only against topics that the
+// member may describe.
 func consumerGroupHeartbeat(c *check, req *kmsg.ConsumerGroupHeartbeatRequest) {
-	if !c.require(c.main(req.Group)) {
+	if !c.require(c.tableACL(req.Group)) {
 		return
 	}
 	for _, name := range req.SubscribedTopicNames {

@@ -1,5 +1,7 @@
 package apiauth
 
+// This file has the authorization rules of Metadata, DescribeTopicPartitions and DescribeCluster.
+
 import (
 	"slices"
 
@@ -16,7 +18,8 @@ func init() {
 	rule(describeCluster)
 }
 
-// metadataRule gives the same error for a denied topic whether or not it exists.
+// metadataRule removes the denied topics from the request, and adds their errors to the response. A
+// denied topic gets the same error whether or not it exists. A listing of all topics omits it.
 func metadataRule(c *check, req *kmsg.MetadataRequest) {
 	if !c.require(wire.ValidateMetadata(req)) {
 		return
@@ -25,7 +28,7 @@ func metadataRule(c *check, req *kmsg.MetadataRequest) {
 		if byID(t) {
 			return c.topicID(c.acl.Operation, t.TopicID)
 		}
-		if err := c.main(*t.Topic); err != nil {
+		if err := c.tableACL(*t.Topic); err != nil {
 			return err
 		}
 		if _, exists := c.image.Topic(*t.Topic); !exists && c.autoCreate && (req.Version < 4 || req.AllowAutoTopicCreation) {
@@ -79,7 +82,8 @@ func clusterOperations(access *authorizer.Access) int32 {
 	return access.AuthorizedOperations(authorizer.Cluster, authorizer.ClusterName)
 }
 
-// describeCluster is public, but pawl's tagged fields need DESCRIBE on the cluster.
+// describeCluster needs no permission, except for ALTER on the controller listener. It removes pawl's
+// tagged fields from the response unless the client has DESCRIBE on the cluster.
 func describeCluster(c *check, req *kmsg.DescribeClusterRequest) {
 	if c.listener == wire.ControllerListener && !c.require(c.cluster(kmsg.ACLOperationAlter)) { // KIP-919
 		return
@@ -97,8 +101,8 @@ func describeCluster(c *check, req *kmsg.DescribeClusterRequest) {
 	})
 }
 
-// describeTopicPartitions names the permitted topics in the request, so that neither a
-// page nor its cursor reveals another.
+// describeTopicPartitions turns a request for all topics into one that lists the permitted topics, so
+// that neither a page of the response nor its cursor reveals the name of a denied topic.
 func describeTopicPartitions(c *check, req *kmsg.DescribeTopicPartitionsRequest) {
 	type topic = kmsg.DescribeTopicPartitionsRequestTopic
 	page, first := *req, ""
@@ -130,5 +134,5 @@ func describeTopicPartitions(c *check, req *kmsg.DescribeTopicPartitionsRequest)
 			resp.Topics[i].AuthorizedOperations = access.AuthorizedOperations(authorizer.Topic, *resp.Topics[i].Topic)
 		}
 	})
-	narrow(c, "Topics", page.Topics, func(t *topic) error { return c.main(t.Topic) })
+	narrow(c, "Topics", page.Topics, func(t *topic) error { return c.tableACL(t.Topic) })
 }

@@ -17,8 +17,8 @@ type rejection[E any] struct {
 	err   error
 }
 
-// split separates the entries that pass a test from those that fail it. It allocates only
-// if one fails, and kept is nil only if entries is.
+// split separates the entries that pass a test from those that fail it. It allocates only if one fails.
+// It never turns a non-nil list into nil, which some requests take to mean "all".
 func split[E any](entries []E, test func(*E) error) (kept []E, rejected []rejection[E]) {
 	kept = entries
 	for i := range entries {

@@ -1,5 +1,7 @@
 package apiauth
 
+// This file has the authorization rules of OffsetCommit, OffsetDelete and OffsetFetch.
+
 import (
 	"slices"
 
@@ -23,7 +25,7 @@ const (
 )
 
 func offsetCommit(c *check, req *kmsg.OffsetCommitRequest) {
-	if !c.require(c.main(req.Group)) {
+	if !c.require(c.tableACL(req.Group)) {
 		return
 	}
 	narrow(c, "Topics", req.Topics, func(t *kmsg.OffsetCommitRequestTopic) error {
@@ -34,9 +36,10 @@ func offsetCommit(c *check, req *kmsg.OffsetCommitRequest) {
 	})
 }
 
-// offsetDelete reaches the coordinator even without topics, since an error of the group takes precedence.
+// offsetDelete passes the request to the coordinator even if all its topics are denied, because an error
+// for the group as a whole takes precedence over the errors of topics.
 func offsetDelete(c *check, req *kmsg.OffsetDeleteRequest) {
-	if !c.require(c.main(req.Group)) {
+	if !c.require(c.tableACL(req.Group)) {
 		return
 	}
 	kept, rejected := split(req.Topics, func(t *kmsg.OffsetDeleteRequestTopic) error { return c.topic(read, t.Topic) })
@@ -59,7 +62,7 @@ func offsetDelete(c *check, req *kmsg.OffsetDeleteRequest) {
 // an error if the request names it, and is omitted otherwise.
 func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
 	if req.Version < batchedOffsetsVersion {
-		if c.require(c.main(req.Group)) {
+		if c.require(c.tableACL(req.Group)) {
 			edit(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
 				hideOffsets(resp, req.Topics == nil, access)
 			})
@@ -82,7 +85,7 @@ func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
 			named[key(g.Group, t.Topic, t.TopicID)] = true
 		}
 	}
-	narrow(c, "Groups", req.Groups, func(g *kmsg.OffsetFetchRequestGroup) error { return c.main(g.Group) })
+	narrow(c, "Groups", req.Groups, func(g *kmsg.OffsetFetchRequestGroup) error { return c.tableACL(g.Group) })
 	edit(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
 		for i := range resp.Groups {
 			g := &resp.Groups[i]
@@ -100,6 +103,7 @@ func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
 	})
 }
 
+// describeOffsets returns an error unless the client has DESCRIBE on a topic of the response.
 func describeOffsets(t kmsg.OffsetFetchResponseGroupTopic, version int16, image metadata.Image, access *authorizer.Access) error {
 	if version >= offsetTopicIDVersion {
 		known, ok := image.TopicByID(t.TopicID)
@@ -114,7 +118,8 @@ func describeOffsets(t kmsg.OffsetFetchResponseGroupTopic, version int16, image 
 	return nil
 }
 
-// hideOffsets edits the response of a version with one group.
+// hideOffsets replaces the offsets of denied topics with errors, in a response before version 8. If the
+// request was for all topics (listsAll), it omits denied topics instead.
 func hideOffsets(resp *kmsg.OffsetFetchResponse, listsAll bool, access *authorizer.Access) {
 	resp.Topics = slices.DeleteFunc(resp.Topics, func(t kmsg.OffsetFetchResponseTopic) bool {
 		if access.Allows(describe, authorizer.Topic, t.Topic) {

@@ -1,5 +1,7 @@
 package apiauth
 
+// This file has the authorization rules of the APIs that partition leaders serve.
+
 import (
 	"slices"
 
@@ -12,17 +14,18 @@ import (
 
 func init() {
 	rule(produce)
-	// Each read is authorized instead, because sessions and delayed fetches outlive a request.
+	// Fetch is not checked here, because fetch sessions and delayed fetches outlive a request. Each read
+	// is checked against FetchPermission instead.
 	rule(func(*check, *kmsg.FetchRequest) {})
 	rule(func(c *check, req *kmsg.ListOffsetsRequest) {
-		narrow(c, "Topics", req.Topics, func(t *kmsg.ListOffsetsRequestTopic) error { return c.main(t.Topic) })
+		narrow(c, "Topics", req.Topics, func(t *kmsg.ListOffsetsRequestTopic) error { return c.tableACL(t.Topic) })
 	})
 	rule(func(c *check, req *kmsg.DeleteRecordsRequest) {
-		narrow(c, "Topics", req.Topics, func(t *kmsg.DeleteRecordsRequestTopic) error { return c.main(t.Topic) })
+		narrow(c, "Topics", req.Topics, func(t *kmsg.DeleteRecordsRequestTopic) error { return c.tableACL(t.Topic) })
 	})
 	rule(func(c *check, req *kmsg.OffsetForLeaderEpochRequest) {
 		if !c.access.AllowsCluster(clusterAction) {
-			narrow(c, "Topics", req.Topics, func(t *kmsg.OffsetForLeaderEpochRequestTopic) error { return c.main(t.Topic) })
+			narrow(c, "Topics", req.Topics, func(t *kmsg.OffsetForLeaderEpochRequestTopic) error { return c.tableACL(t.Topic) })
 		}
 	})
 	rule(func(c *check, req *kmsg.DescribeProducersRequest) {
@@ -30,15 +33,15 @@ func init() {
 			if err := metadata.ValidateTopicName(t.Topic); err != nil {
 				return err
 			}
-			return c.main(t.Topic)
+			return c.tableACL(t.Topic)
 		})
 	})
 }
 
 const produceTopicIDVersion = 13
 
-// produce sets the error of each denied batch. An unknown topic id is left to the handler,
-// which runs on the same metadata and must note the rejected sequence.
+// produce sets the error of each denied batch. An unknown topic id is left to the handler, which runs on
+// the same metadata and must record that the batch's producer sequence was rejected.
 func produce(c *check, req *kmsg.ProduceRequest) {
 	transactional := func(e wire.ProduceEntry) bool { return e.Err == nil && e.Batch.Transactional() }
 	if slices.ContainsFunc(c.batches, transactional) {
@@ -58,7 +61,7 @@ func produce(c *check, req *kmsg.ProduceRequest) {
 		if req.Version >= produceTopicIDVersion {
 			err = c.topicID(c.acl.Operation, t.TopicID)
 		} else {
-			err = c.main(t.Topic)
+			err = c.tableACL(t.Topic)
 		}
 		if err == wire.ErrTopicAuthorization {
 			failBatches(batches[:len(t.Partitions)], err)
@@ -73,8 +76,8 @@ func failBatches(batches []wire.ProduceEntry, err error) {
 	}
 }
 
-// FetchPermission returns what a client needs to fetch from a topic. One that gives a
-// replica id needs the permission of a broker.
+// FetchPermission returns the permission that a client needs to fetch from a topic. A client that sends
+// a replica id (asReplica) needs CLUSTER_ACTION, like a broker.
 func FetchPermission(topic string, asReplica bool) Permission {
 	if asReplica {
 		return Permission{clusterAction, authorizer.Cluster, authorizer.ClusterName}

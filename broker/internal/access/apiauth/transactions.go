@@ -1,5 +1,7 @@
 package apiauth
 
+// This file has the authorization rules of the transaction APIs and InitProducerId.
+
 import (
 	"slices"
 
@@ -30,7 +32,7 @@ func init() {
 	})
 	rule(func(c *check, _ *kmsg.WriteTxnMarkersRequest) {
 		if !c.access.AllowsCluster(clusterAction) {
-			c.require(c.main(authorizer.ClusterName))
+			c.require(c.tableACL(authorizer.ClusterName))
 		}
 	})
 	rule(initProducerID)
@@ -40,18 +42,21 @@ func init() {
 }
 
 func (c *check) requireTransactionAndGroup(transactionalID, group string) bool {
-	return c.require(c.main(transactionalID)) && c.require(c.authorize(read, authorizer.Group, group))
+	return c.require(c.tableACL(transactionalID)) && c.require(c.authorize(read, authorizer.Group, group))
 }
 
+// initProducerID needs WRITE on the transactional id. Without one, it needs WRITE on any topic or
+// IDEMPOTENT_WRITE on the cluster.
 func initProducerID(c *check, req *kmsg.InitProducerIDRequest) {
 	if req.TransactionalID != nil {
 		c.require(c.authorize(write, authorizer.TransactionalID, *req.TransactionalID))
 	} else if !c.access.WritesAnyTopic() {
-		c.require(c.main(authorizer.ClusterName))
+		c.require(c.tableACL(authorizer.ClusterName))
 	}
 }
 
-// addPartitionsToTxn adds all partitions or none. Versions from 4 on are for brokers.
+// addPartitionsToTxn rejects the whole request if any topic is denied; the permitted partitions then get
+// OPERATION_NOT_ATTEMPTED. Versions from 4 on are for brokers, and need CLUSTER_ACTION.
 func addPartitionsToTxn(c *check, req *kmsg.AddPartitionsToTxnRequest) {
 	if req.Version >= 4 {
 		if err := c.cluster(clusterAction); err != nil {
@@ -62,7 +67,7 @@ func addPartitionsToTxn(c *check, req *kmsg.AddPartitionsToTxnRequest) {
 	denied := func(t kmsg.AddPartitionsToTxnRequestTopic) bool {
 		return metadata.IsInternal(t.Topic) || c.topic(write, t.Topic) != nil
 	}
-	if !c.require(c.main(req.TransactionalID)) || !slices.ContainsFunc(req.Topics, denied) {
+	if !c.require(c.tableACL(req.TransactionalID)) || !slices.ContainsFunc(req.Topics, denied) {
 		return
 	}
 	resp := wire.ErrorResponse(req, metadata.ErrNotAttempted).(*kmsg.AddPartitionsToTxnResponse)
@@ -82,7 +87,7 @@ func addPartitionsToTxn(c *check, req *kmsg.AddPartitionsToTxnRequest) {
 }
 
 func describeTransactions(c *check, req *kmsg.DescribeTransactionsRequest) {
-	narrow(c, "TransactionalIDs>TransactionStates", req.TransactionalIDs, func(id *string) error { return c.main(*id) })
+	narrow(c, "TransactionalIDs>TransactionStates", req.TransactionalIDs, func(id *string) error { return c.tableACL(*id) })
 	edit(c, func(resp *kmsg.DescribeTransactionsResponse, access *authorizer.Access) {
 		for i := range resp.TransactionStates {
 			state := &resp.TransactionStates[i]

@@ -1,5 +1,7 @@
 package audit
 
+// This file derives the audited changes from each administrative request and its response.
+
 import (
 	"cmp"
 	"fmt"
@@ -41,8 +43,8 @@ func Administrative(req kmsg.Request) bool {
 	return ok
 }
 
-// Changes passes on what an administrative request did, according to its response. A request
-// that only validates has no changes.
+// Changes calls yield for each change that an administrative request made or attempted, according to its
+// response. A request that only validates has no changes.
 func Changes(req kmsg.Request, resp kmsg.Response, yield func(Change)) {
 	if describe, ok := describers.Lookup(req); ok && resp.Key() == req.Key() {
 		describe(req, resp, func(resourceType, resource string, code int16, detail string) {
@@ -51,6 +53,7 @@ func Changes(req kmsg.Request, resp kmsg.Response, yield func(Change)) {
 	}
 }
 
+// describe registers the function that reports the changes of one API.
 func describe[Req kmsg.Request, Resp kmsg.Response](f func(Req, Resp, report)) {
 	//pawl:allow global only init functions register describers
 	describers.Register(api.KeyOf[Req](), func(req kmsg.Request, resp kmsg.Response, add report) { f(req.(Req), resp.(Resp), add) })

@@ -1,5 +1,7 @@
 package audit
 
+// This file describes changes to configs, ACLs, quotas and SCRAM credentials for the audit log.
+
 import (
 	"fmt"
 	"slices"
@@ -15,7 +17,8 @@ import (
 // secretWords mark the keys whose values are withheld even if they were accepted.
 var secretWords = []string{"password", "secret", "jaas", "token", "key", "certificate", "url", "users"}
 
-// setting describes one key. A rejected value may be a secret under a mistyped key.
+// setting formats the change of one config key. It hides the value if the key looks secret, or if the
+// change failed: a rejected value may be a secret under a mistyped key.
 func setting(name, operator string, value *string, code int16) string {
 	hidden := code != wire.CodeNone
 	for _, word := range secretWords {
@@ -56,7 +59,8 @@ func alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse
 	}
 }
 
-// incrementalAlterConfigs reports each key on its own, so that a long value hides no other key.
+// incrementalAlterConfigs reports each key as a separate change, so that the truncation of a long value
+// cannot cut off other keys.
 func incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest, resp *kmsg.IncrementalAlterConfigsResponse, add report) {
 	if req.ValidateOnly {
 		return

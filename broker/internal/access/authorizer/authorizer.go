@@ -106,7 +106,8 @@ func (a *Access) evaluate(resource kmsg.ACLResourceType, name string) operations
 	return allowed.withImplied() &^ denied
 }
 
-// collect returns the operations that the client's ACLs on some patterns name.
+// collect returns the operations that are allowed and denied to the client by the ACLs on these
+// patterns.
 func (a *Access) collect(patterns []metadata.ResourcePattern) (allowed, denied operations) {
 	for _, pattern := range patterns {
 		for _, principal := range [...]string{a.principal, wildcardPrincipal} {
@@ -147,7 +148,9 @@ func (a *Access) findWritableTopic() bool {
 		}
 		name := acl.Name
 		if acl.Pattern == kmsg.ACLResourcePatternTypePrefixed {
-			name += "\x00" // stands for the names that no narrower DENY covers
+			// Test a name that has the prefix, but that no DENY on a literal name or a longer prefix
+			// matches.
+			name += "\x00"
 		}
 		if setOf(acl.Operation).has(write) && a.Allows(write, Topic, name) {
 			return true

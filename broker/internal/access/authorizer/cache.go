@@ -17,7 +17,7 @@ const (
 )
 
 // Cache remembers decisions until an ACL changes, so that the cost of a request does not
-// depend on the number of ACLs. When it is full it starts again. It is not safe for
+// depend on the number of ACLs. When it is full it is emptied. It is not safe for
 // concurrent use.
 type Cache struct {
 	Authorizer

@@ -29,7 +29,8 @@ func (h host) matches(pattern string) bool {
 	return h.addr.IsValid() && parseHost(pattern).addr == h.addr
 }
 
-// validHost reports whether an ACL may have a host. An IPv4-mapped range would match no client.
+// validHost reports whether pattern is valid as the host of an ACL. An IPv4-mapped IPv6 range is not:
+// client addresses are unmapped before they are compared, so it would match none.
 func validHost(pattern string) bool {
 	if !strings.Contains(pattern, "/") {
 		return pattern != ""

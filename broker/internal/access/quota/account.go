@@ -16,7 +16,7 @@ const maxDebt = math.MaxInt32 * time.Millisecond
 // is exact. A nil *Account has no limit.
 type Account struct {
 	kind       Kind
-	millionths uint64        // the quota
+	millionths uint64        // the quota's value, multiplied by a million
 	burst      time.Duration // how much unused quota is saved up
 	paidUntil  clock.Instant
 }
@@ -50,7 +50,7 @@ func (a *Account) setQuota(millionths uint64, now clock.Instant) {
 	a.millionths = millionths
 }
 
-// idle reports whether the account is the same as a new one.
+// idle reports whether the account has saved up its whole burst, and so is the same as a new one.
 func (a *Account) idle(now clock.Instant) bool { return a.paidUntil <= now.Add(-a.burst) }
 
 // scale returns n*mul/div, and at most maxDebt.

@@ -60,8 +60,9 @@ func (c *Clients) Accounts(quotas metadata.QuotaSet, client Client, now clock.In
 	return accounts
 }
 
-// find returns the most specific quota for a client, or nil. The user takes precedence over
-// the client id; for each, the name comes before the default and that before no component (KIP-55).
+// find returns the most specific quota for a client, or nil. The user takes precedence over the client
+// id. For each of the two, a quota for the exact name comes first, then the default quota, and then a
+// quota that does not mention it (KIP-55).
 func (c *Clients) find(kind Kind, client Client) *metadata.ClientQuota {
 	candidates := func(name string) [3]metadata.QuotaName {
 		return [...]metadata.QuotaName{{Present: true, Name: name}, {Present: true, Default: true}, {}}
@@ -76,9 +77,9 @@ func (c *Clients) find(kind Kind, client Client) *metadata.ClientQuota {
 	return nil
 }
 
-// account returns the account of a client under a quota. A default gives each name its own,
-// but while the table is full, new client ids share one. Users never do: they are authenticated,
-// so a client cannot invent them.
+// account returns the account of a client under a quota, and creates it if necessary. Under a default
+// quota each user or client id has its own account. While the table is full, new client ids share one
+// account, because a client can invent any number of them. Users are authenticated, so they never share.
 func (c *Clients) account(kind Kind, q *metadata.ClientQuota, client Client, now clock.Instant) *Account {
 	key := accountKey{kind, q.Entity}
 	if key.entity.User.Default {

@@ -23,7 +23,8 @@ func (k Kind) String() string {
 	return [Kinds]string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}[k]
 }
 
-// nanosPerUnit is how long one unit takes to earn at a quota of one millionth.
+// nanosPerUnit returns how many nanoseconds of quota one unit of usage costs if the quota's value is
+// 0.000001. The value is in units per second, or for Request a percentage of the time.
 func (k Kind) nanosPerUnit() uint64 {
 	if k == Request {
 		return 100 * 1e6

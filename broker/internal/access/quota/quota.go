@@ -1,4 +1,4 @@
-// Package quota limits byte rates.
+// Package quota limits rates. Clients and Account implement client quotas; Bucket throttles bytes.
 package quota
 
 import (
@@ -42,14 +42,14 @@ func (b *Bucket) Refill(now clock.Instant) {
 	b.balance = min(b.balance+b.rate*min(elapsed.Milliseconds(), maxIdleMillis), b.rate*burstMillis)
 }
 
-// Charge counts bytes of traffic that waits while the bucket is exceeded.
+// Charge counts bytes of throttled traffic, which the caller holds back while Exceeded is true.
 func (b *Bucket) Charge(bytes int64) {
 	if b.limited {
 		b.balance -= 1000 * bytes
 	}
 }
 
-// ChargeExempt counts bytes of traffic that never waits. It runs up at most a second
+// ChargeExempt counts bytes of traffic that is never held back. Such traffic runs up at most one second
 // of debt, which would otherwise grow without bound.
 func (b *Bucket) ChargeExempt(bytes int64) {
 	b.balance = min(b.balance, max(b.balance-1000*bytes, -1000*b.rate))

@@ -50,19 +50,21 @@ func ParseUsers(text string, random io.Reader) (users []metadata.SCRAMCredential
 	return users, nil
 }
 
-// Differing returns the users of a valid text whose stored passwords are not the ones in it.
+// Differing returns the users whose password in text does not match their credential in the image. text
+// must be valid for ParseUsers. Users without a stored credential are skipped.
 func Differing(text string, image metadata.Image) (users []string) {
 	for match := entryPattern.FindStringSubmatch(strings.TrimSpace(text)); match != nil; match = entryPattern.FindStringSubmatch(text) {
 		text = strings.TrimSpace(text)[len(match[0]):]
 		mechanism := mechanismOf(match[1])
-		named, _ := parseUser(mechanism, match[2]+",salt=AAAA", nil)
-		stored, ok := image.SCRAMCredential(named.User, mechanism)
+		// This parse is only for the user name. The dummy salt keeps it from needing a random source.
+		entry, _ := parseUser(mechanism, match[2]+",salt=AAAA", nil)
+		stored, ok := image.SCRAMCredential(entry.User, mechanism)
 		if !ok {
 			continue
 		}
-		// Later fields replace earlier ones.
-		like := fmt.Sprintf("%s,salt=%s,iterations=%d", match[2], base64.StdEncoding.EncodeToString(stored.Salt), stored.Iterations)
-		if c, _ := parseUser(mechanism, like, nil); !slices.Equal(c.StoredKey, stored.StoredKey) && !slices.Contains(users, c.User) {
+		// Derive the key again with the stored salt and iterations. Later fields replace earlier ones.
+		withStoredSalt := fmt.Sprintf("%s,salt=%s,iterations=%d", match[2], base64.StdEncoding.EncodeToString(stored.Salt), stored.Iterations)
+		if c, _ := parseUser(mechanism, withStoredSalt, nil); !slices.Equal(c.StoredKey, stored.StoredKey) && !slices.Contains(users, c.User) {
 			users = append(users, c.User)
 		}
 	}
@@ -76,6 +78,7 @@ func mechanismOf(bits string) metadata.SCRAMMechanism {
 	return metadata.SCRAMSHA256
 }
 
+// parseUser builds a credential from the fields between the brackets of one entry.
 func parseUser(mechanism metadata.SCRAMMechanism, text string, random io.Reader) (none metadata.SCRAMCredential, err error) {
 	var (
 		name, password string

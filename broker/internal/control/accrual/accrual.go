@@ -9,10 +9,10 @@ package accrual
 import "time"
 
 const (
-	// deviations is the level of suspicion, in mean deviations above the mean.
+	// deviations is how many mean deviations above the mean gap the timeout lies.
 	deviations = 8
-	// peakMemory is the time in which a long gap fades to about a third. Stalls are too
-	// rare and too long for the deviation to predict.
+	// peakMemory is the time in which the remembered longest gap, Detector.peak, decays to about a
+	// third. The peak is tracked because stalls are too rare and too long for the deviation to predict.
 	peakMemory = time.Minute
 )
 
@@ -24,8 +24,8 @@ type Detector struct {
 	mean, deviation, peak time.Duration
 }
 
-// Observe adds a gap. One beyond the timeout may have been a real outage, so it
-// counts as the timeout: each false alarm then raises that by half.
+// Observe adds the gap between two events. A gap longer than the timeout may have been a real outage, so
+// it is capped at the timeout. Each such gap therefore raises the timeout by about half.
 func (d *Detector) Observe(gap time.Duration) {
 	gap = min(gap, d.Timeout())
 	d.Age(gap)
@@ -34,7 +34,7 @@ func (d *Detector) Observe(gap time.Duration) {
 	d.mean += (gap - d.mean) / 16
 }
 
-// Age accounts for time in which no event was expected.
+// Age lets the peak decay for elapsed time. Callers use it for periods in which no event was expected.
 func (d *Detector) Age(elapsed time.Duration) {
 	d.peak -= d.peak / (peakMemory / time.Microsecond / 1000) * (min(elapsed, peakMemory) / time.Microsecond) / 1000
 }

@@ -1,5 +1,8 @@
 package balance
 
+// This file is step 3 of a plan, which evens out the bytes per node. The cost of a swap is the number of
+// replica copies that it adds to the plan.
+
 import (
 	"cmp"
 	"slices"
@@ -15,8 +18,8 @@ const (
 	freeTolerancePercent = 2
 )
 
-// evenBytes swaps large replicas for small ones, which leaves the counts unchanged.
-// Without mayCopy it only redirects copies.
+// evenBytes returns a stage that swaps large replicas for small ones, which leaves the replica counts
+// unchanged. Unless mayCopy is set, it makes only swaps that add no copy to the plan.
 func (c *cluster) evenBytes(mayCopy bool) stage {
 	var total, replicas int64
 	for _, n := range c.eligible {
@@ -74,10 +77,11 @@ func (s *swapper) tryNext() (more bool) {
 // sortSteps is the cost of sorting or searching for one replica, in steps.
 const sortSteps = 8
 
-// swap makes the swap that brings two nodes closest, unless it gains too little.
+// swap exchanges the pair of replicas that best evens out the bytes of two nodes, at a cost of at most
+// maxCost. It reports false if no pair narrows the gap enough.
 func (s *swapper) swap(heavy, light *node, maxCost int) bool {
 	s.spent += sortSteps * (heavy.replicas + light.replicas)
-	var byCost [3][]*partition // the light node's replicas, at their cost plus 1
+	var byCost [3][]*partition // the light node's movable replicas; the index is the cost (-1 to 1) plus 1
 	for p := range s.scan(light) {
 		if i := p.cost(light, heavy) + 1; p.canMove(light, heavy) {
 			byCost[i] = append(byCost[i], p)
@@ -94,6 +98,8 @@ func (s *swapper) swap(heavy, light *node, maxCost int) bool {
 			continue
 		}
 		for _, list := range byCost[:min(maxCost-p.cost(heavy, light)+2, len(byCost))] {
+			// The ideal partner is smaller than p by half the gap. Try the two replicas nearest to that
+			// size.
 			i, _ := slices.BinarySearchFunc(list, p.Bytes-gap/2, func(q *partition, size int64) int { return cmp.Compare(q.Bytes, size) })
 			for _, q := range list[max(i-1, 0):min(i+1, len(list))] {
 				if gain := min(p.Bytes-q.Bytes, gap-(p.Bytes-q.Bytes)); gain > bestGain {

@@ -17,21 +17,23 @@ type cluster struct {
 	err        error // why the plan is impossible
 }
 
+// node is a Node with its totals under the planned placement.
 type node struct {
 	Node
-	rack     int
+	rack     int // the rack's number, from intern
 	replicas int
 	leaders  int
 	bytes    int64
-	byTopic  []int32      // replicas
+	byTopic  []int32      // replica counts, by partition.topic
 	held     []*partition // every partition that it has or had
 	cursor   int          // where the next scan of held begins
 }
 
+// partition is a Partition with its planned replicas.
 type partition struct {
 	*Partition
-	topic    int
-	original []*node
+	topic    int     // the topic's number, from intern
+	original []*node // the replicas before the plan
 	replicas []*node
 	pinned   bool // it is not moved for balance
 }
@@ -58,7 +60,7 @@ func newCluster(nodes []Node, partitions []Partition) *cluster {
 	return c
 }
 
-// intern numbers names from 0.
+// intern returns the number of a name, and assigns the next one, from 0, to a new name.
 func intern(numbers map[string]int, name string) int {
 	if _, ok := numbers[name]; !ok {
 		numbers[name] = len(numbers)
@@ -151,7 +153,7 @@ func (p *partition) restoreOrder() {
 	p.replicas = append(ordered, added...)
 }
 
-// rank orders false before true.
+// rank returns 1 for true and 0 for false.
 func rank(b bool) int {
 	if b {
 		return 1

@@ -1,11 +1,14 @@
 package balance
 
+// This file is steps 2 and 4 of a plan, which even out the replicas and the preferred leaders per node.
+
 import (
 	"cmp"
 	"slices"
 )
 
-// A count is a per-node quantity that moves one unit at a time.
+// count is a per-node quantity to even out: the number of replicas or of preferred leaders. A unit is
+// one replica or one leadership.
 type count interface {
 	of(n *node) int
 	// find returns a partition that can carry a unit between two nodes, or nil.
@@ -13,8 +16,8 @@ type count interface {
 	move(p *partition, from, to *node)
 }
 
-// level moves units until no node can pass one to a node that has at least two fewer,
-// directly or through other nodes.
+// level returns a stage that moves units until no node can pass one to a node that has at least two
+// fewer, directly or through other nodes.
 func (c *cluster) level(k count) stage {
 	nodes, blocked := slices.Clone(c.eligible), map[[2]*node]bool{}
 	return func() bool {
@@ -45,8 +48,9 @@ func moveDirectly(k count, nodes []*node, blocked map[[2]*node]bool) bool {
 	return false
 }
 
-// moveAlongPath moves one unit along a shortest augmenting path. A node that a fuller
-// source has reached in vain is not searched again.
+// moveAlongPath moves one unit from a full node to an emptier one through intermediate nodes, each of
+// which gains and loses one. It finds the shortest such path by breadth-first search. A node that an
+// earlier, failed search has visited is not searched again.
 func moveAlongPath(k count, nodes []*node) bool {
 	previous := map[*node]*node{}
 	for _, source := range nodes {
@@ -69,7 +73,8 @@ func moveAlongPath(k count, nodes []*node) bool {
 	return false
 }
 
-// augment makes the moves of a path, last first. It fails if one rules out another.
+// augment makes the moves of a path, last first. It reports false if one move has made a later one
+// impossible.
 func augment(k count, previous map[*node]*node, to *node) bool {
 	for ; previous[to] != to; to = previous[to] {
 		p := k.find(previous[to], to)
@@ -84,7 +89,8 @@ func augment(k count, previous map[*node]*node, to *node) bool {
 // candidates is how many possible moves replicaCount compares.
 const candidates = 64
 
-// replicaCount is the number of replicas. Without mayCopy it only redirects copies.
+// replicaCount is the count of replicas. Unless mayCopy is set, it only changes the destination of
+// replicas that the plan copies anyway.
 type replicaCount struct {
 	*cluster
 	mayCopy bool
@@ -114,8 +120,8 @@ func (k replicaCount) find(from, to *node) (best *partition) {
 	return best
 }
 
-// leaderCount is the number of preferred leaders. Without all it considers only
-// partitions whose preferred leader changes anyway.
+// leaderCount is the count of preferred leaders. Unless all is set, it considers only partitions whose
+// preferred leader changes anyway.
 type leaderCount struct {
 	*cluster
 	all bool

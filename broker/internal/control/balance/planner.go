@@ -10,8 +10,8 @@ import (
 // is valid but less even.
 const maxSteps = 4_000_000
 
-// Planner is Plan in slices of bounded work, for a caller that must not block. The
-// result does not depend on the size of the slices.
+// Planner computes the same result as Plan, in increments of bounded work, for a caller that must not
+// block. The result does not depend on the size of the increments.
 type Planner struct {
 	nodes      []Node
 	partitions []Partition
@@ -34,6 +34,8 @@ func NewPlanner(nodes []Node, partitions []Partition, opts Options) *Planner {
 			p.stages = append(p.stages, begin)
 		}
 	}
+	// The stages follow the four steps in the package comment. Each balancing step first runs with
+	// false, which only adjusts moves that happen anyway, and then, if opts.Even is set, with true.
 	add(true, func() stage { return c.resizeAll(opts) })
 	add(true, func() stage { return c.each(c.partitions, func(p *partition) { c.pinOrSpread(p, opts) }) })
 	add(true, func() stage { return c.level(replicaCount{c, false}) })
@@ -65,7 +67,7 @@ func (p *Planner) Run(steps int) (done bool) {
 	return true
 }
 
-// Result returns what Plan does. Run must have returned true.
+// Result returns the new replicas of each partition, like Plan. Run must have returned true.
 func (p *Planner) Result() ([][]metadata.NodeID, error) {
 	if p.cluster.err != nil {
 		return nil, p.cluster.err

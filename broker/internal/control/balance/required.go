@@ -1,5 +1,7 @@
 package balance
 
+// This file is step 1 of a plan: draining nodes, changing replication factors and spreading over racks.
+
 import (
 	"cmp"
 	"fmt"
@@ -25,7 +27,8 @@ func (c *cluster) resizeAll(opts Options) stage {
 	})
 }
 
-// pinOrSpread excludes a partition from balancing, or else lets it use more racks.
+// pinOrSpread pins a partition that is offline or has a replica on a down or draining node, which
+// excludes it from balancing. With opts.Even it spreads any other partition over more racks.
 func (c *cluster) pinOrSpread(p *partition, opts Options) {
 	p.pinned = p.Offline || p.uses(Down) || p.uses(Draining)
 	if opts.Even && !p.pinned {
@@ -64,7 +67,8 @@ func (c *cluster) resize(p *partition, opts Options) error {
 	return nil
 }
 
-// destination returns the best node for another replica, or nil.
+// destination returns the best node for another replica, or nil. It prefers the rack with the fewest
+// replicas of p, then the node with the fewest replicas, then the one with the fewest bytes.
 func (c *cluster) destination(p *partition) (best *node) {
 	c.spent += len(c.eligible)
 	for _, n := range c.eligible {
@@ -78,7 +82,9 @@ func (c *cluster) destination(p *partition) (best *node) {
 	return best
 }
 
-// leastUseful returns the replica to drop when there are too many.
+// leastUseful returns the replica to drop when there are too many. It prefers one on a down or cordoned
+// node, then one in a crowded rack, then one that is not the preferred leader, then one on the fullest
+// node.
 func (p *partition) leastUseful() *node {
 	leader := p.original[0]
 	return slices.MaxFunc(p.replicas, func(a, b *node) int {

@@ -1,9 +1,9 @@
 // Package candidate chooses a partition's leader among eligible leader replicas that have
 // restarted.
 //
-// Every eligible replica once had all committed records, but its files may have been cut or
-// restored from a copy while it was down, and it cannot tell. So one restarted replica is not
-// believed. Each reports its log in its heartbeats, and the controller elects the most
+// Every eligible replica once had all committed records, but its files may have been truncated or
+// restored from a copy while it was down, and it cannot tell. So no single restarted replica is
+// trusted. Each reports its log in its heartbeats, and the controller elects the most
 // advanced of at least two. If only one node's files are damaged, that log is complete.
 //
 // Sources: KIP-966 (unclean recovery); Alagappan et al., Protocol-Aware Recovery (FAST 2018).
@@ -18,13 +18,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// TagLogs of a heartbeat holds the broker's Logs, as Encode writes them.
+// TagLogs is the tagged field of a heartbeat that holds the broker's Logs, as Encode writes them.
 const TagLogs = wire.FirstTag + 70
 
 // Log describes a replica's log while its partition has no leader, so that it cannot change.
 type Log struct {
 	ID storage.LogID
-	// LeaderEpoch is the partition's. The description is void in any other epoch.
+	// LeaderEpoch is the partition's current leader epoch. The description is valid only in that epoch.
 	LeaderEpoch record.LeaderEpoch
 	// LastEpoch is the leader epoch of the last record, or record.NoEpoch, and LastEpochStart
 	// the first offset of that epoch.
@@ -38,11 +38,12 @@ type Log struct {
 // behind reports whether other is the better log to elect. unclean is the partition's UncleanEpoch.
 func (l Log) behind(other Log, unclean record.LeaderEpoch) bool {
 	switch {
-	case l.End < other.Start || other.End < l.Start: // a log start is committed
+	case l.End < other.Start || other.End < l.Start: // disjoint logs: all below a log start was committed
 		return l.End < other.Start
 	case l.LastEpoch != other.LastEpoch && l.LastEpoch != record.NoEpoch && other.LastEpoch != record.NoEpoch:
-		// A later epoch wins, unless it has other records in the place of committed ones. Its
-		// leader then failed, and the next committed the earlier records without adding any.
+		// The log with the later epoch wins, unless that epoch overlaps offsets that the other log has
+		// committed. That happens if the later epoch's leader failed, and its successor committed the
+		// earlier records without appending any.
 		if l.LastEpoch > other.LastEpoch {
 			return other.supersedes(l, unclean)
 		}
@@ -53,7 +54,8 @@ func (l Log) behind(other Log, unclean record.LeaderEpoch) bool {
 	return l.Start < other.Start
 }
 
-// supersedes reports whether l has committed records at the offsets of a later epoch of other.
+// supersedes reports whether l has committed records at offsets where later, a log with a higher last
+// epoch, has records of that epoch. Records from before the last unclean election do not count.
 func (l Log) supersedes(later Log, unclean record.LeaderEpoch) bool {
 	return l.HighWatermark > later.LastEpochStart && l.LastEpoch >= unclean
 }

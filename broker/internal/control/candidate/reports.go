@@ -33,7 +33,8 @@ type Election struct {
 	Partition *metadata.Partition
 	// Best has the most advanced logs, which are equal, in the order of the replicas.
 	Best []Candidate
-	// Behind has the other logs. If there is only one candidate in all, the wait has expired.
+	// Behind has the other logs. If Best and Behind hold only one candidate together, it is elected
+	// because the wait for a second one has expired.
 	Behind []Candidate
 }
 
@@ -51,8 +52,9 @@ func (rs *Reports) Put(node metadata.NodeID, epoch metadata.BrokerEpoch, logs []
 	}
 }
 
-// Compare returns the elections that a broker's latest report makes possible. It does so
-// once, when the broker is active. A lone candidate wins after wait, unless that is negative.
+// Compare returns the elections that a broker's latest report makes possible. Each report is evaluated
+// once, at the first call while its broker is active. An election needs two candidates, or one that has
+// waited for at least wait. A negative wait means that one candidate is never enough.
 func (rs *Reports) Compare(m metadata.Image, node metadata.NodeID, wait time.Duration) (elections []Election) {
 	r := rs.current(m, node)
 	if r == nil || r.compared {
@@ -93,6 +95,7 @@ func (rs *Reports) candidates(m metadata.Image, p *metadata.Partition) (all []Ca
 	return all
 }
 
+// rank divides the candidates into those with the most advanced log and the rest.
 func rank(p *metadata.Partition, all []Candidate) Election {
 	best := all[0]
 	for _, c := range all[1:] {

@@ -29,8 +29,9 @@ func Round(m metadata.Image, reports Reports, enabled bool, maxMoves int) []meta
 	return moveLeaders(m, reports, node, maxMoves)
 }
 
-// choose returns the broker to demote, or NoNode. A demotion lasts through restarts and
-// controller failovers, but a broker that is down yields to one that is not.
+// choose returns the broker to demote, or NoNode. At most one is demoted at a time. It stays demoted
+// through restarts and controller failovers, until it reports that it is healthy, or until it is down
+// while an active broker is degraded.
 func choose(m metadata.Image, reports Reports) metadata.NodeID {
 	var degraded []metadata.NodeID
 	active := 0
@@ -42,7 +43,8 @@ func choose(m metadata.Image, reports Reports) metadata.NodeID {
 		}
 	}
 	candidate := metadata.NoNode
-	if len(degraded) > 0 && 2*len(degraded) <= active { // otherwise the cause is probably shared
+	// If more than half of the brokers are degraded, the cause is probably shared, and none is chosen.
+	if len(degraded) > 0 && 2*len(degraded) <= active {
 		candidate = degraded[0]
 	}
 	current, registered := m.Broker(m.Demoted())
@@ -56,9 +58,10 @@ func choose(m metadata.Image, reports Reports) metadata.NodeID {
 	return current.Node
 }
 
-// moveLeaders leaves alone partitions that are below their minimum ISR or being reassigned.
-// As in a preferred election, the former leader stays in the ISR, which keeps reads under
-// its lease linearizable.
+// moveLeaders moves up to maxMoves leaderships from a broker to the healthy ISR members that lead the
+// fewest partitions. It skips partitions that are below their minimum ISR or being reassigned. As in a
+// preferred election, the former leader stays in the ISR, which keeps reads under its lease
+// linearizable.
 func moveLeaders(m metadata.Image, reports Reports, from metadata.NodeID, maxMoves int) (records []metadata.Record) {
 	counts := leaderCounts{image: m, of: map[metadata.NodeID]int{}}
 	for p := range m.PartitionsOf(from) {

@@ -1,5 +1,7 @@
 package coordination
 
+// This file sends the requests that shards make to brokers, and batches those to the same broker.
+
 import (
 	"errors"
 	"slices"
@@ -111,7 +113,7 @@ func (cq *callQueues) finish(seq uint64, out *Out) []shardCall {
 	return batch
 }
 
-// Call makes a call that belongs to no shard. Its Done gets no Effects.
+// Call sends a request that belongs to no shard. Its Done callback receives nil for the Effects.
 func (rt *Runtime) Call(c Call, out *Out) { rt.call(c, nil, out) }
 
 func (rt *Runtime) call(c Call, from *partition, out *Out) {

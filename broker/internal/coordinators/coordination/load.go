@@ -1,5 +1,7 @@
 package coordination
 
+// This file loads a shard by replaying the log of its partition.
+
 import (
 	"log/slog"
 	"time"
@@ -11,8 +13,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// maxBatchBytes bounds the decompressed records of a loaded batch. It is the format's limit,
-// since only coordinators write these logs, and the settings may have been higher then.
+// maxBatchBytes bounds the decompressed records of a loaded batch. It is the limit of the record format
+// and not a setting: only coordinators write these logs, and the settings may have been higher when they
+// did.
 const maxBatchBytes = 1<<31 - 1
 
 // loadState is the progress of a load, which alternates between a Read that locates a
@@ -83,6 +86,8 @@ func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, ou
 	case err != nil:
 		rt.readLater(p, at)
 	case l.next > res.Start && l.compaction.MissesTombstones(res.Compaction, l.next):
+		// Compaction may have removed tombstones of keys that are already replayed. Start again with an
+		// empty shard.
 		assert.Reached("coordinator: load overtaken by compaction")
 		rt.read(rt.lead(p.index, p.epoch), out)
 	case res.Region.Len > 0:
@@ -130,8 +135,8 @@ func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 	rt.continueLoad(p, p.load.next > from, at, out)
 }
 
-// continueLoad reads on, waits for the high watermark to reach the log end, or starts
-// the shard.
+// continueLoad reads the next region, waits for the high watermark to reach the log end, or starts the
+// shard. advanced says whether the last read made progress; if it did not, the next one is delayed.
 func (rt *Runtime) continueLoad(p *partition, advanced bool, at Moment, out *Out) {
 	switch l := &p.load; {
 	case l.next < l.committed && advanced:

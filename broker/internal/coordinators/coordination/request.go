@@ -1,5 +1,7 @@
 package coordination
 
+// This file tracks the requests that have been passed to a shard until they are answered.
+
 import (
 	"cmp"
 	"maps"
@@ -30,6 +32,7 @@ func (r pendingRequest) respond(resp kmsg.Response, out *Out) {
 
 func (r pendingRequest) fail(err error, out *Out) { r.respond(r.route.ErrorResponse(r.body, err), out) }
 
+// locate returns the active partition that a coordinator key hashes to, or the error for the client.
 func (rt *Runtime) locate(key string) (*partition, error) {
 	switch p := rt.led[metadata.GroupPartition(key, max(rt.partitionCount, 1))]; {
 	case p == nil:
@@ -41,8 +44,8 @@ func (rt *Runtime) locate(key string) (*partition, error) {
 	}
 }
 
-// handle passes a request to the shard of its key. The caller that the shard sees has
-// the client's connection, and a key of partition.requests as its sequence.
+// handle passes a request to the shard of its key. The shard sees a substitute wire.Caller, whose Seq is
+// the request's key in partition.requests, so that reply can match the response to the request.
 func (rt *Runtime) handle(key string, req pendingRequest, r *wire.Request, at Moment, out *Out) {
 	p, err := rt.locate(key)
 	if err != nil {

@@ -1,5 +1,8 @@
 package coordination
 
+// This file appends the writes of shards, and holds back responses until the writes have committed and
+// this node is known to be the leader.
+
 import (
 	"slices"
 
@@ -25,13 +28,13 @@ type pendingWrite struct {
 	done      bool // committed, but an earlier write has no result yet
 	replies   []wire.Reply
 	committed Operation
-	result    func(error) // of AppendMarker
+	result    func(error) // the callback of AppendMarker, or nil
 }
 
 // heldReply is a response that waits for a lease or a confirmation of leadership.
 type heldReply struct {
 	reply    wire.Reply
-	decided  clock.Instant
+	decided  clock.Instant // when the shard produced the response
 	deadline clock.Instant
 }
 
@@ -41,8 +44,9 @@ func (rt *Runtime) apply(p *partition, at Moment, out *Out) {
 	rt.schedule(p)
 }
 
-// applySince is apply for an event that began at the given log end. Only a write after
-// that proves leadership: an earlier one may have been replicated before an election.
+// applySince is apply for an event that began when the log ended at end. Without a lease, a response
+// needs the commit of a write from the same event or a later one as proof of leadership. An earlier
+// write proves nothing, since it may have been replicated before another leader was elected.
 func (rt *Runtime) applySince(end record.Offset, p *partition, at Moment, out *Out) {
 	fx := rt.fx
 	rt.fx = Effects{}
@@ -175,7 +179,8 @@ func (rt *Runtime) Lease(until clock.Instant, at Moment, out *Out) {
 	}
 }
 
-// Confirmed says that this node led a partition at some time after asOf.
+// Confirmed reports that this node was the leader of a partition at some time after asOf. That releases
+// the held responses that were produced up to asOf.
 func (rt *Runtime) Confirmed(index int32, asOf clock.Instant, out *Out) {
 	for p := rt.led[index]; p != nil && len(p.held) > 0 && p.held[0].decided <= asOf; p.held = p.held[1:] {
 		p.replyAfterWrites(p.held[0].reply, out)

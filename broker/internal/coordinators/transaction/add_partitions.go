@@ -46,7 +46,8 @@ func transactionOf(req *addRequest) kmsg.AddPartitionsToTxnRequestTransaction {
 	return t
 }
 
-// addPartitionsToTxn adds all partitions or none, or verifies each.
+// addPartitionsToTxn serves AddPartitionsToTxn. It adds all partitions to the transaction or none. With
+// VerifyOnly it only reports, for each partition, whether it is in the transaction.
 func (s *shard) addPartitionsToTxn(_ *wire.Request, req *addRequest, at moment, fx *effects) (*addResponse, error) {
 	t := transactionOf(req)
 	var partitions []Partition
@@ -109,7 +110,8 @@ func (s *shard) add(id string, owner Producer, partitions []Partition, version i
 	return nil
 }
 
-// newAddResponse reports the failed partitions' errors, and others for the rest.
+// newAddResponse builds a response in which each partition in failed has its error, and every other
+// partition has the error others, which may be nil.
 func newAddResponse(req *addRequest, failed map[Partition]error, others error) *addResponse {
 	code := func(topic string, index int32) int16 {
 		return wire.Code(cmp.Or(failed[Partition{topic, index}], others))

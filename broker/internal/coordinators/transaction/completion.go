@@ -44,8 +44,9 @@ type completion struct {
 	waitUntil clock.Instant
 }
 
-// prepare decides the outcome of a transaction, and returns the producer that owns the
-// id afterwards.
+// prepare writes the Prepare record that decides the outcome of a transaction. The markers are sent once
+// it has committed. From transaction version 2 on it also bumps the producer epoch. It returns the
+// producer that owns the transactional id afterwards.
 func (s *shard) prepare(id string, st state, outcome kmsg.TransactionState, version int16, at moment, fx *effects) (Producer, error) {
 	if version >= Version {
 		next, err := s.successor(st.current)
@@ -95,7 +96,7 @@ func (c *completion) send(at moment, fx *effects) {
 		if !unwritten {
 			continue
 		}
-		// This image is no older than the one that had p when it was added.
+		// This image is no older than the one in which p was added, so a missing partition was deleted.
 		leader, exists := leaderOf(s.image, p)
 		if !exists {
 			assert.Reached("transaction: marker dropped for a deleted topic")
@@ -115,11 +116,11 @@ func (c *completion) send(at moment, fx *effects) {
 	c.finishIfWritten(at, fx)
 }
 
-// sent takes the results of one call. Every failure is retried: a coordinator that is
-// fenced will be unloaded.
+// sent takes the results of one call. It retries every failure, even one that says that this coordinator
+// is fenced, because the runtime then unloads the shard.
 func (c *completion) sent(to metadata.NodeID, partitions []Partition, results results, at moment, fx *effects) {
 	if c.shard.completions[c.id] != c {
-		return // finished through a new leader
+		return // the completion has finished, through a call to a newer leader
 	}
 	for _, p := range partitions {
 		sentTo, unwritten := c.unwritten[p]
@@ -159,8 +160,8 @@ func (c *completion) wake(at moment, fx *effects) {
 	c.shard.completionsAt = min(c.shard.completionsAt, next)
 }
 
-// finishIfWritten writes the Complete record. The waiting requests do not wait for its
-// commit, so their records share its sync.
+// finishIfWritten writes the Complete record once every partition has its marker. It resumes the waiting
+// requests before that record commits, so that their records share its sync.
 func (c *completion) finishIfWritten(at moment, fx *effects) {
 	if len(c.unwritten) > 0 {
 		return
@@ -177,4 +178,5 @@ func (c *completion) finishIfWritten(at moment, fx *effects) {
 	c.release(fx)
 }
 
+// release has the waiting requests handled again after the current operation.
 func (c *completion) release(fx *effects) { fx.Then, c.waiting = append(fx.Then, c.waiting...), nil }

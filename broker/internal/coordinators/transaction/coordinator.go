@@ -26,7 +26,8 @@ type Config struct {
 	TimeoutCheck time.Duration // transaction.abort.timed.out.transaction.cleanup.interval.ms
 	IDExpiration time.Duration // transactional.id.expiration.ms
 	ExpiryCheck  time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms
-	// MaxEpoch is the last epoch that a producer id is used with, at most MaxEpoch.
+	// MaxEpoch is the last epoch that a producer id is used with. It must not exceed the constant
+	// MaxEpoch.
 	MaxEpoch record.ProducerEpoch
 }
 

@@ -14,8 +14,8 @@ func init() {
 	})
 }
 
-// endTxn commits or aborts. The response waits for the Prepare record, not for the markers.
-// From version 5 on it has the producer for the next transaction.
+// endTxn serves EndTxn, which commits or aborts. The response waits for the Prepare record, not for the
+// markers. From version 5 on it carries the producer id and epoch for the next transaction.
 func (s *shard) endTxn(_ *wire.Request, req *kmsg.EndTxnRequest, at moment, fx *effects) (*kmsg.EndTxnResponse, error) {
 	version := int16(classicVersion)
 	if req.Version >= 5 {
@@ -25,6 +25,8 @@ func (s *shard) endTxn(_ *wire.Request, req *kmsg.EndTxnRequest, at moment, fx *
 	return &kmsg.EndTxnResponse{Version: req.Version, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch)}, fencedSince(2, req, err)
 }
 
+// end ends the transaction of owner, and returns the producer that owns the id afterwards. A retry for a
+// transaction that has ended succeeds if it asks for the same outcome.
 func (s *shard) end(id string, owner Producer, commit bool, version int16, at moment, fx *effects) (Producer, error) {
 	st, err := s.settled(id)
 	if err != nil {

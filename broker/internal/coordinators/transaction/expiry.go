@@ -1,5 +1,7 @@
 package transaction
 
+// This file aborts transactions that have timed out, and expires idle transactional ids.
+
 import (
 	"log/slog"
 	"maps"
@@ -16,7 +18,8 @@ const (
 	// firstExpiryCheck bounds the time from a load to the first check, so that ids
 	// expire even if the coordinator moves often.
 	firstExpiryCheck = 30 * time.Second
-	// checkRetry is the pause before a check that lacked the cluster time or a producer id.
+	// checkRetry is the pause before a check is repeated that could not run, because the cluster time
+	// was unknown or no producer id was available.
 	checkRetry = 250 * time.Millisecond
 	// tombstoneBatchBytes is the size of keys at which a batch of tombstones is closed.
 	tombstoneBatchBytes = 256 << 10
@@ -78,6 +81,7 @@ func (s *shard) expireIDs(at moment, fx *effects) {
 	}
 	s.Stats.ExpiredIDs += int64(len(expired))
 	fx.Log(slog.LevelInfo, "transactional ids expired", slog.Int("count", len(expired)), slog.String("transactional_id", expired[0]))
+	// Once the tombstones are replayed, copy the map to release its memory.
 	fx.Then = append(fx.Then, func(moment, *effects) {
 		ids := make(map[string]*entry, len(s.ids)) // a map keeps its peak capacity
 		maps.Copy(ids, s.ids)

@@ -1,5 +1,7 @@
 package transaction
 
+// This file dispatches requests to the handlers of the transaction coordinator's APIs.
+
 import (
 	"errors"
 	"fmt"
@@ -30,7 +32,7 @@ type handler struct {
 // handlers is filled by the file of each API.
 var handlers api.Registry[handler]
 
-// register adds an API. serve is nil if the route has All.
+// register adds an API. serve is nil if route.All is set, which builds the response itself.
 func register[Req kmsg.Request, Resp kmsg.Response](serve func(*shard, *wire.Request, Req, moment, *effects) (Resp, error), route coordination.Routing[Req, Resp]) {
 	//pawl:allow global only init functions register handlers
 	handlers.Register(api.KeyOf[Req](), handler{&route, func(s *shard, r *wire.Request, at moment, fx *effects) (kmsg.Response, error) {
@@ -75,8 +77,8 @@ func validID(id string) (string, error) {
 	return id, nil
 }
 
-// fencedSince replaces PRODUCER_FENCED in requests older than the version that
-// introduced it (KIP-588).
+// fencedSince returns err, with PRODUCER_FENCED replaced by INVALID_PRODUCER_EPOCH if the request is
+// older than version, the first that knows the former (KIP-588).
 func fencedSince(version int16, req kmsg.Request, err error) error {
 	if req.GetVersion() < version && errors.Is(err, wire.ErrProducerFenced) {
 		return producer.ErrFenced

@@ -16,8 +16,8 @@ func init() {
 	})
 }
 
-// initProducerID gives a transactional id to a new producer instance, or a new epoch to
-// the instance that names its current one (KIP-360).
+// initProducerID serves InitProducerId for a transactional id. It fences the previous producer instance,
+// or bumps the epoch of an instance that sends its current producer id and epoch (KIP-360).
 func (s *shard) initProducerID(_ *wire.Request, req *kmsg.InitProducerIDRequest, at moment, fx *effects) (*kmsg.InitProducerIDResponse, error) {
 	claimed := noProducer
 	if req.Version >= 3 {
@@ -33,11 +33,15 @@ func (s *shard) initProducerID(_ *wire.Request, req *kmsg.InitProducerIDRequest,
 	return &kmsg.InitProducerIDResponse{Version: req.Version, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch)}, fencedSince(4, req, err)
 }
 
+// initialize returns the next producer of a transactional id. claimed is the producer in the request, or
+// noProducer. An ongoing transaction is aborted first; checkWritable then makes the request wait for its
+// markers.
 func (s *shard) initialize(id string, claimed Producer, timeoutMillis int32, at moment, fx *effects) (Producer, error) {
 	st, err := s.settled(id)
 	if err != nil { // a new or expired id accepts any producer
 		st = state{current: noProducer, previous: noProducer, nextID: record.NoProducer}
 	}
+	// The epoch was already bumped for this producer, by an earlier attempt or by an abort.
 	retry := claimed != noProducer && claimed == st.previous && st.status != ongoing
 	if err == nil && claimed != noProducer && claimed != st.current && !retry {
 		return noProducer, wire.ErrProducerFenced

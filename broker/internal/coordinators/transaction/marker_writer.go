@@ -35,7 +35,8 @@ func (w *MarkerWriter) Write(req *kmsg.WriteTxnMarkersRequest, fromClient bool, 
 		wait = adminMarkerTimeout
 	}
 	resp := wire.ErrorResponse(req, wire.ErrTimedOut).(*kmsg.WriteTxnMarkersResponse)
-	missing, timedOut := 1, false // 1 until all appends have started
+	// missing counts the appends without a result, plus one until all have been started.
+	missing, timedOut := 1, false
 	stop := w.start(at.Now.Add(wait), func() {
 		timedOut = true
 		reply(resp)
@@ -51,7 +52,7 @@ func (w *MarkerWriter) Write(req *kmsg.WriteTxnMarkersRequest, fromClient bool, 
 			for k, index := range t.Partitions {
 				missing++
 				done := func(err error) {
-					if !timedOut { // otherwise resp belongs to the connection
+					if !timedOut { // after a timeout resp has been sent, and must not change
 						resp.Markers[i].Topics[j].Partitions[k].ErrorCode = wire.Code(err)
 						countDown()
 					}

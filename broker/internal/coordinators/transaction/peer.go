@@ -1,5 +1,8 @@
 package transaction
 
+// This file builds, batches and decodes the requests between transaction coordinators and partition
+// leaders: WriteTxnMarkers, and AddPartitionsToTxn for verification.
+
 import (
 	"bytes"
 	"cmp"
@@ -15,7 +18,8 @@ import (
 
 // Tagged fields that brokers add to their requests.
 const (
-	// tagDecision, on a marker, is record.Marker.Decision.
+	// tagDecision, on a marker, carries record.Marker.Decision: the offset after the Prepare record.
+	// With it the leader can tell a delayed duplicate from a new marker.
 	tagDecision = wire.FirstTag
 	// tagTopicID, on a topic, is the sender's id for its name. Without it, brokers that
 	// disagree about a re-created topic could leave a transaction open in the new one.
@@ -29,7 +33,7 @@ func topicTags(image metadata.Image, name string) (tags kmsg.Tags) {
 	return tags
 }
 
-// known reports whether the image has a partition, in the topic that the sender means.
+// known reports whether the image has partition p. If tags has a topic id, the topic must have that id.
 func known(image metadata.Image, p Partition, tags *kmsg.Tags) bool {
 	t, ok := image.Topic(p.Topic)
 	id, tagged := wire.GetTagBytes(tags, tagTopicID)

@@ -1,5 +1,7 @@
 package transaction
 
+// This file encodes and decodes the records of __transaction_state.
+
 import (
 	"errors"
 	"fmt"
@@ -44,7 +46,7 @@ func (st state) encode() []byte {
 		PreviousProducerID: int64(st.previous.ID), NextProducerID: int64(st.nextID), NextProducerEpoch: int16(noEpoch),
 		StartTimestamp: int64(st.started), LastUpdateTimestamp: int64(st.updated),
 	}
-	if st.status != empty { // Kafka's reader allows null only there
+	if st.status != empty { // Kafka's reader allows a null topic list only in the Empty state
 		v.Topics = []kmsg.TxnMetadataValueTopic{}
 	}
 	for topic, indexes := range byTopic(st.partitions) {

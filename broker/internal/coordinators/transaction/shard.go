@@ -93,7 +93,8 @@ func (s *shard) SetImage(image metadata.Image, _ metadata.Delta, at moment, fx *
 // NextWake implements coordination.Shard.
 func (s *shard) NextWake() clock.Instant { return min(s.completionsAt, s.deadlinesAt, s.expiryAt) }
 
-// Wake implements coordination.Shard. It runs one scan, so that the next sees its records.
+// Wake implements coordination.Shard. It runs only one of the due scans per call, so that the records of
+// that scan are replayed before the next scan runs.
 func (s *shard) Wake(at moment, fx *effects) {
 	switch {
 	case at.Now >= s.completionsAt:
@@ -108,7 +109,8 @@ func (s *shard) Wake(at moment, fx *effects) {
 	}
 }
 
-// settled returns the state against which the requests of a producer are validated.
+// settled returns the state that a transactional id will have once any outstanding markers are written.
+// Requests are validated against that state.
 func (s *shard) settled(id string) (state, error) {
 	if e := s.ids[id]; e != nil {
 		return e.settled(), nil

@@ -47,8 +47,9 @@ func (l Log) ExpiredBelow(now record.Timestamp) (start record.Offset) {
 	return start
 }
 
-// PartlyExpired reports whether the first segment may have records beyond the retention limits,
-// and returns those limits. One that is negative does not apply.
+// PartlyExpired reports whether the first segment may have records beyond the retention limits, although
+// it has not expired as a whole. It also returns the limits: the timestamp before which records expire,
+// and retention.bytes. A negative limit does not apply.
 func (l Log) PartlyExpired(now record.Timestamp) (before record.Timestamp, retainBytes int64, ok bool) {
 	c, size := l.Config, int64(0)
 	if before = record.NoTimestamp; c.RetentionMillis >= 0 && int64(now) > c.RetentionMillis {
@@ -123,7 +124,7 @@ func (l Log) Compaction(now record.Timestamp, purgeLimit record.Offset, urgent b
 			return Work{Limit: cleanable, DirtyMillionths: int64(ratio), DirtyBytes: int64(dirty)}
 		}
 	}
-	// A pass for expired tombstones leaves the rest alone. Otherwise each would set
-	// new horizons and so schedule another.
+	// Compact only as far as the expired tombstones. A pass over the rest would give newer tombstones
+	// their delete horizons, and so each pass would schedule another.
 	return Work{Limit: expired}
 }

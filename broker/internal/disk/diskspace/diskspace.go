@@ -34,7 +34,7 @@ type Monitor struct {
 	measureAt   clock.Instant
 }
 
-// Configure sets the reserve, -1 for the default, and has the disk measured.
+// Configure sets the reserve, or the default for -1, and makes a measurement due.
 func (m *Monitor) Configure(reserveBytes int64, now clock.Instant) {
 	m.started, m.configured, m.measureAt = true, reserveBytes, now
 }
@@ -80,8 +80,8 @@ func (m *Monitor) Allows(essential bool) bool {
 // Issued counts a write that was submitted.
 func (m *Monitor) Issued(bytes int64) { m.issued += bytes }
 
-// Completed counts a write that has ended. The closer the reserve is, the fewer
-// bytes lead to another measurement.
+// Completed counts a write that has ended, and asks for a measurement once enough has been written since
+// the last. The closer the free space is to the reserve, the fewer bytes that takes.
 func (m *Monitor) Completed(bytes int64, now clock.Instant) {
 	m.completed += bytes
 	if reserve := m.Reserve(); reserve > 0 && m.completed-m.measuring > max(m.free-reserve, reserve/16)/8 {

@@ -14,16 +14,18 @@ import (
 const (
 	// noSpaceRetry is the pause after a checkpoint or a deletion that found no space.
 	noSpaceRetry = time.Second
-	// journalShare keeps a journal file below this fraction of a small disk.
+	// A checkpoint is due once the journal exceeds 1/journalShare of the disk, which matters on small
+	// disks.
 	journalShare = 32
 	// journalPadding is the most that an append takes in the journal beyond its bytes.
 	journalPadding = 512
 	maxDeleteDelay = 24 * time.Hour
 
-	// maxStretch is the most by which the interval grows when checkpoints are expensive,
-	// or replay is cheap.
+	// The interval is the number of appended bytes between checkpoints. maxStretch is the largest factor
+	// by which it grows when checkpoints are expensive, or replay is cheap.
 	maxStretch = 8
-	// A checkpoint of this many changed logs, or of this size, is worth one interval.
+	// The interval is multiplied by the number of changed logs over logsPerInterval, or by the size of
+	// the last checkpoint over checkpointBytesPerInterval, whichever is larger.
 	logsPerInterval            = 64
 	checkpointBytesPerInterval = 8 << 20
 	// largeBatchBytes is the size from which a batch without a copy in the journal is cheap to
@@ -108,8 +110,8 @@ func (c *checkpointer) begin(level metadata.FeatureLevel, at component.Moment) {
 	c.dir.Submit(job.BeginCheckpoint{Snapshots: c.snapshots(level, at)})
 }
 
-// segmentsDeleted schedules the checkpoint that removes a log's deleted segments. A full
-// disk does not wait.
+// segmentsDeleted schedules the checkpoint that removes the files of a log's deleted segments: after
+// file.delete.delay.ms, or at once if the disk is full.
 func (c *checkpointer) segmentsDeleted(id storage.LogID, now clock.Instant) {
 	delay := c.dir.Logs.FileDeleteDelay(id)
 	if c.dir.outOfSpace {

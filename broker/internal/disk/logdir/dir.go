@@ -88,7 +88,8 @@ func (d *Dir) Attr() slog.Attr { return slog.String("log_dir", d.Path) }
 // Online reports whether the directory has not failed.
 func (d *Dir) Online() bool { return d.Err == nil }
 
-// Is reports whether id, as metadata.Image.AssignedDir returns it, names this directory.
+// Is reports whether id names this directory. As in metadata.Image.AssignedDir, the zero id names the
+// node's first directory.
 func (d *Dir) Is(id metadata.DirID) bool {
 	if id == (metadata.DirID{}) {
 		return d.Index == 0

@@ -1,5 +1,8 @@
 package logdir
 
+// This file builds the report in which a node tells the controller about its directories, and asks it to
+// assign replicas to them.
+
 import (
 	"slices"
 
@@ -16,6 +19,7 @@ func (s *Set) request(id storage.LogID, d *Dir) {
 	}
 }
 
+// withdraw drops the assignment request for a replica, if there is one.
 func (s *Set) withdraw(id storage.LogID) {
 	if d := s.requests[id]; d != nil {
 		delete(s.requests, id)
@@ -75,7 +79,8 @@ func (s *Set) Report(image metadata.Image) (encoded []byte, pending bool) {
 	return r.Encode(), image.FeatureLevel() >= metadata.LevelLogDirs && (pending || len(r.Assignments) > 0)
 }
 
-// assignments returns the oldest requests that the image allows and does not have yet.
+// assignments returns the requested assignments that the image does not have yet, in the order of
+// s.order. It skips an offline replica that may not be replaced by an empty one.
 func (s *Set) assignments(image metadata.Image) (list []dirreport.Assignment) {
 	seen := map[storage.LogID]bool{}
 	s.order = slices.DeleteFunc(s.order, func(id storage.LogID) bool { return s.requests[id] == nil })

@@ -25,8 +25,9 @@ type Set struct {
 	self metadata.NodeID
 	// waiting has the local replicas that are not open.
 	waiting map[storage.LogID]struct{}
-	// requests has the assignments that the controller is asked for. One is withdrawn only with its
-	// replica, since it may take effect at any time. order has at least their ids.
+	// requests has the assignments that the controller is asked for. A request may take effect at any
+	// time after it was sent, so the replica is not opened elsewhere meanwhile. order lists the requests
+	// by priority, and may also have ids that were withdrawn.
 	requests map[storage.LogID]*Dir
 	order    []storage.LogID
 	changed  bool // since the last Report
@@ -140,10 +141,11 @@ func (s *Set) locate(image metadata.Image, id storage.LogID) *Dir {
 	}
 	assignedID, offline := image.AssignedDir(s.self, id.Topic, id.Partition), image.Offline(s.self, p)
 	assigned := s.find(func(d *Dir) bool { return d.Is(assignedID) })
-	// A log elsewhere is the rest of an unfinished move, unless the image is from a backup.
+	// A log in another directory is left over from an unfinished move, unless the image is from a
+	// backup.
 	copied := s.find(func(d *Dir) bool { return d.unopened[id] != nil })
 	switch requested := s.requests[id]; {
-	case requested != nil && requested != assigned:
+	case requested != nil && requested != assigned: // wait for the controller to apply the request
 	case assigned == nil:
 		// The directory is gone, unless it is one whose id could not be read.
 		if offline && dirreport.MayRefill(p, s.self) && s.find(func(d *Dir) bool { return d.ID == metadata.DirID{} }) == nil {
@@ -153,8 +155,8 @@ func (s *Set) locate(image metadata.Image, id storage.LogID) *Dir {
 	case offline || !assigned.Online():
 		s.withdraw(id)
 	case assigned.unopened[id] != nil:
-		// A sole replica is never truncated or refilled, so a log that continues the assigned one is
-		// from after a move that the image lacks.
+		// Another directory may have a log that continues the assigned one. A sole replica is never
+		// truncated or copied again, so that log comes from a move that the image lacks. Ask to use it.
 		later := s.find(func(d *Dir) bool { return supersedes(d.unopened[id], assigned.unopened[id]) })
 		if later == nil || len(p.Replicas) > 1 || image.FeatureLevel() < metadata.LevelLogDirs {
 			return assigned
@@ -165,12 +167,13 @@ func (s *Set) locate(image metadata.Image, id storage.LogID) *Dir {
 		if !assigned.MetadataOnly && copied == nil {
 			return assigned
 		}
-	case copied != nil:
+	case copied != nil: // the only log is in another directory; ask to use it
 		s.withdraw(id)
 		s.request(id, copied)
 	case requested != nil || assignedID != metadata.DirID{}:
 		return assigned
 	default:
+		// The replica is new. It is in the first directory by default, so any other needs a request.
 		d := s.place()
 		if d == assigned {
 			return d
@@ -229,9 +232,9 @@ func (s *Set) DropStrays(image metadata.Image) {
 	}
 }
 
-// Damaged returns the unopened logs of which no directory has an intact copy. An incomplete log is
-// left out, and reported once it is open. That never removes the last eligible replica, which can
-// then repair itself from the others.
+// Damaged returns the unopened logs of which no directory has an intact copy. A log that is only
+// incomplete is left out, and reported once it is open. That later report never removes the partition's
+// last eligible replica, which can then repair itself from the others.
 func (s *Set) Damaged() []storage.LogID {
 	damaged := func(l *storage.RecoveredLog) bool { return l.Damage != nil && !l.Incomplete }
 	ids := map[storage.LogID]bool{}

@@ -30,10 +30,10 @@ type Input struct {
 	Silences  []health.Silence // that have not expired
 	// Active has the Problem and Count of each alert whose condition holds.
 	Active []health.Alert
-	// Inhibitor returns the key of an alert that explains a, or that makes its condition
-	// unknown; otherwise "". An inhibited alert neither fires nor resolves.
+	// Inhibitor returns the key of another alert that explains the given one, or that makes its
+	// condition unknown; otherwise "". An inhibited alert neither fires nor resolves.
 	Inhibitor func(a *health.Alert) string
-	Notifier  bool
+	Notifier  bool // this node is the elected notifier
 }
 
 // Manager holds a node's alerts and its copy of the notification log.
@@ -109,7 +109,8 @@ func (m *Manager) track(in Input, rules map[health.Kind]health.Rule) map[string]
 	return active
 }
 
-// advance reports whether the alert is still to be listed.
+// advance moves an alert between pending, firing and resolved, and reports whether it is still to be
+// listed.
 func (m *Manager) advance(t *tracked, active bool, rule health.Rule, in Input) bool {
 	if t.State == health.Resolved {
 		t.heldMs += in.ElapsedMs
@@ -209,8 +210,9 @@ func (m *Manager) Log() (entries []Entry) {
 // Digest is equal on nodes with the same log, and 0 for an empty one.
 func (m *Manager) Digest() uint64 { return m.log.digest() }
 
-// Outbox returns health.Output's Undelivered and Announced. An alert that was silenced after
-// it fired stays announced, because Alertmanager would otherwise report it as resolved.
+// Outbox returns the notifications that the webhook has yet to accept, and those to announce to
+// Alertmanager: the firing and recently resolved alerts. An alert that was silenced after it fired stays
+// announced, because Alertmanager would otherwise report it as resolved.
 func (m *Manager) Outbox(wall int64) (undelivered, announced []health.Notification) {
 	for _, key := range m.log.keys() {
 		e, t := m.log.entries[key], m.alerts[key]
@@ -237,7 +239,7 @@ func (m *Manager) Alerts() []health.Alert {
 	for _, key := range m.keys() {
 		alerts = append(alerts, m.alerts[key].Alert)
 	}
-	slices.SortStableFunc(alerts, func(a, b health.Alert) int { // both are in alphabetical order
+	slices.SortStableFunc(alerts, func(a, b health.Alert) int { // both orders happen to be alphabetical
 		return cmp.Or(cmp.Compare(a.State, b.State), cmp.Compare(a.Severity, b.Severity))
 	})
 	return alerts

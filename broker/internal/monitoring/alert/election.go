@@ -12,6 +12,8 @@ type Rank struct {
 	Node        int32 `json:"node"`
 }
 
+// class ranks a node's fitness to notify, from 0 (best) to 3. Having receivers matters more than
+// reaching the controller.
 func (r Rank) class() (class int) {
 	if r.NoReceivers {
 		class = 2
@@ -31,7 +33,7 @@ type Ballot struct {
 	Rank
 	// Eligible is set once the node has run long enough to have its peers' logs.
 	Eligible bool `json:"eligible,omitempty"`
-	Claims   bool `json:"claims,omitempty"`
+	Claims   bool `json:"claims,omitempty"` // the node claims to be the notifier
 	// Follows is the best claimant that the node hears directly. It lets two nodes that
 	// cannot reach each other agree through a third.
 	Follows *Rank `json:"follows,omitempty"`
@@ -45,7 +47,9 @@ type Election struct {
 	confirmed bool // the claim has stood for a whole round
 }
 
-// Round takes this node's standing and the ballots that it has recently received.
+// Round runs one round of the election, with this node's rank and the ballots that it has recently
+// received. An eligible node claims the role unless it must yield to a peer. It becomes the notifier
+// when its claim has lasted two rounds.
 func (e *Election) Round(self Rank, eligible bool, peers []Ballot) {
 	claimed := e.Ballot.Claims
 	next := Ballot{Rank: self, Eligible: eligible, Claims: eligible}
@@ -53,8 +57,11 @@ func (e *Election) Round(self Rank, eligible bool, peers []Ballot) {
 		if p.Claims && (next.Follows == nil || p.before(*next.Follows)) {
 			next.Follows = &p.Rank
 		}
+		// A node that already claims yields only to a better claimant or to an eligible node of a better
+		// class. Any other node yields to every claimant and to every better eligible node.
 		yield := p.Claims && (!claimed || p.before(self)) ||
 			p.Eligible && (p.class() < self.class() || !claimed && p.before(self))
+		// Also consider a claimant that only the peer can hear.
 		if f := p.Follows; f != nil && f.Node != self.Node && !slices.ContainsFunc(peers, func(b Ballot) bool { return b.Node == f.Node }) {
 			yield = yield || f.before(self) || !claimed && f.class() == self.class()
 		}

@@ -63,7 +63,8 @@ func (l *notificationLog) merge(e Entry) bool {
 	return true
 }
 
-// evictFor removes the oldest resolved entry, unless there is none or that would be e.
+// evictFor makes room for e by removing the oldest resolved entry. It reports false if there is no
+// resolved entry, or if e is itself resolved and no newer than that one.
 func (l *notificationLog) evictFor(e *Entry) bool {
 	var oldest *Entry
 	for _, key := range l.keys() {

@@ -1,5 +1,7 @@
 package history
 
+// This file encodes the history's files: a header, followed by checksummed records.
+
 import (
 	"bytes"
 	"encoding/binary"
@@ -37,7 +39,8 @@ func parseFile(data []byte) (records [][]byte, intact bool) {
 	return records, ok && len(data) == 0
 }
 
-// row has the means and maxima of one node's series in the step that begins at at.
+// row has the mean and the maximum of each of one node's series, over the time step that begins at
+// row.at.
 type row struct {
 	at        int64
 	node      int32

@@ -1,5 +1,7 @@
 package history
 
+// This file answers queries for series and events.
+
 import (
 	"cmp"
 	"encoding/json"
@@ -134,8 +136,8 @@ func (s *Store) Series(q Query) ([]Series, error) {
 	return result, nil
 }
 
-// tierFor returns the coarsest tier that resolves a step, or a coarser one if that tier
-// has already deleted the start of the range.
+// tierFor returns the coarsest tier whose step is at most stepMs, or else the finest. If that tier has
+// already deleted the data at from, it returns a coarser one.
 func (s *Store) tierFor(from, stepMs int64) *tier {
 	for i := range len(s.tiers) - 1 {
 		t := &s.tiers[i]

@@ -26,7 +26,7 @@ type stream struct {
 }
 
 type segment struct {
-	seq, start, bytes int64
+	seq, start, bytes int64 // sequence number, start of its time span, and file size
 }
 
 func (s *stream) path(g segment) string {
@@ -112,6 +112,7 @@ func (s *stream) trim(now, maxBytes int64) error {
 	return nil
 }
 
+// floor rounds at down to a multiple of step.
 func floor(at, step int64) int64 { return at - (at%step+step)%step }
 
 // readFile returns as much of the start of a file as can be read.

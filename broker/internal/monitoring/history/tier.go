@@ -22,7 +22,8 @@ func (a *aggregate) add(mean, peak int64) {
 type tier struct {
 	stream
 	stepMs int64
-	// open has the step that begins at openAt, by node. It is written when another begins.
+	// open accumulates the current step, which begins at openAt, by node. It is written to the stream
+	// when the next step begins.
 	open   map[int32]*[health.Columns]aggregate
 	openAt int64
 }
@@ -62,7 +63,8 @@ func (t *tier) openRows() (rows []row) {
 	return rows
 }
 
-// recover rebuilds from the finest tier the step that the previous process left open.
+// recover rebuilds the step that the previous process had not yet written, from the rows of the finest
+// tier.
 func (t *tier) recover(finest *tier) (err error) {
 	var from int64
 	for _, g := range slices.Backward(t.segments) {

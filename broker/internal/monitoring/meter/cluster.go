@@ -24,7 +24,7 @@ func (m *Lease) Set(until, now clock.Instant) {
 	}
 }
 
-// Expirations includes one that is not followed by a renewal yet.
+// Expirations returns how often the lease has expired, including an expiry that is still in effect.
 func (m *Lease) Expirations(now clock.Instant) int64 {
 	if m.until > 0 && m.until <= now {
 		return m.expired + 1
@@ -32,11 +32,11 @@ func (m *Lease) Expirations(now clock.Instant) int64 {
 	return m.expired
 }
 
-// Quorum measures the metadata log. It times one entry at a time.
+// Quorum measures the metadata log. It samples the commit latency by timing one entry at a time.
 type Quorum struct {
 	counters telemetry.Quorum
 	last     quorum.Index
-	timed    quorum.Index // or 0
+	timed    quorum.Index // the entry being timed, or 0
 	timedAt  clock.Instant
 	savingAt clock.Instant
 }

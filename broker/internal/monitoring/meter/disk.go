@@ -11,7 +11,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// groupGap separates commit groups. The results of one group arrive back to back.
+// groupGap is the shortest time between the results of different commit groups. A commit group is the
+// appends that share one sync, and its results arrive back to back.
 const groupGap = 100 * time.Microsecond
 
 // Disk measures disk jobs.
@@ -72,6 +73,8 @@ func (m *Disk) appended(d *dirTimes, j *job.Append, start, now clock.Instant) {
 		m.counters.AppendBytes += int64(len(b))
 		d.appendBytes += int64(len(b))
 	}
+	// Count each commit group once, at its first result. Its duration excludes the wait for the previous
+	// group.
 	if start >= d.lastAppend || now.Sub(d.lastAppend) > groupGap {
 		service := now.Sub(max(start, d.lastAppend))
 		m.counters.Commits.Observe(service)

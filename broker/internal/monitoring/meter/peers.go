@@ -48,7 +48,7 @@ func (m *Peers) Received(from wire.Caller, r *wire.Request, now clock.Instant) {
 		return
 	}
 	p := m.peer(r.Peer)
-	// A new session follows a pause or an error.
+	// A fetch that opens a new session follows a pause or an error, so it measures no round trip.
 	if p.respondedAt != clock.Never && from.Conn == p.fetch.Conn && fetch.SessionEpoch > 0 {
 		p.RoundTrips.Observe(now.Sub(p.respondedAt))
 	}

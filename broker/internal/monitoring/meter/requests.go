@@ -15,13 +15,13 @@ import (
 
 // Requests measures the requests that a node serves.
 type Requests struct {
-	apis  []*apiMeter // by order
+	apis  []*apiMeter // sorted by apiMeter.order
 	conns map[uint64]*connection
 }
 
 type apiMeter struct {
 	telemetry.Request
-	order  int
+	order  int // twice the API key, plus 1 for requests from other nodes
 	oneWay bool
 	layout *errorLayout // of the last response
 }

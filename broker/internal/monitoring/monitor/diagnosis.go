@@ -7,13 +7,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// diagnosis is the problems of the cluster in one view.
+// diagnosis holds the problems of the cluster, derived from one view (what this node knows at one
+// instant).
 type diagnosis struct {
 	*view
 	limit    int // of listed problems per kind
 	byKind   map[health.Kind]*findings
-	omitted  int
-	onNode   map[nodeFault]bool
+	omitted  int                // problems that are not listed because of a limit
+	onNode   map[nodeFault]bool // which kinds of problem each node has
 	corrupt  map[replicaID]bool
 	diverged map[replicaID]bool
 	dirs     map[metadata.NodeID]dirList // of the nodes that have several
@@ -23,7 +24,8 @@ type diagnosis struct {
 type findings struct {
 	listed  []health.Problem
 	omitted int
-	// cause is a fault behind the first problem. unexplained is set if any problem has none.
+	// cause is the node fault that causes the first problem. unexplained is set if any problem has no
+	// such cause. The two decide whether the alert of this kind is inhibited.
 	cause       nodeFault
 	unexplained bool
 }
@@ -98,7 +100,8 @@ func (d *diagnosis) lists() (problems, notices []health.Problem) {
 	return problems, notices
 }
 
-// alerts groups the problems by kind, and by group or else by node.
+// alerts turns the problems into alerts: one for each kind and consumer group, or else for each kind and
+// node. An alert has the text of its first problem, and counts the others.
 func (d *diagnosis) alerts() (alerts []health.Alert) {
 	index := map[string]int{}
 	for _, r := range d.rules {

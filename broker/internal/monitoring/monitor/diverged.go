@@ -6,7 +6,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/health"
 )
 
-// divergedReplicas reports the local followers that keep committed records against their leaders.
+// divergedReplicas reports the local followers that refuse to truncate, because they have committed
+// records that their leader lacks.
 func divergedReplicas(v *view) (problems []health.Problem) {
 	for i := range v.Partitions {
 		r := &v.Partitions[i]

@@ -7,7 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// inhibitor implements alert.Input.Inhibitor.
+// inhibitor returns the key of another alert that explains a or makes its condition unknown, or "" if
+// there is none. An inhibited alert neither fires nor resolves. It implements alert.Input.Inhibitor.
 func (d *diagnosis) inhibitor(a *health.Alert) string {
 	noController := d.clusterAlert(health.NoController)
 	switch a.Kind {
@@ -26,10 +27,11 @@ func (d *diagnosis) inhibitor(a *health.Alert) string {
 	}
 	node := metadata.NodeID(*a.Node)
 	switch {
-	case a.Kind == health.VoterSilent || !d.reachable(node) && (d.exchanges() || d.fenced(node)):
+	case a.Kind == health.VoterSilent || !d.reachable(node) && (d.reportsEnabled() || d.fenced(node)):
 		return cmp.Or(noController, d.nodeAlert(nodeFault{health.NodeFenced, node}))
 	case a.Kind == health.DiskLow || a.Kind == health.DiskFilling || a.Kind == health.CompactionFailing:
-		// The alert has its first problem, and those of full directories come last.
+		// An alert describes its first problem, and the problems of full directories are sorted last. So
+		// if this directory is not full, disk-full does not explain the alert.
 		if a.LogDir != "" && !isFull(d.dirs[node].status(), a.LogDir) {
 			return ""
 		}
@@ -55,7 +57,7 @@ func (d *diagnosis) key(kind health.Kind, r health.Resource, active bool) string
 	return (&health.Alert{Problem: health.Problem{Kind: kind, Resource: r}}).Key()
 }
 
-// explains reports whether the alert about a fault makes one of a kind redundant. A warning
+// explains reports whether the alert about fault f makes an alert of the given kind redundant. A warning
 // never hides a critical alert.
 func (d *diagnosis) explains(f nodeFault, kind health.Kind) bool {
 	cause := d.rule(f.kind)

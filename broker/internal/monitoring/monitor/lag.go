@@ -1,5 +1,7 @@
 package monitor
 
+// This file measures consumer lag.
+
 import (
 	"cmp"
 	"fmt"
@@ -23,6 +25,7 @@ type groupCommits struct {
 	Offsets    []int64 `json:"offsets"`
 }
 
+// commitsByLeader groups the committed offsets of this coordinator's groups by partition leader.
 func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 	commits, counts := map[metadata.NodeID][]groupCommits{}, map[metadata.NodeID]int{}
 	for _, g := range s.Groups {

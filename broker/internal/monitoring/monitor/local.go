@@ -18,6 +18,8 @@ type incident struct {
 	until time.Duration // uptime
 }
 
+// recent takes the counter's current value, and reports whether it has risen within the last memory of
+// uptime.
 func (i *incident) recent(count int64, uptime, memory time.Duration) bool {
 	if count > i.count {
 		i.until = uptime + memory
@@ -37,7 +39,7 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	add := func(kind health.Kind, text, cause, next string) {
 		problems = append(problems, health.Problem{Kind: kind, Resource: nodeResource(v.Node), Text: text, Cause: cause, NextStep: next})
 	}
-	// A repair is often over before the next tick.
+	// Report corruption that is already gone, since a repair often ends before the next tick.
 	if c.corruption.recent(v.Disk.CorruptionErrors, v.Uptime, incidentMemory) && v.Replicas.Corrupt == 0 {
 		add(health.CorruptionRepaired, "a corrupt log was repaired, replaced or deleted", "a checksum did not match",
 			"find the file in the node's log, and check the disk")

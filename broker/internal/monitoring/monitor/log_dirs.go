@@ -1,5 +1,7 @@
 package monitor
 
+// This file finds the problems of the data directories of nodes that have several.
+
 import (
 	"cmp"
 	"fmt"
@@ -10,8 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// dirGone is the fault of a replica whose directory was replaced or removed from log.dirs. It has
-// no rule and inhibits nothing, since removing a directory is a way to end log-dir-offline.
+// dirGone is the fault of a replica whose directory was replaced or removed from log.dirs. It has no
+// alert rule and inhibits no alert, because removing a failed directory is how an operator resolves
+// log-dir-offline.
 const dirGone health.Kind = "log-dir-gone"
 
 // logDir is what the image and a node's report say about one of its data directories.
@@ -20,7 +23,7 @@ type logDir struct {
 	id metadata.DirID // zero unless the image has the directory
 
 	// These count its replicas while it is offline or full.
-	rejecting   int // see rejectsWhenFull
+	rejecting   int // of partitions that reject produce requests because it is full
 	unavailable int // of partitions that cannot serve acks=all without it
 	leaderless  int // of partitions that have no leader, and for which it is eligible
 }
@@ -60,12 +63,13 @@ func (v *view) lastDirs(node metadata.NodeID) (dirs []health.LogDir, recent bool
 	return nil, false
 }
 
-// logDirs returns the directories of a node, or nil if it has only one. The image lacks their paths
-// and those whose id is unreadable, and is not updated without a controller. A node that is down
-// sends no report. So a directory is offline or full if either says so.
+// logDirs returns the directories of a node, or nil if it has only one. It merges the image with the
+// node's last report, because neither is enough. The image has no paths, lacks directories whose id is
+// unreadable, and is not updated without a controller. A node that is down sends no report. A directory
+// is offline or full if either source says so.
 func (v *view) logDirs(b *metadata.Broker) (dirs dirList) {
 	if recorded := v.Image.LogDirs(b.Node); recorded != nil {
-		current := b.Node != v.Node && !b.Fenced && v.connected() // as in diskFull
+		current := b.Node != v.Node && !b.Fenced && v.connected() // whether the image's Full flags are up to date
 		for _, d := range recorded.Dirs {
 			dirs = append(dirs, logDir{id: d.ID, LogDir: health.LogDir{ID: d.ID.String(), Offline: d.Offline, Full: d.Full && current}})
 		}
@@ -92,7 +96,7 @@ func (v *view) logDirs(b *metadata.Broker) (dirs dirList) {
 	return dirs
 }
 
-// count visits the node's replicas, but only if a directory is offline or full.
+// count fills in the replica counts of the offline and full directories.
 func (l dirList) count(m metadata.Image, node metadata.NodeID) {
 	faulty := false
 	for i := range l {
@@ -200,8 +204,8 @@ func isFull(dirs []health.LogDir, path string) bool {
 	return slices.ContainsFunc(dirs, func(d health.LogDir) bool { return d.Full && d.Path == path })
 }
 
-// fullDirsLast moves the problems of full directories to the end. An alert then describes one that
-// disk-full does not explain, if it has any.
+// fullDirsLast moves the problems of full directories to the end. An alert describes its first problem,
+// so it then prefers one that the disk-full alert does not already explain.
 func fullDirsLast(problems []health.Problem, dirs []health.LogDir) []health.Problem {
 	var last []health.Problem
 	first := slices.DeleteFunc(problems, func(p health.Problem) bool {

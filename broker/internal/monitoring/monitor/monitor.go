@@ -118,6 +118,7 @@ func (m *Monitor) Applied(image metadata.Image, deltas []metadata.Delta, control
 	m.timeline.applied(image, deltas, controller, wall)
 }
 
+// hurry brings the next tick forward, to a fifth of the interval after the last.
 func (m *Monitor) hurry() { m.nextTick = min(m.nextTick, m.lastTick.Add(m.cfg.Interval/5)) }
 
 // PeerDown takes the hint that a node's process has ended.
@@ -136,7 +137,8 @@ func (m *Monitor) Receive(msg *wire.HealthReport, now clock.Instant, wall int64)
 			m.alerts.Delivered(host.Delivered)
 		}
 		if len(host.Delivered) > 0 {
-			m.hurry() // a failover before the peers know would repeat the delivery
+			// Tell the peers soon: a new notifier that does not know of the delivery would repeat it.
+			m.hurry()
 		}
 		return
 	}
@@ -150,7 +152,8 @@ func (m *Monitor) Receive(msg *wire.HealthReport, now clock.Instant, wall int64)
 // Tick samples the node and evaluates the cluster.
 func (m *Monitor) Tick(in Input) (*health.Output, []Message) {
 	elapsed := in.Now.Sub(m.lastTick)
-	if elapsed >= m.cfg.timeout() { // another node may have become the notifier
+	// After a long pause another node may be the notifier, so this one must become eligible again.
+	if elapsed >= m.cfg.timeout() {
 		m.awakeSince, elapsed = in.Now, 0
 	}
 	m.lastTick, m.nextTick = in.Now, in.Now.Add(m.cfg.Interval)
@@ -183,8 +186,8 @@ func (m *Monitor) Tick(in Input) (*health.Output, []Message) {
 	return out, m.messages(v, commits)
 }
 
-// observe makes the node's own report. commits are its groups' offsets in partitions that
-// it also leads.
+// observe builds the node's own report. commits are the offsets that groups coordinated by this node
+// have committed in partitions that this node leads.
 func (m *Monitor) observe(v *view, in Input, commits []groupCommits) {
 	for _, p := range m.peers.reporting(in.Now) {
 		commits = append(commits, p.report.Commits...)
@@ -207,13 +210,14 @@ func (m *Monitor) observe(v *view, in Input, commits []groupCommits) {
 	m.timeline.add(v.WallMillis, m.own.Events...)
 }
 
+// elect runs a round of the election of the notifier, the node that sends the alerts.
 func (m *Monitor) elect(v *view) {
 	var ballots []alert.Ballot
 	for _, p := range m.peers.reporting(v.now) {
 		ballots = append(ballots, p.report.Ballot)
 	}
 	eligible := len(m.peers.list) == 0 || v.now.Sub(m.awakeSince) >= m.cfg.timeout()
-	if !v.exchanges() {
+	if !v.reportsEnabled() {
 		eligible = v.controller == v.Node
 	}
 	isolated := v.now.Add(-m.cfg.timeout()) >= m.disconnectedAt
@@ -223,7 +227,7 @@ func (m *Monitor) elect(v *view) {
 // messages returns a report for each peer. One that is down gets only a ping, so that
 // stale reports do not pile up in its link's queue.
 func (m *Monitor) messages(v *view, commits map[metadata.NodeID][]groupCommits) (messages []Message) {
-	if !v.exchanges() {
+	if !v.reportsEnabled() {
 		return nil
 	}
 	// A request above the peer's limit would close the link that carries the heartbeats.
@@ -264,7 +268,7 @@ func (m *Monitor) state(wall int64) []byte {
 func (m *Monitor) status(v *view, found *diagnosis) *health.Status {
 	s := &health.Status{
 		Node: int32(v.Node), At: v.WallMillis, Controller: int32(v.controller), Notifier: m.election.Notifier(),
-		Partial: !v.exchanges(), Ready: ready(v, m.disconnectedAt, m.cfg.Interval), Nodes: v.nodes(), Partitions: v.Image.PartitionCount(),
+		Partial: !v.reportsEnabled(), Ready: ready(v, m.disconnectedAt, m.cfg.Interval), Nodes: v.nodes(), Partitions: v.Image.PartitionCount(),
 		Omitted: found.omitted, Alerts: m.alerts.Alerts(), Silences: v.silences, Rules: v.rules,
 	}
 	for i := range s.Nodes {

@@ -1,5 +1,7 @@
 package monitor
 
+// This file finds the problems of whole nodes and of the metadata quorum, and words the advice for them.
+
 import (
 	"fmt"
 	"slices"
@@ -14,8 +16,9 @@ import (
 // silentAfter is how long a voter may send no Raft message.
 const silentAfter = 5 * time.Second
 
+// quorumProblems reports a missing controller and silent voters.
 func quorumProblems(v *view) []health.Problem {
-	if v.loss != nil { // also on a node that has bootstrapped another quorum, which has a controller
+	if v.loss != nil { // voters lost their data; reported even if a new quorum has a controller
 		p := health.Problem{Kind: health.NoController, Text: "no active controller", Cause: v.loss.Cause(), NextStep: v.loss.NextStep(), AffectsClients: true}
 		if v.loss.Majority {
 			p.Text = "the metadata quorum is lost"
@@ -27,7 +30,7 @@ func quorumProblems(v *view) []health.Problem {
 		if v.controller == v.Node {
 			return silentVoters(v)
 		}
-		if r := v.report(v.controller); r != nil { // followers exchange no Raft messages
+		if r := v.report(v.controller); r != nil { // only the leader hears from every voter
 			return r.SilentVoters
 		}
 		return nil
@@ -59,7 +62,8 @@ func quorumProblems(v *view) []health.Problem {
 	return append(silent, p)
 }
 
-// silentVoters is for the controller, and for any node while there is none.
+// silentVoters reports the voters that this node has not heard from recently. It is called on the
+// controller, and on every node while there is no controller.
 func silentVoters(v *view) (problems []health.Problem) {
 	leading, observer := v.controller == v.Node, "the queried node"
 	if leading {
@@ -68,7 +72,7 @@ func silentVoters(v *view) (problems []health.Problem) {
 	for _, m := range v.members {
 		node, heard, down := metadata.NodeID(m.Node), m.Heard, false
 		if p := v.peers.find(node); p != nil && !leading {
-			heard, down = max(heard, p.heardAt), p.down && v.exchanges()
+			heard, down = max(heard, p.heardAt), p.down && v.reportsEnabled()
 		}
 		recent := heard >= 0 && v.now.Sub(heard) <= silentAfter && !down
 		// Only an established leader hears Raft messages from every voter.
@@ -99,7 +103,7 @@ func fencedNode(v *view, node metadata.NodeID) health.Problem {
 const freeSpaceAdvice = "add space, lower a topic's retention.ms or retention.bytes, or use pawl topic trim or pawl topic delete; " +
 	"writes then resume by themselves; if pawl.disk.max.bytes is the limit, adding space means raising it and restarting the node"
 
-// fullDisk is for a node with one data directory.
+// fullDisk returns the problem of a full disk, for a node with one data directory.
 func fullDisk(v *view, node metadata.NodeID) health.Problem {
 	p := health.Problem{
 		Kind: health.DiskFull, Resource: nodeResource(node), Text: fmt.Sprintf("disk full on node %d", node),

@@ -9,8 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// diagnosePartitions visits only the unhealthy partitions, since every node runs it at
-// every tick. It lists them by topic name and index.
+// diagnosePartitions adds the problems of leaderless and under-replicated partitions, sorted by topic
+// name and index. It visits only the unhealthy partitions, since every node runs it at every tick.
 func diagnosePartitions(d *diagnosis) {
 	unhealthy := map[metadata.TopicID][]*metadata.Partition{}
 	var topics []*metadata.Topic
@@ -46,6 +46,8 @@ func diagnosePartitions(d *diagnosis) {
 	}
 }
 
+// addPartition adds one problem of a partition. Its cause is the first known fault among the replicas
+// that are out of sync, or among all replicas if there is no leader.
 func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata.Partition) {
 	missing := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool {
 		return kind != health.NoLeader && (slices.Contains(p.ISR, n) || slices.Contains(p.Adding, n))
@@ -82,7 +84,8 @@ func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata
 	d.add(problem)
 }
 
-// explainNoLeader replaces the cause and the next step of fault where the eligible replicas say more.
+// explainNoLeader replaces the problem's cause and next step with more specific ones, if the state of
+// the eligible leader replicas explains why there is no leader.
 func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p *metadata.Partition, fault nodeFault) {
 	const elect = "accept data loss with pawl cluster elect TOPIC PARTITION --unclean"
 	offline := func(n metadata.NodeID) bool { return d.Image.Offline(n, p) }

@@ -26,9 +26,9 @@ type peer struct {
 	reportedWall int64
 
 	pingedAt clock.Instant
-	answered bool // the last ping was
-	// timed is set if the ping before was answered too, so that the last one did not wait
-	// for a connection.
+	answered bool // the last ping has been answered
+	// timed means that the last ping measures a round trip. That needs the ping before it to have been
+	// answered, since otherwise it may have waited for a connection.
 	timed                       bool
 	roundTrips, roundTripMicros int64
 }
@@ -50,6 +50,7 @@ func (s *peerSet) find(node metadata.NodeID) *peer {
 	return nil
 }
 
+// update makes the set match the registered brokers.
 func (s *peerSet) update(image metadata.Image, self metadata.NodeID, now clock.Instant) {
 	var list []*peer
 	for b := range image.Brokers() {
@@ -61,7 +62,7 @@ func (s *peerSet) update(image metadata.Image, self metadata.NodeID, now clock.I
 			p = &peer{node: b.Node, addedAt: now, heardAt: longAgo, down: b.Fenced}
 		}
 		if image.FeatureLevel() < metadata.LevelOperations {
-			p.addedAt = now // its silence counts from the upgrade
+			p.addedAt = now // nodes send no reports at this level, so silence counts only from the upgrade
 		}
 		list = append(list, p)
 	}
@@ -77,7 +78,7 @@ func (s *peerSet) reporting(now clock.Instant) []*peer {
 	return slices.DeleteFunc(slices.Clone(s.list), func(p *peer) bool { return !s.fresh(p, now) })
 }
 
-// receive returns the report in a message, or nil.
+// receive records that a peer was heard from, and returns the report in its message, or nil.
 func (s *peerSet) receive(msg *wire.HealthReport, now clock.Instant, wall int64) *report {
 	p := s.find(msg.Node)
 	if p == nil {

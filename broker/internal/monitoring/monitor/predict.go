@@ -16,7 +16,7 @@ type predictionReport struct {
 	Forecasts []predict.Forecast `json:"forecasts,omitempty"`
 }
 
-// predictions connects the predictor to the monitor.
+// predictions feeds the failure predictor (package predict), and turns its forecasts into problems.
 type predictions struct {
 	predictor *predict.Predictor
 	report    predictionReport // of the last window

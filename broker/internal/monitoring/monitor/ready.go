@@ -8,15 +8,15 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// ready decides whether clients should be sent to this node.
-//
-// Partitions keep serving without a controller. If every node then failed its readiness
-// probe, a load balancer would turn that into a total outage. So a node stays ready through
-// an election, and afterwards unless another node is a better choice or nothing can serve.
+// ready reports whether clients should be sent to this node. disconnectedAt is when it lost contact with
+// the controller, and grace allows for an election.
 func ready(v *view, disconnectedAt clock.Instant, grace time.Duration) bool {
 	if v.Phase != "serving" || v.fenced(v.Node) {
 		return false
 	}
+	// Partitions keep serving without a controller. If every node then failed its readiness probe, a
+	// load balancer would turn that into a total outage. So after the grace period the node stays ready,
+	// unless a peer still reaches a controller or no partition can be served.
 	if v.connected() || v.now.Add(-grace) < disconnectedAt {
 		return true
 	}

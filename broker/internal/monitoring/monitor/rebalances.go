@@ -14,6 +14,8 @@ type rebalanceTracker struct {
 	latest map[string]wire.Rebalance // by group, at the last tick
 }
 
+// observe returns an event for each rebalance since the last call. Those beyond the limit are summarized
+// in one event.
 func (t *rebalanceTracker) observe(groups []telemetry.Group) (events []health.Event) {
 	latest, omitted := map[string]wire.Rebalance{}, 0
 	for _, g := range groups {

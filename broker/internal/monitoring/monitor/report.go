@@ -18,7 +18,8 @@ const (
 	maxPathBytes       = 1024 // also of a failure, which may contain paths
 )
 
-// report is the payload of a wire.HealthReport. Receivers ignore unknown fields.
+// report is what a node tells its peers at every tick. It is the JSON payload of a wire.HealthReport.
+// Receivers ignore unknown fields.
 type report struct {
 	Connected bool    `json:"connected,omitempty"` // to a controller
 	Stalled   bool    `json:"stalled,omitempty"`
@@ -30,6 +31,7 @@ type report struct {
 	// for any of them.
 	Dirs []health.LogDir `json:"dirs,omitempty"`
 
+	// Abstention says why the sender takes no part in the metadata quorum, or is nil.
 	Abstention *abstention `json:"abstention,omitempty"`
 
 	// Problems are those that only the sender can see.
@@ -40,6 +42,8 @@ type report struct {
 	Commits      []groupCommits   `json:"commits,omitempty"` // in partitions that the receiver leads
 	predictionReport
 
+	// Ballot is for the election of the notifier. Digest is a hash of the sender's notification log,
+	// Log.
 	Ballot alert.Ballot  `json:"ballot"`
 	Digest uint64        `json:"digest,omitempty"`
 	Log    []alert.Entry `json:"log,omitempty"` // if the receiver's digest differs
@@ -87,7 +91,7 @@ func decodeReport(payload []byte) *report {
 	return r
 }
 
-// clip bounds a client's text, and makes it survive JSON unchanged.
+// clip truncates text from a client and makes it valid UTF-8, so that JSON does not change it.
 func clip(text string) string { return clipTo(text, maxNameBytes) }
 
 func clipTo(text string, maxBytes int) string {

@@ -9,7 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// seriesMeter has the cumulative counters of the last tick.
+// seriesMeter computes the node's time series. It keeps the cumulative counters of the last tick, to
+// turn them into rates and percentiles.
 type seriesMeter struct {
 	uptime         time.Duration
 	counters       [health.RequestErrors + 1]int64 // by column
@@ -45,7 +46,7 @@ func (m *seriesMeter) measure(s *telemetry.Sample, lag, connections int64) []int
 		values[health.DiskUsedBytes], values[health.DiskFreeBytes] = health.Missing, health.Missing
 	}
 	millis := max((m.uptime - before.uptime).Milliseconds(), 1)
-	for i, n := range m.counters { // rounded up, so that a single error shows
+	for i, n := range m.counters { // per second, rounded up so that a single error shows
 		values[i] = ((n-before.counters[i])*1000 + millis - 1) / millis
 	}
 	return values[:]

@@ -63,6 +63,8 @@ func (t *timeline) take(transitions []health.Alert, wall int64) []health.Event {
 	return events
 }
 
+// applied records the events of a metadata change: those of the controller, nodes, topics and
+// partitions.
 func (t *timeline) applied(image metadata.Image, deltas []metadata.Delta, controller metadata.NodeID, wall int64) {
 	if controller != t.controller && t.admit("controller") {
 		if controller == metadata.NoNode {

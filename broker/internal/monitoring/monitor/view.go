@@ -30,8 +30,9 @@ func (m *Monitor) view(in Input, detail telemetry.Detail) *view {
 	v.abstention = abstentionOf(v.Node, in.Quorum, in.Now)
 	v.quorumID, v.loss = in.QuorumID, in.Loss
 	m.peers.update(v.Image, v.Node, in.Now)
-	// A node that does not vote never campaigns, so Raft lets it remember a silent leader for ever.
-	if v.controller = v.Quorum.Leader; v.controller != v.Node && !v.connected() && v.exchanges() {
+	// An observer never starts an election, so Raft lets it remember a silent leader for ever. Discard a
+	// leader that is unreachable or that itself reports no contact with a controller.
+	if v.controller = v.Quorum.Leader; v.controller != v.Node && !v.connected() && v.reportsEnabled() {
 		if r := v.report(v.controller); !v.reachable(v.controller) || r != nil && !r.Connected {
 			v.controller = metadata.NoNode
 		}
@@ -44,7 +45,7 @@ func (m *Monitor) view(in Input, detail telemetry.Detail) *view {
 	return v
 }
 
-// rule returns the zero Rule for a kind that only a newer release knows.
+// rule returns the alert rule of a kind, or the zero Rule for a kind that only a newer release knows.
 func (v *view) rule(kind health.Kind) health.Rule {
 	for i := range v.rules {
 		if v.rules[i].Kind == kind {
@@ -54,8 +55,8 @@ func (v *view) rule(kind health.Kind) health.Rule {
 	return health.Rule{}
 }
 
-// exchanges reports whether all nodes understand reports.
-func (v *view) exchanges() bool { return v.Image.FeatureLevel() >= metadata.LevelOperations }
+// reportsEnabled reports whether the feature level lets nodes exchange health reports.
+func (v *view) reportsEnabled() bool { return v.Image.FeatureLevel() >= metadata.LevelOperations }
 
 // connected reports whether a controller answers this node's heartbeats.
 func (v *view) connected() bool {
@@ -64,10 +65,10 @@ func (v *view) connected() bool {
 
 func (v *view) reachable(node metadata.NodeID) bool {
 	p := v.peers.find(node)
-	return node == v.Node || v.exchanges() && p != nil && !p.down && v.now.Sub(max(p.heardAt, p.addedAt)) < v.peers.timeout
+	return node == v.Node || v.reportsEnabled() && p != nil && !p.down && v.now.Sub(max(p.heardAt, p.addedAt)) < v.peers.timeout
 }
 
-// fenced is also true for a node that is not registered.
+// fenced reports whether a node is fenced or not registered.
 func (v *view) fenced(node metadata.NodeID) bool {
 	b, ok := v.Image.Broker(node)
 	return !ok || b.Fenced
@@ -99,7 +100,7 @@ func (v *view) nodes() []health.Node {
 	for b := range v.Image.Brokers() {
 		n := health.Node{
 			ID: int32(b.Node), Voter: slices.Contains(v.Quorum.Voters, b.Node), Fenced: b.Fenced, ControllerOnly: v.Image.DedicatedController(b.Node),
-			Reachable: v.reachable(b.Node) || !v.exchanges() && !b.Fenced, ReportedAt: v.WallMillis,
+			Reachable: v.reachable(b.Node) || !v.reportsEnabled() && !b.Fenced, ReportedAt: v.WallMillis,
 		}
 		if p := v.peers.find(b.Node); p != nil {
 			n.ReportedAt = p.reportedWall

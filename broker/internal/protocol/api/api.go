@@ -87,7 +87,7 @@ const (
 	// Partition handlers are in package partition.
 	Partition
 	// Controller requests are forwarded to the active controller. Their handlers are in
-	// package controller, or in package office if they need the quorum.
+	// package controller, or in the controller runtime (package office) if they need the quorum.
 	Controller
 	// GroupCoordinator requests go to the coordinator of the groups that they name.
 	GroupCoordinator

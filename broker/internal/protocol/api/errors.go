@@ -18,17 +18,17 @@ type Error struct {
 // ErrorFunc builds the response to a request that fails as a whole.
 //
 // Kafka's responses mirror their requests, and kmsg names the fields of both alike,
-// so a row only says where the error codes go. The table's test builds the response
+// so a row of the API table only says where the error codes go. A test builds the response
 // for every version, which catches a wrong field name.
 type ErrorFunc func(kmsg.Request, Error) kmsg.Response
 
-// topLevel puts the error in the response's own ErrorCode. The fields named in
-// unknown are set to -1.
+// topLevel returns an ErrorFunc that puts the error in the response's own ErrorCode. unknown names the
+// response fields that have no value after an error; they are set to -1.
 func topLevel(unknown ...string) ErrorFunc { return perEntry("", unknown...) }
 
-// perEntry is topLevel, and also returns the error for each entry of the request's
-// nested lists, such as "Topics.Partitions". A list whose name differs in the
-// response is written "RequestName>ResponseName".
+// perEntry is like topLevel, but also returns the error for each entry of the nested lists in path, such
+// as "Topics.Partitions". The unknown fields are those of the innermost entries. A list whose name
+// differs in the response is written "RequestName>ResponseName".
 func perEntry(path string, unknown ...string) ErrorFunc {
 	return func(req kmsg.Request, e Error) kmsg.Response {
 		resp := req.ResponseKind()
@@ -46,7 +46,7 @@ func (f ErrorFunc) entriesOnly() ErrorFunc {
 	}
 }
 
-// since replaces f by newer from a version on.
+// since returns an ErrorFunc that uses newer from a request version on, and f below it.
 func (f ErrorFunc) since(version int16, newer ErrorFunc) ErrorFunc {
 	return func(req kmsg.Request, e Error) kmsg.Response {
 		if req.GetVersion() >= version {
@@ -78,8 +78,9 @@ func (e Error) fill(req, resp reflect.Value, path string, unknown []string) {
 	}
 }
 
-// echo copies the fields that identify a request or an entry. An entry that is a
-// plain name or number goes to the first such field of its type.
+// echo copies the fields that identify a request or an entry, such as Topic and Partition, to the
+// response. If the entry is a plain string or number, it goes to the first identifying field of the same
+// type.
 func echo(req, resp reflect.Value) {
 	for i := range resp.NumField() {
 		switch name := resp.Type().Field(i).Name; name {

@@ -6,8 +6,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// Registry holds the handlers of one package. The table cannot refer to them, since
-// they depend on the decoder and the decoder on the table. The zero value is empty.
+// Registry maps API keys to the handlers of one package. The API table cannot hold the handlers itself,
+// because of an import cycle: they import the decoder, which imports the table. The zero value is empty.
 type Registry[H any] struct{ byKey map[int16]H }
 
 // Register adds the handler of an API. Only init functions may call it.

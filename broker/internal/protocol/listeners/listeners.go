@@ -63,6 +63,8 @@ func find(list, name string) (Endpoint, bool) {
 // Resolve returns the address of a broker for a client of the named listener of broker
 // self, or false if it has no such listener. host and port are its registered address.
 func Resolve(m metadata.Image, self metadata.NodeID, name string, node metadata.NodeID, host string, port int32) (string, int32, bool) {
+	// Without a name, use the registered address. A client of the internal listener gets the peer
+	// address.
 	if name == "" || name == wire.InternalListener {
 		// Below this level a peer listener may not accept internal clients.
 		if b, ok := m.Broker(node); ok && name != "" && b.PeerPort != 0 && m.FeatureLevel() >= metadata.LevelOperations {
@@ -74,6 +76,9 @@ func Resolve(m metadata.Image, self metadata.NodeID, name string, node metadata.
 	if e, ok := find(list, name); ok {
 		return e.Host, e.Port, true
 	}
+	// The broker has no listener of that name. If exactly one of the two brokers publishes a list, its
+	// starred listener corresponds to the other's only listener. If neither does, their only listeners
+	// correspond.
 	own, _ := m.BrokerConfig(self, Config)
 	if list == "" {
 		e, _ := find(own, name)
