@@ -14,11 +14,14 @@ import (
 // Alterations tracks the AlterPartition requests that await the controller's response
 // (KIP-497, KIP-903).
 type Alterations struct {
+	// last is the sequence number of the latest request.
 	last uint64
+	// open holds the proposals of each pending request, by sequence number.
 	open map[uint64][]ISRProposal
 }
 
-// Ask returns a request for the proposals and the number to pass to Altered.
+// Ask builds an AlterPartition request for the proposals. It also returns the request's sequence number,
+// which the caller passes to Altered with the response.
 func (a *Alterations) Ask(self metadata.NodeID, epoch metadata.BrokerEpoch, proposals []ISRProposal) (uint64, *kmsg.AlterPartitionRequest) {
 	if a.open == nil {
 		a.open = make(map[uint64][]ISRProposal)

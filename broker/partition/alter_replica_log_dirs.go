@@ -1,5 +1,7 @@
 package partition
 
+// The queue of moves between data directories that AlterReplicaLogDirs requests. move.go runs them.
+
 import (
 	"fmt"
 
@@ -19,6 +21,7 @@ func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
 	case mv.moves(p) && mv.current.target == target:
 		p.unqueueMove()
 		return nil
+	// A move back to the present directory needs neither of the checks below.
 	case p.dir == to:
 	case t.image.FeatureLevel() < metadata.LevelLogDirs:
 		return fmt.Errorf("%w: moving a replica needs %s %d", metadata.ErrUnsupportedLevel, metadata.FeatureName, metadata.LevelLogDirs)
@@ -29,6 +32,8 @@ func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
 	if err := mv.obstacle(m, at.Now); err != nil && p.dir != to {
 		return fmt.Errorf("%w: %w", wire.ErrStorage, err)
 	}
+	// A move that has already asked the controller for the new directory (hasLeft) cannot be cancelled. It
+	// completes, and the new move is queued even if it leads back to the present directory.
 	if p.unqueueMove(); !mv.hasLeft(p) {
 		mv.cancel(p, out)
 	}

@@ -53,7 +53,7 @@ func Brokers(m metadata.Image) []BrokerInfo {
 	return list
 }
 
-// SetImage sets the cluster metadata.
+// SetImage sets the cluster metadata. The first call also starts the record of deleted topics.
 func (t *Table) SetImage(m metadata.Image) {
 	if t.image = m; t.produces.first.deleted == nil {
 		t.produces.first.restart(m)
@@ -63,6 +63,8 @@ func (t *Table) SetImage(m metadata.Image) {
 // SetBrokers sets this broker's registration and the list of brokers, ascending by id.
 // It must be called before the first Assign and after every change.
 func (t *Table) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, brokers []BrokerInfo, at Moment, out *Out) {
+	// again means that this broker has registered anew. Its followers must then repeat their progress
+	// reports under the new broker epoch.
 	again := t.node.Self == self && t.node.Epoch != epoch
 	t.brokers, t.disk.fullBrokers, t.dirFaults = brokers, 0, false
 	t.node.Self, t.node.Epoch, t.node.Brokers = self, epoch, make([]replica.Broker, len(brokers))

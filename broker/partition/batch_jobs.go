@@ -8,16 +8,16 @@ import (
 )
 
 const (
-	// maxBatchJobs is how many jobs may work on produced batches at once. They share a
-	// queue with reads, so this is one less than a server has readers by default.
+	// maxBatchJobs is how many jobs may work on produced batches at once. They share a queue with reads, so
+	// the limit leaves one of a server's default number of reader goroutines free.
 	maxBatchJobs = 3
 	// maxBatchJobBytes bounds the batches that these jobs have made and storage has not
 	// written yet. Admission does not cover them, since a batch can grow without limit.
 	maxBatchJobBytes = 32 << 20
 )
 
-// batchJobs submits the jobs that work on produced batches, in order and within the
-// limits above.
+// batchJobs submits the jobs that recompress produced batches or search them for invalid records. It
+// submits them in order and within the limits above.
 type batchJobs struct {
 	waiting []batchJob
 	running map[job.Ticket]batchJob
@@ -68,7 +68,7 @@ func (q *batchJobs) done(ticket job.Ticket, res job.Result, at Moment, out *Out)
 	q.start(out)
 }
 
-// shrink returns what a finished job's result does not need.
+// shrink reduces a reservation to bytes, and returns the rest to the budget.
 func (q *batchJobs) shrink(r *reservation, bytes int64) {
 	q.bytes, r.bytes = q.bytes-r.bytes+bytes, bytes
 }

@@ -21,8 +21,9 @@ const (
 	candidacyWarnAfter = 3 * time.Second
 )
 
-// candidacies reports the logs of the partitions that have no leader and for which this
-// broker is a restarted eligible leader replica. See package candidate.
+// candidacies reports this broker's logs to the controller for an election. It covers the partitions that
+// have no leader and for which this broker is an eligible leader replica (ELR) that has restarted. The
+// controller compares the reported logs to choose the leader; see package candidate.
 type candidacies struct {
 	table    *Table
 	open     []candidacy
@@ -30,19 +31,23 @@ type candidacies struct {
 	warned   bool
 }
 
+// A candidacy is one such partition, with the leaderless state and the time at which it began.
 type candidacy struct {
 	partition *Partition
 	state     *metadata.Partition
 	since     clock.Instant
 }
 
-// assigned takes a partition's next state, before the replica does.
+// assigned opens a candidacy if a partition's next state calls for one. It must be called before the
+// replica applies that state.
 func (c *candidacies) assigned(p *Partition, next *metadata.Partition, now clock.Instant) {
 	if next.Leader == metadata.NoNode && next.LeaderEpoch > p.replica.Epoch() && slices.Contains(next.Restarted, c.table.node.Self) {
 		c.open, c.reportAt = append(c.open, candidacy{p, next, now}), now
 	}
 }
 
+// report drops the candidacies that have ended and reports the logs of the others, except those that are
+// offline or have writes in flight.
 func (c *candidacies) report(now clock.Instant, out *Out) {
 	c.open = slices.DeleteFunc(c.open, func(o candidacy) bool {
 		return c.table.partition(o.partition.log()) != o.partition || o.partition.replica.Epoch() != o.state.LeaderEpoch
@@ -74,9 +79,10 @@ func (c *candidacies) report(now clock.Instant, out *Out) {
 	}
 }
 
-// committedOldTail reports whether the high watermark has reached the end of a log that has no
-// record of this leader epoch or the one before. A former leader may have written other records at
-// those offsets, and only a saved high watermark lets this log win a comparison with a copy of that one.
+// committedOldTail reports whether the high watermark has reached the end of a log that has no record of
+// this leader epoch or the one before. A former leader may have written other records at those offsets, and
+// only a saved high watermark lets this log win a comparison with a copy of that one. The caller therefore
+// requests a checkpoint.
 func (p *Partition) committedOldTail(now clock.Instant) bool {
 	r := &p.replica
 	if r.HighWatermark() < r.LogEnd() || r.EpochOf(r.LogEnd()-1) >= r.Epoch()-1 {

@@ -112,8 +112,8 @@ func (c *catalog) broker(id metadata.NodeID) *BrokerInfo {
 	return &c.brokers[i]
 }
 
-// brokerOf is broker as it concerns one partition: the broker is not active if its replica is
-// offline, and its disk is full if that replica's is.
+// brokerOf returns a broker's state with respect to one partition: it is not active if the directory of its
+// replica is offline, and its disk is full if that directory is.
 func (c *catalog) brokerOf(p *Partition, id metadata.NodeID) *BrokerInfo {
 	b := c.broker(id)
 	if b == nil || c.image.LogDirs(id) == nil {
@@ -124,8 +124,8 @@ func (c *catalog) brokerOf(p *Partition, id metadata.NodeID) *BrokerInfo {
 	return &adjusted
 }
 
-// nodeFor returns the node with the brokers as brokerOf has them. The result is valid until the
-// next call.
+// nodeFor returns the cluster state to pass to p's replica, with each broker adjusted by brokerOf. The
+// result is valid until the next call.
 func (c *catalog) nodeFor(p *Partition) *replica.Node {
 	if !c.dirFaults {
 		return &c.node
@@ -142,7 +142,8 @@ func (c *catalog) nodeFor(p *Partition) *replica.Node {
 	return &c.adjusted
 }
 
-// leased reports whether a read that arrives now needs no confirmation.
+// leased reports whether the broker holds the controller's lease, during which no other broker can take
+// over its partitions. Reads then need no confirmation of leadership.
 func (c *catalog) leased(at Moment) bool { return at.Now < c.lease }
 
 // cleanupEnabled reports whether the cluster's feature level allows retention,

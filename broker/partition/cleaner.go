@@ -32,7 +32,7 @@ type logCleaner struct {
 	wakeAt     clock.Instant
 	scanAt     clock.Instant // when all logs are next examined
 	queue      []*Partition  // logs that may be due
-	progressed bool          // a user's log has had its turn since the last scan
+	progressed bool          // a non-internal log has left the queue since the last scan
 	rolling    []*Partition  // logs with an outstanding job.Roll, in order
 	pass       *cleanerPass  // nil between passes
 	busy       bool          // a Compact, Swap or StopCompaction is outstanding
@@ -82,7 +82,8 @@ func (c *logCleaner) abandon(p *Partition) {
 	}
 }
 
-// reach is the offset below which a pass in progress relies on the records of p.
+// reach returns the offset below which the running pass compacts p, or 0 if no pass does. The pass may
+// remove a record in favour of any later one below that offset.
 func (c *logCleaner) reach(p *Partition) record.Offset {
 	if c.pass == nil || c.pass.partition != p {
 		return 0
@@ -125,6 +126,7 @@ func (c *logCleaner) wake(at Moment, out *Out) {
 	c.sleep(max(c.scanAt, at.Now), out)
 }
 
+// sleep sets the next wake-up, and has the store release what it holds for compaction.
 func (c *logCleaner) sleep(until clock.Instant, out *Out) {
 	if c.wakeAt = until; c.active {
 		c.active = false
@@ -171,6 +173,7 @@ func (c *logCleaner) outOfSpace(at Moment, out *Out) {
 	c.fail(fmt.Errorf("the compacted segment needs over %d bytes; add space or lower segment.bytes: %w", s.outputBytes, storage.ErrNoSpace), at, out)
 }
 
+// due returns the compaction work that p needs now. There is none while it backs off for lack of space.
 func (c *logCleaner) due(p *Partition, at Moment) cleanup.Work {
 	space := c.table.spaceOf(p)
 	if x := p.rare; !c.eligible(p) || x != nil && at.Now < x.compactAfter && space.Total() > 0 && space.Free() < x.compactFreeBytes {
@@ -223,9 +226,9 @@ func (c *logCleaner) purgeLimit(p *Partition) record.Offset {
 	return limit
 }
 
-// tombstoneMillis is how far beyond the cluster time a delete horizon lies. That time
-// trails by the delay of the heartbeats, which must not shorten the retention. The
-// correction is bounded, because the local clock may be wrong.
+// tombstoneMillis returns how long after the cluster time a tombstone may be removed. The cluster time
+// arrives in heartbeats and so trails the wall clock. That lag is added, so that it does not shorten
+// delete.retention.ms. The correction is bounded, because the local clock may be wrong.
 func tombstoneMillis(retentionMillis int64, at Moment) int64 {
 	const maxLagMillis = 30_000
 	return retentionMillis + min(max(int64(at.Wall-at.Cluster), 0), maxLagMillis, math.MaxInt64-retentionMillis)

@@ -73,7 +73,8 @@ func (c *confirmer) checkable(p *Partition) bool {
 	return p.replica.Leading() && c.table.image.FeatureLevel() >= metadata.LevelAvailability
 }
 
-// current reports whether the partition may serve a request that arrived at that time.
+// current reports whether the broker is known to have been p's leader, or to have held the lease, after
+// arrived. It may then serve a request that arrived at that time.
 func (c *confirmer) current(p *Partition, arrived clock.Instant) bool {
 	if arrived < c.table.lease {
 		return true
@@ -95,14 +96,15 @@ func (c *confirmer) await(partitions []*Partition, at Moment, out *Out, resume f
 	c.release(at, out, b)
 }
 
-// passed removes the partitions that a barrier no longer waits for.
+// passed removes the partitions that a barrier no longer waits for, and reports whether none is left.
 func (c *confirmer) passed(b *barrier) bool {
 	b.partitions = slices.DeleteFunc(b.partitions, func(p *Partition) bool { return p == nil || p.offline != nil || c.current(p, b.arrived) })
 	return len(b.partitions) == 0
 }
 
-// release resumes a request unless it has a partition that is worth waiting for. One
-// that has timed out before must not delay the others in every request. Its checks go on.
+// release resumes a request if each of its unconfirmed partitions has timed out before and has not been
+// confirmed since. Waiting for such a partition would delay the healthy ones in every request. The barrier
+// stays queued, so that its checks are still sent.
 func (c *confirmer) release(at Moment, out *Out, b *barrier) {
 	if resume := b.resume; resume != nil && !slices.ContainsFunc(b.partitions, func(p *Partition) bool {
 		failed := p.leadership().failed
@@ -113,7 +115,7 @@ func (c *confirmer) release(at Moment, out *Out, b *barrier) {
 	}
 }
 
-// advance resumes the requests that are confirmed, and those that arrived up to expired.
+// advance resumes the requests that are confirmed, and times out those that arrived at or before expired.
 func (c *confirmer) advance(expired clock.Instant, at Moment, out *Out) {
 	waiting := c.waiting
 	c.waiting = nil

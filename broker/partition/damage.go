@@ -1,5 +1,8 @@
 package partition
 
+// What the broker knows about a corrupt log. The repairer (repair.go) works in passes: it inspects each
+// suspect range and copies what is damaged from another replica.
+
 import (
 	"errors"
 	"fmt"
@@ -40,13 +43,14 @@ type damage struct {
 	copiedBytes int64
 	patchedAt   record.Offset // where the last patch in place began, or -1
 
-	// unrepairable says that only a copy of the whole log helps, and wantsRecopy that it may.
+	// unrepairable means that copying ranges cannot repair the log. wantsRecopy means that discarding the
+	// log and copying all of it from the leader may succeed.
 	unrepairable, wantsRecopy bool
 	leaderCheck               leaderVerification
 
 	reportedEpoch metadata.PartitionEpoch // of the last report to the controller, or -1
 	resignAt      clock.Instant           // when resignIfSalvaged reports next, or 0
-	withheld      *replica.Proposal       // made while the partition was offline
+	withheld      *replica.Proposal       // an ISR proposal that was not sent because the partition was offline
 }
 
 // A suspect is a part of a log to inspect: the offsets [from, to), or the bytes near a

@@ -46,7 +46,7 @@ const (
 	toHighWatermark = -1
 )
 
-// deletion is a pending DeleteRecords request.
+// deletion is a pending DeleteRecords request. The deletions component (log_start.go) holds them.
 type deletion struct {
 	caller   wire.Caller
 	resp     *kmsg.DeleteRecordsResponse

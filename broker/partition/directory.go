@@ -19,13 +19,15 @@ type directory struct {
 	table *Table
 
 	changed []*Partition // need a snapshot in the next checkpoint
-	// pinned has the batch of each outstanding leader append, in order; zero for a local one.
+	// pinned has an entry for each outstanding leader append, in order, which keeps the memory of its
+	// produce request in use. The entry is zero for a coordinator's own append.
 	pinned       []batchUse
 	staleResults map[storage.LogID]int // outstanding jobs of dropped partitions
 	unreadable   []*Partition          // logs that had a read error at startup
 }
 
-// SetDirs replaces the table's one directory. It must be called before any other method.
+// SetDirs sets the data directories, in place of the single default one that New creates. It must be called
+// before any other method.
 func (t *Table) SetDirs(dirs []*logdir.Dir) {
 	t.dirs = nil
 	for _, d := range dirs {

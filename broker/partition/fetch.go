@@ -83,17 +83,18 @@ type fetch struct {
 	found      int64   // bytes available while it is delayed
 	parts      []fetchPart
 	jobs       int  // outstanding read jobs
-	read       bool // it has used read jobs
+	read       bool // it has submitted read jobs
 }
 
 // fetchParams describes the fetcher.
 type fetchParams struct {
-	peer     metadata.NodeID // NoPeer for a client
+	peer metadata.NodeID // NoPeer for a client
+	// process is the broker epoch of a follower.
 	process  metadata.BrokerEpoch
 	version  int16
 	rack     string // of a client
 	listener string // of a client
-	own      bool   // the node's coordinator
+	own      bool   // the fetcher is one of this node's coordinators
 
 	client     wire.RequestContext
 	asReplica  bool // the request has a replica id
@@ -235,9 +236,11 @@ func (h *fetchHandler) tryComplete(f *fetch, at Moment, out *Out) {
 	}
 }
 
-// collect reads the session's ready entries into f.parts. An incremental fetch skips
-// entries with nothing to report, and an entry whose records do not fit keeps its
-// turn. A blocked partition is omitted, or fails if late is set.
+// collect reads the session's ready entries into f.parts. An incremental fetch skips entries with nothing
+// to report, and an entry whose records do not fit stays ready for the next fetch. A partition that cannot
+// be served yet (blocked) is omitted, or fails if late is set. collect returns the bytes found, the number
+// of partitions that need a read job (cold), whether the response must be sent at once, and whether a
+// blocked partition was omitted.
 func (h *fetchHandler) collect(f *fetch, late bool, at Moment, out *Out) (found int64, cold int, immediate, blocked bool) {
 	full := f.session.Full()
 	left, some := f.maxBytes, false

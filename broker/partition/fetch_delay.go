@@ -63,8 +63,8 @@ func (h *fetchHandler) untrack(f *fetch) {
 	}
 }
 
-// notify re-examines the fetches that wait for a partition. If the change is only an
-// append, consumers are skipped.
+// notify re-examines the fetches that wait for a partition. appended means that only the log end has moved,
+// which concerns followers but not consumers.
 func (h *fetchHandler) notify(p *Partition, appended bool, at Moment, out *Out) {
 	if p.watch.Empty() {
 		return
@@ -107,7 +107,8 @@ func (h *fetchHandler) expire(due clock.Instant, at Moment, out *Out) {
 	}
 }
 
-// awaitLease notes that a fetch waits for the lease.
+// awaitLease queues a fetch to be retried when the broker's leadership is next confirmed, by a lease from
+// the controller or by the other replicas. It prunes completed fetches whenever the list has doubled.
 func (h *fetchHandler) awaitLease(f *fetch) {
 	if f.needsLease {
 		return
@@ -153,8 +154,8 @@ func (h *fetchHandler) connClosed(conn uint64, out *Out) {
 	}
 }
 
-// confirm holds a consumer's fetch, beyond its max wait if necessary, until its
-// partitions are confirmed.
+// confirm holds a consumer's fetch, beyond its max wait if necessary, until the confirmer has established
+// that this broker still leads its partitions.
 func (h *fetchHandler) confirm(f *fetch, at Moment, out *Out) {
 	var partitions []*Partition
 	for e := range f.session.Entries() {

@@ -12,6 +12,7 @@ func (h *fetchHandler) respond(f *fetch, out *Out) {
 	b := responseBuilder{t: h.table, f: f, left: f.maxBytes}
 	for i := range f.parts {
 		fp := &f.parts[i]
+		// The repair source watches for consumers that keep fetching the same offset, a sign of corruption.
 		if b.add(fp); f.consumer() && fp.region.Len > 0 && fp.deferred == 0 {
 			h.table.repairSource.served(fp.part, fp.entry.Offset, f.arrived, out)
 		}
@@ -52,15 +53,18 @@ func (h *fetchHandler) finish(f *fetch) {
 
 // responseBuilder groups the partitions of a response by topic.
 type responseBuilder struct {
-	t       *Table
-	f       *fetch
-	left    int64
+	t    *Table
+	f    *fetch
+	left int64
+	// some is set once the response has records.
 	some    bool
 	topics  []wire.FetchTopic
 	places  map[*session.Topic]int // in topics
 	leaders []metadata.NodeID
 }
 
+// add appends a partition to the response, and records in its session entry what the fetcher was told.
+// Records that exceed the size limits are left for the next fetch.
 func (b *responseBuilder) add(fp *fetchPart) {
 	e := fp.entry
 	if e.Session() != b.f.session {
@@ -95,7 +99,8 @@ func (b *responseBuilder) add(fp *fetchPart) {
 		e.Fail()
 	default:
 		e.Tell(fp.highWatermark, fp.logStart, records)
-		// Records may have arrived during the read jobs, so the entry stays ready after those.
+		// An entry with nothing left to send leaves the session's ready list, unless the fetch waited for
+		// read jobs: new records may have arrived during those.
 		if !records && fp.deferred == 0 && e.Watched() && !b.f.read {
 			b.f.session.Settle(e)
 		}

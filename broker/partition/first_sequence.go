@@ -38,6 +38,7 @@ type earlyKey struct {
 	producer  record.ProducerID
 }
 
+// An earlyBatch is a producer's first batch that was rejected because its partition did not exist yet.
 type earlyBatch struct {
 	epoch   record.ProducerEpoch
 	first   record.Sequence
@@ -53,7 +54,7 @@ func (t *Table) Deleted(name string) {
 	f.deleted[name] = true
 }
 
-// restart begins the record of deleted topics.
+// restart forgets the deleted topics. From now on, only producers with a newer id must start at 0.
 func (f *firstSequences) restart(image metadata.Image) {
 	f.deleted, f.minProducer = map[string]bool{}, image.NextProducerID()
 }
@@ -73,8 +74,8 @@ func (f *firstSequences) rejectedEarly(topic string, partition int32, b producer
 	f.early[key] = earlyBatch{b.Epoch, b.First, now.Add(earlyBatchLifetime)}
 }
 
-// adopt passes a producer's early batch to its partition. The producer has named the
-// topic by its name or by its id.
+// adopt passes a producer's early batch to its partition, which then rejects the producer's later
+// batches until that one is retried. The producer has named the topic by its name or by its id.
 //
 // Once records were deleted, the batch may have been retried on another broker and
 // deleted before this replica was added, so waiting for it could block the producer.

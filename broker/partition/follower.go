@@ -79,6 +79,7 @@ func (f *follower) received(from metadata.NodeID, epoch record.LeaderEpoch, got 
 	}
 	was := p.observe()
 	var ro replica.Out
+	// moves is whether the fetch position may have changed, so that the fetcher needs a new Follow.
 	moves := true
 	switch {
 	case p.offline != nil:

@@ -24,8 +24,9 @@ func (f *follower) recopy(p *Partition, got *wire.FetchedPartition, out *Out) {
 	f.reset(p, got.LogStart, out)
 }
 
-// trimGap shortens a leading gap batch that begins before the follower's log end.
-// The leader merged offsets that the follower has with offsets that it lacks.
+// trimGap shortens a leading gap batch that begins before the follower's log end. A gap batch is an empty
+// placeholder for offsets that compaction has removed, and the leader's may span both offsets that the
+// follower has and offsets that it lacks.
 func trimGap(batches []record.Batch, end record.Offset) []record.Batch {
 	b := batches[0]
 	if !b.IsGap() || end <= b.BaseOffset() || end >= b.NextOffset() {

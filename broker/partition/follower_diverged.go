@@ -32,7 +32,9 @@ func (f *follower) keepsCommitted(p *Partition, got *wire.FetchedPartition, at M
 		p.extra().kept = nil
 		return false
 	}
-	if kept == nil { // otherwise the leader's retention may have hidden the divergence since
+	// A range that was found earlier in this epoch is not computed again, because the leader's retention
+	// may have hidden the divergence since.
+	if kept == nil {
 		from := max(r.CommonEnd(replica.Divergence{Epoch: got.Diverging.Epoch, End: got.Diverging.End}), got.LogStart, r.LogStart())
 		if from >= r.HighWatermark() {
 			return false
@@ -49,7 +51,7 @@ func (f *follower) keepsCommitted(p *Partition, got *wire.FetchedPartition, at M
 	return true
 }
 
-// kept returns the records that the replica keeps against its present leader, or nil.
+// kept returns the committed records that this replica has and its present leader lacks, or nil.
 func (p *Partition) kept() *keptRange {
 	if p.rare == nil || p.rare.kept == nil || p.rare.kept.epoch != p.replica.Epoch() {
 		return nil

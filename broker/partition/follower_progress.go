@@ -16,7 +16,8 @@ type ProgressTo struct {
 	LogStart    record.Offset
 }
 
-// reportProgress tells the leader the synced offset if it has not confirmed it.
+// reportProgress sends the follower's synced offset to the leader, unless the leader has already
+// acknowledged it. A fetch offset cannot serve for this, because followers fetch ahead of their syncs.
 func (f *follower) reportProgress(p *Partition, at Moment, out *Out) {
 	if p.offline != nil {
 		return

@@ -42,8 +42,9 @@ func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment,
 	f.table.submit(p, job.Truncate{Log: p.log(), End: end}, out)
 }
 
-// discardCorrupt resets a corrupt log once the leader allows it, and reports whether
-// it did.
+// discardCorrupt handles a fetch response for an offline log. OFFSET_OUT_OF_RANGE is the leader's signal
+// that the replica has left the ISR and ELR. A salvaged log may then resume; any other is reset once the
+// leader has verified its own copy. It reports whether the fetch position has changed.
 func (f *follower) discardCorrupt(p *Partition, got *wire.FetchedPartition, out *Out) bool {
 	if !errors.Is(got.Err, storage.ErrOutOfRange) || !p.expendable {
 		return false
@@ -122,6 +123,8 @@ func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *O
 		}
 		return
 	}
+	// If the producer state in memory cannot be rolled back this far, a second job reads the batches from
+	// which to rebuild it. Replay is 0 in the first job only.
 	if isCut && cut.Replay == 0 && !p.producers.Exact(res.View.End()) {
 		assert.Reached("partition: producers rebuilt from the log")
 		p.view, p.resetting = res.View, true

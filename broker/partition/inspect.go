@@ -15,8 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Glance is the part of a partition's state that is cheap to read. It shares memory
-// with the partition and is valid until the next event.
+// Glance is a summary of a partition's status: the part that is cheap to read. It shares memory with the
+// partition and is valid until the next event.
 type Glance struct {
 	Topic         string
 	Log           storage.LogID

@@ -1,5 +1,8 @@
 package partition
 
+// LeaderCheck messages. A leader without a lease asks every replica that could be elected whether it has
+// seen a newer leader epoch. If none has, the reads that arrived before the check may be served.
+
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
@@ -54,8 +57,8 @@ func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
 	}
 }
 
-// reply confirms the partitions that have no newer leader epoch here. A broker opens
-// its partitions only once its metadata covers all that its earlier processes knew.
+// reply confirms the partitions that have no newer leader epoch here. A restart cannot make this broker
+// forget an epoch: it opens its partitions only once its metadata is as recent as before.
 func (c *confirmer) reply(check *wire.LeaderCheck, out *Out) {
 	reply := &wire.LeaderCheck{Node: c.table.node.Self, Reply: true, BrokerEpoch: check.BrokerEpoch, SentAt: check.SentAt}
 	for _, asked := range check.Partitions {
@@ -68,6 +71,8 @@ func (c *confirmer) reply(check *wire.LeaderCheck, out *Out) {
 	}
 }
 
+// takeReply records a replica's confirmations and resumes the requests that waited for them. It ignores a
+// reply to a check that was sent under another broker epoch.
 func (c *confirmer) takeReply(reply *wire.LeaderCheck, at Moment, out *Out) {
 	if reply.BrokerEpoch != c.table.node.Epoch {
 		return

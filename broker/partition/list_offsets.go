@@ -134,7 +134,7 @@ func (h *listOffsetsHandler) resolve(l *listOffsets, out *Out) {
 	l.done(out)
 }
 
-// known maps err to one that the client's version knows.
+// known maps err to an error that the request's version supports.
 func (l *listOffsets) known(err error) error {
 	if l.body.Version < 5 && errors.Is(err, wire.ErrOffsetNotAvailable) {
 		return metadata.ErrLeaderNotAvailable

@@ -20,9 +20,9 @@ type deletions struct {
 	retryAt clock.Instant // for those in full
 }
 
-// raising describes the outstanding RaiseStart jobs of a log.
+// raising describes the outstanding RaiseStart jobs of a log, which advance its log start offset.
 type raising struct {
-	to   record.Offset // of the last
+	to   record.Offset // the log start offset of the last job
 	jobs int           // results to come
 }
 

@@ -147,6 +147,8 @@ func (d *directory) dateProducers(at Moment) {
 	}
 }
 
+// dateProducers stores the wall time of each producer's last write in p's producer state, and reports
+// whether that changed it. It does nothing until the cluster time is known.
 func (m *maintenance) dateProducers(p *Partition, at Moment) (changed bool) {
 	return at.Cluster > 0 && m.table.cleanupEnabled() && p.producers.Date(at.Now, appendTime(at))
 }

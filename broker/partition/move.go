@@ -96,10 +96,12 @@ func (mv *mover) holdsTooMuch(p *Partition) bool {
 	return mv.holds(p) && mv.current.heldBytes > mv.table.cfg.FollowMaxBytes/4
 }
 
-// hasLeft reports whether p no longer depends on its present directory.
+// hasLeft reports whether p's move is in the assigning phase, where the target has a durable copy and p no
+// longer depends on its present directory.
 func (mv *mover) hasLeft(p *Partition) bool { return mv.moves(p) && mv.current.phase == assigning }
 
-// intercept sees every job that changes a log, and reports whether it holds the job back.
+// intercept sees every job that changes a log, and reports whether it holds the job back. A truncation or
+// reset during the copying phase restarts the copy.
 func (mv *mover) intercept(p *Partition, j job.Job, use batchUse) bool {
 	m := mv.current
 	if mv.holds(p) {
@@ -143,6 +145,7 @@ func (mv *mover) advance(at Moment, out *Out) {
 		mv.wakeAt = m.heldSince.Add(maxHold)
 	}
 	switch resumeAt := mv.throttledUntil(m); {
+	// The move waits for its job or for the checkpoint.
 	case m.ticket != 0 || m.phase == checkpointing:
 	case m.phase == finishing:
 		mv.copyFrom(m.export.View, at, out)
@@ -186,6 +189,7 @@ func (mv *mover) obstacle(m *move, now clock.Instant) error {
 	return nil
 }
 
+// ticket allocates the ticket of the current move's next job.
 func (mv *mover) ticket() job.Ticket {
 	mv.table.lastTicket++
 	mv.current.ticket = mv.table.lastTicket

@@ -79,7 +79,8 @@ func (t *Table) takeOffline(p *Partition, err error, at Moment, out *Out) {
 	t.follower.updatePosition(p, at, out)
 }
 
-// mustGoOffline reports whether a partition that is still damaged should stop serving.
+// mustGoOffline reports whether a partition that is still damaged should stop serving. After a grace period
+// it does if a read has hit the corruption, or if another replica that may be intact can take its place.
 func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
 	d := p.damage()
 	if p.offline != nil || d.repaired() || now < d.offlineAt {
@@ -109,8 +110,9 @@ func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
 	return spare && (d.wantsRecopy || d.stalled && !t.canCopyRanges(p))
 }
 
-// awaitsHandover reports whether the controller may be about to act on a report of this leader.
-// It would not wait for the lease, so the leader must not serve again before it knows.
+// awaitsHandover reports whether this leader has reported its log as corrupt and the controller may still
+// elect another. The controller would do so without waiting for this broker's lease to expire, so the
+// partition must not serve again until the outcome is known.
 func (t *Table) awaitsHandover(p *Partition) bool {
 	epoch := p.replica.PartitionEpoch()
 	if !p.replica.Leading() || p.damage().reportedEpoch != epoch {
@@ -120,7 +122,8 @@ func (t *Table) awaitsHandover(p *Partition) bool {
 	return !ok || state.Epoch != epoch || len(state.ISR)+len(state.ELR) > 1
 }
 
-// bringOnline returns a repaired partition to service.
+// bringOnline returns a repaired partition to service. withheld is an ISR proposal that was not sent while
+// it was offline, or nil; the replica is told that it was rejected.
 func (t *Table) bringOnline(p *Partition, withheld *replica.Proposal, at Moment, out *Out) {
 	assert.Reached("partition: repaired log returns to service")
 	p.offline = nil
@@ -145,8 +148,8 @@ func (c *catalog) canCopyRanges(p *Partition) bool {
 // recoveryEnabled reports whether the cluster's feature level allows wire.Repair.
 func (c *catalog) recoveryEnabled() bool { return c.image.FeatureLevel() >= metadata.LevelRecovery }
 
-// mayDiscard reports whether the leader is known to have every record of a corrupt log intact.
-// Below the feature level that cannot be asked.
+// mayDiscard reports whether a corrupt log may be discarded, because the leader has verified its own copy.
+// Below the recovery feature level the leader cannot be asked, and the result is always true.
 func (t *Table) mayDiscard(p *Partition) bool {
 	return !t.recoveryEnabled() || p.damage().leaderCheck.complete(p.replica.Epoch())
 }

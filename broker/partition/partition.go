@@ -57,9 +57,9 @@ type Partition struct {
 // rareState is allocated on first use, which keeps an idle partition small.
 type rareState struct {
 	firstFetch *firstFetch        // to be appended when the pending reset completes
-	kept       *keptRange         // see follower.keepsCommitted
+	kept       *keptRange         // committed records that the leader lacks, or nil
 	checks     *leadership        // nil until a read arrives without a lease
-	copied     storage.Compaction // of the log after the appends in flight; see compaction
+	copied     storage.Compaction // compaction state once the appends in flight are done
 	unflushed  int64              // records appended since flush.messages was last reached
 	backlogEnd record.Offset      // the leader's high watermark when a planned copy began
 
@@ -73,6 +73,7 @@ type rareState struct {
 	compactFreeBytes int64
 }
 
+// extra returns the partition's rareState, and allocates it if necessary.
 func (p *Partition) extra() *rareState {
 	if p.rare == nil {
 		p.rare = &rareState{}
@@ -100,6 +101,7 @@ type observedState struct {
 	state         metadata.PartitionEpoch // changes with the leader, the ISR and the ELR
 }
 
+// observe captures the state before a change to the replica, so that Table.apply can compare.
 func (p *Partition) observe() observedState {
 	r := &p.replica
 	return observedState{r.Shown(), r.LogEnd(), r.HighWatermark(), r.Epoch(), r.Leads(), r.InSync(), r.Settled(), r.PartitionEpoch()}

@@ -176,21 +176,22 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, e wi
 	return h.appendTo(p, slot, e, false, at, out)
 }
 
-// resume is appendTo for a batch that was held back.
+// resume appends a batch that was held back for recompression or verification, or fails it.
 func (h *produceHandler) resume(p *Partition, b queuedBatch, verified bool, at Moment, out *Out) {
 	if err := h.appendTo(p, b.slot, b.ProduceEntry, verified, at, out); err != nil {
 		h.fail(b, err, out)
 	}
 }
 
-// refuse rejects a batch that was held back, and those that are pipelined behind it.
+// refuse rejects a batch that was held back. It records the rejection in the producer state, so that the
+// producer's pipelined batches cannot overtake it.
 func (h *produceHandler) refuse(p *Partition, b queuedBatch, err error, at Moment, out *Out) {
 	p.producers.Refused(producer.Of(b.Batch), at.Now)
 	h.fail(b, err, out)
 }
 
-// appendTo is append for a well-formed batch and an open partition. verified says
-// that the batch may open a transaction.
+// appendTo checks a well-formed batch against the topic's limits and the producer state, and appends it.
+// verified means that the transaction coordinator has confirmed that it may open a transaction.
 func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.ProduceEntry, verified bool, at Moment, out *Out) error {
 	t, r, info := h.table, slot.request, producer.Of(e.Batch)
 	if t.verifier.enqueue(p, queuedBatch{slot, e}) {
@@ -223,6 +224,7 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.Produce
 		return err
 	}
 	slot.entry.LogStartOffset = int64(p.replica.LogStart())
+	// The batch is a duplicate of the one at [base, next).
 	if base >= 0 {
 		slot.entry.LogAppendTime = int64(p.producers.AppendTime(info.ID, base))
 		t.writer.awaitOriginal(p, base, next, waiter{slot: slot}, out)

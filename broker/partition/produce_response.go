@@ -1,5 +1,7 @@
 package partition
 
+// Completing Produce requests: results, timeouts and the release of their memory.
+
 import (
 	"errors"
 	"fmt"
@@ -38,8 +40,9 @@ func (h *produceHandler) acknowledged(slot produceSlot, base record.Offset, err 
 	r.tryComplete(out)
 }
 
-// rejectOnceConfirmed returns a sequence error if the broker proves to be the leader.
-// Otherwise another leader may have the batches that are missing here.
+// rejectOnceConfirmed fails a batch with the sequence error err once the broker is confirmed as the leader.
+// If it is not, another leader may have the batches that are missing here, and the producer gets the
+// retriable NOT_LEADER_OR_FOLLOWER instead.
 func (h *produceHandler) rejectOnceConfirmed(p *Partition, slot produceSlot, err error, at Moment, out *Out) {
 	epoch := p.replica.Epoch()
 	h.table.confirmer.await([]*Partition{p}, at, out, func(_ Moment, out *Out) {

@@ -38,8 +38,8 @@ type readResult struct {
 	compaction    storage.Compaction   // of the view that the records come from; zero for clients
 }
 
-// bytes is what the result counts towards min bytes. Room that the next batch does not
-// fit into counts too, because waiting would not fill it.
+// bytes is what the result counts towards the fetch's min bytes. If the next batch exists but exceeds the
+// size limit, the unused space counts too, because waiting would not fill it.
 func (v *readResult) bytes() int64 { return v.region.Len + v.deferred + v.rest }
 
 // reportable reports whether an incremental response includes the partition.
@@ -114,6 +114,7 @@ func (pr *partitionReader) read(e *session.Entry, a *fetchParams, max int64, at 
 		v.compaction = p.view.Compaction()
 	}
 	most := min(int64(e.MaxBytes), max)
+	// hot means that the records are in the log's in-memory tail, so no read job is needed.
 	region, hot := p.view.Find(e.Offset, v.limit, most)
 	if hot && a.readCommitted {
 		v.aborted, hot = p.view.FindAborted(p.producers.Aborted(), e.Offset, v.limit)
@@ -142,6 +143,8 @@ func (pr *partitionReader) checkFollower(p *Partition, e *session.Entry, a *fetc
 	if !r.Knows(a.peer, a.process, pr.table.nodeFor(p)) {
 		return fmt.Errorf("%w: node %d with broker epoch %d is not a replica", replica.ErrNotLeader, a.peer, a.process)
 	}
+	// The follower reports that its log is corrupt. OFFSET_OUT_OF_RANGE allows it to discard the log, so
+	// the fetch waits until the follower has left the ISR and ELR.
 	if e.Offset == corruptLogOffset {
 		var ro replica.Out
 		over := r.Lost(a.peer, a.process, pr.table.nodeFor(p), at.Now, &ro)
@@ -221,7 +224,8 @@ func (pr *partitionReader) checkConsumer(p *Partition, e *session.Entry, a *fetc
 	if e.Offset > r.LogEnd() {
 		return storage.ErrOutOfRange
 	}
-	// Without a controller the follower has no lease, and would send the consumer back.
+	// Redirect only while the controller is reachable. Otherwise the follower has no lease, and would send
+	// the consumer back.
 	if near := pr.preferredReplica(p, e.Offset, a); near != metadata.NoNode && pr.table.MetadataRecent(at.Now) {
 		v.immediate = true
 		v.more = &wire.FetchMore{

@@ -68,6 +68,7 @@ func (r *reclaimer) scan(now clock.Instant) {
 	share := map[*Partition]uint64{}
 	for _, p := range r.table.sorted() {
 		if first, ok := r.partlyDeleted(p); ok {
+			// The share is a 64-bit binary fraction, since the core uses no floating point.
 			share[p], _ = bits.Div64(uint64(p.view.Start()-first.Base), 0, uint64(first.Next-first.Base))
 			r.queue = append(r.queue, p)
 		}
@@ -85,8 +86,8 @@ func (r *reclaimer) partlyDeleted(p *Partition) (storage.SegmentInfo, bool) {
 	return storage.SegmentInfo{}, false
 }
 
-// stepBytes is how much a step may copy. A step can hold twice that. It leaves half of the space
-// on a full disk for offset commits, and avoids filling one that is only low.
+// stepBytes is how much a step may copy. A step can occupy twice that on disk. The limit leaves half of the
+// free space of a full disk for offset commits, and avoids filling a disk that is only low.
 func (r *reclaimer) stepBytes(p *Partition) int64 {
 	d := r.table.spaceOf(p)
 	room := d.Free() / 4

@@ -31,6 +31,7 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 	if rec.Unread {
 		t.dirOf(p).unreadable = append(t.dirOf(p).unreadable, p)
 	}
+	// A log that an offline salvage has rebuilt may lack committed records, and starts offline.
 	if err == nil && p.holdSalvaged(rec, out) {
 		t.repairs.giveUp(p, p.offline, at)
 		return
@@ -54,6 +55,7 @@ const maxProducerIDSkip = 1 << 20
 // log has ids that the metadata has not allocated, which means that the metadata is from a backup.
 func (t *Table) ProducerIDFloor() record.ProducerID { return t.producerIDFloor }
 
+// noteUnallocatedProducers raises producerIDFloor above the ids in p that the metadata has not allocated.
 func (t *Table) noteUnallocatedProducers(p *Partition) {
 	next := t.image.NextProducerID()
 	for _, a := range p.producers.Active() {
@@ -79,8 +81,9 @@ func batchOf(b storage.BatchInfo) producer.Batch {
 	return info
 }
 
-// replay brings a restored state up to the log end. The snapshot may include appends
-// that later failed or were truncated, so it is first truncated to the log end.
+// replay brings a restored producer state up to the log end by applying after, the batches that follow its
+// snapshot. The snapshot may include appends that later failed or were truncated, so the state is first cut
+// back to where after begins.
 func replay(s *producer.State, log storage.View, after []storage.BatchInfo, committed record.Offset, now clock.Instant) {
 	end := log.End()
 	if len(after) > 0 {

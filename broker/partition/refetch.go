@@ -11,10 +11,9 @@ import (
 )
 
 const (
-	// refetchAge is how much later an offset must be served again to be suspect. Consumers at the
-	// end of a log all get the same offset, but at the same time.
-	refetchAge = time.Second
-	// minRefetches is how often it must be served again.
+	// An offset is suspected of corruption once it has been served again minRefetches times over at least
+	// refetchAge. The age excludes consumers at the end of a log, which all fetch the same offset at once.
+	refetchAge   = time.Second
 	minRefetches = 3
 )
 
@@ -28,8 +27,8 @@ type refetches [64]struct {
 	count  int
 }
 
-// served notes that a consumer was sent records from an offset. If that keeps happening, the
-// offset is verified as if a follower had reported it.
+// served notes that a consumer was sent records from an offset. If that keeps happening, the log is
+// inspected for corruption at that offset, as it is after a follower's report.
 func (s *repairSource) served(p *Partition, offset record.Offset, now clock.Instant, out *Out) {
 	id := p.log()
 	slot := &s.refetches[(int(id.Topic[0])+int(id.Partition))%len(s.refetches)]

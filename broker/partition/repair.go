@@ -20,8 +20,9 @@ const (
 	maxRepairBackoff = 10 * time.Second
 )
 
-// repairer restores the damaged ranges of local logs from other replicas. The logs take turns,
-// and a turn has one job or request outstanding, which bounds memory and I/O.
+// repairer restores the damaged ranges of local logs from other replicas. It works on one log at a time,
+// round robin. A turn (repairTurn) handles one suspect range and has one job or request outstanding, which
+// bounds memory and I/O. A pass over a log gives each of its suspect ranges a turn.
 type repairer struct {
 	table   *Table
 	damaged []*Partition // in the order of their turns; some may be dropped or whole again
@@ -29,7 +30,7 @@ type repairer struct {
 	wakeAt  clock.Instant
 }
 
-// track returns the damage of a partition, which it begins with cause if there is none.
+// track returns the partition's damage record, and creates it with cause if there is none.
 func (r *repairer) track(p *Partition, cause error, at Moment) *damage {
 	x := p.extra()
 	if x.damage == nil {
@@ -45,7 +46,7 @@ func (r *repairer) track(p *Partition, cause error, at Moment) *damage {
 	return x.damage
 }
 
-// suspect has a part of a log inspected, and repaired if it is damaged.
+// suspect queues a part of a log to be inspected, and repaired if it is damaged.
 func (r *repairer) suspect(p *Partition, s suspect, cause error, at Moment) {
 	d := r.track(p, cause, at)
 	d.suspects = addSuspect(d.suspects, s)

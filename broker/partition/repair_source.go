@@ -50,6 +50,8 @@ func init() {
 	})
 }
 
+// handle starts the job for a peer's request or report. It drops the message if the job limit is reached or
+// the log is unavailable; the peer repeats it.
 func (s *repairSource) handle(m *wire.Repair, at Moment, out *Out) {
 	t, p, report := s.table, s.table.partition(m.Log), m.Kind == wire.RepairReport
 	for _, other := range s.requests {
@@ -119,8 +121,9 @@ func (s *repairSource) reply(req *wire.Repair, m wire.Repair, out *Out) {
 	}
 }
 
-// reportCorrupt tells the leader where the fetched batches, which followed from, went wrong.
-// That is at or just after the last one that continues the log.
+// reportCorrupt tells the leader that a fetch from offset from returned corrupt batches. It reports the
+// base offset of the last batch whose offset and epoch are plausible; the corruption is in that batch or
+// just after it.
 func (f *follower) reportCorrupt(p *Partition, from record.Offset, batches []record.Batch, out *Out) {
 	if !f.table.recoveryEnabled() {
 		return

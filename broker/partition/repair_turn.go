@@ -20,9 +20,9 @@ const (
 	maxReplyTimeout = 16 * time.Second
 )
 
-// A repairTurn inspects one suspect of a log. If it finds damage, it asks the other replicas
-// in turn for a copy, and patches the segment or rewrites it. Alternatively it has the leader
-// verify one part of its log.
+// A repairTurn is one step in the repair of a corrupt log. It inspects one suspect range. If it finds
+// damage, it asks the other replicas one by one for a copy, and patches the segment in place or rewrites
+// it. For a log that is to be discarded, a turn instead has the leader verify one part of its own log.
 type repairTurn struct {
 	repairer  *repairer
 	partition *Partition
@@ -123,7 +123,9 @@ func (rt *repairTurn) inspected(found storage.RepairProgress, cause error, at Mo
 	if !d.located && t.canCopyRanges(p) {
 		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "log is corrupt; repairing it from other replicas", Attrs: d.attrs(p)})
 	}
-	found.Rewrite = found.Rewrite || found.From == d.patchedAt // the disk does not keep what is written there
+	// If damage recurs where the last patch was written, the disk does not keep data there, so the segment
+	// is rewritten to a new file.
+	found.Rewrite = found.Rewrite || found.From == d.patchedAt
 	d.located, rt.found = true, found
 	if found.From == found.To && t.recoveryEnabled() {
 		rt.write(job.Patch{Log: p.log(), Damage: found}, out)
@@ -249,6 +251,7 @@ func (rt *repairTurn) replied(m *wire.Repair, at Moment, out *Out) {
 	}
 }
 
+// leaderReplied records how far the leader has verified its log.
 func (rt *repairTurn) leaderReplied(m *wire.Repair, at Moment, out *Out) {
 	t, p, check := rt.repairer.table, rt.partition, &rt.damage.leaderCheck
 	if m.Kind != wire.RepairVerified {

@@ -26,7 +26,8 @@ type expirySearch struct {
 
 func searchOf(p *Partition) expirySearch { return expirySearch{p, p.replica.Epoch(), p.topic.Config} }
 
-// search submits a job for each led log that may have expired records, unless the last are outstanding.
+// search submits a job for each log that this broker leads and that may have expired records. It does
+// nothing while jobs of the previous search are outstanding.
 func (x *partialExpiries) search(at Moment, out *Out) {
 	t := x.table
 	if x.outstanding > 0 || !t.disk.anyLow() && t.disk.fullBrokers == 0 {

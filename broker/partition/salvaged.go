@@ -1,7 +1,8 @@
 package partition
 
-// A log that a salvage has marked may lack committed records. It is offline like a corrupt
-// one, so the controller does not count on it. It returns to service without being copied again:
+// A salvage (pawl recover logs) rebuilds a corrupt log from what is still readable, and marks it.
+// A marked log may lack committed records. It is offline like a corrupt one, so the controller
+// does not count on it. It returns to service without being copied again:
 //
 //   - as a follower, once it has left the ISR and ELR, if it is a prefix of a log that this
 //     replica had and begins no later than the leader's;
@@ -39,7 +40,8 @@ func (p *Partition) salvageMark() storage.SalvageMark {
 	return storage.SalvageMark{}
 }
 
-// holdSalvaged takes a partition offline that was just opened, if its log has a mark.
+// holdSalvaged keeps a newly opened partition offline if its log has a salvage mark, and reports whether it
+// has.
 func (p *Partition) holdSalvaged(rec *storage.RecoveredLog, out *Out) bool {
 	mark, ok := rec.SalvageMark()
 	if !ok {
@@ -64,9 +66,10 @@ func (p *Partition) resumeAsLeader(out *Out) {
 // resignEvery paces the elections if every replica's log is salvaged.
 const resignEvery = 2 * time.Second
 
-// resignIfSalvaged keeps reporting a log that has won an unclean election and cannot serve, so
-// that the controller elects another replica once one is running. A log that a repair could
-// return to service is not reported, since the controller would not wait for its lease.
+// resignIfSalvaged handles a salvaged log that has won an unclean election but cannot serve. It reports the
+// log as damaged every resignEvery, so that the controller elects another replica once one is running.
+// Other corrupt logs are not reported: a repair could return them to service while the controller, which
+// would not wait for the lease, elects a second leader.
 func (p *Partition) resignIfSalvaged(now clock.Instant, out *Out) {
 	d := p.damage()
 	if !p.uncleanLeader || !errors.As(p.offline, new(*salvagedError)) {

@@ -86,8 +86,8 @@ func (p *Partition) snapshot() []byte {
 	return encodeSnapshot(p.replica.HighWatermark(), p.producers.Snapshot())
 }
 
-// deletion encodes the state of the committed batches below start, which are about to
-// be deleted.
+// deletion encodes the snapshot to store when the log start offset advances to start: the producer state of
+// the batches that are about to be deleted.
 func (p *Partition) deletion(start record.Offset) []byte {
 	return encodeSnapshot(start, p.producers.SnapshotBelow(start))
 }
@@ -99,7 +99,7 @@ func encodeSnapshot(committed record.Offset, producers []byte) []byte {
 	return append(out, producers...)
 }
 
-// restore is the inverse of snapshot.
+// restore decodes a snapshot into the producer state and the high watermark.
 func restore(b []byte, now clock.Instant) (producer.State, record.Offset, error) {
 	switch {
 	case len(b) == 0 || b[0] == snapshotProducers:

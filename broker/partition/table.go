@@ -203,8 +203,8 @@ func (t *Table) Drain(at Moment, out *Out) {
 	t.fetches.expire(clock.Never-1, at, out)
 }
 
-// apply carries out a replica's decisions and tells the components what has changed
-// since was.
+// apply must follow every change to a replica. It carries out the replica's output ro, and notifies the
+// components of what has changed since was, the state observed before the change.
 func (t *Table) apply(p *Partition, was observedState, ro *replica.Out, at Moment, out *Out) {
 	if t.Touched != nil {
 		t.Touched(p.log())

@@ -13,8 +13,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// throttles limits the replication traffic of replicas that are catching up (KIP-73).
-// The traffic of a listed replica that is in sync counts, but is never delayed.
+// throttles limits the replication traffic of replicas that are catching up (KIP-73). The traffic of a
+// throttled replica that is in sync counts towards the limit, but is never delayed. On a follower,
+// Partition.expendable means that it is in neither the ISR nor the ELR, and so may be delayed.
 type throttles struct {
 	table     *Table
 	leader    throttle
@@ -140,7 +141,8 @@ func (t *throttles) copiesBacklog(p *Partition) bool {
 	return p.rare != nil && p.replica.LogEnd() < p.rare.backlogEnd && t.plannedCopy(p)
 }
 
-// plannedCopy reports whether a planned move is adding this replica.
+// plannedCopy reports whether this replica is being added by a planned move: a reassignment that the
+// controller's rebalancing has started.
 func (t *throttles) plannedCopy(p *Partition) bool {
 	if !p.expendable {
 		return false

@@ -23,7 +23,8 @@ func (p *Partition) lastStable() record.Offset {
 	return p.replica.HighWatermark()
 }
 
-// settle passes the high watermark to the producer state.
+// settle passes the high watermark to the producer state, trims the index of aborted transactions, and
+// notes whether the partition has an open transaction.
 func (t *Table) settle(p *Partition) {
 	p.producers.Settled(p.replica.HighWatermark())
 	p.producers.ShrinkAborted(max(p.view.Start(), p.view.Compaction().Clean), cmp.Or(t.cfg.AbortedIndexEntries, defaultAbortedIndexEntries))
@@ -60,7 +61,9 @@ func (pw *partitionWriter) appendMarker(p *Partition, b record.Batch, to waiter,
 		pw.awaitOriginal(p, status.LastMarker, status.LastMarker+1, to, out)
 		return nil
 	}
-	if info.Marker.Decision == 0 { // an administrator's abort must not fence the coordinator
+	// Decision orders a coordinator's markers for one producer, and is 0 in an administrator's abort. Such
+	// a marker takes the values of the last one, so that it does not fence the coordinator.
+	if info.Marker.Decision == 0 {
 		info.Marker.CoordinatorEpoch, info.Marker.Decision = status.CoordinatorEpoch, status.Decision
 	}
 	pw.table.verifier.markerAppended(p, info.ID)

@@ -163,7 +163,7 @@ func (pw *partitionWriter) synced(j job.Append, res job.Result, at Moment, out *
 	}
 }
 
-// The node's clock dates records while it is this close to the cluster time. Records
+// Records get the node's wall time while it is within these bounds of the cluster time. Records
 // dated too early expire early, and one dated too late holds up retention.
 const (
 	maxClockLagMillis  = 1000
@@ -201,7 +201,8 @@ func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source
 	return w
 }
 
-// compaction is the log's compaction state once the appends in flight are done.
+// compaction returns the compaction state that the log will have once the appends in flight are done. A
+// follower's appends carry over the state of the leader's log.
 func (p *Partition) compaction() storage.Compaction {
 	state := p.view.Compaction()
 	if p.view.End() == p.replica.LogEnd() || p.rare == nil {
