@@ -121,6 +121,8 @@ func (b *bootstrap) sendJoin(out *Out) {
 	}
 }
 
+// handleHello records a controller's hello. If the sender belongs to no quorum, this node either tries to
+// bootstrap one or, if it has already, sends the initial membership again.
 func (b *bootstrap) handleHello(m Message, out *Out) {
 	hello, p := m.control, b.peer(m.From)
 	if p == nil || !slices.Equal(hello.voters, b.self.configured) {
@@ -211,6 +213,7 @@ func (b *bootstrap) mayAbandon(m Message) bool {
 	return false
 }
 
+// handleReject warns the operator that a join request with this node's id was rejected.
 func (b *bootstrap) handleReject(m Message, out *Out) {
 	mine := m.control.id == b.self.id
 	switch {

@@ -12,7 +12,8 @@ import (
 )
 
 // The leader proposes one membership change at a time, and the next once that is applied. In
-// order of priority it marks its term, removes superseded incarnations, demotes voters,
+// order of priority it writes its term marker (terms.go), removes superseded incarnations (the
+// former identities of nodes that have a new data directory), demotes voters,
 // promotes learners that have caught up, and adds joining nodes as learners.
 
 var (
@@ -76,6 +77,7 @@ func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
 		return 0, fmt.Errorf("%w: node %d", ErrTooFew, node)
 	case voters[0].id == q.self.id: // the next leader demotes this node
 		return q.proposeChange(change{kind: keepMembers, id: q.self.id, role: assignObserver}, out)
+	// The voter is an old incarnation, and the node's new one is already an observer.
 	case newest.id != voters[0].id:
 		return q.proposeChange(change{kind: removeMember, id: voters[0].id, role: assignObserver}, out)
 	}

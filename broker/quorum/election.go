@@ -65,8 +65,9 @@ func (e *election) hasLeaderOtherThan(id uint64) bool {
 	return leader != raft.None && leader != id && e.sinceLeader < e.self.cfg.ElectionTicks
 }
 
-// isSuccessor reports whether this node is the last voter other than the leader. It
-// campaigns as soon as the others may vote, since a random delay lengthens the outage.
+// isSuccessor reports whether this node has the highest raft id among the voters other than the leader.
+// That one voter campaigns right after the election timeout, without the usual random delay, which would
+// lengthen the outage.
 func (e *election) isSuccessor() bool {
 	leader := e.self.raft.BasicStatus().Lead
 	for _, id := range slices.Backward(e.self.members.ids(true)) {
@@ -111,8 +112,8 @@ func (e *election) suspect(node NodeID) {
 	}
 }
 
-// scheduleEarlyCampaign schedules a campaign for the given number of ticks after this node's
-// turn.
+// scheduleEarlyCampaign schedules a campaign after the given number of ticks, plus one tick for each voter
+// with a lower raft id other than the dead leader, plus jitter.
 func (e *election) scheduleEarlyCampaign(ticks int) {
 	for _, id := range e.self.members.ids(true) {
 		if id == e.self.id {
@@ -166,7 +167,7 @@ func (e *election) rejoined(hasLeader bool) {
 	}
 }
 
-// founderReady schedules the founder's first campaign.
+// founderReady schedules the first campaign of the node that has bootstrapped the quorum.
 func (e *election) founderReady() {
 	e.earlyLeft = maxEarlyCampaigns
 	e.earlyAt = e.self.now.Add(e.self.cfg.Tick / 2) // the others must save the membership first

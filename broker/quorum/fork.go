@@ -46,7 +46,8 @@ type forkDetector struct {
 	fork     *Fork           // never cleared once it is set
 }
 
-// leaderSession identifies a leader's process in one term.
+// leaderSession identifies a leader's process in one term. nonce is a random number that each process
+// draws, or 0 below the recovery feature level.
 type leaderSession struct{ id, term, nonce uint64 }
 
 // maxVerified leaves room for deposed leaders that still send heartbeats.
@@ -64,8 +65,9 @@ func (f *forkDetector) keepsCommitted(other *logSummary) bool {
 	return f.self.summary().terms.agrees(other.terms, min(uint64(f.self.applied), other.last.index))
 }
 
-// verify records that a leader's messages may go to raft, if its log allows that. Raft
-// takes no entries from the leader of an earlier term, and only tells it to step down.
+// verify accepts a leader whose log has every entry that this node has applied. It also accepts a leader of
+// an earlier term that does not contradict this log: raft takes no entries from it, and only tells it to
+// step down.
 func (f *forkDetector) verify(leader leaderSession, log *logSummary) {
 	complete := log.last.index >= uint64(f.self.applied) && f.keepsCommitted(log)
 	if complete || leader.term < f.self.hard.term && !f.contradicts(log) {
@@ -96,13 +98,15 @@ func (f *forkDetector) isVerified(m Message) bool {
 	return slices.Contains(f.verified, leader)
 }
 
-// checkLeader compares this node's log with that in a leader's response.
+// checkLeader compares this node's log with that in a leader's response to a query, and either accepts the
+// leader or records a fork.
 func (f *forkDetector) checkLeader(r *response, out *Out) {
 	if !r.forked {
 		f.verify(leaderSession{r.id, r.term, r.nonce}, r.log)
 		return
 	}
-	// A voter that went back to when it was the only one does not stop the others.
+	// Ignore a forked leader whose membership lacks most of this node's voters. It was restored from before
+	// they were added, and must not stop them.
 	voters := f.self.members.ids(true)
 	others := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool {
 		return slices.ContainsFunc(r.voters, func(v uint64) bool { return nodeOf(v) == nodeOf(id) })

@@ -1,5 +1,8 @@
 package quorum
 
+// Operator messages for a Loss: voters have returned with empty data directories, and the quorum has no
+// leader.
+
 import (
 	"fmt"
 	"strconv"

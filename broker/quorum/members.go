@@ -165,7 +165,7 @@ func (ms membership) apply(c change) (membership, error) {
 		return membership{}, fmt.Errorf("%w: %#x is not a member", errInvalidChange, c.id)
 	case c.kind == addLearner && m.voter:
 		ms.members[at].voter = false
-	case c.kind == addLearner: // the joiner has already got itself from snapshotFor
+	case c.kind == addLearner: // a joiner's snapshot already lists it; move it to the end
 		ms.members = append(slices.Delete(ms.members, at, at+1), m)
 	case c.kind == addVoter:
 		ms.members[at].voter = true

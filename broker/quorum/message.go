@@ -18,8 +18,8 @@ type Message struct {
 	quorum   uint64          // the sender's; 0 if it belongs to none
 	body     *raftpb.Message // a raft message, or nil
 	control  *control        // set if body is nil
-	// A body comes with the nonce of the sender's session, if it has one, and may come
-	// with a summary of its log. See stamp.
+	// nonce is a random number that identifies the sender's process, or 0. It accompanies a raft
+	// message, as may log, a summary of the sender's log. The receiver uses both to detect forks.
 	nonce uint64
 	log   *logSummary
 }

@@ -81,6 +81,7 @@ func (o *Outsiders) addContact(n NodeID) {
 	}
 }
 
+// record remembers the latest message of a node, or forgets the node if it is a member again.
 func (o *Outsiders) record(m Message, now clock.Instant) {
 	s := outsider{id: m.senderID(), quorum: ID(m.quorum), at: now, lostAt: never}
 	if at := slices.IndexFunc(o.seen, func(old outsider) bool { return nodeOf(old.id) == m.From }); at >= 0 {
@@ -104,8 +105,8 @@ func (o *Outsiders) notice(to NodeID, lost bool) Message {
 	return Message{From: o.quorum.self.cfg.ID, To: to, quorum: o.quorum.self.members.quorum, control: c}
 }
 
-// NextWake is when Announce is due. Only the leader of a rebuilt quorum needs it: a node
-// without a leader is woken at every tick.
+// NextWake returns when Announce is due. Only the leader of a rebuilt quorum needs this timer; a node
+// without a leader is woken at every tick anyway.
 func (o *Outsiders) NextWake() clock.Instant {
 	if o.quorum.Leading() && o.quorum.ID().Generation() > 0 {
 		return o.announceAt
@@ -183,6 +184,8 @@ func (o *Outsiders) Loss(now clock.Instant) *Loss {
 	return o.ownLoss(now)
 }
 
+// ownLoss returns the loss that this node has observed itself: it has the log, has had no leader for an
+// election timeout, and some voters have returned under new raft ids.
 func (o *Outsiders) ownLoss(now clock.Instant) *Loss {
 	q := o.quorum
 	if q.self.lastIndex() <= bootstrapIndex || q.election.sinceLeader < q.self.cfg.ElectionTicks {
@@ -208,7 +211,8 @@ func (o *Outsiders) ownLoss(now clock.Instant) *Loss {
 	return loss
 }
 
-// recent allows for a voter that asks to join only after four election timeouts.
+// recent reports whether a message at that time still counts. The limit is five election timeouts, because
+// a voter starts asking to join only after four.
 func (o *Outsiders) recent(at, now clock.Instant) bool {
 	return at != never && now.Sub(at) < max(5*o.quorum.self.cfg.electionTimeout(), 4*announceInterval)
 }

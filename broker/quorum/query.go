@@ -29,15 +29,16 @@ func (q *Quorum) EnableRecovery() {
 	q.recovery.openSession()
 }
 
-// openSession is also called when a peer shows that it has enabled recovery, because this
-// node's files may have gone back to before the feature level.
+// openSession draws this process's nonce, which enables queries. It is also called when a peer shows that
+// it has enabled recovery, because this node's files may have been restored from before the feature level
+// was raised.
 func (r *recovery) openSession() {
 	if r.self.session.enabled() {
 		return
 	}
 	r.self.session.nonce = 2 + 2*r.self.rand.Uint64N(1<<61)
 	if len(r.forks.verified) > 0 || r.self.raft.BasicStatus().RaftState == raft.StateLeader {
-		r.end() // it has taken part since its start, at the earlier level
+		r.end() // the node has already taken part in raft, so it is too late to recover
 	}
 }
 
@@ -51,13 +52,14 @@ type response struct {
 	log        *logSummary
 
 	// The receiver sets these.
-	late   bool // see recovery.late
+	late   bool // the query was sent at least two election timeouts after this node's start
 	forked bool // its log contradicts the receiver's
 }
 
 // query asks a node, and through it the voters in relayTo if it is the leader.
 func (r *recovery) query(to NodeID, relayTo []NodeID, out *Out) {
 	c := &control{kind: msgQuery, id: r.self.id, nonce: r.self.session.nonce, voters: relayTo}
+	// The nonce is even, so its low bit can mark a late query. The response echoes it.
 	if r.late {
 		c.nonce++
 	}
@@ -73,7 +75,8 @@ func (r *recovery) handleQuery(m Message, out *Out) {
 		r.openSession()
 	}
 	resp := &response{id: r.self.id, log: &logSummary{}}
-	if r.forks.fork == nil { // otherwise it will never vote, like a node that has lost its disk
+	// A node that has found a fork will never vote, so it responds like one with an empty disk.
+	if r.forks.fork == nil {
 		resp = &response{
 			id: r.self.id, quorum: r.self.members.quorum, nonce: r.self.session.nonce, term: st.GetTerm(),
 			leading: st.RaftState == raft.StateLeader, voters: r.self.members.ids(true), log: r.self.summary(),
@@ -108,7 +111,7 @@ func (r *recovery) handleResponse(m Message, out *Out) {
 	r.release = true
 }
 
-// isOurs reports whether r is about this node's quorum, or one that it may join.
+// isOurs reports whether resp is about this node's quorum, or one that it may join.
 func (r *recovery) isOurs(resp *response) bool {
 	return resp.quorum != 0 && (resp.quorum == r.self.members.quorum || !r.self.bootstrapped())
 }

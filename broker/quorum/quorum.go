@@ -10,9 +10,9 @@
 //     with it all earlier commits.
 //   - A voter that has lost its disk gets a new identity (ids.go), and the voters bootstrap
 //     exactly one quorum (bootstrap.go).
-//   - A member whose files went back to an earlier state catches up (rewind.go), and neither
+//   - A member restored from an older copy of its files catches up (rewind.go), and neither
 //     votes twice nor helps to lose a committed entry (recovery.go).
-//   - If a majority went back, a node with the newer history does not follow it (fork.go).
+//   - If a majority was restored, a node with the newer history does not follow it (fork.go).
 //   - It is deterministic. Raft draws election timeouts from crypto/rand, so this package runs
 //     the timer and tells raft when to campaign.
 //

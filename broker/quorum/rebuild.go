@@ -98,7 +98,8 @@ func (s *SavedLog) SoleVoter() bool { return s.members.soleVoter(s.id) }
 // Votes reports whether this data directory is a voter's.
 func (s *SavedLog) Votes() bool { return s.members.voter(s.id) }
 
-// rebuildGap is more entries and terms than a survivor can be expected to have missed.
+// rebuildGap is added to the index and term of a rebuilt log, so that both exceed anything that the lost
+// voters can be expected to have reached.
 const rebuildGap = 1 << 20
 
 // Rebuild returns the records of a quorum whose only voter is this node, and whose log is a

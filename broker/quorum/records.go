@@ -171,10 +171,10 @@ func replay(records [][]byte) (savedState, error) {
 	return p, nil
 }
 
-// impliedCommit returns the index of the last change but one, or 0. A leader proposes a change
-// only after it has applied all earlier ones, so that one is committed even if the saved commit
-// index lags. Raft relies on this: a node whose membership is two changes old could be elected
-// by a majority that does not intersect the current one.
+// impliedCommit returns the index of the second to last membership change, or 0. A leader proposes a change
+// only after it has applied all earlier ones, so that entry is committed even if the saved commit index
+// lags. Raft relies on this: a node whose membership is two changes old could be elected by a majority that
+// does not intersect the current one.
 func (p *savedState) impliedCommit() uint64 {
 	var previous, last uint64
 	for _, e := range p.entries {

@@ -49,8 +49,7 @@ type recovery struct {
 	responses []response // at most one per node
 	ticks     int        // since the start
 	late      bool       // two election timeouts have passed since the start
-	// blockedAt is since when only this recovery keeps the node from forming a majority,
-	// or clock.Never.
+	// blockedAt is when this recovery became the only obstacle to forming a majority, or clock.Never.
 	blockedAt clock.Instant
 
 	// held is the latest message of a leader that could not go to raft. It is tried again
@@ -60,9 +59,10 @@ type recovery struct {
 	queryFrom clock.Instant // when a held message may cause the next query
 }
 
-// add keeps a node's latest response. Of two late ones from one directory the shorter log
-// counts, since each has every entry that this node may have helped to commit. An early one
-// may lack an entry that a forgotten acknowledgement committed afterwards.
+// add stores a node's latest response. A response is late if its query was sent two election timeouts after
+// the start. Every late response has all entries that this node may have helped to commit, so of two from
+// the same data directory the shorter log is kept, which is easier to catch up with. An early response may
+// lack an entry that was committed afterwards with an acknowledgement that this node has forgotten.
 func (r *recovery) add(next response) {
 	at := slices.IndexFunc(r.responses, func(old response) bool { return nodeOf(old.id) == nodeOf(next.id) })
 	switch {
@@ -326,7 +326,7 @@ type Wait struct {
 	Until clock.Instant
 }
 
-// Wait returns what this node waits for, or nil if there would be no majority anyway.
+// Wait returns what this node waits for. It is nil unless that wait is all that prevents a majority.
 func (q *Quorum) Wait() *Wait { return q.recovery.wait() }
 
 func (r *recovery) wait() *Wait {

@@ -11,7 +11,7 @@ import (
 )
 
 // Raft assumes that a member keeps what it has acknowledged, and never lowers its
-// match index within a term. A member whose files went back breaks that assumption,
+// match index within a term. A member restored from older files breaks that assumption,
 // so it rejects the index and the leader resets its progress. This uses only raft's
 // own messages, and works at every feature level.
 

@@ -7,12 +7,13 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// termStart identifies the entries of one term. A majority that was restored from
-// old copies uses terms and indexes again, but not the nonce.
+// termStart identifies the entries of one term. A majority that was restored from old copies uses terms and
+// indexes again, so each leader also writes a term marker: an entry with the random nonce of its process.
+// Two logs whose nonces differ in one term have forked.
 type termStart struct {
 	term  uint64
 	first uint64 // the index of the term's first entry
-	nonce uint64 // the leader's session, or 0 before its term marker
+	nonce uint64 // from the term marker, or 0 before it
 }
 
 // termHistory lists a log's terms, oldest first, like PostgreSQL's timeline history.

@@ -30,6 +30,7 @@ func generationAt(now record.Timestamp) uint32 {
 	return uint32(min(max((int64(now)-generationOriginMillis)/1000, 1), maxGeneration))
 }
 
+// skip advances a counter by counterGap*scale, and at least to generation*scale.
 func skip(counter int64, generation uint32, scale int64) int64 {
 	return max(counter+counterGap*scale, int64(generation)*scale)
 }
@@ -66,9 +67,9 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 	return image, err
 }
 
-// preferOwnReplica makes a complete replica on the survivor the only eligible one, so that its
-// election waits for no other node. An incomplete one is the first choice of an unclean election,
-// ahead of the empty nodes.
+// preferOwnReplica makes the survivor the only eligible leader replica (ELR) of p if it has all committed
+// records, so that the election waits for no other node. Otherwise its replica becomes the first choice of
+// an unclean election, ahead of nodes that return empty.
 func (d *Directory) preferOwnReplica(p metadata.Partition) metadata.Partition {
 	own := []metadata.NodeID{d.Node()}
 	if slices.Contains(p.Replicas, d.Node()) {
