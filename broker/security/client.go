@@ -41,7 +41,7 @@ func Client(props Properties) (cfg *tls.Config, mechanism sasl.Mechanism, err er
 	return cfg, mechanism, err
 }
 
-// ClientOptions is Client for franz-go.
+// ClientOptions returns the result of Client as options for a franz-go client.
 func ClientOptions(props Properties) (options []kgo.Opt, err error) {
 	cfg, mechanism, err := Client(props)
 	if cfg != nil {

@@ -21,14 +21,15 @@ type tlsConn struct {
 	socket *batchedSocket
 }
 
-// handshake runs the side that wrap, tls.Client or tls.Server, selects.
+// handshake runs the TLS handshake on raw. wrap is tls.Client or tls.Server.
 func handshake(ctx context.Context, raw net.Conn, wrap func(net.Conn, *tls.Config) *tls.Conn, cfg *tls.Config) (*tlsConn, error) {
 	socket := &batchedSocket{Conn: raw}
 	c := &tlsConn{wrap(socket, cfg), socket}
 	return c, c.HandshakeContext(ctx)
 }
 
-// Read returns bytes or an error, like a socket. crypto/tls repeats the error.
+// Read returns either bytes or an error, like a socket. An error that comes with bytes can be dropped,
+// because crypto/tls returns it again on the next call. Large reads turn on read-ahead.
 func (c *tlsConn) Read(p []byte) (int, error) {
 	c.socket.readAhead = len(p) > 4*recordBytes
 	n, err := c.Conn.Read(p)

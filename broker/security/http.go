@@ -1,5 +1,8 @@
 package security
 
+// Authentication of HTTP clients with the credentials of the Kafka listeners. A listener's gate (package
+// gate) decides whether a verified principal may log in.
+
 import (
 	"crypto/tls"
 	"errors"
@@ -57,9 +60,9 @@ func (n *Node) CheckToken(token string) (Identity, error) {
 	})
 }
 
-// loginHTTP tries every mechanism of the listeners that need no certificate. It fails with
-// gate.ErrUnavailable if one of them could not decide, with the gate's reason if that rejects
-// a valid credential, and with ErrCredentials otherwise.
+// loginHTTP tries every SASL mechanism of the listeners that do not also require a certificate. If none
+// admits the client, the error is gate.ErrUnavailable if a mechanism could not decide, the gate's reason if
+// it rejected a valid credential, and otherwise ErrCredentials.
 func (n *Node) loginHTTP(verify func(verifier) (Identity, error)) (Identity, error) {
 	failure, claimed := ErrCredentials, ""
 	for _, l := range n.httpListeners() {

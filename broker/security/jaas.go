@@ -1,5 +1,7 @@
 package security
 
+// Parsing of JAAS configurations, from sasl.jaas.config or from a JAAS file.
+
 import (
 	"errors"
 	"fmt"
@@ -45,6 +47,7 @@ func (s settings) jaasOptions() (Properties, error) {
 		switch class := moduleClass(s.mechanism); {
 		case m.class == class && options == nil:
 			options = m.options
+		// Reject a repeated module, a custom one, and another mechanism's under this mechanism's prefix.
 		case m.class == class, !strings.HasPrefix(m.class, kafkaPackage), s.listener != "" && s.effective(key) == s.scoped(key):
 			return nil, s.errorf(key, "%s needs exactly one %s; pawl loads no other login modules", s.mechanism, class)
 		}

@@ -47,9 +47,9 @@ func newKeySet(s settings, options Properties, log *slog.Logger) (*keySet, error
 	return k, nil
 }
 
-// find returns the keys with an id, or all for an empty one. A caller whose key is cached
-// does not wait for another's fetch. The error is gate.ErrUnavailable: the provider may have
-// such a key, but does not respond.
+// find returns the keys with the given id, or all keys if it is empty. It fetches the set again if the key
+// is unknown or the set is old. A caller whose key is cached does not wait for another's fetch. The only
+// error is gate.ErrUnavailable, when the key is unknown and the last fetch failed.
 func (k *keySet) find(id string) ([]jose.JSONWebKey, error) {
 	if found := k.cached(id); len(found) == 0 {
 		k.mu.Lock()
@@ -89,7 +89,7 @@ func (k *keySet) fetch() error {
 		return errors.New("not a JSON Web Key Set")
 	}
 	var keys []jose.JSONWebKey
-	for _, raw := range set.Keys { // RFC 7517 has keys of unknown types ignored
+	for _, raw := range set.Keys { // RFC 7517 requires ignoring keys of unknown types
 		var key jose.JSONWebKey
 		if key.UnmarshalJSON(raw) == nil && key.Use != "enc" && key.Public().Key != nil {
 			keys = append(keys, key.Public())

@@ -1,5 +1,7 @@
 package security
 
+// The table of security settings, and their validation at startup.
+
 import (
 	"errors"
 	"fmt"
@@ -120,7 +122,7 @@ func findKey(name string) (Key, bool) {
 	return keys[i], true
 }
 
-// Owns reports whether New applies or rejects a key.
+// Owns reports whether a key is a security setting, which New either applies or rejects.
 func Owns(key string) bool {
 	_, known := findKey(key)
 	return known || strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl.") ||
@@ -156,6 +158,8 @@ func checkKeys(props Properties, inUse map[string]Protocol) error {
 	return nil
 }
 
+// checkKey validates one setting. It also rejects a TLS or SASL setting that would have no effect, because
+// the operator would believe that a listener is protected.
 func checkKey(props Properties, key string, inUse map[string]Protocol) error {
 	listener, mechanism, base := splitKey(key)
 	value := strings.TrimSpace(props[key])
@@ -212,7 +216,8 @@ func knownListener(props Properties, name, base string, inUse map[string]Protoco
 	if name == httpListener {
 		return mapped || strings.HasPrefix(base, "ssl.")
 	}
-	// Stock maps have SSL:SSL, which must not excuse a protocol in place of a name.
+	// Kafka's default map has entries such as SSL:SSL. They must not make a prefix valid that names
+	// a listener's protocol instead of the listener.
 	return own || mapped && !slices.Contains(slices.Collect(maps.Values(inUse)), Protocol(name))
 }
 

@@ -69,12 +69,12 @@ func (s *store) convertStore(err error, options string) error {
 		err, s.shellPath(""), s.shellPath(".new"), options)
 }
 
-// convertKey is convertStore for a PEM key.
+// convertKey returns an error with the command that converts a PEM key whose encryption is unsupported.
 func (s *store) convertKey() error {
 	return fmt.Errorf("the encryption of the private key is not supported; replace the key with the output of: openssl pkey -provider default -provider legacy -aes256 -in %s", s.shellPath(""))
 }
 
-// pemBlock does not need line breaks, which a properties file removes.
+// pemBlock matches a PEM block even without line breaks, which a properties file removes.
 var pemBlock = regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END [A-Z0-9 ]+-----`)
 
 func (s *store) decodePEM(text string) error {
@@ -170,6 +170,7 @@ func (s *store) decodeJKS(data []byte) error {
 		// Java skips the integrity check without a password. The library cannot, so it
 		// gets the format's digest for an empty one.
 		body := data[:len(data)-sha1.Size]
+		// "Mighty Aphrodite" is a constant of the JKS format's digest.
 		digest := sha1.Sum(append([]byte("Mighty Aphrodite"), body...))
 		data = slices.Concat(body, digest[:])
 	}

@@ -107,7 +107,8 @@ func (l *Listener) clientAuth(log *slog.Logger) string {
 	return value
 }
 
-// enable adds mechanisms, which also accept the node's own login.
+// enable creates the verifiers of the named SASL mechanisms. On the peer listener they also accept self,
+// the nodes' own login.
 func (l *Listener) enable(names []string, self nodeLogin, o Options) error {
 	if len(names) == 0 {
 		return l.settings.errorf("sasl.enabled.mechanisms", "required, because listener %s uses SASL", l.Name)

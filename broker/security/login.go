@@ -17,13 +17,17 @@ type Identity struct {
 	Expires   time.Time // zero for never
 	// NotClient, if set, is why the identity is valid only for a node of the cluster.
 	NotClient error
-	// Provisional is set if Expires applies to a node too.
+	// Provisional is set if a node was admitted by a credential that may be out of date. Unlike other
+	// nodes, it must log in again at Expires.
 	Provisional bool
 
+	// stale means that the credential was checked before the node had caught up with the metadata log.
+	// nodePassword means that only a password in the node's own JAAS entry vouches for the login.
 	stale, nodePassword bool // see gate.Login
 }
 
-// identify rejects a request to act as another user, as Kafka does.
+// identify returns the identity of an authenticated user. As in Kafka, it rejects an authorization id that
+// names another user.
 func identify(user, authorizationID string) (Identity, error) {
 	if authorizationID != "" && authorizationID != user {
 		return Identity{}, errors.New("the authorization id differs from the user name")
@@ -69,8 +73,8 @@ func ClaimedPrincipal(err error) string {
 	return ""
 }
 
-// admit passes a verified identity through the listener's gate. Every login on every port
-// ends here. limit bounds the session unless it is zero.
+// admit has the listener's gate decide whether a verified identity may log in, and for how long. Every
+// login on every port ends here. limit bounds the session unless it is zero.
 func (l *Listener) admit(id Identity, limit time.Duration) (Identity, error) {
 	now, login := time.Now(), gate.Login{Principal: id.Principal, Stale: id.stale, NodePassword: id.nodePassword}
 	if !id.Expires.IsZero() {

@@ -84,6 +84,8 @@ func New(o Options) (*Node, error) {
 	return n, err
 }
 
+// protocolsInUse validates listener.security.protocol.map and returns the protocol of each client listener
+// and of the inter-broker, controller and HTTP listeners.
 func protocolsInUse(s settings, clients []string, controller, interBroker string) (map[string]Protocol, error) {
 	const mapKey, interBrokerKey = "listener.security.protocol.map", "security.inter.broker.protocol"
 	mapped, secure := map[string]bool{}, false
@@ -101,7 +103,8 @@ func protocolsInUse(s settings, clients []string, controller, interBroker string
 	}
 	for i, name := range slices.Concat(clients, []string{interBroker, controller}) {
 		protocol, ok := s.props.Protocol(name)
-		// Beside secure listeners, a misspelled name must not leave the peer listener open.
+		// An unmapped inter-broker or controller listener defaults to PLAINTEXT. If another listener
+		// is secure that is an error, so that a misspelled name cannot leave the peer listener open.
 		implicit := name == controller && s.get("controller.listener.names") == ""
 		if !ok && (i < len(clients) || secure && !implicit) {
 			return nil, s.errorf(mapKey, "listener %s has no protocol", name)

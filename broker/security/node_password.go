@@ -1,5 +1,7 @@
 package security
 
+// The password with which nodes authenticate to each other, and its rotation without downtime.
+
 import (
 	"context"
 	"errors"

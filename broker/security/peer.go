@@ -74,6 +74,8 @@ func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *
 	return p, err
 }
 
+// useTLS configures TLS between nodes. It checks the node's certificate, now and on every reload, as its
+// peers would. Without SASL, the certificate's principal counts as a node's.
 func (p *Peer) useTLS(o Options) (err error) {
 	l, clientAuth := p.Listener, "required"
 	if l.Protocol.SASL() || !o.Clustered {
@@ -139,6 +141,7 @@ func (p *Peer) checkKeyPair(pair *tls.Certificate) error {
 	return nil
 }
 
+// useSASL configures SASL between nodes. The node's own user counts as a node's principal.
 func (p *Peer) useSASL(mechanismKey string, o Options) (err error) {
 	s := p.Listener.settings
 	name := strings.ToUpper(s.get(mechanismKey))
@@ -170,7 +173,7 @@ func (p *Peer) Connect(ctx context.Context, raw net.Conn, host string) (conn net
 	}
 	if err != nil {
 		raw.Close()
-		// Not wrapped: a node that resets a connection to reject it is not dead.
+		// The error is not wrapped, because the caller would take a connection reset for a dead peer.
 		return nil, fmt.Errorf("%s handshake: %v", p.Listener.Protocol, withoutAddresses(err))
 	}
 	return conn, nil

@@ -16,12 +16,13 @@ const (
 	plaintextRisk = "any process at a controller's address, and anyone who can reach a controller or change its traffic, has full access to the cluster"
 )
 
-// configurePlaintextControllers applies plaintextControllersKey.
+// configurePlaintextControllers applies pawl.peer.plaintext.controllers. mixed means that the
+// inter-broker listener is secure and the controller listener is PLAINTEXT.
 //
 // Kafka lets a broker with a secure inter-broker listener use a PLAINTEXT controller listener.
 // In pawl, dedicated controllers then speak plaintext, and controllers that are brokers too
 // speak the secure protocol. The broker's configuration does not say which kind it has, and
-// their responses cannot be trusted to, so the operator must.
+// an unauthenticated response could be forged, so the operator must state it.
 func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) error {
 	choice := strings.ToLower(strings.TrimSpace(s.props[plaintextControllersKey]))
 	p.plaintextControllerListener = mixed && o.BrokerOnly && len(o.Controllers) > 0

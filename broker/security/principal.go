@@ -60,7 +60,7 @@ func parseMappingRules(text string) (rules mappingRules, err error) {
 }
 
 func (r *mappingRule) compile(pattern, replacement string) (err error) {
-	if r.pattern, err = regexp.Compile(pattern); err != nil { // alone, so that it cannot close a group
+	if r.pattern, err = regexp.Compile(pattern); err != nil { // first unwrapped, to catch a stray ")"
 		return err
 	}
 	if construct := javaOnly(pattern); construct != "" {
@@ -145,7 +145,8 @@ var (
 	attributeSpecials = regexp.MustCompile(`[,=+<>#;"\\]|^ | $`)
 )
 
-// attributeSET is a relative distinguished name. Package asn1 requires the suffix.
+// attributeSET is a relative distinguished name. Package asn1 decodes a type as a SET only if its name
+// ends in SET.
 type attributeSET []struct {
 	Type  asn1.ObjectIdentifier
 	Value asn1.RawValue

@@ -38,7 +38,8 @@ func newEndpoint(s settings, key string, options Properties, log *slog.Logger) (
 	return e, nil
 }
 
-// read gets the document, or posts a form as client. It follows no redirect.
+// read returns the endpoint's document. If form is not nil, it posts it with the client's credentials. It
+// follows no redirect.
 func (e *endpoint) read(ctx context.Context, form url.Values, client login) ([]byte, error) {
 	if e.path != "" {
 		return readFile(e.path)

@@ -15,8 +15,8 @@ import (
 // reloadInterval is the least time between two reads of a store or key set.
 const reloadInterval = time.Second
 
-// Certificate describes the certificate of a store that limits its use: the first of a
-// key's chain to expire, or the last of the trusted ones.
+// Certificate describes the certificate whose expiry makes a store unusable. In a key store that is the
+// first of the chain to expire, and in a trust store the last.
 type Certificate struct {
 	Listener string
 	Store    string // "keystore" or "truststore"
@@ -50,6 +50,8 @@ type reloader struct {
 	checked time.Time
 }
 
+// newReloader loads a store from the files that fileKeys name or from the PEM text in inlineKeys. It
+// returns nil if none of those settings is set.
 func newReloader(s settings, kind string, fileKeys, inlineKeys []string, log *slog.Logger) (*reloader, error) {
 	r := &reloader{settings: s, kind: kind, log: log, checked: time.Now()}
 	// A listener's own store replaces the shared one, in whichever form either is given.
@@ -79,7 +81,7 @@ func newReloader(s settings, kind string, fileKeys, inlineKeys []string, log *sl
 	return r, nil
 }
 
-// load returns old if the content has not changed.
+// load reads and decodes the store. It returns old if the content has not changed.
 func (r *reloader) load(old *material) (*material, error) {
 	data, read := []byte(r.inline), readFile
 	if old == nil && r.settings.listener == "" { // a client may be given a pipe

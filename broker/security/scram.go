@@ -70,8 +70,8 @@ func (v *scramVerifier) derive(password string, salt []byte, iterations int) (SC
 	return SCRAMCredential{salt, stored.Sum(nil), key("Server Key"), iterations}, err
 }
 
-// decoy is a stable credential without keys for an unknown user, so that the exchange
-// looks the same and fails at the same step as with a wrong password.
+// decoy invents a credential for an unknown user, with a stable salt and no keys. The exchange then looks
+// the same as with a wrong password, and does not reveal which users exist.
 func (v *scramVerifier) decoy(user string) SCRAMCredential {
 	secret, like := v.store.Decoy(v.mechanism)
 	salt := sha3.SumSHAKE256(slices.Concat(secret, []byte(v.mechanism+user)), cmp.Or(len(like.Salt), scramSaltBytes))
@@ -99,7 +99,8 @@ func (v *scramVerifier) nodeCredentials(like SCRAMCredential) []SCRAMCredential 
 	return v.derived
 }
 
-// scramUser is what a user may log in with, as of one moment.
+// scramUser is a snapshot of the credentials that a user may log in with. stale means that the node had not
+// caught up with the metadata log, so the stored one may be out of date.
 type scramUser struct {
 	name          string
 	exists, stale bool

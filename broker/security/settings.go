@@ -34,7 +34,7 @@ type settings struct {
 	listener, mechanism string
 }
 
-// scoped returns the most specific form of a key.
+// scoped returns the most specific form of a key: listener.name.LISTENER[.MECHANISM].KEY.
 func (s settings) scoped(key string) string {
 	if s.listener == "" {
 		return key
@@ -101,7 +101,8 @@ func readFile(path string) ([]byte, error) {
 	return readOnce(path)
 }
 
-// readOnce returns a binary store unchanged, and any other file as normalized text.
+// readOnce reads a file that may be a pipe, and so may be readable only once. It returns a binary store
+// unchanged, and any other file as normalized text.
 func readOnce(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

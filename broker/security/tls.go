@@ -103,7 +103,8 @@ func (t *TLS) restrict(s settings) error {
 	return nil
 }
 
-// checkSuite is needed because crypto/tls ignores the list in TLS 1.3.
+// checkSuite enforces ssl.cipher.suites after the handshake, because crypto/tls ignores the list in TLS
+// 1.3.
 func (t *TLS) checkSuite(state tls.ConnectionState) error {
 	if allowed := t.base.CipherSuites; allowed != nil && !slices.Contains(allowed, state.CipherSuite) {
 		return fmt.Errorf("%s is not in ssl.cipher.suites", tls.CipherSuiteName(state.CipherSuite))
@@ -120,7 +121,8 @@ func (t *TLS) ServerConfig() *tls.Config {
 	}}
 }
 
-// clientConfig returns the configuration for one connection, or without a host for ForHost.
+// clientConfig returns the configuration for one connection to host. If host is empty, the caller must pass
+// the result to ForHost.
 func (t *TLS) clientConfig(host string) *tls.Config {
 	cfg := t.base.Clone()
 	cfg.RootCAs = t.trust.get().pool

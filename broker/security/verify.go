@@ -41,7 +41,8 @@ func ForHost(base *tls.Config, host string) *tls.Config {
 // the common name of a certificate without DNS names, and a wildcard in any label but the last.
 func matchHost(chain []*x509.Certificate, host string) error {
 	strict, names := chain[0].VerifyHostname(host), chain[0].DNSNames
-	// Name constraints have not been applied to these forms.
+	// crypto/x509 does not check name constraints against those extra forms, so a constrained chain
+	// gets only the strict match.
 	constrained := slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return len(c.PermittedDNSDomains)+len(c.ExcludedDNSDomains) > 0 })
 	if strict == nil || constrained || net.ParseIP(host) != nil {
 		return strict
@@ -49,6 +50,7 @@ func matchHost(chain []*x509.Certificate, host string) error {
 	if len(names) == 0 {
 		names = []string{chain[0].Subject.CommonName}
 	}
+	// Dots become slashes, so that a wildcard in path.Match stays within one label.
 	labels := func(name string) string { return strings.ReplaceAll(strings.ToLower(name), ".", "/") }
 	for _, name := range names {
 		valid := name != "" && !strings.ContainsAny(name, `?[\/`) && !strings.Contains(path.Base(labels(name)), "*")
