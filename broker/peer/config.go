@@ -16,7 +16,7 @@ func DefaultConfig() Config { return Config(transport.DefaultLinkConfig()) }
 // ErrConfig says a configuration cannot work.
 var ErrConfig = errors.New("invalid peer configuration")
 
-// Validate returns ErrConfig if links could not work like that.
+// Validate returns ErrConfig unless every limit and timeout is positive.
 func (c Config) Validate() error {
 	for _, v := range []struct {
 		name  string

@@ -65,6 +65,7 @@ func (l *link) connect(ctx context.Context, onUp func()) error {
 	return err
 }
 
+// read drives the link's state machine with input from the connection until an error occurs.
 func (l *link) read(in *bufio.Reader, onUp func()) (err error) {
 	for err == nil {
 		switch l.state.Need() {
@@ -79,6 +80,8 @@ func (l *link) read(in *bufio.Reader, onUp func()) (err error) {
 	return err
 }
 
+// fill reads once into the link's buffer. If the read deadline passes, it lets the link check its timeouts
+// instead.
 func (l *link) fill(in *bufio.Reader) error {
 	n, err := in.Read(l.state.Buffer())
 	switch {
@@ -106,6 +109,7 @@ func (l *link) decode() (err error) {
 	return l.state.Decode()
 }
 
+// step has the link process a decoded message, and posts the reply or reports the end of the handshake.
 func (l *link) step(onUp func()) error {
 	l.mu.Lock()
 	wasUp := l.state.Up()
@@ -134,6 +138,7 @@ func (l *link) take(requests []transport.Request) []transport.Request {
 	return nil
 }
 
+// write encodes and sends queued requests until the connection ends.
 func (l *link) write(conn net.Conn) error {
 	var buf []byte
 	for requests := l.take(nil); requests != nil; requests = l.take(requests) {

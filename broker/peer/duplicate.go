@@ -17,9 +17,9 @@ type duplicate struct {
 	loggedAt time.Time
 }
 
-// watchDuplicate repeats the handshake every TwinBackoff for as long as the peer
-// reports a duplicate. The first report does not count: it is usually about this
-// node's previous process.
+// watchDuplicate checks whether the peer's handshake reported another process with this node's id. If so,
+// it repeats the handshake on a new connection every TwinBackoff until the reports end. The first report is
+// not logged: it is usually about this node's previous process.
 func (l *link) watchDuplicate(ctx context.Context) (stop func()) {
 	address := l.state.Duplicate()
 	if address == "" {
@@ -45,7 +45,8 @@ func (l *link) watchDuplicate(ctx context.Context) (stop func()) {
 	}
 }
 
-// set records what the peer of l reported. Only the reporter can retract.
+// set records the duplicate's address that the peer of l reported. An empty address clears the record only
+// if the same peer made it.
 func (d *duplicate) set(l *link, address string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -21,7 +21,7 @@ import (
 // logRepeatInterval is how often an unchanged problem is logged again.
 const logRepeatInterval = time.Minute
 
-// link connects a transport.Link to successive sockets.
+// link drives a transport.Link, the state machine of one connection to a peer, over successive sockets.
 type link struct {
 	c    *Carrier
 	to   wire.Peer
@@ -33,7 +33,7 @@ type link struct {
 	armed    clock.Instant // conn's read deadline
 	writable sync.Cond     // wakes the writer, or run before the first dial
 
-	// The last failure to connect that run logged.
+	// failure is the last connection error that was logged, at loggedAt. Only run uses them.
 	failure  string
 	loggedAt time.Time
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// Carrier is a node's links to other nodes.
+// Carrier holds a node's outbound connections to the other nodes and sends requests over them.
 type Carrier struct {
 	cfg       Config
 	self      wire.PeerHello
@@ -34,7 +34,7 @@ type Carrier struct {
 
 	mu    sync.Mutex
 	peers map[metadata.NodeID]*links
-	over  bool // closed: there is nobody to call any more
+	over  bool // Close was called
 
 	workers sync.WaitGroup
 }
@@ -46,8 +46,7 @@ type links struct {
 	hangUp context.CancelFunc
 }
 
-// New returns a carrier that knows nobody. self is what it says of its own node
-// to others.
+// New returns a Carrier without peers. self identifies this node in handshakes.
 func New(cfg Config, self wire.PeerHello, log *slog.Logger) (*Carrier, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -61,7 +60,8 @@ type Handshake func(ctx context.Context, conn net.Conn, host string) (net.Conn, 
 // Secure makes every connection begin with a handshake. It must be called before Open.
 func (c *Carrier) Secure(h Handshake) { c.handshake = h }
 
-// Open says where answers go. It comes before anything else; post must not block.
+// Open sets the function that receives responses and link events. It must be called before SetPeers and
+// Call. post must not block.
 func (c *Carrier) Open(post func(...broker.Event)) {
 	assert.That(c.post == nil, "peer: opened twice")
 	c.post = post
@@ -75,7 +75,7 @@ func (c *Carrier) SetPeers(peers []wire.Peer) {
 		return
 	}
 	for id, known := range c.peers {
-		if !slices.Contains(peers, known.peer) { // gone, or somewhere else
+		if !slices.Contains(peers, known.peer) { // removed, or its address has changed
 			known.hangUp()
 			delete(c.peers, id)
 		}
@@ -88,7 +88,7 @@ func (c *Carrier) SetPeers(peers []wire.Peer) {
 	}
 }
 
-// connect begins to make the links to a node.
+// connect starts a goroutine for each link to a node.
 func (c *Carrier) connect(p wire.Peer) *links {
 	ctx, hangUp := context.WithCancel(context.Background())
 	known := &links{peer: p, hangUp: hangUp}
@@ -118,7 +118,7 @@ func (c *Carrier) find(to metadata.NodeID, kind wire.Link) *link {
 	return nil
 }
 
-// Connected reports whether a node can be called: its links are there.
+// Connected reports whether the links to a node are up.
 func (c *Carrier) Connected(to metadata.NodeID) bool {
 	for i := range wire.Links {
 		l := c.find(to, wire.Link(i))
@@ -129,8 +129,7 @@ func (c *Carrier) Connected(to metadata.NodeID) bool {
 	return true
 }
 
-// Close hangs up on everybody and waits for the goroutines. Calls fail from then
-// on.
+// Close closes all connections and waits for the goroutines. Later calls fail.
 func (c *Carrier) Close() {
 	c.mu.Lock()
 	c.over = true

@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tune has the kernel give a connection up whose bytes nobody acknowledges.
+// tune sets TCP_USER_TIMEOUT, so that the kernel closes a connection whose data stays unacknowledged for
+// the duration Silence.
 func tune(_ context.Context, _, _ string, c syscall.RawConn) (err error) {
 	outer := c.Control(func(fd uintptr) {
 		err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(Silence.Milliseconds()))

@@ -16,7 +16,7 @@ type diskDetector struct {
 	bytes        int64 // cumulative
 	peersPercent int64
 	trigger      Trigger
-	// slow finds a large slowdown, without waiting to see whether it lasts as trigger does.
+	// trigger fires on a lasting slowdown. slow fires on a large one after only slowHold windows.
 	slow Trigger
 }
 
@@ -24,10 +24,13 @@ const (
 	// DefaultSlowDiskPercent is the default level of Predictor.SlowDisk. It leaves room for noise
 	// below a tenfold slowdown.
 	DefaultSlowDiskPercent = 800
-	// slowHold and the window in which a slowdown begins make five.
+	// slowHold is the number of slow windows after which slow fires. With the partial window in which the
+	// slowdown begins, that takes up to five windows.
 	slowHold = 4
 )
 
+// observe returns the window's score: the commit latency in percent of its baseline, less the slowdown that
+// the peers share.
 func (d *diskDetector) observe(w window, disk *telemetry.Dir, peers []Summary, t Threshold, slowLevel int64) int64 {
 	score, load := int64(NoScore), w.perSecond(disk.AppendBytes-d.bytes)
 	d.bytes = disk.AppendBytes

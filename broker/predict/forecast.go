@@ -66,7 +66,7 @@ type Evidence struct {
 	Value string `json:"value"`
 }
 
-// recovered rewords a warning that only waits for its trigger to resolve.
+// recovered rewords a warning whose cause has gone but whose trigger has not resolved yet.
 func (f *Forecast) recovered(headline, cause string) {
 	f.Headline, f.Cause, f.NextStep = headline, cause, "none; the warning ends unless the problem returns"
 }

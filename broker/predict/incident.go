@@ -13,7 +13,8 @@ const (
 	// errorBurst is the number of windows within which I/O errors, such as the retries of
 	// one bad sector, are one incident.
 	errorBurst = 5
-	// incident is 1 in the counts, which need more precision than unit to decay slowly.
+	// incident is the fixed-point value of one incident. It is larger than the package's usual scale, unit,
+	// so that a slow decay is not rounded away.
 	incident = 1 << 30
 )
 
@@ -33,6 +34,8 @@ func (d *incidentDetector) usual() int64 {
 	return mulDiv(max(d.longTerm-d.recent, 0), recentMemory, baselineMemory-recentMemory)
 }
 
+// observe decays the counts by one window and returns the score: the recent incidents beyond twice the
+// usual number, in hundredths.
 func (d *incidentDetector) observe(t Threshold) int64 {
 	score := mulDiv(max(d.recent-2*d.usual(), 0), 100, incident)
 	d.recent -= d.recent / recentMemory

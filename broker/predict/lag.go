@@ -17,7 +17,8 @@ const (
 	maxGroupForecasts = 50
 )
 
-// lagForecaster forecasts when a group's lag exceeds what retention keeps.
+// lagForecaster forecasts when a group's lag exceeds what retention keeps. A round is one call of observe,
+// and an eta is a number of windows.
 type lagForecaster struct {
 	positions map[positionKey]*position
 	groups    map[string]*groupRisk // those with a forecast loss or an active trigger
@@ -57,6 +58,7 @@ func (pos *position) lost(logStart int64) int64 {
 	return 0
 }
 
+// observe takes the committed offsets of a window and returns the windows until the first loss, or Never.
 func (f *lagForecaster) observe(w window, s *telemetry.Sample, commits []Commit, t Threshold) int64 {
 	if f.round++; f.positions == nil {
 		f.positions, f.groups = map[positionKey]*position{}, map[string]*groupRisk{}
@@ -88,6 +90,8 @@ func (f *lagForecaster) observe(w window, s *telemetry.Sample, commits []Commit,
 	return soonest
 }
 
+// track updates a group's rates in one partition, and records the partition as the group's risk if it is
+// the first to lose records.
 func (f *lagForecaster) track(w window, c Commit, p *telemetry.Partition) {
 	if !p.Leader || p.RetentionMillis < 0 && p.RetentionBytes < 0 {
 		return

@@ -8,8 +8,9 @@ const (
 	firstClassBits = 10
 	// baselineMemory is the time constant of a baseline in windows: a week by default.
 	baselineMemory = 7 * 24 * 60
-	// Abnormal windows raise a baseline by 1/creep each, 9 % a day by default. A degradation
-	// outruns that, and a permanent change is accepted in the end.
+	// A window is abnormal if its latency exceeds abnormalPercent of the baseline. It raises the baseline
+	// by only 1/creep, or 9 % a day by default. A degrading device thus stays abnormal, while a permanent
+	// change eventually becomes the new baseline.
 	abnormalPercent = 200
 	creep           = 1 << 14
 	// floorMicros is the least expected latency. Changes below it do not affect clients.
@@ -44,6 +45,7 @@ func (b *baseline) expected(class int) (micros int64) {
 	return micros
 }
 
+// learn adds a window's mean latency to the baseline of its throughput class.
 func (b *baseline) learn(class int, micros int64) {
 	c, expected := &b[class], b.expected(class)
 	if expected > 0 && mulDiv(micros, 100, expected) > abnormalPercent {
@@ -67,7 +69,8 @@ type latencyTracker struct {
 	stale                                           int64 // windows since then
 }
 
-// observe takes cumulative counters and reports whether the window has a percent.
+// observe takes cumulative counters and reports whether the window gave a measurement of percent, the
+// latency relative to the baseline.
 func (t *latencyTracker) observe(w window, count, sumMicros, bytesPerSecond int64) bool {
 	n, sum := count-t.count, sumMicros-t.sumMicros
 	t.count, t.sumMicros = count, sumMicros

@@ -11,8 +11,9 @@ import (
 // maxLinks bounds the peers with a baseline.
 const maxLinks = 128
 
-// linkDetector finds links that are slower than they used to be at the same traffic,
-// while the rest of the network is not. Both ends measure a link, and one reports it.
+// linkDetector finds links that are slower than they used to be at the same traffic, while the rest of the
+// network is not. Both ends measure a link, and one reports it. A percent is a link's latency relative to
+// its baseline.
 type linkDetector struct {
 	links []*link // by peer
 	bytes int64   // cumulative
@@ -21,6 +22,7 @@ type linkDetector struct {
 	peersPercent int64 // the median of every node's best
 	worst        *link // of those that this node reports
 
+	// anyLink fires if the slowest link that this node reports is slow, and allLinks if even its best is.
 	anyLink, allLinks Trigger
 }
 

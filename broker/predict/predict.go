@@ -84,8 +84,8 @@ func (p *Predictor) SetThresholds(t Thresholds) { p.cfg.Thresholds = t }
 // SetSlowDiskPercent replaces the level of SlowDisk from the next window on.
 func (p *Predictor) SetSlowDiskPercent(percent int64) { p.slowLevel = percent }
 
-// SetDiskFull keeps the forecast of disk space true between two windows. It reports whether
-// the forecast has changed. It is for a node with one data directory; see SetFullDirs.
+// SetDiskFull updates the disk space forecast between two windows with whether the disk is full. It reports
+// whether the forecast has changed. It is for a node with one data directory; see SetFullDirs.
 func (p *Predictor) SetDiskFull(full bool) (changed bool) {
 	return p.dirs[0].space.setFull(full)
 }

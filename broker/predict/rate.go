@@ -103,6 +103,7 @@ func (r *steadyRate) observe(value int64) {
 	}
 }
 
+// sustained caps the rate at twice the median of the last three blocks, which ignores a step in one.
 func (r *steadyRate) sustained() int64 {
 	blocks := r.blocks
 	return max(0, min(r.rate.sustained(), 2*lowerMedian(blocks[:])))

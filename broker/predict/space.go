@@ -23,6 +23,7 @@ type spaceForecaster struct {
 
 // dirSpace is the forecast of one directory.
 type dirSpace struct {
+	// other is the growth of everything but the tracked logs: compacted logs and other files.
 	other   steadyRate
 	trigger Trigger
 	full    bool // now, which may be later than the latest forecast
@@ -47,7 +48,7 @@ type dirLogs struct {
 	topicGrowth, mostGrowth int64
 }
 
-// add takes the logs in the order of their topics.
+// add includes a log and updates the fastest growing topic. Logs must be added in topic order.
 func (l *dirLogs) add(topic string, m logModel) {
 	l.models, l.writeRate, l.size = append(l.models, m), min(l.writeRate+m.rate, maxValue), l.size+m.size
 	if topic != l.topic {

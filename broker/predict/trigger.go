@@ -11,7 +11,7 @@ type Threshold struct {
 	// Level is the least bad score that counts. Low scores are bad if Below is set.
 	Level int64 `json:"level"`
 	Below bool  `json:"below"`
-	// Hold is by how many the bad windows must outnumber the good ones.
+	// Hold is the number by which bad windows must outnumber good ones for the trigger to fire.
 	Hold int64 `json:"hold"`
 }
 
@@ -34,8 +34,8 @@ func DefaultThresholds() Thresholds {
 // maxUnmeasured is the number of windows for which a Trigger keeps its state without a score.
 const maxUnmeasured = 60
 
-// Trigger debounces scores. It counts bad windows up and good ones down, fires when the
-// count reaches Hold, and resolves at zero. While it fires, the level is a quarter stricter.
+// Trigger debounces scores. It counts bad windows up and good ones down, fires when the count reaches Hold,
+// and resolves at zero. While it fires, a score must be better than Level by a quarter to count as good.
 type Trigger struct {
 	count      int64
 	unmeasured int64

@@ -32,7 +32,7 @@ func (h *writeHistory) covers(age int64) bool {
 	return h != nil && age < h.windows+historyStep*int64(len(h.points)-1)
 }
 
-// totalAt interpolates the total of some windows ago.
+// totalAt returns what total was age windows ago, interpolated between points.
 func (h *writeHistory) totalAt(age int64) int64 {
 	last := int64(len(h.points) - 1)
 	if age < h.windows {

@@ -15,8 +15,8 @@ func (s *State) Expire(before clock.Instant) {
 	maps.DeleteFunc(s.refused, func(_ record.ProducerID, r refusal) bool { return r.seen < before })
 }
 
-// Date converts the times of the producers' last writes to wall time, given that
-// now is wall, so that snapshots carry them. It reports whether any was new.
+// Date stores the wall time of each producer's last write, so that snapshots carry it. now and wall are the
+// same moment on the monotonic and the wall clock. It reports whether any time was added.
 func (s *State) Date(now clock.Instant, wall record.Timestamp) (changed bool) {
 	for _, e := range s.producers { //pawl:unordered each by itself
 		if e.lastWrite == 0 {

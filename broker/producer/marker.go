@@ -12,7 +12,9 @@ var ErrCoordinatorFenced = errors.New("transaction coordinator fenced")
 
 // marker is a transaction marker in the log.
 type marker struct {
-	offset           record.Offset
+	offset record.Offset
+	// decision orders the markers that a coordinator sends for one producer within its epoch, so that a
+	// delayed duplicate can be told from a new marker. It is 0 in an administrator's abort.
 	decision         record.Offset
 	coordinatorEpoch int32
 	epoch            record.ProducerEpoch

@@ -71,7 +71,7 @@ type entry struct {
 	seen    clock.Instant // when it last wrote, or when it was recovered
 	trimmed bool          // older batches may be in the log
 
-	restored  bool             // lastWrite comes from a snapshot, and seen is too late
+	restored  bool             // lastWrite comes from a snapshot, and seen is only the time of recovery
 	lastWrite record.Timestamp // wall time of the last write; 0 until Date is called
 }
 
@@ -109,7 +109,7 @@ type State struct {
 // Len is how many producers are known.
 func (s *State) Len() int { return len(s.producers) }
 
-// Add takes a batch that is being appended. It can be undone until it is settled.
+// Add records a batch that is being appended. Cut can undo it until Settled reports it as committed.
 func (s *State) Add(b Batch, now clock.Instant) {
 	if b.ID == record.NoProducer {
 		return
@@ -149,15 +149,16 @@ func (s *State) Settled(end record.Offset) {
 	}
 }
 
-// Trim forgets what has left the window of every producer. Otherwise that happens
-// when a producer writes.
+// Trim drops every producer's committed batches beyond the last Window. Without it, a producer's batches
+// are trimmed only when it writes.
 func (s *State) Trim() {
 	for _, e := range s.producers { //pawl:unordered each by itself
 		e.trim(s.settled)
 	}
 }
 
-// trim forgets what no truncation above settled can bring back into the window.
+// trim keeps the last Window batches and the last marker below the high watermark, settled, and everything
+// above it. Older ones are not needed even if the uncommitted records are truncated.
 func (e *entry) trim(settled record.Offset) {
 	n := 0
 	for n < len(e.batches) && e.batches[n].next <= settled {
@@ -172,8 +173,8 @@ func (e *entry) trim(settled record.Offset) {
 	}
 }
 
-// Exact reports whether Cut gives the state of the log up to end. If not, the state
-// must be rebuilt from the log.
+// Exact reports whether Cut(end) would give exactly the state of a log that ends at end. It would not if
+// batches that belong to that state were already trimmed. The state must then be rebuilt from the log.
 func (s *State) Exact(end record.Offset) bool {
 	for _, e := range s.producers { //pawl:unordered all are looked at
 		if kept, _ := e.below(end); len(kept) < len(e.batches) && e.trimmed && len(kept) < Window {

@@ -85,8 +85,8 @@ func (s *State) AppendTime(id record.ProducerID, base record.Offset) record.Time
 	return record.NoTimestamp
 }
 
-// Refused records that an unknown producer's batch was rejected, so that Check also
-// rejects the batches pipelined behind it. A known producer's sequence does that.
+// Refused records that an unknown producer's batch was rejected, so that Check also rejects the batches
+// pipelined behind it. A known producer needs no record, because those batches would be out of sequence.
 func (s *State) Refused(b Batch, now clock.Instant) {
 	if b.ID == record.NoProducer || s.producers[b.ID] != nil {
 		return
@@ -105,7 +105,8 @@ func (s *State) refuse(id record.ProducerID, r refusal) {
 	s.refused[id] = r
 }
 
-// Rollback is Cut for batches that the disk has rejected.
+// Rollback undoes the batches past end after the disk has rejected them. A producer that is left without
+// batches is recorded as refused, so that it must retry its first one.
 func (s *State) Rollback(end record.Offset) {
 	for id, e := range s.producers { //pawl:unordered each by itself
 		if batches, markers := e.below(end); len(batches)+len(markers) == 0 && len(e.batches) > 0 {

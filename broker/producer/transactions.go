@@ -18,7 +18,7 @@ const noMarker record.Offset = math.MaxInt64
 type transaction struct {
 	producer record.ProducerID
 	first    record.Offset
-	next     record.Offset // bounds its data batches
+	next     record.Offset // its data batches are below this offset
 	marker   record.Offset
 	commit   bool
 	began    clock.Instant // or when it was recovered
@@ -122,7 +122,8 @@ func (s *State) Aborted() storage.AbortIndex {
 	return s.txns.aborted
 }
 
-// ShrinkAborted is storage.AbortIndex.Shrink for the partition's index.
+// ShrinkAborted drops the aborted transactions below start from the index, and limits it to maxEntries.
+// Reads find those beyond the limit by scanning the log.
 func (s *State) ShrinkAborted(start record.Offset, maxEntries int) {
 	if s.txns != nil {
 		s.txns.aborted.Shrink(start, maxEntries)

@@ -1,5 +1,7 @@
 package recording
 
+// Checksums of a node's outputs and state, which a replay compares with the recorded ones.
+
 import (
 	"hash/crc32"
 	"log/slog"
@@ -33,6 +35,7 @@ func (e tap) Submit(j job.Job) {
 	e.r.env.Disk.Submit(j)
 }
 
+// job encodes the fields of a job that its checksum covers.
 func (c *coder) job(j job.Job) {
 	dir, inner := job.Unwrap(j)
 	if dir != 0 {

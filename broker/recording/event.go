@@ -1,5 +1,7 @@
 package recording
 
+// The encoding of events. Each method of coder both encodes and decodes, depending on coder.reading.
+
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -136,7 +138,7 @@ type message interface {
 	AppendTo([]byte) []byte
 }
 
-// head codes a message's API key, version and bytes. It returns the bytes when decoding.
+// head encodes or decodes a message's API key, version and body, without credentials. It returns them.
 func (c *coder) head(m message) (key, version int16, p []byte) {
 	if !c.reading {
 		key, version = m.Key(), m.GetVersion()

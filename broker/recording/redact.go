@@ -78,7 +78,7 @@ func redactSetting(name string, value *string) *string {
 	return value
 }
 
-// quorumRecord is a record of the metadata log.
+// quorumRecord encodes a record of the metadata log without its credentials, or decodes one.
 func (c *coder) quorumRecord(p *[]byte) {
 	if !c.reading {
 		p = new(secret.Redact(*p))

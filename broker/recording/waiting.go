@@ -8,9 +8,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A jobKey identifies the pending job that a result belongs to. An I/O queue completes its
-// jobs in order, so the queue alone usually suffices. Reads also need their ticket, and
-// early results of appends need the log and the offset range.
+// A jobKey identifies the pending job that a result belongs to, so that a recording need not store the job.
+// An I/O queue (job.Lane) completes its jobs in order, so the queue alone usually suffices. Reads also need
+// their ticket. An early result of an append, which precedes its sync, needs the log and the offset range.
 type jobKey struct {
 	dir    job.Dir
 	lane   job.Lane

@@ -109,6 +109,7 @@ func (r *Replica) Progress(n *Node, now clock.Instant) (durable record.Offset, o
 	if r.synced != f.reported {
 		f.sendCount = 0
 	}
+	// The leader appears to need no report, so repetitions back off by a factor of four.
 	if committed {
 		wait <<= 2 * min(f.sendCount, 8)
 	}
@@ -133,7 +134,8 @@ func (r *Replica) Doubt() {
 	}
 }
 
-// Forget makes a follower report its progress again. It is for a new broker epoch.
+// Forget makes a follower report its progress again, as it must after its broker epoch has changed or its
+// log was repaired.
 func (r *Replica) Forget() {
 	if r.followerState != nil {
 		r.followerState.reported, r.followerState.resendAt = nothingReported, clock.Never

@@ -59,6 +59,7 @@ func (r *Replica) completePending(out *Out) {
 				r.pendingLocal--
 			}
 			continue
+		// No later entry can complete, so leave the loop.
 		case next > r.synced || r.pendingLocal == 0:
 		default: // a later entry may have acks=1
 			r.pending[left] = w

@@ -202,7 +202,8 @@ func (r *Replica) Assigned(t *Term, n *Node, now clock.Instant, out *Out) {
 
 // beginEpoch starts a leader epoch and takes the role that t assigns.
 func (r *Replica) beginEpoch(t *Term, n *Node, now clock.Instant, out *Out) {
-	if r.role != leading || t.Leader != r.leader || t.LeaderEpoch > r.epoch+1 { // otherwise leadership was uninterrupted
+	// Pending produces fail unless this replica has led without interruption.
+	if r.role != leading || t.Leader != r.leader || t.LeaderEpoch > r.epoch+1 {
 		r.failPending(0, ErrNotLeader, out)
 	}
 	r.epoch, r.leader = t.LeaderEpoch, t.Leader

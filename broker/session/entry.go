@@ -82,9 +82,9 @@ func (e *Entry) News(highWatermark, logStart record.Offset) bool {
 	return e.sent.highWatermark != highWatermark || e.sent.logStart != logStart
 }
 
-// Tell records that the current response includes the partition with these offsets and no
-// error. An entry that returned records moves to the back of the ready queue, for
-// fairness.
+// Tell records that the current response includes the partition with these offsets and no error. An entry
+// that returned records moves to the back of the session's ready queue, so that the other partitions get
+// their turn when responses are full.
 func (e *Entry) Tell(highWatermark, logStart record.Offset, records bool) {
 	assert.That(e.ready, "session: response includes an entry that is not ready")
 	e.sent.highWatermark, e.sent.logStart = highWatermark, logStart

@@ -52,6 +52,7 @@ func (c *Cache) evict(r rank, now clock.Instant, out *Out) bool {
 		return false
 	}
 	if now.Sub(victim.used) <= c.cfg.EvictAfter {
+		// No session has been idle long enough. Take the lowest ranked one that r is allowed to evict.
 		tree := c.byAny
 		if r.privileged {
 			tree = c.byPeers

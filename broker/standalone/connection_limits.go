@@ -31,7 +31,8 @@ type connectionLimits struct {
 	overrides map[string]int // by IP address
 }
 
-// total implements tcp.Listener.MaxConnections.
+// total returns max.connections: this broker's or the cluster's dynamic value, capped by the available file
+// descriptors, or else the value at startup.
 func (l *connectionLimits) total() int {
 	_, image, _ := l.node.snapshot()
 	for _, node := range [...]metadata.NodeID{l.node.self, metadata.EveryBroker} {
@@ -47,7 +48,7 @@ func (l *connectionLimits) total() int {
 	return l.initial
 }
 
-// of implements tcp.Listener.Limits.
+// of returns the connection limit of an IP address and the limit on new connections per second.
 func (l *connectionLimits) of(address string) (perAddress, perSecond int) {
 	_, image, _ := l.node.snapshot()
 	cfg := l.static.On(image, l.node.self)
@@ -63,21 +64,22 @@ func (l *connectionLimits) of(address string) (perAddress, perSecond int) {
 	if !ok {
 		perAddress = int(cfg.Int("max.connections.per.ip"))
 	}
-	if cfg.CheckConnectionLimits() != nil { // stored by a release that ignored it
+	// An older release, which ignored these settings, may have stored an invalid combination.
+	if cfg.CheckConnectionLimits() != nil {
 		perAddress = math.MaxInt
 	}
 	// As in Kafka, a connection is delayed by a second at most.
 	return perAddress, max(int(cfg.Int("max.connection.creation.rate")), 1)
 }
 
-// Bars reports whether max.connections.per.ip allows an IP address no connection.
+// Bars reports whether the connection limit of an IP address is zero.
 func (b *Broker) Bars(address string) bool {
 	perAddress, _ := b.limits.of(address)
 	return perAddress == 0
 }
 
-// parseOverrides resolves a list of host:count that package metadata has validated. With
-// an error it returns the other hosts.
+// parseOverrides resolves a list of host:count that package metadata has validated. If some hosts do not
+// resolve, it returns an error together with the limits of the others.
 func parseOverrides(text string) (byAddress map[string]int, failed error) {
 	ctx, cancel := context.WithTimeout(context.Background(), addressCheckTimeout)
 	defer cancel()

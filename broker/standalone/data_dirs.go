@@ -16,7 +16,7 @@ import (
 // dataDirs are the data directories of a broker, by job.Dir.
 type dataDirs struct{ all []dataDir }
 
-// dataDir is one data directory. It has only its Directory if that has a Failure.
+// dataDir is one data directory. If Directory.Failure is set, the other fields are zero.
 type dataDir struct {
 	*host.Directory
 	files    *vfs.Cache
@@ -37,6 +37,7 @@ func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 	for i, d := range opened {
 		dirs.all[i].Directory = d
 	}
+	// open scales a Config to the size of one disk, so each further directory starts from a fresh copy.
 	unscaled := *c
 	c.Node.ClusterID, c.Node.MetadataOnly, c.Node.MoreDirs = opened[0].ClusterID, c.MetadataOnly, nil
 	for i := range dirs.all {

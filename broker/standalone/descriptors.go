@@ -1,10 +1,12 @@
 package standalone
 
+// How the process's file descriptor limit is divided between log files, clients and everything else.
+
 const (
 	// otherDescriptors is left for listeners, peers, the admin server and the runtime.
 	otherDescriptors = 48
-	// With a higher limit a 32nd of it is left, up to maxOtherDescriptors, because each peer
-	// takes up to ten.
+	// Under a high limit that reserve grows to 1/32 of the limit, up to maxOtherDescriptors, because each
+	// peer takes up to ten descriptors.
 	maxOtherDescriptors = 2048
 	// minCachedFiles keeps the I/O goroutines from waiting for each other.
 	minCachedFiles = 8

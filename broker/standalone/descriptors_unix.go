@@ -7,6 +7,7 @@ import (
 	"syscall"
 )
 
+// descriptorLimit returns how many file descriptors the process may open.
 func descriptorLimit() int {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {

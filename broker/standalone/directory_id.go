@@ -5,9 +5,10 @@ import (
 	"log/slog"
 )
 
-// publishDirectoryID writes the node's id in the metadata quorum to meta.properties,
-// where kafka-metadata-quorum add-controller reads it. The quorum draws that id with its
-// own files, so that a node which has lost them cannot vote as before.
+// publishDirectoryID writes the node's directory id in the metadata quorum to meta.properties, where
+// kafka-metadata-quorum add-controller reads it. It waits until the node is ready, because the quorum
+// generates the id and stores it with its own log: a node that has lost that log gets a new id, and cannot
+// vote under the old one.
 func (b *Broker) publishDirectoryID(ctx context.Context, log *slog.Logger) {
 	select {
 	case <-b.Ready():

@@ -68,8 +68,9 @@ func (c *Config) Discover(ctx context.Context, log *slog.Logger) error {
 	return ctx.Err()
 }
 
-// introduceBootstrapServers tells the node the ids and addresses of its bootstrap
-// servers until it serves. Each arrives as an empty batch of quorum messages.
+// introduceBootstrapServers probes the bootstrap servers until the node is ready, and tells the node their
+// ids and addresses so that it can ask them to join. It does so by posting an empty batch of quorum
+// messages from each, which carries the sender's address.
 func (b *Broker) introduceBootstrapServers(ctx context.Context, servers []string, log *slog.Logger) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -12,10 +12,10 @@ const (
 	maxExtraJournals = 8
 )
 
-// openFiles puts pawl.disk.max.bytes and the descriptor cache on top of disk,
-// and scales the metadata log and the journal to the size of the disk. It also
-// returns the file system below the cache, which the history uses: a failed
-// eviction of one of its files would otherwise stop the broker.
+// openFiles wraps disk in the limit pawl.disk.max.bytes and in the file descriptor cache, and scales the
+// metadata log and the journal in c to the size of the disk. It also returns the file system below the
+// cache, for the monitoring history: a failure to close one of its files on eviction from the cache would
+// stop the broker.
 func (c *Config) openFiles(disk vfs.FS) (*vfs.Cache, vfs.FS, error) {
 	if budget := c.Node.Broker.Int("pawl.disk.max.bytes"); budget >= 0 {
 		var err error
@@ -26,7 +26,7 @@ func (c *Config) openFiles(disk vfs.FS) (*vfs.Cache, vfs.FS, error) {
 	if space, err := vfs.SpaceOf(disk); err == nil {
 		share := space.Total / 64
 		c.Node.Quorum.MaxLogBytes = min(cmp.Or(c.Node.Quorum.MaxLogBytes, share), share)
-		// The current journal file and the spares stay, however little data is left.
+		// Journal files take their space even when the logs are empty, so a small disk gets small ones.
 		c.Storage.JournalFileBytes = min(c.Storage.JournalFileBytes, max(space.Total/32, minJournalFileBytes))
 		c.Storage.ExtraJournals = cmp.Or(c.Storage.ExtraJournals, min(share/max(c.Storage.JournalFileBytes, 1), maxExtraJournals))
 	}

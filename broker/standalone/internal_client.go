@@ -33,7 +33,8 @@ func (b *Broker) dialInternal(ctx context.Context, _, addr string) (conn net.Con
 		conn, err = b.server.ConnectLocal(wire.PeerHello{ClusterID: b.dir.ClusterID, Node: b.node.self}, localHost, localPort, b.host.Post)
 	case b.isPeerAddress(addr):
 		conn, err = dialPeer(ctx, addr, b.security.Peer)
-	default: // below metadata.LevelOperations the metadata has client addresses
+	// Below feature level metadata.LevelOperations, Metadata responses list client addresses only.
+	default:
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	}
 	if err != nil {

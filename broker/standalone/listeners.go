@@ -65,7 +65,8 @@ func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
 		}
 		endpoints = append(endpoints, listeners.Endpoint{Name: open.Security.Name, Host: open.Host, Port: open.Port, Plaintext: open.Security.Protocol == security.Plaintext})
 	}
-	// A single node with several listeners responds with the address of each connection.
+	// A single node with several listeners registers no address. Its Metadata responses have the
+	// address of the listener that the client connected to.
 	if cfg.Node.Host, cfg.Node.Port = "", 0; len(endpoints) == 0 || singleNode && len(endpoints) > 1 {
 		return nil
 	}
@@ -77,7 +78,9 @@ func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
 	return nil
 }
 
-// advertised returns the listener's address for clients. A single node may have none.
+// advertised returns the address to advertise to the listener's clients. For a single node without
+// Advertise it is empty, which means the address that each client connected to. named means that the
+// listener comes from Config.Listeners.
 func (l Listener) advertised(bound net.Addr, singleNode, named bool) (host string, port int32, err error) {
 	switch {
 	case l.Advertise != "":

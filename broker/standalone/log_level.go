@@ -40,7 +40,8 @@ type levelHandler struct {
 	override *logLevel
 }
 
-// Enabled passes INFO at any level, since the line may belong to the audit log.
+// Enabled lets INFO and above through even if the level is higher, because the line may belong to the audit
+// log. Handle drops the others.
 func (h levelHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	least := h.override.level.Load()
 	return least != nil && level >= *least || (least == nil || level >= slog.LevelInfo) && h.Handler.Enabled(ctx, level)

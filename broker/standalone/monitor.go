@@ -25,7 +25,8 @@ import (
 const (
 	// maxUnsaved is how many ticks may wait for a slow disk before history is dropped.
 	maxUnsaved = 64
-	// historyErrorMemory outlasts the ticks between two writes of the finest series.
+	// historyErrorMemory is how long a failed write of the history stays reported. Most ticks write nothing
+	// and so succeed, which must not clear the error.
 	historyErrorMemory = time.Minute
 	maxAlertmanagers   = 8
 )
@@ -104,7 +105,8 @@ func (m *monitorHost) addSenders(cfg *broker.Config) error {
 	return nil
 }
 
-// publish is called on the event loop.
+// publish hands a monitor evaluation to readers, alert senders and the history writer. It runs on the event
+// loop and never blocks: history is dropped if the writer is behind.
 func (m *monitorHost) publish(out *health.Output, forecasts []predict.Forecast) {
 	m.latest.Store(&monitorSnapshot{out.Status, forecasts})
 	for _, s := range m.senders {
@@ -171,7 +173,8 @@ func (m *monitorHost) failures(historyErr error) (problems []health.Problem) {
 	return problems
 }
 
-// post gives the node a changed report. It is an event, so the flight recorder sees it.
+// post applies change to the host's report and, if that alters it, sends it to the node as an event, so
+// that the flight recorder sees it.
 func (m *monitorHost) post(post func(...broker.Event), change func(*health.HostReport)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

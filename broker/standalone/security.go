@@ -11,7 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/security"
 )
 
-// loadSecurity reads the TLS and SASL settings. Without a store the result can only dial.
+// loadSecurity reads the TLS and SASL settings. With a nil store, the result cannot verify SCRAM logins.
 func (c *Config) loadSecurity(store *scramStore, log *slog.Logger) (*security.Node, error) {
 	settings := c.Node.Broker
 	o := security.Options{
@@ -40,8 +40,9 @@ func (c *Config) HTTPTLS() (*security.TLS, error) {
 	return node.HTTPTLS()
 }
 
-// watchNodePassword warns while the password with which the nodes connect has been changed or
-// deleted as a SCRAM user, since the old one admits peers until they restart without it.
+// watchNodePassword warns hourly while the password in the node's JAAS entry differs from its user's stored
+// SCRAM credential, or that credential was deleted. The JAAS password still admits peers until the nodes
+// restart without it.
 func (b *Broker) watchNodePassword(ctx context.Context, log *slog.Logger) {
 	const checkEvery, warnEvery = time.Second, time.Hour
 	var stored bool
@@ -67,7 +68,8 @@ func (b *Broker) watchNodePassword(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// checkBootstrapUsers warns if an operator has changed a password that applies only to a new cluster.
+// checkBootstrapUsers warns if a password in text, the value of pawl.bootstrap.scram.users, differs from
+// the stored one. The setting applies only to a new cluster, so editing it has no effect.
 func (b *Broker) checkBootstrapUsers(ctx context.Context, text string, log *slog.Logger) {
 	select {
 	case <-ctx.Done():
@@ -100,9 +102,10 @@ func (s scramStore) Lookup(mechanism, user string) (security.SCRAMCredential, bo
 	return security.SCRAMCredential{}, false
 }
 
-// Decoy implements security.SCRAMStore. The secret is made of directory ids, which are
-// random, outlast restarts and are not shown to unauthenticated clients. A registered one
-// has only 31 bits, so it takes several, or the full id of a single node.
+// Decoy implements security.SCRAMStore. It returns a secret from which to derive fake salts for unknown
+// users, and a real credential for them to resemble. The secret is made of directory ids, which are random,
+// survive restarts and are hidden from unauthenticated clients. A registered id has only 31 random bits, so
+// up to three are joined, and a single node adds its full id.
 func (s scramStore) Decoy(mechanism string) (secret []byte, like security.SCRAMCredential) {
 	_, image, _ := s.node.snapshot()
 	for b := range image.Brokers() {

@@ -104,7 +104,7 @@ type Broker struct {
 	peers     peers
 	node      *observedNode
 	monitor   *monitorHost
-	tape      *host.Tape    // nil if the node is not recorded
+	tape      *host.Tape    // the flight recorder's file, or nil
 	stopped   chan struct{} // closed once all goroutines have ended and the directories are released
 	err       error         // why it stopped; set before stopped is closed
 }
@@ -259,7 +259,8 @@ func (c *Config) advertised() map[string]string {
 
 func (b *Broker) serve(ctx context.Context, l tcp.Listener, log *slog.Logger) {
 	if l.Self == nil && l.Security.NeedsMetadata() {
-		// Until then the gate would close SCRAM logins. In the backlog they just wait, as in Kafka.
+		// SCRAM logins would fail until the node has the metadata. Not accepting yet leaves them
+		// waiting in the listen backlog, as in Kafka.
 		select {
 		case <-b.Ready():
 		case <-ctx.Done():

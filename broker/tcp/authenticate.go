@@ -43,8 +43,8 @@ func (c *conn) endAuthentication() bool {
 	return true
 }
 
-// noteEstablished ends the authentication if it is complete. The reader calls it with
-// Server.mu held.
+// noteEstablished stops the authentication timeout and counts a success once the connection is established.
+// The reader calls it with Server.mu held.
 func (c *conn) noteEstablished() {
 	if c.state.Established() && c.endAuthentication() && !c.unsecured {
 		c.listener.stats.Authenticated++
@@ -86,11 +86,12 @@ func (c *conn) auditFailedLogin(err error) {
 	}
 }
 
-// secure runs the TLS handshake and sets up SASL, as the listener requires. host is the
-// advertised one.
+// secure runs the TLS handshake and sets up SASL, as the listener requires. host is the host name to
+// advertise to this client.
 func (c *conn) secure(host string) error {
 	cfg, raw := c.listener.Security, c.socket
-	if c.isPeer { // not while accepting, since it may wait for DNS
+	// A peer's limit is looked up here instead of in the accept loop, because that may wait for DNS.
+	if c.isPeer {
 		c.perAddress, _ = c.listener.limitsOf(c.address)
 	}
 	if cfg.AllowPlaintext || cfg.PlaintextFrom != nil {
@@ -98,6 +99,8 @@ func (c *conn) secure(host string) error {
 		if err != nil {
 			return err
 		}
+		// A plaintext peer begins with a PeerHello frame, whose length starts with a zero byte. A TLS
+		// record never does.
 		plaintext := start[0] == 0 && int16(binary.BigEndian.Uint16(start[wire.PrefixSize:])) == new(wire.PeerHello).Key()
 		if c.unsecured = plaintext && (cfg.AllowPlaintext || cfg.PlaintextFrom(c.address)); c.unsecured {
 			return nil

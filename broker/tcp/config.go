@@ -16,7 +16,8 @@ func DefaultConfig() Config { return Config(transport.DefaultConfig()) }
 // ErrConfig says a configuration cannot work.
 var ErrConfig = errors.New("invalid listener configuration")
 
-// Validate returns ErrConfig if the server could not work like that.
+// Validate returns ErrConfig unless every limit is positive and RequestMemory holds two of the largest
+// requests.
 func (c Config) Validate() error {
 	for _, v := range []struct {
 		name  string

@@ -42,7 +42,8 @@ type conn struct {
 	tcp       *net.TCPConn    // the stream, if it is a plain TCP socket
 	raw       syscall.RawConn // of tcp
 	unsecured bool            // a plaintext peer on a secure listener
-	// perAddress is max.connections.per.ip for the other side. The listener of a client sets it.
+	// perAddress is the connection limit of the remote address. It is set on accept for a client, and by
+	// the reader on the peer listener.
 	perAddress int
 
 	// These fields are guarded by Server.mu.
@@ -81,7 +82,7 @@ func (c *conn) close() {
 // interrupt makes a blocked read return, after end was set.
 func (c *conn) interrupt() { c.socket.SetReadDeadline(time.Unix(1, 0)) }
 
-// read is the reader goroutine. host is the advertised one.
+// read is the reader goroutine. host is the host name to advertise to this client.
 func (c *conn) read(host string) {
 	defer c.s.workers.Done()
 	err := c.secure(host)
@@ -104,12 +105,14 @@ func (c *conn) read(host string) {
 	c.report(c.closeReason(err))
 }
 
+// fill reads once into the state machine's buffer. If the read deadline passes, it lets the state machine
+// check its timeouts instead.
 func (c *conn) fill() error {
 	mayBlock := c.in.Buffered() == 0
 	if mayBlock {
 		c.postAll()
-		// Setting a deadline costs as much as decoding a small request, so an
-		// earlier one is left to fire.
+		// Setting a deadline costs as much as decoding a small request, so it is never postponed. An
+		// outdated one fires and is then replaced.
 		if at := c.state.Deadline(c.s.now()); at < c.armed {
 			c.armed = at
 			c.socket.SetReadDeadline(c.s.start.Add(time.Duration(at))) // the read reports a failure
@@ -149,6 +152,8 @@ func (c *conn) decode() (err error) {
 	return c.state.Decode()
 }
 
+// step advances the state machine, which may yield a request for the node or a response of its own. It
+// blocks while the connection waits for admission or is throttled.
 func (c *conn) step() error {
 	blocked := c.state.Need() == transport.NeedResume
 	if blocked || len(c.events) >= maxPostBatch {

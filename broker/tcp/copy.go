@@ -5,9 +5,9 @@ import (
 	"net"
 )
 
-// copyFile sends n bytes of f from pos by reading them.
+// copyFile sends n bytes of f from pos through a user-space buffer. It is the fallback for sendfile.
 func copyFile(tcp *net.TCPConn, f io.ReaderAt, pos, n int64) error {
-	// The bare Reader keeps io.Copy from using the file itself.
+	// Hiding all methods but Read keeps io.Copy from trying a zero-copy path.
 	sent, err := io.Copy(tcp, struct{ io.Reader }{io.NewSectionReader(f, pos, n)})
 	if err == nil && sent < n {
 		err = io.ErrUnexpectedEOF

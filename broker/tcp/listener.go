@@ -44,6 +44,7 @@ type ListenerStats struct {
 // listener is a Listener that is being served.
 type listener struct {
 	Listener
+	// end is set when the listener must stop reading requests.
 	end *atomic.Bool // Server.closing or Server.ended
 
 	// These fields are guarded by Server.mu.
@@ -84,8 +85,9 @@ func (p *pacer) delay(now clock.Instant, perSecond int) time.Duration {
 	return p.due.Sub(now) - time.Second
 }
 
-// evictAfter is how long a connection may take to authenticate while others wait. Silent
-// connections therefore cannot hold all places, and a burst of real ones only queues.
+// evictAfter is how long a connection may take to authenticate while the listener is at its limit of
+// pending authentications. Silent connections therefore cannot block new ones, and a burst of real ones
+// only queues.
 const evictAfter = time.Second
 
 // awaitTurn delays a new connection for the rate limits, and until its listener has room
@@ -136,7 +138,8 @@ func (s *Server) checkLimits(c *conn) error {
 	return nil
 }
 
-// admitClient implements transport.Endpoint.AdmitClient. The caller holds Server.mu.
+// admitClient applies the client connection limits to a connection on the peer listener that turns out to
+// be a client's, and reports whether its principal is a node or a super user. The caller holds Server.mu.
 func (c *conn) admitClient(principal wire.Principal) (privileged bool, err error) {
 	if err := c.s.checkLimits(c); err != nil {
 		c.listener.stats.Rejected++

@@ -19,7 +19,7 @@ type limitedLog struct {
 
 type kind struct {
 	last time.Time
-	more int // not logged since
+	more int // lines suppressed since last
 }
 
 func (c *limitedLog) warn(msg string, attrs ...any) {

@@ -16,8 +16,8 @@ const (
 // framePool keeps the frames of Produce requests by size class. A reused frame needs
 // neither zeroing nor collecting.
 //
-// Only a frame that is no longer read may be put into it: the node has released
-// it, or its response was sent and does not say that it is in use.
+// A frame may be put back only when nothing reads it any more: the node has released
+// it, or its response was sent without Response.InUse.
 // The zero framePool is empty.
 type framePool struct {
 	classes [(maxPooledShift - minPooledShift) * classesPerDoubling]sync.Pool

@@ -38,13 +38,14 @@ func sendFile(tcp *net.TCPConn, sock syscall.RawConn, f vfs.File, pos, n int64) 
 	if err != nil {
 		return err
 	}
-	if errors.Is(failed, unix.EINVAL) || errors.Is(failed, unix.ENOSYS) { // a file system without it
+	if errors.Is(failed, unix.EINVAL) || errors.Is(failed, unix.ENOSYS) { // the file system lacks sendfile
 		return copyFile(tcp, f, pos, n)
 	}
 	return failed
 }
 
-// sendSome sends until everything is sent, which is done, or the socket is full.
+// sendSome calls sendfile until all bytes are sent, an error occurs or the socket is full. It advances pos
+// and n, and done is false only if the socket is full.
 func sendSome(to, from int, pos, n *int64) (done bool, err error) {
 	for *n > 0 {
 		sent, err := unix.Sendfile(to, from, pos, int(*n))

@@ -2,6 +2,8 @@
 
 package tcp
 
+// Portable replacements for the sendfile and MSG_MORE paths that Linux uses.
+
 import (
 	"net"
 	"syscall"

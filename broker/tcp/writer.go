@@ -105,6 +105,8 @@ func (w *writer) flush() error {
 	return err
 }
 
+// sendFrame writes the frame's bytes with its holes filled. A hole is a region of a log file. Large ones
+// are sent with sendfile where possible, and the others are copied into w.gathered.
 func (w *writer) sendFrame() error {
 	f, at := &w.frame, 0
 	for _, h := range f.Holes {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// Alertmanager keeps alerts only in memory, and resolves those that are not refreshed.
-	// The validity outlasts a change of notifier at the longest monitor interval.
+	// Alertmanager keeps alerts only in memory, and resolves those that are not refreshed. An alert stays
+	// valid long enough for another node to take over sending it, even at the longest monitor interval.
 	alertmanagerResend   = time.Minute
 	alertmanagerValidity = 10 * time.Minute
 )
@@ -40,7 +40,8 @@ func Alertmanager(base *url.URL, cluster string, log *slog.Logger) *Sender {
 	return s
 }
 
-// postable leaves the sender out of the labels, so that all nodes update the same alert.
+// postable converts an alert to Alertmanager's form. The labels omit the sending node, so that all nodes
+// update the same alert.
 func postable(a *health.Alert, cluster string, now time.Time) postableAlert {
 	end := now.Add(alertmanagerValidity).UnixMilli()
 	if a.State == health.Resolved {

@@ -17,7 +17,7 @@ type webhookBody struct {
 	Alerts  []health.Notification `json:"alerts"`
 }
 
-// chatEscaper keeps a group's name from becoming a link or a mention.
+// chatEscaper keeps chat services from rendering a consumer group's name as a link or a mention.
 var chatEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 // Webhook returns a sender that posts each change of an alert once.
