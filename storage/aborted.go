@@ -33,8 +33,9 @@ func (ix *AbortIndex) from(offset record.Offset) []AbortedTxn {
 	return ix.Entries[sort.Search(len(ix.Entries), func(i int) bool { return ix.Entries[i].Marker >= offset }):]
 }
 
-// Shrink drops the entries whose records are all below start. If more than
-// maxEntries remain, it keeps the newest and the longest quarter of that number.
+// Shrink drops the entries whose records are all below start. If more than maxEntries remain, it keeps
+// only the newest maxEntries/4 and the longest maxEntries/4 of the others, and extends ScanBelow and
+// ScanSpan to cover those that it evicts.
 func (ix *AbortIndex) Shrink(start record.Offset, maxEntries int) {
 	if ix.Entries = ix.from(start); len(ix.Entries) == 0 {
 		ix.Entries = nil
@@ -74,8 +75,9 @@ func (v View) FindAborted(ix AbortIndex, from, to record.Offset) (list []Aborted
 	return list, from >= ix.ScanBelow
 }
 
-// Aborted lists, ascending by First, at least the aborted transactions that have
-// records in [from, to). That range must be below the last stable offset.
+// Aborted lists, ascending by First, at least the aborted transactions that have records in [from, to).
+// That range must be below the last stable offset. It scans the log if some of them may have been
+// evicted from ix.
 func (v View) Aborted(ix AbortIndex, from, to record.Offset) ([]AbortedTxn, error) {
 	list, complete := v.FindAborted(ix, from, to)
 	if complete {
@@ -106,6 +108,7 @@ type abortFilter struct {
 	markers  map[record.ProducerID]record.Offset // of the transactions that have begun
 }
 
+// aborted reports whether b belongs to an aborted transaction. Batches must be passed in offset order.
 func (f *abortFilter) aborted(b record.Batch) bool {
 	for ; len(f.upcoming) > 0 && f.upcoming[0].First <= b.LastOffset(); f.upcoming = f.upcoming[1:] {
 		if f.markers == nil {

@@ -24,6 +24,7 @@ func Check(fsys vfs.FS) ([]Finding, error) {
 	return c.found, err
 }
 
+// checker collects the findings of Check.
 type checker struct {
 	s     *Store
 	found []Finding
@@ -41,6 +42,8 @@ func (c *checker) note(err error) error {
 	return err
 }
 
+// run checks the clean-shutdown marker and the quorum journal, replays the log journal in memory, and
+// then checks the files of each log against the replayed state.
 func (c *checker) run() error {
 	var mark cleanMark
 	clean := false
@@ -74,10 +77,14 @@ func (c *checker) run() error {
 	return nil
 }
 
+// log checks one replayed log. A log that recovery would take offline gives a single finding.
 func (c *checker) log(l *replayed) error {
+	// A salvage marks a log that may have lost records. The mark's Pos field holds flags.
 	if d := l.marked(); d != nil && d.Pos&markAccepted == 0 {
 		return c.note(&DamageError{File: checkpointName, What: fmt.Sprintf("log %s is out of service: %s", l.view.log, d.What)})
 	}
+	// A hole is a range of batches that the journal refers to but the segment lacks. It is not
+	// corruption if they were never synced (tailLost).
 	if l.tailLost {
 		l.raise(l.raised)
 	} else if l.hole != nil {

@@ -1,5 +1,9 @@
 package storage
 
+// This file writes checkpoints. A checkpoint stores the state of every log, so that the journal before
+// it can be recycled. BeginCheckpoint captures the state on the log writer, and FinishCheckpoint does
+// the slow syncs on any goroutine.
+
 import (
 	"errors"
 	"fmt"
@@ -43,6 +47,8 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	s.mu.Lock()
 	abandoned := s.abandoned
 	s.mu.Unlock()
+	// The previous checkpoint hit a full disk. Free space by removing the obsolete files that recovery
+	// does not need.
 	if abandoned != nil {
 		var err error
 		if abandoned.obsolete, err = s.reclaim(abandoned.obsolete); err != nil {
@@ -78,6 +84,7 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// Once a checkpoint has removed the files of a deleted log, their names may be used again.
 	if s.finished {
 		maps.DeleteFunc(s.deletedGenerations, func(id LogID, g uint32) bool { return s.deletedAtCheckpoint[id] == g })
 	}
@@ -148,6 +155,8 @@ func (s *Store) finishBegun() error {
 	return s.failUnlessFull(err)
 }
 
+// finish performs the I/O of a checkpoint. Segments are synced before the checkpoint that describes them
+// is written, and files are recycled or removed only after it.
 func (s *Store) finish(c *pendingCheckpoint) error {
 	files := c.files()
 	if err := s.fs.SyncFiles(files); err != nil {

@@ -1,5 +1,7 @@
 package storage
 
+// This file encodes and decodes the checkpoint and the clean-shutdown marker. FORMAT.md has the layouts.
+
 import (
 	"encoding/binary"
 	"errors"
@@ -37,7 +39,8 @@ func (s *Store) encode() []byte {
 	return s.encodeAt(s.volume.interval, s.journal.Seq(), s.journal.Last())
 }
 
-// encodeAt encodes a checkpoint after which the journal continues in the file seq.
+// encodeAt encodes a checkpoint of all logs. interval is the index interval in bytes, seq is the journal
+// file at which replay starts, and last is the last journal group that the checkpoint includes.
 func (s *Store) encodeAt(interval int64, seq journal.Seq, last uint64) []byte {
 	b := encodeCheckpointHead(interval, seq, last, len(s.logs))
 	if s.upgraded {
@@ -69,6 +72,7 @@ func encodeCheckpointHead(interval int64, seq journal.Seq, last uint64, logs int
 	return binary.BigEndian.AppendUint32(b, uint32(logs))
 }
 
+// appendTo appends the log's checkpoint entry in the version 3 layout. decodeLog reads it.
 func (l *Log) appendTo(b []byte) []byte {
 	v := l.view
 	assert.That(!v.unread, "storage: checkpoint of an unloaded log")
@@ -80,6 +84,8 @@ func (l *Log) appendTo(b []byte) []byte {
 	u64(int64(v.start))
 	u64(int64(v.end))
 	u32(v.generation)
+	// One field holds either the mark of a salvage or the log's corruption. An incomplete log is stored
+	// as intact, because every Open detects its missing bytes again.
 	damage := l.marked()
 	if damage == nil && !v.incomplete {
 		damage = v.damage
@@ -160,6 +166,7 @@ func (r *reader) bytes() []byte { return slices.Clone(r.take(int(r.u32()))) }
 
 var errCheckpoint = errors.New("malformed checkpoint")
 
+// decode parses a checkpoint of any supported version. It also sets s.volume and s.upgraded.
 func (s *Store) decode(b []byte) (decodedCheckpoint, error) {
 	r := &reader{b: b}
 	version := r.u32()

@@ -1,5 +1,8 @@
 package storage
 
+// This file stages a commit group: it works out in memory, for each log, which segments the batches go
+// to and what the log's next state is. It also undoes the writes of a group that fails.
+
 import (
 	"errors"
 	"fmt"
@@ -37,7 +40,9 @@ type piece struct {
 	from, to int // indexes into stage.batches
 	bytes    int64
 	file     vfs.File
-	copy     []byte // its bytes in the journal draft; nil for an extent
+	// copy is the space for the batches in the journal group that is being built. It is nil for an
+	// extent, whose journal record has only the position of the batches.
+	copy []byte
 }
 
 // A sealedSegment is a segment that the commit group rolls, with the entries that its index file
@@ -146,6 +151,7 @@ func (s *Store) stageOf(stages *[]stage, index *map[LogID]int, w *Write) (int, e
 	return len(all) - 1, nil
 }
 
+// stageBatch adds a batch to a stage. It first rolls the active segment if that is too large or too old.
 func (s *Store) stageBatch(st *stage, b record.Batch, w *Write) {
 	n := st.next
 	if n.full(b, w.SegmentBytes) || n.aged(b, w) {

@@ -146,6 +146,8 @@ func (s *Store) newPass(plan CompactionPlan) *pass {
 	return p
 }
 
+// step reads up to buffersPerStep buffers of input. It stops early when an output is ready to be swapped
+// in.
 func (p *pass) step() error {
 	p.progress = CompactionProgress{}
 	for p.ready == nil && p.progress.ReadBytes < buffersPerStep*p.plan.BufferBytes && (p.indexing || p.more()) {
@@ -220,6 +222,7 @@ func unreadable(err error) error {
 
 // index adds the next buffer of input to the offset map.
 func (p *pass) index() error {
+	// The first phase ends when all input is indexed or the offset map is full.
 	if !p.more() || p.cleaner.End() < p.inputs[len(p.inputs)-1].next {
 		p.indexing, p.next = false, 0
 		p.scanner.close()
@@ -237,6 +240,7 @@ func (p *pass) rewrite() error {
 	in := p.inputs[p.next]
 	if p.output == nil {
 		expired := in.times.horizon != 0 && in.times.horizon <= p.plan.Now
+		// Skip a segment that has nothing to remove and is too large to be worth merging.
 		if !p.dirty && !expired && in.size >= p.plan.SegmentBytes/2 {
 			p.advance()
 			return nil

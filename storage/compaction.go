@@ -33,8 +33,9 @@ func (c Compaction) MissesTombstones(source Compaction, end record.Offset) bool 
 	return source.Purged > max(end, c.Clean)
 }
 
-// Extended returns the state after the offsets [from, to) were appended from a
-// log in the state source. empty says that the log had no records before.
+// Extended returns the compaction state of a log after it has appended the offsets [from, to), copied
+// from a replica whose compaction state is source. The log inherits the removals that affect the copied
+// range, and stays clean only as far as both logs are. empty says that the log had no records before.
 func (c Compaction) Extended(source Compaction, from, to record.Offset, empty bool) Compaction {
 	if empty {
 		c = Compaction{Clean: source.Clean}

@@ -59,9 +59,11 @@ func (s *logState) avoidGaps(from, limit record.Offset, maxBytes int64) (record.
 	return from, limit, err
 }
 
-// offsetAfter returns an offset, at most limit, that bounds the batches below pos.
+// offsetAfter returns an upper bound, at most limit, for the offsets of the batches that lie before the
+// byte position pos. It reads only the index, so the bound is the end of an index entry's range.
 func (p part) offsetAfter(pos int64, limit record.Offset) (record.Offset, error) {
 	ix := p.reader()
+	// Entry before+1 holds the last byte before pos, so entry before+2 starts after those batches.
 	before, err := ix.lastWithin(0, pos-1, p.next)
 	if err != nil || before+2 >= ix.total() {
 		return min(p.next, limit), err

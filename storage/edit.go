@@ -22,10 +22,12 @@ type Edits struct {
 // Edit starts a set of changes.
 func (s *Store) Edit() *Edits { return &Edits{s: s} }
 
+// unchanged adds the result of an edit that has failed or has nothing to do.
 func (e *Edits) unchanged(v View, err error) {
 	e.results, e.apply = append(e.results, Committed{v, err}), append(e.apply, nil)
 }
 
+// change adds an edit. Commit journals its records, and then calls apply to update the log in memory.
 func (e *Edits) change(apply func() View, records ...logRecord) {
 	e.results, e.apply = append(e.results, Committed{}), append(e.apply, apply)
 	e.records = append(e.records, records...)
@@ -50,7 +52,8 @@ func (e *Edits) Commit() []Committed {
 	return e.results
 }
 
-// log returns a log that can be changed. Otherwise it records the error.
+// log returns the log to edit. If the log is unknown or corrupt, it adds that error as the edit's result
+// and returns nil.
 func (e *Edits) log(id LogID) *Log {
 	l := e.s.logs[id]
 	switch {
@@ -101,6 +104,7 @@ func (e *Edits) RaiseStart(id LogID, start record.Offset, deleted []byte) {
 	e.syncs.add(e.s, l.view, start) // otherwise the log could be recovered with its end below start
 	records := []logRecord{{kind: kindStart, place: place{log: id}, offset: start, deleted: deleted}}
 	after, dropped := l.view.raised(start)
+	// Every record is deleted. Truncating at the log end replaces the active segment with an empty one.
 	if start == after.end && after.size > 0 {
 		restart := logRecord{kind: kindTruncate, place: place{log: id}, offset: start, next: after.generation + 1}
 		var active []*segment

@@ -2,9 +2,10 @@ package storage
 
 import "github.com/pawlbroker/pawl/storage/record"
 
-// ExpiredBelow returns the offset in the first segment below which all records are older than
-// before, or from which the log still has retainBytes. A negative limit does not apply. The result
-// is the start of an index run, and may be below the log start.
+// ExpiredBelow returns the offset up to which retention may delete a prefix of the first segment.
+// Records may be deleted if they are older than before, or if the log keeps at least retainBytes without
+// them. A negative value disables that limit. The result is the first offset of an index entry, and may
+// be below the log start.
 func (v View) ExpiredBelow(before record.Timestamp, retainBytes int64) (record.Offset, error) {
 	if v.Start() == v.End() || v.s.damage != nil {
 		return v.Start(), nil
@@ -19,6 +20,7 @@ func (v View) ExpiredBelow(before record.Timestamp, retainBytes int64) (record.O
 		return v.Start(), p.unlessGone(err)
 	}
 	last, err := ix.entry(i - 1)
+	// Records without timestamps do not expire by time here. Only the size limit can remove them.
 	if undated := last.maxTime < 0 && (retainBytes < 0 || size-e.pos < retainBytes); err != nil || undated {
 		return v.Start(), p.unlessGone(err)
 	}

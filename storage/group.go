@@ -212,6 +212,8 @@ func (g *Group) Finish() []Committed {
 	return out
 }
 
+// finish appends the group to the journal and, if any write must be durable, syncs it. On a full disk it
+// rolls back the groups in flight, unless followers may have seen one of them.
 func (g *Group) finish() error {
 	s := g.s
 	if g.empty {

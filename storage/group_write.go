@@ -1,5 +1,8 @@
 package storage
 
+// This file writes a commit group's batches to their segments and builds its journal records. A stage is
+// the group's changes to one log, and a piece is the part of a stage that goes to one segment.
+
 import (
 	"errors"
 	"sync"
@@ -21,7 +24,9 @@ const (
 
 var joinBuffers = sync.Pool{New: func() any { return new([joinBytes]byte) }}
 
-// kind returns the journal record for the stage's pieces.
+// kind returns the kind of journal record for the stage. Batches are normally copied into the journal
+// (kindBatches). A durable append of at least largeBytes is synced in its segment instead, and the
+// journal records only its position (kindExtent). kindUnsynced is an extent that is not synced.
 func (st *stage) kind(largeBytes int64) byte {
 	switch {
 	case !st.durable && !st.journal:
@@ -97,6 +102,8 @@ func (s *Store) writeStages(g *Group) error {
 // draftStage opens a stage's files and adds its records to the journal's group.
 func (s *Store) draftStage(g *Group, st *stage) error {
 	kind := st.kind(s.cfg.LargeAppend)
+	// Earlier unsynced batches of the log must be durable before this record is, or a crash could leave
+	// a hole before it.
 	if kind != kindUnsynced && len(st.pieces) > 0 {
 		st.earlier = s.unsyncedSegments(st.prev, st.prev.end)
 		files, err := filesOf(st.earlier)
@@ -187,8 +194,8 @@ func join(buf []byte, batches []record.Batch) (joined []byte, n int) {
 	return buf, n
 }
 
-// indexStage completes the indexes of sealed segments, and extends the active one's
-// when that is worth a write.
+// indexStage writes the remaining index entries of the segments that the stage has sealed. It writes
+// those of the active segment once flushEntries have accumulated.
 func (s *Store) indexStage(st *stage) error {
 	for _, c := range st.sealed {
 		if err := s.writeIndex(c.seg, c.at, c.entries); err != nil {

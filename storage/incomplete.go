@@ -21,9 +21,10 @@ func (l *replayed) noteLost(p part, cause error) {
 	}
 }
 
-// markIncomplete takes a log with lost bytes offline. The log counts as corrupt instead of
-// incomplete if the rest of recovery would have to read its segments, or if a salvage has marked
-// it.
+// markIncomplete takes a log with lost bytes offline. The log counts as corrupt instead of incomplete if
+// the rest of recovery would have to read its segments, or if a salvage has marked it. Recovery reads
+// segments if there are unsynced appends, or if the partition snapshot is older than the batches that
+// replay has collected.
 func (l *replayed) markIncomplete() {
 	if l.lost == nil || l.view.damage != nil {
 		return

@@ -53,6 +53,7 @@ func (v View) OutOfService() bool { return v.s != nil && v.s.damage != nil }
 // device. It starts at from, or at the position of near if that is not nil. Damage of any
 // kind is a *DamageError, which the result locates.
 func (v View) Inspect(from record.Offset, near *DamageError) (RepairProgress, error) {
+	// pos is the byte position at which to start, or -1 to start at the offset from.
 	s, pos := v.s, int64(-1)
 	if s == nil {
 		return RepairProgress{Next: from}, nil
@@ -76,6 +77,8 @@ func (v View) Inspect(from record.Offset, near *DamageError) (RepairProgress, er
 	return progress, err
 }
 
+// inspect verifies about inspectBytes, starting at the offset from or the byte position pos, whichever
+// is later. It stops at the first corrupt run, which is the batches of one index entry.
 func (s *logState) inspect(r *runReader, from record.Offset, pos int64) (progress RepairProgress, damage error) {
 	span, more := r.seek(from, pos), true
 	progress.From = max(span.first, s.start)

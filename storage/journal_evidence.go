@@ -26,8 +26,10 @@ func journalStart(fsys vfs.FS, c decodedCheckpoint, mark cleanMark, clean bool) 
 	return from, nil
 }
 
-// checkGenerations reports a segment that was created after a truncation that the journal,
-// which ends at pos in the file seq, does not have. A truncation is synced before that.
+// checkGenerations detects a journal that has lost its end, which is at pos in the file seq. Each
+// truncation increments the log's generation, and is synced to the journal before any segment of the new
+// generation is created. A segment file with a higher generation than the replayed log therefore proves
+// that journal groups are missing.
 func (r *replay) checkGenerations(seq journal.Seq, pos int64) error {
 	names, err := r.s.fs.List(logsDir)
 	if err != nil {

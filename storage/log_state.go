@@ -83,7 +83,8 @@ func (s *logState) grow(b record.Batch, size, interval int64) {
 	}
 }
 
-// addTail adds the batch that begins at base and the end of the segment.
+// addTail records in tail that a batch with the given base offset starts at the current end of the
+// active segment. A full tail drops its older half.
 func (s *logState) addTail(base record.Offset) {
 	if len(s.tail) == maxTail {
 		s.tail = append(make([]tailEntry, 0, maxTail), s.tail[maxTail/2:]...)
@@ -121,6 +122,7 @@ func (s *logState) roll(next *segment) []indexEntry {
 	return missing
 }
 
+// begin makes an empty segment the active one.
 func (s *logState) begin(active *segment) {
 	s.active, s.times = active, segmentTimes{}
 	s.size, s.maxTime, s.indexed, s.pending, s.run, s.tail = 0, record.NoTimestamp, 0, nil, run{}, nil
@@ -132,7 +134,7 @@ func (s *logState) find(offset record.Offset) part {
 	return s.part(i)
 }
 
-// cutEpochs drops the epochs that start at end or later.
+// truncateEpochs drops the epochs that start at end or later.
 func truncateEpochs(epochs []EpochStart, end record.Offset) []EpochStart {
 	n := sort.Search(len(epochs), func(i int) bool { return epochs[i].Start >= end })
 	if n == len(epochs) {

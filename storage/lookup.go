@@ -43,6 +43,8 @@ func (v View) OffsetForTimestamp(at record.Timestamp, limit record.Offset) (Time
 	return notFound, nil
 }
 
+// firstAtLeast returns the segment's first record in [start, limit) whose timestamp is at least at. Each
+// index entry holds the greatest timestamp so far, so a binary search finds where to start reading.
 func (p part) firstAtLeast(at record.Timestamp, start, limit record.Offset) (TimestampOffset, error) {
 	ix := p.reader()
 	var err error
@@ -115,6 +117,7 @@ func (v View) MaxTimestamp(limit record.Offset) (TimestampOffset, error) {
 // greatest returns the greatest timestamp of the segment's records in [start, limit).
 func (p part) greatest(start, limit record.Offset) (record.Timestamp, error) {
 	greatest, from := record.NoTimestamp, max(start, p.seg.base)
+	// The timestamps in the index include deleted records, so they apply only if the segment has none.
 	if start <= p.seg.base {
 		if limit >= p.next {
 			return p.maxTime, nil

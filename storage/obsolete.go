@@ -35,6 +35,7 @@ func (s *Store) dropAll(v *logState) {
 	s.drop(v.segments)
 	s.drop([]*segment{v.active})
 	for _, name := range s.keptFiles[v.log] {
+		// Replay may read the file until this process has finished its first checkpoint.
 		s.obsolete = append(s.obsolete, obsoleteFile{name, 1})
 	}
 	delete(s.keptFiles, v.log)

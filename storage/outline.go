@@ -67,6 +67,7 @@ func (s *logState) since(before *logState) []tailEntry {
 	return s.tail[i:]
 }
 
+// appendWhole appends a complete outline. outlineReader.whole decodes it.
 func (s *logState) appendWhole(b []byte) []byte {
 	num := func(n int64) { b = binary.AppendVarint(b, n) }
 	num(int64(s.start))
@@ -166,6 +167,7 @@ func (r *outlineReader) count(n uint64) int {
 	return int(n)
 }
 
+// grown decodes the sizes of appended batches and applies them to s, a copy of the previous state.
 func (r *outlineReader) grown(s logState, batches uint64) *logState {
 	for range r.count(batches) {
 		s.addTail(s.end)

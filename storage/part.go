@@ -59,6 +59,8 @@ func (r *indexReader) total() int64 {
 	return n
 }
 
+// entry returns index entry i, from memory or from the index file. Unless r.strict is set, a corrupt or
+// unreadable file is replaced in memory by entries rebuilt from the segment.
 func (r *indexReader) entry(i int64) (indexEntry, error) {
 	switch k := i - r.indexed; {
 	case k >= int64(len(r.pending)):
@@ -359,6 +361,7 @@ func (w *walker) verified() (record.Batch, error) {
 	return b, err
 }
 
+// bytes returns the n bytes at w.pos without advancing. It reads ahead into w.buf.
 func (w *walker) bytes(n int64) ([]byte, error) {
 	if off := w.pos - w.at; off >= 0 && off+n <= int64(len(w.buf)) {
 		return w.buf[off : off+n : off+n], nil

@@ -1,5 +1,8 @@
 package storage
 
+// This file repairs a corrupt segment in place with batches from another replica. A run is the
+// consecutive batches that one index entry covers and checksums.
+
 import (
 	"errors"
 	"fmt"
@@ -24,6 +27,8 @@ func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProg
 		return View{}, RepairProgress{}, fmt.Errorf("repair log %s: %w", id, ErrGone)
 	}
 	v, p := l.view, l.view.find(from)
+	// Try to overwrite in place. If the copy does not match the index only because the replicas were
+	// compacted differently, fall back to a rewrite.
 	if !damage.Rewrite {
 		progress, err := s.overwrite(v, p, from, c.Batches)
 		if err != nil || progress.CopiedBytes > 0 || !v.mayDiffer(c, from) {
@@ -90,7 +95,7 @@ func (s *Store) overwrite(v *logState, p part, from record.Offset, copied []byte
 // sealDamaged rolls the active segment, whose index may be missing or short.
 func (s *Store) sealDamaged(v *logState) error {
 	v.finishRun()
-	// Entries that cannot be written are only more damage in a segment that is to be replaced.
+	// Only a full disk is an error. Other write failures do no harm, since the segment will be replaced.
 	if err := s.writeIndex(v.active, v.indexed, v.pending); errors.Is(err, ErrNoSpace) {
 		return err
 	}

@@ -77,6 +77,8 @@ func (l *replayed) mayHold(rec logRecord) bool {
 	return l.hole != nil && rec.generation >= l.view.active.generation
 }
 
+// openPreserved opens the file for the batches of rec: their own segment if it reaches their position,
+// and otherwise a separate file that is named for their first offset.
 func (r *replay) openPreserved(rec logRecord) (*preservedFile, error) {
 	f, err := r.s.fs.Open(r.s.newSegment(rec.log, rec.base, rec.generation).name())
 	if err == nil {

@@ -1,5 +1,8 @@
 package storage
 
+// This file selects the batches from which a partition rebuilds its producer state, so that the whole
+// log need not be held in memory. The parameter few is the number of data batches to keep per producer.
+
 import (
 	"errors"
 	"slices"
@@ -17,7 +20,7 @@ func (s *Store) Since(id LogID, few int) (snapshot []byte, after []BatchInfo, er
 // ProducerHistory is Since, without the transactions that were committed below the
 // offset stable. The first batch after the snapshot is always included, because it
 // tells where the snapshot ends.
-func (s *Store) ProducerHistory(id LogID, few int, stable record.Offset) (snapshot []byte, after []BatchInfo, err error) {
+func (s *Store) ProducerHistory(id LogID, few int, stable record.Offset) (snapshot []byte, after []BatchInfo, err error) { // transactions committed below this offset are left out
 	return s.since(id, history{window: few, stable: stable, keepNext: true})
 }
 
@@ -36,13 +39,14 @@ func (s *Store) since(id LogID, h history) ([]byte, []BatchInfo, error) {
 
 // A history condenses a log to the batches that give the same producer state.
 type history struct {
-	window    int
+	window    int // data batches to keep per producer
 	stable    record.Offset
-	keepNext  bool
+	keepNext  bool        // keep the next batch, whatever it is
 	kept      []BatchInfo // first batches and markers of the transactions that affect the state
 	producers map[record.ProducerID]*producerHistory
 }
 
+// producerHistory is what a history keeps of one producer.
 type producerHistory struct {
 	recent  []BatchInfo // the last data batches and the markers between and after them
 	earlier BatchInfo   // the last marker before those
@@ -51,6 +55,7 @@ type producerHistory struct {
 	settled bool        // a marker has ended whatever was open before the first kept batch
 }
 
+// add takes the next batch of the log. It always returns true, so that View.Batches continues.
 func (h *history) add(b BatchInfo) bool {
 	if h.keepNext {
 		h.kept, h.keepNext = append(h.kept, b), false
@@ -78,6 +83,9 @@ func (h *history) add(b BatchInfo) bool {
 		}
 		return true
 	}
+	// Keep the marker and first batch of a transaction that was aborted or is not yet stable. A
+	// producer's first marker is kept too, because it may end a transaction that is open in the
+	// snapshot.
 	if !p.settled || !b.Marker.Commit || b.BaseOffset >= h.stable {
 		if h.kept = append(h.kept, b); p.open != nil {
 			h.kept = append(h.kept, *p.open)
@@ -87,6 +95,7 @@ func (h *history) add(b BatchInfo) bool {
 	return true
 }
 
+// batches returns the kept batches in offset order, without duplicates.
 func (h *history) batches() []BatchInfo {
 	list := h.kept
 	for _, p := range h.producers { //pawl:unordered sorted below

@@ -36,11 +36,14 @@ type quorumJournal struct {
 	*journal.Journal
 }
 
-// open opens the journal and puts its records in out.
+// open opens the journal and puts its records in out. With Config.ReplaceCorruptQuorum, a corrupt
+// journal is moved to a backup directory and replaced with an empty one.
 func (q *quorumJournal) open(mark cleanMark, out *Recovered) error {
 	from := journal.From{Durable: mark.quorum, Exact: out.Clean}
 	err := q.replay(from, out)
-	if q.cfg.ReplaceCorruptQuorum && quorumReadError(err) != nil { // only a persistent error justifies a new voter identity
+	// Retry after a read error. Discarding the journal costs the node its identity as a voter, which
+	// only a persistent error justifies.
+	if q.cfg.ReplaceCorruptQuorum && quorumReadError(err) != nil {
 		out.Quorum = nil
 		err = q.replay(from, out)
 		if d := quorumReadError(err); d != nil {

@@ -1,5 +1,8 @@
 package storage
 
+// This file is the second half of recovery. Replay has computed what each log must contain; the
+// functions here write, truncate and remove files until the directory matches.
+
 import (
 	"errors"
 	"fmt"
@@ -9,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/journal"
 )
 
+// segmentKey identifies a segment file.
 type segmentKey struct {
 	log        LogID
 	base       int64
@@ -154,6 +158,8 @@ func (r *replay) reconcileLog(l *replayed, present, wanted map[string]bool) erro
 	return nil
 }
 
+// reconcileSegment makes the log's i-th segment and its index match the replayed state. It returns a
+// *DamageError if the segment is missing or too short.
 func (r *replay) reconcileSegment(l *replayed, i int, present map[string]bool) error {
 	p := l.view.part(i)
 	g := p.seg
@@ -202,6 +208,7 @@ func closeIdle(g *segment) error {
 	return err
 }
 
+// base returns the name of a file in the logs directory without that directory.
 func base(name string) string { return name[len(logsDir)+1:] }
 
 // reconcileIndex makes an index file hold exactly the entries that m describes.
@@ -277,7 +284,9 @@ func (r *replay) removeOrphans(names []string, wanted map[string]bool) error {
 			return fmt.Errorf("remove %s: %w", n, err)
 		}
 	}
-	if deletedLog { // see pendingCheckpoint.deletesLogs
+	// A deleted log's id may be used again with generation 0. Its old segments would look newer than the
+	// new ones if a crash brought them back, so the removals must be durable.
+	if deletedLog {
 		return syncDirs(r.s.fs, logsDir)
 	}
 	return nil

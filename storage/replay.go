@@ -93,6 +93,8 @@ func (r *replay) inconsistent(what string) error {
 		What: fmt.Sprintf("group %d: %s", r.at.Number, what)}
 }
 
+// apply applies one journal record to the in-memory state of its log. An extent record gives only the
+// position of batches, which must be read from their segment.
 func (r *replay) apply(rec logRecord) error {
 	l := r.logs[rec.log]
 	r.s.upgraded = r.s.upgraded || rec.kind >= kindRoll
@@ -248,6 +250,7 @@ func (l *replayed) addHeader(h record.Batch, size int64) {
 	l.after = append(l.after, infoOf(h))
 }
 
+// truncate applies a kindTruncate. A truncation that removes a hole lets the log's replay resume.
 func (r *replay) truncate(l *replayed, rec logRecord) error {
 	if l.hole != nil {
 		if rec.offset > l.view.end || len(l.skipped) > 0 && rec.offset > slices.Min(l.skipped) {
@@ -264,6 +267,8 @@ func (r *replay) truncate(l *replayed, rec logRecord) error {
 	if (cut != nil) != rec.cut {
 		return r.inconsistent(fmt.Sprintf("log %s: no segment %d.%d to truncate", rec.log, rec.base, rec.generation))
 	}
+	// The truncation ends inside a segment. Its index keeps rec.entries entries, the last being
+	// rec.last.
 	if cut != nil {
 		m, sealed := l.indexes[cut]
 		if cut == v.active {
@@ -297,7 +302,7 @@ func (l *replayed) trimAfter() {
 	l.afterFrom = min(l.afterFrom, l.view.end)
 }
 
-// raise applies a kindStart.
+// raise applies a kindStart, which advances the log start offset.
 func (l *replayed) raise(rec logRecord) {
 	if rec.offset > l.view.start {
 		after, _ := l.view.raised(min(rec.offset, l.view.end))

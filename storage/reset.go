@@ -37,7 +37,8 @@ func (s *Store) Reset(id LogID, start record.Offset) (View, error) {
 	return View{l.view}, nil
 }
 
-// reset applies a kindReset. The log may be unknown (l is nil), corrupt, or have a hole.
+// reset replays a kindReset record. The log may be unknown (l is nil), corrupt, or have a hole: batches
+// that the journal refers to but its segment lacks.
 func (r *replay) reset(l *replayed, rec logRecord) {
 	v := newLogState(r.s.newSegment(rec.log, rec.offset, rec.next))
 	if l == nil {

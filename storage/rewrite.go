@@ -1,5 +1,9 @@
 package storage
 
+// This file replaces a corrupt segment that cannot be repaired in place. A run is the consecutive
+// batches that one index entry covers and checksums. A span is one run, or several if index entries are
+// lost.
+
 import (
 	"errors"
 	"fmt"

@@ -1,5 +1,8 @@
 package storage
 
+// This file reads damaged segments for repairs. A run is the consecutive batches that one index entry
+// covers and checksums.
+
 import (
 	"errors"
 	"fmt"
@@ -42,6 +45,7 @@ type runSpan struct {
 	nextEntry  int64
 }
 
+// cached is the counterpart of vfs.Uncached: it leaves a file reading through the page cache.
 func cached(f vfs.File) vfs.File { return f }
 
 // isDamage reports whether an error is the fault of the file that was read.
@@ -50,6 +54,7 @@ func isDamage(err error) bool {
 		errors.Is(err, io.EOF) || errors.Is(err, syscall.EIO)
 }
 
+// newRunReader returns a reader of a segment. wrap is cached or vfs.Uncached.
 func (s *logState) newRunReader(p part, wrap func(vfs.File) vfs.File) *runReader {
 	r, g := &runReader{log: s, part: p}, p.seg
 	p.seg = &segment{volume: g.volume, log: g.log, generation: g.generation, base: g.base}
@@ -179,6 +184,7 @@ type runContent struct {
 	unwritable bool
 }
 
+// read verifies a span, and returns its intact prefix and the damage after that, if any.
 func (r *runReader) read(s runSpan) runContent {
 	if !s.indexed {
 		return runContent{next: s.first, damage: r.indexDamage, unwritable: true}

@@ -13,8 +13,8 @@ const (
 	markAccepted   = 4 // an operator has accepted the loss
 )
 
-// MissingLogs returns the id of an empty placeholder log. While that log exists, whole logs may
-// have been lost in a salvage.
+// MissingLogs returns the id of an empty placeholder log. A salvage that no operator has reviewed
+// creates it if whole logs may have been lost without a trace.
 func MissingLogs() LogID { return LogID{Partition: -1} }
 
 // A SalvageMark says how a salvaged log may return to service, which takes Edits.Resume.
@@ -69,6 +69,7 @@ func (e *Edits) Resume(id LogID) {
 	if l == nil {
 		return
 	}
+	// The record only repeats the current start offset. Replay clears the mark at any record of the log.
 	e.change(func() View {
 		l.clearMark()
 		return View{l.view}

@@ -1,5 +1,9 @@
 package storage
 
+// This file assembles one salvaged log from its sources, which are the segments that may hold its
+// batches. A source is live if the checkpoint or the journal names it as part of the log. A piece is a
+// range of intact batches that was chosen for the result.
+
 import (
 	"maps"
 	"math"
@@ -10,7 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// mergeLog assembles a log from the intact batches of its sources.
+// mergeLog assembles a log from the intact batches of its sources. Where sources overlap, the preferred
+// one is used.
 func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 	out := SalvagedLog{ID: l.id, metadata: l, StartUnknown: !l.exact, Damaged: l.damage != nil, prefix: true}
 	if l.damage != nil && l.damage.File == markFile {
@@ -23,6 +28,8 @@ func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 	}
 	for _, s := range sources {
 		limit := l.limit(s)
+		// A compacted segment that is not live may predate a truncation. It may fill holes, but not
+		// extend the log.
 		if !s.live && s.compacted() && len(out.pieces) > 0 && l.hasGeneration {
 			limit = min(limit, max(out.End, out.pieces[len(out.pieces)-1].next))
 		}
@@ -82,7 +89,8 @@ func (l *logMetadata) usableSources() []*source {
 		}
 		return cmp(int64(b.seg.generation), int64(a.seg.generation))
 	})
-	sources = slices.DeleteFunc(sources, func(s *source) bool { // of an earlier log with this id
+	// A generation above the log's own belongs to an earlier, deleted log with the same id.
+	sources = slices.DeleteFunc(sources, func(s *source) bool {
 		return l.endKnown && !s.compacted() && s.seg.generation > l.generation
 	})
 	newest := l.generation

@@ -1,5 +1,9 @@
 package storage
 
+// This file is the first step of a salvage: it collects what is still known about each log. A log's
+// generation counts its truncations and is part of each segment's file name, so file names also show
+// which batches are stale.
+
 import (
 	"errors"
 	"fmt"
@@ -64,7 +68,7 @@ type truncation struct {
 	offset     record.Offset
 }
 
-// A source is a segment that may hold batches of a log.
+// source returns the log's source for a segment, adding it if necessary.
 type source struct {
 	seg    *segment
 	live   bool
@@ -132,6 +136,7 @@ func newLogMetadata(id LogID) *logMetadata {
 	return &logMetadata{id: id, sources: map[segmentKey]*source{}, compactedLimit: noLimit}
 }
 
+// metadataOf converts a log of the checkpoint.
 func metadataOf(log *Log) *logMetadata {
 	v, l := log.view, newLogMetadata(log.view.log)
 	l.exact, l.hasStart, l.endKnown, l.hasGeneration = true, true, true, true
@@ -194,6 +199,7 @@ func (m *salvageMetadata) skipGroups() {
 	}
 }
 
+// group applies one journal group, and notes any gap in the group numbers before it.
 func (m *salvageMetadata) group(g journal.Group) error {
 	if g.Number <= m.lastGroup {
 		return nil
@@ -213,6 +219,7 @@ func (m *salvageMetadata) group(g journal.Group) error {
 	return nil
 }
 
+// apply updates what is known about a log from one journal record.
 func (m *salvageMetadata) apply(rec logRecord) {
 	l := m.logs[rec.log]
 	appends := rec.kind == kindBatches || rec.isExtent()
@@ -304,6 +311,7 @@ func (l *logMetadata) truncate(c truncation) {
 
 func (l *logMetadata) forgetSnapshot() { l.snapshot, l.snapshotEnd = l.deletedSnapshot, l.start }
 
+// append applies a record that appends batches or rolls the segment.
 func (l *logMetadata) append(rec logRecord) {
 	if l.hasGeneration && rec.generation > l.generation { // the truncation is in a missing group
 		l.truncate(truncation{rec.generation, rec.base})
@@ -327,6 +335,7 @@ func (l *logMetadata) append(rec logRecord) {
 	}
 }
 
+// replace applies a kindReplace: a compacted segment becomes live in place of those in its offset range.
 func (l *logMetadata) replace(rec logRecord) {
 	l.live = slices.DeleteFunc(l.live, func(s *source) bool {
 		s.live = s.seg.base < rec.base || s.seg.base >= rec.offset

@@ -1,5 +1,7 @@
 package storage
 
+// This file finds the intact batches in a possibly corrupt segment (a source) during a salvage.
+
 import (
 	"bytes"
 	"errors"
@@ -24,7 +26,8 @@ type intactRange struct {
 	compacted   bool // compaction has changed a batch
 }
 
-// A checksum covers the first bytes of each batch in a span, which the batch's own CRC omits.
+// A checksum is the expected CRC of the first width bytes of each batch in a span. It comes from an
+// index entry or a journal record, and covers header fields that a batch's own CRC omits.
 type checksum struct {
 	span
 	width int
@@ -110,9 +113,10 @@ func (scan *sourceScan) add(s *source, b record.Batch, pos int64) {
 	r.compacted = r.compacted || b.Count() != b.LastOffsetDelta()+1 || b.DeleteHorizon()
 }
 
-// dropOddEpochs handles a span whose batches pass their CRCs and fail a checksum that includes
-// the leader epoch. It drops the batch whose epoch is out of order, or else a last one that
-// has an epoch of its own. An epoch that is wrong and in order does no harm to a sole replica.
+// dropOddEpochs handles a span whose batches pass their own CRCs but fail the span's checksum, which
+// suggests a corrupt leader epoch. It drops the first batch whose epoch differs from its neighbours' and
+// is out of order, or that is the last batch and alone in its epoch. A wrong epoch that is in order is
+// kept, since it does no harm to a sole replica.
 func (scan *sourceScan) dropOddEpochs(mismatched span) {
 	scan.mismatch = true
 	for i, r := range scan.ranges {
@@ -175,6 +179,7 @@ func resynchronize(w *walker, low, limit record.Offset) record.Batch {
 // batch has the expected offset, its header is believed, and the search skips its records. The
 // exception is a batch whose CRC shows that only its length is wrong: the result is then its successor.
 func skipCorruptBatch(w *walker, low, limit record.Offset) record.Batch {
+	// crcFrom is the position in a batch from which its CRC is computed.
 	const crcFrom = 21
 	corrupt := w.pos
 	header, err := w.bytes(record.HeaderSize)

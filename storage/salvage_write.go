@@ -82,6 +82,7 @@ func (w *salvageWriter) writeCheckpoint() error {
 	return checkpoint.Write(w.fs, path.Join(stagingDir, checkpointName), w.store.encodeAt(w.metadata.interval, seq, last))
 }
 
+// replacedFiles lists the files of the old store that the new one does not use in place.
 func (w *salvageWriter) replacedFiles() (replaced []string, err error) {
 	for _, dir := range []string{"", journalDir, logsDir} {
 		names, err := w.fs.List(dir)
@@ -124,7 +125,8 @@ func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 	return nil
 }
 
-// mark returns the mark of a log, or nil if the log is known to be whole.
+// mark returns the mark that keeps a salvaged log out of service, or nil if the log is known to be
+// whole. The mark is stored as a DamageError whose Pos holds flags.
 func (w *salvageWriter) mark(l *SalvagedLog, accepted bool) *DamageError {
 	old := l.metadata.damage
 	if old != nil && old.File != markFile {
@@ -155,6 +157,7 @@ func (w *salvageWriter) mark(l *SalvagedLog, accepted bool) *DamageError {
 	return d
 }
 
+// because returns the cause of the salvage as a suffix for a message, or "".
 func (w *salvageWriter) because() string {
 	if w.Cause == nil {
 		return ""
@@ -162,7 +165,8 @@ func (w *salvageWriter) because() string {
 	return " after corruption in " + w.Cause.Error()
 }
 
-// newSegment returns a segment whose name is new, and implies no truncation.
+// newSegment returns a segment with an unused file name. It takes a compacted generation, because a
+// higher ordinary generation would be read as evidence of a truncation.
 func (w *salvageWriter) newSegment(id LogID, base record.Offset) *segment {
 	w.store.lastCompacted = (w.store.lastCompacted + 1) | compactedGeneration
 	return w.store.newSegment(id, base, w.store.lastCompacted)
@@ -240,7 +244,8 @@ func (w *salvageWriter) writePiece(v *logState, r intactRange) error {
 	return w.writeIndex(g, v.roll(nil))
 }
 
-// keepInPlace makes a source's file begin with r. It saves the rest, which Open truncates.
+// keepInPlace reuses a segment file whose intact range r starts at position 0. It writes the journal's
+// batches into the file, and saves a copy of the bytes after r, which the next Open truncates.
 func (w *salvageWriter) keepInPlace(r intactRange, old *sourceFile) error {
 	s, name := r.source, r.source.seg.name()
 	w.inPlace[name] = true

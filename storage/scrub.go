@@ -12,7 +12,11 @@ import (
 // run that holds from. It reads from the device, whether or not the bytes were verified
 // before, and its findings do not affect other reads.
 //
-// next is where to continue, also after an error. Errors are those of Read.
+
+// Scrub verifies about maxBytes of one segment against its index, starting at the index entry that
+// covers the offset from. It bypasses the page cache and rechecks bytes that were verified before. What
+// it finds is not cached, so it does not affect other reads. next is where to continue, also after an
+// error. Errors are those of Read.
 func (v View) Scrub(from record.Offset, maxBytes int64) (next record.Offset, readBytes int64, err error) {
 	if from = max(from, v.Start()); from >= v.End() {
 		return from, 0, nil
@@ -57,8 +61,9 @@ func (p part) scrub(from record.Offset, maxBytes int64) (next record.Offset, rea
 	return next, int64(len(s.buf)), err
 }
 
-// detachedReader returns a strict reader of a copy of the segment, which has its own
-// findings and reads through wrap.
+// detachedReader returns an index reader for a private copy of the segment, so that the corruption it
+// finds is not recorded in the shared one. It reports a corrupt index instead of rebuilding it. wrap
+// selects cached or uncached reads.
 func (p part) detachedReader(wrap func(vfs.File) vfs.File) (*indexReader, error) {
 	g := p.seg
 	p.seg = &segment{volume: g.volume, log: g.log, generation: g.generation, base: g.base}

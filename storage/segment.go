@@ -155,7 +155,8 @@ func (s *segment) truncatedTo(size int64, next record.Offset, entries int64, max
 	return c
 }
 
-// verified reports whether a run is known to be intact, or returns its known corruption.
+// verified reports whether the batches of an index entry are known to be intact, or returns their known
+// corruption.
 func (s *segment) verified(e indexEntry) (intact bool, err *DamageError) {
 	if e.pos >= s.verifyBelow {
 		return true, nil
@@ -175,6 +176,8 @@ func (s *segment) verified(e indexEntry) (intact bool, err *DamageError) {
 	return i < len(f.checked) && f.checked[i].from <= e.pos && min(e.end(), s.verifyBelow) <= f.checked[i].to, nil
 }
 
+// cmp orders a and b, but never reports equality: a binary search with it finds the first element that
+// is greater than the target.
 func cmp(a, b int64) int {
 	if a <= b {
 		return -1

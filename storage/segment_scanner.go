@@ -11,8 +11,8 @@ import (
 // which would otherwise hide corruption.
 type segmentScanner struct {
 	index *indexReader
-	next  int64 // index entry
-	runs  []indexEntry
+	next  int64        // number of the next index entry to read
+	runs  []indexEntry // the index entries that cover buf
 	buf   []byte
 }
 

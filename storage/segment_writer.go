@@ -56,6 +56,8 @@ func (w *segmentWriter) add(in, kept record.Batch) error {
 	return w.flush()
 }
 
+// closeGap appends one empty batch that covers the offsets removed since the last kept batch, so that
+// the log's offsets stay contiguous.
 func (w *segmentWriter) closeGap() {
 	if w.gapEnd > w.state.end {
 		w.append(record.Gap(w.state.end, w.gapEnd, w.gapEpoch))
@@ -77,6 +79,7 @@ func (w *segmentWriter) differsFrom(last *segment) bool {
 	return w.changed || last.base != w.state.start || last.times.horizon != w.state.times.horizon
 }
 
+// flush writes the buffered batches and their index entries, without syncing them.
 func (w *segmentWriter) flush() error {
 	s, g := w.state, w.state.active
 	if err := w.write(&g.file, g.name(), w.buffer, s.size-int64(len(w.buffer))); err != nil {

@@ -70,7 +70,8 @@ func (s *Store) CopyTail(v View, maxBytes int64, urgent bool) (progress Compacti
 	return progress, err
 }
 
-// planSplit chooses the run at which to split. It returns nil if there is nothing to do.
+// planSplit chooses the index entry at which to split, so that about maxBytes follow it. It returns nil
+// if the segment has no deleted records or is not worth splitting.
 func planSplit(p part, start record.Offset, maxBytes int64, urgent bool) (*split, error) {
 	ix := p.reader()
 	first, e, err := ix.locate(start)

@@ -32,10 +32,11 @@ type Log struct {
 	rare        *rareLogState // nil in most logs
 }
 
-// rareLogState is immutable, since copies of a Log share it.
+// rareLogState holds the fields that few logs need, to keep Log small. It is immutable, since copies of
+// a Log share it.
 type rareLogState struct {
-	deleted []byte   // see deletedSnapshot
-	mark    *logMark // see marked
+	deleted []byte   // the partition snapshot at the log start offset
+	mark    *logMark // set by a salvage if the log may have lost records
 }
 
 func (l *Log) rareState() rareLogState {

@@ -7,7 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// A swap is a finished part of a compaction pass.
+// swap commits sw to the journal and installs it in the log. It takes over or discards p's output.
 type swap struct {
 	segment    *segment // replaces the segments in its range; nil if they are unchanged
 	last       *segment // the last input
@@ -87,7 +87,8 @@ func (s *logState) replace(g *segment) (dropped []*segment) {
 	return dropped
 }
 
-// replace applies a kindReplace.
+// replace replays a kindReplace record. If replay has stopped at missing batches (a hole), the segments
+// to replace may be unknown, and the record is skipped.
 func (r *replay) replace(l *replayed, rec logRecord) error {
 	g := r.s.newSegment(rec.log, rec.base, rec.generation)
 	g.size, g.verifyBelow, g.next, g.entries, g.maxTime, g.times = rec.pos, rec.pos, rec.offset, rec.entries, rec.maxTime, rec.times

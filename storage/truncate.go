@@ -129,6 +129,7 @@ func (s *logState) planTruncate(end record.Offset) (logRecord, error) {
 		return r, err
 	}
 	w := walker{file: f, name: p.seg.name(), pos: e.pos, end: e.end()}
+	// Find the first batch to remove, and recompute the index entry for the batches before it.
 	kept, maxTime := run{}, last.maxTime
 	for w.pos < p.size {
 		h, size, err := w.header()

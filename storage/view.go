@@ -111,6 +111,8 @@ func (p part) unlessGone(err error) error {
 	return err
 }
 
+// read implements Read within one segment. It finds the first batch by its header, takes as many whole
+// runs (the batches of one index entry) as fit, and then adds single batches of the next run.
 func (p part) read(from, limit record.Offset, maxBytes int64) (Region, error) {
 	ix := p.reader()
 	i, e, err := ix.locate(from)
@@ -235,6 +237,7 @@ func (s *logState) each(from record.Offset, whole bool, f func(record.Batch) (bo
 	return nil
 }
 
+// each is logState.each within one segment. more is false if f has ended the iteration.
 func (p part) each(from record.Offset, whole bool, f func(record.Batch) (bool, error)) (more bool, err error) {
 	ix := p.reader()
 	i, e, err := ix.locate(from)
