@@ -1,5 +1,8 @@
 package mutate
 
+// This file finds the places to mutate. At each it inserts a call into package lever, which behaves like
+// the original code unless that mutant's number is active.
+
 import (
 	"fmt"
 	"go/ast"
@@ -263,6 +266,8 @@ func (f *finder) pointer(e ast.Expr) bool {
 	return ok
 }
 
+// bounds describes the mutants of each comparison: the function of package lever that implements them,
+// the operator of the first mutant, and how the second shifts the bound.
 var bounds = map[token.Token]struct{ name, other, off string }{
 	token.LSS: {"Less", "<=", "- 1"}, token.LEQ: {"AtMost", "<", "+ 1"},
 	token.GTR: {"More", ">=", "+ 1"}, token.GEQ: {"AtLeast", ">", "- 1"},

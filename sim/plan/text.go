@@ -12,12 +12,12 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// ErrPlan says that a text is no plan.
+// ErrPlan means that a plan is malformed or invalid.
 var ErrPlan = errors.New("plan")
 
 const header = "pawlsim plan 1"
 
-// String is the plan as text, a decision a line, in the order of time.
+// String formats the plan as text, with one decision per line in order of time.
 func (p *Plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\nseed %d\nconfig %s\n", header, p.Seed, p.Config)
@@ -38,7 +38,7 @@ func (p *Plan) String() string {
 	return b.String()
 }
 
-// String is the fault as a line.
+// String formats the fault as a line of a plan.
 func (f Fault) String() string {
 	s := fmt.Sprintf("fault %s %d at %s", f.Kind, f.N, f.At)
 	if f.On > 0 {
@@ -53,7 +53,7 @@ func (f Fault) String() string {
 	return s + "\n"
 }
 
-// String is the turn as a line.
+// String formats the turn as a line of a plan.
 func (t Turn) String() string {
 	s := fmt.Sprintf("turn %s %d at %s", t.Client, t.N, t.At)
 	if t.What != nil {
@@ -62,7 +62,7 @@ func (t Turn) String() string {
 	return s + "\n"
 }
 
-// Read reads a plan as String prints it. What follows a # is left out.
+// Read parses and validates a plan in the format of String. A # starts a comment.
 func Read(r io.Reader) (Plan, error) {
 	p := Plan{Config: swarm.Plain()}
 	lines := bufio.NewScanner(r)
@@ -93,6 +93,7 @@ func Read(r io.Reader) (Plan, error) {
 	return p, p.Validate()
 }
 
+// line parses one line into p. It stores the count of a "decisions" line in decisions.
 func (p *Plan) line(words []string, decisions *int) (err error) {
 	rest := words[1:]
 	switch words[0] {
@@ -117,7 +118,8 @@ func (p *Plan) line(words []string, decisions *int) (err error) {
 	return err
 }
 
-// parseFault reads KIND N at TIME, and perhaps: on nNODE, for DURATION, call NUMBER.
+// parseFault parses "KIND N at TIME", optionally followed by "on nNODE", "for DURATION" and "call
+// NUMBER".
 func parseFault(words []string) (f Fault, err error) {
 	if len(words) < 4 || len(words)%2 != 0 {
 		return f, fmt.Errorf("%q: want KIND N at TIME on NODE for DURATION call NUMBER", words)

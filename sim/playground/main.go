@@ -23,7 +23,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// wish is what the page wants next.
+// wish is a message from the page: how far to run, and which faults to inject.
 type wish struct {
 	Until  clock.Instant `json:"until"` // time may pass up to here
 	Faults []struct {
@@ -33,7 +33,8 @@ type wish struct {
 	} `json:"faults"`
 }
 
-// news is what the page is sent: a part of the film, and at the end what came of the run.
+// news is a message to the page: the next part of the timeline. The last one also has the run's summary,
+// plan and trace hash.
 type news struct {
 	Film  film.Part        `json:"film"`
 	Story []report.Chapter `json:"story,omitempty"`
@@ -47,6 +48,8 @@ func main() {
 	}
 }
 
+// play runs a plan. Whenever the next event is past the page's time limit, it sends an update and blocks
+// until the page replies.
 func play(text string) error {
 	p, err := plan.Read(strings.NewReader(text))
 	if err != nil {
@@ -65,7 +68,7 @@ func play(text string) error {
 	var now wish
 	r, err := sim.Run(p, sim.Options{Film: &reel.Film, Visit: func(next clock.Instant) (asked []plan.Fault) {
 		if now.Until == 0 {
-			now.Until = next - 1 // what came before there was load
+			now.Until = next - 1 // the first update covers the setup before the load
 		}
 		for next > now.Until {
 			send(news{Film: reel.Next(now.Until)})

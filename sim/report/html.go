@@ -19,10 +19,10 @@ import (
 //go:embed page.html page.css *.js
 var files embed.FS
 
-// scripts are in the order in which they need each other.
+// scripts lists the page's scripts in dependency order.
 var scripts = []string{"film.js", "frame.js", "lanes.js", "svg.js", "picture.js", "page.js"}
 
-// HTML writes a film as a page that needs nothing but a browser.
+// HTML writes a timeline as a self-contained HTML page.
 func HTML(w io.Writer, f *film.Film) error {
 	packed, err := pack(f)
 	if err != nil {
@@ -37,7 +37,7 @@ func HTML(w io.Writer, f *film.Film) error {
 	return err
 }
 
-// read is an embedded file, which is there.
+// read returns an embedded file. It panics if the file does not exist.
 func read(name string) string {
 	text, err := files.ReadFile(name)
 	if err != nil {
@@ -46,7 +46,7 @@ func read(name string) string {
 	return string(text)
 }
 
-// pack is a film and its story as compressed JSON in base64.
+// pack encodes a timeline and its summary as gzipped JSON in base64.
 func pack(f *film.Film) (string, error) {
 	told := struct {
 		Film  *film.Film `json:"film"`

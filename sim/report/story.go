@@ -107,6 +107,7 @@ func (t *summarizer) history() Chapter {
 		switch {
 		case m.Partition == t.partition:
 			add(m.At, "%s", t.describeMetadata(m))
+		// Partition 0 of a timeline is the metadata log.
 		case m.Partition == 0:
 			add(m.At, "%s is the controller, term %d", t.Hosts[m.Leader], m.Epoch)
 		}
@@ -216,6 +217,8 @@ func (t *summarizer) relevant(text string) string {
 	return text
 }
 
+// thing describes one event of the causal chain: a message, a disk job, a replica's state or a client
+// operation.
 func (t *summarizer) thing(thing film.Thing) string {
 	switch x := thing.(type) {
 	case *film.Message:

@@ -10,7 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/film"
 )
 
-// Text writes the story of a film for a terminal.
+// Text writes a run's verdict and summary (see Story) as plain text.
 func Text(w io.Writer, f *film.Film) error {
 	b := bufio.NewWriter(w)
 	v := &f.Verdict
@@ -27,7 +27,7 @@ func Text(w io.Writer, f *film.Film) error {
 	return b.Flush()
 }
 
-// seconds is an instant as a person reads it.
+// seconds formats an instant as seconds with six decimals.
 func seconds(at clock.Instant) string {
 	us := time.Duration(at).Microseconds()
 	return fmt.Sprintf("%d.%06d", us/1e6, us%1e6)

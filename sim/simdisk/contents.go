@@ -27,8 +27,8 @@ func (d *Disk) Contents() Contents {
 	return c
 }
 
-// Restore returns the disk of the machine's next life, with a durable copy of c on it.
-// Missing directories are created. d and its files only return ErrCrashed from then on.
+// Restore returns a disk that replaces d and durably holds a copy of c. Missing directories are created.
+// Afterwards, d and its files return only ErrCrashed.
 func (d *Disk) Restore(c Contents) *Disk {
 	after := d.next()
 	var directory func(name string) *inode

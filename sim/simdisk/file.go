@@ -9,14 +9,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// file is a handle.
+// file is an open file of a Disk. It implements vfs.File.
 type file struct {
 	d      *Disk
 	n      *inode
-	name   string // it was opened under
+	name   string // the path with which it was opened
 	closed bool
 }
 
+// handle opens n and counts the descriptor.
 func (d *Disk) handle(n *inode, name string) vfs.File {
 	n.handles++
 	d.open++
@@ -24,7 +25,7 @@ func (d *Disk) handle(n *inode, name string) vfs.File {
 	return &file{d: d, n: n, name: name}
 }
 
-// call is Disk.call for this file.
+// call counts one file system call. It fails if the power is cut or the file is closed.
 func (f *file) call(op string) error {
 	if err := f.d.call(); err != nil {
 		return err
@@ -35,7 +36,7 @@ func (f *file) call(op string) error {
 	return nil
 }
 
-// Name is what the file was opened as.
+// Name returns the path with which the file was opened.
 func (f *file) Name() string { return f.name }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
@@ -74,6 +75,7 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	before := f.d.crashed
 	if err := f.call("write"); err != nil {
+		// If the power failed during this very write, a prefix of it reaches the page cache.
 		if f.d.crashed && !before && off >= 0 && off <= int64(len(f.n.data)) {
 			f.d.put(f.n, p[:f.d.tear%uint64(len(p)+1)], off)
 		}
@@ -102,7 +104,8 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// put writes as much of p as there is room for.
+// put writes as much of p as the disk's capacity allows, adds the write to the disk's digest, and
+// returns the number of bytes written.
 func (d *Disk) put(n *inode, p []byte, off int64) int {
 	grow := off + int64(len(p)) - int64(len(n.data))
 	if grow > 0 {
@@ -162,7 +165,7 @@ func (f *file) Sync() error {
 	return nil
 }
 
-// syncable fails if a sync does.
+// syncable returns the injected error with which a sync must fail now, or nil.
 func (d *Disk) syncable(name string) error {
 	switch {
 	case d.readOnly:

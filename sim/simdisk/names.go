@@ -1,5 +1,8 @@
 package simdisk
 
+// This file models directory entries. A change is visible at once, but stays pending until its directory
+// is synced, and a crash may lose it.
+
 import (
 	"math/rand/v2"
 	"path"

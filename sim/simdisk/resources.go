@@ -32,6 +32,7 @@ func (d *Disk) PeakOpenFiles() int { return d.peakOpen }
 // open. It is part of Used, and takes time proportional to the number of files.
 func (d *Disk) UnlinkedBytes() int64 { return d.used - d.root.bytes() }
 
+// belowLimit fails with EMFILE if the process has as many descriptors open as SetMaxOpen allows.
 func (d *Disk) belowLimit(op, name string) error {
 	if d.maxOpen > 0 && d.open >= d.maxOpen {
 		return d.tooManyFiles(op, name)

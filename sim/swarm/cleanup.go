@@ -86,13 +86,17 @@ func (c *Config) drawCleanup(seed uint64) {
 	if c.Cleanup.ReserveBytes > 0 && one(0, 1) == 1 {
 		c.Cleanup.LowSpace, c.Cleanup.ReserveBytes = 1, 64<<20 // the writes in flight never reach such a reserve
 	}
-	if c.Lax == 3 { // their syncs would cover the topic that is not synced
+	// With Lax 3 the run tests a topic that is not synced. Writes to the keyed topics would sync it as a
+	// side effect.
+	if c.Lax == 3 {
 		c.Cleanup.Topics = 0
 	}
 	if c.Cleanup.Topics == 0 {
 		c.Cleanup.ProducerExpiryMillis = 0
 	}
-	if c.Cleanup.ProducerExpiryMillis > 0 { // these clients retry for longer, and allow no duplicates
+	// Idempotent clients may retry for longer than the expiry time, which would cause duplicates that
+	// their checks do not allow. Use plain producers instead.
+	if c.Cleanup.ProducerExpiryMillis > 0 {
 		c.Producers += c.Idempotent
 		c.Idempotent, c.Pipelines, c.Passers = 0, 0, 0
 	}

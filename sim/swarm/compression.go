@@ -2,7 +2,8 @@ package swarm
 
 import "github.com/pawlbroker/pawl/sim/kernel"
 
-// compressionTypes lacks snappy, whose output depends on the processor.
+// compressionTypes is indexed by Config.Compression. It omits snappy, whose output depends on the
+// processor and would make runs differ between machines.
 var compressionTypes = []string{"producer", "uncompressed", "lz4", "zstd", "gzip"}
 
 // CompressionType returns the brokers' compression.type.

@@ -13,7 +13,7 @@ type Degradation struct {
 	DemotionMillis int64
 }
 
-// abruptFaults has the counterpart of each Degradation.Kind.
+// abruptFaults lists, for each Degradation.Kind from 1, the fault that has the same effect suddenly.
 var abruptFaults = [...]Fault{SlowDisk, SlowPeer, DiskFull, ReadError, Kill}
 
 func (d *Degradation) fields() []field {
@@ -23,8 +23,9 @@ func (d *Degradation) fields() []field {
 	}
 }
 
-// drawDegradation follows drawSearch and leaves the same runs alone. It draws a gradual
-// fault only if the run has its abrupt counterpart.
+// drawDegradation draws a gradual fault, among those whose abrupt counterpart the run has. It must be
+// called after drawSearch, and skips the runs without Search settings: single nodes and runs with few
+// faults.
 func (c *Config) drawDegradation(seed uint64) {
 	rng := kernel.Stream(seed, "swarm degradation")
 	if c.Search == (Search{}) || rng.IntN(3) != 0 {

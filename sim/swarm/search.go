@@ -60,8 +60,9 @@ func (c *Config) searchFields() []field {
 	}
 }
 
-// drawSearch must follow the other draws. It leaves single nodes alone, which recover in
-// milliseconds, and runs that were narrowed to a few faults.
+// drawSearch draws Search and Timing. It adjusts other settings, so it must be called after they are
+// drawn. It skips single nodes, which recover in milliseconds, and runs with fewer than manyFaults kinds
+// of fault.
 func (c *Config) drawSearch(seed uint64) {
 	enabled := int64(0)
 	for _, every := range c.Faults { // not the named faults, so that adding one changes no other setting
@@ -84,7 +85,8 @@ func (c *Config) drawSearch(seed uint64) {
 	if c.Search.FetchWaitMillis > 0 || c.Search.Burst > 0 { // otherwise a few runs would take most of the CPU time
 		c.ThinkMicros = max(c.ThinkMicros, 20_000)
 	}
-	// The latency bounds are those of the default timeouts, and the probe retries batches.
+	// A latency check needs the default timeouts, on which its bounds are based. It also needs producer
+	// state not to expire, because its client retries batches.
 	if rng.IntN(4) == 0 && c.Cleanup.ProducerExpiryMillis == 0 {
 		c.Search.Condition = 1 + rng.Int64N(conditions)
 		c.Timing = Timing{LeaseMillis: c.Timing.LeaseMillis}

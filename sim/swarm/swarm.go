@@ -448,7 +448,8 @@ func (c *Config) drawFlush(seed uint64) {
 	c.Producers, c.Pipelines, c.Passers, c.Committers, c.Members = 0, 0, 0, 0, 0
 }
 
-// Bears says whether a run can be expected to survive a fault of a node, from 1.
+// Bears reports whether a cluster with this configuration is expected to survive fault f on a node.
+// Nodes are numbered from 1.
 func (c *Config) Bears(f Fault, node int64) bool {
 	switch {
 	case f.spec().NeedsDisks && c.Disks.More == 0:

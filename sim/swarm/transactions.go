@@ -43,7 +43,9 @@ func (c *Config) drawTransactions(seed uint64) {
 		Writers: one(0, 0, 0, 0, 0, 0, 0, 0, 1, 3, 3), Processors: one(0, 2, 3), Protocol: one(0, 1, 2), LatePercent: one(0, 5, 25),
 		TimeoutMillis: one(300, 1000, 3000), ExpiryMillis: one(0, 0, 1000), MaxEpoch: one(0, 1, 5), AbortedEntries: one(0, 2, 4, 8),
 	}
-	if c.Lax == 3 { // their syncs would cover the topic that is not synced
+	// With Lax 3 the run tests a topic that is not synced. Transactional writes would sync it as a side
+	// effect.
+	if c.Lax == 3 {
 		c.Transactions.Writers = 0
 	}
 }

@@ -14,7 +14,8 @@ type (
 	Told = ownership.Told
 )
 
-// New returns a checker that reports through violate.
+// New returns a checker that reports through violate. loose reports whether clocks have drifted beyond
+// the supported bound, in which case some checks are relaxed.
 func New(violate func(check, format string, args ...any), loose func() bool) *Judge {
 	return ownership.New(violate, loose)
 }

@@ -30,7 +30,9 @@ func (c *Cluster) AwaitConvergence() {
 // maxEntriesPerStep bounds what one step adds to the metadata log.
 const maxEntriesPerStep = 50
 
-// quorumDifference describes how the quorum differs from its steady state, or returns "".
+// quorumDifference describes how the quorum differs from its steady state, or returns "". In the steady
+// state every node has a lease and a bounded metadata log, all agree on the members, and each node is a
+// member exactly once, with its current incarnation.
 func (c *Cluster) quorumDifference() string {
 	members := c.Machines[0].Node.Quorum().Members()
 	if c.Config.Operators == 0 && c.Config.Hasty == 0 && int64(len(c.Machines[0].Voters())) != c.Config.Voters {
@@ -38,6 +40,8 @@ func (c *Cluster) quorumDifference() string {
 	}
 	for _, m := range c.Machines {
 		q := m.Node.Quorum()
+		// A run with a shortened lease may be without one between heartbeats. A connection then
+		// suffices.
 		if shortLease := c.Config.Timing.LeaseMillis != 0; !m.Node.Leased() && (!shortLease || !m.Node.Connected()) {
 			return m.Name + " has no lease"
 		}

@@ -17,7 +17,7 @@ import (
 type diskIO struct {
 	m           *Machine
 	stores      []*job.Holder // by job.Dir
-	queues      []ioQueue     // the ordered ones; see ioQueue.id
+	queues      []ioQueue     // one per disk and lane, except job.Reads, which is unordered
 	queuedReads []job.Job
 	reads       map[uint64]job.Result // completed and not delivered
 	lastID      uint64                // of a read or a commit group
@@ -35,11 +35,15 @@ type ioQueue struct {
 	lastDelivery clock.Instant
 }
 
+// completion is results that wait to be delivered to the node. ofCommit says that they are a commit
+// group's.
 type completion struct {
 	results  []job.Result
 	ofCommit bool
 }
 
+// commit is a commit group in flight. Its three steps (begin, sync, finish) are separate events, so that
+// faults can occur between them.
 type commit struct {
 	id     uint64
 	group  *job.Flight
@@ -53,7 +57,7 @@ func (q *ioQueue) id() uint64 { return uint64(q.dir)*uint64(job.Reads) + uint64(
 
 func (d *diskIO) queue(id uint64) *ioQueue { return &d.queues[id] }
 
-// open prepares the jobs of the first disks.
+// open creates a store holder and job queues for each of the given number of disks.
 func (d *diskIO) open(disks int) {
 	for dir := range job.Dir(disks) {
 		d.stores = append(d.stores, job.NewHolder(d.m.NewFileSystem(dir), storageConfig(&d.m.cluster.Config)))
@@ -90,6 +94,7 @@ func (d *diskIO) schedule(q *ioQueue) {
 	}
 }
 
+// delay draws the latency of one disk operation, including the effect of a slow or hung disk.
 func (d *diskIO) delay() time.Duration {
 	m, now := d.m, d.m.cluster.Kernel.Now()
 	delay := kernel.Skewed(m.delays, 10*time.Microsecond, time.Duration(m.cluster.Config.DiskMicros)*time.Microsecond)
@@ -154,6 +159,7 @@ func (d *diskIO) scheduleFinish(q *ioQueue) {
 	}
 }
 
+// finishCommit commits the oldest group of a queue, if its segments are synced.
 func (d *diskIO) finishCommit(q *ioQueue) {
 	if !q.canFinish() {
 		return
@@ -241,6 +247,8 @@ func (d *diskIO) deliver(q *ioQueue) {
 	d.schedule(q)
 }
 
+// checkRecovery passes the result of a recovery to the model, with whether the store must, and whether
+// it may, have found a clean shutdown.
 func (d *diskIO) checkRecovery(dir job.Dir, r *storage.Recovered) {
 	m, c := d.m, d.m.cluster
 	drive := &m.drives[dir]
@@ -271,7 +279,8 @@ func (d *diskIO) deliverRead(id uint64) {
 	d.m.step(broker.JobDone{Result: r})
 }
 
-// withLowSpace applies swarm.Cleanup.LowSpace to a measurement of the disk.
+// withLowSpace falsifies a free-space result in runs with swarm.Cleanup.LowSpace: it reports at most 1.5
+// times the reserve, so that the node always acts as if space were low.
 func (d *diskIO) withLowSpace(r job.Result) job.Result {
 	cfg := &d.m.cluster.Config.Cleanup
 	if _, measures := r.Job.(job.Space); measures && r.Err == nil && cfg.LowSpace == 1 && cfg.ReserveBytes > 0 {

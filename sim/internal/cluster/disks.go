@@ -1,5 +1,7 @@
 package cluster
 
+// This file manages a machine's data directories, each of which is a simulated disk.
+
 import (
 	"encoding/binary"
 	"fmt"
@@ -74,6 +76,7 @@ func (m *Machine) DiskCount() int { return len(m.drives) }
 // DiskAt returns one of the machine's disks. Like Disk, it is valid until the process ends.
 func (m *Machine) DiskAt(dir job.Dir) *simdisk.Disk { return *m.slot(dir) }
 
+// slot returns the field that holds a disk, so that the caller can replace the disk.
 func (m *Machine) slot(dir job.Dir) **simdisk.Disk {
 	if dir == 0 {
 		return &m.Disk
@@ -183,8 +186,8 @@ func (m *Machine) configureDirs(cfg *broker.Config) int {
 	return 1 + len(cfg.MoreDirs)
 }
 
-// lacksDisk reports whether the running process does not use a disk that has had replicas or has
-// failed.
+// lacksDisk reports whether the running process is missing a disk: one has failed, or was left out of
+// log.dirs after the machine's first start.
 func (m *Machine) lacksDisk() bool {
 	return slices.ContainsFunc(m.drives, func(d drive) bool {
 		return d.failed || d.found == Unconfigured && m.Generation > 1 && !m.OldRelease
@@ -202,6 +205,8 @@ func (m *Machine) scheduleDiskRepair() {
 	m.after(delay, whatDiskRepair, 0)
 }
 
+// restartForDisks restarts the node, cleanly or by a kill, so that it opens its offline directories
+// again.
 func (m *Machine) restartForDisks() {
 	if m.cluster.Count("restart to bring a directory back"); m.stream("repair by").IntN(2) == 0 && m.Serving() {
 		m.Shutdown()

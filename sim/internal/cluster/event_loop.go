@@ -1,5 +1,8 @@
 package cluster
 
+// This file is the event loop of a simulated process. It dispatches timers and network events to the
+// node, holds them while the process is paused, and runs the checks after each step.
+
 import (
 	"errors"
 	"fmt"
@@ -40,6 +43,8 @@ type timer struct {
 	arg  uint64
 }
 
+// after sets a timer with the parameter n. The timer is ignored if a process starts or ends before it
+// fires.
 func (m *Machine) after(d time.Duration, what kernel.What, n uint64) {
 	m.cluster.Kernel.After(d, m, what, n<<32|m.Generation)
 }
@@ -47,7 +52,7 @@ func (m *Machine) after(d time.Duration, what kernel.What, n uint64) {
 // Happen implements kernel.Handler.
 func (m *Machine) Happen(what kernel.What, arg uint64) {
 	switch generation := arg & (1<<32 - 1); {
-	case generation != m.Generation:
+	case generation != m.Generation: // set for an earlier process
 	case what == whatBoot:
 		m.boot()
 	case what == whatResume:

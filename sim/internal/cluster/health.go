@@ -1,5 +1,8 @@
 package cluster
 
+// This file answers questions about the state of the cluster, for faults and scenarios: which nodes
+// serve, and whether faults have destroyed so much that progress cannot be required.
+
 import (
 	"fmt"
 	"slices"
@@ -93,7 +96,9 @@ func (c *Cluster) LivenessWaived() bool {
 // check, even if the cluster was repaired afterwards.
 func (c *Cluster) LivenessEverWaived() bool { return c.livenessWaived }
 
-// DataLost reports whether faults may have destroyed every copy of some data.
+// DataLost reports whether faults may have destroyed every copy of some data. That is so if the last
+// copy was wiped or destroyed, if corruption may hit every node (Config.Ruin) and has occurred, or if a
+// disk of an unreplicated cluster was corrupted or wiped.
 func (c *Cluster) DataLost() bool {
 	return c.lastCopyWiped || c.Check.Gone || c.Config.Ruin > 0 && c.Check.Rotten ||
 		c.Config.Replication == 1 && slices.ContainsFunc(c.Machines, func(m *Machine) bool { return m.Corrupted || m.wiped })

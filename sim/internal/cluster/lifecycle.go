@@ -1,5 +1,7 @@
 package cluster
 
+// This file starts and ends the processes of a machine, and checks that every exit has a valid cause.
+
 import (
 	"errors"
 	"io/fs"
@@ -151,6 +153,8 @@ func (m *Machine) exit(reason error) {
 	if errors.Is(reason, broker.ErrSuperseded) {
 		m.rejoin()
 	}
+	// A node that keeps failing on a corrupted disk gets a new disk if other nodes can refill it.
+	// Otherwise it is never started again.
 	switch {
 	case m.failedStarts < maxFailedStarts || !m.Corrupted:
 		m.scheduleBoot()

@@ -66,8 +66,8 @@ type Machine struct {
 	OldRelease                   bool // the latest process supports only the base feature level
 	HoldDiskRepair               bool // no restart is scheduled when a directory goes offline
 	HeldDown                     bool // no process starts until Release
-	// Moves is how often the machine's peer address has changed. It may change only while no
-	// process runs on any machine.
+	// Moves is how often the machine's peer address has changed. It may change only while no process
+	// runs on any machine.
 	Moves int32
 
 	cluster          *Cluster
@@ -79,7 +79,7 @@ type Machine struct {
 	failedStarts     int           // consecutive processes that failed without serving
 	dead             bool          // no process can be started any more
 	wiped            bool          // the disk was replaced at some time
-	recoveringFrom   int           // position in Cluster.PowerCuts, from 1, or 0
+	recoveringFrom   int           // 1 + index in Cluster.PowerCuts of the cut being recovered from, or 0
 	callsAtPowerCut  int64
 	monitorState     []byte // saved by the monitor, and lost with the disk
 
@@ -109,7 +109,7 @@ type process struct {
 	canStopCleanly bool  // it was serving when asked to stop
 	exiting        bool  // Env.Stop was called
 	exitReason     error // the argument of Env.Stop
-	dropsAtBoot    int64 // of Disk.Drops
+	dropsAtBoot    int64 // failed syncs that had evicted cached pages before this process started
 }
 
 // NodeID returns the node's id. Ids start at 1.

@@ -1,5 +1,7 @@
 package cluster
 
+// This file simulates the webhook to which the nodes' health monitors send alerts.
+
 import (
 	"encoding/json"
 	"time"
@@ -17,8 +19,9 @@ func monitorSettings() []metadata.Config {
 	return []metadata.Config{Setting("pawl.monitor.interval.ms", 650), {Name: health.RulesSetting, Value: "*.for=1s,*.keep=1s"}}
 }
 
-// monitored implements broker.Env.Monitored. The webhook accepts everything, but a process
-// may end before it learns that.
+// monitored receives the output of the node's monitor (broker.Env.Monitored), and posts undelivered
+// notifications to the webhook. The webhook always accepts them, but the process may end before the
+// response arrives, and then they are sent again.
 func (m *Machine) monitored(out *health.Output) {
 	c := m.cluster
 	if m.Monitor = out; out.State != nil {
@@ -35,6 +38,7 @@ func (m *Machine) monitored(out *health.Output) {
 	m.after(webhookLatency, whatWebhookResponse, 0)
 }
 
+// webhookResponded tells the node which notifications were delivered.
 func (m *Machine) webhookResponded() {
 	payload, _ := json.Marshal(health.HostReport{Delivered: m.accepted}) // cannot fail for this type
 	m.accepted = nil

@@ -1,5 +1,7 @@
 package cluster
 
+// This file derives each node's broker and storage configuration from the run's configuration.
+
 import (
 	"cmp"
 	"fmt"
@@ -84,6 +86,8 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	return cfg
 }
 
+// timingSettings converts the non-zero fields of t to broker settings. If faults alter files,
+// pawl.recovery.wait.ms may be made unlimited but is never shortened.
 func timingSettings(t swarm.Timing, altersFiles bool) (settings []metadata.Config) {
 	add := func(name string, value, least int64) {
 		if value != 0 {

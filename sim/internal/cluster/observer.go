@@ -83,6 +83,8 @@ func (c *Cluster) inspect(m *Machine, ev broker.Event) {
 		m.steps++
 		full = m.steps%c.sweepEvery == 0
 	}
+	// Check as little as the step requires: everything at intervals, and otherwise only if the step can
+	// have changed a partition.
 	switch {
 	case full:
 		c.Check.Table(m.Index, m.Node.Table())

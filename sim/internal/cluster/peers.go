@@ -28,6 +28,7 @@ type peers struct {
 	pending []broker.Event // for the next whatPeerEvents
 }
 
+// peerLink is one outgoing connection to another node. There is one for each kind of link.
 type peerLink struct {
 	*transport.Link
 	p       *peers
@@ -102,6 +103,7 @@ func (p *peers) post(ev broker.Event) {
 	}
 }
 
+// events gives the node the events queued by post, unless the process ends meanwhile.
 func (p *peers) events() {
 	pending := p.pending
 	p.pending = nil
@@ -112,6 +114,7 @@ func (p *peers) events() {
 	}
 }
 
+// arm sets a timer for the link's next deadline, unless an earlier one is set.
 func (l *peerLink) arm() {
 	now := l.p.m.cluster.Kernel.Now()
 	if at := max(l.Deadline(), now); at < l.timer {
@@ -120,6 +123,7 @@ func (l *peerLink) arm() {
 	}
 }
 
+// expire handles the link's timer: it drops a connection that has timed out, or dials a new one.
 func (l *peerLink) expire() {
 	m := l.p.m
 	if l.removed || m.cluster.Kernel.Now() < l.timer {
@@ -134,6 +138,7 @@ func (l *peerLink) expire() {
 	l.arm()
 }
 
+// write sends the link's queued requests.
 func (l *peerLink) write() {
 	m := l.p.m
 	for _, r := range l.Take(nil) {

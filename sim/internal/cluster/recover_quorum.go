@@ -24,14 +24,16 @@ func (m *Machine) RecoverQuorum(rng *rand.Rand) (found *survivor.Directory) {
 	return found
 }
 
-// rejoin does what a node that has stopped with broker.ErrSuperseded advises.
+// rejoin discards the node's metadata log, as the operator is told to when a node stops with
+// broker.ErrSuperseded. The node can then join the recovered quorum.
 func (m *Machine) rejoin() {
 	m.cluster.Count("node rejoined a recovered quorum")
 	m.runOffline(m.stream("rejoin"), quorum.ErrNoLog, (*survivor.Directory).Discard)
 }
 
-// runOffline repeats a change of the metadata log until it succeeds, or fails with done because
-// an interrupted attempt has made it.
+// runOffline applies change to the metadata log of a stopped node. It cuts the power during up to three
+// attempts and retries. After an interrupted attempt the error done is accepted, since it means that the
+// change was already made.
 func (m *Machine) runOffline(rng *rand.Rand, done error, change func(*survivor.Directory) error) {
 	c := m.cluster
 	for cuts, interrupted := rng.IntN(4), false; ; cuts-- {

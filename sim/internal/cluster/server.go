@@ -51,6 +51,8 @@ type serverConn struct {
 	eof       bool // the other side has closed; its requests are still read
 }
 
+// openRequest is a request without a response yet. due is the deadline of a Fetch, and otherwise
+// clock.Never.
 type openRequest struct {
 	client bool
 	due    clock.Instant // by the node's clock
@@ -161,6 +163,7 @@ func (s *server) read(c *serverConn) {
 	}
 }
 
+// dispatch gives a request to the node, and records it so that Reply can check the response.
 func (s *server) dispatch(c *serverConn, req broker.Request) {
 	if !wire.OneWay(req.Body) {
 		// Only Fetch says how long it waits, and a node replies only once it is ready.
@@ -226,6 +229,7 @@ func (s *server) schedule(c *serverConn) {
 	}
 }
 
+// resume schedules the connections that were waiting for admission and may now continue.
 func (s *server) resume() {
 	for id, ok := s.state.Resumed(); ok; id, ok = s.state.Resumed() {
 		s.schedule(s.conns[simnet.ConnID(id)])
@@ -254,6 +258,8 @@ func (s *server) serve(id simnet.ConnID) {
 	}
 }
 
+// send encodes a response, reading its file regions from the simulated disk, and reports whether it was
+// sent.
 func (s *server) send(c *serverConn, r *transport.Response) bool {
 	m := s.m
 	var f wire.Frame

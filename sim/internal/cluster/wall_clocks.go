@@ -51,11 +51,13 @@ func (c *WallClocks) Step(m *Machine, millis int64) {
 	}
 }
 
-// trust records that a node has no way to tell that its wall clock is wrong.
+// trust records that the node may believe its wall clock's current error, because it cannot detect it.
 func (c *WallClocks) trust(m *Machine) { c.ahead[m.Index] = max(c.ahead[m.Index], m.wallOffsetMillis) }
 
-// bounds implements cleanup.Clock.
+// bounds returns the earliest and the latest time that a correct node may take for the present when it
+// expires data. It implements cleanup.Clock.
 func (c *WallClocks) bounds() (earliest, latest record.Timestamp) {
+	// Once a clock has drifted beyond the supported bound, any time is possible.
 	if c.cluster.Check.Beyond {
 		return 0, math.MaxInt64 / 2
 	}

@@ -1,5 +1,7 @@
 package evaluation
 
+// This file adds harmless disturbances to a scenario. A warning about one of them is a false alarm.
+
 import "math/rand/v2"
 
 // episode describes benign events that resemble the start of a failure.
@@ -22,6 +24,8 @@ func (s *Scenario) episodes(rng *rand.Rand, e episode, apply func(m *minute, per
 	}
 }
 
+// drawSlowdowns adds temporary increases of disk and network latency: short strong ones and long mild
+// ones on single nodes, and some on all nodes at once.
 func (s *Scenario) drawSlowdowns(rng *rand.Rand) {
 	local := episode{every: Day, shortest: 1, longest: 30, least: 200, most: 1000}
 	lasting := episode{every: 14 * Day, shortest: Day, longest: 7 * Day, least: 120, most: 180}
@@ -45,6 +49,8 @@ func (s *Scenario) drawSlowdowns(rng *rand.Rand) {
 	}
 }
 
+// drawIncidents adds consumer pauses, temporary files, isolated read errors and crashes, and rolling
+// restarts.
 func (s *Scenario) drawIncidents(rng *rand.Rand) {
 	s.episodes(rng, episode{every: Day, shortest: 5, longest: 90}, func(m *minute, _ int64) { m.consumerPercent = 0 })
 	for n := range nodes {

@@ -44,7 +44,8 @@ func newClients(c *cluster.Cluster, s *Scenario) *clients {
 	}
 }
 
-// bytes converts one of the scenario's amounts.
+// bytes converts an amount of the scenario, in thousandths of a mean minute's writes, to bytes on one
+// node.
 func (*clients) bytes(amount int64) int64 { return amount * partitions * meanBatchBytes / 1000 }
 
 func (c *clients) createTopic() (created bool) {
@@ -74,6 +75,7 @@ func (c *clients) runMinute(m *minute) {
 	c.c.RunFor(step)
 }
 
+// records converts a load, in thousandths of the mean, to records per partition.
 func (c *clients) records(load int64) int64 { return (load*c.meanRecords + 500) / 1000 }
 
 func (c *clients) produce(index int32, records int64) {

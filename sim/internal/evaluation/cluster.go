@@ -72,6 +72,7 @@ func (r *clusterRun) usableBytes(n int) int64 {
 	return overheadBytes + r.clients.bytes(r.scenario.capacity[n])
 }
 
+// apply sets the disk latency, disk capacity and link latency of a minute, and injects its faults.
 func (r *clusterRun) apply(m *minute) {
 	for n, machine := range r.Machines {
 		machine.CommitDelay, machine.DiskWasFull = time.Duration(m.commitMicros[n])*time.Microsecond, true
@@ -92,6 +93,7 @@ func (r *clusterRun) apply(m *minute) {
 	r.rttMicros = m.rttMicros
 }
 
+// observe samples node n at the end of a minute. The result is zero if the node has no data yet.
 func (r *clusterRun) observe(n int) observation {
 	if !r.Machines[n].Serving() {
 		return observation{}

@@ -65,11 +65,13 @@ func newModelLog(s *Scenario) *modelLog {
 	return l
 }
 
-// bytes converts one of the scenario's amounts.
+// bytes converts an amount of the scenario, in thousandths of a mean minute's writes, to bytes.
 func (l *modelLog) bytes(amount int64) int64 { return amount * l.meanRecords / 1000 * modelRecordBytes }
 
 func wallMillis(minute int) int64 { return int64(minute+1) * minuteMillis }
 
+// advance applies one minute to the log: it appends the load, moves the group's offset and applies
+// retention.
 func (l *modelLog) advance(now int, m *minute) {
 	wall := wallMillis(now)
 	l.produced = m.load * l.meanRecords / 1000
@@ -108,7 +110,8 @@ type modelNode struct {
 	saved     []byte
 }
 
-// restartIfDue starts a process if there is none or it ends now. A crash loses the last minutes.
+// restartIfDue creates the node's predictor in the first minute and at each restart or crash. After a
+// clean restart it has its latest state, and after a crash the state of saveEvery minutes earlier.
 func (node *modelNode) restartIfDue(s *Scenario, now, n int) (err error) {
 	m := &s.minutes[now]
 	crashesSoon := now+saveEvery < len(s.minutes) && s.minutes[now+saveEvery].crash[n]
@@ -137,6 +140,8 @@ func (node *modelNode) restartIfDue(s *Scenario, now, n int) (err error) {
 	return err
 }
 
+// observe computes the telemetry of node n for a minute and feeds it to the node's predictor. Node 0 is
+// the leader.
 func (node *modelNode) observe(s *Scenario, now, n int, log *modelLog) observation {
 	m, sample := &s.minutes[now], node.in.Sample
 	sample.Uptime, sample.WallMillis = sample.Uptime+time.Minute, wallMillis(now)

@@ -45,7 +45,7 @@ type Scenario struct {
 
 // minute is the state of the environment for one minute.
 type minute struct {
-	load int64
+	load int64 // in thousandths of the mean
 	// consumerPercent is the share of the load that the group reads. At 100 it also catches up.
 	consumerPercent  int64
 	retentionRemoved bool
@@ -146,6 +146,8 @@ func (s *Scenario) drawLatency(rng *rand.Rand) {
 	}
 }
 
+// drawFault draws the victim, the onset and the growth of the scenario's fault, and applies it to every
+// minute from the onset on. ramp is the number of minutes until the fault has its full strength.
 func (s *Scenario) drawFault(rng *rand.Rand) {
 	length := int64(len(s.minutes))
 	s.victim, s.onset = rng.IntN(nodes), int(between(rng, length/3, length/2))

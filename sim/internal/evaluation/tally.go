@@ -17,8 +17,9 @@ type Tally struct {
 	Leads []int64
 }
 
-// add scores a trace. All correct warnings of a failure count as one, and each start of
-// another warning is a false alarm. A correct warning that is too late is only a miss.
+// add replays a trace's scores against a threshold and counts the outcome. A warning is correct if it is
+// on an affected node after the onset of the failure. The earliest correct warning predicts the failure
+// if it comes at least MinLead minutes before it. Each start of an incorrect warning is a false alarm.
 func (t *Tally) add(trace *Trace, method Method, kind predict.Kind, threshold predict.Threshold) {
 	f, lead := trace.failure, 0
 	failed := f != nil && f.kind == kind

@@ -83,6 +83,7 @@ func (t *Trace) recordSlowDisk(node int, o *observation) {
 // alone has caused.
 const unplannedOnset = 6 * 60
 
+// fail ends the run with a failure on a node, and determines which warnings count as correct.
 func (t *Trace) fail(kind predict.Kind, node int) {
 	s := t.scenario
 	t.failure = &failure{kind: kind, onset: t.minutes - unplannedOnset}
@@ -112,6 +113,7 @@ const (
 	burstMinutes   = 5
 )
 
+// measure returns the raw metric for each kind of failure on a node in one minute.
 func (b *baselineMeter) measure(now int, m *minute, node int, o *observation) predict.Scores {
 	scores := predict.Scores{
 		predict.DiskFull: predict.NoScore, predict.SlowDisk: predict.NoScore, predict.RetentionLoss: o.lag,

@@ -37,6 +37,8 @@ var (
 	}
 )
 
+// candidate returns the i-th threshold of the grid, which has every combination of a level and a hold.
+// The hold is the number of minutes for which the level must be passed before a warning fires.
 func candidate(method Method, kind predict.Kind, i int) predict.Threshold {
 	return predict.Threshold{
 		Level: levels[method][kind][i/len(holds)], Hold: holds[i%len(holds)],

@@ -24,7 +24,8 @@ func injectAtCall(f *occurrence) {
 	}
 }
 
-// addCalls adds the calls so far to Calls, or subtracts them.
+// addCalls adds sign times the disks' and the network's call counters to Calls. It is called with -1
+// when the load starts and with +1 when it ends, which leaves the calls made under load.
 func (in *Injector) addCalls(sign int64) {
 	for i, m := range in.c.Machines {
 		calls, stats := &in.Calls[i], m.Disk.Stats()

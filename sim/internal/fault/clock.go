@@ -1,5 +1,8 @@
 package fault
 
+// This file has the faults of wall clocks and monotonic clocks. Setting Check.Beyond tells the checkers
+// that a clock has left the drift bound on which leases rely.
+
 import (
 	"time"
 

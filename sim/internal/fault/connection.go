@@ -1,5 +1,7 @@
 package fault
 
+// This file has the faults that reset or refuse TCP connections of the target node.
+
 import (
 	"time"
 

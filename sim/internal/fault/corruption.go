@@ -1,5 +1,7 @@
 package fault
 
+// This file has the faults that destroy durable data on the target's disk.
+
 import (
 	"path"
 	"slices"
@@ -23,7 +25,8 @@ func corrupt(f *occurrence) {
 		return
 	}
 	pos := rng.Int64N(file.Synced)
-	// In a journal's last group, corruption looks like a torn write. Only other nodes can undo that.
+	// Corruption in the last synced group of a journal looks like a torn write, so the node silently
+	// drops the group. Inject it only if other nodes can restore the data.
 	lastGroup := strings.HasSuffix(file.Name, ".journal") && !disk.Followed(file.Name, pos)
 	if lastGroup && !(f.c.HealsFiles() && f.tolerated()) {
 		return
@@ -55,6 +58,7 @@ func corrupt(f *occurrence) {
 	f.c.Kernel.Trace.Say("fault", kind.String()+" in "+file.Name)
 }
 
+// wipe replaces the target's disks with empty ones, unless it holds the last copy of a partition.
 func wipe(f *occurrence) {
 	if !f.m.HoldsLastCopy() {
 		f.count()

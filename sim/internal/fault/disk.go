@@ -1,5 +1,8 @@
 package fault
 
+// This file has the faults that make a disk fail, fill up or slow down. The functions named fail... arm
+// an error for one of the next few calls of that kind.
+
 import (
 	"time"
 

@@ -2,7 +2,8 @@ package fault
 
 import "github.com/pawlbroker/pawl/sim/swarm"
 
-// enumerated implements the faults of swarm's enumeration. New faults call register instead.
+// enumerated maps each fault constant of package swarm, such as swarm.Kill, to its implementation. The
+// list is closed: a new fault is added by name, with register.
 var enumerated = [swarm.FaultKinds]kind{
 	swarm.Kill:      {inject: kill, counter: "kill"},
 	swarm.KillAgain: {inject: killWhileStarting, counter: "kill soon after a kill"},

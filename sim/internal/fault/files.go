@@ -18,7 +18,8 @@ import (
 // The faults of this file change the files of a node while it is down. Nothing tells the
 // node, and no operator helps it.
 
-// maxStagger is the longest downtime of a node after a stop of all. It outlasts a session.
+// maxStagger is the longest time that a node stays down after all nodes were stopped. It is meant to
+// outlast a broker session, so that the others recover without that node.
 const maxStagger = 6 * time.Second
 
 // tolerated reports whether the cluster promises to survive damage to the target's files.
@@ -53,7 +54,7 @@ func rollBack(f *occurrence) {
 	})
 }
 
-// damageFile cuts, empties, removes or changes one file.
+// damageFile truncates, empties, removes or corrupts one file, or removes its directory.
 func damageFile(f *occurrence) {
 	if !f.tolerated() {
 		return

@@ -44,7 +44,8 @@ var gradualKinds = [...]struct {
 	5: {"gradual: crashes rise", (*gradual).crash},
 }
 
-// gradual degrades one machine from a fifth of the load to its end. Healing suspends it.
+// gradual is a fault that worsens steadily on one machine. It begins after a fifth of the load phase and
+// reaches full severity at its end. It pauses while faults are healed.
 type gradual struct {
 	c         *cluster.Cluster
 	m         *cluster.Machine
@@ -61,6 +62,7 @@ func startGradual(c *cluster.Cluster, victim *cluster.Machine) {
 	}
 }
 
+// step applies the fault at its current severity, from 0 to 1000, and schedules the next step.
 func (g *gradual) step() {
 	c := g.c
 	if c.FaultsEnded {

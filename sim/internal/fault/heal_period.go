@@ -22,11 +22,14 @@ type healPeriod struct {
 	outageDue bool
 }
 
+// healForAWhile implements swarm.Respite: it starts a heal period.
 func healForAWhile(f *occurrence) {
 	f.count()
 	f.healing.begin(f, false)
 }
 
+// healBeforeOutage implements swarm.Absence: it starts a heal period, after which only the target is
+// taken down.
 func healBeforeOutage(f *occurrence) { f.healing.begin(f, true) }
 
 func (h *healPeriod) begin(f *occurrence, outage bool) {
@@ -54,6 +57,7 @@ func (h *healPeriod) Happen(kernel.What, uint64) {
 	}
 }
 
+// end resumes fault injection, and reschedules the kinds that fell due during the period.
 func (h *healPeriod) end() {
 	h.fault.c.FaultsActive = true
 	for _, kind := range h.skipped {
@@ -62,8 +66,8 @@ func (h *healPeriod) end() {
 	h.skipped = nil
 }
 
-// OutageDue reports whether a heal period is waiting for RunOutage. The scenario blocks,
-// so an event cannot run it.
+// OutageDue reports whether a heal period has ended and the caller must now call RunOutage. The outage
+// scenario advances the simulation itself, so it cannot be run from within an event.
 func (in *Injector) OutageDue() bool { return in.healing.outageDue }
 
 // RunOutage runs the scenario in which one node is down, and then resumes the faults.

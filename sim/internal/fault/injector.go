@@ -153,6 +153,7 @@ func (in *Injector) injectNext(p plan.Fault) {
 	in.inject(p)
 }
 
+// inject injects one fault, and records it in Injected, the trace and the timeline (Camera).
 func (in *Injector) inject(p plan.Fault) {
 	c, kind := in.c, kindOf(p.Kind)
 	f := &occurrence{Injector: in, index: len(in.Injected), counter: kind.counter, rng: in.stream(p.Kind, p.N)}

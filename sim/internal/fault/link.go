@@ -1,5 +1,8 @@
 package fault
 
+// This file has the faults that block or degrade network links. The on...Link functions choose a link
+// and a duration, and a linkFault says what happens to the link.
+
 import (
 	"fmt"
 	"strings"
@@ -93,6 +96,7 @@ func dropLargePackets(f *occurrence, l link, d time.Duration) {
 	degrade(f, d, "dropping large packets", []link{l}, f.c.Net.Swallow, f.c.Net.Spit)
 }
 
+// flap blocks and unblocks both directions of a link at random intervals.
 func flap(f *occurrence, l link, d time.Duration) {
 	until, blocked := f.until(d), false
 	showLinks(f.c, "flapping", []link{l, l.reverse()})
@@ -120,6 +124,8 @@ func block(f *occurrence, d time.Duration, links ...link) {
 	degrade(f, d, "blocked", links, f.c.Net.Mute, f.c.Net.Unmute)
 }
 
+// degrade calls apply for each link now, and undo when the fault ends. state describes it in the
+// timeline.
 func degrade(f *occurrence, d time.Duration, state string, links []link, apply, undo func(from, to simnet.Host)) {
 	for _, l := range links {
 		apply(l.from, l.to)

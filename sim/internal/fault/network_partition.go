@@ -88,7 +88,8 @@ func split(f *occurrence) {
 	block(f, d, links...)
 }
 
-// bridge leaves only the links of a star or of a ring.
+// bridge partitions the nodes partially: either all can reach only one hub node, or each can reach only
+// its two neighbours in a ring.
 func bridge(f *occurrence) {
 	d, n := peerFaultDuration(f), len(f.c.Machines)
 	if n < 3 {

@@ -18,7 +18,7 @@ type occurrence struct {
 	m       *cluster.Machine // the target
 	rng     *rand.Rand       // the only source of the fault's random choices
 	index   int              // in Injected
-	counter string
+	counter string           // the name under which count counts the fault
 }
 
 // planned returns the fault's entry in the plan.
@@ -32,7 +32,8 @@ func (f *occurrence) dir() job.Dir {
 	return job.Dir(f.c.Kernel.Stream("fault disk", uint64(f.planned().Kind), f.planned().N).IntN(f.m.DiskCount()))
 }
 
-// disk returns that disk. It is another value after each end of a process.
+// disk returns the disk that the fault hits. Do not keep the result: a machine replaces its Disk values
+// whenever a process ends.
 func (f *occurrence) disk() *simdisk.Disk { return f.m.DiskAt(f.dir()) }
 
 // count records that the fault has had its effect. The disk, the network and the machine

@@ -1,5 +1,7 @@
 package fault
 
+// This file has the faults that affect one disk of a node with several.
+
 import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/faultspec"
@@ -24,6 +26,7 @@ func loseAccessToDisk(f *occurrence) {
 		return
 	}
 	f.count()
+	// Disk 0 holds the metadata log, without which the node cannot start.
 	f.m.SetPresence(max(f.dir(), 1), []cluster.Presence{cluster.Unusable, cluster.Unidentified}[f.rng.IntN(2)])
 	f.m.Kill()
 }

@@ -25,7 +25,7 @@ type pacer struct {
 	in      *Injector
 	rng     *rand.Rand
 	due     []swarm.Fault // waiting for a burst
-	left    int64         // faults in the current burst; aimed faults make it negative
+	left    int64         // faults left in the current burst; those of the aimer can make it negative
 	appends int64         // acknowledged before the latest fault
 	endsAt  clock.Instant // of the faults so far
 }
@@ -38,7 +38,8 @@ func (p *pacer) start(in *Injector) {
 	}
 }
 
-// hold takes a fault that is due, and reports false if it need not wait.
+// hold queues a fault that is due until the next burst. It returns false, without queueing it, if the
+// fault is not paced and should be injected now.
 func (p *pacer) hold(kind swarm.Fault) bool {
 	if !p.enabled() || kindOf(kind).unpaced {
 		return false
@@ -47,6 +48,8 @@ func (p *pacer) hold(kind swarm.Fault) bool {
 	return true
 }
 
+// tick starts a new burst once the clients have made progress or recoveryTime has passed, and injects
+// one queued fault if a burst is in progress.
 func (p *pacer) tick() {
 	c := p.in.c
 	if c.FaultsEnded {

@@ -1,5 +1,7 @@
 package fault
 
+// This file has the faults that kill, restart or pause processes, or cut a machine's power.
+
 import (
 	"time"
 
@@ -65,7 +67,8 @@ func restartRolling(f *occurrence) {
 	}
 }
 
-// restartNext does not wait for the previous node to be back.
+// restartNext shuts down the next node of a rolling restart, without waiting for the previous one to be
+// back.
 func restartNext(in *Injector) {
 	r := &in.rolling
 	if r.active = r.active && r.next < len(in.c.Machines); !r.active {
@@ -81,7 +84,8 @@ func running(m *cluster.Machine) bool { return m.Node != nil && !m.Paused() }
 
 func pause(f *occurrence) { pauseFor(f, kernel.Skewed(f.rng, time.Millisecond, 3*time.Second)) }
 
-// pauseLong outlasts the longest session timeout, or the usual one if faults are capped.
+// pauseLong pauses a process for longer than any session timeout. In a run that caps the duration of
+// faults, it outlasts only the shorter timeouts.
 func pauseLong(f *occurrence) {
 	if p := f.planned(); p.For == 0 && f.c.Config.Search.MaxFaultMillis > 0 {
 		p.For = kernel.Between(f.rng, 1500*time.Millisecond, 3500*time.Millisecond)

@@ -26,6 +26,7 @@ type kind struct {
 	unpaced bool
 }
 
+// scope is a set of nodes, relative to a fault's target.
 type scope uint8
 
 const (
@@ -34,6 +35,7 @@ const (
 	noNode
 )
 
+// named holds the faults that were added by register.
 var named = map[swarm.Fault]kind{}
 
 // register adds a fault to the command line, to plans and to the swarm. It must be called

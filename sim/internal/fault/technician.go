@@ -12,14 +12,15 @@ import (
 
 const repairInterval = time.Second
 
-// technician makes the repairs that need an operator, whenever faults are off. It replaces
-// a corrupted disk once other nodes have its data and the cluster has healed what it must, and restarts a node whose log went
-// offline after a read error and cannot be copied again.
+// technician simulates the operator who makes manual repairs while faults are off. It replaces a
+// corrupted disk once other nodes have its data. It also restarts a node whose log went offline after a
+// read error and cannot be copied from another replica.
 type technician struct {
 	c       *cluster.Cluster
 	clients Clients
 	started bool
-	// verified says that the cluster has had to heal by itself, and has been checked.
+	// verified is set once the run has checked that the cluster repairs corruption by itself. Until
+	// then, disks are not replaced in a cluster that is able to do so.
 	verified bool
 }
 

@@ -69,6 +69,7 @@ type transition struct {
 	node metadata.NodeID
 }
 
+// transitions lists the leader, replica and ISR changes between two metadata images.
 func transitions(before, after metadata.Image) (all []transition) {
 	for t := range after.Topics() {
 		for p := range after.Partitions(t.ID) {
@@ -86,6 +87,7 @@ func transitions(before, after metadata.Image) (all []transition) {
 	return all
 }
 
+// aim schedules, with the probability Search.AimPercent, a fault for the node of a transition.
 func (a *aimer) aim(t transition) {
 	c, pacer := a.in.c, &a.in.pacer
 	if a.pending || !c.FaultsActive || pacer.enabled() && pacer.left <= -maxAimed || !kernel.Percent(a.rng, int(c.Config.Search.AimPercent)) {

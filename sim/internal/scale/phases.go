@@ -21,6 +21,7 @@ const (
 	pollEvery = 250 * time.Millisecond
 )
 
+// phases lists the steps of the scenario in order. Each is measured separately.
 var phases = []struct {
 	name string
 	run  func(*scenario) error

@@ -13,6 +13,7 @@ import (
 // without an alert for each consequence, and resolve it when the node is back.
 func notifierOutage(e *env) {
 	const check = "a node's outage is one alert"
+	// Run in a quarter of the runs whose cluster is healthy and keeps its quorum without one node.
 	if e.Ended() || e.Failed() || e.LivenessWaived() || e.LastCopyCorrupt() || !e.AllServing() || len(e.Machines[0].Voters()) < 3 ||
 		e.Check.Newest().FeatureLevel() < metadata.LevelOperations || !kernel.Percent(e.Kernel.Stream("notifier outage"), 25) {
 		return

@@ -4,8 +4,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// changeAddresses restarts all nodes at new peer addresses, like a copy of the cluster. The
-// network reports a node that dials a former address, where the original could be running.
+// changeAddresses restarts all nodes at new peer addresses, as when a copy of a cluster is started
+// elsewhere. The nodes must form a quorum without dialing an old address, where the original cluster
+// could still be running.
 func changeAddresses(e *env) {
 	rng := e.Kernel.Stream("change addresses")
 	if len(e.Machines) == 1 || rng.IntN(8) != 0 || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() || !e.AllServing() {

@@ -11,9 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// failedDisk moves a replica to a data disk, and then moves another there after the disk has
-// stopped taking writes. The node must keep running, and only the replicas on that disk may go
-// offline or leave their ISRs.
+// failedDisk checks that a node survives the failure of one data disk. It moves a replica to the node's
+// last disk, makes that disk read-only, and requests a second move to it so that a write fails. The node
+// must keep running, and only the replicas on that disk may go offline or leave their ISRs.
 func failedDisk(e *env) {
 	rng := e.Kernel.Stream("failed disk")
 	m := e.Machines[rng.IntN(len(e.Machines))]

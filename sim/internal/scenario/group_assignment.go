@@ -1,5 +1,8 @@
 package scenario
 
+// This file checks the partition assignment of the simulated consumer group. Partitions of all topics
+// are identified by one number each, which the group's Catalogue assigns.
+
 import (
 	"cmp"
 	"fmt"
@@ -161,8 +164,9 @@ func (g group) assignmentsExcept(excluded []*member.Member) (assignments [][]int
 	return assignments
 }
 
-// checkSticky checks that what members own while another is present, they also own while
-// it is absent.
+// checkSticky checks that a member's joining or leaving moves no partition between the other members.
+// present and absent are their assignments with and without that member; each of the former must be a
+// subset of the latter.
 func (g group) checkSticky(present, absent [][]int32) bool {
 	for i := range present {
 		if slices.ContainsFunc(present[i], func(p int32) bool { return !slices.Contains(absent[i], p) }) {

@@ -161,7 +161,8 @@ func (g group) restartCoordinator() bool {
 	return g.Stuck == ""
 }
 
-// unaffectedBy checks that the assignment is the same after an action, if that reports true.
+// unaffectedBy runs action and checks that the assignment is the same afterwards. If action returns
+// false, it did not apply, and the check is skipped.
 func (g group) unaffectedBy(name string, action func() bool) bool {
 	before := g.snapshot()
 	if !action() {

@@ -17,8 +17,9 @@ import (
 // adminLimit bounds the time until the admin APIs reflect the state of a group.
 const adminLimit = cluster.SettleTime
 
-// remove checks what the admin APIs report of a stable group, and has its members leave.
-// Its offsets must stay until they expire or the group is deleted.
+// remove scripts the end of a stable group. It checks what the admin APIs report, and has all members
+// leave. The offsets must then stay until the group is deleted or, in runs with frequent expiry checks,
+// until they expire.
 func (g group) remove() {
 	g.stopCommits()
 	if !g.awaitStable(cluster.HealLimit) { // commits in flight complete meanwhile

@@ -1,5 +1,8 @@
 package scenario
 
+// This file checks latency and failover time under one lasting condition, such as slow links or a hung
+// disk. A latencyProbe is the client that measures them.
+
 import (
 	"slices"
 	"time"
@@ -19,8 +22,9 @@ const (
 	electionTimeout   = 2 * time.Second // the longest that a voter draws
 )
 
-// conditions is indexed by swarm.Search.Condition, less one. A function returns without
-// opening the probe if the cluster is not meant to tolerate its condition.
+// conditions is indexed by swarm.Search.Condition minus one. If the cluster is not meant to tolerate a
+// condition, its function returns without calling latencyProbe.open, and sparse traffic is checked
+// instead.
 var conditions = []struct {
 	name string
 	run  func(*latencyProbe)

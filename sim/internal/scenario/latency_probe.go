@@ -18,7 +18,7 @@ import (
 // wake-up. It bounds the time of each operation, retries included.
 type latencyProbe struct {
 	*env
-	client    *liveness.Customer
+	client    *liveness.Customer // sends the requests and checks the responses; nil before open
 	rng       *rand.Rand
 	condition string
 	// healthy lists the nodes that must not be fenced. The first serves metadata.
@@ -73,7 +73,8 @@ func (p *latencyProbe) limit() time.Duration {
 	return limit
 }
 
-// wait replaces the client's own limit, and lets the cluster go idle first.
+// wait is the client's Wait function. It lets the cluster idle for a random time, and then waits for
+// done up to the latency bound, ignoring the limit that the client passes.
 func (p *latencyProbe) wait(_ time.Duration, done func() bool) bool {
 	p.watch(kernel.Skewed(p.rng, 0, 600*time.Millisecond), p.Ended)
 	return p.watch(p.limit(), done)

@@ -81,7 +81,8 @@ func lostMajority(e *env) {
 	checkCountersSkipped(e, before)
 }
 
-// pollRecovery is Poll, which does not wait once data may be lost.
+// pollRecovery runs until pending returns "" or HealLimit has passed, and returns what is still pending.
+// It replaces Cluster.Poll, which gives up at once when data may be lost.
 func pollRecovery(e *env, pending func() string) (what string) {
 	e.RunUntil(cluster.HealLimit, e.Sampled(func() bool {
 		what = pending()
@@ -98,8 +99,9 @@ func highWatermarks(m *cluster.Machine) map[storage.LogID]record.Offset {
 	return offsets
 }
 
-// missMetadata takes a node down while the others elect leaders and issue a broker epoch. If they
-// commit records too, it brings the node back and returns false.
+// missMetadata makes a node's metadata stale: it keeps the node down while the others elect leaders and
+// issue a new broker epoch. If they also append records that the node lacks, it restarts the node and
+// returns false.
 func missMetadata(e *env, m *cluster.Machine) bool {
 	held := highWatermarks(m)
 	restore := takeDown(e, m, killed)
@@ -122,7 +124,8 @@ func missMetadata(e *env, m *cluster.Machine) bool {
 	return true
 }
 
-// awaitDiagnosis starts the empty nodes. They and the survivor must name the cause.
+// awaitDiagnosis starts the nodes whose disks were replaced. They and the survivor must report the lost
+// quorum as a health problem, and advise `pawl recover quorum`.
 func awaitDiagnosis(e *env, survivor *cluster.Machine, lost []metadata.NodeID) {
 	for _, node := range lost {
 		e.Machine(node).Release()
@@ -160,8 +163,8 @@ func replicatedUpTo(e *env, id storage.LogID, offset record.Offset) bool {
 		!slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return highWatermarks(e.Machine(n))[id] < offset })
 }
 
-// checkCountersSkipped checks that the new quorum repeats no number of the lost one. The model
-// checks the epochs of partitions.
+// checkCountersSkipped checks that the recovered quorum reuses no broker epoch or producer id that the
+// lost one may have issued. The model checks the epochs of partitions.
 func checkCountersSkipped(e *env, before metadata.Image) {
 	if e.Failed() {
 		return

@@ -1,5 +1,7 @@
 package scenario
 
+// This file has the scenarios in which one node, or a majority of the voters, stays down.
+
 import (
 	"math/rand/v2"
 	"slices"
@@ -81,6 +83,7 @@ func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
 	other.Nodes = probe.Nodes
 	other.Topic.Replication = min(other.Topic.Replication, int16(len(probe.Nodes)))
 	other.Open()
+	// Start a reassignment to the node that is down, which cannot complete, and cancel it.
 	other.MoveInVain(m.NodeID())
 	other.Close()
 
@@ -165,6 +168,7 @@ func majorityDown(e *env, rng *rand.Rand) {
 		restores, up = append(restores, takeDown(e, e.Machine(node), how)), without(up, node)
 	}
 	probe.Cluster = (*client.Cluster)(e.ConnectProbe(cluster.HealLimit)) // the client must not time out first
+	// Every request to a node without a quorum must get a response in time, even if it is an error.
 	probe.Alone(up[rng.IntN(len(up))])
 	for _, restore := range restores {
 		restore()

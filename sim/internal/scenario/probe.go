@@ -45,19 +45,19 @@ func probeAvailability(e *env) {
 func exerciseAPIs(e *env, rng *rand.Rand) {
 	probe := e.newProbe()
 	probe.Open()
-	probe.Deeds()
+	probe.Deeds() // add a partition, write, and call a random half of the APIs
 	resetPeerConnections(e, probe)
 	fillFollowerDisk(e, probe)
 	probe.Close()
-	e.newProbe().Touch()
+	e.newProbe().Touch() // auto-create a topic
 	switch other := e.newProbe(); rng.IntN(4) {
 	case 0:
 		e.AwaitConvergence() // placement skips fenced brokers
-		other.Spread()
+		other.Spread()       // one topic's leaders must be balanced
 	case 1:
-		other.Scatter()
+		other.Scatter() // small topics must not all land on one broker
 	case 2:
-		other.Revote()
+		other.Revote() // remove a voter and add it again
 	}
 	if e.AwaitConvergence(); !e.LivenessWaived() {
 		probe.ElectAll(actualState(e))
@@ -73,7 +73,7 @@ func resetPeerConnections(e *env, probe *liveness.Customer) {
 		}
 	}
 	probe.Write()
-	probe.SeePlaced()
+	probe.SeePlaced() // all replicas must be in sync
 }
 
 // fillFollowerDisk checks that a follower resumes after a briefly full disk, without

@@ -4,8 +4,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 )
 
-// tryIntrusiveSettings changes some of the settings that the load could not tolerate, and
-// checks their effect on a partition that is in use. Other topics must still be empty.
+// tryIntrusiveSettings checks dynamic settings that reject, change or endanger records, and so cannot be
+// changed under load. It applies a few of them, each to a new probe topic, and checks the effect on
+// produce requests. It must run before the load, while the other topics are empty.
 func tryIntrusiveSettings(e *env) {
 	const perRun = 3
 	if e.Config.Search.ReconfigureMillis == 0 || e.Failed() {

@@ -34,6 +34,7 @@ func scatteredCorruption(e *env) {
 		return
 	}
 	e.Count("scattered corruption")
+	// While Rotten is set, the model allows bytes to become corrupt after a node has verified them.
 	defer func(rotten bool) { e.Check.Rotten = rotten }(e.Check.Rotten)
 	e.Check.Rotten = true
 	for i, k := range rng.Perm(len(originals))[:len(state.Replicas)] {

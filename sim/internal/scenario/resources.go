@@ -25,7 +25,8 @@ func reclaimSpace(e *env) {
 		}
 		return true
 	})
-	// The output of a slow compaction is no segment yet either, but it keeps changing.
+	// The output of a compaction in progress also looks obsolete, but it keeps changing. So fail only if
+	// the same file is reported twice in a row, or at the time limit.
 	period, previous := cluster.SettleTime+cluster.Millis(e.Config.FreeMillis), ""
 	for waited := period; !e.RunUntil(period, clean) && !e.LivenessWaived(); waited += period {
 		if obsolete == previous || waited >= cluster.HealLimit {
@@ -36,8 +37,9 @@ func reclaimSpace(e *env) {
 	}
 }
 
-// findLeaks repeatedly creates, uses and deletes a topic and a group. No collection of a
-// node may grow in every round after the first ones, which fill pools and caches.
+// findLeaks repeatedly creates, uses and deletes a topic and a group, and measures the maps and slices
+// of each node. One that grows in every round after the warm-up, which fills pools and caches, is a
+// leak.
 func findLeaks(e *env) {
 	const warmUp, measured = 3, 5
 	// Some memory is held until the checkpoint that deletes the files.
@@ -51,7 +53,7 @@ func findLeaks(e *env) {
 		probe := e.newProbe()
 		probe.Open()
 		probe.Write()
-		probe.Share()
+		probe.Share() // commit offsets for a group, and delete the group
 		probe.Close()
 		e.RunFor(cluster.SettleTime) // request timeouts expire
 		if e.LivenessWaived() {

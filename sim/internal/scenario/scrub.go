@@ -11,7 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// scrubLimit bounds two scrub passes of a simulated node.
+// scrubLimit is the time that a node gets for two complete scrub passes.
 const scrubLimit = 10 * time.Minute
 
 // silentCorruption flips a bit in a verified batch that no client reads any more. The
@@ -44,6 +44,7 @@ func silentCorruption(e *env) {
 		return
 	}
 	e.Count("silent corruption")
+	// While Rotten is set, the model allows bytes to become corrupt after a node has verified them.
 	defer func(rotten bool) { e.Check.Rotten = rotten }(e.Check.Rotten)
 	e.Check.Rotten = true
 

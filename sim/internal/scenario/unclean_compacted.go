@@ -9,9 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// uncleanCompactedFailover elects a replica that lacks records which the old leader has
-// compacted. When that one returns, it must truncate below its clean offset, and the model
-// checks the result. The scenario needs the load.
+// uncleanCompactedFailover forces the unclean election of a replica that lacks records which the old
+// leader has already compacted. When the old leader returns, it must truncate into the compacted part of
+// its log, and the model checks the result. The clients must still be producing.
 func uncleanCompactedFailover(e *env) {
 	const compactionLimit = 3 * time.Second
 	topic, ok := e.Check.Newest().Topic(workload.UncleanCompactedTopic)

@@ -9,8 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 )
 
-// uncleanFailover lets one replica of the lossy topic fall behind and then takes all the
-// others down. The partition must become writable without them. It needs the load.
+// uncleanFailover lets one replica of the topic that allows unclean elections fall behind, and then
+// takes all the other replicas down. The partition must become writable without them. The clients must
+// still be producing.
 func uncleanFailover(e *env) {
 	const index = 0
 	if !e.LossyTopics[workload.LossyTopic] || e.Ended() || e.DataLost() || e.HasOperators() {
@@ -70,8 +71,8 @@ func awaitWrites(e *env, index int32, when string, down ...metadata.NodeID) bool
 	return written
 }
 
-// awaitQuorumRecovery waits until a restarted node no longer needs the other voters. That
-// precedes its first fetch.
+// awaitQuorumRecovery waits until a restarted node has rejoined the metadata quorum, so that other
+// voters can be taken down. That happens before its first replica fetch, so its logs still lag.
 func awaitQuorumRecovery(e *env, m *cluster.Machine) {
 	e.RunUntil(cluster.HealLimit, func() bool {
 		return m.Node != nil && m.Node.Quorum() != nil && m.Node.Quorum().Leader().Node != quorum.NoNode && !m.Node.Quorum().Recovering()

@@ -16,6 +16,8 @@ func accessControl(s *Set) hooks {
 	}
 	access.Attach(s.Cluster)
 	admin := &tenant.Admin{Tenants: int(cfg.Tenants), Quotas: cfg.Quotas == 1, SharedResources: cfg.AllowIfNoACL == 0, Passwords: tenant.Passwords{}}
+	// The clients of other workloads are anonymous. They keep their access as super users, or because
+	// resources without ACLs are open to all.
 	others := metadata.Config{Name: "super.users", Value: wire.Anonymous.String()}
 	if cfg.AllowIfNoACL == 1 {
 		others = metadata.Config{Name: "allow.everyone.if.no.acl.found", Value: "true"}

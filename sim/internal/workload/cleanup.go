@@ -26,6 +26,8 @@ type cleanupWorkload struct {
 	load keyed.Workload
 }
 
+// logCleanup is the workload for retention and compaction. It also supplies the brokers' cleaner
+// settings.
 func logCleanup(s *Set) hooks {
 	c, cfg := &cleanupWorkload{s: s}, s.Config.Cleanup
 	c.load = c.newLoad()
@@ -114,12 +116,15 @@ func (c *cleanupWorkload) start() {
 	}
 }
 
+// found checks the result of a client's timestamp lookup against the model. It skips the check after
+// disk corruption (Rotten) or excessive clock drift (Beyond).
 func (c *cleanupWorkload) found(p history.Partition, target record.Timestamp, known record.Offset, f cleanup.Found) {
 	if checker := c.s.Check; !checker.Rotten && !checker.Beyond {
 		c.report(p, checker.Model(p).VerifyLookup(target, known, f))
 	}
 }
 
+// skipped checks that the offsets [from, to), which a consumer was not served, may have been removed.
 func (c *cleanupWorkload) skipped(p history.Partition, from, to record.Offset) {
 	c.report(p, c.s.Check.Model(p).VerifySkipped(from, to))
 }

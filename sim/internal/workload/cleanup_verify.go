@@ -24,8 +24,9 @@ func (c *cleanupWorkload) finish() {
 	if s.LivenessWaived() || s.Config.Cleanup.CheckMillis == 0 || s.Check.Newest().FeatureLevel() < metadata.LevelCleanup {
 		return
 	}
-	if !s.Clocks.Reliable() { // a delete horizon may be hours away
-		c.pending() // still audits every replica
+	// After a clock fault a tombstone may not expire for hours, so do not wait for cleanup.
+	if !s.Clocks.Reliable() {
+		c.pending() // called for its audit of every replica
 		return
 	}
 	c.await()

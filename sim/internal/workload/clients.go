@@ -1,5 +1,8 @@
 package workload
 
+// This file creates the clients' connections and merges the operations that they record into one
+// history.
+
 import (
 	"cmp"
 	"fmt"
@@ -38,6 +41,8 @@ type backgroundClient interface {
 // client and group member, and that of the probes. Link faults affect the shared ones.
 func (s *Set) ClientHosts() int { return s.probeHost() + 1 }
 
+// probeHost returns the index of the last client host. The hosts before it are the shared ones
+// (Config.Sessions), those of the voter-churn clients (Config.Hasty) and those of the group members.
 func (s *Set) probeHost() int { return int(s.Config.Sessions + s.Config.Hasty + s.Config.Members) }
 
 // timeout is how long ordinary clients wait for a response.

@@ -49,7 +49,9 @@ func consumerGroup(s *Set) hooks {
 func (s *Set) groupSettings() []metadata.Config {
 	run, session := &s.Config, s.Config.MemberSessionMillis
 	if s.overridesGroups() {
-		session /= 3 // members would be expelled early
+		// Make the broker default too short, so that members are expelled if the group config is
+		// ignored.
+		session /= 3
 	}
 	return []metadata.Config{
 		cluster.Setting("group.min.session.timeout.ms", 1),
@@ -120,6 +122,8 @@ func (g *Group) start() {
 			cfg.Instance = fmt.Sprintf("static-%d", i)
 		}
 		host := int(run.Sessions+run.Hasty) + i
+		// JoinGroup and SyncGroup can block for a whole rebalance, so there is a second set of
+		// connections with a longer timeout.
 		fast := s.connect(host, memberConnections+2*i, cfg.Session)
 		slow := s.connect(host, memberConnections+2*i+1, cfg.Rebalance+2*time.Second)
 		g.Members = append(g.Members, member.New(s.Kernel, fast, slow, s.schedule.Of(name), i, cfg, g.ownership))

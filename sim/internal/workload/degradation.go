@@ -12,7 +12,8 @@ import (
 
 var demotionSwitch = settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTypeBroker, "pawl.demotion.enable"}}
 
-// degradation is an operator who enables demotion for the time of the load. The later
+// degradation is the workload that enables leader demotion, which moves leadership away from a degraded
+// node. After the load it checks that demotion has completed, and disables it, because the later
 // scenarios expect preferred leaders.
 func degradation(s *Set) hooks {
 	interval := s.Config.Degradation.DemotionMillis

@@ -19,6 +19,7 @@ type discoverer struct {
 	s *Set
 }
 
+// discovery is the workload in which non-voters find the quorum through bootstrap servers.
 func discovery(s *Set) hooks {
 	if s.Config.Scaling.Discovery > 0 && len(s.Machines) > 1 {
 		s.Observers = append(s.Observers, &discoverer{s: s})
@@ -40,7 +41,8 @@ type prober struct {
 	servers []wire.Peer
 }
 
-// Happen implements kernel.Handler.
+// Happen simulates a successful probe of each running bootstrap server, by giving the node an empty
+// quorum message with that server's address. It repeats until the node serves or its process ends.
 func (p *prober) Happen(_ kernel.What, generation uint64) {
 	if p.m.Generation != generation || p.m.Node == nil || p.m.Serving() {
 		return

@@ -31,7 +31,8 @@ func diskMoves(s *Set) hooks {
 	return h
 }
 
-// AwaitMoves waits until no replica is moving between disks. Each minute must complete some.
+// AwaitMoves waits until no replica is moving between disks. The run is stuck if the number of moves
+// does not fall within HealLimit.
 func (s *Set) AwaitMoves() {
 	pending := func() (moves int) {
 		for _, m := range s.Machines {

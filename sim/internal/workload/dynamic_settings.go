@@ -1,5 +1,7 @@
 package workload
 
+// This file lists the dynamic settings that the simulator changes, and the values that it uses.
+
 import (
 	"fmt"
 	"math"
@@ -35,6 +37,7 @@ type liveSetting struct {
 	values []string
 }
 
+// live returns a liveSetting from its broker name, its topic name ("" if it has none) and its values.
 func live(broker, topic string, values ...any) liveSetting {
 	s := liveSetting{settingNames: settingNames{broker, topic}}
 	for _, v := range values {
@@ -48,8 +51,9 @@ const (
 	dedupeBuffer = "log.cleaner.dedupe.buffer.size"
 )
 
-// liveSettings begins with min.insync.replicas. Short retention is left to the keyed topics,
-// and throttles and cordons to the rebalancer.
+// liveSettings returns the settings that are changed under load. min.insync.replicas must stay first,
+// because the reconfigurer favours the first. Other workloads cover short retention, throttles and
+// cordons.
 func liveSettings(run *swarm.Config) []liveSetting {
 	const huge = int64(1) << 50
 	return []liveSetting{

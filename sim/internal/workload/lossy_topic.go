@@ -36,6 +36,8 @@ func lossyTopic(s *Set) hooks {
 		if mode != unsynced {
 			s.Check.SingleCopy(p)
 		}
+		// Tell the model which loss to allow: from unclean elections (Lax) or of unsynced appends
+		// (Loose).
 		switch mode {
 		case uncleanByConfig:
 			s.Check.Lax(p)
@@ -94,9 +96,9 @@ func startLossyClient(s *Set) {
 	s.background = append(s.background, s.Lossy)
 }
 
-// chooseHistories runs the unclean elections that health advises for the lossy topic: where a
-// follower keeps committed records that its leader lacks, and where the only eligible replica
-// is offline.
+// chooseHistories acts as an operator who follows the health report's advice for the lossy topic. It
+// requests the unclean election of a specific replica in two cases: a follower has committed records
+// that its leader lacks, or the only in-sync replica is offline.
 func chooseHistories(s *Set) {
 	for _, m := range s.Machines {
 		if !s.Config.Destroys() || !m.Serving() {

@@ -14,6 +14,7 @@ func offsetCommits(s *Set) hooks {
 	cfg := offsets.DefaultConfig("g", mainPartition(0), mainPartition(run.Partitions))
 	cfg.Groups, cfg.DeletePerMille = append(cfg.Groups, "other"), int(run.ForgetPerMille)
 	cfg.Clients, cfg.OperationsPerClient = int(run.Committers), maxSearchedOperations
+	// Also commit offsets for the topics that the admin clients keep creating and deleting.
 	if run.Admins > 0 && run.Fleeting > 0 {
 		cfg.Fleeting = []history.Partition{{Topic: adminTopic0}, {Topic: adminTopic1}}
 	}

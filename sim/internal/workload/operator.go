@@ -16,7 +16,9 @@ func operator(s *Set) hooks {
 		Partitions: s.initialPartitions(), Grown: s.MainPartitions, Most: s.initialPartitions() + int(run.Growth),
 		Offsets: int(run.OperateOffsets), OffsetParts: cluster.OffsetsPartitions, Hasty: run.Hasty > 0,
 	}
-	if run.Voters >= 3 || !run.Destroys() { // a quorum of two does not survive the loss of a disk
+	// Changing the voters can leave a quorum of two, which does not survive the loss of a disk. So a
+	// small quorum is left alone in runs that destroy data.
+	if run.Voters >= 3 || !run.Destroys() {
 		cfg.Voters = int(run.Voters)
 	}
 	var o *ops.Operator

@@ -88,6 +88,7 @@ func (r *rebalancer) Happen(kernel.What, uint64) {
 	})
 }
 
+// draw returns a random request and its description.
 func (r *rebalancer) draw(rng *rand.Rand) (what string, req kmsg.Request) {
 	plan := wire.BalanceRequest{Action: wire.BalanceEven}
 	switch dice := rng.IntN(10); {
@@ -122,7 +123,8 @@ func (r *rebalancer) configured() bool {
 	})
 }
 
-// reset lifts them, because the liveness checks do not allow for them.
+// reset removes any cordon, throttle and continuous mode, because the time limits of the liveness checks
+// do not allow for them.
 func (r *rebalancer) reset() {
 	if r.configured() {
 		r.s.Probe.Ask(r.resetRequest(), func(kmsg.Response, error) {})
@@ -134,7 +136,8 @@ func (r *rebalancer) resetRequest() kmsg.Request {
 		configChanges(kmsg.ConfigResourceTypeBroker, fmt.Sprint(r.drained), metadata.CordonConfig))
 }
 
-// verify rebalances the healed cluster. Nodes of one rack must then be level.
+// verify rebalances the healed cluster. The replica counts of nodes in one rack must then differ by at
+// most one.
 func (r *rebalancer) verify() {
 	s := r.s
 	if s.Check.Newest().FeatureLevel() < metadata.LevelAvailability || s.request(nil, r.resetRequest()) == nil {

@@ -33,6 +33,7 @@ type settingTarget struct {
 // idleGroupSession is changed under faults. It must not affect the groups with members.
 var idleGroupSession = settingTarget{SettingKey{kmsg.ConfigResourceTypeGroupConfig, "consumer.session.timeout.ms"}, "idle"}
 
+// reconfigure is the workload that changes dynamic settings under load and faults.
 func reconfigure(s *Set) hooks {
 	if s.Config.Search.ReconfigureMillis == 0 {
 		return hooks{}
@@ -54,7 +55,8 @@ func (r *reconfigurer) Happen(kernel.What, uint64) {
 		return
 	}
 	rng, setting := r.turns.Begin(), r.settings[0]
-	if rng.IntN(4) > 0 { // the first interacts most with faults
+	// The first setting, min.insync.replicas, is favoured because it interacts most with faults.
+	if rng.IntN(4) > 0 {
 		setting = r.settings[rng.IntN(len(r.settings))]
 	}
 	keys := setting.Keys()

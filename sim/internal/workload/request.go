@@ -28,7 +28,8 @@ func (s *Set) requestOnce(p *history.Partition, req kmsg.Request) (resp kmsg.Res
 	return resp, err
 }
 
-// request retries until a response has no error. It returns nil if the run is over.
+// request sends req to the leader of p, or to any node if p is nil, until a response has no error. It
+// returns nil if the run has failed or progress is no longer required.
 func (s *Set) request(p *history.Partition, req kmsg.Request) kmsg.Response {
 	return s.requestUntil(s.LivenessWaived, p, req)
 }

@@ -4,6 +4,7 @@ import "github.com/pawlbroker/pawl/sim/internal/client/ops"
 
 // topicChurn creates, fills, reads and deletes a topic over and over under one name.
 func topicChurn(s *Set) hooks {
+	// Passers is the number of such clients: 0 or 1.
 	if s.Config.Passers == 0 {
 		return hooks{}
 	}

@@ -25,7 +25,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// txnInput keeps every record, so that processors can be held to all of them.
+// txnInput is the processors' input topic. It keeps every record, so that the final check can require an
+// output for each consumed one.
 const txnInput = "txn-input"
 
 // txnWorkload runs transactional writers, processors and read_committed consumers.
@@ -37,6 +38,7 @@ type txnWorkload struct {
 	ids         []string // the transactional ids in use
 }
 
+// transactional is the workload for transactions.
 func transactional(s *Set) hooks {
 	w, cfg := &txnWorkload{s: s}, s.Config.Transactions
 	if cfg.Writers == 0 {
@@ -92,8 +94,8 @@ func (w *txnWorkload) Starting(_ *cluster.Machine, c *broker.Config) {
 	c.MaxProducerEpoch, c.Partition.AbortedIndexEntries = record.ProducerEpoch(cfg.MaxEpoch), int(cfg.AbortedEntries)
 }
 
-// violate reports a violation. With clocks beyond their bound a deposed coordinator may
-// respond, which leaves only the guarantees of single partitions.
+// violate reports a violation. Once clocks have drifted beyond the supported bound, a deposed
+// coordinator may still respond, so only the checks that concern a single partition apply.
 func (w *txnWorkload) violate(check, format string, args ...any) {
 	if !w.s.Check.Beyond || check == transactions.CheckAborted || check == transactions.CheckUncommitted {
 		w.s.Check.Violate(check, format, args...)
@@ -128,8 +130,8 @@ func (w *txnWorkload) producer(name, id string, i int) txn.ProducerConfig {
 	return txn.ProducerConfig{Name: name, TransactionalID: id, Version2: protocol == 1 || protocol == 2 && i%2 == 0}
 }
 
-// prepare creates the coordinators' topics in most runs, because under faults that can take
-// most of the load.
+// prepare creates the coordinators' internal topics before the faults begin, in four runs out of five.
+// Under faults their creation can take most of the load phase.
 func (w *txnWorkload) prepare() {
 	s := w.s
 	if s.Config.Cleanup.Upgrade != noUpgrade || s.Kernel.Stream("coordinator topics").IntN(5) == 0 {

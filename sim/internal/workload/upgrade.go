@@ -109,6 +109,7 @@ func (u *upgrader) Happen(kernel.What, uint64) {
 	})
 }
 
+// request returns an UpdateFeatures request for a level, and records that the level may now change.
 func (u *upgrader) request(level metadata.FeatureLevel) kmsg.Request {
 	u.requested = true
 	update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
@@ -124,7 +125,9 @@ func (u *upgrader) request(level metadata.FeatureLevel) kmsg.Request {
 // ImageChanged checks the level in a node's new metadata image.
 func (u *upgrader) ImageChanged(m *cluster.Machine) {
 	s, image := u.s, m.Node.Image()
-	if s.Check.BeforeRecovery(image.Offset()) { // a bootstrapped quorum has levels of its own
+	// After the quorum was lost, ignore metadata that is not that of the recovered quorum. Its level may
+	// differ.
+	if s.Check.BeforeRecovery(image.Offset()) {
 		return
 	}
 	if b, ok := image.Broker(m.NodeID()); ok && m.OldRelease && m.Serving() && !slices.Contains(u.oldEpochs, b.Epoch) {

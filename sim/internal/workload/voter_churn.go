@@ -11,6 +11,7 @@ func voterChurn(s *Set) hooks {
 	var clients []*ops.VoterChurn
 	return hooks{
 		start: func() {
+			// Config.Hasty is the number of these clients.
 			for i, name := range numbered("hasty", s.Config.Hasty) {
 				host := len(s.Shared) + i
 				c := ops.NewVoterChurn(s.Kernel, s.connect(host, host, s.timeout()), s.schedule.Of(name), cluster.Millis(s.Config.OperateMillis))

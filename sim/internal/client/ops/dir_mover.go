@@ -17,7 +17,7 @@ type DirMover struct {
 	cluster *kafka.Cluster
 	turns   *schedule.Turns
 	every   time.Duration
-	rng     *rand.Rand // of this turn
+	rng     *rand.Rand // random stream of the current turn (one scheduled action)
 
 	retired  bool
 	inFlight int
@@ -41,7 +41,8 @@ func (m *DirMover) Idle() bool { return m.inFlight == 0 }
 
 func (m *DirMover) scheduleTurn() { m.turns.Schedule(kernel.Between(m.rng, 0, m.every), m, 0) }
 
-// Happen implements kernel.Handler.
+// Happen runs one turn: it describes the log directories of a random node, and then moves some of that
+// node's replicas. It implements kernel.Handler.
 func (m *DirMover) Happen(kernel.What, uint64) {
 	if m.retired {
 		return
@@ -57,6 +58,7 @@ func (m *DirMover) Happen(kernel.What, uint64) {
 	m.scheduleTurn()
 }
 
+// ask sends a request to a node. It calls done only if a response arrives before the client retires.
 func (m *DirMover) ask(node int, req kmsg.Request, done func(kmsg.Response)) {
 	m.inFlight++
 	m.cluster.AskNode(node, req, func(resp kmsg.Response, err error) {

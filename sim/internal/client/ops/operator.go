@@ -38,7 +38,7 @@ type OperatorConfig struct {
 	Grown       func() int // current number of partitions
 	Most        int        // maximum number of partitions
 	Replication int        // replicas of a partition
-	Offsets     int        // how many of ten changes are to __consumer_offsets
+	Offsets     int        // how many in ten reassignments and elections target __consumer_offsets
 	OffsetParts int        // partitions of __consumer_offsets
 	Voters      int        // target number of voters; 0 leaves them alone
 	Hasty       bool       // other clients change the voters too
@@ -59,7 +59,7 @@ func (o *Operator) Idle() bool { return !o.busy }
 
 func (o *Operator) scheduleTurn() { o.turns.Schedule(kernel.Between(o.rng, 0, o.cfg.Every), o, 0) }
 
-// Happen implements kernel.Handler.
+// Happen runs one turn, in which the operator requests one random change. It implements kernel.Handler.
 func (o *Operator) Happen(kernel.What, uint64) {
 	if o.retired {
 		return
@@ -210,6 +210,8 @@ func voterCode(resp kmsg.Response) int16 {
 	return kafka.CodeUnknownServer
 }
 
+// changeQuorum removes a random voter if there are more than the target, and otherwise promotes a random
+// observer.
 func (o *Operator) changeQuorum(voters, observers []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) {
 	nodes := map[int32]bool{}
 	for _, v := range voters {

@@ -36,7 +36,7 @@ type TopicChurn struct {
 	topics  kafka.NewTopic    // template for the topics
 
 	name    string
-	names   int
+	names   int      // number of names used so far
 	topic   [16]byte // zero if it is not known
 	late    bool     // a timed-out request may still arrive
 	state   churnStep
@@ -45,11 +45,11 @@ type TopicChurn struct {
 	retired bool
 
 	producer record.Producer
-	values   uint64
+	values   uint64         // counts acknowledged batches, to make values unique
 	batches  []record.Batch // that the topic must hold
 	want     int            // number of batches to write
-	end      record.Offset
-	read     []byte
+	end      record.Offset  // expected log end offset
+	read     []byte         // batches fetched so far in the current step
 
 	// Passed counts deleted topics, and Again those whose name was reused.
 	Passed, Again int64
@@ -108,7 +108,9 @@ func (p *TopicChurn) next(s churnStep) {
 	p.scheduleTurn(p.cfg.Think + time.Millisecond)
 }
 
-// retry schedules the same step again, or abandons the topic after too many failures.
+// retry schedules the same step again, or abandons the topic after too many failures. byName says that
+// the failed request identified the topic by name and changes it, so that it could affect the next topic
+// of that name if it arrives late.
 func (p *TopicChurn) retry(err error, byName bool) {
 	switch {
 	case errors.Is(err, kafka.ErrNoAnswer):
@@ -398,8 +400,8 @@ func (p *TopicChurn) startOver() {
 	p.next(creating)
 }
 
-// awaitGone asks each node in turn whether it still knows the topic. Such a node would apply
-// requests to the deleted one.
+// awaitGone asks each node in turn whether it still knows the topic. Such a node would apply requests to
+// the deleted one. Its name can be reused only when none does.
 func (p *TopicChurn) awaitGone() {
 	req := kmsg.NewPtrMetadataRequest()
 	topic := kmsg.NewMetadataRequestTopic()

@@ -96,7 +96,7 @@ func (vc *VoterChurn) describe() {
 	})
 }
 
-// change requests one change and assumes that it succeeds.
+// change adds or removes a random member, and updates the client's own list as if that had succeeded.
 func (vc *VoterChurn) change() {
 	votes := 0
 	for _, m := range vc.members {
@@ -112,7 +112,8 @@ func (vc *VoterChurn) change() {
 	vc.try(*m, 3)
 }
 
-// try sends a change to a random node, with a limit on the attempts.
+// try asks a random node to make m a voter or to remove it, as m.votes says. It makes at most times
+// attempts.
 func (vc *VoterChurn) try(m quorumMember, times int) {
 	what := "voter removed in haste"
 	var req kmsg.Request = &kmsg.RemoveRaftVoterRequest{VoterID: m.node, VoterDirectoryID: m.directory}

@@ -105,7 +105,8 @@ func (l *Lossy) part(i int) history.Partition {
 	return history.Partition{Topic: l.topic.Name, Index: int32(i)}
 }
 
-// answered ends a request.
+// answered ends a request to partition i and schedules the next turn. After an error that may mean a new
+// leader, it forgets the cached one.
 func (l *Lossy) answered(i int, code int16, err error) {
 	l.busy = false
 	l.scheduleTurn()
@@ -114,7 +115,7 @@ func (l *Lossy) answered(i int, code int16, err error) {
 	}
 }
 
-// write makes a single attempt.
+// write produces one batch to partition i, without retries.
 func (l *Lossy) write(i int) {
 	l.turns.Describe("append to " + l.part(i).String())
 	b := record.NewBuilder()
@@ -182,6 +183,8 @@ func (l *Lossy) read(i int) {
 	})
 }
 
+// consume checks that fetched batches continue at the fetch offset, reports them to the Watcher, and
+// advances the offset.
 func (l *Lossy) consume(i int, rest []byte) {
 	for len(rest) > 0 {
 		b, after, err := record.Cut(rest)

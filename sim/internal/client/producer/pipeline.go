@@ -32,22 +32,24 @@ type Pipeline struct {
 	id      history.Client
 
 	producer record.Producer
-	issued   bool
+	issued   bool            // InitProducerId has succeeded
 	next     record.Sequence // of the next batch
 	values   uint64
 	flight   []*sent // not acknowledged yet, oldest first
 	round    uint64  // counts the times that everything was sent again
-	resend   bool    // a resend is scheduled
+	resend   bool    // a resend is scheduled, or InitProducerId is in flight
 	retired  bool
 	acked    int64
 }
 
+// sent is a batch that is not acknowledged yet.
 type sent struct {
 	batch record.Batch
 	asked bool // in this round
 	to    int  // the leader it was sent to, or -1
 }
 
+// whatResend is the timer event that ends the backoff before a retry. Its argument is the round.
 const whatResend = schedule.Turn + 1
 
 // NewPipeline starts a producer to one partition. id makes its values unique.
@@ -79,6 +81,8 @@ func (p *Pipeline) Happen(what kernel.What, round uint64) {
 	}
 }
 
+// make creates and sends a new batch if fewer than maxInFlight are outstanding. It first obtains a
+// producer id.
 func (p *Pipeline) make() {
 	if p.retired || len(p.flight) == maxInFlight {
 		return
@@ -148,6 +152,7 @@ func (p *Pipeline) retry() {
 	p.k.After(kernel.Between(p.turns.Between(p.round), time.Millisecond, 50*time.Millisecond), p, whatResend, p.round)
 }
 
+// answered handles the Produce response for s. Any failure makes the producer resend all its batches.
 func (p *Pipeline) answered(s *sent, round uint64, resp kmsg.Response, err error) {
 	p.k.Trace.Event(p.cluster.Name, "pipeline hears", uint64(s.batch.ProducerID()), uint64(s.batch.BaseSequence()), round)
 	if round != p.round {
@@ -177,7 +182,8 @@ func (p *Pipeline) answered(s *sent, round uint64, resp kmsg.Response, err error
 		p.watch.Refused(p.part, "a batch was stored before its predecessor")
 		p.retry()
 	default:
-		// Only the first batch has no excuse for a sequence error.
+		// A later batch may get a sequence error because its predecessor failed. For the oldest batch it
+		// is a broker bug.
 		if code := got.ErrorCode; s == p.flight[0] && (code == kafka.CodeOutOfOrder || code == kafka.CodeDuplicate || code == kafka.CodeUnknownProducer) {
 			p.watch.Refused(p.part, kafka.CodeName(code))
 		}

@@ -12,8 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
-// Schedule schedules the turns at which clients act under load: after their pauses, or exactly as
-// a decided plan says.
+// Schedule decides when clients take their turns during the load phase. A turn is one opportunity for a
+// client to start an operation. Turns follow random pauses, unless the plan lists them (Plan.Decided),
+// as it does when a run is replayed or shrunk.
 type Schedule struct {
 	k          *kernel.Kernel
 	since, end clock.Instant // of the load
@@ -93,7 +94,8 @@ func (t *Turns) Begin() *rand.Rand {
 	return t.Random()
 }
 
-// take records the current turn. It replaces the previous one if that was idle.
+// take adds the current turn to Schedule.Taken. It removes the client's previous turn if the client did
+// nothing in it. The new turn counts as idle until Record is called.
 func (t *Turns) take() {
 	taken := &t.schedule.Taken
 	for i := len(*taken) - 1; t.idle; i-- {

@@ -13,7 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// Salt is that of every credential that the administrator sets.
+// Salt is the SCRAM salt of every credential that the administrator sets. It is distinctive, so that
+// checks can detect it if it leaks into a log or a recording.
 const Salt = "a salt that no recording may contain"
 
 // Admin changes the tenants' ACLs, quotas and credentials.
@@ -67,9 +68,13 @@ func (a *Admin) Lost(acls metadata.ACLSet) string {
 	return ""
 }
 
+// changeACL returns a request that creates a random ACL or deletes an existing one, and a function to
+// call if the request succeeds.
 func (a *Admin) changeACL(rng *rand.Rand) (req kmsg.Request, acknowledged func()) {
 	acl, create := a.drawACL(rng), true
-	if len(a.changed) == 0 { // most runs are too short to begin without any permission
+	// The first ACL allows everything on the tenants' topics. Most runs are too short for random ACLs to
+	// grant useful access.
+	if len(a.changed) == 0 {
 		acl.ResourcePattern = metadata.ResourcePattern{Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypePrefixed, Name: Names[0]}
 		acl.Principal, acl.Host, acl.Operation, acl.Permission = "User:*", "*", kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow
 	}

@@ -37,6 +37,8 @@ func ClientID(i int) string { return fmt.Sprintf("sim-%d", FirstConnection+i) }
 
 var effectPattern = regexp.MustCompile(`effect-[0-9a-f]{12}`)
 
+// newEffect returns a unique label to put in a write, by which a checker can tell whether the write took
+// effect.
 func newEffect(rng *rand.Rand) string { return fmt.Sprintf("effect-%012x", rng.Uint64()>>16) }
 
 // Effects returns the labels in some data. Tenants put a unique one in everything they write.
@@ -115,7 +117,8 @@ func (t *Tenant) Start(i int) {
 	t.Turns.Schedule(0, t, 0)
 }
 
-// Happen implements kernel.Handler.
+// Happen sends one random request: a produce, a fetch, an offset commit, a topic creation or deletion,
+// or another. It implements kernel.Handler.
 func (t *Tenant) Happen(kernel.What, uint64) {
 	if t.retired {
 		return

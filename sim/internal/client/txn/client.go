@@ -30,7 +30,7 @@ type Workload struct {
 	Ledger *transactions.Ledger
 	// Processors read Inputs and write Outputs. Writers write to both.
 	Inputs, Outputs []history.Partition
-	// Scratch is deleted and created again while transactions include it.
+	// Scratch is a topic that is deleted and created again while transactions include it.
 	Scratch kafka.NewTopic
 	// Connect returns new connections, and Turns the turns of a client.
 	Connect func() *kafka.Cluster
@@ -39,8 +39,10 @@ type Workload struct {
 	// StaleReads reports whether clocks were too wrong for leases to hold.
 	StaleReads func() bool
 
+	// TransactionTimeout is the producers' transaction.timeout.ms.
 	TransactionTimeout time.Duration
-	LatePercent        int
+	// LatePercent is the share of requests of which a delayed copy is sent on another connection.
+	LatePercent int
 }
 
 // Partitions lists the inputs and the outputs.
@@ -53,7 +55,7 @@ type Client struct {
 	conns    *kafka.Cluster
 	turns    *schedule.Turns
 	rng      *rand.Rand // of the current turn
-	act      func()
+	act      func()     // starts the operation of a turn
 	maxPause time.Duration
 
 	outstanding int  // requests and timers of the turn
@@ -152,6 +154,8 @@ type message[T any] interface {
 	kmsg.Request
 }
 
+// toLeader returns a request that goes to the leader of p, and looks the leader up again after a
+// retriable error.
 func toLeader[T any, P message[T]](p history.Partition, req T) request {
 	return func(conns *kafka.Cluster, answer kafka.Answer) {
 		conns.AskLeader(p, nil, P(new(req)), func(resp kmsg.Response, err error) {
@@ -163,6 +167,8 @@ func toLeader[T any, P message[T]](p history.Partition, req T) request {
 	}
 }
 
+// toCoordinator returns a request that goes to the coordinator of key, and looks it up again if it has
+// moved.
 func toCoordinator[T any, P message[T]](key kafka.CoordinatorKey, req T) request {
 	return func(conns *kafka.Cluster, answer kafka.Answer) {
 		conns.AskCoordinatorOf(key, P(new(req)), func(resp kmsg.Response, err error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// leader takes the place of a node's number.
+// leader is passed to fetch in place of a node index, to read from the partition's current leader.
 const leader = -1
 
 // StartConsumer starts a read_committed consumer of leaders and followers. It seeks to any
@@ -63,6 +63,8 @@ func (w *Workload) Scan() *Client {
 	return c
 }
 
+// listOffset sends a read_committed ListOffsets and calls next if it succeeds. The ledger checks that
+// the last stable offset is not below the one known when the request was sent.
 func (c *Client) listOffset(p history.Partition, target record.Timestamp, next func(record.Offset)) {
 	req, atLeast := kafka.ListOffset(p, target, -1), c.Ledger.LastStable(p)
 	req.IsolationLevel = kafka.ReadCommitted

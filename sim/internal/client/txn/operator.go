@@ -10,7 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
-// StatePartitions is the size of __transaction_state.
+// StatePartitions is the number of partitions of __transaction_state.
 const StatePartitions = 2
 
 // StartOperator starts a client that creates and deletes the scratch topic, and reassigns

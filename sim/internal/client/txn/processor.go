@@ -25,6 +25,8 @@ func (w *Workload) StartProcessor(cfg ProducerConfig, m *member.Member, maxPause
 	return p.Client
 }
 
+// poll runs one turn: it picks an assigned input partition, fetches from the group's committed offset,
+// and processes the records.
 func (p processor) poll() {
 	assignment := p.member.Confirmed()
 	if len(assignment.Partitions) == 0 {
@@ -43,6 +45,8 @@ func (p processor) poll() {
 	})
 }
 
+// process runs one transaction, which writes an output record for each input and commits the offset
+// next.
 func (p processor) process(assignment member.Assignment, source history.Partition, inputs []record.Offset, next record.Offset) {
 	t, sink := p.begin(), pick(p.rng, p.Outputs)
 	t.run(func() {

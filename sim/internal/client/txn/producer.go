@@ -26,12 +26,12 @@ type ProducerConfig struct {
 type producer struct {
 	*Client
 	ProducerConfig
-	lateConns *kafka.Cluster
+	lateConns *kafka.Cluster // carries the delayed copies of requests
 	timeout   time.Duration
 	// wellBehaved turns off stalls, crashes, voluntary aborts and late requests.
 	wellBehaved bool
 
-	grant     *transactions.Grant // nil in a new process
+	grant     *transactions.Grant // the current producer id and epoch; nil in a new process
 	mustBump  bool                // the epoch is unusable after an error (KIP-360)
 	sequences map[history.Partition]record.Sequence
 	commits   int
@@ -71,7 +71,8 @@ var finalErrors = []*kerr.Error{
 	kerr.InvalidTimestamp, // from a leader whose wall clock is behind
 }
 
-// send is call for a request that may be duplicated, or be given up and arrive late.
+// send sends a request with retries, and reports an error code that a correct producer must never get.
+// Sometimes it also sends a delayed copy, or only that copy, in which case done sees no response.
 func (p *producer) send(r request, done func(resp kmsg.Response, code int16)) {
 	if p.misbehaves(p.LatePercent) {
 		if p.sendLate(r); p.rng.IntN(6) == 0 {
@@ -87,6 +88,7 @@ func (p *producer) send(r request, done func(resp kmsg.Response, code int16)) {
 	})
 }
 
+// sendLate sends a copy of r on other connections after a random delay, and ignores the response.
 func (p *producer) sendLate(r request) {
 	p.Count("late request")
 	p.late, p.inDoubt = p.late+1, true
@@ -95,8 +97,10 @@ func (p *producer) sendLate(r request) {
 	}), 0, 0)
 }
 
-// prepare calls next once the producer has a usable epoch. A classic producer must leave an
-// epoch in which a request is in doubt, unless it is careless and gives up atomicity.
+// prepare calls next once the producer has a usable epoch, sending InitProducerId if necessary. Under
+// the classic protocol an unanswered request could land in the next transaction, so the producer must
+// bump its epoch first. With careless it skips that, and the ledger stops requiring atomicity for the
+// epoch.
 func (p *producer) prepare(careless bool, next func()) {
 	ambiguous := p.inDoubt && !p.Version2
 	if p.grant != nil && !p.mustBump && (careless || !ambiguous) {
@@ -121,6 +125,8 @@ func (p *producer) prepare(careless bool, next func()) {
 	})
 }
 
+// granted adopts a new producer id and epoch. fences is the number of grants that the ledger knew when
+// the request was sent; those of this transactional id are now fenced.
 func (p *producer) granted(id int64, epoch int16, fences int) {
 	grant, newID := p.Ledger.Granted(p.TransactionalID, transactions.Producer{ID: record.ProducerID(id), Epoch: record.ProducerEpoch(epoch)}, fences)
 	if newID {

@@ -13,16 +13,16 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// slowdown lengthens a producer's pauses with each commit. It thus uses short periods of
-// availability, and runs with long ones stay cheap.
+// slowdown is added to a producer's longest pause after each commit. Producers start fast, to make use
+// of short periods of availability, and slow down so that a healthy run does not cost too much CPU time.
 const slowdown = 10 * time.Millisecond
 
 // transaction is a producer's transaction in progress.
 type transaction struct {
 	*producer
-	model   *transactions.Transaction
-	steps   []func() // each sends requests in parallel
-	waiting int      // requests of the current step
+	model   *transactions.Transaction // the ledger's record of this transaction
+	steps   []func()                  // each sends requests in parallel
+	waiting int                       // requests of the current step
 	failed  bool
 }
 
@@ -67,6 +67,7 @@ func (t *transaction) addRequest(partitions ...history.Partition) request {
 	return toCoordinator(t.coordinator(), req)
 }
 
+// addPartitions sends AddPartitionsToTxn. Transaction version 2 adds partitions implicitly.
 func (t *transaction) addPartitions(partitions ...history.Partition) {
 	if !t.Version2 {
 		t.do(t.addRequest(partitions...), ignore)
@@ -116,6 +117,7 @@ func (t *transaction) commitOffset(as member.Assignment, p history.Partition, of
 	}), done)
 }
 
+// end sends EndTxn. In transaction version 2 the response carries the epoch for the next transaction.
 func (t *transaction) end(commit bool) {
 	if commit {
 		t.Ledger.Committing(t.model)

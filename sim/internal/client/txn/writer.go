@@ -28,6 +28,7 @@ func (w *Workload) CommitOnce(cfg ProducerConfig) *Client {
 	return p.Client
 }
 
+// write runs one transaction that produces to two or three random partitions.
 func (p *producer) write() {
 	p.turns.Describe("write a transaction")
 	p.prepare(p.misbehaves(30), func() {
@@ -44,7 +45,9 @@ func (p *producer) write() {
 		run := func(kmsg.Response, int16) {
 			t.run(func() { t.addPartitions(partitions...) }, produce(partitions), produce(partitions[:p.rng.IntN(2)]))
 		}
-		if !p.Version2 && p.misbehaves(30) { // the topic may not exist
+		// Sometimes first add a partition of the scratch topic, which another client keeps deleting and
+		// creating. The topic may not exist, so the result is ignored.
+		if !p.Version2 && p.misbehaves(30) {
 			p.call(t.addRequest(history.Partition{Topic: p.Scratch.Name}), 1, run)
 		} else {
 			run(nil, 0)
