@@ -33,11 +33,14 @@ type Config struct {
 	AllowedHosts []string
 }
 
+// loginRequired reports whether HTTP clients must authenticate: if the setting says so, if a client
+// listener authenticates, or, on a node without client listeners, if the peer listener is secured.
 func (c Config) loginRequired(b *standalone.Broker) bool {
 	s := b.Security()
 	return c.RequireLogin || s.Authenticates() || isController(b) && s.Peer.Listener.Protocol != security.Plaintext
 }
 
+// isController reports whether the node is a dedicated controller or has no client listener.
 func isController(b *standalone.Broker) bool {
 	return b.Identity().Role == metadata.ControllerRole || len(b.Security().Listeners) == 0
 }
@@ -74,8 +77,8 @@ func routes(b *standalone.Broker, cfg Config, users access.Authority, log *slog.
 	if !cfg.DisablePprof {
 		mux.Handle("GET /debug/pprof/", guard.RequireSuperUserOrLocal(profiles()))
 	}
-	// A dedicated controller can read the brokers' data, but cannot tell whether their
-	// listeners authenticate.
+	// A dedicated controller serves the console only with login. Its console can read the brokers' data,
+	// but it cannot tell whether their listeners would require authentication for that.
 	if !cfg.DisableConsole && (login || !isController(b)) {
 		console.Register(mux, b, guard)
 	}

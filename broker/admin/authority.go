@@ -27,8 +27,8 @@ func newAuthority(b *standalone.Broker) authority {
 	return authority{broker: b, authorizer: authorizer.New(b.Identity().Config), ready: b.Ready()}
 }
 
-// caughtUp reports whether the node has replayed the metadata log. Until then its image may
-// have revoked credentials and ACLs.
+// caughtUp reports whether the node has replayed the metadata log. Until then its image may still
+// contain credentials and ACLs that have been revoked.
 func (a authority) caughtUp() bool {
 	select {
 	case <-a.ready:
@@ -64,9 +64,11 @@ func identityOf(id security.Identity, err error) (access.Identity, error) {
 	return access.Identity{Principal: id.Principal, Expires: id.Expires}, nil
 }
 
+// Bars reports whether the Kafka listeners reject all connections from an address.
 func (a authority) Bars(from netip.Addr) bool { return a.broker.Bars(from.String()) }
 
-// PasswordVersion covers SCRAM. PLAIN passwords change only with a restart, which ends all sessions.
+// PasswordVersion returns a hash of the user's SCRAM credentials, so that changing them ends the user's
+// sessions. It ignores PLAIN passwords, which change only with a restart, and that ends all sessions.
 func (a authority) PasswordVersion(user string) string {
 	image, _ := a.broker.Metadata()
 	hash := sha256.New()
@@ -86,8 +88,9 @@ func (a authority) Permissions(principal string, from netip.Addr) (access.AllowF
 	return a.authorizer.For(image.ACLs(), wire.RequestContext{Principal: wire.Principal(principal), ClientHost: from.String()}).Allows, nil
 }
 
-// CheckRecords keeps a node without an authorizer from bypassing those of the other brokers,
-// whose records the console reads with the node's own permissions.
+// CheckRecords returns an error if the console must not show records to a principal. The console fetches
+// records with the node's own permissions, so a node without an authorizer would bypass the ACLs that
+// the other brokers enforce.
 func (a authority) CheckRecords(principal string) error {
 	if !a.caughtUp() {
 		return gate.ErrStarting

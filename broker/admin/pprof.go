@@ -12,7 +12,8 @@ import (
 	"strings"
 )
 
-// profiles is net/http/pprof without the two outputs that can hold a secret.
+// profiles serves net/http/pprof, but redacts the two outputs that can hold a secret: the command line
+// and the arguments in goroutine dumps.
 func profiles() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)

@@ -20,7 +20,7 @@ type auditLog struct {
 	start time.Time
 
 	mu     sync.Mutex
-	limits audit.Log
+	limits audit.Log // formats the lines and limits their rate
 }
 
 func (l *auditLog) write(kind audit.Kind, r *http.Request, principal string, attrs ...slog.Attr) {
@@ -42,6 +42,7 @@ func (c Caller) deny(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name, 
 	}}
 }
 
+// auditDenial writes the audit line of an error that deny returned, and ignores other errors.
 func auditDenial(err error) {
 	if e, ok := errors.AsType[*statusError](err); ok && e.audit != nil {
 		e.audit()

@@ -24,7 +24,7 @@ type Caller struct {
 	Method    Method
 	Allowed   AllowFunc
 
-	local   bool
+	local   bool // the request comes directly from this machine
 	guard   *Guard
 	request *http.Request
 }
@@ -42,8 +42,9 @@ func (c Caller) RequireCluster(op kmsg.ACLOperation) error {
 	return c.Require(op, kmsg.ACLResourceTypeCluster, clusterName)
 }
 
-// RequireRecords keeps record contents from remote anonymous callers, whatever the
-// ACLs allow: an HTTP port is often opened more widely than Kafka's, for metrics.
+// RequireRecords returns an error if the caller may not see record contents at all. Remote anonymous
+// callers may not, whatever the ACLs allow: an HTTP port is often opened more widely than Kafka's, for
+// metrics.
 func (c Caller) RequireRecords() error {
 	if c.Method == Anonymous && !c.local {
 		return c.deny(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "", "without login, records are shown only on localhost: use an SSH tunnel, or enable authentication")

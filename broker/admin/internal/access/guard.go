@@ -69,7 +69,7 @@ type Guard struct {
 	cfg       Config
 	authority Authority
 	audit     auditLog
-	checks    chan struct{}
+	checks    chan struct{} // a semaphore for credential checks
 	sessions  sessionTable
 }
 
@@ -127,7 +127,8 @@ func credentialsOf(r *http.Request) (credentials, bool) {
 	return credentials{Token: token}, strings.EqualFold(scheme, "Bearer")
 }
 
-// check returns the same error for every invalid credential.
+// check verifies credentials, at most maxChecks at a time. It returns the same error for every invalid
+// credential, so as not to reveal which users exist.
 func (g *Guard) check(r *http.Request, c credentials) (id Identity, err error) {
 	select {
 	case g.checks <- struct{}{}:
@@ -175,8 +176,8 @@ func (g *Guard) RequireClusterDescribe(next http.Handler) http.Handler {
 	})
 }
 
-// RequireSuperUserOrLocal admits authenticated super users and loopback clients. If login is
-// required, the latter need it too: a TCP proxy makes all its clients look local.
+// RequireSuperUserOrLocal admits authenticated super users and loopback clients. If login is required,
+// loopback clients must log in too, because a TCP proxy makes all its clients look local.
 func (g *Guard) RequireSuperUserOrLocal(next http.Handler) http.Handler {
 	return admit(next, func(r *http.Request) error {
 		if isLocal(r) && !g.cfg.LoginRequired {
@@ -190,6 +191,7 @@ func (g *Guard) RequireSuperUserOrLocal(next http.Handler) http.Handler {
 	})
 }
 
+// admit returns a handler that runs next if check passes, and otherwise responds with check's error.
 func admit(next http.Handler, check func(*http.Request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := check(r); err != nil {

@@ -9,6 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file has the ACL checks that the console's endpoints share.
+
 const (
 	read            = kmsg.ACLOperationRead
 	describe        = kmsg.ACLOperationDescribe
@@ -23,13 +25,14 @@ func (r *request) mayDescribe(resource kmsg.ACLResourceType, name string) bool {
 	return r.caller.Allowed(describe, resource, name)
 }
 
-// mayDescribeBoth ignores an empty name.
+// mayDescribeBoth reports whether the caller may describe both a group and a topic. An empty name needs
+// no permission.
 func (r *request) mayDescribeBoth(group, topic string) bool {
 	return (group == "" || r.mayDescribe(groupResource, group)) && (topic == "" || r.mayDescribe(topicResource, topic))
 }
 
-// topic returns the topic in the path. It authorizes first, so that the error
-// does not reveal whether the topic exists.
+// topic returns the topic that the URL path names, if the caller may perform op on it. It authorizes
+// first, so that the error does not reveal whether the topic exists.
 func (r *request) topic(op kmsg.ACLOperation) (*metadata.Topic, error) {
 	name := r.path("topic")
 	if err := r.caller.Require(op, topicResource, name); err != nil {

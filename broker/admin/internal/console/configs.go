@@ -12,6 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file has the endpoints that list the configuration of a topic or a node. The seed broker of
+// r.client is the local node.
+
 type configEntry struct {
 	Name      string  `json:"name"`
 	Value     *string `json:"value"`
@@ -40,7 +43,8 @@ func getNodeConfigs(r *request) (any, error) {
 	return configs(r, node, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(id)))
 }
 
-// configs uses DescribeConfigs rather than the image, so that one place redacts secrets.
+// configs asks node for the configuration of one resource. It sends DescribeConfigs instead of reading
+// the metadata image, so that secrets are redacted in one place.
 func configs(r *request, node kmsg.Requestor, kind kmsg.ConfigResourceType, name string) ([]configEntry, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.IncludeDocumentation = true

@@ -126,6 +126,7 @@ func (l groupLoader) addCommits(d *kmsg.OffsetFetchResponseGroup) {
 	if g == nil {
 		return
 	}
+	// A non-nil Lag tells addLag that the group's committed offsets are known.
 	g.Lag = new(int64)
 	for _, t := range d.Topics {
 		if topic, ok := l.r.image.TopicByID(t.TopicID); ok {
@@ -151,8 +152,8 @@ func (l groupLoader) position(g *group, topic string, index int32) *position {
 	return g.positions[p]
 }
 
-// addLag counts the retained records from each committed offset on, or all of them
-// where nothing is committed.
+// addLag sets each group's lag: the records from the committed offset, or from the log start if that is
+// later or nothing is committed, to the high watermark. It also sets the groups' topics.
 func (l groupLoader) addLag() {
 	var partitions []*metadata.Partition
 	for _, g := range l.byID {

@@ -14,6 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file has the endpoints that list consumer groups and show one group.
+
 // group is a row of the group list. The unexported fields hold its details, without
 // the topics that the caller may not describe.
 type group struct {
@@ -91,7 +93,8 @@ func getGroup(r *request) (any, error) {
 	return groupDetail{g, list(g.members), paginate(&r.query, positions), list(g.rebalances)}, nil
 }
 
-// findGroups returns the matching groups that the caller may describe, by id.
+// findGroups asks all brokers for their groups, and returns the matching ones that the caller may
+// describe, sorted by id.
 func findGroups(r *request, match func(id string) bool) (groups []*group) {
 	for node, resp := range broadcast[*kmsg.ListGroupsResponse](r, kmsg.NewPtrListGroupsRequest) {
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {

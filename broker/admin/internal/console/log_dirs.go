@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// logDirSummary is a data directory in the node list. A nil number is unknown.
 type logDirSummary struct {
 	Path           string `json:"path"`
 	State          string `json:"state"`
@@ -29,8 +30,8 @@ func monitoredDirs(s *health.Status, node metadata.NodeID) []health.LogDir {
 	return nil
 }
 
-// summarizeDir adds to a directory what only the monitor knows: a stall, and the cause and the
-// replicas of a failure.
+// summarizeDir converts a directory of a DescribeLogDirs response. It adds what only the health monitor
+// knows: whether writes have stalled and, for an offline directory, the cause and the replica count.
 func summarizeDir(dir *kmsg.DescribeLogDirsResponseDir, monitored []health.LogDir) logDirSummary {
 	var known health.LogDir
 	if i := slices.IndexFunc(monitored, func(d health.LogDir) bool { return d.Path == dir.Dir }); i >= 0 {
@@ -75,7 +76,7 @@ func (n *nodeSummary) setStorage(dirs []kmsg.DescribeLogDirsResponseDir, monitor
 	}
 }
 
-// addKnown sums those of two numbers that are known.
+// addKnown returns a + b. If one is nil (unknown), it returns the other.
 func addKnown(a, b *int64) *int64 { return cmp.Or(add(a, b), a, b) }
 
 // offlineReplicas returns the nodes whose replica of p is in a directory that has failed or is gone.

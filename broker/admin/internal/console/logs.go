@@ -7,6 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file asks the brokers for the offsets and sizes of partition logs.
+
 // Timestamps with a special meaning in ListOffsets.
 const (
 	latest   = -1
@@ -19,7 +21,8 @@ const (
 	readCommitted   int8 = 1
 )
 
-// offsets has an offset for each partition of the request's image that responded.
+// offsets maps partitions of the request's image to an offset. A partition whose leader did not return
+// one is absent.
 type offsets map[*metadata.Partition]int64
 
 func (r *request) topicName(id metadata.TopicID) string {

@@ -15,6 +15,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/predict"
 )
 
+// This file has the endpoints that show the health monitor's data: current health, the history of series
+// and events, and forecasts.
+
 const (
 	maxRange  = 31 * 24 * time.Hour
 	maxEvents = 2000
@@ -28,7 +31,8 @@ func getHealth(r *request) (any, error) {
 	return status, nil
 }
 
-// timeRange ends at the parameter to, by default just after now, and is rangeMs long.
+// timeRange returns the range that the query selects, in Unix milliseconds. It ends at the parameter
+// "to", by default just after now, and its length is the parameter "rangeMs", by default fallback.
 func (q *query) timeRange(fallback time.Duration) (from, to int64) {
 	to = q.int("to", time.Now().UnixMilli()+1, 1, 1<<53)
 	return max(0, to-q.int("rangeMs", fallback.Milliseconds(), 1, maxRange.Milliseconds())), to
@@ -73,7 +77,7 @@ type forecast struct {
 	Evidence  []predict.Evidence `json:"evidence"`
 }
 
-// listForecasts lists the warnings first, and the rest by kind.
+// listForecasts lists the firing forecasts first, and the rest sorted by kind.
 func listForecasts(r *request) (any, error) {
 	onlyFiring := r.query.bool("firing")
 	var firing, others []forecast

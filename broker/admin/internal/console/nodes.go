@@ -10,6 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file has the endpoints for the cluster summary and the node list.
+
 type clusterSummary struct {
 	ClusterID       string                `json:"clusterId"`
 	Node            metadata.NodeID       `json:"node"`

@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// maxBatchBytes bounds one decompressed batch, unless it is larger as it is stored.
+	// maxBatchBytes bounds the decompressed size of a batch. A batch whose stored size is larger is
+	// bounded by that size instead.
 	maxBatchBytes = 32 << 20
 	// maxResponseBytes is franz-go's highest limit. A response has at least one whole batch.
 	maxResponseBytes = 1 << 30
@@ -32,12 +33,13 @@ type scan struct {
 	from, to   int64
 	newest     bool
 	contains   []byte // required in the key or the value
-	fieldBytes int
+	fieldBytes int    // size to which keys and values are truncated
 
-	readBytes int
+	readBytes int // fetched and decompressed so far, counted against the budget
 	// scanned counts the offsets examined, from the newest or the oldest on.
 	scanned int64
-	// records are the matches among them, in that order, that merge has not taken.
+	// records are the matching records among those offsets, in scan order. merge removes those that it
+	// puts on the page.
 	records []recordView
 }
 
@@ -72,6 +74,8 @@ func (s *scan) runBackward(limit, budgetBytes int) error {
 			}
 			var err error
 			next, err = s.read(next, end, budgetBytes, func(v recordView) bool {
+				// Keep only the newest wanted records. The offsets of dropped ones do not count as
+				// scanned.
 				if window = append(window, v); len(window) > wanted {
 					start, window = window[0].Offset+1, window[1:]
 				}
@@ -130,7 +134,8 @@ func (s *scan) matches(e codec.Entry) bool {
 	return bytes.Contains(e.Value, s.contains) || bytes.Contains(e.Key, s.contains)
 }
 
-// covered returns the range of offsets whose matches merge has taken.
+// covered returns the range of offsets that the page accounts for: it was scanned, and merge has taken
+// all its matching records.
 func (s *scan) covered() (from, to int64) {
 	switch {
 	case s.newest && len(s.records) > 0:
@@ -174,7 +179,8 @@ func newAbortFilter(aborted []abortedTransaction) *abortFilter {
 	return &abortFilter{upcoming: aborted, active: map[record.ProducerID]bool{}}
 }
 
-// skips must see every batch, in order.
+// skips reports whether b is a transaction marker or belongs to an aborted transaction. It must be
+// called for every batch, in order.
 func (f *abortFilter) skips(b record.Batch) bool {
 	for len(f.upcoming) > 0 && f.upcoming[0].FirstOffset <= int64(b.LastOffset()) {
 		f.active[record.ProducerID(f.upcoming[0].ProducerID)] = true

@@ -39,6 +39,8 @@ type payload struct {
 	Truncated bool   `json:"truncated"`
 }
 
+// viewRecord converts a record of batch b. The key, the value and all headers together are each
+// truncated to fieldBytes.
 func viewRecord(partition int32, b record.Batch, e codec.Entry, fieldBytes int) recordView {
 	v := recordView{Partition: partition, Offset: int64(e.Offset), Timestamp: int64(e.Timestamp),
 		Key: viewPayload(e.Key, fieldBytes), Value: viewPayload(e.Value, fieldBytes), Headers: []headerView{}, HeaderCount: e.HeaderCount,
@@ -54,7 +56,8 @@ func viewRecord(partition int32, b record.Batch, e codec.Entry, fieldBytes int) 
 	return v
 }
 
-// viewPayload returns nil for null. It truncates text between characters.
+// viewPayload returns at most maxBytes of data, as text if it is printable UTF-8 and otherwise as
+// base64. Text is cut at a character boundary. It returns nil for a null key or value.
 func viewPayload(data []byte, maxBytes int) *payload {
 	if data == nil {
 		return nil

@@ -17,6 +17,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file has the endpoints that browse a topic's records. A page scans each selected partition and
+// merges the results by timestamp.
+
 // Limits of one call for records.
 const (
 	maxScanPartitions = 256
@@ -82,6 +85,7 @@ type recordQuery struct {
 	isolation     int8
 }
 
+// readableTopic returns the topic in the URL path, if the caller may read its records.
 func readableTopic(r *request) (*metadata.Topic, error) {
 	if err := r.caller.RequireRecords(); err != nil {
 		return nil, err

@@ -39,8 +39,8 @@ type request struct {
 	path   func(name string) string
 	query  query
 
-	// client may do everything, so handlers authorize the caller themselves. Each
-	// call has its own, since a blocked Kafka request delays its whole connection.
+	// client has the node's own permissions, so handlers must authorize the caller themselves. Each call
+	// has its own client, since a blocked Kafka request delays its whole connection.
 	client   *kgo.Client
 	failed   map[metadata.NodeID]bool
 	warnings []string
@@ -176,7 +176,7 @@ func lookup[K comparable, V any](m map[K]V, key K) *V {
 	return nil
 }
 
-// add sums numbers that may be unknown.
+// add returns a + b, or nil (unknown) if either is nil.
 func add(a, b *int64) *int64 {
 	if a == nil || b == nil {
 		return nil

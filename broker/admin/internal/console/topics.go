@@ -6,6 +6,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file has the endpoints that list topics and their partitions. A nil number in a response is
+// unknown, because a broker did not report it.
+
 type topicSummary struct {
 	Name              string `json:"name"`
 	ID                string `json:"id"`
@@ -51,7 +54,8 @@ func getTopic(r *request) (any, error) {
 	return topicSummarizer(r, t)(t), nil
 }
 
-// topicSummarizer queries the brokers once for all the topics.
+// topicSummarizer fetches the sizes and offsets of all the topics at once, and returns a function that
+// summarizes one of them.
 func topicSummarizer(r *request, topics ...*metadata.Topic) func(*metadata.Topic) topicSummary {
 	var partitions []*metadata.Partition
 	for _, t := range topics {

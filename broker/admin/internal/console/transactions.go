@@ -26,6 +26,8 @@ type transaction struct {
 	Topics        []topicPartitions `json:"topics"`
 }
 
+// listTransactions is the endpoint that lists the transactional ids of all coordinators. It fetches
+// details only for the requested page.
 func listTransactions(r *request) (any, error) {
 	var all []*transaction
 	if r.image.FeatureLevel() < metadata.LevelTransactions {
@@ -49,6 +51,7 @@ func listTransactions(r *request) (any, error) {
 	return selected, nil
 }
 
+// describeTransactions fills in the epoch, timeout, start time and partitions from the coordinators.
 func describeTransactions(r *request, transactions []*transaction) {
 	byID := map[string]*transaction{}
 	requests := map[metadata.NodeID]*kmsg.DescribeTransactionsRequest{}

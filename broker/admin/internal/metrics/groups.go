@@ -20,8 +20,9 @@ func (p *progress) add(other progress) {
 	p.unknown = p.unknown || other.unknown
 }
 
-// writeGroups writes the groups that this node coordinates. lags[i][j] belongs to
-// groups[i].Offsets[j]. Totals include the offsets beyond the limit.
+// writeGroups writes the metrics of the groups that this node coordinates. lags[i][j] belongs to
+// groups[i].Offsets[j]. An offset beyond pawl.metrics.max.offsets gets no series of its own, but still
+// counts in the totals.
 func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *limits) {
 	var admitted rows[*telemetry.Group]
 	var byPartition, byTopic, byGroup rows[progress]
@@ -41,7 +42,7 @@ func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *limi
 					byTopic.add(id.and(label("topic", topic)), progress{})
 				}
 			}
-			if o.Offset < 0 { // stands for no offset
+			if o.Offset < 0 { // a negative offset means that nothing is committed
 				continue
 			}
 			if total.add(p); o.Topic == topic {
@@ -75,7 +76,8 @@ func writeProgress(w *writer, byPartition, byTopic, byGroup rows[progress]) {
 	byPartition.write(w.gauge("kafka_consumergroup_current_offset", "Committed offset of a group that this node coordinates."), offset)
 	byTopic.write(w.gauge("kafka_consumergroup_current_offset_sum", "Sum of a group's committed offsets in a topic."), offset)
 
-	// A partial total would look like progress.
+	// Omit the rows with an unknown lag: a sum without some partitions would look as if the lag had
+	// fallen.
 	for _, r := range []*rows[progress]{&byPartition, &byTopic, &byGroup} {
 		*r = slices.DeleteFunc(*r, func(p row[progress]) bool { return p.item.unknown })
 	}

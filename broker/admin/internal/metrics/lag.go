@@ -39,6 +39,7 @@ type logReader interface {
 
 // lagTracker measures consumer lag. It keeps a timeline for each consumed partition, and
 // reads a record's timestamp only where the timeline is too coarse.
+// A timeline is the history of a partition's end offset, from which a record's age is estimated.
 type lagTracker struct {
 	mu        sync.Mutex // not held during requests
 	timelines map[partitionID]timeline
@@ -76,6 +77,8 @@ func (t *lagTracker) measure(ctx context.Context, groups []telemetry.Group, nowM
 	return byGroup
 }
 
+// observe adds the current end offsets to the timelines, and drops those of partitions that no group
+// consumes any more.
 func (t *lagTracker) observe(consumed map[partitionID]bool, ends map[partitionID]int64, nowMillis int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,7 +93,8 @@ func (t *lagTracker) observe(consumed map[partitionID]bool, ends map[partitionID
 	}
 }
 
-// estimate also returns the positions whose age is imprecise.
+// estimate returns the lag of each position, and the set of positions whose age the timelines give only
+// imprecisely.
 func (t *lagTracker) estimate(positions []position, ends map[partitionID]int64) (lags []lag, coarse map[position]bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -110,8 +114,8 @@ func (t *lagTracker) estimate(positions []position, ends map[partitionID]int64) 
 	return lags, coarse
 }
 
-// probe reads the timestamps at some positions. Map order keeps an unreadable one from
-// starving the rest.
+// probe reads the record timestamps at up to maxProbes positions, and adds them to the timelines. The
+// random map order keeps an unreadable position from starving the rest.
 func (t *lagTracker) probe(ctx context.Context, positions map[position]bool, logs logReader) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -15,7 +15,7 @@ func (l *limit) admit() bool {
 	return true
 }
 
-// limits bounds the series of one scrape whose labels users choose.
+// limits bounds the number of per-topic, per-partition and per-group series in one scrape.
 type limits struct {
 	localTopics, clusterTopics, partitions, groups, offsets limit
 }

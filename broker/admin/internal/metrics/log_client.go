@@ -21,8 +21,9 @@ const (
 	firstRecord  = 0
 )
 
-// logClient is the logReader of one scrape. It connects to the partitions' leaders only
-// for what the sample lacks.
+// logClient reads end offsets and record timestamps for the lag metrics of one scrape; it implements
+// logReader. It takes the end offsets of locally led partitions from the node's sample, and asks the
+// leaders for everything else.
 type logClient struct {
 	sample  *telemetry.Sample
 	connect func() error // sets client, once
@@ -114,7 +115,8 @@ func (c *logClient) endOffsets(ctx context.Context, wanted map[partitionID]bool)
 	return ends
 }
 
-// listOffsets omits the partitions that fail.
+// listOffsets returns the offset (point.end) and timestamp that a leader finds for each partition. It
+// omits the partitions that fail.
 func (c *logClient) listOffsets(ctx context.Context, leader metadata.NodeID, ids []partitionID, timestamp int64) map[partitionID]point {
 	byTopic := map[metadata.TopicID][]kmsg.ListOffsetsRequestTopicPartition{}
 	for _, id := range ids {
@@ -152,6 +154,7 @@ func (c *logClient) timestamp(ctx context.Context, id partitionID, offset int64)
 		return 0, false
 	}
 	switch got := &resp.Topics[0].Partitions[0]; {
+	// If the offset has been deleted, use the oldest retained record instead.
 	case got.ErrorCode == kerr.OffsetOutOfRange.Code:
 		oldest, ok := c.listOffsets(ctx, c.leader(id), []partitionID{id}, firstRecord)[id]
 		return oldest.millis, ok

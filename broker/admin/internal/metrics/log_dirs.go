@@ -2,8 +2,8 @@ package metrics
 
 import "github.com/pawlbroker/pawl/broker/telemetry"
 
-// writeLogDirs writes the series of each data directory. One whose space is unknown, as when it is
-// offline, has no series of its space.
+// writeLogDirs writes the series of each data directory. The size, free and reserve series are omitted
+// for a directory whose space is unknown, as when it is offline.
 func writeLogDirs(w *writer, dirs []telemetry.Dir) {
 	const prefix = "pawl_log_dir_"
 	type dir = *telemetry.Dir

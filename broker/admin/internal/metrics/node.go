@@ -2,6 +2,8 @@ package metrics
 
 import "github.com/pawlbroker/pawl/broker/telemetry"
 
+// This file writes the node's disk, replication, peer and transaction metrics.
+
 func writeDisk(w *writer, s *telemetry.Sample) {
 	d := &s.Disk
 	w.histogram("pawl_storage_sync_duration_seconds", "Duration of fsync and fdatasync calls. Kafka: LogFlushRateAndTimeMs.").buckets("", s.Host.Syncs)

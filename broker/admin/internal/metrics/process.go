@@ -20,7 +20,8 @@ func newProcess() *process {
 	return &process{registry}
 }
 
-// write also returns the CPU time that the process has used.
+// write writes the Go runtime, process and block I/O metrics. It returns the CPU time that the process
+// has used.
 func (p *process) write(w *writer) (cpu time.Duration) {
 	families, _ := p.registry.Gather() // returns what it could collect
 	for _, f := range families {

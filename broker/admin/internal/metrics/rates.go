@@ -29,7 +29,8 @@ type window struct {
 	older, newer totals
 }
 
-// advance returns the increase over at least rateWindow, or since the node started.
+// advance records the current totals, and returns their increase over at least rateWindow, or since the
+// node started.
 func (w *window) advance(now totals) totals {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -43,6 +44,7 @@ func (w *window) advance(now totals) totals {
 	}
 }
 
+// writeRates writes the averages over an interval in which the totals increased by d.
 func writeRates(w *writer, d totals) {
 	seconds := max(d.elapsed, time.Millisecond).Seconds()
 	w.gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", "Idle share of the event loop, from 0 to 1.").

@@ -10,6 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
+// This file writes the request counts, sizes, latencies and errors of each API.
+
+// privateAPIs names the APIs that only pawl's nodes use, which kmsg does not know.
 var privateAPIs = map[kmsg.Key]string{
 	api.PeerHello: "PeerHello", api.QuorumMessages: "QuorumMessages", api.Progress: "Progress", api.LeaderCheck: "LeaderCheck",
 	api.HealthReport: "HealthReport", api.Repair: "Repair",

@@ -9,6 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
+// This file writes the metrics of connections, authentication, certificates, ACLs and quotas.
+
 func writeListeners(w *writer, stats []tcp.ListenerStats) {
 	const prefix = "kafka_server_socket_server_metrics_"
 	type listener = tcp.ListenerStats

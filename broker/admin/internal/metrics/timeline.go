@@ -45,7 +45,7 @@ func (t timeline) leastUseful(nowMillis int64) (index int) {
 	return index
 }
 
-// after returns the first point at which the record at offset existed, or len(t).
+// after returns the index of the first point at which the record at offset existed, or len(t).
 func (t timeline) after(offset int64) int {
 	return sort.Search(len(t), func(i int) bool { return t[i].end > offset })
 }
@@ -62,12 +62,13 @@ func (t timeline) age(offset int64) (millis int64, precise bool) {
 	}
 	from, to := t[i-1], t[i]
 	least, gap := now-to.millis, to.millis-from.millis
+	// Interpolate between the two points, assuming that records were written at a steady rate.
 	later := float64(to.end-offset-1) / float64(to.end-from.end)
 	return least + int64(later*float64(gap)), gap <= max(preciseMillis, least/2)
 }
 
-// pin adds the timestamp of a record below the end of the log. Producers choose
-// timestamps, so observations take precedence.
+// pin records that the record at offset, which must be below the end of the log, was written at millis.
+// Producers choose timestamps, so millis is clamped to the times of the neighboring points.
 func (t *timeline) pin(offset, millis int64) {
 	i := t.after(offset)
 	if latest := (*t)[i].millis; millis < 0 || millis > latest {

@@ -64,6 +64,7 @@ func (w *writer) int(l labels, v int64) { w.end(strconv.AppendInt(w.series("", l
 
 func (w *writer) float(l labels, v float64) { w.end(appendFloat(w.series("", l), v)) }
 
+// bucketLabels holds the "le" label of each histogram bucket, in seconds.
 var bucketLabels = func() (all [telemetry.Buckets]labels) {
 	for i := range all {
 		all[i] = label("le", string(appendFloat(nil, float64(telemetry.Bound(i))/1e9)))
@@ -83,7 +84,8 @@ func (w *writer) buckets(l labels, h telemetry.Histogram) {
 	w.end(strconv.AppendInt(w.series("_count", l), h.Count, 10))
 }
 
-// series returns a line up to its value.
+// series returns the start of a line, with the name and labels. The caller appends the value and passes
+// the line to end.
 func (w *writer) series(suffix string, l labels) []byte {
 	line := append(append(w.out.AvailableBuffer(), w.family...), suffix...)
 	if l != "" {
