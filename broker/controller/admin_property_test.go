@@ -354,7 +354,7 @@ func (s *adminMachine) rebalance(t *rapid.T) {
 
 // checkChange asserts the invariants of one partition change.
 func (s *adminMachine) checkChange(t *rapid.T, before metadata.Image, old, p *metadata.Partition) {
-	cancelled := len(p.Replicas) == len(origin(old)) && len(without(p.Replicas, origin(old))) == 0
+	cancelled := len(p.Replicas) == len(originalReplicas(old)) && len(without(p.Replicas, originalReplicas(old))) == 0
 	if old.Reassigning() && !p.Reassigning() && !cancelled && len(without(p.Replicas, p.ISR)) > 0 {
 		t.Fatalf("the reassignment of %v is done before all are in sync: %v", old, p)
 	}
@@ -382,7 +382,7 @@ func (s *adminMachine) check(t *rapid.T) {
 			if !p.Reassigning() {
 				s.before[name] = p.Replicas
 			}
-			if before := s.before[name]; len(origin(p)) != len(before) || len(without(before, origin(p))) > 0 {
+			if before := s.before[name]; len(originalReplicas(p)) != len(before) || len(without(before, originalReplicas(p))) > 0 {
 				t.Fatalf("%v had %v", p, before)
 			}
 			if len(p.ISR) >= s.m.EffectiveMinISR(p) && len(p.ELR) > 0 {

@@ -10,6 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file handles CreateAcls and DeleteAcls.
+
 func init() {
 	handle((*Controller).createACLs)
 	handle((*Controller).deleteACLs)
@@ -19,7 +21,7 @@ func init() {
 const (
 	maxACLComparisons = 20_000_000
 	maxMatchBytes     = 16 << 20
-	bytesPerMatch     = 128 // without its strings
+	bytesPerMatch     = 128 // estimated response size of a matching ACL, excluding its strings
 )
 
 // requireOperationsLevel returns an error if the cluster cannot store security records yet.

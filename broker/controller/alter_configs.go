@@ -104,6 +104,7 @@ type resource struct {
 
 // alterResource applies ops to one resource, which has the given number of occurrences in
 // the request. With replaceAll, overrides that ops do not name are removed.
+// The resulting records are added to the draft, which collects those of the whole request.
 func (d *draft) alterResource(r resource, occurrences int, ops []configOp, replaceAll bool) error {
 	if occurrences > 1 {
 		return fmt.Errorf("%w: the resource occurs %d times in the request", metadata.ErrInvalidRequest, occurrences)
@@ -165,6 +166,7 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 		}
 		node = metadata.NodeID(n)
 	}
+	// Configs that a node sets for itself, such as its role and listeners, are left untouched.
 	before := slices.DeleteFunc(d.image.BrokerConfigs(node), setByNode)
 	after, err := applyConfigOps(before, ops, replaceAll, metadata.BrokerConfigs())
 	if err != nil {
@@ -198,7 +200,8 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 	})
 }
 
-// checkAlertConfig keeps the rules and silences equal on all nodes, since any may notify.
+// checkAlertConfig allows pawl.alert settings only cluster-wide. Any node may send the notifications, so
+// all must have the same rules and silences.
 func checkAlertConfig(m metadata.Image, node metadata.NodeID, name string) error {
 	switch {
 	case !strings.HasPrefix(name, "pawl.alert."):

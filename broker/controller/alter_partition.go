@@ -46,6 +46,7 @@ func (c *Controller) AlterPartition(m metadata.Image, req *kmsg.AlterPartitionRe
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	resp.Version = req.Version
 	resp.Topics = []kmsg.AlterPartitionResponseTopic{}
+	// The sequence collects the records of all accepted changes.
 	s := c.sequence(m)
 	if _, err := registered(m, req.BrokerID, req.BrokerEpoch); err != nil {
 		resp.ErrorCode = wire.Code(err)

@@ -86,13 +86,13 @@ func (b *batch) reassignmentTarget(name partitionName, replicas []int32, keepFac
 	case replicas == nil && !p.Reassigning():
 		return nil, nil, fmt.Errorf("%w: %s-%d", metadata.ErrNoReassignmentInProgress, t.Name, p.Index)
 	case replicas == nil:
-		return p, origin(p), nil
+		return p, originalReplicas(p), nil // the replicas from before the reassignment
 	}
 	target := ids(replicas)
 	if err := b.checkReplicas(p.Index, target, p.Replicas...); err != nil {
 		return nil, nil, err
 	}
-	if n := len(origin(p)); keepFactor && len(target) != n {
+	if n := len(originalReplicas(p)); keepFactor && len(target) != n {
 		return nil, nil, fmt.Errorf("%w: %d, but the partition has %d replicas and the request does not allow a change", metadata.ErrInvalidReplicationFactor, len(target), n)
 	}
 	return p, target, nil
@@ -111,12 +111,12 @@ func (b *batch) reassignTo(p *metadata.Partition, target []metadata.NodeID) erro
 	return nil
 }
 
-// withReassignment returns p with a reassignment to target in progress, as input for
-// change. An abandoned replica is kept for now if it may have been the leader recently.
-// All abandoned ISR and ELR members are kept if too few other replicas have all committed
-// records.
+// withReassignment returns p with a reassignment to target in progress, as input for draft.change. A
+// replica that an earlier reassignment was adding and that is not in target is abandoned. It is kept for
+// now, in both Adding and Removing, if it may have been the leader recently. All abandoned ISR and ELR
+// members are kept if too few other replicas have all committed records.
 func (d *draft) withReassignment(p *metadata.Partition, target []metadata.NodeID) metadata.Partition {
-	q, before := *p, origin(p)
+	q, before := *p, originalReplicas(p)
 	adding, removing := without(target, before), without(before, target)
 	gone := without(p.Replicas, slices.Concat(target, removing))
 	kept := slices.DeleteFunc(intersect(gone, p.ISR), func(n metadata.NodeID) bool { return !d.unfenced(n) })

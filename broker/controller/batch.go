@@ -7,9 +7,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// batch is a draft for a request that changes many partitions independently. Because
-// there may be thousands, their records are applied to the image together in finish, not
-// one by one.
+// batch collects the records of a request that changes many partitions independently. A plain draft
+// applies each record to its scratch image as it is added. Because there may be thousands, a batch
+// applies them together in finish.
 type batch struct {
 	*draft
 	records []metadata.Record

@@ -22,6 +22,8 @@ func (s *Sessions) Postpones(m metadata.Image, req kmsg.Request) bool {
 		return false
 	}
 	old, ok := m.Broker(s.cfg.Node)
+	// Wait if the controller's previous process is still unfenced, some broker's fate is unknown, and
+	// there is an ISR in which the order of fencing matters.
 	s.coldStart = ok && !old.Fenced && old.Incarnation != r.IncarnationID && m.FeatureLevel() >= metadata.LevelRecovery &&
 		s.silentUntil() != 0 && sharesAnISR(m, s.cfg.Node)
 	return s.coldStart
@@ -38,7 +40,8 @@ func (s *Sessions) silentUntil() (at clock.Instant) {
 	return at
 }
 
-// earliestFence returns the time before which no broker is fenced.
+// earliestFence returns the time before which no broker is fenced. It is 0 except during a cold start,
+// that is, while Postpones holds back the controller's own registration.
 func (s *Sessions) earliestFence() clock.Instant {
 	if !s.coldStart {
 		return 0

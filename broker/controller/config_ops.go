@@ -10,6 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file computes the overrides that result from an AlterConfigs or IncrementalAlterConfigs request,
+// for any type of resource.
+
 // configOp is one requested change of a setting.
 type configOp struct {
 	name  string

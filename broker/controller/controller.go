@@ -117,7 +117,8 @@ func (c *Controller) draft(m metadata.Image) *draft {
 	return &draft{cfg: &c.cfg, image: m, admit: c.AdmitMutation}
 }
 
-// mutate is add for records that create or delete partitions.
+// mutate adds records that create or delete partitions, after charging that number of partitions to the
+// client's controller mutation quota.
 func (d *draft) mutate(partitions int, records ...metadata.Record) error {
 	if d.admit != nil {
 		if err := d.admit(partitions); err != nil {

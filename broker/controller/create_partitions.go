@@ -58,6 +58,8 @@ func (c *Controller) CreatePartitions(m metadata.Image, req *kmsg.CreatePartitio
 	return Result{Records: d.records, Response: resp}
 }
 
+// createPartitions validates one topic of the request, and adds the records of its new partitions to the
+// draft, which collects the records of the whole request.
 func (d *draft) createPartitions(entry *kmsg.CreatePartitionsRequestTopic, rng *rand.Rand) error {
 	t, ok := d.image.Topic(entry.Topic)
 	if !ok {

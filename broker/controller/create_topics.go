@@ -140,6 +140,8 @@ func topicSpecOf(t *kmsg.CreateTopicsRequestTopic) topicSpec {
 	return w
 }
 
+// createTopic validates a topic, places its replicas, and adds its records to the draft, which collects
+// the records of the whole request.
 func (d *draft) createTopic(w topicSpec, rng *rand.Rand) (created, error) {
 	if err := d.checkNameAvailable(w.name); err != nil {
 		return created{}, err

@@ -50,14 +50,14 @@ func (c *Controller) DeleteTopics(m metadata.Image, req *kmsg.DeleteTopicsReques
 		occurrences[referenceOf(&entries[i])]++
 	}
 	d := c.draft(m)
-	answered := map[topicReference]bool{}
+	answered := map[topicReference]bool{} // already in the response
 	for i := range entries {
 		ref := referenceOf(&entries[i])
 		t := kmsg.NewDeleteTopicsResponseTopic()
 		t.Topic, t.TopicID = entries[i].Topic, ref.id
 		topic, err := ref.find(m)
 		switch {
-		case !ref.isValid():
+		case !ref.isValid(): // find has returned the error
 		case answered[ref]:
 			continue
 		case occurrences[ref] > 1:
@@ -94,6 +94,7 @@ func referenceOf(t *kmsg.DeleteTopicsRequestTopic) topicReference {
 	return topicReference{true, *t.Topic, t.TopicID}
 }
 
+// isValid reports whether the entry has exactly one of a name and an id.
 func (r topicReference) isValid() bool { return r.hasName == (r.id == metadata.TopicID{}) }
 
 func (r topicReference) find(m metadata.Image) (*metadata.Topic, error) {

@@ -14,15 +14,14 @@ func reportsDiskFull(m metadata.Image, req *kmsg.BrokerHeartbeatRequest) bool {
 	return full != 0 && m.FeatureLevel() >= metadata.LevelCleanup
 }
 
-// setDiskFull records that a broker's disk has filled up or has space again, and moves
-// leadership away from full brokers where that has become possible. A former leader
-// stays in the ISR, since it may serve reads until it learns of the change.
-//
-// The broker's record comes last: if only the first batches are committed, the next
-// heartbeat repeats the decision.
+// setDiskFull records that a broker's disk has filled up or has space again. In each partition of the
+// broker whose leader has no space, it runs an election, which prefers a replica with space. A former
+// leader stays in the ISR, since it may serve reads until it learns of the change. The broker's record
+// comes last: if only the first batches are committed, the next heartbeat repeats the decision.
 func (s *sequence) setDiskFull(b *metadata.Broker, full bool) {
 	amended := *b
 	amended.DiskFull = full
+	// Let the elections see the new state before its record is added.
 	s.preview(&amended)
 	for p := range s.image.PartitionsOf(b.Node) {
 		if replicaFull(s.image, p, p.Leader) {

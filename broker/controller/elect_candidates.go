@@ -7,6 +7,10 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// A restarted replica may have lost data, so it is marked in Partition.Restarted. If the ISR is empty
+// and there are several eligible leader replicas (ELR), a marked one is not elected until package
+// candidate has compared its log with the others.
+
 // ElectCandidates elects for each partition one of the restarted replicas that won the
 // comparison of logs. The other candidates stay in the ELR, and are compared again if the
 // new leader restarts.
@@ -14,6 +18,7 @@ func (c *Controller) ElectCandidates(m metadata.Image, elections []candidate.Ele
 	s := c.sequence(m)
 	for _, e := range elections {
 		to := *e.Partition
+		// Clearing the winners' marks makes them electable in the ordinary election that follows.
 		to.Restarted = slices.DeleteFunc(slices.Clone(to.Restarted), func(n metadata.NodeID) bool {
 			return slices.ContainsFunc(e.Best, func(c candidate.Candidate) bool { return c.Node == n })
 		})
@@ -22,9 +27,9 @@ func (c *Controller) ElectCandidates(m metadata.Image, elections []candidate.Ele
 	return s.result(nil)
 }
 
-// unverified reports whether an eligible leader replica must not be elected before its log is
+// awaitsLogComparison reports whether an eligible leader replica must not be elected before its log is
 // compared with another's. A topic that allows unclean elections does not wait for that.
-func (d *draft) unverified(p *metadata.Partition, n metadata.NodeID) bool {
+func (d *draft) awaitsLogComparison(p *metadata.Partition, n metadata.NodeID) bool {
 	if len(p.ELR) < 2 || !slices.Contains(p.Restarted, n) {
 		return false
 	}

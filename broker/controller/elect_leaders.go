@@ -124,6 +124,7 @@ func (b *batch) electPreferred(_ *metadata.Topic, p *metadata.Partition) error {
 	if replicaFull(b.image, p, first) {
 		return fmt.Errorf("%w: the disk of broker %d is full", metadata.ErrPreferredLeaderNotAvailable, first)
 	}
+	// A broker is demoted when its disk or network is degrading, and then gains no leadership.
 	if first == b.image.Demoted() {
 		return fmt.Errorf("%w: broker %d is degrading; see pawl cluster alerts and pawl.demotion.enable", metadata.ErrPreferredLeaderNotAvailable, first)
 	}
@@ -142,6 +143,7 @@ func (b *batch) electUncleanly(_ *metadata.Topic, p *metadata.Partition) error {
 	}
 	q := b.change(p, *p, unclean)
 	if q == nil || q.Leader == metadata.NoNode {
+		// As a last resort, elect a replica whose broker is up but whose data directory is offline.
 		if i := slices.IndexFunc(p.Replicas, func(n metadata.NodeID) bool { return active(b.image, n) && b.image.Offline(n, p) }); i >= 0 {
 			return b.electReplica(p, p.Replicas[i])
 		}

@@ -17,7 +17,8 @@ func (c *Controller) Fence(m metadata.Image, nodes []metadata.NodeID) Result {
 	return s.result(nil)
 }
 
-// fence adds the records that fence nodes, after those that remove them from the ISRs.
+// fence adds the partition changes that remove nodes from the ISRs, followed by the records that fence
+// them. It first previews the fencing, so that the elections already see the nodes as fenced.
 func (s *sequence) fence(nodes ...metadata.NodeID) {
 	var fenced []metadata.NodeID
 	var changes []metadata.Record

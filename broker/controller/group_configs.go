@@ -7,14 +7,17 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// maxGroupConfigs bounds the overrides of all groups, which outlive their groups.
+// maxGroupConfigs bounds the number of config overrides of all groups together. Deleting a group does
+// not delete its overrides, so they could otherwise accumulate without limit.
 const maxGroupConfigs = 100_000
 
 var errNoGroupName = fmt.Errorf("%w: the group name is empty; set defaults for groups in the broker config", metadata.ErrInvalidRequest)
 
-func (d *draft) alterGroup(name string, ops []configOp, all bool) error {
+// alterGroup applies ops to a group's config overrides, and adds the resulting records to the draft.
+// With replaceAll, overrides that ops do not name are removed.
+func (d *draft) alterGroup(name string, ops []configOp, replaceAll bool) error {
 	was := d.image.GroupConfigs(name)
-	is, err := applyConfigOps(was, ops, all, metadata.GroupConfigs())
+	is, err := applyConfigOps(was, ops, replaceAll, metadata.GroupConfigs())
 	if err != nil {
 		return err
 	}

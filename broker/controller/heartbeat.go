@@ -55,7 +55,7 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 		resp.ErrorCode = wire.Code(metadata.ErrInvalidRequest)
 	case len(damaged) > 0: // the next heartbeat repeats the broker's other requests
 		s.removeLostReplicas(b.Node, damaged)
-	case s.applyDirReport(b.Node, dirs):
+	case s.applyDirReport(b.Node, dirs): // the state of the data directories has changed
 	case reportsDiskFull(m, req) != b.DiskFull && !req.WantShutdown && !req.WantFence:
 		s.setDiskFull(b, !b.DiskFull)
 	case b.Fenced && req.WantShutdown:
@@ -71,6 +71,8 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 		s.fence(b.Node)
 		resp.IsFenced, resp.ShouldShutdown = true, req.WantShutdown
 	}
+	// In every case, store any change of the broker's listeners or role, and clear its stale-address
+	// mark.
 	recordListeners(s, b.Node, &req.UnknownTags)
 	recordRole(s, b.Node, &req.UnknownTags)
 	confirmAddress(s, b.Node)
@@ -98,6 +100,8 @@ func (s *sequence) removeLostReplicas(n metadata.NodeID, logs []wire.DamagedLog)
 	for _, l := range logs {
 		p, ok := s.image.Partition(l.Topic, l.Index)
 		self := []metadata.NodeID{n}
+		// Also keep the only replica with all committed records, unless an unclean election can replace
+		// it.
 		if !ok || seen[l] || l.Epoch != p.Epoch || len(without(p.ISR, self))+len(without(p.ELR, self)) == 0 && !s.mayReplaceUncleanLeader(p, n) {
 			continue
 		}
@@ -109,8 +113,8 @@ func (s *sequence) removeLostReplicas(n metadata.NodeID, logs []wire.DamagedLog)
 	}
 }
 
-// mayReplaceUncleanLeader reports whether n has won an automatic unclean election without ever
-// serving, and another replica can be elected in the same way.
+// mayReplaceUncleanLeader reports whether n leads after an unclean election and is still recovering, so
+// that it has not served yet, and the topic allows an unclean election of another live replica.
 func (s *sequence) mayReplaceUncleanLeader(p *metadata.Partition, n metadata.NodeID) bool {
 	t, _ := s.image.TopicByID(p.Topic)
 	return p.Recovering && p.Leader == n && s.image.FeatureLevel() >= metadata.LevelRecovery && t.Config(s.broker()).UncleanLeaderAllowed &&

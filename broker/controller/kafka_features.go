@@ -9,8 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// kafkaFeature is one of Kafka's features (KIP-584). It has a single level, which it
-// takes when pawl.version reaches since.
+// kafkaFeature is one of Kafka's features (KIP-584), which pawl reports for the benefit of clients and
+// tools. pawl supports one level of each, and reports it as finalized once pawl's own feature level,
+// pawl.version, has reached since.
 type kafkaFeature struct {
 	name  string
 	level int16

@@ -15,7 +15,8 @@ import (
 //     being reassigned, and topics without any remaining partition. A topic's partitions
 //     are sorted by index and listed once.
 //   - Replicas includes the replicas that are being added and removed. An abandoned
-//     replica (see reassign.go) is listed as removing, not as adding.
+//     replica, which a cancelled or replaced reassignment was adding, is listed as
+//     removing, not as adding.
 
 func init() { handleView((*View).ListPartitionReassignments) }
 

@@ -10,7 +10,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// recordListeners stores a broker's changed listeners, in the same way as recordRole.
+// This file stores the client listeners that brokers report, and resolves a broker's address on the
+// listener that a request came in on.
+
+// recordListeners stores the listeners in a registration or heartbeat as a per-broker config, if they
+// have changed. The record goes first in the sequence, so that the broker is never registered without
+// them.
 func recordListeners(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	list, _ := wire.GetTagBytes(tags, listeners.Tag)
 	if old, _ := s.image.BrokerConfig(node, listeners.Config); old != string(list) {
@@ -24,7 +29,7 @@ func setByNode(c metadata.Config) bool {
 	return c.Name == metadata.RoleConfig || c.Name == listeners.Config || c.Name == metadata.StaleAddressConfig
 }
 
-// checkConnectionLimits rejects config records after which no client could connect.
+// checkConnectionLimits rejects config records after which the connection limits would admit no client.
 func checkConnectionLimits(d *draft, node metadata.NodeID, records []metadata.Record) error {
 	if len(records) == 0 || d.cfg.Broker.On(d.image, node).CheckConnectionLimits() != nil {
 		return nil // a value that an older release stored does not block other changes
@@ -45,9 +50,9 @@ func (v *View) address(b *metadata.Broker) (host string, port int32) {
 	return host, port
 }
 
-// hasListener reports whether clients may be told about a broker: it must have the
-// caller's listener. A broker with a stale address is hidden until it is fenced, after
-// which clients no longer connect to it.
+// hasListener reports whether clients may be told about a broker: it must have the caller's listener. An
+// unfenced broker is also hidden while its registered address is marked as stale, since another server
+// may now have that address. Clients do not connect to a fenced broker.
 func (v *View) hasListener(node metadata.NodeID) bool {
 	if b, ok := v.Image.Broker(node); ok && !b.Fenced && v.Image.StaleAddress(b) {
 		return false

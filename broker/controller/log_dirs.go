@@ -35,8 +35,9 @@ func dirReport(m metadata.Image, tags *kmsg.Tags) (*dirreport.Report, bool) {
 	return dirreport.Decode(b)
 }
 
-// registeredDirs previews and returns the record for the directories of a new process, if it needs
-// one. The caller adds it after the partition changes.
+// registeredDirs returns the LogDirs record for a newly registered process, or nil if the node has only
+// ever had one directory. It applies the record to the sequence's image, so that elections see it, but
+// the caller must add it to the records, after the partition changes.
 func (s *sequence) registeredDirs(node metadata.NodeID, r *dirreport.Report) []metadata.Record {
 	old := s.image.LogDirs(node)
 	if r == nil || old == nil && len(r.Dirs) == 1 {
@@ -65,6 +66,8 @@ func (s *sequence) applyDirReport(node metadata.NodeID, r *dirreport.Report) boo
 		return false
 	}
 	before, version := s.image, r.Version
+	// First record: a new version, so that this report cannot be applied twice. It keeps the old states
+	// of the directories, if there are any.
 	if old == nil || len(r.Assignments) > 0 {
 		version++
 		first := &metadata.LogDirs{Node: node, Version: version, Dirs: r.Dirs}
@@ -82,12 +85,15 @@ func (s *sequence) applyDirReport(node metadata.NodeID, r *dirreport.Report) boo
 		assigned[p] = &metadata.ReplicaDir{Node: node, Topic: a.Topic, Index: a.Index, Dir: a.Dir}
 		affected, previews = append(affected, p), append(previews, assigned[p])
 	}
+	// Last record: the new states of the directories, which may affect every replica of the node.
 	var last []metadata.Record
 	if old != nil && !slices.Equal(old.Dirs, r.Dirs) {
 		last = []metadata.Record{&metadata.LogDirs{Node: node, Version: version + 1, Dirs: r.Dirs}}
 		affected = slices.Collect(s.image.PartitionsOf(node))
 	}
 	s.preview(append(previews, last...)...)
+	// Change the partitions whose replica on this node starts empty or is offline, or whose leader is
+	// full.
 	for _, p := range affected {
 		if to := *p; assigned[p] != nil && before.Offline(node, p) {
 			assert.Reached("controller: offline replica starts empty in another directory")

@@ -62,6 +62,7 @@ func nodesOf(all []incompleteReplica, onlyLost bool) (nodes []metadata.NodeID) {
 //
 // Source: KIP-497, KIP-704, KIP-841, KIP-966.
 func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode election, incomplete ...incompleteReplica) *metadata.Partition {
+	// leaving is the current leader if a reassignment removes it, so that another must be elected.
 	leaving := metadata.NoNode
 	to.ISR = d.withoutOffline(p, to.ISR)
 	if done, ok := completeReassignment(to); ok {
@@ -96,6 +97,7 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode electi
 	}
 	to.Restarted = intersect(to.ELR, to.Restarted)
 	switch {
+	// LastKnownELR names the best candidates for an unclean election while there is no leader.
 	case leader != metadata.NoNode:
 		to.LastKnownELR = nil
 	case p.Leader != metadata.NoNode:
@@ -124,12 +126,12 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode electi
 
 // elect returns the new leader, or NoNode, and whether it may lack committed
 // records. It picks the leaving broker only as a last resort. A broker with a full
-// disk leads only if no replica that is staying can. A demoted broker is the last choice
+// disk leads only if no replica that is staying can. A demoted (degrading) broker is the last choice
 // among those with space, but keeps what it leads: package demotion paces those moves.
 func (d *draft) elect(p, to *metadata.Partition, mode election, leaving metadata.NodeID) (leader metadata.NodeID, wasUnclean bool) {
 	electable := func(n metadata.NodeID) bool {
 		return n != leaving && mayLead(d.image, p, n) &&
-			(slices.Contains(to.ISR, n) || len(to.ISR) == 0 && slices.Contains(to.ELR, n) && !d.unverified(to, n))
+			(slices.Contains(to.ISR, n) || len(to.ISR) == 0 && slices.Contains(to.ELR, n) && !d.awaitsLogComparison(to, n))
 	}
 	hasSpace := func(n metadata.NodeID) bool { return electable(n) && !replicaFull(d.image, p, n) }
 	healthy := func(n metadata.NodeID) bool { return hasSpace(n) && n != d.image.Demoted() }

@@ -164,7 +164,7 @@ func (p *placer) place(partitions, replicas int) ([][]metadata.NodeID, error) {
 func (p *placer) excludeFull(replicas int) {
 	usable := 0
 	for _, s := range p.brokers {
-		usable += number(!s.full && !s.fenced)
+		usable += boolToInt(!s.full && !s.fenced)
 	}
 	for i := range p.brokers {
 		p.brokers[i].excluded = p.brokers[i].full && usable >= replicas
@@ -193,6 +193,7 @@ func (p *placer) describeUnavailable() (text string) {
 	return text
 }
 
+// next chooses the replicas of one partition, the preferred leader first.
 func (p *placer) next(replicas int) []metadata.NodeID {
 	clear(p.replicasByRack)
 	leader := p.leader()
@@ -205,9 +206,10 @@ func (p *placer) next(replicas int) []metadata.NodeID {
 		p.take(f)
 		chosen = append(chosen, f)
 	}
+	// The second replica takes over if the leader fails, so spread that position over unfenced brokers.
 	slices.SortStableFunc(chosen[1:], func(a, b int) int {
 		x, y := &p.brokers[a], &p.brokers[b]
-		return cmp.Or(cmp.Compare(number(x.fenced), number(y.fenced)), cmp.Compare(x.secondByLeader[leader], y.secondByLeader[leader]))
+		return cmp.Or(cmp.Compare(boolToInt(x.fenced), boolToInt(y.fenced)), cmp.Compare(x.secondByLeader[leader], y.secondByLeader[leader]))
 	})
 	if len(chosen) > 1 {
 		p.brokers[chosen[1]].secondByLeader[leader]++
@@ -254,14 +256,15 @@ func (p *placer) better(a, b, leader int) bool {
 	x, y := &p.brokers[a], &p.brokers[b]
 	return cmp.Or(
 		cmp.Compare(p.replicasByRack[x.rack], p.replicasByRack[y.rack]),
-		cmp.Compare(number(x.fenced), number(y.fenced)),
-		cmp.Compare(number(x.full), number(y.full)),
+		cmp.Compare(boolToInt(x.fenced), boolToInt(y.fenced)),
+		cmp.Compare(boolToInt(x.full), boolToInt(y.full)),
 		cmp.Compare(x.replicaCount, y.replicaCount),
 		cmp.Compare(x.followsByLeader[leader], y.followsByLeader[leader]),
 	) < 0
 }
 
-func number(b bool) int {
+// boolToInt returns 1 for true and 0 for false.
+func boolToInt(b bool) int {
 	if b {
 		return 1
 	}

@@ -12,6 +12,10 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file turns the requests of `pawl cluster` to rebalance, drain a node or change a replication
+// factor into planned moves. Package balance computes the target replicas. A planned move is a metadata
+// record, which AdvancePlan later starts as a reassignment.
+
 // planning is the planner's input. It describes the cluster as it will be once all
 // reassignments and planned moves are done, so that a new plan extends the current one
 // and a repeated request changes nothing.
@@ -41,6 +45,7 @@ func newPlanning(s *sequence, usage balance.Usage, task *PlanTask) *planning {
 	for t := range m.Topics() {
 		for p := range m.Partitions(t.ID) {
 			target, size := plannedReplicas(m, p), usage.Bytes(t.Name, p.Index, p.Replicas...)
+			// Reserve space for the data that the target replicas have yet to copy.
 			for _, id := range target {
 				if n := pl.node(id); !slices.Contains(p.ISR, id) {
 					n.FreeBytes -= max(0, size-usage.Bytes(t.Name, p.Index, id))
@@ -136,7 +141,8 @@ func (c *Controller) Balance(m metadata.Image, req kmsg.Request, r *wire.Balance
 	return res
 }
 
-// TryBalance is Balance with bounded work. It has no result unless done is true.
+// TryBalance is like Balance, but does only as much planning as task allows in one call. If done is
+// false there is no result, and the caller continues the task and calls TryBalance again.
 func (c *Controller) TryBalance(m metadata.Image, req kmsg.Request, r *wire.BalanceRequest, usage balance.Usage, task *PlanTask) (res Result, done bool) {
 	s := c.sequence(m)
 	var err error
@@ -159,6 +165,7 @@ func (c *Controller) TryBalance(m metadata.Image, req kmsg.Request, r *wire.Bala
 	if err != nil {
 		return Result{Response: wire.ErrorResponse(req, err)}, true
 	}
+	// Apply the new moves to the scratch image, so that the response lists them.
 	if r.Action != wire.BalanceCancel {
 		s.preview(s.records...)
 	}

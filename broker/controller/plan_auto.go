@@ -14,7 +14,7 @@ import (
 func internalFactor(m metadata.Image, cfg metadata.BrokerConfig, topic string) int {
 	nodes := 0
 	for b := range m.Brokers() {
-		nodes += number(b.Active() && m.AcceptsReplicas(b.Node))
+		nodes += boolToInt(b.Active() && m.AcceptsReplicas(b.Node))
 	}
 	return int(internalTopic(topic, cfg, nodes).replicas)
 }
@@ -46,7 +46,8 @@ func (c *Controller) AutoBalance(m metadata.Image, usage balance.Usage, continuo
 	return res
 }
 
-// TryAutoBalance is AutoBalance with bounded work. It has no result unless done is true.
+// TryAutoBalance is like AutoBalance, but does only as much planning as task allows in one call. If done
+// is false there is no result, and the caller continues the task and calls TryAutoBalance again.
 func (c *Controller) TryAutoBalance(m metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID, task *PlanTask) (res Result, done bool) {
 	pl := newPlanning(c.sequence(m), usage, task)
 	for i := range pl.partitions {

@@ -6,13 +6,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// describePlan lists the unfinished moves by topic name, and their effect on each broker.
+// describePlan builds the response to a rebalance request: the planned replica moves that are
+// unfinished, in order of topic name, and each broker's load before and after them.
 func describePlan(m metadata.Image, usage balance.Usage) wire.BalancePlan {
 	plan := wire.BalancePlan{Moves: []wire.BalanceMove{}, Nodes: []wire.BalanceNode{}}
 	before, after := loads{}, loads{}
 	for t := range m.Topics() {
 		for p := range m.Partitions(t.ID) {
-			from, to, size := origin(p), plannedReplicas(m, p), usage.Bytes(t.Name, p.Index, p.Replicas...)
+			from, to, size := originalReplicas(p), plannedReplicas(m, p), usage.Bytes(t.Name, p.Index, p.Replicas...)
 			leader := p.Leader
 			before.add(from, leader, size)
 			if move, ok := m.PlannedMove(p.Topic, p.Index); ok {
@@ -37,11 +38,12 @@ func describePlan(m metadata.Image, usage balance.Usage) wire.BalancePlan {
 	return plan
 }
 
+// loads sums the replicas, leaders and bytes of each broker.
 type loads map[metadata.NodeID]wire.BalanceLoad
 
 func (l loads) add(replicas []metadata.NodeID, leader metadata.NodeID, size int64) {
 	for _, n := range replicas {
 		was := l[n]
-		l[n] = wire.BalanceLoad{Replicas: was.Replicas + 1, Leaders: was.Leaders + number(n == leader), Bytes: was.Bytes + size}
+		l[n] = wire.BalanceLoad{Replicas: was.Replicas + 1, Leaders: was.Leaders + boolToInt(n == leader), Bytes: was.Bytes + size}
 	}
 }

@@ -14,10 +14,10 @@ import (
 func (c *Controller) AdvancePlan(m metadata.Image, maxDisruptive int) (res Result, disruptive int) {
 	s := c.sequence(m)
 	limit := int(s.broker().Int("pawl.rebalance.concurrent.copies"))
-	copying := map[metadata.NodeID]int{}
+	copying := map[metadata.NodeID]int{} // replicas that each node is copying from a leader
 	for p := range m.Reassigning() {
 		for _, n := range without(p.Adding, p.ISR) {
-			copying[n] += number(p.Leader != metadata.NoNode)
+			copying[n] += boolToInt(p.Leader != metadata.NoNode)
 		}
 	}
 	excluded := func(n metadata.NodeID) bool { return !m.AcceptsReplicas(n) }
@@ -29,17 +29,17 @@ func (c *Controller) AdvancePlan(m metadata.Image, maxDisruptive int) (res Resul
 		switch {
 		case len(s.records) >= maxChangesPerRound:
 			return s.result(nil), disruptive
-		case started(p, move) && p.Reassigning():
+		case started(p, move) && p.Reassigning(): // still copying
 		case started(p, move):
 			assert.Reached("controller: planned move completed")
 			s.addChange(p, *p, preferred)
 			s.records = append(s.records, unplanned(p))
-		case slices.ContainsFunc(added, excluded):
+		case slices.ContainsFunc(added, excluded): // a target no longer accepts replicas: drop the move
 			s.records = append(s.records, unplanned(p))
-		case disrupts && disruptive >= maxDisruptive:
+		case disrupts && disruptive >= maxDisruptive: // left for a later call
 		case p.Leader != metadata.NoNode && !slices.ContainsFunc(added, busy):
 			s.addChange(p, s.withReassignment(p, move.Replicas), online)
-			disruptive += number(disrupts)
+			disruptive += boolToInt(disrupts)
 			for _, n := range added {
 				copying[n]++
 			}
@@ -53,12 +53,13 @@ func cancelPlan(s *sequence) {
 	for move := range s.image.PlannedMoves() {
 		p, _ := s.image.Partition(move.Topic, move.Index)
 		if p.Reassigning() {
-			s.addChange(p, s.withReassignment(p, origin(p)), online)
+			s.addChange(p, s.withReassignment(p, originalReplicas(p)), online)
 		}
 		s.records = append(s.records, unplanned(p))
 	}
 }
 
+// started reports whether p already has the move's replicas, or is being reassigned to them.
 func started(p *metadata.Partition, move *metadata.PlannedMove) bool {
 	return slices.Equal(targetReplicas(p), move.Replicas)
 }

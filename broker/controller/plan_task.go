@@ -16,10 +16,10 @@ const maxPlanRestarts = 2
 // errPlanPending says that a PlanTask has more to do.
 var errPlanPending = errors.New("the plan is not finished")
 
-// A PlanTask spreads the planning for one decision over several events. While a call that
-// was given the task reports that it is not done, the caller calls Continue until that
-// returns true, and then repeats the call with the current image. The task's plan is
-// used only if that image has the same placement.
+// A PlanTask splits the computation of a rebalance plan into slices, so that it does not block the event
+// loop. The caller passes the task to TryBalance or TryAutoBalance. If that reports that it is not done,
+// the caller calls Continue, once per event, until it returns true, and then repeats the first call with
+// the current image. Planning restarts if the replica placement has changed meanwhile.
 type PlanTask struct {
 	// SliceSteps is about how many replicas one call examines. Zero means no limit.
 	SliceSteps int
@@ -28,7 +28,7 @@ type PlanTask struct {
 	restarts int
 }
 
-// Continue does the next slice of work, and reports whether the decision can be repeated.
+// Continue does the next slice of work, and reports whether the plan is complete.
 func (t *PlanTask) Continue() bool {
 	if t.planner == nil {
 		return true

@@ -28,8 +28,9 @@ func (pl *planning) drainUnregistered(affected func(*balance.Partition) bool) (n
 	return nodes
 }
 
-// even plans a rebalance. Replicas of unregistered nodes that fit nowhere stay, and are an
-// error only if there is nothing else to do.
+// even plans a rebalance that evens out the load and moves replicas off unregistered nodes. Such a
+// replica stays where it is if no other node can take it. That is an error only if the plan is otherwise
+// empty.
 func (pl *planning) even() error {
 	unregistered := pl.drainUnregistered(func(*balance.Partition) bool { return true })
 	some := len(unregistered) > 0

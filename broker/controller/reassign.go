@@ -22,8 +22,8 @@ import (
 // any.
 func targetReplicas(p *metadata.Partition) []metadata.NodeID { return without(p.Replicas, p.Removing) }
 
-// origin returns the replicas that a partition had before its reassignment, if any.
-func origin(p *metadata.Partition) []metadata.NodeID { return without(p.Replicas, p.Adding) }
+// originalReplicas returns the replicas that a partition had before its reassignment, if any.
+func originalReplicas(p *metadata.Partition) []metadata.NodeID { return without(p.Replicas, p.Adding) }
 
 // completeReassignment returns p with its reassignment completed, if all target replicas
 // are in sync. The removed replicas leave the ISR and the ELR. They may include the

@@ -6,6 +6,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file has the decisions that the active controller makes on a timer, without a request.
+
 // maxChangesPerRound limits the partition changes of one round of preferred elections, as
 // in Kafka, and of one round of planned moves.
 const maxChangesPerRound = 1000
@@ -50,6 +52,7 @@ func (c *Controller) Adopt(m metadata.Image) Result {
 	if set == was && value == old {
 		return Result{}
 	}
+	// OwnFile is the pseudo node id under which the controller's static settings are stored.
 	record := &metadata.ConfigureBroker{Node: metadata.OwnFile, Name: name, Value: value, Unset: !set}
 	s := c.sequence(m)
 	s.preview(record)

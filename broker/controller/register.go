@@ -52,7 +52,7 @@ type registration struct {
 	metadata.RegisterBroker
 	damaged  []wire.DamagedLog
 	clean    bool              // the previous process shut down cleanly
-	keptLogs bool              // see wire.TagKeptLogs
+	keptLogs bool              // the directory id is new, but the partition logs survived
 	dirs     *dirreport.Report // nil if there is none
 }
 
@@ -70,6 +70,8 @@ func (c *Controller) RegisterBroker(m metadata.Image, req *kmsg.BrokerRegistrati
 	if err != nil {
 		resp.ErrorCode, resp.BrokerEpoch = wire.Code(err), -1
 	} else {
+		// Store the listeners and role. If the controller has moved, mark the other nodes' addresses as
+		// stale; this node's is current.
 		recordListeners(s, r.Node, &req.UnknownTags)
 		recordRole(s, r.Node, &req.UnknownTags)
 		markStaleAddresses(s, m, r.Node)
@@ -164,6 +166,9 @@ func (s *sequence) replace(r *registration, old *metadata.Broker) {
 		s.records = append(slices.Concat(s.records, changes, dirs), &b)
 		return
 	}
+	// The controller's own broker starts unfenced, so it can be elected in the same decision. If its old
+	// process is still unfenced, the partition changes go first, so that a partly committed decision
+	// never leaves the new process with the old one's leadership.
 	registered := b
 	registered.Fenced = false
 	s.preview(&metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch})
@@ -182,7 +187,9 @@ func (s *sequence) changesForRestart(r *registration, old *metadata.Broker) []me
 	wiped := old != nil && r.Directory != old.Directory && old.Directory != [16]byte{} && !r.keptLogs
 	var records []metadata.Record
 	for p := range s.image.PartitionsOf(r.Node) {
-		single := len(origin(p)) == 1 && len(without(slices.Concat(p.ISR, p.ELR), node)) == 0
+		// single: no other replica has the data. lost: this replica's log is gone or corrupt.
+		// incomplete: it may lack committed records, and so stops being an eligible leader.
+		single := len(originalReplicas(p)) == 1 && len(without(slices.Concat(p.ISR, p.ELR), node)) == 0
 		lost := wiped && s.image.AssignedDir(r.Node, p.Topic, p.Index) == metadata.DirID{} || !single && r.isDamaged(p)
 		offline := s.image.Offline(r.Node, p) // its unsynced records are judged when its directory returns
 		incomplete := lost || !r.clean && !offline && s.ackedWithoutSync(p)

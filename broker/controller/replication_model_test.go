@@ -333,7 +333,7 @@ func (w *replicationModel) register(t *rapid.T, n metadata.NodeID) {
 	for _, d := range damaged {
 		// Records that the only replica has lost cannot be recovered.
 		id := partitionID{d.Topic, d.Index}
-		if p, _ := w.image().Partition(d.Topic, d.Index); len(origin(p)) == 1 && slices.Equal(slices.Concat(p.ISR, p.ELR), []metadata.NodeID{n}) {
+		if p, _ := w.image().Partition(d.Topic, d.Index); len(originalReplicas(p)) == 1 && slices.Equal(slices.Concat(p.ISR, p.ELR), []metadata.NodeID{n}) {
 			w.acked[id] = w.acked[id][:min(len(w.acked[id]), len(node.logs[id]))]
 		}
 	}

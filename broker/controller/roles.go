@@ -12,9 +12,13 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// recordRole makes a changed role the first record of a decision, so that a dedicated
-// controller is never registered as a plain node. Heartbeats repeat the role, because a
-// controller of an older release may have handled the registration.
+// This file handles the settings that decide whether a node may get replicas: its role (process.roles)
+// and its cordon, which closes it to new replicas.
+
+// recordRole stores the role in a registration or heartbeat as a per-broker config, if it has changed.
+// The record goes first in the sequence, so that a dedicated controller is never registered as a broker.
+// Heartbeats repeat the role, because a controller of an older release may have handled the registration
+// and ignored it.
 func recordRole(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	tag, _ := wire.GetTagBytes(tags, wire.TagRole)
 	role := metadata.Role(tag)

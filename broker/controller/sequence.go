@@ -31,7 +31,8 @@ func (s *sequence) preview(records ...metadata.Record) {
 	s.image = next
 }
 
-// addChange adds the result of draft.change, if the partition changes.
+// addChange computes the next state of p from the requested state to, with a leader election of the
+// given mode, and adds its record if anything changes.
 func (s *sequence) addChange(p *metadata.Partition, to metadata.Partition, mode election, incomplete ...incompleteReplica) {
 	if q := s.change(p, to, mode, incomplete...); q != nil {
 		s.records = append(s.records, q)

@@ -12,6 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file adapts each broker's session timeout to the intervals between its past heartbeats, using an
+// accrual failure detector.
+
 // heartbeats is the heartbeat history of one broker process.
 type heartbeats struct {
 	epoch    metadata.BrokerEpoch

@@ -61,6 +61,8 @@ const rebalanceContinueDelay = time.Second
 // if its process has probably ended (Suspect), but never before its lease has expired.
 //
 // Sessions also holds the timers of the controller's periodic work.
+// A lease is the period after a heartbeat response in which a broker may serve reads as a leader,
+// because the controller promises not to fence it.
 type Sessions struct {
 	cfg     SessionsConfig
 	active  bool
@@ -71,7 +73,10 @@ type Sessions struct {
 	// postponed.
 	coldStart bool
 
-	adoptAt     clock.Instant // for Adopt and Mend, once after activation
+	// The times at which Controller.Due next runs its other work. Once after activation, it publishes
+	// the static min.insync.replicas and elects missing leaders (adoptAt). Periodically, it elects
+	// preferred leaders (rebalanceAt) and completes reassignments (handoverAt).
+	adoptAt     clock.Instant
 	rebalanceAt clock.Instant
 	handoverAt  clock.Instant
 	handovers   map[partitionID]handover

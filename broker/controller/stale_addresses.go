@@ -9,9 +9,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// markStaleAddresses sets metadata.StaleAddressConfig for every node in before, once, if the
-// controller's own node is registered there at a former peer address. The marks precede the
-// registration that is being decided, after which its node uses the registered addresses again.
+// A controller that starts at a new address may be part of a copy of a cluster, whose original still
+// runs at the registered addresses. It therefore marks those as stale, so that they are not used
+// until each node has made contact again.
+
+// markStaleAddresses marks the addresses of all nodes in before, except the registering one, if the
+// controller's own node is registered there at a peer address that it no longer has. It does nothing if
+// the controller's node is already marked. A mark holds the broker epoch that it applies to. The marks
+// go first in the sequence, so that they are in effect by the time that the registration is.
 func markStaleAddresses(s *sequence, before metadata.Image, registering metadata.NodeID) {
 	own, ok := before.Broker(s.cfg.Node)
 	if !ok || s.cfg.PeerAddress == "" || s.cfg.PeerAddress == fmt.Sprintf("%s:%d", own.PeerHost, own.PeerPort) || before.StaleAddress(own) {

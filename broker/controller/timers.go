@@ -11,6 +11,7 @@ import (
 // The caller calls it at s.NextWake, with the image that includes uncommitted records.
 func (c *Controller) Due(m metadata.Image, s *Sessions, now clock.Instant) [][]metadata.Record {
 	var batches [][]metadata.Record
+	// decide collects a result and applies it to m, so that each step sees the ones before it.
 	decide := func(r Result) {
 		next, _, err := metadata.Apply(m, m.Offset(), r.Records)
 		assert.That(err == nil, "controller: generated records do not apply to the image")
@@ -20,11 +21,14 @@ func (c *Controller) Due(m metadata.Image, s *Sessions, now clock.Instant) [][]m
 	if expired := s.Expired(m, now); len(expired) > 0 {
 		decide(c.Fence(m, expired))
 	}
+	// Once after activation: publish the static min.insync.replicas (Adopt), and elect leaders for
+	// leaderless partitions (Mend).
 	if now >= s.adoptAt {
 		s.adoptAt = clock.Never
 		decide(c.Adopt(m))
 		decide(c.Mend(m))
 	}
+	// Complete the reassignments that were waiting for a former leader's lease to expire.
 	if now >= s.handoverAt {
 		s.handoverAt = now.Add(s.cfg.Grace)
 		if ready := s.HandedOver(m, now); len(ready) > 0 {

@@ -36,6 +36,8 @@ func (c *Controller) UnregisterBroker(m metadata.Image, req *kmsg.UnregisterBrok
 	return s.result(resp)
 }
 
+// unregister adds the records that remove a fenced node from all ISRs and ELRs, and delete its
+// registration and its role, cordon and listeners.
 func (s *sequence) unregister(node metadata.NodeID) error {
 	broker, ok := s.image.Broker(node)
 	switch {

@@ -24,7 +24,8 @@ type View struct {
 	ClientID string
 	// LogLevel is the level of the node's logger, by Log4j's name.
 	LogLevel string
-	// AdmitMutation is the value of Controller.AdmitMutation for that request.
+	// AdmitMutation, if set, charges created or deleted partitions to the client's quota, or returns the
+	// error with which to reject the request.
 	AdmitMutation func(partitions int) error
 }
 
@@ -85,7 +86,8 @@ func nodes(list []metadata.NodeID) []int32 {
 	return ids
 }
 
-// offline returns the nodes of list that are fenced or not registered.
+// offline returns the replicas of p whose broker is fenced or unregistered, or whose data directory is
+// offline.
 func (v *View) offline(p *metadata.Partition) []metadata.NodeID {
 	return slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return v.alive(n) && !v.Image.Offline(n, p) })
 }
