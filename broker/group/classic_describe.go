@@ -24,6 +24,8 @@ func init() {
 	})
 }
 
+// describeGroups handles DescribeGroups, which covers classic groups. An id that has only committed
+// offsets is reported as Empty. Any other id is Dead, with GROUP_ID_NOT_FOUND from version 6.
 func (s *Shard) describeGroups(c wire.Caller, _ *wire.Request, body *kmsg.DescribeGroupsRequest, at Moment, out *Out) {
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	resp.Version = body.Version

@@ -12,6 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file handles JoinGroup, the first phase of a classic group's rebalance.
+
 // joinRequest is a JoinGroup request with its caller and time of arrival.
 type joinRequest struct {
 	*kmsg.JoinGroupRequest
@@ -74,6 +76,7 @@ func (s *Shard) validateJoin(req joinRequest) error {
 	if req.InstanceID != nil {
 		instance = *req.InstanceID
 	}
+	// Leave room for the UUID that newMemberID appends to the client id or instance id.
 	const id = "-00000000-0000-0000-0000-000000000000"
 	if !fitsString(req.MemberID, req.ProtocolType, req.client+id, req.host, instance+id) {
 		return wire.ErrInvalidName
@@ -232,7 +235,7 @@ func (g *classic) replaceStaticMember(old *classicMember, req joinRequest, out *
 			g.appendRecord(r, out)
 			g.log(out, slog.LevelInfo, "static member replaced without a rebalance", rebalanceCause{member: m}.attrs()...)
 			g.replyToReplacement(m, old.id, wasLeader, req.from, out)
-			if wasLeader || g.leaderUnaware { // even a leader that knows its role missed the partitions added while it was down
+			if wasLeader || g.leaderUnaware { // a restarted leader has missed partitions added while it was down
 				g.rebalanceIfUnassigned(req.at, out)
 			}
 			return

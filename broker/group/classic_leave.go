@@ -9,6 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file handles LeaveGroup, by which members of the classic protocol leave or are removed.
+
 func init() {
 	register((*Shard).leaveGroup, coordination.Routing[*kmsg.LeaveGroupRequest, *kmsg.LeaveGroupResponse]{
 		Key: func(r *kmsg.LeaveGroupRequest) (string, error) { return nonEmpty(r.Group) },
@@ -44,6 +46,8 @@ func (s *Shard) leave(group string, members []kmsg.LeaveGroupRequestMember, at M
 	return results
 }
 
+// leave removes members and returns a result for each. It then starts a rebalance, or tries to complete
+// the one in progress.
 func (g *classic) leave(members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
 	results := make([]kmsg.LeaveGroupResponseMember, len(members))
 	cause := rebalanceCause{reason: "member left"}

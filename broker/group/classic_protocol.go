@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// This file selects a classic group's protocol (its assignor) and decodes the members' subscriptions.
+
 // consumerProtocolType is the protocol type of consumers. The coordinator decodes their
 // protocol metadata; that of other protocol types is opaque.
 const consumerProtocolType = "consumer"

@@ -10,6 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
+// This file runs the join phase of a classic group's rebalance, and keeps the history of its causes.
+
 const (
 	maxRebalanceHistory  = 5
 	maxClientReasonBytes = 255

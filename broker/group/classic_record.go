@@ -13,6 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file encodes and replays the record that holds a classic group in __consumer_offsets.
+
 // classicVersion is the latest version of GroupMetadataValue that Kafka writes.
 const classicVersion = 3
 
@@ -57,6 +59,9 @@ func (s *Shard) dropClassic(id string) {
 	delete(s.classic, id)
 }
 
+// replay applies a group's record or tombstone. While loading, the record replaces the group. Once this
+// coordinator serves the group (live), its state may be ahead of the record, so replay updates only what
+// the group remembers about its last record.
 func (k classicKey) replay(s *Shard, value []byte) error {
 	g := s.classic[k.group]
 	if value == nil {
@@ -206,6 +211,7 @@ func (g *classic) checkMatchesRecord(value []byte) {
 	}
 }
 
+// hashBytes returns the FNV-1a hash of b.
 func hashBytes(b []byte) uint64 {
 	h := fnv(14695981039346656037)
 	for _, c := range b {

@@ -11,6 +11,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file handles SyncGroup, which distributes the leader's assignments, and Heartbeat.
+
 func init() {
 	register((*Shard).syncGroup, coordination.Routing[*kmsg.SyncGroupRequest, *kmsg.SyncGroupResponse]{
 		Key: func(r *kmsg.SyncGroupRequest) (string, error) { return r.Group, nil },
@@ -156,7 +158,8 @@ func (m *classicMember) failPendingSync(err error, out *Out) bool {
 func init() {
 	register((*Shard).heartbeat, coordination.Routing[*kmsg.HeartbeatRequest, *kmsg.HeartbeatResponse]{
 		Key: func(r *kmsg.HeartbeatRequest) (string, error) { return nonEmpty(r.Group) },
-		// Kafka reports success while loading, although the member may have been removed.
+		// Kafka reports success while the coordinator loads. pawl does not, because the member may have
+		// been removed.
 		MapError: replaceError(wire.ErrCoordinatorLoading, wire.ErrCoordinatorNotAvailable),
 	})
 }

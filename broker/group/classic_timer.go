@@ -10,6 +10,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file has the timers of classic groups: member sessions, rebalance deadlines and the deletion of
+// empty groups. A timer cannot be cancelled. Instead, its owner keeps the real deadline and the time of
+// its current timer (timerAt), and checks both when a timer fires.
+
 // renewSession restarts m's session timeout.
 func (m *classicMember) renewSession(at Moment) { m.expireAfter(m.sessionTimeout, at) }
 
@@ -87,7 +91,7 @@ func (g *classic) scheduleTimer(at Moment) {
 	g.shard.timer.Add(g.timerAt, g)
 }
 
-// due ends the group's current phase if its deadline has passed. See classicMember.due.
+// due ends the group's current phase if its deadline has passed. It ignores a superseded timer.
 func (g *classic) due(s *Shard, at Moment, out *Out) {
 	if s.classic[g.id] != g || at.Now < g.timerAt {
 		return
@@ -135,7 +139,7 @@ type emptyClassicCheck struct{}
 func (s *Shard) emptyCheckInterval() time.Duration { return max(s.cfg.RetentionCheck, time.Second) }
 
 func (emptyClassicCheck) due(s *Shard, at Moment, out *Out) {
-	if s.postponeIfUnverified(emptyClassicCheck{}, at) {
+	if s.postponeIfClockUnverified(emptyClassicCheck{}, at) {
 		return
 	}
 	var ids []string

@@ -9,7 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// classicGroups is the groupType of classic groups.
+// classicGroups holds a shard's classic groups by id. This file implements groupType for it and anyGroup
+// for a classic group, the interfaces through which code for all group types reaches them.
 type classicGroups map[string]*classic
 
 func (t *classicGroups) lookup(id string) anyGroup {
@@ -23,6 +24,8 @@ func (t *classicGroups) appendIDs(ids []string) []string { return appendKeys(ids
 
 func (t *classicGroups) shrink() { *t = resized(*t) }
 
+// loaded starts serving the groups after their log has been replayed. It starts the members' sessions,
+// and a rebalance where the recorded generation cannot continue.
 func (t *classicGroups) loaded(s *Shard, at Moment, out *Out) {
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
 		g := (*t)[id]
@@ -38,12 +41,15 @@ func (t *classicGroups) loaded(s *Shard, at Moment, out *Out) {
 		} else if len(g.members) > s.cfg.MaxSize {
 			g.prepareRebalance(rebalanceCause{reason: "group exceeds group.max.size"}, at, out)
 		}
+		// A static leader may have restarted without learning that it leads, so the coordinator watches
+		// for new partitions on its behalf.
 		g.leaderUnaware = g.leader != nil && g.leader.instance != nil
 		g.checkUnawareLeader(at, out)
 	}
 	s.timer.Add(at.Now.Add(s.emptyCheckInterval()), emptyClassicCheck{})
 }
 
+// sum adds the groups' durable state to the hash h.
 func (t *classicGroups) sum(h fnv) fnv {
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
 		if g := (*t)[id]; g.hasRecord {

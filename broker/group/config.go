@@ -64,7 +64,8 @@ func (s *Shard) durationOverride(group, name string, fallback time.Duration) tim
 // maxBatchBytes bounds the records of one request, which cannot be split into batches.
 func (s *Shard) maxBatchBytes() int { return max(s.cfg.MaxRecordBytes, s.topicBatchBytes) }
 
-// readTopicLimit updates topicBatchBytes if __consumer_offsets has changed since the image was.
+// readTopicLimit sets topicBatchBytes to the max.message.bytes of __consumer_offsets, if it is not set
+// yet or the topic differs from that in the previous image, was.
 func (s *Shard) readTopicLimit(was metadata.Image) {
 	t, ok := s.image.Topic(metadata.ConsumerOffsets)
 	if old, _ := was.Topic(metadata.ConsumerOffsets); ok && (t != old || s.topicBatchBytes == 0) {

@@ -10,6 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file handles ConsumerGroupDescribe, which describes the groups of KIP-848.
+
 // Values of MemberType in a ConsumerGroupDescribe response.
 const (
 	memberTypeClassic  = 0

@@ -15,6 +15,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file handles ConsumerGroupHeartbeat (KIP-848), by which a member joins (epoch 0), leaves (a
+// negative epoch), or stays in its group and receives its assignment.
+
 func init() {
 	register((*Shard).consumerGroupHeartbeat, coordination.Routing[*kmsg.ConsumerGroupHeartbeatRequest, *kmsg.ConsumerGroupHeartbeatResponse]{
 		Key: func(r *kmsg.ConsumerGroupHeartbeatRequest) (string, error) { return r.Group, nil },
@@ -79,7 +82,7 @@ func (s *Shard) validateHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeart
 		return invalidRequest(fmt.Sprintf("member epoch %d is below -2", body.MemberEpoch))
 	case body.MemberEpoch == staticLeaveEpoch && body.InstanceID == nil:
 		return invalidRequest("InstanceId is required for a static member")
-	case body.MemberEpoch != 0:
+	case body.MemberEpoch != 0: // the remaining checks apply only to a join
 	case body.RebalanceTimeoutMillis == -1:
 		return invalidRequest("RebalanceTimeoutMs is required when joining")
 	case body.Topics == nil || len(body.Topics) > 0:
@@ -157,6 +160,8 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 	sess = g.session(u.m.id)
 	sess.newestConn = max(sess.newestConn, c.Conn)
 	g.fillHeartbeatResponse(&u.m, resp)
+	// A request with all fields set follows an error at the client, which may have missed its
+	// assignment.
 	full := body.RebalanceTimeoutMillis != -1 && (body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil) && body.Topics != nil
 	if body.MemberEpoch == 0 || full || !was.assigned.samePartitions(u.m.assigned) {
 		resp.Assignment = u.m.assigned.toResponse()

@@ -11,6 +11,8 @@ func (t *consumerGroups) loaded(s *Shard, at Moment, out *Out) {
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
 		g := (*t)[id]
 		conflicting := g.reindex()
+		// A conversion between the two types may have left records of both. Keep the consumer group if
+		// it has members, and otherwise the classic group.
 		if s.classic[id] != nil {
 			g.log(out, slog.LevelWarn, "removing duplicate of a group recorded as both classic and consumer")
 			if !g.hasMembers() {

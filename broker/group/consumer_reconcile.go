@@ -8,6 +8,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file adapts a consumer group's members and partitions to package reconcile, which moves a member
+// towards its target assignment (KIP-848).
+
 // progress is a member's state of reconciliation: the fields of its currentKey record.
 type progress = reconcile.Member[partitionSet]
 
@@ -31,7 +34,8 @@ type partitionTarget struct {
 
 func (t *partitionTarget) Epoch() int32 { return t.epoch }
 
-// Diff ignores the target's partitions of topics that the member does not subscribe to.
+// Diff compares m's partitions with the target. It ignores the target's partitions of topics that the
+// member does not subscribe to.
 func (t *partitionTarget) Diff(m progress) (d reconcile.Diff[partitionSet]) {
 	m.Assigned.compare(t.partitions, func(p partition, epoch int32, has, wanted bool) {
 		wanted = wanted && t.subscribes(p.topic)
@@ -67,6 +71,7 @@ func (t *partitionTarget) ExtendRevocation(m progress) (assigned, revoking parti
 	return kept, m.Revoking.merged(lost)
 }
 
+// MayOwn reports whether the member may still be consuming a partition of set.
 func (t *partitionTarget) MayOwn(set partitionSet) bool {
 	if !t.ownedKnown {
 		return true

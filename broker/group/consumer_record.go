@@ -14,6 +14,10 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file encodes and decodes the records of consumer groups in Kafka's flexible format. Each struct
+// ends with its tagged fields: a 0 byte means none, and the bytes 1, 0 introduce a single field with tag
+// 0, followed by its size. The decoders make a reader fail by reading past its end with r.Span.
+
 // Key versions of the records of consumer groups.
 const (
 	groupKey             = 3 // the group epoch

@@ -10,6 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file resolves the regular expressions that members subscribe with into topic names. It runs as
+// part of a memberUpdate, which computes the records for one member's request.
+
 // resolvedRegex holds the topics that match a subscribed regular expression.
 type resolvedRegex struct {
 	topics    []string // sorted
@@ -89,6 +92,8 @@ func (u *memberUpdate) refreshRegexes() (changed bool) {
 	if !g.regexesStale || u.at.Now < g.nextRegexRefresh {
 		return false
 	}
+	// With ACLs, matching needs the identity of a client, which a classic member's JoinGroup does not
+	// supply.
 	if u.client == nil && u.s.cfg.MayDescribe != nil {
 		return false
 	}

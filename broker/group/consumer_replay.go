@@ -128,6 +128,7 @@ func (g *consumer) applyMemberValue(k consumerKey, value []byte) (err error) {
 	return nil
 }
 
+// tombstone appends a tombstone for every key of the group, except those of its offsets.
 func (g *consumer) tombstone(out *Out) {
 	for _, m := range g.members {
 		out.Records = append(out.Records, consumerKey{currentKey, g.id, m.id}.tombstone())
@@ -144,6 +145,7 @@ func (g *consumer) tombstone(out *Out) {
 	out.Records = append(out.Records, consumerKey{kind: targetEpochKey, group: g.id}.tombstone(), consumerKey{kind: groupKey, group: g.id}.tombstone())
 }
 
+// sum adds the group's durable state to the hash h.
 func (g *consumer) sum(h fnv) fnv {
 	h = h.num(int64(g.epoch)).num(g.topicsHash).num(int64(g.targetEpoch)).num(int64(len(g.members)))
 	for _, m := range g.members {

@@ -120,6 +120,7 @@ func (g *consumer) expireMembers(at Moment, out *Out) {
 		if sess == nil || at.Now < sess.deadline() {
 			continue
 		}
+		// Removing a member takes three tombstones. If they do not fit, expire it in a later Wake.
 		size += 3 * (100 + len(g.id) + len(m.id) + 6)
 		if len(out.Records)+3*len(removed) > maxExpiryRecords || size > g.shard.cfg.MaxRecordBytes/2 && len(out.Records)+len(removed) > 0 {
 			sess.timerAt = at.Now + 1

@@ -12,7 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// consumerGroups is the groupType of consumer groups.
+// consumerGroups holds a shard's consumer groups (KIP-848) by id. This file implements groupType for it
+// and anyGroup for a consumer group, the interfaces through which code for all group types reaches them.
 type consumerGroups map[string]*consumer
 
 func (t *consumerGroups) lookup(id string) anyGroup {
@@ -26,6 +27,7 @@ func (t *consumerGroups) appendIDs(ids []string) []string { return appendKeys(id
 
 func (t *consumerGroups) shrink() { *t = resized(*t) }
 
+// sum adds the groups' durable state to the hash h.
 func (t *consumerGroups) sum(h fnv) fnv {
 	groups := fnv(14695981039346656037)
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
@@ -58,7 +60,8 @@ func (t *consumerGroups) topicsChanged(image metadata.Image, d metadata.Delta) {
 	}
 	for _, g := range *t { //pawl:unordered each entry is updated independently
 		g.regexesStale = g.regexesStale || createdOrDeleted
-		// A stale group makes its classic members rejoin, so they need the precise check.
+		// Marking a group as stale makes its classic members rejoin. A group with such members is
+		// therefore marked only if the change may affect its subscriptions.
 		if createdOrDeleted && (g.classicMembers == 0 || len(g.regexCounts) > 0 || g.subscribedTopicsChanged(changed)) {
 			g.topicsStale = true
 			continue
@@ -92,7 +95,7 @@ func (g *consumer) subscribedTopicsChanged(changed []metadata.TopicID) bool {
 type emptyConsumerCheck struct{}
 
 func (emptyConsumerCheck) due(s *Shard, at Moment, out *Out) {
-	if s.postponeIfUnverified(emptyConsumerCheck{}, at) {
+	if s.postponeIfClockUnverified(emptyConsumerCheck{}, at) {
 		return
 	}
 	wait := s.emptyCheckInterval()

@@ -343,6 +343,8 @@ func (u *memberUpdate) subscribedTopics() *subscribedTopics {
 	}
 	all := &subscribedTopics{members: u.membersAfter()}
 	index := map[string]int{} // positions in found, by subscriptionKey
+	// found has the topics of each distinct subscription, and which has each member's position in found.
+	// known is a shortcut that avoids building the key for every member.
 	which := make([]int, len(all.members))
 	known := map[*subscription]int{}
 	var found [][]*metadata.Topic

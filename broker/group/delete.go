@@ -32,6 +32,7 @@ func uniqueIDs(ids []string) (unique []string) {
 	return unique
 }
 
+// deleteGroups handles DeleteGroups. Each group succeeds or fails on its own.
 func (s *Shard) deleteGroups(c wire.Caller, _ *wire.Request, body *kmsg.DeleteGroupsRequest, at Moment, out *Out) {
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	resp.Version = body.Version
@@ -46,6 +47,7 @@ func (s *Shard) deleteGroups(c wire.Caller, _ *wire.Request, body *kmsg.DeleteGr
 
 // deleteGroup appends the tombstones of an empty group and its offsets.
 func (s *Shard) deleteGroup(id string, out *Out) error {
+	// A simpleGroup stands for an id without a group, which exists only if it has offsets.
 	g := s.lookupOrSimple(id)
 	switch {
 	case g == simpleGroup{exists: false}:

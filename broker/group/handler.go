@@ -20,7 +20,9 @@ type handler struct {
 // handlers is filled by the file of each API.
 var handlers api.Registry[handler]
 
-// register adds an API. serve is nil if the route has All.
+// register adds an API: serve handles a request on one shard, and route says how to find that shard.
+// serve is nil for an API such as ListGroups, whose route.All handles the request for all shards at
+// once.
 func register[Req kmsg.Request, Resp kmsg.Response](serve func(*Shard, wire.Caller, *wire.Request, Req, Moment, *Out), route coordination.Routing[Req, Resp]) {
 	//pawl:allow global only init functions register handlers
 	handlers.Register(api.KeyOf[Req](), handler{&route, func(s *Shard, c wire.Caller, r *wire.Request, at Moment, out *Out) {
@@ -47,8 +49,8 @@ func nonEmpty(id string) (string, error) {
 	return id, nil
 }
 
-// replaceError returns a Routing.MapError. Consumers treat an error that they do not
-// expect from an API as fatal, even a retriable one.
+// replaceError returns a Routing.MapError that reports from as to. It is needed because consumers treat
+// an error that they do not expect from an API as fatal, even a retriable one.
 func replaceError(from, to error) func(error) error {
 	return func(err error) error {
 		if errors.Is(err, from) {

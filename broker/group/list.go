@@ -13,6 +13,7 @@ func init() {
 	register(nil, coordination.Routing[*kmsg.ListGroupsRequest, *kmsg.ListGroupsResponse]{All: listGroups})
 }
 
+// listGroups handles ListGroups, for all shards of this node.
 func listGroups(shards []coordination.Shard, req *kmsg.ListGroupsRequest, _ coordination.Moment) *kmsg.ListGroupsResponse {
 	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
 	for _, s := range shards {
@@ -55,6 +56,7 @@ func matchesFilter(words []string, word string) bool {
 // Sum returns a hash of the durable state. Shards that have replayed the same records have the
 // same sum.
 func (s *Shard) Sum() uint64 {
+	// Start from the FNV-1a offset basis.
 	h := fnv(14695981039346656037)
 	for _, t := range s.types {
 		h = t.sum(h)

@@ -9,6 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file deletes committed offsets whose retention has ended or whose topic was deleted. The wall
+// time is "unverified" while the node cannot trust its clock, and nothing expires then.
+
 // OffsetStats counts a shard's committed offsets.
 type OffsetStats struct {
 	Committed int    // currently stored
@@ -46,9 +49,9 @@ func (s *Shard) markEmpty(group string, at Moment) {
 // unverifiedRetry is how long an expiry check waits when the wall time is unverified.
 const unverifiedRetry = time.Second
 
-// postponeIfUnverified reschedules an expiry check if the wall time is unverified, and reports
+// postponeIfClockUnverified reschedules an expiry check if the wall time is unverified, and reports
 // whether it did.
-func (s *Shard) postponeIfUnverified(check timer, at Moment) bool {
+func (s *Shard) postponeIfClockUnverified(check timer, at Moment) bool {
 	if at.WallUnverified {
 		s.timer.Add(at.Now.Add(unverifiedRetry), check)
 	}
@@ -125,7 +128,7 @@ func (s *Shard) isOrphan(name string, nameDeleted bool, c *committedOffset) bool
 type expiryCheck struct{}
 
 func (expiryCheck) due(s *Shard, at Moment, out *Out) {
-	if s.postponeIfUnverified(expiryCheck{}, at) {
+	if s.postponeIfClockUnverified(expiryCheck{}, at) {
 		return
 	}
 	n, done := s.tombstoneOffsets(out, func(id string, o *groupOffsets, del func(t *topicOffsets, c *committedOffset) bool) {

@@ -77,6 +77,7 @@ func (s *Shard) fetchOffsets(body *kmsg.OffsetFetchRequest, req *kmsg.OffsetFetc
 	}
 	if req.Topics == nil {
 		g.Topics = s.fetchAll(o, body.RequireStable)
+		// A tagged field of pawl's own says when the group's first offset expires.
 		if at := s.firstExpiry(req.Group); at != never {
 			wire.SetTag(&g.UnknownTags, wire.TagExpiry, int64(at))
 		}
@@ -125,6 +126,7 @@ func (s *Shard) fetchAll(o *groupOffsets, stable bool) []kmsg.OffsetFetchRespons
 
 // fetchOffset returns the response for one partition, with offset -1 if it has no committed
 // offset. t is nil if the topic does not exist.
+// With stable set (RequireStable, KIP-447), an offset in an open transaction is an error.
 func fetchOffset(o *groupOffsets, t *metadata.Topic, index int32, stable bool) kmsg.OffsetFetchResponseGroupTopicPartition {
 	p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 	p.Partition, p.Offset, p.Metadata = index, -1, new(string)

@@ -12,6 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file tracks transactional offset commits. They are pending, or "unstable", until the
+// transaction's marker commits or aborts them (KIP-447).
+
 // TxnRecords are offset commits that form one transactional batch.
 type TxnRecords struct {
 	ProducerID    record.ProducerID
@@ -75,6 +78,8 @@ func (o *groupOffsets) pendingOf(tp topicPartition, id record.ProducerID) int {
 	return slices.IndexFunc(o.unstable[tp], func(p pendingOffset) bool { return p.producer == id })
 }
 
+// endTransaction removes a producer's pending offsets. With commit, each becomes the committed offset,
+// unless a later record of its key has already taken effect.
 func (s *Shard) endTransaction(id record.ProducerID, commit bool) {
 	for _, k := range s.pendingTxns[id] {
 		o, tp := s.offsets[k.group], topicPartition{k.topic, k.partition}
@@ -115,6 +120,7 @@ func (o *groupOffsets) unstablePartitions() []topicPartition {
 	})
 }
 
+// sumPending adds the pending offsets to the hash h.
 func (o *groupOffsets) sumPending(h fnv) fnv {
 	for _, tp := range o.unstablePartitions() {
 		for _, p := range o.unstable[tp] {

@@ -15,9 +15,9 @@ import (
 type groupOffsets struct {
 	topics []topicOffsets // sorted by name and block
 
-	// emptySince is when the group lost its last member. It is 0 if the shard knows of no such
-	// time, and never while the shard waits for a verified wall time to count from. It is
-	// transient, so Sum ignores it.
+	// emptySince is when the group lost its last member. It is 0 if the shard knows of no such time. It
+	// is the constant never while the node cannot trust its wall clock, until an expiry check sets it.
+	// It is transient, so the state hash (Shard.Sum) ignores it.
 	emptySince record.Timestamp
 
 	// unstable holds the offsets of open transactions, in log order (KIP-447).
@@ -60,6 +60,8 @@ func (c *committedOffset) belongsTo(t *metadata.Topic) bool {
 	return t != nil && (c.topic == t.ID || c.topic == metadata.TopicID{})
 }
 
+// replay applies a non-transactional offset commit or its tombstone. Either overrides the earlier
+// commits of the key that are still pending in transactions.
 func (k offsetKey) replay(s *Shard, value []byte) error {
 	if value == nil {
 		s.removePending(k)

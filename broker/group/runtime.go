@@ -36,7 +36,9 @@ func (r *runtimeShard) Replay(e coordination.Entry) error {
 	if e.Txn != nil {
 		return r.groups.ReplayTransactional(e.Txn.ProducerID, e.Txn.Control, Record(e.Record))
 	}
-	// Installing a release must not by itself make offsets expire earlier.
+	// While loading, record timestamps tell when a consumer group became empty. Using them can make
+	// offsets expire earlier, which installing a release must not do by itself, so it needs a feature
+	// level.
 	if s := r.groups; !s.loaded && s.image.FeatureLevel() >= metadata.LevelCleanup {
 		return s.ReplayAt(Record(e.Record), e.Timestamp)
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// simpleGroup stands for a group id that belongs to no type. Clients that assign their own
-// partitions commit offsets under such an id. Kafka reports it as an empty classic group.
+// simpleGroup stands for a group id that is neither a classic nor a consumer group. Clients that assign
+// their own partitions commit offsets under such an id. Kafka reports it as an empty classic group.
 type simpleGroup struct {
 	exists bool // the id has offsets
 }

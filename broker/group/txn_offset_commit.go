@@ -59,7 +59,8 @@ func failKnownPartitions(resp *kmsg.TxnOffsetCommitResponse, err error) {
 	}
 }
 
-// plainCommit returns the OffsetCommit with the same member and offsets.
+// plainCommit returns the OffsetCommit with the same member and offsets, so that both APIs share their
+// validation. Its version is 10 if topics are named by id, and otherwise 8.
 func plainCommit(req *kmsg.TxnOffsetCommitRequest) *kmsg.OffsetCommitRequest {
 	plain := &kmsg.OffsetCommitRequest{Version: 8, Group: req.Group, Generation: req.Generation, MemberID: req.MemberID, InstanceID: req.InstanceID}
 	if req.Version >= txnTopicIDVersion {

@@ -174,6 +174,7 @@ func (w *workspace) eachOwned(member int32, do func(p int32) bool) {
 // assignments converts the owners to one Assignment per member. It costs O(partitions +
 // members).
 func (w *workspace) assignments() []Assignment {
+	// First count each member's topics, so that all results can be cut from two allocations.
 	topicCounts, last := make([]int32, len(w.Members)), make([]int32, len(w.Members))
 	for m := range last {
 		last[m] = -1

@@ -8,6 +8,8 @@ package assignor
 func (w *workspace) assignHomogeneous() {
 	n := int32(len(w.Members))
 	quota, extra := int32(len(w.owner))/n, int32(len(w.owner))%n // extra members get quota+1
+	// limit is each member's final load. The larger limits go first to members that already have more
+	// than the quota, so that fewer partitions move.
 	limit := make([]int32, n)
 	for m := range limit {
 		limit[m] = quota
