@@ -15,8 +15,9 @@ func isLogger(r kmsg.IncrementalAlterConfigsRequestResource) bool {
 	return r.ResourceType == kmsg.ConfigResourceTypeBrokerLogger
 }
 
-// alterLoggers handles the BROKER_LOGGER resources of a request, and forwards any others.
-// As in Kafka, a level is not stored and needs no controller.
+// alterLoggers handles the BROKER_LOGGER resources of an IncrementalAlterConfigs request on this node,
+// and forwards the other resources to the controller. As in Kafka, a log level is not stored in the
+// metadata, so changing it needs no controller.
 func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest) {
 	rest, occurrences := *req, map[string]int{}
 	rest.Resources = slices.DeleteFunc(slices.Clone(req.Resources), isLogger)

@@ -9,13 +9,15 @@ import (
 
 func init() { handle(handleDescribeLogDirs) }
 
-// handleDescribeLogDirs adds whether the broker is cordoned.
-// It also answers health requests, which travel in this API.
+// handleDescribeLogDirs has the partition table describe the data directories, and tells it whether the
+// broker is cordoned (closed to new replicas). A DescribeLogDirs request with pawl's health tag asks for
+// the cluster's health instead, and gets the monitor's status.
 func handleDescribeLogDirs(n *Node, r *Request, _ *kmsg.DescribeLogDirsRequest) {
 	if n.monitor != nil && health.IsRequest(r.Body) {
 		n.reply(r.Caller, n.monitor.Describe(n.monitorInput()).Response(r.Body))
 		return
 	}
+	// The table has the measurements of disk space; -1 means unknown.
 	dir := partition.LogDir{Path: n.cfg.DataDir, Total: -1, Usable: -1, Cordoned: n.Image().Cordoned(n.cfg.ID)}
 	n.table.DescribeLogDirs(r.Caller, &r.Request, dir, &n.out)
 }

@@ -9,8 +9,8 @@ import (
 
 func init() { handle(handleFindCoordinator) }
 
-// handleFindCoordinator responds after it has created the coordinator's topic, if
-// that is missing.
+// handleFindCoordinator serves FindCoordinator from the node's metadata. If an internal topic that the
+// coordinator needs is missing, it first asks the controller to create the topic.
 func handleFindCoordinator(n *Node, r *Request, req *kmsg.FindCoordinatorRequest) {
 	view := n.view(r)
 	resp, missing := view.FindCoordinator(req)

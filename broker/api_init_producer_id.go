@@ -14,6 +14,7 @@ func init() { handle(handleInitProducerID) }
 // handleInitProducerID gives an idempotent producer an id from this broker's block.
 // A transactional request goes to the coordinator, which draws from the same block.
 func handleInitProducerID(n *Node, r *Request, req *kmsg.InitProducerIDRequest) {
+	// The previous producer id and epoch must be given together or not at all (KIP-360).
 	if req.Version >= 3 && (req.ProducerID == -1) != (req.ProducerEpoch == -1) {
 		n.reply(r.Caller, wire.ErrorResponse(req, metadata.ErrInvalidRequest))
 		return
@@ -28,6 +29,7 @@ func handleInitProducerID(n *Node, r *Request, req *kmsg.InitProducerIDRequest) 
 		n.dispatch(api.TransactionCoordinator, r)
 		return
 	}
+	// No id is left. Request a new block from the controller, and then handle the request again.
 	n.producerIDs.refill(func(ok bool) {
 		if ok {
 			n.request(*r)

@@ -10,12 +10,15 @@ import (
 
 func init() { handle(handleQuorumMessages) }
 
-// handleQuorumMessages passes Raft messages to the metadata quorum. They are dropped
-// while the node recovers or closes; Raft sends them again.
+// handleQuorumMessages passes another node's Raft messages to the office, the component that runs the
+// metadata log and the controller. They are dropped while the node recovers or closes; Raft sends them
+// again.
 func handleQuorumMessages(n *Node, r *Request, req *wire.QuorumMessages) {
 	if c := &n.cluster; c.office != nil && n.phase != closing {
 		n.learnPeerAddress(r.Peer, req.Address)
-		// A process with a duplicate node id is not a member, and sends no Raft messages.
+		// Without a leader, the sender may be unreachable at its registered address, so note the address
+		// that it reports. Only Raft messages count: a second process with the same node id is not a
+		// member of the quorum, and sends none.
 		if n.Leader() == metadata.NoNode && slices.ContainsFunc(req.Messages, isRaftMessage) {
 			if b, ok := c.image().Broker(r.Peer); ok {
 				c.knownPeers.Electing(b, req.Address)
@@ -25,4 +28,5 @@ func handleQuorumMessages(n *Node, r *Request, req *wire.QuorumMessages) {
 	}
 }
 
+// isRaftMessage tells Raft's own messages from the other messages that the quorum exchanges.
 func isRaftMessage(message []byte) bool { return quorum.SortOf(message) > 0 }

@@ -16,9 +16,10 @@ import (
 
 func init() { handle(handleTxnOffsetCommit) }
 
-// handleTxnOffsetCommit passes the request to the group coordinator once a marker is
-// certain to follow in the group's partition of __consumer_offsets (KIP-890). From
-// version 5 on it adds that partition to the transaction.
+// handleTxnOffsetCommit verifies that the producer's transaction includes the group's partition of
+// __consumer_offsets, and then passes the request to the group coordinator. Otherwise no transaction
+// marker would ever commit or abort the offsets (KIP-890). From version 5 on, the verification also adds
+// that partition to the transaction.
 func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest) {
 	cs := &n.cluster.coordinators
 	groups := cs.byRoute(api.GroupCoordinator)
@@ -40,6 +41,8 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 		switch current, _ := groups.Locate(req.Group); {
 		case err != nil:
 			fail(groupVerificationError(err))
+		// If the transaction ended or the group's shard was reloaded during the verification, its result
+		// is out of date, and the request starts over.
 		case current != shard || now.LastMarker != before.LastMarker || n.phase >= stopping:
 			assert.Reached("broker: offset verification overtaken by a marker or a reload")
 			n.request(*r)
@@ -52,6 +55,7 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 		fail(wire.ErrProducerIDMapping)
 	case owner.Epoch < max(before.Epoch, 0):
 		fail(producer.ErrFenced)
+	// A transaction that is already open in the partition needs no verification.
 	case before.Open && before.Epoch == owner.Epoch:
 		verified(nil)
 	default:

@@ -22,8 +22,9 @@ func handleAPIVersions(n *Node, r *Request, req *kmsg.ApiVersionsRequest) {
 	}
 	level := n.Image().FeatureLevel()
 	if n.phase < serving && api.AnyWithheld(level) && !(req.ClientSoftwareName == health.ClientSoftware && n.cannotJoin()) {
-		// The level may be stale, and the client would keep the lower versions for
-		// the life of its connection.
+		// A starting node may have a stale feature level, at which some API versions are not advertised.
+		// The client would keep the lower versions for the life of its connection, so the request waits
+		// until the node serves. A health check of a node that cannot join does not wait.
 		n.deferred = append(n.deferred, *r)
 		return
 	}

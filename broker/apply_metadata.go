@@ -10,6 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
+// This file applies committed metadata to the node's components. The image is the current metadata, a
+// delta is one change to it, and the table (n.table) holds the local replicas.
+
 // joined starts serving once the image contains this process's registration. It runs again
 // after each new registration, but only the first call opens the local replicas.
 func (n *Node) joined() {
@@ -25,6 +28,7 @@ func (n *Node) joined() {
 		for p := range c.image().PartitionsOf(n.cfg.ID) {
 			n.assign(p)
 		}
+		// Strays are the logs of deleted topics, and of replicas that have left this node.
 		n.dirs.DropStrays(c.image())
 		n.dirs.ImageChanged()
 		if len(n.dirs.All) > 1 && c.image().FeatureLevel() < metadata.LevelLogDirs && !c.image().NeverRestarted() {
@@ -130,6 +134,7 @@ func (n *Node) assign(p *metadata.Partition) {
 		n.dirs.Forget(id)
 		return
 	}
+	// A replica that is open in the wrong data directory is dropped, and opened again below.
 	if n.table.Misplaced(id) {
 		n.table.Drop(id, true, metadata.ErrUnknownTopic, n.moment(), &n.out)
 	}
@@ -144,8 +149,10 @@ func (n *Node) assign(p *metadata.Partition) {
 	}
 	minISR := image.EffectiveMinISR(p)
 	if len(p.ELR) > 0 {
-		// When several deltas are applied together, the image may have a lower minimum than
-		// p had. Nothing may be committed without the eligible leaders.
+		// When several deltas are applied together, the image may already have a lower
+		// min.insync.replicas than it had when p was written. Eligible leader replicas (ELR) must have
+		// all committed records, so keep the minimum above the ISR size, which prevents any commit
+		// without them.
 		minISR = max(minISR, len(p.ISR)+1)
 	}
 	n.table.Assign(partition.Assignment{Topic: n.partitionTopic(t), Partition: p, MinISR: minISR, Dir: dir}, recovered, n.moment(), &n.out)

@@ -27,7 +27,8 @@ type auditedRequest struct {
 	body   kmsg.Request // before authorization has narrowed it
 }
 
-// begin remembers an administrative request. A handler may submit it again.
+// begin remembers a client's administrative request until finish sees its response. If a handler
+// dispatches the request again, the first entry is kept.
 func (a *auditor) begin(r *Request) {
 	if r.Forwarded || !audit.Administrative(r.Body) {
 		return
@@ -49,6 +50,7 @@ func (a *auditor) finish(r *wire.Reply) {
 	}
 }
 
+// changed logs one change that a request asked for, with its result.
 func (a *auditor) changed(req auditedRequest, c audit.Change) {
 	kind, result := audit.Changed, "OK"
 	if err := kerr.TypedErrorForCode(c.Code); err != nil {

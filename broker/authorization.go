@@ -22,10 +22,12 @@ type authorization struct {
 	enabled bool
 	cache   authorizer.Cache
 	checker *apiauth.Checker
-	edits   map[Caller][]func(kmsg.Response) // of requests without a response yet
-	acls    metadata.ACLSet                  // as of the last call of imageChanged
+	// edits has, for each request without a response yet, the functions that finish applies to the
+	// response. They add the errors of denied entries and remove what the client may not see.
+	edits map[Caller][]func(kmsg.Response)
+	acls  metadata.ACLSet // as of the last call of imageChanged
 
-	denied int64
+	denied int64 // number of denials, for metrics
 }
 
 func (z *authorization) init(n *Node) {
@@ -36,8 +38,9 @@ func (z *authorization) init(n *Node) {
 	}
 }
 
-// clientOf returns the client on whose behalf a request is handled. It reports false for a
-// node's own requests, which include the creation of a coordinator's topic.
+// clientOf returns the client on whose behalf a request is handled. It reports false for a node's own
+// requests, which include the creation of an internal topic. A node that auto-creates any other topic
+// attaches the identity of the client that asked for it.
 func clientOf(r *Request) (wire.RequestContext, bool) {
 	if r.Peer == wire.NoPeer || r.Forwarded {
 		return r.Context(), true
@@ -49,8 +52,8 @@ func clientOf(r *Request) (wire.RequestContext, bool) {
 	return wire.RequestContext{}, false
 }
 
-// admit narrows a request to what its client may do. If that is nothing, it responds and
-// reports false.
+// admit checks a request against the ACLs, and removes the entries (such as topics) that its client may
+// not access. If nothing is left to handle, it responds and reports false.
 func (z *authorization) admit(a *api.API, r *Request) bool {
 	n := z.node
 	if a.Key == kmsg.Fetch && n.phase >= serving {
@@ -96,8 +99,9 @@ func (z *authorization) finish(r *wire.Reply) {
 	delete(z.edits, r.Caller)
 }
 
-// imageChanged lets a revocation reach delayed fetches and idle fetch sessions, and
-// releases the decisions about deleted topics.
+// imageChanged is called after each metadata change. If the ACLs have changed, it authorizes delayed
+// fetches and idle fetch sessions again, so that a revoked permission takes effect. It also clears the
+// cached decisions when a topic is deleted.
 func (z *authorization) imageChanged(d metadata.Delta) {
 	if len(d.Deleted) > 0 {
 		z.cache.Clear()

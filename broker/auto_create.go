@@ -10,7 +10,7 @@ import (
 // topicCreator creates topics on first use. Kafka: AutoTopicCreationManager.
 type topicCreator struct {
 	call   controllerCall
-	voters int // configured; not all may have registered yet
+	voters int // number of configured quorum voters; not all may have registered yet
 }
 
 // create creates topics with default settings and reports those that the controller
@@ -26,6 +26,8 @@ func (t topicCreator) createOffsetsTopic(v *controller.View, done func([]control
 	t.send(v, controller.GroupTopic(v.Config, v.Image.PlacementNodes(t.voters)), done)
 }
 
+// send sends req to the controller with the client's identity attached, so that the controller applies
+// that client's ACLs and quotas.
 func (t topicCreator) send(v *controller.View, req *kmsg.CreateTopicsRequest, done func([]controller.Refusal)) {
 	v.Context.Attach(&req.UnknownTags)
 	if v.Image.Quotas().Len() > 0 {

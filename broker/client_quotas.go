@@ -22,6 +22,7 @@ const fetchPartitionBytes = 40
 
 // clientQuotas charges requests to their clients' quotas. A client in debt gets its response
 // at once, with a throttle time for which its connection is muted (KIP-219).
+// The debt is the time that the quota needs to make up for the client's excess usage.
 type clientQuotas struct {
 	node    *Node
 	clients quota.Clients
@@ -34,10 +35,12 @@ type clientQuotas struct {
 
 // meteredRequest is a request without a response yet whose client has a quota.
 type meteredRequest struct {
-	client       quota.Client
-	key          kmsg.Key
-	atController bool          // another broker, or this one, holds the client's connection
-	mutationDebt time.Duration // to be reported by the controller
+	client quota.Client
+	key    kmsg.Key
+	// atController is set if the request is handled by the controller on behalf of a broker, which may
+	// be this node. That broker holds the client's connection and applies the other quotas.
+	atController bool
+	mutationDebt time.Duration // debt of the controller mutation quota, returned as throttle time
 }
 
 func (q *clientQuotas) init(n *Node) {
@@ -104,8 +107,9 @@ func processingCost(bytes int64, partitions int) (nanos int64) {
 	return bytes*int64(byteCost) + int64(partitions)*int64(partitionCost)
 }
 
-// mutationLimit returns the controller's AdmitMutation for a request, or nil. Versions that
-// know THROTTLING_QUOTA_EXCEEDED are rejected while in debt; older ones are throttled (KIP-599).
+// mutationLimit returns the function with which the controller charges a request for the partitions that
+// it creates or deletes, or nil if no quota applies. While the client is in debt, versions that know
+// THROTTLING_QUOTA_EXCEEDED are rejected; older ones succeed and are throttled (KIP-599).
 func (q *clientQuotas) mutationLimit(r *Request) func(partitions int) error {
 	m, ok := q.pending[r.Caller]
 	if !ok {
@@ -166,7 +170,8 @@ func (q *clientQuotas) finish(r *wire.Reply) {
 	}
 }
 
-// chargeResponse returns the debts that apply to the request's API.
+// chargeResponse charges the cost of a response to the client, and returns the client's debt for each
+// quota that applies to the request's API.
 func (q *clientQuotas) chargeResponse(m meteredRequest, body wire.Body) (debts [quota.Kinds]time.Duration) {
 	accounts, now := q.accounts(m.client), q.node.env.Clock.Now()
 	bytes, partitions := int64(0), 0

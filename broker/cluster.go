@@ -13,7 +13,8 @@ import (
 
 // cluster holds the components that deal with other nodes, and their pending output.
 type cluster struct {
-	office       *office.Office // the metadata log and controller runtime; nil during recovery
+	// office runs the metadata log and, on its Raft leader, the controller. It is nil during recovery.
+	office       *office.Office
 	member       *membership.Member
 	forward      *forward.Table
 	fetcher      *fetcher.Fetcher
@@ -31,7 +32,7 @@ type cluster struct {
 	knownPeers        membership.Acquaintances // addresses of nodes that may not be registered
 
 	partitionsOpen bool     // the node has joined, and the table follows the image from then on
-	joinRecords    [][]byte // see leaveSupersededQuorum
+	joinRecords    [][]byte // being saved in place of a superseded metadata log, or nil
 
 	broker metadata.BrokerConfig // this broker's static configuration with the dynamic settings applied
 
@@ -57,8 +58,8 @@ func (c *cluster) image() metadata.Image {
 	return c.office.Log().Image()
 }
 
-// ClusterTime returns the time by which data expires, or false if nothing may
-// expire now. See membership.Member.ClusterTime.
+// ClusterTime returns the wall time that retention and other expiry use. It reports false while the node
+// cannot trust its wall clock, in which case nothing may expire.
 func (n *Node) ClusterTime() (record.Timestamp, bool) {
 	return n.cluster.member.ClusterTime(n.env.Clock.Now())
 }

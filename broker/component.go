@@ -18,7 +18,8 @@ type component interface {
 	wake(now clock.Instant)
 	// flush drains the state machine's output, and reports whether there was any.
 	flush() bool
-	// response takes the result of Node.call. r.Call is the seq that was passed there.
+	// response takes the result of a request sent with Node.call. r.Call is the seq that was passed
+	// there.
 	response(r PeerReply)
 }
 
@@ -35,7 +36,8 @@ func (n *Node) newComponents() []component {
 	}
 }
 
-// running returns the components, or none during recovery.
+// running returns the components, or none during recovery, when the metadata log (cluster.office) does
+// not exist yet.
 func (n *Node) running() []component {
 	if n.cluster.office == nil {
 		return nil

@@ -16,7 +16,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// coordinators connects the node's coordinators to its partitions, disk and peers.
+// coordinators connects the node's group and transaction coordinators to its partitions, disk and peers.
+// Each coordinator is a state machine with one shard per partition of its internal topic that this node
+// leads. It queues reads, appends and calls; flush executes them and the results are passed back.
 type coordinators struct {
 	node   *Node
 	list   []*hostedCoordinator
@@ -90,6 +92,8 @@ func (cs *coordinators) setImage(image metadata.Image, d metadata.Delta) {
 	}
 }
 
+// lease tells the coordinators when the broker's lease ends. Until then no other broker can lead their
+// partitions.
 func (cs *coordinators) lease(until clock.Instant) {
 	for _, c := range cs.list {
 		c.Lease(until, cs.node.moment(), &c.out)
@@ -142,7 +146,7 @@ func (cs *coordinators) flush() (busy bool) {
 	return busy
 }
 
-// flushAppends brings a coordinator's partitions up to date with its shards.
+// flushAppends submits the batches that a coordinator's shards have produced to their partitions.
 func (cs *coordinators) flushAppends(c *hostedCoordinator) {
 	for _, a := range c.out.Appends {
 		seq := a.Seq
@@ -159,8 +163,8 @@ func (cs *coordinators) append(topic string, index int32, b record.Batch, done f
 	n.table.AppendLocal(partition.LocalAppend{ID: cs.lastAppend, Topic: topic, Partition: index, Batch: b}, n.moment(), &n.out)
 }
 
-// takeResults drains the results of local reads and appends, and reports whether there
-// were any.
+// takeResults passes the partition table's results (reads, appends, leadership confirmations and
+// unavailable partitions) to the coordinators, and reports whether there were any.
 func (cs *coordinators) takeResults(out *partition.Out) bool {
 	reads, appended := out.Reads, out.Appended
 	out.Reads, out.Appended = nil, nil
@@ -191,7 +195,8 @@ func (cs *coordinators) takeResults(out *partition.Out) bool {
 	return len(unavailable)+len(confirmed)+len(reads)+len(appended) > 0
 }
 
-// loadDone takes the result of a job.Load. The partition learns of an unreadable log.
+// loadDone passes the result of a job.Load to the coordinator that asked for it. If the log was
+// unreadable, it also reports that to the partition.
 func (cs *coordinators) loadDone(res job.Result) {
 	var bad *storage.RegionError
 	if n := cs.node; errors.As(res.Err, &bad) {

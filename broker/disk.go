@@ -12,8 +12,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// submit hands the table's jobs to their directories. A follower alternates appends and log
-// start changes; moving the latter behind the appends lets each kind share a sync.
+// This file submits disk jobs to the data directories and dispatches their results.
+
+// submit hands the partition table's jobs to their directories. A follower produces appends and log
+// start changes (job.RaiseStart) in alternation. Within such a run, submit sends all appends first, so
+// that each kind of job can share one sync.
 func (n *Node) submit(jobs []job.Job) {
 	var raises []job.Job
 	submitRaises := func() {
@@ -66,6 +69,7 @@ func (n *Node) jobDone(res job.Result) {
 		if n.arrived(res.Dir) {
 			n.stop(nil)
 		}
+	// A measurement of free space. New replicas may have been waiting for a directory's first one.
 	case job.Space:
 		// Writes to the open files of a removed directory still succeed, and are lost.
 		if errors.Is(res.Err, fs.ErrNotExist) && d.Index > 0 && d.Online() {
@@ -83,7 +87,8 @@ func (n *Node) jobDone(res job.Result) {
 	}
 }
 
-// arrived removes a directory from n.awaited, and reports whether it was the last.
+// arrived records that a directory has finished its job.Recover or job.Close, and reports whether all
+// directories now have.
 func (n *Node) arrived(dir job.Dir) bool {
 	n.awaited = slices.DeleteFunc(n.awaited, func(other job.Dir) bool { return other == dir })
 	return len(n.awaited) == 0

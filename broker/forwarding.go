@@ -34,6 +34,7 @@ func (fc forwardingComponent) flush() bool {
 	out := c.forwardOut
 	c.forwardOut = forward.Out{}
 	for _, call := range out.Calls {
+		// If this node is the controller, dispatch the client's request directly, without its Envelope.
 		if call.To == n.cfg.ID && call.Inner != nil {
 			inner := *call.Inner
 			inner.Forwarded = true
@@ -78,11 +79,14 @@ func (n *Node) forwardThen(r *Request, done func(kmsg.Response)) {
 	c.forward.Request(&r.Request, responseCallback(relay), n.env.Clock.Now(), &c.forwardOut)
 }
 
+// forwardedResponse returns the controller's response to r, or builds one from the error that prevented
+// it.
 func (n *Node) forwardedResponse(r *Request, a forward.Answer) kmsg.Response {
 	switch {
 	case a.Err == nil:
 		return a.Response
 	case errors.Is(a.Err, metadata.ErrNotController):
+		// No controller was elected in time, so the local controller runtime builds the response.
 		return n.cluster.office.Leaderless(r.Body, *n.view(r), n.env.Clock.Now(), n.env.Clock.Wall())
 	case errors.Is(a.Err, wire.ErrUnsupportedVersion):
 		return wire.ErrorResponse(r.Body, fmt.Errorf("%w: the active controller, node %d, runs an older release of pawl", a.Err, n.Leader()))

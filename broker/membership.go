@@ -14,7 +14,9 @@ func (mc membershipComponent) nextWake() clock.Instant { return mc.node.cluster.
 func (mc membershipComponent) wake(now clock.Instant) {
 	c := &mc.node.cluster
 	if c.member.DiskStalled(mc.node.diskStalled(), &c.memberOut) {
-		c.office.Resign(now, &c.officeOut) // a controller never fences its own broker
+		// The broker should be fenced because its disk has stalled, so give up the Raft leadership:
+		// a controller never fences its own broker.
+		c.office.Resign(now, &c.officeOut)
 	}
 	c.member.Wake(now, &c.memberOut)
 }
@@ -24,6 +26,8 @@ func (mc membershipComponent) response(r PeerReply) {
 	c.member.Answer(uint64(r.Call), r.Response, r.Err, mc.node.env.Clock.Now(), &c.memberOut)
 }
 
+// flush sends the membership's requests and acts on its events: a new lease, a completed registration,
+// the end of a controlled shutdown, or a fatal error.
 func (mc membershipComponent) flush() bool {
 	n := mc.node
 	c := &n.cluster
@@ -46,6 +50,8 @@ func (mc membershipComponent) flush() bool {
 	if out.Joined {
 		n.joined()
 	}
+	// Released means that the controlled shutdown may proceed. Give up the Raft leadership, if this node
+	// has it, and complete the requests in flight.
 	if out.Released && n.phase == leaving {
 		n.phase = stopping
 		c.office.Resign(n.env.Clock.Now(), &c.officeOut)

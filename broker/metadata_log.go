@@ -14,7 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// controllerComponent runs the metadata log and, on its leader, the controller.
+// controllerComponent connects the node to cluster.office, the state machine that runs the metadata log
+// and, on its Raft leader, the controller.
 type controllerComponent struct{ node *Node }
 
 func (cc controllerComponent) nextWake() clock.Instant { return cc.node.cluster.office.NextWake() }
@@ -28,6 +29,8 @@ func (cc controllerComponent) response(r PeerReply) {
 	cc.node.cluster.office.Answer(uint64(r.Call), r.Response)
 }
 
+// flush saves and sends what the metadata log has produced, applies the committed deltas, and passes the
+// resulting image and Raft leader to the other components.
 func (cc controllerComponent) flush() bool {
 	n := cc.node
 	c, now := &n.cluster, n.env.Clock.Now()
@@ -57,17 +60,20 @@ func (cc controllerComponent) flush() bool {
 		n.stop(out.Err)
 		return true
 	}
+	// A successor is a quorum that `pawl recover quorum` has created to replace this node's.
 	if s := c.office.Outsiders().Successor(); s != nil {
 		n.leaveSupersededQuorum(s)
 		return true
 	}
 	log := c.office.Log()
+	// A fork means that this node's metadata log conflicts with that of another node.
 	if f := log.Quorum().Fork(); f != nil && c.partitionsOpen { // a node that has not served stays up, to report it
 		n.stop(fmt.Errorf("%s; %s", f.Cause(), f.NextStep()))
 		return true
 	}
 	n.meters.quorum.Applied(log.Quorum().Applied(), now)
 	c.member.ObserveWall(n.env.Clock.Wall(), now, &c.memberOut)
+	// Lone means that this node is the only voter.
 	c.member.Lone(c.office.Lone(), now, &c.memberOut)
 	c.member.Image(log.Image(), log.Applied(), now, &c.memberOut)
 	c.forward.Applied(log.Applied(), &c.forwardOut)
@@ -84,8 +90,8 @@ func (cc controllerComponent) flush() bool {
 	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Calls)+len(out.Deltas)+len(out.Replies)+len(out.Lines) > 0
 }
 
-// sendQuorum sends Raft messages. Consecutive messages to one node share a request. The sends
-// are deferred until the requests are complete, so the last request goes first.
+// sendQuorum sends Raft messages. Consecutive messages to one node share a request. Each send is a
+// deferred call, so that it runs once its request is filled; the requests thus leave in reverse order.
 func (n *Node) sendQuorum(messages []quorum.Message) {
 	var last *wire.QuorumMessages
 	for i, m := range messages {

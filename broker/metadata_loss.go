@@ -33,8 +33,9 @@ func adviseMetadataLoss(err error) error {
 	return err
 }
 
-// checkMetadataLoss reports a metadata log that did not survive, before anything is saved.
-// An error means that the node must stop.
+// checkMetadataLoss detects at startup that the metadata log is corrupt or missing, before anything is
+// written over it. topics has the topic of each recovered partition log. It returns an error, which
+// stops the node, if the node is the only voter (Lone) and so cannot copy the log from another.
 func (n *Node) checkMetadataLoss(rec *storage.Recovered, topics []metadata.TopicID) error {
 	c := &n.cluster
 	if len(topics) > 0 && c.office.Lone() && !c.office.Log().KnowsTopics(topics) {
@@ -49,7 +50,9 @@ func (n *Node) checkMetadataLoss(rec *storage.Recovered, topics []metadata.Topic
 		n.log(slog.LevelWarn, "the metadata log is missing or empty; joining the quorum with a new directory id, and keeping the partition logs",
 			slog.Int("logs", len(topics)))
 	}
-	// Only a registered node creates logs, so these are from before the new directory id.
+	// The node has partition logs but no registration under its current directory id. Only a registered
+	// node creates logs, so they predate the loss of the metadata log. Tell the controller that they
+	// were kept, so that it does not take the new id for an empty disk.
 	if b, ok := c.image().Broker(n.cfg.ID); len(topicsOf(rec)) > 0 && (!ok || b.Directory != c.office.Directory()) {
 		assert.Reached("broker: partition logs outlast the metadata log")
 		c.member.KeptLogs()

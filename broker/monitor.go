@@ -12,12 +12,17 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file connects the node to its monitor, which exchanges health reports with the other nodes,
+// evaluates alerts, and runs the predictor that forecasts failures.
+
 // joinReportDelay is how long a starting node waits for a controller before it reports that
 // there is none.
 const joinReportDelay = 5 * time.Second
 
 func init() { handle(handleHealthReport) }
 
+// handleHealthReport passes another node's report to the monitor. Unless the report is itself a reply,
+// it first echoes the send time, from which the sender measures the round trip.
 func handleHealthReport(n *Node, _ *Request, req *wire.HealthReport) {
 	if n.phase == recovering || n.phase >= stopping {
 		return
@@ -30,6 +35,7 @@ func handleHealthReport(n *Node, _ *Request, req *wire.HealthReport) {
 	}
 }
 
+// startMonitor creates the monitor if it is enabled. clean says whether the last shutdown was clean.
 func (n *Node) startMonitor(clean bool) {
 	cfg := monitor.Config{
 		Options: n.cfg.Monitor, Node: n.cfg.ID, Interval: n.cfg.millis("pawl.monitor.interval.ms"), Broker: n.cfg.Broker, DataDir: n.cfg.DataDir,
@@ -40,6 +46,8 @@ func (n *Node) startMonitor(clean bool) {
 	}
 }
 
+// reportDegradation passes on, for the next heartbeat, whether the predictor finds this node degraded.
+// The controller may then demote the node, that is, move leadership away from it.
 func (n *Node) reportDegradation() { n.cluster.member.SetDegraded(n.monitor.Predictor().Degraded()) }
 
 // Predictor returns the node's predictor for inspection, or nil if no monitor is running.
@@ -72,7 +80,7 @@ func (n *Node) wakeMonitor() {
 	}
 	n.publish(out)
 	n.reportDegradation()
-	if n.phase == joining { // health requests may have waited long enough
+	if n.phase == joining { // retry deferred requests, since servedBeforeJoin may now admit some
 		deferred := n.deferred
 		n.deferred = nil
 		for _, r := range deferred {
@@ -81,7 +89,7 @@ func (n *Node) wakeMonitor() {
 	}
 }
 
-// monitorApplied reports changes of the metadata, except those that a starting node replays.
+// monitorApplied passes metadata changes to the monitor, except those that a starting node replays.
 func (n *Node) monitorApplied(deltas []metadata.Delta) {
 	if n.monitor != nil && n.cluster.partitionsOpen {
 		n.monitor.Applied(n.Image(), deltas, n.Leader(), int64(n.env.Clock.Wall()))
@@ -94,6 +102,8 @@ func (n *Node) stopMonitor() {
 	}
 }
 
+// publish passes the monitor's output to the host. Alert changes are logged only by the notifier, the
+// one node that sends the cluster's notifications.
 func (n *Node) publish(out *health.Output) {
 	for _, e := range out.Events {
 		if e.Kind == "alert" && out.Status.Notifier == int32(n.cfg.ID) {

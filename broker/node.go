@@ -54,7 +54,7 @@ type Node struct {
 	// because a response to a local call can produce further responses.
 	spareReplies []partition.Reply
 
-	table *partition.Table
+	table *partition.Table // the local replicas
 	// recoveries holds the results of job.Recover by directory, during the recovering phase.
 	recoveries []*storage.Recovered
 	// awaited has the directories whose job.Recover or job.Close is outstanding.
@@ -153,7 +153,8 @@ func (n *Node) wake() {
 	n.wakeMonitor()
 }
 
-// moment returns the current time.
+// moment returns the current monotonic, wall and cluster time. WallUnverified is set while the node
+// cannot trust its wall clock, which suspends expiry.
 func (n *Node) moment() partition.Moment {
 	at := partition.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall()}
 	if now, ok := n.ClusterTime(); ok {

@@ -16,7 +16,7 @@ type producerIDAllocator struct {
 	node  metadata.NodeID
 	epoch func() metadata.BrokerEpoch
 	call  controllerCall
-	floor func() record.ProducerID // see partition.Table.ProducerIDFloor
+	floor func() record.ProducerID // ids below it may already be in use in the local logs
 	log   func(slog.Level, string, ...slog.Attr)
 
 	block   controller.ProducerIDs

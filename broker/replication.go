@@ -10,7 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// replicationComponent carries the table's messages to the controller and to leaders.
+// replicationComponent sends the partition table's ISR changes to the controller, and its follower
+// progress to the partition leaders.
 type replicationComponent struct{ node *Node }
 
 func (rc replicationComponent) nextWake() clock.Instant { return rc.node.cluster.progress.nextWake() }
@@ -35,6 +36,7 @@ func (n *Node) flushReplication() bool {
 		c.fetcher.Follow(fetcher.Follow(f), n.env.Clock.Now())
 	}
 	n.queueProgress(out.Progress)
+	// Checks confirm that a leader still leads. Repairs copy damaged ranges of a log between replicas.
 	for _, check := range out.Checks {
 		n.send(check.To, check.Req)
 	}
@@ -47,6 +49,8 @@ func (n *Node) flushReplication() bool {
 		c.member.Damaged(out.Damaged, n.env.Clock.Now(), &c.memberOut)
 		out.Damaged = nil
 	}
+	// Candidacies describe the logs of restarted replicas, which the controller compares to elect a
+	// leader.
 	if out.Candidacies != nil {
 		busy = true
 		c.member.ReportCandidacies(out.Candidacies, n.env.Clock.Now(), &c.memberOut)
@@ -64,9 +68,9 @@ func (n *Node) flushReplication() bool {
 	return busy
 }
 
-// progressQueue holds a follower's synced offsets until the next Wake, which it schedules
-// immediately. A host delivers all results of a commit group before that Wake, so each leader
-// gets one message per group instead of one per partition.
+// progressQueue holds a follower's synced offsets until the next Wake, which it schedules immediately. A
+// host delivers the results of all appends that shared a sync before that Wake, so each leader gets one
+// message per sync instead of one per partition.
 type progressQueue struct {
 	pending []partition.ProgressTo
 	epoch   metadata.BrokerEpoch // under which they were queued
@@ -79,6 +83,8 @@ func (q *progressQueue) nextWake() clock.Instant {
 	return 0
 }
 
+// queueProgress adds to the queue. A message carries one broker epoch, so progress that was queued under
+// an earlier epoch is sent first.
 func (n *Node) queueProgress(progress []partition.ProgressTo) {
 	q := &n.cluster.progress
 	if epoch := n.cluster.member.Epoch(); epoch != q.epoch {

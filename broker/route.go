@@ -12,6 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file routes each request to the component that serves its API. Package api assigns the routes.
+
 var handlers api.Registry[func(*Node, *Request)]
 
 // handle registers the handler of an API with the route api.Node.
@@ -31,7 +33,7 @@ func (n *Node) request(r Request) {
 		n.reject(&r)
 	case fromClient && a.Withheld(r.Body.GetVersion(), n.Image().FeatureLevel()):
 		n.reject(&r) // like any other version that was not advertised
-	case !n.admit(a, &r):
+	case !n.admit(a, &r): // admit has responded
 	case !n.dispatch(a.RouteOf(r.Body), &r):
 		n.log(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
 		n.reject(&r)
@@ -59,12 +61,15 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 			h(n, r)
 		}
 		return ok
+	// Read-only requests are served from this node's metadata.
 	case api.Image:
 		resp, ok := n.view(r).Answer(r.Body)
 		if ok {
 			n.reply(r.Caller, resp)
 		}
 		return ok
+	// A client's request is forwarded to the active controller. One from a node, including a forwarded
+	// one, goes to the local controller runtime (office).
 	case api.Controller:
 		if r.Peer == wire.NoPeer {
 			n.forward(r)

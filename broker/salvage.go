@@ -9,7 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// adviseSalvage adds the next step to an error that keeps the store from opening.
+// adviseSalvage returns the error of a job. If a data directory failed to recover and could be salvaged,
+// that is, rebuilt from its intact records, it adds the command that does so.
 func adviseSalvage(res job.Result, dir string) error {
 	if j, ok := res.Job.(job.Recover); ok && !j.Salvage && storage.Salvageable(res.Err) {
 		return fmt.Errorf("%w; to rebuild a corrupt directory from its intact records, run: pawl recover logs --data-dir %s", res.Err, dir)

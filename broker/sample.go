@@ -15,7 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// meters observes the node's events and effects.
+// meters measures the node's requests, disk jobs, peer traffic, lease and Raft activity. Node.Sample
+// reports the measurements to the metrics endpoint and the health monitor.
 type meters struct {
 	clock    Clock
 	started  clock.Instant

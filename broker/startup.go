@@ -13,6 +13,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
+// This file has the first phase of a node's life: it recovers the data directories, restores the
+// metadata log and starts the broker's registration.
+
 // openDirs creates the node's directories and submits their recovery.
 func (n *Node) openDirs() {
 	cfg := &n.cfg
@@ -29,6 +32,8 @@ func (n *Node) openDirs() {
 	for i, d := range dirs {
 		if i == 0 || cfg.MoreDirs[i-1].Failure == "" {
 			n.awaited = append(n.awaited, d.Index)
+			// A node with peers may rebuild corrupt logs from their intact records (Salvage), and one
+			// with other voters may replace a corrupt metadata log, because it can fetch what is lost.
 			d.Submit(job.Recover{Now: n.env.Clock.Wall(), Salvage: n.env.Peers != nil, ReplaceCorruptQuorum: i > 0 || cfg.hasOtherVoters()})
 		}
 	}
@@ -74,6 +79,7 @@ var ErrMetadataLogElsewhere = errors.New("the metadata log is in another data di
 // topicsOf returns the topic of each recovered log.
 func topicsOf(rec *storage.Recovered) (topics []metadata.TopicID) {
 	for _, l := range rec.Logs {
+		// MissingLogs is the id of a marker, not of a partition's log.
 		if l.ID != storage.MissingLogs() {
 			topics = append(topics, l.ID.Topic)
 		}
@@ -86,6 +92,7 @@ func topicsOf(rec *storage.Recovered) (topics []metadata.TopicID) {
 func (n *Node) restoreCluster(rec *storage.Recovered, topics []metadata.TopicID, clean bool) {
 	c := &n.cluster
 	cfg := n.cfg.office()
+	// A node with partition logs belongs to an existing cluster, and must not start a new quorum.
 	cfg.Quorum.NoBootstrap = len(topics) > 0
 	o, err := office.New(cfg, n.env.Rand, rec.Quorum, &c.officeOut)
 	if err != nil {

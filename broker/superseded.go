@@ -21,9 +21,10 @@ var (
 	ErrRestart = errors.New("the node must restart to join the recovered metadata quorum")
 )
 
-// leaveSupersededQuorum stops the node, so that the cluster cannot have two histories. A quorum
-// without topics, such as one that empty nodes have bootstrapped, is discarded. Any other
-// metadata may be newer than the successor's, so only an operator discards it.
+// leaveSupersededQuorum stops a node whose metadata quorum has been replaced by a recovered one, s, so
+// that the cluster cannot have two histories. If the node's metadata has no topics, as after empty nodes
+// have bootstrapped a quorum, the node discards it and joins s at its next start. Any other metadata may
+// be newer than that of s, so only an operator may discard it.
 func (n *Node) leaveSupersededQuorum(s *quorum.Successor) {
 	if n.Image().TopicCount() > 0 {
 		assert.Reached("broker: stopped by a recovered quorum")
@@ -37,7 +38,8 @@ func (n *Node) leaveSupersededQuorum(s *quorum.Successor) {
 	n.env.Disk.Submit(job.SaveQuorum{Records: n.cluster.joinRecords, Replace: true})
 }
 
-// leftQuorum stops the node and returns true if save is that of leaveSupersededQuorum.
+// leftQuorum handles a completed save of the metadata log. If it is the save that leaveSupersededQuorum
+// submitted, it stops the node and returns true.
 func (n *Node) leftQuorum(save job.SaveQuorum, err error) bool {
 	if n.cluster.joinRecords == nil || !slices.EqualFunc(save.Records, n.cluster.joinRecords, bytes.Equal) {
 		return false

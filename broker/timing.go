@@ -2,10 +2,12 @@ package broker
 
 import "time"
 
-// minHeartbeatInterval keeps the bounded list of pending heartbeats longer than a slow response.
+// minHeartbeatInterval is the lowest broker heartbeat interval. A broker tracks a limited number of
+// unanswered heartbeats, so at a higher rate it would forget one before a slow response arrived.
 const minHeartbeatInterval = 50 * time.Millisecond
 
-// maxHeartbeatInterval keeps the metadata recent enough for retention and compaction.
+// maxHeartbeatInterval is the highest broker heartbeat interval. Retention and compaction run only while
+// a recent heartbeat has confirmed that the node's metadata is current.
 const maxHeartbeatInterval = 2 * time.Second
 
 // withTiming returns the configuration with the timing settings of Broker applied.
@@ -19,6 +21,7 @@ func (c Config) withTiming() Config {
 	given("pawl.lease.ms", &c.Membership.Lease)
 	given("pawl.read.confirm.timeout.ms", &c.Partition.ConfirmTimeout)
 	given("broker.heartbeat.interval.ms", &c.Membership.HeartbeatEvery)
+	// Also fit three heartbeats into a session timeout, unless that takes an interval below 100 ms.
 	c.Membership.HeartbeatEvery = min(max(c.Membership.HeartbeatEvery, minHeartbeatInterval), maxHeartbeatInterval, max(c.millis("broker.session.timeout.ms")/3, 100*time.Millisecond))
 	given("pawl.recovery.wait.ms", &c.Quorum.RecoveryWait)
 	var election time.Duration

@@ -9,8 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// transactions connects the node's partitions to transaction coordinators: it sends their
-// verifications and appends the markers that arrive.
+// transactions connects the node's partitions to transaction coordinators. It asks a coordinator whether
+// a partition is part of a producer's transaction (a verification, KIP-890), and it appends the commit
+// and abort markers that coordinators send.
 type transactions struct {
 	node        *Node
 	coordinator transaction.Coordinator
@@ -57,6 +58,8 @@ func (t *transactions) flush() bool {
 	return true
 }
 
+// verify queues a verification. If verification is disabled it succeeds at once, unless it must also add
+// the partition to the transaction.
 func (t *transactions) verify(v transaction.Verification) {
 	if v.Add || t.node.cluster.broker.Bool("transaction.partition.verification.enable") {
 		t.verifier.Add(v)
@@ -65,8 +68,9 @@ func (t *transactions) verify(v transaction.Verification) {
 	}
 }
 
-// appendMarker appends a marker to a partition. A coordinator's shard is the only writer
-// of its partition, and must see exactly the markers that are written.
+// appendMarker appends a marker to a partition. A marker for a coordinator's own topic, such as
+// __consumer_offsets, goes through the coordinator's shard, which must see exactly the markers that are
+// written. A duplicate is not written again, so it bypasses the shard.
 func (t *transactions) appendMarker(p transaction.Partition, marker record.Batch, done func(error)) {
 	cs := &t.node.cluster.coordinators
 	if c := cs.byTopic(p.Topic); c != nil {

@@ -12,6 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file handles the responses to Fetch requests. A leader is the fetch session with one node, and a
+// link is the state of one partition in that session.
+
 // errBadResponse means that a response is inconsistent with its request.
 var errBadResponse = errors.New("fetch response does not match the request")
 
@@ -108,8 +111,8 @@ func (l *leader) verify(seq uint64, resp *wire.Fetched) error {
 		}
 		k.lastResponse = seq
 	}
-	if l.full && len(resp.Partitions) != l.named {
-		return fmt.Errorf("%w: %d partitions, requested %d", errBadResponse, len(resp.Partitions), l.named)
+	if l.full && len(resp.Partitions) != l.listed {
+		return fmt.Errorf("%w: %d partitions, requested %d", errBadResponse, len(resp.Partitions), l.listed)
 	}
 	return nil
 }
@@ -123,6 +126,8 @@ func (k *link) handlePartition(f *Fetcher, p *wire.FetchedPartition, now clock.I
 		k.changed(f, now)
 		return
 	}
+	// moved means that the response appends to or truncates the log, so that the fetch position changes.
+	// p.Bad reports a batch that failed validation.
 	moved := len(p.Batches) > 0 || p.Diverging.Epoch != record.NoEpoch
 	switch {
 	case p.Err != nil || p.Bad != nil && !moved:
@@ -131,6 +136,7 @@ func (k *link) handlePartition(f *Fetcher, p *wire.FetchedPartition, now clock.I
 		f.retries.Add(k.retryAt, k)
 	case moved:
 		k.failures, k.awaitingFollow = 0, true
+		// Let the other partitions go first in the next full fetch, so that none starves.
 		k.leader.order.MoveToBack(&k.orderLink)
 	default:
 		k.failures = 0

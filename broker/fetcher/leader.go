@@ -10,14 +10,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
+// Fetch session epochs (KIP-227).
 const (
-	fullEpoch  int32 = 0
-	finalEpoch int32 = -1
-	firstEpoch int32 = 1
-	lastEpoch  int32 = 1<<31 - 1
+	fullEpoch  int32 = 0         // a full fetch, which creates a session
+	finalEpoch int32 = -1        // closes the session, or fetches without one
+	firstEpoch int32 = 1         // of the first incremental fetch
+	lastEpoch  int32 = 1<<31 - 1 // wraps around to firstEpoch
 )
 
-// leader is the fetch state for one leader node.
+// leader is the fetch state for one leader node. A link is the state of one partition at that leader.
 //
 // Invariant: links and order hold the same links. followed counts those that are not
 // removed, and active those that are fetchable.
@@ -33,7 +34,7 @@ type leader struct {
 	sessionEpoch int32         // of the next Fetch
 	inFlight     uint64        // number of the call that awaits its response, or 0
 	full         bool          // that call is a full fetch
-	named        int           // number of partitions that it lists
+	listed       int           // number of partitions that it lists
 	closing      bool          // it closes the session, because no partition is followed
 	nudgeAt      clock.Instant // when to interrupt it, or 0
 
@@ -106,7 +107,7 @@ func (l *leader) fetch(f *Fetcher, out *Out) {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(f.cfg.MaxWait.Milliseconds()), f.cfg.MinBytes, f.cfg.MaxBytes
 	req.SessionID, req.SessionEpoch = l.sessionID, l.sessionEpoch
-	l.full, l.named, l.nudgeAt = l.sessionEpoch == fullEpoch, 0, 0
+	l.full, l.listed, l.nudgeAt = l.sessionEpoch == fullEpoch, 0, 0
 	n := requestBuilder{req: req, partitionMaxBytes: f.cfg.PartitionMaxBytes}
 	if l.full {
 		l.addAll(&n)
@@ -114,9 +115,9 @@ func (l *leader) fetch(f *Fetcher, out *Out) {
 	} else {
 		l.addChanged(&n)
 	}
-	l.named = n.named
+	l.listed = n.listed
 	f.Stats.Fetches++
-	f.Stats.Named += int64(n.named)
+	f.Stats.Named += int64(n.listed)
 	f.Stats.Forgotten += int64(n.forgotten)
 	l.inFlight = f.call(l.node, req, out)
 }
@@ -192,7 +193,7 @@ func (l *leader) clearDirty() {
 type requestBuilder struct {
 	req               *kmsg.FetchRequest
 	partitionMaxBytes int32
-	named, forgotten  int
+	listed, forgotten int
 	topics, forgets   map[[16]byte]int // index of each topic in req.Topics and req.ForgottenTopics
 }
 
@@ -216,7 +217,7 @@ func (n *requestBuilder) add(k *link) {
 	p.LogStartOffset = int64(k.want.logStart)
 	p.PartitionMaxBytes = n.partitionMaxBytes
 	n.req.Topics[i].Partitions = append(n.req.Topics[i].Partitions, p)
-	n.named++
+	n.listed++
 }
 
 func (n *requestBuilder) forget(k *link) {

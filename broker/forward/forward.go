@@ -144,6 +144,7 @@ func (t *Table) trySend(p *pendingRequest, out *Out) {
 func (t *Table) Leader(node metadata.NodeID, out *Out) {
 	t.controller = node
 	for _, p := range t.pending {
+		// Send the waiting requests. The broker's own are sent again even if they are in flight.
 		if !p.completed && (p.seq == 0 || p.inner == nil && node != metadata.NoNode) {
 			t.trySend(p, out)
 		}

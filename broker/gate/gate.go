@@ -1,4 +1,4 @@
-// Package gate decides what a login is worth: whether the principal is admitted, whether as a
+// Package gate decides what a verified login grants: whether the principal is admitted, whether as a
 // client or only as a node, and for how long.
 //
 // The client listeners, the peer listener, the HTTP server and the simulator all use it.
@@ -28,8 +28,8 @@ const staleSession = 10 * time.Second
 
 // Gate is the admission rules of one listener. The zero value admits every valid login.
 type Gate struct {
-	// NodesOnly admits no principal but Nodes. It is set wherever the peer listener's
-	// credentials are accepted, unless a principal without ACLs has no permissions.
+	// NodesOnly admits only the principals in Nodes. It is set wherever the peer listener's credentials
+	// are accepted, unless ACLs deny by default and so already keep other principals out.
 	NodesOnly bool
 	// Nodes are the principals that may act as nodes of the cluster.
 	Nodes []string
@@ -54,7 +54,8 @@ type Login struct {
 type Session struct {
 	// Lifetime is the time until the session ends, or zero for never.
 	Lifetime time.Duration
-	// NotClient, if set, is why the session is valid only for a node of the cluster.
+	// NotClient, if set, restricts the session to a node of the cluster. It is the error that a client
+	// gets.
 	NotClient error
 	// Provisional is set if a node was admitted by a stale credential. Unlike other nodes, it
 	// must log in again after Lifetime.

@@ -1,5 +1,8 @@
 package health
 
+// This file has the types that a node's health monitor exchanges with its host, the process around the
+// deterministic core. The host stores the history and delivers the notifications.
+
 // The columns of a Row. They are stored and sent by position, so new ones go last.
 const (
 	BytesIn = iota
@@ -52,8 +55,9 @@ type Output struct {
 	// State, if not nil, is to be saved for the next process.
 	State []byte
 
-	// Only the notifier sets these. Undelivered repeats each notification until a
-	// HostReport confirms it. Announced has the firing and recently resolved alerts.
+	// Undelivered and Announced are set only on the notifier, the one node that sends notifications.
+	// Undelivered repeats each notification until a HostReport confirms it. Announced has the firing and
+	// recently resolved alerts.
 	Undelivered []Notification
 	Announced   []Notification
 }

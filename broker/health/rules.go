@@ -66,7 +66,8 @@ type Rule struct {
 	Doc       string `json:"doc"`
 }
 
-// DefaultRules returns the built-in rules, most severe first.
+// DefaultRules returns the built-in rules, most severe first. The unit "windows" is the predictor's
+// interval, pawl.predict.window.ms.
 func DefaultRules() []Rule {
 	const second, minute = 1000, 60_000
 	rules := []Rule{
