@@ -9,8 +9,8 @@ type Failure struct{ What string }
 
 func (f *Failure) Error() string { return "assertion failed: " + f.What }
 
-// That panics unless ok. It stays on in production, so what must be cheap: a
-// constant, not a Sprintf.
+// That panics with a *Failure unless ok. It also runs in production, so the message what must be cheap
+// to evaluate: a constant, not a Sprintf.
 func That(ok bool, what string) {
 	if !ok {
 		panic(&Failure{what})

@@ -23,7 +23,7 @@ func decompressGzip(dst, src []byte, maxBytes int) ([]byte, error) {
 	if err := r.dec.Reset(&r.src); err != nil {
 		return nil, corrupt(Gzip, err)
 	}
-	// The last four bytes are the size of the last member, modulo 2^32.
+	// The trailer has the decompressed size of the last member, modulo 2^32. It sizes the buffer.
 	declared := uint64(binary.LittleEndian.Uint32(src[len(src)-4:]))
 	out, err := readAll(&r.dec, dst, initialSize(declared, len(src), maxBytes), maxBytes)
 	return out, decodeError(Gzip, err)

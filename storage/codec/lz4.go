@@ -38,12 +38,14 @@ func decompressLZ4(dst, src []byte, maxBytes int) ([]byte, error) {
 	if len(src) < lz4HeaderBytes || binary.LittleEndian.Uint32(src) != lz4Magic {
 		return nil, corrupt(LZ4, "no frame header")
 	}
-	declared := uint64(4 * len(src))
+	declared := uint64(4 * len(src)) // an estimate, unless the frame declares its size
 	if src[4]&lz4SizeBit != 0 && len(src) >= lz4HeaderBytes+8 {
 		declared = binary.LittleEndian.Uint64(src[6:])
 	}
 	r := lz4Readers.Get().(*reader[*lz4.Reader])
-	if src[4]&lz4IndependentBit != 0 { // Reset keeps the window of linked blocks, which the next frame could read
+	// Return the reader to the pool only after independent blocks. After linked blocks, Reset keeps
+	// their window, and the next frame could read that data.
+	if src[4]&lz4IndependentBit != 0 {
 		defer lz4Readers.Put(r)
 	}
 	defer r.src.Reset(nil)

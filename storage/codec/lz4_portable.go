@@ -9,6 +9,10 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
+// This file checks that an LZ4 frame is portable: that the Java client and librdkafka can both read
+// it. They are stricter than the Go decoder. A block is a series of sequences, each with a token (a
+// literal length and a match length of four bits each), the literals, and a two-byte match offset.
+
 // The reference decoder's rules for the end of a block.
 const (
 	lz4MinMatch     = 4
@@ -74,8 +78,9 @@ func appendPortableBlock(dst, block []byte) ([]byte, bool) {
 	return dst[:len(dst)+size], true
 }
 
-// mayMatchLate reports whether a block that ends in enough literals could still violate
-// lz4LastMatch. size is its decompressed size.
+// mayMatchLate reports whether the last match of a block could start within lz4LastMatch bytes of the
+// end of the output buffer. size is the block's decompressed size. It looks for a possible final token
+// with so few literals, and so may report false positives.
 func mayMatchLate(block []byte, size int) bool {
 	for literals := lz4LastLiterals; size-literals-lz4MinMatch > lz4CommonBlockBytes-lz4LastMatch; literals++ {
 		if token := block[len(block)-literals-1]; int(token>>4) == literals {
@@ -93,6 +98,8 @@ func lz4Violation(src []byte, size int) string {
 	switch {
 	case flags&lz4IndependentBit == 0:
 		return "linked blocks"
+	// 0xc3 selects the version, reserved and dictionary bits. The descriptor must have no reserved bit
+	// and a block size code of 4 to 7.
 	case flags&0xc3 != lz4Version || descriptor&0xcf != 0x40:
 		return "a dictionary, a reserved bit or an unknown version in the frame header"
 	}
@@ -127,6 +134,7 @@ func lz4Violation(src []byte, size int) string {
 	return "a truncated frame"
 }
 
+// bit returns 1 if flags has a bit of mask, and otherwise 0.
 func bit(flags, mask byte) int { return int(min(flags&mask, 1)) }
 
 // lz4BlockSize returns the decompressed size of a block, or -1 if it is not

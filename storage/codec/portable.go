@@ -45,7 +45,9 @@ func checkPortable(id int8, src []byte, size int) error {
 // for each of them, so a long run overflows its stack.
 const maxEmptyGzipMembers = 100
 
+// gzipViolation describes why some client cannot read src, or returns "".
 func gzipViolation(src []byte) string {
+	// Every member starts with these bytes, so the count is an upper bound on the members.
 	if bytes.Count(src, []byte("\x1f\x8b\x08")) <= maxEmptyGzipMembers {
 		return ""
 	}
@@ -64,6 +66,8 @@ func gzipViolation(src []byte) string {
 	return ""
 }
 
+// snappyViolation describes why some client cannot read src, or returns "". src must have been
+// decompressed successfully, so its framing is valid.
 func snappyViolation(src []byte) string {
 	if !isXerial(src) {
 		return snappyBlockViolation(src)
@@ -95,13 +99,15 @@ func snappyBlockViolation(block []byte) string {
 	}
 	for at < len(block)-1 {
 		tag := int(block[at])
-		if tag&0xe3|int(block[at+1])<<8 == 1 {
+		if tag&0xe3|int(block[at+1])<<8 == 1 { // a two-byte copy whose 11 offset bits are zero
 			return "an S2 repeat"
 		}
 		if size := snappyElementBytes[tag]; size > 0 {
 			at += int(size)
 			continue
 		}
+		// A long literal: the values 60 to 63 in the tag's upper bits mean that 1 to 4 bytes of length
+		// follow.
 		var length [4]byte
 		width := copy(length[:tag>>2-59], block[at+1:])
 		at += 1 + width + int(binary.LittleEndian.Uint32(length[:])) + 1

@@ -31,6 +31,8 @@ const (
 )
 
 func decompressZstd(dst, src []byte, maxBytes int) ([]byte, error) {
+	// limit is the largest buffer worth trying: the most that src can expand to, plus a spare block.
+	// size is the first buffer, from the declared content size (FCS) or else an estimate.
 	limit := min(maxBytes, (len(src)/zstdMinBlockBytes+1)*zstdMaxBlockBytes) + zstdMaxBlockBytes
 	size := initialSize(uint64(4*len(src)), len(src), maxBytes) + zstdMaxBlockBytes
 	var header zstd.Header

@@ -42,10 +42,11 @@ type Job interface {
 // exactly once.
 type Ticket uint64
 
-// The basic kinds of job.
+// The basic kinds of job. A partition snapshot is the encoded producer and transaction state of a log.
 type (
-	// Recover opens and recovers the store. It must be the first job. Now dates the segments whose
-	// append times were not recovered. Salvage selects storage.OpenOrSalvage.
+	// Recover opens and recovers the store. It must be the first job. Now is used as the append time
+	// of segments whose own was not recovered. Salvage selects storage.OpenOrSalvage, which recovers
+	// what it can from a corrupt store.
 	Recover struct {
 		Now     record.Timestamp
 		Salvage bool
@@ -101,7 +102,9 @@ type (
 		From     record.Offset
 		Limit    record.Offset // exclusive
 		MaxBytes int64
-		// Consumer selects View.ReadForConsumer. Aborted is set for read_committed.
+		// Consumer is set for a consumer's fetch, as opposed to a follower's; see
+		// View.ReadForConsumer. Aborted is set for read_committed, and the result then lists the
+		// aborted transactions.
 		Consumer bool
 		Aborted  *storage.AbortIndex
 	}

@@ -6,8 +6,9 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// Each kind of job declares its I/O queue here, and the errors that leave the store usable. A job
-// of Reads survives every error; any other without a survives method survives none.
+// Each kind of job declares two things here. Lane is its I/O queue. survives is the set of errors
+// after which the store is still usable; every other error is fatal (see Result.Fatal). Errors in
+// the lane Reads are never fatal.
 
 func (Recover) Lane() Lane { return Logs }
 
@@ -93,7 +94,8 @@ func (FindExpired) Lane() Lane { return Reads }
 func (Inspect) Lane() Lane     { return Reads }
 func (ReadCopy) Lane() Lane    { return Reads }
 
-// errorSet is a set of storage errors.
+// errorSet is a set of storage errors. Each bit stands for the storage.Err variable of the same name,
+// and corrupt for a *storage.DamageError.
 type errorSet uint8
 
 const (
@@ -104,6 +106,7 @@ const (
 	unknownLog
 	corrupt
 
+	// logErrors leave a log unchanged; rewriteErrors end the replacement of a segment.
 	logErrors     = noSpace | notNext | unread | corrupt
 	rewriteErrors = noSpace | unread | gone
 )

@@ -31,7 +31,7 @@ func (j Load) run() Result {
 	res := Result{Job: j, Next: j.From}
 	for rest := buf; len(rest) > 0; {
 		b, after, err := record.Cut(rest)
-		if err == nil && !holds(b, res.Next, len(rest) == len(buf)) {
+		if err == nil && !hasExpectedOffset(b, res.Next, len(rest) == len(buf)) {
 			err = fmt.Errorf("offsets from %d to %d, want %d", b.BaseOffset(), b.NextOffset()-1, res.Next)
 		}
 		if err == nil {
@@ -49,13 +49,15 @@ func (j Load) run() Result {
 	return res
 }
 
-// holds reports whether b starts at offset or, if within is set, contains it. No checksum protects
-// a batch's base offset, so this is the only check of it.
-func holds(b record.Batch, offset record.Offset, within bool) bool {
+// hasExpectedOffset reports whether b starts at offset or, if mayStartEarlier is set, contains it. No
+// checksum protects a batch's base offset, so this is the only check of it.
+func hasExpectedOffset(b record.Batch, offset record.Offset, mayStartEarlier bool) bool {
+	// An empty batch without a producer is a gap left by compaction. It stores its end offset under
+	// the CRC, and IsGap fails if the base offset no longer agrees with that.
 	if b.Count() == 0 && b.ProducerID() == record.NoProducer && !b.IsGap() {
 		return false
 	}
-	return b.BaseOffset() == offset || within && b.BaseOffset() < offset && offset < b.NextOffset()
+	return b.BaseOffset() == offset || mayStartEarlier && b.BaseOffset() < offset && offset < b.NextOffset()
 }
 
 // records adds a batch's records to out.

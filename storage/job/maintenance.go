@@ -26,7 +26,8 @@ type (
 	// Roll seals the active segment of a log.
 	Roll struct{ Log storage.LogID }
 
-	// Resume removes the mark that a salvage has left on a log.
+	// Resume removes the mark that flags a log as salvaged, that is, recovered from a corrupt store
+	// with possible loss.
 	Resume struct{ Log storage.LogID }
 
 	// Flush makes all earlier appends durable.
@@ -61,7 +62,8 @@ func measure(fs vfs.FS) (vfs.Space, error) {
 	return space, err
 }
 
-// An editJob can share a sync with edits of other logs.
+// An editJob is a small change to one log, such as a roll or a deletion, that can share a sync with
+// edits of other logs.
 type editJob interface {
 	logID() storage.LogID
 	addTo(*storage.Edits)
@@ -77,7 +79,8 @@ func (j Delete) addTo(e *storage.Edits)     { e.Delete(j.Log) }
 func (j Roll) addTo(e *storage.Edits)       { e.Roll(j.Log) }
 func (j Resume) addTo(e *storage.Edits)     { e.Resume(j.Log) }
 
-// edit runs the leading jobs that are edits of different logs and returns their results.
+// edit commits the longest prefix of jobs that are editJobs of distinct logs with one sync, and
+// returns their results. It returns nil if the first job is not an editJob.
 func edit(st *storage.Store, jobs []Job) []Result {
 	if _, ok := jobs[0].(editJob); !ok || st == nil {
 		return nil

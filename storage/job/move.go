@@ -10,7 +10,8 @@ import (
 // Jobs that move a log between directories. Export runs in the source; CopyIn and Import run in
 // the target.
 type (
-	// ReadBatches runs View.ReadBatches.
+	// ReadBatches reads verified copies of the source's batches, from the one that holds From, up to
+	// about MaxBytes.
 	ReadBatches struct {
 		Ticket   Ticket
 		View     storage.View
@@ -27,13 +28,14 @@ type (
 		storage.Write
 	}
 
-	// Export runs Store.Export, after all earlier changes to the log.
+	// Export returns the state of the source log, after all earlier changes to it.
 	Export struct {
 		Ticket Ticket
 		Log    storage.LogID
 	}
 
-	// Import runs Store.Import.
+	// Import completes a copy that has all batches, by giving it the exported start offset and
+	// partition snapshots.
 	Import struct {
 		Ticket Ticket
 		Log    storage.LogID

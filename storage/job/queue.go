@@ -2,13 +2,13 @@ package job
 
 import "slices"
 
-// Limits on overlapping commit groups. A write shares the next sync only if its group has begun,
-// so many small groups must fit.
+// A commit group is a run of appends that become durable with one sync. Groups overlap, within these
+// limits. A write shares the next sync only if its group has begun, so many small groups must fit.
 const (
 	// MaxFlights is how many commit groups may be in flight.
 	MaxFlights = 32
-	// MaxLargeFlights is how many groups that sync their segments may be in flight when
-	// another group begins.
+	// MaxLargeFlights is how many large groups may be in flight when another group begins. A large
+	// group syncs its segment files as well as the journal.
 	MaxLargeFlights = 4
 )
 
@@ -24,6 +24,7 @@ type Queue struct {
 	waitsFor waitReason
 }
 
+// waitReason says what must finish before the queued jobs can run.
 type waitReason uint8
 
 const (

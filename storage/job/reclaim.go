@@ -10,7 +10,8 @@ import (
 // Jobs that free part of a segment. At most one CopyTail or Split may be outstanding, and none
 // when Close is submitted.
 type (
-	// FindExpired runs View.ExpiredBelow.
+	// FindExpired finds the offset in a log's first segment below which retention may delete: the
+	// records there are older than Before, or not needed to keep RetainBytes.
 	FindExpired struct {
 		Ticket      Ticket
 		Log         storage.LogID
@@ -19,7 +20,8 @@ type (
 		RetainBytes int64
 	}
 
-	// CopyTail runs Store.CopyTail.
+	// CopyTail copies about MaxBytes of the retained batches of a partly deleted first segment to a
+	// new segment. Unless Urgent is set, it does so only if the space freed is worth the copying.
 	CopyTail struct {
 		Log      storage.LogID
 		View     storage.View
@@ -27,7 +29,8 @@ type (
 		Urgent   bool
 	}
 
-	// Split must follow a CopyTail whose result has Progress.Swap.
+	// Split replaces the segment by the finished copy, which frees the deleted part. It must follow a
+	// CopyTail whose result has Progress.Swap.
 	Split struct{ Log storage.LogID }
 )
 

@@ -10,7 +10,8 @@ import (
 // Jobs that repair a damaged range of a log from another replica. At most one Rewrite,
 // SwapRewrite or StopRewrite may be outstanding, and none when Close is submitted.
 type (
-	// Inspect runs View.Inspect. Its result has Repair even if it has an error.
+	// Inspect verifies part of a segment to locate corruption. It starts at From, or at the position
+	// of Near if that is set. Its result has Repair even if it has an error.
 	Inspect struct {
 		Ticket Ticket
 		Log    storage.LogID
@@ -19,7 +20,8 @@ type (
 		Near   *storage.DamageError
 	}
 
-	// ReadCopy runs View.ReadCopy. Its result has Copy even if it has an error.
+	// ReadCopy reads the intact batches in [From, To), for another replica's repair. Its result has
+	// Copy even if it has an error.
 	ReadCopy struct {
 		Ticket   Ticket
 		Log      storage.LogID
@@ -27,14 +29,16 @@ type (
 		From, To record.Offset
 	}
 
-	// Patch runs Store.Patch for the result of an Inspect.
+	// Patch overwrites the corruption that an Inspect has located with another replica's Copy. If the
+	// segment must be replaced instead, the result asks for a Rewrite.
 	Patch struct {
 		Log    storage.LogID
 		Damage storage.RepairProgress
 		Copy   storage.Copy
 	}
 
-	// Rewrite runs Store.Rewrite. Only the first step has View and From.
+	// Rewrite does one step of building a replacement for a corrupt sealed segment. Only the first
+	// step has View and From.
 	Rewrite struct {
 		Log  storage.LogID
 		View storage.View

@@ -32,7 +32,7 @@ const groupBytes = 8 << 20
 func Run(h *Holder, jobs []Job) []Result {
 	var out []Result
 	for len(jobs) > 0 {
-		if n := appends(jobs); n > 0 {
+		if n := leadingAppends(jobs); n > 0 {
 			out = commit(h, jobs[:n], out)
 			jobs = jobs[n:]
 			continue
@@ -47,8 +47,8 @@ func Run(h *Holder, jobs []Job) []Result {
 	return out
 }
 
-// appends returns how many of the leading jobs form one commit group.
-func appends(jobs []Job) int {
+// leadingAppends returns how many of the leading jobs are appends that form one commit group.
+func leadingAppends(jobs []Job) int {
 	bytes := 0
 	for i, j := range jobs {
 		a, ok := j.(Append)
@@ -62,6 +62,7 @@ func appends(jobs []Job) int {
 	return len(jobs)
 }
 
+// commit runs appends as one commit group and adds their results to out.
 func commit(h *Holder, jobs []Job, out []Result) []Result {
 	f := begin(h, jobs)
 	f.SyncSegments()
@@ -83,16 +84,16 @@ type Flight struct {
 // partitions, where other replicas wait for it. Otherwise Begin returns nil and all the jobs, which
 // the host must pass to Run once every flight has finished. Begin does not retain the slice.
 func Begin(h *Holder, jobs []Job) (*Flight, []Job) {
-	n := appends(jobs)
-	bytes, shared := int64(0), false
+	n := leadingAppends(jobs)
+	bytes, replicated := int64(0), false
 	for _, j := range jobs[:n] {
 		a := j.(Append)
-		shared = shared || a.Early || a.Fetched
+		replicated = replicated || a.Early || a.Fetched
 		for _, b := range a.Batches {
 			bytes += int64(len(b))
 		}
 	}
-	if bytes < h.cfg.LargeAppend && !shared {
+	if bytes < h.cfg.LargeAppend && !replicated {
 		return nil, jobs
 	}
 	return begin(h, append([]Job(nil), jobs[:n]...)), jobs[n:]
@@ -110,8 +111,8 @@ func begin(h *Holder, jobs []Job) *Flight {
 	return f
 }
 
-// Early returns the early results that the group's jobs ask for, if the group can have any. It must
-// be called before Finish.
+// Early returns an early result (readable, not yet durable; see Result) for each append that asks for
+// one, if the group can have any. It must be called before Finish.
 func (f *Flight) Early() []Result {
 	if f.group == nil {
 		return nil

@@ -7,7 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Scrub runs View.Scrub. Its result has Next and Bytes even if it has an error.
+// Scrub looks for corruption by reading about MaxBytes of a log from the device, starting at From, and
+// verifying them. Its result has Next and Bytes even if it has an error.
 type Scrub struct {
 	Ticket   Ticket
 	Log      storage.LogID

@@ -23,7 +23,8 @@ const (
 	fileHeaderSize = 32 // the synced size follows, and then zeros
 )
 
-// Layout of a group's header.
+// Layout of a group's header. The records follow it, then the list of escaped sectors (see escape),
+// and then padding to a sector boundary.
 const (
 	groupMagic     = 0x50574c47 // "PWLG": no byte of it is zero, see escape
 	magicAt        = 0          // uint32
@@ -105,7 +106,8 @@ func startsGroup(sector []byte, seq Seq) bool {
 		Seq(binary.BigEndian.Uint64(sector[seqAt:])) == seq
 }
 
-// seal completes the group in buf: header, escapes and padding.
+// seal completes a group for writing. buf holds room for the header, followed by the records. seal
+// fills in the header and appends the escape list and the padding.
 func seal(buf []byte, count int, flags uint32, seq Seq, number, durable uint64) []byte {
 	length := len(buf) - groupHeader
 	buf, escapes := escape(buf)
@@ -122,7 +124,7 @@ func seal(buf []byte, count int, flags uint32, seq Seq, number, durable uint64) 
 	return pad(buf)
 }
 
-// unseal reverses seal, so that a draft can be appended again.
+// unseal reverses seal, so that a group whose write failed can be appended again.
 func unseal(buf []byte) []byte {
 	body := groupHeader + int(binary.BigEndian.Uint32(buf[lengthAt:]))
 	escapes := int(binary.BigEndian.Uint32(buf[escapesAt:]))
@@ -132,10 +134,11 @@ func unseal(buf []byte) []byte {
 	return buf[:body]
 }
 
-// escape ensures that only a group's first sector starts with the magic, whatever a client has put
-// in its records. Recovery searches every sector for groups, and must not find forged ones. The
-// list of escaped sectors needs no escaping itself: a sector number is below 2^23, so it has a zero
-// byte, and the magic has none.
+// escape ensures that only a group's first sector starts with groupMagic, whatever a client has put in
+// its records: recovery searches every sector for groups, and must not find forged ones. It zeroes the
+// magic at the start of any other sector, appends that sector's number to buf, and returns the count.
+// That list needs no escaping itself: a sector number is below 2^23, so it has a zero byte, and the
+// magic has none.
 func escape(buf []byte) ([]byte, int) {
 	end, n := len(buf), 0
 	for at := sectorSize; at+4 <= end; at += sectorSize {

@@ -7,7 +7,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Files lists the sequences of a journal's files in ascending order.
+// This file has the functions for salvage: recovering what is still readable from a corrupt journal.
+
+// Files returns the numbers of a journal's files in ascending order.
 func Files(fsys vfs.FS, dir string) ([]Seq, error) { return list(fsys, dir) }
 
 // ScanIntact gives f every intact group in the files from first on, including those

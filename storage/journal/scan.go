@@ -48,7 +48,9 @@ func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) 
 	if err != nil {
 		return End{}, err
 	}
-	durableFile := from.Seq // a checkpoint is written after its journal file, except at the first start
+	// The file that a checkpoint names was durable before the checkpoint was written. The exception is
+	// the first start, when no group is durable yet.
+	durableFile := from.Seq
 	if from.Durable == 0 {
 		durableFile = 0
 	}
@@ -103,7 +105,8 @@ func list(fsys vfs.FS, dir string) ([]Seq, error) {
 	return seqs, nil
 }
 
-// newestReset returns the file at which a scan starts if From.Seq is 0.
+// newestReset returns the newest file that holds the logical start of the journal: group 1, or a group
+// that replaces all earlier ones. It returns 0 if there are no files.
 func newestReset(fsys vfs.FS, dir string, seqs []Seq) (Seq, error) {
 	if len(seqs) == 0 {
 		return 0, nil
@@ -130,6 +133,8 @@ func newestReset(fsys vfs.FS, dir string, seqs []Seq) (Seq, error) {
 	return 0, damage(dir, seqs[0], 0, "no file holds the start of the journal")
 }
 
+// readHeader returns the number of a file's first group. ok is false if the header is invalid or
+// belongs to another file.
 func readHeader(fsys vfs.FS, dir string, seq Seq) (first uint64, ok bool, err error) {
 	file, err := fsys.Open(name(dir, seq))
 	if err != nil {
@@ -162,6 +167,7 @@ func readFile(fsys vfs.FS, name string) ([]byte, error) {
 	return buf, nil
 }
 
+// scanner is the state of one Scan. end is updated as it proceeds.
 type scanner struct {
 	fs   vfs.FS
 	dir  string
@@ -182,6 +188,8 @@ func (s *scanner) file(seq Seq, first, last bool) (more bool, err error) {
 	got, number, ok := decodeFileHeader(buf)
 	ok = ok && got == seq
 	switch {
+	// A bad header means an interrupted creation only if this is the last file, it has no valid group,
+	// and nothing that the caller knows to be durable can be in it.
 	case !ok && last && !provesSynced(buf, seq, 0) && (first && seq == 1 && s.from.Durable == 0 && !s.from.Begun || !first && s.from.Durable < s.end.Next):
 		s.end.incompleteFile = seq
 		return false, nil
@@ -208,9 +216,11 @@ func (s *scanner) file(seq Seq, first, last bool) (more bool, err error) {
 	return true, s.groups(buf, seq, durable, last)
 }
 
+// groups emits the consecutive valid groups of a file and sets s.end. durable is the last group known
+// to be synced. An unreadable group is corruption if it was synced, and otherwise a torn write.
 func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 	pos, first := int64(sectorSize), s.end.Next
-	known := durable
+	known := durable // the last group proven synced, also by the headers of later groups
 	type start struct {
 		number uint64
 		pos    int64
@@ -233,6 +243,8 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 	if s.end.Next <= durable {
 		return damage(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
 	}
+	// If the scan has reached the group that the caller knows to be the last, any later bytes are
+	// ignored.
 	exact := s.from.Exact && s.end.Next == s.from.Durable+1
 	if !exact && provesSynced(buf[min(pos, int64(len(buf))):], seq, s.end.Next) {
 		return damage(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))

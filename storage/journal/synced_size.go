@@ -41,9 +41,10 @@ func (j *Journal) writeSyncedSize(size int64) error {
 	return nil
 }
 
-// truncate ends the file at the write position. It durably lowers the synced size first.
+// truncate shortens the file to the write position. It first lowers the synced size durably, so that a
+// crash cannot leave a file shorter than its synced size.
 func (j *Journal) truncate() error {
-	if max(j.size, j.syncedSize) > j.pos { // a lower value that was read may not be durable
+	if max(j.size, j.syncedSize) > j.pos { // j.size too, since a lower syncedSize may not be durable yet
 		if err := j.writeSyncedSize(j.pos); err != nil {
 			return err
 		}

@@ -30,10 +30,10 @@ func (b Batch) IsGap() bool {
 type Rewriter struct {
 	original  Batch
 	plain     []byte // room for the header, then the uncompressed records
-	packed    []byte
+	packed    []byte // the header and the compressed records
 	count     int32
-	base, max Timestamp
-	horizon   bool
+	base, max Timestamp // the copy's base and max timestamps
+	horizon   bool      // base is a delete horizon (KIP-534), not the first record's timestamp
 }
 
 // Reset starts a copy of b with the given delete horizon, or with none if that is

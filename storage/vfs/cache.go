@@ -36,11 +36,11 @@ type Cache struct {
 	dirs map[string]int
 	// locked holds the names being opened, removed or renamed.
 	locked map[string]bool
-	// idle is the sentinel of the ring of open, unpinned entries. idle.next is
-	// the least recently used.
+	// idle is the sentinel of the ring of entries that are open but not pinned, that is, not in use by
+	// a call. idle.next is the least recently used.
 	idle entry
-	// slots counts descriptors, including those being opened or closed. It is
-	// at most maxOpen.
+	// slots counts the descriptors in use, including those being opened or closed. It is at most
+	// maxOpen.
 	slots int
 	// closes counts the descriptors closed so far.
 	closes uint64
@@ -108,6 +108,8 @@ func (c *Cache) Open(name string) (File, error) {
 	return c.newEntry(name, c.fs.Open)
 }
 
+// newEntry opens a file that has no entry yet and returns its first handle. The caller has locked
+// name.
 func (c *Cache) newEntry(name string, open func(string) (File, error)) (File, error) {
 	e := &entry{handles: 1}
 	if err := c.openFile(e, name, open, true); err != nil {
@@ -178,6 +180,7 @@ func (c *Cache) lockNames(a, b string) (unlock func()) {
 	}
 }
 
+// bind registers e under name, and unbind reverses that.
 func (c *Cache) bind(e *entry, name string) {
 	e.name, c.entries[name] = name, e
 	c.countInParents(name, 1)

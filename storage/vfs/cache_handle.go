@@ -13,7 +13,8 @@ type handle struct {
 	closed bool // guarded by cache.mu
 }
 
-// use runs call with the descriptor pinned.
+// use runs call with the file's descriptor, which it opens if necessary and pins against eviction.
+// modifies marks the file as having unsynced writes. It returns errRemoved if the file is gone.
 func (h *handle) use(modifies bool, call func(File) error) error {
 	c, e := h.cache, h.entry
 	c.mu.Lock()

@@ -112,6 +112,7 @@ func (c *Cache) takeSlot(wait bool, open func() error) error {
 			case !OutOfDescriptors(err):
 				return err
 			case c.closes != closes:
+				// Another descriptor was closed during the attempt, so a retry may succeed.
 				continue
 			case c.slots == 0:
 				return err
@@ -150,7 +151,8 @@ func (c *Cache) releaseSlot() {
 	c.changed.Broadcast()
 }
 
-// evict closes an idle descriptor. See WriteBacker about unsynced writes.
+// evict closes an idle descriptor. It first writes back unsynced data, since a write error could be
+// lost after the close (see WriteBacker). If that fails, every later sync of the Cache fails.
 func (c *Cache) evict(e *entry) {
 	dirty := e.writes > e.clean
 	e.clean = e.writes
@@ -175,6 +177,7 @@ func (c *Cache) closeFile(e *entry, dirty bool) error {
 	return err
 }
 
+// unlocked runs call with c.mu released.
 func (c *Cache) unlocked(call func() error) error {
 	c.mu.Unlock()
 	defer c.mu.Lock()

@@ -37,8 +37,9 @@ func (c *Cache) SyncFiles(files []File) error {
 	return c.failed
 }
 
-// pinPrefix pins the first n files, except removed ones. n is positive unless
-// there is an error. The caller unpins them in either case.
+// pinPrefix opens and pins as many of the leading files as it can without waiting while it holds a
+// pin. n is how many files it has handled, including removed ones, which it skips. n is positive
+// unless there is an error. The caller must unpin the result even after an error.
 func (c *Cache) pinPrefix(files []File) (pinned []syncTarget, n int, err error) {
 	for i, f := range files {
 		h := f.(*handle)
@@ -55,6 +56,7 @@ func (c *Cache) pinPrefix(files []File) (pinned []syncTarget, n int, err error) 
 	return pinned, len(files), nil
 }
 
+// syncPinned syncs the files and marks the writes that the sync covers as clean.
 func (c *Cache) syncPinned(targets []syncTarget) error {
 	files := make([]File, len(targets))
 	for i, t := range targets {

@@ -141,12 +141,12 @@ func (o *osFile) Name() string { return nameOf(o.f) }
 
 func (o *osFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := o.f.ReadAt(p, off)
-	return n, o.named(err)
+	return n, o.withPath(err)
 }
 
-// named sets the path in an error to the file's, since openFile may have named it after its
-// directory.
-func (o *osFile) named(err error) error {
+// withPath puts the file's real path into err. On Linux the os.File is named after the data directory
+// to save memory; see openFile.
+func (o *osFile) withPath(err error) error {
 	if e, ok := err.(*os.PathError); ok {
 		e.Path = nameOf(o.f)
 	}
@@ -158,7 +158,7 @@ func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
 	o.fs.written.Add(int64(n))
 	o.writeEnd.Store(off + int64(n))
 	o.backlog.Add(int64(n))
-	return n, spaceError(o.named(err))
+	return n, spaceError(o.withPath(err))
 }
 
 func (o *osFile) Truncate(size int64) error {
@@ -169,13 +169,13 @@ func (o *osFile) Truncate(size int64) error {
 	if size > now {
 		return fmt.Errorf("truncate %s to %d: it has only %d bytes: %w", nameOf(o.f), size, now, fs.ErrInvalid)
 	}
-	return o.named(o.f.Truncate(size))
+	return o.withPath(o.f.Truncate(size))
 }
 
 func (o *osFile) Size() (int64, error) {
 	st, err := o.f.Stat()
 	if err != nil {
-		return 0, o.named(err)
+		return 0, o.withPath(err)
 	}
 	return st.Size(), nil
 }

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// openFile opens a file; dir is for systems that can tell a file's name.
+// openFile opens a file. The third argument is used only on Linux.
 func openFile(path string, flag int, _ string) (*os.File, error) {
 	return os.OpenFile(path, flag, 0o644)
 }
@@ -17,7 +17,7 @@ func nameOf(f *os.File) string { return f.Name() }
 // syncData uses the strongest sync there is: on Darwin that is F_FULLFSYNC.
 func syncData(f *os.File) error { return f.Sync() }
 
-// startWriteBack has no portable form.
+// startWriteBack does nothing. Like writePages and readDirect, it needs Linux.
 func startWriteBack(*os.File, int64, int64) {}
 
 func writePages(*os.File, int64, int64) error { return errors.ErrUnsupported }

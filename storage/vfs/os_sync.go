@@ -13,8 +13,9 @@ import (
 const (
 	// maxParallelSyncs is how many files SyncFiles writes or syncs at a time.
 	maxParallelSyncs = 16
-	// maxBacklogBytes is the most that SyncFiles submits without pacing. It is more than
-	// overlapping commit groups have.
+	// maxBacklogBytes is the most unsynced data that SyncFiles submits at once. A larger backlog is
+	// written back in steps. The limit exceeds what concurrent appends have in flight, so they are not
+	// slowed.
 	maxBacklogBytes = 40 << 20
 	// stepBytes is how much is written back in one step. Two steps are in flight.
 	stepBytes = 2 << 20
@@ -23,7 +24,8 @@ const (
 	maxPacedFiles = 64
 )
 
-// sync does one sync, unless one has failed before.
+// sync runs do, which is a sync, and counts and times it. After one sync has failed, it returns that
+// error without running do.
 func (s *osFS) sync(do func() error) error {
 	if failed := s.failed.Load(); failed != nil {
 		return *failed
@@ -52,9 +54,9 @@ func (s *osFS) SyncDir(dir string) error {
 	return f.Close()
 }
 
-// SyncFiles avoids syncfs, which also waits for other programs' data and reports their
-// errors. Many files are written back first, so that the first sync commits the metadata
-// of all and the others only flush the device.
+// SyncFiles implements FS. It avoids syncfs, which also waits for other programs' data and reports
+// their errors. If there are many files it writes them all back first, so that the first sync commits
+// the metadata of all and the others only flush the device.
 func (s *osFS) SyncFiles(files []File) error {
 	files, err := syncBacklogs(files)
 	if err != nil {
@@ -101,7 +103,7 @@ func writeBackAll(files []File) error {
 
 func (o *osFile) Sync() error { return o.sync(syncData) }
 
-// sync lets the callers that wait for a running sync share the next one.
+// sync syncs the file by calling data. Callers that arrive during a running sync share the next one.
 func (o *osFile) sync(data func(*os.File) error) error {
 	before := o.begun.Load()
 	if !o.syncing.TryLock() {
@@ -109,12 +111,13 @@ func (o *osFile) sync(data func(*os.File) error) error {
 		o.syncing.Lock()
 	}
 	defer o.syncing.Unlock()
+	// A sync that began after this call has succeeded, and it covers the caller's writes.
 	if o.begun.Load() != before && o.fs.failed.Load() == nil {
 		return nil
 	}
 	o.begun.Add(1)
 	o.backlog.Store(0)
-	return o.fs.sync(func() error { return o.named(data(o.f)) })
+	return o.fs.sync(func() error { return o.withPath(data(o.f)) })
 }
 
 // WriteBack implements WriteBacker.
@@ -124,15 +127,16 @@ func (o *osFile) WriteBack() error { return o.writeBackRange(0, 0) }
 func (o *osFile) writeBackRange(pos, n int64) error {
 	o.syncing.Lock()
 	defer o.syncing.Unlock()
-	err := o.named(writePages(o.f, pos, n))
+	err := o.withPath(writePages(o.f, pos, n))
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		o.fs.failed.CompareAndSwap(nil, &err)
 	}
 	return err
 }
 
-// syncBacklogs syncs the files with much unwritten data, one by one and in steps, if there
-// is too much in all. It returns the other files.
+// syncBacklogs keeps a large sync from flooding the device. If the files have more than
+// maxBacklogBytes of unsynced data in total, it writes back and syncs those with the most, one at a
+// time. It returns the files that still need a sync.
 func syncBacklogs(files []File) (rest []File, err error) {
 	total := int64(0)
 	for _, f := range files {

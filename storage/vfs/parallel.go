@@ -25,8 +25,8 @@ func concurrencyOf(fsys FS) int {
 // different files of fsys. They are made in order on the caller's goroutine unless fsys is
 // the operating system's, so a simulation stays deterministic.
 //
-// A worker stops at its first error. ForEach returns one that is not ErrNoSpace if there is
-// one, because only that error leaves the files usable.
+// A worker stops at its first error. ForEach prefers any other error to ErrNoSpace, because
+// ErrNoSpace tells the caller that the files are still usable.
 func ForEach(fsys FS, n, maxWorkers int, do func(i int) error) error {
 	var next atomic.Int64
 	work := func() (err error) {

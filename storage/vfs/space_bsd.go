@@ -4,5 +4,5 @@ package vfs
 
 import "golang.org/x/sys/unix"
 
-// blockBytes is the unit of the block counts.
+// blockBytes returns the size in bytes of the blocks that statfs counts.
 func blockBytes(st *unix.Statfs_t) int64 { return int64(st.Bsize) }

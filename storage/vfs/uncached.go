@@ -5,9 +5,9 @@ import (
 	"os"
 )
 
-// Uncached returns f with reads that come from the device and neither fill nor evict
-// the page cache. Each uses one extra descriptor. Where the system cannot do that, they
-// are ordinary reads.
+// Uncached wraps f so that its reads come from the device, and neither fill nor evict the page cache.
+// Each read uses one extra descriptor. Where the system cannot bypass the cache, they are ordinary
+// reads.
 func Uncached(f File) File { return uncachedFile{f} }
 
 type uncachedFile struct{ File }

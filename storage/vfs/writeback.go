@@ -15,7 +15,8 @@ type WriteBacker interface {
 	WriteBack() error
 }
 
-// writeBack surfaces the errors of f's earlier writes as cheaply as f allows.
+// writeBack waits for f's earlier writes and returns their errors. It uses WriteBack if f supports it,
+// and otherwise the more expensive Sync.
 func writeBack(f File) error {
 	if w, ok := f.(WriteBacker); ok {
 		if err := w.WriteBack(); !errors.Is(err, errors.ErrUnsupported) {

@@ -44,17 +44,18 @@ type Options struct {
 // A Cleaner runs one pass at a time and reuses its memory between passes.
 type Cleaner struct {
 	opts       Options
-	latest     offsetMap
-	end        record.Offset
-	purged     record.Offset
-	indexed    bool   // Index has seen a record
-	tombstones bool   // Index has seen a tombstone
-	pending    []slot // keys whose lookups are batched
-	verdicts   []verdict
+	latest     offsetMap     // the latest offset of each key in the dirty part
+	end        record.Offset // see End
+	purged     record.Offset // see Purged
+	indexed    bool          // Index has seen a record
+	tombstones bool          // Index has seen a tombstone
+	pending    []slot        // hashed keys waiting for a batched lookup
+	verdicts   []verdict     // one for each record of the batch being filtered
 	rewriter   record.Rewriter
 	plain      record.Batch // copy of a transactional batch
 }
 
+// verdict is the decision on one record. rewrite relies on the order of the values.
 type verdict uint8
 
 const (
@@ -63,6 +64,7 @@ const (
 	keepTombstone
 )
 
+// lookupBatch is how many keys are looked up together, so that their cache misses overlap.
 const lookupBatch = 32
 
 var errFull = errors.New("offset map is full")
@@ -114,6 +116,8 @@ func (c *Cleaner) Index(b record.Batch, aborted bool) error {
 	return nil
 }
 
+// putPending inserts the pending keys into the map. If the map fills up, the pass ends at the first
+// key that does not fit.
 func (c *Cleaner) putPending() {
 	c.latest.prefetch(c.pending)
 	for _, key := range c.pending {
@@ -142,7 +146,8 @@ func (c *Cleaner) Filter(b record.Batch, aborted bool) (kept record.Batch, err e
 	case aborted || b.Count() == 0:
 		return c.emptied(b)
 	case c.indexed && b.BaseOffset() >= c.latest.base && b.NextOffset() <= c.end:
-		// The bits often decide without decompressing.
+		// The map has a bitmap of the superseded offsets in the dirty part. If it shows that all or
+		// none of the batch's records are superseded, the batch need not be decompressed.
 		switch n := c.latest.countObsolete(b.BaseOffset(), b.NextOffset()); {
 		case n == b.Count():
 			return c.emptied(b)
@@ -206,6 +211,7 @@ func (c *Cleaner) classify(b record.Batch, payload []byte) error {
 			v, c.purged = remove, offset+1
 		case !c.indexed:
 		case offset < c.latest.base:
+			// The record precedes the dirty part, so the bitmap does not cover it. Look up its key.
 			c.pending = append(c.pending, c.latest.hash(r.Key, uint32(len(c.verdicts))))
 		case c.latest.covers(offset) && c.latest.isObsolete(offset):
 			v = remove
@@ -217,8 +223,8 @@ func (c *Cleaner) classify(b record.Batch, payload []byte) error {
 	})
 }
 
-// lookUpPending removes the clean records whose keys occur in the dirty part.
-// Here a pending slot holds the index of the record's verdict.
+// lookUpPending sets the verdict remove for the pending records whose keys occur again in the dirty
+// part. During Filter, a pending slot's at field is the index of the record's verdict.
 func (c *Cleaner) lookUpPending() {
 	c.latest.prefetch(c.pending)
 	for _, key := range c.pending {
@@ -229,7 +235,8 @@ func (c *Cleaner) lookUpPending() {
 	c.pending = c.pending[:0]
 }
 
-// rewrite applies the verdicts to b.
+// rewrite applies the verdicts to b. A batch that keeps a tombstone keeps its delete horizon, or gets
+// one. It returns b itself if nothing changes.
 func (c *Cleaner) rewrite(b record.Batch, payload []byte) (record.Batch, error) {
 	horizon := record.NoTimestamp
 	switch strongest := slices.Max(c.verdicts); {

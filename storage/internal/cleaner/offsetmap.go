@@ -15,14 +15,15 @@ import (
 // only where an entry is stored, so results are deterministic.
 type offsetMap struct {
 	seeds    [2]maphash.Seed
-	slots    []slot // open addressing with linear probing
-	obsolete []uint64
-	base     record.Offset // of the range
+	slots    []slot        // open addressing with linear probing
+	obsolete []uint64      // bitmap of superseded records, indexed by offset - base
+	base     record.Offset // first offset of the range
 	keys     int
 	maxKeys  int
 	touched  uint32 // keeps prefetch from being optimised away
 }
 
+// A slot is a hash table entry: a key's 96-bit hash, in high and low, and its latest offset.
 type slot struct {
 	high uint64
 	low  uint32
@@ -61,10 +62,12 @@ func (m *offsetMap) covers(offset record.Offset) bool {
 	return int64(offset-m.base)/64 < int64(len(m.obsolete))
 }
 
+// hash returns the slot for a key, with the given at field.
 func (m *offsetMap) hash(key []byte, at uint32) slot {
 	return slot{maphash.Bytes(m.seeds[0], key), uint32(maphash.Bytes(m.seeds[1], key)), at}
 }
 
+// home returns the index at which probing for key starts.
 func (m *offsetMap) home(key slot) int {
 	i, _ := bits.Mul64(key.high, uint64(len(m.slots)))
 	return int(i)
