@@ -6,10 +6,9 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// FinalRead reads partitions from their starts to their ends, each by one
-// client at a time, until all are read: the last phase of every workload that
-// appends. A failed operation is tried again, by whichever client asks next. Should
-// a log turn out to begin later than it did, it is read again.
+// FinalRead is the last phase of every workload that appends: it reads each partition from its log
+// start offset to its end. One client at a time works on a partition, and any client may retry a
+// failed operation. If the log start offset overtakes the read, the partition is read again.
 type FinalRead struct {
 	maxBytes int32
 	parts    []finalPartition
@@ -18,11 +17,11 @@ type FinalRead struct {
 type finalPartition struct {
 	log   history.Log
 	next  history.Offset
-	owner history.Client // who reads it now; nobody if negative
+	owner history.Client // the client with an operation in flight, or -1
 	done  bool
 }
 
-// NewFinalRead prepares to read the partitions, at most maxBytes a Read.
+// NewFinalRead returns a FinalRead of the partitions. maxBytes limits each Read.
 func NewFinalRead(partitions []history.Partition, maxBytes int32) *FinalRead {
 	f := &FinalRead{maxBytes: maxBytes}
 	for _, p := range partitions {
@@ -34,8 +33,8 @@ func NewFinalRead(partitions []history.Partition, maxBytes int32) *FinalRead {
 	return f
 }
 
-// Next is what the client does next, or false when every partition is read or
-// in other hands.
+// Next returns the client's next operation. It reports false if every partition is either finished or
+// in use by another client.
 func (f *FinalRead) Next(client history.Client) (Op, bool) {
 	for i := range f.parts {
 		p := &f.parts[i]
@@ -54,8 +53,8 @@ func (f *FinalRead) Next(client history.Client) (Op, bool) {
 	return nil, false
 }
 
-// Done takes the result of an operation Next gave, and reports whether it was
-// one.
+// Done records the result of the client's operation. It reports false if the operation did not come
+// from Next.
 func (f *FinalRead) Done(client history.Client, op Op, r Result) bool {
 	for i := range f.parts {
 		p := &f.parts[i]
@@ -64,14 +63,14 @@ func (f *FinalRead) Done(client history.Client, op Op, r Result) bool {
 		}
 		p.owner = -1
 		if r.Outcome == history.OK {
-			p.take(op, r)
+			p.applyResult(op, r)
 		}
 		return true
 	}
 	return false
 }
 
-func (p *finalPartition) take(op Op, r Result) {
+func (p *finalPartition) applyResult(op Op, r Result) {
 	switch op.(type) {
 	case ListStart:
 		p.log.Start, p.next = r.Start, r.Start
@@ -82,8 +81,8 @@ func (p *finalPartition) take(op Op, r Result) {
 			p.log.Start, p.log.End, p.log.Records = history.NoOffset, history.NoOffset, nil
 			return
 		}
-		// What lies beyond the end is left out: another read of it might see
-		// more, and then the log would be no log of one instant.
+		// Records at or above the listed end offset are ignored, so that the result is the log as it
+		// was at one instant.
 		for _, rec := range r.Records {
 			if rec.Offset < p.log.End {
 				p.log.Records = append(p.log.Records, rec)
@@ -104,7 +103,7 @@ func (f *FinalRead) Finished() bool {
 	return true
 }
 
-// Logs is what was read, once Finished.
+// Logs returns the contents of the partitions. They are complete once Finished reports true.
 func (f *FinalRead) Logs() []history.Log {
 	logs := make([]history.Log, len(f.parts))
 	for i := range f.parts {
@@ -113,7 +112,7 @@ func (f *FinalRead) Logs() []history.Log {
 	return logs
 }
 
-// String says how far the reading is.
+// String describes the progress of the read.
 func (f *FinalRead) String() string {
 	left := 0
 	for i := range f.parts {

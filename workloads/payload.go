@@ -15,17 +15,17 @@ import (
 //	| value uint64 | crc32 IEEE uint32 of the value and the padding | padding |
 //
 // The padding is a function of the value, so that a reader can tell a record
-// whose bytes were changed, cut or mixed up, without knowing what was sent.
+// whose bytes were changed, truncated or reordered, without knowing what was sent.
 const (
 	valueAt   = 0
 	crcAt     = 8
 	paddingAt = 12
 )
 
-// MinPayload is the least size of a payload in bytes.
+// MinPayload is the minimum size of a payload in bytes.
 const MinPayload = paddingAt
 
-// ErrPayload says that a record's bytes are not what any client has sent.
+// ErrPayload means that no workload client can have written a record's bytes.
 var ErrPayload = errors.New("not a workload's record")
 
 // AppendPayload appends the bytes of v to dst: size bytes, or MinPayload if
@@ -44,7 +44,7 @@ func AppendPayload(dst []byte, v history.Value, size int) []byte {
 	return dst
 }
 
-// ParsePayload returns the value whose bytes b are, or ErrPayload.
+// ParsePayload is the inverse of AppendPayload. It returns ErrPayload if b is corrupt.
 func ParsePayload(b []byte) (history.Value, error) {
 	if len(b) < MinPayload {
 		return 0, fmt.Errorf("%w: %d bytes, want at least %d", ErrPayload, len(b), MinPayload)
@@ -60,7 +60,7 @@ func payloadCRC(b []byte) uint32 {
 	return crc32.Update(c, crc32.IEEETable, b[paddingAt:])
 }
 
-// scramble is one step of xorshift*, away from zero.
+// scramble is one step of the xorshift* generator. The added constant avoids its fixed point at zero.
 func scramble(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x ^= x >> 12
@@ -69,13 +69,12 @@ func scramble(x uint64) uint64 {
 	return x * 0x2545f4914f6cdd1d
 }
 
-// RecordKey is the key of v's record: its client, so that a client's records
-// share one key.
+// RecordKey returns the key of the record with value v. The key identifies the client that made v.
 func RecordKey(v history.Value) []byte {
 	return strconv.AppendUint([]byte("c"), uint64(v)>>clientShift, 10)
 }
 
-// clientShift is where the client's number begins in a value.
+// clientShift is the bit position of the client's number in a value.
 const clientShift = 40
 
 // MakeValue is the n-th value of a client, n counted from 0: unique in a run of
@@ -84,7 +83,7 @@ func MakeValue(client history.Client, n uint64) history.Value {
 	return history.Value(uint64(client+1)<<clientShift | n)
 }
 
-// FormatToken is the commit metadata string that carries a token.
+// FormatToken encodes a token, the unique value that identifies an offset commit, as commit metadata.
 func FormatToken(t history.Value) string { return "token " + strconv.FormatUint(uint64(t), 16) }
 
 // ParseToken is FormatToken's inverse. An empty string is token 0.

@@ -19,21 +19,21 @@ import (
 
 // Workload decides what each client does. It is for one goroutine at a time.
 type Workload interface {
-	// Clients is how many clients the workload wants; they are numbered from 0.
+	// Clients returns the number of clients. They are numbered from 0.
 	Clients() int
 	// Next is the client's next operation, or false when the client has nothing
 	// to do at present. All randomness comes from rng.
 	Next(client history.Client, now history.Time, rng *rand.Rand) (Op, bool)
-	// Done says how the operation that Next gave the client ended. Every
-	// operation gets exactly one Done; one that is given up gets an Unknown
-	// result and the return time history.Never.
+	// Done reports the result of the operation that Next returned for the client. The host calls it
+	// exactly once per operation. An abandoned operation has the outcome Unknown and the return time
+	// history.Never.
 	Done(client history.Client, op Op, call, ret history.Time, result Result)
-	// Finish begins the last phase. Results of operations begun before still
-	// count.
+	// Finish starts the last phase, which reads the final state. Operations in flight are still
+	// recorded.
 	Finish()
 	// Finished reports whether the last phase is over, and with it the run.
 	Finished() bool
-	// History is what the clients remember so far.
+	// History returns the operations recorded so far.
 	History() *history.History
 }
 
@@ -44,10 +44,9 @@ type Op interface {
 	isOp()
 }
 
-// Append asks for records with these values, in one batch. Values become bytes
-// by Payload, of Size bytes each, with RecordKey as their keys. The host must
-// not send it a second time unless the producer is idempotent, since two copies
-// of a record are a finding.
+// Append produces one batch with a record for each of Values. AppendPayload encodes a record's value
+// and RecordKey its key. The host must not retry unless the producer is idempotent, because the
+// checker reports a duplicate record as a violation.
 type Append struct {
 	Partition  history.Partition
 	Values     []history.Value
@@ -66,7 +65,7 @@ const (
 	AcksLeader Acks = 1
 )
 
-// Read asks for records from From on, at the leader.
+// Read fetches records from the partition's leader, starting at the offset From.
 type Read struct {
 	Partition history.Partition
 	From      history.Offset
@@ -79,15 +78,15 @@ type ListEnd struct{ Partition history.Partition }
 // ListStart asks the leader for the partition's earliest offset.
 type ListStart struct{ Partition history.Partition }
 
-// DeleteRecords asks for the end of everything below an offset, or, if that is
-// history.NoOffset, below the high watermark.
+// DeleteRecords deletes the records below the offset Below, or below the high watermark if Below is
+// history.NoOffset.
 type DeleteRecords struct {
 	Partition history.Partition
 	Below     history.Offset
 }
 
-// Commit sets Group's position. Token travels in the commit's metadata, as
-// FormatToken writes it.
+// Commit commits an offset for Group. Token is a unique value that identifies the commit. It is sent
+// as the commit's metadata, encoded by FormatToken.
 type Commit struct {
 	Group     string
 	Partition history.Partition
@@ -95,27 +94,27 @@ type Commit struct {
 	Token     history.Value
 }
 
-// FetchCommitted asks for Group's position.
+// FetchCommitted fetches Group's committed offset for a partition.
 type FetchCommitted struct {
 	Group     string
 	Partition history.Partition
 }
 
-// DeleteCommitted asks for the end of Group's position, or, if it is Whole, of all of
-// the group.
+// DeleteCommitted deletes Group's committed offset for a partition or, if Whole is set, the whole
+// group.
 type DeleteCommitted struct {
 	Group     string
 	Partition history.Partition
 	Whole     bool
 }
 
-// CreateTopic asks for a topic whose TokenConfig has the value Token.
+// CreateTopic creates a topic and sets its TokenConfig to Token.
 type CreateTopic struct {
 	Topic string
 	Token history.Value
 }
 
-// DeleteTopic asks for the end of a topic.
+// DeleteTopic deletes a topic.
 type DeleteTopic struct{ Topic string }
 
 // SetConfig gives a topic's TokenConfig the value Token.
@@ -124,15 +123,15 @@ type SetConfig struct {
 	Token history.Value
 }
 
-// GetConfig asks a node for a topic's TokenConfig. If Now it is to answer for the
-// cluster, and not from its own knowledge.
+// GetConfig reads a topic's TokenConfig from a node. If Now is set, the response must reflect the
+// cluster's current state; otherwise it may come from the node's own, possibly stale, metadata.
 type GetConfig struct {
 	Topic string
 	Now   bool
 }
 
-// TokenConfig is the configuration that has a topic's token: one that takes any
-// number. Kafka: segment.ms.
+// TokenConfig is the topic config that stores a token: a unique value that identifies the last write
+// to the topic's configuration. segment.ms serves because it accepts large numbers.
 const TokenConfig = "segment.ms"
 
 func (Append) isOp()          {}
@@ -198,8 +197,8 @@ func (o SetConfig) String() string {
 // String is the operation in one line.
 func (o GetConfig) String() string { return fmt.Sprintf("getConfig %s now=%t", o.Topic, o.Now) }
 
-// Result is how an operation ended. Fields that do not belong to the
-// operation's kind are ignored, and all but Outcome and Note when it is not OK.
+// Result is the result of an operation. Fields for other kinds of operation are ignored. Unless the
+// outcome is OK, only Outcome and Note apply.
 type Result struct {
 	Outcome history.Outcome
 	// Base is the offset of an Append's first value.
@@ -209,24 +208,23 @@ type Result struct {
 	// Next is the offset to read from after a Read; it is past Records, and
 	// further when offsets without records followed.
 	Next history.Offset
-	// End is ListEnd's answer, or the high watermark that came with a Read; or
-	// NoOffset when the answer does not speak of one instant during the call.
+	// End is the result of ListEnd, or the high watermark returned with a Read. It is NoOffset if the
+	// value may not have been current at any instant during the call.
 	End history.Offset
-	// Start is ListStart's answer, where a log begins after a DeleteRecords, or the
-	// log start that came with a Read; NoOffset if none did. OutOfRange says that a
-	// Read found nothing where it was to begin.
+	// Start is the log start offset returned by ListStart, DeleteRecords or Read, or NoOffset if there
+	// was none. OutOfRange means that a Read's offset was outside the log.
 	Start      history.Offset
 	OutOfRange bool
-	// Committed and Token are FetchCommitted's answer: NoOffset and 0 when
+	// Committed and Token are FetchCommitted's result: NoOffset and 0 when
 	// nothing is committed.
 	Committed history.Offset
 	Token     history.Value
-	// There says that the topic existed before a CreateTopic, DeleteTopic or
-	// SetConfig. Token is GetConfig's answer, 0 if there is no topic. Via is the
-	// node whose knowledge an answer is, or history.AsOfNow.
+	// There is set if the topic existed before a CreateTopic, DeleteTopic or SetConfig. GetConfig
+	// returns its result in Token, which is 0 if the topic does not exist. Via is the node whose
+	// metadata the response came from, or history.AsOfNow if it reflects the cluster's current state.
 	There bool
 	Via   int32
-	Note  string // the error, for people
+	Note  string // the error text, for reports
 }
 
 // Record adds an operation and its result to h.

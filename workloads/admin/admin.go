@@ -12,17 +12,16 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// Config is the shape of the load.
+// Config configures the workload.
 type Config struct {
-	// Topics are the names. No topics of these names exist.
+	// Topics are the topic names to use. The topics must not exist at the start.
 	Topics []string
 	// Clients is how many clients take part.
 	Clients int
-	// OperationsPerClient is after how many operations a client rests for good;
-	// 0 is no limit.
+	// OperationsPerClient is the number of operations after which a client stops; 0 means no limit.
 	OperationsPerClient int
-	// CreatePerMille, DeletePerMille and SetPerMille are how often in a thousand
-	// turns a client does that; it gets the configuration otherwise.
+	// CreatePerMille, DeletePerMille and SetPerMille are the shares of CreateTopic, DeleteTopic and
+	// SetConfig per thousand operations. The remaining operations are GetConfig.
 	CreatePerMille, DeletePerMille, SetPerMille int
 }
 
@@ -31,7 +30,7 @@ func DefaultConfig(topics ...string) Config {
 	return Config{Topics: topics, Clients: 3, CreatePerMille: 200, DeletePerMille: 100, SetPerMille: 200}
 }
 
-// ErrConfig says a configuration makes no sense.
+// ErrConfig means that a Config is invalid.
 var ErrConfig = errors.New("admin configuration")
 
 // Validate returns ErrConfig with the field that is wrong.
@@ -54,33 +53,33 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Workload is the running load. It is a workloads.Workload.
+// Workload implements workloads.Workload.
 type Workload struct {
-	// Apart says whether nodes may not have the same metadata when the clients finish. Else
-	// each of them is to answer for the cluster then.
+	// Apart reports whether the nodes' metadata may still differ during the final reads. If not, those
+	// reads require the cluster's current state (GetConfig.Now).
 	Apart func() bool
 
-	config  Config
-	clients []client
-	history history.History
-	loading int // operations of the load that are in flight
-	final   []look
+	config   Config
+	clients  []client
+	history  history.History
+	inFlight int         // operations in flight, not counting final reads
+	final    []finalRead // by topic; nil until Finish
 }
 
 type client struct {
-	turns  int
-	tokens uint64
+	operations int
+	tokens     uint64 // number of unique config values generated
 }
 
-// look is the last look at a name.
-type look struct {
-	owner history.Client // who looks now; nobody if negative
+// finalRead is the state of the GetConfig that reads one topic after Finish.
+type finalRead struct {
+	owner history.Client // the client with the read in flight, or -1
 	done  bool
 }
 
 var _ workloads.Workload = (*Workload)(nil)
 
-// New returns the load at its beginning, or what is wrong with c.
+// New returns a workload, or an error if c is invalid.
 func New(c Config) (*Workload, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -88,20 +87,20 @@ func New(c Config) (*Workload, error) {
 	return &Workload{Apart: func() bool { return false }, config: c, clients: make([]client, c.Clients)}, nil
 }
 
-// Clients is how many clients take turns.
+// Clients returns the number of clients.
 func (w *Workload) Clients() int { return len(w.clients) }
 
 // Next draws the client's next operation.
 func (w *Workload) Next(id history.Client, _ history.Time, rng *rand.Rand) (workloads.Op, bool) {
 	if w.final != nil {
-		return w.nextLook(id)
+		return w.nextFinalRead(id)
 	}
 	c := &w.clients[id]
-	if limit := w.config.OperationsPerClient; limit > 0 && c.turns >= limit {
+	if limit := w.config.OperationsPerClient; limit > 0 && c.operations >= limit {
 		return nil, false
 	}
-	c.turns++
-	w.loading++
+	c.operations++
+	w.inFlight++
 	name, dice := w.config.Topics[rng.IntN(len(w.config.Topics))], rng.IntN(1000)
 	if dice -= w.config.DeletePerMille; dice < 0 {
 		return workloads.DeleteTopic{Topic: name}, true
@@ -118,9 +117,10 @@ func (w *Workload) Next(id history.Client, _ history.Time, rng *rand.Rand) (work
 	return workloads.GetConfig{Topic: name}, true
 }
 
-// nextLook is the last look at a name that nobody has had or is having.
-func (w *Workload) nextLook(id history.Client) (workloads.Op, bool) {
-	if w.loading > 0 {
+// nextFinalRead assigns the client a topic whose final read is neither done nor in flight. Final reads
+// start once all other operations have completed.
+func (w *Workload) nextFinalRead(id history.Client) (workloads.Op, bool) {
+	if w.inFlight > 0 {
 		return nil, false
 	}
 	for i := range w.final {
@@ -141,20 +141,20 @@ func (w *Workload) Done(id history.Client, op workloads.Op, call, ret history.Ti
 			return
 		}
 	}
-	w.loading--
+	w.inFlight--
 }
 
-// Finish makes the clients look at every name, once.
+// Finish starts the final read of every topic.
 func (w *Workload) Finish() {
 	if w.final == nil {
-		w.final = make([]look, len(w.config.Topics))
+		w.final = make([]finalRead, len(w.config.Topics))
 		for i := range w.final {
 			w.final[i].owner = -1
 		}
 	}
 }
 
-// Finished reports whether every name has been looked at.
+// Finished reports whether every final read has succeeded.
 func (w *Workload) Finished() bool {
 	for _, l := range w.final {
 		if !l.done {
@@ -164,5 +164,5 @@ func (w *Workload) Finished() bool {
 	return w.final != nil
 }
 
-// History is what the clients remember.
+// History returns the operations recorded so far.
 func (w *Workload) History() *history.History { return &w.history }

@@ -13,37 +13,36 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// Config is the shape of the load.
+// Config configures the workload.
 type Config struct {
-	// Partitions are what is written and read. They exist, and are empty.
+	// Partitions are the partitions to write and read. They must exist and be empty.
 	Partitions []history.Partition
-	// Producers is how many clients append with no idempotence.
+	// Producers is the number of non-idempotent producers.
 	Producers int
-	// IdempotentProducers is how many clients append with it (KIP-98).
+	// IdempotentProducers is the number of idempotent producers (KIP-98).
 	IdempotentProducers int
 	// Readers is how many clients read.
 	Readers int
 	// Deleters is how many clients delete records (KIP-107).
 	Deleters int
-	// OperationsPerClient is after how many operations a client rests for good;
-	// 0 is no limit.
+	// OperationsPerClient is the number of operations after which a client stops; 0 means no limit.
 	OperationsPerClient int
 	// MaxBatch is the most records in one append.
 	MaxBatch int
 	// MinSize and MaxSize bound a record's value, in bytes, inclusive.
 	MinSize, MaxSize int
-	// SeekPerMille is how often in a thousand turns a reader goes back to an
-	// offset drawn from those it has passed.
+	// SeekPerMille is how many of a thousand operations of a reader seek back to a random earlier
+	// offset.
 	SeekPerMille int
-	// ListEndPerMille is how often in a thousand turns a reader asks for the
-	// end instead of reading.
+	// ListEndPerMille is how many of a thousand operations of a reader list the end offset.
 	ListEndPerMille int
-	// DeletePerMille is how often in a thousand turns a deleter deletes instead of
-	// asking for the start; DeleteAllPerMille how often it deletes all there is.
+	// DeletePerMille is how many of a thousand operations of a deleter delete a prefix of the log, and
+	// DeleteAllPerMille how many delete up to the high watermark. The others list the log start
+	// offset.
 	DeletePerMille, DeleteAllPerMille int
 	// ReadMaxBytes bounds what one read asks for. Kafka: max.partition.fetch.bytes.
 	ReadMaxBytes int32
-	// Acks is what producers ask for; idempotent ones always ask for all.
+	// Acks is the setting of non-idempotent producers. Idempotent ones always use AcksAll.
 	Acks workloads.Acks
 }
 
@@ -66,7 +65,7 @@ func DefaultConfig(partitions ...history.Partition) Config {
 	}
 }
 
-// ErrConfig says a configuration makes no sense.
+// ErrConfig means that a Config is invalid.
 var ErrConfig = errors.New("appendlog configuration")
 
 // Validate returns ErrConfig with the field that is wrong.
@@ -101,29 +100,29 @@ func (c Config) Validate() error {
 
 func (c Config) clients() int { return c.Producers + c.IdempotentProducers + c.Readers + c.Deleters }
 
-// Workload is the running load. It is a workloads.Workload.
+// Workload implements workloads.Workload.
 type Workload struct {
-	config  Config
-	clients []client
-	history history.History
-	loading int                  // operations of the load that are in flight
-	known   []history.Offset     // by partition, how far anybody has read
-	starts  []history.Offset     // by partition, the latest log start that anybody has heard of
-	final   *workloads.FinalRead // nil until Finish
+	config   Config
+	clients  []client
+	history  history.History
+	inFlight int                  // operations in flight, not counting the final read
+	readEnds []history.Offset     // by partition, the highest offset that a reader has reached
+	starts   []history.Offset     // by partition, the highest log start offset that a client has seen
+	final    *workloads.FinalRead // nil until Finish
 }
 
 // A client is a producer, a reader or a deleter; readers have positions.
 type client struct {
-	turns     int
-	values    uint64           // how many it has drawn
-	positions []history.Offset // by partition, where it reads on; nil for producers
-	lost      bool             // its place in reading, which begins later than it thought
-	reading   int              // the partition of the operation in flight, but for producers
+	operations int
+	values     uint64           // number of record values generated
+	positions  []history.Offset // by partition, the next offset to read; nil except for readers
+	outOfRange bool             // the last read was out of range, so the reader lists the log start next
+	partition  int              // index of the partition of the current operation; unused by producers
 }
 
 var _ workloads.Workload = (*Workload)(nil)
 
-// New returns the load at its beginning, or what is wrong with c.
+// New returns a workload, or an error if c is invalid.
 //
 // Clients are numbered: producers, then idempotent producers, then readers, then
 // deleters.
@@ -132,31 +131,32 @@ func New(c Config) (*Workload, error) {
 		return nil, err
 	}
 	w := &Workload{config: c, clients: make([]client, c.clients()),
-		known: make([]history.Offset, len(c.Partitions)), starts: make([]history.Offset, len(c.Partitions))}
+		readEnds: make([]history.Offset, len(c.Partitions)), starts: make([]history.Offset, len(c.Partitions))}
 	for i := c.Producers + c.IdempotentProducers; i < len(w.clients)-c.Deleters; i++ {
 		w.clients[i].positions = make([]history.Offset, len(c.Partitions))
 	}
 	return w, nil
 }
 
-// Clients is how many clients take turns.
+// Clients returns the number of clients.
 func (w *Workload) Clients() int { return len(w.clients) }
 
 // Next draws the client's next operation.
 func (w *Workload) Next(id history.Client, _ history.Time, rng *rand.Rand) (workloads.Op, bool) {
 	if w.final != nil {
-		if w.loading > 0 {
-			// What ends after the final log's end was asked for may be above it.
+		if w.inFlight > 0 {
+			// The final read waits, because an append in flight could land above the end offset that
+			// it lists.
 			return nil, false
 		}
 		return w.final.Next(id)
 	}
 	c := &w.clients[id]
-	if limit := w.config.OperationsPerClient; limit > 0 && c.turns >= limit {
+	if limit := w.config.OperationsPerClient; limit > 0 && c.operations >= limit {
 		return nil, false
 	}
-	c.turns++
-	w.loading++
+	c.operations++
+	w.inFlight++
 	switch {
 	case c.positions != nil:
 		return w.drawRead(c, rng), true
@@ -166,17 +166,17 @@ func (w *Workload) Next(id history.Client, _ history.Time, rng *rand.Rand) (work
 	return w.drawAppend(id, c, rng), true
 }
 
-// drawDeletion draws what a deleter does: mostly it deletes a little of what is
-// there, now and then it asks for what is not there yet.
+// drawDeletion returns a deleter's next operation. A deletion usually removes a short prefix of the
+// log, and occasionally names an offset beyond those that have been read.
 func (w *Workload) drawDeletion(c *client, rng *rand.Rand) workloads.Op {
-	c.reading = rng.IntN(len(w.config.Partitions))
-	p := w.config.Partitions[c.reading]
+	c.partition = rng.IntN(len(w.config.Partitions))
+	p := w.config.Partitions[c.partition]
 	switch dice := rng.IntN(1000); {
 	case dice < w.config.DeleteAllPerMille:
 		return workloads.DeleteRecords{Partition: p, Below: history.NoOffset}
 	case dice < w.config.DeleteAllPerMille+w.config.DeletePerMille:
-		start := w.starts[c.reading]
-		room := max(w.known[c.reading]-start, 0) + 2
+		start := w.starts[c.partition]
+		room := max(w.readEnds[c.partition]-start, 0) + 2
 		return workloads.DeleteRecords{Partition: p, Below: start + min(history.Offset(rng.Int64N(int64(room))), history.Offset(rng.Int64N(int64(room))))}
 	}
 	return workloads.ListStart{Partition: p}
@@ -201,18 +201,18 @@ func (w *Workload) drawAppend(id history.Client, c *client, rng *rand.Rand) work
 }
 
 func (w *Workload) drawRead(c *client, rng *rand.Rand) workloads.Op {
-	if c.lost {
-		return workloads.ListStart{Partition: w.config.Partitions[c.reading]}
+	if c.outOfRange {
+		return workloads.ListStart{Partition: w.config.Partitions[c.partition]}
 	}
-	c.reading = rng.IntN(len(w.config.Partitions))
-	p := w.config.Partitions[c.reading]
+	c.partition = rng.IntN(len(w.config.Partitions))
+	p := w.config.Partitions[c.partition]
 	switch dice := rng.IntN(1000); {
 	case dice < w.config.ListEndPerMille:
 		return workloads.ListEnd{Partition: p}
 	case dice < w.config.ListEndPerMille+w.config.SeekPerMille:
-		c.positions[c.reading] = history.Offset(rng.Int64N(int64(c.positions[c.reading]) + 1))
+		c.positions[c.partition] = history.Offset(rng.Int64N(int64(c.positions[c.partition]) + 1))
 	}
-	return workloads.Read{Partition: p, From: c.positions[c.reading], MaxBytes: w.config.ReadMaxBytes}
+	return workloads.Read{Partition: p, From: c.positions[c.partition], MaxBytes: w.config.ReadMaxBytes}
 }
 
 // Done records how the client's operation ended.
@@ -224,34 +224,35 @@ func (w *Workload) Done(id history.Client, op workloads.Op, call, ret history.Ti
 		}
 		return
 	}
-	w.loading--
+	w.inFlight--
 	if r.Outcome == history.OK {
-		w.learn(&w.clients[id], op, r)
+		w.updateOffsets(&w.clients[id], op, r)
 	}
 }
 
-// learn takes what an answer says of where a partition begins and ends.
-func (w *Workload) learn(c *client, op workloads.Op, r workloads.Result) {
+// updateOffsets advances the client's position and the known offsets of the partition after a
+// successful operation.
+func (w *Workload) updateOffsets(c *client, op workloads.Op, r workloads.Result) {
 	switch op.(type) {
 	case workloads.Read:
-		if c.lost = r.OutOfRange; c.lost {
+		if c.outOfRange = r.OutOfRange; c.outOfRange {
 			return
 		}
-		c.positions[c.reading] = max(c.positions[c.reading], r.Next)
-		w.known[c.reading] = max(w.known[c.reading], r.Next)
+		c.positions[c.partition] = max(c.positions[c.partition], r.Next)
+		w.readEnds[c.partition] = max(w.readEnds[c.partition], r.Next)
 	case workloads.ListStart, workloads.DeleteRecords:
-		w.starts[c.reading] = max(w.starts[c.reading], r.Start)
+		w.starts[c.partition] = max(w.starts[c.partition], r.Start)
 		if c.positions != nil {
-			c.positions[c.reading], c.lost = max(c.positions[c.reading], r.Start), false
+			c.positions[c.partition], c.outOfRange = max(c.positions[c.partition], r.Start), false
 		}
 	}
 }
 
-// finalMaxBytes is how much a read of the last phase asks for at least. What
-// small reads do is seen before.
+// finalMaxBytes is the minimum fetch size of the final read, which keeps it fast. The main phase
+// covers small fetches.
 const finalMaxBytes = 64 << 10
 
-// Finish makes the clients read everything, once.
+// Finish starts the final read of every partition.
 func (w *Workload) Finish() {
 	if w.final == nil {
 		w.final = workloads.NewFinalRead(w.config.Partitions, max(w.config.ReadMaxBytes, finalMaxBytes))
@@ -262,5 +263,5 @@ func (w *Workload) Finish() {
 // logs.
 func (w *Workload) Finished() bool { return w.final != nil && w.final.Finished() }
 
-// History is what the clients remember.
+// History returns the operations recorded so far.
 func (w *Workload) History() *history.History { return &w.history }

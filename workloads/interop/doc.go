@@ -19,6 +19,8 @@
 //	ok WHAT               the check passed
 //	wrote TOPIC N CODEC   partition 0 of TOPIC has N records
 //
+// Some programs have further modes, which the following paragraphs describe.
+//
 // Given "member", a topic and a group, it consumes the topic from the start as a
 // group member until stdin is closed, and prints each record after committing it:
 //

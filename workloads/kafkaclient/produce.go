@@ -13,14 +13,14 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// producerKind is what tells producers apart; franz-go fixes it for a client's
-// life.
+// producerKind holds the settings that franz-go fixes when a client is created. Each combination needs
+// its own client.
 type producerKind struct {
 	idempotent bool
 	acks       workloads.Acks
 }
 
-// producers is one workload client's franz-go clients, made when first needed.
+// producers holds the franz-go producers of one workload client. They are created on demand.
 type producers struct {
 	config Config
 	open   map[producerKind]*kgo.Client
@@ -65,14 +65,14 @@ func (p *producers) get(kind producerKind) (*kgo.Client, error) {
 	return c, nil
 }
 
-// produced is how one record ended.
+// produced is the result of producing record i of an Append.
 type produced struct {
 	i      int
 	offset int64
 	err    error
 }
 
-// append produces the values as one batch and waits for the answer.
+// append produces the values as one batch and waits for the acknowledgement.
 func (p *producers) append(ctx context.Context, op workloads.Append) workloads.Result {
 	kind := producerKind{op.Idempotent, op.Acks}
 	c, err := p.get(kind)
@@ -87,18 +87,18 @@ func (p *producers) append(ctx context.Context, op workloads.Append) workloads.R
 		}, func(r *kgo.Record, err error) { ended <- produced{i, r.Offset, err} })
 	}
 	if err := c.Flush(ctx); err != nil {
-		return p.giveUp(kind, err)
+		return p.abandon(kind, err)
 	}
 	offsets := make([]int64, len(op.Values))
 	for range op.Values {
 		select {
 		case e := <-ended:
 			if e.err != nil {
-				return p.refused(kind, e.err)
+				return p.failureResult(kind, e.err)
 			}
 			offsets[e.i] = e.offset
 		case <-ctx.Done():
-			return p.giveUp(kind, ctx.Err())
+			return p.abandon(kind, ctx.Err())
 		}
 	}
 	for i, o := range offsets {
@@ -109,35 +109,35 @@ func (p *producers) append(ctx context.Context, op workloads.Append) workloads.R
 	return workloads.Result{Base: history.Offset(offsets[0])}
 }
 
-// giveUp closes the producer, so that nothing more is sent for what was given
-// up.
-func (p *producers) giveUp(kind producerKind, err error) workloads.Result {
+// abandon closes the producer, so that it cannot send the batch later, and returns the outcome
+// Unknown.
+func (p *producers) abandon(kind producerKind, err error) workloads.Result {
 	p.open[kind].Close()
 	delete(p.open, kind)
 	return unknown(err)
 }
 
-// refused are the errors that say nothing was appended. A leader that steps
-// down answers "not leader" to what it has appended already, so that is none of
-// them.
-var refused = []error{
+// definiteErrors are the errors that prove that nothing was appended. NOT_LEADER_OR_FOLLOWER is not
+// one: a leader that steps down also returns it for batches that it has appended.
+var definiteErrors = []error{
 	kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.CorruptMessage, kerr.InvalidRecord, kerr.InvalidTimestamp,
 	kerr.NotEnoughReplicas, kerr.InvalidRequiredAcks, kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed,
 	kerr.UnsupportedForMessageFormat,
 }
 
-// refused says what an error means. An idempotent producer may have sent the
-// batch before and got another answer, or none: then nothing is definite.
-func (p *producers) refused(kind producerKind, err error) workloads.Result {
+// failureResult returns the outcome of a produce error: Failed if the batch was certainly not
+// appended, and otherwise Unknown. For an idempotent producer it is always Unknown, because an earlier
+// attempt may have appended the batch.
+func (p *producers) failureResult(kind producerKind, err error) workloads.Result {
 	if kind.idempotent {
-		return p.giveUp(kind, err)
+		return p.abandon(kind, err)
 	}
-	for _, definite := range refused {
+	for _, definite := range definiteErrors {
 		if errors.Is(err, definite) {
 			return failed(err)
 		}
 	}
-	return p.giveUp(kind, err)
+	return p.abandon(kind, err)
 }
 
 func failed(err error) workloads.Result {

@@ -15,10 +15,10 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// errAnswer says that an response does not match its request.
-var errAnswer = errors.New("response does not match the request")
+// errBadResponse means that a response does not match its request.
+var errBadResponse = errors.New("response does not match the request")
 
-// requester sends single requests to whoever leads a partition.
+// requester executes operations as single requests to a partition's leader or a group's coordinator.
 type requester struct {
 	client  *kgo.Client
 	maxWait time.Duration
@@ -27,38 +27,38 @@ type requester struct {
 	routes map[history.Partition]route
 }
 
-// route is where a partition's leader is.
+// route is the cached metadata of a partition.
 type route struct {
 	leader  int32
 	epoch   int32
 	topicID [16]byte
 }
 
-// do carries out everything but appends. A read that fails has no effect, so it
-// is Failed; a commit is Unknown.
+// do executes any operation except an Append. After an error, a read has the outcome Failed, because
+// it has no effect. A commit has the outcome Unknown, because it may have been applied.
 func (q *requester) do(ctx context.Context, op workloads.Op) workloads.Result {
 	var r workloads.Result
 	var err error
 	switch op := op.(type) {
 	case workloads.Read:
 		r, err = q.read(ctx, op)
-		q.forget(op.Partition, err)
+		q.forgetRouteOnError(op.Partition, err)
 	case workloads.ListEnd:
 		r.End, err = q.list(ctx, op.Partition, latest)
-		q.forget(op.Partition, err)
+		q.forgetRouteOnError(op.Partition, err)
 	case workloads.ListStart:
 		r.Start, err = q.list(ctx, op.Partition, earliest)
-		q.forget(op.Partition, err)
+		q.forgetRouteOnError(op.Partition, err)
 	case workloads.FetchCommitted:
 		r, err = q.fetchCommitted(ctx, op)
-		q.forget(op.Partition, err)
+		q.forgetRouteOnError(op.Partition, err)
 	case workloads.Commit:
 		if err = q.commit(ctx, op); err != nil {
-			q.forget(op.Partition, err)
+			q.forgetRouteOnError(op.Partition, err)
 			return unknown(err)
 		}
 	default:
-		err = fmt.Errorf("%w: no request for %s", errAnswer, op)
+		err = fmt.Errorf("%w: no request for %s", errBadResponse, op)
 	}
 	if err != nil {
 		return failed(err)
@@ -66,7 +66,7 @@ func (q *requester) do(ctx context.Context, op workloads.Op) workloads.Result {
 	return r
 }
 
-// route finds the partition's leader, by asking the cluster if need be.
+// route returns the partition's cached route, or sends a Metadata request for it.
 func (q *requester) route(ctx context.Context, p history.Partition) (route, error) {
 	q.mu.Lock()
 	r, ok := q.routes[p]
@@ -100,8 +100,9 @@ func (q *requester) route(ctx context.Context, p history.Partition) (route, erro
 	return route{}, fmt.Errorf("metadata of %s: %w", p, kerr.UnknownTopicOrPartition)
 }
 
-// forget makes the next request look for the leader again.
-func (q *requester) forget(p history.Partition, err error) {
+// forgetRouteOnError drops the partition's cached route if err is not nil, since the leader may have
+// changed.
+func (q *requester) forgetRouteOnError(p history.Partition, err error) {
 	if err == nil {
 		return
 	}
@@ -133,13 +134,13 @@ func (q *requester) read(ctx context.Context, op workloads.Read) (workloads.Resu
 		return workloads.Result{}, fmt.Errorf("fetch %s: %w", op.Partition, err)
 	}
 	if len(fetched.Topics) != 1 || len(fetched.Topics[0].Partitions) != 1 {
-		return workloads.Result{}, fmt.Errorf("fetch %s: %w: want exactly one partition", op.Partition, errAnswer)
+		return workloads.Result{}, fmt.Errorf("fetch %s: %w: want exactly one partition", op.Partition, errBadResponse)
 	}
 	return parseFetch(op, &fetched.Topics[0].Partitions[0])
 }
 
-// parseFetch turns an answer's batches into values. A record whose bytes no
-// client has sent has value 0, which the judge will not know.
+// parseFetch decodes the records of a fetched partition. A corrupt record gets the value 0, which no
+// client writes, so the checker reports it.
 func parseFetch(op workloads.Read, answer *kmsg.FetchResponseTopicPartition) (workloads.Result, error) {
 	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{
 		Offset: int64(op.From), Topic: op.Partition.Topic, Partition: op.Partition.Index,
@@ -187,7 +188,7 @@ func (q *requester) list(ctx context.Context, p history.Partition, timestamp int
 	}
 	listed := resp.(*kmsg.ListOffsetsResponse)
 	if len(listed.Topics) != 1 || len(listed.Topics[0].Partitions) != 1 {
-		return 0, fmt.Errorf("list offsets of %s: %w: want exactly one partition", p, errAnswer)
+		return 0, fmt.Errorf("list offsets of %s: %w: want exactly one partition", p, errBadResponse)
 	}
 	answer := listed.Topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
@@ -215,7 +216,7 @@ func (q *requester) commit(ctx context.Context, op workloads.Commit) error {
 		return fmt.Errorf("commit %s: %w", op.Partition, err)
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return fmt.Errorf("commit %s: %w: want exactly one partition", op.Partition, errAnswer)
+		return fmt.Errorf("commit %s: %w: want exactly one partition", op.Partition, errBadResponse)
 	}
 	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 }
@@ -238,16 +239,16 @@ func (q *requester) fetchCommitted(ctx context.Context, op workloads.FetchCommit
 		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w", op.Partition, err)
 	}
 	if len(resp.Groups) != 1 {
-		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w: want exactly one group", op.Partition, errAnswer)
+		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w: want exactly one group", op.Partition, errBadResponse)
 	}
-	if resp.ErrorCode != 0 { // where versions below 8 have the group's
+	if resp.ErrorCode != 0 { // before version 8, the group's error is at the top level
 		resp.Groups[0].ErrorCode = resp.ErrorCode
 	}
 	return parseCommitted(op, &resp.Groups[0])
 }
 
-// parseCommitted turns an answer into a position. To say that there is no such
-// group is to say that it has committed nothing.
+// parseCommitted decodes the committed offset in a response. GROUP_ID_NOT_FOUND counts as no committed
+// offset.
 func parseCommitted(op workloads.FetchCommitted, g *kmsg.OffsetFetchResponseGroup) (workloads.Result, error) {
 	switch err := kerr.ErrorForCode(g.ErrorCode); {
 	case errors.Is(err, kerr.GroupIDNotFound):
@@ -255,7 +256,7 @@ func parseCommitted(op workloads.FetchCommitted, g *kmsg.OffsetFetchResponseGrou
 	case err != nil:
 		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w", op.Partition, err)
 	case len(g.Topics) != 1 || len(g.Topics[0].Partitions) != 1:
-		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w: want exactly one partition", op.Partition, errAnswer)
+		return workloads.Result{}, fmt.Errorf("fetch committed %s: %w: want exactly one partition", op.Partition, errBadResponse)
 	}
 	answer := g.Topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
@@ -265,7 +266,7 @@ func parseCommitted(op workloads.FetchCommitted, g *kmsg.OffsetFetchResponseGrou
 	if answer.Metadata != nil {
 		var err error
 		if r.Token, err = workloads.ParseToken(*answer.Metadata); err != nil {
-			// Not a failure: the judge must see that it is nobody's.
+			// The fetch succeeds with a token that no client writes, so that the checker reports it.
 			r.Token, r.Note = ^history.Value(0), err.Error()
 		}
 	}

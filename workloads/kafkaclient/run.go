@@ -21,30 +21,30 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// Config says whom to load, and how long.
+// Config configures a run.
 type Config struct {
 	// Seeds are addresses of brokers, host:port. Kafka: bootstrap.servers.
 	Seeds []string
-	// Duration is how long the load lasts; 0 is until all clients rest.
+	// Duration is the length of the main phase. With 0, it lasts until no client has an operation
+	// left.
 	Duration time.Duration
-	// OperationTimeout is after how long an operation is given up, its outcome
-	// unknown.
+	// OperationTimeout is the time after which an operation is abandoned.
 	OperationTimeout time.Duration
-	// FinalWithin is how long the last phase may take. The cluster must be whole
-	// again by then: what fails is tried again until then.
+	// FinalWithin limits the last phase, in which the workload reads the final state. Failed
+	// operations are retried until then, so the cluster must recover within this time.
 	FinalWithin time.Duration
 	// MaxWait is how long a read waits at the end of a log. Kafka:
 	// fetch.max.wait.ms.
 	MaxWait time.Duration
 	// Backoff is how long a client waits after an operation that was not OK.
 	Backoff time.Duration
-	// Seed is where the clients' draws come from.
+	// Seed seeds the clients' random number generators.
 	Seed uint64
 	// Options go to every franz-go client: TLS, SASL.
 	Options []kgo.Opt
 }
 
-// DefaultConfig loads for ten seconds.
+// DefaultConfig returns the configuration of a ten-second run.
 func DefaultConfig(seeds ...string) Config {
 	return Config{
 		Seeds:            seeds,
@@ -56,18 +56,17 @@ func DefaultConfig(seeds ...string) Config {
 	}
 }
 
-// ErrUnfinished says that the last phase did not end in time, so that the
-// history cannot be judged in full.
+// ErrUnfinished means that the last phase timed out, so the history cannot be checked in full.
 var ErrUnfinished = errors.New("the final read did not end")
 
-// Run lets the workload's clients take turns until the load is over and all is
-// read, or ctx ends. The history is w's. The error is ErrUnfinished, ctx's, or
-// that of an unusable configuration.
+// Run executes the workload with a goroutine for each client: first the main phase, then the final
+// reads. The result is in w.History. The error is ErrUnfinished, that of ctx, or a configuration
+// error.
 func Run(ctx context.Context, c Config, w workloads.Workload) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	r := &runner{config: c, workload: w, start: time.Now()}
-	r.turn.L = &r.mu
+	r.changed.L = &r.mu
 	requests, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(c.Seeds...), kgo.RequestRetries(0),
 	}, c.Options...)...)
@@ -76,7 +75,7 @@ func Run(ctx context.Context, c Config, w workloads.Workload) error {
 	}
 	defer requests.Close()
 	r.requests = &requester{client: requests, maxWait: c.MaxWait, routes: make(map[history.Partition]route)}
-	r.resting = make(chan struct{}, 1)
+	r.allIdle = make(chan struct{}, 1)
 
 	var running sync.WaitGroup
 	for id := range w.Clients() {
@@ -110,17 +109,17 @@ func Run(ctx context.Context, c Config, w workloads.Workload) error {
 	return fmt.Errorf("%w within %s", ErrUnfinished, c.FinalWithin)
 }
 
-// runner gives clients their turns.
+// runner is the state that the client goroutines share.
 type runner struct {
 	config   Config
 	requests *requester
 	start    time.Time
-	resting  chan struct{} // told when every client rests
+	allIdle  chan struct{} // signalled when no client has an operation
 
 	mu       sync.Mutex // guards what follows
-	turn     sync.Cond  // somebody who rested may have something to do
+	changed  sync.Cond  // broadcast when an idle client may have an operation again
 	workload workloads.Workload
-	idle     int
+	idle     int // number of clients waiting on changed
 }
 
 func (r *runner) now() history.Time { return history.Time(time.Since(r.start)) }
@@ -128,9 +127,10 @@ func (r *runner) now() history.Time { return history.Time(time.Since(r.start)) }
 func (r *runner) wake() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.turn.Broadcast()
+	r.changed.Broadcast()
 }
 
+// awaitLoad waits for the end of the main phase.
 func (r *runner) awaitLoad(ctx context.Context) {
 	var over <-chan time.Time
 	if r.config.Duration > 0 {
@@ -139,11 +139,11 @@ func (r *runner) awaitLoad(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 	case <-over:
-	case <-r.resting:
+	case <-r.allIdle:
 	}
 }
 
-// runClient takes one client's turns.
+// runClient executes one client's operations until the run ends.
 func (r *runner) runClient(ctx context.Context, id history.Client) {
 	rng := rand.New(rand.NewPCG(r.config.Seed, uint64(id)))
 	p := &producers{config: r.config}
@@ -161,7 +161,7 @@ func (r *runner) runClient(ctx context.Context, id history.Client) {
 		}
 		r.mu.Lock()
 		r.workload.Done(id, op, call, ret, result)
-		r.turn.Broadcast()
+		r.changed.Broadcast()
 		r.mu.Unlock()
 		if result.Outcome != history.OK {
 			pause(ctx, r.config.Backoff)
@@ -179,14 +179,14 @@ func (r *runner) next(ctx context.Context, id history.Client, rng *rand.Rand) (w
 		}
 		if r.idle++; r.idle == r.workload.Clients() {
 			select {
-			case r.resting <- struct{}{}:
+			case r.allIdle <- struct{}{}:
 			default:
 			}
 		}
-		r.turn.Wait()
+		r.changed.Wait()
 		r.idle--
 	}
-	r.turn.Broadcast()
+	r.changed.Broadcast()
 	return nil, false
 }
 

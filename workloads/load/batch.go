@@ -61,8 +61,8 @@ func encodeRecords(records, size int, fill func(value []byte)) (payload []byte) 
 		value := make([]byte, size)
 		fill(value)
 		r := kmsg.Record{OffsetDelta: int32(i), Value: value}
-		// Length is the first field and counts what follows it; a first encoding
-		// with a length of one byte tells how much that is.
+		// Length counts the bytes that follow it. While it is 0 it takes one byte, so a trial encoding
+		// gives its value.
 		r.Length = int32(len(r.AppendTo(nil)) - 1)
 		payload = r.AppendTo(payload)
 	}

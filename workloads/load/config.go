@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 )
 
-// Config is one load. The zero value of a field that has a default means the
-// default.
+// Config describes a load. The raw drivers are Produce and Fetch; the franz-go drivers are the
+// functions named Franz. A zero field takes its default, if it has one.
 type Config struct {
 	// Brokers are host:port of at least one broker.
 	Brokers []string
@@ -21,18 +21,17 @@ type Config struct {
 	SASL sasl.Mechanism
 
 	Topic string
-	// Partitions is how many the topic has. CreateTopic makes them; the drivers
-	// spread their requests over all of them in turn.
+	// Partitions is the topic's partition count. The drivers spread their requests over all
+	// partitions.
 	Partitions int
 	// Replication is the number of replicas CreateTopic asks for; default 1.
 	Replication int
 
-	// Connections and Depth are the raw drivers' concurrency: requests under way
-	// on each connection. Defaults 4 and 1.
+	// Connections is the number of connections of a raw driver, and Depth the number of requests in
+	// flight on each. The defaults are 4 and 1.
 	Connections, Depth int
-	// Records per batch and RecordSize in bytes are what the raw drivers send;
-	// franz-go makes its own batches of records of RecordSize. Defaults 1000 and
-	// 1024.
+	// Records is the number of records per batch of a raw driver; franz-go batches on its own.
+	// RecordSize is the size of a value in bytes. The defaults are 1000 and 1024.
 	Records, RecordSize int
 	// Keyed gives each record of FranzProduce a different 8-byte key.
 	Keyed bool
@@ -58,15 +57,16 @@ type Config struct {
 	// instead of running for a duration or a count.
 	Once bool
 
-	// Begin and End, if set, are called at both ends of what is measured, so that
-	// the caller can read the server's clocks there.
+	// Begin and End, if set, are called at the start and the end of the measured period, so that the
+	// caller can sample the server's counters.
 	Begin, End func()
 }
 
-// ErrConfig says a load makes no sense.
+// ErrConfig means that a Config is invalid.
 var ErrConfig = errors.New("invalid load configuration")
 
-// maxTopic keeps the topic's length in one byte of a compact string.
+// maxTopic is the longest topic name whose length fits in one byte of a compact string. The raw
+// producer relies on that to find the error code in a response.
 const maxTopic = 126
 
 func (c Config) withDefaults() (Config, error) {
@@ -104,9 +104,9 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// window is the time that is measured.
+// window is the measured period of a run.
 type window struct {
-	begin, end time.Time // zero: without bound
+	begin, end time.Time // zero means unbounded
 	count      int64     // requests, if not bounded by time
 	drain      bool      // responses after end are measured too
 }
@@ -122,21 +122,22 @@ func (c Config) window() window {
 	return window{begin: begin, end: begin.Add(c.Duration)}
 }
 
-// has reports whether an answer at t is measured.
-func (w window) has(t time.Time) bool {
+// includes reports whether a response that arrives at t is measured.
+func (w window) includes(t time.Time) bool {
 	return w.end.IsZero() || w.drain || !t.Before(w.begin) && t.Before(w.end)
 }
 
-// over reports whether nothing more is to be sent at t.
+// over reports whether the window has ended at t.
 func (w window) over(t time.Time) bool { return !w.end.IsZero() && !t.Before(w.end) }
 
-// admits reports whether a sender that has sent so many requests may send another
-// at t. A draining load always sends its first.
+// admits reports whether a sender may send another request at t. sent is the number that it has sent.
+// With drain, the first request is always allowed.
 func (w window) admits(t time.Time, sent int64) bool { return !w.over(t) || w.drain && sent == 0 }
 
-// attend calls begin and end at their times, then waits for the workers. done
-// is closed when they are finished, which ends the wait early.
-func (w window) attend(begin, end func(), done <-chan struct{}) time.Duration {
+// measure calls begin and end at the boundaries of the window and returns the time between them. It
+// returns once done is closed, which signals that the workers have finished and may end the window
+// early.
+func (w window) measure(begin, end func(), done <-chan struct{}) time.Duration {
 	if w.end.IsZero() || w.drain {
 		begin()
 		start := time.Now()

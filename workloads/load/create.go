@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// partitionStep is safely below the controller's limit of 10,000 metadata records
-// for one operation.
+// partitionStep is how many partitions one request adds to a large topic. It is safely below the
+// controller's limit of 10,000 metadata records per operation.
 const partitionStep = 5000
 
 // CreateTopic creates the load's topic, and returns once every partition has a
@@ -30,7 +30,8 @@ func CreateTopic(ctx context.Context, cfg Config) error {
 		return fmt.Errorf("create topic %s: %w", cfg.Topic, err)
 	}
 	for {
-		// A broker may not have seen the last step yet.
+		// ErrConfig means too few partitions. After growing the topic, that only shows that the
+		// broker's metadata is behind, so retry.
 		if _, err := leaders(ctx, cfg); !grown || !errors.Is(err, ErrConfig) {
 			return err
 		}
@@ -59,7 +60,7 @@ func grow(ctx context.Context, cfg Config, partitions int) error {
 // retry repeats a request while its response has a retriable error.
 func retry(ctx context.Context, cfg Config, request kmsg.Request, code func(kmsg.Response) int16) error {
 	for {
-		response, err := askAny(ctx, cfg, request)
+		response, err := roundTripAny(ctx, cfg, request)
 		if err != nil {
 			return err
 		}

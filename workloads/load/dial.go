@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 )
 
-// dial connects and authenticates. The link does not re-authenticate.
+// dial connects to a broker, with TLS and SASL if cfg has them. The connection never re-authenticates.
 func dial(ctx context.Context, cfg Config, addr string) (*link, error) {
 	connect := new(net.Dialer).DialContext
 	if cfg.TLS != nil {
@@ -24,7 +24,7 @@ func dial(ctx context.Context, cfg Config, addr string) (*link, error) {
 	}
 	l := &link{sock: sock, in: bufio.NewReaderSize(sock, readBuffer)}
 	if cfg.SASL != nil {
-		defer l.closeWith(ctx)()
+		defer l.closeOnCancel(ctx)()
 		if err := l.authenticate(ctx, cfg.SASL, addr); err != nil {
 			sock.Close()
 			return nil, fmt.Errorf("authenticate to %s: %w", addr, err)
@@ -34,7 +34,7 @@ func dial(ctx context.Context, cfg Config, addr string) (*link, error) {
 }
 
 func (l *link) authenticate(ctx context.Context, mechanism sasl.Mechanism, addr string) error {
-	resp, err := l.ask(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: mechanism.Name()})
+	resp, err := l.roundTrip(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: mechanism.Name()})
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (l *link) authenticate(ctx context.Context, mechanism sasl.Mechanism, addr 
 	}
 	session, message, err := mechanism.Authenticate(ctx, addr)
 	for done := false; !done && err == nil; {
-		if resp, err = l.ask(&kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: message}); err != nil {
+		if resp, err = l.roundTrip(&kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: message}); err != nil {
 			return err
 		}
 		challenge := resp.(*kmsg.SASLAuthenticateResponse)

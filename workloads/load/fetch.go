@@ -11,12 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// fetchWaitMillis is how long the broker may wait for data. There always is
-// some, unless the topic is empty.
+// fetchWaitMillis is how long the broker may wait for data. It only applies to an empty partition,
+// because a cursor returns to offset 0 at the high watermark.
 const fetchWaitMillis = 500
 
-// Fetch reads the topic round and round, one partition a request. The topic
-// must hold records already.
+// Fetch reads the topic repeatedly from its start, with one partition per request. The topic must
+// already have records.
 func Fetch(ctx context.Context, cfg Config) (Result, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -27,19 +27,20 @@ func Fetch(ctx context.Context, cfg Config) (Result, error) {
 	})
 }
 
-// fetcher is a driver of fetch requests. Each of the requests under way has a
-// cursor of its own, since where a read goes on is only known from its answer.
+// fetcher is the driver for Fetch requests. It patches one pre-encoded request. Each request in flight
+// has its own cursor, because the next offset is known only from the response.
 type fetcher struct {
 	link                  *link
 	topic                 string
 	verify, once          bool
-	frame                 []byte
-	partitionAt, offsetAt int
+	frame                 []byte // the encoded request
+	partitionAt, offsetAt int    // positions of those fields in frame
 	cursors               []cursor
 	sent, answered        int
-	records               []byte // of one answer
+	records               []byte // the batches of the last response
 }
 
+// cursor is a read position in a partition.
 type cursor struct {
 	partition int32
 	offset    int64
@@ -123,11 +124,12 @@ func (f *fetcher) receive() (records, bytes int64, err error) {
 	return records, bytes, nil
 }
 
-// read reads one answer and leaves its record batches in f.records.
+// read reads one response and leaves its record batches in f.records. It decodes the response in place
+// to keep the client cheap.
 func (f *fetcher) read(correlation int32, c *cursor) (highWatermark int64, err error) {
-	// size, correlation id, throttle time, error, session id, topics, topic,
-	// partitions, partition, error, high watermark, last stable offset, log start
-	// offset, aborted transactions
+	// before covers the size, correlation id, throttle time, error code, session id and topic count.
+	// fixed adds the topic name, partition count, partition, error code, high watermark, last stable
+	// offset, log start offset and number of aborted transactions.
 	const before = 4 + 4 + 4 + 2 + 4 + 4
 	fixed := before + 2 + len(f.topic) + 4 + 4 + 2 + 8 + 8 + 8 + 4
 	head, err := f.link.in.Peek(before)
@@ -174,6 +176,8 @@ func (f *fetcher) read(correlation int32, c *cursor) (highWatermark int64, err e
 	return highWatermark, err
 }
 
+// verify checks the CRC of a batch with the offsets [base, next), and that it contains the cursor's
+// offset.
 func verify(batch []byte, base, next int64, c cursor) error {
 	if got, want := crc32.Checksum(batch[attributesAt:], castagnoli), binary.BigEndian.Uint32(batch[crcAt:]); got != want {
 		return fmt.Errorf("%w: partition %d offset %d: crc %#08x, header says %#08x", ErrAnswer, c.partition, base, got, want)

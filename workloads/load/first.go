@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// firstPause is how long First waits between two attempts: little against the
-// time that a broker takes to start.
+// firstPause is the delay between the attempts of First. It is short enough not to distort a
+// measurement of startup time.
 const firstPause = 200 * time.Microsecond
 
 // First returns once a broker that may still be starting has created a topic
@@ -27,7 +27,7 @@ func First(ctx context.Context, addr, topic string) error {
 	create.Topics = append(create.Topics, wanted)
 	produce := produceRequest(Config{Topic: topic, Acks: -1}, encodeBatch(1, 100, time.Now().UnixMilli()), 0)
 
-	if err := insist(ctx, addr, create, func(r kmsg.Response) int16 {
+	if err := retryDuringStartup(ctx, addr, create, func(r kmsg.Response) int16 {
 		code := r.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode
 		if code == kerr.TopicAlreadyExists.Code {
 			return 0
@@ -36,7 +36,7 @@ func First(ctx context.Context, addr, topic string) error {
 	}); err != nil {
 		return fmt.Errorf("create topic %s: %w", topic, err)
 	}
-	if err := insist(ctx, addr, produce, func(r kmsg.Response) int16 {
+	if err := retryDuringStartup(ctx, addr, produce, func(r kmsg.Response) int16 {
 		return r.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
 	}); err != nil {
 		return fmt.Errorf("produce to %s: %w", topic, err)
@@ -44,10 +44,11 @@ func First(ctx context.Context, addr, topic string) error {
 	return nil
 }
 
-// insist asks until there is an answer without an error that may pass.
-func insist(ctx context.Context, addr string, request kmsg.Request, code func(kmsg.Response) int16) error {
+// retryDuringStartup repeats a request while the connection is refused or the response has a retriable
+// error. code extracts the error code.
+func retryDuringStartup(ctx context.Context, addr string, request kmsg.Request, code func(kmsg.Response) int16) error {
 	for {
-		response, err := askAny(ctx, Config{Brokers: []string{addr}}, request)
+		response, err := roundTripAny(ctx, Config{Brokers: []string{addr}}, request)
 		if err == nil {
 			err = kerr.ErrorForCode(code(response))
 		}
@@ -67,13 +68,13 @@ func insist(ctx context.Context, addr string, request kmsg.Request, code func(km
 	}
 }
 
-// Reach returns once a broker that may still be starting knows of so many
-// brokers, itself one of them, each of which takes connections.
+// Reach waits until the broker at addr, which may still be starting, lists at least the given number
+// of brokers, and all of them accept connections.
 func Reach(ctx context.Context, addr string, brokers int) error {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Version, request.Topics = metadataVersion, []kmsg.MetadataRequestTopic{}
 	for {
-		response, err := askAny(ctx, Config{Brokers: []string{addr}}, request)
+		response, err := roundTripAny(ctx, Config{Brokers: []string{addr}}, request)
 		if err == nil {
 			known := response.(*kmsg.MetadataResponse).Brokers
 			if err = reachable(ctx, known); err == nil && len(known) >= brokers {

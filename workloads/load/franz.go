@@ -15,8 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Options turns a load into options of a franz-go client; extra ones (security)
-// may be added.
+// options returns the franz-go options for the load, followed by extra.
 func (c Config) options(extra []kgo.Opt) []kgo.Opt {
 	acks := kgo.AllISRAcks()
 	opts := []kgo.Opt{
@@ -36,7 +35,7 @@ func (c Config) options(extra []kgo.Opt) []kgo.Opt {
 	return append(append(opts, kgo.RequiredAcks(acks)), extra...)
 }
 
-// randomBytes are the same in every run.
+// randomBytes returns pseudo-random bytes that are the same in every run.
 func randomBytes(size int) []byte {
 	var seed [32]byte
 	value := make([]byte, size)
@@ -44,8 +43,8 @@ func randomBytes(size int) []byte {
 	return value
 }
 
-// FranzProduce produces records through franz-go as fast as they are taken.
-// Latency is from Produce to the record's promise, queueing included.
+// FranzProduce produces records through franz-go as fast as the client accepts them. Latency is
+// measured from the Produce call to its callback, so it includes queueing in the client.
 func FranzProduce(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -56,7 +55,7 @@ func FranzProduce(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, er
 		return Result{}, err
 	}
 	defer client.Close()
-	if err := reach(ctx, client); err != nil {
+	if err := ping(ctx, client); err != nil {
 		return Result{}, err
 	}
 	value := randomBytes(cfg.RecordSize)
@@ -83,12 +82,12 @@ func FranzProduce(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, er
 			tally.failed.CompareAndSwap(nil, &err)
 		}
 	}()
-	elapsed := win.attend(cfg.Begin, cfg.End, done)
+	elapsed := win.measure(cfg.Begin, cfg.End, done)
 	return tally.result(ctx, elapsed, "produce to "+cfg.Topic)
 }
 
-// FranzLatency produces one record at a time, a pause between the sendings of
-// two. Nothing waits for company: linger is 0.
+// FranzLatency produces one record at a time and waits for its acknowledgement. It sends at most one
+// record per interval every, with a linger of 0.
 func FranzLatency(ctx context.Context, cfg Config, every time.Duration, extra ...kgo.Opt) (Result, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -99,7 +98,7 @@ func FranzLatency(ctx context.Context, cfg Config, every time.Duration, extra ..
 		return Result{}, err
 	}
 	defer client.Close()
-	if err := reach(ctx, client); err != nil {
+	if err := ping(ctx, client); err != nil {
 		return Result{}, err
 	}
 	value := randomBytes(cfg.RecordSize)
@@ -127,14 +126,13 @@ func FranzLatency(ctx context.Context, cfg Config, every time.Duration, extra ..
 			}
 		}
 	}()
-	elapsed := win.attend(cfg.Begin, cfg.End, done)
+	elapsed := win.measure(cfg.Begin, cfg.End, done)
 	r, err := tally.result(ctx, elapsed, "produce to "+cfg.Topic)
-	r.Requests = r.Records // nothing else is under way
+	r.Requests = r.Records // each request has one record
 	return r, err
 }
 
-// FranzConsume reads the topic from its start, again and again if it is shorter
-// than the load. There is no latency.
+// FranzConsume reads the topic from its start, repeatedly, until the run ends. It measures no latency.
 func FranzConsume(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -158,11 +156,11 @@ func FranzConsume(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, er
 			}
 		}
 	}()
-	elapsed := win.attend(cfg.Begin, cfg.End, done)
+	elapsed := win.measure(cfg.Begin, cfg.End, done)
 	return tally.result(ctx, elapsed, "consume "+cfg.Topic)
 }
 
-// consumeOnce reads the topic through, and reports whether to go on.
+// consumeOnce reads the topic's end records with a new client, and reports whether the run continues.
 func consumeOnce(ctx context.Context, cfg Config, win window, end int64, tally *tally, extra []kgo.Opt) bool {
 	client, err := kgo.NewClient(append(cfg.options(extra),
 		kgo.ConsumeTopics(cfg.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
@@ -185,7 +183,7 @@ func consumeOnce(ctx context.Context, cfg Config, win window, end int64, tally *
 			bytes += int64(len(r.Value))
 		})
 		read += records
-		if win.has(now) {
+		if win.includes(now) {
 			tally.records += records
 			tally.bytes += bytes
 		}
@@ -196,29 +194,29 @@ func consumeOnce(ctx context.Context, cfg Config, win window, end int64, tally *
 	return true
 }
 
-// topicLength is how many records a topic holds, or offsets at least.
+// topicLength returns the number of offsets in a topic, which is its record count unless it has gaps.
 func topicLength(ctx context.Context, cfg Config, extra []kgo.Opt) (int64, error) {
 	client, err := kgo.NewClient(cfg.options(extra)...)
 	if err != nil {
 		return 0, err
 	}
 	defer client.Close()
-	return length(ctx, client, cfg.Topic)
+	return sumOffsetRanges(ctx, client, cfg.Topic)
 }
 
-// reach makes sure that there is a broker: a client by itself tries for ever.
-func reach(ctx context.Context, client *kgo.Client) error {
+// ping fails if no broker is reachable. Without it, the client would retry forever.
+func ping(ctx context.Context, client *kgo.Client) error {
 	if err := client.Ping(ctx); err != nil {
 		return fmt.Errorf("reach a broker: %w", err)
 	}
 	return nil
 }
 
-// tally counts what promises report, from whatever goroutine they come.
+// tally accumulates the results of a franz-go driver. add is safe for concurrent use.
 type tally struct {
-	failed atomic.Pointer[error]
-	mu     sync.Mutex
-	spent  []time.Duration
+	failed    atomic.Pointer[error]
+	mu        sync.Mutex
+	latencies []time.Duration
 
 	records, bytes int64
 }
@@ -229,13 +227,13 @@ func (t *tally) add(win window, since time.Time, bytes int64, err error) {
 		t.failed.CompareAndSwap(nil, &err)
 		return
 	}
-	if !win.has(now) {
+	if !win.includes(now) {
 		return
 	}
 	t.mu.Lock()
 	t.records++
 	t.bytes += bytes
-	t.spent = append(t.spent, now.Sub(since))
+	t.latencies = append(t.latencies, now.Sub(since))
 	t.mu.Unlock()
 }
 
@@ -247,12 +245,12 @@ func (t *tally) result(ctx context.Context, elapsed time.Duration, what string) 
 		return Result{}, fmt.Errorf("%s: %w", what, err)
 	}
 	return Result{
-		Elapsed: elapsed, Records: t.records, Bytes: t.bytes, Latency: latencyOf(t.spent),
+		Elapsed: elapsed, Records: t.records, Bytes: t.bytes, Latency: latencyOf(t.latencies),
 	}, nil
 }
 
-// length sums the offset ranges of a topic's partitions.
-func length(ctx context.Context, client *kgo.Client, topic string) (total int64, err error) {
+// sumOffsetRanges sums the offset ranges of a topic's partitions.
+func sumOffsetRanges(ctx context.Context, client *kgo.Client, topic string) (total int64, err error) {
 	admin := kadm.NewClient(client)
 	starts, err := admin.ListStartOffsets(ctx, topic)
 	if err == nil {

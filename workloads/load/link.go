@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Versions the raw drivers speak: the last before topic ids, so that a frame is
-// good for every broker.
+// The request versions of the raw drivers. They predate topic ids, so that a pre-encoded
+// request is valid for any broker.
 const (
 	produceVersion  = 9
 	fetchVersion    = 11
@@ -26,11 +26,11 @@ const (
 
 const (
 	readBuffer    = 64 << 10
-	correlationAt = 8 // in a request frame, its length included
+	correlationAt = 8 // position of the correlation id in a request, counting the length prefix
 	setupPause    = 20 * time.Millisecond
 )
 
-// ErrAnswer says an answer is not one to the question.
+// ErrAnswer means that a response is malformed or does not match its request.
 var ErrAnswer = errors.New("unexpected response")
 
 var formatter = kmsg.NewRequestFormatter(kmsg.FormatterClientID("pawl-load"))
@@ -42,18 +42,18 @@ type link struct {
 	correlation int32
 }
 
-// closeWith closes the link when ctx ends, until release is called.
-func (l *link) closeWith(ctx context.Context) (release func() bool) {
+// closeOnCancel closes the connection when ctx ends, unless release is called first.
+func (l *link) closeOnCancel(ctx context.Context) (release func() bool) {
 	return context.AfterFunc(ctx, func() { l.sock.Close() })
 }
 
-// ask sends a request and waits for its response.
-func (l *link) ask(request kmsg.Request) (kmsg.Response, error) {
+// roundTrip sends a request and waits for its response.
+func (l *link) roundTrip(request kmsg.Request) (kmsg.Response, error) {
 	l.correlation++
 	if _, err := l.sock.Write(formatter.AppendRequest(nil, request, l.correlation)); err != nil {
 		return nil, err
 	}
-	frame, err := l.answer(l.correlation)
+	frame, err := l.readResponse(l.correlation)
 	if err != nil {
 		return nil, err
 	}
@@ -66,9 +66,9 @@ func (l *link) ask(request kmsg.Request) (kmsg.Response, error) {
 	return response, response.ReadFrom(frame)
 }
 
-// answer reads the response to a request, without its correlation id. The bytes
-// are good until the next read.
-func (l *link) answer(correlation int32) ([]byte, error) {
+// readResponse reads the next response, checks its correlation id and returns the bytes after it. They
+// are valid until the next read.
+func (l *link) readResponse(correlation int32) ([]byte, error) {
 	head, err := l.in.Peek(8)
 	if err != nil {
 		return nil, err
@@ -101,15 +101,15 @@ func (l *link) ready() bool {
 	return l.in.Buffered()-4 >= int(int32(binary.BigEndian.Uint32(head)))
 }
 
-// askAny asks the first broker that can be reached.
-func askAny(ctx context.Context, cfg Config, request kmsg.Request) (response kmsg.Response, err error) {
+// roundTripAny tries the brokers in order and returns the first response.
+func roundTripAny(ctx context.Context, cfg Config, request kmsg.Request) (response kmsg.Response, err error) {
 	for _, addr := range cfg.Brokers {
 		var l *link
 		if l, err = dial(ctx, cfg, addr); err != nil {
 			continue
 		}
-		release := l.closeWith(ctx)
-		response, err = l.ask(request)
+		release := l.closeOnCancel(ctx)
+		response, err = l.roundTrip(request)
 		release()
 		l.sock.Close()
 		if err == nil {
@@ -128,11 +128,11 @@ func leaders(ctx context.Context, cfg Config) (map[string][]int32, error) {
 	topic.Topic = kmsg.StringPtr(cfg.Topic)
 	request.Topics = append(request.Topics, topic)
 	for {
-		response, err := askAny(ctx, cfg, request)
+		response, err := roundTripAny(ctx, cfg, request)
 		if err != nil {
 			return nil, fmt.Errorf("metadata of topic %s: %w", cfg.Topic, err)
 		}
-		led, err := ledBy(response.(*kmsg.MetadataResponse), cfg.Partitions)
+		led, err := partitionsByLeader(response.(*kmsg.MetadataResponse), cfg.Partitions)
 		if err == nil {
 			return led, nil
 		}
@@ -145,7 +145,7 @@ func leaders(ctx context.Context, cfg Config) (map[string][]int32, error) {
 	}
 }
 
-func ledBy(response *kmsg.MetadataResponse, partitions int) (map[string][]int32, error) {
+func partitionsByLeader(response *kmsg.MetadataResponse, partitions int) (map[string][]int32, error) {
 	addr := addressesOf(response)
 	if len(response.Topics) != 1 {
 		return nil, fmt.Errorf("%w: %d topics, want 1", ErrAnswer, len(response.Topics))
@@ -168,18 +168,18 @@ func ledBy(response *kmsg.MetadataResponse, partitions int) (map[string][]int32,
 	return led, nil
 }
 
-// Leaders is who leads the partitions of a cluster.
+// Leaders counts the partitions of a cluster by leader.
 type Leaders struct {
 	Partitions int
 	By         map[string]int // by the leader's host:port
-	Nobody     int
+	Nobody     int            // partitions without a leader
 }
 
-// Led asks a broker who leads all partitions of all topics.
+// Led returns the leader counts of all topics, according to the broker at addr.
 func Led(ctx context.Context, addr string) (Leaders, error) {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Version = metadataVersion
-	all, err := askAny(ctx, Config{Brokers: []string{addr}}, request)
+	all, err := roundTripAny(ctx, Config{Brokers: []string{addr}}, request)
 	if err != nil {
 		return Leaders{}, fmt.Errorf("metadata of all topics: %w", err)
 	}
@@ -202,7 +202,7 @@ func Led(ctx context.Context, addr string) (Leaders, error) {
 	return led, nil
 }
 
-// addressesOf is host:port of each broker.
+// addressesOf returns each broker's host:port by node id.
 func addressesOf(response *kmsg.MetadataResponse) map[int32]string {
 	addrs := map[int32]string{}
 	for _, b := range response.Brokers {

@@ -222,7 +222,7 @@ func TestCorruptBatchesAreRefused(t *testing.T) {
 	defer l.sock.Close()
 	batch := encodeBatch(1, 10, 0)
 	batch[len(batch)-1] ^= 1
-	p := newProducer(l, cfg, batch, newTurn([]int32{0}, 0, 1))
+	p := newProducer(l, cfg, batch, newRoundRobin([]int32{0}, 0, 1))
 	buf, err := p.send(nil)
 	if err != nil {
 		t.Fatal(err)

@@ -11,12 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// joinBelow is the size in bytes up to which frames are copied together and
-// written at once; larger ones are written as they are.
+// joinBelow is the size in bytes up to which requests are copied into one buffer and written together.
+// Larger ones are written directly.
 const joinBelow = 64 << 10
 
-// Produce sends batches that were encoded once, one batch a request, round the
-// partitions.
+// Produce sends one pre-encoded batch per request, to the partitions in round-robin order.
 func Produce(ctx context.Context, cfg Config) (Result, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -32,18 +31,18 @@ func Produce(ctx context.Context, cfg Config) (Result, error) {
 		}
 	}
 	return run(ctx, cfg, func(l *link, conn int, partitions []int32) driver {
-		return newProducer(l, cfg, batch, newTurn(partitions, conn, cfg.Connections))
+		return newProducer(l, cfg, batch, newRoundRobin(partitions, conn, cfg.Connections))
 	})
 }
 
-// producer is a driver of produce requests.
+// producer is the driver for Produce requests.
 type producer struct {
 	link        *link
-	turn        turn
+	roundRobin  roundRobin
 	frame       []byte // one request; only correlation id and partition change
-	partitionAt int
-	errorAt     int // of the error code in an answer
-	answered    int32
+	partitionAt int    // position of the partition in frame
+	errorAt     int    // position of the error code in a response
+	answered    int32  // correlation id of the last response
 	records     int64
 	bytes       int64
 }
@@ -62,18 +61,20 @@ func produceRequest(cfg Config, batch []byte, partition int32) *kmsg.ProduceRequ
 	return request
 }
 
-func newProducer(l *link, cfg Config, batch []byte, turn turn) *producer {
+func newProducer(l *link, cfg Config, batch []byte, roundRobin roundRobin) *producer {
 	frame := formatter.AppendRequest(nil, produceRequest(cfg, batch, 0), 0)
 	other := formatter.AppendRequest(nil, produceRequest(cfg, batch, -1), 0)
 	return &producer{
-		link: l, answered: l.correlation, turn: turn, frame: frame, partitionAt: firstDifference(frame, other),
-		// tags, topics, name, partitions, partition
+		link: l, answered: l.correlation, roundRobin: roundRobin, frame: frame, partitionAt: firstDifference(frame, other),
+		// The error code follows the header's tagged fields, the topic count, the name with its
+		// length, the partition count and the partition.
 		errorAt: 1 + 1 + 1 + len(cfg.Topic) + 1 + 4,
 		records: int64(cfg.Records), bytes: int64(cfg.Records) * int64(cfg.RecordSize),
 	}
 }
 
-// firstDifference is where a number that differs in all its bytes begins.
+// firstDifference returns the index of the first byte in which a and b differ. Applied to two
+// encodings of a request, with a field set to 0 and to -1, it locates that field.
 func firstDifference(a, b []byte) int {
 	at := 0
 	for at < len(a) && a[at] == b[at] {
@@ -85,7 +86,7 @@ func firstDifference(a, b []byte) int {
 func (p *producer) send(buf []byte) ([]byte, error) {
 	p.link.correlation++
 	binary.BigEndian.PutUint32(p.frame[correlationAt:], uint32(p.link.correlation))
-	binary.BigEndian.PutUint32(p.frame[p.partitionAt:], uint32(p.turn.next()))
+	binary.BigEndian.PutUint32(p.frame[p.partitionAt:], uint32(p.roundRobin.next()))
 	if len(p.frame) <= joinBelow {
 		return append(buf, p.frame...), nil
 	}
@@ -95,18 +96,18 @@ func (p *producer) send(buf []byte) ([]byte, error) {
 
 func (p *producer) receive() (records, bytes int64, err error) {
 	p.answered++
-	frame, err := p.link.answer(p.answered)
+	frame, err := p.link.readResponse(p.answered)
 	if err != nil {
 		return 0, 0, err
 	}
 	if len(frame) < p.errorAt+2 || frame[p.errorAt] != 0 || frame[p.errorAt+1] != 0 {
-		return 0, 0, p.refused(frame)
+		return 0, 0, p.responseError(frame)
 	}
 	return p.records, p.bytes, nil
 }
 
-// refused says what an answer other than success means.
-func (p *producer) refused(frame []byte) error {
+// responseError decodes an unsuccessful response and returns its error.
+func (p *producer) responseError(frame []byte) error {
 	response := kmsg.NewPtrProduceResponse()
 	response.Version = produceVersion
 	r := kbin.Reader{Src: frame}

@@ -11,33 +11,33 @@ import (
 	"time"
 )
 
-// driver is what one connection does: it knows how to send the next request
-// and to read the next answer.
+// This file is the engine of the raw drivers, Produce and Fetch: it runs a worker on each connection.
+
+// driver generates the requests of one connection and reads their responses.
 type driver interface {
 	// send appends the next request to buf, or writes it by itself.
 	send(buf []byte) ([]byte, error)
-	// receive reads one answer and counts what it carried.
+	// receive reads one response and returns the number of records and bytes transferred.
 	receive() (records, bytes int64, err error)
 }
 
 // errFinished is returned by a driver's send when it has no more requests.
 var errFinished = errors.New("no more requests")
 
-// worker keeps Depth requests under way on one connection.
+// worker keeps depth requests in flight on one connection.
 type worker struct {
-	link  *link
-	drive driver
-	depth int
-	left  int64 // requests that may still be sent, if bounded
-	tally Result
-	spent []time.Duration
+	link      *link
+	drive     driver
+	depth     int
+	left      int64 // requests that may still be sent, if bounded
+	tally     Result
+	latencies []time.Duration
 }
 
-// run returns when the window is over and every request is answered. One
-// goroutine is enough: it reads the answers that are there, and sends as many
-// requests with one write.
+// run returns when the window has ended and every request has its response. It alternates between
+// reading all available responses and refilling the pipeline with one write.
 func (w *worker) run(win window) error {
-	sentAt := make([]time.Time, w.depth) // ring
+	sentAt := make([]time.Time, w.depth) // ring buffer of the send times of the requests in flight
 	var sent, done int
 	var buf []byte
 	now := time.Now()
@@ -67,11 +67,11 @@ func (w *worker) run(win window) error {
 				return err
 			}
 			now = time.Now()
-			if win.has(now) {
+			if win.includes(now) {
 				w.tally.Requests++
 				w.tally.Records += records
 				w.tally.Bytes += bytes
-				w.spent = append(w.spent, now.Sub(sentAt[done%w.depth]))
+				w.latencies = append(w.latencies, now.Sub(sentAt[done%w.depth]))
 			}
 			done++
 		}
@@ -109,7 +109,7 @@ func run(ctx context.Context, cfg Config, drivers func(l *link, conn int, partit
 			return Result{}, fmt.Errorf("connect: %w", err)
 		}
 		defer l.sock.Close()
-		defer l.closeWith(ctx)()
+		defer l.closeOnCancel(ctx)()
 		share := cfg.Count / int64(cfg.Connections)
 		if int64(i) < cfg.Count%int64(cfg.Connections) {
 			share++
@@ -121,41 +121,41 @@ func run(ctx context.Context, cfg Config, drivers func(l *link, conn int, partit
 	for _, w := range workers {
 		group.Go(func() {
 			if err := w.run(win); err != nil {
-				cancel(err) // the others' connections close
+				cancel(err) // closes the other workers' connections
 			}
 		})
 	}
 	done := make(chan struct{})
 	go func() { group.Wait(); close(done) }()
-	total := Result{Elapsed: win.attend(cfg.Begin, cfg.End, done)}
+	total := Result{Elapsed: win.measure(cfg.Begin, cfg.End, done)}
 	if err := context.Cause(ctx); err != nil && !errors.Is(err, io.EOF) {
 		return Result{}, err
 	} else if err != nil {
 		return Result{}, fmt.Errorf("the broker closed the connection: %w", err)
 	}
-	var spent []time.Duration
+	var latencies []time.Duration
 	for _, w := range workers {
 		total.Requests += w.tally.Requests
 		total.Records += w.tally.Records
 		total.Bytes += w.tally.Bytes
-		spent = append(spent, w.spent...)
+		latencies = append(latencies, w.latencies...)
 	}
-	total.Latency = latencyOf(spent)
+	total.Latency = latencyOf(latencies)
 	return total, nil
 }
 
-// turn goes round the partitions of one connection. Connections begin far
-// apart, so that they do not all write to one partition at a time.
-type turn struct {
+// roundRobin cycles through the partitions of one connection. Connections start at different
+// partitions, so that they do not all write to the same one at once.
+type roundRobin struct {
 	partitions []int32
 	at         int
 }
 
-func newTurn(partitions []int32, conn, connections int) turn {
-	return turn{partitions, conn * max(len(partitions)/connections, 1) % len(partitions)}
+func newRoundRobin(partitions []int32, conn, connections int) roundRobin {
+	return roundRobin{partitions, conn * max(len(partitions)/connections, 1) % len(partitions)}
 }
 
-func (t *turn) next() int32 {
+func (t *roundRobin) next() int32 {
 	p := t.partitions[t.at]
 	t.at = (t.at + 1) % len(t.partitions)
 	return p

@@ -14,10 +14,10 @@ import (
 	"time"
 )
 
-// Result is what one run measured, within its window.
+// Result is the outcome of one run. It covers only the measured period, without the warm-up.
 type Result struct {
 	Elapsed  time.Duration `json:"elapsed_ns"`
-	Requests int64         `json:"requests"` // 0: not known, franz-go makes its own
+	Requests int64         `json:"requests"` // 0 if unknown, as when franz-go does the batching
 	Records  int64         `json:"records"`
 	Bytes    int64         `json:"bytes"` // produce: of record values; fetch: of record batches
 	Latency  Latency       `json:"latency"`
@@ -44,8 +44,8 @@ func (r Result) String() string {
 		r.MBPerSecond(), r.RecordsPerSecond(), r.RequestsPerSecond(), r.Latency.P50, r.Latency.P99)
 }
 
-// Latency is the exact distribution of the times from request to answer: no
-// buckets, every sample counted.
+// Latency has percentiles of the time from request to response. They are computed exactly from all
+// samples, without a histogram.
 type Latency struct {
 	Samples int           `json:"samples"`
 	P50     time.Duration `json:"p50_ns"`
@@ -55,7 +55,7 @@ type Latency struct {
 	Max     time.Duration `json:"max_ns"`
 }
 
-// latencyOf sorts the samples.
+// latencyOf computes the percentiles. It sorts samples in place.
 func latencyOf(samples []time.Duration) Latency {
 	if len(samples) == 0 {
 		return Latency{}
@@ -68,8 +68,7 @@ func latencyOf(samples []time.Duration) Latency {
 	}
 }
 
-// rank is the smallest sample that at least perMille thousandths of all do not
-// exceed.
+// rank returns the nearest-rank quantile of the sorted samples, given in thousandths.
 func rank(sorted []time.Duration, perMille int) time.Duration {
 	n := (len(sorted)*perMille + 999) / 1000
 	return sorted[max(n, 1)-1]

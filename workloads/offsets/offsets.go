@@ -13,25 +13,23 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// Config is the shape of the load.
+// Config configures the workload.
 type Config struct {
-	// Groups are the groups whose positions are committed. They have no members.
+	// Groups are the groups to commit offsets for. They have no members.
 	Groups []string
-	// Partitions are what positions are in. They exist.
+	// Partitions are the partitions to commit offsets for. They must exist.
 	Partitions []history.Partition
 	// Clients is how many clients commit and fetch.
 	Clients int
-	// OperationsPerClient is after how many operations a client rests for good;
-	// 0 is no limit.
+	// OperationsPerClient is the number of operations after which a client stops; 0 means no limit.
 	OperationsPerClient int
-	// CommitPerMille is how often in a thousand turns a client commits; it
-	// fetches otherwise.
+	// CommitPerMille is how many of a thousand operations are commits.
 	CommitPerMille int
-	// DeletePerMille is how often in a thousand turns a client deletes an offset, or a
-	// whole group.
+	// DeletePerMille is how many of a thousand operations delete an offset or a whole group. The
+	// remaining operations are fetches.
 	DeletePerMille int
-	// Fleeting are partitions of topics that others delete and create again, with which
-	// what is committed of them ends. They are not fetched at the end.
+	// Fleeting are partitions of topics that another workload deletes and recreates, which also
+	// deletes their committed offsets. They are not fetched at the end.
 	Fleeting []history.Partition
 	// MaxOffset is the highest offset committed.
 	MaxOffset history.Offset
@@ -42,7 +40,7 @@ func DefaultConfig(group string, partitions ...history.Partition) Config {
 	return Config{Groups: []string{group}, Partitions: partitions, Clients: 5, CommitPerMille: 400, MaxOffset: 1 << 40}
 }
 
-// ErrConfig says a configuration makes no sense.
+// ErrConfig means that a Config is invalid.
 var ErrConfig = errors.New("offsets configuration")
 
 // Validate returns ErrConfig with the field that is wrong.
@@ -60,25 +58,25 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Workload is the running load. It is a workloads.Workload.
+// Workload implements workloads.Workload.
 type Workload struct {
-	config  Config
-	clients []client
-	history history.History
-	loading int // operations of the load that are in flight
-	last    []workloads.FetchCommitted
-	done    []bool // of last, which have been answered
-	asked   []int  // by client, which of last it asks for; -1 for none
+	config       Config
+	clients      []client
+	history      history.History
+	inFlight     int                        // operations in flight, not counting final fetches
+	finalFetches []workloads.FetchCommitted // one per group and partition; nil until Finish
+	done         []bool                     // whether each final fetch has succeeded
+	assigned     []int                      // by client, the index of its final fetch in flight, or -1
 }
 
 type client struct {
-	turns  int
-	tokens uint64
+	operations int
+	tokens     uint64 // number of commit tokens generated
 }
 
 var _ workloads.Workload = (*Workload)(nil)
 
-// New returns the load at its beginning, or what is wrong with c.
+// New returns a workload, or an error if c is invalid.
 func New(c Config) (*Workload, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -86,20 +84,20 @@ func New(c Config) (*Workload, error) {
 	return &Workload{config: c, clients: make([]client, c.Clients)}, nil
 }
 
-// Clients is how many clients take turns.
+// Clients returns the number of clients.
 func (w *Workload) Clients() int { return len(w.clients) }
 
 // Next draws the client's next operation.
 func (w *Workload) Next(id history.Client, _ history.Time, rng *rand.Rand) (workloads.Op, bool) {
-	if w.last != nil {
-		return w.nextLast(id)
+	if w.finalFetches != nil {
+		return w.nextFinalFetch(id)
 	}
 	c := &w.clients[id]
-	if limit := w.config.OperationsPerClient; limit > 0 && c.turns >= limit {
+	if limit := w.config.OperationsPerClient; limit > 0 && c.operations >= limit {
 		return nil, false
 	}
-	c.turns++
-	w.loading++
+	c.operations++
+	w.inFlight++
 	group := w.config.Groups[rng.IntN(len(w.config.Groups))]
 	p := w.config.Partitions[rng.IntN(len(w.config.Partitions))]
 	dice := rng.IntN(1000) - w.config.CommitPerMille
@@ -120,21 +118,22 @@ func (w *Workload) Next(id history.Client, _ history.Time, rng *rand.Rand) (work
 	}, true
 }
 
-// nextLast is a position that nobody has fetched, or is fetching, at the end.
-func (w *Workload) nextLast(id history.Client) (workloads.Op, bool) {
-	if w.loading > 0 {
+// nextFinalFetch assigns the client a final fetch that is neither done nor in flight. Final fetches
+// start once all other operations have completed.
+func (w *Workload) nextFinalFetch(id history.Client) (workloads.Op, bool) {
+	if w.inFlight > 0 {
 		return nil, false
 	}
-	taken := make([]bool, len(w.last))
-	for _, i := range w.asked {
+	taken := make([]bool, len(w.finalFetches))
+	for _, i := range w.assigned {
 		if i >= 0 {
 			taken[i] = true
 		}
 	}
-	for i := range w.last {
+	for i := range w.finalFetches {
 		if !w.done[i] && !taken[i] {
-			w.asked[id] = i
-			return w.last[i], true
+			w.assigned[id] = i
+			return w.finalFetches[i], true
 		}
 	}
 	return nil, false
@@ -143,46 +142,47 @@ func (w *Workload) nextLast(id history.Client) (workloads.Op, bool) {
 // Done records how the client's operation ended.
 func (w *Workload) Done(id history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
 	if d, ok := op.(workloads.DeleteCommitted); ok && d.Whole {
+		// The history is kept per partition, so a group deletion is recorded once for each.
 		for _, d.Partition = range slices.Concat(w.config.Partitions, w.config.Fleeting) {
 			workloads.Record(&w.history, id, d, call, ret, r)
 		}
 	} else {
 		workloads.Record(&w.history, id, op, call, ret, r)
 	}
-	if w.last == nil || w.asked[id] < 0 {
-		w.loading--
+	if w.finalFetches == nil || w.assigned[id] < 0 {
+		w.inFlight--
 		return
 	}
-	w.done[w.asked[id]] = r.Outcome == history.OK
-	w.asked[id] = -1
+	w.done[w.assigned[id]] = r.Outcome == history.OK
+	w.assigned[id] = -1
 }
 
-// Finish makes the clients fetch every position, once.
+// Finish starts the final fetch of every committed offset.
 func (w *Workload) Finish() {
-	if w.last != nil {
+	if w.finalFetches != nil {
 		return
 	}
 	for _, group := range w.config.Groups {
 		for _, p := range w.config.Partitions {
-			w.last = append(w.last, workloads.FetchCommitted{Group: group, Partition: p})
+			w.finalFetches = append(w.finalFetches, workloads.FetchCommitted{Group: group, Partition: p})
 		}
 	}
-	w.done = make([]bool, len(w.last))
-	w.asked = make([]int, len(w.clients))
-	for i := range w.asked {
-		w.asked[i] = -1
+	w.done = make([]bool, len(w.finalFetches))
+	w.assigned = make([]int, len(w.clients))
+	for i := range w.assigned {
+		w.assigned[i] = -1
 	}
 }
 
-// Finished reports whether every position has been fetched at the end.
+// Finished reports whether every final fetch has succeeded.
 func (w *Workload) Finished() bool {
 	for _, done := range w.done {
 		if !done {
 			return false
 		}
 	}
-	return w.last != nil
+	return w.finalFetches != nil
 }
 
-// History is what the clients remember.
+// History returns the operations recorded so far.
 func (w *Workload) History() *history.History { return &w.history }

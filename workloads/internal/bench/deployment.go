@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
+// deploymentKey identifies a cluster that the rows (workloads) of a run share.
 type deploymentKey struct {
 	system results.System
 	nodes  int
@@ -27,8 +28,8 @@ type deployment struct {
 	suite *suite
 
 	topics     []*topic // the first belongs to the current row
-	topicCount int      // of all that were created, for unique names
-	lastRow    string
+	topicCount int      // number of topics ever created, for unique names
+	lastRow    string   // the last row measured; Kafka gets a warm-up round when it changes
 }
 
 // deployment returns the contender's cluster, which it starts if necessary.
@@ -138,8 +139,8 @@ func (d *deployment) prepare(ctx context.Context, r row, synced bool) (*topic, e
 	return d.topics[0], d.topics[0].setDurability(ctx, synced)
 }
 
-// release deletes a deployment's topics, or else discards the cluster. The null broker
-// cannot delete topics.
+// release deletes a deployment's topics so that the cluster can be reused. It stops the cluster
+// instead if that fails, or if it is the null broker, which cannot delete topics.
 func (s *suite) release(ctx context.Context, d *deployment) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()

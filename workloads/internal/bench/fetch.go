@@ -18,7 +18,10 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
-// fill writes --data-mib / divisor and reads it back, checking every CRC and offset.
+// This file has the drivers of the workloads that read.
+
+// fill returns a function that writes --data-mib / divisor to a topic and reads it back, checking
+// every CRC and offset.
 func fill(batchRecords int, divisor int64) func(context.Context, *topic) error {
 	return func(ctx context.Context, t *topic) error {
 		l := rawLoad{records: batchRecords, recordBytes: recordBytes, connections: 4, depth: max(256/batchRecords, 1)}
@@ -41,7 +44,8 @@ func (t *topic) readAll(ctx context.Context, verifyBatches bool) (load.Result, e
 	return r, err
 }
 
-// cachedFetch does not check CRCs, which would make the client the bottleneck.
+// cachedFetch measures fetches from the page cache. It does not check CRCs, which would make the
+// client the bottleneck.
 func cachedFetch(ctx context.Context, t *topic) (results.Sample, error) {
 	if _, err := t.readAll(ctx, false); err != nil {
 		return nil, err
@@ -52,7 +56,8 @@ func cachedFetch(ctx context.Context, t *topic) (results.Sample, error) {
 	return s, err
 }
 
-// coldFetch repeats its pass for the length of a burst, because one is short and noisy.
+// coldFetch measures fetches from disk. It reads the topic repeatedly for --duration, because one pass
+// is short and noisy.
 func coldFetch(ctx context.Context, t *topic) (results.Sample, error) {
 	s, _, err := t.meter(ctx, reading, func() (load.Result, error) {
 		return t.readCold(ctx, func(total load.Result) bool { return total.Elapsed >= t.options.duration })
@@ -60,7 +65,8 @@ func coldFetch(ctx context.Context, t *topic) (results.Sample, error) {
 	return s, err
 }
 
-// readCold evicts the topic and reads it whole, until done. Evicting is not timed.
+// readCold repeatedly evicts the topic from the page cache and reads all of it, until done returns
+// true. Evicting is not timed.
 func (t *topic) readCold(ctx context.Context, done func(total load.Result) bool) (total load.Result, err error) {
 	files, err := t.files(ctx)
 	for err == nil {

@@ -1,7 +1,11 @@
 //go:build linux
 
-// Command bench runs pawl in turn with Apache Kafka, the null broker and another
-// build of pawl, and prints Markdown tables. docs/performance.md describes the method.
+// Command bench runs the same workloads against pawl, Apache Kafka, the null broker (a minimal server
+// that shows the machine's limit) and another build of pawl, and prints Markdown tables.
+//
+// A row is one workload. A contender is a system with one durability setting, synced or unsynced. A
+// cell is one round of one contender in one row, and a driver is the function that measures it. A
+// burst is a measurement that lasts --duration. docs/performance.md describes the method.
 //
 //	bench --pawl bin/pawl --kafka 'bin/kafka/*' --out results.jsonl
 //	bench list

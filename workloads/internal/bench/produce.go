@@ -15,6 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
+// This file has the drivers of the workloads that produce as fast as possible.
+
 // rawLoad is a load of pre-encoded produce requests with one batch each.
 type rawLoad struct {
 	records, recordBytes int
@@ -61,6 +63,7 @@ func franzProduce(batchBytes int32, keyed bool) driver {
 	}
 }
 
+// singleProduce sends one small record at a time, each as soon as the previous one is acknowledged.
 func singleProduce(ctx context.Context, t *topic) (results.Sample, error) {
 	cfg := t.config()
 	cfg.RecordSize = smallRecordBytes

@@ -10,6 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
 )
 
+// This file lists the benchmark's workloads. Each is a row of the result tables.
+
 const (
 	recordBytes      = 1024
 	smallRecordBytes = 100
@@ -17,7 +19,7 @@ const (
 	largeBatch, smallBatch = 1000, 16
 )
 
-// A driver measures one cell.
+// driver runs a workload once against a topic and returns the measurements.
 type driver func(ctx context.Context, t *topic) (results.Sample, error)
 
 // row is a workload and how to run it.
@@ -29,7 +31,7 @@ type row struct {
 	drive driver
 
 	readOnly  bool // durability does not affect it, so it has one mode
-	withNull  bool
+	withNull  bool // the null broker takes part
 	slow      bool // it has --slow-rounds and no warm-up round
 	needsJava bool
 	tls       bool
@@ -67,7 +69,7 @@ func inTransactions(r *row) { r.Throughput = results.TransactionsPerSecond }
 
 func partitions(n int) option { return func(r *row) { r.partitions = n } }
 
-// filled gives the topic --data-mib / divisor in batches of so many records.
+// filled prefills the topic with --data-mib / divisor, in batches of batchRecords records.
 func filled(batchRecords int, divisor int64) option {
 	return func(r *row) { r.fill = fill(batchRecords, divisor) }
 }

@@ -85,7 +85,8 @@ func run(ctx context.Context, o *options, progress io.Writer) (err error) {
 	return nil
 }
 
-// runRow alternates the contenders, and starts each round with a different one.
+// runRow measures a workload for every contender in each round. Each round starts with a different
+// contender, so that the order favours none.
 func (s *suite) runRow(ctx context.Context, r row) error {
 	if err := s.entries.Encode(results.Entry{Row: &r.Row}); err != nil {
 		return err
@@ -119,6 +120,7 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 	return nil
 }
 
+// runCell measures one round of one contender.
 func (s *suite) runCell(ctx context.Context, r row, c results.Contender, round int, isLastRound bool) (results.Sample, error) {
 	d, err := s.deployment(ctx, r, c)
 	if err != nil {
@@ -127,12 +129,13 @@ func (s *suite) runCell(ctx context.Context, r row, c results.Contender, round i
 	rehearse := c.System == results.Kafka && s.jvmWarmup > 0 && !r.slow && d.lastRow != r.Name
 	d.lastRow = r.Name
 	if rehearse {
-		// The JVM compiles what is new in this row.
+		// A discarded round lets the JVM compile the code paths that this row is the first to use.
 		if _, err := s.measure(ctx, d, r, c, extras{}); err != nil {
 			return nil, fmt.Errorf("warm-up round: %w", err)
 		}
 	}
-	// Counting needs a final sync, which takes longer than an unsynced burst itself.
+	// Counting disk writes needs a final sync, which takes longer than an unsynced measurement itself.
+	// Short unsynced rows therefore count them only in the last round.
 	x := extras{countWrites: c.Synced || r.keepsTopic() || r.slow || isLastRound}
 	if s.profileDir != "" && c.System == results.Pawl {
 		x.profile = filepath.Join(s.profileDir, fmt.Sprintf("%s-%s-%d.pprof", r.Name, strings.ReplaceAll(c.String(), " ", "-"), round))
@@ -217,7 +220,7 @@ func summarize(r row, cell results.Cell) string {
 	return strings.Join(parts, " ")
 }
 
-// describeMachine leaves out what /proc does not have.
+// describeMachine returns the core count, and the CPU model and memory size if /proc has them.
 func describeMachine() string {
 	text := fmt.Sprint(runtime.NumCPU(), " cores")
 	cpuinfo, _ := os.ReadFile("/proc/cpuinfo")

@@ -16,6 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
+// This file has the drivers that run Kafka's own Java performance tools.
+
 // The summary lines of Kafka's tools.
 var (
 	// Records and records per second. Only the last line has percentiles.

@@ -19,7 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
-// topic is what a driver runs against.
+// topic is a topic in a running cluster, with the clients and settings that a measurement needs.
 type topic struct {
 	deployment *deployment
 	options    *options
@@ -184,8 +184,8 @@ func (t *topic) verify(ctx context.Context, acknowledged int64) error {
 	return nil
 }
 
-// ownsPath returns a test for the topic's files. Kafka's paths have the topic's name,
-// and pawl's have its id.
+// ownsPath returns a predicate for the paths of the topic's files. Kafka's paths contain the topic's
+// name, and pawl's its id.
 func (t *topic) ownsPath(ctx context.Context) (func(path string) bool, error) {
 	details, err := t.admin.ListTopics(ctx, t.name)
 	if err = cmp.Or(err, details.Error()); err != nil {
@@ -196,7 +196,7 @@ func (t *topic) ownsPath(ctx context.Context) (func(path string) bool, error) {
 	return func(path string) bool { return strings.Contains(path, t.name) || strings.Contains(path, encodedID) }, nil
 }
 
-// files returns the paths of a topic that holds data.
+// files returns the paths of the topic's files. It fails if there are none.
 func (t *topic) files(ctx context.Context) (paths []string, err error) {
 	owns, err := t.ownsPath(ctx)
 	if err != nil {

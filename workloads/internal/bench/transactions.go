@@ -15,8 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
-// txnLoad is a load of transactions. Each has a record for every partition, and more
-// until commitInterval has passed.
+// txnLoad is a transactional workload. Each transaction writes one record to every partition, and then
+// continues to write until commitInterval has passed.
 type txnLoad struct {
 	producers      int
 	recordBytes    int
@@ -28,6 +28,7 @@ var (
 	bulkTransactions  = txnLoad{producers: 1, recordBytes: recordBytes, commitInterval: 100 * time.Millisecond}.drive
 )
 
+// drive measures the workload, and checks that all committed records can be read.
 func (l txnLoad) drive(ctx context.Context, t *topic) (results.Sample, error) {
 	clients := make([]*kgo.Client, l.producers)
 	for i := range clients {

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Cluster is a set of nodes. Those of New are voters. Its methods fail the test on
-// errors that they do not return.
+// Cluster is a set of nodes. The nodes that New creates are voters of the metadata quorum. A method
+// without an error result fails the test on an error.
 type Cluster struct {
 	Nodes []*Node
 	// Credentials are the TLS and SASL options of the clients that are created from now on.

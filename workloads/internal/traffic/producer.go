@@ -28,7 +28,7 @@ type Producer struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
-	// These belong to the goroutine between Start and Stop.
+	// Between Start and Stop, only the producing goroutine may use these fields.
 	sent       int
 	timestamps [][]int64 // Unix milliseconds, by partition and offset
 

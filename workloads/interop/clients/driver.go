@@ -12,7 +12,8 @@ import (
 	"github.com/IBM/sarama"
 )
 
-// driver is sarama's driver, as package interop defines it.
+// driver controls a sarama producer through line commands on stdin. Package interop lists the
+// commands.
 type driver struct {
 	brokers  []string
 	topic    string
@@ -67,6 +68,7 @@ func (d *driver) sendOffset(text string) error {
 	return d.producer.AddOffsetsToTxn(map[string][]*sarama.PartitionOffsetMetadata{d.topic: {{Offset: offset}}}, d.topic)
 }
 
+// read returns the committed values of partition 0, up to and including the value last.
 func (d *driver) read(last string) (string, error) {
 	cfg := saramaConfig(sarama.V4_1_0_0, "none")
 	cfg.Consumer.IsolationLevel = sarama.ReadCommitted

@@ -10,6 +10,8 @@ import (
 	"github.com/segmentio/kafka-go"
 )
 
+// runKafkaGo tests kafka-go's Writer and Reader with every codec and acks setting, and then its other
+// APIs.
 func runKafkaGo(addr, prefix string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
@@ -29,8 +31,8 @@ func runKafkaGo(addr, prefix string) error {
 				return err
 			}
 			if acks == kafka.RequireNone {
-				// It does not wait for its connection, and may take another one for the
-				// next batch: then nobody has them in order.
+				// With acks=0 the writer may send consecutive batches on different connections, so
+				// their order is not defined.
 				if err := kafkaGoCount(ctx, addr, topic); err != nil {
 					return fmt.Errorf("%s: count: %w", topic, err)
 				}
@@ -77,11 +79,11 @@ func kafkaGoRead(ctx context.Context, addr, topic string) error {
 		if err != nil {
 			return fmt.Errorf("record %d: %w", i, err)
 		}
-		if err := same(i, m.Offset, m.Key, m.Value); err != nil {
+		if err := checkRecord(i, m.Offset, m.Key, m.Value); err != nil {
 			return err
 		}
 	}
-	// Again, from the middle.
+	// Seek to the middle and read one more record.
 	if err := r.SetOffset(records / 2); err != nil {
 		return err
 	}
@@ -89,7 +91,7 @@ func kafkaGoRead(ctx context.Context, addr, topic string) error {
 	if err != nil {
 		return err
 	}
-	return same(records/2, m.Offset, m.Key, m.Value)
+	return checkRecord(records/2, m.Offset, m.Key, m.Value)
 }
 
 // kafkaGoCount reads every record that was written, in any order.
@@ -112,14 +114,14 @@ func kafkaGoCount(ctx context.Context, addr, topic string) error {
 	return nil
 }
 
-// kafkaGoAuto has the topic created by the writer's Metadata requests.
+// kafkaGoAuto tests automatic topic creation through the writer's Metadata requests.
 func kafkaGoAuto(ctx context.Context, addr, topic string) error {
 	w := &kafka.Writer{Addr: kafka.TCP(addr), Topic: topic, AllowAutoTopicCreation: true, BatchTimeout: 10 * time.Millisecond}
 	defer w.Close()
 	for {
 		err := w.WriteMessages(ctx, kafkaGoMessages()...)
 		if errors.Is(err, kafka.UnknownTopicOrPartition) && ctx.Err() == nil {
-			continue // as its documentation says: the first may come too early
+			continue // kafka-go documents that the caller retries until the topic exists
 		}
 		if err != nil {
 			return err
@@ -130,7 +132,7 @@ func kafkaGoAuto(ctx context.Context, addr, topic string) error {
 	}
 }
 
-// kafkaGoConn uses the old, low interface.
+// kafkaGoConn tests kafka.Conn, the older low-level API.
 func kafkaGoConn(ctx context.Context, addr, topic string) error {
 	c, err := kafka.DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -165,7 +167,7 @@ func kafkaGoConn(ctx context.Context, addr, topic string) error {
 	if err != nil {
 		return fmt.Errorf("read: %w", err)
 	}
-	if err := same(3, m.Offset, m.Key, m.Value); err != nil {
+	if err := checkRecord(3, m.Offset, m.Key, m.Value); err != nil {
 		return err
 	}
 	wrote(topic, records, "none")

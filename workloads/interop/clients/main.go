@@ -44,7 +44,7 @@ func main() {
 	}
 }
 
-// member is one of a group.
+// member consumes as a group member with the client that args[0] names.
 func member(args []string) error {
 	switch {
 	case len(args) == 6 && args[0] == "sarama":
@@ -58,17 +58,18 @@ func member(args []string) error {
 func key(i int) []byte   { return fmt.Appendf(nil, "k-%d", i) }
 func value(i int) []byte { return fmt.Appendf(nil, "v-%d%s", i, strings.Repeat(".", 100)) }
 
-// same says how a record differs from the i-th that was written.
-func same(i int, offset int64, k, v []byte) error {
+// checkRecord returns an error unless the offset, key and value are those of the i-th record written.
+func checkRecord(i int, offset int64, k, v []byte) error {
 	if offset != int64(i) || string(k) != string(key(i)) || string(v) != string(value(i)) {
 		return fmt.Errorf("record %d: offset %d, key %q, value %.20q", i, offset, k, v)
 	}
 	return nil
 }
 
+// ok and wrote print the result lines that package interop parses.
 func ok(format string, args ...any) { fmt.Printf("ok "+format+"\n", args...) }
 
 func wrote(topic string, n int, codec string) { fmt.Printf("wrote %s %d %s\n", topic, n, codec) }
 
-// records is how many of them each case writes.
+// records is the number of records that each case writes.
 const records = 500

@@ -12,8 +12,11 @@ import (
 	"github.com/segmentio/kafka-go"
 )
 
-// untilTold ends when the member is told to leave.
-func untilTold() (context.Context, context.CancelFunc) {
+// This file implements the member command: it consumes a topic in a group and prints each record after
+// committing it.
+
+// untilStdinCloses returns a context that ends when stdin is closed, which tells the member to leave.
+func untilStdinCloses() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		io.Copy(io.Discard, os.Stdin)
@@ -28,7 +31,8 @@ var saramaStrategies = map[string]sarama.BalanceStrategy{
 	"range": sarama.NewBalanceStrategyRange(), "roundrobin": sarama.NewBalanceStrategyRoundRobin(), "sticky": sarama.NewBalanceStrategySticky(),
 }
 
-// saramaMember joins with a strategy, as of a version of Kafka.
+// saramaMember runs a sarama group member with an assignment strategy. version is the Kafka version
+// that sarama assumes.
 func saramaMember(addr, topic, group, strategy, version string) error {
 	v, err := sarama.ParseKafkaVersion(version)
 	if err != nil {
@@ -43,12 +47,12 @@ func saramaMember(addr, topic, group, strategy, version string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := untilTold()
+	ctx, cancel := untilStdinCloses()
 	defer cancel()
 	failed := make(chan error, 1)
 	go func() {
 		for err := range g.Errors() {
-			fmt.Fprintln(os.Stderr, err) // it goes on
+			fmt.Fprintln(os.Stderr, err) // not fatal: sarama retries
 		}
 		close(failed)
 	}()
@@ -82,7 +86,7 @@ func kafkaGoMember(addr, topic, group, strategy string) error {
 		Brokers: []string{addr}, Topic: topic, GroupID: group, StartOffset: kafka.FirstOffset, MaxWait: 100 * time.Millisecond,
 		GroupBalancers: []kafka.GroupBalancer{kafkaGoBalancers[strategy]}, HeartbeatInterval: 500 * time.Millisecond,
 	})
-	ctx, cancel := untilTold()
+	ctx, cancel := untilStdinCloses()
 	defer cancel()
 	for {
 		m, err := r.FetchMessage(ctx)
@@ -92,7 +96,7 @@ func kafkaGoMember(addr, topic, group, strategy string) error {
 		if err != nil {
 			return err
 		}
-		// A commit that a rebalance overtakes fails, and the record comes again.
+		// A commit fails if a rebalance intervenes. The record is then delivered again.
 		if err := r.CommitMessages(context.WithoutCancel(ctx), m); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			continue

@@ -31,6 +31,8 @@ func saramaMessage(topic string, i int, headers bool) *sarama.ProducerMessage {
 	return m
 }
 
+// runSarama tests sarama's producers, consumer and admin client with every codec, for several assumed
+// Kafka versions.
 func runSarama(addr, prefix string) error {
 	for _, v := range []sarama.KafkaVersion{
 		sarama.V0_11_0_0, sarama.V1_0_0_0, sarama.V2_1_0_0, sarama.V2_8_0_0, sarama.V3_6_0_0, sarama.V4_1_0_0,
@@ -138,7 +140,7 @@ func saramaConsume(addr, topic string, n int, cfg *sarama.Config) error {
 	for i := range n {
 		select {
 		case m := <-p.Messages():
-			if err := same(i, m.Offset, m.Key, m.Value); err != nil {
+			if err := checkRecord(i, m.Offset, m.Key, m.Value); err != nil {
 				return err
 			}
 			if len(m.Headers) != 1 || m.Timestamp.IsZero() {
@@ -173,7 +175,7 @@ func saramaAdmin(addr, topic string, cfg *sarama.Config) error {
 	if described, err := a.DescribeTopics([]string{topic}); err != nil || len(described) != 1 || len(described[0].Partitions) != 2 {
 		return fmt.Errorf("describe: %w", err)
 	}
-	if cfg.Version.IsAtLeast(sarama.V1_1_0_0) { // before, it asks in DescribeConfigs 0, which no Kafka since 4.0 has
+	if cfg.Version.IsAtLeast(sarama.V1_1_0_0) { // older versions send DescribeConfigs v0, which Kafka 4.0 removed
 		topics, err := a.ListTopics()
 		if err != nil || topics[topic].NumPartitions != 2 {
 			return fmt.Errorf("list: %+v: %w", topics[topic], err)

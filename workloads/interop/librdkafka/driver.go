@@ -12,7 +12,8 @@ import (
 	"github.com/confluentinc/confluent-kafka-go/v2/kafka"
 )
 
-// driver is librdkafka's driver, as package interop defines it.
+// driver controls a librdkafka producer through line commands on stdin. Package interop lists the
+// commands.
 type driver struct {
 	brokers, topic string
 	producer       *kafka.Producer
@@ -90,6 +91,7 @@ func (d *driver) sendOffset(ctx context.Context, text string) error {
 	return d.producer.SendOffsetsToTransaction(ctx, []kafka.TopicPartition{{Topic: &d.topic, Offset: offset}}, group)
 }
 
+// read returns the committed values of partition 0, up to and including the value last.
 func (d *driver) read(last string) (string, error) {
 	c, err := kafka.NewConsumer(&kafka.ConfigMap{
 		"bootstrap.servers": d.brokers, "group.id": d.topic, "enable.auto.commit": false, "isolation.level": "read_committed",

@@ -45,7 +45,8 @@ func main() {
 	}
 }
 
-// member is one of a group, with settings of its own, until stdin ends.
+// member consumes a topic in a group until stdin is closed, and prints each record after committing
+// it. settings are extra client properties, as key=value.
 func member(addr, topic, group string, settings []string) error {
 	cfg := kafka.ConfigMap{"bootstrap.servers": addr, "group.id": group, "enable.auto.commit": false, "auto.offset.reset": "earliest"}
 	for _, s := range settings {
@@ -60,14 +61,14 @@ func member(addr, topic, group string, settings []string) error {
 	if err := c.Subscribe(topic, nil); err != nil {
 		return err
 	}
-	told := make(chan struct{})
+	stdinClosed := make(chan struct{})
 	go func() {
 		io.Copy(io.Discard, os.Stdin)
-		close(told)
+		close(stdinClosed)
 	}()
 	for {
 		select {
-		case <-told:
+		case <-stdinClosed:
 			return c.Close()
 		default:
 		}
@@ -77,8 +78,8 @@ func member(addr, topic, group string, settings []string) error {
 				return e.TopicPartition.Error
 			}
 			if _, err := c.CommitMessage(e); err != nil {
-				// A rebalance overtook it. Whoever has the partition then gets the record
-				// again: this member, if it has kept it.
+				// A rebalance made the commit fail. Seek back, so that the record is delivered
+				// again even if this member keeps the partition.
 				fmt.Fprintln(os.Stderr, err)
 				if err := c.Seek(e.TopicPartition, 0); err != nil {
 					fmt.Fprintln(os.Stderr, err)
@@ -95,12 +96,13 @@ func member(addr, topic, group string, settings []string) error {
 	}
 }
 
-// records is how many of them each case writes.
+// records is the number of records that each case writes.
 const records = 500
 
 func key(i int) []byte   { return fmt.Appendf(nil, "k-%d", i) }
 func value(i int) []byte { return fmt.Appendf(nil, "v-%d%s", i, strings.Repeat(".", 100)) }
 
+// run tests the producer with every codec and acks setting, the consumer and the admin client.
 func run(addr, prefix string) error {
 	_, version := kafka.LibraryVersion()
 	for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
@@ -111,7 +113,7 @@ func run(addr, prefix string) error {
 			}
 			fmt.Printf("wrote %s %d %s\n", topic, records, codec)
 		}
-		if err := consume(addr, prefix+"-"+codec+"-all"); err != nil { // the others may still be on their way
+		if err := consume(addr, prefix+"-"+codec+"-all"); err != nil { // only acks=all guarantees that the records are readable by now
 			return fmt.Errorf("%s: consume: %w", codec, err)
 		}
 		fmt.Printf("ok librdkafka %s: produce and consume, %s\n", version, codec)
@@ -154,7 +156,7 @@ func produce(addr, topic string, cfg kafka.ConfigMap) error {
 }
 
 func consume(addr, topic string) error {
-	// The group is required and not used: partitions are assigned by hand.
+	// librdkafka requires a group id even though the partition is assigned manually.
 	c, err := kafka.NewConsumer(&kafka.ConfigMap{"bootstrap.servers": addr, "group.id": "none", "enable.auto.commit": false, "enable.partition.eof": true, "check.crcs": true})
 	if err != nil {
 		return err
@@ -192,7 +194,9 @@ func consume(addr, topic string) error {
 	}
 }
 
-func administer(addr, topic, full string) error {
+// administer tests the admin client. It creates and deletes topic, and lists the offsets of
+// filledTopic.
+func administer(addr, topic, filledTopic string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	a, err := kafka.NewAdminClient(&kafka.ConfigMap{"bootstrap.servers": addr})
@@ -220,7 +224,7 @@ func administer(addr, topic, full string) error {
 		return fmt.Errorf("cluster: %+v: %w", cluster, err)
 	}
 	for want, spec := range map[kafka.Offset]kafka.OffsetSpec{0: kafka.EarliestOffsetSpec, records: kafka.LatestOffsetSpec} {
-		at := kafka.TopicPartition{Topic: &full, Partition: 0}
+		at := kafka.TopicPartition{Topic: &filledTopic, Partition: 0}
 		listed, err := a.ListOffsets(ctx, map[kafka.TopicPartition]kafka.OffsetSpec{at: spec})
 		if err != nil {
 			return fmt.Errorf("offsets: %w", err)

@@ -34,11 +34,11 @@ const (
 	PerPartition Metric = "KiB/partition"
 	IdleCPU      Metric = "idle CPU %"
 	Partitions   Metric = "partitions"
-	CreateTime   Metric = "create ms"   // of a topic
-	CreateGrowth Metric = "last/first"  // of the same, the last topics to the first
-	ListTime     Metric = "list ms"     // of all topics
-	FailoverTime Metric = "failover ms" // until all that a node led has other leaders
-	PerReplica   Metric = "KiB/replica" // that holds nothing
+	CreateTime   Metric = "create ms"   // to create one topic
+	CreateGrowth Metric = "last/first"  // creation time of the last topics divided by that of the first
+	ListTime     Metric = "list ms"     // to list all topics
+	FailoverTime Metric = "failover ms" // until all partitions of a killed node have new leaders
+	PerReplica   Metric = "KiB/replica" // memory per empty replica
 )
 
 // Sample is what one run measured. A metric that could not be measured is not
@@ -52,12 +52,12 @@ type Entry struct {
 	Run    func(ctx context.Context, p *Process, cfg Config) (Sample, error)
 }
 
-// Bound is what a goal asks for: a metric of one entry, or its ratio to that of
-// another, at least or at most so much.
+// Bound is a target of a Goal: a lower or upper limit on a metric of one entry, or on its ratio to the
+// same metric of another entry.
 type Bound struct {
 	Metric  Metric
 	Entry   string
-	Against string // another entry; empty: the value itself is bound
+	Against string // the entry to divide by; if empty, the limit is absolute
 	AtLeast bool   // otherwise at most
 	Limit   float64
 }
@@ -66,34 +66,34 @@ type Bound struct {
 type Goal struct {
 	ID      string // stable key in JSON output
 	Name    string // shown to users; defaults to ID
-	Load    string
+	Load    string // describes the load to users
 	Entries []Entry
 	Bounds  []Bound
-	Once    bool // it takes so long that one round is enough
+	Once    bool // run a single round, because the benchmark is slow
 	// Columns are the metrics to show.
 	Columns []Metric
 }
 
-// Config says how long everything takes.
+// Config sets the sizes and durations of the benchmarks.
 type Config struct {
-	// Dir should be on a disk. Data directories are made below, and emptied but
-	// not removed: that is the caller's, when all contests are over.
+	// Dir is the parent of the data directories, and should be on a real disk. A run truncates their
+	// files; the caller removes them after the last run.
 	Dir              string
 	Rounds           int
 	Warmup, Duration time.Duration
 	Count            int64         // if set, loads end after so many requests instead
-	FetchRecords     int64         // of 1 KiB, to be fetched
-	IdlePartitions   int           // how many partitions are idle
-	ManyPartitions   int           // how many a cluster has when that is much
-	Settle           time.Duration // how long a process may come to rest before it counts as idle
-	Idle             time.Duration // how long it is watched then
-	// Progress, if set, is told what is about to run.
+	FetchRecords     int64         // number of 1 KiB records in the topic of the fetch benchmark
+	IdlePartitions   int           // number of partitions in the idle benchmark
+	ManyPartitions   int           // number of partitions in the many-partitions benchmark
+	Settle           time.Duration // wait before a process is measured as idle
+	Idle             time.Duration // length of the idle CPU measurement
+	// Progress, if set, is called with a description of each run before it starts.
 	Progress func(text string)
 }
 
-// DefaultConfig takes about ten minutes for all goals. The idle partitions are so
-// many that what the first requests of any process take does not count, and a
-// broker at rest gives memory back after 10 to 20 s.
+// DefaultConfig takes about ten minutes for all goals. IdlePartitions is large enough to make the
+// fixed memory cost of the first requests negligible. Settle covers the 10 to 20 s after which an idle
+// broker releases memory.
 func DefaultConfig(dir string) Config {
 	return Config{
 		Dir: dir, Rounds: 5, Warmup: 500 * time.Millisecond, Duration: 2 * time.Second,
@@ -108,7 +108,7 @@ type Line struct {
 	Samples []Sample `json:"samples"`
 }
 
-// Verdict is a bound and what was measured.
+// Verdict is the result of checking a Bound. Known is false if a metric could not be measured.
 type Verdict struct {
 	Text  string  `json:"text"`
 	Value float64 `json:"value"`
@@ -139,7 +139,7 @@ func Run(ctx context.Context, g Goal, cfg Config) (Outcome, error) {
 			if cfg.Progress != nil {
 				cfg.Progress(fmt.Sprintf("%s %s, round %d of %d", name, e.Name, round+1, cfg.Rounds))
 			}
-			s, err := e.once(ctx, cfg)
+			s, err := e.runOnce(ctx, cfg)
 			if err != nil {
 				return Outcome{}, fmt.Errorf("%s: %s: %w", name, e.Name, err)
 			}
@@ -159,8 +159,8 @@ func Run(ctx context.Context, g Goal, cfg Config) (Outcome, error) {
 	return o, nil
 }
 
-// once runs an entry in a fresh process.
-func (e Entry) once(ctx context.Context, cfg Config) (s Sample, err error) {
+// runOnce runs an entry in a fresh process.
+func (e Entry) runOnce(ctx context.Context, cfg Config) (s Sample, err error) {
 	p, err := e.System.Start(ctx, cfg.Dir)
 	if err != nil {
 		return nil, err
@@ -172,7 +172,7 @@ func (e Entry) once(ctx context.Context, cfg Config) (s Sample, err error) {
 	return s, nil
 }
 
-// median is the median of each metric that all samples have.
+// median returns the median of each metric of the first sample, over the samples that have it.
 func median(samples []Sample) Sample {
 	m := Sample{}
 	for _, metric := range slices.Sorted(maps.Keys(samples[0])) {
@@ -211,11 +211,11 @@ func (b Bound) judge(medians map[string]Sample) Verdict {
 	return v
 }
 
-// measure runs a load against a process and adds what the process took.
+// measure runs a load against a system. It returns the load's results and the system's resource use.
 func measure(ctx context.Context, p *Process, cfg load.Config, run func(context.Context, load.Config) (load.Result, error)) (Sample, error) {
-	var before, after meter
-	cfg.Begin = func() { before = read(ctx, p) }
-	cfg.End = func() { after = read(ctx, p) }
+	var before, after counters
+	cfg.Begin = func() { before = readCounters(ctx, p) }
+	cfg.End = func() { after = readCounters(ctx, p) }
 	r, err := run(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -231,7 +231,7 @@ func measure(ctx context.Context, p *Process, cfg load.Config, run func(context.
 	}
 	if before.syncsErr == nil && after.syncsErr == nil {
 		s[Syncs] = (after.syncs - before.syncs) / r.Elapsed.Seconds()
-		if r.Requests > 0 { // franz-go makes its own
+		if r.Requests > 0 { // unknown for franz-go loads
 			s[SyncsPerReq] = (after.syncs - before.syncs) / float64(r.Requests)
 		}
 	}
@@ -241,16 +241,16 @@ func measure(ctx context.Context, p *Process, cfg load.Config, run func(context.
 	return s, nil
 }
 
-// meter is what a process had taken at one moment. What a system does not tell
-// is left out of the table.
-type meter struct {
+// counters holds a system's cumulative resource use at one moment. A counter with an error is left out
+// of the results.
+type counters struct {
 	cpu      time.Duration
 	cpuErr   error
 	syncs    float64
 	syncsErr error
 }
 
-func read(ctx context.Context, p *Process) (m meter) {
+func readCounters(ctx context.Context, p *Process) (m counters) {
 	m.syncs, m.syncsErr = p.syncs(ctx)
 	m.cpu, m.cpuErr = p.cpu()
 	return m

@@ -18,14 +18,15 @@ type Systems struct {
 
 const topic = "bench"
 
-// Goals returns all benchmarks.
+// Goals returns all benchmarks. A Bound's fields are, in order: the metric, the entry, the entry to
+// divide by, whether the limit is a minimum, and the limit.
 func Goals(s Systems) []Goal {
 	pawl, fsync := s.Pawl(1), s.Null("fsync", 1)
 	pawl3, fsync3 := s.Pawl(3), s.Null("fsync", 3)
 	return []Goal{
 		{
 			ID: "P1", Name: "produce", Load: "produce, raw, 1000 x 1 KiB, 4 connections, 8 partitions, acks=all",
-			Entries: []Entry{{"pawl", pawl, big}, {"null-fsync", fsync, big}},
+			Entries: []Entry{{"pawl", pawl, largeProduce}, {"null-fsync", fsync, largeProduce}},
 			Bounds: []Bound{
 				{Throughput, "pawl", "null-fsync", true, 0.9},
 				{CPUPerM, "pawl", "null-fsync", false, 1.3},
@@ -35,7 +36,7 @@ func Goals(s Systems) []Goal {
 		partitionsGoal("P2", "partition-scaling", pawl, fsync),
 		{
 			ID: "P3", Name: "small-produce", Load: "produce, raw, 1 x 100 B, 64 connections x 4, 8 partitions, acks=all",
-			Entries: []Entry{{"pawl", pawl, small}, {"null-fsync", fsync, small}},
+			Entries: []Entry{{"pawl", pawl, smallProduce}, {"null-fsync", fsync, smallProduce}},
 			Bounds:  []Bound{{Requests, "pawl", "null-fsync", true, 0.9}},
 			Columns: []Metric{Requests, P50, P99, CPUPerM, PeakMemory, Syncs, SyncsPerReq},
 		},
@@ -88,7 +89,7 @@ func Goals(s Systems) []Goal {
 		},
 		{
 			ID: "P14", Name: "many-partitions", Load: "a hundred topics of 3 replicas on 3 nodes, one of which is killed", Once: true,
-			Entries: []Entry{{"pawl", pawl3, many}},
+			Entries: []Entry{{"pawl", pawl3, manyPartitions}},
 			Bounds:  []Bound{{CreateGrowth, "pawl", "", false, 2}},
 			Columns: []Metric{Partitions, CreateTime, CreateGrowth, ListTime, FailoverTime, PerReplica, PeakMemory},
 		},
@@ -106,15 +107,15 @@ func partitionsGoal(id, name string, pawl, fsync System) Goal {
 		Columns: []Metric{Throughput, Requests, P50, P99, CPUPerM, PeakMemory, Syncs, SyncsPerReq},
 	}
 	for _, n := range []int{1, 64, 1000} {
-		g.Entries = append(g.Entries, Entry{fmt.Sprintf("pawl %d", n), pawl, spread(n)})
+		g.Entries = append(g.Entries, Entry{fmt.Sprintf("pawl %d", n), pawl, producePartitions(n)})
 	}
 	for _, n := range []int{1, 64} {
-		g.Entries = append(g.Entries, Entry{fmt.Sprintf("null-fsync %d", n), fsync, spread(n)})
+		g.Entries = append(g.Entries, Entry{fmt.Sprintf("null-fsync %d", n), fsync, producePartitions(n)})
 	}
 	return g
 }
 
-// loadOf is what all produce loads share.
+// loadOf returns the base load, which each benchmark adjusts.
 func loadOf(p *Process, cfg Config) load.Config {
 	return load.Config{
 		Brokers: []string{p.Addr}, Topic: topic, Partitions: 8, Replication: len(p.nodes), Acks: -1,
@@ -123,6 +124,7 @@ func loadOf(p *Process, cfg Config) load.Config {
 	}
 }
 
+// prepare waits for the brokers and creates the topic.
 func prepare(ctx context.Context, p *Process, cfg load.Config) error {
 	if err := p.ready(ctx); err != nil {
 		return err
@@ -130,7 +132,7 @@ func prepare(ctx context.Context, p *Process, cfg load.Config) error {
 	return load.CreateTopic(ctx, cfg)
 }
 
-func big(ctx context.Context, p *Process, cfg Config) (Sample, error) {
+func largeProduce(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 	c := loadOf(p, cfg)
 	if err := prepare(ctx, p, c); err != nil {
 		return nil, err
@@ -156,7 +158,7 @@ func replicatedFranz(ctx context.Context, p *Process, cfg Config) (Sample, error
 	return measure(ctx, p, c, func(ctx context.Context, c load.Config) (load.Result, error) { return load.FranzProduce(ctx, c) })
 }
 
-func small(ctx context.Context, p *Process, cfg Config) (Sample, error) {
+func smallProduce(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 	c := loadOf(p, cfg)
 	c.Connections, c.Depth, c.Records, c.RecordSize = 64, 4, 1, 100
 	if err := prepare(ctx, p, c); err != nil {
@@ -165,7 +167,7 @@ func small(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 	return measure(ctx, p, c, load.Produce)
 }
 
-func spread(partitions int) func(context.Context, *Process, Config) (Sample, error) {
+func producePartitions(partitions int) func(context.Context, *Process, Config) (Sample, error) {
 	return func(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 		c := loadOf(p, cfg)
 		c.Partitions, c.Connections, c.Records = partitions, 64, 16
@@ -200,6 +202,7 @@ func latency(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 	})
 }
 
+// start measures the time from launching the process to the first acknowledged record.
 func start(ctx context.Context, p *Process, _ Config) (Sample, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -213,9 +216,8 @@ func start(ctx context.Context, p *Process, _ Config) (Sample, error) {
 	return s, nil
 }
 
-// idle measures a process that does nothing: without topics, then with idle
-// partitions that have held one record each. A partition that was never
-// written costs no more.
+// idle measures the memory and CPU use of a broker without traffic: first without topics, then with
+// partitions of one record each. That is an upper bound for partitions that were never written.
 func idle(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 	if err := p.ready(ctx); err != nil {
 		return nil, err
@@ -266,9 +268,9 @@ func idle(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 	}, nil
 }
 
-// many measures a cluster with many partitions that hold nothing: what it takes
-// to create a topic, to list all, and to fail over what a node led that dies.
-func many(ctx context.Context, p *Process, cfg Config) (Sample, error) {
+// manyPartitions measures a cluster with many empty partitions: the time to create a topic, to list
+// all topics, and to elect new leaders after a node is killed.
+func manyPartitions(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 	const topics, few = 100, 10
 	if err := p.ready(ctx); err != nil {
 		return nil, err
@@ -293,7 +295,7 @@ func many(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 		return nil, err
 	}
 	total := topics * c.Partitions
-	first, last := middle(took[:few]), middle(took[topics-few:])
+	first, last := medianDuration(took[:few]), medianDuration(took[topics-few:])
 	s := Sample{
 		Partitions: float64(total), CreateTime: ms(last), CreateGrowth: float64(last) / float64(first),
 		PerReplica: float64(full-empty) / 1024 / float64(total*len(p.nodes)),
@@ -326,8 +328,8 @@ func many(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 	return s, nil
 }
 
-// middle is the median.
-func middle(d []time.Duration) time.Duration {
+// medianDuration returns the median, or the upper one of two.
+func medianDuration(d []time.Duration) time.Duration {
 	sorted := slices.Sorted(slices.Values(d))
 	return sorted[len(sorted)/2]
 }

@@ -24,16 +24,16 @@ import (
 // line.
 type System struct {
 	Name  string
-	Nodes int // how many processes; 0 is one
-	// Command is the command line of process i of those that will be in places.
+	Nodes int // number of processes; 0 means 1
+	// Command returns the command line of process i. places has an element for each process.
 	Command func(places []Place, i int) []string
-	Env     []string // added to ours
+	Env     []string // added to the environment of this process
 }
 
-// Place is where a process of a system is to be.
+// Place holds the directory and the addresses (host:port) of one process of a system.
 type Place struct {
 	Dir    string // an empty directory for its data
-	Listen string // host:port for clients, as the next two
+	Listen string // for clients
 	Peers  string // for other processes of the system
 	Web    string // for /metrics
 }
@@ -41,7 +41,7 @@ type Place struct {
 // stopWithin is how long a process may take to end before it is killed.
 const stopWithin = 10 * time.Second
 
-// Process is a system that runs.
+// Process is a running System, which has one operating system process per node.
 type Process struct {
 	Addr    string // host:port for clients, of the first node
 	started time.Time
@@ -92,7 +92,7 @@ func (s System) Start(ctx context.Context, base string) (*Process, error) {
 	return p, nil
 }
 
-// freePorts finds ports that nobody listens on.
+// freePorts returns n unused loopback addresses.
 func freePorts(n int) (addrs []string, err error) {
 	for range n {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -105,14 +105,14 @@ func freePorts(n int) (addrs []string, err error) {
 	return addrs, nil
 }
 
-// Stop ends the processes, waits for them, and empties the files that they leave.
-// To remove them would slow down who comes next: ext4 steps over every inode that
-// was freed in the last minutes, one by one, for each file that is made.
+// Stop ends the processes, waits for them, and truncates their files. Removing the files would slow
+// down the next run: for each new file, ext4 scans past every inode that was freed in the last
+// minutes.
 func (p *Process) Stop() error {
 	p.stop()
 	var errs []error
 	for _, n := range p.nodes {
-		if n.process.ExitCode() != -1 { // -1 is the signal that was to end it
+		if n.process.ExitCode() != -1 { // -1 means ended by a signal, which is expected here
 			errs = append(errs, n.process.Wait())
 		}
 		if log := strings.TrimSpace(n.process.Tail(4000)); log != "" {
@@ -120,13 +120,13 @@ func (p *Process) Stop() error {
 		}
 	}
 	for _, n := range p.nodes {
-		errs = append(errs, empty(n.Dir), os.Truncate(n.logPath(), 0))
+		errs = append(errs, truncateFiles(n.Dir), os.Truncate(n.logPath(), 0))
 	}
 	return errors.Join(errs...)
 }
 
-// empty cuts every file below dir to nothing.
-func empty(dir string) error {
+// truncateFiles truncates every file below dir to zero bytes.
+func truncateFiles(dir string) error {
 	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return err
@@ -143,14 +143,14 @@ func (p *Process) withLastOutput(err error) error {
 	return err
 }
 
-// ready waits until all processes take connections, and know of each other.
+// ready waits until all nodes have joined the cluster and accept connections.
 func (p *Process) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	return load.Reach(ctx, p.Addr, len(p.nodes))
 }
 
-// sum adds up what is known of each node.
+// sum adds up a measurement over all nodes.
 func sum[T int64 | float64 | time.Duration](p *Process, of func(*node) (T, error)) (total T, err error) {
 	for _, n := range p.nodes {
 		one, err := of(n)
@@ -162,18 +162,18 @@ func sum[T int64 | float64 | time.Duration](p *Process, of func(*node) (T, error
 	return total, nil
 }
 
-// cpu is the processor time that the system has taken.
+// cpu returns the CPU time of all nodes.
 func (p *Process) cpu() (time.Duration, error) {
 	return sum(p, func(n *node) (time.Duration, error) { return procstat.CPU(n.process.PID()) })
 }
 
-// memory is what a line of /proc/PID/status says, in bytes: VmRSS for what is
-// resident, VmHWM for the most that ever was.
+// memory sums a field of /proc/PID/status over all nodes, in bytes: VmRSS for resident memory, or
+// VmHWM for its peak.
 func (p *Process) memory(line string) (int64, error) {
 	return sum(p, func(n *node) (int64, error) { return procstat.MemoryBytes(n.process.PID(), line) })
 }
 
-// syncs is how many times the system has synced a file, as its metrics say.
+// syncs returns the number of file syncs of all nodes, from their metrics.
 func (p *Process) syncs(ctx context.Context) (float64, error) {
 	return sum(p, func(n *node) (float64, error) { return n.syncs(ctx) })
 }

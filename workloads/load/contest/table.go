@@ -41,7 +41,7 @@ func (o Outcome) Write(out io.Writer) error {
 	return err
 }
 
-// number prints three digits or more.
+// number formats a value with fewer decimals the larger it is, or as "-" if it is unknown.
 func number(value float64, known bool) string {
 	switch {
 	case !known:

@@ -10,8 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// limits are the versions of a request that are served, and the first that is
-// flexible (KIP-482), or -1.
+// This file has the handlers of the APIs that the null broker serves.
+
+// limits is the range of served versions of an API, and its first flexible version (KIP-482) or -1.
 type limits struct{ min, max, flexible int16 }
 
 var served = map[int16]limits{
@@ -24,7 +25,7 @@ var served = map[int16]limits{
 	int16(kmsg.InitProducerID): {0, 4, 2},
 }
 
-// unsupported answers an ApiVersions request of a version from the future.
+// unsupported responds to an ApiVersions request whose version is too new.
 //
 // Source: KIP-511.
 func (c *conn) unsupported(h header) error {
@@ -44,9 +45,9 @@ func apiKeys() (keys []kmsg.ApiVersionsResponseApiKey) {
 	return keys
 }
 
-// answer answers everything but Produce and Fetch. What other brokers ask for is
-// made here alone.
-func (b *Broker) answer(request kmsg.Request, copied bool) kmsg.Response {
+// answer handles every API except Produce and Fetch. forwarded is set for a request from another
+// broker, which is applied only locally.
+func (b *Broker) answer(request kmsg.Request, forwarded bool) kmsg.Response {
 	response := request.ResponseKind()
 	switch request := request.(type) {
 	case *kmsg.ApiVersionsRequest:
@@ -54,7 +55,7 @@ func (b *Broker) answer(request kmsg.Request, copied bool) kmsg.Response {
 	case *kmsg.MetadataRequest:
 		b.metadata(request, response.(*kmsg.MetadataResponse))
 	case *kmsg.CreateTopicsRequest:
-		b.createTopics(request, response.(*kmsg.CreateTopicsResponse), copied)
+		b.createTopics(request, response.(*kmsg.CreateTopicsResponse), forwarded)
 	case *kmsg.ListOffsetsRequest:
 		b.listOffsets(request, response.(*kmsg.ListOffsetsResponse))
 	case *kmsg.InitProducerIDRequest:
@@ -106,15 +107,16 @@ func (b *Broker) metadata(request *kmsg.MetadataRequest, response *kmsg.Metadata
 	}
 }
 
-// create makes a topic, on the other brokers too unless one of them asks.
-func (b *Broker) create(name string, partitions int, copied bool) (t *topic, created bool, err error) {
-	if t, created = b.topic(name, partitions, true); created && !copied {
-		err = b.spread(name, partitions)
+// create creates a topic, and also creates it on the other brokers unless the request came from one of
+// them.
+func (b *Broker) create(name string, partitions int, forwarded bool) (t *topic, created bool, err error) {
+	if t, created = b.topic(name, partitions, true); created && !forwarded {
+		err = b.createOnOthers(name, partitions)
 	}
 	return t, created, err
 }
 
-func (b *Broker) createTopics(request *kmsg.CreateTopicsRequest, response *kmsg.CreateTopicsResponse, copied bool) {
+func (b *Broker) createTopics(request *kmsg.CreateTopicsRequest, response *kmsg.CreateTopicsResponse, forwarded bool) {
 	for _, wanted := range request.Topics {
 		partitions := int(wanted.NumPartitions)
 		if partitions < 1 {
@@ -122,7 +124,7 @@ func (b *Broker) createTopics(request *kmsg.CreateTopicsRequest, response *kmsg.
 		}
 		made := kmsg.NewCreateTopicsResponseTopic()
 		made.Topic, made.NumPartitions, made.ReplicationFactor = wanted.Topic, int32(partitions), int16(len(b.cluster()))
-		_, created, err := b.create(wanted.Topic, partitions, copied)
+		_, created, err := b.create(wanted.Topic, partitions, forwarded)
 		if err != nil {
 			made.ErrorCode = kerr.BrokerNotAvailable.Code
 		} else if !created {
@@ -143,11 +145,11 @@ func (b *Broker) listOffsets(request *kmsg.ListOffsetsRequest, response *kmsg.Li
 			switch p := t.partition(q.Partition); {
 			case p == nil:
 				a.ErrorCode = kerr.UnknownTopicOrPartition.Code
-			case q.Timestamp == -2:
+			case q.Timestamp == -2: // earliest
 				a.Offset, _ = p.offsets()
-			case q.Timestamp == -1:
+			case q.Timestamp == -1: // latest
 				_, a.Offset = p.offsets()
-			default: // by time, which nothing here keeps: none is that late
+			default: // timestamps are not indexed, so a lookup by time finds nothing
 				a.Offset = -1
 			}
 			listed.Partitions = append(listed.Partitions, a)
@@ -162,8 +164,8 @@ func (c *conn) handleProduce(h header, body []byte) error {
 	if err := request.UnsafeReadFrom(body); err != nil {
 		return err
 	}
-	if len(c.broker.cfg.Cluster) > 0 && !h.copied {
-		if err := c.copy(h, body, request.Acks != 0); err != nil {
+	if len(c.broker.cfg.Cluster) > 0 && !h.forwarded {
+		if err := c.forward(h, body, request.Acks != 0); err != nil {
 			return err
 		}
 	}
@@ -184,7 +186,7 @@ func (c *conn) handleProduce(h header, body []byte) error {
 				a.ErrorCode = kerr.KafkaStorageError.Code
 			} else {
 				a.BaseOffset = base
-				c.mark(p, position)
+				c.markDirty(p, position)
 			}
 			answered.Partitions = append(answered.Partitions, a)
 		}
@@ -196,8 +198,8 @@ func (c *conn) handleProduce(h header, body []byte) error {
 	return nil
 }
 
-// mark remembers what flush must sync.
-func (c *conn) mark(p *partition, position int64) {
+// markDirty records that flush must sync p up to position before it sends the responses.
+func (c *conn) markDirty(p *partition, position int64) {
 	if !c.broker.cfg.Mode.syncs() {
 		return
 	}
@@ -210,6 +212,8 @@ func (c *conn) mark(p *partition, position int64) {
 	c.dirty = append(c.dirty, written{p, position})
 }
 
+// handleFetch responds once MinBytes are available or MaxWaitMillis has passed. Before it waits, it
+// flushes the responses to earlier requests.
 func (c *conn) handleFetch(h header, body []byte) error {
 	request := &c.fetch
 	request.Version = h.version
@@ -218,15 +222,15 @@ func (c *conn) handleFetch(h header, body []byte) error {
 	}
 	var deadline <-chan time.Time
 	for {
-		grown := c.broker.grown.listen()
-		enough := c.find(request)
+		appended := c.broker.appended.listen()
+		enough := c.findRegions(request)
 		if enough || c.broker.closing() {
-			c.broker.grown.done()
+			c.broker.appended.done()
 			break
 		}
 		if deadline == nil {
 			if err := c.flush(); err != nil {
-				c.broker.grown.done()
+				c.broker.appended.done()
 				return err
 			}
 			timer := time.NewTimer(time.Duration(request.MaxWaitMillis) * time.Millisecond)
@@ -234,20 +238,20 @@ func (c *conn) handleFetch(h header, body []byte) error {
 			deadline = timer.C
 		}
 		select {
-		case <-grown:
-			c.broker.grown.done()
+		case <-appended:
+			c.broker.appended.done()
 			continue
 		case <-deadline:
 		}
-		c.broker.grown.done()
+		c.broker.appended.done()
 		break
 	}
 	return c.sendFetched(h, request)
 }
 
-// find fills regions with what there is, and reports whether it is enough to
-// answer.
-func (c *conn) find(request *kmsg.FetchRequest) (enough bool) {
+// findRegions sets c.regions to the available data of each requested partition. It reports whether the
+// fetch can complete: it has MinBytes or an error.
+func (c *conn) findRegions(request *kmsg.FetchRequest) (enough bool) {
 	c.regions = c.regions[:0]
 	left := int64(request.MaxBytes)
 	var total int64
@@ -261,7 +265,7 @@ func (c *conn) find(request *kmsg.FetchRequest) (enough bool) {
 				r.outOfRange = true
 			case left > 0:
 				r = p.fetch(q.FetchOffset, min(left, int64(q.PartitionMaxBytes)))
-			default: // no room: tell the high watermark alone
+			default: // MaxBytes is used up, so return only the high watermark
 				r = p.fetch(q.FetchOffset, 0)
 				r.size = 0
 			}
@@ -329,9 +333,9 @@ func (c *conn) appendPartition(partition int32, r region) {
 	c.out = binary.BigEndian.AppendUint32(c.out, uint32(r.size))          // records follow
 }
 
-// sendRegion sends out, and then a run of a file.
+// sendRegion sends the buffered output, followed by the bytes of a file region.
 func (c *conn) sendRegion(r region) error {
-	if c.broker.cfg.Mode.copies() {
+	if c.broker.cfg.Mode.copiesFetches() {
 		at := len(c.out)
 		if need := at + int(r.size); need > cap(c.out) {
 			c.out = append(make([]byte, 0, need), c.out...)

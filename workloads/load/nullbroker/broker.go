@@ -23,7 +23,7 @@ type Mode string
 
 // The modes. Each does what the one before it does, and one thing more.
 const (
-	Null     Mode = "null"     // read the frame, count records, answer
+	Null     Mode = "null"     // read the frame, count records, respond
 	CRC      Mode = "crc"      // and check the CRC of every batch
 	Write    Mode = "write"    // and write to a file per partition; fetches read it and copy
 	Sendfile Mode = "sendfile" // as write, but fetches are sent by sendfile(2)
@@ -33,7 +33,7 @@ const (
 // Modes lists every mode, cheapest first.
 var Modes = []Mode{Null, CRC, Write, Sendfile, Fsync}
 
-// ErrMode says that a mode has no such name.
+// ErrMode means that a mode name is unknown.
 var ErrMode = errors.New("unknown mode")
 
 // ParseMode returns the mode of that name, or ErrMode.
@@ -46,21 +46,21 @@ func ParseMode(name string) (Mode, error) {
 	return "", fmt.Errorf("%w %q, want one of %v", ErrMode, name, Modes)
 }
 
-func (m Mode) checks() bool { return m != Null }
-func (m Mode) keeps() bool  { return m != Null && m != CRC }
-func (m Mode) syncs() bool  { return m == Fsync }
-func (m Mode) copies() bool { return m == Write }
+func (m Mode) checksCRC() bool     { return m != Null }
+func (m Mode) storesRecords() bool { return m != Null && m != CRC }
+func (m Mode) syncs() bool         { return m == Fsync }
+func (m Mode) copiesFetches() bool { return m == Write }
 
-// Config says what a broker does.
+// Config configures a Broker.
 type Config struct {
 	Mode Mode
 	// Dir is where partition files go. It must exist, and is not cleaned up. The
 	// modes null and crc need none.
 	Dir string
-	// Partitions is how many a topic gets that is created by being asked for.
+	// Partitions is the partition count of automatically created topics.
 	Partitions int
-	// Cluster is where all brokers of a cluster listen, host:port, and Self which
-	// of them this one is. Without, it is alone.
+	// Cluster lists the host:port of every broker, and Self is this broker's index in it. A single
+	// broker leaves Cluster empty.
 	Cluster []string
 	Self    int
 }
@@ -69,7 +69,7 @@ type Config struct {
 type Broker struct {
 	cfg      Config
 	listener net.Listener
-	grown    bell
+	appended notifier
 	syncs    atomic.Int64
 	nextID   atomic.Int64 // producer ids
 	work     sync.WaitGroup
@@ -86,7 +86,7 @@ func Start(addr string, cfg Config) (*Broker, error) {
 	if _, err := ParseMode(string(cfg.Mode)); err != nil {
 		return nil, err
 	}
-	if cfg.Mode.keeps() && cfg.Dir == "" {
+	if cfg.Mode.storesRecords() && cfg.Dir == "" {
 		return nil, fmt.Errorf("mode %s needs a directory", cfg.Mode)
 	}
 	listener, err := net.Listen("tcp", addr)
@@ -102,7 +102,7 @@ func Start(addr string, cfg Config) (*Broker, error) {
 // Addr is where the broker listens, host:port.
 func (b *Broker) Addr() string { return b.listener.Addr().String() }
 
-// cluster is where all brokers listen, by id from 1 on.
+// cluster returns the addresses of all brokers. Broker i+1 is at index i.
 func (b *Broker) cluster() []string {
 	if len(b.cfg.Cluster) > 0 {
 		return b.cfg.Cluster
@@ -113,7 +113,7 @@ func (b *Broker) cluster() []string {
 // Syncs is how many times the broker has called fdatasync.
 func (b *Broker) Syncs() int64 { return b.syncs.Load() }
 
-// Close ends every connection and waits until all is quiet.
+// Close closes all connections, waits for their goroutines and closes the partition files.
 func (b *Broker) Close() error {
 	b.mu.Lock()
 	b.closed = true
@@ -122,7 +122,7 @@ func (b *Broker) Close() error {
 		c.Close()
 	}
 	b.mu.Unlock()
-	b.grown.ring() // fetches that wait look at their connection again
+	b.appended.notify() // wakes waiting fetches, which then see that the broker is closing
 	b.work.Wait()
 	for _, t := range b.topics {
 		for i := range t.partitions {
@@ -201,43 +201,40 @@ func (t *topic) partition(i int32) *partition {
 	return &t.partitions[i]
 }
 
-// bell wakes fetches that wait for data, whatever the partition.
-type bell struct {
+// notifier wakes all waiting fetches when any partition has new data.
+type notifier struct {
 	waiting atomic.Int32
 	mu      sync.Mutex
-	rung    chan struct{}
+	signal  chan struct{}
 }
 
-// listen returns a channel that the next ring closes. Call done after it.
-//
-// Whoever listens must look for data again before waiting: a ring in between
-// may have been for nobody.
-func (b *bell) listen() <-chan struct{} {
+// listen returns a channel that the next notify closes. The caller must check for data after listen
+// and before waiting, because an earlier notify is lost. It must call done when it stops waiting.
+func (b *notifier) listen() <-chan struct{} {
 	b.waiting.Add(1)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.rung == nil {
-		b.rung = make(chan struct{})
+	if b.signal == nil {
+		b.signal = make(chan struct{})
 	}
-	return b.rung
+	return b.signal
 }
 
-func (b *bell) done() { b.waiting.Add(-1) }
+func (b *notifier) done() { b.waiting.Add(-1) }
 
-func (b *bell) ring() {
+func (b *notifier) notify() {
 	if b.waiting.Load() == 0 {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.rung != nil {
-		close(b.rung)
-		b.rung = nil
+	if b.signal != nil {
+		close(b.signal)
+		b.signal = nil
 	}
 }
 
-// ServeHTTP tells the number of syncs, under the name that pawl's metrics have
-// for it.
+// ServeHTTP serves the number of syncs under the name of pawl's metric.
 func (b *Broker) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprintf(w, "pawl_storage_syncs_total %d\n", b.Syncs())
 }

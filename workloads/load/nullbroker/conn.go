@@ -16,7 +16,7 @@ import (
 const (
 	readBuffer = 64 << 10
 	maxFrame   = 100 << 20 // bytes; Kafka: socket.request.max.bytes
-	// maxUnsent is how many bytes of responses wait for the next flush at most.
+	// maxUnsent is the size of buffered responses that forces a flush.
 	maxUnsent = 1 << 20
 )
 
@@ -38,11 +38,10 @@ type conn struct {
 	fetch    kmsg.FetchRequest
 	regions  []region
 
-	followers []*follower // none until something is copied
+	followers []*follower // connections to the other brokers, opened by the first forwarded produce
 }
 
-// written is a partition that must be synced up to a position before out may
-// be sent.
+// written is a partition that must be synced up to position before the buffered responses are sent.
 type written struct {
 	partition *partition
 	position  int64
@@ -64,9 +63,9 @@ func (c *conn) serve() {
 		}
 	}()
 	for {
-		err := c.one()
-		for err == nil && c.whole() && len(c.out) < maxUnsent {
-			err = c.one()
+		err := c.handleNext()
+		for err == nil && c.hasRequest() && len(c.out) < maxUnsent {
+			err = c.handleNext()
 		}
 		if err == nil {
 			err = c.flush()
@@ -77,8 +76,8 @@ func (c *conn) serve() {
 	}
 }
 
-// one reads a request and appends its answer to out.
-func (c *conn) one() error {
+// handleNext reads and handles one request, and appends its response to c.out.
+func (c *conn) handleNext() error {
 	head, err := c.in.Peek(4)
 	if err != nil {
 		return err
@@ -107,8 +106,8 @@ func (c *conn) one() error {
 	return c.handle(frame)
 }
 
-// whole reports whether the next request can be read without waiting.
-func (c *conn) whole() bool {
+// hasRequest reports whether a whole request is buffered, so that reading it does not block.
+func (c *conn) hasRequest() bool {
 	if c.in.Buffered() < 4 {
 		return false
 	}
@@ -116,7 +115,8 @@ func (c *conn) whole() bool {
 	return c.in.Buffered()-4 >= int(int32(binary.BigEndian.Uint32(head)))
 }
 
-// flush syncs what the answers promise, and sends them.
+// flush syncs the written partitions, waits for the other brokers' acknowledgements, and then sends
+// the buffered responses.
 func (c *conn) flush() error {
 	for _, w := range c.dirty {
 		if err := w.partition.commit(w.position); err != nil {
@@ -125,7 +125,7 @@ func (c *conn) flush() error {
 	}
 	c.dirty = c.dirty[:0]
 	for _, f := range c.followers {
-		if err := f.produced(); err != nil {
+		if err := f.awaitAcks(); err != nil {
 			return err
 		}
 	}
@@ -141,15 +141,15 @@ func (c *conn) flush() error {
 type header struct {
 	key, version int16
 	correlation  int32
-	copied       bool // by another broker, and to be copied no further
+	forwarded    bool // the request comes from another broker, and must not be forwarded again
 }
 
-// handle answers one request.
+// handle decodes one request and dispatches it.
 func (c *conn) handle(frame []byte) error {
 	r := kbin.Reader{Src: frame}
 	h := header{key: r.Int16(), version: r.Int16(), correlation: r.Int32()}
 	client := r.NullableString()
-	h.copied = client != nil && *client == copier
+	h.forwarded = client != nil && *client == forwarderClientID
 	limits, ok := served[h.key]
 	if !ok {
 		return fmt.Errorf("%w: api key %d", errFrame, h.key)
@@ -177,7 +177,7 @@ func (c *conn) handle(frame []byte) error {
 	if err := request.ReadFrom(r.Src); err != nil {
 		return err
 	}
-	c.respond(h, c.broker.answer(request, h.copied))
+	c.respond(h, c.broker.answer(request, h.forwarded))
 	return nil
 }
 
@@ -195,7 +195,7 @@ func (c *conn) respond(h header, response kmsg.Response) {
 	binary.BigEndian.PutUint32(c.out[at:], uint32(len(c.out)-at-4))
 }
 
-// lookup finds a topic without the broker's lock if it was found before.
+// lookup returns a topic or nil. It caches topics per connection to avoid the broker's lock.
 func (c *conn) lookup(name string) *topic {
 	if t := c.topics[name]; t != nil {
 		return t

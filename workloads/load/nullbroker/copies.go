@@ -12,22 +12,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// copier is the client id of requests from another broker. They are copied no
-// further.
-const copier = "null-broker-copy"
+// This file imitates the cost of replication: a broker forwards each Produce and CreateTopics request
+// to all other brokers.
 
-// createVersion is the version of CreateTopics that brokers ask each other.
+// forwarderClientID marks requests from another broker, which are not forwarded again.
+const forwarderClientID = "null-broker-copy"
+
+// createVersion is the version of forwarded CreateTopics requests.
 const createVersion = 4
 
-// follower is a connection's connection to another broker: what is produced
-// there is produced here as well, in no order that others would agree on.
+// follower is a connection to another broker, over which one client connection forwards its produce
+// requests. Client connections are not ordered with each other, so the replicas' logs may differ in
+// order.
 type follower struct {
-	sock net.Conn
-	in   *bufio.Reader
-	owed []int16 // versions of the answers to come, oldest first
+	sock    net.Conn
+	in      *bufio.Reader
+	pending []int16 // versions of the outstanding responses, oldest first
 }
 
-func follow(addr string) (*follower, error) {
+func dialFollower(addr string) (*follower, error) {
 	sock, err := net.Dial("tcp", addr)
 	if err != nil {
 		return nil, err
@@ -35,15 +38,14 @@ func follow(addr string) (*follower, error) {
 	return &follower{sock: sock, in: bufio.NewReader(sock)}, nil
 }
 
-// send sends a request of which there is only the body, without waiting for the
-// answer.
+// send adds a header to an encoded request body and sends it. It does not wait for the response.
 func (f *follower) send(h header, body []byte) error {
-	head := make([]byte, 4, 4+8+2+len(copier)+1)
+	head := make([]byte, 4, 4+8+2+len(forwarderClientID)+1)
 	head = binary.BigEndian.AppendUint16(head, uint16(h.key))
 	head = binary.BigEndian.AppendUint16(head, uint16(h.version))
 	head = binary.BigEndian.AppendUint32(head, uint32(h.correlation))
-	head = binary.BigEndian.AppendUint16(head, uint16(len(copier)))
-	head = append(head, copier...)
+	head = binary.BigEndian.AppendUint16(head, uint16(len(forwarderClientID)))
+	head = append(head, forwarderClientID...)
 	if limits := served[h.key]; limits.flexible >= 0 && h.version >= limits.flexible {
 		head = append(head, 0)
 	}
@@ -52,7 +54,7 @@ func (f *follower) send(h header, body []byte) error {
 	return err
 }
 
-// receive reads the answer to the oldest request, correlation id and all.
+// receive reads the next response, including its correlation id.
 func (f *follower) receive() ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(f.in, head[:]); err != nil {
@@ -67,9 +69,9 @@ func (f *follower) receive() ([]byte, error) {
 	return frame, err
 }
 
-// produced reads the answers to everything that was copied.
-func (f *follower) produced() error {
-	for _, version := range f.owed {
+// awaitAcks reads the responses to all forwarded produce requests and returns the first error.
+func (f *follower) awaitAcks() error {
+	for _, version := range f.pending {
 		frame, err := f.receive()
 		if err != nil {
 			return err
@@ -91,15 +93,16 @@ func (f *follower) produced() error {
 			}
 		}
 	}
-	f.owed = f.owed[:0]
+	f.pending = f.pending[:0]
 	return nil
 }
 
-// copy sends what is produced to every other broker. flush waits for them.
-func (c *conn) copy(h header, body []byte, answered bool) error {
+// forward sends a produce request to every other broker. If answered is set (acks is not 0),
+// conn.flush waits for their responses.
+func (c *conn) forward(h header, body []byte, answered bool) error {
 	if len(c.followers) == 0 {
 		for _, addr := range c.broker.others() {
-			f, err := follow(addr)
+			f, err := dialFollower(addr)
 			if err != nil {
 				return err
 			}
@@ -111,7 +114,7 @@ func (c *conn) copy(h header, body []byte, answered bool) error {
 			return err
 		}
 		if answered {
-			f.owed = append(f.owed, h.version)
+			f.pending = append(f.pending, h.version)
 		}
 	}
 	return nil
@@ -127,20 +130,20 @@ func (b *Broker) others() (addrs []string) {
 	return addrs
 }
 
-// spread makes a topic on the other brokers.
-func (b *Broker) spread(name string, partitions int) error {
+// createOnOthers creates a topic on the other brokers.
+func (b *Broker) createOnOthers(name string, partitions int) error {
 	request := kmsg.NewPtrCreateTopicsRequest()
 	request.Version = createVersion
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, int32(partitions), 1
 	request.Topics = append(request.Topics, topic)
 	for _, addr := range b.others() {
-		f, err := follow(addr)
+		f, err := dialFollower(addr)
 		if err != nil {
 			return err
 		}
 		if err = f.send(header{key: request.Key(), version: createVersion}, request.AppendTo(nil)); err == nil {
-			_, err = f.receive() // that it is there already is as good
+			_, err = f.receive() // the error code is ignored, since the topic may already exist
 		}
 		f.sock.Close()
 		if err != nil {

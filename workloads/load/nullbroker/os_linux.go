@@ -20,8 +20,8 @@ func datasync(f *os.File) error {
 	}
 }
 
-// sendFile sends size bytes of f from a position, without moving the position
-// that f itself has.
+// sendFile sends size bytes of f, starting at from, with sendfile(2). It does not change f's file
+// offset.
 func sendFile(sock *net.TCPConn, f *os.File, from, size int64) error {
 	raw, err := sock.SyscallConn()
 	if err != nil {

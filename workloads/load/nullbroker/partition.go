@@ -36,24 +36,24 @@ type partition struct {
 	path   string
 
 	mu        sync.Mutex
-	quiet     sync.Cond // syncing became false
+	syncDone  sync.Cond // broadcast when syncing becomes false
 	file      *os.File  // nil until the first write
 	end       int64     // bytes written
 	next      int64     // offset of the next record
 	synced    int64     // bytes that may be fetched
-	committed int64     // next offset as readers see it
+	committed int64     // the high watermark
 	syncing   bool
-	failed    error // a sync failed: nothing is known of the file any more
+	failed    error // the error of a failed sync, after which the file's contents are unknown
 	index     []batchAt
 }
 
-// batchAt says where a batch begins.
+// batchAt is an index entry: a batch's base offset and file position.
 type batchAt struct{ base, position int64 }
 
 func (p *partition) init(b *Broker, topic string, i int) {
 	p.broker = b
 	p.path = filepath.Join(b.cfg.Dir, fmt.Sprintf("%s-%d.log", topic, i))
-	p.quiet.L = &p.mu
+	p.syncDone.L = &p.mu
 }
 
 func (p *partition) close() {
@@ -82,15 +82,14 @@ func recordsIn(batch []byte) int64 {
 	return int64(int32(binary.BigEndian.Uint32(batch[lastOffsetDeltaAt:]))) + 1
 }
 
-// produce takes the batches of one request. It returns the offset of the first
-// record, and the position up to which the file must be synced before the
-// request may be answered.
+// produce appends the batches of one request. It returns their base offset, and the position up to
+// which the file must be synced before the response is sent.
 func (p *partition) produce(batches []byte) (base, position int64, err error) {
 	mode := p.broker.cfg.Mode
 	var count int64
 	for rest := batches; len(rest) > 0; {
 		var batch []byte
-		if batch, rest, err = cut(rest, mode.checks()); err != nil {
+		if batch, rest, err = cut(rest, mode.checksCRC()); err != nil {
 			return 0, 0, err
 		}
 		count += recordsIn(batch)
@@ -98,7 +97,7 @@ func (p *partition) produce(batches []byte) (base, position int64, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	base = p.next
-	if !mode.keeps() {
+	if !mode.storesRecords() {
 		p.next += count
 		return base, 0, nil
 	}
@@ -111,8 +110,8 @@ func (p *partition) produce(batches []byte) (base, position int64, err error) {
 	return base, p.end, nil
 }
 
-// write appends the batches under the next offsets. The lock is held over the
-// write: the file system would hold its own.
+// write assigns offsets to the batches and appends them to the file. The caller holds p.mu. Releasing
+// it would gain nothing, because the file system serializes writes to a file.
 func (p *partition) write(batches []byte) (err error) {
 	if p.file == nil {
 		if p.file, err = os.OpenFile(p.path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644); err != nil {
@@ -138,20 +137,20 @@ func (p *partition) write(batches []byte) (err error) {
 	return nil
 }
 
-// expose lets readers see the file up to a position. The lock is held.
+// expose makes the file visible to fetches up to a position and its offset. The caller holds p.mu.
 func (p *partition) expose(position, offset int64) {
 	p.synced, p.committed = position, offset
-	p.broker.grown.ring()
+	p.broker.appended.notify()
 }
 
-// commit returns once the file is synced up to a position. Whoever finds no
-// sync under way makes one, for everything that was written before it.
+// commit returns once the file is synced up to position. Concurrent callers share syncs: if none is
+// running, the caller starts one that covers all earlier writes.
 func (p *partition) commit(position int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.synced < position && p.failed == nil {
 		if p.syncing {
-			p.quiet.Wait()
+			p.syncDone.Wait()
 			continue
 		}
 		p.syncing = true
@@ -165,7 +164,7 @@ func (p *partition) commit(position int64) error {
 		if err == nil {
 			p.expose(end, next)
 		}
-		p.quiet.Broadcast()
+		p.syncDone.Broadcast()
 	}
 	return p.failed
 }
@@ -199,7 +198,8 @@ func (p *partition) fetch(offset, maxBytes int64) region {
 		}
 		return p.end
 	}
-	// How many batches may follow the first, which goes whole whatever its size.
+	// The first batch is returned whatever its size. more counts the following ones that are synced
+	// and fit.
 	more := sort.Search(len(p.index)-first-1, func(i int) bool {
 		at := end(first + 1 + i)
 		return at > p.synced || at-r.from > maxBytes

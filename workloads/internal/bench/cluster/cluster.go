@@ -138,8 +138,8 @@ func (c *Cluster) Usage() (u Usage, err error) {
 	return u, nil
 }
 
-// cpu reads the clock that clock_getcpuclockid(3) names. The 10 ms ticks of /proc are
-// too coarse for a burst.
+// cpu returns the node's CPU time. It reads the process's CPU clock, whose id it computes as
+// clock_getcpuclockid(3) does, because the 10 ms ticks of /proc are too coarse for short measurements.
 func (n *Node) cpu() (time.Duration, error) {
 	const schedulerClock = 2
 	var t unix.Timespec

@@ -54,7 +54,8 @@ func (s *Set) costTable(title string, m Metric) *table {
 	return s.comparison(title, false, func(Row) []Metric { return []Metric{m} })
 }
 
-// comparison has a line for each row, mode and metric that was measured.
+// comparison returns a table with a line for each workload, mode and metric. Its columns are each
+// system's median and the ratios between them.
 func (s *Set) comparison(title string, isThroughput bool, metrics func(Row) []Metric) *table {
 	t := &table{title: title, header: []string{
 		"row", "mode", "figure", "pawl", "baseline", "Kafka", "null",
@@ -95,8 +96,9 @@ func verdict(pawl, kafka Figure, higherIsBetter bool) string {
 	return text
 }
 
-// diskLimit is the best rate of the disk in the last run, per replica for writes.
-// It does not bind unsynced writes.
+// diskLimit returns the highest throughput that the disk allows for a row, from the last run that
+// measured the disk. The write rate is divided among the replicas. Unsynced writes have no such limit,
+// and get the zero Figure.
 func (s *Set) diskLimit(row Row, mode Mode) (f Figure) {
 	for _, run := range s.Runs {
 		rates, copies := run.DiskRead, 1
@@ -110,7 +112,8 @@ func (s *Set) diskLimit(row Row, mode Mode) (f Figure) {
 	return f
 }
 
-// relativeTable has one value for each system.
+// relativeTable returns a table with a line for each workload and mode, and value's result for each
+// system.
 func (s *Set) relativeTable(title string, value func(Row, Contender) string) *table {
 	t := &table{title: title, header: []string{"row", "mode", "pawl", "baseline", "Kafka", "null"}}
 	for _, row := range s.Rows {

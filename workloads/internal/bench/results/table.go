@@ -36,7 +36,7 @@ func (t *table) String() string {
 
 var escaper = strings.NewReplacer("|", `\|`, "\n", " ", "\r", " ", "<", "&lt;")
 
-// String has three significant digits or more.
+// String formats the median with fewer decimals the larger it is. It is empty if nothing was measured.
 func (f Figure) String() string {
 	switch {
 	case f.Failed:

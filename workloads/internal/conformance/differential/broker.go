@@ -79,8 +79,9 @@ type metadataBarrier struct {
 	started, finished int
 }
 
-// wait needs two writes, because a broker serves an image before its replicas and
-// coordinators have applied it. Concurrent callers share the writes.
+// wait returns once the broker has applied all earlier metadata changes. That takes two writes,
+// because Kafka serves a metadata image before its replicas and coordinators have applied it.
+// Concurrent callers share the writes.
 func (b *metadataBarrier) wait() error {
 	b.startedMu.Lock()
 	target := b.started + 2
@@ -92,6 +93,8 @@ func (b *metadataBarrier) wait() error {
 	}
 }
 
+// advance writes the next counter value and waits until it can be read, unless target is already
+// reached.
 func (b *metadataBarrier) advance(target int) (done bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -15,6 +15,7 @@ type Call struct {
 	kafka, pawl *future
 }
 
+// future is the pending response of one broker. resp and err are set before done is closed.
 type future struct {
 	done chan struct{}
 	resp kmsg.Response
@@ -46,8 +47,9 @@ func (f *future) isDone() bool {
 	}
 }
 
-// Blocks waits until each broker has either responded, or shows by its response to probe
-// that it delays the request. The brokers must agree.
+// Blocks reports whether the brokers delay their response to the call, as they do for a JoinGroup
+// during a rebalance. It sends probe to each broker until the call completes or delays returns true
+// for the probe's response. If the brokers disagree, it records a difference and ends the sequence.
 func (c *Call) Blocks(probe kmsg.Request, delays func(kmsg.Response) bool) bool {
 	blocks := func(on *client, f *future) (blocked bool) {
 		c.s.check(on.poll(probe, func(resp kmsg.Response) bool {
@@ -67,6 +69,8 @@ func (c *Call) Blocks(probe kmsg.Request, delays func(kmsg.Response) bool) bool 
 	return kafka
 }
 
+// responses waits for both responses. After a metadata change it also waits until Kafka has applied
+// it.
 func (c *Call) responses() (kafka, pawl kmsg.Response) {
 	c.kafka.wait()
 	c.pawl.wait()

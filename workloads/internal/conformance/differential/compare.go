@@ -10,18 +10,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// keyFields identify an array element. Its key consists of those that it has.
+// keyFields are the fields by which the elements of two arrays are matched. An element's key consists
+// of those of them that it has.
 var keyFields = strings.Fields(`Topic Partition Group GroupID TransactionalID ResourceType ResourceName ResourcePatternType Name Key
 	User Mechanism ApiKey NodeID Feature Principal Host Operation PermissionType Entity Type`)
 
-// symbolKeyFields identify an element that has no other key.
+// symbolKeyFields identify an element that has no other key. They are symbols: values that each broker
+// chooses for itself, and that are compared through their pairing.
 var symbolKeyFields = []string{"MemberID", "ProducerID"}
 
 // comparison finds the differences between two responses to one request.
 type comparison struct {
 	fields  map[string]Field
 	symbols symbols
-	// isForeign reports whether a key names something of another sequence.
+	// isForeign reports whether a key belongs to another, concurrent request sequence. Such elements
+	// are ignored.
 	isForeign   func(key string) bool
 	differences []Difference
 }
@@ -41,6 +44,8 @@ func (c *comparison) report(path string, keys []string, kafka, pawl string) {
 	c.differences = append(c.differences, Difference{Field: path, Keys: slices.Clone(keys), Kafka: kafka, Pawl: pawl})
 }
 
+// values compares two values recursively. path names the field, as in "Fetch.Topics.Partitions", and
+// keys identify the enclosing array elements.
 func (c *comparison) values(path string, keys []string, kafka, pawl reflect.Value) {
 	name := path[strings.LastIndexByte(path, '.')+1:]
 	differ := func() { c.report(path, keys, format(name, kafka), format(name, pawl)) }
@@ -87,6 +92,7 @@ func (c *comparison) structs(path string, keys []string, kafka, pawl reflect.Val
 	}
 }
 
+// element is an array element with the key by which it is matched.
 type element struct {
 	key     string
 	topicID string
@@ -134,6 +140,8 @@ func (e element) closest(candidates []element) int {
 	return best
 }
 
+// arrays matches the elements of two arrays by key, compares the pairs and reports the others as
+// Absent.
 func (c *comparison) arrays(path string, keys []string, kafka, pawl reflect.Value) {
 	unmatched := c.elements(path, pawl, c.symbols.toKafka, c.symbols.toKafka)
 	for _, k := range c.elements(path, kafka, c.symbols.toPawl, nil) {
@@ -150,8 +158,9 @@ func (c *comparison) arrays(path string, keys []string, kafka, pawl reflect.Valu
 	}
 }
 
-// elements returns the array's elements with their keys, which use Kafka's symbol values.
-// paired has the paired values of this side, and translation is nil for Kafka's side.
+// elements returns one broker's array elements with their keys. Keys are expressed in Kafka's symbol
+// values. paired maps this broker's symbol values to the other's. translation maps them to Kafka's,
+// and is nil for Kafka's own array.
 func (c *comparison) elements(path string, array reflect.Value, paired, translation map[symbolValue]any) (elements []element) {
 	for i := range array.Len() {
 		e := element{value: array.Index(i)}
@@ -178,6 +187,7 @@ func (c *comparison) elements(path string, array reflect.Value, paired, translat
 	return elements
 }
 
+// namedKey joins the values of a struct's keyFields.
 func namedKey(v reflect.Value) string {
 	var parts []string
 	for i := range v.NumField() {
@@ -195,6 +205,7 @@ func namedKey(v reflect.Value) string {
 	return strings.Join(parts, " ")
 }
 
+// symbolKey returns Kafka's value for the first of the named fields whose value is paired, or "".
 func symbolKey(v reflect.Value, names []string, paired, translation map[symbolValue]any) string {
 	for _, name := range names {
 		field := v.FieldByName(name)

@@ -30,9 +30,11 @@ type Config struct {
 
 const (
 	concurrentSequences = 8
-	// requestsPerWorker keeps a short run short, since a worker finishes its sequence.
+	// requestsPerWorker limits the workers of a short run. Each worker finishes its sequence, so many
+	// workers would far exceed the requested count.
 	requestsPerWorker = 200
-	seedsPerRun       = 1_000_000
+	// seedsPerRun spaces the sequence seeds, so that runs with different Config.Seed share none.
+	seedsPerRun = 1_000_000
 	// maxErrors ends a run in which sequences keep failing, as when a broker has stopped.
 	maxErrors = 10
 )
@@ -130,6 +132,7 @@ func (r *run) sequence(suite Suite, seed uint64) int {
 	return s.compared
 }
 
+// attempt runs the sequence with the given seed under fresh names, and then its cleanups.
 func (r *run) attempt(suite Suite, seed uint64, repeated bool) *Sequence {
 	s := &Sequence{
 		Rand: rand.New(rand.NewPCG(seed, 0)), run: r, symbols: newSymbols(), repeated: repeated,

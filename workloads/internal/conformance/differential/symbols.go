@@ -5,7 +5,11 @@ import (
 	"strings"
 )
 
-// symbolFields gives the symbol of the broker-chosen fields of all requests and responses.
+// A symbol is a kind of value that each broker chooses for itself, such as a topic id. The two
+// brokers' values cannot be equal, so they are paired when they first appear and must correspond from
+// then on.
+
+// symbolFields maps the name of a broker-chosen field, in any request or response, to its symbol.
 var symbolFields = map[string]string{
 	"TopicID": "TopicID", "ProducerID": "ProducerID", "MemberID": "MemberID", "SessionID": "SessionID",
 	"ClusterID": "ClusterID", "Port": "Port", "DirectoryID": "DirectoryID",
@@ -65,6 +69,7 @@ func (s symbols) translate(v reflect.Value, name string) {
 			return
 		}
 		for i := range v.Len() {
+			// The elements of a list such as ProducerIDFilters have the symbol ProducerID.
 			s.translate(v.Index(i), strings.TrimSuffix(name, "Filters"))
 		}
 	default:

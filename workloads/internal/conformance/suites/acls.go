@@ -7,6 +7,9 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// This suite creates, describes and deletes valid and invalid ACLs. In the ACL enums, 0 is UNKNOWN, 1
+// is ANY, and the pattern type 2 is MATCH.
+
 func init() {
 	register(d.Suite{Name: "acls", Weight: 3, Run: administerACLs, Rules: aclRules, Fields: map[string]d.Field{
 		"CreateACLs.Results": {Ordered: true},
@@ -35,7 +38,8 @@ func hasInvalidBinding(diff d.Difference) bool {
 	})
 }
 
-// aclAdmin has principals of its own. Its filters name one, so that they match only its ACLs.
+// aclAdmin generates ACLs and filters. Every filter names a principal of this sequence, so that it
+// cannot match the ACLs of a concurrent one.
 type aclAdmin struct{ *d.Sequence }
 
 func administerACLs(s *d.Sequence) {

@@ -9,6 +9,8 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// This suite covers the classic group protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
+
 func init() {
 	register(d.Suite{Name: "classic-groups", Weight: 12, Run: runClassicGroup, Rules: classicRules, Fields: map[string]d.Field{
 		"JoinGroup.LeaderID": {Symbol: "MemberID"},
@@ -102,6 +104,7 @@ func (g *classicGroup) joinRequest(m *classicMember) *kmsg.JoinGroupRequest {
 	return req
 }
 
+// joinInvalid sends a JoinGroup with one or two invalid fields.
 func (g *classicGroup) joinInvalid() {
 	s := g.Sequence
 	req := g.joinRequest(&classicMember{protocols: g.newProtocols()})
@@ -133,6 +136,8 @@ func (g *classicGroup) joinInvalid() {
 	}
 }
 
+// addMember joins a new member. Occasionally a dynamic member leaves instead, after it has received
+// its id.
 func (g *classicGroup) addMember() {
 	m := &classicMember{protocols: g.newProtocols()}
 	instanceID := fmt.Sprint("static-", g.IntN(3))
@@ -176,6 +181,7 @@ func (g *classicGroup) rejoin() {
 	g.heartbeat(before)
 }
 
+// join sends a member's JoinGroup and completes the rebalance that it may start.
 func (g *classicGroup) join(m *classicMember, req *kmsg.JoinGroupRequest) {
 	call := g.Start(req)
 	g.Situation = rebalancing
@@ -211,6 +217,7 @@ func (g *classicGroup) rebalance(calls map[*classicMember]*d.Call) {
 	g.sync()
 }
 
+// joined waits for a JoinGroup response and records the member id, generation and protocol.
 func (g *classicGroup) joined(m *classicMember, call *d.Call) {
 	resp := call.Wait().(*kmsg.JoinGroupResponse)
 	if resp.ErrorCode != 0 {
@@ -247,7 +254,8 @@ func (g *classicGroup) sync() {
 			})
 		}
 	}
-	// pawl would rebalance for a static leader if it understood every assignment and missed a partition.
+	// When a static leader rejoins, pawl rebalances if the decoded assignments leave a partition
+	// unassigned. An opaque assignment turns that check off, so that the brokers agree.
 	if m := g.members[0]; m.instanceID != nil {
 		leader.GroupAssignment = append(leader.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: m.id, MemberAssignment: []byte("opaque")})
 	}
@@ -304,6 +312,7 @@ func (g *classicGroup) probe() {
 	}
 }
 
+// probeAs sends a heartbeat and another group request as id, which it sometimes makes invalid.
 func (g *classicGroup) probeAs(id identity) {
 	g.heartbeat(g.distort(id))
 	g.anyRequest(g.distort(id))

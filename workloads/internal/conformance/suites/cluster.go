@@ -10,6 +10,9 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// This suite covers the cluster-wide APIs: ApiVersions, DescribeCluster, features, and the metadata
+// quorum.
+
 func init() {
 	const quorum = "DescribeQuorum.Topics.Partitions."
 	sign := d.Field{Convert: clusterSign}
@@ -72,7 +75,8 @@ func clusterChangesFeature(diff d.Difference) bool {
 	return false
 }
 
-// clusterState is what a sequence has learned from Kafka.
+// clusterState holds the cluster id, and the only voter's directory id and listeners, as Kafka reports
+// them.
 type clusterState struct {
 	*d.Sequence
 	id        string
@@ -132,7 +136,8 @@ func (c clusterState) describeQuorum() {
 	s.Send(req)
 }
 
-// updateFeatures only validates changes, except in version 0, which cannot.
+// updateFeatures sends feature updates with ValidateOnly. Version 0 lacks that field, so it gets no
+// valid change of level.
 func (c clusterState) updateFeatures() {
 	s, req := c.Sequence, d.New[kmsg.UpdateFeaturesRequest](c.Sequence)
 	req.ValidateOnly = true
@@ -172,7 +177,7 @@ func (c clusterState) removeVoter() {
 	c.SendEach(kafka, &pawl)
 }
 
-// unregister leaves the broker registered: Kafka would remove it although it runs.
+// unregister never names the running broker, because Kafka would really unregister it.
 func (c clusterState) unregister() {
 	c.Send(&kmsg.UnregisterBrokerRequest{BrokerID: c.otherNode()})
 	c.Send(&kmsg.UnregisterControllerRequest{ControllerID: d.Pick(c.Sequence, nodeID, c.otherNode())})

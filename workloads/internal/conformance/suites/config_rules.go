@@ -54,6 +54,7 @@ func configRules() []d.Rule {
 	)
 }
 
+// rare marks rules that a full run need not trigger.
 func rare(rules []d.Rule) []d.Rule {
 	for i := range rules {
 		rules[i].Rare = true
@@ -63,6 +64,9 @@ func rare(rules []d.Rule) []d.Rule {
 
 // Patterns of keys whose descriptions differ.
 const (
+	// configUnlisted matches keys that only Kafka lists, configAlwaysListed those that only pawl
+	// lists, configOtherValues those whose values differ, and configOtherMutability those whose
+	// ReadOnly flag differs.
 	configUnlisted = `^(share|streams|group\.share|group\.streams|errors\.deadletterqueue|remote|delegation\.token|sasl|ssl|metrics|kafka\.metrics|metadata|telemetry|listener\.name)\.` +
 		`|^(config\.providers|connection\.failed\.authentication\.delay\.ms|security\..*|.*\.policy\.class\.name|client\.quota\.callback\.class|principal\.builder\.class)$` +
 		`|^(controller\.quorum\.auto\.join|transaction\.two\.phase\.commit|(group\.)?consumer\.assignor\.offload)\.enable$`
@@ -75,12 +79,14 @@ const (
 
 var configReadOnlyMessage = regexp.MustCompile(`: ((ssl|sasl)\.\S+|listeners|listener\.security\.protocol\.map) cannot be updated dynamically$`)
 
-// configIsReadOnlyInPawl selects a change of a listener or a security key. pawl must know the key.
+// configIsReadOnlyInPawl matches a change of a listener or security key that pawl rejects as not
+// dynamic. It checks the message, so that a key unknown to pawl does not match.
 func configIsReadOnlyInPawl(diff d.Difference) bool {
 	message := diff.PawlResponse.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorMessage
 	return message != nil && configReadOnlyMessage.MatchString(*message)
 }
 
+// configOfOtherGroupTypes reports whether a group setting is for share or streams groups.
 func configOfOtherGroupTypes(key string) bool { return !strings.HasPrefix(key, "consumer.") }
 
 // configKeyOf is the key of a resource in a difference.

@@ -10,6 +10,9 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// These suites describe and alter the configuration of topics, groups and brokers with boundary
+// values.
+
 func init() {
 	register(d.Suite{Name: "configs", Weight: 11, Run: configTopicsAndGroups, Rules: configRules(), Fields: map[string]d.Field{
 		"DescribeConfigs.Resources.Configs.ConfigSynonyms": {Ordered: true},
@@ -52,7 +55,8 @@ func configKeys(s *d.Sequence, kind kmsg.ConfigResourceType, name string, only .
 	return s.Send(req).(*kmsg.DescribeConfigsResponse).Resources[0].Configs
 }
 
-// configChanges draws changes of some keys.
+// configChanges returns random changes of some of the keys. The operations are 0 set, 1 delete, 2
+// append and 3 subtract.
 func configChanges(s *d.Sequence, keys []configKey) []configChange {
 	return d.Repeat(s, d.Mostly(s, 1, 0), d.Mostly(s, 1, 3), func() configChange {
 		key := d.Pick(s, keys...)
@@ -144,12 +148,14 @@ func configTopicsAndGroups(s *d.Sequence) {
 	}
 }
 
-// configBrokers validates boundary values, and applies only values that harm no other suite.
+// configBrokers sends boundary values of broker settings with ValidateOnly. It really applies only
+// values that cannot affect other suites.
 func configBrokers(s *d.Sequence) {
 	self, topic := strconv.Itoa(nodeID), s.CreateTopic("t", 1).Name
 	keys := configKeys(s, configBroker, self, "node.id", "log.retention.hours", "compression.type", "compression.zstd.level", "log.cleanup.policy",
 		"log.cleaner.backoff.ms", "log.cleaner.delete.retention.ms", "log.flush.interval.messages", "log.index.size.max.bytes", "log.message.timestamp.type",
 		"log.preallocate", "log.retention.bytes", "log.retention.ms", "log.segment.bytes", "max.connections", "message.max.bytes")
+	// Each pair is a broker setting and the topic setting for which it is the default.
 	harmless := [][2]string{{"log.retention.ms", "retention.ms"}, {"log.roll.ms", "segment.ms"}, {"message.max.bytes", "max.message.bytes"}, {"log.flush.interval.ms", "flush.ms"}}
 	s.Cleanup(func() {
 		var deletions []configChange

@@ -11,6 +11,9 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// This suite covers ConsumerGroupHeartbeat (KIP-848). A member epoch of 0 joins, -1 leaves, and -2
+// leaves temporarily as a static member.
+
 func init() {
 	register(d.Suite{Name: "consumer-groups", Weight: 10, Run: runConsumerGroup, Rules: consumerRules})
 }
@@ -105,8 +108,8 @@ func (g *consumerGroup) newSubscription() []string {
 	return d.Mostly(g.Sequence, d.Pick(g.Sequence, []string{a}, []string{b}, []string{a, b}), []string{}, []string{b, a, b}, []string{a, g.Name("missing")})
 }
 
-// addPartition does nothing while the group's epoch has no assignment. pawl would reuse that
-// epoch for the new partition, and Kafka would skip it.
+// addPartition adds a partition to a topic, unless the group's current epoch has no assignment yet. In
+// that case pawl would reuse the epoch for the new partition, while Kafka would start another.
 func (g *consumerGroup) addPartition() {
 	described, _ := g.SendUncompared(&kmsg.ConsumerGroupDescribeRequest{Groups: []string{g.group}})
 	if group := described.(*kmsg.ConsumerGroupDescribeResponse).Groups[0]; group.Epoch != group.AssignmentEpoch {
@@ -141,6 +144,7 @@ func (g *consumerGroup) heartbeatRequest(m *consumerMember) *kmsg.ConsumerGroupH
 	return req
 }
 
+// sendUnusual sends a heartbeat with one invalid or unusual field.
 func (g *consumerGroup) sendUnusual(m *consumerMember) {
 	s := g.Sequence
 	req := g.heartbeatRequest(m)
@@ -191,6 +195,8 @@ func (g *consumerGroup) create() {
 	g.exists = true
 }
 
+// send sends a heartbeat and updates m from the response. For a heartbeat on which the brokers are
+// known to differ, it either avoids the difference or sets the situation that its rule matches.
 func (g *consumerGroup) send(m *consumerMember, req *kmsg.ConsumerGroupHeartbeatRequest) {
 	joins := req.MemberEpoch == 0
 	switch {

@@ -10,6 +10,8 @@ func init() {
 	register(d.Suite{Name: "coordinators", Weight: 1, Run: findCoordinators})
 }
 
+// findCoordinators sends FindCoordinator requests for groups (type 0), transactions (1), and
+// unsupported or invalid key types.
 func findCoordinators(s *d.Sequence) {
 	key := func() string { return d.Mostly(s, s.Name(d.Pick(s, "a", "b")), "", "a:b:c") }
 	for range 50 {

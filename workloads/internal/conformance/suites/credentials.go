@@ -18,6 +18,8 @@ func init() {
 	register(d.Suite{Name: "sasl", Weight: 1, Run: authenticate})
 }
 
+// administerCredentials alters and describes SCRAM credentials. Mechanism 1 is SCRAM-SHA-256, and 2 is
+// SCRAM-SHA-512.
 func administerCredentials(s *d.Sequence) {
 	users := []string{s.Name("a"), s.Name("b"), s.Name("c=,é")}
 	user := func() string { return d.Mostly(s, d.Pick(s, users...), "") }

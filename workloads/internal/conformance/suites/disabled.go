@@ -8,6 +8,9 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// This suite checks that pawl rejects the APIs of features that it lacks as Kafka does when they are
+// disabled.
+
 func init() {
 	rules := []d.Rule{{Name: "token-owner", Field: "CreateDelegationToken.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR", When: func(diff d.Difference) bool {
 		return diff.Request.(*kmsg.CreateDelegationTokenRequest).OwnerPrincipalType == nil
@@ -41,7 +44,8 @@ func disabledRequests(s *d.Sequence) {
 	}
 }
 
-// disabledFill gives the strings of v a name, and its arrays one element down to a depth.
+// disabledFill populates a request: it sets every string, and gives every array one element, down to
+// depth levels of nesting.
 func disabledFill(s *d.Sequence, v reflect.Value, depth int) {
 	switch v.Kind() {
 	case reflect.String:

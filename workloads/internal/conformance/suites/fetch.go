@@ -9,6 +9,8 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// These suites cover Fetch, with and without sessions, and the APIs that look up or delete offsets.
+
 func init() {
 	register(d.Suite{Name: "fetch", Weight: 4, Run: fetchWithoutSession, Rules: fetchRules, Fields: map[string]d.Field{
 		"Fetch.Topics.Partitions.RecordBatches": {Convert: decodeFetched, Ordered: true},
@@ -69,9 +71,10 @@ func (l *testLogs) deleteRecords() {
 	req := d.New[kmsg.DeleteRecordsRequest](l.s)
 	req.TimeoutMillis = 60_000
 	l.eachTarget(func(t d.Topic, partitions []int32) {
-		if t == l.topics[0] { // it keeps its records, so that lookups in it must agree
+		if t == l.topics[0] { // the first topic is never truncated, so lookups in it must agree exactly
 			t = d.Topic{Name: l.s.Name("other"), Partitions: 1}
 		}
+		// 0xab marks the nonexistent topic of mostlyTopic. Sometimes try an internal topic instead.
 		if t.ID[0] == 0xab && l.s.Chance(30) {
 			t.Name = "__consumer_offsets"
 		}

@@ -10,6 +10,8 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// This file has the suites for committed offsets, and the requests that all group suites share.
+
 func init() {
 	register(d.Suite{Name: "offsets", Weight: 6, Rules: groupRules, Fields: offsetFields, Run: func(s *d.Sequence) { commitWithoutMembers(s, s.Name("group")) }})
 	register(d.Suite{Name: "empty-group-id", Weight: 1, Serial: true, Run: func(s *d.Sequence) { commitWithoutMembers(s, "") }})
@@ -98,8 +100,8 @@ func commitWithoutMembers(s *d.Sequence, group string) {
 	}
 }
 
-// deleteIfUnused deletes the groups that never had a member and have no offsets, because
-// only Kafka keeps those.
+// deleteIfUnused deletes those of the groups that never had a member and have no offsets. Kafka keeps
+// such groups and pawl does not, so later responses would differ.
 func (g *groupClient) deleteIfUnused(groups ...string) {
 	for _, group := range groups {
 		offsets, _ := g.SendUncompared(&kmsg.OffsetFetchRequest{Version: 7, Group: group})
@@ -123,7 +125,7 @@ func (g *groupClient) isConsumerGroup(group string) bool {
 	return kafka.(*kmsg.ConsumerGroupDescribeResponse).Groups[0].ErrorCode == 0
 }
 
-// distort sometimes changes one part of an identity.
+// distort returns id, or one time in four a variant with a wrong member id, instance id or epoch.
 func (g *groupClient) distort(id identity) identity {
 	switch g.IntN(16) {
 	case 0:

@@ -30,6 +30,8 @@ func init() {
 	})
 }
 
+// logDirRequests sends DescribeLogDirs and AlterReplicaLogDirs requests. The brokers' directories have
+// different paths, so each gets its own form of a request.
 func logDirRequests(s *d.Sequence) {
 	a, b := s.CreateTopic(logDirTopics+"a", 2), s.CreateTopic(logDirTopics+"b", 1)
 	s.Await(&kmsg.DescribeLogDirsRequest{Version: 4, Topics: []kmsg.DescribeLogDirsRequestTopic{{Topic: b.Name, Partitions: []int32{0}}}},

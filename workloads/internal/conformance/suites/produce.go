@@ -63,7 +63,7 @@ func produceBatches(s *d.Sequence) {
 	for _, t := range topics {
 		fetchAll(s, t, 0)
 	}
-	// Without a response, only an error can be seen: it closes the connection.
+	// With acks=0 the only visible outcome is that an error closes the connection.
 	req := newProduce(s)
 	req.Acks = 0
 	sendBatches(s, req, batchTarget{topics[0], d.Pick[int32](s, 0, 2), newTestBatch(s)})
@@ -71,7 +71,7 @@ func produceBatches(s *d.Sequence) {
 
 func anyRecord(s *d.Sequence, b *testBatch) *kmsg.Record { return &b.records[s.IntN(len(b.records))] }
 
-// batchChanges make a batch unusual or invalid. None makes it null, since Kafka never
+// batchChanges each make a batch unusual or invalid. None sends null records, because Kafka never
 // responds to that.
 var batchChanges = []func(*d.Sequence, *testBatch){
 	func(s *d.Sequence, b *testBatch) {
@@ -109,7 +109,7 @@ var batchChanges = []func(*d.Sequence, *testBatch){
 		keep := d.Pick(s, 0, 5, 20, 62)
 		b.damageBatch = func(p []byte) []byte { return p[:keep] }
 	},
-	// Kafka stores these.
+	// Irregular batches that Kafka accepts. They are rare, because the difference ends the sequence.
 	func(s *d.Sequence, b *testBatch) {
 		switch s.IntN(40) {
 		case 0:

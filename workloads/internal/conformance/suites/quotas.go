@@ -38,6 +38,8 @@ func repeatsQuotaEntity(diff d.Difference) bool {
 	return false
 }
 
+// administerQuotas alters and describes client quotas with valid and invalid entities, keys and
+// values.
 func administerQuotas(s *d.Sequence) {
 	name := func() *string { return d.Mostly(s, d.Pick(s, quotaNames(s)...), new("")) }
 	entityType := func() string { return d.Mostly(s, d.Pick(s, "user", "client-id"), "ip", "", "unknown") }

@@ -15,6 +15,8 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// This file builds, sends and decodes record batches for the produce, fetch and transaction suites.
+
 // Records are dated shortly after pastMillis, or at futureMillis. Any time well between
 // the two comes from a broker's clock.
 const (
@@ -22,7 +24,7 @@ const (
 	futureMillis = 9_000_000_000_000
 )
 
-// brokerTime hides a time that a broker has chosen.
+// brokerTime formats a timestamp for comparison. One that comes from a broker's clock becomes "now".
 func brokerTime(value any) any {
 	if t := value.(int64); t > pastMillis+1e9 && t < futureMillis-1e9 {
 		return "now"
@@ -124,13 +126,14 @@ func sendBatches(s *d.Sequence, req *kmsg.ProduceRequest, targets ...batchTarget
 	return results
 }
 
-// These timeouts mark requests for the rules, which do not know a sequence's history.
+// A rule sees only one request, so these timeout values tell it about earlier ones.
 const (
 	resendTimeoutMillis      = 59_999 // the batch was acknowledged before
 	afterRewindTimeoutMillis = 59_998 // it has the right sequence, and follows one with a lower sequence
 )
 
-// acknowledged has the idempotent batches that Kafka has acknowledged.
+// acknowledged is the set of idempotent batches that Kafka has acknowledged. A key is the partition,
+// producer id, epoch, base sequence and record count.
 type acknowledged map[[5]int64]bool
 
 // send sends one batch, and reports whether it was acknowledged.
@@ -159,7 +162,8 @@ type fetchedBatch struct {
 	MarkerHeaders, CoordinatorEpoch int32
 }
 
-// decodeFetched omits a partial last batch, which Kafka sends and clients ignore.
+// decodeFetched converts fetched bytes to a list of fetchedBatch. It omits a partial last batch, which
+// Kafka sends and clients ignore.
 func decodeFetched(value any) any {
 	batches := []fetchedBatch{}
 	for rest := value.([]byte); ; {

@@ -12,6 +12,8 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// This file lists the known differences in the produce, fetch and transaction APIs.
+
 const (
 	produceCode    = "Produce.Topics.Partitions.ErrorCode"
 	fetchPartition = "Fetch.Topics.Partitions."
@@ -36,6 +38,7 @@ var produceRules = []d.Rule{
 	{Name: "repeated-partition", Field: "DescribeProducers.Topics.Partitions.ErrorCode", Kafka: "NONE", Pawl: "INVALID_REQUEST"},
 }
 
+// isResend matches a batch that was acknowledged before. The suite marks it with a special timeout.
 func isResend(x d.Difference) bool {
 	return x.Request.(*kmsg.ProduceRequest).TimeoutMillis == resendTimeoutMillis
 }
@@ -80,6 +83,8 @@ var fetchRules = []d.Rule{
 	{Name: "marker-header", Field: fetchPartition + "RecordBatches.MarkerHeaders", Kafka: "0", Pawl: "1"},
 }
 
+// hasInvalidReadLimit matches a request with a negative byte limit, or an isolation level other than 0
+// and 1.
 func hasInvalidReadLimit(x d.Difference) bool {
 	if req, ok := x.Request.(*kmsg.ListOffsetsRequest); ok {
 		return req.IsolationLevel>>1 != 0
@@ -112,8 +117,8 @@ func abortsAboveLastStable(x d.Difference) bool {
 	return false
 }
 
-// findsDeletedMaxTimestamp selects lookups of the greatest timestamp in the topic that the
-// suite deletes records from.
+// findsDeletedMaxTimestamp matches lookups of the greatest timestamp (-3) in topic "b", from which the
+// suite deletes records.
 func findsDeletedMaxTimestamp(x d.Difference) bool {
 	return x.HasKey("-b") && slices.ContainsFunc(x.Request.(*kmsg.ListOffsetsRequest).Topics, func(t kmsg.ListOffsetsRequestTopic) bool {
 		return slices.ContainsFunc(t.Partitions, func(p kmsg.ListOffsetsRequestTopicPartition) bool { return p.Timestamp == -3 })

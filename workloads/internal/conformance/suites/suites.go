@@ -1,5 +1,11 @@
-// Package suites has the request generators and known differences of `make conformance`.
-// Each file registers one suite. docs/compatibility.md has a table row for each rule.
+// Package suites has the request generators and known differences of `make conformance`, which
+// compares pawl's responses with Apache Kafka's. Most files register the suites of one group of APIs.
+//
+// The files import package differential as d. A d.Sequence is one seeded series of requests that is
+// sent to both brokers. d.Pick chooses among values uniformly, and d.Mostly returns its first value
+// nine times in ten, and otherwise one of the unusual ones that follow. A d.Rule accepts a known
+// difference; docs/compatibility.md has a table row with the reason for each. A situation is a label
+// that a sequence sets so that a rule can match the brokers' state.
 package suites
 
 import (
@@ -27,7 +33,7 @@ type Configuration struct {
 	Name      string
 	Listeners []string
 	Settings  []string
-	// Exhaustive says that a full run meets every rule and every advertised version.
+	// Exhaustive says that a full run must trigger every rule and use every advertised version.
 	Exhaustive bool
 }
 

@@ -67,7 +67,8 @@ func (c *timeoutClient) produce(timeout int32) {
 	}
 }
 
-// fetch reads records, and with a timeout that does not wait also too few of them.
+// fetch sends a Fetch that has data available. If the timeout is not positive, it also sends one whose
+// MinBytes cannot be met, which must return at once.
 func (c *timeoutClient) fetch(timeout int32) {
 	req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 	p.FetchOffset, p.PartitionMaxBytes = c.start, 1<<20

@@ -11,6 +11,8 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// This suite covers topic administration: creation, deletion, metadata, elections and reassignments.
+
 func init() {
 	register(d.Suite{Name: "topics", Weight: 10, Run: administerTopics, Rules: topicRules})
 }
@@ -75,6 +77,8 @@ func administerTopics(s *d.Sequence) {
 	}
 }
 
+// send sends a request, one time in five with a random field mutated. It never mutates the timeout or
+// the fields in except.
 func (a *topicAdmin) send(req kmsg.Request, except ...string) kmsg.Response {
 	if a.Chance(20) {
 		a.Mutate(req, append(except, "TimeoutMillis")...)
@@ -190,7 +194,8 @@ func (a *topicAdmin) metadata() {
 	}
 }
 
-// mayCollide reports whether creating the topics in the background may fail unnoticed.
+// mayCollide reports whether the topics include "c.d" or "c_d". Those names collide, so their
+// automatic creation can fail without any response showing it.
 func (a *topicAdmin) mayCollide(topics []kmsg.MetadataRequestTopic) bool {
 	return slices.ContainsFunc(topics, func(t kmsg.MetadataRequestTopic) bool {
 		return t.Topic != nil && strings.HasPrefix(*t.Topic, a.Name("c"))

@@ -10,6 +10,9 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// This suite runs two transactional producers against one topic, with either version of the
+// transaction protocol.
+
 func init() {
 	register(d.Suite{Name: "transactions", Weight: 9, Run: runTransactions, Rules: transactionRules, Fields: map[string]d.Field{
 		"DescribeTransactions.TransactionStates.StartTimestamp": {Convert: brokerTime},
@@ -24,8 +27,8 @@ type txnClient struct {
 	version2 bool // it uses the request versions of KIP-890
 	producer int64
 	epoch    int16
-	next     [2]int32
-	rewound  [2]bool // a batch had a sequence below next
+	next     [2]int32 // by partition, the next sequence number
+	rewound  [2]bool  // a batch had a sequence below next
 	acked    acknowledged
 }
 
@@ -47,7 +50,7 @@ func runTransactions(s *d.Sequence) {
 	for range 100 {
 		switch c, dice := d.Pick(s, clients...), s.IntN(100); {
 		case dice < 5:
-			if !c.ongoing() || s.Chance(10) { // the brokers then differ
+			if !c.ongoing() || s.Chance(10) { // the brokers differ on this during a transaction, so keep that case rare
 				c.initProducerID()
 			}
 		case dice < 20:
@@ -112,6 +115,7 @@ func (c *txnClient) ongoing() bool {
 	return kafka.(*kmsg.DescribeTransactionsResponse).TransactionStates[0].State == "Ongoing"
 }
 
+// adopt switches to a producer id and epoch from a response. A change resets the sequence numbers.
 func (c *txnClient) adopt(producer int64, epoch int16) {
 	if producer != c.producer || epoch != c.epoch {
 		c.producer, c.epoch, c.next = producer, epoch, [2]int32{}
