@@ -191,8 +191,8 @@ func dumpCheckpoint(fsys vfs.FS, w io.Writer) error {
 		if v.compaction != (Compaction{}) {
 			fmt.Fprintf(w, " %s", v.compaction.describe())
 		}
-		if v.damage != nil {
-			fmt.Fprintf(w, " damage=%q", v.damage)
+		if damage := l.reportedDamage(); damage != nil {
+			fmt.Fprintf(w, " damage=%q", damage)
 		}
 		fmt.Fprintln(w)
 		for i := range v.parts() {

@@ -379,6 +379,20 @@ func requireKept(t *testing.T, before, after simdisk.Contents) {
 	}
 }
 
+func TestDumpShowsTheMark(t *testing.T) {
+	s := newScenario(t)
+	files := s.disk.Contents()
+	delete(files, "checkpoint")
+	s.disk = s.disk.Restore(files)
+	_, rec, err := storage.OpenOrSalvage(s.disk, s.cfg)
+	must(t, err)
+	var out strings.Builder
+	must(t, storage.Dump(s.disk, "checkpoint", &out, nil))
+	if marks := strings.Count(out.String(), " damage="); marks != len(rec.Logs) {
+		t.Errorf("%d of %d salvaged logs are marked in:\n%s", marks, len(rec.Logs), &out)
+	}
+}
+
 func TestResumeRemovesTheMark(t *testing.T) {
 	s := newScenario(t)
 	files := s.disk.Contents()
