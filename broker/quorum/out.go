@@ -1,7 +1,5 @@
 package quorum
 
-import ()
-
 // Out collects the effects of a call. The caller acts on the fields in order, and resets it.
 type Out struct {
 	// Save must be made durable. The caller then calls Saved or SaveFailed.

@@ -19,11 +19,12 @@ import (
 // The first numbers of dedicated connections. A number names the client in traces and
 // selects its random streams, so it must be unique.
 const (
-	memberConnections   = 1000
-	probeConnections    = 2000
-	keyedConnections    = 3000
-	txnConnections      = 4000
-	diskMoveConnections = 9000
+	memberConnections      = 1000
+	probeConnections       = 2000
+	keyedConnections       = 3000
+	txnConnections         = 4000
+	reconfigureConnections = 9000
+	diskMoveConnections    = 10000
 )
 
 // maxSearchedOperations bounds the operations of a client whose history is checked by search.

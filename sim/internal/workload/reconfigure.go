@@ -12,8 +12,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-const reconfigureConnections = 9000
-
 // reconfigurer changes the live settings of one broker, all brokers or the main topic.
 type reconfigurer struct {
 	s             *Set
