@@ -9,6 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
+// This file checks a group's committed offset as a register. Every commit carries a unique
+// token, so a fetch shows exactly which commit it read.
+
 // register is a commit or a fetch of a committed offset. It is also the model's state, in
 // which only token and offset are set.
 type register struct {
@@ -138,7 +141,8 @@ func committedWindow(name string, ops []porcupine.Operation, limits Limits) *Win
 }
 
 // limitClusterConcurrency drops operations until at most limit overlap at any time. When it
-// drops a commit, it also drops the fetches that returned it.
+// drops a commit, it also drops the fetches that returned it, which would otherwise look
+// illegal.
 func limitClusterConcurrency(ops []porcupine.Operation, limit int) (kept []porcupine.Operation, dropped int) {
 	anyOperation := func(porcupine.Operation) bool { return true }
 	limited, _ := limitConcurrency(ops, anyOperation, limit)

@@ -11,6 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
+// This file checks a committed offset that can also be cleared, by deleting the offset, its
+// group or its topic.
+
 // deletableState is the state of a committed offset that deletions of its topic also clear.
 // The coordinator learns of a deletion after an unknown delay, so each deletion may clear
 // the offset once, at any time after its call.
@@ -36,10 +39,13 @@ func deletableModel(deletions []history.Time) porcupine.Model {
 	}
 	m.Step = func(state, input, _ any) (bool, any) {
 		now, l := state.(deletableState), input.(deletableOp)
+		// An operation that returned before a deletion was called cannot be ordered after it.
 		if l.returned < now.lastDeletionCall {
 			return false, now
 		}
 		ok, next := registerStep(now.register, l.register, nil)
+		// The fetch found no offset although the register has one. A topic deletion that was
+		// called before the fetch returned explains that.
 		if !ok && l.token == 0 && l.offset == history.NoOffset && now.deletionsApplied < len(deletions) && deletions[now.deletionsApplied] <= l.returned {
 			return true, deletableState{register{offset: history.NoOffset}, now.deletionsApplied + 1, deletions[now.deletionsApplied]}
 		}

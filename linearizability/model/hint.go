@@ -7,9 +7,11 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// hint delays the calls of a log's operations so that the search tries them in log order:
-// an append comes after the appends of lower slots, and after the reads that saw the log
-// end at its first slot. Intervals only shrink, so a history that is legal with the hint is
+// hint returns a copy of a log's operations with delayed call times, so that Porcupine's search
+// tries the likely order first: the order of the final log. An append then comes after the
+// appends of earlier records, and after the reads that saw the log end just before it.
+//
+// The intervals between call and return only shrink, so a history that is legal with the hint is
 // legal without it.
 func hint(ops []porcupine.Operation) []porcupine.Operation {
 	order := slices.Clone(ops)
@@ -29,6 +31,9 @@ func hint(ops []porcupine.Operation) []porcupine.Operation {
 		i, _ := slices.BinarySearch(times, t)
 		return int64(i) * spacing
 	}
+	// Delay each call to the latest call so far, but not beyond the operation's own return. A
+	// lengthAtLeast read may take effect later than its place in this order, so it delays no
+	// other operation. A lengthAtMost read may take effect earlier, so it is not delayed.
 	latest := int64(0)
 	for i := range order {
 		o := &order[i]

@@ -124,6 +124,9 @@ func (r *resolver) length(offset history.Offset) int {
 	return sort.Search(len(r.final.Records), func(i int) bool { return r.final.Records[i].Offset >= offset })
 }
 
+// addRead converts a successful Read or ListEnd to what it shows about the log's length. A high
+// watermark gives the exact length. Without one, an empty read gives an upper bound and a
+// non-empty read a lower bound.
 func (r *resolver) addRead(o *history.Operation) {
 	s := logStep{id: o.ID}
 	switch {

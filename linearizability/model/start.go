@@ -17,6 +17,7 @@ type startOp struct {
 	raises bool
 }
 
+// startModel returns the model of a log start offset, which begins at 0 and never decreases.
 func startModel() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return history.Offset(0) },

@@ -23,6 +23,8 @@ type topicOp struct {
 	acked   bool // the outcome is OK, so existed is valid
 }
 
+// topicModel returns the model of one topic name. Every CreateTopic and SetConfig writes a
+// unique value, its token, to one topic config, and GetConfig reads it.
 func topicModel() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return topicState(0) },

@@ -60,7 +60,8 @@ type Window struct {
 	maxSteps int
 }
 
-// Check searches for a linearization of the window.
+// Check searches for a linearization of the window. It first tries the narrowed intervals, which
+// is faster but can only prove the window legal.
 func (w *Window) Check() Verdict {
 	if m, _ := bounded(w.model, w.maxSteps); w.hinted != nil && porcupine.CheckOperations(m, w.hinted) {
 		return Legal
@@ -172,6 +173,7 @@ func limitConcurrency(ops []porcupine.Operation, isRead func(porcupine.Operation
 	return kept, dropped
 }
 
+// operation converts o to a Porcupine operation that must take effect by deadline.
 func operation(o *history.Operation, input any, deadline history.Time) porcupine.Operation {
 	return porcupine.Operation{
 		ClientId: int(o.Client), Input: input, Call: int64(o.Call), Return: int64(deadline), Metadata: o.String(),
