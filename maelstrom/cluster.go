@@ -43,7 +43,8 @@ const (
 	// shutdownTimeout limits the controlled shutdown that begins when the node's input
 	// ends, which is how tests stop it.
 	shutdownTimeout = time.Second
-	// slackPerLatency covers all but one in 150,000 exponentially distributed delays.
+	// slackPerLatency is the ratio of cluster.slack to the network's mean latency. Only one in
+	// 150,000 exponentially distributed delays is longer than that.
 	slackPerLatency = 12
 )
 
@@ -101,6 +102,8 @@ func (c cluster) voters() []member {
 	return c.nodes[:3]
 }
 
+// brokerConfig returns the configuration of this node's broker, with up to three replicas and
+// short timeouts.
 func (c cluster) brokerConfig(clusterID string) (broker.Config, error) {
 	cfg := broker.DefaultConfig(c.self.id, clusterID)
 	replicas := min(3, len(c.nodes))

@@ -62,6 +62,8 @@ func (s *service) commit(ctx context.Context, offsets map[string]int64) error {
 	}
 }
 
+// commitOnce makes one attempt to commit the offsets that exceed the group's current ones. It
+// joins the group first if necessary.
 func (s *service) commitOnce(ctx context.Context, offsets map[string]int64) error {
 	p := &s.committer
 	select {
@@ -70,8 +72,8 @@ func (s *service) commitOnce(ctx context.Context, offsets map[string]int64) erro
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	// Giving up with the client would force another join, which on a slow network takes
-	// longer than the next client waits.
+	// On a slow network, let the attempt outlive the client's deadline. Cancelling it would
+	// force another join, which takes longer than the next client waits.
 	if deadline, ok := ctx.Deadline(); ok && s.slack > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(2*s.slack))
@@ -99,7 +101,8 @@ func (s *service) commitOnce(ctx context.Context, offsets map[string]int64) erro
 
 func (s *service) commitAs(ctx context.Context, m *membership, offsets map[string]int64) error {
 	topics := slices.Sorted(maps.Keys(offsets))
-	if _, err := s.leaders(ctx, topics); err != nil { // creates missing topics, which cannot have offsets
+	// Create any missing topic, because the coordinator rejects offsets for unknown topics.
+	if _, err := s.leaders(ctx, topics); err != nil {
 		return err
 	}
 	req := kmsg.NewPtrOffsetCommitRequest()

@@ -16,7 +16,9 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/mesh"
 )
 
-// peerLink connects a transport.Link to successive mesh connections.
+// peerLink is an outbound inter-broker link. Its transport.Link is the state machine that
+// encodes calls and decides when to dial. peerLink moves that link's bytes over a mesh
+// connection, and opens a new one after each failure.
 type peerLink struct {
 	network *peerNetwork
 	to      wire.Peer
@@ -69,6 +71,7 @@ func (n *peerNetwork) Call(to metadata.NodeID, id broker.CallID, req kmsg.Reques
 	}
 }
 
+// tick applies the link's timeouts, and dials if the link asks for a connection.
 func (l *peerLink) tick(now time.Time) {
 	if dial, err := l.state.Expire(l.network.now()); err != nil {
 		l.Closed(err)
@@ -77,6 +80,7 @@ func (l *peerLink) tick(now time.Time) {
 	}
 }
 
+// write sends the requests that the link has ready.
 func (l *peerLink) write() {
 	for _, req := range l.state.Take(nil) {
 		l.conn.Send(req.AppendTo(nil))

@@ -82,6 +82,8 @@ func (s *service) produce(ctx context.Context, topic string, key, value []byte) 
 	}
 }
 
+// produceAs sends one batch as producer p, and retries while the error is transient or the
+// outcome unknown. If the outcome stays unknown, p is discarded instead of returned to the pool.
 func (s *service) produceAs(ctx context.Context, p *producer, topic string, key, value []byte) (int64, error) {
 	batch := record.NewBuilder().Append(record.Timestamp(time.Now().UnixMilli()), key, value).
 		Build(record.Options{Producer: &record.Producer{ID: p.id, Epoch: p.epoch, BaseSequence: p.next[topic]}})

@@ -141,7 +141,7 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 		state := s.initialized()
 		do := handlers[h.Type]
 		switch {
-		case state == nil && h.Type != protocol.Init, h.InReplyTo > 0:
+		case state == nil && h.Type != protocol.Init, h.InReplyTo > 0: // drop responses, and requests before init
 		case state != nil && h.Type == protocol.Init:
 			s.replyError(m, protocol.Abort, errors.New("the node is already initialized"))
 		case h.Type == mesh.Type:

@@ -12,6 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
+// This file handles inbound mesh connections: inter-broker links, and client requests that other
+// nodes forward. It posts their requests to the broker and sends its responses.
+
 // serverConn connects an inbound mesh connection to its state machine.
 type serverConn struct {
 	network *peerNetwork
@@ -20,14 +23,16 @@ type serverConn struct {
 	state   *transport.Conn // nil if the connection was rejected
 }
 
-// newServer limits client requests only by memory, because all clients of a
-// node share one connection. For the same reason their responses are unordered.
+// newServer returns the admission control of inbound connections. It limits requests only by
+// memory and not by number, because all clients of another node share one connection.
 func newServer() *transport.Server {
 	cfg := transport.DefaultConfig()
 	cfg.InFlight, cfg.MaxDecompressed = math.MaxInt32, maxDecompressed
 	return transport.NewServer(cfg)
 }
 
+// accept returns the handler of a new inbound connection. Responses to forwarded client requests
+// may be sent in any order, because independent clients share the connection.
 func (n *peerNetwork) accept(conn *mesh.Conn) mesh.Handler {
 	e := transport.Endpoint{Self: &n.self, Host: n.local.name, Port: peerPort, RemoteHost: conn.Peer}
 	if conn.Kind == kindClient {
@@ -72,6 +77,8 @@ func (s *serverConn) close(cause error) {
 	}
 }
 
+// read posts the connection's complete requests to the broker, as far as admission control
+// allows.
 func (s *serverConn) read() {
 	for {
 		var req broker.Request
@@ -95,7 +102,8 @@ func (s *serverConn) scheduleWrite() {
 	}
 }
 
-// resume reads the connections whose requests were admitted.
+// resume continues reading the connections that were waiting for admission control and may now
+// proceed.
 func (n *peerNetwork) resume() {
 	for id, ok := n.server.Resumed(); ok; id, ok = n.server.Resumed() {
 		if s := n.conns[id]; s != nil {

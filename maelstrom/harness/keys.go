@@ -32,6 +32,7 @@ func newKeys(count, maxWrites int, seed uint64) *keys {
 	return k
 }
 
+// slot draws the index of a live key, each half as likely as the one before.
 func (k *keys) slot() int {
 	i := 0
 	for i < len(k.slots)-1 && k.rand.IntN(2) == 0 {
@@ -96,7 +97,8 @@ func (k *keys) all() []string {
 	return names
 }
 
-// reached reports whether next is past every known offset.
+// reached reports whether a client's next poll offsets are past every acknowledged or polled
+// offset.
 func (k *keys) reached(next map[string]int64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -117,11 +117,13 @@ type Conn struct {
 	peerIncarnation string // empty until the peer has accepted
 	closed          bool
 
-	sent         uint64 // number of Data frames sent
-	received     uint64
-	announced    uint64 // number of Data frames that the peer is known to have sent
-	outOfOrder   map[uint64][]byte
-	gapSince     time.Time // start of the wait for frame received; zero if none is missing
+	sent       uint64 // number of Data frames sent
+	received   uint64 // number of Data frames delivered to the handler
+	announced  uint64 // number of Data frames that the peer is known to have sent
+	outOfOrder map[uint64][]byte
+	// gapSince is when the wait for the next Data frame in sequence began, or zero if no frame
+	// is missing.
+	gapSince     time.Time
 	lastReceived time.Time
 	lastSent     time.Time
 }
@@ -204,6 +206,8 @@ func (m *Mesh) Tick(now time.Time) {
 }
 
 func (c *Conn) receive(f Frame) {
+	// The frame is from another process than the one this connection was made with. If it is a
+	// Close, the peer has restarted and does not know the connection.
 	if c.peerIncarnation != "" && f.By != c.peerIncarnation {
 		if f.What == Close {
 			c.end(ErrReset)

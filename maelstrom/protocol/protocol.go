@@ -43,7 +43,7 @@ const (
 // Definite reports whether the code guarantees that the request had no effect.
 func (c Code) Definite() bool {
 	switch c {
-	case 1, 10, 11, 12, 14, 20, 21, 22, 30:
+	case 1, 10, 11, 12, 14, 20, 21, 22, 30: // all definite codes of Maelstrom's protocol
 		return true
 	}
 	return false
