@@ -8,16 +8,19 @@ import (
 //go:embed marks.txt
 var marksText string
 
-// Mark is a rare path that the code marks with assert.Reached.
+// Mark is a coverage point: a rare code path that calls assert.Reached. A long sweep of seeds
+// must reach each one, unless Beyond or Rare exempts it.
 type Mark struct {
 	Name string
-	// Beyond is why a run cannot get there, or empty.
+	// Beyond, if not empty, is the reason why no simulated run can reach the point.
 	Beyond string
-	// Rare is why a run may get there, and a thousand need not, or empty.
+	// Rare, if not empty, is the reason why a thousand runs may all miss the point although it
+	// is reachable.
 	Rare string
 }
 
-// Marks is the catalogue of them all, in marks.txt.
+// Marks returns the coverage points listed in marks.txt. Each line there is "name", "name |
+// reason" or "name | rare: reason".
 func Marks() []Mark {
 	var out []Mark
 	for line := range strings.Lines(marksText) {

@@ -22,14 +22,14 @@ const (
 
 // Result is the outcome of a run.
 type Result struct {
-	// Plan holds every decision of the run, and repeats it.
+	// Plan holds every decision of the run. Running it again reproduces the run.
 	Plan         plan.Plan
 	Verdict      string // OK, Violation or Stuck
 	Violation    *replication.Violation
 	At           clock.Instant // when the violation was detected
 	Hash         uint64        // of the trace
 	Simulated    time.Duration
-	AfterHealing time.Duration // the part of Simulated that followed the load
+	AfterHealing time.Duration // the part of Simulated after the workload and the faults ended
 	Events       int64
 	// OK, Failed and Unknown count the operations of History by outcome.
 	OK      int
@@ -41,14 +41,16 @@ type Result struct {
 	Reached    map[string]int64
 	History    *history.History
 	Recoveries int64
-	// Calls counts, by node and fault, the calls under load at which a plan can inject it.
+	// Calls counts, by node and kind of fault, the points at which a plan can inject that fault:
+	// the file system calls or packets while the workload ran.
 	Calls [][swarm.FaultKinds]int64
 	// Cuts lists the power cuts in order.
 	Cuts []Cut
-	// Followed has an entry for each packet under load after the first that the plan
-	// dropped, which says whether it was between the same hosts.
+	// Followed has an entry for each packet that the workload phase sent after the first one
+	// that the plan dropped. An entry is true if the packet was between the same two hosts.
 	Followed []bool
-	// Known says that Options.Cut ended the run.
+	// Known means that Options.Cut ended the run early, because its caller had already explored
+	// the state after a power cut.
 	Known bool
 	// LivenessWaived says that some liveness checks were skipped, because faults may have
 	// destroyed more than the cluster can repair.

@@ -2,8 +2,8 @@
 // same seed and configuration always give the same run. The node, storage and the wire
 // codec are production code; their environment is simulated and fails as FAULTS.md says.
 //
-// This package assembles a run from those under internal, which import only upwards here,
-// except that clients and the cluster report to the checkers' models:
+// This package assembles a run from the packages under internal. Each imports only those
+// listed above it, except that clients and the cluster report to the checkers' models:
 //
 //	client/...  simulated Kafka clients, one package per role
 //	cluster     machines, processes, disk I/O and connections
@@ -47,7 +47,7 @@ type Options struct {
 	Cut func(event int64, left uint64) bool
 }
 
-// World is the parts of one run.
+// World holds the parts of one run: its plan, cluster, clients, fault injector and checkers.
 type World struct {
 	plan     plan.Plan
 	cluster  *cluster.Cluster
@@ -103,6 +103,7 @@ func (w *World) observe(o Options) {
 		c.Kernel.Trace.Only(o.Only)
 		c.Check.Say = func(what string) { c.Kernel.Trace.Say("image", what) }
 	}
+	// A Film is the timeline of a run, and the Camera is the recorder that fills it in.
 	if o.Film != nil {
 		c.Camera = film.New(o.Film, c.Kernel, film.Config{
 			Nodes: len(c.Machines), Clients: w.load.ClientHosts(), Host: c.TimelineRow,

@@ -17,17 +17,17 @@ import (
 var (
 	// errUsage means an invalid command line: exit status 2.
 	errUsage = errors.New("invalid usage")
-	// errRed means that a run failed and was already reported: exit status 1.
-	errRed = errors.New("red")
+	// errRunFailed means that a run failed and was already reported: exit status 1.
+	errRunFailed = errors.New("red")
 )
 
-// soft is the soft memory limit of the garbage collector, in bytes.
-const soft = 1 << 30
+// softMemoryLimit is the soft memory limit of the garbage collector, in bytes.
+const softMemoryLimit = 1 << 30
 
 // Main runs a command line and returns the exit status.
 func Main(args []string, stdout, stderr io.Writer) int {
 	debug.SetGCPercent(2000) // runs are short and leave mostly garbage, so collect rarely
-	debug.SetMemoryLimit(soft)
+	debug.SetMemoryLimit(softMemoryLimit)
 	root := &cobra.Command{
 		Use:           "pawlsim",
 		Short:         "Simulate a pawl cluster with faults, from a seed",
@@ -44,7 +44,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	switch {
 	case err == nil:
 		return 0
-	case errors.Is(err, errRed):
+	case errors.Is(err, errRunFailed):
 		return 1
 	}
 	fmt.Fprintln(stderr, "pawlsim:", err)

@@ -6,5 +6,6 @@ import "time"
 
 var began = time.Now()
 
-// cpu is how long this process has computed, at most.
+// cpu returns the wall time since the process started. It stands in for the CPU time on systems
+// without getrusage.
 func cpu() time.Duration { return time.Since(began) }

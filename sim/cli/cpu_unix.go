@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// cpu is how long this process has computed.
+// cpu returns the user and system CPU time that this process has used.
 func cpu() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // cannot fail

@@ -14,13 +14,15 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
-// endless is the CPU time limit of a run. It is many times what a terminating run takes.
-const endless = 3 * time.Minute
+// This file is the watchdog that stops a simulated run that does not terminate.
+
+// defaultCPULimit is the CPU time limit of a run. It is many times what a terminating run takes.
+const defaultCPULimit = 3 * time.Minute
 
 // simulate executes a run. If the node's code loops forever, it prints the stacks and
 // exits the process, since a goroutine cannot be stopped.
 func simulate(p plan.Plan, o sim.Options) (sim.Result, error) {
-	return simulateWithin(endless, func() {}, p, o)
+	return simulateWithin(defaultCPULimit, func() {}, p, o)
 }
 
 // simulateWithin is simulate with a limit on CPU time. It calls beforeExit if the run
@@ -29,8 +31,8 @@ func simulateWithin(limit time.Duration, beforeExit func(), p plan.Plan, o sim.O
 	done := make(chan struct{})
 	var watchdog sync.WaitGroup
 	watchdog.Go(func() {
-		if overdue(limit, math.MaxUint64, done) {
-			tellWhere(os.Stderr, p.Seed)
+		if exceedsLimits(limit, math.MaxUint64, done) {
+			printStacks(os.Stderr, p.Seed)
 			beforeExit()
 			os.Exit(1)
 		}
@@ -51,9 +53,9 @@ func endlessReport(p plan.Plan, o *options, limit time.Duration) report {
 	return rep
 }
 
-// overdue waits for done. It returns true early if the process uses more than limit of
-// further CPU time, or more than most bytes of memory.
-func overdue(limit time.Duration, most uint64, done <-chan struct{}) bool {
+// exceedsLimits blocks until done is closed, and then returns false. It returns true earlier if
+// the process uses more than limit of further CPU time, or more than maxBytes of memory.
+func exceedsLimits(limit time.Duration, maxBytes uint64, done <-chan struct{}) bool {
 	start, tick := cpu(), time.NewTicker(50*time.Millisecond)
 	defer tick.Stop()
 	memory := []metrics.Sample{{Name: "/memory/classes/total:bytes"}}
@@ -63,14 +65,14 @@ func overdue(limit time.Duration, most uint64, done <-chan struct{}) bool {
 			return false
 		case <-tick.C:
 		}
-		if metrics.Read(memory); cpu()-start > limit || memory[0].Value.Uint64() > most {
+		if metrics.Read(memory); cpu()-start > limit || memory[0].Value.Uint64() > maxBytes {
 			return true
 		}
 	}
 }
 
-// tellWhere prints the stacks of all goroutines.
-func tellWhere(w io.Writer, seed uint64) {
+// printStacks prints the stacks of all goroutines.
+func printStacks(w io.Writer, seed uint64) {
 	stacks := make([]byte, 1<<20)
 	stacks = stacks[:runtime.Stack(stacks, true)]
 	fmt.Fprintf(w, "pawlsim: seed %d does not terminate. Stack trace:\n\n%s\n", seed, stacks)

@@ -13,11 +13,11 @@ func TestARunThatGoesRoundInALoopIsNoticed(t *testing.T) {
 	var stop atomic.Bool
 	ended := make(chan struct{})
 	go func() { defer close(ended); goRound(&stop) }()
-	if !overdue(20*time.Millisecond, math.MaxUint64, nil) {
+	if !exceedsLimits(20*time.Millisecond, math.MaxUint64, nil) {
 		t.Error("it has computed for too long")
 	}
 	var b bytes.Buffer
-	tellWhere(&b, 8)
+	printStacks(&b, 8)
 	stop.Store(true)
 	<-ended
 	if !strings.Contains(b.String(), "seed 8") || !strings.Contains(b.String(), "goRound") {
@@ -31,7 +31,7 @@ func goRound(stop *atomic.Bool) {
 }
 
 func TestARunThatTakesTooMuchMemoryIsNoticed(t *testing.T) {
-	if !overdue(time.Hour, 1, nil) {
+	if !exceedsLimits(time.Hour, 1, nil) {
 		t.Error("it has more than a byte")
 	}
 }
@@ -39,7 +39,7 @@ func TestARunThatTakesTooMuchMemoryIsNoticed(t *testing.T) {
 func TestARunThatEndsIsNotOverdue(t *testing.T) {
 	done := make(chan struct{})
 	close(done)
-	if overdue(time.Hour, math.MaxUint64, done) {
+	if exceedsLimits(time.Hour, math.MaxUint64, done) {
 		t.Error("it had ended")
 	}
 }

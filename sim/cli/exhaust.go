@@ -16,7 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// exhaust is its flags. Its run has no faults of its own.
+// exhaust holds the flags of pawlsim exhaust, which repeats one fault-free run many times and
+// injects a fault at a different point each time. Worker processes (try.go) execute the runs.
 type exhaust struct {
 	options
 	seed       uint64
@@ -72,24 +73,26 @@ func exhaustCommand() *cobra.Command {
 	return cmd
 }
 
-// exhausted is what came of it.
-type exhausted struct {
+// exhaustSummary is the result of pawlsim exhaust, and its JSON output.
+type exhaustSummary struct {
 	Seed   uint64         `json:"seed"`
 	Turns  int            `json:"operations"`
-	Runs   map[string]int `json:"runs"`  // by fault
-	Known  int            `json:"known"` // of them, that became the same as others
-	Pairs  int            `json:"pairs"` // of messages that could have been lost
-	Red    *trial         `json:"red,omitempty"`
+	Runs   map[string]int `json:"runs"`          // by fault
+	Known  int            `json:"known"`         // runs that ended early in an earlier run's state
+	Pairs  int            `json:"pairs"`         // pairs of packets that could have been lost
+	Red    *trial         `json:"red,omitempty"` // the first failing run
 	WallMS int64          `json:"wall_ms"`
 	CPUMS  int64          `json:"cpu_ms"`
 }
 
+// run starts the workers and reads their results in rotation, until all have finished or a run
+// fails.
 func (e *exhaust) run(stdout, stderr io.Writer) error {
 	start := time.Now()
 	if _, err := e.kinds(); err != nil {
 		return err
 	}
-	sum := exhausted{Seed: e.seed, Runs: map[string]int{}}
+	sum := exhaustSummary{Seed: e.seed, Runs: map[string]int{}}
 	jobs := max(e.jobs, 1)
 	var next []func(any) error
 	for i := range jobs {
@@ -107,7 +110,7 @@ func (e *exhaust) run(stdout, stderr io.Writer) error {
 		if err := next[i%len(next)](&t); err != nil {
 			return err
 		}
-		if t.Fault == "" {
+		if t.Fault == "" { // the worker's final summary
 			sum.Turns, sum.CPUMS = t.Turns, sum.CPUMS+t.CPUMS
 			next = slices.Delete(next, i%len(next), i%len(next)+1)
 			continue
@@ -122,10 +125,11 @@ func (e *exhaust) run(stdout, stderr io.Writer) error {
 		}
 	}
 	sum.WallMS = time.Since(start).Milliseconds()
-	return e.say(&sum, stdout)
+	return e.print(&sum, stdout)
 }
 
-func (e *exhaust) say(sum *exhausted, stdout io.Writer) error {
+// print prints the summary, and writes the plan of a failing run to the --out file.
+func (e *exhaust) print(sum *exhaustSummary, stdout io.Writer) error {
 	red := sum.Red
 	if red != nil && e.out != "" {
 		if err := os.WriteFile(e.out, []byte(red.Plan), 0o644); err != nil {
@@ -157,7 +161,7 @@ func (e *exhaust) say(sum *exhausted, stdout io.Writer) error {
 		fmt.Fprintf(stdout, "; %.1f s, %.1f of CPU\n", float64(sum.WallMS)/1000, float64(sum.CPUMS)/1000)
 	}
 	if red != nil {
-		return errRed
+		return errRunFailed
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ func TestTheConfigurationsSayWhichFaultsWereWanted(t *testing.T) {
 	cfg := swarm.Base()
 	cfg.Faults[swarm.Cut] = 100
 	wanted := map[swarm.Fault]bool{}
-	if err := want(wanted, cfg.String()); err != nil || !wanted[swarm.Cut] || wanted[swarm.Kill] {
+	if err := addEnabledFaults(wanted, cfg.String()); err != nil || !wanted[swarm.Cut] || wanted[swarm.Kill] {
 		t.Errorf("%v, %v", wanted, err)
 	}
 }

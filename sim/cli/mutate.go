@@ -24,6 +24,10 @@ import (
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
 
+// This file implements pawlsim mutate. It builds one simulator binary that contains every
+// mutant, each behind a switch. Worker processes then run probes: a probe is the run of one seed
+// with one mutant switched on (probe.go).
+
 type mutateFlags struct {
 	packages []string
 	seeds    int
@@ -79,7 +83,7 @@ func (m *mutateFlags) run(stdout, stderr io.Writer) error {
 	}
 	if score := h.print(stdout); score < m.least {
 		fmt.Fprintf(stderr, "pawlsim: mutation score is %d%%, want %d%%\n", score, m.least)
-		return errRed
+		return errRunFailed
 	}
 	return nil
 }
@@ -270,6 +274,7 @@ func (h *mutationRun) wanted() []*mutantState {
 // reach the mutant often.
 func (h *mutationRun) tryOne(r *prober, f *mutantState) error {
 	reach := h.reach(f)
+	// Sort by Events/Asked, where Asked grows with how often the run reaches the mutant.
 	slices.SortStableFunc(reach, func(a, b *probe) int {
 		return cmp.Compare(a.Events*int64(b.Asked[f.number]), b.Events*int64(a.Asked[f.number]))
 	})

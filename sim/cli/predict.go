@@ -18,9 +18,9 @@ import (
 // predictBackend is a way to run scenarios, with its defaults.
 type predictBackend struct {
 	run          func(*evaluation.Scenario) (*evaluation.Trace, error)
-	minute       time.Duration // simulated for each minute of a scenario
-	days         int
-	tune, report string
+	minute       time.Duration // simulated time that stands for one minute of a scenario
+	days         int           // default length of a scenario
+	tune, report string        // default seed ranges for tuning and for reporting
 }
 
 var predictBackends = map[string]predictBackend{
@@ -84,6 +84,8 @@ func (o *predictOptions) validate() (tune, report seeds, err error) {
 	return tune, report, err
 }
 
+// evaluate selects the predictors' thresholds on the tuning seeds, and measures them on the
+// reporting seeds.
 func (o *predictOptions) evaluate(progress io.Writer) (*predictResult, error) {
 	tune, reported, err := o.validate()
 	if err != nil {

@@ -21,6 +21,8 @@ type predictResult struct {
 	BenignSlowDisks   int64        `json:"benign_disk_slow_alerts"`
 }
 
+// predictRow is the score of one prediction method on one kind of failure. The lead time is how
+// long before the failure the warning came.
 type predictRow struct {
 	Kind        string             `json:"kind"`
 	Method      string             `json:"method"`

@@ -28,8 +28,9 @@ type probe struct {
 	Assertion string `json:"assertion,omitempty"` // the first assertion that failed
 	CPUMS     int64  `json:"cpu_ms"`
 	Events    int64  `json:"events"`
-	// Asked has, for each mutant, the bit length of the number of times that it would have
-	// changed a result. It is set only in a run without a mutant.
+	// Asked says how often this run reached each mutant, meaning that the mutant would have
+	// changed the result of its expression. Each entry is the bit length of that count. It is
+	// set only in a run without a mutant.
 	Asked []byte `json:"asked,omitempty"`
 }
 
@@ -39,7 +40,7 @@ func (p *probe) run() error {
 	if err != nil {
 		return err
 	}
-	lever.Set(p.Mutant)
+	lever.Set(p.Mutant) // switch the mutant on
 	start := cpu()
 	r, err := sim.Run(plan.Of(p.Seed, cfg), sim.Options{})
 	if err != nil {
@@ -57,12 +58,12 @@ func (p *probe) run() error {
 	return nil
 }
 
-// hard is the memory limit of a probe process, in bytes.
-const hard = 2 << 30
+// probeMemoryLimit is the memory limit of a probe process, in bytes.
+const probeMemoryLimit = 2 << 30
 
 // guard exits the process if a probe exceeds its CPU time or memory limit.
 func guard(limit time.Duration, done <-chan struct{}) {
-	if overdue(limit, hard, done) {
+	if exceedsLimits(limit, probeMemoryLimit, done) {
 		os.Exit(1)
 	}
 }
@@ -125,7 +126,7 @@ func (r *prober) try(p *probe) error {
 	if !state.Exited() {
 		return fmt.Errorf("seed %d with mutant %d: %v", p.Seed, p.Mutant, state)
 	}
-	p.Check = noEnd
+	p.Check = noEnd // the worker exited by itself, so the run exceeded a limit
 	return nil
 }
 

@@ -13,8 +13,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/recording"
 )
 
-// recordings are those that a bundle is: what `pawl serve --record` has written to a
-// directory, or one file of it. It may be none.
+// recordings returns the recording files that the --bundle argument names: one file or a
+// directory written by `pawl serve --record`. It returns none if the bundle is something else,
+// such as a plan.
 func recordings(bundle string) ([]string, error) {
 	if bundle == "" {
 		return nil, nil
@@ -35,9 +36,9 @@ func recordings(bundle string) ([]string, error) {
 	return names, err
 }
 
-// replay has real nodes decide again what they have decided, and says whether it was the
-// same.
-func (t *traced) replay(names []string, stdout io.Writer) error {
+// replay feeds the events of each recording to a new node, and prints whether its decisions
+// match the recorded ones.
+func (t *traceFlags) replay(names []string, stdout io.Writer) error {
 	trace := bufio.NewWriterSize(stdout, 1<<16)
 	if t.file != "" && t.file != "-" {
 		f, err := os.Create(t.file)
@@ -60,7 +61,7 @@ func (t *traced) replay(names []string, stdout io.Writer) error {
 		}
 		if err != nil {
 			fmt.Fprintf(stdout, "  replay stopped: %v\n", err)
-			result = errRed
+			result = errRunFailed
 			continue
 		}
 		fmt.Fprintf(stdout, "  recording ends: %s\n", o.End)
@@ -68,7 +69,8 @@ func (t *traced) replay(names []string, stdout io.Writer) error {
 	return result
 }
 
-func (t *traced) replayOne(name string, trace io.Writer) (recording.Outcome, error) {
+// replayOne replays one recording, and writes its events to trace if tracing is on.
+func (t *traceFlags) replayOne(name string, trace io.Writer) (recording.Outcome, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return recording.Outcome{}, err

@@ -17,7 +17,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// report is a run as JSON. Its names are part of the contract.
+// This file implements pawlsim run and pawlsim replay.
+
+// report is the result of one run, as --json prints it. The JSON names are a stable interface.
 type report struct {
 	Seed        uint64           `json:"seed"`
 	Verdict     string           `json:"verdict"`
@@ -25,9 +27,9 @@ type report struct {
 	TraceHash   string           `json:"trace_hash"`
 	Config      string           `json:"config"`
 	SimulatedMS int64            `json:"simulated_ms"`
-	HealedMS    int64            `json:"healed_ms"` // simulated after the load
+	HealedMS    int64            `json:"healed_ms"` // simulated time after the faults ended
 	WallMS      int64            `json:"wall_ms"`
-	CPUMS       int64            `json:"cpu_ms,omitempty"` // in a sweep, with the second run
+	CPUMS       int64            `json:"cpu_ms,omitempty"` // set by sweep; includes the repeat run
 	Events      int64            `json:"events"`
 	Ops         ops              `json:"ops"`
 	Faults      map[string]int64 `json:"faults"`
@@ -61,7 +63,7 @@ func reportOf(r *sim.Result, o *options, wall time.Duration) report {
 	return out
 }
 
-// explain says in a few lines what came of a run, and how to see it again.
+// explain prints the result of a run in a few lines, with the command that reproduces it.
 func (r *report) explain(w io.Writer) {
 	fmt.Fprintf(w, "seed %d: %s", r.Seed, r.Verdict)
 	if r.Violation != nil {
@@ -75,7 +77,7 @@ func runCommand() *cobra.Command {
 	var o options
 	var seed uint64
 	var hist string
-	var trace traced
+	var trace traceFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "run",
@@ -119,25 +121,26 @@ func finish(w io.Writer, rep report, asJSON bool) error {
 		rep.explain(w)
 	}
 	if rep.Verdict != sim.OK {
-		return errRed
+		return errRunFailed
 	}
 	return nil
 }
 
-// traced is where a trace goes, and whose.
-type traced struct {
+// traceFlags holds --trace and --only: the file that receives the event trace, and the sources
+// to include.
+type traceFlags struct {
 	file string
 	only []string
 }
 
-func (t *traced) flags(cmd *cobra.Command, file string) {
+func (t *traceFlags) flags(cmd *cobra.Command, file string) {
 	f := cmd.Flags()
 	f.StringVar(&t.file, "trace", file, "write the event trace to this file; - is standard output")
 	f.StringSliceVar(&t.only, "only", nil, "trace only these sources: a node (n1), a client (c0), net, image, fault, world")
 }
 
-// run runs a plan with its trace in the file, if it has a name.
-func (t *traced) run(p plan.Plan, stdout io.Writer) (sim.Result, error) {
+// run executes a plan, and writes its trace if --trace is set.
+func (t *traceFlags) run(p plan.Plan, stdout io.Writer) (sim.Result, error) {
 	switch t.file {
 	case "":
 		return simulate(p, sim.Options{})
@@ -174,7 +177,7 @@ func replayCommand() *cobra.Command {
 	var o options
 	var from source
 	var want string
-	var trace traced
+	var trace traceFlags
 	cmd := &cobra.Command{
 		Use:   "replay",
 		Short: "Replay a seed, plan or recording and print its trace",
@@ -222,7 +225,7 @@ func replayCommand() *cobra.Command {
 	return cmd
 }
 
-// source is where a run comes from: a file, or a seed and what it is like.
+// source holds the flags that select a run: a bundle file or, if there is none, a seed.
 type source struct {
 	seed   uint64
 	bundle string
@@ -234,7 +237,8 @@ func (s *source) flags(cmd *cobra.Command) {
 	f.StringVar(&s.bundle, "bundle", "", "file written by run --json or shrink")
 }
 
-// plan returns the run, and its trace hash if that is known.
+// plan returns the plan of the selected run, and its trace hash if the bundle has one. A bundle
+// is either a JSON report or a plan in text form.
 func (s *source) plan(o *options) (p plan.Plan, hash string, err error) {
 	if s.bundle == "" {
 		cfg, err := o.config(s.seed)

@@ -15,10 +15,10 @@ import (
 	"github.com/pawlbroker/pawl/sim/shrink"
 )
 
-// size is how large a run is.
+// size holds the measures of a run that shrinking reduces.
 type size struct {
 	Nodes       int64 `json:"nodes"`
-	Operations  int   `json:"operations"` // turns of clients
+	Operations  int   `json:"operations"` // scheduled client actions
 	Faults      int   `json:"faults"`
 	SimulatedMS int64 `json:"simulated_ms"`
 	Events      int64 `json:"events"`
@@ -28,16 +28,16 @@ func sizeOf(r *sim.Result) size {
 	return size{r.Plan.Config.Nodes, len(r.Plan.Turns), len(r.Plan.Faults), r.Simulated.Milliseconds(), r.Events}
 }
 
-// shrunk is what became of a run that failed.
-type shrunk struct {
-	Class  string `json:"class"` // of the violation
+// shrinkSummary describes how far a failing run was minimized.
+type shrinkSummary struct {
+	Class  string `json:"class"` // Violation.Class, which shrinking preserves
 	Before size   `json:"before"`
 	After  size   `json:"after"`
-	Runs   int    `json:"runs"` // that it took
+	Runs   int    `json:"runs"` // candidate runs executed
 	WallMS int64  `json:"wall_ms"`
 }
 
-func (s *shrunk) String() string {
+func (s *shrinkSummary) String() string {
 	a, b := &s.Before, &s.After
 	return fmt.Sprintf("nodes %d -> %d, operations %d -> %d, faults %d -> %d, %d ms -> %d ms simulated, events %d -> %d; %d runs in %.1f s",
 		a.Nodes, b.Nodes, a.Operations, b.Operations, a.Faults, b.Faults, a.SimulatedMS, b.SimulatedMS, a.Events, b.Events, s.Runs, float64(s.WallMS)/1000)
@@ -62,7 +62,7 @@ func shrinkCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			r, s, err := smallest(p, runs)
+			r, s, err := shrinkPlan(p, runs)
 			if err != nil {
 				return err
 			}
@@ -92,17 +92,18 @@ func shrinkCommand() *cobra.Command {
 	return cmd
 }
 
-// smallest is the smallest of so many runs that fails as that of a plan does.
-func smallest(p plan.Plan, runs int) (sim.Result, shrunk, error) {
+// shrinkPlan returns the smallest run that it finds with the same class of violation as p. It
+// executes at most runs candidates.
+func shrinkPlan(p plan.Plan, runs int) (sim.Result, shrinkSummary, error) {
 	start := time.Now()
 	best, err := sim.Run(p, sim.Options{})
 	if err != nil {
-		return best, shrunk{}, err
+		return best, shrinkSummary{}, err
 	}
 	if best.Verdict == sim.OK {
-		return best, shrunk{}, fmt.Errorf("seed %d does not fail", p.Seed)
+		return best, shrinkSummary{}, fmt.Errorf("seed %d does not fail", p.Seed)
 	}
-	s := shrunk{Class: best.Violation.Class(), Before: sizeOf(&best)}
+	s := shrinkSummary{Class: best.Violation.Class(), Before: sizeOf(&best)}
 	shrink.Shrink(best.Plan, func(p plan.Plan) (plan.Plan, bool) {
 		if err != nil || s.Runs == runs {
 			return p, false
@@ -119,7 +120,7 @@ func smallest(p plan.Plan, runs int) (sim.Result, shrunk, error) {
 	return best, s, err
 }
 
-// goTest is a test that a run does not fail any more.
+// goTest returns the source of a regression test that requires the run's plan to pass.
 func goTest(r *sim.Result) string {
 	return fmt.Sprintf(`package sim_test
 

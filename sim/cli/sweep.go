@@ -38,7 +38,7 @@ func parseSeeds(text string) (seeds, error) {
 	return seeds{from, to}, nil
 }
 
-// sweep is a sweep's flags.
+// sweep holds the flags of pawlsim sweep, which runs a range of seeds on worker processes.
 type sweep struct {
 	options
 	seeds     string
@@ -55,7 +55,7 @@ func (s *sweep) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&s.seeds, "seeds", "1-100", "the seeds to run, FROM-TO")
 	f.BoolVar(&s.once, "once", false, "run each seed once and skip the determinism check")
-	f.DurationVar(&s.cpuLimit, "cpu-limit", endless, "CPU time after which a run is aborted and its seed fails")
+	f.DurationVar(&s.cpuLimit, "cpu-limit", defaultCPULimit, "CPU time after which a run is aborted and its seed fails")
 }
 
 func sweepCommand() *cobra.Command {
@@ -77,11 +77,11 @@ func sweepCommand() *cobra.Command {
 	return cmd
 }
 
-// errHash is a run that was not the same the second time.
+// hashCheck names the failure of a seed whose two runs have different trace hashes.
 const hashCheck = "runs are deterministic"
 
-// twice runs a seed twice and compares. If a run exceeds the CPU limit, abandon
-// receives its report and the process exits.
+// twice runs a seed twice, or once with --once, and compares the trace hashes. If a run exceeds
+// the CPU limit, abandon receives its report and the process exits.
 func (s *sweep) twice(seed uint64, abandon func(report)) (rep report, err error) {
 	before := cpu()
 	defer func() { rep.CPUMS = (cpu() - before).Milliseconds() }()
@@ -111,8 +111,8 @@ func (s *sweep) twice(seed uint64, abandon func(report)) (rep report, err error)
 	return rep, nil
 }
 
-// workCommand runs every jobs-th seed and prints a report a line: the part of
-// a sweep that one process does.
+// workCommand is the worker process of a sweep. It runs every step-th seed of the range, and
+// prints one JSON report per line.
 func workCommand() *cobra.Command {
 	var s sweep
 	var first, step uint64
@@ -142,7 +142,8 @@ func workCommand() *cobra.Command {
 	return cmd
 }
 
-// worker is one process of a sweep, or this one.
+// worker yields the reports of one share of a sweep's seeds. It runs them in a child process or
+// in this one.
 type worker struct {
 	next func() (report, error)
 	stop func()
@@ -246,7 +247,7 @@ func (s *sweep) run(stdout, stderr io.Writer) error {
 		}
 		sum.add(&rep)
 		if s.marks {
-			if err := want(wanted, rep.Config); err != nil {
+			if err := addEnabledFaults(wanted, rep.Config); err != nil {
 				return err
 			}
 		}
@@ -278,12 +279,13 @@ func (s *sweep) run(stdout, stderr io.Writer) error {
 		sum.print(stdout)
 	}
 	if sum.Red > 0 || len(sum.Missing) > 0 {
-		return errRed
+		return errRunFailed
 	}
 	return nil
 }
 
-// summary is a sweep in numbers.
+// summary holds the totals of a sweep. Red counts the failed seeds, and Waived the runs that
+// skipped liveness checks because faults may have destroyed too much.
 type summary struct {
 	Seeds         int              `json:"seeds"`
 	Red           int              `json:"red"`
@@ -324,7 +326,8 @@ func (s *summary) add(r *report) {
 	}
 }
 
-// How many seeds it takes for a silence to mean something.
+// The numbers of seeds from which --require-marks fails a sweep because a fault never took effect,
+// or a coverage point was never reached. Shorter sweeps may miss them by chance.
 const (
 	seedsForFaults = 500
 	seedsForMarks  = 1000
@@ -334,8 +337,8 @@ const (
 // sim/CHECKS.md gives the measured share.
 const maxWaivedPercent = 20
 
-// want notes the faults that a run had in its configuration.
-func want(wanted map[swarm.Fault]bool, config string) error {
+// addEnabledFaults adds the faults that a run's configuration enables to wanted.
+func addEnabledFaults(wanted map[swarm.Fault]bool, config string) error {
 	cfg, err := swarm.Parse(config)
 	for kind := range swarm.Faults() {
 		wanted[kind] = wanted[kind] || cfg.IntervalMillis(kind) > 0
@@ -343,7 +346,8 @@ func want(wanted map[swarm.Fault]bool, config string) error {
 	return err
 }
 
-// missing is what has never happened, though it was to.
+// missing returns the failures of --require-marks: enabled faults that never took effect,
+// coverage points that contradict sim/marks.txt, and too many runs without liveness checks.
 func (s *summary) missing(wanted map[swarm.Fault]bool) []string {
 	var out []string
 	for kind := range swarm.Faults() {
@@ -390,7 +394,7 @@ func (s *summary) print(w io.Writer) {
 	}
 }
 
-// progress is a line on a terminal, and nothing in a pipe.
+// progress shows a status line on a terminal. It prints nothing to a pipe or file.
 type progress struct {
 	w     io.Writer
 	shown time.Time

@@ -157,8 +157,8 @@ type trier struct {
 // same disk contents. Runs with equal cuts continue identically.
 type cut struct {
 	before plan.Fault // the earlier fault of the run, if any
-	event  int64
-	left   uint64
+	event  int64      // number of the event at which the power was cut
+	left   uint64     // digest of the disk contents after the cut
 }
 
 // all runs the plan with fault f, and then with f and each of its follow-up faults.
@@ -181,6 +181,7 @@ func (t *trier) run(faults ...plan.Fault) (sim.Result, error) {
 		last.before = faults[0]
 	}
 	cuts := 0
+	// At the run's last power cut, stop if an earlier run has already reached the same state.
 	r, err := sim.Run(p, sim.Options{Cut: func(event int64, left uint64) bool {
 		if cuts++; cuts < len(faults) {
 			return true

@@ -17,6 +17,11 @@ import (
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
 
+// This file implements pawlsim zoo. The zoo (sim/zoo) is a set of mutants: known bugs, each a
+// small patch to the broker. The command builds the simulator with each mutant and requires that
+// a checker detects it. A mutant's baseline, or pace, is the number of seeds that this usually
+// takes.
+
 // detection records which check detected a mutant, and the effort that it took.
 type detection struct {
 	Check       string `json:"check"`
@@ -34,18 +39,18 @@ func (s *detection) String() string {
 // seed that passes without the mutant. If an assertion fails first, the search is repeated
 // without assertions.
 type kill struct {
-	ID     string     `json:"id"`
-	Title  string     `json:"title"`
-	Killed bool       `json:"killed"`
-	Want   []string   `json:"want"`
-	First  *detection `json:"first,omitempty"` // the first failure of any check
-	By     *detection `json:"by,omitempty"`    // the first failure of an expected checker
-	Deaf   bool       `json:"deaf,omitempty"`  // By was found with assertions disabled
-	Pace   int        `json:"pace,omitempty"`  // mean seeds per kill, over one kill or, with --save, three
-	Shrunk *shrunk    `json:"shrunk,omitempty"`
-	Seeds  int        `json:"seeds"` // total number of seeds run
-	WallMS int64      `json:"wall_ms"`
-	Error  string     `json:"error,omitempty"` // why it could not be built or run
+	ID     string         `json:"id"`
+	Title  string         `json:"title"`
+	Killed bool           `json:"killed"`
+	Want   []string       `json:"want"`
+	First  *detection     `json:"first,omitempty"` // the first failure of any check
+	By     *detection     `json:"by,omitempty"`    // the first failure of an expected checker
+	Deaf   bool           `json:"deaf,omitempty"`  // By was found with assertions disabled
+	Pace   int            `json:"pace,omitempty"`  // mean seeds per kill, over one kill or, with --save, three
+	Shrunk *shrinkSummary `json:"shrunk,omitempty"`
+	Seeds  int            `json:"seeds"` // total number of seeds run
+	WallMS int64          `json:"wall_ms"`
+	Error  string         `json:"error,omitempty"` // why it could not be built or run
 }
 
 type zooFlags struct {
@@ -171,7 +176,7 @@ func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir
 		}
 		k := z.hunt(m, root, dir, maxSeeds)
 		if k.Killed {
-			k.compare(m, unmutated)
+			k.retractIfUnrelated(m, unmutated)
 		}
 		if known {
 			all.add(cmp.Or(k.Pace, maxSeeds), took)
@@ -194,7 +199,7 @@ func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir
 		}
 	}
 	if bad > 0 || all.tooLong() {
-		return errRed
+		return errRunFailed
 	}
 	return nil
 }
@@ -229,6 +234,7 @@ func (d *slowdown) tooLong() bool { return d.mutants >= 10 && d.mean() > 3 }
 func (z *zooFlags) hunt(m zoo.Mutant, root, dir string, maxSeeds int) kill {
 	k := kill{ID: m.ID, Title: m.Title, Want: m.Checkers}
 	err := z.seek(m, root, dir, maxSeeds, &k)
+	// zoo.Inside matches the broker's own assertions and panics, which do not count as kills.
 	if err == nil && k.By == nil && k.First != nil && zoo.Inside(k.First.Check) {
 		k.Deaf = true
 		err = z.seek(m.WithoutAssertions(), root, dir, maxSeeds, &k)
@@ -261,18 +267,18 @@ func sweepOf(binary string, m zoo.Mutant, seeds string) *exec.Cmd {
 }
 
 // shrunkBy shrinks a failing run with the mutant's binary.
-func (z *zooFlags) shrunkBy(binary string, m zoo.Mutant, seed uint64) (*shrunk, error) {
+func (z *zooFlags) shrunkBy(binary string, m zoo.Mutant, seed uint64) (*shrinkSummary, error) {
 	out, err := command(binary, m, "shrink", "--seed", fmt.Sprint(seed), "--runs", fmt.Sprint(z.shrink)).Output()
 	if err != nil {
 		return nil, fmt.Errorf("shrink seed %d: %w", seed, err)
 	}
-	var s shrunk
+	var s shrinkSummary
 	return &s, json.Unmarshal(out, &s)
 }
 
-// compare retracts a kill if its seed also fails without the mutant, since the checker
+// retractIfUnrelated retracts a kill if its seed also fails without the mutant, since the checker
 // then detected a different bug.
-func (k *kill) compare(m zoo.Mutant, unmutated string) {
+func (k *kill) retractIfUnrelated(m zoo.Mutant, unmutated string) {
 	out, err := sweepOf(unmutated, m, fmt.Sprintf("%d-%[1]d", k.By.Seed)).Output()
 	if err != nil {
 		k.Killed = false

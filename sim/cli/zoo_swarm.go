@@ -16,6 +16,10 @@ import (
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
 
+// This file implements pawlsim zoo --swarm. It runs each mutant under the default swarm, in
+// which every seed draws its own random settings and faults, instead of the settings that the
+// mutant's file names.
+
 // sampleOf draws n mutants. A mutant's rank depends only on the seed and its id, so the
 // sample changes little when the zoo grows.
 func sampleOf(mutants []zoo.Mutant, n int, seed uint64) []zoo.Mutant {
@@ -30,7 +34,7 @@ type swarmResult struct {
 	Title  string `json:"title"`
 	Killed bool   `json:"killed"`
 	Check  string `json:"check,omitempty"`
-	Seeds  uint64 `json:"seeds"` // run; the last one killed the mutant
+	Seeds  uint64 `json:"seeds"` // seeds run; if Killed, the last one did it
 	CPUMS  int64  `json:"cpu_ms"`
 }
 
@@ -61,10 +65,10 @@ func (r *swarmResult) consume(reports io.Reader, budget time.Duration, passesUnm
 }
 
 // runSwarm measures how many mutants the default swarm kills. Survivors are not an error.
-func (z *zooFlags) runSwarm(stdout io.Writer, mutants []zoo.Mutant, root, dir, sound string) error {
+func (z *zooFlags) runSwarm(stdout io.Writer, mutants []zoo.Mutant, root, dir, unmutated string) error {
 	killed := 0
 	for _, m := range mutants {
-		r, err := z.swarmAgainst(m, root, dir, sound)
+		r, err := z.swarmAgainst(m, root, dir, unmutated)
 		if err != nil {
 			return err
 		}
@@ -83,9 +87,11 @@ func (z *zooFlags) runSwarm(stdout io.Writer, mutants []zoo.Mutant, root, dir, s
 	return nil
 }
 
-func (z *zooFlags) swarmAgainst(m zoo.Mutant, root, dir, sound string) (swarmResult, error) {
+// swarmAgainst builds the simulator with one mutant and runs seeds until one kills it or the CPU
+// budget is spent. unmutated is the path of a binary without mutants.
+func (z *zooFlags) swarmAgainst(m zoo.Mutant, root, dir, unmutated string) (swarmResult, error) {
 	r, binary := swarmResult{ID: m.ID, Title: m.Title}, filepath.Join(dir, m.ID+".exe")
-	m.Blind = nil
+	m.Blind = nil // keep every checker enabled
 	overlay, err := m.Overlay(root, dir)
 	if err != nil {
 		return r, err
@@ -103,7 +109,7 @@ func (z *zooFlags) swarmAgainst(m zoo.Mutant, root, dir, sound string) (swarmRes
 		return r, err
 	}
 	err = r.consume(reports, z.swarm, func(seed uint64) bool {
-		return exec.Command(sound, "run", "--nodes", "0", "--seed", fmt.Sprint(seed), "--set", z.set).Run() == nil
+		return exec.Command(unmutated, "run", "--nodes", "0", "--seed", fmt.Sprint(seed), "--set", z.set).Run() == nil
 	})
 	_ = worker.Process.Kill() // it may have exited
 	if exit := worker.Wait(); err != nil {

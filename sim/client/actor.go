@@ -24,7 +24,7 @@ func (a *Actor) Busy() (workloads.Op, bool) { return (*actor.Actor)(a).Busy() }
 // Began returns when the operation in progress began.
 func (a *Actor) Began() clock.Instant { return (*actor.Actor)(a).Began() }
 
-// Retire makes the actor take no further turn.
+// Retire makes the actor start no more operations.
 func (a *Actor) Retire() { (*actor.Actor)(a).Retire() }
 
 // Rest pauses or resumes the start of new operations.

@@ -15,7 +15,8 @@ func NewTail(k *kernel.Kernel, c *Cluster, turns *Turns, topic string, partition
 	return (*Tail)(consumer.NewTail(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), topic, partitions, watch, cfg.internal()))
 }
 
-// Forget discards the known high watermarks, so that Done needs new ones.
+// Forget discards the known high watermarks, so that Done is false until a fetch returns new
+// ones.
 func (t *Tail) Forget() { (*consumer.Tail)(t).ForgetEnds() }
 
 // Steady stops the consumer from rewinding.
@@ -30,7 +31,7 @@ func (t *Tail) Done(partition int) bool { return (*consumer.Tail)(t).Done(partit
 // Lasts reports whether the fetch sessions with all leaders are established.
 func (t *Tail) Lasts() bool { return (*consumer.Tail)(t).SessionsEstablished() }
 
-// Read returns the sum of the positions.
+// Read returns the sum of the consumer's positions in all partitions.
 func (t *Tail) Read() (n int64) { return (*consumer.Tail)(t).Read() }
 
 // Happen implements kernel.Handler.

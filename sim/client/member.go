@@ -13,12 +13,14 @@ import (
 // Member is a consumer in a group.
 type Member member.Member
 
-// NewMember starts a member.
+// NewMember starts a member. It sends JoinGroup and SyncGroup, which block, through slow, and
+// other requests through fast. It reports its assignments to judge, the ownership checker.
 func NewMember(k *kernel.Kernel, fast, slow *Cluster, turns *Turns, number int, cfg MemberConfig, judge *ownership.Judge) *Member {
 	return (*Member)(member.New(k, (*kafka.Cluster)(fast), (*kafka.Cluster)(slow), (*schedule.Turns)(turns), number, cfg.internal(), judge))
 }
 
-// Calm makes the member behave correctly from now on.
+// Calm stops the member's deliberate stalls, crashes and departures. If end is set, its process
+// also exits permanently.
 func (m *Member) Calm(end bool) { (*member.Member)(m).StopMisbehaving(end) }
 
 // Has returns the member's generation and assignment, and whether it has finished rebalancing.

@@ -28,7 +28,7 @@ func (p *Pipeline) Happen(what kernel.What, arg uint64) { (*producer.Pipeline)(p
 // Gambler writes and reads a topic that may lose acknowledged records.
 type Gambler producer.Lossy
 
-// NewGambler starts a client.
+// NewGambler starts a Gambler on the topic that lax describes.
 func NewGambler(k *kernel.Kernel, c *Cluster, turns *Turns, id history.Client, lax LaxTopic, watch Watcher, cfg Config) *Gambler {
 	return (*Gambler)(producer.NewLossy(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), id, producer.LossyTopic(lax), watch, cfg.internal()))
 }

@@ -7,7 +7,7 @@ import (
 	"math/bits"
 )
 
-// Digest is the sum so far. The zero Digest is ready to use.
+// Digest is the hash of the values added so far. The zero Digest is ready to use.
 type Digest uint64
 
 // Word adds one number: multiply, then fold the high half in.

@@ -12,6 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
+// This file records client operations in the timeline (Film), and links them to their messages
+// and to the results of the linearizability checker.
+
 // Watch wraps a workload so that its operations are recorded. Its clients are numbered from
 // first, and host maps such a number to a host index.
 func (c *Camera) Watch(load workloads.Workload, first int, host func(client int) int) workloads.Workload {

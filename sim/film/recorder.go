@@ -184,7 +184,7 @@ func (c *Camera) Stepped(i int, m Mind) {
 	c.Process(i, state, missing)
 	c.recordQuorum(i, m)
 	c.recordImage(m.Image())
-	m.Table().Glances(func(g partition.Glance) {
+	m.Table().Glances(func(g partition.Glance) { // the status of each replica
 		r := Replica{
 			Partition: c.Partition(fmt.Sprintf("%s-%d", g.Topic, g.Log.Partition)), Leads: g.Leads, Epoch: int64(g.LeaderEpoch),
 			LogStart: int64(g.LogStart), HighWatermark: int64(g.HighWatermark), OnDisk: int64(g.OnDisk), LogEnd: int64(g.LogEnd),

@@ -17,6 +17,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file decodes Kafka messages and summarizes each in one line for the timeline.
+
 // peerRequest returns an empty request and its name for one of pawl's own inter-node APIs,
 // or nil for any other key.
 func peerRequest(key int16) (kmsg.Request, string) {
@@ -220,6 +222,7 @@ func (s *summary) addRecords(rest []byte) {
 		count, next, rest = count+b.Count(), b.NextOffset(), after
 	}
 	switch {
+	// Batches in a Produce request have no offsets yet, so show only the count.
 	case from == 0 && next == record.Offset(count):
 		s.addf("%d records", count)
 	case count > 0:

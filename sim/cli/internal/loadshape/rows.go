@@ -17,7 +17,8 @@ type row struct {
 	value     float64
 }
 
-// delimiter inspects the last row, because headers may contain any punctuation.
+// delimiter guesses the CSV field separator. It inspects the last row, because headers may
+// contain any punctuation.
 func delimiter(text string) rune {
 	last := ""
 	for line := range strings.Lines(text) {
@@ -76,6 +77,7 @@ func field(fields []string, i int) string {
 	return strings.TrimSpace(fields[i])
 }
 
+// column returns the index of the first header field that has one of the names, or fallback.
 func column(header []string, fallback int, names ...string) int {
 	for i := range header {
 		if slices.Contains(names, strings.ToLower(field(header, i))) {

@@ -1,6 +1,7 @@
 // Package access checks authorization and quotas in a simulated cluster. It sees the
 // requests of tenants and their responses at each node, and evaluates the node's ACLs and
-// quotas with its own code.
+// quotas with its own code. A tenant is a simulated client that authenticates and is subject
+// to ACLs and quotas (package tenant).
 package access
 
 import (
@@ -33,7 +34,9 @@ func (p policy) cluster(op kmsg.ACLOperation) bool {
 	return p.allows(op, kmsg.ACLResourceTypeCluster, "kafka-cluster")
 }
 
-// allows scans every ACL.
+// allows reports whether the client may perform op on a resource, by Kafka's rules: a matching
+// deny wins, an allow of Read, Write, Delete or Alter implies Describe, and a resource without
+// any ACL is open only if allowIfNoACL is set.
 func (p policy) allows(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) bool {
 	impliesDescribe := []kmsg.ACLOperation{read, kmsg.ACLOperationWrite, kmsg.ACLOperationDelete, kmsg.ACLOperationAlter}
 	allowed, protected := false, false

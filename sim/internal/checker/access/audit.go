@@ -19,7 +19,8 @@ const (
 // auditedChange is a successful change in the audit log.
 type auditedChange struct{ principal, api string }
 
-// Logged implements cluster.Tap.
+// Logged implements cluster.Tap. It checks that a log line does not contain the SCRAM salt that
+// tenants use, and remembers the audit lines of successful changes.
 func (c *Checker) Logged(m *cluster.Machine, attrs []slog.Attr) {
 	values := map[string]string{}
 	for _, a := range attrs {

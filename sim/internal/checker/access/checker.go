@@ -23,7 +23,12 @@ const (
 	checkQuotas    = "clients are throttled to their quotas"
 )
 
-// Checker implements cluster.Observer and cluster.Tap.
+// Checker checks every request of a tenant, and its response, against the node's ACLs and
+// quotas. It implements cluster.Observer and cluster.Tap.
+//
+// A tenant embeds a label in whatever a request would change, such as a record or a topic name.
+// This package calls the label an effect. An effect may appear in a log or in the metadata only
+// if its request was allowed.
 type Checker struct {
 	cluster.NopObserver
 	*cluster.Cluster
@@ -37,10 +42,10 @@ type Checker struct {
 
 // process is the checker's state for one run of a node.
 type process struct {
-	startedAt  metadata.Offset // of the cluster's metadata
+	startedAt  metadata.Offset // the cluster's metadata offset when the process started
 	before     metadata.ACLSet // as of the start of the current step
 	pending    map[broker.Caller]*exchange
-	undecided  []*exchange      // they arrived before the node served
+	undecided  []*exchange      // requests that arrived before the node was serving
 	sessions   map[int32]string // the topic of each fetch session
 	mutedUntil map[uint64]clock.Instant
 	meters     meters
@@ -52,8 +57,8 @@ type process struct {
 type exchange struct {
 	broker.Request
 	items  []item
-	policy policy            // when the node took the request up
-	quotas metadata.QuotaSet // likewise
+	policy policy            // the ACLs when the node began to handle the request
+	quotas metadata.QuotaSet // the quotas at that time
 }
 
 // Attach adds a checker to a cluster that has not booted.
@@ -80,7 +85,7 @@ func (c *Checker) Stepping(m *cluster.Machine, ev broker.Event) {
 	case broker.JobDone:
 		if j, ok := ev.Job.(job.Append); ok {
 			for _, batch := range j.Batches {
-				c.took(m, tenant.Effects(batch)...)
+				c.checkEffects(m, tenant.Effects(batch)...)
 			}
 		}
 	case broker.Request:
@@ -121,8 +126,8 @@ func (c *Checker) decide(m *cluster.Machine) {
 	p.undecided = nil
 }
 
-// took checks that allowed requests account for some effects.
-func (c *Checker) took(m *cluster.Machine, effects ...string) {
+// checkEffects checks that each effect that a node has applied came from an allowed request.
+func (c *Checker) checkEffects(m *cluster.Machine, effects ...string) {
 	for _, effect := range effects {
 		if !c.permitted[effect] {
 			c.Check.Violate(checkNoEffect, "%s has applied %s", m.Name, effect)
@@ -135,19 +140,19 @@ func (c *Checker) ImageChanged(m *cluster.Machine) {
 	image := m.Node.Image()
 	for t := range image.Topics() {
 		if effects := tenant.Effects([]byte(t.Name)); len(effects) > 0 && c.names[t.ID] == "" {
-			c.took(m, effects...)
+			c.checkEffects(m, effects...)
 			c.created = append(c.created, t)
 		}
 		c.names[t.ID] = t.Name
 	}
 	c.created = slices.DeleteFunc(c.created, func(t *metadata.Topic) bool {
 		if image.Deleted(t.ID) {
-			c.took(m, deletionOf(t.Name))
+			c.checkEffects(m, deletionOf(t.Name))
 		}
 		return image.Deleted(t.ID)
 	})
 	for a := range image.ACLs().All() {
-		c.took(m, tenant.Effects([]byte(a.Name))...)
+		c.checkEffects(m, tenant.Effects([]byte(a.Name))...)
 	}
 }
 
@@ -192,6 +197,8 @@ func (c *Checker) Replied(m *cluster.Machine, to broker.Caller, r wire.Response)
 	}
 }
 
+// checkCode checks the error code of one item of a request. mayAllow and mayDeny say which
+// authorization results are acceptable. Both are set if the ACLs may have changed meanwhile.
 func (c *Checker) checkCode(m *cluster.Machine, x *exchange, name string, code int16, mayAllow, mayDeny bool) {
 	api := kmsg.Key(x.Body.Key())
 	denied := code == kerr.TopicAuthorizationFailed.Code || code == kerr.GroupAuthorizationFailed.Code || code == kerr.ClusterAuthorizationFailed.Code
@@ -230,6 +237,8 @@ func (c *Checker) checkFetch(m *cluster.Machine, x *exchange, resp *wire.FetchRe
 	c.checkCode(m, x, topic, code, was || is, !was || !is)
 }
 
+// checkListing checks that a Metadata response lists exactly the topics that the client may
+// describe.
 func (c *Checker) checkListing(m *cluster.Machine, x *exchange, resp *kmsg.MetadataResponse) {
 	for t := range m.Node.Image().Topics() {
 		listed := slices.ContainsFunc(resp.Topics, func(l kmsg.MetadataResponseTopic) bool { return *l.Topic == t.Name })

@@ -29,7 +29,8 @@ const (
 type session struct {
 	principal wire.Principal
 	expires   clock.Instant
-	// forbidden is why the login must not be served as a client, or empty.
+	// forbidden, if not empty, is the reason why the node must serve no client request under
+	// this login.
 	forbidden string
 }
 
@@ -107,7 +108,8 @@ func isStored(image metadata.Image, user, saltedPassword string) bool {
 	return ok && sha256.Sum256(clientKey.Sum(nil)) == [sha256.Size]byte(stored.StoredKey)
 }
 
-// checkSession verifies that a request on a listener with SASL has the right to be there.
+// checkSession verifies that a request on a SASL listener follows a valid, unexpired login of
+// the same principal.
 func (c *Checker) checkSession(m *cluster.Machine, r *broker.Request) {
 	if r.Listener != cluster.SASLListener && r.Listener != wire.ControllerListener {
 		return

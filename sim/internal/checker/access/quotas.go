@@ -18,10 +18,11 @@ const (
 
 	burst              = time.Second // the default quota.window.size.seconds
 	rounding           = 2 * time.Millisecond
-	fetchOverheadBytes = 100 // more than a response has besides records
+	fetchOverheadBytes = 100 // upper bound of a Fetch response's size without its records
 )
 
-// meters bounds the throttle times of one process.
+// meters holds the usage that one node process has seen from each client. The checker derives
+// from it the shortest and longest acceptable throttle time.
 type meters struct{ byKey map[meterKey]*meter }
 
 type meterKey struct {
@@ -41,7 +42,8 @@ type usage struct {
 	bytes int64
 }
 
-// rateOf returns the most specific quota that covers a request, in millionths, or 0.
+// rateOf returns the value of the most specific quota that covers a request, in millionths, or
+// 0. A match on the user outranks one on the client id, and an exact name outranks the default.
 func rateOf(m *cluster.Machine, x *exchange, key string) (rate int64) {
 	score := func(n metadata.QuotaName, name string) int {
 		switch {
@@ -64,6 +66,7 @@ func rateOf(m *cluster.Machine, x *exchange, key string) (rate int64) {
 	return rate
 }
 
+// add charges bytes to a client's quota and returns its meter.
 func (ms meters) add(m *cluster.Machine, x *exchange, key string, bytes int64) *meter {
 	k := meterKey{x.Principal, key}
 	if ms.byKey[k] == nil {
@@ -79,14 +82,16 @@ func (ms meters) add(m *cluster.Machine, x *exchange, key string, bytes int64) *
 	return mt
 }
 
+// arrived notes the quotas that apply to a new request, and charges it if it is a Produce.
 func (ms meters) arrived(m *cluster.Machine, x *exchange) {
 	if x.quotas = m.Node.Image().Quotas(); x.Produce != nil {
 		ms.add(m, x, produceKey, x.Size)
 	}
 }
 
-// replied returns what is wrong with a response's throttle time, or "". It must be long
-// enough that no interval, extended by it and one burst, exceeds the rate.
+// replied returns what is wrong with a response's throttle time, or "". The time must be long
+// enough that the client stays within its rate over every recent interval, allowing for one
+// burst. It must not exceed the time that all the client's bytes take at that rate.
 func (ms meters) replied(m *cluster.Machine, x *exchange, r wire.Response) string {
 	var mt *meter
 	var millis int32

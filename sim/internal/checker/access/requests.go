@@ -13,7 +13,7 @@ import (
 // item is a part of a request that is authorized on its own.
 type item struct {
 	name    string
-	effect  string // the tenant's label for what it changes, if anything
+	effect  string // label that the tenant embeds in what the item changes, or empty
 	allowed func(policy) bool
 }
 

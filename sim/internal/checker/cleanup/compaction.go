@@ -11,14 +11,15 @@ import (
 
 // Stored is a batch as a replica stores or serves it, verified against the model.
 type Stored struct {
-	// Originals are the batches it stands for: one, or several for a gap batch.
+	// Originals are the appended batches that it derives from: one, or several for a gap batch.
+	// A gap batch is an empty batch that compaction writes to cover removed offsets.
 	Originals []*Batch
 	// Rewritten is set if compaction has changed it.
 	Rewritten bool
 
 	position
 	next    record.Offset
-	present []*Record
+	present []*Record // the original records that it still has
 }
 
 // version identifies one form of a batch.
@@ -31,7 +32,7 @@ type version struct {
 // were committed when it began.
 type pass struct {
 	lagMillis, tombstoneMillis int64
-	committed                  int
+	committed                  int // number of records committed when the pass began
 }
 
 // Compacting records that a replica begins a compaction pass under a configuration.
@@ -120,7 +121,8 @@ func (s *Stored) match(b record.Batch, deletable record.Offset) *Failure {
 	return nil
 }
 
-// checkRemovals checks the records that s is the first to lack.
+// checkRemovals checks each original record that is missing from s, unless its removal was
+// checked before.
 func (l *Log) checkRemovals(s *Stored) *Failure {
 	for _, original := range s.Originals {
 		for i := range original.Records {
@@ -137,6 +139,7 @@ func (l *Log) checkRemovals(s *Stored) *Failure {
 	return nil
 }
 
+// checkRemoval checks that compaction was allowed to remove r.
 func (l *Log) checkRemoval(r *Record) *Failure {
 	_, now := l.clock()
 	switch p, compacted := l.settings(r); {
@@ -148,7 +151,7 @@ func (l *Log) checkRemoval(r *Record) *Failure {
 		return fail(CheckLag, "a young record is gone: offset %d is %d ms old, the lag is %d ms", r.Offset, now-r.Timestamp, p.lagMillis)
 	case r.State == Open:
 		return fail(CheckOutcome, "a record of an open transaction is gone: offset %d", r.Offset)
-	case r.Key == nil, r.State == Aborted, r.State == Marker:
+	case r.Key == nil, r.State == Aborted, r.State == Marker: // these may always be removed
 	case l.superseded(r):
 		l.Superseded++
 	case r.Value != nil:

@@ -118,7 +118,8 @@ func (l *Log) Append(b record.Batch) *Failure {
 	return nil
 }
 
-// Commit records that a high watermark has passed a batch, and returns the batch if that is new.
+// Commit records that a high watermark has passed a batch. It returns the batch the first time,
+// and nil afterwards.
 func (l *Log) Commit(epoch record.LeaderEpoch, base record.Offset) (committed *Batch) {
 	b := l.originals[position{epoch, base}]
 	if b == nil {

@@ -30,8 +30,9 @@ func (c *Replica) Lookup(target record.Timestamp) Found {
 	return f
 }
 
-// VerifyLookup checks the result of a lookup in a log that is changing: it is a
-// committed record, and every better one below known may have been removed.
+// VerifyLookup checks the result f of a timestamp lookup while cleanup may be running. f must be
+// a committed record, and no better match may certainly still exist. Only offsets below known
+// count, which clients had seen before the lookup was sent.
 func (l *Log) VerifyLookup(target record.Timestamp, known record.Offset, f Found) *Failure {
 	if l.Diverged {
 		return nil

@@ -11,7 +11,7 @@ import (
 // The functions in this file describe what cleanup must still do to an idle log,
 // given enough time. They return "" if nothing is left.
 
-// PendingRetention applies to the leader's log.
+// PendingRetention describes the records that retention must still delete from a leader's log.
 func PendingRetention(view storage.View, c metadata.TopicConfig) string {
 	switch after := bytesAfter(view, view.Start()); {
 	case !c.Delete || view.Start() == view.End():
@@ -23,7 +23,8 @@ func PendingRetention(view storage.View, c metadata.TopicConfig) string {
 	return ""
 }
 
-// PendingByRatio applies to a compacted log without a maximum lag.
+// PendingByRatio describes a dirty ratio above min.cleanable.dirty.ratio. It is for logs without
+// max.compaction.lag.ms.
 func PendingByRatio(view storage.View, c metadata.TopicConfig) string {
 	var dirty, sealed int64
 	for s := range view.Segments() {
@@ -40,7 +41,8 @@ func PendingByRatio(view storage.View, c metadata.TopicConfig) string {
 	return ""
 }
 
-// PendingCompaction applies to a compacted log with a maximum lag.
+// PendingCompaction describes a superseded record or a tombstone that remains. It is for logs
+// with max.compaction.lag.ms, which must end up fully compacted.
 func (c *Replica) PendingCompaction() string {
 	if what := c.duplicate(math.MaxInt64); what != "" {
 		return "a superseded record remains: " + what

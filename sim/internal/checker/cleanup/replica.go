@@ -13,7 +13,7 @@ import (
 type Replica struct {
 	Start   record.Offset
 	Batches []*Stored
-	// Fetched says that this is a scan, which may lack empty batches.
+	// Fetched means that a consumer read these batches, so empty ones may be missing.
 	Fetched bool
 }
 
@@ -54,8 +54,9 @@ func (c *Replica) duplicate(limit record.Offset) string {
 	return ""
 }
 
-// Audit checks what Verify cannot see in a single batch. The replica claims to be
-// compacted below clean.
+// Audit checks the properties of a whole replica, which Verify cannot see in a single batch:
+// offsets are contiguous, no value outlives its tombstone, and no key repeats below clean, the
+// offset up to which the replica claims to be compacted.
 func (l *Log) Audit(c *Replica, clean record.Offset) *Failure {
 	for i := 1; i < len(c.Batches); i++ {
 		// A consumer may see a gap batch grow over offsets that it has passed.

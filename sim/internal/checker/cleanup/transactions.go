@@ -36,6 +36,8 @@ func (l *Log) track(b record.Batch, r *Record) {
 	}
 }
 
+// reveal makes r visible to read_committed consumers, and the latest record of its key unless a
+// later one is visible.
 func (l *Log) reveal(r *Record) {
 	r.State = Visible
 	if last := l.latest[string(r.Key)]; r.Key != nil && (last == nil || last.Offset < r.Offset) {

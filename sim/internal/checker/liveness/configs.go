@@ -27,7 +27,7 @@ func (c *Customer) configureBroker() {
 	c.configure(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(one)), "background.threads", func(value string) {
 		for _, n := range c.Nodes {
 			c.awaitConfig(n, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(n)), "background.threads", value, kmsg.ConfigSourceDynamicBrokerConfig)
-			value = ""
+			value = "" // only the first node has the config
 		}
 	})
 }

@@ -17,9 +17,9 @@ import (
 type Inquirer struct {
 	Kernel  *kernel.Kernel
 	Cluster *client.Cluster
-	Every   time.Duration // maximum interval between requests
-	Topic   string        // topic for DescribeProducers
-	Broken  func(what string)
+	Every   time.Duration     // maximum interval between requests
+	Topic   string            // topic for DescribeProducers
+	Broken  func(what string) // reports a violation
 
 	ticks    uint64 // timer callbacks so far; keys the random stream
 	retired  bool

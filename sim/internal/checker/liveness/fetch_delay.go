@@ -21,7 +21,7 @@ func (c *Customer) checkFetchDelays() {
 	limits := []int32{0, 1, size, size + 1, 1 << 20, 1 << 20, 1 << 20, 1 << 20}
 	for range 4 {
 		i := rng.IntN(len(c.ends))
-		from := c.ends[i] + record.Offset(max(rng.IntN(4)-2, -1))
+		from := c.ends[i] + record.Offset(max(rng.IntN(4)-2, -1)) // the last record, the end, or one beyond
 		req := c.fetchRequest(c.partition(i), from)
 		partitionMaxBytes := &req.Topics[0].Partitions[0].PartitionMaxBytes
 		req.MinBytes, req.MaxBytes, *partitionMaxBytes = limits[rng.IntN(5)], limits[rng.IntN(8)], limits[rng.IntN(8)]

@@ -10,6 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/client"
 )
 
+// This file has the probes that check how an otherwise idle partition responds to new activity.
+
 // WakeConsumer parks a fetch at the end of the first partition, on the consumer's
 // connections, and appends a batch. The append alone must complete the fetch.
 func (c *Customer) WakeConsumer(consumer *client.Cluster) {

@@ -22,7 +22,8 @@ func newCompression(b base) compression {
 
 func (compression) Replied(*cluster.Machine, broker.Caller, wire.Response) {}
 
-// Stepping sees a batch before the node releases its memory.
+// Stepping checks the batches of a completed append against the cluster's compression.type. It
+// runs before the node handles the result, because the node then releases their memory.
 func (c compression) Stepping(m *cluster.Machine, ev broker.Event) {
 	done, _ := ev.(broker.JobDone)
 	j, ok := done.Job.(job.Append)

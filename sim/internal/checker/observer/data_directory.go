@@ -25,6 +25,8 @@ func (c dataDirectory) StoppedCleanly(m *cluster.Machine) {
 	}
 }
 
+// check verifies one data directory: it has no surplus journals or obsolete files, and it passes
+// `pawl check` unless faults have corrupted (Rotten) or altered its files.
 func (c dataDirectory) check(m *cluster.Machine, dir job.Dir) {
 	journals := 0
 	for _, f := range m.DiskAt(dir).Files() {
@@ -56,6 +58,9 @@ func ObsoleteFile(c *cluster.Cluster, m *cluster.Machine) string {
 	return ""
 }
 
+// obsoleteFileIn is ObsoleteFile for one data directory. A file is obsolete if it is deleted but
+// still open, belongs to a partition that is not assigned there, is not a live segment, or holds
+// only offsets below the log start.
 func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir) string {
 	if n := m.DiskAt(dir).UnlinkedBytes(); n > 0 {
 		return fmt.Sprintf("%s keeps %d bytes of deleted files open", m.Name, n)

@@ -9,12 +9,13 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// demotion checks how leadership leaves a degrading node.
+// demotion checks how the controller demotes a node that predicts its own failure, by moving its
+// partition leaderships to other nodes.
 type demotion struct {
 	base
 	previous   metadata.Image
 	degradedAt []clock.Instant // when the node first predicted its failure, or 0
-	moves      []int64
+	moves      []int64         // leaderships that demotion has moved, by machine
 }
 
 func newDemotion(b base) *demotion {
@@ -39,11 +40,13 @@ func (c *demotion) ImageChanged(m *cluster.Machine) {
 		if c.Count("demotion: node demoted"); c.degradedAt[c.Machine(node).Index] == 0 {
 			c.Check.Violate("only a degraded node is demoted, and only if enabled", "node %d", node)
 		}
-	case after.Offset() == before.Offset()+1: // several decisions cannot be told apart
+	case after.Offset() == before.Offset()+1: // check only images that differ by one decision
 		c.checkDecision(before, after, node)
 	}
 }
 
+// checkDecision checks one metadata change while node is demoted. The node must gain no
+// leadership, and may lose one only at the configured rate and with a sufficient, unchanged ISR.
 func (c *demotion) checkDecision(before, after metadata.Image, node metadata.NodeID) {
 	moves := int64(0)
 	for p := range after.PartitionsOf(node) {

@@ -9,8 +9,10 @@ import (
 // directories checks that nodes keep their replicas where the metadata says.
 type directories struct{ base }
 
-// ImageChanged checks the node against its own image, and every node against the newest. The
-// controller may elect other leaders as soon as a replica is offline there.
+// ImageChanged checks that each of the node's open replicas is in the directory that its own
+// metadata assigns. If that metadata is the newest, it also checks that no node still has a
+// replica open that is marked offline, since the controller may already have elected another
+// leader.
 func (c directories) ImageChanged(m *cluster.Machine) {
 	if m.DiskCount() == 1 {
 		return

@@ -8,12 +8,13 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// Footprint counts the elements of the maps and slices that are reachable from a node,
-// by the struct field that holds them. It follows unexported fields.
+// Footprint counts the elements of the maps and slices that are reachable from a node, by the
+// struct field that holds them. Comparing two counts reveals a leak. It follows unexported
+// fields.
 func Footprint(node cluster.Node) map[string]int {
 	w := heapWalker{counts: map[string]int{}, visited: map[typedPointer]bool{}}
 	w.walk("", reflect.ValueOf(node))
-	delete(w.counts, "partition.firstSequences.deleted") // cleared at 1,000 names
+	delete(w.counts, "partition.firstSequences.deleted") // bounded: the node clears it at 1,000 names
 	return w.counts
 }
 

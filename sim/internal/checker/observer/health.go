@@ -10,18 +10,21 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// healthReports checks each evaluation of each node's monitor.
+// healthReports checks each report of each node's health monitor. Every problem must have a
+// cause and a next step. Once the cluster has been free of faults for long enough, the nodes
+// must agree on the notifier, which is the one node that sends alerts, and it must not repeat an
+// alert.
 type healthReports struct {
 	base
-	checked     map[int]*health.Output // by machine
-	notified    int                    // prefix of Cluster.Notifications that was checked
-	told        map[string]health.State
-	unsettledAt clock.Instant
-	settleTime  time.Duration // how long nodes may disagree about the notifier after a fault
+	checked     map[int]*health.Output  // the last report checked, by machine
+	notified    int                     // prefix of Cluster.Notifications that was checked
+	lastSent    map[string]health.State // the last state notified, by alert key
+	unsettledAt clock.Instant           // the last time that a node was disturbed or unhealthy
+	settleTime  time.Duration           // how long nodes may disagree about the notifier after a fault
 }
 
 func newHealthReports(b base) *healthReports {
-	return &healthReports{base: b, checked: map[int]*health.Output{}, told: map[string]health.State{}}
+	return &healthReports{base: b, checked: map[int]*health.Output{}, lastSent: map[string]health.State{}}
 }
 
 func (c *healthReports) Starting(_ *cluster.Machine, cfg *broker.Config) {
@@ -45,14 +48,15 @@ func (c *healthReports) Stepped(m *cluster.Machine, _ broker.Event) {
 		c.checkAgreement(m, s)
 	}
 	for _, n := range c.Notifications[c.notified:] {
-		if settled && c.told[n.Key()] == n.State {
+		if settled && c.lastSent[n.Key()] == n.State {
 			c.Check.Violate("an alert is sent once", "%s sent %s %s again", m.Name, n.Key(), n.State)
 		}
-		c.told[n.Key()] = n.State
+		c.lastSent[n.Key()] = n.State
 	}
 	c.notified = len(c.Notifications)
 }
 
+// settled updates unsettledAt, and reports whether settleTime has passed since then.
 func (c *healthReports) settled(s *health.Status) bool {
 	now := c.Kernel.Now()
 	for _, m := range c.Machines {
@@ -63,6 +67,8 @@ func (c *healthReports) settled(s *health.Status) bool {
 	return now.Sub(c.unsettledAt) > c.settleTime
 }
 
+// checkAgreement checks a report in a settled cluster: all nodes name the same notifier, and no
+// alert about a missing controller or a fenced node still fires.
 func (c *healthReports) checkAgreement(m *cluster.Machine, s *health.Status) {
 	for _, other := range c.Machines {
 		if n := other.Monitor.Status.Notifier; n < 0 || n != s.Notifier {

@@ -10,10 +10,13 @@ import (
 // linearizable checks the history of the clients' operations.
 type linearizable struct{ base }
 
+// Finish runs the linearizability checkers. It tolerates two anomalies: stale reads after clocks
+// exceeded the drift bound that leases need (Check.Beyond), and duplicates after the brokers
+// legitimately lost a producer's state (Check.Forgotten).
 func (c linearizable) Finish(all *history.History) {
 	h := c.withoutCorruptPartitions(all)
 	verdict := linearizability.Check(h, linearizability.DefaultOptions())
-	c.Camera.Judged(h, verdict)
+	c.Camera.Judged(h, verdict) // add the result to the run's timeline
 	for _, f := range verdict.Findings {
 		switch {
 		case c.Check.Beyond && (f.Kind == anomaly.StaleRead || f.Kind == anomaly.DeletedRead): // leases need bounded drift
@@ -29,8 +32,8 @@ func (c linearizable) Finish(all *history.History) {
 	}
 }
 
-// withoutCorruptPartitions drops the partitions that a node has reported as corrupt. They
-// must only serve nothing false, which was checked for each response.
+// withoutCorruptPartitions drops the partitions that a node has reported as corrupt. They may
+// lose records. They must still serve no wrong ones, but that was checked for each response.
 func (c linearizable) withoutCorruptPartitions(all *history.History) *history.History {
 	if len(c.Check.Damage) == 0 {
 		return all

@@ -7,7 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// placement checks that cordoned nodes get no new replicas.
+// placement checks that cordoned nodes, which an operator has excluded from replica placement,
+// get no new replicas.
 type placement struct {
 	base
 	previous metadata.Image

@@ -11,7 +11,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// reachability tells the model when no fault excuses fencing a broker or shrinking an ISR.
+// reachability tells the replication checker when the cluster has been free of faults for so
+// long that fencing a broker or shrinking an ISR would be a bug. It makes no check of its own.
 type reachability struct {
 	base
 	term      quorum.Term // of the latest controller
@@ -30,9 +31,10 @@ func (c *reachability) Stepped(m *cluster.Machine, _ broker.Event) {
 	}
 }
 
-// heartbeatsArrived reports whether a node has been undisturbed under one controller for
-// longer than a session. A paused controller receives nothing, so only the time before
-// a recent pause counts.
+// heartbeatsArrived reports whether a node's heartbeats must have reached the controller: the
+// node has had no fault, under one controller, for longer than the session timeout. A paused
+// controller receives nothing, so if another node was paused recently, only the time before that
+// counts.
 func (c *reachability) heartbeatsArrived(node metadata.NodeID) bool {
 	const (
 		backlog = 2 * time.Second // to read what arrived during a pause

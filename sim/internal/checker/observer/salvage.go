@@ -40,7 +40,9 @@ type salvage struct {
 
 func newSalvage(b base) *salvage { return &salvage{base: b, rng: b.Kernel.Stream("salvage")} }
 
-// Starting keeps each restart's directory with equal probability.
+// Starting samples the data directory of one restart, each with equal probability (reservoir
+// sampling). It skips first starts, replicated clusters, old releases and disks that faults have
+// damaged.
 func (c *salvage) Starting(m *cluster.Machine, cfg *broker.Config) {
 	if len(c.Machines) > 1 && c.Config.Replication > 1 || m.Generation == 1 || m.Corrupted || m.OldRelease || c.Check.WasAltered(m.Index) {
 		return
@@ -115,7 +117,8 @@ func (c *salvage) salvageWithPowerCuts(disk *simdisk.Disk) (committed *storage.S
 
 // compare checks one log's batches after the salvage against those before the damage.
 func (c *salvage) compare(l *storage.SalvagedLog, want, got []record.Batch, damaged *damagedCopy) {
-	// An input of a compaction may stand in for its output, and the other way round.
+	// After compaction, the salvage may serve either a segment or the one that replaced it.
+	// Compaction's output has a generation, the third part of the file name, of at least 1<<31.
 	compacted := slices.ContainsFunc(slices.Sorted(maps.Keys(c.files)), func(name string) bool {
 		parts := strings.Split(name, ".")
 		return parts[0] == "logs/"+l.ID.String() && len(parts[2]) >= len("2147483648")
@@ -131,10 +134,10 @@ func (c *salvage) compare(l *storage.SalvagedLog, want, got []record.Batch, dama
 		}
 		listed := slices.ContainsFunc(l.Lost, func(r storage.OffsetRange) bool { return r.From <= at && at < r.To })
 		switch {
-		case b.Count() == 0, served != nil && (served.CRC() == b.CRC() || compacted && served.Count() >= b.Count()):
+		case b.Count() == 0, served != nil && (served.CRC() == b.CRC() || compacted && served.Count() >= b.Count()): // the batch is empty or survived
 		case damaged.hasIntact(l.ID, b):
 			c.Check.Violate(checkSalvageLists, "after %s: log %s, offset %d; lost %v of [%d, %d)", damaged, l.ID, at, l.Lost, l.Start, l.End)
-		case listed, l.EndUnknown && at >= l.End, l.StartUnknown && at < l.Start, compacted && served != nil:
+		case listed, l.EndUnknown && at >= l.End, l.StartUnknown && at < l.Start, compacted && served != nil: // the loss was reported, or compaction explains it
 		default:
 			c.Check.Violate(checkSalvageServes, "after %s: log %s, offset %d; lost %v of [%d, %d)", damaged, l.ID, at, l.Lost, l.Start, l.End)
 		}
@@ -177,7 +180,7 @@ type damagedCopy struct {
 	changes []string
 	// segments are the files that the logs used. The others, such as the input of a finished compaction, may be stale.
 	segments map[string]bool
-	journal  bool // a file of the journal is among them
+	journal  bool // a journal file was damaged
 }
 
 func (d *damagedCopy) String() string { return strings.Join(d.changes, " and ") }

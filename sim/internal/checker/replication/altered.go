@@ -43,6 +43,8 @@ func (c *Checker) WasAltered(node int) bool { return c.nodes[node].altered }
 // comparison of logs, because it has min.insync.replicas=1 or allows unclean elections.
 func (c *Checker) SingleCopy(p history.Partition) { c.singleCopy[p] = true }
 
+// onlyCopyAltered reports whether a SingleCopy partition is led by a replica whose files were
+// altered, and which may therefore lack committed records.
 func (c *Checker) onlyCopyAltered(name history.Partition, p *metadata.Partition) bool {
 	return c.singleCopy[name] && p.Leader != metadata.NoNode &&
 		c.nodes[p.Leader-1].replica(storage.LogID{Topic: p.Topic, Partition: p.Index}).incomplete
@@ -66,7 +68,9 @@ func (t *partitionModel) remember(entries []entry, durable bool) {
 	}
 }
 
-// relearn replaces the model of an altered replica by the log that recovery has found.
+// relearn replaces the model of an altered replica by the log that recovery has found. It
+// identifies each batch by its leader epoch and offset among those that were ever written, and
+// recomputes the chain hashes (see entry).
 func (c *Checker) relearn(n *node, id storage.LogID, view storage.View) {
 	t, l, start, end := c.partition(id), n.replica(id), view.Start(), view.End()
 	epochs := view.Epochs()
@@ -83,6 +87,8 @@ func (c *Checker) relearn(n *node, id storage.LogID, view storage.View) {
 		}
 		return entry{}, false
 	}
+	// Compare the log with the committed records of its era: the span of leader epochs between
+	// two unclean elections.
 	l.era = 0
 	if len(epochs) > 0 {
 		l.era = t.eraOf(epochs[len(epochs)-1].Epoch)

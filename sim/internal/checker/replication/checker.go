@@ -49,19 +49,19 @@ type Checker struct {
 
 	partitions     map[storage.LogID]*partitionModel
 	names          map[history.Partition]storage.LogID // the latest log with each name
-	uncleanAllowed map[history.Partition]bool          // see Lax
-	unsynced       map[history.Partition]bool          // see Loose
-	singleCopy     map[history.Partition]bool          // see SingleCopy
+	uncleanAllowed map[history.Partition]bool          // unclean election is allowed; set by Lax
+	unsynced       map[history.Partition]bool          // appends are not synced; set by Loose
+	singleCopy     map[history.Partition]bool          // one replica may hold the only copy; set by SingleCopy
 	offsetsTopics  map[metadata.TopicID]bool           // the ids that __consumer_offsets has had
 	hashes         map[metadata.Offset]uint64          // of metadata images, by offset
 	newest         metadata.Image                      // the newest that any node has had
 	terms          map[quorum.Term]metadata.NodeID     // the Raft leader of each term
 	votes          map[quorum.Vote]uint64              // the candidate, by voter and term
 
-	lostOffset metadata.Offset // see QuorumLost
-	lostTerm   quorum.Term
+	lostOffset metadata.Offset // the last metadata offset of a lost quorum, or 0; set by QuorumLost
+	lostTerm   quorum.Term     // the last term of that quorum
 
-	modelled map[metadata.TopicID]bool // see Host.Modelled
+	modelled map[metadata.TopicID]bool // topics with retention or compaction
 	// spaceWasLow says that some node has measured less than twice its reserve.
 	spaceWasLow bool
 
@@ -220,7 +220,7 @@ func (c *Checker) checkCommitted(how string, p history.Partition, base record.Of
 	}
 	for _, e := range t.eras[:len(t.eras)-1] {
 		if i, ok := find(e.committed, base); ok && e.committed[i].id == b {
-			return // committed in an earlier era
+			return // committed before an unclean election
 		}
 	}
 	e := t.eras[len(t.eras)-1]

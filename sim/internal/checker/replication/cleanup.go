@@ -51,7 +51,7 @@ type Host struct {
 	Image func(node int) metadata.Image
 }
 
-// Model returns the model of a partition, or nil if it has none.
+// Model returns the retention and compaction model of a partition, or nil if it has none.
 func (c *Checker) Model(p history.Partition) *cleanup.Log { return c.model(c.names[p]) }
 
 func (c *Checker) model(id storage.LogID) *cleanup.Log {
@@ -86,7 +86,8 @@ func (c *Checker) misplaced(id storage.LogID, b record.Batch) bool {
 	return slices.ContainsFunc(c.Changed, func(file string) bool { return isLogFile(file, id) }) && c.model(id).Misplaced(b)
 }
 
-// originals returns the batches of an append as their leaders wrote them.
+// originals returns the batches of an append as their leaders wrote them. A follower may have
+// fetched compacted versions, in which case rewritten is true.
 func (c *Checker) originals(n *node, j job.Append) (batches []record.Batch, rewritten bool) {
 	m := c.model(j.Log)
 	if m == nil || !j.Fetched {

@@ -14,6 +14,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file checks the invariants that span nodes: agreement on committed records, leaders, ISRs
+// and metadata. Logs are compared by chain hash, which covers a batch and all before it. An era
+// is a span of leader epochs between two unclean elections.
+
 // partitionModel is the cluster-wide model of a partition. There is one history of committed
 // records, and every state of every replica must agree with it. Only an unclean election
 // can fork that history, by starting a new era.
@@ -72,7 +76,7 @@ func (c *Checker) checkProducerState(n *node, l *replicaState, id storage.LogID,
 	}
 	t, chain := c.partition(id), l.log.chain()+uint64(l.log.origin)
 	if l.log.compacted && end < t.compactedAt {
-		return // compaction keeps the headers that the state at its own log end needs
+		return // compaction preserves the producer state only as of the log end at which it ran
 	}
 	if other, ok := t.producers[chain]; ok && other != hash {
 		c.Violate("replicas agree on producers", "%s on node %d at %d: %#x, was %#x elsewhere or before", l.name(id), n.id, end, hash, other)

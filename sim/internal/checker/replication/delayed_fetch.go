@@ -11,6 +11,8 @@ import (
 func (c *Checker) checkDelayedFetches(n *node, t *partition.Table) {
 	t.Waits(func(w partition.Wait) {
 		available, canGrow := int64(0), false
+		// Add up the bytes that the fetch could return now. Glance is a partition's current
+		// status.
 		for _, a := range w.For {
 			g := &a.Glance
 			if !a.Here || g.Leader != n.id && !w.Follower {
@@ -26,6 +28,7 @@ func (c *Checker) checkDelayedFetches(n *node, t *partition.Table) {
 				continue
 			}
 			limit := min(int64(a.MaxBytes), w.MaxBytes-available)
+			// hot means that the records can be located without reading the disk.
 			r, hot := g.View.Find(a.Offset, end, limit)
 			if !hot && (end < g.LogEnd || n.replica(g.Log).wasTruncated) { // a segment has rolled since, or the log was truncated
 				canGrow = true
@@ -36,6 +39,7 @@ func (c *Checker) checkDelayedFetches(n *node, t *partition.Table) {
 				return
 			}
 			all, _ := g.View.Find(a.Offset, end, math.MaxInt64)
+			// Only the first batch of a response may exceed the size limit.
 			if available > 0 && r.Len > limit {
 				r.Len = 0
 			}

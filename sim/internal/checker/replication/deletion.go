@@ -31,8 +31,8 @@ func (c *Checker) Deleted(p history.Partition, start record.Offset) {
 	c.checkElectableStarts(c.names[p], p)
 }
 
-// Begins returns the highest log start offset acknowledged to a client. It returns 0 if
-// clock faults may make reads stale.
+// Begins returns the highest log start offset acknowledged to a client. It returns 0 if clock
+// drift beyond the allowed bound (c.Beyond) may make reads stale.
 func (c *Checker) Begins(p history.Partition) record.Offset {
 	if c.Beyond {
 		return 0

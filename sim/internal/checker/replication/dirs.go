@@ -42,8 +42,8 @@ func modelledLog(j job.Job) (storage.LogID, bool) {
 	return job.DropsSegments(j)
 }
 
-// followSubmission keeps the model with the log that a job is for, and reports whether the job is
-// modelled.
+// followSubmission tracks which directory holds a replica when a job is submitted there. It
+// reports whether the job applies to the modelled log, and not to a copy in another directory.
 func (c *Checker) followSubmission(n *node, dir job.Dir, j job.Job) bool {
 	id, ok := modelledLog(j)
 	if !ok {
@@ -71,13 +71,14 @@ func (c *Checker) followSubmission(n *node, dir job.Dir, j job.Job) bool {
 	return true
 }
 
-// hosts reports whether a node's own image has it as a replica of a partition.
+// hosts reports whether a node's own metadata lists it as a replica of a partition.
 func (c *Checker) hosts(n *node, id storage.LogID) bool {
 	p, ok := c.Host.Image(n.index()).Partition(id.Topic, id.Partition)
 	return ok && slices.Contains(p.Replicas, n.id)
 }
 
-// followResult is followSubmission for a job's result.
+// followResult updates the counts of outstanding jobs with a job's result, and notes a completed
+// import. It reports whether the job applied to the modelled log.
 func (c *Checker) followResult(n *node, r *job.Result) bool {
 	if j, ok := r.Job.(job.Import); ok && r.Err == nil {
 		n.replica(j.Log).imported = &importedLog{r.Dir, r.View}
@@ -89,7 +90,7 @@ func (c *Checker) followResult(n *node, r *job.Result) bool {
 	key := logInDir{r.Dir, id}
 	modelled := n.unmodelled[key] == 0
 	switch {
-	case r.Early:
+	case r.Early: // not the job's final result
 	case modelled:
 		n.replica(id).outstanding--
 	default:
@@ -104,8 +105,10 @@ type importedLog struct {
 	view storage.View
 }
 
-// relocate returns the model of a replica that is open in a directory. If that has changed, either
-// a move has ended, whose copy must equal the log, or the node has another log for the partition.
+// relocate returns the model of a replica that is now open in dir. If it was in another
+// directory before, there are two cases. After a move, the imported copy must equal the modelled
+// log. Otherwise the node has opened a different log of the partition, and the model is rebuilt
+// from that.
 func (c *Checker) relocate(n *node, id storage.LogID, dir job.Dir) *replicaState {
 	l := n.replica(id)
 	switch {

@@ -13,8 +13,9 @@ import (
 )
 
 // groupReplays computes the expected group state of a __consumer_offsets partition: the
-// hash of a shard that has only replayed the log. Logs with the same chain hash are
-// identical, so every coordinator that ever had such a log is compared with one hash.
+// hash of a coordinator shard that has only replayed the log. Logs with the same chain hash
+// (a hash of all their batches) are identical, so every coordinator that ever had such a
+// log is compared with one hash.
 //
 // The shard gets no cluster metadata, because replay must not depend on it.
 type groupReplays struct {
@@ -54,6 +55,7 @@ func (c *Checker) Groups(node int, co *coordinator.Coordinator, all bool) {
 	})
 }
 
+// checkGroupShard compares the state hash (Sum) of one shard with that of a replay of its log.
 func (c *Checker) checkGroupShard(n *node, g coordinator.Glance) {
 	l := n.replica(g.Log)
 	if !l.leads || l.epoch != g.Epoch {

@@ -5,8 +5,10 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
 )
 
-// checkLastStable checks a replica's last stable offset against the committed markers. A replica
-// that was rebuilt need not know of open records that retention has deleted.
+// checkLastStable checks the last stable offset in a replica's status g against the model. It
+// must not pass an open transaction, except for records below the log start, which a rebuilt
+// replica never had. Once the replica has all committed records, it must not lag behind the
+// first open transaction.
 func (c *Checker) checkLastStable(n *node, g partition.Glance) {
 	m, l := c.model(g.Log), n.replica(g.Log)
 	if m == nil || m.Diverged || len(l.truncations) > 0 {

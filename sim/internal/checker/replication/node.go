@@ -15,6 +15,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file follows each node through its events, disk jobs and recoveries, and checks each
+// replica against the model of its log. A partition.Glance is a snapshot of a replica's status.
+
 // node is what the checker has observed of one node.
 type node struct {
 	id       metadata.NodeID
@@ -24,8 +27,8 @@ type node struct {
 
 	touched []storage.LogID // since the last call of Touched
 
-	// lost is not intact after its disk was wiped or corrupted. Until a new process serves,
-	// the cluster may still believe that the node has all its records.
+	// lost says whether the node has lost data to a wiped or corrupted disk. Until a new process
+	// serves, the cluster may still believe that the node has all its records.
 	lost loss
 	// altered says that its files were changed at some time; see Altered.
 	altered bool
@@ -71,7 +74,7 @@ type replicaState struct {
 	logEnd        record.Offset // including appends in flight
 	epoch         record.LeaderEpoch
 	leads         bool
-	era           int  // index of the era whose committed records it follows
+	era           int  // index in partitionModel.eras of the history that it follows
 	unsure        bool // it truncated in that era and has not learned the high watermark since
 	wasTruncated  bool // by the running process
 	tailLost      bool // by a power loss, and it has not caught up to the committed offset since
@@ -84,8 +87,8 @@ type replicaState struct {
 	deleting      bool                    // a job to delete it was submitted
 	truncations   []truncation            // submitted Truncate and Reset jobs that are pending or in doubt
 	hashedAt      record.Offset           // the log end at which producers was hashed
-	producers     uint64
-	groupsAt      record.Offset // the log end at the last check of its groups
+	producers     uint64                  // hash of the producer state
+	groupsAt      record.Offset           // the log end at the last check of its groups
 }
 
 // truncation is a Truncate or Reset job, with the leader epoch in which it was submitted.
@@ -245,6 +248,8 @@ func (c *Checker) observeHighWatermark(n *node, l *replicaState, g partition.Gla
 	}
 }
 
+// damaged handles a node's report that a log is corrupt. That is a violation unless an injected
+// fault explains it: corrupted bytes (Rotten), altered files or read errors.
 func (c *Checker) damaged(n *node, p history.Partition, what string) {
 	c.Gone = c.Gone || !c.singleNode() && c.noIntactCandidate(n, c.names[p])
 	if part, ok := c.newest.Partition(c.names[p].Topic, p.Index); ok {
@@ -344,6 +349,7 @@ func (c *Checker) Done(node int, r job.Result) {
 	if r.Err != nil {
 		n.seen = n.seen[:0] // the failure may change its status, so check everything again
 	}
+	// A job is in doubt if it failed in a way that may still have changed the disk.
 	inDoubt := r.Err != nil && !errors.Is(r.Err, storage.ErrNoSpace) && !errors.Is(r.Err, storage.ErrNotNext) && !errors.Is(r.Err, storage.ErrUnread) && !errors.As(r.Err, new(*storage.DamageError))
 	switch j := r.Job.(type) {
 	case job.Append:

@@ -10,8 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// repairDone checks the result of a job that repairs a log. A repair changes bytes and never
-// records, so the model of the replica stays as it is and the files must match it again.
+// repairDone checks the result of a job that repairs a log. A repair restores corrupt bytes and
+// must not change the log's records, so afterwards the files must match the replica's unchanged
+// model. A job may report corruption only if an injected fault explains it.
 func (c *Checker) repairDone(n *node, r job.Result) {
 	switch j := r.Job.(type) {
 	case job.Inspect, job.ReadCopy:

@@ -32,11 +32,12 @@ type Producer struct {
 	Epoch record.ProducerEpoch
 }
 
-// Grant is a Producer that a coordinator gave to a client.
+// Grant is a producer id and epoch that a coordinator gave to a client.
 type Grant struct {
 	Producer
-	// Ambiguous is set when a classic client begins a transaction although a request of an
-	// earlier one may still arrive in this epoch. That protocol then promises no atomicity.
+	// Ambiguous is set when a client of the protocol before KIP-890 begins a transaction while a
+	// delayed request of an earlier one may still arrive in the same epoch. That protocol does
+	// not guarantee atomicity then, so it is not checked.
 	Ambiguous bool
 
 	id     string
@@ -102,8 +103,9 @@ func New(maxEpoch record.ProducerEpoch, log func(history.Partition) *cleanup.Log
 // Grants returns the number of grants so far.
 func (l *Ledger) Grants() int { return len(l.grants) }
 
-// Granted records a new grant, and reports whether its producer id is new too. It fences
-// the id's grants among the first n: those known when InitProducerId was sent.
+// Granted records a new grant for a transactional id, and reports whether its producer id is new
+// too. n is the result of Grants when InitProducerId was sent. The id's grants from before then
+// are now fenced.
 func (l *Ledger) Granted(id string, p Producer, n int) (g *Grant, newID bool) {
 	if p.ID < 0 || p.Epoch < 0 || p.Epoch > l.maxEpoch {
 		l.violate(CheckEpochs, "out of range: %s gets %+v, the last epoch is %d", id, p, l.maxEpoch)

@@ -27,7 +27,9 @@ func (l *Ledger) LastStable(p history.Partition) record.Offset {
 	return 0 // no node has opened the partition yet
 }
 
-// ReadLastStable checks a reported last stable offset. It may pass deleted open records.
+// ReadLastStable checks a last stable offset that a leader returned. It must not pass an open
+// transaction, unless those records may be deleted. atLeast is the result of LastStable when the
+// request was sent.
 func (l *Ledger) ReadLastStable(p history.Partition, got, atLeast record.Offset) {
 	if log := l.log(p); got > log.LastStable(log.Deletable) {
 		l.violate(CheckUncommitted, "the last stable offset passes an undecided record: %s has %d, want at most %d", p, got, log.LastStable(log.Deletable))

@@ -51,6 +51,8 @@ func (l *Ledger) Replicated(p history.Partition, b *cleanup.Batch) {
 	}
 }
 
+// find returns the client's write that produced a batch, or nil. Offset commits are matched by
+// their metadata string, and other batches by producer and sequence.
 func (l *Ledger) find(p history.Partition, b *cleanup.Batch) *Write {
 	if p.Topic != metadata.ConsumerOffsets {
 		return l.batches[batchID{p, Producer{b.Bytes.ProducerID(), b.Bytes.ProducerEpoch()}, b.Bytes.BaseSequence()}]
@@ -68,7 +70,9 @@ func (w *Write) has(state cleanup.State) bool {
 
 func (w *Write) visible() bool { return w.has(cleanup.Visible) }
 
-// checkAtomic runs whenever the client or a partition learns a transaction's outcome.
+// checkAtomic checks a transaction that is known to have committed: its client must have
+// requested that, and none of its writes may be missing or aborted. It runs whenever the client
+// or a partition learns an outcome.
 func (l *Ledger) checkAtomic(t *Transaction) {
 	if t.Ambiguous || !t.committed && !slices.ContainsFunc(t.writes, (*Write).visible) {
 		return
@@ -83,9 +87,9 @@ func (l *Ledger) checkAtomic(t *Transaction) {
 	}
 }
 
-// CheckOutputs checks, when no transaction is open, that the visible records of an input
-// partition have one visible output below its committed offset, and all others have none.
-// It returns the number of outputs.
+// CheckOutputs checks exactly-once processing of the input partition source, when no transaction
+// is open. Each visible input record below the committed offset must have exactly one visible
+// output, and every other record none. It returns the number of inputs with an output.
 func (l *Ledger) CheckOutputs(source history.Partition, committed record.Offset) int {
 	outputs := map[record.Offset][]*Transaction{}
 	for _, t := range l.transactions {

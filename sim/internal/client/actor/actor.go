@@ -16,7 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// Actor executes the operations of a workload, one at a time.
+// Actor is a client that executes the operations of a workload, one at a time. It starts each in
+// a turn, which is a time that the run's schedule gives it to act.
 type Actor struct {
 	k       *kernel.Kernel
 	cluster *kafka.Cluster
@@ -33,15 +34,16 @@ type Actor struct {
 	paused  bool
 	appends int64 // acknowledged
 
-	producer  record.Producer
-	issued    bool
-	sequences map[history.Partition]record.Sequence // next
-	batch     record.Batch                          // of the append in progress
+	producer      record.Producer
+	hasProducerID bool
+	sequences     map[history.Partition]record.Sequence // next
+	batch         record.Batch                          // of the append in progress
 }
 
+// The actor's timer events, in addition to schedule.Turn.
 const (
-	whatRetry = schedule.Turn + 1 + iota
-	whatSent
+	whatRetry = schedule.Turn + 1 + iota // retry the operation
+	whatSent                             // a Produce with acks=0 was sent
 )
 
 // New starts the client that has the given id in a workload.
@@ -67,7 +69,7 @@ func (a *Actor) Appends() int64 { return a.appends }
 func (a *Actor) Retire() { a.retired = true }
 
 // SetPaused pauses or resumes the start of new operations.
-func (a *Actor) SetPaused(resting bool) { a.paused = resting }
+func (a *Actor) SetPaused(paused bool) { a.paused = paused }
 
 // GiveUp ends the operation in progress as unknown.
 func (a *Actor) GiveUp() {
@@ -185,7 +187,8 @@ func (a *Actor) failed(note string) {
 	a.finish(workloads.Result{Outcome: history.Failed, Note: note})
 }
 
-// epoch draws the current leader epoch of a request (KIP-320), usually none.
+// epoch draws the CurrentLeaderEpoch to put in a request (KIP-320). It is usually -1, which
+// disables the broker's check.
 func (a *Actor) epoch(p history.Partition) int32 {
 	if a.cluster.Nodes() == 1 || a.rng.IntN(3) > 0 {
 		return -1

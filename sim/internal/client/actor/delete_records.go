@@ -12,8 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// deleteRecords makes a single attempt. After a timeout or a leader change its outcome is
-// unknown.
+// deleteRecords sends one DeleteRecords request, without retries. After a timeout or a leader
+// change its outcome is unknown.
 func (a *Actor) deleteRecords(op workloads.DeleteRecords) {
 	req := kmsg.NewPtrDeleteRecordsRequest()
 	req.TimeoutMillis = int32(a.rng.Int64N(int64(a.cluster.Timeout/time.Millisecond) + 1))
@@ -38,7 +38,9 @@ func (a *Actor) deleteRecords(op workloads.DeleteRecords) {
 	})
 }
 
-// deleted handles the response. known is Watcher.Known from when the request was sent.
+// deleted handles the response. known is the end of the records that clients had seen when the
+// request was sent. A response that implies a lower high watermark is stale, which watch.Ends
+// checks.
 func (a *Actor) deleted(op workloads.DeleteRecords, known record.Offset, resp *kmsg.DeleteRecordsResponse) {
 	p := op.Partition
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != p.Index {
@@ -56,7 +58,7 @@ func (a *Actor) deleted(op workloads.DeleteRecords, known record.Offset, resp *k
 		a.watch.Deleted(p, record.Offset(got.LowWatermark))
 		a.finish(workloads.Result{Outcome: history.OK, Start: history.Offset(got.LowWatermark)})
 	case kafka.CodeOutOfRange:
-		a.watch.Ends(p, known, record.Offset(op.Below)-1)
+		a.watch.Ends(p, known, record.Offset(op.Below)-1) // the high watermark is less than op.Below
 		a.failed(kafka.CodeName(got.ErrorCode))
 	case kafka.CodeUnknownTopic:
 		a.failed(kafka.CodeName(got.ErrorCode))

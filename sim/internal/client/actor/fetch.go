@@ -14,7 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// read makes a single attempt.
+// read sends one Fetch with random wait and session settings, without retries.
 func (a *Actor) read(op workloads.Read) {
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID = -1
@@ -73,7 +73,8 @@ func (a *Actor) fetched(op workloads.Read, resp *kmsg.FetchResponse) {
 	a.finish(r)
 }
 
-// records decodes fetched batches.
+// records decodes the fetched batches, which must be contiguous and begin with the one that
+// holds the fetch offset. It reports each to the checker.
 func (a *Actor) records(op workloads.Read, p []byte) (workloads.Result, error) {
 	r := workloads.Result{Outcome: history.OK, Next: op.From}
 	for first := true; len(p) > 0; first = false {
@@ -99,6 +100,7 @@ func (a *Actor) records(op workloads.Read, p []byte) (workloads.Result, error) {
 	return r, nil
 }
 
+// unpack adds a batch's records from the fetch offset on to r.
 func (a *Actor) unpack(op workloads.Read, b record.Batch, r *workloads.Result) error {
 	payload := b.Payload()
 	if b.Codec() != 0 {

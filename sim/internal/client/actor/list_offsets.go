@@ -9,6 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
+// list sends one ListOffsets request for the timestamp at, and ends the operation. result
+// converts the returned offset to the operation's result.
 func (a *Actor) list(p history.Partition, at record.Timestamp, result func(history.Offset) workloads.Result) {
 	a.askLeaderOrOther(p, kafka.ListOffset(p, at, a.epoch(p)), func(resp kmsg.Response, err error) {
 		if err != nil {

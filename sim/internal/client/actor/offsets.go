@@ -30,7 +30,8 @@ func (a *Actor) askCoordinator(group string, req kmsg.Request, answer kafka.Answ
 	a.cluster.AskCoordinator(group, req, answer)
 }
 
-// commit makes a single attempt.
+// commit sends one OffsetCommit, without retries. Its metadata string carries the token that
+// identifies the commit in the history.
 func (a *Actor) commit(op workloads.Commit) {
 	part := kmsg.NewOffsetCommitRequestTopicPartition()
 	part.Partition, part.Offset, part.Metadata = op.Partition.Index, int64(op.Offset), kmsg.StringPtr(workloads.FormatToken(op.Token))

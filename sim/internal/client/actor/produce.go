@@ -29,9 +29,10 @@ func (a *Actor) build(op workloads.Append) record.Batch {
 	return a.cfg.Seal(b, o, a.rng)
 }
 
-// append makes one attempt. A producer without idempotence has only one.
+// append sends the operation's batch once. Only an idempotent producer retries, with the same
+// batch.
 func (a *Actor) append(op workloads.Append) {
-	if op.Idempotent && !a.issued {
+	if op.Idempotent && !a.hasProducerID {
 		a.initProducer()
 		return
 	}
@@ -72,7 +73,7 @@ func (a *Actor) inDoubt(op workloads.Append, note string) {
 	}
 	if a.rng.IntN(100) < a.cfg.RestartPercent {
 		// A restarted producer has no state.
-		a.issued = false
+		a.hasProducerID = false
 		clear(a.sequences)
 		a.finish(workloads.Result{Outcome: history.Unknown, Note: "producer restarted: " + note})
 		return
@@ -80,6 +81,8 @@ func (a *Actor) inDoubt(op workloads.Append, note string) {
 	a.retry()
 }
 
+// produced handles a Produce response. The error code decides whether the append succeeded,
+// certainly failed, or has an unknown outcome.
 func (a *Actor) produced(op workloads.Append, batch record.Batch, resp *kmsg.ProduceResponse) {
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != op.Partition.Index {
 		a.cluster.Violate("Produce response does not match the requested partitions")
@@ -102,7 +105,7 @@ func (a *Actor) produced(op workloads.Append, batch record.Batch, resp *kmsg.Pro
 		a.finish(workloads.Result{Outcome: history.OK, Base: history.Offset(p.BaseOffset)})
 	case kafka.CodeOutOfOrder, kafka.CodeUnknownProducer, kafka.CodeDuplicate:
 		a.watch.Refused(op.Partition, kafka.CodeName(p.ErrorCode))
-		a.issued = false
+		a.hasProducerID = false
 		clear(a.sequences)
 		a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(p.ErrorCode)})
 	case kafka.CodeUnknownServer, kafka.CodeTimedOut, kafka.CodeNotEnoughAfter, kafka.CodeNotLeader: // a former leader may have appended it
@@ -115,7 +118,7 @@ func (a *Actor) produced(op workloads.Append, batch record.Batch, resp *kmsg.Pro
 		a.failed(kafka.CodeName(p.ErrorCode))
 	default:
 		if op.Idempotent { // an earlier attempt may have succeeded
-			a.issued = false
+			a.hasProducerID = false
 			clear(a.sequences)
 			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(p.ErrorCode)})
 			return
@@ -143,7 +146,7 @@ func (a *Actor) initProducer() {
 			return
 		}
 		a.producer = record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
-		a.issued = true
+		a.hasProducerID = true
 		clear(a.sequences)
 		a.watch.Issued(a.producer.ID, a.producer.Epoch)
 		a.try()

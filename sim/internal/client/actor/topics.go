@@ -23,7 +23,7 @@ func (a *Actor) onTopic(op workloads.Op) {
 		topic.Name = op.Topic
 		topic.Configs = maps.Clone(topic.Configs)
 		topic.Configs[workloads.TokenConfig] = strconv.FormatUint(uint64(op.Token), 10)
-		a.askNode(topic.Request(), func(resp kmsg.Response) (int16, bool) {
+		a.changeTopic(topic.Request(), func(resp kmsg.Response) (int16, bool) {
 			r := resp.(*kmsg.CreateTopicsResponse)
 			if len(r.Topics) != 1 {
 				return 0, false
@@ -37,7 +37,7 @@ func (a *Actor) onTopic(op workloads.Op) {
 		req.TimeoutMillis = 5000
 		req.Topics = append(req.Topics, topic)
 		req.TopicNames = []string{op.Topic} // before version 6
-		a.askNode(req, func(resp kmsg.Response) (int16, bool) {
+		a.changeTopic(req, func(resp kmsg.Response) (int16, bool) {
 			r := resp.(*kmsg.DeleteTopicsResponse)
 			if len(r.Topics) != 1 {
 				return 0, false
@@ -52,7 +52,7 @@ func (a *Actor) onTopic(op workloads.Op) {
 		resource.Configs = append(resource.Configs, config)
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		req.Resources = append(req.Resources, resource)
-		a.askNode(req, func(resp kmsg.Response) (int16, bool) {
+		a.changeTopic(req, func(resp kmsg.Response) (int16, bool) {
 			r := resp.(*kmsg.IncrementalAlterConfigsResponse)
 			if len(r.Resources) != 1 {
 				return 0, false
@@ -64,9 +64,11 @@ func (a *Actor) onTopic(op workloads.Op) {
 	}
 }
 
-// askNode requests a change. code is the error for a topic that exists, if there is set, or
-// that does not.
-func (a *Actor) askNode(req kmsg.Request, outcome func(kmsg.Response) (code int16, ok bool), code int16, there bool) {
+// changeTopic sends a topic change to a random node and ends the operation. outcome extracts the
+// response's error code. noEffectCode is the error that is also a valid result: the topic
+// already exists (existed is true) or does not exist (existed is false). Success implies the
+// opposite.
+func (a *Actor) changeTopic(req kmsg.Request, outcome func(kmsg.Response) (code int16, ok bool), noEffectCode int16, existed bool) {
 	node := a.rng.IntN(a.cluster.Nodes())
 	a.cluster.AskNode(node, req, func(resp kmsg.Response, err error) {
 		switch {
@@ -85,9 +87,9 @@ func (a *Actor) askNode(req kmsg.Request, outcome func(kmsg.Response) (code int1
 		}
 		switch {
 		case got == 0:
-			a.finish(workloads.Result{Outcome: history.OK, There: !there, Via: a.via(node)})
-		case got == code:
-			a.finish(workloads.Result{Outcome: history.OK, There: there, Via: a.via(node)})
+			a.finish(workloads.Result{Outcome: history.OK, There: !existed, Via: a.via(node)})
+		case got == noEffectCode:
+			a.finish(workloads.Result{Outcome: history.OK, There: existed, Via: a.via(node)})
 		case got == kafka.CodeTimedOut || got == kafka.CodeUnknownServer:
 			a.finish(workloads.Result{Outcome: history.Unknown, Note: kafka.CodeName(got)})
 		default:
@@ -96,7 +98,8 @@ func (a *Actor) askNode(req kmsg.Request, outcome func(kmsg.Response) (code int1
 	})
 }
 
-// via returns a node's name in the history.
+// via returns the history.Operation.Via of a node's response. Only a single node's metadata is
+// never stale.
 func (a *Actor) via(node int) int32 {
 	if a.cluster.Nodes() == 1 {
 		return history.AsOfNow

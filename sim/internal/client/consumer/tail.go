@@ -22,23 +22,23 @@ var errDeleted = errors.New("deleted before the fetch was sent")
 // also requests metadata and looks up timestamps in the last partition. The Watcher checks
 // what it reads, which is not part of the history.
 type Tail struct {
-	k       *kernel.Kernel
-	cluster *kafka.Cluster
-	watch   kafka.Watcher
-	cfg     kafka.Config
-	turns   *schedule.Turns
-	rng     *rand.Rand // of this turn
-	topic   string
-	next    []record.Offset // by partition
-	ends    []record.Offset // last reported high watermarks, or -1
-	begins  []record.Offset // Watcher.Begins at the last fetch
-	knows   []record.Offset // Watcher.Known at the last fetch, or -1
-	last    []lastRead      // by partition
-	fetcher *kafka.Fetcher
-	lost    []bool // the position is out of range
-	retired bool
-	steady  bool // it no longer rewinds
-	times   times
+	k           *kernel.Kernel
+	cluster     *kafka.Cluster
+	watch       kafka.Watcher
+	cfg         kafka.Config
+	turns       *schedule.Turns
+	rng         *rand.Rand // random stream of the current turn (scheduled action)
+	topic       string
+	next        []record.Offset // by partition
+	ends        []record.Offset // last reported high watermarks, or -1
+	knownStarts []record.Offset // log start offsets that clients had seen when the last fetch was sent
+	knownEnds   []record.Offset // log end offsets that clients had seen by then; -1 if a follower may respond
+	last        []lastRead      // by partition
+	fetcher     *kafka.Fetcher
+	lost        []bool // the position is out of range
+	retired     bool
+	steady      bool  // it no longer rewinds
+	times       times // timestamps read from the last partition
 
 	isolation int8 // the topic has no transactions, so both levels read the same
 
@@ -50,7 +50,7 @@ type Tail struct {
 func NewTail(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, topic string, partitions int, watch kafka.Watcher, cfg kafka.Config) *Tail {
 	t := &Tail{k: k, cluster: c, watch: watch, cfg: cfg, turns: turns, rng: turns.Random(), topic: topic,
 		next: make([]record.Offset, partitions), ends: make([]record.Offset, partitions),
-		begins: make([]record.Offset, partitions), knows: make([]record.Offset, partitions), lost: make([]bool, partitions),
+		knownStarts: make([]record.Offset, partitions), knownEnds: make([]record.Offset, partitions), lost: make([]bool, partitions),
 		last: make([]lastRead, partitions), fetcher: kafka.NewFetcher(c, topic)}
 	t.isolation = int8(t.rng.IntN(2))
 	t.ForgetEnds()
@@ -124,6 +124,8 @@ func (t *Tail) scheduleTurn() {
 	t.turns.Schedule(kernel.Between(t.rng, 5*time.Millisecond, t.cfg.Think+60*time.Millisecond), t, 0)
 }
 
+// fetch sends one Fetch with random limits. It sometimes rewinds first, uses a fetch session, or
+// reads from a follower (KIP-392).
 func (t *Tail) fetch() {
 	if !t.steady && t.rng.IntN(10) == 0 {
 		i := t.rng.IntN(len(t.next))
@@ -156,7 +158,7 @@ func (t *Tail) fetch() {
 	if t.steady {
 		req.MaxBytes = 1 << 20
 	}
-	want := t.want(first, node, session, req.Rack == "")
+	want := t.fetchPartitions(first, node, session, req.Rack == "")
 	answer := func(parts []kmsg.FetchResponseTopicPartition, err error) {
 		t.scheduleTurn()
 		if err != nil {
@@ -193,9 +195,10 @@ func (t *Tail) minBytes() int32 {
 	return int32(64) << t.rng.IntN(10)
 }
 
-// want returns the fetches of all partitions that have the same leader as the first. If node
-// leads them, it must have every record that any client has seen.
-func (t *Tail) want(first, node int, session, leads bool) (want []kmsg.FetchRequestTopicPartition) {
+// fetchPartitions returns the Fetch entries of all partitions that have the same leader as
+// partition first, and notes what clients have seen of them. leads means that node is that
+// leader, so it must have every record that any client has seen.
+func (t *Tail) fetchPartitions(first, node int, session, leads bool) (want []kmsg.FetchRequestTopicPartition) {
 	leader := t.cluster.Leader(t.part(first))
 	for i := range t.next {
 		part := kmsg.NewFetchRequestTopicPartition()
@@ -205,9 +208,9 @@ func (t *Tail) want(first, node int, session, leads bool) (want []kmsg.FetchRequ
 			continue
 		}
 		part.FetchOffset = int64(t.next[part.Partition])
-		t.begins[part.Partition], t.knows[part.Partition] = t.watch.Begins(name), -1
+		t.knownStarts[part.Partition], t.knownEnds[part.Partition] = t.watch.Begins(name), -1
 		if leads {
-			t.knows[part.Partition] = t.watch.Known(name)
+			t.knownEnds[part.Partition] = t.watch.Known(name)
 		}
 		part.PartitionMaxBytes = int32(1 + t.rng.IntN(16<<10))
 		if t.steady {
@@ -238,6 +241,8 @@ func (t *Tail) keepUnchanged(node int, part *kmsg.FetchRequestTopicPartition) {
 	}
 }
 
+// consume reports one partition of a response to the checker and advances the position.
+// watch.Spoiled reports a batch that is corrupt or not the expected one.
 func (t *Tail) consume(p *kmsg.FetchResponseTopicPartition) {
 	if p.Partition < 0 || int(p.Partition) >= len(t.next) {
 		return // not requested
@@ -255,7 +260,7 @@ func (t *Tail) consume(p *kmsg.FetchResponseTopicPartition) {
 	}
 	t.ends[p.Partition] = record.Offset(p.HighWatermark)
 	if p.HighWatermark >= 0 {
-		t.watch.Ends(part, t.knows[p.Partition], t.ends[p.Partition])
+		t.watch.Ends(part, t.knownEnds[p.Partition], t.ends[p.Partition])
 	}
 	for rest := p.RecordBatches; len(rest) > 0; {
 		b, after, err := record.Cut(rest)
@@ -268,7 +273,7 @@ func (t *Tail) consume(p *kmsg.FetchResponseTopicPartition) {
 			t.watch.Spoiled(part, at, kafka.ErrWrongBatch.Error())
 			return
 		}
-		if b.NextOffset() <= t.begins[p.Partition] {
+		if b.NextOffset() <= t.knownStarts[p.Partition] {
 			t.watch.Spoiled(part, b.BaseOffset(), errDeleted.Error())
 			return
 		}

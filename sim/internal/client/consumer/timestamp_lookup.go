@@ -49,14 +49,16 @@ func (s times) first(at record.Timestamp) place {
 	return found
 }
 
-// allow reports whether a result is the expected one, or a record that was not read yet.
+// allow reports whether got is an acceptable result of a lookup: the expected record, or a
+// better match among the records that the consumer has not read yet.
 func (s times) allow(at record.Timestamp, got place) bool {
 	want := s.first(at)
 	unread := got.offset >= int64(len(s)) && got.time >= at
 	return got == want || unread && (want.offset < 0 || at == kafka.Greatest && got.time > want.time)
 }
 
-// seek looks up a timestamp, or the greatest one.
+// seek looks up a timestamp, or the greatest one, in the last partition with ListOffsets. It
+// checks the result against the records read so far.
 func (t *Tail) seek() {
 	known, at := t.times, record.Timestamp(kafka.Greatest)
 	if n := len(known); n > 0 && t.rng.IntN(4) > 0 {

@@ -36,7 +36,7 @@ func (t *Tail) validate(i int) {
 			t.cluster.Moved(t.part(i))
 		}
 		if got.ErrorCode == 0 && record.Offset(got.EndOffset) < last.next {
-			t.watch.Severed(t.part(i), last.next)
+			t.watch.Severed(t.part(i), last.next) // the log was truncated below a consumed offset
 		}
 	})
 }

@@ -6,15 +6,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Catalogue numbers the partitions of all topics that members can own. Those of the first
-// topic, which members read, keep their index.
+// Catalogue gives each partition that a group member can own a single number across all topics:
+// the topic's position times numbersPerTopic, plus the partition index. Members consume only the
+// first topic, whose numbers equal its partition indexes.
 type Catalogue struct {
 	TopicName func(id [16]byte) string // "" for a deleted topic
 	topics    [][16]byte
 }
 
-// perTopic exceeds the partitions of any topic.
-const perTopic = 1 << 16
+// numbersPerTopic exceeds the partitions of any topic.
+const numbersPerTopic = 1 << 16
 
 // NewCatalogue returns a catalogue with its first topic. name resolves topic ids.
 func NewCatalogue(first [16]byte, name func(id [16]byte) string) *Catalogue {
@@ -28,25 +29,25 @@ func (c *Catalogue) Number(topic [16]byte, index int32) int32 {
 		i = len(c.topics)
 		c.topics = append(c.topics, topic)
 	}
-	return int32(i)*perTopic + index
+	return int32(i)*numbersPerTopic + index
 }
 
 // HeartbeatTopics converts sorted numbers to the owned partitions of a heartbeat.
 func (c *Catalogue) HeartbeatTopics(numbers []int32) []kmsg.ConsumerGroupHeartbeatRequestTopic {
 	topics := []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	for _, n := range numbers {
-		id := c.topics[n/perTopic]
+		id := c.topics[n/numbersPerTopic]
 		if len(topics) == 0 || topics[len(topics)-1].TopicID != id {
 			topics = append(topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: id})
 		}
 		last := &topics[len(topics)-1]
-		last.Partitions = append(last.Partitions, n%perTopic)
+		last.Partitions = append(last.Partitions, n%numbersPerTopic)
 	}
 	return topics
 }
 
 // OfFirstTopic returns those of the sorted numbers that belong to the first topic.
 func OfFirstTopic(numbers []int32) []int32 {
-	n, _ := slices.BinarySearch(numbers, perTopic)
+	n, _ := slices.BinarySearch(numbers, numbersPerTopic)
 	return numbers[:n]
 }

@@ -11,18 +11,20 @@ import (
 // FutureEpoch is a leader epoch that no partition reaches in a run.
 const FutureEpoch = 1 << 20
 
-// epochs holds the leader epochs that the responses on one connection have revealed. A process
-// never returns to an earlier one.
+// epochs holds, for each partition, a lower bound of the broker's leader epoch that the
+// responses on one connection have revealed. A broker process never returns to an earlier epoch.
 type epochs map[history.Partition]epochSeen
 
-// epochSeen is an epoch, and the last correlation id sent before it was revealed.
+// epochSeen is such a bound. after is the last correlation id sent before it was revealed, so
+// only later requests are held to it.
 type epochSeen struct{ epoch, after int32 }
 
-// check returns what is wrong with the error code for a request's current leader epoch
-// (KIP-320), or "". last is the latest correlation id sent.
+// check returns what is wrong with a partition's error code, given the CurrentLeaderEpoch in the
+// request (KIP-320), or "". request is that request's correlation id, and last the latest one
+// sent.
 func (e epochs) check(p history.Partition, requested int32, code int16, request, last int32) string {
 	seen, ok := e[p]
-	known, is := ok && request > seen.after, int32(0)
+	known, atLeast := ok && request > seen.after, int32(0)
 	switch {
 	case requested < 0:
 		if code == CodeFencedEpoch || code == CodeUnknownEpoch {
@@ -33,17 +35,17 @@ func (e epochs) check(p history.Partition, requested int32, code int16, request,
 		if requested >= FutureEpoch || known && requested < seen.epoch {
 			return fmt.Sprintf("accepts a wrong leader epoch; %d is not %d", requested, seen.epoch)
 		}
-		is = requested
+		atLeast = requested
 	case code == CodeFencedEpoch:
 		if requested >= FutureEpoch {
 			return fmt.Sprintf("rejects a future leader epoch as fenced; %d", requested)
 		}
-		is = requested + 1
+		atLeast = requested + 1
 	case code == CodeUnknownEpoch && known && requested <= seen.epoch:
 		return fmt.Sprintf("rejects a past leader epoch as unknown; %d is not after %d", requested, seen.epoch)
 	}
-	if is > seen.epoch {
-		e[p] = epochSeen{is, last}
+	if atLeast > seen.epoch {
+		e[p] = epochSeen{atLeast, last}
 	}
 	return ""
 }
@@ -56,13 +58,13 @@ func (s *Session) checkEpoch(p *pending, of history.Partition, requested int32, 
 }
 
 func (s *Session) checkListOffsets(p *pending, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
-	const named = 4 // first version with the epoch
+	const firstVersionWithEpoch = 4
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != req.Topics[0].Partitions[0].Partition {
 		s.violate("ListOffsets response does not match the requested partitions")
 		return
 	}
 	asked := req.Topics[0].Partitions[0]
-	if resp.Version < named {
+	if resp.Version < firstVersionWithEpoch {
 		asked.CurrentLeaderEpoch = -1
 	}
 	s.checkEpoch(p, history.Partition{Topic: req.Topics[0].Topic, Index: asked.Partition}, asked.CurrentLeaderEpoch, resp.Topics[0].Partitions[0].ErrorCode)

@@ -43,7 +43,7 @@ func (s *Session) checkFetch(p *pending, req *kmsg.FetchRequest, resp *kmsg.Fetc
 		ask, code := &a.asked[i], int16(0) // an omitted partition is unchanged
 		if got := a.of(ask.Partition); got != nil {
 			code = got.ErrorCode
-		} else if !a.room() {
+		} else if !a.belowMaxBytes() {
 			continue // the broker may not have looked at it
 		}
 		requested := ask.CurrentLeaderEpoch
@@ -52,6 +52,8 @@ func (s *Session) checkFetch(p *pending, req *kmsg.FetchRequest, resp *kmsg.Fetc
 		}
 		s.checkEpoch(p, history.Partition{Topic: a.topic, Index: ask.Partition}, requested, code)
 	}
+	// One early response is allowed, since the node may be shutting down. Another, to a request
+	// sent after that one arrived, is a violation.
 	if a.premature(s.k.Now().Sub(p.sent)) {
 		if s.earlyFetch > 0 && p.correlation > s.earlyFetch {
 			s.violate("Fetch does not wait for records")
@@ -84,7 +86,7 @@ func (a *fetchExchange) of(partition int32) *kmsg.FetchResponseTopicPartition {
 // problem returns what is wrong with the response, or "".
 func (a *fetchExchange) problem() string {
 	var seen []int32
-	left, some := int64(a.req.MaxBytes), false
+	left, hasRecords := int64(a.req.MaxBytes), false
 	for _, t := range a.resp.Topics {
 		for i := range t.Partitions {
 			got := &t.Partitions[i]
@@ -97,14 +99,14 @@ func (a *fetchExchange) problem() string {
 				return fmt.Sprintf("%s; %s-%d", wrong, a.topic, got.Partition)
 			}
 			size := int64(len(got.RecordBatches))
-			if most := min(left, int64(a.asked[at].PartitionMaxBytes)); size > max(most, 0) && (some || !single(got.RecordBatches)) {
+			if most := min(left, int64(a.asked[at].PartitionMaxBytes)); size > max(most, 0) && (hasRecords || !isSingleBatch(got.RecordBatches)) {
 				return fmt.Sprintf("exceeds the size limit; %s-%d has %d bytes, want %d", a.topic, got.Partition, size, most)
 			}
-			left, some = left-size, some || size > 0
+			left, hasRecords = left-size, hasRecords || size > 0
 		}
 	}
 	for i := range a.asked {
-		if got := a.of(a.asked[i].Partition); !some && got != nil && got.ErrorCode == 0 && got.PreferredReadReplica < 0 && a.asked[i].FetchOffset < a.visibleEnd(got) {
+		if got := a.of(a.asked[i].Partition); !hasRecords && got != nil && got.ErrorCode == 0 && got.PreferredReadReplica < 0 && a.asked[i].FetchOffset < a.visibleEnd(got) {
 			return noProgress
 		}
 	}
@@ -132,14 +134,14 @@ func (a *fetchExchange) bytes() (n int) {
 	return n
 }
 
-// room reports whether the response is below its size limit.
-func (a *fetchExchange) room() bool { return a.bytes() < int(a.req.MaxBytes) }
+// belowMaxBytes reports whether the response is below its size limit.
+func (a *fetchExchange) belowMaxBytes() bool { return a.bytes() < int(a.req.MaxBytes) }
 
 // full reports whether this is a full fetch, whose response must have every partition.
 func (a *fetchExchange) full() bool { return a.req.SessionEpoch <= 0 || a.resp.Version < fetchSessions }
 
-// single reports whether the bytes are one batch. Corruption is checked elsewhere.
-func single(batches []byte) bool {
+// isSingleBatch reports whether the bytes are one batch. Corruption is checked elsewhere.
+func isSingleBatch(batches []byte) bool {
 	_, rest, err := record.Cut(batches)
 	return err != nil || len(rest) == 0
 }
@@ -163,9 +165,9 @@ func offsetProblem(asked *kmsg.FetchRequestTopicPartition, got *kmsg.FetchRespon
 	return ""
 }
 
-// premature reports whether an empty response without errors came long before the maximum
-// wait, by any clock. A node that shuts down may send one. A response below the minimum size
-// is allowed, because disk reads do not wait for more.
+// premature reports whether an empty response without errors took less than an eighth of
+// MaxWaitMillis, which clock drift cannot explain. A non-empty response below MinBytes is
+// allowed, because a fetch that reads from disk does not wait for more.
 func (a *fetchExchange) premature(took time.Duration) bool {
 	for _, t := range a.resp.Topics {
 		for i := range t.Partitions {

@@ -17,17 +17,17 @@ var itemizedAPIs = map[kmsg.Key]bool{
 
 // checkItems checks that a response covers exactly the requested resources.
 func (s *Session) checkItems(req kmsg.Request, resp kmsg.Response) {
-	api, told := kmsg.Key(resp.Key()), reflect.ValueOf(resp).Elem()
+	api, body := kmsg.Key(resp.Key()), reflect.ValueOf(resp).Elem()
 	if !itemizedAPIs[api] {
 		return
 	}
-	if whole := told.FieldByName("ErrorCode"); whole.IsValid() && whole.Int() != 0 {
+	if whole := body.FieldByName("ErrorCode"); whole.IsValid() && whole.Int() != 0 {
 		return
 	}
 	if r, ok := req.(*kmsg.ElectLeadersRequest); ok && r.Topics == nil {
 		return // all partitions
 	}
-	asked, got := items(reflect.ValueOf(req).Elem()), items(told)
+	asked, got := items(reflect.ValueOf(req).Elem()), items(body)
 	if !slices.Equal(asked, got) {
 		s.violate(fmt.Sprintf("%s: request names %v, response names %v", api.Name(), asked, got))
 	}

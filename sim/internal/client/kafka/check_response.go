@@ -51,8 +51,8 @@ func (s *Session) checkResponse(p *pending, resp kmsg.Response) {
 	}
 	api := kmsg.Key(resp.Key())
 	eachError(reflect.ValueOf(resp).Elem(), func(code int16) {
-		usual, some := expected[api]
-		if code == CodeUnknownServer || some && !slices.ContainsFunc(usual, func(e *kerr.Error) bool { return e.Code == code }) {
+		usual, restricted := expected[api]
+		if code == CodeUnknownServer || restricted && !slices.ContainsFunc(usual, func(e *kerr.Error) bool { return e.Code == code }) {
 			s.violate(api.Name() + ": " + CodeName(code))
 		}
 		assert.Reached(AnswerMark(api, code))

@@ -37,7 +37,7 @@ type Cluster struct {
 type cachedLeader struct {
 	node  int      // -1 if it is not known
 	epoch int32    // the highest seen
-	old   bool     // epoch may belong to an earlier leader
+	old   bool     // the response had no epoch, so epoch may belong to an earlier leader
 	topic [16]byte // the topic id that epoch belongs to, or zero
 }
 
@@ -200,6 +200,7 @@ func (c *Cluster) Learn(p history.Partition) {
 	c.refresh(0)
 }
 
+// refresh schedules a Metadata request, unless one is scheduled or in flight.
 func (c *Cluster) refresh(after time.Duration) {
 	if !c.asking {
 		c.asking = true
@@ -207,7 +208,8 @@ func (c *Cluster) refresh(after time.Duration) {
 	}
 }
 
-// Happen implements kernel.Handler.
+// Happen implements kernel.Handler. It sends one Metadata request for the topics of all waiting
+// requests.
 func (c *Cluster) Happen(kernel.What, uint64) {
 	c.expire()
 	if len(c.waiting) == 0 {
@@ -298,11 +300,11 @@ func (c *Cluster) learn(r *kmsg.MetadataResponse) {
 			if !ok {
 				node = -1 // the broker is offline
 			}
-			silent := p.LeaderEpoch < 0
-			if silent && same {
+			noEpoch := p.LeaderEpoch < 0 // old Metadata versions have no leader epoch
+			if noEpoch && same {
 				p.LeaderEpoch = old.epoch
 			}
-			c.leaders[part] = cachedLeader{node, p.LeaderEpoch, silent, t.TopicID}
+			c.leaders[part] = cachedLeader{node, p.LeaderEpoch, noEpoch, t.TopicID}
 		}
 	}
 }

@@ -22,7 +22,9 @@ type Config struct {
 // Seal builds the batch, and sometimes compresses it.
 func (c *Config) Seal(b *record.Builder, o record.Options, rng *rand.Rand) record.Batch {
 	if rng.IntN(10) < c.CompressedIn10 {
-		batch, err := b.Compressed(o, codec.LZ4+int8(rng.IntN(2)), codec.Compress) // or zstd: snappy's bytes depend on the processor
+		// Use LZ4 or zstd. Snappy's output depends on the processor, which would break
+		// determinism.
+		batch, err := b.Compressed(o, codec.LZ4+int8(rng.IntN(2)), codec.Compress)
 		if err == nil {
 			return batch
 		}

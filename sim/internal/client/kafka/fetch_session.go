@@ -38,7 +38,7 @@ type sessionPartition struct {
 	reported kmsg.FetchResponseTopicPartition // the last state that the broker reported
 	starved  int                              // consecutive responses with records only for others, although it has some
 	omitted  int                              // consecutive responses that omitted it while its state was unknown
-	most     int                              // the largest session size meanwhile, which bounds both counts
+	most     int                              // the most partitions in the session during those responses; limits both counts
 }
 
 // NewFetcher returns a fetcher without sessions.
@@ -87,8 +87,9 @@ func (s *fetchSession) known(partition int32) *sessionPartition {
 	return nil
 }
 
-// Fetch adds the wanted partitions to req and sends it. answered gets the state of each,
-// including those that the response omits, or nothing if the session has ended.
+// Fetch adds the wanted partitions to req and sends it. The answered callback gets the state of
+// every partition in the session, including those that an incremental response omits. It gets no
+// partitions if the session has ended.
 func (f *Fetcher) Fetch(node int, req *kmsg.FetchRequest, want []kmsg.FetchRequestTopicPartition, answered func([]kmsg.FetchResponseTopicPartition, error)) {
 	s := &f.sessions[node]
 	s.next(f.topic, req, want)
@@ -214,7 +215,9 @@ func (s *fetchSession) update(a *fetchExchange, conn simnet.ConnID, safe bool) s
 	return ""
 }
 
-// update applies a response, which may omit the partition.
+// update applies a response, which may omit the partition, and returns what is wrong with it, or "".
+// The broker must rotate through the session's partitions, so none may wait for more responses
+// than there are partitions.
 func (f *sessionPartition) update(a *fetchExchange) string {
 	f.reported.RecordBatches = nil
 	if f.starved+f.omitted == 0 {
@@ -224,7 +227,7 @@ func (f *sessionPartition) update(a *fetchExchange) string {
 	switch got := a.of(f.Partition); {
 	case got != nil:
 		f.reported, f.omitted = *got, 0
-	case f.reported.HighWatermark < 0 && a.room():
+	case f.reported.HighWatermark < 0 && a.belowMaxBytes():
 		// It may be omitted while disk reads for others are expected to fill the response.
 		if f.omitted++; f.omitted > f.most {
 			return "keeps omitting a partition"

@@ -11,10 +11,12 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
+// This file has the handshake of a new connection: ApiVersions and, if required, a SASL login.
+
 // Login is how a client authenticates on one connection.
 type Login struct {
 	Mechanism string
-	Message   []byte // the only one of the exchange
+	Message   []byte // the single SASL message that the client sends
 	// BeforeVersions sends the SASL requests ahead of ApiVersions.
 	BeforeVersions bool
 	// Renews makes the client re-authenticate before its session ends (KIP-368).
@@ -38,11 +40,11 @@ func (s *Session) Opened(c simnet.ConnID) {
 	versions.Version = int16(s.rng.IntN(5))
 	versions.ClientSoftwareName, versions.ClientSoftwareVersion = "sim", "1.0"
 	if s.renewAt = clock.Never; s.drawLogin == nil {
-		s.greet(versions)
+		s.handshake(versions)
 	} else if s.login = s.drawLogin(s.rng); s.login.BeforeVersions {
-		s.greet(append(s.saslRequests(), versions)...)
+		s.handshake(append(s.saslRequests(), versions)...)
 	} else {
-		s.greet(append([]kmsg.Request{versions}, s.saslRequests()...)...)
+		s.handshake(append([]kmsg.Request{versions}, s.saslRequests()...)...)
 	}
 }
 
@@ -53,8 +55,9 @@ func (s *Session) saslRequests() []kmsg.Request {
 	}
 }
 
-// greet sends requests one after the other, and then the queued ones.
-func (s *Session) greet(requests ...kmsg.Request) {
+// handshake sends the given requests one at a time, each after the previous response. It then
+// marks the session ready and sends the queued requests.
+func (s *Session) handshake(requests ...kmsg.Request) {
 	if len(requests) == 0 {
 		s.state = ready
 		s.flush()
@@ -63,8 +66,8 @@ func (s *Session) greet(requests ...kmsg.Request) {
 	s.state = greeting
 	s.lastRequest++
 	p := &pending{id: s.lastRequest, req: requests[0], answer: func(resp kmsg.Response, err error) {
-		if err == nil && s.greeted(resp) {
-			s.greet(requests[1:]...)
+		if err == nil && s.handleHandshakeResponse(resp) {
+			s.handshake(requests[1:]...)
 		}
 	}}
 	s.requests[p.id] = p
@@ -72,15 +75,16 @@ func (s *Session) greet(requests ...kmsg.Request) {
 	s.send(p)
 }
 
-// greeted takes a response of the greeting, and reports whether the connection is still open.
-func (s *Session) greeted(resp kmsg.Response) bool {
+// handleHandshakeResponse handles an ApiVersions or SASL response, and reports whether the
+// connection is still open.
+func (s *Session) handleHandshakeResponse(resp kmsg.Response) bool {
 	switch r := resp.(type) {
 	case *kmsg.ApiVersionsResponse:
 		if r.ErrorCode != 0 || len(r.ApiKeys) == 0 {
 			s.abort(fmt.Sprintf("ApiVersions %d: error %d and %d keys", r.Version, r.ErrorCode, len(r.ApiKeys)))
 			return false
 		}
-		s.versions, s.drawn = make(map[int16]versions, len(r.ApiKeys)), map[int16]int16{}
+		s.versions, s.chosen = make(map[int16]versions, len(r.ApiKeys)), map[int16]int16{}
 		for _, k := range r.ApiKeys {
 			s.versions[k.ApiKey] = versions{k.MinVersion, k.MaxVersion}
 		}

@@ -13,8 +13,8 @@ const ReadCommitted = 1
 
 // LogStart returns the log start offset of a Fetch response, if its version has one.
 func LogStart(version int16, at int64) history.Offset {
-	const told = 5
-	if version < told {
+	const firstVersionWithLogStart = 5
+	if version < firstVersionWithLogStart {
 		return history.NoOffset
 	}
 	return history.Offset(at)

@@ -45,13 +45,13 @@ type Session struct {
 	port      simnet.Port
 	drawLogin func(*rand.Rand) Login // nil without SASL
 	login     Login                  // of this connection
-	renewAt   clock.Instant
+	renewAt   clock.Instant          // when to re-authenticate (KIP-368)
 
 	state       state
 	conn        simnet.ConnID
 	versions    map[int16]versions // by API
-	required    map[int16]versions // see Cluster.Require
-	drawn       map[int16]int16    // the versions in use on this connection
+	required    map[int16]versions // the versions that Cluster.Require allows, by API
+	chosen      map[int16]int16    // the versions in use on this connection
 	correlation int32
 	waiting     []*pending // not sent yet
 	inFlight    []*pending // sent, oldest first
@@ -60,7 +60,7 @@ type Session struct {
 	in          []byte
 	epochs      epochs // of this connection
 	failFast    bool   // queued requests fail with the connection
-	unchecked   bool   // see Cluster.Unchecked
+	unchecked   bool   // responses are not checked against the protocol
 	earlyFetch  int32  // the latest correlation id when a Fetch last returned early, or 0
 }
 
@@ -85,15 +85,15 @@ type pending struct {
 	answer       Answer
 	correlation  int32
 	sent         clock.Instant
-	silent       bool          // has no response
+	noResponse   bool          // a Produce with acks=0
 	stale        func() bool   // reports that it must not be sent any more; may be nil
 	fetchSession *fetchSession // of a Fetch; may be nil
 	topic        string        // of the fetch session
 }
 
 const (
-	whatTimeout kernel.What = iota
-	whatRedial
+	whatTimeout     kernel.What = iota // the request whose id is the argument has timed out
+	whatDialOrFlush                    // dial again after a pause, or send the queued requests if connected
 )
 
 // NewSession returns a session that has not connected. timeout bounds the wait for a
@@ -115,7 +115,7 @@ func (s *Session) Ask(req kmsg.Request, answer Answer) { s.AskUnless(nil, req, a
 func (s *Session) AskUnless(stale func() bool, req kmsg.Request, answer Answer) {
 	p := &pending{req: req, answer: answer, stale: stale}
 	if r, ok := req.(*kmsg.ProduceRequest); ok {
-		p.silent = r.Acks == 0
+		p.noResponse = r.Acks == 0
 	}
 	s.enqueue(p)
 }
@@ -131,7 +131,7 @@ func (s *Session) enqueue(p *pending) {
 	case down:
 		s.dial()
 	case ready:
-		s.k.After(0, s, whatRedial, 0)
+		s.k.After(0, s, whatDialOrFlush, 0)
 	}
 }
 
@@ -144,7 +144,7 @@ func (s *Session) dial() {
 // Happen implements kernel.Handler.
 func (s *Session) Happen(what kernel.What, arg uint64) {
 	switch what {
-	case whatRedial:
+	case whatDialOrFlush:
 		switch s.state {
 		case pausing:
 			s.state = down
@@ -184,8 +184,9 @@ func (s *Session) finish(p *pending, resp kmsg.Response, err error) {
 	s.deliver(p, resp, err)
 }
 
-// deliver calls the request's callback. A callback panics if the response lacks an expected
-// element.
+// deliver calls the request's callback. Callbacks index into the response without checking, so a
+// panic means that the response lacks an expected element. deliver reports that as a violation,
+// which ends the run.
 func (s *Session) deliver(p *pending, resp kmsg.Response, err error) {
 	defer func() {
 		if v := recover(); v != nil { //pawl:allow recover the run goes on to its end, which this is
@@ -207,7 +208,7 @@ func (s *Session) lost() {
 	}
 	s.state = pausing
 	s.conn = 0
-	s.k.After(kernel.Between(s.rng, 5*time.Millisecond, 100*time.Millisecond), s, whatRedial, 0)
+	s.k.After(kernel.Between(s.rng, 5*time.Millisecond, 100*time.Millisecond), s, whatDialOrFlush, 0)
 	for _, p := range flying {
 		if s.requests[p.id] == p {
 			s.finish(p, nil, ErrNoAnswer)
@@ -223,10 +224,12 @@ func (s *Session) lost() {
 	}
 }
 
+// flush sends the queued requests. It re-authenticates first if that is due, and reconnects if
+// the node does not offer a required version yet.
 func (s *Session) flush() {
 	if len(s.waiting) > 0 && s.k.Now() >= s.renewAt {
 		s.renewAt = clock.Never
-		s.greet(s.saslRequests()...)
+		s.handshake(s.saslRequests()...)
 		return
 	}
 	waiting := s.waiting
@@ -253,7 +256,7 @@ func (s *Session) send(p *pending) {
 	p.correlation, p.sent = s.correlation, s.k.Now()
 	frame := s.format.AppendRequest(nil, p.req, p.correlation)
 	s.k.Trace.Event(s.name, "ask", uint64(p.req.Key()), uint64(p.req.GetVersion()), uint64(p.correlation))
-	if p.silent {
+	if p.noResponse {
 		s.net.Send(s.conn, simnet.Dialer, frame)
 		s.finish(p, nil, nil)
 		return
@@ -267,6 +270,7 @@ func (s *Session) Received(c simnet.ConnID, data []byte) {
 	if c != s.conn {
 		return
 	}
+	// s.in holds the start of an incomplete frame.
 	if len(s.in) > 0 {
 		s.in = append(s.in, data...)
 		if data = s.in; len(data) < 4 {

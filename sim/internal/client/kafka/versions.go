@@ -19,6 +19,8 @@ func (c *Cluster) Require(api kmsg.Key, first, last int16) {
 	}
 }
 
+// unsupported reports whether the node offers no version as new as Require demands for the
+// request.
 func (s *Session) unsupported(p *pending) bool {
 	want, required := s.required[p.req.Key()]
 	got, offered := s.versions[p.req.Key()]
@@ -40,15 +42,15 @@ func (s *Session) pickVersion(req kmsg.Request) {
 		s.abort(fmt.Sprintf("api key %d: versions %d to %d", req.Key(), v.min, v.max))
 		hi = lo
 	}
-	drawn, ok := s.drawn[req.Key()]
+	chosen, ok := s.chosen[req.Key()]
 	if !ok {
-		drawn = hi
+		chosen = hi
 		if s.rng.IntN(2) == 0 {
-			drawn = lo + int16(s.rng.IntN(int(hi-lo)+1))
+			chosen = lo + int16(s.rng.IntN(int(hi-lo)+1))
 		}
-		s.drawn[req.Key()] = drawn
+		s.chosen[req.Key()] = chosen
 	}
-	req.SetVersion(min(max(drawn, lo), hi))
+	req.SetVersion(min(max(chosen, lo), hi))
 }
 
 // minVersion returns the first version that can express the request.
@@ -132,25 +134,25 @@ const (
 
 // maxVersion returns the last version that does not need a topic id that the request lacks.
 func maxVersion(req kmsg.Request) int16 {
-	named, ids := false, int16(topicIDs)
+	lacksID, ids := false, int16(topicIDs)
 	switch r := req.(type) {
 	case *kmsg.FetchRequest:
-		named = slices.ContainsFunc(r.Topics, func(t kmsg.FetchRequestTopic) bool { return t.TopicID == [16]byte{} })
+		lacksID = slices.ContainsFunc(r.Topics, func(t kmsg.FetchRequestTopic) bool { return t.TopicID == [16]byte{} })
 	case *kmsg.ProduceRequest:
-		named = slices.ContainsFunc(r.Topics, func(t kmsg.ProduceRequestTopic) bool { return t.TopicID == [16]byte{} })
+		lacksID = slices.ContainsFunc(r.Topics, func(t kmsg.ProduceRequestTopic) bool { return t.TopicID == [16]byte{} })
 	case *kmsg.OffsetCommitRequest:
 		ids = offsetTopicIDs
-		named = slices.ContainsFunc(r.Topics, func(t kmsg.OffsetCommitRequestTopic) bool { return t.TopicID == [16]byte{} })
+		lacksID = slices.ContainsFunc(r.Topics, func(t kmsg.OffsetCommitRequestTopic) bool { return t.TopicID == [16]byte{} })
 	case *kmsg.TxnOffsetCommitRequest:
 		ids = txnOffsetTopicIDs
-		named = slices.ContainsFunc(r.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool { return t.TopicID == [16]byte{} })
+		lacksID = slices.ContainsFunc(r.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool { return t.TopicID == [16]byte{} })
 	case *kmsg.OffsetFetchRequest:
 		ids = offsetTopicIDs
 		for _, g := range r.Groups {
-			named = named || slices.ContainsFunc(g.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) bool { return t.TopicID == [16]byte{} })
+			lacksID = lacksID || slices.ContainsFunc(g.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) bool { return t.TopicID == [16]byte{} })
 		}
 	}
-	if named {
+	if lacksID {
 		return ids - 1
 	}
 	return math.MaxInt16

@@ -7,7 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A Watcher checks what clients observe beyond the results of their operations.
+// A Watcher receives what simulated clients observe beyond the results of their operations, and
+// checks it against what all other clients have seen. The replication checker implements it.
 type Watcher interface {
 	// Served reports a fetched batch. If it returns false, the client treats the batch as corrupt.
 	Served(p history.Partition, b record.Batch) bool

@@ -28,13 +28,14 @@ func (w *Workload) StartAdmin(cluster *kafka.Cluster, turns *schedule.Turns, max
 			value := []string{"producer", "uncompressed", "lz4", "zstd", "gzip"}[c.rng.IntN(5)]
 			c.ask(fmt.Sprintf("set compression.type=%s on %s", value, t.Name), t.Alter(map[string]string{"compression.type": value}), ignore)
 		case dice < 5 && !t.Unclean:
-			c.alter(t, 0)
+			c.alter(t, 0) // cleanup.policy
 		default:
 			c.alter(t, 1+c.rng.IntN(len(settings)-1))
 		}
 	})
 }
 
+// alter sets the topic config at an index of settings to a random value.
 func (c *Client) alter(t Topic, setting int) {
 	s := settings[setting]
 	value := s.values[c.rng.IntN(len(s.values))]

@@ -40,6 +40,9 @@ func (w *Workload) StartConsumer(cluster *kafka.Cluster, turns *schedule.Turns, 
 	})
 }
 
+// seek looks up a timestamp with ListOffsets and reports the result to the checkers. It moves
+// the position to that offset or up to three records beyond, so that fetches also begin inside
+// batches.
 func (positions consumer) seek(c *Client, t Topic, target record.Timestamp) {
 	p := t.Partition()
 	known := c.Watcher.Known(p)

@@ -39,7 +39,8 @@ type Workload struct {
 
 func (w *Workload) pick(rng *rand.Rand) Topic { return w.Topics[rng.IntN(len(w.Topics))] }
 
-// Client sends one request per turn, and waits for its response.
+// Client sends one request per turn, and waits for its response. A turn is a time at which the
+// run's schedule lets it act.
 type Client struct {
 	*Workload
 	cluster  *kafka.Cluster

@@ -61,7 +61,7 @@ func (p *producer) produce(c *Client, t Topic) {
 		switch got := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]; got.ErrorCode {
 		case 0:
 			c.Watcher.Acked(t.Partition(), record.Offset(got.BaseOffset), batch)
-			if c.rng.IntN(10) > 0 {
+			if c.rng.IntN(10) > 0 { // otherwise ignore the acknowledgement and retry later
 				delete(p.unacked, t)
 			}
 		case kerr.OutOfOrderSequenceNumber.Code, kerr.DuplicateSequenceNumber.Code, kerr.UnknownProducerID.Code:
@@ -83,6 +83,8 @@ func (t Topic) Produce(batch record.Batch, timeout time.Duration) kmsg.Request {
 // codecs favours the cheap ones.
 var codecs = []int8{codec.None, codec.None, codec.None, codec.None, codec.None, codec.LZ4, codec.LZ4, codec.Snappy, codec.Snappy, codec.Zstd, codec.Gzip}
 
+// drawBatch builds a random batch of keyed records, of which about a quarter are tombstones.
+// producer is nil for a batch without idempotence.
 func (c *Client) drawBatch(producer *record.Producer) record.Batch {
 	compression := codecs[c.rng.IntN(len(codecs))]
 	count, maxValueBytes := 1+c.rng.IntN(5), 60

@@ -28,8 +28,8 @@ const (
 	unlimited = "9223372036854775807"
 )
 
-// settings lists the values that a topic's settings are drawn from. Times are short
-// enough for ordinary faults to keep a replica away for longer.
+// settings lists the values that a topic's settings are drawn from. The times are so short that
+// an ordinary fault keeps a replica offline for longer than a retention period.
 var settings = []struct {
 	name   string
 	values []string

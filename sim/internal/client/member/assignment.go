@@ -6,7 +6,7 @@ type Assignment struct {
 	Generation int32
 	Partitions []int32
 
-	revocations int
+	revocations int // the member's count of revocations when this was taken
 }
 
 // Confirmed returns the last confirmed assignment. It is empty while the member rejoins.
@@ -17,8 +17,8 @@ func (m *Member) Confirmed() Assignment {
 	return Assignment{m.identity.ID, m.confirmed.Generation, m.owned, m.revocations}
 }
 
-// ReleasedWithinEpoch reports whether the member may have released a partition of a without
-// getting a new generation, which only groups of the KIP-848 protocol allow.
+// ReleasedWithinEpoch reports whether the member may have revoked a partition since it had
+// assignment a, without getting a new generation. Only the KIP-848 protocol allows that.
 func (m *Member) ReleasedWithinEpoch(a Assignment) bool {
 	return (m.cfg.Consumer || m.cfg.Mixed) && m.revocations != a.revocations
 }

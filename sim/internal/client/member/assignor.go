@@ -7,7 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// claims holds one member's input and result of an assignment.
+// claims is one member's state during an assignment: the partitions that it reports as owned,
+// and those that it gets.
 type claims struct {
 	id, sort   string
 	generation int32
@@ -45,6 +46,7 @@ func (m *Member) assign(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroup
 	}
 	m.planned = m.cfg.Partitions()
 	quota := (m.planned + len(all) - 1) / len(all)
+	// If several members claim a partition, the one with the latest generation holds it.
 	held := make([][]int32, len(all))
 	for p := range int32(m.planned) {
 		owner := -1

@@ -10,6 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
+// This file implements the classic group protocol: JoinGroup, SyncGroup, Heartbeat and
+// LeaveGroup.
+
 func (m *Member) protocolName() string {
 	if m.cfg.Cooperative {
 		return "cooperative"
@@ -45,6 +48,8 @@ func (m *Member) joinClassic() {
 	})
 }
 
+// joined handles a JoinGroup response. The group leader computes the assignment. A misbehaving
+// member sometimes crashes or stalls instead of sending SyncGroup.
 func (m *Member) joined(r *kmsg.JoinGroupResponse) {
 	if r.ErrorCode == kafka.CodeMemberIDRequired {
 		m.identity.ID = r.MemberID
@@ -80,16 +85,16 @@ func (m *Member) joined(r *kmsg.JoinGroupResponse) {
 		case 0:
 			m.count("member dies before it has its assignment")
 			m.die()
-			m.later(kernel.Between(m.rng, 0, 2*m.cfg.Session))
+			m.scheduleTurn(kernel.Between(m.rng, 0, 2*m.cfg.Session))
 			return
 		case 1:
 			m.count("member never asks for its assignment")
 			m.state = memberStalled
-			m.soon()
+			m.scheduleHeartbeat()
 			return
 		}
 	}
-	m.later(0)
+	m.scheduleTurn(0)
 }
 
 // sync sends SyncGroup, with all assignments if the member is the leader.
@@ -128,13 +133,13 @@ func (m *Member) sync() {
 		m.drop(lost)
 		m.owned, m.state, m.plan = mine, memberStable, nil
 		m.rebalanceFrom = asked
-		m.holds(asked, m.owned)
-		if len(lost) > 0 { // a second rebalance hands them on
+		m.reportAssignment(asked, m.owned)
+		if len(lost) > 0 { // rejoin, so that a second rebalance reassigns the revoked partitions
 			m.state = memberJoining
-			m.later(0)
+			m.scheduleTurn(0)
 			return
 		}
-		m.soon()
+		m.scheduleHeartbeat()
 	})
 }
 
@@ -153,7 +158,7 @@ func (m *Member) heartbeatClassic() {
 			m.state = memberNotRejoining
 		}
 		if code == kafka.CodeRebalance && (m.state == memberStalled || m.state == memberNotRejoining) {
-			m.soon() // ignored until the member is removed
+			m.scheduleHeartbeat() // ignored until the member is removed
 			return
 		}
 		if m.handleError(code) {
@@ -164,13 +169,13 @@ func (m *Member) heartbeatClassic() {
 		}
 		if m.state == memberStable {
 			m.rebalanceFrom = asked
-			m.holds(asked, m.owned)
+			m.reportAssignment(asked, m.owned)
 			if m.leads && m.planned < m.cfg.Partitions() {
 				m.count("member leads a group whose topic has grown")
 				m.state = memberJoining
 			}
 		}
-		m.soon()
+		m.scheduleHeartbeat()
 	})
 }
 

@@ -12,6 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
+// heartbeatConsumer sends a ConsumerGroupHeartbeat (KIP-848) and applies the response. It first
+// completes a revocation that is due. Optional fields are sent only if m.full is set: on
+// joining, after an error, and after a change.
 func (m *Member) heartbeatConsumer() {
 	if len(m.revoking) > 0 && m.k.Now() >= m.revokeAt {
 		m.drop(m.revoking)
@@ -34,7 +37,7 @@ func (m *Member) heartbeatConsumer() {
 			req.ServerAssignor = kmsg.StringPtr(m.assignor)
 		}
 	}
-	asked, said := m.k.Now(), m.subscription.match
+	asked, sentPattern := m.k.Now(), m.subscription.match
 	if m.unanswered == clock.Never {
 		m.unanswered = asked
 	}
@@ -57,7 +60,7 @@ func (m *Member) heartbeatConsumer() {
 		if told := time.Duration(r.HeartbeatIntervalMillis) * time.Millisecond; m.cfg.Heartbeat != 0 && told != m.cfg.Heartbeat {
 			m.fast.Violate(fmt.Sprintf("ConsumerGroupHeartbeat: an interval of %v in a group that is configured with %v", told, m.cfg.Heartbeat))
 		}
-		m.full = m.subscription.match != said
+		m.full = m.subscription.match != sentPattern // the pattern changed while the request was in flight
 		m.state, m.generation = memberStable, r.MemberEpoch
 		if r.Assignment != nil {
 			m.assigned(r.Assignment)
@@ -66,8 +69,8 @@ func (m *Member) heartbeatConsumer() {
 			m.rebalanceFrom = asked
 		}
 		m.unanswered = clock.Never
-		m.holds(asked, slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(m.revoking, p) }))
-		m.soon()
+		m.reportAssignment(asked, slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(m.revoking, p) }))
+		m.scheduleHeartbeat()
 	})
 }
 

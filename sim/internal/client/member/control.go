@@ -7,6 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
+// This file has the methods with which scenarios control and inspect a member.
+
 // StopMisbehaving makes the member behave correctly from now on. With end, its process ends for good.
 func (m *Member) StopMisbehaving(end bool) {
 	m.wellBehaved = true
@@ -36,7 +38,7 @@ func (m *Member) Stalled() bool { return !m.ended && m.state == memberStalled }
 func (m *Member) Resume() {
 	m.request++
 	m.state = memberSyncing
-	m.later(0)
+	m.scheduleTurn(0)
 }
 
 // Rejoin makes a dynamic member leave and rejoin, and reports whether it does.
@@ -46,14 +48,14 @@ func (m *Member) Rejoin() bool {
 	}
 	m.leave()
 	m.die()
-	m.later(0)
+	m.scheduleTurn(0)
 	return true
 }
 
 // Revive restarts a member after End.
 func (m *Member) Revive() {
 	m.ended = false
-	m.later(0)
+	m.scheduleTurn(0)
 }
 
 // Restart restarts a static member, and reports whether it does.
@@ -66,7 +68,7 @@ func (m *Member) Restart() bool {
 		m.leaveConsumer(leavesForAWhile)
 	}
 	m.die()
-	m.later(0)
+	m.scheduleTurn(0)
 	return true
 }
 

@@ -22,12 +22,12 @@ func (m *Member) read() {
 	}
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic = m.cfg.Topic
-	topic.Partitions = append(topic.Partitions, m.want(p))
+	topic.Partitions = append(topic.Partitions, m.fetchEntry(p))
 	req.Topics = append(req.Topics, topic)
-	lives := m.incarnation
+	incarnation := m.incarnation
 	m.fast.AskLeader(m.part(p), nil, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.FetchResponse)
-		if !ok || err != nil || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 || lives != m.incarnation {
+		if !ok || err != nil || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 || incarnation != m.incarnation {
 			return
 		}
 		m.consume(&r.Topics[0].Partitions[0])
@@ -42,15 +42,15 @@ func (m *Member) readAll(node int, req *kmsg.FetchRequest) {
 		if leader < 0 {
 			m.fast.Learn(m.part(p))
 		} else if leader == node {
-			want = append(want, m.want(p))
+			want = append(want, m.fetchEntry(p))
 		}
 	}
 	if len(want) == 0 || m.fetcher.Busy(node) {
 		return
 	}
-	lives := m.incarnation
+	incarnation := m.incarnation
 	m.fetcher.Fetch(node, req, want, func(parts []kmsg.FetchResponseTopicPartition, err error) {
-		if err != nil || lives != m.incarnation {
+		if err != nil || incarnation != m.incarnation {
 			return
 		}
 		for i := range parts {
@@ -63,8 +63,9 @@ func (m *Member) part(p int32) history.Partition {
 	return history.Partition{Topic: m.cfg.Topic, Index: p}
 }
 
-// want returns the next fetch of a partition.
-func (m *Member) want(p int32) kmsg.FetchRequestTopicPartition {
+// fetchEntry returns the entry of a Fetch request that reads a partition from the member's
+// position.
+func (m *Member) fetchEntry(p int32) kmsg.FetchRequestTopicPartition {
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes, part.CurrentLeaderEpoch = p, m.positions[p], 4<<10, -1
 	if m.fetcher != nil {
@@ -73,6 +74,8 @@ func (m *Member) want(p int32) kmsg.FetchRequestTopicPartition {
 	return part
 }
 
+// consume advances the member's position by one record. The records themselves are ignored,
+// since only ownership and commits are checked here.
 func (m *Member) consume(got *kmsg.FetchResponseTopicPartition) {
 	p := got.Partition
 	if _, moved := kafka.Classify(got.ErrorCode); moved {

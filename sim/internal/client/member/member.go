@@ -27,7 +27,7 @@ type Member struct {
 	fast    *kafka.Cluster // for requests that return at once
 	slow    *kafka.Cluster // for JoinGroup and SyncGroup
 	turns   *schedule.Turns
-	rng     *rand.Rand // of this turn
+	rng     *rand.Rand // random stream of the current turn (scheduled action)
 	cfg     Config
 	checker *ownership.Judge
 
@@ -111,7 +111,7 @@ func New(k *kernel.Kernel, fast, slow *kafka.Cluster, turns *schedule.Turns, num
 	} else if rng.IntN(2) == 0 {
 		m.rack, m.assignor = &fast.Name, anyAssignor(rng)
 	}
-	m.later(kernel.Between(m.rng, 0, cfg.Session))
+	m.scheduleTurn(kernel.Between(m.rng, 0, cfg.Session))
 	return m
 }
 
@@ -122,13 +122,16 @@ func (m *Member) count(what string) {
 	m.k.Trace.Event(m.fast.Name, what, uint64(m.number), uint64(m.generation), uint64(len(m.owned)))
 }
 
-func (m *Member) later(d time.Duration) { m.turns.Schedule(d, m, m.request) }
+// scheduleTurn schedules the member's next action. It is cancelled if m.request changes first.
+func (m *Member) scheduleTurn(d time.Duration) { m.turns.Schedule(d, m, m.request) }
 
-// soon schedules the next turn after a heartbeat interval.
-func (m *Member) soon() { m.later(kernel.Between(m.rng, m.cfg.Session/10, m.cfg.Session/5)) }
+// scheduleHeartbeat schedules the next turn after a heartbeat interval.
+func (m *Member) scheduleHeartbeat() {
+	m.scheduleTurn(kernel.Between(m.rng, m.cfg.Session/10, m.cfg.Session/5))
+}
 
 // retry schedules the next turn after a backoff.
-func (m *Member) retry() { m.later(kernel.Between(m.rng, 5*time.Millisecond, m.cfg.Session/10)) }
+func (m *Member) retry() { m.scheduleTurn(kernel.Between(m.rng, 5*time.Millisecond, m.cfg.Session/10)) }
 
 // Happen implements kernel.Handler.
 func (m *Member) Happen(_ kernel.What, arg uint64) {
@@ -186,6 +189,7 @@ func (m *Member) join() {
 	m.joinClassic()
 }
 
+// beat sends a heartbeat. A stable member sometimes fetches and commits first.
 func (m *Member) beat() {
 	if m.state == memberStable && m.rng.IntN(3) == 0 && !m.quiet {
 		m.read()
@@ -206,16 +210,16 @@ func (m *Member) misbehave() bool {
 	switch dice := m.rng.IntN(50); {
 	case dice == 0:
 		m.count("member stalls")
-		m.later(kernel.Between(m.rng, m.cfg.Session/2, 2*m.cfg.Session))
+		m.scheduleTurn(kernel.Between(m.rng, m.cfg.Session/2, 2*m.cfg.Session))
 	case dice == 1:
 		m.count("member dies")
 		m.die()
-		m.later(kernel.Between(m.rng, 0, 3*m.cfg.Session/2))
+		m.scheduleTurn(kernel.Between(m.rng, 0, 3*m.cfg.Session/2))
 	case dice == 2 && (m.cfg.Instance == "" || m.cfg.Consumer):
 		m.count("member leaves")
 		m.leave()
 		m.die()
-		m.later(kernel.Between(m.rng, 0, m.cfg.Session))
+		m.scheduleTurn(kernel.Between(m.rng, 0, m.cfg.Session))
 	case dice < 5 && len(m.cfg.Choices) > 0:
 		m.count("member subscribes to something else")
 		m.choose()
@@ -250,6 +254,7 @@ func (m *Member) lose() {
 	}
 }
 
+// drop revokes partitions and tells the ownership checker.
 func (m *Member) drop(partitions []int32) {
 	if len(partitions) == 0 {
 		return
@@ -263,14 +268,14 @@ func (m *Member) drop(partitions []int32) {
 	m.owned = slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(gone, p) })
 }
 
-// lasts returns how long membership is guaranteed after a request was sent.
-func (m *Member) lasts(asked clock.Instant) time.Duration {
+// guaranteedMembership returns how long membership is guaranteed after a request was sent.
+func (m *Member) guaranteedMembership(asked clock.Instant) time.Duration {
 	return min(m.cfg.Session, m.rebalanceFrom.Add(m.cfg.Rebalance).Sub(asked))
 }
 
-// holds reports a confirmed assignment to the checker.
-func (m *Member) holds(asked clock.Instant, of []int32) {
-	m.confirmed = ownership.Told{Generation: m.generation, Asked: asked, Heard: m.k.Now(), Lasts: m.lasts(asked)}
+// reportAssignment reports a confirmed assignment to the checker.
+func (m *Member) reportAssignment(asked clock.Instant, of []int32) {
+	m.confirmed = ownership.Told{Generation: m.generation, Asked: asked, Heard: m.k.Now(), Lasts: m.guaranteedMembership(asked)}
 	m.lost = 0
 	m.checker.Holds(m.identity, m.confirmed, of)
 }
@@ -289,9 +294,10 @@ func (m *Member) ask(c *kafka.Cluster, req kmsg.Request, answer func(resp kmsg.R
 	})
 }
 
-// expelled has the checker verify a removal from the group. It is justified after two lost
-// responses, of which the first may have demanded a revocation. A group that changes its
-// protocol continues with the latest generation.
+// expelled asks the ownership checker whether the coordinator was allowed to remove the member.
+// The check is skipped after two lost responses, because the first may have demanded a
+// revocation that the member never saw. It is also skipped for ILLEGAL_GENERATION if the
+// member's generation is unconfirmed, or if the group may have switched protocols.
 func (m *Member) expelled(code int16) {
 	if m.lost < 2 && (code != kafka.CodeIllegalGeneration || m.generation == m.confirmed.Generation && !m.cfg.Mixed) {
 		m.checker.Expelled(m.identity, m.confirmed, m.k.Now(), kafka.CodeName(code))
@@ -312,7 +318,7 @@ func (m *Member) handleError(code int16) bool {
 		}
 		if code == kafka.CodeFencedInstance && !m.wellBehaved { // the process ends
 			m.die()
-			m.later(kernel.Between(m.rng, m.cfg.Session/2, 2*m.cfg.Session))
+			m.scheduleTurn(kernel.Between(m.rng, m.cfg.Session/2, 2*m.cfg.Session))
 			return true
 		}
 	case kafka.CodeIllegalGeneration:
@@ -324,13 +330,13 @@ func (m *Member) handleError(code int16) bool {
 		}
 	default:
 		m.lost++ // the request may have taken effect
-		m.uncoordinated(code)
+		m.forgetCoordinatorOn(code)
 	}
 	m.retry()
 	return true
 }
 
-func (m *Member) uncoordinated(code int16) {
+func (m *Member) forgetCoordinatorOn(code int16) {
 	if code == kafka.CodeNotCoordinator || code == kafka.CodeCoordinatorNotAvailable {
 		m.fast.ForgetCoordinator(m.cfg.Group)
 		m.slow.ForgetCoordinator(m.cfg.Group)
@@ -372,7 +378,7 @@ func (m *Member) commit() {
 		for _, p := range r.Topics[0].Partitions {
 			if p.ErrorCode != 0 {
 				m.checker.Refused++
-				m.uncoordinated(p.ErrorCode)
+				m.forgetCoordinatorOn(p.ErrorCode)
 				if p.ErrorCode == kafka.CodeStaleMemberEpoch && gaveUp == m.revocations {
 					m.checker.Violate("a partition's owner can commit", "commit of %s rejected for partition %d, which it has owned since epoch %d at least", who.ID, p.Partition, told.Generation)
 				}
