@@ -17,7 +17,8 @@ type Histogram struct {
 	// bucket has no upper bound.
 	Counts [Buckets]int64
 	Count  int64
-	// SumMicros is not a Duration, which the waits of concurrent requests would overflow.
+	// SumMicros is the total of all observations. As a Duration, in nanoseconds, the summed waits of many
+	// concurrent requests would overflow it.
 	SumMicros int64
 }
 

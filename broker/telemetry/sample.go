@@ -35,7 +35,7 @@ type Sample struct {
 	Quorum       Quorum
 	Traffic      Traffic // of all topics, including deleted ones
 	Replicas     Replicas
-	Disk         Disk  // its space is that of the directory with the least
+	Disk         Disk  // reports the space of the directory that has the least
 	Dirs         []Dir // the first holds the metadata log
 	Cleaner      Cleaner
 	Transactions Transactions
@@ -50,10 +50,11 @@ type Sample struct {
 	Host Host // zero in the simulator
 }
 
-// Lease is the state of the node's lease from the controller.
+// Lease is the state of the node's lease: the time-limited assurance from the controller that the node has
+// not been fenced.
 type Lease struct {
 	Held        bool
-	Connected   bool  // the controller responds, if too slowly for a lease
+	Connected   bool  // the controller responds, even if too slowly to grant a lease
 	Expirations int64 // times that a lease ran out before its renewal
 }
 
@@ -68,7 +69,7 @@ type Quorum struct {
 
 	Appended, Fetched       int64     // entries added as leader and as follower
 	Commits                 Histogram // from append to commit on the leader, of one entry at a time
-	SentRequests, SentBytes int64     // with Raft messages
+	SentRequests, SentBytes int64     // requests that carry Raft messages
 }
 
 // Traffic counts the use of one topic or of all. As in Kafka, a request counts once

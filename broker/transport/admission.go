@@ -6,12 +6,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// poolID names a part of Config.RequestMemory. A request takes its wire.Cost
-// from one of the first three before it is read, and its wire.Growth from
-// decodePool before it is decoded. The fixed order prevents deadlock. Small
-// requests have their own pools so that large ones that never arrive cannot
-// block them, and produces cannot block the others. Nothing waits for waitPool;
-// see park.
+// This file is admission control: it bounds the memory that client requests hold.
+
+// poolID names a part of Config.RequestMemory. A request reserves its wire.Cost from one of the first
+// three pools before it is read, and its wire.Growth from decodePool before it is decoded. The fixed order
+// prevents deadlock. Small requests have their own pools, so that large ones whose bodies never arrive
+// cannot block them, and small produces cannot block other small requests. waitPool accounts for requests
+// that wait for other nodes after their frames were freed; no request queues for it.
 type poolID uint8
 
 const (
@@ -39,9 +40,10 @@ type waiter struct {
 	bytes int64
 }
 
+// admission is the memory pools of one Server.
 type admission struct {
 	pools   [poolCount]pool
-	resumed []*Conn
+	resumed []*Conn // connections that may read again; drained by Server.Resumed
 }
 
 func newAdmission(bytes int64) admission {
@@ -54,6 +56,7 @@ func newAdmission(bytes int64) admission {
 	}}
 }
 
+// poolFor returns the pool from which a request reserves its wire.Cost.
 func (a *admission) poolFor(cost int64, produce bool) poolID {
 	small := smallPool
 	if produce {
@@ -65,8 +68,8 @@ func (a *admission) poolFor(cost int64, produce bool) poolID {
 	return framePool
 }
 
-// acquire reports whether the request that c is reading holds bytes of a pool,
-// or the whole pool if that is less. If not, c is resumed when it does.
+// acquire reserves bytes of a pool, or the whole pool if it is smaller, for the request that c is reading.
+// It reports whether c holds the reservation. If not, c is queued, and resumed once it does.
 func (a *admission) acquire(c *Conn, id poolID, bytes int64) bool {
 	if c.reserved[id] > 0 || c.queued {
 		return !c.queued
@@ -83,6 +86,7 @@ func (a *admission) acquire(c *Conn, id poolID, bytes int64) bool {
 	return true
 }
 
+// release returns memory to the pools, and grants it to queued connections in order.
 func (a *admission) release(held charge) {
 	for id := range a.pools {
 		p := &a.pools[id]
@@ -98,8 +102,8 @@ func (a *admission) release(held charge) {
 	}
 }
 
-// settle takes over c's reservation for a decoded request, and releases what
-// exceeds its actual needs.
+// settle shrinks c's reservation to what the decoded request needs, and returns it as the request's
+// charge.
 func (a *admission) settle(c *Conn, cost, growth int64) charge {
 	held, surplus := charge{smallPool: cost, smallProducePool: cost, framePool: cost, decodePool: growth}, c.reserved
 	for id := range held {

@@ -41,21 +41,21 @@ type Conn struct {
 	phase     phase
 	peer      metadata.NodeID
 	context   wire.RequestContext
-	cost      int64 // memory to acquire before the frame is read, then decoded
+	cost      int64 // bytes to reserve before the next step: reading the frame, or decoding it
 	decoded   bool
 	request   broker.Request
 	response  *wire.Response // if decoding has already rejected the request
 	deadline  clock.Instant  // zero until the reader waits
 	rejected  error          // why the handshake failed
 	sasl      saslSession
-	unmuteAt  clock.Instant                // nonzero while the reader waits for it
+	unmuteAt  clock.Instant                // when a quota mute ends; nonzero only while the reader waits for that
 	checkPeer func(principal string) error // nil if any principal may be a peer
 
-	// These fields are shared.
+	// These fields are shared between goroutines, under the host's mutex.
 	controller controllerClient
-	reserved   charge // by the request being read
-	queued     bool   // in a pool
-	throttled  bool   // by inFlightLimit
+	reserved   charge // memory held by the request being read
+	queued     bool   // waiting in a pool's queue for memory
+	throttled  bool   // waiting because of Server.inFlightLimit
 	pending    pendingRequests
 	sending    int  // responses between Take and Sent
 	finished   bool // the last response was taken
@@ -94,6 +94,8 @@ func (c *Conn) Filled(n int) (err error) {
 	return err
 }
 
+// checkHeader validates as much of the frame header as has arrived. Once a client's header is complete, it
+// computes the memory to reserve.
 func (c *Conn) checkHeader() (err error) {
 	limit := c.server.cfg.MaxRequestBytes
 	switch c.phase {
@@ -154,7 +156,7 @@ func (c *Conn) Step(now clock.Instant, out *broker.Request) (ok bool, err error)
 		return false, cmp.Or(c.rejected, ErrClosed)
 	case c.rejected != nil && !c.decoded:
 		return false, nil
-	case c.awaitsCount():
+	case c.awaitsClientLimits():
 		return false, c.admitControllerClient()
 	case !c.decoded:
 		c.need = c.admit(now)
@@ -167,7 +169,9 @@ func (c *Conn) Step(now clock.Instant, out *broker.Request) (ok bool, err error)
 		c.acceptHello(now)
 	} else {
 		ok, err = c.dispatch(out)
-		if c.advanceSASL(now); err == nil && c.awaitsCount() { // at once, or it could stay uncounted and idle
+		// Count a client of the peer listener as soon as it has authenticated. Otherwise it could stay
+		// idle and escape the connection limits.
+		if c.advanceSASL(now); err == nil && c.awaitsClientLimits() {
 			err = c.admitControllerClient()
 		}
 	}
@@ -179,6 +183,8 @@ func (c *Conn) Step(now clock.Instant, out *broker.Request) (ok bool, err error)
 	return ok, err
 }
 
+// admit reserves the memory for the next step of the current frame. It returns NeedResume if the
+// connection must wait: for memory, for a quota mute to end, or for in-flight requests to complete.
 func (c *Conn) admit(now clock.Instant) Need {
 	a := &c.server.admission
 	switch c.unmuteAt = 0; {
@@ -197,6 +203,8 @@ func (c *Conn) admit(now clock.Instant) Need {
 	return NeedResume
 }
 
+// dispatch registers the decoded request as pending. It sets *out and reports true, unless decoding has
+// already produced the response.
 func (c *Conn) dispatch(out *broker.Request) (ok bool, err error) {
 	r := &c.request
 	r.Caller, r.Host, r.Port = wire.Caller{Conn: c.id, Seq: math.MaxUint64}, c.endpoint.Host, c.endpoint.Port
@@ -243,6 +251,7 @@ func (c *Conn) Next(now clock.Instant, out *broker.Request) (ok bool, err error)
 	return ok, err
 }
 
+// restartTimer lets the next call of Deadline start a new timeout. A handshake keeps its one deadline.
 func (c *Conn) restartTimer() {
 	if !c.phase.handshake() {
 		c.deadline = 0

@@ -23,7 +23,7 @@ const (
 // principal, is subject to admission control and ACLs like any client, may use only a
 // controller's client APIs, and cannot become a peer.
 type controllerClient struct {
-	detected bool // belongs to the reader
+	detected bool // the connection has sent ApiVersions; only the reader uses this field
 	// These fields are set once it is counted in Server.controllerClients.
 	counted, privileged bool
 	principal           wire.Principal
@@ -32,7 +32,7 @@ type controllerClient struct {
 // controllerClients counts the clients on the peer listener.
 type controllerClients struct {
 	privileged, others int
-	byUser             map[wire.Principal]int // of the others
+	byUser             map[wire.Principal]int // connections of each unprivileged principal
 }
 
 func (n *controllerClients) add(c controllerClient) error {
@@ -63,8 +63,9 @@ func (n *controllerClients) remove(c controllerClient) {
 	}
 }
 
-// checkPeerListenerKey inspects the header of a request on the peer listener, unless
-// the connection is a peer's.
+// checkPeerListenerKey checks the API key of a request on the peer listener, from a connection that has
+// not completed a peer handshake. ApiVersions marks the connection as a Kafka client's, which is then
+// limited to the controller's APIs.
 func (c *Conn) checkPeerListenerKey() error {
 	switch key := c.key(); {
 	case c.sasl.raw:
@@ -82,7 +83,9 @@ func (c *Conn) checkPeerListenerKey() error {
 	return nil
 }
 
-func (c *Conn) awaitsCount() bool {
+// awaitsClientLimits reports whether the connection is an authenticated client of the peer listener to
+// which the connection limits have not been applied yet.
+func (c *Conn) awaitsClientLimits() bool {
 	return c.controller.detected && !c.controller.counted && c.phase == phaseClient
 }
 

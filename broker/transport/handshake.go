@@ -11,6 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file is the peer handshake. The first frame on a connection between nodes is a hello
+// (wire.PeerHello), which identifies the sender; the other node responds with its own.
+
 // livePeerWindow is how long after its last request a process counts as live.
 // It is much longer than the heartbeat interval.
 const livePeerWindow = 3 * time.Second
@@ -81,7 +84,7 @@ type knownPeer struct {
 	hello *wire.PeerHello
 }
 
-// add returns the address of another live process with the same node id, if
+// add records a peer connection. It returns the address of another live process with the same node id, if
 // any. Both stay connected: the controller decides which one is registered.
 func (k *knownPeers) add(c *Conn, hello *wire.PeerHello, now clock.Instant) (duplicate string) {
 	*k = append(*k, knownPeer{c, hello})

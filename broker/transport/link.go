@@ -45,14 +45,14 @@ type Link struct {
 	state       linkState
 	deadline    clock.Instant // of the backoff or the dial
 	upSince     clock.Instant
-	backoff     time.Duration // after the next failure
-	flapBackoff time.Duration // after the next connection that does not last
-	helloDue    bool
-	onDemand    bool // calls wait for the first connection attempt
+	backoff     time.Duration // delay after the next failed dial
+	flapBackoff time.Duration // delay if the next connection fails within stableAfter
+	helloDue    bool          // the handshake request has yet to be written
+	onDemand    bool          // calls wait for the first connection attempt
 	queue       sendQueue
 	calls       []call // awaiting a response, oldest first
 	correlation int32
-	duplicate   string
+	duplicate   string // see Duplicate
 }
 
 type call struct {
@@ -61,8 +61,8 @@ type call struct {
 	deadline clock.Instant
 }
 
-// NewLink returns a link that is due to dial: at once for the wire.Links kinds
-// that every cluster uses, otherwise on the first Call. rng supplies jitter.
+// NewLink returns a link that is not connected yet. The kinds below wire.Links, which every cluster uses,
+// dial at once; the others dial on the first Call. rng supplies the jitter of the backoff.
 func NewLink(cfg LinkConfig, self wire.PeerHello, to wire.Peer, kind wire.Link, rng *rand.Rand) *Link {
 	l := &Link{cfg: cfg, self: self, to: to, kind: kind, rand: rng}
 	if kind >= wire.Links {

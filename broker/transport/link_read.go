@@ -8,6 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file is the receiving half of a Link: it reads response frames and matches them with calls.
+
 // progressBytes is how much of a large response must arrive per CallTimeout.
 const progressBytes = 1 << 20
 
@@ -69,6 +71,8 @@ func (l *Link) Step(now clock.Instant) (reply broker.Event, err error) {
 	return reply, nil
 }
 
+// match checks that the arriving frame responds to the oldest call, and extends that call's deadline. It
+// runs after the header, and again after every progressBytes of a large response.
 func (l *Link) match(now clock.Instant) error {
 	switch id := wire.Correlation(l.header[wire.PrefixSize:]); {
 	case len(l.calls) == 0 || l.calls[0].correlation != id:

@@ -4,16 +4,17 @@ import "github.com/pawlbroker/pawl/broker/wire"
 
 // pendingRequest is what is kept of a request until its response is sent.
 type pendingRequest struct {
-	held        charge
-	produce     []byte // the frame, if it is a Produce and not parked
-	stateBytes  int64  // the memory needed without that frame
+	held        charge // memory reserved from admission control
+	produce     []byte // the frame of a Produce, until admission.park frees it
+	stateBytes  int64  // the memory that the request needs once its frame is freed
 	isProduce   bool
 	correlation int32
 	complete    bool
 	forwarded   bool
 }
 
-// pendingRequests has the requests of a connection whose responses were not taken.
+// pendingRequests tracks the requests of a connection until the host takes their responses to send them. A
+// request is complete once the node has responded to it.
 type pendingRequests struct {
 	total   uint64 // requests ever added; only the reader changes it
 	ordered wire.Order[pendingRequest]
@@ -60,7 +61,8 @@ func (p *pendingRequests) complete(seq uint64, resp wire.Response) {
 	}
 }
 
-// update changes a request that is incomplete, or on an ordered connection.
+// update applies change to a pending request. It does not find a complete request of an unordered
+// connection, which has a new sequence number.
 func (p *pendingRequests) update(seq uint64, change func(*pendingRequest)) {
 	if r, ok := p.unordered[seq]; ok {
 		change(&r)
@@ -74,7 +76,8 @@ func (p *pendingRequests) update(seq uint64, change func(*pendingRequest)) {
 // incomplete one.
 func (p *pendingRequests) blocked(seq uint64) bool { return seq >= p.firstIncomplete }
 
-// abandon drops all but the incomplete produces, and returns the memory freed.
+// abandon is called when the connection closes. It drops the pending requests and returns their memory.
+// Incomplete produces are kept, because the node may still be writing their batches.
 func (p *pendingRequests) abandon() (freed charge) {
 	free := func(r pendingRequest) {
 		for id, bytes := range r.held {

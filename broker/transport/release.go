@@ -5,6 +5,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
+// This file frees the frames of requests that wait for replication, so that slow followers do not use up
+// the memory for reading new requests. Such requests are charged to waitPool instead.
+
 // maxOverdraftBytes is the most that one request may add to a full waitPool. It suffices
 // for a produce to about 300 partitions.
 const maxOverdraftBytes = 64 << 10
@@ -21,8 +24,9 @@ func (s *Server) Release(of wire.Caller) (frame []byte) {
 	return frame
 }
 
-// park frees the frame of a request that waits for other nodes, directly or behind an
-// earlier request, and moves the rest of its charge to waitPool.
+// park frees the frame of a request that waits for other nodes, directly or behind an earlier request. The
+// memory that the request still needs moves to waitPool or, if it does not fit there, stays charged to the
+// original pools.
 func (a *admission) park(r *pendingRequest) {
 	if r.held == (charge{}) || r.held[waitPool] > 0 {
 		return
@@ -42,8 +46,9 @@ func (a *admission) park(r *pendingRequest) {
 	a.release(freed)
 }
 
-// inFlightLimit ends pipelining while waitPool is full. That stops the connections that
-// wait, and bounds the overdraft without stopping the others.
+// inFlightLimit returns how many requests a connection may have pending. It is 1 while waitPool is full:
+// connections with a waiting request then stop reading, which bounds the excess over the pool's size,
+// while all other connections continue.
 func (s *Server) inFlightLimit() int {
 	if wait := &s.admission.pools[waitPool]; wait.used >= wait.size {
 		return 1

@@ -28,9 +28,9 @@ type SASL struct {
 	Begin func(mechanism string, previous wire.Principal) SASLExchange
 }
 
-// SASLExchange takes a client's next message. It is called from Conn.Decode, so it may
-// block. Its error is for the log: clients get the same response to every failure, and
-// none to gate.ErrUnavailable.
+// SASLExchange processes a client's next message. It is called from Conn.Decode, so it may block. Its
+// error is only logged: clients get the same response to every failure, except that gate.ErrUnavailable
+// closes the connection without a response.
 type SASLExchange func(message []byte) (SASLStep, error)
 
 // SASLStep is the result of one message.
@@ -40,9 +40,10 @@ type SASLStep struct {
 	Principal wire.Principal
 	// Lifetime is when the client must have re-authenticated, or zero for never.
 	Lifetime time.Duration
-	// NotClient, if set, is why only a node of the cluster may use the session.
+	// NotClient, if set, restricts the session to nodes of the cluster. It is the error for a client.
 	NotClient error
-	// Provisional makes Lifetime apply to a node too.
+	// Provisional makes the session expire after Lifetime even on a node's connection, which is otherwise
+	// exempt.
 	Provisional bool
 }
 
@@ -94,6 +95,8 @@ func (s *saslSession) handshake(req *kmsg.SASLHandshakeRequest) (wire.Body, erro
 	switch {
 	case s.exchange != nil:
 		return resp, fmt.Errorf("%w: repeated SaslHandshake", ErrAuthentication)
+	// Respond with ILLEGAL_SASL_STATE if the listener has no SASL, or if re-authentication is not
+	// possible: it needs an expiring session, SaslHandshake version 1 and a client's connection.
 	case s.cfg == nil, again && (s.expires == 0 || req.Version == 0 || !s.client):
 		return resp, nil
 	}

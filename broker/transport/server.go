@@ -45,7 +45,7 @@ type Server struct {
 	// conns has the open connections, and closed ones with pending produces.
 	conns             map[uint64]*Conn
 	clients, peers    int               // open connections
-	controllerClients controllerClients // of peers
+	controllerClients controllerClients // Kafka clients on the peer listener; included in peers
 	known             knownPeers
 }
 

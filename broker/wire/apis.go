@@ -65,11 +65,9 @@ func APIVersionsAt(version int16, level metadata.FeatureLevel) *kmsg.ApiVersions
 	return resp
 }
 
-// unknownAPIVersions answers an ApiVersions request of a version that pawl does
-// not know: in version 0, which every client reads, with nothing but the range
-// in which to ask again.
-//
-// Source: KIP-511.
+// unknownAPIVersions is the response to an ApiVersions request of a version that pawl does not know
+// (KIP-511). It uses version 0, which every client reads, and lists only the versions of ApiVersions with
+// which to retry.
 func unknownAPIVersions() *kmsg.ApiVersionsResponse {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = kerr.UnsupportedVersion.Code

@@ -10,9 +10,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// LeaderCheck asks a replica whether it knows of a newer leader. The replica sends
-// it back with Reply set and only the partitions for which it does not. Both
-// directions are one-way messages, so that they never wait behind a heartbeat.
+// LeaderCheck is how a leader confirms that it still leads some partitions: it asks another replica
+// whether that knows of a newer leader. The replica sends it back with Reply set, listing only the
+// partitions for which it knows of none. Both directions are one-way messages, so that they never wait
+// behind a heartbeat.
 type LeaderCheck struct {
 	private
 	Node  metadata.NodeID // the sender

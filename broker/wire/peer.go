@@ -52,7 +52,7 @@ const (
 // Links is the number of links that are always connected.
 const Links = 3
 
-// LinkCount is the number of all links. Those from Links on connect on first use.
+// LinkCount is the number of all links. Those numbered Links or higher connect on first use.
 const LinkCount = 5
 
 func (l Link) String() string {

@@ -14,6 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file encodes responses. Fetch has its own encoder, so that records are sent from log files without
+// being copied.
+
 // A Frame is a sequence of encoded responses: bytes, with holes that are filled from file
 // regions when it is sent. The zero value is empty.
 type Frame struct {
